@@ -433,11 +433,7 @@ func (c *session) close(code mqtt.Code, reason error) {
 
 // finishWriting tells the client that nothing more comes. The connection is closed later, by drain.
 func (c *session) finishWriting() {
-	nc := c.nc
-	if accepted, ok := nc.(*transport.Conn); ok {
-		nc = accepted.Conn
-	}
-	if half, ok := nc.(interface{ CloseWrite() error }); ok {
+	if half, ok := transport.Unwrap(c.nc).(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite()
 	}
 	close(c.flushed)

@@ -29,7 +29,7 @@ func WritePieces(nc net.Conn, pieces net.Buffers, chunk int, timeout time.Durati
 // Gather writes all pieces at once. The net package does so for bare connections only; under TLS each piece would be
 // a record and a write of its own.
 func Gather(nc net.Conn, pieces *net.Buffers) (int64, error) {
-	_, encrypted := nc.(Encrypted)
+	_, encrypted := Unwrap(nc).(Encrypted)
 	switch {
 	case len(*pieces) == 1: // most often
 		n, err := nc.Write((*pieces)[0])
@@ -38,7 +38,7 @@ func Gather(nc net.Conn, pieces *net.Buffers) (int64, error) {
 		n, err := nc.Write(bytes.Join(*pieces, nil))
 		return int64(n), err
 	}
-	return pieces.WriteTo(nc)
+	return pieces.WriteTo(Unwrap(nc))
 }
 
 // cut takes up to limit bytes off the front of pieces, and adds them to chunk.

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"errors"
-	"io"
 	"net"
 	"os"
 	"sync"
@@ -91,7 +90,7 @@ func (p *Poller) run(raw syscall.RawConn) {
 
 // Socket is a bare TCP connection, for reads and writes that do not wait.
 type Socket struct {
-	raw   syscall.RawConn
+	*socket
 	p     *Poller
 	fd    int32
 	ready func()
@@ -101,20 +100,12 @@ type Socket struct {
 // kernel at all. From now on ready is called each time something has come, the end of the connection once more: always from
 // the same goroutine, which must not be held up, and now and then for nothing.
 func (p *Poller) Add(nc net.Conn, ready func()) *Socket {
-	if c, ok := nc.(*Conn); ok {
-		nc = c.Conn
-	}
-	t, ok := nc.(*net.TCPConn)
-	if !ok {
+	s := &Socket{socket: socketOf(nc), p: p, ready: ready}
+	if s.socket == nil {
 		return nil
 	}
-	raw, err := t.SyscallConn()
-	if err != nil {
-		return nil
-	}
-	s := &Socket{raw: raw, p: p, ready: ready}
 	added := errors.New("closed")
-	err = raw.Control(func(fd uintptr) {
+	err := s.raw.Control(func(fd uintptr) {
 		s.fd = int32(fd)
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -135,66 +126,4 @@ func (s *Socket) Forget() {
 	if s.p.all[s.fd] == s {
 		delete(s.p.all, s.fd)
 	}
-}
-
-// ErrNothing is what TryRead returns if nothing has come.
-var ErrNothing = errors.New("nothing to read")
-
-// attempt is a system call that a RawConn makes.
-type attempt struct {
-	b           []byte
-	n           int
-	err         error
-	read, write func(fd uintptr) bool
-}
-
-var attempts = sync.Pool{New: func() any {
-	a := &attempt{}
-	a.read = func(fd uintptr) bool {
-		for a.n, a.err = syscall.Read(int(fd), a.b); a.err == syscall.EINTR; {
-			a.n, a.err = syscall.Read(int(fd), a.b)
-		}
-		return true
-	}
-	a.write = func(fd uintptr) bool {
-		for a.n, a.err = syscall.Write(int(fd), a.b); a.err == syscall.EINTR; {
-			a.n, a.err = syscall.Write(int(fd), a.b)
-		}
-		return true
-	}
-	return a
-}}
-
-func (s *Socket) try(b []byte, call func(*attempt) error) (int, error) {
-	a := attempts.Get().(*attempt)
-	a.b = b
-	err := call(a)
-	n, failed := max(a.n, 0), a.err
-	a.b, a.n, a.err = nil, 0, nil
-	attempts.Put(a)
-	if err == nil {
-		err = failed
-	}
-	return n, err
-}
-
-// TryRead reads what is there. It returns ErrNothing instead of waiting.
-func (s *Socket) TryRead(b []byte) (int, error) {
-	n, err := s.try(b, func(a *attempt) error { return s.raw.Read(a.read) })
-	switch {
-	case err == syscall.EAGAIN:
-		return 0, ErrNothing
-	case n == 0 && err == nil && len(b) > 0:
-		return 0, io.EOF
-	}
-	return n, err
-}
-
-// TryWrite writes as much as the connection takes at once, which may be nothing.
-func (s *Socket) TryWrite(b []byte) (int, error) {
-	n, err := s.try(b, func(a *attempt) error { return s.raw.Write(a.write) })
-	if err == syscall.EAGAIN {
-		err = nil
-	}
-	return n, err
 }

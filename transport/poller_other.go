@@ -22,3 +22,9 @@ func (*Poller) Add(net.Conn, func()) *Socket   { return nil }
 func (*Socket) Forget()                        {}
 func (*Socket) TryRead(b []byte) (int, error)  { return 0, ErrNothing }
 func (*Socket) TryWrite(b []byte) (int, error) { return 0, nil }
+
+type socket struct{}
+
+func socketOf(net.Conn) *socket                 { return nil }
+func (*socket) read([]byte, bool) (int, error)  { return 0, errors.ErrUnsupported }
+func (*socket) write([]byte, bool) (int, error) { return 0, errors.ErrUnsupported }

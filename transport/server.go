@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 )
 
@@ -218,7 +216,7 @@ func (s *Server) serve(conn net.Conn) {
 // route finds out who serves a connection. If that is nobody, it closes it. It leaves nothing on the stack of serve, which
 // lasts as long as the connection.
 func (s *Server) route(conn net.Conn) (Handler, *Conn) {
-	peeked := &Conn{Conn: conn}
+	peeked := &Conn{Conn: conn, socket: socketOf(conn)}
 	if err := s.peek(conn, peeked); err != nil {
 		s.silent.Add(1)
 		_ = conn.Close()
@@ -293,60 +291,4 @@ func (s *Server) isClosed() bool {
 	default:
 		return false
 	}
-}
-
-// Conn is an accepted connection whose first four bytes have been looked at and will be
-// read again. Conn.Conn is the connection itself, for writers that want its fast paths.
-type Conn struct {
-	net.Conn
-	first  [4]byte
-	unread []byte // what is left of first for Read; touched by the reader only
-
-	bounded bool // Secure has it, and may read left more bytes
-	left    int
-}
-
-func (c *Conn) peek(timeout time.Duration) error {
-	if err := c.SetReadDeadline(time.Now().Add(timeout)); err != nil {
-		return err
-	}
-	if _, err := io.ReadFull(c.Conn, c.first[:]); err != nil {
-		return err
-	}
-	c.unread = c.first[:]
-	return c.SetReadDeadline(time.Time{})
-}
-
-// Read gives the bytes that were looked at first.
-func (c *Conn) Read(b []byte) (int, error) {
-	if len(c.unread) > 0 {
-		n := copy(b, c.unread)
-		c.unread = c.unread[n:]
-		return n, nil
-	}
-	if !c.bounded {
-		return c.Conn.Read(b)
-	}
-	if c.left == 0 {
-		return 0, errHandshake
-	}
-	n, err := c.Conn.Read(b[:min(len(b), c.left)])
-	c.left -= n
-	return n, err
-}
-
-// Encrypted is a connection under TLS: a *tls.Conn, or what is built on one.
-type Encrypted interface{ NetConn() net.Conn }
-
-// SyscallConn gives the socket, for options that the net package does not know.
-func (c *Conn) SyscallConn() (syscall.RawConn, error) {
-	nc := c.Conn
-	if t, ok := nc.(Encrypted); ok {
-		nc = t.NetConn()
-	}
-	sc, ok := nc.(syscall.Conn)
-	if !ok {
-		return nil, fmt.Errorf("a %T has no socket", c.Conn)
-	}
-	return sc.SyscallConn()
 }

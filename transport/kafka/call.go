@@ -120,17 +120,17 @@ func (c *conn) dispatch(q *call, frame []byte) error {
 	return c.start(q, func() { q.answer = q.api.serve(q) })
 }
 
-// start answers a request in a goroutine of its own, so that the reader notices a client that leaves.
+// start passes a request to the writer, so that the reader notices a client that leaves. The writer is free, because all
+// requests before this one are answered. A new goroutine would have to grow its stack each time.
 func (c *conn) start(q *call, serve func()) error {
 	if err := c.await(q); err != nil {
 		return err
 	}
 	c.s.metrics.requests[q.key].Add(1)
-	c.handlers.Go(func() {
+	c.serial <- func() {
 		serve()
 		c.answered(q)
-		c.writeHere()
-	})
+	}
 	return nil
 }
 

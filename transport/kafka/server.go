@@ -135,8 +135,8 @@ func setDefault[T ~int | ~int32 | ~int64](v *T, to T) {
 
 // Server speaks Kafka's protocol on connections that are handed to it.
 //
-// Goroutines: per connection a reader (the caller of the handler), a writer, and one for the
-// request being worked on, if it is not a produce.
+// Goroutines: per connection a reader (the caller of the handler), and a writer, which also serves
+// the requests that are not produces.
 type Server struct {
 	cfg      Config
 	clients  *transport.Clients[*conn]

@@ -10,7 +10,8 @@ import (
 	"edged/transport"
 )
 
-// writeLoop writes answers in the order of their requests until the connection is aborted.
+// writeLoop writes answers in the order of their requests, and serves the requests that are not produces, until the
+// connection is aborted.
 func (c *conn) writeLoop() {
 	defer close(c.written)
 	defer func() {
@@ -22,17 +23,28 @@ func (c *conn) writeLoop() {
 	for {
 		select {
 		case <-c.wake:
+		case serve := <-c.serial:
+			c.flush() // earlier answers must not wait for a fetch
+			serve()
 		case <-c.ctx.Done():
 			return
 		}
-		c.out.taken <- struct{}{}
-		err := c.writeDone()
-		<-c.out.taken
-		if err != nil {
-			c.Abort()
-			return
-		}
+		c.flush()
 	}
+}
+
+// flush waits for its turn and writes the answers that may leave.
+func (c *conn) flush() {
+	c.out.taken <- struct{}{}
+	c.endTurn(c.writeDone())
+}
+
+// endTurn lets others write. An error ends the connection.
+func (c *conn) endTurn(err error) {
+	if err != nil {
+		c.Abort()
+	}
+	<-c.out.taken
 }
 
 // writeDone writes the answers that may leave. The caller has filled out.taken.
@@ -61,14 +73,9 @@ func (c *conn) writeDone() error {
 func (c *conn) writeHere() {
 	select {
 	case c.out.taken <- struct{}{}:
+		c.endTurn(c.writeDone())
 	default:
 		poke(c.wake)
-		return
-	}
-	err := c.writeDone()
-	<-c.out.taken
-	if err != nil {
-		c.Abort()
 	}
 }
 
@@ -101,7 +108,7 @@ func (c *conn) write(calls []*call, out *output) error {
 			continue
 		}
 		c.writing.Start()
-		err := transport.WritePieces(c.out.nc, out.take(), chunk, c.s.cfg.WriteTimeout, func(n int64) {
+		err := transport.WritePieces(c.nc, out.take(), chunk, c.s.cfg.WriteTimeout, func(n int64) {
 			c.s.metrics.bytesOut.Add(n)
 			c.writing.Start()
 		})
@@ -113,7 +120,7 @@ func (c *conn) write(calls []*call, out *output) error {
 	return nil
 }
 
-// output gathers encoded answers. Batches are not copied into it.
+// output gathers encoded answers. Large batches are not copied into it.
 type output struct {
 	buf      []byte
 	batches  []placed
@@ -128,8 +135,15 @@ type placed struct {
 
 func (o *output) size() int { return len(o.buf) + o.batching }
 
-// place puts batches in without a copy: they must not change until they are written.
+// smallOutput is up to how many bytes an output copies batches: one piece is cheaper to write than three.
+const smallOutput = 512
+
+// place puts batches in, mostly without a copy: they must not change until they are written.
 func (o *output) place(data []byte) {
+	if o.size()+len(data) <= smallOutput {
+		o.buf = append(o.buf, data...)
+		return
+	}
 	o.batches = append(o.batches, placed{len(o.buf), data})
 	o.batching += len(data)
 }

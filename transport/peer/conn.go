@@ -23,7 +23,6 @@ const (
 type conn struct {
 	t      *Transport
 	nc     net.Conn
-	out    net.Conn // nc, without what the listener put around it: net.Buffers needs a bare TCP connection for one write
 	in     patientReader
 	r      *bufio.Reader
 	remote Identity // set by the handshake
@@ -35,10 +34,7 @@ type conn struct {
 
 // open takes nc over. It fails when the transport is closing, and closes nc then.
 func (t *Transport) open(nc net.Conn) (*conn, error) {
-	c := &conn{t: t, nc: nc, out: nc, in: patientReader{nc: nc}, ended: make(chan struct{})}
-	if w, ok := nc.(*transport.Conn); ok {
-		c.out = w.Conn
-	}
+	c := &conn{t: t, nc: nc, in: patientReader{nc: nc}, ended: make(chan struct{})}
 	c.r = bufio.NewReaderSize(&c.in, readBuffer)
 	t.mu.Lock()
 	closing := t.mu.closing
@@ -161,7 +157,7 @@ func (c *conn) write(frames ...frame) error {
 		if err := c.nc.SetWriteDeadline(time.Now().Add(c.t.limits.Write)); err != nil {
 			return err
 		}
-		if _, err := transport.Gather(c.out, &chunk); err != nil {
+		if _, err := transport.Gather(c.nc, &chunk); err != nil {
 			return err
 		}
 	}

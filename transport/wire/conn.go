@@ -32,9 +32,8 @@ const readBuffer = 16 << 10
 // answers of one fsync leave in one packet.
 type conn struct {
 	s       *Server
-	nc      net.Conn      // for reading, and to close
-	out     net.Conn      // for writing: without the wrapper that hides writev
-	writer  chan struct{} // capacity 1: filled while somebody writes to out
+	nc      net.Conn
+	writer  chan struct{} // capacity 1: filled while somebody writes to nc
 	ctx     context.Context
 	cancel  context.CancelFunc
 	greeted bool // reader only
@@ -88,10 +87,7 @@ type protocolError struct {
 func (e *protocolError) Error() string { return e.err.Error() }
 
 func newConn(s *Server, nc net.Conn) *conn {
-	c := &conn{s: s, nc: nc, out: nc, written: make(chan struct{}), wake: make(chan struct{}, 1), writer: make(chan struct{}, 1), calls: make(chan struct{}, maxCalls), writing: transport.NewStopwatch()}
-	if t, ok := nc.(*transport.Conn); ok {
-		c.out = t.Conn
-	}
+	c := &conn{s: s, nc: nc, written: make(chan struct{}), wake: make(chan struct{}, 1), writer: make(chan struct{}, 1), calls: make(chan struct{}, maxCalls), writing: transport.NewStopwatch()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.requestMem, c.fetchMem = s.clients.Requests.Share(s.cfg.ConnBytes), s.clients.Answers.Share(s.cfg.ConnBytes)
 	c.mu.lanes = map[record.TopicPartition][]*produced{}
@@ -115,9 +111,9 @@ func (c *conn) Stranger() bool {
 // refuse tells the client why it is not served.
 func (c *conn) refuse(err error) {
 	defer c.Abort()
-	_ = c.out.SetDeadline(time.Now().Add(lingerTime))
+	_ = c.nc.SetDeadline(time.Now().Add(lingerTime))
 	if f, encodeErr := encodeResponse(0, err, nil); encodeErr == nil {
-		_, _ = f.Pieces.WriteTo(c.out) // the client that does not hear it sees the close
+		_, _ = transport.Gather(c.nc, &f.Pieces) // the client that does not hear it sees the close
 		c.linger()
 	}
 }
@@ -152,7 +148,7 @@ func (c *conn) endWriter() {
 // linger gives the client time to read the error frame: a close with unread input makes
 // the kernel throw away what was written.
 func (c *conn) linger() {
-	if half, ok := c.out.(interface{ CloseWrite() error }); ok {
+	if half, ok := transport.Unwrap(c.nc).(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite()
 	}
 	_ = c.nc.SetReadDeadline(time.Now().Add(lingerTime))

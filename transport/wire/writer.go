@@ -102,7 +102,7 @@ func (c *conn) write(answers []answer) error {
 			continue
 		}
 		c.writing.Start()
-		err := transport.WritePieces(c.out, pieces, writeChunk, c.s.cfg.WriteTimeout, func(n int64) {
+		err := transport.WritePieces(c.nc, pieces, writeChunk, c.s.cfg.WriteTimeout, func(n int64) {
 			c.s.metrics.bytesOut.Add(n)
 			c.writing.Start()
 		})

@@ -1,0 +1,93 @@
+package transport
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"syscall"
+	"time"
+)
+
+// Conn is an accepted connection whose first four bytes have been looked at and will be
+// read again. Conn.Conn is the connection itself.
+type Conn struct {
+	net.Conn
+	socket *socket // nil unless Conn is a bare TCP connection
+	busy   bool    // the last read filled its buffer; touched by the reader only
+	first  [4]byte
+	unread []byte // what is left of first for Read; touched by the reader only
+
+	bounded bool // Secure has it, and may read left more bytes
+	left    int
+}
+
+func (c *Conn) peek(timeout time.Duration) error {
+	if err := c.SetReadDeadline(time.Now().Add(timeout)); err != nil {
+		return err
+	}
+	if _, err := io.ReadFull(c.Conn, c.first[:]); err != nil {
+		return err
+	}
+	c.unread = c.first[:]
+	return c.SetReadDeadline(time.Time{})
+}
+
+// Read returns the bytes that were looked at first.
+func (c *Conn) Read(b []byte) (int, error) {
+	if len(c.unread) > 0 {
+		n := copy(b, c.unread)
+		c.unread = c.unread[n:]
+		return n, nil
+	}
+	if !c.bounded {
+		return c.read(b)
+	}
+	if c.left == 0 {
+		return 0, errHandshake
+	}
+	n, err := c.Conn.Read(b[:min(len(b), c.left)])
+	c.left -= n
+	return n, err
+}
+
+// read leaves a client that never pauses to the net package: the runtime's monitor has to be awake to give others a turn.
+func (c *Conn) read(b []byte) (n int, err error) {
+	if c.socket == nil || c.busy {
+		n, err = c.Conn.Read(b)
+	} else {
+		n, err = c.socket.read(b, true)
+	}
+	c.busy = n == len(b)
+	return n, err
+}
+
+func (c *Conn) Write(b []byte) (int, error) {
+	if c.socket == nil {
+		return c.Conn.Write(b)
+	}
+	return c.socket.write(b, true)
+}
+
+// Unwrap returns nc without the Conn that a Server has put around it.
+func Unwrap(nc net.Conn) net.Conn {
+	if c, ok := nc.(*Conn); ok {
+		return c.Conn
+	}
+	return nc
+}
+
+// Encrypted is a connection under TLS: a *tls.Conn, or what is built on one.
+type Encrypted interface{ NetConn() net.Conn }
+
+// SyscallConn returns the socket, for options that the net package does not know.
+func (c *Conn) SyscallConn() (syscall.RawConn, error) {
+	nc := c.Conn
+	if t, ok := nc.(Encrypted); ok {
+		nc = t.NetConn()
+	}
+	sc, ok := nc.(syscall.Conn)
+	if !ok {
+		return nil, fmt.Errorf("a %T has no socket", c.Conn)
+	}
+	return sc.SyscallConn()
+}
