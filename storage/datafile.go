@@ -157,6 +157,9 @@ func (d *dataFiles) append(sl slot, e *Entry) (place, error) {
 		return place{}, err
 	}
 	b := d.pack(e)
+	if f.Fd() == vfs.InvalidFd { // the files of the engine's other file systems may change what they are given
+		b = slices.Clone(b)
+	}
 	p := place{at: f.end, length: uint32(len(b)), size: uint32(len(e.Data)), sum: crc32.Checksum(b, castagnoli)}
 	_, err = f.Write(b)
 	d.mu.Lock()
@@ -169,7 +172,7 @@ func (d *dataFiles) append(sl slot, e *Entry) (place, error) {
 	return p, err
 }
 
-// pack copies the data of an entry, because a file may change what it is given. It compresses data if that saves an eighth;
+// pack returns the data of an entry as it is stored, valid until the next call. It compresses data if that saves an eighth;
 // what its producer has compressed stays as it is. Data that does not shrink seldom comes alone: then it tries one entry in
 // maxDense+1 only.
 func (d *dataFiles) pack(e *Entry) []byte {
@@ -188,11 +191,11 @@ func (d *dataFiles) pack(e *Entry) []byte {
 		}
 		d.skip = d.dense
 	}
-	if !shrunk {
-		b = append(b[:0], e.Data...)
-	}
 	if cap(b) <= maxScratch {
 		d.scratch = b
+	}
+	if !shrunk {
+		return e.Data
 	}
 	return b
 }
