@@ -45,7 +45,10 @@ func (c *Cluster) Records(ctx context.Context, tp record.TopicPartition, from re
 		if err != nil {
 			return p, err
 		}
-		p.Messages, p.Next = append(p.Messages, messages...), batch.NextOffset()
+		if len(p.Messages) > 0 {
+			messages = append(p.Messages, messages...)
+		}
+		p.Messages, p.Next = messages, batch.NextOffset()
 	}
 	return p, nil
 }
