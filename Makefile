@@ -33,10 +33,20 @@ DATE    ?= $(shell TZ=UTC git show -s --date=format-local:%Y-%m-%dT%H:%M:%SZ --f
 
 # Health and metrics are plain HTTP/1.1, so HTTP/2 stays out, and nobody prints a manual from the command.
 TAGS := nethttpomithttp2,urfave_cli_no_docs
+# The race detector needs cgo, and with cgo Pebble would compile a zstd in C that no release has.
+TAGS := $(TAGS),pebblegozstd
 # Everything is built alike, so that builds, checks and tests share what is compiled. -buildvcs: Go would ask git, and
 # fail where git refuses a checkout of another user; the stamp above copes with that.
 export GOFLAGS := -buildvcs=false -trimpath -tags=$(TAGS) $(GOFLAGS)
 export CGO_ENABLED := 0
+
+# The race detector does not watch these libraries, whose loops over single bytes would take a third of the storage tests'
+# time. It still sees their locks, and their atomics because these stay calls.
+pebble    := github.com/cockroachdb/pebble/v2
+unwatched := $(pebble)/internal/cache $(pebble)/vfs github.com/klauspost/compress/... github.com/golang/snappy github.com/pierrec/lz4/...
+# make vet does the vetting, once.
+TEST      := go test -vet=off
+TEST_RACE := $(if $(RACE),CGO_ENABLED=1 $(TEST) $(RACE) $(foreach p,$(unwatched),'-gcflags=$p=-race=false -d=ssa/intrinsics/off'),$(TEST))
 
 LDFLAGS  := -s -w -buildid= -X main.version=$(VERSION) -X main.commit=$(COMMIT) -X main.date=$(DATE)
 BUILD    := go build -ldflags '$(LDFLAGS)'
@@ -101,12 +111,13 @@ clean: ## remove what was built; the data of make run stays
 .PHONY: test
 test: go-ready ## run the quick tests, with the race detector (PKGS=./record for one package)
 	@$(if $(RACE),,echo "there is no C compiler, so this is WITHOUT the race detector")
-	$(if $(RACE),CGO_ENABLED=1 )go test $(RACE) -short -timeout $(TIMEOUT) $(PKGS)
+	@echo go test $(RACE) -short $(PKGS)
+	@$(TEST_RACE) -short -timeout $(TIMEOUT) $(PKGS)
 
 .PHONY: test-full
 test-full: go-ready ## run whole the tests that make test shortens or leaves out
-	@read -r tests packages <<<"$$(go run ./internal/longer)"; set -x; \
-	$(if $(RACE),CGO_ENABLED=1 )go test $(RACE) -timeout $(TIMEOUT) -run "$$tests" $$packages
+	@read -r tests packages <<<"$$(go run ./internal/longer)"; echo go test $(RACE) $$packages; \
+	$(TEST_RACE) -timeout $(TIMEOUT) -run "$$tests" $$packages
 
 # ARMv7 compiles what ARMv6 does.
 .PHONY: check
@@ -124,6 +135,7 @@ check-tidy:
 .PHONY: vet
 vet:
 	go vet $(PKGS)
+	go vet -tags $(TAGS),edged_faults ./partition ./internal/sim
 	GOOS=linux $(platform_armv6) go vet $(PKGS)
 
 .PHONY: staticcheck
@@ -132,7 +144,7 @@ staticcheck:
 
 .PHONY: arrows
 arrows: ## check which package imports which
-	go test ./internal/deptest
+	$(TEST) ./internal/deptest
 
 .PHONY: format
 format: ## format all Go files
@@ -290,12 +302,12 @@ acceptance: ## run every check of edged as a service, and print a table (an hour
 .PHONY: sim
 sim: ## run the simulated cluster with many seeds (SEEDS=100, or for a time: SIM_FOR=3m)
 	mkdir -p bin
-	go test -c -o bin/sim.test ./internal/sim
+	$(TEST) -c -o bin/sim.test ./internal/sim
 	cd internal/sim && EDGED_SIM_SEEDS=$(SEEDS) EDGED_SIM_FOR=$(SIM_FOR) EDGED_SIM_WORKERS=$$(nproc) ../../bin/sim.test -test.run '^TestSim$$' -test.timeout 0
 
 .PHONY: faults
 faults: ## check that the tests find each planted fault (FAULT_PKGS=./partition for half of them)
-	go test -count=1 -timeout 60m -tags $(TAGS),edged_faults -run Faults $(FAULT_PKGS)
+	$(TEST) -count=1 -timeout 60m -tags $(TAGS),edged_faults -run Faults $(FAULT_PKGS)
 
 .PHONY: fuzz
 fuzz: ## run every fuzz target for a while (FUZZTIME=30s); finds go to testdata/fuzz
@@ -317,21 +329,21 @@ power-cut: ## cut the power of one node and of three under load (CUTS=200; root)
 
 .PHONY: power-cut-short
 power-cut-short: ## cut it five times each (root)
-	go test -c -o bin/power.test ./test
+	$(TEST) -c -o bin/power.test ./test
 	cd test && EDGED_POWER_CUTS=5 timeout --kill-after=10 300 ../bin/power.test -test.v -test.timeout 280s -test.run '^TestPowerCut_' || \
 		{ cd .. && EDGED_POWER_CUTS=1 timeout 60 go test -count=1 -run '^TestSweep' ./internal/card; exit 1; } # nothing stays mounted
 
 .PHONY: test-32
 test-32: ## run the tests as 32-bit programs on a PC
-	GOARCH=386 go test -timeout $(TIMEOUT) $(PKGS)
+	GOARCH=386 $(TEST) -timeout $(TIMEOUT) $(PKGS)
 
 .PHONY: test-arm
 test-arm: round-trip-armv6 round-trip-armv7 round-trip-arm64 round-trip-arm64-16k ## run core tests and clusters on emulated ARM boards (needs qemu-user-static)
-	GOARCH=arm GOARM=6 go test -short -timeout 60m -p 1 -exec '$(qemu_armv6)' $(ARM_PKGS)
+	GOARCH=arm GOARM=6 $(TEST) -short -timeout 60m -p 1 -exec '$(qemu_armv6)' $(ARM_PKGS)
 
 .PHONY: test-arm-short
 test-arm-short: round-trip-armv6 ## run a small part of that, on an ARMv6: two minutes
-	GOARCH=arm GOARM=6 go test -short -timeout $(TIMEOUT) -exec '$(qemu_armv6)' $(ARM_SHORT)
+	GOARCH=arm GOARM=6 $(TEST) -short -timeout $(TIMEOUT) -exec '$(qemu_armv6)' $(ARM_SHORT)
 
 # round-trip-% of each emulated machine; the binaries are those of its name, or of build_%.
 round_trips := $(patsubst %,round-trip-%,armv6 armv7 arm64 arm64-16k)
@@ -344,17 +356,17 @@ $(round_trips): round-trip-%: build-linux-$$(or $$(build_$$*),$$*)
 	done
 	bin/emulated-$*/edged version
 	bin/emulated-$*/edgectl --version
-	EDGED_TEST_EMULATED=1 EDGED_TEST_BIN="$(CURDIR)/bin/emulated-$*" go test -count=1 -timeout $(TIMEOUT) -run '^TestRoundTrip_' ./test
+	EDGED_TEST_EMULATED=1 EDGED_TEST_BIN="$(CURDIR)/bin/emulated-$*" $(TEST) -count=1 -timeout $(TIMEOUT) -run '^TestRoundTrip_' ./test
 
 ##@ Compare with Kafka
 
 .PHONY: interop
 interop: ## try Kafka's and MQTT clients against real nodes (JUDGES="kcat kgo" for some, SHORT=1 for less)
-	cd test/interop && go vet ./... && JUDGES="$(JUDGES)" SHORT="$(SHORT)" go test -count=1 -parallel 3 -timeout 30m -v .
+	cd test/interop && go vet ./... && JUDGES="$(JUDGES)" SHORT="$(SHORT)" $(TEST) -count=1 -parallel 3 -timeout 30m -v .
 
 .PHONY: interop-clients
 interop-clients: ## install what make interop needs, and no more
-	cd test/interop && go vet ./... && INSTALL=1 JUDGES="$(JUDGES)" go test -count=1 -timeout 30m -run 'TestInstall$$' .
+	cd test/interop && go vet ./... && INSTALL=1 JUDGES="$(JUDGES)" $(TEST) -count=1 -timeout 30m -run 'TestInstall$$' .
 
 SUITES ?= kgo kafka-go sarama librdkafka
 .PHONY: test-page

@@ -75,7 +75,7 @@ func program(t testing.TB, name string) string {
 		if b.dir, b.err = os.MkdirTemp("", "edged-test-bin"); b.err != nil {
 			return
 		}
-		args := []string{"build", "-trimpath", "-buildvcs=false", "-o", b.dir + "/"}
+		args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", b.dir + "/"}
 		env := append(os.Environ(), "CGO_ENABLED=0")
 		if raced {
 			args, env = append(args, "-race"), os.Environ()

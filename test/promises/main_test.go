@@ -25,6 +25,10 @@ var writing = os.Getenv("PROMISES_WRITE") != ""
 const root = "../.."
 
 func TestMain(m *testing.M) {
+	// The race detector turns cgo on. Programs that these tests build are built as releases are, and share their cache.
+	if err := os.Setenv("CGO_ENABLED", "0"); err != nil {
+		panic(err)
+	}
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
 		for _, dir := range []string{today.dir, then.dir, guarded.dir} {
 			if dir != "" {
@@ -63,7 +67,7 @@ func build(tree, into, version string) error {
 	}
 	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", "nethttpomithttp2,urfave_cli_no_docs",
 		"-ldflags", "-s -w -X main.version="+version, "-o", into+"/", "./cmd/edged", "./cmd/edgectl")
-	cmd.Dir, cmd.Env = tree, append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Dir = tree
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return errors.Join(fmt.Errorf("go build in %s: %w", tree, err), errors.New(string(out)))
 	}

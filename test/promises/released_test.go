@@ -67,7 +67,7 @@ func writeInReleasedTree(t *testing.T, tests, what string) string {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.Command("go", "test", "-count=1", "-run", tests, ".")
+	cmd := exec.Command("go", "test", "-vet=off", "-count=1", "-run", tests, ".")
 	cmd.Dir, cmd.Env = there, append(os.Environ(), "PROMISES_WRITE=1")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("in a tree of %s: %v\n%s", released, err, out)
