@@ -29,7 +29,7 @@ type Config struct {
 	Append func(wire.ProduceRequest, func(wire.ProduceResponse))
 	// Fetch reads from such a partition; see wire.Broker.Fetch.
 	Fetch func(context.Context, wire.FetchRequest) wire.FetchResponse
-	// Leader returns who leads a partition, his address and the epoch. While there is nobody it waits, but no longer than an
+	// Leader returns the leader of a partition, its address and the epoch. While there is nobody it waits, but no longer than an
 	// election takes.
 	Leader func(context.Context, record.TopicPartition) (record.NodeID, string, record.Epoch)
 	// Dial connects with another node.

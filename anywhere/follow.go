@@ -63,7 +63,7 @@ func (c *Cluster) Follow(ctx context.Context, tp record.TopicPartition, at int64
 
 // Tail reads a partition from wire.AtStart or wire.AtEnd on, until ctx ends or the partition is gone. It calls each first
 // with an empty piece that says where it begins, and then with all that is there and comes. If the log no longer has the
-// next offset, it begins again in the same way: the topic was created anew, or retention was quicker.
+// next offset, it begins again in the same way: the topic was created again, or retention was quicker.
 func (c *Cluster) Tail(ctx context.Context, tp record.TopicPartition, at int64, each func(Piece)) error {
 	next := record.Offset(-1)
 	for ctx.Err() == nil {

@@ -11,7 +11,7 @@ import (
 	"edged/transport/wire"
 )
 
-// defaultAdminTimeout is what a node is told when the caller's ctx has no deadline.
+// defaultAdminTimeout is the timeout sent to a node when the caller's ctx has no deadline.
 const defaultAdminTimeout = 30 * time.Second
 
 // Admin is what operators ask of a cluster. Each method asks nodes in turn until one
@@ -19,7 +19,7 @@ const defaultAdminTimeout = 30 * time.Second
 // ends. TimeoutMs of a request is filled in from ctx's deadline if it is 0.
 type Admin struct{ c *Client }
 
-// Admin gives the operator's view of the client.
+// Admin returns the operator's view of the client.
 func (c *Client) Admin() Admin { return Admin{c} }
 
 // Metadata describes the cluster and the topics named; nil is all of them.
@@ -86,7 +86,7 @@ func (a Admin) Upstream(ctx context.Context, node record.NodeID) ([]wire.Reach, 
 	return slices.DeleteFunc(resp.Reaches, func(r wire.Reach) bool { return r.Protocol != "upstream" }), err
 }
 
-// Events gives what a node noted after req.After, oldest first.
+// Events returns what a node noted after req.After, oldest first.
 func (a Admin) Events(ctx context.Context, req wire.EventsRequest) ([]wire.NodeEvent, error) {
 	var resp wire.EventsResponse
 	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
@@ -154,7 +154,7 @@ func (a Admin) TransferLeader(ctx context.Context, req wire.TransferLeaderReques
 	return resp, err
 }
 
-// change sends a request that changes something. unsure tells that an earlier attempt may
+// change sends a request that changes something. unsure reports whether an earlier attempt may
 // have taken effect without our hearing of it.
 func (a Admin) change(ctx context.Context, api wire.API, req, resp wire.Message) (unsure bool, err error) {
 	r := &changeRoute{anyNode: anyNode{c: a.c}}
@@ -188,7 +188,7 @@ func (r *changeRoute) failed(ctx context.Context, addr string, err error) verdic
 	return v
 }
 
-// timeoutMs is how long a node may take at most, in ms, for the caller to still hear of it.
+// timeoutMs is how long a node may take at most, in ms, for the caller to still learn of it.
 func timeoutMs(ctx context.Context, asked int32) int32 {
 	if asked > 0 {
 		return asked

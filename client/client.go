@@ -178,7 +178,7 @@ func (c *Client) peer(addr string) *peer {
 	return p
 }
 
-// connect gives a connection to the node at addr.
+// connect returns a connection to the node at addr.
 func (c *Client) connect(ctx context.Context, addr string) (*conn, error) {
 	return c.peer(addr).connect(ctx)
 }
@@ -187,7 +187,7 @@ func (c *Client) connect(ctx context.Context, addr string) (*conn, error) {
 // a new one at an old address, say, whose topics are others.
 var ErrOtherCluster = errors.New("the node is of another cluster")
 
-// belongs tells whether a node of that cluster may be listened to.
+// belongs reports whether a node of that cluster may be listened to.
 func (c *Client) belongs(cluster string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -249,7 +249,7 @@ func (c *Client) pickFrom(addrs []string, avoid ...string) string {
 	return c.pickLocked(addrs, avoid)
 }
 
-// hopeless tells that err, and what is known of every address, leaves nobody to ask again.
+// hopeless reports whether err, and what is known of every address, leaves nobody to ask again.
 func (c *Client) hopeless(err error) bool {
 	if !c.cfg.StopAtWrongNodes || !wrongAddress(err) {
 		return false
@@ -316,7 +316,7 @@ func (c *Client) offsets(ctx context.Context, req wire.OffsetsRequest, epoch rec
 		}
 		c.distrust(tp, route.tried)
 		c.stats.retries.Add(1)
-		_, _ = c.fetchTopic(ctx, tp.Topic, "") // it may be another one, whose epochs begin anew
+		_, _ = c.fetchTopic(ctx, tp.Topic, "") // it may be another one, whose epochs begin again
 		if !c.sleep(ctx, maxBackoff) {
 			return resp, outOfTime(ctx, wire.APIOffsets, record.ErrNoLeader, nil)
 		}

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-// A node that was made anew at an old address and is of another cluster now knows nothing of our
+// A node that was made again at an old address and is of another cluster now knows nothing of our
 // topics: it is not believed, and the nodes of our cluster are asked instead.
 func TestNodesOfAnotherClusterAreNotListenedTo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -22,7 +22,7 @@ const (
 	readBuffer = 32 << 10
 )
 
-// ConnError tells that a connection could not be made or was lost. Whether the node did
+// ConnError means that a connection could not be made or was lost. Whether the node did
 // what it was asked for is not known then.
 type ConnError struct {
 	Addr string
@@ -55,7 +55,7 @@ var ErrEncrypted = errors.New("the node takes encrypted connections only")
 // ErrCertificate is why a connection was given up on at whose ends one does not take what the other shows.
 var ErrCertificate = errors.New("the certificate is not taken")
 
-// wrongAddress tells of an error that no repetition will help with, as far as can be known.
+// wrongAddress reports an error that no repetition will help with, as far as can be known.
 func wrongAddress(err error) bool {
 	var lookup *net.DNSError
 	return errors.Is(err, ErrNotNative) || errors.Is(err, ErrEncrypted) || errors.Is(err, ErrCertificate) || errors.As(err, &lookup) && lookup.IsNotFound && !lookup.IsTemporary
@@ -94,7 +94,7 @@ type conn struct {
 	}
 }
 
-// outgoing is a frame to be written. A sign of life that leaves is none that came.
+// outgoing is a frame to be written. Sending a ping does not show that the node is alive.
 type outgoing struct {
 	frame wire.Frame
 	ping  bool

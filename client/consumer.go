@@ -132,7 +132,7 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 }
 
 // Poll waits for messages: one batch of one partition, in the order of its offsets. An
-// error with ErrSkipped tells that reading goes on at another offset; any other error of a
+// error with ErrSkipped reports that reading goes on at another offset; any other error of a
 // partition ends it, the rest goes on. When ctx ends the error is ctx's, and says what is
 // being retried, if something is.
 func (co *Consumer) Poll(ctx context.Context) ([]Message, error) {

@@ -13,7 +13,7 @@ import (
 )
 
 // drain polls until n messages have come, and checks that each partition's follow each
-// other. It gives the values.
+// other. It returns the values.
 func drain(t *testing.T, co *Consumer, n int, next map[int32]record.Offset) []string {
 	t.Helper()
 	var out []string

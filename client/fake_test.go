@@ -619,7 +619,7 @@ func (h *history) expect(value string) func(Ack) {
 }
 
 // check: what was acked stands in the log once, at its offset and in the order of Produce;
-// what failed for sure does not stand there; nothing stands there twice. It gives the
+// what failed for sure does not stand there; nothing stands there twice. It returns the
 // number of acked and of failed records.
 func (h *history) check(t *testing.T, p *fakePartition) (acked, failed int) {
 	t.Helper()

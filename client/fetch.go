@@ -32,7 +32,7 @@ func (c *Client) Fetch(ctx context.Context, tp record.TopicPartition, from recor
 		if !c.sleep(ctx, pauses.pause()) {
 			return resp, outOfTime(ctx, wire.APIFetch, record.ErrNoLeader, nil)
 		}
-		if _, err = c.fetchTopic(ctx, tp.Topic, ""); isUnknown(err) { // another one under this name begins its epochs anew
+		if _, err = c.fetchTopic(ctx, tp.Topic, ""); isUnknown(err) { // another one under this name begins its epochs again
 			return resp, err
 		}
 	}

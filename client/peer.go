@@ -44,7 +44,7 @@ type dial struct {
 	at   time.Time // when it ended
 }
 
-// connect gives the connection, made if there is none. The dial goes on when ctx ends:
+// connect returns the connection, made if there is none. The dial goes on when ctx ends:
 // others may wait for it.
 func (p *peer) connect(ctx context.Context) (*conn, error) {
 	p.mu.Lock()
@@ -119,7 +119,7 @@ func (p *peer) dial(d *dial) {
 	cn.running.Wait()
 }
 
-// lost is told by a connection that it has ended.
+// lost is called by a connection that has ended.
 func (p *peer) lost(cn *conn) {
 	p.mu.Lock()
 	if p.mu.conn == cn {
@@ -136,7 +136,7 @@ func (p *peer) wasSilent() {
 	p.mu.Unlock()
 }
 
-// answered is told of every answer but the signs of life.
+// answered is called for every answer but those to pings.
 func (p *peer) answered() {
 	p.mu.Lock()
 	p.mu.silence = max(p.c.cfg.Silence, p.mu.silence-p.mu.silence/8)
@@ -149,7 +149,7 @@ func (p *peer) silenceLimit() time.Duration {
 	return p.mu.silence
 }
 
-// failedWithin tells whether the node was of no use lately.
+// failedWithin reports whether the node was of no use lately.
 func (p *peer) failedWithin(d time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -162,7 +162,7 @@ func (p *peer) isWrong() bool {
 	return p.mu.wrong
 }
 
-// idle tells that nobody would miss the peer.
+// idle reports whether nobody would miss the peer.
 func (p *peer) idle() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -71,14 +71,14 @@ func (p *peer) wrongPort(what string) error {
 	return &ConnError{p.addr, fmt.Errorf("%w: %s", ErrNotNative, what)}
 }
 
-// refused tells that TLS is spoken, and that we do not know the node's authority or it wants another certificate.
+// refused reports whether TLS is spoken, and that we do not know the node's authority or it wants another certificate.
 func refused(err error) bool {
 	var unknown x509.UnknownAuthorityError
 	var alert *net.OpError
 	return errors.As(err, &unknown) || errors.As(err, &alert) && alert.Op == "remote error"
 }
 
-// speaksTLS tells whether a handshake of TLS is answered, whoever it is.
+// speaksTLS reports whether a handshake of TLS is answered, whoever it is.
 func (p *peer) speaksTLS() bool {
 	ctx, cancel := context.WithTimeout(p.c.ctx, portLook)
 	defer cancel()

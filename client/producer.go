@@ -97,7 +97,7 @@ type Record struct {
 	Timestamp int64 // ms since 1970; 0: now
 }
 
-// Ack tells what became of a record.
+// Ack says what became of a record.
 type Ack struct {
 	Topic      string
 	Partition  int32
@@ -245,7 +245,7 @@ func (p *Producer) Close() error {
 	return nil
 }
 
-// failed is told of each record that failed, after its callback.
+// failed is called for each record that failed, after its callback.
 func (p *Producer) failed() {
 	if !p.cfg.StopAtError || !p.stopped.CompareAndSwap(false, true) {
 		return
@@ -284,7 +284,7 @@ func (p *Producer) reserve(ctx context.Context, size int64) error {
 	return fmt.Errorf("%w: %d bytes wait to be sent already: %w", record.ErrBusy, p.cfg.BufferBytes, err)
 }
 
-// sender gives the partition's sender, started if there is none.
+// sender returns the partition's sender, started if there is none.
 func (p *Producer) sender(tp record.TopicPartition) (*sender, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

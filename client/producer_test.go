@@ -331,7 +331,7 @@ func TestProduce_topicDeletedMeanwhile(t *testing.T) {
 		if _, err := p.ProduceSync(ctxFor(t, time.Minute), Record{Topic: "t"}); !errors.Is(err, record.ErrUnknownTopic) {
 			t.Errorf("%v", err)
 		}
-		// Another topic under the old name: its epochs begin anew.
+		// Another topic under the old name: its epochs begin again.
 		c.addTopic("t", 1)
 		if a := mustProduce(t, p, "t", "two"); a.Offset != 0 {
 			t.Errorf("%+v", a)

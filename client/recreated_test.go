@@ -41,7 +41,7 @@ func TestProduce_recordOfADeletedTopicStaysOutOfItsSuccessor(t *testing.T) {
 	})
 }
 
-// The epochs of a topic that is made under an old name begin anew: where it begins and ends is believed at once.
+// The epochs of a topic that is made under an old name begin again: where it begins and ends is believed at once.
 func TestOffsets_ofATopicMadeAnewAreBelievedAtOnce(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *fakeCluster) {
 		c.addTopic("t", 1)

@@ -27,7 +27,7 @@ type backoff struct {
 	pauses, jumps int
 }
 
-// pause gives the next pause.
+// pause returns the next pause.
 func (b *backoff) pause() time.Duration {
 	d := min(minBackoff<<min(b.pauses, 10), maxBackoff)
 	b.pauses++
@@ -35,7 +35,7 @@ func (b *backoff) pause() time.Duration {
 	return d - rand.N(d/2)
 }
 
-// jump tells whether a redirect may be followed at once.
+// jump reports whether a redirect may be followed at once.
 func (b *backoff) jump() bool {
 	b.jumps++
 	return b.jumps <= maxJumps
@@ -111,7 +111,7 @@ func outOfTime(ctx context.Context, api wire.API, err, before error) error {
 	return &lateError{api, ctx.Err(), cause(clearer(before, err))}
 }
 
-// lateError tells that the time was up, and what stood in the way until then.
+// lateError means that the time was up, and what stood in the way until then.
 type lateError struct {
 	api  wire.API
 	late error // of the context
@@ -179,7 +179,7 @@ func (c *Client) attempt(ctx context.Context, addr string, limit time.Duration, 
 type near interface {
 	Append(req wire.ProduceRequest, done func(wire.ProduceResponse))
 	Fetch(ctx context.Context, req wire.FetchRequest) wire.FetchResponse
-	// Leader returns who leads a partition, his address and the epoch. While there is nobody it waits, but no longer than an
+	// Leader returns the leader of a partition, its address and the epoch. While there is nobody it waits, but no longer than an
 	// election takes.
 	Leader(ctx context.Context, tp record.TopicPartition) (record.NodeID, string, record.Epoch)
 }
@@ -225,7 +225,7 @@ func (r *anyNode) failed(_ context.Context, addr string, err error) verdict {
 	return judge(err)
 }
 
-// judge tells whether an error can pass. A deadline is one that a single step was given:
+// judge reports whether an error can pass. A deadline is one that a single step was given:
 // the caller's own has been looked at before.
 func judge(err error) verdict {
 	var lost *ConnError

@@ -97,7 +97,7 @@ func (s *sender) sealLocked() {
 	}
 }
 
-// filling tells whether a record would join others in a batch.
+// filling reports whether a record would join others in a batch.
 func (s *sender) filling() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -246,7 +246,7 @@ func (s *sender) pushOne(ctx context.Context) bool {
 	return s.send(b)
 }
 
-// nothingToTell is false after a batch was given up: who hears of it may want nothing more to be sent.
+// nothingToTell is false after a batch was given up: its callback may want nothing more to be sent.
 func (s *sender) nothingToTell() bool { return len(s.window.done) == 0 }
 
 // connect chooses the node of this round.

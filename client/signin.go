@@ -21,7 +21,7 @@ const (
 	deniedPause = time.Second
 )
 
-// denied tells of an error that lasts until somebody changes the users or the rules.
+// denied reports an error that lasts until somebody changes the users or the rules.
 func denied(err error) bool {
 	return errors.Is(err, record.ErrNotSignedIn) || errors.Is(err, record.ErrForbidden)
 }

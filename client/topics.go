@@ -26,7 +26,7 @@ const maxAge = time.Minute
 type topic struct {
 	name       string
 	id         string // empty: not known yet
-	old        string // an id that the name had before; who still names it is behind
+	old        string // an id that the name had before; a node that still names it is behind
 	partitions []partition
 	maxBatch   int // bytes of the largest batch that it takes; 0: not known
 	fetched    time.Time
@@ -49,13 +49,13 @@ type claim struct {
 	epoch  record.Epoch
 }
 
-// believe takes a claim unless it is older than what is known. It tells whether a leader
+// believe takes a claim unless it is older than what is known. It reports whether a leader
 // is known afterwards that is worth asking.
 func (p *partition) believe(cl claim, now time.Time) bool {
 	switch {
 	case cl.epoch < p.epoch:
 	case cl.epoch == p.epoch && cl.leader == record.NoNode:
-		// Leadership within an epoch has one holder; who does not know it tells us nothing.
+		// Leadership within an epoch has one holder; an answer that names none changes nothing.
 	default:
 		if cl.epoch > p.epoch || cl.addr != p.addr {
 			p.suspect = time.Time{}
@@ -80,7 +80,7 @@ func (c *Client) PartitionCount(ctx context.Context, name string) (int32, error)
 	return int32(len(t.partitions)), nil
 }
 
-// topic gives what is known of a topic and asks for it first if that is nothing or old.
+// topic returns what is known of a topic and asks for it first if that is nothing or old.
 func (c *Client) topic(ctx context.Context, name string) (*topic, error) {
 	c.mu.Lock()
 	t, ok := c.mu.topics[name]
@@ -211,7 +211,7 @@ func (c *Client) replaced(name, id string) error {
 	return nil
 }
 
-// findTopic gives a topic that was asked for, or what is wrong with it.
+// findTopic returns a topic that was asked for, or what is wrong with it.
 func findTopic(md wire.Metadata, name string) (wire.Topic, error) {
 	err := error(record.ErrUnknownTopic)
 	for _, t := range md.Topics {
@@ -262,7 +262,7 @@ func (t *topic) learn(mt wire.Topic, addrs map[record.NodeID]string) {
 	if mt.ID == t.old && t.old != "" {
 		return
 	}
-	if t.id != mt.ID { // another topic under an old name: its epochs begin anew
+	if t.id != mt.ID { // another topic under an old name: its epochs begin again
 		t.id, t.partitions = mt.ID, nil
 	}
 	t.fetched = time.Now()
@@ -315,7 +315,7 @@ func (c *Client) believe(tp record.TopicPartition, cl claim) (trusted bool) {
 	return trusted
 }
 
-// leaderByNear asks the node in the same process who leads the partition, and returns his address. It is empty if there is
+// leaderByNear asks the node in the same process who leads the partition, and returns its address. It is empty if there is
 // no such node, or it knows nobody, or less than we do.
 func (c *Client) leaderByNear(ctx context.Context, tp record.TopicPartition) (addr string) {
 	c.mu.Lock()

@@ -35,7 +35,7 @@ func (a Admin) PutUser(ctx context.Context, req wire.PutUserRequest, password st
 	return err
 }
 
-// RemoveUser removes a user, his rules and his quota.
+// RemoveUser removes a user with its rules and quota.
 func (a Admin) RemoveUser(ctx context.Context, name string) error {
 	unsure, err := a.change(ctx, wire.APIRemoveUser, &wire.RemoveUserRequest{Name: name, TimeoutMs: timeoutMs(ctx, 0)}, &wire.Empty{})
 	if unsure && errors.Is(err, record.ErrUnknownUser) {

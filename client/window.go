@@ -180,7 +180,7 @@ func (w *window) markSent(b *batch) {
 	w.sent++
 }
 
-// answer takes what came back of a send. It tells whether the round has failed: then what
+// answer takes what came back of a send. It reports whether the round has failed: then what
 // is not acked is to be sent again, to a node that err may name.
 func (w *window) answer(ev event) (failed bool) {
 	b := ev.batch
@@ -254,7 +254,7 @@ func (w *window) draining() bool {
 
 // gap deals with an oldest batch that does not follow what the partition has. Said once,
 // that may be a leader that is not up to date. Said again and again, the partition has lost
-// what it acked before: with acks=all that is told and not papered over. What the leader
+// what it acked before: with acks=all that is reported. What the leader
 // says it lacks is certainly not in its log, so nothing of it is unsure any more.
 func (w *window) gap(err error) (failed bool) {
 	w.gaps++
@@ -408,14 +408,14 @@ func (w *window) abandon(cause error) {
 	}
 }
 
-// takeDone gives the batches that were finished since the last call.
+// takeDone returns the batches that were finished since the last call.
 func (w *window) takeDone() []finished {
 	done := w.done
 	w.done = nil
 	return done
 }
 
-// certain tells whether an error means that the batch was not appended by the request
+// certain reports whether an error means that the batch was not appended by the request
 // that it answers. Everything not listed may have been, also where it is gone now: a
 // replica that is removed answers what it had taken with unknown_partition.
 func certain(err error) bool {

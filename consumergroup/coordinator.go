@@ -61,7 +61,7 @@ type Config struct {
 	// Topic finds a topic. Born gives a group id below which this node has heard of all topics.
 	Topic func(name string) (Topic, bool)
 	Born  func() record.GroupID
-	// Wall gives ms since 1970, 0 while the clock was plainly never set.
+	// Wall returns ms since 1970, 0 while the clock was plainly never set.
 	Wall   func() int64
 	Timing Timing
 	// Notice, if set, hears what an operator may want to read.
@@ -73,7 +73,7 @@ type Config struct {
 // [Coordinator.NextWake]. Functions that are given as done are called exactly once, at once or later, and
 // must not block or call back.
 //
-// What has to survive the Coordinator goes through the log before anybody hears of it: offsets, the
+// What has to survive the Coordinator goes through the log before anybody learns of it: offsets, the
 // assignment of a generation, the end of a group's last member. The rest is known to the members,
 // who bring it to the next Coordinator: at worst they join once more.
 type Coordinator struct {
@@ -147,7 +147,7 @@ func (c *Coordinator) Counts() (groups, members int) {
 	return groups, members
 }
 
-// find gives a group, nil if there is none. One without members is made for the moment.
+// find returns a group, nil if there is none. One without members is made for the moment.
 func (c *Coordinator) find(name string) *group {
 	if g := c.groups[name]; g != nil {
 		return g

@@ -8,7 +8,7 @@ import (
 	"edged/record"
 )
 
-// Description is a group from inside. State is Kafka's word, [Dead] for a group that there is not.
+// Description is a group from inside. State is Kafka's word, [Dead] for a group that does not exist.
 type Description struct {
 	Group, State           string
 	ProtocolType, Protocol string
@@ -52,7 +52,7 @@ type Listing struct {
 	Members                    int
 }
 
-// List gives all groups by name.
+// List returns all groups by name.
 func (c *Coordinator) List() []Listing {
 	all := map[string]Listing{}
 	for _, s := range c.cfg.State.Groups() {

@@ -25,7 +25,7 @@
 //  8. Everything is bounded by a constant in limits.go, on encoding and on decoding alike, before
 //     memory is taken for it. The state does not grow with time: old offsets and groups go, by
 //     commands, and never one that was written after the decision.
-//  9. An offset belongs to a topic, not to its name: one made anew under the name starts without.
+//  9. An offset belongs to a topic, not to its name: one made again under the name starts without.
 //
 // TestRandom_* and the conversations in testdata stand for 1 to 5, TestState_* for the rest.
 package consumergroup

@@ -16,12 +16,12 @@ const (
 	stable
 )
 
-// String gives Kafka's word.
+// String returns Kafka's word.
 func (p phase) String() string {
 	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"}[p]
 }
 
-// Dead is what Kafka calls a group that there is not.
+// Dead is what Kafka calls a group that does not exist.
 const Dead = "Dead"
 
 // group is a group with members, or one that is just getting or losing them. Groups without
@@ -143,7 +143,7 @@ func (m *member) answerSync(r SyncResult) {
 	}
 }
 
-// timed tells whether the member can be late: one that waits for an answer of ours cannot,
+// timed reports whether the member can be late: one that waits for an answer of ours cannot,
 // except at its first join, which nobody may hold up for ever.
 func (m *member) timed() bool { return m.fresh || m.joining == nil && m.syncing == nil }
 
@@ -169,7 +169,7 @@ func (g *group) rebalance() Time {
 	return most
 }
 
-// supports tells whether a member with these protocols fits in: one of them must be known to all.
+// supports reports whether a member with these protocols fits in: one of them must be known to all.
 func (g *group) supports(protocolType string, protocols []Protocol) bool {
 	if protocolType == "" || len(protocols) == 0 {
 		return false
@@ -186,7 +186,7 @@ func (g *group) allKnow(protocol string) bool {
 	})
 }
 
-// choose gives the protocol with most votes. Each member votes for the first of its own that all
+// choose returns the protocol with most votes. Each member votes for the first of its own that all
 // know; of equals the one that was voted for first wins.
 func (g *group) choose() string {
 	votes := map[string]int{}
@@ -234,7 +234,7 @@ func (g *group) checkGeneration(id Identity) (*member, error) {
 	return m, err
 }
 
-// idle tells that nothing of the group is worth being kept in memory.
+// idle reports whether nothing of the group is worth being kept in memory.
 func (g *group) idle() bool {
 	return g.phase == empty && len(g.members) == 0 && len(g.pending) == 0 && !g.unsaved
 }

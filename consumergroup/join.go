@@ -140,7 +140,7 @@ func (c *Coordinator) join(g *group, req *JoinRequest, done func(JoinResult)) er
 	return nil
 }
 
-// checkRoom tells whether the group can take the member, or what m brings now.
+// checkRoom reports whether the group can take the member, or what m brings now.
 func (c *Coordinator) checkRoom(g *group, m *member, req *JoinRequest) error {
 	_, waiting := g.pending[req.Member]
 	if m == nil && !waiting && len(g.members)+len(g.pending) >= MaxMembers {
@@ -211,7 +211,7 @@ func (c *Coordinator) joinAgain(g *group, m *member, req *JoinRequest, done func
 	c.prepare(g)
 }
 
-// replace puts a new life of a static member in place of the old one, under a new id. In a stable
+// replace puts a new run of a static member in place of the old one, under a new id. In a stable
 // group the assignment goes on to hold, if nothing that it was made from has changed.
 func (c *Coordinator) replace(g *group, m *member, req *JoinRequest, done func(JoinResult)) {
 	oldID, led := m.ID, g.leader == m.ID
@@ -239,7 +239,7 @@ func (c *Coordinator) replace(g *group, m *member, req *JoinRequest, done func(J
 	if !req.CanSkipAssignment {
 		r.Members = nil
 		if led {
-			r.Leader = oldID // the client must not take itself for the leader: it would assign anew
+			r.Leader = oldID // the client must not take itself for the leader: it would assign again
 		}
 	} else {
 		r.SkipAssignment = led

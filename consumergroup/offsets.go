@@ -68,7 +68,7 @@ func (c *Coordinator) Commit(req CommitRequest, done func([]error, error)) {
 	})
 }
 
-// mayCommit tells whether somebody may commit: a member of the present generation, or anybody while
+// mayCommit reports whether somebody may commit: a member of the present generation, or anybody while
 // the group has no members.
 func (c *Coordinator) mayCommit(id Identity) error {
 	if id.Group == "" || len(id.Group) > MaxNameBytes {
@@ -106,7 +106,7 @@ func (c *Coordinator) locate(topic string, partition int32) (Topic, error) {
 	return t, nil
 }
 
-// dead tells whether an offset is of a topic that is no more, also if another has its name. What this
+// dead reports whether an offset is of a topic that is no more, also if another has its name. What this
 // node has not heard of yet is not dead.
 func (c *Coordinator) dead(o *Offset) bool {
 	known := c.cfg.Born() // first: the topics are as of then or later
@@ -116,7 +116,7 @@ func (c *Coordinator) dead(o *Offset) bool {
 	return o.First < known
 }
 
-// Fetch gives what a group has committed, for each partition asked for, in that order: one without
+// Fetch returns what a group has committed, for each partition asked for, in that order: one without
 // an offset has the offset -1. nil partitions are all that have one.
 func (c *Coordinator) Fetch(group string, partitions []record.TopicPartition) []Offset {
 	if partitions == nil {
@@ -219,7 +219,7 @@ func (c *Coordinator) dropOld() {
 	}
 }
 
-// expired tells whether an offset has been kept long enough: since it was committed, and since
+// expired reports whether an offset has been kept long enough: since it was committed, and since
 // the group has had no members that want its topic. now is 0 while no clock tells.
 func (c *Coordinator) expired(s *Group, live *group, o *Offset, now int64) bool {
 	since := max(o.at, s.EmptySince)

@@ -39,7 +39,7 @@ type reader struct {
 	id             string
 	generation     int32 // NoGeneration: it is in no group
 	waiting        bool  // for an answer
-	life           int   // answers to an earlier life go nowhere
+	life           int   // answers to an earlier run go nowhere
 	led            []JoinedMember
 	has            []int32 // its partitions, nil before it has synced
 	protocols      []Protocol
@@ -50,7 +50,7 @@ type reader struct {
 type ghost struct {
 	Identity
 	has      []int32
-	replaced bool // another life of the instance was told what to read
+	replaced bool // another run of the instance was told what to read
 }
 
 type run struct {
@@ -239,7 +239,7 @@ func (r *run) fail(rd *reader, err error) {
 	}
 }
 
-// ask counts a request until it is answered, and drops answers to an earlier life.
+// ask counts a request until it is answered, and drops answers to an earlier run.
 func (r *run) ask(rd *reader) (answered func() bool) {
 	r.open++
 	rd.waiting = true
@@ -378,7 +378,7 @@ func (r *run) die(rd *reader) {
 	rd.id, rd.waiting = "", false
 }
 
-// forget is what a client does that has to join anew. Somewhere it may go on all the same.
+// forget is what a client does that has to join again. Somewhere it may go on all the same.
 func (rd *reader) forget() {
 	if rd.has != nil {
 		rd.ghost = &ghost{Identity: rd.identity(), has: rd.has}

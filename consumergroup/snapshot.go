@@ -21,7 +21,7 @@ const snapshotHead = 5
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Snapshot gives the whole state. It takes no lock: the only writer is the caller.
+// Snapshot returns the whole state. It takes no lock: the only writer is the caller.
 func (s *State) Snapshot() []byte {
 	x := encoder()
 	x.out = append(make([]byte, 0, snapshotHead+20+s.bytes), snapshotVersion, 0, 0, 0, 0)

@@ -45,7 +45,7 @@ type kept struct {
 	index uint64 // of the command that brought it
 }
 
-// New gives the state before the first command.
+// New returns the state before the first command.
 func New() *State { return &State{groups: map[string]*stored{}} }
 
 // Apply carries out one command. The result is nil or an error, which leaves the state as it was. After
@@ -325,7 +325,7 @@ func (s *State) Group(name string) (Group, bool) {
 	return Group{}, false
 }
 
-// Groups gives all groups by name. Their slices must not be written to.
+// Groups returns all groups by name. Their slices must not be written to.
 func (s *State) Groups() []Group {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -345,7 +345,7 @@ type Offset struct {
 	index uint64
 }
 
-// Offsets gives the offsets that a group has committed, by topic and partition; nil if there is none.
+// Offsets returns the offsets that a group has committed, by topic and partition; nil if there is none.
 func (s *State) Offsets(group string) []Offset {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -76,7 +76,7 @@ func ReadAssignment(assignment []byte) (map[string][]int32, bool) {
 	return out, r.ok
 }
 
-// sameSubscription tells whether two lives of a member ask for the same. What else is in the
+// sameSubscription reports whether two runs of a member ask for the same. What else is in the
 // metadata of a consumer changes with each join and says nothing.
 func sameSubscription(protocolType string, a, b []byte) bool {
 	if protocolType == consumerType {
@@ -89,7 +89,7 @@ func sameSubscription(protocolType string, a, b []byte) bool {
 	return slices.Equal(a, b)
 }
 
-// reads tells which topics the group's members want; ok is false if that cannot be told.
+// reads returns which topics the group's members want; ok is false if that cannot be told.
 func (g *group) reads() (topics map[string]bool, ok bool) {
 	if g.protocolType != consumerType {
 		return nil, false

@@ -90,7 +90,7 @@ func (c *Coordinator) assign(g *group, assignments map[string][]byte) {
 			return
 		}
 		g.phase, g.emptySince = stable, 0
-		for _, m := range s.Members { // all are there: who leaves begins a rebalance
+		for _, m := range s.Members { // all are there: a member that leaves begins a rebalance
 			to := g.byID[m.ID]
 			to.Assignment = m.Assignment
 			if to.syncing != nil {
@@ -130,7 +130,7 @@ type Leaving struct {
 	Reason           string
 }
 
-// Leave takes members out of a group and gives an error for each.
+// Leave takes members out of a group and returns an error for each.
 func (c *Coordinator) Leave(name string, members []Leaving) []error {
 	errs := make([]error, len(members))
 	g := c.find(name)

@@ -12,7 +12,7 @@ import (
 
 // Limits bounds what others can make us hold. The zero value of a field means its default.
 type Limits struct {
-	Members int // names of nodes, each life of a node counted; default 256
+	Members int // names of nodes, each run of a node counted; default 256
 	Groups  int // in the table of leaders; default 16384, 1 MiB
 }
 
@@ -25,7 +25,7 @@ type Config struct {
 	// AdvertiseHost is the address or name under which others reach us, resolved once; Move changes it.
 	// Empty: the host of BindAddr, which must then be one address.
 	AdvertiseHost string
-	Join          []string // host:port of nodes to look for, for ever; names are resolved anew each time
+	Join          []string // host:port of nodes to look for, for ever; names are resolved again each time
 	// SavedFile and Save, if set, remember addresses over a restart. SavedFile is asked before
 	// each round and may add addresses from elsewhere; Save is called only when the list has
 	// changed. Neither is called by two goroutines at once. At most maxSaved addresses count.
@@ -73,7 +73,7 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// memberlist gives the library's settings. ip is empty or the address to advertise.
+// memberlist returns the library's settings. ip is empty or the address to advertise.
 func (c *Config) memberlist(t memberlist.Transport, d delegate, keys *memberlist.Keyring, ip string) *memberlist.Config {
 	mc := memberlist.DefaultLANConfig()
 	mc.Name = d.members.self().memberName()

@@ -21,14 +21,14 @@ var (
 	_ memberlist.ConflictDelegate = delegate{}
 )
 
-// NodeMeta gives what we say of ourselves. memberlist panics if it is longer than its limit,
+// NodeMeta returns what we say of ourselves. memberlist panics if it is longer than its limit,
 // which is maxMeta.
 func (d delegate) NodeMeta(int) []byte { return d.members.self().encode() }
 
 // NotifyMsg takes a packet of changed leaders. News is passed on.
 func (d delegate) NotifyMsg(b []byte) { d.leaders.hear(b, maxDelta, retransmits(d.members.count())) }
 
-// GetBroadcasts gives one packet of changed leaders for one receiver.
+// GetBroadcasts returns one packet of changed leaders for one receiver.
 func (d delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	if b := d.leaders.delta(limit - overhead); b != nil {
 		return [][]byte{b}
@@ -36,7 +36,7 @@ func (d delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	return nil
 }
 
-// LocalState gives the whole table of leaders.
+// LocalState returns the whole table of leaders.
 func (d delegate) LocalState(bool) []byte { return d.leaders.full() }
 
 // MergeRemoteState takes another node's whole table. It is not passed on: everybody exchanges

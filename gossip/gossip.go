@@ -117,7 +117,7 @@ func (lent) Shutdown() error { return nil }
 const leaveTime = 500 * time.Millisecond
 
 // Move tells the others that this node is reached at another address from now on. They would take the
-// same name at another address for a clone, so the node leaves and joins again under a new one. Who was
+// same name at another address for a clone, so the node leaves and joins again under a new one. A node that was
 // known is looked for from there.
 func (g *Gossip) Move(host string) error {
 	ip, err := advertised(host)
@@ -137,7 +137,7 @@ func (g *Gossip) Move(host string) error {
 	return err
 }
 
-// tokens gives a function that leaves a token in each channel where there is none.
+// tokens returns a function that leaves a token in each channel where there is none.
 func tokens(chs ...chan struct{}) func() {
 	return func() {
 		for _, ch := range chs {
@@ -149,7 +149,7 @@ func tokens(chs ...chan struct{}) func() {
 	}
 }
 
-// advertised resolves the host that others are told, preferring IPv4. Empty stays empty.
+// advertised resolves the host that is sent to other nodes, preferring IPv4. Empty stays empty.
 func advertised(host string) (string, error) {
 	if host == "" || net.ParseIP(host) != nil {
 		return host, nil
@@ -167,7 +167,7 @@ func advertised(host string) (string, error) {
 // Addr is where others reach our gossip, host:port.
 func (g *Gossip) Addr() string { return g.at.Load().addr }
 
-// SetMeta changes what others are told of this node. Node, Instance, BootCounter and Boot are
+// SetMeta changes what this node announces. Node, Instance, BootCounter and Boot are
 // those of Start. Another Cluster empties the table of leaders. It is refused if it could not be
 // understood elsewhere.
 func (g *Gossip) SetMeta(m Meta) error {
@@ -187,7 +187,7 @@ func (g *Gossip) SetMeta(m Meta) error {
 	return nil
 }
 
-// Members gives the newest life of each node that gossip has met, ourselves included, by node
+// Members returns the newest run of each node that gossip has met, ourselves included, by node
 // id. Nodes of other clusters are not among them, unless they or we are virgin.
 func (g *Gossip) Members() []Member { return g.members.list() }
 
@@ -208,7 +208,7 @@ func (g *Gossip) Events() <-chan struct{} { return g.events }
 // than what is known already is left out, and all of it while this node is in no cluster.
 func (g *Gossip) PublishLeaders(ls []Leader) { g.leaders.publish(ls, retransmits(g.members.count())) }
 
-// Leader tells who led a group when somebody last said so. It may be out of date; the
+// Leader returns who led a group when somebody last said so. It may be out of date; the
 // node it names will say so.
 func (g *Gossip) Leader(group record.GroupID) (Leader, bool) { return g.leaders.get(group) }
 
@@ -231,7 +231,7 @@ type Stats struct {
 	Leaders     int       // in the table
 }
 
-// Stats tells what went wrong. Clones above 0 is a reason for alarm.
+// Stats returns what went wrong. Clones above 0 is a reason for alarm.
 func (g *Gossip) Stats() Stats {
 	var s Stats
 	g.members.mu.Lock()
@@ -246,7 +246,7 @@ func (g *Gossip) Stats() Stats {
 
 // Leave tells the others that we go, and waits at most timeout until one has heard it. It stops
 // looking for others; Close is still to be called. It says nothing about membership: a node that
-// left comes back under its next life.
+// left comes back under its next run.
 func (g *Gossip) Leave(timeout time.Duration) error {
 	g.ending <- struct{}{}
 	defer func() { <-g.ending }()

@@ -125,7 +125,7 @@ func withName(m Meta, name string) Meta {
 }
 
 // A node that comes back with another address is another member to memberlist, and is taken at
-// once although its old life is still held to be alive.
+// once although its old run is still held to be alive.
 func TestRestartWithANewAddress(t *testing.T) {
 	bubble(t, func(t *testing.T, n *memnet.Network) {
 		var saved file
@@ -147,7 +147,7 @@ func TestRestartWithANewAddress(t *testing.T) {
 			})
 			t.Logf("found after %v", took)
 		}
-		time.Sleep(2 * time.Minute) // the old life dies and changes nothing
+		time.Sleep(2 * time.Minute) // the old run dies and changes nothing
 		if !sees(a, 1, 2, 3)() || a.Members()[2].BootCounter != 2 {
 			t.Fatalf("members %+v", a.Members())
 		}

@@ -61,7 +61,7 @@ func bubble(t *testing.T, f func(t *testing.T, n *memnet.Network)) {
 	})
 }
 
-// within waits until ok, at most d, and tells how long it took.
+// within waits until ok, at most d, and returns how long it took.
 func within(t *testing.T, d time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	began := time.Now()

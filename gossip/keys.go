@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// ErrKeyNeeded is returned by SetKeys without a key: who encrypts goes on to do so until the node starts again.
+// ErrKeyNeeded is returned by SetKeys without a key: a node that encrypts does so until it starts again.
 var ErrKeyNeeded = errors.New("gossip: a node that has had a key goes on with one until it is started again")
 
 // SetKeys changes the keys while gossip goes on, as Config.Keys has them. Nobody falls out if all nodes understand a key

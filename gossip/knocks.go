@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Bounds of what is told of those who knock and are of another cluster or have another secret. They try
+// Bounds of the log lines about nodes that are of another cluster or have another secret. They try
 // again every few seconds, for as long as they are set up wrongly.
 const (
 	knockEvery = 10 * time.Minute // for each of them
@@ -28,7 +28,7 @@ var (
 	lineCrypt = regexp.MustCompile(`(?:Decrypt packet failed|failed to receive): .*crypt.* from=(\S+)`)
 )
 
-// knock reads a line of memberlist's log. The text is empty if it tells of nobody who is set up wrongly.
+// knock reads a line of memberlist's log. The text is empty if it reports nobody who is set up wrongly.
 func knock(line string) (host, text string) {
 	if m := lineLabel.FindStringSubmatch(line); m != nil {
 		name := m[1][:min(len(m[1]), maxClusterName)]
@@ -47,7 +47,7 @@ func hostOf(addr string) string {
 	return addr
 }
 
-// due tells whether it is time to tell of one.
+// due reports whether it is time to tell of one.
 func (k *knocks) due(host, text string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -17,7 +17,7 @@ type Leader struct {
 	Epoch  record.Epoch
 }
 
-// newer tells that l replaces old: a later epoch, or the leader of an epoch that had none yet.
+// newer reports whether l replaces old: a later epoch, or the leader of an epoch that had none yet.
 func (l Leader) newer(old Leader) bool {
 	return l.Epoch > old.Epoch || l.Epoch == old.Epoch && old.Leader == record.NoNode && l.Leader != record.NoNode
 }
@@ -129,7 +129,7 @@ func (ls *leaders) retain(keep func(record.GroupID) bool) {
 	}
 }
 
-// delta gives a packet of at most limit bytes with what is to be passed on, nil if there is
+// delta returns a packet of at most limit bytes with what is to be passed on, nil if there is
 // nothing or no room. What nobody has heard yet goes first.
 func (ls *leaders) delta(limit int) []byte {
 	ls.mu.Lock()
@@ -165,7 +165,7 @@ func cut(to, from []record.GroupID, n int) (longer, rest []record.GroupID) {
 	return append(to, from[:n]...), from[n:]
 }
 
-// full gives the whole table.
+// full returns the whole table.
 func (ls *leaders) full() []byte {
 	ls.mu.RLock()
 	defer ls.mu.RUnlock()

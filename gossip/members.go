@@ -20,7 +20,7 @@ type Member struct {
 	Alive bool   // according to gossip, which is seconds late and may be wrong
 }
 
-// members holds every name that memberlist told us of. A name is one life of a node.
+// members holds every name that memberlist told us of. A name is one run of a node.
 type members struct {
 	limit int           // names
 	keep  time.Duration // that a dead name stays at least, so that memberlist has forgotten it before us
@@ -48,7 +48,7 @@ type life struct {
 	died time.Time // zero while alive
 }
 
-// before tells which of two lives of one node others should look for. One that is alive goes before one that is
+// before reports whether others should prefer this run of a node to another. One that is alive goes before one that is
 // gone: a clone that was here and was refused must not hide the true node. Of rivals it is the one that got
 // into a cluster, then the one that was here first.
 func (l *life) before(o *life) bool {
@@ -76,7 +76,7 @@ func (ms *members) self() Meta {
 	return ms.mu.self
 }
 
-// setSelf changes what we say of ourselves. Who we are does not change.
+// setSelf changes what this node announces. Its identity does not change.
 func (ms *members) setSelf(m Meta) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -213,10 +213,10 @@ func (ms *members) dead(name string) {
 	ms.token()
 }
 
-// list gives the newest life of each node that may mix with us, by node id.
+// list returns the newest run of each node that may mix with us, by node id.
 func (ms *members) list() []Member { return ms.newest(true) }
 
-// newest gives the life of each node that others should look for, of those that may mix with us, or must not.
+// newest returns the run of each node that others should look for, of those that may mix with us, or must not.
 func (ms *members) newest(mixes bool) []Member {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()

@@ -52,7 +52,7 @@ type Meta struct {
 	State       State
 	Expect      uint8  // nodes that a bootstrap waits for; 0: not bootstrapping
 	Version     string // of the software; at most MaxVersion bytes
-	Moves       uint16 // how often this life has changed its address; Gossip counts them
+	Moves       uint16 // how often this run has changed its address; Gossip counts them
 }
 
 const (
@@ -86,7 +86,7 @@ func printable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
-// memberName is the node's name in memberlist, for this life at this address. The boot id is in it because a
+// memberName is the node's name in memberlist, for this run at this address. The boot id is in it because a
 // clone may have counted as many starts: memberlist keeps a name at its first address until that has been dead for long.
 func (m Meta) memberName() string {
 	name := fmt.Sprintf("%d.%d.%x", m.Node, m.BootCounter, uint64(m.Boot))
@@ -96,17 +96,17 @@ func (m Meta) memberName() string {
 	return name
 }
 
-// newer tells which of two names of one node is the later one.
+// newer reports whether m is a later name of a node than o.
 func (m Meta) newer(o Meta) bool {
 	return m.BootCounter > o.BootCounter || m.BootCounter == o.BootCounter && m.Boot == o.Boot && m.Moves > o.Moves
 }
 
-// rivals tells that two names cannot both be the node: one is a clone that has counted as many starts.
+// rivals reports whether two names cannot both be the node: one is a clone that has counted as many starts.
 func (m Meta) rivals(o Meta) bool {
 	return m.Node == o.Node && m.BootCounter == o.BootCounter && m.Boot != o.Boot
 }
 
-// mixes tells that two nodes may know each other: they are of one cluster, or one of them is
+// mixes reports whether two nodes may know each other: they are of one cluster, or one of them is
 // still to find its own.
 func (m Meta) mixes(o Meta) bool {
 	return m.Cluster == o.Cluster || m.Cluster.IsZero() || o.Cluster.IsZero() || m.State == StateVirgin || o.State == StateVirgin

@@ -77,7 +77,7 @@ func (g *Gossip) rest(pause time.Duration) (woken, ok bool) {
 // target is an address to look at, and the entry of Config.Join that led to it, if one did.
 type target struct{ addr, join string }
 
-// joinMissing dials some of the addresses that are no live member, and tells whether there were any. After news
+// joinMissing dials some of the addresses that are no live member, and reports whether there were any. After news
 // it also compares notes with a few that live: memberlist sends news to some members by chance, and those that it
 // misses would wait for its next exchange, up to a minute.
 func (g *Gossip) joinMissing(news bool) bool {
@@ -128,7 +128,7 @@ func (g *Gossip) noteJoin(t target, err error) {
 	}
 }
 
-// missing gives the addresses we know of, resolved, without our own and those of live members.
+// missing returns the addresses we know of, resolved, without our own and those of live members.
 func (g *Gossip) missing() []target {
 	members := g.members.list()
 	skip := map[string]bool{g.Addr(): true}
@@ -166,7 +166,7 @@ func (g *Gossip) missing() []target {
 	return out
 }
 
-// resolve gives the addresses behind host:port; none if the name is not known right now.
+// resolve returns the addresses behind host:port; none if the name is not known right now.
 func resolve(ctx context.Context, addr string) ([]string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -151,7 +151,7 @@ func (s *stream) Close() error {
 	return s.Conn.Close()
 }
 
-// FinalAdvertiseAddr gives what others are told: ip, or the address that the sockets are bound to.
+// FinalAdvertiseAddr returns the address that is announced: ip, or the address that the sockets are bound to.
 func (t *Transport) FinalAdvertiseAddr(ip string, _ int) (net.IP, int, error) {
 	host, port, err := net.SplitHostPort(t.ln.Addr().String())
 	if err != nil {

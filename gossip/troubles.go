@@ -64,7 +64,7 @@ func (e dialError) reason() string {
 	return "cannot be reached: " + e.err.Error()
 }
 
-// joinTrouble says why a join failed. Who has another cluster name or another secret only hangs up.
+// joinTrouble says why a join failed. A node with another cluster name or another secret only hangs up.
 func joinTrouble(err error) string {
 	text := err.Error()
 	if _, reason, ok := strings.Cut(text, unreachable); ok {

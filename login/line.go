@@ -9,7 +9,7 @@ import (
 	"edged/record"
 )
 
-// line is those who wait for a look at their password. One has his turn at a time: who comes from the address with the fewest
+// line is the queue for password checks. One client is checked at a time: the one from the address with the fewest
 // wrong passwords, and of several who came first. So strangers wait for each other, and hold up nobody else.
 type line struct {
 	quick   bool // a look costs next to nothing, so nobody is refused without one
@@ -20,9 +20,9 @@ type line struct {
 
 // caller is somebody with a password.
 type caller struct {
-	from, name, both string        // his keys in strikes
-	turn             chan struct{} // closed when he may go on
-	refused          bool          // nobody looks at his password
+	from, name, both string        // its keys in strikes
+	turn             chan struct{} // closed when the client may continue
+	refused          bool          // its password is not checked
 }
 
 // enter waits for a turn.
@@ -40,7 +40,7 @@ func (s *strikes) enter(ctx context.Context, l *line, c *caller) error {
 	defer s.mu.Unlock()
 	if i := slices.Index(l.waiting, c); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
-	} else if !c.refused { // it has just been his turn
+	} else if !c.refused { // it has just had its turn
 		l.taken = false
 		s.nextLocked(l)
 	}
@@ -91,7 +91,7 @@ func (s *strikes) nextLocked(l *line) {
 	}
 }
 
-// wrongLocked returns how many wrong passwords came from somebody's address in the last minute; none where he has signed in.
+// wrongLocked returns how many wrong passwords came from a client's address in the last minute; none where it has signed in.
 func (s *strikes) wrongLocked(c *caller) int {
 	if n := s.counts[c.from]; n != nil && !s.known[c.both] && time.Since(n.last) <= forgetAfter {
 		return n.wrong

@@ -71,7 +71,7 @@ func (d *Desk) May(who rights.Who, op rights.Operation, on rights.Resource) bool
 	return may
 }
 
-// OnTopic returns why somebody may not do something with a topic. One that he may not see does not exist for him.
+// OnTopic returns why a user may not do something with a topic. A topic that the user may not see is reported as unknown.
 func (d *Desk) OnTopic(who rights.Who, op rights.Operation, name string) error {
 	on := rights.Resource{Kind: rights.Topic, Name: name}
 	switch {
@@ -99,7 +99,7 @@ func (d *Desk) OnGroup(who rights.Who, op rights.Operation, name string) error {
 	return fmt.Errorf("group %.80q: %w", name, record.ErrForbidden)
 }
 
-// Password signs in a user who sends his password. from is the address of the connection. A wrong password is answered after
+// Password signs in a user by password. from is the address of the connection. A wrong password is answered after
 // a pause. other, if set, is asked about users that the cluster does not have.
 func (d *Desk) Password(ctx context.Context, from, name string, password []byte, other func() bool) (rights.Who, error) {
 	who := rights.Who{Name: name, By: rights.Password}
@@ -143,7 +143,7 @@ func (d *Desk) Password(ctx context.Context, from, name string, password []byte,
 	return who, nil
 }
 
-// keyOf returns the key to try a password on. Who is not known has one that nothing fits, and that takes as long.
+// keyOf returns the key to try a password on. An unknown user gets one that nothing fits, and that takes as long.
 func (d *Desk) keyOf(user *rights.User, name string) rights.Key {
 	if user != nil && len(user.Keys) > 0 {
 		return user.Keys[0]
@@ -273,7 +273,7 @@ func HostOf(a net.Addr) string {
 	return host
 }
 
-// Caller is what is known of a connection before anybody says who he is.
+// Caller is what is known of a connection before it signs in.
 type Caller struct {
 	Who rights.Who
 	// Private reports whether nobody can listen: the connection is encrypted.

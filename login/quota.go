@@ -28,7 +28,7 @@ type meter struct {
 	op           rights.Operation
 }
 
-// Throttle counts bytes that somebody reads or writes, and returns for how long he has to wait because of his quota.
+// Throttle counts bytes that a user reads or writes, and returns the wait that the quota demands.
 func (d *Desk) Throttle(who rights.Who, client string, op rights.Operation, bytes int) time.Duration {
 	q := d.policy().QuotaFor(who.Name, client)
 	if q == nil || who.By == rights.Node {

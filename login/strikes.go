@@ -24,7 +24,7 @@ const (
 	maxPausing      = 4
 	maxPausingThere = 16
 	// After a wrong password nobody looks at another one for restFactor times as long as that took, at most longestRest: guessing
-	// has no more than a quarter of one core. Who comes from an address without wrong passwords does not wait for that.
+	// has no more than a quarter of one core. A client from an address without wrong passwords does not wait for that.
 	restFactor  = 3
 	longestRest = time.Second
 	// maxNoted bounds the names and addresses with wrong passwords, and the users known at an address; maxNotedName what is

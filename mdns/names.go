@@ -1,6 +1,6 @@
 // Package mdns finds hosts by names such as pi1.local.
 //
-// Such names are told by multicast on the local network, and on most systems avahi listens for them. Programs with
+// Such names are announced by multicast on the local network, and on most systems avahi listens for them. Programs with
 // a C library ask it through that; ours are static and would only ask a DNS server, which has never heard of them.
 package mdns
 
@@ -22,7 +22,7 @@ const (
 )
 
 // Resolver asks avahi, if it runs, for names that end in .local, and DNS for all others and for those that avahi does
-// not know. Of a .local name it gives the IPv4 address: an IPv6 one would mostly hold on one link alone.
+// not know. Of a .local name it returns the IPv4 address: an IPv6 one would mostly hold on one link alone.
 func Resolver() *net.Resolver { return resolver(avahiSocket) }
 
 func resolver(socket string) *net.Resolver {
@@ -95,7 +95,7 @@ func local(socket string, question []byte) []byte {
 	return answer
 }
 
-// ask gives the address that avahi knows for a name, and whether avahi runs.
+// ask returns the address that avahi knows for a name, and whether avahi runs.
 func ask(socket, name string) (addr netip.Addr, runs bool) {
 	nc, err := net.DialTimeout("unix", socket, patience)
 	if err != nil {

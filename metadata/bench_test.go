@@ -8,7 +8,7 @@ import (
 	"edged/record"
 )
 
-// large gives a cluster of n nodes with some topics.
+// large returns a cluster of n nodes with some topics.
 func large(t testing.TB, n, topics int, partitions int32) *Cluster {
 	c := cluster(t, n)
 	for i := range topics {

@@ -54,7 +54,7 @@ func info(id record.NodeID) NodeInfo {
 		NativeAddr: "10.0.0.1:7400", BootCounter: 1, Boot: record.BootID(id)}
 }
 
-// cluster gives a machine with nodes 1 to n, in the given zones in turn.
+// cluster returns a machine with nodes 1 to n, in the given zones in turn.
 func cluster(t testing.TB, n int, zones ...string) *Cluster {
 	t.Helper()
 	c := New()

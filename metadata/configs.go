@@ -240,7 +240,7 @@ func IsSetting(name string) bool {
 	return idle || slices.Contains(SettingNames(), name)
 }
 
-// SettingNames gives the names of all topic settings that have an effect, in order.
+// SettingNames returns the names of all topic settings that have an effect, in order.
 func SettingNames() []string {
 	names := make([]string, len(settings))
 	for i, s := range settings {
@@ -380,7 +380,7 @@ func (c Configs) retentionClass() uint8 {
 	return 4
 }
 
-// ValidTopicName tells whether a topic can have the name: Kafka's rule. The error is
+// ValidTopicName reports whether a topic can have the name: Kafka's rule. The error is
 // record.ErrInvalidTopic.
 func ValidTopicName(name string) error {
 	ok := name != "" && name != "." && name != ".." && len(name) <= maxTopicNameBytes

@@ -34,7 +34,7 @@ type Formation struct {
 
 	// Durable. held is a proposal that this node accepted and that is not proven dead; it
 	// is nil while waiting. promised is at least the ballot of every proposal ever held or
-	// refused, and nothing up to it is accepted anew.
+	// refused, and nothing up to it is accepted again.
 	promised Ballot
 	held     *Proposal
 	state    FormationState
@@ -179,7 +179,7 @@ func NewFormation(self record.NodeID, expect int, stored []byte) (*Formation, er
 	return f, nil
 }
 
-// State tells how far this node has come.
+// State returns how far this node has come.
 func (f *Formation) State() FormationState { return f.state }
 
 // Proposal is what the node holds, in Accepted, or is a member of, in Final; else nil.
@@ -236,7 +236,7 @@ func (f *Formation) requests() []Envelope {
 	return out
 }
 
-// members gives the lowest expect nodes among this one and its peers that want the same,
+// members returns the lowest expect nodes among this one and its peers that want the same,
 // or nothing if there are too few or a peer is in a cluster already, which it should let
 // this node join.
 func (f *Formation) members(peers []Peer) []record.NodeID {
@@ -367,7 +367,7 @@ func (f *Formation) Status(peers []Peer) string {
 	return s
 }
 
-// check tells whether a proposal is one that a node of this software can have made.
+// check reports whether a proposal is one that a node of this software can have made.
 func (p *Proposal) check() error {
 	sorted := slices.IsSorted(p.Members) && len(slices.Compact(slices.Clone(p.Members))) == len(p.Members)
 	if n := len(p.Members); n < 1 || n > MaxExpect || !sorted || !slices.Contains(p.Members, p.Node) || p.Round == 0 || p.Cluster.IsZero() {

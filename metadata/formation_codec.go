@@ -11,7 +11,7 @@ import (
 // formationVersion is the format of both messages and what is stored.
 const formationVersion = 1
 
-// Encode gives the bytes for the wire.
+// Encode returns the bytes for the wire.
 func (m Message) Encode() []byte {
 	return formationEncode(func(x *codec) { m.fields(x) })
 }
@@ -24,7 +24,7 @@ func DecodeMessage(data []byte) (Message, error) {
 	return m, err
 }
 
-// Stored gives what has to be on the disk, a few hundred bytes.
+// Stored returns what has to be on the disk, a few hundred bytes.
 func (f *Formation) Stored() []byte {
 	return formationEncode(f.fields)
 }

@@ -71,7 +71,7 @@ func TestFormation_lowestProposes(t *testing.T) {
 	}
 }
 
-// held gives two nodes of which the first holds its own proposal for the two.
+// held returns two nodes of which the first holds its own proposal for the two.
 func held(t *testing.T) (a, b *Formation, ask Message) {
 	a, b = formation(t, 1, 2, nil), formation(t, 2, 2, nil)
 	out := a.Step(Tick{[]Peer{{Node: 2, Expect: 2}}, record.ClusterID{1}})

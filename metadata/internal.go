@@ -18,7 +18,7 @@ const GroupsPartitions = 8
 // logs are cut short by snapshots, which has nothing to do with the retention of records.
 const groupsClass = 6
 
-// Internal tells that the topic is the cluster's own.
+// Internal reports whether the topic is the cluster's own.
 func (t *Topic) Internal() bool { return t.Name == GroupsTopic }
 
 // class is the retention class of a new topic.

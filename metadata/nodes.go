@@ -13,7 +13,7 @@ var (
 	ErrNodeIDTaken = &record.Error{Code: "node_id_taken", Message: "the node id belongs to another instance"}
 	// ErrNodeBanned: the node was removed from the cluster; it stays out for good.
 	ErrNodeBanned = &record.Error{Code: "node_banned", Message: "the node was removed from this cluster; wipe its data directory to join as a new node"}
-	// ErrNodeStale: the cluster has seen a later life of this node.
+	// ErrNodeStale: the cluster has seen a later run of this node.
 	ErrNodeStale = &record.Error{Code: "node_stale", Message: "the cluster has seen a later start of this node: a copied card, a backup that was put back, or a card that lost what it had confirmed"}
 )
 
@@ -53,7 +53,7 @@ type Banned struct {
 // ErrNodeIDTaken, ErrNodeBanned, ErrNodeStale and ErrLimit are the refusals.
 type RegisterNode struct{ NodeInfo }
 
-// RegisterNodeResult tells what a registration changed.
+// RegisterNodeResult says what a registration changed.
 type RegisterNodeResult struct {
 	New     bool // the node was not known before
 	Changed bool // the record was written, which is always so for a new node
@@ -96,7 +96,7 @@ func (c *RegisterNode) apply(p *Picture) (*Picture, any, error) {
 	case old.Instance != c.Instance:
 		return nil, nil, fmt.Errorf("node %d: %w", c.ID, ErrNodeIDTaken)
 	case c.BootCounter < old.BootCounter, c.BootCounter == old.BootCounter && c.Boot != old.Boot:
-		// The counter is made durable before a node uses the network, so two lives with
+		// The counter is made durable before a node uses the network, so two runs with
 		// one counter are two copies of one disk.
 		return nil, nil, fmt.Errorf("node %d at start number %d, seen is %d: %w", c.ID, c.BootCounter, old.BootCounter, ErrNodeStale)
 	}
@@ -183,12 +183,12 @@ func (c *RemoveNode) apply(p *Picture) (*Picture, any, error) {
 	return &next, nil, nil
 }
 
-// usable gives the nodes that may be given replicas, by id.
+// usable returns the nodes that may be given replicas, by id.
 func (p *Picture) usable() []*Node {
 	return slices.DeleteFunc(slices.Clone(p.nodes), func(n *Node) bool { return n.Leaving })
 }
 
-// checkTargets tells whether replicas may stand on these nodes. Those in keep may stay
+// checkTargets reports whether replicas may stand on these nodes. Those in keep may stay
 // where they are whatever became of the node.
 func (p *Picture) checkTargets(nodes []record.NodeID, keep []record.ReplicaID) error {
 	for i, id := range nodes {

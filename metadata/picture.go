@@ -114,13 +114,13 @@ func (p *Picture) Features() []record.Feature { return p.features }
 // Enabled reports whether the cluster has enabled a feature.
 func (p *Picture) Enabled(f record.Feature) bool { return record.SetOf(p.features).Has(f) }
 
-// Virgin tells that nothing worth keeping was ever stored: no topic was ever made, no
+// Virgin reports whether nothing worth keeping was ever stored: no topic was ever made, no
 // producer id given, no user made, and at most one node is registered.
 func (p *Picture) Virgin() bool {
 	return p.nextGroup == firstGroup && p.nextProducer == firstProducerID && len(p.nodes) <= 1 && len(p.banned) == 0 && !p.policy.Closed()
 }
 
-// Topics gives all topics in the order of their names.
+// Topics returns all topics in the order of their names.
 func (p *Picture) Topics() []*Topic { return p.byName }
 
 // PartitionCount is the number of partitions of all topics.
@@ -170,16 +170,16 @@ func (p *Picture) Node(id record.NodeID) *Node {
 	return nil
 }
 
-// NodesSorted gives the registered nodes by id.
+// NodesSorted returns the registered nodes by id.
 func (p *Picture) NodesSorted() []*Node { return p.nodes }
 
-// Banned tells that the node was removed from the cluster for good.
+// Banned reports whether the node was removed from the cluster for good.
 func (p *Picture) Banned(id record.NodeID) bool {
 	_, ok := findBanned(p.banned, id)
 	return ok
 }
 
-// ReplicasOn gives what the node is to hold, by topic name and partition. It walks every
+// ReplicasOn returns what the node is to hold, by topic name and partition. It walks every
 // partition of the cluster.
 func (p *Picture) ReplicasOn(node record.NodeID) []Held {
 	var held []Held
@@ -196,7 +196,7 @@ func (p *Picture) ReplicasOn(node record.NodeID) []Held {
 	return held
 }
 
-// Tombstones gives the replicas whose data the node may delete, by group.
+// Tombstones returns the replicas whose data the node may delete, by group.
 func (p *Picture) Tombstones(node record.NodeID) []Tombstone {
 	if i, ok := findTombs(p.tombs, node); ok {
 		return p.tombs[i].list

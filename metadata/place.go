@@ -86,7 +86,7 @@ func newBalance(p *Picture) *balance {
 	return b
 }
 
-// pick gives the best node to join those in with, nil if all are full. The first of a
+// pick returns the best node to join those in with, nil if all are full. The first of a
 // partition is taken from the nodes that lead least, because it is likely to lead, and
 // its company from those that lead most, because they need not.
 func (b *balance) pick(nodes []*Node, with []record.NodeID) *Node {

@@ -10,7 +10,7 @@ import (
 // is small because the copies share disks and links with the clients.
 const MaxMovesInFlight = 8
 
-// Plan gives the next few commands that bring partitions nearer to what they should be,
+// Plan returns the next few commands that bring partitions nearer to what they should be,
 // and none when all is well or has to wait. The metadata leader calls it now and then and
 // proposes what it says. In this order of importance, one step at a time for a partition:
 //
@@ -101,7 +101,7 @@ func (pl *planner) deadAdding(part *Partition) int {
 	})
 }
 
-// next gives the nodes that a partition should move to, nil to leave it.
+// next returns the nodes that a partition should move to, nil to leave it.
 func (pl *planner) next(t *Topic, part *Partition) []record.NodeID {
 	nodes := nodesOf(part.Replicas)
 	if dead := pl.deadAdding(part); dead >= 0 {
@@ -177,7 +177,7 @@ func (pl *planner) drop(nodes []record.NodeID, i int) []record.NodeID {
 	return slices.Delete(nodes, i, i+1)
 }
 
-// mostUp tells whether most of the nodes are connected now.
+// mostUp reports whether most of the nodes are connected now.
 func (pl *planner) mostUp(nodes []record.NodeID) bool {
 	n := 0
 	for _, id := range nodes {

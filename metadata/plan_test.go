@@ -216,7 +216,7 @@ func TestPlan_deadIsNotGone(t *testing.T) {
 	}
 }
 
-// TestPlan_goneIsReplaced: what a node held that is gone is made anew on another, if there is one and
+// TestPlan_goneIsReplaced: what a node held that is gone is made again on another, if there is one and
 // the partition can decide on it.
 func TestPlan_goneIsReplaced(t *testing.T) {
 	for name, tc := range map[string]struct {

@@ -98,7 +98,7 @@ func (c *SetReplicas) check(p *Picture, old *Partition) error {
 	return p.checkAttempts(fresh)
 }
 
-// holdsOld tells that node has a replica of the group that is on its way out.
+// holdsOld reports whether node has a replica of the group that is on its way out.
 func (p *Picture) holdsOld(part *Partition, node record.NodeID) bool {
 	_, removing := replicaOn(part.Removing, node)
 	_, tombstone := findTombstone(p.Tombstones(node), part.Group)
@@ -158,7 +158,7 @@ func (p *Picture) located(g record.GroupID) (Location, error) {
 	return at, nil
 }
 
-// withPartition gives a picture in which part takes the place of the partition at.
+// withPartition returns a picture in which part takes the place of the partition at.
 func (p *Picture) withPartition(at Location, part *Partition) (*Picture, Location) {
 	t := *at.Topic
 	t.Partitions = replaced(t.Partitions, int(at.Number), part)
@@ -172,7 +172,7 @@ func (p *Picture) newReplica(node record.NodeID) record.ReplicaID {
 	return r
 }
 
-// checkAttempts tells whether n more replica ids can be drawn.
+// checkAttempts reports whether n more replica ids can be drawn.
 func (p *Picture) checkAttempts(n uint32) error {
 	if p.nextAttempt > math.MaxUint32-n {
 		return fmt.Errorf("replica ids are used up: %w", record.ErrLimit)
@@ -180,7 +180,7 @@ func (p *Picture) checkAttempts(n uint32) error {
 	return nil
 }
 
-// without gives the replicas of rs that are not in these.
+// without returns the replicas of rs that are not in these.
 func without(rs, these []record.ReplicaID) []record.ReplicaID {
 	var out []record.ReplicaID
 	for _, r := range rs {

@@ -20,7 +20,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Snapshot gives the whole state: a msgpack stream of version, CRC32C of the rest, and
+// Snapshot returns the whole state: a msgpack stream of version, CRC32C of the rest, and
 // the state in order. Equal states give equal bytes, so replicas can be compared.
 func (c *Cluster) Snapshot() []byte { return c.Picture().snapshot() }
 

@@ -14,7 +14,7 @@ import (
 	"edged/rights"
 )
 
-// lived gives a machine with something of everything in it.
+// lived returns a machine with something of everything in it.
 func lived(t testing.TB) *Cluster {
 	c := cluster(t, 5, "a", "b", "")
 	first := newTopic("first", nodes{1, 2, 3}, nodes{2, 3, 1})

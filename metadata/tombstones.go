@@ -51,7 +51,7 @@ func (c *TombstoneDone) apply(p *Picture) (*Picture, any, error) {
 	return &next, nil, nil
 }
 
-// withTombstones gives a picture with these replicas to be deleted. Those of removed
+// withTombstones returns a picture with these replicas to be deleted. Those of removed
 // nodes are left out, because nobody will come to delete them.
 func (p *Picture) withTombstones(dead []Tombstone) (*Picture, error) {
 	byNode := map[record.NodeID][]Tombstone{}

@@ -100,7 +100,7 @@ func (c *CreateTopic) configs() (map[string]string, Configs, error) {
 	return given, configs, err
 }
 
-// checkSettings tells whether there is room for the settings of one topic, in place of its old ones.
+// checkSettings reports whether there is room for the settings of one topic, in place of its old ones.
 func (p *Picture) checkSettings(old, given map[string]string) error {
 	size := func(settings map[string]string) (n int) {
 		for k, v := range settings {
@@ -154,7 +154,7 @@ func (p *Picture) extend(t *Topic, count int32, assignments [][]record.NodeID) (
 	return &next, &longer, nil
 }
 
-// checkAssignments tells whether the nodes can take these new partitions.
+// checkAssignments reports whether the nodes can take these new partitions.
 func (p *Picture) checkAssignments(t *Topic, assignments [][]record.NodeID) error {
 	loads := p.Loads()
 	var replicas uint32
@@ -179,7 +179,7 @@ func (p *Picture) checkAssignments(t *Topic, assignments [][]record.NodeID) erro
 	return p.checkAttempts(replicas)
 }
 
-// withTopic gives a picture in which t is put in or takes the place of its older value.
+// withTopic returns a picture in which t is put in or takes the place of its older value.
 func (p *Picture) withTopic(t *Topic) *Picture {
 	next := *p
 	if i, ok := findTopicName(p.byName, t.Name); ok {

@@ -23,9 +23,9 @@ func (c *PutUser) apply(p *Picture) (*Picture, any, error) { return p.withUser(c
 // ChangeUser changes a user who is there. What it leaves is as it is when the command is applied: the node that proposes it
 // may not have heard of the last change. The result is nil.
 type ChangeUser struct {
-	rights.User        // without Keys he keeps his
-	SameAdmin   bool   // he stays an admin, or none
-	Instead     uint64 // Mark of a key that he must still have; 0: any
+	rights.User        // without Keys the user's keys stay
+	SameAdmin   bool   // the admin flag stays as it is
+	Instead     uint64 // Mark of a key that the user must still have; 0: any
 }
 
 func (*ChangeUser) kind() kind { return kindChangeUser }
@@ -53,8 +53,8 @@ func (c *ChangeUser) apply(p *Picture) (*Picture, any, error) {
 	return p.withUser(user)
 }
 
-// RemoveUser removes a user and the rules for him. Repeating it does no harm. The last user leaves the cluster open, and
-// with KeepLast he stays. The result is nil.
+// RemoveUser removes a user and its rules. Repeating it does no harm. The last user leaves the cluster open, and
+// with KeepLast it stays. The result is nil.
 type RemoveUser struct {
 	Name     string
 	KeepLast bool

@@ -22,7 +22,7 @@ func (p *Picture) verify() error {
 	return nil
 }
 
-// ascending tells that the keys of s rise strictly, so that nothing is there twice.
+// ascending reports whether the keys of s rise strictly, so that nothing is there twice.
 func ascending[T any](s []T, compare func(a, b T) int) bool {
 	for i := 1; i < len(s); i++ {
 		if compare(s[i-1], s[i]) >= 0 {

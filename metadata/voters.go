@@ -24,7 +24,7 @@ func voterCount(n int) int {
 	return 1
 }
 
-// DesiredVoters gives the nodes that should vote in the metadata group; every other
+// DesiredVoters returns the nodes that should vote in the metadata group; every other
 // registered node should be a learner. current are the voters now, the leader first and
 // then in the order in which they should be kept. The answer begins with those of them
 // that stay, is of odd length whenever current is, and is current itself where nothing
@@ -74,7 +74,7 @@ func DesiredVoters(p *Picture, current []record.NodeID, alive map[record.NodeID]
 	return keep
 }
 
-// shrunk leaves want of keep, those that are alive first. It gives current if that would
+// shrunk leaves want of keep, those that are alive first. It returns current if that would
 // leave the group without a majority.
 func shrunk(current, keep []record.NodeID, alive map[record.NodeID]bool, want int) []record.NodeID {
 	up := slices.DeleteFunc(slices.Clone(keep), func(n record.NodeID) bool { return !alive[n] })

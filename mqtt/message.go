@@ -163,7 +163,7 @@ func (m *message) size() int64 {
 }
 
 // newer reports whether a message came after another one of the same topic: by the log, or by time if they are in
-// different logs, because the settings were changed or the log topic was created anew.
+// different logs, because the settings were changed or the log topic was created again.
 func (m *message) newer(old *message) bool {
 	if m.tp == old.tp && m.time-old.time < clearedFor {
 		return m.offset > old.offset

@@ -199,7 +199,7 @@ func (p *pool) enter(ctx context.Context, by run) error {
 	return err
 }
 
-// left ends the pool if it has no members, and gives back what it has.
+// left ends the pool if it has no members, and releases what it has.
 func (p *pool) left(ctx context.Context, by run) bool {
 	p.mu.Lock()
 	empty := len(p.members) == 0

@@ -73,7 +73,7 @@ func (c *session) mayHave(subs []*subscription) bool {
 	return true
 }
 
-// mayReplace refuses an id under which another user is connected, and not just leaving: who takes it ends that connection. An
+// mayReplace refuses an id under which another user is connected, and not just leaving: taking it ends that connection. An
 // admin may.
 func (c *session) mayReplace() error {
 	s := c.s

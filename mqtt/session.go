@@ -57,7 +57,7 @@ type session struct {
 	then   []func() // for when the session is in the log
 	dirty  bool     // the log has an older state, which does no harm
 	ended  bool
-	wiped  bool  // another connection begins the session anew
+	wiped  bool  // another connection begins the session again
 	reason error // why the connection is closed, nil while it is open
 }
 

@@ -112,7 +112,7 @@ func readEntry(r *client.Message, now time.Time) *entry {
 //
 // The log does not grow without bound: now and then the node that leads it writes the table as it was at a begin once
 // more, and then deletes what is before that. A reader that starts there takes those records first, and all others from
-// the begin on after them. Who has read the log before does not need them.
+// the begin on after them. A node that has read the log before does not need them.
 type table struct {
 	sessions map[string]*entry
 	shares   map[string]*shared // by GROUP/FILTER

@@ -115,7 +115,7 @@ func (c *compactor) room() int64 {
 	return c.need()
 }
 
-// need returns what a next pass needs to get on with any of the replicas. It writes anew what was kept before, and goes on with
+// need returns what a next pass needs to get on with any of the replicas. It writes again what was kept before, and goes on with
 // a part of the log.
 func (c *compactor) need() (most int64) {
 	for _, t := range c.n.view.Picture().Topics() {

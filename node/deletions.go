@@ -37,7 +37,7 @@ func (c *compactor) openDeletions(dir string) {
 	}
 	c.file = filepath.Join(dir, deletionsFile)
 	var kept map[record.GroupID]deletions
-	if b, err := board.ReadFile(c.file, maxDeletionsFile); err == nil && json.Unmarshal(b, &kept) == nil { // else it begins anew
+	if b, err := board.ReadFile(c.file, maxDeletionsFile); err == nil && json.Unmarshal(b, &kept) == nil { // else it begins again
 		maps.Copy(c.deletions, kept)
 	}
 }

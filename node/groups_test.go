@@ -323,7 +323,7 @@ func newProducer(t *testing.T, nodes []*testNode) *kgo.Client {
 	return client
 }
 
-// shared tells whether the members have all six partitions between them, each at least one.
+// shared reports whether the members have all six partitions between them, each at least one.
 func shared(members ...*groupMember) func() bool {
 	return func() bool {
 		sum := 0

@@ -86,7 +86,7 @@ func (h handed) hand(nc net.Conn) {
 const restTime = 2 * time.Second
 
 // boundConns refuses connections beyond so many. But first it ends the one that has waited for a request for longest: whoever
-// that is connects again when he has one.
+// that is connects again when it has one.
 func boundConns(most int) func(net.Conn, http.ConnState) {
 	var mu sync.Mutex
 	open := map[net.Conn]time.Time{} // since when each waits for a request; the zero time: it has one

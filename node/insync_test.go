@@ -44,7 +44,7 @@ func TestInSync_aFullDiskIsBehind(t *testing.T) {
 		}
 		return s.UnderReplicated
 	}
-	// agree tells whether all nodes and all ways to ask say of partition 0 whether the replica is in sync.
+	// agree reports whether all nodes and all ways to ask say of partition 0 whether the replica is in sync.
 	agree := func(synced bool) bool {
 		look()
 		var led int

@@ -79,7 +79,7 @@ func (n *Node) runJanitor() {
 			n.tidyStore()
 		}
 		if n.janitor.quiet.turn(stored) && n.opts.Quiet != nil {
-			n.opts.Quiet() // last, because it gives back what the turn needed
+			n.opts.Quiet() // last, because it releases what the turn needed
 		}
 	}
 }

@@ -169,7 +169,7 @@ func TestKafka_timestampLimits(t *testing.T) {
 	}
 }
 
-// A producer that a partition does not know goes on where it is, as in Kafka: the topic may have been made anew, or
+// A producer that a partition does not know goes on where it is, as in Kafka: the topic may have been made again, or
 // the producer forgotten. But not behind a batch of its that was refused, and what it sent before is no duplicate.
 func TestKafka_unknownProducerGoesOn(t *testing.T) {
 	t.Parallel()
@@ -649,7 +649,7 @@ func kafkaTopicSettings(t *testing.T, nodes []*testNode) {
 	alter(kerr.InvalidConfig, kadm.AlterConfig{Op: kadm.SetConfig, Name: "retention.ms", Value: kadm.StringPtr("soon")})
 	alter(kerr.InvalidConfig, kadm.AlterConfig{Op: kadm.SetConfig, Name: "no.such", Value: kadm.StringPtr("1")})
 	alter(nil, kadm.AlterConfig{Op: kadm.AppendConfig, Name: "cleanup.policy", Value: kadm.StringPtr("delete")})
-	// The client asks any node, and they hear of it one after the other.
+	// The client asks any node, and they learn of it one after the other.
 	await(t, "the changes everywhere", func() bool {
 		got := get()
 		return *got["retention.ms"].Value == "1000" && *got["cleanup.policy"].Value == "compact,delete" && *got["segment.bytes"].Value == "1048576"

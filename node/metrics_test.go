@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// docs/metrics.md says what each metric and each kind of event means, and tells of none that is gone.
+// docs/metrics.md says what each metric and each kind of event means, and reports none that is gone.
 func TestMetricsPage_explainsEveryMetricAndEvent(t *testing.T) {
 	text, err := os.ReadFile("../docs/metrics.md")
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"edged/transport/peer"
 )
 
-// keepIdentity gives a function that makes the node's count of starts what it is now, as a card does that loses
+// keepIdentity returns a function that makes the node's count of starts what it is now, as a card does that loses
 // what it had confirmed.
 func keepIdentity(t *testing.T, dir string) (restore func()) {
 	t.Helper()
@@ -72,7 +72,7 @@ func texts(events []board.Event) string {
 	return b.String()
 }
 
-// Whoever knows the registry refuses an earlier life of a node, and another one of the same number, before it can vote.
+// Whoever knows the registry refuses an earlier run of a node, and another one of the same number, before it can vote.
 func TestOldLife_isNotAdmitted(t *testing.T) {
 	t.Parallel()
 	n := startNodeIn(t, t.TempDir(), 0)

@@ -134,7 +134,7 @@ func dialPort(b *testing.B, n *Node, r portRequests) *portConn {
 	return c
 }
 
-// exchange sends n requests, portWindow at a time, and gives the bytes of the answers.
+// exchange sends n requests, portWindow at a time, and returns the bytes of the answers.
 func (c *portConn) exchange(b *testing.B, n int, req func(i int) []byte) (answered int64) {
 	b.Helper()
 	_ = c.SetDeadline(time.Now().Add(portPatience))

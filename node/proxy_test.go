@@ -19,7 +19,7 @@ import (
 )
 
 // startProxies starts nodes that serve the whole cluster to their Kafka clients, also on a listener of their own: its
-// clients hear of no other node.
+// clients learn of no other node.
 func startProxies(t *testing.T, size int) []*testNode {
 	t.Helper()
 	return startProxiesWith(t, size, func(*Config, *Options) {})

@@ -63,7 +63,7 @@ func TestReconcile_oldMetadataMakesNoReplica(t *testing.T) {
 	await(t, "the replica, by a current copy", made)
 }
 
-// What a node held that has been away for replace-after is made anew on another node.
+// What a node held that has been away for replace-after is made again on another node.
 func TestAutopilot_replacesWhatAGoneNodeHeld(t *testing.T) {
 	t.Parallel()
 	nodes := startClusterWith(t, 3, func(c *Config, _ *Options) { c.ReplaceAfter = "1s" })

@@ -60,7 +60,7 @@ func awaitOn(t *testing.T, at *testNode, nodes []*testNode) {
 	})
 }
 
-// ended waits for a node to end by itself, and gives its error.
+// ended waits for a node to end by itself, and returns its error.
 func (tn *testNode) ended(t *testing.T) (err error) {
 	t.Helper()
 	await(t, "the node ends", func() bool {
@@ -75,7 +75,7 @@ func (tn *testNode) ended(t *testing.T) (err error) {
 	return err
 }
 
-// A node that is away is removed, and what it held is made anew on others. If it comes back it ends at
+// A node that is away is removed, and what it held is made again on others. If it comes back it ends at
 // once and says why. One that is alive stays.
 func TestRemove_aNodeThatIsAway(t *testing.T) {
 	t.Parallel()

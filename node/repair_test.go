@@ -37,7 +37,7 @@ func produceTo(t *testing.T, nodes []*testNode, p int32, value string) {
 	})
 }
 
-// whole tells whether all copies of t on all nodes are in service, voters, and as far as each other.
+// whole reports whether all copies of t on all nodes are in service, voters, and as far as each other.
 func whole(nodes []*testNode) bool {
 	for _, n := range nodes {
 		h := n.view.Host()
@@ -112,7 +112,7 @@ func TestUnnamed_waitsForTheName(t *testing.T) {
 }
 
 // A card has forgotten what it had said it had written: the data of partitions and of the metadata. The node goes on, says
-// so, and fetches all of it anew from the others; nobody has to do anything, and nothing is missing.
+// so, and fetches all of it again from the others; nobody has to do anything, and nothing is missing.
 func TestMend_aCardThatForgotIsFilledAnew(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 3)
@@ -155,7 +155,7 @@ func TestMend_aCardThatForgotIsFilledAnew(t *testing.T) {
 	}
 }
 
-// A bit has flipped in what a node has stored. Whoever reads it finds that; the replica is fetched anew while it goes
+// A bit has flipped in what a node has stored. Whoever reads it finds that; the replica is fetched again while it goes
 // on as a voter.
 func TestMend_aFlippedBitIsFetchedAnew(t *testing.T) {
 	t.Parallel()

@@ -137,7 +137,7 @@ func (n *Node) followPolicy(p *rights.Policy) {
 	}
 }
 
-// RemoveUser removes a user, his rules and his quota; see wire.Broker.
+// RemoveUser removes a user with its rules and quota; see wire.Broker.
 func (b nativeBroker) RemoveUser(ctx context.Context, req wire.RemoveUserRequest) error {
 	if b.n.view.Picture().Policy().User(req.Name) == nil {
 		return fmt.Errorf("user %q: %w", req.Name, record.ErrUnknownUser)
@@ -180,7 +180,7 @@ func ruleOf(r wire.Rule) (rights.Rule, error) {
 	return rule, nil
 }
 
-// renewKeys gives a user new keys for the password that an old one is of, if he still has that.
+// renewKeys gives a user new keys for the password that an old one is of, if the user still has that.
 func (n *Node) renewKeys(ctx context.Context, name string, old rights.Key, keys []rights.Key) error {
 	return n.change(ctx, &metadata.ChangeUser{User: rights.User{Name: name, Keys: keys}, SameAdmin: true, Instead: old.Mark()})
 }

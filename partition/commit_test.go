@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A follower that has not answered yet hears of a commit with the next entry: one append for each record.
+// A follower that has not answered yet learns of a commit with the next entry: one append for each record.
 func TestCommit_isNotToldByItself(t *testing.T) {
 	s := newSim(t, 21, 3)
 	s.ready(1)

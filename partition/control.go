@@ -59,7 +59,7 @@ func decodeLogStart(b []byte) (logStart, error) {
 	return l, nil
 }
 
-// toStored gives a Raft entry the form the store keeps. machine tells that the group is a
+// toStored converts a Raft entry to the form that the store keeps. machine means that the group is a
 // state machine's and not a data partition.
 func toStored(e *pb.Entry, machine bool) (storage.Entry, error) {
 	s := storage.Entry{Index: e.GetIndex(), Term: e.GetTerm(), Data: e.GetData()}

@@ -31,21 +31,21 @@ type Config struct {
 	Outbox Outbox
 	// Machine makes the state machine of a group that is no data partition.
 	Machine func(record.GroupID, MachineKind) StateMachine
-	// Unclean says that the last life did not end by Close: what was not synced may be gone.
+	// Unclean says that the last run did not end by Close: what was not synced may be gone.
 	Unclean bool
-	// Publish gives the view through which others see a group.
+	// Publish returns the view through which others see a group.
 	Publish func(record.GroupID) *Partition
-	// OnLeader is told of every change of leader or epoch; OnConfigured when a led group has
+	// OnLeader is called for every change of leader or epoch; OnConfigured when a led group has
 	// reached its assignment; OnDamaged when a replica was taken out of service. All are called in
 	// turns of the Core, OnDamaged also while it is made, and must not block.
 	OnLeader     func(LeaderChange)
 	OnConfigured func(g record.GroupID, voters, learners []record.ReplicaID)
 	OnDamaged    func(g record.GroupID, r record.ReplicaID, err error)
-	// OnOutdated is told when this software cannot read the next entry of a log: the replica applies nothing further.
+	// OnOutdated is called when this software cannot read the next entry of a log: the replica applies nothing further.
 	OnOutdated func(g record.GroupID, err error)
-	// OnPause is told when a link begins to pause, pauses for longer or shorter, or no longer.
+	// OnPause is called when a link begins to pause, pauses for longer or shorter, or no longer.
 	OnPause func(LinkPause)
-	// OnPeer is told when a peer is given up, and when it is heard again.
+	// OnPeer is called when a peer is given up, and when it is heard again.
 	OnPeer func(node record.NodeID, lives bool)
 	// FetchKept brings a kept section from another node into the store, and is answered by KeptArrived. It must not block.
 	// Without it none ever comes.

@@ -13,7 +13,7 @@ import (
 // replicas are to be made here. After a restart the copy is older than what this node has done
 // itself: it may still name a replica that was removed, and a removed replica that is made again,
 // empty, is a voter that has forgotten everything. The index is asked of the metadata's leader,
-// once in a life, and confirmed by a majority. Until it is known no replica is made here, so a question
+// once in a run, and confirmed by a majority. Until it is known no replica is made here, so a question
 // that was lost is repeated soon.
 type current struct {
 	known bool
@@ -47,7 +47,7 @@ func (c *Core) readStates(g *group, states []raft.ReadState) {
 	}
 }
 
-// mayMake tells whether an assignment is recent enough to make a replica by.
+// mayMake reports whether an assignment is recent enough to make a replica by.
 func (c *Core) mayMake(a *Assignment) bool {
 	return a.AsOf == 0 || c.current.known && a.AsOf >= c.current.index
 }

@@ -59,7 +59,7 @@ func (c *Core) diskSlow() bool {
 	return c.disk.slow || c.disk.full || c.now < c.disk.slowUntil || c.resigning
 }
 
-// diskRoom is told again and again while the disk is full: a peer that can take over may come later.
+// diskRoom is called again and again while the disk is full: a peer that can take over may come later.
 func (c *Core) diskRoom(ev DiskRoom) {
 	full := ev.Full
 	c.disk.tight = ev.Tight
@@ -75,7 +75,7 @@ func (c *Core) diskRoom(ev DiskRoom) {
 	}
 }
 
-// needsFull tells that a group led here has no majority of live voters without a full disk. It takes no records
+// needsFull reports whether a group led here has no majority of live voters without a full disk. It takes no records
 // then: behind those that nobody can commit the log start could not move either, and nothing would make room.
 func (c *Core) needsFull(g *group) bool {
 	full, roomy := 0, 0
@@ -119,7 +119,7 @@ func (c *Core) watchDisk() {
 	c.giveAway("stalled")
 }
 
-// holdsBatch tells whether entries bring records. The rest is small, and some of it makes room.
+// holdsBatch reports whether entries bring records. The rest is small, and some of it makes room.
 func (g *group) holdsBatch(entries []*pb.Entry) bool {
 	return g.machine == nil && slices.ContainsFunc(entries, func(e *pb.Entry) bool {
 		return e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 && e.GetData()[0] < controlMin

@@ -6,7 +6,7 @@
 //
 //	host.go      the goroutines around the Core: inbox, whose turn it is
 //	logwriter.go commits: one for all that waits
-//	event.go     what a Core is told, and what it leaves to be done
+//	event.go     the inputs and outputs of a Core
 //	core.go      Core: Step takes an event, Flush draws the consequences of a turn
 //	produce.go   offsets, producers, who waits for what
 //	ready.go     what Raft wants: saved, sent, applied, committed

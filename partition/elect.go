@@ -52,7 +52,7 @@ func (c *Core) setLeaderless(g *group, on bool) {
 	}
 }
 
-// isStray tells that a group led here is preferred to be led by another node.
+// isStray reports whether a group led here is preferred to be led by another node.
 func (c *Core) isStray(g *group) bool {
 	return g.raft.role == RoleLeader && g.conf.target != nil && len(g.conf.target.Voters) > 1 && g.conf.target.Voters[0].Node() != c.cfg.Node
 }
@@ -152,7 +152,7 @@ func (c *Core) NextWake() Time {
 }
 
 // tick drives Raft's clock where this node leads, and sends to sleep what saw no traffic. No
-// other role has a clock of its own: a follower hears of its leader's death from the session, of
+// other role has a clock of its own: a follower learns of its leader's death from the session, of
 // its stepping down from the claims, and who has no leader campaigns when its turn comes.
 func (c *Core) tick() {
 	c.ticks++
@@ -188,7 +188,7 @@ func (c *Core) askForNews(g *group) {
 	c.addItem(c.session(g.raft.lead.Node()), wakeItem([]record.GroupID{g.id}))
 }
 
-// maySleep tells whether a group can do without a clock until something happens.
+// maySleep reports whether a group can do without a clock until something happens.
 func (c *Core) maySleep(g *group) bool {
 	if c.now-g.turn.lastTraffic < c.cfg.Timing.SleepAfter || g.saves.inFlight > 0 || len(g.requests.waiters) > 0 || len(g.requests.held) > 0 || len(g.requests.confirms.asked) > 0 {
 		return false
@@ -199,7 +199,7 @@ func (c *Core) maySleep(g *group) bool {
 	case g.raft.role != RoleFollower || g.raft.lead == 0 && !g.isVoter(g.replica):
 		return true
 	case g.raft.lead == 0:
-		return !c.mayCampaign(g) // looked at again when somebody comes to life
+		return !c.mayCampaign(g) // looked at again when a peer comes back
 	}
 	return c.live(g.raft.lead.Node()) && (g.pos.applied == g.log.last || g.outdated != nil) && (c.current.known || g.id != record.MetadataGroup)
 }
@@ -229,7 +229,7 @@ func (c *Core) leaderMaySleep(g *group) bool {
 	return may
 }
 
-// silent tells that a replica on a live node does not take part.
+// silent reports whether a replica on a live node does not take part.
 func (c *Core) silent(g *group, r record.ReplicaID) bool {
 	i, ok := slices.BinarySearch(g.conf.nodes, r.Node())
 	return ok && c.now-g.conf.answered[i] >= giveUpAfter*c.cfg.Timing.SleepAfter
@@ -391,7 +391,7 @@ func (c *Core) campaign(g *group) {
 	}
 }
 
-// mayCampaign tells whether an election could be won here, and should be.
+// mayCampaign reports whether an election could be won here, and should be.
 func (c *Core) mayCampaign(g *group) bool {
 	return g.isVoter(g.replica) && c.quorumLive(g) && (len(g.conf.Voters) == 1 || !c.resigning)
 }
@@ -457,7 +457,7 @@ func (c *Core) voteAsked(g *group, m *pb.Message) {
 }
 
 // doubts reports whether a node, which another one has given up, is dead or has been silent here for half as long as that
-// takes. So an election does not wait for the voter that hears of the death last: a busy one may have read old frames just now.
+// takes. So an election does not wait for the voter that learns of the death last: a busy one may have read old frames just now.
 func (c *Core) doubts(n record.NodeID) bool {
 	if !c.live(n) {
 		return true

@@ -16,7 +16,7 @@ import (
 //	version u8 | cluster 16 bytes | from u32 | from boot u64 | to u32 | to boot u64 | items
 //
 // An item is a kind u8 and its body. The head stands in every frame because connections come
-// and go: what was meant for an earlier life of either side is dropped (multi-raft's lost
+// and go: what was meant for an earlier run of either side is dropped (multi-raft's lost
 // vote: a grant to a process that no longer has the log it asked with).
 const (
 	frameVersion  = 1

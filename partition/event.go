@@ -28,7 +28,7 @@ type ProduceRequest struct {
 	Batch record.Batch // verified by the caller
 	Acks  Acks
 	Epoch record.Epoch // the leader epoch the client goes by; NoEpoch if it names none
-	// MayJoin, if set, tells whether a producer that the partition does not know may begin at any sequence,
+	// MayJoin, if set, reports whether a producer that the partition does not know may begin at any sequence,
 	// as Kafka has it: it must not if an earlier batch of its was refused on the way, or that one would come
 	// after this one. It is asked when the batch is judged.
 	MayJoin func() bool
@@ -128,14 +128,14 @@ type Saved struct {
 	Err   error
 }
 
-// PeerUp reports a control connection to a life of a peer.
+// PeerUp reports a control connection to a run of a peer.
 type PeerUp struct {
 	Node record.NodeID
 	Boot record.BootID
 }
 
 // PeerDown reports that the control connection was lost. Refused means that the peer's address
-// refused a new connection: that life is over.
+// refused a new connection: that run is over.
 type PeerDown struct {
 	Node    record.NodeID
 	Boot    record.BootID
@@ -169,7 +169,7 @@ type RefillReplica struct {
 // Inspect runs a function in a turn of the Core.
 type Inspect struct{ Fn func(*Core) }
 
-// DiskRoom tells whether the disk is nearly full. While it is, this node takes no batches from producers and
+// DiskRoom reports whether the disk is nearly full. While it is, this node takes no batches from producers and
 // gives its leadership to nodes that have room. Leaders elsewhere that need it take none either; what they have on its way
 // is still written, because what makes room comes behind it, until the disk is tight.
 type DiskRoom struct{ Full, Tight bool }
@@ -216,7 +216,7 @@ type Save struct {
 	then      func(error)
 }
 
-// LeaderChange tells that a group has, as far as this node knows, another leader or epoch.
+// LeaderChange means that a group has, as far as this node knows, another leader or epoch.
 type LeaderChange struct {
 	Group  record.GroupID
 	Leader record.NodeID // NoNode while there is none

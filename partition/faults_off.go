@@ -5,7 +5,7 @@ package partition
 // Faults that tests plant on purpose, to prove that the simulator finds them. Without the build tag
 // they are constants: the compiler drops every check and no release can have one.
 const (
-	faultNoBootID       = false // frames of another life are taken
+	faultNoBootID       = false // frames of another run are taken
 	faultIgnoreClaims   = false // digests of led groups are not compared
 	faultEarlyAnswer    = false // messages leave before their save
 	faultEarlyVote      = false // vote requests leave before their save

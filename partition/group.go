@@ -72,7 +72,7 @@ type membership struct {
 	moved    bool
 	nodes    []record.NodeID // the other nodes of the configuration, ascending; replaced, never changed
 	answered []Time          // when each of them last answered this leader
-	readers  []bool          // which of them asked to hear of each commit
+	readers  []bool          // which of them asked to learn of each commit
 	// pending is the index up to which a configuration change may be on its way: one that was
 	// proposed here, or any that an earlier leader left behind.
 	pending   uint64
@@ -175,7 +175,7 @@ type proposal struct {
 	start   *LogStartRequest
 }
 
-// waiter is somebody who is told when the entry at index is committed (and, for a
+// waiter is a request that is answered when the entry at index is committed (and, for a
 // command, applied) in term.
 type waiter struct {
 	index, term uint64
@@ -380,7 +380,7 @@ func (g *group) truncateTail(index uint64) {
 	g.rebuildTail(g.pos.tail[:n])
 }
 
-// rebuildTail derives anew what hangs on the tail.
+// rebuildTail derives again what hangs on the tail.
 func (g *group) rebuildTail(tail []tailEntry) {
 	g.pos.tail, g.pos.tailConfs, g.state.overlay, g.pos.next, g.pos.uncommittedBytes = nil, 0, nil, g.pos.appliedNext, 0
 	for _, t := range tail {
@@ -464,7 +464,7 @@ func (g *group) members() []record.ReplicaID {
 	return slices.Compact(m)
 }
 
-// onNode tells whether another node has a replica.
+// onNode reports whether another node has a replica.
 func (g *group) onNode(n record.NodeID) bool { return slices.Contains(g.conf.nodes, n) }
 
 // setConf takes the configuration that holds from now on.

@@ -35,7 +35,7 @@ type HostConfig struct {
 	Limits  Limits
 	Logger  *slog.Logger
 	Machine func(record.GroupID, MachineKind) StateMachine
-	// OnLeader, OnConfigured, OnDamaged, OnOutdated, OnPause, OnPeer, FetchKept: see Config. OnFailed is told once when the store can no longer write.
+	// OnLeader, OnConfigured, OnDamaged, OnOutdated, OnPause, OnPeer, FetchKept: see Config. OnFailed is called once when the store can no longer write.
 	OnLeader     func(LeaderChange)
 	OnConfigured func(g record.GroupID, voters, learners []record.ReplicaID)
 	OnDamaged    func(g record.GroupID, r record.ReplicaID, err error)
@@ -44,7 +44,7 @@ type HostConfig struct {
 	OnPause      func(LinkPause)
 	OnPeer       func(node record.NodeID, lives bool)
 	FetchKept    func(KeptWanted)
-	// Room, if set, tells whether the disk has room for more. It is asked after each mebibyte that
+	// Room, if set, reports whether the disk has room for more. It is asked after each mebibyte that
 	// was written, and by LookForRoom.
 	Room func() bool
 	// Tight, if set, is asked with it: whether nothing may be written any more but what makes room. Without it a
@@ -299,16 +299,16 @@ func (h *Host) LookForRoom() {
 	}
 }
 
-// DiskFull tells what the last look for room found.
+// DiskFull returns what the last look for room found.
 func (h *Host) DiskFull() bool { return h.full.Load() }
 
 // CheckpointAll writes checkpoints, so that the next start is quick.
 func (h *Host) CheckpointAll() { h.post(CheckpointAll{}) }
 
-// PeerUp tells of a control connection to a life of a peer.
+// PeerUp reports a control connection to a run of a peer.
 func (h *Host) PeerUp(n record.NodeID, b record.BootID) { h.post(PeerUp{n, b}) }
 
-// PeerDown tells that the control connection was lost; refused as in the event of that name.
+// PeerDown reports that the control connection was lost; refused as in the event of that name.
 func (h *Host) PeerDown(n record.NodeID, b record.BootID, refused bool) {
 	h.post(PeerDown{n, b, refused})
 }
@@ -459,7 +459,7 @@ func (h *Host) endCore() {
 	signal(h.saves.wake)
 }
 
-// stopServing answers everybody, at the end of the Core's life.
+// stopServing answers all requests when the Core stops.
 func (c *Core) stopServing() {
 	for _, g := range c.order {
 		c.dropWaiters(g, record.ErrShuttingDown)

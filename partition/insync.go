@@ -15,7 +15,7 @@ type Lag struct {
 	Replicas []record.ReplicaID
 }
 
-// syncMarks are ends of a leader's log and when they were seen. Who is in sync has reached the older one.
+// syncMarks are ends of a leader's log and when they were seen. A replica that is in sync has reached the older one.
 type syncMarks struct {
 	term     uint64 // of the leader whose marks they are
 	old, new syncMark
@@ -46,7 +46,7 @@ func (c *Core) Lagging() []Lag {
 	return all
 }
 
-// lookAtSync judges the followers of a group and tells whether the judgement is another one.
+// lookAtSync judges the followers of a group and reports whether the judgement is another one.
 func (g *group) lookAtSync(now, within Time) (changed bool) {
 	s := &g.conf.sync
 	first := s.term != g.raft.term
@@ -59,7 +59,7 @@ func (g *group) lookAtSync(now, within Time) (changed bool) {
 	g.raft.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		r := record.ReplicaID(id)
 		late := pr.Match < s.old.index
-		if first { // the log may have grown a moment ago: who is sent entries one after the other has the benefit of the doubt
+		if first { // the log may have grown a moment ago: a follower that is sent entries one after the other has the benefit of the doubt
 			late = late && pr.State != tracker.StateReplicate
 		}
 		if r != g.replica && late {

@@ -11,7 +11,7 @@ import (
 
 // Compaction of a topic replaces the beginning of a log by a kept section (storage.Kept). Each replica does so by itself:
 // what is left is the same for every reader. The log then begins after the section, as after retention, and a follower
-// that is behind it gets a base record. That one needs the section too, which is fetched before Raft hears of the record:
+// that is behind it gets a base record. That one needs the section too, which is fetched before Raft learns of the record:
 // a replica never says that it has what it could lose.
 
 // Compacted asks a replica to begin its log after Base, whose kept section is in the store.
@@ -28,7 +28,7 @@ type KeptWanted struct {
 	From  record.NodeID
 }
 
-// KeptArrived tells that the section is in the store, or why not.
+// KeptArrived means that the section is in the store, or why not.
 type KeptArrived struct {
 	KeptWanted
 	Err error
@@ -76,7 +76,7 @@ type arriving struct {
 	record *pb.Message // nil: none
 }
 
-// awaitKept keeps a base record until the section that goes with it is there, and tells whether it does.
+// awaitKept keeps a base record until the section that goes with it is there, and reports whether it does.
 func (c *Core) awaitKept(g *group, m *pb.Message) bool {
 	r, err := decodeBaseRecord(m.GetSnapshot().GetData())
 	index := m.GetSnapshot().GetMetadata().GetIndex()

@@ -27,7 +27,7 @@ type laws struct {
 	high      map[groupEpoch]record.Offset     // highest published by who was in that epoch
 	ackedEnd  map[groupEpoch]record.Offset     // by its leader
 	end       map[record.GroupID]record.Offset // of what is committed
-	seen      []map[record.GroupID]*nodeSeen   // by node, of this life
+	seen      []map[record.GroupID]*nodeSeen   // by node, of this run
 	relaxed   map[record.GroupID]bool          // groups that promise less
 	damaged   bool                             // a test damages replicas itself
 	harmOnly  bool                             // what is sent too early or taken too late counts only by the harm it does
@@ -65,7 +65,7 @@ func newLaws(s *sim) *laws {
 		ackedEnd: map[groupEpoch]record.Offset{}, end: map[record.GroupID]record.Offset{}, relaxed: map[record.GroupID]bool{}}
 }
 
-// born forgets what was seen of a node's earlier life.
+// born forgets what was seen of a node's earlier run.
 func (l *laws) born(i int) {
 	for len(l.seen) <= i {
 		l.seen = append(l.seen, nil)
@@ -131,7 +131,7 @@ func (l *laws) asks(i int, g record.GroupID, m *pb.Message) {
 	}
 }
 
-// delivered: what was meant for another life of the receiver is not listened to (law 5). dropped is how many frames the
+// delivered: what was meant for another run of the receiver is not listened to (law 5). dropped is how many frames the
 // receiver had dropped before this one.
 func (l *laws) delivered(f simFrame, dropped int64) {
 	n := l.s.nodes[f.to]

@@ -87,7 +87,7 @@ func (s *saves) oldest() time.Duration {
 	return 0
 }
 
-// disk is what commits need. The Core has to hear of saves in the order in which they were queued, so whoever takes some holds
+// disk is what commits need. The Core has to learn of saves in the order in which they were queued, so whoever takes some holds
 // it until their report is in the inbox.
 type disk struct {
 	storage.Turn
@@ -132,7 +132,7 @@ func (h *Host) runLogWriter() {
 	}
 }
 
-// reported has the Core hear of what was written. While more is waiting to be written, that is for the core goroutine.
+// reported has the Core learn of what was written. While more is waiting to be written, that is for the core goroutine.
 func (h *Host) reported() {
 	if h.saves.waiting() {
 		signal(h.inbox.wake)
@@ -226,7 +226,7 @@ func (h *Host) report(ev *Saved) {
 	if h.queue(ev) {
 		return
 	}
-	for _, s := range ev.Saves { // the core has ended: only who waits for a removal is told
+	for _, s := range ev.Saves { // the core has ended: only removals are answered
 		if s.then != nil {
 			s.then(record.ErrShuttingDown)
 		}

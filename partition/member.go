@@ -147,7 +147,7 @@ func (c *Core) removeReplica(r *RemoveReplica) {
 	g := c.find(r.Group)
 	unnamed := g != nil && g.damaged != nil && g.replica == 0 // what was spoiled is which one it is
 	if g == nil || g.replica != r.Replica && !unnamed {
-		// It is gone already, or another life of it is here. That it went may still be on its
+		// It is gone already, or another run of it is here. That it went may still be on its
 		// way to the disk.
 		c.queueSave(nil, Save{Sync: true, empty: true, then: r.Done})
 		return
@@ -188,7 +188,7 @@ func (c *Core) confRefused(g *group, index uint64) {
 	}
 }
 
-// reached tells whether the configuration is the one that the assignment asks for.
+// reached reports whether the configuration is the one that the assignment asks for.
 func (g *group) reached() bool {
 	t := g.wanted()
 	if t == nil || len(t.Voters) == 0 {

@@ -139,7 +139,7 @@ func (s *sim) nextVoters(g record.GroupID, attempt uint32, nodes ...int) []recor
 	return out
 }
 
-// holdNoOld tells that none of the nodes has a replica that is still to be removed: the metadata gives
+// holdNoOld reports whether none of the nodes has a replica that is still to be removed: the metadata gives
 // a node no second one.
 func (s *sim) holdNoOld(nodes ...int) bool {
 	return !slices.ContainsFunc(nodes, func(i int) bool {

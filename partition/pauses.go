@@ -131,7 +131,7 @@ func patience(usual, pause Time, t *Timing) Time {
 
 func (c *Core) patience(s *session, usual Time) Time { return patience(usual, s.pause, &c.cfg.Timing) }
 
-// LinkPause tells how long frames from a node are held up on their way, again and again, and for how long its
+// LinkPause says how long frames from a node are held up on their way, again and again, and for how long its
 // silence is therefore borne. No Pause: it is as usual again.
 type LinkPause struct {
 	Node            record.NodeID

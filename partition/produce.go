@@ -20,7 +20,7 @@ func (c *Core) answer(r *ProduceRequest, res ProduceResult) {
 	r.finish(res)
 }
 
-// finish gives back what the request was counted for and tells the producer.
+// finish releases what the request was counted for and tells the producer.
 func (r *ProduceRequest) finish(res ProduceResult) {
 	if r.budget != nil {
 		r.budget.Add(-r.bytes)
@@ -127,7 +127,7 @@ func checkEpoch(asked, now record.Epoch) error {
 	return fmt.Errorf("the request names epoch %d, this leader is in %d: %w", asked, now, record.ErrUnknownEpoch)
 }
 
-// full tells that a group can take nothing more for now: what it has not committed, or what this
+// full reports whether a group can take nothing more for now: what it has not committed, or what this
 // node's disk has not written, is at its bound. A produce waits for that: refused, it would take with
 // it all that its producer has sent behind it.
 func (c *Core) full(g *group) bool {
@@ -499,7 +499,7 @@ func (c *Core) notLeader(g *group) error {
 	return e
 }
 
-// mayHold tells that an election or a transfer is under way that will likely end soon: a
+// mayHold reports whether an election or a transfer is under way that will likely end soon: a
 // produce is better kept than sent around.
 func (c *Core) mayHold(g *group) bool {
 	return g.raft.lead == 0 && g.raft.role == RoleFollower && c.quorumLive(g) || g.raft.role == RoleLeader && g.election.transferTo != 0

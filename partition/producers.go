@@ -68,7 +68,7 @@ func stampOf(b record.Batch) stamp {
 // addSequence adds to a sequence number, which wraps from 2^31-1 to 0.
 func addSequence(s, n int32) int32 { return int32((int64(s) + int64(n)) & 0x7fffffff) }
 
-// behind tells whether a sequence number lies before another, by less than half the ring.
+// behind reports whether a sequence number lies before another, by less than half the ring.
 func behind(s, want int32) bool { return (s-want)&0x7fffffff > 1<<30 }
 
 // producers is the producer table of one partition: a state machine over its log, equal on

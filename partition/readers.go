@@ -40,7 +40,7 @@ func (g *group) hearReaders(m *pb.Message) {
 	m.Context = nil
 }
 
-// hasReaders reports whether a follower asked to hear of each commit.
+// hasReaders reports whether a follower asked to learn of each commit.
 func (g *group) hasReaders(replica uint64) bool {
 	i, ok := g.place(replica)
 	return ok && g.conf.readers[i]

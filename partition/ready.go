@@ -43,7 +43,7 @@ func (c *Core) ready(g *group) {
 		if g.damaged != nil {
 			return
 		}
-		// Who was still leader when its entry was committed hears of it, then the role changes.
+		// Entries that were committed under this leader are answered before the role changes.
 		c.commitTo(g, g.raft.commit)
 		c.settleRole(g)
 		c.readStates(g, rd.ReadStates)
@@ -318,8 +318,8 @@ func (c *Core) release(g *group, ms []*pb.Message) {
 	}
 }
 
-// releaseSaved releases what waited for a save. What was said to an earlier life of a peer
-// ends here: the frame would name the life that the peer has now (law 5).
+// releaseSaved releases what waited for a save. What was said to an earlier run of a peer
+// ends here: the frame would name the run that the peer has now (law 5).
 func (c *Core) releaseSaved(g *group, s *Save) {
 	kept := s.responses[:0]
 	for _, m := range s.responses {
@@ -374,7 +374,7 @@ func (c *Core) commitTo(g *group, commit uint64) {
 	if !g.raft.serving && g.raft.state == raft.StateLeader {
 		g.raft.serving = g.pos.committed > g.log.base.Index && g.log.term(g.pos.committed) == g.raft.term
 	}
-	if raise(&g.part.high, g.pos.high) { // before anybody is answered: who hears of his record may read it at once
+	if raise(&g.part.high, g.pos.high) { // before anybody is answered: a producer may read its record at once
 		g.part.wake()
 	}
 	c.answerCommitted(g)
@@ -396,7 +396,7 @@ func (c *Core) applyNext(g *group) {
 	}
 }
 
-// apply takes committed entries in order and tells whether it got through. Entries up to
+// apply takes committed entries in order and reports whether it got through. Entries up to
 // stateIndex were in the state that a base record brought.
 func (c *Core) apply(g *group, ents []*pb.Entry) bool {
 	through := true

@@ -20,7 +20,7 @@ import (
 //     had confirmed;
 //   - longest: a candidate waits for the answer of every live voter, and yields to one that has more;
 //   - startOver: a replica that finds another leader's entries where it had committed ones, or where
-//     its base record's state knows others, gives its log up and is filled anew.
+//     its base record's state knows others, gives its log up and is filled again.
 //
 // A base record's state is ahead of the log that it begins. If a power cut takes the entries between from
 // all, this replica alone has a log start and producers that nobody else knows: startAnew is for
@@ -47,7 +47,7 @@ type poll struct {
 	refused  bool // a voter has more
 }
 
-// longest takes an answer to a pre-vote and tells whether Raft may have it now. Where every
+// longest takes an answer to a pre-vote and reports whether Raft may have it now. Where every
 // confirmed entry is on a majority of disks any majority will do; here the one live voter that still
 // has an entry has to be heard.
 func (c *Core) longest(g *group, m *pb.Message) bool {

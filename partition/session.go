@@ -14,12 +14,12 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// session is what this node knows of the life of one peer. It is the only source of liveness for
+// session is what this node knows of the current run of one peer. It is the only source of liveness for
 // elections: gossip is seconds late and hears third parties.
 type session struct {
 	node    record.NodeID
-	boot    record.BootID // of the life we are connected to; 0 before the first
-	bornSeq uint64        // Core.saveSeq when that life was first met
+	boot    record.BootID // of the run we are connected to; 0 before the first
+	bornSeq uint64        // Core.saveSeq when that run was first met
 	up      bool          // the control connection stands
 	dead    bool          // silent for too long, or its address refuses connections
 	// heard and limit: the peer is dead when nothing came for limit. It says itself how soon
@@ -137,7 +137,7 @@ func (c *Core) session(n record.NodeID) *session {
 	return s
 }
 
-// live tells whether a node can take part in an election now.
+// live reports whether a node can take part in an election now.
 func (c *Core) live(n record.NodeID) bool {
 	if n == c.cfg.Node {
 		return true
@@ -146,12 +146,12 @@ func (c *Core) live(n record.NodeID) bool {
 	return s != nil && s.up && !s.dead
 }
 
-// quorumLive tells whether the live voters are a majority, of both halves of a joint configuration.
+// quorumLive reports whether the live voters are a majority, of both halves of a joint configuration.
 func (c *Core) quorumLive(g *group) bool {
 	return len(g.conf.Voters) > 0 && c.mostLive(g.conf.Voters) && (len(g.conf.VotersOutgoing) == 0 || c.mostLive(g.conf.VotersOutgoing))
 }
 
-// mostLive tells whether most of the voters live.
+// mostLive reports whether most of the voters live.
 func (c *Core) mostLive(voters []record.ReplicaID) bool {
 	n := 0
 	for _, v := range voters {
@@ -167,7 +167,7 @@ func (c *Core) peerUp(ev PeerUp) {
 	if s.boot != ev.Boot {
 		if s.boot != 0 && !s.dead {
 			s.why = "it was restarted"
-			c.declareDead(s) // leaderships of the old life are void
+			c.declareDead(s) // leaderships of the old run are void
 		}
 		s.bornSeq = c.saving.seq
 		s.pauses.newLife()
@@ -258,7 +258,7 @@ func (c *Core) orphan(g *group, why string) {
 	c.setLeaderless(g, g.isVoter(g.replica))
 }
 
-// peerFrame takes a frame. What was meant for another life of either side is dropped (law 5), and
+// peerFrame takes a frame. What was meant for another run of either side is dropped (law 5), and
 // what comes after the connection was lost: it would bring back a leader that was given up.
 func (c *Core) peerFrame(ev PeerFrame) {
 	e, items, err := decodeEnvelope(ev.Payload)
@@ -379,9 +379,9 @@ func (c *Core) hearLeader(g *group, m *pb.Message) {
 	}
 }
 
-// contradicts tells that a leader's log is not the continuation of what is committed here. Raft
+// contradicts reports that a leader's log is not the continuation of what is committed here. Raft
 // itself would believe that the logs agree when the leader asks below the commit index, and the
-// two would differ for ever. It also tells that this replica has not got what it had once reported
+// two would differ for ever. It also reports that this replica has not got what it had once reported
 // to be on its disk, where Raft would panic.
 func (c *Core) contradicts(g *group, m *pb.Message) error {
 	if m.GetType() == pb.MsgHeartbeat && m.GetTerm() >= g.raft.term && m.GetCommit() > g.log.last {
@@ -455,7 +455,7 @@ func (c *Core) send(g *group, m *pb.Message) {
 	}
 }
 
-// onlyCommit tells that a message says nothing to a replica but how far a partition is committed. The
+// onlyCommit reports whether a message says nothing to a replica but how far a partition is committed. The
 // next append or heartbeat says it as well, and only what serves reads or decides would need it
 // earlier: a follower does neither, unless it has readers. What Raft sends because of an answer to a heartbeat is more: it finds out
 // about entries that were lost on their way.
@@ -514,7 +514,7 @@ func (c *Core) flushFrame(s *session, f *frame) {
 }
 
 // beats sends each peer a beat when the period that the last one named is over, whatever else
-// was sent: a beat also tells what this node leads. The Core itself makes them and no timer beside
+// was sent: a beat also says what this node leads. The Core itself makes them and no timer beside
 // it: a Core that hangs must fall silent.
 //
 // When one is due, or an idle peer's has just come, those to other idle peers go with it if they are in the second

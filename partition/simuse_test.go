@@ -91,7 +91,7 @@ func (s *sim) led(groups ...record.GroupID) func() bool {
 	}
 }
 
-// has tells that a group's leader is in a configuration of exactly these voters and no learners.
+// has reports whether a group's leader is in a configuration of exactly these voters and no learners.
 func (s *sim) has(g record.GroupID, voters ...record.ReplicaID) func() bool {
 	return func() bool {
 		l := s.leader(g)
@@ -181,7 +181,7 @@ func (s *sim) byValue(v string) *simRecord {
 	return s.produced[i-1]
 }
 
-// settled tells that all members of the groups that are up agree with their leader.
+// settled reports whether all members of the groups that are up agree with their leader.
 func (s *sim) settled(groups ...record.GroupID) func() bool {
 	return func() bool {
 		for _, g := range groups {

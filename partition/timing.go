@@ -10,7 +10,7 @@ type Time = time.Duration
 type Timing struct {
 	// Tick drives Raft's own clock, only in groups that are awake.
 	Tick time.Duration
-	// ElectionTicks is Raft's fallback when no hint tells that a leader died; HeartbeatTicks
+	// ElectionTicks is Raft's fallback when no hint means that a leader died; HeartbeatTicks
 	// is how often an awake leader is heard in a group of its own.
 	ElectionTicks, HeartbeatTicks int
 	// BeatBusy and BeatIdle are the most that may pass between two frames to a peer, while

@@ -30,7 +30,7 @@ type View struct {
 	Replica record.ReplicaID
 	Leader  record.NodeID // NoNode while there is none
 	Epoch   record.Epoch
-	// Serving tells that this leader has committed an entry of its own epoch: only then
+	// Serving means that this leader has committed an entry of its own epoch: only then
 	// does it know the high watermark (law 4).
 	Serving bool
 	// Learners has those too that lose their vote in a change under way.
@@ -169,7 +169,7 @@ func (p *Partition) lower() {
 	p.wake()
 }
 
-// raise moves an offset forward and tells whether it did.
+// raise moves an offset forward and reports whether it did.
 func raise(a *atomic.Int64, to record.Offset) bool {
 	if int64(to) <= a.Load() {
 		return false

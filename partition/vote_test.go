@@ -95,7 +95,7 @@ func (s *sim) stand(i int, g record.GroupID) {
 func TestVote_grantToAnEarlierLifeElectsNobody(t *testing.T) { staleVote(t) }
 
 // An answer that waits for the voter's own disk while the candidate is restarted is not sent to
-// its next life: the frame would name that life and pass there.
+// its next run: the frame would name that run and pass there.
 func TestVote_answerThatWaitsForTheDiskDiesWithWhoAsked(t *testing.T) { lateAnswer(t) }
 
 func lateAnswer(t testing.TB) {

@@ -80,7 +80,7 @@ func (b Batch) Epoch() Epoch { return Epoch(b.i32(posEpoch)) }
 // Attributes are the raw flag bits.
 func (b Batch) Attributes() int16 { return b.i16(posAttributes) }
 
-// Codec tells how the records are compressed.
+// Codec returns how the records are compressed.
 func (b Batch) Codec() Codec { return Codec(b.Attributes() & attrCodec) }
 
 // LastOffsetDelta is the distance from the first offset to the last.
@@ -111,13 +111,13 @@ func (b Batch) ProducerEpoch() int16 { return b.i16(posProducerEpoch) }
 // BaseSequence is the producer's sequence of the first record, NoSequence if it keeps none.
 func (b Batch) BaseSequence() int32 { return b.i32(posBaseSequence) }
 
-// IsTransactional tells that the batch belongs to a transaction.
+// IsTransactional reports whether the batch belongs to a transaction.
 func (b Batch) IsTransactional() bool { return b.Attributes()&attrTransactional != 0 }
 
-// IsControl tells that the records are markers for brokers and not data.
+// IsControl reports whether the records are markers for brokers and not data.
 func (b Batch) IsControl() bool { return b.Attributes()&attrControl != 0 }
 
-// LogAppendTime tells that all records carry MaxTimestamp, the time of append.
+// LogAppendTime reports whether all records carry MaxTimestamp, the time of append.
 func (b Batch) LogAppendTime() bool { return b.Attributes()&attrLogAppendTime != 0 }
 
 // ParseBatch takes the first batch off b by its header alone: magic and length are
@@ -157,7 +157,7 @@ func SplitBatches(b []byte) iter.Seq2[Batch, error] {
 	}
 }
 
-// Verify tells whether the batch is whole and its header makes sense: framing, CRC,
+// Verify reports whether the batch is whole and its header makes sense: framing, CRC,
 // codec, counts, timestamps. It neither decompresses nor allocates, so that every
 // batch can be checked where it comes in and where it is read back. What the records
 // themselves say shows only in Records. Errors are ErrUnsupportedMagic and ErrCorrupt.
@@ -188,7 +188,7 @@ func (b Batch) Verify() error {
 	return nil
 }
 
-// CRCFits tells whether the bytes are those that the CRC was made of. b is one whole batch.
+// CRCFits reports whether the bytes are those that the CRC was made of. b is one whole batch.
 func (b Batch) CRCFits() bool {
 	return uint32(b.i32(posCRC)) == crc32.Checksum(b[posAttributes:], castagnoli)
 }
@@ -232,7 +232,7 @@ func (b Batch) SetBase(o Offset, e Epoch) {
 }
 
 // SetLogAppendTime stamps all records with the time of append in ms since 1970, in
-// place, and makes the CRC anew: only to be called on a batch that was verified.
+// place, and makes the CRC again: only to be called on a batch that was verified.
 func (b Batch) SetLogAppendTime(ms int64) {
 	binary.BigEndian.PutUint16(b[posAttributes:], uint16(b.Attributes()|attrLogAppendTime))
 	binary.BigEndian.PutUint64(b[posMaxTimestamp:], uint64(ms))

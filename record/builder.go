@@ -89,7 +89,7 @@ func (b *Builder) Append(timestamp int64, key, value []byte, headers []Header) b
 	return true
 }
 
-// Build gives the batch of what was appended, in memory of its own, with base offset 0
+// Build returns the batch of what was appended, in memory of its own, with base offset 0
 // and no epoch. It is nil if there are no records. The builder stays as it is until
 // Reset. Records that compression does not make smaller are left plain, which keeps the
 // promise of maxBytes and saves every reader the work.

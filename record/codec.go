@@ -144,7 +144,7 @@ func writeAll(w interface {
 	return out.Bytes(), err
 }
 
-// decompress gives the plain bytes in memory of their own, at most MaxDecompressed.
+// decompress returns the plain bytes in memory of their own, at most MaxDecompressed.
 // Memory grows with what really comes out, never with what a header claims.
 func decompress(c Codec, src []byte) ([]byte, error) {
 	if len(src) > MaxDecompressed {
@@ -214,7 +214,7 @@ func readAll(r io.Reader, compressed int) ([]byte, error) {
 // element makes 64 bytes of 3. A claim above it is a lie and gets no memory.
 const snappyDensest = 22
 
-// decompressSnappy gives at most limit bytes. It does not trust the length in front of the data. The buffer grows from
+// decompressSnappy returns at most limit bytes. It does not trust the length in front of the data. The buffer grows from
 // a guess until it is larger than the format could fill from so few bytes.
 func decompressSnappy(src []byte, limit int) ([]byte, error) {
 	most := min(snappyDensest*len(src), limit)

@@ -108,7 +108,7 @@ func (e *NotLeaderError) Error() string {
 // CodeNotLeader is the wire code of NotLeaderError.
 const CodeNotLeader = "not_leader"
 
-// Code gives the stable wire code of err: the code of the *Error or NotLeaderError
+// Code returns the stable wire code of err: the code of the *Error or NotLeaderError
 // that it wraps, and "internal" for anything else. It is empty for nil.
 func Code(err error) string {
 	var nl *NotLeaderError
@@ -124,7 +124,7 @@ func Code(err error) string {
 	return ErrInternal.Code
 }
 
-// Retriable tells whether the same request may succeed later, here or elsewhere.
+// Retriable reports whether the same request may succeed later, here or elsewhere.
 func Retriable(err error) bool {
 	var nl *NotLeaderError
 	var e *Error

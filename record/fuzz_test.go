@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// known tells whether err is one of those that a reader of batches promises.
+// known reports whether err is one of those that a reader of batches promises.
 func known(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrUnsupportedMagic)
 }

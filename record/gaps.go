@@ -40,7 +40,7 @@ func FillGaps(log []byte, from, end Offset, most int) (out []byte, err error) {
 	return f.out, nil
 }
 
-// IsFiller tells that b only stands where FillGaps found offsets missing.
+// IsFiller reports whether b only stands where FillGaps found offsets missing.
 func (b Batch) IsFiller() bool { return b.IsControl() && len(b) == BatchHeaderSize }
 
 type filler struct {

@@ -30,7 +30,7 @@ type ClusterID [16]byte
 type TopicID [16]byte
 
 // BootID is drawn at random each time a process starts. A message that carries
-// another boot id than the receiver's own was meant for an earlier life and is dropped.
+// another boot id than the receiver's own was meant for an earlier run and is dropped.
 type BootID uint64
 
 // GroupID names one Raft group of the cluster. It is given by the metadata group,
@@ -40,7 +40,7 @@ type GroupID uint64
 // MetadataGroup is the Raft group that keeps the cluster's metadata.
 const MetadataGroup GroupID = 0
 
-// ReplicaID names one replica of a group for one life only: the upper 32 bits are the
+// ReplicaID names one replica of a group for one run only: the upper 32 bits are the
 // NodeID that holds it, the lower 32 bits count the attempts. Raft knows members by it,
 // so the node behind a Raft message is never looked up and can never be out of step.
 type ReplicaID uint64
@@ -81,7 +81,7 @@ func (id InstanceID) String() string { return hex.EncodeToString(id[:]) }
 func (id ClusterID) String() string  { return hex.EncodeToString(id[:]) }
 func (id TopicID) String() string    { return hex.EncodeToString(id[:]) }
 
-// IsZero tells that no cluster has been formed or joined yet.
+// IsZero reports whether no cluster has been formed or joined yet.
 func (id ClusterID) IsZero() bool { return id == ClusterID{} }
 
 // NewInstanceID draws an identity.
@@ -100,7 +100,7 @@ func NewNodeID() NodeID {
 	return NodeID(binary.BigEndian.Uint32(b[:])&0x7fffffff | 1)
 }
 
-// NewBootID draws the identity of one process life, never 0.
+// NewBootID draws the identity of one run of the process, never 0.
 func NewBootID() BootID {
 	var b [8]byte
 	_, _ = rand.Read(b[:])

@@ -44,7 +44,7 @@ func sampleRecords(n int) []Record {
 	return out
 }
 
-// collect gives all records and the error with which they end.
+// collect returns all records and the error with which they end.
 func collect(b Batch) (out []Record, err error) {
 	for r, e := range b.Records() {
 		if e != nil {

@@ -399,7 +399,7 @@ func appendSized(dst, b []byte) []byte {
 // lz4Descriptor is where the descriptor of an LZ4 frame begins, behind its magic number.
 const lz4Descriptor = 4
 
-// setLZ4Checksum makes the checksum in the header of an LZ4 frame anew: of what lies between from and itself. It is of the
+// setLZ4Checksum makes the checksum in the header of an LZ4 frame again: of what lies between from and itself. It is of the
 // descriptor; with format 0 Kafka takes in the magic number as well, by an error that became the rule.
 func setLZ4Checksum(frame []byte, from int) {
 	const contentSize, dictionary = 1 << 3, 1 << 0

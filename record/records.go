@@ -56,7 +56,7 @@ func (b Batch) Records() iter.Seq2[Record, error] {
 	}
 }
 
-// body gives the plain bytes of the records.
+// body returns the plain bytes of the records.
 func (b Batch) body() ([]byte, error) {
 	if err := b.verifyFrame(); err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ func (c *cursor) varint() int32 {
 	return int32(v)
 }
 
-// take gives the next n bytes. Their capacity ends with them, so that an append to a
+// take returns the next n bytes. Their capacity ends with them, so that an append to a
 // key cannot reach the value behind it.
 func (c *cursor) take(n int32) []byte {
 	if n < 0 || int64(n) > int64(len(c.b)) {

@@ -13,7 +13,7 @@ import (
 // Operation is what somebody wants to do. The numbers are Kafka's.
 type Operation uint8
 
-// The operations. Who may read, write, delete or alter a thing may also describe it.
+// The operations. A user who may read, write, delete or alter a thing may also describe it.
 const (
 	All             Operation = 2
 	Read            Operation = 3
@@ -53,7 +53,7 @@ type Resource struct {
 // TheCluster is the cluster itself: its nodes, users and settings.
 var TheCluster = Resource{Cluster, ClusterName}
 
-// Proof is how somebody has shown who he is.
+// Proof is how a client has authenticated.
 type Proof uint8
 
 const (
@@ -61,7 +61,7 @@ const (
 	Password                 // the password of a user of the cluster
 	Certificate              // a certificate of the cluster's authority, which is good without a user of its name
 	File                     // a password in the file of mqtt-users
-	Node                     // that he is a node of the cluster, or root on one
+	Node                     // as a node of the cluster, or root on one
 )
 
 // Who is somebody who asks. The zero value has not signed in.
@@ -69,7 +69,7 @@ type Who struct {
 	Name   string
 	By     Proof
 	Client string // id of an MQTT client
-	Key    uint64 // Mark of the key that his password fitted
+	Key    uint64 // Mark of the key that its password fitted
 }
 
 // User may sign in with a password.
@@ -153,7 +153,7 @@ func (p *Policy) User(name string) *User {
 	return nil
 }
 
-// Knows reports whether somebody is still who he has shown to be: a password is no proof any more when the user was removed
+// Knows reports whether a sign-in still holds: a password is no proof any more when the user was removed
 // or has another one.
 func (p *Policy) Knows(who Who) bool {
 	switch {
@@ -172,7 +172,7 @@ func (p *Policy) Knows(who Who) bool {
 // allows is denied.
 //
 // Three things follow from the rules without one of their own. Groups that no rule names are for all who may read a topic.
-// Who may write to a topic may do so exactly once. A password in the file of mqtt-users is good for all topics of MQTT.
+// The right to write includes idempotent writes. A password in the file of mqtt-users is good for all topics of MQTT.
 func (p *Policy) May(who Who, op Operation, on Resource) bool {
 	if !p.Closed() || who.By == Node {
 		return true

@@ -43,7 +43,7 @@ func seal(key, body []byte) []byte {
 	return binary.BigEndian.AppendUint32(body, checksum(key, body))
 }
 
-// unseal checks a meta value and gives its body.
+// unseal checks a meta value and returns its body.
 func unseal(key, v []byte) ([]byte, error) {
 	if len(v) < crcLen {
 		return nil, errTorn

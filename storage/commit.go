@@ -241,7 +241,7 @@ func (s *Store) startWriter(newest uint32) error {
 		return openError(s.dir, err)
 	}
 	s.flushedBucket.Store(newest)
-	s.gathered = newest - min(newest, gatherDirs-1) // those of the life before are gathered with the next ones
+	s.gathered = newest - min(newest, gatherDirs-1) // those of the run before are gathered with the next ones
 	s.w = writer{s: s, bucket: newest + 1, batch: s.db.NewBatch(), staged: map[record.GroupID]*group{}, gone: map[record.GroupID]bool{}}
 	s.w.memTable = int64(m.MemTable.Size)
 	s.w.nextSize = min(2*s.w.memTable, s.opts.MemTableSize)
@@ -262,7 +262,7 @@ func (w *writer) drop() {
 	w.added, w.dropped, w.cut, w.healed = w.added[:0], w.dropped[:0], w.cut[:0], w.healed[:0]
 }
 
-// group gives the writer's copy of a group, nil if there is no such group.
+// group returns the writer's copy of a group, nil if there is no such group.
 func (w *writer) group(id record.GroupID) *group {
 	if g, ok := w.staged[id]; ok {
 		return g

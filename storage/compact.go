@@ -298,7 +298,7 @@ func (p *pass) add(r *record.Record) bool {
 	return true
 }
 
-// stays tells whether a record goes into the section.
+// stays reports whether a record goes into the section.
 func (p *pass) stays(r *record.Record) bool {
 	if r.Key == nil {
 		return true
@@ -356,7 +356,7 @@ func (t *keyTable) clear() {
 	t.room = len(t.slots) * 3 / 4
 }
 
-// find gives the slot of a key, or the free one where it belongs.
+// find returns the slot of a key, or the free one where it belongs.
 func (t *keyTable) find(key []byte) *keySlot {
 	sum := sha256.Sum256(key)
 	hash := [16]byte(sum[:16])

@@ -255,7 +255,7 @@ func TestCompact_losesNothingOnAFullDisk(t *testing.T) {
 			d.set(true, k.rng.IntN(50_000))
 			done := make(chan error, 1)
 			go func() { done <- k.compact(Compaction{Limit: k.next - 1, Forget: k.next / 3}) }()
-			time.Sleep(time.Minute) // what cannot begin anew waits for room
+			time.Sleep(time.Minute) // what cannot begin again waits for room
 			d.set(false, 0)
 			err := <-done
 			if err != nil && !isFull(err) {

@@ -14,7 +14,7 @@ import (
 	"edged/record"
 )
 
-// harmed builds a store with a good mixture of everything, and gives the state it must be in, and
+// harmed builds a store with a good mixture of everything, and returns the state it must be in, and
 // those that its last commit went through. With live the last bucket is only in the log, as
 // after a power cut.
 func harmed(t *testing.T, seed uint64, live bool) (fs *vfs.MemFS, final digests, last []digests) {

@@ -20,11 +20,11 @@ import (
 // not on the disk when power went. None of them was synced, so the log ends before the first one.
 //
 // Damage must not be taken for that. Each record says how far the data is synced (Store.proof), and data before that is
-// not looked at here: who reads it finds the damage.
+// not looked at here: a read finds the damage.
 type dataCheck struct {
 	files *dataFiles
 	fs    vfs.FS
-	// renew writes data anew whose sync may have failed, as renewManifest does.
+	// renew writes data again whose sync may have failed, as renewManifest does.
 	renew, readOnly bool
 	ends            map[string]int64 // of the logs that are cut, by path; nil before the first log
 }
@@ -142,7 +142,7 @@ func (c *dataCheck) read(data []unproven, path string) ([]unproven, error) {
 	}
 }
 
-// fileNumber gives n the engine's type for numbers of files, which has no name outside of it.
+// fileNumber converts n to the engine's type for numbers of files, which has no name outside of it.
 func fileNumber[N ~uint64](_ func(io.Reader, N) *enginelog.Reader, n uint64) N { return N(n) }
 
 // led follows one record.

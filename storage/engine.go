@@ -103,7 +103,7 @@ func (l engineLogger) Errorf(format string, args ...any) { l.log.Warn(fmt.Sprint
 
 // Fatalf is called where the engine has found its own state broken; it must not return, and
 // it must not end the process without the owner's knowledge. The disk is frozen, the owner
-// is told, and this goroutine waits for the end.
+// gets an event, and this goroutine waits for the end.
 func (l engineLogger) Fatalf(format string, args ...any) {
 	l.store.disk.freeze(fmt.Errorf("storage engine: "+format, args...))
 	select {}

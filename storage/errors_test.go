@@ -420,7 +420,7 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-// After a life that did not end well the manifest is written anew before the engine goes by it: what a failed sync left in
+// After a run that did not end well the manifest is written again before the engine goes by it: what a failed sync left in
 // the system's memory alone is on the disk then, also where nothing else is to be written.
 func TestOpen_uncleanPutsTheManifestOnTheDisk(t *testing.T) {
 	fs := vfs.NewCrashableMem()

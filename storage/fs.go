@@ -55,7 +55,7 @@ const (
 	// firstPause and longestPause bound the wait after a failed write of a table.
 	firstPause   = 10 * time.Millisecond
 	longestPause = 2 * time.Second
-	// slowSync is how long a sync of the log may take before an EventSlowDisk tells of it.
+	// slowSync is how long a sync of the log may take before an EventSlowDisk reports it.
 	slowSync = time.Second
 )
 
@@ -348,7 +348,7 @@ func (s *syncTime) look(now time.Time) time.Duration {
 	return s.took
 }
 
-// watchSync tells of a sync that is slow, while it lasts and at its end, which the returned function is told.
+// watchSync reports a sync that is slow, while it lasts and at its end. The caller calls end after the sync.
 func (d *disk) watchSync() (end func()) {
 	var mu sync.Mutex
 	var slow, over bool

@@ -116,7 +116,7 @@ func (g *group) term(index uint64) uint64 {
 	return g.runs[i].Term
 }
 
-// resize counts size anew.
+// resize counts size again.
 func (g *group) resize() {
 	var n uint64
 	for i := range g.dirs.len() {

@@ -24,7 +24,7 @@ func grown(t testing.TB, groups int, buckets uint32) (fs vfs.FS, last []uint64) 
 	return fs, f.index
 }
 
-// TestReclaimLooksAtWhatWent: a bucket is written anew when little lives in it, in whichever life of the store the rest
+// TestReclaimLooksAtWhatWent: a bucket is written again when little lives in it, in whichever life of the store the rest
 // went, and while more buckets wait for it than one call takes.
 func TestReclaimLooksAtWhatWent(t *testing.T) {
 	fs, last := grown(t, 4, 30)

@@ -139,7 +139,7 @@ func checkOurs(fsys vfs.FS, dir string) error {
 	return nil
 }
 
-// holdsData tells whether the engine has ever written in dir.
+// holdsData reports whether the engine has ever written in dir.
 func holdsData(fsys vfs.FS, dir string) (bool, error) {
 	names, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -105,7 +105,7 @@ func (s *Store) keptFoot(id record.GroupID, index uint64) (*Kept, error) {
 	return decodeKept(key, v)
 }
 
-// keptOf gives the section that a base needs, nil if it needs none.
+// keptOf returns the section that a base needs, nil if it needs none.
 func (s *Store) keptOf(id record.GroupID, b Base) (*Kept, error) {
 	if b.LogStart >= b.NextOffset {
 		return nil, nil
@@ -132,7 +132,7 @@ func (g *group) keptBytes() int64 {
 }
 
 // scanKept calls fn for the batches of the kept section from the one that holds offset o or the next that is there,
-// until fn says no. ended tells that the last one was met. Data is good until fn returns.
+// until fn says no. ended reports whether the last one was met. Data is good until fn returns.
 func (r *reader) scanKept(o record.Offset, fn func(h *stored) (bool, error)) (ended bool, err error) {
 	r.key = appendKeptKey(r.key[:0], r.g.id, r.g.base.Index, o)
 	sum := int64(-1)
@@ -166,7 +166,7 @@ func (r *reader) scanKept(o record.Offset, fn func(h *stored) (bool, error)) (en
 	return false, r.fault(0, "kept section", missing(r.it))
 }
 
-// readKept is readBatches for the kept section. ended tells that it has nothing from next on.
+// readKept is readBatches for the kept section. ended reports whether it has nothing from next on.
 func (r *reader) readKept(limit record.Offset, maxBytes int64, out *[]byte, next *record.Offset) (ended bool, err error) {
 	begin := len(*out)
 	ended, err = r.scanKept(*next, func(h *stored) (bool, error) {
@@ -231,7 +231,7 @@ type KeptRow struct {
 	Value []byte
 }
 
-// KeptRows gives the rows of the kept section that belongs to the base at index, from an offset on: at least one, then as
+// KeptRows returns the rows of the kept section that belongs to the base at index, from an offset on: at least one, then as
 // many as fit into maxBytes. The section ends with a row for which KeptRow.End holds. ErrCompacted means that the group
 // has another section by now.
 func (s *Store) KeptRows(id record.GroupID, index uint64, from record.Offset, maxBytes int64) (rows []KeptRow, err error) {
@@ -269,7 +269,7 @@ func (s *Store) keptRows(id record.GroupID, base, index uint64, from record.Offs
 	return rows, err
 }
 
-// End tells that a row is the last one of its section.
+// End reports whether a row is the last one of its section.
 func (r *KeptRow) End() bool { return r.Last == keptEnd }
 
 // KeptWriter writes a kept section. Finish or Abort ends it.
@@ -318,7 +318,7 @@ func (w *KeptWriter) add(b record.Batch) error {
 	return w.table.Set(w.key, w.val)
 }
 
-// Copy takes the next row of another replica's section. done tells that it was the last one.
+// Copy takes the next row of another replica's section. done reports whether it was the last one.
 func (w *KeptWriter) Copy(r KeptRow) (done bool, err error) {
 	w.key = appendKeptKey(w.key[:0], w.group, w.index, r.Last)
 	if r.End() {
@@ -376,7 +376,7 @@ func keptSpan(id record.GroupID, index uint64) pebble.KeyRange {
 	return pebble.KeyRange{Start: appendKeptKey(nil, id, index, 0), End: appendKeptKey(nil, id, index+1, 0)}
 }
 
-// dropKept gives back the sections that no durable base names, and says about how many bytes that was.
+// dropKept releases the sections that no durable base names, and says about how many bytes that was.
 func (s *Store) dropKept() (freed int64, err error) {
 	s.mu.RLock()
 	unsynced := s.mu.unsynced
@@ -426,7 +426,7 @@ func (s *Store) dropKept() (freed int64, err error) {
 	return freed, nil
 }
 
-// exciseKept drops a section, unless it was written anew since it was found dead.
+// exciseKept drops a section, unless it was written again since it was found dead.
 func (s *Store) exciseKept(k keptID) error {
 	s.entering.Lock()
 	defer s.entering.Unlock()
@@ -436,7 +436,7 @@ func (s *Store) exciseKept(k keptID) error {
 	return s.db.Excise(context.Background(), keptSpan(k.group, k.index))
 }
 
-// needsKept tells whether a section is that of a base, or may become so.
+// needsKept reports whether a section is that of a base, or may become so.
 func (s *Store) needsKept(k keptID) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -67,7 +67,7 @@ func appendDirKey(b []byte, bucket uint32, g record.GroupID) []byte {
 	return binary.BigEndian.AppendUint64(appendNoteKey(b, bucket), uint64(g))
 }
 
-// parseDirKey gives the bucket of a directory key, and its group unless it is the bucket's note.
+// parseDirKey returns the bucket of a directory key, and its group unless it is the bucket's note.
 func parseDirKey(k []byte) (bucket uint32, g record.GroupID, note, ok bool) {
 	if len(k) != noteKeyLen && len(k) != dirKeyLen || k[0] != prefixDir {
 		return 0, 0, false, false
@@ -128,7 +128,7 @@ func appendRunKey(b []byte, g record.GroupID, index uint64) []byte {
 	return binary.BigEndian.AppendUint64(appendMetaKey(b, g, metaRun), index)
 }
 
-// parseMetaKey gives a meta key's group and kind, and the number behind the kinds that have one.
+// parseMetaKey returns a meta key's group and kind, and the number behind the kinds that have one.
 func parseMetaKey(k []byte) (g record.GroupID, kind byte, number uint64, ok bool) {
 	if len(k) < metaKeyLen || k[0] != prefixMeta {
 		return 0, 0, 0, false

@@ -201,7 +201,7 @@ func TestReclaimGivesSpaceBack(t *testing.T) {
 	if w := written.Load() - wrote; w > 50<<10 {
 		t.Errorf("%d bytes of tables were written for it", w)
 	}
-	// All of class 1 but one group: what that one has is written anew, the rest comes back.
+	// All of class 1 but one group: what that one has is written again, the rest comes back.
 	for g := record.GroupID(1); g < 7; g += 2 {
 		halfOf(g)
 	}

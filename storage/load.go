@@ -19,7 +19,7 @@ type CorruptError struct {
 	Cause error
 }
 
-// Error leaves the group out: who knows how people call it says so.
+// Error leaves the group out: the caller adds its name.
 func (e *CorruptError) Error() string {
 	where := ""
 	if e.Index != 0 {
@@ -28,7 +28,7 @@ func (e *CorruptError) Error() string {
 	return fmt.Sprintf("stored data is damaged: %s%s: %v", where, e.What, e.Cause)
 }
 
-// Unwrap gives both meanings and the cause.
+// Unwrap returns both meanings and the cause.
 func (e *CorruptError) Unwrap() []error {
 	return []error{record.ErrDamaged, record.ErrCorrupt, e.Cause}
 }

@@ -55,7 +55,7 @@ func (s *Store) mergeMeta() {
 	}
 }
 
-// compacted tells of what kept a compaction from its end, but for the end of the store.
+// compacted reports what kept a compaction from its end, but for the end of the store.
 func (s *Store) compacted(err error) bool {
 	if err != nil && !errors.Is(err, context.Canceled) && s.disk.frozenErr() == nil {
 		s.event(Event{Kind: EventBackgroundError, Text: "meta tables were not compacted, it is tried again", Err: err})
@@ -76,7 +76,7 @@ func (f *firstWait) Done() <-chan struct{} {
 	return f.Context.Done()
 }
 
-// dropDirs gives back the directories of the oldest buckets, up to the first one in which
+// dropDirs releases the directories of the oldest buckets, up to the first one in which
 // something lives. The newest notes stay: they are counted at start.
 func (s *Store) dropDirs() error {
 	s.mu.RLock()

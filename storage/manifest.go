@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// manifestCopy is the name under which a manifest is written anew.
+// manifestCopy is the name under which a manifest is written again.
 const manifestCopy = "manifest.new"
 
 // renewManifest writes the newest manifest once more, in a file of its own. After a sync that failed the system's memory may

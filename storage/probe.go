@@ -12,7 +12,7 @@ const (
 	probeBytes = 256 << 10
 )
 
-// Probe tells whether a disk takes a write and a sync. It does not touch the store.
+// Probe reports whether a disk takes a write and a sync. It does not touch the store.
 func Probe(dir string, fs vfs.FS) error {
 	name := fs.PathJoin(dir, probeName)
 	f, err := fs.Create(name, vfs.WriteCategoryUnspecified)

@@ -81,7 +81,7 @@ func (w *world) commit(sync bool, us ...Update) {
 
 func (w *world) group() record.GroupID { return record.GroupID(w.rng.IntN(w.nGroup)) }
 
-// data is random but tells what it belongs to.
+// data is random but says what it belongs to.
 func (w *world) data(index uint64) []byte {
 	n := w.rng.IntN(400)
 	switch w.rng.IntN(40) {

@@ -79,7 +79,7 @@ func (r *reader) close(err error) error {
 	return err
 }
 
-// damaged remembers the first damage of a group and tells of it.
+// damaged remembers the first damage of a group and reports it.
 func (s *Store) damaged(c *CorruptError) {
 	s.mu.Lock()
 	first := s.mu.rot[c.Group] == nil
@@ -202,7 +202,7 @@ func (r *reader) checkRange(lo, hi uint64) error {
 	return nil
 }
 
-// Entries gives the entries from lo up to hi, without hi, as many as fit into maxBytes of
+// Entries returns the entries from lo up to hi, without hi, as many as fit into maxBytes of
 // data, but at least one if lo < hi. The data is the caller's. Errors: ErrCompacted,
 // ErrUnavailable, *CorruptError.
 func (s *Store) Entries(id record.GroupID, lo, hi uint64, maxBytes int64) ([]Entry, error) {
@@ -436,7 +436,7 @@ func (r *reader) offsetForTime(ms int64, limit record.Offset) (o record.Offset, 
 	return 0, 0, false, nil
 }
 
-// seekTime gives the entry of a segment from which a scan meets all batches of time ms or later.
+// seekTime returns the entry of a segment from which a scan meets all batches of time ms or later.
 func (r *reader) seekTime(seg segment, ms int64) (uint64, error) {
 	start := max(seg.first, r.g.base.Index+1)
 	err := r.points(seg, func(_ record.Offset, p point) bool {
@@ -475,7 +475,7 @@ func (r *reader) points(seg segment, fn func(o record.Offset, p point) bool) err
 	return nil
 }
 
-// BaseAt gives the base that keeps the batch which holds offset o, and everything after it:
+// BaseAt returns the base that keeps the batch which holds offset o, and everything after it:
 // what Update.Base wants for a log start of o. o is from the log start on, at most next.
 func (s *Store) BaseAt(id record.GroupID, o record.Offset) (b Base, err error) {
 	err = s.read(id, func(r *reader) (err error) {

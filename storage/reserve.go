@@ -24,14 +24,14 @@ type reserve struct {
 	held bool
 }
 
-// open takes over the file of the life before as it is: nobody can see whether it has its room, so it is
+// open takes over the file of the run before as it is: nobody can see whether it has its room, so it is
 // made again by the first restore.
 func (r *reserve) open() {
 	_, err := r.fs.Stat(r.path)
 	r.held = err == nil
 }
 
-// giveUp gives the room back to the disk. false if there was none.
+// giveUp frees the room on the disk, and reports whether there was any.
 func (r *reserve) giveUp() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -42,7 +42,7 @@ func (r *reserve) giveUp() bool {
 	return r.fs.Remove(r.path) == nil
 }
 
-// whole tells whether the room is kept.
+// whole reports whether the room is kept.
 func (r *reserve) whole() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,7 +99,7 @@ func GiveUpReserve(dir string, fs vfs.FS, least int64) {
 	}
 }
 
-// Room tells whether there is room for more records: at least keep bytes beside the reserve. It makes the
+// Room reports whether there is room for more records: at least keep bytes beside the reserve. It makes the
 // reserve again when there is room for that too. A file system that cannot tell is written to until it refuses.
 func (s *Store) Room(keep int64) bool {
 	if s.disk.waiting.Load() > 0 {
@@ -124,7 +124,7 @@ func (s *Store) Room(keep int64) bool {
 	return true
 }
 
-// Tight tells that less than keep bytes are free beside the reserve, or that the reserve is in use.
+// Tight reports whether less than keep bytes are free beside the reserve, or that the reserve is in use.
 func (s *Store) Tight(keep int64) bool {
 	free, _, err := s.FreeSpace()
 	return s.disk.waiting.Load() > 0 || err == nil && (free < keep || !s.disk.reserve.whole())
@@ -148,12 +148,12 @@ func (d *disk) withRoom(kind fileKind, op func() error) error {
 		return err // at a start somebody should be told
 	}
 	if kind != kindTable {
-		d.waiting.Add(1) // before anybody who hears of it asks for room
+		d.waiting.Add(1) // before anybody who learns of it asks for room
 		defer d.waiting.Add(-1)
 	}
 	d.event(Event{Kind: EventDiskFull, Text: "the disk is full: writing waits for room", Err: fmt.Errorf("%w: %w", record.ErrDiskFull, err)})
 	if kind == kindTable {
-		return err // it is begun anew by the engine, and what is written of it goes
+		return err // it is begun again by the engine, and what is written of it goes
 	}
 	for wait := firstPause; isFull(err) && d.frozenErr() == nil; wait = min(2*wait, longestPause/4) {
 		if !d.sleep(wait) {

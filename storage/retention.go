@@ -72,7 +72,7 @@ func (r *reader) retentionPoint(beforeMs, keepBytes int64) (record.Offset, error
 	return keep, nil
 }
 
-// Reclaim gives back the space of closed buckets in which nothing lives any more, as far as
+// Reclaim releases the space of closed buckets in which nothing lives any more, as far as
 // that is durable, and says about how many bytes that was. Nothing is rewritten for it, but of
 // the buckets in which less than half lives some are, a few in each call. It is for one caller
 // at a time, never the one of Commit; call it after bases have moved or groups were removed,
@@ -247,7 +247,7 @@ func (s *Store) LiveBytes() (n int64) {
 }
 
 // Oldest finds what goes first, by the order in which it came, to be rid of about free bytes of the groups
-// that mayGo takes: whole buckets. For each group with something in them it gives the first offset to keep.
+// that mayGo takes: whole buckets. For each group with something in them it returns the first offset to keep.
 func (s *Store) Oldest(free int64, mayGo func(record.GroupID) bool) map[record.GroupID]record.Offset {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -55,7 +55,7 @@ func (s *Store) rewriteSparse() (freed int64, err error) {
 			break
 		}
 		n, err := s.rewrite(sl, ranges)
-		if pebble.IsCorruptionError(err) { // it stays as it is; whoever reads there is told
+		if pebble.IsCorruptionError(err) { // it stays as it is; a read there returns the error
 			s.reclaiming.unreadable[sl] = true
 			continue
 		}
@@ -187,7 +187,7 @@ func (s *Store) exchange(span pebble.KeyRange, path string) error {
 	return err
 }
 
-// exchangedSince waits for the end of an exchange that is under way, and tells whether one was
+// exchangedSince waits for the end of an exchange that is under way, and reports whether one was
 // under way or ended since exchanges had the value before.
 func (s *Store) exchangedSince(before uint64) bool {
 	s.exchanging.Lock()
@@ -234,7 +234,7 @@ func (s *Store) writeLive(path string, sl slot, live liveRanges) (size int64, er
 	return int64(m.Size), nil
 }
 
-// whole gives the value of an entry with its data, wherever that stands; v if it is something else.
+// whole returns the value of an entry with its data, wherever that stands; v if it is something else.
 func (s *Store) whole(sl slot, key, v []byte) ([]byte, error) {
 	if _, _, index, ok := parseLogKey(key); !ok || index >= pointBit {
 		return v, nil
@@ -253,7 +253,7 @@ func (s *Store) whole(sl slot, key, v []byte) ([]byte, error) {
 // liveRanges is what lives in a bucket of a class.
 type liveRanges map[record.GroupID]segment
 
-// holds tells whether a key is of an entry or a point that lives.
+// holds reports whether a key is of an entry or a point that lives.
 func (l liveRanges) holds(key, v []byte) bool {
 	_, g, index, ok := parseLogKey(key)
 	seg, some := l[g]

@@ -46,7 +46,7 @@ type Store struct {
 	w        writer // under commitMu
 	// entering is held while something enters the engine's queue of writes: a commit, the end of a bucket,
 	// the removal or exchange of tables. The engine has a mutex of its own there, in which a commit waits for
-	// room on a full disk; who waits for that one cannot be reached by Close.
+	// room on a full disk; a goroutine that waits for that one cannot be reached by Close.
 	entering Turn
 
 	mu struct {
@@ -333,7 +333,7 @@ const storeFormat = 1
 
 var formatMagic = []byte("edged store")
 
-// checkFormat reads our format key, or writes it into an empty store, and gives the newest
+// checkFormat reads our format key, or writes it into an empty store, and returns the newest
 // bucket that was begun.
 func (s *Store) checkFormat() (newest uint32, err error) {
 	v, found, err := s.get(formatKey())

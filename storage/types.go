@@ -8,7 +8,7 @@ import (
 	"edged/record"
 )
 
-// Kind tells what an entry holds. Only KindBatch takes offsets.
+// Kind says what an entry holds. Only KindBatch takes offsets.
 type Kind uint8
 
 // The kinds are stored on disk: never renumber them.
@@ -149,13 +149,13 @@ type Options struct {
 	CacheSize int64
 	// Reserve is how many bytes of the disk are kept for when it is full; 0 keeps none.
 	Reserve int64
-	// Unclean says that the life before did not end well: a sync may have failed in it.
+	// Unclean says that the run before did not end well: a sync may have failed in it.
 	Unclean bool
 	// ReadOnly opens a stopped node's store without changing a byte of it: for dumps and checks.
 	ReadOnly bool
 	// Logger takes the engine's messages; default discards them.
 	Logger *slog.Logger
-	// OnEvent is told of trouble. It is called from any goroutine and must neither block
+	// OnEvent is called for trouble. It is called from any goroutine and must neither block
 	// nor call the store.
 	OnEvent func(Event)
 }

@@ -37,7 +37,7 @@ func (n *node) inside(args ...string) error {
 	return nil
 }
 
-// found tells whether clients that ask by way of a node are sent to ip for n.
+// found reports whether clients that ask by way of a node are sent to ip for n.
 func found(n, by *node, ip string, alive int) error {
 	out, errOut, code := ctl{nodes: []*node{by}}.run(n.t, "--json", "--timeout", "5s", "node", "list")
 	switch {

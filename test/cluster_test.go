@@ -80,7 +80,7 @@ func (c *cluster) seesAll(n *node) error {
 	return nil
 }
 
-// client gives a client that begins with all nodes and is closed at the end of the test.
+// client returns a client that begins with all nodes and is closed at the end of the test.
 func (c *cluster) client() *client.Client {
 	c.t.Helper()
 	return newClient(c.t, c.nodes...)
@@ -161,7 +161,7 @@ func (c *cluster) byID(id int32) *node {
 	return nil
 }
 
-// leader gives the node that leads a partition, as all agree.
+// leader returns the node that leads a partition, as all agree.
 func (c *cluster) leader(topic string, partition int32) (*node, partitionState) {
 	c.t.Helper()
 	c.awaitLed(topic)
@@ -213,7 +213,7 @@ func (c *cluster) awaitWhole(topics ...string) {
 		return nil
 	})
 	for _, topic := range topics {
-		var want []int64 // a follower hears of a commit with the next append: under load it is always one behind
+		var want []int64 // a follower learns of a commit with the next append: under load it is always one behind
 		eventually(c.t, "the high watermarks of "+topic, func() (err error) { want, err = c.highest(topic); return err })
 		eventually(c.t, "all replicas of "+topic+" have caught up", func() error { return c.caughtUp(topic, want) })
 	}

@@ -57,7 +57,7 @@ func (c *cluster) stopAndCompare() {
 }
 
 // compareGroup compares the replicas of a group, between the latest beginning and the earliest end
-// of what each knows to be committed. It gives the number of bytes that were compared.
+// of what each knows to be committed. It returns the number of bytes that were compared.
 func compareGroup(t testing.TB, id record.GroupID, stores []*storage.Store) (compared int) {
 	t.Helper()
 	var held []*storage.Store

@@ -20,7 +20,7 @@ type ctl struct {
 	stdin string
 }
 
-// run gives stdout, stderr and the exit code.
+// run returns stdout, stderr and the exit code.
 func (c ctl) run(t testing.TB, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
@@ -45,7 +45,7 @@ func (c ctl) run(t testing.TB, args ...string) (stdout, stderr string, code int)
 	return out.String(), errOut.String(), cmd.ProcessState.ExitCode()
 }
 
-// must is run for what has to succeed; it gives stdout.
+// must is run for what has to succeed; it returns stdout.
 func (c ctl) must(t testing.TB, args ...string) string {
 	t.Helper()
 	out, errOut, code := c.run(t, args...)

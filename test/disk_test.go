@@ -12,7 +12,7 @@ import (
 	"edged/client"
 )
 
-// untilRefused produces until the node does not take more, and gives how many records it took
+// untilRefused produces until the node does not take more, and returns how many records it took
 // and what it said.
 func untilRefused(t *testing.T, raw *rawConn, topic string, from int64, most int) (taken int64, refusal *rawError) {
 	t.Helper()

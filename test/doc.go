@@ -13,6 +13,6 @@
 //	EDGED_TEST_EMULATED=1 ...           with more patience
 //	EDGED_TEST_KEEP=DIR ...             logs and data stay in DIR
 //
-// Each test's name is the claim. A node whose log tells of a panic or a data race fails the
+// Each test's name is the claim. A node whose log reports a panic or a data race fails the
 // test that ran it, whatever else the test was about.
 package test

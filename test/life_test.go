@@ -244,7 +244,7 @@ func TestMovedNode_isTheSame(t *testing.T) {
 	}
 }
 
-// A node that opens itself anew after a fault of its disk goes by the settings that SIGHUP gave it, not by those that
+// A node that opens itself again after a fault of its disk goes by the settings that SIGHUP gave it, not by those that
 // the process began with.
 func TestReopen_keepsWhatAReloadHasChanged(t *testing.T) {
 	notInShort(t)

@@ -196,7 +196,7 @@ func toRead(t testing.TB, m client.Message) read {
 	return r
 }
 
-// watch asks one node again and again who leads. Epochs and high watermarks that one life of a
+// watch asks one node again and again who leads. Epochs and high watermarks that one run of a
 // node tells never go back.
 func (l *load) watch(ctx context.Context, n *node) {
 	tick := time.NewTicker(50 * time.Millisecond)
@@ -369,7 +369,7 @@ func (l *load) errText() string {
 }
 
 // awaitEpoch waits until a record of the partition was acknowledged in an epoch after the given
-// one, and gives how long after since that was.
+// one, and returns how long after since that was.
 func (l *load) awaitEpoch(partition, after int32, since time.Time) time.Duration {
 	l.c.t.Helper()
 	var at time.Time
@@ -406,7 +406,7 @@ func readAll(t testing.TB, cl *client.Client, topic string, partitions int32) (l
 	return log, start
 }
 
-// readPartition gives all messages of a partition, from the start of its log to its end as of now.
+// readPartition returns all messages of a partition, from the start of its log to its end as of now.
 func readPartition(t testing.TB, cl *client.Client, topic string, partition int32) (all []client.Message, start int64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)

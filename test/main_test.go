@@ -63,7 +63,7 @@ var binaries struct {
 	err   error
 }
 
-// program builds both commands once and gives the path of one.
+// program builds both commands once and returns the path of one.
 func program(t testing.TB, name string) string {
 	t.Helper()
 	b := &binaries

@@ -81,14 +81,14 @@ type node struct {
 	args   []string // beyond those that every node gets
 	prefix []string // put in front of the command, to run it elsewhere
 	addr   addresses
-	native atomic.Value // addr.Native of the last life, for goroutines that run beside the test
+	native atomic.Value // addr.Native of the last run, for goroutines that run beside the test
 
 	cmd   *exec.Cmd
 	ended chan struct{} // closed when cmd has ended
 	err   error         // how; read after ended
 }
 
-// loopback gives an address out of 127.0.0.0/8 that nobody else has, most likely.
+// loopback returns an address out of 127.0.0.0/8 that nobody else has, most likely.
 func loopback() string {
 	return fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), rand.IntN(256), 1+rand.IntN(250))
 }
@@ -124,7 +124,7 @@ func newNode(t testing.TB, name string, args ...string) *node {
 	return n
 }
 
-// command is the node's command line. The addresses are those of its last life.
+// command is the node's command line. The addresses are those of its last run.
 func (n *node) command() []string {
 	args := append([]string{}, n.prefix...)
 	args = append(args, program(n.t, "edged"), "--data-dir", n.data, "--node-name", n.name, "--cluster", "test", "--log-level", level())
@@ -207,7 +207,7 @@ func (n *node) running() bool {
 	}
 }
 
-// ready tells whether /readyz says that clients should come.
+// ready reports whether /readyz says that clients should come.
 func (n *node) ready() error { return n.get("/readyz", nil) }
 
 var plainHTTP = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
@@ -366,7 +366,7 @@ func (n *node) judgeLog() {
 	}
 }
 
-// runEdged runs edged to its end, for starts that are refused, and gives what it says.
+// runEdged runs edged to its end, for starts that are refused, and returns what it says.
 func runEdged(t testing.TB, args ...string) (code int, stderr string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -388,7 +388,7 @@ func runEdged(t testing.TB, args ...string) (code int, stderr string) {
 	return cmd.ProcessState.ExitCode(), out.String()
 }
 
-// freePort gives a port of ip for nodes that must know each other before they start. It is not one
+// freePort returns a port of ip for nodes that must know each other before they start. It is not one
 // of those that the kernel gives out: the node's own listeners could get it before gossip does.
 func freePort(t testing.TB, ip string) string {
 	t.Helper()

@@ -169,7 +169,7 @@ func TestPowerCut_threeNodesAgree(t *testing.T) {
 
 // One card of three lies for a while about what it has written, and its power goes, again and again. What was
 // acknowledged is on the other two, so nothing is lost; the node with that card finds out, says so, and fetches
-// what it has lost anew from the others, by itself.
+// what it has lost again from the others, by itself.
 func TestPowerCut_aCardThatLiesIsFoundOutAndCostsNothing(t *testing.T) {
 	cuts := min(powerCuts(t), lyingCuts)
 	cs := startCards(t, 3, card.Options{Size: 256 << 20, Seed: rand.Uint64()})

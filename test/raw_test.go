@@ -198,7 +198,7 @@ func partitionsAt(n *node, topic string) ([]partitionState, error) {
 	return c.partitions(topic)
 }
 
-// produce sends one batch and gives base offset, epoch and what was bought.
+// produce sends one batch and returns base offset, epoch and what was bought.
 func (c *rawConn) produce(topic string, partition int32, acks int, timeout time.Duration, batch []byte) (offset int64, epoch int32, bought string, err error) {
 	b, err := c.call(rawProduce, topic, partition, acks, -1, timeout.Milliseconds(), batch)
 	if err != nil {

@@ -129,7 +129,7 @@ func (r *radio) off() {
 	r.running.Wait()
 }
 
-// percentiles gives durations of which the tenths, and the last hundredth, are as listed.
+// percentiles returns durations of which the tenths, and the last hundredth, are as listed.
 func percentiles(p10, p50, p90, p99, most time.Duration) func() time.Duration {
 	return func() time.Duration {
 		between := func(a, b time.Duration) time.Duration { return a + rand.N(b-a) }

@@ -49,7 +49,7 @@ type Clients[C Client] struct {
 }
 
 // NewClients makes a keeper of at most limit connections, with so many bytes for their requests and as many for
-// their answers. stalled hears of each that is ended because it stands still.
+// their answers. stalled learns of each that is ended because it stands still.
 func NewClients[C Client](limit int, bytes int64, stalled func(C)) *Clients[C] {
 	s := &Clients[C]{limit: limit, stalled: stalled}
 	s.Requests, s.Answers = NewPool(bytes, s.relieve), NewPool(bytes, s.relieve)

@@ -14,7 +14,7 @@ import (
 const StallLimit = 5 * time.Second
 
 // Pool is the memory that the connections of one protocol share in one direction: what they
-// hold together has a bound, and each has a bound of its own. Who wants more waits.
+// hold together has a bound, and each has a bound of its own. A connection that wants more waits.
 //
 // Goroutines: none, but for a timer while somebody waits.
 type Pool struct {
@@ -61,7 +61,7 @@ func (p *Pool) Share(limit int64) *Share {
 	return &Share{pool: p, own: semaphore.NewWeighted(limit), limit: limit}
 }
 
-// Acquire waits for n bytes and tells how many are held now: more than the limit counts as the limit.
+// Acquire waits for n bytes and returns how many are held now: more than the limit counts as the limit.
 func (s *Share) Acquire(ctx context.Context, n int64) (held int64, err error) {
 	n = min(n, s.limit)
 	if err := s.own.Acquire(ctx, n); err != nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// overTCP gives a connection to a server that hands it to handle, and what closes the server.
+// overTCP returns a connection to a server that hands it to handle, and what closes the server.
 func overTCP(t *testing.T, handle Handler) (nc net.Conn, closeServer func()) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

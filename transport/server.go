@@ -44,8 +44,8 @@ type Config struct {
 	// FirstByteTimeout is how long a connection may take to show its first four bytes.
 	// 0: DefaultFirstByteTimeout.
 	FirstByteTimeout time.Duration
-	// Secure, if set, sees each connection with its first four bytes before Route does, and gives what to go on
-	// with: nc, or what it decrypts it to. An error closes it. ctx ends after DefaultFirstByteTimeout: who has begun
+	// Secure, if set, sees each connection with its first four bytes before Route does, and returns what to go on
+	// with: nc, or what it decrypts it to. An error closes it. ctx ends after DefaultFirstByteTimeout: a client that has begun
 	// has no reason to pause.
 	Secure func(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error)
 	// Route chooses by the first four bytes, which the handler will read again. nil is

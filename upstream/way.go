@@ -29,7 +29,7 @@ type way interface {
 	words() words
 }
 
-// words are what people are told: formats for a topic here and a fault; for a topic upstream; for a partition here, a first
+// words are the messages for users: formats for a topic here and a fault; for a topic upstream; for a partition here, a first
 // and a last offset; for a number of records, a partition here, an offset and a topic upstream.
 type words struct{ fault, well, gone, unsure string }
 

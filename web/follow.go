@@ -87,7 +87,7 @@ func (f *follower) take() ([]anywhere.Piece, error) {
 	return pieces, f.err
 }
 
-// follow gives a follower everything that comes to the partitions from now on. The first piece of each says where
+// follow sends a follower everything that comes to the partitions from now on. The first piece of each says where
 // that begins. end ends it.
 func (s *Server) follow(topic string, partitions []int32) (f *follower, end func(), err error) {
 	if s.followers.Add(1) > int32(s.cfg.Followers) {
@@ -149,7 +149,7 @@ func (s *Server) leave(h *hub, f *follower) {
 	}
 }
 
-// closeLocked ends a hub. Who follows the partition from now on gets another one.
+// closeLocked ends a hub. The next follower of the partition gets another one.
 func (s *Server) closeLocked(h *hub) {
 	if s.hubs.all[h.tp] == h {
 		delete(s.hubs.all, h.tp)

@@ -22,7 +22,7 @@ type lockedOut struct {
 	Certificate string          `json:"certificate"` // that is refused from now on; empty: none
 	NewSecret   bool            `json:"new_secret"`
 	Open        bool            `json:"open"`              // clients need neither a certificate nor a password
-	Away        []record.NodeID `json:"away"`              // nodes that hear of it when they are connected again
+	Away        []record.NodeID `json:"away"`              // nodes that learn of it when they are connected again
 	Failed      []string        `json:"refused,omitempty"` // what the cluster could not do, and why
 }
 

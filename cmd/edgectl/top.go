@@ -115,7 +115,7 @@ type screen struct {
 	width, height int
 }
 
-// paint writes the lines that differ from those on the screen. A terminal of another size is painted anew.
+// paint writes the lines that differ from those on the screen. A terminal of another size is painted again.
 func (s *screen) paint(w io.Writer, lines []string, width, height int) {
 	var b strings.Builder
 	if width != s.width || height != s.height {

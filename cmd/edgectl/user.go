@@ -58,7 +58,7 @@ func agreed(c *cli.Context, text string) error {
 	return nil
 }
 
-// warnOfStranger tells that a name is no user's: it may be a slip, or that of a certificate.
+// warnOfStranger reports that a name is no user's: it may be a slip, or that of a certificate.
 func warnOfStranger(c *cli.Context, users []wire.User, name string) {
 	if name != "*" && !slices.ContainsFunc(users, func(u wire.User) bool { return u.Name == name }) {
 		fmt.Fprintf(c.App.ErrWriter, "there is no user %s; this counts for a client certificate of that name\n", name)

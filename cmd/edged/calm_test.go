@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// calm is a program that tells what calmRuntime made of it: the slacks of its threads, how many processors it has
-// beside the cores, and whether a mark of its beginning anew is left.
+// calm is a program that says what calmRuntime made of it: the slacks of its threads, how many processors it has
+// beside the cores, and whether a mark of its beginning again is left.
 func calm() {
 	cores := runtime.GOMAXPROCS(0)
 	calmRuntime()

@@ -16,7 +16,7 @@ import (
 	"edged/node/config"
 )
 
-// A node whose disk failed and takes writes again is made anew, with pauses that grow while that does not last. Any
+// A node whose disk failed and takes writes again is made again, with pauses that grow while that does not last. Any
 // other end is the end.
 func TestRestarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -266,7 +266,7 @@ func TestRun_lastWordsAreErrorsToTheJournal(t *testing.T) {
 	}
 }
 
-// The datagrams that systemd gets over a life: progress may extend a start and a stop,
+// The datagrams that systemd gets over a run: progress may extend a start and a stop,
 // never the time between.
 func TestNotifier(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notify")

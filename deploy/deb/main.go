@@ -225,7 +225,7 @@ func (p *packing) contents(arch string) files.Contents {
 	return all
 }
 
-// pack writes one package and gives its name.
+// pack writes one package and returns its name.
 func (p *packing) pack(arch string) (string, error) {
 	if architectures[arch] == "" {
 		return "", fmt.Errorf("there is no package for this architecture")

@@ -40,7 +40,7 @@ func Sweep() error {
 	return errors.Join(errs...)
 }
 
-// orphaned tells that nobody serves a FUSE file system any more. One that does not answer at all is
+// orphaned reports whether nobody serves a FUSE file system any more. One that does not answer at all is
 // somebody's that stands still.
 func orphaned(at string) bool {
 	answer := make(chan error, 1)

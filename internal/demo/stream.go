@@ -207,7 +207,7 @@ func (d *demo) bringBack(ctx context.Context) error {
 	return nil
 }
 
-// hasAll tells whether the node's own replicas reach the ends.
+// hasAll reports whether the node's own replicas reach the ends.
 func hasAll(n wire.NodeDescription, ends map[int32]record.Offset) bool {
 	found := 0
 	for _, have := range n.Partitions {

@@ -109,7 +109,7 @@ type use struct {
 	imports   string
 }
 
-// matches tells whether name falls under pattern: "a/..." is a and all below it, "..." is
+// matches reports whether name falls under pattern: "a/..." is a and all below it, "..." is
 // all, "a/*" is what stands directly below a, anything else is itself.
 func matches(pattern, name string) bool {
 	if pattern == "..." {
@@ -129,7 +129,7 @@ func matchesAny(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool { return matches(p, name) })
 }
 
-// judgeOurs gives what is wrong with the import of one of our packages, or "".
+// judgeOurs returns what is wrong with the import of one of our packages, or "".
 func judgeOurs(u use) string {
 	i := slices.IndexFunc(arrows, func(a arrow) bool { return matches(a.pkg, u.pkg) })
 	if i < 0 {
@@ -146,7 +146,7 @@ func judgeOurs(u use) string {
 	return fmt.Sprintf("%s: imports %s, but %s may import %s: %s", u.file, u.imports, u.pkg, list(allowed), a.why)
 }
 
-// judgeLibrary gives what is wrong with the import of anybody else's package, or "".
+// judgeLibrary returns what is wrong with the import of anybody else's package, or "".
 func judgeLibrary(u use) string {
 	if u.test || matches("internal/...", u.pkg) {
 		return ""

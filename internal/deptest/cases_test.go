@@ -40,7 +40,7 @@ func TestCases_nameTestsThatExist(t *testing.T) {
 	}
 }
 
-// defined tells whether a package has a test of that name.
+// defined reports whether a package has a test of that name.
 func defined(t *testing.T, pkg, name string) bool {
 	files, err := filepath.Glob(filepath.Join("..", "..", filepath.FromSlash(pkg), "*_test.go"))
 	if err != nil {

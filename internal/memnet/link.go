@@ -102,7 +102,7 @@ func (n *Network) way(from, to string) *way {
 	return w
 }
 
-// blocked tells that nothing passes from one host to another.
+// blocked reports whether nothing passes from one host to another.
 func (n *Network) blocked(from, to *Host) bool {
 	return from.off || to.off || from.frozen || to.frozen || n.way(from.name, to.name).cut
 }

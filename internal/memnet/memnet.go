@@ -68,7 +68,7 @@ type Host struct {
 	frozen bool
 }
 
-// Host gives the host of that name, which is made at first use.
+// Host returns the host of that name, which is made at first use.
 func (n *Network) Host(name string) *Host {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -126,7 +126,7 @@ func (h *Host) PowerOn() {
 	h.n.wakeAll()
 }
 
-// Replace gives the host of the same name for another process; h has no network any more. What others
+// Replace returns the host of the same name for another process; h has no network any more. What others
 // still hold of its connections is reset.
 func (h *Host) Replace() *Host {
 	h.PowerOff()
@@ -161,7 +161,7 @@ func (h *Host) killLocked(end func(*conn)) {
 	}
 }
 
-// sorted gives the connections in the order they were made, so that a run can be repeated.
+// sorted returns the connections in the order they were made, so that a run can be repeated.
 func (n *Network) sorted() []*conn {
 	out := make([]*conn, 0, len(n.conns))
 	for c := range n.conns {
@@ -367,7 +367,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 }
 
-// due tells that the oldest segment is here; if it is on its way a timer will wake the reader, one for each segment
+// due reports whether the oldest segment is here; if it is on its way a timer will wake the reader, one for each segment
 // that comes to be the oldest.
 func (c *conn) due() bool {
 	if c.n.blocked(c.peer.host, c.host) {
@@ -488,7 +488,7 @@ func (c *conn) setDeadlines(at time.Time, ds ...*deadline) error {
 		return opError("set", c.remote, net.ErrClosed)
 	}
 	for _, d := range ds {
-		d.set(at, c.wakeNow) // who waits hears of it when it has passed
+		d.set(at, c.wakeNow) // who waits learns of it when it has passed
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// connect gives both ends of a connection from a to b.
+// connect returns both ends of a connection from a to b.
 func connect(t *testing.T, n *Network, a, b string) (near, far net.Conn) {
 	t.Helper()
 	l, err := n.Host(b).Listen(0)

@@ -20,7 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// anyMachine gives a machine of those that ok takes, nil if there is none.
+// anyMachine returns a machine of those that ok takes, nil if there is none.
 func (w *world) anyMachine(ok func(m *machine) bool) *machine {
 	var ms []*machine
 	for _, m := range w.machines {
@@ -34,7 +34,7 @@ func (w *world) anyMachine(ok func(m *machine) bool) *machine {
 	return ms[w.rng.IntN(len(ms))]
 }
 
-// copied tells whether a clone of the machine runs. The machine has to stay as it is then: that the later one
+// copied reports whether a clone of the machine runs. The machine has to stay as it is then: that the later one
 // is refused rests on the earlier one being there.
 func (m *machine) copied() bool {
 	for _, c := range m.w.machines {
@@ -48,7 +48,7 @@ func (m *machine) copied() bool {
 func running(m *machine) bool { return m.life != nil }
 func off(m *machine) bool     { return m.life == nil }
 
-// cloned tells whether a clone runs and has not been refused yet.
+// cloned reports whether a clone runs and has not been refused yet.
 func (w *world) cloned() bool {
 	return slices.ContainsFunc(w.machines, func(m *machine) bool { return m.clone && m.life != nil && !ended(m.life) })
 }
@@ -388,7 +388,7 @@ func wipeOne(w *world) {
 }
 
 // flipBit starts a machine with one bit of its disk flipped, once in a run, and only where the others hold
-// everything. It may find nothing, fetch damaged replicas anew, or refuse to start and say why; what it tells
+// everything. It may find nothing, fetch damaged replicas again, or refuse to start and say why; what it tells
 // clients is judged as ever. Then its disk is taken away.
 func flipBit(w *world) {
 	if w.past.wiped || w.cloned() || !w.redundant() {
@@ -459,7 +459,7 @@ func (w *world) awaitMended(m *machine) {
 // mendedWithin is how long damaged replicas may be out of service while all others are there.
 const mendedWithin = 30 * time.Second
 
-// namesHosts tells of a file with addresses. With a flipped bit one may be a name, which is looked up by the
+// namesHosts reports a file with addresses. With a flipped bit one may be a name, which is looked up by the
 // system's resolver: that is no part of the bubble and ends the process.
 func namesHosts(file string) bool { return file == "members" || file == "addresses.json" }
 
@@ -512,7 +512,7 @@ func flipIn(fs *vfs.MemFS, name string, at int64, bit byte) error {
 	return errors.Join(err, out.Sync(), out.Close())
 }
 
-// redundant tells whether all machines run and each partition and the metadata have three voters,
+// redundant reports whether all machines run and each partition and the metadata have three voters,
 // which all hold what is committed.
 func (w *world) redundant() bool {
 	if w.anyMachine(off) != nil {
@@ -587,12 +587,12 @@ func (m *machine) renew(why string) {
 	w.boot(m)
 }
 
-// connected tells whether all machines run and every node says that it is connected with all others.
+// connected reports whether all machines run and every node says that it is connected with all others.
 func (w *world) connected() bool {
 	return len(w.lives()) == len(w.machines) && w.meet()
 }
 
-// meet tells whether all nodes that run see each other.
+// meet reports whether all nodes that run see each other.
 func (w *world) meet() bool {
 	ls := w.lives()
 	for _, l := range ls {
@@ -607,7 +607,7 @@ func (w *world) meet() bool {
 	return true
 }
 
-// registered tells whether the cluster knows of this life of the node.
+// registered reports whether the cluster knows of this run of the node.
 func (l *life) registered() bool {
 	self := l.n.Picture().Node(l.id)
 	return self != nil && self.BootCounter == l.n.Identity().BootCounter
@@ -637,8 +637,8 @@ func cloneMet(w *world, byFresh bool) {
 	w.boot(c)
 }
 
-// restoreOne starts a machine with a disk it had in an earlier life, which has to be refused, and then
-// with its own again. A backup that was made in the life that ends with the restore tells nobody that it is
+// restoreOne starts a machine with a disk it had in an earlier run, which has to be refused, and then
+// with its own again. A backup that was made in the run that ends with the restore tells nobody that it is
 // one: no start was counted in between, or none that anybody heard of.
 func restoreOne(w *world) {
 	m := w.anyMachine(func(m *machine) bool {

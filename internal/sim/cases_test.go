@@ -107,7 +107,7 @@ func mislead(w *world, l *life, p *part, cut time.Time) {
 }
 
 // A clone that has been started, and refused, more often than the true node goes off without a word: in gossip it is
-// the newer life for a minute or more. The true node is found all the same when it restarts.
+// the newer run for a minute or more. The true node is found all the same when it restarts.
 func TestClone_withMoreStartsDoesNotHideTheTrueNode(t *testing.T) {
 	runCase(t, 6, profile{nodes: []int{3}, steps: 1, pause: time.Second, actions: []action{{1, func(w *world) {
 		w.await(liveWithin, w.connected)

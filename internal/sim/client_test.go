@@ -26,7 +26,7 @@ func newRouter(w *world, client int) *router {
 	return &router{w: w, rng: rand.New(rand.NewPCG(w.seed, 1000+uint64(client))), leader: record.NoNode}
 }
 
-// pick gives a running node, nil if none is.
+// pick returns a running node, nil if none is.
 func (r *router) pick() *life {
 	ls := r.w.lives()
 	for _, l := range ls {
@@ -53,7 +53,7 @@ func (r *router) learn(err error) {
 	}
 }
 
-// sleep waits, and tells whether the client is to go on.
+// sleep waits, and reports whether the client is to go on.
 func (w *world) sleep(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -65,7 +65,7 @@ func (w *world) sleep(d time.Duration) bool {
 	}
 }
 
-// never tells that a batch answered with this error was not appended.
+// never reports whether a batch answered with this error was not appended.
 func never(err error) bool {
 	switch record.Code(err) {
 	case record.CodeNotLeader, record.ErrNoLeader.Code, record.ErrBusy.Code, record.ErrNotReady.Code, record.ErrTooLarge.Code,
@@ -129,7 +129,7 @@ func (p *producer) runOnce() {
 	}
 }
 
-// gone tells that the script deleted the topic and a node knows it.
+// gone reports whether the script deleted the topic and a node knows it.
 func (t *topic) gone(err error) bool {
 	return t.deleted.Load() && errors.Is(err, record.ErrUnknownTopic)
 }
@@ -181,7 +181,7 @@ func (p *producer) runIdempotent() {
 	}
 }
 
-// took judges the first failure of a window; false means that the producer must begin anew.
+// took judges the first failure of a window; false means that the producer must begin again.
 func (p *producer) took(s *sent, err error) bool {
 	p.learn(err)
 	switch {
@@ -277,7 +277,7 @@ func (c *cursor) fetchFrom(l *life, who string, wait time.Duration) (ok bool) {
 	return c.hear(fmt.Sprintf("%s at %s", who, l.m.name), res, &f)
 }
 
-// hear takes an answer, and tells whether it moves the reader. An answer with an error has an epoch too.
+// hear takes an answer, and reports whether it moves the reader. An answer with an error has an epoch too.
 func (c *cursor) hear(who string, res wire.FetchResponse, f *fetched) (ok bool) {
 	if res.Epoch < c.epoch {
 		return false

@@ -120,7 +120,7 @@ func (w *world) committed(p *part, who string, high record.Offset) {
 	}
 }
 
-// settled tells whether all copies of a partition agree on where they are.
+// settled reports whether all copies of a partition agree on where they are.
 func (w *world) settled(p *part) bool {
 	g, rs := w.replicas(p)
 	if len(rs) == 0 {

@@ -189,7 +189,7 @@ func (h *history) ack(s *sent, r wire.ProduceResponse) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.note("ack %d %d", s.number, r.BaseOffset)
-	// What a weak acknowledgement promised may be lost with its leader, and the batch, sent again, be appended anew.
+	// What a weak acknowledgement promised may be lost with its leader, and the batch, sent again, be appended again.
 	if s.outcome == acked && s.offset != r.BaseOffset && (s.strong || s.epoch == r.Epoch) {
 		h.w.fail(lawDense, "%v was answered with offset %d and then with %d", s, s.offset, r.BaseOffset)
 		return
@@ -259,7 +259,7 @@ func (h *history) got(p *part, who string, o record.Offset, v string) {
 	p.seen[o] = v
 }
 
-// steady tells whether the voters of a partition have been the same for a while: what was committed by
+// steady reports whether the voters of a partition have been the same for a while: what was committed by
 // earlier ones is not yet on the disks of a new one.
 func (h *history) steady(p *part, voters string) bool {
 	h.mu.Lock()

@@ -141,7 +141,7 @@ func deafenLeader(w *world) {
 	}
 }
 
-// led tells whether a partition has a leader.
+// led reports whether a partition has a leader.
 func (w *world) led(p *part) bool {
 	_, rs := w.replicas(p)
 	return slices.ContainsFunc(rs, func(r replica) bool { return r.v.Role == partition.RoleLeader && r.v.Serving })

@@ -141,12 +141,12 @@ type machine struct {
 	ahead  atomic.Int64 // of the clock that all see
 	mem    *vfs.MemFS
 	disk   *disk
-	born   func(*disk) // makes the disk of the next life a bad one; nil for a good one
+	born   func(*disk) // makes the disk of the next run a bad one; nil for a good one
 	life   *life       // nil while nothing runs
 	boots  int
 	clone  bool             // of another machine
 	of     *machine         // that one
-	last   storage.Identity // of the last life; zero if the disk is another one
+	last   storage.Identity // of the last run; zero if the disk is another one
 	backup *backup          // what the disk was once
 	old    bool             // it runs with that
 	rotten bool             // a bit of its disk is flipped
@@ -303,7 +303,7 @@ func (w *world) limits() partition.Limits {
 	return l
 }
 
-// checkIdentity compares who a machine is with who it was in its last life on the same disk.
+// checkIdentity compares who a machine is with who it was in its last run on the same disk.
 func (w *world) checkIdentity(m *machine, l *life) {
 	id := l.n.Identity()
 	if was := m.last; was.Node != 0 && (id.Node != was.Node || id.Instance != was.Instance || id.BootCounter <= was.BootCounter) {

@@ -79,7 +79,7 @@ type Joiner struct {
 // New returns a Joiner that does nothing before Run.
 func New(c Config) *Joiner { return &Joiner{Config: c, final: make(chan struct{}, 1)} }
 
-// State returns what other nodes hear of this one.
+// State returns what other nodes learn of this one.
 func (j *Joiner) State() gossip.State {
 	j.mu.Lock()
 	defer j.mu.Unlock()

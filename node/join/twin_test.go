@@ -11,7 +11,7 @@ import (
 	"edged/transport/peer"
 )
 
-// What a node says that is refused for an earlier life names both causes, and what to do for each.
+// What a node says that is refused for an earlier run names both causes, and what to do for each.
 func TestTwinError_saysWhatToDo(t *testing.T) {
 	for _, err := range []error{peer.ErrClone, peer.ErrOldLife, metadata.ErrNodeStale} {
 		text := TwinError(err, 42, "/var/lib/edged").Error()

@@ -97,7 +97,7 @@ func (e *Elsewhere) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return e.dial(ctx, addr)
 }
 
-// Leader returns who leads a partition, his address and the epoch. While there is nobody it waits for the end of an election.
+// Leader returns the leader of a partition, its address and the epoch. While there is nobody it waits for the end of an election.
 func (e *Elsewhere) Leader(ctx context.Context, tp record.TopicPartition) (leader record.NodeID, addr string, epoch record.Epoch) {
 	ctx, cancel := context.WithTimeout(ctx, electionPatience)
 	defer cancel()
@@ -108,7 +108,7 @@ func (e *Elsewhere) Leader(ctx context.Context, tp record.TopicPartition) (leade
 		}
 		leader, epoch = e.srv.View.Leader(at.Partition.Group)
 		node := p.Node(leader)
-		if node == nil || !e.links.live(leader) { // others may not have noticed yet, and still name him
+		if node == nil || !e.links.live(leader) { // others may not have noticed yet, and still name it
 			return false
 		}
 		addr = node.NativeAddr

@@ -12,7 +12,7 @@ func (b kafkaBroker) Policy() (*rights.Policy, error) {
 	return b.srv.View.Picture().Policy(), b.srv.Node.Member()
 }
 
-// PutUser makes a user, or gives one other keys: who is an admin stays one.
+// PutUser makes a user, or gives one other keys: an admin stays one.
 func (b kafkaBroker) PutUser(ctx context.Context, user rights.User) error {
 	if b.srv.View.Picture().Policy().User(user.Name) != nil {
 		return b.srv.Node.Change(ctx, &metadata.ChangeUser{User: user, SameAdmin: true})
@@ -20,7 +20,7 @@ func (b kafkaBroker) PutUser(ctx context.Context, user rights.User) error {
 	return b.srv.Node.PutUser(ctx, user)
 }
 
-// RemoveUser removes a user, his rules and his quota, unless he is the last one.
+// RemoveUser removes a user with its rules and quota, unless it is the last one.
 func (b kafkaBroker) RemoveUser(ctx context.Context, name string) error {
 	return b.srv.Node.Change(ctx, &metadata.RemoveUser{Name: name, KeepLast: true})
 }

@@ -138,7 +138,7 @@ func newNonce() []byte {
 	return nonce
 }
 
-// prove gives the proof of this node on a connection that it has opened, and wants that of the other.
+// prove returns the proof of this node on a connection that it has opened, and wants that of the other.
 func (tr *Trust) prove(ctx context.Context, nc net.Conn, key []byte) (net.Conn, error) {
 	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	_ = nc.SetDeadline(time.Now().Add(proofPatience))
@@ -190,7 +190,7 @@ func (tr *Trust) acceptProof(nc net.Conn) (net.Conn, error) {
 }
 
 // dialPlain connects with another node without TLS. It proves that it is a node if the cluster may have users: a node that
-// has not heard of the first one could else never connect to hear of him. Nodes of older releases then close the
+// has not heard of the first one could else never connect to learn of it. Nodes of older releases then close the
 // connection, and get another one.
 func (tr *Trust) dialPlain(ctx context.Context, addr string) (net.Conn, error) {
 	nc, err := tr.Dial(ctx, addr)

@@ -28,7 +28,7 @@ const (
 	maxSecretFile = 128 << 10 // bytes; metadata.MaxReplaced lines fit
 )
 
-// secretOverlap is how long a key that was replaced is still understood, for nodes that hear of the new one later.
+// secretOverlap is how long a key that was replaced is still understood, for nodes that learn of the new one later.
 const secretOverlap = time.Second
 
 // gossipKeys returns the keys in force: those of cluster-secret-file, in which one that was replaced stands for the new one.

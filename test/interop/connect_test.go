@@ -119,7 +119,7 @@ func (w *worker) task(connector string) (connectTask, error) {
 	return said.Tasks[0], nil
 }
 
-// slowHTTP waits for a worker that is still starting: a request that is sent again makes it begin anew.
+// slowHTTP waits for a worker that is still starting: a request that is sent again makes it begin again.
 var slowHTTP = &http.Client{Timeout: 3 * patience}
 
 // callJSON sends a request and reads the answer, unless that is nil.

@@ -26,7 +26,7 @@ import (
 // jvm are the options of every JVM here: most of them live for seconds.
 var jvm = []string{"-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"}
 
-// jars makes sure that there are a JDK and Maven, and gives the class path of Kafka's jars.
+// jars makes sure that there are a JDK and Maven, and returns the class path of Kafka's jars.
 func jars(t *testing.T) string {
 	for tool, pkg := range map[string]string{"javac": "default-jdk-headless", "mvn": "maven"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -74,7 +74,7 @@ func (s *shell) bootstrap() string {
 	return s.c.nodes[s.next%len(s.c.nodes)].addr.Kafka
 }
 
-// try runs a tool and gives what it says on stdout, and how it ended.
+// try runs a tool and returns what it says on stdout, and how it ended.
 func (s *shell) try(class, stdin string, args ...string) (string, error) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 2*patience)
@@ -298,7 +298,7 @@ func (v *verified) stop(t *testing.T) {
 	}
 }
 
-// of gives the events of a name.
+// of returns the events of a name.
 func (v *verified) of(name string) (out []event) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

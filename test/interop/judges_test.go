@@ -18,20 +18,20 @@ type judge struct {
 	install func(*testing.T, *judge) // sets argv, or fails
 	codecs  []string
 	modes   []mode // of the producers that meet a failure
-	// alone tells that it can consume without a group.
+	// alone means that it can consume without a group.
 	alone bool
-	// leavesIdle tells that it loses records of its own if it ends while there are any.
+	// leavesIdle means that it loses records of its own if it ends while there are any.
 	leavesIdle bool
 	// tolerated are errors that the application gets from Kafka in the same place, beside lostConnection.
 	tolerated []string
 	// client is whose driver it uses, if not its own; speaks is the release of Kafka that the driver then takes
 	// the nodes for.
 	client, speaks string
-	// old tells that it writes and reads messages, not batches. It need not live through a kill.
+	// old means that it writes and reads messages, not batches. It need not live through a kill.
 	old bool
-	// ungrouped tells that it has no consumer groups.
+	// ungrouped means that it has no consumer groups.
 	ungrouped bool
-	// reauthenticates tells that it signs in again on an open connection.
+	// reauthenticates means that it signs in again on an open connection.
 	reauthenticates bool
 
 	argv    []string

@@ -167,7 +167,7 @@ func compare(acked map[string]at, prefix string, k kept) (v verdict) {
 	return v
 }
 
-// tolerated tells whether an error is one of those that the application would get from Kafka too.
+// tolerated reports whether an error is one of those that the application would get from Kafka too.
 func tolerated(text string, list []string) bool {
 	return slices.ContainsFunc(list, func(ok string) bool { return strings.Contains(text, ok) })
 }

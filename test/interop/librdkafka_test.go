@@ -78,7 +78,7 @@ func rdkafkaTests(t *testing.T, source string) (names []string) {
 	return names
 }
 
-// buildLibrdkafka gives the source with the built runner in it.
+// buildLibrdkafka returns the source with the built runner in it.
 func buildLibrdkafka(t *testing.T) string {
 	dir := installed(t, librdkafka, func(dir string) error {
 		apt(t, "gcc", "g++", "make", "zlib1g-dev", "libssl-dev", "libzstd-dev", "rapidjson-dev")
@@ -140,7 +140,7 @@ func rdkafkaJudge(t *testing.T, source, conf, name string) (state string) {
 	return state
 }
 
-// rdkafkaRun runs one test, or a part of it, and tells what the runner makes of it.
+// rdkafkaRun runs one test, or a part of it, and returns what the runner makes of it.
 func rdkafkaRun(source, conf, name, part string) (state, said string, err error) {
 	report := filepath.Join(filepath.Dir(conf), name+part+".json")
 	cmd := exec.Command("./test-runner", "-p1", "-Q", "-L")

@@ -29,7 +29,7 @@ const (
 	// sensorBurst is how many messages a sensor has under way, and sensorEvery how often it sends as many.
 	sensorBurst = 3
 	sensorEvery = 300 * time.Millisecond
-	// longWait is how long a sensor waits before the test tells how it came to that.
+	// longWait is how long a sensor waits before the test says how it came to that.
 	longWait = 1500 * time.Millisecond
 )
 
@@ -205,7 +205,7 @@ func (s *sensor) look() wait {
 	return worst
 }
 
-// explain tells of the longest waits, if they are long: what those sensors saw, and what the nodes logged meanwhile.
+// explain reports the longest waits, if they are long: what those sensors saw, and what the nodes logged meanwhile.
 func explain(t *testing.T, nodes []*node, all []*sensor, waits []wait, slow *slowDisk) {
 	worst := map[string]int{} // by node and QoS
 	long := 0

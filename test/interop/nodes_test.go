@@ -147,7 +147,7 @@ func scratch(t *testing.T) string {
 	return dir
 }
 
-// freePort gives a port that the kernel does not give out by itself.
+// freePort returns a port that the kernel does not give out by itself.
 func freePort(t *testing.T, ip string) string {
 	for {
 		addr := net.JoinHostPort(ip, strconv.Itoa(10_000+rand.IntN(20_000)))
@@ -213,7 +213,7 @@ func (n *node) kill() {
 
 var plainHTTP = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 
-// awaitReady waits until the node says that clients should come. Its Kafka and HTTP addresses stay for its next lives.
+// awaitReady waits until the node says that clients should come. Its Kafka and HTTP addresses stay for its next runs.
 func (n *node) awaitReady(t *testing.T) {
 	t.Helper()
 	eventually(t, n.name+" is ready", func() error { return n.ready(t) })

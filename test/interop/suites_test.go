@@ -26,7 +26,7 @@ type suite struct {
 	name, module, pkg string
 	tags              string
 	run               string // the tests, as for go test -run
-	// start runs what the suite needs and gives its environment.
+	// start runs what the suite needs and returns its environment.
 	start func(*testing.T) []string
 	// notApplicable are tests, as for go test -skip, and why they are left out.
 	notApplicable map[string]string
@@ -79,7 +79,7 @@ var suites = []suite{
 }
 
 // TestSuites runs the suites that SUITES names. They have fixed ports, so all of it happens in a network
-// of its own, as a second life of this program.
+// of its own, as a second run of this program.
 func TestSuites(t *testing.T) {
 	chosen := strings.Fields(os.Getenv("SUITES"))
 	if len(chosen) == 0 {

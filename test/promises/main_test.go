@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// update writes testdata anew, from the released commit.
+// update writes testdata again, from the released commit.
 var update = flag.Bool("update", false, "write testdata anew, from the released commit")
 
 // writing is set where the tests run in a tree of the released commit, to write what they otherwise compare with.

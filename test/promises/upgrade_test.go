@@ -219,7 +219,7 @@ func metadataLog(n *node) (begins, last uint64) {
 }
 
 // A node of today that serves the whole cluster to Kafka clients can pass nothing on to released nodes but records. Its
-// clients work nevertheless: for the rest they hear of the released nodes themselves.
+// clients work nevertheless: for the rest they learn of the released nodes themselves.
 func TestUpgrade_proxyBesideReleasedNodes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")

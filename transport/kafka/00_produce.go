@@ -211,7 +211,7 @@ func (p *producing) check(req *kmsg.ProduceRequest, topic string, in *kmsg.Produ
 		}
 	}
 	if err != nil {
-		// Who does not exist or does not lead says that first.
+		// An unknown partition or another leader is reported first.
 		if lookup := p.conn.broker.Leads(topic, in.Partition); lookup != nil {
 			return batch, lookup
 		}
@@ -328,7 +328,7 @@ type hints struct {
 	found   []Endpoint
 }
 
-// add tells whether the client can be sent to the node.
+// add reports whether the client can be sent to the node.
 func (h *hints) add(leader int32) bool {
 	if h.cluster == nil {
 		c := h.conn.broker.Cluster(h.conn.at)

@@ -21,7 +21,7 @@ import (
 // fetch, or the last ones would starve under the limits.
 //
 // Fetch sessions (KIP-227) are declined: a full fetch is answered with session id 0, and an
-// incremental one is told that its session is not known. Followers do not serve consumers (KIP-392).
+// incremental one gets the answer that its session is not known. Followers do not serve consumers (KIP-392).
 // There are no transactions, so what is committed is stable.
 //
 // Up to v3 the records are sent as messages, of format 0 or 1. These begin at the offset that was asked for and end
@@ -171,7 +171,7 @@ func (f *fetching) round() {
 // step reads what one partition has.
 func (f *fetching) step(p *fetchPart) (err error) {
 	if p.state, err = p.reader.State(); err == nil && p.beyond() {
-		// A consumer that is told "out of range" begins its partition again: that is said by who leads without doubt.
+		// A consumer that gets "out of range" begins its partition again: only a confirmed leader returns it.
 		if err = p.reader.Confirm(f.conn.ctx); err == nil {
 			p.state, err = p.reader.State()
 		}
@@ -215,7 +215,7 @@ func (f *fetching) step(p *fetchPart) (err error) {
 	return nil
 }
 
-// read gives what follows in a partition in the client's format. Of markers, which old clients do not get, nothing is
+// read returns what follows in a partition in the client's format. Of markers, which old clients do not get, nothing is
 // left: then it goes on behind them.
 func (f *fetching) read(p *fetchPart, room int32) (out []byte, next record.Offset, err error) {
 	for at := p.next; ; at = next {
@@ -230,7 +230,7 @@ func (f *fetching) read(p *fetchPart, room int32) (out []byte, next record.Offse
 	}
 }
 
-// beyond tells that the partition ends before what is asked for.
+// beyond reports whether the partition ends before what is asked for.
 func (p *fetchPart) beyond() bool {
 	return p.state.Serving && record.Offset(p.in.FetchOffset) > p.state.End
 }
@@ -281,7 +281,7 @@ func (f *fetching) fill() {
 	f.resp.ThrottleMillis = f.throttle(rights.Read, int(f.total))
 }
 
-// leaderIn gives the leader that an error names, -1 if it names none.
+// leaderIn returns the leader that an error names, -1 if it names none.
 func leaderIn(err error) (leader, epoch int32) {
 	var nl *record.NotLeaderError
 	var fenced *FencedError
@@ -294,7 +294,7 @@ func leaderIn(err error) (leader, epoch int32) {
 	return -1, -1
 }
 
-// keep gives back what was reserved beyond bytes.
+// keep releases what was reserved beyond bytes.
 func (q *call) keep(bytes int64) {
 	if extra := q.fetchHeld - bytes; extra > 0 {
 		q.conn.fetchMem.Release(extra)

@@ -89,7 +89,7 @@ func (q *call) cluster() (c Cluster, ok bool) {
 	return c, !c.Outdated
 }
 
-// operations gives which of all operations the client may do with a thing, if that was asked.
+// operations returns which of all operations the client may do with a thing, if that was asked.
 func (q *call) operations(asked bool, on rights.Resource, all int32) (may int32) {
 	if !asked {
 		return unknownOperations

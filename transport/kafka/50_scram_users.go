@@ -15,7 +15,7 @@ import (
 
 // DescribeUserScramCredentials and AlterUserScramCredentials, keys 50 and 51, version 0. Any node takes them.
 //
-// A user is gone with his last key. The last user stays: to remove him opens the cluster, and nothing here could ask whether
+// A user is gone with its last key. The last user stays: removing it opens the cluster, and nothing here could ask whether
 // that is wanted.
 func init() {
 	register(0, 0, (*call).describeUsers)

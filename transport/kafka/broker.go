@@ -18,8 +18,8 @@ type Broker interface {
 	// none: then the node alone. Nodes are those that live, by id.
 	Cluster(at Listener) Cluster
 
-	// Topics gives all topics by name. It waits a moment for one that is being made to have leaders:
-	// some clients keep what they are told for seconds. Topic, DescribeTopic and TopicByID give record.ErrUnknownTopic, or
+	// Topics returns all topics by name. It waits a moment for one that is being made to have leaders:
+	// some clients keep the answer for seconds. Topic, DescribeTopic and TopicByID give record.ErrUnknownTopic, or
 	// record.ErrNotReady from a node that cannot know.
 	Topics(ctx context.Context) []Topic
 	Topic(name string) (Topic, error)
@@ -42,10 +42,10 @@ type Broker interface {
 	Reader(topic string, partition int32, epoch record.Epoch) (Reader, error)
 	// Offset answers where a partition begins or ends, or which offset a time has.
 	Offset(ctx context.Context, req OffsetRequest) (OffsetResult, error)
-	// EpochEnd gives the largest epoch up to of that has records and the offset where it ended,
+	// EpochEnd returns the largest epoch up to of that has records and the offset where it ended,
 	// NoEpoch and -1 if there is none.
 	EpochEnd(topic string, partition int32, epoch, of record.Epoch) (record.Epoch, record.Offset, error)
-	// ProducerID gives an identity that no producer had before.
+	// ProducerID returns an identity that no producer had before.
 	ProducerID(ctx context.Context) (int64, error)
 
 	// The rest is for operators and works on every node.
@@ -55,7 +55,7 @@ type Broker interface {
 	AddPartitions(ctx context.Context, req AddPartitions) error
 	AlterTopic(ctx context.Context, req AlterTopic) error
 	// DeleteRecords moves the beginning of a partition that this node leads up to an offset, -1 for
-	// the high watermark, and gives the first offset that is left.
+	// the high watermark, and returns the first offset that is left.
 	DeleteRecords(ctx context.Context, topic string, partition int32, before record.Offset) (logStart record.Offset, err error)
 	// TransferLeader hands the partition's leadership to a node.
 	TransferLeader(ctx context.Context, topic string, partition int32, to record.NodeID) error
@@ -129,7 +129,7 @@ type ProduceRequest struct {
 	Alone bool
 }
 
-// ProduceResult tells where the batch went.
+// ProduceResult says where the batch went.
 type ProduceResult struct {
 	BaseOffset record.Offset
 	LogStart   record.Offset
@@ -146,7 +146,7 @@ type Reader interface {
 	// Confirm waits until a majority has said that this node leads in the same epoch at a moment after the call. Else
 	// an error: a leader that stood still does not know of the next one.
 	Confirm(ctx context.Context) error
-	// Read gives whole batches from an offset on, up to Readable: the first one whatever its size,
+	// Read returns whole batches from an offset on, up to Readable: the first one whatever its size,
 	// then as many as fit in maxBytes; and the offset after them.
 	Read(from record.Offset, maxBytes int32) (batches []byte, next record.Offset, err error)
 }

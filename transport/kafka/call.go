@@ -37,7 +37,7 @@ type call struct {
 func (q *call) isProduce() bool { return q.key == keyProduce }
 
 // identify reads what a request is from its first bytes. What is not served ends the connection, as
-// in Kafka: a client that is told the versions and asks for another does not speak our language.
+// in Kafka: a client that asks for a version that was not offered breaks the protocol.
 func (q *call) identify(head []byte) error {
 	q.key = int16(binary.BigEndian.Uint16(head))
 	q.version = int16(binary.BigEndian.Uint16(head[2:]))
@@ -144,7 +144,7 @@ func (q *call) context(ms int32) (context.Context, context.CancelFunc) {
 }
 
 // reserve waits for memory that the answer takes, and holds it until the answer is written. It is called
-// once: who holds a part and waits for more could wait for others that do the same. After an error the
+// once: a request that holds a part and waits for more could wait for others that do the same. After an error the
 // connection is at its end, as is the request that gets no answer.
 func (q *call) reserve(ctx context.Context, bytes int64) error {
 	if bytes <= 0 {

@@ -47,7 +47,7 @@ type conn struct {
 	// belong to the request at work.
 	proxying bool
 	relays   map[record.NodeID]*relay
-	names    atomic.Pointer[names]  // what a proxied client hears of who leads
+	names    atomic.Pointer[names]  // what a proxied client learns of who leads
 	who      atomic.Pointer[string] // names a proxied client to other nodes, from its first request on
 	born     time.Time
 	asked    atomic.Int64 // when the last request came, in ns since born
@@ -364,7 +364,7 @@ func (c *conn) dropLocked() {
 	c.mu.queue = kept
 }
 
-// forget gives back what a call holds.
+// forget releases what a call holds.
 func (c *conn) forget(q *call) {
 	if q.held > 0 {
 		c.requestMem.Release(q.held)

@@ -11,7 +11,7 @@ import (
 	"edged/record"
 )
 
-// offsetsOf gives the base offsets of the batches of a partition's answer, which must be whole.
+// offsetsOf returns the base offsets of the batches of a partition's answer, which must be whole.
 func offsetsOf(t testing.TB, p kmsg.FetchResponseTopicPartition) (at []record.Offset) {
 	t.Helper()
 	for b, err := range record.SplitBatches(p.RecordBatches) {

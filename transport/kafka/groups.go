@@ -19,17 +19,17 @@ import (
 // by a node that does not coordinate the group, and with record.ErrCoordinatorLoading by one that
 // has not read the group's log after about an election's time.
 type Groups interface {
-	// FindCoordinator gives the node that coordinates the group now; record.ErrNoCoordinator
+	// FindCoordinator returns the node that coordinates the group now; record.ErrNoCoordinator
 	// while there is none.
 	FindCoordinator(ctx context.Context, group string) (record.NodeID, error)
 
 	JoinGroup(ctx context.Context, req JoinGroupRequest) JoinGroupResponse
 	SyncGroup(ctx context.Context, req SyncGroupRequest) SyncGroupResponse
 	Heartbeat(ctx context.Context, req HeartbeatRequest) error
-	// LeaveGroup gives one error for each of req.Members, or one for the whole request.
+	// LeaveGroup returns one error for each of req.Members, or one for the whole request.
 	LeaveGroup(ctx context.Context, req LeaveGroupRequest) ([]error, error)
 
-	// CommitOffsets gives one error for each of req.Offsets, or one for the whole request. A topic or
+	// CommitOffsets returns one error for each of req.Offsets, or one for the whole request. A topic or
 	// partition that does not exist is record.ErrUnknownTopic or record.ErrUnknownPartition.
 	CommitOffsets(ctx context.Context, req CommitOffsetsRequest) ([]error, error)
 	// FetchOffsets answers every partition that was asked for, in that order; one without a committed
@@ -41,7 +41,7 @@ type Groups interface {
 	// ListGroups lists the groups that this node coordinates.
 	ListGroups(ctx context.Context) ([]GroupListing, error)
 	DeleteGroup(ctx context.Context, group string) error
-	// DeleteOffsets gives one error for each partition, or one for the whole request.
+	// DeleteOffsets returns one error for each partition, or one for the whole request.
 	DeleteOffsets(ctx context.Context, group string, partitions []record.TopicPartition) ([]error, error)
 }
 
@@ -71,7 +71,7 @@ type JoinGroupRequest struct {
 	Protocols               []GroupProtocol
 	SessionTimeout          time.Duration
 	RebalanceTimeout        time.Duration
-	// NeedsMemberID: a dynamic member without an id is told one with record.ErrMemberIDRequired
+	// NeedsMemberID: a dynamic member without an id gets one with record.ErrMemberIDRequired
 	// and joins again with it. Older clients do not know that step.
 	NeedsMemberID bool
 	// CanSkipAssignment: a static leader that comes back may be told that the assignment still holds.

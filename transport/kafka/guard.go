@@ -17,7 +17,7 @@ import (
 // access is who a client is, and what it gets to see for that.
 type access struct {
 	login.Caller
-	known   atomic.Bool // Caller.Who has shown who he is; for those who may not read that
+	known   atomic.Bool // Caller.Who has signed in; for those who may not read that
 	muted   time.Time   // until then no request is started, because of a quota
 	signing signing
 	broker  Broker

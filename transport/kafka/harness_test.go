@@ -98,7 +98,7 @@ func (c *client) write(b []byte) {
 	}
 }
 
-// send sends a request in a version and gives its correlation.
+// send sends a request in a version and returns its correlation.
 func (c *client) send(req kmsg.Request, version int16) int32 {
 	c.t.Helper()
 	c.next++

@@ -27,14 +27,14 @@ const (
 	maxClientName = 256
 )
 
-// names are the nodes that a client of a proxying listener hears of as leaders and coordinators.
+// names are the nodes that a client of a proxying listener learns of as leaders and coordinators.
 type names struct {
 	home  record.NodeID          // for all nodes
 	away  bool                   // that is another node
 	older map[record.NodeID]bool // but not for these, which take no relays: they are named themselves
 }
 
-// of returns the node that the client hears of instead of a leader or coordinator.
+// of returns the node that the client learns of instead of a leader or coordinator.
 func (n *names) of(node record.NodeID) record.NodeID {
 	if n.older[node] {
 		return node

@@ -143,7 +143,7 @@ func TestMetadata_topicsThatAreNotThere(t *testing.T) {
 	}
 }
 
-// Kafka Connect has to hear of a topic that its source task waits for in vain. Others may wait, also Connect's sinks, and
+// Kafka Connect has to learn of a topic that its source task waits for in vain. Others may wait, also Connect's sinks, and
 // so may a task that asks again much later.
 func TestMetadata_failsConnectorsWithoutTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

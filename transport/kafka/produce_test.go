@@ -13,7 +13,7 @@ import (
 	"edged/record"
 )
 
-// changed gives a batch with other bytes at a place, and a CRC that fits again.
+// changed returns a batch with other bytes at a place, and a CRC that fits again.
 func changed(b record.Batch, at int, bytes ...byte) record.Batch {
 	out := append(record.Batch{}, b...)
 	copy(out[at:], bytes)

@@ -35,7 +35,7 @@ const (
 // errRelayed is what a request meets whose relay broke. What became of it is not known.
 var errRelayed = errors.New("another node was lost while it worked on the request")
 
-// RelayHandler serves the clients of other nodes. Nothing is passed on from here: who is not the right node
+// RelayHandler serves the clients of other nodes. Nothing is passed on from here: the wrong node
 // says so.
 func (s *Server) RelayHandler() transport.Handler {
 	return func(nc net.Conn) {

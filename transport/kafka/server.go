@@ -156,7 +156,7 @@ func NewServer(cfg Config) *Server {
 	return s
 }
 
-// Handler gives the handler for connections of a named listener. It serves a connection until it
+// Handler returns the handler for connections of a named listener. It serves a connection until it
 // ends, and closes it.
 func (s *Server) Handler(listener string) transport.Handler {
 	return func(nc net.Conn) { s.serve(newConn(s, nc, listener)) }

@@ -37,11 +37,11 @@ type stream struct {
 	err      error // the first of reading: what is read after it is nothing
 }
 
-// isStream tells whether a request is read in parts.
+// isStream reports whether a request is read in parts.
 func (q *call) isStream() bool { return q.isProduce() && q.size > q.conn.s.cfg.MaxRequest }
 
 // serveStream reads a request and hands over its batches. The memory is held. An error ends the connection; what
-// has been handed over by then is in the log, or not, and nobody is told.
+// has been handed over by then is in the log, or not, and the client gets no answer.
 func (c *conn) serveStream(r *bufio.Reader, q *call) error {
 	if err := c.await(q); err != nil { // it is the only one at work until it is answered
 		return err

@@ -148,7 +148,7 @@ func (o *output) place(data []byte) {
 	o.batching += len(data)
 }
 
-// take gives all that was gathered, which holds until the next answer is encoded.
+// take returns all that was gathered, which holds until the next answer is encoded.
 func (o *output) take() net.Buffers {
 	pieces := make(net.Buffers, 0, 2*len(o.batches)+1)
 	from := 0

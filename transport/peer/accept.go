@@ -105,7 +105,7 @@ func (t *Transport) placeData(c *conn) error {
 	return nil
 }
 
-// putLocked leaves c in a slot of one place and gives what was there before, for the caller to
+// putLocked leaves c in a slot of one place and returns what was there before, for the caller to
 // end. All that put hold Transport.mu, so the slot is free when it has been emptied.
 func putLocked(slot chan *conn, c *conn) (passed *conn) {
 	select {

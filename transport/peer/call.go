@@ -114,8 +114,8 @@ func (t *Transport) Call(ctx context.Context, node record.NodeID, payload []byte
 }
 
 // CallAddr sends one request to whichever node listens at addr, on a connection of its own,
-// and tells who answered. It is for nodes that do not share a cluster yet, or not a session.
-// Besides the errors of Call it gives those of dialing and of the handshake; ErrSelf means that
+// and returns who answered. It is for nodes that do not share a cluster yet, or not a session.
+// Besides the errors of Call it returns those of dialing and of the handshake; ErrSelf means that
 // addr leads to this very process. The identity is set whenever the handshake was passed.
 func (t *Transport) CallAddr(ctx context.Context, addr string, payload []byte) (Identity, []byte, error) {
 	if err := t.checkSize(payload); err != nil {

@@ -18,8 +18,8 @@
 //	| writer -> queue    |                      | writer -> queue    |
 //	+--------------------+                      +--------------------+
 //
-// A session is the time from one control connection up to its loss, with one life (boot id)
-// of the peer. Its queues begin and end with it: nothing that was queued for one life of a
+// A session is the time from one control connection up to its loss, with one run (boot id)
+// of the peer. Its queues begin and end with it: nothing that was queued for one run of a
 // peer can reach the next, which is what makes it safe to let a vote leave before the
 // voter's own disk has it.
 //

@@ -16,7 +16,7 @@ var (
 	ErrClusterName  = &record.Error{Code: "cluster_name", Message: "the node is set up for a cluster of another name"}
 	ErrOtherCluster = &record.Error{Code: "other_cluster", Message: "the node belongs to another cluster"}
 	ErrClone        = &record.Error{Code: "clone", Message: "two nodes live under one identity: a cloned card or a restored backup; stop one of them and give it an empty data directory"}
-	// ErrOldLife: the node comes with an earlier life than the last one that was seen, which is not connected.
+	// ErrOldLife: the node comes with an earlier run than the last one that was seen, which is not connected.
 	ErrOldLife = &record.Error{Code: "old_life", Message: "the data of this node is older than what others have seen of it: a copied card, a backup that was put back, or a card that lost what it had confirmed"}
 	// ErrUnproven: the node did not show a certificate of the cluster.
 	ErrUnproven  = &record.Error{Code: "unproven", Message: "this cluster takes nodes with a certificate only: set tls-cert, tls-key and tls-ca"}
@@ -40,7 +40,7 @@ func (e *RemoteRefusal) Error() string { return e.Err.Error() }
 // Unwrap gives the reason.
 func (e *RemoteRefusal) Unwrap() error { return e.Err }
 
-// refusal tells that err does not go away by itself.
+// refusal reports whether err does not go away by itself.
 func refusal(err error) bool {
 	var e *record.Error
 	return errors.As(err, &e) && !e.Retriable

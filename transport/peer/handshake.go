@@ -19,7 +19,7 @@ type life struct {
 
 const maxSeen = 4096 // node ids of our cluster remembered until we stop
 
-// dial connects, shakes hands and gives a connection that counts on both sides. want is the
+// dial connects, shakes hands and returns a connection that counts on both sides. want is the
 // node that should be there, 0 if any. The context bounds the handshake, not the connection.
 func (t *Transport) dial(ctx context.Context, addr string, p purpose, want record.NodeID) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.limits.Handshake)
@@ -164,7 +164,7 @@ func (t *Transport) check(id Identity, p purpose) error {
 	return err
 }
 
-// checkLifeLocked refuses a process that is older than the newest life we know of its node.
+// checkLifeLocked refuses a process that is older than the newest run we know of its node.
 func (t *Transport) checkLifeLocked(id Identity) error {
 	old, known := t.mu.seen[id.Node]
 	switch {
@@ -181,7 +181,7 @@ func (t *Transport) checkLifeLocked(id Identity) error {
 	return nil
 }
 
-// remember makes id the newest life of its node, when both sides have accepted each other and
+// remember makes id the newest run of its node, when both sides have accepted each other and
 // not before: a clone that was refused must not put the true node in the wrong. Nodes that are
 // in no cluster yet are not remembered, because anybody can say that.
 func (t *Transport) remember(id Identity) error {
@@ -198,7 +198,7 @@ func (t *Transport) remember(id Identity) error {
 }
 
 // checkPlace decides whether a connection of this purpose has a place here now. It may take
-// Limits.Probe, when another life of the same node is still connected and has to show whether it lives.
+// Limits.Probe, when another run of the same node is still connected and has to show whether it lives.
 func (t *Transport) checkPlace(h hello) error {
 	if !h.purpose.isLink() {
 		return nil

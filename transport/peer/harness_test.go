@@ -29,7 +29,7 @@ type (
 	bootID = record.BootID
 )
 
-// identity gives a member of clusterA; the boot id tells its counter.
+// identity returns a member of clusterA; the boot id tells its counter.
 func identity(node record.NodeID, counter uint64) Identity {
 	return Identity{
 		Cluster: clusterA, ClusterName: "edge", Node: node, Instance: record.InstanceID{byte(node)},

@@ -23,7 +23,7 @@ const (
 	forKnock
 )
 
-// isLink tells that connections of this purpose join two members of one cluster.
+// isLink reports whether connections of this purpose join two members of one cluster.
 func (p purpose) isLink() bool { return p != forCall }
 
 // hello is what each side says first.

@@ -43,7 +43,7 @@ func (l *link) wakeUp() {
 	}
 }
 
-// dials tells which side of the pair we are.
+// dials reports whether this node is the side that dials.
 func (l *link) dials() bool { return l.t.self < l.node }
 
 func (l *link) target() string {
@@ -126,7 +126,7 @@ func (l *link) forget(s *session) {
 	l.shared.session, l.shared.lastErr = nil, s.control.why.Error()
 }
 
-// connect gives a control connection that counts on both sides, and nil when the link has ended.
+// connect returns a control connection that counts on both sides, and nil when the link has ended.
 func (l *link) connect() *conn {
 	if l.dials() {
 		return l.dialUntilUp()
@@ -224,7 +224,7 @@ func (l *link) probe(ctx context.Context, addr string, dials bool) (*conn, error
 	}
 }
 
-// cutOff tells that somebody took the connection and ended it without a word.
+// cutOff reports whether somebody took the connection and ended it without a word.
 func cutOff(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
@@ -296,5 +296,5 @@ func (l *link) failed(addr string, err error) {
 // maxTold bounds the addresses of a peer of which is remembered what the log was told.
 const maxTold = 8
 
-// isRefused tells that the machine answered and nobody listens there.
+// isRefused reports whether the machine answered and nobody listens there.
 func isRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }

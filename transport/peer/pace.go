@@ -27,7 +27,7 @@ func (p *pacer) measure(lasted time.Duration) {
 	p.pause = 0
 }
 
-// ready tells that the next attempt may be made at once.
+// ready reports whether the next attempt may be made at once.
 func (p *pacer) ready() bool { return p.pause == 0 }
 
 // rest waits until the next attempt is due, or for a token in wake, which also means that there

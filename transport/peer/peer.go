@@ -48,9 +48,9 @@ func (c Class) String() string {
 // PeerFrame of the two classes come from two goroutines. A PeerFrame that blocks stops
 // reading from that connection and nothing else. No method may call Transport.Close.
 type Handler interface {
-	// PeerUp tells that the control connection with this life of a node stands. Send works already.
+	// PeerUp reports that the control connection with this run of a node stands. Send works already.
 	PeerUp(id Identity)
-	// PeerDown tells that it is lost, once for each PeerUp, except when Close is the reason.
+	// PeerDown reports that it is lost, once for each PeerUp, except when Close is the reason.
 	// refused is true only if an attempt to connect, made at once, was answered with
 	// "connection refused": the machine is there and the process is not.
 	PeerDown(node record.NodeID, boot record.BootID, refused bool)
@@ -60,7 +60,7 @@ type Handler interface {
 	// is a *record.NotLeaderError, with the leader. The context ends with the caller's patience
 	// or the connection.
 	PeerCall(ctx context.Context, from Identity, payload []byte) ([]byte, error)
-	// PeerRefused tells that a node (NoNode: it did not say which) at addr was refused by us, or refused us, for a reason that
+	// PeerRefused reports that a node (NoNode: it did not say which) at addr was refused by us, or refused us, for a reason that
 	// does not go away by itself (see the errors of this package). A *RemoteRefusal is theirs. It may repeat.
 	PeerRefused(node record.NodeID, addr string, err error)
 }
@@ -77,7 +77,7 @@ type Limits struct {
 	Handshake    time.Duration // for a dial with its handshake; default 3 s
 	Write        time.Duration // for the kernel to take 128 KiB; default 5 s
 	Silence      time.Duration // without any frame on control, after half of which a ping is sent; default 10 s
-	Probe        time.Duration // for the dial that tells refused from silent, and for a doubted life to answer a ping; default 500 ms
+	Probe        time.Duration // for the dial that tells refused from silent, and for a doubted run to answer a ping; default 500 ms
 	RedialMin    time.Duration // first pause between dials; default 50 ms
 	RedialMax    time.Duration // longest pause between dials; default 2 s
 }
@@ -140,7 +140,7 @@ type Transport struct {
 		closing bool
 		links   map[record.NodeID]*link // at most Limits.Peers
 		conns   map[*conn]struct{}      // open; bounded by links, by the server's connection limit, and by our own calls
-		seen    map[record.NodeID]life  // newest life of each node of our cluster; at most maxSeen
+		seen    map[record.NodeID]life  // newest run of each node of our cluster; at most maxSeen
 	}
 }
 
@@ -162,7 +162,7 @@ func New(cfg Config) *Transport {
 	return t
 }
 
-// SetPeer asks to keep connected with node, which listens at addr (host:port, resolved anew at
+// SetPeer asks to keep connected with node, which listens at addr (host:port, resolved again at
 // each dial). Called again it takes the new address, for the next dial, and ends the pause
 // between dials: call it whenever there is a sign that the node is back. It is refused with
 // record.ErrLimit beyond Limits.Peers.
@@ -201,7 +201,7 @@ func (t *Transport) RemovePeer(node record.NodeID) {
 	}
 }
 
-// Renew ends the connections with peers that old tells, control and data; they are made anew at once.
+// Renew ends the connections with peers that old tells, control and data; they are made again at once.
 func (t *Transport) Renew(old func(net.Conn) bool) {
 	t.mu.Lock()
 	var ending []*conn
@@ -254,7 +254,7 @@ func (t *Transport) roomFor(node record.NodeID) error {
 	return t.roomLocked(node)
 }
 
-// goIfOpen starts f through the one door that Close waits at. It tells whether it did.
+// goIfOpen starts f through the one door that Close waits at. It reports whether it did.
 func (t *Transport) goIfOpen(f func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -265,7 +265,7 @@ func (t *Transport) goIfOpen(f func()) bool {
 	return true
 }
 
-// session gives the current session with node, nil if there is none.
+// session returns the current session with node, nil if there is none.
 func (t *Transport) session(node record.NodeID) *session {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -276,8 +276,8 @@ func (t *Transport) session(node record.NodeID) *session {
 }
 
 // Send queues one message, the concatenation of the payload's parts, for node, if boot is the
-// life we are connected with; boot 0 means whichever. It never blocks. False means not
-// connected, another life, or queue full: the message is gone, and Raft repeats. After true the
+// run we are connected with; boot 0 means whichever. It never blocks. False means not
+// connected, another run, or queue full: the message is gone, and Raft repeats. After true the
 // parts must not change any more. Answers to a vote must name the boot they answer.
 func (t *Transport) Send(node record.NodeID, boot record.BootID, class Class, payload [][]byte) bool {
 	s := t.session(node)
@@ -294,7 +294,7 @@ func (t *Transport) Send(node record.NodeID, boot record.BootID, class Class, pa
 	return s.dataQ.push(f)
 }
 
-// Status is what Peers tells of one node.
+// Status is what Peers reports one node.
 type Status struct {
 	Node          record.NodeID
 	Addr          string // what SetPeer said; empty for a node that only dialed us

@@ -48,7 +48,7 @@ func TestMessagesBothWaysOnBothConnections(t *testing.T) {
 	})
 }
 
-// A message composed for one life of a node must not reach another: an answer to a vote that
+// A message composed for one run of a node must not reach another: an answer to a vote that
 // outlived the voter's memory of it would elect a leader without an acked entry.
 func TestSendNamesTheLifeItIsFor(t *testing.T) {
 	bubble(t, func(t *testing.T, n *memnet.Network) {

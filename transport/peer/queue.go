@@ -43,7 +43,7 @@ func (q *queue) signal() {
 	}
 }
 
-// take gives the oldest frames, at least one if there is any, of about max bytes, and leaves a
+// take returns the oldest frames, at least one if there is any, of about max bytes, and leaves a
 // token if there are more. The caller owes done for their bytes.
 func (q *queue) take(max int64) (frames []frame, bytes int64) {
 	q.mu.Lock()

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// session is one control connection with one life of a peer, and everything that ends with it.
+// session is one control connection with one run of a peer, and everything that ends with it.
 type session struct {
 	t       *Transport
 	link    *link
@@ -100,7 +100,7 @@ func (s *session) handleControl(typ byte, payload []byte) error {
 }
 
 // alive asks the peer for a sign of life and waits for it. It is how a second process under
-// the identity of a connected one is told from a restart.
+// the identity of a connected one is distinguished from a restart.
 func (s *session) alive(patience time.Duration) bool {
 	before := s.heard.Load()
 	s.controlQ.push(newFrame(framePing))
@@ -176,7 +176,7 @@ func (s *session) dialData() (*conn, error) {
 // at is where the other end of the session is.
 func (s *session) at() string { return s.control.nc.RemoteAddr().String() }
 
-// serveData reads c until it is lost and tells how long it lasted.
+// serveData reads c until it is lost and returns how long it lasted.
 func (s *session) serveData(c *conn) time.Duration {
 	began := time.Now()
 	stop := context.AfterFunc(s.ctx, func() { c.close(s.ctx.Err()) })

@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// signals is a Handler that tells what comes on channels, for tests in real time.
+// signals is a Handler that says what comes on channels, for tests in real time.
 type signals struct {
 	recorder
 	up, down chan string

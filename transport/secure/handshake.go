@@ -109,7 +109,7 @@ func (c *Conn) Name() string {
 	return ""
 }
 
-// IsNode tells whether the client at the other end of a connection that Accept made may be a node: it showed a
+// IsNode reports whether the client at the other end of a connection that Accept made may be a node: it showed a
 // certificate that is good for serving too.
 func (k *Keys) IsNode(c *Conn) error {
 	shown := c.ConnectionState().PeerCertificates

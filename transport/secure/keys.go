@@ -158,7 +158,7 @@ func (k *Keys) Until() time.Time {
 	return k.own[0].Leaf.NotAfter
 }
 
-// Covers tells whether the own certificate is for a name or an address, as Kafka's clients look at it.
+// Covers reports whether the own certificate is for a name or an address, as Kafka's clients look at it.
 func (k *Keys) Covers(host string) error {
 	if len(k.own) == 0 {
 		return nil
@@ -166,7 +166,7 @@ func (k *Keys) Covers(host string) error {
 	return k.own[0].Leaf.VerifyHostname(host)
 }
 
-// Check tells what other nodes will have against the own certificate, whatever the time is.
+// Check says what other nodes will have against the own certificate, whatever the time is.
 func (k *Keys) Check() error {
 	if len(k.own) == 0 {
 		return nil

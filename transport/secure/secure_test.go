@@ -72,7 +72,7 @@ func (f *fleet) keys(name string, now time.Time) *Keys {
 	return k
 }
 
-// meet shakes hands and sends a byte each way. node tells whether the server takes the client for a node.
+// meet shakes hands and sends a byte each way. node reports whether the server takes the client for a node.
 func meet(t *testing.T, server, client *Keys, cert bool) (node, accepted, dialled error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -33,7 +33,7 @@ type Broker interface {
 	// Offsets answers where a partition begins or ends, or which offset a time has.
 	Offsets(ctx context.Context, req OffsetsRequest) (OffsetsResponse, error)
 
-	// ProducerID gives an identity that no producer had before.
+	// ProducerID returns an identity that no producer had before.
 	ProducerID(ctx context.Context) (id int64, epoch int16, err error)
 
 	// The rest is for operators. A node that does not lead the metadata either passes the
@@ -49,7 +49,7 @@ type Broker interface {
 	Events(ctx context.Context, req EventsRequest) ([]NodeEvent, error)
 	Network(ctx context.Context, req NetworkRequest) ([]Reach, error)
 
-	// RemoveNode takes a node out of the cluster, or tells how far it came before ctx was about to end.
+	// RemoveNode takes a node out of the cluster, or says how far it came before ctx was about to end.
 	RemoveNode(ctx context.Context, req RemoveNodeRequest) (RemoveNodeResponse, error)
 
 	// Revoke makes the cluster refuse certificates and its gossip key.

@@ -238,7 +238,7 @@ func (c *conn) poke() {
 	}
 }
 
-// forget gives back what an answer holds.
+// forget releases what an answer holds.
 func (c *conn) forget(a answer) {
 	if a.requestMem > 0 {
 		c.requestMem.Release(a.requestMem)

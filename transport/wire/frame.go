@@ -28,7 +28,7 @@ const (
 // Version is the version of every API so far.
 const Version int16 = 1
 
-// FrameSizeError tells of a length that no frame can have. Whatever follows it on the
+// FrameSizeError reports a length that no frame can have. Whatever follows it on the
 // connection cannot be understood.
 type FrameSizeError struct {
 	Size, Limit uint32

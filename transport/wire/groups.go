@@ -27,7 +27,7 @@ type ListGroupsRequest struct {
 	TimeoutMs int32
 }
 
-// ListGroupsResponse holds them. More tells that there are more after the last one.
+// ListGroupsResponse holds them. More means that there are more after the last one.
 type ListGroupsResponse struct {
 	Groups []GroupListing
 	More   bool

@@ -204,7 +204,7 @@ func (g guard) Users(ctx context.Context) (Users, error) {
 	return g.b.Users(ctx)
 }
 
-// PutUser lets everybody change his own password.
+// PutUser lets users change their own password.
 func (g guard) PutUser(ctx context.Context, req PutUserRequest) error {
 	who := g.c.who.Load()
 	own := who.By == rights.Password && who.Name == req.Name && req.Admin == AdminAsItIs && !req.New

@@ -180,7 +180,7 @@ func (q *request) answer(err error, body Message) {
 	q.c.send(q.toAnswer(err, body))
 }
 
-// toAnswer gives back the memory of the request but for its cost, which the answer
+// toAnswer releases the memory of the request but for its cost, which the answer
 // holds until it is written: a client that sends and never reads is stopped by it.
 func (q *request) toAnswer(err error, body Message) answer {
 	if q.held > requestCost {

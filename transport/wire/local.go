@@ -38,7 +38,7 @@ func ReadLocal(nc net.Conn) (addr string, err error) {
 	return readShort(nc)
 }
 
-// AnswerLocal tells whether that node can be had.
+// AnswerLocal reports whether that node can be had.
 func AnswerLocal(nc net.Conn, fault error) error {
 	text := ""
 	if fault != nil {

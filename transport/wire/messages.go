@@ -73,7 +73,7 @@ type HelloInfo struct {
 	Features []string     `json:"features"`
 }
 
-// APIVersion tells which versions of one API a node speaks, both ends included.
+// APIVersion says which versions of one API a node speaks, both ends included.
 type APIVersion struct {
 	API API   `json:"api"`
 	Min int16 `json:"min"`
@@ -153,7 +153,7 @@ type ProduceRequest struct {
 	Alone bool
 }
 
-// ProduceResponse tells where the batch went. Err goes into the frame's error field, and
+// ProduceResponse says where the batch went. Err goes into the frame's error field, and
 // then nothing else is sent.
 type ProduceResponse struct {
 	BaseOffset record.Offset
@@ -230,7 +230,7 @@ type CreateTopicRequest struct {
 	TimeoutMs   int32
 }
 
-// CreateTopicResponse tells what was made.
+// CreateTopicResponse says what was made.
 type CreateTopicResponse struct {
 	Name        string `json:"name"`
 	ID          string `json:"id"`
@@ -324,7 +324,7 @@ type RemoveNodeRequest struct {
 	Stolen    bool // at once, without a look at what it holds; an older node does as without it
 }
 
-// RemoveNodeResponse tells how far that has come when the time was up.
+// RemoveNodeResponse says how far that has come when the time was up.
 type RemoveNodeResponse struct {
 	Removed bool  `json:"removed"`
 	Moving  int32 `json:"moving"`  // replicas that are on their way to other nodes
@@ -341,7 +341,7 @@ type RevokeRequest struct {
 	TimeoutMs   int32
 }
 
-// RevokeResponse tells what was revoked.
+// RevokeResponse says what was revoked.
 type RevokeResponse struct {
 	Name        string          `json:"name,omitempty"`
 	Fingerprint string          `json:"fingerprint,omitempty"`

@@ -99,7 +99,7 @@ const (
 type PutUserRequest struct {
 	Name      string
 	Admin     int16     // AdminAsItIs, AdminNo or AdminYes
-	Keys      []UserKey // of his password; none: they stay as they are
+	Keys      []UserKey // of its password; none: they stay as they are
 	New       bool      // refuse if there is such a user
 	TimeoutMs int32
 }
@@ -112,7 +112,7 @@ type UserKey struct {
 	Stored, Server []byte
 }
 
-// RemoveUserRequest removes a user, his rules and his quota.
+// RemoveUserRequest removes a user with its rules and quota.
 type RemoveUserRequest struct {
 	Name      string
 	TimeoutMs int32

@@ -84,7 +84,7 @@ func (w *walker) fail(err error) {
 	w.err = err
 }
 
-// next tells whether the walker is to write or read one more field. When reading it is
+// next reports whether the walker is to write or read one more field. When reading it is
 // false once the sender's fields are used up: the rest stays as it is.
 func (w *walker) next() bool {
 	switch {

@@ -97,7 +97,7 @@ func readLines() <-chan Line {
 	return lines
 }
 
-// Gather gives a line and all that have come meanwhile, for clients that send whole lists; none at the end.
+// Gather returns a line and all that have come meanwhile, for clients that send whole lists; none at the end.
 func Gather(lines <-chan Line) []Line {
 	l, ok := <-lines
 	if !ok {
@@ -125,16 +125,16 @@ func say(format string, args ...any) {
 	fmt.Printf(format+"\n", args...)
 }
 
-// Ack tells of a record that is kept.
+// Ack reports a record that is kept.
 func Ack(value string, partition int32, offset int64) { say("ack %s %d %d", value, partition, offset) }
 
-// Fail tells of a record that the client gave up.
+// Fail reports a record that the client gave up.
 func Fail(value string, err error) { say("fail %s %s", value, oneLine(err)) }
 
-// Rec tells of a record that was consumed.
+// Rec reports a record that was consumed.
 func Rec(partition int32, offset int64, value string) { say("rec %d %d %s", partition, offset, value) }
 
-// Error tells of an error that reached the application.
+// Error reports an error that reached the application.
 func Error(err error) { say("error %s", oneLine(err)) }
 
 func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }

@@ -87,7 +87,7 @@ func jarsOf(t testing.TB, version string) string {
 	return dir
 }
 
-// Java gives the command that runs a class of the jars. The JVM is made to start quickly: what is
+// Java returns the command that runs a class of the jars. The JVM is made to start quickly: what is
 // run here is short.
 func Java(ctx context.Context, jars, class string, args ...string) *exec.Cmd {
 	line := append([]string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", filepath.Join(jars, "*"), class}, args...)
@@ -188,7 +188,7 @@ func (b *Broker) Launch(t testing.TB) {
 	}
 }
 
-// freePorts gives ports of 127.0.0.1 that were free a moment ago; Kafka must know its own in advance.
+// freePorts returns ports of 127.0.0.1 that were free a moment ago; Kafka must know its own in advance.
 func freePorts(t testing.TB, n int) (ports []int) {
 	t.Helper()
 	for range n {

@@ -123,7 +123,7 @@ func (c *conversation) exchange(frame []byte) ([]byte, error) {
 	return nil, errClosed
 }
 
-// try sends a request in a version and gives the decoded answer, with the names of fields in which its
+// try sends a request in a version and returns the decoded answer, with the names of fields in which its
 // encoding is not the one that it should be.
 func (c *conversation) try(req kmsg.Request, version int16) (kmsg.Response, string, error) {
 	c.correlation++
@@ -267,7 +267,7 @@ func (c *conversation) makeTopic(suffix string, partitions int32, settings ...st
 
 func suffixed(suffix string) string { return "topic" + suffix }
 
-// usable tells whether all partitions of a topic can be read, and learns its epoch.
+// usable reports whether all partitions of a topic can be read, and learns its epoch.
 func (c *conversation) usable(name string, partitions int32) bool {
 	m := kmsg.NewPtrMetadataRequest()
 	m.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}

@@ -97,7 +97,7 @@ func acceptedAs(line string) *accepted {
 
 func unaccepted(line string) bool { return acceptedAs(line) == nil }
 
-// compare holds a script with both servers and gives the differences, and how many fields were compared.
+// compare holds a script with both servers and returns the differences, and how many fields were compared.
 func (s script) compare(t *testing.T, kafka, edged *server, version int16, topic string) (lines map[string]bool, fields int) {
 	a, b := s.hold(t, kafka, version, topic), s.hold(t, edged, version, topic)
 	if !slices.Equal(a.labels, b.labels) {
@@ -147,7 +147,7 @@ func differences(kafka, edged map[string]string) (out []string) {
 	return out
 }
 
-// explained tells whether a difference goes without saying: the error beside it differs, or what it is in
+// explained reports whether a difference goes without saying: the error beside it differs, or what it is in
 // is not in both answers.
 func explained(path string, kafka, edged map[string]string) bool {
 	for at := len(path) - 1; at > 0; at-- {

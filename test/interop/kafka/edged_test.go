@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// startEdged runs one node of edged on loopback until the end of the test and gives its address.
+// startEdged runs one node of edged on loopback until the end of the test and returns its address.
 func startEdged(t testing.TB) (addr string) {
 	t.Helper()
 	dir := t.TempDir()

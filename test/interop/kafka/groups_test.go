@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// group gives the name of a group of the script's, whose coordinator answers.
+// group returns the name of a group of the script's, whose coordinator answers.
 func (c *conversation) group(suffix string) string {
 	name := c.topic + ".group" + suffix
 	req := kmsg.NewPtrFindCoordinatorRequest()
@@ -35,7 +35,7 @@ func joinOf(group, member string, protocols ...string) *kmsg.JoinGroupRequest {
 	return req
 }
 
-// join is judged and gives what the member got. Where an id is needed first, it comes back with it.
+// join is judged and returns what the member got. Where an id is needed first, it comes back with it.
 func (c *conversation) join(label string, req *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
 	resp := c.judge(label, req).(*kmsg.JoinGroupResponse)
 	if resp.ErrorCode == kerr.MemberIDRequired.Code {
