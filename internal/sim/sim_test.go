@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"os/exec"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -25,6 +26,9 @@ func TestMain(m *testing.M) {
 	// A run is short and leaves nothing behind, so that collecting rarely is cheap.
 	debug.SetGCPercent(400)
 	debug.SetMemoryLimit(1 << 30)
+	// Go 1.26 runs all timers of a bubble in one context of the race detector, which crashes if two threads use it at once.
+	// The detector goes by locks and channels, so it finds races on one processor too.
+	runtime.GOMAXPROCS(1)
 	leak.Main(m)
 }
 
@@ -195,7 +199,7 @@ func (c *campaign) share(t *testing.T, workers int) {
 	running := make([]worker, workers)
 	for n := range running {
 		cmd := exec.Command(os.Args[0], "-test.run", "^TestSim$", "-test.timeout", "0")
-		cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", workerEnv, n), "GOMAXPROCS=1")
+		cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", workerEnv, n))
 		cmd.Stderr = os.Stderr
 		out, err := cmd.StdoutPipe()
 		if err == nil {
