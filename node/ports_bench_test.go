@@ -102,6 +102,18 @@ func BenchmarkPorts(b *testing.B) {
 	}
 }
 
+// BenchmarkSingle is a record of 100 bytes that waits for its answer, from the Kafka port to the disk and back.
+func BenchmarkSingle(b *testing.B) {
+	r := portProtocols["kafka"]
+	c := dialPort(b, startCluster(b, 1)[0].Node, r)
+	builder := record.NewBuilder(record.None, 1<<10)
+	builder.Append(1000, nil, make([]byte, 100), nil)
+	req := r.produce(builder.Build())
+	for b.Loop() {
+		c.exchange(b, 1, func(int) []byte { return req })
+	}
+}
+
 func portRecords(size int) record.Batch {
 	builder := record.NewBuilder(record.None, 1<<20)
 	for i := range portBatch {

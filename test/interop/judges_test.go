@@ -94,7 +94,7 @@ var lostConnection = []string{
 }
 
 func TestJudges(t *testing.T) {
-	all := append(slices.Concat(judges, mqttJudges), sensorJudge)
+	all := append(slices.Concat(judges, mqttJudges), sensorJudge, conformanceJudge)
 	for _, p := range slices.Concat(mqttPrograms, platform) {
 		all = append(all, &p.judge)
 	}

@@ -33,24 +33,25 @@ func TestMQTTPeers(t *testing.T) {
 	}
 	withMosquitto(t, &judge{})
 	all := []broker{mqttEdged(t), mqttMosquitto(t), mqttNATS(t)}
-	fmt.Println("| one node, MQTT | edged | mosquitto | NATS |\n|---|---|---|---|")
+	fmt.Println("| one node, MQTT | edged | mosquitto | NATS | only acknowledging |\n|---|---|---|---|---|")
 	for _, m := range []struct {
 		what    string
 		turns   int
+		brokers []broker
 		measure func(*testing.T, broker) float64
 	}{
-		{"100 devices, QoS 1, 100 bytes, each waits for its acknowledgement: messages/s", peerTurns, acknowledged},
-		{"one topic to 100 subscribers: messages/s to all of them together", peerTurns, fannedOut},
-		{"memory of an idle connection, of 10,000: KiB", 1, idle},
+		{"100 devices, QoS 1, 100 bytes, each waits for its acknowledgement: messages/s", peerTurns, append(all, mqttCeiling(t)), acknowledged},
+		{"one topic to 100 subscribers: messages/s to all of them together", peerTurns, all, fannedOut},
+		{"memory of an idle connection, of 10,000: KiB", 1, all, idle},
 	} {
 		found := map[string][]float64{}
 		for range m.turns {
-			for _, b := range all {
+			for _, b := range m.brokers {
 				found[b.name] = append(found[b.name], m.measure(t, b))
 			}
 		}
 		fmt.Printf("| %s |", m.what)
-		for _, b := range all {
+		for _, b := range m.brokers {
 			slices.Sort(found[b.name])
 			fmt.Printf(" %.4g |", found[b.name][m.turns/2])
 		}
@@ -92,6 +93,16 @@ func mqttNATS(t *testing.T) broker {
 		t.Fatal(err)
 	}
 	return broker{"NATS", addr, listening(t, addr, program, "-c", settings)}
+}
+
+// mqttCeiling starts a program that acknowledges messages and drops them.
+func mqttCeiling(t *testing.T) broker {
+	program, addr := filepath.Join(t.TempDir(), "acknowledge"), freePort(t, "127.0.0.1")
+	if err := run("", "cc", "-O2", "-o", program, "testdata/acknowledge.c"); err != nil {
+		t.Fatal(err)
+	}
+	_, port, _ := net.SplitHostPort(addr)
+	return broker{"ceiling", addr, listening(t, addr, program, port)}
 }
 
 // listening starts a program and waits until it takes connections. It returns its process.
