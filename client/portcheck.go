@@ -64,7 +64,7 @@ func (p *peer) whatAnswers(err error) error {
 	if time.Since(p.cut) < portDoubt {
 		return err
 	}
-	return p.wrongPort("it hangs up on everybody, as a gossip port does")
+	return p.wrongPort("it closes every connection, as a gossip port does")
 }
 
 func (p *peer) wrongPort(what string) error {

@@ -128,7 +128,7 @@ func (c *CommitOffsets) apply(s *State, index uint64) error {
 	}
 	for _, t := range c.Topics {
 		if i, ok := g.find(t.Name); ok && g.topics[i].first > t.First {
-			return fmt.Errorf("topic %q was made anew meanwhile: %w", t.Name, record.ErrUnknownTopic)
+			return fmt.Errorf("topic %q was deleted and created again meanwhile: %w", t.Name, record.ErrUnknownTopic)
 		}
 		most += g.growth(&t)
 	}

@@ -128,7 +128,7 @@ func (ms *members) checkLocked(name string, m Meta) error {
 	self := ms.mu.self
 	switch {
 	case name != m.memberName():
-		return fmt.Errorf("the name is not that of node %d in life %d", m.Node, m.BootCounter)
+		return fmt.Errorf("the name is not that of node %d in run %d", m.Node, m.BootCounter)
 	case ms.mu.names[name] == nil && !self.mixes(m): // a known one may change; list hides it
 		return fmt.Errorf("it is of cluster %v, this node of %v", m.Cluster, self.Cluster)
 	case m.Node == self.Node && (m.Instance != self.Instance || m.BootCounter > self.BootCounter || m.BootCounter == self.BootCounter && m.Boot != self.Boot):

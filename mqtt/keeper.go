@@ -15,7 +15,7 @@ import (
 
 const (
 	// StateTopic is the log of the table. It has to stay whole.
-	StateTopic = "__mqtt"
+	StateTopic = mqtt.StateTopic
 	// stateBatch bounds what is written to it at once.
 	stateBatch = 900 << 10
 	// saveEvery is how often the progress of clients is written that nobody waits for. After a node has died, a client

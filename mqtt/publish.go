@@ -39,7 +39,8 @@ func (s *Server) locate(ctx context.Context, topic string) (p place, err error) 
 		if p.Topic, p.key, named = strings.Cut(rest, "/"); !named {
 			return p, &mqtt.Error{Code: mqtt.BadTopic, Text: "a topic that begins with $kafka/ goes on with a log topic, a slash and a key"}
 		}
-	} else if strings.HasPrefix(topic, "$SYS/") && !strings.HasPrefix(topic, bridgePrefix) || strings.HasPrefix(topic, sharePrefix) {
+	}
+	if p.Topic == StateTopic || strings.HasPrefix(topic, "$SYS/") && !strings.HasPrefix(topic, bridgePrefix) || strings.HasPrefix(topic, sharePrefix) {
 		return p, &mqtt.Error{Code: mqtt.BadTopic, Text: fmt.Sprintf("clients do not publish to %.80q", topic)}
 	}
 	n, err := s.cfg.Cluster.PartitionCount(ctx, p.Topic)

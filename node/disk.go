@@ -68,7 +68,7 @@ func (n *Node) keep() int64 { return keepFree + n.janitor.compactor.room() }
 func fullText(compaction int64) string {
 	text := fmt.Sprintf("the disk has less than %d MiB free: no records are taken", (keepFree+compaction)>>20)
 	if compaction >= 1<<20 {
-		text += fmt.Sprintf("; %d MiB of that are for the compaction of a topic, which writes its newest records anew", compaction>>20)
+		text += fmt.Sprintf("; %d MiB of that are for the compaction of a topic, which rewrites its newest records", compaction>>20)
 	}
 	return text
 }

@@ -120,7 +120,7 @@ func (n *Node) enableFeature(ctx context.Context, p *metadata.Picture, f record.
 		_, err = n.propose(ctx, &metadata.EnableFeature{Feature: f, Nodes: nodes})
 	}
 	if err == nil {
-		n.noteWell(board.EventConfig, fmt.Sprintf("%s are enabled: every node knows them. From now on every node needs edged %s or newer", f.Name, f.Since))
+		n.noteWell(board.EventConfig, fmt.Sprintf("%s are now supported by all nodes; versions of edged before %s can no longer join", f.Name, f.Since))
 	}
 	return err
 }

@@ -73,7 +73,7 @@ func TestFeatures_waitForEveryNode(t *testing.T) {
 	for _, n := range nodes {
 		events, _ := n.board.Events.After(0)
 		for _, e := range events {
-			if strings.Contains(e.Text, "transactions are enabled") {
+			if strings.Contains(e.Text, "transactions are now supported") {
 				enabled += int(e.Count)
 			}
 		}

@@ -266,7 +266,7 @@ func newMetrics(n *Node) *metrics {
 	counter("edged_campaigns_total", "Elections stood for.", core(func(s partition.Status) float64 { return float64(s.Stats.Campaigns) }))
 	counter("edged_produces_held_total", "Produces kept during an election.", core(func(s partition.Status) float64 { return float64(s.Stats.Held) }))
 	counter("edged_damaged_replicas_total", "Replicas taken out of service.", core(func(s partition.Status) float64 { return float64(s.Stats.Damaged) }))
-	counter("edged_dropped_frames_total", "Frames of peers that were for another life, damaged, or had no room.", core(func(s partition.Status) float64 { return float64(s.Stats.DroppedFrames) }))
+	counter("edged_dropped_frames_total", "Frames of peers that were for an earlier run, damaged, or had no room.", core(func(s partition.Status) float64 { return float64(s.Stats.DroppedFrames) }))
 	counter("edged_storage_syncs_total", "Commits with an fsync.", func() float64 { return float64(n.store.Metrics().Syncs) })
 	gauge("edged_storage_disk_bytes", "Tables and write-ahead logs.", func() float64 { return float64(n.store.Metrics().DiskBytes) })
 	gauge("edged_compaction_waiting_bytes", "Records of compacted topics that no pass has seen.", func() float64 { return float64(n.janitor.compactor.waiting()) })

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -439,5 +440,26 @@ func TestMQTT_example(t *testing.T) {
 		if err != nil || strings.HasPrefix(line, "kcat") && string(out) != "plant/temp 21.5\n" {
 			t.Errorf("%s%q %v", line, out, err)
 		}
+	}
+}
+
+func TestMQTT_sessionsCannotBeDeletedOrOverwritten(t *testing.T) {
+	t.Parallel()
+	n := startNodeIn(t, t.TempDir(), 0)
+	awaitReady(t, n)
+	s := &sensor{id: "careless"}
+	if err := s.connect(n.mqttAddr()); err != nil {
+		t.Fatal(err)
+	}
+	defer s.nc.Close()
+	if err := n.ports.anywhere.Admin().DeleteTopic(t.Context(), mqtt.StateTopic); !errors.Is(err, record.ErrInvalidTopic) {
+		t.Errorf("delete: %v", err)
+	}
+	p := mqtt.Packet{Kind: mqtt.PUBLISH, Topic: "$kafka/__mqtt/key", QoS: 1, ID: 1}
+	if _, err := s.nc.Write(p.Append(nil, mqtt.V3)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.answer(mqtt.PUBACK); err == nil {
+		t.Error("a message was written among the sessions")
 	}
 }

@@ -267,7 +267,7 @@ func (n *Node) openData() (err error) {
 	n.board.Clock = board.NewClock(n.opts.Wall, n.opts.ClockSynced, n.cfg.ClockAlwaysTrusted(), n.opts.Built, dir)
 	n.board.Events = board.OpenEventLog(dir, n.opts.Wall)
 	if err := n.ident.Damage(); err != nil {
-		n.note(board.EventDisk, "one of the two copies of the node's identity was damaged and is written anew from the other: "+inLine(err))
+		n.note(board.EventDisk, "one of the two copies of the node's identity was damaged and is rewritten from the other: "+inLine(err))
 	}
 	reserve := int64(0)
 	if u, err := n.fs().GetDiskUsage(n.cfg.DataDir); err == nil {

@@ -17,7 +17,7 @@ const reopenEvery = 5 * time.Second
 type ReopenError struct{ Cause error }
 
 func (e *ReopenError) Error() string {
-	return "the disk takes writes again; the node starts anew after: " + e.Cause.Error()
+	return "the disk takes writes again; the node restarts after: " + e.Cause.Error()
 }
 
 func (e *ReopenError) Unwrap() error { return e.Cause }
@@ -38,7 +38,7 @@ func (n *Node) runReopen() {
 		err := n.tryDisk()
 		if err == nil {
 			n.end.reopen.Store(true)
-			n.noteWell(board.EventDisk, "the disk takes writes again: the node starts anew")
+			n.noteWell(board.EventDisk, "the disk takes writes again: the node restarts")
 			n.cancel()
 			return
 		}

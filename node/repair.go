@@ -191,7 +191,7 @@ func (r *reconciler) mending(p *metadata.Picture) bool {
 			m.until = time.Now().Add(mendPatience)
 			return true
 		case on >= 0:
-			r.n.noteWell(board.EventDisk, fmt.Sprintf("%s was fetched anew from the other replicas", m.name))
+			r.n.noteWell(board.EventDisk, fmt.Sprintf("%s was copied again from the other replicas", m.name))
 		case len(at.Partition.Replicas) >= m.want:
 			r.n.noteWell(board.EventDisk, fmt.Sprintf("%s was given to another node", m.name))
 		case time.Now().Before(m.until):
@@ -220,7 +220,7 @@ func (n *Node) whyNotMended(held metadata.Held, damage error, served bool) strin
 	leader, _ := n.view.Leader(held.Partition.Group)
 	switch {
 	case len(rest) == 0:
-		return "it is the only replica; copy what can be read with edgectl dump, then delete the topic and make it anew, or restore a backup; replication 3 keeps this from happening"
+		return "it is the only replica; copy what can be read with edgectl dump, then delete the topic and create it again, or restore a backup; replication 3 keeps this from happening"
 	case errors.Is(damage, record.ErrUnsupported):
 		return "update this node"
 	case errors.Is(damage, partition.ErrDiverged):
@@ -228,7 +228,7 @@ func (n *Node) whyNotMended(held metadata.Held, damage error, served bool) strin
 	case len(rest) == 1 && !served:
 		return "of two replicas both are needed to replace one; move the data directory of this node away and remove the node from the cluster, the other replica has all that was acknowledged"
 	case live <= voters/2 || leader == record.NoNode:
-		return "the other replicas have no majority without it; it is fetched anew by itself when they have"
+		return "the other replicas have no majority without it; it is copied again by itself when they have"
 	}
 	return ""
 }
@@ -252,7 +252,7 @@ func (r *reconciler) giveUp(held metadata.Held, damage error) (more bool) {
 	}
 	r.tried[g] = mendTries{r.tried[g].count + 1, time.Now()}
 	r.turn = &mending{group: g, old: held.Replica, name: n.view.GroupText(g), want: len(held.Partition.Replicas), until: time.Now().Add(mendPatience)}
-	n.note(board.EventDisk, fmt.Sprintf("the damaged replica of %s here is given up, to be fetched anew from the others: %v", r.turn.name, inLine(damage)))
+	n.note(board.EventDisk, fmt.Sprintf("the damaged replica of %s here is given up, to be copied again from the others: %v", r.turn.name, inLine(damage)))
 	return true
 }
 
@@ -270,5 +270,5 @@ func (n *Node) damagedText(held metadata.Held) string {
 	if why := n.whyNotMended(held, err, served); why != "" {
 		return text + "; " + why
 	}
-	return text + "; it is fetched anew from the other replicas by itself"
+	return text + "; it is copied again from the other replicas by itself"
 }

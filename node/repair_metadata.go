@@ -109,12 +109,12 @@ func (r *reconciler) mendMetadata() (damaged, more bool) {
 		if id == self || n.call(ctx, id, opReadmit, struct{}{}, &answer) != nil || !answer.Out {
 			continue
 		}
-		n.note(board.EventDisk, "the damaged copy of the metadata here is given up, to be fetched anew from the others")
+		n.note(board.EventDisk, "the damaged copy of the metadata here is given up, to be copied again from the others")
 		n.view.Host().Refill(&partition.RefillReplica{
 			Group: record.MetadataGroup, Replica: metadata.MetadataReplica(self), Machine: partition.MetadataLog,
 			Done: func(err error) {
 				if err != nil {
-					n.log.Error("the copy of the metadata could not begin anew", "err", err)
+					n.log.Error("the copy of the metadata could not be reset", "err", err)
 				}
 				n.wake()
 			},
@@ -132,7 +132,7 @@ func (n *Node) whyMetadataNotMended(v *partition.View) string {
 	case errors.Is(v.Err, partition.ErrDiverged):
 		return "it may be the only copy of what was decided; stop this node and move its data directory away once the others are well"
 	case len(n.view.Up()) == 1:
-		return "no other node is connected; it is fetched anew by itself from the others. If there is no other node, restore a backup or start with an empty data directory"
+		return "no other node is connected; it is copied again by itself from the others. If there is no other node, restore a backup or start with an empty data directory"
 	}
 	return ""
 }
@@ -146,5 +146,5 @@ func (n *Node) damagedMetadataText(v *partition.View) string {
 	if why := n.whyMetadataNotMended(v); why != "" {
 		return text + "; " + why
 	}
-	return text + "; it is fetched anew from the other nodes by itself when they have a leader"
+	return text + "; it is copied again from the other nodes by itself when they have a leader"
 }

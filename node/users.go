@@ -83,7 +83,7 @@ func (n *Node) putUser(ctx context.Context, user rights.User) error {
 		return err
 	}
 	if first {
-		n.note(board.EventConfig, "the first user was made: the cluster now asks everybody who he is")
+		n.note(board.EventConfig, "the first user was made: all clients now have to sign in")
 	}
 	return nil
 }

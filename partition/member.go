@@ -130,7 +130,7 @@ func (c *Core) refill(r *RefillReplica) {
 	if hs.Term > 0 && hs.Vote == 0 {
 		hs.Vote = r.Replica // it may have voted and forgotten
 	}
-	c.log.Info("the damaged replica begins anew, empty", "group", g.id, "why", g.damaged)
+	c.log.Info("the damaged replica is emptied", "group", g.id, "why", g.damaged)
 	c.empty(g, hs, r.Done)
 }
 

@@ -88,7 +88,7 @@ func (c *Core) endPoll(g *group) {
 // startOver gives up the log of a replica in which entries were committed that the leader does not
 // have. Its id stays: it is empty, in a term in which it has confirmed nothing.
 func (c *Core) startOver(g *group, why error) {
-	c.log.Warn("records that were confirmed without an fsync are lost; the replica is filled anew",
+	c.log.Warn("records that were confirmed without an fsync are lost; the replica is copied again",
 		"group", g.id, "offsets_to", g.pos.next, "why", why)
 	c.empty(g, storage.HardState{Term: g.raft.term + 1}, nil)
 }
@@ -99,7 +99,7 @@ func (c *Core) startAnew(g *group) {
 	if g.state.term == 0 || g.log.last >= g.state.index {
 		return
 	}
-	c.log.Warn("entries that were confirmed without an fsync are lost; the partition's producers begin anew", "group", g.id, "entries_to", g.state.index, "log_to", g.log.last)
+	c.log.Warn("entries that were confirmed without an fsync are lost; the partition's producers are reset", "group", g.id, "entries_to", g.state.index, "log_to", g.log.last)
 	c.forgetProducers(g, g.log.last)
 	c.writeCheckpoint(g, false)
 	b := g.log.base

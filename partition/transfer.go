@@ -35,7 +35,11 @@ func (c *Core) transfer(r *TransferRequest) {
 			return
 		}
 	}
-	r.Done(&record.Error{Code: record.ErrRefused.Code, Message: "no other replica can lead now: it has to be connected and up to date"})
+	text := "no other replica can lead now: it has to be connected and up to date"
+	if r.To != record.NoNode {
+		text = "that node cannot lead now: it has to be connected, with a replica that is up to date"
+	}
+	r.Done(&record.Error{Code: record.ErrRefused.Code, Message: text})
 }
 
 // startTransfer hands a group to a voter that is live and nearly caught up.

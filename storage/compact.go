@@ -50,7 +50,7 @@ func (s *Store) Compact(id record.GroupID, o Compaction) (Base, error) {
 	p.from, p.room, p.most = old.NextOffset, math.MaxInt64, s.Kept(id).Bytes
 	if o.Room > 0 {
 		if p.room = o.Room - p.most; p.room <= 0 {
-			return Base{}, fmt.Errorf("%w: its newest records need %d MiB of free space, to be written anew", record.ErrDiskFull, p.most>>20+1)
+			return Base{}, fmt.Errorf("%w: its newest records need %d MiB of free space, to be rewritten", record.ErrDiskFull, p.most>>20+1)
 		}
 	}
 	if err := p.gather(last); err != nil {

@@ -69,11 +69,21 @@ func TestMinority_saysSoAndAcknowledgesNothing(t *testing.T) {
 	if st.NodesAlive != 1 || st.Leaderless != 2 || st.Nodes != 3 {
 		t.Errorf("status: %+v", st)
 	}
+	gone := c.others(only)[0].name
+	if out, _, _ := alone.run(t, "status"); !strings.Contains(out, " "+gone+"\n") || !strings.Contains(out, "cannot be read or written") {
+		t.Errorf("status does not say that %s is away, and what follows:\n%s", gone, out)
+	}
+	if !strings.Contains(only.logText(), " name="+gone+"\n") {
+		t.Errorf("the log does not name %s:\n%s", gone, only.logTail())
+	}
+	if out, _, _ := alone.run(t, "--timeout", "3s", "doctor"); !strings.Contains(out, "there are no users") {
+		t.Errorf("dead nodes have used up the time of another check:\n%s", out)
+	}
 	// Whatever is asked, the answer is what is missing and what to do, also where it is asked of all nodes.
 	all := ctl{nodes: append([]*node{only}, c.others(only)...), stdin: "x\n"}
 	for _, args := range [][]string{{"produce", "t"}, {"consume", "t"}, {"topic", "create", "u"}, {"partition", "transfer", "t", "0"}} {
 		_, said, code := all.run(t, append([]string{"--timeout", "4s"}, args...)...)
-		if code != 4 || strings.Count(said, "\n") > 2 || !strings.Contains(said, "1 of its 3 replicas are connected, 2 are needed; start again node") ||
+		if code != 4 || strings.Count(said, "\n") > 2 || !strings.Contains(said, "it needs 2 of its 3 replicas and has 1; start node") ||
 			strings.Contains(said, "refused") || strings.Count(said, "last:") > 1 {
 			t.Errorf("%s: exit code %d, %q", args[0], code, said)
 		}
@@ -285,5 +295,5 @@ func TestReopen_keepsWhatAReloadHasChanged(t *testing.T) {
 	if err := unix.Prlimit(n.addr.PID, unix.RLIMIT_FSIZE, &limit, nil); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the settings of the reload", says("the node starts anew", "clock-trust says so"))
+	eventually(t, "the settings of the reload", says("the node restarts", "clock-trust says so"))
 }

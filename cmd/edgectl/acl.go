@@ -22,11 +22,12 @@ signed in. WHAT is read, write or admin, and WHERE is one of these:
   plant.*            all topics whose names begin with plant.
   plant/+/temp       topics of MQTT, as a filter; %u in it is the user's name,
                      %c the client's id
+  mqtt:temp          a topic of MQTT without a slash
   group:app          a consumer group. Those that no rule names are for all who
                      may read a topic
   cluster:           the nodes and their settings; read is for monitoring
 
-Denial counts more than any permission. Admins may always do everything.`
+A deny rule overrides allow rules. Admins may always do everything.`
 
 func aclCommand() *cli.Command {
 	return group("acl", "list and change the rules that say what users may do",

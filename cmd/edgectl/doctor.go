@@ -195,6 +195,7 @@ func lookAtCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	} else {
 		judgePartitions(f, st)
 	}
+	judgeAccess(ctx, f, cl)
 	seen := make([]nodeView, len(md.Nodes))
 	var wg sync.WaitGroup
 	for i, n := range md.Nodes {
@@ -218,7 +219,6 @@ func lookAtCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	}
 	judgeIdentities(f, md.Nodes, names)
 	judgeCluster(f, md, seen, names)
-	judgeAccess(ctx, f, cl)
 	return nil
 }
 
@@ -230,7 +230,7 @@ func judgeAccess(ctx context.Context, f *findings, cl client.Admin) {
 	case err != nil:
 		f.add("access", "cluster", verdictWarning, "not checked: "+oneLine(err), "type: edgectl doctor --timeout 60s")
 	case len(all.Users) == 0:
-		f.add("access", "cluster", verdictOK, "there are no users: who reaches a port of a node can read and write all, as far as its settings for TLS and MQTT let him in; edgectl user add closes the cluster", "")
+		f.add("access", "cluster", verdictOK, "there are no users: anyone who can connect can read and write; edgectl user add turns on passwords", "")
 	default:
 		admins := 0
 		for _, u := range all.Users {
@@ -294,7 +294,7 @@ func downNodes(seen []nodeView) map[record.NodeID][]wire.Reach {
 func answered(r wire.Reach) bool { return r.Up && (r.Protocol == "native" || r.Protocol == "gossip") }
 
 // downText returns since when a node is down, and what to do.
-func downText(n wire.Node, ways []wire.Reach, now time.Time) (text, do string) {
+func downText(n wire.Node, names nodeNames, ways []wire.Reach, now time.Time) (text, do string) {
 	text = "down"
 	if n.AwayMs > 0 {
 		away := time.Duration(n.AwayMs) * time.Millisecond
@@ -311,13 +311,13 @@ func downText(n wire.Node, ways []wire.Reach, now time.Time) (text, do string) {
 		text += ": no other node can reach it"
 		do = "switch the machine on, or repair its network"
 	}
-	return text, do + ". If the machine is gone for good, type: edgectl node remove " + n.ID.String()
+	return text, do + ". If the machine is gone for good, type: edgectl node remove " + names.argument(n.ID)
 }
 
 func (v *nodeView) judge(f *findings, names nodeNames, down map[record.NodeID][]wire.Reach) {
 	where := nodeName(v.node)
 	if ways, is := down[v.node.ID]; is {
-		text, do := downText(v.node, ways, time.Now())
+		text, do := downText(v.node, names, ways, time.Now())
 		f.add("node", where, verdictFailure, text, do)
 		return
 	}
@@ -326,7 +326,7 @@ func (v *nodeView) judge(f *findings, names nodeNames, down map[record.NodeID][]
 		return
 	}
 	for _, p := range v.desc.Problems {
-		f.add("node", where, verdictFailure, names.text(p), "type: edgectl events "+v.node.ID.String())
+		f.add("node", where, verdictFailure, names.text(p), "type: edgectl events "+names.argument(v.node.ID))
 	}
 	v.judgeDevice(f, where)
 	for _, p := range v.desc.Peers {

@@ -124,6 +124,9 @@ func readPassword(c *cli.Context, file, question string) (string, error) {
 // newPassword reads the password of a new user, or of one who gets another. At a terminal it is typed twice.
 func newPassword(c *cli.Context, name string) (string, error) {
 	file := c.String("password-file")
+	if in, ok := c.App.Reader.(*os.File); file == "" && globalString(c, "password-file") != "" && (!ok || !terminal.Is(in)) {
+		return "", usage(c, "--password-file before the command signs you in; put a second one after it, with the password of %s", name)
+	}
 	password, err := readPassword(c, file, "New password of "+name)
 	if err == nil && file == "" {
 		var again string

@@ -143,7 +143,7 @@ func nextStep(err error) string {
 	var plain tls.RecordHeaderError
 	switch is := func(target error) bool { return errors.Is(err, target) }; {
 	case is(record.ErrUnknownTopic):
-		return "; `edgectl topic list` lists all topics"
+		return "; `edgectl topic list` lists the topics that you may use"
 	case is(record.ErrUnknownNode):
 		return "; `edgectl node list` lists all nodes"
 	case is(record.ErrUnknownGroup):

@@ -45,6 +45,17 @@ func (names nodeNames) of(id record.NodeID) string {
 	return id.String()
 }
 
+// plainName matches a name that a shell passes on as it is, and that is neither a number nor an option.
+var plainName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]*$`)
+
+// argument returns what to type for a node: its name if that is plain and unique, else its number.
+func (names nodeNames) argument(id record.NodeID) string {
+	if plainName.MatchString(names[id]) {
+		return names[id]
+	}
+	return id.String()
+}
+
 // list returns the names of nodes with commas between them.
 func (names nodeNames) list(ids []record.NodeID) string {
 	texts := make([]string, len(ids))

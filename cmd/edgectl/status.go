@@ -54,6 +54,11 @@ func status(c *cli.Context) error {
 		names := namesOf(md.Nodes)
 		t := newTable("cluster", fmt.Sprintf("%s (%s)", orDash(st.Cluster), orDash(st.ClusterID)))
 		t.row("nodes", fmt.Sprintf("%d, %d alive", st.Nodes, st.NodesAlive))
+		for _, n := range md.Nodes {
+			if !n.Alive {
+				t.row("away", names.of(n.ID))
+			}
+		}
 		t.row("metadata leader", names.of(st.MetadataLeader))
 		t.row("topics", st.Topics)
 		t.row("partitions", fmt.Sprintf("%d, %d without a leader, %d under-replicated", st.Partitions, st.Leaderless, st.UnderReplicated))
@@ -66,6 +71,9 @@ func status(c *cli.Context) error {
 			if d.Node != node.ID {
 				t.row("disk of "+names.of(d.Node), d.text())
 			}
+		}
+		if st.Leaderless > 0 {
+			t.row("problem", "partitions without a leader cannot be read or written; start the nodes that are away")
 		}
 		for _, p := range node.Problems {
 			t.row("problem", names.text(p))

@@ -25,7 +25,7 @@ nodes, topics, consumer groups and the newest events. Ctrl-C ends it.`
 func topCommand() *cli.Command {
 	return described(leaf("top", "", "watch the cluster in the terminal", []cli.Flag{
 		&cli.DurationFlag{Name: "every", Value: 2 * time.Second, Usage: "look again after this `TIME`"},
-		&cli.BoolFlag{Name: "once", Usage: "print one look and end; exit code 1 unless all is well", DisableDefaultText: true},
+		&cli.BoolFlag{Name: "once", Usage: "print once and exit; exit code 1 unless all is well", DisableDefaultText: true},
 	}, top), topHelp)
 }
 
@@ -177,7 +177,7 @@ func drawSite(now, last *site.Site, since time.Duration, width, height int) stri
 			before[t.Name] = t.End
 		}
 	}
-	section(&b, rows(1+groups), now.Topics, func(a, b site.Topic) int { return cmp.Compare(b.End, a.End) }, []string{"TOPIC", "RECORDS", "NEW A SECOND", "PARTITIONS"}, func(t site.Topic) []any {
+	section(&b, rows(1+groups), now.Topics, func(a, b site.Topic) int { return cmp.Compare(b.End, a.End) }, []string{"TOPIC", "RECORDS", "RECORDS/S", "PARTITIONS"}, func(t site.Topic) []any {
 		rate := "-"
 		if old, ok := before[t.Name]; ok {
 			rate = fmt.Sprint(max(0, int64(float64(t.End-old)/since.Seconds()+0.5)))

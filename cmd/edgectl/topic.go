@@ -34,10 +34,11 @@ const settingsHelp = `Settings (--config KEY=VALUE):
                      compact,delete: both (default: delete)
   upstream           forward every record to this topic of the Kafka cluster
                      that the nodes' setting upstream names (default: none)
-  upstream.from      append every record of this topic there (default: none)
+  upstream.from      copy the records of this topic of that cluster into the
+                     local topic (default: none)
   upstream.live      ordered: new records wait for older ones. first: they go
                      upstream before them while many wait (default: ordered)
-  upstream.full      drop: the limits of size delete also what has not gone
+  upstream.full      drop: size limits also delete records that are not yet
                      upstream. refuse: a full disk takes no records instead
                      (default: drop)
 
@@ -65,7 +66,7 @@ func topicCommand() *cli.Command {
 		}, topicCreate), settingsHelp),
 		leaf("list", "", "list all topics", []cli.Flag{allFlag}, topicList),
 		described(leaf("describe", "TOPIC", "show the settings and partitions of a topic", []cli.Flag{allFlag}, topicDescribe), retentionSteps),
-		described(leaf("alter", "TOPIC", "change settings of a topic: all that are given, or none", []cli.Flag{
+		described(leaf("alter", "TOPIC", "change settings of a topic; if one is invalid, nothing changes", []cli.Flag{
 			&cli.Int64Flag{Name: "partitions", Usage: "raise the number of partitions to `N`", DefaultText: "unchanged"},
 			&cli.StringFlag{Name: "replication", Usage: replicationFlag.Usage, DefaultText: "unchanged"},
 			configFlag,

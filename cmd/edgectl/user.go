@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	closingText = "This is the first user. From now on the whole cluster asks everybody who he is:\n" + closedText
+	closingText = "This is the first user. From now on all clients have to sign in:\n" + closedText
 	closedText  = `clients of Kafka, MQTT and HTTP without a password stop working, and so does
 edgectl from other machines. On a node, root can always use edgectl.`
 )
 
 const openingText = `This is the last user. Without users everybody on the network can read and write.`
 
-const adminlessText = `This is the last user who may do everything. After him only root on a node can
+const adminlessText = `This is the last user who may do everything. Afterwards only root on a node can
 change users and rights, with edgectl.`
 
 func userCommand() *cli.Command {
@@ -33,13 +33,13 @@ func userCommand() *cli.Command {
 	return group("user", "add, list and remove the users of the cluster, and change passwords",
 		described(leaf("add", "NAME", "add a user", []cli.Flag{
 			passwordFlag, &cli.BoolFlag{Name: "admin", Usage: "the user may do everything; the first one always may", DisableDefaultText: true}, yesFlag,
-		}, userAdd), "The first user closes the cluster. From then on it asks everybody who he is:\n"+closedText+`
+		}, userAdd), "The first user closes the cluster. From then on all clients have to sign in:\n"+closedText+`
 
 A user who is no admin needs rights: see edgectl acl allow --help.`),
 		leaf("passwd", "NAME", "change a password", []cli.Flag{passwordFlag}, userPasswd),
 		leaf("list", "", "list all users", nil, userList),
 		userImportCommand(),
-		leaf("remove", "NAME", "remove a user, his rights and his quota; his connections end", []cli.Flag{yesFlag}, userRemove),
+		leaf("remove", "NAME", "remove a user with all rights and quotas, and close the user's connections", []cli.Flag{yesFlag}, userRemove),
 	)
 }
 

@@ -23,12 +23,12 @@ func (v *View) NoLeader(g record.GroupID) error {
 	away := v.disconnected(voters)
 	text := fmt.Sprintf("%s has no leader%s; retry", what, since)
 	if alive := len(voters) - len(away); len(away) > 0 && alive <= len(voters)/2 {
-		do := "start again " + v.nodeTexts(away)
+		do := "start " + v.nodeTexts(away)
 		if gone := v.banned(away); len(voters)-len(gone) <= len(voters)/2 {
-			do = v.nodeTexts(gone) + " was removed with force, so that it cannot come back: delete the topic and make it anew"
+			do = v.nodeTexts(gone) + " was removed with force, so that it cannot come back: delete the topic and create it again"
 		}
-		text = fmt.Sprintf("%s has no leader%s: %d of its %d replicas are connected, %d are needed; %s",
-			what, since, alive, len(voters), len(voters)/2+1, do)
+		text = fmt.Sprintf("%s has no leader%s: it needs %d of its %d replicas and has %d; %s",
+			what, since, len(voters)/2+1, len(voters), alive, do)
 	}
 	return &record.Error{Code: record.ErrNoLeader.Code, Message: text, Retriable: true}
 }

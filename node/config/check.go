@@ -181,6 +181,9 @@ func (v *validator) advertise() {
 
 // splitAddr splits HOST:PORT. The host may be empty, the port may be 0.
 func splitAddr(addr string) (host string, port uint16, err error) {
+	if _, err := strconv.ParseUint(addr, 10, 16); err == nil {
+		return "", 0, fmt.Errorf("is %q; write HOST:PORT, such as 192.168.1.5:%[1]s or :%[1]s", addr)
+	}
 	host, p, err := net.SplitHostPort(addr)
 	if err != nil {
 		return "", 0, fmt.Errorf("is %q; write HOST:PORT, such as 192.168.1.5:7400, [fd00::5]:7400 or :7400", addr)

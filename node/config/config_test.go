@@ -214,6 +214,7 @@ func TestLoad_refusesWhatIsNoConfigurationFile(t *testing.T) {
 		"directory": {t.TempDir(), "is a directory"},
 		"huge":      {write(t, "huge.toml", strings.Repeat("#", maxConfigFileBytes+1)), "is larger than 65536 bytes"},
 		"syntax":    {write(t, "bad.toml", "zone = \"a\"\nzone = \n"), "bad.toml:2: "},
+		"no unit":   {write(t, "unit.toml", "replace-after = 30\n"), `replace-after needs a duration in quotes, such as "30m"`},
 		"no quotes": {write(t, "bare.toml", "zone = \"a\"\nlog-level = info\n"), "bare.toml:2: log-level needs a text in quotes"},
 		"backslash": {write(t, "path.toml", `data-dir = "C:\Users"`), "path.toml:1: expected eight hexadecimal digits"},
 		"of a page": {write(t, "web.toml", "zone = “shed”\n"), `web.toml:1: the line has the quote “: replace it by "`},

@@ -171,7 +171,7 @@ func (l *loader) toml(base, path, text string) {
 		case name == "" || !f.IsValid():
 			l.fault("%s:%d: unknown setting %q%s", path, line, name, suggest(name))
 		case md.PrimitiveDecode(raw[name], f.Addr().Interface()) != nil:
-			l.fault("%s:%d: %s needs %s", path, line, name, wants(f.Kind()))
+			l.fault("%s:%d: %s needs %s", path, line, name, wants(name, f.Kind()))
 			if f.Kind() == reflect.Slice {
 				f.SetZero() // Validate would complain about half a list
 			}
@@ -201,10 +201,13 @@ func (l *loader) cause(line string) string {
 	if name == "" || !f.IsValid() || strings.HasPrefix(strings.TrimSpace(value), `"`) || toml.Unmarshal([]byte(line), &map[string]any{}) == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s needs %s", name, wants(f.Kind()))
+	return fmt.Sprintf("%s needs %s", name, wants(name, f.Kind()))
 }
 
-func wants(k reflect.Kind) string {
+func wants(name string, k reflect.Kind) string {
+	if slices.ContainsFunc(Settings(), func(s Setting) bool { return s.Name == name && s.Value == "DURATION" }) {
+		return `a duration in quotes, such as "30m"`
+	}
 	switch k {
 	case reflect.Slice:
 		return `a list of texts, such as ["pi1:7946", "pi2:7946"]`

@@ -9,6 +9,7 @@ import (
 	"edged/metadata"
 	"edged/node/cluster"
 	"edged/record"
+	"edged/transport/mqtt"
 	"edged/transport/wire"
 )
 
@@ -130,6 +131,11 @@ func (b Native) DeleteTopic(ctx context.Context, req wire.DeleteTopicRequest) er
 	t := b.srv.View.Picture().Topic(req.Name)
 	if t == nil {
 		return b.srv.View.UnknownTopic(req.Name)
+	}
+	if t.Name == mqtt.StateTopic { // without a leader it may be lost for good, and to delete it is the repair
+		if leader, _ := b.srv.View.Leader(t.Partitions[0].Group); leader != record.NoNode {
+			return &record.Error{Code: record.ErrInvalidTopic.Code, Message: t.Name + " holds the MQTT sessions and retained messages, and cannot be deleted while it works"}
+		}
 	}
 	if _, err := b.srv.Node.Propose(ctx, &metadata.DeleteTopic{Name: t.Name, ID: t.ID}); err != nil && !errors.Is(err, record.ErrUnknownTopic) {
 		return err

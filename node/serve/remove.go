@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"edged/metadata"
@@ -71,7 +72,7 @@ func (srv *Server) mayRemove(p *metadata.Picture, req wire.RemoveNodeRequest) er
 	case srv.View.Up()[req.Node]:
 		return refused("node %d is alive; stop it first, or use --force: other nodes then copy what it holds before it is removed", req.Node)
 	case lost > 0:
-		return refused("without node %d, %s have no majority of replicas, such as %s; start the node again. Only if its card is gone for good, use --force: these partitions can then never be read or written again. Save first what the other nodes hold, with `edgectl dump`", req.Node, units.Count(lost, "partition"), first)
+		return refused("without node %d, %s have no majority of replicas, such as %s; start the nodes that `edgectl node list` shows as away. Only if their cards are gone for good, use --force: these partitions can then never be read or written again. Save first what the other nodes hold, with `edgectl dump`", req.Node, units.Count(lost, "partition"), first)
 	}
 	return nil
 }
@@ -81,7 +82,7 @@ func refused(format string, args ...any) error {
 	return &record.Error{Code: record.ErrRefused.Code, Message: fmt.Sprintf(format, args...)}
 }
 
-// needing returns how many partitions have no majority without a node, and the first of them.
+// needing returns how many partitions have no majority without a node, and one of them: of a user's topic if possible.
 func (srv *Server) needing(p *metadata.Picture, id record.NodeID) (count int, first string) {
 	up := srv.View.Up()
 	for _, held := range p.ReplicasOn(id) {
@@ -93,7 +94,7 @@ func (srv *Server) needing(p *metadata.Picture, id record.NodeID) (count int, fi
 			}
 		}
 		if slices.Contains(voters, id) && others <= len(voters)/2 {
-			if count++; first == "" {
+			if count++; first == "" || strings.HasPrefix(first, "__") {
 				first = fmt.Sprintf("%s/%d", held.Topic.Name, held.Number)
 			}
 		}

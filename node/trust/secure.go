@@ -121,7 +121,7 @@ func (tr *Trust) DialNode(ctx context.Context, addr string) (net.Conn, error) {
 		return t, nil
 	}
 	if tr.Settings().TLSRequire == config.RequireNone && ctx.Err() == nil && !errors.Is(err, secure.ErrRevoked) {
-		tr.Logger.Warn("another node is spoken to in plain", "addr", addr, "err", err) // with tls-require = "tls" it would be unreachable
+		tr.Logger.Warn("a connection to another node is not encrypted", "addr", addr, "err", err) // with tls-require = "tls" it would be unreachable
 		return tr.dialPlain(ctx, addr)
 	}
 	return nil, err

@@ -129,7 +129,7 @@ func TestRules_firstMatchDecides(t *testing.T) {
 			t.Errorf("%s goes to %s, want %s", topic, got, want)
 		}
 	}
-	for _, bad := range []string{"plant", "plant=", "a#=b", "=b", "$kafka/a/b=c"} {
+	for _, bad := range []string{"a=__mqtt", "plant", "plant=", "a#=b", "=b", "$kafka/a/b=c"} {
 		if _, err := ParseRules([]string{bad}); err == nil {
 			t.Errorf("%q is taken", bad)
 		}

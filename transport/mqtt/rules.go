@@ -21,8 +21,16 @@ func ParseRules(texts []string) (out Rules, err error) {
 	}
 	for _, text := range texts {
 		i := strings.LastIndexByte(text, '=')
-		if i < 0 || text[i+1:] == "" || CheckFilter(text[:i]) != nil || strings.HasPrefix(text, "$") {
-			return nil, fmt.Errorf("%q is not a topic filter, = and a log topic, such as plant/+/alarm=alarms", text)
+		switch {
+		case i <= 0 || text[i+1:] == "":
+			return nil, fmt.Errorf("%q is no rule; write FILTER=TOPIC, such as plant/+/alarm=alarms", text)
+		case strings.HasPrefix(text, "$"):
+			return nil, fmt.Errorf("%q: the filter must not begin with $", text)
+		case text[i+1:] == StateTopic:
+			return nil, fmt.Errorf("%q: %s holds the sessions; choose another log topic", text, StateTopic)
+		}
+		if err := CheckFilter(text[:i]); err != nil {
+			return nil, fmt.Errorf("%q: %w", text, err)
 		}
 		out = append(out, Rule{text[:i], text[i+1:]})
 	}
@@ -31,6 +39,9 @@ func ParseRules(texts []string) (out Rules, err error) {
 
 // DefaultTopic takes the messages of all topics that no rule sends elsewhere.
 const DefaultTopic = "mqtt"
+
+// StateTopic holds the sessions and retained messages. It takes no messages of clients.
+const StateTopic = "__mqtt"
 
 // Topic returns the log topic for a topic.
 func (r Rules) Topic(topic string) string {

@@ -350,5 +350,5 @@ func (t *Transport) Close() error {
 var (
 	errClosing = errors.New("this node is stopping")
 	errRemoved = errors.New("the peer was removed")
-	errRenewed = errors.New("it is made anew, as the settings want it now")
+	errRenewed = errors.New("the connection is reopened for the new settings")
 )
