@@ -42,11 +42,12 @@ var ErrNothingToCompact = errors.New("storage: nothing to compact")
 // changes nothing else. The base that it returns makes the section count: give it to Commit, or its Index to ForgetKept.
 // Offsets stay what they are, and records without a key stay.
 func (s *Store) Compact(id record.GroupID, o Compaction) (Base, error) {
-	old, last, _, ok := s.Bounds(id)
+	old, last, next, ok := s.Bounds(id)
 	if !ok {
 		return Base{}, ErrUnknownGroup
 	}
-	p := pass{s: s, id: id, o: o, base: old, section: old.Index, keys: newKeyTable(o.Memory), batch: record.NewBuilder(record.None, record.MaxDecompressed), appended: record.NoTimestamp}
+	keys := newKeyTable(min(o.Memory, 2*int64(next-old.NextOffset)*keySlotBytes)) // a log has no more keys than records
+	p := pass{s: s, id: id, o: o, base: old, section: old.Index, keys: keys, batch: record.NewBuilder(record.None, record.MaxDecompressed), appended: record.NoTimestamp}
 	p.from, p.room, p.most = old.NextOffset, math.MaxInt64, s.Kept(id).Bytes
 	if o.Room > 0 {
 		if p.room = o.Room - p.most; p.room <= 0 {
