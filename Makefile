@@ -36,8 +36,8 @@ TAGS := nethttpomithttp2,urfave_cli_no_docs
 # The race detector needs cgo, and with cgo Pebble would compile a zstd in C that no release has.
 TAGS := $(TAGS),pebblegozstd
 # Everything is built alike, so that builds, checks and tests share what is compiled. -buildvcs: Go would ask git, and
-# fail where git refuses a checkout of another user; the stamp above copes with that.
-export GOFLAGS := -buildvcs=false -trimpath -tags=$(TAGS) $(GOFLAGS)
+# fail where git refuses a checkout of another user; the stamp above copes with that. -dwarf: the linker drops it anyway.
+export GOFLAGS := -buildvcs=false -trimpath -gcflags=all=-dwarf=false -tags=$(TAGS) $(GOFLAGS)
 export CGO_ENABLED := 0
 
 # The race detector does not watch these libraries, whose loops over single bytes would take a third of the storage tests'
@@ -46,7 +46,7 @@ pebble    := github.com/cockroachdb/pebble/v2
 unwatched := $(pebble)/internal/cache $(pebble)/vfs github.com/klauspost/compress/... github.com/golang/snappy github.com/pierrec/lz4/...
 # make vet does the vetting, once.
 TEST      := go test -vet=off
-TEST_RACE := $(if $(RACE),CGO_ENABLED=1 $(TEST) $(RACE) $(foreach p,$(unwatched),'-gcflags=$p=-race=false -d=ssa/intrinsics/off'),$(TEST))
+TEST_RACE  = $(if $(RACE),CGO_ENABLED=1 $(TEST) $(RACE) $(foreach p,$(unwatched),'-gcflags=$p=-race=false -d=ssa/intrinsics/off'),$(TEST))
 
 LDFLAGS  := -s -w -buildid= -X main.version=$(VERSION) -X main.commit=$(COMMIT) -X main.date=$(DATE)
 BUILD    := go build -ldflags '$(LDFLAGS)'
@@ -114,10 +114,13 @@ test: go-ready ## run the quick tests, with the race detector (PKGS=./record for
 	@echo go test $(RACE) -short $(PKGS)
 	@$(TEST_RACE) -short -timeout $(TIMEOUT) $(PKGS)
 
+# The long tests of these packages run on one goroutine, so the race detector would only slow them.
+sequential := ./consumergroup ./metadata ./partition ./transport/kafka
 .PHONY: test-full
 test-full: go-ready ## run whole the tests that make test shortens or leaves out
-	@read -r tests packages <<<"$$(go run ./internal/longer)"; echo go test $(RACE) $$packages; \
-	$(TEST_RACE) -timeout $(TIMEOUT) -run "$$tests" $$packages
+	@read -r tests packages <<<"$$(go run ./internal/longer)"; \
+	$(TEST) -timeout $(TIMEOUT) -run "$$tests" $(sequential); \
+	$(TEST_RACE) -timeout $(TIMEOUT) -run "$$tests" $$(printf '%s\n' $$packages | grep -vxF $(sequential:%=-e %))
 
 # ARMv7 compiles what ARMv6 does.
 .PHONY: check

@@ -87,7 +87,7 @@ func TestPauses_deathIsNoticedWhereRadiosSavePower(t *testing.T) {
 	} {
 		var took []Time
 		var s *sim
-		for seed := range uint64(40) {
+		for seed := range simSeeds(40) {
 			s = newSim(t, seed, 3, func(s *sim) { s.faults.fifo = true })
 			groups := s.ready(3)
 			s.faults.delay = func(from, to int) Time {
