@@ -120,17 +120,26 @@ func (c *conn) dispatch(q *call, frame []byte) error {
 	return c.start(q, func() { q.answer = q.api.serve(q) })
 }
 
-// start passes a request to the writer, so that the reader notices a client that leaves. The writer is free, because all
-// requests before this one are answered. A new goroutine would have to grow its stack each time.
+// start has another goroutine serve a request, so that the reader notices a client that leaves. That is the writer if the
+// client waits for each answer: a new goroutine would have to grow its stack. Else serving and writing overlap.
 func (c *conn) start(q *call, serve func()) error {
 	if err := c.await(q); err != nil {
 		return err
 	}
 	c.s.metrics.requests[q.key].Add(1)
-	c.serial <- func() {
+	answer := func() {
 		serve()
 		c.answered(q)
+		c.writeHere()
 	}
+	if q.last && len(c.out.taken) == 0 {
+		select {
+		case c.serial <- answer:
+			return nil
+		default:
+		}
+	}
+	c.handlers.Go(answer)
 	return nil
 }
 

@@ -63,10 +63,11 @@ type conn struct {
 		missing  missing // what a source task of Kafka Connect writes to
 	}
 
-	serial  chan func()   // capacity 1: a request that is not a produce, for the writer to serve
-	written chan struct{} // closed when the writer is gone
-	wake    chan struct{} // capacity 1: there is something in mu for the writer
-	turn    chan struct{} // capacity 1: there is something in mu for the reader
+	serial   chan func()    // a request that is not a produce, for a writer that is idle
+	handlers sync.WaitGroup // the goroutine of such a request otherwise; added to by the reader only
+	written  chan struct{}  // closed when the writer is gone
+	wake     chan struct{}  // capacity 1: there is something in mu for the writer
+	turn     chan struct{}  // capacity 1: there is something in mu for the reader
 
 	mu struct {
 		sync.Mutex
@@ -94,7 +95,7 @@ func broken(reason, format string, args ...any) error {
 func newConn(s *Server, nc net.Conn, listener string) *conn {
 	c := &conn{s: s, nc: nc, born: time.Now(), written: make(chan struct{}), wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		reading: transport.NewStopwatch(), writing: transport.NewStopwatch()}
-	c.out.taken, c.serial = make(chan struct{}, 1), make(chan func(), 1)
+	c.out.taken, c.serial = make(chan struct{}, 1), make(chan func())
 	c.access = access{Caller: s.cfg.Caller(nc), broker: guard{s.cfg.Broker, c}, groups: groupGuard{s.cfg.Groups, c}}
 	c.at = Listener{Name: listener, Local: nc.LocalAddr().String(), Remote: nc.RemoteAddr().String()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -130,11 +131,7 @@ func (c *conn) run() {
 	}
 	c.Abort()
 	<-c.written
-	select {
-	case serve := <-c.serial: // the writer left before it came; it ends at once, and releases its memory
-		serve()
-	default:
-	}
+	c.handlers.Wait()
 	c.closeRelays()
 }
 

@@ -135,8 +135,8 @@ func setDefault[T ~int | ~int32 | ~int64](v *T, to T) {
 
 // Server speaks Kafka's protocol on connections that are handed to it.
 //
-// Goroutines: per connection a reader (the caller of the handler), and a writer, which also serves
-// the requests that are not produces.
+// Goroutines: per connection a reader (the caller of the handler), a writer, and at times one for the
+// request being worked on, if it is not a produce.
 type Server struct {
 	cfg      Config
 	clients  *transport.Clients[*conn]

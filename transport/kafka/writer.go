@@ -10,7 +10,7 @@ import (
 	"edged/transport"
 )
 
-// writeLoop writes answers in the order of their requests, and serves the requests that are not produces, until the
+// writeLoop writes answers in the order of their requests, and serves the requests that start passes it, until the
 // connection is aborted.
 func (c *conn) writeLoop() {
 	defer close(c.written)
@@ -23,13 +23,13 @@ func (c *conn) writeLoop() {
 	for {
 		select {
 		case <-c.wake:
+			c.flush()
 		case serve := <-c.serial:
 			c.flush() // earlier answers must not wait for a fetch
 			serve()
 		case <-c.ctx.Done():
 			return
 		}
-		c.flush()
 	}
 }
 
