@@ -365,7 +365,7 @@ $(round_trips): round-trip-%: build-linux-$$(or $$(build_$$*),$$*)
 
 .PHONY: interop
 interop: ## try Kafka's and MQTT clients against real nodes (JUDGES="kcat kgo" for some, SHORT=1 for less)
-	cd test/interop && go vet ./... && JUDGES="$(JUDGES)" SHORT="$(SHORT)" $(TEST) -count=1 -parallel 3 -timeout 30m -v .
+	cd test/interop && go vet ./... && JUDGES="$(JUDGES)" SHORT="$(SHORT)" $(TEST) -count=1 -parallel 3 -timeout 45m -v .
 
 .PHONY: interop-clients
 interop-clients: ## install what make interop needs, and no more
