@@ -134,12 +134,12 @@ func (c *conn) start(q *call, serve func()) error {
 	}
 	if q.last && len(c.out.taken) == 0 {
 		select {
-		case c.serial <- answer:
+		case c.serving.byWriter <- answer:
 			return nil
 		default:
 		}
 	}
-	c.handlers.Go(answer)
+	c.serving.alone.Go(answer)
 	return nil
 }
 

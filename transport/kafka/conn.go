@@ -63,11 +63,13 @@ type conn struct {
 		missing  missing // what a source task of Kafka Connect writes to
 	}
 
-	serial   chan func()    // a request that is not a produce, for a writer that is idle
-	handlers sync.WaitGroup // the goroutine of such a request otherwise; added to by the reader only
-	written  chan struct{}  // closed when the writer is gone
-	wake     chan struct{}  // capacity 1: there is something in mu for the writer
-	turn     chan struct{}  // capacity 1: there is something in mu for the reader
+	serving struct { // a request that is not a produce
+		byWriter chan func()    // takes it while the writer is idle
+		alone    sync.WaitGroup // its own goroutine otherwise; added to by the reader only
+	}
+	written chan struct{} // closed when the writer is gone
+	wake    chan struct{} // capacity 1: there is something in mu for the writer
+	turn    chan struct{} // capacity 1: there is something in mu for the reader
 
 	mu struct {
 		sync.Mutex
@@ -95,7 +97,7 @@ func broken(reason, format string, args ...any) error {
 func newConn(s *Server, nc net.Conn, listener string) *conn {
 	c := &conn{s: s, nc: nc, born: time.Now(), written: make(chan struct{}), wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		reading: transport.NewStopwatch(), writing: transport.NewStopwatch()}
-	c.out.taken, c.serial = make(chan struct{}, 1), make(chan func())
+	c.out.taken, c.serving.byWriter = make(chan struct{}, 1), make(chan func())
 	c.access = access{Caller: s.cfg.Caller(nc), broker: guard{s.cfg.Broker, c}, groups: groupGuard{s.cfg.Groups, c}}
 	c.at = Listener{Name: listener, Local: nc.LocalAddr().String(), Remote: nc.RemoteAddr().String()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -131,7 +133,7 @@ func (c *conn) run() {
 	}
 	c.Abort()
 	<-c.written
-	c.handlers.Wait()
+	c.serving.alone.Wait()
 	c.closeRelays()
 }
 

@@ -24,7 +24,7 @@ func (c *conn) writeLoop() {
 		select {
 		case <-c.wake:
 			c.flush()
-		case serve := <-c.serial:
+		case serve := <-c.serving.byWriter:
 			c.flush() // earlier answers must not wait for a fetch
 			serve()
 		case <-c.ctx.Done():
