@@ -40,13 +40,9 @@ TAGS := $(TAGS),pebblegozstd
 export GOFLAGS := -buildvcs=false -trimpath -gcflags=all=-dwarf=false -tags=$(TAGS) $(GOFLAGS)
 export CGO_ENABLED := 0
 
-# The race detector does not watch these libraries, whose loops over single bytes would take a third of the storage tests'
-# time. It still sees their locks, and their atomics because these stay calls.
-pebble    := github.com/cockroachdb/pebble/v2
-unwatched := $(pebble)/internal/cache $(pebble)/vfs github.com/klauspost/compress/... github.com/golang/snappy github.com/pierrec/lz4/...
 # make vet does the vetting, once.
 TEST      := go test -vet=off
-TEST_RACE  = $(if $(RACE),CGO_ENABLED=1 $(TEST) $(RACE) $(foreach p,$(unwatched),'-gcflags=$p=-race=false -d=ssa/intrinsics/off'),$(TEST))
+TEST_RACE  = $(if $(RACE),CGO_ENABLED=1 )$(TEST) $(RACE)
 
 LDFLAGS  := -s -w -buildid= -X main.version=$(VERSION) -X main.commit=$(COMMIT) -X main.date=$(DATE)
 BUILD    := go build -ldflags '$(LDFLAGS)'
@@ -111,16 +107,12 @@ clean: ## remove what was built; the data of make run stays
 .PHONY: test
 test: go-ready ## run the quick tests, with the race detector (PKGS=./record for one package)
 	@$(if $(RACE),,echo "there is no C compiler, so this is WITHOUT the race detector")
-	@echo go test $(RACE) -short $(PKGS)
-	@$(TEST_RACE) -short -timeout $(TIMEOUT) $(PKGS)
+	$(TEST_RACE) -short -timeout $(TIMEOUT) $(PKGS)
 
-# The long tests of these packages run on one goroutine, so the race detector would only slow them.
-sequential := ./consumergroup ./metadata ./partition ./transport/kafka
 .PHONY: test-full
 test-full: go-ready ## run whole the tests that make test shortens or leaves out
 	@read -r tests packages <<<"$$(go run ./internal/longer)"; \
-	$(TEST) -timeout $(TIMEOUT) -run "$$tests" $(sequential); \
-	$(TEST_RACE) -timeout $(TIMEOUT) -run "$$tests" $$(printf '%s\n' $$packages | grep -vxF $(sequential:%=-e %))
+	$(TEST_RACE) -timeout $(TIMEOUT) -run "$$tests" $$packages
 
 # ARMv7 compiles what ARMv6 does.
 .PHONY: check
