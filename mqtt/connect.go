@@ -337,6 +337,7 @@ func (c *session) claim(me owner, clean bool) (present bool, greet []*greeting, 
 			return false, nil, err
 		}
 	}
+	c.s.hub.sync(ctx, state.Subs)
 	greet = c.s.hub.resume(c)
 	for filter, sub := range c.subs {
 		if strings.HasPrefix(filter, sharePrefix) {
@@ -403,11 +404,10 @@ func (s *Server) source(ctx context.Context, filter string) error {
 	if err != nil {
 		return err
 	}
-	rest, ok := strings.CutPrefix(filter, kafkaPrefix)
+	topic, ok := logTopicOf(filter)
 	if !ok {
 		return nil
 	}
-	topic, _, _ := strings.Cut(rest, "/")
 	err = s.hub.follow(ctx, topic)
 	if errors.Is(err, record.ErrUnknownTopic) || errors.Is(err, record.ErrInvalidTopic) {
 		return &mqtt.Error{Code: mqtt.BadFilter, Text: fmt.Sprintf("there is no log topic %.80q", topic)}
@@ -513,6 +513,7 @@ func (c *session) subscribe(p *mqtt.Packet) error {
 		answer.Codes = append(answer.Codes, mqtt.Code(f.QoS))
 		subs = append(subs, &subscription{Filter: f, ID: p.Properties.Number(mqtt.SubscriptionID, 0)})
 	}
+	c.s.hub.sync(ctx, subs)
 	var greet []*greeting
 	for _, sub := range subs { // each for itself: others have their turn between them
 		c.s.hub.subscribe(c, sub, &greet)

@@ -136,6 +136,34 @@ func TestOldWillComesFirst(t *testing.T) {
 	}
 }
 
+// slowLink delays what a node reads from another one.
+type slowLink struct{ net.Conn }
+
+func (l slowLink) Read(b []byte) (int, error) {
+	defer time.Sleep(10 * time.Millisecond)
+	return l.Conn.Read(b)
+}
+
+// A message that one node has acknowledged is old for a subscriber on any node, also on one that has not read it yet.
+func TestSubscriberOfANodeThatLags(t *testing.T) {
+	nodes := startNodesWith(t, node.Options{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+		nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		return slowLink{nc}, err
+	}}, 3)
+	for i := range 9 {
+		pub, sub, topic := connected(t, nodes[i/3], ""), connected(t, nodes[i%3], ""), fmt.Sprint("state/", i)
+		pub.says(t, "", "publish", topic, "old", "qos=1")
+		got := []string{pub.next()}
+		sub.says(t, "", "subscribe", topic)
+		got = append(got, sub.next())
+		pub.says(t, "", "publish", topic, "new")
+		got = append(got, sub.next())
+		if !slices.Equal(got, []string{"puback id=1", "suback id=1 codes=[0]", "publish " + topic + " new qos=0"}) {
+			t.Errorf("from node %d to node %d: %q", i/3, i%3, got)
+		}
+	}
+}
+
 // Clients that come at once, because their node has died, share writes of the table: none waits for those of all others.
 func TestClientsThatComeAtOnceShareWrites(t *testing.T) {
 	n := startNodes(t, 1)[0]
@@ -244,7 +272,12 @@ func lookAt(t *testing.T, cl *client.Client) (*serving.State, error) {
 	return serving.Look(ctx, cl)
 }
 
-func startNodes(t *testing.T, count int, change ...func(*config.Config)) (out []*node.Node) {
+func startNodes(t *testing.T, count int, change ...func(*config.Config)) []*node.Node {
+	return startNodesWith(t, node.Options{}, count, change...)
+}
+
+func startNodesWith(t *testing.T, opts node.Options, count int, change ...func(*config.Config)) (out []*node.Node) {
+	opts.Logger = slog.New(slog.NewTextHandler(t.Output(), nil))
 	join := []string{}
 	for range count {
 		cfg := config.Default()
@@ -254,7 +287,7 @@ func startNodes(t *testing.T, count int, change ...func(*config.Config)) (out []
 		for _, f := range change {
 			f(&cfg)
 		}
-		n, err := node.New(cfg, node.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo}))})
+		n, err := node.New(cfg, opts)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -303,7 +336,11 @@ func play(t *testing.T, nodes []*node.Node, file, text string) {
 				devices[name] = &device{nc: nc, r: bufio.NewReader(nc)}
 			}
 			d := devices[name]
-			if words[1] == "vanish" {
+			if words[1] == "vanish" { // the next line comes when the node has noticed
+				_ = d.nc.(*net.TCPConn).CloseWrite()
+				if got := d.next(); got != "closed" {
+					t.Fatalf("%s: %s gets %q", where, name, got)
+				}
 				_ = d.nc.Close()
 				continue
 			}

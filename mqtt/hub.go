@@ -31,9 +31,6 @@ func costOf(filter string) int64 {
 	return int64(len(filter) + filterCost + max(0, strings.Count(filter, "/")-3)*levelCost)
 }
 
-// maxSources bounds the partitions that a node follows for its subscribers: each costs a read that waits.
-const maxSources = 128
-
 // hub reads each log topic once and hands the messages to the subscribers of this node. It also has the table. Both are
 // under one lock, so that a new subscriber gets each message either as retained or as it comes.
 //
@@ -56,15 +53,6 @@ type hub struct {
 	filters int64            // about what all subscriptions take, in bytes
 	coming  int64            // bytes of the retained messages that clients here are writing
 	hits    []*session       // who gets the message that is handed out
-}
-
-// widenEvery is how often a node looks for partitions that were added.
-const widenEvery = 30 * time.Second
-
-// source is a partition that is followed.
-type source struct {
-	next  record.Offset
-	ready chan struct{} // closed when next is known
 }
 
 func newHub(ctx context.Context, cluster *anywhere.Cluster, plain func(string) bool, claimed func(string, *entry)) *hub {
@@ -119,74 +107,11 @@ func (h *hub) await(ctx context.Context, next record.Offset) error {
 	}
 }
 
-// follow begins to read all partitions of a log topic, if nobody has, and waits until their ends are known.
-func (h *hub) follow(ctx context.Context, topic string) error {
-	n, err := h.cluster.PartitionCount(ctx, topic)
-	if err != nil {
-		return err
-	}
-	var wait []*source
-	at := wire.AtEnd
-	h.mu.Lock()
-	if h.sources[record.TopicPartition{Topic: topic}] != nil {
-		at = wire.AtStart // of a partition that was added since: its first messages are for the subscribers too
-	}
-	for p := range n {
-		tp := record.TopicPartition{Topic: topic, Partition: p}
-		s := h.sources[tp]
-		if s == nil {
-			if len(h.sources) >= maxSources {
-				h.mu.Unlock()
-				return fmt.Errorf("%w: this node follows %d partitions for its MQTT clients already", record.ErrLimit, maxSources)
-			}
-			s = &source{next: -1, ready: make(chan struct{})}
-			h.sources[tp] = s
-			h.running.Go(func() {
-				h.cluster.Follow(h.ctx, tp, at, func(p anywhere.Piece) { h.dispatch(tp, s, p) })
-			})
-		}
-		wait = append(wait, s)
-	}
-	h.mu.Unlock()
-	for _, s := range wait {
-		select {
-		case <-s.ready:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return nil
-}
-
-// widen follows partitions that are added to the log topics.
-func (h *hub) widen(ctx context.Context) {
-	tick := time.NewTicker(widenEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-		topics := map[string]bool{}
-		h.mu.Lock()
-		for tp := range h.sources {
-			topics[tp.Topic] = true
-		}
-		h.mu.Unlock()
-		for topic := range topics {
-			ctx, cancel := context.WithTimeout(ctx, patience)
-			_ = h.follow(ctx, topic) // the next round tries again
-			cancel()
-		}
-	}
-}
-
 // dispatch hands the messages of a piece to all that subscribe to them.
-func (h *hub) dispatch(tp record.TopicPartition, s *source, p anywhere.Piece) {
+func (h *hub) dispatch(s *source, p anywhere.Piece) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	plain := h.plain(tp.Topic)
+	plain := h.plain(s.tp.Topic)
 	heard := len(h.subs.levels)+len(h.pools) > 0
 	for i := range p.Messages {
 		if !heard && !asksToStay(&p.Messages[i]) {
@@ -209,8 +134,9 @@ func (h *hub) dispatch(tp record.TopicPartition, s *source, p anywhere.Piece) {
 		clear(h.hits) // or a client that has left stays in memory
 		h.hits = h.hits[:0]
 	}
-	if s.next < 0 {
-		close(s.ready)
+	if s.moved != nil {
+		close(s.moved)
+		s.moved = nil
 	}
 	s.next = p.Next
 }
