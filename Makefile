@@ -127,15 +127,17 @@ check-format:
 check-tidy:
 	@go mod tidy -diff || { echo "go.mod or go.sum is not tidy (run: go mod tidy)"; exit 1; }
 
+# With -tags as an argument, vet would look through all libraries again.
 .PHONY: vet
 vet:
 	go vet $(PKGS)
-	go vet -tags $(TAGS),edged_faults ./partition ./internal/sim
+	GOFLAGS='$(GOFLAGS) -tags=$(TAGS),edged_faults' go vet ./partition ./internal/sim
 	GOOS=linux $(platform_armv6) go vet $(PKGS)
 
+# go tool ignores GOFLAGS, and would compile the standard library again.
 .PHONY: staticcheck
 staticcheck:
-	go tool staticcheck $(PKGS)
+	go run honnef.co/go/tools/cmd/staticcheck $(PKGS)
 
 .PHONY: arrows
 arrows: ## check which package imports which

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/seeds"
 	"edged/record"
 )
 
@@ -15,11 +16,7 @@ import (
 // the log stalls and the coordinator moves, and holds what they are told against the laws. In the
 // end everything is quiet, and then all clients that live share all partitions.
 func TestRandom_membersAndCoordinators(t *testing.T) {
-	runs := 300
-	if testing.Short() {
-		runs = 50
-	}
-	for seed := range uint64(runs) {
+	for _, seed := range seeds.ShortOr(t, 50, 300) {
 		r := newRun(t, seed)
 		for range 400 {
 			r.step()

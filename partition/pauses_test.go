@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"edged/internal/seeds"
 )
 
 const ms = time.Millisecond
@@ -64,11 +66,7 @@ func TestPauses_leadersStayWhereRadiosSavePower(t *testing.T) {
 		}
 		return s.leaderLosses() - before
 	}
-	seeds := uint64(5)
-	if testing.Short() {
-		seeds = 1
-	}
-	for seed := range seeds {
+	for _, seed := range seeds.ShortOr(t, 1, 5) {
 		with, without := losses(seed, true), losses(seed, false)
 		t.Logf("seed %d: replicas lost their leader %d times in a minute, %d times without learning", seed, with, without)
 		if with > 3 || without < 20 {
@@ -87,7 +85,7 @@ func TestPauses_deathIsNoticedWhereRadiosSavePower(t *testing.T) {
 	} {
 		var took []Time
 		var s *sim
-		for seed := range simSeeds(40) {
+		for _, seed := range simSeeds(t, 40) {
 			s = newSim(t, seed, 3, func(s *sim) { s.faults.fifo = true })
 			groups := s.ready(3)
 			s.faults.delay = func(from, to int) Time {

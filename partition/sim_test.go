@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/seeds"
 	"edged/record"
 	"edged/storage"
 )
@@ -116,15 +117,12 @@ func newSim(t testing.TB, seed uint64, n int, with ...func(*sim)) *sim {
 	return s
 }
 
-// simSeeds is how many seeds a random test runs: few by default, EDGED_SIM_SEEDS for a long run.
-func simSeeds(usual int) uint64 {
-	if n, err := strconv.Atoi(os.Getenv("EDGED_SIM_SEEDS")); err == nil {
-		return uint64(n)
+// simSeeds returns the seeds of a random test: few by default, EDGED_SIM_SEEDS for a long run.
+func simSeeds(t *testing.T, usual int) []uint64 {
+	if n, err := strconv.ParseUint(os.Getenv("EDGED_SIM_SEEDS"), 10, 64); err == nil {
+		return seeds.ShortOr(t, n, n)
 	}
-	if testing.Short() {
-		return uint64(max(usual/4, 1))
-	}
-	return uint64(usual)
+	return seeds.ShortOr(t, uint64(max(usual/4, 1)), uint64(usual))
 }
 
 // simFirstSeed lets a long run go on where the last one ended.
@@ -136,7 +134,8 @@ func simFirstSeed() uint64 {
 // eachSeed runs a test under many seeds, each as a test of its own.
 func eachSeed(t *testing.T, usual int, run func(t *testing.T, seed uint64)) {
 	first := simFirstSeed()
-	for seed := first; seed < first+simSeeds(usual); seed++ {
+	for _, seed := range simSeeds(t, usual) {
+		seed += first
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { run(t, seed) })
 	}
 }

@@ -53,7 +53,7 @@ func TestErrorsFreeze(t *testing.T) {
 	for _, in := range finalErrors {
 		t.Run(in.name, func(t *testing.T) {
 			t.Parallel()
-			for seed := range seeds(3) {
+			for _, seed := range someSeeds(t, 3) {
 				freeze(t, in, seed)
 			}
 		})

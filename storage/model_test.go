@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"hash/fnv"
+	"hash/maphash"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -124,16 +124,25 @@ func (m *model) update(u *Update) {
 
 // digest is a number for the whole state of a group, whose entries have the sum.
 func digest(replica record.ReplicaID, class uint8, hs HardState, base Base, c Checkpoint, n int, sum uint64) uint64 {
-	h := fnv.New64a()
+	h := newHash()
 	fmt.Fprintf(h, "%d %d %v %v %d %d %v %d %d|%s", replica, class, hs, base, c.Applied, c.NextOffset, c.Confs, n, sum, c.State)
 	return h.Sum64()
+}
+
+var hashSeed = maphash.MakeSeed()
+
+// newHash returns a hash that the race detector does not follow byte by byte.
+func newHash() *maphash.Hash {
+	h := new(maphash.Hash)
+	h.SetSeed(hashSeed)
+	return h
 }
 
 // sumEntries adds up the digests of entries.
 func sumEntries(es []Entry) (sum uint64) {
 	for i := range es {
 		e := &es[i]
-		h := fnv.New64a()
+		h := newHash()
 		fmt.Fprintf(h, "%d %d %d %d %d %d ", e.Index, e.Term, e.Kind, e.BaseOffset, e.Count, e.MaxTimestamp)
 		h.Write(e.Data)
 		sum += h.Sum64()

@@ -10,15 +10,13 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"edged/internal/seeds"
 )
 
 // A log is what was written to it after each sync, however the writes fall on pages, and zeros behind that.
 func TestTail_theLogIsWhatWasWritten(t *testing.T) {
-	seeds := uint64(16)
-	if testing.Short() {
-		seeds = 4
-	}
-	for seed := range seeds {
+	for _, seed := range seeds.ShortOr(t, 4, 16) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		mem := vfs.NewCrashableMem()
 		fs := newHookFS(mem)

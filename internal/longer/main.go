@@ -1,5 +1,6 @@
 // Command longer prints a pattern of all tests that do more without -short, and then their packages: what `make test` has
-// left out, and nothing that it has run whole. Such a test asks testing.Short, itself or by a function of its package.
+// left out, and nothing that it has run whole. Such a test asks testing.Short or seeds.ShortOr, itself or by a function
+// of its package.
 package main
 
 import (
@@ -72,7 +73,7 @@ func inPackage(files []string) (tests []string, err error) {
 			})
 		}
 	}
-	asks := map[string]bool{"Short": true}
+	asks := map[string]bool{"Short": true, "ShortOr": true}
 	for grown := true; grown; {
 		grown = false
 		for name, used := range names {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/seeds"
 	"edged/record"
 	"edged/transport/wire"
 
@@ -16,19 +17,16 @@ import (
 )
 
 // runCase runs a script of its own over a few seeds, one in the short run.
-func runCase(t *testing.T, seeds int, p profile) {
-	if testing.Short() {
-		seeds = 1
-	}
-	runSeeds(t, seeds, p)
+func runCase(t *testing.T, count uint64, p profile) {
+	runSeeds(t, seeds.ShortOr(t, 1, count), p)
 }
 
 // runSeeds runs a script of its own over seeds and fails by the first law that is broken.
-func runSeeds(t *testing.T, seeds int, p profile) {
+func runSeeds(t *testing.T, all []uint64, p profile) {
 	p.name = "case"
-	for seed := range seeds {
+	for _, seed := range all {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			if broken := runSeed(t, p, uint64(seed)).broken.Load(); broken != nil {
+			if broken := runSeed(t, p, seed).broken.Load(); broken != nil {
 				t.Errorf("%s: %s", broken.law, broken.text)
 			}
 		})
@@ -316,7 +314,7 @@ func TestClock_stepsUnderLoadElectNobody(t *testing.T) {
 func TestFetch_readsNoFurtherThanThisNodesOwnDisk(t *testing.T) {
 	ahead := 0
 	// All seeds in the short run too: not each of them comes to it.
-	runSeeds(t, 4, profile{nodes: []int{3}, steps: 3, pause: 2 * time.Second, actions: []action{{1, func(w *world) {
+	runSeeds(t, []uint64{0, 1, 2, 3}, profile{nodes: []int{3}, steps: 3, pause: 2 * time.Second, actions: []action{{1, func(w *world) {
 		p := w.hist.parts()[0]
 		_, rs := w.replicas(p)
 		k := slices.IndexFunc(rs, func(r replica) bool { return r.v.Serving })
