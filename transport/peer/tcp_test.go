@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"net"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -74,6 +75,20 @@ func receive[T any](t *testing.T, ch <-chan T) T {
 	}
 }
 
+// awaitEmpty waits until both connections stand and nothing is queued. Only an empty queue takes a frame above its bound.
+func awaitEmpty(t *testing.T, nodes ...*Transport) {
+	t.Helper()
+	deadline := time.Now().Add(10 * time.Second)
+	for _, n := range nodes {
+		for p := n.Peers()[0]; !p.DataUp || p.QueuedControl+p.QueuedData > 0; p = n.Peers()[0] {
+			if time.Now().After(deadline) {
+				t.Fatalf("%+v", p)
+			}
+			runtime.Gosched()
+		}
+	}
+}
+
 func TestOverRealTCP(t *testing.T) {
 	a, b := startTCP(t, identity(1, 1)), startTCP(t, identity(2, 1))
 	defer a.stop()
@@ -83,6 +98,7 @@ func TestOverRealTCP(t *testing.T) {
 	receive(t, b.up)
 	large := strings.Repeat("x", 3<<20)
 	for _, class := range []Class{Control, Data} {
+		awaitEmpty(t, a.Transport, b.Transport)
 		if !a.Send(2, 2001, class, text(large, "y")) || !b.Send(1, 1001, class, text(large, "z")) {
 			t.Fatal("not taken")
 		}
@@ -101,6 +117,7 @@ func TestOverRealTCP(t *testing.T) {
 	if id, got, err := a.CallAddr(ctx, b.l.Addr().String(), []byte("x")); err != nil || string(got) != "echo x" || id != identity(2, 1) {
 		t.Fatalf("%q, %v", got, err)
 	}
+	awaitEmpty(t, a.Transport)
 	_ = b.srv.Close() // a planned stop: peers stay connected for the hand-over
 	if !a.Send(2, 2001, Control, text("last words")) {
 		t.Fatal("not taken")
