@@ -131,7 +131,7 @@ check-tidy:
 .PHONY: vet
 vet:
 	go vet $(PKGS)
-	GOFLAGS='$(GOFLAGS) -tags=$(TAGS),edged_faults' go vet ./partition ./internal/sim
+	GOFLAGS="$$GOFLAGS -tags=$(TAGS),edged_faults" go vet ./partition ./internal/sim
 	GOOS=linux $(platform_armv6) go vet $(PKGS)
 
 # go tool ignores GOFLAGS, and would compile the standard library again.

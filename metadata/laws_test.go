@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"edged/internal/seeds"
 	"edged/record"
 )
 
@@ -275,11 +276,7 @@ func (g *generator) command(p *Picture) Command {
 // fed the same bytes, and one that is restored from a snapshot on the way, end up equal.
 func TestLaws(t *testing.T) {
 	outcomes := map[string]int{}
-	seeds := uint64(40)
-	if testing.Short() {
-		seeds = 20
-	}
-	for seed := range seeds {
+	for _, seed := range seeds.ShortOr(t, 20, 40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runLaws(t, seed, outcomes) })
 	}
 	// What the runs have to have met to prove anything.

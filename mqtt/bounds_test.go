@@ -84,9 +84,13 @@ func TestClientThatReadsNoAnswers(t *testing.T) {
 		t.Fatalf("%d bytes of requests are taken from a client that reads nothing, error %v", sent, err)
 	}
 	still(t, watch)
-	for range sent / len(ask) {
-		if got := deaf.next(); got != "unsuback id=1 codes=[]" {
-			t.Fatalf("%q", got)
+	const unsuback, atOnce = "\xb0\x02\x00\x01", 1000
+	for left := sent / len(ask); left > 0; left -= atOnce {
+		want := strings.Repeat(unsuback, min(left, atOnce))
+		got := make([]byte, len(want))
+		_ = deaf.nc.SetReadDeadline(time.Now().Add(answerPatience))
+		if _, err := io.ReadFull(deaf.r, got); err != nil || string(got) != want {
+			t.Fatalf("with %d answers to come: % x, error %v", left, got, err)
 		}
 	}
 }

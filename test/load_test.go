@@ -123,7 +123,7 @@ func (l *load) produce(ctx context.Context, p *client.Producer, id int32, cfg lo
 // loadValue names the record, so that a reader knows whose it is. What fills it up does not
 // get smaller by compression.
 func loadValue(s sent, size int) []byte {
-	b := fmt.Appendf(nil, "%d %d %d ", s.producer, s.partition, s.seq)
+	b := fmt.Appendf(make([]byte, 0, size+8), "%d %d %d ", s.producer, s.partition, s.seq)
 	noise := rand.NewPCG(uint64(s.producer)<<32|uint64(s.partition), uint64(s.seq))
 	for len(b) < size {
 		b = binary.LittleEndian.AppendUint64(b, noise.Uint64())

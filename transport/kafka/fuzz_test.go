@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/seeds"
 	"edged/record"
 )
 
@@ -185,9 +186,7 @@ func TestDecode_memoryOfHugeCounts(t *testing.T) {
 	s := NewServer(Config{Broker: newFake(), Groups: &fakeGroups{}, Logger: slog.New(slog.DiscardHandler)})
 	zeros := make([]byte, 64<<10)
 	counts := [][]byte{{0, 1, 0, 0}, {0x80, 0x80, 4}, {0x7f, 0xff, 0xff, 0xff}, {0, 0, 0x20, 0}, {0xff, 0xff, 0xff, 0xff, 7}, {0x80, 0x80, 1}}
-	if testing.Short() {
-		counts = counts[:2] // as many as there are bytes, in both encodings
-	}
+	chosen := seeds.ShortOr(t, 2, uint64(len(counts))) // the first two are as many as there are bytes, in both encodings
 	for key := range int16(maxKey + 1) {
 		a := apis[key]
 		if a.serve == nil {
@@ -196,8 +195,8 @@ func TestDecode_memoryOfHugeCounts(t *testing.T) {
 		for _, v := range []int16{a.min, a.max} {
 			whole := requestBytes(key, v)[12:]
 			for at := range whole {
-				for _, count := range counts {
-					decodeWithin(t, s, key, v, slices.Concat(whole[:at], count, zeros))
+				for _, i := range chosen {
+					decodeWithin(t, s, key, v, slices.Concat(whole[:at], counts[i], zeros))
 				}
 				if at > 80 {
 					break
