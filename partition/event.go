@@ -22,7 +22,7 @@ const (
 	AcksNone Acks = 0  // the leader has queued it
 )
 
-// ProduceRequest asks for one batch to be appended. Batch belongs to the Core from then on.
+// ProduceRequest asks for one batch to be appended. Batch belongs to the Core until Done.
 type ProduceRequest struct {
 	Group record.GroupID
 	Batch record.Batch // verified by the caller
@@ -35,6 +35,8 @@ type ProduceRequest struct {
 	Done    func(ProduceResult)
 	// Alone says that the caller has nothing else to do: its goroutine may do the work of the Core.
 	Alone bool
+	// Given says that the caller never touches Batch again, even after Done: the log may keep it without a copy.
+	Given bool
 
 	bytes     int64
 	budget    *atomic.Int64 // of the Host that took the request

@@ -165,14 +165,15 @@ type snapshotWait struct {
 
 // proposal is an entry on its way into the log.
 type proposal struct {
-	data    []byte
-	kind    storage.Kind
-	stamp   stamp
-	span    record.Offset
-	base    record.Offset
-	produce *ProduceRequest
-	propose *ProposeRequest
-	start   *LogStartRequest
+	data     []byte
+	kind     storage.Kind
+	stamp    stamp
+	span     record.Offset
+	base     record.Offset
+	produce  *ProduceRequest
+	propose  *ProposeRequest
+	start    *LogStartRequest
+	withheld bool // Raft has its entry without the data; see attachBatches
 }
 
 // waiter is a request that is answered when the entry at index is committed (and, for a

@@ -292,6 +292,9 @@ func (c *Core) submit(g *group) {
 	m := &pb.Message{Type: pb.MsgProp.Enum(), From: new(uint64(g.replica)), Entries: make([]*pb.Entry, len(props))}
 	for i, p := range props {
 		m.Entries[i] = &pb.Entry{Type: pb.EntryNormal.Enum(), Data: p.data}
+		if p.produce != nil && p.produce.Given && len(g.conf.nodes) == 0 {
+			m.Entries[i].Data, props[i].withheld = nil, true
+		}
 	}
 	g.requests.flight = props
 	err := raft.ErrProposalDropped
@@ -313,6 +316,19 @@ func (c *Core) submit(g *group) {
 			c.hold(p.produce, g)
 		default:
 			c.refuse(p.produce, g, c.droppedError(g, err))
+		}
+	}
+}
+
+// attachBatches puts the batches that submit has withheld into their entries, which are the last ones of the next Ready.
+//
+// Raft copies all that is proposed, and needs the size only for messages to followers. So a group without other members
+// proposes empty entries. Ready returns Raft's own entries: a member that joins later gets them whole.
+func (g *group) attachBatches(ents []*pb.Entry) {
+	flight := g.requests.flight
+	for i := range flight {
+		if p := &flight[i]; p.withheld {
+			ents[len(ents)-len(flight)+i].Data, p.withheld = p.data, false
 		}
 	}
 }

@@ -33,6 +33,7 @@ func (c *Core) ready(g *group) {
 			continue
 		}
 		rd := g.raft.node.Ready()
+		g.attachBatches(rd.Entries)
 		if rd.SoftState != nil {
 			g.raft.state, g.raft.lead, g.raft.leadSince = rd.SoftState.RaftState, record.ReplicaID(rd.SoftState.Lead), c.now
 		}
@@ -452,6 +453,9 @@ func (c *Core) applyEntry(g *group, e *pb.Entry) (result any, err error) {
 		return nil, c.applyControl(g, e)
 	case fresh:
 		g.state.table.apply(stampOf(record.Batch(e.GetData())))
+		if g.raft.role == RoleLeader {
+			g.part.setNewest(e.GetData())
+		}
 	}
 	return result, nil
 }

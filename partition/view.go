@@ -55,6 +55,7 @@ type Partition struct {
 	mu struct {
 		sync.Mutex
 		changed chan struct{} // closed at the next change; nil while nobody waits
+		newest  record.Batch  // see Newest
 	}
 }
 
@@ -81,6 +82,31 @@ func (p *Partition) Readable() record.Offset { return record.Offset(p.readable.L
 // Applied is an entry of the log that has taken effect, with all before it. What is read of the group's
 // state machine after it has that entry in it.
 func (p *Partition) Applied() uint64 { return p.applied.Load() }
+
+// maxNewest bounds in bytes the batch that each partition keeps for its waiting readers.
+const maxNewest = 1 << 10
+
+// Newest returns a copy of the last readable batch if it begins at an offset and is in memory, else nil. Compaction does not
+// change it, so it is only for readers that were there before it came.
+func (p *Partition) Newest(at record.Offset) record.Batch {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if b := p.mu.newest; b != nil && b.BaseOffset() == at && b.NextOffset() == p.Readable() && at >= p.LogStart() {
+		return slices.Clone(b)
+	}
+	return nil
+}
+
+// setNewest keeps a copy of a committed batch if it is small: b may be part of a large frame.
+func (p *Partition) setNewest(b record.Batch) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(b) == 0 || len(b) > maxNewest {
+		p.mu.newest = nil
+		return
+	}
+	p.mu.newest = append(p.mu.newest[:0], b...)
+}
 
 // Changed returns a channel that is closed when anything of the view changes after the call.
 func (p *Partition) Changed() <-chan struct{} {
@@ -140,6 +166,7 @@ func (c *Core) publish(g *group) {
 		old.Err != g.damaged || old.Replica != g.replica || !slices.Equal(old.Lagging, lagging)
 	if changed {
 		g.conf.moved = false
+		g.part.setNewest(nil)
 		g.part.view.Store(&View{
 			Role: g.raft.role, Replica: g.replica, Leader: leader, Epoch: epoch, Serving: g.raft.serving,
 			Voters: g.conf.Voters, Learners: slices.Concat(g.conf.Learners, g.conf.LearnersNext), Lagging: lagging, Err: g.damaged,
@@ -163,6 +190,7 @@ func (c *Core) publish(g *group) {
 
 // lower forgets the offsets of a log that is given up.
 func (p *Partition) lower() {
+	p.setNewest(nil)
 	for _, a := range [...]*atomic.Int64{&p.logStart, &p.readable, &p.high} {
 		a.Store(0)
 	}

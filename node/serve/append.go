@@ -22,8 +22,9 @@ type appending struct {
 	epoch     record.Epoch
 	timeoutMs int32 // 0: none
 	batch     record.Batch
-	mayJoin   func() bool // see partition.ProduceRequest, as alone; may be nil
+	mayJoin   func() bool // see partition.ProduceRequest, as alone and given; may be nil
 	alone     bool
+	given     bool
 }
 
 // appended is the result.
@@ -73,7 +74,7 @@ func (srv *Server) append(req appending, done func(appended)) {
 		})
 	}
 	srv.View.Host().Produce(&partition.ProduceRequest{
-		Group: g, Batch: req.batch, Acks: partition.Acks(req.acks), Epoch: req.epoch, MayJoin: req.mayJoin, Alone: req.alone,
+		Group: g, Batch: req.batch, Acks: partition.Acks(req.acks), Epoch: req.epoch, MayJoin: req.mayJoin, Alone: req.alone, Given: req.given,
 		Done: func(r partition.ProduceResult) {
 			if timeout != nil {
 				timeout.Stop()

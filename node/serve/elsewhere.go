@@ -147,7 +147,7 @@ func (e *Elsewhere) Reader(ctx context.Context, topic string, number int32, from
 		return nil, err
 	}
 	if part != nil && part.View().Role != partition.RoleDamaged && from <= part.HighWatermark() {
-		return &replicaReader{kafkaReader{led{srv: e.srv, part: part}}}, nil
+		return &replicaReader{kafkaReader{led{srv: e.srv, part: part, since: part.Readable()}}}, nil
 	}
 	r := &remoteReader{e: e, ctx: ctx, tp: record.TopicPartition{Topic: topic, Partition: number}, from: from}
 	r.fetch(context.WithoutCancel(ctx), 0)

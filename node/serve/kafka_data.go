@@ -52,7 +52,7 @@ func (b kafkaBroker) Leads(topic string, number int32) error {
 
 // Produce appends one batch.
 func (b kafkaBroker) Produce(req kafka.ProduceRequest, done func(kafka.ProduceResult)) {
-	b.srv.append(appending{topic: req.Topic, partition: req.Partition, acks: req.Acks, epoch: record.NoEpoch, timeoutMs: req.TimeoutMs, batch: req.Batch, mayJoin: req.MayJoin, alone: req.Alone},
+	b.srv.append(appending{topic: req.Topic, partition: req.Partition, acks: req.Acks, epoch: record.NoEpoch, timeoutMs: req.TimeoutMs, batch: req.Batch, mayJoin: req.MayJoin, alone: req.Alone, given: true},
 		func(r appended) {
 			done(kafka.ProduceResult{BaseOffset: r.BaseOffset, LogStart: r.LogStart, AppendTime: r.time, Err: r.Err})
 		})

@@ -56,6 +56,7 @@ type led struct {
 	part  *partition.Partition
 	topic *metadata.Topic
 	epoch record.Epoch
+	since record.Offset // what was readable when the request came
 }
 
 // fencedError is record.ErrFencedEpoch with the leader of now, NoNode if none is known.
@@ -95,7 +96,7 @@ func (srv *Server) lead(topic, id string, number int32, epoch record.Epoch) (led
 	case now.Role != partition.RoleLeader:
 		return led{}, srv.View.Redirect(&record.NotLeaderError{Leader: record.NoNode, Epoch: newest}, at.Partition.Group)
 	}
-	return led{srv, part, at.Topic, now.Epoch}, nil
+	return led{srv, part, at.Topic, now.Epoch, part.Readable()}, nil
 }
 
 // serving is lead for requests that need the high watermark: a new leader learns it by its first commit, which is waited
@@ -148,6 +149,11 @@ func (l led) end() record.Offset {
 // read returns whole batches from an offset on: the first one whatever its size, then as many as fit into most bytes, and
 // the offset after them.
 func (l led) read(from record.Offset, most int64) ([]byte, record.Offset, error) {
+	if from >= l.since {
+		if b := l.part.Newest(from); b != nil {
+			return b, b.NextOffset(), nil
+		}
+	}
 	out, next, err := l.srv.Store.ReadFrom(l.part.Group, from, l.part.Readable(), most, nil)
 	if err != nil && !errors.Is(err, record.ErrOffsetOutOfRange) {
 		err = fmt.Errorf("%w: %v", record.ErrDamaged, err)

@@ -114,7 +114,7 @@ type Partition struct {
 	Adding, Removing []record.NodeID // replicas on their way in and out
 }
 
-// ProduceRequest appends one batch.
+// ProduceRequest appends one batch. The broker may keep Batch: the caller does not touch it again.
 type ProduceRequest struct {
 	Topic     string
 	Partition int32
