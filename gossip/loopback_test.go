@@ -1,8 +1,11 @@
 package gossip
 
 import (
+	"context"
+	"errors"
 	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,7 +14,38 @@ import (
 	"edged/record"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// silentDNS lets questions to DNS wait in vain. Otherwise they fail at once: none leaves the machine.
+var silentDNS atomic.Bool
+
+func TestMain(m *testing.M) {
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		if silentDNS.Load() {
+			<-ctx.Done()
+		}
+		return nil, errors.New("there is no DNS server")
+	}}
+	goleak.VerifyTestMain(m)
+}
+
+// While the link to DNS is away, names that the machine knows itself are still joined.
+func TestJoin_aNameWithoutAnswerHidesNoOther(t *testing.T) {
+	silentDNS.Store(true)
+	defer silentDNS.Store(false)
+	var g *Gossip
+	var join []string
+	for i := range 2 {
+		next, err := Start(Config{Meta: meta(record.NodeID(i+1), 1), ClusterName: "edge", BindAddr: "127.0.0.1:0", Logger: quiet, Join: join})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = next.Close() }()
+		g, join = next, []string{"nowhere.invalid:1", "localhost:" + port(t, next.Addr())}
+	}
+	<-g.looked
+	if got := alive(g); len(got) != 2 {
+		t.Errorf("only %v after the first round", got)
+	}
+}
 
 // Real sockets, ports chosen by the system: the first join takes a moment, not seconds.
 func TestOverLoopback(t *testing.T) {

@@ -142,13 +142,19 @@ func (g *Gossip) missing() []target {
 	}
 	ctx, cancel := context.WithTimeout(g.ctx, resolveTime)
 	defer cancel()
+	found, errs := make([][]string, len(known)), make([]error, len(known))
+	var wg sync.WaitGroup
+	for i, addr := range known { // at once, or a name that gets no answer would use up the time of the others
+		wg.Go(func() { found[i], errs[i] = resolve(ctx, addr) })
+	}
+	wg.Wait()
 	var out []target
 	for i, addr := range known {
 		join := ""
 		if i < len(g.cfg.Join) {
 			join = addr
 		}
-		resolved, err := resolve(ctx, addr)
+		resolved, err := found[i], errs[i]
 		if err != nil && join != "" && g.ctx.Err() == nil {
 			g.troubles.set(join, nameTrouble(err))
 		}
