@@ -7,9 +7,12 @@ import (
 	"hash/fnv"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -75,6 +78,27 @@ func (d deadly) Accept() (net.Conn, error) {
 	return c, err
 }
 
+// loopbackOnly refuses to dial other machines. A node calls back the address that a distant listener makes up.
+func loopbackOnly(_, addr string, _ syscall.RawConn) error {
+	if at, err := netip.ParseAddrPort(addr); err != nil || !at.Addr().IsLoopback() {
+		return syscall.ECONNREFUSED
+	}
+	return nil
+}
+
+// lastingAddr returns a free address below the ports that the kernel gives out, so that a node finds it free again after a stop.
+func lastingAddr(t *testing.T) string {
+	t.Helper()
+	for range 100 {
+		if ln, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", 10_000+rand.IntN(20_000))); err == nil {
+			_ = ln.Close()
+			return ln.Addr().String()
+		}
+	}
+	t.Fatal("no port is free")
+	return ""
+}
+
 // startNode starts a node on loopback that joins others, or forms a cluster with them.
 func startNode(t *testing.T, expect int, join ...string) *testNode {
 	t.Helper()
@@ -105,7 +129,7 @@ func startNodeWith(t testing.TB, dir string, change func(*Config, *Options), exp
 			return deadly{ln, tn}, err
 		},
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			var d net.Dialer
+			d := net.Dialer{Control: loopbackOnly}
 			c, err := d.DialContext(ctx, "tcp", addr)
 			if err == nil {
 				err = tn.track(c)

@@ -1,7 +1,10 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"flag"
+	"net"
 	"os"
 	"testing"
 )
@@ -11,5 +14,8 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "6"); err != nil {
 		panic(err)
 	}
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		return nil, errors.New("there is no DNS server") // no question leaves the machine
+	}}
 	os.Exit(m.Run())
 }

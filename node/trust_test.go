@@ -229,7 +229,12 @@ func TestRevoke_leavesTheClusterAMajority(t *testing.T) {
 func TestRevoke_aStolenNode(t *testing.T) {
 	t.Parallel()
 	f := startFenced(t, "pi1", "pi2", "pi3")
-	fourth := startNodeWith(t, t.TempDir(), f.settings(t, "pi4"), 0, f.nodes[0].Addrs().Gossip)
+	addr := lastingAddr(t)
+	pi4 := func(c *Config, o *Options) {
+		f.settings(t, "pi4")(c, o)
+		c.NativeAddr = addr
+	}
+	fourth := startNodeWith(t, t.TempDir(), pi4, 0, f.nodes[0].Addrs().Gossip)
 	for _, n := range append(f.nodes, fourth) {
 		await(t, "four nodes", func() bool { return len(n.view.Up()) == 4 && n.view.CaughtUp() })
 	}
@@ -280,10 +285,7 @@ func TestRevoke_aStolenNode(t *testing.T) {
 	if _, _, err := thief.askInfo(within(t), left[0].Addrs().Native); err == nil || !strings.Contains(err.Error(), "bad certificate") {
 		t.Errorf("with its certificate a new node is answered: %v", err)
 	}
-	back := startNodeWith(t, away.cfg.DataDir, func(c *Config, o *Options) {
-		f.settings(t, "pi4")(c, o)
-		c.NativeAddr = away.Addrs().Native
-	}, 0, left[0].Addrs().Gossip)
+	back := startNodeWith(t, away.cfg.DataDir, pi4, 0, left[0].Addrs().Gossip)
 	await(t, "the node that was away is back, with the new key", func() bool {
 		return back.unready() == nil && slices.Equal(back.ports.trust.GossipKeys([][]byte{f.first})[0], left[0].ports.trust.GossipKeys([][]byte{f.first})[0])
 	})

@@ -4,6 +4,7 @@ package test
 
 import (
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
 	"net"
 	"os"
@@ -95,6 +96,12 @@ func TestRefused_dataDirectoryInUse(t *testing.T) {
 	n := newNode(t, "first")
 	n.start()
 	eventually(t, "ready", n.ready)
+	eventually(t, "the node has noted its features in the identity", func() error {
+		if !strings.Contains(n.logText(), "data files are now supported") {
+			return errors.New("not yet")
+		}
+		return nil
+	})
 	before, err := os.ReadFile(filepath.Join(n.data, "identity"))
 	if err != nil {
 		t.Fatal(err)
