@@ -43,8 +43,7 @@ func (n *Node) serveHTTP() {
 	accept := transport.New(transport.Config{MaxConns: n.memory.conns, Logger: n.log, Secure: n.secureHTTP, Route: func([4]byte) transport.Handler { return ln.hand }})
 	n.wg.Go(func() { _ = accept.Serve(n.ports.http) })
 	defer accept.Close()
-	stop := context.AfterFunc(n.ctx, func() { n.ports.web.Close(); _ = s.Close() })
-	defer stop()
+	context.AfterFunc(n.ctx, func() { n.ports.web.Close(); _ = s.Close() }) // never stopped: Serve may see the end first
 	if err := s.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
 		n.log.Error("http", "err", err)
 	}
