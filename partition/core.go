@@ -346,7 +346,7 @@ func (c *Core) step(g *group, m *pb.Message) {
 		return
 	}
 	c.guard(g, func() {
-		err := g.raft.node.Step(m)
+		err := c.raftOf(g).Step(m)
 		if err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) && !errors.Is(err, raft.ErrProposalDropped) {
 			c.log.Warn("raft message refused", "group", g.id, "type", m.GetType(), "err", err)
 		}

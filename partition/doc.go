@@ -10,6 +10,7 @@
 //	core.go      Core: Step takes an event, Flush draws the consequences of a turn
 //	produce.go   offsets, producers, who waits for what
 //	ready.go     what Raft wants: saved, sent, applied, committed
+//	solo.go      a leader without other members: batches bypass Raft
 //	group.go     one replica: its state and the laws on it
 //	grouplog.go  Raft's view of the log, from memory
 //	producers.go the producer table: idempotence

@@ -41,7 +41,7 @@ type group struct {
 
 // raftState is the Raft node and what it last reported in Ready.
 type raftState struct {
-	node      *raft.RawNode
+	node      *raft.RawNode // changed only through Core.raftOf
 	role      Role
 	state     raft.StateType
 	lead      record.ReplicaID
@@ -351,7 +351,7 @@ func (g *group) pushTail(t tailEntry) {
 // popTail forgets the oldest remembered entry: it was applied.
 func (g *group) popTail() {
 	t := g.pos.tail[0]
-	g.pos.tail = g.pos.tail[1:]
+	g.pos.tail = dropFirst(g.pos.tail, 1)
 	if t.conf {
 		g.pos.tailConfs--
 	}
@@ -363,6 +363,15 @@ func (g *group) popTail() {
 			delete(g.state.overlay, t.stamp.id)
 		}
 	}
+}
+
+// dropFirst removes the first n elements of a queue. A queue that had only one keeps its room for the next.
+func dropFirst[T any](queue []T, n int) []T {
+	clear(queue[:n]) // the array lives on; what they point to must not
+	if n == 1 && len(queue) == 1 {
+		return queue[:0]
+	}
+	return queue[n:]
 }
 
 // truncateTail forgets entries from index on, and all that was derived from them.

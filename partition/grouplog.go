@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -32,6 +33,7 @@ type groupLog struct {
 	hs      storage.HardState
 	base    storage.Base
 	last    uint64
+	known   uint64            // the last entry for Raft while the group runs solo, else 0
 	durable uint64            // entries up to here are on disk
 	runs    []storage.TermRun // which term holds from which index on; oldest first
 	confs   []storage.ConfAt  // configurations since base; the first holds at base
@@ -71,7 +73,7 @@ func (l *groupLog) confAt(index uint64) storage.ConfState {
 }
 
 func (l *groupLog) FirstIndex() (uint64, error) { return l.base.Index + 1, nil }
-func (l *groupLog) LastIndex() (uint64, error)  { return l.last, nil }
+func (l *groupLog) LastIndex() (uint64, error)  { return cmp.Or(l.known, l.last), nil }
 
 func (l *groupLog) Term(i uint64) (uint64, error) {
 	switch {
@@ -192,8 +194,7 @@ func (l *groupLog) evict(index uint64) {
 	for _, e := range l.cache[:n] {
 		l.bytes -= int64(entrySize(e))
 	}
-	clear(l.cache[:n]) // the array lives on; the entries must not
-	l.cache = l.cache[n:]
+	l.cache = dropFirst(l.cache, n)
 }
 
 // moveBase forgets everything up to base.Index.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -219,11 +220,16 @@ func (h *Host) Produce(r *ProduceRequest) {
 	}
 	h.inbox.data = append(h.inbox.data, r)
 	h.inbox.Unlock()
-	if r.Alone {
-		h.serve()
+	if !r.Alone {
+		signal(h.inbox.wake)
 		return
 	}
-	signal(h.inbox.wake)
+	p := h.Lookup(r.Group)
+	awaited := p != nil && p.awaited()
+	h.serve()
+	if awaited && !p.awaited() {
+		runtime.Gosched() // the readers that were woken would wait behind the producer's answer
+	}
 }
 
 // Propose asks for a command to be appended to a state machine's log. Commands count against the
@@ -436,7 +442,10 @@ func (h *Host) tryTurn() bool {
 func (h *Host) take() []Event {
 	h.inbox.Lock()
 	defer h.inbox.Unlock()
-	evs := append(h.inbox.control, h.inbox.data...)
+	evs := h.inbox.data
+	if len(h.inbox.control) > 0 {
+		evs = append(h.inbox.control, evs...)
+	}
 	h.inbox.control, h.inbox.data = nil, nil
 	if h.inbox.bytes != [2]int64{} {
 		h.inbox.bytes = [2]int64{}

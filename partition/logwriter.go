@@ -30,14 +30,15 @@ func (s *saves) add(list []Save) {
 	s.Lock()
 	defer s.Unlock()
 	if len(s.queue) == 0 {
-		s.since = time.Now()
+		s.queue, s.since = list, time.Now()
+	} else {
+		s.queue = append(s.queue, list...)
 	}
 	for i := range list {
 		if list[i].Sync {
 			s.slow++
 		}
 	}
-	s.queue = append(s.queue, list...)
 }
 
 func (s *saves) waiting() bool {

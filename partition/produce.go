@@ -299,7 +299,7 @@ func (c *Core) submit(g *group) {
 	g.requests.flight = props
 	err := raft.ErrProposalDropped
 	if g.raft.state == raft.StateLeader && g.election.transferTo == 0 {
-		err = g.raft.node.Step(m)
+		err = c.raftOf(g).Step(m)
 	}
 	if err == nil {
 		c.wakeGroup(g)
@@ -323,7 +323,8 @@ func (c *Core) submit(g *group) {
 // attachBatches puts the batches that submit has withheld into their entries, which are the last ones of the next Ready.
 //
 // Raft copies all that is proposed, and needs the size only for messages to followers. So a group without other members
-// proposes empty entries. Ready returns Raft's own entries: a member that joins later gets them whole.
+// proposes empty entries. Ready returns Raft's own entries: a member that joins later gets them whole. This is for
+// a group that is too busy to go solo again.
 func (g *group) attachBatches(ents []*pb.Entry) {
 	flight := g.requests.flight
 	for i := range flight {
@@ -409,8 +410,7 @@ func (c *Core) answerCommitted(g *group) {
 	}
 	k := len(kept)
 	copy(g.requests.waiters[n-k:n], kept)
-	clear(g.requests.waiters[:n-k]) // the array lives on; the requests must not
-	g.requests.waiters = g.requests.waiters[n-k:]
+	g.requests.waiters = dropFirst(g.requests.waiters, n-k)
 }
 
 // finishOrFail answers by the entry that stands at the waiter's index now: another leader may

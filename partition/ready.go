@@ -25,7 +25,12 @@ func (c *Core) ready(g *group) {
 	}
 	queued := g.turn.dirty
 	g.turn.dirty = true // what is stepped below is drawn below
-	for len(g.requests.props) > 0 || g.raft.node.HasReady() {
+	c.commitSolo(g)
+	c.appendSolo(g)
+	if g.damaged != nil {
+		return
+	}
+	for len(g.requests.props) > 0 || !g.solo() && g.raft.node.HasReady() {
 		if len(g.requests.props) > 0 {
 			c.submit(g)
 		}
@@ -362,6 +367,9 @@ func (c *Core) saved(ev *Saved) {
 		}
 		c.releaseSaved(g, s)
 		c.answerSaved(g)
+		if g.solo() {
+			c.touch(g, true)
+		}
 	}
 }
 
@@ -540,7 +548,7 @@ func (c *Core) dropSent(g *group) {
 	if g.outdated == nil {
 		done = min(done, g.pos.applied)
 	}
-	if g.raft.state == raft.StateLeader {
+	if g.raft.state == raft.StateLeader && !g.solo() {
 		g.raft.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 			if id != uint64(g.replica) {
 				done = min(done, pr.Match)
@@ -570,7 +578,11 @@ func (c *Core) evictCache() {
 
 // compactCacheOrder keeps one note per group.
 func (c *Core) compactCacheOrder() {
-	c.cache.order, c.cache.stale = nil, false
+	clear(c.cache.order)
+	c.cache.order, c.cache.stale = c.cache.order[:0], false
+	if c.cache.bytes == 0 {
+		return
+	}
 	for _, g := range c.order {
 		if len(g.log.cache) > 0 {
 			c.cache.order = append(c.cache.order, cached{g, g.log.last})

@@ -194,8 +194,8 @@ func (c *Core) alive(s *session) {
 		for _, r := range g.members() {
 			if r.Node() == s.node {
 				c.guard(g, func() {
-					g.raft.node.ReportUnreachable(uint64(r))
-					g.raft.node.ReportSnapshot(uint64(r), raft.SnapshotFailure)
+					c.raftOf(g).ReportUnreachable(uint64(r))
+					c.raftOf(g).ReportSnapshot(uint64(r), raft.SnapshotFailure)
 				})
 			}
 		}
@@ -253,7 +253,7 @@ func (c *Core) orphan(g *group, why string) {
 		return
 	}
 	g.election.reason = why
-	c.guard(g, func() { _ = g.raft.node.ForgetLeader() })
+	c.guard(g, func() { _ = c.raftOf(g).ForgetLeader() })
 	c.touch(g, true)
 	c.setLeaderless(g, g.isVoter(g.replica))
 }
@@ -484,9 +484,9 @@ func nameMember(m *pb.Message) {
 func (c *Core) notSent(g *group, m *pb.Message) {
 	switch m.GetType() {
 	case pb.MsgSnap:
-		g.raft.node.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
+		c.raftOf(g).ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
 	case pb.MsgApp:
-		g.raft.node.ReportUnreachable(m.GetTo())
+		c.raftOf(g).ReportUnreachable(m.GetTo())
 	}
 }
 

@@ -68,6 +68,15 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return c.socket.write(b, true)
 }
 
+// TryWrite writes as much as a bare connection takes at once, and needs no deadline for it. It returns how many bytes that
+// were. An error shows when the rest is written.
+func TryWrite(nc net.Conn, b []byte) (n int) {
+	if c, ok := nc.(*Conn); ok && c.socket != nil {
+		n, _ = c.socket.write(b, false)
+	}
+	return n
+}
+
 // Unwrap returns nc without the Conn that a Server has put around it.
 func Unwrap(nc net.Conn) net.Conn {
 	if c, ok := nc.(*Conn); ok {

@@ -1,10 +1,11 @@
 package serve
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"edged/metadata"
@@ -61,52 +62,79 @@ func (srv *Server) append(req appending, done func(appended)) {
 		refuse(err)
 		return
 	}
-	var answered atomic.Bool
-	var timeout *time.Timer
-	finish := func(r partition.ProduceResult, stamped int64) {
-		if answered.CompareAndSwap(false, true) {
-			done(appended{ProduceResult: r, topic: at.Topic, time: stamped})
-		}
+	p := &pending{srv: srv, part: part, topic: at.Topic, stamped: stamped, done: done}
+	p.request = partition.ProduceRequest{
+		Group: g, Batch: req.batch, Acks: partition.Acks(req.acks), Epoch: req.epoch, MayJoin: req.mayJoin, Alone: req.alone, Given: req.given, Done: p.produced,
 	}
+	srv.View.Host().Produce(&p.request)
 	if req.acks != wire.AcksNone && req.timeoutMs > 0 {
-		timeout = time.AfterFunc(time.Duration(req.timeoutMs)*time.Millisecond, func() {
-			finish(partition.ProduceResult{BaseOffset: -1, LogStart: -1, Epoch: record.NoEpoch, Err: record.ErrTimeout}, record.NoTimestamp)
+		p.limit(time.Duration(req.timeoutMs) * time.Millisecond)
+	}
+}
+
+// pending is an append that its partition has been given.
+type pending struct {
+	request partition.ProduceRequest
+	srv     *Server
+	part    *partition.Partition
+	topic   *metadata.Topic
+	stamped int64
+
+	mu      sync.Mutex
+	done    func(appended) // nil once it was called
+	timeout *time.Timer
+}
+
+// limit fails the append after a time. One that is answered already needs no timer.
+func (p *pending) limit(d time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.done != nil {
+		p.timeout = time.AfterFunc(d, func() {
+			p.finish(partition.ProduceResult{BaseOffset: -1, LogStart: -1, Epoch: record.NoEpoch, Err: record.ErrTimeout}, record.NoTimestamp)
 		})
 	}
-	srv.View.Host().Produce(&partition.ProduceRequest{
-		Group: g, Batch: req.batch, Acks: partition.Acks(req.acks), Epoch: req.epoch, MayJoin: req.mayJoin, Alone: req.alone, Given: req.given,
-		Done: func(r partition.ProduceResult) {
-			if timeout != nil {
-				timeout.Stop()
-			}
-			switch {
-			case errors.Is(r.Err, record.ErrOutOfOrder), errors.Is(r.Err, record.ErrUnknownProducer):
-				// Some producers give up for good after these errors, so only a confirmed leader returns them.
-				srv.confirm(part, r.Epoch, func(err error) {
-					if err != nil {
-						r.Err = err
-					}
-					r.BaseOffset = -1
-					finish(r, record.NoTimestamp)
-				})
-			case r.Err != nil:
-				r.BaseOffset, r.Err = -1, srv.View.Redirect(r.Err, g)
-				finish(r, record.NoTimestamp)
-			case r.Duplicate && stamped != record.NoTimestamp:
-				go func() { finish(r, srv.stampOf(g, r.BaseOffset)) }() // it reads from disk, which the Core must not wait for
-			default:
-				finish(r, stamped)
-			}
-		},
-	})
+}
+
+// produced takes the answer of the partition. It does not block.
+func (p *pending) produced(r partition.ProduceResult) {
+	switch {
+	case errors.Is(r.Err, record.ErrOutOfOrder), errors.Is(r.Err, record.ErrUnknownProducer):
+		// Some producers give up for good after these errors, so only a confirmed leader returns them.
+		p.srv.confirm(p.part, r.Epoch, func(err error) { p.fail(r, cmp.Or(err, r.Err)) })
+	case r.Err != nil:
+		p.fail(r, p.srv.View.Redirect(r.Err, p.part.Group))
+	case r.Duplicate && p.stamped != record.NoTimestamp:
+		go func() { p.finish(r, p.srv.stampOf(p.part.Group, r.BaseOffset)) }() // it reads from disk
+	default:
+		p.finish(r, p.stamped)
+	}
+}
+
+func (p *pending) fail(r partition.ProduceResult, err error) {
+	r.BaseOffset, r.Err = -1, err
+	p.finish(r, record.NoTimestamp)
+}
+
+// finish passes the first result on.
+func (p *pending) finish(r partition.ProduceResult, stamped int64) {
+	p.mu.Lock()
+	done := p.done
+	if p.done = nil; p.timeout != nil {
+		p.timeout.Stop()
+	}
+	p.mu.Unlock()
+	if done != nil {
+		done(appended{ProduceResult: r, topic: p.topic, time: stamped})
+	}
 }
 
 // stamp applies the timestamp settings of a topic to a verified batch. appendTime is NoTimestamp if the records keep
 // their own.
 func (srv *Server) stamp(t *metadata.Topic, b record.Batch) (appendTime int64, err error) {
 	c := &t.Configs
-	now := srv.Wall()
 	if c.LogAppendTime {
+		now := srv.Wall()
 		b.SetLogAppendTime(now.UnixMilli())
 		srv.Clock.Stamped(now)
 		return now.UnixMilli(), nil
@@ -114,6 +142,7 @@ func (srv *Server) stamp(t *metadata.Topic, b record.Batch) (appendTime int64, e
 	if c.TimestampBefore == metadata.NoTimestampLimit && c.TimestampAfter == metadata.NoTimestampLimit || !srv.Clock.Trusted() {
 		return record.NoTimestamp, nil // a clock that is not trusted judges no timestamp
 	}
+	ms := srv.Wall().UnixMilli()
 	for r, err := range b.Records() {
 		if err != nil {
 			return record.NoTimestamp, err
@@ -122,7 +151,6 @@ func (srv *Server) stamp(t *metadata.Topic, b record.Batch) (appendTime int64, e
 			continue
 		}
 		// A client may send any timestamp. The differences are taken so that they cannot overflow.
-		ms := now.UnixMilli()
 		if r.Timestamp > ms && r.Timestamp-ms > c.TimestampAfter || r.Timestamp < ms && ms-max(r.Timestamp, 0) > c.TimestampBefore {
 			return record.NoTimestamp, fmt.Errorf("a record of %d ms, the clock says %d, topic %q takes %d before and %d after that: %w",
 				r.Timestamp, ms, t.Name, c.TimestampBefore, c.TimestampAfter, record.ErrInvalidTimestamp)

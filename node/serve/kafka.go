@@ -120,25 +120,31 @@ func isNew(t kafka.Topic) bool {
 
 // Topic returns the topic of a name.
 func (b kafkaBroker) Topic(name string) (kafka.Topic, error) {
-	return b.topic(b.srv.View.Picture().Topic(name), name)
-}
-
-// TopicByID returns the topic of an id.
-func (b kafkaBroker) TopicByID(id record.TopicID) (kafka.Topic, error) {
-	return b.topic(b.srv.View.Picture().TopicByID(id), id.String())
-}
-
-func (b kafkaBroker) topic(t *metadata.Topic, asked string) (kafka.Topic, error) {
-	if err := b.srv.Node.Member(); err != nil {
-		return kafka.Topic{}, err
-	}
-	if t == nil {
-		return kafka.Topic{}, b.srv.View.UnknownTopic(asked)
-	}
-	if err := ownTopic(t.Name); err != nil {
+	t := b.srv.View.Picture().Topic(name)
+	if err := b.usable(t, func() string { return name }); err != nil {
 		return kafka.Topic{}, err
 	}
 	return b.srv.kafkaTopic(t, b.srv.View.Up()), nil
+}
+
+// TopicName returns the name of the topic with an id.
+func (b kafkaBroker) TopicName(id record.TopicID) (string, error) {
+	t := b.srv.View.Picture().TopicByID(id)
+	if err := b.usable(t, id.String); err != nil {
+		return "", err
+	}
+	return t.Name, nil
+}
+
+// usable returns why clients cannot use a topic, which is nil if it was not found.
+func (b kafkaBroker) usable(t *metadata.Topic, asked func() string) error {
+	if err := b.srv.Node.Member(); err != nil {
+		return err
+	}
+	if t == nil {
+		return b.srv.View.UnknownTopic(asked())
+	}
+	return ownTopic(t.Name)
 }
 
 func (srv *Server) kafkaTopic(t *metadata.Topic, up map[record.NodeID]bool) kafka.Topic {

@@ -280,7 +280,7 @@ func (p *producing) answerPartition(out *kmsg.ProduceResponseTopicPartition, r P
 		if errors.As(r.Err, &nl) && nl.Leader != record.NoNode {
 			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = int32(nl.Leader), int32(nl.Epoch)
 		}
-		p.err.CompareAndSwap(nil, &r.Err)
+		p.err.CompareAndSwap(nil, new(r.Err))
 	} else {
 		out.BaseOffset, out.LogAppendTime = int64(r.BaseOffset), r.AppendTime
 	}
@@ -296,7 +296,9 @@ func (p *producing) finish() {
 	switch {
 	case p.cut:
 	case p.acks != 0:
-		p.answer, p.prepare = p.resp, p.addHints
+		if p.answer = p.resp; p.err.Load() != nil {
+			p.prepare = p.addHints
+		}
 	case p.err.Load() != nil:
 		p.conn.fail(BadAcksNone, *p.err.Load())
 		p.conn.Abort()

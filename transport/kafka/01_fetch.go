@@ -119,8 +119,7 @@ func (f *fetching) open(ctx context.Context) {
 		out.Partitions = make([]kmsg.FetchResponseTopicPartition, len(t.Partitions))
 		name, missing := t.Topic, error(nil)
 		if f.version >= 13 {
-			asked := f.topicByID(t.TopicID)
-			name, missing = asked.Name, asked.err
+			name, missing = f.topicName(t.TopicID)
 		}
 		for j := range t.Partitions {
 			p := fetchPart{in: &t.Partitions[j], out: &out.Partitions[j], err: missing}
@@ -283,6 +282,9 @@ func (f *fetching) fill() {
 
 // leaderIn returns the leader that an error names, -1 if it names none.
 func leaderIn(err error) (leader, epoch int32) {
+	if err == nil {
+		return -1, -1
+	}
 	var nl *record.NotLeaderError
 	var fenced *FencedError
 	switch {

@@ -194,14 +194,26 @@ func (q *call) topicByName(name string) askedTopic {
 }
 
 func (q *call) topicByID(id record.TopicID) askedTopic {
-	t, err := q.conn.broker.TopicByID(id)
-	if err == nil {
-		return askedTopic{Topic: t}
+	name, err := q.topicName(id)
+	if err != nil {
+		return askedTopic{Topic{ID: id}, err}
 	}
+	t, err := q.conn.broker.Topic(name)
+	if errors.Is(err, record.ErrUnknownTopic) || err == nil && t.ID != id { // it was deleted just now
+		err = kerr.UnknownTopicID
+	}
+	if err != nil {
+		return askedTopic{Topic{ID: id}, err}
+	}
+	return askedTopic{Topic: t}
+}
+
+func (q *call) topicName(id record.TopicID) (string, error) {
+	name, err := q.conn.broker.TopicName(id)
 	if errors.Is(err, record.ErrUnknownTopic) {
 		err = kerr.UnknownTopicID
 	}
-	return askedTopic{Topic{ID: id}, err}
+	return name, err
 }
 
 // autoCreate makes a topic that a client asked for, with the node's defaults.

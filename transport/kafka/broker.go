@@ -19,12 +19,12 @@ type Broker interface {
 	Cluster(at Listener) Cluster
 
 	// Topics returns all topics by name. It waits a moment for one that is being made to have leaders:
-	// some clients keep the answer for seconds. Topic, DescribeTopic and TopicByID give record.ErrUnknownTopic, or
+	// some clients keep the answer for seconds. Topic, DescribeTopic and TopicName give record.ErrUnknownTopic, or
 	// record.ErrNotReady from a node that cannot know.
 	Topics(ctx context.Context) []Topic
 	Topic(name string) (Topic, error)
 	DescribeTopic(name string) (Topic, error)
-	TopicByID(id record.TopicID) (Topic, error)
+	TopicName(id record.TopicID) (string, error)
 	// AwaitLeaders waits a moment while one of the topics has a partition that nobody leads: an
 	// election is shorter than most clients' patience.
 	AwaitLeaders(ctx context.Context, topics []string)

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"sync"
@@ -153,6 +152,9 @@ func (c *conn) fail(reason string, err error) {
 // readLoop reads requests until the connection ends.
 func (c *conn) readLoop() error {
 	r := bufio.NewReaderSize(c.nc, readBuffer)
+	if err := c.nc.SetReadDeadline(c.born.Add(c.s.cfg.IdleTimeout)); err != nil {
+		return err
+	}
 	for {
 		size, err := c.readLength(r)
 		if err != nil {
@@ -179,45 +181,54 @@ func (c *conn) readLoop() error {
 	}
 }
 
-// readLength waits for the next request. A connection without one is closed after IdleTimeout,
-// but not while it waits for an answer.
-func (c *conn) readLength(r *bufio.Reader) (int32, error) {
+// awaitRequest waits for the first byte of the next request. A connection without one is closed after IdleTimeout, but not
+// while it waits for an answer. The deadline of an earlier read stays until it passes, which saves a timer for each request.
+func (c *conn) awaitRequest(r *bufio.Reader) error {
+	since := time.Since(c.born)
+	waited := c.busy() // its answer may have just been made, and not be written yet
 	for {
-		if r.Buffered() == 0 {
-			if err := c.nc.SetReadDeadline(time.Now().Add(c.s.cfg.IdleTimeout)); err != nil {
-				return 0, err
-			}
-		}
-		waited := c.busy() // its answer may have just been made, and not be written yet
 		_, err := r.Peek(1)
-		if errors.Is(err, os.ErrDeadlineExceeded) && (waited || c.busy()) {
-			continue
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			return err
 		}
-		if err != nil {
-			return 0, err
+		if now := time.Since(c.born); now-since >= c.s.cfg.IdleTimeout {
+			if !waited {
+				return err
+			}
+			since, waited = now, c.busy()
 		}
-		break
+		if err := c.nc.SetReadDeadline(c.born.Add(since + c.s.cfg.IdleTimeout)); err != nil {
+			return err
+		}
+	}
+}
+
+// readLength waits for the next request and returns its size.
+func (c *conn) readLength(r *bufio.Reader) (int32, error) {
+	if err := c.awaitRequest(r); err != nil {
+		return 0, err
 	}
 	if r.Buffered() < lengthSize {
 		if err := c.nc.SetReadDeadline(time.Now().Add(c.s.cfg.RequestTimeout)); err != nil {
 			return 0, err
 		}
 	}
-	var b [lengthSize]byte
-	if _, err := io.ReadFull(r, b[:]); err != nil {
+	b, err := r.Peek(lengthSize)
+	if err != nil {
 		c.s.metrics.badRequest(BadCutShort)
 		return 0, err
 	}
-	size := int32(binary.BigEndian.Uint32(b[:]))
+	size := int32(binary.BigEndian.Uint32(b))
 	if size < minRequest || size > maxRequest {
-		return 0, broken(BadLength, "a request of %d bytes (first bytes %q), this listener takes %d to %d%s", uint32(size), b[:], minRequest, maxRequest, guess(b))
+		return 0, broken(BadLength, "a request of %d bytes (first bytes %q), this listener takes %d to %d%s", uint32(size), b, minRequest, maxRequest, guess(b))
 	}
-	return size, nil
+	_, err = r.Discard(lengthSize)
+	return size, err
 }
 
 // guess says what a length that is none may be instead.
-func guess(b [lengthSize]byte) string {
-	switch s := string(b[:]); {
+func guess(b []byte) string {
+	switch s := string(b); {
 	case b[0] == 0x16 && b[1] == 3:
 		return "; the client seems to speak TLS, for which the node needs tls-cert, tls-key and tls-ca"
 	case s == "GET " || s == "POST" || s == "HEAD" || s == "PUT ":
@@ -291,7 +302,9 @@ func (c *conn) await(q *call) error {
 		c.mu.Unlock()
 		if ok {
 			q.queued = true
-			login.Wait(c.ctx, time.Until(c.muted))
+			if !c.muted.IsZero() {
+				login.Wait(c.ctx, time.Until(c.muted))
+			}
 			err := c.signedIn(q)
 			if err != nil {
 				c.settle(q)

@@ -195,6 +195,22 @@ func TestConn_silenceEndsIt(t *testing.T) {
 	}
 }
 
+// The deadline for the rest of a request, or for an answer, does not count once that is through.
+func TestConn_outlivesTheDeadlinesOfEarlierRequests(t *testing.T) {
+	const limit = 400 * time.Millisecond
+	b := start(t, func(c *Config) { c.RequestTimeout, c.WriteTimeout = limit, limit })
+	b.broker.topic("t", 1)
+	c := b.dial()
+	large := record.NewBuilder(record.None, 1<<20)
+	large.Append(1000, nil, make([]byte, 2*readBuffer), nil)
+	ask[*kmsg.ProduceResponse](c, produceOf("t", 0, -1, large.Build()), 9)
+	if resp := ask[*kmsg.FetchResponse](c, fetchOf("t", 0, 0), 12); len(resp.Topics[0].Partitions[0].RecordBatches) < 2*readBuffer {
+		t.Fatalf("%+v", resp)
+	}
+	time.Sleep(2 * limit)
+	ask[*kmsg.ApiVersionsResponse](c, kmsg.NewPtrApiVersionsRequest(), 0)
+}
+
 // At the bound connections are closed, and come in again when others have left.
 func TestServer_boundsConnections(t *testing.T) {
 	b := start(t, func(c *Config) { c.MaxConns = 1 })

@@ -151,18 +151,18 @@ func (b *fakeBroker) DescribeTopic(name string) (Topic, error) {
 	return t, nil
 }
 
-func (b *fakeBroker) TopicByID(id record.TopicID) (Topic, error) {
+func (b *fakeBroker) TopicName(id record.TopicID) (string, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for name, t := range b.topics {
 		if t.id == id {
-			return b.describe(name, t), nil
+			return name, nil
 		}
 	}
 	if b.notYet != nil {
-		return Topic{}, b.notYet
+		return "", b.notYet
 	}
-	return Topic{}, record.ErrUnknownTopic
+	return "", record.ErrUnknownTopic
 }
 
 func (b *fakeBroker) AwaitLeaders(_ context.Context, topics []string) {

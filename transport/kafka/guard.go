@@ -85,12 +85,12 @@ func (g guard) DescribeTopic(name string) (Topic, error) {
 	return g.b.DescribeTopic(name)
 }
 
-func (g guard) TopicByID(id record.TopicID) (Topic, error) {
-	t, err := g.b.TopicByID(id)
-	if err == nil && g.c.onTopic(rights.Describe, t.Name) != nil {
-		return Topic{}, record.ErrUnknownTopic
+func (g guard) TopicName(id record.TopicID) (string, error) {
+	name, err := g.b.TopicName(id)
+	if err == nil && g.c.onTopic(rights.Describe, name) != nil {
+		return "", record.ErrUnknownTopic
 	}
-	return t, err
+	return name, err
 }
 
 func (g guard) AwaitLeaders(ctx context.Context, topics []string) {

@@ -84,11 +84,6 @@ func (p proxy) Topic(name string) (Topic, error) {
 	return p.mine(t), err
 }
 
-func (p proxy) TopicByID(id record.TopicID) (Topic, error) {
-	t, err := p.Broker.TopicByID(id)
-	return p.mine(t), err
-}
-
 func (p proxy) CreateTopic(ctx context.Context, req CreateTopic) (Topic, error) {
 	t, err := p.Broker.CreateTopic(ctx, req)
 	return p.mine(t), err

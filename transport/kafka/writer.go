@@ -3,6 +3,7 @@ package kafka
 import (
 	"encoding/binary"
 	"net"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -106,6 +107,13 @@ func (c *conn) write(calls []*call, out *output) error {
 		}
 		if out.size() < chunk && i < len(calls)-1 || out.size() == 0 {
 			continue
+		}
+		if len(out.batches) == 0 {
+			n := transport.TryWrite(c.nc, out.buf)
+			c.s.metrics.bytesOut.Add(int64(n))
+			if out.buf = slices.Delete(out.buf, 0, n); len(out.buf) == 0 {
+				continue
+			}
 		}
 		c.writing.Start()
 		err := transport.WritePieces(c.nc, out.take(), chunk, c.s.cfg.WriteTimeout, func(n int64) {
