@@ -21,6 +21,7 @@
 //	catchup.go   followers far behind, a few reads at a time
 //	kept.go      logs that begin with a kept section
 //	member.go    replicas made, moved, removed
+//	confnews.go  a committed change of members, told without a leader
 //	current.go   how recent the metadata must be by which a replica is made
 //	transfer.go  leadership handed over
 //	confirm.go   whether a leader still leads, asked of a majority

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"edged/record"
 )
 
@@ -462,4 +464,91 @@ func TestMember_lastVoterComesBackAlone(t *testing.T) {
 	s.await("a leader again", 5*time.Second, s.led(1))
 	s.await("one voter again", 5*time.Second, s.has(1, s.replica(0, 1)))
 	s.finish(groupIDs(1))
+}
+
+// Raft ignores a transfer to a replica without a vote. The Core must not ask again without end, which would stop the node.
+func TestTransfer_endsWhenItsTargetLosesItsVote(t *testing.T) {
+	s := newSim(t, 1, 3)
+	s.create(1, 3)
+	s.put(1, 3)
+	s.await("all replicas equal", time.Second, s.settled(1))
+	l := s.leader(1)
+	voters := s.replicas(1, l, (l+1)%3)
+	s.reassign(1, voters...)
+	started := false
+	s.step(l, &TransferRequest{Group: 1, To: s.nodes[(l+2)%3].id, Done: func(err error) { started = err == nil }})
+	s.flush(l)
+	if !started {
+		t.Fatal("the transfer has not started")
+	}
+	s.await("the assigned voters", 5*time.Second, s.has(1, voters...))
+	s.finish(groupIDs(1))
+}
+
+// One voter becomes three. It saves that this is committed, and loses power before it has told the others or saved the next
+// entry. They have more than it has, and do not know that they may stand.
+func TestMember_newVotersLearnOfItWithoutALeader(t *testing.T) {
+	s := newSim(t, 1, 3)
+	s.single(1)
+	s.put(1, 3)
+	s.nodes[0].slow = 200 * time.Millisecond
+	g, voters := s.group(0, 1), s.nextVoters(1, 100, 0, 1, 2)
+	s.reassign(1, voters...)
+	s.await("the promotion is committed", 5*time.Second, func() bool { return len(g.conf.Learners) == 2 && g.confHeard() > 0 })
+	s.produce(0, s.newRecord(1, AcksAll))
+	s.run(50 * time.Millisecond)
+	s.faults.cut[[2]int{0, 1}], s.faults.cut[[2]int{0, 2}] = true, true
+	s.await("the promotion is applied", time.Second, func() bool { return len(g.conf.Voters) == 3 })
+	s.nodes[0].disk, s.nodes[0].slow = nil, 0 // nothing that runs is on disk
+	s.crash(0, true)
+	s.run(50 * time.Millisecond)
+	s.heal()
+	s.await("the assigned voters", 10*time.Second, s.has(1, voters...))
+	s.finish(groupIDs(1))
+}
+
+// A replica is elected while its own demotion is in the log. It commits that and steps down with the longest log, before the
+// other voter has heard that it decides alone now.
+func TestMember_demotedLeaderTellsItWithItsRefusal(t *testing.T) {
+	s := newSim(t, 1, 2)
+	s.create(1, 2)
+	s.put(1, 3)
+	s.await("all replicas equal", time.Second, s.settled(1))
+	l := s.leader(1)
+	g := s.group(l, 1)
+	s.nodes[l].slow = 100 * time.Millisecond
+	s.nodes[l].core.proposeConf(g, change(pb.ConfChangeAddLearnerNode, g.replica))
+	s.flush(l)
+	s.await("the demotion is committed", time.Second, func() bool { return g.confHeard() > 0 })
+	s.faults.cut[[2]int{l, 1 - l}] = true
+	s.produce(l, s.newRecord(1, AcksAll))
+	s.await("the leader steps down", time.Second, func() bool { return !g.isVoter(g.replica) })
+	s.run(50 * time.Millisecond)
+	s.nodes[l].slow = 0
+	s.finish(groupIDs(1))
+}
+
+// Another entry at the same index commits nothing.
+func TestMember_newsCountOnlyForTheSameEntry(t *testing.T) {
+	s := newSim(t, 1, 2)
+	s.create(1, 2)
+	s.put(1, 3)
+	l := s.leader(1)
+	s.crash(1-l, true)
+	g, c := s.group(l, 1), s.nodes[l].core
+	c.proposeConf(g, change(pb.ConfChangeAddLearnerNode, s.replica(1-l, 1)))
+	s.flush(l)
+	s.await("the leader steps down", 10*time.Second, func() bool { return g.raft.lead == 0 })
+	index, term := g.log.last, g.raft.term
+	hear := func(index, of uint64) {
+		c.hearConf(g, &pb.Message{Type: pb.MsgPreVote.Enum(), Term: new(term + 3), Commit: new(index), RejectHint: new(of)})
+	}
+	hear(index, term+1)
+	hear(index+1, term)
+	if g.raft.commit >= index || g.damaged != nil {
+		t.Fatalf("commit %d of %d, damage %v", g.raft.commit, index, g.damaged)
+	}
+	if hear(index, term); g.raft.commit != index || g.raft.term != term+2 || g.raft.lead != 0 {
+		t.Errorf("commit %d of %d, term %d after %d, leader %v", g.raft.commit, index, g.raft.term, term, g.raft.lead)
+	}
 }

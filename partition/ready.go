@@ -273,6 +273,7 @@ func (c *Core) appendEntries(g *group, ents []*pb.Entry, s *Save) error {
 			g.conf.pending = se.Index // the change, or the empty entry that Raft put in its place
 		}
 		s.Update.Entries[i] = se
+		s.Sync = s.Sync || t.conf // also in a relaxed group, or its members could disagree for good on who votes
 		s.bytes += t.bytes
 		c.since(g, t.bytes)
 	}

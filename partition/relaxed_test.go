@@ -230,3 +230,29 @@ func TestRelaxed_stateAheadOfItsLogIsNotKept(t *testing.T) {
 		}
 	}
 }
+
+// A voter that lost a change of members after it confirmed it could wait for ever for the votes of those who have left.
+func TestRelaxed_changeOfMembersIsSynced(t *testing.T) {
+	s := newSim(t, 1, 2)
+	rs := s.replicas(1, 0, 1)
+	s.assign(&Assignment{Group: 1, Voters: rs, Initial: rs, MaxBatch: 1 << 20, Relaxed: true})
+	s.laws.relaxed[1] = true
+	s.put(1, 3)
+	saved := map[int]bool{}
+	s.laws.each = func(i int) {
+		for _, job := range s.nodes[i].disk {
+			for _, sv := range job.saves {
+				for _, e := range sv.Update.Entries {
+					if saved[i] = saved[i] || isConf(e.Kind); isConf(e.Kind) && !sv.Sync {
+						t.Fatalf("node %d saves entry %d without a sync", i+1, e.Index)
+					}
+				}
+			}
+		}
+	}
+	s.reassign(1, rs[0])
+	s.await("one voter", 5*time.Second, s.has(1, rs[0]))
+	if !saved[0] || !saved[1] {
+		t.Errorf("changes were seen on %v", saved)
+	}
+}

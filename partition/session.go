@@ -335,6 +335,8 @@ func (c *Core) peerRaft(s *session, id record.GroupID, m *pb.Message) {
 		c.refresh(g)
 		c.wakeGroup(g)
 		c.voteAsked(g, m)
+		c.refresh(g)
+		c.hearConf(g, m)
 		if m.GetType() == pb.MsgPreVote && c.contested(g, m) {
 			return
 		}
@@ -351,6 +353,7 @@ func (c *Core) peerRaft(s *session, id record.GroupID, m *pb.Message) {
 	case pb.MsgPreVoteResp:
 		c.refresh(g)
 		c.wakeGroup(g)
+		c.hearConf(g, m)
 		if !m.GetReject() && c.now < g.election.yieldsUntil || !c.longest(g, m) {
 			return
 		}
@@ -422,7 +425,7 @@ func (c *Core) contradicts(g *group, m *pb.Message) error {
 // send puts a Raft message into the frame to its peer. Appends go by the data connection so
 // that beats and votes never wait behind them; empty ones too, or they would overtake.
 func (c *Core) send(g *group, m *pb.Message) {
-	if g.onlyCommit(m) {
+	if g.onlyCommit(m) || m.GetTo() == raft.None { // see hearConf
 		return
 	}
 	c.markReaders(g, m)
@@ -440,6 +443,7 @@ func (c *Core) send(g *group, m *pb.Message) {
 	if told := g.mayTell(); m.GetCommit() > told {
 		m.Commit = new(told) // a heartbeat tells the rest
 	}
+	g.tellConf(m)
 	if f.empty() {
 		f.begin(c.envelope(s))
 	}

@@ -65,6 +65,9 @@ func (c *Core) letGo(g *group) {
 		return
 	}
 	c.guard(g, func() { c.raftOf(g).TransferLeader(uint64(g.election.transferTo)) })
+	if g.raft.node.BasicStatus().LeadTransferee == 0 { // Raft refuses: the target has lost its vote meanwhile
+		g.election.transferTo, g.election.transferUntil, g.election.reason = 0, 0, ""
+	}
 	c.touch(g, true)
 }
 

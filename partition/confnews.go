@@ -1,0 +1,51 @@
+package partition
+
+import (
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// In Raft only a leader tells what is committed. If it goes away just after a configuration change, the group may never
+// elect another:
+//
+//   - a promoted learner has the longest log, and does not know that it may stand;
+//   - a demoted leader has the longest log, and the others do not know that they need its vote no more.
+//
+// So requests for a pre-vote, and refusals, name the entry of the sender's configuration: its index in Commit, its term in
+// RejectHint. Raft and older releases read neither there.
+
+func carriesConf(m *pb.Message) bool {
+	return m.GetType() == pb.MsgPreVote || m.GetType() == pb.MsgPreVoteResp && m.GetReject()
+}
+
+// tellConf adds the entry of the last applied configuration to a message, or the base if that is later. A message from before
+// the current term gets nothing: the entry may have been committed since.
+func (g *group) tellConf(m *pb.Message) {
+	if n := len(g.log.confs); n > 0 && carriesConf(m) && senderTerm(m) >= g.raft.term {
+		index := max(g.log.confs[n-1].Index, g.log.base.Index)
+		term, _ := g.log.Term(index)
+		m.Commit, m.RejectHint = new(index), new(term)
+	}
+}
+
+// senderTerm returns the term of a message's sender. A request for a pre-vote names the next one.
+func senderTerm(m *pb.Message) uint64 {
+	if m.GetType() == pb.MsgPreVote {
+		return max(m.GetTerm(), 1) - 1
+	}
+	return m.GetTerm()
+}
+
+// hearConf commits up to the entry that a message names, if this replica has no leader, holds that entry, and so learns of a
+// configuration change. Raft gets a heartbeat from nobody. That has at least the sender's term, because a leader of an
+// earlier one may lack the entry.
+func (c *Core) hearConf(g *group, m *pb.Message) {
+	index := m.GetCommit()
+	news := func(t tailEntry) bool { return t.conf && t.index > g.raft.commit && t.index <= index }
+	if !carriesConf(m) || g.raft.lead != 0 || index > g.log.durable || g.log.term(index) != m.GetRejectHint() || !slices.ContainsFunc(g.pos.tail, news) {
+		return
+	}
+	c.step(g, &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(max(g.raft.term, senderTerm(m))), Commit: new(index)})
+	c.refresh(g)
+}
