@@ -63,7 +63,7 @@ type peerTopic struct {
 }
 
 // TestPeers writes the same records to edged and to NATS JetStream, in turns, and prints tables. It runs with
-// PEERS=1 on a machine that does nothing else. CHART is a file that it draws.
+// PEERS=1 on a machine that does nothing else. CHART is a file that it draws. TURNS asks for more turns.
 func TestPeers(t *testing.T) {
 	if os.Getenv("PEERS") == "" {
 		t.Skip("PEERS is not set")
@@ -124,7 +124,8 @@ func (c compared) String() string {
 // comparePeers measures the systems in turns.
 func comparePeers(t *testing.T, title string, systems []peerSystem, l peerLoad) compared {
 	turns := map[string][]figures{}
-	for turn := range peerTurns {
+	asked, _ := strconv.Atoi(os.Getenv("TURNS"))
+	for turn := range max(asked, peerTurns) {
 		for _, s := range systems {
 			f, err := s.measure(t.Context(), fmt.Sprintf("peers-%d-%d-%d-%d", l.size, l.partitions, rand.Uint32(), turn), l)
 			if err != nil {
