@@ -39,9 +39,15 @@ func (d delegate) GetBroadcasts(overhead, limit int) [][]byte {
 // LocalState returns the whole table of leaders.
 func (d delegate) LocalState(bool) []byte { return d.leaders.full() }
 
-// MergeRemoteState takes another node's whole table. It is not passed on: everybody exchanges
-// full state now and then.
-func (d delegate) MergeRemoteState(b []byte, _ bool) { d.leaders.hear(b, d.leaders.limit, 0) }
+// MergeRemoteState takes another node's whole table. News in it is passed on, or a change that came this way first would
+// spread no further. At a join the others have it all.
+func (d delegate) MergeRemoteState(b []byte, join bool) {
+	times := 0
+	if !join {
+		times = retransmits(d.members.count())
+	}
+	d.leaders.hear(b, d.leaders.limit, times)
+}
 
 func (d delegate) NotifyAlive(n *memberlist.Node) error { return d.members.admit(n.Name, n.Meta) }
 

@@ -350,6 +350,17 @@ func TestLeadersSpread(t *testing.T) {
 	})
 }
 
+func TestLeaders_newsOvertakesRepeats(t *testing.T) {
+	ls := newLeaders(record.ClusterID{1}, 10, func() {})
+	ls.publish([]Leader{{1, 1, 1}, {2, 1, 1}}, 3)
+	ls.delta(maxPacket)
+	news := Leader{2, 5, 2}
+	ls.publish([]Leader{news}, 3)
+	if _, sent, err := parseLeaders(ls.delta(maxPacket), maxDelta); err != nil || len(sent) != 2 || sent[0] != news {
+		t.Errorf("sent %v, error %v", sent, err)
+	}
+}
+
 // A cloned card: same name, another address. The later one and the others are told.
 func TestCloneIsNoticed(t *testing.T) {
 	bubble(t, func(t *testing.T, n *memnet.Network) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 
 	"edged/record"
@@ -87,6 +88,7 @@ func (ls *leaders) learn(cluster record.ClusterID, in []Leader, times int) {
 		return
 	}
 	changed := false
+	queued := map[record.GroupID]bool{} // changed while older news of them is still passed on
 	for _, l := range in {
 		old, known := ls.mu.table[l.Group]
 		switch {
@@ -101,9 +103,19 @@ func (ls *leaders) learn(cluster record.ClusterID, in []Leader, times int) {
 		if times > 0 {
 			if ls.mu.left[l.Group] == 0 {
 				ls.mu.fresh = append(ls.mu.fresh, l.Group)
+			} else {
+				queued[l.Group] = true
 			}
 			ls.mu.left[l.Group] = times
 		}
+	}
+	if len(queued) > 0 { // news must not wait behind repeats
+		ls.mu.again = slices.DeleteFunc(ls.mu.again, func(g record.GroupID) bool {
+			if queued[g] {
+				ls.mu.fresh = append(ls.mu.fresh, g)
+			}
+			return queued[g]
+		})
 	}
 	ls.mu.Unlock()
 	if changed {
