@@ -524,7 +524,7 @@ func (w *writer) rotate() error {
 	w.bucket++
 	w.noted = false
 	w.memTable, w.used = w.nextSize, 0
-	s.data.filled, s.data.held = 0, 0
+	s.data.nextBucket()
 	w.nextSize = min(2*w.nextSize, s.opts.MemTableSize)
 	s.mu.Lock()
 	s.mu.openBucket = w.bucket

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/klauspost/compress/s2"
@@ -21,7 +22,7 @@ import (
 // goes to a file beside it, once, and the engine keeps only its place. Each bucket of a class has one such file, which
 // is only appended to and goes with the bucket.
 //
-// Data is synced before a record of the log that is synced, and before the engine writes a table. So after a crash only
+// Data is synced before a record of the log that is synced, and before a table that refers to it. So after a crash only
 // the last, unsynced records of the log can lead to data that is not there; the log ends before them (dataCheck).
 const (
 	dataDirName = "data"
@@ -36,6 +37,8 @@ const (
 	bucketHeld = 1 << 30
 	// bucketsLeft is how many buckets at least go into the room that is left, while they have a quarter of a memtable of data.
 	bucketsLeft = 8
+	// quickBuckets is the time in which a fast disk takes two buckets; see paces.
+	quickBuckets = 250 * time.Millisecond
 	// maxReading is how many files stay open to be read.
 	maxReading = 16
 	// maxDense bounds the entries that are not compressed because the one before them did not shrink.
@@ -81,10 +84,11 @@ type dataFiles struct {
 	syncing  Turn         // held by sync and remove as a whole
 
 	// These are the writer's.
-	taking       bool  // in this commit
-	filled, held int64 // in the open bucket, and before it was compressed
-	scratch      []byte
-	dense, skip  int // entries that pack does not try to compress after one that did not shrink, and how many are left
+	taking, durable bool      // this commit
+	opened, before  time.Time // when the open bucket began, and the one before it if that had all its data
+	filled, held    int64     // in the open bucket, and before it was compressed
+	scratch         []byte
+	dense, skip     int // entries that pack does not try to compress after one that did not shrink, and how many are left
 
 	mu struct {
 		sync.Mutex // held for moments
@@ -100,6 +104,7 @@ type dataFiles struct {
 type dataFile struct {
 	vfs.File
 	end, synced int64
+	logged      int64 // closed logs refer to nothing after it
 }
 
 func newDataFiles(d *disk, dir string, memTable int64) *dataFiles {
@@ -123,7 +128,7 @@ func parseDataName(name string) (slot, bool) {
 
 // begin decides whether the large entries of a commit go to files.
 func (d *dataFiles) begin(us []Update, sync bool) {
-	d.taking = d.on.Load()
+	d.taking, d.durable = d.on.Load(), sync
 	if !d.taking || !sync {
 		return
 	}
@@ -149,6 +154,20 @@ func (d *dataFiles) takes(e *Entry) bool { return d.taking && len(e.Data) >= d.l
 func (d *dataFiles) full() bool {
 	return d.filled >= min(bucketData*d.memTable, max(d.fs.room.Load()/bucketsLeft, d.memTable/4)) || d.held >= bucketHeld
 }
+
+// nextBucket notes that the open bucket has ended.
+func (d *dataFiles) nextBucket() {
+	d.before = time.Time{}
+	if d.filled >= bucketData*d.memTable {
+		d.before = d.opened
+	}
+	d.opened, d.filled, d.held = time.Now(), 0, 0
+}
+
+// paces reports whether data goes to the disk as it is appended. On a card that keeps the next sync short. A disk that has just
+// taken a bucket in a moment gets the next one with its flush, beside the writer: the sync that closes the log stops the writer,
+// and would wait for all that the disk has in its cache.
+func (d *dataFiles) paces() bool { return d.durable || time.Since(d.before) >= quickBuckets }
 
 // append writes the data of an entry behind what its bucket has.
 func (d *dataFiles) append(sl slot, e *Entry) (place, error) {
@@ -222,13 +241,28 @@ func (d *dataFiles) writer(sl slot) (*dataFile, error) {
 }
 
 // sync makes durable what was appended before the call. An error freezes the disk.
-func (d *dataFiles) sync() error {
+func (d *dataFiles) sync() error { return d.syncTo(func(f *dataFile) int64 { return f.end }) }
+
+// syncLogged makes durable what a table may refer to: the engine closes the log of a memtable before it flushes it.
+func (d *dataFiles) syncLogged() error { return d.syncTo(func(f *dataFile) int64 { return f.logged }) }
+
+// logClosed notes that the engine has closed a log.
+func (d *dataFiles) logClosed() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, f := range d.mu.writing {
+		f.logged = f.end
+	}
+}
+
+// syncTo syncs the files that are not synced as far as needed, and closes those of older buckets.
+func (d *dataFiles) syncTo(needed func(*dataFile) int64) error {
 	d.syncing.Lock()
 	defer d.syncing.Unlock()
 	d.mu.Lock()
 	ends := map[slot]int64{}
 	for sl, f := range d.mu.writing {
-		if f.end > f.synced || sl.bucket() < d.mu.open {
+		if needed(f) > f.synced || sl.bucket() < d.mu.open {
 			ends[sl] = f.end
 		}
 	}

@@ -3,9 +3,14 @@ package storage
 import (
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"edged/record"
 )
 
 // What a group has in a bucket is counted in 32 bits. Data that is compressed to next to nothing must not go beyond.
@@ -99,5 +104,71 @@ func TestDataFiles_denseData(t *testing.T) {
 		if !shrinks(loose) {
 			t.Fatal("what shrinks is stored as it is")
 		}
+	}
+}
+
+// A flush syncs the data that its tables refer to, also in the middle of a bucket, and leaves what comes meanwhile.
+func TestDataFiles_flushSyncsOnlyWhatItNeeds(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	fs := newHookFS(mem)
+	s := mustOpen(t, fs, Options{})
+	defer mustClose(t, s)
+	mustCommit(t, s, create(1))
+	write := func(index uint64) {
+		if err := s.Commit([]Update{{Group: 1, Entries: batches(index, 1, record.Offset(2*index-2), 1, largeEntry)}}, false); err != nil {
+			t.Error(err)
+		}
+	}
+	write(1)
+	var syncs, tables atomic.Int32
+	fs.set(func(op fsOp) error {
+		switch {
+		case op.after:
+		case op.is(opSync, "*"+dataSuffix):
+			syncs.Add(1)
+		case op.is(opCreate, "*.sst") && tables.Add(1) == 1:
+			write(2)
+		}
+		return nil
+	})
+	if err := s.db.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	if syncs.Load() != 1 || tables.Load() < 2 {
+		t.Errorf("data was synced %d times for %d tables, want once for several", syncs.Load(), tables.Load())
+	}
+	after := mustOpen(t, mem.CrashClone(vfs.CrashCloneCfg{}), Options{})
+	defer mustClose(t, after)
+	if es, err := after.Entries(1, 1, 2, 1); err != nil || len(es) != 1 {
+		t.Errorf("after a crash the flushed entry is read as %d entries: %v", len(es), err)
+	}
+}
+
+// Only a disk that has shown its speed gets a bucket at once. On a card the next sync would take seconds.
+func TestDataFiles_paces(t *testing.T) {
+	const memTable, moment = 4 << 20, quickBuckets / 4
+	for _, c := range []struct {
+		name        string
+		filled      int64
+		took, since time.Duration
+		sync, paces bool
+	}{
+		{"a fast disk", bucketData * memTable, moment, moment, false, false},
+		{"a commit with sync", bucketData * memTable, moment, moment, true, true},
+		{"a card", bucketData * memTable, time.Second, 0, false, true},
+		{"after a burst", bucketData * memTable, moment, quickBuckets, false, true},
+		{"after a bucket with little data", memTable, moment, 0, false, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &dataFiles{memTable: memTable}
+			d.nextBucket()
+			time.Sleep(c.took)
+			d.filled = c.filled
+			d.nextBucket()
+			time.Sleep(c.since)
+			if d.begin(nil, c.sync); d.paces() != c.paces {
+				t.Errorf("%s: paces is %v", c.name, !c.paces)
+			}
+		})
 	}
 }

@@ -162,7 +162,7 @@ func (d *disk) pretend(kind fileKind, err error) error {
 func (d *disk) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	kind := kindOf(name)
 	if kind == kindTable && !d.opening.Load() {
-		_ = d.data.sync() // before the table leads to it; an error has frozen the disk
+		_ = d.data.syncLogged() // an error has frozen the disk
 	}
 	if err := d.frozenErr(); err != nil {
 		return nullFile{}, d.pretend(kind, err)
@@ -287,7 +287,7 @@ func (f *diskFile) hand(p []byte) (n int, err error) {
 // pace begins to write the newest piece of a table, a log or a data file to the card. Of a table it waits for
 // the piece before: one is on its way while the next is made. The others' writer waits at its syncs.
 func (f *diskFile) pace() {
-	if f.kind != kindTable && f.kind != kindLog && f.kind != kindData {
+	if f.kind != kindTable && f.kind != kindLog && (f.kind != kindData || !f.disk.data.paces()) {
 		return
 	}
 	startRange(f.File.Fd(), f.begun, f.end-f.begun)
@@ -404,6 +404,9 @@ func (f *diskFile) Preallocate(offset, length int64) error {
 }
 
 func (f *diskFile) Close() error {
+	if f.kind == kindLog {
+		f.disk.data.logClosed()
+	}
 	if f.tail != nil {
 		f.tail.close() // the engine syncs a log before it closes it
 	}

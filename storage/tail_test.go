@@ -30,6 +30,7 @@ func TestTail_theLogIsWhatWasWritten(t *testing.T) {
 			}
 		}
 		d := newDisk(fs, func(Event) {})
+		d.data = newDataFiles(d, "", minMemTableSize)
 		if seed%2 == 1 {
 			old, err := mem.Create("old.log", vfs.WriteCategoryUnspecified)
 			if err == nil {
@@ -187,6 +188,7 @@ func TestTail_aFullDiskIsWaitedFor(t *testing.T) {
 func TestTail_realFiles(t *testing.T) {
 	dir := t.TempDir()
 	d := newDisk(vfs.Default, func(Event) {})
+	d.data = newDataFiles(d, "", minMemTableSize)
 	name := filepath.Join(dir, "000001.log")
 	f, err := d.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
