@@ -19,6 +19,8 @@ ARM_PKGS  ?= ./record ./storage ./partition ./transport/...
 ARM_SHORT ?= ./record
 qemu_armv6 := qemu-arm-static -cpu arm1176
 qemu_armv7 := qemu-arm-static -cpu cortex-a7
+# A Pi 3 or later under a 32-bit system.
+qemu_armv8 := qemu-arm-static -cpu max
 qemu_arm64 := qemu-aarch64-static -cpu cortex-a53
 # Pages as a Pi 5 has them.
 qemu_arm64-16k  := qemu-aarch64-static -p 16384
@@ -341,6 +343,7 @@ test-arm: round-trip-armv6 round-trip-armv7 round-trip-arm64 round-trip-arm64-16
 .PHONY: test-arm-short
 test-arm-short: round-trip-armv6 ## run a small part of that, on an ARMv6: two minutes
 	GOARCH=arm GOARM=6 $(TEST) -short -timeout $(TIMEOUT) -exec '$(qemu_armv6)' $(ARM_SHORT)
+	GOARCH=arm GOARM=6 $(TEST) -run CRC32C -exec '$(qemu_armv8)' ./record
 
 # round-trip-% of each emulated machine; the binaries are those of its name, or of build_%.
 round_trips := $(patsubst %,round-trip-%,armv6 armv7 arm64 arm64-16k)
@@ -395,6 +398,10 @@ bench-mqtt: ## serve the same MQTT clients by edged, mosquitto and NATS, and pri
 .PHONY: bench-peers
 bench-peers: ## compare edged with NATS and mosquitto, and print tables (CHART=FILE draws one)
 	cd test/interop && PEERS=1 CHART=$(abspath $(CHART)) go test -count=1 -v -timeout $(TIMEOUT) -run 'Test(Peers|Links|MQTTPeers)$$' .
+
+.PHONY: bench-arm
+bench-arm: ## count the instructions of edged and NATS on emulated ARM boards (needs qemu-user and a C compiler)
+	cd test/interop && PEERS=1 go test -count=1 -v -timeout 60m -run 'TestPeersOnARM$$' .
 
 .PHONY: interop-kafka
 interop-kafka: ## compare edged's answers with those of Apache Kafka (Java 17, Maven)

@@ -3,7 +3,6 @@ package consumergroup
 import (
 	"bytes"
 	"encoding/binary"
-	"hash/crc32"
 	"math/rand/v2"
 	"testing"
 
@@ -66,7 +65,7 @@ func FuzzRestore(f *testing.F) {
 			return
 		}
 		data := append([]byte{snapshotVersion, 0, 0, 0, 0}, body...)
-		binary.BigEndian.PutUint32(data[1:], crc32.Checksum(body, castagnoli))
+		binary.BigEndian.PutUint32(data[1:], record.CRC32C(0, body))
 		s := New()
 		if s.Restore(data) == nil && !bytes.Equal(s.Snapshot(), data) {
 			t.Fatalf("%x was restored as %x", data, s.Snapshot())

@@ -3,7 +3,6 @@ package consumergroup
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"maps"
 	"math"
 	"slices"
@@ -19,8 +18,6 @@ const snapshotVersion = 1
 // skipped, the last index, the epoch, the groups by name. Equal states give equal bytes.
 const snapshotHead = 5
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // Snapshot returns the whole state. It takes no lock: the only writer is the caller.
 func (s *State) Snapshot() []byte {
 	x := encoder()
@@ -34,7 +31,7 @@ func (s *State) Snapshot() []byte {
 	if x.err != nil {
 		panic(fmt.Sprintf("groups: a state that passed its checks cannot be written: %v", x.err))
 	}
-	binary.BigEndian.PutUint32(x.out[1:], crc32.Checksum(x.out[snapshotHead:], castagnoli))
+	binary.BigEndian.PutUint32(x.out[1:], record.CRC32C(0, x.out[snapshotHead:]))
 	return x.out
 }
 
@@ -72,7 +69,7 @@ func readSnapshot(data []byte, h *header, groups *[]*stored) error {
 	if data[0] > snapshotVersion {
 		return fmt.Errorf("groups snapshot in format %d was written by newer software: %w", data[0], record.ErrUnsupported)
 	}
-	if len(data) < snapshotHead || data[0] == 0 || crc32.Checksum(data[snapshotHead:], castagnoli) != binary.BigEndian.Uint32(data[1:]) {
+	if len(data) < snapshotHead || data[0] == 0 || record.CRC32C(0, data[snapshotHead:]) != binary.BigEndian.Uint32(data[1:]) {
 		return fmt.Errorf("groups snapshot: its format or checksum is wrong: %w", record.ErrDamaged)
 	}
 	x := decoder(data[snapshotHead:])

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"slices"
 
@@ -17,8 +16,6 @@ const (
 	snapshotPlain    = 1
 	snapshotFeatures = 2
 )
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Snapshot returns the whole state: a msgpack stream of version, CRC32C of the rest, and
 // the state in order. Equal states give equal bytes, so replicas can be compared.
@@ -35,7 +32,7 @@ func (p *Picture) snapshot() []byte {
 	state.fields(x)
 	var out bytes.Buffer
 	head := encoder(&out)
-	sum := crc32.Checksum(body.Bytes(), castagnoli)
+	sum := record.CRC32C(0, body.Bytes())
 	head.snapshotHead(&version, &sum)
 	if x.err != nil || head.err != nil {
 		panic(fmt.Sprintf("metadata: a state that passed its checks cannot be written: %v %v", x.err, head.err))
@@ -66,7 +63,7 @@ func readSnapshot(data []byte, known record.FeatureSet) (*Picture, error) {
 	if x.err == nil && version > snapshotFeatures {
 		return nil, fmt.Errorf("metadata snapshot in format %d was written by newer software: %w", version, record.ErrUnsupported)
 	}
-	if x.err == nil && (version == 0 || crc32.Checksum(data[len(data)-x.in.Len():], castagnoli) != sum) {
+	if x.err == nil && (version == 0 || record.CRC32C(0, data[len(data)-x.in.Len():]) != sum) {
 		return nil, fmt.Errorf("metadata snapshot: its format or checksum is wrong: %w", record.ErrDamaged)
 	}
 	p := newPicture()

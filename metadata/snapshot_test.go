@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -99,7 +98,7 @@ func TestRestore_damage(t *testing.T) {
 // resummed puts the right checksum before a damaged body, as only a bug or an enemy can.
 func resummed(body []byte) []byte {
 	var out bytes.Buffer
-	version, sum := uint8(snapshotPlain), crc32.Checksum(body, castagnoli)
+	version, sum := uint8(snapshotPlain), record.CRC32C(0, body)
 	encoder(&out).snapshotHead(&version, &sum)
 	return append(out.Bytes(), body...)
 }

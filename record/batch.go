@@ -3,7 +3,6 @@ package record
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"iter"
 )
 
@@ -56,8 +55,6 @@ const (
 // FirstKeyedProducer is where the producer ids begin that stand for one request each, such as one with an Idempotency-Key.
 // Those of producers count from 0.
 const FirstKeyedProducer int64 = 1 << 62
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Batch is one whole record batch of Kafka's format v2, as on the wire and on disk.
 // The accessors read the header in place and need BatchHeaderSize bytes, which
@@ -190,7 +187,7 @@ func (b Batch) Verify() error {
 
 // CRCFits reports whether the bytes are those that the CRC was made of. b is one whole batch.
 func (b Batch) CRCFits() bool {
-	return uint32(b.i32(posCRC)) == crc32.Checksum(b[posAttributes:], castagnoli)
+	return uint32(b.i32(posCRC)) == CRC32C(0, b[posAttributes:])
 }
 
 // VerifyProduced is Verify and what must also hold for a batch that comes from a
@@ -248,7 +245,7 @@ func (b Batch) SetProducer(id int64, epoch int16, sequence int32) {
 }
 
 func (b Batch) setCRC() {
-	binary.BigEndian.PutUint32(b[posCRC:], crc32.Checksum(b[posAttributes:], castagnoli))
+	binary.BigEndian.PutUint32(b[posCRC:], CRC32C(0, b[posAttributes:]))
 }
 
 // corrupt is an ErrCorrupt that says what is wrong.

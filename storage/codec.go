@@ -4,14 +4,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 
 	"edged/record"
 )
 
 // Every value carries a CRC32C over its key and itself. The key is part of it, so that
 // bytes that were right elsewhere are wrong here.
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 const crcLen = 4
 
@@ -35,7 +33,7 @@ var (
 )
 
 func checksum(key, body []byte) uint32 {
-	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, body)
+	return record.CRC32C(record.CRC32C(0, key), body)
 }
 
 // seal puts the checksum behind a meta value.

@@ -85,3 +85,46 @@ func TestReadFrom_readsALargeBatchOnce(t *testing.T) {
 		t.Logf("%d misses of the cache for %d batches, %d without cursors", with, n, without)
 	}
 }
+
+// A read that begins in the kept section keeps those batches when the cursor behind them is wrong.
+func TestReadFrom_wrongCursorAfterTheKeptSection(t *testing.T) {
+	s := mustOpen(t, vfs.NewMem(), Options{})
+	defer mustClose(t, s)
+	k := newKeyed(t, s, 1, 1, 10)
+	k.write(20)
+	if err := k.compact(Compaction{Limit: k.next, Memory: 1 << 20}); err != nil {
+		t.Fatal(err)
+	}
+	base := s.mu.groups[1].base.NextOffset
+	k.write(20)
+	want, _, err := s.ReadFrom(1, 0, k.next, 1<<30, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.cursors.remember(1, base, k.index)
+	if got, _, err := s.ReadFrom(1, 0, k.next, 1<<30, nil); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("%d bytes, want %d: %v", len(got), len(want), err)
+	}
+}
+
+// A consumer that is a few records behind has no cursor, because it got the last ones from memory. Its read does not pass
+// the hundreds of entries since the last point of the index: here it would miss one.
+func TestReadFrom_beginsNearTheEnd(t *testing.T) {
+	s := mustOpen(t, vfs.NewMem(), Options{})
+	defer mustClose(t, s)
+	es := batches(1, 1, 0, 100, 100)
+	mustCommit(t, s, create(7), Update{Group: 7, Entries: es})
+	read := func(when string, i int) {
+		t.Helper()
+		s.cursors = cursors{}
+		if got, _, err := s.ReadFrom(7, es[i].BaseOffset, 200, 1, nil); err != nil || !bytes.Equal(got, es[i].Data) {
+			t.Errorf("%s: %.12q, want %.12q: %v", when, got, es[i].Data, err)
+		}
+	}
+	mustCommit(t, s, Update{Group: 7, Entries: []Entry{{Index: 101, Term: 1, Kind: KindEmpty}, {Index: 102, Term: 1, Kind: KindEmpty}}})
+	read("before entries without offsets", 99)
+	if err := s.db.Delete(appendLogKey(nil, s.mu.groups[7].dirs.slot(0), 7, 90), nil); err != nil {
+		t.Fatal(err)
+	}
+	read("after a missing entry", 97)
+}

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"slices"
@@ -179,7 +178,7 @@ func (d *dataFiles) append(sl slot, e *Entry) (place, error) {
 	if f.Fd() == vfs.InvalidFd { // the files of the engine's other file systems may change what they are given
 		b = slices.Clone(b)
 	}
-	p := place{at: f.end, length: uint32(len(b)), size: uint32(len(e.Data)), sum: crc32.Checksum(b, castagnoli)}
+	p := place{at: f.end, length: uint32(len(b)), size: uint32(len(e.Data)), sum: record.CRC32C(0, b)}
 	_, err = f.Write(b)
 	d.mu.Lock()
 	f.end += int64(len(b))
@@ -419,7 +418,7 @@ func readPlace(f io.ReaderAt, b []byte, p place) error {
 		}
 		return err
 	}
-	if crc32.Checksum(b, castagnoli) != p.sum {
+	if record.CRC32C(0, b) != p.sum {
 		return errChecksum
 	}
 	return nil

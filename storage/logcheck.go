@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"path/filepath"
 	"strconv"
@@ -12,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"edged/record"
 )
 
 // The engine's log is blocks of 32 KiB, each filled with chunks:
@@ -133,7 +134,7 @@ func (c *logChecker) chunk(b []byte) (size int, synced uint64, ok bool) {
 	if binary.LittleEndian.Uint32(b[7:]) != c.number || size > len(b) {
 		return 0, 0, false
 	}
-	sum := crc32.Checksum(b[6:size], castagnoli)
+	sum := record.CRC32C(0, b[6:size])
 	if binary.LittleEndian.Uint32(b) != (sum>>15|sum<<17)+0xa282ead8 { // the engine's way to keep a sum of sums apart
 		return 0, 0, false
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"syscall"
 	"testing"
 
@@ -22,7 +21,7 @@ func forgedChunk(kind byte, number uint32, data []byte) []byte {
 		b = binary.LittleEndian.AppendUint64(b, 1<<40)
 	}
 	b = append(b, data...)
-	sum := crc32.Checksum(b[6:], castagnoli)
+	sum := record.CRC32C(0, b[6:])
 	binary.LittleEndian.PutUint32(b, (sum>>15|sum<<17)+0xa282ead8)
 	return b
 }

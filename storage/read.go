@@ -324,10 +324,13 @@ func (s *Store) ReadFrom(id record.GroupID, from, limit record.Offset, maxBytes 
 			if index, err = r.seekOffset(from); err != nil {
 				return err
 			}
+			// Nearly all entries have an offset or more. So the end of the log may be nearer than the point.
+			if behind := uint64(r.g.next - from); index+behind <= r.g.last {
+				index, hinted = r.g.last+1-behind, true
+			}
 		}
 		took, err := r.readBatches(index, limit, maxBytes, &out, &next)
-		if hinted && took == 0 { // the log has changed since
-			out, next = buf, from
+		if hinted && took == 0 { // the hint was wrong
 			if index, err = r.seekOffset(from); err != nil {
 				return err
 			}

@@ -328,14 +328,7 @@ func mosquittoLink(t *testing.T) forwarding {
 
 // natsLink has a site that syncs each message, and a stream at the far end that is sourced from there.
 func natsLink(t *testing.T) forwarding {
-	dir, err := cache()
-	if err != nil {
-		t.Fatal(err)
-	}
-	binary := filepath.Join(dir, "bin", "nats-server")
-	if err := goBuild(".", "-o", binary, "github.com/nats-io/nats-server/v2"); err != nil {
-		t.Fatal(err)
-	}
+	binary := natsServer(t)
 	server := func(domain, more string) (jetstream.JetStream, *process) {
 		addr, folder := freePort(t, "127.0.0.1"), scratch(t)
 		file := filepath.Join(folder, "nats.conf")

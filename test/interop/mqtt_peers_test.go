@@ -79,14 +79,7 @@ func mqttMosquitto(t *testing.T) broker {
 }
 
 func mqttNATS(t *testing.T) broker {
-	dir, err := cache()
-	if err != nil {
-		t.Fatal(err)
-	}
-	program := filepath.Join(dir, "bin", "nats-server")
-	if err := goBuild(".", "-o", program, "github.com/nats-io/nats-server/v2"); err != nil {
-		t.Fatal(err)
-	}
+	program := natsServer(t)
 	addr, settings := freePort(t, "127.0.0.1"), filepath.Join(t.TempDir(), "nats.conf")
 	text := fmt.Sprintf("server_name: n\nlisten: %s\njetstream { store_dir: %q, sync_interval: always }\nmqtt { listen: %s }\n", freePort(t, "127.0.0.1"), t.TempDir(), addr)
 	if err := os.WriteFile(settings, []byte(text), 0o644); err != nil {

@@ -17,12 +17,13 @@ import (
 )
 
 // edgedPeer starts nodes whose topics are durable, or relaxed.
-func edgedPeer(t *testing.T, nodes int, durable bool) peerSystem {
-	c := startNodes(t, nodes, func(int, *node) {})
-	s := peerSystem{name: "edged"}
+func edgedPeer(t *testing.T, b board, nodes int, durable bool) peerSystem {
+	m := &meter{board: b}
+	c := startNodes(t, nodes, func(_ int, n *node) { n.prefix, n.program = m.emulator(t), b.edged })
+	s := peerSystem{name: "edged", spent: func() float64 { return m.spent(t) }}
 	var seeds []string
 	for _, n := range c.nodes {
-		seeds, s.pids = append(seeds, n.addr.Kafka), append(s.pids, n.addr.PID)
+		seeds, m.pids = append(seeds, n.addr.Kafka), append(m.pids, n.addr.PID)
 	}
 	settings := map[string]*string{}
 	if !durable {
@@ -63,21 +64,23 @@ func edgedPeer(t *testing.T, nodes int, durable bool) peerSystem {
 	return s
 }
 
+// natsServer builds NATS for GOARCH and returns its path.
+func natsServer(t *testing.T) string {
+	program := filepath.Join(t.TempDir(), "nats-server")
+	if err := goBuild(".", "-o", program, "github.com/nats-io/nats-server/v2"); err != nil {
+		t.Fatal(err)
+	}
+	return program
+}
+
 // natsPeer starts nodes that sync each message, or some time.
-func natsPeer(t *testing.T, nodes int, durable bool) peerSystem {
-	dir, err := cache()
-	if err != nil {
-		t.Fatal(err)
-	}
-	binary := filepath.Join(dir, "bin", "nats-server")
-	if err := goBuild(".", "-o", binary, "github.com/nats-io/nats-server/v2"); err != nil {
-		t.Fatal(err)
-	}
+func natsPeer(t *testing.T, b board, nodes int, durable bool) peerSystem {
 	var clients, routes []string
 	for range nodes {
 		clients, routes = append(clients, freePort(t, "127.0.0.1")), append(routes, freePort(t, "127.0.0.1"))
 	}
-	s := peerSystem{name: "nats"}
+	m := &meter{board: b}
+	s := peerSystem{name: "nats", spent: func() float64 { return m.spent(t) }}
 	for i := range nodes {
 		folder := filepath.Join(scratch(t), fmt.Sprint("nats", i))
 		if err := os.MkdirAll(folder, 0o755); err != nil {
@@ -95,7 +98,7 @@ func natsPeer(t *testing.T, nodes int, durable bool) peerSystem {
 		if err := os.WriteFile(file, []byte(settings), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		s.pids = append(s.pids, listening(t, clients[i], binary, "-c", file))
+		m.pids = append(m.pids, listening(t, clients[i], append(m.emulator(t), b.nats, "-c", file)...))
 	}
 	nc, err := nats.Connect("nats://" + strings.Join(clients, ",nats://"))
 	if err != nil {

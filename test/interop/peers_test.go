@@ -35,6 +35,8 @@ func (l peerLoad) String() string {
 	how := "pipelined"
 	if l.single {
 		how = "one in flight"
+	} else if l.rate > 0 {
+		how = "to a consumer"
 	}
 	size := fmt.Sprintf("%d B", l.size)
 	if l.size >= 1<<10 {
@@ -49,7 +51,8 @@ func (l peerLoad) String() string {
 // peerSystem is a system that TestPeers measures.
 type peerSystem struct {
 	name string
-	pids []int
+	// spent returns what its nodes have taken of the processors so far.
+	spent func() float64
 	// open makes a topic and connects a client. acked is called for each record that was sent.
 	open func(ctx context.Context, topic string, l peerLoad, acked func(error)) (peerTopic, error)
 }
@@ -68,7 +71,16 @@ func TestPeers(t *testing.T) {
 	if os.Getenv("PEERS") == "" {
 		t.Skip("PEERS is not set")
 	}
-	var all []compared
+	all := compareLoads(t, board{nats: natsServer(t)})
+	if file := os.Getenv("CHART"); file != "" {
+		if err := drawPeers(file, all); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// compareLoads measures all loads on a board, and prints their tables.
+func compareLoads(t *testing.T, b board) (all []compared) {
 	for _, g := range []struct {
 		nodes   int
 		durable bool
@@ -81,26 +93,29 @@ func TestPeers(t *testing.T) {
 	} {
 		title := map[int]string{1: "one node", 3: "three nodes"}[g.nodes] + map[bool]string{true: ", durable", false: ", relaxed"}[g.durable]
 		t.Run(strings.ReplaceAll(title, " ", "_"), func(t *testing.T) {
-			systems := []peerSystem{natsPeer(t, g.nodes, g.durable), edgedPeer(t, g.nodes, g.durable)}
-			fmt.Printf("\n| %s | NATS | edged | ratio | CPU per record, edged / NATS |\n|---|---|---|---|---|\n", title)
+			if g.nodes > 1 && b.qemu == "qemu-arm" {
+				t.Skip("a cluster of NATS 2.15.3 panics on 32-bit ARM, at an unaligned 64-bit atomic operation")
+			}
+			systems := []peerSystem{natsPeer(t, b, g.nodes, g.durable), edgedPeer(t, b, g.nodes, g.durable)}
+			head, row := "NATS | edged | ratio | CPU per record, edged / NATS |\n|---", compared.String
+			if b.emulated() {
+				head, row = "NATS, instructions per record | edged | edged / NATS |\n", compared.instructions
+			}
+			fmt.Printf("\n| %s | %s|---|---|---|---|\n", title, head)
 			for _, l := range g.loads {
 				c := comparePeers(t, title, systems, l)
-				fmt.Println(c)
+				fmt.Println(row(c))
 				all = append(all, c)
 			}
 		})
 	}
-	if file := os.Getenv("CHART"); file != "" {
-		if err := drawPeers(file, all); err != nil {
-			t.Fatal(err)
-		}
-	}
+	return all
 }
 
 // figures are medians of the turns of one system.
 type figures struct {
 	rate     float64 // acknowledged records a second
-	cpu      float64 // seconds of all nodes for a record
+	cpu      float64 // seconds, or instructions on an emulated board, of all nodes for a record
 	p50, p99 time.Duration
 }
 
@@ -166,7 +181,7 @@ func (s peerSystem) measure(ctx context.Context, topic string, l peerLoad) (f fi
 	if _, err = w.write(func(sent int) bool { return sent < l.partitions }); err != nil { // the first ones wait for leaders
 		return f, err
 	}
-	before, began := cpuTime(s.pids), time.Now()
+	before, began := s.spent(), time.Now()
 	records := 0
 	if l.rate > 0 {
 		records, f.p50, f.p99, err = w.deliver(ctx)
@@ -174,7 +189,7 @@ func (s peerSystem) measure(ctx context.Context, topic string, l peerLoad) (f fi
 		records, err = w.write(func(int) bool { return time.Since(began) < peerTurn })
 	}
 	f.rate = float64(records) / time.Since(began).Seconds()
-	f.cpu = (cpuTime(s.pids) - before).Seconds() / float64(records)
+	f.cpu = (s.spent() - before) / float64(records)
 	return f, err
 }
 

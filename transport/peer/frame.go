@@ -4,7 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
+
+	"edged/record"
 )
 
 // headerSize is the length of a frame's header: length u32, type u8, crc32c u32.
@@ -22,8 +23,6 @@ const (
 	framePong
 	frameOpen
 )
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 var errDamaged = errors.New("a frame is damaged: checksum mismatch")
 
@@ -45,9 +44,9 @@ func newFrame(typ byte, body ...[]byte) frame {
 // appendHeader adds the header of f to buf. The checksum is taken here, by the writer, and not
 // where the frame is queued: that may be the core.
 func (f frame) appendHeader(buf []byte) []byte {
-	sum := crc32.Update(0, castagnoli, []byte{f.typ})
+	sum := record.CRC32C(0, []byte{f.typ})
 	for _, b := range f.body {
-		sum = crc32.Update(sum, castagnoli, b)
+		sum = record.CRC32C(sum, b)
 	}
 	buf = binary.BigEndian.AppendUint32(buf, uint32(f.size-headerSize))
 	buf = append(buf, f.typ)
@@ -75,7 +74,7 @@ func parseHeader(b []byte, limit int) (header, error) {
 }
 
 func (h header) check(payload []byte) error {
-	if crc32.Update(crc32.Update(0, castagnoli, []byte{h.typ}), castagnoli, payload) != h.sum {
+	if record.CRC32C(record.CRC32C(0, []byte{h.typ}), payload) != h.sum {
 		return errDamaged
 	}
 	return nil
