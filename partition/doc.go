@@ -28,6 +28,7 @@
 //	relaxed.go   groups that answer before the fsync
 //	envelope.go  frames between nodes
 //	view.go      what the rest of the node may see
+//	watch.go     how it waits for changes
 //
 // Laws (the numbers are those of docs/design.md): an answer leaves after a majority has the entry
 // on disk (1); one leader per epoch, the Raft term (2); offsets are dense and given once (3);

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -220,16 +219,13 @@ func (h *Host) Produce(r *ProduceRequest) {
 	}
 	h.inbox.data = append(h.inbox.data, r)
 	h.inbox.Unlock()
-	if !r.Alone {
-		signal(h.inbox.wake)
-		return
+	if r.Alone {
+		if p := h.Lookup(r.Group); p != nil {
+			p.wakeAfter(h.serve)
+			return
+		}
 	}
-	p := h.Lookup(r.Group)
-	awaited := p != nil && p.awaited()
-	h.serve()
-	if awaited && !p.awaited() {
-		runtime.Gosched() // the readers that were woken would wait behind the producer's answer
-	}
+	signal(h.inbox.wake)
 }
 
 // Propose asks for a command to be appended to a state machine's log. Commands count against the

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -54,8 +53,8 @@ type Partition struct {
 
 	mu struct {
 		sync.Mutex
-		changed chan struct{} // closed at the next change; nil while nobody waits
-		newest  record.Batch  // see Newest
+		newest record.Batch // see Newest
+		waiters
 	}
 }
 
@@ -106,49 +105,6 @@ func (p *Partition) setNewest(b record.Batch) {
 		return
 	}
 	p.mu.newest = append(p.mu.newest[:0], b...)
-}
-
-// Changed returns a channel that is closed when anything of the view changes after the call.
-func (p *Partition) Changed() <-chan struct{} {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.mu.changed == nil {
-		p.mu.changed = make(chan struct{})
-	}
-	return p.mu.changed
-}
-
-// WaitAbove returns when there is something to read after offset, when this replica no longer leads
-// in the epoch it led in at the call, or when ctx ends (with its error).
-func (p *Partition) WaitAbove(ctx context.Context, offset record.Offset) error {
-	epoch := p.View().Epoch
-	for {
-		changed := p.Changed()
-		if v := p.View(); p.Readable() > offset || v.Role != RoleLeader || v.Epoch != epoch {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-// awaited reports whether somebody waits for a change.
-func (p *Partition) awaited() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.mu.changed != nil
-}
-
-func (p *Partition) wake() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.mu.changed != nil {
-		close(p.mu.changed)
-		p.mu.changed = nil
-	}
 }
 
 // publish shows others what has changed.

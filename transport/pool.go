@@ -80,6 +80,20 @@ func (s *Share) Acquire(ctx context.Context, n int64) (held int64, err error) {
 	return n, nil
 }
 
+// TryAcquire is Acquire if that does not have to wait. Else it holds nothing.
+func (s *Share) TryAcquire(n int64) (held int64, ok bool) {
+	n = min(n, s.limit)
+	if !s.own.TryAcquire(n) {
+		return 0, false
+	}
+	if !s.pool.total.TryAcquire(n) {
+		s.own.Release(n)
+		return 0, false
+	}
+	s.pool.inUse.Add(n)
+	return n, true
+}
+
 // Release gives n bytes back.
 func (s *Share) Release(n int64) {
 	s.pool.inUse.Add(-n)

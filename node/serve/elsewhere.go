@@ -180,10 +180,9 @@ type remoteReader struct {
 
 	mu struct {
 		sync.Mutex
-		got     bool
-		resp    wire.FetchResponse
-		err     error
-		changed chan struct{} // closed when the read that waits has ended; nil: none does
+		got  bool
+		resp wire.FetchResponse
+		err  error
 	}
 }
 
@@ -205,23 +204,24 @@ func (r *remoteReader) fetch(ctx context.Context, wait time.Duration) {
 	r.mu.resp, r.mu.err = resp, err
 }
 
-// Changed is closed when there is something to read. The first call begins to wait for it.
-func (r *remoteReader) Changed() <-chan struct{} {
+// Watch begins a read that waits, unless there is something to read already.
+func (r *remoteReader) Watch(w kafka.Watcher) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mu.changed == nil {
-		changed := make(chan struct{})
-		r.mu.changed = changed
-		deadline, _ := r.ctx.Deadline()
-		if wait := time.Until(deadline); !r.mu.got && wait > 0 {
-			go func() { // it ends with the request
-				defer close(changed)
-				r.fetch(r.ctx, wait)
-			}()
-		}
+	deadline, _ := r.ctx.Deadline()
+	if wait := time.Until(deadline); !r.mu.got && wait > 0 {
+		go func() {
+			r.fetch(r.ctx, wait)
+			w.Wake(false)
+		}()
 	}
-	return r.mu.changed
 }
+
+// Unwatch does nothing: the read ends with the request.
+func (r *remoteReader) Unwatch(kafka.Watcher) {}
+
+// Newest leaves all to Read.
+func (r *remoteReader) Newest(record.Offset) record.Batch { return nil }
 
 // State is what has been read. Nothing of it is an error that another attempt may mend.
 func (r *remoteReader) State() (kafka.ReadState, error) {

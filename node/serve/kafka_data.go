@@ -70,7 +70,10 @@ func (b kafkaBroker) Reader(topic string, number int32, epoch record.Epoch) (kaf
 	return kafkaReader{l}, nil
 }
 
-func (r kafkaReader) Changed() <-chan struct{} { return r.part.Changed() }
+func (r kafkaReader) Watch(w kafka.Watcher)   { r.part.Watch(w) }
+func (r kafkaReader) Unwatch(w kafka.Watcher) { r.part.Unwatch(w) }
+
+func (r kafkaReader) Newest(at record.Offset) record.Batch { return r.newest(at) }
 
 func (r kafkaReader) State() (kafka.ReadState, error) {
 	log, err := r.bounds()

@@ -146,13 +146,19 @@ func (l led) end() record.Offset {
 	return end
 }
 
+// newest returns the last readable batch if it begins at an offset, came after the request and is in memory, else nil.
+func (l led) newest(at record.Offset) record.Batch {
+	if at < l.since {
+		return nil
+	}
+	return l.part.Newest(at)
+}
+
 // read returns whole batches from an offset on: the first one whatever its size, then as many as fit into most bytes, and
 // the offset after them.
 func (l led) read(from record.Offset, most int64) ([]byte, record.Offset, error) {
-	if from >= l.since {
-		if b := l.part.Newest(from); b != nil {
-			return b, b.NextOffset(), nil
-		}
+	if b := l.newest(from); b != nil {
+		return b, b.NextOffset(), nil
 	}
 	out, next, err := l.srv.Store.ReadFrom(l.part.Group, from, l.part.Readable(), most, nil)
 	if err != nil && !errors.Is(err, record.ErrOffsetOutOfRange) {

@@ -1,9 +1,7 @@
 package kafka
 
 import (
-	"context"
 	"errors"
-	"reflect"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,8 +18,7 @@ import (
 // may lie before the offset that was asked for. The order in which partitions are read moves on with each
 // fetch, or the last ones would starve under the limits.
 //
-// Fetch sessions (KIP-227) are declined: a full fetch is answered with session id 0, and an
-// incremental one gets the answer that its session is not known. Followers do not serve consumers (KIP-392).
+// A fetch session (KIP-227) belongs to its connection; see fetchsession.go. Followers do not serve consumers (KIP-392).
 // There are no transactions, so what is committed is stable.
 //
 // Up to v3 the records are sent as messages, of format 0 or 1. These begin at the offset that was asked for and end
@@ -38,138 +35,157 @@ import (
 //	v12: flexible
 //	v13: topics by id
 //	v16: the answer names the new leader (KIP-951)
-func init() { register(0, 16, (*call).fetch) }
-
-const (
-	sessionless  = -1 // epoch of a fetch that wants no session
-	firstSession = 0  // epoch of a full fetch that would like one
-)
+func init() {
+	register(0, 16, func(*call, *kmsg.FetchRequest) kmsg.Response { return nil })
+}
 
 // fetching is one fetch request at work.
 type fetching struct {
 	*call
 	req      *kmsg.FetchRequest
 	resp     *kmsg.FetchResponse
-	parts    []fetchPart // in the order of the request
+	parts    []fetchPart // of the request in its order, or of the session
 	start    int         // the part that is read first
 	limit    int32       // bytes of batches in the answer, beyond the first batch
 	total    int32       // bytes so far
 	reserved bool
 	settled  bool // an error, or a part that has more than it may give: nothing to wait for
 	full     bool // the whole answer has no room
+	waiting
 }
 
 // fetchPart is one partition of it.
 type fetchPart struct {
-	in     *kmsg.FetchRequestTopicPartition
-	out    *kmsg.FetchResponseTopicPartition
-	reader Reader
-	next   record.Offset // to read
-	err    error
-	state  ReadState
+	fetchKey
+	from  record.Offset
+	epoch record.Epoch
+	most  int32 // bytes
+	// high and logStart are what the last answer of a session said of it, if it had no error.
+	told           bool
+	high, logStart int64
+	reading
 }
 
-func (q *call) fetch(req *kmsg.FetchRequest) kmsg.Response {
+// fetchKey names a partition: its topic by name, from v13 on by id.
+type fetchKey struct {
+	topic     string
+	id        record.TopicID
+	partition int32
+}
+
+// reading is what one fetch has of a partition.
+type reading struct {
+	reader  Reader
+	next    record.Offset // to read
+	batches []byte
+	err     error
+	state   ReadState
+}
+
+// fetch begins a fetch on the reader's goroutine; fetchwait.go sees it through.
+func (q *call) fetch(req *kmsg.FetchRequest) {
 	f := &fetching{call: q, req: req, resp: req.ResponseKind().(*kmsg.FetchResponse)}
-	if err := f.checkSession(); err != nil {
+	var err error
+	if f.parts, f.resp.SessionID, err = q.conn.session.parts(req, &q.conn.s.sessionParts); err != nil {
 		f.resp.ErrorCode = q.codeIn("session", err)
-		return f.resp
+		q.answer = f.resp
+		q.conn.settle(q)
+		return
 	}
 	f.limit = min(max(req.MaxBytes, 0), q.conn.s.cfg.FetchBytes)
-	wait := min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, MaxTimeout)
-	ctx, cancel := context.WithTimeout(q.conn.ctx, wait)
-	defer cancel()
-	f.open(ctx)
-	for {
-		over := ctx.Err() != nil || wait == 0
-		changed := f.watch()
-		f.round()
-		if f.settled || f.total >= req.MinBytes || over || len(f.parts) == 0 {
-			break
-		}
-		awaitAny(ctx, changed)
-	}
-	if q.conn.ctx.Err() != nil {
-		return nil
-	}
-	f.fill()
-	return f.resp
+	f.begin(min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, MaxTimeout))
 }
 
-// checkSession refuses what could only be meant for a session that was never given.
-func (f *fetching) checkSession() error {
-	if f.version >= 7 && f.req.SessionEpoch != sessionless && f.req.SessionEpoch != firstSession {
-		return kerr.FetchSessionIDNotFound
-	}
-	return nil
-}
-
-// open finds the partitions.
-func (f *fetching) open(ctx context.Context) {
-	b := f.conn.broker
-	f.resp.Topics = make([]kmsg.FetchResponseTopic, len(f.req.Topics))
+// partsOf returns the partitions that a request names.
+func partsOf(req *kmsg.FetchRequest) []fetchPart {
 	count := 0
-	for i := range f.req.Topics {
-		count += len(f.req.Topics[i].Partitions)
+	for i := range req.Topics {
+		count += len(req.Topics[i].Partitions)
 	}
-	f.parts = make([]fetchPart, 0, count)
-	for i := range f.req.Topics {
-		t, out := &f.req.Topics[i], &f.resp.Topics[i]
-		out.Topic, out.TopicID = t.Topic, t.TopicID
-		out.Partitions = make([]kmsg.FetchResponseTopicPartition, len(t.Partitions))
-		name, missing := t.Topic, error(nil)
-		if f.version >= 13 {
-			name, missing = f.topicName(t.TopicID)
-		}
+	parts := make([]fetchPart, 0, count)
+	for i := range req.Topics {
+		t := &req.Topics[i]
 		for j := range t.Partitions {
-			p := fetchPart{in: &t.Partitions[j], out: &out.Partitions[j], err: missing}
-			p.out.Default()
-			p.out.Partition, p.next = p.in.Partition, record.Offset(p.in.FetchOffset)
-			switch {
-			case missing != nil:
-			case f.version < 15 && f.req.ReplicaID >= 0 || f.req.ReplicaState.ID >= 0:
-				p.err = kerr.NotLeaderForPartition // replicas are not filled by this protocol
-			case f.conn.proxying:
-				if p.err = f.conn.onTopic(rights.Read, name); p.err == nil {
-					p.reader, p.err = f.conn.s.cfg.Elsewhere.Reader(ctx, name, p.in.Partition, p.next)
-				}
-			default:
-				p.reader, p.err = b.Reader(name, p.in.Partition, record.Epoch(max(p.in.CurrentLeaderEpoch, int32(record.NoEpoch))))
+			p := &t.Partitions[j]
+			parts = append(parts, fetchPart{
+				fetchKey: fetchKey{t.Topic, t.TopicID, p.Partition},
+				from:     record.Offset(p.FetchOffset), epoch: max(record.Epoch(p.CurrentLeaderEpoch), record.NoEpoch), most: p.PartitionMaxBytes,
+			})
+		}
+	}
+	return parts
+}
+
+// open finds the partitions, and watches them.
+func (f *fetching) open() {
+	var name string
+	var missing error
+	for i := range f.parts {
+		p := &f.parts[i]
+		if f.version < 13 {
+			name = p.topic
+		} else if i == 0 || p.id != f.parts[i-1].id {
+			name, missing = f.topicName(p.id)
+		}
+		p.next = p.from
+		switch {
+		case missing != nil:
+			p.err = missing
+		case f.version < 15 && f.req.ReplicaID >= 0 || f.req.ReplicaState.ID >= 0:
+			p.err = kerr.NotLeaderForPartition // replicas are not filled by this protocol
+		case f.conn.proxying:
+			if p.err = f.conn.onTopic(rights.Read, name); p.err == nil {
+				p.reader, p.err = f.conn.s.cfg.Elsewhere.Reader(f.ctx, name, p.partition, p.from)
 			}
-			f.parts = append(f.parts, p)
+		default:
+			p.reader, p.err = f.conn.broker.Reader(name, p.partition, p.epoch)
+		}
+		if p.err == nil {
+			p.reader.Watch(f)
 		}
 	}
 	if n := len(f.parts); n > 0 {
 		f.start = f.conn.kept.rotation % n
-		f.conn.kept.rotation++
+		f.conn.kept.rotation = f.start + 1
 	}
 }
 
-// watch takes the channels that tell of changes, before the state is looked at.
-func (f *fetching) watch() []<-chan struct{} {
-	changed := make([]<-chan struct{}, 0, len(f.parts))
+// close lets go of the partitions. A session keeps nothing of what was read.
+func (f *fetching) close() {
 	for i := range f.parts {
-		if p := &f.parts[i]; p.err == nil {
-			changed = append(changed, p.reader.Changed())
+		p := &f.parts[i]
+		if p.reader != nil {
+			p.reader.Unwatch(f)
 		}
+		p.reading = reading{}
 	}
-	return changed
 }
 
-// round reads what there is.
-func (f *fetching) round() {
+// errBlocks ends a quick round where it would have to wait for memory, the disk or other nodes.
+var errBlocks = errors.New("the fetch needs a goroutine of its own")
+
+// round reads what there is. It reports whether it came through, which only a quick one may not.
+func (f *fetching) round(quick bool) bool {
 	for i := range f.parts {
 		p := &f.parts[(f.start+i)%len(f.parts)]
 		if p.err == nil {
-			p.err = f.step(p)
+			err := f.step(p, quick)
+			if err == errBlocks {
+				return false
+			}
+			p.err = err
 		}
 		f.settled = f.settled || p.err != nil
 	}
+	return true
 }
 
 // step reads what one partition has.
-func (f *fetching) step(p *fetchPart) (err error) {
+func (f *fetching) step(p *fetchPart, quick bool) (err error) {
 	if p.state, err = p.reader.State(); err == nil && p.beyond() {
+		if quick {
+			return errBlocks
+		}
 		// A consumer that gets "out of range" begins its partition again: only a confirmed leader returns it.
 		if err = p.reader.Confirm(f.conn.ctx); err == nil {
 			p.state, err = p.reader.State()
@@ -182,20 +198,20 @@ func (f *fetching) step(p *fetchPart) (err error) {
 	if !s.Serving {
 		return nil // what is above the high watermark may be committed all the same
 	}
-	if at := record.Offset(p.in.FetchOffset); at < s.LogStart && p.next == at || p.beyond() {
+	if p.from < s.LogStart && p.next == p.from || p.beyond() {
 		return record.ErrOffsetOutOfRange
 	}
 	if p.next < s.Readable && !f.full {
-		if err := f.reserveAll(); err != nil {
+		if err := f.reserveAll(quick); err != nil {
 			return err
 		}
-		left, own := f.limit-f.total, p.in.PartitionMaxBytes-int32(len(p.out.RecordBatches))
+		left, own := f.limit-f.total, p.most-int32(len(p.batches))
 		room := min(left, own)
 		if room <= 0 && f.total > 0 {
 			f.settled, f.full = true, left <= 0
 			return nil
 		}
-		batches, next, err := f.read(p, max(room, 1))
+		batches, next, err := f.read(p, max(room, 1), quick)
 		if err != nil || len(batches) == 0 {
 			return err
 		}
@@ -203,10 +219,10 @@ func (f *fetching) step(p *fetchPart) (err error) {
 			f.settled, f.full = true, left <= own // it comes first in one of the next fetches
 			return nil
 		}
-		if p.out.RecordBatches == nil {
-			p.out.RecordBatches = batches
+		if p.batches == nil {
+			p.batches = batches
 		} else {
-			p.out.RecordBatches = append(p.out.RecordBatches, batches...)
+			p.batches = append(p.batches, batches...)
 		}
 		p.next, f.total = next, f.total+int32(len(batches))
 		f.settled = f.settled || p.next < s.Readable // the next batch does not fit
@@ -216,7 +232,14 @@ func (f *fetching) step(p *fetchPart) (err error) {
 
 // read returns what follows in a partition in the client's format. Of markers, which old clients do not get, nothing is
 // left: then it goes on behind them.
-func (f *fetching) read(p *fetchPart, room int32) (out []byte, next record.Offset, err error) {
+func (f *fetching) read(p *fetchPart, room int32, quick bool) (out []byte, next record.Offset, err error) {
+	if quick {
+		b := p.reader.Newest(p.next)
+		if b == nil || f.version < batchesInFetch {
+			return nil, 0, errBlocks
+		}
+		return b, b.NextOffset(), nil
+	}
 	for at := p.next; ; at = next {
 		out, next, err = p.reader.Read(at, room)
 		if f.version >= batchesInFetch || err != nil || len(out) == 0 {
@@ -231,24 +254,30 @@ func (f *fetching) read(p *fetchPart, room int32) (out []byte, next record.Offse
 
 // beyond reports whether the partition ends before what is asked for.
 func (p *fetchPart) beyond() bool {
-	return p.state.Serving && record.Offset(p.in.FetchOffset) > p.state.End
+	return p.state.Serving && p.from > p.state.End
 }
 
 // reserveAll takes memory for all that the answer may hold, once, before anything is read. It waits
 // as long as the connection lives.
-func (f *fetching) reserveAll() error {
+func (f *fetching) reserveAll(quick bool) error {
 	if f.reserved {
 		return nil
 	}
-	f.reserved = true
 	bytes := int64(max(f.limit, 1))
 	if f.version < batchesInFetch {
 		bytes *= 2 // batches stay until they are converted
 	}
-	return f.reserve(f.conn.ctx, bytes)
+	if !quick {
+		f.reserved = true
+		return f.reserve(f.conn.ctx, bytes)
+	}
+	if f.fetchHeld, f.reserved = f.conn.fetchMem.TryAcquire(bytes); !f.reserved {
+		return errBlocks
+	}
+	return nil
 }
 
-// fill completes the answer.
+// fill completes the answer. In a session that leaves out the partitions of which there is nothing new to say.
 func (f *fetching) fill() {
 	h, part := hints{call: f.call}, ""
 	if f.version < batchesInFetch {
@@ -256,14 +285,18 @@ func (f *fetching) fill() {
 	}
 	for i := range f.parts {
 		p := &f.parts[i]
-		out := p.out
+		high, logStart := int64(p.state.HighWatermark), int64(p.state.LogStart)
+		if p.told && p.err == nil && len(p.batches) == 0 && p.high == high && p.logStart == logStart {
+			continue
+		}
+		p.told, p.high, p.logStart = p.err == nil, high, logStart
+		out := f.place(i)
 		out.ErrorCode = f.codeIn(part, p.err)
 		out.HighWatermark, out.LastStableOffset, out.LogStartOffset = -1, -1, -1
 		if p.err == nil || errors.Is(p.err, record.ErrOffsetOutOfRange) {
-			hw := int64(p.state.HighWatermark)
-			out.HighWatermark, out.LastStableOffset, out.LogStartOffset = hw, hw, int64(p.state.LogStart)
+			out.HighWatermark, out.LastStableOffset, out.LogStartOffset = high, high, logStart
 		}
-		if p.err != nil || out.RecordBatches == nil {
+		if out.RecordBatches = p.batches; p.err != nil || p.batches == nil {
 			out.RecordBatches = []byte{}
 		}
 		if f.req.IsolationLevel == 1 {
@@ -278,6 +311,26 @@ func (f *fetching) fill() {
 	}
 	f.keep(int64(f.total))
 	f.resp.ThrottleMillis = f.throttle(rights.Read, int(f.total))
+}
+
+// place adds a part to the answer.
+func (f *fetching) place(part int) *kmsg.FetchResponseTopicPartition {
+	p, n := &f.parts[part], len(f.resp.Topics)
+	if n == 0 || f.resp.Topics[n-1].Topic != p.topic || f.resp.Topics[n-1].TopicID != p.id {
+		room := 1 // and for the topic's next parts that are sure to follow
+		for _, next := range f.parts[part+1:] {
+			if next.told || next.topic != p.topic || next.id != p.id {
+				break
+			}
+			room++
+		}
+		f.resp.Topics = append(f.resp.Topics, kmsg.FetchResponseTopic{Topic: p.topic, TopicID: p.id, Partitions: make([]kmsg.FetchResponseTopicPartition, 0, room)})
+	}
+	t := &f.resp.Topics[len(f.resp.Topics)-1]
+	t.Partitions = append(t.Partitions, kmsg.NewFetchResponseTopicPartition())
+	out := &t.Partitions[len(t.Partitions)-1]
+	out.Partition = p.partition
+	return out
 }
 
 // leaderIn returns the leader that an error names, -1 if it names none.
@@ -302,21 +355,4 @@ func (q *call) keep(bytes int64) {
 		q.conn.fetchMem.Release(extra)
 		q.fetchHeld -= extra
 	}
-}
-
-// awaitAny waits until one of the channels is closed or ctx ends.
-func awaitAny(ctx context.Context, changed []<-chan struct{}) {
-	if len(changed) == 1 {
-		select {
-		case <-changed[0]:
-		case <-ctx.Done():
-		}
-		return
-	}
-	cases := make([]reflect.SelectCase, len(changed)+1)
-	cases[0] = reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(ctx.Done())}
-	for i, c := range changed {
-		cases[i+1] = reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(c)}
-	}
-	reflect.Select(cases)
 }

@@ -33,7 +33,7 @@ var answers = map[string]expected{
 		kerr.OffsetOutOfRange, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.TopicAuthorizationFailed,
 		kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch,
 	}},
-	"Fetch session": {kerr.FetchSessionIDNotFound, nil},
+	"Fetch session": {kerr.FetchSessionIDNotFound, []*kerr.Error{kerr.InvalidFetchSessionEpoch}},
 	// Old clients get converted records, and some records cannot be converted.
 	"Fetch messages": {kerr.NotLeaderForPartition, []*kerr.Error{
 		kerr.OffsetOutOfRange, kerr.UnknownTopicOrPartition, kerr.TopicAuthorizationFailed,

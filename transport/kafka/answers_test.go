@@ -21,7 +21,7 @@ import (
 var askedAgain = map[string][]*kerr.Error{
 	"Produce":              {kerr.UnknownTopicOrPartition, kerr.NotLeaderForPartition, kerr.RequestTimedOut, kerr.NotEnoughReplicas, kerr.KafkaStorageError},
 	"Fetch":                {kerr.UnknownTopicOrPartition, kerr.NotLeaderForPartition, kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch},
-	"Fetch session":        {kerr.FetchSessionIDNotFound},
+	"Fetch session":        {kerr.FetchSessionIDNotFound, kerr.InvalidFetchSessionEpoch},
 	"ListOffsets":          {kerr.NotLeaderForPartition, kerr.OffsetNotAvailable, kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch},
 	"Metadata":             {kerr.LeaderNotAvailable},
 	"OffsetForLeaderEpoch": {kerr.NotLeaderForPartition, kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch},

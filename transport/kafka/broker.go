@@ -141,14 +141,23 @@ type ProduceResult struct {
 type Reader interface {
 	// State is what can be read now; an error if this node no longer leads in the same epoch.
 	State() (ReadState, error)
-	// Changed is closed when the state is another than at the call.
-	Changed() <-chan struct{}
+	// Watch wakes w when the state changes, until Unwatch.
+	Watch(w Watcher)
+	Unwatch(w Watcher)
 	// Confirm waits until a majority has said that this node leads in the same epoch at a moment after the call. Else
 	// an error: a leader that stood still does not know of the next one.
 	Confirm(ctx context.Context) error
 	// Read returns whole batches from an offset on, up to Readable: the first one whatever its size,
 	// then as many as fit in maxBytes; and the offset after them.
 	Read(from record.Offset, maxBytes int32) (batches []byte, next record.Offset, err error)
+	// Newest returns the last batch up to Readable if it begins at an offset and is in memory, else nil.
+	Newest(at record.Offset) record.Batch
+}
+
+// A Watcher waits for changes of partitions without a goroutine.
+type Watcher interface {
+	// Wake never blocks. If here is set, it may call Readers and write to a socket on the caller's goroutine.
+	Wake(here bool)
 }
 
 // ReadState is a partition at one moment. LogStart and Readable <= HighWatermark <= End.

@@ -12,6 +12,7 @@ import (
 // Keys that the connection itself knows.
 const (
 	keyProduce     = 0
+	keyFetch       = 1
 	keyApiVersions = 18
 )
 
@@ -97,50 +98,59 @@ func (q *call) read(body []byte) error {
 
 // dispatch starts a request when its turn has come. An error ends the connection.
 func (c *conn) dispatch(q *call, frame []byte) error {
-	if q.key == keyApiVersions && (q.version < 0 || q.version > q.api.max) {
-		return c.start(q, func() { q.answer = q.unknownApiVersions() })
-	}
-	if err := q.decode(frame); err != nil {
-		return err
-	}
-	if q.isProduce() {
-		if err := c.await(q); err != nil {
+	unknown := q.key == keyApiVersions && (q.version < 0 || q.version > q.api.max)
+	if !unknown {
+		if err := q.decode(frame); err != nil {
 			return err
 		}
-		c.s.metrics.requests[q.key].Add(1)
-		q.produce(q.req.(*kmsg.ProduceRequest))
-		if q.alone && c.answeredAlone() {
-			c.writeHere()
-		}
-		return nil
 	}
-	if c.proxying {
-		return c.start(q, func() { q.answer = q.serveProxied(frame) })
-	}
-	return c.start(q, func() { q.answer = q.api.serve(q) })
-}
-
-// start has another goroutine serve a request, so that the reader notices a client that leaves. That is the writer if the
-// client waits for each answer: a new goroutine would have to grow its stack. Else serving and writing overlap.
-func (c *conn) start(q *call, serve func()) error {
 	if err := c.await(q); err != nil {
 		return err
 	}
 	c.s.metrics.requests[q.key].Add(1)
-	answer := func() {
-		serve()
+	if c.proxying && !unknown && !q.isProduce() && c.who.Load() == nil {
+		c.who.Store(new(q.client()))
+	}
+	switch {
+	case unknown:
+		c.start(q, q.unknownApiVersions)
+	case q.isProduce():
+		q.produce(q.req.(*kmsg.ProduceRequest))
+		if q.alone && c.answeredAlone() {
+			c.writeHere()
+		}
+	case q.key == keyFetch:
+		q.fetch(q.req.(*kmsg.FetchRequest))
+	case c.proxying:
+		c.start(q, func() kmsg.Response { return q.serveProxied(frame) })
+	default:
+		c.start(q, func() kmsg.Response { return q.api.serve(q) })
+	}
+	return nil
+}
+
+// start has another goroutine serve a request, so that the reader notices a client that leaves.
+func (c *conn) start(q *call, serve func() kmsg.Response) {
+	c.serving.under.Add(1)
+	c.aside(q, func() {
+		defer c.serving.under.Done()
+		q.answer = serve()
 		c.answered(q)
 		c.writeHere()
-	}
+	})
+}
+
+// aside has another goroutine work on a request. That is the writer if the client waits for each answer: a new goroutine would
+// have to grow its stack. Else serving and writing overlap.
+func (c *conn) aside(q *call, work func()) {
 	if q.last && len(c.out.taken) == 0 {
 		select {
-		case c.serving.byWriter <- answer:
-			return nil
+		case c.serving.byWriter <- work:
+			return
 		default:
 		}
 	}
-	c.serving.alone.Go(answer)
-	return nil
+	go work()
 }
 
 // context bounds a request in time: by what the client asks for, 0 and less is nothing.

@@ -57,14 +57,15 @@ type conn struct {
 	reading, writing     *transport.Stopwatch    // run while a chunk is being read or written
 	client               atomic.Pointer[string]  // name and version of the client's software, if it told
 	sequences            map[[2]uint64]*sequence // by hash of topic and partition, and producer; the reader's
-	kept                 struct {                // by a serial request for the next one
+	session              fetchSession
+	kept                 struct { // by a serial request for the next one
 		rotation int     // where the next fetch begins among its partitions
 		missing  missing // what a source task of Kafka Connect writes to
 	}
 
 	serving struct { // a request that is not a produce
 		byWriter chan func()    // takes it while the writer is idle
-		alone    sync.WaitGroup // its own goroutine otherwise; added to by the reader only
+		under    sync.WaitGroup // it is under way; added to by the reader only
 	}
 	written chan struct{} // closed when the writer is gone
 	wake    chan struct{} // capacity 1: there is something in mu for the writer
@@ -132,7 +133,8 @@ func (c *conn) run() {
 	}
 	c.Abort()
 	<-c.written
-	c.serving.alone.Wait()
+	c.serving.under.Wait()
+	c.session.end(&c.s.sessionParts)
 	c.closeRelays()
 }
 
@@ -269,6 +271,9 @@ func (c *conn) readFrame(r *bufio.Reader, q *call) ([]byte, error) {
 	weight := int64(min(q.size, c.s.cfg.MaxRequest))
 	if !q.isProduce() {
 		weight *= plainFactor
+	}
+	if q.key == keyFetch {
+		weight += int64(len(c.session.kept)) * sessionPartCost
 	}
 	if q.held, err = c.requestMem.Acquire(c.ctx, weight+requestCost); err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"edged/record"
 	"edged/rights"
@@ -47,8 +48,10 @@ type fakePartition struct {
 	readable record.Offset
 	limited  bool          // readable holds
 	unsure   chan struct{} // until it is closed, a majority has not said who leads
-	changed  chan struct{}
-	watched  bool // a reader waits for changes
+	watchers map[Watcher]bool
+	onDisk   chan struct{} // if set, no batch is in memory, and reads wait until it is closed
+	// afterState is called once, before the next State returns.
+	afterState atomic.Pointer[func()]
 }
 
 const fakeNode record.NodeID = 7
@@ -61,7 +64,7 @@ func newFake() *fakeBroker {
 func (b *fakeBroker) topic(name string, partitions int) *fakeTopic {
 	t := &fakeTopic{id: record.NewTopicID(), set: map[string]string{}}
 	for range partitions {
-		t.parts = append(t.parts, &fakePartition{leader: b.self, epoch: 5, changed: make(chan struct{})})
+		t.parts = append(t.parts, &fakePartition{leader: b.self, epoch: 5})
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -69,12 +72,15 @@ func (b *fakeBroker) topic(name string, partitions int) *fakeTopic {
 	return t
 }
 
+// change lets the watchers go on on the caller's goroutine, as a single producer does.
 func (p *fakePartition) change(f func()) {
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	f()
-	close(p.changed)
-	p.changed = make(chan struct{})
+	watchers := maps.Clone(p.watchers)
+	p.mu.Unlock()
+	for w := range watchers {
+		w.Wake(true)
+	}
 }
 
 func (p *fakePartition) endLocked() record.Offset {
@@ -248,6 +254,9 @@ func (b *fakeBroker) Reader(topic string, number int32, epoch record.Epoch) (Rea
 }
 
 func (r *fakeReader) State() (ReadState, error) {
+	if f := r.afterState.Swap(nil); f != nil {
+		defer (*f)()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.leader != r.node || r.epoch != r.opened {
@@ -261,18 +270,35 @@ func (r *fakeReader) State() (ReadState, error) {
 	return s, nil
 }
 
-func (r *fakeReader) Changed() <-chan struct{} {
+func (r *fakeReader) Watch(w Watcher) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.watched = true
-	return r.changed
+	if r.watchers == nil {
+		r.watchers = map[Watcher]bool{}
+	}
+	r.watchers[w] = true
+}
+
+func (r *fakeReader) Unwatch(w Watcher) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.watchers, w)
+}
+
+func (r *fakeReader) Newest(at record.Offset) record.Batch {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if n := len(r.batches); n > 0 && r.onDisk == nil && r.batches[n-1].BaseOffset() == at {
+		return slices.Clone(r.batches[n-1])
+	}
+	return nil
 }
 
 // isWatched reports whether a fetch has opened the partition, so that it sees what changes from now on.
 func (p *fakePartition) isWatched() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.watched
+	return len(p.watchers) > 0
 }
 
 func (r *fakeReader) Confirm(ctx context.Context) error {
@@ -291,6 +317,9 @@ func (r *fakeReader) Confirm(ctx context.Context) error {
 }
 
 func (r *fakeReader) Read(from record.Offset, maxBytes int32) (out []byte, next record.Offset, err error) {
+	if r.onDisk != nil {
+		<-r.onDisk
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	next = from
@@ -390,7 +419,7 @@ func (b *fakeBroker) AddPartitions(_ context.Context, req AddPartitions) error {
 	defer b.mu.Unlock()
 	t := b.topics[req.Topic]
 	for !req.ValidateOnly && len(t.parts) < int(req.Count) {
-		t.parts = append(t.parts, &fakePartition{leader: b.self, changed: make(chan struct{})})
+		t.parts = append(t.parts, &fakePartition{leader: b.self})
 	}
 	return nil
 }

@@ -310,22 +310,6 @@ func TestFetch_cappedByTheServer(t *testing.T) {
 }
 
 // Sessions are declined so that every client goes on with full fetches.
-func TestFetch_sessions(t *testing.T) {
-	b := start(t)
-	b.broker.topic("t", 1).parts[0].add(batch(record.None, "v"))
-	for _, x := range []struct {
-		id, epoch int32
-		want      int16
-	}{{0, 0, 0}, {0, -1, 0}, {-1, -1, 0}, {77, -1, 0}, {77, 0, 0}, {77, 3, 70}, {0, 1, 70}} {
-		req := fetchOf("t", 0, 0)
-		req.SessionID, req.SessionEpoch = x.id, x.epoch
-		resp := ask[*kmsg.FetchResponse](b.dial(), req, 12)
-		if resp.ErrorCode != x.want || resp.SessionID != 0 || (x.want == 0) != (len(resp.Topics) == 1) {
-			t.Errorf("session %d epoch %d: error %d, session %d, %d topics", x.id, x.epoch, resp.ErrorCode, resp.SessionID, len(resp.Topics))
-		}
-	}
-}
-
 // A reader of committed records gets an empty list of aborted transactions, others none at all.
 func TestFetch_isolation(t *testing.T) {
 	b := start(t)

@@ -201,7 +201,7 @@ func onlyPartition(t testing.TB, resp *kmsg.ProduceResponse) kmsg.ProduceRespons
 // fetchOf is a request for partitions of one topic, all from one offset.
 func fetchOf(topic string, from int64, partitions ...int32) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = 0, 1, 1<<20, 0
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = 0, 1, 1<<20, sessionless
 	t := kmsg.NewFetchRequestTopic()
 	t.Topic = topic
 	for _, n := range partitions {

@@ -15,10 +15,6 @@ import (
 
 // serveProxied answers a request, but no produce, for a client of a proxying listener.
 func (q *call) serveProxied(frame []byte) kmsg.Response {
-	if who := q.conn.who.Load(); who == nil {
-		client := q.client()
-		q.conn.who.Store(&client)
-	}
 	switch q.req.(type) {
 	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.DescribeClusterRequest:
 		q.conn.names.Store(q.findHome())

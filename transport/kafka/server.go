@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -136,13 +137,15 @@ func setDefault[T ~int | ~int32 | ~int64](v *T, to T) {
 // Server speaks Kafka's protocol on connections that are handed to it.
 //
 // Goroutines: per connection a reader (the caller of the handler), a writer, and at times one for the
-// request being worked on, if it is not a produce.
+// request being worked on, if it is not a produce. A fetch that waits has none.
 type Server struct {
 	cfg      Config
 	clients  *transport.Clients[*conn]
 	left     left
 	decoding *semaphore.Weighted // of DecodeBytes
 	metrics  counters
+	// sessionParts counts the partitions of all fetch sessions.
+	sessionParts atomic.Int32
 }
 
 // NewServer makes a server. It starts nothing.

@@ -11,7 +11,7 @@ import (
 	"edged/transport"
 )
 
-// writeLoop writes answers in the order of their requests, and serves the requests that start passes it, until the
+// writeLoop writes answers in the order of their requests, and serves the requests that aside passes it, until the
 // connection is aborted.
 func (c *conn) writeLoop() {
 	defer close(c.written)
@@ -45,6 +45,9 @@ func (c *conn) endTurn(err error) {
 	if err != nil {
 		c.Abort()
 	}
+	if c.out.size() == 0 && cap(c.out.buf) > chunk {
+		c.out.buf = nil // an idle connection holds next to nothing
+	}
 	<-c.out.taken
 }
 
@@ -63,9 +66,6 @@ func (c *conn) writeDone() error {
 			return err
 		}
 	}
-	if cap(c.out.buf) > chunk {
-		c.out.buf = nil // an idle connection holds next to nothing
-	}
 	return nil
 }
 
@@ -77,6 +77,33 @@ func (c *conn) writeHere() {
 		c.endTurn(c.writeDone())
 	default:
 		poke(c.wake)
+	}
+}
+
+// offer writes the answer of q as far as the socket takes it at once, if no other one comes first. The writer does the rest.
+func (c *conn) offer(q *call) {
+	select {
+	case c.out.taken <- struct{}{}:
+	default:
+		poke(c.wake)
+		return
+	}
+	defer c.endTurn(nil)
+	c.mu.Lock()
+	next := len(c.mu.queue) > 0 && c.mu.queue[0] == q
+	c.mu.Unlock()
+	if next {
+		q.gather(&c.out.output)
+	}
+	if !next || !c.tryWrite(&c.out.output) {
+		poke(c.wake)
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.mu.queue) > 0 && c.mu.queue[0] == q { // else the writer has ended, and dropped it
+		c.mu.queue = slices.Delete(c.mu.queue, 0, 1)
+		c.forget(q)
 	}
 }
 
@@ -98,22 +125,9 @@ func (c *conn) takeDone() []*call {
 // write encodes the answers and sends them, about a chunk at a time.
 func (c *conn) write(calls []*call, out *output) error {
 	for i, q := range calls {
-		if q.answer != nil {
-			if q.prepare != nil {
-				q.prepare()
-			}
-			q.encode(out)
-			q.answer = nil // its memory goes before the next one is encoded
-		}
-		if out.size() < chunk && i < len(calls)-1 || out.size() == 0 {
+		q.gather(out)
+		if out.size() < chunk && i < len(calls)-1 || c.tryWrite(out) {
 			continue
-		}
-		if len(out.batches) == 0 {
-			n := transport.TryWrite(c.nc, out.buf)
-			c.s.metrics.bytesOut.Add(int64(n))
-			if out.buf = slices.Delete(out.buf, 0, n); len(out.buf) == 0 {
-				continue
-			}
 		}
 		c.writing.Start()
 		err := transport.WritePieces(c.nc, out.take(), chunk, c.s.cfg.WriteTimeout, func(n int64) {
@@ -126,6 +140,16 @@ func (c *conn) write(calls []*call, out *output) error {
 		}
 	}
 	return nil
+}
+
+// tryWrite reports whether nothing is left of a small output after the socket has taken what it takes at once.
+func (c *conn) tryWrite(out *output) bool {
+	if len(out.buf) > 0 && len(out.batches) == 0 {
+		n := transport.TryWrite(c.nc, out.buf)
+		c.s.metrics.bytesOut.Add(int64(n))
+		out.buf = slices.Delete(out.buf, 0, n)
+	}
+	return out.size() == 0
 }
 
 // output gathers encoded answers. Large batches are not copied into it.
@@ -144,7 +168,7 @@ type placed struct {
 func (o *output) size() int { return len(o.buf) + o.batching }
 
 // smallOutput is up to how many bytes an output copies batches: one piece is cheaper to write than three.
-const smallOutput = 512
+const smallOutput = 4 << 10
 
 // place puts batches in, mostly without a copy: they must not change until they are written.
 func (o *output) place(data []byte) {
@@ -173,6 +197,18 @@ func (o *output) take() net.Buffers {
 	clear(o.batches)
 	o.buf, o.batches, o.batching = o.buf[:0], o.batches[:0], 0
 	return pieces
+}
+
+// gather adds the answer to the output, if there is one and it is not there yet.
+func (q *call) gather(o *output) {
+	if q.answer == nil {
+		return
+	}
+	if q.prepare != nil {
+		q.prepare()
+	}
+	q.encode(o)
+	q.answer = nil // its memory goes before the next one is encoded
 }
 
 // encode adds the answer with its length and header.

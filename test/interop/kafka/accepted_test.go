@@ -33,8 +33,6 @@ func init() {
 
 	accept(`^Fetch, .*AbortedTransactions is (none in Kafka, null or none|null or none in Kafka, none) in edged`,
 		"beside an error the list of aborted transactions is null")
-	accept(`^Fetch, sessions, .*: SessionID is a session in Kafka, 0 in edged`,
-		"fetch sessions are declined")
 	accept(`^Fetch, epochs, last fetched epoch is newer: .* is OFFSET_OUT_OF_RANGE in Kafka, NONE in edged`,
 		"the last fetched epoch, which only Kafka's own replicas send, is not looked at")
 	accept(`^Fetch, limits, negative bytes: .* is UNKNOWN_SERVER_ERROR in Kafka, NONE in edged`,
@@ -87,7 +85,7 @@ func init() {
 		"a committed offset below 0 is none")
 	accept(`^CreateTopics, plain, only checked: .*TopicID is an id in Kafka, id 0 in edged`,
 		"a topic that is only checked gets no id")
-	accept(`^CreateTopics, plain, .*Configs is 33 of them in Kafka, 32 of them in edged`,
+	accept(`^CreateTopics, plain, .*Configs is 33 of them in Kafka, 37 of them in edged`,
 		"the settings of a topic are not quite the same")
 	accept(`^DescribeConfigs, plain, all about .*(ConfigSynonyms|Documentation)`,
 		"settings of topics have no synonyms among those of nodes, and documentation only where they are not as in Kafka")

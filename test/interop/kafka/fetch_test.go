@@ -124,6 +124,33 @@ func init() {
 		session("unknown, to begin again", 12345, 0)
 		session("no id, but an epoch", 0, 5)
 	})
+	of(1, "in a session", func(c *conversation) {
+		topic := c.makeTopic("", 2)
+		c.fill(topic, 1)
+		var id int32
+		step := func(label string, epoch int32, req *kmsg.FetchRequest) {
+			req.SessionID, req.SessionEpoch = id, epoch
+			if resp := c.judge(label, req).(*kmsg.FetchResponse); resp.ErrorCode == 0 {
+				id = resp.SessionID
+			}
+		}
+		forget := func(partitions ...int32) *kmsg.FetchRequest {
+			req := c.fetchOf(topic, 0, 0)
+			if t := req.Topics[0]; len(partitions) > 0 {
+				req.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: t.Topic, TopicID: t.TopicID, Partitions: partitions}}
+			}
+			req.Topics = nil
+			return req
+		}
+		step("the first", 0, c.fetchOf(topic, 0, 0))
+		step("the same again", 1, forget())
+		step("at the end", 2, c.fetchOf(topic, c.end(topic), 0))
+		step("one more partition", 3, c.fetchOf(topic, 0, 1))
+		step("an old epoch", 3, forget())
+		step("one that is not there", 4, c.fetchOf(topic, 0, 7))
+		step("it is forgotten", 5, forget(7))
+		step("all are", 6, forget(0, 1))
+	})
 	of(2, "plain", func(c *conversation) {
 		topic := c.makeTopic("", 2)
 		at := func(label, topic string, partition int32, time int64, epoch int32) {

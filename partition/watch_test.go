@@ -1,0 +1,63 @@
+package partition
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"edged/record"
+)
+
+// wakes notes each call of Wake.
+type wakes []bool
+
+func (w *wakes) Wake(here bool) { *w = append(*w, here) }
+
+func TestWatch_lastsUntilUnwatch(t *testing.T) {
+	p, w := NewPartition(1), &wakes{}
+	p.Watch(w)
+	p.wake()
+	p.wake()
+	p.Unwatch(w)
+	if !p.awaited() {
+		t.Error("a reader between two requests does not count")
+	}
+	p.wake()
+	if !slices.Equal(*w, wakes{false, false}) || p.awaited() {
+		t.Errorf("woken: %v; still awaited: %v", *w, p.awaited())
+	}
+}
+
+func TestWakeAfter_wakesEachWatcherAndOneOfThemHere(t *testing.T) {
+	p, a, b := NewPartition(1), &wakes{}, &wakes{}
+	p.Watch(a)
+	p.Watch(b)
+	p.wakeAfter(func() {})
+	if len(*a)+len(*b) > 0 {
+		t.Fatalf("without a change: %v, %v", *a, *b)
+	}
+	p.wakeAfter(func() { p.wakeAfter(p.wake) }) // a second producer comes meanwhile
+	if len(*a) != 1 || len(*b) != 1 || (*a)[0] == (*b)[0] {
+		t.Fatalf("after a change: %v, %v", *a, *b)
+	}
+	if p.wake(); len(*a) != 2 || len(*b) != 2 {
+		t.Errorf("after the next one: %v, %v", *a, *b)
+	}
+}
+
+func TestHost_wakesAWatcherOnTheProducersGoroutine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, id := startHosts(t, 1, func(c *HostConfig) { c.Store.(*hostStore).takes = 0 })[0], record.MakeReplicaID(1, 1)
+		h.Configure(&Assignment{Group: 1, Voters: []record.ReplicaID{id}, Initial: []record.ReplicaID{id}, Relaxed: true})
+		time.Sleep(time.Second)
+		synctest.Wait()
+		p, w := h.Partition(1), &wakes{}
+		p.Watch(w)
+		h.Produce(&ProduceRequest{Group: 1, Batch: hostBatch("v"), Acks: AcksAll, Epoch: record.NoEpoch, Alone: true, Done: func(ProduceResult) {}})
+		p.Unwatch(w)
+		if !slices.Equal(*w, wakes{true}) || p.Newest(0) == nil {
+			t.Errorf("woken: %v; the batch is % x", *w, p.Newest(0))
+		}
+	})
+}
