@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -30,7 +31,8 @@ func (s *Store) maintain(bucket uint32) {
 	if bucket < first+gatherDirs-1 {
 		return
 	}
-	if s.compacted(s.db.Compact(s.life, appendNoteKey(nil, first), appendNoteKey(nil, bucket+1), false)) {
+	last := appendDirKey(nil, bucket, math.MaxUint64) // Compact includes it, and flushes a memtable that has it
+	if s.compacted(s.db.Compact(s.life, appendNoteKey(nil, first), last, false)) {
 		s.gathered = bucket
 	}
 }
