@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -186,7 +187,9 @@ type writer struct {
 	noted              bool  // the bucket's own key is in it
 	used               int64 // of the memtable, estimated
 	memTable, nextSize int64
-	flushed            <-chan struct{} // of the bucket before this one
+	flushed            <-chan struct{} // of the memtable before this one
+	began              time.Time       // when this memtable did
+	waiting            int             // closed buckets in it
 
 	// The batch that is being filled.
 	batch       *pebble.Batch
@@ -320,11 +323,15 @@ func (w *writer) room(bytes int64) error {
 			return err
 		}
 	}
-	if w.used > 0 && w.used+w.cost+bytes > w.memTable*95/100 || w.used+w.cost > 0 && w.s.data.full() {
+	tight := w.used+w.cost+bytes > w.memTable*95/100
+	if w.used > 0 && tight || w.used+w.cost > 0 && w.s.data.full() {
 		if err := w.apply(false); err != nil {
 			return err
 		}
-		return w.rotate()
+		if tight {
+			return w.rotate()
+		}
+		return w.endData()
 	}
 	return nil
 }
@@ -482,91 +489,13 @@ func (w *writer) finish(sync bool) error {
 	if err := w.apply(sync); err != nil {
 		return err
 	}
-	if w.used >= w.memTable*fillNum/fillDen || w.used > 0 && w.s.data.full() {
+	if w.used >= w.memTable*fillNum/fillDen {
 		return w.rotate()
 	}
+	if w.used > 0 && w.s.data.full() {
+		return w.endData()
+	}
 	return nil
-}
-
-// rotate closes the open bucket and lets the engine flush it. It waits for the flush of the
-// bucket before: the engine would else stall where Close cannot reach it.
-func (w *writer) rotate() error {
-	s := w.s
-	if w.flushed != nil {
-		select {
-		case <-w.flushed:
-		case <-s.disk.froze: // it will never be flushed
-			return s.disk.frozenErr()
-		case <-s.life.Done():
-			return ErrClosed
-		}
-	}
-	if w.bucket >= maxBucket {
-		return errors.New("bucket numbers are used up")
-	}
-	if err := w.settle(); err != nil {
-		return err
-	}
-	flushed, err := w.closeBucket()
-	if err != nil {
-		return err
-	}
-	if err := s.disk.frozenErr(); err != nil {
-		return err
-	}
-	w.flushed = flushed
-	closed := w.bucket
-	s.waiters.Go(func() { s.bucketFlushed(closed, flushed) })
-	s.counts.buckets.Add(1)
-	if w.used < w.memTable/2 { // the engine does not grow after a memtable that was mostly empty
-		w.nextSize = w.memTable
-	}
-	w.bucket++
-	w.noted = false
-	w.memTable, w.used = w.nextSize, 0
-	s.data.nextBucket()
-	w.nextSize = min(2*w.nextSize, s.opts.MemTableSize)
-	s.mu.Lock()
-	s.mu.openBucket = w.bucket
-	s.mu.Unlock()
-	return nil
-}
-
-// settle sees to it that a log that is to be closed is on the disk already, where room is short: closing one waits
-// for room inside the engine, and what could make room, Reclaim, does not come by there.
-func (w *writer) settle() error {
-	if w.s.disk.reserve.whole() {
-		return nil
-	}
-	return w.apply(true)
-}
-
-// closeBucket makes the engine flush what it has of the open bucket.
-func (w *writer) closeBucket() (flushed <-chan struct{}, err error) {
-	s := w.s
-	s.entering.Lock()
-	defer s.entering.Unlock()
-	if flushed, err = s.db.AsyncFlush(); err == nil {
-		s.mergeMeta()
-	}
-	return flushed, err
-}
-
-// bucketFlushed notes that a bucket is complete in tables.
-func (s *Store) bucketFlushed(bucket uint32, flushed <-chan struct{}) {
-	select {
-	case <-flushed:
-	case <-s.life.Done():
-		return
-	}
-	if s.disk.frozenErr() != nil {
-		return
-	}
-	s.flushedBucket.Store(bucket)
-	if err := s.mark.raise(bucket); err != nil {
-		s.event(Event{Kind: EventBackgroundError, Text: "the mark of complete buckets was not written", Err: err})
-	}
-	s.maintain(bucket)
 }
 
 // update stages one update.

@@ -81,6 +81,10 @@ var crashPoints = []crashPoint{
 	{31, "an entry's data is in its file, not synced", false, func(op fsOp) bool { return op.is(opWrite, "*"+dataSuffix) && op.after }, unsyncedCommits},
 	{32, "data is synced, the log does not lead to it", false, func(op fsOp) bool { return op.is(opSync, "*"+dataSuffix) && op.after }, largeCommits},
 	{33, "a bucket's data is removed", false, func(op fsOp) bool { return op.is(opRemove, "*"+dataSuffix) }, reclaims},
+	{34, "closed buckets wait for a flush", true,
+		func(op fsOp) bool { return op.is(opTorn, "*.log") || op.is(opTorn, "*"+dataSuffix) }, sharedFlushes},
+	{34, "several buckets are flushed at once", false,
+		func(op fsOp) bool { return op.is(opSync, "*.sst") || op.is(opSync, "MANIFEST-*") }, sharedFlushes},
 	{27, "while a base moves, with its checkpoint", true, func(op fsOp) bool { return logWrite(op) || op.is(opTorn, "*.log") }, bases},
 }
 
@@ -284,6 +288,25 @@ func buckets(w *world) {
 	for range 2 {
 		largeCommits(w)
 	}
+}
+
+// sharedFlushes ends buckets without a flush, as on a fast disk.
+func sharedFlushes(w *world) {
+	must := func(do func() error) {
+		w.s.commitMu.Lock()
+		defer w.s.commitMu.Unlock()
+		if err := do(); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	for range maxWaiting {
+		unsyncedCommits(w)
+		must(w.s.w.nextBucket)
+	}
+	must(w.s.w.rotate)
+	w.randomCommit(true)
+	w.reclaim()
+	w.compare()
 }
 
 // truncations replace suffixes that reach over several buckets, and some of only the last entries.

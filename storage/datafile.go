@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/klauspost/compress/s2"
@@ -36,8 +35,6 @@ const (
 	bucketHeld = 1 << 30
 	// bucketsLeft is how many buckets at least go into the room that is left, while they have a quarter of a memtable of data.
 	bucketsLeft = 8
-	// quickBuckets is the time in which a fast disk takes two buckets; see paces.
-	quickBuckets = 250 * time.Millisecond
 	// maxReading is how many files stay open to be read.
 	maxReading = 16
 	// maxDense bounds the entries that are not compressed because the one before them did not shrink.
@@ -83,11 +80,11 @@ type dataFiles struct {
 	syncing  Turn         // held by sync and remove as a whole
 
 	// These are the writer's.
-	taking, durable bool      // this commit
-	opened, before  time.Time // when the open bucket began, and the one before it if that had all its data
-	filled, held    int64     // in the open bucket, and before it was compressed
-	scratch         []byte
-	dense, skip     int // entries that pack does not try to compress after one that did not shrink, and how many are left
+	taking       bool  // in this commit
+	late         bool  // its data waits in the page cache for a sync; see speed
+	filled, held int64 // in the open bucket, and before it was compressed
+	scratch      []byte
+	dense, skip  int // entries that pack does not try to compress after one that did not shrink, and how many are left
 
 	mu struct {
 		sync.Mutex // held for moments
@@ -127,7 +124,7 @@ func parseDataName(name string) (slot, bool) {
 
 // begin decides whether the large entries of a commit go to files.
 func (d *dataFiles) begin(us []Update, sync bool) {
-	d.taking, d.durable = d.on.Load(), sync
+	d.taking, d.late = d.on.Load(), !sync && d.fs.speed.fast()
 	if !d.taking || !sync {
 		return
 	}
@@ -154,19 +151,8 @@ func (d *dataFiles) full() bool {
 	return d.filled >= min(bucketData*d.memTable, max(d.fs.room.Load()/bucketsLeft, d.memTable/4)) || d.held >= bucketHeld
 }
 
-// nextBucket notes that the open bucket has ended.
-func (d *dataFiles) nextBucket() {
-	d.before = time.Time{}
-	if d.filled >= bucketData*d.memTable {
-		d.before = d.opened
-	}
-	d.opened, d.filled, d.held = time.Now(), 0, 0
-}
-
-// paces reports whether data goes to the disk as it is appended. On a card that keeps the next sync short. A disk that has just
-// taken a bucket in a moment gets the next one with its flush, beside the writer: the sync that closes the log stops the writer,
-// and would wait for all that the disk has in its cache.
-func (d *dataFiles) paces() bool { return d.durable || time.Since(d.before) >= quickBuckets }
+// whole reports whether the open bucket has as much data as one takes where there is room.
+func (d *dataFiles) whole() bool { return d.filled >= bucketData*d.memTable }
 
 // append writes the data of an entry behind what its bucket has.
 func (d *dataFiles) append(sl slot, e *Entry) (place, error) {
@@ -261,7 +247,7 @@ func (d *dataFiles) syncTo(needed func(*dataFile) int64) error {
 	d.mu.Lock()
 	ends := map[slot]int64{}
 	for sl, f := range d.mu.writing {
-		if needed(f) > f.synced || sl.bucket() < d.mu.open {
+		if needed(f) > f.synced || sl.bucket() < d.mu.open && f.end == f.synced {
 			ends[sl] = f.end
 		}
 	}

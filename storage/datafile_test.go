@@ -5,8 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -141,34 +139,5 @@ func TestDataFiles_flushSyncsOnlyWhatItNeeds(t *testing.T) {
 	defer mustClose(t, after)
 	if es, err := after.Entries(1, 1, 2, 1); err != nil || len(es) != 1 {
 		t.Errorf("after a crash the flushed entry is read as %d entries: %v", len(es), err)
-	}
-}
-
-// Only a disk that has shown its speed gets a bucket at once. On a card the next sync would take seconds.
-func TestDataFiles_paces(t *testing.T) {
-	const memTable, moment = 4 << 20, quickBuckets / 4
-	for _, c := range []struct {
-		name        string
-		filled      int64
-		took, since time.Duration
-		sync, paces bool
-	}{
-		{"a fast disk", bucketData * memTable, moment, moment, false, false},
-		{"a commit with sync", bucketData * memTable, moment, moment, true, true},
-		{"a card", bucketData * memTable, time.Second, 0, false, true},
-		{"after a burst", bucketData * memTable, moment, quickBuckets, false, true},
-		{"after a bucket with little data", memTable, moment, 0, false, true},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			d := &dataFiles{memTable: memTable}
-			d.nextBucket()
-			time.Sleep(c.took)
-			d.filled = c.filled
-			d.nextBucket()
-			time.Sleep(c.since)
-			if d.begin(nil, c.sync); d.paces() != c.paces {
-				t.Errorf("%s: paces is %v", c.name, !c.paces)
-			}
-		})
 	}
 }
