@@ -23,7 +23,7 @@ func edgedPeer(t *testing.T, b board, nodes int, durable bool) peerSystem {
 	s := peerSystem{name: "edged", spent: func() float64 { return m.spent(t) }}
 	var seeds []string
 	for _, n := range c.nodes {
-		seeds, m.pids = append(seeds, n.addr.Kafka), append(m.pids, n.addr.PID)
+		seeds, m.pids, s.dirs = append(seeds, n.addr.Kafka), append(m.pids, n.addr.PID), append(s.dirs, n.dir)
 	}
 	settings := map[string]*string{}
 	if !durable {
@@ -98,6 +98,7 @@ func natsPeer(t *testing.T, b board, nodes int, durable bool) peerSystem {
 		if err := os.WriteFile(file, []byte(settings), 0o644); err != nil {
 			t.Fatal(err)
 		}
+		s.dirs = append(s.dirs, folder)
 		m.pids = append(m.pids, listening(t, clients[i], append(m.emulator(t), b.nats, "-c", file)...))
 	}
 	nc, err := nats.Connect("nats://" + strings.Join(clients, ",nats://"))

@@ -3,16 +3,20 @@
 package interop
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -22,6 +26,7 @@ const (
 	peerTurn    = 2 * time.Second
 	peerPending = 4096     // records under way at most,
 	peerWindow  = 16 << 20 // and their bytes
+	peerLeft    = 64 << 20 // bytes that a node may keep of earlier turns
 )
 
 // peerLoad is one way to write that the systems are compared in.
@@ -51,6 +56,7 @@ func (l peerLoad) String() string {
 // peerSystem is a system that TestPeers measures.
 type peerSystem struct {
 	name string
+	dirs []string // of its nodes
 	// spent returns what its nodes have taken of the processors so far.
 	spent func() float64
 	// open makes a topic and connects a client. acked is called for each record that was sent.
@@ -177,7 +183,10 @@ func (s peerSystem) measure(ctx context.Context, topic string, l peerLoad) (f fi
 	if w.peerTopic, err = s.open(ctx, topic, l, w.acked); err != nil {
 		return f, err
 	}
-	defer w.close()
+	defer func() {
+		w.close()
+		err = cmp.Or(err, s.awaitDeletion())
+	}()
 	if _, err = w.write(func(sent int) bool { return sent < l.partitions }); err != nil { // the first ones wait for leaders
 		return f, err
 	}
@@ -191,6 +200,28 @@ func (s peerSystem) measure(ctx context.Context, topic string, l peerLoad) (f fi
 	f.rate = float64(records) / time.Since(began).Seconds()
 	f.cpu = (s.spent() - before) / float64(records)
 	return f, err
+}
+
+// awaitDeletion waits until the nodes have given back the room of a turn. That keeps a disk busy, and would slow the next turn.
+func (s peerSystem) awaitDeletion() error {
+	defer syscall.Sync()
+	return await(patience, func() error {
+		for _, dir := range s.dirs {
+			var size int64
+			_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error { // files vanish meanwhile
+				if err == nil && e.Name() != "reserve" {
+					if info, err := e.Info(); err == nil {
+						size += info.Size()
+					}
+				}
+				return nil
+			})
+			if size > peerLeft {
+				return fmt.Errorf("%s keeps %d bytes after its topic was deleted", dir, size)
+			}
+		}
+		return nil
+	})
 }
 
 // peerWriter sends the records of a load.
