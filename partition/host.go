@@ -221,7 +221,7 @@ func (h *Host) Produce(r *ProduceRequest) {
 	h.inbox.Unlock()
 	if r.Alone {
 		if p := h.Lookup(r.Group); p != nil {
-			p.wakeAfter(h.serve)
+			h.serve(p)
 			return
 		}
 	}
@@ -408,19 +408,29 @@ func (h *Host) takeTurn() {
 	}
 }
 
-// serve does what was just posted on the caller's goroutine: the turn of the Core, the commit unless it has to wait for the
+// serve does what was just posted for p on the caller's goroutine: the turn of the Core, the commit unless it has to wait for the
 // disk, and the turn that answers. What others are at is left to them.
-func (h *Host) serve() {
-	for range 2 {
-		if !h.tryTurn() || !h.saves.waiting() {
-			return
-		}
-		if !h.writeQuick() {
-			signal(h.saves.wake)
-			return
-		}
+func (h *Host) serve(p *Partition) {
+	if !h.tryTurn() || !h.writeHere() {
+		return
 	}
-	signal(h.inbox.wake)
+	var taken bool
+	p.wakeAfter(func() { taken = h.tryTurn() })
+	if taken && h.writeHere() {
+		signal(h.inbox.wake)
+	}
+}
+
+// writeHere reports whether it has written the saves that wait. What it cannot write at once is for the log writer.
+func (h *Host) writeHere() bool {
+	if !h.saves.waiting() {
+		return false
+	}
+	if !h.writeQuick() {
+		signal(h.saves.wake)
+		return false
+	}
+	return true
 }
 
 // tryTurn takes a turn of the Core, and reports whether it has. If somebody else has it, the core goroutine takes the next one.

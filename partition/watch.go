@@ -90,8 +90,8 @@ func (p *Partition) wake() {
 	}
 }
 
-// wakeAfter calls work, and lets readers go first if the partition has changed meanwhile. One watcher does so on the caller's
-// goroutine: to wake another one takes longer than to send a record.
+// wakeAfter calls work, which must not block, and lets readers go first if the partition has changed meanwhile. One watcher
+// does so on the caller's goroutine: to wake another one takes longer than to send a record.
 func (p *Partition) wakeAfter(work func()) {
 	var w Watcher
 	p.mu.Lock()

@@ -61,3 +61,21 @@ func TestHost_wakesAWatcherOnTheProducersGoroutine(t *testing.T) {
 		}
 	})
 }
+
+func TestHost_wakesWatchersWhileAProducerWaitsForTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, id := startHosts(t, 1, nil)[0], record.MakeReplicaID(1, 1)
+		h.Configure(&Assignment{Group: 1, Voters: []record.ReplicaID{id}, Initial: []record.ReplicaID{id}, Relaxed: true})
+		time.Sleep(time.Second)
+		synctest.Wait()
+		p, w := h.Partition(1), &wakes{}
+		p.Watch(w)
+		go h.Produce(&ProduceRequest{Group: 1, Batch: hostBatch("v"), Acks: AcksAll, Epoch: record.NoEpoch, Alone: true, Done: func(ProduceResult) {}})
+		synctest.Wait() // it is in its commit
+		if p.wake(); !slices.Equal(*w, wakes{false}) {
+			t.Errorf("woken: %v", *w)
+		}
+		p.Unwatch(w)
+		time.Sleep(time.Second)
+	})
+}
