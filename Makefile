@@ -397,7 +397,7 @@ bench-mqtt: ## serve the same MQTT clients by edged, mosquitto and NATS, and pri
 
 .PHONY: bench-peers
 bench-peers: ## compare edged with NATS and mosquitto, and print tables (CHART=FILE draws one)
-	cd test/interop && PEERS=1 CHART=$(abspath $(CHART)) go test -count=1 -v -timeout $(TIMEOUT) -run 'Test(Peers|Links|MQTTPeers)$$' .
+	cd test/interop && PEERS=1 CHART=$(abspath $(CHART)) go test -count=1 -v -timeout 60m -run 'Test(Peers|Links|MQTTPeers)$$' .
 
 .PHONY: bench-arm
 bench-arm: ## count the instructions of edged and NATS on emulated ARM boards (needs qemu-user and a C compiler)

@@ -135,11 +135,11 @@ func (c compared) ratio() float64 { return c.edged.rate / c.nats.rate }
 
 func (c compared) String() string {
 	if c.load.rate > 0 {
-		return fmt.Sprintf("| %d B, %d a second: time to the consumer, p50 and p99 | %d, %d us | %d, %d us | %.1f, %.1f | %.2f |", c.load.size, c.load.rate,
+		return fmt.Sprintf("| %d B, %d a second: time to the consumer, p50 and p99 | %d, %d us | %d, %d us | %.2f, %.2f | %.2f |", c.load.size, c.load.rate,
 			c.nats.p50.Microseconds(), c.nats.p99.Microseconds(), c.edged.p50.Microseconds(), c.edged.p99.Microseconds(),
 			float64(c.edged.p50)/float64(c.nats.p50), float64(c.edged.p99)/float64(c.nats.p99), c.edged.cpu/c.nats.cpu)
 	}
-	return fmt.Sprintf("| %v | %.0f/s | %.0f/s | %.1f | %.2f |", c.load, c.nats.rate, c.edged.rate, c.ratio(), c.edged.cpu/c.nats.cpu)
+	return fmt.Sprintf("| %v | %.0f/s | %.0f/s | %.2f | %.2f |", c.load, c.nats.rate, c.edged.rate, c.ratio(), c.edged.cpu/c.nats.cpu)
 }
 
 // comparePeers measures the systems in turns.
