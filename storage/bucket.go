@@ -15,6 +15,18 @@ const (
 	maxWaiting = 3
 )
 
+// filling is the open bucket and the memtable it fills. The engine would rotate a full memtable by itself, in the middle of a
+// bucket, and the bucket's two tables would overlap and be merged; so the writer counts along and rotates first.
+type filling struct {
+	bucket             uint32
+	noted              bool  // the bucket's own key is in it
+	used               int64 // of the memtable, estimated
+	memTable, nextSize int64
+	flushed            <-chan struct{} // of the memtable before this one
+	began              time.Time       // when this memtable did
+	waiting            int             // closed buckets in it
+}
+
 // speed tells whether large entries flow to the disk so fast that the syncs at the end of each bucket set the limit. Then
 // several buckets share a flush. And data goes to the disk with that flush, not as it comes: the sync that closes a log stops
 // the writer, and would wait for all that the disk has in its cache. On a card both would make a commit wait for seconds.

@@ -12,7 +12,7 @@ import (
 
 // flood opens a store whose disk takes a time for the data of a bucket, and writes buckets of one entry without sync. It returns
 // them, and how many waited for a flush at most.
-func flood(t *testing.T, mem vfs.FS, takes time.Duration, until func(*writer) bool) (s *Store, es []Entry, waited int) {
+func flood(t *testing.T, mem vfs.FS, takes time.Duration, until func(filling) bool) (s *Store, es []Entry, waited int) {
 	fs := newHookFS(mem)
 	s = mustOpen(t, fs, Options{MemTableSize: minMemTableSize})
 	mustCommit(t, s, create(1))
@@ -23,14 +23,18 @@ func flood(t *testing.T, mem vfs.FS, takes time.Duration, until func(*writer) bo
 		return nil
 	})
 	rng := rand.NewChaCha8([32]byte{1})
-	for len(es) < 40 && !until(&s.w) {
+	var now filling
+	for len(es) < 40 && !until(now) {
 		e := Entry{Index: uint64(len(es) + 1), Term: 1, Kind: KindControl, Data: make([]byte, bucketData*minMemTableSize)}
 		rng.Read(e.Data)
 		if err := s.Commit([]Update{{Group: 1, Entries: []Entry{e}}}, false); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		es, waited = append(es, e), max(waited, s.w.waiting)
+		s.commitMu.Lock()
+		now = s.w.filling
+		s.commitMu.Unlock()
+		es, waited = append(es, e), max(waited, now.waiting)
 	}
 	return s, es, waited
 }
@@ -38,7 +42,7 @@ func flood(t *testing.T, mem vfs.FS, takes time.Duration, until func(*writer) bo
 func TestBuckets_shareAFlushOnlyOnAFastDisk(t *testing.T) {
 	for takes, want := range map[time.Duration]int{fastBucket / 8: maxWaiting, fastBucket: 0} {
 		synctest.Test(t, func(t *testing.T) {
-			s, _, waited := flood(t, vfs.NewMem(), takes, func(w *writer) bool { return w.bucket > 12 })
+			s, _, waited := flood(t, vfs.NewMem(), takes, func(w filling) bool { return w.bucket > 12 })
 			defer mustClose(t, s)
 			if waited != want || s.data.late != (want > 0) {
 				t.Errorf("%v for a bucket: %d waited, want %d; data is written late: %v", takes, waited, want, s.data.late)
@@ -54,7 +58,7 @@ func TestBuckets_shareAFlushOnlyOnAFastDisk(t *testing.T) {
 func TestBuckets_thatWaitAreFlushedWhenNothingFollows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewCrashableMem()
-		s, want, waited := flood(t, mem, fastBucket/8, func(w *writer) bool { return w.waiting == maxWaiting })
+		s, want, waited := flood(t, mem, fastBucket/8, func(w filling) bool { return w.waiting == maxWaiting })
 		defer mustClose(t, s)
 		if waited != maxWaiting {
 			t.Fatalf("only %d buckets waited", waited)
@@ -79,7 +83,7 @@ func TestBuckets_thatWaitAreFlushedWhenNothingFollows(t *testing.T) {
 // The engine would flush the open bucket if a key of it were among those that are gathered.
 func TestBuckets_areGatheredWithoutAFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _, _ := flood(t, vfs.NewMem(), fastBucket, func(w *writer) bool { return w.bucket > gatherDirs })
+		s, _, _ := flood(t, vfs.NewMem(), fastBucket, func(w filling) bool { return w.bucket > gatherDirs })
 		defer mustClose(t, s)
 		if err := s.Commit([]Update{create(2)}, false); err != nil {
 			t.Fatal(err)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -180,16 +179,7 @@ type writer struct {
 	s      *Store
 	failed error
 
-	// The open bucket and the memtable it fills. The engine would rotate a full memtable by
-	// itself, in the middle of a bucket, and the bucket's two tables would overlap and be
-	// merged; so the writer counts along and rotates first.
-	bucket             uint32
-	noted              bool  // the bucket's own key is in it
-	used               int64 // of the memtable, estimated
-	memTable, nextSize int64
-	flushed            <-chan struct{} // of the memtable before this one
-	began              time.Time       // when this memtable did
-	waiting            int             // closed buckets in it
+	filling
 
 	// The batch that is being filled.
 	batch       *pebble.Batch
@@ -245,7 +235,7 @@ func (s *Store) startWriter(newest uint32) error {
 	}
 	s.flushedBucket.Store(newest)
 	s.gathered = newest - min(newest, gatherDirs-1) // those of the run before are gathered with the next ones
-	s.w = writer{s: s, bucket: newest + 1, batch: s.db.NewBatch(), staged: map[record.GroupID]*group{}, gone: map[record.GroupID]bool{}}
+	s.w = writer{s: s, filling: filling{bucket: newest + 1}, batch: s.db.NewBatch(), staged: map[record.GroupID]*group{}, gone: map[record.GroupID]bool{}}
 	s.w.memTable = int64(m.MemTable.Size)
 	s.w.nextSize = min(2*s.w.memTable, s.opts.MemTableSize)
 	return nil

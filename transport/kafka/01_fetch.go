@@ -86,7 +86,7 @@ type reading struct {
 func (q *call) fetch(req *kmsg.FetchRequest) {
 	f := &fetching{call: q, req: req, resp: req.ResponseKind().(*kmsg.FetchResponse)}
 	var err error
-	if f.parts, f.resp.SessionID, err = q.conn.session.parts(req, &q.conn.s.sessionParts); err != nil {
+	if f.parts, f.resp.SessionID, err = q.conn.kept.session.parts(req, &q.conn.s.sessionParts); err != nil {
 		f.resp.ErrorCode = q.codeIn("session", err)
 		q.answer = f.resp
 		q.conn.settle(q)

@@ -57,8 +57,8 @@ type conn struct {
 	reading, writing     *transport.Stopwatch    // run while a chunk is being read or written
 	client               atomic.Pointer[string]  // name and version of the client's software, if it told
 	sequences            map[[2]uint64]*sequence // by hash of topic and partition, and producer; the reader's
-	session              fetchSession
-	kept                 struct { // by a serial request for the next one
+	kept                 struct {                // by a serial request for the next one
+		session  fetchSession
 		rotation int     // where the next fetch begins among its partitions
 		missing  missing // what a source task of Kafka Connect writes to
 	}
@@ -134,7 +134,7 @@ func (c *conn) run() {
 	c.Abort()
 	<-c.written
 	c.serving.under.Wait()
-	c.session.end(&c.s.sessionParts)
+	c.kept.session.end(&c.s.sessionParts)
 	c.closeRelays()
 }
 
@@ -273,7 +273,7 @@ func (c *conn) readFrame(r *bufio.Reader, q *call) ([]byte, error) {
 		weight *= plainFactor
 	}
 	if q.key == keyFetch {
-		weight += int64(len(c.session.kept)) * sessionPartCost
+		weight += int64(len(c.kept.session.kept)) * sessionPartCost
 	}
 	if q.held, err = c.requestMem.Acquire(c.ctx, weight+requestCost); err != nil {
 		return nil, err
