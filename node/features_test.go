@@ -70,14 +70,17 @@ func TestFeatures_waitForEveryNode(t *testing.T) {
 	}
 	// It came once, whoever led meanwhile.
 	enabled := 0
-	for _, n := range nodes {
-		events, _ := n.board.Events.After(0)
-		for _, e := range events {
-			if strings.Contains(e.Text, "transactions are now supported") {
-				enabled += int(e.Count)
+	await(t, "its event", func() bool { // which follows the commit
+		for _, n := range nodes {
+			events, _ := n.board.Events.After(0)
+			for _, e := range events {
+				if strings.Contains(e.Text, "transactions are now supported") {
+					enabled += int(e.Count)
+				}
 			}
 		}
-	}
+		return enabled > 0
+	})
 	if enabled != 1 {
 		t.Errorf("enabled %d times", enabled)
 	}

@@ -189,14 +189,15 @@ func TestMend_aFlippedBitIsFetchedAnew(t *testing.T) {
 	forPeople(t, nodes[2])
 }
 
-// flipWhere flips a bit of the one table that holds what.
+// flipWhere flips a bit of the one table that holds what, or data file: a replica that lags gets many records in one commit.
 func flipWhere(t *testing.T, dir string, what []byte) {
 	t.Helper()
 	tables, err := filepath.Glob(filepath.Join(dir, "*.sst"))
-	if err != nil {
-		t.Fatal(err)
+	data, err2 := filepath.Glob(filepath.Join(dir, "data", "*.data"))
+	if err != nil || err2 != nil {
+		t.Fatal(err, err2)
 	}
-	for _, name := range tables {
+	for _, name := range append(tables, data...) {
 		b, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -209,7 +210,7 @@ func flipWhere(t *testing.T, dir string, what []byte) {
 			return
 		}
 	}
-	t.Fatalf("none of %d tables holds the record", len(tables))
+	t.Fatalf("none of %d files holds the record", len(tables)+len(data))
 }
 
 // The only replica of a partition is not given up, whatever is wrong with it; the node says what is to be done.
