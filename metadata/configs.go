@@ -41,8 +41,8 @@ type Durability uint8
 const (
 	// Fsync: when it is on the disk. An acknowledged record survives loss of power everywhere.
 	Fsync Durability = iota
-	// Relaxed: when the operating system has it. Loss of power on a majority of the
-	// replicas within seconds can lose acknowledged records.
+	// Relaxed: when it is in the memory of the node, which begins a sync within a second. If the replicas
+	// that have it are killed or lose power before, it is lost.
 	Relaxed
 )
 
