@@ -166,7 +166,9 @@ func (c *Core) tick() {
 		case c.maySleep(g):
 			c.setAwake(g, false)
 		case g.solo():
-			c.guard(g, func() { g.tellRaft(g.pos.applied) })
+			if g.pos.applied-g.log.known >= soloLead {
+				c.guard(g, func() { g.tellRaft(g.pos.applied) })
+			}
 		case g.raft.role == RoleLeader:
 			if c.ticks%c.ticksFor(g) == 0 {
 				c.guard(g, g.raft.node.Tick)

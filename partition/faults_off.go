@@ -18,5 +18,5 @@ const (
 	faultForgetConf     = false // a configuration change is written down when other things are
 	faultNoKept         = false // a base record is installed without its kept section
 	faultNoSequences    = false // producers' sequence numbers are not looked at
-	faultEarlySolo      = false // a leader without other members commits before its save
+	faultEarlySolo      = false // a leader without other members commits a durable batch before its save
 )

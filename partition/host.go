@@ -219,9 +219,9 @@ func (h *Host) Produce(r *ProduceRequest) {
 	}
 	h.inbox.data = append(h.inbox.data, r)
 	h.inbox.Unlock()
-	if r.Alone {
+	if r.Alone != nil {
 		if p := h.Lookup(r.Group); p != nil {
-			h.serve(p)
+			h.serve(p, r.Alone)
 			return
 		}
 	}
@@ -408,15 +408,19 @@ func (h *Host) takeTurn() {
 	}
 }
 
-// serve does what was just posted for p on the caller's goroutine: the turn of the Core, the commit unless it has to wait for the
-// disk, and the turn that answers. What others are at is left to them.
-func (h *Host) serve(p *Partition) {
-	if !h.tryTurn() || !h.writeHere() {
+// serve does what was just posted for p on the caller's goroutine: the turn of the Core, between, the commit unless it has to wait
+// for the disk, and the turn that learns of it. What others are at is left to them. If between blocks, the next tick hands the
+// commit to the log writer.
+func (h *Host) serve(p *Partition, between func()) {
+	var taken bool
+	turn := func() { taken = h.tryTurn() }
+	if p.wakeAfter(turn); !taken {
 		return
 	}
-	var taken bool
-	p.wakeAfter(func() { taken = h.tryTurn() })
-	if taken && h.writeHere() {
+	if between(); !h.writeHere() {
+		return
+	}
+	if p.wakeAfter(turn); taken && h.writeHere() {
 		signal(h.inbox.wake)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -471,7 +472,11 @@ func TestHost_producersServeThemselves(t *testing.T) {
 				wg.Go(func() {
 					for i := range batches {
 						done := make(chan ProduceResult, 1)
-						h.Produce(&ProduceRequest{Group: 1, Batch: hostBatch("v"), Acks: AcksAll, Epoch: record.NoEpoch, Alone: (p+i)%8 != 0, Done: func(r ProduceResult) { done <- r }})
+						req := &ProduceRequest{Group: 1, Batch: hostBatch("v"), Acks: AcksAll, Epoch: record.NoEpoch, Done: func(r ProduceResult) { done <- r }}
+						if (p+i)%8 != 0 {
+							req.Alone = runtime.Gosched
+						}
+						h.Produce(req)
 						r := <-done
 						if r.Err != nil {
 							t.Errorf("producer %d, batch %d: %v", p, i, r.Err)
@@ -513,7 +518,7 @@ func TestHost_servesAloneAtOnce(t *testing.T) {
 		for range 10 {
 			synctest.Wait()
 			answered := false
-			h.Produce(&ProduceRequest{Group: 1, Batch: hostBatch("v"), Acks: AcksAll, Epoch: record.NoEpoch, Alone: true, Done: func(r ProduceResult) { answered = r.Err == nil }})
+			h.Produce(&ProduceRequest{Group: 1, Batch: hostBatch("v"), Acks: AcksAll, Epoch: record.NoEpoch, Alone: func() {}, Done: func(r ProduceResult) { answered = r.Err == nil }})
 			if !answered {
 				t.Fatal("the answer came later")
 			}

@@ -95,6 +95,7 @@ type simRecord struct {
 	seq     int32
 	done    bool
 	sent    bool
+	crowded bool // its producer has more to do
 	err     error
 	sentAt  Time
 	ackedAt Time

@@ -128,7 +128,11 @@ func (s *sim) produce(node int, r *simRecord) {
 	}
 	n := s.nodes[node]
 	boot := n.boot
-	s.step(node, &ProduceRequest{Group: r.group, Batch: s.batch(r), Acks: r.acks, Epoch: record.NoEpoch, Given: len(s.produced)%3 > 0, Done: func(res ProduceResult) {
+	var alone func()
+	if !r.crowded {
+		alone = func() {}
+	}
+	s.step(node, &ProduceRequest{Group: r.group, Batch: s.batch(r), Acks: r.acks, Epoch: record.NoEpoch, Alone: alone, Given: len(s.produced)%3 > 0, Done: func(res ProduceResult) {
 		r.done, r.err = true, res.Err
 		if n.boot != boot {
 			s.fail("an answer from an earlier life")

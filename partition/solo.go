@@ -11,8 +11,11 @@ import (
 // A leader without other members is its own majority: a batch is committed when it is saved. Raft has nothing to decide,
 // but takes as long as the store. So such a group runs solo: it appends, commits and applies batches itself.
 //
-// Raft rests meanwhile at entry groupLog.known, with all up to there committed and applied. It catches up at each tick, and
-// before it gets anything else to do (raftOf). The disk holds the same bytes either way.
+// Raft rests meanwhile at entry groupLog.known, with all up to there committed and applied. It catches up every soloLead entries,
+// and before it gets anything else to do (raftOf). The disk holds the same bytes either way.
+
+// soloLead is how far a solo may be ahead of Raft at a tick, in entries.
+const soloLead = 256
 
 // solo reports whether batches bypass Raft.
 func (g *group) solo() bool { return g.log.known > 0 }
@@ -34,7 +37,7 @@ func (c *Core) appendSolo(g *group) {
 		g.log.known = g.log.last
 	}
 	g.requests.flight, g.requests.props, g.requests.propBytes = props, nil, 0
-	ents := make([]*pb.Entry, len(props))
+	ents, last := make([]*pb.Entry, len(props)), props[len(props)-1].produce
 	for i := range props {
 		ents[i] = &pb.Entry{Term: new(g.raft.term), Index: new(g.log.last + 1 + uint64(i)), Data: props[i].data}
 		if !props[i].produce.Given {
@@ -43,14 +46,21 @@ func (c *Core) appendSolo(g *group) {
 	}
 	c.wakeGroup(g)
 	c.save(g, &pb.Message{Entries: ents}, nil)
+	if len(props) == 1 && c.mayCommitAhead(g, last) {
+		g.part.setNewest(ents[0].Data)
+		c.commitTo(g, g.log.last)
+	}
+}
+
+// mayCommitAhead reports whether a batch of a solo is committed before its save. A relaxed save would only copy it to other
+// memory of this process, so a client that waits for each answer need not wait for that. One batch of a node at most is ahead.
+func (c *Core) mayCommitAhead(g *group, r *ProduceRequest) bool {
+	return r.Alone != nil && (g.relaxed() || faultEarlySolo) && c.disk.pending == 1 && g.damaged == nil
 }
 
 // commitSolo commits and applies what is saved.
 func (c *Core) commitSolo(g *group) {
 	saved := g.log.durable
-	if faultEarlySolo {
-		saved = g.log.last
-	}
 	if !g.solo() || saved <= g.pos.applied {
 		return
 	}

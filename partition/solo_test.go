@@ -81,12 +81,74 @@ func TestSolo_endsWithABatchInFlight(t *testing.T) {
 			if next := s.put(1, 1)[0]; r.offset != 3 || next.offset != 4 || !g.solo() {
 				t.Errorf("offsets %d and %d, solo %v", r.offset, next.offset, g.solo())
 			}
+			s.put(1, soloLead)
 			s.run(2 * s.nodes[0].core.cfg.Timing.Tick)
-			if applied := g.raft.node.BasicStatus().Applied; applied != g.log.last {
+			if applied := g.raft.node.BasicStatus().Applied; applied+soloLead <= g.log.last {
 				t.Errorf("after a tick Raft is at entry %d of %d", applied, g.log.last)
 			}
 		})
 	}
+}
+
+// relaxedAlone returns a node that leads a relaxed group without other members.
+func relaxedAlone(t *testing.T, seed uint64, nodes int) *sim {
+	s := newSim(t, seed, nodes)
+	rs := s.replicas(1, 0)
+	s.laws.relaxed[1] = true
+	s.assign(&Assignment{Group: 1, Voters: rs, Initial: rs, MaxBatch: 1 << 20, Relaxed: true})
+	s.await("a leader", time.Second, s.led(1))
+	s.put(1, 1)
+	s.run(time.Second)
+	return s
+}
+
+func TestSolo_commitsOneRelaxedBatchAheadOfItsSave(t *testing.T) {
+	s := relaxedAlone(t, 1, 1)
+	p := s.group(0, 1).part
+	first, second := s.newRecord(1, AcksAll), s.newRecord(1, AcksAll)
+	s.produce(0, first)
+	s.produce(0, second)
+	if !first.acked || second.done || p.HighWatermark() != 2 || p.Readable() != 1 || p.Newest(1) == nil {
+		t.Fatalf("answered: %v, %v; high watermark %d, readable %d, newest % x", first.acked, second.done, p.HighWatermark(), p.Readable(), p.Newest(1))
+	}
+	s.await("the second answer", time.Second, func() bool { return second.acked })
+
+	crowded := s.newRecord(1, AcksAll)
+	crowded.crowded = true
+	if s.produce(0, crowded); crowded.done {
+		t.Error("a producer that has more to do is answered before the save")
+	}
+	s.finish(groupIDs(1))
+}
+
+// Without a crash no batch that was committed ahead is lost or doubled, whatever ends the solo.
+func TestSolo_keepsWhatItCommitsAhead(t *testing.T) {
+	eachSeed(t, 8, func(t *testing.T, seed uint64) {
+		s := relaxedAlone(t, seed, 3)
+		s.faults.maxDisk = []Time{time.Millisecond, 20 * time.Millisecond}[seed%2]
+		g, write, ahead := s.group(0, 1), s.writing(1, 7), 0
+		for range 300 {
+			if write(); g.pos.committed > g.log.durable {
+				ahead++
+			}
+			switch s.rng.IntN(20) {
+			case 0:
+				s.step(0, &ConfirmRequest{Group: 1, Epoch: g.part.View().Epoch, Done: func(error) {}})
+				s.flush(0)
+			case 1:
+				s.truncate(1)
+			}
+			s.run(Time(s.rng.Int64N(int64(40 * time.Millisecond))))
+		}
+		if ahead == 0 {
+			t.Fatal("no batch was ahead")
+		}
+		write()
+		all := s.nextVoters(1, 100, 0, 1, 2)
+		s.reassign(1, all...)
+		s.awaitWhile("three voters", 30*time.Second, write, s.has(1, all...))
+		s.finish(groupIDs(1))
+	})
 }
 
 // A former member whose log is as long as Raft knew it gets no vote.

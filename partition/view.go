@@ -85,12 +85,12 @@ func (p *Partition) Applied() uint64 { return p.applied.Load() }
 // maxNewest bounds in bytes the batch that each partition keeps for its waiting readers.
 const maxNewest = 1 << 10
 
-// Newest returns a copy of the last readable batch if it begins at an offset and is in memory, else nil. Compaction does not
-// change it, so it is only for readers that were there before it came.
+// Newest returns a copy of the last committed batch if it begins at an offset and is in memory, else nil. It may end after
+// Readable. Compaction does not change it, so it is only for readers that were there before it came.
 func (p *Partition) Newest(at record.Offset) record.Batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if b := p.mu.newest; b != nil && b.BaseOffset() == at && b.NextOffset() == p.Readable() && at >= p.LogStart() {
+	if b := p.mu.newest; b != nil && b.BaseOffset() == at && at >= p.LogStart() && b.NextOffset() >= p.Readable() && b.NextOffset() <= p.HighWatermark() {
 		return slices.Clone(b)
 	}
 	return nil

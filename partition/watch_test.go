@@ -54,9 +54,9 @@ func TestHost_wakesAWatcherOnTheProducersGoroutine(t *testing.T) {
 		synctest.Wait()
 		p, w := h.Partition(1), &wakes{}
 		p.Watch(w)
-		h.Produce(&ProduceRequest{Group: 1, Batch: hostBatch("v"), Acks: AcksAll, Epoch: record.NoEpoch, Alone: true, Done: func(ProduceResult) {}})
+		h.Produce(&ProduceRequest{Group: 1, Batch: hostBatch("v"), Acks: AcksAll, Epoch: record.NoEpoch, Alone: func() {}, Done: func(ProduceResult) {}})
 		p.Unwatch(w)
-		if !slices.Equal(*w, wakes{true}) || p.Newest(0) == nil {
+		if !slices.Equal(*w, wakes{true, true}) || p.Newest(0) == nil { // when it is committed, and when it is readable
 			t.Errorf("woken: %v; the batch is % x", *w, p.Newest(0))
 		}
 	})
@@ -70,8 +70,9 @@ func TestHost_wakesWatchersWhileAProducerWaitsForTheDisk(t *testing.T) {
 		synctest.Wait()
 		p, w := h.Partition(1), &wakes{}
 		p.Watch(w)
-		go h.Produce(&ProduceRequest{Group: 1, Batch: hostBatch("v"), Acks: AcksAll, Epoch: record.NoEpoch, Alone: true, Done: func(ProduceResult) {}})
+		go h.Produce(&ProduceRequest{Group: 1, Batch: hostBatch("v"), Acks: AcksAll, Epoch: record.NoEpoch, Alone: func() {}, Done: func(ProduceResult) {}})
 		synctest.Wait() // it is in its commit
+		*w = nil
 		if p.wake(); !slices.Equal(*w, wakes{false}) {
 			t.Errorf("woken: %v", *w)
 		}

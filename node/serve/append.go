@@ -24,7 +24,7 @@ type appending struct {
 	timeoutMs int32 // 0: none
 	batch     record.Batch
 	mayJoin   func() bool // see partition.ProduceRequest, as alone and given; may be nil
-	alone     bool
+	alone     func()
 	given     bool
 }
 

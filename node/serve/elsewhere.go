@@ -163,10 +163,11 @@ func (r *replicaReader) State() (kafka.ReadState, error) {
 		return kafka.ReadState{}, fmt.Errorf("the replica on this node is out of service: %w", record.ErrNoLeader)
 	}
 	// In this order: each is at most the next, however they move meanwhile.
-	s := kafka.ReadState{Serving: true, LogStart: r.part.LogStart(), Readable: r.part.Readable(), HighWatermark: r.part.HighWatermark()}
-	s.End = s.HighWatermark
-	return s, nil
+	return kafka.ReadState{Serving: true, LogStart: r.part.LogStart(), Readable: r.part.Readable(), HighWatermark: r.part.HighWatermark()}, nil
 }
+
+// End counts only what is committed.
+func (r *replicaReader) End() record.Offset { return r.part.HighWatermark() }
 
 // Confirm does nothing: no offset above the end of the replica is ever read here.
 func (r *replicaReader) Confirm(context.Context) error { return nil }
@@ -230,9 +231,14 @@ func (r *remoteReader) State() (kafka.ReadState, error) {
 	if !r.mu.got {
 		return kafka.ReadState{}, nil
 	}
-	s := kafka.ReadState{Serving: true, LogStart: r.mu.resp.LogStart, Readable: r.mu.resp.HighWatermark, HighWatermark: r.mu.resp.HighWatermark}
-	s.End = s.HighWatermark
-	return s, nil
+	return kafka.ReadState{Serving: true, LogStart: r.mu.resp.LogStart, Readable: r.mu.resp.HighWatermark, HighWatermark: r.mu.resp.HighWatermark}, nil
+}
+
+// End counts only what is committed.
+func (r *remoteReader) End() record.Offset {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.resp.HighWatermark
 }
 
 // Confirm does nothing: the leader has confirmed it.

@@ -75,12 +75,14 @@ func (r kafkaReader) Unwatch(w kafka.Watcher) { r.part.Unwatch(w) }
 
 func (r kafkaReader) Newest(at record.Offset) record.Batch { return r.newest(at) }
 
+func (r kafkaReader) End() record.Offset { return r.end() }
+
 func (r kafkaReader) State() (kafka.ReadState, error) {
 	log, err := r.bounds()
 	if err != nil {
 		return kafka.ReadState{}, err
 	}
-	return kafka.ReadState{LogStart: log.start, Readable: log.readable, HighWatermark: log.high, End: max(log.high, r.end()), Serving: log.serving}, nil
+	return kafka.ReadState{LogStart: log.start, Readable: log.readable, HighWatermark: log.high, Serving: log.serving}, nil
 }
 
 func (r kafkaReader) Confirm(ctx context.Context) error { return r.confirm(ctx) }

@@ -71,7 +71,7 @@ func (b Native) Fetch(ctx context.Context, req wire.FetchRequest) wire.FetchResp
 		res.Err = err
 		return res
 	}
-	confirmed := false
+	confirmed, patient := false, false
 	for {
 		changed := l.part.Changed()
 		log, err := l.bounds()
@@ -102,7 +102,12 @@ func (b Native) Fetch(ctx context.Context, req wire.FetchRequest) wire.FetchResp
 				return res
 			}
 		}
-		if expired {
+		if expired && !patient && log.readable <= req.Offset && req.Offset < log.high { // a client finds what it has just written
+			var stop context.CancelFunc
+			ctx, stop = context.WithTimeout(connection, electionPatience)
+			defer stop()
+			patient = true
+		} else if expired {
 			return res
 		}
 		select {

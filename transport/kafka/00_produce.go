@@ -104,7 +104,7 @@ type producing struct {
 func (q *call) produce(req *kmsg.ProduceRequest) {
 	p := &producing{call: q, resp: req.ResponseKind().(*kmsg.ProduceResponse), acks: req.Acks}
 	p.resp.ThrottleMillis = q.throttle(rights.Write, int(q.size))
-	count := int32(1) // until all are handed over
+	count := int32(0)
 	p.resp.Topics = make([]kmsg.ProduceResponseTopic, len(req.Topics))
 	for i := range req.Topics {
 		t, out := &req.Topics[i], &p.resp.Topics[i]
@@ -112,7 +112,9 @@ func (q *call) produce(req *kmsg.ProduceRequest) {
 		out.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(t.Partitions))
 		count += int32(len(t.Partitions))
 	}
-	p.left.Store(count)
+	if p.left.Store(max(count, 1)); count == 0 {
+		p.finish()
+	}
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
@@ -124,7 +126,6 @@ func (q *call) produce(req *kmsg.ProduceRequest) {
 			p.start(req, t, in, &p.resp.Topics[i].Partitions[j], func() {})
 		}
 	}
-	p.finish()
 }
 
 // start hands over the batch of one partition. through is called when the broker has answered.
@@ -150,9 +151,11 @@ func (p *producing) start(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic,
 		timeout = int32(defaultTimeout.Milliseconds())
 	}
 	seq := p.conn.sequenceOf(t.Topic, in.Partition, batch)
-	p.conn.broker.Produce(ProduceRequest{
-		Topic: t.Topic, Partition: in.Partition, Acks: req.Acks, TimeoutMs: timeout, Batch: batch, MayJoin: seq.mayJoin, Alone: p.alone && p.left.Load() == 2,
-	}, func(r ProduceResult) {
+	one := ProduceRequest{Topic: t.Topic, Partition: in.Partition, Acks: req.Acks, TimeoutMs: timeout, Batch: batch, MayJoin: seq.mayJoin}
+	if p.alone && p.left.Load() == 1 {
+		one.Alone = p.conn.writeAlone
+	}
+	p.conn.broker.Produce(one, func(r ProduceResult) {
 		seq.answered(r.Err)
 		through()
 		p.answerPartition(out, r)
@@ -288,7 +291,7 @@ func (p *producing) answerPartition(out *kmsg.ProduceResponseTopicPartition, r P
 	p.finish()
 }
 
-// finish settles the call when all partitions and the reader are through.
+// finish settles the call when all partitions are through, and the reader of a stream.
 func (p *producing) finish() {
 	if p.left.Add(-1) > 0 {
 		return

@@ -13,7 +13,8 @@ import (
 
 // Fetch, key 1, versions 0 to 16.
 //
-// A fetch waits until it has min_bytes, a partition has an error or is at its limit, or max_wait is over.
+// A fetch waits until it has min_bytes, a partition has an error or is at its limit, or max_wait is over. One that would not
+// wait does so for committed records that are on their way to the store: a client finds what it has just written.
 // Batches are only sent whole, and the first one of an answer whatever its size; so the first record
 // may lie before the offset that was asked for. The order in which partitions are read moves on with each
 // fetch, or the last ones would starve under the limits.
@@ -51,6 +52,7 @@ type fetching struct {
 	reserved bool
 	settled  bool // an error, or a part that has more than it may give: nothing to wait for
 	full     bool // the whole answer has no room
+	behind   bool // in the last round a part had committed records that are not in the store yet
 	waiting
 }
 
@@ -166,6 +168,7 @@ var errBlocks = errors.New("the fetch needs a goroutine of its own")
 
 // round reads what there is. It reports whether it came through, which only a quick one may not.
 func (f *fetching) round(quick bool) bool {
+	f.behind = false
 	for i := range f.parts {
 		p := &f.parts[(f.start+i)%len(f.parts)]
 		if p.err == nil {
@@ -201,7 +204,7 @@ func (f *fetching) step(p *fetchPart, quick bool) (err error) {
 	if p.from < s.LogStart && p.next == p.from || p.beyond() {
 		return record.ErrOffsetOutOfRange
 	}
-	if p.next < s.Readable && !f.full {
+	if p.next < s.HighWatermark && !f.full {
 		if err := f.reserveAll(quick); err != nil {
 			return err
 		}
@@ -213,6 +216,7 @@ func (f *fetching) step(p *fetchPart, quick bool) (err error) {
 		}
 		batches, next, err := f.read(p, max(room, 1), quick)
 		if err != nil || len(batches) == 0 {
+			f.behind = f.behind || p.next >= s.Readable
 			return err
 		}
 		if f.total > 0 && int32(len(batches)) > room {
@@ -233,12 +237,14 @@ func (f *fetching) step(p *fetchPart, quick bool) (err error) {
 // read returns what follows in a partition in the client's format. Of markers, which old clients do not get, nothing is
 // left: then it goes on behind them.
 func (f *fetching) read(p *fetchPart, room int32, quick bool) (out []byte, next record.Offset, err error) {
-	if quick {
-		b := p.reader.Newest(p.next)
-		if b == nil || f.version < batchesInFetch {
-			return nil, 0, errBlocks
+	if quick || p.next >= p.state.Readable {
+		switch b := p.reader.Newest(p.next); {
+		case b != nil && f.version >= batchesInFetch:
+			return b, b.NextOffset(), nil
+		case p.next >= p.state.Readable:
+			return nil, 0, nil
 		}
-		return b, b.NextOffset(), nil
+		return nil, 0, errBlocks
 	}
 	for at := p.next; ; at = next {
 		out, next, err = p.reader.Read(at, room)
@@ -254,7 +260,7 @@ func (f *fetching) read(p *fetchPart, room int32, quick bool) (out []byte, next 
 
 // beyond reports whether the partition ends before what is asked for.
 func (p *fetchPart) beyond() bool {
-	return p.state.Serving && p.from > p.state.End
+	return p.state.Serving && p.from > p.state.HighWatermark && p.from > p.reader.End()
 }
 
 // reserveAll takes memory for all that the answer may hold, once, before anything is read. It waits

@@ -125,8 +125,9 @@ type ProduceRequest struct {
 	// know may begin at any sequence, as in Kafka: not if an earlier batch of its was refused, which would
 	// then come after this one.
 	MayJoin func() bool
-	// Alone says that the client has nothing else under way: Produce may do the work on the caller's goroutine.
-	Alone bool
+	// Alone, if set, says that the client has nothing else under way: Produce may do the work on the caller's goroutine. It may
+	// call Alone in between, which sends the answer if there is one.
+	Alone func()
 }
 
 // ProduceResult says where the batch went.
@@ -141,6 +142,8 @@ type ProduceResult struct {
 type Reader interface {
 	// State is what can be read now; an error if this node no longer leads in the same epoch.
 	State() (ReadState, error)
+	// End returns where the leader's log ends, committed or not.
+	End() record.Offset
 	// Watch wakes w when the state changes, until Unwatch.
 	Watch(w Watcher)
 	Unwatch(w Watcher)
@@ -150,7 +153,7 @@ type Reader interface {
 	// Read returns whole batches from an offset on, up to Readable: the first one whatever its size,
 	// then as many as fit in maxBytes; and the offset after them.
 	Read(from record.Offset, maxBytes int32) (batches []byte, next record.Offset, err error)
-	// Newest returns the last batch up to Readable if it begins at an offset and is in memory, else nil.
+	// Newest returns the last committed batch if it begins at an offset and is in memory, else nil.
 	Newest(at record.Offset) record.Batch
 }
 
@@ -160,12 +163,11 @@ type Watcher interface {
 	Wake(here bool)
 }
 
-// ReadState is a partition at one moment. LogStart and Readable <= HighWatermark <= End.
+// ReadState is a partition at one moment. LogStart and Readable <= HighWatermark.
 type ReadState struct {
 	LogStart      record.Offset
 	Readable      record.Offset // what is committed and on this node's disk ends here
 	HighWatermark record.Offset
-	End           record.Offset // what the leader has ends here, committed or not
 	// Serving: the leader has committed in its epoch, so that the high watermark is the true one.
 	Serving bool
 }

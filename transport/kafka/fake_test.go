@@ -46,10 +46,12 @@ type fakePartition struct {
 	notYet   bool  // the leader does not serve yet
 	produce  error // what produces answer
 	readable record.Offset
+	unsaved  record.Offset // committed records that are not readable
 	limited  bool          // readable holds
 	unsure   chan struct{} // until it is closed, a majority has not said who leads
 	watchers map[Watcher]bool
 	onDisk   chan struct{} // if set, no batch is in memory, and reads wait until it is closed
+	saving   chan struct{} // if set, a produce that is alone returns when it is closed
 	// afterState is called once, before the next State returns.
 	afterState atomic.Pointer[func()]
 }
@@ -231,6 +233,9 @@ func (b *fakeBroker) Produce(req ProduceRequest, done func(ProduceResult)) {
 		return
 	}
 	base := p.add(req.Batch)
+	if req.Alone != nil && p.saving != nil {
+		defer func() { req.Alone(); <-p.saving }()
+	}
 	answer := func() { done(ProduceResult{BaseOffset: base, LogStart: p.start, AppendTime: record.NoTimestamp}) }
 	if hold == nil {
 		answer()
@@ -263,11 +268,18 @@ func (r *fakeReader) State() (ReadState, error) {
 		return ReadState{}, &record.NotLeaderError{Leader: r.leader, Epoch: r.epoch}
 	}
 	end := r.endLocked()
-	s := ReadState{LogStart: r.start, Readable: end, HighWatermark: end, End: end, Serving: !r.notYet}
+	s := ReadState{LogStart: r.start, Readable: end, HighWatermark: end, Serving: !r.notYet}
 	if r.limited {
 		s.Readable, s.HighWatermark = r.readable, r.readable
 	}
+	s.Readable -= r.unsaved
 	return s, nil
+}
+
+func (r *fakeReader) End() record.Offset {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.endLocked()
 }
 
 func (r *fakeReader) Watch(w Watcher) {

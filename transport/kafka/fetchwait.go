@@ -14,6 +14,9 @@ import (
 // quickParts bounds the partitions of a fetch that a producer's goroutine goes on with.
 const quickParts = 64
 
+// storePatience is how long a fetch without a wait of its own waits for committed records to reach the store.
+const storePatience = 400 * time.Millisecond
+
 // States of a fetch. Whoever takes it out of parked owns it.
 const (
 	running int32 = iota
@@ -33,6 +36,9 @@ type waiting struct {
 func (f *fetching) begin(wait time.Duration) {
 	c := f.conn
 	c.serving.under.Add(1)
+	if wait == 0 && !c.proxying {
+		wait = storePatience
+	}
 	f.ctx, f.cancel = context.WithTimeout(c.ctx, wait)
 	first := func(quick bool) {
 		f.open()
@@ -68,7 +74,7 @@ func (f *fetching) proceed(quick bool) {
 			f.moveAside()
 			return
 		}
-		if f.settled || f.total >= f.req.MinBytes || over || len(f.parts) == 0 {
+		if f.settled || f.enough() || over || len(f.parts) == 0 {
 			f.end(quick)
 			return
 		}
@@ -76,6 +82,11 @@ func (f *fetching) proceed(quick bool) {
 			return
 		}
 	}
+}
+
+// enough reports whether the client wants to wait no longer.
+func (f *fetching) enough() bool {
+	return (f.total >= f.req.MinBytes || f.req.MaxWaitMillis <= 0) && (f.total > 0 || !f.behind)
 }
 
 // end answers the fetch.

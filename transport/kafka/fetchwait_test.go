@@ -130,6 +130,30 @@ func TestFetchWait_seesARecordThatComesJustBeforeItParks(t *testing.T) {
 	}
 }
 
+// A committed record is sent from memory at once. If it is not there, even a fetch without a wait waits for the store.
+func TestFetchWait_findsWhatIsOnItsWayToTheStore(t *testing.T) {
+	b := start(t)
+	p := b.broker.topic("t", 1).parts[0]
+	p.add(batch(record.None, "v"))
+	c, req := b.dial(), fetchOf("t", 0, 0)
+	req.MaxWaitMillis = 0
+	p.change(func() { p.unsaved = 1 })
+	if got := offsetsOf(t, parts(ask[*kmsg.FetchResponse](c, req, 12))[0]); len(got) != 1 {
+		t.Fatalf("from memory: batches at %v", got)
+	}
+
+	onDisk := make(chan struct{})
+	close(onDisk)
+	p.change(func() { p.onDisk = onDisk })
+	if got := parts(ask[*kmsg.FetchResponse](c, req, 12))[0]; got.ErrorCode != 0 || got.HighWatermark != 1 || len(got.RecordBatches) != 0 {
+		t.Fatalf("from a store that stalls: %+v", got)
+	}
+	p.afterState.Store(new(func() { p.change(func() { p.unsaved = 0 }) }))
+	if got := offsetsOf(t, parts(ask[*kmsg.FetchResponse](c, req, 12))[0]); len(got) != 1 {
+		t.Errorf("from the store: batches at %v", got)
+	}
+}
+
 func TestOffer_overtakesNoAnswer(t *testing.T) {
 	nc, _ := net.Pipe()
 	c := newConn(start(t).server, nc, "")

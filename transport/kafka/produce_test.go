@@ -160,6 +160,25 @@ func TestProduce_acksNone(t *testing.T) {
 	}
 }
 
+func TestProduce_aloneIsAnsweredWhileTheBrokerWorks(t *testing.T) {
+	b := start(t)
+	p := b.broker.topic("t", 1).parts[0]
+	p.saving = make(chan struct{})
+	defer close(p.saving)
+	resp := ask[*kmsg.ProduceResponse](b.dial(), produceOf("t", 0, -1, batch(record.None, "v")), 9)
+	if got := resp.Topics[0].Partitions[0]; got.ErrorCode != 0 || got.BaseOffset != 0 {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestProduce_ofNoPartitionIsAnswered(t *testing.T) {
+	req := produceOf("t", 0, -1, nil)
+	req.Topics[0].Partitions = nil
+	if resp := ask[*kmsg.ProduceResponse](start(t).dial(), req, 9); len(resp.Topics) != 1 {
+		t.Errorf("%+v", resp)
+	}
+}
+
 // Every partition of a request is answered, the good beside the bad.
 func TestProduce_manyPartitions(t *testing.T) {
 	b := start(t)

@@ -80,6 +80,13 @@ func (c *conn) writeHere() {
 	}
 }
 
+// writeAlone writes the answer of the only request that is under way, if it has one.
+func (c *conn) writeAlone() {
+	if !c.busy() {
+		c.writeHere()
+	}
+}
+
 // offer writes the answer of q as far as the socket takes it at once, if no other one comes first. The writer does the rest.
 func (c *conn) offer(q *call) {
 	select {

@@ -149,8 +149,9 @@ type ProduceRequest struct {
 	// MayJoin lets a producer that the partition does not know begin at any sequence. Set it only if no
 	// batch of that producer is under way before this one: this one would come first.
 	MayJoin bool
-	// Alone is not sent: the client has nothing else under way, so Produce may do the work on the caller's goroutine.
-	Alone bool
+	// Alone is not sent. If it is set, the client has nothing else under way, so Produce may do the work on the caller's
+	// goroutine. It may call Alone in between, which sends the answer if there is one.
+	Alone func()
 }
 
 // ProduceResponse says where the batch went. Err goes into the frame's error field, and

@@ -15,7 +15,9 @@ func (q *request) produce(b Broker) {
 	}
 	tp := record.TopicPartition{Topic: req.Topic, Partition: req.Partition}
 	place := q.c.enter(tp, q.last)
-	q.alone, req.Alone = place.alone, place.alone
+	if q.alone = place.alone; q.alone {
+		req.Alone = q.c.writeAlone
+	}
 	if err := checkProduce(&req); err != nil {
 		q.c.settle(tp, place, q.toAnswer(err, nil))
 		return

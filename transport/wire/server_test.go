@@ -236,6 +236,22 @@ func inBubble(t *testing.T, cfg Config, f func(*testing.T, *rig)) {
 	})
 }
 
+func TestServer_answersALoneProduceWhileTheBrokerWorks(t *testing.T) {
+	inBubble(t, Config{}, func(t *testing.T, r *rig) {
+		saving := make(chan struct{})
+		defer close(saving)
+		r.broker.produce = func(req ProduceRequest, done func(ProduceResponse)) {
+			done(ProduceResponse{BaseOffset: 4})
+			req.Alone()
+			<-saving
+		}
+		var resp ProduceResponse
+		if err := r.greet().ask(APIProduce, &ProduceRequest{Topic: "t", Acks: AcksAll, Batch: testBatch(t, "v")}, &resp); err != nil || resp.BaseOffset != 4 {
+			t.Errorf("%+v, %v", resp, err)
+		}
+	})
+}
+
 func TestServer_answersEveryAPI(t *testing.T) {
 	inBubble(t, Config{}, func(t *testing.T, r *rig) {
 		r.broker.metadata = func(_ context.Context, topics []string) (Metadata, error) {

@@ -63,6 +63,16 @@ func (c *conn) writeHere() {
 	}
 }
 
+// writeAlone writes the answer of the only request that is under way, if it has one.
+func (c *conn) writeAlone() {
+	c.mu.Lock()
+	answered := len(c.mu.queue) > 0
+	c.mu.Unlock()
+	if answered {
+		c.writeHere()
+	}
+}
+
 // answeredAlone reports whether the only request that was under way has its answer already. If not, settle has it written.
 func (c *conn) answeredAlone() bool {
 	c.mu.Lock()
