@@ -66,6 +66,7 @@ type conn struct {
 	serving struct { // a request that is not a produce
 		byWriter chan func()    // takes it while the writer is idle
 		under    sync.WaitGroup // it is under way; added to by the reader only
+		alarm    alarm
 	}
 	written chan struct{} // closed when the writer is gone
 	wake    chan struct{} // capacity 1: there is something in mu for the writer
@@ -132,6 +133,7 @@ func (c *conn) run() {
 		c.s.left.add(who, visit{since: c.born, until: c.born.Add(time.Duration(c.asked.Load()) + homeIdle)})
 	}
 	c.Abort()
+	c.serving.alarm.stop()
 	<-c.written
 	c.serving.under.Wait()
 	c.kept.session.end(&c.s.sessionParts)

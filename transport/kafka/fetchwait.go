@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -27,29 +28,27 @@ const (
 // waiting is how a fetch waits.
 type waiting struct {
 	state  atomic.Int32
-	ctx    context.Context // ends with its time, or with the connection
+	over   atomic.Bool     // its time has passed
+	ctx    context.Context // for reads from other nodes
 	cancel context.CancelFunc
-	disarm func() bool // then the end of ctx wakes it no more
 }
 
 // begin opens the partitions, and waits for them at most for a time.
 func (f *fetching) begin(wait time.Duration) {
 	c := f.conn
 	c.serving.under.Add(1)
-	if wait == 0 && !c.proxying {
-		wait = storePatience
+	if !c.proxying {
+		c.serving.alarm.set(f, cmp.Or(wait, storePatience))
+		f.open()
+		f.proceed(true)
+		return
 	}
 	f.ctx, f.cancel = context.WithTimeout(c.ctx, wait)
-	first := func(quick bool) {
+	c.serving.alarm.set(f, wait)
+	c.aside(f.call, func() { // it may ask other nodes
 		f.open()
-		f.disarm = context.AfterFunc(f.ctx, func() { f.Wake(false) })
-		f.proceed(quick)
-	}
-	if c.proxying { // it may ask other nodes
-		c.aside(f.call, func() { first(false) })
-	} else {
-		first(true)
-	}
+		f.proceed(false)
+	})
 }
 
 // Wake goes on with a fetch that waits; see Watcher.
@@ -69,7 +68,7 @@ func (f *fetching) moveAside() { f.conn.aside(f.call, func() { f.proceed(false) 
 func (f *fetching) proceed(quick bool) {
 	for {
 		f.state.Store(running)
-		over := f.ctx.Err() != nil
+		over := f.over.Load()
 		if !f.round(quick) {
 			f.moveAside()
 			return
@@ -98,12 +97,14 @@ func (f *fetching) end(quick bool) {
 		f.answer = f.resp
 	}
 	f.close()
+	c.serving.alarm.clear()
 	c.answered(f.call)
 	if quick {
 		c.offer(f.call)
 	} else {
 		c.writeHere()
 	}
-	f.disarm()
-	f.cancel()
+	if f.cancel != nil {
+		f.cancel()
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -151,6 +152,25 @@ func TestFetchWait_findsWhatIsOnItsWayToTheStore(t *testing.T) {
 	p.afterState.Store(new(func() { p.change(func() { p.unsaved = 0 }) }))
 	if got := offsetsOf(t, parts(ask[*kmsg.FetchResponse](c, req, 12))[0]); len(got) != 1 {
 		t.Errorf("from the store: batches at %v", got)
+	}
+}
+
+// The fetches of a connection share a timer, and each has its own time.
+func TestFetchWait_endsAtItsOwnTime(t *testing.T) {
+	b := start(t)
+	p := b.broker.topic("t", 1).parts[0]
+	c, at := b.dial(), int64(0)
+	for _, x := range []struct{ answered, next int32 }{{240_000, 20}, {100, 400}, {1, 20}} {
+		req := fetchOf("t", at, 0)
+		req.MaxWaitMillis = x.answered
+		p.add(batch(record.None, "v"))
+		ask[*kmsg.FetchResponse](c, req, 12)
+		at++
+		req, began := fetchOf("t", at, 0), time.Now()
+		req.MaxWaitMillis = x.next
+		if ask[*kmsg.FetchResponse](c, req, 12); time.Since(began) < time.Duration(x.next)*time.Millisecond {
+			t.Errorf("a wait of %d ms after one of %d ms took %v", x.next, x.answered, time.Since(began))
+		}
 	}
 }
 
