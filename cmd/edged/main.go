@@ -82,6 +82,7 @@ func serve(cfg config.Config, again func() (config.Config, error)) error {
 		log.Warn(line)
 	}
 	cfg.Budget().Apply()
+	paceCollections()
 	sd := newNotifier(os.Getenv("NOTIFY_SOCKET"), log)
 	defer sd.close()
 	var running atomic.Pointer[node.Node]

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"fmt"
+	"runtime"
+	"runtime/metrics"
+	"time"
+)
+
+// heap is a program that prints GOGC with a small heap, a large one, and a small one again.
+func heap() {
+	paceCollections()
+	for _, size := range []int{0, leastHeap, 0} {
+		live := make([]byte, size)
+		for range 5 {
+			runtime.GC()
+			time.Sleep(20 * time.Millisecond)
+		}
+		percent := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+		metrics.Read(percent)
+		fmt.Println(percent[0].Value.Uint64())
+		runtime.KeepAlive(live)
+	}
+}
