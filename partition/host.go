@@ -71,9 +71,10 @@ type Host struct {
 	inbox inbox
 	turn  struct {
 		storage.Turn
-		over  bool // the last one was taken
-		rings Time // when timer does
-		timer *time.Timer
+		over   bool // the last one was taken
+		rings  Time // when timer does
+		timer  *time.Timer
+		events []Event // empty between turns
 	}
 	saves saves
 	disk  disk
@@ -396,9 +397,7 @@ func (h *Host) takeTurn() {
 	if h.turn.over {
 		return
 	}
-	for _, ev := range h.take() {
-		h.core.Step(h.now(), ev)
-	}
+	h.stepInbox()
 	h.core.Flush(h.now())
 	h.turns.Add(1)
 	h.saves.add(h.core.TakeSaves())
@@ -448,28 +447,37 @@ func (h *Host) tryTurn() bool {
 	return true
 }
 
-// take empties the inbox, control first.
-func (h *Host) take() []Event {
+// stepInbox empties the inbox into the Core, control first. The caller holds turn.
+func (h *Host) stepInbox() {
 	h.inbox.Lock()
-	defer h.inbox.Unlock()
-	evs := h.inbox.data
-	if len(h.inbox.control) > 0 {
-		evs = append(h.inbox.control, evs...)
-	}
-	h.inbox.control, h.inbox.data = nil, nil
+	evs := append(append(h.turn.events, h.inbox.control...), h.inbox.data...)
+	h.inbox.control, h.inbox.data = emptied(h.inbox.control), emptied(h.inbox.data)
 	if h.inbox.bytes != [2]int64{} {
 		h.inbox.bytes = [2]int64{}
 		h.inbox.room.Broadcast()
 	}
-	return evs
+	h.inbox.Unlock()
+	for _, ev := range evs {
+		h.core.Step(h.now(), ev)
+	}
+	h.turn.events = emptied(evs)
+}
+
+// keptEvents is the longest list of events whose room is kept for the next ones.
+const keptEvents = 256
+
+func emptied(evs []Event) []Event {
+	if cap(evs) > keptEvents {
+		return nil
+	}
+	clear(evs)
+	return evs[:0]
 }
 
 // endCore is the last turn: what came before Close is taken, everybody is answered.
 func (h *Host) endCore() {
 	defer close(h.ended)
-	for _, ev := range h.take() {
-		h.core.Step(h.now(), ev)
-	}
+	h.stepInbox()
 	h.core.Flush(h.now())
 	h.core.stopServing()
 	h.turn.over = true

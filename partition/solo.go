@@ -39,7 +39,11 @@ func (c *Core) appendSolo(g *group) {
 	g.requests.flight, g.requests.props, g.requests.propBytes = props, nil, 0
 	ents, last := make([]*pb.Entry, len(props)), props[len(props)-1].produce
 	for i := range props {
-		ents[i] = &pb.Entry{Term: new(g.raft.term), Index: new(g.log.last + 1 + uint64(i)), Data: props[i].data}
+		e := &struct { // one allocation
+			pb.Entry
+			term, index uint64
+		}{term: g.raft.term, index: g.log.last + 1 + uint64(i)}
+		e.Term, e.Index, e.Data, ents[i] = &e.term, &e.index, props[i].data, &e.Entry
 		if !props[i].produce.Given {
 			ents[i].Data = slices.Clone(props[i].data)
 		}

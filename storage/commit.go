@@ -138,10 +138,12 @@ func (s *Store) beginSync(batch *pebble.Batch) error {
 	return nil
 }
 
-// proof says what is synced, for the end of the next record of the log.
+// proof says what is synced, for the end of the next record of the log. The caller holds commitMu, and the result is
+// valid until the next call.
 func (s *Store) proof() []byte {
 	at := s.disk.logSynced.Load()
-	return appendLogProof(s.data.appendSynced(nil), s.mark.secret, uint32(at>>32), uint32(at))
+	s.w.proof = appendLogProof(s.data.appendSynced(s.w.proof[:0]), s.mark.secret, uint32(at>>32), uint32(at))
+	return s.w.proof
 }
 
 func (s *Store) writable() error {
@@ -198,9 +200,9 @@ type writer struct {
 
 	dead []slot // deleted in applied batches, not yet durable
 
-	free     []*group
-	key, val []byte
-	late     late
+	free            []*group
+	key, val, proof []byte
+	late            late
 }
 
 const (

@@ -51,7 +51,7 @@ func (q *call) checkProduce(body []byte) error {
 	}
 	tags := func() {
 		if flexible {
-			kmsg.SkipTags(&r)
+			skipTags(&r)
 		}
 	}
 	if flexible {

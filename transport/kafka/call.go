@@ -16,6 +16,9 @@ const (
 	keyApiVersions = 18
 )
 
+// maxKeptID is the longest client id that a connection keeps for its next request, in bytes.
+const maxKeptID = 256
+
 // call is one request and its answer.
 type call struct {
 	conn         *conn
@@ -60,13 +63,15 @@ func (q *call) identify(head []byte) error {
 // decode reads the rest of the header and the body.
 func (q *call) decode(frame []byte) error {
 	r := kbin.Reader{Src: frame[8:]}
-	if id := r.NullableString(); id != nil {
-		q.clientID = *id
+	if id, kept := r.Span(int(max(r.Int16(), 0))), &q.conn.kept.clientID; string(id) == *kept {
+		q.clientID = *kept
+	} else if q.clientID = string(id); len(id) <= maxKeptID {
+		*kept = q.clientID
 	}
 	q.req = q.api.empty()
 	q.req.SetVersion(q.version)
 	if q.req.IsFlexible() {
-		kmsg.SkipTags(&r)
+		skipTags(&r)
 	}
 	if !r.Ok() {
 		return broken(BadHeader, "%s version %d: the header is cut short", q.api.name, q.version)
@@ -80,6 +85,14 @@ func (q *call) decode(frame []byte) error {
 		return broken(BadBody, "%s version %d: %w", q.api.name, q.version, err)
 	}
 	return nil
+}
+
+// skipTags is kmsg.SkipTags without an interface, which would move r to the heap.
+func skipTags(r *kbin.Reader) {
+	for n := r.Uvarint(); n > 0 && r.Ok(); n-- {
+		r.Uvarint()
+		r.Span(int(r.Uvarint()))
+	}
 }
 
 // read decodes the body. Lists are allocated by counts of which only their end shows whether they were

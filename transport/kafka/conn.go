@@ -58,6 +58,7 @@ type conn struct {
 	client               atomic.Pointer[string]  // name and version of the client's software, if it told
 	sequences            map[[2]uint64]*sequence // by hash of topic and partition, and producer; the reader's
 	kept                 struct {                // by a serial request for the next one
+		clientID string // of any request; the reader's
 		session  fetchSession
 		rotation int     // where the next fetch begins among its partitions
 		missing  missing // what a source task of Kafka Connect writes to
