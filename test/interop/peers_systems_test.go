@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -143,16 +144,18 @@ func openNATS(ctx context.Context, nc *nats.Conn, topic string, l peerLoad, repl
 		return err
 	}
 	p.consume = func(ctx context.Context, each func([]byte)) error {
-		reader, err := js.OrderedConsumer(ctx, subjects[0], jetstream.OrderedConsumerConfig{})
-		if err != nil {
-			return err
-		}
-		reading, err := reader.Consume(func(m jetstream.Msg) { each(m.Data()) })
-		if err != nil {
-			return err
+		for _, s := range slices.Backward(subjects) { // the first record of partition 0 shows that all are there
+			reader, err := js.OrderedConsumer(ctx, s, jetstream.OrderedConsumerConfig{})
+			if err != nil {
+				return err
+			}
+			reading, err := reader.Consume(func(m jetstream.Msg) { each(m.Data()) })
+			if err != nil {
+				return err
+			}
+			defer reading.Stop()
 		}
 		<-ctx.Done()
-		reading.Stop()
 		return nil
 	}
 	return p, nil

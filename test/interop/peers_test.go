@@ -95,7 +95,7 @@ func compareLoads(t *testing.T, b board) (all []compared) {
 		{3, true, []peerLoad{{100, 1, false, 0}, {1 << 10, 16, false, 0}, {16 << 10, 1, false, 0}, {100, 1, true, 0}}},
 		{3, false, []peerLoad{{1 << 10, 1, false, 0}, {16 << 10, 1, false, 0}, {100, 1, true, 0}}},
 		{1, true, []peerLoad{{100, 1, false, 0}, {1 << 10, 16, false, 0}, {100, 1, true, 0}}},
-		{1, false, []peerLoad{{1 << 10, 16, false, 0}, {16 << 10, 1, false, 0}, {100, 1, true, 0}, {100, 1, false, 500}}},
+		{1, false, []peerLoad{{1 << 10, 16, false, 0}, {16 << 10, 1, false, 0}, {100, 1, true, 0}, {16 << 10, 1, true, 0}, {100, 1, false, 500}, {100, 16, false, 500}}},
 	} {
 		title := map[int]string{1: "one node", 3: "three nodes"}[g.nodes] + map[bool]string{true: ", durable", false: ", relaxed"}[g.durable]
 		t.Run(strings.ReplaceAll(title, " ", "_"), func(t *testing.T) {
@@ -135,7 +135,7 @@ func (c compared) ratio() float64 { return c.edged.rate / c.nats.rate }
 
 func (c compared) String() string {
 	if c.load.rate > 0 {
-		return fmt.Sprintf("| %d B, %d a second: time to the consumer, p50 and p99 | %d, %d us | %d, %d us | %.2f, %.2f | %.2f |", c.load.size, c.load.rate,
+		return fmt.Sprintf("| %v, %d a second: p50 and p99 | %d, %d us | %d, %d us | %.2f, %.2f | %.2f |", c.load, c.load.rate,
 			c.nats.p50.Microseconds(), c.nats.p99.Microseconds(), c.edged.p50.Microseconds(), c.edged.p99.Microseconds(),
 			float64(c.edged.p50)/float64(c.nats.p50), float64(c.edged.p99)/float64(c.nats.p99), c.edged.cpu/c.nats.cpu)
 	}
@@ -275,7 +275,7 @@ func (w *peerWriter) deliver(ctx context.Context) (records int, p50, p99 time.Du
 		value := slices.Clone(noise(w.size))
 		binary.BigEndian.PutUint64(value, uint64(time.Since(began)))
 		w.under <- struct{}{}
-		return w.send(0, value)
+		return w.send(records%w.partitions, value)
 	}
 	for len(got) == 0 { // until the consumer is there
 		if err := send(); err != nil {
