@@ -20,6 +20,7 @@ const (
 type filling struct {
 	bucket             uint32
 	noted              bool  // the bucket's own key is in it
+	ahead              bool  // syncAhead has begun its sync
 	used               int64 // of the memtable, estimated
 	memTable, nextSize int64
 	flushed            <-chan struct{} // of the memtable before this one
@@ -57,6 +58,20 @@ func (w *writer) endData() error {
 		time.AfterFunc(fastFor, func() { s.flushAfter(before) })
 	}
 	return w.nextBucket()
+}
+
+// syncAhead syncs the data of a bucket that is nearly whole, beside the commits. The sync that closes its log stops the writer,
+// and would else wait for all of that data to leave the cache of the disk.
+func (w *writer) syncAhead() {
+	s := w.s
+	if w.ahead || s.data.late || s.data.filled < bucketData*s.data.memTable/8*7 || s.begin() != nil {
+		return
+	}
+	w.ahead = true
+	go func() {
+		defer s.using.Done()
+		_ = s.data.sync() // an error has frozen the disk
+	}()
 }
 
 // flushAfter begins a flush, unless one has followed the given one. Reclaim needs the buckets that wait in tables, also when
@@ -98,7 +113,7 @@ func (w *writer) nextBucket() error {
 	}
 	s.counts.buckets.Add(1)
 	w.bucket++
-	w.noted = false
+	w.noted, w.ahead = false, false
 	s.data.filled, s.data.held = 0, 0
 	s.mu.Lock()
 	defer s.mu.Unlock()

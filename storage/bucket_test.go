@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -76,6 +77,37 @@ func TestBuckets_thatWaitAreFlushedWhenNothingFollows(t *testing.T) {
 		mustCommit(t, s, Update{Group: 1, Remove: true})
 		if _, err := s.Reclaim(); err != nil || s.data.bytes.Load() != 0 {
 			t.Errorf("%d bytes of a removed group stay: %v", s.data.bytes.Load(), err)
+		}
+	})
+}
+
+func TestBuckets_syncTheirDataOnceBeforeTheyEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := newHookFS(vfs.NewMem())
+		s := mustOpen(t, fs, Options{MemTableSize: minMemTableSize})
+		defer mustClose(t, s)
+		mustCommit(t, s, create(1))
+		var syncs atomic.Int32
+		fs.set(func(op fsOp) error {
+			if op.is(opSync, "*"+dataSuffix) && op.after {
+				syncs.Add(1)
+				time.Sleep(time.Second)
+			}
+			return nil
+		})
+		rng, began := rand.NewChaCha8([32]byte{1}), time.Now()
+		for i := range uint64(31) { // of the 32 that fill the bucket
+			e := Entry{Index: i + 1, Term: 1, Kind: KindControl, Data: make([]byte, bucketData*minMemTableSize/32)}
+			rng.Read(e.Data)
+			if err := s.Commit([]Update{{Group: 1, Entries: []Entry{e}}}, false); err != nil {
+				t.Fatal(err)
+			}
+			if synctest.Wait(); int(syncs.Load()) != int(i+1)/28 || time.Since(began) > 0 {
+				t.Fatalf("%d syncs for %d entries, after %v", syncs.Load(), i+1, time.Since(began))
+			}
+		}
+		if time.Sleep(time.Minute); syncs.Load() != 1 {
+			t.Errorf("%d syncs in all", syncs.Load())
 		}
 	})
 }

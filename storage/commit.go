@@ -487,6 +487,9 @@ func (w *writer) finish(sync bool) error {
 	if w.used > 0 && w.s.data.full() {
 		return w.endData()
 	}
+	if !sync {
+		w.syncAhead()
+	}
 	return nil
 }
 
