@@ -142,14 +142,14 @@ func mayTrim(p *metadata.Picture, g record.GroupID) bool {
 	return ok && !at.Topic.Internal() && at.Topic.Name != mqtt.StateTopic && at.Topic.Configs.Cleanup != metadata.CleanupCompact
 }
 
-// trim moves the log start of a partition that this node leads, at most to the high watermark.
+// trim moves the log start of a partition that this node leads, at most to the end of what is readable.
 func (n *Node) trim(g record.GroupID, keep record.Offset) {
 	at, ok := n.view.Picture().Group(g)
 	part := n.view.Host().Lookup(g)
 	if !ok || part == nil || part.View().Role != partition.RoleLeader || !part.View().Serving {
 		return
 	}
-	if keep = n.mayDrop(at.Topic, int(at.Number), min(keep, part.HighWatermark())); keep > part.LogStart() {
+	if keep = n.mayDrop(at.Topic, int(at.Number), min(keep, part.Readable())); keep > part.LogStart() {
 		n.moveLogStart(at.Topic.Name, g, keep, 0)
 	}
 }

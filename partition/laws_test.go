@@ -257,6 +257,9 @@ func (l *laws) group(i int, g *group) {
 	if l.relaxed[g.id] {
 		return
 	}
+	if g.solo() && g.pos.committed > g.log.durable {
+		s.fail("node %d group %d: a solo has committed entry %d and saved %d", i+1, g.id, g.pos.committed, g.log.durable)
+	}
 	was := l.seen[i][g.id]
 	if was == nil || was.replica != g.replica {
 		was = &nodeSeen{replica: g.replica, committed: g.pos.committed, serving: record.NoEpoch}

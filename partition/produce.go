@@ -266,6 +266,9 @@ func (c *Core) checkLogStart(g *group, r *LogStartRequest) error {
 		}
 		return nil
 	}
+	if r.Index > g.log.durable {
+		return fmt.Errorf("entry %d is on its way to the store: %w", r.Index, record.ErrBusy)
+	}
 	return c.cfg.Store.Headers(g.id, r.Index, r.Index+1, func(e storage.Entry, _ int64) error {
 		if e.Kind != storage.KindBatch || e.BaseOffset != r.Base || r.Offset >= e.End() {
 			return wrong

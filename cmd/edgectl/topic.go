@@ -27,8 +27,8 @@ const settingsHelp = `Settings (--config KEY=VALUE):
                      -1 keeps all (default: -1)
   max.message.bytes  refuse larger record batches (default: 1 MiB)
   durability         fsync: acknowledge a record when it is on disk.
-                     relaxed: when it is in memory; a crash or power cut can
-                     lose the last second (default: fsync)
+                     relaxed: when it is in memory; a crash, power cut or
+                     failing disk can lose the last second (default: fsync)
   replication        the same as --replication
   cleanup.policy     delete: delete records by the two limits above.
                      compact: keep the newest record of each key for ever.

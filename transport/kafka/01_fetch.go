@@ -13,8 +13,8 @@ import (
 
 // Fetch, key 1, versions 0 to 16.
 //
-// A fetch waits until it has min_bytes, a partition has an error or is at its limit, or max_wait is over. One that would not
-// wait does so for committed records that are on their way to the store: a client finds what it has just written.
+// A fetch waits until it has min_bytes, a partition has an error or is at its limit, or max_wait is over. One that would end
+// empty waits for committed records that are on their way to the store: a client finds what it has just written.
 // Batches are only sent whole, and the first one of an answer whatever its size; so the first record
 // may lie before the offset that was asked for. The order in which partitions are read moves on with each
 // fetch, or the last ones would starve under the limits.
@@ -204,7 +204,13 @@ func (f *fetching) step(p *fetchPart, quick bool) (err error) {
 	if p.from < s.LogStart && p.next == p.from || p.beyond() {
 		return record.ErrOffsetOutOfRange
 	}
-	if p.next < s.HighWatermark && !f.full {
+	var newest record.Batch
+	if p.next < s.HighWatermark && f.version >= batchesInFetch {
+		newest = p.reader.Newest(p.next)
+	}
+	if newest == nil && p.next >= s.Readable {
+		f.behind = f.behind || p.next < s.HighWatermark
+	} else if !f.full {
 		if err := f.reserveAll(quick); err != nil {
 			return err
 		}
@@ -214,9 +220,8 @@ func (f *fetching) step(p *fetchPart, quick bool) (err error) {
 			f.settled, f.full = true, left <= 0
 			return nil
 		}
-		batches, next, err := f.read(p, max(room, 1), quick)
+		batches, next, err := f.read(p, newest, max(room, 1), quick)
 		if err != nil || len(batches) == 0 {
-			f.behind = f.behind || p.next >= s.Readable
 			return err
 		}
 		if f.total > 0 && int32(len(batches)) > room {
@@ -236,14 +241,11 @@ func (f *fetching) step(p *fetchPart, quick bool) (err error) {
 
 // read returns what follows in a partition in the client's format. Of markers, which old clients do not get, nothing is
 // left: then it goes on behind them.
-func (f *fetching) read(p *fetchPart, room int32, quick bool) (out []byte, next record.Offset, err error) {
-	if quick || p.next >= p.state.Readable {
-		switch b := p.reader.Newest(p.next); {
-		case b != nil && f.version >= batchesInFetch:
-			return b, b.NextOffset(), nil
-		case p.next >= p.state.Readable:
-			return nil, 0, nil
-		}
+func (f *fetching) read(p *fetchPart, newest record.Batch, room int32, quick bool) (out []byte, next record.Offset, err error) {
+	if newest != nil {
+		return newest, newest.NextOffset(), nil
+	}
+	if quick {
 		return nil, 0, errBlocks
 	}
 	for at := p.next; ; at = next {

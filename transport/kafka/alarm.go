@@ -20,6 +20,7 @@ func (a *alarm) set(f *fetching, wait time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.fetch, a.until = f, time.Now().Add(wait)
+	f.over.Store(false)
 	switch {
 	case a.timer == nil:
 		a.rings, a.timer = a.until, time.AfterFunc(wait, a.ring)

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -15,7 +14,7 @@ import (
 // quickParts bounds the partitions of a fetch that a producer's goroutine goes on with.
 const quickParts = 64
 
-// storePatience is how long a fetch without a wait of its own waits for committed records to reach the store.
+// storePatience is how long a fetch that would end empty waits for committed records to reach the store.
 const storePatience = 400 * time.Millisecond
 
 // States of a fetch. Whoever takes it out of parked owns it.
@@ -27,24 +26,26 @@ const (
 
 // waiting is how a fetch waits.
 type waiting struct {
-	state  atomic.Int32
-	over   atomic.Bool     // its time has passed
-	ctx    context.Context // for reads from other nodes
-	cancel context.CancelFunc
+	state   atomic.Int32
+	over    atomic.Bool     // its time has passed
+	patient bool            // it waits only for the store
+	ctx     context.Context // for reads from other nodes
+	cancel  context.CancelFunc
 }
 
 // begin opens the partitions, and waits for them at most for a time.
 func (f *fetching) begin(wait time.Duration) {
 	c := f.conn
 	c.serving.under.Add(1)
+	if f.over.Store(wait == 0); wait > 0 {
+		c.serving.alarm.set(f, wait)
+	}
 	if !c.proxying {
-		c.serving.alarm.set(f, cmp.Or(wait, storePatience))
 		f.open()
 		f.proceed(true)
 		return
 	}
 	f.ctx, f.cancel = context.WithTimeout(c.ctx, wait)
-	c.serving.alarm.set(f, wait)
 	c.aside(f.call, func() { // it may ask other nodes
 		f.open()
 		f.proceed(false)
@@ -73,7 +74,7 @@ func (f *fetching) proceed(quick bool) {
 			f.moveAside()
 			return
 		}
-		if f.settled || f.enough() || over || len(f.parts) == 0 {
+		if f.settled || f.enough(over) || len(f.parts) == 0 {
 			f.end(quick)
 			return
 		}
@@ -83,9 +84,19 @@ func (f *fetching) proceed(quick bool) {
 	}
 }
 
-// enough reports whether the client wants to wait no longer.
-func (f *fetching) enough() bool {
-	return (f.total >= f.req.MinBytes || f.req.MaxWaitMillis <= 0) && (f.total > 0 || !f.behind)
+// enough reports whether the fetch waits no longer. Once, it gives the store more time instead.
+func (f *fetching) enough(over bool) bool {
+	lacks := f.total == 0 && f.behind && f.conn.ctx.Err() == nil
+	switch {
+	case f.patient:
+		return over || !lacks
+	case f.total < f.req.MinBytes && !over:
+		return false
+	case lacks && !f.conn.proxying:
+		f.patient = true
+		f.conn.serving.alarm.set(f, storePatience)
+	}
+	return !f.patient
 }
 
 // end answers the fetch.

@@ -146,8 +146,15 @@ func TestFetchWait_findsWhatIsOnItsWayToTheStore(t *testing.T) {
 	onDisk := make(chan struct{})
 	close(onDisk)
 	p.change(func() { p.onDisk = onDisk })
-	if got := parts(ask[*kmsg.FetchResponse](c, req, 12))[0]; got.ErrorCode != 0 || got.HighWatermark != 1 || len(got.RecordBatches) != 0 {
-		t.Fatalf("from a store that stalls: %+v", got)
+	for _, x := range []struct{ wait, least int32 }{{240_000, 0}, {1, 1}, {0, 1}} { // the store stalls
+		req.MaxWaitMillis, req.MinBytes = x.wait, x.least
+		began, correlation := time.Now(), c.send(req, 12)
+		until(t, "the fetch", func() bool { return p.isParked() || time.Since(began) > storePatience })
+		held := b.server.Metrics().ResponseBytes
+		got := parts(c.receive(req, correlation).(*kmsg.FetchResponse))[0]
+		if got.ErrorCode != 0 || got.HighWatermark != 1 || len(got.RecordBatches) != 0 || time.Since(began) < storePatience || held > 1<<10 {
+			t.Fatalf("%+v: after %v with %d bytes held: %+v", x, time.Since(began), held, got)
+		}
 	}
 	p.afterState.Store(new(func() { p.change(func() { p.unsaved = 0 }) }))
 	if got := offsetsOf(t, parts(ask[*kmsg.FetchResponse](c, req, 12))[0]); len(got) != 1 {
