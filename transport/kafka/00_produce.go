@@ -51,7 +51,7 @@ func (q *call) checkProduce(body []byte) error {
 	}
 	tags := func() {
 		if flexible {
-			skipTags(&r)
+			kmsg.SkipTags(&r)
 		}
 	}
 	if flexible {

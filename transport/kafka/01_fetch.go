@@ -184,14 +184,15 @@ func (f *fetching) round(quick bool) bool {
 }
 
 // step reads what one partition has.
-func (f *fetching) step(p *fetchPart, quick bool) (err error) {
-	if p.state, err = p.reader.State(); err == nil && p.beyond() {
+func (f *fetching) step(p *fetchPart, quick bool) error {
+	beyond, err := p.look()
+	if beyond {
 		if quick {
 			return errBlocks
 		}
 		// A consumer that gets "out of range" begins its partition again: only a confirmed leader returns it.
 		if err = p.reader.Confirm(f.conn.ctx); err == nil {
-			p.state, err = p.reader.State()
+			beyond, err = p.look()
 		}
 	}
 	if err != nil {
@@ -201,7 +202,7 @@ func (f *fetching) step(p *fetchPart, quick bool) (err error) {
 	if !s.Serving {
 		return nil // what is above the high watermark may be committed all the same
 	}
-	if p.from < s.LogStart && p.next == p.from || p.beyond() {
+	if p.from < s.LogStart && p.next == p.from || beyond {
 		return record.ErrOffsetOutOfRange
 	}
 	var newest record.Batch
@@ -260,9 +261,10 @@ func (f *fetching) read(p *fetchPart, newest record.Batch, room int32, quick boo
 	}
 }
 
-// beyond reports whether the partition ends before what is asked for.
-func (p *fetchPart) beyond() bool {
-	return p.state.Serving && p.from > p.state.HighWatermark && p.from > p.reader.End()
+// look notes the state of the partition, and reports whether it ends before what is asked for.
+func (p *fetchPart) look() (beyond bool, err error) {
+	p.state, err = p.reader.State()
+	return err == nil && p.state.Serving && p.from > p.state.HighWatermark && p.from > p.reader.End(), err
 }
 
 // reserveAll takes memory for all that the answer may hold, once, before anything is read. It waits

@@ -71,7 +71,7 @@ func (q *call) decode(frame []byte) error {
 	q.req = q.api.empty()
 	q.req.SetVersion(q.version)
 	if q.req.IsFlexible() {
-		skipTags(&r)
+		kmsg.SkipTags(&r)
 	}
 	if !r.Ok() {
 		return broken(BadHeader, "%s version %d: the header is cut short", q.api.name, q.version)
@@ -85,14 +85,6 @@ func (q *call) decode(frame []byte) error {
 		return broken(BadBody, "%s version %d: %w", q.api.name, q.version, err)
 	}
 	return nil
-}
-
-// skipTags is kmsg.SkipTags without an interface, which would move r to the heap.
-func skipTags(r *kbin.Reader) {
-	for n := r.Uvarint(); n > 0 && r.Ok(); n-- {
-		r.Uvarint()
-		r.Span(int(r.Uvarint()))
-	}
 }
 
 // read decodes the body. Lists are allocated by counts of which only their end shows whether they were

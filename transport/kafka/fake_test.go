@@ -54,6 +54,7 @@ type fakePartition struct {
 	saving   chan struct{} // if set, a produce that is alone returns when it is closed
 	// afterState is called once, before the next State returns.
 	afterState atomic.Pointer[func()]
+	afterEnd   atomic.Pointer[func()] // likewise
 }
 
 const fakeNode record.NodeID = 7
@@ -277,6 +278,9 @@ func (r *fakeReader) State() (ReadState, error) {
 }
 
 func (r *fakeReader) End() record.Offset {
+	if f := r.afterEnd.Swap(nil); f != nil {
+		defer (*f)()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.endLocked()

@@ -186,6 +186,20 @@ func TestFetch_beyondTheEndOfALeaderThatIsNoneAnyMore(t *testing.T) {
 	}
 }
 
+// A leader that is deposed during a fetch may lose the end of its log. That is no reason for "out of range".
+func TestFetch_whileTheLogIsCut(t *testing.T) {
+	b := start(t)
+	p := b.broker.topic("t", 1).parts[0]
+	p.add(batch(record.None, "v"))
+	p.change(func() { p.limited = true })
+	p.afterEnd.Store(new(func() { p.change(func() { p.leader, p.batches = 8, nil }) }))
+	req := fetchOf("t", 1, 0)
+	req.MaxWaitMillis, req.MinBytes = 60_000, 1
+	if got := parts(ask[*kmsg.FetchResponse](b.dial(), req, 12))[0]; got.ErrorCode != 6 {
+		t.Errorf("error %d, want NOT_LEADER_OR_FOLLOWER", got.ErrorCode)
+	}
+}
+
 func TestFetch_waitsForMinBytes(t *testing.T) {
 	b := start(t)
 	top := b.broker.topic("t", 3)
