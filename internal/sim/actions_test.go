@@ -103,6 +103,25 @@ func cutPowerOfAll(w *world) {
 	bootAll(w)
 }
 
+// cutPowerInNewBuckets fills buckets of a leader, and takes the power from all with the answer to the first batch of the next one.
+// A bucket ends before the batch that would not fit, or after the one that fills it: both have their turn.
+func cutPowerInNewBuckets(w *world) {
+	p := &producer{router: newRouter(w, 400), name: "filler", part: w.hist.parts()[0], acks: wire.AcksAll}
+	bootAll(w)
+	for _, more := range []bool{false, true} {
+		for tries := 0; tries < 64 && !w.over(); tries++ {
+			l := p.pick()
+			logs := l.m.disk.logs.Load()
+			if p.once(l, memTable/16) != nil {
+				time.Sleep(100 * time.Millisecond)
+			} else if l.m.disk.logs.Load() > logs && (!more || p.once(l, 0) == nil) {
+				cutPowerOfAll(w)
+				break
+			}
+		}
+	}
+}
+
 // flicker is a power supply that comes and goes: a machine starts and goes off again within a moment.
 func flicker(w *world) {
 	m := w.anyMachine(off)

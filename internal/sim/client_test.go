@@ -86,11 +86,16 @@ func batchOf(s *sent, codec record.Codec) record.Batch {
 	return b.Build()
 }
 
-func (r *router) send(l *life, s *sent) <-chan wire.ProduceResponse {
+// send sends a batch. alone says that the client has no other under way, as a connection would.
+func (r *router) send(l *life, s *sent, alone bool) <-chan wire.ProduceResponse {
 	s.tries++
-	return l.produce(wire.ProduceRequest{
+	req := wire.ProduceRequest{
 		Topic: s.part.topic.name, Partition: s.part.number, Acks: s.acks, Epoch: record.NoEpoch, TimeoutMs: 2000, Batch: batchOf(s, record.None),
-	}, patience)
+	}
+	if alone {
+		req.Alone = func() {}
+	}
+	return l.produce(req, patience)
 }
 
 // producer sends to one partition.
@@ -110,23 +115,24 @@ type producer struct {
 // runOnce is a producer without an identity: it sends each batch once, so each may be there once at most.
 func (p *producer) runOnce() {
 	for p.w.sleep(time.Duration(p.rng.Int64N(int64(2 * p.pace)))) {
-		l := p.pick()
-		if l == nil {
-			continue
-		}
-		s := p.w.hist.begin(p.part, p.name, -1, -1, 1+p.rng.IntN(3), p.rng.IntN(p.pad+1), p.acks)
-		res := <-p.send(l, s)
-		switch {
-		case res.Err == nil && s.acks != wire.AcksNone:
-			p.w.hist.ack(s, res)
-		case res.Err != nil && never(res.Err):
-			p.w.hist.refuse(s)
-		}
-		if p.part.topic.gone(res.Err) {
+		if l := p.pick(); l != nil && p.part.topic.gone(p.once(l, p.rng.IntN(p.pad+1))) {
 			return
 		}
-		p.learn(res.Err)
 	}
+}
+
+// once sends one batch without an identity, and returns the error of its answer.
+func (p *producer) once(l *life, pad int) error {
+	s := p.w.hist.begin(p.part, p.name, -1, -1, 1+p.rng.IntN(3), pad, p.acks)
+	res := <-p.send(l, s, true)
+	switch {
+	case res.Err == nil && s.acks != wire.AcksNone:
+		p.w.hist.ack(s, res)
+	case res.Err != nil && never(res.Err):
+		p.w.hist.refuse(s)
+	}
+	p.learn(res.Err)
+	return res.Err
 }
 
 // gone reports whether the script deleted the topic and a node knows it.
@@ -156,7 +162,7 @@ func (p *producer) runIdempotent() {
 		}
 		answers := make([]<-chan wire.ProduceResponse, len(window))
 		for i, s := range window {
-			answers[i] = p.send(l, s)
+			answers[i] = p.send(l, s, len(window) == 1)
 		}
 		done, again := 0, false
 		for i, c := range answers {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -30,6 +31,7 @@ type disk struct {
 		fails int           // so many of the next log syncs fail
 	}
 	syncs int
+	logs  atomic.Int32 // that were begun: each bucket has one
 	// linking keeps CrashClone out of Link, in which MemFS locks twice for reading: it would hang.
 	linking sync.Mutex
 }
@@ -153,7 +155,11 @@ func (d *disk) file(name string, f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &diskFile{File: f, d: d, log: strings.HasSuffix(name, ".log")}, nil
+	log := strings.HasSuffix(name, ".log")
+	if log {
+		d.logs.Add(1)
+	}
+	return &diskFile{File: f, d: d, log: log}, nil
 }
 
 type diskFile struct {

@@ -33,9 +33,10 @@ var faults = []planted{
 	{"no-base-record", partition.PlantFault, "lagging", 20},
 	{"no-sequences", partition.PlantFault, "crashes", 20},
 	{"unsynced-rename", storage.PlantFault, "crashes", 30},
-	{"late-directory", storage.PlantFault, "crashes", 40},
+	{"late-directory", storage.PlantFault, "crashes", 24},
 	{"early-forget", storage.PlantFault, "compaction", 60},
 	{"no-kept", partition.PlantFault, "compaction", 30},
+	{"early-solo", partition.PlantFault, "crashes", 72},
 }
 
 // EDGED_SIM_FAULT plants a fault for all tests, to hunt it with any profile.
@@ -57,8 +58,11 @@ func TestFaults_areFoundWithinTheirSeeds(t *testing.T) {
 			}
 			defer func() { _ = f.plant(f.name, false) }()
 			p := profileNamed(t, f.profile)
-			if f.profile == "lagging" {
+			switch {
+			case f.profile == "lagging":
 				p.nodes = []int{3} // where nobody needs a base record to begin with
+			case f.name == "late-directory", f.name == "early-solo":
+				p.nodes = []int{1} // where no other replica has what is lost
 			}
 			from := number(t, "EDGED_SIM_FROM", 0)
 			for i := range f.within {

@@ -47,7 +47,7 @@ func (w *world) alive() {
 		for {
 			err := errGone
 			if l := pr.pick(); l != nil {
-				res := <-pr.send(l, s)
+				res := <-pr.send(l, s, false)
 				if err = res.Err; err == nil {
 					w.hist.ack(s, res)
 					break

@@ -36,7 +36,7 @@ var profiles = []profile{
 	}},
 	{name: "crashes", nodes: []int{1, 3, 3, 3, 5}, steps: 20, pause: 400 * time.Millisecond, actions: []action{
 		{4, cutPower}, {3, killOne}, {1, cutPowerOfAll}, {2, flicker}, {8, bootOne}, {2, bootAll}, {1, stopOne}, {2, transfer}, {1, createTopic},
-	}, formed: cutPowerOfNew},
+	}, formed: cutPowerOfNew, after: cutPowerInNewBuckets},
 	{name: "splits", nodes: []int{3, 3, 5}, steps: 20, pause: 500 * time.Millisecond, actions: []action{
 		{3, splitInTwo}, {3, isolateOne}, {3, cutOneWay}, {4, healNetwork}, {3, resetLinks}, {2, slowLinks}, {2, transfer}, {1, cutPower}, {3, bootOne}, {1, hideCommit}, {1, deafenLeader},
 	}},
