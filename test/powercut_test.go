@@ -138,6 +138,13 @@ func TestPowerCut_aNodeAloneKeepsWhatItAcknowledged(t *testing.T) {
 	cs.stopAndVerify()
 }
 
+// A relaxed topic of a node alone loses only its last second.
+func TestPowerCut_aRelaxedTopicLosesTheLastSecondAtMost(t *testing.T) {
+	cuts := (powerCuts(t) + 2) / 3 // each takes seconds
+	cs := startCards(t, 1, card.Options{Size: 256 << 20, Flush: 2 * time.Millisecond, Seed: rand.Uint64()})
+	loseLastSecond(cs.cluster, cuts, func() { cs.cut(cs.nodes[0]) })
+}
+
 // The power of one, two or all three nodes goes at the same instant, in the middle of the load. Nothing that
 // was acknowledged is lost, and at the end the three hold the same.
 func TestPowerCut_threeNodesAgree(t *testing.T) {
