@@ -327,12 +327,12 @@ func TestKafka_epochsAgree(t *testing.T) {
 			if err == nil && res.Epoch != record.Epoch(epoch) {
 				t.Errorf("partition %d: offsets with epoch %d, want %d", number, res.Epoch, epoch)
 			}
-			_, err = n.serve.Kafka().Reader("t", number, record.Epoch(epoch-1))
+			err = openReader(n.Node, "t", number, record.Epoch(epoch-1))
 			var fenced *kafka.FencedError
 			if !errors.As(err, &fenced) || fenced.Epoch != record.Epoch(epoch) {
 				t.Errorf("an older epoch at node %d: %v", n.Identity().Node, err)
 			}
-			if _, err = n.serve.Kafka().Reader("t", number, record.Epoch(epoch+1)); !errors.Is(err, record.ErrUnknownEpoch) {
+			if err = openReader(n.Node, "t", number, record.Epoch(epoch+1)); !errors.Is(err, record.ErrUnknownEpoch) {
 				t.Errorf("a newer epoch at node %d: %v", n.Identity().Node, err)
 			}
 		}
@@ -369,7 +369,7 @@ func TestKafka_epochEnd(t *testing.T) {
 		marks = append(marks, mark{end.Epoch, end.Offset})
 		n.stop()
 		n = startNodeIn(t, dir, 0)
-		await(t, "its partition", func() bool { _, err := n.serve.Kafka().Reader("t", 0, record.NoEpoch); return err == nil })
+		await(t, "its partition", func() bool { err := openReader(n.Node, "t", 0, record.NoEpoch); return err == nil })
 	}
 	b := n.serve.Kafka()
 	for i, m := range marks {
@@ -847,4 +847,13 @@ func TestKafka_noLeader(t *testing.T) {
 	if err := nodes[0].serve.Kafka().Leads("t", 0); record.Code(err) != "no_leader" {
 		t.Errorf("%v", err)
 	}
+}
+
+// openReader returns why the Kafka port of a node would not read a partition, nil if it would.
+func openReader(n *Node, topic string, number int32, epoch record.Epoch) error {
+	open, err := n.serve.Kafka().Readers(topic)
+	if err == nil {
+		_, err = open(number, epoch)
+	}
+	return err
 }

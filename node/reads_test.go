@@ -93,7 +93,7 @@ func TestReads_agreeInBothProtocols(t *testing.T) {
 		}
 		for _, epoch := range []record.Epoch{record.NoEpoch, now.Partitions[0].Epoch - 1, now.Partitions[0].Epoch, now.Partitions[0].Epoch + 1} {
 			a := n.Broker().Fetch(within(t), wire.FetchRequest{Topic: "t", Epoch: epoch, MaxBytes: 1 << 10}).Err
-			_, b := n.serve.Kafka().Reader("t", 0, epoch)
+			b := openReader(n.Node, "t", 0, epoch)
 			if record.Code(a) != record.Code(b) {
 				t.Errorf("node %d, epoch %d: native %v, Kafka %v", n.view.Self(), epoch, a, b)
 			}

@@ -16,11 +16,25 @@ type Watcher interface {
 
 // waiters are those who wait for a change of a Partition, under its mutex.
 type waiters struct {
-	changed  chan struct{} // closed at the next change; nil while nobody waits
-	watchers map[Watcher]struct{}
-	watched  bool    // there was a watcher since the last change
-	later    Watcher // wakeAfter wakes this one
-	changes  uint32
+	changed chan struct{} // closed at the next change; nil while nobody waits
+	// The watchers. Most partitions have one at most, which comes and goes with each fetch: that needs no map.
+	first   Watcher
+	more    map[Watcher]struct{}
+	watched bool    // there was a watcher since the last change
+	later   Watcher // wakeAfter wakes this one
+	changes uint32
+}
+
+// watchers yields all watchers.
+func (ws *waiters) watchers(yield func(Watcher) bool) {
+	if ws.first != nil && !yield(ws.first) || len(ws.more) == 0 {
+		return
+	}
+	for w := range ws.more {
+		if !yield(w) {
+			return
+		}
+	}
 }
 
 // Changed returns a channel that is closed when anything of the view changes after the call.
@@ -54,17 +68,25 @@ func (p *Partition) WaitAbove(ctx context.Context, offset record.Offset) error {
 func (p *Partition) Watch(w Watcher) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mu.watchers == nil {
-		p.mu.watchers = map[Watcher]struct{}{}
+	switch p.mu.watched = true; {
+	case p.mu.first == nil:
+		p.mu.first = w
+	case p.mu.more == nil:
+		p.mu.more = map[Watcher]struct{}{w: {}}
+	default:
+		p.mu.more[w] = struct{}{}
 	}
-	p.mu.watchers[w], p.mu.watched = struct{}{}, true
 }
 
 // Unwatch ends a Watch. One more Wake may follow.
 func (p *Partition) Unwatch(w Watcher) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.mu.watchers, w)
+	if p.mu.first == w {
+		p.mu.first = nil
+	} else {
+		delete(p.mu.more, w)
+	}
 }
 
 // awaited reports whether somebody has waited since the last change.
@@ -82,9 +104,9 @@ func (p *Partition) wake() {
 		close(p.mu.changed)
 		p.mu.changed = nil
 	}
-	p.mu.watched = len(p.mu.watchers) > 0
+	p.mu.watched = false
 	for w := range p.mu.watchers {
-		if w != p.mu.later {
+		if p.mu.watched = true; w != p.mu.later {
 			w.Wake(false)
 		}
 	}
@@ -95,13 +117,14 @@ func (p *Partition) wake() {
 func (p *Partition) wakeAfter(work func()) {
 	var w Watcher
 	p.mu.Lock()
-	if p.mu.later == nil {
-		for w = range p.mu.watchers {
-			p.mu.later = w
+	before, others := p.mu.changes, p.mu.changed != nil
+	for one := range p.mu.watchers {
+		if p.mu.later != nil {
+			others = others || one != p.mu.later
 			break
 		}
+		w, p.mu.later = one, one
 	}
-	before, others := p.mu.changes, p.mu.changed != nil || len(p.mu.watchers) > 1
 	p.mu.Unlock()
 
 	work()

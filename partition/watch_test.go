@@ -29,6 +29,23 @@ func TestWatch_lastsUntilUnwatch(t *testing.T) {
 	}
 }
 
+func TestUnwatch_leavesTheOtherWatchers(t *testing.T) {
+	for gone := range 3 {
+		p, ws := NewPartition(1), []*wakes{{}, {}, {}, {}}
+		for _, w := range ws[:3] {
+			p.Watch(w)
+		}
+		p.Unwatch(ws[gone])
+		p.Watch(ws[3])
+		p.wake()
+		for i, w := range ws {
+			if (len(*w) == 1) == (i == gone) {
+				t.Errorf("without watcher %d, watcher %d is woken %d times", gone, i, len(*w))
+			}
+		}
+	}
+}
+
 func TestWakeAfter_wakesEachWatcherAndOneOfThemHere(t *testing.T) {
 	p, a, b := NewPartition(1), &wakes{}, &wakes{}
 	p.Watch(a)

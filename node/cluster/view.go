@@ -89,15 +89,30 @@ func (v *View) replica(g record.GroupID) *partition.Partition {
 
 // Locate returns a partition and its replica on this node, nil if there is none.
 func (v *View) Locate(topic string, number int32) (metadata.Location, *partition.Partition, error) {
+	t, err := v.Topic(topic)
+	if err != nil {
+		return metadata.Location{}, nil, err
+	}
+	return v.LocateIn(t, number)
+}
+
+// Topic returns the topic of a name, once this node is ready to serve it.
+func (v *View) Topic(name string) (*metadata.Topic, error) {
 	p := v.Picture()
-	t := p.Topic(topic)
+	t := p.Topic(name)
 	switch {
 	case v.host.Load() == nil || p.ClusterID().IsZero():
-		return metadata.Location{}, nil, record.ErrNotReady
+		return nil, record.ErrNotReady
 	case t == nil:
-		return metadata.Location{}, nil, v.UnknownTopic(topic)
-	case number < 0 || int(number) >= len(t.Partitions):
-		return metadata.Location{}, nil, fmt.Errorf("topic %q has the partitions 0 to %d, not %d: %w", topic, len(t.Partitions)-1, number, record.ErrUnknownPartition)
+		return nil, v.UnknownTopic(name)
+	}
+	return t, nil
+}
+
+// LocateIn is Locate for a topic that was found before.
+func (v *View) LocateIn(t *metadata.Topic, number int32) (metadata.Location, *partition.Partition, error) {
+	if number < 0 || int(number) >= len(t.Partitions) {
+		return metadata.Location{}, nil, fmt.Errorf("topic %q has the partitions 0 to %d, not %d: %w", t.Name, len(t.Partitions)-1, number, record.ErrUnknownPartition)
 	}
 	at := metadata.Location{Topic: t, Number: number, Partition: t.Partitions[number]}
 	return at, v.replica(at.Partition.Group), nil

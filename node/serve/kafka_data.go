@@ -61,23 +61,41 @@ func (b kafkaBroker) Produce(req kafka.ProduceRequest, done func(kafka.ProduceRe
 // kafkaReader reads a partition while this node leads it in one epoch; see kafka.Reader.
 type kafkaReader struct{ led }
 
-// Reader returns a reader of a partition.
-func (b kafkaBroker) Reader(topic string, number int32, epoch record.Epoch) (kafka.Reader, error) {
-	l, err := b.srv.lead(topic, "", number, epoch)
-	if err != nil {
-		return nil, kafkaError(err)
+// Readers finds a topic, and returns what opens its partitions.
+func (b kafkaBroker) Readers(topic string) (kafka.OpenReader, error) {
+	if err := ownTopic(topic); err != nil {
+		return nil, err
 	}
-	return kafkaReader{l}, nil
+	t, err := b.srv.View.Topic(topic)
+	if err != nil {
+		return nil, err
+	}
+	var readers []kafkaReader // one allocation holds several
+	return func(number int32, epoch record.Epoch) (kafka.Reader, error) {
+		at, part, err := b.srv.View.LocateIn(t, number)
+		if err != nil {
+			return nil, err
+		}
+		l, err := b.srv.leadAt(at, part, epoch)
+		if err != nil {
+			return nil, kafkaError(err)
+		}
+		if len(readers) == cap(readers) {
+			readers = make([]kafkaReader, 0, min(len(t.Partitions), 8))
+		}
+		readers = append(readers, kafkaReader{l})
+		return &readers[len(readers)-1], nil
+	}, nil
 }
 
-func (r kafkaReader) Watch(w kafka.Watcher)   { r.part.Watch(w) }
-func (r kafkaReader) Unwatch(w kafka.Watcher) { r.part.Unwatch(w) }
+func (r *kafkaReader) Watch(w kafka.Watcher)   { r.part.Watch(w) }
+func (r *kafkaReader) Unwatch(w kafka.Watcher) { r.part.Unwatch(w) }
 
-func (r kafkaReader) Newest(at record.Offset) record.Batch { return r.newest(at) }
+func (r *kafkaReader) Newest(at record.Offset) record.Batch { return r.newest(at) }
 
-func (r kafkaReader) End() record.Offset { return r.end() }
+func (r *kafkaReader) End() record.Offset { return r.end() }
 
-func (r kafkaReader) State() (kafka.ReadState, error) {
+func (r *kafkaReader) State() (kafka.ReadState, error) {
 	log, err := r.bounds()
 	if err != nil {
 		return kafka.ReadState{}, err
@@ -85,9 +103,9 @@ func (r kafkaReader) State() (kafka.ReadState, error) {
 	return kafka.ReadState{LogStart: log.start, Readable: log.readable, HighWatermark: log.high, Serving: log.serving}, nil
 }
 
-func (r kafkaReader) Confirm(ctx context.Context) error { return r.confirm(ctx) }
+func (r *kafkaReader) Confirm(ctx context.Context) error { return r.confirm(ctx) }
 
-func (r kafkaReader) Read(from record.Offset, maxBytes int32) ([]byte, record.Offset, error) {
+func (r *kafkaReader) Read(from record.Offset, maxBytes int32) ([]byte, record.Offset, error) {
 	return r.read(from, int64(maxBytes))
 }
 

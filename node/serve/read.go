@@ -78,6 +78,11 @@ func (srv *Server) lead(topic, id string, number int32, epoch record.Epoch) (led
 	if err != nil {
 		return led{}, err
 	}
+	return srv.leadAt(at, part, epoch)
+}
+
+// leadAt is lead for a partition that is located.
+func (srv *Server) leadAt(at metadata.Location, part *partition.Partition, epoch record.Epoch) (led, error) {
 	now := &partition.View{Leader: record.NoNode, Epoch: record.NoEpoch}
 	if part != nil {
 		now = part.View()

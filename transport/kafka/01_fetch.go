@@ -121,26 +121,20 @@ func partsOf(req *kmsg.FetchRequest) []fetchPart {
 // open finds the partitions, and watches them.
 func (f *fetching) open() {
 	var name string
-	var missing error
+	var open OpenReader
+	var refused error
 	for i := range f.parts {
 		p := &f.parts[i]
-		if f.version < 13 {
-			name = p.topic
-		} else if i == 0 || p.id != f.parts[i-1].id {
-			name, missing = f.topicName(p.id)
+		if i == 0 || p.topic != f.parts[i-1].topic || p.id != f.parts[i-1].id {
+			name, open, refused = f.findTopic(p.fetchKey)
 		}
-		p.next = p.from
-		switch {
-		case missing != nil:
-			p.err = missing
-		case f.version < 15 && f.req.ReplicaID >= 0 || f.req.ReplicaState.ID >= 0:
-			p.err = kerr.NotLeaderForPartition // replicas are not filled by this protocol
+		switch p.next = p.from; {
+		case refused != nil:
+			p.err = refused
 		case f.conn.proxying:
-			if p.err = f.conn.onTopic(rights.Read, name); p.err == nil {
-				p.reader, p.err = f.conn.s.cfg.Elsewhere.Reader(f.ctx, name, p.partition, p.from)
-			}
+			p.reader, p.err = f.conn.s.cfg.Elsewhere.Reader(f.ctx, name, p.partition, p.from)
 		default:
-			p.reader, p.err = f.conn.broker.Reader(name, p.partition, p.epoch)
+			p.reader, p.err = open(p.partition, p.epoch)
 		}
 		if p.err == nil {
 			p.reader.Watch(f)
@@ -150,6 +144,23 @@ func (f *fetching) open() {
 		f.start = f.conn.kept.rotation % n
 		f.conn.kept.rotation = f.start + 1
 	}
+}
+
+// findTopic returns the name of a topic that the client may read, and what opens its partitions unless the client is proxied.
+func (f *fetching) findTopic(key fetchKey) (name string, open OpenReader, err error) {
+	if name = key.topic; f.version >= 13 {
+		name, err = f.topicName(key.id)
+	}
+	switch {
+	case err != nil:
+	case f.version < 15 && f.req.ReplicaID >= 0 || f.req.ReplicaState.ID >= 0:
+		err = kerr.NotLeaderForPartition // replicas are not filled by this protocol
+	case f.conn.proxying:
+		err = f.conn.onTopic(rights.Read, name)
+	default:
+		open, err = f.conn.broker.Readers(name)
+	}
+	return name, open, err
 }
 
 // close lets go of the partitions. A session keeps nothing of what was read.

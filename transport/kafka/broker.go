@@ -37,9 +37,8 @@ type Broker interface {
 	// goroutine, and does not block. The batch passed record.Batch.VerifyProduced and is
 	// the broker's from now on. Batches of one connection come in the order of the client.
 	Produce(req ProduceRequest, done func(ProduceResult))
-	// Reader finds a partition that this node leads and that may be read; epoch is the leader epoch
-	// that the client goes by, or NoEpoch.
-	Reader(topic string, partition int32, epoch record.Epoch) (Reader, error)
+	// Readers finds a topic that may be read, for one request.
+	Readers(topic string) (OpenReader, error)
 	// Offset answers where a partition begins or ends, or which offset a time has.
 	Offset(ctx context.Context, req OffsetRequest) (OffsetResult, error)
 	// EpochEnd returns the largest epoch up to of that has records and the offset where it ended,
@@ -137,6 +136,9 @@ type ProduceResult struct {
 	AppendTime int64 // ms since 1970, NoTimestamp if the records keep their own
 	Err        error
 }
+
+// OpenReader finds a partition that this node leads. epoch is the leader epoch that the client goes by, or NoEpoch.
+type OpenReader func(partition int32, epoch record.Epoch) (Reader, error)
 
 // Reader reads one partition for one request.
 type Reader interface {

@@ -251,12 +251,14 @@ type fakeReader struct {
 	opened record.Epoch
 }
 
-func (b *fakeBroker) Reader(topic string, number int32, epoch record.Epoch) (Reader, error) {
-	p, err := b.leads(topic, number, epoch)
-	if err != nil {
-		return nil, err
-	}
-	return &fakeReader{p, b.self, p.epoch}, nil
+func (b *fakeBroker) Readers(topic string) (OpenReader, error) {
+	return func(number int32, epoch record.Epoch) (Reader, error) {
+		p, err := b.leads(topic, number, epoch)
+		if err != nil {
+			return nil, err
+		}
+		return &fakeReader{p, b.self, p.epoch}, nil
+	}, nil
 }
 
 func (r *fakeReader) State() (ReadState, error) {

@@ -112,11 +112,11 @@ func (g guard) Produce(req ProduceRequest, done func(ProduceResult)) {
 	g.b.Produce(req, done)
 }
 
-func (g guard) Reader(topic string, partition int32, epoch record.Epoch) (Reader, error) {
+func (g guard) Readers(topic string) (OpenReader, error) {
 	if err := g.c.onTopic(rights.Read, topic); err != nil {
 		return nil, err
 	}
-	return g.b.Reader(topic, partition, epoch)
+	return g.b.Readers(topic)
 }
 
 func (g guard) Offset(ctx context.Context, req OffsetRequest) (OffsetResult, error) {

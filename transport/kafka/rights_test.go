@@ -447,3 +447,32 @@ func TestQuotas_byAdminClients(t *testing.T) {
 		t.Errorf("a quota that is not there: %+v, %v", got, err)
 	}
 }
+
+// A fetch looks up a topic once for all its partitions. What it may do with one says nothing of the next.
+func TestRights_eachTopicOfAFetchIsAskedFor(t *testing.T) {
+	p := closed(t, rights.Rule{User: "bob", Operation: rights.Read, Kind: rights.Topic, Name: "open"})
+	b := start(t, func(c *Config) { c.Desk = login.New(func() *rights.Policy { return p }) }, as(rights.Who{Name: "bob", By: rights.Certificate}))
+	topics := map[string]*fakeTopic{"open": b.broker.topic("open", 2), "shut": b.broker.topic("shut", 2)}
+	for _, top := range topics {
+		top.parts[0].add(batch(record.None, "v"))
+		top.parts[1].add(batch(record.None, "v"))
+	}
+	for _, version := range []int16{12, 13} { // by name, by id
+		names, req := []string{"open", "shut", "open"}, fetchOf("", 0)
+		req.Topics = nil
+		for _, name := range names {
+			one := fetchOf(name, 0, 0, 1).Topics[0]
+			one.TopicID = topics[name].id
+			req.Topics = append(req.Topics, one)
+		}
+		c := b.dial()
+		resp := c.receive(req, c.send(req, version)).(*kmsg.FetchResponse)
+		for i, name := range names {
+			for _, got := range resp.Topics[i].Partitions {
+				if may := name == "open"; (len(got.RecordBatches) > 0) != may || (got.ErrorCode == 0) != may {
+					t.Errorf("version %d, %s/%d: error %d, %d bytes", version, name, got.Partition, got.ErrorCode, len(got.RecordBatches))
+				}
+			}
+		}
+	}
+}
