@@ -149,7 +149,9 @@ func (h *Host) writeQuick() bool {
 	}
 	defer h.disk.Unlock()
 	list, _ := h.saves.take(true)
-	h.write(list, false)
+	if len(list) > 0 {
+		h.write(list, false)
+	}
 	return len(list) > 0
 }
 

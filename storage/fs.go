@@ -47,6 +47,7 @@ type disk struct {
 	data      *dataFiles
 	logs      *dataCheck
 	speed     speed
+	syncs     syncs
 }
 
 const (
@@ -56,12 +57,11 @@ const (
 	// firstPause and longestPause bound the wait after a failed write of a table.
 	firstPause   = 10 * time.Millisecond
 	longestPause = 2 * time.Second
-	// slowSync is how long a sync of the log may take before an EventSlowDisk reports it.
-	slowSync = time.Second
 )
 
 func newDisk(inner vfs.FS, event func(Event)) *disk {
 	d := &disk{FS: inner, reserve: &reserve{}, event: event, froze: make(chan struct{}), stop: make(chan struct{})}
+	d.syncs.alarm.Ring = d.lookAtSyncs
 	d.opening.Store(true)
 	d.room.Store(math.MaxInt64)
 	return d
@@ -306,7 +306,7 @@ func (f *diskFile) sync(op string, sync func() error) error {
 		return f.disk.pretend(f.kind, err)
 	}
 	if f.kind == kindLog || f.kind == kindData {
-		defer f.disk.watchSync()()
+		defer f.disk.endSync(f.disk.watchSync())
 	}
 	var err error
 	if f.tail != nil {
@@ -331,60 +331,6 @@ func (f *diskFile) synced() int64 {
 		return f.tail.start + int64(f.tail.synced)
 	}
 	return f.end
-}
-
-// slowLook is how often a sync that goes on is looked at.
-const slowLook = slowSync / 4
-
-// syncTime is how long a sync has taken. A gap between two looks that is longer than it should be is time in which
-// this process stood still (it was stopped, or its machine), and no fault of the disk.
-type syncTime struct {
-	last time.Time
-	took time.Duration
-}
-
-func (s *syncTime) look(now time.Time) time.Duration {
-	s.took += min(now.Sub(s.last), 2*slowLook)
-	s.last = now
-	return s.took
-}
-
-// watchSync reports a sync that is slow, while it lasts and at its end. The caller calls end after the sync.
-func (d *disk) watchSync() (end func()) {
-	var mu sync.Mutex
-	var slow, over bool
-	s := syncTime{last: time.Now()}
-	var t *time.Timer
-	mu.Lock()
-	defer mu.Unlock()
-	t = time.AfterFunc(slowLook, func() {
-		mu.Lock()
-		news := false
-		switch {
-		case over:
-		case d.waiting.Load() > 0: // for room, of which another event tells
-			s.last = time.Now()
-			t.Reset(slowLook)
-		default:
-			news = s.look(time.Now()) >= slowSync && !slow
-			slow = slow || news
-			t.Reset(slowLook)
-		}
-		mu.Unlock()
-		if news {
-			d.event(Event{Kind: EventSlowDisk, Text: fmt.Sprintf("a sync of the log takes longer than %v", slowSync)})
-		}
-	})
-	return func() {
-		t.Stop()
-		mu.Lock()
-		over = true
-		took, told := s.look(time.Now()), slow
-		mu.Unlock()
-		if told {
-			d.event(Event{Kind: EventSlowDisk, Text: fmt.Sprintf("a sync of the log took %v", took.Round(time.Millisecond)), Took: took})
-		}
-	}
 }
 
 // SyncTo hands a prefix to the system; its errors come back with the next Sync.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync"
 	"time"
 
 	"edged/metadata"
@@ -68,7 +67,7 @@ func (srv *Server) append(req appending, done func(appended)) {
 	}
 	srv.View.Host().Produce(&p.request)
 	if req.acks != wire.AcksNone && req.timeoutMs > 0 {
-		p.limit(time.Duration(req.timeoutMs) * time.Millisecond)
+		srv.timeouts.add(p, time.Duration(req.timeoutMs)*time.Millisecond)
 	}
 }
 
@@ -80,20 +79,10 @@ type pending struct {
 	topic   *metadata.Topic
 	stamped int64
 
-	mu      sync.Mutex
-	done    func(appended) // nil once it was called
-	timeout *time.Timer
-}
-
-// limit fails the append after a time. One that is answered already needs no timer.
-func (p *pending) limit(d time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.done != nil {
-		p.timeout = time.AfterFunc(d, func() {
-			p.finish(partition.ProduceResult{BaseOffset: -1, LogStart: -1, Epoch: record.NoEpoch, Err: record.ErrTimeout}, record.NoTimestamp)
-		})
-	}
+	// Under the lock of the server's timeouts.
+	done  func(appended) // nil once it was called
+	until time.Time      // zero while it has no time limit
+	place int            // in their queue
 }
 
 // produced takes the answer of the partition. It does not block.
@@ -118,13 +107,7 @@ func (p *pending) fail(r partition.ProduceResult, err error) {
 
 // finish passes the first result on.
 func (p *pending) finish(r partition.ProduceResult, stamped int64) {
-	p.mu.Lock()
-	done := p.done
-	if p.done = nil; p.timeout != nil {
-		p.timeout.Stop()
-	}
-	p.mu.Unlock()
-	if done != nil {
+	if done := p.srv.timeouts.end(p); done != nil {
 		done(appended{ProduceResult: r, topic: p.topic, time: stamped})
 	}
 }

@@ -69,12 +69,14 @@ type Server struct {
 	Config
 	groups      *groupLogs
 	producerIDs producerIDs
+	timeouts    timeouts
 }
 
 // New returns a server. Groups has to run for the requests of consumer groups.
 func New(c Config) *Server {
 	srv := &Server{Config: c, producerIDs: producerIDs{lock: make(chan struct{}, 1)}}
 	srv.groups = newGroupLogs(srv)
+	srv.timeouts.alarm.Ring = srv.timeouts.ring
 	return srv
 }
 

@@ -67,7 +67,7 @@ type conn struct {
 	serving struct { // a request that is not a produce
 		byWriter chan func()    // takes it while the writer is idle
 		under    sync.WaitGroup // it is under way; added to by the reader only
-		alarm    alarm
+		timer    fetchTimer
 	}
 	written chan struct{} // closed when the writer is gone
 	wake    chan struct{} // capacity 1: there is something in mu for the writer
@@ -100,6 +100,7 @@ func newConn(s *Server, nc net.Conn, listener string) *conn {
 	c := &conn{s: s, nc: nc, born: time.Now(), written: make(chan struct{}), wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		reading: transport.NewStopwatch(), writing: transport.NewStopwatch()}
 	c.out.taken, c.serving.byWriter = make(chan struct{}, 1), make(chan func())
+	c.serving.timer.alarm.Ring = c.serving.timer.ring
 	c.access = access{Caller: s.cfg.Caller(nc), broker: guard{s.cfg.Broker, c}, groups: groupGuard{s.cfg.Groups, c}}
 	c.at = Listener{Name: listener, Local: nc.LocalAddr().String(), Remote: nc.RemoteAddr().String()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -134,7 +135,7 @@ func (c *conn) run() {
 		c.s.left.add(who, visit{since: c.born, until: c.born.Add(time.Duration(c.asked.Load()) + homeIdle)})
 	}
 	c.Abort()
-	c.serving.alarm.stop()
+	c.serving.timer.stop()
 	<-c.written
 	c.serving.under.Wait()
 	c.kept.session.end(&c.s.sessionParts)

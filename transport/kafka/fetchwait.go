@@ -38,7 +38,7 @@ func (f *fetching) begin(wait time.Duration) {
 	c := f.conn
 	c.serving.under.Add(1)
 	if f.over.Store(wait == 0); wait > 0 {
-		c.serving.alarm.set(f, wait)
+		c.serving.timer.set(f, wait)
 	}
 	if !c.proxying {
 		f.open()
@@ -94,7 +94,7 @@ func (f *fetching) enough(over bool) bool {
 		return false
 	case lacks && !f.conn.proxying:
 		f.patient = true
-		f.conn.serving.alarm.set(f, storePatience)
+		f.conn.serving.timer.set(f, storePatience)
 	}
 	return !f.patient
 }
@@ -108,7 +108,7 @@ func (f *fetching) end(quick bool) {
 		f.answer = f.resp
 	}
 	f.close()
-	c.serving.alarm.clear()
+	c.serving.timer.clear()
 	c.answered(f.call)
 	if quick {
 		c.offer(f.call)

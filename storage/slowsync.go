@@ -1,0 +1,81 @@
+package storage
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"edged/alarm"
+)
+
+const (
+	// slowSync is how long a sync of the log may take before an EventSlowDisk reports it.
+	slowSync = time.Second
+	// slowLook is how often a sync that goes on is looked at.
+	slowLook = slowSync / 4
+)
+
+// syncTime is how long a sync has taken. A gap between two looks that is longer than it should be is time in which
+// this process stood still (it was stopped, or its machine), and no fault of the disk.
+type syncTime struct {
+	last time.Time
+	took time.Duration
+	slow bool // an event has said so
+}
+
+func (s *syncTime) look(now time.Time) time.Duration {
+	s.took += min(now.Sub(s.last), 2*slowLook)
+	s.last = now
+	return s.took
+}
+
+// syncs are those of logs and data files that are under way.
+type syncs struct {
+	mu    sync.Mutex
+	all   []*syncTime
+	alarm alarm.Alarm
+}
+
+// watchSync has a sync reported if it is slow, while it lasts and at endSync.
+func (d *disk) watchSync() *syncTime {
+	s := &syncTime{last: time.Now()}
+	d.syncs.mu.Lock()
+	defer d.syncs.mu.Unlock()
+	d.syncs.all = append(d.syncs.all, s)
+	d.syncs.alarm.By(s.last.Add(slowLook))
+	return s
+}
+
+func (d *disk) endSync(s *syncTime) {
+	d.syncs.mu.Lock()
+	d.syncs.all = slices.DeleteFunc(d.syncs.all, func(other *syncTime) bool { return other == s })
+	d.syncs.mu.Unlock()
+	if s.slow {
+		took := s.look(time.Now())
+		d.event(Event{Kind: EventSlowDisk, Text: fmt.Sprintf("a sync of the log took %v", took.Round(time.Millisecond)), Took: took})
+	}
+}
+
+// lookAtSyncs reports the syncs that have become slow.
+func (d *disk) lookAtSyncs() {
+	d.syncs.mu.Lock()
+	now, news := time.Now(), 0
+	for _, s := range d.syncs.all {
+		next := slowLook
+		switch {
+		case d.waiting.Load() > 0: // for room, of which another event tells
+			s.last = now
+		case s.look(now) < slowSync:
+			next = min(next, slowSync-s.took)
+		case !s.slow:
+			s.slow = true
+			news++
+		}
+		d.syncs.alarm.By(now.Add(next))
+	}
+	d.syncs.mu.Unlock()
+	for range news {
+		d.event(Event{Kind: EventSlowDisk, Text: fmt.Sprintf("a sync of the log takes longer than %v", slowSync)})
+	}
+}
