@@ -40,8 +40,7 @@ func init() {
 
 // checkProduce walks through a produce request before it is decoded: its counts are only bounded by
 // its bytes, and those are mostly records.
-func (q *call) checkProduce(body []byte) error {
-	r := kbin.Reader{Src: body}
+func (q *call) checkProduce(r *kbin.Reader) error {
 	flexible := q.version >= 9
 	length := func() int32 {
 		if flexible {
@@ -51,7 +50,7 @@ func (q *call) checkProduce(body []byte) error {
 	}
 	tags := func() {
 		if flexible {
-			kmsg.SkipTags(&r)
+			kmsg.SkipTags(r)
 		}
 	}
 	if flexible {
@@ -153,7 +152,7 @@ func (p *producing) start(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic,
 	seq := p.conn.sequenceOf(t.Topic, in.Partition, batch)
 	one := ProduceRequest{Topic: t.Topic, Partition: in.Partition, Acks: req.Acks, TimeoutMs: timeout, Batch: batch, MayJoin: seq.mayJoin}
 	if p.alone && p.left.Load() == 1 {
-		one.Alone = p.conn.writeAlone
+		one.Alone = p.conn.out.alone
 	}
 	p.conn.broker.Produce(one, func(r ProduceResult) {
 		seq.answered(r.Err)

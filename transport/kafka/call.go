@@ -62,7 +62,9 @@ func (q *call) identify(head []byte) error {
 
 // decode reads the rest of the header and the body.
 func (q *call) decode(frame []byte) error {
-	r := kbin.Reader{Src: frame[8:]}
+	r := &q.conn.kept.fields
+	*r = kbin.Reader{Src: frame[8:]}
+	defer func() { r.Src = nil }()
 	if id, kept := r.Span(int(max(r.Int16(), 0))), &q.conn.kept.clientID; string(id) == *kept {
 		q.clientID = *kept
 	} else if q.clientID = string(id); len(id) <= maxKeptID {
@@ -71,17 +73,18 @@ func (q *call) decode(frame []byte) error {
 	q.req = q.api.empty()
 	q.req.SetVersion(q.version)
 	if q.req.IsFlexible() {
-		kmsg.SkipTags(&r)
+		kmsg.SkipTags(r)
 	}
 	if !r.Ok() {
 		return broken(BadHeader, "%s version %d: the header is cut short", q.api.name, q.version)
 	}
+	body := r.Src
 	if q.isProduce() {
-		if err := q.checkProduce(r.Src); err != nil {
+		if err := q.checkProduce(r); err != nil {
 			return err
 		}
 	}
-	if err := q.read(r.Src); err != nil {
+	if err := q.read(body); err != nil {
 		return broken(BadBody, "%s version %d: %w", q.api.name, q.version, err)
 	}
 	return nil

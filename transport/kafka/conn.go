@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kbin"
+
 	"edged/login"
 	"edged/record"
 	"edged/transport"
@@ -38,6 +40,7 @@ type conn struct {
 	nc  net.Conn
 	out struct { // belongs to whoever has filled taken
 		taken chan struct{} // capacity 1
+		alone func()        // writeAlone, made once
 		output
 	}
 	at Listener
@@ -58,7 +61,8 @@ type conn struct {
 	client               atomic.Pointer[string]  // name and version of the client's software, if it told
 	sequences            map[[2]uint64]*sequence // by hash of topic and partition, and producer; the reader's
 	kept                 struct {                // by a serial request for the next one
-		clientID string // of any request; the reader's
+		clientID string      // of any request; the reader's
+		fields   kbin.Reader // of the request that is being decoded; kmsg would move a local one to the heap
 		session  fetchSession
 		rotation int     // where the next fetch begins among its partitions
 		missing  missing // what a source task of Kafka Connect writes to
@@ -100,7 +104,7 @@ func newConn(s *Server, nc net.Conn, listener string) *conn {
 	c := &conn{s: s, nc: nc, born: time.Now(), written: make(chan struct{}), wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		reading: transport.NewStopwatch(), writing: transport.NewStopwatch()}
 	c.out.taken, c.serving.byWriter = make(chan struct{}, 1), make(chan func())
-	c.serving.timer.alarm.Ring = c.serving.timer.ring
+	c.out.alone, c.serving.timer.alarm.Ring = c.writeAlone, c.serving.timer.ring
 	c.access = access{Caller: s.cfg.Caller(nc), broker: guard{s.cfg.Broker, c}, groups: groupGuard{s.cfg.Groups, c}}
 	c.at = Listener{Name: listener, Local: nc.LocalAddr().String(), Remote: nc.RemoteAddr().String()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -304,6 +308,7 @@ func (c *conn) await(q *call) error {
 			c.mu.serial = !q.isProduce()
 			if q.isProduce() {
 				c.mu.producing += int64(q.size)
+				c.s.producing.Add(1)
 				q.alone = q.last && c.mu.unanswered == 1 && q.size <= aloneSize
 				c.mu.alone = q.alone
 			}
@@ -328,9 +333,13 @@ func (c *conn) await(q *call) error {
 	}
 }
 
-// settle gives a call its answer, once, and has it written. A nil answer is none: nothing is sent.
+// settle gives a call its answer, once, and has it written. A nil answer is none: nothing is sent. It does not block.
 func (c *conn) settle(q *call) {
-	if !c.answered(q) {
+	switch {
+	case c.answered(q):
+	case q.alone && q.prepare == nil && c.s.producing.Load() == 0:
+		c.offer(q) // no other produce waits for the caller, and to wake the writer takes longer
+	default:
 		poke(c.wake)
 	}
 }
@@ -342,6 +351,7 @@ func (c *conn) answered(q *call) (alone bool) {
 	c.mu.unanswered--
 	if q.isProduce() {
 		c.mu.producing -= int64(q.size)
+		c.s.producing.Add(-1)
 	} else {
 		c.mu.serial = false
 	}
@@ -356,12 +366,12 @@ func (c *conn) answered(q *call) (alone bool) {
 	return alone
 }
 
-// answeredAlone reports whether the only request that was under way has its answer already. If not, settle has it written.
+// answeredAlone reports whether the only request that was under way has an answer to be written. A later one is for settle.
 func (c *conn) answeredAlone() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.alone = false
-	return c.mu.unanswered == 0
+	return c.mu.unanswered == 0 && len(c.mu.queue) > 0
 }
 
 func poke(bell chan struct{}) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"strings"
 	"sync"
@@ -324,6 +325,101 @@ func TestConn_clientIDMayBeMissing(t *testing.T) {
 		r := kbin.Reader{Src: c.frame()}
 		if got := r.Int32(); got != 5 {
 			t.Errorf("correlation %d", got)
+		}
+	}
+}
+
+// lateBroker leaves the answers of produces to the test.
+type lateBroker struct {
+	Broker
+	done chan func(ProduceResult)
+}
+
+func (b lateBroker) Produce(_ ProduceRequest, done func(ProduceResult)) { b.done <- done }
+
+// Who answers the only produce of a node writes that answer too.
+func TestConn_theOnlyProduceIsWrittenByWhoAnswers(t *testing.T) {
+	late := lateBroker{newFake(), make(chan func(ProduceResult))}
+	b := start(t, func(c *Config) { c.Broker = late })
+	c, req := b.dialBare(), produceOf("t", 0, -1, batch(record.None, "v"))
+	here := 0
+	for offset := range record.Offset(20) {
+		correlation, done := c.send(req, 9), <-late.done
+		time.Sleep(5 * time.Millisecond) // the reader waits for the next request
+		before := b.server.Metrics().BytesOut
+		done(ProduceResult{BaseOffset: offset})
+		if m := b.server.Metrics(); m.BytesOut > before && m.RequestBytes == 0 {
+			here++
+		}
+		if p := onlyPartition(t, c.receive(req, correlation).(*kmsg.ProduceResponse)); p.BaseOffset != int64(offset) {
+			t.Fatalf("offset %d, want %d", p.BaseOffset, offset)
+		}
+	}
+	if here < 10 {
+		t.Errorf("%d of 20 answers were written at once", here)
+	}
+}
+
+// That is the Core of all partitions. If it waited for the client, the bubble would deadlock.
+func TestConn_whoAnswersAProduceNeverWaitsForItsClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		late := lateBroker{newFake(), make(chan func(ProduceResult))}
+		s := NewServer(Config{Broker: late})
+		defer s.Close()
+		ours, theirs := net.Pipe()
+		go s.Handler("")(theirs)
+		c, req := &client{t: t, nc: ours}, produceOf("t", 0, -1, batch(record.None, "v"))
+		var correlations []int32
+		for offset := range record.Offset(3) {
+			correlations = append(correlations, c.send(req, 9))
+			done := <-late.done
+			synctest.Wait()
+			done(ProduceResult{BaseOffset: offset})
+		}
+		for i, correlation := range correlations {
+			if p := onlyPartition(t, c.receive(req, correlation).(*kmsg.ProduceResponse)); p.BaseOffset != int64(i) {
+				t.Errorf("answer %d has offset %d", i, p.BaseOffset)
+			}
+		}
+		if synctest.Wait(); s.Metrics().RequestBytes != 0 || s.producing.Load() != 0 {
+			t.Errorf("%d bytes stay held, %d produces counted", s.Metrics().RequestBytes, s.producing.Load())
+		}
+	})
+}
+
+// A produce that came alone may get company, which has its answer first and waits for it.
+func TestConn_anAnswerBehindTheOnlyProduceIsWritten(t *testing.T) {
+	late := lateBroker{newFake(), make(chan func(ProduceResult))}
+	b := start(t, func(c *Config) { c.Broker = late })
+	c, req := b.dialBare(), produceOf("t", 0, -1, batch(record.None, "v"))
+	first, answerFirst := c.send(req, 9), <-late.done
+	second, answerSecond := c.send(req, 9), <-late.done
+	answerSecond(ProduceResult{BaseOffset: 1})
+	time.Sleep(20 * time.Millisecond) // the writer finds nothing that may leave
+	answerFirst(ProduceResult{BaseOffset: 0})
+	for i, correlation := range []int32{first, second} {
+		if p := onlyPartition(t, c.receive(req, correlation).(*kmsg.ProduceResponse)); p.BaseOffset != int64(i) {
+			t.Errorf("answer %d has offset %d", i, p.BaseOffset)
+		}
+	}
+}
+
+// In whatever order and at whatever moments produces get their answers, all are written without a further request.
+func TestConn_noAnswerIsLeftBehind(t *testing.T) {
+	late := lateBroker{newFake(), make(chan func(ProduceResult))}
+	b := start(t, func(c *Config) { c.Broker = late })
+	c, req := b.dialBare(), produceOf("t", 0, -1, batch(record.None, "v"))
+	for range 500 {
+		var correlations []int32
+		for offset := range 1 + rand.N[record.Offset](3) {
+			correlations = append(correlations, c.send(req, 9))
+			done := <-late.done
+			time.AfterFunc(rand.N(300*time.Microsecond), func() { done(ProduceResult{BaseOffset: offset}) })
+		}
+		for i, correlation := range correlations {
+			if p := onlyPartition(t, c.receive(req, correlation).(*kmsg.ProduceResponse)); p.BaseOffset != int64(i) {
+				t.Fatalf("answer %d has offset %d", i, p.BaseOffset)
+			}
 		}
 	}
 }

@@ -146,6 +146,7 @@ type Server struct {
 	metrics  counters
 	// sessionParts counts the partitions of all fetch sessions.
 	sessionParts atomic.Int32
+	producing    atomic.Int32 // requests without an answer
 }
 
 // NewServer makes a server. It starts nothing.

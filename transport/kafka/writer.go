@@ -112,6 +112,9 @@ func (c *conn) offer(q *call) {
 		c.mu.queue = slices.Delete(c.mu.queue, 0, 1)
 		c.forget(q)
 	}
+	if len(c.mu.queue) > 0 && c.mu.queue[0].done { // it had its answer first, and waited for q
+		poke(c.wake)
+	}
 }
 
 // takeDone takes the answers that may leave: up to the first request that has none yet.
