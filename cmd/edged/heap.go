@@ -7,9 +7,9 @@ import (
 	"runtime/metrics"
 )
 
-// smallHeap is the live heap, in bytes, up to which collections come half as often as by Go's default. Each holds up records for
-// a millisecond or two, and a small heap would have one a second at 500 records a second. That takes 4 MiB more at most.
-const smallHeap = 4 << 20
+// smallHeap is the size, in bytes, that the heap may reach by collections that come up to half as often as by Go's default. Each
+// holds up records for a millisecond or two, and a small heap would have one a second at 500 records a second.
+const smallHeap = 8 << 20
 
 // paceCollections adjusts GOGC after each collection, unless the environment sets it.
 func paceCollections() {
@@ -21,9 +21,9 @@ func paceCollections() {
 func pace(was int) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	percent := 100
-	if live[0].Value.Uint64() <= smallHeap {
-		percent = 200
+	percent := 200
+	for percent > 100 && live[0].Value.Uint64()*uint64(100+percent)/100 > smallHeap {
+		percent -= 50
 	}
 	if percent != was { // a change stops the world
 		debug.SetGCPercent(percent)
