@@ -95,7 +95,9 @@ func compareLoads(t *testing.T, b board) (all []compared) {
 		{3, true, []peerLoad{{100, 1, false, 0}, {1 << 10, 16, false, 0}, {16 << 10, 1, false, 0}, {100, 1, true, 0}}},
 		{3, false, []peerLoad{{1 << 10, 1, false, 0}, {16 << 10, 1, false, 0}, {100, 1, true, 0}}},
 		{1, true, []peerLoad{{100, 1, false, 0}, {1 << 10, 16, false, 0}, {100, 1, true, 0}}},
-		{1, false, []peerLoad{{1 << 10, 16, false, 0}, {16 << 10, 1, false, 0}, {100, 1, true, 0}, {16 << 10, 1, true, 0}, {100, 1, false, 500}, {100, 16, false, 500}}},
+		{1, false, []peerLoad{{1 << 10, 16, false, 0}, {16 << 10, 1, false, 0}, {100, 1, true, 0}, {16 << 10, 1, true, 0}}},
+		// New nodes: beside so few records it would show that edged is still clearing away the loads before.
+		{1, false, []peerLoad{{100, 1, false, 500}, {100, 16, false, 500}}},
 	} {
 		title := map[int]string{1: "one node", 3: "three nodes"}[g.nodes] + map[bool]string{true: ", durable", false: ", relaxed"}[g.durable]
 		t.Run(strings.ReplaceAll(title, " ", "_"), func(t *testing.T) {
