@@ -10,7 +10,7 @@ import (
 // heap is a program that prints GOGC with a small heap, a large one, and a small one again.
 func heap() {
 	paceCollections()
-	for _, size := range []int{0, smallHeap / 2, 0} {
+	for _, size := range []int{0, smallHeap * 2 / 5, 0} { // with GOGC=150 that would grow past smallHeap
 		live := make([]byte, size)
 		for range 5 {
 			runtime.GC()
