@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -68,6 +69,9 @@ func (c *client) request(ctx context.Context, addr string, req kmsg.Request, tim
 	resp, err := s.ask(ctx, req, timeout)
 	if err != nil {
 		_ = s.Close()
+		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrClosedPipe) {
+			err = errDropped
+		}
 		return nil, err
 	}
 	s.used = time.Now()

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"edged/record"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -24,17 +22,11 @@ const (
 	redialPause = time.Second
 	// metadataMaxAge is how long the leaders of a topic are cached, unless a request fails.
 	metadataMaxAge = 5 * time.Minute
-	// maxSearchBytes bounds what findBatch reads.
-	maxSearchBytes = 16 << 20
-	// fetchByID is the first version of Fetch that names a topic by its id.
-	fetchByID = 13
 )
 
-var (
-	errUnknownProducer = errors.New("the upstream cluster does not know the producer any more")
-	errTooLarge        = errors.New("the batch is too large upstream")
-	errCannotSearch    = errors.New("the upstream cluster does not let the batch be looked for")
-)
+// errDropped is in the error of a request that was written, in part or whole, before the broker closed the connection.
+// Kafka does that to a request above its size limit. A link that breaks can look the same.
+var errDropped = errors.New("the broker closed the connection without a response")
 
 // unreachableError is returned while the upstream cluster cannot be reached.
 type unreachableError struct {
@@ -47,15 +39,12 @@ func (e *unreachableError) Error() string {
 	return "the upstream cluster cannot be reached, and records wait here: " + e.cause.Error()
 }
 
+func (e *unreachableError) Unwrap() error { return e.cause }
+
 // refusal is an error that lasts until an operator acts. Its text says what to do.
 type refusal struct{ text string }
 
 func (r *refusal) Error() string { return r.text }
-
-// invalidError means that the receiver refuses what a batch holds, or how it is encoded.
-type invalidError struct{ error }
-
-func (e invalidError) Unwrap() error { return e.error }
 
 // link makes the requests to the upstream cluster and caches its metadata. It connects on first use.
 type link struct {
@@ -237,109 +226,4 @@ func (l *link) offset(ctx context.Context, at remoteTopic, partition int32, time
 		return 0, err
 	}
 	return got.Offset, nil
-}
-
-// produce sends a batch and returns its offset upstream, -1 if the cluster knows only that it has it.
-func (l *link) produce(
-	ctx context.Context, remote remoteTopic, partition int32, batch record.Batch, timeout time.Duration,
-) (int64, error) {
-	timeout += 2 * l.limiter.takes(len(batch)) // the batch may share the rate with another one
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, int32(timeout.Milliseconds())
-	p := kmsg.NewProduceRequestTopicPartition()
-	p.Partition, p.Records = partition, batch
-	req.Topics = []kmsg.ProduceRequestTopic{{Topic: remote.topic, TopicID: remote.id, Partitions: []kmsg.ProduceRequestTopicPartition{p}}}
-	resp, err := l.request(ctx, remote.leaders[partition], req, timeout)
-	if err != nil {
-		l.invalidate(remote.topic)
-		return -1, l.classifyError(err)
-	}
-	topics := resp.(*kmsg.ProduceResponse).Topics
-	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
-		return -1, errors.New("the upstream cluster did not answer for one partition")
-	}
-	got := topics[0].Partitions[0]
-	switch err := kerr.ErrorForCode(got.ErrorCode); {
-	case err == nil:
-		return got.BaseOffset, nil
-	case errors.Is(err, kerr.DuplicateSequenceNumber):
-		return -1, nil
-	case errors.Is(err, kerr.OutOfOrderSequenceNumber), errors.Is(err, kerr.UnknownProducerID),
-		errors.Is(err, kerr.InvalidProducerEpoch), errors.Is(err, kerr.InvalidProducerIDMapping):
-		return -1, errUnknownProducer
-	case errors.Is(err, kerr.MessageTooLarge), errors.Is(err, kerr.RecordListTooLarge):
-		return -1, errTooLarge
-	case errors.Is(err, kerr.CorruptMessage), errors.Is(err, kerr.InvalidRecord), errors.Is(err, kerr.UnsupportedCompressionType):
-		return -1, invalidError{topicError(remote.topic, got.ErrorCode)}
-	}
-	l.invalidate(remote.topic)
-	return -1, topicError(remote.topic, got.ErrorCode)
-}
-
-// findBatch searches upstream for the batch in flight. It returns its offset, -1 if it is not there, and
-// errCannotSearch if it cannot tell.
-func (l *link) findBatch(ctx context.Context, at remoteTopic, pos position) (int64, error) {
-	from, truncated := pos.After, false
-	for seen := 0; seen < maxSearchBytes; {
-		got, err := l.fetch(ctx, at, pos.Partition, from, 0)
-		if errors.Is(err, kerr.OffsetOutOfRange) { // older records were deleted there
-			start, err := l.offset(ctx, at, pos.Partition, -2)
-			if err != nil || start <= from || truncated {
-				return -1, errors.Join(err, errCannotSearch)
-			}
-			from, truncated = start, true
-			continue
-		}
-		if err != nil {
-			return -1, err
-		}
-		at, next := pos.findIn(got.RecordBatches)
-		if at >= 0 {
-			return at, nil
-		}
-		if int64(next) <= from && truncated { // the batch may be among the deleted records
-			break
-		}
-		if int64(next) <= from {
-			return -1, nil
-		}
-		from = int64(next)
-		seen += len(got.RecordBatches)
-	}
-	return -1, errCannotSearch
-}
-
-// fetch reads a partition from an offset on. The cluster may wait until there is something.
-func (l *link) fetch(
-	ctx context.Context, at remoteTopic, partition int32, from int64, wait time.Duration,
-) (none kmsg.FetchResponseTopicPartition, err error) {
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes, req.MinBytes, req.MaxWaitMillis = 1<<20, 1, int32(wait.Milliseconds())
-	req.IsolationLevel = 1 // only what is committed
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, from, 1<<20
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: at.topic, TopicID: at.id, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	resp, err := ask[*kmsg.FetchResponse](ctx, l, at.leaders[partition], req)
-	if err != nil {
-		l.invalidate(at.topic)
-		return none, err
-	}
-	if req.Version < fetchByID && at.id != [16]byte{} {
-		l.invalidate(at.topic) // only new metadata shows which topic has answered
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return none, errors.New("the upstream cluster did not answer for one partition")
-	}
-	got := resp.Topics[0].Partitions[0]
-	switch err := kerr.ErrorForCode(got.ErrorCode); {
-	case errors.Is(err, kerr.OffsetOutOfRange):
-		return none, err
-	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return none, errCannotSearch
-	}
-	if err := topicError(at.topic, got.ErrorCode); err != nil {
-		l.invalidate(at.topic)
-		return none, err
-	}
-	return got, nil
 }
