@@ -1,0 +1,186 @@
+package bridge
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"edged/charset"
+	"edged/transport/mqtt"
+	"edged/units"
+)
+
+// Bounds of the settings.
+const (
+	MaxBridges   = 8  // of a node
+	MaxRules     = 64 // of a bridge, in each direction
+	MaxAddresses = 8  // of a bridge
+
+	maxNameBytes     = 32
+	maxPasswordBytes = 16 << 10 // some brokers take a signed token
+	maxPEMBytes      = 1 << 20
+)
+
+// LimitsAWS is the value of Spec.Limits for AWS IoT Core.
+const LimitsAWS = "aws"
+
+// Spec describes one bridge. It holds no secret, except that Proxy may have a password.
+type Spec struct {
+	Name      string   // letters, digits, - and _
+	Addresses []string // HOST:PORT; the first is preferred, the others are fallbacks
+	Protocol  byte     // the protocol level: 4 for MQTT 3.1.1, or 5
+	ClientID  string   // empty: the node chooses one that is the same on all nodes of its cluster, and in no other
+	User      string
+	// PasswordFile is read by Password.
+	PasswordFile string
+
+	TLS           bool
+	CA, Cert, Key string // PEM files; without CA the authorities of the system count
+	ALPN          string
+
+	Keepalive time.Duration
+	// CleanSession makes the remote broker forget the subscriptions, and queue nothing, while the bridge is away.
+	CleanSession bool
+	Out, In      Rules
+	// Retain keeps the retain flag of outgoing messages. Without it they leave as plain messages.
+	Retain bool
+	// TryPrivate tells a broker of MQTT 3.1.1 that the client is a bridge, as mosquitto does.
+	TryPrivate bool
+	// StateTopic gets a retained "1" on the remote broker at each connection, and "0" as the will. Empty: none.
+	StateTopic string
+
+	Rate   int64         // most bytes sent in a second; 0 is no limit
+	Hours  units.Hours   // when the bridge is connected
+	Every  time.Duration // how long messages are collected; 0 sends at once
+	Proxy  string        // URL of an HTTP or SOCKS5 proxy; empty: none
+	Limits string        // empty, or LimitsAWS
+}
+
+// Rule chooses topics and renames them, as a topic line of mosquitto does: Local+Filter here is Remote+Filter there.
+// Filter is empty or begins with a wildcard, and the prefixes have none.
+type Rule struct {
+	Filter, Local, Remote string
+}
+
+// LocalFilter returns the filter for the topics of this cluster.
+func (r Rule) LocalFilter() string { return r.Local + r.Filter }
+
+// RemoteFilter returns the filter for the topics of the remote broker.
+func (r Rule) RemoteFilter() string { return r.Remote + r.Filter }
+
+// Rules are the rules of one direction. The first that matches decides.
+type Rules []Rule
+
+// ToRemote returns the name on the remote broker for a local topic, and whether a rule takes it.
+func (rs Rules) ToRemote(topic string) (string, bool) {
+	for _, r := range rs {
+		if to, ok := rename(topic, r.Filter, r.Local, r.Remote); ok {
+			return to, true
+		}
+	}
+	return "", false
+}
+
+// ToLocal returns the local name for a topic of the remote broker, and whether a rule takes it.
+func (rs Rules) ToLocal(topic string) (string, bool) {
+	for _, r := range rs {
+		if to, ok := rename(topic, r.Filter, r.Remote, r.Local); ok {
+			return to, true
+		}
+	}
+	return "", false
+}
+
+// rename replaces the prefix of a topic that matches from+filter. The result can be longer than a broker allows.
+func rename(topic, filter, from, to string) (string, bool) {
+	if shared, ok := strings.CutPrefix(from, "$share/"); ok { // messages arrive without the name of the share
+		_, from, _ = strings.Cut(shared, "/")
+	}
+	if !mqtt.Match(from+filter, topic) {
+		return "", false
+	}
+	if rest, ok := strings.CutPrefix(topic, from); ok {
+		return to + rest, to+rest != ""
+	}
+	parent := strings.TrimSuffix(to, "/") // a/# also matches a
+	return parent, parent != ""
+}
+
+// Password reads PasswordFile, each time, so that a corrected one needs no restart. It is empty without a file. A file
+// that every user of the machine can read is refused.
+func (s Spec) Password() (string, error) {
+	if s.PasswordFile == "" {
+		return "", nil
+	}
+	if st, err := os.Stat(s.PasswordFile); err == nil && st.Mode().Perm()&0o007 != 0 {
+		return "", fmt.Errorf("password-file is %s, which every user of this machine can read; chmod 600 it", s.PasswordFile)
+	}
+	text, err := readFile("password-file", s.PasswordFile, maxPasswordBytes)
+	if err != nil {
+		return "", err
+	}
+	password := strings.TrimRight(string(text), "\r\n")
+	if password == "" {
+		return "", fmt.Errorf("password-file is %s, which is empty", s.PasswordFile)
+	}
+	return password, nil
+}
+
+// TLSConfig reads the certificates, each time, so that a renewed one needs no restart. It is nil without TLS. The caller
+// sets ServerName.
+func (s Spec) TLSConfig() (*tls.Config, error) {
+	if !s.TLS {
+		return nil, nil
+	}
+	conf := &tls.Config{MinVersion: tls.VersionTLS12}
+	if s.ALPN != "" {
+		conf.NextProtos = []string{s.ALPN}
+	}
+	if s.CA != "" {
+		text, err := readFile("ca", s.CA, maxPEMBytes)
+		if err != nil {
+			return nil, err
+		}
+		if conf.RootCAs = x509.NewCertPool(); !conf.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("ca is %s, which holds no certificate in PEM format", s.CA)
+		}
+	}
+	if s.Cert == "" {
+		return conf, nil
+	}
+	chain, err := readFile("cert", s.Cert, maxPEMBytes)
+	if err != nil {
+		return nil, err
+	}
+	key, err := readFile("key", s.Key, maxPEMBytes)
+	if err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair(chain, key)
+	if err != nil {
+		return nil, fmt.Errorf("cert %s and key %s cannot be used: %w", s.Cert, s.Key, err)
+	}
+	// With Certificates, Go would withhold one whose issuer the broker does not name.
+	conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
+	return conf, nil
+}
+
+func readFile(option, path string, most int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("%s cannot be read: %w", option, err)
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(charset.NewReader(f), most+1))
+	if err != nil {
+		return nil, fmt.Errorf("%s cannot be read: %w", option, err)
+	}
+	if int64(len(text)) > most {
+		return nil, fmt.Errorf("%s is %s, which is larger than %d KiB", option, path, most>>10)
+	}
+	return text, nil
+}
