@@ -87,8 +87,8 @@ type Coordinator struct {
 	nextSweep Time // when to check for expired offsets
 	began     int64
 	closed    bool
-	// inflight counts the commits of UpstreamGroup that are not answered yet.
-	inflight map[record.TopicPartition]int
+	// inflight counts the commits of checkpoints that are not answered yet.
+	inflight map[checkpointKey]int
 }
 
 // NewCoordinator creates a coordinator from the State that its predecessor left.
@@ -99,7 +99,7 @@ func NewCoordinator(cfg Config, now Time) *Coordinator {
 	if cfg.Limited == nil {
 		cfg.Limited = func(Client, error) {}
 	}
-	c := &Coordinator{cfg: cfg, now: now, groups: map[string]*group{}, inflight: map[record.TopicPartition]int{},
+	c := &Coordinator{cfg: cfg, now: now, groups: map[string]*group{}, inflight: map[checkpointKey]int{},
 		nextSweep: now + cfg.Timing.SweepEvery}
 	c.shares = newShares(cfg.State)
 	for _, s := range cfg.State.Groups() {

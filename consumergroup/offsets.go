@@ -77,8 +77,8 @@ func (c *Coordinator) CommitFor(client Client, req CommitRequest, done func([]er
 		done(nil, err)
 		return
 	}
-	if req.Group == UpstreamGroup {
-		done = c.markInflight(req.Offsets, done)
+	if HoldsCheckpoints(req.Group) {
+		done = c.markInflight(req.Group, req.Offsets, done)
 	}
 	c.change(fair.Holder(client), req.Group, growth, cmd, func(err error) {
 		if err != nil {
@@ -219,7 +219,7 @@ func (c *Coordinator) expireOffsets() {
 		live := c.groups[s.Name]
 		remaining, drop := 0, map[string][]int32{}
 		for _, o := range c.cfg.State.Offsets(s.Name) {
-			if c.topicDeleted(&o) || s.Name != UpstreamGroup && c.expired(&s, live, &o, now) {
+			if c.topicDeleted(&o) || !HoldsCheckpoints(s.Name) && c.expired(&s, live, &o, now) {
 				drop[o.Topic] = append(drop[o.Topic], o.Partition)
 			} else {
 				remaining++

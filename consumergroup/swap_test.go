@@ -52,3 +52,24 @@ func TestSwap_doesNotExpire(t *testing.T) {
 		t.Error("it is gone after a month")
 	}
 }
+
+func TestSwapIn_keepsGroupsApartAndDoesNotExpire(t *testing.T) {
+	w := newWorld(t)
+	groups := []string{UpstreamGroup, UpstreamGroup + ".a", UpstreamGroup + ".b", UpstreamGroup + "s"}
+	errs := make([]error, len(groups))
+	w.hold = true
+	for i, group := range groups {
+		w.c.SwapIn(group, "t", NoCommit(1), Commit{1, record.Offset(i), -1, "x"}, func(_ Commit, err error) { errs[i] = err })
+	}
+	w.hold = false
+	w.settle()
+	w.advance(30 * 24 * time.Hour)
+	for i, group := range groups[:3] {
+		if o, ok := w.state.Offset(group, record.TopicPartition{Topic: "t", Partition: 1}); !ok || o.Offset != record.Offset(i) || errs[i] != nil {
+			t.Errorf("%s has %+v: %v", group, o, errs[i])
+		}
+	}
+	if !errors.Is(errs[3], record.ErrInvalidRequest) {
+		t.Errorf("a group of consumers: %v", errs[3])
+	}
+}

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +16,12 @@ type ForwardedSwap struct {
 	Topic     string
 	Partition int32
 	Was, Now  Forwarded
+	// Group holds the checkpoint; see consumergroup.HoldsCheckpoints. Empty means consumergroup.UpstreamGroup. Older nodes
+	// ignore the field, so any other group needs a feature.
+	Group string `msgpack:",omitempty"`
 }
+
+func (s ForwardedSwap) group() string { return cmp.Or(s.Group, consumergroup.UpstreamGroup) }
 
 // Forwarded is an upstream checkpoint: the offset up to which all records have arrived, or -1, and a note about the
 // records in flight.
@@ -26,7 +32,7 @@ type Forwarded struct {
 
 // SwapForwarded runs the swap at the coordinator of the checkpoints, on any node. It returns the stored checkpoint.
 func (srv *Server) SwapForwarded(ctx context.Context, call ForwardedSwap) (Forwarded, error) {
-	at, err := srv.findCoordinator(ctx, consumergroup.UpstreamGroup)
+	at, err := srv.findCoordinator(ctx, call.group())
 	if err != nil {
 		return Forwarded{}, err
 	}
@@ -41,11 +47,11 @@ func (srv *Server) SwapForwardedHere(ctx context.Context, call ForwardedSwap) (F
 	commit := func(f Forwarded) consumergroup.Commit {
 		return consumergroup.Commit{Partition: call.Partition, Offset: f.Offset, Epoch: record.NoEpoch, Metadata: f.Note}
 	}
-	stored, err := askGroup(ctx, srv.groups, consumergroup.UpstreamGroup, func(c *consumergroup.Coordinator, done func(consumergroup.Commit, error)) {
-		c.Swap(call.Topic, commit(call.Was), commit(call.Now), done)
+	stored, err := askGroup(ctx, srv.groups, call.group(), func(c *consumergroup.Coordinator, done func(consumergroup.Commit, error)) {
+		c.SwapIn(call.group(), call.Topic, commit(call.Was), commit(call.Now), done)
 	})
 	if errors.Is(err, record.ErrUnknownMember) {
-		err = fmt.Errorf("the group %s is reserved for upstream checkpoints, but consumers have joined it: %w", consumergroup.UpstreamGroup, record.ErrGroupNotEmpty)
+		err = fmt.Errorf("the group %s is reserved for upstream checkpoints, but consumers have joined it: %w", call.group(), record.ErrGroupNotEmpty)
 	}
 	return Forwarded{stored.Offset, stored.Metadata}, err
 }
