@@ -110,6 +110,9 @@ func (p *Picture) Encode(c Command) ([]byte, error) {
 	if LargeMessageBytes(c) > 0 && !p.Enabled(record.LargeLimits) {
 		return nil, fmt.Errorf("this cluster has not enabled %s: %w", record.LargeLimits.Name, record.ErrUnsupported)
 	}
+	if NamesPartitioning(c) && !p.Enabled(record.SpreadKeys) {
+		return nil, fmt.Errorf("this cluster has not enabled %s: %w", record.SpreadKeys.Name, record.ErrUnsupported)
+	}
 	return encode(c)
 }
 

@@ -29,6 +29,8 @@ const (
 	UpstreamLive    = "upstream.live"
 	UpstreamPaused  = "upstream.paused"
 
+	UpstreamPartitioning = "upstream.partitioning"
+
 	DeleteRetentionMs = "delete.retention.ms"
 	MinCompactionLag  = "min.compaction.lag.ms"
 	MaxCompactionLag  = "max.compaction.lag.ms"
@@ -90,6 +92,8 @@ type Configs struct {
 	UpstreamLiveFirst bool
 	// UpstreamPaused stops both directions.
 	UpstreamPaused bool
+	// UpstreamByKey is whether a record's key chooses its partition upstream.
+	UpstreamByKey bool
 }
 
 // Cleanup is a topic's cleanup policy.
@@ -174,6 +178,8 @@ var settings = []setting{
 	{UpstreamFrom, func(c *Configs, v string) error { return parseUpstream(&c.UpstreamFrom, v) }, func(c Configs) string { return c.UpstreamFrom }},
 	{UpstreamFull, func(c *Configs, v string) error { return parseWord(&c.UpstreamKeeps, v, "drop", "refuse") }, func(c Configs) string { return wordOf(c.UpstreamKeeps, "refuse") }},
 	{UpstreamLive, func(c *Configs, v string) error { return parseWord(&c.UpstreamLiveFirst, v, "ordered", "first") }, func(c Configs) string { return wordOf(c.UpstreamLiveFirst, "first") }},
+	{UpstreamPartitioning, func(c *Configs, v string) error { return parseWord(&c.UpstreamByKey, v, "same", "key") },
+		func(c Configs) string { return wordOf(c.UpstreamByKey, "key") }},
 	{UpstreamPaused, func(c *Configs, v string) error { return parseWord(&c.UpstreamPaused, v, "false", "true") }, func(c Configs) string { return wordOf(c.UpstreamPaused, "true") }},
 }
 

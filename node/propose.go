@@ -20,6 +20,11 @@ const noQuorumTimeout = time.Second
 // propose changes the metadata: here if this node leads it, else through the leader. It tries until ctx ends; all
 // commands may be repeated. ids is the result of metadata.AllocProducerIDs; no other command has one.
 func (n *Node) propose(ctx context.Context, cmd metadata.Command) (ids metadata.ProducerIDBlock, err error) {
+	if metadata.NamesPartitioning(cmd) {
+		if err := n.enableOnUse(ctx, record.SpreadKeys); err != nil {
+			return ids, err
+		}
+	}
 	if f := metadata.FeatureOf(cmd); f != nil {
 		if err := n.enableOnUse(ctx, *f); err != nil {
 			return ids, err

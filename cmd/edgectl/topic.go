@@ -40,6 +40,9 @@ const settingsHelp = `Settings (--config KEY=VALUE):
                      local topic (default: none)
   upstream.live      ordered: new records wait for older ones. first: new
                      records overtake a large backlog (default: ordered)
+  upstream.partitioning
+                     same: partition 0 goes to partition 0, and so on. key:
+                     each record's key chooses the partition (default: same)
   upstream.full      drop: size limits also delete records that are not yet
                      upstream. refuse: keep them, and refuse writes when full
                      (default: drop)
