@@ -1,0 +1,96 @@
+// Package bridge connects the MQTT topics of a cluster with those of another broker, with QoS 1 in both directions.
+//
+// The log is the queue of outgoing messages, and the session at the remote broker is the queue of incoming ones.
+package bridge
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"edged/internal/progress"
+	"edged/record"
+)
+
+// Config connects a bridge with its node.
+type Config struct {
+	// Spec needs a ClientID here.
+	Spec Spec
+	Site Site
+	// Dial connects with an address, through the proxy if there is one. The bridge adds TLS and keeps to the rate.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// Since is when the node started. A new bridge sends the records from then on, and the older retained values.
+	Since time.Time
+	// MaxPacket is the largest packet that comes in, in bytes. A larger message is dropped, and an event says so.
+	MaxPacket int
+	// Event records an event for the operator. ok marks a recovery.
+	Event func(text string, ok bool)
+	// Progress may be nil.
+	Progress *progress.Monitor
+}
+
+// Stats counts messages since New.
+type Stats struct {
+	Connected bool
+	Problem   string // why the bridge makes no progress; empty if it does
+	Sent      int64  // that the remote broker has acknowledged
+	Received  int64  // that are stored here
+	Repeated  int64  // that may have arrived twice, in either direction
+	Missing   int64  // records that were deleted before they were read, and incoming messages that were dropped
+	SetAside  int64
+	Expired   int64 // whose Message Expiry Interval ended while they waited
+	// Positions has for each source the offset of the first record that is not done. The checkpoint follows it later.
+	Positions map[record.TopicPartition]record.Offset
+}
+
+// ErrDeposed ends Run when another node has taken over the checkpoints.
+var ErrDeposed = errors.New("another node holds the bridge now")
+
+// Bridge is one bridge, on the node that holds it.
+type Bridge struct {
+	cfg     Config
+	changed chan struct{}
+
+	mu    sync.Mutex
+	stats Stats
+}
+
+// New makes a Bridge, which does nothing before Run.
+func New(cfg Config) *Bridge {
+	return &Bridge{cfg: cfg, changed: make(chan struct{}, 1)}
+}
+
+// TopicsChanged makes the bridge call Site.Sources again. It does not block.
+func (b *Bridge) TopicsChanged() {
+	select {
+	case b.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Stats may be called at any time.
+func (b *Bridge) Stats() Stats {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.stats
+}
+
+// Run takes over the checkpoints, and works until ctx ends or it returns ErrDeposed. When ctx ends, it tries for up to
+// 2 seconds to save the checkpoints, and returns nil. It leaves no goroutine, and may be called again after it has returned.
+func (b *Bridge) Run(ctx context.Context) error {
+	return errors.New("the bridge cannot run yet")
+}
+
+// Found is the result of Check for one address.
+type Found struct {
+	Address string
+	Problem string // with what to do; empty if all is well
+	Took    time.Duration
+}
+
+// Check signs in at each address, without disturbing the session of the bridge. It needs only Spec and Dial of cfg.
+func Check(ctx context.Context, cfg Config) []Found {
+	return []Found{{Address: cfg.Spec.Addresses[0], Problem: "the bridge cannot be checked yet"}}
+}

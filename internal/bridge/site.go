@@ -1,0 +1,89 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+
+	"edged/record"
+	"edged/transport/mqtt"
+)
+
+// Message is a message of MQTT, under its local topic.
+type Message struct {
+	Offset     record.Offset // in its log; -1 for a retained value, and for a message that comes in
+	Time       int64         // when it was stored, in ms since 1970; its expiry counts from then
+	Topic      string
+	Payload    []byte
+	Retain     bool
+	Properties mqtt.Properties
+	// Bridged is set if any bridge of this site has brought the message in. No bridge sends such a message out.
+	Bridged bool
+}
+
+// size estimates the memory of a message, in bytes.
+func (m *Message) size() int {
+	n := len(m.Topic) + len(m.Payload) + 200
+	for _, p := range m.Properties {
+		n += len(p.Name) + len(p.Text) + 48
+	}
+	return n
+}
+
+// Source is a partition of a log topic that may hold messages to send. A topic that is created again has another ID.
+type Source struct {
+	record.TopicPartition
+	ID string
+}
+
+// Piece is the messages of the offsets [From, Next) of a Source.
+type Piece struct {
+	// From is above the offset that was asked for if the log no longer has the records between them.
+	From, Next record.Offset
+	Messages   []Message
+	// Unreadable is how many records at the end of the piece cannot be decoded.
+	Unreadable int64
+}
+
+// Checkpoint is what the cluster stores of a bridge for one partition. Every message before Offset has arrived, is set
+// aside, or matches no rule. Offset is -1 if nothing is stored. Note has at most MaxNoteBytes.
+type Checkpoint struct {
+	Offset record.Offset
+	Note   string
+}
+
+// MaxNoteBytes bounds Checkpoint.Note.
+const MaxNoteBytes = 4000
+
+// Refusal is a message that can never cross the bridge.
+type Refusal struct {
+	Message
+	Source Source // zero for a retained value, and for a message that comes in
+	Reason string
+}
+
+// ErrRefused marks an error of Site.Publish that a retry cannot resolve.
+var ErrRefused = errors.New("this cluster refuses the message")
+
+// Site is the local cluster, as one bridge uses it. Its methods are called concurrently. The bridge retries each call that
+// fails, and reports the error.
+type Site interface {
+	// Sources returns the partitions that the out rules may match, of the log topics that exist. It is called at the
+	// start, and after Bridge.TopicsChanged.
+	Sources(ctx context.Context) ([]Source, error)
+	// Bounds returns the first offset of a source that was written at or after since (ms since 1970), and the offset behind
+	// its last record. Without such a record both are the latter. With since 0, first is the start of the log.
+	Bounds(ctx context.Context, src Source, since int64) (first, end record.Offset, err error)
+	// Read waits until the source has a record at or after an offset, and returns about 64 KiB. It may return an empty piece.
+	// An offset above the end of the log is record.ErrOffsetOutOfRange.
+	Read(ctx context.Context, src Source, from record.Offset) (Piece, error)
+	// Retained calls each for the retained values that a filter matches, until it returns false. each may block for long.
+	Retained(ctx context.Context, filter string, each func(Message) bool) error
+	// Publish publishes messages in their order with QoS 1, so that Read and Retained return them as Bridged. It returns how
+	// many of the first are durable. An error that wraps ErrRefused is about the next one.
+	Publish(ctx context.Context, messages []Message) (durable int, err error)
+	// SetAside stores a message in the topic for those that cannot be forwarded, and returns the name of that topic.
+	SetAside(ctx context.Context, r Refusal) (topic string, err error)
+	// Swap stores now if was is current, and returns the checkpoint that is current afterwards. If was equals now, it only
+	// reads. The zero TopicPartition names the state of the bridge itself, whose Offset is 0 once it is stored.
+	Swap(ctx context.Context, tp record.TopicPartition, was, now Checkpoint) (Checkpoint, error)
+}
