@@ -29,6 +29,7 @@ type Picture struct {
 	features    []record.Feature // enabled, by bit
 	policy      *rights.Policy   // never nil
 	revocations *Revocations     // never nil
+	bridges     []Bridge         // by Name
 
 	partitions     int // of all topics
 	tombstoneCount int // of all nodes

@@ -116,6 +116,9 @@ func (p *Picture) fields(x *codec) {
 	if p.Enabled(record.Revocations) {
 		x.revocations(&p.revocations)
 	}
+	if p.Enabled(record.MQTTBridges) {
+		list(x, "bridges", &p.bridges, maxBridges, x.bridge)
+	}
 }
 
 // allocIfNil returns *p, which it first allocates if it is nil.
