@@ -32,6 +32,9 @@ const (
 	kindChangeSecret
 	kindPutQuota
 	kindChangeUser
+	kindSetBridges
+	kindHoldBridge
+	kindPauseBridge
 )
 
 // upstreamVersion is added to the kind of a command with a setting for the upstream cluster, which the first release
@@ -96,6 +99,10 @@ var formats = map[kind]format{
 
 	kindRevoke:       {func() Command { return &Revoke{} }, &record.Revocations},
 	kindChangeSecret: {func() Command { return &ChangeSecret{} }, &record.Revocations},
+
+	kindSetBridges:  {func() Command { return &SetBridges{} }, &record.MQTTBridges},
+	kindHoldBridge:  {func() Command { return &HoldBridge{} }, &record.MQTTBridges},
+	kindPauseBridge: {func() Command { return &PauseBridge{} }, &record.MQTTBridges},
 }
 
 // FeatureOf returns the feature that a command belongs to, nil if every release reads it.

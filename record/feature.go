@@ -39,13 +39,16 @@ var LiveMessages = Feature{Bit: 7, Name: "live MQTT messages", Since: SessionUpd
 // LargeLimits are record batches above 1 MiB, and more sessions and retained messages than older releases hold in memory.
 var LargeLimits = Feature{Bit: 8, Name: "larger messages and limits", Since: SessionUpdates.Since}
 
+// MQTTBridges are the bridges to other MQTT brokers: the metadata names their holders, and retention waits for them.
+var MQTTBridges = Feature{Bit: 9, Name: "MQTT bridges", Since: SessionUpdates.Since}
+
 // SpreadKeys are topics with upstream.partitioning=key, and checkpoints of batches that go to several upstream partitions.
 var SpreadKeys = Feature{Bit: 10, Name: "topics with upstream.partitioning", Since: SessionUpdates.Since}
 
 // Features are those that this release knows, by bit.
 var Features = []Feature{
 	UpstreamTopics, Users, CompactedTopics, Revocations, DataFiles, SessionUpdates, ManyUsers, LiveMessages, LargeLimits,
-	SpreadKeys,
+	MQTTBridges, SpreadKeys,
 }
 
 // FeatureSet is a set of features, by their bits.

@@ -46,6 +46,9 @@ var apis = map[API]struct {
 	APIDeleteMQTTSessions: {"delete_mqtt_sessions", Version, Version},
 	APIDeleteMQTTRetained: {"delete_mqtt_retained", Version, Version},
 	APIImportMQTT:         {"import_mqtt", Version, Version},
+
+	APIBridges:      {"bridges", Version, Version},
+	APIChangeBridge: {"change_bridge", Version, Version},
 }
 
 func (a API) String() string {
@@ -171,6 +174,10 @@ func (q *request) start() {
 		q.mqtt()
 	case APIImportMQTT:
 		unary(q, q.c.importMQTT)
+	case APIBridges:
+		unary(q, q.c.bridges)
+	case APIChangeBridge:
+		unary(q, q.c.changeBridge)
 	}
 }
 

@@ -44,7 +44,10 @@ const (
 	APIDeleteMQTTRetained API = 65
 	APIImportMQTT         API = 66
 
-	lastAPI = APIImportMQTT
+	APIBridges      API = 70
+	APIChangeBridge API = 71
+
+	lastAPI = APIChangeBridge
 )
 
 // What a producer can ask for. The answer names what it got.

@@ -150,6 +150,9 @@ func TestReadme_listsEveryField(t *testing.T) {
 		APIDeleteMQTTSessions: {&DeleteMQTTSessionsRequest{}, &MQTTDeleted{}},
 		APIDeleteMQTTRetained: {&DeleteMQTTRetainedRequest{}, &MQTTDeleted{}},
 		APIImportMQTT:         {&ImportMQTTRequest{}, &MQTTImported{}},
+
+		APIBridges:      {&BridgesRequest{}, &BridgesResponse{}},
+		APIChangeBridge: {&ChangeBridgeRequest{}, &Empty{}},
 	}
 	rows := regexp.MustCompile(`(?m)^\| (\d+) \| (\w+) \| (\[.*\]) \| (\[.*\]) \|$`).FindAllStringSubmatch(text, -1)
 	if len(rows) != len(apis) || len(requests) != len(apis) {
@@ -170,7 +173,7 @@ func TestReadme_listsEveryField(t *testing.T) {
 		"peer": &PeerStatus{}, "port": &Port{}, "device": &DeviceStatus{}, "event": &NodeEvent{}, "reach": &Reach{}, "replica": &NodePartition{}, "group": &GroupListing{}, "member": &GroupMember{},
 		"assigned": &TopicPartitions{}, "offsets": &TopicOffsets{}, "position": &PartitionOffset{},
 		"user": &User{}, "rule": &Rule{}, "quota": &Quota{}, "key": &UserKey{}, "retained": &RetainedMessage{},
-		"old_message": &ImportedMessage{}, "old_session": &ImportedSession{}, "outcome": &ImportResult{},
+		"old_message": &ImportedMessage{}, "old_session": &ImportedSession{}, "outcome": &ImportResult{}, "bridge": &Bridge{},
 	}
 	for name, m := range inner {
 		row := regexp.MustCompile(`(?m)^\| ` + name + ` \| (\[.*\]) \|$`).FindStringSubmatch(text)

@@ -1,0 +1,100 @@
+package wire
+
+import (
+	"context"
+	"fmt"
+
+	"edged/record"
+	"edged/rights"
+)
+
+// BridgeAdmin is a Broker that also answers the requests about MQTT bridges.
+type BridgeAdmin interface {
+	Bridges(ctx context.Context) ([]Bridge, error)
+	ChangeBridge(ctx context.Context, req ChangeBridgeRequest) error
+}
+
+// BridgesRequest asks for the MQTT bridges of the cluster.
+type BridgesRequest struct{ TimeoutMs int32 }
+
+// BridgesResponse has the bridges by name.
+type BridgesResponse struct{ Bridges []Bridge }
+
+// Bridge is the state of an MQTT bridge.
+type Bridge struct {
+	Name      string          `json:"name"`
+	Holder    record.NodeID   `json:"holder"` // record.NoNode if no node runs it
+	Nodes     []record.NodeID `json:"nodes"`  // that have it in their settings
+	Topics    []string        `json:"topics"` // the log topics that it reads
+	Paused    bool            `json:"paused"`
+	Connected bool            `json:"connected"`
+	Behind    int64           `json:"behind"` // records of Topics after its checkpoints; -1 if unknown
+	Problem   string          `json:"problem"`
+}
+
+// The actions of a ChangeBridgeRequest.
+const (
+	BridgePause  = "pause"
+	BridgeResume = "resume"
+	BridgeReset  = "reset"
+)
+
+// ChangeBridgeRequest pauses or resumes an MQTT bridge, or makes it continue at Offsets.
+type ChangeBridgeRequest struct {
+	Name      string
+	Action    string
+	Offsets   []TopicOffsets
+	TimeoutMs int32
+}
+
+func (m *BridgesRequest) walk(w *walker)  { num(w, &m.TimeoutMs) }
+func (m *BridgesResponse) walk(w *walker) { list(w, &m.Bridges, func(b *Bridge) { w.message(b) }) }
+
+func (m *Bridge) walk(w *walker) {
+	w.str(&m.Name)
+	num(w, &m.Holder)
+	list(w, &m.Nodes, func(n *record.NodeID) { num(w, n) })
+	list(w, &m.Topics, w.str)
+	w.boolean(&m.Paused)
+	w.boolean(&m.Connected)
+	num(w, &m.Behind)
+	w.str(&m.Problem)
+}
+
+func (m *ChangeBridgeRequest) walk(w *walker) {
+	w.str(&m.Name)
+	w.str(&m.Action)
+	list(w, &m.Offsets, func(t *TopicOffsets) { w.message(t) })
+	num(w, &m.TimeoutMs)
+}
+
+func (r BridgesRequest) timeoutMs() int32      { return r.TimeoutMs }
+func (r ChangeBridgeRequest) timeoutMs() int32 { return r.TimeoutMs }
+
+// bridgeAdmin returns the Broker if the client has a right on the cluster.
+func (c *conn) bridgeAdmin(op rights.Operation) (BridgeAdmin, error) {
+	if err := c.onCluster(op); err != nil {
+		return nil, err
+	}
+	admin, ok := c.s.cfg.Broker.(BridgeAdmin)
+	if !ok {
+		return nil, fmt.Errorf("%w: this node has no MQTT bridges", record.ErrUnsupported)
+	}
+	return admin, nil
+}
+
+func (c *conn) bridges(ctx context.Context, _ BridgesRequest) (resp BridgesResponse, err error) {
+	admin, err := c.bridgeAdmin(rights.Describe)
+	if err == nil {
+		resp.Bridges, err = admin.Bridges(ctx)
+	}
+	return resp, err
+}
+
+func (c *conn) changeBridge(ctx context.Context, r ChangeBridgeRequest) (Empty, error) {
+	admin, err := c.bridgeAdmin(rights.Alter)
+	if err != nil {
+		return Empty{}, err
+	}
+	return Empty{}, c.changed(admin.ChangeBridge(ctx, r), "changed MQTT bridge %.64q: %.16q", r.Name, r.Action)
+}
