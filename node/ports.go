@@ -41,8 +41,9 @@ type ports struct {
 	mqttServer  *mqtt.Server
 	mqttUsers   atomic.Pointer[wiremqtt.Users]
 	upstream    *upstream.Forwarder // nil without another cluster
-	router      *anywhere.Cluster   // reaches every partition, on any node
-	forwarder   *serve.Elsewhere    // the same for Kafka clients
+	aside       setAsideState
+	router      *anywhere.Cluster // reaches every partition, on any node
+	forwarder   *serve.Elsewhere  // the same for Kafka clients
 	trust       *trust.Trust
 	auth        *login.Desk
 	local       net.Listener // nil where there is none, like localAccept

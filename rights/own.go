@@ -4,11 +4,14 @@ package rights
 const (
 	mqttTopic     = "__mqtt"
 	groupsTopic   = "__groups"
+	setAsideTopic = "__set_aside"    // records of many topics that could not be forwarded
 	upstreamGroup = "edged-upstream" // its offsets decide what is sent upstream
 )
 
 // IsOwnTopic reports whether a topic is the cluster's own. Only a rule with its exact name allows its records.
-func IsOwnTopic(name string) bool { return name == mqttTopic || name == groupsTopic }
+func IsOwnTopic(name string) bool {
+	return name == mqttTopic || name == groupsTopic || name == setAsideTopic
+}
 
 // IsGroupsTopic reports whether a topic is the one that holds the consumer groups. Clients describe it to learn whether
 // all groups have a coordinator, so * and prefixes allow that much.

@@ -6,6 +6,7 @@ package metrics
 
 import (
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"edged/internal/audit"
@@ -58,6 +59,7 @@ type Sources struct {
 	Kafka     *kafka.Server
 	MQTT      *mqtt.Server
 	Upstream  *upstream.Forwarder
+	SetAside  *atomic.Int64 // records that can never be forwarded
 }
 
 // Metrics holds all metrics of a node. It is safe for concurrent use.
@@ -87,6 +89,8 @@ func New(src Sources) *Metrics {
 	m.registerKafka()
 	m.registerMQTT()
 	m.registerUpstream()
+	m.counter("edged_upstream_set_aside_records_total", "Records that can never be forwarded, and were stored in topic __set_aside.",
+		func() float64 { return float64(m.src.SetAside.Load()) })
 	return m
 }
 
