@@ -20,7 +20,7 @@ const (
 	MaxRules     = 64 // of a bridge, in each direction
 	MaxAddresses = 8  // of a bridge
 
-	maxNameBytes     = 32
+	MaxNameBytes     = 32
 	maxPasswordBytes = 16 << 10 // some brokers take a signed token
 	maxPEMBytes      = 1 << 20
 )
@@ -48,6 +48,8 @@ type Spec struct {
 	Out, In      Rules
 	// Retain keeps the retain flag of outgoing messages. Without it they leave as plain messages.
 	Retain bool
+	// SkipOldRetained keeps a new bridge from sending the values that were retained before it existed.
+	SkipOldRetained bool
 	// TryPrivate tells a broker of MQTT 3.1.1 that the client is a bridge, as mosquitto does.
 	TryPrivate bool
 	// StateTopic gets a retained "1" on the remote broker at each connection, and "0" as the will. Empty: none.
