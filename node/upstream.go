@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/internal/progress"
+	"edged/internal/proxy"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/serve"
@@ -26,8 +27,15 @@ func (n *Node) openUpstream() error {
 	if err != nil {
 		return fmt.Errorf("upstream-ca %w", err)
 	}
+	via, err := proxy.Parse(n.cfg.UpstreamProxy)
+	if err != nil {
+		return fmt.Errorf("upstream-proxy %w", err)
+	}
 	n.ports.upstream = upstream.New(upstream.Config{
-		Site: localLog{n}, Brokers: n.cfg.UpstreamBrokers(), Dial: n.opts.Dial,
+		Proxy: via, ReloadTLS: n.cfg.UpstreamKeys, Mechanism: n.cfg.UpstreamMechanism,
+		OAuth: upstream.OAuth{URL: n.cfg.UpstreamOAuthURL, Scope: n.cfg.UpstreamOAuthScope, Extensions: n.cfg.UpstreamExtensions()},
+		Files: []string{n.cfg.UpstreamPasswordFile, n.cfg.UpstreamCA, n.cfg.UpstreamCert, n.cfg.UpstreamKey},
+		Site:  localLog{n}, Brokers: n.cfg.UpstreamBrokers(), Dial: n.opts.Dial,
 		TLS: keys, User: n.cfg.UpstreamUser, Password: n.cfg.UpstreamPassword, Rate: n.cfg.UpstreamBytes(),
 		Codec: record.CodecNamed(n.cfg.UpstreamCompression), Every: n.cfg.UpstreamPause(),
 		Closed: n.cfg.UpstreamTimes().Until, Batches: int(n.memory.shared / (4 * mib)), Logger: n.log, Progress: n.progress,

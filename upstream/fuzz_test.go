@@ -40,6 +40,9 @@ func (b *scriptedBroker) Write(request []byte) (int, error) {
 	if b.requests++; b.requests > 100 {
 		b.t.Fatal("the client repeats requests without a pause")
 	}
+	if request[0] != 0 { // the client tries whether the broker speaks TLS
+		return 0, net.ErrClosed
+	}
 	key := kmsg.Key(binary.BigEndian.Uint16(request[4:]))
 	resp := usualResponse(key)
 	if versions, ok := resp.(*kmsg.ApiVersionsResponse); ok {
@@ -122,7 +125,7 @@ func encodeResponse(resp kmsg.Response, version int16) []byte {
 
 // acknowledges reports whether the body of a produce response says that the broker has the batch.
 func acknowledges(body []byte, version int16) bool {
-	resp := kmsg.ProduceResponse{Version: min(version, kmsg.Produce.Request().MaxVersion())}
+	resp := kmsg.ProduceResponse{Version: min(version, lastByName)}
 	if resp.IsFlexible() && len(body) > 0 {
 		body = body[1:]
 	}

@@ -1,11 +1,11 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -16,17 +16,23 @@ import (
 )
 
 const (
-	// requestTimeout bounds every request but a produce.
+	// requestTimeout is how long a connection may be silent during any request but a produce.
 	requestTimeout = 20 * time.Second
 	// redialPause is the time between two attempts while the cluster is unreachable.
 	redialPause = time.Second
 	// metadataMaxAge is how long the leaders of a topic are cached, unless a request fails.
 	metadataMaxAge = 5 * time.Minute
+	// maxKnownBrokers bounds the brokers that are asked for metadata, besides the configured ones.
+	maxKnownBrokers = 4
+	// maxFailingLeaders bounds leaderWatch.
+	maxFailingLeaders = 256
 )
 
 // errDropped is in the error of a request that was written, in part or whole, before the broker closed the connection.
 // Kafka does that to a request above its size limit. A link that breaks can look the same.
 var errDropped = errors.New("the broker closed the connection without a response")
+
+var errNoLeader = errors.New("the partition upstream has no leader")
 
 // unreachableError is returned while the upstream cluster cannot be reached.
 type unreachableError struct {
@@ -44,13 +50,23 @@ func (e *unreachableError) Unwrap() error { return e.cause }
 // refusal is an error that lasts until an operator acts. Its text says what to do.
 type refusal struct{ text string }
 
+// unsupportedError is the refusal of a request that the cluster does not offer. It is kerr.UnsupportedVersion too.
+type unsupportedError struct{ *refusal }
+
+func (e unsupportedError) Unwrap() []error { return []error{e.refusal, kerr.UnsupportedVersion} }
+
+func unsupported(req kmsg.Request) error {
+	return unsupportedError{&refusal{"the upstream cluster does not know the request " + kmsg.NameForKey(req.Key())}}
+}
+
 func (r *refusal) Error() string { return r.text }
 
 // link makes the requests to the upstream cluster and caches its metadata. It connects on first use.
 type link struct {
 	client
+	leaders     leaderWatch
 	mu          sync.Mutex
-	brokers     []string // that the cluster has named last
+	brokers     []string // the one that answered last, and some that it has named
 	topics      map[string]remoteTopic
 	unreachable *unreachableError // of the last try
 }
@@ -73,7 +89,7 @@ func (p remoteTopic) partition(here int32) int32 { return here % int32(len(p.lea
 
 // connectionLost returns the unreachableError for a cause. It closes the idle connections too: after an outage, TCP's
 // retransmission backoff would delay what is sent on them.
-func (l *link) connectionLost(cause error) error {
+func (l *link) connectionLost(cause error) *unreachableError {
 	l.closeIdle()
 	return &unreachableError{cause: cause, retryAt: time.Now().Add(redialPause)}
 }
@@ -91,20 +107,10 @@ func (l *link) find(ctx context.Context, topic string) (remoteTopic, error) {
 	}
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	var resp *kmsg.MetadataResponse
-	var err error
-	for _, addr := range slices.Concat(l.brokers, l.cfg.Brokers) {
-		if resp, err = ask[*kmsg.MetadataResponse](ctx, l, addr, req); err == nil || ctx.Err() != nil {
-			break
-		}
-	}
-	if errors.As(err, &l.unreachable) {
-		l.unreachable.confirmed = true
-	}
+	resp, err := l.metadata(ctx, req)
 	if err != nil {
 		return remoteTopic{}, err
 	}
-	l.unreachable = nil
 	p := remoteTopic{topic: topic, until: time.Now().Add(metadataMaxAge)}
 	if resp.ClusterID != nil {
 		p.cluster = *resp.ClusterID
@@ -113,14 +119,16 @@ func (l *link) find(ctx context.Context, topic string) (remoteTopic, error) {
 		return p, fmt.Errorf("the upstream cluster named %d topics for one", len(resp.Topics))
 	}
 	t := resp.Topics[0]
+	if t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+		return p, noRight(topic)
+	}
 	if err := topicError(topic, t.ErrorCode); err != nil {
 		return p, err
 	}
-	l.brokers = nil
 	addrs := map[int32]string{}
 	for _, b := range resp.Brokers {
 		addrs[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
-		if len(l.brokers) < 3 {
+		if len(l.brokers) < maxKnownBrokers && !slices.Contains(l.brokers, addrs[b.NodeID]) {
 			l.brokers = append(l.brokers, addrs[b.NodeID])
 		}
 	}
@@ -140,6 +148,98 @@ func (l *link) find(ctx context.Context, topic string) (remoteTopic, error) {
 	return p, nil
 }
 
+// metadata asks one broker after another until one answers. The caller holds l.mu.
+func (l *link) metadata(ctx context.Context, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
+	var tried []string
+	var cause error // a refusal if there is one, else the first error of a configured broker
+	for _, addr := range slices.Concat(l.brokers, l.cfg.Brokers) {
+		if slices.Contains(tried, addr) {
+			continue
+		}
+		tried = append(tried, addr)
+		resp, err := l.request(ctx, addr, req, requestTimeout)
+		if errors.Is(err, errDropped) { // the broker may have closed an idle connection
+			l.closeIdle()
+			resp, err = l.request(ctx, addr, req, requestTimeout)
+		}
+		if err == nil {
+			l.unreachable, l.brokers = nil, []string{addr}
+			l.leaders.answered(addr)
+			return resp.(*kmsg.MetadataResponse), nil
+		}
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		if !errors.As(cause, new(*refusal)) && (errors.As(err, new(*refusal)) || cause == nil && slices.Contains(l.cfg.Brokers, addr)) {
+			cause = err
+		}
+	}
+	l.leaders.reset()
+	if errors.As(cause, new(*refusal)) {
+		return nil, cause
+	}
+	l.unreachable = l.connectionLost(cmp.Or(cause, errors.New("no broker is set")))
+	l.unreachable.confirmed = true
+	return nil, l.unreachable
+}
+
+// leaderWatch tells a leader that cannot be reached from a link that is down: another address has answered between two
+// failures to connect with the leader.
+type leaderWatch struct {
+	mu      sync.Mutex
+	failing map[string]bool // by address: whether another has answered since its first failure
+}
+
+// failed records that no connection came about, and reports whether that is a fault of this address alone.
+func (w *leaderWatch) failed(addr string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	alone, known := w.failing[addr]
+	if !known {
+		if w.failing == nil || len(w.failing) >= maxFailingLeaders {
+			w.failing = map[string]bool{}
+		}
+		w.failing[addr] = false
+	}
+	return alone
+}
+
+// answered records that an address has answered a request for metadata.
+func (w *leaderWatch) answered(addr string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.failing, addr)
+	for other := range w.failing {
+		w.failing[other] = true
+	}
+}
+
+// reached forgets the failures of an address.
+func (w *leaderWatch) reached(addr string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.failing, addr)
+}
+
+// reset forgets all failures, because the whole cluster is away.
+func (w *leaderWatch) reset() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.failing = nil
+}
+
+// request sends a request to a leader, as client.request does.
+func (l *link) request(ctx context.Context, addr string, req kmsg.Request, timeout time.Duration) (kmsg.Response, error) {
+	if addr == "" {
+		return nil, errNoLeader
+	}
+	resp, err := l.client.request(ctx, addr, req, timeout)
+	if err == nil {
+		l.leaders.reached(addr)
+	}
+	return resp, err
+}
+
 // invalidate drops a topic from the cache.
 func (l *link) invalidate(topic string) {
 	l.mu.Lock()
@@ -157,14 +257,24 @@ func ask[R kmsg.Response](ctx context.Context, l *link, addr string, req kmsg.Re
 }
 
 func (l *link) classifyError(err error) error {
-	var said *refusal
-	if errors.As(err, &said) {
-		return said
+	if errors.As(err, new(*refusal)) || errors.Is(err, errNoLeader) {
+		return err
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
-		err = errors.New("no answer in time")
+	if failed, ok := errors.AsType[*connectError](err); ok && l.leaders.failed(failed.addr) {
+		return leaderUnreachable(failed)
 	}
 	return l.connectionLost(err)
+}
+
+// noRight is the refusal of a request that both directions make.
+func noRight(topic string) *refusal {
+	return &refusal{fmt.Sprintf("the upstream cluster gives this node no right to topic %s; "+
+		"allow it there to read, and for forwarding also to write", topic)}
+}
+
+func leaderUnreachable(failed *connectError) *refusal {
+	return &refusal{fmt.Sprintf("the upstream cluster answers, but the leader at its advertised address %s cannot be reached: %v; "+
+		"correct advertised.listeners there (kafka-advertise in edged), or let the firewall pass that address", failed.addr, failed.cause)}
 }
 
 // topicError returns the error for a Kafka error code, nil for none. A code that is not retriable gives a refusal.
@@ -175,7 +285,7 @@ func topicError(topic string, code int16) error {
 		return nil
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return &refusal{fmt.Sprintf("the upstream cluster has no topic %s; create it there", topic)}
-	case errors.Is(err, kerr.TopicAuthorizationFailed):
+	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed): // the second for a producer id
 		return &refusal{fmt.Sprintf("the upstream cluster does not let this node write to topic %s; allow it there", topic)}
 	case kerr.IsRetriable(err):
 		return fmt.Errorf("topic %s upstream: %w", topic, err)
@@ -192,6 +302,8 @@ func (l *link) newProducer(ctx context.Context, at remoteTopic, partition int32,
 	resp, err := ask[*kmsg.InitProducerIDResponse](ctx, l, at.leaders[partition], kmsg.NewPtrInitProducerIDRequest())
 	if err != nil {
 		l.invalidate(at.topic)
+	} else if resp.ErrorCode == kerr.UnsupportedVersion.Code {
+		err = unsupported(kmsg.NewPtrInitProducerIDRequest())
 	} else {
 		err = topicError(at.topic, resp.ErrorCode)
 	}
@@ -223,6 +335,9 @@ func (l *link) offset(ctx context.Context, at remoteTopic, partition int32, time
 	got := resp.Topics[0].Partitions[0]
 	if err := topicError(at.topic, got.ErrorCode); err != nil {
 		l.invalidate(at.topic)
+		if got.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			err = noRight(at.topic)
+		}
 		return 0, err
 	}
 	return got.Offset, nil

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/url"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -60,9 +61,19 @@ type Config struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// TLS encrypts the connections if it is not nil.
 	TLS *tls.Config
+	// ReloadTLS, if it is not nil, returns what replaces TLS for each connection.
+	ReloadTLS func() (*tls.Config, error)
+	// Proxy, if it is not nil, carries all connections. Its scheme is http, https or socks5, and its host has a port.
+	Proxy *url.URL
 	// User signs in if it is not empty. Password is called for each connection.
 	User     string
 	Password func() (string, error)
+	// Mechanism is plain, scram-sha-256 or scram-sha-512. With any other, the node uses one that the cluster offers.
+	Mechanism string
+	// OAuth makes User sign in by OAUTHBEARER instead, if it has a URL.
+	OAuth OAuth
+	// Files hold the password and the certificates. A change to one ends the backoff after a refusal.
+	Files []string
 	// Rate is how many bytes may leave in a second, 0 for any number.
 	Rate int64
 	// Codec compresses the records.

@@ -157,6 +157,14 @@ type Config struct {
 	// holds its password.
 	UpstreamUser         string `toml:"upstream-user" value:"NAME" usage:"user that signs in to the upstream cluster"`
 	UpstreamPasswordFile string `toml:"upstream-password-file" value:"FILE" usage:"file with the password of --upstream-user"`
+	// UpstreamMechanism is the SASL mechanism. Empty is auto.
+	UpstreamMechanism string `toml:"upstream-mechanism" value:"WORD" usage:"how --upstream-user signs in: auto, plain, scram-sha-256, scram-sha-512 or oauthbearer"`
+	// UpstreamOAuthURL gives tokens to the client id UpstreamUser, whose secret is in UpstreamPasswordFile.
+	UpstreamOAuthURL        string `toml:"upstream-oauth-url" value:"URL" usage:"token endpoint for oauthbearer; --upstream-user is the client id, and its password the client secret"`
+	UpstreamOAuthScope      string `toml:"upstream-oauth-scope" value:"SCOPE" usage:"scopes of the token, separated by spaces"`
+	UpstreamOAuthExtensions string `toml:"upstream-oauth-extensions" value:"KEY=VALUE" usage:"SASL extensions that the brokers get with the token, separated by commas"`
+	// UpstreamProxy may hold a password, so it is never shown as it is.
+	UpstreamProxy string `toml:"upstream-proxy" value:"URL" usage:"proxy for the upstream cluster and its tokens: http://, https:// or socks5://, then [USER:PASSWORD@]HOST:PORT"`
 	// UpstreamRate bounds what this node sends to the upstream cluster in a second, such as 100KiB. Empty: no limit.
 	UpstreamRate string `toml:"upstream-rate" value:"SIZE" usage:"limit on the bytes per second that this node sends upstream, such as 100KiB"`
 	// UpstreamCompression is the name of a codec of Kafka's, or none.
@@ -238,6 +246,7 @@ func Default() Config {
 		TLSRequire:           RequireTLS,
 		TLSMinVersion:        tls12,
 		UpstreamTLS:          upstreamPlain,
+		UpstreamMechanism:    mechanismAuto,
 		UpstreamCompression:  "zstd",
 		UpstreamEvery:        "0",
 		ClockTrust:           clockAuto,

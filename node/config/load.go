@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"edged/charset"
+	"edged/internal/proxy"
 	"edged/node/board"
 
 	"github.com/BurntSushi/toml"
@@ -310,7 +311,8 @@ func nearest(name string, known []string) string {
 	return closest
 }
 
-// TOML returns the configuration as the text of a file that Load reads, each value with its source.
+// TOML returns the configuration as the text of a file that Load reads, each value with its source. It hides the user
+// and the password in a URL.
 func (c Config) TOML() string {
 	var b strings.Builder
 	for _, s := range Settings() {
@@ -325,6 +327,9 @@ func (c Config) TOML() string {
 		case int:
 			value = strconv.Itoa(v)
 		case string:
+			if s.Value == "URL" {
+				v = proxy.Redact(v)
+			}
 			value = tomlQuote(v)
 		}
 		fmt.Fprintf(&b, "%-44s # %s\n", s.Name+" = "+value, c.Source(s.Name))

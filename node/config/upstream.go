@@ -1,15 +1,18 @@
 package config
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"strings"
 	"time"
 
 	"edged/charset"
+	"edged/internal/proxy"
 	"edged/units"
 )
 
@@ -18,6 +21,15 @@ const (
 	upstreamPlain = "off"
 	upstreamTLS   = "on"
 )
+
+// Values of UpstreamMechanism.
+const (
+	mechanismAuto  = "auto"
+	mechanismOAuth = "oauthbearer"
+)
+
+// maxPasswordBytes bounds the file of UpstreamPassword. Some clouds take a whole key file as the password.
+const maxPasswordBytes = 64 << 10
 
 // kafkaPort is the port of a broker that is named without one.
 const kafkaPort = 9092
@@ -89,7 +101,7 @@ func (c Config) UpstreamPassword() (string, error) {
 	if s, err := os.Stat(c.UpstreamPasswordFile); err == nil && s.Mode().Perm()&0o007 != 0 {
 		return "", fmt.Errorf("is %s, which every user of this machine can read; chmod 600 it", c.UpstreamPasswordFile)
 	}
-	text, err := readSmall(c.UpstreamPasswordFile, maxSecretFileBytes)
+	text, err := readSmall(c.UpstreamPasswordFile, maxPasswordBytes)
 	if err != nil {
 		return "", err
 	}
@@ -98,6 +110,31 @@ func (c Config) UpstreamPassword() (string, error) {
 		return "", fmt.Errorf("is %s, which is empty", c.UpstreamPasswordFile)
 	}
 	return password, nil
+}
+
+// UpstreamExtensions returns UpstreamOAuthExtensions by key.
+func (c Config) UpstreamExtensions() map[string]string {
+	all, _ := parseExtensions(c.UpstreamOAuthExtensions) // Validate has checked it
+	return all
+}
+
+// parseExtensions reads pairs of KEY=VALUE. RFC 7628 allows only letters in a key, and keeps auth for the token.
+func parseExtensions(text string) (map[string]string, error) {
+	all := map[string]string{}
+	for _, pair := range strings.Split(text, ",") {
+		if strings.TrimSpace(pair) == "" {
+			continue
+		}
+		key, value, _ := strings.Cut(pair, "=")
+		key, value = strings.TrimPrefix(strings.TrimSpace(key), "extension_"), strings.Trim(value, ` "'`) // as in Java's settings
+		if key == "" || key == "auth" || value == "" ||
+			strings.ContainsFunc(strings.ToLower(key), func(r rune) bool { return r < 'a' || r > 'z' }) ||
+			strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r > '~' }) {
+			return nil, fmt.Errorf("has %q; write KEY=VALUE with commas between, such as logicalCluster=lkc-1,identityPoolId=pool-2", pair)
+		}
+		all[key] = value
+	}
+	return all, nil
 }
 
 func readSmall(name string, most int64) ([]byte, error) {
@@ -155,7 +192,31 @@ func (v *validator) upstream() {
 	if _, err := units.ParseHours(v.c.UpstreamHours); err != nil {
 		v.fault("upstream-hours", "%v", err)
 	}
-	if (v.c.UpstreamUser == "") != (v.c.UpstreamPasswordFile == "") {
+	v.upstreamLogin()
+}
+
+func (v *validator) upstreamLogin() {
+	if _, err := proxy.Parse(v.c.UpstreamProxy); err != nil {
+		v.fault("upstream-proxy", "%v", err)
+	}
+	mechanism := cmp.Or(strings.ToLower(v.c.UpstreamMechanism), mechanismAuto)
+	v.oneOf("upstream-mechanism", mechanism, mechanismAuto, "plain", "scram-sha-256", "scram-sha-512", mechanismOAuth)
+	if _, err := parseExtensions(v.c.UpstreamOAuthExtensions); err != nil {
+		v.fault("upstream-oauth-extensions", "%v", err)
+	}
+	switch u, err := url.Parse(v.c.UpstreamOAuthURL); {
+	case v.c.UpstreamOAuthURL == "":
+		if mechanism == mechanismOAuth || v.c.UpstreamOAuthScope+v.c.UpstreamOAuthExtensions != "" {
+			v.fault("upstream-oauth-url", "is not set; oauthbearer, its scope and its extensions need the token endpoint")
+		}
+	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil:
+		v.fault("upstream-oauth-url", "is %q; write https://HOST/PATH, without a user", proxy.Redact(v.c.UpstreamOAuthURL))
+	case mechanism != mechanismAuto && mechanism != mechanismOAuth:
+		v.fault("upstream-oauth-url", "has no effect while upstream-mechanism is %s; set that to oauthbearer", mechanism)
+	}
+	if v.c.UpstreamUser == "" && (mechanism != mechanismAuto || v.c.UpstreamOAuthURL != "") {
+		v.fault("upstream-user", "is not set; upstream-mechanism and upstream-oauth-url need it, and upstream-password-file")
+	} else if (v.c.UpstreamUser == "") != (v.c.UpstreamPasswordFile == "") {
 		v.fault("upstream-user", "and upstream-password-file belong together")
 	} else if v.c.UpstreamUser != "" {
 		if _, err := v.c.UpstreamPassword(); err != nil {
