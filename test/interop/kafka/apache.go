@@ -112,17 +112,35 @@ type Broker struct {
 // StartBroker is Start for a broker that is killed on the way, of another version than that of pom.xml if one is named.
 func StartBroker(t testing.TB, version string) *Broker {
 	t.Helper()
+	return startBroker(t, version, nil, nil)
+}
+
+// listener is a further port of a broker.
+type listener struct {
+	name, protocol string
+	addr           *string // receives the address
+}
+
+// startBroker starts a broker with further listeners and settings.
+func startBroker(t testing.TB, version string, more []listener, settings []string) *Broker {
+	t.Helper()
 	b := &Broker{jars: jarsOf(t, version), dir: t.TempDir()}
-	ports := freePorts(t, 2)
-	b.Addr = fmt.Sprintf("127.0.0.1:%d", ports[0])
-	if err := os.WriteFile(b.settings(), []byte(strings.Join([]string{
+	all := append([]listener{{"PLAINTEXT", "PLAINTEXT", &b.Addr}}, more...)
+	ports := freePorts(t, len(all)+1)
+	controller := fmt.Sprintf("127.0.0.1:%d", ports[len(all)])
+	var addrs, protocols []string
+	for i, l := range all {
+		*l.addr = fmt.Sprintf("127.0.0.1:%d", ports[i])
+		addrs, protocols = append(addrs, l.name+"://"+*l.addr), append(protocols, l.name+":"+l.protocol)
+	}
+	if err := os.WriteFile(b.settings(), []byte(strings.Join(append([]string{
 		"process.roles=broker,controller",
 		"node.id=1",
-		fmt.Sprintf("controller.quorum.voters=1@127.0.0.1:%d", ports[1]),
-		fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://127.0.0.1:%d", b.Addr, ports[1]),
-		"advertised.listeners=PLAINTEXT://" + b.Addr,
+		"controller.quorum.voters=1@" + controller,
+		"listeners=" + strings.Join(addrs, ",") + ",CONTROLLER://" + controller,
+		"advertised.listeners=" + strings.Join(addrs, ","),
 		"controller.listener.names=CONTROLLER",
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+		"listener.security.protocol.map=" + strings.Join(protocols, ",") + ",CONTROLLER:PLAINTEXT",
 		"log.dirs=" + filepath.Join(b.dir, "data"),
 		"offsets.topic.num.partitions=1",
 		"offsets.topic.replication.factor=1",
@@ -131,7 +149,7 @@ func StartBroker(t testing.TB, version string) *Broker {
 		"transaction.state.log.min.isr=1",
 		"auto.create.topics.enable=false",
 		"group.initial.rebalance.delay.ms=0",
-	}, "\n")), 0o644); err != nil {
+	}, settings...), "\n")), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	format := Java(t.Context(), b.jars, "kafka.tools.StorageTool", "format", "-t", "Dy5djUueT12WnmlDR6-ZTg", "-c", b.settings())
