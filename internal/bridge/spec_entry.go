@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"edged/internal/proxy"
 )
 
 // Entry is a bridge as it was written, in a table of the settings file or in one line. Entry.Spec checks it.
@@ -115,8 +117,8 @@ func (e Entry) Redacted() Entry {
 	out := Entry{Name: e.Name, Options: map[string][]string{}}
 	e.Each(func(option string, values []string) {
 		for _, v := range values {
-			if at := strings.LastIndex(v, "@"); at >= 0 && (option == "proxy" || option == "address") {
-				v = urlScheme.FindString(v) + "xxxxx" + v[at:]
+			if option == "proxy" || option == "address" {
+				v = proxy.Redact(v)
 			}
 			out.Options[option] = append(out.Options[option], v)
 		}

@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"math"
 	"net"
-	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"edged/internal/proxy"
 	"edged/transport/mqtt"
 	"edged/units"
 )
@@ -106,7 +105,10 @@ func (s *Spec) takeAddresses(e Entry) (err error) {
 	case len(s.ALPN) > math.MaxUint8:
 		return errors.New("alpn is longer than 255 bytes")
 	}
-	return checkProxy(s.Proxy)
+	if _, err := proxy.Parse(s.Proxy); err != nil {
+		return fmt.Errorf("proxy %w", err)
+	}
+	return nil
 }
 
 // withPort adds the port of MQTT to an address that has none.
@@ -122,15 +124,6 @@ func withPort(addr string, secure bool) (string, bool) {
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	return net.JoinHostPort(host, port), err == nil && n > 0 && host != "" && !strings.Contains(host, "/")
-}
-
-// checkProxy never shows the URL, which may have a password.
-func checkProxy(text string) error {
-	u, err := url.Parse(text)
-	if text != "" && (err != nil || u.Hostname() == "" || !slices.Contains([]string{"http", "socks5", "socks5h"}, u.Scheme)) {
-		return errors.New("proxy must be http://HOST:PORT or socks5://HOST:PORT")
-	}
-	return nil
 }
 
 func (s *Spec) takeSession(e Entry) error {

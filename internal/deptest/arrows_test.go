@@ -29,7 +29,7 @@ var arrows = []arrow{
 	{pkg: "transport/*", may: []string{"internal/screen", "internal/progress", "internal/audit", "internal/fair", "transport", "rights", "login", "record", "charset", "alarm"}, why: "a protocol declares the few methods it calls; node happens to have them"},
 	{pkg: "client", may: []string{"transport/wire", "login", "record"}, tests: []string{"node", "node/config"}, why: "it is what others build into their programs"},
 	{pkg: "node/board", may: []string{"record", "units"}, why: "it knows the machine, and nothing of what runs on it"},
-	{pkg: "node/config", may: []string{"internal/proxy", "internal/listener", "node/board", "metadata", "transport/secure", "transport/mqtt", "charset", "units"},
+	{pkg: "node/config", may: []string{"internal/bridge", "internal/proxy", "internal/listener", "node/board", "metadata", "transport/secure", "transport/mqtt", "charset", "units"},
 		why: "it checks settings before anything runs: against the machine, the bounds of the metadata, the filters of MQTT, and the certificates"},
 	{pkg: "node/cluster", may: []string{"gossip", "partition", "metadata", "transport/peer", "record"},
 		why: "it answers from what those packages know, and changes nothing"},

@@ -36,6 +36,7 @@ func (c Config) Validate() error {
 	v.mqttSessions()
 	v.origins()
 	v.upstream()
+	v.bridges()
 	if len(c.Join) > maxJoinAddresses {
 		v.fault("join", "has %d addresses; at most %d are allowed, and one that answers is enough", len(c.Join), maxJoinAddresses)
 	}

@@ -175,6 +175,9 @@ type Config struct {
 	// UpstreamHours are the times of the day at which records leave, by the clock of the machine. Empty: always.
 	UpstreamHours string `toml:"upstream-hours" value:"FROM-TO" usage:"send upstream only at these times of day, such as 22:00-06:00; separate several by commas"`
 
+	// Bridges are connections to other MQTT brokers, each a name and options. The file has them as tables: [bridge.NAME].
+	Bridges []string `toml:"bridge" value:"'NAME OPTION...'" usage:"a bridge to another MQTT broker, such as 'cloud address=HOST:PORT out=plant/# in=commands/#'; edged.toml(5) lists the options; may be repeated"`
+
 	// MemoryLimit is the most memory that the process should take, such as 64MiB. If it is empty, the limit is a part
 	// of what the control group or the machine has. Every cache and queue is sized by it; see docs/board.md.
 	MemoryLimit string `toml:"memory-limit" value:"SIZE" usage:"memory that edged may use, such as 96MiB; if not set, 3/4 of the control group's limit, or else 1/4 of the machine's memory"`

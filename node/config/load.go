@@ -144,7 +144,7 @@ func firstNonUTF8Line(text []byte) int {
 	return 0
 }
 
-// toml reads the text of a file, in which each top-level key is a setting. It refuses tables.
+// toml reads the text of a file, in which each top-level key is a setting. The only tables are those of bridges.
 func (l *loader) toml(base, path, text string) {
 	var raw map[string]toml.Primitive
 	md, err := toml.Decode(text, &raw)
@@ -162,7 +162,11 @@ func (l *loader) toml(base, path, text string) {
 		l.fault("%s: %v", path, err)
 		return
 	}
+	l.bridgeTables(base, path, &md, raw)
 	for _, key := range md.Keys() {
+		if key[0] == bridgeSetting {
+			continue
+		}
 		if len(key) > 1 && md.Type(key[:len(key)-1]...) != "" {
 			continue // inside a table, which is refused as a whole
 		}
@@ -316,6 +320,9 @@ func nearest(name string, known []string) string {
 func (c Config) TOML() string {
 	var b strings.Builder
 	for _, s := range Settings() {
+		if s.Name == bridgeSetting {
+			continue // tables come last
+		}
 		var value string
 		switch v := c.field(s.Name).Interface().(type) {
 		case []string:
@@ -334,7 +341,7 @@ func (c Config) TOML() string {
 		}
 		fmt.Fprintf(&b, "%-44s # %s\n", s.Name+" = "+value, c.Source(s.Name))
 	}
-	return b.String()
+	return b.String() + c.bridgesTOML()
 }
 
 // tomlQuote returns s as a TOML basic string; strconv.Quote uses escapes that TOML lacks.
