@@ -29,7 +29,7 @@ const (
 
 func importCommand() *cli.Command {
 	return group("import", "take the place of another broker",
-		described(leaf("mosquitto", "[FILE]", "take over the listeners, users, rules, retained messages and sessions of mosquitto", []cli.Flag{
+		described(leaf("mosquitto", "[FILE]", "take over the listeners, users, rules, bridges, retained messages and sessions of mosquitto", []cli.Flag{
 			&cli.StringFlag{Name: "config", Usage: "settings `FILE` of the node on this machine", Value: settingsFile},
 			&cli.BoolFlag{Name: "dry-run", Usage: "only print what would be done", DisableDefaultText: true},
 			&cli.BoolFlag{Name: "yes", Usage: "do not ask", DisableDefaultText: true},
@@ -49,7 +49,8 @@ type move struct {
 	files    *nodeFiles
 	settings config.Config // with the changes of this run
 	journal  *mosquitto.Journal
-	database string // its fingerprint in the journal
+	database string            // its fingerprint in the journal
+	bridges  map[string]string // the names of mosquitto's bridges, by the client ids of their local sessions
 
 	users  []mosquitto.User // to add
 	known  []wire.User      // that the cluster has
@@ -115,6 +116,7 @@ func (m *move) read(path string) error {
 		clear(m.journal.Planned)
 		clear(m.journal.Written)
 	}
+	m.bridges = conf.BridgeSessions()
 	needs, err := m.readDatabase(conf.Database)
 	if err != nil {
 		return err
@@ -172,7 +174,7 @@ func (m *move) readDatabase(path string) (needs mosquitto.Needs, _ error) {
 	} else if err != nil {
 		return needs, err
 	}
-	db, err := planDB(path)
+	db, err := planDB(path, m.bridges)
 	if err != nil {
 		return needs, fmt.Errorf("%w; to go on without its retained messages and sessions, rename the file", err)
 	}

@@ -89,7 +89,7 @@ func (m *move) addDatabase(cl client.Admin) error {
 	if r.Database == nil {
 		return nil
 	}
-	result, err := importDB(m.c, cl, r.DatabaseFile, m.plan.Verified)
+	result, err := importDB(m.c, cl, r.DatabaseFile, m.bridges, m.plan.Verified)
 	if earlier := r.Imported; earlier != nil {
 		result.Retained, result.Sessions = result.Retained.after(earlier.Retained), result.Sessions.after(earlier.Sessions)
 	}

@@ -66,7 +66,7 @@ func withDB(path string, use func(*mosquitto.DB) error) error {
 }
 
 // planDB counts what importDB would send. It needs no cluster.
-func planDB(path string) (dbPlan, error) {
+func planDB(path string, bridges map[string]string) (dbPlan, error) {
 	p, now := dbPlan{Notes: []string{}}, time.Now()
 	err := withDB(path, func(db *mosquitto.DB) error {
 		if db.Autosaved {
@@ -77,9 +77,21 @@ func planDB(path string) (dbPlan, error) {
 				p.Retained, p.RetainedBytes, p.Largest = p.Retained+1, p.RetainedBytes+int64(m.Size), max(p.Largest, m.Size)
 			}
 		}
+		for _, s := range db.Sessions {
+			if name, ok := bridges[s.Client]; ok && len(s.Queued) > 0 {
+				p.Notes = append(p.Notes, fmt.Sprintf("bridge %.80q has not sent %s, and edged will not send them; "+
+					"to keep them, let mosquitto run with its link up before the import", name, units.Count(len(s.Queued), "queued message")))
+			}
+		}
+		dropBridges(db, bridges)
 		return p.addSessions(db, now)
 	})
 	return p, err
+}
+
+// dropBridges removes the sessions that mosquitto keeps for its own bridges. No client would ever resume them.
+func dropBridges(db *mosquitto.DB, bridges map[string]string) {
+	db.Sessions = slices.DeleteFunc(db.Sessions, func(s *mosquitto.DBSession) bool { return bridges[s.Client] != "" })
 }
 
 func (p *dbPlan) addSessions(db *mosquitto.DB, now time.Time) error {
@@ -143,9 +155,10 @@ func (n dbCounts) text(thing string) string {
 //
 // verified reports whether mosquitto has checked a user name; nil means all. Any other name is dropped, because its client
 // does not sign in here either, and could not resume a session of that user.
-func importDB(c *cli.Context, cl client.Admin, path string, verified func(user string) bool) (dbResult, error) {
+func importDB(c *cli.Context, cl client.Admin, path string, bridges map[string]string, verified func(user string) bool) (dbResult, error) {
 	im := &dbImport{c: c, admin: cl, verified: verified}
 	err := withDB(path, func(db *mosquitto.DB) error {
+		dropBridges(db, bridges)
 		for _, s := range db.Sessions {
 			if err := im.addSession(db, s); err != nil {
 				return err

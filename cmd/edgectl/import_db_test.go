@@ -5,11 +5,13 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"edged/client"
+	"edged/internal/mosquitto"
 	wiremqtt "edged/transport/mqtt"
 
 	"github.com/urfave/cli/v2"
@@ -34,7 +36,7 @@ func runImportDB(t *testing.T, path string, verified func(string) bool) (result 
 	app := newApp()
 	app.Action = func(c *cli.Context) error {
 		return withClient(c, func(cl *client.Client) (err error) {
-			result, err = importDB(c, cl.Admin(), path, verified)
+			result, err = importDB(c, cl.Admin(), path, nil, verified)
 			return err
 		})
 	}
@@ -49,7 +51,7 @@ func TestPlanDB_leavesOutWhatHasExpired(t *testing.T) {
 		time.Hour:  "3 retained messages (1 KiB), 4 sessions with 6 subscriptions and 3 queued messages",
 		-time.Hour: "2 retained messages (1 KiB), 3 sessions with 5 subscriptions and 2 queued messages",
 	} {
-		if p, err := planDB(sampleDB(t, time.Now().Add(left))); err != nil || p.String() != want || len(p.Notes) > 0 {
+		if p, err := planDB(sampleDB(t, time.Now().Add(left)), nil); err != nil || p.String() != want || len(p.Notes) > 0 {
 			t.Errorf("%v, %q, %v", p, p.Notes, err)
 		}
 	}
@@ -101,5 +103,20 @@ func TestImportDB_largeValues(t *testing.T) {
 	if got.Retained != (dbCounts{Imported: 2, Refused: 1}) || len(got.Refusals) != 1 ||
 		!strings.Contains(got.Refusals[0], `"v/b"`) || !strings.Contains(got.Refusals[0], "mqtt-max-packet") {
 		t.Errorf("%v, %q", got, got.Refusals)
+	}
+}
+
+func TestPlanDB_namesTheQueueOfABridgeAndLeavesOutItsSession(t *testing.T) {
+	path, bridges := sampleDB(t, time.Now().Add(time.Hour)), map[string]string{}
+	err := withDB(path, func(db *mosquitto.DB) error {
+		i := slices.IndexFunc(db.Sessions, func(s *mosquitto.DBSession) bool { return len(s.Queued) > 0 })
+		bridges[db.Sessions[i].Client] = "cloud"
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p, err := planDB(path, bridges); err != nil || p.Sessions != 3 || len(p.Notes) != 1 || !strings.Contains(p.Notes[0], `"cloud" has not sent`) {
+		t.Errorf("%v, %q, %v", p, p.Notes, err)
 	}
 }

@@ -78,7 +78,7 @@ func (h *house) wantUntouched() {
 
 func TestImportMosquitto_movesUsersRulesAndSettings(t *testing.T) {
 	h := newHouse(t)
-	wantExit(t, h.command+" --dry-run", 0, "mosquitto.conf:5: connection up: bridges")
+	wantExit(t, h.command+" --dry-run", 0, "mosquitto.conf:5: connection up: address is missing")
 	wantExit(t, h.command+" --dry-run --timeout 50ms --node "+filepath.Join(h.files, wire.LocalSocket), 0, "assumes a new cluster")
 	wantExit(t, h.command, exitUsage, "--yes")
 	wantExit(t, h.command+" --yes --node "+h.addrs.Native, exitUsage, "would lock this command out")

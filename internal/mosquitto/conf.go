@@ -80,11 +80,15 @@ type Config struct {
 	Lines    []Line          // in the order in which mosquitto reads them
 	Files    map[string]File // by the value of the line that names them
 	Database string          // path of mosquitto.db, which may not exist; empty without persistence
+	Host     string          // the name of this machine
 	IPv6     bool            // this machine has the address ::1
 }
 
 // fileOptions are the options whose files a plan needs.
 var fileOptions = []string{"password_file", "acl_file", "certfile", "keyfile", "cafile", "capath", "crlfile"}
+
+// bridgeFileOptions are those of a bridge.
+var bridgeFileOptions = []string{"bridge_cafile", "bridge_capath", "bridge_certfile", "bridge_keyfile"}
 
 // Load reads a configuration. A named file that cannot be read has its error in Config.Files.
 func Load(path string) (Config, error) {
@@ -100,7 +104,7 @@ func Load(path string) (Config, error) {
 		return c, err
 	}
 	for _, l := range c.Lines {
-		if slices.Contains(fileOptions, l.Name) || slices.Contains(pluginPasswordOptions, l.Name) || slices.Contains(pluginACLOptions, l.Name) {
+		if slices.Contains(slices.Concat(fileOptions, bridgeFileOptions, pluginPasswordOptions, pluginACLOptions), l.Name) {
 			c.Files[l.Value] = c.readNamed(l)
 		}
 	}
@@ -108,6 +112,7 @@ func Load(path string) (Config, error) {
 		name := cmp.Or(c.last("persistence_file").Value, "mosquitto.db")
 		c.Database = c.locate(filepath.Join(c.last("persistence_location").Value, name))
 	}
+	c.Host, _ = os.Hostname()                         // without it, a bridge gets another client id
 	addresses, _ := os.ReadFile("/proc/net/if_inet6") // it is missing without IPv6
 	c.IPv6 = strings.Contains(string(addresses), strings.Repeat("0", 31)+"1 ")
 	return c, nil
@@ -123,7 +128,14 @@ func (c *Config) readLines(path string) error {
 		if strings.Trim(l.Name, "abcdefghijklmnopqrstuvwxyz0123456789_.") != "" && !isPluginOption(l.Name) {
 			return l.errorf("%.40q is not an option of mosquitto; name its mosquitto.conf", l.Name)
 		}
-		l.Value = withoutComment(l.Value)
+		switch l.Name {
+		case "remote_password", "password": // mosquitto takes the whole rest of the line
+		case "topic": // its first word may be #
+			pattern, rest := cutWord(l.Value)
+			l.Value = strings.TrimSpace(pattern + " " + withoutComment(rest))
+		default:
+			l.Value = withoutComment(l.Value)
+		}
 		c.Lines = append(c.Lines, l)
 		if l.Name != "include_dir" || path != c.Path {
 			continue
@@ -165,7 +177,7 @@ func filesIn(dir string, endings ...string) (paths []string, _ error) {
 func (c *Config) readNamed(l Line) File {
 	f := File{Path: c.locate(l.Value)}
 	paths := []string{f.Path}
-	if l.Name == "capath" {
+	if l.Name == "capath" || l.Name == "bridge_capath" {
 		paths, f.Err = filesIn(f.Path, ".0", ".1", ".2")
 	}
 	for _, path := range paths {

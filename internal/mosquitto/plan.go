@@ -44,7 +44,7 @@ type Setting struct {
 	Value any    `json:"value"`
 }
 
-// Copy is a certificate or a key for edged, which cannot read mosquitto's.
+// Copy is a certificate, a key or a password for edged, which cannot read mosquitto's.
 type Copy struct {
 	Name string `json:"name"` // in the directory that NewPlan was given
 	From string `json:"from"`
@@ -100,6 +100,7 @@ func NewPlan(c Config, needs Needs, dir string) (Plan, error) {
 	if err := p.limits(needs); err != nil {
 		return Plan{}, err
 	}
+	p.bridges()
 	slices.SortStableFunc(p.Notes, func(a, b Note) int {
 		return cmp.Or(cmp.Compare(slices.Index(p.Read, a.File), slices.Index(p.Read, b.File)), cmp.Compare(a.Line, b.Line))
 	})

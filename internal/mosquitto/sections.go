@@ -77,11 +77,9 @@ func (p *planner) withDefault(all []*section, first *section) []*section {
 func (p *planner) other(l Line) {
 	option, isUnsupported := unsupported[l.Name]
 	switch {
-	case l.Name == "connection":
-		p.note(l, "bridges are not taken over; let the other broker connect to this one, or keep a mosquitto for the bridge")
 	case l.Name == "include_dir" && l.File != p.conf.Path:
 		p.note(l, "mosquitto follows include_dir only in its main file")
-	case l.Name == "include_dir", isBridgeOption(l.Name), isPluginOption(l.Name), slices.Contains(globalOptions, l.Name):
+	case l.Name == "include_dir", l.Name == "connection", isBridgeOption(l.Name), isPluginOption(l.Name), slices.Contains(globalOptions, l.Name):
 	case l.Name == "protocol" && l.Value == "websockets":
 		p.note(l, "WebSocket works, but a web page of another host connects only if the setting http-origin names its site. "+
 			"A client without password and TLS, such as Paho, also needs that setting if it connects to a DNS name")

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 
 	"edged/internal/listener"
 	"edged/node/config"
@@ -16,7 +17,7 @@ import (
 func (p *Plan) Changes(current config.Config, j *Journal) (write, keep []Setting) {
 	for _, s := range p.Settings {
 		now := valueOf(current, s.Name)
-		isSet := current.Source(s.Name) != "default"
+		isSet := current.Source(s.Name) != "default" || strings.HasPrefix(s.Name, bridgePrefix) && now != ""
 		_, imported := j.Planned[s.Name]
 		unchanged := j.Planned[s.Name] == Fingerprint(s.Value)
 		byAdmin := (isSet || imported) && j.Written[s.Name] != Fingerprint(now)
@@ -87,6 +88,14 @@ func portOf(addr string) int {
 
 // valueOf returns the value of a setting, nil if there is none of that name.
 func valueOf(c config.Config, name string) any {
+	if name, ok := strings.CutPrefix(name, bridgePrefix); ok {
+		for _, line := range c.Bridges {
+			if strings.HasPrefix(line, name+" ") {
+				return line
+			}
+		}
+		return ""
+	}
 	v := reflect.ValueOf(c)
 	for f := range v.Type().Fields() {
 		if f.Tag.Get("toml") == name {

@@ -1,0 +1,301 @@
+package mosquitto
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"edged/internal/bridge"
+)
+
+// bridgePrefix begins the name of the Setting for a bridge. Its value is the line of a bridge.Entry.
+const bridgePrefix = "bridge."
+
+// connection is a bridge of mosquitto.
+type connection struct {
+	line      Line
+	addresses []string
+	topics    []Line
+	options   map[string]Line // the other lines, by their present names
+}
+
+// formerBridgeOptions has the present name for each name of mosquitto 1.3.
+var formerBridgeOptions = map[string]string{"clientid": "remote_clientid", "username": "remote_username", "password": "remote_password"}
+
+// bridgeOptionsTaken are read by name, or concern only mosquitto's own side of a bridge.
+var bridgeOptionsTaken = strings.Fields(`bridge_alpn bridge_attempt_unsubscribe bridge_cafile bridge_capath bridge_certfile
+	bridge_keyfile bridge_outgoing_retain bridge_protocol_version bridge_reload_type bridge_tls_use_os_certs cleansession
+	idle_timeout keepalive_interval local_cleansession local_clientid local_password local_username notification_topic
+	notifications notifications_local_only remote_clientid remote_password remote_username restart_timeout threshold try_private`)
+
+// bridgeOptionsUnsupported has the value with which an option changes nothing, and what happens instead. With fatal, the
+// bridge would not connect or would check less, so it is left out.
+var bridgeOptionsUnsupported = map[string]struct {
+	harmless, instead string
+	fatal             bool
+}{
+	"bridge_bind_address":    {"", "the system chooses the local address", false},
+	"bridge_identity":        {"", "edged has no TLS with pre-shared keys", true},
+	"bridge_insecure":        {"false", "edged checks the host name, so address must be a name in the broker's certificate", false},
+	"bridge_max_packet_size": {"0", "edged keeps to the size that a broker of MQTT 5 announces", false},
+	"bridge_psk":             {"", "edged has no TLS with pre-shared keys", true},
+	"bridge_require_ocsp":    {"false", "edged does not check OCSP", true},
+	"bridge_tls_version":     {"tlsv1.2", "edged uses TLS 1.2 or 1.3", false},
+	"bridge_transport":       {"mqtt", "a bridge of edged connects by TCP or TLS", true},
+	"round_robin":            {"false", "edged prefers the first address", false},
+	"start_type":             {"automatic", "the bridge stays connected; set every to connect only at intervals", false},
+}
+
+var (
+	notInBridgeName = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
+	awsEndpoint     = regexp.MustCompile(`\.iot\.[a-z0-9-]+\.amazonaws\.com(\.cn)?(:|$)`)
+)
+
+// connections groups the lines of bridges.
+func (c *Config) connections() (all []*connection) {
+	for _, l := range c.Lines {
+		if l.Name == "connection" {
+			all = append(all, &connection{line: l, options: map[string]Line{}})
+		}
+		if len(all) == 0 || !isBridgeOption(l.Name) {
+			continue
+		}
+		switch b := all[len(all)-1]; l.Name {
+		case "address", "addresses":
+			b.addresses = strings.Fields(l.Value)
+		case "topic":
+			b.topics = append(b.topics, l)
+		default:
+			b.options[cmp.Or(formerBridgeOptions[l.Name], l.Name)] = l
+		}
+	}
+	return all
+}
+
+// remoteClientID returns the id that the remote broker knows. With the same id, edged gets what is queued there.
+func (c *Config) remoteClientID(b *connection) string {
+	return cmp.Or(b.options["remote_clientid"].Value, c.Host+"."+b.line.Value)
+}
+
+// BridgeSessions returns the name of each connection by the id of the session that mosquitto keeps for it.
+func (c *Config) BridgeSessions() map[string]string {
+	names := map[string]string{}
+	for _, b := range c.connections() {
+		names[cmp.Or(b.options["local_clientid"].Value, "local."+c.remoteClientID(b))] = b.line.Value
+	}
+	return names
+}
+
+// bridges plans a table for each connection.
+func (p *planner) bridges() {
+	var names []string
+	for _, b := range p.conf.connections() {
+		name := notInBridgeName.ReplaceAllString(b.line.Value, "-")
+		name = cmp.Or(name[:min(len(name), bridge.MaxNameBytes-2)], "bridge")
+		if slices.Contains(names, name) {
+			name += "-" + strconv.Itoa(len(names)+1)
+		}
+		copies := len(p.Copies)
+		entry, err := p.bridge(name, b)
+		if err == nil && len(names) == bridge.MaxBridges {
+			err = fmt.Errorf("a node has at most %d bridges", bridge.MaxBridges)
+		}
+		if err != nil {
+			p.Copies = p.Copies[:copies]
+			p.note(b.line, "%v, so this bridge is left out", err)
+			continue
+		}
+		names = append(names, name)
+		p.set(bridgePrefix+name, entry.String())
+	}
+}
+
+// bridge plans one connection.
+func (p *planner) bridge(name string, b *connection) (bridge.Entry, error) {
+	e := bridge.Entry{Name: name, Options: map[string][]string{}}
+	set := func(option, value string) {
+		if value != "" {
+			e.Options[option] = append(e.Options[option], value)
+		}
+	}
+	if err := p.unsupportedBridgeOptions(b); err != nil {
+		return e, err
+	}
+	for _, a := range b.addresses {
+		set("address", mosquittoAddress(a))
+	}
+	if err := p.bridgeFiles(name, b, set); err != nil {
+		return e, err
+	}
+	o := b.options
+	if slices.ContainsFunc(b.addresses, awsEndpoint.MatchString) {
+		set("limits", bridge.LimitsAWS)
+	}
+	set("protocol", cmp.Or(map[string]string{"mqttv50": "5"}[o["bridge_protocol_version"].Value], "3.1.1"))
+	if l := o["bridge_protocol_version"]; l.Value == "mqttv31" {
+		p.note(l, "the bridge uses MQTT 3.1.1")
+	}
+	set("client-id", p.conf.remoteClientID(b))
+	set("user", o["remote_username"].Value)
+	if l := o["keepalive_interval"]; l.isSet() {
+		set("keepalive", l.Value+"s")
+	}
+	for option, from := range map[string]string{"clean-session": "cleansession", "try-private": "try_private", "retain": "bridge_outgoing_retain"} {
+		if o[from].isSet() {
+			set(option, strconv.FormatBool(isTrue(o[from])))
+		}
+	}
+	set("skip-old-retained", "true") // mosquitto has sent them, and the remote broker may have newer ones
+	set("state-topic", p.stateTopic(b))
+	for _, l := range b.topics {
+		if err := p.bridgeTopic(l, set); err != nil {
+			p.note(l, "%v, so this line is left out", err)
+		}
+	}
+	_, err := e.Spec()
+	return e, err
+}
+
+// mosquittoAddress adds the port, which is 1883 with TLS too. An IPv6 address has no brackets there.
+func mosquittoAddress(a string) string {
+	i := strings.LastIndex(a, ":")
+	switch {
+	case i < 0:
+		return a + ":1883"
+	case strings.Contains(a[:i], ":") && a[0] != '[':
+		return "[" + a[:i] + "]" + a[i:]
+	}
+	return a
+}
+
+func (p *planner) unsupportedBridgeOptions(b *connection) error {
+	for name, l := range b.options {
+		option, known := bridgeOptionsUnsupported[name]
+		switch {
+		case slices.Contains(bridgeOptionsTaken, name), known && l.Value == option.harmless:
+		case option.fatal:
+			return errors.New(option.instead)
+		case known:
+			p.note(l, option.instead)
+		default:
+			l.Value = "" // it may be a secret
+			p.note(l, "a bridge of edged does not have this option")
+		}
+	}
+	return nil
+}
+
+// bridgeFiles plans TLS, and the copies of the certificates and the password.
+func (p *planner) bridgeFiles(name string, b *connection, set func(option, value string)) error {
+	o := b.options
+	write := func(option, suffix string, f File) {
+		file := "bridge-" + name + suffix
+		p.Copies = append(p.Copies, Copy{Name: file, From: f.Path, Text: f.Text})
+		set(option, filepath.Join(p.dir, file))
+	}
+	if l := o["remote_password"]; l.Value != "" && o["remote_username"].isSet() {
+		write("password-file", ".password", File{Path: fmt.Sprintf("the password in %s:%d", l.File, l.Number), Text: l.Value + "\n"})
+	}
+	system := isTrue(o["bridge_tls_use_os_certs"]) || isSystemAuthorities(o["bridge_capath"]) || isSystemAuthorities(o["bridge_cafile"])
+	secure := system || o["bridge_cafile"].isSet() || o["bridge_capath"].isSet()
+	if set("tls", strconv.FormatBool(secure)); !secure {
+		return nil
+	}
+	files := map[string]File{}
+	for _, option := range bridgeFileOptions {
+		if l := o[option]; l.isSet() && !isSystemAuthorities(l) {
+			f, err := p.file(l)
+			if err != nil {
+				return err
+			}
+			files[option] = f
+		}
+	}
+	ca := File{Path: cmp.Or(files["bridge_cafile"].Path, files["bridge_capath"].Path)}
+	ca.Text = files["bridge_cafile"].Text + files["bridge_capath"].Text
+	switch {
+	case ca.Path == "":
+	case len(certificates(ca.Text)) == 0:
+		return fmt.Errorf("%s has no certificate", ca.Path)
+	default:
+		write("ca", "-ca.crt", ca)
+		if system {
+			p.note(b.line, "the bridge trusts only the authorities of %s, and not those of the system", ca.Path)
+		}
+	}
+	if cert, key := files["bridge_certfile"], files["bridge_keyfile"]; cert.Path != "" || key.Path != "" {
+		if _, err := tls.X509KeyPair([]byte(cert.Text), []byte(key.Text)); err != nil {
+			return fmt.Errorf("bridge_certfile and bridge_keyfile cannot be used (%w)", err)
+		}
+		cert.Text = chain(cert.Text, ca.Text)
+		write("cert", ".crt", cert)
+		write("key", ".key", key)
+	}
+	set("alpn", o["bridge_alpn"].Value)
+	return nil
+}
+
+// isSystemAuthorities reports whether a line names the authorities of the system. A copy of those would go stale.
+func isSystemAuthorities(l Line) bool {
+	return slices.Contains([]string{"/etc/ssl/certs", "/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/cert.pem"}, filepath.Clean(l.Value))
+}
+
+// stateTopic returns where mosquitto tells the remote broker whether the bridge is connected.
+func (p *planner) stateTopic(b *connection) string {
+	o := b.options
+	if o["notifications"].isSet() && !isTrue(o["notifications"]) {
+		return ""
+	}
+	if l := cmp.Or(o["notification_topic"], o["notifications"], o["notifications_local_only"]); l.isSet() {
+		p.note(l, "local clients get no message about the state of the bridge; edgectl and the metrics show it")
+	}
+	if isTrue(o["notifications_local_only"]) {
+		return ""
+	}
+	return cmp.Or(o["notification_topic"].Value, "$SYS/broker/connection/"+p.conf.remoteClientID(b)+"/state")
+}
+
+// bridgeTopic plans a line `topic PATTERN [DIRECTION [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]`.
+func (p *planner) bridgeTopic(l Line, set func(option, value string)) error {
+	words := append(strings.Fields(l.Value), "", "", "", "", "")
+	for i := range words {
+		if words[i] == `""` {
+			words[i] = ""
+		}
+	}
+	direction, local, remote := strings.ToLower(cmp.Or(words[1], "out")), words[3]+words[0], words[4]+words[0]
+	if !slices.Contains([]string{"out", "in", "both"}, direction) {
+		return errors.New("the direction is not out, in or both")
+	}
+	rules := map[string]string{"out": local, "in": local}
+	if local != remote {
+		rules = map[string]string{"out": local + " -> " + remote, "in": remote + " -> " + local}
+	}
+	if strings.Contains(local+remote, "->") {
+		return errors.New("a rule of edged cannot have -> in a topic")
+	}
+	for option, rule := range rules {
+		if direction != option && direction != "both" {
+			delete(rules, option)
+		} else if _, err := bridge.ParseRule(rule, option == "out"); err != nil {
+			return err
+		}
+	}
+	for option, rule := range rules {
+		set(option, rule)
+	}
+	switch words[2] {
+	case "1":
+	case "2":
+		p.note(l, "the bridge uses QoS 1, so a message can arrive twice")
+	default:
+		p.note(l, "the bridge uses QoS 1, so messages wait while the link is down, and are sent later")
+	}
+	return nil
+}

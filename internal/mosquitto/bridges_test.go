@@ -1,0 +1,72 @@
+package mosquitto
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"edged/node/config"
+)
+
+func bridgesOf(p Plan) (out []string) {
+	for _, s := range p.Settings {
+		if strings.HasPrefix(s.Name, bridgePrefix) {
+			out = append(out, s.Value.(string))
+		}
+	}
+	return out
+}
+
+func TestNewPlan_takesOverBridges(t *testing.T) {
+	const begin, plain = "connection up\nremote_clientid id\nnotifications false\naddress b\n", "up address=b:1883 protocol=3.1.1 client-id=id tls=false skip-old-retained=true "
+	for conf, c := range map[string]struct{ want, note string }{
+		"topic # both 1 # all":                                             {plain + "out=# in=#", ""},
+		"topic t/# out 1 \"\" s/\ntopic # in 1 l/ r/":                      {plain + `out="t/# -> s/t/#" in="r/# -> l/#"`, ""},
+		"topic \"\" both 1 here there":                                     {plain + `out="here -> there" in="there -> here"`, ""},
+		"topic a":                                                          {plain + "out=a", "QoS 1"},
+		"topic a in 1\ntopic $SYS/# out 1":                                 {plain + "in=a", "this line is left out"},
+		"topic a in 1\nround_robin true":                                   {plain + "in=a", "first address"},
+		"topic a in 1\nbridge_psk hidden":                                  {"", "pre-shared keys, so this bridge is left out"},
+		"topic a in 1\nusername u\npassword hidden\nbridge_cafile nowhere": {"", "nowhere"},
+		"topic a in 1\naddresses x.iot.eu-west-1.amazonaws.com:443 ::1:1\nbridge_capath /etc/ssl/certs/\nbridge_alpn x\ncleansession true\n" +
+			"bridge_protocol_version mqttv50\ntry_private false\nbridge_outgoing_retain false\nkeepalive_interval 30": {
+			"up address=x.iot.eu-west-1.amazonaws.com:443 address=[::1]:1 protocol=5 client-id=id tls=true alpn=x keepalive=30s " +
+				"clean-session=true try-private=false retain=false skip-old-retained=true limits=aws in=a", ""},
+	} {
+		p, err := planOf(t, "m.conf", map[string]string{"m.conf": begin + conf})
+		got, notes := strings.Join(bridgesOf(p), ""), fmt.Sprint(p.Notes)
+		if err != nil || got != c.want || len(p.Copies) > 0 || !strings.Contains(notes, c.note) || (c.note == "") != (len(p.Notes) == 0) ||
+			strings.Contains(notes, "hidden") {
+			t.Errorf("%s\ngot  %s\nwant %s\n%s, %v", conf, got, c.want, notes, err)
+		}
+	}
+}
+
+func TestNewPlan_keepsTheIdentityAndThePasswordOfABridge(t *testing.T) {
+	c := Config{Host: "pi", Lines: splitLines("m.conf", "connection my.cloud\naddress b\ntopic a out 1")}
+	p, err := NewPlan(c, Needs{}, "/tls")
+	want := "my-cloud address=b:1883 protocol=3.1.1 client-id=pi.my.cloud tls=false skip-old-retained=true state-topic=$SYS/broker/connection/pi.my.cloud/state out=a"
+	if err != nil || !slices.Equal(bridgesOf(p), []string{want}) || c.BridgeSessions()["local.pi.my.cloud"] != "my.cloud" {
+		t.Errorf("%q, %v, %v", bridgesOf(p), c.BridgeSessions(), err)
+	}
+	p, err = planOf(t, "m.conf", map[string]string{"m.conf": "connection c\naddress b\ntopic a\nremote_username u\nremote_password #hidden #x"})
+	if err != nil || len(p.Copies) != 1 || p.Copies[0].Text != "#hidden #x\n" || strings.Contains(fmt.Sprint(p.Settings, p.Copies[0].From), "hidden") {
+		t.Errorf("%+v, %v", p, err)
+	}
+}
+
+func TestChanges_keepsABridgeThatTheAdminHasChanged(t *testing.T) {
+	first, second := Plan{Settings: []Setting{{"bridge.c", "c address=a out=1"}}}, Plan{Settings: []Setting{{"bridge.c", "c address=a out=2"}}}
+	j := &Journal{Planned: map[string]string{}, Written: map[string]string{}}
+	if write, _ := first.Changes(config.Config{Bridges: []string{"c address=mine in=1"}}, j); len(write) > 0 {
+		t.Errorf("the admin's own bridge becomes %v", write)
+	}
+	write, _ := first.Changes(config.Config{}, j)
+	first.RecordSettings(j, write)
+	for now, writes := range map[string]int{"c address=a out=1": 1, "c address=b out=1": 0, "other address=a out=1": 0} {
+		if write, keep := second.Changes(config.Config{Bridges: []string{now}}, j); len(write) != writes || len(keep) != 1-writes {
+			t.Errorf("%s: %v, %v", now, write, keep)
+		}
+	}
+}
