@@ -47,9 +47,7 @@ func TestBridge_passwordOfAProxyIsNotShown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next := c
-	next.Bridges = nil
-	if shown := c.TOML() + c.CheckReload(next).Error(); strings.Contains(shown, "hidden") || !strings.Contains(shown, "@p:3128") {
+	if shown := c.TOML(); strings.Contains(shown, "hidden") || !strings.Contains(shown, "@p:3128") {
 		t.Error(shown)
 	}
 }

@@ -176,7 +176,7 @@ type Config struct {
 	UpstreamHours string `toml:"upstream-hours" value:"FROM-TO" usage:"send upstream only at these times of day, such as 22:00-06:00; separate several by commas"`
 
 	// Bridges are connections to other MQTT brokers, each a name and options. The file has them as tables: [bridge.NAME].
-	Bridges []string `toml:"bridge" value:"'NAME OPTION...'" usage:"a bridge to another MQTT broker, such as 'cloud address=HOST:PORT out=plant/# in=commands/#'; edged.toml(5) lists the options; may be repeated"`
+	Bridges []string `toml:"bridge" reload:"yes" value:"'NAME OPTION...'" usage:"a bridge to another MQTT broker, such as 'cloud address=HOST:PORT out=plant/# in=commands/#'; edged.toml(5) lists the options; may be repeated"`
 
 	// MemoryLimit is the most memory that the process should take, such as 64MiB. If it is empty, the limit is a part
 	// of what the control group or the machine has. Every cache and queue is sized by it; see docs/board.md.

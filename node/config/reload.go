@@ -7,10 +7,6 @@ func (c Config) CheckReload(next Config) error {
 	v := validator{c: next}
 	for _, s := range Settings() {
 		if was, is := c.field(s.Name), next.field(s.Name); !s.Reload && !reflect.DeepEqual(was.Interface(), is.Interface()) {
-			if s.Name == bridgeSetting { // its text may have the password of a proxy
-				v.fault(s.Name, "has changed; it takes effect with a restart")
-				continue
-			}
 			v.fault(s.Name, "is %v now and was %v; it takes effect with a restart", is, was)
 		}
 	}
