@@ -45,7 +45,7 @@ var arrows = []arrow{
 	{pkg: "mqtt", may: []string{"internal/bridge", "internal/listener", "internal/progress", "internal/origin", "internal/fair", "rights", "login", "anywhere", "client", "transport", "transport/mqtt", "transport/wire", "record"}, tests: []string{"node", "node/config"}, why: "it stands on what any node can do, and knows no node"},
 	{pkg: "anywhere", may: []string{"internal/progress", "client", "transport/wire", "record"}, why: "it is a client of the cluster like any other, made by a node for itself"},
 	{pkg: "upstream", may: []string{"internal/proxy", "internal/progress", "record"}, why: "it reads from any source of batches and writes to any Kafka cluster"},
-	{pkg: "node", may: []string{"internal/bridge", "consumergroup", "internal/proxy", "internal/listener", "internal/parts", "internal/metrics", "internal/retention", "internal/repair", "internal/progress", "internal/audit", "internal/fair", "node/...", "rights", "login", "anywhere", "web", "mqtt", "upstream", "gossip", "partition", "metadata", "storage", "transport/...", "record", "units"},
+	{pkg: "node", may: []string{"internal/bridge", "internal/proxy", "internal/listener", "internal/parts", "internal/metrics", "internal/retention", "internal/repair", "internal/progress", "internal/audit", "internal/fair", "node/...", "rights", "login", "anywhere", "web", "mqtt", "upstream", "gossip", "partition", "metadata", "storage", "transport/...", "record", "units"},
 		tests: []string{"consumergroup", "client"}, why: "it wires the parts of a server; commands stand outside"},
 	{pkg: "cmd/edged", may: []string{"node", "node/config", "mdns", "terminal"},
 		why: "it parses, calls node and prints"},
