@@ -165,6 +165,8 @@ type Config struct {
 	UpstreamOAuthExtensions string `toml:"upstream-oauth-extensions" value:"KEY=VALUE" usage:"SASL extensions that the brokers get with the token, separated by commas"`
 	// UpstreamProxy may hold a password, so it is never shown as it is.
 	UpstreamProxy string `toml:"upstream-proxy" value:"URL" usage:"proxy for the upstream cluster and its tokens: http://, https:// or socks5://, then [USER:PASSWORD@]HOST:PORT"`
+	// UpstreamSite names this site in a header of each forwarded record. Empty: no header.
+	UpstreamSite string `toml:"upstream-site" value:"NAME" usage:"name of this site, sent upstream in each record as the header edged-site"`
 	// UpstreamRate bounds what this node sends to the upstream cluster in a second, such as 100KiB. Empty: no limit.
 	UpstreamRate string `toml:"upstream-rate" value:"SIZE" usage:"limit on the bytes per second that this node sends upstream, such as 100KiB"`
 	// UpstreamCompression is the name of a codec of Kafka's, or none.

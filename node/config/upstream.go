@@ -45,6 +45,9 @@ func (c Config) UpstreamBrokers() (brokers []string) {
 	return brokers
 }
 
+// maxSiteBytes bounds UpstreamSite.
+const maxSiteBytes = 255
+
 // minUpstreamRate is the least UpstreamRate: below it no batch arrives in time.
 const minUpstreamRate = 1000
 
@@ -184,6 +187,9 @@ func (v *validator) upstream() {
 		v.fault("upstream-rate", "%v", err)
 	} else if n != 0 && n < minUpstreamRate {
 		v.fault("upstream-rate", "is %q; the least is %d bytes in a second", v.c.UpstreamRate, minUpstreamRate)
+	}
+	if n := len(v.c.UpstreamSite); n > maxSiteBytes {
+		v.fault("upstream-site", "has %d bytes; every record carries it, so the most is %d", n, maxSiteBytes)
 	}
 	v.oneOf("upstream-compression", v.c.UpstreamCompression, "zstd", "lz4", "snappy", "gzip", "none")
 	if _, err := units.Duration(v.c.UpstreamEvery); err != nil {
