@@ -59,6 +59,9 @@ func (w *worker) warnIfAhead(ctx context.Context) {
 
 // saveCheckpoint stores pos in the cluster by compare-and-swap, and on success makes it w.pos.
 func (w *worker) saveCheckpoint(ctx context.Context, pos position) error {
+	if w.down != nil {
+		pos.Seen = pos.Seen.advanced(w.down.fetched.Batches, pos.To)
+	}
 	want := w.encodeCheckpoint(pos)
 	if want == w.checkpoint {
 		w.pos = pos
@@ -75,4 +78,23 @@ func (w *worker) saveCheckpoint(ctx context.Context, pos position) error {
 	w.checkpoint, w.pos = want, pos
 	w.savedOffset.Store(int64(want.Offset))
 	return nil
+}
+
+// saveIdle saves the last acknowledgement before the worker waits. A partition that has sent nothing needs no checkpoint.
+func (w *worker) saveIdle(ctx context.Context) error {
+	if !w.loaded || w.checkpoint.Offset < 0 {
+		return nil
+	}
+	return w.saveCheckpoint(ctx, w.pos)
+}
+
+// noticeReset makes a worker that cannot go on load a checkpoint that an operator has changed. Forwarder.Reload is
+// faster, but its call from another node can be lost.
+func (w *worker) noticeReset(ctx context.Context) {
+	if !w.loaded {
+		return
+	}
+	if current, err := w.readCheckpoint(ctx); err == nil && current != w.checkpoint {
+		w.loaded = false
+	}
 }

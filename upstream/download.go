@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"edged/record"
@@ -14,44 +15,79 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// fetchWait is how long the upstream cluster may hold a fetch while it has no records.
-const fetchWait = requestTimeout / 2
+const (
+	// fetchWait is how long the upstream cluster may hold a fetch while it has no records.
+	fetchWait = 10 * time.Second
+	// countPartitionsEvery is how often a download looks for new partitions upstream.
+	countPartitionsEvery = 2 * fetchWait
+	// maxEmptyFetches is how many fetches in a row may bring nothing of a backlog before that is an error.
+	maxEmptyFetches = 5
+)
 
-// download appends the records of a partition upstream to the one with the same number here.
+// download appends the records of a partition upstream to the one with the same number here. The download of partition
+// 0 also makes the local topic grow with the one upstream.
 type download struct {
 	link  *link
+	pace  *fetchPace
 	site  Site
 	local upload // reads the partition here
 	tp    record.TopicPartition
 	topic string // upstream
+	// grow is called with the number of partitions upstream. It is nil for all partitions but the first.
+	grow      func(ctx context.Context, partitions int32)
+	countedAt time.Time
 
 	fetched Log // the result of the last fetch, which began at from
 	from    record.Offset
 	id      record.TopicID // of the topic upstream, at the last request
+	// end is where the committed records ended at the last fetch, -1 if unknown. Forwarder.Status reads it too.
+	end atomic.Int64
+
+	answeredAt time.Time // of the last fetch; zero if that has failed
+	waited     bool      // the last fetch could wait, so the topic may have been replaced meanwhile
+	empty      int       // fetches in a row that brought nothing of a backlog
+	atLeast    int32     // size of the next fetch, for a broker that has cut the first batch
 }
 
-var errRecreated = errors.New("the topic upstream was deleted and created again")
+var (
+	errRecreated    = errors.New("the topic upstream was deleted and created again")
+	errEmptyFetches = errors.New("the upstream cluster has records but sends none; look at the quota of the user there")
+)
 
-// source returns the upstream topic, which must have the partition. It drops what was fetched from an earlier topic of
+// forget drops what was fetched.
+func (d *download) forget() {
+	d.fetched, d.from, d.answeredAt = Log{}, 0, time.Time{}
+	d.end.Store(-1)
+}
+
+// source returns the upstream topic, which may lack the partition. It drops what was fetched from an earlier topic of
 // that name.
 func (d *download) source(ctx context.Context) (remoteTopic, error) {
+	count := d.grow != nil && time.Since(d.countedAt) >= countPartitionsEvery
+	if count && !d.countedAt.IsZero() {
+		d.link.invalidate(d.topic)
+	}
 	at, err := d.link.find(ctx, d.topic)
-	if err == nil && d.id != at.id {
-		was := d.id
-		if d.id = at.id; differ(idText(was), idText(at.id)) {
-			d.fetched, d.from = Log{}, 0
-			return at, errRecreated
-		}
+	if err != nil {
+		d.answeredAt = time.Time{}
+		return at, err
 	}
-	if err == nil && int(d.tp.Partition) >= len(at.leaders) {
-		err = &refusal{fmt.Sprintf("topic %s upstream has %d partitions, so nothing comes for partition %d here", d.topic, len(at.leaders), d.tp.Partition)}
+	if count {
+		d.countedAt = time.Now()
+		d.grow(ctx, int32(len(at.leaders)))
 	}
-	return at, err
+	was := d.id
+	if d.id = at.id; differ(idText(was), idText(at.id)) {
+		d.forget()
+		return at, errRecreated
+	}
+	return at, nil
 }
 
+// bounds takes a partition that does not exist upstream for an empty one.
 func (d *download) bounds(ctx context.Context) (log Log, err error) {
 	at, err := d.source(ctx)
-	if err != nil {
+	if err != nil || !at.has(d.tp.Partition) {
 		return log, err
 	}
 	first, err := d.link.offset(ctx, at, d.tp.Partition, -2)
@@ -64,26 +100,32 @@ func (d *download) bounds(ctx context.Context) (log Log, err error) {
 
 func (d *download) await(ctx context.Context, from record.Offset, timeout time.Duration) (bool, error) {
 	for !d.has(from) {
-		wait := fetchWait
-		if timeout > 0 {
-			wait = timeout
+		if err := d.fetch(ctx, from, cmp.Or(timeout, fetchWait)); err != nil {
+			return false, err
 		}
-		if err := d.fetch(ctx, from, wait); err != nil || timeout > 0 {
-			return d.has(from), err
+		if timeout > 0 && d.end.Load() <= int64(from) {
+			break
 		}
 	}
-	return true, nil
+	return d.has(from), nil
 }
 
 func (d *download) has(at record.Offset) bool { return at >= d.from && at < d.fetched.next }
 
 func (d *download) read(ctx context.Context, from record.Offset, more bool) (Log, error) {
-	if !d.has(from) {
+	for !d.has(from) {
 		if !more {
 			return Log{Start: d.fetched.Start, End: d.fetched.End}, nil
 		}
 		if err := d.fetch(ctx, from, 0); err != nil {
-			return d.fetched, err
+			var outOfRange *outOfRangeError
+			if errors.As(err, &outOfRange) {
+				return outOfRange.log, record.ErrOffsetOutOfRange
+			}
+			return Log{}, err
+		}
+		if !d.has(from) && d.end.Load() <= int64(from) { // the caller would take an empty result for records that are gone
+			return Log{}, fmt.Errorf("topic %s upstream had offset %d, and ends before it now", d.topic, from)
 		}
 	}
 	log := d.fetched
@@ -99,32 +141,114 @@ func (d *download) read(ctx context.Context, from record.Offset, more bool) (Log
 	return log, nil
 }
 
-// fetch asks for records from an offset on.
+// fetch asks for records from an offset on. A backlog waits for its turn on the link. Without one, the upstream cluster
+// may hold the request for a time; that request is small, because all partitions can have one at once.
 func (d *download) fetch(ctx context.Context, from record.Offset, wait time.Duration) error {
+	d.fetched.Batches, d.fetched.next = nil, 0
+	began, size := time.Now(), int32(minFetchBytes)
+	unknown := d.end.Load() < 0
+	backlog := unknown || wait == 0 || int64(from) < d.end.Load()
+	if backlog {
+		if err := d.pace.enter(ctx); err != nil {
+			return err
+		}
+		began, wait, size = time.Now(), 0, d.pace.size.get()
+	}
+	size = max(size, d.atLeast)
+	got, err := d.request(ctx, from, wait, size)
+	if backlog {
+		d.pace.leave(size, len(got.RecordBatches), time.Since(began))
+	}
+	if err != nil {
+		return err
+	}
+	d.from, d.fetched, d.atLeast = from, committed(got, from), 0
+	if d.end.Store(got.HighWatermark); got.LastStableOffset >= 0 {
+		d.end.Store(got.LastStableOffset)
+	}
+	switch {
+	case d.has(from), d.end.Load() <= int64(from):
+		d.empty = 0
+	case len(got.RecordBatches) > 0 && size < maxSearchBytes:
+		d.atLeast = min(size*8, maxSearchBytes)
+		return nil
+	default:
+		if d.empty++; d.empty >= maxEmptyFetches {
+			return errEmptyFetches
+		}
+	}
+	if !d.has(from) && !unknown { // a broker that throttles answers at once, with nothing
+		sleep(ctx, time.Until(began.Add(minBackoff)))
+	}
+	return ctx.Err()
+}
+
+// request sends one fetch. It returns an outOfRangeError for an offset that the source does not have.
+func (d *download) request(ctx context.Context, from record.Offset, wait time.Duration, size int32) (got fetched, err error) {
 	at, err := d.source(ctx)
 	if err != nil {
-		return err
+		return got, err
 	}
-	got, err := d.link.fetch(ctx, at, d.tp.Partition, int64(from), wait)
-	if errors.Is(err, kerr.OffsetOutOfRange) {
+	if !at.has(d.tp.Partition) {
+		sleep(ctx, wait)
+		return got, ctx.Err()
+	}
+	d.answeredAt = time.Time{}
+	got, err = d.link.fetch(ctx, at, d.tp.Partition, int64(from), wait, size)
+	switch {
+	case errors.Is(err, kerr.OffsetOutOfRange):
 		d.link.invalidate(d.topic) // it may be another topic now
-		if d.fetched, err = d.bounds(ctx); err == nil {
-			err = &outOfRangeError{d.fetched, record.ErrOffsetOutOfRange}
+		log, err := d.bounds(ctx)
+		if err != nil {
+			return got, err
 		}
-		return err
-	}
-	if err != nil {
-		return err
+		return got, &outOfRangeError{log, record.ErrOffsetOutOfRange}
+	case errors.Is(err, errCannotSearch):
+		return got, mayNotRead(d.topic)
+	case err != nil:
+		return got, err
 	}
 	if _, err := d.source(ctx); err != nil { // the answer may be from another topic of this name
-		return err
+		return got, err
 	}
-	d.from, d.fetched = from, committed(got, from)
-	return nil
+	d.answeredAt, d.waited = time.Now(), wait > 0
+	return got, nil
+}
+
+func mayNotRead(topic string) *refusal {
+	return &refusal{fmt.Sprintf("the upstream cluster does not let this node read topic %s; allow it there", topic)}
+}
+
+// explain words a refusal of the upstream cluster for a download: the link does not know which right a request needs.
+func (d *download) explain(err error) error {
+	var refused *refusal
+	if errors.As(err, &refused) && refused.text == topicError(d.topic, kerr.TopicAuthorizationFailed.Code).Error() {
+		return mayNotRead(d.topic)
+	}
+	return err
+}
+
+// growLocal gives the local topic as many partitions as its source has. A failure does not hold up the other partitions.
+func (w *worker) growLocal(ctx context.Context, partitions int32) {
+	if w.f.cfg.Grow == nil {
+		return
+	}
+	err := w.f.cfg.Grow(ctx, w.tp.Topic, partitions)
+	if err == nil || ctx.Err() != nil {
+		w.growth.Progress()
+		w.growthProblem.Store(nil)
+		return
+	}
+	text := fmt.Sprintf("topic %s upstream has %d partitions, and topic %s cannot get as many, so some records do not come: %v",
+		w.target.Topic, partitions, w.tp.Topic, err)
+	w.growth.Blocked(errors.New(text))
+	if w.growthProblem.Swap(&text) == nil {
+		w.f.cfg.Tell(text, false)
+	}
 }
 
 // committed returns the batches of a response, without those of aborted transactions.
-func committed(got kmsg.FetchResponseTopicPartition, from record.Offset) Log {
+func committed(got fetched, from record.Offset) Log {
 	log := Log{Start: record.Offset(got.LogStartOffset), End: record.Offset(got.HighWatermark), next: from}
 	aborted := got.AbortedTransactions
 	slices.SortFunc(aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {

@@ -1,8 +1,10 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -14,7 +16,50 @@ const (
 	maxSearchBytes = 16 << 20
 	// fetchByID is the first version of Fetch that names a topic by its id.
 	fetchByID = 13
+	// The size of a fetch adapts to the link between these bounds, in bytes. A broker sends the first batch whole anyway.
+	minFetchBytes, maxFetchBytes = 8 << 10, 1 << 20
+	// maxBacklogFetches is how many partitions fetch a backlog at one time. More would fill the queue of a slow link, in
+	// which new commands and the acknowledgements of uploads wait too.
+	maxBacklogFetches = 4
 )
+
+// fetched is what a fetch returns for its partition.
+type fetched = kmsg.FetchResponseTopicPartition
+
+// fetchSize is the size of the next fetch. It grows while full responses come fast, and shrinks when they come slowly.
+type fetchSize struct{ bytes atomic.Int32 }
+
+func (s *fetchSize) get() int32 { return cmp.Or(s.bytes.Load(), minFetchBytes) }
+
+// adapt takes the result of a fetch that did not wait for records.
+func (s *fetchSize) adapt(asked int32, got int, took time.Duration) {
+	switch {
+	case took > slowSend:
+		s.bytes.Store(max(asked/4, minFetchBytes))
+	case took < 2*fastSend && got >= int(asked)/2:
+		s.bytes.Store(min(max(asked*2, s.get()), maxFetchBytes))
+	}
+}
+
+// fetchPace shares the link between the backlogs of all downloads, first come first served.
+type fetchPace struct {
+	turns chan struct{}
+	size  fetchSize
+}
+
+func (p *fetchPace) enter(ctx context.Context) error {
+	select {
+	case p.turns <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (p *fetchPace) leave(asked int32, got int, took time.Duration) {
+	p.size.adapt(min(asked, maxFetchBytes), got, took)
+	<-p.turns
+}
 
 var errCannotSearch = errors.New("the upstream cluster does not let the batch be looked for")
 
@@ -22,8 +67,11 @@ var errCannotSearch = errors.New("the upstream cluster does not let the batch be
 // errCannotSearch if it cannot tell.
 func (l *link) findBatch(ctx context.Context, at remoteTopic, pos position) (int64, error) {
 	from, truncated := pos.After, false
+	var size fetchSize
 	for seen := 0; seen < maxSearchBytes; {
-		got, err := l.fetch(ctx, at, pos.Partition, from, 0)
+		began := time.Now()
+		got, err := l.fetch(ctx, at, pos.Partition, from, 0, size.get())
+		size.adapt(size.get(), len(got.RecordBatches), time.Since(began))
 		if errors.Is(err, kerr.OffsetOutOfRange) { // older records were deleted there
 			start, err := l.offset(ctx, at, pos.Partition, -2)
 			if err != nil || start <= from || truncated {
@@ -39,6 +87,11 @@ func (l *link) findBatch(ctx context.Context, at remoteTopic, pos position) (int
 		if at >= 0 {
 			return at, nil
 		}
+		if int64(next) <= from && len(got.RecordBatches) > 0 && size.get() < maxFetchBytes { // the broker has cut the first batch
+			size.bytes.Store(maxFetchBytes)
+			seen += maxFetchBytes
+			continue
+		}
 		if int64(next) <= from && truncated { // the batch may be among the deleted records
 			break
 		}
@@ -53,13 +106,13 @@ func (l *link) findBatch(ctx context.Context, at remoteTopic, pos position) (int
 
 // fetch reads a partition from an offset on. The cluster may wait until there is something.
 func (l *link) fetch(
-	ctx context.Context, at remoteTopic, partition int32, from int64, wait time.Duration,
-) (none kmsg.FetchResponseTopicPartition, err error) {
+	ctx context.Context, at remoteTopic, partition int32, from int64, wait time.Duration, size int32,
+) (none fetched, err error) {
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes, req.MinBytes, req.MaxWaitMillis = 1<<20, 1, int32(wait.Milliseconds())
+	req.MaxBytes, req.MinBytes, req.MaxWaitMillis = size, 1, int32(wait.Milliseconds())
 	req.IsolationLevel = 1 // only what is committed
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, from, 1<<20
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, from, size
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: at.topic, TopicID: at.id, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	resp, err := ask[*kmsg.FetchResponse](ctx, l, at.leaders[partition], req)
 	if err != nil {

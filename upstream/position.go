@@ -37,6 +37,8 @@ type position struct {
 	After int64 `json:"after"`
 	// SourceID is the id of the topic upstream that the offsets belong to, for Target.Down. It is empty if unknown.
 	SourceID string `json:"source_id,omitempty"`
+	// Seen is the last record that has come from that topic, or is in flight; see source.go.
+	Seen fingerprint `json:"seen,omitzero"`
 
 	// retired means that the producer id serves only the batch in flight. A checkpoint may be older than what its
 	// producer has sent, as after a restore from a backup. The receiver would then drop new batches as duplicates.
@@ -51,6 +53,7 @@ func startAt(from record.Offset) position {
 // withoutProducer returns the position at the same offset, without a producer and without a batch in flight.
 func (pos position) withoutProducer() position {
 	n := startAt(pos.from)
+	n.Seen = pos.Seen
 	n.Lost, n.Until, n.SourceID = pos.Lost, pos.Until, pos.SourceID
 	return n
 }

@@ -80,9 +80,11 @@ type Config struct {
 	Codec record.Codec
 	// Every is how long records are collected before all of them leave. With 0 they leave at once.
 	Every time.Duration
-	// Closed returns how long sending is forbidden from a time on, 0 if it is allowed.
+	// Closed returns how long the link is forbidden from a time on, 0 if it is allowed.
 	Closed func(time.Time) time.Duration
-	// Batches is how many batches may be in memory at one time.
+	// Grow gives a local topic at least so many partitions, because its source upstream has them. It may be nil.
+	Grow func(ctx context.Context, topic string, partitions int32) error
+	// Batches is how many batches of each direction may be in memory at one time.
 	Batches int
 	// Tell records an event for the operator. ok marks a recovery.
 	Tell   func(text string, ok bool)
@@ -93,12 +95,16 @@ type Config struct {
 
 // Forwarder forwards the partitions that this node leads.
 //
-// Goroutines: one for each partition that is forwarded, until Close.
+// Goroutines: one for each partition that is forwarded, and one that watches for the end of the hours, until Close.
 type Forwarder struct {
 	cfg   Config
 	link  link
 	slots chan struct{}
 	began time.Time
+	hours hours
+
+	downSlots chan struct{} // slots of downloads
+	pace      fetchPace
 
 	ctx         context.Context
 	cancel      context.CancelFunc
@@ -150,6 +156,7 @@ func (f *Forwarder) Arrived(tp record.TopicPartition) record.Offset {
 func New(cfg Config) *Forwarder {
 	f := &Forwarder{cfg: cfg, slots: make(chan struct{}, max(cfg.Batches, 1)), workers: map[record.TopicPartition]*worker{}, began: time.Now()}
 	f.link.cfg, f.link.limiter.rate = &f.cfg, cfg.Rate
+	f.downSlots, f.pace.turns = make(chan struct{}, cap(f.slots)), make(chan struct{}, maxBacklogFetches)
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	return f
 }
@@ -170,13 +177,17 @@ func (f *Forwarder) Forward(targets map[record.TopicPartition]Target) {
 	}
 	for tp, target := range targets {
 		if f.workers[tp] == nil {
-			w := f.newWorker(tp, target)
-			var ctx context.Context
-			ctx, w.cancel = context.WithCancel(f.ctx)
-			f.workers[tp] = w
-			f.running.Go(func() { w.run(ctx) })
+			f.startLocked(tp, target)
 		}
 	}
+}
+
+func (f *Forwarder) startLocked(tp record.TopicPartition, target Target) {
+	w := f.newWorker(tp, target)
+	var ctx context.Context
+	ctx, w.cancel = context.WithCancel(f.ctx)
+	f.workers[tp] = w
+	f.running.Go(func() { w.run(ctx) })
 }
 
 func (f *Forwarder) newWorker(tp record.TopicPartition, target Target) *worker {
@@ -184,8 +195,14 @@ func (f *Forwarder) newWorker(tp record.TopicPartition, target Target) *worker {
 	w := &worker{f: f, dir: here, tp: tp, target: target, localID: target.LocalID, batchSize: initialBatchBytes, batchLimit: maxBatchBytes}
 	w.target.LocalID = record.TopicID{}
 	if target.Down {
-		w.dir = &download{link: &f.link, site: f.cfg.Site, local: here, tp: tp, topic: target.Topic}
+		w.down = &download{link: &f.link, pace: &f.pace, site: f.cfg.Site, local: here, tp: tp, topic: target.Topic}
+		w.dir = w.down
+		if w.down.forget(); tp.Partition == 0 {
+			w.down.grow = w.growLocal
+		}
 	}
+	w.growth = f.cfg.Progress.Loop(progress.Upstream, "the growth of topic "+tp.Topic+" with its source upstream",
+		"make room for its partitions, or use a topic upstream that has fewer")
 	w.loop = f.cfg.Progress.Loop(progress.Upstream, fmt.Sprintf(w.dir.messages().task, tp), "run: edgectl upstream test")
 	return w
 }

@@ -4,8 +4,8 @@ package upstream
 // partition and the receiver a topic of the upstream Kafka cluster. With Target.Down it is the other way round.
 //
 // Goroutines. The node that leads the local partition runs one worker for it, on one goroutine (run), and cancels it
-// when it loses the leadership. That goroutine owns the worker's state. Others only read savedOffset (atomic) and fault
-// (under Forwarder.mu). All workers share the connections, and Forwarder.slots bounds their batches in memory.
+// when it loses the leadership. That goroutine owns the worker's state. Others only read its atomic fields, and fault
+// (under Forwarder.mu). All workers share the connections, and slots bound their batches in memory.
 //
 // The checkpoint is a position (w.pos is the copy in memory) that the local cluster stores, replicated, as an offset of
 // a consumer group. It says two things: every record before pos.from has arrived or was skipped, and the records
@@ -66,6 +66,7 @@ const (
 type worker struct {
 	f       *Forwarder
 	dir     direction
+	down    *download             // dir, if that is a download
 	tp      record.TopicPartition // the local partition
 	target  Target                // without LocalID, so that local topics with one target share their faults
 	localID record.TopicID
@@ -83,6 +84,13 @@ type worker struct {
 	savedOffset atomic.Int64
 
 	flushEnd record.Offset // with Config.Every: the end of the source when the interval last elapsed
+	flushDue bool          // the interval has elapsed, and flushEnd is not known yet
+
+	// problem is the error of the last step, for Forwarder.Status; nil if there was none.
+	problem atomic.Pointer[string]
+	// growth and growthProblem report that the local topic of a download cannot get more partitions.
+	growth        *progress.Loop
+	growthProblem atomic.Pointer[string]
 
 	repackTo   record.Offset // the stored batch that ends here was refused unchanged, so pack re-encodes it
 	warnedSlow bool          // an event has said that the rate limit delays a batch
@@ -96,26 +104,24 @@ type worker struct {
 // run repeats step until ctx ends. It reports each failure to the progress monitor, and backs off.
 func (w *worker) run(ctx context.Context) {
 	defer w.loop.Progress()
+	defer w.growth.Progress()
 	for ctx.Err() == nil {
-		err := w.step(ctx)
-		var outOfRange *outOfRangeError
-		if errors.As(err, &outOfRange) {
-			err = w.skipDeleted(outOfRange)
-		}
+		err := w.stepWithinHours(ctx)
 		if ctx.Err() != nil {
 			return
 		}
+		if errors.Is(err, errHoursEnded) {
+			continue
+		}
 		if err != nil {
 			w.loop.Blocked(err)
+			w.problem.Store(new(err.Error()))
 		}
 		var unreachable *unreachableError
 		var refused *refusal
 		switch {
 		case err == nil:
-			w.failedSteps = 0
-			w.loop.Progress()
-			w.f.reportLink("")
-			w.f.reportFault(w, "")
+			w.recovered()
 			continue
 		case errors.As(err, &unreachable):
 			if unreachable.confirmed {
@@ -129,11 +135,48 @@ func (w *worker) run(ctx context.Context) {
 		d := min(minBackoff<<min(w.failedSteps, 10), maxBackoff)
 		w.failedSteps++
 		sleep(ctx, d/2+rand.N(d/2))
+		w.noticeReset(ctx)
 	}
 }
 
-// step forwards at most one batch: the one in flight if there is one, else the next. It waits for records, for the
-// hours in which sending is allowed, and for a slot.
+// idle reports that nothing blocks the worker, or that no work is due.
+func (w *worker) idle() {
+	w.loop.Progress()
+	w.problem.Store(nil)
+}
+
+// recovered reports that the upstream cluster has served the worker.
+func (w *worker) recovered() {
+	w.failedSteps = 0
+	w.idle()
+	w.f.reportLink("")
+	w.f.reportFault(w, "")
+}
+
+var errHoursEnded = errors.New("the hours of upstream have ended")
+
+// stepWithinHours waits for the hours in which the link may be used, and takes a step that ends with them.
+func (w *worker) stepWithinHours(ctx context.Context) error {
+	if err := w.awaitHours(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := w.f.withinHours(ctx)
+	defer cancel()
+	err := w.step(ctx)
+	var outOfRange *outOfRangeError
+	if errors.As(err, &outOfRange) {
+		err = w.followRange(ctx, outOfRange)
+	}
+	switch {
+	case ctx.Err() != nil, errors.Is(err, errHoursEnded):
+		return errHoursEnded
+	case w.down != nil:
+		return w.down.explain(err)
+	}
+	return err
+}
+
+// step forwards at most one batch: the one in flight if there is one, else the next. It waits for records and for a slot.
 func (w *worker) step(ctx context.Context) error {
 	if err := w.loadCheckpoint(ctx); err != nil {
 		return err
@@ -141,30 +184,29 @@ func (w *worker) step(ctx context.Context) error {
 	if err := w.choosePosition(ctx); err != nil {
 		return err
 	}
-	if w.target.Down { // notice a recreated source before waiting at an offset of the old one
-		if _, err := w.resolveTopic(ctx); err != nil {
-			return err
-		}
-	}
 	if !w.pos.inFlight() {
 		if w.f.cfg.Every > 0 && w.pos.from >= w.flushEnd {
 			return w.awaitInterval(ctx)
 		}
-		if err := w.awaitRecord(ctx); err != nil {
+		if there, err := w.awaitRecord(ctx); !there || err != nil {
 			return err
 		}
 	}
 	if w.f.cfg.Closed(time.Now()) > 0 {
-		w.loop.Progress() // no work is due
+		return errHoursEnded
 	}
-	w.f.awaitSchedule(ctx)
+	from := w.pos.from
 	remote, err := w.resolveTopic(ctx)
-	if err != nil {
+	if err != nil || w.pos.from != from {
 		return err
 	}
+	slots := w.f.slots
+	if w.down != nil { // a slow upload must not hold up commands, nor the reverse
+		slots = w.f.downSlots
+	}
 	select {
-	case w.f.slots <- struct{}{}:
-		defer func() { <-w.f.slots }()
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -192,12 +234,17 @@ func (w *worker) resolveTopic(ctx context.Context) (remoteTopic, error) {
 		if pos, err = w.dir.moved(ctx, pos); err != nil {
 			return remote, err
 		}
+		if w.down != nil && pos.from != w.pos.from {
+			w.down.forget()
+			w.f.cfg.Tell(fmt.Sprintf("the source of %s has changed: it gets topic %s upstream from its start, "+
+				"and no records of the old source from offset %d on", w.tp, w.target.Topic, w.pos.from), false)
+		}
 	}
-	if w.target.Down {
-		pos.SourceID = idText(remote.id)
+	if w.pos = pos; w.down == nil {
+		return remote, nil
 	}
-	w.pos = pos
-	return remote, nil
+	w.pos.SourceID = idText(remote.id)
+	return remote, w.checkSource(ctx, remote)
 }
 
 // restart reports that the source topic was created again, and returns the position at its start.
@@ -206,40 +253,63 @@ func (w *worker) restart(log Log) position {
 		"%s gets the new topic from its start, and no records of the old one from offset %d on",
 		w.target.Topic, w.tp, w.pos.from), false)
 	w.flushEnd, w.repackTo = log.End, 0
+	if w.down != nil {
+		w.down.forget()
+	}
 	return startAt(log.Start)
 }
 
 // awaitInterval saves the last acknowledgement and sleeps until the next multiple of Config.Every. All workers wake
 // together, so that they share a connection.
 func (w *worker) awaitInterval(ctx context.Context) error {
-	if w.checkpoint.Offset >= 0 {
-		if err := w.saveCheckpoint(ctx, w.pos); err != nil {
+	if !w.flushDue {
+		if err := w.saveIdle(ctx); err != nil {
+			return err
+		}
+		w.idle()
+		w.f.link.closeIdle()
+		every := w.f.cfg.Every
+		if sleep(ctx, every-time.Since(w.f.began)%every); ctx.Err() != nil {
+			return ctx.Err()
+		}
+		w.flushDue = true
+	}
+	if w.down != nil {
+		if _, err := w.resolveTopic(ctx); err != nil {
 			return err
 		}
 	}
-	w.loop.Progress() // no work is due
-	every := w.f.cfg.Every
-	sleep(ctx, every-time.Since(w.f.began)%every)
 	log, err := w.dir.bounds(ctx)
-	w.flushEnd = log.End
-	if err == nil && w.target.Down && w.pos.from > log.End {
+	if err != nil {
+		return err
+	}
+	if w.down != nil && w.pos.from > log.End {
 		return &outOfRangeError{log, record.ErrOffsetOutOfRange}
 	}
-	return err
+	w.flushEnd, w.flushDue = log.End, false
+	return nil
 }
 
 // awaitRecord waits until the source has a record at w.pos. If none comes soon, it saves the last acknowledgement
-// first.
-func (w *worker) awaitRecord(ctx context.Context) error {
-	if there, err := w.dir.await(ctx, w.pos.from, idleCheckpointAfter); there || err != nil {
-		return err
-	}
-	if w.checkpoint.Offset >= 0 {
-		if err := w.saveCheckpoint(ctx, w.pos); err != nil {
-			return err
+// first. With Config.Every it gives up then, and returns false.
+func (w *worker) awaitRecord(ctx context.Context) (bool, error) {
+	if w.down != nil { // notice a recreated source before waiting at an offset of the old one
+		if _, err := w.resolveTopic(ctx); err != nil {
+			return false, err
 		}
 	}
-	w.loop.Progress() // there is no work
-	_, err := w.dir.await(ctx, w.pos.from, 0)
-	return err
+	if there, err := w.dir.await(ctx, w.pos.from, idleCheckpointAfter); there || err != nil {
+		return there, err
+	}
+	if err := w.saveIdle(ctx); err != nil {
+		return false, err
+	}
+	if w.idle(); w.down != nil {
+		w.recovered()
+		if w.f.cfg.Every > 0 { // the rest is an open transaction
+			w.flushEnd = w.pos.from
+			return false, nil
+		}
+	}
+	return w.dir.await(ctx, w.pos.from, 0)
 }

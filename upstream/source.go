@@ -1,0 +1,144 @@
+package upstream
+
+// The source of a download is not ours, so its offsets can change their meaning. Topic ids reveal a topic that was
+// created again. They do not reveal a log that was truncated and has grown again, and older brokers have none. So the
+// checkpoint also has a fingerprint of the last record, and the worker compares it after each interruption.
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"time"
+
+	"edged/record"
+)
+
+const (
+	// trustFor is how long after a response the source counts as unchanged.
+	trustFor = 5 * time.Second
+	// maxRecheckBytes bounds the batch that is fetched again for a comparison, where the need for it is small.
+	maxRecheckBytes = 64 << 10
+)
+
+// fingerprint identifies the last record that a download has taken. The JSON names are a stored format.
+type fingerprint struct {
+	Offset record.Offset `json:"offset"`
+	Sum    uint32        `json:"sum"`    // of timestamp, key and value; compaction and recompression keep those
+	Bytes  int32         `json:"bytes"`  // of its batch; 0 if there is no fingerprint
+	Newest int64         `json:"newest"` // the greatest timestamp of all records so far
+}
+
+// advanced returns the fingerprint of the last record before an offset in batches, or f if there is no later one.
+func (f fingerprint) advanced(batches []byte, before record.Offset) fingerprint {
+	var last record.Batch
+	for batch, err := range record.SplitBatches(batches) {
+		if err != nil || batch.BaseOffset() >= before {
+			break
+		}
+		if !batch.IsControl() && batch.Count() > 0 {
+			last, f.Newest = batch, max(f.Newest, batch.MaxTimestamp())
+		}
+	}
+	if last == nil || f.Bytes > 0 && f.Offset >= min(before, last.NextOffset())-1 {
+		return f
+	}
+	if sum, ok := sumAt(last, min(before, last.NextOffset())-1); ok {
+		f.Offset, f.Sum, f.Bytes = min(before, last.NextOffset())-1, sum, int32(len(last))
+	}
+	return f
+}
+
+// sumAt returns the checksum of the record at an offset, if the batch has it and it can be read.
+func sumAt(batch record.Batch, at record.Offset) (uint32, bool) {
+	if !batch.CRCFits() {
+		return 0, false
+	}
+	for r, err := range batch.Scan(record.ScanOptions{From: at, MaxRecord: maxBatchBytes}) {
+		if err != nil || r.Offset != at || r.Omitted {
+			break
+		}
+		sum := crc32.ChecksumIEEE(binary.BigEndian.AppendUint64(nil, uint64(r.Timestamp)))
+		return crc32.Update(crc32.Update(sum, crc32.IEEETable, r.Key), crc32.IEEETable, r.Value), true
+	}
+	return 0, false
+}
+
+// changed reports whether the source has lost the record of a fingerprint by truncation, or has another one in its
+// place. A record that retention or compaction has removed proves nothing.
+func (d *download) changed(ctx context.Context, seen fingerprint) (bool, error) {
+	hasID := d.id != record.TopicID{}
+	trusted := time.Since(d.answeredAt) < trustFor && (hasID || !d.waited || seen.Bytes > maxRecheckBytes)
+	if seen.Bytes == 0 || trusted || hasID && seen.Bytes > maxRecheckBytes {
+		return false, nil
+	}
+	got, err := d.request(ctx, seen.Offset, 0, 1)
+	var outOfRange *outOfRangeError
+	if errors.As(err, &outOfRange) {
+		return seen.Offset >= outOfRange.log.End, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	for batch, err := range record.SplitBatches(got.RecordBatches) {
+		if err == nil && batch.NextOffset() > seen.Offset {
+			sum, ok := sumAt(batch, seen.Offset)
+			return ok && sum != seen.Sum, nil
+		}
+	}
+	return false, nil
+}
+
+// checkSource moves w.pos if the source of a download has changed under it.
+func (w *worker) checkSource(ctx context.Context, remote remoteTopic) error {
+	changed, err := w.down.changed(ctx, w.pos.Seen)
+	if !changed {
+		return err
+	}
+	return w.followChange(ctx, remote)
+}
+
+// followChange moves w.pos after the source has lost records that were fetched.
+func (w *worker) followChange(ctx context.Context, remote remoteTopic) error {
+	w.down.forget()
+	log, err := w.down.bounds(ctx)
+	if err != nil {
+		return err
+	}
+	if w.pos.SourceID == "" {
+		w.pos = w.restart(log)
+		return nil
+	}
+	if w.pos.inFlight() {
+		if _, err := w.findInFlight(ctx, remote); err != nil {
+			return err
+		}
+	}
+	// A record that is newer than all that have come cannot come twice.
+	newer, err := w.f.link.offset(ctx, remote, w.tp.Partition, w.pos.Seen.Newest+1)
+	if err != nil && !errors.As(err, new(*refusal)) {
+		return err
+	}
+	pos := startAt(min(w.pos.from, log.End))
+	if err == nil && newer >= 0 {
+		pos = startAt(min(pos.from, record.Offset(newer)))
+	}
+	pos.SourceID = w.pos.SourceID
+	w.f.cfg.Tell(fmt.Sprintf("%s/%d upstream was truncated after %s had its records up to offset %d; fetching continues at offset %d, "+
+		"and records before that are not fetched again", w.target.Topic, w.tp.Partition, w.tp, w.pos.from-1, pos.from), false)
+	w.pos, w.flushEnd, w.repackTo = pos, log.End, 0
+	return nil
+}
+
+// followRange moves w.pos into the source, which does not have its offset.
+func (w *worker) followRange(ctx context.Context, outOfRange *outOfRangeError) error {
+	if w.down == nil || w.pos.Seen.Bytes == 0 || w.pos.from <= outOfRange.log.End {
+		return w.skipDeleted(outOfRange)
+	}
+	remote, err := w.down.source(ctx)
+	if err != nil {
+		return err
+	}
+	return w.followChange(ctx, remote)
+}
