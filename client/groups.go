@@ -78,7 +78,7 @@ func (a Admin) DeleteGroup(ctx context.Context, group string) error {
 }
 
 // CommitGroup commits offsets for a consumer group. It fails with record.ErrGroupNotEmpty if the group has members. An
-// offset below 0 deletes the committed one.
+// offset below 0 deletes the committed one. The checkpoints of upstream are not a consumer group: use ResetUpstream.
 func (a Admin) CommitGroup(ctx context.Context, group string, offsets map[record.TopicPartition]record.Offset) error {
 	return a.CommitGroupFor(ctx, "", "", group, offsets)
 }
@@ -87,7 +87,11 @@ func (a Admin) CommitGroup(ctx context.Context, group string, offsets map[record
 func (a Admin) CommitGroupFor(
 	ctx context.Context, user, host, group string, offsets map[record.TopicPartition]record.Offset,
 ) error {
-	req := &wire.CommitGroupRequest{Group: group, TimeoutMs: timeoutMs(ctx, 0), User: user, Host: host}
+	return a.commit(ctx, &wire.CommitGroupRequest{Group: group, User: user, Host: host, Consumer: true}, offsets)
+}
+
+func (a Admin) commit(ctx context.Context, req *wire.CommitGroupRequest, offsets map[record.TopicPartition]record.Offset) error {
+	req.TimeoutMs = timeoutMs(ctx, 0)
 	byTopic := map[string][]wire.PartitionOffset{}
 	for tp, o := range offsets {
 		byTopic[tp.Topic] = append(byTopic[tp.Topic], wire.PartitionOffset{Partition: tp.Partition, Offset: o, Epoch: record.NoEpoch})

@@ -72,7 +72,8 @@ func (n *Node) openPorts() (err error) {
 		Node: brokerDeps{n}, View: n.view, Store: n.store, Clock: n.board.Clock, Wall: n.opts.Wall, Settings: n.cfg,
 		Version: n.opts.Version, FetchBytes: n.memory.fetch, Logger: n.log, Stop: n.ctx.Done(), Progress: n.progress,
 		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues,
-		Limited: func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
+		Limited:          func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
+		CheckpointsReset: n.announceReset, CheckpointsRefused: n.checkpointRefusals(),
 	})
 	n.ports.auth = login.New(n.ports.trust.Policy)
 	n.ports.auth.Renew = n.renewKeys

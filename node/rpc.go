@@ -178,6 +178,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		if err = decodeBody(body, &call); err == nil {
 			answer, err = h.n.serve.SwapForwardedHere(ctx, call)
 		}
+	case opReload:
+		err = h.n.handleReload(body)
 	case opSalvage:
 		answer, err = h.n.handleSalvage(body)
 	case opProofs:

@@ -39,6 +39,7 @@ func (n *Node) openUpstream() error {
 		TLS: keys, User: n.cfg.UpstreamUser, Password: n.cfg.UpstreamPassword, Rate: n.cfg.UpstreamBytes(),
 		Codec: record.CodecNamed(n.cfg.UpstreamCompression), Every: n.cfg.UpstreamPause(),
 		Closed: n.cfg.UpstreamTimes().Until, Batches: int(n.memory.shared / (4 * mib)), Logger: n.log, Progress: n.progress,
+		Grow: n.growTopic,
 		Tell: func(text string, ok bool) {
 			if ok {
 				n.infoEvent(board.EventUpstream, text)
@@ -76,9 +77,8 @@ func (n *Node) probeUpstream(ctx context.Context) (out []wire.Reach) {
 	return out
 }
 
-// forwardLed forwards the partitions that this node leads, of topics that go upstream or come from there.
-func (r *reconciler) forwardLed(p *metadata.Picture) {
-	n := r.n
+// ledUpstream returns the partitions that this node leads, of topics that go upstream or come from there.
+func (n *Node) ledUpstream(p *metadata.Picture) map[record.TopicPartition]upstream.Target {
 	targets := map[record.TopicPartition]upstream.Target{}
 	for _, t := range p.Topics() {
 		target := upstreamTarget(t)
@@ -92,6 +92,13 @@ func (r *reconciler) forwardLed(p *metadata.Picture) {
 			}
 		}
 	}
+	return targets
+}
+
+// forwardLed forwards the partitions of ledUpstream.
+func (r *reconciler) forwardLed(p *metadata.Picture) {
+	n := r.n
+	targets := n.ledUpstream(p)
 	if n.ports.upstream != nil {
 		n.ports.upstream.Forward(targets)
 		return

@@ -36,10 +36,25 @@ type resetRow struct {
 	Topic     string        `json:"topic"`
 	Partition int32         `json:"partition"`
 	Offset    record.Offset `json:"offset"`
+
+	fromUpstream bool // the topic has the setting upstream.from
 }
 
 // reset changes where a group continues to read a topic.
 func reset(c *cli.Context, name, topic string) error {
+	return resetWith(c, topic, resetOffset, func(ctx context.Context, cl client.Admin, offsets map[record.TopicPartition]record.Offset) error {
+		if err := cl.CommitGroup(ctx, name, offsets); err != nil {
+			return about("group", name, err)
+		}
+		return nil
+	})
+}
+
+// resetWith finds the offset of --to in each partition, and stores them all.
+func resetWith(c *cli.Context, topic string,
+	find func(context.Context, client.Admin, *resetRow, position) (record.Offset, error),
+	store func(context.Context, client.Admin, map[record.TopicPartition]record.Offset) error,
+) error {
 	if !c.IsSet("to") {
 		return usage(c, "--to is missing: say where to continue, such as --to start")
 	}
@@ -48,7 +63,11 @@ func reset(c *cli.Context, name, topic string) error {
 		return usage(c, "%s", strings.Replace(err.Error(), "--from", "--to", 1))
 	}
 	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		partitions, err := resetPartitions(ctx, c, cl, topic)
+		md, err := describeTopics(ctx, cl, []string{topic})
+		if err != nil {
+			return err
+		}
+		partitions, err := resetPartitions(c, topic, len(md.Topics[0].Partitions))
 		if err != nil {
 			return err
 		}
@@ -56,9 +75,9 @@ func reset(c *cli.Context, name, topic string) error {
 		var mu sync.Mutex
 		var faults []error
 		each(len(rows), func(i int) {
-			rows[i] = resetRow{Topic: topic, Partition: partitions[i]}
+			rows[i] = resetRow{Topic: topic, Partition: partitions[i], fromUpstream: md.Topics[0].Configs["upstream.from"] != ""}
 			var err error
-			if rows[i].Offset, err = resetOffset(ctx, cl, &rows[i], to); err != nil {
+			if rows[i].Offset, err = find(ctx, cl, &rows[i], to); err != nil {
 				mu.Lock()
 				defer mu.Unlock()
 				faults = append(faults, fmt.Errorf("%s/%d: %w", topic, partitions[i], err))
@@ -75,8 +94,8 @@ func reset(c *cli.Context, name, topic string) error {
 			for _, r := range rows {
 				offsets[record.TopicPartition{Topic: r.Topic, Partition: r.Partition}] = r.Offset
 			}
-			if err := cl.CommitGroup(ctx, name, offsets); err != nil {
-				return about("group", name, err)
+			if err := store(ctx, cl, offsets); err != nil {
+				return err
 			}
 		}
 		return printReset(c, rows)
@@ -89,18 +108,17 @@ func printReset(c *cli.Context, rows []resetRow) error {
 	}
 	t := newTable("PARTITION", "CONTINUES AT")
 	for _, r := range rows {
-		t.row(record.TopicPartition{Topic: r.Topic, Partition: r.Partition}, r.Offset)
+		var at any = r.Offset
+		if r.Offset < 0 {
+			at = "start"
+		}
+		t.row(record.TopicPartition{Topic: r.Topic, Partition: r.Partition}, at)
 	}
 	return t.print(c.App.Writer)
 }
 
 // resetPartitions returns the partitions that --partition names, or all of the topic.
-func resetPartitions(ctx context.Context, c *cli.Context, cl client.Admin, topic string) ([]int32, error) {
-	md, err := describeTopics(ctx, cl, []string{topic})
-	if err != nil {
-		return nil, err
-	}
-	n := len(md.Topics[0].Partitions)
+func resetPartitions(c *cli.Context, topic string, n int) ([]int32, error) {
 	asked := c.Int64Slice("partition")
 	if len(asked) == 0 {
 		for p := range n {
@@ -120,19 +138,28 @@ func resetPartitions(ctx context.Context, c *cli.Context, cl client.Admin, topic
 
 // resetOffset returns the offset of a position in one partition.
 func resetOffset(ctx context.Context, cl client.Admin, r *resetRow, to position) (record.Offset, error) {
-	at := wire.AtEnd
-	switch to.kind {
-	case fromStart:
-		at = wire.AtStart
-	case fromTime:
-		at = to.time.UnixMilli()
-	}
-	found, err := cl.Offsets(ctx, r.Topic, r.Partition, at)
+	found, err := cl.Offsets(ctx, r.Topic, r.Partition, to.resetAt())
 	if err != nil || to.kind != fromOffset {
 		return found.Offset, err
 	}
-	if to.offset < found.LogStart || to.offset > found.HighWatermark {
-		return 0, &namedError{fmt.Sprintf("there is no offset %d: the log has %d to %d", to.offset, found.LogStart, found.HighWatermark), record.ErrOffsetOutOfRange}
+	return to.offset, checkOffset(to.offset, found.LogStart, found.HighWatermark)
+}
+
+// resetAt returns what a request for offsets asks for.
+func (p position) resetAt() int64 {
+	switch p.kind {
+	case fromStart:
+		return wire.AtStart
+	case fromTime:
+		return p.time.UnixMilli()
 	}
-	return to.offset, nil
+	return wire.AtEnd
+}
+
+// checkOffset returns an error for an offset outside of a log.
+func checkOffset(offset, start, end record.Offset) error {
+	if offset < start || offset > end {
+		return &namedError{fmt.Sprintf("there is no offset %d: the log has %d to %d", offset, start, end), record.ErrOffsetOutOfRange}
+	}
+	return nil
 }

@@ -31,8 +31,7 @@ func upstreamCommand() *cli.Command {
 	status := described(leaf("status", "", "show how far the other Kafka cluster is behind (the same as edgectl upstream)", nil, showUpstream), upstreamHelp)
 	cmd := group("upstream", "show, test and pause what is forwarded to another Kafka cluster", status,
 		leaf("test", "", "try to connect from each node, and look for the topics", nil, testUpstream),
-		leaf("reset", "TOPIC", "continue forwarding a topic at another position", resetFlags(),
-			func(c *cli.Context) error { return reset(c, upstreamGroup, c.Args().First()) }),
+		leaf("reset", "TOPIC", "continue forwarding a topic at another position", resetFlags(), resetUpstream),
 		leaf("pause", "[TOPIC…]", "stop forwarding the named topics, or all; their records wait here", nil, func(c *cli.Context) error { return pauseUpstream(c, true) }),
 		leaf("resume", "[TOPIC…]", "continue forwarding where it was paused", nil, func(c *cli.Context) error { return pauseUpstream(c, false) }),
 	)
@@ -47,6 +46,10 @@ type upstreamTopic struct {
 	Behind   int64  `json:"behind"` // records that have not arrived, as far as this is known
 	From     string `json:"from,omitempty"`
 	Paused   bool   `json:"paused,omitempty"`
+	Unknown  bool   `json:"behind_unknown,omitempty"` // more may wait upstream
+	Problem  string `json:"problem,omitempty"`        // of the first partition whose last attempt has failed
+
+	partitions int
 }
 
 // upstreamState is the shape of upstream --json.
@@ -59,6 +62,8 @@ type upstreamState struct {
 	Seconds int64 `json:"seconds"`
 	// DiskSeconds until the first disk is full if nothing arrives, by what was written lately; -1: not known, or never.
 	DiskSeconds int64 `json:"disk_full_seconds"`
+	// ClosedSeconds until upstream-hours allows a connection.
+	ClosedSeconds int64 `json:"closed_seconds,omitempty"`
 
 	written int64 // until now, of all partitions
 }
@@ -82,6 +87,7 @@ func showUpstream(c *cli.Context) error {
 			}
 		}
 		now.estimate(first, time.Since(began))
+		now.addWorkers(askUpstreamWorkers(ctx, cl))
 		if now.DiskSeconds = -1; now.Seconds < 0 {
 			now.DiskSeconds = diskFull(ctx, cl)
 		}
@@ -132,7 +138,7 @@ func sampleUpstream(ctx context.Context, cl client.Admin) (s upstreamState, err 
 	}
 	for _, t := range md.Topics {
 		topic := upstreamTopic{Topic: t.Name, Upstream: t.Configs["upstream"], From: t.Configs["upstream.from"], Paused: t.Configs["upstream.paused"] == "true"}
-		if topic.Upstream == "" {
+		if topic.partitions = len(t.Partitions); topic.Upstream == "" {
 			if topic.From != "" {
 				s.Topics = append(s.Topics, topic)
 			}
@@ -178,6 +184,7 @@ func (s upstreamState) String() string {
 	if s.Seconds < 0 && s.DiskSeconds >= 0 {
 		text += fmt.Sprintf("; a disk is full in about %s", ageText(time.Duration(s.DiskSeconds)*time.Second))
 	}
+	text += s.workerLines()
 	if paused > 0 {
 		text += fmt.Sprintf("\n%s paused; `edgectl upstream resume` goes on", units.Count(paused, "topic"))
 	}

@@ -30,6 +30,9 @@ func (k kafkaGroups) FindCoordinator(ctx context.Context, group string) (record.
 
 // JoinGroup adds a member to the next generation.
 func (k kafkaGroups) JoinGroup(ctx context.Context, req kafka.JoinGroupRequest) kafka.JoinGroupResponse {
+	if err := k.refuseCheckpoints(req.Group); err != nil {
+		return kafka.JoinGroupResponse{Err: err, Generation: consumergroup.NoGeneration, Member: req.Member}
+	}
 	join := consumergroup.JoinRequest{
 		Group: req.Group, Member: req.Member, Instance: req.Instance, ClientID: req.ClientID, ClientHost: req.ClientHost,
 		ProtocolType: req.ProtocolType, Session: req.SessionTimeout, Rebalance: req.RebalanceTimeout,
@@ -85,6 +88,9 @@ func (k kafkaGroups) LeaveGroup(ctx context.Context, req kafka.LeaveGroupRequest
 
 // CommitOffsets stores offsets.
 func (k kafkaGroups) CommitOffsets(ctx context.Context, req kafka.CommitOffsetsRequest) ([]error, error) {
+	if err := k.refuseCheckpoints(req.Group); err != nil {
+		return nil, err
+	}
 	commit := consumergroup.CommitRequest{Identity: consumergroup.Identity(req.MemberIdentity), Offsets: make([]consumergroup.PartitionCommit, len(req.Offsets))}
 	for i, o := range req.Offsets {
 		commit.Offsets[i] = consumergroup.PartitionCommit{Topic: o.Topic, Commit: consumergroup.Commit{Partition: o.Partition, Offset: o.Offset, Epoch: o.Epoch, Metadata: o.Metadata}}
@@ -149,6 +155,9 @@ func (s *groupLogs) list(ctx context.Context) ([]consumergroup.Listing, error) {
 
 // DeleteGroup deletes a group.
 func (k kafkaGroups) DeleteGroup(ctx context.Context, group string) error {
+	if err := k.refuseCheckpoints(group); err != nil {
+		return err
+	}
 	_, err := askGroup(ctx, k.groupLogs, group, func(c *consumergroup.Coordinator, done func(struct{}, error)) {
 		c.Delete(group, func(err error) { done(struct{}{}, err) })
 	})
@@ -157,6 +166,9 @@ func (k kafkaGroups) DeleteGroup(ctx context.Context, group string) error {
 
 // DeleteOffsets deletes offsets of a group.
 func (k kafkaGroups) DeleteOffsets(ctx context.Context, group string, partitions []record.TopicPartition) ([]error, error) {
+	if err := k.refuseCheckpoints(group); err != nil {
+		return nil, err
+	}
 	return askGroup(ctx, k.groupLogs, group, func(c *consumergroup.Coordinator, done func([]error, error)) {
 		c.DeleteOffsets(group, partitions, done)
 	})

@@ -113,11 +113,18 @@ func assignedTopics(assignment []byte) []wire.TopicPartitions {
 
 // DeleteGroup deletes a group.
 func (g nativeGroups) DeleteGroup(ctx context.Context, group string) error {
+	if err := checkpointsError(group, record.ErrRefused); err != nil {
+		return err
+	}
 	return g.atCoordinator(group, kafkaGroups(g).DeleteGroup(ctx, group))
 }
 
-// CommitGroup stores offsets for a group without members.
+// CommitGroup stores offsets for a group without members, or resets the checkpoints of upstream.
 func (g nativeGroups) CommitGroup(ctx context.Context, req wire.CommitGroupRequest) error {
+	reset := req.Group == consumergroup.UpstreamGroup && !req.Consumer
+	if err := checkpointsError(req.Group, record.ErrRefused); err != nil && !reset {
+		return err
+	}
 	if _, err := g.srv.findCoordinator(ctx, req.Group); err != nil { // creates the topic if this is the first group
 		return err
 	}
@@ -133,6 +140,9 @@ func (g nativeGroups) CommitGroup(ctx context.Context, req wire.CommitGroupReque
 	errs, err := askGroup(ctx, g.groupLogs, req.Group, func(c *consumergroup.Coordinator, done func([]error, error)) {
 		c.CommitFor(consumergroup.Client{User: req.User, Host: req.Host}, commit, done)
 	})
+	if reset && err == nil {
+		g.srv.announceReset(ctx, commit)
+	}
 	if errors.Is(err, record.ErrUnknownMember) { // that error is meant for Kafka clients
 		err = fmt.Errorf("group %.80q: %w", req.Group, record.ErrGroupNotEmpty)
 	}

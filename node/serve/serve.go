@@ -68,6 +68,10 @@ type Config struct {
 	Full func(record.NodeID) bool
 	// Limited, if set, records that a client met a limit. It must not block.
 	Limited func(rights.Who, error)
+	// CheckpointsReset, if set, is called after an operator has changed the upstream checkpoints of partitions.
+	CheckpointsReset func(context.Context, []record.TopicPartition)
+	// CheckpointsRefused, if set, records that a Kafka client took checkpoints for a consumer group. It must not block.
+	CheckpointsRefused func(error)
 	// Progress gets the reports of tasks that are blocked. It may be nil.
 	Progress *progress.Monitor
 	// RoomForValues, if set, returns why a partition of a compacted topic takes only tombstones. It must not block.

@@ -55,3 +55,33 @@ func (srv *Server) SwapForwardedHere(ctx context.Context, call ForwardedSwap) (F
 	}
 	return Forwarded{stored.Offset, stored.Metadata}, err
 }
+
+// checkpointsError returns an error with a code if a client may not change a group because it holds checkpoints.
+func checkpointsError(group string, code *record.Error) error {
+	if !consumergroup.HoldsCheckpoints(group) {
+		return nil
+	}
+	return &record.Error{Code: code.Code, Message: fmt.Sprintf("group %.80q holds the progress of upstream and is not a consumer group; "+
+		"change that with `edgectl upstream reset`, and give consumers another group", group)}
+}
+
+// refuseCheckpoints is checkpointsError for Kafka's protocol, which carries only the code.
+func (k kafkaGroups) refuseCheckpoints(group string) error {
+	err := checkpointsError(group, record.ErrInvalidGroup)
+	if err != nil && k.srv.CheckpointsRefused != nil {
+		k.srv.CheckpointsRefused(err)
+	}
+	return err
+}
+
+// announceReset reports the partitions of a commit that has reset their checkpoints.
+func (srv *Server) announceReset(ctx context.Context, commit consumergroup.CommitRequest) {
+	if srv.CheckpointsReset == nil {
+		return
+	}
+	partitions := make([]record.TopicPartition, len(commit.Offsets))
+	for i, o := range commit.Offsets {
+		partitions[i] = record.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+	}
+	srv.CheckpointsReset(ctx, partitions)
+}

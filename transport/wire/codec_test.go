@@ -26,6 +26,7 @@ func messages() []Message {
 		&DescribeNodeRequest{}, &NodeDescription{}, &RemoveNodeRequest{}, &RemoveNodeResponse{}, &RevokeRequest{}, &RevokeResponse{}, &ListGroupsRequest{}, &ListGroupsResponse{}, &DescribeGroupRequest{},
 		&GroupDescription{}, &DeleteGroupRequest{}, &CommitGroupRequest{}, &Empty{},
 		&DeleteMQTTSessionsRequest{}, &DeleteMQTTRetainedRequest{}, &MQTTDeleted{}, &ImportMQTTRequest{}, &MQTTImported{},
+		&UpstreamStatusRequest{}, &UpstreamStatusResponse{}, &UpstreamOffsetsRequest{}, &UpstreamOffsetsResponse{},
 		&BridgesRequest{}, &BridgesResponse{}, &ChangeBridgeRequest{},
 	}
 }

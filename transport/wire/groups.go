@@ -99,6 +99,9 @@ type CommitGroupRequest struct {
 	TimeoutMs int32
 	// User and Host name the client whose share of the coordinator the offsets take. Only a node may name another.
 	User, Host string
+	// Consumer marks the commit of a consumer. Without it, a commit to the group edged-upstream resets the checkpoints
+	// of upstream: older clients have no other request for that.
+	Consumer bool
 }
 
 func (m *ListGroupsRequest) walk(w *walker) {
@@ -168,6 +171,7 @@ func (m *CommitGroupRequest) walk(w *walker) {
 	num(w, &m.TimeoutMs)
 	w.str(&m.User)
 	w.str(&m.Host)
+	w.boolean(&m.Consumer)
 }
 
 func (r ListGroupsRequest) timeoutMs() int32    { return r.TimeoutMs }

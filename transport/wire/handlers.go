@@ -47,6 +47,9 @@ var apis = map[API]struct {
 	APIDeleteMQTTRetained: {"delete_mqtt_retained", Version, Version},
 	APIImportMQTT:         {"import_mqtt", Version, Version},
 
+	APIUpstreamStatus:  {"upstream_status", Version, Version},
+	APIUpstreamOffsets: {"upstream_offsets", Version, Version},
+
 	APIBridges:      {"bridges", Version, Version},
 	APIChangeBridge: {"change_bridge", Version, Version},
 }
@@ -174,6 +177,10 @@ func (q *request) start() {
 		q.mqtt()
 	case APIImportMQTT:
 		unary(q, q.c.importMQTT)
+	case APIUpstreamStatus:
+		unary(q, q.c.upstreamStatus)
+	case APIUpstreamOffsets:
+		unary(q, q.c.upstreamOffsets)
 	case APIBridges:
 		unary(q, q.c.bridges)
 	case APIChangeBridge:

@@ -44,6 +44,9 @@ const (
 	APIDeleteMQTTRetained API = 65
 	APIImportMQTT         API = 66
 
+	APIUpstreamStatus  API = 67
+	APIUpstreamOffsets API = 68
+
 	APIBridges      API = 70
 	APIChangeBridge API = 71
 

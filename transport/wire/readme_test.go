@@ -151,6 +151,9 @@ func TestReadme_listsEveryField(t *testing.T) {
 		APIDeleteMQTTRetained: {&DeleteMQTTRetainedRequest{}, &MQTTDeleted{}},
 		APIImportMQTT:         {&ImportMQTTRequest{}, &MQTTImported{}},
 
+		APIUpstreamStatus:  {&UpstreamStatusRequest{}, &UpstreamStatusResponse{}},
+		APIUpstreamOffsets: {&UpstreamOffsetsRequest{}, &UpstreamOffsetsResponse{}},
+
 		APIBridges:      {&BridgesRequest{}, &BridgesResponse{}},
 		APIChangeBridge: {&ChangeBridgeRequest{}, &Empty{}},
 	}
@@ -174,6 +177,7 @@ func TestReadme_listsEveryField(t *testing.T) {
 		"assigned": &TopicPartitions{}, "offsets": &TopicOffsets{}, "position": &PartitionOffset{},
 		"user": &User{}, "rule": &Rule{}, "quota": &Quota{}, "key": &UserKey{}, "retained": &RetainedMessage{},
 		"old_message": &ImportedMessage{}, "old_session": &ImportedSession{}, "outcome": &ImportResult{}, "bridge": &Bridge{},
+		"forwarded": &UpstreamPartition{},
 	}
 	for name, m := range inner {
 		row := regexp.MustCompile(`(?m)^\| ` + name + ` \| (\[.*\]) \|$`).FindStringSubmatch(text)

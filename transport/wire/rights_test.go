@@ -82,6 +82,7 @@ func requests() map[API]Message {
 		APICommitGroup: &CommitGroupRequest{Group: "g"}, APIUsers: &UsersRequest{}, APIPutUser: &PutUserRequest{Name: "ann", Admin: AdminAsItIs},
 		APIRemoveUser: &RemoveUserRequest{Name: "ann"}, APIChangeRules: &ChangeRulesRequest{}, APIPutQuota: &PutQuotaRequest{},
 		APIDeleteMQTTSessions: &DeleteMQTTSessionsRequest{}, APIDeleteMQTTRetained: &DeleteMQTTRetainedRequest{}, APIImportMQTT: &ImportMQTTRequest{},
+		APIUpstreamStatus: &UpstreamStatusRequest{}, APIUpstreamOffsets: &UpstreamOffsetsRequest{Topic: "t"},
 		APIBridges: &BridgesRequest{}, APIChangeBridge: &ChangeBridgeRequest{},
 	}
 }

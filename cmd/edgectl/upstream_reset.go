@@ -1,0 +1,45 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"edged/client"
+	"edged/record"
+
+	"github.com/urfave/cli/v2"
+)
+
+// resetUpstream changes where a topic continues to go upstream, or to come from there.
+func resetUpstream(c *cli.Context) error {
+	return resetWith(c, c.Args().First(), upstreamResetOffset,
+		func(ctx context.Context, cl client.Admin, offsets map[record.TopicPartition]record.Offset) error {
+			return cl.ResetUpstream(ctx, offsets)
+		})
+}
+
+// upstreamResetOffset is resetOffset in the source of a partition. If that is upstream and cannot be asked, the start
+// (as -1) and an offset are still possible.
+func upstreamResetOffset(ctx context.Context, cl client.Admin, r *resetRow, to position) (record.Offset, error) {
+	if !r.fromUpstream {
+		return resetOffset(ctx, cl, r, to)
+	}
+	found, err := cl.UpstreamOffsets(ctx, r.Topic, r.Partition, to.resetAt())
+	if errors.Is(err, record.ErrUnsupported) {
+		found.Problem, err = "the node's version is too old to ask there", nil
+	}
+	switch {
+	case err != nil:
+		return 0, err
+	case found.Problem == "" && to.kind == fromOffset:
+		return to.offset, checkOffset(to.offset, found.Start, found.End)
+	case found.Problem == "":
+		return found.Offset, nil
+	case to.kind == fromStart:
+		return -1, nil
+	case to.kind == fromOffset:
+		return to.offset, nil
+	}
+	return 0, fmt.Errorf("only the upstream cluster knows that position: %s; --to start and --to OFFSET work without it", found.Problem)
+}
