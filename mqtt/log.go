@@ -190,15 +190,19 @@ func (s *Server) decode(batches []byte, at position) ([]client.Message, record.O
 	if at.Topic == StateTopic {
 		return decodeState(batches, at)
 	}
-	limits := anywhere.Limits{Bytes: decodeBytes, Record: int(min(max(2*s.cfg.Bytes, 2<<20), record.MaxDecompressed))}
-	if s.cfg.LargestBatch != nil {
-		limits.Record = max(limits.Record, int(s.cfg.LargestBatch(at.Topic)))
-	}
-	p, err := anywhere.Decode(at.TopicPartition, batches, at.Offset, limits)
+	p, err := anywhere.Decode(at.TopicPartition, batches, at.Offset, s.decodeLimits(at.Topic))
 	if p.Skipped != nil {
 		s.cfg.Desk.Limited(rights.Who{}, fmt.Errorf("MQTT subscribers miss records: %w", p.Skipped.Err))
 	}
 	return p.Messages, p.Next, err
+}
+
+func (s *Server) decodeLimits(topic string) anywhere.Limits {
+	limits := anywhere.Limits{Bytes: decodeBytes, Record: int(min(max(2*s.cfg.Bytes, 2<<20), record.MaxDecompressed))}
+	if s.cfg.LargestBatch != nil {
+		limits.Record = max(limits.Record, int(s.cfg.LargestBatch(topic)))
+	}
+	return limits
 }
 
 func decodeState(batches []byte, at position) ([]client.Message, record.Offset, error) {

@@ -106,20 +106,24 @@ func (c *conn) loadUntilDone(choose func() []*retained) bool {
 
 // nextStep returns the next retained messages of a replay. The lock is held.
 func (h *hub) nextStep(r *replay, bytes int64) *walkStep {
+	return h.stepFrom(r.sub.walkPoint, r.filter, bytes, func(m *message) bool { return h.isNewFor(r, m) })
+}
+
+// stepFrom returns the next retained messages that a filter matches. The lock is held.
+func (h *hub) stepFrom(at walkPoint, filter string, bytes int64, skips func(*message) bool) *walkStep {
 	store := &h.table.retained
-	skips := func(m *message) bool { return h.isNewFor(r, m) }
-	if !hasWildcard(r.filter) {
+	if !hasWildcard(filter) {
 		step := &walkStep{complete: true}
-		if v := h.retained.value(r.filter); v != nil && v.topic > r.sub.ReplayedTo && !skips(v.message) {
+		if v := h.retained.value(filter); v != nil && v.topic > at.ReplayedTo && !skips(v.message) {
 			step.values = []*retained{v}
 		}
 		return step
 	}
 	w := walk{
-		pages: store.index.pages, filter: r.filter, bytes: min(bytes, store.cacheLimit), undecided: h.retained.undecided, skips: skips,
+		pages: store.index.pages, filter: filter, bytes: min(bytes, store.cacheLimit), undecided: h.retained.undecided, skips: skips,
 		inMemory: func(v *retained) bool { return v.isLoaded() || store.cache[v.at] != nil },
 	}
-	return w.next(r.sub.walkPoint)
+	return w.next(at)
 }
 
 // isNewFor reports whether a retained message is younger than the subscription of a replay. The client then gets it as an

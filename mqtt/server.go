@@ -28,6 +28,7 @@
 //	signin.go, rights.go     who a client is, and what it may use
 //	limits.go                its share of what is stored; buffer.go and congestion.go of what is under way
 //	system.go                the topics below $SYS
+//	bridge.go                the local end of the node's bridges to other brokers
 //	inspect.go, admin.go     for edgectl and the metrics
 //
 // Locks are taken in this order: hub, conn, then any one of the others.

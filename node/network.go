@@ -32,7 +32,7 @@ func (b nativeBroker) Network(ctx context.Context, req wire.NetworkRequest) ([]w
 	n := b.n
 	probe := n.probeNetwork
 	if req.Upstream {
-		probe = n.probeUpstream
+		probe = n.probeUpstreams
 	}
 	if req.Node == record.NoNode || req.Node == n.ident.Get().Node {
 		return probe(ctx), nil
@@ -53,7 +53,7 @@ func (n *Node) handleNetwork(ctx context.Context, body []byte) ([]wire.Reach, er
 		return nil, err
 	}
 	if call.Upstream {
-		return n.probeUpstream(ctx), nil
+		return n.probeUpstreams(ctx), nil
 	}
 	return n.probeNetwork(ctx), nil
 }

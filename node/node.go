@@ -112,6 +112,7 @@ type Node struct {
 	catchUp    catchUp
 	salvaging  salvageCache
 	moves      moves
+	bridges    bridges
 	health     health
 	shutdown   shutdownState
 
@@ -171,6 +172,11 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	if err := n.openPorts(); err != nil {
 		return nil, err
 	}
+	specs, err := cfg.MQTTBridges()
+	if err != nil {
+		return nil, err
+	}
+	n.useBridges(specs)
 	if err := n.openGossip(); err != nil {
 		return nil, err
 	}
@@ -424,6 +430,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) stop() error {
 	n.opts.Status("handing leadership over")
 	n.shutdown.stopping.Store(true)
+	n.closeBridges()
 	n.closeMQTT() // while the cluster can still store sessions and wills
 	if n.failure() != nil {
 		_ = n.peers.Close() // a node that must not go on, such as a clone, must not vote while it stops

@@ -148,6 +148,7 @@ func (r *reconciler) reconcile() (more bool) {
 	more = r.register(p) || more
 	r.assignReplicas(p, asOf)
 	r.forwardLed(p)
+	more = r.followBridges(p) || more
 	n.followPolicy(p.Policy())
 	n.ports.mqttServer.TopicsChanged()
 	n.ports.router.TopicsChanged()

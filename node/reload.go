@@ -1,6 +1,7 @@
 package node
 
 import (
+	"edged/internal/bridge"
 	"edged/internal/listener"
 	"edged/node/board"
 	"edged/transport/mqtt"
@@ -33,6 +34,10 @@ func (n *Node) Reload(cfg Config, err error) error {
 	if err == nil {
 		users, err = cfg.MQTTLogins()
 	}
+	var specs []bridge.Spec
+	if err == nil {
+		specs, err = cfg.MQTTBridges()
+	}
 	if err == nil {
 		err = n.gossip.SetKeys(n.ports.trust.GossipKeys(secrets))
 	}
@@ -45,6 +50,7 @@ func (n *Node) Reload(cfg Config, err error) error {
 	n.ports.trust.UseListenerKeys(listenerKeys)
 	n.ports.mqttUsers.Store(&users)
 	n.ports.mqttServer.Recheck()
+	n.useBridges(specs)
 	n.board.Clock.TrustAlways(cfg.ClockAlwaysTrusted())
 	n.board.Wear.SetTBW(cfg.CardBytes())
 	n.board.Events.Add(board.EventConfig, "the settings were read again")

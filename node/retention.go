@@ -27,6 +27,12 @@ func (d retentionDeps) ArrivedUpstream(t *metadata.Topic, number int) record.Off
 	return d.n.arrivedUpstream(t, number)
 }
 
+func (d retentionDeps) SentByBridges(t *metadata.Topic, number int) record.Offset {
+	return d.n.sentByBridges(t, number)
+}
+
+func (d retentionDeps) KeepsForBridges(t *metadata.Topic) bool { return d.n.keepsForBridges(t) }
+
 func (d retentionDeps) Trim(ctx context.Context, to record.NodeID, req retention.TrimRequest) error {
 	return d.n.call(ctx, to, opTrim, req, &struct{}{})
 }

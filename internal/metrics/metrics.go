@@ -38,6 +38,7 @@ type Node interface {
 	// PausingLinks returns the number of links to other nodes that have recurring delays.
 	PausingLinks() int
 	Damage() Damage
+	Bridges() []Bridge
 	// ArrivedUpstream returns the offset before which a partition is forwarded.
 	ArrivedUpstream(t *metadata.Topic, number int) record.Offset
 }
@@ -89,6 +90,7 @@ func New(src Sources) *Metrics {
 	m.registerKafka()
 	m.registerMQTT()
 	m.registerUpstream()
+	m.registerBridges()
 	m.counter("edged_upstream_set_aside_records_total", "Records that can never be forwarded, and were stored in topic __set_aside.",
 		func() float64 { return float64(m.src.SetAside.Load()) })
 	return m

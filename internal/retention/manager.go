@@ -46,6 +46,11 @@ type Node interface {
 	Failure() error
 	// ArrivedUpstream returns the offset before which a partition is forwarded; math.MaxInt64 without an upstream topic.
 	ArrivedUpstream(t *metadata.Topic, number int) record.Offset
+	// SentByBridges returns the offset before which all MQTT bridges are known to be done with a partition; math.MaxInt64 if
+	// none reads it. A call may start a request, whose answer a later call has.
+	SentByBridges(t *metadata.Topic, number int) record.Offset
+	// KeepsForBridges reports whether the size limits of a topic wait for its bridges.
+	KeepsForBridges(t *metadata.Topic) bool
 	// WakeJanitor asks for a run of the janitor now. It must not block.
 	WakeJanitor()
 	// Go starts a goroutine that the node waits for when it stops.

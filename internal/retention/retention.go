@@ -67,14 +67,21 @@ func (m *Manager) retain(t *metadata.Topic, number int, part *partition.Partitio
 	c, g, start := serve.ConfigsInForce(t), part.Group, part.LogStart()
 	bySize, sizeErr := m.keepBySize(part, c.RetentionBytes)
 	byTime, timeErr := m.keepByTime(part, now, c.RetentionMs)
-	keep := max(m.sizeLimitUpTo(t, number, bySize), min(byTime, m.node.ArrivedUpstream(t, number)))
+	aged := min(byTime, m.node.ArrivedUpstream(t, number))
+	if aged > start {
+		aged = min(aged, m.node.SentByBridges(t, number))
+	}
+	keep := aged
+	if bySize > start {
+		keep = max(keep, m.sizeLimitUpTo(t, number, bySize))
+	}
 	switch err := errors.Join(sizeErr, timeErr); {
 	case keep > start:
 		m.moveLogStart(g, keep, c.RetentionBytes)
 	case err != nil:
 		m.reportBlocked(g, err, checkDisk)
 	case max(bySize, byTime) > start && m.board.Disk.Full(): // with room, waiting for the upstream is what the topic asks for
-		m.reportBlocked(g, errNotForwarded, "restore the upstream, or free space")
+		m.reportBlocked(g, errNotForwarded, "restore the upstream or the bridge, or free space")
 	case !m.board.Clock.Trusted() && m.expiredByArrival(g, c.RetentionMs) > start:
 		m.reportBlocked(g, fmt.Errorf("records are older than retention.ms, but %w", m.clockError()), checkClock)
 	}
@@ -159,10 +166,13 @@ func (m *Manager) moveLogStart(g record.GroupID, keep record.Offset, limit int64
 // sizeLimitUpTo returns the offset up to which a size limit may delete: keep, or less if the topic retains records
 // until they are forwarded.
 func (m *Manager) sizeLimitUpTo(t *metadata.Topic, number int, keep record.Offset) record.Offset {
-	if !serve.ConfigsInForce(t).UpstreamKeeps {
-		return keep
+	if serve.ConfigsInForce(t).UpstreamKeeps {
+		keep = min(keep, m.node.ArrivedUpstream(t, number))
 	}
-	return min(keep, m.node.ArrivedUpstream(t, number))
+	if m.node.KeepsForBridges(t) {
+		keep = min(keep, m.node.SentByBridges(t, number))
+	}
+	return keep
 }
 
 // RetentionBlocked returns the partitions whose log start could not be moved lately.

@@ -162,7 +162,7 @@ func (m *Manager) HandleProgress(g record.GroupID) (CompactionProgress, error) {
 	slices.Sort(replicas)
 	c := CompactionProgress{base.NextOffset, v.Role == partition.RoleLeader && v.Serving, replicas}
 	if at, ok := m.view.Picture().Group(g); ok && c.Leads {
-		c.To = min(c.To, m.node.ArrivedUpstream(at.Topic, int(at.Number)))
+		c.To = min(c.To, m.node.ArrivedUpstream(at.Topic, int(at.Number)), m.node.SentByBridges(at.Topic, int(at.Number)))
 	}
 	return c, m.store.Sync() // a power cut must not take it back
 }

@@ -1,0 +1,187 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"edged/anywhere"
+	"edged/internal/bridge"
+	"edged/record"
+	"edged/transport/mqtt"
+)
+
+const (
+	// bridgeClient begins the client id in the records that a bridge brings in. It is their mark against loops.
+	bridgeClient = "$bridge/"
+	// A bridge fetches bridgeReadBytes at a time, and waits up to bridgeReadWait for them.
+	bridgeReadBytes, bridgeReadWait = 64 << 10, time.Minute
+)
+
+// BridgeEnd is the local end of one of the node's bridges: the part of bridge.Site that concerns messages.
+type BridgeEnd struct {
+	Server *Server
+	Name   string
+	Out    bridge.Rules
+}
+
+// Open waits until the state log and the mapped topics exist, and this node follows them.
+func (b BridgeEnd) Open(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return b.Server.ready(ctx)
+}
+
+func bridgeMessage(m *message, topic string, at record.Offset) bridge.Message {
+	return bridge.Message{Offset: at, Time: m.time, Topic: topic, Payload: m.payload, Retain: m.retain, Properties: m.properties,
+		Bridged: strings.HasPrefix(m.from, bridgeClient)}
+}
+
+// Read returns the next messages of a partition that the out rules match; see bridge.Site.
+func (b BridgeEnd) Read(ctx context.Context, src bridge.Source, from record.Offset) (bridge.Piece, error) {
+	s, at := b.Server, position{partition{src.TopicPartition, src.ID}, from}
+	resp, err := s.fetch(ctx, at, bridgeReadBytes, bridgeReadWait)
+	if errors.Is(err, record.ErrOffsetOutOfRange) && from < resp.LogStart {
+		return bridge.Piece{From: resp.LogStart, Next: resp.LogStart}, nil
+	} else if err != nil {
+		return bridge.Piece{}, err
+	} else if len(resp.Batches) == 0 && resp.HighWatermark > from {
+		return bridge.Piece{}, anywhere.NotOnDisk(from)
+	}
+	read, err := anywhere.Decode(src.TopicPartition, resp.Batches, from, s.decodeLimits(src.Topic))
+	piece := bridge.Piece{From: from, Next: read.Next}
+	if read.Skipped != nil {
+		piece.Unreadable = int64(read.Skipped.Next - read.Skipped.From)
+	}
+	for i := range read.Messages {
+		m := messageOf(&read.Messages[i].Record, at.partition, s.hub.permanent[src.Topic] != nil)
+		for _, rule := range b.Out {
+			if name := m.nameFor(rule.LocalFilter()); name != "" {
+				piece.Messages = append(piece.Messages, bridgeMessage(m, name, m.Offset))
+				break
+			}
+		}
+	}
+	return piece, err
+}
+
+// Retained calls each for the retained values that a filter matches; see bridge.Site.
+func (b BridgeEnd) Retained(ctx context.Context, filter string, each func(bridge.Message) bool) error {
+	s, h := b.Server, b.Server.hub
+	if err := b.Open(ctx); err != nil {
+		return err
+	} else if err := s.loadTable(ctx); err != nil {
+		return err
+	}
+	for at := (walkPoint{}); ; {
+		h.mu.Lock()
+		log, step := h.stateLog(), h.stepFrom(at, filter, stepBytes, func(*message) bool { return false })
+		h.table.retained.fromCache(step.values...)
+		h.mu.Unlock()
+		if err := s.loadValues(ctx, log, step.values); errors.Is(err, errMoved) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		for _, v := range step.values {
+			if at.pass(step, v); v.isLoaded() && !each(bridgeMessage(v.message, v.topic, -1)) {
+				return nil
+			}
+		}
+		if at.finish(step) {
+			return nil
+		}
+	}
+}
+
+// Publish stores messages in their order; see bridge.Site. Neighbours for one partition share a write. The next partition
+// waits for them, so nothing is written behind a message that has failed.
+func (b BridgeEnd) Publish(ctx context.Context, messages []bridge.Message) (durable int, err error) {
+	if err := b.Open(ctx); err != nil {
+		return 0, err
+	}
+	for durable < len(messages) && err == nil {
+		var run []*publish
+		if run, err = b.nextRun(ctx, messages[durable:]); err == nil {
+			var n int
+			n, err = b.Server.publishRun(ctx, run)
+			durable += n
+		}
+	}
+	if refusal := (*mqtt.Error)(nil); errors.As(err, &refusal) {
+		err = fmt.Errorf("%w: %s", bridge.ErrRefused, refusal.Text)
+	}
+	return durable, err
+}
+
+// nextRun returns the first messages that go to one partition. An error is about the very first.
+func (b BridgeEnd) nextRun(ctx context.Context, messages []bridge.Message) (run []*publish, _ error) {
+	for _, m := range messages {
+		p := newPublish(&mqtt.Packet{Topic: m.Topic, Payload: m.Payload, QoS: 1, Retain: m.Retain, Properties: m.Properties},
+			bridgeClient+b.Name)
+		err := mqtt.CheckTopic(p.topic)
+		if err == nil {
+			err = b.Server.locate(ctx, p)
+		}
+		if len(run) == 0 && err != nil {
+			return nil, err
+		} else if len(run) > 0 && (err != nil || p.partition != run[0].partition) {
+			break
+		}
+		run = append(run, p)
+	}
+	return run, b.Server.cfg.Outage(run[0].TopicPartition)
+}
+
+// publishRun writes messages for one partition. It returns how many of the first are durable, and the error of the next.
+func (s *Server) publishRun(ctx context.Context, run []*publish) (durable int, err error) {
+	results := make(map[*publish]chan error, len(run))
+	writer := &publisher{}
+	writer.done = func(p *publish, err error) {
+		if err != nil {
+			writer.aborted.Store(true)
+		}
+		s.release(p)
+		results[p] <- err
+	}
+	defer writer.aborted.Store(true)
+	for _, p := range run {
+		if p.writer, results[p] = writer, make(chan error, 1); p.retain {
+			s.reserveOrClear(p, principal{})
+		}
+	}
+	s.appender.addAll(run)
+	for i, p := range run {
+		select {
+		case err = <-results[p]:
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		if err != nil {
+			return i, err
+		}
+	}
+	return len(run), nil
+}
+
+// addAll is add for messages without an identity that go to one partition. They share a batch.
+func (a *appender) addAll(all []*publish) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var q *queue
+	for _, p := range all {
+		q = a.enqueueLocked(p)
+	}
+	a.startLocked(all[0].TopicPartition, q)
+}
+
+// Record returns a message as a record, to set it aside.
+func (b BridgeEnd) Record(in bridge.Message) record.Record {
+	m := message{qos: 1, retain: in.Retain, from: bridgeClient + b.Name, properties: in.Properties}
+	if in.Time <= 0 {
+		in.Time = time.Now().UnixMilli()
+	}
+	return record.Record{Offset: in.Offset, Timestamp: in.Time, Key: []byte(in.Topic), Value: in.Payload, Headers: m.headers()}
+}
