@@ -23,6 +23,8 @@ tests:
       - {series: 'edged_under_replicated{instance="pi1"}', values: 0x700 2x5 0x794}
       - {series: 'edged_upstream_faults{instance="pi1"}', values: 0x600 1x120 0x779}
       - {series: 'edged_upstream_missing_records_total{instance="pi1"}', values: 0x1500}
+      - {series: 'edged_bridge_fault{instance="pi1",bridge="cloud"}', values: 0x600 1x120 0x779}
+      - {series: 'edged_bridge_missing_total{instance="pi1",bridge="cloud"}', values: 0x1500}
       - {series: 'edged_kafka_refused_total{instance="pi1"}', values: 7x1500}
     promql_expr_test:
       - {expr: 'sum(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 706m, exp_samples: [{value: 0}]}
@@ -50,6 +52,8 @@ tests:
       - {series: 'edged_under_replicated{instance="pi2"}', values: 1x1500}
       - {series: 'edged_upstream_faults{instance="pi2"}', values: 1x1500}
       - {series: 'edged_upstream_missing_records_total{instance="pi2"}', values: 1x1500}
+      - {series: 'edged_bridge_fault{instance="pi2",bridge="cloud"}', values: 1x1500}
+      - {series: 'edged_bridge_missing_total{instance="pi2",bridge="cloud"}', values: 1x1500}
       - {series: 'edged_kafka_refused_total{instance="pi2"}', values: 0+1x1500}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
@@ -72,6 +76,8 @@ tests:
           - {labels: '{alertname="EdgedCertificateEnds"}', value: 1}
           - {labels: '{alertname="EdgedKafkaClientsRefused"}', value: 1}
           - {labels: '{alertname="EdgedOutdated"}', value: 1}
+          - {labels: '{alertname="EdgedBridgeFault"}', value: 1}
+          - {labels: '{alertname="EdgedBridgeMessagesMissing"}', value: 1}
           - {labels: '{alertname="EdgedUnderReplicated"}', value: 1}
           - {labels: '{alertname="EdgedUpstreamFault"}', value: 1}
           - {labels: '{alertname="EdgedUpstreamRecordsMissing"}', value: 1}

@@ -113,6 +113,17 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "records on {{ $labels.instance }} will never reach the upstream cluster; edgectl events names them"
+      - alert: EdgedBridgeFault
+        expr: edged_bridge_fault > 0
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: "the MQTT bridge {{ $labels.bridge }} makes no progress on {{ $labels.instance }}; edgectl upstream says why"
+      - alert: EdgedBridgeMessagesMissing
+        expr: edged_bridge_missing_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "messages will never cross the MQTT bridge {{ $labels.bridge }}; edgectl events names them"
       - alert: EdgedKafkaClientsRefused
         expr: increase(edged_kafka_refused_total[10m]) > 0
         labels: {severity: warning}
