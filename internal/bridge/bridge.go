@@ -1,11 +1,15 @@
 // Package bridge connects the MQTT topics of a cluster with those of another broker, with QoS 1 in both directions.
 //
 // The log is the queue of outgoing messages, and the session at the remote broker is the queue of incoming ones.
+//
+// The type machine decides, without a clock or I/O: machine.go has the connection, outbox.go and inbox.go the directions,
+// refusal.go the messages that are set aside. run.go and local.go carry out its effects.
 package bridge
 
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"sync"
 	"time"
@@ -59,7 +63,7 @@ type Bridge struct {
 
 // New makes a Bridge, which does nothing before Run.
 func New(cfg Config) *Bridge {
-	return &Bridge{cfg: cfg, changed: make(chan struct{}, 1)}
+	return &Bridge{cfg: cfg, changed: make(chan struct{}, 1), stats: Stats{Positions: map[record.TopicPartition]record.Offset{}}}
 }
 
 // TopicsChanged makes the bridge call Site.Sources again. It does not block.
@@ -74,23 +78,7 @@ func (b *Bridge) TopicsChanged() {
 func (b *Bridge) Stats() Stats {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.stats
-}
-
-// Run takes over the checkpoints, and works until ctx ends or it returns ErrDeposed. When ctx ends, it tries for up to
-// 2 seconds to save the checkpoints, and returns nil. It leaves no goroutine, and may be called again after it has returned.
-func (b *Bridge) Run(ctx context.Context) error {
-	return errors.New("the bridge cannot run yet")
-}
-
-// Found is the result of Check for one address.
-type Found struct {
-	Address string
-	Problem string // with what to do; empty if all is well
-	Took    time.Duration
-}
-
-// Check signs in at each address, without disturbing the session of the bridge. It needs only Spec and Dial of cfg.
-func Check(ctx context.Context, cfg Config) []Found {
-	return []Found{{Address: cfg.Spec.Addresses[0], Problem: "the bridge cannot be checked yet"}}
+	stats := b.stats
+	stats.Positions = maps.Clone(stats.Positions)
+	return stats
 }

@@ -1,0 +1,230 @@
+package bridge
+
+import (
+	"encoding/json"
+	"math"
+	"slices"
+	"time"
+
+	"edged/record"
+)
+
+// A checkpoint follows the acknowledgements late, to spare the card. It also says how far the holder may have sent, so the
+// next holder can count what it repeats.
+const (
+	// maxUnsaved is how many messages of a source are sent beyond its checkpoint. It bounds the repetitions after a crash.
+	maxUnsaved = 1000
+	// saveAfter is how long a checkpoint lags behind a sent message.
+	saveAfter = 10 * time.Second
+	// saveSkippedAfter is how long it lags behind records that are not sent.
+	saveSkippedAfter = 5 * time.Minute
+	// anywhere is note.Sent while the holder may send.
+	anywhere record.Offset = math.MaxInt64
+)
+
+// note is the Note of a source's checkpoint.
+type note struct {
+	Holder string        `json:"holder"`
+	ID     string        `json:"id"`   // of the topic
+	Sent   record.Offset `json:"sent"` // nothing at or after it was sent
+}
+
+// state is the Note of the bridge's own checkpoint.
+type state struct {
+	Holder    string   `json:"holder"`
+	Rules     uint64   `json:"rules"`               // digest of the out rules
+	Since     int64    `json:"since"`               // a source without a checkpoint begins then, in ms since 1970
+	Seed      int64    `json:"seed,omitempty"`      // retained values before this time have yet to be sent
+	Connected bool     `json:"connected,omitempty"` // the remote broker should have a session
+	Filters   []string `json:"filters,omitempty"`   // of that session
+	Retained  []uint64 `json:"retained,omitempty"`  // the last retained messages that came in; see valueDigest
+}
+
+// checkpoint encodes the state. What does not fit costs only repetitions.
+func (s state) checkpoint() Checkpoint {
+	for {
+		text, _ := json.Marshal(s) // it has only numbers and strings
+		switch {
+		case len(text) <= MaxNoteBytes:
+			return Checkpoint{Note: string(text)}
+		case len(s.Retained) > 0:
+			s.Retained = s.Retained[(len(s.Retained)+3)/4:]
+		default:
+			s.Filters = s.Filters[1:]
+		}
+	}
+}
+
+// takeOver returns the state with which a holder starts. since is the start of its node, in ms since 1970.
+func takeOver(stored Checkpoint, spec Spec, holder string, since int64) (s state) {
+	if json.Unmarshal([]byte(stored.Note), &s) != nil {
+		s = state{}
+	}
+	rules, _ := json.Marshal(spec.Out) // it has only strings
+	if digest := digestOf("", rules); digest != s.Rules {
+		s.Rules, s.Since, s.Seed = digest, since, 0
+		if spec.Retain && !spec.SkipOldRetained && len(spec.Out) > 0 && since > 0 {
+			s.Seed = since
+		}
+	}
+	s.Holder = holder
+	return s
+}
+
+// source is the state of a Source.
+type source struct {
+	Source
+	next     record.Offset // to read
+	count    int64         // messages that were read
+	sentEnd  record.Offset // behind the last message that this holder has sent
+	doubtEnd record.Offset // an earlier holder may have sent messages before it
+
+	saved   mark
+	sending bool // the checkpoint allows it, and no save that forbids it is under way
+	wanted  bool // a message waits for that
+	saveAt  time.Time
+	gone    bool
+}
+
+// mark is a checkpoint of a source.
+type mark struct {
+	offset, sent record.Offset
+	seq          int64 // the number of the first message at or after offset
+}
+
+// resume returns a source at its checkpoint, or at first without one. end is the end of its log. recreated reports that the
+// checkpoint is of an earlier log.
+func resume(src Source, stored Checkpoint, first, end record.Offset) (s *source, recreated bool) {
+	var n note
+	if json.Unmarshal([]byte(stored.Note), &n) != nil { // the operator has set the offset
+		n = note{ID: src.ID}
+	}
+	s = &source{Source: src, next: first}
+	recreated = stored.Offset >= 0 && (n.ID != src.ID || stored.Offset > end)
+	if stored.Offset >= 0 && !recreated {
+		s.next, s.doubtEnd = stored.Offset, min(n.Sent, end)
+	}
+	s.saved = mark{offset: s.next, sent: max(s.doubtEnd, s.next)}
+	return s, recreated
+}
+
+func (s *source) checkpoint(holder string, at mark) Checkpoint {
+	text, _ := json.Marshal(note{Holder: holder, ID: s.ID, Sent: at.sent}) // it has only numbers and strings
+	return Checkpoint{Offset: at.offset, Note: string(text)}
+}
+
+// reaches reports whether a message is within maxUnsaved of the checkpoint.
+func (s *source) reaches(it *item) bool { return s.gone || it.seq < s.saved.seq+maxUnsaved }
+
+// covers reports whether the checkpoint allows sending a message. If not, it asks for one that does.
+func (s *source) covers(it *item) bool {
+	s.wanted = s.wanted || !s.sending
+	return s.gone || s.sending && s.reaches(it)
+}
+
+// save is a checkpoint to store.
+type save struct {
+	source *source // nil for the state of the bridge
+	mark   mark
+	Checkpoint
+}
+
+// checkpoints is the state of all checkpoints. One is saved at a time.
+type checkpoints struct {
+	holder    string
+	sources   []*source
+	saving    *save
+	saveOwnAt time.Time // zero if the state is saved
+}
+
+// add reports a source whose checkpoint this holder has taken over.
+func (m *machine) add(s *source, recreated bool) {
+	m.sources = append(m.sources, s)
+	if recreated {
+		m.warn("the log of %s/%d was created again, and is sent from its start", s.Topic, s.Partition)
+	}
+}
+
+// remove reports that the topic of a source is deleted. The messages that were read are still sent.
+func (m *machine) remove(src Source) {
+	if i := slices.IndexFunc(m.sources, func(s *source) bool { return s.Source == src }); i >= 0 {
+		s := m.sources[i]
+		s.gone, m.sources = true, slices.Delete(m.sources, i, i+1)
+		m.warn("the log of %s/%d was deleted; any messages from offset %d on are not sent", s.Topic, s.Partition, s.next)
+	}
+}
+
+// ownChanged has the state saved within a time.
+func (m *machine) ownChanged(within time.Duration) {
+	if at := m.now.Add(within); m.saveOwnAt.IsZero() || at.Before(m.saveOwnAt) {
+		m.saveOwnAt = at
+	}
+}
+
+// markOf returns the checkpoint of a source as it would be saved now.
+func (m *machine) markOf(s *source) mark {
+	offset, seq := m.position(s)
+	if m.link != nil && (s.sending || s.wanted) {
+		return mark{offset, anywhere, seq}
+	}
+	return mark{offset, max(s.sentEnd, s.doubtEnd, offset), seq}
+}
+
+func (m *machine) saveIfDue() {
+	if m.saving != nil {
+		return
+	}
+	if !m.saveOwnAt.IsZero() && m.due(m.saveOwnAt) {
+		m.saveOwnAt, m.saving = time.Time{}, &save{Checkpoint: m.own.checkpoint()}
+		m.fx.save = m.saving
+		return
+	}
+	for i, s := range m.sources {
+		now := m.markOf(s)
+		if now == s.saved {
+			s.saveAt = time.Time{}
+			continue
+		}
+		wait := saveSkippedAfter
+		switch {
+		case now.sent == anywhere && !s.sending, now.seq-s.saved.seq >= maxUnsaved/2:
+			wait = 0
+		case now.seq != s.saved.seq, now.sent != anywhere && s.sending:
+			wait = saveAfter
+		}
+		if at := m.now.Add(wait); s.saveAt.IsZero() || at.Before(s.saveAt) {
+			s.saveAt = at
+		}
+		if m.due(s.saveAt) {
+			s.saveAt, s.sending = time.Time{}, s.sending && now.sent == anywhere
+			m.saving = &save{s, now, s.checkpoint(m.holder, now)}
+			m.fx.save = m.saving
+			m.sources = append(slices.Delete(m.sources, i, i+1), s) // the others go first next time
+			return
+		}
+	}
+}
+
+// saved reports that the checkpoint is stored.
+func (m *machine) saved() {
+	if s := m.saving.source; s != nil {
+		s.saved, s.sending, s.wanted = m.saving.mark, m.saving.mark.sent == anywhere, false
+	}
+	m.saving = nil
+}
+
+// stop ends the connection, and returns the checkpoints that let the next holder go on without repetitions.
+func (m *machine) stop() (fx effects, last []*save) {
+	if m.link != nil {
+		m.leave()
+	}
+	for _, s := range m.sources {
+		if now := m.markOf(s); now != s.saved || m.saving != nil && m.saving.source == s {
+			last = append(last, &save{s, now, s.checkpoint(m.holder, now)})
+		}
+	}
+	if !m.saveOwnAt.IsZero() || m.saving != nil && m.saving.source == nil {
+		last = append(last, &save{Checkpoint: m.own.checkpoint()})
+	}
+	return m.fx, last
+}

@@ -1,0 +1,86 @@
+package bridge
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"edged/transport/mqtt"
+)
+
+// The limits of AWS IoT Core.
+const (
+	awsPayloadBytes    = 128 << 10
+	awsTopicBytes      = 256
+	awsSlashes         = 7
+	awsInterval        = 11 * time.Millisecond // a tenth below 100 messages a second, because the link bunches them
+	awsBytesPerSecond  = 480 << 10             // of 512 KiB
+	awsConnectInterval = time.Second
+	awsMinKeepalive    = 30 * time.Second
+	awsMaxKeepalive    = 1200 * time.Second
+	// filtersPerPacket is kept with every broker.
+	filtersPerPacket = 8
+)
+
+// breach returns which limit of the remote broker a PUBLISH exceeds, and whether that is its size.
+func (m *machine) breach(p *mqtt.Packet) (why string, bySize bool) {
+	aws := m.spec.Limits == LimitsAWS
+	counted := p.Topic
+	if rule, ok := strings.CutPrefix(counted, "$aws/rules/"); ok { // the prefix of Basic Ingest does not count
+		_, counted, _ = strings.Cut(rule, "/")
+	}
+	switch size := publishSize(p); {
+	case aws && len(p.Payload) > awsPayloadBytes:
+		return fmt.Sprintf("its payload has %d bytes, and AWS IoT Core takes %d", len(p.Payload), awsPayloadBytes), true
+	case m.link.maxPacket > 0 && size > m.link.maxPacket:
+		return fmt.Sprintf("its packet has %d bytes, and the remote broker takes %d", size, m.link.maxPacket), true
+	case len(p.Topic) > math.MaxUint16 || aws && len(counted) > awsTopicBytes:
+		return fmt.Sprintf("its remote topic has %d bytes, which is too long", len(p.Topic)), false
+	case aws && strings.Count(counted, "/") > awsSlashes:
+		return fmt.Sprintf("its remote topic %q has more than the %d slashes that AWS IoT Core takes", p.Topic, awsSlashes), false
+	}
+	return "", false
+}
+
+// mayRetain reports whether the remote broker takes the retain flag on a topic.
+func (m *machine) mayRetain(topic string) bool {
+	return !m.link.noRetain && (m.spec.Limits != LimitsAWS || !strings.HasPrefix(topic, "$"))
+}
+
+// publishSize returns the bytes of a PUBLISH of MQTT 5 with QoS 1.
+func publishSize(p *mqtt.Packet) int {
+	withLength := func(n int) int {
+		size := n + 1
+		for ; n >= 128; n >>= 7 {
+			size++
+		}
+		return size
+	}
+	properties := 0
+	for _, v := range p.Properties {
+		switch v.ID {
+		case mqtt.PayloadFormat:
+			properties += 2
+		case mqtt.MessageExpiry:
+			properties += 5
+		case mqtt.UserProperty:
+			properties += 5 + len(v.Name) + len(v.Text)
+		default:
+			properties += 3 + len(v.Text)
+		}
+	}
+	return 1 + withLength(2+len(p.Topic)+2+withLength(properties)+len(p.Payload))
+}
+
+// keepalive returns the interval that the bridge asks for.
+func keepalive(spec Spec) time.Duration {
+	d := spec.Keepalive
+	if d <= 0 {
+		d = time.Minute
+	}
+	if spec.Limits == LimitsAWS {
+		return min(max(d, awsMinKeepalive), awsMaxKeepalive)
+	}
+	return min(max(d, time.Second), math.MaxUint16*time.Second)
+}

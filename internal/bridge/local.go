@@ -1,0 +1,196 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"edged/record"
+)
+
+// errChanged is a checkpoint that its previous holder has just written.
+var errChanged = errors.New("the previous holder still writes the checkpoint")
+
+// takeOver makes this runner the holder of the bridge's own checkpoint.
+func (r *runner) takeOver() (own state, ok bool) {
+	var since int64
+	if !r.cfg.Since.IsZero() {
+		since = r.cfg.Since.UnixMilli()
+	}
+	ok = r.retry(r.ctx, "the checkpoint", func() error {
+		stored, err := r.store.read(r.ctx, record.TopicPartition{})
+		if err != nil {
+			return err
+		}
+		own = takeOver(stored, r.cfg.Spec, r.store.holder, since)
+		return r.claim(r.ctx, Source{}, stored, own.checkpoint())
+	})
+	return own, ok
+}
+
+func (r *runner) claim(ctx context.Context, src Source, was, now Checkpoint) error {
+	ok, err := r.store.claim(ctx, src, was, now)
+	if err == nil && !ok {
+		return errChanged
+	}
+	return err
+}
+
+// followSources keeps a goroutine for each source. Those that appear later are new, and are sent from their start.
+func (r *runner) followSources(since int64) {
+	running := map[Source]func(){}
+	for {
+		var all []Source
+		if !r.retry(r.ctx, "listing the topics", func() (err error) {
+			all, err = r.cfg.Site.Sources(r.ctx)
+			return err
+		}) {
+			return
+		}
+		for src, stop := range running {
+			if !slices.Contains(all, src) {
+				stop()
+				delete(running, src)
+				r.store.release(src)
+				post(r.ctx, r.results, func() { r.m.remove(src) })
+			}
+		}
+		for _, src := range all {
+			if running[src] == nil {
+				running[src] = r.startSource(src, since)
+			}
+		}
+		since = 0
+		select {
+		case <-r.changed:
+		case <-r.ctx.Done():
+			return
+		}
+	}
+}
+
+// startSource reads a source until stop is called.
+func (r *runner) startSource(src Source, since int64) (stop func()) {
+	ctx, cancel := context.WithCancel(r.ctx)
+	ended := make(chan struct{})
+	r.wg.Go(func() {
+		defer close(ended)
+		defer cancel()
+		for r.follow(ctx, src, since) {
+			post(ctx, r.results, func() { r.m.remove(src) })
+		}
+	})
+	return func() {
+		cancel()
+		<-ended
+	}
+}
+
+// follow takes over the checkpoint of a source, and reads from there. It reports true if the log has become shorter.
+func (r *runner) follow(ctx context.Context, src Source, since int64) (shrunk bool) {
+	task := fmt.Sprintf("reading %s/%d", src.Topic, src.Partition)
+	var s *source
+	var recreated bool
+	if !r.retry(ctx, task, func() (err error) {
+		s, recreated, err = r.load(ctx, src, since)
+		return err
+	}) {
+		return false
+	}
+	next := s.next
+	post(ctx, r.results, func() { r.m.add(s, recreated) })
+	for {
+		var p Piece
+		if !r.retry(ctx, task, func() (err error) {
+			if p, err = r.cfg.Site.Read(ctx, src, next); errors.Is(err, record.ErrOffsetOutOfRange) {
+				if _, end, err := r.cfg.Site.Bounds(ctx, src, 0); err == nil && end < next {
+					shrunk = true
+					return nil
+				}
+			}
+			return err
+		}) || shrunk {
+			return shrunk
+		}
+		if p.Next > next {
+			next = p.Next
+			post(ctx, r.pieces, func() { r.m.read(s, p) })
+		}
+	}
+}
+
+func (r *runner) load(ctx context.Context, src Source, since int64) (s *source, recreated bool, err error) {
+	stored, err := r.store.read(ctx, src.TopicPartition)
+	if err != nil {
+		return nil, false, err
+	}
+	if err := r.store.verify(ctx); err != nil { // after the read, or this could take the checkpoint from the next holder
+		return nil, false, err
+	}
+	if stored.Offset >= 0 {
+		since = 0
+	}
+	first, end, err := r.cfg.Site.Bounds(ctx, src, since)
+	if err != nil {
+		return nil, false, err
+	}
+	s, recreated = resume(src, stored, first, end)
+	return s, recreated, r.claim(ctx, src, stored, s.checkpoint(r.store.holder, s.saved))
+}
+
+// readRetained hands the retained values of the out rules to the machine.
+func (r *runner) readRetained() error {
+	rules := r.cfg.Spec.Out
+	for i, rule := range rules {
+		if err := r.cfg.Site.Retained(r.ctx, rule.LocalFilter(), func(msg Message) bool {
+			_, earlier := rules[:i].ToRemote(msg.Topic)
+			return earlier || post(r.ctx, r.seeds, func() { r.m.seed(msg) })
+		}); err != nil {
+			return err
+		}
+	}
+	return r.ctx.Err()
+}
+
+// storeJob stores incoming messages. After an error, do goes on where it failed.
+type storeJob struct {
+	*runner
+	unchecked []*incoming
+	pending   []Message
+	published int
+}
+
+func (j *storeJob) do() error {
+	site := j.cfg.Site
+	for ; len(j.unchecked) > 0; j.unchecked = j.unchecked[1:] {
+		in, stale := j.unchecked[0], false
+		if in.replay {
+			if err := site.Retained(j.ctx, in.Topic, func(local Message) bool {
+				stale = local.Topic == in.Topic && in.isStale(local)
+				return false
+			}); err != nil {
+				return err
+			}
+		}
+		if !stale {
+			j.pending = append(j.pending, in.Message)
+		}
+	}
+	for len(j.pending) > 0 {
+		n, err := site.Publish(j.ctx, j.pending)
+		j.pending, j.published = j.pending[n:], j.published+n
+		if errors.Is(err, ErrRefused) {
+			refusal := Refusal{Message: j.pending[0], Reason: err.Error()}
+			var topic string
+			if topic, err = site.SetAside(j.ctx, refusal); err == nil {
+				j.pending = j.pending[1:]
+				post(j.ctx, j.results, func() { j.m.storedAside(refusal, topic) })
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,276 @@
+package bridge
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"sync"
+	"time"
+
+	"edged/internal/progress"
+	"edged/record"
+	"edged/transport/mqtt"
+)
+
+const (
+	// stopTimeout bounds the last checkpoints, and the DISCONNECT.
+	stopTimeout = 2 * time.Second
+	// maxUnwritten bounds the calls of advance whose packets wait for the connection.
+	maxUnwritten = 4096
+)
+
+// runner gives a machine its clock and its I/O. Only the goroutine of Run uses the machine; the others send it functions.
+//
+// Goroutines: one that lists the sources and one for each of them, a reader and a writer for the connection, and one for
+// each effect in progress. Run waits for all.
+type runner struct {
+	*Bridge
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	wg     sync.WaitGroup
+	store  *store
+
+	// The machine takes pieces, seeds and packets only while it has room for them.
+	results, pieces, seeds, packets chan func()
+
+	m      *machine
+	conn   *conn
+	output chan []*mqtt.Packet
+}
+
+// Run takes over the checkpoints, and works until ctx ends or it returns ErrDeposed. When ctx ends, it tries for up to
+// 2 seconds to save the checkpoints, and returns nil. It leaves no goroutine, and may be called again after it has returned.
+func (b *Bridge) Run(ctx context.Context) error {
+	r := &runner{Bridge: b, results: make(chan func()), pieces: make(chan func()), seeds: make(chan func()), packets: make(chan func())}
+	r.store = &store{
+		site: b.cfg.Site, holder: rand.Text()[:12], seen: map[record.TopicPartition]Checkpoint{}, ids: map[record.TopicPartition]string{},
+	}
+	r.ctx, r.cancel = context.WithCancelCause(ctx)
+	defer r.cancel(nil)
+	own, ok := r.takeOver()
+	if !ok {
+		return nil
+	}
+	r.m = newMachine(b.cfg.Spec, r.store.holder, own, b.Stats(), time.Now())
+	if len(b.cfg.Spec.Out) > 0 {
+		r.wg.Go(func() { r.followSources(own.Since) })
+	}
+	r.loop()
+	deposed := errors.Is(context.Cause(r.ctx), ErrDeposed)
+	if deposed { // its state is not this node's to announce
+		r.m.spec.StateTopic = ""
+	}
+	fx, last := r.m.stop()
+	r.transmit(fx)
+	r.publishStats(nil)
+	if !deposed {
+		saving, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+		defer cancel()
+		for _, what := range last {
+			_ = r.store.write(saving, what) // the next holder repeats more, and counts it
+		}
+	}
+	r.wg.Wait()
+	if deposed {
+		return ErrDeposed
+	}
+	return nil
+}
+
+func (r *runner) loop() {
+	stalls := r.cfg.Progress.Loop(progress.Upstream, "bridge "+r.cfg.Spec.Name, "edgectl upstream test tries the connection")
+	defer stalls.Progress()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	when := func(open bool, c chan func()) chan func() {
+		if open {
+			return c
+		}
+		return nil
+	}
+	for m := r.m; r.ctx.Err() == nil; {
+		r.carryOut(m.advance())
+		problem := m.blocked()
+		if r.publishStats(problem); problem != nil {
+			stalls.Blocked(problem)
+		} else {
+			stalls.Progress()
+		}
+		pieces, seeds, packets := when(m.hasRoom(), r.pieces), when(m.wantsSeed(), r.seeds), when(!m.holdsBack(), r.packets)
+		if timer.Stop(); !m.wake.IsZero() {
+			timer.Reset(time.Until(m.wake))
+		}
+		report := func() {}
+		select {
+		case report = <-r.results:
+		case report = <-pieces:
+		case report = <-seeds:
+		case report = <-packets:
+		case <-timer.C:
+		case <-r.ctx.Done():
+		}
+		if m.now = time.Now(); r.conn != nil {
+			m.link.heard = later(m.link.heard, r.conn.heard())
+		}
+		report()
+	}
+}
+
+func (r *runner) publishStats(problem error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	positions := r.stats.Positions
+	r.stats = r.m.stats
+	r.stats.Connected, r.stats.Problem, r.stats.Positions = r.m.link != nil, "", positions
+	if problem != nil {
+		r.stats.Problem = problem.Error()
+	}
+	clear(positions)
+	for _, s := range r.m.sources {
+		positions[s.TopicPartition], _ = r.m.position(s)
+	}
+}
+
+// post hands a function to the goroutine of Run. It reports false if ctx has ended first.
+func post(ctx context.Context, to chan func(), report func()) bool {
+	select {
+	case to <- report:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// retry calls do until it succeeds, and reports its stalls. It returns false if ctx has ended.
+func (r *runner) retry(ctx context.Context, task string, do func() error) bool {
+	loop := r.cfg.Progress.Loop(progress.Upstream, task+" of bridge "+r.cfg.Spec.Name, "edgectl status shows what this cluster lacks")
+	defer loop.Progress()
+	for ctx.Err() == nil {
+		err := do()
+		if errors.Is(err, ErrDeposed) {
+			r.cancel(ErrDeposed)
+			return false
+		}
+		if err == nil || !loop.Retry(ctx, err) {
+			return err == nil
+		}
+	}
+	return false
+}
+
+// start retries do in a goroutine, and then reports to the machine.
+func (r *runner) start(task string, do func() error, report func()) {
+	r.wg.Go(func() {
+		if r.retry(r.ctx, task, do) {
+			post(r.ctx, r.results, report)
+		}
+	})
+}
+
+func (r *runner) carryOut(fx effects) {
+	r.transmit(fx)
+	if fx.connect != nil {
+		r.wg.Go(func() { r.connect(*fx.connect) })
+	}
+	if fx.save != nil {
+		r.start("the checkpoint", func() error { return r.store.write(r.ctx, fx.save) }, r.m.saved)
+	}
+	if fx.aside != nil {
+		var topic string
+		r.start("setting aside a message", func() (err error) {
+			topic, err = r.cfg.Site.SetAside(r.ctx, *fx.aside)
+			return err
+		}, func() { r.m.setAside(topic) })
+	}
+	if len(fx.store) > 0 {
+		job := &storeJob{runner: r, unchecked: fx.store}
+		r.start("storing the incoming messages", job.do, func() { r.m.stored(job.published) })
+	}
+	if fx.seed != 0 {
+		r.start("reading the retained messages", r.readRetained, r.m.seeded)
+	}
+}
+
+// transmit carries out the effects that take no time.
+func (r *runner) transmit(fx effects) {
+	for _, e := range fx.events {
+		r.cfg.Event(e.text, e.ok)
+	}
+	if len(fx.packets) > 0 {
+		select {
+		case r.output <- fx.packets:
+		default: // the remote broker sends but does not read; the reader reports the end
+			r.conn.close()
+		}
+	}
+	if !fx.hangUp {
+		return
+	}
+	c := r.conn
+	close(r.output)
+	r.conn, r.output = nil, nil
+	if n := len(fx.packets); n == 0 || fx.packets[n-1].Kind != mqtt.DISCONNECT {
+		c.close()
+		return
+	}
+	r.wg.Go(func() { // the remote broker closes first: a reset could overtake the last packets
+		sleep(c.paced.ctx, stopTimeout)
+		c.close()
+	})
+}
+
+// connect makes a connection, unless this holder is deposed: it would take the session from the new one.
+func (r *runner) connect(try attempt) {
+	if !r.retry(r.ctx, "the checkpoint", func() error { return r.store.verify(r.ctx) }) {
+		return
+	}
+	c, err := connectAny(r.ctx, r.cfg, try)
+	if err != nil {
+		post(r.ctx, r.results, func() { r.m.failed(err) })
+		return
+	}
+	output := make(chan []*mqtt.Packet, maxUnwritten)
+	if !post(r.ctx, r.results, func() {
+		r.conn, r.output = c, output
+		r.m.connected(c.terms)
+	}) {
+		c.close()
+		return
+	}
+	r.wg.Go(func() {
+		for packets := range output {
+			if err := c.write(r.cfg.Spec.Protocol, packets...); isClosed(err) {
+				return // the reader still gets what the remote broker said before
+			} else if err != nil {
+				r.reportOf(c, r.results, func() { r.m.lost(err, false) })
+				return
+			}
+		}
+	})
+	defer c.close()
+	for {
+		p, oversize, err := decode(c.r, r.cfg.Spec.Protocol, max(r.cfg.MaxPacket, maxControlBytes))
+		if err != nil {
+			post(r.ctx, r.results, r.ifCurrent(c, func() { r.m.lost(err, isClosed(err)) }))
+			return
+		}
+		r.reportOf(c, r.packets, func() { r.m.received(p, oversize) })
+	}
+}
+
+// reportOf reports an event of a connection, unless that or the runner ends first.
+func (r *runner) reportOf(c *conn, to chan func(), report func()) {
+	select {
+	case to <- r.ifCurrent(c, report):
+	case <-c.paced.ctx.Done():
+	case <-r.ctx.Done():
+	}
+}
+
+func (r *runner) ifCurrent(c *conn, report func()) func() {
+	return func() {
+		if r.conn == c {
+			report()
+		}
+	}
+}
