@@ -111,7 +111,9 @@ func (p *planner) bridges() {
 			p.note(b.line, "%v, so this bridge is left out", err)
 			continue
 		}
-		names = append(names, name)
+		if names = append(names, name); len(names) == 2 {
+			p.note(b.line, "a message that comes in by one bridge does not leave by another")
+		}
 		p.set(bridgePrefix+name, entry.String())
 	}
 }
