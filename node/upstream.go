@@ -39,7 +39,8 @@ func (n *Node) openUpstream() error {
 		TLS: keys, User: n.cfg.UpstreamUser, Password: n.cfg.UpstreamPassword, Rate: n.cfg.UpstreamBytes(),
 		Codec: record.CodecNamed(n.cfg.UpstreamCompression), Every: n.cfg.UpstreamPause(),
 		Closed: n.cfg.UpstreamTimes().Until, Batches: int(n.memory.shared / (4 * mib)), Logger: n.log, Progress: n.progress,
-		Grow: n.growTopic,
+		Grow:     n.growTopic,
+		SetAside: n.setAside,
 		Tell: func(text string, ok bool) {
 			if ok {
 				n.infoEvent(board.EventUpstream, text)

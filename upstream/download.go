@@ -293,7 +293,9 @@ func (d *download) produce(
 	case errors.Is(err, record.ErrTooLarge):
 		return -1, errTooLarge
 	case errors.Is(err, record.ErrCorrupt), errors.Is(err, record.ErrInvalidRequest):
-		return -1, invalidError{err}
+		return -1, invalidError{error: err}
+	case errors.Is(err, record.ErrInvalidTimestamp):
+		return -1, invalidError{error: err, timestamp: true}
 	}
 	return int64(offset), err
 }

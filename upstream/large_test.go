@@ -117,7 +117,7 @@ func TestForwarder_namesTheLimitThatAStoredBatchNeeds(t *testing.T) {
 	t.Parallel()
 	s, far := newSite(), newFar(t, kfake.SeedTopics(1, "far.a"))
 	large := strings.Repeat(noise(20_000), 100)
-	stored := batchOf(record.Zstd, "1", large)
+	stored := batchOf(record.Zstd, large)
 	limit := limitBatches(far, len(stored)-1)
 	s.write("a", "before")
 	s.append(stored)
@@ -125,7 +125,7 @@ func TestForwarder_namesTheLimitThatAStoredBatchNeeds(t *testing.T) {
 	await(t, "the advice", func() bool { return events.count(fmt.Sprintf("raise its max.message.bytes to %d", len(stored))) == 1 })
 	values(t, far, "far.a", 1)
 	limit.Add(1)
-	if got := values(t, far, "far.a", 3); !slices.Equal(got, []string{"before", "1", large}) {
+	if got := values(t, far, "far.a", 2); !slices.Equal(got, []string{"before", large}) {
 		t.Errorf("upstream has %.60q", got)
 	}
 }
@@ -158,11 +158,20 @@ func TestDown_passesOverARecordThatNoTopicTakes(t *testing.T) {
 	t.Parallel()
 	s, far := newSite(), newFar(t, kfake.SeedTopics(1, "far.a"), kfake.BrokerConfigs(map[string]string{"message.max.bytes": "8000000"}))
 	produce(t, far, "far.a", []string{"before", noise(kafkaMaxMessage / 2), "after"}, kgo.ProducerBatchMaxBytes(4<<20), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	f, events := startForwarder(t, s, far, func(c *Config) { c.Site, c.Codec = limited{s}, record.None })
+	var aside said
+	f, _ := startForwarder(t, s, far, func(c *Config) {
+		c.Site, c.Codec = limited{s}, record.None
+		c.SetAside = func(_ context.Context, source, _ string, records []record.Record) error {
+			for _, r := range records {
+				aside.tell(fmt.Sprintf("offset %d of %s", r.Offset, source), false)
+			}
+			return nil
+		}
+	})
 	f.Forward(comes("a"))
-	await(t, "the last record", func() bool { return slices.Contains(s.values("a"), "after") })
-	if got := s.values("a"); !slices.Equal(got, []string{"before", "after"}) || f.Stats().Missing != 1 || events.count("offsets 1 to 1 of far.a/0 upstream") != 1 {
-		t.Errorf("%.60q, events: %q", got, events.texts)
+	await(t, "the last record", func() bool { return slices.Contains(s.values("a"), "after") && f.Stats().Missing > 0 })
+	if got := s.values("a"); !slices.Equal(got, []string{"before", "after"}) || f.Stats().Missing != 1 || aside.count("offset 1 of far.a/0 upstream") != 1 {
+		t.Errorf("%.60q, set aside: %q", got, aside.texts)
 	}
 }
 

@@ -29,35 +29,45 @@ type offsetGap struct {
 // appendMissing appends the record that names the skipped offsets of a position.
 func (w *worker) appendMissing(b *record.Builder, pos position) {
 	value, _ := json.Marshal(missing{w.tp.Topic, w.tp.Partition, pos.from - record.Offset(pos.Lost), pos.from - 1}) // text and numbers
-	b.Append(time.Now().UnixMilli(), []byte(missingKey), value, nil)
+	now := time.Now()
+	b.Append(w.refusals.timestamps.current(now).present(now), []byte(missingKey), value, nil)
 }
 
-// sendMissing sends that record alone, because the next batch has no room for it. A position cannot describe a batch
-// without offsets, so this one has no producer and may arrive twice.
-func (w *worker) sendMissing(ctx context.Context, at remoteTopic, pos position) error {
+// sendMissing sends that record alone, because it cannot go with the next batch. A position cannot describe a batch
+// without offsets, so this one has no producer and may arrive twice. If the receiver refuses it, only the event remains.
+func (w *worker) sendMissing(ctx context.Context, at remoteTopic, partition int32) error {
+	pos := w.pos
 	b := record.NewBuilder(record.None, kafkaMaxMessage)
 	w.appendMissing(b, pos)
-	if _, err := w.dir.produce(ctx, at, pos.Partition, b.Build(), produceTimeout); err != nil {
+	if _, err := w.dir.produce(ctx, at, partition, b.Build(), produceTimeout); err != nil && !isRefusal(err) {
 		return err
 	}
 	pos.Lost = 0
 	return w.saveCheckpoint(ctx, pos)
 }
 
+// source names the partition that the worker reads.
+func (w *worker) source() string {
+	if w.target.Down {
+		return fmt.Sprintf("%s/%d upstream", w.target.Topic, w.tp.Partition)
+	}
+	return w.tp.String()
+}
+
 // reportGaps counts the records of gaps as missing, and names them in events.
 func (w *worker) reportGaps(gaps ...offsetGap) {
-	source := w.tp.String()
-	if w.target.Down {
-		source = fmt.Sprintf("%s/%d upstream", w.target.Topic, w.tp.Partition)
-	}
 	for _, h := range gaps {
 		w.f.missing.Add(int64(h.to - h.from))
-		w.f.cfg.Tell(fmt.Sprintf("offsets %d to %d of %s %s and are not forwarded", h.from, h.to-1, source, h.why), false)
+		w.f.cfg.Tell(fmt.Sprintf("offsets %d to %d of %s %s and are not forwarded", h.from, h.to-1, w.source(), h.why), false)
 	}
 }
 
-// skipGap moves the position behind a gap at its start. It saves the checkpoint first, so a gap is reported once.
+// skipGap sets a gap at the start of a position aside, and moves behind it. It saves the checkpoint before it reports the
+// gap, so that happens once.
 func (w *worker) skipGap(ctx context.Context, pos position, gap offsetGap) error {
+	if _, err := w.setAside(ctx, gap.from, gap.to, "its offsets "+gap.why); err != nil {
+		return err
+	}
 	pos.from, pos.To, pos.Count = gap.to, gap.to, 0
 	if !w.target.Down {
 		pos.Lost += int64(gap.to - gap.from)

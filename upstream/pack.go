@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"edged/record"
 )
@@ -19,10 +20,13 @@ const (
 type draft struct {
 	*record.Builder
 	from, next record.Offset
+	first      record.Offset // of the first record
 	end        record.Offset // of the log
 	resend     bool          // it repeats the batch in flight, so its range is fixed
 
-	large  bool         // a record is from a stored batch above kafkaMaxMessage
+	now    time.Time       // when it was packed
+	limits timestampLimits // at that time
+
 	stored record.Batch // goes instead of the Builder's records; see goesAsStored
 	single record.Batch // the stored batch of the first record, if that has no others
 	// gaps are the offsets that cannot be sent. Unless it is resent, a draft has either records or one gap.
@@ -60,12 +64,14 @@ type outOfRangeError struct {
 // pack reads the source from a position on. It packs all records before end, or as many as fit in one batch if end is
 // -1.
 func (w *worker) pack(ctx context.Context, pos position, end record.Offset) (draft, error) {
-	p := draft{Builder: record.NewBuilder(w.f.cfg.Codec, record.MaxBatchBytes+maxBatchBytes), from: pos.from, next: pos.from, resend: end >= 0}
+	from, now := pos.from+record.Offset(pos.Held), time.Now()
+	p := draft{Builder: record.NewBuilder(w.codec(), record.MaxBatchBytes+maxBatchBytes), from: from, next: from, first: from,
+		resend: end >= 0, now: now, limits: w.refusals.timestamps.current(now)}
 	if pos.Lost > 0 {
 		w.appendMissing(p.Builder, pos)
 	}
 	for full := false; !full && (end < 0 || p.next < end) && (pos.Until == 0 || p.next < pos.Until); {
-		log, err := w.dir.read(ctx, p.next, end >= 0)
+		log, err := w.dir.read(ctx, p.next, end >= 0 || pos.Held > 0 && p.next == from)
 		if errors.Is(err, record.ErrOffsetOutOfRange) {
 			return p, &outOfRangeError{log, err}
 		}
@@ -117,8 +123,8 @@ func (w *worker) add(p *draft, batch record.Batch, until, end record.Offset) (fu
 		}
 		return true, nil
 	}
-	large, limit := len(batch) > kafkaMaxMessage, maxRecord
-	if large {
+	limit := maxRecord
+	if len(batch) > kafkaMaxMessage {
 		limit = record.MaxBatchBytes
 	}
 	for r, err := range batch.Scan(record.ScanOptions{From: p.next, MaxRecord: limit}) {
@@ -132,21 +138,34 @@ func (w *worker) add(p *draft, batch record.Batch, until, end record.Offset) (fu
 			return p.leaveOut(offsetGap{max(p.next, base), batch.NextOffset(), fmt.Sprintf("cannot be decoded (%v)", err)}), nil
 		case err != nil:
 			return false, err
-		case end >= 0 && r.Offset >= end, until > 0 && r.Offset >= until, end < 0 && p.next > p.from && p.Len()+sizeOf(r.Record) > w.batchSize:
+		case end >= 0 && r.Offset >= end, until > 0 && r.Offset >= until, end < 0 && p.next > p.from && w.fills(p, r.Record):
 			return true, nil
-		case r.Omitted || !p.Append(r.Timestamp, r.Key, r.Value, r.Headers):
+		case r.Omitted || !w.appendRecord(p, r.Record):
 			if p.leaveOut(offsetGap{r.Offset, r.Offset + 1, fmt.Sprintf("are too large to be read (%d bytes)", r.Size)}) {
 				return true, nil
 			}
 		default:
-			p.large = p.large || large
-			if p.next = r.Offset + 1; p.Count() == 1 && batch.Span() == 1 {
+			if p.next = r.Offset + 1; p.Count() == 1 {
+				p.first = r.Offset
+			}
+			if p.Count() == 1 && batch.Span() == 1 && !p.limits.refuses(r.Timestamp, p.now) {
 				p.single = batch
 			}
 		}
 	}
 	p.next = batch.NextOffset()
 	return false, nil
+}
+
+// fills reports whether a record would make a new batch too large.
+func (w *worker) fills(p *draft, r record.Record) bool {
+	return p.Len()+sizeOf(r) > w.batchSize || w.refusals.maxRecords > 0 && p.Count() >= w.refusals.maxRecords
+}
+
+// appendRecord appends a record as it is sent, and reports whether it fits.
+func (w *worker) appendRecord(p *draft, r record.Record) bool {
+	r = w.restamp(p, r)
+	return p.Append(r.Timestamp, r.Key, r.Value, r.Headers)
 }
 
 // sizeOf returns about what a record takes in a batch.

@@ -23,6 +23,11 @@ type position struct {
 	Count int32         `json:"count,omitempty"`
 	// Lost is how many offsets before from were skipped. The next batch begins with a record that names them.
 	Lost int64 `json:"lost,omitempty"`
+	// Held is how many offsets at the start of [from, To) were refused for Cause, and are not in the batch; see held.go.
+	Held  int64  `json:"held,omitempty"`
+	Cause string `json:"cause,omitempty"`
+	// Earlier is a batch with the same sequence that was withdrawn, but may still arrive.
+	Earlier extent `json:"earlier,omitzero"`
 	// Until is the offset at which this position ends, 0 for none; see backfill.
 	Until record.Offset `json:"until,omitempty"`
 	// Cluster, Topic and Partition are where the batch goes.
@@ -33,6 +38,8 @@ type position struct {
 	Producer int64 `json:"producer"`
 	Epoch    int16 `json:"epoch,omitempty"`
 	Sequence int32 `json:"sequence"`
+	// Plain means that the receiver has no idempotent producers. Batches go without a producer id.
+	Plain bool `json:"plain,omitempty"`
 	// After is an offset at the receiver. A search for the batch in flight starts there.
 	After int64 `json:"after"`
 	// SourceID is the id of the topic upstream that the offsets belong to, for Target.Down. It is empty if unknown.
@@ -43,6 +50,14 @@ type position struct {
 	// retired means that the producer id serves only the batch in flight. A checkpoint may be older than what its
 	// producer has sent, as after a restore from a backup. The receiver would then drop new batches as duplicates.
 	retired bool
+	// landed means that the batch in flight has arrived, and its held records are not set aside yet.
+	landed bool
+}
+
+// extent is the end and the record count of a batch.
+type extent struct {
+	To    record.Offset `json:"to"`
+	Count int32         `json:"count"`
 }
 
 // startAt returns a position at an offset, without a producer.
@@ -77,8 +92,30 @@ func (pos position) inFlight() bool { return pos.To > pos.from }
 
 // withdrawn returns the position without the batch in flight, which the receiver has refused.
 func (pos position) withdrawn() position {
-	pos.To, pos.Count = pos.from, 0
+	pos.To, pos.Count, pos.Held, pos.Cause = pos.from, 0, 0, ""
 	return pos
+}
+
+// withdrawnInDoubt is withdrawn for a batch that a search has not found, but that may be on its way. The next batch keeps
+// the sequence if it begins with the same record, so the receiver takes only one of the two.
+func (pos position) withdrawnInDoubt() position {
+	if pos.Held > 0 {
+		return pos.withoutProducer()
+	}
+	pos.Earlier = extent{pos.To, pos.Count}
+	return pos.withdrawn()
+}
+
+// earlier returns the position with Earlier in flight.
+func (pos position) earlier() position {
+	pos = pos.withdrawn()
+	pos.To, pos.Count = pos.Earlier.To, pos.Earlier.Count
+	return pos
+}
+
+// ambiguous reports whether the receiver would take the batch in flight for a duplicate of Earlier, although it differs.
+func (pos position) ambiguous() bool {
+	return pos.Earlier.Count == pos.Count && (pos.Earlier.To != pos.To || pos.Held > 0)
 }
 
 // acked returns the position behind the batch in flight. at is its offset at the receiver, -1 if unknown.
@@ -88,7 +125,8 @@ func (pos position) acked(at int64) position {
 	}
 	pos.Sequence = int32((int64(pos.Sequence) + int64(pos.Count)) & (1<<31 - 1)) // sequences wrap to 0
 	pos.from, pos.Count, pos.Lost = pos.To, 0, 0
-	return pos
+	pos.Earlier, pos.landed = extent{}, false
+	return pos.withdrawn()
 }
 
 // findIn searches batches for the one in flight. It returns its offset, or else -1 and the offset behind the last
@@ -98,7 +136,8 @@ func (pos position) findIn(batches []byte) (at int64, next record.Offset) {
 		if err != nil {
 			break // the last one may be cut
 		}
-		if batch.ProducerID() == pos.Producer && batch.ProducerEpoch() == pos.Epoch && batch.BaseSequence() == pos.Sequence {
+		if batch.ProducerID() == pos.Producer && batch.ProducerEpoch() == pos.Epoch && batch.BaseSequence() == pos.Sequence &&
+			(pos.Earlier.Count == 0 || batch.Count() == pos.Count) {
 			return int64(batch.BaseOffset()), 0
 		}
 		next = batch.NextOffset()
@@ -145,7 +184,7 @@ func (pos position) encode(live *position, local record.TopicID) Kept {
 // forwarding then starts there.
 func decodePositions(k Kept) (pos position, live *position) {
 	var n checkpointNote
-	if json.Unmarshal([]byte(k.Note), &n) != nil || n.To < k.Offset || n.Count < 0 {
+	if json.Unmarshal([]byte(k.Note), &n) != nil || n.To < k.Offset || n.Count < 0 || n.Held < 0 || n.Held > int64(n.To-k.Offset) {
 		return startAt(k.Offset), nil
 	}
 	if n.Live != nil {

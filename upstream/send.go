@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"edged/record"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 const (
 	// The size of a batch, in bytes before compression, starts at initialBatchBytes and adapts to the link.
 	initialBatchBytes = 16 << 10
-	maxBatchBytes     = 1 << 20
-	// A send faster than fastSend doubles the batch size, and one slower than slowSend halves it.
+	maxBatchBytes     = 1_000_000 // Event Hubs closes the connection for a request above 1,046,528 bytes
+	// A send faster than fastSend doubles the batch size, and one slower than slowSend lowers it.
 	fastSend, slowSend = time.Second, 5 * time.Second
 	// produceTimeout bounds one send. It doubles with each of worker.failedSends, because the link may have become slow.
 	produceTimeout, maxProduceTimeout = 15 * time.Second, 8 * time.Minute
@@ -23,14 +25,10 @@ const (
 
 // sendNext packs the next batch, saves a checkpoint that names it as in flight, and sends it.
 func (w *worker) sendNext(ctx context.Context, remote remoteTopic) error {
-	pos := w.pos
-	if to := remote.partition(w.tp.Partition); pos.Producer == record.NoProducerID || pos.retired || pos.Partition != to {
-		var err error
-		if pos, err = w.dir.newProducer(ctx, remote, pos); err != nil {
-			return err
-		}
+	if err := w.ensureProducer(ctx, remote); err != nil {
+		return err
 	}
-	p, err := w.pack(ctx, pos, -1)
+	p, pos, err := w.packNext(ctx, w.pos)
 	if err != nil {
 		return err
 	}
@@ -38,7 +36,7 @@ func (w *worker) sendNext(ctx context.Context, remote remoteTopic) error {
 		return w.skipGap(ctx, pos, p.gaps[0])
 	}
 	if p.stored != nil && pos.Lost > 0 { // a stored batch goes unchanged, so the record that names skipped offsets goes alone
-		return w.sendMissing(ctx, remote, pos)
+		return w.sendMissing(ctx, remote, pos.Partition)
 	}
 	pos.To, pos.Count = p.next, p.count()
 	switch {
@@ -48,6 +46,9 @@ func (w *worker) sendNext(ctx context.Context, remote remoteTopic) error {
 		pos.from = pos.To
 		w.pos = pos
 		return nil
+	case pos.ambiguous():
+		w.pos = pos.withoutProducer()
+		return adaptedError{errUnknownProducer}
 	}
 	if err := w.saveCheckpoint(ctx, w.startBackfill(pos, p.end)); err != nil {
 		return err
@@ -56,9 +57,33 @@ func (w *worker) sendNext(ctx context.Context, remote remoteTopic) error {
 	return w.send(ctx, remote, p)
 }
 
+// ensureProducer gives w.pos a producer id that may send a new batch. A receiver that has none gets batches without.
+func (w *worker) ensureProducer(ctx context.Context, remote remoteTopic) error {
+	pos, to := w.pos, remote.partition(w.tp.Partition)
+	if (pos.Producer != record.NoProducerID || pos.Plain) && !pos.retired && pos.Partition == to {
+		return nil
+	}
+	pos, err := w.dir.newProducer(ctx, remote, pos)
+	if errors.Is(err, kerr.UnsupportedVersion) {
+		pos, err = w.pos.withProducer(record.NoProducerID, -1, remote, to, 0), nil
+		if pos.Plain = true; !w.refusals.warnedPlain && w.tp.Partition == 0 {
+			w.refusals.warnedPlain = true
+			w.f.cfg.Tell(fmt.Sprintf("the upstream cluster has no idempotent producers, so records of topic %s can arrive twice "+
+				"when a response is lost", w.tp.Topic), false)
+		}
+	}
+	if err == nil {
+		w.pos = pos
+	}
+	return err
+}
+
 // resend settles a batch that is in flight from an earlier step or worker. Within dedupWindow it sends the batch again
 // and the receiver drops a duplicate. After that time, or after a load, it searches the receiver's log first.
 func (w *worker) resend(ctx context.Context, remote remoteTopic) error {
+	if w.pos.landed {
+		return w.acknowledge(ctx, w.pos, -1)
+	}
 	if time.Since(w.dedupFrom) > dedupWindow {
 		asked := time.Now()
 		if found, err := w.findInFlight(ctx, remote); found || err != nil {
@@ -71,6 +96,9 @@ func (w *worker) resend(ctx context.Context, remote remoteTopic) error {
 		return err
 	}
 	switch n := p.count(); {
+	case n == 0 && w.pos.Held > 0: // no later record has been accepted
+		w.pos = w.pos.withoutProducer()
+		return nil
 	case n == 0: // compaction, damage or a power cut has removed all its records
 		w.pos = w.pos.acked(-1).withoutProducer()
 		w.reportGaps(p.gaps...)
@@ -81,22 +109,51 @@ func (w *worker) resend(ctx context.Context, remote remoteTopic) error {
 	case n < w.pos.Count: // the next sequence depends on which copy arrives, so change the producer afterwards
 		w.pos.retired = true
 	}
+	if w.refusals.drops >= splitAfterDrops {
+		if batch := p.build(); w.droppedForSize(batch) {
+			return w.handleRefusal(ctx, remote, p, batch, errTooLarge)
+		}
+	}
 	return w.send(ctx, remote, p)
 }
 
 // findInFlight searches the receiver's log for the batch in flight, and advances w.pos if it is there. If the log
 // cannot be searched, it counts the records as unsure and reports them as not found.
 func (w *worker) findInFlight(ctx context.Context, remote remoteTopic) (found bool, err error) {
-	offset, err := w.dir.findBatch(ctx, remote, w.pos)
+	pos := w.pos
+	if pos.Plain { // nothing marks the batch; send counts it
+		return false, nil
+	}
+	offset, err := w.dir.findBatch(ctx, remote, pos)
+	if offset < 0 && err == nil && pos.Earlier.Count > 0 {
+		pos = pos.earlier()
+		offset, err = w.dir.findBatch(ctx, remote, pos)
+	}
 	if errors.Is(err, errCannotSearch) {
-		w.f.unsure.Add(int64(w.pos.Count))
-		w.f.cfg.Tell(fmt.Sprintf(w.dir.messages().unsure, w.pos.Count, w.tp, w.pos.from, w.target.Topic), false)
+		w.reportUnsure()
 		return false, nil
 	}
 	if offset >= 0 {
-		w.pos = w.pos.acked(offset)
+		return true, w.acknowledge(ctx, pos, offset)
 	}
-	return offset >= 0, err
+	return false, err
+}
+
+// reportUnsure reports that the batch in flight may arrive twice.
+func (w *worker) reportUnsure() {
+	count := max(w.pos.Count, w.pos.Earlier.Count)
+	w.f.unsure.Add(int64(count))
+	w.f.cfg.Tell(fmt.Sprintf(w.dir.messages().unsure, count, w.tp, w.pos.from, w.target.Topic), false)
+}
+
+// acknowledge moves w.pos behind a batch that the receiver has at an offset. It first sets the held records aside.
+func (w *worker) acknowledge(ctx context.Context, pos position, offset int64) error {
+	w.pos, w.pos.landed = pos, true
+	if err := w.setHeldAside(ctx, pos); err != nil {
+		return err
+	}
+	w.pos, w.failedSends, w.refusals.drops = pos.acked(offset), 0, 0
+	return nil
 }
 
 // send sends the batch in flight. The receiver's answer decides what follows:
@@ -104,54 +161,72 @@ func (w *worker) findInFlight(ctx context.Context, remote remoteTopic) (found bo
 //   - An acknowledgement advances w.pos and adapts the batch size.
 //   - An unknown producer: w.pos advances if an earlier attempt has arrived. Otherwise the next step packs a new batch
 //     for a new producer.
-//   - Too large: handleTooLarge splits the batch, skips it, or leaves it in flight and returns a refusal.
-//   - An invalid stored batch is withdrawn, and the next step re-encodes its records.
+//   - A refusal of the batch's content or size withdraws it; see refused.go.
 //   - After any other error the batch stays in flight.
 func (w *worker) send(ctx context.Context, remote remoteTopic, p draft) error {
-	pos := w.pos
 	began := time.Now()
-	batch := p.build()
-	offset, err := w.produce(ctx, remote, batch)
-	if errors.Is(err, errTooLarge) && pos.Count == 1 {
-		if small := p.shrink(batch); len(small) < len(batch) {
-			batch = small
-			offset, err = w.produce(ctx, remote, batch)
-		}
-	}
-	took := time.Since(began)
+	batch, offset, err := w.produceDraft(ctx, remote, p)
 	switch {
 	case err == nil:
-		w.pos, w.failedSends = pos.acked(offset), 0
+		if p.resend && w.pos.Plain {
+			w.reportUnsure()
+		}
 		w.f.records.Add(int64(p.count()))
 		w.reportGaps(p.gaps...)
+		w.adaptSize(p.Len(), time.Since(began))
+		return w.acknowledge(ctx, w.pos, offset)
 	case errors.Is(err, errUnknownProducer):
 		// This attempt was refused, but an earlier one may have arrived.
 		if found, err := w.findInFlight(ctx, remote); found || err != nil {
 			return err
 		}
-		w.pos = pos.withoutProducer()
+		w.pos = w.pos.withoutProducer()
 		return nil
-	case errors.Is(err, errTooLarge):
-		return w.handleTooLarge(ctx, remote, p, len(batch))
-	case p.stored != nil && errors.As(err, new(invalidError)):
-		w.pos, w.repackTo = pos.withdrawn(), pos.To
-		return nil
+	case isRefusal(err):
+		return w.handleRefusal(ctx, remote, p, batch, err)
+	case errors.As(err, new(*unreachableError)):
+		w.refusals.drops++
 	default:
-		w.failedSends++
-		return err
+		w.refusals.drops = 0
 	}
-	if took < fastSend {
-		w.batchSize = min(max(w.batchSize, p.Len())*2, w.batchLimit)
-	} else if took > slowSend {
-		w.batchSize = max(w.batchSize/2, min(initialBatchBytes, w.batchLimit))
+	w.failedSends++
+	return err
+}
+
+// produceDraft sends a draft, and returns the encoding that the result is for. A single record that is refused gets a
+// second encoding, so that it is not blamed for its compression.
+func (w *worker) produceDraft(ctx context.Context, remote remoteTopic, p draft) (batch record.Batch, offset int64, err error) {
+	batch = p.build()
+	offset, err = w.produce(ctx, remote, batch)
+	if w.pos.Count > 1 {
+		return batch, offset, err
 	}
-	return nil
+	var invalid invalidError
+	if errors.Is(err, errTooLarge) {
+		if small := p.shrink(batch); len(small) < len(batch) {
+			if offset, err := w.produce(ctx, remote, small); !errors.Is(err, errCodec) {
+				return small, offset, err
+			}
+		}
+	} else if errors.As(err, &invalid) && !invalid.timestamp && len(invalid.named(batch)) == 0 && p.stored == nil && batch.Codec() != record.None {
+		plain := recoded(batch, record.None)
+		if offset, err := w.produce(ctx, remote, plain); !isRefusal(err) {
+			if err == nil {
+				w.lowerCodec()
+			}
+			return plain, offset, err
+		}
+	}
+	return batch, offset, err
 }
 
 // produce sends one encoding of the batch in flight, with the producer id and sequence of w.pos. It returns the offset
 // at the receiver, or -1 for a duplicate whose offset is unknown.
 func (w *worker) produce(ctx context.Context, remote remoteTopic, batch record.Batch) (int64, error) {
 	pos := w.pos
+	if pos.Plain {
+		pos.Sequence = -1
+	}
 	batch.SetProducer(pos.Producer, pos.Epoch, pos.Sequence)
 	if takes := w.f.link.limiter.takes(len(batch)); takes > 2*slowSend && !w.target.Down && !w.warnedSlow {
 		w.warnedSlow = true
@@ -160,34 +235,4 @@ func (w *worker) produce(ctx context.Context, remote remoteTopic, batch record.B
 			w.tp, len(batch), takes.Round(time.Second)), true)
 	}
 	return w.dir.produce(ctx, remote, pos.Partition, batch, min(produceTimeout<<min(w.failedSends, 10), maxProduceTimeout))
-}
-
-// handleTooLarge handles a batch that the receiver has refused for its size. Several records are split into smaller
-// batches. A single record or stored batch stays in flight and stalls the partition if a higher max.message.bytes
-// would admit it, and is skipped otherwise.
-func (w *worker) handleTooLarge(ctx context.Context, remote remoteTopic, p draft, size int) error {
-	pos, receiver := w.pos, remote.topic
-	if w.target.Down {
-		receiver = w.tp.Topic
-	}
-	switch {
-	case p.stored == nil && pos.ownRecords() > 1:
-		w.batchLimit = max(p.Len()/2, 1)
-		w.batchSize, w.pos = w.batchLimit, pos.withdrawn()
-		return nil
-	case pos.Lost > 0: // the batch may fit without the record that names skipped offsets
-		return w.sendMissing(ctx, remote, pos.withdrawn())
-	case size <= kafkaMaxMessage, p.large && !w.target.Down && size <= record.MaxBatchBytes:
-		what := "record"
-		if pos.Count > 1 {
-			what = "batch"
-		}
-		return &refusal{fmt.Sprintf("the %s at offset %d of %s is larger than topic %s takes; "+
-			"raise its max.message.bytes to %d or more", what, pos.from, w.tp, receiver, size)}
-	case p.resend: // a fresh pack may choose the stored batch, which can be smaller
-		w.pos = pos.withdrawn()
-		return nil
-	}
-	why := fmt.Sprintf("are larger than topic %s takes (%d bytes when compressed)", receiver, size)
-	return w.skipGap(ctx, pos, offsetGap{pos.from, pos.To, why})
 }

@@ -49,14 +49,19 @@ func (p *draft) shrink(sent record.Batch) record.Batch {
 	if sent.Codec() != record.None {
 		return best
 	}
-	b := record.NewBuilder(record.Gzip, len(sent)) // every broker knows gzip
-	for r, err := range sent.Records() {
-		if err != nil || !b.Append(r.Timestamp, r.Key, r.Value, r.Headers) {
-			return best
-		}
-	}
-	if small := b.Build(); len(small) < len(best) {
+	if small := recoded(sent, record.Gzip); len(small) < len(best) {
 		return small
 	}
 	return best
+}
+
+// recoded returns a batch with another compression, or unchanged if it cannot be unpacked.
+func recoded(batch record.Batch, codec record.Codec) record.Batch {
+	b := record.NewBuilder(codec, record.MaxBatchBytes)
+	for r, err := range batch.Records() {
+		if err != nil || !b.Append(r.Timestamp, r.Key, r.Value, r.Headers) {
+			return batch
+		}
+	}
+	return b.Build()
 }

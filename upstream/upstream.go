@@ -86,6 +86,9 @@ type Config struct {
 	Grow func(ctx context.Context, topic string, partitions int32) error
 	// Batches is how many batches of each direction may be in memory at one time.
 	Batches int
+	// SetAside stores records that can never be forwarded, and returns when they are durable. Without records it only
+	// checks that it could. If it is nil, a refused record stalls its partition.
+	SetAside func(ctx context.Context, source, cause string, records []record.Record) error
 	// Tell records an event for the operator. ok marks a recovery.
 	Tell   func(text string, ok bool)
 	Logger *slog.Logger

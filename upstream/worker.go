@@ -29,9 +29,10 @@ package upstream
 // An old leader may still run beside the new one. Checkpoints are saved by compare-and-swap, so only one of the two can
 // start the next batch. The other gets errCheckpointConflict and loads the checkpoint again.
 //
-// The exceptions: records that retention has deleted or that can never be sent are skipped (Stats.Missing). A batch may
-// arrive twice if the receiver has forgotten the producer and its log cannot be searched (Stats.Unsure). Both cause an
-// event. A checkpoint that is restored from a backup also repeats what was sent since the backup.
+// The exceptions: records that retention has deleted are skipped, and those that can never be sent are set aside (held.go).
+// Both count as Stats.Missing. A batch may arrive twice if the receiver has forgotten the producer and its log cannot be
+// searched (Stats.Unsure). Each causes an event. A checkpoint that is restored from a backup also repeats what was
+// sent since the backup.
 //
 // Skipped offsets. On the way upstream, pos.Lost counts them until the next batch arrives. That batch begins with an
 // extra record that names them (missing.go). pos.Count includes this record, and pos.ownRecords does not.
@@ -92,6 +93,7 @@ type worker struct {
 	growth        *progress.Loop
 	growthProblem atomic.Pointer[string]
 
+	refusals   refusals
 	repackTo   record.Offset // the stored batch that ends here was refused unchanged, so pack re-encodes it
 	warnedSlow bool          // an event has said that the rate limit delays a batch
 
@@ -123,6 +125,8 @@ func (w *worker) run(ctx context.Context) {
 		case err == nil:
 			w.recovered()
 			continue
+		case errors.As(err, new(adaptedError)):
+			continue
 		case errors.As(err, &unreachable):
 			if unreachable.confirmed {
 				w.f.reportLink(unreachable.Error())
@@ -134,7 +138,7 @@ func (w *worker) run(ctx context.Context) {
 		}
 		d := min(minBackoff<<min(w.failedSteps, 10), maxBackoff)
 		w.failedSteps++
-		sleep(ctx, d/2+rand.N(d/2))
+		w.f.cfg.backOff(ctx, d/2+rand.N(d/2))
 		w.noticeReset(ctx)
 	}
 }
