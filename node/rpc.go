@@ -180,6 +180,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		}
 	case opReload:
 		err = h.n.handleReload(body)
+	case opBridge:
+		answer, err = h.n.handleBridge(ctx, body)
 	case opSalvage:
 		answer, err = h.n.handleSalvage(body)
 	case opProofs:

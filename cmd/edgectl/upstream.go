@@ -25,15 +25,18 @@ const upstreamWatch = 2 * time.Second
 
 const upstreamHelp = `Topics with the setting upstream are forwarded to the Kafka cluster that is set
 by edged --upstream. This command watches them for two seconds. It prints how
-many records are waiting, and how long they will take at the current rate.`
+many records are waiting, and how long they will take at the current rate.
+For each MQTT bridge it prints the node that holds it, and its backlog.`
 
 func upstreamCommand() *cli.Command {
-	status := described(leaf("status", "", "show how far the other Kafka cluster is behind (the same as edgectl upstream)", nil, showUpstream), upstreamHelp)
-	cmd := group("upstream", "show, test and pause what is forwarded to another Kafka cluster", status,
+	status := described(leaf("status", "", "show how far the other Kafka cluster and the MQTT bridges are behind (the same as edgectl upstream)", nil, showUpstream), upstreamHelp)
+	cmd := group("upstream", "show, test and pause what is forwarded to another Kafka cluster or MQTT broker", status,
 		leaf("test", "", "try to connect from each node, and look for the topics", nil, testUpstream),
-		leaf("reset", "TOPIC", "continue forwarding a topic at another position", resetFlags(), resetUpstream),
-		leaf("pause", "[TOPIC…]", "stop forwarding the named topics, or all; their records wait here", nil, func(c *cli.Context) error { return pauseUpstream(c, true) }),
-		leaf("resume", "[TOPIC…]", "continue forwarding where it was paused", nil, func(c *cli.Context) error { return pauseUpstream(c, false) }),
+		leaf("reset", "[TOPIC]", "continue forwarding a topic, or a bridge, at another position", append(resetFlags(), bridgeFlag()), resetUpstream),
+		leaf("pause", "[TOPIC…]", "stop forwarding the named topics, or all topics and bridges; their records wait here",
+			[]cli.Flag{bridgeFlag()}, func(c *cli.Context) error { return pauseUpstream(c, true) }),
+		leaf("resume", "[TOPIC…]", "continue forwarding where it was paused",
+			[]cli.Flag{bridgeFlag()}, func(c *cli.Context) error { return pauseUpstream(c, false) }),
 	)
 	cmd.Action = status.Action
 	return cmd
@@ -65,6 +68,8 @@ type upstreamState struct {
 	// ClosedSeconds until upstream-hours allows a connection.
 	ClosedSeconds int64 `json:"closed_seconds,omitempty"`
 
+	Bridges []upstreamBridge `json:"bridges,omitempty"`
+
 	written int64 // until now, of all partitions
 }
 
@@ -91,10 +96,13 @@ func showUpstream(c *cli.Context) error {
 		if now.DiskSeconds = -1; now.Seconds < 0 {
 			now.DiskSeconds = diskFull(ctx, cl)
 		}
+		if now.Bridges, err = askBridges(ctx, cl); err != nil {
+			return err
+		}
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, now)
 		}
-		_, err = fmt.Fprintln(c.App.Writer, now)
+		_, err = fmt.Fprintln(c.App.Writer, now.withBridges())
 		return err
 	})
 }
@@ -237,7 +245,7 @@ func testUpstream(c *cli.Context) error {
 		})
 		checks := slices.Concat(found...)
 		for i, n := range md.Nodes {
-			if n.Alive && len(found[i]) == 0 && len(checks) > 0 {
+			if n.Alive && !slices.ContainsFunc(found[i], isKafkaCheck) && slices.ContainsFunc(checks, isKafkaCheck) {
 				checks = append(checks, upstreamCheck{names.of(n.ID), "", "its setting upstream names no broker; set it on every node"})
 			}
 		}
@@ -245,7 +253,7 @@ func testUpstream(c *cli.Context) error {
 			err = printJSON(c.App.Writer, append([]upstreamCheck{}, checks...))
 		} else {
 			if len(checks) == 0 {
-				return done(c, "no node has the setting upstream, so nothing leaves this cluster")
+				return done(c, "no node has the setting upstream or a bridge, so nothing leaves this cluster")
 			}
 			t := newTable("NODE", "BROKER OR TOPIC", "FOUND")
 			for _, ch := range checks {
@@ -269,6 +277,19 @@ var errUpstreamFaults = errors.New("not everything is there")
 // pauseUpstream changes whether topics are forwarded.
 func pauseUpstream(c *cli.Context, pause bool) error {
 	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
+		word := "forwarded again"
+		if pause {
+			word = "paused"
+		}
+		if c.IsSet("bridge") && c.NArg() > 0 {
+			return usage(c, "name topics or --bridge, not both")
+		}
+		bridges, err := pauseBridges(ctx, c, cl, pause)
+		if err != nil {
+			return err
+		} else if c.IsSet("bridge") {
+			return done(c, "bridge %s %s", c.String("bridge"), word)
+		}
 		md, err := describeTopics(ctx, cl, c.Args().Slice())
 		if err != nil {
 			return err
@@ -283,9 +304,8 @@ func pauseUpstream(c *cli.Context, pause bool) error {
 			}
 			changed++
 		}
-		word := "forwarded again"
-		if pause {
-			word = "paused"
+		if bridges > 0 {
+			return done(c, "%s and %s %s", units.Count(changed, "topic"), units.Count(bridges, "bridge"), word)
 		}
 		return done(c, "%s %s", units.Count(changed, "topic"), word)
 	})

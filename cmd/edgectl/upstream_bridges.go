@@ -1,0 +1,178 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"edged/client"
+	"edged/record"
+	"edged/transport/wire"
+	"edged/units"
+
+	"github.com/urfave/cli/v2"
+)
+
+func bridgeFlag() cli.Flag {
+	return &cli.StringFlag{Name: "bridge", Usage: "act on the MQTT bridge `NAME` instead of the Kafka upstream"}
+}
+
+// upstreamBridge is an MQTT bridge in upstream --json.
+type upstreamBridge struct {
+	wire.Bridge
+	HolderName string `json:"holder_name"`
+
+	nodes int // of the cluster
+}
+
+// askBridges returns the MQTT bridges. A node of an older release has none, and a user without rights on the cluster sees none.
+func askBridges(ctx context.Context, cl client.Admin) (out []upstreamBridge, err error) {
+	all, err := cl.Bridges(ctx)
+	if errors.Is(err, record.ErrUnsupported) || errors.Is(err, record.ErrForbidden) || err == nil && len(all) == 0 {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	md, err := cl.Metadata(ctx, []string{})
+	for _, b := range all {
+		one := upstreamBridge{Bridge: b, nodes: len(md.Nodes)}
+		if b.Holder != record.NoNode {
+			one.HolderName = namesOf(md.Nodes).of(b.Holder)
+		}
+		out = append(out, one)
+	}
+	return out, err
+}
+
+func (b upstreamBridge) String() string {
+	state := "is not connected; its holder is " + b.HolderName
+	switch {
+	case b.Paused:
+		state = "is paused; `edgectl upstream resume --bridge " + b.Name + "` goes on"
+	case b.Holder == record.NoNode:
+		state = "runs on no node"
+	case b.Connected:
+		state = "is connected from " + b.HolderName
+	}
+	backlog := "backlog " + units.Count(b.Behind, "record")
+	if b.Behind < 0 {
+		backlog = "backlog unknown"
+	}
+	text := fmt.Sprintf("bridge %s %s; %s", b.Name, state, backlog)
+	if len(b.Nodes) < b.nodes {
+		text += fmt.Sprintf("\n  it is in the settings of %d of %d nodes, and only those can hold it", len(b.Nodes), b.nodes)
+	}
+	if b.Problem != "" {
+		text += "\n  " + oneLine(errors.New(b.Problem))
+	}
+	return text
+}
+
+// withBridges returns the text of the status with a line for each bridge.
+func (s upstreamState) withBridges() string {
+	var lines []string
+	if len(s.Topics) > 0 || len(s.Bridges) == 0 {
+		lines = append(lines, s.String())
+	}
+	for _, b := range s.Bridges {
+		lines = append(lines, b.String())
+	}
+	return strings.Join(lines, "\n")
+}
+
+// findBridge returns the bridge that --bridge names.
+func findBridge(ctx context.Context, c *cli.Context, cl client.Admin) (wire.Bridge, error) {
+	all, err := cl.Bridges(ctx)
+	if err != nil {
+		return wire.Bridge{}, err
+	}
+	i := slices.IndexFunc(all, func(b wire.Bridge) bool { return b.Name == c.String("bridge") })
+	if i < 0 {
+		return wire.Bridge{}, &notFoundError{fmt.Sprintf("there is no bridge %q; `edgectl upstream` lists them", c.String("bridge"))}
+	}
+	return all[i], nil
+}
+
+// pauseBridges pauses or resumes the bridge of --bridge, or all if the command names nothing. It returns how many.
+func pauseBridges(ctx context.Context, c *cli.Context, cl client.Admin, pause bool) (int, error) {
+	var names []string
+	switch {
+	case c.IsSet("bridge"):
+		b, err := findBridge(ctx, c, cl)
+		if err != nil {
+			return 0, err
+		}
+		names = []string{b.Name}
+	case c.NArg() == 0:
+		all, err := askBridges(ctx, cl)
+		if err != nil {
+			return 0, err
+		}
+		for _, b := range all {
+			names = append(names, b.Name)
+		}
+	}
+	action := wire.BridgeResume
+	if pause {
+		action = wire.BridgePause
+	}
+	for _, name := range names {
+		if err := cl.ChangeBridge(ctx, wire.ChangeBridgeRequest{Name: name, Action: action}); err != nil {
+			return 0, about("bridge", name, err)
+		}
+	}
+	return len(names), nil
+}
+
+// resetBridge makes a bridge continue at another position, in one log topic or in all that it reads.
+func resetBridge(c *cli.Context) error {
+	if !c.IsSet("to") {
+		return usage(c, "--to is missing: say where to continue, such as --to -1h")
+	}
+	to, err := parsePosition(c.String("to"), time.Now())
+	if err != nil {
+		return usage(c, "%s", strings.Replace(err.Error(), "--from", "--to", 1))
+	}
+	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
+		b, err := findBridge(ctx, c, cl)
+		switch topic := c.Args().First(); {
+		case err != nil:
+			return err
+		case len(b.Topics) == 0:
+			return usage(c, "bridge %s sends nothing, so it has no position", b.Name)
+		case topic != "" && !slices.Contains(b.Topics, topic):
+			return usage(c, "bridge %s does not read the log topic %q; it reads %s", b.Name, topic, strings.Join(b.Topics, ", "))
+		case topic != "":
+			b.Topics = []string{topic}
+		case len(b.Topics) > 1 && (to.kind == fromOffset || c.IsSet("partition")):
+			return usage(c, "an offset or --partition needs one of the log topics %s", strings.Join(b.Topics, ", "))
+		}
+		req, rows := wire.ChangeBridgeRequest{Name: b.Name, Action: wire.BridgeReset}, []resetRow{}
+		for _, topic := range b.Topics {
+			partitions, err := resetPartitions(ctx, c, cl, topic)
+			if err != nil && (len(b.Topics) == 1 || !errors.Is(err, record.ErrUnknownTopic)) {
+				return err
+			}
+			for _, p := range partitions {
+				row := resetRow{Topic: topic, Partition: p}
+				if row.Offset, err = resetOffset(ctx, cl, &row, to); err != nil {
+					return fmt.Errorf("%s/%d: %w", topic, p, err)
+				}
+				at := wire.PartitionOffset{Partition: p, Offset: row.Offset, Epoch: record.NoEpoch}
+				rows, req.Offsets = append(rows, row), append(req.Offsets, wire.TopicOffsets{Topic: topic, Partitions: []wire.PartitionOffset{at}})
+			}
+		}
+		if !c.Bool("dry-run") {
+			if err := cl.ChangeBridge(ctx, req); err != nil {
+				return about("bridge", b.Name, err)
+			}
+		}
+		return printReset(c, rows)
+	})
+}
+
+// isKafkaCheck reports whether a result of upstream test is not about a bridge. A bridge need not be on every node.
+func isKafkaCheck(ch upstreamCheck) bool { return !strings.HasPrefix(ch.Place, "bridge ") }
