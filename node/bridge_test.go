@@ -221,7 +221,6 @@ func TestBridge_pausesResumesAndResets(t *testing.T) {
 }
 
 func TestBridge_goesOnWhenItsHolderDies(t *testing.T) {
-	t.Parallel()
 	slowTest(t)
 	b := startBridged(t, 3, 3)
 	holder := nodeByID(b.near, b.state(b.near[0]).Holder)
@@ -242,7 +241,6 @@ func TestBridge_goesOnWhenItsHolderDies(t *testing.T) {
 
 // The leader of the log has no bridge in its settings, and the only node that has is away for a time.
 func TestBridge_holdsRetentionBackOnEveryNodeUntilItIsSent(t *testing.T) {
-	t.Parallel()
 	slowTest(t)
 	b := startBridged(t, 3, 1)
 	holder, other := b.near[0], b.near[1]
@@ -318,7 +316,6 @@ func TestBridge_sendsItsBacklogAfterARestart(t *testing.T) {
 }
 
 func TestBridge_withDifferentSettingsSaysSo(t *testing.T) {
-	t.Parallel()
 	slowTest(t)
 	b := startBridged(t, 3, 3)
 	differs := func() bool {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"edged/client"
 	"edged/record"
@@ -127,50 +126,30 @@ func pauseBridges(ctx context.Context, c *cli.Context, cl client.Admin, pause bo
 	return len(names), nil
 }
 
-// resetBridge makes a bridge continue at another position, in one log topic or in all that it reads.
+// resetBridge makes a bridge continue at another position of a log topic. The topic may be left out if it reads only one.
 func resetBridge(c *cli.Context) error {
-	if !c.IsSet("to") {
-		return usage(c, "--to is missing: say where to continue, such as --to -1h")
+	var b wire.Bridge
+	if err := withAdmin(c, func(ctx context.Context, cl client.Admin) (err error) {
+		b, err = findBridge(ctx, c, cl)
+		return err
+	}); err != nil {
+		return err
 	}
-	to, err := parsePosition(c.String("to"), time.Now())
-	if err != nil {
-		return usage(c, "%s", strings.Replace(err.Error(), "--from", "--to", 1))
+	topic := c.Args().First()
+	switch {
+	case len(b.Topics) == 0:
+		return usage(c, "bridge %s sends nothing, so it has no position", b.Name)
+	case topic == "" && len(b.Topics) == 1:
+		topic = b.Topics[0]
+	case !slices.Contains(b.Topics, topic):
+		return usage(c, "TOPIC must be a log topic that bridge %s reads: %s", b.Name, strings.Join(b.Topics, ", "))
 	}
-	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		b, err := findBridge(ctx, c, cl)
-		switch topic := c.Args().First(); {
-		case err != nil:
-			return err
-		case len(b.Topics) == 0:
-			return usage(c, "bridge %s sends nothing, so it has no position", b.Name)
-		case topic != "" && !slices.Contains(b.Topics, topic):
-			return usage(c, "bridge %s does not read the log topic %q; it reads %s", b.Name, topic, strings.Join(b.Topics, ", "))
-		case topic != "":
-			b.Topics = []string{topic}
-		case len(b.Topics) > 1 && (to.kind == fromOffset || c.IsSet("partition")):
-			return usage(c, "an offset or --partition needs one of the log topics %s", strings.Join(b.Topics, ", "))
+	return resetWith(c, topic, resetOffset, func(ctx context.Context, cl client.Admin, offsets map[record.TopicPartition]record.Offset) error {
+		to := wire.TopicOffsets{Topic: topic}
+		for tp, at := range offsets {
+			to.Partitions = append(to.Partitions, wire.PartitionOffset{Partition: tp.Partition, Offset: at, Epoch: record.NoEpoch})
 		}
-		req, rows := wire.ChangeBridgeRequest{Name: b.Name, Action: wire.BridgeReset}, []resetRow{}
-		for _, topic := range b.Topics {
-			partitions, err := resetPartitions(ctx, c, cl, topic)
-			if err != nil && (len(b.Topics) == 1 || !errors.Is(err, record.ErrUnknownTopic)) {
-				return err
-			}
-			for _, p := range partitions {
-				row := resetRow{Topic: topic, Partition: p}
-				if row.Offset, err = resetOffset(ctx, cl, &row, to); err != nil {
-					return fmt.Errorf("%s/%d: %w", topic, p, err)
-				}
-				at := wire.PartitionOffset{Partition: p, Offset: row.Offset, Epoch: record.NoEpoch}
-				rows, req.Offsets = append(rows, row), append(req.Offsets, wire.TopicOffsets{Topic: topic, Partitions: []wire.PartitionOffset{at}})
-			}
-		}
-		if !c.Bool("dry-run") {
-			if err := cl.ChangeBridge(ctx, req); err != nil {
-				return about("bridge", b.Name, err)
-			}
-		}
-		return printReset(c, rows)
+		return cl.ChangeBridge(ctx, wire.ChangeBridgeRequest{Name: b.Name, Action: wire.BridgeReset, Offsets: []wire.TopicOffsets{to}})
 	})
 }
 

@@ -13,6 +13,11 @@ import (
 
 // resetUpstream changes where a topic continues to go upstream, or to come from there.
 func resetUpstream(c *cli.Context) error {
+	if c.IsSet("bridge") {
+		return resetBridge(c)
+	} else if c.NArg() == 0 {
+		return usage(c, "TOPIC is missing")
+	}
 	return resetWith(c, c.Args().First(), upstreamResetOffset,
 		func(ctx context.Context, cl client.Admin, offsets map[record.TopicPartition]record.Offset) error {
 			return cl.ResetUpstream(ctx, offsets)
