@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/bridge"
 	"edged/node/config"
 
 	"github.com/urfave/cli/v2"
@@ -43,14 +44,14 @@ func TestDocuments_nameWhatExists(t *testing.T) {
 				continue
 			}
 			for _, s := range setting.FindAllStringSubmatch(m[2], -1) {
-				if !isSetting(s[1]) {
+				if !isSetting(s[1]) && !isBridgeOption(m[2], s[1]) {
 					wrong("%s is no setting", s[1])
 				}
 			}
 		}
 		for _, m := range inline.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
 			code = append(code, m[1])
-			if s := setting.FindStringSubmatch(m[1]); s != nil && !isSetting(s[1]) {
+			if s := setting.FindStringSubmatch(m[1]); s != nil && !isSetting(s[1]) && !isBridgeOption(text, s[1]) {
 				wrong("%s is no setting", s[1])
 			}
 			if o := option.FindStringSubmatch(m[1]); o != nil && strings.HasPrefix(m[1], "--") && !isSetting(o[1]) && !isOption(newApp().Commands, o[1]) {
@@ -172,6 +173,11 @@ func unknownWord(words []string) string {
 
 func isSetting(name string) bool {
 	return slices.ContainsFunc(config.Settings(), func(s config.Setting) bool { return s.Name == name })
+}
+
+// isBridgeOption reports whether a text shows the table of a bridge, which may have an option of this name.
+func isBridgeOption(text, name string) bool {
+	return strings.Contains(text, "[bridge.") && new(bridge.Entry).Add(name, "") == nil
 }
 
 func isOption(commands []*cli.Command, name string) bool {

@@ -32,9 +32,6 @@ func (v *validator) bridges() {
 	if n := len(v.c.Bridges); n > bridge.MaxBridges {
 		v.fault(bridgeSetting, "is given %d times; at most %d", n, bridge.MaxBridges)
 	}
-	if len(v.c.Bridges) > 0 && v.c.MQTTAddr == Off && len(v.c.MQTTListeners) == 0 {
-		v.fault(bridgeSetting, "needs MQTT; set mqtt-addr or mqtt-listener")
-	}
 	var earlier []bridge.Spec
 	for _, line := range v.c.Bridges {
 		spec, err := bridge.Parse(line)

@@ -32,7 +32,6 @@ func TestLoad_namesTheFaultOfABridge(t *testing.T) {
 		"[bridge]\naddress = \"a\"":               "edged.toml:2: a bridge is a table",
 		"[[bridge]]\naddress = \"a\"":             "a bridge is a table",
 		"[bridge.cloud]":                          "cloud: address is missing",
-		"mqtt-addr = \"off\"\n" + cloudTable:      "needs MQTT",
 		cloudTable + "client-id = \"x\"\n" + strings.Replace(cloudTable, "cloud", "d", 1) + "client-id = \"x\"": "disconnect each other",
 	} {
 		c, err := Load(Inputs{File: write(t, "edged.toml", text)})
