@@ -46,7 +46,7 @@ func TestUpstream_recordsStayAsTheyAre(t *testing.T) {
 	sent := []*kgo.Record{
 		{Key: []byte("k"), Value: []byte("v"), Timestamp: time.UnixMilli(1_000_000_000_000), Headers: []kgo.RecordHeader{{Key: "a", Value: []byte("1")}, {Key: "a", Value: []byte{}}, {Key: "", Value: nil}}},
 		{Key: nil, Value: nil, Timestamp: time.UnixMilli(2_000_000_000_000)},
-		{Key: []byte{}, Value: []byte{}, Timestamp: time.UnixMilli(5)},
+		{Key: []byte{}, Value: []byte{}, Timestamp: time.UnixMilli(40_000_000_000)},
 	}
 	client := kafkaClient(t, near, kgo.DefaultProduceTopic("near"))
 	if err := client.ProduceSync(within(t), sent...).FirstErr(); err != nil {

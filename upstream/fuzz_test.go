@@ -109,6 +109,15 @@ func produceResponse(code int16) kmsg.Response {
 	return &kmsg.ProduceResponse{Topics: []kmsg.ProduceResponseTopic{{Partitions: []kmsg.ProduceResponseTopicPartition{part}}}}
 }
 
+func refusedRecords(code *kerr.Error, indexes ...int32) kmsg.Response {
+	resp := produceResponse(code.Code).(*kmsg.ProduceResponse)
+	part := &resp.Topics[0].Partitions[0]
+	for _, i := range indexes {
+		part.ErrorRecords = append(part.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: i})
+	}
+	return resp
+}
+
 func fetchResponse(code int16, batches []byte) kmsg.Response {
 	part := kmsg.FetchResponseTopicPartition{ErrorCode: code, LogStartOffset: 5, HighWatermark: 6, RecordBatches: batches}
 	return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{part}}}}
@@ -186,6 +195,9 @@ func checkedStep(t *testing.T, w *worker, b *scriptedBroker) error {
 func FuzzUploadResponse(f *testing.F) {
 	addResponses(f, produceResponse(kerr.DuplicateSequenceNumber.Code), produceResponse(kerr.UnknownProducerID.Code),
 		produceResponse(kerr.MessageTooLarge.Code), produceResponse(kerr.CorruptMessage.Code),
+		produceResponse(kerr.InvalidTimestamp.Code), produceResponse(kerr.UnsupportedCompressionType.Code),
+		produceResponse(kerr.UnsupportedForMessageFormat.Code), produceResponse(kerr.PolicyViolation.Code),
+		refusedRecords(kerr.InvalidRecord, 0), refusedRecords(kerr.InvalidTimestamp, 0, 0, -1), refusedRecords(kerr.PolicyViolation, 9),
 		produceResponse(kerr.NotLeaderForPartition.Code), fetchResponse(kerr.OffsetOutOfRange.Code, nil))
 	f.Fuzz(func(t *testing.T, key uint8, version int16, body []byte) {
 		s, b := newSite(), &scriptedBroker{t: t, key: kmsg.Key(key), version: version, body: body}
