@@ -18,7 +18,7 @@ import (
 const (
 	// trustFor is how long after a response the source counts as unchanged.
 	trustFor = 5 * time.Second
-	// maxRecheckBytes bounds the batch that is fetched again for a comparison, where the need for it is small.
+	// maxRecheckBytes bounds the batch that is fetched again for a comparison without a sign of a change.
 	maxRecheckBytes = 64 << 10
 )
 
@@ -70,8 +70,13 @@ func sumAt(batch record.Batch, at record.Offset) (uint32, bool) {
 func (d *download) changed(ctx context.Context, seen fingerprint) (bool, error) {
 	hasID := d.id != record.TopicID{}
 	trusted := time.Since(d.answeredAt) < trustFor && (hasID || !d.waited || seen.Bytes > maxRecheckBytes)
-	if seen.Bytes == 0 || trusted || hasID && seen.Bytes > maxRecheckBytes {
+	if seen.Bytes == 0 || trusted {
 		return false, nil
+	}
+	if hasID && seen.Bytes > maxRecheckBytes {
+		if suspect, err := d.hasNewer(ctx, seen); !suspect {
+			return false, err
+		}
 	}
 	got, err := d.request(ctx, seen.Offset, 0, 1)
 	var outOfRange *outOfRangeError
@@ -88,6 +93,20 @@ func (d *download) changed(ctx context.Context, seen fingerprint) (bool, error) 
 		}
 	}
 	return false, nil
+}
+
+// hasNewer reports whether an offset that was fetched now has a record that is newer than all that were fetched. That is
+// a sign of a truncation, and costs a few bytes.
+func (d *download) hasNewer(ctx context.Context, seen fingerprint) (bool, error) {
+	at, err := d.source(ctx)
+	if err != nil || !at.has(d.tp.Partition) {
+		return false, err
+	}
+	newer, err := d.link.offset(ctx, at, d.tp.Partition, seen.Newest+1)
+	if errors.As(err, new(*refusal)) { // not every broker searches by time
+		return false, nil
+	}
+	return err == nil && newer >= 0 && newer <= int64(seen.Offset), err
 }
 
 // checkSource moves w.pos if the source of a download has changed under it.

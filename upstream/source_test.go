@@ -71,7 +71,7 @@ func TestDown_noticesARecreatedSourceWithoutTopicIDs(t *testing.T) {
 
 func TestDown_continuesWhereATruncatedSourceHasNewRecords(t *testing.T) {
 	t.Parallel()
-	for name, n := range map[string]int{"shorter": 1, "as long": 2, "longer": 4} {
+	for name, n := range map[string]int{"shorter": 1, "as long": 2, "longer": 4, "large batch": 4} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, far := newSite(), newFar(t, kfake.SeedTopics(1, "far.a"))
@@ -82,6 +82,9 @@ func TestDown_continuesWhereATruncatedSourceHasNewRecords(t *testing.T) {
 			pos, _ := decodePositions(s.checkpoints[partitionA])
 			pos = pos.acked(-1)
 			pos.from, pos.To, pos.Seen.Offset = 5, 5, 4
+			if name == "large batch" {
+				pos.Seen.Bytes = maxFetchBytes
+			}
 			s.checkpoints[partitionA] = pos.encode(nil, record.TopicID{})
 			await(t, "a later timestamp", func() bool { return time.Now().UnixMilli() > pos.Seen.Newest })
 			produce(t, far, "far.a", all[3:])
