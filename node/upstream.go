@@ -37,7 +37,7 @@ func (n *Node) openUpstream() error {
 		Files: []string{n.cfg.UpstreamPasswordFile, n.cfg.UpstreamCA, n.cfg.UpstreamCert, n.cfg.UpstreamKey},
 		Site:  localLog{n}, Brokers: n.cfg.UpstreamBrokers(), Dial: n.opts.Dial,
 		TLS: keys, User: n.cfg.UpstreamUser, Password: n.cfg.UpstreamPassword, Rate: n.cfg.UpstreamBytes(),
-		Codec: record.CodecNamed(n.cfg.UpstreamCompression), Every: n.cfg.UpstreamPause(),
+		Codec: record.CodecNamed(n.cfg.UpstreamCompression), Every: n.cfg.UpstreamPause(), SiteName: n.cfg.UpstreamSite,
 		Closed: n.cfg.UpstreamTimes().Until, Batches: int(n.memory.shared / (4 * mib)), Logger: n.log, Progress: n.progress,
 		Grow:     n.growTopic,
 		SetAside: n.setAside,
@@ -57,7 +57,7 @@ func upstreamTarget(t *metadata.Topic) upstream.Target {
 	if serve.ConfigsInForce(t).UpstreamFrom != "" {
 		return upstream.Target{Topic: t.Configs.UpstreamFrom, Down: true}
 	}
-	return upstream.Target{Topic: t.Configs.Upstream, LiveFirst: t.Configs.UpstreamLiveFirst}
+	return upstream.Target{Topic: t.Configs.Upstream, LiveFirst: t.Configs.UpstreamLiveFirst, ByKey: t.Configs.UpstreamByKey}
 }
 
 // probeUpstream tries the brokers of the upstream cluster, and checks that the topics exist there.

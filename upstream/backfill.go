@@ -39,7 +39,7 @@ func (w *worker) encodeCheckpoint(pos position) Kept {
 // decodeCheckpoint returns the position to use first, which is the one with a batch in flight, and the other one.
 func (w *worker) decodeCheckpoint(k Kept) (position, backfill) {
 	pos, live := decodePositions(k)
-	if live != nil && live.inFlight() {
+	if live != nil && (live.inFlight() || live.Spread != nil) {
 		return *live, backfill{&pos, true}
 	}
 	return pos, backfill{live, false}
@@ -57,7 +57,7 @@ func (w *worker) startBackfill(pos position, end record.Offset) position {
 // choosePosition makes w.pos the live position if there are new records, else the older one. It ends a finished
 // backfill.
 func (w *worker) choosePosition(ctx context.Context) error {
-	if w.backfill.other == nil || w.pos.inFlight() {
+	if w.backfill.other == nil || w.pos.inFlight() || w.pos.Spread != nil {
 		return nil
 	}
 	swap := func() { w.pos, *w.backfill.other, w.backfill.live = *w.backfill.other, w.pos, !w.backfill.live }

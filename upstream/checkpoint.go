@@ -32,7 +32,7 @@ func (w *worker) loadCheckpoint(ctx context.Context) error {
 		w.pos, w.backfill = startAt(max(log.Start, 0)), backfill{}
 	}
 	w.loaded = true
-	w.savedOffset.Store(int64(w.oldest().from))
+	w.savedOffset.Store(int64(w.oldest().arrived()))
 	if !w.target.Down {
 		w.warnIfAhead(ctx)
 	}

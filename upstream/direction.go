@@ -17,7 +17,7 @@ type direction interface {
 	// read returns whole batches from an offset on, as Site.Read does. Unless more is set, it may return none although
 	// the source has some.
 	read(ctx context.Context, from record.Offset, more bool) (Log, error)
-	// newProducer returns the position with a new producer id of the receiver.
+	// newProducer returns the position with a new producer id of the receiver, for the position's partition.
 	newProducer(ctx context.Context, at remoteTopic, pos position) (position, error)
 	// produce sends a batch and returns its offset at the receiver, -1 for a duplicate whose offset is unknown.
 	produce(ctx context.Context, at remoteTopic, partition int32, batch record.Batch, timeout time.Duration) (int64, error)
@@ -81,11 +81,11 @@ func (u upload) read(ctx context.Context, from record.Offset, _ bool) (Log, erro
 }
 
 func (u upload) newProducer(ctx context.Context, at remoteTopic, pos position) (position, error) {
-	return u.link.newProducer(ctx, at, at.partition(u.tp.Partition), pos)
+	return u.link.newProducer(ctx, at, pos.Partition, pos)
 }
 
 func (u upload) moved(_ context.Context, pos position) (position, error) {
-	return pos.withoutProducer(), nil
+	return pos.withoutRound().withoutProducer(), nil
 } // nothing has arrived there
 
 func (upload) messages() messages {

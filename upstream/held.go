@@ -88,6 +88,9 @@ func (w *worker) packNext(ctx context.Context, pos position) (draft, position, e
 		p, err = w.pack(ctx, pos, -1)
 		w.refusals.maxRecords = limit
 		return p, pos, err
+	case err == nil && pos.Spread != nil:
+		refused := adaptedError{errors.New(h.why())}
+		return draft{}, pos, cmp.Or[error](w.endHeldShare(ctx, behind, h.to), refused)
 	case err == nil && w.backfill.other != nil && pos.Until > 0 && h.to >= pos.Until && w.backfill.other.from > pos.Until:
 		// The live position has sent a later record.
 		behind.To = h.to
@@ -187,7 +190,7 @@ func (w *worker) setBatchAside(ctx context.Context, batch record.Batch, from, to
 		return 0, nil
 	}
 	var records []record.Record
-	size := 0
+	size, route := 0, w.newRoute(w.pos, true)
 	flush := func() error {
 		if len(records) == 0 {
 			return nil
@@ -202,6 +205,10 @@ func (w *worker) setBatchAside(ctx context.Context, batch record.Batch, from, to
 		}
 		if r.Offset >= to {
 			break
+		}
+		if err == nil && route.skips(r) {
+			from = r.Offset + 1
+			continue
 		}
 		if err != nil || r.Omitted {
 			r.Record = record.Record{Offset: r.Offset, Timestamp: batch.MaxTimestamp(), Value: batch, Headers: []record.Header{{Key: batchHeader}}}

@@ -30,7 +30,7 @@ type offsetGap struct {
 func (w *worker) appendMissing(b *record.Builder, pos position) {
 	value, _ := json.Marshal(missing{w.tp.Topic, w.tp.Partition, pos.from - record.Offset(pos.Lost), pos.from - 1}) // text and numbers
 	now := time.Now()
-	b.Append(w.refusals.timestamps.current(now).present(now), []byte(missingKey), value, nil)
+	b.Append(w.refusals.timestamps.current(now).present(now), []byte(missingKey), value, w.withSite(nil))
 }
 
 // sendMissing sends that record alone, because it cannot go with the next batch. A position cannot describe a batch
@@ -98,7 +98,7 @@ func (w *worker) skipDeleted(outOfRange *outOfRangeError) error {
 	default: // the log has lost its end, or an operator has set an offset that does not exist yet
 		w.f.cfg.Tell(fmt.Sprintf("the source of the forwarding for %s ends at offset %d, before the checkpoint at %d; "+
 			"forwarding continues at that end", w.tp, log.End, pos.from), false)
-		pos.from, pos.Lost = log.End, 0
+		pos.from, pos.Lost, pos.Spread = log.End, 0, nil
 	}
 	w.pos = pos.withdrawn()
 	return nil

@@ -31,6 +31,8 @@ type draft struct {
 	single record.Batch // the stored batch of the first record, if that has no others
 	// gaps are the offsets that cannot be sent. Unless it is resent, a draft has either records or one gap.
 	gaps []offsetGap
+	// route is nil if the keys do not matter.
+	route *route
 }
 
 func (p *draft) count() int32 {
@@ -67,6 +69,9 @@ func (w *worker) pack(ctx context.Context, pos position, end record.Offset) (dra
 	from, now := pos.from+record.Offset(pos.Held), time.Now()
 	p := draft{Builder: record.NewBuilder(w.codec(), record.MaxBatchBytes+maxBatchBytes), from: from, next: from, first: from,
 		resend: end >= 0, now: now, limits: w.refusals.timestamps.current(now)}
+	if p.route = w.newRoute(pos, p.resend); pos.Spread != nil {
+		pos.Until = pos.Spread.To
+	}
 	if pos.Lost > 0 {
 		w.appendMissing(p.Builder, pos)
 	}
@@ -117,7 +122,7 @@ func (w *worker) add(p *draft, batch record.Batch, until, end record.Offset) (fu
 		return false, nil
 	}
 	asSent := base == p.from && batch.NextOffset() == end && p.Count() == 0
-	if base >= p.next && (asSent || !p.resend) && batch.NextOffset() != w.repackTo && goesAsStored(batch) {
+	if base >= p.next && (asSent || !p.resend) && batch.NextOffset() != w.repackTo && goesAsStored(batch) && !w.unpacks(p, batch) {
 		if p.next = base; base == p.from {
 			p.stored, p.next = batch, batch.NextOffset()
 		}
@@ -138,7 +143,14 @@ func (w *worker) add(p *draft, batch record.Batch, until, end record.Offset) (fu
 			return p.leaveOut(offsetGap{max(p.next, base), batch.NextOffset(), fmt.Sprintf("cannot be decoded (%v)", err)}), nil
 		case err != nil:
 			return false, err
-		case end >= 0 && r.Offset >= end, until > 0 && r.Offset >= until, end < 0 && p.next > p.from && w.fills(p, r.Record):
+		case end >= 0 && r.Offset >= end:
+			return true, nil
+		case until > 0 && r.Offset >= until:
+			p.next = max(p.next, until) // compaction may have removed the last records before it
+			return true, nil
+		case p.route.skips(r):
+			p.next = r.Offset + 1
+		case end < 0 && p.next > p.from && w.fills(p, r.Record):
 			return true, nil
 		case r.Omitted || !w.appendRecord(p, r.Record):
 			if p.leaveOut(offsetGap{r.Offset, r.Offset + 1, fmt.Sprintf("are too large to be read (%d bytes)", r.Size)}) {
@@ -159,13 +171,18 @@ func (w *worker) add(p *draft, batch record.Batch, until, end record.Offset) (fu
 
 // fills reports whether a record would make a new batch too large.
 func (w *worker) fills(p *draft, r record.Record) bool {
-	return p.Len()+sizeOf(r) > w.batchSize || w.refusals.maxRecords > 0 && p.Count() >= w.refusals.maxRecords
+	return p.Len()+sizeOf(r) > w.batchSize || w.refusals.maxRecords > 0 && p.Count() >= w.refusals.maxRecords ||
+		p.route.full(r, p.Len())
 }
 
 // appendRecord appends a record as it is sent, and reports whether it fits.
 func (w *worker) appendRecord(p *draft, r record.Record) bool {
 	r = w.restamp(p, r)
-	return p.Append(r.Timestamp, r.Key, r.Value, r.Headers)
+	if r.Headers = w.withSite(r.Headers); !p.Append(r.Timestamp, r.Key, r.Value, r.Headers) {
+		return false
+	}
+	p.route.take(r, p.Len())
+	return true
 }
 
 // sizeOf returns about what a record takes in a batch.

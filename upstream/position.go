@@ -44,6 +44,8 @@ type position struct {
 	After int64 `json:"after"`
 	// SourceID is the id of the topic upstream that the offsets belong to, for Target.Down. It is empty if unknown.
 	SourceID string `json:"source_id,omitempty"`
+	// Spread is nil unless the position is within a batch for several partitions. Positions share it, so it never changes.
+	Spread *spread `json:"spread,omitempty"`
 	// Seen is the last record that has come from that topic, or is in flight; see source.go.
 	Seen fingerprint `json:"seen,omitzero"`
 
@@ -70,6 +72,9 @@ func (pos position) withoutProducer() position {
 	n := startAt(pos.from)
 	n.Seen = pos.Seen
 	n.Lost, n.Until, n.SourceID = pos.Lost, pos.Until, pos.SourceID
+	if pos.Spread != nil { // other shares may be in that topic already
+		n.Spread, n.Cluster, n.Topic, n.Partition = pos.Spread, pos.Cluster, pos.Topic, pos.Partition
+	}
 	return n
 }
 
@@ -125,7 +130,7 @@ func (pos position) acked(at int64) position {
 	}
 	pos.Sequence = int32((int64(pos.Sequence) + int64(pos.Count)) & (1<<31 - 1)) // sequences wrap to 0
 	pos.from, pos.Count, pos.Lost = pos.To, 0, 0
-	pos.Earlier, pos.landed = extent{}, false
+	pos.Earlier, pos.landed, pos.Spread = extent{}, false, pos.Spread.taken()
 	return pos.withdrawn()
 }
 
@@ -172,12 +177,16 @@ func (k Kept) ofOtherTopic(local record.TopicID) bool {
 }
 
 func (pos position) encode(live *position, local record.TopicID) Kept {
+	if pos.Spread != nil {
+		round := *pos.Spread
+		round.At, pos.Spread = pos.from, &round
+	}
 	n := checkpointNote{position: pos, LocalID: idText(local)}
 	if live != nil {
 		n.Live = &checkpointNote{position: *live, From: live.from}
 	}
 	text, _ := json.Marshal(n) // numbers and strings: it cannot fail
-	return Kept{pos.from, string(text)}
+	return Kept{pos.arrived(), string(text)}
 }
 
 // decodePositions returns the positions of a checkpoint. An operator may have committed an offset without a note:
@@ -192,5 +201,11 @@ func decodePositions(k Kept) (pos position, live *position) {
 		live.from, live.retired = n.Live.From, true
 	}
 	n.from, n.retired = k.Offset, true
+	if !n.Spread.fits(k.Offset) || live != nil && live.Spread != nil && !live.Spread.fits(live.Spread.From) {
+		return startAt(k.Offset), nil
+	}
+	if n.Spread != nil {
+		n.from = n.Spread.At
+	}
 	return n.position, live
 }

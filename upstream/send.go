@@ -50,19 +50,27 @@ func (w *worker) sendNext(ctx context.Context, remote remoteTopic) error {
 		w.pos = pos.withoutProducer()
 		return adaptedError{errUnknownProducer}
 	}
+	if pos, err = w.address(ctx, remote, pos, &p); err != nil {
+		return err
+	}
 	if err := w.saveCheckpoint(ctx, w.startBackfill(pos, p.end)); err != nil {
 		return err
 	}
 	w.dedupFrom = time.Now()
+	if p.route != nil && len(p.route.builders) > 1 {
+		return w.sendRound(ctx, remote, p)
+	}
 	return w.send(ctx, remote, p)
 }
 
 // ensureProducer gives w.pos a producer id that may send a new batch. A receiver that has none gets batches without.
 func (w *worker) ensureProducer(ctx context.Context, remote remoteTopic) error {
-	pos, to := w.pos, remote.partition(w.tp.Partition)
+	to := w.nextPartition(remote)
+	pos := w.pos
 	if (pos.Producer != record.NoProducerID || pos.Plain) && !pos.retired && pos.Partition == to {
 		return nil
 	}
+	pos.Partition = to
 	pos, err := w.dir.newProducer(ctx, remote, pos)
 	if errors.Is(err, kerr.UnsupportedVersion) {
 		pos, err = w.pos.withProducer(record.NoProducerID, -1, remote, to, 0), nil
@@ -73,7 +81,7 @@ func (w *worker) ensureProducer(ctx context.Context, remote remoteTopic) error {
 		}
 	}
 	if err == nil {
-		w.pos = pos
+		w.pos, w.rounds.ends, w.rounds.unusedEpoch = pos, nil, pos.Spread == nil
 	}
 	return err
 }
@@ -84,7 +92,7 @@ func (w *worker) resend(ctx context.Context, remote remoteTopic) error {
 	if w.pos.landed {
 		return w.acknowledge(ctx, w.pos, -1)
 	}
-	if time.Since(w.dedupFrom) > dedupWindow {
+	if time.Since(w.dedupFrom) > dedupWindow && !w.resendsSafely(ctx, remote) {
 		asked := time.Now()
 		if found, err := w.findInFlight(ctx, remote); found || err != nil {
 			return err

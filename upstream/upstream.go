@@ -49,6 +49,8 @@ type Target struct {
 	Down  bool
 	// LiveFirst sends new records before older ones while many wait.
 	LiveFirst bool
+	// ByKey chooses the partition upstream by each record's key, as Kafka's Java producer does.
+	ByKey bool
 	// LocalID is the id of the topic here, zero if unknown. A topic that is created again starts at its first record.
 	LocalID record.TopicID
 }
@@ -76,6 +78,8 @@ type Config struct {
 	Files []string
 	// Rate is how many bytes may leave in a second, 0 for any number.
 	Rate int64
+	// SiteName is added to each record that goes upstream, as the header edged-site, unless it is empty.
+	SiteName string
 	// Codec compresses the records.
 	Codec record.Codec
 	// Every is how long records are collected before all of them leave. With 0 they leave at once.

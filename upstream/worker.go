@@ -78,6 +78,7 @@ type worker struct {
 	loaded     bool      // checkpoint equals what the cluster stores; false makes the next step load it
 	pos        position  // may be ahead of the checkpoint, but a batch is never sent before it is in the checkpoint
 	backfill   backfill  // with Target.LiveFirst: a second position, so that new records overtake a backlog
+	rounds     rounds    // with Target.ByKey; see spread.go
 	dedupFrom  time.Time // start of the dedupWindow of the batch in flight; zero after a load
 	batchSize  int       // of the next batch, before compression
 	batchLimit int       // of batchSize; lowered when the receiver refuses a batch as too large
@@ -183,6 +184,9 @@ func (w *worker) stepWithinHours(ctx context.Context) error {
 // step forwards at most one batch: the one in flight if there is one, else the next. It waits for records and for a slot.
 func (w *worker) step(ctx context.Context) error {
 	if err := w.loadCheckpoint(ctx); err != nil {
+		return err
+	}
+	if err := w.nextShare(ctx); err != nil {
 		return err
 	}
 	if err := w.choosePosition(ctx); err != nil {
