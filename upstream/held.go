@@ -34,10 +34,12 @@ type heldRun struct {
 	sourceID string
 	first    record.Offset // the first record
 	cause    string        // of that record; follows "the record"
-	mixed    bool          // later records had other causes
+	mixed    bool          // it has more records, which may have other causes
 	tooLarge int           // the size of the last record that was too large, 0 for none
 
 	refused time.Time     // when the first record was last refused
+	last    bool          // that was the last refusal
+	quiet   bool          // an earlier run has had an event lately
 	stalled bool          // the worker has paused since then
 	retry   time.Duration // how long after that it is tried again, if no later record comes
 }
@@ -60,11 +62,14 @@ func (w *worker) hold(p draft, cause string) error {
 	h := &w.refusals.held
 	if !h.at(w.pos) {
 		*h = heldRun{from: w.pos.from, sourceID: w.pos.SourceID, first: p.first, cause: cause}
+		if h.quiet = time.Since(w.refusals.reportedHeld) < limitsMaxAge; !h.quiet {
+			w.refusals.reportedHeld = time.Now()
+		}
 	}
-	if p.from == h.from {
+	if h.last = p.from == h.from; h.last {
 		h.refused, h.stalled, h.retry = time.Now(), false, min(max(2*h.retry, minBackoff), limitsMaxAge)
 	}
-	h.to, h.mixed = max(h.to, p.next), h.mixed || p.from > h.from
+	h.to, h.mixed = max(h.to, p.next), h.mixed || p.next > h.first+1
 	return adaptedError{fmt.Errorf("the record at offset %d of %s %s", p.first, w.source(), cause)}
 }
 
@@ -80,7 +85,7 @@ func (w *worker) packNext(ctx context.Context, pos position) (draft, position, e
 	p, err := w.packBehindHeld(ctx, &behind)
 	age := time.Since(h.refused)
 	switch later := err == nil && p.next > p.from; {
-	case later && !h.stalled && age < heldMaxAge:
+	case later && !h.stalled && (age < heldMaxAge || h.last && age < limitsMaxAge): // the wait for a slot may be long
 		return p, behind, nil
 	case later || h.stalled && age >= h.retry:
 		limit := w.refusals.maxRecords
@@ -96,12 +101,28 @@ func (w *worker) packNext(ctx context.Context, pos position) (draft, position, e
 		behind.To = h.to
 		return draft{}, pos, cmp.Or[error](w.passHeld(ctx, behind), adaptedError{errors.New(h.why())})
 	}
-	h.stalled, w.failedSteps = true, min(w.failedSteps, 1) // look for a later record every few seconds
+	return p, pos, w.stall(err)
+}
+
+// stall returns the error of a run that has no later record, or whose later records cannot be tried because of err.
+func (w *worker) stall(err error) error {
+	h := &w.refusals.held
+	h.stalled = true
+	if h.retry < time.Minute { // look for a later record every second or two
+		w.failedSteps = min(w.failedSteps, 1)
+	}
+	if errors.As(err, new(*unreachableError)) {
+		return err
+	}
 	advice := "it is set aside when a later record is accepted"
 	if err != nil {
 		advice = err.Error()
 	}
-	return p, pos, &refusal{fmt.Sprintf("the record at offset %d of %s %s; %s", h.first, w.source(), h.cause, advice)}
+	text := fmt.Sprintf("the record at offset %d of %s %s; %s", h.first, w.source(), h.cause, advice)
+	if h.quiet && h.retry < time.Minute { // a refusal is an event, and so is the recovery from it
+		return errors.New(text)
+	}
+	return &refusal{text}
 }
 
 // packBehindHeld packs the records behind the run, and sets pos.Held. It first extends the run over what need not be tried.

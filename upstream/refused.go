@@ -23,9 +23,12 @@ const (
 	smallBatch = 1 << 10
 	// A batch above splitDroppedBytes is split when splitAfterDrops sends in a row have lost their connection: some brokers
 	// close it for a request that is too large, and some links do not last long enough.
-	splitDroppedBytes, splitAfterDrops = 32 << 10, 2
-	// A single record above holdDroppedBytes counts as too large after holdAfterDrops such sends.
+	splitDroppedBytes, splitAfterDrops = 4 << 10, 2
+	// A single record above holdDroppedBytes counts as too large when the broker has closed the connection for it
+	// holdAfterDrops times in a row.
 	holdDroppedBytes, holdAfterDrops = 256 << 10, 4
+	// raiseLimitAfter is how long a lowered batch limit holds before it is doubled.
+	raiseLimitAfter = time.Minute
 	// allRecords is a limit on the records of a batch that no batch reaches.
 	allRecords = 1 << 20
 )
@@ -36,10 +39,26 @@ type refusals struct {
 	limited    time.Time // when worker.batchLimit last changed
 	codecSteps int       // how often the compression was refused; see worker.codec
 	drops      int       // sends in a row that have lost their connection
+	closes     int       // the last of these, in which the broker has closed it
 	timestamps timestampLimits
 	held       heldRun
 
-	warnedClock, warnedPlain bool // an event has reported this
+	reportedHeld time.Time // when a run of held records last got an event
+
+	warnedClock, warnedPlain, warnedTimestamp bool // an event has reported this
+}
+
+// errClosedForSize is errTooLarge from a broker that closes the connection instead of answering.
+var errClosedForSize = fmt.Errorf("%w: its connection breaks each time", errTooLarge)
+
+// countDrop counts a send that has lost its connection.
+func (r *refusals) countDrop(closed bool) {
+	if r.drops == 0 || !closed {
+		r.closes = 0
+	}
+	if r.drops++; closed {
+		r.closes++
+	}
 }
 
 // adaptedError means that a batch was refused and the next one will differ. It needs no backoff, and is no progress.
@@ -83,6 +102,9 @@ func (w *worker) withdraw(ctx context.Context, remote remoteTopic, inDoubt bool)
 		w.pos = w.pos.withdrawn()
 		return false, nil
 	}
+	if w.pos.Plain && w.refusals.drops > 0 {
+		w.reportUnsure()
+	}
 	if arrived, err = w.findInFlight(ctx, remote); !arrived && err == nil {
 		w.pos = w.pos.withdrawnInDoubt()
 	}
@@ -113,7 +135,7 @@ func (w *worker) handleRefusal(ctx context.Context, remote remoteTopic, p draft,
 			return err
 		}
 	case tooLarge:
-		return w.handleTooLarge(p, batch)
+		return w.handleTooLarge(p, batch, cause)
 	default:
 		return w.handleInvalid(ctx, p, batch, cause)
 	}
@@ -121,8 +143,11 @@ func (w *worker) handleRefusal(ctx context.Context, remote remoteTopic, p draft,
 }
 
 // handleTooLarge holds a single record that is too large.
-func (w *worker) handleTooLarge(p draft, batch record.Batch) error {
+func (w *worker) handleTooLarge(p draft, batch record.Batch, refused error) error {
 	cause := fmt.Sprintf("is larger than topic %s takes; raise its max.message.bytes to %d or more", w.receiver(), len(batch))
+	if errors.Is(refused, errClosedForSize) {
+		cause = fmt.Sprintf("has %d bytes, and the broker closes the connection for it; raise its limit on the size of requests", len(batch))
+	}
 	if len(batch) <= smallBatch {
 		return &refusal{fmt.Sprintf("the record at offset %d of %s %s", p.next-1, w.source(), cause)}
 	}
@@ -191,7 +216,7 @@ func (w *worker) droppedForSize(batch record.Batch) bool {
 	if w.pos.ownRecords() > 1 {
 		return w.refusals.drops >= splitAfterDrops && len(batch) > splitDroppedBytes
 	}
-	return w.refusals.drops >= holdAfterDrops && len(batch) > holdDroppedBytes
+	return w.refusals.closes >= holdAfterDrops && len(batch) > holdDroppedBytes
 }
 
 // adaptSize sets the size of the next batch, after one of size bytes was acknowledged.
@@ -200,7 +225,7 @@ func (w *worker) adaptSize(size int, took time.Duration) {
 	if r.maxRecords *= 2; r.maxRecords >= allRecords {
 		r.maxRecords = 0
 	}
-	if w.batchLimit < maxBatchBytes && time.Since(r.limited) > limitsMaxAge {
+	if w.batchLimit < maxBatchBytes && time.Since(r.limited) > raiseLimitAfter {
 		w.batchLimit, r.limited = min(max(w.batchLimit*2, smallBatch), maxBatchBytes), time.Now()
 	}
 	if took < fastSend {

@@ -112,7 +112,7 @@ func (r *pickyReceiver) findBatch(_ context.Context, _ remoteTopic, pos position
 
 func (r *pickyReceiver) produce(_ context.Context, _ remoteTopic, _ int32, batch record.Batch, _ time.Duration) (int64, error) {
 	r.requests++
-	lost := &unreachableError{cause: errors.New("the connection is closed")}
+	lost := &unreachableError{cause: errDropped}
 	if len(batch) > r.maxRequest || r.happens(10) {
 		return -1, lost
 	}
@@ -314,6 +314,12 @@ func TestWorker_aRefusedRecordWaitsForALaterOne(t *testing.T) {
 	}
 	r.write(now, "2")
 	r.expect([]string{"0", "2"}, []string{"bad"})
+	r.write(now, "bad too")
+	for range 3 { // another one within minutes causes no event
+		if err := r.w.sendNext(t.Context(), remoteTopic{topic: "far", leaders: []string{""}}); err == nil || errors.As(err, new(*refusal)) {
+			t.Fatalf("%v", err)
+		}
+	}
 }
 
 func TestWorker_aCodecThatCountsAsInvalidBlamesNoRecord(t *testing.T) {

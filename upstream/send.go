@@ -119,7 +119,7 @@ func (w *worker) resend(ctx context.Context, remote remoteTopic) error {
 	}
 	if w.refusals.drops >= splitAfterDrops {
 		if batch := p.build(); w.droppedForSize(batch) {
-			return w.handleRefusal(ctx, remote, p, batch, errTooLarge)
+			return w.handleRefusal(ctx, remote, p, batch, errClosedForSize)
 		}
 	}
 	return w.send(ctx, remote, p)
@@ -193,7 +193,7 @@ func (w *worker) send(ctx context.Context, remote remoteTopic, p draft) error {
 	case isRefusal(err):
 		return w.handleRefusal(ctx, remote, p, batch, err)
 	case errors.As(err, new(*unreachableError)):
-		w.refusals.drops++
+		w.refusals.countDrop(errors.Is(err, errDropped))
 	default:
 		w.refusals.drops = 0
 	}

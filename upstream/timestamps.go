@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -111,6 +112,11 @@ func (w *worker) learnTimestamps(p draft, batch record.Batch, refused []int32) (
 		w.refusals.warnedClock = true
 		w.f.cfg.Tell("the receiver of "+w.source()+" refuses the time of this node, so records with a refused timestamp go without one; "+
 			"set the clock of this node", false)
+	}
+	if changed && !w.refusals.warnedTimestamp {
+		w.refusals.warnedTimestamp = true
+		w.f.cfg.Tell(fmt.Sprintf("topic %s refuses timestamps of %s, at offset %d or later; such records get the present time, "+
+			"and the original in the header %s; check the producer's clock", w.receiver(), w.source(), p.first, timestampHeader), false)
 	}
 	limits.learned = time.Now()
 	w.refusals.timestamps = limits
