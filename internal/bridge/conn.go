@@ -201,7 +201,7 @@ func (c *conn) signIn(spec Spec, addr, password string, try attempt) error {
 		User: spec.User, HasUser: spec.User != "", Password: []byte(password), Bridge: try.private,
 	}
 	if spec.StateTopic != "" {
-		hello.Will = &mqtt.Packet{Topic: spec.StateTopic, Payload: []byte("0"), QoS: 1, Retain: true}
+		hello.Will = &mqtt.Packet{Topic: spec.StateTopic, Payload: []byte("0"), QoS: 1, Retain: takesRetain(spec, spec.StateTopic)}
 	}
 	var p *mqtt.Packet
 	err := c.write(spec.Protocol, &mqtt.Packet{Kind: mqtt.CONNECT, Connect: hello})

@@ -55,7 +55,7 @@ type inbox struct {
 
 	replayUntil   time.Time
 	replayed      map[uint64]bool // topics that had a retained message since the SUBSCRIBE
-	replaced      map[uint64]bool // topics whose local retained value those have replaced
+	replaced      map[uint64]bool // topics whose remote retained value an old local one must not replace
 	waiting       int64           // see incoming
 	refusedFilter error
 	subscribedAt  time.Time
@@ -227,13 +227,13 @@ func (m *machine) isOld(p *mqtt.Packet, in *incoming) bool {
 			m.replayed[topic] = true
 		}
 	}
+	if m.own.Seed != 0 && m.replaced != nil && len(m.replaced) < maxReplayed {
+		m.replaced[topic] = true
+	}
 	if slices.Contains(m.own.Retained, value) {
 		return in.replay
 	}
 	in.value = value
-	if m.replaced != nil && len(m.replaced) < maxReplayed && in.waiting == 0 {
-		m.replaced[topic] = true
-	}
 	return false
 }
 
@@ -278,12 +278,6 @@ func (m *machine) stored(published int) {
 	if m.link != nil && published > 0 && m.suspect() == nil {
 		m.works()
 	}
-}
-
-// storedAside reports an incoming message that this cluster refuses.
-func (m *machine) storedAside(r Refusal, topic string) {
-	m.stats.SetAside++
-	m.warnOften("an incoming message for %.200q is set aside in the topic %s: %s", r.Topic, topic, r.Reason)
 }
 
 // forgetLink notes the messages that the remote broker will send again. They are still stored, in case it loses the session.

@@ -45,7 +45,11 @@ func (m *machine) breach(p *mqtt.Packet) (why string, bySize bool) {
 
 // mayRetain reports whether the remote broker takes the retain flag on a topic.
 func (m *machine) mayRetain(topic string) bool {
-	return !m.link.noRetain && (m.spec.Limits != LimitsAWS || !strings.HasPrefix(topic, "$"))
+	return !m.link.noRetain && takesRetain(m.spec, topic)
+}
+
+func takesRetain(spec Spec, topic string) bool {
+	return spec.Limits != LimitsAWS || !strings.HasPrefix(topic, "$")
 }
 
 // publishSize returns the bytes of a PUBLISH of MQTT 5 with QoS 1.

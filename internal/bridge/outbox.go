@@ -29,8 +29,11 @@ type item struct {
 	marker int64 // the retained values before this time, in ms since 1970, are sent here
 
 	flying, done bool
+	counted      bool // in Stats.Sent
 	aside        bool // it waits to be set aside
 	doubt        bool // it may have arrived already
+	early        bool // it has arrived as a witness, and goes again only if an earlier message of its topic arrives after it
+	called       int  // how often it was a witness
 	tries        int
 	sentAt       time.Time
 	trial
@@ -54,7 +57,7 @@ type outbox struct {
 	setting    *item // is being set aside
 	sendAt     time.Time
 	unfit      error // why the first message cannot be sent
-	court
+	trials
 }
 
 // hasRoom reports whether the machine takes another piece.
@@ -62,11 +65,14 @@ func (m *machine) hasRoom() bool { return m.queueBytes < maxQueueBytes }
 
 // wantsSeed reports whether the machine takes another retained value.
 func (m *machine) wantsSeed() bool {
+	if m.seeding == nil {
+		return false
+	}
 	bytes := 0
-	for _, it := range m.queue[:max(slices.Index(m.queue, m.seeding), 0)] {
+	for _, it := range m.queue[:slices.Index(m.queue, m.seeding)] {
 		bytes += it.cost
 	}
-	return m.seeding != nil && bytes < maxFlightBytes
+	return bytes < maxFlightBytes
 }
 
 func (m *machine) insert(at int, it *item) {
@@ -171,6 +177,12 @@ func (m *machine) pump() {
 	for _, it := range m.queue {
 		switch {
 		case !it.open():
+			continue
+		case it.early:
+			if !first {
+				return
+			}
+			it.done = true
 			continue
 		case it.marker != 0:
 			if first && m.seeding == nil {
@@ -290,7 +302,8 @@ func (m *machine) answered(p *mqtt.Packet) {
 		m.refused(it, p)
 		return
 	}
-	if !it.done {
+	if !it.counted {
+		it.counted = true
 		m.stats.Sent++
 	}
 	it.done, l.acked, m.idleCloses = true, m.now, 0
@@ -313,19 +326,18 @@ func (m *machine) settle() {
 		return
 	}
 	m.setting = m.queue[slices.IndexFunc(m.queue, func(it *item) bool { return it.aside && !it.done })]
-	m.fx.aside = &Refusal{Message: m.setting.Message, Reason: m.setting.reason}
+	m.fx.aside = &Refusal{Message: m.setting.Message, Reason: fmt.Sprintf("%s (topic %.200q)", m.setting.reason, m.setting.Topic)}
 	if s := m.setting.source; s != nil {
 		m.fx.aside.Source = s.Source
 	}
 }
 
-// setAside reports that the refused message is stored in a topic.
-func (m *machine) setAside(topic string) {
+// setAside reports that the refused message is stored.
+func (m *machine) setAside() {
 	it := m.setting
 	it.done, m.setting = true, nil
 	m.condemned--
 	m.stats.SetAside++
-	m.warnOften("%s is set aside in the topic %s: %s", it.name(), topic, it.reason)
 }
 
 // position returns the first record of a source that is not done, and the number of its first message that is not.

@@ -3,6 +3,7 @@ package bridge
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"edged/transport/mqtt"
@@ -21,8 +22,12 @@ import (
 const (
 	// strikesNeeded is for step 1. A reason code that names a lasting cause needs one.
 	strikesNeeded = 5
-	// witnessEvery is the number of failures between two witnesses.
+	// witnessEvery bounds the growing distance of witnesses, in multiples of step 1. While messages can be repeated, only one
+	// of so many witnesses overtakes the suspect.
 	witnessEvery = 8
+	// After trialsOfATopic in a row, the topic itself counts as refused. Its next withoutWitness messages skip steps 2 and 3.
+	trialsOfATopic = 4
+	withoutWitness = 100
 	// maxRefusedTopics bounds the topics whose messages get a short trial.
 	maxRefusedTopics = 256
 	// carefulAfterBusy is how many messages go one by one after the remote broker was busy. A refusal in a pipeline breaks
@@ -44,12 +49,19 @@ type trial struct {
 	reason    string
 }
 
-// court is the state that trials share.
-type court struct {
+type refusedTopic struct {
+	size   int // of the last payload
+	trials int // with a witness of another topic
+	since  int // messages that were set aside without one, since the last
+}
+
+// trials is the state that trials share.
+type trials struct {
 	witness *item // goes next
 	last    *item // that was accepted last
-	// refusedTopics has the size of a message that was set aside, for topics of which none was accepted since.
-	refusedTopics map[string]int
+	// refusedTopics has the remote topics of which a message was set aside, and none was accepted since.
+	refusedTopics map[string]refusedTopic
+	early         []*item // see item.early
 	careful       int
 	condemned     int // items that wait to be set aside
 
@@ -83,8 +95,8 @@ func (m *machine) suspect() *item {
 
 // isKnown reports whether a similar message was set aside.
 func (m *machine) isKnown(it *item) bool {
-	size, ok := m.refusedTopics[it.remote]
-	return ok && len(it.Payload) >= size/2
+	t, ok := m.refusedTopics[it.remote]
+	return ok && len(it.Payload) >= t.size/2
 }
 
 func (m *machine) goesAlone(it *item) bool {
@@ -175,20 +187,26 @@ func (m *machine) refused(it *item, p *mqtt.Packet) {
 func (m *machine) strike(it *item, why string, needed int) {
 	it.strikes++
 	it.reason = why
+	topic := m.refusedTopics[it.remote]
 	it.retryAt = m.now.Add(min(time.Duration(it.strikes)*250*time.Millisecond, 5*time.Second))
 	switch {
 	case it.strikes < needed:
-	case it.witnessed != "" || m.isKnown(it):
-		if it.witnessed != "" && it.witnessed != it.remote {
+	case it.witnessed != "":
+		if it.witnessed != it.remote {
 			if m.refusedTopics == nil || len(m.refusedTopics) >= maxRefusedTopics {
-				m.refusedTopics = map[string]int{}
+				m.refusedTopics = map[string]refusedTopic{}
 			}
-			m.refusedTopics[it.remote] = len(it.Payload)
+			m.refusedTopics[it.remote] = refusedTopic{size: len(it.Payload), trials: topic.trials + 1}
 		}
+		m.condemn(it, why)
+	case m.isKnown(it) && topic.trials >= trialsOfATopic && topic.since < withoutWitness:
+		topic.since++
+		m.refusedTopics[it.remote] = topic
 		m.condemn(it, why)
 	case it.strikes >= it.witnessAt && it == m.suspect() && (it.alone || len(m.link.flight) == 0) && it.strikes > 1:
 		if m.witness = m.chooseWitness(it); m.witness != nil {
-			it.witnessAt = it.strikes + witnessEvery
+			m.witness.called++
+			it.witnessAt = it.strikes + min(it.witnesses+1, witnessEvery)*needed
 			it.witnesses++
 		}
 	}
@@ -203,19 +221,19 @@ func (m *machine) chooseWitness(suspect *item) *item {
 		if it.marker != 0 && !it.done && suspect.source != nil {
 			break
 		}
-		if !it.open() || it == suspect || it.marker != 0 || it.source != nil && !it.source.reaches(it) || !m.fits(it) {
+		if !it.open() || it.early || it == suspect || it.marker != 0 || it.source != nil && !it.source.reaches(it) || !m.fits(it) {
 			continue
 		}
-		if it.remote == suspect.remote && (same == nil || it.tries < same.tries || it.tries == same.tries && it.cost < same.cost) {
+		if it.remote == suspect.remote && (same == nil || it.called < same.called || it.called == same.called && it.cost < same.cost/2) {
 			same = it
 		}
-		if !seen[it.remote] && !m.isKnown(it) && (other == nil || it.tries < other.tries) {
+		if !seen[it.remote] && !m.isKnown(it) && (other == nil || it.called < other.called) {
 			other = it
 		}
 		seen[it.remote] = true
 	}
 	switch {
-	case other != nil && (suspect.witnesses%2 == 0 || m.last == nil && same == nil):
+	case other != nil && (suspect.witnesses%witnessEvery == 0 || m.last == nil && (same == nil || suspect.witnesses%4 != 3)):
 		return other
 	case m.last != nil:
 		return m.last
@@ -223,16 +241,24 @@ func (m *machine) chooseWitness(suspect *item) *item {
 	return same
 }
 
-// accepted makes a message the witness against those that failed before it.
+// accepted makes a message the witness against the suspect.
 func (m *machine) accepted(it *item) {
-	for _, earlier := range m.queue {
-		if earlier == it {
-			break
-		}
-		if earlier.open() && earlier.strikes > 0 && (it == m.witness || earlier.byCode) {
-			earlier.witnessed, earlier.retryAt = it.remote, m.now
-		}
+	switch suspect := m.suspect(); {
+	case it == m.witness && suspect != nil:
+		suspect.witnessed, suspect.retryAt = it.remote, m.now
+	case it.strikes > 0: // so the fault was not that of single messages
+		m.acquit()
+	case suspect != nil && suspect.byCode && suspect.witnessed == "" && slices.Index(m.queue, suspect) < slices.Index(m.queue, it):
+		suspect.witnessed, suspect.retryAt = it.remote, m.now
 	}
+	if suspect := m.suspect(); it == m.witness && it != m.last && suspect != nil && suspect.remote == it.remote {
+		it.done, it.early = false, true
+		m.early = append(m.early, it)
+	}
+	m.early = slices.DeleteFunc(m.early, func(e *item) bool {
+		e.early = e.early && (e == it || e.remote != it.remote)
+		return !e.early || e.done
+	})
 	if it == m.witness {
 		m.witness = nil
 	}

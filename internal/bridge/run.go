@@ -176,11 +176,10 @@ func (r *runner) carryOut(fx effects) {
 		r.start("the checkpoint", func() error { return r.store.write(r.ctx, fx.save) }, r.m.saved)
 	}
 	if fx.aside != nil {
-		var topic string
 		r.start("setting aside a message", func() (err error) {
-			topic, err = r.cfg.Site.SetAside(r.ctx, *fx.aside)
+			_, err = r.cfg.Site.SetAside(r.ctx, *fx.aside)
 			return err
-		}, func() { r.m.setAside(topic) })
+		}, r.m.setAside)
 	}
 	if len(fx.store) > 0 {
 		job := &storeJob{runner: r, unchecked: fx.store}

@@ -1,0 +1,472 @@
+package bridge
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"edged/internal/seeds"
+	"edged/record"
+	"edged/transport/mqtt"
+)
+
+// world runs a machine in virtual time, between a model of the site and one of the remote broker. Each payload is unique.
+type world struct {
+	t    *testing.T
+	rand *rand.Rand
+	now  time.Time
+	due  []timed
+	spec Spec
+
+	m      *machine
+	source *source
+	asked  record.Offset // the next offset to read
+	wire   *wire
+
+	log, retained []Message
+	start         record.Offset
+	own, stored   Checkpoint
+	aside, events []string
+	diskFull      bool
+	repeated      int64 // counted by earlier machines
+	losses, cuts  int
+
+	// The remote broker.
+	delay            time.Duration
+	down, denies     bool
+	echoes, byCode   bool
+	session, filters bool
+	queued           []*mqtt.Packet // for the bridge, unacknowledged
+	lastID           uint16
+	arrived          []*mqtt.Packet
+	arrivedAt        []time.Time
+	got              map[string]int
+	values           []*mqtt.Packet // its retained messages
+	denials          int
+	connects         int
+}
+
+type timed struct {
+	at time.Time
+	do func()
+}
+
+// wire is a connection. A silent one loses everything.
+type wire struct{ closed, silent bool }
+
+var storySource = Source{TopicPartition: record.TopicPartition{Topic: "mqtt"}, ID: "id"}
+
+func newWorld(t *testing.T, seed uint64, change func(*Spec)) *world {
+	w := &world{
+		t: t, rand: rand.New(rand.NewPCG(seed, 38)), now: time.UnixMilli(1_800_000_000_000), own: noCheckpoint, stored: noCheckpoint,
+		got: map[string]int{}, delay: 20 * time.Millisecond,
+		spec: Spec{Name: "cloud", ClientID: "site", Protocol: mqtt.V5, Retain: true, Out: Rules{{"#", "plant/", "site/"}}},
+	}
+	if change != nil {
+		change(&w.spec)
+	}
+	return w
+}
+
+func both(s *Spec) { s.In = s.Out }
+
+func (w *world) after(d time.Duration, do func()) {
+	at := w.now.Add(d)
+	w.due = slices.Insert(w.due, sort.Search(len(w.due), func(i int) bool { return w.due[i].at.After(at) }), timed{at, do})
+}
+
+// local is after for the work of the node, which a power cut ends and a full disk delays.
+func (w *world) local(do func()) {
+	m := w.m
+	w.after(time.Duration(1+w.rand.IntN(30))*time.Millisecond, func() {
+		if w.m == m && w.diskFull {
+			w.after(time.Second, func() {
+				if w.m == m {
+					w.local(do)
+				}
+			})
+		} else if w.m == m {
+			do()
+		}
+	})
+}
+
+// boot starts a machine from the checkpoints, as after a power cut.
+func (w *world) boot() {
+	if w.m != nil {
+		w.repeated += w.m.stats.Repeated
+		w.cuts++
+	}
+	if w.wire != nil {
+		w.wire.closed, w.wire = true, nil
+	}
+	own := takeOver(w.own, w.spec, strconv.Itoa(w.cuts), w.now.UnixMilli())
+	w.own, w.m = own.checkpoint(), newMachine(w.spec, own.Holder, own, Stats{}, w.now)
+	w.source, _ = resume(storySource, w.stored, w.start, record.Offset(len(w.log)))
+	w.stored, w.asked = w.source.checkpoint(own.Holder, w.source.saved), w.source.next
+	w.m.add(w.source, false)
+}
+
+func (w *world) run(d time.Duration) {
+	for end := w.now.Add(d); ; {
+		w.step()
+		next := end
+		if !w.m.wake.IsZero() && w.m.wake.Before(next) {
+			next = w.m.wake
+		}
+		if len(w.due) > 0 && !w.due[0].at.After(next) {
+			e := w.due[0]
+			w.due, w.now, w.m.now = w.due[1:], e.at, e.at
+			e.do()
+		} else if w.now, w.m.now = next, next; next.Equal(end) {
+			return
+		}
+	}
+}
+
+func (w *world) step() {
+	for m := w.m; ; {
+		w.carryOut(m.advance())
+		if !m.hasRoom() || w.asked == record.Offset(len(w.log)) {
+			break
+		}
+		from := max(w.asked, w.start)
+		w.asked = min(from+50, record.Offset(len(w.log)))
+		m.read(w.source, Piece{From: from, Next: w.asked, Messages: w.log[from:w.asked]})
+	}
+	if w.m.queueBytes > 2*maxQueueBytes+awsPayloadBytes || w.m.link != nil && len(w.m.link.flight) > maxFlight {
+		w.t.Fatalf("the queue has %d bytes, or too much is in flight", w.m.queueBytes)
+	}
+}
+
+func (w *world) carryOut(fx effects) {
+	m, c := w.m, w.wire
+	for _, e := range fx.events {
+		w.events = append(w.events, e.text)
+	}
+	for _, p := range fx.packets {
+		w.after(w.delay, func() {
+			if !c.closed && !c.silent {
+				w.serve(c, p)
+			}
+		})
+	}
+	if fx.hangUp {
+		w.wire = nil
+		w.losses++
+		w.after(w.delay, func() { c.closed = true })
+	}
+	if fx.connect != nil {
+		w.after(3*w.delay, func() { w.accept(m) })
+	}
+	if fx.save != nil {
+		w.local(func() {
+			w.keep(fx.save)
+			w.local(m.saved) // a power cut may come between them
+		})
+	}
+	if fx.aside != nil {
+		w.local(func() {
+			w.aside = append(w.aside, string(fx.aside.Payload))
+			m.setAside()
+		})
+	}
+	if len(fx.store) > 0 {
+		w.local(func() {
+			for _, in := range fx.store {
+				i := slices.IndexFunc(w.retained, func(r Message) bool { return r.Topic == in.Topic })
+				if !in.replay || i < 0 || !in.isStale(w.retained[i]) {
+					w.append(in.Message)
+				}
+			}
+			w.local(func() { m.stored(len(fx.store)) })
+		})
+	}
+	if fx.seed != 0 {
+		w.local(func() {
+			for _, r := range w.retained {
+				m.seed(r)
+			}
+			m.seeded()
+		})
+	}
+}
+
+// keep stores a checkpoint, which may pass only what is done.
+func (w *world) keep(what *save) {
+	if what.source == nil {
+		w.own = what.Checkpoint
+		return
+	}
+	for _, msg := range w.log[min(max(w.stored.Offset, w.start), what.Offset):what.Offset] {
+		if p := string(msg.Payload); goesOut(msg) && w.got[p] == 0 && !slices.Contains(w.aside, p) && msg.Properties == nil {
+			w.t.Fatalf("the checkpoint %d passes %.20q, which has not arrived", what.Offset, p)
+		}
+	}
+	w.stored = what.Checkpoint
+}
+
+func goesOut(msg Message) bool { return !msg.Bridged && strings.HasPrefix(msg.Topic, "plant/") }
+
+func (w *world) append(msg Message) {
+	msg.Offset, msg.Time = record.Offset(len(w.log)), w.now.UnixMilli()
+	w.log = append(w.log, msg)
+	if msg.Retain {
+		w.retained = append(slices.DeleteFunc(w.retained, func(r Message) bool { return r.Topic == msg.Topic }), msg)
+	}
+}
+
+func (w *world) publish(topic string, payloads ...string) {
+	for _, p := range payloads {
+		w.append(Message{Topic: topic, Payload: []byte(p)})
+	}
+}
+
+func (w *world) accept(m *machine) {
+	if w.m != m {
+		return
+	}
+	if w.down {
+		m.failed(dialError{errors.New("no route to host")})
+		return
+	}
+	w.connects++
+	w.wire = &wire{}
+	m.connected(terms{session: w.session, private: m.connecting.private, window: maxFlight, keepalive: time.Minute})
+	w.session = true
+	for _, p := range w.queued {
+		again := *p
+		w.answer(w.wire, &again)
+		p.Dup = true
+	}
+}
+
+func (w *world) answer(c *wire, p *mqtt.Packet) {
+	w.after(w.delay, func() {
+		if w.wire == c && !c.silent {
+			w.m.received(p, 0)
+		}
+	})
+}
+
+// reset closes a connection at the remote broker.
+func (w *world) reset(c *wire) {
+	if c == nil {
+		return
+	}
+	c.closed = true
+	w.after(w.delay, func() {
+		if w.wire == c && !c.silent {
+			w.m.lost(io.EOF, true)
+		}
+	})
+}
+
+func (w *world) serve(c *wire, p *mqtt.Packet) {
+	switch p.Kind {
+	case mqtt.PINGREQ:
+		w.answer(c, &mqtt.Packet{Kind: mqtt.PINGRESP})
+	case mqtt.SUBSCRIBE:
+		w.filters = true
+		w.answer(c, &mqtt.Packet{Kind: mqtt.SUBACK, ID: p.ID, Codes: slices.Repeat([]mqtt.Code{1}, len(p.Filters))})
+		for _, v := range w.values {
+			w.deliver(*v)
+		}
+	case mqtt.PUBACK:
+		w.queued = slices.DeleteFunc(w.queued, func(q *mqtt.Packet) bool { return q.ID == p.ID })
+	case mqtt.PUBLISH:
+		switch refuses := w.denies || strings.HasPrefix(string(p.Payload), "poison"); {
+		case refuses && w.byCode:
+			w.answer(c, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID, Code: mqtt.NotAuthorized})
+		case refuses:
+			w.reset(c)
+		default:
+			w.arrived, w.arrivedAt = append(w.arrived, p), append(w.arrivedAt, w.now)
+			w.got[string(p.Payload)]++
+			w.answer(c, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID})
+			if w.echoes {
+				w.deliver(*p)
+			}
+		}
+	}
+}
+
+// deliver queues a message in the session of the bridge.
+func (w *world) deliver(p mqtt.Packet) {
+	if !w.filters {
+		return
+	}
+	w.lastID++
+	p.Kind, p.QoS, p.ID = mqtt.PUBLISH, 1, w.lastID
+	kept := p
+	if w.queued = append(w.queued, &kept); w.wire != nil && !w.wire.closed {
+		kept.Dup = true
+		w.answer(w.wire, &p)
+	}
+}
+
+func (w *world) loseSession() {
+	w.reset(w.wire)
+	w.session, w.filters, w.queued = false, false, nil
+}
+
+func (w *world) payloads() (out []string) {
+	for _, p := range w.arrived {
+		out = append(out, string(p.Payload))
+	}
+	return out
+}
+
+func (w *world) cameIn() (out []string) {
+	for _, msg := range w.log {
+		if msg.Bridged {
+			out = append(out, string(msg.Payload))
+		}
+	}
+	return out
+}
+
+func (w *world) want(what string, got []string, want ...string) {
+	w.t.Helper()
+	if !slices.Equal(got, want) {
+		w.t.Fatalf("%s: %.30q, want %.30q; events %q", what, got, want, w.events)
+	}
+}
+
+func (w *world) wantEvent(text string) {
+	w.t.Helper()
+	if !slices.ContainsFunc(w.events, func(e string) bool { return strings.Contains(e, text) }) {
+		w.t.Fatalf("no event says %q: %q", text, w.events)
+	}
+}
+
+func firsts(all []string) (out []string) {
+	seen := map[string]bool{}
+	for _, p := range all {
+		if !seen[p] {
+			seen[p], out = true, append(out, p)
+		}
+	}
+	return out
+}
+
+// trouble makes one thing happen.
+func (w *world) trouble(refusals bool, commands *[]string) {
+	switch r := w.rand; r.IntN(14) {
+	case 0:
+		w.reset(w.wire)
+	case 1:
+		if w.wire != nil {
+			w.wire.silent = true
+		}
+	case 2:
+		w.boot()
+	case 3:
+		w.down = !w.down
+		w.reset(w.wire)
+	case 4:
+		w.diskFull = !w.diskFull && r.IntN(2) == 0
+	case 5:
+		w.denies = refusals
+		w.denials++
+		w.run(time.Duration(5+r.IntN(300)) * time.Second)
+		w.denies = false
+		w.run(10 * time.Second)
+	case 6:
+		if refusals {
+			w.publish("plant/"+strconv.Itoa(r.IntN(3)), fmt.Sprint("poison", len(w.log)))
+		}
+	case 7, 8:
+		for range r.IntN(20) {
+			if w.filters {
+				*commands = append(*commands, fmt.Sprint("command", len(*commands)))
+				w.deliver(mqtt.Packet{Topic: "site/set", Payload: []byte((*commands)[len(*commands)-1])})
+			}
+		}
+	default:
+		for range r.IntN(1 << r.IntN(11)) {
+			w.publish([]string{"plant/0", "plant/1", "plant/2", "other"}[r.IntN(4)], strconv.Itoa(len(w.log)))
+		}
+	}
+}
+
+// Whatever happens to the link, the power and the disk: nothing is lost, the order is kept, only refused messages are set
+// aside, repetitions are bounded and counted, and nothing goes back to where it came from.
+func TestStory(t *testing.T) {
+	t.Parallel()
+	for _, seed := range seeds.ShortOr(t, 40, 300) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			w := newWorld(t, seed, both)
+			if w.byCode = seed%4 == 0; seed%2 == 1 {
+				w.spec.Protocol, w.spec.TryPrivate, w.echoes = mqtt.V3, seed%4 == 1, seed%4 == 3
+			}
+			w.delay = time.Duration(1+w.rand.IntN(300)) * time.Millisecond
+			refusals := seed%3 != 0
+			var commands []string
+			w.boot()
+			for range 60 {
+				w.trouble(refusals, &commands)
+				w.run(time.Duration(w.rand.IntN(1<<w.rand.IntN(16))) * time.Millisecond)
+			}
+			w.down, w.diskFull = false, false
+			w.publish("plant/end", "end")
+			w.run(2 * time.Hour)
+			w.judge(refusals, commands)
+		})
+	}
+}
+
+func (w *world) judge(refusals bool, commands []string) {
+	var good, bad []string
+	topics := map[string]string{}
+	for _, msg := range w.log {
+		if p := string(msg.Payload); goesOut(msg) && strings.HasPrefix(p, "poison") {
+			bad = append(bad, p)
+		} else if goesOut(msg) {
+			good, topics[p] = append(good, p), msg.Topic
+		}
+	}
+	got := firsts(w.payloads())
+	if refusals { // a witness may overtake messages, and comes again if they are of its topic
+		got = w.payloads()
+		for _, all := range [][]string{got, good} {
+			slices.SortStableFunc(all, func(a, b string) int { return strings.Compare(topics[a], topics[b]) })
+		}
+		next := 0
+		got = slices.DeleteFunc(got, func(p string) bool {
+			if next < len(good) && p == good[next] {
+				next++
+				return false
+			}
+			return true
+		})
+	}
+	if !slices.Equal(got, good) {
+		i := 0
+		for i < min(len(got), len(good)) && got[i] == good[i] {
+			i++
+		}
+		w.t.Fatalf("at %d: arrived %q, want %q; aside %q; blocked: %v",
+			i, got[i:min(i+5, len(got))], good[i:min(i+5, len(good))], w.aside, w.m.blocked())
+	}
+	aside := firsts(w.aside)
+	slices.Sort(aside)
+	slices.Sort(bad)
+	w.want("set aside", aside, bad...)
+	in := slices.DeleteFunc(w.cameIn(), func(p string) bool { return w.echoes && !strings.HasPrefix(p, "command") })
+	w.want("came in", firsts(in), commands...)
+	twice, counted := len(w.arrived)-len(got)+len(in)-len(commands), int(w.repeated+w.m.stats.Repeated)
+	if twice > counted || len(w.arrived)-len(got) > w.losses*maxFlight+w.cuts*maxUnsaved+len(w.aside)+w.denials {
+		w.t.Errorf("%d repetitions, %d counted, after %d lost connections and %d power cuts", twice, counted, w.losses, w.cuts)
+	}
+	if err := w.m.blocked(); err != nil || w.stored.Offset != record.Offset(len(w.log)) || len(w.queued) > 0 {
+		w.t.Errorf("the checkpoint is %d of %d, and %d wait there: %v", w.stored.Offset, len(w.log), len(w.queued), err)
+	}
+}
