@@ -155,7 +155,7 @@ func (n dbCounts) text(thing string) string {
 //
 // verified reports whether mosquitto has checked a user name; nil means all. Any other name is dropped, because its client
 // does not sign in here either, and could not resume a session of that user.
-func importDB(c *cli.Context, cl client.Admin, path string, bridges map[string]string, verified func(user string) bool) (dbResult, error) {
+func importDB(c *cli.Context, cl client.Admin, path string, bridges map[string]string, verified func(string) bool) (dbResult, error) {
 	im := &dbImport{c: c, admin: cl, verified: verified}
 	err := withDB(path, func(db *mosquitto.DB) error {
 		dropBridges(db, bridges)

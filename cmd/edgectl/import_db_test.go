@@ -116,7 +116,8 @@ func TestPlanDB_namesTheQueueOfABridgeAndLeavesOutItsSession(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p, err := planDB(path, bridges); err != nil || p.Sessions != 3 || len(p.Notes) != 1 || !strings.Contains(p.Notes[0], `"cloud" has not sent`) {
+	p, err := planDB(path, bridges)
+	if err != nil || p.Sessions != 3 || len(p.Notes) != 1 || !strings.Contains(p.Notes[0], `"cloud" has not sent`) {
 		t.Errorf("%v, %q, %v", p, p.Notes, err)
 	}
 }

@@ -148,7 +148,8 @@ func (p *planner) bridge(name string, b *connection) (bridge.Entry, error) {
 	if l := o["keepalive_interval"]; l.isSet() {
 		set("keepalive", l.Value+"s")
 	}
-	for option, from := range map[string]string{"clean-session": "cleansession", "try-private": "try_private", "retain": "bridge_outgoing_retain"} {
+	switches := map[string]string{"clean-session": "cleansession", "try-private": "try_private", "retain": "bridge_outgoing_retain"}
+	for option, from := range switches {
 		if o[from].isSet() {
 			set(option, strconv.FormatBool(isTrue(o[from])))
 		}

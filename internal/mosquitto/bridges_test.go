@@ -19,7 +19,8 @@ func bridgesOf(p Plan) (out []string) {
 }
 
 func TestNewPlan_takesOverBridges(t *testing.T) {
-	const begin, plain = "connection up\nremote_clientid id\nnotifications false\naddress b\n", "up address=b:1883 protocol=3.1.1 client-id=id tls=false skip-old-retained=true "
+	const begin = "connection up\nremote_clientid id\nnotifications false\naddress b\n"
+	const plain = "up address=b:1883 protocol=3.1.1 client-id=id tls=false skip-old-retained=true "
 	for conf, c := range map[string]struct{ want, note string }{
 		"topic # both 1 # all":                                             {plain + "out=# in=#", ""},
 		"topic t/# out 1 \"\" s/\ntopic # in 1 l/ r/":                      {plain + `out="t/# -> s/t/#" in="r/# -> l/#"`, ""},
@@ -46,12 +47,16 @@ func TestNewPlan_takesOverBridges(t *testing.T) {
 func TestNewPlan_keepsTheIdentityAndThePasswordOfABridge(t *testing.T) {
 	c := Config{Host: "pi", Lines: splitLines("m.conf", "connection my.cloud\naddress b\ntopic a out 1")}
 	p, err := NewPlan(c, Needs{}, "/tls")
-	want := "my-cloud address=b:1883 protocol=3.1.1 client-id=pi.my.cloud tls=false skip-old-retained=true state-topic=$SYS/broker/connection/pi.my.cloud/state out=a"
+	want := "my-cloud address=b:1883 protocol=3.1.1 client-id=pi.my.cloud tls=false skip-old-retained=true " +
+		"state-topic=$SYS/broker/connection/pi.my.cloud/state out=a"
 	if err != nil || !slices.Equal(bridgesOf(p), []string{want}) || c.BridgeSessions()["local.pi.my.cloud"] != "my.cloud" {
 		t.Errorf("%q, %v, %v", bridgesOf(p), c.BridgeSessions(), err)
 	}
-	p, err = planOf(t, "m.conf", map[string]string{"m.conf": "connection c\naddress b\ntopic a\nremote_username u\nremote_password #hidden #x"})
-	if err != nil || len(p.Copies) != 1 || p.Copies[0].Text != "#hidden #x\n" || strings.Contains(fmt.Sprint(p.Settings, p.Copies[0].From), "hidden") {
+	p, err = planOf(t, "m.conf", map[string]string{
+		"m.conf": "connection c\naddress b\ntopic a\nremote_username u\nremote_password #hidden #x",
+	})
+	if err != nil || len(p.Copies) != 1 || p.Copies[0].Text != "#hidden #x\n" ||
+		strings.Contains(fmt.Sprint(p.Settings, p.Copies[0].From), "hidden") {
 		t.Errorf("%+v, %v", p, err)
 	}
 }

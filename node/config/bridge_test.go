@@ -9,7 +9,8 @@ import (
 const cloudTable = "[bridge.cloud]\naddress = \"a\"\nout = \"plant/#\"\n"
 
 func TestLoad_readsBridgesFromTablesAndVariables(t *testing.T) {
-	file := write(t, "edged.toml", cloudTable+"[bridge.b]\naddress = [\"b\", \"c\"]\nprotocol = 5\nretain = false\nin = [\"x/# -> #\", \"y\"]\n")
+	file := write(t, "edged.toml", cloudTable+
+		"[bridge.b]\naddress = [\"b\", \"c\"]\nprotocol = 5\nretain = false\nin = [\"x/# -> #\", \"y\"]\n")
 	want := []string{`b address=b address=c protocol=5 retain=false in="x/# -> #" in=y`, "cloud address=a out=plant/#"}
 	c, err := Load(Inputs{File: file})
 	if err != nil || !slices.Equal(c.Bridges, want) {
@@ -55,7 +56,8 @@ func TestEdit_keepsSettingsAboveTheTablesOfBridges(t *testing.T) {
 	text := Edit(cloudTable+"[bridge.mine]\naddress = \"m\"\nin = \"i\"\n", "zone", "z")
 	text = Edit(Edit(text, "bridge.cloud", "cloud address=b out=x out=y"), "bridge.new", "new address=n in=#")
 	c, err := Load(Inputs{File: write(t, "edged.toml", text)})
-	if want := []string{"cloud address=b out=x out=y", "mine address=m in=i", "new address=n in=#"}; err != nil || c.Zone != "z" || !slices.Equal(c.Bridges, want) {
+	want := []string{"cloud address=b out=x out=y", "mine address=m in=i", "new address=n in=#"}
+	if err != nil || c.Zone != "z" || !slices.Equal(c.Bridges, want) {
 		t.Errorf("%v:\n%s", err, text)
 	}
 }
