@@ -48,7 +48,7 @@ func (n *Node) setAside(ctx context.Context, source, cause string, records []rec
 	if !n.view.Picture().Enabled(record.LargeLimits) { // older releases let * read the topic
 		return errSetAsideTooEarly
 	}
-	if len(records) == 0 {
+	if len(records) == 0 || source == setAsideTopic+"/0" { // its own records are there already
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, setAsideTimeout)

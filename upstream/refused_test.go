@@ -378,3 +378,13 @@ func TestWorker_sendsToAReceiverWithoutIdempotentProducers(t *testing.T) {
 		t.Errorf("events: %q", r.events.texts)
 	}
 }
+
+func TestWorker_setsABatchThatCannotBeDecodedAsideWhole(t *testing.T) {
+	t.Parallel()
+	r, broken := newPickyReceiver(t), batchOf(record.Gzip, strings.Repeat("x", 999))
+	clear(broken[record.BatchHeaderSize:])
+	resealBatch(broken)
+	r.site.append(broken)
+	r.write(time.Now().UnixMilli(), "after")
+	r.expect([]string{marker(0, 0), "after"}, []string{string(broken)})
+}
