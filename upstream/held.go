@@ -135,7 +135,8 @@ func (w *worker) packBehindHeld(ctx context.Context, pos *position) (draft, erro
 	}
 	for h := &w.refusals.held; ctx.Err() == nil; {
 		if pos.Held, pos.Cause = int64(h.to-h.from), h.why(); pos.Held >= maxHeld {
-			return draft{}, fmt.Errorf("%d or more records in a row are refused; correct the topic, or skip them with edgectl upstream reset", maxHeld)
+			return draft{}, fmt.Errorf("%d or more records in a row are refused; "+
+				"correct the topic, or skip them with edgectl upstream reset", maxHeld)
 		}
 		p, err := w.pack(ctx, *pos, -1)
 		if err != nil || p.next == p.from {

@@ -216,7 +216,8 @@ func (w *worker) produceDraft(ctx context.Context, remote remoteTopic, p draft) 
 				return small, offset, err
 			}
 		}
-	} else if errors.As(err, &invalid) && !invalid.timestamp && len(invalid.named(batch)) == 0 && p.stored == nil && batch.Codec() != record.None {
+	} else if errors.As(err, &invalid) && !invalid.timestamp && len(invalid.named(batch)) == 0 &&
+		p.stored == nil && batch.Codec() != record.None {
 		plain := recoded(batch, record.None)
 		if offset, err := w.produce(ctx, remote, plain); !isRefusal(err) {
 			if err == nil {
