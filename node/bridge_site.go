@@ -51,13 +51,12 @@ func (s bridgeSite) Bounds(ctx context.Context, src bridge.Source, since int64) 
 	return at.Offset, at.HighWatermark, err
 }
 
-func (s bridgeSite) SetAside(ctx context.Context, r bridge.Refusal) (string, error) {
+func (s bridgeSite) SetAside(ctx context.Context, r bridge.Refusal) error {
 	source := "bridge " + s.Name
 	if r.Source.Topic != "" {
 		source = r.Source.TopicPartition.String()
 	}
-	err := s.n.setAside(ctx, source, fmt.Sprintf("bridge %s: %s", s.Name, r.Reason), []record.Record{s.Record(r.Message)})
-	return setAsideTopic, err
+	return s.n.setAside(ctx, source, fmt.Sprintf("bridge %s: %s", s.Name, r.Reason), []record.Record{s.Record(r.Message)})
 }
 
 // Swap keeps the bridge's own state as the checkpoint of the state log, which no bridge reads.

@@ -181,7 +181,7 @@ func (j *storeJob) do() error {
 		n, err := site.Publish(j.ctx, j.pending)
 		j.pending, j.published = j.pending[n:], j.published+n
 		if errors.Is(err, ErrRefused) {
-			if _, err = site.SetAside(j.ctx, Refusal{Message: j.pending[0], Reason: err.Error()}); err == nil {
+			if err = site.SetAside(j.ctx, Refusal{Message: j.pending[0], Reason: err.Error()}); err == nil {
 				j.pending = j.pending[1:]
 				post(j.ctx, j.results, func() { j.m.stats.SetAside++ })
 			}

@@ -418,6 +418,9 @@ func (m *machine) blocked() error {
 		return fmt.Errorf("%s is not accepted: %s. No other message is accepted since, so it is not set aside; "+
 			"check the rights and the prefixes of the bridge", it.name(), it.reason)
 	}
+	if m.storing > 0 && m.due(m.storingSince.Add(stableAfter)) {
+		return errors.New("incoming messages cannot be stored, and wait at the remote broker; see edgectl status")
+	}
 	if m.linkErr != nil || m.link == nil {
 		return m.linkErr
 	}

@@ -143,7 +143,8 @@ func TestMachine_expiryCountsDown(t *testing.T) {
 	w.down = true
 	w.boot()
 	for _, seconds := range []uint32{10, 100} {
-		w.append(Message{Topic: "plant/a", Payload: fmt.Append(nil, seconds), Properties: mqtt.Properties{{ID: mqtt.MessageExpiry, Number: seconds}}})
+		expiry := mqtt.Properties{{ID: mqtt.MessageExpiry, Number: seconds}}
+		w.append(Message{Topic: "plant/a", Payload: fmt.Append(nil, seconds), Properties: expiry})
 	}
 	w.run(30 * time.Second)
 	w.down = false
@@ -237,7 +238,7 @@ func TestMachine_aFullDiskAcknowledgesNothingAndLosesNothing(t *testing.T) {
 		w.deliver(mqtt.Packet{Topic: "site/a", Payload: []byte(sent[len(sent)-1])})
 	}
 	w.run(time.Hour)
-	if len(w.queued) != 100 || w.m.arrivedBytes > 2*maxArrivedBytes {
+	if len(w.queued) != 100 || w.m.arrivedBytes > 2*maxArrivedBytes || w.m.blocked() == nil {
 		t.Fatalf("%d are unacknowledged, and %d bytes wait", len(w.queued), w.m.arrivedBytes)
 	}
 	w.diskFull = false

@@ -176,10 +176,7 @@ func (r *runner) carryOut(fx effects) {
 		r.start("the checkpoint", func() error { return r.store.write(r.ctx, fx.save) }, r.m.saved)
 	}
 	if fx.aside != nil {
-		r.start("setting aside a message", func() (err error) {
-			_, err = r.cfg.Site.SetAside(r.ctx, *fx.aside)
-			return err
-		}, r.m.setAside)
+		r.start("setting aside a message", func() error { return r.cfg.Site.SetAside(r.ctx, *fx.aside) }, r.m.setAside)
 	}
 	if len(fx.store) > 0 {
 		job := &storeJob{runner: r, unchecked: fx.store}

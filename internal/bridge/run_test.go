@@ -233,9 +233,9 @@ func (g *rig) Publish(_ context.Context, messages []Message) (int, error) {
 	return len(messages), nil
 }
 
-func (g *rig) SetAside(_ context.Context, r Refusal) (string, error) {
+func (g *rig) SetAside(_ context.Context, r Refusal) error {
 	g.do(func() { g.events = append(g.events, fmt.Sprintf("offset %d: %s", r.Offset, r.Reason)) })
-	return "", nil
+	return nil
 }
 
 func (g *rig) Swap(_ context.Context, tp record.TopicPartition, was, now Checkpoint) (Checkpoint, error) {
@@ -370,6 +370,19 @@ func TestRun_acknowledgesOnlyWhatIsStoredAndReportsAFullDisk(t *testing.T) {
 				g.t.Errorf("acknowledged %v; %d records; stalls %v", g.acked, len(g.log), g.monitor.Stalls())
 			}
 		})
+	})
+}
+
+func TestRun_namesAnotherClientWithItsID(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.offer = []*mqtt.Packet{{Kind: mqtt.DISCONNECT, Code: mqtt.TakenOver}}
+		g.start(both)
+		g.after(time.Minute, func() {
+			if stalls := fmt.Sprint(g.monitor.Stalls()); !strings.Contains(stalls, "its own client-id") {
+				g.t.Errorf("stalls %s", stalls)
+			}
+		})
+		g.wantEvent(`another client has connected to the remote broker as "site"`)
 	})
 }
 

@@ -81,8 +81,8 @@ type Site interface {
 	// Publish publishes messages in their order with QoS 1, so that Read and Retained return them as Bridged. It returns how
 	// many of the first are durable. An error that wraps ErrRefused is about the next one.
 	Publish(ctx context.Context, messages []Message) (durable int, err error)
-	// SetAside stores a message in the topic for those that cannot be forwarded, and returns the name of that topic.
-	SetAside(ctx context.Context, r Refusal) (topic string, err error)
+	// SetAside stores a message in the topic for those that cannot be forwarded, and records an event.
+	SetAside(ctx context.Context, r Refusal) error
 	// Swap stores now if was is current, and returns the checkpoint that is current afterwards. If was equals now, it only
 	// reads. The zero TopicPartition names the state of the bridge itself, whose Offset is 0 once it is stored.
 	Swap(ctx context.Context, tp record.TopicPartition, was, now Checkpoint) (Checkpoint, error)
