@@ -214,13 +214,13 @@ func (r *reconciler) placeBridges(ctx context.Context, p *metadata.Picture) (mor
 	return more
 }
 
-// holdBridges runs the bridges that the metadata gives to this node, and stops the others. A node without a leader of the
-// metadata may be cut off and have a successor, so it stops too. more is true while it waits for that.
+// holdBridges runs the bridges that the metadata gives to this node, and stops the others. A node that lacks the leader or
+// a majority of the metadata may have a successor, so it stops too. more is true while it waits for that.
 func (n *Node) holdBridges(p *metadata.Picture) (more bool) {
 	s := &n.bridges
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	led := n.view.MetadataLeader() != record.NoNode
+	led := n.view.MetadataLeader() != record.NoNode && n.view.MayElect(record.MetadataGroup)
 	if led || s.led {
 		s.ledAt = time.Now()
 	}

@@ -429,8 +429,8 @@ func (n *Node) Run(ctx context.Context) error {
 // stop undoes the start in the opposite order: hand over, leave, stop accepting, close.
 func (n *Node) stop() error {
 	n.opts.Status("handing leadership over")
+	n.closeBridges() // while this node still takes their last checkpoints
 	n.shutdown.stopping.Store(true)
-	n.closeBridges()
 	n.closeMQTT() // while the cluster can still store sessions and wills
 	if n.failure() != nil {
 		_ = n.peers.Close() // a node that must not go on, such as a clone, must not vote while it stops
