@@ -53,7 +53,7 @@ func TestUpstream_showsTestsPausesAndResetsABridge(t *testing.T) {
 		{"upstream reset --to start", "TOPIC is missing", 2},
 	} {
 		for deadline := time.Now().Add(time.Minute); ; <-tick.C {
-			out, errOut, code := edgectl(t, "", "--nodes "+near.Native+" "+step.line)
+			out, errOut, code := edgectl(t, "", "--node "+near.Native+" "+step.line)
 			if strings.Contains(out+errOut, step.want) && code == step.code {
 				break
 			} else if step.line != "upstream" || time.Now().After(deadline) {
