@@ -36,6 +36,8 @@ const (
 // Goroutines: one for each bridge that this node holds, until closeBridges.
 type bridges struct {
 	sent sentOffsets
+	// silent has since when the Core takes a node for dead. The connection to a frozen node ends much later.
+	silent sync.Map // record.NodeID -> time.Time
 
 	mu      sync.Mutex
 	all     []*localBridge // by name
@@ -186,16 +188,30 @@ func (n *Node) declareBridges(ctx context.Context, p *metadata.Picture) error {
 	return nil
 }
 
+// onPeer is called by the Core when it takes a node for dead, and when that node is alive again. It does not block.
+func (n *Node) onPeer(id record.NodeID, alive bool) {
+	n.ports.forwarder.NodeLives(id, alive)
+	if alive {
+		n.bridges.silent.Delete(id)
+	} else {
+		n.bridges.silent.LoadOrStore(id, time.Now())
+	}
+	if len(n.view.Picture().Bridges()) > 0 {
+		n.wake()
+	}
+}
+
 // placeBridges gives bridges a holder, if this node leads the metadata. A holder that has failed passes its bridges on.
 func (r *reconciler) placeBridges(ctx context.Context, p *metadata.Picture) (more bool) {
 	n, self, up := r.n, r.n.view.Self(), r.n.view.Up()
 	leads := n.view.Host().Partition(record.MetadataGroup).View().Role == partition.RoleLeader
 	up[self] = n.failure() == nil
 	alive := func(id record.NodeID) bool {
-		if up[id] || id == self {
+		since, silent := n.bridges.silent.Load(id)
+		if up[id] && !silent || id == self {
 			return up[id]
 		}
-		lately := n.view.AwayFor(id) < bridgeMoveAfter
+		lately := n.view.AwayFor(id) < bridgeMoveAfter && (!silent || time.Since(since.(time.Time)) < bridgeMoveAfter)
 		more = more || lately && leads
 		return lately
 	}
@@ -207,7 +223,7 @@ func (r *reconciler) placeBridges(ctx context.Context, p *metadata.Picture) (mor
 	}
 	for _, b := range p.Bridges() {
 		if leads && !b.Paused && !slices.ContainsFunc(b.Setups, func(s metadata.BridgeSetup) bool { return up[s.Node] }) {
-			r.report("bridge "+b.Name, fmt.Errorf("only %s has it in its settings, and is away", n.setupNodes(b.Setups)),
+			r.report("bridge "+b.Name, fmt.Errorf("the nodes that have it in their settings are away: %s", n.setupNodes(b.Setups)),
 				"give every node the bridge's settings")
 		}
 	}

@@ -114,7 +114,7 @@ func (n *Node) startHost(cluster record.ClusterID) error {
 		Node: id.Node, Boot: n.boot, Cluster: cluster, Unclean: unclean, Store: n.store, Outbox: outbox{n.peers}, Rand: n.opts.Rand,
 		Timing: n.opts.Timing, Limits: n.memory.core, Logger: n.view.WithNames(n.log),
 		Machine: n.machineOf, OnLeader: n.onLeader, OnConfigured: n.onConfigured, OnDamaged: n.onDamaged,
-		OnOutdated: n.onOutdated, OnPause: n.onPause, OnPeer: n.ports.forwarder.NodeLives,
+		OnOutdated: n.onOutdated, OnPause: n.onPause, OnPeer: n.onPeer,
 		FetchKept: n.retention.FetchSegment, OnFailed: n.onStoreFailed, Room: n.retention.Room,
 		Tight: func() bool { return n.store.Tight(retention.TightFree) },
 	})

@@ -87,6 +87,9 @@ func (n *Node) storeFS() vfs.FS {
 func (n *Node) readableSecrets() (out []string) {
 	cfg := n.live.Load()
 	files := []struct{ what, path string }{{"mqtt-users", cfg.MQTTUsers}, {"upstream-key", cfg.UpstreamKey}}
+	for _, b := range n.bridges.list() {
+		files = append(files, struct{ what, path string }{"key of bridge " + b.spec.Name, b.spec.Key})
+	}
 	if st, err := os.Stat(n.stateDir()); err == nil && st.Mode()&otherPerms != 0 {
 		files = append(files, struct{ what, path string }{"data-dir", filepath.Join(n.stateDir(), privateNames[0])})
 	}

@@ -145,7 +145,7 @@ func TestCommands_areThoseOfTheContract(t *testing.T) {
 		"status", "top", "doctor", "events [NODE]", "node list", "node describe [NODE]", "node remove NODE",
 		"topic create TOPIC", "topic list", "topic describe TOPIC", "topic alter TOPIC", "topic delete TOPIC",
 		"partition list [TOPIC…]", "partition describe TOPIC PARTITION", "partition transfer TOPIC PARTITION",
-		"produce TOPIC", "consume TOPIC", "group list", "group describe GROUP", "group reset GROUP TOPIC", "group delete GROUP", "upstream status", "upstream test", "upstream reset TOPIC", "upstream pause [TOPIC…]", "upstream resume [TOPIC…]",
+		"produce TOPIC", "consume TOPIC", "group list", "group describe GROUP", "group reset GROUP TOPIC", "group delete GROUP", "upstream status", "upstream test", "upstream reset [TOPIC]", "upstream pause [TOPIC…]", "upstream resume [TOPIC…]",
 		"mqtt clients", "mqtt sessions", "mqtt sessions delete [CLIENT…]", "mqtt retained", "mqtt retained delete [MQTT_TOPIC…]",
 		"leader history [TOPIC] [PARTITION]",
 		"bench produce TOPIC", "bench consume TOPIC", "dump DATA_DIR", "repair DATA_DIR",
