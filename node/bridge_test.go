@@ -330,3 +330,23 @@ func TestBridge_withDifferentSettingsSaysSo(t *testing.T) {
 	publishNumbers(t, b.near[0], "other/temp", false, 0, 3)
 	awaitNumbers(t, b.far, "other/temp", 3)
 }
+
+func TestBridge_readsMappedAndDirectTopicsAndSetsAsideWhatIsRefusedHere(t *testing.T) {
+	t.Parallel()
+	b := &bridged{t: t, far: startCluster(t, 1)[0]}
+	n := startClusterWith(t, 1, func(c *Config, _ *Options) {
+		c.MQTTMap = []string{"alarms/#=alarms"}
+		c.Bridges = []string{b.line(`out=alarms/# out="$kafka/t/# -> kafka/#" in="lost/# -> $kafka/nowhere/#" in=commands/#`)}
+	})[0]
+	await(t, "a connected bridge", func() bool { return b.state(n).Connected })
+	publishNumbers(t, n, "alarms/fire", false, 0, 3)
+	publishNumbers(t, n, "$kafka/t/key", false, 0, 3)
+	awaitNumbers(t, b.far, "alarms/fire", 3)
+	awaitNumbers(t, b.far, "kafka/key", 3)
+	publishNumbers(t, b.far, "lost/key", false, 0, 1)
+	publishNumbers(t, b.far, "commands/valve", false, 0, 3)
+	awaitNumbers(t, n, "commands/valve", 3)
+	if got := readAll(t, n, setAsideTopic); len(got) != 1 || string(got[0].Key) != "$kafka/nowhere/key" {
+		t.Errorf("set aside: %+v", got)
+	}
+}
