@@ -136,7 +136,8 @@ func connect(u *url.URL, conn io.ReadWriter, addr string) error {
 	if err := req.Write(conn); err != nil {
 		return err
 	}
-	resp, err := http.ReadResponse(bufio.NewReader(byteReader{io.LimitReader(conn, maxResponseBytes)}), req) //nolint:bodyclose // it is the tunnel
+	header := bufio.NewReader(byteReader{io.LimitReader(conn, maxResponseBytes)})
+	resp, err := http.ReadResponse(header, req) //nolint:bodyclose // it is the tunnel
 	switch {
 	case errors.As(err, new(*tls.CertificateVerificationError)), errors.As(err, new(net.Error)):
 		return err
