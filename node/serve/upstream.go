@@ -51,7 +51,8 @@ func (srv *Server) SwapForwardedHere(ctx context.Context, call ForwardedSwap) (F
 		c.SwapIn(call.group(), call.Topic, commit(call.Was), commit(call.Now), done)
 	})
 	if errors.Is(err, record.ErrUnknownMember) {
-		err = fmt.Errorf("the group %s is reserved for upstream checkpoints, but consumers have joined it: %w", call.group(), record.ErrGroupNotEmpty)
+		err = fmt.Errorf("the group %s is reserved for upstream checkpoints, but consumers have joined it: %w",
+			call.group(), record.ErrGroupNotEmpty)
 	}
 	return Forwarded{stored.Offset, stored.Metadata}, err
 }
