@@ -21,9 +21,10 @@ func TestUpstream_spreadsKeysAndNamesTheSite(t *testing.T) {
 	if near[0].view.Picture().Enabled(record.SpreadKeys) {
 		t.Error("the feature is enabled before its first use")
 	}
+	configs := map[string]string{metadata.UpstreamKey: "far", metadata.UpstreamPartitioning: "key"}
 	for n, req := range map[*testNode]wire.CreateTopicRequest{
 		far[0]:  {Name: "far", Partitions: width},
-		near[0]: {Name: "near", Partitions: 1, Configs: map[string]string{metadata.UpstreamKey: "far", metadata.UpstreamPartitioning: "key"}},
+		near[0]: {Name: "near", Partitions: 1, Configs: configs},
 	} {
 		if _, err := n.Broker().CreateTopic(t.Context(), req); err != nil {
 			t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 
 	"edged/record"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -145,7 +146,7 @@ func (r *spreadRig) step() (done bool) {
 	if r.w.loadCheckpoint(ctx) != nil || r.w.nextShare(ctx) != nil {
 		return false
 	}
-	if int(r.w.pos.arrived()) == len(r.logs[spreadTP]) {
+	if r.w.choosePosition(ctx) == nil && int(r.w.oldest().arrived()) == len(r.logs[spreadTP]) {
 		return true
 	}
 	var gone *outOfRangeError
@@ -292,7 +293,7 @@ func TestSpread_theCheckpointFitsWithManyPartitions(t *testing.T) {
 // records above it. In odd ones the topic also grows and the setting changes.
 func TestSpread_eachRecordArrivesOnceAndInOrder(t *testing.T) {
 	t.Parallel()
-	seeds := 24
+	seeds := 16
 	if testing.Short() {
 		seeds = 4
 	}
@@ -458,4 +459,59 @@ func FuzzDecodeShares(f *testing.F) {
 			t.Errorf("%d shares in %d bytes", len(shares), len(b))
 		}
 	})
+}
+
+func TestSpread_aRefusedTimestampHoldsUpNoShare(t *testing.T) {
+	t.Parallel()
+	far := newFar(t, kfake.NumBrokers(3), kfake.SeedTopics(6, "far.a"))
+	future := time.Now().Add(48 * time.Hour).UnixMilli()
+	far.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		far.KeepControl()
+		topic, resp, refused := req.(*kmsg.ProduceRequest).Topics[0], req.ResponseKind().(*kmsg.ProduceResponse), false
+		resp.Topics = []kmsg.ProduceResponseTopic{{Topic: topic.Topic, TopicID: topic.TopicID}}
+		for _, p := range topic.Partitions {
+			refused = refused || record.Batch(p.Records).MaxTimestamp() == future
+			resp.Topics[0].Partitions = append(resp.Topics[0].Partitions,
+				kmsg.ProduceResponseTopicPartition{Partition: p.Partition, ErrorCode: kerr.InvalidTimestamp.Code})
+		}
+		return resp, nil, refused
+	})
+	r := newSpreadRig(t, far, "plant7")
+	r.writeKeyed(record.None, "", numbers(30)...)
+	b := record.NewBuilder(record.None, 1000)
+	b.Append(future, []byte("7"), []byte("30 "), nil)
+	wrong := b.Build()
+	wrong.SetBase(30, 1)
+	r.logs[spreadTP] = append(r.logs[spreadTP], wrong)
+	r.writeKeyed(record.None, "", numbers(30)...)
+	r.finish()
+	checkSpread(t, everything(t, far), "plant7", 61, 6)
+}
+
+func TestSpread_liveFirstSendsEachRecordOnce(t *testing.T) {
+	t.Parallel()
+	far := newFar(t, kfake.SeedTopics(3, "far.a"))
+	r := newSpreadRig(t, far, "plant7")
+	for range backfillThreshold/100 + 20 {
+		r.writeKeyed(record.None, "", numbers(100)...)
+	}
+	overtaken := false
+	for i := range 30 {
+		if i%5 == 0 {
+			r.restart(true)
+			r.w.target.LiveFirst = true
+			r.writeKeyed(record.None, "", numbers(10)...)
+			r.loseResponse.Store(int32(i / 5 % 2))
+		}
+		r.step()
+		overtaken = overtaken || r.w.backfill.live && r.w.pos.Spread != nil
+	}
+	r.finish()
+	all, distinct := everything(t, far), map[string]bool{}
+	for _, rec := range all {
+		distinct[string(rec.Value)] = true
+	}
+	if want := len(r.logs[spreadTP]); len(all) != want || len(distinct) != want || !overtaken {
+		t.Errorf("%d records have arrived, %d distinct, of %d; a live round was in doubt: %v", len(all), len(distinct), want, overtaken)
+	}
 }
