@@ -493,7 +493,7 @@ func TestSpread_liveFirstSendsEachRecordOnce(t *testing.T) {
 	far := newFar(t, kfake.SeedTopics(3, "far.a"))
 	r := newSpreadRig(t, far, "plant7")
 	for range backfillThreshold/100 + 20 {
-		r.writeKeyed(record.None, "", numbers(100)...)
+		r.writeKeyed(record.None, strings.Repeat("x", 100), numbers(100)...)
 	}
 	overtaken := false
 	for i := range 30 {
