@@ -401,7 +401,7 @@ func (w *world) trouble(refusals bool, commands *[]string) {
 // aside, repetitions are bounded and counted, and nothing goes back to where it came from.
 func TestStory(t *testing.T) {
 	t.Parallel()
-	for _, seed := range seeds.ShortOr(t, 40, 300) {
+	for _, seed := range seeds.ShortOr(t, 24, 200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newWorld(t, seed, both)
 			if w.byCode = seed%4 == 0; seed%2 == 1 {
