@@ -115,7 +115,8 @@ func (c *SetBridges) apply(p *Picture) (*Picture, any, error) {
 			size += setupOverhead + len(s.Name) + len(strings.Join(s.Topics, "  "))
 		}
 	}
-	if len(all) > maxBridges || size > maxBridgesBytes || slices.ContainsFunc(all, func(b Bridge) bool { return len(b.Setups) > MaxNodes }) {
+	crowded := slices.ContainsFunc(all, func(b Bridge) bool { return len(b.Setups) > MaxNodes })
+	if len(all) > maxBridges || size > maxBridgesBytes || crowded {
 		return nil, nil, fmt.Errorf("a cluster has at most %d MQTT bridges, and %d KiB for the names of their log topics on all nodes: %w",
 			maxBridges, maxBridgesBytes>>10, record.ErrLimit)
 	}

@@ -103,7 +103,8 @@ func publishNumbers(t *testing.T, n *testNode, topic string, retain bool, from, 
 	}
 	defer s.nc.Close()
 	for i := from; i < to; i++ {
-		p := wiremqtt.Packet{Kind: wiremqtt.PUBLISH, Topic: topic, Payload: []byte(strconv.Itoa(i)), QoS: 1, ID: uint16(i + 1), Retain: retain}
+		p := wiremqtt.Packet{Kind: wiremqtt.PUBLISH, Topic: topic, Payload: []byte(strconv.Itoa(i)),
+			QoS: 1, ID: uint16(i + 1), Retain: retain}
 		_, err := s.nc.Write(p.Append(nil, wiremqtt.V3))
 		if err == nil {
 			_, err = s.answer(wiremqtt.PUBACK)
@@ -319,7 +320,7 @@ func TestBridge_withDifferentSettingsSaysSo(t *testing.T) {
 	slowTest(t)
 	b := startBridged(t, 3, 3)
 	differs := func() bool {
-		inStatus := slices.ContainsFunc(b.near[0].describeSelf().Problems, func(text string) bool { return strings.Contains(text, "differ") })
+		inStatus := slices.ContainsFunc(b.near[0].describeSelf().Problems, func(s string) bool { return strings.Contains(s, "differ") })
 		return inStatus && strings.Contains(b.state(b.near[0]).Problem, "differ")
 	}
 	reloadBridges(t, b.near[2], b.line("out=other/#"))

@@ -37,7 +37,8 @@ func logTopics(filter string, stored mqtt.Rules) (topics []string, gap string) {
 		switch some, all := compare(strings.Split(rule.Filter, "/"), levels); {
 		case !some || strings.HasPrefix(filter, "$"): // no rule matches such a topic
 		case rule.Topic == mqtt.NoTopic:
-			gap = fmt.Sprintf("QoS 0 messages of %.80q are not sent, because mqtt-map does not store them; give them a log topic", rule.Filter)
+			gap = fmt.Sprintf("QoS 0 messages of %.80q are not sent, because mqtt-map does not store them; give them a log topic",
+				rule.Filter)
 		case all:
 			return append(topics, rule.Topic), gap
 		default:

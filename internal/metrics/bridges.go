@@ -52,7 +52,8 @@ func (m *Metrics) registerBridges() {
 	one := map[bool]int64{true: 1}
 	c := &bridgeCollector{node: m.src.Node}
 	c.add(counter, "edged_bridge_sent_total", "Messages that the remote broker has acknowledged.", func(b Bridge) int64 { return b.Sent })
-	c.add(counter, "edged_bridge_received_total", "Messages of the remote broker that are stored.", func(b Bridge) int64 { return b.Received })
+	c.add(counter, "edged_bridge_received_total", "Messages of the remote broker that are stored.",
+		func(b Bridge) int64 { return b.Received })
 	c.add(counter, "edged_bridge_repeated_total", "Messages that may have arrived twice.", func(b Bridge) int64 { return b.Repeated })
 	c.add(counter, "edged_bridge_missing_total", "Records that were deleted before the bridge read them, and dropped messages.",
 		func(b Bridge) int64 { return b.Missing })
@@ -60,7 +61,8 @@ func (m *Metrics) registerBridges() {
 	c.add(counter, "edged_bridge_expired_total", "Messages that expired while they waited.", func(b Bridge) int64 { return b.Expired })
 	c.add(gauge, "edged_bridge_holder", "1 if this node holds the bridge.", func(b Bridge) int64 { return one[b.Holds] })
 	c.add(gauge, "edged_bridge_connected", "1 if the bridge is connected from this node.", func(b Bridge) int64 { return one[b.Connected] })
-	c.add(gauge, "edged_bridge_fault", "1 if the bridge runs here and makes no progress.", func(b Bridge) int64 { return one[b.Problem != ""] })
+	c.add(gauge, "edged_bridge_fault", "1 if the bridge runs here and makes no progress.",
+		func(b Bridge) int64 { return one[b.Problem != ""] })
 	c.add(gauge, "edged_bridge_behind_records", "Records that the bridge has yet to send or pass over; 0 except on its holder.",
 		func(b Bridge) int64 { return b.Behind })
 	m.Registry.MustRegister(c)
