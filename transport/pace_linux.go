@@ -53,3 +53,11 @@ func (p *pacer) end() {
 		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0)
 	})
 }
+
+// limitUnsent bounds the bytes that wait in the kernel. Linux otherwise wakes a writer only when a third of the send
+// buffer is free. On a slow link that takes minutes, and the write of the next chunk would time out.
+func limitUnsent(nc net.Conn, bytes int) {
+	if p := newPacer(nc); p != nil {
+		_ = p.raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) })
+	}
+}

@@ -1,8 +1,11 @@
 package transport
 
 import (
+	"errors"
 	"io"
 	"net"
+	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -52,5 +55,31 @@ func TestWritePieces_pacesOnlyWhileItWritesALargeBatch(t *testing.T) {
 	_ = nc.Close()
 	if n := <-read; err != nil || n != 2<<20 || buffers[0] != minFlight || buffers[len(buffers)-1] <= minFlight {
 		t.Errorf("%d bytes arrived, %v; send buffers %v", n, err, buffers)
+	}
+}
+
+// A chunk's timeout must not include the time that a full send buffer takes to drain.
+func TestWritePieces_leavesFewChunksInTheKernel(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = l.Close() }()
+	nc, err := net.Dial("tcp", l.Addr().String()) // the other side never reads
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = nc.Close() }()
+	const chunk = 64 << 10
+	pieces := slices.Repeat(net.Buffers{make([]byte, 1<<20)}, 64)
+	if err := WritePieces(nc, pieces, chunk, 100*time.Millisecond, func(int64) {}); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("the write ended with %v", err)
+	}
+	unsent := 0
+	if e := newPacer(nc).raw.Control(func(fd uintptr) { unsent, err = unix.IoctlGetInt(int(fd), unix.SIOCOUTQNSD) }); e != nil || err != nil {
+		t.Fatal(e, err)
+	}
+	if unsent > 4*chunk {
+		t.Errorf("%d bytes wait in the kernel", unsent)
 	}
 }

@@ -10,3 +10,5 @@ type pacer struct{}
 func newPacer(net.Conn) *pacer { return nil }
 func (*pacer) adjust()         {}
 func (*pacer) end()            {}
+
+func limitUnsent(net.Conn, int) {}

@@ -3,6 +3,7 @@ package transport
 import (
 	"bytes"
 	"net"
+	"slices"
 	"time"
 )
 
@@ -14,6 +15,9 @@ func WritePieces(nc net.Conn, pieces net.Buffers, chunk int, timeout time.Durati
 	pace := paceFor(nc, pieces)
 	if pace != nil {
 		defer pace.end()
+	}
+	if slices.ContainsFunc(pieces, func(p []byte) bool { return len(p) > chunk }) {
+		limitUnsent(nc, 2*chunk)
 	}
 	for len(pieces) > 0 {
 		if pace != nil {
