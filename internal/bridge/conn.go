@@ -201,7 +201,8 @@ func (c *conn) signIn(spec Spec, addr, password string, try attempt) error {
 		User: spec.User, HasUser: spec.User != "", Password: []byte(password), Bridge: try.private,
 	}
 	if spec.StateTopic != "" {
-		hello.Will = &mqtt.Packet{Topic: spec.StateTopic, Payload: []byte("0"), QoS: 1, Retain: takesRetain(spec, spec.StateTopic)}
+		retain := !try.plainWill && takesRetain(spec, spec.StateTopic)
+		hello.Will = &mqtt.Packet{Topic: spec.StateTopic, Payload: []byte("0"), QoS: 1, Retain: retain}
 	}
 	var p *mqtt.Packet
 	err := c.write(spec.Protocol, &mqtt.Packet{Kind: mqtt.CONNECT, Connect: hello})
@@ -239,6 +240,8 @@ func signInAdvice(code mqtt.Code) string {
 	switch code {
 	case mqtt.BadVersion:
 		return "set another protocol"
+	case noQoS:
+		return "a bridge needs QoS 1, so allow it there"
 	case mqtt.BadClientID:
 		return "set another client-id"
 	case mqtt.BadCredentials, mqtt.NotAuthorized:

@@ -31,6 +31,8 @@ type incoming struct {
 	digest uint64
 	value  uint64 // the valueDigest of a retained message that is new
 	skip   bool   // it is only acknowledged
+	// reserved is set if its local topic begins with a $ that the rule does not name. It is set aside.
+	reserved bool
 	// replay is set for a retained message that the remote broker may have sent only because the bridge subscribed.
 	replay bool
 	// waiting is the time of the oldest message that waited to go out, in ms since 1970; 0 if none did.
@@ -197,7 +199,8 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 	default:
 		in.Message = Message{Offset: -1, Time: m.now.UnixMilli(), Topic: local, Payload: p.Payload, Retain: p.Retain, Bridged: true,
 			Properties: p.Properties}
-		in.skip = p.Retain && m.isOld(p, in)
+		in.skip, in.reserved = p.Retain && m.isOld(p, in), !m.spec.In.namesLocal(p.Topic)
+		in.Retain = p.Retain && !m.willReplace(local, p.Topic)
 		if p.Dup && !in.skip {
 			m.stats.Repeated++
 		}
@@ -207,6 +210,21 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 	}
 	m.tookAt = m.now
 	m.arrived, m.arrivedBytes = append(m.arrived, in), m.arrivedBytes+in.size()
+}
+
+// willReplace reports whether a local retained message is on its way to a remote topic. It will be the last value there, so it
+// must stay the value here. Otherwise the two brokers would swap their values.
+func (m *machine) willReplace(local, remote string) bool {
+	if to, _ := m.spec.Out.ToRemote(local); to != remote || !m.spec.Retain || !m.mayRetain(remote) {
+		return false
+	}
+	return slices.ContainsFunc(m.queue, func(it *item) bool {
+		if it.source == nil || !it.Retain || !it.open() || it.Topic != local {
+			return false
+		}
+		_, expired := m.packetOf(it)
+		return !expired
+	})
 }
 
 // valueDigest identifies a retained message. Its upper half identifies the topic.

@@ -165,6 +165,13 @@ func (j *storeJob) do() error {
 	site := j.cfg.Site
 	for ; len(j.unchecked) > 0; j.unchecked = j.unchecked[1:] {
 		in, stale := j.unchecked[0], false
+		if in.reserved {
+			why := fmt.Sprintf("its local topic %.200q begins with $, which the in rule does not name", in.Topic)
+			if err := j.setAside(in.Message, why); err != nil {
+				return err
+			}
+			continue
+		}
 		if in.replay {
 			if err := site.Retained(j.ctx, in.Topic, func(local Message) bool {
 				stale = local.Topic == in.Topic && in.isStale(local)
@@ -181,9 +188,8 @@ func (j *storeJob) do() error {
 		n, err := site.Publish(j.ctx, j.pending)
 		j.pending, j.published = j.pending[n:], j.published+n
 		if errors.Is(err, ErrRefused) {
-			if err = site.SetAside(j.ctx, Refusal{Message: j.pending[0], Reason: err.Error()}); err == nil {
+			if err = j.setAside(j.pending[0], err.Error()); err == nil {
 				j.pending = j.pending[1:]
-				post(j.ctx, j.results, func() { j.m.stats.SetAside++ })
 			}
 		}
 		if err != nil {
@@ -191,4 +197,12 @@ func (j *storeJob) do() error {
 		}
 	}
 	return nil
+}
+
+func (j *storeJob) setAside(msg Message, why string) error {
+	err := j.cfg.Site.SetAside(j.ctx, Refusal{Message: msg, Reason: why})
+	if err == nil {
+		post(j.ctx, j.results, func() { j.m.stats.SetAside++ })
+	}
+	return err
 }

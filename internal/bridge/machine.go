@@ -37,7 +37,8 @@ type event struct {
 
 // attempt describes a connection to make.
 type attempt struct {
-	private bool // with mosquitto's bit for bridges
+	private   bool // with mosquitto's bit for bridges
+	plainWill bool // without the retain flag
 }
 
 // terms is what a connection allows.
@@ -64,6 +65,7 @@ type link struct {
 	requests    map[uint16]*mqtt.Packet // unanswered SUBSCRIBE and UNSUBSCRIBE
 	busy        time.Time               // when it last had a backlog in either direction
 	closing     time.Time               // when its hours ended
+	refusal     *refusal                // nil after any other answer
 }
 
 // machine decides everything that a bridge does. It has no clock and no I/O. The runner sets now, reports one event by its
@@ -83,6 +85,7 @@ type machine struct {
 	failures   int       // of connections, since one worked
 	idleCloses int       // connections in a row that the remote broker closed soon and for no reason
 	unanswered int       // attempts in a row with the bit for bridges that got no CONNACK
+	plainWill  bool      // the last attempt was refused for the retain flag of its will
 	linkErr    error     // why the last connection failed, until one works
 	reported   string
 
@@ -173,6 +176,7 @@ func (m *machine) connectIfDue() {
 	if m.due(m.connectAt) && (m.spec.Limits != LimitsAWS || m.due(m.triedAt.Add(awsConnectInterval))) {
 		m.triedAt = m.now
 		m.connecting = &attempt{private: m.spec.Protocol != mqtt.V5 && m.spec.TryPrivate && m.spec.Limits != LimitsAWS && m.unanswered < 2}
+		m.connecting.plainWill, m.plainWill = m.plainWill, false
 		m.fx.connect = m.connecting
 	}
 }
@@ -181,11 +185,14 @@ func (m *machine) connectIfDue() {
 func (m *machine) failed(err error) {
 	var refused *signInError
 	isRefusal := errors.As(err, &refused)
-	private := m.connecting.private
+	private, plainWill := m.connecting.private, m.connecting.plainWill
 	m.connecting, m.linkErr = nil, err
 	switch {
 	case private && isRefusal && refused.code == mqtt.BadVersion:
 		m.unanswered = 2
+		return
+	case !plainWill && isRefusal && refused.code == mqtt.NoRetain:
+		m.plainWill = true
 		return
 	case private && errors.Is(err, errNoConnack):
 		m.unanswered++
@@ -282,7 +289,7 @@ func (m *machine) received(p *mqtt.Packet, oversize int) {
 	case mqtt.SUBACK, mqtt.UNSUBACK:
 		m.subscribed(p)
 	case mqtt.PINGRESP:
-		if len(l.pings) > 0 {
+		if l.refusal = nil; len(l.pings) > 0 {
 			l.confirmed, l.pings = l.pings[0], l.pings[1:]
 		}
 	case mqtt.DISCONNECT:
@@ -291,7 +298,11 @@ func (m *machine) received(p *mqtt.Packet, oversize int) {
 			err = fmt.Errorf("another client has connected to the remote broker as %q; give each bridge its own client-id", m.spec.ClientID)
 			m.warnOnce(err)
 		}
-		m.drop(err, isAboutMessage(p.Code))
+		if isAboutMessage(p.Code) && m.justRefused() {
+			m.closedWithRefusal()
+		} else {
+			m.drop(err, isAboutMessage(p.Code))
+		}
 	}
 }
 
@@ -300,6 +311,9 @@ func (m *machine) lost(err error, byPeer bool) {
 	switch l := m.link; {
 	case !byPeer:
 		err = fmt.Errorf("the connection to the remote broker failed: %w", err)
+	case m.justRefused():
+		m.closedWithRefusal()
+		return
 	case len(l.requests) > 0:
 		err = errors.New("the remote broker closed the connection after SUBSCRIBE; allow the filters of the in rules there")
 	case len(l.flight) > 0:

@@ -304,3 +304,60 @@ func TestMachine_aForbiddenTopicDelaysTheOthersLittle(t *testing.T) {
 		w.want("arrived", w.payloads(), numbers(0, 200)...)
 	}
 }
+
+func TestMachine_aBrokerThatRefusesAndThenClosesBlocksNoOtherMessage(t *testing.T) {
+	for _, count := range []int{1, 300} {
+		w := newWorld(t, 1, nil)
+		w.byCode, w.thenCloses = true, true
+		w.boot()
+		var poison []string
+		for _, n := range numbers(0, count) {
+			poison = append(poison, "poison"+n)
+		}
+		w.publish("plant/a", "0")
+		w.publish("plant/forbidden", poison...)
+		w.publish("plant/a", numbers(1, 10)...)
+		w.run(2 * time.Minute)
+		w.want("arrived", firsts(w.payloads()), numbers(0, 10)...)
+		w.want("set aside", w.aside, poison...)
+		if err := w.m.blocked(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestMachine_aBrokerThatRefusesAllAndClosesGetsFewConnections(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.byCode, w.thenCloses, w.denies = true, true, true
+	w.boot()
+	for _, n := range numbers(0, 300) {
+		w.publish("plant/"+n, n)
+	}
+	w.run(time.Hour)
+	if err := w.m.blocked(); err == nil || !strings.Contains(err.Error(), "not authorized") || w.connects > 300 {
+		t.Errorf("after %d connections the stall is %v", w.connects, err)
+	}
+	w.denies = false
+	w.run(2 * time.Minute)
+	w.want("set aside", w.aside)
+	w.want("arrived", w.payloads(), numbers(0, 300)...)
+}
+
+func TestMachine_retainedValuesAgreeAfterBothSidesChangedInAnOutage(t *testing.T) {
+	w := newWorld(t, 1, both)
+	w.boot()
+	w.run(time.Minute)
+	w.down = true
+	w.reset(w.wire)
+	w.run(time.Minute)
+	w.deliver(mqtt.Packet{Topic: "site/mode", Payload: []byte("there"), Retain: true})
+	w.append(Message{Topic: "plant/mode", Payload: []byte("here"), Retain: true})
+	w.down = false
+	w.run(time.Minute)
+	w.want("arrived", w.payloads(), "here")
+	w.want("came in", w.cameIn(), "there")
+	w.want("retained", []string{string(w.retained[0].Payload)}, "here")
+	w.deliver(mqtt.Packet{Topic: "site/mode", Payload: []byte("later"), Retain: true})
+	w.run(time.Minute)
+	w.want("retained", []string{string(w.retained[0].Payload)}, "later")
+}

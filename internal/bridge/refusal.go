@@ -33,6 +33,8 @@ const (
 	// carefulAfterBusy is how many messages go one by one after the remote broker was busy. A refusal in a pipeline breaks
 	// the order.
 	carefulAfterBusy = 1000
+	// closeWithin is how soon the end of a connection must follow a message to count as the answer.
+	closeWithin = 5 * time.Second
 	// eventsPerMinute bounds the events about single messages.
 	eventsPerMinute = 20
 )
@@ -47,6 +49,13 @@ type trial struct {
 	witnesses int    // that were tried
 	witnessed string // the topic of an accepted witness
 	reason    string
+}
+
+// refusal is a PUBACK with an error.
+type refusal struct {
+	of  *item
+	at  time.Time
+	why string
 }
 
 type refusedTopic struct {
@@ -126,7 +135,25 @@ func (m *machine) mayTry(it *item) bool {
 // closedPromptly reports whether the end of the connection can be the answer to the message in flight.
 func (m *machine) closedPromptly() bool {
 	it := m.oldestInFlight()
-	return it != nil && m.now.Sub(it.sentAt) <= 5*time.Second+m.transfer()
+	return it != nil && m.now.Sub(it.sentAt) <= closeWithin+m.transfer()
+}
+
+// justRefused reports whether the end of the connection can be part of a refusal. Some brokers send a reason code and then
+// close, such as mosquitto 2.0.11 with max_queued_messages 0.
+func (m *machine) justRefused() bool {
+	r := m.link.refusal
+	return r != nil && m.now.Sub(r.at) <= closeWithin
+}
+
+// closedWithRefusal ends such a connection. The trial goes on, and the end does not count against a message that was sent since.
+func (m *machine) closedWithRefusal() {
+	if r := m.link.refusal; r.of.aside || m.witness != nil {
+		m.connectAt = m.now
+	} else {
+		m.linkErr = errors.New(r.why)
+		m.pause(true)
+	}
+	m.hangUp()
 }
 
 // judgeLoss draws the conclusions from a connection that ends.
@@ -162,11 +189,12 @@ func (m *machine) acquit() {
 // refused takes a PUBACK with an error.
 func (m *machine) refused(it *item, p *mqtt.Packet) {
 	it.doubt = it.tries > 1 && !it.byCode // this copy has not arrived
+	why := "the remote broker answers " + reason(p)
+	m.link.refusal = &refusal{of: it, at: m.now, why: why}
 	if it == m.witness {
 		m.witness = nil
 		return
 	}
-	why := "the remote broker answers " + reason(p)
 	it.byCode = true
 	switch p.Code {
 	case mqtt.BadPayload, mqtt.TooLarge:
@@ -243,6 +271,7 @@ func (m *machine) chooseWitness(suspect *item) *item {
 
 // accepted makes a message the witness against the suspect.
 func (m *machine) accepted(it *item) {
+	m.link.refusal = nil
 	switch suspect := m.suspect(); {
 	case it == m.witness && suspect != nil:
 		suspect.witnessed, suspect.retryAt = it.remote, m.now
@@ -283,6 +312,9 @@ func isAboutMessage(code mqtt.Code) bool {
 	return false
 }
 
+// noQoS is a reason code that the node's own listener never sends.
+const noQoS mqtt.Code = 0x9B
+
 var codeNames = map[mqtt.Code]string{
 	mqtt.Success: "normal disconnection", mqtt.Unspecified: "unspecified error", mqtt.Malformed: "malformed packet",
 	mqtt.ProtocolError: "protocol error", mqtt.Refused: "implementation specific error", mqtt.BadVersion: "unsupported protocol version",
@@ -291,6 +323,7 @@ var codeNames = map[mqtt.Code]string{
 	mqtt.KeepAliveTimeout: "keep alive timeout", mqtt.BadFilter: "topic filter invalid", mqtt.BadTopic: "topic name invalid",
 	mqtt.ReceiveMaximum: "receive maximum exceeded", mqtt.TooLarge: "packet too large", mqtt.Quota: "quota exceeded",
 	mqtt.BadPayload: "payload format invalid", mqtt.NoRetain: "retain not supported", mqtt.NoShared: "shared subscriptions not supported",
+	noQoS: "QoS not supported",
 }
 
 func codeName(code mqtt.Code) string {

@@ -444,3 +444,32 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestRun_aWildcardDoesNotLetTheRemoteBrokerWriteToAnyLogTopic(t *testing.T) {
+	withRig(t, func(g *rig) {
+		for i, topic := range []string{"site/$kafka/billing/k", "site/a", "site/named/k"} {
+			g.offer = append(g.offer, &mqtt.Packet{Kind: mqtt.PUBLISH, QoS: 1, ID: uint16(i + 1), Topic: topic})
+		}
+		b, _ := g.start(func(s *Spec) { s.In = Rules{{"#", "$kafka/named/", "site/named/"}, {"#", "", "site/"}} })
+		g.after(time.Minute, func() {
+			if len(g.log) != 2 || g.log[0].Topic != "a" || g.log[1].Topic != "$kafka/named/k" || len(g.acked) != 3 || b.Stats().SetAside != 1 {
+				g.t.Errorf("stored %+v, acknowledged %v, %+v", g.log, g.acked, b.Stats())
+			}
+		})
+		g.wantEvent("begins with $")
+	})
+}
+
+func TestRun_aStateTopicWorksWithABrokerThatRetainsNothing(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.connack = func(c *mqtt.Connect) *mqtt.Packet {
+			if c.Will.Retain {
+				return &mqtt.Packet{Code: mqtt.NoRetain}
+			}
+			return &mqtt.Packet{Properties: mqtt.Properties{{ID: mqtt.RetainAvailable}}}
+		}
+		g.start(func(s *Spec) { s.StateTopic = "state" })
+		g.publish("a")
+		g.wantArrived(time.Minute, "1", "a")
+	})
+}

@@ -97,6 +97,17 @@ func (rs Rules) ToLocal(topic string) (string, bool) {
 	return "", false
 }
 
+// namesLocal reports whether the rule that takes a remote topic also matches its local name. With a/# -> #, it does not for
+// a/$kafka/x: a leading wildcard matches no topic that begins with $.
+func (rs Rules) namesLocal(topic string) bool {
+	for _, r := range rs {
+		if to, ok := rename(topic, r.Filter, r.Remote, r.Local); ok {
+			return r.Local != "" || !strings.HasPrefix(to, "$")
+		}
+	}
+	return false
+}
+
 // rename replaces the prefix of a topic that matches from+filter. The result can be longer than a broker allows.
 func rename(topic, filter, from, to string) (string, bool) {
 	if shared, ok := strings.CutPrefix(from, "$share/"); ok { // messages arrive without the name of the share

@@ -42,6 +42,7 @@ type world struct {
 	delay            time.Duration
 	down, denies     bool
 	echoes, byCode   bool
+	thenCloses       bool // after a refusal by code
 	session, filters bool
 	queued           []*mqtt.Packet // for the bridge, unacknowledged
 	lastID           uint16
@@ -285,6 +286,9 @@ func (w *world) serve(c *wire, p *mqtt.Packet) {
 		switch refuses := w.denies || strings.HasPrefix(string(p.Payload), "poison"); {
 		case refuses && w.byCode:
 			w.answer(c, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID, Code: mqtt.NotAuthorized})
+			if w.thenCloses {
+				w.reset(c)
+			}
 		case refuses:
 			w.reset(c)
 		default:
@@ -408,6 +412,7 @@ func TestStory(t *testing.T) {
 				w.spec.Protocol, w.spec.TryPrivate, w.echoes = mqtt.V3, seed%4 == 1, seed%4 == 3
 			}
 			w.delay = time.Duration(1+w.rand.IntN(300)) * time.Millisecond
+			w.thenCloses = seed%8 == 4
 			refusals := seed%3 != 0
 			var commands []string
 			w.boot()
