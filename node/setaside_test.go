@@ -80,3 +80,10 @@ func TestSetAside_aRecordWithoutAKeyDoesNotBlockACompactedTopic(t *testing.T) {
 		t.Errorf("set aside: %q with %q", got.Value, got.Headers)
 	}
 }
+
+func TestSetAside_namesNoOffsetOfAMessageThatHasNone(t *testing.T) {
+	got := new(setAsideState).event(time.Now(), "bridge cloud", "why", []record.Record{{Offset: -1}})
+	if got != "a message of bridge cloud is set aside in topic __set_aside: why" {
+		t.Error(got)
+	}
+}

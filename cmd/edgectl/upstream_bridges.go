@@ -66,6 +66,8 @@ func (b upstreamBridge) String() string {
 	}
 	if b.Problem != "" {
 		text += "\n  " + oneLine(errors.New(b.Problem))
+	} else if !b.Connected && !b.Paused && b.Holder != record.NoNode {
+		text += "\n  it reports no fault: it is connecting, or waits as its option hours or every says"
 	}
 	return text
 }

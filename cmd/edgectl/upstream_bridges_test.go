@@ -62,3 +62,14 @@ func TestUpstream_showsTestsPausesAndResetsABridge(t *testing.T) {
 		}
 	}
 }
+
+func TestUpstream_saysWhyABridgeWithoutAFaultIsNotConnected(t *testing.T) {
+	var b upstreamBridge
+	b.Holder = 1
+	if !strings.Contains(b.String(), "hours or every") {
+		t.Error(b)
+	}
+	if b.Problem = "no route"; strings.Contains(b.String(), "no fault") {
+		t.Error(b)
+	}
+}
