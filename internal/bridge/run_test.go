@@ -452,7 +452,8 @@ func TestRun_aWildcardDoesNotLetTheRemoteBrokerWriteToAnyLogTopic(t *testing.T) 
 		}
 		b, _ := g.start(func(s *Spec) { s.In = Rules{{"#", "$kafka/named/", "site/named/"}, {"#", "", "site/"}} })
 		g.after(time.Minute, func() {
-			if len(g.log) != 2 || g.log[0].Topic != "a" || g.log[1].Topic != "$kafka/named/k" || len(g.acked) != 3 || b.Stats().SetAside != 1 {
+			stored := len(g.log) == 2 && g.log[0].Topic == "a" && g.log[1].Topic == "$kafka/named/k"
+			if !stored || len(g.acked) != 3 || b.Stats().SetAside != 1 {
 				g.t.Errorf("stored %+v, acknowledged %v, %+v", g.log, g.acked, b.Stats())
 			}
 		})
