@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"edged/client"
@@ -192,7 +193,9 @@ func (s upstreamState) String() string {
 	if s.Seconds < 0 && s.DiskSeconds >= 0 {
 		text += fmt.Sprintf("; a disk is full in about %s", ageText(time.Duration(s.DiskSeconds)*time.Second))
 	}
-	text += s.workerLines()
+	if text += s.workerLines(); sent == 0 && len(s.Topics) > 0 { // all topics come from upstream
+		text = strings.TrimPrefix(s.workerLines(), "\n")
+	}
 	if paused > 0 {
 		text += fmt.Sprintf("\n%s paused; `edgectl upstream resume` goes on", units.Count(paused, "topic"))
 	}

@@ -60,7 +60,9 @@ func (s upstreamState) workerLines() string {
 	var b strings.Builder
 	for _, t := range s.Topics {
 		switch {
-		case t.From == "" || t.Paused:
+		case t.Paused:
+			fmt.Fprintf(&b, "\n%s is paused", t.Topic)
+		case t.From == "":
 		case t.Behind > 0:
 			fmt.Fprintf(&b, "\n%s comes from %s upstream, and is %s behind", t.Topic, t.From, units.Count(t.Behind, "record"))
 		case t.Unknown:

@@ -26,3 +26,11 @@ func TestUpstream_line(t *testing.T) {
 		}
 	}
 }
+
+func TestUpstream_namesPausedTopicsAndBeginsWithDownloadsIfNothingGoesUp(t *testing.T) {
+	s := upstreamState{Topics: []upstreamTopic{{Topic: "a", From: "x", Behind: 2}, {Topic: "b", From: "y", Paused: true}}}
+	want := "a comes from x upstream, and is 2 records behind\nb is paused\n1 topic paused; `edgectl upstream resume` goes on"
+	if got := s.String(); got != want {
+		t.Errorf("%q; want %q", got, want)
+	}
+}
