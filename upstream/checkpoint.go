@@ -30,6 +30,9 @@ func (w *worker) loadCheckpoint(ctx context.Context) error {
 			return err
 		}
 		w.pos, w.backfill = startAt(max(log.Start, 0)), backfill{}
+		if w.down != nil { // bounds has connected, so a new partition need not wait for Config.Every
+			w.flushEnd = log.End
+		}
 	}
 	w.loaded = true
 	w.savedOffset.Store(int64(w.oldest().arrived()))
@@ -82,7 +85,13 @@ func (w *worker) saveCheckpoint(ctx context.Context, pos position) error {
 
 // saveIdle saves the last acknowledgement before the worker waits. A partition that has sent nothing needs no checkpoint.
 func (w *worker) saveIdle(ctx context.Context) error {
-	if !w.loaded || w.checkpoint.Offset < 0 {
+	if !w.loaded {
+		return nil
+	}
+	if w.checkpoint.Offset < 0 {
+		if w.down != nil { // aborted transactions are no backlog
+			w.savedOffset.Store(int64(w.pos.from))
+		}
 		return nil
 	}
 	return w.saveCheckpoint(ctx, w.pos)

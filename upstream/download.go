@@ -42,6 +42,8 @@ type download struct {
 	id      record.TopicID // of the topic upstream, at the last request
 	// end is where the committed records ended at the last fetch, -1 if unknown. Forwarder.Status reads it too.
 	end atomic.Int64
+	// open is the transaction that begins at end. It is nil for a download without a worker, which does not fetch.
+	open *openTransaction
 
 	answeredAt time.Time // of the last fetch; zero if that has failed
 	waited     bool      // the last fetch could wait, so the topic may have been replaced meanwhile
@@ -51,6 +53,7 @@ type download struct {
 
 var (
 	errRecreated    = errors.New("the topic upstream was deleted and created again")
+	errSourceEnds   = errors.New("ends before it now")
 	errEmptyFetches = errors.New("the upstream cluster has records but sends none; look at the quota of the user there")
 )
 
@@ -125,7 +128,7 @@ func (d *download) read(ctx context.Context, from record.Offset, more bool) (Log
 			return Log{}, err
 		}
 		if !d.has(from) && d.end.Load() <= int64(from) { // the caller would take an empty result for records that are gone
-			return Log{}, fmt.Errorf("topic %s upstream had offset %d, and ends before it now", d.topic, from)
+			return Log{}, fmt.Errorf("topic %s upstream had offset %d, and %w", d.topic, from, errSourceEnds)
 		}
 	}
 	log := d.fetched
@@ -157,7 +160,7 @@ func (d *download) fetch(ctx context.Context, from record.Offset, wait time.Dura
 	size = max(size, d.atLeast)
 	got, err := d.request(ctx, from, wait, size)
 	if backlog {
-		d.pace.leave(size, len(got.RecordBatches), time.Since(began))
+		d.pace.leave(size, len(got.RecordBatches), time.Since(began), err)
 	}
 	if err != nil {
 		return err
@@ -166,6 +169,7 @@ func (d *download) fetch(ctx context.Context, from record.Offset, wait time.Dura
 	if d.end.Store(got.HighWatermark); got.LastStableOffset >= 0 {
 		d.end.Store(got.LastStableOffset)
 	}
+	d.open.observe(d.end.Load(), got.HighWatermark, time.Now())
 	switch {
 	case d.has(from), d.end.Load() <= int64(from):
 		d.empty = 0

@@ -31,11 +31,13 @@ type fetchSize struct{ bytes atomic.Int32 }
 
 func (s *fetchSize) get() int32 { return cmp.Or(s.bytes.Load(), minFetchBytes) }
 
+func (s *fetchSize) shrink(asked int32) { s.bytes.Store(max(asked/4, minFetchBytes)) }
+
 // adapt takes the result of a fetch that did not wait for records.
 func (s *fetchSize) adapt(asked int32, got int, took time.Duration) {
 	switch {
 	case took > slowSend:
-		s.bytes.Store(max(asked/4, minFetchBytes))
+		s.shrink(asked)
 	case took < 2*fastSend && got >= int(asked)/2:
 		s.bytes.Store(min(max(asked*2, s.get()), maxFetchBytes))
 	}
@@ -56,8 +58,13 @@ func (p *fetchPace) enter(ctx context.Context) error {
 	}
 }
 
-func (p *fetchPace) leave(asked int32, got int, took time.Duration) {
-	p.size.adapt(min(asked, maxFetchBytes), got, took)
+// leave takes the result of a fetch. A link that has lost the response may never last for one of that size.
+func (p *fetchPace) leave(asked int32, got int, took time.Duration, err error) {
+	if asked = min(asked, maxFetchBytes); errors.As(err, new(*unreachableError)) {
+		p.size.shrink(asked)
+	} else {
+		p.size.adapt(asked, got, took)
+	}
 	<-p.turns
 }
 

@@ -52,7 +52,7 @@ func (h heldRun) at(pos position) bool {
 // why returns the cause as a sentence.
 func (h heldRun) why() string {
 	if h.mixed {
-		return "the first " + h.cause
+		return fmt.Sprintf("several records in a row are refused, and the one at offset %d %s", h.first, h.cause)
 	}
 	return "it " + h.cause
 }

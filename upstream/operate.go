@@ -35,7 +35,10 @@ func (f *Forwarder) Status() []PartitionStatus {
 		}
 		if w.down != nil {
 			if end := w.down.end.Load(); end >= 0 {
-				s.Behind = max(end-w.savedOffset.Load(), 0)
+				s.Behind = max(end+w.down.open.offsets.Load()-w.savedOffset.Load(), 0)
+			}
+			if problem := w.down.open.problem.Load(); problem != nil && s.Problem == "" {
+				s.Problem = *problem
 			}
 		}
 		all = append(all, s)

@@ -76,9 +76,13 @@ func (w *worker) pack(ctx context.Context, pos position, end record.Offset) (dra
 		w.appendMissing(p.Builder, pos)
 	}
 	for full := false; !full && (end < 0 || p.next < end) && (pos.Until == 0 || p.next < pos.Until); {
-		log, err := w.dir.read(ctx, p.next, end >= 0 || pos.Held > 0 && p.next == from)
+		// The first read may fetch: a download has dropped a held record from memory when it has looked behind it.
+		log, err := w.dir.read(ctx, p.next, end >= 0 || p.next == from)
 		if errors.Is(err, record.ErrOffsetOutOfRange) {
 			return p, &outOfRangeError{log, err}
+		}
+		if errors.Is(err, errSourceEnds) && end < 0 { // no record follows yet
+			break
 		}
 		if err != nil {
 			return p, err

@@ -204,6 +204,8 @@ func (f *Forwarder) newWorker(tp record.TopicPartition, target Target) *worker {
 	if target.Down {
 		w.down = &download{link: &f.link, pace: &f.pace, site: f.cfg.Site, local: here, tp: tp, topic: target.Topic}
 		w.dir = w.down
+		w.down.open = &openTransaction{source: w.source(), loop: f.cfg.Progress.Loop(progress.Upstream,
+			fmt.Sprintf("the fetching of %s behind a transaction", tp), "end its producer, or abort it there with kafka-transactions.sh")}
 		if w.down.forget(); tp.Partition == 0 {
 			w.down.grow = w.growLocal
 		}

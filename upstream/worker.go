@@ -108,6 +108,9 @@ type worker struct {
 func (w *worker) run(ctx context.Context) {
 	defer w.loop.Progress()
 	defer w.growth.Progress()
+	if w.down != nil {
+		defer w.down.open.loop.Progress()
+	}
 	for ctx.Err() == nil {
 		err := w.stepWithinHours(ctx)
 		if ctx.Err() != nil {
