@@ -78,15 +78,16 @@ func (n *Node) probeUpstream(ctx context.Context) (out []wire.Reach) {
 	return out
 }
 
-// ledUpstream returns the partitions that this node leads, of topics that go upstream or come from there.
+// ledUpstream returns the partitions that this node leads, of topics that go upstream or come from there. Paused
+// ones are included only if this node has an upstream cluster.
 func (n *Node) ledUpstream(p *metadata.Picture) map[record.TopicPartition]upstream.Target {
 	targets := map[record.TopicPartition]upstream.Target{}
 	for _, t := range p.Topics() {
 		target := upstreamTarget(t)
-		if target.Topic == "" || t.Configs.UpstreamPaused {
+		if target.Topic == "" || t.Configs.UpstreamPaused && n.ports.upstream == nil {
 			continue
 		}
-		target.LocalID = t.ID
+		target.LocalID, target.Paused = t.ID, t.Configs.UpstreamPaused
 		for i, part := range t.Partitions {
 			if here := n.view.Host().Lookup(part.Group); here != nil && here.View().Role == partition.RoleLeader {
 				targets[record.TopicPartition{Topic: t.Name, Partition: int32(i)}] = target

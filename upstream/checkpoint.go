@@ -42,6 +42,23 @@ func (w *worker) loadCheckpoint(ctx context.Context) error {
 	return nil
 }
 
+// markStart gives an upload without a checkpoint one at the start of its partition. That needs no link. Without it, no
+// later worker could tell that retention has deleted records which were waiting.
+func (w *worker) markStart(ctx context.Context) error {
+	if w.startMarked || w.target.Down {
+		return nil
+	}
+	current, err := w.readCheckpoint(ctx)
+	if err == nil && (current.Offset < 0 || current.ofOtherTopic(w.localID)) {
+		var log Log
+		if log, err = w.dir.bounds(ctx); err == nil { // a conflict means that there is a checkpoint now
+			_, err = w.f.cfg.Site.Swap(ctx, w.tp, current, startAt(max(log.Start, 0)).encode(nil, w.localID))
+		}
+	}
+	w.startMarked = err == nil
+	return err
+}
+
 // readCheckpoint returns the stored checkpoint. Site has no read method: a swap of two equal values stores nothing, and
 // returns the current checkpoint like every swap.
 func (w *worker) readCheckpoint(ctx context.Context) (Kept, error) {
@@ -83,7 +100,7 @@ func (w *worker) saveCheckpoint(ctx context.Context, pos position) error {
 	return nil
 }
 
-// saveIdle saves the last acknowledgement before the worker waits. A partition that has sent nothing needs no checkpoint.
+// saveIdle saves the last acknowledgement before the worker waits. A download that has got nothing needs no checkpoint.
 func (w *worker) saveIdle(ctx context.Context) error {
 	if !w.loaded {
 		return nil

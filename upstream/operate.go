@@ -20,13 +20,16 @@ type PartitionStatus struct {
 	Closed time.Duration
 }
 
-// Status returns the state of all partitions, in no order. It does not use the link.
+// Status returns the state of all partitions that are not paused, in no order. It does not use the link.
 func (f *Forwarder) Status() []PartitionStatus {
 	closed := f.cfg.Closed(time.Now())
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	all := make([]PartitionStatus, 0, len(f.workers))
 	for tp, w := range f.workers {
+		if w.target.Paused {
+			continue
+		}
 		s := PartitionStatus{TopicPartition: tp, Behind: -1, Closed: closed}
 		if problem := w.problem.Load(); problem != nil {
 			s.Problem = *problem

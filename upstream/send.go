@@ -194,6 +194,10 @@ func (w *worker) send(ctx context.Context, remote remoteTopic, p draft) error {
 		return w.handleRefusal(ctx, remote, p, batch, err)
 	case errors.As(err, new(*unreachableError)):
 		w.refusals.countDrop(errors.Is(err, errDropped))
+		if w.refusals.closes >= holdAfterDrops && w.pos.ownRecords() == 1 && len(batch) > splitDroppedBytes {
+			err = fmt.Errorf("%w, each time for the record at offset %d of %s; the broker or a proxy may not take a request of %d bytes",
+				err, p.first, w.source(), len(batch))
+		}
 	default:
 		w.refusals.drops = 0
 	}

@@ -16,6 +16,7 @@ package upstream
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"time"
 
 	"edged/record"
@@ -41,7 +42,8 @@ type spread struct {
 	// Taken means that the receiver has accepted a record of the round.
 	Taken bool `json:"taken,omitempty"`
 
-	sentAt time.Time // start of the round's dedupWindow; zero after a load
+	sentAt  time.Time // start of the round's dedupWindow; zero after a load
+	topicID [16]byte  // of the topic that the round was made for; zero if unknown, and after a load
 }
 
 // share is what a round has for one partition upstream.
@@ -81,6 +83,22 @@ func decodeShares(b []byte) (shares []share) {
 // fits reports whether a stored spread, if there is one, can belong to a checkpoint at an offset.
 func (s *spread) fits(offset record.Offset) bool {
 	return s == nil || s.From == offset && s.To > s.From && s.Width > 0
+}
+
+// tooWideFor reports whether the topic of a round, if there is one, was created again with fewer partitions. Such a round
+// cannot end. It starts again before a share goes to the new topic, which would get that share twice.
+func (s *spread) tooWideFor(remote remoteTopic) bool {
+	return s != nil && !remote.has(s.Width-1) && (s.topicID != remote.id || s.topicID == [16]byte{})
+}
+
+// reportRepeatedRound reports a round that starts again although a share was accepted. Brokers that know a topic only by
+// its name may have put that share into the new topic.
+func (w *worker) reportRepeatedRound() {
+	if round := w.pos.Spread; round != nil && round.Taken {
+		w.f.unsure.Add(int64(round.To - round.From))
+		w.f.cfg.Tell(fmt.Sprintf("topic %s upstream has fewer partitions than before; offsets %d to %d of %s are sent again, "+
+			"and some may be there twice", w.target.Topic, round.From, round.To-1, w.tp), false)
+	}
 }
 
 // arrived returns the offset before which every record has arrived.
@@ -201,6 +219,6 @@ func (w *worker) address(ctx context.Context, remote remoteTopic, pos position, 
 		return pos, nil
 	}
 	round := spread{From: pos.from, To: pos.To, partitioner: p.route.partitioner, Producer: pos.Producer, Epoch: pos.Epoch}
-	round.sentAt = time.Now()
+	round.sentAt, round.topicID = time.Now(), remote.id
 	return pos.withShares(round, shares), nil
 }

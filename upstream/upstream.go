@@ -51,6 +51,8 @@ type Target struct {
 	LiveFirst bool
 	// ByKey chooses the partition upstream by each record's key, as Kafka's Java producer does.
 	ByKey bool
+	// Paused forwards nothing. The partition only gets its first checkpoint, so that deleted records are reported later.
+	Paused bool
 	// LocalID is the id of the topic here, zero if unknown. A topic that is created again starts at its first record.
 	LocalID record.TopicID
 }

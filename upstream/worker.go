@@ -74,6 +74,8 @@ type worker struct {
 	cancel  context.CancelFunc
 	loop    *progress.Loop
 
+	startMarked bool // see markStart
+
 	checkpoint Kept      // as last loaded or saved: the expected value of the next compare-and-swap
 	loaded     bool      // checkpoint equals what the cluster stores; false makes the next step load it
 	pos        position  // may be ahead of the checkpoint, but a batch is never sent before it is in the checkpoint
@@ -165,6 +167,14 @@ var errHoursEnded = errors.New("the hours of upstream have ended")
 
 // stepWithinHours waits for the hours in which the link may be used, and takes a step that ends with them.
 func (w *worker) stepWithinHours(ctx context.Context) error {
+	if err := w.markStart(ctx); err != nil {
+		return err
+	}
+	if w.target.Paused {
+		w.idle()
+		<-ctx.Done()
+		return ctx.Err()
+	}
 	if err := w.awaitHours(ctx); err != nil {
 		return err
 	}
@@ -241,7 +251,11 @@ func (w *worker) resolveTopic(ctx context.Context) (remoteTopic, error) {
 			return remote, err
 		}
 		pos = w.restart(log)
-	} else if pos.Cluster != remote.cluster || pos.Topic != remote.topic || !remote.has(pos.Partition) {
+	} else if other := pos.Cluster != remote.cluster || pos.Topic != remote.topic; other ||
+		!remote.has(pos.Partition) || pos.Spread.tooWideFor(remote) {
+		if !other {
+			w.reportRepeatedRound()
+		}
 		if pos, err = w.dir.moved(ctx, pos); err != nil {
 			return remote, err
 		}
