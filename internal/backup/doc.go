@@ -1,0 +1,33 @@
+// Package backup reads and writes the backup of a cluster: a directory that `edgectl backup` fills and `edged restore`
+// reads.
+//
+// # Format 1
+//
+// A backup is stored data: every later release must read it. testdata/format1 is a sample that never changes. A reader
+// ignores JSON keys that it does not know; a change that it must not ignore needs the next format number.
+//
+// The directory is flat. Its names are in lower case, and its files are small enough for FAT.
+//
+//	manifest                  the last complete run
+//	00000001.dat              data files, numbered
+//	before-20270131-020000    the manifest from before a run that found a topic deleted or a log cut; the time is UTC
+//	partial                   the checkpoint of an unfinished run; no backup, and only the next run reads it
+//	lock                      locked while a run writes; empty
+//
+// A manifest is the line "edged backup 1 SUM", and a [Manifest] as JSON. SUM is the SHA-256 of all bytes after that
+// line, in hex. It is written under another name, synced after the data files, and then renamed.
+//
+// A manifest names each data file with a length and the CRC-32C of that many bytes. Those bytes never change. A later
+// run may append to the file, so a reader ignores what follows them. A data file holds one of these:
+//
+//   - the snapshot of the metadata (metadata.Cluster.Snapshot)
+//   - the snapshot of one partition of the topic __groups (consumergroup.State.Snapshot)
+//   - record batches of one partition, as a native fetch returns them. Their offsets are dense: a filler
+//     (record.Batch.IsFiller) stands for what compaction removed, and a placeholder (record.Batch.IsLost) for records
+//     that were damaged on every replica.
+//
+// # Order
+//
+// A run copies the metadata, the groups, __mqtt, and then the other topics. So no stored position lies beyond the end of
+// its log. A position may name a topic or partition that was created during the run, which the backup lacks.
+package backup

@@ -1,0 +1,28 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+const lockName = "lock"
+
+// lockDir takes the lock of a directory. The kernel releases it when the process ends.
+func lockDir(dir string) (*os.File, error) {
+	f, err := os.OpenFile(filepath.Join(dir, lockName), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	switch err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); {
+	case err == nil:
+		return f, nil
+	case errors.Is(err, syscall.EWOULDBLOCK):
+		err = fmt.Errorf("another backup is writing to %s: wait until it ends", dir)
+	default:
+		err = fmt.Errorf("cannot lock %s: %w; mount it with locks, or use a local directory", f.Name(), err)
+	}
+	return nil, errors.Join(err, f.Close())
+}

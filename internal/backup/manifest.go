@@ -1,0 +1,182 @@
+package backup
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"edged/record"
+)
+
+const (
+	format       = 1
+	magic        = "edged backup "
+	manifestName = "manifest"
+	partialName  = "partial"
+	keptPrefix   = "before-"
+
+	maxManifestBytes = 64 << 20
+	maxSnapshotBytes = 64 << 20
+	// maxBatchBytes bounds one batch. A batch that compaction has thinned is stored uncompressed.
+	maxBatchBytes = max(record.MaxBatchBytes, record.MaxDecompressed+record.BatchHeaderSize)
+)
+
+var dataName = regexp.MustCompile(`^[0-9]{8,18}\.dat$`)
+
+// Manifest lists what one run has copied.
+type Manifest struct {
+	Cluster   string    `json:"cluster"`
+	ClusterID string    `json:"cluster_id"` // in hex
+	Run       int64     `json:"run"`        // counts the complete runs, from 1
+	Time      time.Time `json:"time"`       // when the run began, by the clock of the machine that ran it
+	Metadata  File      `json:"metadata"`
+	Groups    []File    `json:"groups"` // by partition of __groups; empty if the cluster has no such topic
+	Topics    []Topic   `json:"topics"` // every topic of the metadata except __groups
+}
+
+// Topic is the copy of a topic. Its settings are in the metadata.
+type Topic struct {
+	Name       string      `json:"name"`
+	ID         string      `json:"id"` // in hex
+	Partitions []Partition `json:"partitions"`
+}
+
+// Partition is the copy of a log. Its segments hold all offsets from Start up to End, and may begin before Start.
+type Partition struct {
+	Start    record.Offset `json:"start"`
+	End      record.Offset `json:"end"`
+	Epoch    record.Epoch  `json:"epoch"` // the highest leader epoch that the run saw
+	Segments []Segment     `json:"segments,omitempty"`
+	// Last identifies the last batch, so that the next run can tell whether the cluster still has the same log.
+	Last uint32 `json:"last,omitempty"`
+	// Whole is the size in bytes of the last copy from the start.
+	Whole int64 `json:"whole,omitempty"`
+}
+
+// Segment is a data file with the batches from First up to Next.
+type Segment struct {
+	File
+	First record.Offset `json:"first"`
+	Next  record.Offset `json:"next"`
+}
+
+// File is the beginning of a data file.
+type File struct {
+	Name  string `json:"file"`
+	Bytes int64  `json:"bytes"`
+	CRC   uint32 `json:"crc32c"`
+}
+
+// Bytes returns the size of the partition's segments.
+func (p Partition) Bytes() (n int64) {
+	for _, s := range p.Segments {
+		n += s.Bytes
+	}
+	return n
+}
+
+// Bytes returns the size of the manifest's data files.
+func (m *Manifest) Bytes() (n int64) {
+	for _, f := range m.files() {
+		n += f.Bytes
+	}
+	return n
+}
+
+// Topic returns the topic with an id, or nil.
+func (m *Manifest) Topic(id string) *Topic {
+	for i := range m.Topics {
+		if m.Topics[i].ID == id {
+			return &m.Topics[i]
+		}
+	}
+	return nil
+}
+
+func (m *Manifest) files() []File {
+	files := append([]File{m.Metadata}, m.Groups...)
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			for _, s := range p.Segments {
+				files = append(files, s.File)
+			}
+		}
+	}
+	return files
+}
+
+func (m *Manifest) encode() ([]byte, error) {
+	if err := m.check(); err != nil {
+		return nil, err
+	}
+	body, err := json.Marshal(m)
+	if err != nil {
+		return nil, err
+	}
+	if len(body) > maxManifestBytes-128 {
+		return nil, fmt.Errorf("the manifest takes %d bytes, and its limit is %d", len(body), maxManifestBytes)
+	}
+	return seal(append(body, '\n')), nil
+}
+
+func seal(body []byte) []byte {
+	return append(fmt.Appendf(nil, "%s%d %x\n", magic, format, sha256.Sum256(body)), body...)
+}
+
+var errNewer = errors.New("a newer release wrote it: upgrade this program")
+
+func decode(data []byte) (*Manifest, error) {
+	line, body, _ := bytes.Cut(data, []byte("\n"))
+	head, ok := strings.CutPrefix(string(line), magic)
+	version, sum, _ := strings.Cut(head, " ")
+	n, err := strconv.ParseUint(version, 10, 31)
+	switch {
+	case !ok || err != nil || n == 0:
+		return nil, errors.New("it does not begin like the manifest of a backup")
+	case n > format:
+		return nil, fmt.Errorf("it has format %d; %w", n, errNewer)
+	case sum != fmt.Sprintf("%x", sha256.Sum256(body)):
+		return nil, errors.New("its checksum is wrong")
+	}
+	m := new(Manifest)
+	if err := json.Unmarshal(body, m); err != nil {
+		return nil, err
+	}
+	return m, m.check()
+}
+
+func (m *Manifest) check() error {
+	seen := map[string]bool{}
+	for _, f := range m.files() {
+		if !dataName.MatchString(f.Name) || f.Bytes < 0 || f.Bytes >= 1<<32 || seen[f.Name] {
+			return fmt.Errorf("its entry for the file %.80q is invalid", f.Name)
+		}
+		seen[f.Name] = true
+	}
+	for _, t := range m.Topics {
+		for i, p := range t.Partitions {
+			if !p.covered() {
+				return fmt.Errorf("its files for partition %d of %.250q do not hold the offsets %d to %d", i, t.Name, p.Start, p.End)
+			}
+		}
+	}
+	return nil
+}
+
+// covered reports whether the segments follow each other, and hold all offsets from Start up to End.
+func (p Partition) covered() bool {
+	next := p.Start
+	for i, s := range p.Segments {
+		if s.First < 0 || s.Next <= next || s.First > next || i > 0 && s.First != next {
+			return false
+		}
+		next = s.Next
+	}
+	return p.Start >= 0 && next == p.End
+}

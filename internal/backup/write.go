@@ -1,0 +1,204 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"edged/record"
+)
+
+// segmentBytes is the size from which a partition's batches go to a new file.
+const segmentBytes = 64 << 20
+
+// Writer adds data files and manifests to a directory. It holds the directory's lock until Close.
+type Writer struct {
+	dir    string
+	lock   *os.File
+	number int64           // of the newest data file
+	dirty  map[string]bool // data files that are not synced
+	failed error           // of a sync; the kernel reports it only once, so no manifest may follow
+}
+
+// NewWriter creates a directory if needed, and locks it. Its parent must exist: it may be a disk that is not mounted.
+func NewWriter(dir string) (*Writer, error) {
+	if err := os.Mkdir(dir, 0o700); err == nil {
+		if err := syncDir(filepath.Dir(filepath.Clean(dir))); err != nil && !errors.Is(err, os.ErrPermission) {
+			return nil, err
+		}
+	} else if errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("%s does not exist: create it, or mount its disk", filepath.Dir(filepath.Clean(dir)))
+	} else if !errors.Is(err, os.ErrExist) {
+		return nil, err
+	}
+	if err := checkOurs(dir); err != nil {
+		return nil, err
+	}
+	lock, err := lockDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	w := &Writer{dir: dir, lock: lock, dirty: map[string]bool{}}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, errors.Join(err, w.Close())
+	}
+	for _, e := range entries {
+		if name := strings.ToLower(e.Name()); dataName.MatchString(name) {
+			n, _ := strconv.ParseInt(strings.TrimSuffix(name, ".dat"), 10, 64) // dataName allows only numbers that fit
+			w.number = max(w.number, n)
+		}
+	}
+	return w, nil
+}
+
+// checkOurs refuses a directory in which a run would take another program's files for its own, and delete them.
+func checkOurs(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	foreign := ""
+	for _, e := range entries {
+		switch name := strings.ToLower(e.Name()); {
+		case name == lockName, name == manifestName:
+			return nil
+		case dataName.MatchString(name), name == partialName, name == tempName:
+			foreign = e.Name()
+		}
+	}
+	if foreign != "" {
+		return fmt.Errorf("%s holds no backup, but the file %s: name an empty directory", dir, foreign)
+	}
+	return nil
+}
+
+// Close releases the lock.
+func (w *Writer) Close() error { return w.lock.Close() }
+
+func (w *Writer) path(name string) string { return filepath.Join(w.dir, name) }
+
+func (w *Writer) newFile() File {
+	w.number++
+	return File{Name: fmt.Sprintf("%08d.dat", w.number)}
+}
+
+// extend appends to a data file. It overwrites what an unfinished run has left there. After an error file is unchanged.
+func (w *Writer) extend(file *File, data []byte) error {
+	f, err := os.OpenFile(w.path(file.Name), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(data, file.Bytes)
+	if closeErr := f.Close(); closeErr != nil { // a network file system reports lost writes here
+		w.failed = closeErr
+	}
+	if err != nil || w.failed != nil {
+		return errors.Join(err, w.failed)
+	}
+	w.dirty[file.Name] = true
+	file.Bytes, file.CRC = file.Bytes+int64(len(data)), record.CRC32C(file.CRC, data)
+	return nil
+}
+
+// Snapshot writes a snapshot to a new data file.
+func (w *Writer) Snapshot(data []byte) (File, error) {
+	file := w.newFile()
+	err := w.extend(&file, data)
+	return file, err
+}
+
+// Append adds whole batches to a partition. They begin at p.End; the first batch of an empty partition may begin before.
+func (w *Writer) Append(p *Partition, batches []byte) error {
+	first, next := p.End, p.End
+	var last record.Batch
+	for b, err := range record.SplitBatches(batches) {
+		if err == nil {
+			err = b.Verify()
+		}
+		if err != nil {
+			return fmt.Errorf("offset %d: %w", next, err)
+		}
+		if last == nil && len(p.Segments) == 0 && b.BaseOffset() < next && b.NextOffset() > next {
+			first, next = b.BaseOffset(), b.BaseOffset()
+		}
+		if b.BaseOffset() != next || len(b) > maxBatchBytes {
+			return fmt.Errorf("a batch of %d bytes at offset %d cannot follow offset %d", len(b), b.BaseOffset(), next-1)
+		}
+		last, next = b, b.NextOffset()
+	}
+	if last == nil {
+		return nil
+	}
+	// A file that retention has reached gets no more batches, so that it can be deleted soon.
+	n := len(p.Segments)
+	var s Segment
+	if n > 0 && p.Segments[n-1].Bytes < segmentBytes && p.Segments[n-1].First >= p.Start {
+		n--
+		s = p.Segments[n]
+	} else {
+		s = Segment{File: w.newFile(), First: first}
+	}
+	if err := w.extend(&s.File, batches); err != nil {
+		return err
+	}
+	s.Next = next
+	p.Segments, p.End, p.Last = append(p.Segments[:n:n], s), next, fingerprint(last)
+	return nil
+}
+
+// fingerprint identifies a batch by its header, which has its offset, its epoch and the checksum of its records.
+func fingerprint(b record.Batch) uint32 { return record.CRC32C(0, b[:record.BatchHeaderSize]) }
+
+// Commit makes m the directory's backup.
+func (w *Writer) Commit(m *Manifest) error { return w.save(manifestName, m) }
+
+const tempName = "manifest.new"
+
+// save syncs the data files of a manifest, and then writes it atomically.
+func (w *Writer) save(name string, m *Manifest) error {
+	data, err := m.encode()
+	if err != nil {
+		return err
+	}
+	for _, f := range m.files() {
+		if w.failed == nil && w.dirty[f.Name] {
+			w.failed = syncFile(w.path(f.Name), os.O_WRONLY)
+			delete(w.dirty, f.Name)
+		}
+	}
+	if w.failed != nil {
+		return w.failed
+	}
+	temp := w.path(tempName)
+	if err := os.WriteFile(temp, data, 0o600); err != nil {
+		return err
+	}
+	if err := errors.Join(syncFile(temp, os.O_WRONLY), syncDir(w.dir)); err != nil {
+		return err
+	}
+	if err := os.Rename(temp, w.path(name)); err != nil {
+		return err
+	}
+	return syncDir(w.dir)
+}
+
+func syncFile(path string, flag int) error {
+	f, err := os.OpenFile(path, flag, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// syncDir ignores file systems that cannot sync a directory, such as SMB.
+func syncDir(dir string) error {
+	if err := syncFile(dir, os.O_RDONLY); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return nil
+}
