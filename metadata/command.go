@@ -97,6 +97,8 @@ var formats = map[kind]format{
 
 	kindRemoveUser + keepLastVersion: {func() Command { return &RemoveUser{} }, &record.Users},
 
+	kindRegisterNode + witnessVersion: {func() Command { return &RegisterNode{NodeInfo{Witness: true}} }, &record.Witnesses},
+
 	kindRevoke:       {func() Command { return &Revoke{} }, &record.Revocations},
 	kindChangeSecret: {func() Command { return &ChangeSecret{} }, &record.Revocations},
 

@@ -33,6 +33,7 @@ type NodeInfo struct {
 	BootCounter uint64 // in the registry: the highest seen
 	Boot        record.BootID
 	Zone        string // empty if none was given
+	Witness     bool   // it votes on the metadata and holds no records; of record.Witnesses
 }
 
 // Node is one registered node.
@@ -51,7 +52,7 @@ type Banned struct {
 
 // RegisterNode records a node's identity and addresses. A node proposes it at every start and when an address changes.
 // Without a change it is a no-op, so check the Picture first to save the log entry. The result is RegisterNodeResult.
-// Errors are ErrNodeIDTaken, ErrNodeBanned, ErrNodeStale and ErrLimit.
+// Errors are ErrNodeIDTaken, ErrNodeBanned, ErrNodeStale, ErrHoldsRecords and ErrLimit.
 type RegisterNode struct{ NodeInfo }
 
 // RegisterNodeResult says what a registration changed.
@@ -60,7 +61,12 @@ type RegisterNodeResult struct {
 	Changed bool // the record was written, which is always so for a new node
 }
 
-func (*RegisterNode) kind() kind { return kindRegisterNode }
+func (c *RegisterNode) kind() kind {
+	if c.Witness {
+		return kindRegisterNode + witnessVersion
+	}
+	return kindRegisterNode
+}
 
 func (n *NodeInfo) fields(x *codec) {
 	x.node("node id", &n.ID)
@@ -104,6 +110,12 @@ func (c *RegisterNode) apply(p *Picture) (*Picture, any, error) {
 			c.ID, c.BootCounter, old.BootCounter, ErrNodeStale)
 	}
 	node.Leaving = old.Leaving
+	if c.Witness && !old.Witness {
+		if err := p.mayWitness(old); err != nil {
+			return nil, nil, err
+		}
+		node.Leaving = false // it was emptied for this
+	}
 	if node.NodeInfo == old.NodeInfo {
 		return p, RegisterNodeResult{}, nil
 	}
@@ -133,7 +145,7 @@ func (c *NodeLeft) apply(p *Picture) (*Picture, any, error) {
 	if p.nodes[i].Leaving == !c.Cancel {
 		return p, nil, nil
 	}
-	if !c.Cancel && len(p.usable()) == 1 {
+	if !c.Cancel && p.isLast(p.nodes[i]) {
 		return nil, nil, fmt.Errorf("node %d is the last one that is not leaving: %w", c.ID, record.ErrRefused)
 	}
 	node := *p.nodes[i]
@@ -170,7 +182,7 @@ func (c *RemoveNode) apply(p *Picture) (*Picture, any, error) {
 	case len(p.banned) >= MaxBanned:
 		return nil, nil, fmt.Errorf("%d nodes were removed from this cluster, the most that are remembered: %w",
 			MaxBanned, record.ErrLimit)
-	case len(p.nodes) == 1 || !p.nodes[i].Leaving && len(p.usable()) == 1:
+	case len(p.nodes) == 1 || p.isLast(p.nodes[i]):
 		return nil, nil, fmt.Errorf("node %d is the last one: %w", c.ID, record.ErrRefused)
 	}
 	if held := len(p.ReplicasOn(c.ID)); held > 0 && !c.Force {
@@ -189,7 +201,7 @@ func (c *RemoveNode) apply(p *Picture) (*Picture, any, error) {
 
 // usable returns the nodes that may be given replicas, by id.
 func (p *Picture) usable() []*Node {
-	return slices.DeleteFunc(slices.Clone(p.nodes), func(n *Node) bool { return n.Leaving })
+	return slices.DeleteFunc(slices.Clone(p.nodes), func(n *Node) bool { return n.Leaving || n.Witness })
 }
 
 // checkTargets returns an error unless these nodes may hold replicas. Replicas in keep may stay, whatever their node's
@@ -205,6 +217,8 @@ func (p *Picture) checkTargets(nodes []record.NodeID, keep []record.ReplicaID) e
 		switch n := p.Node(id); {
 		case n == nil:
 			return fmt.Errorf("node %d: %w", id, record.ErrUnknownNode)
+		case n.Witness:
+			return fmt.Errorf("node %d is a witness, which holds no records: %w", id, record.ErrRefused)
 		case n.Leaving:
 			return fmt.Errorf("node %d is leaving: %w", id, record.ErrRefused)
 		}

@@ -29,17 +29,17 @@ func voterCount(n int) int {
 // begins with those of them that stay, is of odd length whenever current is, and is current itself where nothing should
 // or can be done.
 //
-// It grows 1, 3, 5 with the number of registered nodes, and shrinks only because nodes are leaving or were removed,
-// never because they are away. It names new voters only among the nodes in alive, and takes a vote from a dead node
-// only with allowReplace, one at a time and only for one that is alive; the caller allows it when the node has been
-// away long and a learner has caught up.
+// It grows 1, 3, 5 with the number of registered nodes, among which witnesses count only beside two others. It shrinks
+// only because nodes are leaving or were removed, never because they are away. It names new voters only among the nodes
+// in alive, and takes a vote from a dead node only with allowReplace, one at a time and only for one that is alive; the
+// caller allows it when the node has been away long and a learner has caught up.
 //
 // The caller makes the change as one joint change of the Raft configuration, when the new voters have caught up as
 // learners.
 func DesiredVoters(p *Picture, current []record.NodeID, alive map[record.NodeID]bool, allowReplace bool) []record.NodeID {
 	var keep []record.NodeID
 	var fresh []*Node // candidates for a vote, by id
-	usable := p.usable()
+	usable := p.electable()
 	for _, n := range current {
 		if slices.ContainsFunc(usable, func(u *Node) bool { return u.ID == n }) {
 			keep = append(keep, n)
@@ -53,6 +53,9 @@ func DesiredVoters(p *Picture, current []record.NodeID, alive map[record.NodeID]
 	want := voterCount(len(usable))
 	if len(keep) > want {
 		return shrinkVoters(current, keep, alive, want)
+	}
+	if len(keep) == 1 && want == 1 && !alive[keep[0]] {
+		return current // the only vote does not go to a node that is away
 	}
 	add := min(want-len(keep), len(fresh))
 	if (len(keep)+add)%2 == 0 {

@@ -54,7 +54,7 @@ func (r *reconciler) autopilot(p *metadata.Picture) (more bool) {
 			break
 		}
 	}
-	return more || enabled
+	return n.leadElsewhere(p, v, up) || more || enabled
 }
 
 var errNewMembers = errors.New("it waits for a node to register, or to catch up")

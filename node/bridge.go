@@ -65,6 +65,9 @@ type localBridge struct {
 
 // useBridges puts the bridges of the settings in force. Those that have not changed go on.
 func (n *Node) useBridges(specs []bridge.Spec) {
+	if n.cfg.IsWitness() {
+		return // it may have the same settings file as the others
+	}
 	stored, _ := n.cfg.MQTTRules() // the node does not start with invalid rules
 	s := &n.bridges
 	s.mu.Lock()

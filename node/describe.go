@@ -72,7 +72,7 @@ func (n *Node) describeSelf() wire.NodeDescription {
 	}
 	info := n.info()
 	d.Node = wire.Node{ID: info.ID, Name: info.Name, Native: info.NativeAddr, Kafka: info.KafkaAddr,
-		HTTP: info.HTTPAddr, Version: info.Version, Alive: true}
+		HTTP: info.HTTPAddr, Version: info.Version, Alive: true, Witness: info.Witness}
 	if free, _, err := n.store.FreeSpace(); err == nil {
 		d.DiskFree = free
 	}

@@ -75,7 +75,7 @@ func (n *Node) enableFeatures(ctx context.Context, p *metadata.Picture) (more bo
 // lazyFeatures are enabled only when needed: by the first command that uses them, or by inUse. A cluster that never
 // uses them can go back to an older release.
 var lazyFeatures = record.SetOf([]record.Feature{record.UpstreamTopics, record.Users, record.CompactedTopics,
-	record.Revocations, record.ManyUsers, record.MQTTBridges, record.SpreadKeys})
+	record.Revocations, record.ManyUsers, record.MQTTBridges, record.SpreadKeys, record.Witnesses})
 
 // inUse reports whether the cluster has topics that wait for a feature. Older releases took cleanup.policy=compact, and
 // deleted nothing.

@@ -94,8 +94,13 @@ func (n *Node) livez(w http.ResponseWriter, r *http.Request) {
 
 // readyz reports whether clients should use this node: it is in a cluster and registered, its storage works and has
 // room, and the cluster can decide.
+// A witness never is.
 func (n *Node) readyz(w http.ResponseWriter, _ *http.Request) {
-	if err := n.unready(); err != nil {
+	err := n.unready()
+	if err == nil && n.cfg.IsWitness() {
+		err = errWitness
+	}
+	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}

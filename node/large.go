@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -68,7 +70,7 @@ func (n *Node) checkMessageBytes(ctx context.Context, cmd metadata.Command) erro
 func (n *Node) smallestBudget(ctx context.Context) (name string, least board.Budget) {
 	ctx, cancel := context.WithTimeout(ctx, budgetTimeout)
 	defer cancel()
-	nodes := n.view.Picture().NodesSorted()
+	nodes := slices.DeleteFunc(slices.Clone(n.view.Picture().NodesSorted()), func(o *metadata.Node) bool { return o.Witness })
 	devices := make([]wire.DeviceStatus, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
@@ -82,6 +84,9 @@ func (n *Node) smallestBudget(ctx context.Context) (name string, least board.Bud
 	}
 	wg.Wait()
 	name, least = n.info().Name, n.cfg.Budget()
+	if n.cfg.IsWitness() {
+		least.Bytes = math.MaxInt64
+	}
 	for i, d := range devices {
 		if d.MemoryBudget > 0 && d.MemoryBudget < least.Bytes {
 			name, least = nodes[i].Name, board.Budget{Bytes: d.MemoryBudget, Source: d.MemoryFrom}

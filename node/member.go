@@ -51,6 +51,9 @@ func (j joinDeps) AskForm(ctx context.Context, m gossip.Member, msg metadata.Mes
 
 func (j joinDeps) AskIn(ctx context.Context, m gossip.Member) (record.ClusterID, []record.NodeID, error) {
 	var w joinAnswer
+	if err := j.n.mayJoinThrough(ctx, m); err != nil {
+		return w.Cluster, nil, err
+	}
 	call, err := encodeCall(opJoin, j.n.info())
 	if err != nil {
 		return w.Cluster, nil, err

@@ -29,7 +29,11 @@ func (l mqttListener) signIn() *mqtt.Listener {
 }
 
 // listenMQTT opens the listeners for MQTT clients, that of mqtt-addr first.
+// A witness has none, so that sensors try another node.
 func (n *Node) listenMQTT() error {
+	if n.cfg.IsWitness() {
+		return nil
+	}
 	if err := n.listenMQTTAddr(); err != nil {
 		return err
 	}

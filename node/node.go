@@ -577,7 +577,7 @@ func (n *Node) info() metadata.NodeInfo {
 		ID: id.Node, Instance: id.Instance, Name: n.cfg.NodeName, Host: n.advertised.Load().Host,
 		NativeAddr: n.reachable(n.ports.native.Addr()),
 		KafkaAddr:  n.kafkaAddr(), HTTPAddr: n.reachable(n.ports.http.Addr()), Version: n.opts.Version,
-		BootCounter: id.BootCounter, Boot: n.boot, Zone: n.cfg.Zone,
+		BootCounter: id.BootCounter, Boot: n.boot, Zone: n.cfg.Zone, Witness: n.cfg.IsWitness(),
 	}
 }
 

@@ -141,8 +141,12 @@ func listenError(setting, addr string, err error) error {
 	return &lineError{fmt.Sprintf("cannot listen at %s (%s): %v; choose another with --%s or %s=HOST:PORT, port 0 takes a free one", addr, setting, cause, setting, config.Variable(setting)), err}
 }
 
-// kafkaAddr returns the addresses of this node's listeners for Kafka clients as the metadata has them.
+// kafkaAddr returns the addresses of this node's listeners for Kafka clients as the metadata has them. A witness
+// has none there, so no node names it as a broker.
 func (n *Node) kafkaAddr() string {
+	if n.cfg.IsWitness() {
+		return ""
+	}
 	all := make([]cluster.KafkaListener, len(n.ports.kafka))
 	for i, l := range n.ports.kafka {
 		all[i] = cluster.KafkaListener{Name: l.name, Addr: n.kafkaAt(l)}

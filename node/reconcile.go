@@ -282,7 +282,9 @@ func (r *reconciler) register(p *metadata.Picture) (more bool) {
 	defer cancel()
 	_, err := n.propose(ctx, &metadata.RegisterNode{NodeInfo: info})
 	r.report(task, err, askDoctor)
-	if err != nil && !mayRetry(err) && ctx.Err() == nil {
+	if errors.Is(err, metadata.ErrHoldsRecords) {
+		n.stopAsHolder(err)
+	} else if err != nil && !mayRetry(err) && ctx.Err() == nil {
 		if err.Error() != r.refusal {
 			r.refusal = err.Error()
 			n.log.Error("this node is not let in", "err", err)

@@ -45,10 +45,13 @@ var MQTTBridges = Feature{Bit: 9, Name: "MQTT bridges", Since: SessionUpdates.Si
 // SpreadKeys are topics with upstream.partitioning=key, and checkpoints of batches that go to several upstream partitions.
 var SpreadKeys = Feature{Bit: 10, Name: "topics with upstream.partitioning", Since: SessionUpdates.Since}
 
+// Witnesses are nodes that vote on the metadata and hold no records.
+var Witnesses = Feature{Bit: 12, Name: "witnesses", Since: SessionUpdates.Since}
+
 // Features are those that this release knows, by bit.
 var Features = []Feature{
 	UpstreamTopics, Users, CompactedTopics, Revocations, DataFiles, SessionUpdates, ManyUsers, LiveMessages, LargeLimits,
-	MQTTBridges, SpreadKeys,
+	MQTTBridges, SpreadKeys, Witnesses,
 }
 
 // FeatureSet is a set of features, by their bits.

@@ -86,6 +86,9 @@ func stateText(n wire.Node) string {
 	default:
 		state = "away " + ageText(away)
 	}
+	if n.Witness {
+		state += ", witness"
+	}
 	if n.Leaving {
 		state += ", leaving"
 	}

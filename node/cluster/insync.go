@@ -104,8 +104,7 @@ func (d *Partition) UnderReplicated(t *metadata.Topic, p *metadata.Picture) bool
 // wantedReplicas returns how many replicas the setting of a topic asks for now.
 func wantedReplicas(t *metadata.Topic, p *metadata.Picture) int {
 	if t.Configs.Replication == metadata.AutoReplication {
-		usable := slices.DeleteFunc(slices.Clone(p.NodesSorted()), func(n *metadata.Node) bool { return n.Leaving })
-		return metadata.AutoReplicas(len(usable))
+		return metadata.AutoReplicas(len(p.DataNodes()))
 	}
 	return int(t.Configs.Replication)
 }

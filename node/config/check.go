@@ -28,6 +28,7 @@ func (c Config) Validate() error {
 	v.name("node-name", c.NodeName, true)
 	v.name("cluster", c.Cluster, true)
 	v.name("zone", c.Zone, false)
+	v.role()
 	v.listeners()
 	v.advertise()
 	v.kafka()

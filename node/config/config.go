@@ -53,6 +53,8 @@ type Config struct {
 	Cluster string `toml:"cluster" value:"NAME" usage:"name of the cluster; nodes of other clusters are ignored"`
 	// Zone is a rack, room or power circuit. The replicas of a partition are spread over zones where possible.
 	Zone string `toml:"zone" value:"NAME" usage:"room, rack or power circuit; replicas go to different zones"`
+	// Role is "data", or "witness" for a node that only votes on the metadata.
+	Role string `toml:"role" value:"ROLE" usage:"data, or witness: the node votes and holds no records"`
 
 	// NativeAddr takes the native protocol of clients and the connections of other nodes.
 	NativeAddr string `toml:"native-addr" value:"HOST:PORT" usage:"address for edgectl, native clients and other nodes (TCP)"`
@@ -233,6 +235,7 @@ func Default() Config {
 		DataDir:              "./edged-data",
 		NodeName:             nodeName(name),
 		Cluster:              "edge",
+		Role:                 roleData,
 		NativeAddr:           ":7400",
 		GossipAddr:           ":7946",
 		KafkaAddr:            ":9092",

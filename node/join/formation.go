@@ -2,6 +2,8 @@ package join
 
 import (
 	"context"
+	"edged/node/config"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -22,6 +24,10 @@ func (j *Joiner) loadFormation() error {
 		expect = 1
 	}
 	id := j.Identity.Get()
+	if j.Settings.IsWitness() && expect > 0 && id.Cluster.IsZero() {
+		return config.BeyondRestart(errors.New("role is witness, and a witness founds no cluster: give it join with the address of " +
+			"another node, and no bootstrap-expect. On the other nodes, bootstrap-expect does not count the witness"))
+	}
 	if expect == 0 && len(id.Proposal) == 0 {
 		return nil
 	}

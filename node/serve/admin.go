@@ -105,14 +105,16 @@ func (srv *Server) awaitNodes(ctx context.Context, rf int) {
 	}
 	for {
 		coming := srv.View.Heard()
-		ready := 0
+		ready, witnesses := 0, 0
 		up := srv.View.Up()
 		for _, node := range srv.View.Picture().NodesSorted() {
-			if up[node.ID] {
+			if up[node.ID] && node.Witness {
+				witnesses++
+			} else if up[node.ID] {
 				ready++
 			}
 		}
-		if ready >= want || ready >= max(coming, srv.Settings.BootstrapExpect) || !srv.View.MayElect(record.MetadataGroup) {
+		if ready >= want || ready >= max(coming-witnesses, srv.Settings.BootstrapExpect) || !srv.View.MayElect(record.MetadataGroup) {
 			return
 		}
 		select {

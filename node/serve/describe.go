@@ -97,6 +97,7 @@ func (srv *Server) describeNodes(p *metadata.Picture) []wire.Node {
 		w := wire.Node{
 			ID: node.ID, Name: node.Name, Native: node.NativeAddr, Kafka: node.KafkaAddr, HTTP: node.HTTPAddr, Version: node.Version,
 			Alive: up[node.ID], Leaders: c.leaders, Replicas: c.replicas, Leaving: node.Leaving, Internal: c.internal,
+			Witness: node.Witness,
 		}
 		if !w.Alive {
 			w.AwayMs = srv.View.AwayMs(node.ID)

@@ -95,7 +95,7 @@ func (b kafkaBroker) NodeSettings() []kafka.Setting {
 		{Name: "broker.rack", Value: srv.Settings.Zone, Type: kafka.TypeString},
 		{Name: "compression.type", Value: "producer", Type: kafka.TypeString},
 		{Name: "connections.max.idle.ms", Value: number(kafka.DefaultIdleTimeout.Milliseconds()), Type: kafka.TypeLong},
-		{Name: "default.replication.factor", Value: strconv.Itoa(metadata.AutoReplicas(len(srv.View.Picture().NodesSorted()))), Type: kafka.TypeInt},
+		{Name: "default.replication.factor", Value: strconv.Itoa(metadata.AutoReplicas(len(srv.View.Picture().DataNodes()))), Type: kafka.TypeInt},
 		{Name: "delete.topic.enable", Value: "true", Type: kafka.TypeBool},
 		{Name: "group.initial.rebalance.delay.ms", Value: strconv.Itoa(srv.Settings.KafkaGroupDelay), Type: kafka.TypeInt},
 		{Name: "group.max.session.timeout.ms", Value: number(g.MaxSession.Milliseconds()), Type: kafka.TypeInt},

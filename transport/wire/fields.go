@@ -46,6 +46,7 @@ func (m *Node) walk(w *walker) {
 	w.boolean(&m.Leaving)
 	num(w, &m.AwayMs)
 	num(w, &m.Internal)
+	w.boolean(&m.Witness)
 }
 
 func (m *Topic) walk(w *walker) {

@@ -113,11 +113,12 @@ type Node struct {
 	HTTP     string        `json:"http_addr"`
 	Version  string        `json:"version"`
 	Alive    bool          `json:"alive"`
-	Leaders  int32         `json:"leaders"`  // partitions that it leads
-	Replicas int32         `json:"replicas"` // partitions that it holds
-	Leaving  bool          `json:"leaving"`  // it is being emptied, to be removed
-	AwayMs   int64         `json:"away_ms"`  // since the answering node lost it; 0: alive, -1: not seen since that node's start
-	Internal int32         `json:"internal"` // partitions of the cluster's own topics that it holds; they are in no other count
+	Leaders  int32         `json:"leaders"`           // partitions that it leads
+	Replicas int32         `json:"replicas"`          // partitions that it holds
+	Leaving  bool          `json:"leaving"`           // it is being emptied, to be removed
+	AwayMs   int64         `json:"away_ms"`           // since the answering node lost it; 0: alive, -1: not seen since that node's start
+	Internal int32         `json:"internal"`          // partitions of the cluster's own topics that it holds; they are in no other count
+	Witness  bool          `json:"witness,omitempty"` // it votes on the metadata and holds no records
 }
 
 // Topic is the shape of `edgectl topic describe`.

@@ -1,0 +1,53 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"edged/gossip"
+	"edged/metadata"
+	"edged/node/config"
+	"edged/partition"
+	"edged/record"
+)
+
+// A witness votes in the metadata group and holds no records. It has no MQTT listener and no bridge, and is no Kafka
+// broker. Its Kafka, native and HTTP ports send clients on to the other nodes.
+
+// errWitness is the answer of a witness to /readyz.
+var errWitness = errors.New("this node is a witness: it holds no records; use another node of the cluster")
+
+// mayJoinThrough returns an error if this node is a witness and a member's software would take it for a node with records.
+func (n *Node) mayJoinThrough(ctx context.Context, m gossip.Member) error {
+	if !n.cfg.IsWitness() {
+		return nil
+	}
+	id, _, err := n.askInfo(ctx, nativeAddr(m))
+	if err != nil {
+		return err
+	}
+	return id.Features.Check([]record.Feature{record.Witnesses})
+}
+
+// stopAsHolder stops a node that has the role of a witness while the cluster needs it for records.
+func (n *Node) stopAsHolder(err error) {
+	n.fail(config.BeyondRestart(fmt.Errorf("role is witness, but %w; remove that setting and start the node. "+
+		"To make it a witness, move its records away first: edgectl node drain %s", err, n.cfg.NodeName)))
+	n.cancel()
+}
+
+// leadElsewhere hands the leadership of the metadata from a witness to a voter with records. A witness may be a slow
+// machine on a slow link. more is true while such a voter is connected.
+func (n *Node) leadElsewhere(p *metadata.Picture, v *partition.View, up map[record.NodeID]bool) (more bool) {
+	if !p.IsWitness(n.view.Self()) {
+		return false
+	}
+	for _, r := range v.Voters {
+		if up[r.Node()] && !p.IsWitness(r.Node()) {
+			more = true
+			n.view.Host().Transfer(record.MetadataGroup, r.Node(), func(error) {}) // the first that is up to date gets it
+		}
+	}
+	return more
+}
