@@ -21,6 +21,7 @@ func samples() []Command {
 	return []Command{
 		&InitCluster{record.ClusterID{1}, "edge", 12},
 		&RegisterNode{n},
+		witness(6),
 		&NodeLeft{7, true},
 		&RemoveNode{7, true},
 		&CreateTopic{"t", record.TopicID{2}, 2, 3, map[string]string{"a": "1", "b": "2", "c": ""}, [][]record.NodeID{{1, 2}, {3}}, 77},

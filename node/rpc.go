@@ -237,9 +237,15 @@ func (n *Node) handleJoin(ctx context.Context, from peer.Identity, body []byte) 
 		return joinAnswer{}, err
 	}
 	w := joinAnswer{Cluster: *c}
+	var witnesses []record.NodeID
 	for _, v := range n.view.Host().Partition(record.MetadataGroup).View().Voters {
-		w.Voters = append(w.Voters, v.Node())
+		if p.IsWitness(v.Node()) { // the first voter is the preferred leader
+			witnesses = append(witnesses, v.Node())
+		} else {
+			w.Voters = append(w.Voters, v.Node())
+		}
 	}
+	w.Voters = append(w.Voters, witnesses...)
 	return w, nil
 }
 
