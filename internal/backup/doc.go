@@ -12,6 +12,7 @@
 //	00000001.dat              data files, numbered
 //	before-20270131-020000    the manifest from before a run that found a topic deleted or a log cut; the time is UTC
 //	partial                   the checkpoint of an unfinished run; no backup, and only the next run reads it
+//	manifest.new              the next manifest while it is written
 //	lock                      locked while a run writes; empty
 //
 // A manifest is the line "edged backup 1 SUM", and a [Manifest] as JSON. SUM is the SHA-256 of all bytes after that

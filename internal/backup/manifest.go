@@ -36,8 +36,9 @@ type Manifest struct {
 	Run       int64     `json:"run"`        // counts the complete runs, from 1
 	Time      time.Time `json:"time"`       // when the run began, by the clock of the machine that ran it
 	Metadata  File      `json:"metadata"`
-	Groups    []File    `json:"groups"` // by partition of __groups; empty if the cluster has no such topic
-	Topics    []Topic   `json:"topics"` // every topic of the metadata except __groups
+	Groups    []File    `json:"groups"`        // by partition of __groups; empty if the cluster has no such topic
+	Topics    []Topic   `json:"topics"`        // every topic of the metadata except __groups
+	Why       string    `json:"why,omitempty"` // in an earlier manifest: why a run has kept it
 }
 
 // Topic is the copy of a topic. Its settings are in the metadata.
@@ -55,8 +56,10 @@ type Partition struct {
 	Segments []Segment     `json:"segments,omitempty"`
 	// Last identifies the last batch, so that the next run can tell whether the cluster still has the same log.
 	Last uint32 `json:"last,omitempty"`
-	// Whole is the size in bytes of the last copy from the start.
+	// Whole is the size in bytes of the last copy from the start; 0 until that is complete.
 	Whole int64 `json:"whole,omitempty"`
+	// Since is when the copy last reached the log's end, or else when it began, in ms since 1970.
+	Since int64 `json:"since,omitempty"`
 }
 
 // Segment is a data file with the batches from First up to Next.

@@ -87,13 +87,15 @@ func (w *Writer) newFile() File {
 	return File{Name: fmt.Sprintf("%08d.dat", w.number)}
 }
 
-// extend appends to a data file. It overwrites what an unfinished run has left there. After an error file is unchanged.
+// extend appends to a data file. After an error file is unchanged.
 func (w *Writer) extend(file *File, data []byte) error {
 	f, err := os.OpenFile(w.path(file.Name), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteAt(data, file.Bytes)
+	if _, err = f.WriteAt(data, file.Bytes); err != nil {
+		_ = f.Truncate(file.Bytes) // only to free the space
+	}
 	if closeErr := f.Close(); closeErr != nil { // a network file system reports lost writes here
 		w.failed = closeErr
 	}
@@ -137,7 +139,7 @@ func (w *Writer) Append(p *Partition, batches []byte) error {
 	// A file that retention has reached gets no more batches, so that it can be deleted soon.
 	n := len(p.Segments)
 	var s Segment
-	if n > 0 && p.Segments[n-1].Bytes < segmentBytes && p.Segments[n-1].First >= p.Start {
+	if n > 0 && p.Segments[n-1].Bytes < segmentBytes && p.Segments[n-1].First >= p.Start && w.endsAt(p.Segments[n-1].File) {
 		n--
 		s = p.Segments[n]
 	} else {
@@ -151,6 +153,12 @@ func (w *Writer) Append(p *Partition, batches []byte) error {
 	return nil
 }
 
+// endsAt reports whether nothing follows a file's bytes. What follows may belong to another manifest.
+func (w *Writer) endsAt(file File) bool {
+	info, err := os.Stat(w.path(file.Name))
+	return err == nil && info.Size() == file.Bytes
+}
+
 // fingerprint identifies a batch by its header, which has its offset, its epoch and the checksum of its records.
 func fingerprint(b record.Batch) uint32 { return record.CRC32C(0, b[:record.BatchHeaderSize]) }
 
@@ -158,6 +166,16 @@ func fingerprint(b record.Batch) uint32 { return record.CRC32C(0, b[:record.Batc
 func (w *Writer) Commit(m *Manifest) error { return w.save(manifestName, m) }
 
 const tempName = "manifest.new"
+
+// reserve takes the space for the next manifest, so that a run can write its checkpoint when the disk is full.
+func (w *Writer) reserve(m *Manifest) error {
+	const perEntry, spare = 256, 16 << 10
+	entries := len(m.files())
+	for _, t := range m.Topics {
+		entries += len(t.Partitions) + 1
+	}
+	return os.WriteFile(w.path(tempName), make([]byte, spare+perEntry*entries), 0o600)
+}
 
 // save syncs the data files of a manifest, and then writes it atomically.
 func (w *Writer) save(name string, m *Manifest) error {

@@ -35,7 +35,7 @@ var arrows = []arrow{
 		why: "it answers from what those packages know, and changes nothing"},
 	{pkg: "node/join", may: []string{"internal/progress", "gossip", "node/cluster", "node/config", "partition", "metadata", "storage", "transport/peer", "record"},
 		why: "it ends when the node is a member, so it knows nothing of what members do"},
-	{pkg: "node/serve", may: []string{"internal/screen", "internal/progress", "internal/fair", "alarm", "rights", "node/cluster", "node/board", "node/config", "anywhere", "client", "partition", "metadata", "consumergroup", "storage", "transport/peer", "transport/wire", "transport/kafka", "transport/mqtt", "record", "units"},
+	{pkg: "node/serve", may: []string{"internal/parts", "internal/screen", "internal/progress", "internal/fair", "alarm", "rights", "node/cluster", "node/board", "node/config", "anywhere", "client", "partition", "metadata", "consumergroup", "storage", "transport/peer", "transport/wire", "transport/kafka", "transport/mqtt", "record", "units"},
 		why: "it answers clients and asks the node through a small interface; it neither starts nor stops anything"},
 	{pkg: "node/trust", may: []string{"internal/listener", "internal/progress", "rights", "login", "node/cluster", "node/board", "node/config", "gossip", "metadata", "storage", "transport", "transport/peer", "transport/secure", "transport/wire", "record"},
 		why: "it decides whom a node believes, whatever the connection is for"},

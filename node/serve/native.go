@@ -15,12 +15,13 @@ import (
 
 // Native serves the data requests of the native protocol; see wire.Broker.
 type Native struct {
-	srv    *Server
-	screen *screen.Screen
+	srv       *Server
+	screen    *screen.Screen
+	snapshots *snapshotCache
 }
 
 // Native returns the handler of native requests, except those about nodes.
-func (srv *Server) Native() Native { return Native{srv, new(screen.Screen)} }
+func (srv *Server) Native() Native { return Native{srv, new(screen.Screen), new(snapshotCache)} }
 
 // What an acknowledgement guarantees, for responses.
 const (

@@ -52,6 +52,8 @@ var apis = map[API]struct {
 
 	APIBridges:      {"bridges", Version, Version},
 	APIChangeBridge: {"change_bridge", Version, Version},
+
+	APISnapshot: {"snapshot", Version, Version},
 }
 
 func (a API) String() string {
@@ -185,6 +187,8 @@ func (q *request) start() {
 		unary(q, q.c.bridges)
 	case APIChangeBridge:
 		unary(q, q.c.changeBridge)
+	case APISnapshot:
+		unary(q, q.c.snapshot)
 	}
 }
 

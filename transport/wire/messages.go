@@ -50,7 +50,9 @@ const (
 	APIBridges      API = 70
 	APIChangeBridge API = 71
 
-	lastAPI = APIChangeBridge
+	APISnapshot API = 74
+
+	lastAPI = APISnapshot
 )
 
 // What a producer can ask for. The answer names what it got.

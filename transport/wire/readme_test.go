@@ -156,6 +156,8 @@ func TestReadme_listsEveryField(t *testing.T) {
 
 		APIBridges:      {&BridgesRequest{}, &BridgesResponse{}},
 		APIChangeBridge: {&ChangeBridgeRequest{}, &Empty{}},
+
+		APISnapshot: {&SnapshotRequest{}, &SnapshotResponse{}},
 	}
 	rows := regexp.MustCompile(`(?m)^\| (\d+) \| (\w+) \| (\[.*\]) \| (\[.*\]) \|$`).FindAllStringSubmatch(text, -1)
 	if len(rows) != len(apis) || len(requests) != len(apis) {

@@ -83,7 +83,7 @@ func requests() map[API]Message {
 		APIRemoveUser: &RemoveUserRequest{Name: "ann"}, APIChangeRules: &ChangeRulesRequest{}, APIPutQuota: &PutQuotaRequest{},
 		APIDeleteMQTTSessions: &DeleteMQTTSessionsRequest{}, APIDeleteMQTTRetained: &DeleteMQTTRetainedRequest{}, APIImportMQTT: &ImportMQTTRequest{},
 		APIUpstreamStatus: &UpstreamStatusRequest{}, APIUpstreamOffsets: &UpstreamOffsetsRequest{Topic: "t"},
-		APIBridges: &BridgesRequest{}, APIChangeBridge: &ChangeBridgeRequest{},
+		APIBridges: &BridgesRequest{}, APIChangeBridge: &ChangeBridgeRequest{}, APISnapshot: &SnapshotRequest{},
 	}
 }
 

@@ -1,0 +1,16 @@
+package client
+
+import (
+	"context"
+
+	"edged/transport/wire"
+)
+
+// SnapshotPart returns a part of the cluster's metadata or of its consumer groups, for a backup. A node of a release
+// without backups answers record.ErrUnsupported.
+func (a Admin) SnapshotPart(ctx context.Context, req wire.SnapshotRequest) (wire.SnapshotResponse, error) {
+	var resp wire.SnapshotResponse
+	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
+	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, a.c.attemptTimeout(), wire.APISnapshot, &req, &resp)
+	return resp, err
+}

@@ -1,0 +1,172 @@
+package main
+
+import (
+	"context"
+	"edged/transport/mqtt"
+	"errors"
+	"fmt"
+	"time"
+
+	"edged/client"
+	"edged/internal/backup"
+	"edged/record"
+	"edged/transport/wire"
+	"edged/units"
+
+	"github.com/urfave/cli/v2"
+)
+
+func backupCommand() *cli.Command {
+	cmd := leaf("backup", "DIR", "copy the running cluster into a directory, or add what is new", []cli.Flag{
+		&cli.BoolFlag{Name: "verify", Usage: "check every file of the backup, without a cluster", DisableDefaultText: true},
+		&cli.StringFlag{Name: "keep", Value: "7d", Usage: "`DURATION` for which a deleted topic stays in DIR"},
+	}, runBackup)
+	cmd.Description = `The backup has all records with their offsets, the topics and their settings,
+users, rules, consumer groups, MQTT sessions and retained messages. It holds
+password keys, so it needs an admin. "edged restore DIR" reads it.
+
+A run that fails leaves the previous backup whole, and the next run continues
+it. Records that retention has deleted leave the backup too. A run that finds
+a topic deleted keeps the previous backup as DIR/before-TIME, and warns.
+
+The exit code is 0 if the backup is complete. The summary goes to stdout and
+warnings go to stderr, so cron with >/dev/null mails only those.`
+	return cmd
+}
+
+// backupJSON is the output of `backup --json`.
+type backupJSON struct {
+	Dir        string        `json:"dir"`
+	Cluster    string        `json:"cluster"`
+	ClusterID  string        `json:"cluster_id"`
+	Time       time.Time     `json:"time"`
+	Topics     int           `json:"topics"`
+	Partitions int           `json:"partitions"`
+	Bytes      int64         `json:"bytes"`
+	AddedBytes int64         `json:"added_bytes"`
+	Resumed    bool          `json:"resumed"`
+	Verified   bool          `json:"verified"`
+	Warnings   []string      `json:"warnings"`
+	Kept       []backup.Kept `json:"kept"`
+}
+
+func describeBackup(dir string, m *backup.Manifest) backupJSON {
+	out := backupJSON{Dir: dir, Cluster: m.Cluster, ClusterID: m.ClusterID, Time: m.Time, Bytes: m.Bytes()}
+	out.Warnings, out.Kept = []string{}, []backup.Kept{}
+	for _, t := range m.Topics {
+		if t.Name != mqtt.StateTopic {
+			out.Topics, out.Partitions = out.Topics+1, out.Partitions+len(t.Partitions)
+		}
+	}
+	return out
+}
+
+func (b backupJSON) String() string {
+	return fmt.Sprintf("cluster %s at %s, %s, %s, %s", b.Cluster, b.Time.Local().Format(time.DateTime),
+		units.Count(b.Topics, "topic"), units.Count(b.Partitions, "partition"), bytesText(b.Bytes))
+}
+
+// backupSource gives each request of a backup the time of --timeout.
+type backupSource struct {
+	cl      *client.Client
+	timeout time.Duration
+}
+
+func (s backupSource) SnapshotPart(ctx context.Context, req wire.SnapshotRequest) (wire.SnapshotResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	return s.cl.Admin().SnapshotPart(ctx, req)
+}
+
+func (s backupSource) Fetch(
+	ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32,
+) (wire.FetchResponse, error) {
+	// A usual batch is not exempt from the timeout, and takes this long at 1 Mbit/s.
+	const slowBatch = 9 * time.Second
+	ctx, cancel := s.cl.WithReadTimeout(ctx, s.timeout+slowBatch)
+	defer cancel()
+	return s.cl.FetchByID(ctx, tp, id, from, maxBytes, time.Second)
+}
+
+func runBackup(c *cli.Context) error {
+	dir := c.Args().First()
+	keep, err := units.Duration(c.String("keep"))
+	switch {
+	case dir == "":
+		return usage(c, "DIR is empty")
+	case err != nil || keep < 0:
+		return usage(c, "--keep is %q; write a number with a unit, such as 30d", c.String("keep"))
+	case c.Bool("verify"):
+		return verifyBackup(c, dir)
+	}
+	return withClient(c, func(cl *client.Client) error {
+		bar := newProgress(c)
+		res, err := backup.Run(c.Context, backupSource{cl, c.Duration("timeout")}, dir, backup.Options{
+			Keep: keep, Now: time.Now(), Progress: func(p backup.Progress) {
+				select {
+				case <-bar.tick:
+					bar.show("%s added; partition %d of %d: %v at %d of %d", bytesText(p.Bytes), p.Done+1, p.All, p.Partition, p.Offset, p.End)
+				default:
+				}
+			},
+		})
+		bar.stop()
+		if !c.Bool("json") {
+			for _, w := range res.Warnings {
+				fmt.Fprintln(c.App.ErrWriter, "edgectl: "+w)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		return printBackup(c, dir, res)
+	})
+}
+
+func printBackup(c *cli.Context, dir string, res backup.Result) error {
+	out := describeBackup(dir, res.Manifest)
+	out.AddedBytes, out.Resumed = res.Added, res.Resumed
+	out.Warnings, out.Kept = append(out.Warnings, res.Warnings...), append(out.Kept, res.Kept...)
+	if c.Bool("json") {
+		return printJSON(c.App.Writer, out)
+	}
+	text := fmt.Sprintf("backup in %s is complete: %v; %s of records added\n", dir, out, bytesText(res.Added))
+	for _, k := range res.Kept {
+		text += fmt.Sprintf("an earlier backup stays until %s (%s): edged restore %s\n", k.Until.Local().Format(time.DateOnly), k.Why, k.Path)
+	}
+	_, err := fmt.Fprint(c.App.Writer, text)
+	return err
+}
+
+func verifyBackup(c *cli.Context, dir string) error {
+	b, err := backup.Open(dir)
+	if err != nil {
+		return err
+	}
+	out, bar, read := describeBackup(dir, &b.Manifest), newProgress(c), int64(0)
+	err = b.Verify(func(n int64) error {
+		read += n
+		select {
+		case <-bar.tick:
+			bar.show("%s of %s checked", bytesText(read), bytesText(out.Bytes))
+		default:
+		}
+		return c.Context.Err()
+	})
+	bar.stop()
+	var damage *backup.DamageError
+	if errors.As(err, &damage) {
+		if now, err := backup.Open(dir); err == nil && now.Run != b.Run { // a run has ended meanwhile, and deleted old files
+			return verifyBackup(c, dir)
+		}
+		return fmt.Errorf("%w; if the cluster still runs, delete each damaged file and run edgectl backup again", err)
+	}
+	if out.Verified = true; err != nil {
+		return err
+	}
+	if c.Bool("json") {
+		return printJSON(c.App.Writer, out)
+	}
+	_, err = fmt.Fprintf(c.App.Writer, "backup in %s is intact: %v\n", dir, out)
+	return err
+}

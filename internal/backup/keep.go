@@ -1,0 +1,163 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// maxKept bounds the earlier manifests of a directory.
+	maxKept    = 16
+	keptLayout = keptPrefix + "20060102-150405"
+)
+
+// Kept is an earlier manifest, with records that the cluster no longer has. Its data files stay as long as it does.
+type Kept struct {
+	Path  string    `json:"path"`
+	Why   string    `json:"why"`
+	Until time.Time `json:"until"` // the first run after this time deletes it
+
+	name string
+	run  int64
+}
+
+func (r *run) loadKept() error {
+	entries, err := os.ReadDir(r.w.dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		at, err := time.Parse(keptLayout, strings.ToLower(e.Name()))
+		if err != nil {
+			continue
+		}
+		k := Kept{Path: r.w.path(e.Name()), Until: at.Add(r.Keep), name: e.Name()}
+		m, err := readManifest(k.Path)
+		if err != nil {
+			return fmt.Errorf("%w; move that file out of the directory", err)
+		}
+		if k.Why = m.Why; r.previous != nil && m.ClusterID == r.previous.ClusterID {
+			k.run = m.Run
+		}
+		r.Kept = append(r.Kept, k)
+	}
+	return nil
+}
+
+// keepDeleted keeps the previous manifest if it has topics that the next one lacks.
+func (r *run) keepDeleted(next *Manifest) error {
+	if r.previous == nil {
+		return nil
+	}
+	stay := map[string]bool{}
+	for _, t := range next.Topics {
+		stay[t.ID] = true
+	}
+	for _, t := range r.previous.Topics {
+		if !stay[t.ID] {
+			if err := r.keep(fmt.Sprintf("topic %s was deleted", t.Name)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// keep warns of a loss, and saves the previous manifest under another name. It does so at once, because the next run
+// cannot see the loss in the checkpoint of this one.
+func (r *run) keep(why string) error {
+	r.warn("%s", why)
+	if r.previous == nil || slices.ContainsFunc(r.Kept, func(k Kept) bool { return k.run == r.previous.Run }) {
+		return nil
+	}
+	at := r.Now.UTC().Truncate(time.Second)
+	for slices.ContainsFunc(r.Kept, func(k Kept) bool { return strings.EqualFold(k.name, at.Format(keptLayout)) }) {
+		at = at.Add(time.Second)
+	}
+	m, name := *r.previous, at.Format(keptLayout)
+	m.Why = why
+	if err := r.w.save(name, &m); err != nil {
+		return err
+	}
+	r.Kept = append(r.Kept, Kept{Path: r.w.path(name), Why: why, Until: at.Add(r.Keep), name: name, run: m.Run})
+	return nil
+}
+
+// expireKept deletes the earlier manifests that are too old or too many. The one that this run has replaced stays.
+func (r *run) expireKept() error {
+	slices.SortStableFunc(r.Kept, func(a, b Kept) int { return cmp.Compare(a.run, b.run) })
+	var errs []error
+	left := len(r.Kept)
+	r.Kept = slices.DeleteFunc(r.Kept, func(k Kept) bool {
+		if k.run == r.m.Run-1 && k.run > 0 || k.Until.After(r.Now) && left <= maxKept {
+			return false
+		}
+		left--
+		r.warn("deleted the earlier backup %s (%s)", k.Path, k.Why)
+		errs = append(errs, r.w.remove(k.name))
+		return true
+	})
+	return errors.Join(errs...)
+}
+
+// sweep deletes the data that no manifest needs: what retention has deleted, and what a cut run has left.
+func (r *run) sweep() error {
+	needed := map[string]int64{}
+	need := func(m *Manifest) {
+		for _, f := range m.files() {
+			needed[f.Name] = max(needed[f.Name], f.Bytes)
+		}
+	}
+	need(r.m)
+	if r.previous != nil {
+		need(r.previous)
+	}
+	if partial, err := readManifest(r.w.path(partialName)); err == nil {
+		need(partial)
+	}
+	for _, k := range r.Kept {
+		m, err := readManifest(k.Path)
+		if err == nil {
+			need(m)
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return r.w.trim(needed)
+}
+
+// trim deletes the data files that are not needed, and cuts the others to their needed length.
+func (w *Writer) trim(needed map[string]int64) error {
+	entries, err := os.ReadDir(w.dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		name := strings.ToLower(e.Name())
+		if !dataName.MatchString(name) {
+			continue
+		}
+		if size, ok := needed[name]; !ok {
+			err = w.remove(e.Name())
+		} else if info, infoErr := e.Info(); infoErr == nil && info.Size() > size {
+			err = os.Truncate(w.path(e.Name()), size)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *Writer) remove(name string) error {
+	if err := os.Remove(w.path(name)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

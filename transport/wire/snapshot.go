@@ -1,0 +1,66 @@
+package wire
+
+import (
+	"context"
+	"fmt"
+
+	"edged/record"
+	"edged/rights"
+)
+
+// SnapshotSource is a Broker that also gives the cluster's state to a backup.
+type SnapshotSource interface {
+	Snapshot(ctx context.Context, req SnapshotRequest) (SnapshotResponse, error)
+}
+
+// MetadataLog is the Log of a SnapshotRequest for the cluster's metadata.
+const MetadataLog int32 = -1
+
+// SnapshotRequest asks the leader of a log for a part of its state.
+type SnapshotRequest struct {
+	Log       int32 // MetadataLog, or a partition of the consumer groups
+	From      int64 // in bytes; 0 takes a new snapshot
+	Sum       int64 // of the snapshot that From is in
+	TimeoutMs int32
+}
+
+// SnapshotResponse is a part of a snapshot. If the node no longer has the snapshot that was asked for, the part is the
+// first of a new one.
+type SnapshotResponse struct {
+	Size int64 // of the whole snapshot, in bytes
+	Sum  int64 // its CRC-32C
+	From int64
+	Part []byte
+}
+
+func (m *SnapshotRequest) walk(w *walker) {
+	num(w, &m.Log)
+	num(w, &m.From)
+	num(w, &m.Sum)
+	num(w, &m.TimeoutMs)
+}
+
+func (m *SnapshotResponse) walk(w *walker) {
+	num(w, &m.Size)
+	num(w, &m.Sum)
+	num(w, &m.From)
+	w.blob(&m.Part)
+}
+
+func (r SnapshotRequest) timeoutMs() int32 { return r.TimeoutMs }
+
+// snapshot needs the right that changes users, because the metadata has their password keys.
+func (c *conn) snapshot(ctx context.Context, r SnapshotRequest) (SnapshotResponse, error) {
+	if err := c.onCluster(rights.Alter); err != nil {
+		return SnapshotResponse{}, err
+	}
+	source, ok := c.s.cfg.Broker.(SnapshotSource)
+	if !ok {
+		return SnapshotResponse{}, fmt.Errorf("%w: this node has no snapshots", record.ErrUnsupported)
+	}
+	resp, err := source.Snapshot(ctx, r)
+	if err == nil && r.Log == MetadataLog && resp.From == 0 {
+		c.s.cfg.Desk.Changed(*c.who.Load(), "copied the metadata, with the password keys, for a backup")
+	}
+	return resp, err
+}
