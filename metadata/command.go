@@ -35,6 +35,8 @@ const (
 	kindSetBridges
 	kindHoldBridge
 	kindPauseBridge
+	kindRecoverCluster
+	kindRecoverPartition
 )
 
 // upstreamVersion is added to the kind of a command with a setting for the upstream cluster, which the first release
@@ -105,6 +107,9 @@ var formats = map[kind]format{
 	kindSetBridges:  {func() Command { return &SetBridges{} }, &record.MQTTBridges},
 	kindHoldBridge:  {func() Command { return &HoldBridge{} }, &record.MQTTBridges},
 	kindPauseBridge: {func() Command { return &PauseBridge{} }, &record.MQTTBridges},
+
+	kindRecoverCluster:   {func() Command { return &RecoverCluster{} }, &record.Recoveries},
+	kindRecoverPartition: {func() Command { return &RecoverPartition{} }, &record.Recoveries},
 }
 
 // FeatureOf returns the feature that a command belongs to, nil if every release reads it.

@@ -37,6 +37,8 @@ func samples() []Command {
 		cloudOn(2),
 		&HoldBridge{"cloud", 2},
 		&PauseBridge{"cloud", true},
+		&RecoverCluster{1, nodes{2, 3}},
+		&RecoverPartition{4, 7, TermSkip, 1 << 40},
 		&PutUser{ann},
 		&ChangeUser{ann, true, 7},
 		&Revoke{[]RevokedCertificate{byName, bySum}},

@@ -30,6 +30,7 @@ type Picture struct {
 	policy      *rights.Policy   // never nil
 	revocations *Revocations     // never nil
 	bridges     []Bridge         // by Name
+	recoveries  recoveries
 
 	partitions     int // of all topics
 	tombstoneCount int // of all nodes

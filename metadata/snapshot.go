@@ -122,6 +122,9 @@ func (p *Picture) fields(x *codec) {
 	if p.Enabled(record.Witnesses) && x.err == nil {
 		p.witnessFields(x)
 	}
+	if p.Enabled(record.Recoveries) {
+		x.recoveries(&p.recoveries)
+	}
 }
 
 // allocIfNil returns *p, which it first allocates if it is nil.

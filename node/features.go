@@ -75,7 +75,7 @@ func (n *Node) enableFeatures(ctx context.Context, p *metadata.Picture) (more bo
 // lazyFeatures are enabled only when needed: by the first command that uses them, or by inUse. A cluster that never
 // uses them can go back to an older release.
 var lazyFeatures = record.SetOf([]record.Feature{record.UpstreamTopics, record.Users, record.CompactedTopics,
-	record.Revocations, record.ManyUsers, record.MQTTBridges, record.SpreadKeys, record.Witnesses})
+	record.Revocations, record.ManyUsers, record.MQTTBridges, record.SpreadKeys, record.Witnesses, record.Recoveries})
 
 // inUse reports whether the cluster has topics that wait for a feature. Older releases took cleanup.policy=compact, and
 // deleted nothing.
@@ -83,9 +83,9 @@ func inUse(p *metadata.Picture, f record.Feature) bool {
 	return f == record.CompactedTopics && slices.ContainsFunc(p.Topics(), func(t *metadata.Topic) bool { return t.Configs.Cleanup != metadata.CleanupDelete })
 }
 
-// urgentFeatures do not wait for a node that is away, because it may be the stolen one. If its software is too old, the
+// urgentFeatures do not wait for a node that is away, because it may be stolen or lost. If its software is too old, the
 // others refuse it until it is updated.
-var urgentFeatures = record.SetOf([]record.Feature{record.Revocations})
+var urgentFeatures = record.SetOf([]record.Feature{record.Revocations, record.Recoveries})
 
 // enableOnUse makes sure that the cluster has enabled a feature, or returns what it waits for.
 func (n *Node) enableOnUse(ctx context.Context, f record.Feature) error {

@@ -48,10 +48,13 @@ var SpreadKeys = Feature{Bit: 10, Name: "topics with upstream.partitioning", Sin
 // Witnesses are nodes that vote on the metadata and hold no records.
 var Witnesses = Feature{Bit: 12, Name: "witnesses", Since: SessionUpdates.Since}
 
+// Recoveries are the commands by which the surviving nodes take over a cluster or a partition that has lost its majority.
+var Recoveries = Feature{Bit: 13, Name: "recoveries", Since: SessionUpdates.Since}
+
 // Features are those that this release knows, by bit.
 var Features = []Feature{
 	UpstreamTopics, Users, CompactedTopics, Revocations, DataFiles, SessionUpdates, ManyUsers, LiveMessages, LargeLimits,
-	MQTTBridges, SpreadKeys, Witnesses,
+	MQTTBridges, SpreadKeys, Witnesses, Recoveries,
 }
 
 // FeatureSet is a set of features, by their bits.
