@@ -185,6 +185,10 @@ func (c *Core) Step(now Time, ev Event) {
 		c.trimDamaged(ev)
 	case *ReopenReplica:
 		c.reopen(ev)
+	case *ContinueAlone:
+		c.continueAlone(ev)
+	case *Recover:
+		c.recoverGroup(ev)
 	case Inspect:
 		ev.Fn(c)
 	case DiskRoom:

@@ -29,6 +29,7 @@
 //	relaxed.go       groups that acknowledge before the fsync
 //	loss.go          their offsets and producers after a power cut
 //	recover.go       repair of a damaged replica
+//	alone.go         continuing without the other voters
 //
 // Peers and leadership:
 //

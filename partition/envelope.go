@@ -363,8 +363,12 @@ type checkpointState struct {
 	relaxed     bool
 	index, term uint64
 	commit      uint64
+	mark        uint64 // of ContinueAlone; stored after commit, and only if it is not 0
 	state       []byte
 }
+
+// checkpointHasMark is a flag in a checkpoint's first byte.
+const checkpointHasMark = 0x80
 
 func (s checkpointState) encode() []byte {
 	b := make([]byte, 1, checkpointHead+len(s.state))
@@ -375,6 +379,10 @@ func (s checkpointState) encode() []byte {
 	b = binary.BigEndian.AppendUint64(b, s.index)
 	b = binary.BigEndian.AppendUint64(b, s.term)
 	b = binary.BigEndian.AppendUint64(b, s.commit)
+	if s.mark != 0 {
+		b[0] |= checkpointHasMark
+		b = binary.BigEndian.AppendUint64(b, s.mark)
+	}
 	return append(b, s.state...)
 }
 
@@ -383,18 +391,25 @@ func kindOfCheckpoint(b []byte) MachineKind {
 	if len(b) == 0 {
 		return DataPartition
 	}
-	return MachineKind(b[0] >> 1)
+	return MachineKind(b[0] &^ checkpointHasMark >> 1)
 }
 
 func decodeCheckpointState(b []byte) (checkpointState, error) {
-	if len(b) < checkpointHead || MachineKind(b[0]>>1) > GroupsLog {
+	if len(b) < checkpointHead || kindOfCheckpoint(b) > GroupsLog {
 		return checkpointState{}, errors.New("damaged checkpoint")
 	}
-	return checkpointState{
-		kind: MachineKind(b[0] >> 1), relaxed: b[0]&1 == 1,
+	s := checkpointState{
+		kind: kindOfCheckpoint(b), relaxed: b[0]&1 == 1,
 		index: binary.BigEndian.Uint64(b[1:]), term: binary.BigEndian.Uint64(b[9:]),
 		commit: binary.BigEndian.Uint64(b[17:]), state: b[checkpointHead:],
-	}, nil
+	}
+	if b[0]&checkpointHasMark != 0 {
+		if len(s.state) < 8 || binary.BigEndian.Uint64(s.state) == 0 {
+			return checkpointState{}, errors.New("damaged checkpoint")
+		}
+		s.mark, s.state = binary.BigEndian.Uint64(s.state), s.state[8:]
+	}
+	return s, nil
 }
 
 // initialBase returns the log base that all initial replicas of a group share. Its index is above 0, so that a replica

@@ -18,4 +18,10 @@ const (
 	faultForgetConf     = false // a configuration change is written down when other things are
 	faultNoSegment      = false // a snapshot is installed without its compacted segment
 	faultNoSequences    = false // producers' sequence numbers are not checked
+
+	faultMarkTwice      = false // a mark of ContinueAlone is carried out again
+	faultAnyVoters      = false // a replica continues alone whatever its configuration is
+	faultCommitUnsaved  = false // it commits its log before that is on disk
+	faultAloneEndsDoubt = false // it forgets that a power cut may have taken entries
+	faultRejoinEarly    = false // a promoted replica counts as complete at once
 )

@@ -7,7 +7,8 @@ import "fmt"
 var (
 	faultNoBootID, faultIgnoreDigests, faultEarlyAnswer, faultEarlyVote, faultKeepNextOffset,
 	faultLoseProducers, faultStaleReads, faultOffsetAtApply, faultForgetConf, faultNoSnapshot, faultHighTooEarly,
-	faultNoSequences, faultNoSegment bool
+	faultNoSequences, faultNoSegment, faultMarkTwice, faultAnyVoters, faultCommitUnsaved, faultAloneEndsDoubt,
+	faultRejoinEarly bool
 )
 
 // PlantFault switches one fault on or off. It exists only under the build tag edged_faults.
@@ -17,7 +18,8 @@ func PlantFault(name string, on bool) error {
 		"early-vote": &faultEarlyVote, "keep-next-offset": &faultKeepNextOffset, "lose-producers": &faultLoseProducers,
 		"stale-reads": &faultStaleReads, "offset-at-apply": &faultOffsetAtApply, "forget-conf": &faultForgetConf,
 		"no-snapshot": &faultNoSnapshot, "high-too-early": &faultHighTooEarly, "no-sequences": &faultNoSequences,
-		"no-kept": &faultNoSegment,
+		"no-kept": &faultNoSegment, "mark-twice": &faultMarkTwice, "any-voters": &faultAnyVoters,
+		"commit-unsaved": &faultCommitUnsaved, "alone-ends-doubt": &faultAloneEndsDoubt, "rejoin-early": &faultRejoinEarly,
 	}[name]
 	if f == nil {
 		return fmt.Errorf("no fault named %q", name)

@@ -38,6 +38,7 @@ type group struct {
 	sched           schedule
 	pendingSnapshot pendingSnapshot
 	loss            loss
+	alone           aloneState
 }
 
 // raftState is the Raft node and what it last reported in Ready.
@@ -237,6 +238,7 @@ func (c *Core) load(g *group, s storage.GroupState) error {
 		return err
 	}
 	g.state.index, g.state.term, g.state.wasRelaxed = saved.index, saved.term, saved.relaxed
+	g.alone.mark = saved.mark
 	if err := g.restoreState(saved.state); err != nil {
 		return fmt.Errorf("state as of entry %d: %w", saved.index, err)
 	}

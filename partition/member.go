@@ -113,7 +113,7 @@ func (c *Core) resetLog(g *group, hs storage.HardState, done func(error)) {
 	fresh := c.openNew(storage.GroupState{
 		Group: g.id, Replica: g.replica, Class: g.class, HardState: hs,
 		Checkpoint: storage.Checkpoint{Confs: []storage.ConfAt{{}},
-			State: checkpointState{kind: g.kind, relaxed: g.relaxed()}.encode()},
+			State: checkpointState{kind: g.kind, relaxed: g.relaxed(), mark: g.alone.mark}.encode()},
 	}, done)
 	fresh.conf.target = g.conf.target
 }
@@ -243,7 +243,7 @@ func (c *Core) reconcile(g *group) {
 		}
 		return
 	}
-	if c.cfg.OnConfigured != nil && g.conf.reported != t {
+	if c.cfg.OnConfigured != nil && g.conf.reported != t && g.pairComplete() {
 		g.conf.reported = t
 		c.cfg.OnConfigured(g.id, g.conf.Voters, g.conf.Learners)
 	}

@@ -173,7 +173,7 @@ func (c *Core) attachBase(g *group, u *storage.Update) {
 func (c *Core) makeCheckpoint(g *group) *storage.Checkpoint {
 	state := g.stateBytes()
 	saved := checkpointState{kind: g.kind, relaxed: g.relaxed(), index: max(g.pos.applied, g.state.index),
-		term: g.state.term, commit: g.raft.commit, state: state}
+		term: g.state.term, commit: g.raft.commit, mark: g.alone.mark, state: state}
 	c.countLogBytes(g, -g.saves.sinceCheckpoint)
 	g.saves.checkpointed, g.state.size = g.pos.applied, int64(len(state))
 	return &storage.Checkpoint{Applied: g.pos.applied, NextOffset: g.pos.appliedNext, Confs: slices.Clone(g.log.confs),

@@ -37,6 +37,10 @@ type View struct {
 	// Lagging are the replicas that are not in sync, as of the last Core.Lagging. Only the leader has it.
 	Lagging []record.ReplicaID
 	Err     error // why a damaged replica is out of service
+	// Mark is the last mark of ContinueAlone that this replica has carried out, or 0. Rejoined means that its time
+	// alone is over: another replica votes, and holds all that was committed without it.
+	Mark     uint64
+	Rejoined bool
 }
 
 // Partition is a group as the rest of the node sees it. The Core writes it, and any goroutine may read it.
@@ -119,17 +123,17 @@ func (c *Core) publish(g *group) {
 	if g.raft.role == RoleLeader && g.conf.sync.term == g.raft.term {
 		lagging = g.conf.sync.lagging
 	}
-	old := g.part.View()
+	old, rejoined := g.part.View(), g.rejoined()
 	changed := g.conf.changed || old.Role != g.raft.role || old.Leader != leader || old.Epoch != epoch ||
 		old.Serving != g.raft.serving || old.Err != g.damaged || old.Replica != g.replica ||
-		!slices.Equal(old.Lagging, lagging)
+		!slices.Equal(old.Lagging, lagging) || old.Mark != g.alone.mark || old.Rejoined != rejoined
 	if changed {
 		g.conf.changed = false
 		g.part.setNewest(nil)
 		g.part.view.Store(&View{
 			Role: g.raft.role, Replica: g.replica, Leader: leader, Epoch: epoch, Serving: g.raft.serving,
 			Voters: g.conf.Voters, Learners: slices.Concat(g.conf.Learners, g.conf.LearnersNext), Lagging: lagging,
-			Err: g.damaged,
+			Err: g.damaged, Mark: g.alone.mark, Rejoined: rejoined,
 		})
 	}
 	g.part.applied.Store(g.pos.applied)

@@ -1,0 +1,85 @@
+package partition
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"edged/record"
+)
+
+// answerTo steps a request on a node and runs until it is answered.
+func (s *sim) answerTo(i int, request func(done func(error)) Event) (err error) {
+	s.t.Helper()
+	answered := false
+	s.step(i, request(func(e error) { err, answered = e, true }))
+	s.flush(i)
+	s.await("an answer", 10*time.Second, func() bool { return answered })
+	return err
+}
+
+func (s *sim) continueAlone(i, stale int, g record.GroupID, mark uint64) error {
+	return s.answerTo(i, func(done func(error)) Event {
+		return &ContinueAlone{Group: g, Replica: s.replica(i, g), Stale: s.replica(stale, g), Mark: mark, Done: done}
+	})
+}
+
+func (s *sim) recover(i int, g record.GroupID) error {
+	return s.answerTo(i, func(done func(error)) Event { return &Recover{Group: g, Replica: s.replica(i, g), Done: done} })
+}
+
+func TestContinueAlone_eitherVoterGoesOnAndTheOtherRejoins(t *testing.T) {
+	for winner := range 2 {
+		s, other := newSim(t, 1, 2), 1-winner
+		s.create(1, 2)
+		s.put(1, 5)
+		s.crash(other, true)
+		if err := s.continueAlone(winner, other, 1, 7); err != nil {
+			t.Fatal(err)
+		}
+		s.put(1, 100)
+		if v := s.group(winner, 1).part.View(); v.Mark != 7 || v.Rejoined || len(v.Voters) != 1 || len(v.Learners) != 1 {
+			t.Fatalf("alone: %+v", v)
+		}
+		s.boot(other)
+		s.await("rejoined", 10*time.Second, func() bool { return s.group(winner, 1).part.View().Rejoined })
+		s.crash(winner, true)
+		s.boot(winner)
+		if err := s.continueAlone(winner, other, 1, 7); err != nil {
+			t.Fatal(err)
+		}
+		if g := s.group(winner, 1); len(g.conf.Voters) != 2 || g.pos.tailConfs > 0 {
+			t.Fatalf("a mark was carried out twice: %+v", g.conf.ConfState)
+		}
+		s.finish(groupIDs(1))
+	}
+}
+
+func TestContinueAlone_isRefusedWithAThirdVoter(t *testing.T) {
+	s := newSim(t, 1, 3)
+	s.create(1, 3)
+	s.put(1, 1)
+	if err := s.continueAlone(0, 1, 1, 1); !errors.Is(err, record.ErrRefused) {
+		t.Fatal(err)
+	}
+}
+
+func TestRecover_raisesTheEpochOnce(t *testing.T) {
+	s := newSim(t, 1, 3)
+	s.create(1, 3)
+	s.put(1, 5)
+	s.await("settled", 5*time.Second, s.settled(1))
+	s.crash(0, true)
+	s.crash(1, true)
+	s.reassign(1, s.replica(2, 1))
+	for range 2 {
+		if err := s.recover(2, 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.put(1, 5)
+	if e := s.group(2, 1).part.View().Epoch; !s.has(1, s.replica(2, 1))() || e < RecoverEpochs || e >= 2*RecoverEpochs {
+		t.Fatalf("%+v", s.group(2, 1).part.View())
+	}
+	s.check(1)
+}
