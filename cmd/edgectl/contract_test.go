@@ -69,6 +69,7 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "cert secret"},
 	{command: "dump"},   // needs a store: its own test
 	{command: "repair"}, // as dump
+	{command: "backup"}, // needs a real node: its own test
 }
 
 // isGroup reports whether a command only holds others: cert and the lists of mqtt do something as well.
@@ -152,6 +153,9 @@ func TestContract_ofEveryCommand(t *testing.T) {
 			t.Setenv("EDGECTL_NODES", addr)
 			for _, c := range tries {
 				line := c.command + " " + c.args + asJSON
+				if c.command == "backup" {
+					continue
+				}
 				if strings.HasPrefix(c.command, "group") || c.command == "upstream reset" || c.command == "dump" || c.command == "repair" || c.command == "cert" {
 					continue
 				}
@@ -172,6 +176,8 @@ func TestContract_ofEveryCommand(t *testing.T) {
 		switch {
 		case c.command == "doctor" || c.command == "completion" || c.command == "dump" || c.command == "repair" || c.command == "version" || c.command == "cert":
 		case strings.HasPrefix(c.command, "group") && c.command != "group list", c.command == "upstream reset":
+		case c.command == "backup":
+			fails("backup --timeout 50ms "+t.TempDir(), exitUnreachable)
 		case c.command == "import mosquitto": // a dry run needs no node
 		case c.command == "produce": // its error comes after what became of each record
 		default:
