@@ -37,6 +37,8 @@ const (
 	kindPauseBridge
 	kindRecoverCluster
 	kindRecoverPartition
+	kindMarkStale
+	kindClearStale
 )
 
 // upstreamVersion is added to the kind of a command with a setting for the upstream cluster, which the first release
@@ -107,6 +109,9 @@ var formats = map[kind]format{
 	kindSetBridges:  {func() Command { return &SetBridges{} }, &record.MQTTBridges},
 	kindHoldBridge:  {func() Command { return &HoldBridge{} }, &record.MQTTBridges},
 	kindPauseBridge: {func() Command { return &PauseBridge{} }, &record.MQTTBridges},
+
+	kindMarkStale:  {func() Command { return &MarkStale{} }, &record.StaleMarks},
+	kindClearStale: {func() Command { return &ClearStale{} }, &record.StaleMarks},
 
 	kindRecoverCluster:   {func() Command { return &RecoverCluster{} }, &record.Recoveries},
 	kindRecoverPartition: {func() Command { return &RecoverPartition{} }, &record.Recoveries},

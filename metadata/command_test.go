@@ -39,6 +39,8 @@ func samples() []Command {
 		&PauseBridge{"cloud", true},
 		&RecoverCluster{1, nodes{2, 3}},
 		&RecoverPartition{4, 7, TermSkip, 1 << 40},
+		&MarkStale{[]GroupMark{{4, Mark{1<<32 | 2, 2<<32 | 3, 1}}}},
+		&ClearStale{[]GroupMark{{4, Mark{1<<32 | 2, 2<<32 | 3, 7}}}},
 		&PutUser{ann},
 		&ChangeUser{ann, true, 7},
 		&Revoke{[]RevokedCertificate{byName, bySum}},

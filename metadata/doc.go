@@ -30,6 +30,8 @@
 //     and on decoding alike.
 //  10. Two formations that share a node never both become final with different proposals, whatever is lost, repeated
 //     or reordered and whichever node restarts.
+//  11. A [Mark] keeps its winner until the winner's report names it, or a finished move has ended it. A replica that is
+//     stale or still being copied never wins.
 //
 // # Adding a command, a field or a feature
 //

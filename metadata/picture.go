@@ -64,6 +64,8 @@ type Partition struct {
 	// Removing left the target, and the leader has not yet reported that the Raft
 	// configuration is without them. They keep their data and their vote until then.
 	Removing []record.ReplicaID
+	// Mark names the stale one of two voters, if there is one.
+	Mark Mark
 }
 
 // span maps count consecutive groups from first on to a topic's partitions from number base on. A topic has one span

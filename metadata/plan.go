@@ -14,6 +14,7 @@ const MaxMovesInFlight = 8
 // or need be done. The metadata leader calls it periodically and proposes the result. Each partition gets at most one
 // step, in this order of priority:
 //
+//   - a stale replica leaves a node that is leaving, was removed or is gone;
 //   - a replica that was to be added on a node that has died is given to another node;
 //   - replicas leave nodes that are leaving or were removed;
 //   - replicas on nodes that are gone are given to others, if there are any to take them;
@@ -70,7 +71,7 @@ func Movable(p *Picture, node record.NodeID, alive, up map[record.NodeID]bool) i
 	n := 0
 	for _, held := range p.ReplicasOn(node) {
 		changing := len(held.Partition.Adding)+len(held.Partition.Removing) > 0 && pl.deadAdding(held.Partition) < 0 &&
-			pl.majorityUp(nodesOf(held.Partition.VotersBeforeMove()))
+			(pl.majorityUp(nodesOf(held.Partition.VotersBeforeMove())) || pl.movesAlone(held.Partition))
 		if changing || pl.next(held.Topic, held.Partition) != nil {
 			n++
 		}
@@ -105,7 +106,7 @@ func (pl *planner) inFlight() int {
 	for _, t := range pl.p.byName {
 		for _, part := range t.Partitions {
 			if len(part.Adding)+len(part.Removing) > 0 && pl.deadAdding(part) < 0 && !pl.Stalled[part.Group] &&
-				pl.hasQuorum(part) {
+				(pl.hasQuorum(part) || pl.movesAlone(part)) {
 				n++
 			}
 		}
@@ -135,15 +136,21 @@ func (pl *planner) deadAdding(part *Partition) int {
 // next returns the nodes that a partition should move to, nil to leave it.
 func (pl *planner) next(t *Topic, part *Partition) []record.NodeID {
 	nodes := nodesOf(part.Replicas)
+	want := int(t.Configs.Replication)
+	if want == AutoReplication {
+		want = AutoReplicas(len(pl.usable))
+	}
+	if part.Marked() && !pl.up[part.Mark.Winner.Node()] && len(nodes) <= 2 {
+		return nil // no other replica can lead
+	}
+	if moved := pl.evictStale(part, want); moved != nil {
+		return moved
+	}
 	if dead := pl.deadAdding(part); dead >= 0 {
 		return pl.substitute(part, nodes, dead)
 	}
 	if len(part.Adding)+len(part.Removing) > 0 {
 		return pl.reroute(part, nodes)
-	}
-	want := int(t.Configs.Replication)
-	if want == AutoReplication {
-		want = AutoReplicas(len(pl.usable))
 	}
 	if bad := slices.IndexFunc(nodes, func(n record.NodeID) bool { return !pl.usable[n] }); bad >= 0 {
 		return pl.evict(part, nodes, bad, want)
@@ -171,6 +178,29 @@ func (pl *planner) next(t *Topic, part *Partition) []record.NodeID {
 		return left
 	}
 	return pl.balanceLeader(nodes)
+}
+
+// movesAlone reports whether the winner of a mark can finish the partition's move without the stale replica.
+func (pl *planner) movesAlone(part *Partition) bool {
+	return part.Marked() && pl.up[part.Mark.Winner.Node()] && !slices.Contains(part.Replicas, part.Mark.Stale)
+}
+
+// evictStale takes a stale replica away if it is not wanted where it is, else returns nil. The winner needs no majority
+// for that. A growth to three that waits for the stale replica goes on without it.
+func (pl *planner) evictStale(part *Partition, want int) []record.NodeID {
+	i, nodes := slices.Index(part.Replicas, part.Mark.Stale), nodesOf(part.Replicas)
+	switch {
+	case i < 0 || !pl.up[part.Mark.Winner.Node()] || len(nodes) == 1:
+		return nil
+	case len(nodes) > want && (!pl.usable[nodes[i]] || len(part.Adding) == 0 && pl.usable[part.Mark.Winner.Node()]):
+		return pl.drop(nodes, i)
+	case pl.usable[nodes[i]] && !pl.gone[nodes[i]]:
+		return nil
+	}
+	if moved := pl.substitute(part, nodes, i); moved != nil || len(nodes) <= 2 {
+		return moved
+	}
+	return pl.drop(nodes, i)
 }
 
 // reroute gives a stalled move to a shunned node another target, nil if there is no better one.

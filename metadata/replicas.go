@@ -44,7 +44,7 @@ func (c *SetReplicas) apply(p *Picture) (*Picture, any, error) {
 		return nil, nil, fmt.Errorf("replicas of %s/%d: %w", at.Topic.Name, at.Number, err)
 	}
 	next := *p
-	part := &Partition{Group: old.Group, Initial: old.Initial, Removing: slices.Clone(old.Removing)}
+	part := &Partition{Group: old.Group, Initial: old.Initial, Removing: slices.Clone(old.Removing), Mark: old.Mark}
 	for _, n := range c.Nodes {
 		r, has := replicaOn(old.Replicas, n)
 		if !has {
@@ -134,6 +134,9 @@ func (c *ReplicasChanged) apply(p *Picture) (*Picture, any, error) {
 	part.Removing = without(part.Removing, c.Removed)
 	if len(part.Adding) == len(at.Partition.Adding) && len(part.Removing) == len(at.Partition.Removing) {
 		return p, nil, nil
+	}
+	if part.markOutdated() {
+		part.Mark = Mark{}
 	}
 	var dead []Tombstone
 	for _, r := range at.Partition.Removing {

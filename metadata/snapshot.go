@@ -119,6 +119,9 @@ func (p *Picture) fields(x *codec) {
 	if p.Enabled(record.MQTTBridges) {
 		list(x, "bridges", &p.bridges, maxBridges, x.bridge)
 	}
+	if p.Enabled(record.StaleMarks) {
+		p.markFields(x)
+	}
 	if p.Enabled(record.Witnesses) && x.err == nil {
 		p.witnessFields(x)
 	}

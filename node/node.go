@@ -151,6 +151,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.progress = progress.New(n.stallEvent)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.signals.changed = make(chan struct{}, 1)
+	n.signals.marks = make(chan struct{}, 1)
 	n.signals.reports.wakeup = make(chan struct{}, 1)
 	n.janitor.wakeup, n.janitor.quiet = make(chan struct{}, 1), justStarted
 	defer func() {
@@ -404,6 +405,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { n.serve.Run() })
 	n.wg.Go(func() { n.runJanitor() })
 	n.wg.Go(n.runScrub)
+	n.wg.Go(n.runMarks)
 	n.wg.Go(n.retention.RunCompactor)
 	if n.opts.Reopen {
 		n.wg.Go(func() { n.runReopen() })

@@ -33,6 +33,7 @@ const assignRetry = 50 * time.Millisecond
 // reconcileSignals holds what other goroutines pass to the reconcile goroutine.
 type reconcileSignals struct {
 	changed chan struct{} // capacity 1: run a round now
+	marks   chan struct{} // capacity 1: for runMarks
 	leaders leaderUpdates // for gossip
 	reports reportQueue   // for the metadata
 	addrs   addresses     // of the other nodes
@@ -147,6 +148,7 @@ func (r *reconciler) reconcile() (more bool) {
 	more = n.health.deferred.flush(n, false)
 	more = r.register(p) || more
 	r.assignReplicas(p, asOf)
+	notify(n.signals.marks) // a new replica may lack its fellow voter from the start
 	r.forwardLed(p)
 	more = r.followBridges(p) || more
 	n.followPolicy(p.Policy())

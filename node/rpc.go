@@ -169,6 +169,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer, err = h.n.handleEvents(ctx, from, body)
 	case opReadmit:
 		answer, err = h.n.readmit(from)
+	case opStandAside:
+		answer, err = h.n.handleStandAside(from, body)
 	case opLagging:
 		answer, err = h.n.handleLagReport(from, body)
 	case opTrim, opShortage, opSegment, opCompacted:

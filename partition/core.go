@@ -47,6 +47,8 @@ type Config struct {
 	OnPause func(LinkPause)
 	// OnPeer is called when a peer is declared dead, and when it is alive again.
 	OnPeer func(node record.NodeID, alive bool)
+	// OnUnfit is called when a peer is declared dead or its disk is full, and when this disk stalls: see Stranded.
+	OnUnfit func()
 	// FetchKept starts to copy a compacted segment from another node into the store. It must not block; the result is a
 	// KeptArrived event. If it is nil, no segment ever arrives.
 	FetchKept func(KeptWanted)

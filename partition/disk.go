@@ -141,6 +141,7 @@ func (c *Core) watchDisk() {
 		return
 	}
 	d.stalled = true
+	c.notifyUnfit()
 	c.log.Warn("the disk stalled: giving leadership away", "waiting", c.now-d.since)
 	c.transferAll("stalled")
 }

@@ -40,6 +40,7 @@
 //	largesend.go     large entries and snapshots, in pieces; with largereceive.go, largeitems.go and window.go
 //	elect.go         elections, ticks, sleeping groups
 //	confcommit.go    learning a committed configuration without a leader
+//	stranded.go      which groups of two voters should continue alone
 //	transfer.go      leadership transfer
 //	confirm.go       ReadIndex
 //	catchup.go       a read budget for followers that are far behind

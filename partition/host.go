@@ -79,6 +79,7 @@ type HostConfig struct {
 	OnFailed     func(error)
 	OnPause      func(LinkPause)
 	OnPeer       func(node record.NodeID, alive bool)
+	OnUnfit      func()
 	FetchKept    func(KeptWanted)
 	// Room and Tight are two thresholds of free disk space, which LookForRoom checks.
 	//
@@ -160,7 +161,7 @@ func NewHost(cfg HostConfig) *Host {
 		Limits: cfg.Limits,
 		Logger: cfg.Logger, Store: cfg.Store, Outbox: cfg.Outbox, Machine: cfg.Machine, Publish: h.Partition,
 		OnLeader: cfg.OnLeader, OnConfigured: cfg.OnConfigured, OnDamaged: cfg.OnDamaged, OnOutdated: cfg.OnOutdated,
-		OnPause: cfg.OnPause, OnPeer: cfg.OnPeer, FetchKept: cfg.FetchKept,
+		OnPause: cfg.OnPause, OnPeer: cfg.OnPeer, OnUnfit: cfg.OnUnfit, FetchKept: cfg.FetchKept,
 		Background: func(read func() Event) { h.wg.Go(func() { h.post(read()) }) },
 	}, 0, cfg.Store.Groups())
 	return h

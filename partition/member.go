@@ -277,7 +277,7 @@ func (c *Core) changeVoters(g *group, t *Assignment) (changes []*pb.ConfChangeSi
 			continue
 		}
 		pr, ok := g.progress(r)
-		if !ok || !c.live(r.Node()) || pr.State != tracker.StateReplicate || pr.Match+promoteWithin < g.log.last {
+		if !ok || !c.live(r.Node()) || pr.State != tracker.StateReplicate || pr.Match+promoteWithin < g.log.last || c.staysOut(g, r) {
 			return nil, r
 		}
 		changes = append(changes, change(pb.ConfChangeAddNode, r))

@@ -73,6 +73,7 @@ type session struct {
 	slowDisk      bool   // from the peer's last heartbeat
 	fullDisk      bool   // from the peer's last heartbeat
 	deadReason    string // why it was declared dead, for the log
+	unfit         unfitness
 
 	takesPieces     bool          // from the peer's last heartbeat: its software takes large messages in pieces
 	sending         []*largeSend  // large messages for the peer; the first one is being sent
@@ -216,7 +217,7 @@ func (c *Core) peerUp(ev PeerUp) {
 		}
 		s.lastStaleSave = c.saving.seq
 		s.pauses.resetClock()
-		s.takesPieces, s.sending, s.receiving = false, nil, nil
+		s.takesPieces, s.sending, s.receiving, s.unfit.asideUntil = false, nil, nil, 0
 	}
 	s.control, s.data = frame{}, frame{}
 	s.boot, s.up = ev.Boot, true
@@ -286,6 +287,7 @@ func (c *Core) declareDead(s *session) {
 		return
 	}
 	s.dead, s.sending, s.receiving = true, nil, nil
+	c.notifyUnfit()
 	c.notifyPeer(s)
 	lost := 0
 	for _, g := range c.order {
@@ -495,6 +497,10 @@ func (c *Core) handleHeartbeat(s *session, r *frameReader) {
 		return
 	}
 	t := c.cfg.Timing
+	if flags&flagFullDisk != 0 && !s.fullDisk {
+		s.unfit.fullSince = c.now
+		c.notifyUnfit()
+	}
 	s.slowDisk, s.fullDisk = flags&flagSlowDisk != 0, flags&flagFullDisk != 0
 	s.takesPieces = flags&flagPieces != 0
 	c.observeDelay(s, sentAt)

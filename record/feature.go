@@ -45,6 +45,10 @@ var MQTTBridges = Feature{Bit: 9, Name: "MQTT bridges", Since: SessionUpdates.Si
 // SpreadKeys are topics with upstream.partitioning=key, and checkpoints of batches that go to several upstream partitions.
 var SpreadKeys = Feature{Bit: 10, Name: "topics with upstream.partitioning", Since: SessionUpdates.Since}
 
+// StaleMarks let one of a partition's two replicas continue alone: the marks in the metadata, and their numbers in
+// checkpoints.
+var StaleMarks = Feature{Bit: 11, Name: "marks of stale replicas", Since: SessionUpdates.Since}
+
 // Witnesses are nodes that vote on the metadata and hold no records.
 var Witnesses = Feature{Bit: 12, Name: "witnesses", Since: SessionUpdates.Since}
 
@@ -54,7 +58,7 @@ var Recoveries = Feature{Bit: 13, Name: "recoveries", Since: SessionUpdates.Sinc
 // Features are those that this release knows, by bit.
 var Features = []Feature{
 	UpstreamTopics, Users, CompactedTopics, Revocations, DataFiles, SessionUpdates, ManyUsers, LiveMessages, LargeLimits,
-	MQTTBridges, SpreadKeys, Witnesses, Recoveries,
+	MQTTBridges, SpreadKeys, StaleMarks, Witnesses, Recoveries,
 }
 
 // FeatureSet is a set of features, by their bits.

@@ -25,6 +25,7 @@ const (
 	Reader      Kind = "reader"      // follows a log for MQTT or HTTP clients
 	Writer      Kind = "writer"      // appends to a log for clients
 	Replication Kind = "replication" // brings a replica up to date
+	Failover    Kind = "failover"    // lets one of two replicas continue alone
 	Upstream    Kind = "upstream"
 	Retention   Kind = "retention"
 	Compaction  Kind = "compaction"
@@ -37,7 +38,7 @@ const (
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Reader, Writer, Replication, Upstream, Retention, Compaction, Move, Repair, Scrub, Metadata, Coordinator, Disk}
+var Kinds = []Kind{Reader, Writer, Replication, Upstream, Retention, Compaction, Move, Repair, Scrub, Metadata, Coordinator, Disk, Failover}
 
 // Blocked describes a task that has work and cannot do it.
 type Blocked struct {
