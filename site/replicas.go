@@ -9,12 +9,17 @@ import (
 	"edged/transport/wire"
 )
 
-// TooFewNodes counts the partitions whose topics ask for more replicas than the cluster has nodes, and returns a
-// warning and advice. The texts are empty if the count is 0.
+// TooFewNodes counts the partitions whose topics ask for more replicas than the cluster has nodes for records, and
+// returns a warning and advice. The texts are empty if the count is 0.
 func TooFewNodes(md wire.Metadata) (partitions int, text, do string) {
-	example := ""
+	example, nodes := "", 0
+	for _, n := range md.Nodes {
+		if !n.Witness {
+			nodes++
+		}
+	}
 	for _, t := range md.Topics {
-		if want, err := strconv.Atoi(t.Configs[replicationKey]); err == nil && want > len(md.Nodes) {
+		if want, err := strconv.Atoi(t.Configs[replicationKey]); err == nil && want > nodes {
 			partitions += len(t.Partitions)
 			example = t.Name
 		}
@@ -22,8 +27,11 @@ func TooFewNodes(md wire.Metadata) (partitions int, text, do string) {
 	if partitions == 0 {
 		return 0, "", ""
 	}
-	text = fmt.Sprintf("%s more replicas than %s can hold", count(partitions, "partition needs", "partitions need"), count(len(md.Nodes), "node", "nodes"))
-	return partitions, text, fmt.Sprintf("add a node, or lower the replication: edgectl topic alter %s --replication %d", example, len(md.Nodes))
+	text = fmt.Sprintf("%s more replicas than %s can hold", count(partitions, "partition needs", "partitions need"), count(nodes, "node", "nodes"))
+	if nodes < len(md.Nodes) {
+		text += " (a witness holds none)"
+	}
+	return partitions, text, fmt.Sprintf("add a node, or lower the replication: edgectl topic alter %s --replication %d", example, nodes)
 }
 
 // replicationKey is the setting of a topic that has its number of replicas, or a word if the cluster chooses it.

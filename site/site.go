@@ -32,14 +32,15 @@ const (
 
 // Site is the health report of a cluster at one moment.
 type Site struct {
-	Well     bool     `json:"well"`
-	Sentence string   `json:"sentence"` // whether all is well, and if not what to do
-	More     []string `json:"more"`     // what else is wrong
-	Cluster  string   `json:"cluster"`
-	Nodes    []Node   `json:"nodes"`
-	Topics   []Topic  `json:"topics"`
-	Groups   []Group  `json:"groups"`
-	Events   []Event  `json:"events"` // of the node that answers, newest first
+	Well     bool      `json:"well"`
+	Sentence string    `json:"sentence"` // whether all is well, and if not what to do
+	More     []string  `json:"more"`     // what else is wrong
+	Cluster  string    `json:"cluster"`
+	Nodes    []Node    `json:"nodes"`
+	Topics   []Topic   `json:"topics"`
+	Groups   []Group   `json:"groups"`
+	Events   []Event   `json:"events"`        // of the node that answers, newest first
+	Pair     wire.Pair `json:"pair,omitzero"` // of a cluster in which two nodes hold the records
 }
 
 // Node is one machine.
@@ -56,6 +57,7 @@ type Node struct {
 	Clock     bool     `json:"clock_trusted"`
 	Version   string   `json:"version"`
 	Problems  []string `json:"problems"`
+	Witness   bool     `json:"witness,omitempty"` // it votes and holds no records
 }
 
 // Topic is one topic. Records counts what is stored, End all that was ever written.
@@ -93,7 +95,7 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Site{Cluster: st.Cluster, More: []string{}, Topics: []Topic{}, Groups: []Group{}, Events: []Event{}}
+	s := &Site{Cluster: st.Cluster, Pair: st.Pair, More: []string{}, Topics: []Topic{}, Groups: []Group{}, Events: []Event{}}
 	names := nodeNameReplacer(md.Nodes)
 	s.Nodes = make([]Node, len(md.Nodes))
 	described := make([]wire.NodeDescription, len(md.Nodes))
@@ -171,7 +173,7 @@ func nodeNameReplacer(nodes []wire.Node) *strings.Replacer {
 func describe(ctx context.Context, a client.Admin, n wire.Node, names *strings.Replacer) (Node, wire.NodeDescription) {
 	out := Node{
 		Name: cmp.Or(n.Name, n.ID.String()), ID: int32(n.ID), Up: n.Alive, Away: n.AwayMs / 1000, Leads: n.Leaders, Version: n.Version,
-		DiskFree: -1, DiskTotal: -1, DiskDays: -1, Memory: -1, Clock: true, Problems: []string{},
+		DiskFree: -1, DiskTotal: -1, DiskDays: -1, Memory: -1, Clock: true, Problems: []string{}, Witness: n.Witness,
 	}
 	if !n.Alive {
 		return out, wire.NodeDescription{}
@@ -225,6 +227,10 @@ func (s *Site) groups(ctx context.Context, a client.Admin, ends map[record.Topic
 func (s *Site) summarize(st wire.Status, md wire.Metadata, described []wire.NodeDescription) {
 	var all []string
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+	if st.Pair.Text != "" && !st.Pair.Well {
+		say("%s", st.Pair.Text)
+	}
+	before := len(all)
 	var away []Node
 	for _, n := range s.Nodes {
 		switch {
@@ -235,14 +241,14 @@ func (s *Site) summarize(st wire.Status, md wire.Metadata, described []wire.Node
 			away = append(away, n)
 		}
 	}
-	if st.Leaderless > 0 && len(all) > 0 && len(away) == 0 {
+	if st.Leaderless > 0 && len(all) > before && len(away) == 0 {
 		say("%s no leader that the answering node reaches.", count(int(st.Leaderless), "partition has", "partitions have"))
 	} else if st.Leaderless > 0 {
 		say("%s without a leader: nobody can write to %s. %s", count(int(st.Leaderless), "partition is", "partitions are"),
 			pronoun(int(st.Leaderless)), leaderlessAdvice(away))
 	}
 	for _, n := range away {
-		if st.Leaderless > 0 {
+		if st.Leaderless > 0 || st.Pair.Text != "" && st.MetadataLeader == record.NoNode {
 			say("%s has been away%s.", n.Name, sinceText(n.Away))
 			continue
 		}
@@ -253,13 +259,14 @@ func (s *Site) summarize(st wire.Status, md wire.Metadata, described []wire.Node
 			say("%s: %s", n.Name, p)
 		}
 	}
-	all = append(all, replicaFindings(st, md, len(all) > 0)...)
+	all = append(all, replicaFindings(st, md, len(all) > before)...)
 	if text, do := OpenPorts(described); text != "" {
 		say("Warning: %s; %s", text, do)
 	}
 	if len(all) == 0 {
 		s.Well = true
 		all = []string{fmt.Sprintf("All is well: %s, %s.", count(len(s.Nodes), "node", "nodes"), count(len(s.Topics), "topic", "topics"))}
+		all[0] = strings.TrimSpace(all[0] + " " + st.Pair.Text)
 	}
 	s.Sentence, s.More = all[0], append(s.More, all[1:]...)
 }

@@ -191,7 +191,8 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	for _, n := range md.Nodes {
 		f.names[nodeName(n)] = names.of(n.ID)
 	}
-	if st, err := cl.Status(ctx); err != nil { // first, because a node that hangs uses up the time
+	st, err := cl.Status(ctx)
+	if err != nil { // first, because a node that hangs uses up the time
 		f.add("partitions", "cluster", verdictWarning, "not checked: "+oneLine(err), "type: edgectl doctor --timeout 60s")
 	} else {
 		checkPartitions(f, st)
@@ -222,7 +223,7 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	checkGrowth(ctx, f, cl, seen)
 	checkPorts(f, seen)
 	checkIdentities(f, md.Nodes, names)
-	checkVersionsAndLeader(f, md, seen, names)
+	checkVersionsAndLeader(f, md, st.Pair, seen, names)
 	return nil
 }
 
@@ -471,7 +472,7 @@ func checkIdentities(f *findings, all []wire.Node, names nodeNames) {
 }
 
 // checkVersionsAndLeader checks the versions of the nodes and the leader of the metadata.
-func checkVersionsAndLeader(f *findings, md wire.Metadata, seen []nodeView, names nodeNames) {
+func checkVersionsAndLeader(f *findings, md wire.Metadata, pair wire.Pair, seen []nodeView, names nodeNames) {
 	versions := map[string]bool{}
 	for i := range seen {
 		if seen[i].err == nil {
@@ -481,14 +482,31 @@ func checkVersionsAndLeader(f *findings, md wire.Metadata, seen []nodeView, name
 	if len(versions) > 1 {
 		f.add("version", "cluster", verdictWarning, fmt.Sprintf("the nodes run %d versions of edged", len(versions)), "install the same version on all nodes; to see which, type: edgectl node list")
 	}
+	holders := len(slices.DeleteFunc(slices.Clone(md.Nodes), func(n wire.Node) bool { return n.Witness }))
 	switch n := len(md.Nodes); {
+	case pair.Text != "":
+		checkPair(f, md, pair)
 	case md.MetadataLeader == record.NoNode:
 		f.add("quorum", "cluster", verdictFailure, "the cluster's metadata has no leader: topics cannot be created or changed", "start the nodes that `edgectl node list` shows as away, until most are alive")
+	case holders == 1 && n > 1:
+		f.add("quorum", "cluster", verdictWarning, "only one node holds records, so the witness has no vote", "add a second node for records")
 	case n == 1:
 		f.add("quorum", "cluster", verdictOK, "only one node: if its card fails, all records are lost", "")
 	case n == 2:
-		f.add("quorum", "cluster", verdictWarning, "only two nodes: if one fails, nothing can be written", "add a third node")
+		f.add("quorum", "cluster", verdictWarning, "only two nodes: if one fails, nothing can be written", "install this version of edged on both nodes, or add a third node")
 	default:
 		f.add("quorum", "cluster", verdictOK, fmt.Sprintf("%s leads the metadata of %d nodes", names.of(md.MetadataLeader), n), "")
+	}
+}
+
+// checkPair says which of two nodes with records may fail.
+func checkPair(f *findings, md wire.Metadata, pair wire.Pair) {
+	switch {
+	case md.MetadataLeader == record.NoNode:
+		f.add("quorum", "cluster", verdictFailure, pair.Text, "start the nodes that `edgectl node list` shows as away")
+	case !pair.Well:
+		f.add("quorum", "cluster", verdictWarning, pair.Text, "stop no node until `edgectl status` shows all nodes alive and in sync")
+	default:
+		f.add("quorum", "cluster", verdictOK, pair.Text, "")
 	}
 }

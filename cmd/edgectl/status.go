@@ -99,9 +99,15 @@ func status(c *cli.Context) error {
 		t := newTable("cluster", fmt.Sprintf("%s (%s)", orDash(st.Cluster), orDash(st.ClusterID)))
 		t.row("nodes", fmt.Sprintf("%d, %d alive", st.Nodes, st.NodesAlive))
 		for _, n := range md.Nodes {
+			if n.Witness {
+				t.row("witness", names.of(n.ID))
+			}
 			if !n.Alive {
 				t.row("away", names.of(n.ID))
 			}
+		}
+		if st.Pair.Text != "" {
+			t.row("two nodes", st.Pair.Text)
 		}
 		t.row("metadata leader", names.of(st.MetadataLeader))
 		t.row("topics", st.Topics)

@@ -168,6 +168,9 @@ func drawSite(now, last *site.Site, since time.Duration, width, height int) stri
 		if !n.Up {
 			state = "away"
 		}
+		if n.Witness {
+			state += ", witness"
+		}
 		return []any{cut(n.Name, width/2), state, n.Leads, bytesText(n.DiskFree), bytesText(n.Memory)}
 	})
 	before := map[string]int64{}

@@ -207,6 +207,7 @@ func (m *Status) walk(w *walker) {
 	num(w, &m.MetadataLeader)
 	num(w, &m.Internal)
 	num(w, &m.InternalUnwell)
+	w.nested(&m.Pair)
 }
 
 func (m *RemoveNodeRequest) walk(w *walker) {

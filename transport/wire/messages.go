@@ -327,6 +327,7 @@ type Status struct {
 	// no leader or too few replicas.
 	Internal       int32 `json:"internal"`
 	InternalUnwell int32 `json:"internal_unwell"`
+	Pair           Pair  `json:"pair,omitzero"`
 }
 
 // RemoveNodeRequest removes a node from the cluster permanently. A repeated request continues the removal.

@@ -179,7 +179,7 @@ func TestReadme_listsEveryField(t *testing.T) {
 		"assigned": &TopicPartitions{}, "offsets": &TopicOffsets{}, "position": &PartitionOffset{},
 		"user": &User{}, "rule": &Rule{}, "quota": &Quota{}, "key": &UserKey{}, "retained": &RetainedMessage{},
 		"old_message": &ImportedMessage{}, "old_session": &ImportedSession{}, "outcome": &ImportResult{}, "bridge": &Bridge{},
-		"forwarded": &UpstreamPartition{},
+		"forwarded": &UpstreamPartition{}, "pair": &Pair{},
 	}
 	for name, m := range inner {
 		row := regexp.MustCompile(`(?m)^\| ` + name + ` \| (\[.*\]) \|$`).FindStringSubmatch(text)
