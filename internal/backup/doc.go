@@ -31,4 +31,10 @@
 //
 // A run copies the metadata, the groups, __mqtt, and then the other topics. So no stored position lies beyond the end of
 // its log. A position may name a topic or partition that was created during the run, which the backup lacks.
+//
+// # Later runs
+//
+// A run compares the last batch of each copy with the cluster's, and appends what follows. Files whose records retention
+// has deleted go. A compacted partition is copied again when its copy has doubled, or when compaction may have removed
+// a tombstone that the copy lacks. A deleted topic or a log that has lost records keeps the previous manifest; see [Kept].
 package backup

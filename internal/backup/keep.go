@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,8 +22,8 @@ type Kept struct {
 	Why   string    `json:"why"`
 	Until time.Time `json:"until"` // the first run after this time deletes it
 
-	name string
-	run  int64
+	name   string
+	latest bool // it is the manifest that this run replaces
 }
 
 func (r *run) loadKept() error {
@@ -42,9 +41,7 @@ func (r *run) loadKept() error {
 		if err != nil {
 			return fmt.Errorf("%w; move that file out of the directory", err)
 		}
-		if k.Why = m.Why; r.previous != nil && m.ClusterID == r.previous.ClusterID {
-			k.run = m.Run
-		}
+		k.Why, k.latest = m.Why, r.previous != nil && m.Run == r.previous.Run && m.Time.Equal(r.previous.Time)
 		r.Kept = append(r.Kept, k)
 	}
 	return nil
@@ -73,7 +70,7 @@ func (r *run) keepDeleted(next *Manifest) error {
 // cannot see the loss in the checkpoint of this one.
 func (r *run) keep(why string) error {
 	r.warn("%s", why)
-	if r.previous == nil || slices.ContainsFunc(r.Kept, func(k Kept) bool { return k.run == r.previous.Run }) {
+	if r.previous == nil || slices.ContainsFunc(r.Kept, func(k Kept) bool { return k.latest }) {
 		return nil
 	}
 	at := r.Now.UTC().Truncate(time.Second)
@@ -85,17 +82,16 @@ func (r *run) keep(why string) error {
 	if err := r.w.save(name, &m); err != nil {
 		return err
 	}
-	r.Kept = append(r.Kept, Kept{Path: r.w.path(name), Why: why, Until: at.Add(r.Keep), name: name, run: m.Run})
+	r.Kept = append(r.Kept, Kept{Path: r.w.path(name), Why: why, Until: at.Add(r.Keep), name: name, latest: true})
 	return nil
 }
 
-// expireKept deletes the earlier manifests that are too old or too many. The one that this run has replaced stays.
+// expireKept deletes the earlier manifests that are too old or too many, the oldest first. The one that this run has replaced stays.
 func (r *run) expireKept() error {
-	slices.SortStableFunc(r.Kept, func(a, b Kept) int { return cmp.Compare(a.run, b.run) })
 	var errs []error
 	left := len(r.Kept)
 	r.Kept = slices.DeleteFunc(r.Kept, func(k Kept) bool {
-		if k.run == r.m.Run-1 && k.run > 0 || k.Until.After(r.Now) && left <= maxKept {
+		if k.latest || k.Until.After(r.Now) && left <= maxKept {
 			return false
 		}
 		left--
@@ -134,6 +130,9 @@ func (r *run) sweep() error {
 
 // trim deletes the data files that are not needed, and cuts the others to their needed length.
 func (w *Writer) trim(needed map[string]int64) error {
+	for name := range needed { // a file may be missing, and a new one must not get its name
+		w.taken(name)
+	}
 	entries, err := os.ReadDir(w.dir)
 	if err != nil {
 		return err

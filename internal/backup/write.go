@@ -49,8 +49,7 @@ func NewWriter(dir string) (*Writer, error) {
 	}
 	for _, e := range entries {
 		if name := strings.ToLower(e.Name()); dataName.MatchString(name) {
-			n, _ := strconv.ParseInt(strings.TrimSuffix(name, ".dat"), 10, 64) // dataName allows only numbers that fit
-			w.number = max(w.number, n)
+			w.taken(name)
 		}
 	}
 	return w, nil
@@ -81,6 +80,12 @@ func checkOurs(dir string) error {
 func (w *Writer) Close() error { return w.lock.Close() }
 
 func (w *Writer) path(name string) string { return filepath.Join(w.dir, name) }
+
+// taken keeps new data files from getting a name.
+func (w *Writer) taken(name string) {
+	n, _ := strconv.ParseInt(strings.TrimSuffix(name, ".dat"), 10, 64) // dataName allows only numbers that fit
+	w.number = max(w.number, n)
+}
 
 func (w *Writer) newFile() File {
 	w.number++
