@@ -27,6 +27,7 @@ func messages() []Message {
 		&GroupDescription{}, &DeleteGroupRequest{}, &CommitGroupRequest{}, &Empty{},
 		&DeleteMQTTSessionsRequest{}, &DeleteMQTTRetainedRequest{}, &MQTTDeleted{}, &ImportMQTTRequest{}, &MQTTImported{},
 		&UpstreamStatusRequest{}, &UpstreamStatusResponse{}, &UpstreamOffsetsRequest{}, &UpstreamOffsetsResponse{},
+		&RecoverRequest{}, &RecoverPlan{},
 		&BridgesRequest{}, &BridgesResponse{}, &ChangeBridgeRequest{},
 	}
 }

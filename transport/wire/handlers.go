@@ -53,6 +53,8 @@ var apis = map[API]struct {
 	APIBridges:      {"bridges", Version, Version},
 	APIChangeBridge: {"change_bridge", Version, Version},
 
+	APIRecover: {"recover", Version, Version},
+
 	APISnapshot: {"snapshot", Version, Version},
 }
 
@@ -187,6 +189,8 @@ func (q *request) start() {
 		unary(q, q.c.bridges)
 	case APIChangeBridge:
 		unary(q, q.c.changeBridge)
+	case APIRecover:
+		unary(q, q.c.recoverCluster)
 	case APISnapshot:
 		unary(q, q.c.snapshot)
 	}

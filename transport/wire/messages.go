@@ -50,6 +50,8 @@ const (
 	APIBridges      API = 70
 	APIChangeBridge API = 71
 
+	APIRecover API = 72
+
 	APISnapshot API = 74
 
 	lastAPI = APISnapshot

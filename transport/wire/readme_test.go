@@ -157,6 +157,8 @@ func TestReadme_listsEveryField(t *testing.T) {
 		APIBridges:      {&BridgesRequest{}, &BridgesResponse{}},
 		APIChangeBridge: {&ChangeBridgeRequest{}, &Empty{}},
 
+		APIRecover: {&RecoverRequest{}, &RecoverPlan{}},
+
 		APISnapshot: {&SnapshotRequest{}, &SnapshotResponse{}},
 	}
 	rows := regexp.MustCompile(`(?m)^\| (\d+) \| (\w+) \| (\[.*\]) \| (\[.*\]) \|$`).FindAllStringSubmatch(text, -1)
@@ -179,7 +181,7 @@ func TestReadme_listsEveryField(t *testing.T) {
 		"assigned": &TopicPartitions{}, "offsets": &TopicOffsets{}, "position": &PartitionOffset{},
 		"user": &User{}, "rule": &Rule{}, "quota": &Quota{}, "key": &UserKey{}, "retained": &RetainedMessage{},
 		"old_message": &ImportedMessage{}, "old_session": &ImportedSession{}, "outcome": &ImportResult{}, "bridge": &Bridge{},
-		"forwarded": &UpstreamPartition{}, "pair": &Pair{},
+		"forwarded": &UpstreamPartition{}, "recovered": &RecoveredPartition{}, "pair": &Pair{},
 	}
 	for name, m := range inner {
 		row := regexp.MustCompile(`(?m)^\| ` + name + ` \| (\[.*\]) \|$`).FindStringSubmatch(text)

@@ -83,6 +83,7 @@ func requests() map[API]Message {
 		APIRemoveUser: &RemoveUserRequest{Name: "ann"}, APIChangeRules: &ChangeRulesRequest{}, APIPutQuota: &PutQuotaRequest{},
 		APIDeleteMQTTSessions: &DeleteMQTTSessionsRequest{}, APIDeleteMQTTRetained: &DeleteMQTTRetainedRequest{}, APIImportMQTT: &ImportMQTTRequest{},
 		APIUpstreamStatus: &UpstreamStatusRequest{}, APIUpstreamOffsets: &UpstreamOffsetsRequest{Topic: "t"},
+		APIRecover: &RecoverRequest{},
 		APIBridges: &BridgesRequest{}, APIChangeBridge: &ChangeBridgeRequest{}, APISnapshot: &SnapshotRequest{},
 	}
 }
