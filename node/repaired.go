@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"edged/internal/repair"
+	"edged/internal/restore"
 	"edged/node/board"
 	"edged/storage"
 )
@@ -19,6 +20,10 @@ const repairEvents, maxRepairProblems = 64, 8
 func (n *Node) reportRepair() {
 	lines, err := storage.RepairReport(n.cfg.DataDir, n.fs())
 	if err == nil && len(lines) == 0 {
+		return
+	}
+	if restore.IsReport(lines) {
+		n.reportRestore(lines)
 		return
 	}
 	for _, line := range firstLines(lines, repairEvents) {
@@ -40,6 +45,8 @@ func (n *Node) reportRepair() {
 type repaired struct {
 	mu    sync.Mutex
 	lines []string
+	// restored is the same for the report of a restore.
+	restored []string
 }
 
 // repairProblems returns what is left of a repair. The loss of a partition ends with its offsets, and every line ends
@@ -51,7 +58,7 @@ func (n *Node) repairProblems() (out []string) {
 	r := &n.health.repaired
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.lines) == 0 {
+	if out = append(out, n.restoreProblems()...); len(r.lines) == 0 {
 		return out
 	}
 	if _, err := n.fs().Stat(n.fs().PathJoin(n.cfg.DataDir, repair.AsideIn(r.lines[0]))); errors.Is(err, fs.ErrNotExist) {

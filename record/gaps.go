@@ -40,7 +40,24 @@ func FillGaps(log []byte, from, end Offset, most int) (out []byte, err error) {
 	return f.out, nil
 }
 
-// IsFiller reports whether b is a control batch that FillGaps made.
+// Filler returns a control batch without records that takes n offsets from base on. It has no epoch, unless a log stores it:
+// a restore leaves a gap that way.
+func Filler(base Offset, n int32) Batch {
+	b := make(Batch, BatchHeaderSize)
+	b.SetBase(base, NoEpoch)
+	binary.BigEndian.PutUint32(b[posLength:], BatchHeaderSize-notCounted)
+	b[posMagic] = magicV2
+	binary.BigEndian.PutUint16(b[posAttributes:], uint16(attrControl|Gzip)) // of a plain batch, the size would show that it has no records
+	binary.BigEndian.PutUint32(b[posLastDelta:], uint32(n-1))
+	binary.BigEndian.PutUint32(b[posCount:], uint32(n))
+	none := NoTimestamp
+	binary.BigEndian.PutUint64(b[posBaseTimestamp:], uint64(none))
+	binary.BigEndian.PutUint64(b[posMaxTimestamp:], uint64(none))
+	b.SetProducer(NoProducerID, NoProducerEpoch, NoSequence)
+	return b
+}
+
+// IsFiller reports whether b is a Filler.
 func (b Batch) IsFiller() bool { return b.IsControl() && len(b) == BatchHeaderSize }
 
 type filler struct {
@@ -53,15 +70,7 @@ type filler struct {
 func (f *filler) fill(to Offset) {
 	for f.next < to {
 		n := int32(min(to-f.next, math.MaxInt32))
-		b := make(Batch, BatchHeaderSize)
-		b.SetBase(f.next, NoEpoch)
-		binary.BigEndian.PutUint32(b[posLength:], BatchHeaderSize-notCounted)
-		b[posMagic] = magicV2
-		binary.BigEndian.PutUint16(b[posAttributes:], uint16(attrControl|Gzip)) // of a plain batch, the size would show that it has no records
-		binary.BigEndian.PutUint32(b[posLastDelta:], uint32(n-1))
-		binary.BigEndian.PutUint32(b[posCount:], uint32(n))
-		b.SetProducer(NoProducerID, NoProducerEpoch, NoSequence)
-		f.out, f.next = append(f.out, b...), f.next+Offset(n)
+		f.out, f.next = append(f.out, Filler(f.next, n)...), f.next+Offset(n)
 	}
 }
 

@@ -24,11 +24,11 @@ func (b Batch) IsLost() bool {
 	return len(b) == BatchHeaderSize && b.Attributes() == int16(Gzip)
 }
 
-// EmptyLost turns each LostBatch of a log into a batch without records, in place. Kafka's clients know that form from
-// compacted topics, and continue behind its last offset.
+// EmptyLost turns each LostBatch and Filler of a log into a batch without records, in place. Kafka's clients know that
+// form from compacted topics, and continue behind its last offset.
 func EmptyLost(log []byte) {
 	for b, err := range SplitBatches(log) {
-		if err == nil && b.IsLost() {
+		if err == nil && (b.IsLost() || b.IsFiller()) {
 			binary.BigEndian.PutUint16(b[posAttributes:], uint16(None))
 			binary.BigEndian.PutUint32(b[posCount:], 0)
 			b.setCRC()

@@ -282,6 +282,9 @@ func (p *pass) copySegment() error {
 
 // copyBatch emits the surviving records of a batch with offsets in [from, until).
 func (p *pass) copyBatch(b record.Batch, from, until record.Offset) error {
+	if b.IsFiller() && b.NextOffset() < until { // the last one stays, so that Kafka's clients reach the end
+		return nil
+	}
 	if b.IsControl() || b.IsTransactional() || b.IsLost() { // their headers carry meaning
 		return p.copyWhole(b, until)
 	}

@@ -80,6 +80,9 @@ func OpenIdentity(dir string, fs vfs.FS, more ...record.Feature) (*IdentityFile,
 	if err != nil {
 		return nil, openError(dir, err)
 	}
+	if unfinishedFill(dir, fs) {
+		return nil, fmt.Errorf("%w: the restore of %s has not finished; run `edged restore` again, or empty the directory", ErrNotOurs, dir)
+	}
 	if RepairInterrupted(dir, fs) {
 		return nil, fmt.Errorf("%w: the repair of %s was interrupted; run `edgectl repair` on it again", ErrDamaged, dir)
 	}

@@ -77,9 +77,18 @@ func (s *Salvage) build(work string, report []string, fill func(*Store) error) e
 	if err := join(makeDir(s.fs, work), copyOwner(s.fs, s.dir, work)); err != nil {
 		return err
 	}
-	to, err := Open(work, s.fs, Options{})
+	store, err := buildStore(work, s.fs, fill)
 	if err != nil {
 		return err
+	}
+	return join(replaceFile(s.fs, store, reportName, []byte(strings.Join(report, "\n")+"\n")), copyOwner(s.fs, s.dir, store))
+}
+
+// buildStore lets fill write a new store in a data directory, and reads it back. It returns the store's directory.
+func buildStore(dir string, fsys vfs.FS, fill func(*Store) error) (string, error) {
+	to, err := Open(dir, fsys, Options{})
+	if err != nil {
+		return "", err
 	}
 	to.EndWaits() // a full disk is an error here
 	err = fill(to)
@@ -87,16 +96,16 @@ func (s *Salvage) build(work string, report []string, fill func(*Store) error) e
 		err = to.Commit(nil, true)
 	}
 	if err := join(err, to.Close()); err != nil {
-		return err
+		return "", err
 	}
-	checked, err := Verify(s.fs, work)
+	checked, err := Verify(fsys, dir)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if len(checked.Problems) > 0 {
-		return fmt.Errorf("the new store does not read back: %s", checked.Problems[0])
+		return "", fmt.Errorf("the new store does not read back: %s", checked.Problems[0])
 	}
-	return join(replaceFile(s.fs, to.dir, reportName, []byte(strings.Join(report, "\n")+"\n")), copyOwner(s.fs, s.dir, to.dir))
+	return to.dir, nil
 }
 
 // RepairInterrupted reports whether a repair has stopped between its two renames.

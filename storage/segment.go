@@ -46,7 +46,7 @@ func (k *Kept) count(b record.Batch) error {
 		return err
 	}
 	k.Bytes += int64(len(b))
-	if b.IsLost() {
+	if b.IsLost() || b.IsFiller() {
 		return nil
 	}
 	k.Records += int64(b.Count())

@@ -39,6 +39,7 @@ func newApp() *cli.App {
 		Usage: "run a node of an edge streaming cluster that speaks Kafka",
 		UsageText: `edged [settings]
 edged config validate|show [settings]
+edged restore [--set-aside] [settings] DIR
 edged version`,
 		Description: `Without a command, edged runs the node until it is interrupted. It needs no
 settings. To see whether it runs, type "edgectl status".
@@ -64,7 +65,7 @@ variable, and a variable over the file.`,
 			}
 			return serve(cfg, func() (config.Config, error) { return load(c, "") })
 		},
-		Commands: []*cli.Command{configCommand(), versionCommand()},
+		Commands: []*cli.Command{configCommand(), restoreCommand(), versionCommand()},
 		// Func run prints errors, once.
 		ExitErrHandler: func(*cli.Context, error) {},
 		OnUsageError:   onUsageError,

@@ -70,13 +70,18 @@ func LossOf(topic string, number int32, r storage.Remains) (Loss, bool) {
 	return l, len(l.Offsets) > 0 || l.Tail != nil
 }
 
-// resumeAt returns the next offset of a repaired partition. After a skip it is a round number.
+// resumeAt returns the next offset of a repaired partition.
 func resumeAt(r storage.Remains) record.Offset {
-	const round = 1_000_000
 	if !r.TailLost {
 		return r.Next
 	}
-	return (r.Next + tailSkip + round - 1) / round * round
+	return AfterGap(r.Next)
+}
+
+// AfterGap returns where a log continues that may have lost records from next on. It is a round number.
+func AfterGap(next record.Offset) record.Offset {
+	const round = 1_000_000
+	return (next + tailSkip + round - 1) / round * round
 }
 
 // Text names the lost offsets in one line. With repaired it also says where the partition continues.

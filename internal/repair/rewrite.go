@@ -26,8 +26,8 @@ func (d *Directory) rewrite(to *storage.Store, p *Plan) error {
 		to.UseDataFiles()
 	}
 	for _, l := range p.logs {
-		w := logWriter{to: to, group: l.Partition.Group, class: l.Topic.Class,
-			sole: partition.Sole{Replica: d.replicaOf(l.Partition)}}
+		w := LogWriter{To: to, Group: l.Partition.Group, Class: l.Topic.Class,
+			Sole: partition.Sole{Replica: d.replicaOf(l.Partition)}}
 		copyLog := d.copyRecords
 		if l.Topic.Internal() {
 			copyLog = d.copyCommands
@@ -37,9 +37,9 @@ func (d *Directory) rewrite(to *storage.Store, p *Plan) error {
 		}
 	}
 	old, r := d.State(record.MetadataGroup), d.meta.remains
-	w := logWriter{to: to, group: record.MetadataGroup, class: old.Class,
-		sole: partition.Sole{Replica: metadata.MetadataReplica(d.identity.Node), Kind: partition.MetadataLog}}
-	return w.begin(storage.Base{Index: r.LastIndex + indexSkip, Term: r.LastTerm}, nextTerm(old, r), d.meta.cluster.Snapshot())
+	w := LogWriter{To: to, Group: record.MetadataGroup, Class: old.Class,
+		Sole: partition.Sole{Replica: metadata.MetadataReplica(d.identity.Node), Kind: partition.MetadataLog}}
+	return w.Begin(storage.Base{Index: r.LastIndex + indexSkip, Term: r.LastTerm}, nextTerm(old, r), d.meta.cluster.Snapshot())
 }
 
 func nextTerm(old storage.GroupState, r storage.Remains) uint64 {
@@ -48,16 +48,16 @@ func nextTerm(old storage.GroupState, r storage.Remains) uint64 {
 
 // copyRecords copies the batches of a data partition. Their entries get new indexes, so other entries, which name
 // indexes, are left out.
-func (d *Directory) copyRecords(w *logWriter, l planned) error {
+func (d *Directory) copyRecords(w *LogWriter, l planned) error {
 	old := d.State(l.source)
 	stateIndex, state := partition.SavedState(old.Checkpoint)
 	base := storage.Base{Index: stateIndex, Term: old.Base.Term, NextOffset: l.remains.Start, LogStart: old.Base.LogStart}
 	if base.LogStart < base.NextOffset {
-		if err := w.to.AddKept(w.group, base.Index, func(add func(record.Batch) error) error { return d.copySegment(l, add) }); err != nil {
+		if err := w.To.AddKept(w.Group, base.Index, func(add func(record.Batch) error) error { return d.copySegment(l, add) }); err != nil {
 			return err
 		}
 	}
-	if err := w.begin(base, nextTerm(old, l.remains), nil); err != nil {
+	if err := w.Begin(base, nextTerm(old, l.remains), nil); err != nil {
 		return err
 	}
 	producers := partition.NewProducerTable(state)
@@ -79,7 +79,7 @@ func (d *Directory) copyRecords(w *logWriter, l planned) error {
 	if err != nil {
 		return err
 	}
-	return w.commit(w.sole.Checkpoint(w.index, w.next, producers.State()))
+	return w.End(producers.State())
 }
 
 // copySegment copies a compacted segment, with a LostBatch for each lost range. Its other gaps come from compaction.
@@ -110,14 +110,14 @@ func (d *Directory) copySegment(l planned, add func(record.Batch) error) error {
 }
 
 // copyCommands copies a log of consumer groups. Its state names indexes, so the commands keep theirs.
-func (d *Directory) copyCommands(w *logWriter, l planned) error {
+func (d *Directory) copyCommands(w *LogWriter, l planned) error {
 	old := d.State(l.source)
 	stateIndex, state := partition.SavedState(old.Checkpoint)
-	w.sole.Kind = partition.GroupsLog
+	w.Sole.Kind = partition.GroupsLog
 	begun := false
 	begin := func(index uint64) error {
 		begun = true
-		return w.begin(storage.Base{Index: index}, nextTerm(old, l.remains), state)
+		return w.Begin(storage.Base{Index: index}, nextTerm(old, l.remains), state)
 	}
 	_, err := d.Walk(l.source, func(e storage.Entry) (err error) {
 		if e.Index <= stateIndex || e.Kind != storage.KindCommand {
@@ -140,12 +140,12 @@ func (d *Directory) copyCommands(w *logWriter, l planned) error {
 	return w.commit(nil)
 }
 
-// logWriter writes one group of the new store.
-type logWriter struct {
-	to    *storage.Store
-	group record.GroupID
-	class uint8
-	sole  partition.Sole
+// LogWriter writes one group of a new store, for a repair or a restore.
+type LogWriter struct {
+	To    *storage.Store
+	Group record.GroupID
+	Class uint8
+	Sole  partition.Sole
 
 	index, term uint64 // of the last entry
 	next        record.Offset
@@ -153,17 +153,18 @@ type logWriter struct {
 	bytes       int
 }
 
-func (w *logWriter) begin(base storage.Base, term uint64, state []byte) error {
+// Begin creates the group with an empty log, its current term, and the state of its machine.
+func (w *LogWriter) Begin(base storage.Base, term uint64, state []byte) error {
 	base.Term = max(base.Term, 1)
-	w.sole.Base, w.index, w.term, w.next = base.Index, base.Index, base.Term, base.NextOffset
-	return w.to.Commit([]storage.Update{{
-		Group: w.group, Replica: w.sole.Replica, Class: w.class, Reset: &base, HardState: &storage.HardState{Term: term},
-		Checkpoint: w.sole.Checkpoint(base.Index, base.NextOffset, state),
+	w.Sole.Base, w.index, w.term, w.next = base.Index, base.Index, base.Term, base.NextOffset
+	return w.To.Commit([]storage.Update{{
+		Group: w.Group, Replica: w.Sole.Replica, Class: w.Class, Reset: &base, HardState: &storage.HardState{Term: term},
+		Checkpoint: w.Sole.Checkpoint(base.Index, base.NextOffset, state),
 	}}, false)
 }
 
 // add gives an entry the next index.
-func (w *logWriter) add(e storage.Entry) error {
+func (w *LogWriter) add(e storage.Entry) error {
 	w.index++
 	e.Index, w.term, w.next = w.index, e.Term, w.next+record.Offset(e.Count)
 	w.pending = append(w.pending, e)
@@ -173,21 +174,32 @@ func (w *logWriter) add(e storage.Entry) error {
 	return w.commit(nil)
 }
 
+// AddBatch appends a batch, and keeps it. The batch gets the next offset, and the term unless that of the last entry is higher.
+func (w *LogWriter) AddBatch(b record.Batch, term uint64) error {
+	term = max(term, w.term)
+	b.SetBase(w.next, record.Epoch(term))
+	return w.add(storage.Entry{Term: term, Kind: storage.KindBatch, BaseOffset: w.next, Count: b.Span(),
+		MaxTimestamp: b.MaxTimestamp(), Data: b})
+}
+
+// End writes the remaining entries, and a checkpoint with the state after them.
+func (w *LogWriter) End(state []byte) error {
+	return w.commit(w.Sole.Checkpoint(w.index, w.next, state))
+}
+
 // fillTo marks the offsets before end as lost.
-func (w *logWriter) fillTo(end record.Offset) error {
+func (w *LogWriter) fillTo(end record.Offset) error {
 	for w.next < end {
 		count := int32(min(end-w.next, math.MaxInt32))
-		lost := record.LostBatch(w.next, count, record.Epoch(w.term))
-		if err := w.add(storage.Entry{Term: w.term, Kind: storage.KindBatch, BaseOffset: w.next, Count: count,
-			MaxTimestamp: record.NoTimestamp, Data: lost}); err != nil {
+		if err := w.AddBatch(record.LostBatch(w.next, count, record.NoEpoch), w.term); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (w *logWriter) commit(cp *storage.Checkpoint) error {
+func (w *LogWriter) commit(cp *storage.Checkpoint) error {
 	entries := w.pending
 	w.pending, w.bytes = nil, 0
-	return w.to.Commit([]storage.Update{{Group: w.group, Class: w.class, Entries: entries, Checkpoint: cp}}, false)
+	return w.To.Commit([]storage.Update{{Group: w.Group, Class: w.Class, Entries: entries, Checkpoint: cp}}, false)
 }

@@ -224,7 +224,7 @@ func withoutFillers(in []byte) (out []byte, next record.Offset, err error) {
 		if err != nil {
 			return nil, 0, err
 		}
-		if next = batch.NextOffset(); !batch.IsFiller() {
+		if next = batch.NextOffset(); !batch.IsFiller() || batch.Epoch() != record.NoEpoch { // a stored one may end the log
 			out = append(out, batch...)
 		}
 	}

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"os/user"
+	"strconv"
+	"syscall"
+	"time"
+
+	"edged/internal/restore"
+	"edged/terminal"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/urfave/cli/v2"
+)
+
+// The systemd unit runs edged as serviceUser, and gives it serviceDataDir unless the settings name another.
+const serviceUser, serviceDataDir = "edged", "/var/lib/edged"
+
+func restoreCommand() *cli.Command {
+	return &cli.Command{
+		Name: "restore", Usage: "fill an empty data directory from a backup", ArgsUsage: "DIR",
+		HideHelpCommand: true, OnUsageError: onUsageError, Action: restoreBackup,
+		Flags: append([]cli.Flag{&cli.BoolFlag{
+			Name: "set-aside", Usage: "move what the data directory holds into before-restore-N within it", DisableDefaultText: true,
+		}}, settingFlags()...),
+		Description: `DIR is what "edgectl backup" wrote, or an earlier manifest in it. Stop the
+node first. The result is a new cluster of one node, with the topics, offsets,
+users, rules, groups, MQTT sessions and retained messages of the backup.
+
+Nothing old is sent: MQTT sessions get only new messages, and upstream topics
+and bridges are paused. The command verifies the backup before it writes. If
+it is interrupted, run it again.`,
+	}
+}
+
+func restoreBackup(c *cli.Context) error {
+	if !c.Args().Present() {
+		return usage(c, "DIR is missing")
+	}
+	if err := parseLaterFlags(c); err != nil {
+		return err
+	}
+	cfg, err := load(c, installed)
+	if err != nil {
+		return err
+	}
+	o := restore.Options{DataDir: cfg.DataDir, FS: vfs.Default, SetAside: c.Bool("set-aside")}
+	if _, err := os.Stat(installed); err == nil {
+		if cfg.Source("data-dir") == "default" {
+			o.DataDir = serviceDataDir
+		}
+		o.Created = func() error { return giveToService(o.DataDir) }
+	}
+	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	p := restoreProgress{out: c.App.ErrWriter}
+	o.Progress = p.show
+	res, err := restore.Run(ctx, c.Args().First(), o)
+	out := terminal.NewWriter(c.App.Writer)
+	if res.Aside != "" {
+		fmt.Fprintf(out, "the former data is in %s; delete it when you no longer need it\n", res.Aside)
+	}
+	if err != nil {
+		return err
+	}
+	for _, line := range res.Lines {
+		fmt.Fprintln(out, line)
+	}
+	fmt.Fprintf(out, "%s is ready; start edged\n", o.DataDir)
+	return nil
+}
+
+// parseLaterFlags takes the flags that follow DIR. The library stops at the first argument.
+func parseLaterFlags(c *cli.Context) error {
+	set := flag.NewFlagSet("", flag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	for _, f := range c.Command.Flags {
+		name, define := f.Names()[0], set.Func
+		if _, isBool := f.(*cli.BoolFlag); isBool {
+			define = set.BoolFunc
+		}
+		define(name, "", func(value string) error { return c.Set(name, value) })
+	}
+	if err := set.Parse(c.Args().Tail()); err != nil {
+		return onUsageError(c, err, true)
+	}
+	if c.Bool("help") {
+		return usage(c, "--help must stand before DIR")
+	} else if set.NArg() > 0 {
+		return usage(c, "unexpected argument %q", set.Arg(0))
+	}
+	return nil
+}
+
+// giveToService makes the service the owner of a directory that root has created.
+func giveToService(dir string) error {
+	u, err := user.Lookup(serviceUser)
+	if os.Geteuid() != 0 || errors.As(err, new(user.UnknownUserError)) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	uid, badUID := strconv.Atoi(u.Uid)
+	gid, badGID := strconv.Atoi(u.Gid)
+	if err := errors.Join(badUID, badGID); err != nil {
+		return err
+	}
+	return os.Chown(dir, uid, gid)
+}
+
+// progressEvery is the time between two lines of progress within a step.
+const progressEvery = 5 * time.Second
+
+// restoreProgress prints a line for each step, and further ones while a step takes long.
+type restoreProgress struct {
+	out  io.Writer
+	step string
+	last time.Time
+}
+
+func (p *restoreProgress) show(step string, done, total int64) {
+	switch {
+	case step != p.step:
+		fmt.Fprintln(p.out, step)
+	case time.Since(p.last) >= progressEvery:
+		fmt.Fprintf(p.out, "%s: %d of %d MiB\n", step, done>>20, total>>20)
+	default:
+		return
+	}
+	p.step, p.last = step, time.Now()
+}

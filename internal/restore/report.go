@@ -1,0 +1,61 @@
+package restore
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"edged/metadata"
+	"edged/units"
+)
+
+// The report of a restore is a list of lines. The node makes events of them, and reads from them what is paused.
+const (
+	reportHead   = "edged restore has restored "
+	pausedText   = " is paused since the restore, because it may repeat old messages; run `edgectl upstream resume "
+	bridgePrefix = "--bridge "
+)
+
+func (r *run) report() []string {
+	p := r.picture
+	topics := 0
+	for name := range r.logs {
+		if !strings.HasPrefix(name, "__") {
+			topics++
+		}
+	}
+	lines := []string{
+		fmt.Sprintf("%sthe backup of %s: %s, %s, %s, %s", reportHead, r.backup.Time.UTC().Format(time.DateTime+" MST"),
+			units.Count(topics, "topic"), units.Count(len(p.Policy().Users), "user"), units.Count(r.sessions, "MQTT session"),
+			units.Count(r.retained, "retained message")),
+		"all records keep their offsets; new records begin about 100 million offsets later, so that no reader skips them",
+	}
+	if r.sessions > 0 {
+		lines = append(lines, "MQTT sessions keep their subscriptions and get only new messages; their queued messages and wills are not sent")
+	}
+	paused := func(what, argument string) {
+		lines = append(lines, what+pausedText+argument+"`, or first skip them with `edgectl upstream reset "+argument+" --to end`")
+	}
+	for _, t := range p.Topics() {
+		if t.Configs.UpstreamPaused && t.Configs.Upstream+t.Configs.UpstreamFrom != "" {
+			paused("the upstream of topic "+t.Name, t.Name)
+		}
+	}
+	for _, b := range p.Bridges() {
+		paused("bridge "+b.Name, bridgePrefix+b.Name)
+	}
+	return lines
+}
+
+// IsReport reports whether the lines of storage.RepairReport come from a restore.
+func IsReport(lines []string) bool { return len(lines) > 0 && strings.HasPrefix(lines[0], reportHead) }
+
+// StillPaused reports whether a line of the report names a topic or a bridge that is paused.
+func StillPaused(line string, p *metadata.Picture) bool {
+	_, rest, found := strings.Cut(line, pausedText)
+	argument, _, _ := strings.Cut(rest, "`")
+	if name, ok := strings.CutPrefix(argument, bridgePrefix); ok {
+		return p.Bridge(name) != nil && p.Bridge(name).Paused
+	}
+	return found && p.Topic(argument) != nil && p.Topic(argument).Configs.UpstreamPaused
+}

@@ -1,0 +1,205 @@
+// Package restore fills the data directory of a new single node from a backup.
+//
+// The old cluster has run on after the backup, and its clients remember that. So the new cluster has another id, higher
+// leader epochs and other producer ids. Each record keeps its offset, and a gap follows the last one: a reader that was
+// further than the backup is in that gap, and continues with the first new record. Nothing old is sent: MQTT sessions
+// continue behind the gap, and upstream topics and bridges are paused.
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"edged/internal/backup"
+	"edged/metadata"
+	"edged/record"
+	"edged/storage"
+	"edged/units"
+)
+
+const (
+	// termSkip exceeds the elections that a partition may have had after the backup.
+	termSkip = 100_000
+	// producerSkip exceeds the producer ids given after the backup. Up to 256 times as many are added by chance, so that two
+	// restores of one backup do not give the same ids.
+	producerSkip = 1 << 32
+)
+
+// Options say where and how to restore.
+type Options struct {
+	DataDir string
+	FS      vfs.FS // of DataDir
+	// SetAside moves the data that DataDir has into a directory within it.
+	SetAside bool
+	// Created, if not nil, is called when the restore has created DataDir. All files get its owner.
+	Created func() error
+	// Progress, if not nil, gets the step that runs, and how many bytes of the backup it has read.
+	Progress func(step string, done, total int64)
+}
+
+// Result is what a restore has done.
+type Result struct {
+	Aside string   // where the former data is, "" if there was none
+	Lines []string // for people
+}
+
+// Run restores the backup at path. It changes nothing before it has verified all of it.
+func Run(ctx context.Context, path string, o Options) (res Result, err error) {
+	b, err := backup.Open(path)
+	if err != nil {
+		return res, err
+	}
+	if err := checkTarget(b, path, o); err != nil {
+		return res, err
+	}
+	r := &run{Options: o, ctx: ctx, backup: b, now: time.Now()}
+	r.begin("verifying the backup")
+	if err := b.Verify(r.advance); err != nil {
+		return res, err
+	}
+	id := storage.Identity{Instance: record.NewInstanceID(), Node: record.NewNodeID(), Cluster: record.NewClusterID(), Created: r.now.UnixMilli()}
+	if err := r.plan(id); err != nil {
+		return res, err
+	}
+	id.Features = r.picture.Features()
+	if res.Aside, err = prepare(o); err != nil {
+		return res, err
+	}
+	r.begin("writing the records")
+	err = storage.Fill(o.DataDir, o.FS, id, func(to *storage.Store) ([]string, error) {
+		err := r.write(to, id.Node)
+		res.Lines = r.report()
+		r.begin("checking the new store")
+		return res.Lines, err
+	})
+	if err != nil {
+		return res, fmt.Errorf("the restore has not finished, and no node starts in %s until you run it again: %w", o.DataDir, err)
+	}
+	return res, nil
+}
+
+// checkTarget refuses a data directory that is in use, has data, or lacks the space.
+func checkTarget(b *backup.Backup, path string, o Options) error {
+	switch err := storage.CheckEmpty(o.DataDir, o.FS); {
+	case errors.Is(err, storage.ErrLocked):
+		return fmt.Errorf("a node or another restore runs in %s; stop it first, as with `sudo systemctl stop edged`: %w",
+			o.DataDir, record.ErrRefused)
+	case errors.Is(err, os.ErrPermission):
+		return fmt.Errorf("%w; run the command with sudo", err)
+	case errors.Is(err, storage.ErrNotEmpty) && !o.SetAside:
+		return fmt.Errorf("%w: %s has data. A new installation makes an empty cluster there at its first start. "+
+			"Add --set-aside to move that data into %s", err, o.DataDir, filepath.Join(o.DataDir, "before-restore-N"))
+	case errors.Is(err, storage.ErrNotEmpty) && within(o.DataDir, path):
+		return fmt.Errorf("the backup is inside the data directory %s; move it out first: %w", o.DataDir, record.ErrRefused)
+	case err != nil && !errors.Is(err, storage.ErrNotEmpty):
+		return err
+	}
+	if err := storage.DropUnfinished(o.DataDir, o.FS); err != nil { // its space is free
+		return err
+	}
+	needed := b.Bytes() + b.Bytes()/4 + storage.FillSpare // entries have headers and checksums
+	if free, known := freeBytes(o); known && free < needed {
+		return fmt.Errorf("%w: the restore needs %d MiB in %s, and %d MiB are free; make room, or name a larger disk with --data-dir",
+			record.ErrDiskFull, needed>>20, o.DataDir, free>>20)
+	}
+	return nil
+}
+
+func within(dir, path string) bool {
+	dir, _ = filepath.Abs(dir) // without a working directory the paths stay empty, and are refused
+	path, _ = filepath.Abs(path)
+	return strings.HasPrefix(path+"/", dir+"/")
+}
+
+// freeBytes asks the nearest directory that exists.
+func freeBytes(o Options) (int64, bool) {
+	for dir := o.DataDir; ; dir = o.FS.PathDir(dir) {
+		if u, err := o.FS.GetDiskUsage(dir); err == nil || dir == o.FS.PathDir(dir) {
+			return int64(u.AvailBytes), err == nil
+		}
+	}
+}
+
+// prepare makes the data directory exist and be empty.
+func prepare(o Options) (aside string, err error) {
+	if _, err := o.FS.Stat(o.DataDir); errors.Is(err, os.ErrNotExist) {
+		if err := o.FS.MkdirAll(o.DataDir, 0o750); err != nil || o.Created == nil {
+			return "", err
+		}
+		return "", o.Created()
+	}
+	if !o.SetAside {
+		return "", nil
+	}
+	return storage.SetAside(o.DataDir, o.FS)
+}
+
+// run is one restore.
+type run struct {
+	Options
+	ctx    context.Context
+	backup *backup.Backup
+	now    time.Time
+
+	snapshot []byte // of the new metadata
+	picture  *metadata.Picture
+	logs     map[string][]backup.Partition // by topic
+
+	step               string
+	done               int64
+	sessions, retained int64
+}
+
+func (r *run) begin(step string) {
+	r.step, r.done = step, 0
+	_ = r.advance(0) // the next call reports the end of ctx
+}
+
+func (r *run) advance(bytes int64) error {
+	if r.done += bytes; r.Progress != nil {
+		r.Progress(r.step, r.done, r.backup.Bytes())
+	}
+	return context.Cause(r.ctx)
+}
+
+// plan makes the new metadata, and finds the logs of its topics.
+func (r *run) plan(id storage.Identity) error {
+	data, err := r.backup.Snapshot(r.backup.Metadata)
+	if err != nil {
+		return err
+	}
+	c := metadata.New()
+	if err := c.Restore(data); err != nil {
+		return fmt.Errorf("the backup's file %s: %w", r.backup.Metadata.Name, err)
+	}
+	self := metadata.NodeInfo{ID: id.Node, Instance: id.Instance, Name: "restored"} // its first start corrects the name
+	if r.snapshot, err = c.Picture().Restored(id.Cluster, self, producerSkip+rand.Int64N(256*producerSkip)); err != nil {
+		return err
+	}
+	if err := c.Restore(r.snapshot); err != nil {
+		return err
+	}
+	r.picture, r.logs = c.Picture(), map[string][]backup.Partition{}
+	for _, t := range r.picture.Topics() {
+		held := len(r.backup.Groups)
+		if !t.Internal() {
+			if copied := r.backup.Topic(fmt.Sprintf("%x", t.ID[:])); copied != nil {
+				r.logs[t.Name] = copied.Partitions
+			}
+			held = len(r.logs[t.Name])
+		}
+		if held != len(t.Partitions) {
+			return fmt.Errorf("the backup's manifest has %s of topic %s instead of %d: %w",
+				units.Count(held, "partition"), t.Name, len(t.Partitions), record.ErrDamaged)
+		}
+	}
+	return nil
+}
