@@ -1,21 +1,18 @@
 package metadata
 
 import (
+	"encoding/binary"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 
 	"edged/record"
 )
 
 // Restored returns the snapshot with which a new cluster of one node continues a backup of p. It has the topics with their
-// ids and groups, the users, the rules and the revocations. Upstream topics and bridges are paused. producerSkip producer
-// ids are left out, because the old cluster may have given them after the backup.
-func (p *Picture) Restored(cluster record.ClusterID, self NodeInfo, producerSkip int64) ([]byte, error) {
-	if p.nextProducer > math.MaxInt64-producerSkip {
-		return nil, fmt.Errorf("producer ids are used up: %w", record.ErrLimit)
-	}
+// ids and groups, the users, the rules and the revocations. Upstream topics and bridges are paused. The counters advance as
+// in a recovery. They also skip up to 2^40 producer ids by the cluster id, so two restores of a backup give different ones.
+func (p *Picture) Restored(cluster record.ClusterID, self NodeInfo) ([]byte, error) {
 	if p.partitions > MaxReplicasPerNode {
 		return nil, fmt.Errorf("the cluster had %d partitions, and one node holds at most %d: %w",
 			p.partitions, MaxReplicasPerNode, record.ErrLimit)
@@ -23,7 +20,10 @@ func (p *Picture) Restored(cluster record.ClusterID, self NodeInfo, producerSkip
 	next := newPicture() // so nothing stays that names an old node
 	next.cluster, next.name, next.created, next.nodes = cluster, p.name, p.created, []*Node{{NodeInfo: self}}
 	next.features, next.policy, next.revocations = p.features, p.policy, p.revocations
-	next.nextGroup, next.nextProducer = p.nextGroup, p.nextProducer+producerSkip
+	next.nextGroup, next.nextProducer = p.nextGroup, p.nextProducer+int64(binary.BigEndian.Uint32(cluster[:]))<<8
+	if err := next.advance(); err != nil {
+		return nil, err
+	}
 	for _, old := range p.byName {
 		t := *old
 		if t.Configs.Upstream != "" || t.Configs.UpstreamFrom != "" {

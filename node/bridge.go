@@ -172,6 +172,13 @@ func (n *Node) declareBridges(ctx context.Context, p *metadata.Picture) error {
 	for _, b := range n.bridges.list() {
 		now = append(now, b.setup)
 	}
+	for _, s := range was {
+		named := func(other metadata.BridgeSetup) bool { return other.Name == s.Name }
+		if p.Bridge(s.Name).AwaitsSettings(s.Node) && !slices.ContainsFunc(now, named) {
+			now = append(now, s)
+		}
+	}
+	slices.SortFunc(now, func(a, b metadata.BridgeSetup) int { return strings.Compare(a.Name, b.Name) })
 	if slices.EqualFunc(was, now, func(a, b metadata.BridgeSetup) bool { return a.Name == b.Name && a.Sum == b.Sum }) {
 		return nil
 	}

@@ -38,7 +38,7 @@ func (r *run) write(to *storage.Store, self record.NodeID) error {
 	}
 	w := repair.LogWriter{To: to, Group: record.MetadataGroup,
 		Sole: partition.Sole{Replica: metadata.MetadataReplica(self), Kind: partition.MetadataLog}}
-	return w.Begin(storage.Base{Index: firstIndex}, termSkip, r.snapshot)
+	return w.Begin(storage.Base{Index: firstIndex}, metadata.TermSkip, r.snapshot)
 }
 
 // firstIndex is the base of a new log. It is above that of a new replica, so a replica that is added gets a snapshot.
@@ -55,7 +55,7 @@ func (r *run) writeRecords(w *repair.LogWriter, p backup.Partition) error {
 	begun := false
 	begin := func(first record.Offset) error {
 		begun = true
-		return w.Begin(storage.Base{Index: firstIndex, NextOffset: first, LogStart: p.Start}, epochOf(p)+termSkip, nil)
+		return w.Begin(storage.Base{Index: firstIndex, NextOffset: first, LogStart: p.Start}, epochOf(p)+metadata.TermSkip, nil)
 	}
 	err := r.backup.Batches(p, func(b record.Batch) error {
 		if !begun {
@@ -84,7 +84,7 @@ func (r *run) writeRecords(w *repair.LogWriter, p backup.Partition) error {
 // writeSessions writes the state of MQTT as a log that begins behind the old one.
 func (r *run) writeSessions(w *repair.LogWriter, p backup.Partition) (err error) {
 	begin := resumeAt(p)
-	if err := w.Begin(storage.Base{Index: firstIndex, NextOffset: begin, LogStart: begin}, epochOf(p)+termSkip, nil); err != nil {
+	if err := w.Begin(storage.Base{Index: firstIndex, NextOffset: begin, LogStart: begin}, epochOf(p)+metadata.TermSkip, nil); err != nil {
 		return err
 	}
 	r.sessions, r.retained, err = mqtt.Restoration{
@@ -119,7 +119,7 @@ func (r *run) writeGroups(w *repair.LogWriter, file backup.File) error {
 		return err
 	}
 	w.Sole.Kind = partition.GroupsLog
-	return w.Begin(storage.Base{Index: index + firstIndex}, uint64(max(epoch, 0))+termSkip, state)
+	return w.Begin(storage.Base{Index: index + firstIndex}, uint64(max(epoch, 0))+metadata.TermSkip, state)
 }
 
 // committed moves an offset at the end of its partition behind the gap, so that the gap does not count as lag.

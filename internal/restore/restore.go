@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,14 +22,6 @@ import (
 	"edged/record"
 	"edged/storage"
 	"edged/units"
-)
-
-const (
-	// termSkip exceeds the elections that a partition may have had after the backup.
-	termSkip = 100_000
-	// producerSkip exceeds the producer ids given after the backup. Up to 256 times as many are added by chance, so that two
-	// restores of one backup do not give the same ids.
-	producerSkip = 1 << 32
 )
 
 // Options say where and how to restore.
@@ -181,7 +172,7 @@ func (r *run) plan(id storage.Identity) error {
 		return fmt.Errorf("the backup's file %s: %w", r.backup.Metadata.Name, err)
 	}
 	self := metadata.NodeInfo{ID: id.Node, Instance: id.Instance, Name: "restored"} // its first start corrects the name
-	if r.snapshot, err = c.Picture().Restored(id.Cluster, self, producerSkip+rand.Int64N(256*producerSkip)); err != nil {
+	if r.snapshot, err = c.Picture().Restored(id.Cluster, self); err != nil {
 		return err
 	}
 	if err := c.Restore(r.snapshot); err != nil {

@@ -1,0 +1,109 @@
+// The MQTT client of these tests is in a file for 64 bits.
+
+//go:build linux && (amd64 || arm64)
+
+package test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"edged/transport/mqtt"
+)
+
+// onSocket runs edgectl on the node's socket, which needs no password.
+func (n *node) onSocket(stdin string, args ...string) string {
+	n.t.Helper()
+	return ctl{stdin: stdin}.must(n.t, append([]string{"--node", filepath.Join(n.data, "edged.sock")}, args...)...)
+}
+
+func (c *mqttClient) publish(topic, payload string, retain bool) {
+	c.t.Helper()
+	c.write((&mqtt.Packet{Kind: mqtt.PUBLISH, Topic: topic, Payload: []byte(payload), QoS: 1, ID: 1, Retain: retain}).Append(nil, mqtt.V3))
+	c.read(mqtt.PUBACK)
+}
+
+func mustName(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("%q is missing in:\n%s", part, text)
+		}
+	}
+}
+
+func (n *node) awaitReadyz() { eventually(n.t, n.name+" is ready", n.ready) }
+
+func TestRestore_bringsTheSiteBackAndSendsNothingOld(t *testing.T) {
+	notInShort(t)
+	t.Parallel()
+	old := startCluster(t, 3)
+	first, dir := old.nodes[0], filepath.Join(t.TempDir(), "backup")
+	first.onSocket("", "topic", "create", "t", "--partitions", "2", "--replication", "3")
+	first.onSocket("a\nb\nc\n", "produce", "t", "--partition", "1")
+	first.onSocket("", "consume", "t", "--group", "g")
+	pump := dialMQTT(t, first, connectPersistent)
+	pump.write([]byte("\x82\x09\x00\x01\x00\x04pump\x01"))
+	pump.read(mqtt.SUBACK)
+	panel := dialMQTT(t, first, connectClean)
+	panel.publish("pump", "old command", false) // it stays unacknowledged
+	panel.publish("level", "42", true)
+	first.onSocket("", "backup", dir)
+	for _, n := range old.nodes {
+		n.kill()
+	}
+
+	n := newNode(t, "new")
+	n.start()
+	n.awaitReadyz()
+	restore := func(code int, text string, more ...string) {
+		t.Helper()
+		if got, stderr := runEdged(t, append([]string{"restore", dir, "--data-dir", n.data}, more...)...); got != code {
+			t.Fatalf("exit code %d, want %d: %s", got, code, stderr)
+		} else {
+			mustName(t, stderr, text)
+		}
+	}
+	restore(1, "stop it first", "--set-aside")
+	n.stop()
+	restore(1, "--set-aside")
+	restore(0, "verifying the backup", "--set-aside")
+	if _, err := os.Stat(filepath.Join(n.data, "before-restore-1", "identity")); err != nil {
+		t.Error(err)
+	}
+	n.start()
+	n.awaitReadyz()
+
+	n.onSocket("d\n", "produce", "t", "--partition", "1")
+	const format, fresh = `%p %o %v\n`, "1 101000000 d\n"
+	if got := n.onSocket("", "consume", "t", "--format", format); got != "1 0 a\n1 1 b\n1 2 c\n"+fresh {
+		t.Errorf("the topic has:\n%s", got)
+	}
+	if got := n.onSocket("", "consume", "t", "--partition", "1", "--from", "5000", "--format", format); got != fresh {
+		t.Errorf("a reader that was beyond the backup gets:\n%s", got)
+	}
+	if got := n.onSocket("", "consume", "t", "--group", "g", "--format", format); got != fresh {
+		t.Errorf("the group gets:\n%s", got)
+	}
+	pump, panel = dialMQTT(t, n, connectPersistent), dialMQTT(t, n, connectClean)
+	panel.publish("pump", "new command", false)
+	mustName(t, string(pump.read(mqtt.PUBLISH)), "new command")
+	panel.write([]byte("\x82\x0a\x00\x01\x00\x05level\x00"))
+	panel.read(mqtt.SUBACK)
+	mustName(t, string(panel.read(mqtt.PUBLISH)), "level42")
+
+	grown := &cluster{t: t, nodes: []*node{n}}
+	for i := range 2 {
+		added := newNode(t, fmt.Sprint("added", i), "--join", n.addr.Gossip)
+		added.start()
+		grown.nodes = append(grown.nodes, added)
+	}
+	grown.awaitWhole("t")
+	n.stop()
+	if got := (ctl{nodes: grown.nodes[1:]}).must(t, "consume", "t", "--partition", "1"); got != "a\nb\nc\nd\n" {
+		t.Errorf("the added nodes have:\n%s", got)
+	}
+}
