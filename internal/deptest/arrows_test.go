@@ -45,11 +45,7 @@ var arrows = []arrow{
 	{pkg: "mqtt", may: []string{"internal/bridge", "internal/listener", "internal/progress", "internal/origin", "internal/fair", "rights", "login", "anywhere", "client", "transport", "transport/mqtt", "transport/wire", "record"}, tests: []string{"node", "node/config"}, why: "it stands on what any node can do, and knows no node"},
 	{pkg: "anywhere", may: []string{"internal/progress", "client", "transport/wire", "record"}, why: "it is a client of the cluster like any other, made by a node for itself"},
 	{pkg: "upstream", may: []string{"internal/proxy", "internal/progress", "record"}, why: "it reads from any source of batches and writes to any Kafka cluster"},
-<<<<<<< ours
-	{pkg: "node", may: []string{"internal/stale", "internal/bridge", "internal/proxy", "internal/listener", "internal/parts", "internal/metrics", "internal/retention", "internal/repair", "internal/progress", "internal/audit", "internal/fair", "node/...", "rights", "login", "anywhere", "web", "mqtt", "upstream", "gossip", "partition", "metadata", "storage", "transport/...", "record", "units"},
-=======
-	{pkg: "node", may: []string{"internal/bridge", "internal/proxy", "internal/listener", "internal/parts", "internal/metrics", "internal/retention", "internal/repair", "internal/restore", "internal/progress", "internal/audit", "internal/fair", "node/...", "rights", "login", "anywhere", "web", "mqtt", "upstream", "gossip", "partition", "metadata", "storage", "transport/...", "record", "units"},
->>>>>>> theirs
+	{pkg: "node", may: []string{"internal/stale", "internal/bridge", "internal/proxy", "internal/listener", "internal/parts", "internal/metrics", "internal/retention", "internal/repair", "internal/restore", "internal/progress", "internal/audit", "internal/fair", "node/...", "rights", "login", "anywhere", "web", "mqtt", "upstream", "gossip", "partition", "metadata", "storage", "transport/...", "record", "units"},
 		tests: []string{"consumergroup", "client"}, why: "it wires the parts of a server; commands stand outside"},
 	{pkg: "cmd/edged", may: []string{"internal/restore", "node", "node/config", "mdns", "terminal"},
 		why: "it parses, calls node and prints"},
@@ -64,12 +60,9 @@ var arrows = []arrow{
 	{pkg: "internal/progress", why: "it knows tasks by their names, whatever loop runs them"},
 	{pkg: "internal/repair", may: []string{"rights", "storage", "partition", "metadata", "record"}, why: "it works on the directory of a stopped node, and talks to none"},
 	{pkg: "internal/backup", may: []string{"metadata", "transport/mqtt", "transport/wire", "record"}, why: "it knows the files of a backup, and reaches a cluster through one interface"},
-<<<<<<< ours
 	{pkg: "internal/stale", may: []string{"metadata", "partition", "record"}, why: "it decides from the metadata and the replicas' views, for the node and the simulator"},
-=======
 	{pkg: "internal/restore", may: []string{"internal/backup", "internal/repair", "consumergroup", "mqtt", "storage", "partition", "metadata", "record", "units"},
 		tests: []string{"rights"}, why: "it writes the directory of a stopped node; each state machine converts its own state"},
->>>>>>> theirs
 	{pkg: "internal/parts", why: "it caches any value"},
 	{pkg: "internal/retention", may: []string{"internal/parts", "internal/progress", "node/board", "node/cluster", "node/serve", "mqtt", "partition", "metadata", "storage", "record"},
 		why: "it decides what is deleted, and reaches its node and the others through small interfaces; node/serve has the topic settings in force, mqtt the name of its state topic"},
