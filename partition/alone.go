@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -38,6 +39,9 @@ import (
 // clients ignore a leader with an older one.
 const RecoverEpochs = 1 << 16
 
+// maxLostOffsets bounds the gap before Recover.Resume, and so its placeholders.
+const maxLostOffsets record.Offset = 1 << 46
+
 // ContinueAlone makes one of two voters the only voter, and the other a learner. The usual reconfiguration promotes
 // that again. The caller guarantees that the other does not continue alone until View.Rejoined was seen for this mark.
 //
@@ -51,10 +55,17 @@ type ContinueAlone struct {
 }
 
 // Recover makes a replica the only member of its group, whatever its role. The other replicas must never take part
-// again. It does nothing if the replica is the only member already. Done is as in ContinueAlone.
+// again. The request may be repeated. Done is as in ContinueAlone.
 type Recover struct {
 	Group   record.GroupID
 	Replica record.ReplicaID
+	// Term is the least term to continue in. Nothing happens if an entry of that term or a later one is committed here.
+	// If Term is 0, the term rises by RecoverEpochs, and nothing happens if the replica is the only member.
+	Term uint64
+	// Resume is the least offset of the next record. Placeholders of lost records fill the log up to it.
+	Resume record.Offset
+	// Partial accepts a replica that is empty or was being copied. An empty copy of the metadata is always refused.
+	Partial bool
 	Done    func(error)
 }
 
@@ -89,7 +100,7 @@ func (c *Core) continueAlone(r *ContinueAlone) {
 	}
 	confs, err := g.loggedConfs()
 	if err == nil {
-		err = g.checkPair(confs, r.Stale)
+		err = cmp.Or(g.checkFilled(), g.checkPair(confs, r.Stale))
 	}
 	if err != nil {
 		r.Done(err)
@@ -97,12 +108,16 @@ func (c *Core) continueAlone(r *ContinueAlone) {
 	}
 	c.log.Warn("continuing alone: records are on this disk only until the other replica is back",
 		"group", g.id, "other", r.Stale, "mark", r.Mark)
-	c.forceChanges(g, g.raft.term+1, []*pb.ConfChangeV2{singleChange(pb.ConfChangeAddLearnerNode, r.Stale)}, r.Mark, r.Done)
+	c.forceEntries(g, g.raft.term+1, []*pb.Entry{confEntry(change(pb.ConfChangeAddLearnerNode, r.Stale))}, r.Mark, r.Done)
 }
 
 func (c *Core) recoverGroup(r *Recover) {
 	g, err := c.survivor(r.Group, r.Replica)
-	if err != nil || g.pos.tailConfs == 0 && slices.Equal(g.members(), []record.ReplicaID{g.replica}) {
+	if err != nil || g.recovered(r) {
+		r.Done(err)
+		return
+	}
+	if err := g.checkFilled(); err != nil && (!r.Partial || g.kind == MetadataLog && g.log.last == 0) {
 		r.Done(err)
 		return
 	}
@@ -111,27 +126,69 @@ func (c *Core) recoverGroup(r *Recover) {
 		r.Done(err)
 		return
 	}
-	// One change for each entry, because Raft makes a joint configuration of more.
-	last := confs[len(confs)-1]
-	var changes []*pb.ConfChangeV2
-	if len(last.VotersOutgoing) > 0 {
-		changes = append(changes, &pb.ConfChangeV2{})
+	if r.Resume-g.pos.next > maxLostOffsets {
+		r.Done(fmt.Errorf("%w: offset %d is too far from the log's end at %d", record.ErrRefused, r.Resume, g.pos.next))
+		return
 	}
-	changes = append(changes, singleChange(pb.ConfChangeAddNode, g.replica))
-	for _, other := range slices.Concat(last.Voters, last.Learners, last.LearnersNext) {
-		if other != g.replica {
-			changes = append(changes, singleChange(pb.ConfChangeRemoveNode, other))
-		}
+	term := max(g.raft.term+1, r.Term)
+	if r.Term == 0 {
+		term = g.raft.term + RecoverEpochs
 	}
 	c.log.Warn("recovering: this replica becomes the only member", "group", g.id, "entries", g.log.last, "offset", g.pos.next)
-	c.forceChanges(g, g.raft.term+RecoverEpochs, changes, g.alone.mark, r.Done)
+	entries := slices.Concat(g.gapEntries(r.Resume, term), soleMemberEntries(confs[len(confs)-1], g.replica))
+	c.forceEntries(g, term, entries, g.alone.mark, r.Done)
 }
 
-func singleChange(t pb.ConfChangeType, r record.ReplicaID) *pb.ConfChangeV2 {
-	return &pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{change(t, r)}}
+// recovered reports whether a request has been carried out, or has nothing to do.
+func (g *group) recovered(r *Recover) bool {
+	if r.Term > 0 {
+		return g.log.term(g.pos.committed) >= r.Term
+	}
+	return g.pos.tailConfs == 0 && g.pos.next >= r.Resume && slices.Equal(g.members(), []record.ReplicaID{g.replica})
 }
 
-// survivor returns the named replica if it is fit to be the only voter.
+// soleMemberEntries returns the changes that leave only one replica. Each entry has one change, because Raft makes a
+// joint configuration of more.
+func soleMemberEntries(conf storage.ConfState, own record.ReplicaID) (entries []*pb.Entry) {
+	if len(conf.VotersOutgoing) > 0 {
+		entries = append(entries, confEntry())
+	}
+	entries = append(entries, confEntry(change(pb.ConfChangeAddNode, own)))
+	for _, other := range slices.Concat(conf.Voters, conf.Learners, conf.LearnersNext) {
+		if other != own {
+			entries = append(entries, confEntry(change(pb.ConfChangeRemoveNode, other)))
+		}
+	}
+	return entries
+}
+
+// gapEntries returns the entries that stand for what a recovered replica lacks. A snapshot's state may be ahead of the
+// log. A state machine would then skip the next commands, and a partition would take new batches for duplicates.
+func (g *group) gapEntries(resume record.Offset, term uint64) (entries []*pb.Entry) {
+	if g.machine != nil {
+		for index := g.log.last; index < g.state.index; index++ {
+			entries = append(entries, &pb.Entry{Type: pb.EntryNormal.Enum()})
+		}
+		return entries
+	}
+	for next, end := g.pos.next, max(resume, g.pos.logStart); next < end; next += math.MaxInt32 {
+		lost := record.LostBatch(next, int32(min(end-next, math.MaxInt32)), record.Epoch(term))
+		entries = append(entries, &pb.Entry{Type: pb.EntryNormal.Enum(), Data: lost})
+	}
+	if b := g.log.base; g.log.last < g.state.index {
+		reset := logStart{keep: b.Index + 1, base: min(b.NextOffset, g.pos.logStart), offset: g.pos.logStart, resetProducers: true}
+		entries = append(entries, &pb.Entry{Type: pb.EntryNormal.Enum(), Data: reset.encode()})
+	}
+	return entries
+}
+
+// confEntry returns the entry of a configuration change; none at all leaves a joint configuration.
+func confEntry(changes ...*pb.ConfChangeSingle) *pb.Entry {
+	data, _ := proto.Marshal(&pb.ConfChangeV2{Changes: changes}) // it has only numbers, which cannot fail
+	return &pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Data: data}
+}
+
+// survivor returns the named replica if it is in service.
 func (c *Core) survivor(id record.GroupID, replica record.ReplicaID) (*group, error) {
 	g := c.find(id)
 	if c.failed != nil {
@@ -146,15 +203,21 @@ func (c *Core) survivor(id record.GroupID, replica record.ReplicaID) (*group, er
 		return nil, fmt.Errorf("%w: the replica is damaged: %v", record.ErrRefused, g.damaged)
 	case g.outdated != nil:
 		return nil, fmt.Errorf("%w: this software is too old for the replica's log: %v", record.ErrRefused, g.outdated)
-	case len(g.conf.Voters) == 0:
-		return nil, fmt.Errorf("%w: the replica is empty", record.ErrRefused)
-	case g.state.index > g.log.last:
-		return nil, fmt.Errorf("%w: the replica was being copied, and has %d of at least %d entries",
-			record.ErrRefused, g.log.last, g.state.index)
 	case g.alone.busy:
 		return nil, fmt.Errorf("the replica is saving an earlier request: %w", record.ErrBusy)
 	}
 	return g, nil
+}
+
+// checkFilled returns an error if the replica is known to lack committed entries.
+func (g *group) checkFilled() error {
+	switch {
+	case g.log.last == 0:
+		return fmt.Errorf("%w: the replica is empty", record.ErrRefused)
+	case g.log.last < g.state.index:
+		return fmt.Errorf("%w: the replica was being copied, and has %d of at least %d entries", record.ErrRefused, g.log.last, g.state.index)
+	}
+	return nil
 }
 
 // loggedConfs returns the configurations that may be in effect somewhere, oldest first: the last one that is known to
@@ -221,22 +284,18 @@ func (g *group) checkPair(confs []storage.ConfState, stale record.ReplicaID) err
 	return nil
 }
 
-// forceChanges appends configuration changes in a new term, and commits them when they are on disk.
-func (c *Core) forceChanges(g *group, term uint64, changes []*pb.ConfChangeV2, mark uint64, done func(error)) {
+// forceEntries appends entries in a new term, and commits them when they are on disk. One must change the configuration,
+// so that both saves are synced.
+func (c *Core) forceEntries(g *group, term uint64, entries []*pb.Entry, mark uint64, done func(error)) {
 	if term > math.MaxInt32-RecoverEpochs {
 		done(fmt.Errorf("%w: epoch %d is too high", record.ErrRefused, g.raft.term))
 		return
 	}
 	last := g.log.last
-	m := &pb.Message{Type: pb.MsgApp.Enum(), Term: new(term), Index: new(last), LogTerm: new(g.log.term(last))}
-	for _, cc := range changes {
-		data, err := proto.Marshal(cc)
-		if err != nil {
-			done(err)
-			return
-		}
+	m := &pb.Message{Type: pb.MsgApp.Enum(), Term: new(term), Index: new(last), LogTerm: new(g.log.term(last)), Entries: entries}
+	for _, e := range entries {
 		last++
-		m.Entries = append(m.Entries, &pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Term: new(term), Index: new(last), Data: data})
+		e.Term, e.Index = new(term), new(last)
 	}
 	if faultCommitUnsaved {
 		m.Commit = new(last)
@@ -255,7 +314,10 @@ func (c *Core) forceChanges(g *group, term uint64, changes []*pb.ConfChangeV2, m
 		if g.raft.state != raft.StateFollower {
 			m.Term = new(g.raft.term + 1)
 		}
-		c.stepAlone(g, m, done, func() { done(nil) })
+		c.stepAlone(g, m, done, func() {
+			c.updateRole(g) // a learner has become a voter without a Ready
+			done(nil)
+		})
 	})
 }
 
@@ -301,8 +363,19 @@ func (g *group) pairComplete() bool {
 	return ok && g.raft.serving && pr.Match >= g.raft.commit
 }
 
-// rejoined reports whether the time alone is over: see View.Rejoined.
+// rejoined reports whether the time alone is over: see View.Rejoined. Of three or more voters each must hold the entry
+// that made them so, because a replica that lacks it could still pass checkPair.
 func (g *group) rejoined() bool {
-	return g.alone.mark > 0 && !g.alone.busy && g.damaged == nil && g.pos.tailConfs == 0 && len(g.conf.Voters) > 1 &&
-		len(g.conf.VotersOutgoing) == 0 && g.pairComplete()
+	if g.alone.mark == 0 || g.alone.busy || g.damaged != nil || g.pos.tailConfs > 0 || len(g.conf.Voters) < 2 ||
+		len(g.conf.VotersOutgoing)+len(g.conf.Learners) > 0 {
+		return false
+	}
+	if len(g.conf.Voters) == 2 {
+		return g.pairComplete()
+	}
+	changed := g.log.confs[len(g.log.confs)-1].Index
+	return g.raft.role == RoleLeader && !slices.ContainsFunc(g.conf.Voters, func(r record.ReplicaID) bool {
+		pr, _ := g.progress(r)
+		return pr.Match < changed
+	})
 }

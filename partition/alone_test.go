@@ -2,6 +2,7 @@ package partition
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -82,4 +83,33 @@ func TestRecover_raisesTheEpochOnce(t *testing.T) {
 		t.Fatalf("%+v", s.group(2, 1).part.View())
 	}
 	s.check(1)
+}
+
+// A replica with a snapshot and none of the later entries has a producer table that is ahead of its log.
+func TestRecover_halfFilledReplicaIsRefusedOrForgetsItsProducers(t *testing.T) {
+	s := newSim(t, 1, 3)
+	s.create(1, 2)
+	lost := s.newRecord(1, AcksAll)
+	lost.pid = 7
+	s.put(1, 5)
+	s.produce(s.leader(1), lost)
+	s.await("acknowledged", time.Second, func() bool { return lost.acked })
+	s.faults.tap = func(f simFrame) bool { return f.to == 2 && s.group(2, 1).log.last > 0 }
+	s.reassign(1, s.replicas(1, 0, 1, 2)...)
+	s.await("a snapshot", 5*time.Second, func() bool { return s.group(2, 1).log.last > 0 && len(s.nodes[2].disk) == 0 })
+	s.loseAllBut(2)
+	for _, err := range []error{s.recover(2, 1), s.continueAlone(2, 0, 1, 1)} {
+		if !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "being copied") {
+			t.Fatal(err)
+		}
+	}
+	if err := s.answerTo(2, func(done func(error)) Event {
+		return &Recover{Group: 1, Replica: s.replica(2, 1), Partial: true, Done: done}
+	}); err != nil {
+		t.Fatal(err)
+	}
+	s.await("a leader", time.Second, s.led(1))
+	lost.acked = false
+	s.produce(2, lost)
+	s.await("stored again", time.Second, func() bool { return lost.acked && s.contents(2, 1)[0] == lost.value })
 }

@@ -43,6 +43,9 @@ func hunt(t *testing.T, run func(testing.TB), faults ...string) (what string) {
 // Every fault of faults_off.go is found by a run within so many seeds.
 func TestFaults_areFoundWithinTheirSeeds(t *testing.T) {
 	random := func(seed uint64) func(testing.TB) { return func(t testing.TB) { randomRun(t, seed) } }
+	alone := func(relaxed bool) func(uint64) func(testing.TB) {
+		return func(seed uint64) func(testing.TB) { return func(t testing.TB) { aloneRun(t, seed, relaxed) } }
+	}
 	for _, f := range []struct {
 		name   string
 		within uint64
@@ -61,6 +64,11 @@ func TestFaults_areFoundWithinTheirSeeds(t *testing.T) {
 		{"no-snapshot", 1, func(seed uint64) func(testing.TB) { return func(t testing.TB) { behindBase(t, seed) } }},
 		{"ignore-claims", 1, func(uint64) func(testing.TB) { return deafLeader }},
 		{"forget-conf", 30, func(seed uint64) func(testing.TB) { return func(t testing.TB) { growth(t, seed) } }},
+		{"mark-twice", 16, alone(false)},
+		{"any-voters", 16, alone(false)},
+		{"commit-unsaved", 16, alone(false)},
+		{"rejoin-early", 16, alone(false)},
+		{"alone-ends-doubt", 16, alone(true)},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			for seed := range f.within {

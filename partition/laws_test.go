@@ -348,7 +348,7 @@ func (s *sim) contents(node int, g record.GroupID) map[record.Offset]string {
 		if e.End() > cg.pos.high {
 			break
 		}
-		if record.Batch(e.Data).IsControl() { // padding
+		if b := record.Batch(e.Data); b.IsControl() || b.IsLost() { // padding
 			continue
 		}
 		for r, err := range record.Batch(e.Data).Records() {

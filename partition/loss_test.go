@@ -71,14 +71,7 @@ func TestLoss_noOffsetIsGivenTwiceUnderRandomFaults(t *testing.T) {
 		}
 		s.heal()
 		s.put(1, 3)
-		given := map[record.Offset]string{}
-		for _, r := range s.produced {
-			if old, ok := given[r.offset]; ok && r.acked {
-				t.Fatalf("offset %d was given to %s and to %s", r.offset, old, r.value)
-			} else if r.acked {
-				given[r.offset] = r.value
-			}
-		}
+		s.checkOffsetsGivenOnce()
 	})
 }
 
