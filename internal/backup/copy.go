@@ -192,7 +192,8 @@ func (c *copier) inspect(batches []byte) (first record.Offset, gap bool) {
 		if err != nil {
 			break // Append reports it
 		}
-		first, gap = min(first, b.BaseOffset()), gap || b.IsFiller()
+		first = min(first, b.BaseOffset())
+		gap = gap || b.IsFiller() && b.Epoch() == record.NoEpoch // one with an epoch is the jump after a restore
 		if b.IsLost() {
 			c.warn("the offsets %d to %d of %v are damaged on every node, so the backup lacks them", b.BaseOffset(), b.NextOffset()-1, c.tp)
 		}

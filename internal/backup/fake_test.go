@@ -127,10 +127,13 @@ func (f *fake) SnapshotPart(_ context.Context, req wire.SnapshotRequest) (wire.S
 		data = f.meta.Snapshot()
 	}
 	size := int64(len(data))
-	return wire.SnapshotResponse{Size: size, Sum: int64(record.CRC32C(0, data)), From: req.From, Part: data[req.From:min(req.From+100, size)]}, nil
+	part := data[req.From:min(req.From+100, size)]
+	return wire.SnapshotResponse{Size: size, Sum: int64(record.CRC32C(0, data)), From: req.From, Part: part}, nil
 }
 
-func (f *fake) Fetch(_ context.Context, tp record.TopicPartition, id string, from record.Offset, _ int32) (r wire.FetchResponse, err error) {
+func (f *fake) Fetch(
+	_ context.Context, tp record.TopicPartition, id string, from record.Offset, _ int32,
+) (r wire.FetchResponse, err error) {
 	if f.before != nil {
 		if err := f.before(tp.Topic, from); err != nil {
 			return r, err

@@ -147,7 +147,8 @@ func TestRun_keepsADeletedTopicForAWeek(t *testing.T) {
 	kept := f.run("topic t was deleted").Kept
 	f.same("t")
 	f.now = f.now.AddDate(0, 0, 6)
-	if again := f.run().Kept; len(kept) != 1 || len(again) != 1 || again[0].Until != kept[0].Until || !sameBatches(f.stored(kept[0].Path, "t"), old.batches) {
+	if again := f.run().Kept; len(kept) != 1 || len(again) != 1 || again[0].Until != kept[0].Until ||
+		!sameBatches(f.stored(kept[0].Path, "t"), old.batches) {
 		t.Fatalf("kept %+v, then %+v", kept, again)
 	}
 	size := f.size()
@@ -192,7 +193,8 @@ func TestRun_noticesALogThatWasCut(t *testing.T) {
 				t.Fatalf("%v, %q", err, res.Warnings)
 			}
 			kept := f.run().Kept
-			if f.same("t"); len(kept) != 1 || !strings.Contains(kept[0].Why, "t/0 no longer has") || !sameBatches(f.stored(kept[0].Path, "t"), before) {
+			if f.same("t"); len(kept) != 1 || !strings.Contains(kept[0].Why, "t/0 no longer has") ||
+				!sameBatches(f.stored(kept[0].Path, "t"), before) {
 				t.Errorf("kept %+v", kept)
 			}
 		}
