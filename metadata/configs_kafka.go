@@ -28,7 +28,10 @@ const (
 // IdleSettings are all of them, by name.
 func IdleSettings() []IdleSetting { return idleSettings }
 
-const anyNumber = "9223372036854775807"
+const (
+	anyNumber    = "9223372036854775807"
+	minInSyncKey = "min.insync.replicas"
+)
 
 var idleSettings = []IdleSetting{
 	idleWord("compression.type", "producer", "producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"),
@@ -43,7 +46,7 @@ var idleSettings = []IdleSetting{
 	idleSwitch("message.downconversion.enable", "true"),
 	idleText("message.format.version", "3.0-IV1"),
 	idleNumber("message.timestamp.difference.max.ms", anyNumber, 0),
-	idleNumber("min.insync.replicas", "1", 1),
+	idleNumber(minInSyncKey, "1", 1), // has one effect: see Picture.NeedsTwoDisks
 	idleSwitch("preallocate", "false"),
 	idleWord("remote.storage.enable", "false", "false"),
 	idleNumber("segment.bytes", "1073741824", 14),

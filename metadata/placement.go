@@ -11,7 +11,7 @@ import (
 const autoReplicas = 3
 
 // AutoReplicas is what replication auto means with so many nodes. With two nodes it is
-// two replicas: no record is lost with one of them, but both are needed to go on.
+// two replicas: each holds every record, and a Mark lets one go on without the other.
 func AutoReplicas(nodes int) int { return max(1, min(autoReplicas, nodes)) }
 
 // Place chooses the nodes of new partitions, the preferred leader first, for CreateTopic and AlterTopic. rf is the

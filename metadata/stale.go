@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"edged/record"
@@ -167,4 +168,21 @@ func (p *Picture) verifyMarks() error {
 		}
 	}
 	return nil
+}
+
+// NeedsTwoDisks reports whether a partition must refuse acks=all rather than acknowledge on one disk: its topic's
+// min.insync.replicas is above 1, and it is meant to have a second replica. A partition that is meant to have one replica
+// ignores the setting, as in earlier releases.
+func (p *Picture) NeedsTwoDisks(at Location) bool {
+	text, set := at.Topic.Settings[minInSyncKey]
+	if !set || !p.Enabled(record.StaleMarks) {
+		return false
+	}
+	if least, err := parseNumber(text, 1, math.MaxInt64, ""); err != nil || least < 2 {
+		return false
+	}
+	if at.Topic.Configs.Replication == AutoReplication {
+		return len(p.usable()) > 1
+	}
+	return at.Topic.Configs.Replication > 1
 }

@@ -269,6 +269,12 @@ func (n *Node) whyNotReplaceable(held metadata.Held, damage error, served bool) 
 		return "update this node"
 	case errors.Is(damage, partition.ErrDiverged):
 		return "it may be the only copy of acknowledged records; compare it with edgectl dump before the data directory of this node is moved away"
+	case held.Partition.Mark.Stale == held.Replica && leader != record.NoNode:
+		return "" // the winner needs no majority
+	case held.Partition.Mark.Winner == held.Replica && len(rest) == 1:
+		return "the other replica is stale, so only this one has the newest records; save them with edgectl dump, then run edgectl node recover on the other node"
+	case len(rest) == 1 && !served && n.view.Picture().Enabled(record.StaleMarks):
+		return "it is copied again by itself when the other replica has continued alone"
 	case len(rest) == 1 && !served:
 		return "of two replicas both are needed to replace one; move the data directory of this node away and remove the node from the cluster, the other replica has all that was acknowledged"
 	case live <= voters/2 || leader == record.NoNode:

@@ -183,6 +183,7 @@ func TestWhyNotMended(t *testing.T) {
 	nodes := startCluster(t, 3)
 	await(t, "all copies", func() bool { return whole(nodes) })
 	n := nodes[0]
+	await(t, "the feature", func() bool { return n.view.Picture().Enabled(record.StaleMarks) })
 	held := n.view.Picture().ReplicasOn(n.ident.Get().Node)[0]
 	for name, c := range map[string]struct {
 		replicas int
@@ -194,7 +195,7 @@ func TestWhyNotMended(t *testing.T) {
 		"three, lost writes":    {3, partition.ErrLostWrites, false, ""},
 		"three, in part":        {3, errors.New("x"), true, ""},
 		"three, diverged":       {3, partition.ErrDiverged, false, "only copy of acknowledged"},
-		"two, out of service":   {2, errors.New("x"), false, "both are needed"},
+		"two, out of service":   {2, errors.New("x"), false, "when the other replica has continued alone"},
 		"two, in part":          {2, errors.New("x"), true, ""},
 		"one":                   {1, errors.New("x"), true, "only replica"},
 	} {

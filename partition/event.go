@@ -38,6 +38,8 @@ type ProduceRequest struct {
 	Alone func()
 	// Given transfers ownership of Batch: the caller never uses it again, even after Done, so the log need not copy it.
 	Given bool
+	// TwoVoters refuses a batch with AcksAll while the group has one voter (Kafka's min.insync.replicas).
+	TwoVoters bool
 
 	bytes     int64
 	budget    *atomic.Int64 // of the Host that took the request

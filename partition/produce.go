@@ -78,8 +78,8 @@ func (c *Core) produce(r *ProduceRequest) {
 			len(r.Batch), g.conf.target.MaxBatch, record.ErrTooLarge))
 		return
 	}
-	if c.disk.full || c.quorumNeedsFullDisk(g) {
-		c.refuse(r, g, record.ErrDiskFull)
+	if err := c.checkDisks(g, r); err != nil {
+		c.refuse(r, g, err)
 		return
 	}
 	if c.produceBytes-c.largeProduceBytes > c.cfg.Limits.Produce { // the Host bounds large batches
@@ -113,6 +113,20 @@ func (c *Core) produce(r *ProduceRequest) {
 		base: g.pos.proposed, produce: r}
 	g.pos.proposed += p.span
 	c.enqueue(g, p)
+}
+
+var errOneVoter = &record.Error{Code: record.ErrBusy.Code, Retriable: true,
+	Message: "only one replica is in sync, and the topic's min.insync.replicas asks for more; start the other node, or set it to 1"}
+
+// checkDisks returns an error if too few disks can take a batch.
+func (c *Core) checkDisks(g *group, r *ProduceRequest) error {
+	switch {
+	case c.disk.full || c.quorumNeedsFullDisk(g):
+		return record.ErrDiskFull
+	case r.TwoVoters && r.Acks == AcksAll && len(g.conf.Voters) < 2:
+		return errOneVoter
+	}
+	return nil
 }
 
 const (

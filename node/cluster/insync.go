@@ -80,12 +80,15 @@ func (v *View) Describe(mp *metadata.Partition, up map[record.NodeID]bool) Parti
 		if len(now.Voters) > 0 {
 			d.Voters = NodesOf(now.Voters)
 		}
-		// A replica that is damaged or still being copied has an older view than this node had before.
-		if now.Role != partition.RoleDamaged && slices.Contains(now.Voters, now.Replica) {
+		// A replica that is damaged, stale or still being copied has an older view than this node had before.
+		if now.Role != partition.RoleDamaged && slices.Contains(now.Voters, now.Replica) && now.Replica != mp.Mark.Stale {
 			d.LogStart, d.HighWatermark = part.LogStart(), part.HighWatermark()
 		} else if d.Leader == record.NoNode {
 			d.Epoch = record.NoEpoch
 		}
+	}
+	if mp.Marked() { // only the winner's own view shows that it votes alone
+		d.Voters = slices.DeleteFunc(d.Voters, func(n record.NodeID) bool { return n == mp.Mark.Stale.Node() })
 	}
 	lagging := NodesOf(v.LaggingIn(mp.Group, d.Leader))
 	for _, n := range d.Voters {

@@ -70,6 +70,7 @@ func (srv *Server) append(req appendRequest, done func(appendResult)) {
 	p := &pendingAppend{srv: srv, part: part, topic: at.Topic, stamped: stamped, done: done}
 	p.request = partition.ProduceRequest{
 		Group: g, Batch: req.batch, Acks: partition.Acks(req.acks), Epoch: req.epoch, MayJoin: req.mayJoin, Alone: req.runInline, Given: req.ownsBatch, Done: p.produced,
+		TwoVoters: srv.View.Picture().NeedsTwoDisks(at),
 	}
 	srv.View.Host().Produce(&p.request)
 	if req.acks != wire.AcksNone && req.timeoutMs > 0 {

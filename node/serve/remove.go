@@ -93,13 +93,20 @@ func (srv *Server) partitionsNeeding(p *metadata.Picture, id record.NodeID) (cou
 				others++
 			}
 		}
-		if slices.Contains(voters, id) && others <= len(voters)/2 {
+		if slices.Contains(voters, id) && others <= len(voters)/2 && !otherMayWin(p, held, up) {
 			if count++; first == "" || strings.HasPrefix(first, "__") {
 				first = fmt.Sprintf("%s/%d", held.Topic.Name, held.Number)
 			}
 		}
 	}
 	return count, first
+}
+
+// otherMayWin reports whether a replica on a connected node can continue alone without this one.
+func otherMayWin(p *metadata.Picture, held metadata.Held, up map[record.NodeID]bool) bool {
+	return p.Enabled(record.StaleMarks) && slices.ContainsFunc(held.Partition.Replicas, func(r record.ReplicaID) bool {
+		return up[r.Node()] && held.Partition.MayWin(r, held.Replica)
+	})
 }
 
 // awaitDrained waits until a leaving node has no movable replica left, or until shortly before ctx ends. A live node must
