@@ -39,6 +39,7 @@ const (
 	kindRecoverPartition
 	kindMarkStale
 	kindClearStale
+	kindLendVote
 )
 
 // upstreamVersion is added to the kind of a command with a setting for the upstream cluster, which the first release
@@ -112,6 +113,7 @@ var formats = map[kind]format{
 
 	kindMarkStale:  {func() Command { return &MarkStale{} }, &record.StaleMarks},
 	kindClearStale: {func() Command { return &ClearStale{} }, &record.StaleMarks},
+	kindLendVote:   {func() Command { return &LendVote{} }, &record.StaleMarks},
 
 	kindRecoverCluster:   {func() Command { return &RecoverCluster{} }, &record.Recoveries},
 	kindRecoverPartition: {func() Command { return &RecoverPartition{} }, &record.Recoveries},

@@ -22,6 +22,7 @@ func samples() []Command {
 		&InitCluster{record.ClusterID{1}, "edge", 12},
 		&RegisterNode{n},
 		witness(6),
+		&LendVote{7, 3, true},
 		&NodeLeft{7, true},
 		&RemoveNode{7, true},
 		&CreateTopic{"t", record.TopicID{2}, 2, 3, map[string]string{"a": "1", "b": "2", "c": ""}, [][]record.NodeID{{1, 2}, {3}}, 77},

@@ -32,6 +32,8 @@ type Picture struct {
 	bridges     []Bridge         // by Name
 	recoveries  recoveries
 
+	loan loan // of the only vote
+
 	partitions     int // of all topics
 	tombstoneCount int // of all nodes
 

@@ -121,6 +121,7 @@ func (p *Picture) fields(x *codec) {
 	}
 	if p.Enabled(record.StaleMarks) {
 		p.markFields(x)
+		p.loan.fields(x)
 	}
 	if p.Enabled(record.Witnesses) && x.err == nil {
 		p.witnessFields(x)

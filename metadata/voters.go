@@ -32,7 +32,8 @@ func voterCount(n int) int {
 // It grows 1, 3, 5 with the number of registered nodes, among which witnesses count only beside two others. It shrinks
 // only because nodes are leaving or were removed, never because they are away. It names new voters only among the nodes
 // in alive, and takes a vote from a dead node only with allowReplace, one at a time and only for one that is alive; the
-// caller allows it when the node has been away long and a learner has caught up.
+// caller allows it when the node has been away long and a learner has caught up. allowReplace also lets two nodes whose
+// witness is away go back to one voter.
 //
 // The caller makes the change as one joint change of the Raft configuration, when the new voters have caught up as
 // learners.
@@ -70,6 +71,13 @@ func DesiredVoters(p *Picture, current []record.NodeID, alive map[record.NodeID]
 	if allowReplace && len(fresh) > 0 && slices.Equal(keep, current) {
 		if dead := slices.IndexFunc(keep, func(n record.NodeID) bool { return !alive[n] }); dead >= 0 {
 			keep, _ = p.addVoter(slices.Delete(keep, dead, dead+1), fresh)
+		}
+	}
+	if allowReplace && len(keep) == 3 && len(p.usable()) == 2 {
+		// Without its witness a pair is better off with one voter: then the other node may fail.
+		if up := slices.DeleteFunc(slices.Clone(keep), func(n record.NodeID) bool { return !alive[n] }); len(up) == 2 &&
+			!slices.ContainsFunc(up, p.IsWitness) {
+			return up[:1]
 		}
 	}
 	return keep

@@ -42,6 +42,7 @@ func (r *reconciler) autopilot(p *metadata.Picture) (more bool) {
 	if more = n.configureVoters(p, h, v, up); more {
 		r.report("the change of the metadata's members", errNewMembers, askDoctor)
 	}
+	r.endLoan(ctx, p, v)
 	enabled, err := n.enableFeatures(ctx, p)
 	r.report("the enabling of new features", err, askDoctor)
 	for _, cmd := range metadata.PlanAround(p, alive, up, n.deadNodes(p, up), n.moves.obstacles()) {
@@ -85,6 +86,7 @@ func (n *Node) configureVoters(p *metadata.Picture, h *partition.Host, v *partit
 		return true
 	}
 	want := metadata.DesiredVoters(p, current, up, n.mayReplaceVoter(current, up))
+	want = metadata.VoterOfTwo(p, self, want, up, n.shutdown.lending.Load())
 	a := &partition.Assignment{Group: record.MetadataGroup, Machine: partition.MetadataLog, Epoch: v.Epoch}
 	for _, id := range want {
 		a.Voters = append(a.Voters, metadata.MetadataReplica(id))

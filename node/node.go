@@ -124,6 +124,7 @@ type Node struct {
 // shutdownState is the state of a node that stops or has failed.
 type shutdownState struct {
 	stopping atomic.Bool           // it refuses new requests
+	lending  atomic.Bool           // it hands the only vote on the metadata to the other node
 	failed   atomic.Pointer[error] // why it can no longer write
 	frozen   chan struct{}         // closed when the store has stopped writing
 	freeze   sync.Once             // closes frozen
@@ -431,6 +432,7 @@ func (n *Node) Run(ctx context.Context) error {
 // stop undoes the start in the opposite order: hand over, leave, stop accepting, close.
 func (n *Node) stop() error {
 	n.opts.Status("handing leadership over")
+	n.awaitPartner()
 	n.closeBridges() // while this node still takes their last checkpoints
 	n.shutdown.stopping.Store(true)
 	n.closeMQTT() // while the cluster can still store sessions and wills
@@ -438,6 +440,7 @@ func (n *Node) stop() error {
 		_ = n.peers.Close() // a node that must not go on, such as a clone, must not vote while it stops
 	} else if h := n.view.Host(); h != nil {
 		n.handOver(h)
+		n.leaveToPartner(h)
 	}
 	// While gossip informs the others, this node still redirects clients to the new leaders.
 	n.opts.Status("leaving")

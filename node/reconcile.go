@@ -52,6 +52,7 @@ type reconciler struct {
 	removalChecks    int       // how often it has
 	repairer
 	readmitAsked       time.Time
+	pairText           string // of the last event about two nodes
 	aloneReported      bool
 	noUpstreamReported bool
 	refusal            string             // of this node's registration, as logged last
@@ -150,6 +151,7 @@ func (r *reconciler) reconcile() (more bool) {
 	r.assignReplicas(p, asOf)
 	notify(n.signals.marks) // a new replica may lack its fellow voter from the start
 	r.forwardLed(p)
+	r.reportPair()
 	more = r.followBridges(p) || more
 	n.followPolicy(p.Policy())
 	n.ports.mqttServer.TopicsChanged()

@@ -21,6 +21,7 @@ tests:
       - {series: 'edged_certificate_end_timestamp_seconds{instance="plain"}', values: 0x1500}
       - {series: 'edged_outdated{instance="pi1"}', values: 0x1500}
       - {series: 'edged_under_replicated{instance="pi1"}', values: 0x700 2x5 0x794}
+      - {series: 'edged_one_disk_partitions{instance="pi1"}', values: 0x700 2x3 0x796}
       - {series: 'edged_upstream_faults{instance="pi1"}', values: 0x600 1x120 0x779}
       - {series: 'edged_upstream_missing_records_total{instance="pi1"}', values: 0x1500}
       - {series: 'edged_bridge_fault{instance="pi1",bridge="cloud"}', values: 0x600 1x120 0x779}
@@ -50,6 +51,7 @@ tests:
       - {series: 'edged_certificate_end_timestamp_seconds{instance="pi2"}', values: 1000000x1500}
       - {series: 'edged_outdated{instance="pi2"}', values: 1x1500}
       - {series: 'edged_under_replicated{instance="pi2"}', values: 1x1500}
+      - {series: 'edged_one_disk_partitions{instance="pi2"}', values: 1x1500}
       - {series: 'edged_upstream_faults{instance="pi2"}', values: 1x1500}
       - {series: 'edged_upstream_missing_records_total{instance="pi2"}', values: 1x1500}
       - {series: 'edged_bridge_fault{instance="pi2",bridge="cloud"}', values: 1x1500}
@@ -79,5 +81,6 @@ tests:
           - {labels: '{alertname="EdgedBridgeFault"}', value: 1}
           - {labels: '{alertname="EdgedBridgeMessagesMissing"}', value: 1}
           - {labels: '{alertname="EdgedUnderReplicated"}', value: 1}
+          - {labels: '{alertname="EdgedRecordsOnOneDisk"}', value: 1}
           - {labels: '{alertname="EdgedUpstreamFault"}', value: 1}
           - {labels: '{alertname="EdgedUpstreamRecordsMissing"}', value: 1}

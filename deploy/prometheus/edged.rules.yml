@@ -36,6 +36,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "partitions led by {{ $labels.instance }} have fewer replicas in sync than they should: a node is away, or its disk is full or slow"
+      - alert: EdgedRecordsOnOneDisk
+        expr: edged_one_disk_partitions > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "new records of {{ $value }} partitions are on one disk only: edgectl status names the node that is away or behind"
       - alert: EdgedPeerAway
         expr: edged_peers_up < max_over_time(edged_peers_up[1h])
         for: 10m

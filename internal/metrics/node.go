@@ -37,6 +37,8 @@ func (m *Metrics) registerReplicas() {
 		m.core(func(s partition.Status) float64 { return float64(s.Leaderless) }))
 	m.gauge("edged_under_replicated", "Partitions led here that have fewer replicas in sync than they should.",
 		func() float64 { return float64(m.src.View.UnderReplicatedHere()) })
+	m.gauge("edged_one_disk_partitions", "Partitions of the cluster in which one of two replicas continues alone.",
+		func() float64 { return float64(len(m.src.View.Picture().Marks())) })
 	m.gauge("edged_awake", "Groups here that are ticked.",
 		m.core(func(s partition.Status) float64 { return float64(s.Awake) }))
 	m.gauge("edged_entry_cache_bytes", "Log entries kept in memory.",

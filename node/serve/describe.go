@@ -117,6 +117,7 @@ func (b Native) Status(context.Context) (wire.Status, error) {
 	up := srv.View.Up()
 	s := wire.Status{
 		Cluster: p.Name(), ClusterID: p.ClusterID().String(), Nodes: int32(len(p.NodesSorted())), MetadataLeader: srv.View.MetadataLeader(),
+		Pair: srv.Pair(),
 	}
 	for _, node := range p.NodesSorted() {
 		if up[node.ID] {
