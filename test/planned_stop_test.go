@@ -16,6 +16,7 @@ import (
 // startFirstAndSecond starts a node, lets a second one join, and makes the topic t on both.
 func startFirstAndSecond(t *testing.T) (c *cluster, first, second *node) {
 	notInShort(t)
+	t.Parallel()
 	first = newNode(t, "n1")
 	first.start()
 	eventually(t, "n1 is ready", first.ready)

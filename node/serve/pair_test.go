@@ -1,0 +1,73 @@
+package serve
+
+import (
+	"strings"
+	"testing"
+
+	"edged/metadata"
+	"edged/record"
+)
+
+// twoNodes returns the metadata of the nodes a and b with one partition, and of the witness w.
+func twoNodes(t *testing.T, secondStale bool) *metadata.Picture {
+	c := metadata.New()
+	apply := func(cmd metadata.Command) {
+		data, err := c.Picture().Encode(cmd)
+		if err == nil {
+			err, _ = c.Apply(1, data).(error)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	apply(&metadata.InitCluster{Cluster: record.ClusterID{1}})
+	apply(&metadata.EnableFeature{Feature: record.StaleMarks})
+	apply(&metadata.EnableFeature{Feature: record.Witnesses})
+	for i, name := range []string{"a", "b", "w"} {
+		apply(&metadata.RegisterNode{NodeInfo: metadata.NodeInfo{
+			ID: record.NodeID(i + 1), Instance: record.InstanceID{byte(i + 1)}, Name: name, Witness: name == "w",
+		}})
+	}
+	apply(&metadata.CreateTopic{Name: "t", ID: record.TopicID{1}, Partitions: 1, Replication: 2, Assignments: [][]record.NodeID{{1, 2}}})
+	if part := c.Picture().Topic("t").Partitions[0]; secondStale {
+		mark := metadata.Mark{Winner: part.Replicas[0], Stale: part.Replicas[1], Number: 1}
+		apply(&metadata.MarkStale{Marks: []metadata.GroupMark{{Group: part.Group, Mark: mark}}})
+	}
+	return c.Picture()
+}
+
+func TestPair_saysWhichNodeMayFailAndWhatToDo(t *testing.T) {
+	ids := func(names string) (out []record.NodeID) {
+		for _, r := range names {
+			out = append(out, record.NodeID(strings.IndexRune("abw", r)+1))
+		}
+		return out
+	}
+	for _, x := range []struct {
+		voters, up          string
+		stale               bool
+		first, second, well bool
+		text                string
+	}{
+		{"a", "ab", false, false, true, true, "b may fail: a goes on. If a is lost, run on b: edgectl node recover"},
+		{"b", "ab", false, false, true, true, "a may fail: b goes on."},
+		{"a", "a", true, false, true, false, "a goes on without b. New records are on one disk only."},
+		{"a", "b", false, false, false, false, "b waits for a. Start a. If it is permanently lost, run on b: edgectl node recover"},
+		{"ab", "ab", false, false, false, false, "Stop neither."},
+		{"abw", "abw", false, true, true, true, "Either a or b may fail"},
+		{"abw", "abw", true, false, true, false, "b is not in sync: some records are on the disk of a only. Do not stop a."},
+		{"abw", "ab", false, false, false, false, "The witness w is away."},
+		{"abw", "bw", true, false, false, false, "b waits for a, which may have newer records."},
+		{"abw", "w", false, false, false, false, "a and b are away"},
+	} {
+		up := map[record.NodeID]bool{}
+		for _, id := range ids(x.up) {
+			up[id] = true
+		}
+		got := describePair(twoNodes(t, x.stale), ids(x.voters), up)
+		if got.FirstMayFail != x.first || got.SecondMayFail != x.second || got.Well != x.well || (got.OneDisk > 0) != x.stale ||
+			!strings.Contains(got.Text, x.text) {
+			t.Errorf("%+v: %+v", x, got)
+		}
+	}
+}
