@@ -300,7 +300,11 @@ func TestRun_refusesWithTheReason(t *testing.T) {
 
 // Whatever happens between and during runs, the directory holds an intact backup, and a quiet run makes it equal to the cluster.
 func TestRun_seededStories(t *testing.T) {
-	for seed := range uint64(12) {
+	seeds := uint64(12)
+	if testing.Short() {
+		seeds = 3
+	}
+	for seed := range seeds {
 		rng, f := rand.New(rand.NewPCG(seed, 0)), newFake(t)
 		f.create("log", nil)
 		f.create("table", compact)
