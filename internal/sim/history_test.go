@@ -49,6 +49,9 @@ const (
 	lawMoves       = "a move finishes while a majority of its replicas runs (law 13)"
 	lawProxy       = "kafka-proxy knows every offset that was acknowledged"
 	lawSuccessor   = "the first write to a topic that was created again arrives"
+	lawOneWriter   = "two replicas never both continue alone (law 2)"
+	lawBothHold    = "of two replicas each holds every acknowledged record, unless it is marked as stale (law 1)"
+	lawGoesOn      = "writes go on after the death of a node that may fail"
 	lawEnds        = "a run ends"
 )
 

@@ -67,6 +67,10 @@ var profiles = []profile{
 	{name: "mixed", nodes: []int{1, 3, 3, 3}, steps: 14, pause: time.Second, actions: []action{
 		{4, squeezeOne}, {2, healDisks}, {2, rotDuringMove}, {3, recreate}, {2, cutPower}, {4, bootOne}, {3, transfer}, {2, isolateOne}, {2, healNetwork},
 	}, retention: true, before: mix, topics: (*world).startMixed},
+	{name: "two", nodes: []int{2}, steps: 14, pause: 1500 * time.Millisecond, actions: pairActions,
+		before: twoNodes, topics: (*world).watchPair, after: loseOne},
+	{name: "witness", nodes: []int{2}, steps: 14, pause: 1500 * time.Millisecond, actions: pairActions,
+		before: twoNodes, formed: addWitness, topics: (*world).watchPair, after: loseOne},
 }
 
 // grownTo is the most machines that a run gets.
@@ -96,7 +100,7 @@ func (w *world) setUp(p profile) {
 		keep := int64(64<<10 + w.rng.IntN(64<<10))
 		w.createTopic(&topic{name: "short", retention: true, keepBytes: keep}, 1, 0, map[string]string{"retention.bytes": strconv.FormatInt(keep, 10), "retention.ms": "-1"})
 	}
-	if p.before != nil && !w.mixed {
+	if p.before != nil && !w.mixed && w.pairNodes == 0 {
 		w.createTopic(&topic{name: "week", retention: true, keepTime: 7 * 24 * time.Hour}, 1, 0, nil)
 		w.createTopic(&topic{name: "brief", retention: true, keepTime: 3 * time.Second}, 1, 0, map[string]string{"retention.ms": "3000"})
 	}

@@ -52,6 +52,7 @@ type world struct {
 	link       memnet.Link   // as long as nothing is wrong with it
 	quiet      bool          // few records, so that porcupine sees all of the run
 	mixed      bool          // disks have a size, and Kafka ports are proxies
+	pairNodes  int           // two nodes hold the records: 2, or 3 with a witness; else 0
 	small      bool          // limits that make every queue and cache turn over
 	diskPace   time.Duration // of a healthy disk
 	liveWithin time.Duration // of every partition, after the faults
@@ -152,7 +153,8 @@ type machine struct {
 	backup  *backup          // what the disk was once
 	old     bool             // it runs with that
 	removed bool             // from the cluster; it never starts again
-	rotten  bool             // a bit of its disk is flipped
+	witness bool
+	rotten  bool // a bit of its disk is flipped
 	// nodes that form the cluster together; 0 joins one
 	expect int
 	join   []string
@@ -166,7 +168,7 @@ type backup struct {
 func (w *world) addMachine(expect int, join []string) *machine {
 	m := &machine{w: w, index: len(w.machines) + 1, mem: vfs.NewCrashableMem(), expect: expect, join: join}
 	m.name = "n" + strconv.Itoa(m.index)
-	if w.mixed {
+	if w.mixed || w.pairNodes > 0 {
 		m.space.size = int64(40+w.rng.IntN(24)) << 20
 	}
 	m.host = w.net.Host(m.addr())
@@ -264,6 +266,9 @@ func (m *machine) start() error {
 	cfg.DataDir, cfg.NodeName, cfg.Cluster = dataDir, m.name, "sim"
 	cfg.Advertise, cfg.BootstrapExpect, cfg.Join = m.addr(), m.expect, m.join
 	cfg.MQTTAddr = config.Off
+	if m.witness {
+		cfg.Role = "witness"
+	}
 	if w.mixed {
 		cfg.KafkaProxy, cfg.HTTPAddr = config.ProxyOn, ":7480"
 	}
