@@ -301,19 +301,30 @@ func TestLaws(t *testing.T) {
 	}
 }
 
-func runLaws(t *testing.T, seed uint64, outcomes map[string]int) {
+func runLaws(t *testing.T, seed uint64, outcomes map[string]int, features ...record.Feature) {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1))}
 	l := newLaws(t)
 	twin, restored := New(), New()
 	const steps = 400
 	restoreAt := 1 + g.Uint64N(steps)
 	for i := uint64(1); i <= steps; i++ {
-		cmd := g.command(l.c.Picture())
+		before := l.c.Picture()
+		cmd := g.command(before)
+		switch {
+		case i <= uint64(len(features)):
+			cmd = &EnableFeature{Feature: features[i-1]}
+		case !before.Enabled(record.StaleMarks):
+		case g.IntN(8) == 0:
+			cmd = &MarkStale{g.marks(before)}
+		case g.IntN(8) == 0:
+			cmd = &ClearStale{g.marks(before)}
+		}
 		data, err := encode(cmd)
 		if err != nil {
 			t.Fatal(err)
 		}
 		result := l.apply(i, cmd)
+		l.checkMarks(before, l.c.Picture(), cmd, outcomes)
 		same(t, result, twin.Apply(i, data))
 		if i == restoreAt {
 			if err := restored.Restore(l.c.Snapshot()); err != nil {

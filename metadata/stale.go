@@ -46,6 +46,9 @@ func (p *Partition) MayWin(winner, stale record.ReplicaID) bool {
 		p.Marked() && p.Mark.Winner != winner {
 		return false
 	}
+	if slices.Contains(p.Removing, winner) && !slices.Contains(p.Initial, winner) && !p.Marked() {
+		return false // its copying may have been cancelled half-way
+	}
 	return len(without(p.VotersBeforeMove(), []record.ReplicaID{winner, stale, p.Mark.Stale})) == 0
 }
 

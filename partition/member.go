@@ -272,6 +272,9 @@ func (c *Core) nextChange(g *group, t *Assignment) (changes []*pb.ConfChangeSing
 // changeVoters promotes and demotes in one joint change, once the new voters have caught up and a majority of the
 // target voters is live. A leader never demotes itself: it transfers leadership first.
 func (c *Core) changeVoters(g *group, t *Assignment) (changes []*pb.ConfChangeSingle, wait record.ReplicaID) {
+	if !c.quorumLive(g) {
+		return nil, t.Voters[0] // the change would stay uncommitted, and keep this replica from continuing alone
+	}
 	for _, r := range t.Voters {
 		if slices.Contains(g.conf.Voters, r) {
 			continue
