@@ -1,0 +1,146 @@
+package wire
+
+import (
+	"context"
+	"fmt"
+
+	"edged/internal/audit"
+	"edged/record"
+	"edged/rights"
+)
+
+// MoveAdmin is a Broker that also moves replicas between nodes. Each method returns the moves that it is about.
+type MoveAdmin interface {
+	Moves(ctx context.Context) ([]Move, error)
+	MovePartitions(ctx context.Context, req MovePartitionsRequest) ([]Move, error)
+	Rebalance(ctx context.Context, req RebalanceRequest) ([]Move, error)
+	DrainNode(ctx context.Context, req DrainNodeRequest) ([]Move, error)
+}
+
+// Move is a partition whose replicas change nodes.
+type Move struct {
+	Topic     string          `json:"topic"`
+	Partition int32           `json:"partition"`
+	From      []record.NodeID `json:"from"`
+	To        []record.NodeID `json:"to"`        // empty until the cluster has chosen the nodes
+	Bytes     int64           `json:"bytes"`     // to copy, for all new replicas together
+	Copied    int64           `json:"copied"`    // of Bytes
+	Running   bool            `json:"running"`   // false while it waits
+	Requested bool            `json:"requested"` // by an operator, who can cancel it; otherwise by the cluster
+	Problem   string          `json:"problem"`   // what keeps it from going on
+}
+
+// MovesRequest asks for the moves that run or wait.
+type MovesRequest struct{ TimeoutMs int32 }
+
+// MovesResponse answers all requests about moves.
+type MovesResponse struct{ Moves []Move }
+
+// MovePartitionsRequest moves partitions, all or none. Of each Move it reads Topic, Partition and To. An empty To
+// cancels the partition's move.
+type MovePartitionsRequest struct {
+	Moves     []Move
+	DryRun    bool
+	TimeoutMs int32
+}
+
+// RebalanceRequest evens out the replicas of the nodes.
+type RebalanceRequest struct {
+	DryRun    bool
+	TimeoutMs int32
+}
+
+// DrainNodeRequest empties a node and keeps it empty, or with Cancel lets it take replicas again.
+type DrainNodeRequest struct {
+	Node           record.NodeID
+	Cancel, DryRun bool
+	TimeoutMs      int32
+}
+
+func (m *Move) walk(w *walker) {
+	w.str(&m.Topic)
+	num(w, &m.Partition)
+	list(w, &m.From, func(n *record.NodeID) { num(w, n) })
+	list(w, &m.To, func(n *record.NodeID) { num(w, n) })
+	num(w, &m.Bytes)
+	num(w, &m.Copied)
+	w.boolean(&m.Running)
+	w.boolean(&m.Requested)
+	w.str(&m.Problem)
+}
+
+func (m *MovesRequest) walk(w *walker)  { num(w, &m.TimeoutMs) }
+func (m *MovesResponse) walk(w *walker) { list(w, &m.Moves, func(v *Move) { w.message(v) }) }
+
+func (m *MovePartitionsRequest) walk(w *walker) {
+	list(w, &m.Moves, func(v *Move) { w.message(v) })
+	w.boolean(&m.DryRun)
+	num(w, &m.TimeoutMs)
+}
+
+func (m *RebalanceRequest) walk(w *walker) {
+	w.boolean(&m.DryRun)
+	num(w, &m.TimeoutMs)
+}
+
+func (m *DrainNodeRequest) walk(w *walker) {
+	num(w, &m.Node)
+	w.boolean(&m.Cancel)
+	w.boolean(&m.DryRun)
+	num(w, &m.TimeoutMs)
+}
+
+func (r MovesRequest) timeoutMs() int32          { return r.TimeoutMs }
+func (r MovePartitionsRequest) timeoutMs() int32 { return r.TimeoutMs }
+func (r RebalanceRequest) timeoutMs() int32      { return r.TimeoutMs }
+func (r DrainNodeRequest) timeoutMs() int32      { return r.TimeoutMs }
+
+// withMoveAdmin calls do if the client has a right on the cluster. It records change, unless that is empty.
+func (c *conn) withMoveAdmin(op rights.Operation, change string, do func(MoveAdmin) ([]Move, error)) (MovesResponse, error) {
+	if err := c.onCluster(op); err != nil {
+		return MovesResponse{}, err
+	}
+	admin, ok := c.s.cfg.Broker.(MoveAdmin)
+	if !ok {
+		return MovesResponse{}, fmt.Errorf("%w: this node moves no partitions", record.ErrUnsupported)
+	}
+	moves, err := do(admin)
+	if change != "" {
+		err = c.changed(err, "%s", change)
+	}
+	return MovesResponse{moves}, err
+}
+
+func (q *request) moves() {
+	c := q.c
+	unless := func(dryRun bool, change string) string {
+		if dryRun {
+			return ""
+		}
+		return change
+	}
+	switch q.head.api {
+	case APIMoves:
+		unary(q, func(ctx context.Context, _ MovesRequest) (MovesResponse, error) {
+			return c.withMoveAdmin(rights.Describe, "", func(a MoveAdmin) ([]Move, error) { return a.Moves(ctx) })
+		})
+	case APIMovePartitions:
+		unary(q, func(ctx context.Context, r MovePartitionsRequest) (MovesResponse, error) {
+			change := unless(r.DryRun, audit.List(r.Moves, func(m Move) string { return audit.Move(m.Topic, m.Partition, m.To) }))
+			return c.withMoveAdmin(rights.Alter, change, func(a MoveAdmin) ([]Move, error) { return a.MovePartitions(ctx, r) })
+		})
+	case APIRebalance:
+		unary(q, func(ctx context.Context, r RebalanceRequest) (MovesResponse, error) {
+			change := unless(r.DryRun, "rebalanced the nodes")
+			return c.withMoveAdmin(rights.Alter, change, func(a MoveAdmin) ([]Move, error) { return a.Rebalance(ctx, r) })
+		})
+	default:
+		unary(q, func(ctx context.Context, r DrainNodeRequest) (MovesResponse, error) {
+			change := fmt.Sprintf("drained node %d", r.Node)
+			if r.Cancel {
+				change = fmt.Sprintf("cancelled the drain of node %d", r.Node)
+			}
+			return c.withMoveAdmin(rights.Alter, unless(r.DryRun, change), func(a MoveAdmin) ([]Move, error) { return a.DrainNode(ctx, r) })
+		})
+	}
+}
