@@ -187,7 +187,7 @@ func (p *Picture) verifyMoves() error {
 // move or it has to wait, and the partition is planned like any other.
 func (pl *planner) requested(part *Partition) (nodes []record.NodeID, decided bool) {
 	to := pl.p.MoveTarget(part.Group)
-	if to == nil {
+	if to == nil || part.Marked() { // of a marked partition only one replica is known to have all records
 		return nil, false
 	}
 	nodes = nodesOf(part.Replicas)

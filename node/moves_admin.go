@@ -250,5 +250,8 @@ func (n *Node) waitingMove(part *metadata.Partition, up map[record.NodeID]bool) 
 			return askDoctor, fmt.Errorf("it waits for %s to delete an older replica", n.view.NodeText(node))
 		}
 	}
+	if part.Marked() {
+		return askDoctor, fmt.Errorf("it waits for the stale replica on %s to catch up", n.view.NodeText(part.Mark.Stale.Node()))
+	}
 	return askDoctor, nil
 }
