@@ -48,7 +48,7 @@ func (c *Cluster) Apply(index uint64, data []byte) any {
 	if err != nil {
 		return err
 	}
-	c.picture.Store(next)
+	c.picture.Store(next.withoutEndedMoves())
 	return result
 }
 

@@ -40,6 +40,7 @@ const (
 	kindMarkStale
 	kindClearStale
 	kindLendVote
+	kindSetMoves
 )
 
 // upstreamVersion is added to the kind of a command with a setting for the upstream cluster, which the first release
@@ -106,6 +107,8 @@ var formats = map[kind]format{
 
 	kindRevoke:       {func() Command { return &Revoke{} }, &record.Revocations},
 	kindChangeSecret: {func() Command { return &ChangeSecret{} }, &record.Revocations},
+
+	kindSetMoves: {func() Command { return &SetMoves{} }, &record.Moves},
 
 	kindSetBridges:  {func() Command { return &SetBridges{} }, &record.MQTTBridges},
 	kindHoldBridge:  {func() Command { return &HoldBridge{} }, &record.MQTTBridges},

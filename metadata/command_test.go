@@ -37,6 +37,7 @@ func samples() []Command {
 		&AlterTopic{"t", record.TopicID{2}, map[string]string{UpstreamKey: ""}, []string{"b"}, 0, nil},
 		cloudOn(2),
 		&HoldBridge{"cloud", 2},
+		&SetMoves{[]Move{{5, nodes{2, 1}}}},
 		&PauseBridge{"cloud", true},
 		&RecoverCluster{1, nodes{2, 3}},
 		&RecoverPartition{4, 7, TermSkip, 1 << 40},

@@ -34,6 +34,8 @@ type Picture struct {
 
 	loan loan // of the only vote
 
+	moves []Move // by Group
+
 	partitions     int // of all topics
 	tombstoneCount int // of all nodes
 

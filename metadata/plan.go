@@ -21,6 +21,8 @@ const MaxMovesInFlight = 8
 //   - partitions of fewer replicas than wanted get one more, those of more give one up;
 //   - preferred leaders are spread evenly among the replicas that are there.
 //
+// The steps of a requested [Move] come after all of those.
+//
 // Nothing is moved only to even out replicas: copies wear out cards, and new topics fill an empty node. A dead node
 // alone is never a reason to take a replica away from it.
 //
@@ -40,6 +42,8 @@ type Obstacles struct {
 	// Shunned has the nodes that have recently taken no data. They get a replica only if no other node can take it, and
 	// a stalled move to one of them goes to another node.
 	Shunned map[record.NodeID]bool
+	// Full has the nodes whose disks are full. They are shunned, and a requested move waits for them.
+	Full map[record.NodeID]bool
 }
 
 // PlanAround is Plan, in which moves that cannot finish hold up no others.
@@ -47,7 +51,7 @@ func PlanAround(p *Picture, alive, up, gone map[record.NodeID]bool, o Obstacles)
 	pl := newPlanner(p, alive, up)
 	pl.gone, pl.Obstacles = gone, o
 	budget := MaxMovesInFlight - pl.inFlight()
-	var out []Command
+	var out, requested []Command
 	for _, t := range p.byName {
 		for _, part := range t.Partitions {
 			if len(out) >= budget {
@@ -56,12 +60,16 @@ func PlanAround(p *Picture, alive, up, gone map[record.NodeID]bool, o Obstacles)
 			if o.Refused[part.Group] {
 				continue
 			}
-			if nodes := pl.next(t, part); nodes != nil {
+			if nodes, decided := pl.requested(part); decided {
+				if nodes != nil && len(requested) < budget {
+					requested = append(requested, &SetReplicas{Group: part.Group, Nodes: nodes, Was: part.Replicas})
+				}
+			} else if nodes := pl.next(t, part); nodes != nil {
 				out = append(out, &SetReplicas{Group: part.Group, Nodes: nodes, Was: part.Replicas})
 			}
 		}
 	}
-	return out
+	return append(out, requested[:min(len(requested), max(0, budget-len(out)))]...)
 }
 
 // Movable counts the replicas of a leaving node that are on their way to other nodes, or can be sent.
@@ -236,7 +244,7 @@ func (pl *planner) evict(part *Partition, nodes []record.NodeID, i, want int) []
 // candidate is the best node to add a replica on, nil if there is none.
 func (pl *planner) candidate(part *Partition, nodes []record.NodeID) *Node {
 	free := slices.DeleteFunc(slices.Clone(pl.candidates), func(n *Node) bool { return pl.p.holdsOld(part, n.ID) })
-	preferred := slices.DeleteFunc(slices.Clone(free), func(n *Node) bool { return pl.Shunned[n.ID] })
+	preferred := slices.DeleteFunc(slices.Clone(free), func(n *Node) bool { return pl.Shunned[n.ID] || pl.Full[n.ID] })
 	if n := pl.balance.pick(preferred, nodes); n != nil {
 		return n
 	}

@@ -130,7 +130,9 @@ func (l *layout) counts(internal bool) map[record.NodeID]int64 {
 // anyPair calls try for pairs of nodes, the most uneven first, until it returns true.
 func (l *layout) anyPair(load map[record.NodeID]int64, try func(from, to record.NodeID) bool) bool {
 	nodes := slices.Clone(l.nodes)
-	slices.SortStableFunc(nodes, func(a, b record.NodeID) int { return cmp.Or(cmp.Compare(load[a], load[b]), cmp.Compare(l.bytes[a], l.bytes[b])) })
+	slices.SortStableFunc(nodes, func(a, b record.NodeID) int {
+		return cmp.Or(cmp.Compare(load[a], load[b]), cmp.Compare(l.bytes[a], l.bytes[b]))
+	})
 	for i, to := range nodes {
 		for _, from := range slices.Backward(nodes[i+1:]) {
 			if try(from, to) {

@@ -129,6 +129,9 @@ func (p *Picture) fields(x *codec) {
 	if p.Enabled(record.Recoveries) {
 		x.recoveries(&p.recoveries)
 	}
+	if p.Enabled(record.Moves) {
+		list(x, "moves", &p.moves, MaxMoves, x.move)
+	}
 }
 
 // allocIfNil returns *p, which it first allocates if it is nil.

@@ -55,10 +55,13 @@ var Witnesses = Feature{Bit: 12, Name: "witnesses", Since: SessionUpdates.Since}
 // Recoveries are the commands by which the surviving nodes take over a cluster or a partition that has lost its majority.
 var Recoveries = Feature{Bit: 13, Name: "recoveries", Since: SessionUpdates.Since}
 
+// Moves are the moves of partitions that operators request, which wait in the metadata.
+var Moves = Feature{Bit: 14, Name: "moves of partitions", Since: SessionUpdates.Since}
+
 // Features are those that this release knows, by bit.
 var Features = []Feature{
 	UpstreamTopics, Users, CompactedTopics, Revocations, DataFiles, SessionUpdates, ManyUsers, LiveMessages, LargeLimits,
-	MQTTBridges, SpreadKeys, StaleMarks, Witnesses, Recoveries,
+	MQTTBridges, SpreadKeys, StaleMarks, Witnesses, Recoveries, Moves,
 }
 
 // FeatureSet is a set of features, by their bits.
