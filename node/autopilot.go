@@ -45,7 +45,9 @@ func (r *reconciler) autopilot(p *metadata.Picture) (more bool) {
 	r.endLoan(ctx, p, v)
 	enabled, err := n.enableFeatures(ctx, p)
 	r.report("the enabling of new features", err, askDoctor)
-	for _, cmd := range metadata.PlanAround(p, alive, up, n.deadNodes(p, up), n.moves.obstacles()) {
+	obstacles := n.moves.obstacles()
+	obstacles.Full = n.fullNodes(p)
+	for _, cmd := range metadata.PlanAround(p, alive, up, n.deadNodes(p, up), obstacles) {
 		more = true
 		_, err := n.propose(ctx, cmd)
 		if step, ok := cmd.(*metadata.SetReplicas); ok {

@@ -126,6 +126,7 @@ type blockedMove struct {
 	idle    record.NodeID // the new replica's node if that takes no data, else NoNode
 	waitFor error
 	advice  string
+	usual   bool // every move waits for this at its end
 }
 
 // checkMoves reports the moves that make no progress, and has the autopilot plan around those that are stalled.
@@ -165,7 +166,9 @@ func (n *Node) checkMoves() {
 func (n *Node) blockedMove(part *metadata.Partition, up map[record.NodeID]bool) blockedMove {
 	b := blockedMove{group: part.Group, idle: record.NoNode, advice: askDoctor}
 	if len(part.Adding)+len(part.Removing) == 0 {
-		b.waitFor = n.moves.refusal(part.Group)
+		if b.advice, b.waitFor = n.waitingMove(part, up); b.waitFor == nil {
+			b.waitFor = n.moves.refusal(part.Group)
+		}
 		return b
 	}
 	leader, _ := n.view.Leader(part.Group)
@@ -180,7 +183,7 @@ func (n *Node) blockedMove(part *metadata.Partition, up map[record.NodeID]bool) 
 			b.advice = "start that node, or add another"
 			return b
 		case !slices.Contains(n.view.LaggingIn(part.Group, leader), r):
-		case n.moves.isIdle(leader, node):
+		case n.moves.isIdle(leader, node) || n.retention.IsFull(node):
 			b.waitFor, b.idle = fmt.Errorf("it waits for %s, which takes no records", n.view.NodeText(node)), node
 			b.advice = "free space on that node, or add another"
 			return b
@@ -188,6 +191,7 @@ func (n *Node) blockedMove(part *metadata.Partition, up map[record.NodeID]bool) 
 			return b
 		}
 	}
+	b.usual = true
 	b.waitFor = fmt.Errorf("it waits for its leader, %s, to change the voters, which needs a majority of the old and of the new ones", n.view.NodeText(leader))
 	return b
 }
@@ -197,7 +201,7 @@ var errNoDestination = errors.New("no other node can take its replicas")
 // blockedRemovals returns the nodes that are being removed and cannot give their replicas away.
 func (n *Node) blockedRemovals(p *metadata.Picture, up map[record.NodeID]bool) (tasks []progress.Blocked) {
 	for _, node := range p.NodesSorted() {
-		if node.Leaving && len(p.ReplicasOn(node.ID)) > 0 && metadata.Movable(p, node.ID, n.view.AliveLately(p, up), up) == 0 {
+		if n.cannotLeave(p, node, up) {
 			tasks = append(tasks, progress.Blocked{
 				Task: "the removal of " + n.view.NodeText(node.ID), Err: errNoDestination,
 				Advice: "add a node, lower the replication of the topics, or run: edgectl node remove --cancel " + node.Name,
@@ -205,4 +209,9 @@ func (n *Node) blockedRemovals(p *metadata.Picture, up map[record.NodeID]bool) (
 		}
 	}
 	return tasks
+}
+
+// cannotLeave reports whether a node is leaving, and none of its replicas can move.
+func (n *Node) cannotLeave(p *metadata.Picture, node *metadata.Node, up map[record.NodeID]bool) bool {
+	return node.Leaving && len(p.ReplicasOn(node.ID)) > 0 && metadata.Movable(p, node.ID, n.view.AliveLately(p, up), up) == 0
 }

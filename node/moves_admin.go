@@ -88,7 +88,9 @@ func (s *survey) describeAll(moves []metadata.Move, requested bool) (out []wire.
 		m.Requested = requested
 		out = append(out, m)
 	}
-	slices.SortFunc(out, func(a, b wire.Move) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition)) })
+	slices.SortFunc(out, func(a, b wire.Move) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 	return out
 }
 

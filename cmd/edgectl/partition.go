@@ -15,12 +15,15 @@ import (
 )
 
 func partitionCommand() *cli.Command {
-	return group("partition", "show partitions with their leaders and replicas, and move a leader",
+	return group("partition", "show partitions with their leaders and replicas, and move them",
 		leaf("list", "[TOPIC…]", "list the partitions of all topics, or of the named ones", nil, partitionList),
 		leaf("describe", "TOPIC PARTITION", "show one partition", nil, partitionDescribe),
 		leaf("transfer", "TOPIC PARTITION", "let another replica lead a partition",
 			[]cli.Flag{&cli.StringFlag{Name: "to", Usage: "name or id of the `NODE` that is to lead (default: the leader chooses)"}},
 			partitionTransfer),
+		partitionMoveCommand(),
+		partitionMovesCommand(),
+		partitionCancelCommand(),
 	)
 }
 

@@ -152,6 +152,7 @@ func (srv *Server) kafkaTopic(t *metadata.Topic, up map[record.NodeID]bool) kafk
 	for i, mp := range t.Partitions {
 		d := srv.View.Describe(mp, up)
 		p := kafka.Partition{Leader: d.Leader, Epoch: d.Epoch, Replicas: d.Replicas, ISR: d.InSync, Adding: cluster.NodesOf(mp.Adding), Removing: cluster.NodesOf(mp.Removing)}
+		p.Target = srv.View.Picture().MoveTarget(mp.Group)
 		for _, r := range d.Replicas {
 			if !up[r] {
 				p.Offline = append(p.Offline, r)

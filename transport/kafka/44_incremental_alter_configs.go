@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"edged/rights"
 )
 
 // IncrementalAlterConfigs, key 44, versions 0 to 1: what is not named stays. Any node takes it.
@@ -37,6 +39,9 @@ func (q *call) incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest)
 }
 
 func (q *call) changeSettings(ctx context.Context, validateOnly bool, r *kmsg.IncrementalAlterConfigsRequestResource) error {
+	if clearsThrottles(r) {
+		return q.conn.onCluster(rights.AlterConfigs)
+	}
 	t, err := q.forTopic(r.ResourceType, r.ResourceName)
 	if err != nil {
 		return err
@@ -66,6 +71,18 @@ func (q *call) changeSettings(ctx context.Context, validateOnly bool, r *kmsg.In
 		}
 	}
 	return q.conn.broker.AlterTopic(ctx, alter)
+}
+
+// clearsThrottles reports whether a request only deletes a node's replication throttles. Kafka's reassignment tool does
+// so after every move. A node has none, so there is nothing to do.
+func clearsThrottles(r *kmsg.IncrementalAlterConfigsRequestResource) bool {
+	throttles := []string{
+		"leader.replication.throttled.rate", "follower.replication.throttled.rate", "replica.alter.log.dirs.io.max.bytes.per.second",
+	}
+	return r.ResourceType == kmsg.ConfigResourceTypeBroker && len(r.Configs) > 0 &&
+		!slices.ContainsFunc(r.Configs, func(c kmsg.IncrementalAlterConfigsRequestResourceConfig) bool {
+			return c.Op != kmsg.IncrementalAlterConfigOpDelete || !slices.Contains(throttles, c.Name)
+		})
 }
 
 // changeList adds words to a list with commas, each once, or takes them from it.

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"edged/record"
 )
 
 // ListPartitionReassignments, key 46, version 0: replicas that are on their way in or out.
@@ -21,8 +23,11 @@ func (q *call) listPartitionReassignments(req *kmsg.ListPartitionReassignmentsRe
 		out := kmsg.NewListPartitionReassignmentsResponseTopic()
 		out.Topic = t.Name
 		for number, p := range t.Partitions {
-			if len(p.Adding)+len(p.Removing) == 0 || i >= 0 && !slices.Contains(req.Topics[i].Partitions, int32(number)) {
+			if len(p.Adding)+len(p.Removing)+len(p.Target) == 0 || i >= 0 && !slices.Contains(req.Topics[i].Partitions, int32(number)) {
 				continue
+			}
+			if p.Target != nil {
+				p = asOneStep(p)
 			}
 			out.Partitions = append(out.Partitions, kmsg.ListPartitionReassignmentsResponseTopicPartition{
 				Partition: int32(number), Replicas: nodeIDs(slices.Concat(p.Replicas, p.Removing)),
@@ -34,4 +39,16 @@ func (q *call) listPartitionReassignments(req *kmsg.ListPartitionReassignmentsRe
 		}
 	}
 	return resp
+}
+
+// asOneStep describes a requested move as Kafka does: from where the partition is to its target, whether the move waits
+// or takes several steps.
+func asOneStep(p Partition) Partition {
+	except := func(nodes, these []record.NodeID) []record.NodeID {
+		return slices.DeleteFunc(slices.Clone(nodes), func(n record.NodeID) bool { return slices.Contains(these, n) })
+	}
+	return Partition{
+		Replicas: p.Target, Adding: except(p.Target, except(p.Replicas, p.Adding)),
+		Removing: except(slices.Concat(p.Replicas, p.Removing), p.Target),
+	}
 }

@@ -115,6 +115,13 @@ var responseCodes = map[string]expected{
 		kerr.RequestTimedOut, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.InvalidRequest,
 		kerr.ElectionNotNeeded, kerr.PreferredLeaderNotAvailable, kerr.EligibleLeadersNotAvailable,
 	}},
+	"AlterPartitionAssignments": {kerr.NotController, []*kerr.Error{
+		kerr.ClusterAuthorizationFailed, kerr.RequestTimedOut, kerr.UnsupportedVersion, kerr.PolicyViolation, kerr.InvalidRequest,
+		kerr.UnknownTopicOrPartition, kerr.InvalidReplicaAssignment, kerr.InvalidReplicationFactor,
+	}},
+	"AlterPartitionAssignments partition": {kerr.UnknownTopicOrPartition, []*kerr.Error{
+		kerr.InvalidReplicaAssignment, kerr.InvalidReplicationFactor, kerr.NoReassignmentInProgress, kerr.InvalidTopicException,
+	}},
 	"DescribeConfigs": {kerr.RequestTimedOut, []*kerr.Error{kerr.TopicAuthorizationFailed, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.InvalidRequest}},
 	"DescribeLogDirs": {kerr.KafkaStorageError, []*kerr.Error{kerr.ClusterAuthorizationFailed}},
 
@@ -139,7 +146,7 @@ var changedUsers = expected{kerr.NotController, []*kerr.Error{
 }}
 
 var alteredSettings = expected{kerr.NotController, []*kerr.Error{
-	kerr.TopicAuthorizationFailed,
+	kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 	kerr.RequestTimedOut, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.InvalidConfig, kerr.PolicyViolation, kerr.InvalidRequest,
 }}
 

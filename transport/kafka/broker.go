@@ -110,6 +110,7 @@ type Partition struct {
 	ISR              []record.NodeID // voters that are in sync
 	Offline          []record.NodeID // replicas on nodes that are down
 	Adding, Removing []record.NodeID // replicas on their way in and out
+	Target           []record.NodeID // of a requested move that has not ended, else nil
 }
 
 // ProduceRequest appends one batch. The broker may keep Batch: the caller does not touch it again.

@@ -20,6 +20,8 @@ func TestDocument_namesWhatIsAdvertised(t *testing.T) {
 	for _, m := range regexp.MustCompile(`\| ([A-Z][A-Za-z]+) \| ([0-9]+(?:–[0-9]+)?) `).FindAllStringSubmatch(string(text), -1) {
 		rows[strings.ToLower(m[1])] = m[2]
 	}
+	rows["alterpartitionassignments"] = rows["alterpartitionreassignments"] // kmsg has another name than Kafka
+	delete(rows, "alterpartitionreassignments")
 	for key, v := range wantAdvertised {
 		want := fmt.Sprintf("%d–%d", v[0], v[1])
 		if v[0] == v[1] {

@@ -53,6 +53,11 @@ var apis = map[API]struct {
 	APIBridges:      {"bridges", Version, Version},
 	APIChangeBridge: {"change_bridge", Version, Version},
 
+	APIMoves:          {"moves", Version, Version},
+	APIMovePartitions: {"move_partitions", Version, Version},
+	APIRebalance:      {"rebalance", Version, Version},
+	APIDrainNode:      {"drain_node", Version, Version},
+
 	APIRecover: {"recover", Version, Version},
 
 	APISnapshot: {"snapshot", Version, Version},
@@ -185,6 +190,8 @@ func (q *request) start() {
 		unary(q, q.c.upstreamStatus)
 	case APIUpstreamOffsets:
 		unary(q, q.c.upstreamOffsets)
+	case APIMoves, APIMovePartitions, APIRebalance, APIDrainNode:
+		q.moves()
 	case APIBridges:
 		unary(q, q.c.bridges)
 	case APIChangeBridge:

@@ -54,7 +54,12 @@ const (
 
 	APISnapshot API = 74
 
-	lastAPI = APISnapshot
+	APIMoves          API = 82
+	APIMovePartitions API = 83
+	APIRebalance      API = 84
+	APIDrainNode      API = 85
+
+	lastAPI = APIDrainNode
 )
 
 // What a producer can ask for. The answer names what it got.

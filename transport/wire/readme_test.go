@@ -157,6 +157,11 @@ func TestReadme_listsEveryField(t *testing.T) {
 		APIBridges:      {&BridgesRequest{}, &BridgesResponse{}},
 		APIChangeBridge: {&ChangeBridgeRequest{}, &Empty{}},
 
+		APIMoves:          {&MovesRequest{}, &MovesResponse{}},
+		APIMovePartitions: {&MovePartitionsRequest{}, &MovesResponse{}},
+		APIRebalance:      {&RebalanceRequest{}, &MovesResponse{}},
+		APIDrainNode:      {&DrainNodeRequest{}, &MovesResponse{}},
+
 		APIRecover: {&RecoverRequest{}, &RecoverPlan{}},
 
 		APISnapshot: {&SnapshotRequest{}, &SnapshotResponse{}},
@@ -181,7 +186,7 @@ func TestReadme_listsEveryField(t *testing.T) {
 		"assigned": &TopicPartitions{}, "offsets": &TopicOffsets{}, "position": &PartitionOffset{},
 		"user": &User{}, "rule": &Rule{}, "quota": &Quota{}, "key": &UserKey{}, "retained": &RetainedMessage{},
 		"old_message": &ImportedMessage{}, "old_session": &ImportedSession{}, "outcome": &ImportResult{}, "bridge": &Bridge{},
-		"forwarded": &UpstreamPartition{}, "recovered": &RecoveredPartition{}, "pair": &Pair{},
+		"forwarded": &UpstreamPartition{}, "move": &Move{}, "recovered": &RecoveredPartition{}, "pair": &Pair{},
 	}
 	for name, m := range inner {
 		row := regexp.MustCompile(`(?m)^\| ` + name + ` \| (\[.*\]) \|$`).FindStringSubmatch(text)

@@ -84,6 +84,7 @@ func requests() map[API]Message {
 		APIDeleteMQTTSessions: &DeleteMQTTSessionsRequest{}, APIDeleteMQTTRetained: &DeleteMQTTRetainedRequest{}, APIImportMQTT: &ImportMQTTRequest{},
 		APIUpstreamStatus: &UpstreamStatusRequest{}, APIUpstreamOffsets: &UpstreamOffsetsRequest{Topic: "t"},
 		APIRecover: &RecoverRequest{},
+		APIMoves:   &MovesRequest{}, APIMovePartitions: &MovePartitionsRequest{}, APIRebalance: &RebalanceRequest{}, APIDrainNode: &DrainNodeRequest{},
 		APIBridges: &BridgesRequest{}, APIChangeBridge: &ChangeBridgeRequest{}, APISnapshot: &SnapshotRequest{},
 	}
 }
