@@ -78,7 +78,7 @@ func (c *SetMoves) apply(p *Picture) (*Picture, any, error) {
 		}
 	}
 	next := *p
-	next.moves = moves
+	next.moves = append([]Move(nil), moves...) // nil if empty, as after a snapshot
 	if p = next.withoutEndedMoves(); len(p.moves) > MaxMoves {
 		return nil, nil, fmt.Errorf("%d moves would wait, and %d is the most; let some finish first: %w", len(p.moves), MaxMoves, record.ErrLimit)
 	}
