@@ -43,8 +43,10 @@ func TestApiVersions_advertisesWhatIsServed(t *testing.T) {
 func TestApiVersions_lookLikeARelease(t *testing.T) {
 	resp := ask[*kmsg.ApiVersionsResponse](start(t).dial(), kmsg.NewPtrApiVersionsRequest(), 0)
 	v := kversion.FromApiVersionsResponse(resp)
+	known := kversion.V3_9_0()
+	known.SetMaxKeyVersion(45, 1) // of Kafka 4.1; without it a client cannot forbid a change of the replication
 	for _, max := range resp.ApiKeys {
-		if most, ok := kversion.V3_9_0().LookupMaxKeyVersion(max.ApiKey); !ok || most < max.MaxVersion {
+		if most, ok := known.LookupMaxKeyVersion(max.ApiKey); !ok || most < max.MaxVersion {
 			t.Errorf("%s up to %d, Kafka 3.9 has %d", kmsg.NameForKey(max.ApiKey), max.MaxVersion, most)
 		}
 	}
