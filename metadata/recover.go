@@ -40,8 +40,8 @@ type recoveries struct {
 	list  []Recovery // by group
 }
 
-// Recovery orders a replica to become the only member of its group. The replica's node does that once: only while its
-// term is below Term. So an order may stay in the metadata after it was carried out.
+// Recovery orders a replica to become the only member of its group. The order is open while the replica is in
+// Adding: so no other move begins, and the usual report of the new leader ends it.
 type Recovery struct {
 	Group   record.GroupID
 	Replica record.ReplicaID
@@ -49,13 +49,15 @@ type Recovery struct {
 	Resume  record.Offset // the offsets below it are not given again
 }
 
-// Recoveries returns the newest order of each recovered partition, by group.
-func (p *Picture) Recoveries() []Recovery { return p.recoveries.list }
+// Recoveries returns the open orders by group, in a new slice.
+func (p *Picture) Recoveries() []Recovery {
+	return slices.DeleteFunc(slices.Clone(p.recoveries.list), func(r Recovery) bool { return !p.isOpen(r) })
+}
 
-// RecoveryOf returns the newest order for a partition, if its replica is still there.
+// RecoveryOf returns the open order of a partition.
 func (p *Picture) RecoveryOf(g record.GroupID) (Recovery, bool) {
 	i, ok := findRecovery(p.recoveries.list, g)
-	if !ok || !p.holds(p.recoveries.list[i]) {
+	if !ok || !p.isOpen(p.recoveries.list[i]) {
 		return Recovery{}, false
 	}
 	return p.recoveries.list[i], true
@@ -64,9 +66,9 @@ func (p *Picture) RecoveryOf(g record.GroupID) (Recovery, bool) {
 // RecoveryCount is how often the cluster was recovered.
 func (p *Picture) RecoveryCount() int32 { return p.recoveries.count }
 
-func (p *Picture) holds(r Recovery) bool {
+func (p *Picture) isOpen(r Recovery) bool {
 	at, ok := p.Group(r.Group)
-	return ok && p.Node(r.Replica.Node()) != nil && slices.Contains(slices.Concat(at.Partition.Replicas, at.Partition.Removing), r.Replica)
+	return ok && p.Node(r.Replica.Node()) != nil && slices.Contains(at.Partition.Adding, r.Replica)
 }
 
 func findRecovery(s []Recovery, g record.GroupID) (int, bool) {
@@ -116,7 +118,7 @@ func (c *RecoverCluster) apply(p *Picture) (*Picture, any, error) {
 			return nil, nil, err
 		}
 	}
-	next.recoveries.count = max(p.recoveries.count, c.Number)
+	next.recoveries = recoveries{max(p.recoveries.count, c.Number), next.Recoveries()}
 	if err := next.advance(); err != nil {
 		return nil, nil, err
 	}
@@ -147,7 +149,7 @@ func (c *RecoverPartition) apply(p *Picture) (*Picture, any, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if old, ok := p.RecoveryOf(c.Group); ok && old.Term >= c.Term {
+	if i, ok := findRecovery(p.recoveries.list, c.Group); ok && p.recoveries.list[i].Term >= c.Term {
 		return p, nil, nil
 	}
 	next := new(*p)
@@ -160,7 +162,8 @@ func (c *RecoverPartition) apply(p *Picture) (*Picture, any, error) {
 		}
 		chosen = next.newReplica(c.Node)
 	}
-	part := &Partition{Group: c.Group, Replicas: []record.ReplicaID{chosen}, Initial: at.Partition.Initial}
+	part := &Partition{Group: c.Group, Replicas: []record.ReplicaID{chosen}, Adding: []record.ReplicaID{chosen},
+		Initial: at.Partition.Initial}
 	if part.Removing = without(held, part.Replicas); len(part.Removing) > MaxRemoving {
 		return nil, nil, fmt.Errorf("%s/%d has %d replicas left: %w", at.Topic.Name, at.Number, len(held), record.ErrRefused)
 	}

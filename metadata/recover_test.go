@@ -61,4 +61,9 @@ func TestRecoverPartition_leavesOneReplicaAndAnOrderThatASnapshotKeeps(t *testin
 	if !slices.Equal(p.Recoveries(), want) {
 		t.Errorf("orders %+v, want %+v", p.Recoveries(), want)
 	}
+	must[any](t, c, &ReplicasChanged{Group: far, Added: empty.Replicas})
+	must[any](t, c, &RecoverPartition{far, 1, TermSkip, 9})
+	if open := c.Picture().Recoveries(); !slices.Equal(open, want[:1]) {
+		t.Errorf("after the leader's report and a repeated command, the open orders are %+v", open)
+	}
 }

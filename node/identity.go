@@ -63,12 +63,17 @@ func (n *Node) savedMembers() ([]string, error) {
 }
 
 func (n *Node) saveMembers(addrs []string) error {
-	path := n.fs().PathJoin(n.cfg.DataDir, membersFile)
+	return n.replaceDurably(membersFile, []byte(strings.Join(addrs, "\n")+"\n"))
+}
+
+// replaceDurably replaces a file of the data directory atomically, and syncs it.
+func (n *Node) replaceDurably(name string, content []byte) error {
+	path := n.fs().PathJoin(n.cfg.DataDir, name)
 	f, err := n.fs().Create(path+".new", vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write([]byte(strings.Join(addrs, "\n") + "\n"))
+	_, err = f.Write(content)
 	if err == nil {
 		err = f.Sync()
 	}

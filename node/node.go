@@ -112,6 +112,7 @@ type Node struct {
 	catchUp    catchUp
 	salvaging  salvageCache
 	moves      moves
+	recovery   recovery
 	bridges    bridges
 	health     health
 	shutdown   shutdownState
@@ -154,6 +155,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.signals.changed = make(chan struct{}, 1)
 	n.signals.marks = make(chan struct{}, 1)
 	n.signals.reports.wakeup = make(chan struct{}, 1)
+	n.recovery.wakeup = make(chan struct{}, 1)
 	n.janitor.wakeup, n.janitor.quiet = make(chan struct{}, 1), justStarted
 	defer func() {
 		if err != nil {
@@ -289,6 +291,9 @@ func (n *Node) openData() (err error) {
 	if err := n.ident.Damage(); err != nil {
 		n.warnEvent(board.EventDisk, "one of the two copies of the node's identity was damaged and is rewritten from the other: "+inLine(err))
 	}
+	if err := n.loadRecovery(); err != nil {
+		return err
+	}
 	reserve := int64(0)
 	if u, err := n.fs().GetDiskUsage(n.cfg.DataDir); err == nil {
 		reserve = retention.ReserveSize(int64(u.TotalBytes))
@@ -375,7 +380,7 @@ func (n *Node) identity() peer.Identity {
 // earlier runs of a node, which are clones or restored backups.
 func (n *Node) admit(id peer.Identity) error {
 	p := n.view.Picture()
-	if p.Banned(id.Node) {
+	if n.keepsOut(id.Node) {
 		return metadata.ErrNodeBanned
 	}
 	if known := p.Node(id.Node); known != nil {
@@ -406,6 +411,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { n.serve.Run() })
 	n.wg.Go(func() { n.runJanitor() })
 	n.wg.Go(n.runScrub)
+	n.wg.Go(n.runRecovery)
 	n.wg.Go(n.runMarks)
 	n.wg.Go(n.retention.RunCompactor)
 	if n.opts.Reopen {

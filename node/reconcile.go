@@ -50,7 +50,9 @@ type reconciler struct {
 	retries          assignRetries
 	removalCheckedAt time.Time // when checkRemoved last asked
 	removalChecks    int       // how often it has
+	unanswered       bool      // gossip hears a node that is not connected, so checkRemoved asks again soon
 	repairer
+	recovered          []metadata.Recovery // open orders that are carried out
 	readmitAsked       time.Time
 	pairText           string // of the last event about two nodes
 	aloneReported      bool
@@ -110,6 +112,9 @@ func (n *Node) runReconcile() {
 			} else if len(r.blocked) > 0 {
 				pause = janitorEvery
 			}
+			if r.unanswered {
+				pause = min(pause, removalCheckInterval)
+			}
 			n.progress.Set(progress.Metadata, r.blocked)
 		}
 		timer.Reset(pause)
@@ -149,6 +154,7 @@ func (r *reconciler) reconcile() (more bool) {
 	more = n.health.deferred.flush(n, false)
 	more = r.register(p) || more
 	r.assignReplicas(p, asOf)
+	more = r.recoverReplicas(p) || more
 	notify(n.signals.marks) // a new replica may lack its fellow voter from the start
 	r.forwardLed(p)
 	r.reportPair()
@@ -231,18 +237,21 @@ func (r *reconciler) connect(p *metadata.Picture) {
 // removalCheckInterval is the pause between two calls of checkRemoved.
 const removalCheckInterval = 3 * time.Second
 
-// checkRemoved finds out whether this node was removed. Peers do not connect to a removed node, so while it has no
-// connection it calls the other nodes, round robin.
+// checkRemoved finds out whether this node was removed. Peers do not connect to a removed node, so it calls those
+// that are not connected, round robin. A connection with others proves nothing: a recovery may have removed them too.
 func (r *reconciler) checkRemoved(p *metadata.Picture) {
 	n := r.n
-	self := n.ident.Get().Node
-	others := slices.DeleteFunc(slices.Clone(p.NodesSorted()), func(o *metadata.Node) bool { return o.ID == self })
-	if len(others) == 0 || len(n.view.Up()) > 1 || time.Since(r.removalCheckedAt) < removalCheckInterval {
+	up := n.view.Up()
+	others := slices.DeleteFunc(slices.Clone(p.NodesSorted()), func(o *metadata.Node) bool { return up[o.ID] || n.keepsOut(o.ID) })
+	heard := func(o *metadata.Node) bool {
+		return slices.ContainsFunc(n.gossip.Members(), func(m gossip.Member) bool { return m.Node == o.ID && m.Alive })
+	}
+	if r.unanswered = slices.ContainsFunc(others, heard); len(others) == 0 || time.Since(r.removalCheckedAt) < removalCheckInterval {
 		return
 	}
 	r.removalCheckedAt = time.Now()
 	r.removalChecks++
-	addr := others[r.removalChecks%len(others)].NativeAddr
+	addr := n.newestAddr(others[r.removalChecks%len(others)])
 	n.wg.Go(func() { // it may take long, and connect must not wait for it
 		ctx, cancel := context.WithTimeout(n.ctx, callTimeout)
 		defer cancel()

@@ -212,7 +212,7 @@ func TestRemove_aNodeThatIsNeeded(t *testing.T) {
 	id := nodes[2].ident.Get().Node
 	nodes[2].stop()
 	await(t, "it is away", func() bool { return !nodes[0].view.Up()[id] })
-	if _, err := remove(t, nodes[0], wire.RemoveNodeRequest{Node: id}); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "one/") || !strings.Contains(err.Error(), "never be read or written again") {
+	if _, err := remove(t, nodes[0], wire.RemoveNodeRequest{Node: id}); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "one/") || !strings.Contains(err.Error(), "edgectl node recover") {
 		t.Errorf("%v", err)
 	}
 	var needed record.GroupID

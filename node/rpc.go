@@ -126,11 +126,14 @@ func (h peerHandler) PeerRefused(node record.NodeID, addr string, err error) {
 	if errors.Is(err, peer.ErrSelf) || errors.Is(err, peer.ErrWrongNode) {
 		return // the address belongs to another node now; gossip will bring the new one
 	}
+	var theirs *peer.RemoteRefusal
+	if errors.As(err, &theirs) && h.n.keepsOut(node) {
+		return // lost nodes may have gone on as a cluster, and removed this node there
+	}
 	if h.n.health.refusals.add(node, addr, err) {
 		h.n.warnEvent(board.EventMembership, "peer refused: "+err.Error(), "addr", addr)
 	}
 	// The others know a later run of this node, or another process with its identity: it must not go on.
-	var theirs *peer.RemoteRefusal
 	if errors.As(err, &theirs) && join.IsTwin(err) {
 		h.n.stopAsClone(err)
 	}
@@ -184,6 +187,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		err = h.n.handleReload(body)
 	case opBridge:
 		answer, err = h.n.handleBridge(ctx, body)
+	case opReplicas:
+		answer, err = h.n.handleReplicas(body)
 	case opSalvage:
 		answer, err = h.n.handleSalvage(body)
 	case opProofs:

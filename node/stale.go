@@ -51,7 +51,9 @@ func (n *Node) runMarks() {
 	m := &marker{n: n}
 	for {
 		var again <-chan time.Time
-		if n.view.Host() != nil && n.failure() == nil && n.view.Picture().Enabled(record.StaleMarks) {
+		if n.recovering() { // a replica that continued alone now would give the lost offsets again
+			again = time.After(markRetry)
+		} else if n.view.Host() != nil && n.failure() == nil && n.view.Picture().Enabled(record.StaleMarks) {
 			m.blocked = nil
 			if pause := m.round(); pause > 0 {
 				again = time.After(pause)

@@ -44,7 +44,7 @@ func TestCostOf(t *testing.T) {
 	}
 	var said strings.Builder
 	cost.print(cli.NewContext(&cli.App{ErrWriter: &said}, nil, nil), "node pi2")
-	for _, want := range []string{"2 partitions can never be read or written again", "lost/0", "edgectl dump", "1 partition cannot be read or written until pi3 is back: waits/0"} {
+	for _, want := range []string{"2 partitions cannot be read or written, because", "lost/0", "edgectl node recover", "1 partition cannot be read or written until pi3 is back: waits/0"} {
 		if !strings.Contains(said.String(), want) {
 			t.Errorf("%q is missing in:\n%s", want, said.String())
 		}

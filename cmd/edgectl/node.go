@@ -21,6 +21,7 @@ func nodeCommand() *cli.Command {
 		leaf("list", "", "list all nodes", nil, nodeList),
 		leaf("describe", "[NODE]", "show the replicas, connections and problems of a node (default: the one that answers)", nil, nodeDescribe),
 		nodeRemoveCommand(),
+		nodeRecoverCommand(),
 	)
 }
 

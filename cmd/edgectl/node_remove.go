@@ -30,7 +30,7 @@ command again to finish, or with --cancel to keep the node. Replicas that
 are on their way to other nodes still move.
 
 Without --force a live node is refused, and so is a node without which a
-partition has no majority.
+partition has no majority. edgectl node recover brings such partitions back.
 
 If there are too few nodes to take all replicas of a node that is away, it is
 removed, and the missing replicas are made when another node joins. A live
@@ -169,8 +169,9 @@ func (cost removalCost) print(c *cli.Context, node string) {
 		return text
 	}
 	if n := len(cost.Lost); n > 0 {
-		fmt.Fprintf(c.App.ErrWriter, "Without %s, %s can never be read or written again, because no majority of replicas is left: %s\n"+
-			"Save first what the other nodes still hold: stop edged there, then type: edgectl dump DATA_DIR --topic TOPIC --json\n", node, units.Count(n, "partition"), some(cost.Lost))
+		fmt.Fprintf(c.App.ErrWriter, "Without %s, %s cannot be read or written, because no majority of replicas is left: %s\n"+
+			"Afterwards `edgectl node recover` continues each from its best replica, or restarts it empty.\n",
+			node, units.Count(n, "partition"), some(cost.Lost))
 	}
 	if n := len(cost.Waiting); n > 0 {
 		fmt.Fprintf(c.App.ErrWriter, "Without %s, %s cannot be read or written until %s is back: %s\n", node, units.Count(n, "partition"), cost.waitFor, some(cost.Waiting))

@@ -25,7 +25,7 @@ func (v *View) NoLeader(g record.GroupID) error {
 	if alive := len(voters) - len(away); len(away) > 0 && alive <= len(voters)/2 {
 		do := "start " + v.nodeTexts(away)
 		if gone := v.banned(away); len(voters)-len(gone) <= len(voters)/2 {
-			do = v.nodeTexts(gone) + " was removed with force, so that it cannot come back: delete the topic and create it again"
+			do = v.nodeTexts(gone) + " was removed with force, so that it cannot come back: run `edgectl node recover`"
 		}
 		text = fmt.Sprintf("%s has no leader%s: it needs %d of its %d replicas and has %d; %s",
 			what, since, len(voters)/2+1, len(voters), alive, do)

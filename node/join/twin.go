@@ -33,7 +33,9 @@ func IsTwin(err error) bool {
 
 // RemovedError returns the error of a node that was removed from its cluster.
 func RemovedError(self record.NodeID, dir string) error {
-	return &config.Error{Faults: []string{fmt.Sprintf("node %d was permanently removed from its cluster; move %s away to join as a new node", self, dir)}, Cause: metadata.ErrNodeBanned}
+	text := fmt.Sprintf("node %d was permanently removed from its cluster; move %s away to join as a new node. "+
+		"Its records are kept there: `edgectl dump` reads them", self, dir)
+	return &config.Error{Faults: []string{text}, Cause: metadata.ErrNodeBanned}
 }
 
 // How long a starting node waits for gossip to reveal a duplicate of its identity, and the timeout of the request that

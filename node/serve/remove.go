@@ -72,7 +72,9 @@ func (srv *Server) mayRemove(p *metadata.Picture, req wire.RemoveNodeRequest) er
 	case srv.View.Up()[req.Node]:
 		return refused("node %d is alive; stop it first, or use --force: other nodes then copy what it holds before it is removed", req.Node)
 	case lost > 0:
-		return refused("without node %d, %s have no majority of replicas, such as %s; start the nodes that `edgectl node list` shows as away. Only if their cards are permanently lost, use --force: these partitions can then never be read or written again. Save first what the other nodes hold, with `edgectl dump`", req.Node, units.Count(lost, "partition"), first)
+		return refused("without node %d, %s have no majority of replicas, such as %s; start the nodes that `edgectl node list` shows as away. "+
+			"Only if their cards are permanently lost, run `edgectl node recover`: it continues these partitions from the replicas that are left",
+			req.Node, units.Count(lost, "partition"), first)
 	}
 	return nil
 }

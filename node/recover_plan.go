@@ -1,0 +1,231 @@
+package node
+
+import (
+	"cmp"
+	"slices"
+
+	"edged/metadata"
+	"edged/node/cluster"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+// Readers, sessions and checkpoints may be ahead of a recovered log, and would skip new records. So its offsets jump ahead
+// (law 3). How many were given is unknown.
+const (
+	// offsetSkip is the least jump of a replica that lacks at most the newest records.
+	offsetSkip = 1_000_000_000
+	// A replica that was never complete says nothing about offsets and terms. It continues at these values times the
+	// number of recoveries, which is above what the earlier ones gave.
+	emptyOffsets, emptyTerms = 1_000_000_000_000, 10 * metadata.TermSkip
+)
+
+// replicaReport is what a surviving node has of one group.
+type replicaReport struct {
+	Replica             record.ReplicaID
+	Damaged, Leads      bool
+	Unfinished          bool // it is empty, or was still being copied
+	Term                record.Epoch
+	LastTerm, LastIndex uint64
+	Next                record.Offset
+	LastTimeMs          int64
+	Voters              []record.ReplicaID
+}
+
+// compareLogs orders replicas as an election does: the greater one holds every committed entry that the other holds.
+func compareLogs(a, b replicaReport) int {
+	return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex))
+}
+
+// survey is all that a recovery is planned from. Its methods are pure.
+type survey struct {
+	picture *metadata.Picture
+	left    map[record.NodeID]bool // the nodes that stay in the cluster
+	reports map[record.GroupID][]replicaReport
+	number  int32 // of this recovery
+	// current means that the picture has every committed command, so that no stale mark is unknown.
+	current bool
+}
+
+// rescue is the plan for one partition that has lost its majority.
+type rescue struct {
+	metadata.Location
+	order   metadata.RecoverPartition // without a node if only damaged replicas are left
+	from    replicaReport
+	missing string
+}
+
+func (s *survey) hasMajority(voters []record.ReplicaID) bool {
+	count := 0
+	for _, r := range voters {
+		if s.left[r.Node()] {
+			count++
+		}
+	}
+	return count > len(voters)/2
+}
+
+// best returns the surviving replica with the newest log, and the highest term of all.
+func (s *survey) best(part *metadata.Partition) (best replicaReport, term record.Epoch) {
+	for _, r := range s.reports[part.Group] {
+		if !slices.Contains(heldReplicas(part), r.Replica) || !s.left[r.Replica.Node()] {
+			continue
+		}
+		term = max(term, r.Term)
+		if best.Replica == 0 || best.Damaged || !r.Damaged && compareLogs(r, best) > 0 {
+			best = r
+		}
+	}
+	return best, term
+}
+
+func heldReplicas(part *metadata.Partition) []record.ReplicaID {
+	return slices.Concat(part.Replicas, part.Removing)
+}
+
+// canElect reports whether a partition has a leader, or gets one without the lost nodes.
+func (s *survey) canElect(part *metadata.Partition, best replicaReport) bool {
+	if order, ok := s.picture.RecoveryOf(part.Group); ok {
+		return s.left[order.Replica.Node()]
+	}
+	if len(best.Voters) > 0 && !s.hasMajority(best.Voters) {
+		return false
+	}
+	// The leader of a pair may have gone on alone. During a move the old and the new voters may both be needed.
+	return best.Leads || len(best.Voters) == 1 && best.Voters[0] == best.Replica && len(part.Adding) == 0 ||
+		s.hasMajority(part.VotersBeforeMove()) && (len(best.Voters) == 0 || s.hasMajority(part.Replicas) || !s.votersChanging(part, best))
+}
+
+// votersChanging reports whether a new replica of a move has begun to vote.
+func (s *survey) votersChanging(part *metadata.Partition, best replicaReport) bool {
+	return slices.ContainsFunc(part.Adding, func(r record.ReplicaID) bool { return slices.Contains(best.Voters, r) })
+}
+
+// rescues returns the plans of all partitions that cannot elect a leader, by topic and partition.
+func (s *survey) rescues() (all []rescue) {
+	loads := s.picture.Loads()
+	for _, t := range s.picture.Topics() {
+		for number, part := range t.Partitions {
+			best, term := s.best(part)
+			if s.canElect(part, best) {
+				continue
+			}
+			r := rescue{Location: metadata.Location{Topic: t, Number: int32(number), Partition: part}, from: best}
+			r.missing = s.missing(r.Location, best)
+			r.order = metadata.RecoverPartition{Group: part.Group, Node: best.Replica.Node(), Term: term + metadata.TermSkip, Resume: best.Next}
+			if r.missing != wire.MissingNothing {
+				r.order.Resume = (best.Next/offsetSkip + 2) * offsetSkip
+			}
+			if best.Replica == 0 || best.Unfinished {
+				r.order.Term = max(r.order.Term, record.Epoch(s.number)*emptyTerms)
+				r.order.Resume = max(r.order.Resume, record.Offset(s.number)*emptyOffsets)
+			}
+			if t.Internal() {
+				r.order.Resume = 0 // its log has no offsets
+			}
+			if best.Replica == 0 {
+				r.order.Node = s.emptiest(loads)
+			}
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+// emptiest returns the surviving node with the fewest replicas, and counts one more for it.
+func (s *survey) emptiest(loads map[record.NodeID]metadata.Load) record.NodeID {
+	best := record.NoNode
+	candidates := slices.DeleteFunc(s.picture.DataNodes(), func(n *metadata.Node) bool { return !s.left[n.ID] })
+	if len(candidates) == 0 { // all are leaving, and the recovery keeps them
+		candidates = s.picture.NodesSorted()
+	}
+	for _, n := range candidates {
+		if s.left[n.ID] && !n.Witness && (best == record.NoNode || loads[n.ID].Replicas < loads[best].Replicas) {
+			best = n.ID
+		}
+	}
+	loads[best] = metadata.Load{Replicas: loads[best].Replicas + 1}
+	return best
+}
+
+// missing says what the best replica of a partition may lack.
+func (s *survey) missing(at metadata.Location, best replicaReport) string {
+	part := at.Partition
+	switch {
+	case best.Damaged:
+		return wire.MissingDamaged
+	case best.Replica == 0 || best.Unfinished && best.Next == 0:
+		return wire.MissingAll
+	case best.Unfinished || !slices.Contains(best.Voters, best.Replica) || part.Marked() && part.Mark.Winner != best.Replica:
+		return wire.MissingStale
+	}
+	// Of two voters each has every acknowledged record, unless the other went on alone by a mark that is unknown here.
+	pair := len(best.Voters) <= 2 && len(part.Adding)+len(part.Removing) == 0 && sameReplicas(best.Voters, part.Replicas)
+	if pair && s.current && at.Topic.Configs.Durability != metadata.Relaxed {
+		return wire.MissingNothing
+	}
+	return wire.MissingUnknown
+}
+
+// holders returns the nodes with replicas of the partitions.
+func holders(rescues []rescue) (nodes []record.NodeID) {
+	for _, r := range rescues {
+		nodes = append(nodes, cluster.NodesOf(heldReplicas(r.Partition))...)
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// losesCheckpoints reports whether the logs of the consumer groups are known to be behind. They also hold the checkpoints
+// of upstream and the bridges.
+func losesCheckpoints(rescues []rescue) bool {
+	return slices.ContainsFunc(rescues, func(r rescue) bool {
+		return r.Topic.Internal() && (r.missing == wire.MissingAll || r.missing == wire.MissingStale)
+	})
+}
+
+// pauses returns the commands that stop upstream and the bridges, which would repeat old messages from old checkpoints.
+func pauses(p *metadata.Picture) (cmds []metadata.Command) {
+	for _, t := range p.Topics() {
+		if (t.Configs.Upstream != "" || t.Configs.UpstreamFrom != "") && !t.Configs.UpstreamPaused {
+			cmds = append(cmds, &metadata.AlterTopic{Name: t.Name, ID: t.ID, Set: map[string]string{metadata.UpstreamPaused: "true"}})
+		}
+	}
+	for _, b := range p.Bridges() {
+		if !b.Paused {
+			cmds = append(cmds, &metadata.PauseBridge{Name: b.Name, Paused: true})
+		}
+	}
+	return cmds
+}
+
+// describe returns the plan for people.
+func (s *survey) describe(lost []record.NodeID, rescues []rescue) wire.RecoverPlan {
+	var plan wire.RecoverPlan
+	name := func(id record.NodeID) string {
+		if n := s.picture.Node(id); n != nil {
+			return n.Name
+		}
+		return id.String()
+	}
+	for _, id := range lost {
+		plan.Lost = append(plan.Lost, wire.LostNode{ID: id, Name: name(id)})
+	}
+	if !s.current {
+		plan.Warnings = append(plan.Warnings, "If the lost nodes went on without this one, their changes are missing. "+
+			"Check topics, users and rules: removed users and old passwords may be valid again, and the last messages may be delivered again.")
+	}
+	if losesCheckpoints(rescues) && len(pauses(s.picture)) > 0 {
+		plan.Warnings = append(plan.Warnings, "Upstream and the bridges are paused, because their checkpoints are old or lost. "+
+			"Set their offsets with `edgectl upstream reset`, then run `edgectl upstream resume`.")
+	}
+	for _, r := range rescues {
+		p := wire.RecoveredPartition{Topic: r.Topic.Name, Partition: r.Number, Node: name(r.order.Node), Missing: r.missing,
+			LastOffset: r.from.Next - 1, LastTimeMs: r.from.LastTimeMs, NextOffset: r.order.Resume}
+		if r.from.Next == 0 {
+			p.LastTimeMs = record.NoTimestamp
+		}
+		plan.Partitions = append(plan.Partitions, p)
+	}
+	return plan
+}
