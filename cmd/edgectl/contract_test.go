@@ -23,6 +23,7 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "node list"},
 	{command: "node describe"},
 	{command: "node remove", args: "--cancel 8"},
+	{command: "node recover"}, // needs a real node: its own test
 	{command: "topic create", args: "t --partitions 2"},
 	{command: "topic list"},
 	{command: "topic describe", args: "t"},
@@ -153,7 +154,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 			t.Setenv("EDGECTL_NODES", addr)
 			for _, c := range tries {
 				line := c.command + " " + c.args + asJSON
-				if c.command == "backup" {
+				if c.command == "backup" || c.command == "node recover" {
 					continue
 				}
 				if strings.HasPrefix(c.command, "group") || c.command == "upstream reset" || c.command == "dump" || c.command == "repair" || c.command == "cert" {
