@@ -294,7 +294,7 @@ func (n *Node) carryOut(ctx context.Context, orders []metadata.Recovery) []error
 		results[i] = make(chan error, 1)
 		n.view.Host().Recover(&partition.Recover{Group: o.Group, Replica: o.Replica, Term: uint64(o.Term), Resume: o.Resume,
 			Partial: o.Group != record.MetadataGroup,
-			Done: func(err error) { results[i] <- err }})
+			Done:    func(err error) { results[i] <- err }})
 	}
 	errs := make([]error, len(orders))
 	for i, result := range results {

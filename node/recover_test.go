@@ -351,7 +351,9 @@ func TestRecover_twoSurvivorsOfFiveStayTogether(t *testing.T) {
 	produce(t, newProducer(t, nodes), 0, 6)
 	awaitSettled(t, nodes)
 	voters := nodes[0].view.Voters(record.MetadataGroup)
-	slices.SortFunc(nodes, func(a, b *testNode) int { return slices.Index(voters, a.view.Self()) - slices.Index(voters, b.view.Self()) })
+	slices.SortFunc(nodes, func(a, b *testNode) int {
+		return slices.Index(voters, a.view.Self()) - slices.Index(voters, b.view.Self())
+	})
 	left := nodes[:2] // without a vote
 	lose(t, nodes[2:], left)
 	plan := recoverOn(t, left[0])
