@@ -33,11 +33,11 @@ import (
 //     and it ends only when the winner reports View.Rejoined.
 //   - A mark is carried out once. So a winner with an old copy of the metadata cannot use one that has ended.
 //
-// Recover has no such invariants. Entries that only the lost replicas held are gone, and their offsets are used again.
+// Recover has no such invariants. Entries that only the lost replicas held are gone, and their offsets from
+// Recover.Resume on are used again.
 
-// RecoverEpochs is how far Recover raises the epoch. It must pass the epochs that the lost replicas reached, because
-// clients ignore a leader with an older one.
-const RecoverEpochs = 1 << 16
+// maxForcedTerm leaves room for later elections: an epoch has 31 bits.
+const maxForcedTerm = math.MaxInt32 - 1<<16
 
 // maxLostOffsets bounds the gap before Recover.Resume, and so its placeholders.
 const maxLostOffsets record.Offset = 1 << 46
@@ -59,8 +59,8 @@ type ContinueAlone struct {
 type Recover struct {
 	Group   record.GroupID
 	Replica record.ReplicaID
-	// Term is the least term to continue in. Nothing happens if an entry of that term or a later one is committed here.
-	// If Term is 0, the term rises by RecoverEpochs, and nothing happens if the replica is the only member.
+	// Term is the least term to continue in. It must be far above those that the lost replicas reached, because clients
+	// ignore a leader with an older epoch. Nothing happens if an entry of that term or a later one is committed here.
 	Term uint64
 	// Resume is the least offset of the next record. Placeholders of lost records fill the log up to it.
 	Resume record.Offset
@@ -113,7 +113,7 @@ func (c *Core) continueAlone(r *ContinueAlone) {
 
 func (c *Core) recoverGroup(r *Recover) {
 	g, err := c.survivor(r.Group, r.Replica)
-	if err != nil || g.recovered(r) {
+	if err != nil || g.log.term(g.pos.committed) >= r.Term {
 		r.Done(err)
 		return
 	}
@@ -131,20 +131,9 @@ func (c *Core) recoverGroup(r *Recover) {
 		return
 	}
 	term := max(g.raft.term+1, r.Term)
-	if r.Term == 0 {
-		term = g.raft.term + RecoverEpochs
-	}
 	c.log.Warn("recovering: this replica becomes the only member", "group", g.id, "entries", g.log.last, "offset", g.pos.next)
 	entries := slices.Concat(g.gapEntries(r.Resume, term), soleMemberEntries(confs[len(confs)-1], g.replica))
 	c.forceEntries(g, term, entries, g.alone.mark, r.Done)
-}
-
-// recovered reports whether a request has been carried out, or has nothing to do.
-func (g *group) recovered(r *Recover) bool {
-	if r.Term > 0 {
-		return g.log.term(g.pos.committed) >= r.Term
-	}
-	return g.pos.tailConfs == 0 && g.pos.next >= r.Resume && slices.Equal(g.members(), []record.ReplicaID{g.replica})
 }
 
 // soleMemberEntries returns the changes that leave only one replica. Each entry has one change, because Raft makes a
@@ -287,8 +276,8 @@ func (g *group) checkPair(confs []storage.ConfState, stale record.ReplicaID) err
 // forceEntries appends entries in a new term, and commits them when they are on disk. One must change the configuration,
 // so that both saves are synced.
 func (c *Core) forceEntries(g *group, term uint64, entries []*pb.Entry, mark uint64, done func(error)) {
-	if term > math.MaxInt32-RecoverEpochs {
-		done(fmt.Errorf("%w: epoch %d is too high", record.ErrRefused, g.raft.term))
+	if term > maxForcedTerm {
+		done(fmt.Errorf("%w: epoch %d is too high", record.ErrRefused, term))
 		return
 	}
 	last := g.log.last

@@ -25,8 +25,12 @@ func (s *sim) continueAlone(i, stale int, g record.GroupID, mark uint64) error {
 	})
 }
 
+const recoverTerm = 100_000
+
 func (s *sim) recover(i int, g record.GroupID) error {
-	return s.answerTo(i, func(done func(error)) Event { return &Recover{Group: g, Replica: s.replica(i, g), Done: done} })
+	return s.answerTo(i, func(done func(error)) Event {
+		return &Recover{Group: g, Replica: s.replica(i, g), Term: recoverTerm, Done: done}
+	})
 }
 
 func TestContinueAlone_eitherVoterGoesOnAndTheOtherRejoins(t *testing.T) {
@@ -79,7 +83,7 @@ func TestRecover_raisesTheEpochOnce(t *testing.T) {
 		}
 	}
 	s.put(1, 5)
-	if e := s.group(2, 1).part.View().Epoch; !s.has(1, s.replica(2, 1))() || e < RecoverEpochs || e >= 2*RecoverEpochs {
+	if e := s.group(2, 1).part.View().Epoch; !s.has(1, s.replica(2, 1))() || e != recoverTerm+1 {
 		t.Fatalf("%+v", s.group(2, 1).part.View())
 	}
 	s.check(1)
@@ -104,7 +108,7 @@ func TestRecover_halfFilledReplicaIsRefusedOrForgetsItsProducers(t *testing.T) {
 		}
 	}
 	if err := s.answerTo(2, func(done func(error)) Event {
-		return &Recover{Group: 1, Replica: s.replica(2, 1), Partial: true, Done: done}
+		return &Recover{Group: 1, Replica: s.replica(2, 1), Term: recoverTerm, Partial: true, Done: done}
 	}); err != nil {
 		t.Fatal(err)
 	}

@@ -181,10 +181,10 @@ func TestRecover_anyReplicaKeepsItsLogAndGrowsAgain(t *testing.T) {
 		if g == nil {
 			return
 		}
-		next, term, r := g.pos.next, g.raft.term, Recover{Group: 1, Replica: g.replica, Partial: true}
+		next, term, r := g.pos.next, g.raft.term, Recover{Group: 1, Replica: g.replica, Term: recoverTerm, Partial: true}
 		if seed%2 == 0 || g.checkFilled() != nil {
 			next += 1 << 33
-			r.Term, r.Resume = term+RecoverEpochs, next
+			r.Resume = next
 		}
 		request := func(done func(error)) Event { r := r; r.Done = done; return &r }
 		for range s.rng.IntN(3) {
@@ -197,7 +197,7 @@ func TestRecover_anyReplicaKeepsItsLogAndGrowsAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.await("the only member leads", 5*time.Second, s.has(1, g.replica))
-		if g = s.group(left, 1); g.pos.high != next || g.raft.term < term+RecoverEpochs {
+		if g = s.group(left, 1); g.pos.high != next || g.raft.term < recoverTerm {
 			t.Fatalf("offset %d in epoch %d, after offset %d in epoch %d", g.pos.high, g.raft.term, next, term)
 		}
 		kept := s.contents(left, 1)

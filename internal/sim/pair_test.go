@@ -187,8 +187,11 @@ func loseStale(w *world) {
 		return
 	}
 	m := w.anyMachine(func(m *machine) bool {
-		held, voters := p.ReplicasOn(m.life.id), m.life.n.Host().Partition(record.MetadataGroup).View().Voters
-		needed := len(voters) < 3 && (len(w.machines) == 3 || voters[0].Node() == m.life.id)
+		held := p.ReplicasOn(m.life.id)
+		needed := slices.ContainsFunc(w.lives(), func(l *life) bool { // for a majority of the metadata
+			voters := l.n.Host().Partition(record.MetadataGroup).View().Voters
+			return len(voters) < 3 && (len(w.machines) == 3 || slices.Contains(voters, metadata.MetadataReplica(m.life.id)))
+		})
 		return len(held) > 0 && !needed && !slices.ContainsFunc(held, func(h metadata.Held) bool { return h.Partition.Mark.Stale != h.Replica })
 	})
 	if m != nil {
