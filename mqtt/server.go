@@ -81,6 +81,9 @@ type Config struct {
 	// Clock returns the time, the zero time if the clock may be wrong.
 	Clock func() time.Time
 	Map   mqtt.Rules
+	// OnDemand is for a node that never has clients and never leads the state log. It loads no sessions until a command
+	// needs them.
+	OnDemand bool
 	// Flush is how long QoS 0 messages are gathered for the log after their delivery. 0: each is stored before that.
 	Flush time.Duration
 	// Broadcast gives a frame to Receive of all other nodes, and may lose it. It must not block. It calls frame at most once,
@@ -239,7 +242,7 @@ func (s *Server) open(ctx context.Context) {
 	for wanted := false; !wanted; {
 		lookup, cancel := context.WithTimeout(ctx, requestTimeout)
 		_, _, err := s.log.Topic(lookup, StateTopic, true)
-		if cancel(); err == nil {
+		if cancel(); err == nil && !s.cfg.OnDemand {
 			break
 		}
 		select {

@@ -26,11 +26,14 @@ type pairState struct {
 
 func describePair(p *metadata.Picture, voters []record.NodeID, up map[record.NodeID]bool) wire.Pair {
 	nodes := p.DataNodes()
-	leaving := slices.ContainsFunc(p.NodesSorted(), func(n *metadata.Node) bool { return n.Leaving && !n.Witness })
+	leaving := slices.ContainsFunc(p.NodesSorted(), func(n *metadata.Node) bool { return n.Leaving && len(p.ReplicasOn(n.ID)) > 0 })
 	if len(nodes) != 2 || leaving || len(voters) == 0 || !p.Enabled(record.StaleMarks) {
 		return wire.Pair{}
 	}
 	s := pairState{p, voters, up, nodes[0], nodes[1]}
+	if s.second.Name < s.first.Name {
+		s.first, s.second = s.second, s.first
+	}
 	if !slices.Contains(voters, s.first.ID) {
 		s.first, s.second = s.second, s.first
 	}
