@@ -122,7 +122,7 @@ func (n *Node) planRecovery(ctx context.Context) (plan wire.RecoverPlan, note re
 
 // surveyConnected surveys the cluster as if every node that is away were lost. takeOver means that the metadata has no
 // majority.
-func (n *Node) surveyConnected(ctx context.Context) (s *survey, takeOver bool, err error) {
+func (n *Node) surveyConnected(ctx context.Context) (s *recoverySurvey, takeOver bool, err error) {
 	if err := n.failure(); err != nil {
 		return nil, false, refusedRecovery("this node cannot write: %s", inLine(err))
 	}
@@ -132,7 +132,7 @@ func (n *Node) surveyConnected(ctx context.Context) (s *survey, takeOver bool, e
 	if n.view.Host() == nil {
 		return nil, false, refusedRecovery("this node was never part of a cluster; run the command on a node that has the data")
 	}
-	s = &survey{picture: n.view.Picture(), left: n.view.Up(), current: true}
+	s = &recoverySurvey{picture: n.view.Picture(), left: n.view.Up(), current: true}
 	voters := n.view.Voters(record.MetadataGroup)
 	if takeOver = len(voters) == 0 || !n.view.MayElect(record.MetadataGroup); takeOver {
 		if s.picture, err = n.wholeMetadata(); err != nil {
@@ -154,7 +154,7 @@ func (n *Node) surveyConnected(ctx context.Context) (s *survey, takeOver bool, e
 
 // termOfTakeOver returns the term in which this node continues the metadata. The other survivors keep their copies, so
 // none may be ahead of this one.
-func (n *Node) termOfTakeOver(s *survey) (term record.Epoch, err error) {
+func (n *Node) termOfTakeOver(s *recoverySurvey) (term record.Epoch, err error) {
 	reports := s.reports[record.MetadataGroup]
 	own := slices.IndexFunc(reports, func(r replicaReport) bool { return r.Replica.Node() == n.view.Self() })
 	if own < 0 || reports[own].Damaged {
@@ -240,7 +240,7 @@ func (n *Node) banLost(ctx context.Context, note *recoveryNote) error {
 // orderRecoveries gives each partition without a majority its order, and waits until all are carried out. Only removed
 // nodes count as lost here: after a power cut the other survivors may start later than this node.
 func (n *Node) orderRecoveries(ctx context.Context, note *recoveryNote) error {
-	s := &survey{picture: n.view.Picture(), left: map[record.NodeID]bool{}, number: note.Number, current: note.Current}
+	s := &recoverySurvey{picture: n.view.Picture(), left: map[record.NodeID]bool{}, number: note.Number, current: note.Current}
 	for _, node := range s.picture.NodesSorted() {
 		s.left[node.ID] = true
 	}

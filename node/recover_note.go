@@ -24,7 +24,7 @@ type recoveryNote struct {
 	Number  int32           `json:"number"`
 	Lost    []record.NodeID `json:"lost"`
 	Term    record.Epoch    `json:"term"`    // of the recovered metadata; 0 if that has its majority
-	Current bool            `json:"current"` // see survey
+	Current bool            `json:"current"` // see recoverySurvey
 	Done    bool            `json:"done"`
 }
 

@@ -37,8 +37,8 @@ func compareLogs(a, b replicaReport) int {
 	return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex))
 }
 
-// survey is all that a recovery is planned from. Its methods are pure.
-type survey struct {
+// recoverySurvey is all that a recovery is planned from. Its methods are pure.
+type recoverySurvey struct {
 	picture *metadata.Picture
 	left    map[record.NodeID]bool // the nodes that stay in the cluster
 	reports map[record.GroupID][]replicaReport
@@ -55,7 +55,7 @@ type rescue struct {
 	missing string
 }
 
-func (s *survey) hasMajority(voters []record.ReplicaID) bool {
+func (s *recoverySurvey) hasMajority(voters []record.ReplicaID) bool {
 	count := 0
 	for _, r := range voters {
 		if s.left[r.Node()] {
@@ -66,7 +66,7 @@ func (s *survey) hasMajority(voters []record.ReplicaID) bool {
 }
 
 // best returns the surviving replica with the newest log, and the highest term of all.
-func (s *survey) best(part *metadata.Partition) (best replicaReport, term record.Epoch) {
+func (s *recoverySurvey) best(part *metadata.Partition) (best replicaReport, term record.Epoch) {
 	for _, r := range s.reports[part.Group] {
 		if !slices.Contains(heldReplicas(part), r.Replica) || !s.left[r.Replica.Node()] {
 			continue
@@ -84,7 +84,7 @@ func heldReplicas(part *metadata.Partition) []record.ReplicaID {
 }
 
 // canElect reports whether a partition has a leader, or gets one without the lost nodes.
-func (s *survey) canElect(part *metadata.Partition, best replicaReport) bool {
+func (s *recoverySurvey) canElect(part *metadata.Partition, best replicaReport) bool {
 	if order, ok := s.picture.RecoveryOf(part.Group); ok {
 		return s.left[order.Replica.Node()]
 	}
@@ -97,12 +97,12 @@ func (s *survey) canElect(part *metadata.Partition, best replicaReport) bool {
 }
 
 // votersChanging reports whether a new replica of a move has begun to vote.
-func (s *survey) votersChanging(part *metadata.Partition, best replicaReport) bool {
+func (s *recoverySurvey) votersChanging(part *metadata.Partition, best replicaReport) bool {
 	return slices.ContainsFunc(part.Adding, func(r record.ReplicaID) bool { return slices.Contains(best.Voters, r) })
 }
 
 // rescues returns the plans of all partitions that cannot elect a leader, by topic and partition.
-func (s *survey) rescues() (all []rescue) {
+func (s *recoverySurvey) rescues() (all []rescue) {
 	loads := s.picture.Loads()
 	for _, t := range s.picture.Topics() {
 		for number, part := range t.Partitions {
@@ -133,7 +133,7 @@ func (s *survey) rescues() (all []rescue) {
 }
 
 // emptiest returns the surviving node with the fewest replicas, and counts one more for it.
-func (s *survey) emptiest(loads map[record.NodeID]metadata.Load) record.NodeID {
+func (s *recoverySurvey) emptiest(loads map[record.NodeID]metadata.Load) record.NodeID {
 	best := record.NoNode
 	candidates := slices.DeleteFunc(s.picture.DataNodes(), func(n *metadata.Node) bool { return !s.left[n.ID] })
 	if len(candidates) == 0 { // all are leaving, and the recovery keeps them
@@ -149,7 +149,7 @@ func (s *survey) emptiest(loads map[record.NodeID]metadata.Load) record.NodeID {
 }
 
 // missing says what the best replica of a partition may lack.
-func (s *survey) missing(at metadata.Location, best replicaReport) string {
+func (s *recoverySurvey) missing(at metadata.Location, best replicaReport) string {
 	part := at.Partition
 	switch {
 	case best.Damaged:
@@ -200,7 +200,7 @@ func pauses(p *metadata.Picture) (cmds []metadata.Command) {
 }
 
 // describe returns the plan for people.
-func (s *survey) describe(lost []record.NodeID, rescues []rescue) wire.RecoverPlan {
+func (s *recoverySurvey) describe(lost []record.NodeID, rescues []rescue) wire.RecoverPlan {
 	var plan wire.RecoverPlan
 	name := func(id record.NodeID) string {
 		if n := s.picture.Node(id); n != nil {

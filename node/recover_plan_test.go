@@ -51,7 +51,7 @@ func TestSurvey_choosesTheBestReplicaAndSaysWhatItMayLack(t *testing.T) {
 				mark := metadata.Mark{Winner: part.Replicas[0], Stale: part.Replicas[1], Number: 1}
 				apply(&metadata.MarkStale{Marks: []metadata.GroupMark{{Group: part.Group, Mark: mark}}})
 			}
-			s := survey{picture: m.Picture(), left: map[record.NodeID]bool{}, reports: map[record.GroupID][]replicaReport{},
+			s := recoverySurvey{picture: m.Picture(), left: map[record.NodeID]bool{}, reports: map[record.GroupID][]replicaReport{},
 				number: 1, current: c.current}
 			for _, id := range c.left {
 				s.left[id] = true

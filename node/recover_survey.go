@@ -69,7 +69,7 @@ func (n *Node) replicaReports(groups []record.GroupID) ([]replicaReport, error) 
 }
 
 // collectReports asks the connected nodes of the survey for their replicas.
-func (n *Node) collectReports(ctx context.Context, s *survey) error {
+func (n *Node) collectReports(ctx context.Context, s *recoverySurvey) error {
 	s.reports = map[record.GroupID][]replicaReport{}
 	up := n.view.Up()
 	for _, id := range slices.Sorted(maps.Keys(s.left)) {
