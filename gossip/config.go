@@ -31,6 +31,9 @@ type Config struct {
 	// changed. Neither is called by two goroutines at once. At most maxSaved addresses count.
 	SavedFile func() ([]string, error)
 	Save      func([]string) error
+	// Other, if set, sees each packet first, with the port that it came to. If mine is true, gossip ignores the packet, and
+	// sends answer back unless that is nil. It must not block. It is not used if Transport is set.
+	Other     func(packet []byte, port uint16) (answer []byte, mine bool)
 	Transport memberlist.Transport // sockets on BindAddr if nil
 	Logger    *slog.Logger         // slog.Default if nil
 	Limits    Limits

@@ -64,6 +64,9 @@ func Start(cfg Config) (*Gossip, error) {
 		if err != nil {
 			return nil, err
 		}
+		if cfg.Other != nil {
+			own.other.Store(&cfg.Other)
+		}
 		t = own
 	}
 	g := &Gossip{

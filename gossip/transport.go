@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,6 +28,8 @@ type Transport struct {
 	ln   net.Listener
 	pc   net.PacketConn
 	dial func(ctx context.Context, addr string) (net.Conn, error)
+
+	other atomic.Pointer[func([]byte, uint16) ([]byte, bool)] // Config.Other
 
 	packets chan *memberlist.Packet
 	streams chan net.Conn
@@ -121,7 +124,7 @@ func (t *Transport) receive() {
 			case <-time.After(acceptPause):
 			}
 			continue
-		case n == 0:
+		case n == 0 || t.answerOther(buf[:n], from):
 			continue
 		}
 		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:n]...), From: from, Timestamp: time.Now()}
@@ -131,6 +134,20 @@ func (t *Transport) receive() {
 			return
 		}
 	}
+}
+
+// answerOther reports whether a packet belongs to Config.Other, and sends its answer.
+func (t *Transport) answerOther(packet []byte, from net.Addr) bool {
+	other := t.other.Load()
+	if other == nil {
+		return false
+	}
+	at, _ := t.ln.Addr().(*net.TCPAddr) // listen has made it
+	answer, mine := (*other)(packet, at.AddrPort().Port())
+	if answer != nil {
+		_, _ = t.pc.WriteTo(answer, from) // the sender asks again
+	}
+	return mine
 }
 
 // stream is a connection that ends with the transport.

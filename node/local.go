@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"edged/internal/pairing"
 	"fmt"
 	"io"
 	"net"
@@ -44,6 +45,9 @@ func (n *Node) openLocal() {
 	}
 	n.ports.local = ln
 	n.ports.localAccept = transport.New(transport.Config{MaxConns: maxLocal, Logger: n.log, Route: func(first [4]byte) transport.Handler {
+		if string(first[:]) == pairing.Magic {
+			return n.servePairingCall
+		}
 		if string(first[:]) != wire.LocalMagic {
 			return nil
 		}

@@ -114,6 +114,7 @@ type Node struct {
 	moves      moves
 	recovery   recovery
 	bridges    bridges
+	pairing    pairingState
 	health     health
 	shutdown   shutdownState
 
@@ -150,6 +151,9 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.shutdown.frozen = make(chan struct{})
 	n.live.Store(&cfg)
 	n.defaults()
+	if err := n.openPairing(); err != nil {
+		return nil, err
+	}
 	n.progress = progress.New(n.stallEvent)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.signals.changed = make(chan struct{}, 1)
@@ -162,7 +166,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 			n.closeOpened()
 		}
 	}()
-	p, err := cfg.Place(n.opts.network)
+	p, err := n.cfg.Place(n.opts.network)
 	if err != nil {
 		return nil, err
 	}
@@ -326,7 +330,7 @@ func (n *Node) openGossip() (err error) {
 		Meta: n.gossipMeta(), ClusterName: n.cfg.Cluster, Keys: n.ports.trust.GossipKeys(keys),
 		BindAddr: n.cfg.GossipAddr, AdvertiseHost: n.advertised.Load().IP,
 		Join: n.cfg.Join, Transport: n.opts.Gossip, Logger: n.log,
-		SavedFile: n.savedMembers, Save: n.saveMembers,
+		SavedFile: n.knownMembers, Save: n.saveMembers, Other: n.answerSearch,
 	})
 	var op *net.OpError
 	switch {
@@ -411,6 +415,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { n.serve.Run() })
 	n.wg.Go(func() { n.runJanitor() })
 	n.wg.Go(n.runScrub)
+	n.wg.Go(n.runRenewal)
 	n.wg.Go(n.runRecovery)
 	n.wg.Go(n.runMarks)
 	n.wg.Go(n.retention.RunCompactor)
@@ -477,6 +482,9 @@ func (n *Node) stop() error {
 	_ = errors.Join(n.retention.SaveArrivals(true), n.board.Clock.Save(true), n.retention.SaveTombstones(),
 		n.board.Wear.Save(true), n.board.Events.Save(true))
 	err := n.store.Close()
+	if n.pairing.joining.Load() {
+		return &ReopenError{errors.Join(errJoining, err)}
+	}
 	if failed != nil && n.shutdown.reopen.Load() {
 		return &ReopenError{failed}
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"edged/internal/pairing"
 	"errors"
 	"fmt"
 	"net"
@@ -85,10 +86,14 @@ func (n *Node) openPorts() (err error) {
 		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS },
 	}))
 	// The native port also carries the Kafka connections that other nodes relay.
-	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log, Secure: n.ports.trust.Secure, Route: func(first [4]byte) transport.Handler {
+	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log, Secure: n.secureNative, Route: func(first [4]byte) transport.Handler {
 		switch string(first[:]) {
 		case peer.Magic:
 			return n.ports.trust.AcceptPeer
+		case pairing.Magic:
+			return n.servePairing
+		case pairing.RenewMagic:
+			return n.serveRenewal
 		case kafka.RelayMagic:
 			return n.ports.trust.ForNodes(n.ports.kafkaServer.RelayHandler())
 		}

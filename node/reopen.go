@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -16,9 +17,14 @@ const reopenEvery = 5 * time.Second
 // ReopenError is the result of Run when the store had stopped writing, because the disk failed or reported late that it
 // is full, and the disk takes writes again. The process should make a new Node. Acknowledged records are on the disk. Of
 // later ones the store keeps what it finds there, and writes it once more.
+//
+// It is also the result after edgectl join: the new Node sets the data aside, and joins the other cluster.
 type ReopenError struct{ Cause error }
 
 func (e *ReopenError) Error() string {
+	if errors.Is(e.Cause, errJoining) {
+		return e.Cause.Error() + " at its next start"
+	}
 	return "the disk takes writes again; the node restarts after: " + e.Cause.Error()
 }
 

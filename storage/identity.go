@@ -138,6 +138,7 @@ func checkOurs(fsys vfs.FS, dir string) error {
 	slices.Sort(names)
 	for _, name := range names {
 		ours := slices.Contains(ourNames, strings.TrimSuffix(name, ".new"))
+		ours = ours || name == "pairing" || strings.HasPrefix(name, "before-join-") // a join draws a new identity beside them
 		if !ours && name != "lost+found" && !strings.HasPrefix(name, ".") {
 			return fmt.Errorf("%w: %s holds %q and no node's identity; nothing was written there: --data-dir takes a new or empty directory, or that of a node",
 				ErrNotOurs, dir, name)

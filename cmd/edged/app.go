@@ -184,7 +184,7 @@ func load(c *cli.Context, fallback string) (config.Config, error) {
 		in.File = f[0]
 	}
 	if _, err := os.Stat(fallback); in.File == "" && !errors.Is(err, fs.ErrNotExist) {
-		in.File = fallback
+		in.File, in.LookupEnv = fallback, lookupAsService
 		fmt.Fprintln(c.App.ErrWriter, "edged: using "+fallback+"; name another file with --config")
 	}
 	return config.Load(in)
@@ -198,4 +198,20 @@ func isSet(c *cli.Context, name string) bool {
 		}
 	}
 	return false
+}
+
+// serviceDir is the state directory of the systemd unit.
+const serviceDir = "/var/lib/edged"
+
+// lookupAsService is os.LookupEnv, with the unit's state directory if that holds settings from pairing. Without them
+// the file alone may look incomplete.
+func lookupAsService(name string) (string, bool) {
+	value, ok := os.LookupEnv(name)
+	if name != "STATE_DIRECTORY" || ok {
+		return value, ok
+	}
+	if _, err := os.Stat(serviceDir + "/pairing"); err != nil {
+		return "", false
+	}
+	return serviceDir, true
 }

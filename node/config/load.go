@@ -36,7 +36,7 @@ type Inputs struct {
 }
 
 // Load reads the settings: a flag wins over a variable, a variable over the file, the file over the default, setting by
-// setting. The error is an *Error with every fault of every source.
+// setting. The result of pairing in the data directory counts as defaults. The error is an *Error with every fault of every source.
 func Load(in Inputs) (Config, error) {
 	l := loader{c: Default()}
 	l.c.sources = map[string]string{}
@@ -64,7 +64,11 @@ func Load(in Inputs) (Config, error) {
 			l.set(s, "--"+s.Name, values)
 		}
 	}
-	err := l.c.Validate()
+	c, _, err := l.c.WithPairing()
+	if l.c = c; err != nil {
+		l.fault("data-dir: %v", err)
+	}
+	err = l.c.Validate()
 	var ce *Error
 	if errors.As(err, &ce) {
 		l.faults = append(l.faults, ce.Faults...)

@@ -68,11 +68,11 @@ func withoutPorts(err error) string {
 // Alone returns a warning if this node is alone in its cluster although its settings name other nodes, "" otherwise.
 // Most often it was started without these settings once, and formed a cluster of one.
 func (j *Joiner) Alone() string {
-	named := j.Settings.BootstrapExpect > 1 || j.Settings.BootstrapExpect == 0 && len(j.Settings.Join) > 0
+	named := j.Settings.BootstrapExpect > 1 || j.Settings.BootstrapExpect == 0 && len(j.Settings.Join) > 0 && !j.Settings.Paired("join")
 	p := j.View.Picture()
 	if !named || j.View.Host() == nil || !j.View.CaughtUp() || len(p.NodesSorted()) != 1 {
 		return ""
 	}
 	return fmt.Sprintf("this node is alone in its cluster %v and never joins another one, though it has join or bootstrap-expect: a node stays in the cluster that it first formed or joined. "+
-		"To join another: copy what it holds (`edgectl --json consume TOPIC`), stop it, move %s away, start it. To stay alone: take the two settings away", p.ClusterID(), j.Settings.DataDir)
+		"To join another: run `sudo edgectl pair` there and paste its line here; or stop it, move %s away, start it. To stay alone: take the two settings away", p.ClusterID(), j.Settings.DataDir)
 }

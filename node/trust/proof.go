@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"edged/login"
-	"edged/node/config"
 	"edged/record"
 	"edged/rights"
 	"edged/transport"
@@ -218,7 +217,7 @@ type Proofs struct {
 // Proofs returns how this node can authenticate to other nodes.
 func (tr *Trust) Proofs() (a Proofs) {
 	a.Closed = tr.Closed()
-	a.TLS = tr.keys.Load() != nil && tr.Settings().TLSRequire != config.RequireNone
+	a.TLS = tr.keys.Load() != nil && !tr.Settings().NodesMayBePlain()
 	for _, key := range tr.proofKeys() {
 		a.Secrets = append(a.Secrets, secretName(key))
 	}

@@ -117,6 +117,9 @@ func (tr *Trust) useSecrets(before *metadata.Revocations) {
 
 // secretProblems returns the problems of cluster-secret-file. They do not affect this node, only new ones.
 func (tr *Trust) secretProblems() (out []string) {
+	if tr.Settings().Paired("cluster-secret-file") { // pairing hands out the present secret
+		return nil
+	}
 	r := tr.replaced.Load()
 	file, err := tr.Settings().ClusterSecrets()
 	if err == nil && slices.ContainsFunc(file, func(k []byte) bool { return slices.Contains(r.Replaced, metadata.SecretSum(sha256.Sum256(k))) }) {

@@ -133,7 +133,7 @@ func (tr *Trust) provenNode(nc net.Conn) error {
 		return errNoProof
 	case keys == nil:
 		return nil
-	case !mayBePlain(nc, tr.Settings().TLSRequire):
+	case !tr.Settings().NodesMayBePlain() && !isLocal(nc):
 		return secure.ErrPlain
 	}
 	return nil
@@ -164,7 +164,7 @@ func (tr *Trust) DialNode(ctx context.Context, addr string) (net.Conn, error) {
 	if err == nil {
 		return t, nil
 	}
-	if tr.Settings().TLSRequire == config.RequireNone && ctx.Err() == nil && !errors.Is(err, secure.ErrRevoked) {
+	if tr.Settings().NodesMayBePlain() && ctx.Err() == nil && !errors.Is(err, secure.ErrRevoked) {
 		tr.Logger.Warn("a connection to another node is not encrypted", "addr", addr, "err", err) // with tls-require = "tls" it would be unreachable
 		return tr.dialPlain(ctx, addr)
 	}

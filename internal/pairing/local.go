@@ -1,0 +1,99 @@
+package pairing
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"syscall"
+	"time"
+
+	"edged/record"
+	"edged/transport/secure"
+)
+
+// Call is a request of edgectl on the node's Unix socket: Magic, then this as JSON. Without Pair and Join it asks only
+// for the node's State. No network port takes it.
+type Call struct {
+	Pair *PairCall
+	Join *JoinCall
+}
+
+// PairCall asks a member for a code.
+type PairCall struct {
+	RequireTLS bool         // clients on other machines must use TLS from now on
+	Authority  *secure.Pair // signs in place of the node's own; it is not stored
+}
+
+// JoinCall makes a node join the cluster that gave out a code.
+type JoinCall struct {
+	Code     Code
+	Hints    []string
+	Witness  bool
+	SetAside bool // also if the node holds something
+}
+
+// Reply is the node's answer to a Call.
+type Reply struct {
+	Refusal     string
+	Unreachable bool // the refusal is that no member was reached
+	State       State
+
+	Code  Code     // of a PairCall, like Hint and Notes
+	Hint  string   // the member's native address
+	Notes []string // sentences for the operator
+
+	Holds string // of a JoinCall without SetAside that did nothing: what the node holds
+	Aside string // of a JoinCall: where the old data goes
+}
+
+// State is how far a node has come into its cluster.
+type State struct {
+	Node    record.NodeID
+	Name    string
+	Cluster string
+	Nodes   int    // of the cluster; 0 until this node is one of them
+	Text    string // what it waits for
+	CA      string // the file of tls-ca
+}
+
+// ErrOlderNode is the error of a Call to a node that closes the connection.
+var ErrOlderNode = errors.New("the running edged is an older release without pairing, or it is stopping; upgrade it and restart it")
+
+// Do sends the call to the node at a Unix socket.
+func (c Call) Do(ctx context.Context, socket string) (r Reply, err error) {
+	nc, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+	if err != nil {
+		return r, err
+	}
+	defer nc.Close()
+	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
+	talk := converse(nc, maxGrantBytes)
+	if _, err = io.WriteString(nc, Magic); err == nil {
+		err = talk.Encode(c)
+	}
+	if err == nil {
+		err = talk.Decode(&r)
+	}
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return r, ctx.Err()
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		return r, ErrOlderNode
+	}
+	return r, err
+}
+
+// ServeCall answers one Call. It closes nc, whose magic has not been read yet.
+func ServeCall(nc net.Conn, handle func(Call) Reply) error {
+	defer nc.Close()
+	if err := errors.Join(nc.SetReadDeadline(time.Now().Add(exchangeTimeout)), skipMagic(nc)); err != nil {
+		return err
+	}
+	talk := converse(nc, maxGrantBytes)
+	var c Call
+	if err := talk.Decode(&c); err != nil {
+		return err
+	}
+	return talk.Encode(handle(c))
+}
