@@ -29,11 +29,14 @@ const (
 	maxDescribes = 8
 )
 
-// sizeLimit returns the limit in bytes for each of so many mapped topics. Any node may get a replica, so the smallest
-// disk decides. ok is false if no disk is known, or if the operator has chosen retention-percent as the limit.
+// sizeLimit returns the limit in bytes for each of so many mapped topics. Any node but a witness may get a replica, so the
+// smallest disk decides. ok is false if no disk is known, or if the operator has chosen retention-percent as the limit.
 func sizeLimit(nodes []wire.NodeDescription, topics int) (limit int64, ok bool) {
 	room := int64(math.MaxInt64)
 	for _, n := range nodes {
+		if n.Witness {
+			continue
+		}
 		if n.Device.RetentionPercent > 0 {
 			return 0, false
 		}
@@ -73,7 +76,7 @@ func describeNodes(ctx context.Context, admin client.Admin) ([]wire.NodeDescript
 	var asked errgroup.Group
 	asked.SetLimit(maxDescribes)
 	for i, n := range md.Nodes {
-		if n.Alive {
+		if n.Alive && !n.Witness {
 			asked.Go(func() (err error) { nodes[i], err = admin.DescribeNode(ctx, n.ID); return err })
 		}
 	}

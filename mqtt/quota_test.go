@@ -12,6 +12,8 @@ func TestSizeLimit(t *testing.T) {
 	}
 	percent := disk(8000, 8000)
 	percent.Device.RetentionPercent = 80
+	witness := disk(40, 64)
+	witness.Witness = true
 	type nodes = []wire.NodeDescription
 	for name, c := range map[string]struct {
 		nodes   nodes
@@ -20,6 +22,7 @@ func TestSizeLimit(t *testing.T) {
 	}{
 		"a quarter of what is free":   {nodes{disk(24000, 30000)}, 1, 6000},
 		"the smallest disk":           {nodes{disk(24000, 30000), disk(4000, 8000), disk(9000, 9000)}, 1, 1000},
+		"not that of a witness":       {nodes{witness, disk(4000, 8000)}, 1, 1000},
 		"topics share it":             {nodes{disk(24000, 30000)}, 7, 857},
 		"a disk that is full now":     {nodes{disk(0, 30000)}, 1, 600},
 		"a tiny disk":                 {nodes{disk(40, 64)}, 10, 4},

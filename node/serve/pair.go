@@ -41,6 +41,9 @@ func describePair(p *metadata.Picture, voters []record.NodeID, up map[record.Nod
 		First: s.first.ID, Second: s.second.ID, OneDisk: int32(p.Behind(s.first.ID) + p.Behind(s.second.ID)),
 		FirstMayFail: s.goesOnAlone(s.second, s.first), SecondMayFail: s.goesOnAlone(s.first, s.second),
 	}
+	if s.lender() != nil {
+		out.FirstMayFail, out.SecondMayFail = false, false
+	}
 	if out.Text = s.trouble(); out.Text == "" {
 		out.Well, out.Text = true, s.promise(out)
 	}
@@ -48,6 +51,15 @@ func describePair(p *metadata.Picture, voters []record.NodeID, up map[record.Nod
 		out.Text = fmt.Sprintf("Topics with replication 1 stop with their node (%s). %s", units.Count(single, "partition"), out.Text)
 	}
 	return out
+}
+
+// lender returns the connected node whose vote is on its way to the other node or back, nil if there is none. Both vote
+// for a moment then, and neither goes on alone.
+func (s pairState) lender() *metadata.Node {
+	if n, _ := s.p.Lender(); n != nil && s.up[n.ID] && len(s.voters) <= 2 {
+		return n
+	}
+	return nil
 }
 
 // decidesWithout reports whether the connected voters are a majority without a node.
@@ -82,8 +94,8 @@ func (s pairState) trouble() string {
 			return fmt.Sprintf("The witness %s is away. Start it before you stop %s or %s.", n.Name, s.first.Name, s.second.Name)
 		}
 	}
-	if !s.decidesWithout(s.second.ID) {
-		return fmt.Sprintf("%s and %s both vote on the metadata for the moment. Stop neither.", s.first.Name, s.second.Name)
+	if s.lender() != nil || !s.decidesWithout(s.second.ID) {
+		return fmt.Sprintf("The vote on the metadata is moving between %s and %s. Stop neither.", s.first.Name, s.second.Name)
 	}
 	return ""
 }
