@@ -14,7 +14,7 @@ import (
 // Headers of a record that came by MQTT. A user property of MQTT 5 is a header of its own name, and so is every header
 // of a record that came another way.
 const (
-	headerMQTT     = "mqtt" // qos=1 retain client=ID
+	headerMQTT     = mqtt.OriginHeader // qos=1 retain client=ID
 	wordRetain     = "retain"
 	headerFormat   = "mqtt.payload-format"
 	headerExpiry   = "mqtt.message-expiry" // seconds
@@ -95,6 +95,10 @@ func messageOf(r *record.Record, p partition, mapped bool) *message {
 		value := string(h.Value)
 		if h.Key == headerMQTT {
 			m.readOrigin(value)
+			continue
+		}
+		if h.Key == mqtt.OldHeader { // without a name it matches no filter
+			m.topic, m.key = "", nil
 			continue
 		}
 		if h.Key == headerLive {

@@ -25,6 +25,7 @@ type lines struct {
 	key       []byte        // of every record, unless there is a separator
 	null      []byte        // a key or value of exactly this text is null; nil: none is
 	json      bool          // each line is an object as consume --json prints it
+	origin    origin        // of the last record, with json
 	n         int64         // lines read
 }
 
@@ -34,13 +35,11 @@ func (l *lines) record() (client.Record, error) {
 		k, v, err := l.next()
 		return client.Record{Key: k, Value: v}, err
 	}
-	var line []byte
-	for len(bytes.TrimSpace(line)) == 0 {
-		var err error
-		if line, err = l.line(); err != nil {
-			return client.Record{}, err
-		}
+	line, err := l.jsonLine()
+	if err != nil {
+		return client.Record{}, err
 	}
+	l.origin = originOf(line)
 	if bytes.IndexByte(line, 0) >= 0 || !utf8.Valid(line) {
 		return client.Record{}, &usageError{fmt.Sprintf("line %d is not UTF-8; save the file as UTF-8", l.n)}
 	}
@@ -49,6 +48,14 @@ func (l *lines) record() (client.Record, error) {
 		return r, &usageError{fmt.Sprintf("line %d is not a record as `edgectl consume --json` prints it: %v", l.n, err)}
 	}
 	return r, nil
+}
+
+// jsonLine returns the next line that is not blank.
+func (l *lines) jsonLine() (line []byte, err error) {
+	for err == nil && len(bytes.TrimSpace(line)) == 0 {
+		line, err = l.line()
+	}
+	return line, err
 }
 
 // next returns the next record, or io.EOF. The slices belong to the caller. The line end, \n or \r\n, is not part of

@@ -29,6 +29,9 @@ func produceCommand() *cli.Command {
 		&cli.StringFlag{Name: "key-separator", Usage: "split each line at the first `TEXT`: the key before it, the value behind it"},
 		&cli.StringFlag{Name: "null", Usage: "write null for a key or value that is exactly `TEXT`"},
 		&cli.BoolFlag{Name: "from-json", Usage: "read lines as consume --json prints them, with key, value, headers and timestamp", DisableDefaultText: true},
+		&cli.BoolFlag{Name: "keep-partitions", Usage: "with --from-json, write each record to the partition that its line names",
+			DefaultText: "if the file fits the topic"},
+		&cli.BoolFlag{Name: "deliver", Usage: "with --from-json, also send old MQTT messages to subscribers", DisableDefaultText: true},
 		&cli.BoolFlag{Name: "raw", Usage: "write the bytes of each line unchanged", DisableDefaultText: true},
 		&cli.Int64Flag{Name: "partition", Usage: "write to partition `N`", DefaultText: "by key, or any"},
 		&cli.StringFlag{Name: "acks", Value: "all", Usage: acksUsage},
@@ -42,7 +45,12 @@ only the \n and keeps all other bytes.
 Each record is tried until it is acknowledged or --timeout is over. The first
 record that fails ends the command, with the number of its line. Records of
 other partitions may be on their way then and still be written. The last line
-on stderr counts the records that were acknowledged.`
+on stderr counts the records that were acknowledged.
+
+With --from-json, a file keeps its partitions if the highest one in it is the
+topic's last. Otherwise, and for a pipe, the key decides. MQTT messages that
+were stored before the command began get the header mqtt.old: they are stored,
+but not retained and not sent to MQTT subscribers.`
 	return cmd
 }
 
@@ -69,11 +77,15 @@ type production struct {
 	partition int32 // -1: by key
 	rate      float64
 	in        *lines
+	source    io.Reader // of in
+	keep      bool      // each record goes to the partition of its line
+	old       int64     // records that were marked as old MQTT messages
 
-	start   time.Time
-	records int64
-	acked   atomic.Int64
-	failed  chan error // capacity 1: the first failure
+	partitions int32 // of the topic
+	start      time.Time
+	records    int64
+	acked      atomic.Int64
+	failed     chan error // capacity 1: the first failure
 }
 
 func produce(c *cli.Context) error {
@@ -90,11 +102,18 @@ func produce(c *cli.Context) error {
 	if r.rate < 0 || c.IsSet("rate") && r.rate == 0 {
 		return usage(c, "--rate is %v; it must be above 0", r.rate)
 	}
+	if !c.Bool("from-json") && (c.Bool("keep-partitions") || c.Bool("deliver")) {
+		return usage(c, "--keep-partitions and --deliver need --from-json")
+	}
+	if r.keep = c.Bool("keep-partitions"); r.keep && r.partition >= 0 {
+		return usage(c, "--keep-partitions and --partition cannot be used together")
+	}
 	in, closeInput, err := openInput(c)
 	if err != nil {
 		return err
 	}
 	defer closeInput()
+	r.source = in
 	if r.in, err = newLines(c, in); err != nil {
 		return err
 	}
@@ -161,6 +180,9 @@ func (r *production) run() error {
 	if r.partition >= n {
 		return &notFoundError{noPartition(r.topic, int(n), int64(r.partition))}
 	}
+	if r.partitions = n; r.in.json && r.partition < 0 && !r.c.IsSet("keep-partitions") {
+		r.keep = fitsPartitions(r.source, n)
+	}
 	err = r.send()
 	// Each record fails when its own time is over, so this needs no deadline.
 	if flushErr := r.p.Flush(context.Background()); err == nil {
@@ -204,8 +226,9 @@ func (r *production) send() error {
 
 type inputRecord struct {
 	client.Record
-	line int64
-	err  error
+	origin origin
+	line   int64
+	err    error
 }
 
 // read reads the input in its own goroutine, because a read from a terminal or pipe cannot be interrupted. The
@@ -220,7 +243,7 @@ func (r *production) read() <-chan inputRecord {
 				return
 			}
 			select {
-			case out <- inputRecord{rec, r.in.n, err}:
+			case out <- inputRecord{rec, r.in.origin, r.in.n, err}:
 			case <-r.c.Context.Done():
 				return
 			}
@@ -243,11 +266,24 @@ func (r *production) sendOne(in inputRecord) error {
 	defer cancel()
 	rec := in.Record
 	rec.Topic = r.topic
+	if r.c.Bool("deliver") {
+		rec.Headers = markOld(rec.Headers, false)
+	} else if isOldMessage(rec, in.origin, r.start) {
+		rec.Headers, r.old = markOld(rec.Headers, true), r.old+1
+	}
+	partition := r.partition
+	if r.keep {
+		if in.origin.Partition == nil {
+			return &usageError{fmt.Sprintf("line %d names no partition, and --keep-partitions needs one", in.line)}
+		} else if partition = *in.origin.Partition; partition < 0 || partition >= r.partitions {
+			return fmt.Errorf("line %d: %w", in.line, &notFoundError{noPartition(r.topic, int(r.partitions), int64(partition))})
+		}
+	}
 	done := func(a client.Ack) { r.done(in.line, a) }
 	r.records++
 	var err error
-	if r.partition >= 0 {
-		err = r.p.ProduceTo(ctx, r.partition, rec, done)
+	if partition >= 0 {
+		err = r.p.ProduceTo(ctx, partition, rec, done)
 	} else {
 		err = r.p.Produce(ctx, rec, done)
 	}
@@ -299,6 +335,9 @@ func (r *production) summary() error {
 	st := r.cl.Stats()
 	seconds := time.Since(r.start).Seconds()
 	acked := r.acked.Load()
+	if r.old > 0 {
+		fmt.Fprintf(r.c.App.ErrWriter, "%s not sent to subscribers; --deliver sends such messages\n", units.Count(r.old, "old MQTT message"))
+	}
 	if r.c.Bool("json") {
 		return printJSON(r.c.App.Writer, map[string]any{
 			"records": r.records, "acked": acked, "failed": r.records - acked,

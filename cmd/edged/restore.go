@@ -15,7 +15,6 @@ import (
 	"edged/internal/restore"
 	"edged/terminal"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/urfave/cli/v2"
 )
 
@@ -50,7 +49,7 @@ func restoreBackup(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	o := restore.Options{DataDir: cfg.DataDir, FS: vfs.Default, SetAside: c.Bool("set-aside")}
+	o := restore.Options{DataDir: cfg.DataDir, SetAside: c.Bool("set-aside")}
 	if _, err := os.Stat(installed); err == nil {
 		if cfg.Source("data-dir") == "default" {
 			o.DataDir = serviceDataDir

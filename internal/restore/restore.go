@@ -27,7 +27,7 @@ import (
 // Options say where and how to restore.
 type Options struct {
 	DataDir string
-	FS      vfs.FS // of DataDir
+	FS      vfs.FS // of DataDir; nil: the real one
 	// SetAside moves the data that DataDir has into a directory within it.
 	SetAside bool
 	// Created, if not nil, is called when the restore has created DataDir. All files get its owner.
@@ -47,6 +47,9 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 	b, err := backup.Open(path)
 	if err != nil {
 		return res, err
+	}
+	if o.FS == nil {
+		o.FS = vfs.Default
 	}
 	if err := checkTarget(b, path, o); err != nil {
 		return res, err

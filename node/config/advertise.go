@@ -244,11 +244,24 @@ func interfaceAddrs() ([]IfaceAddr, error) {
 		if err != nil {
 			return nil, err
 		}
+		var prefixes []netip.Prefix
 		for _, a := range addrs {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {
+				prefixes = append(prefixes, p)
+			}
+		}
+		for _, p := range prefixes {
+			if !isShared(p, prefixes) {
 				all = append(all, IfaceAddr{i.Name, p.Addr().Unmap()})
 			}
 		}
 	}
 	return all, nil
+}
+
+// isShared reports whether an address of an interface is one that moves between machines, as keepalived adds it: an IPv4
+// address with /32, inside the network of another address there.
+func isShared(p netip.Prefix, all []netip.Prefix) bool {
+	return p.Addr().Is4() && p.IsSingleIP() &&
+		slices.ContainsFunc(all, func(own netip.Prefix) bool { return !own.IsSingleIP() && own.Contains(p.Addr()) })
 }

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"edged/charset"
+	"edged/client"
+	"edged/record"
+	"edged/transport/mqtt"
+)
+
+// origin is where a line of consume --json or dump --json comes from. A line that a program made usually has none of it.
+type origin struct {
+	Topic     string
+	Partition *int32
+	Offset    *int64
+}
+
+// originOf reads the origin of a line. A line whose fields have other types has none.
+func originOf(line []byte) (o origin) {
+	if json.Unmarshal(line, &o) != nil {
+		return origin{}
+	}
+	return o
+}
+
+// fitsPartitions reports whether the input is a file whose lines all name a partition, and whose highest one is the last of
+// n. Such a file most likely comes from a topic of n partitions. It does not move the file's position.
+func fitsPartitions(in io.Reader, n int32) bool {
+	f, ok := in.(*os.File)
+	if !ok || n == 1 {
+		return false
+	}
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	l := lines{in: bufio.NewReaderSize(charset.NewReader(io.NewSectionReader(f, 0, info.Size())), 64<<10)}
+	for highest := int32(-1); ; {
+		line, err := l.jsonLine()
+		if err != nil {
+			return err == io.EOF && highest == n-1
+		}
+		p := originOf(line).Partition
+		if p == nil || *p < 0 || *p >= n {
+			return false
+		}
+		highest = max(highest, *p)
+	}
+}
+
+// isOldMessage reports whether a record is an MQTT message that was stored before start. So a pipe from consume --follow
+// still delivers new ones.
+func isOldMessage(r client.Record, from origin, start time.Time) bool {
+	if from.Offset == nil || r.Timestamp <= 0 || r.Timestamp >= start.UnixMilli() {
+		return false
+	}
+	return r.Topic == mqtt.DefaultTopic || slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == mqtt.OriginHeader })
+}
+
+// markOld returns the headers with mqtt.OldHeader, or without it.
+func markOld(headers []record.Header, old bool) []record.Header {
+	headers = slices.DeleteFunc(headers, func(h record.Header) bool { return h.Key == mqtt.OldHeader })
+	if old {
+		headers = append(headers, record.Header{Key: mqtt.OldHeader, Value: []byte("1")})
+	}
+	return headers
+}
