@@ -215,11 +215,15 @@ func (r *reader) searchSegment(is func(h *storedEntry) bool) (found storedEntry,
 // does, the result is an estimate.
 func (s *Store) Records(id record.GroupID, from, until record.Offset) (n int64, err error) {
 	err = s.read(id, func(r *reader) error {
-		n = int64(max(until-max(from, r.g.base.NextOffset), 0))
+		gaps, err := r.gapsIn(from, until)
+		if err != nil {
+			return err
+		}
+		n = int64(max(until-max(from, r.g.base.NextOffset), 0)) - gaps
 		if r.g.compacted == nil || from >= r.g.base.NextOffset {
 			return nil
 		}
-		_, err := r.scanSegment(from, func(h *storedEntry) (bool, error) {
+		_, err = r.scanSegment(from, func(h *storedEntry) (bool, error) {
 			left := r.g.compacted.Bytes - int64(h.BucketBytes) + int64(len(h.Data))
 			n += int64(float64(r.g.compacted.Records) * float64(left) / float64(r.g.compacted.Bytes))
 			return false, nil

@@ -1,0 +1,154 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"edged/internal/backup"
+	"edged/internal/repair"
+	"edged/metadata"
+	"edged/record"
+	"edged/rights"
+	"edged/storage"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// writeBackup returns the backup of a closed cluster with a bridge, and a topic "up" that goes upstream and has offsets 0 to 2.
+func writeBackup(t *testing.T) (dir string, m *backup.Manifest) {
+	c, id, nodes := metadata.New(), record.NewTopicID(), []record.NodeID{7}
+	for _, cmd := range []metadata.Command{
+		&metadata.InitCluster{Cluster: record.NewClusterID(), Name: "site"},
+		&metadata.RegisterNode{NodeInfo: metadata.NodeInfo{ID: 7, Instance: record.NewInstanceID(), Name: "old"}},
+		&metadata.EnableFeature{Feature: record.UpstreamTopics, Nodes: nodes},
+		&metadata.EnableFeature{Feature: record.Users, Nodes: nodes},
+		&metadata.EnableFeature{Feature: record.MQTTBridges, Nodes: nodes},
+		&metadata.PutUser{User: rights.User{Name: "anna"}},
+		&metadata.SetBridges{Node: 7, Setups: []metadata.BridgeSetup{{Name: "cloud", Node: 7, Sum: 1}}},
+		&metadata.CreateTopic{Name: "up", ID: id, Partitions: 1, Replication: metadata.AutoReplication,
+			Configs: map[string]string{metadata.UpstreamKey: "far"}, Assignments: [][]record.NodeID{nodes}},
+	} {
+		data, err := c.Picture().Encode(cmd)
+		check(t, err)
+		err, _ = c.Apply(0, data).(error)
+		check(t, err)
+	}
+	dir = filepath.Join(t.TempDir(), "backup")
+	w, err := backup.NewWriter(dir)
+	check(t, err)
+	b := record.NewBuilder(record.None, 1<<10)
+	for range 3 {
+		b.Append(1, nil, []byte("value"), nil)
+	}
+	p := backup.Partition{Epoch: 2}
+	check(t, w.Append(&p, b.Build()))
+	m = &backup.Manifest{Topics: []backup.Topic{{Name: "up", ID: fmt.Sprintf("%x", id[:]), Partitions: []backup.Partition{p}}}}
+	m.Metadata, err = w.Snapshot(c.Snapshot())
+	check(t, errors.Join(err, w.Commit(m), w.Close()))
+	return dir, m
+}
+
+func TestRun_keepsTheClusterClosedAndPausesWhatSends(t *testing.T) {
+	dir, _ := writeBackup(t)
+	fs := vfs.NewMem()
+	res, err := Run(t.Context(), dir, Options{DataDir: "data", FS: fs})
+	check(t, err)
+	d, err := repair.Open("data", fs)
+	check(t, err)
+	p := d.Picture()
+	check(t, d.Close())
+	self := p.NodesSorted()[0].ID
+	if !p.Policy().Closed() || p.Node(7) != nil || !p.Bridge("cloud").AwaitsSettings(self) {
+		t.Errorf("closed: %t; nodes: %v; bridges: %v", p.Policy().Closed(), p.NodesSorted(), p.Bridges())
+	}
+	paused := 0
+	for _, line := range res.Lines {
+		if StillPaused(line, p) {
+			paused++
+		}
+	}
+	if paused != 2 || !IsReport(res.Lines) {
+		t.Errorf("the report must name the topic and the bridge as paused: %q", res.Lines)
+	}
+}
+
+func TestRun_theGapIsNoBacklog(t *testing.T) {
+	dir, _ := writeBackup(t)
+	fs := vfs.NewMem()
+	_, err := Run(t.Context(), dir, Options{DataDir: "data", FS: fs})
+	check(t, err)
+	s, err := storage.Open("data", fs, storage.Options{})
+	check(t, err)
+	defer func() { check(t, s.Close()) }()
+	const group = record.MetadataGroup + 1
+	_, last, next, _ := s.Bounds(group)
+	check(t, s.Commit([]storage.Update{{Group: group, Entries: []storage.Entry{{Index: last + 1, Term: 3 + metadata.TermSkip}}}}, false))
+	if n, err := s.Records(group, 1, next); n != 2 || next != 101_000_000 || err != nil {
+		t.Errorf("%d records from offset 1 up to %d: %v", n, next, err)
+	}
+}
+
+func TestRun_refusesACutBackupByNameAndWritesNothing(t *testing.T) {
+	dir, m := writeBackup(t)
+	file := m.Topics[0].Partitions[0].Segments[0].File
+	check(t, os.Truncate(filepath.Join(dir, file.Name), file.Bytes-1))
+	fs := vfs.NewMem()
+	if _, err := Run(t.Context(), dir, Options{DataDir: "data", FS: fs}); err == nil || !strings.Contains(err.Error(), file.Name) {
+		t.Errorf("got %v", err)
+	}
+	if _, err := fs.Stat("data"); err == nil {
+		t.Error("the data directory was created")
+	}
+}
+
+type smallDisk struct{ vfs.FS }
+
+func (smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: 1 << 20}, nil
+}
+
+func TestRun_namesTooLittleSpaceBeforeItBegins(t *testing.T) {
+	dir, _ := writeBackup(t)
+	o := Options{DataDir: "data", FS: smallDisk{vfs.NewMem()}, Progress: func(step string, _, _ int64) { t.Errorf("it began %s", step) }}
+	if _, err := Run(t.Context(), dir, o); !errors.Is(err, record.ErrDiskFull) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRun_interruptedLeavesNothingThatStarts(t *testing.T) {
+	dir, _ := writeBackup(t)
+	fs := vfs.NewCrashableMem()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var powerCut *vfs.MemFS
+	_, err := Run(ctx, dir, Options{DataDir: "data", FS: fs, Progress: func(step string, done int64, _ int64) {
+		if strings.HasPrefix(step, "writing") && done > 0 {
+			powerCut = fs.CrashClone(vfs.CrashCloneCfg{})
+			cancel()
+		}
+	}})
+	if !errors.Is(err, context.Canceled) {
+		t.Fatalf("got %v", err)
+	}
+	for _, fs := range []*vfs.MemFS{fs, powerCut} {
+		if _, err := storage.OpenIdentity("data", fs); err == nil || !strings.Contains(err.Error(), "run `edged restore` again") {
+			t.Errorf("a node would start: %v", err)
+		}
+		_, err = Run(t.Context(), dir, Options{DataDir: "data", FS: fs})
+		check(t, err)
+		_, err = storage.OpenIdentity("data", fs)
+		check(t, err)
+	}
+}
