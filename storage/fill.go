@@ -85,6 +85,9 @@ func DropUnfinished(dir string, fsys vfs.FS) error {
 	return join(err, unlock())
 }
 
+// MakeDir creates a data directory durably.
+func MakeDir(dir string, fsys vfs.FS) error { return makeDir(fsys, dir) }
+
 // SetAside moves the data of a stopped node into a new directory within dir, and returns that. dir may be a mount point.
 func SetAside(dir string, fsys vfs.FS) (aside string, err error) {
 	unlock, err := lockIfStore(dir, fsys)

@@ -125,7 +125,7 @@ func freeBytes(o Options) (int64, bool) {
 // prepare makes the data directory exist and be empty.
 func prepare(o Options) (aside string, err error) {
 	if _, err := o.FS.Stat(o.DataDir); errors.Is(err, os.ErrNotExist) {
-		if err := o.FS.MkdirAll(o.DataDir, 0o750); err != nil || o.Created == nil {
+		if err := storage.MakeDir(o.DataDir, o.FS); err != nil || o.Created == nil {
 			return "", err
 		}
 		return "", o.Created()
