@@ -271,7 +271,9 @@ func (n *Node) logForeignNode(m gossip.Member, mine record.ClusterID) {
 }
 
 func foreignNodeText(m gossip.Member, mine record.ClusterID) string {
-	return fmt.Sprintf("node %d at %s is of cluster %v, this one of %v; clusters never merge: give each a name of its own with --cluster", m.Node, nativeAddr(m), m.Cluster, mine)
+	return fmt.Sprintf("node %d at %s is of cluster %v, this one of %v; clusters never merge. "+
+		"To make one, run `edgectl pair` in the cluster to keep, and paste its line on the other node, which sets its own data aside. "+
+		"To keep both, give each a name of its own with --cluster", m.Node, nativeAddr(m), m.Cluster, mine)
 }
 
 // register keeps the record of this node in the metadata up to date.

@@ -197,6 +197,7 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	} else {
 		checkPartitions(f, st)
 		checkNodeCount(ctx, f, cl, st)
+		checkSingleReplicas(ctx, f, cl, st)
 	}
 	checkAccess(ctx, f, cl)
 	seen := make([]nodeView, len(md.Nodes))

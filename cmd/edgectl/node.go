@@ -17,9 +17,11 @@ import (
 )
 
 func nodeCommand() *cli.Command {
-	return group("node", "show the nodes of the cluster, or remove one",
+	return group("node", "show, rebalance, drain or remove the nodes of the cluster",
 		leaf("list", "", "list all nodes", nil, nodeList),
 		leaf("describe", "[NODE]", "show the replicas, connections and problems of a node (default: the one that answers)", nil, nodeDescribe),
+		nodeRebalanceCommand(),
+		nodeDrainCommand(),
 		nodeRemoveCommand(),
 		nodeRecoverCommand(),
 	)
