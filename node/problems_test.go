@@ -118,10 +118,11 @@ func TestAlone_isSaid(t *testing.T) {
 		n := startNodeIn(t, dir, tt.expect, tt.join...)
 		awaitReady(t, n)
 		told := func() bool {
-			return strings.Contains(strings.Join(n.describeSelf().Problems, "\n"), "move "+dir+" away")
+			text := strings.Join(n.describeSelf().Problems, "\n")
+			return strings.Contains(text, "its data stays") && strings.Contains(text, "edgectl pair") && !strings.Contains(text, dir+" away")
 		}
 		if tt.want {
-			await(t, name, func() bool { return told() && noted(n, "never joins another one") })
+			await(t, name, func() bool { return told() && noted(n, "alone in its cluster") })
 		} else if n.wake(); told() {
 			t.Errorf("%s: %q", name, n.describeSelf().Problems)
 		}

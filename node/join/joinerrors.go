@@ -73,6 +73,7 @@ func (j *Joiner) Alone() string {
 	if !named || j.View.Host() == nil || !j.View.CaughtUp() || len(p.NodesSorted()) != 1 {
 		return ""
 	}
-	return fmt.Sprintf("this node is alone in its cluster %v and never joins another one, though it has join or bootstrap-expect: a node stays in the cluster that it first formed or joined. "+
-		"To join another: run `sudo edgectl pair` there and paste its line here; or stop it, move %s away, start it. To stay alone: take the two settings away", p.ClusterID(), j.Settings.DataDir)
+	return fmt.Sprintf("this node is alone in its cluster %v, though it has join or bootstrap-expect. "+
+		"Start the other nodes: new ones join this cluster, and its data stays. If they have a cluster already, "+
+		"run `edgectl pair` there and paste its line here. To stay alone, delete the two settings", p.ClusterID())
 }
