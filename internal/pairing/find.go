@@ -126,7 +126,7 @@ func Search(ctx context.Context, key []byte, from record.NodeID, to []netip.Addr
 }
 
 // ErrNoAnswer is the error of a Join that reached no node which knows the code.
-var ErrNoAnswer = errors.New("no node with this code was reached")
+var ErrNoAnswer = errors.New("the cluster was not reached")
 
 // Join finds the member that printed a code, and asks it. It tries the hints, which are native addresses, and searches.
 // The error is a *RefusedError, or wraps ErrNoAnswer.
