@@ -43,7 +43,7 @@ func (p *Picture) Marks() (marks []GroupMark) {
 // A replica that is being added may have begun to vote. The winner's log shows that, and package partition checks it.
 func (p *Partition) MayWin(winner, stale record.ReplicaID) bool {
 	if winner == stale || !p.holds(winner) || !p.holds(stale) || slices.Contains(p.Adding, winner) ||
-		p.Marked() && p.Mark.Winner != winner {
+		p.Marked() && p.Mark.Winner != winner && !faultStaleMayWin {
 		return false
 	}
 	if slices.Contains(p.Removing, winner) && !slices.Contains(p.Initial, winner) && !p.Marked() {

@@ -3,7 +3,7 @@
 package sim
 
 import (
-	"errors"
+	"edged/metadata"
 	"fmt"
 	"os"
 	"testing"
@@ -36,13 +36,15 @@ var faults = []planted{
 	{"late-directory", storage.PlantFault, "crashes", 24},
 	{"early-forget", storage.PlantFault, "compaction", 60},
 	{"no-kept", partition.PlantFault, "compaction", 30},
+	{"stale-may-win", metadata.PlantFault, "witness", 30},
+	{"rejoin-early", partition.PlantFault, "two", 30},
 }
 
 // EDGED_SIM_FAULT plants a fault for all tests, to hunt it with any profile.
 func init() {
 	if name := os.Getenv("EDGED_SIM_FAULT"); name != "" {
-		if err := errors.Join(partition.PlantFault(name, true), storage.PlantFault(name, true)); err != nil && partition.PlantFault(name, true) != nil && storage.PlantFault(name, true) != nil {
-			panic(err)
+		if partition.PlantFault(name, true) != nil && storage.PlantFault(name, true) != nil && metadata.PlantFault(name, true) != nil {
+			panic("no fault named " + name)
 		}
 	}
 }

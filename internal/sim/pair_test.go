@@ -13,7 +13,7 @@ import (
 // Two nodes hold the records, with or without a witness. One of them continues alone when the other fails.
 
 var pairActions = []action{
-	{3, cutPower}, {1, killOne}, {1, cutPowerOfAll}, {1, flicker}, {3, stopOne}, {7, bootOne}, {2, transfer},
+	{3, cutPower}, {1, killOne}, {1, cutPowerOfAll}, {1, flicker}, {3, stopHealed}, {7, bootOne}, {2, transfer},
 	{2, isolateOne}, {3, cutPair}, {2, cutOneWay}, {1, splitInTwo}, {1, resetLinks}, {6, healNetwork},
 	{2, pauseOne}, {4, resumeOne}, {2, squeezeOne}, {1, slowDisk}, {1, stickDisk}, {1, fillDisk}, {4, healDisks}, {2, restartFailed},
 	{2, failOver}, {2, returnBriefly}, {1, loseStale},
@@ -30,6 +30,12 @@ func addWitness(w *world) {
 	m.witness, w.pairNodes = true, 3
 	w.boot(m)
 	w.awaitMembers(3)
+}
+
+// stopHealed stops a node gracefully. That cannot end on a disk that is stuck.
+func stopHealed(w *world) {
+	healDisks(w)
+	stopOne(w)
 }
 
 // cutPair cuts the link between the two nodes with records. A witness still reaches both.
