@@ -16,7 +16,7 @@ var pairActions = []action{
 	{3, cutPower}, {1, killOne}, {1, cutPowerOfAll}, {1, flicker}, {3, stopHealed}, {7, bootOne}, {2, transfer},
 	{2, isolateOne}, {3, cutPair}, {2, cutOneWay}, {1, splitInTwo}, {1, resetLinks}, {6, healNetwork},
 	{2, pauseOne}, {4, resumeOne}, {2, squeezeOne}, {1, slowDisk}, {1, stickDisk}, {1, fillDisk}, {4, healDisks}, {2, restartFailed},
-	{2, failOver}, {2, returnBriefly}, {1, loseStale},
+	{2, failOver}, {2, returnBriefly}, {2, takeTurns}, {1, loseStale}, {1, addThird},
 }
 
 // failOverWithin is how long writes may pause after one of two nodes has died. It is the 5 s of the manual, plus one
@@ -30,6 +30,16 @@ func addWitness(w *world) {
 	m.witness, w.pairNodes = true, 3
 	w.boot(m)
 	w.awaitMembers(3)
+}
+
+// stillPair reports whether the run has only the nodes that it began with.
+func (w *world) stillPair() bool { return !w.past.wiped && len(w.machines) == w.pairNodes }
+
+// addThird adds a third node with records, so that marks meet moves.
+func addThird(w *world) {
+	if w.stillPair() {
+		grow(w)
+	}
 }
 
 // stopHealed stops a node gracefully. That cannot end on a disk that is stuck.
@@ -47,7 +57,10 @@ func cutPair(w *world) {
 // newestPicture returns the committed metadata, or nil if the running nodes may not know all of it.
 func (w *world) newestPicture() *metadata.Picture {
 	lives := w.lives()
-	if len(lives) < w.pairNodes {
+	w.mu.RLock()
+	all := len(w.machines)
+	w.mu.RUnlock()
+	if len(lives) < all {
 		return nil
 	}
 	var newest *life
@@ -115,7 +128,7 @@ func (w *world) checkPair(p *part) {
 
 // mayFail ends the faults, waits until the status says that all is well, and returns a node that it says may fail.
 func (w *world) mayFail() *machine {
-	if w.past.wiped {
+	if !w.stillPair() {
 		return nil
 	}
 	healNetwork(w)
@@ -175,6 +188,18 @@ func returnBriefly(w *world) {
 	w.machines[w.rng.IntN(2)].powerCut(w.survivingPercent())
 }
 
+// takeTurns starts a stale node while the winner is off. It must wait, although a witness gives it a majority.
+func takeTurns(w *world) {
+	m := w.mayFail()
+	if m == nil {
+		return
+	}
+	w.goesOn(m)
+	w.machines[2-m.index].powerCut(w.survivingPercent())
+	w.boot(m)
+	time.Sleep(failOverWithin)
+}
+
 // loseOne destroys a node that may fail, in half of the runs. The other one must hold all that was acknowledged.
 func loseOne(w *world) {
 	if w.chance(2) {
@@ -189,7 +214,7 @@ func loseOne(w *world) {
 // loseStale destroys a node that is stale in all of its partitions, whatever else goes wrong at that moment.
 func loseStale(w *world) {
 	p := w.newestPicture()
-	if p == nil || w.past.wiped {
+	if p == nil || !w.stillPair() {
 		return
 	}
 	m := w.anyMachine(func(m *machine) bool {
