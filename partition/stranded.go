@@ -69,7 +69,7 @@ func (c *Core) unfit(r record.ReplicaID) (why string, since Time) {
 	case aside && named:
 		return "has a damaged replica", c.now - c.cfg.Timing.DeadIdle
 	case s.dead:
-		return "is silent", max(s.lastHeard, c.resumedAt)
+		return "is silent", s.lastHeard // advance keeps this node's own stalls out of it
 	case s.fullDisk:
 		return "has a full disk", s.unfit.fullSince
 	}
