@@ -62,7 +62,7 @@ type Recover struct {
 	// Term is the least term to continue in. It must be far above those that the lost replicas reached, because clients
 	// ignore a leader with an older epoch. Nothing happens if an entry of that term or a later one is committed here.
 	Term uint64
-	// Resume is the least offset of the next record. Placeholders of lost records fill the log up to it.
+	// Resume is the least offset of the next record. Batches without records fill the log up to it.
 	Resume record.Offset
 	// Partial accepts a replica that is empty or was being copied. An empty copy of the metadata is always refused.
 	Partial bool
@@ -161,8 +161,9 @@ func (g *group) gapEntries(resume record.Offset, term uint64) (entries []*pb.Ent
 		return entries
 	}
 	for next, end := g.pos.next, max(resume, g.pos.logStart); next < end; next += math.MaxInt32 {
-		lost := record.LostBatch(next, int32(min(end-next, math.MaxInt32)), record.Epoch(term))
-		entries = append(entries, &pb.Entry{Type: pb.EntryNormal.Enum(), Data: lost})
+		gap := record.Filler(next, int32(min(end-next, math.MaxInt32)))
+		gap.SetBase(next, record.Epoch(term))
+		entries = append(entries, &pb.Entry{Type: pb.EntryNormal.Enum(), Data: gap})
 	}
 	if b := g.log.base; g.log.last < g.state.index {
 		reset := logStart{keep: b.Index + 1, base: min(b.NextOffset, g.pos.logStart), offset: g.pos.logStart, resetProducers: true}
