@@ -72,10 +72,11 @@ func partitionCancelCommand() *cli.Command {
 
 // moveRun is one command about moves.
 type moveRun struct {
-	c     *cli.Context
-	cl    client.Admin
-	nodes []wire.Node
-	names nodeNames
+	c       *cli.Context
+	cl      client.Admin
+	nodes   []wire.Node
+	names   nodeNames
+	drained *wire.Node // the node that is to be empty in the end, if any
 }
 
 // withMoves calls fn with a context that ends after --timeout.
@@ -85,7 +86,7 @@ func withMoves(c *cli.Context, fn func(context.Context, moveRun) error) error {
 		if err != nil {
 			return err
 		}
-		if err = fn(ctx, moveRun{c, cl, md.Nodes, namesOf(md.Nodes)}); errors.Is(err, record.ErrUnsupported) {
+		if err = fn(ctx, moveRun{c: c, cl: cl, nodes: md.Nodes, names: namesOf(md.Nodes)}); errors.Is(err, record.ErrUnsupported) {
 			return fmt.Errorf("moves need a newer version of edged on the node: %w", err)
 		}
 		return err
@@ -134,6 +135,7 @@ func nodeDrain(c *cli.Context) error {
 		if i := slices.IndexFunc(moves, func(m wire.Move) bool { return len(m.To) < len(m.From) && !m.Running }); i >= 0 {
 			r.note("Without node %s, topics such as %s keep only %s.", name, moves[i].Topic, units.Count(len(moves[i].To), "replica"))
 		}
+		r.drained = &n
 		return r.follow(moves, func(m wire.Move) bool { return slices.Contains(m.From, n.ID) || slices.Contains(m.To, n.ID) },
 			fmt.Sprintf("node %s is empty", name))
 	})
@@ -322,22 +324,24 @@ func (r moveRun) follow(moves []wire.Move, ours func(wire.Move) bool, result str
 	return done(c, "to see the progress, type: edgectl partition moves")
 }
 
-// checkArrived returns an error if a requested move has ended elsewhere.
+// checkArrived returns an error if a requested move has ended elsewhere, or a drained node is not empty.
 func (r moveRun) checkArrived(moves []wire.Move) error {
 	ctx, cancel := context.WithTimeout(r.c.Context, r.c.Duration("timeout"))
 	defer cancel()
-	var topics []string
+	topics := []string{}
 	for _, m := range moves {
 		if m.Requested {
 			topics = append(topics, m.Topic)
 		}
 	}
-	if topics == nil {
-		return nil
-	}
 	md, err := r.cl.Metadata(ctx, slices.Compact(topics))
 	if err != nil {
 		return err
+	}
+	for _, n := range md.Nodes {
+		if r.drained != nil && n.ID == r.drained.ID && n.Replicas+n.Internal > 0 {
+			return fmt.Errorf("node %s is not empty: its drain was cancelled meanwhile", r.names.of(n.ID))
+		}
 	}
 	for _, t := range md.Topics {
 		for _, m := range moves {
