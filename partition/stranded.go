@@ -52,11 +52,20 @@ func (c *Core) Stranded() (list []Stranded, recheck bool) {
 
 // fellowVoter returns the other voter, if the group is a partition in service with this replica as one of two voters.
 func (g *group) fellowVoter() (record.ReplicaID, bool) {
-	i := slices.Index(g.conf.Voters, g.replica)
-	if g.kind == MetadataLog || g.damaged != nil || len(g.conf.Voters) != 2 || len(g.conf.VotersOutgoing) > 0 || i < 0 {
+	if g.kind == MetadataLog || g.damaged != nil {
 		return 0, false
 	}
-	return g.conf.Voters[1-i], true
+	conf := g.conf.ConfState
+	if g.pos.tailConfs > 0 && !g.isVoter(g.replica) { // the leader may have died before it announced the promotion's commit
+		if confs, err := g.loggedConfs(); err == nil {
+			conf = confs[len(confs)-1]
+		}
+	}
+	i := slices.Index(conf.Voters, g.replica)
+	if len(conf.Voters) != 2 || len(conf.VotersOutgoing) > 0 || i < 0 {
+		return 0, false
+	}
+	return conf.Voters[1-i], true
 }
 
 // unfit returns why a peer's replica cannot vote for new records, and since when. why is "" if it can.
