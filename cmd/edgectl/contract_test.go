@@ -24,6 +24,8 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "node describe"},
 	{command: "node remove", args: "--cancel 8"},
 	{command: "node recover"}, // needs a real node: its own test
+	{command: "pair"},         // needs the socket of a real node: test/pairing_test.go
+	{command: "join"},         // as pair
 	{command: "topic create", args: "t --partitions 2"},
 	{command: "topic list"},
 	{command: "topic describe", args: "t"},
@@ -154,7 +156,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 			t.Setenv("EDGECTL_NODES", addr)
 			for _, c := range tries {
 				line := c.command + " " + c.args + asJSON
-				if c.command == "backup" || c.command == "node recover" {
+				if c.command == "backup" || c.command == "node recover" || c.command == "pair" || c.command == "join" {
 					continue
 				}
 				if strings.HasPrefix(c.command, "group") || c.command == "upstream reset" || c.command == "dump" || c.command == "repair" || c.command == "cert" {
@@ -177,6 +179,11 @@ func TestContract_ofEveryCommand(t *testing.T) {
 		switch {
 		case c.command == "doctor" || c.command == "completion" || c.command == "dump" || c.command == "repair" || c.command == "version" || c.command == "cert":
 		case strings.HasPrefix(c.command, "group") && c.command != "group list", c.command == "upstream reset":
+		case c.command == "pair":
+			fails("pair", exitUsage) // only by the socket
+			fails("pair --node "+t.TempDir()+"/edged.sock", exitUnreachable)
+		case c.command == "join":
+			fails("join MISTYPED", exitUsage)
 		case c.command == "backup":
 			fails("backup --timeout 50ms "+t.TempDir(), exitUnreachable)
 		case c.command == "import mosquitto": // a dry run needs no node
