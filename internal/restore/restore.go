@@ -59,7 +59,8 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 	if err := b.Verify(r.advance); err != nil {
 		return res, err
 	}
-	id := storage.Identity{Instance: record.NewInstanceID(), Node: record.NewNodeID(), Cluster: record.NewClusterID(), Created: r.now.UnixMilli()}
+	id := storage.Identity{Instance: record.NewInstanceID(), Node: record.NewNodeID(), Cluster: record.NewClusterID(),
+		Created: r.now.UnixMilli()}
 	if err := r.plan(id); err != nil {
 		return res, err
 	}
@@ -122,18 +123,19 @@ func freeBytes(o Options) (int64, bool) {
 	}
 }
 
-// prepare makes the data directory exist and be empty.
+// prepare makes the data directory exist, be empty, and be closed to other accounts: it will hold password keys.
 func prepare(o Options) (aside string, err error) {
-	if _, err := o.FS.Stat(o.DataDir); errors.Is(err, os.ErrNotExist) {
-		if err := storage.MakeDir(o.DataDir, o.FS); err != nil || o.Created == nil {
-			return "", err
+	if _, err = o.FS.Stat(o.DataDir); errors.Is(err, os.ErrNotExist) {
+		if err = storage.MakeDir(o.DataDir, o.FS); err == nil && o.Created != nil {
+			err = o.Created()
 		}
-		return "", o.Created()
+	} else if err == nil && o.SetAside {
+		aside, err = storage.SetAside(o.DataDir, o.FS)
 	}
-	if !o.SetAside {
-		return "", nil
+	if err == nil && o.FS == vfs.Default {
+		_ = os.Chmod(o.DataDir, 0o750) // where that is not possible, the node's status names the directory
 	}
-	return storage.SetAside(o.DataDir, o.FS)
+	return aside, err
 }
 
 // run is one restore.
