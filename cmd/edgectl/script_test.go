@@ -142,13 +142,15 @@ func TestCommands_areThoseOfTheContract(t *testing.T) {
 		}
 	})
 	want := []string{
-		"status", "top", "doctor", "events [NODE]", "node list", "node describe [NODE]", "node remove NODE", "node recover",
+		"status", "top", "doctor", "events [NODE]", "node list", "node describe [NODE]", "node rebalance", "node drain NODE",
+		"node remove NODE", "node recover", "pair", "join CODE [ADDRESS…]",
 		"topic create TOPIC", "topic list", "topic describe TOPIC", "topic alter TOPIC", "topic delete TOPIC",
 		"partition list [TOPIC…]", "partition describe TOPIC PARTITION", "partition transfer TOPIC PARTITION",
+		"partition move TOPIC PARTITION", "partition moves", "partition cancel [TOPIC] [PARTITION]",
 		"produce TOPIC", "consume TOPIC", "group list", "group describe GROUP", "group reset GROUP TOPIC", "group delete GROUP", "upstream status", "upstream test", "upstream reset [TOPIC]", "upstream pause [TOPIC…]", "upstream resume [TOPIC…]",
 		"mqtt clients", "mqtt sessions", "mqtt sessions delete [CLIENT…]", "mqtt retained", "mqtt retained delete [MQTT_TOPIC…]",
 		"leader history [TOPIC] [PARTITION]",
-		"bench produce TOPIC", "bench consume TOPIC", "dump DATA_DIR", "repair DATA_DIR",
+		"bench produce TOPIC", "bench consume TOPIC", "backup DIR", "dump DATA_DIR", "repair DATA_DIR",
 		"import mosquitto [FILE]", "user add NAME", "user passwd NAME", "user list", "user import", "user remove NAME",
 		"acl allow USER WHAT WHERE", "acl deny USER WHAT WHERE", "acl list [USER]", "acl remove USER WHAT WHERE", "quota set WHO", "quota list", "cert NAME [HOST…]", "cert revoke CERTIFICATE", "cert secret", "completion SHELL", "version",
 	}
