@@ -13,6 +13,7 @@
 //	start and stop      node.go, ports.go, router.go, member.go (joining), identity.go (clones), reopen.go (failed disk)
 //	the metadata        propose.go (change it), reconcile.go (follow it), autopilot.go and moves.go (lead it)
 //	damage              scrub.go (find it), patcher.go and salvage.go (repair in place), repair*.go (replace replicas)
+//	two replicas        stale.go (one continues alone)
 //	upgrades            features.go (what every node knows), outdated.go (what this one does not)
 //	every few seconds   janitor.go, retention.go, lag.go and catchup.go (lagging replicas)
 //	other nodes         rpc.go, advertise.go (this node's address), network.go (probes), pauses.go (Wi-Fi)
@@ -20,6 +21,6 @@
 //	operators           describe.go, events.go, health.go, http.go, metrics.go, watchdog.go, systemd_status.go
 //
 // Goroutines start through Node.wg, and stop waits for them. One runs join until the node is in a cluster. There is one
-// each for reconcile, the janitor, the compactor, the scrub, reports to the metadata, consumer groups and the advertised
+// each for reconcile, the janitor, the compactor, the scrub, reports to the metadata, marks, consumer groups and the advertised
 // address, one for each listener, and those of requests.
 package node

@@ -81,7 +81,7 @@ func (m *marker) round() (pause time.Duration) {
 	if len(steps.Mark) > 0 {
 		m.propose(&metadata.MarkStale{Marks: steps.Mark}, "the switch to one replica of "+m.groupsText(steps.Mark))
 	}
-	if len(steps.Clear) > 0 && m.propose(&metadata.ClearStale{Marks: steps.Clear}, "the return to two replicas of "+m.groupsText(steps.Clear)) {
+	if len(steps.Clear) > 0 && m.propose(&metadata.ClearStale{Marks: steps.Clear}, "the resync of "+m.groupsText(steps.Clear)) {
 		n.log.Info("both replicas have every record again", "of", m.groupsText(steps.Clear))
 	}
 	m.reportBarred(p, steps.Barred)
