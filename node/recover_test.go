@@ -387,7 +387,53 @@ func TestRecover_partitionsOfAForcedRemovalRestartEmptyAboveTheirOldOffsets(t *t
 	if got := consume(t, left, "one", 1); got[0].Offset != emptyOffsets || got[0].LeaderEpoch < emptyTerms {
 		t.Errorf("%+v", got[0])
 	}
+	at, err := native(t, client.Config{Nodes: []string{left[0].Addrs().Native}}).Admin().OffsetsFrom(within(t), "one", plan.Partitions[0].Partition, 5)
+	if err != nil || at.Records != 1 {
+		t.Errorf("the gap counts as a backlog: %+v, %v", at, err)
+	}
 	if _, err := tryPlan(t, left[1]); !errors.Is(err, record.ErrRefused) {
 		t.Errorf("a second recovery: %v", err)
 	}
+}
+
+// The survivor was stale, so the witness waits with it. The checkpoints of upstream are as old as its other logs.
+func TestRecover_aStaleSurvivorAndItsWitnessPauseUpstream(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many nodes")
+	}
+	t.Parallel()
+	nodes := startClusterWith(t, 2, defaultTiming) // it waits for the marks
+	witness := startNodeWith(t, t.TempDir(), func(c *Config, _ *Options) { c.Role = "witness" }, 0, nodes[0].Addrs().Gossip)
+	await(t, "three voters", func() bool { return len(witness.view.Voters(record.MetadataGroup)) == 3 })
+	produce(t, newProducer(t, nodes), 0, 6)
+	readInGroup(t, nodes, 6)
+	commands := wire.CreateTopicRequest{Name: "commands", Partitions: 1, Configs: map[string]string{metadata.UpstreamFrom: "cloud"}}
+	noErrors(t, errorOf(nodes[0].Broker().CreateTopic(within(t), commands)))
+	awaitSettled(t, append(nodes[:2:2], witness))
+	lose(t, nodes[1:], []*testNode{nodes[0], witness})
+		for _, tp := range witness.view.Picture().Topics() {
+			for _, p := range tp.Partitions {
+				fmt.Printf("DBG %s %+v %+v\n", tp.Name, p, nodes[0].view.Host().Partition(p.Group).View())
+			}
+		}
+	})
+	defer dbg.Stop()
+	await(t, "all are marked", func() bool { p := witness.view.Picture(); return len(p.Marks()) == p.PartitionCount() })
+	produce(t, newProducer(t, nodes[:1]), 6, 6)
+	lose(t, nodes[:1], []*testNode{witness})
+	if _, err := tryPlan(t, witness); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "only a witness") {
+		t.Errorf("the witness alone: %v", err)
+	}
+
+	last := startNodeIn(t, dirOf(nodes[1]), 2, witness.Addrs().Gossip)
+	await(t, "the metadata has a majority", last.view.CaughtUp)
+	plan := recoverOn(t, last)
+	if plan.Metadata || len(plan.Lost) != 1 || missingIn(plan, "t")[wire.MissingStale] != 6 || len(plan.Warnings) != 1 {
+		t.Errorf("%+v", plan)
+	}
+	if !last.view.Picture().Topic("commands").Configs.UpstreamPaused {
+		t.Error("upstream is not paused")
+	}
+	produce(t, newProducer(t, []*testNode{last}), 100, 6)
+	wantProduced(t, []*testNode{last}, [][2]int{{0, 6}, {100, 106}})
 }

@@ -10,6 +10,15 @@ const gapOffsets, gapTerms = 1 << 24, 1 << 16
 func (r *reader) gapsIn(from, until record.Offset) (n int64, err error) {
 	from = max(from, r.g.base.NextOffset)
 	for i, run := range r.g.runs {
+		if run.Term >= gapTerms && (i == 0 || run.Term-r.g.runs[i-1].Term >= gapTerms) && run.Offset < until {
+			gap, err := r.leadingGap(run.Index, from, until)
+			if n += gap; err != nil {
+				return 0, err
+			}
+			if gap > 0 { // an entry before it may be the gap of an earlier recovery, which is counted
+				continue
+			}
+		}
 		if i == 0 || run.Term-r.g.runs[i-1].Term < gapTerms || run.Offset <= from || run.Offset > until {
 			continue
 		}
@@ -27,4 +36,19 @@ func (r *reader) gapsIn(from, until record.Offset) (n int64, err error) {
 		}
 	}
 	return n, nil
+}
+
+// leadingGap counts the offsets in [from, until) of the gap with which a recovery begins its term, at an index.
+func (r *reader) leadingGap(index uint64, from, until record.Offset) (n int64, err error) {
+	if index = max(index, r.g.base.Index+1); index > r.g.last {
+		return 0, nil
+	}
+	err = r.scanHeads(index, r.g.last, func(_ uint64, h *storedEntry) (bool, error) {
+		isGap := h.Kind == KindBatch && h.Count > gapOffsets
+		if isGap {
+			n += int64(max(min(h.end(), until)-max(h.Pos, from), 0))
+		}
+		return isGap, nil
+	})
+	return n, err
 }

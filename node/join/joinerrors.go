@@ -73,6 +73,9 @@ func (j *Joiner) Alone() string {
 	if !named || j.View.Host() == nil || !j.View.CaughtUp() || len(p.NodesSorted()) != 1 {
 		return ""
 	}
+	if p.RecoveryCount() > 0 { // the settings were right, and new nodes can join
+		return ""
+	}
 	return fmt.Sprintf("this node is alone in its cluster %v, though it has join or bootstrap-expect. "+
 		"Start the other nodes: new ones join this cluster, and its data stays. If they have a cluster already, "+
 		"run `edgectl pair` there and paste its line here. To stay alone, delete the two settings", p.ClusterID())
