@@ -171,7 +171,8 @@ func (n *Node) termOfTakeOver(s *recoverySurvey) (term record.Epoch, err error) 
 
 // runRecovery carries out the recovery of the note, and each later one.
 func (n *Node) runRecovery() {
-	loop := n.progress.Loop(progress.Repair, "the recovery of the cluster", "start the other surviving nodes, or run `edgectl node recover` again")
+	loop := n.progress.Loop(progress.Repair, "the recovery of the cluster",
+		"start the other surviving nodes, or run `edgectl node recover` again")
 	defer loop.Progress()
 	for {
 		for n.recovering() {
@@ -200,7 +201,8 @@ func (n *Node) tryRecovery(note *recoveryNote) error {
 			return fmt.Errorf("the metadata: %w", err)
 		}
 	}
-	if err := n.view.Await(ctx, func(*metadata.Picture) bool { return n.view.CaughtUp() && n.view.MetadataLeader() != record.NoNode }); err != nil {
+	led := func(*metadata.Picture) bool { return n.view.CaughtUp() && n.view.MetadataLeader() != record.NoNode }
+	if err := n.view.Await(ctx, led); err != nil {
 		return n.view.NoLeader(record.MetadataGroup)
 	}
 	if err := n.banLost(ctx, note); err != nil {

@@ -28,9 +28,11 @@ func TestSurvey_choosesTheBestReplicaAndSaysWhatItMayLack(t *testing.T) {
 		"the winner goes on": {on: ids{1, 2}, left: ids{1}, marked: true,
 			change: func(_ record.NodeID, r *replicaReport) { r.Voters = r.Voters[:1] }},
 		"no replica is left": {on: ids{1}, left: ids{2}, node: 2, missing: wire.MissingAll, resume: emptyOffsets},
-		"a later term beats a longer log": {on: ids{1, 2, 3, 4, 5}, left: ids{1, 2}, node: 1, missing: wire.MissingUnknown, resume: 2 * offsetSkip,
+		"a later term beats a longer log": {on: ids{1, 2, 3, 4, 5}, left: ids{1, 2},
+			node: 1, missing: wire.MissingUnknown, resume: 2 * offsetSkip,
 			change: func(n record.NodeID, r *replicaReport) { r.LastTerm, r.LastIndex = uint64(3-n), uint64(10*n) }},
-		"a whole replica beats a damaged one": {on: ids{1, 2, 3, 4, 5}, left: ids{1, 2}, node: 1, missing: wire.MissingUnknown, resume: 2 * offsetSkip,
+		"a whole replica beats a damaged one": {on: ids{1, 2, 3, 4, 5}, left: ids{1, 2},
+			node: 1, missing: wire.MissingUnknown, resume: 2 * offsetSkip,
 			change: func(n record.NodeID, r *replicaReport) { r.Damaged, r.LastIndex = n == 2, uint64(10*n) }},
 	} {
 		t.Run(name, func(t *testing.T) {

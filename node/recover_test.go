@@ -230,7 +230,8 @@ func TestRecover_aSurvivorThatWasBehindGivesNothingTwiceAndKeepsTheLostOut(t *te
 	if plan := recoverOn(t, last); len(plan.Warnings) != 1 {
 		t.Errorf("warnings: %q", plan.Warnings)
 	}
-	if id, _, err := last.Broker().ProducerID(within(t)); err != nil || id <= oldProducer || last.view.Picture().NextGroup() <= old.NextGroup() {
+	if id, _, err := last.Broker().ProducerID(within(t)); err != nil || id <= oldProducer ||
+		last.view.Picture().NextGroup() <= old.NextGroup() {
 		t.Errorf("producer %d after %d, %v; next group %d", id, oldProducer, err, last.view.Picture().NextGroup())
 	}
 	producer := newProducer(t, []*testNode{last})
@@ -387,7 +388,8 @@ func TestRecover_partitionsOfAForcedRemovalRestartEmptyAboveTheirOldOffsets(t *t
 	if got := consume(t, left, "one", 1); got[0].Offset != emptyOffsets || got[0].LeaderEpoch < emptyTerms {
 		t.Errorf("%+v", got[0])
 	}
-	at, err := native(t, client.Config{Nodes: []string{left[0].Addrs().Native}}).Admin().OffsetsFrom(within(t), "one", plan.Partitions[0].Partition, 5)
+	admin := native(t, client.Config{Nodes: []string{left[0].Addrs().Native}}).Admin()
+	at, err := admin.OffsetsFrom(within(t), "one", plan.Partitions[0].Partition, 5)
 	if err != nil || at.Records != 1 {
 		t.Errorf("the gap counts as a backlog: %+v, %v", at, err)
 	}
@@ -411,13 +413,6 @@ func TestRecover_aStaleSurvivorAndItsWitnessPauseUpstream(t *testing.T) {
 	noErrors(t, errorOf(nodes[0].Broker().CreateTopic(within(t), commands)))
 	awaitSettled(t, append(nodes[:2:2], witness))
 	lose(t, nodes[1:], []*testNode{nodes[0], witness})
-		for _, tp := range witness.view.Picture().Topics() {
-			for _, p := range tp.Partitions {
-				fmt.Printf("DBG %s %+v %+v\n", tp.Name, p, nodes[0].view.Host().Partition(p.Group).View())
-			}
-		}
-	})
-	defer dbg.Stop()
 	await(t, "all are marked", func() bool { p := witness.view.Picture(); return len(p.Marks()) == p.PartitionCount() })
 	produce(t, newProducer(t, nodes[:1]), 6, 6)
 	lose(t, nodes[:1], []*testNode{witness})

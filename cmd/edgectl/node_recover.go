@@ -112,7 +112,8 @@ func printRecovery(w io.Writer, plan wire.RecoverPlan) error {
 			names = append(names, n.Name)
 		}
 		slices.Sort(names)
-		before = append(before, fmt.Sprintf("The recovery permanently removes %s: %s.", units.Count(len(names), "node"), strings.Join(names, ", ")))
+		before = append(before, fmt.Sprintf("The recovery permanently removes %s: %s.",
+			units.Count(len(names), "node"), strings.Join(names, ", ")))
 	}
 	if plan.Metadata {
 		before = append(before, "The cluster continues with the topics, users and settings that this node knows.")
