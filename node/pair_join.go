@@ -113,7 +113,7 @@ func resultOf(g pairing.Grant, cfg Config) (r pairing.Result, _ error) {
 	}
 	if cfg.Explicit("cluster-secret-file") {
 		own, err := cfg.ClusterSecrets()
-		if err != nil || len(own) != 0 && len(g.Secrets) == 0 || len(g.Secrets) > 0 && (len(own) == 0 || !bytes.Equal(own[0], g.Secrets[0])) {
+		if err != nil || (len(own) == 0) != (len(g.Secrets) == 0) || len(own) > 0 && !bytes.Equal(own[0], g.Secrets[0]) {
 			return r, conflict(cfg, "cluster-secret-file", "does not give this node the cluster's secret")
 		}
 	} else if len(g.Secrets) > 0 {
@@ -124,7 +124,8 @@ func resultOf(g pairing.Grant, cfg Config) (r pairing.Result, _ error) {
 		return r, conflict(cfg, "tls-cert", "turns TLS on, and the cluster has none")
 	case own && len(g.CA) > 0 && trusts(cfg.TLSCA, g.CA) != nil:
 		return r, conflict(cfg, "tls-ca", "does not have the cluster's authority")
-	case len(g.CA) == 0 && !own && cfg.TLSRequire != config.RequireNone && (cfg.TLSServerCert != "" || cfg.TLSRequire == config.RequireCert):
+	case len(g.CA) == 0 && !own && cfg.TLSRequire != config.RequireNone &&
+		(cfg.TLSServerCert != "" || cfg.TLSRequire == config.RequireCert):
 		return r, conflict(cfg, "tls-require", "needs node certificates, and the cluster has none")
 	case own || len(g.CA) == 0:
 		return r, nil

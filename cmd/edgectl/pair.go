@@ -52,7 +52,8 @@ func pairingSocket(c *cli.Context) (string, error) {
 		return given, nil
 	}
 	if len(c.StringSlice("node")) > 0 {
-		return "", usage(c, "%s works only on the node's own machine; leave out --node, or name DATA_DIR/%s", c.Command.Name, wire.LocalSocket)
+		return "", usage(c, "%s works only on the node's own machine; leave out --node, or name DATA_DIR/%s",
+			c.Command.Name, wire.LocalSocket)
 	}
 	if _, err := os.Stat(localSocket); errors.Is(err, fs.ErrNotExist) {
 		if moved := movedSocket(c.Context); moved != "" {
@@ -184,7 +185,8 @@ func joinCluster(c *cli.Context) error {
 	if c.Bool("json") {
 		return printJSON(c.App.Writer, clusterJoined{s.Node, s.Name, s.Cluster, s.Nodes, s.CA, r.Aside})
 	}
-	_, err = fmt.Fprintf(c.App.Writer, "%s has joined cluster %s, which now has %d nodes.\nIts earlier data is in %s; delete it if you do not need it.\n",
+	_, err = fmt.Fprintf(c.App.Writer, "%s has joined cluster %s, which now has %d nodes.\n"+
+		"Its earlier data is in %s; delete it if you do not need it.\n",
 		s.Name, s.Cluster, s.Nodes, r.Aside)
 	return err
 }
