@@ -295,6 +295,10 @@ func (r *reconciler) register(p *metadata.Picture) (more bool) {
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, callTimeout)
 	defer cancel()
+	if info.Witness && !p.Enabled(record.Witnesses) {
+		r.report(task, n.enableWitnesses(ctx, p), askDoctor)
+		return true
+	}
 	_, err := n.propose(ctx, &metadata.RegisterNode{NodeInfo: info})
 	r.report(task, err, askDoctor)
 	if errors.Is(err, metadata.ErrHoldsRecords) {

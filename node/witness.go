@@ -30,6 +30,14 @@ func (n *Node) mayJoinThrough(ctx context.Context, m gossip.Member) error {
 	return id.Features.Check([]record.Feature{record.Witnesses})
 }
 
+// enableWitnesses enables the feature for a member that becomes a witness, or returns what that waits for.
+func (n *Node) enableWitnesses(ctx context.Context, p *metadata.Picture) error {
+	if p.Node(n.view.Self()) == nil {
+		return record.ErrNotReady // it has joined as a witness, and its copy of the metadata is behind
+	}
+	return n.enableOnUse(ctx, record.Witnesses)
+}
+
 // stopAsHolder stops a node that has the role of a witness while the cluster needs it for records.
 func (n *Node) stopAsHolder(err error) {
 	n.fail(config.BeyondRestart(fmt.Errorf("role is witness, but %w; remove that setting and start the node. "+

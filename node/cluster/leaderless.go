@@ -24,6 +24,9 @@ func (v *View) NoLeader(g record.GroupID) error {
 	text := fmt.Sprintf("%s has no leader%s; retry", what, since)
 	if alive := len(voters) - len(away); len(away) > 0 && alive <= len(voters)/2 {
 		do := "start " + v.nodeTexts(away)
+		if g == record.MetadataGroup && v.Picture().Partner(v.self) != nil {
+			do += "; after a permanent loss, run on this node: edgectl node recover"
+		}
 		if gone := v.banned(away); len(voters)-len(gone) <= len(voters)/2 {
 			do = v.nodeTexts(gone) + " was removed with force, so that it cannot come back: run `edgectl node recover`"
 		}
