@@ -9,7 +9,7 @@ import (
 )
 
 // twoNodes returns the metadata of the nodes a and b with one partition, and of the witness w.
-func twoNodes(t *testing.T, secondStale bool) *metadata.Picture {
+func twoNodes(t *testing.T, secondStale bool, more ...metadata.Command) *metadata.Picture {
 	c := metadata.New()
 	apply := func(cmd metadata.Command) {
 		data, err := c.Picture().Encode(cmd)
@@ -32,6 +32,9 @@ func twoNodes(t *testing.T, secondStale bool) *metadata.Picture {
 	if part := c.Picture().Topic("t").Partitions[0]; secondStale {
 		mark := metadata.Mark{Winner: part.Replicas[0], Stale: part.Replicas[1], Number: 1}
 		apply(&metadata.MarkStale{Marks: []metadata.GroupMark{{Group: part.Group, Mark: mark}}})
+	}
+	for _, cmd := range more {
+		apply(cmd)
 	}
 	return c.Picture()
 }
@@ -69,5 +72,12 @@ func TestPair_saysWhichNodeMayFailAndWhatToDo(t *testing.T) {
 			!strings.Contains(got.Text, x.text) {
 			t.Errorf("%+v: %+v", x, got)
 		}
+	}
+}
+
+func TestPair_promisesNothingWhileALentVoteReturns(t *testing.T) {
+	p := twoNodes(t, false, &metadata.LendVote{Node: 1})
+	if got := describePair(p, []record.NodeID{2}, map[record.NodeID]bool{1: true, 2: true}); got.Well || got.FirstMayFail || got.SecondMayFail {
+		t.Errorf("%+v", got)
 	}
 }
