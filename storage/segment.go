@@ -215,22 +215,26 @@ func (r *reader) searchSegment(is func(h *storedEntry) bool) (found storedEntry,
 // does, the result is an estimate.
 func (s *Store) Records(id record.GroupID, from, until record.Offset) (n int64, err error) {
 	err = s.read(id, func(r *reader) error {
-		gaps, err := r.gapsIn(from, until)
-		if err != nil {
-			return err
-		}
-		n = int64(max(until-max(from, r.g.base.NextOffset), 0)) - gaps
+		n = int64(max(until-max(from, r.g.base.NextOffset), 0))
 		if r.g.compacted == nil || from >= r.g.base.NextOffset {
 			return nil
 		}
-		_, err = r.scanSegment(from, func(h *storedEntry) (bool, error) {
+		_, err := r.scanSegment(from, func(h *storedEntry) (bool, error) {
 			left := r.g.compacted.Bytes - int64(h.BucketBytes) + int64(len(h.Data))
 			n += int64(float64(r.g.compacted.Records) * float64(left) / float64(r.g.compacted.Bytes))
 			return false, nil
 		})
 		return err
 	})
-	return n, err
+	if err != nil {
+		return n, err
+	}
+	var gaps int64
+	err = s.read(id, func(r *reader) (err error) { // another reader: one that has read the log cannot read the segment
+		gaps, err = r.gapsIn(from, until)
+		return err
+	})
+	return max(n-gaps, 0), err
 }
 
 // KeptRow is a row of a compacted segment as it is stored, for another replica of the group.

@@ -98,6 +98,12 @@ func TestRun_theGapIsNoBacklog(t *testing.T) {
 	if n, err := s.Records(group, 1, next); n != 2 || next != 101_000_000 || err != nil {
 		t.Errorf("%d records from offset 1 up to %d: %v", n, next, err)
 	}
+	base, err := s.Compact(group, storage.Compaction{Limit: 3, Memory: 1 << 20, Pace: func(int64) error { return nil }})
+	check(t, err)
+	check(t, s.Commit([]storage.Update{{Group: group, Base: &base}}, false))
+	if n, err := s.Records(group, 0, next); n != 3 || base.NextOffset != 3 || err != nil {
+		t.Errorf("%d records after a compaction up to %d: %v", n, base.NextOffset, err)
+	}
 }
 
 func TestRun_refusesACutBackupByNameAndWritesNothing(t *testing.T) {
