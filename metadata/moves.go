@@ -80,7 +80,8 @@ func (c *SetMoves) apply(p *Picture) (*Picture, any, error) {
 	next := *p
 	next.moves = append([]Move(nil), moves...) // nil if empty, as after a snapshot
 	if p = next.withoutEndedMoves(); len(p.moves) > MaxMoves {
-		return nil, nil, fmt.Errorf("%d moves would wait, and %d is the most; let some finish first: %w", len(p.moves), MaxMoves, record.ErrLimit)
+		return nil, nil, fmt.Errorf("%d moves would wait, and %d is the most; let some finish first: %w",
+			len(p.moves), MaxMoves, record.ErrLimit)
 	}
 	return p, nil, nil
 }
@@ -122,7 +123,8 @@ func (p *Picture) CheckMoves(moves []Move) []error {
 		case seen[m.Group]:
 			err = invalid("%s/%d is named twice", at.Topic.Name, at.Number)
 		case len(m.Nodes) > MaxReplication:
-			err = invalid("%s/%d: %d nodes are named; a partition has at most %d replicas", at.Topic.Name, at.Number, len(m.Nodes), MaxReplication)
+			err = invalid("%s/%d: %d nodes are named; a partition has at most %d replicas",
+				at.Topic.Name, at.Number, len(m.Nodes), MaxReplication)
 		default:
 			if err = p.checkTargets(m.Nodes, nil); err != nil {
 				err = fmt.Errorf("%s/%d: %w", at.Topic.Name, at.Number, err)

@@ -96,7 +96,8 @@ func TestMoves_endWhereTheyWereSent_aFewAtATime(t *testing.T) {
 			}
 		}
 		for i, m := range ask.Moves {
-			if got := nodesOf(partitionOf(c, i).Replicas); !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(m.Nodes))) {
+			got := slices.Sorted(slices.Values(nodesOf(partitionOf(c, i).Replicas)))
+			if !slices.Equal(got, slices.Sorted(slices.Values(m.Nodes))) {
 				t.Fatalf("seed %d: partition %d is on %v, not %v", seed, i, got, m.Nodes)
 			}
 		}

@@ -96,7 +96,8 @@ func (l *layout) movable(from, to record.NodeID, internal bool) (out []*placed) 
 		return zone != "" && slices.ContainsFunc(s.nodes, func(n record.NodeID) bool { return n != from && l.p.Node(n).Zone == zone })
 	}
 	for _, s := range l.on[from] {
-		if !s.fixed && s.internal == internal && s.size <= l.room[to] && !slices.Contains(s.nodes, to) && (!inZone(s, to) || inZone(s, from)) {
+		if !s.fixed && s.internal == internal && s.size <= l.room[to] && !slices.Contains(s.nodes, to) &&
+			(!inZone(s, to) || inZone(s, from)) {
 			out = append(out, s)
 		}
 	}

@@ -24,7 +24,8 @@ func annsSensor(t *testing.T, n *testNode, id string) (s *sensor, present bool) 
 	}
 	t.Cleanup(func() { _ = nc.Close() }) // the test may have closed it
 	s = &sensor{id: id, nc: nc, r: bufio.NewReader(nc)}
-	ack := exchangeMQTT(t, s, mqttPacket(0x10, mqttText("MQTT")+"\x04\xc0\x00\x00"+mqttText(id)+mqttText("ann")+mqttText("secret")), mqtt.CONNACK)
+	connect := mqttText("MQTT") + "\x04\xc0\x00\x00" + mqttText(id) + mqttText("ann") + mqttText("secret")
+	ack := exchangeMQTT(t, s, mqttPacket(0x10, connect), mqtt.CONNACK)
 	if ack[1] != 0 {
 		t.Fatalf("CONNACK %q", ack)
 	}
@@ -62,8 +63,10 @@ func TestGrowth_keepsAllStateWhenTheFirstNodeIsRemoved(t *testing.T) {
 	}
 	nodes := startClusterWith(t, 1, settings)
 	first, ann := nodes[0], kgo.SASL(scram.Auth{User: "ann", Pass: "secret"}.AsSha256Mechanism())
-	must(first.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "near", Partitions: 1, Configs: map[string]string{"upstream": "t"}}))
-	must(nil, first.Broker().PutUser(within(t), wire.PutUserRequest{Name: "ann", New: true, Admin: wire.AdminYes, Keys: userKeys(t, "secret")}))
+	must(first.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "near", Partitions: 1,
+		Configs: map[string]string{"upstream": "t"}}))
+	must(nil, first.Broker().PutUser(within(t), wire.PutUserRequest{Name: "ann", New: true, Admin: wire.AdminYes,
+		Keys: userKeys(t, "secret")}))
 	await(t, "a connected bridge", func() bool { return b.state(first).Connected })
 	write := func(at []*testNode, value string, count int) {
 		t.Helper()
@@ -106,7 +109,8 @@ func TestGrowth_keepsAllStateWhenTheFirstNodeIsRemoved(t *testing.T) {
 	if got := exchangeMQTT(t, pump, nil, mqtt.PUBLISH); !present || !strings.HasSuffix(got, "queued") {
 		t.Errorf("the session is present: %v, and gets %q", present, got)
 	}
-	if got := exchangeMQTT(t, pump, mqttPacket(0x82, "\x00\x02"+mqttText("state/#")+"\x00"), mqtt.PUBLISH); !strings.HasSuffix(got, "retained") {
+	subscribe := mqttPacket(0x82, "\x00\x02"+mqttText("state/#")+"\x00")
+	if got := exchangeMQTT(t, pump, subscribe, mqtt.PUBLISH); !strings.HasSuffix(got, "retained") {
 		t.Errorf("retained is %q", got)
 	}
 	committed, err := kadm.NewClient(kafkaClient(t, nodes, ann)).FetchOffsets(within(t), "billing")
@@ -117,7 +121,8 @@ func TestGrowth_keepsAllStateWhenTheFirstNodeIsRemoved(t *testing.T) {
 		t.Error("the cluster is open")
 	}
 	write(nodes, "1", 2)
-	if ends, err := kadm.NewClient(kafkaClient(t, []*testNode{b.far})).ListEndOffsets(within(t), "t"); err != nil || ends["t"][0].Offset != 2 {
+	ends, err := kadm.NewClient(kafkaClient(t, []*testNode{b.far})).ListEndOffsets(within(t), "t")
+	if err != nil || ends["t"][0].Offset != 2 {
 		t.Errorf("upstream ends at %+v, %v", ends, err)
 	}
 }

@@ -20,7 +20,8 @@ import (
 // withSingles makes the topic "single" of one replica, with ten numbered records in each partition.
 func withSingles(t *testing.T, nodes []*testNode, partitions int32) {
 	t.Helper()
-	if _, err := nodes[0].Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "single", Partitions: partitions, Replication: 1}); err != nil {
+	req := wire.CreateTopicRequest{Name: "single", Partitions: partitions, Replication: 1}
+	if _, err := nodes[0].Broker().CreateTopic(within(t), req); err != nil {
 		t.Fatal(err)
 	}
 	awaitSettled(t, nodes)
@@ -28,7 +29,8 @@ func withSingles(t *testing.T, nodes []*testNode, partitions int32) {
 	for i := range 10 * partitions {
 		records = append(records, &kgo.Record{Topic: "single", Partition: i % partitions, Value: []byte(strconv.Itoa(int(i / partitions)))})
 	}
-	if err := kafkaClient(t, nodes, kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(within(t), records...).FirstErr(); err != nil {
+	client := kafkaClient(t, nodes, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err := client.ProduceSync(within(t), records...).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the feature", func() bool { return nodes[0].view.Picture().Enabled(record.Moves) })
@@ -44,7 +46,8 @@ func checkSingles(t *testing.T, nodes []*testNode, partitions int) {
 }
 
 func singlesOn(at, n *testNode) int {
-	return len(slices.DeleteFunc(at.view.Picture().ReplicasOn(n.view.Self()), func(h metadata.Held) bool { return h.Topic.Name != "single" }))
+	held := at.view.Picture().ReplicasOn(n.view.Self())
+	return len(slices.DeleteFunc(held, func(h metadata.Held) bool { return h.Topic.Name != "single" }))
 }
 
 func movesOf(t *testing.T, n *testNode) []wire.Move {

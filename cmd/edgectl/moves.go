@@ -177,7 +177,7 @@ func (r moveRun) target(p wire.Partition, named []string) (to []record.NodeID, e
 		to = append(to, n.ID)
 	}
 	if !r.c.IsSet("from") {
-		if len(to) != len(p.Replicas) && !slices.ContainsFunc(p.Replicas, func(n record.NodeID) bool { return !slices.Contains(p.InSync, n) }) {
+		if len(to) != len(p.Replicas) && sameNodes(p.Replicas, p.InSync) { // otherwise it may be moving, and the node decides
 			return nil, usage(r.c, "the partition is on %s, so --to has to name %s; --from moves one replica, and "+
 				"`edgectl topic alter --replication` changes their number", r.names.list(p.Replicas), units.Count(len(p.Replicas), "node"))
 		}
@@ -346,7 +346,7 @@ func (r moveRun) checkArrived(moves []wire.Move) error {
 	for _, t := range md.Topics {
 		for _, m := range moves {
 			if m.Topic == t.Name && (int(m.Partition) >= len(t.Partitions) || !sameNodes(t.Partitions[m.Partition].Replicas, m.To)) {
-				return fmt.Errorf("%v has not arrived on %s: its move was cancelled or replaced, one of these nodes left, or the topic has changed",
+				return fmt.Errorf("%v has not arrived on %s: its move was cancelled, or a node or the topic has changed",
 					partitionOfMove(m), r.names.list(m.To))
 			}
 		}
@@ -372,7 +372,8 @@ func (r moveRun) wait(planned []wire.Move, ours func(wire.Move) bool) error {
 			return nil
 		}
 		total = max(total, bytesLeft(moves))
-		line := fmt.Sprintf("copied %s of %s, %s left", bytesText(total-bytesLeft(moves)), bytesText(total), units.Count(len(moves), "partition"))
+		line := fmt.Sprintf("copied %s of %s, %s left",
+			bytesText(total-bytesLeft(moves)), bytesText(total), units.Count(len(moves), "partition"))
 		if i := slices.IndexFunc(moves, func(m wire.Move) bool { return m.Problem != "" }); i >= 0 {
 			line += fmt.Sprintf("; %v: %s", partitionOfMove(moves[i]), r.names.text(moves[i].Problem))
 		}

@@ -98,7 +98,8 @@ func checkReassignment(p kmsg.AlterPartitionAssignmentsRequestTopicPartition, cu
 		has = target
 	}
 	if len(has) != len(p.Replicas) {
-		return fmt.Errorf("%w: the request forbids a change from %d to %d replicas", kerr.InvalidReplicationFactor, len(has), len(p.Replicas))
+		return fmt.Errorf("%w: the request forbids a change from %d to %d replicas",
+			kerr.InvalidReplicationFactor, len(has), len(p.Replicas))
 	}
 	return nil
 }
