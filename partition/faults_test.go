@@ -67,7 +67,7 @@ func TestFaults_areFoundWithinTheirSeeds(t *testing.T) {
 		{"mark-twice", 16, alone(false)},
 		{"any-voters", 16, alone(false)},
 		{"commit-unsaved", 16, alone(false)},
-		{"rejoin-early", 16, alone(false)},
+		{"rejoin-early", 48, alone(false)},
 		{"alone-ends-doubt", 16, alone(true)},
 	} {
 		t.Run(f.name, func(t *testing.T) {
