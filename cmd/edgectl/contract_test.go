@@ -23,9 +23,14 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "node list"},
 	{command: "node describe"},
 	{command: "node remove", args: "--cancel 8"},
-	{command: "node recover"}, // needs a real node: its own test
-	{command: "pair"},         // needs the socket of a real node: test/pairing_test.go
-	{command: "join"},         // as pair
+	{command: "node recover"},   // needs a real node: its own test
+	{command: "pair"},           // needs the socket of a real node: test/pairing_test.go
+	{command: "join"},           // as pair
+	{command: "node rebalance"}, // the fake moves nothing: testdata/node/moves.txtar tries these five
+	{command: "node drain"},
+	{command: "partition move"},
+	{command: "partition moves"},
+	{command: "partition cancel"},
 	{command: "topic create", args: "t --partitions 2"},
 	{command: "topic list"},
 	{command: "topic describe", args: "t"},
