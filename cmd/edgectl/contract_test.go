@@ -23,14 +23,9 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "node list"},
 	{command: "node describe"},
 	{command: "node remove", args: "--cancel 8"},
-	{command: "node recover"},   // needs a real node: its own test
-	{command: "pair"},           // needs the socket of a real node: test/pairing_test.go
-	{command: "join"},           // as pair
-	{command: "node rebalance"}, // the fake moves nothing: testdata/node/moves.txtar tries these five
-	{command: "node drain"},
-	{command: "partition move"},
-	{command: "partition moves"},
-	{command: "partition cancel"},
+	{command: "node recover"}, // needs a real node: its own test
+	{command: "pair"},         // needs the socket of a real node: test/pairing_test.go
+	{command: "join"},         // as pair
 	{command: "topic create", args: "t --partitions 2"},
 	{command: "topic list"},
 	{command: "topic describe", args: "t"},
@@ -38,6 +33,11 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "partition list"},
 	{command: "partition describe", args: "t 0"},
 	{command: "partition transfer", args: "t 0"},
+	{command: "partition move", args: "t 0 --to 8 --no-wait"},
+	{command: "partition moves"},
+	{command: "partition cancel", args: "t"},
+	{command: "node rebalance"},
+	{command: "node drain", args: "8 --dry-run"},
 	{command: "produce", args: "t", stdin: "one\ntwo\n"},
 	{command: "consume", args: "t"},
 	{command: "leader history", args: "t/0"},
