@@ -39,6 +39,9 @@ import (
 // maxForcedTerm leaves room for later elections: an epoch has 31 bits.
 const maxForcedTerm = math.MaxInt32 - 1<<16
 
+// RecoveryGap is the least gap that a recovery leaves where records may be missing.
+const RecoveryGap = 1_000_000_000
+
 // maxLostOffsets bounds the gap before Recover.Resume, and so its placeholders.
 const maxLostOffsets record.Offset = 1 << 46
 

@@ -117,3 +117,46 @@ func TestRecover_halfFilledReplicaIsRefusedOrForgetsItsProducers(t *testing.T) {
 	s.produce(2, lost)
 	s.await("stored again", time.Second, func() bool { return lost.acked && s.contents(2, 1)[0] == lost.value })
 }
+
+// Kafka's clients end with a fatal error if the partition refuses their sequence.
+func TestRecover_aProducerThatWasAheadResumesOnce(t *testing.T) {
+	s := newSim(t, 1, 1)
+	s.create(1, 1)
+	s.await("a leader", time.Second, s.led(1))
+	send := func(seq int32, mayJoin bool) (res ProduceResult) {
+		done := false
+		s.step(0, &ProduceRequest{Group: 1, Batch: s.batch(&simRecord{value: "v", pid: 7, seq: seq}), Acks: AcksAll, Epoch: record.NoEpoch,
+			MayJoin: func() bool { return mayJoin }, Done: func(r ProduceResult) { res, done = r, true }})
+		s.flush(0)
+		s.await("an answer", time.Second, func() bool { return done })
+		return res
+	}
+	refused := func(what string, r ProduceResult) {
+		t.Helper()
+		if !errors.Is(r.Err, record.ErrOutOfOrder) {
+			t.Errorf("%s: %+v", what, r)
+		}
+	}
+	recoverAt := func(term uint64, resume record.Offset) {
+		t.Helper()
+		if err := s.answerTo(0, func(done func(error)) Event {
+			return &Recover{Group: 1, Replica: s.replica(0, 1), Term: term, Resume: resume, Done: done}
+		}); err != nil {
+			t.Fatal(err)
+		}
+		s.await("a leader", time.Second, s.led(1))
+	}
+	send(0, true)
+	recoverAt(recoverTerm, 1)
+	refused("after a recovery that lost nothing", send(5, true))
+	recoverAt(2*recoverTerm, 2*RecoveryGap)
+	if r := send(0, true); !r.Duplicate || r.BaseOffset != 0 {
+		t.Errorf("a batch that was kept: %+v", r)
+	}
+	refused("a batch behind a refused one", send(6, false))
+	if r := send(5, true); r.Err != nil || r.Duplicate || r.BaseOffset != 2*RecoveryGap {
+		t.Errorf("the first batch after the lost ones: %+v", r)
+	}
+	refused("a second gap", send(9, true))
+	refused("a lost batch", send(3, true))
+}

@@ -121,8 +121,12 @@ func (c *Core) padLoss(g *group) {
 	c.enqueue(g, proposal{data: padding, kind: storage.KindBatch, stamp: stamp{id: -1}, span: to - from, base: from})
 }
 
-// mayResume reports whether a producer may continue after a gap in its sequence: a power cut may have taken its last
-// batches. This leader has lost none of those that it appended itself.
+// mayResume reports whether a producer may continue after a gap in its sequence: a power cut or a recovery may have taken
+// its last batches. This leader has lost none of those that it appended itself. A recovery shows in the offsets alone, so
+// every later leader sees it too.
 func (g *group) mayResume(p *producer, s stamp) bool {
-	return g.relaxed() && p != nil && p.lastOffset() < g.loss.ledFrom && p.skips(s)
+	if p == nil || p.lastOffset() >= g.loss.ledFrom || !p.skips(s) {
+		return false
+	}
+	return g.relaxed() || g.loss.ledFrom-p.lastOffset() > RecoveryGap
 }
