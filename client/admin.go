@@ -101,10 +101,24 @@ func (a Admin) Offsets(ctx context.Context, topic string, partition int32, at in
 // OffsetsFrom returns the ends of a partition, and about how many records it has from an offset on.
 func (a Admin) OffsetsFrom(ctx context.Context, topic string, partition int32, from record.Offset) (wire.OffsetsResponse, error) {
 	r, err := a.c.offsets(ctx, wire.OffsetsRequest{Topic: topic, Partition: partition, At: wire.AtEnd, From: from}, record.NoEpoch)
-	if from = max(from, r.LogStart); r.Records == 0 { // an older node does not say
+	if from = max(from, r.LogStart); r.Records == 0 && !r.Counted { // an older node does not say
 		r.Records = int64(max(r.HighWatermark-from, 0))
 	}
 	return r, err
+}
+
+// Distance returns how many offsets lie between from and end, a recent end of the partition, without those that a restore
+// or a recovery has skipped. It asks the leader only if such a gap fits in between. Without an answer the gap counts.
+func (a Admin) Distance(ctx context.Context, tp record.TopicPartition, from, end record.Offset) int64 {
+	all := int64(max(end-from, 0))
+	if all <= record.LeastGap {
+		return all
+	}
+	r, err := a.OffsetsFrom(ctx, tp.Topic, tp.Partition, from)
+	if err != nil {
+		return all
+	}
+	return min(r.Records, all)
 }
 
 // CreateTopic makes a topic. If an answer was lost and the topic is then found to exist

@@ -57,6 +57,9 @@ func Filler(base Offset, n int32) Batch {
 	return b
 }
 
+// LeastGap lies below the offsets that a restore or a recovery skips, and above those of any batch of records.
+const LeastGap = 1 << 24
+
 // IsFiller reports whether b is a Filler.
 func (b Batch) IsFiller() bool { return b.IsControl() && len(b) == BatchHeaderSize }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -109,13 +110,15 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 	ends := map[record.TopicPartition]record.Offset{}
 	for _, t := range md.Topics {
 		topic := Topic{Name: t.Name, Partitions: len(t.Partitions), SizeLimit: sizeLimit(t)}
+		var stored []span
 		for _, p := range t.Partitions {
 			if p.HighWatermark >= 0 {
 				topic.End += int64(p.HighWatermark)
-				topic.Records += int64(p.HighWatermark - p.LogStart)
-				ends[record.TopicPartition{Topic: t.Name, Partition: p.Partition}] = p.HighWatermark
+				tp := record.TopicPartition{Topic: t.Name, Partition: p.Partition}
+				stored, ends[tp] = append(stored, span{tp, p.LogStart, p.HighWatermark}), p.HighWatermark
 			}
 		}
+		topic.Records = countRecords(ctx, a, stored)
 		s.Topics = append(s.Topics, topic)
 	}
 	slices.SortFunc(s.Topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
@@ -128,6 +131,26 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 	}
 	s.summarize(st, md, described)
 	return s, nil
+}
+
+// span is the offsets of a partition from one on, up to its end.
+type span struct {
+	tp        record.TopicPartition
+	from, end record.Offset
+}
+
+// countRecords adds up spans, without the gaps of a restore or a recovery.
+func countRecords(ctx context.Context, a client.Admin, spans []span) int64 {
+	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	defer cancel()
+	var sum atomic.Int64
+	var asked errgroup.Group
+	asked.SetLimit(maxConcurrentRequests)
+	for _, s := range spans {
+		asked.Go(func() error { sum.Add(a.Distance(ctx, s.tp, s.from, s.end)); return nil })
+	}
+	_ = asked.Wait() // the goroutines return no errors
+	return sum.Load()
 }
 
 // sizeLimit returns how many bytes retention leaves of a topic, 0 if it does not delete by size.
@@ -212,13 +235,16 @@ func (s *Site) groups(ctx context.Context, a client.Admin, ends map[record.Topic
 		if err != nil {
 			continue
 		}
+		var unread []span
 		for _, t := range d.Offsets {
 			for _, p := range t.Partitions {
-				if end, ok := ends[record.TopicPartition{Topic: t.Topic, Partition: p.Partition}]; ok && p.Offset >= 0 {
-					out.Lag += max(int64(end-p.Offset), 0)
+				tp := record.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+				if end, ok := ends[tp]; ok && p.Offset >= 0 {
+					unread = append(unread, span{tp, p.Offset, end})
 				}
 			}
 		}
+		out.Lag = countRecords(ctx, a, unread)
 		s.Groups = append(s.Groups, out)
 	}
 }

@@ -150,10 +150,14 @@ func (rd *readRequest) fromNewest(ctx context.Context, last int) error {
 		if err != nil {
 			return err
 		}
-		from := max(o.Offset-record.Offset(last), o.LogStart)
-		if rd.at.next[p] = from; len(rd.partitions) == 1 {
+		from, err := rd.beforeNewest(ctx, p, o, last)
+		if err != nil {
+			return err
+		}
+		if rd.at.next[p] = from; len(rd.partitions) == 1 && o.Offset-from <= record.Offset(last) {
 			return nil
 		}
+		var own []candidate
 		for from < o.Offset {
 			got, err := rd.piece(ctx, p, from, streamBytes, last)
 			if err != nil {
@@ -163,17 +167,38 @@ func (rd *readRequest) fromNewest(ctx context.Context, last int) error {
 				break
 			}
 			for _, m := range got.Messages {
-				newest = append(newest, candidate{m.Timestamp, p, m.Offset})
+				own = append(own, candidate{m.Timestamp, p, m.Offset})
 			}
-			from = got.Next
+			from, own = got.Next, own[max(len(own)-last, 0):]
 		}
-		rd.at.next[p] = from
+		rd.at.next[p], newest = from, append(newest, own...)
 	}
 	slices.SortStableFunc(newest, func(a, b candidate) int { return cmp.Compare(b.time, a.time) })
 	for _, n := range newest[:min(last, len(newest))] {
 		rd.at.next[n.partition] = min(rd.at.next[n.partition], n.offset)
 	}
 	return nil
+}
+
+// beforeNewest returns an offset from which a partition has about last records. They may lie on both sides of the gap of a
+// restore or a recovery, which it finds by bisection.
+func (rd *readRequest) beforeNewest(ctx context.Context, p int32, o wire.OffsetsResponse, last int) (record.Offset, error) {
+	low, high := o.LogStart, max(o.Offset-record.Offset(last), o.LogStart)
+	if high-low <= record.LeastGap {
+		return high, nil
+	}
+	for try := high; low < high; try = high - (high-low)/2 {
+		r, err := rd.s.cfg.Cluster.Admin().OffsetsFrom(ctx, rd.topic, p, try)
+		if err != nil {
+			return 0, err
+		}
+		if r.Records-int64(r.HighWatermark-o.Offset) >= int64(last) {
+			low = try
+		} else {
+			high = try - 1
+		}
+	}
+	return low, nil
 }
 
 // parseFrom reads the parameter from. It returns a cursor, or else nil and a time, wire.AtStart or wire.AtEnd.

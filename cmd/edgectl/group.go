@@ -155,8 +155,9 @@ func findEnds(ctx context.Context, cl client.Admin, rows []groupOffset) {
 		if err != nil {
 			return
 		}
+		tp := record.TopicPartition{Topic: row.Topic, Partition: row.Partition}
 		row.LogEnd = at.HighWatermark
-		row.Lag = int64(max(at.HighWatermark-max(row.Committed, at.LogStart), 0))
+		row.Lag = cl.Distance(ctx, tp, max(row.Committed, at.LogStart), row.LogEnd)
 	})
 }
 

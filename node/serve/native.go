@@ -166,7 +166,7 @@ func (b Native) Offsets(ctx context.Context, req wire.OffsetsRequest) (wire.Offs
 	if err != nil {
 		return wire.OffsetsResponse{}, err
 	}
-	res := wire.OffsetsResponse{Offset: log.high, Timestamp: -1, Epoch: l.epoch, LogStart: log.start, HighWatermark: log.high}
+	res := wire.OffsetsResponse{Offset: log.high, Timestamp: -1, Epoch: l.epoch, LogStart: log.start, HighWatermark: log.high, Counted: true}
 	if res.Records, err = b.srv.Store.Records(l.part.Group, max(req.From, log.start), log.high); err != nil {
 		return res, err
 	}

@@ -123,6 +123,7 @@ func (m *OffsetsResponse) walk(w *walker) {
 	num(w, &m.LogStart)
 	num(w, &m.HighWatermark)
 	num(w, &m.Records)
+	w.boolean(&m.Counted)
 }
 
 func (m *ProducerIDRequest) walk(*walker) {}

@@ -230,6 +230,7 @@ type OffsetsResponse struct {
 	LogStart      record.Offset
 	HighWatermark record.Offset
 	Records       int64 // about how many there are from OffsetsRequest.From on: compaction leaves offsets without one
+	Counted       bool  // Records is set, even if it is 0; an older node does not say
 }
 
 // ProducerIDRequest asks for the identity of an idempotent producer.
