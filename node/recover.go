@@ -70,8 +70,8 @@ func (n *Node) confirmRecovery(ctx context.Context, req wire.RecoverRequest) (wi
 	case !slices.Equal(req.Lost, note.Lost):
 		return plan, refusedRecovery("a node has come or gone since the plan was shown; nothing was changed, run the command again")
 	}
-	if err := n.saveRecovery(note); err != nil {
-		return plan, err
+	if err := n.saveRecovery(note); err != nil { // a refusal, because clients retry other errors in silence
+		return plan, refusedRecovery("%s; free space or repair the disk, then run the command again", inLine(err))
 	}
 	n.warnEvent(recoveryEvent, fmt.Sprintf("a recovery begins: it removes %s and recovers %s",
 		units.Count(len(plan.Lost), "node"), units.Count(len(plan.Partitions), "partition")))
@@ -84,10 +84,11 @@ func (n *Node) planRecovery(ctx context.Context) (plan wire.RecoverPlan, note re
 	if err != nil {
 		return plan, note, err
 	}
-	note = recoveryNote{Node: n.view.Self(), Number: s.number, Current: s.current}
+	note = recoveryNote{Node: n.view.Self(), Number: s.number, Current: s.current, Absent: s.absent}
 	if n.recovering() {
 		note = *n.recovery.note.Load()
 		note.Lost, s.number, s.current = slices.Clone(note.Lost), note.Number, note.Current && s.current
+		s.absent = note.Absent
 	}
 	rescues := s.rescues()
 	needed := holders(rescues)
@@ -117,6 +118,9 @@ func (n *Node) planRecovery(ctx context.Context) (plan wire.RecoverPlan, note re
 	}
 	plan = s.describe(note.Lost, rescues)
 	plan.Metadata, plan.Resumed = takeOver, n.recovering()
+	if n.view.Host().DiskFull() {
+		plan.Warnings = append(plan.Warnings, "The disk of this node is full. It takes no records until you free space.")
+	}
 	return plan, note, nil
 }
 
@@ -139,6 +143,7 @@ func (n *Node) surveyConnected(ctx context.Context) (s *recoverySurvey, takeOver
 			return nil, false, err
 		}
 		s.current = len(voters) <= 2 && slices.Contains(voters, n.view.Self())
+		s.absent = !s.current && !n.view.CaughtUp()
 	} else if n.view.MetadataLeader() == record.NoNode || !n.view.CaughtUp() {
 		return nil, false, fmt.Errorf("a majority of the cluster is connected and elects a leader: %w", record.ErrNotReady)
 	}
@@ -242,7 +247,8 @@ func (n *Node) banLost(ctx context.Context, note *recoveryNote) error {
 // orderRecoveries gives each partition without a majority its order, and waits until all are carried out. Only removed
 // nodes count as lost here: after a power cut the other survivors may start later than this node.
 func (n *Node) orderRecoveries(ctx context.Context, note *recoveryNote) error {
-	s := &recoverySurvey{picture: n.view.Picture(), left: map[record.NodeID]bool{}, number: note.Number, current: note.Current}
+	s := &recoverySurvey{picture: n.view.Picture(), left: map[record.NodeID]bool{}, number: note.Number, current: note.Current,
+		absent: note.Absent}
 	for _, node := range s.picture.NodesSorted() {
 		s.left[node.ID] = true
 	}
@@ -256,10 +262,7 @@ func (n *Node) orderRecoveries(ctx context.Context, note *recoveryNote) error {
 			return fmt.Errorf("it waits for %s, which has replicas", n.view.NodeText(id))
 		}
 	}
-	var cmds []metadata.Command
-	if losesCheckpoints(rescues) {
-		cmds = pauses(s.picture)
-	}
+	cmds := s.pauses(rescues)
 	for _, r := range rescues {
 		cmds = append(cmds, &r.order)
 	}

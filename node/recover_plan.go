@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"edged/partition"
 	"slices"
 
 	"edged/metadata"
@@ -14,7 +15,7 @@ import (
 // (law 3). How many were given is unknown.
 const (
 	// offsetSkip is the least jump of a replica that lacks at most the newest records.
-	offsetSkip = 1_000_000_000
+	offsetSkip = partition.RecoveryGap
 	// A replica that was never complete says nothing about offsets and terms. It continues at these values times the
 	// number of recoveries, which is above what the earlier ones gave.
 	emptyOffsets, emptyTerms = 1_000_000_000_000, 10 * metadata.TermSkip
@@ -45,6 +46,9 @@ type recoverySurvey struct {
 	number  int32 // of this recovery
 	// current means that the picture has every committed command, so that no stale mark is unknown.
 	current bool
+	// absent means that this node has not been part of a majority since its start. The lost nodes may have gone on without it
+	// for any time.
+	absent bool
 }
 
 // rescue is the plan for one partition that has lost its majority.
@@ -185,14 +189,23 @@ func losesCheckpoints(rescues []rescue) bool {
 }
 
 // pauses returns the commands that stop upstream and the bridges, which would repeat old messages from old checkpoints.
-func pauses(p *metadata.Picture) (cmds []metadata.Command) {
-	for _, t := range p.Topics() {
-		if (t.Configs.Upstream != "" || t.Configs.UpstreamFrom != "") && !t.Configs.UpstreamPaused {
+// If the checkpoints only may be old, it stops the topics with upstream.from: they would copy again all commands that
+// arrived while this node was off.
+func (s *recoverySurvey) pauses(rescues []rescue) (cmds []metadata.Command) {
+	all := losesCheckpoints(rescues)
+	mayBeOld := s.absent && slices.ContainsFunc(rescues, func(r rescue) bool {
+		return r.Topic.Internal() && r.missing == wire.MissingUnknown
+	})
+	if !all && !mayBeOld {
+		return nil
+	}
+	for _, t := range s.picture.Topics() {
+		if (all && t.Configs.Upstream != "" || t.Configs.UpstreamFrom != "") && !t.Configs.UpstreamPaused {
 			cmds = append(cmds, &metadata.AlterTopic{Name: t.Name, ID: t.ID, Set: map[string]string{metadata.UpstreamPaused: "true"}})
 		}
 	}
-	for _, b := range p.Bridges() {
-		if !b.Paused {
+	for _, b := range s.picture.Bridges() {
+		if all && !b.Paused {
 			cmds = append(cmds, &metadata.PauseBridge{Name: b.Name, Paused: true})
 		}
 	}
@@ -215,7 +228,12 @@ func (s *recoverySurvey) describe(lost []record.NodeID, rescues []rescue) wire.R
 		plan.Warnings = append(plan.Warnings, "If the lost nodes went on without this one, their changes are missing. "+
 			"Check topics, users and rules: removed users and old passwords may be valid again, and the last messages may be delivered again.")
 	}
-	if losesCheckpoints(rescues) && len(pauses(s.picture)) > 0 {
+	switch {
+	case len(s.pauses(rescues)) == 0:
+	case !losesCheckpoints(rescues):
+		plan.Warnings = append(plan.Warnings, "Topics with upstream.from are paused, because they would copy again what arrived while "+
+			"this node was off. To skip that, run `edgectl upstream reset TOPIC --to TIME`. Then run `edgectl upstream resume`.")
+	default:
 		plan.Warnings = append(plan.Warnings, "Upstream and the bridges are paused, because their checkpoints are old or lost. "+
 			"Set their offsets with `edgectl upstream reset`, then run `edgectl upstream resume`.")
 	}

@@ -1,0 +1,116 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"edged/client"
+	"edged/metadata"
+	"edged/record"
+	"edged/site"
+	"edged/transport/wire"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// noRoomForNote fails to create the note of a recovery while full.
+type noRoomForNote struct {
+	vfs.FS
+	full *atomic.Bool
+}
+
+func (f noRoomForNote) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if f.full.Load() && strings.Contains(name, recoveryFile) {
+		return nil, syscall.ENOSPC
+	}
+	return f.FS.Create(name, category)
+}
+
+func createCommands(t *testing.T, n *testNode) {
+	t.Helper()
+	commands := wire.CreateTopicRequest{Name: "commands", Partitions: 1, Configs: map[string]string{metadata.UpstreamFrom: "cloud"}}
+	noErrors(t, errorOf(n.Broker().CreateTopic(within(t), commands)))
+}
+
+func TestRecover_namesAFullDiskAndItsGapCountsAsNoRecords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many nodes")
+	}
+	t.Parallel()
+	var full atomic.Bool
+	nodes := startClusterWith(t, 3, func(_ *Config, o *Options) { o.FS = noRoomForNote{vfs.NewMem(), &full} })
+	n := nodes[0]
+	produce(t, newProducer(t, nodes), 0, 12)
+	readInGroup(t, nodes, 12)
+	createCommands(t, n)
+	awaitSettled(t, nodes)
+	lose(t, nodes[1:], nodes[:1])
+
+	full.Store(true)
+	_, err := n.Broker().(wire.Recoverer).Recover(within(t), confirmationOf(t, n))
+	if !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "no space") || n.recovering() {
+		t.Fatalf("with a full disk: %v", err)
+	}
+	full.Store(false)
+	recoverOn(t, n)
+	if n.view.Picture().Topic("commands").Configs.UpstreamPaused {
+		t.Error("a survivor that was running pauses its commands")
+	}
+
+	admin := native(t, client.Config{Nodes: []string{n.Addrs().Native}}).Admin()
+	want := func(records, lag int64) {
+		t.Helper()
+		await(t, fmt.Sprintf("%d records, %d of them unread", records, lag), func() bool {
+			s, err := site.Look(within(t), admin)
+			return err == nil && slices.ContainsFunc(s.Topics, func(t site.Topic) bool { return t.Name == "t" && t.Records == records }) &&
+				slices.ContainsFunc(s.Groups, func(g site.Group) bool { return g.Name == "g" && g.Lag == lag })
+		})
+	}
+	newest := func(query string, want ...int64) {
+		t.Helper()
+		var got []int64
+		for _, r := range readRecords(t, n, "/topics/t/records?"+query).Records {
+			got = append(got, r.Offset)
+		}
+		if slices.Sort(got); !slices.Equal(got, want) {
+			t.Errorf("%s has offsets %v, want %v", query, got, want)
+		}
+	}
+	want(12, 0)
+	newest("partition=0&last=1", 1)
+	newest("partition=0&last=5", 0, 1)
+	newest("last=12", 0, 0, 0, 0, 0, 0, 1, 1, 1, 1, 1, 1)
+	produce(t, newProducer(t, nodes[:1]), 12, 6)
+	want(18, 6)
+	newest("partition=0&last=1", 2*offsetSkip)
+	newest("partition=0&last=2", 1, 2*offsetSkip)
+}
+
+// The others may have copied and carried out commands for days while the survivor was off.
+func TestRecover_aSurvivorThatWasOffPausesItsCommands(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many nodes")
+	}
+	t.Parallel()
+	nodes := startCluster(t, 3)
+	produce(t, newProducer(t, nodes), 0, 6)
+	readInGroup(t, nodes, 6)
+	createCommands(t, nodes[0])
+	out := wire.CreateTopicRequest{Name: "out", Partitions: 1, Configs: map[string]string{metadata.UpstreamKey: "cloud"}}
+	noErrors(t, errorOf(nodes[0].Broker().CreateTopic(within(t), out)))
+	awaitSettled(t, nodes)
+	nodes[0].stop()
+	lose(t, nodes[1:], nil)
+	last := startNodeIn(t, dirOf(nodes[0]), 3)
+	if plan := recoverOn(t, last); len(plan.Warnings) != 2 || !strings.Contains(plan.Warnings[1], "upstream.from are paused") {
+		t.Errorf("warnings: %q", plan.Warnings)
+	}
+	if p := last.view.Picture(); !p.Topic("commands").Configs.UpstreamPaused || p.Topic("out").Configs.UpstreamPaused {
+		t.Errorf("commands: %+v, out: %+v", p.Topic("commands").Configs, p.Topic("out").Configs)
+	}
+}
