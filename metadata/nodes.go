@@ -13,7 +13,7 @@ var (
 	ErrNodeIDTaken = &record.Error{Code: "node_id_taken", Message: "the node id belongs to another instance"}
 	// ErrNodeBanned: the node was removed from the cluster; it stays out permanently.
 	ErrNodeBanned = &record.Error{Code: "node_banned",
-		Message: "the node was removed from this cluster; wipe its data directory to join as a new node"}
+		Message: "the node was removed from this cluster; move its data directory away to join as a new node"}
 	// ErrNodeStale: the cluster has seen a later run of this node.
 	ErrNodeStale = &record.Error{Code: "node_stale",
 		Message: "the cluster has seen a later start of this node: a copied card, a backup that was put back, or a card that lost what it had confirmed"}
