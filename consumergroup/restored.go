@@ -3,9 +3,9 @@ package consumergroup
 import "edged/record"
 
 // Restored returns the snapshot with which a new log continues a backup of the state, and an index and an epoch that the log
-// has to exceed. move returns the new value of each offset. All offsets count as committed at now, in ms since 1970, so
+// has to exceed. move returns what replaces each commit. All offsets count as committed at now, in ms since 1970, so
 // that the age of the backup does not expire them.
-func Restored(snapshot []byte, now int64, move func(group string, o Offset) record.Offset) ([]byte, uint64, record.Epoch, error) {
+func Restored(snapshot []byte, now int64, move func(group string, o Offset) Commit) ([]byte, uint64, record.Epoch, error) {
 	s := New()
 	if err := s.Restore(snapshot); err != nil {
 		return nil, 0, 0, err
@@ -13,7 +13,7 @@ func Restored(snapshot []byte, now int64, move func(group string, o Offset) reco
 	for name, g := range s.groups {
 		for _, t := range g.topics {
 			for i, stored := range t.parts {
-				t.parts[i].Offset, t.parts[i].at = move(name, t.offset(stored)), now
+				t.parts[i].Commit, t.parts[i].at = move(name, t.offset(stored)), now
 			}
 		}
 	}

@@ -71,6 +71,18 @@ func takeOver(stored Checkpoint, spec Spec, holder string, since int64) (s state
 	return s
 }
 
+// Restored returns the note of a bridge's own checkpoint for a cluster that was restored from a backup. That cluster expects
+// no session at the remote broker: its default client id is new. A missing session would count as a loss of the broker's
+// data, and the retained values of the backup would replace newer ones there.
+func Restored(note string) string {
+	var s state
+	if json.Unmarshal([]byte(note), &s) != nil || !s.Connected {
+		return note
+	}
+	s.Connected = false
+	return s.checkpoint().Note
+}
+
 // source is the state of a Source.
 type source struct {
 	Source

@@ -62,7 +62,7 @@ var arrows = []arrow{
 	{pkg: "internal/backup", may: []string{"metadata", "transport/mqtt", "transport/wire", "record"}, tests: []string{"consumergroup"},
 		why: "it knows the files of a backup, and reaches a cluster through one interface"},
 	{pkg: "internal/stale", may: []string{"metadata", "partition", "record"}, why: "it decides from the metadata and the replicas' views, for the node and the simulator"},
-	{pkg: "internal/restore", may: []string{"internal/backup", "internal/repair", "consumergroup", "mqtt", "storage", "partition", "metadata", "record", "units"},
+	{pkg: "internal/restore", may: []string{"internal/backup", "internal/bridge", "internal/repair", "consumergroup", "mqtt", "storage", "partition", "metadata", "record", "units"},
 		tests: []string{"rights"}, why: "it writes the directory of a stopped node; each state machine converts its own state"},
 	{pkg: "internal/parts", why: "it caches any value"},
 	{pkg: "internal/retention", may: []string{"internal/parts", "internal/progress", "node/board", "node/cluster", "node/serve", "mqtt", "partition", "metadata", "storage", "record"},

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"edged/internal/bridge"
 	"fmt"
 	"slices"
 
@@ -114,12 +115,22 @@ func (r *run) writeGroups(w *repair.LogWriter, file backup.File) error {
 	if err != nil {
 		return err
 	}
-	state, index, epoch, err := consumergroup.Restored(data, r.now.UnixMilli(), r.committed)
+	state, index, epoch, err := consumergroup.Restored(data, r.now.UnixMilli(), r.commit)
 	if err != nil {
 		return err
 	}
 	w.Sole.Kind = partition.GroupsLog
 	return w.Begin(storage.Base{Index: index + firstIndex}, uint64(max(epoch, 0))+metadata.TermSkip, state)
+}
+
+// commit returns what a group has committed in the new cluster.
+func (r *run) commit(group string, o consumergroup.Offset) consumergroup.Commit {
+	c := o.Commit
+	c.Offset = r.committed(group, o)
+	if o.Topic == mqtt.StateTopic && consumergroup.HoldsCheckpoints(group) {
+		c.Metadata = bridge.Restored(c.Metadata)
+	}
+	return c
 }
 
 // committed moves an offset at the end of its partition behind the gap, so that the gap does not count as lag.
