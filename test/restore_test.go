@@ -78,7 +78,12 @@ func TestRestore_bringsTheSiteBackAndSendsNothingOld(t *testing.T) {
 	n.awaitReadyz()
 
 	n.onSocket("d\n", "produce", "t", "--partition", "1")
-	const format, fresh = `%p %o %v\n`, "1 101000000 d\n"
+	const format = `%p %o %v\n`
+	var resumed int64
+	fresh := n.onSocket("", "consume", "t", "--partition", "1", "--from", "3", "--format", format)
+	if _, err := fmt.Sscanf(fresh, "1 %d d\n", &resumed); err != nil || resumed <= 101_000_000 || fresh != fmt.Sprintf("1 %d d\n", resumed) {
+		t.Errorf("behind the backup the topic has %q: %v", fresh, err)
+	}
 	if got := n.onSocket("", "consume", "t", "--format", format); got != "1 0 a\n1 1 b\n1 2 c\n"+fresh {
 		t.Errorf("the topic has:\n%s", got)
 	}

@@ -3,7 +3,9 @@ package restore
 import (
 	"edged/internal/bridge"
 	"fmt"
+	"math"
 	"slices"
+	"time"
 
 	"edged/consumergroup"
 	"edged/internal/backup"
@@ -45,8 +47,24 @@ func (r *run) write(to *storage.Store, self record.NodeID) error {
 // firstIndex is the base of a new log. It is above that of a new replica, so a replica that is added gets a snapshot.
 const firstIndex = 1000
 
-// resumeAt returns the offset of the first new record of a partition.
-func resumeAt(p backup.Partition) record.Offset { return repair.AfterGap(p.End) }
+// Offsets and terms also advance with the age of the backup. So they lie beyond those of a cluster that has run long after
+// the backup, and of one that an earlier restore has made from it. With a wrong clock the fixed steps remain.
+const (
+	offsetsPerMs = 10
+	maxAge       = 2 * 365 * 24 * time.Hour // bounds the fillers of a partition
+)
+
+func (r *run) age() time.Duration { return min(max(r.now.Sub(r.backup.Time), 0), maxAge) }
+
+// resumeAt returns the offset of the first new record of a log that ends at end.
+func (r *run) resumeAt(end record.Offset) record.Offset {
+	return repair.AfterGap(end) + record.Offset(r.age().Milliseconds()*offsetsPerMs)
+}
+
+// termAfter returns the first term of a log whose last known one is old.
+func (r *run) termAfter(old uint64) uint64 {
+	return old + metadata.TermSkip + uint64(r.age()/time.Second)
+}
 
 func epochOf(p backup.Partition) uint64 { return uint64(max(p.Epoch, 1)) }
 
@@ -56,7 +74,7 @@ func (r *run) writeRecords(w *repair.LogWriter, p backup.Partition) error {
 	begun := false
 	begin := func(first record.Offset) error {
 		begun = true
-		return w.Begin(storage.Base{Index: firstIndex, NextOffset: first, LogStart: p.Start}, epochOf(p)+metadata.TermSkip, nil)
+		return w.Begin(storage.Base{Index: firstIndex, NextOffset: first, LogStart: p.Start}, r.termAfter(epochOf(p)), nil)
 	}
 	err := r.backup.Batches(p, func(b record.Batch) error {
 		if !begun {
@@ -76,16 +94,22 @@ func (r *run) writeRecords(w *repair.LogWriter, p backup.Partition) error {
 		return err
 	}
 	// The gap has the old epoch. So a Kafka consumer that asks where its epoch ends finds its position valid.
-	if err := w.AddBatch(record.Filler(p.End, int32(resumeAt(p)-p.End)), epochOf(p)); err != nil {
-		return err
+	// Its fillers have equal sizes, because the store knows a gap by its size.
+	resume := r.resumeAt(p.End)
+	for at, left := p.End, (resume-p.End)/math.MaxInt32+1; left > 0; left-- {
+		n := (resume - at) / left
+		if err := w.AddBatch(record.Filler(at, int32(n)), epochOf(p)); err != nil {
+			return err
+		}
+		at += n
 	}
 	return w.End(partition.NewProducerTable(nil).State())
 }
 
 // writeSessions writes the state of MQTT as a log that begins behind the old one.
 func (r *run) writeSessions(w *repair.LogWriter, p backup.Partition) (err error) {
-	begin := resumeAt(p)
-	if err := w.Begin(storage.Base{Index: firstIndex, NextOffset: begin, LogStart: begin}, epochOf(p)+metadata.TermSkip, nil); err != nil {
+	begin := r.resumeAt(p.End)
+	if err := w.Begin(storage.Base{Index: firstIndex, NextOffset: begin, LogStart: begin}, r.termAfter(epochOf(p)), nil); err != nil {
 		return err
 	}
 	r.sessions, r.retained, err = mqtt.Restoration{
@@ -104,7 +128,7 @@ func (r *run) writeSessions(w *repair.LogWriter, p backup.Partition) (err error)
 
 func (r *run) ends(topic string) (id string, next []record.Offset) {
 	for _, p := range r.logs[topic] {
-		id, next = r.picture.Topic(topic).ID.String(), append(next, resumeAt(p))
+		id, next = r.picture.Topic(topic).ID.String(), append(next, r.resumeAt(p.End))
 	}
 	return id, next
 }
@@ -120,7 +144,7 @@ func (r *run) writeGroups(w *repair.LogWriter, file backup.File) error {
 		return err
 	}
 	w.Sole.Kind = partition.GroupsLog
-	return w.Begin(storage.Base{Index: index + firstIndex}, uint64(max(epoch, 0))+metadata.TermSkip, state)
+	return w.Begin(storage.Base{Index: index + firstIndex}, r.termAfter(uint64(max(epoch, 0))), state)
 }
 
 // commit returns what a group has committed in the new cluster.
@@ -142,5 +166,5 @@ func (r *run) committed(group string, o consumergroup.Offset) record.Offset {
 	case o.Topic == mqtt.StateTopic, group == consumergroup.UpstreamGroup && t.Configs.UpstreamFrom != "":
 		return o.Offset // these are no offsets of this log
 	}
-	return resumeAt(logs[o.Partition])
+	return r.resumeAt(o.Offset)
 }

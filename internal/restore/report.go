@@ -28,7 +28,12 @@ func (r *run) report() []string {
 		fmt.Sprintf("%sthe backup of %s: %s, %s, %s, %s", reportHead, r.backup.Time.UTC().Format(time.DateTime+" MST"),
 			units.Count(topics, "topic"), units.Count(len(p.Policy().Users), "user"), units.Count(r.sessions, "MQTT session"),
 			units.Count(r.retained, "retained message")),
-		"all records keep their offsets; new records begin about 100 million offsets later, so that no reader skips them",
+		fmt.Sprintf("all records keep their offsets; new records begin about %d million offsets later, so that no reader skips them",
+			r.resumeAt(0)/1_000_000),
+	}
+	if r.now.Before(r.backup.Time) {
+		lines = append(lines, "this machine's clock is before the time of the backup; if the backup was restored before, "+
+			"set the clock and restore again, or running consumers may skip new records")
 	}
 	if r.sessions > 0 {
 		lines = append(lines, "MQTT sessions keep their subscriptions and get only new messages; their queued messages and wills are not sent")

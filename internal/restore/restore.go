@@ -27,7 +27,8 @@ import (
 // Options say where and how to restore.
 type Options struct {
 	DataDir string
-	FS      vfs.FS // of DataDir; nil: the real one
+	FS      vfs.FS    // of DataDir; nil: the real one
+	Now     time.Time // zero: the clock's
 	// SetAside moves the data that DataDir has into a directory within it.
 	SetAside bool
 	// Created, if not nil, is called when the restore has created DataDir. All files get its owner.
@@ -54,7 +55,10 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 	if err := checkTarget(b, path, o); err != nil {
 		return res, err
 	}
-	r := &run{Options: o, ctx: ctx, backup: b, now: time.Now()}
+	r := &run{Options: o, ctx: ctx, backup: b, now: o.Now}
+	if r.now.IsZero() {
+		r.now = time.Now()
+	}
 	r.begin("verifying the backup")
 	if err := b.Verify(r.advance); err != nil {
 		return res, err

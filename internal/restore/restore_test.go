@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -25,6 +26,8 @@ func check(t *testing.T, err error) {
 		t.Fatal(err)
 	}
 }
+
+var backupTime = time.Date(2027, 1, 31, 2, 0, 0, 0, time.UTC)
 
 // writeBackup returns the backup of a closed cluster with a bridge, and a topic "up" that goes upstream and has offsets 0 to 2.
 func writeBackup(t *testing.T) (dir string, m *backup.Manifest) {
@@ -55,6 +58,7 @@ func writeBackup(t *testing.T) (dir string, m *backup.Manifest) {
 	p := backup.Partition{Epoch: 2}
 	check(t, w.Append(&p, b.Build()))
 	m = &backup.Manifest{Topics: []backup.Topic{{Name: "up", ID: fmt.Sprintf("%x", id[:]), Partitions: []backup.Partition{p}}}}
+	m.Time = backupTime
 	m.Metadata, err = w.Snapshot(c.Snapshot())
 	check(t, errors.Join(err, w.Commit(m), w.Close()))
 	return dir, m
@@ -87,7 +91,7 @@ func TestRun_keepsTheClusterClosedAndPausesWhatSends(t *testing.T) {
 func TestRun_theGapIsNoBacklog(t *testing.T) {
 	dir, _ := writeBackup(t)
 	fs := vfs.NewMem()
-	_, err := Run(t.Context(), dir, Options{DataDir: "data", FS: fs})
+	_, err := Run(t.Context(), dir, Options{DataDir: "data", FS: fs, Now: backupTime})
 	check(t, err)
 	s, err := storage.Open("data", fs, storage.Options{})
 	check(t, err)
@@ -103,6 +107,36 @@ func TestRun_theGapIsNoBacklog(t *testing.T) {
 	check(t, s.Commit([]storage.Update{{Group: group, Base: &base}}, false))
 	if n, err := s.Records(group, 0, next); n != 3 || base.NextOffset != 3 || err != nil {
 		t.Errorf("%d records after a compaction up to %d: %v", n, base.NextOffset, err)
+	}
+}
+
+func TestRun_aLaterRestoreOfTheSameBackupReusesNoOffsetOrTerm(t *testing.T) {
+	dir, _ := writeBackup(t)
+	const group, day = record.MetadataGroup + 1, 24 * time.Hour
+	for age, want := range map[time.Duration]record.Offset{
+		-day: 101_000_000, time.Second: 101_010_000, 30 * day: 26_021_000_000, 50 * 365 * day: 630_821_000_000,
+	} {
+		fs := vfs.NewMem()
+		res, err := Run(t.Context(), dir, Options{DataDir: "data", FS: fs, Now: backupTime.Add(age)})
+		check(t, err)
+		if warned := strings.Contains(strings.Join(res.Lines, " "), "clock"); warned != (age < 0) {
+			t.Errorf("after %v: %q", age, res.Lines)
+		}
+		s, err := storage.Open("data", fs, storage.Options{})
+		check(t, err)
+		_, last, next, _ := s.Bounds(group)
+		check(t, s.Commit([]storage.Update{{Group: group, Entries: []storage.Entry{{Index: last + 1, Term: 1 << 30}}}}, false))
+		all, err := s.Records(group, 1, next)
+		check(t, err)
+		inGap, err := s.Records(group, 5000, next)
+		if next != want || all != 2 || inGap != 0 || err != nil {
+			t.Errorf("after %v the log continues at %d, want %d; its backlogs are %d and %d: %v", age, next, want, all, inGap, err)
+		}
+		check(t, s.Close())
+	}
+	r := run{backup: &backup.Backup{Manifest: backup.Manifest{Time: backupTime}}, now: backupTime.Add(time.Hour)}
+	if got := r.termAfter(2); got != 2+metadata.TermSkip+3600 {
+		t.Errorf("after an hour the term is %d", got)
 	}
 }
 
