@@ -215,6 +215,20 @@ func TestMachine_retainedValuesAgreeAfterALostSession(t *testing.T) {
 	w.want("arrived", w.payloads(), "newer here")
 }
 
+func TestMachine_aRestoredBridgeSendsNoOldRetainedValue(t *testing.T) {
+	w := newWorld(t, 1, both)
+	w.boot()
+	w.append(Message{Topic: "plant/valve", Payload: []byte("old"), Retain: true})
+	w.run(time.Minute)
+	w.loseSession() // the client id is new
+	w.own.Note, w.arrived = Restored(w.own.Note), nil
+	w.boot()
+	w.run(time.Minute)
+	w.append(Message{Topic: "plant/pump", Payload: []byte("new"), Retain: true})
+	w.run(time.Minute)
+	w.want("arrived", w.payloads(), "new")
+}
+
 func TestMachine_dropsTheEchoesOfABrokerWithoutNoLocal(t *testing.T) {
 	w := newWorld(t, 1, func(s *Spec) { both(s); s.Protocol = mqtt.V3 })
 	w.echoes = true
