@@ -93,6 +93,9 @@ func TestRestore_bringsTheSiteBackAndSendsNothingOld(t *testing.T) {
 	if got := n.onSocket("", "consume", "t", "--group", "g", "--format", format); got != fresh {
 		t.Errorf("the group gets:\n%s", got)
 	}
+	n.onSocket("", "topic", "create", "copy", "--partitions", "2")
+	_, stderr, _ := ctl{nodes: []*node{n}, stdin: n.onSocket("", "--json", "consume", "t")}.run(t, "produce", "copy", "--from-json")
+	mustName(t, stderr, "the keys chose the partitions")
 	pump, panel = dialMQTT(t, n, connectPersistent), dialMQTT(t, n, connectClean)
 	panel.publish("pump", "new command", false)
 	mustName(t, string(pump.read(mqtt.PUBLISH)), "new command")

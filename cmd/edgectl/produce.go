@@ -79,6 +79,7 @@ type production struct {
 	in        *lines
 	source    io.Reader // of in
 	keep      bool      // each record goes to the partition of its line
+	byKey     bool      // a line has named a partition, and no option says whether to keep it
 	old       int64     // records that were marked as old MQTT messages
 
 	partitions int32 // of the topic
@@ -272,6 +273,9 @@ func (r *production) sendOne(in inputRecord) error {
 		rec.Headers, r.old = markOld(rec.Headers, true), r.old+1
 	}
 	partition := r.partition
+	if !r.keep && partition < 0 && r.partitions > 1 && in.origin.Partition != nil && !r.c.IsSet("keep-partitions") {
+		r.byKey = true
+	}
 	if r.keep {
 		if in.origin.Partition == nil {
 			return &usageError{fmt.Sprintf("line %d names no partition, and --keep-partitions needs one", in.line)}
@@ -335,6 +339,9 @@ func (r *production) summary() error {
 	st := r.cl.Stats()
 	seconds := time.Since(r.start).Seconds()
 	acked := r.acked.Load()
+	if r.byKey && !r.c.Bool("json") {
+		fmt.Fprintln(r.c.App.ErrWriter, "the keys chose the partitions; --keep-partitions keeps those of the input")
+	}
 	if r.old > 0 {
 		fmt.Fprintf(r.c.App.ErrWriter, "%s not sent to subscribers; --deliver sends such messages\n", units.Count(r.old, "old MQTT message"))
 	}
