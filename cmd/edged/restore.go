@@ -27,6 +27,8 @@ func restoreCommand() *cli.Command {
 		HideHelpCommand: true, OnUsageError: onUsageError, Action: restoreBackup,
 		Flags: append([]cli.Flag{&cli.BoolFlag{
 			Name: "set-aside", Usage: "move what the data directory holds into before-restore-N within it", DisableDefaultText: true,
+		}, &cli.BoolFlag{
+			Name: "skip-damaged", Usage: "restore the intact records of a damaged backup, and name what is lost", DisableDefaultText: true,
 		}}, settingFlags()...),
 		Description: `DIR is what "edgectl backup" wrote, or an earlier manifest in it. Stop the
 node first. The result is a new cluster of one node, with the topics, offsets,
@@ -49,7 +51,7 @@ func restoreBackup(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	o := restore.Options{DataDir: cfg.DataDir, SetAside: c.Bool("set-aside")}
+	o := restore.Options{DataDir: cfg.DataDir, SetAside: c.Bool("set-aside"), SkipDamaged: c.Bool("skip-damaged")}
 	if _, err := os.Stat(installed); err == nil {
 		if cfg.Source("data-dir") == "default" {
 			o.DataDir = serviceDataDir
@@ -70,6 +72,10 @@ func restoreBackup(c *cli.Context) error {
 	}
 	for _, line := range res.Lines {
 		fmt.Fprintln(out, line)
+	}
+	if !cfg.Explicit("tls-cert") {
+		fmt.Fprintf(out, "this node has no certificate, so it serves no TLS; if the old nodes were paired, "+
+			"copy the first node's directory pairing into %s, with its owner, before the start\n", o.DataDir)
 	}
 	fmt.Fprintf(out, "%s is ready; start edged\n", o.DataDir)
 	return nil

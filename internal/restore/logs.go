@@ -26,7 +26,7 @@ func (r *run) write(to *storage.Store, self record.NodeID) error {
 		for i, part := range t.Partitions {
 			w := &repair.LogWriter{To: to, Group: part.Group, Class: t.Class, Sole: partition.Sole{Replica: part.Replicas[0]}}
 			var err error
-			switch {
+			switch r.lost = 0; {
 			case t.Internal():
 				err = r.writeGroups(w, r.backup.Groups[i])
 			case t.Name == mqtt.StateTopic && i == 0:
@@ -37,6 +37,7 @@ func (r *run) write(to *storage.Store, self record.NodeID) error {
 			if err != nil {
 				return fmt.Errorf("%s/%d: %w", t.Name, i, err)
 			}
+			r.reportLoss(t.Name, i)
 		}
 	}
 	w := repair.LogWriter{To: to, Group: record.MetadataGroup,
@@ -66,6 +67,15 @@ func (r *run) termAfter(old uint64) uint64 {
 	return old + metadata.TermSkip + uint64(r.age()/time.Second)
 }
 
+// batches reads the copy of a log.
+func (r *run) batches(p backup.Partition, use func(record.Batch) error) (err error) {
+	if !r.SkipDamaged {
+		return r.backup.Batches(p, use)
+	}
+	r.lost, err = r.backup.Salvage(p, use)
+	return err
+}
+
 func epochOf(p backup.Partition) uint64 { return uint64(max(p.Epoch, 1)) }
 
 // writeRecords copies the batches of a partition, and appends the gap. The table of producers stays empty, because their
@@ -76,7 +86,7 @@ func (r *run) writeRecords(w *repair.LogWriter, p backup.Partition) error {
 		begun = true
 		return w.Begin(storage.Base{Index: firstIndex, NextOffset: first, LogStart: p.Start}, r.termAfter(epochOf(p)), nil)
 	}
-	err := r.backup.Batches(p, func(b record.Batch) error {
+	err := r.batches(p, func(b record.Batch) error {
 		if !begun {
 			if err := begin(b.BaseOffset()); err != nil {
 				return err
@@ -113,7 +123,7 @@ func (r *run) writeSessions(w *repair.LogWriter, p backup.Partition) (err error)
 		return err
 	}
 	r.sessions, r.retained, err = mqtt.Restoration{
-		Read:  func(use func(record.Batch) error) error { return r.backup.Batches(p, use) },
+		Read:  func(use func(record.Batch) error) error { return r.batches(p, use) },
 		Write: func(b record.Batch) error { return w.AddBatch(slices.Clone(b), epochOf(p)) },
 		Start: p.Start, Begin: begin, Ends: r.ends, Now: r.now, Enabled: r.picture.Enabled,
 	}.Run()

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"edged/mqtt"
 	"fmt"
 	"strings"
 	"time"
@@ -49,7 +50,19 @@ func (r *run) report() []string {
 	for _, b := range p.Bridges() {
 		paused("bridge "+b.Name, bridgePrefix+b.Name)
 	}
-	return lines
+	return append(lines, r.losses...)
+}
+
+// reportLoss notes what the partition that was read last has lost.
+func (r *run) reportLoss(topic string, partition int) {
+	if r.lost == 0 {
+		return
+	}
+	line := fmt.Sprintf("%s/%d lacks the records of %s, which are damaged in the backup", topic, partition, units.Count(r.lost, "offset"))
+	if topic == mqtt.StateTopic {
+		line += "; MQTT sessions and retained messages may be missing or outdated"
+	}
+	r.losses = append(r.losses, line)
 }
 
 // IsReport reports whether the lines of storage.RepairReport come from a restore.

@@ -31,6 +31,8 @@ type Options struct {
 	Now     time.Time // zero: the clock's
 	// SetAside moves the data that DataDir has into a directory within it.
 	SetAside bool
+	// SkipDamaged restores the intact records of damaged files, and marks the others as lost.
+	SkipDamaged bool
 	// Created, if not nil, is called when the restore has created DataDir. All files get its owner.
 	Created func() error
 	// Progress, if not nil, gets the step that runs, and how many bytes of the backup it has read.
@@ -60,7 +62,7 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 		r.now = time.Now()
 	}
 	r.begin("verifying the backup")
-	if err := b.Verify(r.advance); err != nil {
+	if err := r.verify(); err != nil {
 		return res, err
 	}
 	id := storage.Identity{Instance: record.NewInstanceID(), Node: record.NewNodeID(), Cluster: record.NewClusterID(),
@@ -83,6 +85,23 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 		return res, fmt.Errorf("the restore has not finished, and no node starts in %s until you run it again: %w", o.DataDir, err)
 	}
 	return res, nil
+}
+
+// verify reads what the restore needs whole.
+func (r *run) verify() error {
+	for _, f := range append([]backup.File{r.backup.Metadata}, r.backup.Groups...) {
+		if _, err := r.backup.Snapshot(f); err != nil {
+			return err
+		}
+	}
+	if r.SkipDamaged {
+		return nil
+	}
+	err := r.backup.Verify(r.advance)
+	if damage := new(backup.DamageError); errors.As(err, &damage) {
+		return fmt.Errorf("%w; use another copy, or add --skip-damaged to restore the intact records", err)
+	}
+	return err
 }
 
 // checkTarget refuses a data directory that is in use, has data, or lacks the space.
@@ -156,6 +175,8 @@ type run struct {
 	step               string
 	done               int64
 	sessions, retained int64
+	lost               int64    // offsets of the partition that was read last
+	losses             []string // a line for each partition
 }
 
 func (r *run) begin(step string) {

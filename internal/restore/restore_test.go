@@ -2,6 +2,8 @@ package restore
 
 import (
 	"context"
+	"edged/consumergroup"
+	"edged/mqtt"
 	"errors"
 	"fmt"
 	"os"
@@ -150,6 +152,37 @@ func TestRun_refusesACutBackupByNameAndWritesNothing(t *testing.T) {
 	}
 	if _, err := fs.Stat("data"); err == nil {
 		t.Error("the data directory was created")
+	}
+}
+
+func TestRun_skipDamagedBringsTheRestBackAndNamesTheLoss(t *testing.T) {
+	dir, m := writeBackup(t)
+	check(t, os.Remove(filepath.Join(dir, m.Topics[0].Partitions[0].Segments[0].Name)))
+	o := Options{DataDir: "data", FS: vfs.NewMem()}
+	if _, err := Run(t.Context(), dir, o); err == nil || !strings.Contains(err.Error(), "--skip-damaged") {
+		t.Errorf("got %v", err)
+	}
+	o.SkipDamaged = true
+	res, err := Run(t.Context(), dir, o)
+	check(t, err)
+	if text := strings.Join(res.Lines, "\n"); !strings.Contains(text, "1 user") || !strings.Contains(text, "up/0 lacks the records of 3 ") {
+		t.Errorf("the report is:\n%s", text)
+	}
+	check(t, os.Remove(filepath.Join(dir, m.Metadata.Name)))
+	o.FS = vfs.NewMem()
+	if _, err := Run(t.Context(), dir, o); err == nil || !strings.Contains(err.Error(), m.Metadata.Name) {
+		t.Errorf("without the metadata: %v", err)
+	}
+}
+
+func TestCommit_aBridgeExpectsNoRemoteSession(t *testing.T) {
+	r, group := run{picture: metadata.New().Picture()}, consumergroup.UpstreamGroup+".cloud"
+	old := consumergroup.Offset{Topic: mqtt.StateTopic, Commit: consumergroup.Commit{Metadata: `{"holder":"h","connected":true}`}}
+	if got := r.commit(group, old).Metadata; strings.Contains(got, "connected") || !strings.Contains(got, `"holder":"h"`) {
+		t.Errorf("the bridge's checkpoint is %s", got)
+	}
+	if got := r.commit("app", old); got != old.Commit {
+		t.Errorf("the commit of a consumer is %v", got)
 	}
 }
 
