@@ -81,7 +81,8 @@ func TestRestore_bringsTheSiteBackAndSendsNothingOld(t *testing.T) {
 	const format = `%p %o %v\n`
 	var resumed int64
 	fresh := n.onSocket("", "consume", "t", "--partition", "1", "--from", "3", "--format", format)
-	if _, err := fmt.Sscanf(fresh, "1 %d d\n", &resumed); err != nil || resumed <= 101_000_000 || fresh != fmt.Sprintf("1 %d d\n", resumed) {
+	_, err := fmt.Sscanf(fresh, "1 %d d\n", &resumed)
+	if err != nil || resumed <= 101_000_000 || fresh != fmt.Sprintf("1 %d d\n", resumed) {
 		t.Errorf("behind the backup the topic has %q: %v", fresh, err)
 	}
 	if got := n.onSocket("", "consume", "t", "--format", format); got != "1 0 a\n1 1 b\n1 2 c\n"+fresh {
