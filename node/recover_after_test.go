@@ -82,6 +82,10 @@ func TestRecover_namesAFullDiskAndItsGapCountsAsNoRecords(t *testing.T) {
 		}
 	}
 	want(12, 0)
+	reports, err := n.replicaReports([]record.GroupID{n.view.Picture().Topic("t").Partitions[0].Group})
+	if err != nil || reports[0].Next-reports[0].Gap != 2 {
+		t.Errorf("the next recovery would not show offset 1 as the last: %+v, %v", reports, err)
+	}
 	newest("partition=0&last=1", 1)
 	newest("partition=0&last=5", 0, 1)
 	newest("last=12", 0, 0, 0, 0, 0, 0, 1, 1, 1, 1, 1, 1)

@@ -30,6 +30,7 @@ type replicaReport struct {
 	LastTerm, LastIndex uint64
 	Next                record.Offset
 	LastTimeMs          int64
+	Gap                 record.Offset // at the end of the log, from an earlier recovery or a restore
 	Voters              []record.ReplicaID
 }
 
@@ -239,9 +240,12 @@ func (s *recoverySurvey) describe(lost []record.NodeID, rescues []rescue) wire.R
 	}
 	for _, r := range rescues {
 		p := wire.RecoveredPartition{Topic: r.Topic.Name, Partition: r.Number, Node: name(r.order.Node), Missing: r.missing,
-			LastOffset: r.from.Next - 1, LastTimeMs: r.from.LastTimeMs, NextOffset: r.order.Resume}
+			LastOffset: r.from.Next - r.from.Gap - 1, LastTimeMs: r.from.LastTimeMs, NextOffset: r.order.Resume}
 		if r.from.Next == 0 {
 			p.LastTimeMs = record.NoTimestamp
+		}
+		if r.from.Gap > 0 && p.LastTimeMs <= 0 { // no record was found before the gap
+			p.LastOffset = -1
 		}
 		plan.Partitions = append(plan.Partitions, p)
 	}

@@ -57,6 +57,11 @@ func (n *Node) replicaReports(groups []record.GroupID) ([]replicaReport, error) 
 		if from := max(s.Base.Index+lastTimeEntries, s.LastIndex) - lastTimeEntries + 1; !r.Damaged && from <= s.LastIndex {
 			// Without the time the report is still right.
 			_ = n.store.Headers(g, from, s.LastIndex+1, func(e storage.Entry, _ int64) error {
+				if e.Count > record.LeastGap {
+					r.Gap += record.Offset(e.Count)
+				} else if e.Kind == storage.KindBatch {
+					r.Gap = 0
+				}
 				if e.Kind == storage.KindBatch && e.MaxTimestamp > 0 {
 					r.LastTimeMs = e.MaxTimestamp
 				}

@@ -40,3 +40,13 @@ func TestNode_namesASocket(t *testing.T) {
 		t.Errorf("nobody asked at the socket: %v; edgectl says: %v", err, ran)
 	}
 }
+
+func TestNode_aMissingSocketIsNotReportedAsAPort(t *testing.T) {
+	var out strings.Builder
+	app := newApp()
+	app.Writer, app.ErrWriter = &out, &out
+	err := app.Run([]string{"edgectl", "--node", filepath.Join(t.TempDir(), wire.LocalSocket), "--timeout", "100ms", "node", "recover"})
+	if err == nil || strings.Contains(err.Error(), defaultNode) {
+		t.Errorf("edgectl says: %v", err)
+	}
+}

@@ -50,7 +50,8 @@ func withClient(c *cli.Context, fn func(cl *client.Client) error) error {
 		return err
 	}
 	at := nodes(c)
-	if local := localDial(c); local != nil {
+	local := localDial(c)
+	if local != nil {
 		dial, at = local, []string{defaultNode}
 	}
 	w := &waiting{atOnce: c.Command.Name == "status", began: time.Now()}
@@ -65,6 +66,9 @@ func withClient(c *cli.Context, fn func(cl *client.Client) error) error {
 	err = fn(cl)
 	if err != nil && !c.Bool("json") && numbered.MatchString(err.Error()) {
 		err = &namedError{askNames(c.Context, cl.Admin()).text(err.Error()), err}
+	}
+	if standIn := "connection to " + defaultNode; err != nil && local != nil && strings.Contains(err.Error(), standIn) {
+		err = &namedError{strings.ReplaceAll(err.Error(), standIn, "connection to the local socket"), err} // no port was dialled
 	}
 	return errors.Join(err, cl.Close())
 }
