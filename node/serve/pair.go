@@ -13,24 +13,30 @@ import (
 // Pair describes a cluster in which two nodes hold the records. It returns the zero value for any other cluster.
 func (srv *Server) Pair() wire.Pair {
 	v := srv.View
-	return describePair(v.Picture(), v.Voters(record.MetadataGroup), v.Up())
+	return describePair(pairState{
+		p: v.Picture(), voters: v.Voters(record.MetadataGroup), up: v.Up(), self: v.Self(), leader: v.MetadataLeader(),
+	})
 }
 
-// pairState is what describePair works from.
+// pairState is what describePair works from. It is one node's view: a node that is not up may still run, and may be
+// connected with the others.
 type pairState struct {
 	p             *metadata.Picture
 	voters        []record.NodeID // of the metadata
 	up            map[record.NodeID]bool
-	first, second *metadata.Node
+	self          record.NodeID
+	leader        record.NodeID  // of the metadata, NoNode if this node knows none
+	first, second *metadata.Node // set by describePair
 }
 
-func describePair(p *metadata.Picture, voters []record.NodeID, up map[record.NodeID]bool) wire.Pair {
+func describePair(s pairState) wire.Pair {
+	p, voters := s.p, s.voters
 	nodes := p.DataNodes()
 	leaving := slices.ContainsFunc(p.NodesSorted(), func(n *metadata.Node) bool { return n.Leaving && len(p.ReplicasOn(n.ID)) > 0 })
 	if len(nodes) != 2 || leaving || len(voters) == 0 || !p.Enabled(record.StaleMarks) {
 		return wire.Pair{}
 	}
-	s := pairState{p, voters, up, nodes[0], nodes[1]}
+	s.first, s.second = nodes[0], nodes[1]
 	if s.second.Name < s.first.Name {
 		s.first, s.second = s.second, s.first
 	}
@@ -41,7 +47,7 @@ func describePair(p *metadata.Picture, voters []record.NodeID, up map[record.Nod
 		First: s.first.ID, Second: s.second.ID, OneDisk: int32(p.Behind(s.first.ID) + p.Behind(s.second.ID)),
 		FirstMayFail: s.goesOnAlone(s.second, s.first), SecondMayFail: s.goesOnAlone(s.first, s.second),
 	}
-	if s.lender() != nil {
+	if s.lender() != nil || !s.up[s.leader] {
 		out.FirstMayFail, out.SecondMayFail = false, false
 	}
 	if out.Text = s.trouble(); out.Text == "" {
@@ -97,23 +103,47 @@ func (s pairState) trouble() string {
 	if s.lender() != nil || !s.decidesWithout(s.second.ID) {
 		return fmt.Sprintf("The vote on the metadata is moving between %s and %s. Stop neither.", s.first.Name, s.second.Name)
 	}
+	if !s.up[s.leader] {
+		return fmt.Sprintf("The metadata has no leader. Stop neither %s nor %s. If that lasts, run: edgectl doctor", s.first.Name, s.second.Name)
+	}
 	return ""
 }
 
-// alone describes a node whose partner is away.
+// alone describes a node whose partner is not connected with this node.
 func (s pairState) alone(n, away *metadata.Node) string {
-	if s.goesOnAlone(n, away) {
-		return fmt.Sprintf("%s goes on without %s. New records are on one disk only.", n.Name, away.Name)
+	led := s.up[s.leader]
+	switch {
+	case s.p.IsWitness(s.self) && (!led || s.p.Behind(away.ID)+s.p.Behind(n.ID) == 0):
+		// Nothing shows that the two have lost each other.
+		return fmt.Sprintf("The witness %s has no connection with %s. Start %[2]s, or check the network between them. Do not stop %s.",
+			s.p.Node(s.self).Name, away.Name, n.Name)
+	case !s.goesOnAlone(n, away):
+		return s.waits(n, away)
+	case !led:
+		// The witness is connected, but may vote for the other node.
+		return fmt.Sprintf("%s has no connection with %s, and has not taken over. If that lasts, %[2]s may be going on alone: "+
+			"check the network between them, and do not stop %[2]s.", n.Name, away.Name)
 	}
-	text := fmt.Sprintf("%s waits for %s.", n.Name, away.Name)
+	return fmt.Sprintf("%s goes on without %s. New records are on one disk only.", n.Name, away.Name)
+}
+
+// waits describes a node that cannot go on without its partner.
+func (s pairState) waits(n, away *metadata.Node) string {
+	text, start, lost := fmt.Sprintf("%s waits for %s.", n.Name, away.Name), away.Name, "it is"
 	if s.p.Behind(n.ID) > 0 {
 		text = fmt.Sprintf("%s waits for %s, which may have newer records.", n.Name, away.Name)
+	} else if i := slices.IndexFunc(s.voters, s.p.IsWitness); i >= 0 && !s.up[s.voters[i]] {
+		start += " or the witness " + s.p.Node(s.voters[i]).Name
+		text, lost = n.Name+" waits for a second vote.", "both are"
+	}
+	if s.p.Behind(away.ID) > 0 {
+		text += " Partitions that still have a leader write to one disk only."
 	}
 	command := "edgectl node recover"
 	if s.decidesWithout(away.ID) {
 		command = fmt.Sprintf("edgectl node remove --force %s, and then edgectl node recover", away.Name)
 	}
-	return fmt.Sprintf("%s Start %s. If it is permanently lost, run on %s: %s", text, away.Name, n.Name, command)
+	return fmt.Sprintf("%s Start %s. If %s permanently lost, run on %s: %s", text, start, lost, n.Name, command)
 }
 
 // promise says which node may fail while all is well.

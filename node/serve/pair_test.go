@@ -39,13 +39,25 @@ func twoNodes(t *testing.T, secondStale bool, more ...metadata.Command) *metadat
 	return c.Picture()
 }
 
-func TestPair_saysWhichNodeMayFailAndWhatToDo(t *testing.T) {
-	ids := func(names string) (out []record.NodeID) {
-		for _, r := range names {
-			out = append(out, record.NodeID(strings.IndexRune("abw", r)+1))
+// seenBy returns the view of the first of the nodes that are up. Each letter is a node; the leader "-" is none.
+func seenBy(p *metadata.Picture, voters, up string, leader rune) pairState {
+	id := func(r rune) record.NodeID {
+		if r == '-' {
+			return record.NoNode
 		}
-		return out
+		return record.NodeID(strings.IndexRune("abw", r) + 1)
 	}
+	s := pairState{p: p, up: map[record.NodeID]bool{}, self: id(rune(up[0])), leader: id(leader)}
+	for _, r := range voters {
+		s.voters = append(s.voters, id(r))
+	}
+	for _, r := range up {
+		s.up[id(r)] = true
+	}
+	return s
+}
+
+func TestPair_saysWhichNodeMayFailAndWhatToDo(t *testing.T) {
 	for _, x := range []struct {
 		voters, up          string
 		stale               bool
@@ -63,11 +75,7 @@ func TestPair_saysWhichNodeMayFailAndWhatToDo(t *testing.T) {
 		{"abw", "bw", true, false, false, false, "b waits for a, which may have newer records."},
 		{"abw", "w", false, false, false, false, "a and b are away"},
 	} {
-		up := map[record.NodeID]bool{}
-		for _, id := range ids(x.up) {
-			up[id] = true
-		}
-		got := describePair(twoNodes(t, x.stale), ids(x.voters), up)
+		got := describePair(seenBy(twoNodes(t, x.stale), x.voters, x.up, rune(x.up[0])))
 		if got.FirstMayFail != x.first || got.SecondMayFail != x.second || got.Well != x.well || (got.OneDisk > 0) != x.stale ||
 			!strings.Contains(got.Text, x.text) {
 			t.Errorf("%+v: %+v", x, got)
@@ -77,7 +85,32 @@ func TestPair_saysWhichNodeMayFailAndWhatToDo(t *testing.T) {
 
 func TestPair_promisesNothingWhileALentVoteReturns(t *testing.T) {
 	p := twoNodes(t, false, &metadata.LendVote{Node: 1})
-	if got := describePair(p, []record.NodeID{2}, map[record.NodeID]bool{1: true, 2: true}); got.Well || got.FirstMayFail || got.SecondMayFail {
+	if got := describePair(seenBy(p, "b", "ab", 'b')); got.Well || got.FirstMayFail || got.SecondMayFail {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestPair_claimsOnlyWhatTheAnsweringNodeKnows(t *testing.T) {
+	for _, x := range []struct {
+		name, voters, up string
+		leader           rune
+		stale            bool
+		text             string
+	}{
+		{"the loser of a split", "abw", "bw", '-', false, "b has no connection with a, and has not taken over."},
+		{"the loser still names the old leader", "abw", "bw", 'a', false, "b has no connection with a, and has not taken over."},
+		{"the winner of a split", "abw", "aw", 'a', true, "a goes on without b."},
+		{"the witness lacks a follower", "abw", "wa", 'a', false, "The witness w has no connection with b."},
+		{"the witness lacks the leader", "abw", "wb", '-', false, "The witness w has no connection with a."},
+		{"the witness knows that b is behind", "abw", "wa", 'a', true, "a goes on without b."},
+		{"the first is frozen", "a", "ba", '-', false, "The metadata has no leader. Stop neither a nor b."},
+		{"the witness would do", "abw", "a", '-', false, "a waits for a second vote. Start b or the witness w. If both are permanently lost"},
+		{"b stopped after the witness", "abw", "a", '-', true, "Partitions that still have a leader write to one disk only."},
+		{"the witness would not do", "abw", "b", '-', true, "b waits for a, which may have newer records. Start a. If it is"},
+	} {
+		got := describePair(seenBy(twoNodes(t, x.stale), x.voters, x.up, x.leader))
+		if got.Well || !strings.Contains(got.Text, x.text) || x.leader == '-' && (got.FirstMayFail || got.SecondMayFail) {
+			t.Errorf("%s: %+v", x.name, got)
+		}
 	}
 }
