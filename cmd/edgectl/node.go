@@ -46,13 +46,22 @@ func nodeList(c *cli.Context) error {
 		if err := t.print(c.App.Writer); err != nil {
 			return err
 		}
-		for _, n := range md.Nodes {
-			if !n.Alive && slices.ContainsFunc(md.Nodes, func(o wire.Node) bool { return o.Name == n.Name && o.Alive }) {
-				fmt.Fprintf(c.App.ErrWriter, "Node %d is away, and a live node has the same name, %s. If that one replaces it, type: edgectl node remove %d\n", n.ID, n.Name, n.ID)
-			}
+		for _, text := range replacedNodes(md.Nodes) {
+			fmt.Fprintln(c.App.ErrWriter, text)
 		}
 		return nil
 	})
+}
+
+// replacedNodes says what to do about each node that is away while a live node has its name, as after a new card.
+func replacedNodes(nodes []wire.Node) (texts []string) {
+	for _, n := range nodes {
+		if !n.Alive && slices.ContainsFunc(nodes, func(o wire.Node) bool { return o.Name == n.Name && o.Alive }) {
+			texts = append(texts, fmt.Sprintf(
+				"Node %d is away, and a live node has the same name, %s. If that one replaces it, type: edgectl node remove %[1]d", n.ID, n.Name))
+		}
+	}
+	return texts
 }
 
 // portOnly returns :PORT for an address on the same host as another one.
