@@ -224,7 +224,7 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	checkGrowth(ctx, f, cl, seen)
 	checkPorts(f, seen)
 	checkIdentities(f, md.Nodes, names)
-	checkVersionsAndLeader(f, md, st.Pair, seen, names)
+	checkVersionsAndLeader(f, md, site.CheckPair(st.Pair, md.Nodes, descriptions(seen)), seen, names)
 	return nil
 }
 
@@ -254,13 +254,17 @@ func checkAccess(ctx context.Context, f *findings, cl client.Admin) {
 
 // checkPorts warns if one port is closed and another reaches the same records openly.
 func checkPorts(f *findings, seen []nodeView) {
-	var described []wire.NodeDescription
+	if text, do := site.OpenPorts(descriptions(seen)); text != "" {
+		f.add("ports", "cluster", verdictWarning, text, do)
+	}
+}
+
+// descriptions returns what the nodes say of themselves.
+func descriptions(seen []nodeView) (described []wire.NodeDescription) {
 	for _, v := range seen {
 		described = append(described, v.desc)
 	}
-	if text, do := site.OpenPorts(described); text != "" {
-		f.add("ports", "cluster", verdictWarning, text, do)
-	}
+	return described
 }
 
 // checkPartitions checks that all partitions have a leader, and all their replicas in sync.
