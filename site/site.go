@@ -96,7 +96,7 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Site{Cluster: st.Cluster, Pair: st.Pair, More: []string{}, Topics: []Topic{}, Groups: []Group{}, Events: []Event{}}
+	s := &Site{Cluster: st.Cluster, More: []string{}, Topics: []Topic{}, Groups: []Group{}, Events: []Event{}}
 	names := nodeNameReplacer(md.Nodes)
 	s.Nodes = make([]Node, len(md.Nodes))
 	described := make([]wire.NodeDescription, len(md.Nodes))
@@ -129,6 +129,8 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 			s.Events = append(s.Events, Event{e.At, e.Kind, names.Replace(e.Text)})
 		}
 	}
+	st.Pair = CheckPair(st.Pair, md.Nodes, described)
+	s.Pair = st.Pair
 	s.summarize(st, md, described)
 	return s, nil
 }

@@ -90,6 +90,7 @@ func status(c *cli.Context) error {
 			return err
 		}
 		described := describeAll(ctx, cl, md.Nodes)
+		st.Pair = site.CheckPair(st.Pair, md.Nodes, described)
 		disks, others := diskProblems(described), otherProblems(md.Nodes, described, node.ID)
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, statusReport{st, node.ID, node.DataBytes, node.DiskFree, node.Device,
@@ -128,6 +129,9 @@ func status(c *cli.Context) error {
 		}
 		if _, text, do := site.TooFewNodes(md); text != "" {
 			t.row("problem", text+"; "+do)
+		}
+		for _, text := range replacedNodes(md.Nodes) {
+			t.row("problem", text)
 		}
 		for _, p := range node.Problems {
 			t.row("problem", names.text(p))
