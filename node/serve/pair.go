@@ -97,7 +97,8 @@ func (s pairState) trouble() string {
 	}
 	for _, id := range s.voters {
 		if n := s.p.Node(id); n != nil && !s.up[id] {
-			return fmt.Sprintf("The witness %s is away. Start it before you stop %s or %s.", n.Name, s.first.Name, s.second.Name)
+			return fmt.Sprintf("The witness %s is away. Start it, or check the network, before you stop %s or %s.",
+				n.Name, s.first.Name, s.second.Name)
 		}
 	}
 	if s.lender() != nil || !s.decidesWithout(s.second.ID) {
