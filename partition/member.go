@@ -280,7 +280,7 @@ func (c *Core) changeVoters(g *group, t *Assignment) (changes []*pb.ConfChangeSi
 			continue
 		}
 		pr, ok := g.progress(r)
-		if !ok || !c.live(r.Node()) || pr.State != tracker.StateReplicate || pr.Match+promoteWithin < g.log.last || c.staysOut(g, r) {
+		if !ok || !c.live(r.Node()) || !g.caughtUp(pr) || c.staysOut(g, r) {
 			return nil, r
 		}
 		changes = append(changes, change(pb.ConfChangeAddNode, r))
@@ -295,6 +295,12 @@ func (c *Core) changeVoters(g *group, t *Assignment) (changes []*pb.ConfChangeSi
 		}
 	}
 	return changes, 0
+}
+
+// caughtUp reports whether a learner may become a voter. A few entries can be a long copy, during which commits would
+// wait for the new voter. So it must also hold the latest configuration, and with it all records from before the move.
+func (g *group) caughtUp(pr tracker.Progress) bool {
+	return pr.State == tracker.StateReplicate && pr.Match+promoteWithin >= g.log.last && pr.Match >= g.log.confs[len(g.log.confs)-1].Index
 }
 
 func change(t pb.ConfChangeType, r record.ReplicaID) *pb.ConfChangeSingle {
