@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/audit"
+	"edged/metadata"
 	"edged/record"
 )
 
@@ -37,6 +39,7 @@ type refusals struct {
 type refusal struct {
 	who, addr, why string
 	at             time.Time
+	removed        bool // the refused node stops by itself, so an operator has nothing to do
 }
 
 // refusalFor is much longer than the pause between two tries.
@@ -58,7 +61,7 @@ func (r *refusals) add(node record.NodeID, addr string, err error) bool {
 	if r.m == nil {
 		r.m = map[string]refusal{}
 	}
-	r.m[key] = refusal{who, addr, inLine(err), time.Now()}
+	r.m[key] = refusal{who, addr, inLine(err), time.Now(), errors.Is(err, metadata.ErrNodeBanned)}
 	return !known || before.why != r.m[key].why
 }
 
@@ -83,7 +86,9 @@ func (r *refusals) all() []string {
 	r.dropOldLocked()
 	var out []string
 	for _, f := range r.m {
-		out = append(out, fmt.Sprintf("no connection with %s at %s: %s", f.who, f.addr, f.why))
+		if !f.removed {
+			out = append(out, fmt.Sprintf("no connection with %s at %s: %s", f.who, f.addr, f.why))
+		}
 	}
 	slices.Sort(out)
 	return out

@@ -33,6 +33,9 @@ func (n *Node) joinByCode(call pairing.JoinCall) (r pairing.Reply, err error) {
 		Name: cfg.NodeName, Fixed: cfg.Explicit("node-name"), Hosts: n.certificateHosts(), Features: record.SetOf(n.features()),
 	})
 	if err != nil {
+		if n.ctx.Err() != nil { // the search was cut short, so its error would blame the network
+			err = errors.New("edged stopped during the join, and its log says why. A removed node needs an empty data directory to join")
+		}
 		return r, err
 	}
 	const again = "Nothing has changed here. The code is used up; `sudo edgectl pair` prints a new one"
@@ -70,7 +73,8 @@ func (n *Node) mayJoin(cfg Config, call pairing.JoinCall) error {
 	case slices.ContainsFunc(n.pairing.codes.Keys(), func(k []byte) bool { return string(k) == string(call.Code) }):
 		return errors.New("this node has printed the code; paste the line on the new device")
 	case len(n.view.Up()) > 1:
-		return errors.New("this node is a member of a cluster with other nodes; to move it, run `edgectl node remove` there first")
+		return errors.New("this node is a member of a cluster with other nodes; to move it, run `edgectl node remove` there first, " +
+			"then start it with an empty data directory")
 	case cfg.BootstrapExpect == 1 || cfg.BootstrapExpect > 0 && call.Witness:
 		return fmt.Errorf("%w; remove the setting and restart edged", conflict(cfg, "bootstrap-expect", "lets this node form a cluster"))
 	case call.Witness && cfg.Explicit("role") && !cfg.IsWitness():
