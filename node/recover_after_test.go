@@ -1,6 +1,7 @@
 package node
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,10 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"edged/client"
 	"edged/metadata"
 	"edged/record"
-	"edged/site"
 	"edged/transport/wire"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -62,13 +61,17 @@ func TestRecover_namesAFullDiskAndItsGapCountsAsNoRecords(t *testing.T) {
 		t.Error("a survivor that was running pauses its commands")
 	}
 
-	admin := native(t, client.Config{Nodes: []string{n.Addrs().Native}}).Admin()
 	want := func(records, lag int64) {
 		t.Helper()
 		await(t, fmt.Sprintf("%d records, %d of them unread", records, lag), func() bool {
-			s, err := site.Look(within(t), admin)
-			return err == nil && slices.ContainsFunc(s.Topics, func(t site.Topic) bool { return t.Name == "t" && t.Records == records }) &&
-				slices.ContainsFunc(s.Groups, func(g site.Group) bool { return g.Name == "g" && g.Lag == lag })
+			type figures struct {
+				Name         string
+				Records, Lag int64
+			}
+			var page struct{ Topics, Groups []figures }
+			_, _, body := ask(t, n, "GET", "/api/cluster", "")
+			return json.Unmarshal([]byte(body), &page) == nil && slices.Contains(page.Topics, figures{Name: "t", Records: records}) &&
+				slices.Contains(page.Groups, figures{Name: "g", Lag: lag})
 		})
 	}
 	newest := func(query string, want ...int64) {
