@@ -134,10 +134,12 @@ func (pl *planner) hasQuorum(part *Partition) bool {
 	return len(slices.DeleteFunc(slices.Clone(before), dead)) > len(before)/2
 }
 
-// deadAdding is the position in Replicas of one that is being added on a dead node, else -1.
+// deadAdding is the position in Replicas of one that is being added on a dead node, else -1. A node that is
+// leaving counts as dead as soon as it is down: its removal would only wait for the timeout of alive.
 func (pl *planner) deadAdding(part *Partition) int {
 	return slices.IndexFunc(part.Replicas, func(r record.ReplicaID) bool {
-		return slices.Contains(part.Adding, r) && !pl.alive[r.Node()]
+		n := r.Node()
+		return slices.Contains(part.Adding, r) && (!pl.alive[n] || !pl.usable[n] && !pl.up[n])
 	})
 }
 
