@@ -1,0 +1,75 @@
+package keys
+
+import (
+	"encoding/binary"
+	"unsafe"
+
+	"edged/record"
+	"edged/transport/mqtt"
+)
+
+// maxUnpacked is the largest record that a walk takes from a compressed batch, in bytes.
+const maxUnpacked = 4 << 20
+
+// parse takes one record off the body of an uncompressed batch. Unlike record.Batch.Scan it does not look at the headers,
+// which every MQTT message has, and so allocates nothing.
+func parse(b record.Batch, src []byte, r *record.Record) (rest []byte, ok bool) {
+	raw, rest, ok := field(src)
+	if !ok || len(raw) == 0 {
+		return nil, false
+	}
+	timestamp, raw, ok1 := varint(raw[1:]) // after the attributes
+	delta, raw, ok2 := varint(raw)
+	key, raw, ok3 := field(raw)
+	value, _, ok4 := field(raw)
+	r.Offset, r.Timestamp = b.BaseOffset()+record.Offset(delta), b.BaseTimestamp()+timestamp
+	r.Key, r.Value, r.Headers = key, value, nil
+	if b.LogAppendTime() {
+		r.Timestamp = b.MaxTimestamp()
+	}
+	return rest, ok1 && ok2 && ok3 && ok4 && delta >= 0 && delta <= int64(b.LastOffsetDelta())
+}
+
+func varint(src []byte) (v int64, rest []byte, ok bool) {
+	v, n := binary.Varint(src)
+	return v, src[max(n, 0):], n > 0
+}
+
+// field reads a length and that many bytes. The length -1 is null.
+func field(src []byte) (value, rest []byte, ok bool) {
+	n, src, ok := varint(src)
+	if !ok || n < 0 || n > int64(len(src)) {
+		return nil, src, ok && n == -1
+	}
+	return src[:n:n], src[n:], true
+}
+
+// Filter returns a Query.Match for a key with MQTT's wildcards, and nil for an empty filter. Text that is no valid MQTT
+// filter, such as "c++", matches only itself.
+func Filter(filter string) func(key []byte) bool {
+	switch {
+	case filter == "":
+		return nil
+	case mqtt.CheckFilter(filter) != nil:
+		return Exactly(filter)
+	}
+	return func(key []byte) bool { // Match keeps no part of the key, so it needs no copy
+		return key != nil && mqtt.Match(filter, unsafe.String(unsafe.SliceData(key), len(key)))
+	}
+}
+
+// Exactly returns a Query.Match for one key.
+func Exactly(want string) func(key []byte) bool {
+	return func(key []byte) bool { return key != nil && string(key) == want }
+}
+
+// Both returns a Query.Match for the keys that two select. Either may be nil.
+func Both(a, b func(key []byte) bool) func(key []byte) bool {
+	switch {
+	case a == nil:
+		return b
+	case b == nil:
+		return a
+	}
+	return func(key []byte) bool { return a(key) && b(key) }
+}

@@ -1,0 +1,202 @@
+// Package keys reads a log by key and time, and finds the last value of each key. There is no index: it reads the
+// batches as any consumer does, and looks at the keys in place.
+package keys
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"sync"
+	"time"
+
+	"edged/client"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+const (
+	// stepBytes is what one step reads, beyond its first batch.
+	stepBytes = 256 << 10
+	// maxSteps bounds the steps that run at a time, and so their memory and processor time. A step that waits for a
+	// leader gives up its turn after turnTimeout.
+	maxSteps    = 2
+	turnTimeout = time.Second
+	// readTimeout bounds one request to a leader.
+	readTimeout = 10 * time.Second
+	// lateRecords ends a walk: so many records in a row are at or after Query.To. Fewer may come from a wrong clock.
+	lateRecords = 100_000
+)
+
+// Walker reads partitions in short steps. It is safe for concurrent use, and has no goroutine.
+type Walker struct {
+	client *client.Client
+	turns  chan struct{}
+}
+
+// NewWalker returns a Walker that reads through a client.
+func NewWalker(c *client.Client) *Walker {
+	return &Walker{client: c, turns: make(chan struct{}, maxSteps)}
+}
+
+// Query selects records of one partition.
+type Query struct {
+	Partition record.TopicPartition
+	TopicID   string // empty: any topic of that name
+	// From and To select the timestamps [From, To), in ms since 1970. 0: no bound.
+	From, To int64
+	// Match selects keys. It must not keep the key. nil: all records, also those without a key.
+	Match func(key []byte) bool
+	// Headers asks for the headers of the records, which costs allocations.
+	Headers bool
+}
+
+func (q *Query) selects(r *record.Record) bool {
+	return (q.From == 0 || r.Timestamp >= q.From) && (q.To == 0 || r.Timestamp < q.To) && (q.Match == nil || q.Match(r.Key))
+}
+
+// Walk is a position in the offsets [Next, End) of a partition. The caller may change both between steps.
+type Walk struct {
+	Query
+	Next, End record.Offset
+	// Skipped counts the offsets that could not be decoded, or were too large to decompress.
+	Skipped int64
+
+	walker *Walker
+	late   int // records in a row at or after To
+}
+
+// Seek returns a walk from the first record at or after q.From to the present end of the partition.
+func (w *Walker) Seek(ctx context.Context, q Query) (*Walk, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	at := int64(wire.AtStart)
+	if q.From > 0 {
+		at = q.From
+	}
+	o, err := w.client.Offsets(ctx, q.Partition.Topic, q.Partition.Partition, at)
+	if err != nil {
+		return nil, err
+	}
+	return w.Between(q, o.Offset, o.HighWatermark), nil
+}
+
+// Between returns a walk over the offsets [from, end). end is at most the high watermark.
+func (w *Walker) Between(q Query, from, end record.Offset) *Walk {
+	return &Walk{Query: q, Next: from, End: end, walker: w}
+}
+
+// Done reports whether the walk has ended.
+func (k *Walk) Done() bool { return k.Next >= k.End || k.late >= lateRecords }
+
+// Step reads once, and calls visit for each selected record in the order of the log. visit must not block, and must copy
+// what it keeps. If it returns false, the step ends after that record. Step passes over what retention has deleted.
+func (k *Walk) Step(ctx context.Context, visit func(*record.Record) bool) error {
+	if k.Done() {
+		return nil
+	}
+	select {
+	case k.walker.turns <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	release := sync.OnceFunc(func() { <-k.walker.turns })
+	defer runtime.Gosched() // writers go first
+	defer release()
+	defer time.AfterFunc(turnTimeout, release).Stop()
+
+	resp, err := k.fetch(ctx)
+	if errors.Is(err, record.ErrOffsetOutOfRange) && resp.LogStart > k.Next {
+		k.Next = resp.LogStart
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if len(resp.Batches) == 0 {
+		return fmt.Errorf("%w: the leader of %v has no record at offset %d yet", record.ErrOffsetUnavailable, k.Partition, k.Next)
+	}
+	return k.batches(resp.Batches, visit)
+}
+
+func (k *Walk) fetch(ctx context.Context) (wire.FetchResponse, error) {
+	if err := ctx.Err(); err != nil {
+		return wire.FetchResponse{}, err
+	}
+	ctx, cancel := k.walker.client.WithReadTimeout(ctx, readTimeout)
+	defer cancel()
+	// It waits only if the leader's disk is behind the majority.
+	return k.walker.client.FetchByID(ctx, k.Partition, k.TopicID, k.Next, stepBytes, time.Second)
+}
+
+func (k *Walk) batches(batches []byte, visit func(*record.Record) bool) error {
+	r := new(record.Record) // one for all
+	for batch, err := range record.SplitBatches(batches) {
+		if err == nil {
+			err = batch.Verify()
+		}
+		if err != nil {
+			return err
+		}
+		if !batch.IsControl() && !k.batch(batch, r, visit) {
+			break
+		}
+		if k.Next = max(k.Next, min(batch.NextOffset(), k.End)); k.Done() {
+			break
+		}
+	}
+	return nil
+}
+
+// batch visits the records of a batch, and reports whether the step goes on.
+func (k *Walk) batch(b record.Batch, r *record.Record, visit func(*record.Record) bool) bool {
+	if b.Codec() == record.None && !b.IsLost() {
+		rest, ok := []byte(b[record.BatchHeaderSize:]), true
+		for len(rest) > 0 {
+			if rest, ok = parse(b, rest, r); !ok || k.Headers && r.Offset >= k.Next && k.selects(r) {
+				return k.scan(b, r, visit)
+			}
+			if !k.take(r, visit) {
+				return false
+			}
+		}
+		return true
+	}
+	return k.scan(b, r, visit)
+}
+
+// scan is batch for any batch, from k.Next on. It is slower.
+func (k *Walk) scan(b record.Batch, r *record.Record, visit func(*record.Record) bool) bool {
+	for s, err := range b.Scan(record.ScanOptions{From: k.Next, MaxRecord: max(maxUnpacked, len(b))}) {
+		switch {
+		case err != nil:
+			k.Skipped += max(int64(min(b.NextOffset(), k.End)-max(k.Next, b.BaseOffset())), 0)
+			return true
+		case s.Omitted && s.Offset < k.End:
+			k.Skipped++
+			k.Next = s.Offset + 1
+		default:
+			if *r = s.Record; !k.take(r, visit) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// take moves the walk past a record, and reports whether the step goes on.
+func (k *Walk) take(r *record.Record, visit func(*record.Record) bool) bool {
+	if r.Offset < k.Next {
+		return true
+	}
+	if r.Offset >= k.End {
+		k.Next = k.End
+		return false
+	}
+	k.Next = r.Offset + 1
+	if k.To != 0 && r.Timestamp >= k.To {
+		k.late++
+		return true
+	}
+	k.late = 0
+	return !k.selects(r) || visit(r)
+}
