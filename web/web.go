@@ -18,6 +18,7 @@ package web
 
 import (
 	"context"
+	"edged/internal/keys"
 	_ "embed"
 	"encoding/json"
 	"errors"
@@ -69,6 +70,7 @@ type Server struct {
 	bodies   *pool
 	answers  *pool
 	decoding *pool // batches, from their read until their records are counted in answers
+	walker   *keys.Walker
 	hubs     hubs
 	active   activeRequests
 	status   statusCache
@@ -101,6 +103,9 @@ func New(cfg Config) (*Server, error) {
 	s.bodies = newPool("the bodies of HTTP requests", cfg.Bytes, smallRequest)
 	s.answers = newPool("the answers to HTTP requests", cfg.Bytes, smallRequest)
 	s.decoding = newPool("the batches that are read for HTTP requests", cfg.Bytes, 0)
+	if cfg.Cluster != nil {
+		s.walker = keys.NewWalker(cfg.Cluster.Client)
+	}
 	s.hubs.all = map[hubKey]*hub{}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	mux := http.NewServeMux()

@@ -61,6 +61,10 @@ type Walk struct {
 	Next, End record.Offset
 	// Skipped counts the offsets that could not be decoded, or were too large to decompress.
 	Skipped int64
+	// OnSkip, if set, is called for each range of them. It must not block.
+	OnSkip func(from, next record.Offset, err error)
+	// Epoch is the leader epoch of the record that is being visited.
+	Epoch record.Epoch
 
 	walker *Walker
 	late   int // records in a row at or after To
@@ -137,7 +141,7 @@ func (k *Walk) batches(batches []byte, visit func(*record.Record) bool) error {
 		if err != nil {
 			return err
 		}
-		if !batch.IsControl() && !k.batch(batch, r, visit) {
+		if k.Epoch = batch.Epoch(); !batch.IsControl() && !k.batch(batch, r, visit) {
 			break
 		}
 		if k.Next = max(k.Next, min(batch.NextOffset(), k.End)); k.Done() {
@@ -169,11 +173,11 @@ func (k *Walk) scan(b record.Batch, r *record.Record, visit func(*record.Record)
 	for s, err := range b.Scan(record.ScanOptions{From: k.Next, MaxRecord: max(maxUnpacked, len(b))}) {
 		switch {
 		case err != nil:
-			k.Skipped += max(int64(min(b.NextOffset(), k.End)-max(k.Next, b.BaseOffset())), 0)
+			k.skip(max(k.Next, b.BaseOffset()), min(b.NextOffset(), k.End), err)
 			return true
 		case s.Omitted && s.Offset < k.End:
-			k.Skipped++
-			k.Next = s.Offset + 1
+			k.skip(s.Offset, s.Offset+1, fmt.Errorf("%w: the record unpacks to %d bytes, and a search unpacks at most %d; "+
+				"read it by its offset", record.ErrLimit, s.Size, maxUnpacked))
 		default:
 			if *r = s.Record; !k.take(r, visit) {
 				return false
@@ -181,6 +185,16 @@ func (k *Walk) scan(b record.Batch, r *record.Record, visit func(*record.Record)
 		}
 	}
 	return true
+}
+
+func (k *Walk) skip(from, next record.Offset, err error) {
+	if from >= next {
+		return
+	}
+	k.Next, k.Skipped = next, k.Skipped+int64(next-from)
+	if k.OnSkip != nil {
+		k.OnSkip(from, next, fmt.Errorf("offsets %d to %d of %v are skipped: %w", from, next-1, k.Partition, err))
+	}
 }
 
 // take moves the walk past a record, and reports whether the step goes on.
