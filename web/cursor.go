@@ -6,6 +6,9 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
+	"slices"
+	"strconv"
+	"strings"
 
 	"edged/record"
 )
@@ -18,15 +21,24 @@ const maxCursorPartitions = 256
 type cursor struct {
 	topic string // its id: a topic that was created again under the name is another one
 	next  []record.Offset
+	since int64 // a filtered read leaves out records older than this, in ms since 1970; 0: none
+}
+
+func (c cursor) clone() cursor {
+	c.next = slices.Clone(c.next)
+	return c
 }
 
 var errCursor = errors.New("the cursor is damaged, or is of another topic; begin with ?from=earliest or ?from=latest")
 
-// String returns the cursor as text: four bytes of the topic's id, then the offsets as varints.
+// String returns the cursor as text: four bytes of the topic's id, then the offsets as varints. A dot and since may follow.
 func (c cursor) String() string {
 	b := append(make([]byte, 0, idBytes+3*len(c.next)), shortID(c.topic)...)
 	for _, o := range c.next {
 		b = binary.AppendUvarint(b, uint64(max(o, 0)))
+	}
+	if c.since > 0 {
+		return base64.RawURLEncoding.EncodeToString(b) + "." + strconv.FormatInt(c.since, 10)
 	}
 	return base64.RawURLEncoding.EncodeToString(b)
 }
@@ -41,9 +53,13 @@ func shortID(topic string) []byte {
 
 // parseCursor reads the text of a cursor for a topic.
 func parseCursor(text, topic string, partitions int) (cursor, error) {
+	text, since, dotted := strings.Cut(text, ".")
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	c := cursor{topic: topic, next: make([]record.Offset, partitions)}
-	if err != nil || len(b) < idBytes || !bytes.Equal(b[:idBytes], shortID(topic)) {
+	if dotted && err == nil {
+		c.since, err = strconv.ParseInt(since, 10, 64)
+	}
+	if err != nil || c.since < 0 || len(b) < idBytes || !bytes.Equal(b[:idBytes], shortID(topic)) {
 		return c, errCursor
 	}
 	b = b[idBytes:]

@@ -25,6 +25,7 @@ type readResult struct {
 	skipped  []skipped
 	after    cursor
 	size     int64
+	more     bool // a filtered read has not reached the end
 }
 
 // skipped reports to a client a range of records that this node cannot read.
@@ -41,11 +42,15 @@ func (h *readResult) empty() bool { return len(h.messages) == 0 && len(h.skipped
 // before. If there is no room for the records, read drops them, waits for room and reads again.
 func (rd *readRequest) read(ctx context.Context, count int, size int64) (readResult, error) {
 	size += int64(count) * anywhere.MessageCost
+	collect := rd.collect
+	if rd.filtered {
+		collect = rd.search
+	}
 	for reserved := int64(0); ; {
 		if err := rd.authorize(); err != nil {
 			return readResult{}, err
 		}
-		h, needs, err := rd.collect(ctx, count, size, reserved)
+		h, needs, err := collect(ctx, count, size, reserved)
 		if err != nil {
 			return readResult{}, err
 		}
@@ -65,7 +70,7 @@ func (rd *readRequest) read(ctx context.Context, count int, size int64) (readRes
 // collect is one attempt of read, which has reserved memory already. If it ends for lack of memory, needs is how much would
 // have let it go on.
 func (rd *readRequest) collect(ctx context.Context, count int, size, reserved int64) (h readResult, needs int64, err error) {
-	h.after = cursor{rd.at.topic, slices.Clone(rd.at.next)}
+	h.after = rd.at.clone()
 	first := rand.IntN(len(rd.partitions)) // so that a busy partition starves no other
 	for i := range rd.partitions {
 		p := rd.partitions[(first+i)%len(rd.partitions)]

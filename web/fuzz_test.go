@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"edged/record"
 	"edged/rights"
@@ -191,19 +192,19 @@ func FuzzBodyRoundTrip(f *testing.F) {
 // Any text is a cursor of the topic's size, a time, or an error that says what is allowed.
 func FuzzParseFrom(f *testing.F) {
 	const topic = "0123456789abcdef0123456789abcdef"
-	good := cursor{topic, []record.Offset{0, 300, 1 << 62}}.String()
+	good := cursor{topic: topic, next: []record.Offset{0, 300, 1 << 62}}.String()
 	for _, text := range []string{good, good + "AA", good[:8], "", "latest", "-1h", "1700000000000", "1969-12-31T23:59:59.999Z"} {
 		f.Add(text, uint8(3))
 	}
 	f.Fuzz(func(t *testing.T, text string, partitions uint8) {
-		c, at, err := parseFrom(text, topic, int(partitions))
+		c, at, err := parseFrom(text, topic, int(partitions), time.Now())
 		switch {
 		case err != nil:
 			if !errors.Is(err, errCursor) || !strings.HasPrefix(err.Error(), "from is ") {
 				t.Fatalf("%q: %v", text, err)
 			}
 		case c == nil:
-			if at < 0 && text != "" && text != "earliest" && text != "latest" {
+			if at < 0 && text != "" && !strings.EqualFold(text, "earliest") && !strings.EqualFold(text, "latest") {
 				t.Fatalf("the time %q became the special value %d", text, at)
 			}
 		default:
@@ -226,7 +227,7 @@ func FuzzCursorRoundTrip(f *testing.F) {
 		for ; len(offsets) >= 8; offsets = offsets[8:] {
 			c.next = append(c.next, record.Offset(binary.BigEndian.Uint64(offsets)>>2))
 		}
-		got, at, err := parseFrom(c.String(), c.topic, len(c.next)+1)
+		got, at, err := parseFrom(c.String(), c.topic, len(c.next)+1, time.Now())
 		if err != nil || got == nil || !slices.Equal(got.next, append(c.next, 0)) {
 			t.Fatalf("%s is %v, and was read as %v or the time %d: %v", c, c.next, got, at, err)
 		}

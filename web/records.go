@@ -55,10 +55,12 @@ func (s *Server) records(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := s.cfg.Cluster.WithReadTimeout(r.Context(), rd.wait+produceTimeout)
 	defer cancel()
+	deadline := time.Now().Add(rd.wait)
 	size, answered, err := rd.answer(ctx, write, rd.wait > 0)
-	if err == nil && !answered {
-		if err = rd.awaitRecords(ctx); err == nil {
-			size, _, err = rd.answer(ctx, write, false)
+	for err == nil && !answered { // the new records may have other keys
+		if err = rd.awaitRecords(ctx, deadline); err == nil {
+			rd.follows = true
+			size, answered, err = rd.answer(ctx, write, rd.filtered && time.Now().Before(deadline))
 		}
 	}
 	if err != nil {
@@ -76,8 +78,15 @@ func (rd *readRequest) answer(
 	ctx context.Context, write func(*exchange, *readResult), mayWait bool,
 ) (size int, answered bool, err error) {
 	h, err := rd.read(ctx, rd.count, answerBytes)
-	if err != nil || h.empty() && mayWait {
+	if err != nil {
 		return 0, false, err
+	}
+	if h.empty() && !h.more && mayWait {
+		rd.at = h.after
+		return 0, false, nil
+	}
+	if rd.stateUnsearched(); h.more {
+		rd.Header().Set("More", "true")
 	}
 	rd.writeWithin(responseTimeout + record.TransferTime(int(h.size)))
 	rd.Header().Set("Cursor", h.after.String())
@@ -90,13 +99,13 @@ func (rd *readRequest) answer(
 }
 
 // awaitRecords returns when there is a record, or when the request has waited for long enough.
-func (rd *readRequest) awaitRecords(ctx context.Context) error {
+func (rd *readRequest) awaitRecords(ctx context.Context, deadline time.Time) error {
 	f, end, err := rd.follow(true)
 	if err != nil {
 		return err
 	}
 	defer end()
-	timer := time.NewTimer(rd.wait)
+	timer := time.NewTimer(time.Until(deadline))
 	defer timer.Stop()
 	for {
 		select {
@@ -158,6 +167,12 @@ func writeJSON(x *exchange, h *readResult) {
 		x.writeRecord(&h.messages[i])
 	}
 	x.printf("]")
+	if h.more {
+		x.printf(`,"more":true`)
+	}
+	if left := x.Header().Values("Unsearched"); len(left) > 0 {
+		x.printf(`,"unsearched":%s`, asJSON(left))
+	}
 	if len(h.skipped) > 0 {
 		x.printf(`,"skipped":%s`, asJSON(h.skipped))
 	}
@@ -167,7 +182,7 @@ func writeJSON(x *exchange, h *readResult) {
 // writeRecord writes a record as JSON. An error is in x.err.
 func (x *exchange) writeRecord(m *client.Message) { _ = recordjson.Write(x, m) }
 
-func asJSON[T skipped | []skipped](v T) []byte {
+func asJSON[T skipped | []skipped | []string](v T) []byte {
 	text, _ := json.Marshal(v) // numbers and strings never fail
 	return text
 }

@@ -3,11 +3,13 @@ package web
 import (
 	"cmp"
 	"context"
+	"edged/internal/keys"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"edged/record"
@@ -26,6 +28,7 @@ const (
 // readRequest is a request for records, with its cursor.
 type readRequest struct {
 	*exchange
+	selection
 	topic      string
 	partitions []int32 // those that are read
 	at         cursor
@@ -75,7 +78,8 @@ func (x *exchange) newReadRequest(ctx context.Context, q *query, stream bool) (*
 	if len(rd.partitions) > maxCursorPartitions {
 		q.invalid("partition", fmt.Sprintf("needed for a topic of more than %d partitions", maxCursorPartitions))
 	}
-	if q.err != nil {
+	now := q.now(x)
+	if rd.parseSelection(q, now, stream); q.err != nil {
 		return rd, nil
 	}
 	follows := stream || rd.wait > 0 && (q.Has("from") || rd.group != "")
@@ -83,11 +87,11 @@ func (x *exchange) newReadRequest(ctx context.Context, q *query, stream bool) (*
 		s.cfg.Flush(ctx, rd.topic)
 	}
 	rd.at = cursor{topic: t.ID, next: make([]record.Offset, len(t.Partitions))}
-	return rd, rd.begin(ctx, r, q)
+	return rd, rd.begin(ctx, r, q, now)
 }
 
 // begin commits the ack parameter, if there is one, and sets the cursor at which the request starts.
-func (rd *readRequest) begin(ctx context.Context, r *http.Request, q *query) (err error) {
+func (rd *readRequest) begin(ctx context.Context, r *http.Request, q *query, now time.Time) (err error) {
 	if ack := q.Get("ack"); ack != "" {
 		if rd.group != "" {
 			describe := rd.s.cfg.Cluster.Admin().Group
@@ -101,31 +105,51 @@ func (rd *readRequest) begin(ctx context.Context, r *http.Request, q *query) (er
 	}
 	if id := r.Header.Get("Last-Event-ID"); id != "" { // a browser sends it to the address that it began with
 		rd.at, err = parseCursor(id, rd.at.topic, len(rd.at.next))
-		q.err = err
+		q.err, rd.From = err, rd.at.since
 		return nil
 	}
-	if l := q.Get("last"); l != "" {
-		most := maxCount / len(rd.partitions)
-		last, err := strconv.Atoi(l)
-		if err != nil || last < 1 || last > most {
-			q.invalid("last", fmt.Sprintf("1 to %d for %d partitions", most, len(rd.partitions)))
-			return nil
+	from := q.Get("from")
+	if q.Get("last") == "" {
+		if rd.group != "" && from == "" {
+			return rd.fromGroup(ctx)
 		}
+		return rd.fromParameter(ctx, q, from, now)
+	}
+	most := maxCount / len(rd.partitions)
+	last, err := strconv.Atoi(q.Get("last"))
+	if err != nil || last < 1 || last > most {
+		q.invalid("last", fmt.Sprintf("1 to %d for %d partitions", most, len(rd.partitions)))
+		return nil
+	}
+	if q.Get("count") == "" || rd.count > last {
 		rd.count = last
+	}
+	if strings.EqualFold(from, "latest") { // last counts back from there
+		from = ""
+	}
+	if rd.filtered = rd.filtered || from != ""; !rd.filtered {
 		return rd.fromNewest(ctx, last)
 	}
-	from := q.Get("from")
-	if rd.group != "" && from == "" {
-		return rd.fromGroup(ctx)
+	if err := rd.fromParameter(ctx, q, from, now); err != nil || q.err != nil {
+		return err
 	}
-	c, at, err := parseFrom(from, rd.at.topic, len(rd.at.next))
+	return rd.fromNewestSelected(ctx, last)
+}
+
+// fromParameter sets the cursor to the parameter from.
+func (rd *readRequest) fromParameter(ctx context.Context, q *query, from string, now time.Time) error {
+	c, at, err := parseFrom(from, rd.at.topic, len(rd.at.next), now)
 	if err != nil {
 		q.err = err
 		return nil
 	}
 	if c != nil {
-		rd.at = *c
+		rd.at, rd.From, rd.filtered = *c, c.since, rd.filtered || c.since > 0
 		return nil
+	}
+	if rd.filtered && at > 0 {
+		rd.From, rd.at.since = at, at
+		q.checkOrder(at, rd.To)
 	}
 	for _, p := range rd.partitions {
 		o, err := rd.s.cfg.Cluster.Offsets(ctx, rd.topic, p, at)
@@ -150,7 +174,8 @@ func (rd *readRequest) fromNewest(ctx context.Context, last int) error {
 		if err != nil {
 			return err
 		}
-		from, err := rd.beforeNewest(ctx, p, o, last)
+		tp := record.TopicPartition{Topic: rd.topic, Partition: p}
+		from, err := keys.Back(ctx, rd.s.cfg.Cluster.Admin(), tp, o.LogStart, o.Offset, last)
 		if err != nil {
 			return err
 		}
@@ -180,30 +205,9 @@ func (rd *readRequest) fromNewest(ctx context.Context, last int) error {
 	return nil
 }
 
-// beforeNewest returns an offset from which a partition has about last records. They may lie on both sides of the gap of a
-// restore or a recovery, which it finds by bisection.
-func (rd *readRequest) beforeNewest(ctx context.Context, p int32, o wire.OffsetsResponse, last int) (record.Offset, error) {
-	low, high := o.LogStart, max(o.Offset-record.Offset(last), o.LogStart)
-	if high-low <= record.LeastGap {
-		return high, nil
-	}
-	for try := high; low < high; try = high - (high-low)/2 {
-		r, err := rd.s.cfg.Cluster.Admin().OffsetsFrom(ctx, rd.topic, p, try)
-		if err != nil {
-			return 0, err
-		}
-		if r.Records-int64(r.HighWatermark-o.Offset) >= int64(last) {
-			low = try
-		} else {
-			high = try - 1
-		}
-	}
-	return low, nil
-}
-
 // parseFrom reads the parameter from. It returns a cursor, or else nil and a time, wire.AtStart or wire.AtEnd.
-func parseFrom(text, topic string, partitions int) (_ *cursor, at int64, _ error) {
-	switch text {
+func parseFrom(text, topic string, partitions int, now time.Time) (_ *cursor, at int64, _ error) {
+	switch strings.ToLower(text) {
 	case "", "earliest":
 		return nil, wire.AtStart, nil
 	case "latest":
@@ -214,23 +218,11 @@ func parseFrom(text, topic string, partitions int) (_ *cursor, at int64, _ error
 	if err == nil {
 		return &c, 0, nil
 	}
-	if ms, ok := parseTime(text); ok {
-		return nil, max(ms, 0), nil // negative times have special meanings
+	t, invalid := parseTime(text, now)
+	if invalid != nil {
+		return nil, 0, fmt.Errorf("from %w. It may also be earliest, latest or a cursor; if it is one, %w", invalid, err)
 	}
-	return nil, 0, fmt.Errorf("from is neither earliest, latest, a time such as 2026-12-24T18:00:00Z or -1h, "+
-		"nor a cursor: %w", err)
-}
-
-// parseTime reads a time: RFC 3339, ms since 1970, or a duration before now such as -1h.
-func parseTime(text string) (ms int64, ok bool) {
-	if t, err := time.Parse(time.RFC3339, text); err == nil {
-		return t.UnixMilli(), true
-	}
-	if d, err := time.ParseDuration(text); err == nil && d < 0 {
-		return time.Now().Add(d).UnixMilli(), true
-	}
-	ms, err := strconv.ParseInt(text, 10, 64)
-	return ms, err == nil && ms >= 0
+	return nil, max(t.Start.UnixMilli(), 0), nil // negative times have special meanings
 }
 
 // fromGroup sets the cursor to the group's committed offsets, and to the start of a partition that has none.

@@ -78,6 +78,7 @@ func (rd *readRequest) run(f *follower) error {
 			}
 		case <-heartbeat.C:
 			rd.event(":\n\n")
+			rd.sendPosition()
 			rd.flush()
 		case <-rd.r.Context().Done():
 			return nil
@@ -121,10 +122,13 @@ func (rd *readRequest) catchUp() error {
 			rd.memory.release()
 			return err
 		}
-		size, ended := rd.send(h.messages), h.empty()
+		size, ended := rd.send(h.messages), h.empty() && !h.more
 		rd.at = h.after
 		for _, gap := range h.skipped {
 			rd.event("id: %s\nevent: skipped\ndata: %s\n\n", rd.at, asJSON(gap))
+		}
+		if h.more {
+			rd.sendPosition()
 		}
 		rd.flush()
 		if rd.throttle(size); ended {
@@ -134,14 +138,25 @@ func (rd *readRequest) catchUp() error {
 	return rd.err
 }
 
+// sendPosition sends the cursor of a filtered stream, so that a client that reconnects does not search the same records again.
+func (rd *readRequest) sendPosition() {
+	if rd.filtered {
+		rd.event("id: %s\n\n", rd.at)
+	}
+}
+
 // send sends the records that the client does not have, and returns the bytes for the quota.
 func (rd *readRequest) send(messages []client.Message) (size int) {
+	visible := rd.visible()
 	for i := range messages {
 		m := &messages[i]
 		if m.Offset < rd.at.next[m.Partition] || rd.err != nil {
 			continue
 		}
 		rd.at.next[m.Partition] = m.Offset + 1
+		if rd.filtered && !visible.Selects(&m.Record) {
+			continue
+		}
 		rd.event("id: %s\ndata: ", rd.at)
 		if more := record.TransferTime(len(m.Value)); more > 0 && rd.err == nil {
 			rd.writeWithin(eventTimeout + more)

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 
 	"edged/client"
 	"edged/record"
@@ -18,7 +17,12 @@ import (
 
 func consumeCommand() *cli.Command {
 	cmd := leaf("consume", "TOPIC", "print records", []cli.Flag{
-		&cli.StringFlag{Name: "from", Value: "start", Usage: "begin at `POSITION`: start, end, an offset, a time (2026-01-31T12:00:00Z) or an age (-1h)"},
+		&cli.StringFlag{Name: "from", Value: "start", Usage: "begin at `POSITION`: start, end, an offset, or a time (-1d, yesterday, 2026-12-25 18:00)"},
+		&cli.StringFlag{Name: "to", Usage: "end before `TIME`, or at the end of a day", DefaultText: "none"},
+		zoneFlag(),
+		&cli.StringFlag{Name: "key", Usage: "print the keys that match `FILTER`, with MQTT's wildcards + and #", DefaultText: "all"},
+		&cli.IntFlag{Name: "last", Usage: "print the newest `N` of the selected records", DefaultText: "all"},
+		&cli.BoolFlag{Name: "late", Usage: "with --to, search the whole log for records that arrived late", DisableDefaultText: true},
 		&cli.Int64Flag{Name: "count", Usage: "wait for `N` records, then end", DefaultText: "the records that are there"},
 		&cli.BoolFlag{Name: "follow", Usage: "wait for new records until interrupted", DisableDefaultText: true},
 		&cli.Int64SliceFlag{Name: "partition", Usage: "read partition `N`; repeatable", DefaultText: "all"},
@@ -29,6 +33,14 @@ func consumeCommand() *cli.Command {
 	cmd.Description = `Without --follow and --count the command prints the records that the topic
 holds now, and ends. With one of them it waits for more records, until
 --timeout if that is given.
+
+A time is now, an age (-90m, -1d, -1w), a day (today, yesterday, 2026-12-25),
+a day with a clock time (2026-12-25 18:00), or RFC 3339. --from yesterday
+--to yesterday is that whole day. With --to, the command never waits.
+
+With --key, --to or --last, each record's timestamp must be in the range.
+--to ends a partition after 100,000 later records in a row, and stderr says
+so; --late reads on.
 
 If --from is an offset that a partition does not have, the partition is read
 from its nearest end, and stderr says so. If all partitions end before the
@@ -55,7 +67,9 @@ key or value is null, a string if it is UTF-8, or {"base64": "..."}.`
 
 // consumption is one run of consume.
 type consumption struct {
+	selection
 	c         *cli.Context
+	ctx       context.Context // of the run
 	cl        *client.Client
 	topic     string
 	position  position
@@ -74,13 +88,13 @@ type consumption struct {
 
 func consume(c *cli.Context) (err error) {
 	r := &consumption{c: c, topic: c.Args().First(), count: c.Int64("count"), ends: map[int32]record.Offset{}}
-	if r.position, err = parsePosition(c.String("from"), time.Now()); err != nil {
-		return usage(c, "%v", err)
+	if err := r.parseSelection(); err != nil {
+		return err
 	}
 	if c.IsSet("count") && r.count < 1 {
 		return usage(c, "--count is %d; it must be at least 1", r.count)
 	}
-	r.waits = c.Bool("follow") || r.count > 0
+	r.waits = c.Bool("follow") || r.count > 0 && r.To == 0
 	if c.IsSet("format") && c.Bool("json") {
 		return usage(c, "--format and --json cannot be used together")
 	}
@@ -97,7 +111,9 @@ func consume(c *cli.Context) (err error) {
 	r.json = json.NewEncoder(r.out)
 	r.json.SetEscapeHTML(false)
 	return withClient(c, func(cl *client.Client) error {
-		r.cl = cl
+		ctx, cancel := r.runContext()
+		defer cancel()
+		r.cl, r.ctx = cl, ctx
 		err := r.run()
 		if flushed := r.out.Flush(); flushed != nil {
 			return errors.Join(err, flushed)
@@ -111,14 +127,30 @@ func (r *consumption) run() error {
 	if err != nil || len(starts) == 0 {
 		return err
 	}
+	if r.filtered {
+		if err := r.search(starts); err != nil {
+			return r.ended(r.ctx, err)
+		}
+		if !r.waits || r.count > 0 && r.consumed == r.count {
+			return r.unread()
+		}
+	}
 	co, err := r.cl.NewConsumer(client.ConsumerConfig{Partitions: starts, Markers: true})
 	if err != nil {
 		return err
 	}
-	if err = r.poll(co); err == nil && r.skipped > 0 {
-		err = &namedError{fmt.Sprintf("%d of the records could not be read; the others were printed", r.skipped), record.ErrCorrupt}
+	if err = r.poll(co); err == nil {
+		err = r.unread()
 	}
 	return errors.Join(err, co.Close())
+}
+
+// unread returns an error if records were skipped.
+func (r *consumption) unread() error {
+	if r.skipped == 0 {
+		return nil
+	}
+	return &namedError{fmt.Sprintf("%d of the records could not be read; the others were printed", r.skipped), record.ErrCorrupt}
 }
 
 // starts returns where to begin in each partition, and notes where a run that does not wait ends. It leaves out
@@ -221,11 +253,7 @@ func (r *consumption) reportMoved(partitions int) error {
 // poll prints records until all have come. With --follow or --count, --timeout bounds the whole run if it is given;
 // else it bounds the wait for the next record.
 func (r *consumption) poll(co *client.Consumer) error {
-	ctx, cancel := r.c.Context, context.CancelFunc(func() {})
-	if r.waits && r.c.IsSet("timeout") {
-		ctx, cancel = context.WithTimeout(ctx, r.c.Duration("timeout"))
-	}
-	defer cancel()
+	ctx := r.ctx
 	for {
 		messages, err := r.pollOnce(ctx, co)
 		if gap, ok := errors.AsType[*client.SkipError](err); ok {
@@ -289,7 +317,7 @@ func (r *consumption) take(m *client.Message) (done bool, err error) {
 		delete(r.ends, m.Partition)
 		return len(r.ends) == 0, nil
 	}
-	if !m.Marker {
+	if !m.Marker && r.Selects(&m.Record) {
 		err = r.print(m)
 	}
 	r.group.moveTo(record.TopicPartition{Topic: m.Topic, Partition: m.Partition}, m.Offset+1)

@@ -25,7 +25,8 @@ func groupResetCommand() *cli.Command {
 
 func resetFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "to", Usage: "`POSITION` to continue from: start, end, an offset, a time (2026-01-31T12:00:00Z) or an age (-1h)"},
+		&cli.StringFlag{Name: "to", Usage: "`POSITION` to continue from: start, end, an offset, or a time (-1d, 2026-12-25 18:00)"},
+		zoneFlag(),
 		&cli.Int64SliceFlag{Name: "partition", Usage: "change only partition `N`; repeatable", DefaultText: "all"},
 		&cli.BoolFlag{Name: "dry-run", Usage: "show the new offsets and change nothing", DisableDefaultText: true},
 	}
@@ -58,10 +59,15 @@ func resetWith(c *cli.Context, topic string,
 	if !c.IsSet("to") {
 		return usage(c, "--to is missing: say where to continue, such as --to start")
 	}
-	to, err := parsePosition(c.String("to"), time.Now())
+	now, err := nowInZone(c)
+	if err != nil {
+		return err
+	}
+	to, err := parsePosition(c.String("to"), now)
 	if err != nil {
 		return usage(c, "%s", strings.Replace(err.Error(), "--from", "--to", 1))
 	}
+	to.state(c, "to")
 	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
 		md, err := describeTopics(ctx, cl, []string{topic})
 		if err != nil {

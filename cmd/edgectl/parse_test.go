@@ -34,7 +34,7 @@ func TestParsePosition(t *testing.T) {
 			t.Errorf("%s: got %+v, %v; want %+v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "-1", "--1h", "beginning", "1h", "9223372036854775808", "-1000000h", "1969-01-01T00:00:00Z", "2026-01-31"} {
+	for _, text := range []string{"", "-1", "--1h", "beginning", "1h", "9223372036854775808", "-1000000h", "1969-01-01T00:00:00Z", "01/02/2026"} {
 		if got, err := parsePosition(text, now); err == nil {
 			t.Errorf("%q was taken as %+v", text, got)
 		}

@@ -6,7 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/when"
 	"edged/record"
+
+	"github.com/urfave/cli/v2"
 )
 
 // position is where consume begins.
@@ -14,6 +17,7 @@ type position struct {
 	kind   positionKind
 	offset record.Offset // fromOffset: from 0
 	time   time.Time     // fromTime: from 1970
+	local  bool          // the time depends on the zone
 }
 
 type positionKind uint8
@@ -25,9 +29,9 @@ const (
 	fromTime
 )
 
-// parsePosition reads start, end, an offset, a time (RFC 3339) or an age (-1h, -30m).
+// parsePosition reads start, end, an offset, or a time as when.Parse does. A day stands for its start.
 func parsePosition(text string, now time.Time) (position, error) {
-	switch text {
+	switch strings.ToLower(strings.TrimSpace(text)) {
 	case "start":
 		return position{kind: fromStart}, nil
 	case "end":
@@ -36,15 +40,34 @@ func parsePosition(text string, now time.Time) (position, error) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 {
 		return position{kind: fromOffset, offset: record.Offset(n)}, nil
 	}
-	t, err := time.Parse(time.RFC3339, text)
-	if age, ok := strings.CutPrefix(text, "-"); ok {
-		var d time.Duration
-		if d, err = time.ParseDuration(age); err == nil && d >= 0 {
-			t = now.Add(-d)
-		}
+	t, err := when.Parse(text, now)
+	if err != nil {
+		return position{}, fmt.Errorf("--from %w; or write start, end or an offset", err)
 	}
-	if err != nil || t.UnixMilli() < 0 {
-		return position{}, fmt.Errorf("--from is %q; it must be start, end, an offset, a time such as 2026-01-31T12:00:00Z or an age such as -1h", text)
+	if t.Start.UnixMilli() < 0 {
+		return position{}, fmt.Errorf("--from is %q, which is before 1970; write start", text)
 	}
-	return position{kind: fromTime, time: t}, nil
+	return position{kind: fromTime, time: t.Start.In(now.Location()), local: t.Local}, nil
+}
+
+// state says on stderr which time a flag means, if that depends on the zone.
+func (p position) state(c *cli.Context, flag string) {
+	if p.local {
+		fmt.Fprintf(c.App.ErrWriter, "--%s is %s\n", flag, zonedText(p.time))
+	}
+}
+
+func zonedText(t time.Time) string { return t.Format(time.DateTime) + " " + when.ZoneName(t) }
+
+func zoneFlag() cli.Flag {
+	return &cli.StringFlag{Name: "tz", Usage: "read times in `ZONE`, such as Europe/Berlin or UTC", DefaultText: "this machine's"}
+}
+
+// nowInZone returns the time in the zone of --tz.
+func nowInZone(c *cli.Context) (time.Time, error) {
+	zone, err := when.Zone(c.String("tz"))
+	if err != nil {
+		return time.Time{}, usage(c, "--tz %v", err)
+	}
+	return time.Now().In(zone), nil
 }

@@ -1,0 +1,262 @@
+package keys
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"edged/client"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+const (
+	// MaxNewest bounds the records that Newest finds. It holds 16 bytes for each, in each partition.
+	MaxNewest = 1_000_000
+	// leastWindow and maxWindow are how many records Newest looks through at a time.
+	leastWindow = 256
+	maxWindow   = 1 << 17
+)
+
+// Selection is what a user asks for by key and time.
+type Selection struct {
+	Match    func(key []byte) bool // as in Query
+	From, To int64                 // as in Query
+	// Late reads to the end of the log, for records that arrived long after their time. Without it a search ends after
+	// lateRecords.
+	Late bool
+}
+
+// Selects reports whether a record is asked for.
+func (s Selection) Selects(r *record.Record) bool {
+	q := Query{Match: s.Match, From: s.From, To: s.To}
+	return q.selects(r)
+}
+
+// Search reads the selected records of one partition, and knows which offsets it has left out.
+type Search struct {
+	Partition  record.TopicPartition
+	Start, End record.Offset
+	// Behind is set when the search ends early: the offsets from it to the end of the log follow lateRecords that are all too
+	// new. Before is set when Newest runs out of time: the offsets from Start to it are not searched.
+	Behind, Before record.Offset
+
+	walker    *Walker
+	topicID   string
+	selection Selection
+	// After Newest, the only records to read below known are found.
+	found []hit
+	known record.Offset
+}
+
+type hit struct {
+	offset record.Offset
+	time   int64
+}
+
+// Search returns a search in the offsets [start, end) of a partition.
+func (w *Walker) Search(tp record.TopicPartition, topicID string, s Selection, start, end record.Offset) *Search {
+	return &Search{Partition: tp, Start: start, End: end, walker: w, topicID: topicID, selection: s}
+}
+
+// Read calls visit for the selected records from an offset on, and returns the offset at which to continue. The search is
+// complete if that is s.End or more. Read returns early if visit or proceed returns false. visit must not block, and must copy
+// what it keeps. proceed runs after each step, and may block. skip gets the offsets that cannot be decoded.
+func (s *Search) Read(
+	ctx context.Context, from record.Offset, visit func(*client.Message) bool, skip func(from, next record.Offset, err error),
+	proceed func() bool,
+) (record.Offset, error) {
+	q := Query{Partition: s.Partition, TopicID: s.topicID, From: s.selection.From, Match: s.selection.Match, Headers: true}
+	if !s.selection.Late && s.known == 0 {
+		q.To = s.selection.To
+	}
+	k := s.walker.Between(q, s.wanted(from), s.End)
+	k.OnSkip = skip
+	m, more := client.Message{Topic: s.Partition.Topic, Partition: s.Partition.Partition}, true
+	for more && !k.Done() {
+		err := k.Step(ctx, func(r *record.Record) bool {
+			if s.selection.To == 0 || r.Timestamp < s.selection.To {
+				m.Record, m.Epoch = *r, k.Epoch
+				more = visit(&m)
+			}
+			return more
+		})
+		if err != nil {
+			return k.Next, err
+		}
+		k.Next, more = s.wanted(k.Next), proceed() && more
+	}
+	if k.Done() && k.Next < s.End {
+		s.Behind, s.End = k.Next, k.Next
+	}
+	return k.Next, nil
+}
+
+// wanted returns the first offset from one on that may hold a selected record.
+func (s *Search) wanted(from record.Offset) record.Offset {
+	i, _ := slices.BinarySearchFunc(s.found, from, func(h hit, o record.Offset) int { return cmp.Compare(h.offset, o) })
+	if i < len(s.found) {
+		return s.found[i].offset
+	}
+	return max(from, s.known)
+}
+
+// First returns the offset at which reading begins.
+func (s *Search) First() record.Offset { return s.wanted(s.Start) }
+
+// Newest narrows searches to their newest n records together. Within a partition the log decides what is newer, and between
+// partitions the timestamp. It reads backwards. At the deadline, unless that is zero, it keeps what it has found.
+func Newest(ctx context.Context, searches []*Search, n int, deadline time.Time) error {
+	inTime := func() bool { return deadline.IsZero() || time.Now().Before(deadline) }
+	for _, s := range searches {
+		if err := s.findEnd(ctx, inTime); err != nil {
+			return err
+		}
+		s.known, s.Before = s.End, s.End
+	}
+	open := func(s *Search) bool { return s.Before > s.Start && len(s.found) < n }
+	for window := max(n, leastWindow); slices.ContainsFunc(searches, open); window = min(4*window, maxWindow) {
+		for _, s := range searches {
+			if open(s) && (inTime() || s.Before == s.End) {
+				if err := s.readBack(ctx, window, n); err != nil {
+					return err
+				}
+			}
+		}
+		oldest, full := keepNewest(searches, n)
+		for _, s := range searches {
+			if full && open(s) && oldest > 0 { // what precedes the first record of that time is older than all that are kept
+				o, err := s.offsets(ctx, oldest)
+				if err != nil {
+					return err
+				}
+				s.Start = max(s.Start, min(o.Offset, s.Before))
+			}
+		}
+		if !inTime() {
+			break
+		}
+	}
+	for _, s := range searches {
+		if !open(s) {
+			s.Before = 0
+		}
+	}
+	return nil
+}
+
+// findEnd moves the end of a search to where Selection.To ends it.
+func (s *Search) findEnd(ctx context.Context, inTime func() bool) error {
+	if s.selection.To == 0 || s.selection.Late {
+		return nil
+	}
+	o, err := s.offsets(ctx, max(s.selection.To, 0))
+	if err != nil {
+		return err
+	}
+	next, err := s.Read(ctx, max(o.Offset, s.Start), func(*client.Message) bool { return true }, nil, inTime)
+	if next < s.End {
+		s.Behind, s.End = next, next
+	}
+	return err
+}
+
+func (s *Search) offsets(ctx context.Context, at int64) (wire.OffsetsResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	return s.walker.client.Offsets(ctx, s.Partition.Topic, s.Partition.Partition, at)
+}
+
+// readBack looks through about so many records below s.Before, and keeps the newest n that it has found.
+func (s *Search) readBack(ctx context.Context, records, n int) error {
+	from, err := Back(ctx, s.walker.client.Admin(), s.Partition, s.Start, s.Before, records)
+	if err != nil {
+		return err
+	}
+	var found []hit
+	k := s.walker.Between(Query{Partition: s.Partition, TopicID: s.topicID, Match: s.selection.Match, From: s.selection.From}, from, s.Before)
+	k.OnSkip = func(from, _ record.Offset, _ error) { // it may hide a selected record, so Read has to meet and report it
+		found = append(found, hit{from, unreadable})
+	}
+	for !k.Done() && err == nil {
+		err = k.Step(ctx, func(r *record.Record) bool {
+			if s.selection.To == 0 || r.Timestamp < s.selection.To {
+				found = append(found, hit{r.Offset, r.Timestamp})
+			}
+			return true
+		})
+	}
+	found = append(found, s.found...)
+	s.found, s.Before = slices.Clone(found[max(len(found)-n, 0):]), from
+	return err
+}
+
+// unreadable is the time of a hit that cannot be decoded. It counts as a record, and as newer than those of other partitions.
+const unreadable = 1 << 62
+
+// keepNewest drops all but the newest n hits of the searches. It returns the least time among those, and whether they are n.
+func keepNewest(searches []*Search, n int) (oldest int64, full bool) {
+	left := make([]int, len(searches)) // hits that are not taken
+	for i, s := range searches {
+		left[i] = len(s.found)
+	}
+	oldest = unreadable
+	for range n {
+		best, newest := -1, int64(0)
+		for i, s := range searches {
+			if left[i] > 0 && (best < 0 || s.found[left[i]-1].time > newest) {
+				best, newest = i, s.found[left[i]-1].time
+			}
+		}
+		if best < 0 {
+			return 0, false
+		}
+		left[best]--
+		oldest = min(oldest, newest)
+	}
+	for i, s := range searches {
+		if s.found = s.found[left[i]:]; left[i] > 0 { // its older records cannot be among the newest either
+			s.Start = s.Before
+		}
+	}
+	return oldest, true
+}
+
+// Back returns an offset in [start, end) from which about so many records lie before end. They may lie on both sides of the gap
+// of a restore or a recovery, which it finds by bisection.
+func Back(ctx context.Context, admin client.Admin, tp record.TopicPartition, start, end record.Offset, records int) (record.Offset, error) {
+	low, high := start, max(end-record.Offset(records), start)
+	if high-low <= record.LeastGap {
+		return high, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	behind, err := admin.OffsetsFrom(ctx, tp.Topic, tp.Partition, end)
+	if err != nil {
+		return 0, err
+	}
+	for try := high; low < high; try = high - (high-low)/2 {
+		r, err := admin.OffsetsFrom(ctx, tp.Topic, tp.Partition, try)
+		if err != nil {
+			return 0, err
+		}
+		if r.Records-behind.Records-int64(r.HighWatermark-behind.HighWatermark) >= int64(records) {
+			low = try
+		} else {
+			high = try - 1
+		}
+	}
+	return low, nil
+}
+
+// Clone returns a copy of a message that a visitor may keep.
+func Clone(m *client.Message) client.Message {
+	c := *m
+	c.Key, c.Value, c.Headers = bytes.Clone(m.Key), bytes.Clone(m.Value), slices.Clone(m.Headers)
+	for i := range c.Headers {
+		c.Headers[i].Value = bytes.Clone(c.Headers[i].Value)
+	}
+	return c
+}
