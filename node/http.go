@@ -18,13 +18,10 @@ import (
 // serveHTTP serves health, metrics, profiles, records and the page for people until the node stops.
 func (n *Node) serveHTTP() {
 	mux := http.NewServeMux()
-	for pattern, probe := range map[string]http.HandlerFunc{"GET /livez": n.livez, "GET /readyz": n.readyz} {
-		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-			web.NameUnknownParameters(w, r)
-			probe(w, r)
-		})
-	}
-	operators := func(pattern string, h http.Handler) { mux.Handle(pattern, n.ports.web.SignIn(n.ports.web.Admins(h))) }
+	handle := func(pattern string, h http.Handler) { mux.Handle(pattern, web.NameUnknownParameters(h)) }
+	handle("GET /livez", http.HandlerFunc(n.livez))
+	handle("GET /readyz", http.HandlerFunc(n.readyz))
+	operators := func(pattern string, h http.Handler) { handle(pattern, n.ports.web.SignIn(n.ports.web.Admins(h))) }
 	operators("GET /metrics", n.metrics.Handler())
 	operators("GET /debug/pprof/", fromLoopback(http.HandlerFunc(pprof.Index)))
 	operators("GET /debug/pprof/profile", fromLoopback(http.HandlerFunc(pprof.Profile)))

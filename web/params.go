@@ -35,7 +35,16 @@ const (
 
 // NameUnknownParameters sets the header Unknown-Parameters to the names that the route of a request ignores: those that it does
 // not know, and those that cannot be decoded. The names are percent-encoded.
-func NameUnknownParameters(w http.ResponseWriter, r *http.Request) {
+func NameUnknownParameters(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if unknown := unknownParameters(r); len(unknown) > 0 {
+			w.Header().Set("Unknown-Parameters", strings.Join(unknown, ", "))
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func unknownParameters(r *http.Request) []string {
 	var unknown []string
 	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {
 		name, _, _ := strings.Cut(pair, "=")
@@ -49,9 +58,7 @@ func NameUnknownParameters(w http.ResponseWriter, r *http.Request) {
 			unknown = append(unknown, name)
 		}
 	}
-	if len(unknown) > 0 {
-		w.Header().Set("Unknown-Parameters", strings.Join(unknown, ", "))
-	}
+	return unknown
 }
 
 // refuse notes the first error of the parameters.

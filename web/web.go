@@ -8,6 +8,8 @@
 //	body.go      reading and unpacking a body
 //	produce.go   records in
 //	request.go   which records a request wants
+//	params.go    times, keys and unknown parameters
+//	search.go    records by key and time
 //	fetch.go     reading records within the memory
 //	records.go   records out, once
 //	stream.go    records out as they come
@@ -110,7 +112,7 @@ func New(cfg Config) (*Server, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	mux := http.NewServeMux()
 	for _, rt := range s.routes() {
-		mux.Handle(rt.pattern, s.guarded(rt))
+		mux.Handle(rt.pattern, NameUnknownParameters(s.guarded(rt)))
 	}
 	for _, o := range cfg.Origins {
 		if err := http.NewCrossOriginProtection().AddTrustedOrigin(o); err != nil {
@@ -155,6 +157,7 @@ func (s *Server) allowOrigins(next http.Handler) http.Handler {
 		if origin := r.Header.Get("Origin"); origin != "" && slices.Contains(s.cfg.Origins, origin) {
 			w.Header().Set("Access-Control-Allow-Origin", origin)
 			w.Header().Add("Vary", "Origin")
+			w.Header().Set("Access-Control-Expose-Headers", exposedHeaders)
 			if r.Method == http.MethodOptions {
 				w.Header().Set("Access-Control-Allow-Methods", "GET, POST")
 				w.Header().Set("Access-Control-Allow-Headers", "Authorization, Content-Encoding, Content-Type, Idempotency-Key, Last-Event-ID")
