@@ -109,6 +109,7 @@ type Node struct {
 	advertised advertisedAddr
 	signals    reconcileSignals
 	janitor    janitor
+	oldest     oldestCache
 	catchUp    catchUp
 	salvaging  salvageCache
 	moves      moves

@@ -189,6 +189,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer, err = h.n.handleBridge(ctx, body)
 	case opReplicas:
 		answer, err = h.n.handleReplicas(body)
+	case opMeasure:
+		answer, err = h.n.handleMeasure(ctx, body)
 	case opSalvage:
 		answer, err = h.n.handleSalvage(body)
 	case opProofs:

@@ -69,6 +69,7 @@ type Topic struct {
 	End        int64  `json:"end"`
 	// SizeLimit is retention.bytes of all partitions together; 0: none.
 	SizeLimit int64 `json:"size_limit_bytes,omitempty"`
+	Stored
 }
 
 // Group is a consumer group. Lag counts the records that it has not read.
@@ -102,14 +103,16 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 	described := make([]wire.NodeDescription, len(md.Nodes))
 	var asked errgroup.Group
 	asked.SetLimit(maxConcurrentRequests)
+	var held []Stored
+	asked.Go(func() error { held = Measure(ctx, a, md.Topics); return nil })
 	for i, n := range md.Nodes {
 		asked.Go(func() error { s.Nodes[i], described[i] = describe(ctx, a, n, names); return nil })
 	}
 	_ = asked.Wait() // the goroutines return no errors
 	slices.SortFunc(s.Nodes, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
 	ends := map[record.TopicPartition]record.Offset{}
-	for _, t := range md.Topics {
-		topic := Topic{Name: t.Name, Partitions: len(t.Partitions), SizeLimit: sizeLimit(t)}
+	for i, t := range md.Topics {
+		topic := Topic{Name: t.Name, Partitions: len(t.Partitions), SizeLimit: sizeLimit(t), Stored: held[i]}
 		var stored []span
 		for _, p := range t.Partitions {
 			if p.HighWatermark >= 0 {
@@ -293,7 +296,8 @@ func (s *Site) summarize(st wire.Status, md wire.Metadata, described []wire.Node
 	}
 	if len(all) == 0 {
 		s.Well = true
-		all = []string{fmt.Sprintf("All is well: %s, %s.", count(len(s.Nodes), "node", "nodes"), count(len(s.Topics), "topic", "topics"))}
+		topics := count(len(withoutInternal(s.Topics)), "topic", "topics")
+		all = []string{fmt.Sprintf("All is well: %s, %s.", count(len(s.Nodes), "node", "nodes"), topics)}
 		all[0] = strings.TrimSpace(all[0] + " " + st.Pair.Text)
 	}
 	s.Sentence, s.More = all[0], append(s.More, all[1:]...)

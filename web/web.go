@@ -213,7 +213,7 @@ func (s *Server) cluster(w http.ResponseWriter, _ *http.Request) {
 		s.fail(w, "", err)
 		return
 	}
-	answer(w, http.StatusOK, seen)
+	answer(w, http.StatusOK, seen.ForPeople())
 }
 
 // topicInfo is one topic, for programs.

@@ -179,7 +179,7 @@ func drawSite(now, last *site.Site, since time.Duration, width, height int) stri
 			before[t.Name] = t.End
 		}
 	}
-	section(&b, rows(1+groups), now.Topics, func(a, b site.Topic) int { return cmp.Compare(b.End, a.End) }, []string{"TOPIC", "RECORDS", "RECORDS/S", "PARTITIONS"}, func(t site.Topic) []any {
+	section(&b, rows(1+groups), now.ForPeople().Topics, func(a, b site.Topic) int { return cmp.Compare(b.End, a.End) }, []string{"TOPIC", "RECORDS", "RECORDS/S", "PARTITIONS"}, func(t site.Topic) []any {
 		rate := "-"
 		if old, ok := before[t.Name]; ok {
 			rate = fmt.Sprint(max(0, int64(float64(t.End-old)/since.Seconds()+0.5)))

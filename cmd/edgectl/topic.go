@@ -69,7 +69,9 @@ func topicCommand() *cli.Command {
 		described(leaf("create", "TOPIC", "create a topic", []cli.Flag{
 			&cli.Int64Flag{Name: "partitions", Usage: "number of partitions, `N`", Value: 1}, replicationFlag, configFlag,
 		}, topicCreate), settingsHelp),
-		leaf("list", "", "list all topics", []cli.Flag{allFlag}, topicList),
+		described(leaf("list", "", "list topics with their size, oldest record and retention", []cli.Flag{
+			&cli.BoolFlag{Name: "all", Usage: "also list the cluster's own topics, __mqtt and __groups", DisableDefaultText: true}, allFlag,
+		}, topicList), topicListHelp),
 		described(leaf("describe", "TOPIC", "show the settings and partitions of a topic", []cli.Flag{allFlag}, topicDescribe), retentionSteps),
 		described(leaf("alter", "TOPIC", "change settings of a topic; if one is invalid, nothing changes", []cli.Flag{
 			&cli.Int64Flag{Name: "partitions", Usage: "raise the number of partitions to `N`", DefaultText: "unchanged"},
@@ -110,29 +112,6 @@ func topicCreate(c *cli.Context) error {
 		}
 		_, err = fmt.Fprintf(c.App.Writer, "topic %s has %s, replication %d\n", res.Name, units.Count(res.Partitions, "partition"), res.Replication)
 		return err
-	})
-}
-
-func topicList(c *cli.Context) error {
-	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		md, err := describeTopics(ctx, cl, nil)
-		if err != nil {
-			return err
-		}
-		if c.Bool("json") {
-			return printJSON(c.App.Writer, md.Topics)
-		}
-		t := newTable("TOPIC", "PARTITIONS", "REPLICATION", "WITHOUT LEADER", "SETTINGS")
-		for _, topic := range md.Topics {
-			leaderless := 0
-			for _, p := range topic.Partitions {
-				if p.Leader == record.NoNode {
-					leaderless++
-				}
-			}
-			t.row(topic.Name, len(topic.Partitions), topic.Replication, leaderless, orDash(strings.Join(settingTexts(c, topic.Configs), " ")))
-		}
-		return t.print(c.App.Writer)
 	})
 }
 

@@ -31,6 +31,7 @@ import (
 
 // Node has the figures that only the node itself knows.
 type Node interface {
+	TopicFigures
 	// Ready reports whether clients should use the node.
 	Ready() bool
 	// Outdated reports whether the node cannot read what newer nodes have written.
@@ -91,6 +92,7 @@ func New(src Sources) *Metrics {
 	m.registerMQTT()
 	m.registerUpstream()
 	m.registerBridges()
+	m.Registry.MustRegister(topicCollector{src.Node})
 	m.counter("edged_upstream_set_aside_records_total", "Records that can never be forwarded, and were stored in topic __set_aside.",
 		func() float64 { return float64(m.src.SetAside.Load()) })
 	return m

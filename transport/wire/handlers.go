@@ -61,6 +61,8 @@ var apis = map[API]struct {
 	APIRecover: {"recover", Version, Version},
 
 	APISnapshot: {"snapshot", Version, Version},
+
+	APITopicSizes: {"topic_sizes", Version, Version},
 }
 
 func (a API) String() string {
@@ -198,6 +200,8 @@ func (q *request) start() {
 		unary(q, q.c.changeBridge)
 	case APIRecover:
 		unary(q, q.c.recoverCluster)
+	case APITopicSizes:
+		unary(q, q.c.topicSizes)
 	case APISnapshot:
 		unary(q, q.c.snapshot)
 	}

@@ -162,6 +162,8 @@ func TestReadme_listsEveryField(t *testing.T) {
 		APIRebalance:      {&RebalanceRequest{}, &MovesResponse{}},
 		APIDrainNode:      {&DrainNodeRequest{}, &MovesResponse{}},
 
+		APITopicSizes: {&TopicSizesRequest{}, &TopicSizesResponse{}},
+
 		APIRecover: {&RecoverRequest{}, &RecoverPlan{}},
 
 		APISnapshot: {&SnapshotRequest{}, &SnapshotResponse{}},
@@ -186,7 +188,7 @@ func TestReadme_listsEveryField(t *testing.T) {
 		"assigned": &TopicPartitions{}, "offsets": &TopicOffsets{}, "position": &PartitionOffset{},
 		"user": &User{}, "rule": &Rule{}, "quota": &Quota{}, "key": &UserKey{}, "retained": &RetainedMessage{},
 		"old_message": &ImportedMessage{}, "old_session": &ImportedSession{}, "outcome": &ImportResult{}, "bridge": &Bridge{},
-		"forwarded": &UpstreamPartition{}, "move": &Move{}, "recovered": &RecoveredPartition{}, "pair": &Pair{},
+		"forwarded": &UpstreamPartition{}, "move": &Move{}, "recovered": &RecoveredPartition{}, "pair": &Pair{}, "size": &TopicSize{},
 	}
 	for name, m := range inner {
 		row := regexp.MustCompile(`(?m)^\| ` + name + ` \| (\[.*\]) \|$`).FindStringSubmatch(text)

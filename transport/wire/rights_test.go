@@ -82,6 +82,8 @@ func requests() map[API]Message {
 		APICommitGroup: &CommitGroupRequest{Group: "g"}, APIUsers: &UsersRequest{}, APIPutUser: &PutUserRequest{Name: "ann", Admin: AdminAsItIs},
 		APIRemoveUser: &RemoveUserRequest{Name: "ann"}, APIChangeRules: &ChangeRulesRequest{}, APIPutQuota: &PutQuotaRequest{},
 		APIDeleteMQTTSessions: &DeleteMQTTSessionsRequest{}, APIDeleteMQTTRetained: &DeleteMQTTRetainedRequest{}, APIImportMQTT: &ImportMQTTRequest{},
+		APITopicSizes: &TopicSizesRequest{Topics: []string{"t"}},
+
 		APIUpstreamStatus: &UpstreamStatusRequest{}, APIUpstreamOffsets: &UpstreamOffsetsRequest{Topic: "t"},
 		APIRecover: &RecoverRequest{},
 		APIMoves:   &MovesRequest{}, APIMovePartitions: &MovePartitionsRequest{}, APIRebalance: &RebalanceRequest{}, APIDrainNode: &DrainNodeRequest{},
@@ -132,6 +134,10 @@ func TestRights_everyRequestAsks(t *testing.T) {
 					t.Errorf("metadata: %+v", md)
 				}
 			case APIListGroups:
+			case APITopicSizes: // a listing; the fake broker would answer that it does not measure
+				if err != nil {
+					t.Errorf("%v: %v", api, err)
+				}
 			default:
 				if !errors.Is(err, record.ErrForbidden) && !errors.Is(err, record.ErrUnknownTopic) {
 					t.Errorf("%v: %v", api, err)

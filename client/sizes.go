@@ -1,0 +1,25 @@
+package client
+
+import (
+	"context"
+	"slices"
+
+	"edged/transport/wire"
+)
+
+// maxSizedTopics bounds the topics of one request: with the longest names they fit into a frame.
+const maxSizedTopics = 4000
+
+// TopicSizes returns the size and the oldest record of topics, without those that do not exist or that the user may not
+// describe. A node of a release without this request answers record.ErrUnsupported.
+func (a Admin) TopicSizes(ctx context.Context, topics []string) (all []wire.TopicSize, err error) {
+	for part := range slices.Chunk(topics, maxSizedTopics) {
+		var resp wire.TopicSizesResponse
+		req := &wire.TopicSizesRequest{Topics: part, TimeoutMs: timeoutMs(ctx, 0)}
+		if err := a.c.do(ctx, &anyNodeRoute{c: a.c}, 0, wire.APITopicSizes, req, &resp); err != nil {
+			return nil, err
+		}
+		all = append(all, resp.Sizes...)
+	}
+	return all, nil
+}

@@ -1,0 +1,83 @@
+package metrics
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Bounds on the series of one node.
+const (
+	maxTopicSeries = 1000 // the largest topics
+	maxLagSeries   = 1000 // the first by group and topic
+)
+
+// Lag is how many records of a topic a consumer group has not read.
+type Lag struct {
+	Group, Topic string
+	Records      int64 // -1 if unknown
+}
+
+// TopicFigures has the figures of topics and consumer groups. Each counts on one node of the cluster.
+type TopicFigures interface {
+	// TopicBytes returns the size of the partitions that the node leads, by topic.
+	TopicBytes() map[string]int64
+	// Lags returns at most limit lags of the groups that the node coordinates, and how many more there are.
+	Lags(limit int) (lags []Lag, omitted int)
+}
+
+var (
+	topicBytes = prometheus.NewDesc("edged_topic_bytes", "Size of the topic's partitions that this node leads.", []string{"topic"}, nil)
+	groupLag   = prometheus.NewDesc("edged_consumer_group_lag_records",
+		"Records after the committed offsets of a group that this node coordinates.", []string{"group", "topic"}, nil)
+	unknownLags = prometheus.NewDesc("edged_consumer_group_unknown_lags",
+		"Lags that are left out because the leader of a partition did not answer.", nil, nil)
+	omittedSeries = prometheus.NewDesc("edged_omitted_series", "Series that are left out because of their bound.", []string{"metric"}, nil)
+)
+
+// topicCollector asks the node once for each scrape, and keeps nothing.
+type topicCollector struct{ node TopicFigures }
+
+func (topicCollector) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{topicBytes, groupLag, unknownLags, omittedSeries} {
+		out <- d
+	}
+}
+
+func (c topicCollector) Collect(out chan<- prometheus.Metric) {
+	gauge := func(d *prometheus.Desc, value int64, labels ...string) {
+		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), labels...)
+	}
+	bytes := c.node.TopicBytes()
+	topics := slices.SortedFunc(maps.Keys(bytes), func(a, b string) int { return cmp.Or(cmp.Compare(bytes[b], bytes[a]), cmp.Compare(a, b)) })
+	for _, topic := range topics[:min(len(topics), maxTopicSeries)] {
+		gauge(topicBytes, bytes[topic], labelText(topic))
+	}
+	gauge(omittedSeries, int64(max(len(topics)-maxTopicSeries, 0)), "edged_topic_bytes")
+
+	lags, omitted := c.node.Lags(maxLagSeries)
+	var unknown int64
+	for _, l := range lags {
+		if l.Records < 0 {
+			unknown++
+		} else {
+			gauge(groupLag, l.Records, labelText(l.Group), labelText(l.Topic))
+		}
+	}
+	gauge(unknownLags, unknown)
+	gauge(omittedSeries, int64(omitted), "edged_consumer_group_lag_records")
+}
+
+// labelText quotes a name that is not printable UTF-8. It also quotes one that begins with a quote, because two names
+// with the same label would fail the whole scrape.
+func labelText(name string) string {
+	if !utf8.ValidString(name) || strings.HasPrefix(name, `"`) || strings.ContainsFunc(name, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(name)
+	}
+	return name
+}

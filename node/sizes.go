@@ -1,0 +1,316 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"edged/internal/metrics"
+	"edged/metadata"
+	"edged/partition"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+// The leader of a partition measures it when someone asks. Nothing runs in between.
+
+// opMeasure: []measureAsk -> []measured. Older software refuses it, so its figures are unknown.
+const opMeasure byte = 44
+
+const (
+	// measureTimeout is how long a node waits for the leaders, and for its own disk.
+	measureTimeout = time.Second
+	// measureReadTime is how long one call may read first records. The next call continues with the others.
+	measureReadTime = measureTimeout / 2
+	// maxMeasured bounds the partitions in one call.
+	maxMeasured = 2048
+	// maxOldestBatches bounds the batches that are read in search of a partition's first record.
+	maxOldestBatches = 64
+)
+
+// measureAsk names a partition, and what to measure.
+type measureAsk struct {
+	Group record.GroupID
+	Lag   bool          // count the records, instead of the bytes and the oldest record
+	From  record.Offset // of the first record to count
+}
+
+// measured has the figures of a partition; -1 is unknown, or not asked for.
+type measured struct{ Bytes, Oldest, Records int64 }
+
+var unmeasured = measured{-1, -1, -1}
+
+// oldestCache holds the timestamp of the first record of replicas here: at most one entry for each.
+type oldestCache struct {
+	once    sync.Once
+	turn    chan struct{} // capacity 1: a lock on entries that is held while the disk is read
+	entries map[record.GroupID]oldestEntry
+}
+
+// oldestEntry is valid until retention or compaction changes the start of the log.
+type oldestEntry struct {
+	start record.Offset
+	base  uint64
+	ms    int64
+}
+
+// TopicSizes implements wire.TopicSizer.
+func (b nativeBroker) TopicSizes(ctx context.Context, names []string) ([]wire.TopicSize, error) {
+	if err := b.n.notMember(); err != nil {
+		return nil, err
+	}
+	var topics []*metadata.Topic
+	var asks []measureAsk
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if t := b.n.view.Picture().Topic(name); t != nil {
+			topics = append(topics, t)
+			for _, p := range t.Partitions {
+				asks = append(asks, measureAsk{Group: p.Group})
+			}
+		}
+	}
+	figures := b.n.measure(ctx, asks)
+	sizes := make([]wire.TopicSize, len(topics))
+	for i, t := range topics {
+		sizes[i].ID = t.ID.String()
+		sizes[i].Bytes, sizes[i].Oldest = sumSizes(figures[:len(t.Partitions)])
+		figures = figures[len(t.Partitions):]
+	}
+	return sizes, nil
+}
+
+// sumSizes combines the partitions of a topic. One unknown figure makes the topic's unknown.
+func sumSizes(partitions []measured) (bytes, oldest int64) {
+	for _, p := range partitions {
+		bytes = addKnown(bytes, p.Bytes)
+		if oldest == 0 || p.Oldest != 0 && p.Oldest < oldest {
+			oldest = p.Oldest
+		}
+	}
+	return bytes, oldest
+}
+
+func addKnown(a, b int64) int64 {
+	if a < 0 || b < 0 {
+		return -1
+	}
+	return a + b
+}
+
+// measure asks all leaders at the same time, and returns within measureTimeout. The figures have the order of asks.
+func (n *Node) measure(ctx context.Context, asks []measureAsk) []measured {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	up, byLeader := n.view.Up(), map[record.NodeID][]int{}
+	for i, ask := range asks {
+		if leader, _ := n.view.Leader(ask.Group); up[leader] {
+			byLeader[leader] = append(byLeader[leader], i)
+		}
+	}
+	out := slices.Repeat([]measured{unmeasured}, len(asks))
+	var wg sync.WaitGroup
+	for leader, all := range byLeader {
+		wg.Go(func() {
+			for indexes := range slices.Chunk(all, maxMeasured) {
+				call := make([]measureAsk, len(indexes))
+				for i, at := range indexes {
+					call[i] = asks[at]
+				}
+				figures, err := n.measureAt(ctx, leader, call)
+				if err != nil || len(figures) != len(call) {
+					return
+				}
+				for i, at := range indexes {
+					out[at] = figures[i]
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return out
+}
+
+func (n *Node) measureAt(ctx context.Context, leader record.NodeID, asks []measureAsk) (figures []measured, err error) {
+	if leader == n.view.Self() {
+		return n.measureHere(ctx, asks)
+	}
+	err = n.call(ctx, leader, opMeasure, asks, &figures)
+	return figures, err
+}
+
+// handleMeasure answers opMeasure.
+func (n *Node) handleMeasure(ctx context.Context, body []byte) ([]measured, error) {
+	var asks []measureAsk
+	if err := decodeBody(body, &asks); err != nil {
+		return nil, err
+	}
+	if len(asks) > maxMeasured {
+		return nil, record.ErrInvalidRequest
+	}
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	return n.measureHere(ctx, asks)
+}
+
+// measureHere measures partitions that this node leads. One goroutine at a time reads the disk, so a stalled disk holds
+// only that one and no caller. It ends with its read; closing the store waits for that.
+func (n *Node) measureHere(ctx context.Context, asks []measureAsk) ([]measured, error) {
+	c := &n.oldest
+	c.once.Do(func() { c.turn, c.entries = make(chan struct{}, 1), map[record.GroupID]oldestEntry{} })
+	readUntil := time.Now().Add(measureReadTime)
+	select {
+	case c.turn <- struct{}{}:
+	case <-ctx.Done():
+		return nil, record.ErrTimeout
+	}
+	done := make(chan []measured, 1)
+	go func() {
+		defer func() { <-c.turn }()
+		maps.DeleteFunc(c.entries, func(g record.GroupID, _ oldestEntry) bool { return n.serving(g) == nil })
+		out := make([]measured, len(asks))
+		for i, ask := range asks {
+			out[i] = n.measureOne(ask, readUntil)
+		}
+		done <- out
+	}()
+	select {
+	case out := <-done:
+		return out, nil
+	case <-ctx.Done():
+		return nil, record.ErrTimeout
+	}
+}
+
+// serving returns a partition if this node leads it and knows its high watermark, else nil.
+func (n *Node) serving(g record.GroupID) *partition.Partition {
+	if h := n.view.Host(); h != nil {
+		if part := h.Lookup(g); part != nil {
+			if v := part.View(); v.Role == partition.RoleLeader && v.Serving {
+				return part
+			}
+		}
+	}
+	return nil
+}
+
+func (n *Node) measureOne(ask measureAsk, readUntil time.Time) measured {
+	out, part := unmeasured, n.serving(ask.Group)
+	switch {
+	case part == nil:
+	case ask.Lag:
+		out.Records = n.unread(part, ask.From)
+	default:
+		out.Bytes, out.Oldest = n.store.Size(part.Group), n.oldestRecord(part, readUntil)
+	}
+	return out
+}
+
+// unread counts offsets as client.Admin.Distance does: without the gap of a restore or a recovery.
+func (n *Node) unread(part *partition.Partition, from record.Offset) int64 {
+	from = max(from, part.LogStart())
+	end := part.HighWatermark()
+	all := int64(max(end-from, 0))
+	if all <= record.LeastGap {
+		return all
+	}
+	records, err := n.store.Records(part.Group, from, end)
+	if err != nil {
+		return -1
+	}
+	return min(records, all)
+}
+
+// oldestRecord returns the timestamp of the first record: 0 if there is none, -1 if it is unknown.
+func (n *Node) oldestRecord(part *partition.Partition, readUntil time.Time) int64 {
+	base, _, _, _ := n.store.Bounds(part.Group)
+	entry := oldestEntry{start: part.LogStart(), base: base.Index}
+	if old, ok := n.oldest.entries[part.Group]; ok && old.start == entry.start && old.base == entry.base {
+		return old.ms
+	}
+	from := entry.start
+	for range maxOldestBatches {
+		if from >= part.HighWatermark() {
+			return 0
+		}
+		if time.Now().After(readUntil) {
+			break
+		}
+		data, next, err := n.store.ReadFrom(part.Group, from, part.Readable(), 1, nil)
+		if err != nil {
+			break
+		}
+		if ms, found := firstTimestamp(data, from); found {
+			entry.ms = ms
+			n.oldest.entries[part.Group] = entry
+			return ms
+		}
+		from = max(from, next)
+	}
+	return -1
+}
+
+// firstTimestamp returns the timestamp of the first record from an offset on: at least 1, or -1 if it has none or cannot
+// be decoded.
+func firstTimestamp(batches []byte, from record.Offset) (ms int64, found bool) {
+	for batch, err := range record.SplitBatches(batches) {
+		if err != nil {
+			return -1, true
+		}
+		if batch.IsControl() {
+			continue
+		}
+		for r, err := range batch.Scan(record.ScanOptions{From: from}) {
+			if err != nil || r.Timestamp < 0 {
+				return -1, true
+			}
+			return max(r.Timestamp, 1), true
+		}
+	}
+	return 0, false
+}
+
+// TopicBytes implements metrics.Node.
+func (d metricsDeps) TopicBytes() map[string]int64 {
+	bytes := map[string]int64{}
+	for _, held := range d.n.view.Picture().ReplicasOn(d.n.view.Self()) {
+		if g := held.Partition.Group; d.n.serving(g) != nil {
+			bytes[held.Topic.Name] += d.n.store.Size(g)
+		}
+	}
+	return bytes
+}
+
+// Lags implements metrics.Node.
+func (d metricsDeps) Lags(limit int) (lags []metrics.Lag, omitted int) {
+	ctx, cancel := context.WithTimeout(d.n.ctx, 2*measureTimeout)
+	defer cancel()
+	committed := d.n.serve.CommittedOffsets(ctx)
+	var asks []measureAsk
+	var lagOf []int // for each ask, its index in lags
+	for _, group := range slices.Sorted(maps.Keys(committed)) {
+		topic := ""
+		for _, o := range committed[group] { // sorted by topic
+			t := d.n.view.Picture().Topic(o.Topic)
+			if t == nil || t.Partitions[0].Group != o.First || int(o.Partition) >= len(t.Partitions) || o.Offset < 0 {
+				continue
+			}
+			if topic != o.Topic {
+				if topic = o.Topic; len(lags) < limit {
+					lags = append(lags, metrics.Lag{Group: group, Topic: topic})
+				} else {
+					omitted++
+				}
+			}
+			if omitted == 0 {
+				asks, lagOf = append(asks, measureAsk{t.Partitions[o.Partition].Group, true, o.Offset}), append(lagOf, len(lags)-1)
+			}
+		}
+	}
+	for i, m := range d.n.measure(ctx, asks) {
+		lag := &lags[lagOf[i]]
+		lag.Records = addKnown(lag.Records, m.Records)
+	}
+	return lags, omitted
+}
