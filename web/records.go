@@ -29,8 +29,10 @@ func (s *Server) records(w http.ResponseWriter, r *http.Request) {
 		format = "sse"
 	}
 	write, ok := formats[format]
-	if !ok && format != "sse" {
-		q.invalid("format", "json, lines, text or sse")
+	if format == "csv" {
+		q.checkCSV()
+	} else if !ok && format != "sse" {
+		q.invalid("format", "csv, json, lines, text or sse")
 	}
 	x := s.newExchange(w, r, rights.Read, s.answers)
 	defer x.memory.release()
@@ -51,6 +53,10 @@ func (s *Server) records(w http.ResponseWriter, r *http.Request) {
 	x.writeWithin(rd.wait + produceTimeout + responseTimeout)
 	if format == "sse" {
 		rd.stream()
+		return
+	}
+	if format == "csv" {
+		rd.csv(q)
 		return
 	}
 	ctx, cancel := s.cfg.Cluster.WithReadTimeout(r.Context(), rd.wait+produceTimeout)

@@ -175,7 +175,7 @@ func (rd *readRequest) each(ctx context.Context, visit func(*client.Message) err
 	defer func(start cursor) { rd.at = start }(rd.at)
 	defer rd.memory.release()
 	rd.filtered = true
-	for more := true; more; rd.memory.release() {
+	for more := true; more; rd.throttle(rd.sent(nil)) {
 		h, err := rd.read(ctx, maxCount, answerBytes)
 		for i := 0; i < len(h.messages) && err == nil; i++ {
 			err = visit(&h.messages[i])

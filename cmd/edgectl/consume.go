@@ -29,6 +29,8 @@ func consumeCommand() *cli.Command {
 		&cli.StringFlag{Name: "group", Usage: "continue at the offsets of consumer group `NAME`, and commit new ones", DefaultText: "none"},
 		&cli.StringFlag{Name: "format", Value: `%v\n`, DefaultText: `%v\n`, Usage: "print each record as `TEXT`"},
 		&cli.StringFlag{Name: "null", Usage: "print a null key or value as `TEXT`", DefaultText: "nothing"},
+		&cli.BoolFlag{Name: "csv", Usage: "print CSV: time, key, and a column for each field of the values", DisableDefaultText: true},
+		&cli.BoolFlag{Name: "decimal-comma", Usage: "with --csv, write 21,5 and separate cells by semicolons", DisableDefaultText: true},
 	}, consume)
 	cmd.Description = `Without --follow and --count the command prints the records that the topic
 holds now, and ends. With one of them it waits for more records, until
@@ -58,6 +60,10 @@ between consumers, use a Kafka client.
 timestamp in ms, %I timestamp as a date, %k key, %v value, %K and %V their
 lengths (-1 for null), %h headers as name=value with commas between, %%, and
 \n \t \r \0 \\.
+
+--csv never waits, and reads the records twice: first for the columns. Times
+are in the zone of --tz. If rows are missing, the last row begins with
+INCOMPLETE.
 
 With --json each line is an object {topic, partition, offset, epoch,
 timestamp, key, value}, with headers [{key, value}, ...] if there are any. A
@@ -95,6 +101,9 @@ func consume(c *cli.Context) (err error) {
 		return usage(c, "--count is %d; it must be at least 1", r.count)
 	}
 	r.waits = c.Bool("follow") || r.count > 0 && r.To == 0
+	if err := r.checkCSV(); err != nil {
+		return err
+	}
 	if c.IsSet("format") && c.Bool("json") {
 		return usage(c, "--format and --json cannot be used together")
 	}
@@ -123,6 +132,9 @@ func consume(c *cli.Context) (err error) {
 }
 
 func (r *consumption) run() error {
+	if r.c.Bool("csv") {
+		return r.writeCSV()
+	}
 	starts, err := r.starts()
 	if err != nil || len(starts) == 0 {
 		return err

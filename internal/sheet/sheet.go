@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/base64"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -17,14 +18,10 @@ import (
 	"edged/internal/fields"
 )
 
-const (
-	// maxColumns bounds the columns of fields. Older versions of LibreOffice have 1,024 columns.
-	maxColumns = 1000
-	// Memory is about the most bytes that a Sheet holds, beside one row.
-	Memory = 512 << 10
-)
+// maxColumns bounds the columns of fields. Older versions of LibreOffice have 1,024 columns.
+const maxColumns = 1000
 
-// Sheet is one CSV file. Call Note for every record, then Header, then Row for every record.
+// Sheet is one CSV file. Call Note for every record, then Header, then Row for every record, then Finish.
 type Sheet struct {
 	out       io.Writer
 	zone      *time.Location
@@ -36,6 +33,8 @@ type Sheet struct {
 	columns  map[string]int
 	names    []string
 	overflow bool // a value does not fit the columns, so the last column holds such values whole
+
+	noted, written int64
 
 	cells []cell
 	row   int64
@@ -63,7 +62,7 @@ func (s *Sheet) Note(timestamp int64, value []byte) {
 	if _, offset := time.UnixMilli(timestamp).In(s.zone).Zone(); timestamp >= 0 && !slices.Contains(s.offsets, offset) {
 		s.offsets = append(s.offsets, offset)
 	}
-	if !s.place(value, true) {
+	if s.noted++; !s.place(value, true) {
 		s.overflow = true
 	}
 }
@@ -123,6 +122,7 @@ func (s *Sheet) Header() error {
 
 // Row writes a record. Its timestamp is in ms since 1970, or negative if it has none.
 func (s *Sheet) Row(timestamp int64, key, value []byte) error {
+	s.written++
 	fits := s.place(value, false)
 	b := s.line[:0]
 	if timestamp >= 0 {
@@ -144,8 +144,17 @@ func (s *Sheet) Row(timestamp int64, key, value []byte) error {
 	return s.writeLine(b)
 }
 
-// Incomplete writes a last row which says that rows are missing, and why.
-func (s *Sheet) Incomplete(cause error) error {
+// Noted and Written return the calls of Note and Row.
+func (s *Sheet) Noted() int64   { return s.noted }
+func (s *Sheet) Written() int64 { return s.written }
+
+// Finish writes a last row if rows are missing: for a cause, or because the second pass had fewer records than the first.
+func (s *Sheet) Finish(cause error) error {
+	if cause == nil && s.written >= s.noted {
+		return nil
+	} else if cause == nil {
+		cause = fmt.Errorf("retention or compaction deleted %d of the records while this file was written", s.noted-s.written)
+	}
 	return s.writeLine(appendText(nil, bytes.ToValidUTF8([]byte("INCOMPLETE: "+cause.Error()), nil)))
 }
 

@@ -117,3 +117,14 @@ func FuzzSheet(f *testing.F) {
 		}
 	})
 }
+
+func TestFinish_saysThatRecordsWereDeletedBetweenThePasses(t *testing.T) {
+	var out strings.Builder
+	s := New(&out, time.UTC, false)
+	s.Note(0, nil)
+	s.Note(0, nil)
+	err := errors.Join(s.Header(), s.Row(0, nil, nil), s.Finish(nil))
+	if err != nil || !strings.Contains(out.String(), "\n\"INCOMPLETE: retention or compaction deleted 1 of") {
+		t.Error(out.String(), err)
+	}
+}

@@ -1,0 +1,145 @@
+package web
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"mime"
+	"net/http"
+	"strings"
+	"time"
+
+	"edged/client"
+	"edged/internal/sheet"
+	"edged/record"
+)
+
+// errEnough ends a pass over the records early.
+var errEnough = errors.New("enough records")
+
+// csvAnswer is the answer to format=csv. It reads the records twice: for the columns, and for the rows.
+type csvAnswer struct {
+	*readRequest
+	sheet   *sheet.Sheet
+	most    int64                   // rows; 0: all
+	ends    map[int32]record.Offset // behind the records of the first pass
+	skipped int64
+}
+
+// checkCSV refuses the parameters that do not fit format=csv.
+func (q *query) checkCSV() {
+	for _, name := range []string{"wait", "group", "ack"} {
+		if q.Has(name) {
+			q.refuse("%s cannot be used with format=csv, which has the records that are there now; leave it out", name)
+		}
+	}
+	if d := strings.ToLower(q.Get("decimal")); d != "" && d != "point" && d != "comma" {
+		q.invalid("decimal", "point or comma")
+	}
+}
+
+// csv answers with all selected records, unless the request has count or last.
+func (rd *readRequest) csv(q *query) {
+	a := &csvAnswer{readRequest: rd, ends: map[int32]record.Offset{}}
+	if q.Get("count") != "" || q.Get("last") != "" {
+		a.most = int64(rd.count)
+	}
+	out := bufio.NewWriterSize(longWriter{rd.exchange}, transferChunk)
+	a.sheet = sheet.New(out, rd.zone, strings.EqualFold(q.Get("decimal"), "comma"))
+	ctx, cancel := context.WithCancel(rd.r.Context())
+	defer cancel()
+	defer context.AfterFunc(rd.s.ctx, cancel)()
+	_ = rd.control.SetWriteDeadline(time.Time{}) // each write has its own
+	if err := a.findColumns(ctx); err != nil {
+		rd.limited(err)
+		rd.writeWithin(responseTimeout)
+		rd.refuse(rd.ResponseWriter, a.cause(err))
+		return
+	}
+	h := rd.Header()
+	h.Set("Content-Type", "text/csv; charset=utf-8")
+	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": fileName(rd.topic, q.key())}))
+	h.Set("X-Content-Type-Options", "nosniff")
+	err := a.writeRows(ctx)
+	if err = errors.Join(err, a.sheet.Finish(a.missing(err)), out.Flush()); err != nil {
+		rd.limited(err)
+		rd.flush()
+		panic(http.ErrAbortHandler) // the answer lacks its last chunk, so curl and browsers report a failure
+	}
+	rd.writeWithin(responseTimeout)
+	rd.throttle(rd.sent(nil))
+}
+
+func (a *csvAnswer) findColumns(ctx context.Context) error {
+	err := a.each(ctx, func(m *client.Message) error {
+		a.sheet.Note(m.Timestamp, m.Value)
+		if a.ends[m.Partition] = m.Offset + 1; a.sheet.Noted() == a.most {
+			return errEnough
+		}
+		return nil
+	}, func(gap skipped) { a.skipped += gap.Count })
+	if errors.Is(err, errEnough) {
+		return nil
+	}
+	return err
+}
+
+func (a *csvAnswer) writeRows(ctx context.Context) error {
+	if err := a.sheet.Header(); err != nil || a.sheet.Noted() == 0 {
+		return err
+	}
+	err := a.each(ctx, func(m *client.Message) error {
+		if m.Offset >= a.ends[m.Partition] { // the passes may take the partitions in different orders
+			return nil
+		}
+		if err := a.sheet.Row(m.Timestamp, m.Key, m.Value); err != nil || a.sheet.Written() < a.sheet.Noted() {
+			return err
+		}
+		return errEnough
+	}, func(skipped) {})
+	if errors.Is(err, errEnough) {
+		return nil
+	}
+	return err
+}
+
+// missing returns why the sheet lacks rows, or nil.
+func (a *csvAnswer) missing(err error) error {
+	if err != nil {
+		return a.cause(err)
+	}
+	if a.skipped > 0 {
+		return fmt.Errorf("%d of the records could not be read; see edgectl events", a.skipped)
+	}
+	for _, s := range a.searches {
+		if s.Before > 0 {
+			return errors.New("the search for last ran out of time; ask with from instead")
+		}
+	}
+	return nil
+}
+
+func (a *csvAnswer) cause(err error) error {
+	if a.s.ctx.Err() != nil {
+		return record.ErrShuttingDown
+	}
+	return err
+}
+
+// longWriter writes an answer of any length: each write has its own deadline.
+type longWriter struct{ x *exchange }
+
+func (w longWriter) Write(p []byte) (int, error) {
+	w.x.writeWithin(responseTimeout + record.TransferTime(len(p)))
+	return w.x.Write(p)
+}
+
+// fileName returns a name that every file system takes.
+func fileName(topic, key string) string {
+	words := strings.FieldsFunc(topic+" "+key, func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '_'
+	})
+	name := strings.Join(words, "-")
+	return name[:min(len(name), 100)] + ".csv"
+}
