@@ -31,7 +31,11 @@ func startWithReadings(t *testing.T, n int) (_ *testNode, first int64) {
 		records = append(records, client.Record{Topic: "plant", Key: []byte("cold"), Value: []byte(value), Timestamp: first + i*1000})
 	}
 	records[20].Timestamp, records[n-20].Timestamp = records[n-20].Timestamp, records[20].Timestamp // wrong clocks
-	r.must(errorOf(r.native("ann").NewProducer(client.ProducerConfig{}).ProduceSync(within(t), records...)))
+	producer, ctx := r.native("ann").NewProducer(client.ProducerConfig{}), within(t)
+	for _, reading := range records {
+		r.must(producer.Produce(ctx, reading, func(client.Ack) {})) // the tests count the records
+	}
+	r.must(producer.Flush(ctx))
 	return r.testNode, first
 }
 
