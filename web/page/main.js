@@ -1,0 +1,78 @@
+// The sentence at the top, the choice of the view, and the timer that refreshes it.
+import {$, clock, make, setText} from "./text.js";
+import {address} from "./address.js";
+import {listen, showCluster, stop} from "./cluster.js";
+import {offerTopics, refreshValues, showValues} from "./values.js";
+import {refreshKey, showKey} from "./key.js";
+
+const every = 2000;
+
+function say(state, sentence, more) {
+  setText($("sentence"), sentence);
+  $("sentence").className = state;
+  document.title = (state === "unwell" ? "⚠ " : "") + (address().key === undefined ? "" : address().key + " · ") + "edged";
+  const rest = more.length - 6;
+  $("more").replaceChildren(...more.slice(0, rest > 1 ? 6 : 7).map(m => make("li", m)), ...(rest > 1 ? [make("li", "and " + rest + " more")] : []));
+}
+
+// ask returns what to say if the node does not know how the cluster is.
+async function ask() {
+  const get = path => fetch(path, {signal: AbortSignal.timeout(10000)});
+  let r;
+  try {
+    r = await get("api/cluster");
+  } catch {
+    return "This node does not answer. Look at its power and its network; the other nodes have the same page.";
+  }
+  const c = await r.json();
+  if (r.status === 403) { // this user may still read some topics
+    say("", "Your user may not see the state of the cluster.", []);
+    if (document.hidden) return;
+    const names = await get("topics");
+    if (names.ok) offerTopics((await names.json()).filter(name => !name.startsWith("__")).map(name => ({name, end: 1})));
+    return;
+  }
+  if (!r.ok) {
+    const ready = await get("readyz"), why = await ready.text();
+    return ready.ok ? "This node cannot say how the cluster is: " + c.message : "This node is not ready: " + why;
+  }
+  c.at = Date.now();
+  say(c.well ? "well" : "unwell", c.sentence, c.more);
+  $("cluster").textContent = "edged · " + c.cluster;
+  $("age").textContent = clock(c.at);
+  showCluster(c);
+  offerTopics(c.topics);
+  listen();
+}
+
+// The page sends no request while it is hidden, and one for the cluster's state at a time.
+let watching = false;
+async function watch() {
+  if (document.hidden) stop();
+  refreshValues();
+  refreshKey();
+  if (watching) return;
+  watching = true;
+  while (!document.hidden) {
+    const trouble = await ask().catch(e => "This page does not understand the answer of its node: " + e.message);
+    if (trouble) say("unwell", trouble, []);
+    refreshValues();
+    refreshKey();
+    await new Promise(done => setTimeout(done, every));
+  }
+  watching = false;
+}
+
+function route() {
+  const at = address(), one = at.topic !== undefined && at.key !== undefined;
+  $("key").hidden = !one;
+  $("overview").hidden = one;
+  if (one) stop(); else listen();
+  showKey(one ? at : null);
+  showValues(at);
+}
+
+window.addEventListener("hashchange", route);
+document.addEventListener("visibilitychange", watch);
+route();
+watch();

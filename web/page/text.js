@@ -1,0 +1,78 @@
+// Elements, numbers and times as the page writes them.
+export const $ = id => document.getElementById(id);
+
+// Everything from the cluster is set as text, never as markup.
+export function make(tag, text, cls) {
+  const e = document.createElement(tag);
+  if (text !== undefined) e.textContent = text;
+  if (cls) e.className = cls;
+  return e;
+}
+
+// setText leaves equal text alone, so that a selection stays and a screen reader does not repeat it.
+export function setText(e, text) { if (e.textContent !== text) e.textContent = text }
+
+// setChildren leaves equal children alone, so that a selection and a click that has begun stay.
+export function setChildren(e, children) {
+  if (children.length !== e.childNodes.length || children.some((c, i) => !c.isEqualNode(e.childNodes[i]))) e.replaceChildren(...children);
+}
+
+export const number = n => n.toLocaleString("en");
+export function bytes(n) {
+  if (n < 0) return "–";
+  const units = ["B", "KB", "MB", "GB", "TB"];
+  let i = 0;
+  while (n >= 1000 && i < 4) { n /= 1000; i++ }
+  return (n < 10 && i ? n.toFixed(1) : Math.round(n)) + " " + units[i];
+}
+export const clock = t => new Date(t).toLocaleTimeString([], {hour: "2-digit", minute: "2-digit", second: "2-digit"});
+export function when(t) {
+  const d = new Date(t);
+  return (d.toDateString() === new Date().toDateString() ? "" : d.toLocaleDateString() + " ") + clock(t);
+}
+
+export const count = (n, word) => number(n) + " " + word + (n === 1 ? "" : "s");
+
+export function duration(ms) {
+  const s = Math.max(0, ms) / 1000;
+  if (s < 59.5) return Math.round(s) + " s";
+  if (s < 5400) return Math.round(s / 60) + " min";
+  if (s < 171000) return Math.round(s / 3600) + " h";
+  return s < 730 * 86400 ? count(Math.round(s / 86400), "day") : count(Math.round(s / 365 / 86400), "year");
+}
+
+// plain returns a key or a value of a record as text.
+export const plain = v => v === null ? "null" : typeof v === "string" ? v : "base64 " + v.base64;
+
+// byImportance puts the fields that describe a device and its radio after its readings.
+const housekeeping = /^(battery.*|linkquality|voltage|last_seen|update.*|rssi|uptime.*|wifi\..*|Time|.*StartTime|.*Unit)$/;
+export const byImportance = (a, b) => housekeeping.test(a) - housekeeping.test(b);
+
+// fields returns the fields of a JSON object as [name, text], nested ones too. Any other value has none.
+function fields(text) {
+  const found = [];
+  const walk = (name, v, depth) => {
+    if (v === null || typeof v !== "object") found.push([name, String(v)]);
+    else if (depth < 8) for (const [k, inner] of Object.entries(v)) walk(depth ? name + "." + k : k, inner, depth + 1);
+  };
+  try {
+    // A number keeps its digits, where the browser gives them.
+    if (/^\s*\{/.test(text)) walk("", JSON.parse(text, (_, v, at) => typeof v === "number" && at ? at.source : v), 0);
+  } catch {
+    return [];
+  }
+  return found.sort((a, b) => byImportance(a[0], b[0]));
+}
+
+// valueOf returns elements for the first fields of a value, or for its text.
+export function valueOf(value, most) {
+  if (value === null || value === "") return [make("span", value === null ? "deleted" : "empty")];
+  const text = plain(value), all = fields(text);
+  const shown = (all.length ? all.slice(0, most) : [["", text]]).map(([name, v]) => {
+    const e = make("span"), b = make("b");
+    b.append(make("bdi", v.length > 300 ? v.slice(0, 300) + " …" : v));
+    e.append(make("bdi", name.slice(0, 100)), name ? " " : "", b, " ");
+    return e;
+  });
+  return all.length > most ? [...shown, make("span", "and " + number(all.length - most) + " more")] : shown;
+}
