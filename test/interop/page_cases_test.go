@@ -50,16 +50,24 @@ func nodesNamed(format string, n int) (out []object) {
 
 func topicsNamed(format string, n int) (out []object) {
 	for i := range n {
-		out = append(out, object{"name": fmt.Sprintf(format, i+1), "partitions": 6, "records": 1000 * i, "end": 1000 * i})
+		out = append(out, object{"name": fmt.Sprintf(format, i+1), "partitions": 6, "records": 1000 * i, "end": 1000 * i,
+			"bytes": 123456 * i, "oldest": time.Now().Add(-50 * time.Hour).UnixMilli(), "retention_ms": 7 * 86400e3, "size_limit_bytes": 2e9})
 	}
 	return out
+}
+
+// pageMux serves the page and its files, with no node behind it.
+func pageMux() *http.ServeMux {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, "../../web/page.html") })
+	mux.Handle("GET /page/", http.FileServer(http.Dir("../../web")))
+	return mux
 }
 
 // pageOf serves the page over a cluster that is made up, and counts the requests. nil: a node that waits for its cluster.
 func pageOf(t *testing.T, change func(object)) (url string, requests *atomic.Int32) {
 	requests = new(atomic.Int32)
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, "../../web/page.html") })
+	mux := pageMux()
 	mux.HandleFunc("GET /api/cluster", func(w http.ResponseWriter, _ *http.Request) {
 		if change == nil {
 			w.WriteHeader(http.StatusServiceUnavailable)

@@ -44,8 +44,9 @@ export function refreshKey() { newest.tick(view); series.tick(view) }
 
 const newest = new Poll(async signal => {
   const {topic, key} = view, began = Date.now();
+  const filter = key.replace(/[^/]*[+#][^/]*/g, "+"); // a key may hold the characters of a wildcard
   try {
-    const got = await (await get(path(topic, "keys", {key}), AbortSignal.any([signal, AbortSignal.timeout(60000)]))).json();
+    const got = await (await get(path(topic, "keys", {key: filter}), AbortSignal.any([signal, AbortSignal.timeout(60000)]))).json();
     if (signal.aborted) return 0;
     entry = got.keys?.find(k => k.key === key) ?? null;
     showEntry();
