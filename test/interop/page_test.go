@@ -40,13 +40,16 @@ func openBrowser(t *testing.T, width, height int, dark bool) *browser {
 	t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
 	t.Cleanup(cancel)
+	if _, err := chromedp.Run(ctx, chromedp.EmulateViewport(int64(width), int64(height))); err != nil { // a window is at least 500 wide
+		t.Fatal(err)
+	}
 	return &browser{t, ctx}
 }
 
 // open goes to a page.
 func (b *browser) open(url string) {
 	b.t.Helper()
-	if _, err := chromedp.Run(b.ctx, chromedp.Navigate(url)); err != nil { // the browser lives as long as this context
+	if _, err := chromedp.Run(b.ctx, chromedp.Navigate(url)); err != nil {
 		b.t.Fatal(err)
 	}
 }

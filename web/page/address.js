@@ -12,6 +12,9 @@ export async function get(url, signal) {
   return r;
 }
 
+// Older browsers lack AbortSignal.any, and use their own timeout.
+export const withTimeout = signal => AbortSignal.any?.([signal, AbortSignal.timeout(60000)]) ?? signal;
+
 // A Poll repeats a request, one at a time. ask gets an AbortSignal and returns the pause before the next request, in ms.
 export class Poll {
   #ask; #running = null; #due = 0;

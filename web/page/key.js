@@ -1,6 +1,6 @@
 // The view of one key: its last value, a chart for each numeric field, and the link to the CSV.
-import {$, byImportance, duration, make, setChildren, setText, valueOf, when} from "./text.js";
-import {Poll, get, link, path} from "./address.js";
+import {$, byImportance, count, duration, make, setChildren, setText, valueOf, when} from "./text.js";
+import {Poll, get, link, path, withTimeout} from "./address.js";
 import {valuesLink} from "./values.js";
 import {Chart} from "./chart.js";
 
@@ -46,7 +46,7 @@ const newest = new Poll(async signal => {
   const {topic, key} = view, began = Date.now();
   const filter = key.replace(/[^/]*[+#][^/]*/g, "+"); // a key may hold the characters of a wildcard
   try {
-    const got = await (await get(path(topic, "keys", {key: filter}), AbortSignal.any([signal, AbortSignal.timeout(60000)]))).json();
+    const got = await (await get(path(topic, "keys", {key: filter}), withTimeout(signal))).json();
     if (signal.aborted) return 0;
     entry = got.keys?.find(k => k.key === key) ?? null;
     showEntry();
@@ -82,8 +82,9 @@ const series = new Poll(async signal => {
     if (!signal.aborted) setText($("key-note"), (charts.size ? "The charts are incomplete: " : "The charts cannot be read: ") + e.message + ".");
     return Math.max(10000, 5 * (Date.now() - began));
   }
-  setText($("key-note"), charts.size ? "The line is the mean of each " + duration(data.step) + ". The band goes from least to most." :
-    "This key has no numbers in the last " + range + ". The CSV has its records, if there are any.");
+  setText($("key-note"), (charts.size ? "The line is the mean of each " + duration(data.step) + ". The band goes from least to most." :
+    "This key has no numbers in the last " + range + ".") + (data.truncated ? " The key has more fields than charts." : "") +
+    (data.skipped ? " " + count(data.skipped, "record") + " of the topic cannot be read." : ""));
   return Math.max(pause, 20 * (Date.now() - began));
 });
 
@@ -99,10 +100,10 @@ async function* lines(answer) {
 
 function merge(data, part) {
   if (part.error) throw new Error(part.error);
-  Object.assign(data, {from: part.from, to: part.to, step: part.step_ms, done: part.done});
+  Object.assign(data, {from: part.from, to: part.to, step: part.step_ms, done: part.done, truncated: part.truncated, skipped: part.skipped});
   for (const [name, buckets] of Object.entries(part.fields ?? {})) {
     if (!data.fields.has(name)) data.fields.set(name, new Map());
-    for (const [start, least, most, mean, count] of buckets) data.fields.get(name).set(start, {start, least, most, mean, count});
+    for (const [start, least, most, mean, n] of buckets) data.fields.get(name).set(start, {start, least, most, mean, count: n});
   }
 }
 

@@ -1,9 +1,9 @@
 // The last values of a topic: which topic, which of its keys, and when to ask again.
 import {$, count, make, number, setChildren, setText} from "./text.js";
-import {Poll, get, link, path} from "./address.js";
+import {Poll, get, link, path, withTimeout} from "./address.js";
 import {drawTree, focusRow, setKeys} from "./tree.js";
 
-const mostGuesses = 3;
+const mostGuesses = 3, guessed = new Set();
 let topic, chosen = false, offered = [], guesses = [], answer = null, failure = "", onlyQuiet = false, opened;
 
 // A search with a wildcard of MQTT goes to the node, so it also finds keys beyond the node's limit.
@@ -14,7 +14,7 @@ let askedFilter;
 const poll = new Poll(async signal => {
   const began = Date.now();
   try {
-    const got = await (await get(path(topic, "keys", {key: askedFilter}), AbortSignal.any([signal, AbortSignal.timeout(60000)]))).json();
+    const got = await (await get(path(topic, "keys", {key: askedFilter}), withTimeout(signal))).json();
     if (signal.aborted) return 0;
     answer = {...got, keys: got.keys ?? [], at: Date.now()};
     failure = "";
@@ -28,8 +28,9 @@ const poll = new Poll(async signal => {
   }
   select();
   if (failure) return 5000;
+  if (!chosen && !answer.keys.length) return 30000;
   // Many keys and a slow node make the pause longer, so that an open page costs little.
-  return !answer.complete ? 0 : Math.max(answer.keys.length ? 3000 : 30000, 3 * answer.keys.length, 10 * (Date.now() - began));
+  return !answer.complete ? 0 : Math.max(3000, 3 * answer.keys.length, 10 * (Date.now() - began));
 });
 
 function choose(name) {
@@ -51,10 +52,9 @@ export function offerTopics(topics) {
   const fresh = likely.filter(name => !guessed.has(name));
   fresh.forEach(name => guessed.add(name));
   if (!fresh.length) return;
-  guesses = fresh.slice(1);
+  guesses = fresh.length > 1 || likely[0] !== fresh[0] ? [...fresh.slice(1), likely[0]] : []; // without keys, it waits at the first
   choose(fresh[0]);
 }
-const guessed = new Set();
 
 // showValues follows the address. After the view of a key, the focus returns to its row.
 export function showValues(at) {
@@ -87,7 +87,7 @@ function select() {
 
 function draw() {
   const keys = answer?.keys ?? [], quiet = keys.filter(k => k.quiet).length;
-  $("values").hidden = !chosen && !keys.length;
+  $("values").hidden = !chosen && !keys.length && !(failure && topic === "mqtt");
   if ($("values").hidden) return;
   setChildren($("topic"), [...new Set([...offered, topic])].map(name => make("option", name)));
   if ($("topic").value !== topic) $("topic").value = topic;
