@@ -26,6 +26,7 @@ const noRight rights.Operation = 0
 func (s *Server) routes() []route {
 	return []route{
 		{"GET /{$}", noRight, s.page},
+		{"GET /page/{file}", noRight, s.page},
 		{"GET /api/cluster", rights.Describe, s.cluster},
 		{"GET /topics", noRight, s.topics},
 		{"GET /topics/{topic}", rights.DescribeConfigs, s.topic},

@@ -15,13 +15,12 @@
 //	stream.go    records out as they come
 //	follow.go    one read of the log for all that follow it
 //	cursor.go    a reader's position, valid on every node
-//	page.html    the page, with nothing from elsewhere
+//	page.go      the page: page.html and page/, with nothing from elsewhere
 package web
 
 import (
 	"context"
 	"edged/internal/keys"
-	_ "embed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -83,9 +82,6 @@ type Server struct {
 
 // clusterTimeout bounds how long a read waits for the cluster: to find where it begins, and for each fetch.
 const clusterTimeout = 10 * time.Second
-
-//go:embed page.html
-var page []byte
 
 // New makes a Server.
 func New(cfg Config) (*Server, error) {
@@ -167,17 +163,6 @@ func (s *Server) allowOrigins(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
-}
-
-func (s *Server) page(w http.ResponseWriter, _ *http.Request) {
-	h := w.Header()
-	h.Set("Content-Type", "text/html; charset=utf-8")
-	h.Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; "+
-		"img-src data:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'")
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Referrer-Policy", "no-referrer")
-	h.Set("Cache-Control", "no-cache")
-	_, _ = w.Write(page) // a client that has left needs none
 }
 
 const (
