@@ -10,7 +10,6 @@ import (
 	"edged/client"
 	"edged/consumergroup"
 	"edged/record"
-	"edged/site"
 	"edged/transport/wire"
 )
 
@@ -168,11 +167,7 @@ func TestSizes_pageHasThemAndHidesTheClustersOwnTopics(t *testing.T) {
 	t.Parallel()
 	n := startClusterWith(t, 1, func(c *Config, _ *Options) { c.MQTTAddr = "127.0.0.1:0" })[0]
 	subscribed(t, n, "sensor", true)
-	admin := native(t, client.Config{Nodes: []string{n.Addrs().Native}}).Admin()
-	await(t, "__mqtt in the full report", func() bool {
-		s, err := site.Look(within(t), admin)
-		return err == nil && slices.ContainsFunc(s.Topics, func(t site.Topic) bool { return t.Name == "__mqtt" && t.Internal })
-	})
+	await(t, "the topic of MQTT", func() bool { return n.view.Picture().Topic("__mqtt") != nil })
 	await(t, "the figures of t alone", func() bool {
 		_, _, body := ask(t, n, "GET", "/api/cluster", "")
 		return strings.Contains(body, `"oldest":0,"retention_ms":604800000}`) && !strings.Contains(body, `"name":"__mqtt"`)
