@@ -66,3 +66,8 @@ bench: ## run all benchmarks (PKGS=./storage for one package)
 .PHONY: bench-growth
 bench-growth: ## measure a node with ten times the partitions, records, data and clients (half an hour)
 	EDGED_TEST_LONG=1 go test -run '^$$' -bench Growth -benchtime 1x -timeout 2h ./test
+
+WEEK ?= $(CURDIR)/bin/week
+.PHONY: bench-week
+bench-week: ## measure last values and one key's day in 12 million records, which stay in WEEK=bin/week
+	EDGED_WEEK=$(WEEK) go test -count=1 -v -timeout 1h -run '^TestWeek$$' ./test

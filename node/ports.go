@@ -1,6 +1,7 @@
 package node
 
 import (
+	"edged/internal/keys"
 	"edged/internal/pairing"
 	"errors"
 	"fmt"
@@ -44,7 +45,8 @@ type ports struct {
 	upstream    *upstream.Forwarder // nil without another cluster
 	aside       setAsideState
 	router      *anywhere.Cluster // reaches every partition, on any node
-	forwarder   *serve.Elsewhere  // the same for Kafka clients
+	lastValues  *keys.Last
+	forwarder   *serve.Elsewhere // the same for Kafka clients
 	trust       *trust.Trust
 	auth        *login.Desk
 	local       net.Listener // nil where there is none, like localAccept

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"edged/internal/keys"
 	"net"
 
 	"edged/anywhere"
@@ -27,6 +28,7 @@ func (n *Node) openRouter() (err error) {
 	if err != nil {
 		return err
 	}
+	n.ports.lastValues = keys.NewLast(n.ports.router, min(n.memory.shared, maxLastValues))
 	n.ports.forwarder = n.serve.Elsewhere(n.ports.router, n.ports.trust.DialNode)
 	return nil
 }
@@ -35,6 +37,7 @@ func (n *Node) openRouter() (err error) {
 func (n *Node) closeRouter() {
 	if n.ports.router != nil {
 		_ = n.ports.router.Close()
+		n.ports.lastValues.Close()
 	}
 }
 

@@ -61,6 +61,7 @@ var apis = map[API]struct {
 	APIRecover: {"recover", Version, Version},
 
 	APISnapshot: {"snapshot", Version, Version},
+	APIKeys:     {"keys", Version, Version},
 
 	APITopicSizes: {"topic_sizes", Version, Version},
 }
@@ -202,6 +203,8 @@ func (q *request) start() {
 		unary(q, q.c.recoverCluster)
 	case APITopicSizes:
 		unary(q, q.c.topicSizes)
+	case APIKeys:
+		unary(q, q.c.keys)
 	case APISnapshot:
 		unary(q, q.c.snapshot)
 	}

@@ -59,7 +59,9 @@ const (
 	APIRebalance      API = 84
 	APIDrainNode      API = 85
 
-	lastAPI = APIDrainNode
+	APIKeys API = 90
+
+	lastAPI = APIKeys
 )
 
 // What a producer can ask for. The answer names what it got.

@@ -167,6 +167,7 @@ func TestReadme_listsEveryField(t *testing.T) {
 		APIRecover: {&RecoverRequest{}, &RecoverPlan{}},
 
 		APISnapshot: {&SnapshotRequest{}, &SnapshotResponse{}},
+		APIKeys:     {&KeysRequest{}, &KeysResponse{}},
 	}
 	rows := regexp.MustCompile(`(?m)^\| (\d+) \| (\w+) \| (\[.*\]) \| (\[.*\]) \|$`).FindAllStringSubmatch(text, -1)
 	if len(rows) != len(apis) || len(requests) != len(apis) {
@@ -188,7 +189,8 @@ func TestReadme_listsEveryField(t *testing.T) {
 		"assigned": &TopicPartitions{}, "offsets": &TopicOffsets{}, "position": &PartitionOffset{},
 		"user": &User{}, "rule": &Rule{}, "quota": &Quota{}, "key": &UserKey{}, "retained": &RetainedMessage{},
 		"old_message": &ImportedMessage{}, "old_session": &ImportedSession{}, "outcome": &ImportResult{}, "bridge": &Bridge{},
-		"forwarded": &UpstreamPartition{}, "move": &Move{}, "recovered": &RecoveredPartition{}, "pair": &Pair{}, "size": &TopicSize{},
+		"forwarded": &UpstreamPartition{}, "move": &Move{}, "recovered": &RecoveredPartition{}, "pair": &Pair{},
+		"last_value": &LastValue{}, "size": &TopicSize{},
 	}
 	for name, m := range inner {
 		row := regexp.MustCompile(`(?m)^\| ` + name + ` \| (\[.*\]) \|$`).FindStringSubmatch(text)

@@ -85,8 +85,8 @@ func requests() map[API]Message {
 		APITopicSizes: &TopicSizesRequest{Topics: []string{"t"}},
 
 		APIUpstreamStatus: &UpstreamStatusRequest{}, APIUpstreamOffsets: &UpstreamOffsetsRequest{Topic: "t"},
-		APIRecover: &RecoverRequest{},
-		APIMoves:   &MovesRequest{}, APIMovePartitions: &MovePartitionsRequest{}, APIRebalance: &RebalanceRequest{}, APIDrainNode: &DrainNodeRequest{},
+		APIRecover: &RecoverRequest{}, APIKeys: &KeysRequest{Topic: "t"},
+		APIMoves: &MovesRequest{}, APIMovePartitions: &MovePartitionsRequest{}, APIRebalance: &RebalanceRequest{}, APIDrainNode: &DrainNodeRequest{},
 		APIBridges: &BridgesRequest{}, APIChangeBridge: &ChangeBridgeRequest{}, APISnapshot: &SnapshotRequest{},
 	}
 }

@@ -1,0 +1,16 @@
+package client
+
+import (
+	"context"
+
+	"edged/transport/wire"
+)
+
+// Keys returns a page of the keys of a topic, each with its last value. A node of a release without this request answers
+// record.ErrUnsupported.
+func (a Admin) Keys(ctx context.Context, req wire.KeysRequest) (wire.KeysResponse, error) {
+	var resp wire.KeysResponse
+	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
+	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, 0, wire.APIKeys, &req, &resp)
+	return resp, err
+}

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"edged/client"
+	"edged/internal/keys"
+	"edged/record"
+	"edged/terminal"
+	"edged/transport/wire"
+	"edged/units"
+
+	"github.com/urfave/cli/v2"
+)
+
+// maxKeysRounds ends the wait for a node that reads a topic more slowly than it is written.
+const maxKeysRounds = 1000
+
+func keysCommand() *cli.Command {
+	cmd := leaf("keys", "TOPIC [FILTER]", "show each key with its last value, its age and how often it reports", nil, keysList)
+	cmd.Description = fmt.Sprintf(`FILTER is a key, with MQTT's wildcards + and #: 'plant/+/temp'.
+A key is quiet when it has missed about three reports, and at least a minute has passed.
+A tombstone removes its key. The list has at most %d keys, and the first %d bytes of each value.`, keys.MaxKeys, keys.MaxValueBytes)
+	return cmd
+}
+
+func keysList(c *cli.Context) error {
+	req := wire.KeysRequest{Topic: c.Args().First(), Filter: c.Args().Get(1)}
+	if len(req.Filter) > keys.MaxKeyBytes {
+		return usage(c, "FILTER has %d bytes; the limit is %d", len(req.Filter), keys.MaxKeyBytes)
+	}
+	return withClient(c, func(cl *client.Client) error {
+		all, err := awaitKeys(c, cl.Admin(), req)
+		switch {
+		case errors.Is(err, record.ErrUnsupported):
+			return &namedError{"the node runs a release without last values; upgrade it, or name another with --node", err}
+		case err != nil:
+			return err
+		case c.Bool("json"):
+			rows := make([]keys.JSON, len(all.Keys))
+			for i, v := range all.Keys {
+				rows[i] = keys.AsJSON(v)
+			}
+			return printJSON(c.App.Writer, map[string]any{"keys": rows, "truncated": all.Truncated, "complete": all.Complete})
+		}
+		return printKeys(c, req, all)
+	})
+}
+
+// awaitKeys asks until the node has read the whole topic.
+func awaitKeys(c *cli.Context, cl client.Admin, req wire.KeysRequest) (all wire.KeysResponse, err error) {
+	p := newProgress(c)
+	defer p.stop()
+	for round := 1; ; round++ {
+		all, req.After = wire.KeysResponse{More: true, Complete: true}, nil
+		for all.More && (all.Complete || round == maxKeysRounds) {
+			ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+			page, err := cl.Keys(ctx, req)
+			cancel()
+			if err != nil {
+				return all, err
+			}
+			all.Keys, all.More = append(all.Keys, page.Keys...), page.More && len(page.Keys) > 0
+			all.Complete, all.Truncated = all.Complete && page.Complete, all.Truncated || page.Truncated
+			if all.More {
+				req.After = page.Keys[len(page.Keys)-1].Key
+			}
+		}
+		if all.Complete || round == maxKeysRounds {
+			return all, nil
+		}
+		select {
+		case <-p.tick:
+			p.show("reading older records; %s so far", units.Count(len(all.Keys), "key"))
+		default:
+		}
+	}
+}
+
+func printKeys(c *cli.Context, req wire.KeysRequest, all wire.KeysResponse) error {
+	t := newTable("KEY", "AGE", "EVERY", "STATE", "VALUE")
+	for _, v := range all.Keys {
+		age, every, state := "?", "-", "-"
+		if v.Timestamp >= 0 {
+			age = spanText(v.AgeMs)
+		}
+		if v.IntervalMs > 0 {
+			every = spanText(v.IntervalMs)
+		}
+		if v.Quiet {
+			state = "quiet"
+		}
+		key, value := printable(string(v.Key)), printable(string(keys.Value(v)))
+		if key == "" {
+			key = strconv.Quote(key)
+		}
+		if terminal.Shows(c.App.Writer) { // a few lines for each key
+			value = terminal.Fit(value, 2*max(terminal.Width(c.App.Writer), 80))
+		}
+		if int(v.ValueBytes) > len(v.Value) {
+			value += fmt.Sprintf(" (the beginning of %s)", bytesText(int64(v.ValueBytes)))
+		}
+		t.row(key, age, every, state, value)
+	}
+	var err error
+	switch {
+	case len(all.Keys) > 0:
+		err = t.print(c.App.Writer)
+	case req.Filter != "":
+		fmt.Fprintf(c.App.ErrWriter, "no key of topic %s matches %q; + stands for one level, and # for all that follow\n", req.Topic, req.Filter)
+	default:
+		fmt.Fprintf(c.App.ErrWriter, "topic %s has no key with a value\n", req.Topic)
+	}
+	if all.Truncated {
+		fmt.Fprintf(c.App.ErrWriter, "some keys are left out: the node lists the newest %d or as many as fit its memory, "+
+			"and none above %d bytes or in unreadable records; narrow the list with a FILTER\n", keys.MaxKeys, keys.MaxKeyBytes)
+	}
+	if !all.Complete {
+		fmt.Fprintln(c.App.ErrWriter, "the node has not read all older records yet; run the command again")
+	}
+	return err
+}
+
+// spanText returns a time in ms in the largest unit of which it has two.
+func spanText(ms int64) string {
+	for _, unit := range []struct {
+		size time.Duration
+		name string
+	}{{24 * time.Hour, "d"}, {time.Hour, "h"}, {time.Minute, "m"}, {time.Second, "s"}} {
+		if size := unit.size.Milliseconds(); ms >= 2*size || unit.size == time.Second && ms >= size*95/100 {
+			return fmt.Sprintf("%d%s", (ms+size/2)/size, unit.name)
+		}
+	}
+	return fmt.Sprintf("%dms", ms)
+}

@@ -1,0 +1,227 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"edged/anywhere"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+const (
+	// readFor is how long one request reads older records, before it answers with what it has.
+	readFor = 600 * time.Millisecond
+	// keepFor is how long a table stays after its last request. maxTables bounds those that stay.
+	keepFor   = time.Hour
+	maxTables = 64
+	// maxReading bounds the tables that grow at a time.
+	maxReading = 2
+	// pageBytes is about the size of one answer.
+	pageBytes = 256 << 10
+	// A table reads backwards in chunks of offsets. It sizes them to take about chunkSteps steps, because the last step of
+	// each reads beyond its end.
+	minChunk   = 256
+	chunkSteps = 16
+)
+
+// Last finds the last value of each key. It reads only during a request, from the newest record backwards, and caches
+// what it has found. It is safe for concurrent use, and has no goroutine.
+type Last struct {
+	cluster  *anywhere.Cluster
+	walker   *Walker
+	maxBytes int64
+	reading  chan struct{}
+
+	mu     sync.Mutex
+	tables map[tableID]*cached
+}
+
+// tableID names a table. It has a filter only if the topic has more keys than one table takes.
+type tableID struct{ topicID, filter string }
+
+type cached struct {
+	lock  chan struct{} // guards table
+	table table
+
+	// Last.mu guards the rest.
+	users  int
+	bytes  int64
+	used   time.Time
+	expiry *time.Timer
+}
+
+// NewLast returns a Last. maxBytes bounds each table that is being read, and all others together.
+func NewLast(cluster *anywhere.Cluster, maxBytes int64) *Last {
+	return &Last{
+		cluster: cluster, walker: NewWalker(cluster.Client), maxBytes: maxBytes,
+		reading: make(chan struct{}, maxReading), tables: map[tableID]*cached{},
+	}
+}
+
+// Close drops the cache.
+func (l *Last) Close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for id := range l.tables {
+		l.drop(id)
+	}
+}
+
+// Keys answers a request with the keys that show selects; nil selects all.
+func (l *Last) Keys(ctx context.Context, req wire.KeysRequest, show func(key []byte) bool) (wire.KeysResponse, error) {
+	until := time.Now()
+	if len(req.After) == 0 {
+		until = until.Add(readFor)
+	}
+	id, partitions, err := l.cluster.FindTopic(ctx, req.Topic)
+	if err != nil {
+		return wire.KeysResponse{}, err
+	}
+	logs := make([]span, partitions)
+	for i := range logs { // before any lock, so that a partition without a leader holds up no other request
+		o, err := l.cluster.Offsets(ctx, req.Topic, int32(i), wire.AtEnd)
+		if err != nil {
+			return wire.KeysResponse{}, err
+		}
+		logs[i] = span{o.LogStart, o.HighWatermark}
+	}
+	a := asking{req: req, logs: logs, until: until, match: Both(Filter(req.Filter), show)}
+	resp, err := l.answer(ctx, tableID{id, ""}, a)
+	if err == nil && resp.Truncated && req.Filter != "" {
+		return l.answer(ctx, tableID{id, req.Filter}, a)
+	}
+	return resp, err
+}
+
+// asking is a request with what was looked up for it.
+type asking struct {
+	req   wire.KeysRequest
+	logs  []span
+	until time.Time
+	match func(key []byte) bool
+}
+
+func (l *Last) answer(ctx context.Context, id tableID, a asking) (wire.KeysResponse, error) {
+	c := l.use(id)
+	defer l.leave(id, c)
+	for _, lock := range []chan struct{}{c.lock, l.reading} {
+		select {
+		case lock <- struct{}{}:
+			defer func() { <-lock }()
+		case <-ctx.Done():
+			return wire.KeysResponse{}, ctx.Err()
+		}
+	}
+	t := &c.table
+	for i, log := range a.logs {
+		t.bound(i, log)
+	}
+	err := l.read(ctx, t, id, a)
+	if errors.Is(err, record.ErrOffsetOutOfRange) || anywhere.IsGone(err) { // the bounds were those of another log
+		*t = table{maxBytes: l.maxBytes}
+	}
+	l.mu.Lock()
+	c.bytes = t.bytes + int64(len(id.filter)+len(t.parts)*entryCost)
+	l.mu.Unlock()
+	if err != nil {
+		return wire.KeysResponse{}, err
+	}
+	return t.page(a.req.After, a.match, time.Now().UnixMilli()), nil
+}
+
+// read reads the partitions in turn until the time is over, but at least one step of each.
+func (l *Last) read(ctx context.Context, t *table, id tableID, a asking) error {
+	for {
+		for i, p := range t.parts {
+			q := Query{Partition: record.TopicPartition{Topic: a.req.Topic, Partition: int32(i)}, TopicID: id.topicID}
+			if err := l.readChunk(ctx, t, p, q, Filter(id.filter), a.until); err != nil {
+				return err
+			}
+		}
+		if t.complete() || time.Now().After(a.until) {
+			return nil
+		}
+	}
+}
+
+func (l *Last) readChunk(ctx context.Context, t *table, p *part, q Query, match func([]byte) bool, until time.Time) (err error) {
+	s, ok := p.newestUnread()
+	if !ok {
+		return nil
+	}
+	k, steps, records := l.walker.Between(q, s.from, s.end), 0, int64(0)
+	for ; err == nil && !k.Done() && (steps == 0 || time.Now().Before(until)); steps++ {
+		err = k.Step(ctx, func(r *record.Record) bool {
+			if records++; r.Key != nil && (match == nil || match(r.Key)) {
+				t.add(p, r)
+			}
+			return true
+		})
+	}
+	p.putBack(span{k.Next, s.end})
+	if k.Skipped > 0 {
+		p.omitted = max(p.omitted, k.Next)
+	}
+	switch {
+	case s.from >= p.firstEnd && records+k.Skipped < int64(min(k.Next, s.end)-s.from):
+		t.forget(p) // compaction was here first, and may have removed the tombstone of a cached key
+	case steps > 2*chunkSteps:
+		p.chunk = max(p.chunk/2, minChunk)
+	case steps < chunkSteps && k.Done() && s.end-s.from == p.chunk:
+		p.chunk *= 2
+	}
+	return err
+}
+
+// use returns a table, which stays until leave.
+func (l *Last) use(id tableID) *cached {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := l.tables[id]
+	if c == nil {
+		c = &cached{lock: make(chan struct{}, 1), table: table{maxBytes: l.maxBytes}}
+		c.expiry = time.AfterFunc(keepFor, func() {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if l.tables[id] == c {
+				l.drop(id)
+			}
+		})
+		l.tables[id] = c
+	}
+	c.users++
+	c.expiry.Reset(keepFor)
+	return c
+}
+
+// leave drops the least recently used other tables, until the cache is within its bounds.
+func (l *Last) leave(id tableID, c *cached) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c.users, c.used = c.users-1, time.Now()
+	for {
+		var oldest tableID
+		var bytes int64
+		for other, o := range l.tables {
+			if o.users > 0 || other == (tableID{id.topicID, ""}) && other != id { // a filter's table needs its topic's
+				continue
+			}
+			bytes += o.bytes
+			if other != id && (oldest == tableID{} || o.used.Before(l.tables[oldest].used)) {
+				oldest = other
+			}
+		}
+		if oldest == (tableID{}) || bytes <= l.maxBytes && len(l.tables) <= maxTables {
+			return
+		}
+		l.drop(oldest)
+	}
+}
+
+func (l *Last) drop(id tableID) {
+	l.tables[id].expiry.Stop()
+	delete(l.tables, id)
+}
