@@ -79,7 +79,8 @@ func TestWeb_csvHasAllRecordsThatTheUserMaySee(t *testing.T) {
 	for query, want := range map[string]int{"": 12_000, "&key=cold&count=500": 500, "&key=cold&count=8": 8, "&key=safe": 0} {
 		status, header, body := ask(t, n, "GET", "/topics/plant/records?format=csv&tz=Asia/Tokyo"+query, "", basicAuth("bob", "secret")...)
 		rows, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(body, "\xef\xbb\xbf"))).ReadAll()
-		if status != 200 || err != nil || len(rows) != want+1 || !strings.HasPrefix(header.Get("Content-Disposition"), "attachment; filename=plant") {
+		named := strings.HasPrefix(header.Get("Content-Disposition"), "attachment; filename=plant")
+		if status != 200 || err != nil || len(rows) != want+1 || !named {
 			t.Fatalf("%s: %d %v, %d rows, %v: %.200s", query, status, header, len(rows), err, body)
 		}
 		if want > 0 && fmt.Sprint(rows[0], rows[8][1:]) != "[time (Asia/Tokyo) key t door.open] [cold 90 true]" {

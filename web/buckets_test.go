@@ -14,7 +14,8 @@ func TestBuckets_keepSpikesAndGapsInAnyOrder(t *testing.T) {
 	}{{1029, `{"t":2,"door":"ON"}`}, {1000, `{"t":1}`}, {1009, `{"t":100,"note":"x"}`}, {1030, `{"t":7}`}, {999, `{"t":7}`}} {
 		b.add(r.at, []byte(r.value))
 	}
-	if got := fmt.Sprint(b.takeChanged("t"), b.takeChanged("door"), len(b.fields)); got != "[[1000 1 100 50.5 2] [1020 2 2 2 1]] [[1020 1 1 1 1]] 2" {
+	got := fmt.Sprint(b.takeChanged("t"), b.takeChanged("door"), len(b.fields))
+	if got != "[[1000 1 100 50.5 2] [1020 2 2 2 1]] [[1020 1 1 1 1]] 2" {
 		t.Error(got)
 	}
 	b.add(1020, []byte(`{"t":-4}`))

@@ -12,6 +12,9 @@
 //	search.go    records by key and time
 //	fetch.go     reading records within the memory
 //	records.go   records out, once
+//	csv.go       records out as a spreadsheet
+//	series.go    the chart of a key
+//	buckets.go   readings reduced to points
 //	stream.go    records out as they come
 //	follow.go    one read of the log for all that follow it
 //	cursor.go    a reader's position, valid on every node

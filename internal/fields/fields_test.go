@@ -14,7 +14,7 @@ func TestMain(m *testing.M) { leak.Main(m) }
 
 var samples = map[string]string{
 	`{"battery":97,"contact":false,"update":{"state":"idle"},"voltage":null}`: "battery=97|contact=false|update.state=idle|voltage=",
-	`{"Time":"2026-12-25T18:00:00","ENERGY":{"Power":[12, -0.5]}}`:            "Time=2026-12-25T18:00:00|ENERGY.Power.0=12|ENERGY.Power.1=-0.5",
+	`{"Time":"18:00","ENERGY":{"Power":[12, -0.5]}}`:                          "Time=18:00|ENERGY.Power.0=12|ENERGY.Power.1=-0.5",
 	"\xef\xbb\xbf{ \"a\\\"\" : \"\\u00e4}\\\\\" , \"b\":{}, \"c\":1 }\r\n":    `a"=ä}\|c=1`,
 	`[[[[[[[[[1,"]"]]]]]]]]]`: `value.0.0.0.0.0.0.0.0=[1,"]"]`,
 	`[1,{"a":2}]`:             "value.0=1|value.1.a=2",
