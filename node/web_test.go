@@ -207,7 +207,7 @@ func TestWeb_refuses(t *testing.T) {
 		{"POST", "/topics/t", strings.Repeat("x", 2<<20), nil, 413, ""},
 		{"POST", "/topics/t", "{", []string{"Content-Type", "application/vnd.kafka.json.v2+json"}, 400, "not JSON"},
 		{"POST", "/topics/t", "{}", []string{"Content-Type", "application/vnd.kafka.avro.v2+json"}, 400, "not known here"},
-		{"GET", "/topics/t/records?from=yesterday", "", nil, 400, "nor a cursor"},
+		{"GET", "/topics/t/records?from=soon", "", nil, 400, "or a cursor"},
 		{"GET", "/topics/t/records?wait=1y", "", nil, 400, "a time such as 30s"},
 		{"GET", "/topics/t/records?count=0", "", nil, 400, "1 to 10000"},
 		{"GET", "/topics/t/records?format=xml", "", nil, 400, "json, lines, text or sse"},

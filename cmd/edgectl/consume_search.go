@@ -130,7 +130,7 @@ func (r *consumption) readSearches(visit func(*client.Message) error) (err error
 		}
 		skip := func(from, next record.Offset, cause error) {
 			if reports {
-				fmt.Fprintf(r.c.App.ErrWriter, "offsets %d to %d of %v are skipped: %v\n", from, next-1, s.Partition, cause)
+				fmt.Fprintln(r.c.App.ErrWriter, cause)
 				r.skipped += int64(next - from)
 			}
 		}

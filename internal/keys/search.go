@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 	// leastWindow and maxWindow are how many records Newest looks through at a time.
 	leastWindow = 256
 	maxWindow   = 1 << 17
+	// maxGaps bounds the unreadable ranges that Newest reports for a partition.
+	maxGaps = 1024
 )
 
 // Selection is what a user asks for by key and time.
@@ -49,6 +52,7 @@ type Search struct {
 	// After Newest, the only records to read below known are found.
 	found []hit
 	known record.Offset
+	gaps  []record.Offset // unreadable offsets that Newest has met
 }
 
 type hit struct {
@@ -143,6 +147,7 @@ func Newest(ctx context.Context, searches []*Search, n int, deadline time.Time) 
 		if !open(s) {
 			s.Before = 0
 		}
+		s.addGaps(n)
 	}
 	return nil
 }
@@ -177,8 +182,11 @@ func (s *Search) readBack(ctx context.Context, records, n int) error {
 	}
 	var found []hit
 	k := s.walker.Between(Query{Partition: s.Partition, TopicID: s.topicID, Match: s.selection.Match, From: s.selection.From}, from, s.Before)
-	k.OnSkip = func(from, _ record.Offset, _ error) { // it may hide a selected record, so Read has to meet and report it
-		found = append(found, hit{from, unreadable})
+	inGap := false
+	k.OnSkip = func(at, _ record.Offset, _ error) {
+		if inGap = inGap || at == from; len(s.gaps) < maxGaps {
+			s.gaps = append(s.gaps, at)
+		}
 	}
 	for !k.Done() && err == nil {
 		err = k.Step(ctx, func(r *record.Record) bool {
@@ -190,11 +198,39 @@ func (s *Search) readBack(ctx context.Context, records, n int) error {
 	}
 	found = append(found, s.found...)
 	s.found, s.Before = slices.Clone(found[max(len(found)-n, 0):]), from
+	if inGap && err == nil {
+		err = s.passLost(ctx)
+	}
 	return err
 }
 
-// unreadable is the time of a hit that cannot be decoded. It counts as a record, and as newer than those of other partitions.
-const unreadable = 1 << 62
+// passLost moves s.Before to the start of the lost records that it lies in. After a repair they may span millions of offsets.
+func (s *Search) passLost(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	resp, err := s.walker.client.FetchByID(ctx, s.Partition, s.topicID, s.Before, 1, 0)
+	for batch, err := range record.SplitBatches(resp.Batches) {
+		if err == nil && batch.IsLost() && batch.BaseOffset() < s.Before {
+			s.Before = max(batch.BaseOffset(), s.Start)
+			s.gaps[len(s.gaps)-1] = s.Before
+		}
+	}
+	return err
+}
+
+// addGaps makes Read meet and report the unreadable offsets that may hide one of the newest records.
+func (s *Search) addGaps(n int) {
+	first := s.Start
+	if len(s.found) == n {
+		first = s.found[0].offset
+	}
+	for _, at := range s.gaps {
+		if at >= first {
+			s.found = append(s.found, hit{offset: at})
+		}
+	}
+	slices.SortFunc(s.found, func(a, b hit) int { return cmp.Compare(a.offset, b.offset) })
+}
 
 // keepNewest drops all but the newest n hits of the searches. It returns the least time among those, and whether they are n.
 func keepNewest(searches []*Search, n int) (oldest int64, full bool) {
@@ -202,7 +238,7 @@ func keepNewest(searches []*Search, n int) (oldest int64, full bool) {
 	for i, s := range searches {
 		left[i] = len(s.found)
 	}
-	oldest = unreadable
+	oldest = math.MaxInt64
 	for range n {
 		best, newest := -1, int64(0)
 		for i, s := range searches {
@@ -218,7 +254,10 @@ func keepNewest(searches []*Search, n int) (oldest int64, full bool) {
 	}
 	for i, s := range searches {
 		if s.found = s.found[left[i]:]; left[i] > 0 { // its older records cannot be among the newest either
-			s.Start = s.Before
+			s.Start = s.known
+			if len(s.found) > 0 {
+				s.Start = s.found[0].offset
+			}
 		}
 	}
 	return oldest, true
