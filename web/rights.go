@@ -32,6 +32,7 @@ func (s *Server) routes() []route {
 		{"GET /topics/{topic}", rights.DescribeConfigs, s.topic},
 		{"POST /topics/{topic}", rights.Write, s.produce},
 		{"GET /topics/{topic}/records", rights.Read, s.records},
+		{"GET /topics/{topic}/keys", rights.Read, s.lastValues},
 		{"GET /topics/{topic}/series", rights.Read, s.series},
 	}
 }
