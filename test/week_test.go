@@ -34,7 +34,11 @@ func TestWeek(t *testing.T) {
 	n.data = dir
 	n.start()
 	eventually(t, "ready", n.ready)
-	began := fillWeek(t, newClient(t, n))
+	cl := newClient(t, n)
+	began := fillWeek(t, cl)
+	if err := cl.Admin().AlterTopic(t.Context(), wire.AlterTopicRequest{Name: "week", Unset: []string{"durability"}}); err != nil {
+		t.Fatal(err)
+	}
 	n.stop()
 	n.start()
 	eventually(t, "ready", n.ready)
@@ -79,7 +83,11 @@ func TestWeek(t *testing.T) {
 	measure("last values, cached", once)
 	day := func(i int) string { return began.Add(time.Duration(i) * 24 * time.Hour).UTC().Format(time.RFC3339) }
 	measure("one key's day as CSV", func() string {
-		return fmt.Sprint(strings.Count(getAll(t, n, "/topics/week/records?format=csv&key=plant/7/climate&from="+day(2)+"&to="+day(3)), "\n"), " lines")
+		csv := getAll(t, n, "/topics/week/records?format=csv&key=plant/7/climate&from="+day(2)+"&to="+day(3))
+		return fmt.Sprint(strings.Count(csv, "\n"), " lines")
+	})
+	measure("one key's day as a chart", func() string {
+		return fmt.Sprint(len(getAll(t, n, "/topics/week/series?key=plant/7/climate&from="+day(4)+"&to="+day(5))), " bytes")
 	})
 	measure("one key's week as a chart", func() string {
 		return fmt.Sprint(len(getAll(t, n, "/topics/week/series?key=plant/7/climate&from="+day(0)+"&to="+day(7))), " bytes")
@@ -123,7 +131,8 @@ func writeUntil(t *testing.T, p *client.Producer, stop <-chan struct{}) (delays 
 
 // fillWeek writes the week unless it is there, and returns when it begins. A door reports once, three days before the end.
 func fillWeek(t *testing.T, cl *client.Client) time.Time {
-	_, err := cl.Admin().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "week", Partitions: 1, Configs: map[string]string{"retention.ms": "-1"}})
+	configs := map[string]string{"retention.ms": "-1", "durability": "relaxed"} // only to fill it faster
+	_, err := cl.Admin().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "week", Partitions: 1, Configs: configs})
 	if errors.Is(err, record.ErrTopicExists) {
 		first, err := cl.Offsets(t.Context(), "week", 0, 1)
 		if err != nil || first.HighWatermark-first.LogStart < weekSeconds*weekRate {
