@@ -191,3 +191,17 @@ func PlanBridges(p *Picture, alive func(record.NodeID) bool) (plan []Command) {
 	}
 	return plan
 }
+
+// Successor returns the node that takes a bridge from a holder that is leaving. It returns record.NoNode if the holder
+// stays, or if no live node that stays has the bridge in its settings.
+func (b *Bridge) Successor(p *Picture, alive map[record.NodeID]bool) record.NodeID {
+	if holder := p.Node(b.Holder); holder == nil || !holder.Leaving {
+		return record.NoNode
+	}
+	for _, s := range b.Setups {
+		if n := p.Node(s.Node); n != nil && !n.Leaving && alive[n.ID] {
+			return n.ID
+		}
+	}
+	return record.NoNode
+}

@@ -151,14 +151,48 @@ func (r *reconciler) followBridges(p *metadata.Picture) (more bool) {
 	if len(p.Bridges())+len(n.bridges.list()) == 0 || !n.view.CaughtUp() || p.ClusterID().IsZero() {
 		return false
 	}
-	more = n.holdBridges(p)
+	successors := n.bridgeSuccessors(p)
+	more = n.holdBridges(p, successors) || len(successors) > 0
 	n.warnOfBridges(p)
 	ctx, cancel := context.WithTimeout(n.ctx, callTimeout)
 	defer cancel()
 	err := n.declareBridges(ctx, p)
 	r.report("the start of the MQTT bridges in this node's settings", err, askDoctor)
 	more = more || errors.Is(err, record.ErrNotReady)
+	for name, to := range successors {
+		if n.bridges.hasEnded(name) { // so its last checkpoints are saved
+			_, err := n.propose(ctx, &metadata.HoldBridge{Name: name, Holder: to})
+			r.report("the handover of bridge "+name, err, askDoctor)
+		}
+	}
 	return r.placeBridges(ctx, p) || more
+}
+
+// bridgeSuccessors returns the next holder of each bridge that this node gives up because it is leaving. Once it is removed,
+// it cannot save checkpoints.
+func (n *Node) bridgeSuccessors(p *metadata.Picture) map[string]record.NodeID {
+	up, successors := n.view.Up(), map[string]record.NodeID{}
+	for id := range n.bridges.silent.Range {
+		delete(up, id.(record.NodeID))
+	}
+	for _, b := range p.Bridges() {
+		if to := b.Successor(p, up); b.Holder == n.view.Self() && to != record.NoNode {
+			successors[b.Name] = to
+		}
+	}
+	return successors
+}
+
+// hasEnded reports whether no run of a bridge is left on this node.
+func (s *bridges) hasEnded(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case <-s.ended[name]:
+		return true
+	default:
+		return s.ended[name] == nil
+	}
 }
 
 // declareBridges makes the metadata have the bridges of this node's settings, and no others.
@@ -242,7 +276,7 @@ func (r *reconciler) placeBridges(ctx context.Context, p *metadata.Picture) (mor
 
 // holdBridges runs the bridges that the metadata gives to this node, and stops the others. A node that lacks the leader or
 // a majority of the metadata may have a successor, so it stops too. more is true while it waits for that.
-func (n *Node) holdBridges(p *metadata.Picture) (more bool) {
+func (n *Node) holdBridges(p *metadata.Picture, successors map[string]record.NodeID) (more bool) {
 	s := &n.bridges
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,8 +287,9 @@ func (n *Node) holdBridges(p *metadata.Picture) (more bool) {
 	s.led = led
 	for _, b := range s.all {
 		known := p.Bridge(b.spec.Name)
+		_, leaves := successors[b.spec.Name]
 		holds := known != nil && known.Holder == n.view.Self() && known.Setup(known.Holder).Sum == b.setup.Sum &&
-			!known.Paused && !s.closed && time.Since(s.ledAt) < bridgeLeaderless
+			!known.Paused && !leaves && !s.closed && time.Since(s.ledAt) < bridgeLeaderless
 		if !holds || known.Epoch != b.epoch {
 			b.halt()
 		}

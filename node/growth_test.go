@@ -93,9 +93,6 @@ func TestGrowth_keepsAllStateWhenTheFirstNodeIsRemoved(t *testing.T) {
 	offsets.AddOffset("near", 0, 1, -1)
 	must(nil, kadm.NewClient(kafkaClient(t, nodes, ann)).CommitAllOffsets(within(t), "billing", offsets))
 
-	first.stop() // stores the bridge's checkpoint, which otherwise waits some seconds
-	first = startNodeWith(t, first.cfg.DataDir, settings, 1)
-	nodes[0] = first
 	for range 2 {
 		nodes = append(nodes, startNodeWith(t, t.TempDir(), settings, 0, first.Addrs().Gossip))
 	}

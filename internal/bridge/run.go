@@ -15,6 +15,8 @@ import (
 const (
 	// stopTimeout bounds the last checkpoints, and the DISCONNECT.
 	stopTimeout = 2 * time.Second
+	// stopRetryPause follows a last checkpoint that has failed.
+	stopRetryPause = 50 * time.Millisecond
 	// maxUnwritten bounds the calls of advance whose packets wait for the connection.
 	maxUnwritten = 4096
 )
@@ -64,17 +66,30 @@ func (b *Bridge) Run(ctx context.Context) error {
 	r.transmit(fx)
 	r.publishStats(nil)
 	if !deposed {
-		saving, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
-		defer cancel()
-		for _, what := range last {
-			_ = r.store.write(saving, what) // the next holder repeats more, and counts it
-		}
+		r.saveLast(context.WithoutCancel(ctx), last)
 	}
 	r.wg.Wait()
 	if deposed {
 		return ErrDeposed
 	}
 	return nil
+}
+
+// saveLast writes the checkpoints of a run that ends. It retries, because their coordinator may be moving, or busy with a
+// write that the end has interrupted. If it gives up, the next holder repeats more, and counts it.
+func (r *runner) saveLast(ctx context.Context, last []*save) {
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	for len(last) > 0 && ctx.Err() == nil {
+		what := last[0]
+		last = last[1:]
+		if err := r.store.write(ctx, what); errors.Is(err, ErrDeposed) {
+			return
+		} else if err != nil {
+			last = append(last, what)
+			sleep(ctx, stopRetryPause)
+		}
+	}
 }
 
 func (r *runner) loop() {

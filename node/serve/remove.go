@@ -17,6 +17,7 @@ const (
 	responseReserve   = 500 * time.Millisecond // the part of a request's timeout that is reserved for the response
 	drainPollInterval = 50 * time.Millisecond
 	settleTime        = 2 * time.Second // after this long without a move, the remaining replicas have no target
+	bridgeHandover    = 5 * time.Second // bounds the wait for a leaving node to pass its bridges on
 )
 
 // RemoveNode removes a node from the cluster permanently, in idempotent steps. It marks the node as leaving, waits
@@ -57,6 +58,7 @@ func (b Native) RemoveNode(ctx context.Context, req wire.RemoveNodeRequest) (wir
 	if err != nil || left.Moving > 0 {
 		return left, err
 	}
+	srv.awaitBridges(ctx, req.Node)
 	if _, err := srv.Node.Propose(ctx, &metadata.RemoveNode{ID: req.Node, Force: left.Missing > 0}); err != nil {
 		return left, err
 	}
@@ -148,6 +150,23 @@ func (srv *Server) awaitDrained(ctx context.Context, req wire.RemoveNodeRequest)
 			return left, record.ErrShuttingDown
 		}
 	}
+}
+
+// awaitBridges gives a live node time to save the checkpoints of its bridges and to pass them on. Older software never
+// does that, so the removal goes on after a timeout.
+func (srv *Server) awaitBridges(ctx context.Context, id record.NodeID) {
+	wait := bridgeHandover
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	_ = srv.View.Await(ctx, func(p *metadata.Picture) bool { // after a timeout the next holder repeats some messages
+		up, node := srv.View.Up(), p.Node(id)
+		return node == nil || !up[id] || !slices.ContainsFunc(p.Bridges(), func(b metadata.Bridge) bool {
+			return b.Holder == id && (!node.Leaving || b.Successor(p, up) != record.NoNode) // this copy may lack NodeLeft yet
+		})
+	})
 }
 
 func (srv *Server) votesOnMetadata(id record.NodeID) bool {
