@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"fmt"
+	"hash/fnv"
 
 	"edged/record"
 )
@@ -35,4 +36,15 @@ func (t *Topic) notInternal() error {
 		return fmt.Errorf("topic %s is the cluster's own, it keeps the consumer groups: %w", t.Name, record.ErrRefused)
 	}
 	return nil
+}
+
+// GroupLog returns the partition of GroupsTopic that stores a consumer group, nil before that topic exists.
+func (p *Picture) GroupLog(group string) *Partition {
+	t := p.Topic(GroupsTopic)
+	if t == nil {
+		return nil
+	}
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(group))
+	return t.Partitions[h.Sum32()%uint32(len(t.Partitions))]
 }

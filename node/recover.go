@@ -84,11 +84,10 @@ func (n *Node) planRecovery(ctx context.Context) (plan wire.RecoverPlan, note re
 	if err != nil {
 		return plan, note, err
 	}
-	note = recoveryNote{Node: n.view.Self(), Number: s.number, Current: s.current, Absent: s.absent}
+	note = recoveryNote{Node: n.view.Self(), Number: s.number, Current: s.current}
 	if n.recovering() {
 		note = *n.recovery.note.Load()
 		note.Lost, s.number, s.current = slices.Clone(note.Lost), note.Number, note.Current && s.current
-		s.absent = note.Absent
 	}
 	rescues := s.rescues()
 	needed := holders(rescues)
@@ -143,7 +142,6 @@ func (n *Node) surveyConnected(ctx context.Context) (s *recoverySurvey, takeOver
 			return nil, false, err
 		}
 		s.current = len(voters) <= 2 && slices.Contains(voters, n.view.Self())
-		s.absent = !s.current && !n.view.CaughtUp()
 	} else if n.view.MetadataLeader() == record.NoNode || !n.view.CaughtUp() {
 		return nil, false, fmt.Errorf("a majority of the cluster is connected and elects a leader: %w", record.ErrNotReady)
 	}
@@ -247,8 +245,7 @@ func (n *Node) banLost(ctx context.Context, note *recoveryNote) error {
 // orderRecoveries gives each partition without a majority its order, and waits until all are carried out. Only removed
 // nodes count as lost here: after a power cut the other survivors may start later than this node.
 func (n *Node) orderRecoveries(ctx context.Context, note *recoveryNote) error {
-	s := &recoverySurvey{picture: n.view.Picture(), left: map[record.NodeID]bool{}, number: note.Number, current: note.Current,
-		absent: note.Absent}
+	s := &recoverySurvey{picture: n.view.Picture(), left: map[record.NodeID]bool{}, number: note.Number, current: note.Current}
 	for _, node := range s.picture.NodesSorted() {
 		s.left[node.ID] = true
 	}
@@ -262,7 +259,7 @@ func (n *Node) orderRecoveries(ctx context.Context, note *recoveryNote) error {
 			return fmt.Errorf("it waits for %s, which has replicas", n.view.NodeText(id))
 		}
 	}
-	cmds := s.pauses(rescues)
+	cmds, _ := s.pauses(rescues)
 	for _, r := range rescues {
 		cmds = append(cmds, &r.order)
 	}

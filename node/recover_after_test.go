@@ -57,8 +57,8 @@ func TestRecover_namesAFullDiskAndItsGapCountsAsNoRecords(t *testing.T) {
 	}
 	full.Store(false)
 	recoverOn(t, n)
-	if n.view.Picture().Topic("commands").Configs.UpstreamPaused {
-		t.Error("a survivor that was running pauses its commands")
+	if !n.view.Picture().Topic("commands").Configs.UpstreamPaused {
+		t.Error("a survivor that was running, and perhaps cut off, does not pause its commands")
 	}
 
 	want := func(records, lag int64) {
@@ -114,7 +114,7 @@ func TestRecover_aSurvivorThatWasOffPausesItsCommands(t *testing.T) {
 	nodes[0].stop()
 	lose(t, nodes[1:], nil)
 	last := startNodeIn(t, dirOf(nodes[0]), 3)
-	if plan := recoverOn(t, last); len(plan.Warnings) != 2 || !strings.Contains(plan.Warnings[1], "upstream.from are paused") {
+	if plan := recoverOn(t, last); len(plan.Warnings) != 2 || !strings.Contains(plan.Warnings[1], "pauses topic commands.") {
 		t.Errorf("warnings: %q", plan.Warnings)
 	}
 	if p := last.view.Picture(); !p.Topic("commands").Configs.UpstreamPaused || p.Topic("out").Configs.UpstreamPaused {

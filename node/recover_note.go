@@ -25,7 +25,6 @@ type recoveryNote struct {
 	Lost    []record.NodeID `json:"lost"`
 	Term    record.Epoch    `json:"term"`    // of the recovered metadata; 0 if that has its majority
 	Current bool            `json:"current"` // see recoverySurvey
-	Absent  bool            `json:"absent"`  // see recoverySurvey
 	Done    bool            `json:"done"`
 }
 

@@ -2,11 +2,14 @@ package node
 
 import (
 	"cmp"
-	"edged/partition"
+	"fmt"
 	"slices"
+	"strings"
 
+	"edged/consumergroup"
 	"edged/metadata"
 	"edged/node/cluster"
+	"edged/partition"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -20,6 +23,9 @@ const (
 	// number of recoveries, which is above what the earlier ones gave.
 	emptyOffsets, emptyTerms = 1_000_000_000_000, 10 * metadata.TermSkip
 )
+
+// mostPausesNamed bounds how many paused topics and bridges a plan names.
+const mostPausesNamed = 10
 
 // replicaReport is what a surviving node has of one group.
 type replicaReport struct {
@@ -47,9 +53,6 @@ type recoverySurvey struct {
 	number  int32 // of this recovery
 	// current means that the picture has every committed command, so that no stale mark is unknown.
 	current bool
-	// absent means that this node has not been part of a majority since its start. The lost nodes may have gone on without it
-	// for any time.
-	absent bool
 }
 
 // rescue is the plan for one partition that has lost its majority.
@@ -181,36 +184,36 @@ func holders(rescues []rescue) (nodes []record.NodeID) {
 	return slices.Compact(nodes)
 }
 
-// losesCheckpoints reports whether the logs of the consumer groups are known to be behind. They also hold the checkpoints
-// of upstream and the bridges.
-func losesCheckpoints(rescues []rescue) bool {
-	return slices.ContainsFunc(rescues, func(r rescue) bool {
-		return r.Topic.Internal() && (r.missing == wire.MissingAll || r.missing == wire.MissingStale)
-	})
+// checkpointsOf says what the log that holds the checkpoints of a group may lack.
+func (s *recoverySurvey) checkpointsOf(group string, rescues []rescue) (missing string) {
+	for _, r := range rescues {
+		if r.Partition == s.picture.GroupLog(group) {
+			return r.missing
+		}
+	}
+	return wire.MissingNothing
 }
 
-// pauses returns the commands that stop upstream and the bridges, which would repeat old messages from old checkpoints.
-// If the checkpoints only may be old, it stops the topics with upstream.from: they would copy again all commands that
-// arrived while this node was off.
-func (s *recoverySurvey) pauses(rescues []rescue) (cmds []metadata.Command) {
-	all := losesCheckpoints(rescues)
-	mayBeOld := s.absent && slices.ContainsFunc(rescues, func(r rescue) bool {
-		return r.Topic.Internal() && r.missing == wire.MissingUnknown
-	})
-	if !all && !mayBeOld {
-		return nil
-	}
+// pauses returns the commands that stop what would repeat old messages from old checkpoints, and names what they stop.
+// A survivor cannot tell whether the lost nodes have failed, or have gone on without it. So it stops bridges and topics
+// with upstream.from unless their checkpoints are complete. Topics that go upstream stop only if theirs are known to be old.
+func (s *recoverySurvey) pauses(rescues []rescue) (cmds []metadata.Command, names []string) {
+	mayBeOld := func(missing string) bool { return missing != wire.MissingNothing && missing != wire.MissingDamaged }
+	missing := s.checkpointsOf(consumergroup.UpstreamGroup, rescues)
 	for _, t := range s.picture.Topics() {
-		if (all && t.Configs.Upstream != "" || t.Configs.UpstreamFrom != "") && !t.Configs.UpstreamPaused {
+		repeats := t.Configs.UpstreamFrom != "" || t.Configs.Upstream != "" && missing != wire.MissingUnknown
+		if repeats && mayBeOld(missing) && !t.Configs.UpstreamPaused {
 			cmds = append(cmds, &metadata.AlterTopic{Name: t.Name, ID: t.ID, Set: map[string]string{metadata.UpstreamPaused: "true"}})
+			names = append(names, "topic "+t.Name)
 		}
 	}
 	for _, b := range s.picture.Bridges() {
-		if all && !b.Paused {
+		if mayBeOld(s.checkpointsOf(bridgeGroup+b.Name, rescues)) && !b.Paused {
 			cmds = append(cmds, &metadata.PauseBridge{Name: b.Name, Paused: true})
+			names = append(names, "bridge "+b.Name)
 		}
 	}
-	return cmds
+	return cmds, names
 }
 
 // describe returns the plan for people.
@@ -229,14 +232,12 @@ func (s *recoverySurvey) describe(lost []record.NodeID, rescues []rescue) wire.R
 		plan.Warnings = append(plan.Warnings, "If the lost nodes went on without this one, their changes are missing. "+
 			"Check topics, users and rules: removed users and old passwords may be valid again, and the last messages may be delivered again.")
 	}
-	switch {
-	case len(s.pauses(rescues)) == 0:
-	case !losesCheckpoints(rescues):
-		plan.Warnings = append(plan.Warnings, "Topics with upstream.from are paused, because they would copy again what arrived while "+
-			"this node was off. To skip that, run `edgectl upstream reset TOPIC --to TIME`. Then run `edgectl upstream resume`.")
-	default:
-		plan.Warnings = append(plan.Warnings, "Upstream and the bridges are paused, because their checkpoints are old or lost. "+
-			"Set their offsets with `edgectl upstream reset`, then run `edgectl upstream resume`.")
+	if _, names := s.pauses(rescues); len(names) > 0 {
+		if more := len(names) - mostPausesNamed; more > 0 {
+			names = append(names[:mostPausesNamed], fmt.Sprintf("%d more", more))
+		}
+		plan.Warnings = append(plan.Warnings, "The recovery pauses "+strings.Join(names, ", ")+". Their checkpoints may be old, so they "+
+			"could repeat messages and commands. To skip those, run `edgectl upstream reset`. Then run `edgectl upstream resume`.")
 	}
 	for _, r := range rescues {
 		p := wire.RecoveredPartition{Topic: r.Topic.Name, Partition: r.Number, Node: name(r.order.Node), Missing: r.missing,

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"sync"
 	"time"
 
@@ -301,13 +300,7 @@ func (srv *Server) groupTime() int64 {
 
 // groupLog returns the partition that a group belongs to, nil if the topic does not exist yet.
 func (srv *Server) groupLog(group string) *metadata.Partition {
-	t := srv.View.Picture().Topic(metadata.GroupsTopic)
-	if t == nil {
-		return nil
-	}
-	h := fnv.New32a()
-	_, _ = h.Write([]byte(group))
-	return t.Partitions[h.Sum32()%uint32(len(t.Partitions))]
+	return srv.View.Picture().GroupLog(group)
 }
 
 // logOfGroup returns the log of a group if this node leads it. It does not wait.
