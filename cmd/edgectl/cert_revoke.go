@@ -52,7 +52,8 @@ another node.`
 	return cmd
 }
 
-const newSecretText = "Nodes that join later need it in their cluster-secret-file: copy the file cluster-secret from the data directory of another node."
+const newSecretText = "Nodes that join later need it, and pairing passes it on. Only a node that joins without pairing needs " +
+	"a cluster-secret-file: a copy of the file cluster-secret in the data directory of another node."
 
 func certRevoke(c *cli.Context) error {
 	now := time.Now()

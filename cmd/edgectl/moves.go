@@ -289,15 +289,16 @@ func bytesLeft(moves []wire.Move) (bytes int64) {
 func (r moveRun) follow(moves []wire.Move, ours func(wire.Move) bool, result string) error {
 	c, out := r.c, r.c.App.Writer
 	waits := !c.Bool("dry-run") && !c.Bool("no-wait")
-	if !c.Bool("json") && len(moves) > 0 {
-		if err := r.printMoves(out, moves, false); err != nil {
+	changes := slices.DeleteFunc(slices.Clone(moves), func(m wire.Move) bool { return !m.Running && slices.Equal(m.From, m.To) })
+	if !c.Bool("json") && len(changes) > 0 {
+		if err := r.printMoves(out, changes, false); err != nil {
 			return err
 		}
 		verb := "will"
 		if c.Bool("dry-run") {
 			verb = "would"
 		}
-		fmt.Fprintf(out, "%s %s move, with %s to copy\n", units.Count(len(moves), "partition"), verb, bytesText(bytesLeft(moves)))
+		fmt.Fprintf(out, "%s %s move, with %s to copy\n", units.Count(len(changes), "partition"), verb, bytesText(bytesLeft(moves)))
 	}
 	if waits {
 		if err := r.wait(moves, ours); err != nil {
@@ -316,7 +317,7 @@ func (r moveRun) follow(moves []wire.Move, ours func(wire.Move) bool, result str
 		}{append([]wire.Move{}, moves...), bytesLeft(moves), waits})
 	case waits:
 		return done(c, "%s", result)
-	case len(moves) == 0:
+	case len(changes) == 0:
 		return done(c, "nothing has to move")
 	case c.Bool("dry-run"):
 		return nil

@@ -94,8 +94,8 @@ func nodeRemove(c *cli.Context) error {
 		case err != nil:
 			return err
 		case !res.Removed && !c.Bool("cancel"):
-			return fmt.Errorf("%s is not removed yet: other nodes still copy %s; run the command again to finish, or with --cancel to keep the node (%w)",
-				name, units.Count(res.Moving, "replica"), context.DeadlineExceeded)
+			return fmt.Errorf("%s is not removed yet: %s; run the command again to finish, or with --cancel to keep the node (%w)",
+				name, removalWaitsFor(askNodes(c, cl), n.ID, res.Moving), context.DeadlineExceeded)
 		case c.Bool("json"):
 			return printJSON(c.App.Writer, struct {
 				wire.RemoveNodeResponse
@@ -108,6 +108,33 @@ func nodeRemove(c *cli.Context) error {
 		}
 		return done(c, "%s is removed", name)
 	})
+}
+
+// askNodes returns the nodes as they are now, or none without an answer.
+func askNodes(c *cli.Context, cl client.Admin) []wire.Node {
+	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+	defer cancel()
+	md, _ := cl.Metadata(ctx, []string{})
+	return md.Nodes
+}
+
+// removalWaitsFor says why a removal is not finished. The cluster counts the vote of an empty node as one moving replica.
+func removalWaitsFor(nodes []wire.Node, id record.NodeID, moving int32) string {
+	empty := func(n wire.Node) bool { return n.ID == id && n.Alive && n.Replicas+n.Internal == 0 }
+	if moving > 1 || !slices.ContainsFunc(nodes, empty) {
+		return "other nodes still copy " + units.Count(moving, "replica")
+	}
+	var away []record.NodeID
+	for _, n := range nodes {
+		if !n.Alive && !n.Leaving {
+			away = append(away, n.ID)
+		}
+	}
+	if len(away) == 0 {
+		return "it is empty, but still hands over its vote on the metadata"
+	}
+	return "it is empty, but no other node has taken its vote on the metadata; first start or remove the nodes that are away: " +
+		namesOf(nodes).list(away)
 }
 
 // removalCost is what the cluster loses with a node that is away.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"edged/client"
 	"edged/record"
@@ -39,6 +40,7 @@ func partitionList(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
+		askOffsets(ctx, cl, md.Topics)
 		if !c.Bool("json") {
 			return printPartitions(c.App.Writer, md)
 		}
@@ -58,11 +60,39 @@ func partitionDescribe(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		if c.Bool("json") {
-			return printJSON(c.App.Writer, partitionRow{md.Topics[0].Name, p})
-		}
 		md.Topics[0].Partitions = []wire.Partition{p}
+		askOffsets(ctx, cl, md.Topics)
+		if c.Bool("json") {
+			return printJSON(c.App.Writer, partitionRow{md.Topics[0].Name, md.Topics[0].Partitions[0]})
+		}
 		return printPartitions(c.App.Writer, md)
+	})
+}
+
+// askOffsetsTimeout bounds askOffsets. The partitions are shown without its answers too.
+const askOffsetsTimeout = 2 * time.Second
+
+// askOffsets asks the leaders for the offsets that the answering node lacks, because it has no complete replica.
+func askOffsets(ctx context.Context, cl client.Admin, topics []wire.Topic) {
+	ctx, cancel := context.WithTimeout(ctx, askOffsetsTimeout)
+	defer cancel()
+	type lacking struct {
+		topic string
+		*wire.Partition
+	}
+	var all []lacking
+	for _, t := range topics {
+		for i, p := range t.Partitions {
+			if p.HighWatermark < 0 && p.Leader != record.NoNode {
+				all = append(all, lacking{t.Name, &t.Partitions[i]})
+			}
+		}
+	}
+	each(len(all), func(i int) {
+		p := all[i].Partition
+		if at, err := cl.Offsets(ctx, all[i].topic, p.Partition, wire.AtEnd); err == nil {
+			p.LogStart, p.HighWatermark = at.LogStart, at.HighWatermark
+		}
 	})
 }
 

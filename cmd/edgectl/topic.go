@@ -110,9 +110,21 @@ func topicCreate(c *cli.Context) error {
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, res)
 		}
-		_, err = fmt.Fprintf(c.App.Writer, "topic %s has %s, replication %d\n", res.Name, units.Count(res.Partitions, "partition"), res.Replication)
+		_, err = fmt.Fprintf(c.App.Writer, "topic %s has %s, replication %d%s\n", res.Name, units.Count(res.Partitions, "partition"),
+			res.Replication, growthText(askNodes(c, cl), req, res.Replication))
 		return err
 	})
+}
+
+// growthText says that a new topic gets more replicas when the nodes that are away return, if it does.
+func growthText(nodes []wire.Node, req wire.CreateTopicRequest, replicas int16) string {
+	nodes = slices.DeleteFunc(nodes, func(n wire.Node) bool { return n.Witness || n.Leaving })
+	auto := req.Replication == 0 && cmp.Or(req.Configs["replication"], "auto") == "auto"
+	away := slices.ContainsFunc(nodes, func(n wire.Node) bool { return !n.Alive })
+	if later := metadata.AutoReplicas(len(nodes)); auto && away && later > int(replicas) {
+		return fmt.Sprintf("; it grows to %d when the nodes that are away return", later)
+	}
+	return ""
 }
 
 func topicDescribe(c *cli.Context) error {
@@ -121,6 +133,7 @@ func topicDescribe(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
+		askOffsets(ctx, cl, md.Topics)
 		topic := md.Topics[0]
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, topic)

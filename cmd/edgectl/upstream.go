@@ -27,6 +27,7 @@ const upstreamWatch = 2 * time.Second
 const upstreamHelp = `Topics with the setting upstream are forwarded to the Kafka cluster that is set
 by edged --upstream. This command watches them for two seconds. It prints how
 many records are waiting, and how long they will take at the current rate.
+With edged --upstream-every, records wait for the next interval.
 For each MQTT bridge it prints the node that holds it, and its backlog.`
 
 func upstreamCommand() *cli.Command {
@@ -211,7 +212,8 @@ func (s upstreamState) behind(topics int) string {
 	case s.Behind == 0:
 		return "everything has arrived upstream, of " + units.Count(topics, "topic")
 	case s.Rate <= 0:
-		return behind + " wait to go upstream, and none has arrived in the last two seconds; a large batch can take longer, and `edgectl events` names any fault"
+		return behind + " wait to go upstream, and none has arrived in the last two seconds; " +
+			"a large batch can take longer, upstream-every holds records back if it is set, and `edgectl events` names any fault"
 	case s.Seconds < 0:
 		return fmt.Sprintf("%s wait to go upstream; %.0f arrive in a second, but no fewer are written", behind, s.Rate)
 	}
@@ -305,7 +307,9 @@ func pauseUpstream(c *cli.Context, pause bool) error {
 			if err := cl.AlterTopic(ctx, wire.AlterTopicRequest{Name: t.Name, Set: map[string]string{"upstream.paused": strconv.FormatBool(pause)}}); err != nil {
 				return about("topic", t.Name, err)
 			}
-			changed++
+			if pause || t.Configs["upstream.paused"] == "true" {
+				changed++
+			}
 		}
 		if bridges > 0 {
 			return done(c, "%s and %s %s", units.Count(changed, "topic"), units.Count(bridges, "bridge"), word)

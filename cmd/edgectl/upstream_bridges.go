@@ -113,7 +113,9 @@ func pauseBridges(ctx context.Context, c *cli.Context, cl client.Admin, pause bo
 			return 0, err
 		}
 		for _, b := range all {
-			names = append(names, b.Name)
+			if pause || b.Paused {
+				names = append(names, b.Name)
+			}
 		}
 	}
 	action := wire.BridgeResume

@@ -47,6 +47,7 @@ func TestUpstream_showsTestsPausesAndResetsABridge(t *testing.T) {
 		{"upstream pause", "0 topics and 1 bridge paused", 0},
 		{"upstream", "bridge cloud is paused", 0},
 		{"upstream resume --bridge cloud", "bridge cloud forwarded again", 0},
+		{"upstream resume", "0 topics forwarded again", 0},
 		{"upstream reset --bridge cloud --to start", "mqtt/0", 0},
 		{"upstream", "is connected", 0},
 		{"upstream reset --bridge cloud --to start other", "that bridge cloud reads: mqtt", 2},

@@ -18,7 +18,7 @@ func TestUpstream_line(t *testing.T) {
 		{upstreamState{Behind: 9}, upstreamState{Topics: two, Behind: 9}, "9 records of 2 topics wait to go upstream, and none has arrived"},
 		{upstreamState{Behind: 9}, upstreamState{Topics: two, Behind: 12, written: 23}, "12 records of 2 topics wait to go upstream; 10 arrive in a second, but no fewer are written"},
 		{upstreamState{Behind: 1000}, upstreamState{Topics: two, Behind: 800, written: 100}, "800 records of 2 topics wait to go upstream; at this rate all have arrived in 9s"},
-		{upstreamState{Behind: 9}, upstreamState{Topics: two, Behind: 9, DiskSeconds: 3 * 24 * 3600}, "9 records of 2 topics wait to go upstream, and none has arrived in the last two seconds; a large batch can take longer, and `edgectl events` names any fault; a disk is full in about 3d"},
+		{upstreamState{Behind: 9}, upstreamState{Topics: two, Behind: 9, DiskSeconds: 3 * 24 * 3600}, "9 records of 2 topics wait to go upstream, and none has arrived in the last two seconds; a large batch can take longer, upstream-every holds records back if it is set, and `edgectl events` names any fault; a disk is full in about 3d"},
 	} {
 		test.now.estimate(test.first, 2*time.Second)
 		if got := test.now.String(); !strings.HasPrefix(got, test.want) {
