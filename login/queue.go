@@ -82,11 +82,13 @@ func (s *failureLimiter) leave(l *checkQueue, right bool, took time.Duration) {
 			l.cooldownUntil = began
 		}
 		l.cooldownUntil = l.cooldownUntil.Add(took + min(cooldownFactor*took, maxCooldown))
-		time.AfterFunc(time.Until(l.cooldownUntil), func() {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.nextLocked(l)
-		})
+		if rest := time.Until(l.cooldownUntil); rest > 0 {
+			time.AfterFunc(rest, func() {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				s.nextLocked(l)
+			})
+		}
 	}
 	s.nextLocked(l)
 }
