@@ -230,6 +230,9 @@ func describe(ctx context.Context, a client.Admin, n wire.Node, names *strings.R
 }
 
 func (s *Site) groups(ctx context.Context, a client.Admin, ends map[record.TopicPartition]record.Offset) {
+	// A node that has just frozen still counts as alive, and would take all the time of the report.
+	ctx, cancel := context.WithTimeout(ctx, 2*describeTimeout)
+	defer cancel()
 	listed, err := a.Groups(ctx)
 	if err != nil {
 		return // an election is running; the next report has the groups
