@@ -3,6 +3,7 @@ package node
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -110,6 +111,31 @@ func TestKeys_limitsAndRights(t *testing.T) {
 		resp, err := r.native(user).Admin().Keys(within(t), wire.KeysRequest{Topic: "t", Filter: "secret/+"})
 		if a := askKeys(t, n, "?key=secret/%2B", basicAuth(user, "secret")...); len(a.Keys) != want || len(resp.Keys) != want || err != nil {
 			t.Errorf("%s sees %v by HTTP, and %v %v by the native protocol", user, a, resp.Keys, err)
+		}
+	}
+}
+
+func TestKeys_followACompactedTopic(t *testing.T) {
+	t.Parallel()
+	nodes := startClusterWith(t, 1, smallTables)
+	s := makeStates(t, nodes[0], map[string]string{"delete.retention.ms": "0"})
+	for _, devices := range []int{200, 50, 20} {
+		s.write(nodes, 3000, devices)
+		s.compacted(nodes, record.Offset(s.count)-1000)
+		var resp wire.KeysResponse
+		await(t, "complete keys", func() bool {
+			var err error
+			if resp, err = nodes[0].ports.router.Admin().Keys(within(t), wire.KeysRequest{Topic: "states"}); err != nil {
+				t.Fatal(err)
+			}
+			return resp.Complete
+		})
+		got := map[string]string{}
+		for _, v := range resp.Keys {
+			got[string(v.Key)] = string(v.Value)
+		}
+		if !maps.Equal(got, s.newest) || resp.Truncated {
+			t.Fatalf("%d keys, %d are there, or they differ; truncated %t", len(got), len(s.newest), resp.Truncated)
 		}
 	}
 }

@@ -51,6 +51,7 @@ func TestBudget_isAsTheManualSays(t *testing.T) {
 		func(m memoryBounds) string { return sizeText(m.mqtt) },
 		func(m memoryBounds) string { return sizeText(m.mqttState) },
 		func(m memoryBounds) string { return sizeText(m.mqttTopics) },
+		func(m memoryBounds) string { return sizeText(min(m.shared, maxLastValues)) },
 		func(m memoryBounds) string { return sizeText(m.mqttSessions) },
 		func(m memoryBounds) string { return sizeText(m.mqttFilters()) },
 	}
