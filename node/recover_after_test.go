@@ -96,6 +96,8 @@ func TestRecover_namesAFullDiskAndItsGapCountsAsNoRecords(t *testing.T) {
 	want(18, 6)
 	newest("partition=0&last=1", 2*offsetSkip)
 	newest("partition=0&last=2", 1, 2*offsetSkip)
+	newest("partition=0&last=2&from=-1d", 1, 2*offsetSkip)
+	newest("partition=0&last=5&to=2999-01-01", 0, 1, 2*offsetSkip)
 }
 
 // The others may have copied and carried out commands for days while the survivor was off.

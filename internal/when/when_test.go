@@ -54,7 +54,8 @@ func TestParse_refusesWithAnExample(t *testing.T) {
 		"", "-", "-1", "--1h", "1h", "-99999999w", "12/11/2026", "12.11.26 18:00", "2026-02-30", "2026-12-25 25:00",
 		"2026-12-25 6:00 pm", "2026-12-25 18:001",
 	} {
-		if got, err := Parse(text, time.Now()); err == nil || !strings.Contains(err.Error(), "2026-12-25") && !strings.Contains(err.Error(), "+01:00") {
+		got, err := Parse(text, time.Now())
+		if err == nil || !strings.Contains(err.Error(), "2026-12-25") && !strings.Contains(err.Error(), "+01:00") {
 			t.Errorf("%q is %v, %v", text, got, err)
 		}
 	}
