@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"edged/consumergroup"
 	"edged/metadata"
 	"edged/node/cluster"
 	"edged/partition"
@@ -199,7 +198,7 @@ func (s *recoverySurvey) checkpointsOf(group string, rescues []rescue) (missing 
 // with upstream.from unless their checkpoints are complete. Topics that go upstream stop only if theirs are known to be old.
 func (s *recoverySurvey) pauses(rescues []rescue) (cmds []metadata.Command, names []string) {
 	mayBeOld := func(missing string) bool { return missing != wire.MissingNothing && missing != wire.MissingDamaged }
-	missing := s.checkpointsOf(consumergroup.UpstreamGroup, rescues)
+	missing := s.checkpointsOf(strings.TrimSuffix(bridgeGroup, "."), rescues) // consumergroup.UpstreamGroup
 	for _, t := range s.picture.Topics() {
 		repeats := t.Configs.UpstreamFrom != "" || t.Configs.Upstream != "" && missing != wire.MissingUnknown
 		if repeats && mayBeOld(missing) && !t.Configs.UpstreamPaused {
