@@ -40,10 +40,17 @@ func openBrowser(t *testing.T, width, height int, dark bool) *browser {
 	t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
 	t.Cleanup(cancel)
-	if _, err := chromedp.Run(ctx, chromedp.EmulateViewport(int64(width), int64(height))); err != nil { // a window is at least 500 wide
-		t.Fatal(err)
+	b := &browser{t, ctx}
+	b.resize(width, height)
+	return b
+}
+
+// resize sets the size of the page. A window alone is at least 500 pixels wide.
+func (b *browser) resize(width, height int) {
+	b.t.Helper()
+	if _, err := chromedp.Run(b.ctx, chromedp.EmulateViewport(int64(width), int64(height))); err != nil {
+		b.t.Fatal(err)
 	}
-	return &browser{t, ctx}
 }
 
 // open goes to a page.

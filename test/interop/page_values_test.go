@@ -130,13 +130,17 @@ func TestPage_sensors(t *testing.T) {
 	b.shows("#key-note", "mean of each")
 	b.shows("#key-age", "every 1 min")
 	b.equals(`[...document.querySelectorAll("figcaption bdi")].map(e => e.textContent)`, "humidity,temperature,battery,linkquality")
-	b.shows("figure:nth-child(2)", "most 9.")
+	b.shows("figure:nth-child(2)", "to 9.")
 	b.equals(strokes("mean"), "2")
 	b.point(17.0 / 24)
 	b.shows("figure", "no reading")
-	b.point(9.0 / 24)
-	b.shows("figure:nth-child(2)", "mean of", "to 9.")
-	b.fitsAndPicture("sample-chart")
+	b.point(12.0 / 24)
+	b.shows("figure:nth-child(2)", "mean of 4, from")
+	b.resize(1000, 588)
+	b.fitsAndPicture("sample-chart") // docs/sample-chart.png
+	b.resize(390, 844)
+	b.fitsAndPicture("chart-phone-light")
+	b.resize(1000, 900)
 	b.do(`fetch(document.getElementById("csv").href).then(r => r.text()).then(text => window.csv = text)`)
 	b.holds("the CSV has the day", "window.csv", func(csv string) bool {
 		return strings.Contains(csv, "humidity") && strings.Count(csv, "zigbee2mqtt/cold store") > 1300 && strings.Count(csv, "\n") < 1325
@@ -167,6 +171,9 @@ func TestPage_sensors(t *testing.T) {
 	phone.open(coldStore + "&range=week")
 	phone.shows("#key-note", "mean of each")
 	phone.fitsAndPicture("chart-phone")
+	phone.resize(1000, 900)
+	phone.picture("chart-wide-dark")
+	phone.resize(390, 844)
 	phone.do(`document.getElementById("back").click()`)
 	overview(phone, "values-phone")
 }
@@ -218,9 +225,9 @@ func TestPage_manyKeysAndSlowAnswers(t *testing.T) {
 
 	const part = `{"from":0,"to":86400000,"step_ms":240000,"done":false,"fields":{"value":[%s]}}`
 	lines <- fmt.Sprintf(part, "[72000000,1,3,2,2]")
-	b.shows("figure", "least 1 · most 3")
+	b.shows("figure", "1 to 3", "2 readings")
 	lines <- fmt.Sprintf(part, "[72000000,1,7,3,3],[240000,-2,-2,-2,1]")
-	b.shows("figure", "least -2 · most 7")
+	b.shows("figure", "-2 to 7", "4 readings")
 	b.equals(strokes("dots"), "2")
 	b.do(`document.querySelector(".plot").focus()`)
 	b.press(kb.ArrowLeft)

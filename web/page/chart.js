@@ -1,5 +1,5 @@
 // The chart of one field, in SVG: the mean as a line, in a band from least to most.
-import {make} from "./text.js";
+import {count, make} from "./text.js";
 
 const size = 1000; // of the drawing, in both directions; the browser stretches it
 const minute = 60e3, hour = 60 * minute;
@@ -22,9 +22,10 @@ function runs(buckets, step, interval) {
 }
 
 // levels returns round values that enclose least and most, and the distance between them.
-function levels(least, most) {
+function levels(least, most, whole) {
+  if (whole && least >= 0 && most <= 1) return {step: 1, all: [0, 1]}; // a switch
   if (most - least <= Math.abs(most) * 1e-12) { const pad = Math.abs(most) / 100 || 1; least -= pad; most += pad }
-  const rough = most / 4 - least / 4, unit = 10 ** Math.floor(Math.log10(rough));
+  const rough = Math.max(most / 4 - least / 4, whole ? 1 : 0), unit = 10 ** Math.floor(Math.log10(rough));
   const step = unit * ([1, 2, 5].find(m => m * unit >= rough) ?? 10), first = Math.floor(least / step);
   return {step, all: Array.from({length: Math.min(8, Math.ceil(most / step) - first + 1) || 0}, (_, i) => (first + i) * step)};
 }
@@ -56,7 +57,7 @@ export class Chart {
     this.figure = make("figure"); this.plot = make("div", undefined, "plot"); this.labels = make("div");
     this.reading = make("b"); this.detail = make("small"); this.time = null;
     const caption = make("figcaption"), drawing = svg("svg", {viewBox: `0 0 ${size} ${size}`, preserveAspectRatio: "none"});
-    this.paths = Object.fromEntries(["grid", "band", "mean", "dots", "rule", "mark"].map(c => [c, svg("path", {class: c})]));
+    this.paths = Object.fromEntries(["grid", "rule", "band", "mean", "dots", "mark"].map(c => [c, svg("path", {class: c})]));
     drawing.append(...Object.values(this.paths));
     caption.append(make("bdi", name.slice(0, 200)), this.reading, this.detail);
     this.plot.append(drawing, this.labels);
@@ -94,7 +95,8 @@ export class Chart {
   draw(buckets, range, interval) {
     Object.assign(this, {buckets, range, runs: runs(buckets, range.step, interval)});
     this.least = Math.min(...buckets.map(b => b.least)); this.most = Math.max(...buckets.map(b => b.most));
-    const {step, all} = levels(this.least, this.most), ticks = times(range.from, range.to);
+    const whole = buckets.every(b => Number.isInteger(b.least) && Number.isInteger(b.most));
+    const {step, all} = levels(this.least, this.most, whole), ticks = times(range.from, range.to);
     this.bottom = all[0]; this.top = all.at(-1); this.decimals = -Math.floor(Math.log10(step));
     const line = (run, what) => run.map(b => this.at(b, what)).join("L"), set = (name, d) => this.paths[name].setAttribute("d", d.join(""));
     set("grid", [...all.map(v => `M0 ${this.y(v)}H${size}`), ...ticks.map(([t]) => `M${this.x(t)} ${size}v30`)]);
@@ -108,7 +110,7 @@ export class Chart {
     this.point(this.time);
   }
 
-  // point shows the bucket at a time. With null it shows the newest, and the extremes of the range.
+  // point shows the bucket at a time. With null it shows the extremes of the range.
   point(time) {
     this.time = time;
     const i = time === null ? this.buckets.length - 1 : this.nearest(time), b = this.buckets[i], {step} = this.range;
@@ -116,9 +118,13 @@ export class Chart {
     const exact = v => figure(v, Math.max(4, this.decimals + 2));
     const covered = time === null || this.runs.some(run => time >= run[0].start - step / 2 && time <= run.at(-1).start + 1.5 * step);
     const spread = b.least < b.most ? ` · mean of ${b.count}, from ${exact(b.least)} to ${exact(b.most)}` : "";
-    this.reading.textContent = !covered ? "–" : spread ? figure(b.mean, Math.max(1, this.decimals + 2)) : exact(b.least);
-    this.detail.textContent = time === null ? `least ${exact(this.least)} · most ${exact(this.most)}` :
-      covered ? stamp(Math.max(b.start, this.range.from)) + spread : stamp(time) + " · no reading";
+    if (time === null) {
+      this.reading.textContent = exact(this.least) + (this.least < this.most ? " to " + exact(this.most) : "");
+      this.detail.textContent = count(this.buckets.reduce((sum, each) => sum + each.count, 0), "reading");
+    } else {
+      this.reading.textContent = !covered ? "–" : spread ? figure(b.mean, Math.max(1, this.decimals + 2)) : exact(b.least);
+      this.detail.textContent = covered ? stamp(Math.max(b.start, this.range.from)) + spread : stamp(time) + " · no reading";
+    }
     this.paths.rule.setAttribute("d", time === null ? "" : `M${this.x(covered ? this.middle(b) : time)} 0V${size}`);
     this.paths.mark.setAttribute("d", time === null || !covered ? "" : `M${this.at(b, "mean")}h.01`);
     this.plot.setAttribute("aria-valuenow", Math.round(100 * (i + 1) / this.buckets.length));

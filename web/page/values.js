@@ -29,6 +29,7 @@ const poll = new Poll(async signal => {
   select();
   if (failure) return 5000;
   if (!chosen && !answer.keys.length) return 30000;
+  if (!answer.complete) setTimeout(refreshValues, 100 + answer.keys.length / 10);
   // Many keys and a slow node make the pause longer, so that an open page costs little.
   return !answer.complete ? 0 : Math.max(3000, 3 * answer.keys.length, 10 * (Date.now() - began));
 });
