@@ -105,7 +105,8 @@ export class Chart {
     set("dots", this.runs.filter(run => run.length < 3 || buckets.length <= 30).flat().map(b => `M${this.at(b, "mean")}h.01`));
     const label = (text, cls, side, at) => { const e = make("span", text, cls); e.style[side] = 100 * at / size + "%"; return e };
     const values = all.map(v => label(figure(v, this.decimals), "y", "top", this.y(v)));
-    this.labels.replaceChildren(...values, ...ticks.filter(([t]) => this.x(t) < .96 * size).map(([t, text]) => label(text, "x", "left", this.x(t))));
+    this.labels.replaceChildren(...values,
+      ...ticks.filter(([t]) => this.x(t) < .96 * size).map(([t, text]) => label(text, "x", "left", this.x(t))));
     this.plot.style.setProperty("--gutter", Math.max(4, ...values.map(e => e.textContent.length)) * .48 + .3 + "rem");
     this.point(this.time);
   }
@@ -114,7 +115,8 @@ export class Chart {
   point(time) {
     this.time = time;
     const i = time === null ? this.buckets.length - 1 : this.nearest(time), b = this.buckets[i], {step} = this.range;
-    const stamp = t => new Date(t).toLocaleString([], {weekday: "short", hour: "numeric", minute: "2-digit", second: step < minute ? "2-digit" : undefined});
+    const second = step < minute ? "2-digit" : undefined;
+    const stamp = t => new Date(t).toLocaleString([], {weekday: "short", hour: "numeric", minute: "2-digit", second});
     const exact = v => figure(v, Math.max(4, this.decimals + 2));
     const covered = time === null || this.runs.some(run => time >= run[0].start - step / 2 && time <= run.at(-1).start + 1.5 * step);
     const spread = b.least < b.most ? ` · mean of ${b.count}, from ${exact(b.least)} to ${exact(b.most)}` : "";

@@ -35,7 +35,8 @@ function name(text, ...more) {
   td.append(b, ...more);
   return td;
 }
-const disk = n => bytes(n.disk_free_bytes) + (n.disk_total_bytes > 0 && n.disk_free_bytes >= 0 ? " (" + Math.round(100 * n.disk_free_bytes / n.disk_total_bytes) + "%)" : "");
+const disk = n => bytes(n.disk_free_bytes) +
+  (n.disk_total_bytes > 0 && n.disk_free_bytes >= 0 ? " (" + Math.round(100 * n.disk_free_bytes / n.disk_total_bytes) + "%)" : "");
 const days = n => n < 0 ? "–" : n > 3650 ? "over 10 years" : n > 730 ? Math.round(n / 365) + " years" : number(n) + " days";
 
 let allNodes = false;
@@ -54,10 +55,12 @@ function show(c) {
     state.append(make("span", n.up ? "alive" : "away", n.up ? "state" : "state away"));
     if (n.witness) state.append(make("span", " witness", "soft"));
     lasts.hidden = !wear;
-    return [name(n.name, ...n.problems.map(p => make("small", p))), state, make("td", number(n.leads), "n wide"), make("td", disk(n), "n"), lasts, make("td", bytes(n.memory_bytes), "n wide")];
+    return [name(n.name, ...n.problems.map(p => make("small", p))), state, make("td", number(n.leads), "n wide"),
+      make("td", disk(n), "n"), lasts, make("td", bytes(n.memory_bytes), "n wide")];
   });
   topics(c);
-  fill($("groups"), c.groups, "none", g => [name(g.name), make("td", g.state), make("td", number(g.members), "n wide"), make("td", number(g.lag), "n")]);
+  fill($("groups"), c.groups, "none",
+    g => [name(g.name), make("td", g.state), make("td", number(g.members), "n wide"), make("td", number(g.lag), "n")]);
   $("events").replaceChildren(...c.events.map(e => {
     const li = make("li"), t = make("time", when(e.at));
     t.dateTime = e.at; li.append(t, e.text);

@@ -62,7 +62,8 @@ function showEntry() {
   setChildren($("key-value"), entry ? valueOf(entry.value, mostFields) : []);
   if (!entry) return $("key-age").replaceChildren();
   const age = duration(entry.age_ms), pace = entry.interval_ms < 1000 ? "several times a second" : "every " + duration(entry.interval_ms);
-  const rest = " · last value at " + when(entry.timestamp) + (entry.interval_ms ? (entry.quiet ? " · reported " : " · reports ") + pace : "");
+  const rest = " · last value at " + when(entry.timestamp) +
+    (entry.interval_ms ? (entry.quiet ? " · reported " : " · reports ") + pace : "");
   setChildren($("key-age"), [entry.quiet ? make("span", "quiet for " + age, "badge") : make("span", age + " ago"), make("span", rest)]);
 }
 
@@ -79,7 +80,8 @@ const series = new Poll(async signal => {
     }
     if (!data.done) throw new Error("the answer ended early");
   } catch (e) {
-    if (!signal.aborted) setText($("key-note"), (charts.size ? "The charts are incomplete: " : "The charts cannot be read: ") + e.message + ".");
+    const what = charts.size ? "The charts are incomplete: " : "The charts cannot be read: ";
+    if (!signal.aborted) setText($("key-note"), what + e.message + ".");
     return Math.max(10000, 5 * (Date.now() - began));
   }
   setText($("key-note"), (charts.size ? "The line is the mean of each " + duration(data.step) + ". The band goes from least to most." :
@@ -103,7 +105,9 @@ function merge(data, part) {
   Object.assign(data, {from: part.from, to: part.to, step: part.step_ms, done: part.done, truncated: part.truncated, skipped: part.skipped});
   for (const [name, buckets] of Object.entries(part.fields ?? {})) {
     if (!data.fields.has(name)) data.fields.set(name, new Map());
-    for (const [start, least, most, mean, n] of buckets) data.fields.get(name).set(start, {start, least, most, mean, count: n});
+    for (const [start, least, most, mean, n] of buckets) {
+      data.fields.get(name).set(start, {start, least, most, mean, count: n});
+    }
   }
 }
 

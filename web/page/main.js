@@ -12,7 +12,8 @@ function say(state, sentence, more) {
   $("sentence").className = state;
   document.title = (state === "unwell" ? "⚠ " : "") + (address().key === undefined ? "" : address().key + " · ") + "edged";
   const rest = more.length - 6;
-  $("more").replaceChildren(...more.slice(0, rest > 1 ? 6 : 7).map(m => make("li", m)), ...(rest > 1 ? [make("li", "and " + rest + " more")] : []));
+  $("more").replaceChildren(...more.slice(0, rest > 1 ? 6 : 7).map(m => make("li", m)),
+    ...(rest > 1 ? [make("li", "and " + rest + " more")] : []));
 }
 
 // ask returns what to say if the node does not know how the cluster is.

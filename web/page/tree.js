@@ -73,7 +73,8 @@ export function drawTree(elapsed = sinceAnswer) {
 const target = n => typeof n.entry?.key === "string" ? link({topic, key: n.entry.key}) : undefined;
 
 function drawRow(e, n, isStop) {
-  const k = n.entry, label = make("span", undefined, "label"), value = make("span", undefined, "value"), age = make("span", undefined, "age");
+  const k = n.entry, label = make("span", undefined, "label");
+  const value = make("span", undefined, "value"), age = make("span", undefined, "age");
   e.dataset.id = n.id;
   e.className = "row" + (!k ? " folder" : k.quiet ? " quiet" : "");
   e.tabIndex = isStop ? 0 : -1;
