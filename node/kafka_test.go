@@ -823,11 +823,10 @@ func TestKafka_beforeThereIsACluster(t *testing.T) {
 func TestKafka_noLeader(t *testing.T) {
 	t.Parallel()
 	nodes := startClusterWith(t, 3, defaultTiming)
-	_, part, err := nodes[0].view.Locate("t", 0)
-	if err != nil {
-		t.Fatal(err)
+	var epochs []record.Epoch
+	for _, mp := range nodes[0].view.Picture().Topic("t").Partitions {
+		epochs = append(epochs, nodes[0].view.Host().Lookup(mp.Group).View().Epoch)
 	}
-	epoch := part.View().Epoch
 	nodes[1].die()
 	nodes[2].die()
 	await(t, "no leader", func() bool {
@@ -846,7 +845,8 @@ func TestKafka_noLeader(t *testing.T) {
 		t.Errorf("brokers %+v", got.Brokers)
 	}
 	for _, p := range got.Topics[0].Partitions {
-		if p.ErrorCode != kerr.LeaderNotAvailable.Code || p.Leader != -1 || p.LeaderEpoch < int32(epoch) || len(p.Replicas) != 3 || len(p.OfflineReplicas) != 2 {
+		if p.ErrorCode != kerr.LeaderNotAvailable.Code || p.Leader != -1 || p.LeaderEpoch < int32(epochs[p.Partition]) ||
+			len(p.Replicas) != 3 || len(p.OfflineReplicas) != 2 {
 			t.Errorf("%+v", p)
 		}
 	}
