@@ -216,16 +216,22 @@ func TestProgress_aBrokenLinkIsAStall(t *testing.T) {
 	}}}})
 }
 
-// A dead node is away and no stall. A partition that has no majority without it counts as leaderless on every node.
+// A dead node is away and no stall. A partition that has no other replica counts as leaderless on every node.
+// One of two replicas continues alone.
 func TestProgress_aDeadNodeIsNoStall(t *testing.T) {
 	runLong(t, profile{nodes: []int{3}, steps: 1, pause: time.Second, before: quietMix, actions: []action{{1, func(w *world) {
-		w.change(liveWithin, func(ctx context.Context, b wire.Broker) error {
-			_, err := b.CreateTopic(ctx, wire.CreateTopicRequest{Name: "pairs", Partitions: 3, Replication: 2})
-			return unless(err, record.ErrTopicExists)
-		})
+		for _, req := range []wire.CreateTopicRequest{{Name: "pairs", Partitions: 3, Replication: 2}, {Name: "singles", Partitions: 3, Replication: 1}} {
+			w.change(liveWithin, func(ctx context.Context, b wire.Broker) error {
+				_, err := b.CreateTopic(ctx, req)
+				return unless(err, record.ErrTopicExists)
+			})
+		}
 		w.endFaults()
 		dead := w.machines[2]
-		held := slices.DeleteFunc(dead.life.n.Picture().ReplicasOn(dead.life.id), func(h metadata.Held) bool { return h.Topic.Name != "pairs" })
+		held := slices.DeleteFunc(dead.life.n.Picture().ReplicasOn(dead.life.id), func(h metadata.Held) bool { return h.Topic.Name != "singles" })
+		if len(held) == 0 {
+			w.fail(lawSaysWhy, "%s has no partition of its own", dead.name)
+		}
 		dead.powerCut(0)
 		for range stallShows / time.Second {
 			time.Sleep(time.Second)
