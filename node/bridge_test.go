@@ -101,7 +101,7 @@ func publishNumbers(t *testing.T, n *testNode, topic string, retain bool, from, 
 	if err := s.connect(n.mqttAddr()); err != nil {
 		t.Fatal(err)
 	}
-	defer s.nc.Close()
+	defer func() { _ = s.nc.Close() }()
 	for i := from; i < to; i++ {
 		p := wiremqtt.Packet{Kind: wiremqtt.PUBLISH, Topic: topic, Payload: []byte(strconv.Itoa(i)),
 			QoS: 1, ID: uint16(i + 1), Retain: retain}

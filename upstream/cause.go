@@ -158,7 +158,7 @@ func (c *client) speaksTLS(ctx context.Context, addr string) bool {
 	if err != nil {
 		return false
 	}
-	defer tcp.Close()
+	defer func() { _ = tcp.Close() }()
 	_, err = handshake(ctx, conn, addr, &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool()})
 	return errors.As(err, new(*tls.CertificateVerificationError))
 }

@@ -140,7 +140,10 @@ func (r *pickyReceiver) validate(batch record.Batch) (got kmsg.ProduceResponseTo
 	if len(batch) > r.maxBytes {
 		return kmsg.ProduceResponseTopicPartition{ErrorCode: kerr.MessageTooLarge.Code}
 	}
-	for rec := range batch.Records() {
+	for rec, err := range batch.Records() {
+		if err != nil {
+			return kmsg.ProduceResponseTopicPartition{ErrorCode: kerr.CorruptMessage.Code}
+		}
 		fault := kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: int32(rec.Offset), ErrorMessage: new("wrong schema")}
 		switch {
 		case strings.HasPrefix(string(rec.Value), "bad"):
@@ -180,7 +183,10 @@ func (r *pickyReceiver) store(batch record.Batch) (got kmsg.ProduceResponseTopic
 // has returns the values that have arrived. A record with a new timestamp has "@" and the original one appended.
 func (r *pickyReceiver) has() (values []string) {
 	for _, b := range r.log {
-		for rec := range b.Records() {
+		for rec, err := range b.Records() {
+			if err != nil {
+				return append(values, err.Error())
+			}
 			v := string(rec.Value)
 			for _, h := range rec.Headers {
 				if h.Key == timestampHeader {

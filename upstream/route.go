@@ -123,8 +123,8 @@ func (w *worker) unpacks(p *draft, batch record.Batch) bool {
 		return false
 	}
 	size := int64(0)
-	for r := range batch.Scan(record.ScanOptions{}) { // sizes only; goesAsStored has seen no error
-		if size += r.Size; r.Size > maxRecord || p.resend && p.route == nil && size > maxRecord {
+	for r, err := range batch.Scan(record.ScanOptions{}) { // sizes only
+		if size += r.Size; err != nil || r.Size > maxRecord || p.resend && p.route == nil && size > maxRecord {
 			return false
 		}
 	}

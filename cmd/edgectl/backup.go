@@ -113,7 +113,7 @@ func runBackup(c *cli.Context) error {
 		bar.stop()
 		if !c.Bool("json") {
 			for _, w := range res.Warnings {
-				fmt.Fprintln(c.App.ErrWriter, "edgectl: "+w)
+				_, _ = fmt.Fprintln(c.App.ErrWriter, "edgectl: "+w)
 			}
 		}
 		if err != nil {

@@ -94,7 +94,7 @@ func withMoves(c *cli.Context, fn func(context.Context, moveRun) error) error {
 }
 
 func (r moveRun) note(format string, args ...any) {
-	fmt.Fprintln(r.c.App.ErrWriter, terminal.Escape(r.names.text(fmt.Sprintf(format, args...))))
+	_, _ = fmt.Fprintln(r.c.App.ErrWriter, terminal.Escape(r.names.text(fmt.Sprintf(format, args...))))
 }
 
 func nodeRebalance(c *cli.Context) error {
@@ -298,7 +298,7 @@ func (r moveRun) follow(moves []wire.Move, ours func(wire.Move) bool, result str
 		if c.Bool("dry-run") {
 			verb = "would"
 		}
-		fmt.Fprintf(out, "%s %s move, with %s to copy\n", units.Count(len(changes), "partition"), verb, bytesText(bytesLeft(moves)))
+		_, _ = fmt.Fprintf(out, "%s %s move, with %s to copy\n", units.Count(len(changes), "partition"), verb, bytesText(bytesLeft(moves)))
 	}
 	if waits {
 		if err := r.wait(moves, ours); err != nil {

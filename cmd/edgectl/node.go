@@ -47,7 +47,7 @@ func nodeList(c *cli.Context) error {
 			return err
 		}
 		for _, text := range replacedNodes(md.Nodes) {
-			fmt.Fprintln(c.App.ErrWriter, text)
+			_, _ = fmt.Fprintln(c.App.ErrWriter, text)
 		}
 		return nil
 	})

@@ -196,7 +196,7 @@ func (cost removalCost) print(c *cli.Context, node string) {
 		return text
 	}
 	if n := len(cost.Lost); n > 0 {
-		fmt.Fprintf(c.App.ErrWriter, "Without %s, %s cannot be read or written, because no majority of replicas is left: %s\n"+
+		_, _ = fmt.Fprintf(c.App.ErrWriter, "Without %s, %s cannot be read or written, because no majority of replicas is left: %s\n"+
 			"Afterwards `edgectl node recover` continues each from its best replica, or restarts it empty.\n",
 			node, units.Count(n, "partition"), some(cost.Lost))
 	}

@@ -129,9 +129,9 @@ func pair(c *cli.Context) error {
 		return printJSON(c.App.Writer, codeOpened{string(r.Code), r.Hint, line, int64(pairing.Lifetime.Seconds()), r.State.CA, r.Notes})
 	}
 	for _, note := range r.Notes {
-		fmt.Fprintln(c.App.ErrWriter, note)
+		_, _ = fmt.Fprintln(c.App.ErrWriter, note)
 	}
-	fmt.Fprintln(c.App.ErrWriter, "Paste this line on one new device within 10 minutes:")
+	_, _ = fmt.Fprintln(c.App.ErrWriter, "Paste this line on one new device within 10 minutes:")
 	_, err = fmt.Fprintln(c.App.Writer, line)
 	return err
 }

@@ -53,7 +53,7 @@ func parsePosition(text string, now time.Time) (position, error) {
 // state says on stderr which time a flag means, if that depends on the zone.
 func (p position) state(c *cli.Context, flag string) {
 	if p.local {
-		fmt.Fprintf(c.App.ErrWriter, "--%s is %s\n", flag, zonedText(p.time))
+		_, _ = fmt.Fprintf(c.App.ErrWriter, "--%s is %s\n", flag, zonedText(p.time))
 	}
 }
 

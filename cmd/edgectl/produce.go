@@ -340,10 +340,10 @@ func (r *production) summary() error {
 	seconds := time.Since(r.start).Seconds()
 	acked := r.acked.Load()
 	if r.byKey && !r.c.Bool("json") {
-		fmt.Fprintln(r.c.App.ErrWriter, "the keys chose the partitions; --keep-partitions keeps those of the input")
+		_, _ = fmt.Fprintln(r.c.App.ErrWriter, "the keys chose the partitions; --keep-partitions keeps those of the input")
 	}
 	if r.old > 0 {
-		fmt.Fprintf(r.c.App.ErrWriter, "%s not sent to subscribers; --deliver sends such messages\n", units.Count(r.old, "old MQTT message"))
+		_, _ = fmt.Fprintf(r.c.App.ErrWriter, "%s not sent to subscribers; --deliver sends such messages\n", units.Count(r.old, "old MQTT message"))
 	}
 	if r.c.Bool("json") {
 		return printJSON(r.c.App.Writer, map[string]any{

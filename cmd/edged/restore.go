@@ -65,19 +65,19 @@ func restoreBackup(c *cli.Context) error {
 	res, err := restore.Run(ctx, c.Args().First(), o)
 	out := terminal.NewWriter(c.App.Writer)
 	if res.Aside != "" {
-		fmt.Fprintf(out, "the former data is in %s; delete it when you no longer need it\n", res.Aside)
+		_, _ = fmt.Fprintf(out, "the former data is in %s; delete it when you no longer need it\n", res.Aside)
 	}
 	if err != nil {
 		return err
 	}
 	for _, line := range res.Lines {
-		fmt.Fprintln(out, line)
+		_, _ = fmt.Fprintln(out, line)
 	}
 	if !cfg.Explicit("tls-cert") {
-		fmt.Fprintf(out, "this node has no certificate, so it serves no TLS; if the old nodes were paired, "+
+		_, _ = fmt.Fprintf(out, "this node has no certificate, so it serves no TLS; if the old nodes were paired, "+
 			"copy the first node's directory pairing into %s, with its owner, before the start\n", o.DataDir)
 	}
-	fmt.Fprintf(out, "%s is ready; start edged\n", o.DataDir)
+	_, _ = fmt.Fprintf(out, "%s is ready; start edged\n", o.DataDir)
 	return nil
 }
 
@@ -132,9 +132,9 @@ type restoreProgress struct {
 func (p *restoreProgress) show(step string, done, total int64) {
 	switch {
 	case step != p.step:
-		fmt.Fprintln(p.out, step)
+		_, _ = fmt.Fprintln(p.out, step)
 	case time.Since(p.last) >= progressEvery:
-		fmt.Fprintf(p.out, "%s: %d of %d MiB\n", step, done>>20, total>>20)
+		_, _ = fmt.Fprintf(p.out, "%s: %d of %d MiB\n", step, done>>20, total>>20)
 	default:
 		return
 	}

@@ -102,7 +102,10 @@ func (l *fakeLog) recover(end record.Offset) {
 }
 
 func first(b record.Batch) (key, value string) {
-	for r := range b.Records() {
+	for r, err := range b.Records() {
+		if err != nil {
+			return "", err.Error()
+		}
 		return string(r.Key), string(r.Value)
 	}
 	return "", ""

@@ -77,7 +77,7 @@ func (g *rig) after(d time.Duration, f func()) {
 }
 
 func (g *rig) serve(c net.Conn) {
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	r, version := bufio.NewReader(c), byte(0)
 	for {
 		first, length, err := mqtt.ReadHeader(r, 1<<24)

@@ -187,7 +187,7 @@ func readFile(option, path string, most int64) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s cannot be read: %w", option, err)
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	text, err := io.ReadAll(io.LimitReader(charset.NewReader(f), most+1))
 	if err != nil {
 		return nil, fmt.Errorf("%s cannot be read: %w", option, err)

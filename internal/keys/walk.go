@@ -154,8 +154,8 @@ func (k *Walk) batches(batches []byte, visit func(*record.Record) bool) error {
 // batch visits the records of a batch, and reports whether the step goes on.
 func (k *Walk) batch(b record.Batch, r *record.Record, visit func(*record.Record) bool) bool {
 	if b.Codec() == record.None && !b.IsLost() {
-		rest, ok := []byte(b[record.BatchHeaderSize:]), true
-		for len(rest) > 0 {
+		for rest := []byte(b[record.BatchHeaderSize:]); len(rest) > 0; {
+			var ok bool
 			if rest, ok = parse(b, rest, r); !ok || k.Headers && r.Offset >= k.Next && k.selects(r) {
 				return k.scan(b, r, visit)
 			}

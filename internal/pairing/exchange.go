@@ -113,7 +113,7 @@ func skipMagic(nc net.Conn) error {
 
 // Serve is the member's side of an exchange. It closes nc, whose magic has not been read yet.
 func (c *Codes) Serve(nc net.Conn, grant Granter) error {
-	defer nc.Close()
+	defer func() { _ = nc.Close() }()
 	config, err := throwaway()
 	if err == nil {
 		err = errors.Join(nc.SetDeadline(time.Now().Add(exchangeTimeout)), skipMagic(nc))
@@ -155,7 +155,7 @@ func (e *RefusedError) Error() string { return e.Reason }
 
 // ask is the device's side of an exchange. It closes nc.
 func ask(ctx context.Context, nc net.Conn, code Code, req Request) (Grant, error) {
-	defer nc.Close()
+	defer func() { _ = nc.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
@@ -208,7 +208,7 @@ const RenewMagic = "EDGW"
 
 // Renew asks a node for a new certificate. It closes nc.
 func Renew(nc net.Conn, hosts []string) ([]byte, error) {
-	defer nc.Close()
+	defer func() { _ = nc.Close() }()
 	_ = nc.SetDeadline(time.Now().Add(exchangeTimeout)) // the write fails too
 	if _, err := io.WriteString(nc, RenewMagic); err != nil {
 		return nil, err
@@ -225,7 +225,7 @@ func Renew(nc net.Conn, hosts []string) ([]byte, error) {
 
 // ServeRenewal answers Renew. It closes nc, whose magic has not been read yet.
 func ServeRenewal(nc net.Conn, issue func(hosts []string) ([]byte, error)) error {
-	defer nc.Close()
+	defer func() { _ = nc.Close() }()
 	if err := errors.Join(nc.SetDeadline(time.Now().Add(exchangeTimeout)), skipMagic(nc)); err != nil {
 		return err
 	}

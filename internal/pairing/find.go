@@ -103,7 +103,7 @@ func Search(ctx context.Context, key []byte, from record.NodeID, to []netip.Addr
 	if err != nil {
 		return nil
 	}
-	defer pc.Close()
+	defer func() { _ = pc.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = pc.Close() })()

@@ -66,7 +66,7 @@ func (c Call) Do(ctx context.Context, socket string) (r Reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	defer nc.Close()
+	defer func() { _ = nc.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
 	talk := converse(nc, maxGrantBytes)
 	if _, err = io.WriteString(nc, Magic); err == nil {
@@ -86,7 +86,7 @@ func (c Call) Do(ctx context.Context, socket string) (r Reply, err error) {
 
 // ServeCall answers one Call. It closes nc, whose magic has not been read yet.
 func ServeCall(nc net.Conn, handle func(Call) Reply) error {
-	defer nc.Close()
+	defer func() { _ = nc.Close() }()
 	if err := errors.Join(nc.SetReadDeadline(time.Now().Add(exchangeTimeout)), skipMagic(nc)); err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ func TestExchange_failsThroughAProxyThatOpensTLS(t *testing.T) {
 	wg.Go(func() { _ = c.Serve(member, grantAll) })
 	var seen strings.Builder
 	wg.Go(func() {
-		defer proxyIn.Close()
+		defer func() { _ = proxyIn.Close() }()
 		_, _ = io.CopyN(proxyOut, proxyIn, int64(len(Magic)))
 		in, out := tls.Server(proxyIn, config), tls.Client(proxyOut, &tls.Config{InsecureSkipVerify: true})
 		wg.Go(func() { _, _ = io.Copy(out, in) })
@@ -124,7 +124,7 @@ func TestExchange_takesNothingFromAMemberWithoutTheCode(t *testing.T) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
-		defer member.Close()
+		defer func() { _ = member.Close() }()
 		_ = skipMagic(member)
 		talk := converse(tls.Server(member, config), maxRequestBytes)
 		for m := (message{}); talk.Decode(&m) == nil; {

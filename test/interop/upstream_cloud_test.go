@@ -171,12 +171,12 @@ func tunnel(w http.ResponseWriter, addr string) {
 		w.WriteHeader(http.StatusBadGateway)
 		return
 	}
-	defer far.Close()
+	defer func() { _ = far.Close() }()
 	near, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return
 	}
-	defer near.Close()
+	defer func() { _ = near.Close() }()
 	go func() {
 		_, _ = io.Copy(far, buffered)
 		_ = far.Close()
