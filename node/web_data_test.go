@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bufio"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
@@ -106,5 +107,58 @@ func TestWeb_csvThatIsCutShortDoesNotLookComplete(t *testing.T) {
 	body, err := io.ReadAll(resp.Body)
 	if end := body[max(len(body)-300, 0):]; err == nil || !strings.Contains(string(end), "\r\n\"INCOMPLETE: ") {
 		t.Errorf("the answer ends with %q, %v", end, err)
+	}
+}
+
+func TestWeb_noReadShowsAKeyThatARuleHides(t *testing.T) {
+	t.Parallel()
+	n, _ := startWithReadings(t, 50)
+	ann, bob := basicAuth("ann", "secret"), basicAuth("bob", "secret")
+	if status, _, body := ask(t, n, "POST", "/topics/plant?key=safe", "4712", ann...); status != 200 {
+		t.Fatal(status, body)
+	}
+	for query, want := range map[string]int{"": 50, "from=earliest": 50, "from=-1h": 50, "last=3": 3, "group=g": 50, "wait=1s": 50} {
+		path := "/topics/plant/records?format=lines&" + query
+		status, _, body := ask(t, n, "GET", path, "", bob...)
+		if status != 200 || strings.Count(body, `"cold"`) != want || strings.Contains(body, `"safe"`) {
+			t.Errorf("%s: %d %s", query, status, body)
+		}
+		if _, _, body := ask(t, n, "GET", path, "", ann...); !strings.Contains(body, `"safe"`) {
+			t.Errorf("%s hides the key from an admin", query)
+		}
+	}
+
+	req, err := http.NewRequestWithContext(within(t), "GET", "http://"+n.Addrs().HTTP+"/topics/plant/records?format=sse&from=earliest", nil)
+	noErrors(t, err)
+	req.SetBasicAuth("bob", "secret")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = resp.Body.Close() }()
+	seen := 0
+	for lines := bufio.NewScanner(resp.Body); seen < 51 && lines.Scan(); {
+		if strings.Contains(lines.Text(), `"safe"`) {
+			t.Fatal("the stream has", lines.Text())
+		}
+		if !strings.Contains(lines.Text(), `"cold"`) {
+			continue
+		}
+		if seen++; seen == 50 { // new records take another path than stored ones
+			ask(t, n, "POST", "/topics/plant?partition=0&key=safe", "4713", ann...)
+			ask(t, n, "POST", "/topics/plant?partition=0&key=cold", "1", ann...)
+		}
+	}
+	if seen != 51 {
+		t.Errorf("the stream has %d records", seen)
+	}
+}
+
+func TestWeb_csvFromATimeHasNoOlderRowsBehindAWrongClock(t *testing.T) {
+	t.Parallel()
+	n, first := startWithReadings(t, 100)
+	_, _, body := ask(t, n, "GET", fmt.Sprint("/topics/plant/records?format=csv&from=", first+50_000), "", basicAuth("ann", "secret")...)
+	if rows := strings.Count(body, `"cold"`); rows != 50 {
+		t.Errorf("%d rows: %s", rows, body)
 	}
 }

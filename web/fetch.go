@@ -43,7 +43,7 @@ func (h *readResult) empty() bool { return len(h.messages) == 0 && len(h.skipped
 func (rd *readRequest) read(ctx context.Context, count int, size int64) (readResult, error) {
 	size += int64(count) * anywhere.MessageCost
 	collect := rd.collect
-	if rd.filtered {
+	if rd.selective() {
 		collect = rd.search
 	}
 	for reserved := int64(0); ; {

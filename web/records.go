@@ -66,7 +66,7 @@ func (s *Server) records(w http.ResponseWriter, r *http.Request) {
 	for err == nil && !answered { // the new records may have other keys
 		if err = rd.awaitRecords(ctx, deadline); err == nil {
 			rd.follows = true
-			size, answered, err = rd.answer(ctx, write, rd.filtered && time.Now().Before(deadline))
+			size, answered, err = rd.answer(ctx, write, rd.selective() && time.Now().Before(deadline))
 		}
 	}
 	if err != nil {

@@ -127,7 +127,7 @@ func (rd *readRequest) begin(ctx context.Context, r *http.Request, q *query, now
 	if strings.EqualFold(from, "latest") { // last counts back from there
 		from = ""
 	}
-	if rd.filtered = rd.filtered || from != ""; !rd.filtered {
+	if rd.filtered = rd.filtered || from != ""; !rd.selective() {
 		return rd.fromNewest(ctx, last)
 	}
 	if err := rd.fromParameter(ctx, q, from, now); err != nil || q.err != nil {

@@ -35,7 +35,7 @@ type selection struct {
 // parseSelection reads key, to and late, and refuses what they cannot be combined with.
 func (rd *readRequest) parseSelection(q *query, now time.Time, stream bool) {
 	rd.Match, rd.To, rd.Late, rd.zone = keys.Filter(q.key()), q.to(now), q.Has("late"), now.Location()
-	rd.filtered, rd.follows = rd.Match != nil || rd.To != 0, stream
+	rd.filtered, rd.follows = rd.Match != nil || rd.To != 0 || q.Get("format") == "csv", stream
 	for pair := range strings.SplitSeq(rd.r.URL.RawQuery, "&") {
 		name, _, _ := strings.Cut(pair, "=")
 		if _, err := url.ParseQuery(pair); err != nil && (name == "key" || name == "to") {
@@ -53,12 +53,15 @@ func (rd *readRequest) parseSelection(q *query, now time.Time, stream bool) {
 	}
 }
 
-// visible returns the selection of a filtered request, without the keys that the client may not read.
+// selective reports whether the request leaves out records: by its parameters, or because a rule hides keys from the client.
+func (rd *readRequest) selective() bool {
+	return rd.filtered || rd.s.cfg.Desk.Policy().KeyCheck(rd.who) != nil
+}
+
+// visible returns the selection of the request, without the keys that the client may not read.
 func (rd *readRequest) visible() keys.Selection {
 	s := rd.Selection
-	if rd.filtered {
-		s.Match = keys.Both(s.Match, rd.s.cfg.Desk.Policy().KeyCheck(rd.who))
-	}
+	s.Match = keys.Both(s.Match, rd.s.cfg.Desk.Policy().KeyCheck(rd.who))
 	return s
 }
 
@@ -116,7 +119,7 @@ func (rd *readRequest) stateUnsearched() {
 	}
 }
 
-// search is collect for a filtered request. It ends after searchTime, whatever it has found.
+// search is collect for a selective request. It ends after searchTime, whatever it has found.
 func (rd *readRequest) search(ctx context.Context, count int, size, reserved int64) (h readResult, needs int64, err error) {
 	if err := rd.openSearches(ctx); err != nil {
 		return h, 0, err
@@ -174,7 +177,6 @@ func messageSize(m *client.Message) int64 {
 func (rd *readRequest) each(ctx context.Context, visit func(*client.Message) error, skip func(skipped)) error {
 	defer func(start cursor) { rd.at = start }(rd.at)
 	defer rd.memory.release()
-	rd.filtered = true
 	for more := true; more; rd.throttle(rd.sent(nil)) {
 		h, err := rd.read(ctx, maxCount, answerBytes)
 		for i := 0; i < len(h.messages) && err == nil; i++ {

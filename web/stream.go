@@ -140,7 +140,7 @@ func (rd *readRequest) catchUp() error {
 
 // sendPosition sends the cursor of a filtered stream, so that a client that reconnects does not search the same records again.
 func (rd *readRequest) sendPosition() {
-	if rd.filtered {
+	if rd.selective() {
 		rd.event("id: %s\n\n", rd.at)
 	}
 }
@@ -154,7 +154,7 @@ func (rd *readRequest) send(messages []client.Message) (size int) {
 			continue
 		}
 		rd.at.next[m.Partition] = m.Offset + 1
-		if rd.filtered && !visible.Selects(&m.Record) {
+		if !visible.Selects(&m.Record) {
 			continue
 		}
 		rd.event("id: %s\ndata: ", rd.at)
