@@ -26,6 +26,7 @@ type Sheet struct {
 	out       io.Writer
 	zone      *time.Location
 	offsets   []int // of the zone at the times of the records, in seconds
+	repeats   bool  // a record is in the hour that the end of daylight saving time repeats, so a column has the offset
 	separator byte
 	point     byte
 
@@ -62,9 +63,18 @@ func (s *Sheet) Note(timestamp int64, value []byte) {
 	if _, offset := time.UnixMilli(timestamp).In(s.zone).Zone(); timestamp >= 0 && !slices.Contains(s.offsets, offset) {
 		s.offsets = append(s.offsets, offset)
 	}
+	s.repeats = s.repeats || timestamp >= 0 && isRepeated(time.UnixMilli(timestamp).In(s.zone))
 	if s.noted++; !s.place(value, true) {
 		s.overflow = true
 	}
+}
+
+// isRepeated reports whether the clocks of t's zone showed the same time before, and were then set back.
+func isRepeated(t time.Time) bool {
+	start, _ := t.ZoneBounds()
+	_, before := start.Add(-time.Second).Zone()
+	_, offset := t.Zone()
+	return !start.IsZero() && t.Sub(start) < time.Duration(before-offset)*time.Second
 }
 
 // place starts a row, and reports whether each field has a cell of its own. While noting, it adds columns and fills no cells.
@@ -114,6 +124,9 @@ func (s *Sheet) Header() error {
 		}
 		b = appendText(append(b, s.separator), []byte(name))
 	}
+	if s.repeats {
+		b = appendText(append(b, s.separator), []byte("time zone"))
+	}
 	if s.overflow {
 		b = appendText(append(b, s.separator), []byte("whole value"))
 	}
@@ -133,6 +146,11 @@ func (s *Sheet) Row(timestamp int64, key, value []byte) error {
 	for _, c := range s.cells {
 		if b = append(b, s.separator); c.row == s.row {
 			b = append(b, s.texts[c.start:c.end]...)
+		}
+	}
+	if s.repeats {
+		if b = append(b, s.separator); timestamp >= 0 {
+			b = time.UnixMilli(timestamp).In(s.zone).AppendFormat(b, `"UTC-07:00"`)
 		}
 	}
 	if s.overflow || !fits {

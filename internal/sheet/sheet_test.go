@@ -128,3 +128,24 @@ func TestFinish_saysThatRecordsWereDeletedBetweenThePasses(t *testing.T) {
 		t.Error(out.String(), err)
 	}
 }
+
+func TestSheet_tellsTheRepeatedHourApart(t *testing.T) {
+	berlin, err := time.LoadLocation("Europe/Berlin")
+	if err != nil {
+		t.Skip(err)
+	}
+	first := time.Date(2026, 10, 25, 0, 30, 0, 0, time.UTC)
+	for later, want := range map[time.Duration]string{
+		time.Hour:        `"key","time zone"|2026-10-25 02:30:00.000,,"UTC+02:00"|2026-10-25 02:30:00.000,,"UTC+01:00"|`,
+		90 * time.Minute: `"key"|2026-10-25 02:30:00.000,|2026-10-25 03:00:00.000,|`,
+	} {
+		var out strings.Builder
+		s, a, b := New(&out, berlin, false), first.UnixMilli(), first.Add(later).UnixMilli()
+		s.Note(a, nil)
+		s.Note(b, nil)
+		err := errors.Join(s.Header(), s.Row(a, nil, nil), s.Row(b, nil, nil))
+		if got := strings.ReplaceAll(out.String(), "\r\n", "|"); err != nil || !strings.HasSuffix(got, want) {
+			t.Errorf("got %s, %v; want %s", got, err, want)
+		}
+	}
+}
