@@ -40,7 +40,7 @@ A time is now, an age (-90m, -1d, -1w), a day (today, yesterday, 2026-12-25),
 a day with a clock time (2026-12-25 18:00), or RFC 3339. --from yesterday
 --to yesterday is that whole day. With --to, the command never waits.
 
-With --key, --to or --last, each record's timestamp must be in the range.
+With --key, --to, --last or --csv, each timestamp must be in the range.
 --to ends a partition after 100,000 later records in a row, and stderr says
 so; --late reads on.
 
@@ -125,6 +125,9 @@ func consume(c *cli.Context) (err error) {
 		r.cl, r.ctx = cl, ctx
 		err := r.run()
 		if flushed := r.out.Flush(); flushed != nil {
+			if errors.Is(err, flushed) { // the writer repeats its first error
+				return err
+			}
 			return errors.Join(err, flushed)
 		}
 		return errors.Join(err, r.commitOffsets(true))
@@ -173,6 +176,13 @@ func (r *consumption) starts() ([]client.Start, error) {
 	n, err := r.cl.PartitionCount(ctx, r.topic)
 	if err != nil {
 		return nil, err
+	}
+	if r.filtered {
+		t, err := r.cl.Admin().Topic(ctx, r.topic)
+		if err != nil {
+			return nil, err
+		}
+		r.topicID = t.ID
 	}
 	if err := r.loadOffsets(ctx); err != nil {
 		return nil, err

@@ -18,6 +18,7 @@ type selection struct {
 	last     int  // 0: all
 	filtered bool // false: the run takes all records from its start on
 	zone     *time.Location
+	topicID  string // the searches fail if another topic takes the name
 	searches []*keys.Search
 	searched bool // they have been read once
 }
@@ -90,7 +91,7 @@ func (r *consumption) openSearches(starts []client.Start) error {
 	walker := keys.NewWalker(r.cl)
 	for _, s := range starts {
 		tp := record.TopicPartition{Topic: r.topic, Partition: s.Partition}
-		r.searches = append(r.searches, walker.Search(tp, "", r.Selection, s.Offset, r.ends[s.Partition]))
+		r.searches = append(r.searches, walker.Search(tp, r.topicID, r.Selection, s.Offset, r.ends[s.Partition]))
 	}
 	if r.last == 0 {
 		return nil
