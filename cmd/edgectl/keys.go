@@ -93,6 +93,8 @@ func printKeys(c *cli.Context, req wire.KeysRequest, all wire.KeysResponse) erro
 		}
 		if v.Quiet {
 			state = "quiet"
+		} else if v.AgeMs < 0 {
+			age, state = "-"+spanText(-v.AgeMs), "clock-ahead"
 		}
 		key, value := printable(string(v.Key)), printable(string(keys.Value(v)))
 		if key == "" {

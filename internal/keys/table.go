@@ -192,7 +192,7 @@ func (t *table) page(after []byte, match func([]byte) bool, now int64) wire.Keys
 		last := e.reports.newest()
 		v := wire.LastValue{
 			Key: []byte(key), Value: bytes.Clone(e.value), ValueBytes: e.size,
-			Timestamp: last.time, AgeMs: max(now-last.time, 0), Partition: int32(e.partition), Offset: last.offset,
+			Timestamp: last.time, AgeMs: age(now, last.time), Partition: int32(e.partition), Offset: last.offset,
 		}
 		var quietAfter int64
 		v.IntervalMs, quietAfter = e.reports.rhythm()
@@ -200,4 +200,15 @@ func (t *table) page(after []byte, match func([]byte) bool, now int64) wire.Keys
 		resp.Keys, size = append(resp.Keys, v), size+int(e.cost(len(key)))
 	}
 	return resp
+}
+
+// clockToleranceMs is how far a sender's clock may be ahead of the node's before that is shown.
+const clockToleranceMs = 60_000
+
+// age returns the age of a timestamp in ms. It is negative if the sender's clock is ahead, so that a dead sensor does not look fresh.
+func age(now, timestamp int64) int64 {
+	if timestamp > now && timestamp-now <= clockToleranceMs {
+		return 0
+	}
+	return now - timestamp
 }

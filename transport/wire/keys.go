@@ -35,7 +35,7 @@ type LastValue struct {
 	Key, Value []byte
 	ValueBytes int32 // the size of the whole value, of which Value may be the beginning
 	Timestamp  int64 // ms since 1970
-	AgeMs      int64 // by the node's clock
+	AgeMs      int64 // by the node's clock; negative if the timestamp is more than a minute ahead of it
 	IntervalMs int64 // the usual time between two records; 0 if it is unknown
 	Quiet      bool  // the next record is overdue
 	Partition  int32

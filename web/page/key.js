@@ -1,5 +1,5 @@
 // The view of one key: its last value, a chart for each numeric field, and the link to the CSV.
-import {$, byImportance, count, duration, make, setChildren, setText, valueOf, when} from "./text.js";
+import {$, ageOf, byImportance, count, duration, make, setChildren, setText, valueOf, when} from "./text.js";
 import {Poll, get, link, path, withTimeout} from "./address.js";
 import {valuesLink} from "./values.js";
 import {Chart} from "./chart.js";
@@ -61,10 +61,10 @@ const newest = new Poll(async signal => {
 function showEntry() {
   setChildren($("key-value"), entry ? valueOf(entry.value, mostFields) : []);
   if (!entry) return $("key-age").replaceChildren();
-  const age = duration(entry.age_ms), pace = entry.interval_ms < 1000 ? "several times a second" : "every " + duration(entry.interval_ms);
+  const pace = entry.interval_ms < 1000 ? "several times a second" : "every " + duration(entry.interval_ms);
   const rest = " · last value at " + when(entry.timestamp) +
     (entry.interval_ms ? (entry.quiet ? " · reported " : " · reports ") + pace : "");
-  setChildren($("key-age"), [entry.quiet ? make("span", "quiet for " + age, "badge") : make("span", age + " ago"), make("span", rest)]);
+  setChildren($("key-age"), [ageOf(entry), make("span", rest)]);
 }
 
 // The first answer is drawn as it arrives. A later one replaces the charts when it is whole.

@@ -41,6 +41,13 @@ export function duration(ms) {
   return s < 730 * 86400 ? count(Math.round(s / 86400), "day") : count(Math.round(s / 365 / 86400), "year");
 }
 
+// ageOf returns the age of a last value, some ms after the node stated it. It is a badge if the key needs a look.
+export function ageOf(entry, elapsed = 0) {
+  if (entry.age_ms < 0) return make("span", "clock " + duration(-entry.age_ms) + " ahead", "badge");
+  const age = duration(entry.age_ms + elapsed);
+  return entry.quiet ? make("span", "quiet for " + age, "badge") : make("span", age + " ago");
+}
+
 // plain returns a key or a value of a record as text.
 export const plain = v => v === null ? "null" : typeof v === "string" ? v : "base64 " + v.base64;
 

@@ -1,5 +1,5 @@
 // Keys as a tree, split at "/". Only the rows of open folders are drawn, and of those a page at a time.
-import {$, count, duration, make, number, plain, setChildren, valueOf} from "./text.js";
+import {$, ageOf, count, make, number, plain, setChildren, valueOf} from "./text.js";
 import {link} from "./address.js";
 
 const pageOfRows = 100, rowsAtFirst = 30, deepest = 12, fieldsInRow = 8;
@@ -88,9 +88,8 @@ function drawRow(e, n, isStop) {
   name.append(make("bdi", n.label.length > 200 ? n.label.slice(0, 200) + " …" : n.label || "(empty)"));
   label.append(name);
   if (k) {
-    const old = duration(k.age_ms + sinceAnswer);
     value.append(...valueOf(k.value, fieldsInRow));
-    age.append(k.quiet ? make("span", "quiet for " + old, "badge") : old + " ago");
+    age.append(ageOf(k, sinceAnswer));
   } else age.append(count(n.keys, "key"));
   const quietBelow = n.quiet - (k?.quiet ? 1 : 0);
   if (quietBelow && !open.get(n.id)) age.prepend(make("span", number(quietBelow) + " quiet", "badge"), " ");
