@@ -157,11 +157,12 @@ func TestPage_sensors(t *testing.T) {
 	b.picture("single-wide")
 
 	marked := &kgo.Record{Topic: "mqtt", Key: []byte(markupKey), Value: []byte(markupValue)}
-	if err := c.cl.ProduceSync(t.Context(), marked).FirstErr(); err != nil {
+	ahead := &kgo.Record{Topic: "mqtt", Key: []byte("lab/early"), Value: []byte("1"), Timestamp: time.Now().Add(5 * time.Hour)}
+	if err := c.cl.ProduceSync(t.Context(), marked, ahead).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	b.open(home + "#topic=mqtt&find=lab")
-	b.shows("#tree", markupKey, "<i>field</i> 1", "<script>")
+	b.shows("#tree", markupKey, "<i>field</i> 1", "<script>", "clock 5 h ahead")
 	b.do(`document.querySelector("#tree a").click()`)
 	b.shows("#key-name", markupKey)
 	b.shows("#charts", "<i>field</i>")
