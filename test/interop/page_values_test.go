@@ -157,7 +157,7 @@ func TestPage_sensors(t *testing.T) {
 	b.picture("single-wide")
 
 	marked := &kgo.Record{Topic: "mqtt", Key: []byte(markupKey), Value: []byte(markupValue)}
-	ahead := &kgo.Record{Topic: "mqtt", Key: []byte("lab/early"), Value: []byte("1"), Timestamp: time.Now().Add(5 * time.Hour)}
+	ahead := &kgo.Record{Topic: "mqtt", Key: []byte("yard lab"), Value: []byte("1"), Timestamp: time.Now().Add(5 * time.Hour)}
 	if err := c.cl.ProduceSync(t.Context(), marked, ahead).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
