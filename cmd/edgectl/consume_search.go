@@ -69,7 +69,7 @@ func (r *consumption) parseSelection() error {
 	}
 	r.position.state(c, "from")
 	if to.Local {
-		fmt.Fprintf(c.App.ErrWriter, "--to ends before %s\n", zonedText(to.End.In(r.zone)))
+		_, _ = fmt.Fprintf(c.App.ErrWriter, "--to ends before %s\n", zonedText(to.End.In(r.zone)))
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func (r *consumption) readSearches(visit func(*client.Message) error) (err error
 		}
 		skip := func(from, next record.Offset, cause error) {
 			if reports {
-				fmt.Fprintln(r.c.App.ErrWriter, cause)
+				_, _ = fmt.Fprintln(r.c.App.ErrWriter, cause)
 				r.skipped += int64(next - from)
 			}
 		}
@@ -147,7 +147,8 @@ func (r *consumption) readSearches(visit func(*client.Message) error) (err error
 			r.group.moveTo(s.Partition, next)
 		}
 		if s.Behind > 0 && reports {
-			fmt.Fprintf(r.c.App.ErrWriter, "%v is searched up to offset %d, well past --to; add --late to find records that arrived later\n",
+			_, _ = fmt.Fprintf(r.c.App.ErrWriter,
+				"%v is searched up to offset %d, well past --to; add --late to find records that arrived later\n",
 				s.Partition, s.Behind)
 		}
 	}

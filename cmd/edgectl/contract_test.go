@@ -40,6 +40,7 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "node drain", args: "8 --dry-run"},
 	{command: "produce", args: "t", stdin: "one\ntwo\n"},
 	{command: "consume", args: "t"},
+	{command: "keys", args: "t"}, // the fake has no last values: testdata/node/keys.txtar
 	{command: "leader history", args: "t/0"},
 	{command: "bench produce", args: "t --records 10"},
 	{command: "bench consume", args: "t --records 10"},
@@ -161,7 +162,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 			t.Setenv("EDGECTL_NODES", addr)
 			for _, c := range tries {
 				line := c.command + " " + c.args + asJSON
-				if c.command == "backup" || c.command == "node recover" || c.command == "pair" || c.command == "join" {
+				if c.command == "backup" || c.command == "node recover" || c.command == "pair" || c.command == "join" || c.command == "keys" {
 					continue
 				}
 				if strings.HasPrefix(c.command, "group") || c.command == "upstream reset" || c.command == "dump" || c.command == "repair" || c.command == "cert" {

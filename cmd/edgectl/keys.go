@@ -113,16 +113,17 @@ func printKeys(c *cli.Context, req wire.KeysRequest, all wire.KeysResponse) erro
 	case len(all.Keys) > 0:
 		err = t.print(c.App.Writer)
 	case req.Filter != "":
-		fmt.Fprintf(c.App.ErrWriter, "no key of topic %s matches %q; + stands for one level, and # for all that follow\n", req.Topic, req.Filter)
+		_, _ = fmt.Fprintf(c.App.ErrWriter, "no key of topic %s matches %q; + stands for one level, and # for all that follow\n",
+			req.Topic, req.Filter)
 	default:
-		fmt.Fprintf(c.App.ErrWriter, "topic %s has no key with a value\n", req.Topic)
+		_, _ = fmt.Fprintf(c.App.ErrWriter, "topic %s has no key with a value\n", req.Topic)
 	}
 	if all.Truncated {
-		fmt.Fprintf(c.App.ErrWriter, "some keys are left out: the node lists the newest %d or as many as fit its memory, "+
+		_, _ = fmt.Fprintf(c.App.ErrWriter, "some keys are left out: the node lists the newest %d or as many as fit its memory, "+
 			"and none above %d bytes or in unreadable records; narrow the list with a FILTER\n", keys.MaxKeys, keys.MaxKeyBytes)
 	}
 	if !all.Complete {
-		fmt.Fprintln(c.App.ErrWriter, "the node has not read all older records yet; run the command again")
+		_, _ = fmt.Fprintln(c.App.ErrWriter, "the node has not read all older records yet; run the command again")
 	}
 	return err
 }
