@@ -2,7 +2,9 @@ package transport
 
 import (
 	"net"
+	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -54,10 +56,37 @@ func (p *pacer) end() {
 	})
 }
 
-// limitUnsent bounds the bytes that wait in the kernel. Linux otherwise wakes a writer only when a third of the send
-// buffer is free. On a slow link that takes minutes, and the write of the next chunk would time out.
-func limitUnsent(nc net.Conn, bytes int) {
-	if p := newPacer(nc); p != nil {
-		_ = p.raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) })
+// extendWhileDraining moves the write deadline while the send buffer drains, until stop is called. Linux wakes a writer
+// only when a third of that buffer is free. On a slow link that takes minutes, and the write of a chunk would time out.
+func extendWhileDraining(nc net.Conn, timeout time.Duration) (stop func()) {
+	var mu sync.Mutex
+	var timer *time.Timer // nil after stop
+	last := 0
+	mu.Lock()
+	defer mu.Unlock()
+	timer = time.AfterFunc(timeout/4, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		p := newPacer(nc)
+		if timer == nil || p == nil {
+			return
+		}
+		queued := last
+		_ = p.raw.Control(func(fd uintptr) {
+			if n, err := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ); err == nil {
+				queued = n
+			}
+		})
+		if queued < last {
+			_ = nc.SetWriteDeadline(time.Now().Add(timeout))
+		}
+		last = queued
+		timer.Reset(timeout / 4)
+	})
+	return func() {
+		mu.Lock()
+		defer mu.Unlock()
+		timer.Stop()
+		timer = nil
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -58,28 +59,46 @@ func TestWritePieces_pacesOnlyWhileItWritesALargeBatch(t *testing.T) {
 	}
 }
 
-// A chunk's timeout must not include the time that a full send buffer takes to drain.
-func TestWritePieces_leavesFewChunksInTheKernel(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+// A third of a full send buffer takes longer to drain than the timeout of a chunk.
+func TestWritePieces_waitsForASlowReaderButNotForAStalledOne(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
 	}
-	defer func() { _ = l.Close() }()
-	nc, err := net.Dial("tcp", l.Addr().String()) // the other side never reads
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = nc.Close() }()
-	const chunk = 64 << 10
-	pieces := slices.Repeat(net.Buffers{make([]byte, 1<<20)}, 64)
-	if err := WritePieces(nc, pieces, chunk, 100*time.Millisecond, func(int64) {}); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("the write ended with %v", err)
-	}
-	unsent := 0
-	if e := newPacer(nc).raw.Control(func(fd uintptr) { unsent, err = unix.IoctlGetInt(int(fd), unix.SIOCOUTQNSD) }); e != nil || err != nil {
-		t.Fatal(e, err)
-	}
-	if unsent > 4*chunk {
-		t.Errorf("%d bytes wait in the kernel", unsent)
+	const timeout, slowReads = 3 * time.Second, 32 // of 32 KiB, 8 in a second
+	for name, reads := range map[string]bool{"slow": true, "stalled": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = l.Close() }()
+			nc, err := net.Dial("tcp", l.Addr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			var reader sync.WaitGroup
+			defer func() { _ = nc.Close(); reader.Wait() }()
+			far, err := l.Accept()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = far.Close() }()
+			if reads {
+				reader.Go(func() {
+					tick := time.NewTicker(time.Second / 8)
+					defer tick.Stop()
+					for range slowReads {
+						<-tick.C
+						_, _ = io.CopyN(io.Discard, far, 32<<10)
+					}
+					_, _ = io.Copy(io.Discard, far)
+				})
+			}
+			err = WritePieces(nc, slices.Repeat(net.Buffers{make([]byte, 1<<20)}, 64), 64<<10, timeout, func(int64) {})
+			if reads && err != nil || !reads && !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("the write ended with %v", err)
+			}
+		})
 	}
 }

@@ -2,7 +2,10 @@
 
 package transport
 
-import "net"
+import (
+	"net"
+	"time"
+)
 
 // pacer needs Linux.
 type pacer struct{}
@@ -11,4 +14,4 @@ func newPacer(net.Conn) *pacer { return nil }
 func (*pacer) adjust()         {}
 func (*pacer) end()            {}
 
-func limitUnsent(net.Conn, int) {}
+func extendWhileDraining(net.Conn, time.Duration) (stop func()) { return func() {} }
