@@ -189,6 +189,14 @@ func (q *request) start() {
 		q.mqtt()
 	case APIImportMQTT:
 		unary(q, q.c.importMQTT)
+	default:
+		q.startOptional()
+	}
+}
+
+// startOptional starts the requests that need more than a Broker.
+func (q *request) startOptional() {
+	switch q.head.api {
 	case APIUpstreamStatus:
 		unary(q, q.c.upstreamStatus)
 	case APIUpstreamOffsets:
