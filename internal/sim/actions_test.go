@@ -361,6 +361,7 @@ func grow(w *world) {
 	if len(w.machines) >= grownTo {
 		return
 	}
+	w.past.beganAlone = w.past.beganAlone || len(w.machines) == 1
 	m := w.addMachine(0, w.addresses())
 	w.story.tell("script", "GROWS by %s", m.name)
 	w.boot(m)
@@ -381,13 +382,16 @@ func (w *world) addresses() []string {
 const spreadWithin = 10 * time.Second
 
 // moveOne gives a machine another address, while all others keep theirs and are there: a node that knows no other's
-// address cannot be found again.
+// address cannot be found again. Likewise, the clients of a cluster that began with one node may know only its address.
 func moveOne(w *world) {
 	if w.anyMachine(off) != nil || w.cloned() || len(w.machines) < 3 || w.since()-w.past.moved < spreadWithin {
 		return
 	}
 	w.past.moved = w.since()
 	m := w.anyMachine(running)
+	if w.past.beganAlone && m == w.machines[0] {
+		return
+	}
 	m.powerCut(w.survivingPercent())
 	m.move()
 	w.boot(m)

@@ -70,7 +70,7 @@ type past struct {
 	topics             int                         // made
 	states             map[int64]string            // of the metadata, by entry
 	clusters           map[record.ClusterID]string // that there ever were, and who said so
-	wiped              bool
+	wiped, beganAlone  bool
 	clones             int
 	decided, undecided int           // partitions that porcupine decided, or not in time
 	moved              time.Duration // when a machine was last given another address
