@@ -60,7 +60,12 @@ func confirmationOf(t *testing.T, n *testNode) wire.RecoverRequest {
 
 func recoverOn(t *testing.T, n *testNode) wire.RecoverPlan {
 	t.Helper()
-	plan, err := n.Broker().(wire.Recoverer).Recover(within(t), confirmationOf(t, n))
+	var plan wire.RecoverPlan
+	var err error
+	await(t, "a recovery or a refusal", func() bool { // the metadata may change its leader after the plan; clients retry too
+		plan, err = n.Broker().(wire.Recoverer).Recover(within(t), confirmationOf(t, n))
+		return !errors.Is(err, record.ErrNotReady)
+	})
 	if err != nil {
 		t.Fatal(err, n.progress.Stalls())
 	}
