@@ -58,10 +58,16 @@ var Recoveries = Feature{Bit: 13, Name: "recoveries", Since: SessionUpdates.Sinc
 // Moves are the moves of partitions that operators request, which wait in the metadata.
 var Moves = Feature{Bit: 14, Name: "moves of partitions", Since: SessionUpdates.Since}
 
+// ConsumerProtocol are groups that use the consumer protocol of KIP-848: their members and assignments in the groups' log.
+var ConsumerProtocol = Feature{Bit: 15, Name: "groups with the consumer protocol", Since: SessionUpdates.Since}
+
+// Transactions are Kafka's transactions: their state in the groups' log, and their entries and markers in partitions.
+var Transactions = Feature{Bit: 16, Name: "transactions", Since: SessionUpdates.Since}
+
 // Features are those that this release knows, by bit.
 var Features = []Feature{
 	UpstreamTopics, Users, CompactedTopics, Revocations, DataFiles, SessionUpdates, ManyUsers, LiveMessages, LargeLimits,
-	MQTTBridges, SpreadKeys, StaleMarks, Witnesses, Recoveries, Moves,
+	MQTTBridges, SpreadKeys, StaleMarks, Witnesses, Recoveries, Moves, ConsumerProtocol, Transactions,
 }
 
 // FeatureSet is a set of features, by their bits.

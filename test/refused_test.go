@@ -100,7 +100,7 @@ func TestRefused_dataDirectoryInUse(t *testing.T) {
 	n.start()
 	eventually(t, "ready", n.ready)
 	eventually(t, "the node has noted its features in the identity", func() error {
-		if !strings.Contains(n.logText(), record.Moves.Name+" are now supported") { // the last that is enabled at once
+		if !strings.Contains(n.logText(), record.Transactions.Name+" are now supported") { // the last that is enabled at once
 			return errors.New("not yet")
 		}
 		return nil
