@@ -50,6 +50,10 @@ const upstreamVersion kind = 1 << 8
 // keepLastVersion is added to the kind of a RemoveUser with KeepLast.
 const keepLastVersion kind = 1 << 8
 
+// transactionVersion is added to the kind of a ChangeRules with a rule on transactional ids, which older releases can
+// neither show nor remove.
+const transactionVersion kind = 1 << 8
+
 // withSettings returns the kind of a command that writes these settings.
 func withSettings(k kind, settings map[string]string) kind {
 	for name := range settings {
@@ -102,6 +106,8 @@ var formats = map[kind]format{
 	kindChangeUser:  {func() Command { return &ChangeUser{} }, &record.Users},
 
 	kindRemoveUser + keepLastVersion: {func() Command { return &RemoveUser{} }, &record.Users},
+
+	kindChangeRules + transactionVersion: {func() Command { return &ChangeRules{} }, &record.Transactions},
 
 	kindRegisterNode + witnessVersion: {func() Command { return &RegisterNode{NodeInfo{Witness: true}} }, &record.Witnesses},
 

@@ -51,6 +51,7 @@ func samples() []Command {
 		&RemoveUser{"ann", true},
 		&PutQuota{rights.Quota{User: "ann", Write: 5, Read: 6}},
 		&ChangeRules{Remove: []rights.Rule{mayRead}, Add: []rights.Rule{mayRead, mayNot}},
+		&ChangeRules{Add: []rights.Rule{{User: "bob", Operation: rights.Write, Kind: rights.Transaction, Name: "app-", Prefix: true}}},
 	}
 }
 

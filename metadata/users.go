@@ -90,7 +90,12 @@ func (c *RemoveUser) apply(p *Picture) (*Picture, any, error) {
 // ChangeRules removes rules, then adds others. What is not there, or there already, is harmless. The result is nil.
 type ChangeRules struct{ Remove, Add []rights.Rule }
 
-func (*ChangeRules) kind() kind { return kindChangeRules }
+func (c *ChangeRules) kind() kind {
+	if slices.ContainsFunc(c.Add, func(r rights.Rule) bool { return r.Kind == rights.Transaction }) {
+		return kindChangeRules + transactionVersion
+	}
+	return kindChangeRules
+}
 
 func (c *ChangeRules) fields(x *codec) {
 	list(x, "rules to remove", &c.Remove, MaxRules, x.rule)

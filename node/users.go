@@ -123,6 +123,11 @@ func (n *Node) changeRules(ctx context.Context, c *metadata.ChangeRules) error {
 			return fmt.Errorf("rules for %s: %w", c.Add[i].User, err)
 		}
 	}
+	if slices.ContainsFunc(c.Add, func(r rights.Rule) bool { return r.Kind == rights.Transaction }) {
+		if err := n.requireFeature(record.Transactions); err != nil { // before any part of a large change is made
+			return fmt.Errorf("rules on transactional ids: %w", err)
+		}
+	}
 	if len(c.Remove)+len(c.Add) <= rulesPerCommand {
 		return n.changePolicy(ctx, c)
 	}

@@ -98,6 +98,8 @@ var checked = map[Kind][]Operation{
 	Group:   {Read, Delete, Describe},
 	Cluster: {Create, Alter, Describe, DescribeConfigs, AlterConfigs, IdempotentWrite},
 	Message: {Read, Write},
+
+	Transaction: {Write, Describe},
 }
 
 // checkFilter returns an error for a filter that no MQTT topic is ever compared with, or can match.

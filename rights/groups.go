@@ -5,47 +5,64 @@ import (
 	"sync"
 )
 
-// reservedGroups indexes the groups that allow rules name. It is filled on first use, so that replaying many changes of
-// the rules does not build it for each.
-type reservedGroups struct {
+// reservedNames indexes the groups and transactional ids that allow rules name. It is filled on first use, so that
+// replaying many changes of the rules does not build it for each.
+type reservedNames struct {
 	once            sync.Once
-	names, prefixes []string // sorted
+	names, prefixes map[Kind][]string // sorted
 }
 
 // WithRules returns a copy of the policy with other rules, which are in the order of Compare. Unlike a Policy literal,
-// the copy caches which groups the rules name.
+// the copy caches which groups and transactional ids the rules name.
 func (p Policy) WithRules(rules []Rule) Policy {
-	p.Rules, p.reserved = rules, &reservedGroups{}
+	p.Rules, p.reserved = rules, &reservedNames{}
 	return p
 }
 
-// namesGroups reports whether a rule allows certain groups, as opposed to all.
-func (r *Rule) namesGroups() bool {
-	return r.Kind == Group && !r.Deny && r.Name != Everybody && r.Name != ""
+// reserves reports whether a rule allows certain groups or transactional ids, as opposed to all.
+func (r *Rule) reserves() bool {
+	return (r.Kind == Group || r.Kind == Transaction) && !r.Deny && r.Name != Everybody && r.Name != ""
 }
 
-// isReserved reports whether an allow rule of any user names a group.
-func (p *Policy) isReserved(group string) bool {
+// isReserved reports whether an allow rule of any user names a group or a transactional id.
+func (p *Policy) isReserved(on Resource) bool {
 	index := p.reserved
 	if index == nil {
-		index = &reservedGroups{}
+		index = &reservedNames{}
 	}
 	index.once.Do(func() {
+		index.names, index.prefixes = map[Kind][]string{}, map[Kind][]string{}
 		for i := range p.Rules {
-			if r := &p.Rules[i]; r.namesGroups() && r.Prefix {
-				index.prefixes = append(index.prefixes, r.Name)
-			} else if r.namesGroups() {
-				index.names = append(index.names, r.Name)
+			if r := &p.Rules[i]; r.reserves() && r.Prefix {
+				index.prefixes[r.Kind] = append(index.prefixes[r.Kind], r.Name)
+			} else if r.reserves() {
+				index.names[r.Kind] = append(index.names[r.Kind], r.Name)
 			}
 		}
-		slices.Sort(index.names)
-		slices.Sort(index.prefixes)
+		for _, kind := range []Kind{Group, Transaction} {
+			slices.Sort(index.names[kind])
+			slices.Sort(index.prefixes[kind])
+		}
 	})
-	_, found := slices.BinarySearch(index.names, group)
-	for n := 1; n <= len(group) && !found; n++ {
-		_, found = slices.BinarySearch(index.prefixes, group[:n])
+	_, found := slices.BinarySearch(index.names[on.Kind], on.Name)
+	prefixes := index.prefixes[on.Kind]
+	for n := 1; n <= len(on.Name) && !found; n++ {
+		_, found = slices.BinarySearch(prefixes, on.Name[:n])
 	}
 	return found
+}
+
+// isNamedFor reports whether an allow rule of a user names a group or a transactional id.
+func (p *Policy) isNamedFor(who Who, op Operation, on Resource) bool {
+	return p.hasRule(who, func(r Rule) bool {
+		return r.Kind == on.Kind && r.reserves() && r.Operation.implies(op) && r.covers(who, on.Name)
+	})
+}
+
+// IsTrustedWithTransaction reports whether a user may do something with a transactional id whichever topics its open
+// transaction writes. That holds for admins, and where an allow rule names the id.
+func (p *Policy) IsTrustedWithTransaction(who Who, op Operation, id string) bool {
+	return !p.Closed() || who.By == Node || p.isAdmin(who) || p.isNamedFor(who, op, Resource{Transaction, id})
 }
 
 // IsTrustedWith reports whether a user may do something with a group whichever topics the group reads. That holds for
@@ -57,7 +74,7 @@ func (p *Policy) IsTrustedWith(who Who, op Operation, group string) bool {
 	if IsOwnGroup(group) {
 		return p.May(who, op, Resource{Group, group})
 	}
-	return p.hasRule(who, func(r Rule) bool { return r.namesGroups() && r.Operation.implies(op) && r.covers(who, group) })
+	return p.isNamedFor(who, op, Resource{Group, group})
 }
 
 // MayReadAll reports whether a user may read each of the topics.

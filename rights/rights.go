@@ -36,6 +36,8 @@ const (
 	Topic   Kind = 2
 	Group   Kind = 3
 	Cluster Kind = 4
+	// Transaction is a transactional id of Kafka's producers.
+	Transaction Kind = 5
 	// Message is a topic of MQTT, or a filter of such topics.
 	Message Kind = 64
 )
@@ -142,7 +144,7 @@ type Policy struct {
 	// Unknown is set while a starting node does not know the users yet. It then admits only other nodes.
 	Unknown bool
 
-	reserved *reservedGroups // see WithRules
+	reserved *reservedNames // see WithRules
 }
 
 // Closed reports whether clients have to sign in. They do once the cluster has a user.
@@ -191,9 +193,9 @@ func (p *Policy) Knows(who Who) bool {
 // May reports whether a client may do something. A rule that denies counts more than any that allows, and what no rule
 // allows is denied.
 //
-// Three things follow from the rules without one of their own. Groups that no allow rule names are for all who may read
-// a topic. The right to write includes idempotent writes. A password in the file of mqtt-users is good for all topics
-// of MQTT.
+// Four things follow from the rules without one of their own. Groups that no allow rule names are for all who may read
+// a topic, and such transactional ids for all who may write one. The right to write includes idempotent writes.
+// A password in the file of mqtt-users is good for all topics of MQTT.
 //
 // The cluster's own topics, and changes to its own group, are allowed only by a rule with their exact name.
 func (p *Policy) May(who Who, op Operation, on Resource) bool {
@@ -231,7 +233,9 @@ func (p *Policy) May(who Who, op Operation, on Resource) bool {
 	case own:
 		return on.Kind == Group && p.MayUseUpstream(who)
 	case on.Kind == Group && (op == Read || op == Describe):
-		return p.mayWithSome(who, Read) && !p.isReserved(on.Name)
+		return p.mayWithSome(who, Read) && !p.isReserved(on)
+	case on.Kind == Transaction && (op == Write || op == Describe):
+		return p.mayWithSome(who, Write) && !p.isReserved(on)
 	case on.Kind == Cluster && op == IdempotentWrite:
 		return p.mayWithSome(who, Write)
 	}

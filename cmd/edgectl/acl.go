@@ -27,6 +27,8 @@ WHAT is read, write or admin, and WHERE is one of these:
   mqtt:temp          a topic of MQTT without a slash
   group:app          a consumer group. If no allow rule names a group, all
                      who may read its topics may use it
+  transaction:app-*  transactional ids, to write. If no allow rule names an id,
+                     all who may write a topic may use it
   cluster:           the nodes and their settings; read is for monitoring
 
 A deny rule overrides allow rules. Admins may always do everything. * and
@@ -48,7 +50,7 @@ func ruleOf(c *cli.Context, access string) (r wire.Rule, err error) {
 	switch kind, name, ok := strings.Cut(where, ":"); {
 	case ok && kind == "cluster":
 		r.Kind, r.Name = "cluster", "kafka-cluster"
-	case ok && (kind == "group" || kind == "topic" || kind == "mqtt"):
+	case ok && (kind == "group" || kind == "topic" || kind == "mqtt" || kind == "transaction"):
 		r.Kind, r.Name = kind, name
 	case strings.ContainsAny(where, "/#+%"):
 		r.Kind = "mqtt"
@@ -64,6 +66,9 @@ func ruleOf(c *cli.Context, access string) (r wire.Rule, err error) {
 	operations := map[string]string{"read": "read", "write": "write", "admin": "all"}
 	if r.Kind == "cluster" {
 		operations = map[string]string{"read": "describe", "admin": "all"}
+	}
+	if r.Kind == "transaction" {
+		operations["read"] = "describe"
 	}
 	if r.Operation = operations[what]; r.Operation == "" {
 		return r, usage(c, "WHAT is %q; it must be read, write or admin", what)

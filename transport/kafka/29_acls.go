@@ -136,7 +136,7 @@ func ruleOf(policy *rights.Policy, c *kmsg.CreateACLsRequestCreation) (rights.Ru
 		err = fmt.Errorf("rules for single hosts are not known here: %.80q", c.Host)
 	case c.PermissionType != kmsg.ACLPermissionTypeDeny && c.PermissionType != kmsg.ACLPermissionTypeAllow,
 		c.ResourcePatternType != kmsg.ACLResourcePatternTypePrefixed && c.ResourcePatternType != kmsg.ACLResourcePatternTypeLiteral,
-		rule.Kind != rights.Topic && rule.Kind != rights.Group && rule.Kind != rights.Cluster:
+		rule.Kind != rights.Topic && rule.Kind != rights.Group && rule.Kind != rights.Cluster && rule.Kind != rights.Transaction:
 		err = fmt.Errorf("the rule %+v has a type that is not known here", rule)
 	default:
 		err = policy.CheckRule(rule)
