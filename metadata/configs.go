@@ -70,7 +70,7 @@ const maxMessageBytes = record.MaxBatchBytes
 
 // Configs is what a topic's settings mean, defaults filled in.
 type Configs struct {
-	RetentionMs     int64 // records older than this may be deleted; Unlimited or 1 and more
+	RetentionMs     int64 // records older than this may be deleted; Unlimited or 0 and more
 	RetentionBytes  int64 // of each partition; the oldest beyond it may be deleted; Unlimited or 1 and more
 	MaxMessageBytes int32 // greatest record batch, as on the wire; 1024 to record.MaxBatchBytes
 	Durability      Durability
@@ -171,7 +171,7 @@ var settings = []setting{
 		return err
 	}, func(c Configs) string { return strconv.FormatInt(c.RetentionBytes, 10) }},
 	{RetentionMs, func(c *Configs, v string) (err error) {
-		c.RetentionMs, err = parseNumber(v, 1, math.MaxInt64, "-1 (no limit)")
+		c.RetentionMs, err = parseNumber(v, 0, math.MaxInt64, "-1 (no limit)")
 		return err
 	}, func(c Configs) string { return strconv.FormatInt(c.RetentionMs, 10) }},
 	{UpstreamKey, func(c *Configs, v string) error { return parseUpstream(&c.Upstream, v) }, func(c Configs) string { return c.Upstream }},

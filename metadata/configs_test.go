@@ -43,14 +43,14 @@ func TestConfigs_mapReadsBack(t *testing.T) {
 
 func TestParseConfigs_namesEveryFault(t *testing.T) {
 	_, err := ParseConfigs(map[string]string{
-		RetentionMs: "0", RetentionBytes: "1G", MaxMessageBytes: "99999999", DurabilityKey: "maybe", ReplicationKey: "6",
+		RetentionMs: "-2", RetentionBytes: "1G", MaxMessageBytes: "99999999", DurabilityKey: "maybe", ReplicationKey: "6",
 		"cleanup.policy": "shred", "segment.bytes": "7", "no.such": "1", UpstreamKey: "a b", strings.Repeat("x", 500): "\n",
 	})
 	if !errors.Is(err, record.ErrInvalidConfig) {
 		t.Fatal(err)
 	}
 	text := err.Error()
-	for _, want := range []string{`retention.ms is "0"`, `retention.bytes is "1G"`, `max.message.bytes is "99999999"`,
+	for _, want := range []string{`retention.ms is "-2"`, `retention.bytes is "1G"`, `max.message.bytes is "99999999"`,
 		`durability is "maybe"`, `replication is "6"`, `upstream is "a b"`, `cleanup.policy is "shred"`, `segment.bytes is "7"`, `"no.such" is not a setting`, "should be fsync or relaxed", "1024 to 16842752"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in %q", want, text)

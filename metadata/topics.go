@@ -100,8 +100,12 @@ func (c *CreateTopic) configs() (map[string]string, Configs, error) {
 	return given, configs, err
 }
 
-// checkSettings returns an error if a topic's new settings exceed the limits.
+// checkSettings returns an error if a topic's new settings exceed the limits, or if an older release would refuse them.
 func (p *Picture) checkSettings(old, given map[string]string) error {
+	// The releases that lack the consumer protocol refuse 0, and all replicas must have the same result.
+	if ms, err := strconv.ParseInt(given[RetentionMs], 10, 64); err == nil && ms == 0 && !p.Enabled(record.ConsumerProtocol) {
+		return fmt.Errorf("%w: %s=0 needs this version of edged on every node; until then use 1", record.ErrInvalidConfig, RetentionMs)
+	}
 	size := func(settings map[string]string) (n int) {
 		for k, v := range settings {
 			n += len(k) + len(v)

@@ -64,7 +64,7 @@ func (q *call) settings(kind kmsg.ConfigResourceType, name string) ([]Setting, e
 			return nil, fmt.Errorf("%w: this is node %d; ask node %.40s for its settings", kerr.InvalidRequest, self, name)
 		}
 		return b.NodeSettings(), nil
-	case kmsg.ConfigResourceTypeBrokerLogger:
+	case kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeGroupConfig, kmsg.ConfigResourceTypeClientMetrics:
 		return nil, nil
 	}
 	return nil, fmt.Errorf("%w: resources of type %d have no settings here", kerr.InvalidRequest, kind)

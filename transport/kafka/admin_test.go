@@ -188,7 +188,8 @@ func TestDescribeConfigs(t *testing.T) {
 		{kmsg.ConfigResourceTypeBroker, "", nil, nil, 0},
 		{kmsg.ConfigResourceTypeBroker, "8", nil, kerr.InvalidRequest, 0},
 		{kmsg.ConfigResourceTypeBrokerLogger, "7", nil, nil, 0},
-		{kmsg.ConfigResourceTypeGroupConfig, "g", nil, kerr.InvalidRequest, 0},
+		{kmsg.ConfigResourceTypeGroupConfig, "g", nil, nil, 0},
+		{64, "g", nil, kerr.InvalidRequest, 0},
 	} {
 		if got := ask1(4, x.kind, x.name, x.names); got.ErrorCode != codeOf(x.want) || len(got.Configs) != x.count {
 			t.Errorf("%+v: %+v", x, got)

@@ -124,6 +124,11 @@ var responseCodes = map[string]expected{
 	}},
 	"DescribeConfigs": {kerr.RequestTimedOut, []*kerr.Error{kerr.TopicAuthorizationFailed, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.InvalidRequest}},
 	"DescribeLogDirs": {kerr.KafkaStorageError, []*kerr.Error{kerr.ClusterAuthorizationFailed}},
+	"DescribeQuorum":  {kerr.NotLeaderForPartition, []*kerr.Error{kerr.ClusterAuthorizationFailed, kerr.UnknownTopicOrPartition}},
+	"DescribeTopicPartitions": {kerr.LeaderNotAvailable, []*kerr.Error{
+		kerr.TopicAuthorizationFailed, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.InvalidRequest,
+	}},
+	"ListConfigResources": {kerr.RequestTimedOut, []*kerr.Error{kerr.ClusterAuthorizationFailed, kerr.UnsupportedVersion}},
 
 	"DescribeClientQuotas":         changedUsers,
 	"AlterClientQuotas":            changedUsers,

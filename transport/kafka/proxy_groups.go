@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,7 +18,7 @@ import (
 // serveProxied answers a request, but no produce, for a client of a proxying listener.
 func (q *call) serveProxied(frame []byte) kmsg.Response {
 	switch q.req.(type) {
-	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.DescribeClusterRequest:
+	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.DescribeClusterRequest, *kmsg.DescribeTopicPartitionsRequest:
 		q.conn.names.Store(q.findStickyBroker())
 	}
 	if q.api.groups {
@@ -82,6 +83,8 @@ func coordinatorMoved(resp kmsg.Response) bool {
 		code = r.ErrorCode
 	case *kmsg.HeartbeatResponse:
 		code = r.ErrorCode
+	case *kmsg.ConsumerGroupHeartbeatResponse:
+		code = r.ErrorCode
 	case *kmsg.LeaveGroupResponse:
 		code = r.ErrorCode
 	case *kmsg.OffsetDeleteResponse:
@@ -98,6 +101,10 @@ func coordinatorMoved(resp kmsg.Response) bool {
 			code = r.Topics[0].Partitions[0].ErrorCode // of the oldest versions
 		}
 	case *kmsg.DescribeGroupsResponse:
+		if len(r.Groups) > 0 {
+			code = r.Groups[0].ErrorCode
+		}
+	case *kmsg.ConsumerGroupDescribeResponse:
 		if len(r.Groups) > 0 {
 			code = r.Groups[0].ErrorCode
 		}
@@ -130,6 +137,8 @@ func groupsOf(req kmsg.Request) []string {
 		return []string{r.Group}
 	case *kmsg.HeartbeatRequest:
 		return []string{r.Group}
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		return []string{r.Group}
 	case *kmsg.LeaveGroupRequest:
 		return []string{r.Group}
 	case *kmsg.OffsetCommitRequest:
@@ -146,6 +155,8 @@ func groupsOf(req kmsg.Request) []string {
 		}
 		return names
 	case *kmsg.DescribeGroupsRequest:
+		return distinct(r.Groups)
+	case *kmsg.ConsumerGroupDescribeRequest:
 		return distinct(r.Groups)
 	case *kmsg.DeleteGroupsRequest:
 		return distinct(r.Groups)
@@ -187,6 +198,10 @@ func only(req kmsg.Request, group string) kmsg.Request {
 		part := *r
 		part.Groups = []string{group}
 		return &part
+	case *kmsg.ConsumerGroupDescribeRequest:
+		part := *r
+		part.Groups = []string{group}
+		return &part
 	case *kmsg.DeleteGroupsRequest:
 		part := *r
 		part.Groups = []string{group}
@@ -202,18 +217,33 @@ func join(all, one kmsg.Response) {
 		a.Groups = append(a.Groups, one.(*kmsg.OffsetFetchResponse).Groups...)
 	case *kmsg.DescribeGroupsResponse:
 		a.Groups = append(a.Groups, one.(*kmsg.DescribeGroupsResponse).Groups...)
+	case *kmsg.ConsumerGroupDescribeResponse:
+		a.Groups = append(a.Groups, one.(*kmsg.ConsumerGroupDescribeResponse).Groups...)
 	case *kmsg.DeleteGroupsResponse:
 		a.Groups = append(a.Groups, one.(*kmsg.DeleteGroupsResponse).Groups...)
 	}
 }
 
-// listAllGroups lists the groups of the whole cluster, each once: clients ask every node that they know, which
-// may be this one alone. A node that is lost meanwhile has given its groups to others.
+// unlistedNodes returns the nodes for which this one answers a request that clients send to every node. A client knows
+// only the nodes that have its listener. The first of those answers for the rest, so nothing is listed twice.
+func (q *call) unlistedNodes() []record.NodeID {
+	cluster := q.conn.s.cfg.Broker.Cluster(q.conn.at)
+	if len(cluster.Nodes) > 0 && cluster.Nodes[0].ID != cluster.Self {
+		return nil
+	}
+	return slices.DeleteFunc(q.conn.s.cfg.Elsewhere.Others(), func(node record.NodeID) bool {
+		_, listed := cluster.endpoint(node)
+		return listed
+	})
+}
+
+// listAllGroups lists the groups of this node and of the unlisted ones. A node that is lost meanwhile has given its
+// groups to others.
 func (q *call) listAllGroups(req *kmsg.ListGroupsRequest) kmsg.Response {
 	resp := q.api.serve(q).(*kmsg.ListGroupsResponse)
 	ctx, cancel := context.WithTimeout(q.conn.ctx, defaultTimeout)
 	defer cancel()
-	for _, node := range q.conn.s.cfg.Elsewhere.Others() {
+	for _, node := range q.unlistedNodes() {
 		if one, err := q.conn.ask(ctx, node, req); err == nil {
 			resp.Groups = append(resp.Groups, one.(*kmsg.ListGroupsResponse).Groups...)
 		}

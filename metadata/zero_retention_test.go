@@ -1,0 +1,21 @@
+package metadata
+
+import (
+	"errors"
+	"testing"
+
+	"edged/record"
+)
+
+// An older release refuses the value, so a log that it wrote must have the same result here.
+func TestApply_zeroRetentionWaitsUntilAllNodesAcceptIt(t *testing.T) {
+	topic := &Topic{Name: "t", ID: record.NewTopicID(), Configs: DefaultConfigs()}
+	cmd := &AlterTopic{Name: "t", Set: map[string]string{RetentionMs: "0"}}
+	if _, _, err := cmd.apply(new(Picture).withTopic(topic)); !errors.Is(err, record.ErrInvalidConfig) {
+		t.Errorf("without the feature: %v", err)
+	}
+	p, _, err := cmd.apply((&Picture{features: []record.Feature{record.ConsumerProtocol}}).withTopic(topic))
+	if err != nil || p.Topic("t").Configs.RetentionMs != 0 {
+		t.Errorf("with the feature: %v", err)
+	}
+}
