@@ -74,7 +74,7 @@ func (n *Node) openPorts() (err error) {
 	n.serve = serve.New(serve.Config{
 		Node: brokerDeps{n}, View: n.view, Store: n.store, Clock: n.board.Clock, Wall: n.opts.Wall, Settings: n.cfg,
 		Version: n.opts.Version, FetchBytes: n.memory.fetch, Logger: n.log, Stop: n.ctx.Done(), Progress: n.progress,
-		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues,
+		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep,
 		Limited:          func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
 		CheckpointsReset: n.announceReset, CheckpointsRefused: n.checkpointRefusals(),
 	})

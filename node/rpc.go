@@ -183,6 +183,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		if err = decodeBody(body, &call); err == nil {
 			answer, err = h.n.serve.SwapForwardedHere(ctx, call)
 		}
+	case opTransact:
+		err = h.n.handleStep(ctx, body)
 	case opReload:
 		err = h.n.handleReload(body)
 	case opBridge:

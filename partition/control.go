@@ -18,6 +18,7 @@ const (
 	controlMin            byte = 0xC0
 	controlLogStart       byte = 0xC1
 	controlResetProducers byte = 0xC2 // the same, and it clears the producer table
+	controlOpen           byte = 0xD0 // opens a transaction; see transaction.go
 	logStartSize               = 1 + 8 + 8 + 8
 )
 

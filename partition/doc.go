@@ -12,6 +12,7 @@
 //	core.go          Step takes an event, Flush ends an iteration
 //	produce.go       offsets, backpressure, pending requests
 //	producers.go     the producer table, for idempotence
+//	transaction.go   opens, markers and the stable offset
 //	ready.go         Raft's Ready: save, send, commit, apply
 //	logwriter.go     group commit
 //	view.go          Partition

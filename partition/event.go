@@ -40,6 +40,8 @@ type ProduceRequest struct {
 	Given bool
 	// TwoVoters refuses a batch with AcksAll while the group has one voter (Kafka's min.insync.replicas).
 	TwoVoters bool
+	// Transaction, if set, is appended instead of Batch; see Host.Transact. It needs AcksAll.
+	Transaction *Transaction
 
 	bytes     int64
 	budget    *atomic.Int64 // of the Host that took the request

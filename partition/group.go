@@ -243,6 +243,7 @@ func (c *Core) load(g *group, s storage.GroupState) error {
 		return fmt.Errorf("state as of entry %d: %w", saved.index, err)
 	}
 	if s.LastIndex > cp.Applied {
+		var steps []uint64 // entries that may open or end a transaction
 		err := c.cfg.Store.Headers(g.id, cp.Applied+1, s.LastIndex+1, func(e storage.Entry, size int64) error {
 			t := tailEntry{index: e.Index, term: e.Term, end: g.pos.next, stamp: stamp{id: -1}, bytes: size,
 				conf: isConf(e.Kind)}
@@ -252,12 +253,20 @@ func (c *Core) load(g *group, s storage.GroupState) error {
 						e.Index, e.BaseOffset, g.pos.next)
 				}
 				t.end = e.End()
+			}
+			switch {
+			case e.Kind == storage.KindControl && size == openSize, e.Kind == storage.KindBatch && record.Batch(e.Data).IsMarker():
+				steps = append(steps, e.Index)
+			case e.Kind == storage.KindBatch:
 				t.stamp = stampOf(record.Batch(e.Data))
 			}
 			g.pushTail(t)
 			c.countLogBytes(g, size)
 			return nil
 		})
+		if err == nil {
+			err = c.loadSteps(g, steps)
+		}
 		if err != nil {
 			return err
 		}
@@ -344,7 +353,7 @@ func (g *group) pushTail(t tailEntry) {
 	}
 	p := g.state.overlay[t.stamp.id]
 	if p == nil {
-		p = &producer{epoch: t.stamp.epoch}
+		p = newProducer(t.stamp)
 		if old := g.state.table.table[t.stamp.id]; old != nil {
 			*p = *old
 			p.tail = 0
@@ -354,7 +363,7 @@ func (g *group) pushTail(t tailEntry) {
 		}
 		g.state.overlay[t.stamp.id] = p
 	}
-	p.add(t.stamp.epoch, t.stamp.app)
+	p.apply(t.stamp)
 	p.tail++
 }
 

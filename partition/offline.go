@@ -3,6 +3,7 @@ package partition
 import (
 	"edged/record"
 	"edged/storage"
+	"slices"
 )
 
 // This file gives the repair of a stopped node access to checkpoints.
@@ -50,8 +51,22 @@ func NewProducerTable(state []byte) ProducerTable {
 	return ProducerTable{t}
 }
 
-// Apply takes the next batch of the log.
+// Apply takes the next batch or marker of the log.
 func (p ProducerTable) Apply(b record.Batch) { p.table.apply(stampOf(b)) }
 
 // State is the table for a checkpoint.
 func (p ProducerTable) State() []byte { return p.table.snapshot() }
+
+// Producers returns the producers, by id.
+func (p ProducerTable) Producers() []ProducerState { return p.table.describe() }
+
+// ForgetTransactions ends the open transactions without markers, for a log that has no batch of them any more. Their
+// later batches are refused.
+func (p ProducerTable) ForgetTransactions() {
+	for _, open := range slices.Clone(p.table.open) {
+		ended := *open.txn
+		ended.open, ended.first = false, record.NoRecords
+		open.txn = &ended
+		p.table.track(open)
+	}
+}

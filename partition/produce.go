@@ -69,6 +69,15 @@ func (c *Core) produce(r *ProduceRequest) {
 		c.refuse(r, g, err)
 		return
 	}
+	if r.Transaction != nil {
+		c.transact(g, r)
+		return
+	}
+	c.produceBatch(g, r)
+}
+
+// produceBatch continues produce at the leader.
+func (c *Core) produceBatch(g *group, r *ProduceRequest) {
 	if err := checkBatch(r.Batch); err != nil {
 		c.refuse(r, g, err)
 		return
@@ -92,11 +101,7 @@ func (c *Core) produce(r *ProduceRequest) {
 	}
 	s := stampOf(r.Batch)
 	if s.id >= 0 && !faultNoSequences {
-		known, mayJoin := g.producer(s.id), r.MayJoin != nil && r.MayJoin()
-		if mayJoin && g.mayResume(known, s) {
-			known = nil
-		}
-		base, fresh, err := known.check(s, mayJoin)
+		base, fresh, err := g.checkProducer(s, r.MayJoin != nil && r.MayJoin())
 		if err != nil {
 			c.refuse(r, g, err)
 			return
@@ -113,6 +118,23 @@ func (c *Core) produce(r *ProduceRequest) {
 		base: g.pos.proposed, produce: r}
 	g.pos.proposed += p.span
 	c.enqueue(g, p)
+}
+
+// checkProducer judges a batch by its producer's epoch, then its transaction, then its sequence; see producer.check. A
+// duplicate is answered even after its transaction. A transaction does not resume after a loss: it must be aborted.
+func (g *group) checkProducer(s stamp, mayJoin bool) (base record.Offset, fresh bool, err error) {
+	p := g.producer(s.id)
+	known := p
+	if mayJoin && !s.transactional && g.mayResume(p, s) {
+		known = nil
+	}
+	base, fresh, err = known.check(s, mayJoin)
+	if fresh || err != nil && !errors.Is(err, record.ErrFencedProducer) {
+		if refused := p.checkTransaction(s); refused != nil {
+			return 0, false, refused
+		}
+	}
+	return base, fresh, err
 }
 
 var errOneVoter = &record.Error{Code: record.ErrBusy.Code, Retriable: true,
@@ -144,6 +166,8 @@ func checkBatch(b record.Batch) error {
 		return fmt.Errorf("a batch of %d bytes, at most %d: %w", len(b), maxEntry, record.ErrTooLarge)
 	case len(b) < record.BatchHeaderSize || b.Span() <= 0 || b.Count() <= 0:
 		return fmt.Errorf("a batch of %d bytes: %w", len(b), record.ErrCorrupt)
+	case b.IsTransactional() && !b.InTransaction():
+		return fmt.Errorf("a transactional batch needs a producer id, and must not be a marker: %w", record.ErrInvalidRequest)
 	}
 	return nil
 }
@@ -176,17 +200,17 @@ func (c *Core) enqueue(g *group, p proposal) {
 	}
 }
 
-// addToOverlay adds a proposed batch to the overlay before Raft has it. rebuildTail undoes that.
+// addToOverlay adds a proposed entry to the overlay before Raft has it. rebuildTail undoes that.
 func (c *Core) addToOverlay(g *group, p proposal) {
 	o := g.producer(p.stamp.id)
-	n := &producer{epoch: p.stamp.epoch}
+	n := newProducer(p.stamp)
 	if o != nil {
 		*n = *o
 		if g.state.overlay[p.stamp.id] == nil {
 			n.tail = 0
 		}
 	}
-	n.add(p.stamp.epoch, p.stamp.app)
+	n.apply(p.stamp)
 	n.tail++
 	if g.state.overlay == nil {
 		g.state.overlay = map[int64]*producer{}
@@ -205,11 +229,16 @@ func (c *Core) duplicate(g *group, r *ProduceRequest, base record.Offset) {
 	}
 	w := waiter{base: base, duplicate: true, produce: r, term: g.raft.term}
 	for _, t := range g.pos.tail {
-		if t.stamp.id == r.Batch.ProducerID() && t.stamp.app.base == base {
+		if t.stamp.id == r.Batch.ProducerID() && t.stamp.step == nil && t.stamp.app.base == base {
 			w.index, w.term = t.index, t.term
 			break
 		}
 	}
+	c.awaitCommit(g, w)
+}
+
+// awaitCommit answers a waiter for an entry that is in the log already.
+func (c *Core) awaitCommit(g *group, w waiter) {
 	if w.index <= g.pos.committed { // not in the tail means applied
 		c.finish(g, w)
 		return

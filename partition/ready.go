@@ -264,7 +264,10 @@ func (c *Core) appendEntries(g *group, ents []*pb.Entry, s *Save) error {
 			}
 			t.end, t.stamp = se.End(), stampOf(record.Batch(se.Data))
 			s.Sync = s.Sync || t.end >= syncPointAfter(se.BaseOffset) // bounds what a relaxed group can lose
+		} else if se.Kind == storage.KindControl {
+			t.stamp = controlStamp(se.Data)
 		}
+		s.Sync = s.Sync || t.stamp.transactional || t.stamp.step != nil // the topic may have become relaxed during a transaction
 		own := len(g.requests.submitted) > 0 && g.raft.role == RoleLeader && se.Term == g.raft.term &&
 			se.Kind == g.requests.submitted[0].kind
 		t.inOverlay = own && t.stamp.id >= 0
@@ -390,7 +393,11 @@ func (c *Core) commitTo(g *group, commit uint64) {
 		g.raft.serving = g.pos.committed > g.log.base.Index && g.log.term(g.pos.committed) == g.raft.term &&
 			g.pos.high >= g.loss.paddedTo
 	}
+	before := g.part.HighWatermark()
 	if raise(&g.part.high, g.pos.high) { // before the answers: a producer may read its record at once
+		if g.part.StableOffset() == before { // only publish passes a transaction, after it has made the marker readable
+			g.raiseStable()
+		}
 		g.part.notify()
 	}
 	c.answerCommitted(g)
@@ -463,6 +470,14 @@ func (c *Core) applyEntry(g *group, e *pb.Entry) (result any, err error) {
 			if err, ok := result.(error); ok && errors.Is(err, record.ErrUnsupported) {
 				return nil, err
 			}
+		}
+	case e.GetData()[0] == controlOpen:
+		s := controlStamp(e.GetData())
+		if s.id < 0 {
+			return nil, fmt.Errorf("entry %d of %d bytes opens no transaction", e.GetIndex(), len(e.GetData()))
+		}
+		if fresh {
+			g.state.table.apply(s)
 		}
 	case e.GetData()[0] >= controlMin:
 		return nil, c.applyControl(g, e)

@@ -45,7 +45,7 @@ type View struct {
 
 // Partition is a group as the rest of the node sees it. The Core writes it, and any goroutine may read it.
 //
-// high is the high watermark. logStart <= high and readable <= high. None of them decreases, unless the replica is
+// high is the high watermark. logStart <= stable <= high and readable <= high. None of them decreases, unless the replica is
 // removed or emptied.
 type Partition struct {
 	Group    record.GroupID
@@ -53,6 +53,7 @@ type Partition struct {
 	logStart atomic.Int64
 	high     atomic.Int64
 	readable atomic.Int64
+	stable   atomic.Int64
 	applied  atomic.Uint64
 
 	largeMovesUntil atomic.Int64 // a Time; see Host.ReplicatesLarge
@@ -84,6 +85,11 @@ func (p *Partition) HighWatermark() record.Offset { return record.Offset(p.high.
 // can be read. It trails the high watermark while the others' disks are quicker.
 func (p *Partition) Readable() record.Offset { return record.Offset(p.readable.Load()) }
 
+// StableOffset is the end of what committed readers may see: the first offset of the oldest open transaction, or else the
+// high watermark. The marker of each transaction below it lies below a Readable that is loaded afterwards. It stays
+// behind while a replica is being filled from a snapshot.
+func (p *Partition) StableOffset() record.Offset { return record.Offset(p.stable.Load()) }
+
 // Applied returns the index of the last applied entry. A later read of the group's state machine includes that entry.
 func (p *Partition) Applied() uint64 { return p.applied.Load() }
 
@@ -91,12 +97,13 @@ func (p *Partition) Applied() uint64 { return p.applied.Load() }
 const maxNewest = 1 << 10
 
 // Newest returns a copy of the last committed batch if it begins at the offset and is in memory, else nil. It may end
-// after Readable. Compaction does not affect it, so it is only for readers that were waiting before it arrived.
+// after Readable. Compaction does not affect it, so it is only for readers that were waiting before it arrived. It
+// never returns a part of a transaction, or a batch behind an open one.
 func (p *Partition) Newest(at record.Offset) record.Batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if b := p.mu.newest; b != nil && b.BaseOffset() == at && at >= p.LogStart() && b.NextOffset() >= p.Readable() &&
-		b.NextOffset() <= p.HighWatermark() {
+		b.NextOffset() <= p.StableOffset() {
 		return slices.Clone(b)
 	}
 	return nil
@@ -106,7 +113,7 @@ func (p *Partition) Newest(at record.Offset) record.Batch {
 func (p *Partition) setNewest(b record.Batch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(b) == 0 || len(b) > maxNewest {
+	if len(b) == 0 || len(b) > maxNewest || b.IsTransactional() {
 		p.mu.newest = nil
 		return
 	}
@@ -140,7 +147,10 @@ func (c *Core) publish(g *group) {
 	moved := raise(&g.part.high, g.pos.high)
 	moved = raise(&g.part.readable, g.endAt(min(g.pos.committed, g.log.durable))) || moved
 	// A snapshot's log start may lie inside a batch that has not arrived yet.
-	moved = raise(&g.part.logStart, min(g.pos.logStart, g.part.HighWatermark())) || moved
+	logStart := min(g.pos.logStart, g.part.HighWatermark())
+	moved = raise(&g.part.stable, logStart) || moved // retention may pass an open transaction
+	moved = g.raiseStable() || moved
+	moved = raise(&g.part.logStart, logStart) || moved
 	if changed || moved {
 		g.part.notify()
 	}
@@ -156,10 +166,16 @@ func (c *Core) publish(g *group) {
 	}
 }
 
+// raiseStable publishes the stable offset, and reports whether it has moved.
+func (g *group) raiseStable() bool {
+	stable, ok := g.stableOffset()
+	return ok && raise(&g.part.stable, stable)
+}
+
 // resetOffsets zeroes the offsets of a log that is discarded.
 func (p *Partition) resetOffsets() {
 	p.setNewest(nil)
-	for _, a := range [...]*atomic.Int64{&p.logStart, &p.readable, &p.high} {
+	for _, a := range [...]*atomic.Int64{&p.logStart, &p.stable, &p.readable, &p.high} {
 		a.Store(0)
 	}
 	p.notify()

@@ -89,6 +89,7 @@ type Store struct {
 	}
 
 	cursors      cursors      // of ReadFrom
+	outcomes     outcomes     // of Aborted
 	segmentFiles atomic.Int64 // numbers the temporary files of compacted segments
 
 	counts struct{ commits, syncs, payload, buckets, reclaimed, stalls, corruptions atomic.Int64 }

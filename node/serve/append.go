@@ -95,7 +95,7 @@ type pendingAppend struct {
 // produced is the partition's completion callback. It does not block.
 func (p *pendingAppend) produced(r partition.ProduceResult) {
 	switch {
-	case errors.Is(r.Err, record.ErrOutOfOrder), errors.Is(r.Err, record.ErrUnknownProducer):
+	case errors.Is(r.Err, record.ErrOutOfOrder), errors.Is(r.Err, record.ErrUnknownProducer), errors.Is(r.Err, record.ErrTransactionState):
 		// These errors are fatal for some producers. A deposed leader may return them wrongly, so confirm the
 		// leadership first.
 		p.srv.confirm(p.part, r.Epoch, func(err error) { p.fail(r, cmp.Or(err, r.Err)) })

@@ -76,6 +76,8 @@ type Config struct {
 	Progress *progress.Monitor
 	// RoomForValues, if set, returns why a partition of a compacted topic takes only tombstones. It must not block.
 	RoomForValues func(*metadata.Topic, *partition.Partition) error
+	// SendStep calls TransactHere on another node.
+	SendStep func(context.Context, record.NodeID, PartitionStep) error
 }
 
 // Server serves the requests of all protocols.
@@ -84,6 +86,7 @@ type Server struct {
 	groups      *groupLogs
 	producerIDs producerIDs
 	timeouts    timeouts
+	stepCalls   stepCalls
 }
 
 // New returns a server. Requests for consumer groups need a goroutine that calls Run.
