@@ -86,6 +86,7 @@ func (n *Node) maintainStore() {
 	n.retention.StartSharing()
 	n.view.Host().LookForRoom()
 	n.reportLag()
+	n.progress.Set(progress.Reader, n.heldReaders())
 	n.reportStatus()
 	n.retention.Apply(n.opts.Wall())
 	n.endSupersededLosses()

@@ -337,6 +337,33 @@ func (h *Host) Producers(id record.GroupID) (all []ProducerState) {
 	return all
 }
 
+// OpenTransaction is a producer with an open transaction in a partition.
+type OpenTransaction struct {
+	Group record.GroupID
+	ProducerState
+}
+
+// OpenTransactions returns those of the partitions that this node leads, by group and producer.
+func (c *Core) OpenTransactions() (open []OpenTransaction) {
+	for _, g := range c.order {
+		if g.raft.role != RoleLeader || len(g.state.table.open) == 0 {
+			continue
+		}
+		for _, p := range g.state.table.describe() {
+			if p.Open {
+				open = append(open, OpenTransaction{g.id, p})
+			}
+		}
+	}
+	return open
+}
+
+// OpenTransactions is Core.OpenTransactions. It waits for an iteration.
+func (h *Host) OpenTransactions() (open []OpenTransaction) {
+	h.Inspect(func(c *Core) { open = c.OpenTransactions() })
+	return open
+}
+
 func (t *producers) describe() []ProducerState {
 	all := make([]ProducerState, 0, len(t.table))
 	for id, p := range t.table {
