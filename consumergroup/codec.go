@@ -64,7 +64,7 @@ func number[T ~uint8 | ~int32 | ~int64 | ~uint64](x *codec, what string, v *T, h
 }
 
 // signed carries any signed number, small ones in few bytes.
-func signed[T ~int32 | ~int64](x *codec, what string, v *T) {
+func signed[T ~int16 | ~int32 | ~int64](x *codec, what string, v *T) {
 	n := uint64(*v)<<1 ^ uint64(int64(*v)>>63)
 	x.uint(what, &n, 1<<64-1)
 	if !x.decode {

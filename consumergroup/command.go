@@ -40,6 +40,14 @@ func newCommand(k kind) Command {
 		return &DropOffsets{}
 	case kindDeleteGroup:
 		return &DeleteGroup{}
+	case kindPutTransaction:
+		return &putTransaction{}
+	case kindDropTransaction:
+		return &dropTransaction{}
+	case kindStepOffsets:
+		return &stepOffsets{}
+	case kindPendOffsets:
+		return &pendOffsets{}
 	}
 	return nil
 }

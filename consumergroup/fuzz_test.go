@@ -64,11 +64,13 @@ func FuzzRestore(f *testing.F) {
 		if len(body) > MaxStateBytes {
 			return
 		}
-		data := append([]byte{snapshotVersion, 0, 0, 0, 0}, body...)
-		binary.BigEndian.PutUint32(data[1:], record.CRC32C(0, body))
-		s := New()
-		if s.Restore(data) == nil && !bytes.Equal(s.Snapshot(), data) {
-			t.Fatalf("%x was restored as %x", data, s.Snapshot())
+		for version := range byte(snapshotVersion) {
+			data := append([]byte{version + 1, 0, 0, 0, 0}, body...)
+			binary.BigEndian.PutUint32(data[1:], record.CRC32C(0, body))
+			s := New()
+			if s.Restore(data) == nil && !bytes.Equal(s.Snapshot(), data) {
+				t.Fatalf("%x was restored as %x", data, s.Snapshot())
+			}
 		}
 	})
 }

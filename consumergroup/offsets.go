@@ -34,6 +34,11 @@ func (c *Coordinator) CommitFor(client Client, req CommitRequest, done func([]er
 		done(nil, err)
 		return
 	}
+	c.commitAs(client, req, func(cmd *CommitOffsets) Command { return cmd }, done)
+}
+
+// commitAs checks the offsets of a commit, and proposes the command that as makes of the valid ones.
+func (c *Coordinator) commitAs(client Client, req CommitRequest, as func(*CommitOffsets) Command, done func([]error, error)) {
 	if len(req.Offsets) > MaxCommitPartitions {
 		done(nil, fmt.Errorf("a commit of %d partitions, at most %d are taken: %w",
 			len(req.Offsets), MaxCommitPartitions, record.ErrLimit))
@@ -80,7 +85,7 @@ func (c *Coordinator) CommitFor(client Client, req CommitRequest, done func([]er
 	if HoldsCheckpoints(req.Group) {
 		done = c.markInflight(req.Group, req.Offsets, done)
 	}
-	c.change(fair.Holder(client), req.Group, growth, cmd, func(err error) {
+	c.change(fair.Holder(client), req.Group, growth, as(cmd), func(err error) {
 		if err != nil {
 			errs = nil
 		}

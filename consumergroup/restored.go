@@ -4,12 +4,13 @@ import "edged/record"
 
 // Restored returns the snapshot with which a new log continues a backup of the state, and an index and an epoch that the log
 // has to exceed. move returns what replaces each commit. All offsets count as committed at now, in ms since 1970, so
-// that the age of the backup does not expire them.
+// that the age of the backup does not expire them. Transactional ids and the offsets of open transactions are dropped.
 func Restored(snapshot []byte, now int64, move func(group string, o Offset) Commit) ([]byte, uint64, record.Epoch, error) {
 	s := New()
 	if err := s.Restore(snapshot); err != nil {
 		return nil, 0, 0, err
 	}
+	s.txn = transactional{}
 	for name, g := range s.groups {
 		for _, t := range g.topics {
 			for i, stored := range t.parts {

@@ -201,9 +201,13 @@ func (s *State) growthByPut(g *Group) int {
 }
 
 // growthByCommit returns an upper bound of the bytes that a commit would add now. It names each partition once.
-func (s *State) growthByCommit(c *CommitOffsets) (growth int) {
+func (s *State) growthByCommit(c *CommitOffsets) int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	return s.growthLocked(c)
+}
+
+func (s *State) growthLocked(c *CommitOffsets) (growth int) {
 	g := s.groups[c.Group]
 	if g == nil {
 		g = &storedGroup{Group: Group{Name: c.Group}}

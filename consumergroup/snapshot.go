@@ -12,22 +12,26 @@ import (
 
 // snapshotVersion is the newest snapshot format that this software reads. A newer one is written only by a state that
 // has something in it which belongs to a record.Feature.
-const snapshotVersion = 1
+const snapshotVersion = 2
 
 // A snapshot is the version u8, the CRC32C of the rest u32, and the state in order: what was
-// skipped, the last index, the epoch, the groups by name. Equal states give equal bytes.
+// skipped, the last index, the epoch, the groups by name. Version 2 appends the additions. Equal states give equal bytes.
 const snapshotHead = 5
 
 // Snapshot returns the whole state. It takes no lock: the only writer is the caller.
 func (s *State) Snapshot() []byte {
 	x := encoder()
-	x.out = append(make([]byte, 0, snapshotHead+20+s.bytes), snapshotVersion, 0, 0, 0, 0)
+	x.out = append(make([]byte, 0, snapshotHead+20+s.bytes), 1, 0, 0, 0, 0)
 	groups := make([]*storedGroup, 0, len(s.groups))
 	for _, name := range slices.Sorted(maps.Keys(s.groups)) {
 		groups = append(groups, s.groups[name])
 	}
 	h := header{s.skipped.Load(), s.applied, s.epoch}
 	snapshotFields(x, &h, &groups)
+	if more := (additions{txn: s.txn}); !more.empty() {
+		x.out[0] = 2
+		more.fields(x)
+	}
 	if x.err != nil {
 		panic(fmt.Sprintf("groups: a state that passed its checks cannot be written: %v", x.err))
 	}
@@ -40,8 +44,9 @@ func (s *State) Snapshot() []byte {
 func (s *State) Restore(data []byte) error {
 	var h header
 	var groups []*storedGroup
+	var more additions
 	if len(data) > 0 {
-		if err := readSnapshot(data, &h, &groups); err != nil {
+		if err := readSnapshot(data, &h, &groups, &more); err != nil {
 			return err
 		}
 	}
@@ -60,11 +65,12 @@ func (s *State) Restore(data []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.groups, s.bytes, s.applied, s.epoch = m, size, h.applied, h.epoch
+	s.txn = more.txn
 	s.skipped.Store(h.skipped)
 	return nil
 }
 
-func readSnapshot(data []byte, h *header, groups *[]*storedGroup) error {
+func readSnapshot(data []byte, h *header, groups *[]*storedGroup, more *additions) error {
 	if data[0] > snapshotVersion {
 		return fmt.Errorf("groups snapshot in format %d was written by newer software: %w", data[0], record.ErrUnsupported)
 	}
@@ -73,11 +79,27 @@ func readSnapshot(data []byte, h *header, groups *[]*storedGroup) error {
 	}
 	x := decoder(data[snapshotHead:])
 	snapshotFields(x, h, groups)
+	if data[0] == 2 {
+		if more.fields(x); more.empty() {
+			x.fail("format 2", "has nothing that needs it")
+		}
+	}
 	x.end()
 	if x.err != nil {
 		return fmt.Errorf("groups snapshot: %w: %w", record.ErrDamaged, x.err)
 	}
 	return nil
+}
+
+// additions are the parts of the state that belong to features. Without them a snapshot has version 1.
+type additions struct {
+	txn transactional
+}
+
+func (a *additions) empty() bool { return a.txn.empty() }
+
+func (a *additions) fields(x *codec) {
+	a.txn.fields(x)
 }
 
 // header is the state beside the groups.

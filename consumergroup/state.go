@@ -22,6 +22,7 @@ type State struct {
 	epoch   record.Epoch  // of the newest coordinator; commands of other epochs are refused
 	skipped atomic.Uint64 // see Skipped
 	unknown atomic.Uint64 // see Unknown; not part of a snapshot
+	txn     transactional
 }
 
 // storedGroup is one group of the state.
@@ -147,6 +148,7 @@ func (c *CommitOffsets) apply(s *State, index uint64) error {
 		s.grow(g, g.commit(&t, c.At, index))
 	}
 	g.changed = index
+	s.txn.committed(c)
 	return nil
 }
 
@@ -256,7 +258,7 @@ func (c *DeleteGroup) apply(s *State, _ uint64) error {
 	switch {
 	case g == nil:
 		return fmt.Errorf("group %.80q: %w", c.Group, record.ErrUnknownGroup)
-	case len(g.Members) > 0 || g.changed > c.UpTo:
+	case len(g.Members) > 0 || g.changed > c.UpTo || s.txn.holdsOffsets(c.Group):
 		return fmt.Errorf("group %.80q: %w", c.Group, record.ErrGroupNotEmpty)
 	}
 	s.bytes -= g.bytes

@@ -246,7 +246,9 @@ func (c *Coordinator) end(id string, p Producer, commit bool, r *request) {
 
 // Abort aborts the open transaction of an id for an operator, and fences its producer. If serial is not 0, it aborts
 // only that transaction.
-func (c *Coordinator) Abort(id string, serial int64, done func(error)) { c.abort(id, serial, c.accept(done)) }
+func (c *Coordinator) Abort(id string, serial int64, done func(error)) {
+	c.abort(id, serial, c.accept(done))
+}
 
 func (c *Coordinator) abort(id string, serial int64, r *request) {
 	switch s := c.slots[id]; {

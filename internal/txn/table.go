@@ -122,6 +122,9 @@ func (t *Table) Drop(id string) {
 	delete(t.entries, id)
 }
 
+// Len returns the number of entries.
+func (t *Table) Len() int { return len(t.entries) }
+
 // Entries returns all entries by id. Their slices must not be written to.
 func (t *Table) Entries() []Entry {
 	var out []Entry
