@@ -33,6 +33,16 @@ func (n *Node) requireFeature(f record.Feature) error {
 		Message: f.Name + " need a version of edged that supports them on every node; " + strings.Join(lacking, ", ")}
 }
 
+// awaitedFeature is requireFeature for clients, who give up at an error that is not retriable. A node that has saved a
+// feature only has to catch up with the metadata.
+func (n *Node) awaitedFeature(f record.Feature) error {
+	err := n.requireFeature(f)
+	if err != nil && record.SetOf(n.ident.Get().Features).Has(f) {
+		return record.ErrNotReady
+	}
+	return err
+}
+
 // nodesLacking describes each registered node that does not know a feature or is not connected.
 func (n *Node) nodesLacking(p *metadata.Picture, f record.Feature) (out []string) {
 	known := map[record.NodeID]record.FeatureSet{n.ident.Get().Node: record.SetOf(n.features())}

@@ -207,7 +207,7 @@ func (n *Node) openKafka() error {
 		Broker: n.serve.Kafka(), Groups: n.serve.KafkaGroups(), Elsewhere: n.ports.forwarder, LargestBatch: n.largestBatch,
 		AutoCreate: n.cfg.KafkaAutoCreate > 0, Logger: n.log,
 		Enabled: func(f record.Feature) bool { return n.view.Picture().Enabled(f) }, Desk: n.ports.auth,
-		Caller: n.ports.trust.Caller, Flush: n.flushMQTT,
+		Caller: n.ports.trust.Caller, Flush: n.flushMQTT, Awaited: n.awaitedFeature,
 	}))
 	for _, l := range n.ports.kafka {
 		handle := n.ports.kafkaServer.Handler(l.name)

@@ -233,6 +233,9 @@ func (p *produceOp) check(req *kmsg.ProduceRequest, topic string, in *kmsg.Produ
 			err = kerr.InvalidRequiredAcks
 		}
 	}
+	if err == nil && batch.IsTransactional() {
+		err = p.checkTransactional(deref(req.TransactionID))
+	}
 	if err != nil {
 		// An unknown partition or another leader is reported first.
 		if lookup := p.conn.broker.Leads(topic, in.Partition); lookup != nil {
@@ -240,6 +243,15 @@ func (p *produceOp) check(req *kmsg.ProduceRequest, topic string, in *kmsg.Produ
 		}
 	}
 	return batch, err
+}
+
+// checkTransactional returns why the client may not write in a transaction. The partition checks that one is open.
+func (p *produceOp) checkTransactional(id string) error {
+	_, err := p.conn.transactions().on(rights.Write, id)
+	if err == nil && id == "" {
+		return fmt.Errorf("%w: a transactional batch needs a transactional id", kerr.TransactionalIDAuthorizationFailed)
+	}
+	return err
 }
 
 // magicAt is where a batch says its format, as did the message sets before there were batches.
@@ -277,8 +289,6 @@ func checkProduced(b record.Batch) error {
 	}
 	err := b.VerifyProduced()
 	switch {
-	case err == nil && b.IsTransactional():
-		return fmt.Errorf("%w: this cluster has no transactions", kerr.TransactionalIDAuthorizationFailed)
 	case errors.Is(err, record.ErrInvalidRequest):
 		return fmt.Errorf("%w: %w", kerr.InvalidRecord, err)
 	case errors.Is(err, record.ErrCorrupt) && b.CRCFits():

@@ -17,7 +17,7 @@ import (
 //	v2: null topics are all that the group has
 //	v5: leader epoch
 //	v6: flexible
-//	v7: require stable: all that is committed is stable
+//	v7: require stable: a partition has an error while an open transaction holds an offset for it
 //	v8: many groups
 //	v9: member epoch of another group protocol, ignored
 func init() { register(0, 9, (*call).offsetFetch, requiresGroups) }
@@ -28,7 +28,7 @@ func (q *call) offsetFetch(req *kmsg.OffsetFetchRequest) kmsg.Response {
 	defer cancel()
 	if q.version >= 8 {
 		for _, g := range req.Groups {
-			resp.Groups = append(resp.Groups, q.fetchGroup(ctx, g))
+			resp.Groups = append(resp.Groups, q.fetchGroup(ctx, g, req.RequireStable))
 		}
 		return resp
 	}
@@ -41,7 +41,7 @@ func (q *call) offsetFetch(req *kmsg.OffsetFetchRequest) kmsg.Response {
 	for _, t := range req.Topics {
 		one.Topics = append(one.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
 	}
-	a := q.fetchGroup(ctx, one)
+	a := q.fetchGroup(ctx, one, req.RequireStable)
 	resp.ErrorCode = a.ErrorCode
 	if a.ErrorCode != 0 {
 		a.Topics = everyPartition(one, a.ErrorCode)
@@ -73,7 +73,7 @@ func everyPartition(g kmsg.OffsetFetchRequestGroup, code int16) (topics []kmsg.O
 	return topics
 }
 
-func (q *call) fetchGroup(ctx context.Context, g kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
+func (q *call) fetchGroup(ctx context.Context, g kmsg.OffsetFetchRequestGroup, stable bool) kmsg.OffsetFetchResponseGroup {
 	out := kmsg.NewOffsetFetchResponseGroup()
 	out.Group = g.Group
 	var asked []record.TopicPartition
@@ -83,6 +83,16 @@ func (q *call) fetchGroup(ctx context.Context, g kmsg.OffsetFetchRequestGroup) k
 	for _, t := range g.Topics {
 		for _, p := range t.Partitions {
 			asked = append(asked, record.TopicPartition{Topic: t.Topic, Partition: p})
+		}
+	}
+	unstable := map[record.TopicPartition]error{}
+	if stable { // first, because a transaction may commit between the two calls
+		pending, err := q.conn.transactions().UnstableOffsets(ctx, g.Group)
+		if out.ErrorCode = q.code(err); err != nil {
+			return out
+		}
+		for _, tp := range pending {
+			unstable[tp] = record.ErrUnstableOffset
 		}
 	}
 	offsets, err := q.conn.groups.FetchOffsets(ctx, g.Group, asked)
@@ -98,9 +108,13 @@ func (q *call) fetchGroup(ctx context.Context, g kmsg.OffsetFetchRequestGroup) k
 			index[o.Topic] = at
 			out.Topics = append(out.Topics, kmsg.OffsetFetchResponseGroupTopic{Topic: o.Topic})
 		}
+		code := q.codeIn("partition", unstable[o.TopicPartition])
+		if code != 0 {
+			o.Offset, o.Epoch, o.Metadata = NoCommit, record.NoEpoch, ""
+		}
 		t := &out.Topics[at]
 		t.Partitions = append(t.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
-			Partition: o.Partition, Offset: int64(o.Offset), LeaderEpoch: int32(o.Epoch), Metadata: &o.Metadata,
+			Partition: o.Partition, Offset: int64(o.Offset), LeaderEpoch: int32(o.Epoch), Metadata: &o.Metadata, ErrorCode: code,
 		})
 	}
 	return out

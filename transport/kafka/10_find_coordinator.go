@@ -8,11 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"edged/record"
+	"edged/rights"
 )
 
 // FindCoordinator, key 10, versions 0 to 5.
 //
-// A transactional id is refused with a code that clients do not retry, because there are no transactions.
+// The key is a group or a transactional id.
 //
 //	v1: type of the key
 //	v3: flexible
@@ -48,17 +49,21 @@ func (q *call) findCoordinator(req *kmsg.FindCoordinatorRequest) kmsg.Response {
 
 func (q *call) coordinator(ctx context.Context, cluster Cluster, kind int8, key string) (Endpoint, error) {
 	none := Endpoint{ID: record.NoNode, Port: -1}
+	find := findNode(q.conn.groups.FindCoordinator)
 	switch kind {
 	case groupKey:
 	case transactionKey:
-		return none, fmt.Errorf("%w: this cluster has no transactions", kerr.TransactionalIDAuthorizationFailed)
+		if _, err := q.conn.transactions().on(rights.Describe, key); err != nil { // also for a proxied client: only this answer has words
+			return none, err
+		}
+		find = q.conn.transactions().FindCoordinator
 	default:
 		return none, fmt.Errorf("%w: keys of type %d are not known here", kerr.InvalidRequest, kind)
 	}
 	if n := q.conn.names.Load(); n != nil {
 		node := n.stickyBroker
 		if len(n.unrelayed) > 0 {
-			if actual, err := q.conn.groups.FindCoordinator(ctx, key); err == nil {
+			if actual, err := find(ctx, key); err == nil {
 				node = n.of(actual)
 			}
 		}
@@ -66,7 +71,7 @@ func (q *call) coordinator(ctx context.Context, cluster Cluster, kind int8, key 
 			return e, nil
 		}
 	}
-	node, err := q.conn.groups.FindCoordinator(ctx, key)
+	node, err := find(ctx, key)
 	if err != nil {
 		return none, err
 	}

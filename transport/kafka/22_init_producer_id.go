@@ -1,7 +1,7 @@
 package kafka
 
 import (
-	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,11 +12,11 @@ import (
 // InitProducerId, key 22, versions 0 to 5.
 //
 // Without a transactional id every call returns a new producer id, whatever id the client sends: producers raise their
-// epoch by themselves. A transactional id is refused with a code that clients do not retry, because there are no
-// transactions.
+// epoch by themselves. With one, its coordinator answers.
 //
 //	v2: flexible
-//	v3: the client's current producer id, which is ignored
+//	v3: the client's current producer id
+//	v4: PRODUCER_FENCED
 func init() { register(0, 5, (*call).initProducerID) }
 
 func (q *call) initProducerID(req *kmsg.InitProducerIDRequest) kmsg.Response {
@@ -24,21 +24,24 @@ func (q *call) initProducerID(req *kmsg.InitProducerIDRequest) kmsg.Response {
 	resp.ProducerID, resp.ProducerEpoch = record.NoProducerID, record.NoProducerEpoch
 	ctx, cancel := q.context(0)
 	defer cancel()
-	id, err := int64(0), error(nil)
+	var p TransactionalProducer
+	var err error
 	switch {
-	case req.TransactionalID != nil && *req.TransactionalID == "":
-		err = kerr.InvalidRequest
+	case req.TransactionalID != nil && *req.TransactionalID == "", q.version >= 3 && (req.ProducerID < 0) != (req.ProducerEpoch < 0):
+		resp.ErrorCode = q.code(kerr.InvalidRequest)
 	case req.TransactionalID != nil:
-		err = fmt.Errorf("%w: this cluster has no transactions", kerr.TransactionalIDAuthorizationFailed)
-	case q.version >= 3 && (req.ProducerID < 0) != (req.ProducerEpoch < 0):
-		err = kerr.InvalidRequest
+		p = TransactionalProducer{*req.TransactionalID, record.NoProducerID, record.NoProducerEpoch}
+		if q.version >= 3 && req.ProducerID >= 0 {
+			p.Producer, p.Epoch = req.ProducerID, req.ProducerEpoch
+		}
+		p, err = q.conn.transactions().InitProducer(ctx, p, time.Duration(req.TransactionTimeoutMillis)*time.Millisecond)
+		resp.ErrorCode = q.codeIn("transactional", q.fencedSince(4, err))
 	default:
-		id, err = q.conn.broker.ProducerID(ctx)
-	}
-	if err != nil {
+		p.Producer, err = q.conn.broker.ProducerID(ctx)
 		resp.ErrorCode = q.code(err)
-		return resp
 	}
-	resp.ProducerID, resp.ProducerEpoch = id, 0
+	if resp.ErrorCode == 0 {
+		resp.ProducerID, resp.ProducerEpoch = p.Producer, p.Epoch
+	}
 	return resp
 }

@@ -29,6 +29,7 @@ var responseCodes = map[string]expected{
 		kerr.CorruptMessage, kerr.InvalidRecord, kerr.MessageTooLarge, kerr.InvalidTimestamp, kerr.UnsupportedCompressionType,
 		kerr.InvalidTopicException, kerr.InvalidRequiredAcks, kerr.UnsupportedVersion, kerr.TransactionalIDAuthorizationFailed,
 		kerr.DuplicateSequenceNumber, kerr.OutOfOrderSequenceNumber, kerr.UnknownProducerID, kerr.InvalidProducerEpoch,
+		kerr.InvalidTxnState,
 	}},
 	"Fetch": {kerr.NotLeaderForPartition, []*kerr.Error{
 		kerr.OffsetOutOfRange, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.TopicAuthorizationFailed,
@@ -56,11 +57,11 @@ var responseCodes = map[string]expected{
 		kerr.OffsetOutOfRange, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.PolicyViolation, kerr.RequestTimedOut,
 	}},
 	// The Java producer crashes on a code that names a coordinator, because an idempotent producer has none.
-	"InitProducerID": {kerr.CoordinatorLoadInProgress, []*kerr.Error{kerr.ClusterAuthorizationFailed, kerr.InvalidRequest, kerr.TransactionalIDAuthorizationFailed}},
+	"InitProducerID": {kerr.CoordinatorLoadInProgress, []*kerr.Error{kerr.ClusterAuthorizationFailed, kerr.InvalidRequest}},
 
 	"FindCoordinator": {kerr.CoordinatorNotAvailable, []*kerr.Error{
 		kerr.GroupAuthorizationFailed,
-		kerr.InvalidGroupID, kerr.InvalidRequest, kerr.TransactionalIDAuthorizationFailed,
+		kerr.InvalidGroupID, kerr.InvalidRequest, kerr.TransactionalIDAuthorizationFailed, kerr.UnsupportedVersion,
 	}},
 	// After NOT_COORDINATOR every member finds the coordinator again and continues. COORDINATOR_LOAD_IN_PROGRESS is
 	// sent outside of a rebalance only: during one, Java consumers, kafkajs and aiokafka stop.

@@ -67,6 +67,14 @@ var kafkaErrors = map[string][]*kerr.Error{
 	record.ErrGroupProtocol.Code:       {kerr.InconsistentGroupProtocol},
 	record.ErrSessionTimeout.Code:      {kerr.InvalidSessionTimeout},
 	record.ErrOffsetMetadataLarge.Code: {kerr.OffsetMetadataTooLarge},
+	record.ErrTransactionState.Code:    {kerr.InvalidTxnState},
+	record.ErrNoTransactions.Code:      {kerr.PolicyViolation},
+	record.ErrTransactionEnding.Code:   {kerr.ConcurrentTransactions},
+	record.ErrProducerMapping.Code:     {kerr.InvalidProducerIDMapping},
+	record.ErrTransactionTimeout.Code:  {kerr.InvalidTransactionTimeout},
+	record.ErrUnknownTransaction.Code:  {kerr.TransactionalIDNotFound},
+	record.ErrNotAttempted.Code:        {kerr.OperationNotAttempted},
+	record.ErrUnstableOffset.Code:      {kerr.UnstableOffsetCommit},
 }
 
 // kafkaErrorsFor returns Kafka's errors for err, or none if err is unforeseen.

@@ -35,7 +35,7 @@ func TestFindCoordinator(t *testing.T) {
 	}{
 		{0, record.ErrNoCoordinator, kerr.CoordinatorNotAvailable}, {0, record.ErrNotReady, kerr.CoordinatorNotAvailable},
 		{0, record.ErrNoLeader, kerr.CoordinatorNotAvailable}, {0, record.ErrInvalidGroup, kerr.InvalidGroupID},
-		{1, nil, kerr.TransactionalIDAuthorizationFailed}, {2, nil, kerr.InvalidRequest},
+		{1, nil, kerr.UnsupportedVersion}, {2, nil, kerr.InvalidRequest},
 	} {
 		b.groups.err = x.err
 		req := kmsg.NewPtrFindCoordinatorRequest()

@@ -90,7 +90,7 @@ func TestProduce_faults(t *testing.T) {
 		{"control batch", 9, produceOf("t", 0, -1, changed(good, 21, 0, 0x20)), kerr.InvalidRecord},
 		{"append time from a client", 9, produceOf("t", 0, -1, changed(good, 21, 0, 0x08)), kerr.InvalidTimestamp},
 		{"producer without sequence", 9, produceOf("t", 0, -1, changed(good, 43, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 255, 255, 255, 255)), kerr.InvalidRecord},
-		{"transaction", 9, produceOf("t", 0, -1, changed(good, 21, 0, 0x10)), kerr.TransactionalIDAuthorizationFailed},
+		{"transaction", 9, produceOf("t", 0, -1, changed(good, 21, 0, 0x10)), kerr.UnsupportedVersion},
 		{"no key where one is needed", 9, produceOf("compacted", 0, -1, good), kerr.InvalidRecord},
 		{"too large", 9, produceOf("large", 0, -1, good), kerr.MessageTooLarge},
 		{"sequence", 9, produceOf("sequence", 0, -1, good), kerr.OutOfOrderSequenceNumber},
@@ -265,7 +265,7 @@ func TestInitProducerID(t *testing.T) {
 		{5, func(*kmsg.InitProducerIDRequest) {}, 0},
 		{3, func(r *kmsg.InitProducerIDRequest) { r.ProducerID, r.ProducerEpoch = 5, 1 }, 0},
 		{3, func(r *kmsg.InitProducerIDRequest) { r.ProducerID, r.ProducerEpoch = 5, -1 }, 42},
-		{4, func(r *kmsg.InitProducerIDRequest) { r.TransactionalID = &tx }, 53},
+		{4, func(r *kmsg.InitProducerIDRequest) { r.TransactionalID = &tx }, 35},
 		{4, func(r *kmsg.InitProducerIDRequest) { r.TransactionalID = &empty }, 42},
 	} {
 		req := kmsg.NewPtrInitProducerIDRequest()

@@ -21,7 +21,10 @@ func (q *call) serveProxied(frame []byte) kmsg.Response {
 	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.DescribeClusterRequest, *kmsg.DescribeTopicPartitionsRequest:
 		q.conn.names.Store(q.findStickyBroker())
 	}
-	if q.api.groups {
+	if resp := q.proxyTransaction(frame); resp != nil {
+		return resp
+	}
+	if q.api.groups && !q.api.transactions {
 		return q.serveGroups(frame)
 	}
 	return q.api.serve(q)

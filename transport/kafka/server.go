@@ -63,6 +63,8 @@ type Config struct {
 	Broker Broker
 	// Groups may be nil: then nothing of consumer groups is advertised.
 	Groups Groups
+	// Transactions may be nil: then nothing of transactions is advertised. They need Groups too.
+	Transactions Transactions
 	// MaxConns bounds connections. What comes above it is closed.
 	MaxConns int
 	// MaxRequest bounds in bytes what a produce request holds in memory; it takes at least one batch of the
@@ -88,6 +90,9 @@ type Config struct {
 	Elsewhere Elsewhere
 	// Enabled reports whether the cluster has enabled a feature. nil: it has none.
 	Enabled func(record.Feature) bool
+	// Awaited returns what a feature waits for, or nil if it is enabled. The error is retriable if the feature is about to
+	// be enabled. nil: Enabled decides.
+	Awaited func(record.Feature) error
 	// Desk signs clients in and decides what they may do. nil: there are no users.
 	Desk *login.Desk
 	// Caller returns what the connection proves about its client, such as a certificate. nil: clients are anonymous.
@@ -123,6 +128,14 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Enabled == nil {
 		c.Enabled = func(record.Feature) bool { return false }
+	}
+	if enabled := c.Enabled; c.Awaited == nil {
+		c.Awaited = func(f record.Feature) error {
+			if enabled(f) {
+				return nil
+			}
+			return record.FeatureSet(0).Check([]record.Feature{f})
+		}
 	}
 	c.ConnBytes = max(c.ConnBytes, int64(c.MaxRequest)+requestCost)
 	c.TotalBytes = max(c.TotalBytes, c.ConnBytes)

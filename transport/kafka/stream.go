@@ -77,7 +77,7 @@ func (s *stream) read() {
 	s.resp = req.ResponseKind().(*kmsg.ProduceResponse)
 	s.resp.ThrottleMillis = s.throttle(rights.Write, int(s.size))
 	if s.version >= 3 {
-		s.string(s.flexible()) // transactional id
+		req.TransactionID = new(s.string(s.flexible()))
 	}
 	req.Acks, req.TimeoutMillis = int16(s.number(2)), int32(s.number(4))
 	s.acks = req.Acks

@@ -13,10 +13,11 @@ const maxKey = 95
 
 // api is one request that this package serves.
 type api struct {
-	name     string
-	min, max int16           // advertised
-	groups   bool            // only with Config.Groups
-	feature  *record.Feature // only where the cluster has enabled it; nil for what every release serves
+	name         string
+	min, max     int16           // advertised
+	groups       bool            // only with Config.Groups
+	transactions bool            // only while Server.announcesTransactions
+	feature      *record.Feature // only where the cluster has enabled it; nil for what every release serves
 	// empty makes a request of this kind. kmsg.RequestForKey would too, and would keep the code of every
 	// other kind, served or not, in the program: 1 MB.
 	empty func() kmsg.Request
@@ -32,6 +33,9 @@ type option func(*api)
 
 // requiresGroups is for what needs consumer groups.
 func requiresGroups(a *api) { a.groups = true }
+
+// requiresTransactions is for the requests of transactions.
+func requiresTransactions(a *api) { a.groups, a.transactions = true, true }
 
 // requiresFeature is for what belongs to a feature: clients decide by what is advertised, and ask any node.
 func requiresFeature(f record.Feature) option { return func(a *api) { a.feature = &f } }
@@ -65,5 +69,6 @@ func (s *Server) lookup(key int16) (api, bool) {
 		return api{}, false
 	}
 	a := apis[key]
-	return a, a.serve != nil && (!a.groups || s.cfg.Groups != nil) && (a.feature == nil || s.cfg.Enabled(*a.feature))
+	return a, a.serve != nil && (!a.groups || s.cfg.Groups != nil) && (a.feature == nil || s.cfg.Enabled(*a.feature)) &&
+		(!a.transactions || s.announcesTransactions())
 }

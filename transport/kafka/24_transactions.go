@@ -1,0 +1,78 @@
+package kafka
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"edged/record"
+)
+
+// AddPartitionsToTxn, key 24, versions 0 to 3; AddOffsetsToTxn and EndTxn, keys 25 and 26, versions 0 to 4.
+//
+// Later versions belong to KIP-890: those of key 24 are for brokers, and with EndTxn v5 every transaction has its own epoch.
+//
+//	v2: PRODUCER_FENCED
+//	v3: flexible
+func init() {
+	register(0, 3, (*call).addPartitionsToTxn, requiresTransactions)
+	register(0, 4, (*call).addOffsetsToTxn, requiresTransactions)
+	register(0, 4, (*call).endTxn, requiresTransactions)
+}
+
+// fencedInTransaction is the version of these requests that came with PRODUCER_FENCED.
+const fencedInTransaction = 2
+
+func (q *call) addPartitionsToTxn(req *kmsg.AddPartitionsToTxnRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
+	ctx, cancel := q.context(0)
+	defer cancel()
+	var all []record.TopicPartition
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			all = append(all, record.TopicPartition{Topic: t.Topic, Partition: p})
+		}
+	}
+	errs, err := q.conn.transactions().AddPartitions(ctx, TransactionalProducer{req.TransactionalID, req.ProducerID, req.ProducerEpoch}, all)
+	errs = errorOfEach(len(all), errs, err)
+	for _, t := range req.Topics {
+		out := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			code := q.code(q.fencedSince(fencedInTransaction, errs[0]))
+			out.Partitions, errs = append(out.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition{Partition: p, ErrorCode: code}), errs[1:]
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	return resp
+}
+
+// errorOfEach returns an error or nil for each of n parts of a request: its own, or that of the whole request.
+func errorOfEach(n int, each []error, whole error) []error {
+	if whole == nil && len(each) != n {
+		whole = fmt.Errorf("%w: %d answers for %d partitions", kerr.UnknownServerError, len(each), n)
+	}
+	if whole != nil {
+		return slices.Repeat([]error{whole}, n)
+	}
+	return each
+}
+
+func (q *call) addOffsetsToTxn(req *kmsg.AddOffsetsToTxnRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.AddOffsetsToTxnResponse)
+	ctx, cancel := q.context(0)
+	defer cancel()
+	err := q.conn.transactions().AddOffsets(ctx, TransactionalProducer{req.TransactionalID, req.ProducerID, req.ProducerEpoch}, req.Group)
+	resp.ErrorCode = q.code(q.fencedSince(fencedInTransaction, err))
+	return resp
+}
+
+func (q *call) endTxn(req *kmsg.EndTxnRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.EndTxnResponse)
+	ctx, cancel := q.context(0)
+	defer cancel()
+	err := q.conn.transactions().End(ctx, TransactionalProducer{req.TransactionalID, req.ProducerID, req.ProducerEpoch}, req.Commit)
+	resp.ErrorCode = q.code(q.fencedSince(fencedInTransaction, err))
+	return resp
+}

@@ -1,0 +1,49 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"edged/record"
+)
+
+// TxnOffsetCommit, key 28, versions 0 to 4. The group's coordinator answers it.
+//
+// A fenced producer gets INVALID_PRODUCER_EPOCH in every version.
+//
+//	v2: leader epoch
+//	v3: flexible; the member and its generation
+func init() { register(0, 4, (*call).txnOffsetCommit, requiresTransactions) }
+
+func (q *call) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
+	ctx, cancel := q.context(0)
+	defer cancel()
+	commit := CommitOffsetsRequest{MemberIdentity: MemberIdentity{Group: req.Group, Generation: NoGeneration}}
+	if q.version >= 3 {
+		commit.Member, commit.Instance, commit.Generation = req.MemberID, deref(req.InstanceID), req.Generation
+	}
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			epoch := record.NoEpoch
+			if q.version >= 2 {
+				epoch = record.Epoch(max(p.LeaderEpoch, int32(record.NoEpoch)))
+			}
+			commit.Offsets = append(commit.Offsets, CommittedOffset{
+				TopicPartition: record.TopicPartition{Topic: t.Topic, Partition: p.Partition},
+				Offset:         record.Offset(p.Offset), Epoch: epoch, Metadata: deref(p.Metadata),
+			})
+		}
+	}
+	producer := TransactionalProducer{req.TransactionalID, req.ProducerID, req.ProducerEpoch}
+	errs, err := q.conn.transactions().CommitOffsets(ctx, producer, commit)
+	errs = errorOfEach(len(commit.Offsets), errs, err)
+	for _, t := range req.Topics {
+		out := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			out.Partitions = append(out.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: q.code(errs[0])})
+			errs = errs[1:]
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	return resp
+}

@@ -1,0 +1,149 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"edged/record"
+)
+
+// The requests of transactions are relayed like those of groups; see proxy_groups.go.
+
+// findNode finds the coordinator of a group or of a transactional id.
+type findNode func(ctx context.Context, key string) (record.NodeID, error)
+
+// proxyTransaction answers a request that is for a transaction's coordinator. It returns nil for any other request.
+func (q *call) proxyTransaction(frame []byte) kmsg.Response {
+	ofID := q.conn.transactions().FindCoordinator
+	switch req := q.req.(type) {
+	case *kmsg.InitProducerIDRequest:
+		if deref(req.TransactionalID) != "" {
+			return q.followCoordinator(ofID, *req.TransactionalID, frame)
+		}
+	case *kmsg.AddPartitionsToTxnRequest:
+		return q.followCoordinator(ofID, req.TransactionalID, frame)
+	case *kmsg.AddOffsetsToTxnRequest:
+		return q.followCoordinator(ofID, req.TransactionalID, frame)
+	case *kmsg.TxnOffsetCommitRequest:
+		return q.followCoordinator(q.conn.groups.FindCoordinator, req.Group, frame)
+	case *kmsg.EndTxnRequest:
+		// Only the client repeats an end: a later copy from here could end its next transaction.
+		resp := q.relayOnce(ofID, req.TransactionalID, frame).(*kmsg.EndTxnResponse)
+		if namesAnotherCoordinator(resp.ErrorCode) {
+			resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code // the client retries here
+		}
+		return resp
+	case *kmsg.DescribeTransactionsRequest:
+		return q.describeEverywhere(req)
+	case *kmsg.ListTransactionsRequest:
+		return q.listEverywhere(req)
+	}
+	return nil
+}
+
+// relayOnce has the coordinator of a key answer the request. Where no other node does, this one answers.
+func (q *call) relayOnce(find findNode, key string, frame []byte) kmsg.Response {
+	ctx, cancel := q.context(0)
+	defer cancel()
+	node, err := find(ctx, key)
+	if err != nil || node == q.conn.self() {
+		return q.api.serve(q)
+	}
+	if answer, err := q.conn.forward(q.conn.ctx, node, frame, q.reserveAnswer); err == nil {
+		if resp, err := readAnswer(q.req, answer); err == nil {
+			return resp
+		}
+	}
+	if end, ok := q.req.ResponseKind().(*kmsg.EndTxnResponse); ok { // this node may be the coordinator by now
+		end.ErrorCode = q.code(record.ErrCoordinatorLoading)
+		return end
+	}
+	return q.api.serve(q)
+}
+
+// followCoordinator repeats relayOnce while the coordinator moves.
+func (q *call) followCoordinator(find findNode, key string, frame []byte) kmsg.Response {
+	for began := time.Now(); ; {
+		resp := q.relayOnce(find, key, frame)
+		if !namesAnotherCoordinator(firstCode(resp)) || time.Since(began) > leaderRetryTimeout || !sleep(q.conn.ctx, leaderRetryPause) {
+			return resp
+		}
+	}
+}
+
+func namesAnotherCoordinator(code int16) bool {
+	return code == kerr.NotCoordinator.Code || code == kerr.CoordinatorNotAvailable.Code
+}
+
+// firstCode returns the first error code of a response that followCoordinator gets.
+func firstCode(resp kmsg.Response) int16 {
+	switch r := resp.(type) {
+	case *kmsg.InitProducerIDResponse:
+		return r.ErrorCode
+	case *kmsg.AddOffsetsToTxnResponse:
+		return r.ErrorCode
+	case *kmsg.AddPartitionsToTxnResponse:
+		if len(r.Topics) > 0 && len(r.Topics[0].Partitions) > 0 {
+			return r.Topics[0].Partitions[0].ErrorCode
+		}
+	case *kmsg.TxnOffsetCommitResponse:
+		if len(r.Topics) > 0 && len(r.Topics[0].Partitions) > 0 {
+			return r.Topics[0].Partitions[0].ErrorCode
+		}
+	}
+	return 0
+}
+
+// describeEverywhere asks the coordinator of each id.
+func (q *call) describeEverywhere(req *kmsg.DescribeTransactionsRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
+	ctx, cancel := q.context(0)
+	defer cancel()
+	for _, id := range distinct(req.TransactionalIDs) {
+		part := &kmsg.DescribeTransactionsRequest{Version: req.Version, TransactionalIDs: []string{id}}
+		var one kmsg.Response
+		if node, err := q.conn.transactions().FindCoordinator(ctx, id); err == nil && node != q.conn.self() {
+			one, _ = q.conn.ask(ctx, node, part)
+		}
+		if one == nil {
+			one = q.describeTransactions(part)
+		}
+		resp.TransactionStates = append(resp.TransactionStates, one.(*kmsg.DescribeTransactionsResponse).TransactionStates...)
+	}
+	return resp
+}
+
+// listEverywhere lists the ids of this node and of those that the client does not know.
+func (q *call) listEverywhere(req *kmsg.ListTransactionsRequest) kmsg.Response {
+	resp := q.listTransactions(req).(*kmsg.ListTransactionsResponse)
+	ctx, cancel := q.context(0)
+	defer cancel()
+	for _, node := range q.unlistedNodes() {
+		one, err := q.conn.ask(ctx, node, req)
+		if err != nil {
+			resp.ErrorCode = q.code(record.ErrCoordinatorLoading)
+			continue
+		}
+		more := one.(*kmsg.ListTransactionsResponse)
+		resp.ErrorCode = cmp.Or(resp.ErrorCode, more.ErrorCode)
+		resp.TransactionStates = append(resp.TransactionStates, more.TransactionStates...)
+	}
+	return resp
+}
+
+// atLeader runs a request for a partition here. For a proxied client it then follows the leader.
+func (q *call) atLeader(ctx context.Context, tp record.TopicPartition, here func() error, there func(record.NodeID) error) error {
+	if !q.conn.proxying {
+		return here()
+	}
+	err := proxy{q.conn.s.cfg.Broker, q.conn}.follow(ctx, tp.Topic, tp.Partition, here, there)
+	if errors.Is(err, errRelayed) {
+		return record.ErrNoLeader
+	}
+	return err
+}
