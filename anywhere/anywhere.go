@@ -129,9 +129,15 @@ func (c *Cluster) Write(
 func (c *Cluster) Read(
 	ctx context.Context, tp record.TopicPartition, from record.Offset, maxBytes int32, wait time.Duration,
 ) (wire.FetchResponse, error) {
+	return c.Poll(ctx, wire.FetchRequest{Topic: tp.Topic, Partition: tp.Partition, Offset: from, MaxBytes: maxBytes,
+		MaxWaitMs: int32(wait.Milliseconds())})
+}
+
+// Poll is Read with all options of client.Client.FetchWith.
+func (c *Cluster) Poll(ctx context.Context, req wire.FetchRequest) (wire.FetchResponse, error) {
 	if !c.reads.TryAcquire(1) {
 		return wire.FetchResponse{}, fmt.Errorf("%w: too many clients read partitions that have no replica on this node", record.ErrBusy)
 	}
 	defer c.reads.Release(1)
-	return c.Fetch(ctx, tp, from, maxBytes, wait)
+	return c.FetchWith(ctx, req)
 }

@@ -14,6 +14,8 @@ import (
 // first whatever its size, then as many as fit in maxBytes. It waits up to wait for the first. An offset that the log
 // does not have is record.ErrOffsetOutOfRange, with the log's bounds in the response.
 //
+// Of transactions it returns only committed records, and the log ends where the first open one begins.
+//
 // A deposed leader may still answer, with a log that ends too early. Fetch retries if it has seen a newer epoch than
 // that of the response.
 func (c *Client) Fetch(
@@ -27,7 +29,18 @@ func (c *Client) Fetch(
 func (c *Client) FetchByID(
 	ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32, wait time.Duration,
 ) (resp wire.FetchResponse, err error) {
-	return c.fetch(ctx, tp, id, from, maxBytes, wait, 0)
+	return c.fetch(ctx, fetchRequest(tp, id, from, maxBytes, wait), 0)
+}
+
+// FetchWith is FetchByID for a request that may have another Isolation. It ignores Epoch and MinBytes.
+func (c *Client) FetchWith(ctx context.Context, req wire.FetchRequest) (wire.FetchResponse, error) {
+	return c.fetch(ctx, &req, 0)
+}
+
+func fetchRequest(tp record.TopicPartition, id string, from record.Offset, maxBytes int32, wait time.Duration) *wire.FetchRequest {
+	return &wire.FetchRequest{
+		Topic: tp.Topic, TopicID: id, Partition: tp.Partition, Offset: from, MaxBytes: maxBytes, MaxWaitMs: int32(wait.Milliseconds()),
+	}
 }
 
 // FetchOrFail is FetchByID for a loop that reports its own failures. Once attempts have failed for retryFor, it returns the
@@ -35,7 +48,7 @@ func (c *Client) FetchByID(
 func (c *Client) FetchOrFail(
 	ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32, wait, retryFor time.Duration,
 ) (wire.FetchResponse, error) {
-	return c.fetch(ctx, tp, id, from, maxBytes, wait, max(retryFor, 1))
+	return c.fetch(ctx, fetchRequest(tp, id, from, maxBytes, wait), max(retryFor, 1))
 }
 
 // boundedRoute gives up a fetch whose attempts have failed for retryFor.
@@ -63,16 +76,13 @@ func (r *boundedRoute) failed(ctx context.Context, addr string, err error) retry
 }
 
 // fetch retries until ctx ends if retryFor is 0.
-func (c *Client) fetch(
-	ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32, wait, retryFor time.Duration,
-) (resp wire.FetchResponse, err error) {
+func (c *Client) fetch(ctx context.Context, req *wire.FetchRequest, retryFor time.Duration) (resp wire.FetchResponse, err error) {
+	tp, id := record.TopicPartition{Topic: req.Topic, Partition: req.Partition}, req.TopicID
 	if id != "" {
 		c.refreshIfDifferent(tp, id)
 	}
-	req := &wire.FetchRequest{
-		Topic: tp.Topic, TopicID: id, Partition: tp.Partition, Epoch: record.NoEpoch, Offset: from,
-		MaxBytes: maxBytes, MinBytes: 1, MaxWaitMs: int32(wait.Milliseconds()),
-	}
+	req.Epoch, req.MinBytes = record.NoEpoch, 1
+	wait := time.Duration(req.MaxWaitMs) * time.Millisecond
 	route := &boundedRoute{leaderRoute: &leaderRoute{c: c, tp: tp, id: id}, req: req, retryFor: retryFor}
 	err = route.atCurrentLeader(ctx, wire.APIFetch, func() (bool, error) {
 		resp = wire.FetchResponse{}

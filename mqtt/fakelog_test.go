@@ -282,6 +282,10 @@ func (l *fakeLog) Fetch(ctx context.Context, tp record.TopicPartition, id string
 	return resp, err
 }
 
+func (l *fakeLog) FetchUncommitted(ctx context.Context, at position, maxBytes int32) (wire.FetchResponse, error) {
+	return l.Fetch(ctx, at.TopicPartition, at.TopicID, at.Offset, maxBytes, 0)
+}
+
 func (p *fakePartition) read(from record.Offset, maxBytes int32) (wire.FetchResponse, error) {
 	resp := wire.FetchResponse{LogStart: p.start, HighWatermark: p.end}
 	if from < p.start || from > p.end {

@@ -27,6 +27,8 @@ type clusterLog interface {
 	Append(tp record.TopicPartition, id string, batch record.Batch, timeout time.Duration, done func(record.Offset, error))
 	// Fetch is client.Client.FetchByID. With a wait it may return an error that a retry could resolve.
 	Fetch(ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32, wait time.Duration) (wire.FetchResponse, error)
+	// FetchUncommitted is Fetch beyond open transactions, which hide the messages behind them.
+	FetchUncommitted(ctx context.Context, at position, maxBytes int32) (wire.FetchResponse, error)
 }
 
 // realLog is the clusterLog of a node.
@@ -67,6 +69,11 @@ func (l realLog) Fetch(ctx context.Context, tp record.TopicPartition, id string,
 		return l.cluster.FetchOrFail(ctx, tp, id, from, maxBytes, wait, anywhere.RetryFor)
 	}
 	return l.cluster.FetchByID(ctx, tp, id, from, maxBytes, wait)
+}
+
+func (l realLog) FetchUncommitted(ctx context.Context, at position, maxBytes int32) (wire.FetchResponse, error) {
+	return l.cluster.FetchWith(ctx, wire.FetchRequest{Topic: at.Topic, TopicID: at.TopicID, Partition: at.Partition, Offset: at.Offset,
+		MaxBytes: maxBytes, Isolation: wire.ReadUncommitted})
 }
 
 // isGone reports whether an error says that a topic, or the one with this id, does not exist.

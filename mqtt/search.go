@@ -45,11 +45,13 @@ func (q *search) foundFirst() (found bool) {
 func (s *Server) search(ctx context.Context, q *search) error {
 	q.found = map[int64]record.Offset{}
 	for read, first, last := 0, int64(0), int64(0); ; {
-		resp, err := s.fetch(ctx, q.position, searchBytes, 0)
+		resp, err := s.log.FetchUncommitted(ctx, q.position, searchBytes)
 		outside := errors.Is(err, record.ErrOffsetOutOfRange)
 		switch {
 		case outside && q.Offset < resp.LogStart:
 			q.Offset = resp.LogStart
+			continue
+		case outside && q.Offset < resp.HighWatermark: // an older node sends the bounds from before the log start moved
 			continue
 		case outside, isGone(err):
 			return nil

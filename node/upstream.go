@@ -141,7 +141,7 @@ func (s localLog) Await(ctx context.Context, tp record.TopicPartition, at record
 	if err != nil || part == nil {
 		return err
 	}
-	return part.WaitAbove(ctx, at)
+	return serve.AwaitCommitted(ctx, part, at)
 }
 
 func (s localLog) Read(ctx context.Context, tp record.TopicPartition, from record.Offset, maxBytes int32) (upstream.Log, error) {

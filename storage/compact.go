@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"edged/record"
 )
@@ -13,7 +14,7 @@ import (
 // Compaction holds the options of one pass of log compaction by key.
 type Compaction struct {
 	// Limit is the offset up to which records may move into the compacted segment. It must be committed and on this
-	// disk. The batch that holds it stays in the log, as do all later ones.
+	// disk, and not beyond the stable offset. The batch that holds it stays in the log, as do all later ones.
 	Limit record.Offset
 	// Forget is the offset up to which tombstones are dropped from the compacted segment.
 	Forget record.Offset
@@ -47,6 +48,7 @@ const (
 var ErrNothingToCompact = errors.New("storage: nothing to compact")
 
 // Compact writes a new compacted segment: the newest record of each key in the old segment and in the log up to Limit.
+// Markers and aborted batches are dropped, and committed records become plain: a segment has no transactions.
 // Offsets do not change, and records without a key stay. The segment takes effect when the returned base is committed.
 // To discard it, pass the base's Index to ForgetKept.
 func (s *Store) Compact(id record.GroupID, o Compaction) (Base, error) {
@@ -55,7 +57,7 @@ func (s *Store) Compact(id record.GroupID, o Compaction) (Base, error) {
 		return Base{}, ErrUnknownGroup
 	}
 	keys := newKeyTable(min(o.Memory, 2*int64(next-old.NextOffset)*keySlotBytes)) // a log has no more keys than records
-	p := pass{s: s, id: id, o: o, base: old, segment: old.Index, keys: keys,
+	p := pass{s: s, id: id, o: o, end: next, base: old, segment: old.Index, keys: keys,
 		batch: record.NewBuilder(record.None, record.MaxDecompressed), appended: record.NoTimestamp}
 	p.from = old.NextOffset
 	if err := p.plan(last); err != nil {
@@ -86,7 +88,8 @@ type pass struct {
 	o       Compaction
 	base    Base // before the pass
 	to      Base
-	segment uint64 // base index of the segment that is read
+	end     record.Offset // of the log; the markers of all batches before o.Limit are committed, and lie before it
+	segment uint64        // base index of the segment that is read
 	// The records from one offset until the other go into the next segment, with those of the segment that is read.
 	from, until record.Offset
 	keys        *keyTable
@@ -181,8 +184,8 @@ func keySum(r *record.Scanned) [sha256.Size]byte {
 
 // indexBatch adds the keys of a batch to the table, and returns the offset up to which they fit.
 func (p *pass) indexBatch(e *Entry) (record.Offset, error) {
-	if record.Batch(e.Data).IsLost() {
-		return e.End(), nil
+	if hidden, err := p.hidden(e.Data); hidden || err != nil || record.Batch(e.Data).IsLost() {
+		return e.End(), err
 	}
 	for r, err := range record.Batch(e.Data).ScanAlone(compactScan) {
 		if err != nil {
@@ -196,6 +199,15 @@ func (p *pass) indexBatch(e *Entry) (record.Offset, error) {
 		}
 	}
 	return e.End(), nil
+}
+
+// hidden reports whether a batch is a marker or aborted.
+func (p *pass) hidden(b record.Batch) (bool, error) {
+	if !b.InTransaction() {
+		return b.IsMarker(), nil
+	}
+	_, aborted, err := p.s.AbortedBatch(p.id, b, p.end)
+	return aborted, err
 }
 
 // left returns how much the segment that is written may still take.
@@ -282,10 +294,21 @@ func (p *pass) copySegment() error {
 
 // copyBatch emits the surviving records of a batch with offsets in [from, until).
 func (p *pass) copyBatch(b record.Batch, from, until record.Offset) error {
+	switch hidden, err := p.hidden(b); {
+	case err != nil:
+		return err
+	case hidden:
+		filler := record.Filler(b.BaseOffset(), b.Span())
+		filler.SetBase(b.BaseOffset(), b.Epoch())
+		b = filler
+	case b.IsTransactional():
+		b = slices.Clone(b)
+		b.SetTransactional(false)
+	}
 	if b.IsFiller() && b.NextOffset() < until { // the last one stays, so that Kafka's clients reach the end
 		return nil
 	}
-	if b.IsControl() || b.IsTransactional() || b.IsLost() { // their headers carry meaning
+	if b.IsControl() || b.IsLost() { // their headers carry meaning
 		return p.copyWhole(b, until)
 	}
 	whole, err := p.inspect(b, until)

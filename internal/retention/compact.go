@@ -237,7 +237,7 @@ func (c *compactor) due(t *metadata.Topic, g record.GroupID) (job, error) {
 // limit returns the offset up to which a pass may go. The last batch stays in the log, unless a replica is short of
 // space: that batch may hold the tombstones that make room.
 func (c *compactor) limit(t *metadata.Topic, part *partition.Partition, short bool) (record.Offset, error) {
-	m, limit := c.m, part.Readable()
+	m, limit := c.m, min(part.StableOffset(), part.Readable())
 	if !short {
 		limit--
 	}

@@ -128,15 +128,15 @@ func (b kafkaBroker) Offset(ctx context.Context, req kafka.OffsetRequest) (kafka
 	if err != nil {
 		return none, err
 	}
-	at := timeOffset{offset: log.high, timestamp: record.NoTimestamp}
+	at := timeOffset{offset: log.visible(req.OnlyStable), timestamp: record.NoTimestamp}
 	switch req.At {
 	case kafka.AtEnd:
 	case kafka.AtStart, kafka.AtEarliestLocal:
 		at.offset = log.start
 	case kafka.AtMaxTimestamp:
-		at, err = l.findLatest(ctx)
+		at, err = l.findLatest(ctx, req.OnlyStable)
 	default:
-		at, err = l.findTime(ctx, req.At)
+		at, err = l.findTime(ctx, req.At, req.OnlyStable)
 	}
 	if err != nil || at.offset < 0 {
 		return none, err

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,7 +67,7 @@ func durabilityOf(d metadata.Durability, acks int16) string {
 	return durabilityMajority
 }
 
-// Fetch reads batches up to the high watermark; see wire.Broker.
+// Fetch reads batches, by default only committed ones up to the stable offset; see wire.Broker.
 func (b Native) Fetch(ctx context.Context, req wire.FetchRequest) wire.FetchResponse {
 	wait := max(time.Duration(req.MaxWaitMs)*time.Millisecond, 0)
 	connection := ctx
@@ -74,7 +75,7 @@ func (b Native) Fetch(ctx context.Context, req wire.FetchRequest) wire.FetchResp
 	defer cancel()
 	res := wire.FetchResponse{HighWatermark: -1, LogStart: -1, Epoch: record.NoEpoch}
 	l, err := b.srv.awaitServing(ctx, req.Topic, req.TopicID, req.Partition, req.Epoch)
-	if err != nil {
+	if err = cmp.Or(req.Isolation.Check(), err); err != nil {
 		res.Err = err
 		return res
 	}
@@ -86,8 +87,9 @@ func (b Native) Fetch(ctx context.Context, req wire.FetchRequest) wire.FetchResp
 			res.Err = err
 			return res
 		}
-		res.HighWatermark, res.LogStart, res.Epoch = log.high, log.start, l.epoch
-		end := log.high
+		log.describe(&res, req.Isolation)
+		res.Epoch = l.epoch
+		end, visible := log.high, log.visible(req.Isolation != wire.ReadUncommitted)
 		if req.Offset > end {
 			end = l.end()
 		}
@@ -105,17 +107,12 @@ func (b Native) Fetch(ctx context.Context, req wire.FetchRequest) wire.FetchResp
 			return res
 		}
 		expired := ctx.Err() != nil
-		if req.Offset < log.readable {
-			if res.Batches, res.Err = b.read(connection, l, req); errors.Is(res.Err, record.ErrOffsetOutOfRange) {
-				// The log start has moved during the wait for memory. The reader continues by these bounds.
-				base, _, _, _ := b.srv.Store.Bounds(l.part.Group)
-				res.LogStart, res.HighWatermark = max(log.start, base.LogStart), l.part.HighWatermark()
-			}
-			if res.Err != nil || len(res.Batches) > 0 {
+		if req.Offset < min(log.readable, visible) {
+			if res.Err = b.read(connection, l, req, log, &res); res.Err != nil || len(res.Batches) > 0 {
 				return res
 			}
 		}
-		if expired && !extended && log.readable <= req.Offset && req.Offset < log.high { // committed, but not on this disk yet: read your writes
+		if expired && !extended && log.readable <= req.Offset && req.Offset < visible { // committed, but not on this disk yet: read your writes
 			var stop context.CancelFunc
 			ctx, stop = context.WithTimeout(connection, electionWaitTimeout)
 			defer stop()
@@ -133,30 +130,42 @@ func (b Native) Fetch(ctx context.Context, req wire.FetchRequest) wire.FetchResp
 	}
 }
 
-// read reads batches from the store. It first reserves memory from the connection's share, and waits for that until the
+// read reads batches into res. It first reserves memory from the connection's share, and waits for that until the
 // connection closes.
-func (b Native) read(ctx context.Context, l ledPartition, req wire.FetchRequest) ([]byte, error) {
+func (b Native) read(ctx context.Context, l ledPartition, req wire.FetchRequest, log bounds, res *wire.FetchResponse) error {
 	want := max(min(int64(req.MaxBytes), b.srv.FetchBytes), 1)
 	if req.Reserve != nil {
 		ctx, cancel := context.WithTimeout(ctx, wire.MaxTimeout)
 		defer cancel()
 		if err := req.Reserve(ctx, want); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	out, next, err := l.read(req.Offset, want)
+	out, next, aborted, err := l.readIsolated(req, log.stable, want)
+	if errors.Is(err, record.ErrOffsetOutOfRange) {
+		// The log start has moved during the wait for memory. The reader continues by these bounds.
+		base, _, _, _ := b.srv.Store.Bounds(l.part.Group)
+		log.start = max(log.start, base.LogStart)
+		log.stable, log.high = max(log.start, l.part.StableOffset()), max(log.start, l.part.HighWatermark())
+		log.describe(res, req.Isolation)
+	}
 	if err != nil {
-		return nil, err
+		return err
+	}
+	if res.Aborted = aborted; req.Isolation == wire.ReadUncommitted {
+		base, _, _, _ := b.srv.Store.Bounds(l.part.Group)
+		res.Compacted = base.NextOffset
 	}
 	b.screen.Pass(out, func(err error) { // for the event only: the client names the offsets that it skips
 		if b.srv.Limited != nil {
 			b.srv.Limited(rights.Who{}, fmt.Errorf("%s/%d: %w", req.Topic, req.Partition, err))
 		}
 	})
-	return record.FillGaps(out, req.Offset, next, int(want))
+	res.Batches, err = record.FillGaps(out, req.Offset, next, int(want))
+	return err
 }
 
-// Offsets returns where a partition begins or ends, or the offset of a time.
+// Offsets returns where a partition begins or ends, or the offset of a time. The stable offset counts as the end.
 func (b Native) Offsets(ctx context.Context, req wire.OffsetsRequest) (wire.OffsetsResponse, error) {
 	l, err := b.srv.awaitServing(ctx, req.Topic, "", req.Partition, record.NoEpoch)
 	if err != nil {
@@ -166,15 +175,15 @@ func (b Native) Offsets(ctx context.Context, req wire.OffsetsRequest) (wire.Offs
 	if err != nil {
 		return wire.OffsetsResponse{}, err
 	}
-	res := wire.OffsetsResponse{Offset: log.high, Timestamp: -1, Epoch: l.epoch, LogStart: log.start, HighWatermark: log.high, Counted: true}
-	if res.Records, err = b.srv.Store.Records(l.part.Group, max(req.From, log.start), log.high); err != nil {
+	res := wire.OffsetsResponse{Offset: log.stable, Timestamp: -1, Epoch: l.epoch, LogStart: log.start, HighWatermark: log.stable, Counted: true}
+	if res.Records, err = b.srv.Store.Records(l.part.Group, max(req.From, log.start), log.stable); err != nil {
 		return res, err
 	}
 	switch {
 	case req.At == wire.AtStart:
 		res.Offset = log.start
 	case req.At >= 0:
-		at, err := l.findTime(ctx, req.At)
+		at, err := l.findTime(ctx, req.At, true)
 		if at.offset >= 0 {
 			res.Offset, res.Timestamp = at.offset, at.timestamp
 		}

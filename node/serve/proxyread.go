@@ -2,6 +2,8 @@ package serve
 
 import (
 	"context"
+	"edged/internal/committed"
+	"edged/transport/wire"
 	"errors"
 	"fmt"
 	"sync"
@@ -38,15 +40,18 @@ type proxyReader struct {
 	at   metadata.Location
 	from record.Offset
 
+	onlyStable bool // the client reads committed
+
 	// Set by Begin. replica.part is nil unless this node has a replica that follows the leader, or leads.
 	replica ledPartition
 	view    *partition.View
 
 	mu struct {
 		sync.Mutex
-		start, high record.Offset // the highest seen, so they never go back; start is -1 while unknown
-		end         record.Offset // the leader's log reaches at least this far
-		polled      []byte        // batches that the long poll returned; they begin at from
+		start, high record.Offset      // the highest seen, so they never go back; start is -1 while unknown
+		end         record.Offset      // the leader's log reaches at least this far
+		stable      record.Offset      // the highest seen; only for onlyStable
+		polled      wire.FetchResponse // what the long poll returned; it begins at from
 	}
 }
 
@@ -71,8 +76,11 @@ func (r *proxyReader) Leader() record.NodeID {
 	return leader
 }
 
+// OnlyStable announces a client that reads committed. Begin then gets the stable offset.
+func (r *proxyReader) OnlyStable() { r.onlyStable = true }
+
 func (r *proxyReader) Begin(end record.Offset, epoch record.Epoch) {
-	r.mu.start, r.mu.high = -1, end
+	r.mu.start, r.mu.high, r.mu.stable = -1, end, end
 	part := r.local()
 	if part == nil {
 		return
@@ -94,31 +102,72 @@ func (r *proxyReader) Moved() bool {
 // cached reports whether the replica on this node may be read.
 func (r *proxyReader) cached() bool { return r.replica.part != nil && !r.Moved() }
 
+// localEnd returns how far the client may read from the replica on this node.
+func (r *proxyReader) localEnd() record.Offset {
+	if r.onlyStable {
+		return min(r.replica.part.StableOffset(), r.replica.part.Readable())
+	}
+	return r.replica.part.Readable()
+}
+
+// Stable is exact only for a client that reads committed: for another one the leader is not asked.
+func (r *proxyReader) Stable() record.Offset {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.cached() {
+		return r.mu.stable
+	}
+	stable := r.replica.part.StableOffset()
+	if !r.onlyStable && stable < r.replica.part.HighWatermark() {
+		return stable
+	}
+	r.mu.stable = max(r.mu.stable, stable)
+	return r.mu.stable
+}
+
+// request returns a fetch for the leader.
+func (r *proxyReader) request(from record.Offset, maxBytes int32, wait time.Duration) wire.FetchRequest {
+	req := wire.FetchRequest{Topic: r.at.Topic.Name, TopicID: r.at.Topic.ID.String(), Partition: r.at.Number, Offset: from,
+		MaxBytes: maxBytes, MaxWaitMs: int32(wait.Milliseconds()), Isolation: wire.ReadUncommitted}
+	if r.onlyStable {
+		req.Isolation = wire.ReadStable
+	}
+	return req
+}
+
+// mergeResponse is mergeBounds for a response of the leader.
+func (r *proxyReader) mergeResponse(resp *wire.FetchResponse) {
+	r.mergeBounds(resp.LogStart, resp.HighWatermark)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.stable = max(r.mu.stable, resp.HighWatermark-record.Offset(resp.Unstable))
+}
+
 // Watch registers w with the local replica. If that replica is missing or behind, it also long-polls the leader.
 func (r *proxyReader) Watch(w kafka.Watcher) {
 	if part := r.replica.part; part != nil {
-		if part.Watch(w); part.Readable() >= r.from {
+		if part.Watch(w); r.localEnd() >= r.from {
 			return
 		}
 	}
 	deadline, _ := r.ctx.Deadline()
-	if wait := time.Until(deadline); r.from >= r.mu.high && wait > 0 {
+	if wait := time.Until(deadline); r.from >= r.mu.stable && wait > 0 {
 		go r.poll(w, wait) // ends with ctx
 	}
 }
 
 // poll long-polls the leader. After a failure the fetch finds new records when it next asks for the log end.
 func (r *proxyReader) poll(w kafka.Watcher, wait time.Duration) {
-	resp, err := r.e.router.Read(r.ctx, r.partition(), r.from, pollBytes, wait)
+	resp, err := r.e.router.Poll(r.ctx, r.request(r.from, pollBytes, wait))
 	if err != nil || len(resp.Batches) == 0 || !r.sameTopic() {
 		return
 	}
 	if len(resp.Batches) <= record.UsualBatchBytes { // Read fetches a larger batch again, once it has memory for it
 		r.mu.Lock()
-		r.mu.polled = resp.Batches
+		r.mu.polled = resp
 		r.mu.Unlock()
 	}
-	r.mergeBounds(resp.LogStart, resp.HighWatermark)
+	r.mergeResponse(&resp)
 	w.Wake(false)
 }
 
@@ -132,10 +181,6 @@ func (r *proxyReader) Unwatch(w kafka.Watcher) {
 	if part := r.replica.part; part != nil {
 		part.Unwatch(w)
 	}
-}
-
-func (r *proxyReader) partition() record.TopicPartition {
-	return record.TopicPartition{Topic: r.at.Topic.Name, Partition: r.at.Number}
 }
 
 // mergeBounds merges the log start and high watermark of a replica into the reader's, and returns the result.
@@ -178,42 +223,60 @@ func (r *proxyReader) Newest(at record.Offset) record.Batch {
 	return r.replica.newest(at)
 }
 
-func (r *proxyReader) Read(from record.Offset, maxBytes int32) (out []byte, next record.Offset, err error) {
-	if r.cached() && from < r.replica.part.Readable() {
+func (r *proxyReader) Read(from record.Offset, maxBytes int32) ([]byte, record.Offset, error) {
+	if r.cached() && from < r.localEnd() {
 		if out, next, err := r.replica.read(from, int64(maxBytes)); err == nil && len(out) > 0 {
 			return out, next, nil
 		}
 	}
-	r.mu.Lock()
-	in, high := r.mu.polled, r.mu.high
-	r.mu.polled = nil
-	r.mu.Unlock()
-	if from != r.from || len(in) > int(maxBytes) {
-		in = nil
+	out, next, _, err := r.readLeader(from, r.mergeBounds(-1, -1).HighWatermark, maxBytes)
+	return out, next, err
+}
+
+func (r *proxyReader) ReadStable(from, limit record.Offset, maxBytes int32) ([]byte, record.Offset, []record.Aborted, error) {
+	if r.cached() && from < r.localEnd() {
+		if out, next, aborted, err := r.replica.readStable(from, min(limit, r.localEnd()), int64(maxBytes)); err == nil && len(out) > 0 {
+			out, aborted = committed.Listed(out, aborted)
+			return out, next, aborted, nil
+		}
 	}
-	for next = from; len(out) == 0 && next < high; in = nil {
-		if in == nil {
-			if in, err = r.fetch(next, maxBytes); err != nil || len(in) == 0 {
-				return nil, from, err
+	return r.readLeader(from, limit, maxBytes)
+}
+
+// readLeader takes what the long poll has brought, or else asks the leader, until it has a batch or has reached end.
+func (r *proxyReader) readLeader(from, end record.Offset, maxBytes int32) (
+	out []byte, next record.Offset, aborted []record.Aborted, err error,
+) {
+	r.mu.Lock()
+	in := r.mu.polled
+	r.mu.polled = wire.FetchResponse{}
+	r.mu.Unlock()
+	if from != r.from || len(in.Batches) > int(maxBytes) {
+		in.Batches = nil
+	}
+	for next = from; len(out) == 0 && next < end; in.Batches = nil {
+		if in.Batches == nil {
+			if in, err = r.fetch(next, maxBytes); err != nil || len(in.Batches) == 0 {
+				return nil, from, nil, err
 			}
 		}
-		if out, next, err = withoutFillers(in); err != nil {
-			return nil, from, fmt.Errorf("%w: %v", record.ErrNoLeader, err) // corrupted in transit: the client retries
+		if out, next, err = withoutFillers(in.Batches); err != nil {
+			return nil, from, nil, fmt.Errorf("%w: %v", record.ErrNoLeader, err) // corrupted in transit: the client retries
 		}
 	}
-	return out, next, nil
+	return out, next, in.Aborted, nil
 }
 
 // fetch reads from the leader without waiting. Clients retry each error but record.ErrOffsetOutOfRange.
-func (r *proxyReader) fetch(from record.Offset, maxBytes int32) ([]byte, error) {
+func (r *proxyReader) fetch(from record.Offset, maxBytes int32) (wire.FetchResponse, error) {
 	ctx, cancel := r.e.router.WithReadTimeout(context.WithoutCancel(r.ctx), remoteTimeout)
 	defer cancel()
-	resp, err := r.e.router.FetchByID(ctx, r.partition(), r.at.Topic.ID.String(), from, maxBytes, 0)
+	resp, err := r.e.router.FetchWith(ctx, r.request(from, maxBytes, 0))
 	if err != nil && !errors.Is(err, record.ErrOffsetOutOfRange) {
-		return nil, fmt.Errorf("%w: %v", record.ErrNoLeader, err)
+		return wire.FetchResponse{}, fmt.Errorf("%w: %v", record.ErrNoLeader, err)
 	}
-	r.mergeBounds(resp.LogStart, resp.HighWatermark)
-	return resp.Batches, err
+	r.mergeResponse(&resp)
+	return resp, err
 }
 
 // withoutFillers removes, in place, the placeholder batches for offset gaps, which Kafka clients reject. It also

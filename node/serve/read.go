@@ -123,10 +123,11 @@ func (srv *Server) awaitServing(ctx context.Context, topic, id string, number in
 	}
 }
 
-// bounds holds the offsets of a log at one moment. start and readable are at most high.
+// bounds holds the offsets of a log at one moment. The others are at most high.
 type bounds struct {
 	start    record.Offset
 	readable record.Offset // end of what is committed and on this node's disk
+	stable   record.Offset // no transaction is open before it
 	high     record.Offset // end of what is committed
 	serving  bool          // the leader has committed an entry of its epoch, so high is exact
 }
@@ -137,8 +138,9 @@ func (l ledPartition) bounds() (bounds, error) {
 	if now.Role != partition.RoleLeader || now.Epoch != l.epoch {
 		return bounds{}, l.srv.View.Redirect(&record.NotLeaderError{Leader: now.Leader, Epoch: now.Epoch}, l.part.Group)
 	}
-	// The three offsets only grow, and are read without a lock. Reading high last keeps it at or above the others.
-	return bounds{start: l.part.LogStart(), readable: l.part.Readable(), high: l.part.HighWatermark(), serving: now.Serving}, nil
+	// The offsets only grow, and are read without a lock. Reading high last keeps it at or above the others.
+	p := l.part
+	return bounds{start: p.LogStart(), stable: p.StableOffset(), readable: p.Readable(), high: p.HighWatermark(), serving: now.Serving}, nil
 }
 
 // end returns the log end offset on this node, including uncommitted records.
@@ -164,11 +166,7 @@ func (l ledPartition) read(from record.Offset, most int64) ([]byte, record.Offse
 	if b := l.newest(from); b != nil {
 		return b, b.NextOffset(), nil
 	}
-	out, next, err := l.srv.Store.ReadFrom(l.part.Group, from, l.part.Readable(), most, nil)
-	if err != nil && !errors.Is(err, record.ErrOffsetOutOfRange) {
-		err = fmt.Errorf("%w: %v", record.ErrDamaged, err)
-	}
-	return out, next, err
+	return l.readStore(from, l.part.Readable(), most)
 }
 
 // confirm asks a majority whether this node still leads the partition in the same epoch, and returns nil or the error
@@ -197,9 +195,9 @@ func (srv *Server) confirm(part *partition.Partition, epoch record.Epoch, done f
 }
 
 // committed waits until everything that is committed now is on this node's disk too, and returns where it ends. So a
-// search finds each record that was acknowledged before it.
-func (l ledPartition) committed(ctx context.Context) (record.Offset, error) {
-	high := l.part.HighWatermark()
+// search finds each record that was acknowledged before it. With onlyStable it ends at the stable offset.
+func (l ledPartition) committed(ctx context.Context, onlyStable bool) (record.Offset, error) {
+	high := bounds{stable: l.part.StableOffset(), high: l.part.HighWatermark()}.visible(onlyStable)
 	if l.part.WaitAbove(ctx, high-1) != nil {
 		return 0, record.ErrOffsetUnavailable
 	}
@@ -215,9 +213,9 @@ type timeOffset struct {
 
 // findTime returns the first committed record with a timestamp of ms or later. The store knows the batch, and the batch
 // the record.
-func (l ledPartition) findTime(ctx context.Context, ms int64) (timeOffset, error) {
+func (l ledPartition) findTime(ctx context.Context, ms int64, onlyStable bool) (timeOffset, error) {
 	none := timeOffset{-1, record.NoTimestamp}
-	end, err := l.committed(ctx)
+	end, err := l.committed(ctx, onlyStable)
 	if err != nil {
 		return none, err
 	}
@@ -248,9 +246,9 @@ func (l ledPartition) findTime(ctx context.Context, ms int64) (timeOffset, error
 
 // findLatest returns the first committed record with the largest timestamp. The store can only find a record at or
 // after a given time, so this is a binary search over timestamps.
-func (l ledPartition) findLatest(ctx context.Context) (timeOffset, error) {
+func (l ledPartition) findLatest(ctx context.Context, onlyStable bool) (timeOffset, error) {
 	none := timeOffset{-1, record.NoTimestamp}
-	end, err := l.committed(ctx)
+	end, err := l.committed(ctx, onlyStable)
 	if err != nil {
 		return none, err
 	}
@@ -270,5 +268,5 @@ func (l ledPartition) findLatest(ctx context.Context) (timeOffset, error) {
 	if has == record.NoTimestamp {
 		return none, nil
 	}
-	return l.findTime(ctx, has)
+	return l.findTime(ctx, has, onlyStable)
 }

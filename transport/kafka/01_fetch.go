@@ -21,7 +21,7 @@ import (
 // ones would starve under the limits.
 //
 // A fetch session (KIP-227) belongs to its connection; see fetchsession.go. Followers do not serve consumers (KIP-392).
-// There are no transactions, so what is committed is stable.
+// With isolation level 1 a fetch ends at the stable offset and lists the aborted transactions; see fetch_committed.go.
 //
 // Up to v3 the records are sent as messages, of format 0 or 1. These begin at the offset that was asked for and end
 // where the limits are, also within a batch; none is cut.
@@ -64,9 +64,9 @@ type fetchPart struct {
 	from     record.Offset
 	epoch    record.Epoch
 	maxBytes int32 // bytes
-	// high and logStart are what the session's last response reported, if reported is set.
-	reported       bool
-	high, logStart int64
+	// bounds is what the session's last response reported, if reported is set.
+	reported bool
+	bounds   [3]record.Offset
 	partRead
 }
 
@@ -84,6 +84,9 @@ type partRead struct {
 	batches []byte
 	err     error
 	state   ReadState
+	stable  record.Offset
+	// The aborted transactions of batches, and of the last read.
+	aborted, found []record.Aborted
 }
 
 // fetch starts a fetch on the connection's reader. fetchwait.go has the rest of its life.
@@ -201,7 +204,7 @@ func (f *fetchOp) readRound(inline bool) bool {
 				return false
 			}
 			if p.err = err; f.conn.proxying && errors.Is(err, record.ErrOffsetOutOfRange) {
-				p.state, _ = p.reader.State() // the leader's answer has brought the bounds
+				_, _ = p.loadState() // the leader's answer has brought the bounds
 			}
 		}
 		f.mustAnswer = f.mustAnswer || p.err != nil
@@ -232,11 +235,12 @@ func (f *fetchOp) readPart(p *fetchPart, inline bool) error {
 		return record.ErrOffsetOutOfRange
 	}
 	var newest record.Batch
-	if p.next < s.HighWatermark && f.version >= batchesInFetch {
+	end, stored := f.visible(p)
+	if p.next < end && f.version >= batchesInFetch {
 		newest = p.reader.Newest(p.next)
 	}
-	if newest == nil && p.next >= s.Readable {
-		f.behind = f.behind || p.next < s.HighWatermark
+	if newest == nil && p.next >= stored {
+		f.behind = f.behind || p.next < end
 	} else if !f.full {
 		if err := f.reserveAll(inline); err != nil {
 			return err
@@ -261,7 +265,9 @@ func (f *fetchOp) readPart(p *fetchPart, inline bool) error {
 			p.batches = append(p.batches, batches...)
 		}
 		p.next, f.total = next, f.total+int32(len(batches))
-		f.mustAnswer = f.mustAnswer || p.next < s.Readable // the next batch does not fit
+		p.aborted = append(p.aborted, p.found...)
+		// The next batch does not fit, or a later round might miss a listed marker, which compaction removes.
+		f.mustAnswer = f.mustAnswer || p.next < stored || len(p.aborted) > 0
 	}
 	return nil
 }
@@ -269,7 +275,7 @@ func (f *fetchOp) readPart(p *fetchPart, inline bool) error {
 // read returns the next records of a partition in the client's format. Old clients get no control batches, so it reads
 // on until it has records for them.
 func (f *fetchOp) read(p *fetchPart, newest record.Batch, room int32, inline bool) (out []byte, next record.Offset, err error) {
-	if newest != nil {
+	if p.found = nil; newest != nil {
 		next = newest.NextOffset()
 		return f.forClient(p, newest), next, nil
 	}
@@ -277,7 +283,7 @@ func (f *fetchOp) read(p *fetchPart, newest record.Batch, room int32, inline boo
 		return nil, 0, errBlocks
 	}
 	for at := p.next; ; at = next {
-		out, next, err = p.reader.Read(at, room)
+		out, next, err = f.readBatches(p, at, room)
 		out = f.forClient(p, out)
 		if f.version >= batchesInFetch || err != nil || len(out) == 0 {
 			return out, next, err
@@ -304,15 +310,20 @@ func (f *fetchOp) forClient(p *fetchPart, log []byte) []byte {
 			f.conn.s.cfg.Desk.Limited(*f.conn.signedAs.Load(), fmt.Errorf("%s/%d: %w", name, p.partition, err))
 		})
 	}
-	if record.EmptyLost(log); f.version == kafkaGoFetch {
-		return record.EmptyPadding(log)
+	if f.version == kafkaGoFetch {
+		log = record.EmptyPadding(p.withoutMarkers(log))
 	}
+	record.EmptyLost(log)
 	return log
 }
 
 // loadState stores the state of the partition, and reports whether the fetch offset is beyond the log's end.
 func (p *fetchPart) loadState() (beyond bool, err error) {
 	p.state, err = p.reader.State()
+	p.stable = p.state.HighWatermark
+	if r, ok := p.reader.(StableReader); ok {
+		p.stable = min(r.Stable(), p.stable)
+	}
 	return err == nil && p.state.Serving && p.from > p.state.HighWatermark && p.from > p.reader.End(), err
 }
 
@@ -345,22 +356,22 @@ func (f *fetchOp) fill() {
 	}
 	for i := range f.parts {
 		p := &f.parts[i]
-		high, logStart := int64(p.state.HighWatermark), int64(p.state.LogStart)
-		if p.reported && p.err == nil && len(p.batches) == 0 && p.high == high && p.logStart == logStart {
+		bounds := [...]record.Offset{p.state.HighWatermark, p.stable, p.state.LogStart}
+		if p.reported && p.err == nil && len(p.batches) == 0 && p.bounds == bounds {
 			continue
 		}
-		p.reported, p.high, p.logStart = p.err == nil, high, logStart
+		p.reported, p.bounds = p.err == nil, bounds
 		out := f.addPartition(i)
 		out.ErrorCode = f.codeIn(part, p.err)
 		out.HighWatermark, out.LastStableOffset, out.LogStartOffset = -1, -1, -1
 		if p.err == nil || errors.Is(p.err, record.ErrOffsetOutOfRange) {
-			out.HighWatermark, out.LastStableOffset, out.LogStartOffset = high, high, logStart
+			out.HighWatermark, out.LastStableOffset, out.LogStartOffset = int64(p.state.HighWatermark), int64(p.stable), int64(p.state.LogStart)
 		}
 		if out.RecordBatches = p.batches; p.err != nil || p.batches == nil {
 			out.RecordBatches = []byte{}
 		}
-		if f.req.IsolationLevel == 1 {
-			out.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
+		if f.onlyStable() {
+			out.AbortedTransactions = p.abortedList()
 		}
 		if leader, epoch := leaderIn(p.err); f.version >= 16 && leader >= 0 && h.add(leader) {
 			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leader, epoch

@@ -19,7 +19,7 @@ import (
 // A time that no record has is answered with offset -1 and no error. A new leader that has not
 // committed in its epoch does not know the end yet: OFFSET_NOT_AVAILABLE, LEADER_NOT_AVAILABLE before v5.
 //
-//	v2: isolation level: what is committed is stable here
+//	v2: isolation level: with 1 the log ends at the stable offset
 //	v4: leader epoch
 //	v6: flexible
 //	v7: -3, the record with the largest timestamp
@@ -48,6 +48,7 @@ func (q *call) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 			if err == nil {
 				at, err = q.conn.broker.Offset(ctx, OffsetRequest{
 					Topic: t.Topic, Partition: p.Partition, Epoch: record.Epoch(p.CurrentLeaderEpoch), At: p.Timestamp,
+					OnlyStable: req.IsolationLevel == readCommitted,
 				})
 			}
 			if err == nil && q.version == 0 {

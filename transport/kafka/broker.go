@@ -202,6 +202,8 @@ type OffsetRequest struct {
 	Partition int32
 	Epoch     record.Epoch // that the client goes by, or NoEpoch
 	At        int64
+	// OnlyStable makes the stable offset the end of the log, as for a client that reads committed.
+	OnlyStable bool
 }
 
 // OffsetResult answers it. Offset and Timestamp are -1 and Epoch NoEpoch where there is no such record.

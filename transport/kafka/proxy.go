@@ -145,7 +145,9 @@ func (p proxy) Offset(ctx context.Context, req OffsetRequest) (res OffsetResult,
 		return p.c.s.confirmLead(ctx, record.TopicPartition{Topic: req.Topic, Partition: req.Partition})
 	}, func(leader record.NodeID) error {
 		ask := kmsg.NewPtrListOffsetsRequest()
-		ask.Version, ask.ReplicaID = 7, -1
+		if ask.Version, ask.ReplicaID = 7, -1; req.OnlyStable {
+			ask.IsolationLevel = readCommitted
+		}
 		ask.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: req.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
 			{Partition: req.Partition, CurrentLeaderEpoch: -1, Timestamp: max(req.At, AtMaxTimestamp)}}}}
 		if req.At == AtEarliestLocal {

@@ -33,7 +33,8 @@ type ProxyReader interface {
 	Reader
 	// Leader returns the node that leads the partition, NoNode if this node reaches none.
 	Leader() record.NodeID
-	// Begin takes the leader's high watermark and epoch, from a moment after the request came.
+	// Begin takes the leader's high watermark and epoch, from a moment after the request came. A reader with a method
+	// OnlyStable() gets that call first if the client reads committed, and then the stable offset.
 	Begin(end record.Offset, epoch record.Epoch)
 	// Moved reports whether the replica on this node has lost or changed its leader since Begin.
 	Moved() bool
@@ -72,6 +73,11 @@ func (f *fetchOp) findEnds(queries []*endQuery) {
 	carry := &f.conn.carry
 	ctx, cancel := context.WithTimeout(f.conn.ctx, leaderTimeout)
 	defer cancel()
+	for _, q := range queries {
+		if r, ok := q.reader.(interface{ OnlyStable() }); ok && f.onlyStable() {
+			r.OnlyStable()
+		}
+	}
 	retry := time.Since(carry.leaderless) > leaderlessFor
 	for {
 		f.askLeaders(ctx, queries)
@@ -113,11 +119,12 @@ func (f *fetchOp) askLeaders(ctx context.Context, queries []*endQuery) {
 	self := f.conn.self()
 	for leader, queries := range byLeader {
 		if leader != self && leader != record.NoNode {
-			wg.Go(func() { f.conn.askEnds(ctx, leader, queries) })
+			wg.Go(func() { f.conn.askEnds(ctx, leader, f.req.IsolationLevel, queries) })
 		}
 	}
 	for _, q := range byLeader[self] {
-		q.end, q.err = f.conn.s.cfg.Broker.Offset(ctx, OffsetRequest{Topic: q.Topic, Partition: q.Partition, Epoch: record.NoEpoch, At: AtEnd})
+		q.end, q.err = f.conn.s.cfg.Broker.Offset(ctx,
+			OffsetRequest{Topic: q.Topic, Partition: q.Partition, Epoch: record.NoEpoch, At: AtEnd, OnlyStable: f.onlyStable()})
 		if q.err == nil && !f.conn.carry.fetched { // later fetches let an idle partition sleep
 			q.err = f.conn.s.confirmLead(ctx, q.TopicPartition)
 		}
@@ -126,9 +133,9 @@ func (f *fetchOp) askLeaders(ctx context.Context, queries []*endQuery) {
 }
 
 // askEnds sends one ListOffsets to another node.
-func (c *conn) askEnds(ctx context.Context, leader record.NodeID, queries []*endQuery) {
+func (c *conn) askEnds(ctx context.Context, leader record.NodeID, isolation int8, queries []*endQuery) {
 	ask := kmsg.NewPtrListOffsetsRequest()
-	ask.Version, ask.ReplicaID = 7, -1
+	ask.Version, ask.ReplicaID, ask.IsolationLevel = 7, -1, isolation
 	asked := make(map[record.TopicPartition][]*endQuery, len(queries)) // a fetch may name a partition twice, ListOffsets may not
 	for _, q := range queries {
 		if asked[q.TopicPartition] = append(asked[q.TopicPartition], q); len(asked[q.TopicPartition]) > 1 {

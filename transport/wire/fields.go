@@ -100,6 +100,7 @@ func (m *FetchRequest) walk(w *walker) {
 	num(w, &m.MinBytes)
 	num(w, &m.MaxWaitMs)
 	w.str(&m.TopicID)
+	num(w, &m.Isolation)
 }
 
 func (m *FetchResponse) walk(w *walker) {
@@ -107,6 +108,9 @@ func (m *FetchResponse) walk(w *walker) {
 	num(w, &m.LogStart)
 	num(w, &m.Epoch)
 	w.blob(&m.Batches)
+	num(w, &m.Unstable)
+	list(w, &m.Aborted, func(a *record.Aborted) { w.message((*abortedFields)(a)) })
+	num(w, &m.Compacted)
 }
 
 func (m *OffsetsRequest) walk(w *walker) {

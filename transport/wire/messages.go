@@ -187,7 +187,7 @@ type ProduceResponse struct {
 	Err        error
 }
 
-// FetchRequest reads a partition from Offset on, up to its high watermark.
+// FetchRequest reads a partition from Offset on.
 type FetchRequest struct {
 	Topic     string
 	Partition int32
@@ -197,6 +197,7 @@ type FetchRequest struct {
 	MinBytes  int32 // wait for so many, up to MaxWaitMs
 	MaxWaitMs int32
 	TopicID   string // as in ProduceRequest
+	Isolation Isolation
 
 	// Reserve is filled in by the server and is not on the wire. The broker calls it when
 	// there is something to read and before it allocates, with the bytes that it will read
@@ -213,9 +214,13 @@ type FetchResponse struct {
 	Epoch         record.Epoch
 	Batches       []byte
 	Err           error
+
+	Unstable  int64            // how far the stable offset lies before HighWatermark; 0 for ReadCommitted
+	Aborted   []record.Aborted // for ReadStable: the aborted transactions that have batches in Batches
+	Compacted record.Offset    // for ReadUncommitted: compaction may have rewritten the batches before this offset
 }
 
-// OffsetsRequest asks for the end (the high watermark), the start, or a time in ms since 1970.
+// OffsetsRequest asks for the end (as for ReadCommitted), the start, or a time in ms since 1970.
 type OffsetsRequest struct {
 	Topic     string
 	Partition int32
