@@ -28,7 +28,8 @@ type backupSource struct {
 func (s backupSource) Fetch(
 	ctx context.Context, tp record.TopicPartition, id string, from record.Offset, n int32,
 ) (wire.FetchResponse, error) {
-	return s.cl.FetchByID(ctx, tp, id, from, n, time.Second)
+	return s.cl.FetchWith(ctx, wire.FetchRequest{Topic: tp.Topic, TopicID: id, Partition: tp.Partition, Offset: from, MaxBytes: n,
+		MaxWaitMs: 1000, Isolation: wire.ReadUncommitted})
 }
 
 func TestBackup_survivesALeadersDeathAndRestoresEveryRecord(t *testing.T) {

@@ -85,7 +85,8 @@ func (s backupSource) Fetch(
 	const slowBatch = 9 * time.Second
 	ctx, cancel := s.cl.WithReadTimeout(ctx, s.timeout+slowBatch)
 	defer cancel()
-	return s.cl.FetchByID(ctx, tp, id, from, maxBytes, time.Second)
+	return s.cl.FetchWith(ctx, wire.FetchRequest{Topic: tp.Topic, TopicID: id, Partition: tp.Partition, Offset: from, MaxBytes: maxBytes,
+		MaxWaitMs: 1000, Isolation: wire.ReadUncommitted})
 }
 
 func runBackup(c *cli.Context) error {

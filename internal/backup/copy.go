@@ -71,7 +71,7 @@ func (c *copier) copy(ctx context.Context) error {
 
 // reset forgets the copy. The files stay until no manifest needs them.
 func (c *copier) reset(start record.Offset) {
-	*c.p = Partition{Start: start, End: start, Epoch: c.p.Epoch, Since: c.Now.UnixMilli()}
+	*c.p = Partition{Start: start, End: start, Epoch: c.p.Epoch, Since: c.Now.UnixMilli(), Cut: c.p.Cut, stable: c.p.stable}
 	c.gapsUnsafe = false
 }
 
@@ -105,9 +105,14 @@ func (c *copier) pass(ctx context.Context) (done bool, err error) {
 		}
 		empty = 0
 		first, gap := c.inspect(resp.Batches)
-		if gap && c.gapsUnsafe || first < c.p.End && len(c.p.Segments) > 0 { // the second: compaction has merged batches
+		rewritten := c.p.End < resp.Compacted
+		merged := first < c.p.End && len(c.p.Segments) > 0
+		if gap && c.gapsUnsafe || merged || rewritten && len(c.p.Open) > 0 { // the last: compaction may have removed a marker
 			c.reset(log.LogStart)
 			return false, nil
+		}
+		if rewritten && resp.Compacted > c.p.stable {
+			c.pastCut = c.tp.String()
 		}
 		if gap { // the record that replaced the missing ones may lie behind end
 			end = max(end, resp.HighWatermark)
@@ -208,14 +213,20 @@ func (c *copier) fetch(ctx context.Context, from record.Offset, most int32) (res
 	switch took := time.Since(began); {
 	case errors.Is(err, record.ErrOffsetOutOfRange):
 		return resp, false, nil
-	case errors.Is(err, record.ErrUnknownTopic), errors.Is(err, record.ErrUnknownTopicID):
-		return resp, false, &changedError{fmt.Sprintf("topic %s was deleted, or this user may not read it", c.tp.Topic)}
 	case took > 2*fetchTime:
 		c.fetchBytes = max(c.fetchBytes/2, minFetchBytes)
 	case took < fetchTime && len(resp.Batches) > int(c.fetchBytes/2):
 		c.fetchBytes = min(c.fetchBytes*2, maxFetchBytes)
 	}
-	return resp, err == nil, err
+	return resp, err == nil, fetchError(c.tp, err)
+}
+
+// fetchError asks for a new round if the topic is gone.
+func fetchError(tp record.TopicPartition, err error) error {
+	if errors.Is(err, record.ErrUnknownTopic) || errors.Is(err, record.ErrUnknownTopicID) {
+		return &changedError{fmt.Sprintf("topic %s was deleted, or this user may not read it", tp.Topic)}
+	}
+	return err
 }
 
 func (c *copier) report(end record.Offset) {

@@ -23,13 +23,18 @@
 //
 //   - the snapshot of the metadata (metadata.Cluster.Snapshot)
 //   - the snapshot of one partition of the topic __groups (consumergroup.State.Snapshot)
-//   - record batches of one partition, as a native fetch returns them. Their offsets are dense: a filler
+//   - record batches of one partition, as an uncommitted native fetch returns them. Their offsets are dense: a filler
 //     (record.Batch.IsFiller) stands for what compaction removed, and a placeholder (record.Batch.IsLost) for records
 //     that were damaged on every replica.
 //
+// # Format 2
+//
+// A manifest has format 2 if a partition has batches of transactions. They are copied as they are stored, with their
+// markers, whether committed, aborted or open. A reader must show only those with a commit marker before [Partition.Cut].
+//
 // # Order
 //
-// A run copies the metadata, the groups, __mqtt, and then the other topics. So no stored position lies beyond the end of
+// A run copies the metadata, the groups at the cut (cut.go), __mqtt, and then the other topics. So no stored position lies beyond the end of
 // its log. A position may name a topic or partition that was created during the run, which the backup lacks.
 //
 // # Later runs

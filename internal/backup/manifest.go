@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,7 +16,7 @@ import (
 )
 
 const (
-	format       = 1
+	format       = 2 // the newest; see Manifest.format
 	magic        = "edged backup "
 	manifestName = "manifest"
 	partialName  = "partial"
@@ -60,6 +61,26 @@ type Partition struct {
 	Whole int64 `json:"whole,omitempty"`
 	// Since is when the copy last reached the log's end, or else when it began, in ms since 1970.
 	Since int64 `json:"since,omitempty"`
+
+	// Transactions means that the segments have batches of transactions. Only those with a commit marker before Cut count.
+	Transactions bool          `json:"transactions,omitempty"`
+	Cut          record.Offset `json:"cut,omitempty"`
+	// Open are the producers whose last transaction has no marker in the segments.
+	Open []int64 `json:"open,omitempty"`
+
+	stable record.Offset // at the cut; only the run that made the cut knows it
+}
+
+func (t Topic) hasTransactions() bool {
+	return slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.Transactions })
+}
+
+// format returns the oldest format that can hold the manifest.
+func (m *Manifest) format() int {
+	if slices.ContainsFunc(m.Topics, Topic.hasTransactions) {
+		return 2
+	}
+	return 1
 }
 
 // Segment is a data file with the batches from First up to Next.
@@ -125,10 +146,10 @@ func (m *Manifest) encode() ([]byte, error) {
 	if len(body) > maxManifestBytes-128 {
 		return nil, fmt.Errorf("the manifest takes %d bytes, and its limit is %d", len(body), maxManifestBytes)
 	}
-	return seal(append(body, '\n')), nil
+	return seal(m.format(), append(body, '\n')), nil
 }
 
-func seal(body []byte) []byte {
+func seal(format int, body []byte) []byte {
 	return append(fmt.Appendf(nil, "%s%d %x\n", magic, format, sha256.Sum256(body)), body...)
 }
 

@@ -93,9 +93,9 @@ func TestVerify_namesEachChangedCutOrMissingFile(t *testing.T) {
 
 func TestOpen_refusesANewerFormatAndFilesOutsideTheDirectory(t *testing.T) {
 	for want, manifest := range map[string][]byte{
-		"upgrade this program": []byte("edged backup 2 anything\n"),
-		"is invalid":           seal([]byte(`{"metadata":{"file":"../00000001.dat"}}`)),
-		"do not hold":          seal([]byte(`{"metadata":{"file":"00000001.dat"},"topics":[{"partitions":[{"start":0,"end":5}]}]}`)),
+		"upgrade this program": []byte("edged backup 3 anything\n"),
+		"is invalid":           seal(1, []byte(`{"metadata":{"file":"../00000001.dat"}}`)),
+		"do not hold":          seal(1, []byte(`{"metadata":{"file":"00000001.dat"},"topics":[{"partitions":[{"start":0,"end":5}]}]}`)),
 	} {
 		dir := t.TempDir()
 		ok(t, os.WriteFile(filepath.Join(dir, manifestName), manifest, 0o600))
@@ -120,7 +120,7 @@ func FuzzReader(f *testing.F) {
 	dir := copySample(f)
 	f.Fuzz(func(t *testing.T, body, data []byte, end uint16) {
 		_, _ = decode(body)
-		if m, err := decode(seal(body)); err == nil {
+		if m, err := decode(seal(1, body)); err == nil {
 			_ = (&Backup{*m, dir}).Verify(nil)
 		}
 		file := File{Name: "99999999.dat", Bytes: int64(len(data)), CRC: record.CRC32C(0, data)}

@@ -27,6 +27,7 @@ const (
 )
 
 // Source is a running cluster. Its methods retry for a while, follow leaders, and work like those of the Go client.
+// Fetch reads with wire.ReadUncommitted. Both may be called concurrently.
 type Source interface {
 	SnapshotPart(ctx context.Context, req wire.SnapshotRequest) (wire.SnapshotResponse, error)
 	Fetch(ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32) (wire.FetchResponse, error)
@@ -65,6 +66,7 @@ type run struct {
 	previous *Manifest // the directory's backup; nil if it has none
 	m        *Manifest // what is copied so far; nil before the first round, unless an earlier run has left something
 	at       Progress
+	pastCut  string // a partition that compaction has rewritten beyond its cut in this round
 
 	fetchBytes int32
 	saved      time.Time // the last checkpoint
@@ -129,7 +131,7 @@ func (r *run) number() int64 {
 func (r *run) rounds(ctx context.Context) error {
 	for round := 1; ; round++ {
 		var changed *changedError
-		switch err := r.round(ctx); {
+		switch err := r.round(ctx, round); {
 		case err == nil:
 			return r.finish()
 		case !errors.As(err, &changed):
@@ -140,29 +142,36 @@ func (r *run) rounds(ctx context.Context) error {
 	}
 }
 
+// metadata reads the cluster's metadata.
+func (r *run) metadata(ctx context.Context) (_ *metadata.Picture, snapshot []byte, err error) {
+	if snapshot, err = r.snapshot(ctx, wire.MetadataLog); err != nil {
+		return nil, nil, err
+	}
+	cluster := metadata.New()
+	if err := cluster.Restore(snapshot); errors.Is(err, record.ErrUnsupported) {
+		return nil, nil, fmt.Errorf("the cluster is newer than this edgectl; upgrade edgectl: %w", err)
+	} else if err != nil {
+		return nil, nil, err
+	}
+	return cluster.Picture(), snapshot, nil
+}
+
 // round copies everything in the order that the package's documentation gives.
-func (r *run) round(ctx context.Context) error {
-	data, err := r.snapshot(ctx, wire.MetadataLog)
+func (r *run) round(ctx context.Context, round int) error {
+	p, data, err := r.metadata(ctx)
 	if err != nil {
 		return err
 	}
-	cluster := metadata.New()
-	if err := cluster.Restore(data); errors.Is(err, record.ErrUnsupported) {
-		return fmt.Errorf("the cluster is newer than this edgectl; upgrade edgectl: %w", err)
-	} else if err != nil {
-		return err
-	}
-	p := cluster.Picture()
 	if err := r.plan(p, data); err != nil {
 		return err
 	}
-	if groups := p.Topic(metadata.GroupsTopic); groups != nil {
-		r.m.Groups = slices.Clone(r.m.Groups)
-		for i := range groups.Partitions {
-			if err := r.copyGroups(ctx, i); err != nil {
-				return fmt.Errorf("the consumer groups in %s/%d: %w", groups.Name, i, err)
-			}
-		}
+	if r.pastCut = ""; p.Enabled(record.Transactions) {
+		err = r.copyAtCut(ctx, p, round)
+	} else {
+		err = r.copyAllGroups(ctx, p)
+	}
+	if err != nil {
+		return err
 	}
 	r.at.Done = 0
 	for _, t := range r.m.Topics {
@@ -173,6 +182,26 @@ func (r *run) round(ctx context.Context) error {
 				return fmt.Errorf("partition %v: %w", c.tp, err)
 			}
 			r.at.Done++
+		}
+	}
+	if p.Enabled(record.Transactions) {
+		return r.checkCompaction(ctx, p)
+	}
+	if slices.ContainsFunc(r.m.Topics, Topic.hasTransactions) {
+		return &changedError{"an upgrade has enabled transactions"}
+	}
+	return nil
+}
+
+func (r *run) copyAllGroups(ctx context.Context, p *metadata.Picture) error {
+	groups := p.Topic(metadata.GroupsTopic)
+	if groups == nil {
+		return nil
+	}
+	r.m.Groups = slices.Clone(r.m.Groups)
+	for i := range groups.Partitions {
+		if err := r.copyGroups(ctx, i); err != nil {
+			return fmt.Errorf("the consumer groups in %s/%d: %w", groups.Name, i, err)
 		}
 	}
 	return nil

@@ -154,6 +154,9 @@ func (w *Writer) Append(p *Partition, batches []byte) error {
 		return err
 	}
 	s.Next = next
+	for b := range record.SplitBatches(batches) {
+		p.noteTransaction(b)
+	}
 	p.Segments, p.End, p.Last = append(p.Segments[:n:n], s), next, fingerprint(last)
 	return nil
 }

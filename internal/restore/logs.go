@@ -2,6 +2,7 @@ package restore
 
 import (
 	"edged/internal/bridge"
+	"edged/internal/committed"
 	"fmt"
 	"math"
 	"slices"
@@ -76,23 +77,41 @@ func (r *run) batches(p backup.Partition, use func(record.Batch) error) (err err
 	return err
 }
 
+// outcomes reads the copy of a log for the transactions that were committed at its cut.
+func (r *run) outcomes(p backup.Partition) (*committed.Outcomes, error) {
+	o := new(committed.Outcomes)
+	if !p.Transactions {
+		return o, nil
+	}
+	return o, r.batches(p, func(b record.Batch) error {
+		if b.BaseOffset() < p.Cut {
+			o.Note(b)
+		}
+		return r.advance(0)
+	})
+}
+
 func epochOf(p backup.Partition) uint64 { return uint64(max(p.Epoch, 1)) }
 
 // writeRecords copies the batches of a partition, and appends the gap. The table of producers stays empty, because their
-// sequences have gone on.
+// sequences have gone on. The new log has no transactions: it shows those that were committed at the backup's cut.
 func (r *run) writeRecords(w *repair.LogWriter, p backup.Partition) error {
+	outcomes, err := r.outcomes(p)
+	if err != nil {
+		return err
+	}
 	begun := false
 	begin := func(first record.Offset) error {
 		begun = true
 		return w.Begin(storage.Base{Index: firstIndex, NextOffset: first, LogStart: p.Start}, r.termAfter(epochOf(p)), nil)
 	}
-	err := r.batches(p, func(b record.Batch) error {
+	err = r.batches(p, func(b record.Batch) error {
 		if !begun {
 			if err := begin(b.BaseOffset()); err != nil {
 				return err
 			}
 		}
-		if err := w.AddBatch(slices.Clone(b), uint64(max(b.Epoch(), 0))); err != nil {
+		if err := w.AddBatch(outcomes.Resolved(b), uint64(max(b.Epoch(), 0))); err != nil {
 			return err
 		}
 		return r.advance(int64(len(b)))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"edged/internal/parts"
 	"edged/metadata"
@@ -26,6 +27,10 @@ var errSnapshotGone = errors.New("the snapshot is not cached")
 
 // Snapshot returns a part of the metadata or of a log of consumer groups; see wire.SnapshotSource.
 func (b Native) Snapshot(ctx context.Context, req wire.SnapshotRequest) (wire.SnapshotResponse, error) {
+	if req.Hold {
+		commits, err := b.srv.holdCommits(ctx, req.Log, time.Duration(req.HoldMs)*time.Millisecond)
+		return wire.SnapshotResponse{Commits: commits}, err
+	}
 	key, from := snapshotKey{req.Log, req.Sum}, req.From
 	data, err := b.snapshots.Get(key, func() ([]byte, error) { return nil, errSnapshotGone })
 	if err != nil || from == 0 {
@@ -45,10 +50,10 @@ func (b Native) Snapshot(ctx context.Context, req wire.SnapshotRequest) (wire.Sn
 	return wire.SnapshotResponse{Size: size, Sum: key.sum, From: from, Part: data[from:end]}, nil
 }
 
-// snapshot returns the state of a log that this node leads, with every change that was acknowledged before the call.
-func (srv *Server) snapshot(ctx context.Context, log int32) ([]byte, error) {
+// confirmedLog returns the metadata's log or one of consumer groups, after a majority has confirmed that this node leads it.
+func (srv *Server) confirmedLog(ctx context.Context, log int32) (ledPartition, error) {
 	if err := srv.Node.Ready(); err != nil {
-		return nil, err
+		return ledPartition{}, err
 	}
 	g := record.MetadataGroup
 	if log != wire.MetadataLog {
@@ -57,23 +62,30 @@ func (srv *Server) snapshot(ctx context.Context, log int32) ([]byte, error) {
 			err = record.ErrNotReady
 		}
 		if err != nil {
-			return nil, err
+			return ledPartition{}, err
 		}
 		g = at.Partition.Group
 	}
 	l, err := srv.asLeaderAt(metadata.Location{Partition: &metadata.Partition{Group: g}}, srv.View.Host().Lookup(g), record.NoEpoch)
 	if err != nil {
-		return nil, err
+		return ledPartition{}, err
 	}
 	if !l.part.View().Serving {
-		return nil, record.ErrOffsetUnavailable
+		return ledPartition{}, record.ErrOffsetUnavailable
 	}
-	if err := l.confirm(ctx); err != nil {
+	return l, l.confirm(ctx)
+}
+
+// snapshot returns the state of a log that this node leads, with every change that was acknowledged before the call.
+func (srv *Server) snapshot(ctx context.Context, log int32) ([]byte, error) {
+	l, err := srv.confirmedLog(ctx, log)
+	if err != nil {
 		return nil, err
 	}
 	if log == wire.MetadataLog {
 		return srv.View.Picture().Snapshot(), nil
 	}
+	g := l.part.Group
 	state := srv.groups.state(g)
 	switch {
 	case state == nil:

@@ -8,7 +8,7 @@ import (
 
 // Isolation says what a fetch gets of transactions. The stable offset is where the first open transaction begins, or the
 // high watermark.
-type Isolation int8
+type Isolation int16
 
 const (
 	// ReadCommitted shows a log without transactions. It ends at the stable offset, which the response gives as
@@ -34,4 +34,5 @@ func (m *abortedFields) walk(w *walker) {
 	num(w, &m.Producer)
 	num(w, &m.First)
 	num(w, &m.Last)
+	w.boolean(&m.Lost)
 }

@@ -22,7 +22,19 @@ type SnapshotRequest struct {
 	From      int64 // in bytes; 0 takes a new snapshot
 	Sum       int64 // of the snapshot that From is in
 	TimeoutMs int32
+	// Hold asks for SnapshotResponse.Commits of a log of consumer groups instead of a part. Its leader delays commits of
+	// transactions for HoldMs from now on, at most 30 s. It answers when earlier commits have reached their partitions, or at
+	// once if HoldMs is 0.
+	Hold   bool
+	HoldMs int32
 }
+
+// Values of SnapshotResponse.Commits.
+const (
+	CommitsUnsettled int64 = -1 // an earlier commit has not reached all its partitions
+	CommitsNoLog     int64 = 0  // the cluster has no log of consumer groups yet
+	CommitsNone      int64 = 1  // the log knows no transactional id
+)
 
 // SnapshotResponse is a part of a snapshot. If the node no longer has the snapshot that was asked for, the part is the
 // first of a new one.
@@ -31,6 +43,8 @@ type SnapshotResponse struct {
 	Sum  int64 // its CRC-32C
 	From int64
 	Part []byte
+	// Commits answers Hold. Two answers are equal only if the log has committed no transaction between them.
+	Commits int64
 }
 
 func (m *SnapshotRequest) walk(w *walker) {
@@ -38,6 +52,8 @@ func (m *SnapshotRequest) walk(w *walker) {
 	num(w, &m.From)
 	num(w, &m.Sum)
 	num(w, &m.TimeoutMs)
+	w.boolean(&m.Hold)
+	num(w, &m.HoldMs)
 }
 
 func (m *SnapshotResponse) walk(w *walker) {
@@ -45,6 +61,7 @@ func (m *SnapshotResponse) walk(w *walker) {
 	num(w, &m.Sum)
 	num(w, &m.From)
 	w.blob(&m.Part)
+	num(w, &m.Commits)
 }
 
 func (r SnapshotRequest) timeoutMs() int32 { return r.TimeoutMs }
