@@ -179,6 +179,8 @@ func FuzzProducers(f *testing.F) {
 		t.apply(stamp{id: i, epoch: int16(i), app: appended{first: 0, last: int32(i), base: record.Offset(i)}})
 	}
 	f.Add(t.snapshot())
+	t.apply(controlStamp((&Transaction{Step: StepOpen, Producer: 9, Serial: 3}).encodeOpen()))
+	f.Add(t.snapshot())
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p := newProducers(10)

@@ -22,7 +22,8 @@ const (
 	entriesAhead  = 64
 )
 
-// outcome is how a transaction has ended. It holds for as long as the log has the entry index in term.
+// outcome is how a transaction has ended. It holds for as long as the log has its marker: the entry index in term.
+// index is 0 if there is no marker.
 type outcome struct {
 	record.Aborted
 	commit      bool
@@ -66,7 +67,8 @@ func (o *outcomes) remember(found []outcome) {
 
 // Aborted returns the aborted transactions that have records in batches, by their first offset. batches are whole
 // batches of the group's log, in order and below its stable offset. The log is committed up to limit, and holds their
-// markers below it. Without transactional batches it reads nothing. Errors are those of ReadFrom.
+// markers below it. Without transactional batches it reads nothing. Errors are those of ReadFrom,
+// and record.ErrBusy if compaction has replaced the batches: read them again.
 func (s *Store) Aborted(id record.GroupID, batches []byte, limit record.Offset) ([]record.Aborted, error) {
 	var aborted []record.Aborted
 	var pending map[int64]record.Batch // by producer: the first batch of a transaction whose marker has not come
@@ -103,6 +105,10 @@ func (s *Store) Aborted(id record.GroupID, batches []byte, limit record.Offset) 
 // appendAborted looks up the batches from the pending ones on, whose markers are not among batches.
 func (s *Store) appendAborted(aborted []record.Aborted, id record.GroupID, batches []byte, pending map[int64]record.Batch,
 	limit record.Offset) ([]record.Aborted, error) {
+	var end record.Offset
+	for b := range record.SplitBatches(batches) {
+		end = b.NextOffset()
+	}
 	known := map[int64]record.Offset{} // by producer: the last offset whose outcome was looked up
 	for b := range record.SplitBatches(batches) {
 		first := pending[b.ProducerID()]
@@ -113,6 +119,9 @@ func (s *Store) appendAborted(aborted []record.Aborted, id record.GroupID, batch
 		x, err := s.outcome(id, b, limit)
 		if err != nil {
 			return nil, err
+		}
+		if x.index == 0 { // no marker follows, so the producer's other batches here have none either
+			x.Last = end - 1
 		}
 		if known[x.Producer] = x.Last; !x.commit {
 			aborted = append(aborted, x.Aborted)
@@ -160,7 +169,9 @@ func (s *Store) outcome(id record.GroupID, b record.Batch, limit record.Offset) 
 	if err != nil {
 		return outcome{}, err
 	}
-	s.outcomes.remember(append(search.passed, search.result))
+	if search.found {
+		s.outcomes.remember(append(search.passed, search.result))
+	}
 	return search.result, nil
 }
 
@@ -175,6 +186,9 @@ type markerSearch struct {
 }
 
 func (q *markerSearch) run(r *reader, limit record.Offset) error {
+	if q.from >= r.g.base.LogStart && q.from < r.g.base.NextOffset {
+		return fmt.Errorf("offset %d was compacted during the read: %w", q.from, record.ErrBusy)
+	}
 	if q.from < r.g.base.NextOffset || q.from >= r.g.next {
 		return fmt.Errorf("%w: offset %d, log %d to %d", record.ErrOffsetOutOfRange, q.from, r.g.base.NextOffset, r.g.next)
 	}
