@@ -100,6 +100,11 @@ func Java(ctx context.Context, jars, class string, args ...string) *exec.Cmd {
 // controller. Topics are not made by asking for them.
 func Start(t testing.TB) (addr string) { return StartBroker(t, "").Addr }
 
+// StartWith is Start with further settings, such as "log.flush.interval.messages=1".
+func StartWith(t testing.TB, settings ...string) (addr string) {
+	return startBroker(t, "", nil, settings).Addr
+}
+
 // Broker is a broker on loopback.
 type Broker struct {
 	Addr  string

@@ -77,7 +77,7 @@ func (c *conversation) field(out map[string]string, at, name string, v reflect.V
 }
 
 // keys are the fields that say which element of a list is meant.
-var keys = []string{"Topic", "TopicID", "Partition", "Group", "ResourceName", "Name", "CoordinatorKey", "Key", "MemberID", "NodeID", "ApiKey", "Dir"}
+var keys = []string{"Topic", "TopicID", "Partition", "Group", "ResourceName", "Name", "CoordinatorKey", "Key", "MemberID", "NodeID", "ApiKey", "Dir", "TransactionalID"}
 
 func (c *conversation) key(name string, v reflect.Value) string {
 	if v.Kind() != reflect.Struct {
@@ -181,7 +181,11 @@ func (c *conversation) number(name string, n int64) string {
 		if n >= 0 {
 			return "a producer id"
 		}
-	case "LogAppendTime", "Timestamp", "FirstTimestamp", "MaxTimestamp":
+	case "CoordinatorEpoch":
+		if n >= 0 {
+			return "a coordinator's epoch"
+		}
+	case "LogAppendTime", "Timestamp", "FirstTimestamp", "MaxTimestamp", "LastTimestamp", "StartTimestamp":
 		if off := time.Since(time.UnixMilli(n)); off < time.Hour && off > -time.Hour {
 			return "now"
 		}
@@ -233,6 +237,10 @@ func (c *conversation) bytes(out map[string]string, at, name string, v reflect.V
 		put("FirstSequence", int64(batch.FirstSequence))
 		put("NumRecords", int64(batch.NumRecords))
 		out[here+".Records"] = strconv.Quote(string(batch.Records))
+		if marker := (kmsg.Record{}); batch.Attributes&0x20 != 0 && marker.ReadFrom(batch.Records) == nil && len(marker.Value) == 6 {
+			out[here+".Records"] = fmt.Sprintf("marker %x of version %x", marker.Key, marker.Value[:2]) // the rest is the coordinator's epoch
+			out[here+".Headers"] = strconv.Itoa(len(marker.Headers))
+		}
 		out[here+".CRC"] = strconv.FormatBool(crc32.Checksum(b[21:size], crc32.MakeTable(crc32.Castagnoli)) == uint32(batch.CRC))
 		b = b[size:]
 	}
