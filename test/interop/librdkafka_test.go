@@ -22,22 +22,21 @@ const librdkafka = "librdkafka"
 
 // Why tests of librdkafka's runner are left out.
 const (
-	noTransactions = "transactions"
-	noACLs         = "ACLs"
-	oldFormats     = "message formats of before 0.11"
+	noACLs     = "ACLs"
+	oldFormats = "message formats of before 0.11"
 )
 
 // rdkafkaNotApplicable are its tests that are not run.
 var rdkafkaNotApplicable = map[string]string{
-	"0052_msg_timestamps":     oldFormats,
-	"0077_compaction":         "compaction",
-	"0092_mixed_msgver":       oldFormats + ", by a request that Kafka 4.3 refuses too",
-	"0098_consumer_txn":       noTransactions,
-	"0103_transactions":       noTransactions,
-	"0115_producer_auth":      noACLs,
-	"0119_consumer_auth":      noACLs,
-	"0129_fetch_aborted_msgs": noTransactions,
+	"0052_msg_timestamps": oldFormats,
+	"0077_compaction":     "compaction",
+	"0092_mixed_msgver":   oldFormats + ", by a request that Kafka 4.3 refuses too",
+	"0115_producer_auth":  noACLs,
+	"0119_consumer_auth":  noACLs,
 }
+
+// rdkafkaTransactions are its tests of transactions. They run in full, and all others in the runner's quick mode.
+var rdkafkaTransactions = []string{"0098_consumer_txn", "0103_transactions", "0129_fetch_aborted_msgs"}
 
 // rdkafkaParts are the parts of tests of which others are left out.
 var rdkafkaParts = map[string][]string{
@@ -97,11 +96,12 @@ func runLibrdkafka(t *testing.T) {
 	if err := os.WriteFile(conf, fmt.Appendf(nil, "bootstrap.servers=%s\ntest.topic.random=true\n", c.bootstrap(nil)), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	t.Setenv("KAFKA_PATH", kafkaRelease(t))
 	var mu sync.Mutex
 	states := map[string][]string{}
 	t.Run("tests", func(t *testing.T) {
 		for _, name := range rdkafkaTests(t, source) {
-			if rdkafkaNotApplicable[name] != "" {
+			if rdkafkaNotApplicable[name] != "" || onlyTransactions && !slices.Contains(rdkafkaTransactions, name) {
 				continue
 			}
 			t.Run(name, func(t *testing.T) {
@@ -121,6 +121,17 @@ func runLibrdkafka(t *testing.T) {
 	for name, parts := range rdkafkaParts {
 		fmt.Printf("  only parts of %s: %v\n", name, parts)
 	}
+}
+
+// kafkaRelease returns a directory that looks like a release of Kafka, for the test that writes with the Java client.
+func kafkaRelease(t *testing.T) string {
+	dir, path := t.TempDir(), jars(t)
+	script := fmt.Sprintf("#!/bin/sh\nexec java %s -cp \"$CLASSPATH:%s\" \"$@\"\n", strings.Join(jvm, " "), path)
+	if err := errors.Join(os.Symlink(filepath.Dir(path), filepath.Join(dir, "libs")), os.Mkdir(filepath.Join(dir, "bin"), 0o755),
+		os.WriteFile(filepath.Join(dir, "bin", "kafka-run-class.sh"), []byte(script), 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	return dir
 }
 
 // runRdkafkaTest runs a test, or the parts of it that apply.
@@ -143,7 +154,10 @@ func runRdkafkaTest(t *testing.T, source, conf, name string) (state string) {
 // rdkafkaRun runs one test, or a part of it, and returns what the runner makes of it.
 func rdkafkaRun(source, conf, name, part string) (state, said string, err error) {
 	report := filepath.Join(filepath.Dir(conf), name+part+".json")
-	cmd := exec.Command("./test-runner", "-p1", "-Q", "-L")
+	cmd := exec.Command("./test-runner", "-p1", "-L")
+	if !slices.Contains(rdkafkaTransactions, name) {
+		cmd.Args = append(cmd.Args, "-Q")
+	}
 	cmd.Dir = filepath.Join(source, "tests")
 	cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH=../src:../src-cpp", "RDKAFKA_TEST_CONF="+conf, "TEST_KAFKA_VERSION="+rdkafkaVersion(name),
 		"TESTS="+name, "TEST_REPORT="+report)

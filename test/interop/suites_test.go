@@ -26,6 +26,7 @@ type suite struct {
 	name, module, pkg string
 	tags              string
 	run               string // the tests, as for go test -run
+	transactions      string // those of them that ONLY=transactions runs; empty: none
 	// start runs what the suite needs and returns its environment.
 	start func(*testing.T) []string
 	// notApplicable are tests, as for go test -skip, and why they are left out.
@@ -35,12 +36,16 @@ type suite struct {
 const (
 	wantsID   = "wants nodes to have the ids 1 to 5; edged's are random"
 	wantsLate = "wants a topic that it asks for to be made later; edged makes it at once"
+
+	saramaTransactions = "TestFunc.*(Txn|Transaction|InitProducerId|DescribeProducers)"
 )
 
+// onlyTransactions leaves out the tests of the suites that are not about transactions.
+var onlyTransactions = os.Getenv("ONLY") == "transactions"
+
 var suites = []suite{
-	{name: "kgo", module: "github.com/twmb/franz-go", pkg: "pkg/kgo", run: ".", start: threeNodes, notApplicable: map[string]string{
-		"TestTxn.*":        "transactions",
-		"TestConsumeRegex": "wants __consumer_offsets in metadata; edged never shows its log of groups",
+	{name: "kgo", module: "github.com/twmb/franz-go", pkg: "pkg/kgo", run: ".", transactions: "Txn", start: threeNodes, notApplicable: map[string]string{
+		"TestConsumeRegex":                           "wants __consumer_offsets in metadata; edged never shows its log of groups",
 		"TestIssueFetchLargerThanBrokerMaxReadBytes": "wants a max.message.bytes above 1 MiB",
 	}},
 	{name: "kafka-go", module: "github.com/segmentio/kafka-go", pkg: ".", run: ".", start: oneNodeOn9092, notApplicable: map[string]string{
@@ -63,17 +68,13 @@ var suites = []suite{
 		"TestReaderConsumerGroup/verify_offset_committed.*":       "calls a nil function of its own",
 		"TestReaderConsumerGroup/consumer_group_rebalance":        "wants 12 records out of a partition that has 8, unless the readers join one after the other",
 	}},
-	{name: "sarama", module: "github.com/IBM/sarama", pkg: ".", tags: "functional", run: "TestFunc", start: fiveNodesBehindToxiproxy, notApplicable: map[string]string{
-		"TestFunc.*(Txn|Transaction).*":                                         "transactions",
-		"TestFuncInitProducerId3":                                               "transactions",
-		"TestFuncDescribeProducers":                                             "DescribeProducers, which is for transactions",
+	{name: "sarama", module: "github.com/IBM/sarama", pkg: ".", tags: "functional", run: "TestFunc", transactions: saramaTransactions, start: fiveNodesBehindToxiproxy, notApplicable: map[string]string{
 		"TestFuncAdminQuotas":                                                   "quotas",
 		"TestFuncAdminAlterPartitionReassignments":                              "reassignment",
 		"TestFuncProducing.*/.*v0[.](8|10)[.].*":                                "message formats of before 0.11",
 		"TestFuncAdmin(DescribeConfig|IncrementalAlterConfigs|DescribeLogDirs)": wantsID,
 		"TestFuncAdminNetworkErrorClosesControllerConnection":                   wantsID,
 		"TestFunc.*Java.*":                                                      "runs Java in Docker",
-		"TestFuncAdminListConsumerGroupOffsets":                                 "stops a container",
 		"TestFuncIdempotentBufferedSequence":                                    "reads a container's log",
 	}},
 }
@@ -85,6 +86,11 @@ func TestSuites(t *testing.T) {
 	if len(chosen) == 0 {
 		t.Skip("no SUITES are asked for")
 	}
+	for _, s := range suites {
+		if onlyTransactions && s.transactions == "" {
+			chosen = slices.DeleteFunc(chosen, func(name string) bool { return name == s.name })
+		}
+	}
 	if os.Getenv("INTEROP_ALONE") == "" {
 		for _, s := range suites {
 			if slices.Contains(chosen, s.name) {
@@ -93,6 +99,7 @@ func TestSuites(t *testing.T) {
 		}
 		if slices.Contains(chosen, librdkafka) {
 			buildLibrdkafka(t)
+			jars(t) // while there is a network
 		}
 		edged(t)
 		alone(t)
@@ -191,6 +198,9 @@ var resultLine = regexp.MustCompile(`^--- (PASS|FAIL|SKIP): (\S+)`)
 // runAndCount runs the suite and counts.
 func (s suite) runAndCount(t *testing.T) {
 	env := s.start(t)
+	if onlyTransactions {
+		s.run = s.transactions
+	}
 	cmd := exec.Command(s.program(t), "-test.v", "-test.run", s.run, "-test.skip", s.skip(), "-test.timeout", "20m")
 	cmd.Dir = filepath.Join(s.source(t), s.pkg)
 	cmd.Env = append(os.Environ(), env...)
@@ -213,7 +223,7 @@ func (s suite) runAndCount(t *testing.T) {
 		}
 		last = tail(last + in.Text() + "\n")
 	}
-	if len(results["FAIL"]) > 0 || err != nil {
+	if len(results["FAIL"]) > 0 || len(results["PASS"]) == 0 || err != nil {
 		t.Errorf("%v failed (%v):\n%s", results["FAIL"], err, last)
 	}
 	fmt.Printf("\nsuite %s %s: %d passed, %d failed, %d skipped by themselves\n", s.name, moduleVersion(t, s.module),
@@ -259,7 +269,7 @@ func fiveNodesBehindToxiproxy(t *testing.T) []string {
 		Enabled  bool   `json:"enabled"`
 	}
 	var proxies []proxy
-	startNodes(t, 5, func(i int, n *node) {
+	c := startNodes(t, 5, func(i int, n *node) {
 		port := 29091 + i
 		n.kafka = n.ip + ":29190"
 		n.args = []string{"--kafka-advertise", fmt.Sprintf("127.0.0.1:%d", port)}
@@ -294,5 +304,45 @@ func fiveNodesBehindToxiproxy(t *testing.T) []string {
 		}
 		return resp.Body.Close()
 	})
-	return []string{"KAFKA_VERSION=3.7.0", "TOXIPROXY_ADDR=http://127.0.0.1:8474"}
+	return []string{"KAFKA_VERSION=3.7.0", "TOXIPROXY_ADDR=http://127.0.0.1:8474", "PATH=" + c.asContainers(t) + ":" + os.Getenv("PATH")}
+}
+
+// asContainers returns a directory with a script that stands in for "docker compose stop|start kafka-ID", with which sarama's
+// suite lets a broker fail. The script passes the command through a pipe to this test, which kills or starts the node.
+func (c *cluster) asContainers(t *testing.T) (dir string) {
+	dir = t.TempDir()
+	pipe := func(name string) *os.File {
+		if err := unix.Mkfifo(filepath.Join(dir, name), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = f.Close() })
+		return f
+	}
+	commands, done := pipe("commands"), pipe("done")
+	script := fmt.Sprintf("#!/bin/sh\necho \"$*\" >'%s'\nread -r code <'%s'\nexit \"$code\"\n", commands.Name(), done.Name())
+	if err := os.WriteFile(filepath.Join(dir, "docker"), []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		for in := bufio.NewScanner(commands); in.Scan(); {
+			code := 1
+			for _, n := range c.nodes {
+				switch in.Text() {
+				case fmt.Sprint("compose stop kafka-", n.addr.NodeID):
+					n.kill()
+					code = 0
+				case fmt.Sprint("compose start kafka-", n.addr.NodeID):
+					n.launch(t)
+					n.awaitReady(t)
+					code = 0
+				}
+			}
+			_, _ = fmt.Fprintln(done, code) // fails only after the test
+		}
+	}()
+	return dir
 }
