@@ -16,13 +16,25 @@ test-page: ## open the page of a node in Chromium (PICTURES=DIR keeps pictures)
 	cd test/interop && go test -count=1 -timeout $(TIMEOUT) -run TestPage .
 
 .PHONY: interop-suites
-interop-suites: ## run the test suites of Kafka clients against edged (SUITES="kgo sarama"; half an hour; root)
-	cd test/interop && SUITES="$(SUITES)" go test -count=1 -timeout 60m -run TestSuites -v .
+interop-suites: ## run the test suites of Kafka clients against edged (SUITES="kgo sarama", ONLY=transactions; half an hour; root)
+	cd test/interop && SUITES="$(SUITES)" ONLY="$(ONLY)" go test -count=1 -timeout 60m -run TestSuites -v .
 
 STRESS ?= 10m
 .PHONY: interop-stress
 interop-stress: ## run 24 Java clients against nodes of 64 MiB while leaders are killed (STRESS=10m)
 	cd test/interop && JUDGES=java STRESS=$(STRESS) go test -count=1 -timeout 60m -run 'TestStress$$' -v .
+
+.PHONY: interop-transactions
+interop-transactions: ## copy exactly once with Streams and three clients under kills, directly and by kafka-proxy (FOR=10m each)
+	cd test/interop && FOR=$(or $(FOR),10m) go test -count=1 -timeout 0 -run 'TestTransactions$$' -v .
+
+.PHONY: bench-transactions
+bench-transactions: ## commit the same transactions to edged and Apache Kafka, and print a table (TURNS=5)
+	cd test/interop && PEERS=1 go test -count=1 -timeout 60m -run 'TestCommits$$' -v .
+
+.PHONY: bench-before
+bench-before: ## compare plain writers with those of an earlier commit (BEFORE=HEAD, TURNS=5)
+	cd test/interop && BEFORE=$(or $(BEFORE),HEAD) go test -count=1 -timeout 60m -run 'TestBefore$$' -v .
 
 .PHONY: interop-ports
 interop-ports: ## measure the Kafka port beside the native port

@@ -280,7 +280,7 @@ func (s *cutScene) round(i int, way cut) {
 	}
 	s.load(time.Second / 2)
 	back := s.pauses()
-	s.memory = max(s.memory, s.c.nodes[0].peakMemory(s.t))
+	s.memory = max(s.memory, s.c.nodes[0].peakMemory(s.t, stressMemory))
 	for n, cl := range s.clients {
 		for k, what := range []string{"acknowledgement", "record"} {
 			longest := max(gone[n][k], back[n][k])

@@ -8,6 +8,7 @@
 //	make interop SHORT=1                without what takes long; what CI runs
 //	make interop-suites                 the clients' own test suites against edged
 //	make interop-stress                 24 clients for ten minutes while leaders are killed
+//	make interop-transactions FOR=10m   Streams and three clients copy exactly once while they and nodes are killed
 //	make interop-ports                  both ports of a node beside each other
 //	make interop-mqtt-cuts              100 MQTT clients while leaders vanish
 //	make interop-mqtt-links FOR=10m     200 real MQTT clients whose links drop while nodes are killed

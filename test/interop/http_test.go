@@ -127,7 +127,7 @@ func (c *cluster) followed(clients int, work func()) int64 {
 		})
 	}
 	work()
-	most := n.peakMemory(c.t)
+	most := n.peakMemory(c.t, stressMemory)
 	cancel()
 	following.Wait()
 	if brought.Load() == 0 {

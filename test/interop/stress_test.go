@@ -53,7 +53,7 @@ func (j *testedClient) stress(t *testing.T, length time.Duration) string {
 	confined := ""
 	proxied := os.Getenv("PROXY") != ""
 	c := startNodes(t, 3, func(_ int, n *node) {
-		confined = confine(t, n)
+		confined = confine(t, n, stressMemory)
 		if proxied {
 			n.openDoor(freePort(t, n.ip))
 		}
@@ -126,7 +126,7 @@ func (c *cluster) killLeaders(length time.Duration, programs ...*program) (kills
 			if !n.running() {
 				c.t.Fatalf("%s has ended by itself:\n%s", n.name, n.logTail())
 			}
-			most = max(most, n.peakMemory(c.t))
+			most = max(most, n.peakMemory(c.t, stressMemory))
 		}
 		if c.t.Failed() || time.Until(end) < killEvery/2 {
 			return kills, most
@@ -159,31 +159,32 @@ func checkThreads(t *testing.T, programs ...*program) {
 // unexpected matches what Kafka's client logs about an error that it does not handle.
 var unexpected = regexp.MustCompile(`(?i).*(uncaught|unexpected|Exception in thread).*`)
 
-// confine limits a node to 64 MiB and returns how: with a cgroup of its own, or, if cgroup v2 is not available, with the
+// confine limits a node to so many bytes and returns how: with a cgroup of its own, or, if cgroup v2 is not available, with the
 // --memory-limit that edged derives from such a cgroup.
-func confine(t *testing.T, n *node) string {
+func confine(t *testing.T, n *node, limit int64) string {
 	const root = "/sys/fs/cgroup"
 	controllers, err := os.ReadFile(filepath.Join(root, "cgroup.subtree_control"))
 	if err == nil && slices.Contains(strings.Fields(string(controllers)), "memory") {
-		dir := filepath.Join(root, fmt.Sprintf("edged-stress-%d-%s", os.Getpid(), n.name))
+		dir := filepath.Join(root, fmt.Sprintf("edged-stress-%d-%s", os.Getpid(), n.ip))
 		if err = os.Mkdir(dir, 0o755); err == nil {
 			t.Cleanup(func() { _ = os.Remove(dir) }) // it is empty by then
-			if err = os.WriteFile(filepath.Join(dir, "memory.max"), []byte(strconv.Itoa(stressMemory)), 0o600); err == nil {
+			if err = os.WriteFile(filepath.Join(dir, "memory.max"), []byte(strconv.FormatInt(limit, 10)), 0o600); err == nil {
 				n.group = dir
-				return "MemoryMax=64M"
+				return fmt.Sprintf("MemoryMax=%dM", limit>>20)
 			}
 		}
 	}
-	n.args = append(n.args, "--memory-limit", "48MiB")
+	derived := fmt.Sprintf("%dMiB", limit*3/4>>20)
+	n.args = append(n.args, "--memory-limit", derived)
 	if err == nil {
 		err = fmt.Errorf("%s has no memory controller", root)
 	}
-	return fmt.Sprintf("--memory-limit 48MiB, no control group: %v", err)
+	return fmt.Sprintf("--memory-limit %s, no control group: %v", derived, err)
 }
 
-// peakMemory returns the largest resident memory of the process so far, in bytes. It fails the test if more than 64 MiB are
+// peakMemory returns the largest resident memory of the process so far, in bytes. It fails the test if more than limit are
 // anonymous memory, which the kernel cannot reclaim.
-func (n *node) peakMemory(t *testing.T) int64 {
+func (n *node) peakMemory(t *testing.T, limit int64) int64 {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.proc.PID()))
 	if err != nil {
@@ -200,7 +201,7 @@ func (n *node) peakMemory(t *testing.T) int64 {
 		}
 		return kib << 10
 	}
-	if anon := field("RssAnon"); anon > stressMemory {
+	if anon := field("RssAnon"); anon > limit {
 		t.Errorf("%s holds %d MiB", n.name, anon>>20)
 	}
 	return field("VmHWM")

@@ -1,0 +1,76 @@
+"""Copies a topic in transactions with confluent-kafka; main.go describes the command line."""
+import itertools
+import sys
+import time
+
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+
+bootstrap, source, target, group, name, membership = sys.argv[1:]
+producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": name, "transaction.timeout.ms": 30000})
+consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False,
+                     "session.timeout.ms": 10000, **({"group.instance.id": name} if membership == "static" else {})})
+
+
+def retried(call, *args):
+    while True:
+        try:
+            return call(*args)
+        except KafkaException as e:
+            if not e.args[0].retriable():
+                raise
+            print(e, file=sys.stderr)
+
+
+def copy(records, commit):
+    """Returns whether the transaction is committed."""
+    ends = {r.partition(): TopicPartition(source, r.partition(), r.offset() + 1) for r in records}
+    producer.begin_transaction()
+    try:
+        for r in records:
+            producer.produce(target, key=r.key(), value=r.value())
+        producer.flush()
+        retried(producer.send_offsets_to_transaction, list(ends.values()), consumer.consumer_group_metadata())
+        time.sleep(0.2)
+        if commit:
+            retried(producer.commit_transaction)
+            return True
+    except KafkaException as e:
+        if not e.args[0].txn_requires_abort():
+            raise
+        print(e, file=sys.stderr)
+    retried(producer.abort_transaction)
+    return False
+
+
+def rewind(records):
+    first = {}
+    for r in records:
+        first.setdefault(r.partition(), r.offset())
+    for p in consumer.assignment():
+        if p.partition in first:
+            p.offset = first[p.partition]
+            consumer.seek(p)
+
+
+def poll():
+    """Returns records. It drops those that were polled before a rebalance, because their partitions may have moved."""
+    polled.clear()
+    while len(polled) < 500 and (r := consumer.poll(0 if polled else 1)) is not None:
+        if r.error():
+            print(r.error(), file=sys.stderr)
+        else:
+            polled.append(r)
+    return polled
+
+
+polled = []
+retried(producer.init_transactions)
+consumer.subscribe([source], on_revoke=lambda *_: polled.clear())
+for n in itertools.count(1):
+    while not poll():
+        pass
+    if copy(polled, n % 5 != 0):
+        print("commit", flush=True)
+    else:
+        print("abort", flush=True)
+        rewind(polled)
