@@ -263,6 +263,24 @@ func TestTransaction_outlastsRetentionAndReachesAReplicaBySnapshot(t *testing.T)
 	s.awaitOffsets(5, 5)
 }
 
+// The snapshot's producer table knows of the marker long before the replica has it.
+func TestTransaction_staysUnstableOnAReplicaThatIsBeingFilled(t *testing.T) {
+	s := transactionSim(t, 3, func(s *sim) { s.limits.Message, s.limits.Inflight = 256, 256 })
+	s.put(1, 1)
+	s.crash(2, true)
+	s.put(1, 3)
+	s.await("equal replicas", time.Second, s.settled(1))
+	s.expect(nil, func(done func(error)) Event {
+		return &LogStartRequest{Group: 1, Index: s.group(s.leader(1), 1).log.last, Base: 3, Offset: 3, Force: true, Done: done}
+	})
+	s.transact(StepOpen, 7, 0, 1, nil)
+	s.write(write{producer: 7}, nil)
+	s.put(1, 50)
+	s.transact(StepAbort, 7, 0, 1, nil)
+	s.boot(2)
+	s.awaitOffsets(56, 56)
+}
+
 func TestTransaction_openOnesAreBoundedAndNeverEvicted(t *testing.T) {
 	s := transactionSim(t, 1, func(s *sim) { s.limits.Producers = 4 })
 	for id := range int64(maxOpenTransactions) {

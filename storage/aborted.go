@@ -20,6 +20,8 @@ const (
 	// because the caller will ask for the next transactions too.
 	outcomesAhead = 256
 	entriesAhead  = 64
+	// longTransaction is the distance in offsets from which an outcome is remembered when its marker is written.
+	longTransaction = 4096
 )
 
 // outcome is how a transaction has ended. It holds for as long as the log has its marker: the entry index in term.
@@ -62,6 +64,19 @@ func (o *outcomes) remember(found []outcome) {
 		}
 		o.ring[o.next] = x
 		o.next++
+	}
+}
+
+// appended remembers the outcome of a long transaction if e is its marker. The readers that have waited for it then need
+// no search.
+func (o *outcomes) appended(id record.GroupID, e *Entry) {
+	b := record.Batch(e.Data)
+	if len(b) < record.BatchHeaderSize || !b.IsMarker() {
+		return
+	}
+	if m, err := b.Marker(); err == nil && m.First != record.NoRecords && e.BaseOffset-m.First >= longTransaction {
+		o.remember([]outcome{{Aborted: record.Aborted{Producer: m.Producer, First: m.First, Last: e.BaseOffset}, commit: m.Commit,
+			group: id, index: e.Index, term: e.Term}})
 	}
 }
 

@@ -147,6 +147,26 @@ func TestAborted_forgetsTheOutcomesOfAReplacedLog(t *testing.T) {
 	}
 }
 
+func TestAborted_knowsALongTransactionWithoutASearchUntilItsMarkerIsReplaced(t *testing.T) {
+	s := mustOpen(t, vfs.NewMem(), Options{})
+	defer mustClose(t, s)
+	l := newMarkedLog(1)
+	for range longTransaction {
+		l.write(1, 1)
+	}
+	l.mark(1, true)
+	mustCommit(t, s, create(7), Update{Group: 7, Entries: l.entries})
+	if x, ok := s.outcomes.find(7, l.entries[0].Data); !ok || !x.commit {
+		t.Fatalf("%+v, %v", x, ok)
+	}
+	l.term, l.entries = 2, l.entries[:longTransaction]
+	l.add(record.Marker{Producer: 1}.Batch(1))
+	mustCommit(t, s, Update{Group: 7, Entries: l.entries[longTransaction:]})
+	if _, aborted, err := s.AbortedBatch(7, l.entries[0].Data, l.end()); err != nil || !aborted {
+		t.Fatal(aborted, err)
+	}
+}
+
 // BenchmarkAborted_longTransaction is the first read of a transaction whose marker lies 100,000 batches further.
 func BenchmarkAborted_longTransaction(b *testing.B) {
 	s, l := mustOpen(b, vfs.NewMem(), Options{}), newMarkedLog(1)

@@ -319,6 +319,7 @@ func (w *writer) appendEntry(g *group, e *Entry) error {
 			return err
 		}
 		g.tailMaxTs = max(g.tailMaxTs, e.MaxTimestamp)
+		w.s.outcomes.appended(g.id, e)
 	}
 	size := uint64(len(e.Data))
 	g.tailBytes += size
