@@ -1,0 +1,382 @@
+package consumergroup
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"edged/internal/fair"
+	"edged/internal/reconcile"
+	"edged/record"
+)
+
+const (
+	// heartbeatInterval is what members are asked for, and changingInterval while they approach their target.
+	heartbeatInterval = 3 * time.Second
+	changingInterval  = 200 * time.Millisecond
+	// rematchEvery is how often a pattern is matched again without a new topic, because the user's rights may change.
+	rematchEvery = 30 * time.Second
+	// maxWaiting bounds the steps of one group that wait for the log.
+	maxWaiting = 2 * MaxMembers
+	// maxConsumersBytes bounds a group with the consumer protocol, so that any change of it fits into a command.
+	maxConsumersBytes = MaxMembersBytes + MaxAssignmentBytes
+)
+
+// liveConsumers is the coordinator's memory of a group with the consumer protocol, while it has members or steps. The
+// group itself is only in the State. So a step starts when the command of the previous one is applied.
+type liveConsumers struct {
+	name     string
+	sessions map[string]*session // by member id
+	revision uint64              // of the stored group that the sessions belong to
+	waiting  []step
+	writing  bool
+	expiring bool // a step that removes members is waiting or being written
+	warned   bool // of classic consumers that wait
+}
+
+// step is one change of a group: a heartbeat, or a removal of members.
+type step struct {
+	client fair.Holder
+	joins  bool
+	change func(*reconcile.Group) (*reconcile.Group, error)
+	// done gets the group before and after the step, when that is committed.
+	done func(before, after *reconcile.Group, err error)
+}
+
+// session is what a new coordinator need not know of a member.
+type session struct {
+	client      fair.Holder
+	deadline    Time
+	revokeBy    Time // never, unless the member has partitions to give up
+	resendAt    Time // when a heartbeat gets the assignment again
+	unconfirmed bool // the member has not listed its new assignment yet
+	rematchAt   Time
+	born        record.GroupID // when its pattern was matched
+}
+
+// loadConsumers gives the members of a stored group their full timeouts.
+func (c *Coordinator) loadConsumers(name string) {
+	if stored := c.cfg.State.head(name).consumers; stored.hasMembers() {
+		l := &liveConsumers{name: name, sessions: map[string]*session{}}
+		c.consumers[name] = l
+		c.syncSessions(l, stored.Group)
+	}
+}
+
+// syncSessions makes the sessions those of the group's members.
+func (c *Coordinator) syncSessions(l *liveConsumers, g *reconcile.Group) {
+	maps.DeleteFunc(l.sessions, func(id string, _ *session) bool { return g.Member(id, "") == nil })
+	for _, m := range g.Members {
+		s := l.sessions[m.ID]
+		if s == nil {
+			s = &session{deadline: c.now + c.cfg.Timing.session(), revokeBy: never}
+			l.sessions[m.ID] = s
+		}
+		if !m.Revoking() {
+			s.revokeBy = never
+		} else if s.revokeBy == never {
+			s.revokeBy = c.now + ms(m.RebalanceMs)
+		}
+		c.nextExpiry = min(c.nextExpiry, s.deadline, s.revokeBy)
+	}
+}
+
+func (t *Timing) session() time.Duration {
+	if t.Session > 0 {
+		return t.Session
+	}
+	return DefaultTiming().Session
+}
+
+// ConsumerHeartbeat implements ConsumerGroupHeartbeat. done is called when the heartbeat's change is committed to the
+// log. A heartbeat that changes nothing writes nothing. The cluster must have enabled record.ConsumerProtocol.
+func (c *Coordinator) ConsumerHeartbeat(client Client, r reconcile.Request, done func(reconcile.Response, error)) {
+	err := r.Check()
+	switch classic := c.groups[r.Group]; {
+	case r.Group == "" || len(r.Group) > MaxNameBytes:
+		err = fmt.Errorf("a group's name of %d bytes, 1 to %d are allowed: %w", len(r.Group), MaxNameBytes, record.ErrInvalidRequest)
+	case err != nil:
+	case r.Epoch != reconcile.Joining && c.consumers[r.Group] == nil:
+		err = record.ErrUnknownMember
+	case classic != nil && len(classic.members) > 0 && classic.protocolType != consumerType:
+		err = fmt.Errorf("group %.80q is of type %.80q, not of consumers: %w", r.Group, classic.protocolType, record.ErrUnknownGroup)
+	case classic != nil:
+		err = c.waitForOthers(r.Group, "consumer", "classic", &classic.warned)
+	}
+	if err != nil {
+		done(reconcile.Response{}, err)
+		return
+	}
+	if r.Member == "" {
+		r.Member = c.cfg.MemberID(r.ClientID)
+	}
+	var cluster reconcile.Cluster
+	c.enqueue(r.Group, step{
+		client: fair.Holder(client), joins: r.Epoch == reconcile.Joining,
+		change: func(g *reconcile.Group) (*reconcile.Group, error) {
+			cluster = c.cluster(c.consumers[r.Group], r.Member, client)
+			return c.afterHeartbeat(g, &r, cluster)
+		},
+		done: func(before, after *reconcile.Group, err error) {
+			if err != nil {
+				done(reconcile.Response{}, err)
+				return
+			}
+			if s := c.consumers[r.Group].sessions[r.Member]; s != nil && cluster.Rematch {
+				s.client, s.born, s.rematchAt = fair.Holder(client), cluster.Born, c.now+rematchEvery
+			}
+			done(c.respond(&r, before, after), nil)
+		},
+	})
+}
+
+// waitForOthers returns the temporary error for a consumer whose group has members of the other protocol. It retries, and
+// takes over when the last of them has left. So a rolling restart can change the protocol.
+func (c *Coordinator) waitForOthers(group, own, other string, warned *bool) error {
+	text := fmt.Sprintf("consumers with group.protocol=%s wait until the members with group.protocol=%s have left group %.80q",
+		own, other, group)
+	if !*warned && c.cfg.Warn != nil {
+		*warned = true
+		c.cfg.Warn(text + "; give all its consumers the same protocol")
+	}
+	return fmt.Errorf("%s: %w", text, record.ErrCoordinatorLoading)
+}
+
+// admitClassic returns why a member with the classic protocol cannot join a group now.
+func (c *Coordinator) admitClassic(req *JoinRequest) error {
+	switch l := c.consumers[req.Group]; {
+	case l == nil:
+		return nil
+	case req.ProtocolType != consumerType:
+		return record.ErrGroupProtocol
+	default:
+		return c.waitForOthers(req.Group, "classic", "consumer", &l.warned)
+	}
+}
+
+// cluster returns the topics for a member's heartbeat.
+func (c *Coordinator) cluster(l *liveConsumers, member string, client Client) reconcile.Cluster {
+	born := c.cfg.Born() // read first, so that the topics are at least as new
+	s := l.sessions[member]
+	return reconcile.Cluster{
+		Born: born, Rematch: s == nil || s.born != born || s.rematchAt <= c.now,
+		Topic: func(name string) (reconcile.Topic, bool) {
+			if t, ok := c.cfg.Topic(name); ok {
+				return reconcile.Topic{Name: name, ID: t.ID, Partitions: t.Partitions}, true
+			}
+			return reconcile.Topic{}, false
+		},
+		Names: func() []string {
+			if c.cfg.TopicNames == nil {
+				return nil
+			}
+			return c.cfg.TopicNames()
+		},
+		SameUser: func(id string) bool {
+			o := l.sessions[id]
+			return o != nil && o.rematchAt > 0 && o.client.User == client.User
+		},
+	}
+}
+
+// afterHeartbeat returns the group after a heartbeat, if the client's rights allow that.
+func (c *Coordinator) afterHeartbeat(g *reconcile.Group, r *reconcile.Request, cluster reconcile.Cluster) (*reconcile.Group, error) {
+	next, err := g.Heartbeat(r, cluster)
+	if err != nil {
+		return nil, err
+	}
+	if s := c.consumers[r.Group].sessions[r.Member]; s != nil { // also if the log refuses the change
+		s.deadline = c.now + c.cfg.Timing.session()
+	}
+	old, m := g.Member(r.Member, r.Instance), next.Member(r.Member, "")
+	if r.MayEnter != nil && m != nil && m != old && (old == nil || !slices.Equal(old.Subscribed(), m.Subscribed())) {
+		committed, members := c.Topics(r.Group)
+		err = r.MayEnter(m.Subscribed(), committed, members)
+	}
+	return next, err
+}
+
+// respond returns the answer to a heartbeat. The assignment is repeated until the member lists it, because a proxy may
+// have lost an answer without the member noticing.
+func (c *Coordinator) respond(r *reconcile.Request, before, after *reconcile.Group) reconcile.Response {
+	l := c.consumers[r.Group]
+	if r.Epoch < 0 {
+		c.noticeConsumers(l, "member %.80q leaves", r.Member)
+		return reconcile.Response{Member: r.Member, Epoch: r.Epoch}
+	}
+	old, m, s := before.Member(r.Member, ""), after.Member(r.Member, ""), l.sessions[r.Member]
+	if old == nil {
+		c.noticeConsumers(l, "member %.80q joins in epoch %d", m.ID, m.Epoch)
+	}
+	out := reconcile.Response{Member: m.ID, Epoch: m.Epoch, Interval: min(heartbeatInterval, c.cfg.Timing.session()/3)}
+	assigned := m.Assigned()
+	changed := old == nil || old != m && !slices.Equal(old.Assigned(), assigned)
+	if r.Owned != nil || changed {
+		s.unconfirmed = changed || !slices.Equal(r.Owned, assigned)
+		if !s.unconfirmed {
+			s.resendAt = never
+		}
+	}
+	if changed || r.Full() || r.Epoch != m.Epoch && m == old || s.resendAt <= c.now {
+		out.Assigned, s.resendAt = assigned, never
+	}
+	if s.unconfirmed && s.resendAt == never {
+		s.resendAt = c.now + out.Interval
+	}
+	if !after.Settled(m) {
+		out.Interval = min(out.Interval, changingInterval)
+	}
+	return out
+}
+
+func (c *Coordinator) noticeConsumers(l *liveConsumers, format string, args ...any) {
+	c.cfg.Notice(fmt.Sprintf("group %s: ", l.name) + fmt.Sprintf(format, args...))
+}
+
+// enqueue runs a step after the earlier ones of its group.
+func (c *Coordinator) enqueue(group string, s step) {
+	l := c.consumers[group]
+	if l == nil {
+		l = &liveConsumers{name: group, sessions: map[string]*session{}}
+		c.consumers[group] = l
+	}
+	if len(l.waiting) >= maxWaiting {
+		s.done(nil, nil, fmt.Errorf("%d heartbeats of group %.80q wait for the log: %w", maxWaiting, group, record.ErrBusy))
+		return
+	}
+	l.waiting = append(l.waiting, s)
+	c.runSteps(l)
+}
+
+// runSteps runs the waiting steps, until one has to wait for the log.
+func (c *Coordinator) runSteps(l *liveConsumers) {
+	for !l.writing && len(l.waiting) > 0 {
+		s := l.waiting[0]
+		l.waiting = slices.Delete(l.waiting, 0, 1)
+		if err := c.runStep(l, s); err != nil {
+			s.done(nil, nil, err)
+		}
+	}
+	if !l.writing && len(l.sessions) == 0 {
+		delete(c.consumers, l.name)
+	}
+}
+
+// runStep calls the step's done function, now or later, unless it returns an error.
+func (c *Coordinator) runStep(l *liveConsumers, s step) error {
+	stored := c.cfg.State.head(l.name)
+	before := stored.consumersOrNew()
+	if stored.consumers.revision != l.revision {
+		l.revision = stored.consumers.revision // a command may be applied although its proposal failed
+		c.syncSessions(l, before)
+	}
+	after, err := s.change(before)
+	if err != nil {
+		return err
+	}
+	change, changed := before.ChangeTo(after)
+	if !changed {
+		s.done(before, after, nil)
+		return nil
+	}
+	_, growth := stored.becoming(l.name, after)
+	if err := c.admitConsumers(l.name, s, after, growth); err != nil {
+		return err
+	}
+	cmd := &changeConsumers{group: l.name, revision: stored.consumers.revision, Change: change}
+	if len(after.Members) == 0 {
+		cmd.emptySince = c.cfg.Wall()
+	}
+	l.writing = true
+	c.change(s.client, l.name, growth, cmd, func(err error) {
+		if c.closed {
+			s.done(nil, nil, record.ErrNotCoordinator)
+			return
+		}
+		if errors.Is(err, record.ErrLimit) {
+			c.cfg.Limited(Client(s.client), err)
+		}
+		if err == nil {
+			c.syncSessions(l, after)
+		}
+		s.done(before, after, temporary(err))
+		l.writing = false
+		c.runSteps(l)
+	})
+	return nil
+}
+
+// admitConsumers returns why a group may not grow. Only a member that joins gets an error that ends its consumer.
+func (c *Coordinator) admitConsumers(name string, s step, after *reconcile.Group, growth int) error {
+	if size := consumersSize(name, after); len(after.Members) > MaxMembers || growth > 0 && size > maxConsumersBytes {
+		text := fmt.Sprintf("group %.80q would have %d members (at most %d) and %d bytes (at most %d); split it into several groups",
+			name, len(after.Members), MaxMembers, size, maxConsumersBytes)
+		if s.joins {
+			return fmt.Errorf("%s: %w", text, record.ErrGroupFull)
+		}
+		err := fmt.Errorf("%s: %w", text, record.ErrLimit)
+		c.cfg.Limited(Client(s.client), err)
+		return temporary(err)
+	}
+	return temporary(c.admit(s.client, name, growth))
+}
+
+// temporary makes a member retry when the state is full: there is room again when groups are deleted.
+func temporary(err error) error {
+	if errors.Is(err, record.ErrLimit) {
+		return fmt.Errorf("%v: %w", err, record.ErrBusy)
+	}
+	return err
+}
+
+// expireConsumers removes the members whose timeouts have passed, and sets nextExpiry.
+func (c *Coordinator) expireConsumers() {
+	c.nextExpiry = never
+	for _, name := range slices.Sorted(maps.Keys(c.consumers)) {
+		l := c.consumers[name]
+		due := false
+		for _, s := range l.sessions {
+			at := min(s.deadline, s.revokeBy)
+			if at <= c.now {
+				due, at = true, c.now+c.cfg.Timing.SaveAgain // in case the removal fails
+			}
+			c.nextExpiry = min(c.nextExpiry, at)
+		}
+		if due && !l.expiring {
+			l.expiring = true
+			c.enqueue(name, step{
+				change: func(g *reconcile.Group) (*reconcile.Group, error) { return g.Without(c.overdue(l, g)...), nil },
+				done:   func(_, _ *reconcile.Group, _ error) { l.expiring = false },
+			})
+		}
+	}
+}
+
+// overdue returns the members to remove. It runs as a step, so heartbeats that came in time have counted.
+func (c *Coordinator) overdue(l *liveConsumers, g *reconcile.Group) (ids []string) {
+	for _, m := range g.Members {
+		switch s := l.sessions[m.ID]; {
+		case s.deadline <= c.now:
+			c.noticeConsumers(l, "member %.80q was not heard for %v", m.ID, c.cfg.Timing.session())
+		case s.revokeBy <= c.now:
+			c.noticeConsumers(l, "member %.80q did not give up its partitions within %v", m.ID, ms(m.RebalanceMs))
+		default:
+			continue
+		}
+		ids = append(ids, m.ID)
+	}
+	return ids
+}
+
+// closeConsumers answers the steps that have not begun.
+func (c *Coordinator) closeConsumers(err error) {
+	for _, name := range slices.Sorted(maps.Keys(c.consumers)) {
+		l := c.consumers[name]
+		for _, s := range l.waiting {
+			s.done(nil, nil, err)
+		}
+		l.waiting = nil
+	}
+}

@@ -1,0 +1,96 @@
+package consumergroup
+
+import (
+	"edged/internal/reconcile"
+	"edged/record"
+)
+
+// consumerGroup returns a group that has the consumer protocol, or nil. An empty one counts as classic from the first
+// classic join.
+func (c *Coordinator) consumerGroup(name string) *reconcile.Group {
+	if c.groups[name] != nil {
+		return nil
+	}
+	return c.cfg.State.head(name).consumers.Group
+}
+
+// activeConsumers is consumerGroup for a group with members.
+func (c *Coordinator) activeConsumers(name string) *reconcile.Group {
+	if c.consumers[name] == nil {
+		return nil
+	}
+	if g := c.consumerGroup(name); g != nil && len(g.Members) > 0 {
+		return g
+	}
+	return nil
+}
+
+// HasMemberEpoch reports whether a member uses the consumer protocol.
+func (c *Coordinator) HasMemberEpoch(group, member string) bool {
+	g := c.activeConsumers(group)
+	return g != nil && g.Member(member, "") != nil
+}
+
+// CheckMemberEpoch returns why a member with the consumer protocol may not fetch offsets. It accepts any request for a
+// classic group.
+func (c *Coordinator) CheckMemberEpoch(id Identity) error {
+	if g := c.consumerGroup(id.Group); g != nil {
+		return c.checkConsumer(g, id, nil)
+	}
+	return nil
+}
+
+// checkConsumer returns why a member may not commit offsets. Without offsets it needs its present epoch.
+func (c *Coordinator) checkConsumer(g *reconcile.Group, id Identity, offsets []PartitionCommit) error {
+	m, err := g.Identify(id.Member, id.Instance)
+	switch {
+	case err != nil || id.Generation > 0 && id.Generation == m.Epoch:
+		return err
+	case len(offsets) == 0:
+		return reconcile.ErrStaleEpoch
+	}
+	for _, o := range offsets {
+		if t, _ := c.cfg.Topic(o.Topic); !m.MayCommit(id.Generation, reconcile.Partition{Topic: t.ID, Number: o.Partition}) {
+			return reconcile.ErrStaleEpoch
+		}
+	}
+	return nil
+}
+
+// consumerTopics returns the topics that the members of a group with the consumer protocol subscribe to. It is nil
+// without such members.
+func (c *Coordinator) consumerTopics(name string) map[string]bool {
+	g := c.activeConsumers(name)
+	if g == nil {
+		return nil
+	}
+	topics := map[string]bool{}
+	for _, m := range g.Members {
+		for _, t := range m.Subscribed() {
+			topics[t] = true
+		}
+	}
+	return topics
+}
+
+// removeConsumers is Leave for a group with the consumer protocol: operators remove static members with it. If the
+// removal is not committed, the member's timeout ends it.
+func (c *Coordinator) removeConsumers(name string, g *reconcile.Group, members []Leaving) []error {
+	errs := make([]error, len(members))
+	var ids []string
+	for i, l := range members {
+		switch m := g.Member(l.Member, l.Instance); {
+		case m == nil:
+			errs[i] = record.ErrUnknownMember
+		case l.Member != "" && l.Member != m.ID:
+			errs[i] = record.ErrFencedInstance
+		default:
+			ids = append(ids, m.ID)
+		}
+	}
+	c.enqueue(name, step{
+		change: func(g *reconcile.Group) (*reconcile.Group, error) { return g.Without(ids...), nil },
+		done:   func(_, _ *reconcile.Group, _ error) {},
+	})
+	return errs
+}

@@ -1,0 +1,249 @@
+package consumergroup
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"edged/internal/reconcile"
+	"edged/record"
+)
+
+// kindChangeConsumers belongs to record.ConsumerProtocol.
+const kindChangeConsumers kind = 1<<8 + 6
+
+// consumers is the stored part of a group with the consumer protocol. Its Group has no members, and its Generation is
+// the epoch. So epochs and generations keep rising when a group changes its protocol.
+type consumers struct {
+	*reconcile.Group
+	revision uint64 // index of the last changeConsumers
+}
+
+// changeConsumers changes a group with the consumer protocol, or makes one of a group without members.
+type changeConsumers struct {
+	group      string
+	revision   uint64 // that the change was computed from; 0 if the group was of no such kind
+	emptySince int64
+	reconcile.Change
+}
+
+func (*changeConsumers) kind() kind { return kindChangeConsumers }
+
+func (c *changeConsumers) fields(x *codec) {
+	x.str("group", &c.group, 1, MaxNameBytes)
+	number(x, "index", &c.revision, math.MaxUint64)
+	number(x, "time", &c.emptySince, math.MaxInt64)
+	consumerFields(x, &c.Group)
+	yesOrNo(x, "same topics", &c.SameTopics)
+	list(x, "removed members", &c.Removed, MaxMembers, 2, func(id *string) { x.str("member", id, 1, reconcile.MaxIDBytes) })
+}
+
+func (c *changeConsumers) apply(s *State, index uint64) error {
+	g := s.groups[c.group]
+	if g == nil {
+		g = &storedGroup{}
+	}
+	if g.consumers.revision != c.revision || len(g.Members) > 0 {
+		return fmt.Errorf("group %.80q has changed meanwhile: %w", c.group, record.ErrBusy)
+	}
+	next := g.consumersOrNew().With(&c.Change)
+	if len(next.Members) > MaxMembers {
+		return fmt.Errorf("%d members are the most a group can have: %w", MaxMembers, record.ErrGroupFull)
+	}
+	head, by := g.becoming(c.group, next)
+	if err := s.room(c.group, by); err != nil {
+		return err
+	}
+	head.EmptySince = c.emptySince
+	g.Group, g.consumers, g.changed = head, consumers{next, index}, index
+	s.groups[c.group] = g
+	s.grow(g, by)
+	return nil
+}
+
+func (g *storedGroup) consumersOrNew() *reconcile.Group {
+	if g.consumers.Group == nil {
+		return &reconcile.Group{Epoch: g.Generation, TargetEpoch: g.Generation}
+	}
+	return g.consumers.Group
+}
+
+// becoming returns the Group that stands for next, and by how much g grows with both. g has no name if it is new.
+func (g *storedGroup) becoming(name string, next *reconcile.Group) (head Group, growth int) {
+	head = Group{Name: name, ProtocolType: consumerType, Generation: next.Epoch}
+	growth = head.size() + consumersSize(name, next)
+	if g.Name != "" {
+		growth -= g.Group.size() + consumersSize(name, g.consumers.Group)
+	}
+	return head, growth
+}
+
+func (c consumers) hasMembers() bool { return c.Group != nil && len(c.Members) > 0 }
+
+// head returns a copy of a group without its offsets. It is the zero value for a group that does not exist.
+func (s *State) head(name string) storedGroup {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if g := s.groups[name]; g != nil {
+		return storedGroup{Group: g.Group, consumers: g.consumers}
+	}
+	return storedGroup{}
+}
+
+// namedConsumers is an element of a snapshot's list of groups with the consumer protocol.
+type namedConsumers struct {
+	name string
+	consumers
+}
+
+// consumersSection carries that list. It follows the groups, which are sorted.
+func consumersSection(x *codec, groups []*storedGroup) {
+	var all []namedConsumers
+	for _, g := range groups {
+		if x.err == nil && g.consumers.Group != nil {
+			all = append(all, namedConsumers{g.Name, g.consumers})
+		}
+	}
+	list(x, "groups with the consumer protocol", &all, MaxGroups, 9, func(c *namedConsumers) {
+		if x.decode {
+			c.Group = &reconcile.Group{}
+		}
+		x.str("group", &c.name, 1, MaxNameBytes)
+		number(x, "index", &c.revision, math.MaxUint64)
+		consumerFields(x, c.Group)
+		i := slices.IndexFunc(groups, func(g *storedGroup) bool { return g.Name == c.name })
+		if i < 0 || len(groups[i].Members) > 0 {
+			x.fail("group", "%.80q is missing, out of order or classic", c.name)
+			return
+		}
+		if x.decode {
+			groups[i].consumers = c.consumers
+		}
+		groups = groups[i+1:]
+	})
+}
+
+func consumerFields(x *codec, g *reconcile.Group) {
+	number(x, "epoch", &g.Epoch, math.MaxInt32)
+	number(x, "target epoch", &g.TargetEpoch, math.MaxInt32)
+	x.str("assignor", &g.Assignor, 0, maxAssignorBytes)
+	number(x, "newest partition", &g.Born, math.MaxInt64)
+	lastTopic, lastID := "", ""
+	list(x, "topics", &g.Topics, MaxStateBytes, 19, func(t *reconcile.Topic) {
+		x.str("topic", &t.Name, 1, maxTopicNameBytes)
+		x.ascends(&lastTopic, t.Name)
+		topicID(x, &t.ID)
+		number(x, "partitions", &t.Partitions, maxPartition)
+	})
+	list(x, "members", &g.Members, MaxMembers, 15, func(p **reconcile.Member) {
+		if x.decode {
+			*p = &reconcile.Member{}
+		}
+		consumerMemberFields(x, *p)
+		x.ascends(&lastID, (*p).ID)
+	})
+}
+
+func consumerMemberFields(x *codec, m *reconcile.Member) {
+	x.str("member", &m.ID, 1, reconcile.MaxIDBytes)
+	x.str("instance", &m.Instance, 0, reconcile.MaxIDBytes)
+	x.str("rack", &m.Rack, 0, reconcile.MaxIDBytes)
+	x.str("client", &m.ClientID, 0, reconcile.MaxClientBytes)
+	x.str("host", &m.ClientHost, 0, reconcile.MaxClientBytes)
+	signed(x, "epoch", &m.Epoch)
+	number(x, "previous epoch", &m.PreviousEpoch, math.MaxInt32)
+	number(x, "rebalance timeout", &m.RebalanceMs, math.MaxInt32)
+	x.str("assignor", &m.Assignor, 0, maxAssignorBytes)
+	x.str("pattern", &m.Pattern, 0, reconcile.MaxPatternBytes)
+	for _, names := range []*[]string{&m.Names, &m.Matched} {
+		last := ""
+		list(x, "topics", names, MaxStateBytes, 2, func(name *string) {
+			x.str("topic", name, 1, maxTopicNameBytes)
+			x.ascends(&last, *name)
+		})
+	}
+	var last reconcile.Partition
+	list(x, "target", &m.Target, MaxStateBytes, 2, func(p *reconcile.Partition) { nextPartition(x, &last, p) })
+	last = reconcile.Partition{}
+	list(x, "partitions", &m.Held, MaxStateBytes, 4, func(h *reconcile.Holding) {
+		nextPartition(x, &last, &h.Partition)
+		number(x, "epoch", &h.Since, math.MaxInt32)
+		yesOrNo(x, "revoking", &h.Revoking)
+	})
+}
+
+// nextPartition carries an element of a sorted list. The topic's id is written only where it changes.
+func nextPartition(x *codec, last, p *reconcile.Partition) {
+	other := p.Topic != last.Topic
+	if yesOrNo(x, "other topic", &other); other {
+		if topicID(x, &p.Topic); slices.Compare(p.Topic[:], last.Topic[:]) <= 0 {
+			x.fail("topic", "%v is not in order", p.Topic)
+		}
+	} else if x.decode {
+		p.Topic = last.Topic
+	}
+	if number(x, "partition", &p.Number, maxPartition); !other && p.Number < last.Number {
+		x.fail("partition", "%d is not in order", p.Number)
+	}
+	*last = reconcile.Partition{Topic: p.Topic, Number: p.Number + 1}
+}
+
+func topicID(x *codec, id *record.TopicID) {
+	s := string(id[:])
+	if x.str("topic id", &s, len(id), len(id)); x.decode {
+		copy(id[:], s)
+	}
+}
+
+func yesOrNo(x *codec, what string, v *bool) {
+	var n uint8
+	if *v {
+		n = 1
+	}
+	if number(x, what, &n, 1); x.decode {
+		*v = n == 1
+	}
+}
+
+// Upper bounds of what the parts of such a group take in a snapshot, in bytes, beside their strings.
+const (
+	maxAssignorBytes = 16
+	consumersCost    = 48 + maxAssignorBytes
+	consumerCost     = 48 + maxAssignorBytes
+	topicIDCost      = 17
+	targetCost       = 4
+	holdingCost      = 10
+)
+
+// consumersSize is an upper bound of what a group takes in a snapshot's second list. It includes room for the members
+// to hold their targets, so that a full state does not stop a rebalance half-way.
+func consumersSize(name string, g *reconcile.Group) int {
+	if g == nil {
+		return 0
+	}
+	n := consumersCost + len(name)
+	for _, t := range g.Topics {
+		n += 5 + topicIDCost + len(t.Name)
+	}
+	for _, m := range g.Members {
+		n += consumerCost + len(m.ID) + len(m.Instance) + len(m.Rack) + len(m.ClientID) + len(m.ClientHost) + len(m.Pattern)
+		for _, names := range [][]string{m.Names, m.Matched} {
+			for _, name := range names {
+				n += 2 + len(name)
+			}
+		}
+		targetIDs, heldIDs := 0, 0
+		for i, p := range m.Target {
+			if i == 0 || p.Topic != m.Target[i-1].Topic {
+				targetIDs += topicIDCost
+			}
+		}
+		for i, h := range m.Held {
+			if i == 0 || h.Topic != m.Held[i-1].Topic {
+				heldIDs += topicIDCost
+			}
+		}
+		n += targetIDs + targetCost*len(m.Target) + max(targetIDs+holdingCost*len(m.Target), heldIDs+holdingCost*len(m.Held))
+	}
+	return n
+}

@@ -1,0 +1,57 @@
+package serve
+
+import (
+	"context"
+	"fmt"
+
+	"edged/consumergroup"
+	"edged/internal/fair"
+	"edged/internal/reconcile"
+	"edged/record"
+	"edged/rights"
+	"edged/transport/kafka"
+)
+
+var _ kafka.ConsumerGroups = kafkaGroups{}
+
+// ConsumerHeartbeat lets a member with the consumer protocol join, continue or leave.
+func (k kafkaGroups) ConsumerHeartbeat(ctx context.Context, req reconcile.Request) (reconcile.Response, error) {
+	if err := k.refuseCheckpoints(req.Group); err != nil {
+		return reconcile.Response{}, err
+	}
+	if !k.srv.View.Picture().Enabled(record.ConsumerProtocol) {
+		return reconcile.Response{}, record.ErrNoCoordinator
+	}
+	return askGroup(ctx, k.groupLogs, req.Group, func(c *consumergroup.Coordinator, done func(reconcile.Response, error)) {
+		c.ConsumerHeartbeat(consumergroup.Client(fair.HolderOf(ctx)), req, done)
+	})
+}
+
+// DescribeConsumers describes a group with the consumer protocol.
+func (k kafkaGroups) DescribeConsumers(ctx context.Context, group string) (reconcile.Description, error) {
+	return askGroup(ctx, k.groupLogs, group, func(c *consumergroup.Coordinator, done func(reconcile.Description, error)) {
+		if d := c.Describe(group).Consumer; d != nil {
+			done(*d, nil)
+			return
+		}
+		done(reconcile.Description{}, fmt.Errorf("group %.80q with the consumer protocol: %w", group, record.ErrUnknownGroup))
+	})
+}
+
+// CheckMemberEpoch returns why a member may not fetch offsets.
+func (k kafkaGroups) CheckMemberEpoch(ctx context.Context, id kafka.MemberIdentity) error {
+	_, err := askGroup(ctx, k.groupLogs, id.Group, func(c *consumergroup.Coordinator, done func(struct{}, error)) {
+		done(struct{}{}, c.CheckMemberEpoch(consumergroup.Identity(id)))
+	})
+	return err
+}
+
+// patternTopics returns the topics that a consumer's pattern can match, sorted.
+func (srv *Server) patternTopics() (names []string) {
+	for _, t := range srv.View.Picture().Topics() {
+		if !t.Internal() && !rights.IsOwnTopic(t.Name) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}

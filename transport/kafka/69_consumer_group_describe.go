@@ -1,0 +1,50 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"edged/internal/reconcile"
+	"edged/record"
+	"edged/rights"
+)
+
+// ConsumerGroupDescribe, key 69, versions 0 and 1. A classic group is GROUP_ID_NOT_FOUND: Kafka's tools then send
+// DescribeGroups.
+//
+//	v1: the type of each member
+func init() {
+	register(0, 1, (*call).consumerGroupDescribe, requiresGroups, requiresFeature(record.ConsumerProtocol))
+}
+
+// consumerMember is the type of a member with the consumer protocol.
+const consumerMember = 1
+
+func (q *call) consumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.ConsumerGroupDescribeResponse)
+	ctx, cancel := q.context(0)
+	defer cancel()
+	for _, group := range distinct(req.Groups) {
+		out := kmsg.NewConsumerGroupDescribeResponseGroup()
+		d, err := q.conn.consumerGroups().DescribeConsumers(ctx, group)
+		out.Group, out.ErrorCode, out.ErrorMessage = group, q.code(err), message(err)
+		out.AuthorizedOperations = q.operations(req.IncludeAuthorizedOperations && err == nil,
+			rights.Resource{Kind: rights.Group, Name: group}, groupOperations)
+		out.State, out.Epoch, out.AssignmentEpoch, out.AssignorName = d.State, d.Epoch, d.TargetEpoch, d.Assignor
+		for _, m := range d.Members {
+			out.Members = append(out.Members, kmsg.ConsumerGroupDescribeResponseGroupMember{
+				MemberID: m.ID, InstanceID: nonEmpty(m.Instance), RackID: nonEmpty(m.Rack), MemberEpoch: m.Epoch,
+				ClientID: m.ClientID, ClientHost: m.ClientHost, SubscribedTopics: m.Names, SubscribedTopicRegex: nonEmpty(m.Pattern),
+				Assignment: describedAssignment(m.Assigned), TargetAssignment: describedAssignment(m.Target), MemberType: consumerMember,
+			})
+		}
+		resp.Groups = append(resp.Groups, out)
+	}
+	return resp
+}
+
+func describedAssignment(topics []reconcile.Partitions) (a kmsg.Assignment) {
+	for _, t := range topics {
+		a.TopicPartitions = append(a.TopicPartitions, kmsg.AssignmentTopicPartition{TopicID: t.ID, Topic: t.Topic, Partitions: t.Numbers})
+	}
+	return a
+}

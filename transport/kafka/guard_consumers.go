@@ -1,0 +1,97 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"edged/internal/reconcile"
+	"edged/record"
+	"edged/rights"
+)
+
+// ConsumerGroups is implemented by Groups that serve the consumer protocol of KIP-848. Its errors are those of Groups.
+type ConsumerGroups interface {
+	// ConsumerHeartbeat lets a member join, continue or leave.
+	ConsumerHeartbeat(ctx context.Context, req reconcile.Request) (reconcile.Response, error)
+	// DescribeConsumers fails with record.ErrUnknownGroup for a classic group too.
+	DescribeConsumers(ctx context.Context, group string) (reconcile.Description, error)
+	// CheckMemberEpoch returns why a member may not fetch offsets. Its epoch is in Generation.
+	CheckMemberEpoch(ctx context.Context, id MemberIdentity) error
+}
+
+// consumerGuard is guard for ConsumerGroups. consumers is nil if the Groups do not implement it.
+type consumerGuard struct {
+	groups    groupGuard
+	consumers ConsumerGroups
+}
+
+func (c *conn) consumerGroups() consumerGuard {
+	consumers, _ := c.s.cfg.Groups.(ConsumerGroups)
+	return consumerGuard{groupGuard{c.s.cfg.Groups, c}, consumers}
+}
+
+// ConsumerHeartbeat applies the rules of a classic join. The coordinator does part of that, because only it knows what a
+// pattern matches.
+func (g consumerGuard) ConsumerHeartbeat(ctx context.Context, req reconcile.Request) (reconcile.Response, error) {
+	c := g.groups.c
+	if err := c.onGroup(rights.Read, req.Group); err != nil {
+		return reconcile.Response{}, err
+	}
+	if g.consumers == nil {
+		return reconcile.Response{}, record.ErrUnsupported
+	}
+	for _, name := range req.Names {
+		if !c.may(rights.Describe, rights.Topic, name) {
+			return reconcile.Response{}, fmt.Errorf("%w: topic %.80q", kerr.TopicAuthorizationFailed, name)
+		}
+	}
+	if _, err := g.groups.onMember(ctx, MemberIdentity{Group: req.Group, Member: req.Member, Instance: req.Instance}); err != nil {
+		return reconcile.Response{}, err
+	}
+	// These functions run on another goroutine, perhaps after the request has timed out.
+	desk, who, needed := c.s.cfg.Desk, c.Who, rights.Describe
+	if g.groups.topicsIfNeeded(rights.Read, req.Group) != nil {
+		needed = rights.Read
+		req.MayEnter = func(topics, committed []string, members map[string][]string) error {
+			if desk.Policy().MayEnter(who, rights.GroupUse{Committed: committed, Members: members}, topics) {
+				return nil
+			}
+			return fmt.Errorf("%w: %w", kerr.GroupAuthorizationFailed, desk.ForeignGroup(who, rights.Read, req.Group))
+		}
+	}
+	req.Sees = func(topic string) bool { return desk.Allows(who, needed, rights.Resource{Kind: rights.Topic, Name: topic}) }
+	return g.consumers.ConsumerHeartbeat(g.groups.counted(ctx), req)
+}
+
+// DescribeConsumers refuses a group with partitions of a topic that the client may not see, as Kafka does.
+func (g consumerGuard) DescribeConsumers(ctx context.Context, group string) (reconcile.Description, error) {
+	c := g.groups.c
+	if err := c.onGroup(rights.Describe, group); err != nil {
+		return reconcile.Description{}, err
+	}
+	if g.consumers == nil {
+		return reconcile.Description{}, record.ErrUnknownGroup
+	}
+	d, err := g.consumers.DescribeConsumers(ctx, group)
+	hidden := func(t reconcile.Partitions) bool { return !c.sees(rights.Topic, t.Topic) }
+	for _, m := range d.Members {
+		if slices.ContainsFunc(m.Assigned, hidden) || slices.ContainsFunc(m.Target, hidden) {
+			return reconcile.Description{}, fmt.Errorf("%w: the group reads topics that this user may not describe", kerr.TopicAuthorizationFailed)
+		}
+	}
+	return d, err
+}
+
+// CheckMemberEpoch accepts a request that names no member.
+func (g consumerGuard) CheckMemberEpoch(ctx context.Context, id MemberIdentity) error {
+	if g.consumers == nil || id.Member == "" && id.Generation < 0 {
+		return nil
+	}
+	if err := g.groups.c.onGroup(rights.Describe, id.Group); err != nil {
+		return err
+	}
+	return g.consumers.CheckMemberEpoch(ctx, id)
+}
