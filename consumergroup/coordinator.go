@@ -34,13 +34,15 @@ type Timing struct {
 	SweepEvery time.Duration
 	// SaveAgain is the delay before a failed write is retried.
 	SaveAgain time.Duration
+	// Session is the session timeout of members with the consumer protocol; 0 is the default.
+	Session time.Duration
 }
 
 // DefaultTiming is Kafka's.
 func DefaultTiming() Timing {
 	return Timing{
 		MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, InitialDelay: 3 * time.Second, FirstJoin: 5 * time.Minute,
-		Retention: 7 * 24 * time.Hour, SweepEvery: 10 * time.Minute, SaveAgain: time.Second,
+		Retention: 7 * 24 * time.Hour, SweepEvery: 10 * time.Minute, SaveAgain: time.Second, Session: 45 * time.Second,
 	}
 }
 
@@ -49,6 +51,7 @@ func DefaultTiming() Timing {
 type Topic struct {
 	First      record.GroupID
 	Partitions int32
+	ID         record.TopicID
 }
 
 // Config of a Coordinator. Nothing in it may call back into the Coordinator.
@@ -62,11 +65,15 @@ type Config struct {
 	// Topic finds a topic. Born returns a group id below which this node knows all topics.
 	Topic func(name string) (Topic, bool)
 	Born  func() record.GroupID
+	// TopicNames, if set, returns the topics that a consumer's pattern can match.
+	TopicNames func() []string
 	// Wall returns ms since 1970, 0 while the clock was plainly never set.
 	Wall   func() int64
 	Timing Timing
 	// Notice, if set, gets messages for the operator's log.
 	Notice func(text string)
+	// Warn, if set, gets messages that need an operator's attention.
+	Warn func(text string)
 	// Limited, if set, is called for each request that is refused because its client has used up its share.
 	Limited func(Client, error)
 }
@@ -89,6 +96,9 @@ type Coordinator struct {
 	closed    bool
 	// inflight counts the commits of checkpoints that are not answered yet.
 	inflight map[checkpointKey]int
+
+	consumers  map[string]*liveConsumers // the groups with the consumer protocol; none of them is in groups
+	nextExpiry Time                      // no later than the first timeout of their members
 }
 
 // NewCoordinator creates a coordinator from the State that its predecessor left.
@@ -100,12 +110,13 @@ func NewCoordinator(cfg Config, now Time) *Coordinator {
 		cfg.Limited = func(Client, error) {}
 	}
 	c := &Coordinator{cfg: cfg, now: now, groups: map[string]*group{}, inflight: map[checkpointKey]int{},
-		nextSweep: now + cfg.Timing.SweepEvery}
+		nextSweep: now + cfg.Timing.SweepEvery, consumers: map[string]*liveConsumers{}, nextExpiry: never}
 	c.shares = newShares(cfg.State)
 	for _, s := range cfg.State.Groups() {
 		if len(s.Members) > 0 {
 			c.track(loadGroup(s, now))
 		}
+		c.loadConsumers(s.Name)
 	}
 	return c
 }
@@ -119,6 +130,9 @@ func (c *Coordinator) Advance(now Time) {
 		c.rearm(g)
 		c.evictIfIdle(g)
 	}
+	if c.nextExpiry <= c.now {
+		c.expireConsumers()
+	}
 	if c.nextSweep <= c.now {
 		c.nextSweep = c.now + c.cfg.Timing.SweepEvery
 		c.expireOffsets()
@@ -128,14 +142,15 @@ func (c *Coordinator) Advance(now Time) {
 // NextWake is when Advance has something to do at the earliest.
 func (c *Coordinator) NextWake() Time {
 	if len(c.heap) > 0 {
-		return min(c.heap[0].nextDeadline, c.nextSweep)
+		return min(c.heap[0].nextDeadline, c.nextSweep, c.nextExpiry)
 	}
-	return c.nextSweep
+	return min(c.nextSweep, c.nextExpiry)
 }
 
 // Close answers all waiting requests with err. No call may follow.
 func (c *Coordinator) Close(err error) {
 	c.closed = true
+	c.closeConsumers(err)
 	for _, name := range slices.Sorted(maps.Keys(c.groups)) {
 		for _, m := range c.groups[name].members {
 			m.answerJoin(JoinResult{Err: err})
@@ -148,6 +163,11 @@ func (c *Coordinator) Close(err error) {
 func (c *Coordinator) Counts() (groups, members int) {
 	for _, g := range c.groups {
 		if members += len(g.members); len(g.members) > 0 {
+			groups++
+		}
+	}
+	for _, l := range c.consumers {
+		if members += len(l.sessions); len(l.sessions) > 0 {
 			groups++
 		}
 	}
@@ -244,18 +264,12 @@ func (c *Coordinator) propose(cmd Command, done func(error)) {
 // put stores a group while a member waits. If the state is full the error is temporary: the member retries, and there
 // is room again when groups are deleted.
 func (c *Coordinator) put(by fair.Holder, g Group, done func(error)) {
-	temporary := func(err error) {
-		if errors.Is(err, record.ErrLimit) {
-			err = fmt.Errorf("%v: %w", err, record.ErrBusy)
-		}
-		done(err)
-	}
 	growth := c.cfg.State.growthByPut(&g)
 	if err := c.admit(by, g.Name, growth); err != nil {
-		temporary(err)
+		done(temporary(err))
 		return
 	}
-	c.change(by, g.Name, growth, &PutGroup{g}, temporary)
+	c.change(by, g.Name, growth, &PutGroup{g}, func(err error) { done(temporary(err)) })
 }
 
 // groupError translates a command's error for a member.

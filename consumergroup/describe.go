@@ -1,6 +1,7 @@
 package consumergroup
 
 import (
+	"edged/internal/reconcile"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,10 +18,17 @@ type Description struct {
 	Generation             int32
 	Leader                 string
 	Members                []Member // with metadata and assignment in a stable group only
+	// Consumer is set for a group with the consumer protocol, and has its members. Protocol is then its assignor, and
+	// Generation its epoch.
+	Consumer *reconcile.Description
 }
 
 // Describe shows a group.
 func (c *Coordinator) Describe(name string) Description {
+	if g := c.consumerGroup(name); g != nil {
+		d := g.Describe()
+		return Description{Group: name, State: d.State, ProtocolType: consumerType, Protocol: d.Assignor, Generation: d.Epoch, Consumer: d}
+	}
 	g := c.find(name)
 	if g == nil {
 		return Description{Group: name, State: Dead}
@@ -53,16 +61,20 @@ func (d *Description) Metadata(m *Member) []byte {
 type Listing struct {
 	Group, ProtocolType, State string
 	Members                    int
+	Consumer                   bool // the group has the consumer protocol
 }
 
 // List returns all groups by name.
 func (c *Coordinator) List() []Listing {
 	all := map[string]Listing{}
 	for _, s := range c.cfg.State.Groups() {
-		all[s.Name] = Listing{s.Name, s.ProtocolType, empty.String(), 0}
+		all[s.Name] = Listing{s.Name, s.ProtocolType, empty.String(), 0, false}
+		if g := c.consumerGroup(s.Name); g != nil {
+			all[s.Name] = Listing{s.Name, s.ProtocolType, g.State(), len(g.Members), true}
+		}
 	}
 	for name, g := range c.groups {
-		all[name] = Listing{name, g.protocolType, g.phase.String(), len(g.members)}
+		all[name] = Listing{name, g.protocolType, g.phase.String(), len(g.members), false}
 	}
 	out := make([]Listing, 0, len(all))
 	for _, name := range slices.Sorted(maps.Keys(all)) {

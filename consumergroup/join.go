@@ -60,6 +60,9 @@ func (c *Coordinator) JoinFor(client Client, request JoinRequest, done func(Join
 	req := clientJoin{request, fair.Holder(client)}
 	g := c.find(req.Group)
 	err := c.checkJoin(&req.JoinRequest)
+	if err == nil {
+		err = c.admitClassic(&req.JoinRequest)
+	}
 	switch {
 	case err != nil || c.groups[req.Group] != nil:
 	case g == nil && req.Member != "":

@@ -132,6 +132,9 @@ type Leaving struct {
 
 // Leave takes members out of a group and returns an error for each.
 func (c *Coordinator) Leave(name string, members []Leaving) []error {
+	if g := c.activeConsumers(name); g != nil {
+		return c.removeConsumers(name, g, members)
+	}
 	errs := make([]error, len(members))
 	g := c.find(name)
 	for i, l := range members {

@@ -19,6 +19,11 @@ func Subscribed(protocolType string, protocols []Protocol) (topics []string) {
 // MemberTopics returns the topics that one member subscribes to, and false if there is no such member. An instance that
 // is not empty names the member instead of its id.
 func (c *Coordinator) MemberTopics(group, id, instance string) ([]string, bool) {
+	if g := c.activeConsumers(group); g != nil {
+		if m := g.Member(id, instance); m != nil {
+			return m.Subscribed(), true
+		}
+	}
 	g := c.find(group)
 	if g == nil {
 		return nil, false
@@ -44,6 +49,11 @@ func (c *Coordinator) Topics(group string) (committed []string, members map[stri
 	if g := c.find(group); g != nil {
 		for _, m := range g.members {
 			members[m.ID] = Subscribed(g.protocolType, m.Protocols)
+		}
+	}
+	if g := c.activeConsumers(group); g != nil {
+		for _, m := range g.Members {
+			members[m.ID] = m.Subscribed()
 		}
 	}
 	return committed, members

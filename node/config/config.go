@@ -77,6 +77,9 @@ type Config struct {
 	// KafkaGroupDelay is how long, in milliseconds, the first members of a consumer group wait for more members, so
 	// that consumers that start together share the partitions in one step.
 	KafkaGroupDelay int `toml:"kafka-group-delay" value:"MS" usage:"milliseconds that the first rebalance of a consumer group waits for more members; 0 does not wait"`
+	// KafkaGroupSession is the session timeout, in milliseconds, of consumers with group.protocol=consumer, which cannot
+	// choose it. 0 is the default.
+	KafkaGroupSession int `toml:"kafka-group-session" value:"MS" usage:"milliseconds of silence after which a consumer with group.protocol=consumer loses its partitions"`
 	// HTTPAddr serves the status page, records, health, metrics and profiles. Without users it asks for no
 	// password, so the default is loopback.
 	HTTPAddr string `toml:"http-addr" value:"HOST:PORT" usage:"address for the status page, records by HTTP, health and metrics (TCP)"`
@@ -241,6 +244,7 @@ func Default() Config {
 		KafkaAddr:            ":9092",
 		KafkaProxy:           ProxyOff,
 		KafkaGroupDelay:      1000,
+		KafkaGroupSession:    45_000,
 		HTTPAddr:             "127.0.0.1:7480",
 		MQTTAddr:             ":1883",
 		MQTTMaxRetained:      100_000,

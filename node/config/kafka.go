@@ -142,7 +142,13 @@ func (v *validator) kafka() {
 	if n := v.c.KafkaGroupDelay; n < 0 || n > maxGroupDelay {
 		v.fault("kafka-group-delay", "is %d; it must be 1 to %d milliseconds, or 0", n, maxGroupDelay)
 	}
+	if n := v.c.KafkaGroupSession; n != 0 && (n < minGroupSession || n > maxGroupSession) {
+		v.fault("kafka-group-session", "is %d; it must be %d to %d milliseconds", n, minGroupSession, maxGroupSession)
+	}
 	if n := v.c.KafkaAutoCreate; n < 0 || n > metadata.MaxPartitionsPerTopic {
 		v.fault("kafka-auto-create", "is %d; it must be 1 to %d, or 0", n, metadata.MaxPartitionsPerTopic)
 	}
 }
+
+// The bounds of kafka-group-session, in milliseconds: those of a classic member's session timeout.
+const minGroupSession, maxGroupSession = 6000, 1_800_000

@@ -249,8 +249,9 @@ func (s *groupLogs) config(h *partition.Host, g record.GroupID, epoch record.Epo
 	srv := s.srv
 	timing := consumergroup.DefaultTiming()
 	timing.InitialDelay = time.Duration(srv.Settings.KafkaGroupDelay) * time.Millisecond
+	timing.Session = time.Duration(srv.Settings.KafkaGroupSession) * time.Millisecond
 	return consumergroup.Config{
-		State: st, Timing: timing,
+		State: st, Timing: timing, TopicNames: srv.patternTopics, Warn: srv.GroupWaits,
 		Propose:  func(cmd consumergroup.Command, done func(error)) { s.propose(h, g, epoch, cmd, done) },
 		MemberID: func(prefix string) string { return prefix + "-" + rand.Text() },
 		Topic:    srv.groupTopic,
@@ -287,7 +288,7 @@ func (srv *Server) groupTopic(name string) (consumergroup.Topic, bool) {
 	if t == nil || t.Internal() {
 		return consumergroup.Topic{}, false
 	}
-	return consumergroup.Topic{First: t.Partitions[0].Group, Partitions: int32(len(t.Partitions))}, true
+	return consumergroup.Topic{First: t.Partitions[0].Group, Partitions: int32(len(t.Partitions)), ID: t.ID}, true
 }
 
 // groupTime returns the time of the wall clock in ms, 0 while nothing may be deleted by age.

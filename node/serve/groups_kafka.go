@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"edged/internal/reconcile"
 	"errors"
 	"fmt"
 	"slices"
@@ -96,6 +97,10 @@ func (k kafkaGroups) CommitOffsets(ctx context.Context, req kafka.CommitOffsetsR
 		commit.Offsets[i] = consumergroup.PartitionCommit{Topic: o.Topic, Commit: consumergroup.Commit{Partition: o.Partition, Offset: o.Offset, Epoch: o.Epoch, Metadata: o.Metadata}}
 	}
 	return askGroup(ctx, k.groupLogs, req.Group, func(c *consumergroup.Coordinator, done func([]error, error)) {
+		if req.BeforeEpochs && c.HasMemberEpoch(req.Group, req.Member) {
+			done(nil, reconcile.ErrOldCommit)
+			return
+		}
 		c.CommitFor(consumergroup.Client(fair.HolderOf(ctx)), commit, done)
 	})
 }
@@ -117,6 +122,9 @@ func (k kafkaGroups) DescribeGroup(ctx context.Context, group string) (kafka.Gro
 	d, err := askGroup(ctx, k.groupLogs, group, func(c *consumergroup.Coordinator, done func(consumergroup.Description, error)) {
 		done(c.Describe(group), nil)
 	})
+	if d.Consumer != nil { // as in Kafka: ConsumerGroupDescribe shows it
+		return kafka.GroupDescription{Group: group, State: consumergroup.Dead}, err
+	}
 	out := kafka.GroupDescription{Group: d.Group, State: d.State, ProtocolType: d.ProtocolType, Protocol: d.Protocol}
 	for _, m := range d.Members {
 		out.Members = append(out.Members, kafka.MemberDescription{
@@ -131,7 +139,7 @@ func (k kafkaGroups) ListGroups(ctx context.Context) ([]kafka.GroupListing, erro
 	all, err := k.list(ctx)
 	out := make([]kafka.GroupListing, len(all))
 	for i, l := range all {
-		out[i] = kafka.GroupListing{Group: l.Group, ProtocolType: l.ProtocolType, State: l.State}
+		out[i] = kafka.GroupListing{Group: l.Group, ProtocolType: l.ProtocolType, State: l.State, Consumer: l.Consumer}
 	}
 	return out, err
 }

@@ -97,6 +97,7 @@ func (b kafkaBroker) NodeSettings() []kafka.Setting {
 		{Name: "connections.max.idle.ms", Value: number(kafka.DefaultIdleTimeout.Milliseconds()), Type: kafka.TypeLong},
 		{Name: "default.replication.factor", Value: strconv.Itoa(metadata.AutoReplicas(len(srv.View.Picture().DataNodes()))), Type: kafka.TypeInt},
 		{Name: "delete.topic.enable", Value: "true", Type: kafka.TypeBool},
+		{Name: "group.consumer.session.timeout.ms", Value: strconv.Itoa(srv.Settings.KafkaGroupSession), Type: kafka.TypeInt},
 		{Name: "group.initial.rebalance.delay.ms", Value: strconv.Itoa(srv.Settings.KafkaGroupDelay), Type: kafka.TypeInt},
 		{Name: "group.max.session.timeout.ms", Value: number(g.MaxSession.Milliseconds()), Type: kafka.TypeInt},
 		{Name: "group.min.session.timeout.ms", Value: number(g.MinSession.Milliseconds()), Type: kafka.TypeInt},

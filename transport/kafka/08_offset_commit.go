@@ -17,6 +17,7 @@ import (
 //	v6: leader epoch
 //	v7: static members
 //	v8: flexible
+//	v9: the generation may be a member epoch
 func init() { register(0, 9, (*call).offsetCommit, requiresGroups) }
 
 func (q *call) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
@@ -25,7 +26,7 @@ func (q *call) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
 	defer cancel()
 	commit := CommitOffsetsRequest{MemberIdentity: MemberIdentity{
 		Group: req.Group, Member: req.MemberID, Instance: deref(req.InstanceID), Generation: req.Generation,
-	}}
+	}, BeforeEpochs: q.version < 9}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			epoch := record.NoEpoch

@@ -11,10 +11,14 @@ import (
 //
 //	v3: flexible
 //	v4: filter by state
-//	v5: filter by type: all groups are classic
+//	v5: filter by type
 func init() { register(0, 5, (*call).listGroups, requiresGroups) }
 
-const classicGroup = "classic"
+// The types of groups.
+const (
+	classicGroup  = "classic"
+	consumerGroup = "consumer"
+)
 
 func (q *call) listGroups(req *kmsg.ListGroupsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
@@ -26,11 +30,15 @@ func (q *call) listGroups(req *kmsg.ListGroupsRequest) kmsg.Response {
 		return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool { return strings.EqualFold(f, value) })
 	}
 	for _, g := range groups {
-		if !wanted(req.StatesFilter, g.State) || !wanted(req.TypesFilter, classicGroup) {
+		kind := classicGroup
+		if g.Consumer {
+			kind = consumerGroup
+		}
+		if !wanted(req.StatesFilter, g.State) || !wanted(req.TypesFilter, kind) {
 			continue
 		}
 		out := kmsg.NewListGroupsResponseGroup()
-		out.Group, out.ProtocolType, out.GroupState, out.GroupType = g.Group, g.ProtocolType, g.State, classicGroup
+		out.Group, out.ProtocolType, out.GroupState, out.GroupType = g.Group, g.ProtocolType, g.State, kind
 		resp.Groups = append(resp.Groups, out)
 	}
 	return resp
