@@ -77,6 +77,7 @@ func (n *Node) openPorts() (err error) {
 		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep,
 		Limited:          func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
 		CheckpointsReset: n.announceReset, CheckpointsRefused: n.checkpointRefusals(),
+		GroupWaits: n.groupWaits(),
 	})
 	n.ports.auth = login.New(n.ports.trust.Policy)
 	n.ports.auth.Renew = n.renewKeys

@@ -72,6 +72,8 @@ type Config struct {
 	CheckpointsReset func(context.Context, []record.TopicPartition)
 	// CheckpointsRefused, if set, records that a Kafka client took checkpoints for a consumer group. It must not block.
 	CheckpointsRefused func(error)
+	// GroupWaits, if set, records that consumers wait for a group whose members use another protocol. It must not block.
+	GroupWaits func(text string)
 	// Progress gets the reports of tasks that are blocked. It may be nil.
 	Progress *progress.Monitor
 	// RoomForValues, if set, returns why a partition of a compacted topic takes only tombstones. It must not block.
