@@ -40,6 +40,8 @@ func newCommand(k kind) Command {
 		return &DropOffsets{}
 	case kindDeleteGroup:
 		return &DeleteGroup{}
+	case kindChangeConsumers:
+		return &changeConsumers{}
 	case kindPutTransaction:
 		return &putTransaction{}
 	case kindDropTransaction:

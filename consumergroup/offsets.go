@@ -30,7 +30,7 @@ func (c *Coordinator) Commit(req CommitRequest, done func([]error, error)) {
 
 // CommitFor is Commit within a client's share of the room. A commit that takes no more room is never refused for that.
 func (c *Coordinator) CommitFor(client Client, req CommitRequest, done func([]error, error)) {
-	if err := c.mayCommit(req.Identity); err != nil {
+	if err := c.mayCommit(req.Identity, req.Offsets...); err != nil {
 		done(nil, err)
 		return
 	}
@@ -95,10 +95,16 @@ func (c *Coordinator) commitAs(client Client, req CommitRequest, as func(*Commit
 
 // mayCommit returns an error unless the sender may commit: a member of the current generation, or any client while the
 // group is empty.
-func (c *Coordinator) mayCommit(id Identity) error {
+func (c *Coordinator) mayCommit(id Identity, offsets ...PartitionCommit) error {
 	if id.Group == "" || len(id.Group) > MaxNameBytes {
 		return fmt.Errorf("a group's name of %d bytes, 1 to %d are allowed: %w",
 			len(id.Group), MaxNameBytes, record.ErrInvalidGroup)
+	}
+	if g := c.activeConsumers(id.Group); g != nil {
+		return c.checkConsumer(g, id, offsets)
+	}
+	if id.Generation >= 0 && c.consumerGroup(id.Group) != nil {
+		return record.ErrUnknownMember
 	}
 	g := c.find(id.Group)
 	standalone := id.Generation < 0 && id.Member == "" && id.Instance == ""
@@ -172,13 +178,14 @@ func (c *Coordinator) DeleteOffsets(name string, partitions []record.TopicPartit
 		done(nil, record.ErrGroupNotEmpty)
 		return
 	}
+	consumersRead := c.consumerTopics(name)
 	drop := map[string][]int32{}
 	errs := make([]error, len(partitions))
 	for i, tp := range partitions {
 		if _, errs[i] = c.locate(tp.Topic, tp.Partition); errs[i] != nil {
 			continue
 		}
-		if len(g.members) > 0 && (!known || reads[tp.Topic]) {
+		if len(g.members) > 0 && (!known || reads[tp.Topic]) || consumersRead[tp.Topic] {
 			errs[i] = record.ErrGroupSubscribed
 			continue
 		}
@@ -221,10 +228,10 @@ func (c *Coordinator) expireOffsets() {
 			c.nextSweep = c.now + c.cfg.Timing.SaveAgain
 			return
 		}
-		live := c.groups[s.Name]
+		live, consumersRead := c.groups[s.Name], c.consumerTopics(s.Name)
 		remaining, drop := 0, map[string][]int32{}
 		for _, o := range c.cfg.State.Offsets(s.Name) {
-			if c.topicDeleted(&o) || !HoldsCheckpoints(s.Name) && c.expired(&s, live, &o, now) {
+			if c.topicDeleted(&o) || !HoldsCheckpoints(s.Name) && !consumersRead[o.Topic] && c.expired(&s, live, &o, now) {
 				drop[o.Topic] = append(drop[o.Topic], o.Partition)
 			} else {
 				remaining++
@@ -232,7 +239,7 @@ func (c *Coordinator) expireOffsets() {
 		}
 		var cmd Command
 		switch {
-		case remaining == 0 && live == nil && len(s.Members) == 0:
+		case remaining == 0 && live == nil && c.consumers[s.Name] == nil && len(s.Members) == 0:
 			cmd = &DeleteGroup{Group: s.Name, UpTo: upTo}
 		case len(drop) > 0:
 			cmd = dropCommand(s.Name, upTo, drop)

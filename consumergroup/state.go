@@ -28,6 +28,7 @@ type State struct {
 // storedGroup is one group of the state.
 type storedGroup struct {
 	Group
+	consumers consumers // the zero value for a classic group
 	changed uint64 // index of the last command that wrote to it
 	topics  []topicOffsets
 	bytes   int
@@ -107,7 +108,10 @@ func (c *PutGroup) apply(s *State, index uint64) error {
 	g := s.groups[c.Name]
 	by := c.size()
 	if g != nil {
-		by -= g.Group.size()
+		if g.consumers.hasMembers() {
+			return fmt.Errorf("group %.80q has members with the consumer protocol: %w", c.Name, record.ErrBusy)
+		}
+		by -= g.Group.size() + consumersSize(g.Name, g.consumers.Group)
 	}
 	if err := s.room(c.Name, by); err != nil {
 		return err
@@ -116,7 +120,7 @@ func (c *PutGroup) apply(s *State, index uint64) error {
 		g = &storedGroup{}
 		s.groups[c.Name] = g
 	}
-	g.Group, g.changed = c.Group, index
+	g.Group, g.consumers, g.changed = c.Group, consumers{}, index
 	s.grow(g, by)
 	return nil
 }
@@ -258,7 +262,7 @@ func (c *DeleteGroup) apply(s *State, _ uint64) error {
 	switch {
 	case g == nil:
 		return fmt.Errorf("group %.80q: %w", c.Group, record.ErrUnknownGroup)
-	case len(g.Members) > 0 || g.changed > c.UpTo || s.txn.holdsOffsets(c.Group):
+	case len(g.Members) > 0 || g.consumers.hasMembers() || g.changed > c.UpTo || s.txn.holdsOffsets(c.Group):
 		return fmt.Errorf("group %.80q: %w", c.Group, record.ErrGroupNotEmpty)
 	}
 	s.bytes -= g.bytes
@@ -278,7 +282,7 @@ const (
 // The sizes are upper bounds of what things take in a snapshot.
 
 func (g *storedGroup) size() int {
-	n := g.Group.size()
+	n := g.Group.size() + consumersSize(g.Name, g.consumers.Group)
 	for _, t := range g.topics {
 		n += t.size()
 	}
