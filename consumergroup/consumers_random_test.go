@@ -21,7 +21,7 @@ type story struct {
 }
 
 type storyReader struct {
-	reader
+	epochReader
 	waiting  bool // for an answer
 	heard    Time // when it sent the last heartbeat that was answered
 	revokeBy Time
@@ -46,7 +46,7 @@ func TestRandom_noPartitionHasTwoConsumers(t *testing.T) {
 	}
 }
 
-func (s *story) subscribe(r *reader) {
+func (s *story) subscribe(r *epochReader) {
 	r.names, r.pattern, r.full = []string{"t", "u"}, "", true
 	if s.mixed {
 		r.names = [][]string{{"t"}, {"u"}, {"t", "u"}, {}}[s.r.IntN(4)]
@@ -58,8 +58,8 @@ func (s *story) step() {
 	topic := []string{"t", "u", "v"}[s.r.IntN(3)]
 	switch n := s.r.IntN(100); {
 	case len(s.readers) == 0 || n < 3 && len(s.readers) < 7:
-		r := &storyReader{reader: reader{id: fmt.Sprint("m", s.r.Uint32()), instance: []string{"", "", "i", "j"}[s.r.IntN(4)]}, revokeBy: never}
-		s.subscribe(&r.reader)
+		r := &storyReader{epochReader: epochReader{id: fmt.Sprint("m", s.r.Uint32()), instance: []string{"", "", "i", "j"}[s.r.IntN(4)]}, revokeBy: never}
+		s.subscribe(&r.epochReader)
 		s.readers = append(s.readers, r)
 	case n < 30:
 		if len(s.queue) > 0 {
@@ -93,7 +93,7 @@ func (s *story) act(i int) {
 			s.c.ConsumerHeartbeat(Client{}, reconcile.Request{Group: "g", Member: r.id, Epoch: epoch}, func(reconcile.Response, error) {})
 		}
 	case n < 30:
-		s.subscribe(&r.reader)
+		s.subscribe(&r.epochReader)
 	default:
 		s.heartbeat(r, r.request(), true)
 	}

@@ -33,7 +33,7 @@ func (c *changeConsumers) fields(x *codec) {
 	x.str("group", &c.group, 1, MaxNameBytes)
 	number(x, "index", &c.revision, math.MaxUint64)
 	number(x, "time", &c.emptySince, math.MaxInt64)
-	consumerFields(x, &c.Group)
+	consumerGroupFields(x, &c.Group)
 	yesOrNo(x, "same topics", &c.SameTopics)
 	list(x, "removed members", &c.Removed, MaxMembers, 2, func(id *string) { x.str("member", id, 1, reconcile.MaxIDBytes) })
 }
@@ -96,34 +96,39 @@ type namedConsumers struct {
 	consumers
 }
 
-// consumersSection carries that list. It follows the groups, which are sorted.
-func consumersSection(x *codec, groups []*storedGroup) {
-	var all []namedConsumers
+func consumersOf(groups []*storedGroup) (all []namedConsumers) {
 	for _, g := range groups {
-		if x.err == nil && g.consumers.Group != nil {
+		if g.consumers.Group != nil {
 			all = append(all, namedConsumers{g.Name, g.consumers})
 		}
 	}
-	list(x, "groups with the consumer protocol", &all, MaxGroups, 9, func(c *namedConsumers) {
+	return all
+}
+
+// attachConsumers reverses consumersOf.
+func attachConsumers(groups []*storedGroup, all []namedConsumers) error {
+	for _, c := range all {
+		i := slices.IndexFunc(groups, func(g *storedGroup) bool { return g.Name == c.name })
+		if i < 0 || len(groups[i].Members) > 0 {
+			return fmt.Errorf("groups snapshot: group %.80q is missing, out of order or has two protocols: %w", c.name, record.ErrDamaged)
+		}
+		groups[i].consumers, groups = c.consumers, groups[i+1:]
+	}
+	return nil
+}
+
+func consumersFields(x *codec, all *[]namedConsumers) {
+	list(x, "groups with the consumer protocol", all, MaxGroups, 9, func(c *namedConsumers) {
 		if x.decode {
 			c.Group = &reconcile.Group{}
 		}
 		x.str("group", &c.name, 1, MaxNameBytes)
 		number(x, "index", &c.revision, math.MaxUint64)
-		consumerFields(x, c.Group)
-		i := slices.IndexFunc(groups, func(g *storedGroup) bool { return g.Name == c.name })
-		if i < 0 || len(groups[i].Members) > 0 {
-			x.fail("group", "%.80q is missing, out of order or classic", c.name)
-			return
-		}
-		if x.decode {
-			groups[i].consumers = c.consumers
-		}
-		groups = groups[i+1:]
+		consumerGroupFields(x, c.Group)
 	})
 }
 
-func consumerFields(x *codec, g *reconcile.Group) {
+func consumerGroupFields(x *codec, g *reconcile.Group) {
 	number(x, "epoch", &g.Epoch, math.MaxInt32)
 	number(x, "target epoch", &g.TargetEpoch, math.MaxInt32)
 	x.str("assignor", &g.Assignor, 0, maxAssignorBytes)

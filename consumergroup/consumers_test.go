@@ -14,8 +14,8 @@ import (
 	"edged/record"
 )
 
-// reader is a client with the consumer protocol, in the group g.
-type reader struct {
+// epochReader is a client with the consumer protocol, in the group g.
+type epochReader struct {
 	id, instance string
 	names        []string
 	pattern      string
@@ -48,7 +48,7 @@ func (w *world) growTopic(name string, by int32) {
 	w.born += record.GroupID(by)
 }
 
-func (r *reader) request() reconcile.Request {
+func (r *epochReader) request() reconcile.Request {
 	req := reconcile.Request{Group: "g", Member: r.id, Instance: r.instance, Epoch: r.epoch, RebalanceMs: -1}
 	if r.full = r.full || r.epoch == 0; r.full {
 		req.RebalanceMs, req.Names, req.Pattern = millis(rebalanceTimeout), append([]string{}, r.names...), new(r.pattern)
@@ -60,7 +60,7 @@ func (r *reader) request() reconcile.Request {
 }
 
 // hear takes an answer. New partitions are read at once; those that the answer lacks are read until revoke.
-func (r *reader) hear(a reconcile.Response, err error) {
+func (r *epochReader) hear(a reconcile.Response, err error) {
 	r.full = err != nil
 	switch {
 	case errors.Is(err, record.ErrUnknownMember), errors.Is(err, reconcile.ErrFencedEpoch):
@@ -75,7 +75,7 @@ func (r *reader) hear(a reconcile.Response, err error) {
 	}
 }
 
-func (r *reader) revoke() { r.owned = r.assigned }
+func (r *epochReader) revoke() { r.owned = r.assigned }
 
 func (w *world) send(req reconcile.Request) (a reconcile.Response, err error) {
 	err = errors.New("no answer")
@@ -84,14 +84,14 @@ func (w *world) send(req reconcile.Request) (a reconcile.Response, err error) {
 	return a, err
 }
 
-func (w *world) beat(r *reader) (reconcile.Response, error) {
+func (w *world) beat(r *epochReader) (reconcile.Response, error) {
 	a, err := w.send(r.request())
 	r.hear(a, err)
 	return a, err
 }
 
 // converge lets the readers heartbeat and revoke until the group is stable.
-func (w *world) converge(readers ...*reader) {
+func (w *world) converge(readers ...*epochReader) {
 	w.t.Helper()
 	for range 5 {
 		for _, r := range readers {
@@ -107,7 +107,7 @@ func (w *world) converge(readers ...*reader) {
 }
 
 // live lets time pass while the readers heartbeat.
-func (w *world) live(d time.Duration, readers ...*reader) {
+func (w *world) live(d time.Duration, readers ...*epochReader) {
 	for end := w.now + d; w.now < end; {
 		w.advance(min(heartbeatInterval, end-w.now))
 		for _, r := range readers {
@@ -116,10 +116,10 @@ func (w *world) live(d time.Duration, readers ...*reader) {
 	}
 }
 
-func (w *world) stable(ids ...string) (readers []*reader) {
+func (w *world) stable(ids ...string) (readers []*epochReader) {
 	w.t.Helper()
 	for _, id := range ids {
-		readers = append(readers, &reader{id: id, names: []string{"t"}})
+		readers = append(readers, &epochReader{id: id, names: []string{"t"}})
 	}
 	w.converge(readers...)
 	return readers
@@ -139,7 +139,7 @@ func (w *world) expect(what string, err, want error) {
 	}
 }
 
-func (w *world) expectOwned(r *reader, topic string, want int) {
+func (w *world) expectOwned(r *epochReader, topic string, want int) {
 	w.t.Helper()
 	other := func(p reconcile.Partition) bool { return p.Topic != w.topics[topic].ID }
 	if got := slices.DeleteFunc(slices.Clone(r.owned), other); len(got) != want {
@@ -149,7 +149,7 @@ func (w *world) expectOwned(r *reader, topic string, want int) {
 
 func TestConsumers_aNewMemberDoesNotPauseTheOthers(t *testing.T) {
 	w := consumerWorld(t)
-	a, b := w.stable("a")[0], &reader{id: "b", names: []string{"t"}}
+	a, b := w.stable("a")[0], &epochReader{id: "b", names: []string{"t"}}
 	if got, err := w.beat(b); err != nil || len(got.Assigned) != 0 || got.Interval != changingInterval {
 		t.Fatalf("before a has given up anything, b gets %+v, %v", got, err)
 	}
@@ -176,7 +176,7 @@ func TestConsumers_aNewMemberDoesNotPauseTheOthers(t *testing.T) {
 
 func TestConsumers_anIdleGroupWritesNothing(t *testing.T) {
 	w := consumerWorld(t)
-	readers := append(w.stable("a", "b"), &reader{id: "c", pattern: "t|u"})
+	readers := append(w.stable("a", "b"), &epochReader{id: "c", pattern: "t|u"})
 	w.converge(readers...)
 	written, before := len(w.log), w.c.Describe("g").Generation
 	w.live(time.Hour, readers...)
@@ -204,7 +204,7 @@ func TestConsumers_timeoutsRemoveMembers(t *testing.T) {
 	w.live(heartbeatInterval, a)
 	w.expectOwned(a, "t", 4)
 
-	c := &reader{id: "c", names: []string{"t"}}
+	c := &epochReader{id: "c", names: []string{"t"}}
 	w.live(rebalanceTimeout, c, a) // a never gives up its partitions
 	w.expectOwned(c, "t", 0)
 	w.live(2*heartbeatInterval, c)
@@ -225,7 +225,7 @@ func TestConsumers_anAnswerThatAProxyLostIsRepeated(t *testing.T) {
 	w.live(heartbeatInterval, a)
 	w.expectOwned(a, "t", 7)
 
-	b := &reader{id: "b", names: []string{"t"}}
+	b := &epochReader{id: "b", names: []string{"t"}}
 	w.live(heartbeatInterval, a, b)
 	_, err := w.send(a.request()) // takes partitions away, in the same epoch
 	w.expect("the lost heartbeat", err, nil)
@@ -236,9 +236,9 @@ func TestConsumers_anAnswerThatAProxyLostIsRepeated(t *testing.T) {
 
 func TestConsumers_aStaticMemberReturnsToItsPartitions(t *testing.T) {
 	w := consumerWorld(t)
-	a, b := &reader{id: "a", instance: "i", names: []string{"t"}}, &reader{id: "b", names: []string{"t"}}
+	a, b := &epochReader{id: "a", instance: "i", names: []string{"t"}}, &epochReader{id: "b", names: []string{"t"}}
 	w.converge(a, b)
-	next := &reader{id: "next", instance: "i", names: []string{"t"}}
+	next := &epochReader{id: "next", instance: "i", names: []string{"t"}}
 	_, err := w.beat(next)
 	w.expect("an instance in use", err, reconcile.ErrUnreleased)
 	_, err = w.send(reconcile.Request{Group: "g", Member: "a", Instance: "i", Epoch: reconcile.Away})
@@ -257,9 +257,9 @@ func TestConsumers_aStaticMemberReturnsToItsPartitions(t *testing.T) {
 }
 
 func TestConsumers_followTheTopics(t *testing.T) {
-	for _, a := range []*reader{{id: "names", names: []string{"t", "t2"}}, {id: "pattern", pattern: "t.?"}} {
+	for _, a := range []*epochReader{{id: "names", names: []string{"t", "t2"}}, {id: "pattern", pattern: "t.?"}} {
 		w := consumerWorld(t)
-		b := &reader{id: "b", names: a.names, pattern: a.pattern}
+		b := &epochReader{id: "b", names: a.names, pattern: a.pattern}
 		w.converge(a, b)
 		w.createTopic("t2", 2)
 		w.growTopic("t", 2)
@@ -322,7 +322,7 @@ func TestConsumers_aGroupChangesItsProtocolAndKeepsItsOffsets(t *testing.T) {
 	}
 	old := joinClassic()
 	w.expect("a classic commit", w.commitBy(old.Member, old.Generation, "t", 0), nil)
-	a := &reader{id: "a", names: []string{"t"}}
+	a := &epochReader{id: "a", names: []string{"t"}}
 	for range 3 {
 		_, err := w.beat(a)
 		w.expect("beside a classic member", err, record.ErrCoordinatorLoading)
@@ -369,7 +369,7 @@ func TestConsumers_badHeartbeatsChangeNothing(t *testing.T) {
 			}
 		}, record.ErrGroupFull},
 	} {
-		req := (&reader{id: "b"}).request()
+		req := (&epochReader{id: "b"}).request()
 		c.change(&req)
 		_, err := w.send(req)
 		w.expect(fmt.Sprint("case ", i), err, c.want)
@@ -381,11 +381,11 @@ func TestConsumers_badHeartbeatsChangeNothing(t *testing.T) {
 
 func TestConsumers_aFullStateLetsARebalanceEnd(t *testing.T) {
 	w := consumerWorld(t)
-	a, b := w.stable("a")[0], &reader{id: "b", names: []string{"t"}}
+	a, b := w.stable("a")[0], &epochReader{id: "b", names: []string{"t"}}
 	_, err := w.beat(b)
 	w.expect("join", err, nil)
 	w.state.bytes = MaxStateBytes
-	_, err = w.beat(&reader{id: "c", names: []string{"t"}})
+	_, err = w.beat(&epochReader{id: "c", names: []string{"t"}})
 	w.expect("a join without room", err, record.ErrBusy)
 	w.converge(a, b)
 	w.expectOwned(b, "t", 2)
@@ -408,7 +408,7 @@ func TestRestored_dropsMembersWithTheConsumerProtocol(t *testing.T) {
 // FuzzConsumerCommands applies a command of any bytes to a group with the consumer protocol.
 func FuzzConsumerCommands(f *testing.F) {
 	w := consumerWorld(f)
-	w.converge(&reader{id: "a", names: []string{"t"}}, &reader{id: "b", instance: "i", pattern: ".*"})
+	w.converge(&epochReader{id: "a", names: []string{"t"}}, &epochReader{id: "b", instance: "i", pattern: ".*"})
 	for i, data := range w.log {
 		f.Add(uint8(i), data)
 	}

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -59,11 +61,12 @@ func (w *world) lead() {
 	}
 	w.c = NewCoordinator(Config{
 		State: w.state, Timing: w.timing, Wall: func() int64 { return w.wall },
-		MemberID: func(prefix string) string { w.ids++; return fmt.Sprintf("%s-%d", prefix, w.ids) },
-		Topic:    func(name string) (Topic, bool) { t, ok := w.topics[name]; return t, ok },
-		Born:     func() record.GroupID { return w.born },
-		Notice:   func(text string) { w.said("(" + text + ")") },
-		Limited:  func(c Client, _ error) { w.limited = append(w.limited, c) },
+		MemberID:   func(prefix string) string { w.ids++; return fmt.Sprintf("%s-%d", prefix, w.ids) },
+		Topic:      func(name string) (Topic, bool) { t, ok := w.topics[name]; return t, ok },
+		TopicNames: func() []string { return slices.Sorted(maps.Keys(w.topics)) },
+		Born:       func() record.GroupID { return w.born },
+		Notice:     func(text string) { w.said("(" + text + ")") },
+		Limited:    func(c Client, _ error) { w.limited = append(w.limited, c) },
 		Propose: func(cmd Command, done func(error)) {
 			data, err := Encode(epoch, cmd)
 			if err == nil {

@@ -30,7 +30,7 @@ func (c *Coordinator) Commit(req CommitRequest, done func([]error, error)) {
 
 // CommitFor is Commit within a client's share of the room. A commit that takes no more room is never refused for that.
 func (c *Coordinator) CommitFor(client Client, req CommitRequest, done func([]error, error)) {
-	if err := c.mayCommit(req.Identity, req.Offsets...); err != nil {
+	if err := c.mayCommit(req.Identity, req.Offsets); err != nil {
 		done(nil, err)
 		return
 	}
@@ -95,7 +95,7 @@ func (c *Coordinator) commitAs(client Client, req CommitRequest, as func(*Commit
 
 // mayCommit returns an error unless the sender may commit: a member of the current generation, or any client while the
 // group is empty.
-func (c *Coordinator) mayCommit(id Identity, offsets ...PartitionCommit) error {
+func (c *Coordinator) mayCommit(id Identity, offsets []PartitionCommit) error {
 	if id.Group == "" || len(id.Group) > MaxNameBytes {
 		return fmt.Errorf("a group's name of %d bytes, 1 to %d are allowed: %w",
 			len(id.Group), MaxNameBytes, record.ErrInvalidGroup)

@@ -287,7 +287,7 @@ func (c *Coordinator) Transact(o txn.Order, done func(error)) {
 // CommitInTransaction is CommitFor within a producer's open transaction. The offsets count once that commits. Without
 // one the error is record.ErrTransactionState.
 func (c *Coordinator) CommitInTransaction(client Client, p txn.Producer, req CommitRequest, done func([]error, error)) {
-	if err := c.mayCommitInTransaction(req.Identity); err != nil {
+	if err := c.mayCommitInTransaction(req.Identity, req.Offsets); err != nil {
 		done(nil, err)
 		return
 	}
@@ -296,8 +296,8 @@ func (c *Coordinator) CommitInTransaction(client Client, p txn.Producer, req Com
 
 // mayCommitInTransaction differs from mayCommit as Kafka does. A producer need not name a member, because its epoch
 // fences it. And it may commit while the members wait for their assignments: Java's producer would die of the error.
-func (c *Coordinator) mayCommitInTransaction(id Identity) error {
-	err := c.mayCommit(id)
+func (c *Coordinator) mayCommitInTransaction(id Identity, offsets []PartitionCommit) error {
+	err := c.mayCommit(id, offsets)
 	standalone := id.Generation < 0 && id.Member == "" && id.Instance == ""
 	if errors.Is(err, record.ErrRebalance) || standalone && !errors.Is(err, record.ErrInvalidGroup) {
 		return nil

@@ -28,7 +28,7 @@ func (s *State) Snapshot() []byte {
 	}
 	h := header{s.skipped.Load(), s.applied, s.epoch}
 	snapshotFields(x, &h, &groups)
-	if more := (additions{txn: s.txn}); !more.empty() {
+	if more := (additions{txn: s.txn, consumers: consumersOf(groups)}); !more.empty() {
 		x.out[0] = 2
 		more.fields(x)
 	}
@@ -49,6 +49,9 @@ func (s *State) Restore(data []byte) error {
 		if err := readSnapshot(data, &h, &groups, &more); err != nil {
 			return err
 		}
+	}
+	if err := attachConsumers(groups, more.consumers); err != nil {
+		return err
 	}
 	m, size := make(map[string]*storedGroup, len(groups)), 0
 	for i, g := range groups {
@@ -93,13 +96,15 @@ func readSnapshot(data []byte, h *header, groups *[]*storedGroup, more *addition
 
 // additions are the parts of the state that belong to features. Without them a snapshot has version 1.
 type additions struct {
-	txn transactional
+	txn       transactional
+	consumers []namedConsumers
 }
 
-func (a *additions) empty() bool { return a.txn.empty() }
+func (a *additions) empty() bool { return a.txn.empty() && len(a.consumers) == 0 }
 
 func (a *additions) fields(x *codec) {
 	a.txn.fields(x)
+	consumersFields(x, &a.consumers)
 }
 
 // header is the state beside the groups.

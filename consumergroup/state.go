@@ -29,9 +29,9 @@ type State struct {
 type storedGroup struct {
 	Group
 	consumers consumers // the zero value for a classic group
-	changed uint64 // index of the last command that wrote to it
-	topics  []topicOffsets
-	bytes   int
+	changed   uint64    // index of the last command that wrote to it
+	topics    []topicOffsets
+	bytes     int
 }
 
 // topicOffsets are a group's offsets in one topic, by partition.

@@ -199,8 +199,8 @@ func (g *Group) Without(ids ...string) *Group {
 
 // Change is the difference between two states of a group.
 type Change struct {
-	Group              // with only the members that are new or changed
-	SameTopics bool    // Topics is left out
+	Group               // with only the members that are new or changed
+	SameTopics bool     // Topics is left out
 	Removed    []string // ids of members
 }
 

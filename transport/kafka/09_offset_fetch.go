@@ -19,7 +19,7 @@ import (
 //	v6: flexible
 //	v7: require stable: a partition has an error while an open transaction holds an offset for it
 //	v8: many groups
-//	v9: member epoch of another group protocol, ignored
+//	v9: a member with the consumer protocol names itself and its epoch
 func init() { register(0, 9, (*call).offsetFetch, requiresGroups) }
 
 func (q *call) offsetFetch(req *kmsg.OffsetFetchRequest) kmsg.Response {
@@ -84,6 +84,10 @@ func (q *call) fetchGroup(ctx context.Context, g kmsg.OffsetFetchRequestGroup, s
 		for _, p := range t.Partitions {
 			asked = append(asked, record.TopicPartition{Topic: t.Topic, Partition: p})
 		}
+	}
+	err := q.conn.consumerGroups().CheckMemberEpoch(ctx, MemberIdentity{Group: g.Group, Member: deref(g.MemberID), Generation: g.MemberEpoch})
+	if out.ErrorCode = q.code(err); err != nil {
+		return out
 	}
 	unstable := map[record.TopicPartition]error{}
 	if stable { // first, because a transaction may commit between the two calls

@@ -84,9 +84,21 @@ var responseCodes = map[string]expected{
 	"OffsetCommit": {kerr.NotCoordinator, []*kerr.Error{
 		kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed,
 		kerr.CoordinatorLoadInProgress, kerr.UnknownTopicOrPartition, kerr.InvalidGroupID, kerr.UnknownMemberID, kerr.FencedInstanceID,
-		kerr.IllegalGeneration, kerr.RebalanceInProgress, kerr.OffsetMetadataTooLarge,
+		kerr.IllegalGeneration, kerr.RebalanceInProgress, kerr.OffsetMetadataTooLarge, kerr.StaleMemberEpoch, kerr.UnsupportedVersion,
 	}},
-	"OffsetFetch":            {kerr.NotCoordinator, []*kerr.Error{kerr.GroupAuthorizationFailed, kerr.CoordinatorLoadInProgress, kerr.InvalidGroupID}},
+	// Any temporary error but these three ends Java's consumer.
+	"ConsumerGroupHeartbeat": {kerr.NotCoordinator, []*kerr.Error{
+		kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable, kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed,
+		kerr.InvalidRequest, kerr.InvalidGroupID, kerr.GroupIDNotFound, kerr.GroupMaxSizeReached, kerr.UnsupportedVersion,
+		kerr.UnknownMemberID, kerr.FencedMemberEpoch, kerr.UnreleasedInstanceID, kerr.FencedInstanceID,
+		kerr.UnsupportedAssignor, kerr.InvalidRegularExpression,
+	}},
+	"ConsumerGroupDescribe": {kerr.NotCoordinator, []*kerr.Error{
+		kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed, kerr.InvalidGroupID, kerr.GroupIDNotFound,
+	}},
+	"OffsetFetch": {kerr.NotCoordinator, []*kerr.Error{
+		kerr.GroupAuthorizationFailed, kerr.CoordinatorLoadInProgress, kerr.InvalidGroupID, kerr.UnknownMemberID, kerr.StaleMemberEpoch,
+	}},
 	"OffsetDelete":           {kerr.NotCoordinator, []*kerr.Error{kerr.GroupAuthorizationFailed, kerr.InvalidGroupID, kerr.GroupIDNotFound, kerr.NonEmptyGroup}},
 	"OffsetDelete partition": {kerr.UnknownTopicOrPartition, []*kerr.Error{kerr.TopicAuthorizationFailed, kerr.GroupSubscribedToTopic}},
 	"DescribeGroups":         {kerr.NotCoordinator, []*kerr.Error{kerr.GroupAuthorizationFailed, kerr.InvalidGroupID}},

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"edged/internal/reconcile"
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -67,14 +68,21 @@ var kafkaErrors = map[string][]*kerr.Error{
 	record.ErrGroupProtocol.Code:       {kerr.InconsistentGroupProtocol},
 	record.ErrSessionTimeout.Code:      {kerr.InvalidSessionTimeout},
 	record.ErrOffsetMetadataLarge.Code: {kerr.OffsetMetadataTooLarge},
-	record.ErrTransactionState.Code:    {kerr.InvalidTxnState},
-	record.ErrNoTransactions.Code:      {kerr.PolicyViolation},
-	record.ErrTransactionEnding.Code:   {kerr.ConcurrentTransactions},
-	record.ErrProducerMapping.Code:     {kerr.InvalidProducerIDMapping},
-	record.ErrTransactionTimeout.Code:  {kerr.InvalidTransactionTimeout},
-	record.ErrUnknownTransaction.Code:  {kerr.TransactionalIDNotFound},
-	record.ErrNotAttempted.Code:        {kerr.OperationNotAttempted},
-	record.ErrUnstableOffset.Code:      {kerr.UnstableOffsetCommit},
+
+	reconcile.ErrFencedEpoch.Code:     {kerr.FencedMemberEpoch},
+	reconcile.ErrStaleEpoch.Code:      {kerr.StaleMemberEpoch, kerr.IllegalGeneration}, // the latter in a transaction
+	reconcile.ErrUnreleased.Code:      {kerr.UnreleasedInstanceID},
+	reconcile.ErrAssignor.Code:        {kerr.UnsupportedAssignor},
+	reconcile.ErrPattern.Code:         {kerr.InvalidRegularExpression},
+	reconcile.ErrOldCommit.Code:       {kerr.UnsupportedVersion},
+	record.ErrTransactionState.Code:   {kerr.InvalidTxnState},
+	record.ErrNoTransactions.Code:     {kerr.PolicyViolation},
+	record.ErrTransactionEnding.Code:  {kerr.ConcurrentTransactions},
+	record.ErrProducerMapping.Code:    {kerr.InvalidProducerIDMapping},
+	record.ErrTransactionTimeout.Code: {kerr.InvalidTransactionTimeout},
+	record.ErrUnknownTransaction.Code: {kerr.TransactionalIDNotFound},
+	record.ErrNotAttempted.Code:       {kerr.OperationNotAttempted},
+	record.ErrUnstableOffset.Code:     {kerr.UnstableOffsetCommit},
 }
 
 // kafkaErrorsFor returns Kafka's errors for err, or none if err is unforeseen.

@@ -87,7 +87,7 @@ func (g consumerGuard) DescribeConsumers(ctx context.Context, group string) (rec
 
 // CheckMemberEpoch accepts a request that names no member.
 func (g consumerGuard) CheckMemberEpoch(ctx context.Context, id MemberIdentity) error {
-	if g.consumers == nil || id.Member == "" && id.Generation < 0 {
+	if g.consumers == nil || id.Member == "" {
 		return nil
 	}
 	if err := g.groups.c.onGroup(rights.Describe, id.Group); err != nil {

@@ -69,6 +69,13 @@ func (s *Server) lookup(key int16) (api, bool) {
 		return api{}, false
 	}
 	a := apis[key]
-	return a, a.serve != nil && (!a.groups || s.cfg.Groups != nil) && (a.feature == nil || s.cfg.Enabled(*a.feature)) &&
+	return a, a.serve != nil && (!a.groups || s.cfg.Groups != nil) && (a.feature == nil || s.announces(*a.feature)) &&
 		(!a.transactions || s.announcesTransactions())
+}
+
+// announces reports whether a feature is enabled, or about to be. Clients remember the requests of a starting node too,
+// so until then the handlers answer with a temporary error.
+func (s *Server) announces(f record.Feature) bool {
+	err := s.cfg.Awaited(f)
+	return err == nil || record.Retriable(err)
 }
