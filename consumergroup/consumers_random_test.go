@@ -85,7 +85,6 @@ func (s *story) act(i int) {
 	switch n := s.r.IntN(100); {
 	case n < 25:
 		r.revoke()
-		r.revokeBy = never
 	case r.waiting:
 	case n < 28: // it stops, and may say so
 		s.readers = slices.Delete(s.readers, i, i+1)
@@ -113,6 +112,8 @@ func (s *story) heartbeat(r *storyReader, req reconcile.Request, lossy bool) {
 		}
 		if m := s.state.head("g").consumers; err == nil && m.Member(r.id, "").Revoking() {
 			r.revokeBy = min(r.revokeBy, sent+rebalanceTimeout)
+		} else if err == nil {
+			r.revokeBy = never
 		}
 		switch n := s.r.IntN(10); {
 		case lossy && n == 0:
@@ -163,7 +164,6 @@ func (s *story) finish() {
 			s.settle()
 			s.checkOwners()
 			r.revoke()
-			r.revokeBy = never
 		}
 		s.pass(heartbeatInterval)
 	}

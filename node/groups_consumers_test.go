@@ -87,7 +87,8 @@ func TestConsumerProtocol_aRollingRestartChangesItBothWays(t *testing.T) {
 		}
 		next := startMember(t, nodes, "g", got, opts...)
 		await(t, "an event", func() bool {
-			return slices.ContainsFunc(nodes[0].board.Events.All(), func(e board.Event) bool {
+			events, _ := nodes[0].board.Events.After(0)
+			return slices.ContainsFunc(events, func(e board.Event) bool {
 				return strings.Contains(e.Text, "group.protocol="+protocol+" wait")
 			})
 		})

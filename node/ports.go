@@ -3,6 +3,7 @@ package node
 import (
 	"edged/internal/keys"
 	"edged/internal/pairing"
+	"edged/node/board"
 	"errors"
 	"fmt"
 	"net"
@@ -77,7 +78,7 @@ func (n *Node) openPorts() (err error) {
 		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep,
 		Limited:          func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
 		CheckpointsReset: n.announceReset, CheckpointsRefused: n.checkpointRefusals(),
-		GroupWaits: n.groupWaits(),
+		GroupWaits: func(text string) { n.warnEvent(board.EventLimit, text) },
 	})
 	n.ports.auth = login.New(n.ports.trust.Policy)
 	n.ports.auth.Renew = n.renewKeys
