@@ -62,7 +62,9 @@ func (g consumerGuard) ConsumerHeartbeat(ctx context.Context, req reconcile.Requ
 			return fmt.Errorf("%w: %w", kerr.GroupAuthorizationFailed, desk.ForeignGroup(who, rights.Read, req.Group))
 		}
 	}
-	req.Sees = func(topic string) bool { return desk.Allows(who, needed, rights.Resource{Kind: rights.Topic, Name: topic}) }
+	req.Sees = func(topic string) bool {
+		return desk.Allows(who, needed, rights.Resource{Kind: rights.Topic, Name: topic})
+	}
 	return g.consumers.ConsumerHeartbeat(g.groups.counted(ctx), req)
 }
 
