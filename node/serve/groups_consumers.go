@@ -46,6 +46,28 @@ func (k kafkaGroups) CheckMemberEpoch(ctx context.Context, id kafka.MemberIdenti
 	return err
 }
 
+// CheckClassic refuses a member with the consumer protocol.
+func (k kafkaGroups) CheckClassic(ctx context.Context, id kafka.MemberIdentity) error {
+	has, err := askGroup(ctx, k.groupLogs, id.Group, func(c *consumergroup.Coordinator, done func(bool, error)) {
+		done(c.HasMemberEpoch(id.Group, id.Member), nil)
+	})
+	if has {
+		return reconcile.ErrOldCommit
+	}
+	return err
+}
+
+// ListConsumerGroups returns the groups with the consumer protocol that this node coordinates.
+func (k kafkaGroups) ListConsumerGroups(ctx context.Context) (names []string, err error) {
+	all, err := k.list(ctx)
+	for _, l := range all {
+		if l.Consumer {
+			names = append(names, l.Group)
+		}
+	}
+	return names, err
+}
+
 // patternTopics returns the topics that a consumer's pattern can match, sorted.
 func (srv *Server) patternTopics() (names []string) {
 	for _, t := range srv.View.Picture().Topics() {

@@ -2,7 +2,6 @@ package serve
 
 import (
 	"context"
-	"edged/internal/reconcile"
 	"errors"
 	"fmt"
 	"slices"
@@ -97,10 +96,6 @@ func (k kafkaGroups) CommitOffsets(ctx context.Context, req kafka.CommitOffsetsR
 		commit.Offsets[i] = consumergroup.PartitionCommit{Topic: o.Topic, Commit: consumergroup.Commit{Partition: o.Partition, Offset: o.Offset, Epoch: o.Epoch, Metadata: o.Metadata}}
 	}
 	return askGroup(ctx, k.groupLogs, req.Group, func(c *consumergroup.Coordinator, done func([]error, error)) {
-		if req.BeforeEpochs && c.HasMemberEpoch(req.Group, req.Member) {
-			done(nil, reconcile.ErrOldCommit)
-			return
-		}
 		c.CommitFor(consumergroup.Client(fair.HolderOf(ctx)), commit, done)
 	})
 }
@@ -139,7 +134,7 @@ func (k kafkaGroups) ListGroups(ctx context.Context) ([]kafka.GroupListing, erro
 	all, err := k.list(ctx)
 	out := make([]kafka.GroupListing, len(all))
 	for i, l := range all {
-		out[i] = kafka.GroupListing{Group: l.Group, ProtocolType: l.ProtocolType, State: l.State, Consumer: l.Consumer}
+		out[i] = kafka.GroupListing{Group: l.Group, ProtocolType: l.ProtocolType, State: l.State}
 	}
 	return out, err
 }

@@ -26,7 +26,7 @@ func (q *call) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
 	defer cancel()
 	commit := CommitOffsetsRequest{MemberIdentity: MemberIdentity{
 		Group: req.Group, Member: req.MemberID, Instance: deref(req.InstanceID), Generation: req.Generation,
-	}, BeforeEpochs: q.version < 9}
+	}}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			epoch := record.NoEpoch
@@ -39,7 +39,14 @@ func (q *call) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
 			})
 		}
 	}
-	errs, err := q.conn.groups.CommitOffsets(ctx, commit)
+	var errs []error
+	var err error
+	if q.version < 9 {
+		err = q.conn.consumerGroups().CheckClassic(ctx, commit.MemberIdentity)
+	}
+	if err == nil {
+		errs, err = q.conn.groups.CommitOffsets(ctx, commit)
+	}
 	if err == nil && len(errs) != len(commit.Offsets) {
 		err = fmt.Errorf("%w: %d answers for %d offsets", kerr.UnknownServerError, len(errs), len(commit.Offsets))
 	}

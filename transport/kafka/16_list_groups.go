@@ -25,13 +25,19 @@ func (q *call) listGroups(req *kmsg.ListGroupsRequest) kmsg.Response {
 	ctx, cancel := q.context(0)
 	defer cancel()
 	groups, err := q.conn.groups.ListGroups(ctx)
+	var consumers []string
+	if served := q.conn.consumerGroups().consumers; served != nil && q.version >= 5 && err == nil {
+		if consumers, err = served.ListConsumerGroups(ctx); err != nil {
+			groups = nil
+		}
+	}
 	resp.ErrorCode = q.code(err)
 	wanted := func(filter []string, value string) bool {
 		return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool { return strings.EqualFold(f, value) })
 	}
 	for _, g := range groups {
 		kind := classicGroup
-		if g.Consumer {
+		if _, found := slices.BinarySearch(consumers, g.Group); found {
 			kind = consumerGroup
 		}
 		if !wanted(req.StatesFilter, g.State) || !wanted(req.TypesFilter, kind) {

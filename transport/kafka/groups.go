@@ -143,8 +143,6 @@ type LeavingMember struct {
 type CommitOffsetsRequest struct {
 	MemberIdentity
 	Offsets []CommittedOffset
-	// BeforeEpochs is set for a version of the request that members with the consumer protocol must not use.
-	BeforeEpochs bool
 }
 
 // CommittedOffset is where a group has read a partition up to.
@@ -161,7 +159,6 @@ const NoCommit record.Offset = -1
 // GroupListing is one group of a list.
 type GroupListing struct {
 	Group, ProtocolType, State string
-	Consumer                   bool // the group has the consumer protocol of KIP-848
 }
 
 // GroupDescription is a group from inside. States are Kafka's: Empty, PreparingRebalance,

@@ -20,6 +20,10 @@ type ConsumerGroups interface {
 	DescribeConsumers(ctx context.Context, group string) (reconcile.Description, error)
 	// CheckMemberEpoch returns why a member may not fetch offsets. Its epoch is in Generation.
 	CheckMemberEpoch(ctx context.Context, id MemberIdentity) error
+	// CheckClassic fails with reconcile.ErrOldCommit for a member with the consumer protocol.
+	CheckClassic(ctx context.Context, id MemberIdentity) error
+	// ListConsumerGroups returns the names of those groups of ListGroups that have the consumer protocol, sorted.
+	ListConsumerGroups(ctx context.Context) ([]string, error)
 }
 
 // consumerGuard is guard for ConsumerGroups. consumers is nil if the Groups do not implement it.
@@ -96,4 +100,13 @@ func (g consumerGuard) CheckMemberEpoch(ctx context.Context, id MemberIdentity) 
 		return err
 	}
 	return g.consumers.CheckMemberEpoch(ctx, id)
+}
+
+// CheckClassic leaves a client without the right to commit to that refusal.
+func (g consumerGuard) CheckClassic(ctx context.Context, id MemberIdentity) error {
+	c := g.groups.c
+	if g.consumers == nil || id.Member == "" || !c.s.cfg.Desk.Allows(c.Who, rights.Read, rights.Resource{Kind: rights.Group, Name: id.Group}) {
+		return nil
+	}
+	return g.consumers.CheckClassic(ctx, id)
 }
