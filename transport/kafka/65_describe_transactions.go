@@ -22,6 +22,11 @@ var transactionStates = []string{
 	"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence",
 }
 
+// Running reports whether a transaction is open or ending.
+func (d TransactionDescription) Running() bool {
+	return d.State == "Ongoing" || d.State == "PrepareCommit" || d.State == "PrepareAbort"
+}
+
 func (q *call) describeTransactions(req *kmsg.DescribeTransactionsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
 	ctx, cancel := q.context(0)
@@ -60,7 +65,7 @@ func (q *call) listTransactions(req *kmsg.ListTransactionsRequest) kmsg.Response
 	resp.ErrorCode = q.code(err)
 	for _, d := range all {
 		_, named := slices.BinarySearch(producers, d.Producer)
-		short := q.version >= 1 && req.DurationFilterMillis >= 0 && (d.Started < 0 || int64(d.Age/time.Millisecond) < req.DurationFilterMillis)
+		short := q.version >= 1 && req.DurationFilterMillis >= 0 && (!d.Running() || int64(d.Age/time.Millisecond) < req.DurationFilterMillis)
 		if (named || len(producers) == 0) && (len(states) == 0 || slices.Contains(states, d.State)) && !short {
 			resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
 				TransactionalID: d.ID, ProducerID: d.Producer, TransactionState: d.State,

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"strings"
@@ -22,7 +23,9 @@ func TestDocument_namesWhatIsAdvertised(t *testing.T) {
 	}
 	rows["alterpartitionassignments"] = rows["alterpartitionreassignments"] // kmsg has another name than Kafka
 	delete(rows, "alterpartitionreassignments")
-	for key, v := range wantAdvertised {
+	all := maps.Clone(wantAdvertised)
+	maps.Copy(all, wantOfTransactions)
+	for key, v := range all {
 		want := fmt.Sprintf("%d–%d", v[0], v[1])
 		if v[0] == v[1] {
 			want = fmt.Sprint(v[0])
@@ -31,7 +34,7 @@ func TestDocument_namesWhatIsAdvertised(t *testing.T) {
 			t.Errorf("docs/kafka.md has %s %q, advertised is %s", kmsg.NameForKey(key), got, want)
 		}
 	}
-	if len(rows) != len(wantAdvertised) {
-		t.Errorf("docs/kafka.md has %d rows, %d requests are advertised", len(rows), len(wantAdvertised))
+	if len(rows) != len(all) {
+		t.Errorf("docs/kafka.md has %d rows, %d requests are advertised", len(rows), len(all))
 	}
 }
