@@ -50,6 +50,9 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "group describe"},
 	{command: "group reset"},
 	{command: "group delete"},
+	{command: "transaction list"}, // the fake has none: testdata/node/transactions.txtar
+	{command: "transaction describe", args: "app"},
+	{command: "transaction abort", args: "app"},
 	{command: "mqtt clients"},
 	{command: "mqtt sessions"},
 	{command: "mqtt sessions delete", args: "--all"},
@@ -163,6 +166,9 @@ func TestContract_ofEveryCommand(t *testing.T) {
 			for _, c := range tries {
 				line := c.command + " " + c.args + asJSON
 				if c.command == "backup" || c.command == "node recover" || c.command == "pair" || c.command == "join" || c.command == "keys" {
+					continue
+				}
+				if strings.HasPrefix(c.command, "transaction") {
 					continue
 				}
 				if strings.HasPrefix(c.command, "group") || c.command == "upstream reset" || c.command == "dump" || c.command == "repair" || c.command == "cert" {

@@ -150,6 +150,8 @@ func nextStep(err error) string {
 		return "; `edgectl node list` lists all nodes"
 	case is(record.ErrUnknownGroup):
 		return "; `edgectl group list` lists all groups"
+	case is(record.ErrUnknownTransaction):
+		return "; `edgectl transaction list` lists all"
 	case is(record.ErrNotSignedIn) && strings.Contains(err.Error(), record.ErrNotSignedIn.Message):
 		return " with --user and --password-file, or run edgectl as root on a node (if edged is no service there: with --node DATA_DIR/edged.sock)"
 	case is(record.ErrNotSignedIn):
@@ -215,6 +217,10 @@ func exitCode(err error) int {
 		return exitUsage
 	case is(record.ErrUnknownTopic, record.ErrUnknownTopicID, record.ErrUnknownPartition, record.ErrUnknownNode, record.ErrUnknownGroup, record.ErrUnknownUser, fs.ErrNotExist):
 		return exitNotFound
+	case is(record.ErrUnknownTransaction):
+		return exitNotFound
+	case is(record.ErrTransactionState):
+		return exitRefused
 	case is(record.ErrRefused, record.ErrNotSignedIn, record.ErrForbidden, record.ErrUserExists, record.ErrGroupNotEmpty, record.ErrLimit, record.ErrTooLarge, record.ErrNoNodes, record.ErrDiskFull):
 		return exitRefused
 	case record.Retriable(err) || is(context.DeadlineExceeded) || errors.As(err, &lost):

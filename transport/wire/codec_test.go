@@ -18,7 +18,11 @@ import (
 
 // messages is one of each message there is.
 func messages() []Message {
+	open := OpenTransaction{"t", 1, 2, 3, 4, 5}
 	return []Message{
+		&ListTransactionsRequest{1, "a", 2}, &DescribeTransactionRequest{"a", 1}, &AbortTransactionRequest{"a", open, 1},
+		&OpenTransactionsRequest{open, 1}, &OpenTransactionsResponse{[]OpenTransaction{open}, true},
+		&ListTransactionsResponse{[]Transaction{{"a", "Ongoing", 1, 2, 3, 4, 5, []TopicPartitions{{"t", []int32{1}}}, []string{"g"}}}, true, 8},
 		&HelloRequest{}, &HelloInfo{}, &MetadataRequest{}, &Metadata{}, &ProduceRequest{}, &ProduceResponse{},
 		&FetchRequest{}, &FetchResponse{}, &OffsetsRequest{}, &OffsetsResponse{}, &ProducerIDRequest{}, &ProducerIDResponse{},
 		&CreateTopicRequest{}, &CreateTopicResponse{}, &DeleteTopicRequest{}, &AlterTopicRequest{}, &TransferLeaderRequest{},

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"time"
 
@@ -64,6 +66,11 @@ var apis = map[API]struct {
 	APIKeys:     {"keys", Version, Version},
 
 	APITopicSizes: {"topic_sizes", Version, Version},
+
+	APIListTransactions:    {"list_transactions", Version, Version},
+	APIDescribeTransaction: {"describe_transaction", Version, Version},
+	APIAbortTransaction:    {"abort_transaction", Version, Version},
+	APIOpenTransactions:    {"open_transactions", Version, Version},
 }
 
 func (a API) String() string {
@@ -211,6 +218,8 @@ func (q *request) startOptional() {
 		unary(q, q.c.recoverCluster)
 	case APITopicSizes:
 		unary(q, q.c.topicSizes)
+	case APIListTransactions, APIDescribeTransaction, APIAbortTransaction, APIOpenTransactions:
+		q.transactions()
 	case APIKeys:
 		unary(q, q.c.keys)
 	case APISnapshot:
@@ -341,10 +350,8 @@ func (q *request) hello(b Broker) {
 // supported lists the APIs in the order of their numbers.
 func supported() []APIVersion {
 	var out []APIVersion
-	for api := range lastAPI + 1 {
-		if d, ok := apis[api]; ok {
-			out = append(out, APIVersion{API: api, Min: d.min, Max: d.max})
-		}
+	for _, api := range slices.Sorted(maps.Keys(apis)) {
+		out = append(out, APIVersion{API: api, Min: apis[api].min, Max: apis[api].max})
 	}
 	return out
 }

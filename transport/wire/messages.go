@@ -60,8 +60,6 @@ const (
 	APIDrainNode      API = 85
 
 	APIKeys API = 90
-
-	lastAPI = APIKeys
 )
 
 // What a producer can ask for. The answer names what it got.

@@ -164,6 +164,11 @@ func TestReadme_listsEveryField(t *testing.T) {
 
 		APITopicSizes: {&TopicSizesRequest{}, &TopicSizesResponse{}},
 
+		APIListTransactions:    {&ListTransactionsRequest{}, &ListTransactionsResponse{}},
+		APIDescribeTransaction: {&DescribeTransactionRequest{}, &Transaction{}},
+		APIAbortTransaction:    {&AbortTransactionRequest{}, &Empty{}},
+		APIOpenTransactions:    {&OpenTransactionsRequest{}, &OpenTransactionsResponse{}},
+
 		APIRecover: {&RecoverRequest{}, &RecoverPlan{}},
 
 		APISnapshot: {&SnapshotRequest{}, &SnapshotResponse{}},
@@ -190,7 +195,7 @@ func TestReadme_listsEveryField(t *testing.T) {
 		"user": &User{}, "rule": &Rule{}, "quota": &Quota{}, "key": &UserKey{}, "retained": &RetainedMessage{},
 		"old_message": &ImportedMessage{}, "old_session": &ImportedSession{}, "outcome": &ImportResult{}, "bridge": &Bridge{},
 		"forwarded": &UpstreamPartition{}, "move": &Move{}, "recovered": &RecoveredPartition{}, "pair": &Pair{},
-		"last_value": &LastValue{}, "size": &TopicSize{},
+		"last_value": &LastValue{}, "size": &TopicSize{}, "transaction": &Transaction{}, "open": &OpenTransaction{},
 	}
 	for name, m := range inner {
 		row := regexp.MustCompile(`(?m)^\| ` + name + ` \| (\[.*\]) \|$`).FindStringSubmatch(text)

@@ -84,6 +84,9 @@ func requests() map[API]Message {
 		APIDeleteMQTTSessions: &DeleteMQTTSessionsRequest{}, APIDeleteMQTTRetained: &DeleteMQTTRetainedRequest{}, APIImportMQTT: &ImportMQTTRequest{},
 		APITopicSizes: &TopicSizesRequest{Topics: []string{"t"}},
 
+		APIListTransactions: &ListTransactionsRequest{}, APIDescribeTransaction: &DescribeTransactionRequest{ID: "x"},
+		APIAbortTransaction: &AbortTransactionRequest{ID: "x"}, APIOpenTransactions: &OpenTransactionsRequest{},
+
 		APIUpstreamStatus: &UpstreamStatusRequest{}, APIUpstreamOffsets: &UpstreamOffsetsRequest{Topic: "t"},
 		APIRecover: &RecoverRequest{}, APIKeys: &KeysRequest{Topic: "t"},
 		APIMoves: &MovesRequest{}, APIMovePartitions: &MovePartitionsRequest{}, APIRebalance: &RebalanceRequest{}, APIDrainNode: &DrainNodeRequest{},

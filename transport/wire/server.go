@@ -48,6 +48,8 @@ type Config struct {
 	Broker Broker
 	// Groups may be nil: then requests about consumer groups are answered as unknown.
 	Groups Groups
+	// Transactions may be nil: then requests about transactions are answered as unsupported.
+	Transactions TransactionAdmin
 	// MQTT may be nil: then requests about MQTT are answered as unknown.
 	MQTT MQTT
 	// Desk signs clients in and decides what they may do. nil: there are no users.

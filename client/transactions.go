@@ -1,0 +1,92 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"edged/transport/wire"
+)
+
+// Transactions lists the transactional ids of Kafka's producers, sorted. If a coordinator does not answer, it returns the
+// ids of the others with the error. A node of a release without transactions answers record.ErrUnsupported.
+func (a Admin) Transactions(ctx context.Context) ([]wire.Transaction, error) {
+	count, err := a.transactionPage(ctx, wire.CountLogs, "")
+	if err != nil {
+		return nil, err
+	}
+	lists, errs := make([][]wire.Transaction, max(count.Logs, 0)), make([]error, max(count.Logs, 0))
+	var wg sync.WaitGroup
+	for log := range lists {
+		wg.Go(func() { lists[log], errs[log] = a.transactionsIn(ctx, int32(log)) })
+	}
+	wg.Wait()
+	all := slices.Concat(lists...)
+	slices.SortFunc(all, func(a, b wire.Transaction) int { return cmp.Compare(a.ID, b.ID) })
+	return all, cmp.Or(errs...)
+}
+
+func (a Admin) transactionsIn(ctx context.Context, log int32) (all []wire.Transaction, err error) {
+	for after := ""; ; {
+		page, err := a.transactionPage(ctx, log, after)
+		if err != nil {
+			return nil, fmt.Errorf("the transactions in partition %d of __groups are missing: %w", log, err)
+		}
+		if all = append(all, page.Transactions...); !page.More || len(page.Transactions) == 0 {
+			return all, nil
+		}
+		after = all[len(all)-1].ID
+	}
+}
+
+func (a Admin) transactionPage(ctx context.Context, log int32, after string) (page wire.ListTransactionsResponse, err error) {
+	req := &wire.ListTransactionsRequest{Log: log, After: after, TimeoutMs: timeoutMs(ctx, 0)}
+	err = a.c.do(ctx, &anyNodeRoute{c: a.c}, a.c.attemptTimeout(), wire.APIListTransactions, req, &page)
+	return page, err
+}
+
+// Transaction describes a transactional id, with the partitions and groups of its transaction.
+func (a Admin) Transaction(ctx context.Context, id string) (wire.Transaction, error) {
+	var resp wire.Transaction
+	req := &wire.DescribeTransactionRequest{ID: id, TimeoutMs: timeoutMs(ctx, 0)}
+	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, a.c.attemptTimeout(), wire.APIDescribeTransaction, req, &resp)
+	return resp, err
+}
+
+// AbortTransaction aborts the open transaction of a transactional id, as its timeout would.
+func (a Admin) AbortTransaction(ctx context.Context, id string) error {
+	_, err := a.change(ctx, wire.APIAbortTransaction, &wire.AbortTransactionRequest{ID: id, TimeoutMs: timeoutMs(ctx, 0)}, &wire.Empty{})
+	return err
+}
+
+// OpenTransactions lists the transactions that are open in the partitions of all live nodes, sorted.
+func (a Admin) OpenTransactions(ctx context.Context) ([]wire.OpenTransaction, error) {
+	md, err := a.c.Metadata(ctx, []string{})
+	if err != nil {
+		return nil, err
+	}
+	var all []wire.OpenTransaction
+	for _, n := range md.Nodes {
+		req := &wire.OpenTransactionsRequest{TimeoutMs: timeoutMs(ctx, 0)}
+		for more := n.Alive && n.Native != ""; more; {
+			var page wire.OpenTransactionsResponse
+			if err := a.c.do(ctx, fixedRoute(n.Native), a.c.attemptTimeout(), wire.APIOpenTransactions, req, &page); err != nil {
+				return nil, fmt.Errorf("node %d at %s: %w", n.ID, n.Native, err)
+			}
+			if all, more = append(all, page.Open...), page.More && len(page.Open) > 0; more {
+				req.After = all[len(all)-1]
+			}
+		}
+	}
+	slices.SortFunc(all, wire.OpenTransaction.Compare)
+	return slices.Compact(all), nil // a partition that changed its leader meanwhile is there twice
+}
+
+// AbortInPartition aborts one of OpenTransactions in its partition alone. Use it only if no coordinator knows the
+// transaction: otherwise the other partitions may commit it.
+func (a Admin) AbortInPartition(ctx context.Context, open wire.OpenTransaction) error {
+	_, err := a.change(ctx, wire.APIAbortTransaction, &wire.AbortTransactionRequest{Open: open, TimeoutMs: timeoutMs(ctx, 0)}, &wire.Empty{})
+	return err
+}
