@@ -2,12 +2,39 @@ package node
 
 import (
 	"context"
+	"path/filepath"
 
+	"edged/internal/keys"
+	"edged/metadata"
 	"edged/transport/wire"
 )
 
 // maxLastValues bounds the cache of last values on a large machine.
 const maxLastValues = 8 * mib
+
+func (n *Node) newLastValues() *keys.Last {
+	cfg := keys.LastConfig{
+		Cluster: n.ports.router, MaxBytes: min(n.memory.shared, maxLastValues), Node: n.ident.Get().Node, DiskFull: n.board.Disk.Full,
+		Compacted: func(name string) bool {
+			t, err := n.view.Topic(name)
+			return err != nil || t.Configs.Cleanup != metadata.CleanupDelete
+		},
+	}
+	if dir := n.stateDir(); dir != "" {
+		cfg.Dir = filepath.Join(dir, "last-values")
+	}
+	return keys.NewLast(cfg)
+}
+
+// runLastValues refreshes the last values of the topics that were asked for. The first time is soon, because a node may never
+// run for an hour.
+func (n *Node) runLastValues() {
+	for pause := keys.RefreshEvery / 12; n.stateDir() != "" && n.sleep(pause) == nil; pause = keys.RefreshEvery {
+		if n.notReady() == nil {
+			n.ports.lastValues.Refresh(n.ctx, n.opts.Wall())
+		}
+	}
+}
 
 // Keys returns the last values of a topic; see wire.KeysSource.
 func (b nativeBroker) Keys(ctx context.Context, req wire.KeysRequest, show func([]byte) bool) (wire.KeysResponse, error) {

@@ -1,9 +1,13 @@
 package node
 
 import (
+	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -138,4 +142,62 @@ func TestKeys_followACompactedTopic(t *testing.T) {
 			t.Fatalf("%d keys, %d are there, or they differ; truncated %t", len(got), len(s.newest), resp.Truncated)
 		}
 	}
+}
+
+// The checkpoint holds the door, so the node needs no record before the checkpoint's end to show it.
+func TestKeys_aCheckpointSparesReadingAndEndsWithItsTopic(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1)[0]
+	dir, checkpoints := n.cfg.DataDir, func() []string {
+		paths, _ := filepath.Glob(filepath.Join(n.cfg.DataDir, "last-values", "*"))
+		return paths
+	}
+	writeKeyed(t, n, 0, record.None, keyed("hall", "1", 0))
+	n.ports.lastValues.Refresh(within(t), time.Now())
+	if got := checkpoints(); got != nil {
+		t.Fatalf("before any request: %v", got)
+	}
+	askKeys(t, n, "")
+	writeKeyed(t, n, 0, record.None, keyed("door", "open", 0))
+	for range 10 {
+		writeKeyed(t, n, 0, record.None, record.Record{Value: make([]byte, 500<<10)})
+	}
+	n.ports.lastValues.Refresh(within(t), time.Now())
+	paths := checkpoints()
+	if len(paths) != 1 {
+		t.Fatalf("checkpoints: %v", paths)
+	}
+	saved, err := os.ReadFile(paths[0])
+	if err != nil || !bytes.Contains(saved, []byte("open")) {
+		t.Fatalf("the refresh has not stored the door: %q %v", saved, err)
+	}
+	writeKeyed(t, n, 0, record.None, keyed("hall", "2", 0))
+	marked := bytes.Replace(saved[:len(saved)-4], []byte("open"), []byte("kept"), 1)
+	for _, c := range []struct {
+		crc  uint32
+		want string
+	}{{record.CRC32C(0, marked), "door=kept hall=2 "}, {0, "door=open hall=2 "}} {
+		n.stop()
+		if err := os.WriteFile(paths[0], binary.BigEndian.AppendUint32(marked, c.crc), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		n = restartAlone(t, dir)[0]
+		if got := askKeys(t, n, "").String(); got != c.want {
+			t.Fatalf("got %q, want %q", got, c.want)
+		}
+	}
+	if n.ports.lastValues.Refresh(within(t), time.Now().AddDate(0, 0, 32)); checkpoints() != nil {
+		t.Error("the checkpoint stays after a month without a request")
+	}
+	n.ports.lastValues.Close()
+	if askKeys(t, n, ""); checkpoints() == nil {
+		t.Fatal("a request leaves no checkpoint")
+	}
+	if err := n.ports.router.Admin().DeleteTopic(within(t), "t"); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the checkpoint of a deleted topic goes", func() bool {
+		n.ports.lastValues.Refresh(within(t), time.Now())
+		return checkpoints() == nil
+	})
 }

@@ -416,6 +416,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { n.serve.Run() })
 	n.wg.Go(func() { n.runJanitor() })
 	n.wg.Go(n.runScrub)
+	n.wg.Go(n.runLastValues)
 	n.wg.Go(n.runRenewal)
 	n.wg.Go(n.runRecovery)
 	n.wg.Go(n.runMarks)

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"edged/internal/keys"
 	"net"
 
 	"edged/anywhere"
@@ -28,7 +27,7 @@ func (n *Node) openRouter() (err error) {
 	if err != nil {
 		return err
 	}
-	n.ports.lastValues = keys.NewLast(n.ports.router, min(n.memory.shared, maxLastValues))
+	n.ports.lastValues = n.newLastValues()
 	n.ports.forwarder = n.serve.Elsewhere(n.ports.router, n.ports.trust.DialNode)
 	return nil
 }

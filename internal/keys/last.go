@@ -27,13 +27,25 @@ const (
 	chunkSteps = 16
 )
 
-// Last finds the last value of each key. It reads only during a request, from the newest record backwards, and caches
-// what it has found. It is safe for concurrent use, and has no goroutine.
+// LastConfig is what a Last needs of its node.
+type LastConfig struct {
+	Cluster *anywhere.Cluster
+	// MaxBytes bounds each table that is being read, and all others together.
+	MaxBytes int64
+	// Compacted reports whether a topic is compacted.
+	Compacted func(topic string) bool
+	// Dir holds the checkpoints of Node. Empty: there are none. None is written while DiskFull returns true.
+	Dir      string
+	Node     record.NodeID
+	DiskFull func() bool
+}
+
+// Last finds the last value of each key. It reads during a request or a Refresh, from the newest record backwards, and
+// caches what it has found. It is safe for concurrent use, and has no goroutine.
 type Last struct {
-	cluster  *anywhere.Cluster
-	walker   *Walker
-	maxBytes int64
-	reading  chan struct{}
+	cfg     LastConfig
+	walker  *Walker
+	reading chan struct{}
 
 	mu     sync.Mutex
 	tables map[tableID]*cached
@@ -43,8 +55,9 @@ type Last struct {
 type tableID struct{ topicID, filter string }
 
 type cached struct {
-	lock  chan struct{} // guards table
+	lock  chan struct{} // guards table and asked
 	table table
+	asked int64 // as in its checkpoint
 
 	// Last.mu guards the rest.
 	users  int
@@ -53,12 +66,9 @@ type cached struct {
 	expiry *time.Timer
 }
 
-// NewLast returns a Last. maxBytes bounds each table that is being read, and all others together.
-func NewLast(cluster *anywhere.Cluster, maxBytes int64) *Last {
-	return &Last{
-		cluster: cluster, walker: NewWalker(cluster.Client), maxBytes: maxBytes,
-		reading: make(chan struct{}, maxReading), tables: map[tableID]*cached{},
-	}
+// NewLast returns a Last.
+func NewLast(cfg LastConfig) *Last {
+	return &Last{cfg: cfg, walker: NewWalker(cfg.Cluster.Client), reading: make(chan struct{}, maxReading), tables: map[tableID]*cached{}}
 }
 
 // Close drops the cache.
@@ -72,23 +82,14 @@ func (l *Last) Close() {
 
 // Keys answers a request with the keys that show selects; nil selects all.
 func (l *Last) Keys(ctx context.Context, req wire.KeysRequest, show func(key []byte) bool) (wire.KeysResponse, error) {
-	until := time.Now()
+	a := asking{req: req, until: time.Now(), match: Both(Filter(req.Filter), show)}
 	if len(req.After) == 0 {
-		until = until.Add(readFor)
+		a.until = a.until.Add(readFor)
 	}
-	id, partitions, err := l.cluster.FindTopic(ctx, req.Topic)
+	id, err := l.lookUp(ctx, &a)
 	if err != nil {
 		return wire.KeysResponse{}, err
 	}
-	logs := make([]span, partitions)
-	for i := range logs { // before any lock, so that a partition without a leader holds up no other request
-		o, err := l.cluster.Offsets(ctx, req.Topic, int32(i), wire.AtEnd)
-		if err != nil {
-			return wire.KeysResponse{}, err
-		}
-		logs[i] = span{o.LogStart, o.HighWatermark}
-	}
-	a := asking{req: req, logs: logs, until: until, match: Both(Filter(req.Filter), show)}
 	resp, err := l.answer(ctx, tableID{id, ""}, a)
 	if err == nil && resp.Truncated && req.Filter != "" {
 		return l.answer(ctx, tableID{id, req.Filter}, a)
@@ -102,6 +103,19 @@ type asking struct {
 	logs  []span
 	until time.Time
 	match func(key []byte) bool
+	// refresh is set for the node's own request, which needs no keys in the answer.
+	refresh bool
+}
+
+// lookUp finds the topic and the bounds of its logs. It holds no lock, so a partition without a leader holds up no other request.
+func (l *Last) lookUp(ctx context.Context, a *asking) (topicID string, err error) {
+	topicID, partitions, err := l.cfg.Cluster.FindTopic(ctx, a.req.Topic)
+	for i := int32(0); i < partitions && err == nil; i++ {
+		var o wire.OffsetsResponse
+		o, err = l.cfg.Cluster.Offsets(ctx, a.req.Topic, i, wire.AtEnd)
+		a.logs = append(a.logs, span{o.LogStart, o.HighWatermark})
+	}
+	return topicID, err
 }
 
 func (l *Last) answer(ctx context.Context, id tableID, a asking) (wire.KeysResponse, error) {
@@ -115,19 +129,25 @@ func (l *Last) answer(ctx context.Context, id tableID, a asking) (wire.KeysRespo
 			return wire.KeysResponse{}, ctx.Err()
 		}
 	}
+	l.load(id, c, a.logs)
 	t := &c.table
 	for i, log := range a.logs {
 		t.bound(i, log)
 	}
 	err := l.read(ctx, t, id, a)
 	if errors.Is(err, record.ErrOffsetOutOfRange) || anywhere.IsGone(err) { // the bounds were those of another log
-		*t = table{maxBytes: l.maxBytes}
+		*t, c.asked = table{maxBytes: l.cfg.MaxBytes}, 0
+		l.remove(id)
 	}
 	l.mu.Lock()
 	c.bytes = t.bytes + int64(len(id.filter)+len(t.parts)*entryCost)
 	l.mu.Unlock()
 	if err != nil {
 		return wire.KeysResponse{}, err
+	}
+	l.save(id, c, a)
+	if a.refresh {
+		return wire.KeysResponse{Complete: t.complete()}, nil
 	}
 	return t.page(a.req.After, a.match, time.Now().UnixMilli()), nil
 }
@@ -162,11 +182,12 @@ func (l *Last) readChunk(ctx context.Context, t *table, p *part, q Query, match 
 		})
 	}
 	p.putBack(span{k.Next, s.end})
+	t.unsaved += k.bytes
 	if k.Skipped > 0 {
 		p.omitted = max(p.omitted, k.Next)
 	}
 	switch {
-	case s.from >= p.firstEnd && records+k.Skipped < int64(min(k.Next, s.end)-s.from):
+	case s.from >= p.firstEnd && records+k.Skipped < int64(min(k.Next, s.end)-s.from) && l.cfg.Compacted(q.Partition.Topic):
 		t.forget(p) // compaction was here first, and may have removed the tombstone of a cached key
 	case steps > 2*chunkSteps:
 		p.chunk = max(p.chunk/2, minChunk)
@@ -182,7 +203,7 @@ func (l *Last) use(id tableID) *cached {
 	defer l.mu.Unlock()
 	c := l.tables[id]
 	if c == nil {
-		c = &cached{lock: make(chan struct{}, 1), table: table{maxBytes: l.maxBytes}}
+		c = &cached{lock: make(chan struct{}, 1), table: table{maxBytes: l.cfg.MaxBytes}}
 		c.expiry = time.AfterFunc(keepFor, func() {
 			l.mu.Lock()
 			defer l.mu.Unlock()
@@ -214,7 +235,7 @@ func (l *Last) leave(id tableID, c *cached) {
 				oldest = other
 			}
 		}
-		if oldest == (tableID{}) || bytes <= l.maxBytes && len(l.tables) <= maxTables {
+		if oldest == (tableID{}) || bytes <= l.cfg.MaxBytes && len(l.tables) <= maxTables {
 			return
 		}
 		l.drop(oldest)

@@ -28,6 +28,7 @@ type table struct {
 	keys     int
 	bytes    int64
 	maxBytes int64
+	unsaved  int64 // bytes of the log that were read since the last checkpoint
 }
 
 // part is what a table knows of one partition.

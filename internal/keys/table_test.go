@@ -1,16 +1,18 @@
 package keys
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 
 	"edged/record"
 )
 
-// Writes, retention and reads that stop half-way alternate. Whenever the table is complete, it equals the log.
+// Writes, retention, restarts and reads that stop half-way alternate. Whenever the table is complete, it equals the log.
 func TestTable_equalsTheLogWhenComplete(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd, tab := rand.New(rand.NewPCG(seed, 0)), &table{maxBytes: 1 << 20}
@@ -26,6 +28,12 @@ func TestTable_equalsTheLogWhenComplete(t *testing.T) {
 			}
 			start = min(start+rnd.IntN(3), len(log))
 			tab.bound(0, span{record.Offset(start), record.Offset(len(log))})
+			if rnd.IntN(10) == 0 { // a restart
+				saved, err := decodeCheckpoint((&checkpoint{table: *tab}).encode(), tab.maxBytes)
+				if *tab = saved.table; err != nil {
+					t.Fatal(err)
+				}
+			}
 			p := tab.parts[0]
 			for p.chunk = record.Offset(1 + rnd.IntN(20)); !tab.complete() && round%100 > 50 && rnd.IntN(9) > 0; {
 				s, _ := p.newestUnread()
@@ -92,4 +100,18 @@ func TestRhythm_ignoresBurstsAndOneOutage(t *testing.T) {
 			t.Errorf("%v: every %d, quiet after %d", c.gaps, interval, quiet)
 		}
 	}
+}
+
+func FuzzCheckpoint(f *testing.F) {
+	tab := table{maxBytes: 4 << 10}
+	tab.bound(0, span{0, 9})
+	tab.add(tab.parts[0], &record.Record{Offset: 3, Key: []byte("door"), Value: []byte("open")})
+	whole := (&checkpoint{topic: "t", table: tab}).encode()
+	f.Add(whole[:len(whole)-4])
+	f.Fuzz(func(t *testing.T, b []byte) {
+		c, err := decodeCheckpoint(binary.BigEndian.AppendUint32(slices.Clip(b), record.CRC32C(0, b)), tab.maxBytes)
+		if page := c.table.page(nil, nil, 0); err == nil && (c.table.bytes > tab.maxBytes || len(page.Keys) > c.table.keys) {
+			t.Fatalf("%d bytes, %d keys of %d", c.table.bytes, len(page.Keys), c.table.keys)
+		}
+	})
 }

@@ -1,5 +1,5 @@
-// Package keys reads a log by key and time, and finds the last value of each key. There is no index: it reads the
-// batches as any consumer does, and looks at the keys in place.
+// Package keys reads a log by key and time, and finds the last value of each key. It reads the batches
+// as any consumer does, and looks at the keys in place.
 package keys
 
 import (
@@ -67,7 +67,8 @@ type Walk struct {
 	Epoch record.Epoch
 
 	walker *Walker
-	late   int // records in a row at or after To
+	bytes  int64 // read so far
+	late   int   // records in a row at or after To
 }
 
 // Seek returns a walk from the first record at or after q.From to the present end of the partition.
@@ -119,6 +120,7 @@ func (k *Walk) Step(ctx context.Context, visit func(*record.Record) bool) error 
 	if len(resp.Batches) == 0 {
 		return fmt.Errorf("%w: the leader of %v has no record at offset %d yet", record.ErrOffsetUnavailable, k.Partition, k.Next)
 	}
+	k.bytes += int64(len(resp.Batches))
 	return k.batches(resp.Batches, visit)
 }
 
