@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -39,10 +40,17 @@ func TestWeek(t *testing.T) {
 	if err := cl.Admin().AlterTopic(t.Context(), wire.AlterTopicRequest{Name: "week", Unset: []string{"durability"}}); err != nil {
 		t.Fatal(err)
 	}
-	n.stop()
-	n.start()
-	eventually(t, "ready", n.ready)
-	writer := newClient(t, n).NewProducer(client.ProducerConfig{})
+	if err := os.RemoveAll(filepath.Join(dir, "last-values")); err != nil {
+		t.Fatal(err)
+	}
+	var writer *client.Producer
+	restart := func() {
+		n.stop()
+		n.start()
+		eventually(t, "ready", n.ready)
+		writer = newClient(t, n).NewProducer(client.ProducerConfig{})
+	}
+	restart()
 	measure := func(what string, work func() string) {
 		cpu, at, stop, delays := n.cpu(), time.Now(), make(chan struct{}), make(chan []time.Duration)
 		go func() { delays <- writeUntil(t, writer, stop) }()
@@ -80,7 +88,8 @@ func TestWeek(t *testing.T) {
 			}
 		}
 	})
-	measure("last values, cached", once)
+	restart()
+	measure("last values after a restart", once)
 	day := func(i int) string { return began.Add(time.Duration(i) * 24 * time.Hour).UTC().Format(time.RFC3339) }
 	measure("one key's day as CSV", func() string {
 		csv := getAll(t, n, "/topics/week/records?format=csv&key=plant/7/climate&from="+day(2)+"&to="+day(3))
