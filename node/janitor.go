@@ -86,7 +86,7 @@ func (n *Node) maintainStore() {
 	n.retention.StartSharing()
 	n.view.Host().LookForRoom()
 	n.reportLag()
-	n.progress.Set(progress.Reader, n.heldReaders())
+	n.checkTransactions()
 	n.reportStatus()
 	n.retention.Apply(n.opts.Wall())
 	n.endSupersededLosses()

@@ -75,7 +75,7 @@ func (n *Node) openPorts() (err error) {
 	n.serve = serve.New(serve.Config{
 		Node: brokerDeps{n}, View: n.view, Store: n.store, Clock: n.board.Clock, Wall: n.opts.Wall, Settings: n.cfg,
 		Version: n.opts.Version, FetchBytes: n.memory.fetch, Logger: n.log, Stop: n.ctx.Done(), Progress: n.progress,
-		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep,
+		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep, CallCoordinator: n.callCoordinator,
 		Limited:          func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
 		CheckpointsReset: n.announceReset, CheckpointsRefused: n.checkpointRefusals(),
 		GroupWaits: func(text string) { n.warnEvent(board.EventLimit, text) },
@@ -206,7 +206,7 @@ func (n *Node) openKafka() error {
 		return fmt.Errorf("the addresses for Kafka clients take %d characters together (%s), at most %d; use shorter names", len(addr), addr, maxKafkaAddrBytes)
 	}
 	n.ports.kafkaServer = kafka.NewServer(n.memory.kafka(kafka.Config{
-		Broker: n.serve.Kafka(), Groups: n.serve.KafkaGroups(), Elsewhere: n.ports.forwarder, LargestBatch: n.largestBatch,
+		Broker: n.serve.Kafka(), Groups: n.serve.KafkaGroups(), Transactions: n.serve.KafkaTransactions(), Elsewhere: n.ports.forwarder, LargestBatch: n.largestBatch,
 		AutoCreate: n.cfg.KafkaAutoCreate > 0, Logger: n.log,
 		Enabled: func(f record.Feature) bool { return n.view.Picture().Enabled(f) }, Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Flush: n.flushMQTT, Awaited: n.awaitedFeature,

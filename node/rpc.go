@@ -183,6 +183,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		if err = decodeBody(body, &call); err == nil {
 			answer, err = h.n.serve.SwapForwardedHere(ctx, call)
 		}
+	case opCoordinate:
+		answer, err = h.n.handleCoordinate(ctx, body)
 	case opTransact:
 		err = h.n.handleStep(ctx, body)
 	case opReload:

@@ -10,7 +10,24 @@ import (
 	"edged/record"
 )
 
-const opTransact byte = 50 // serve.PartitionStep -> nothing; of record.Transactions
+// Calls of record.Transactions.
+const (
+	opTransact   byte = 50 // serve.PartitionStep -> nothing
+	opCoordinate byte = 51 // serve.CoordinatorCall -> serve.CoordinatorAnswer
+)
+
+func (n *Node) callCoordinator(ctx context.Context, leader record.NodeID, call serve.CoordinatorCall) (a serve.CoordinatorAnswer, err error) {
+	err = n.call(ctx, leader, opCoordinate, call, &a)
+	return a, err
+}
+
+func (n *Node) handleCoordinate(ctx context.Context, body []byte) (serve.CoordinatorAnswer, error) {
+	var call serve.CoordinatorCall
+	if err := decodeBody(body, &call); err != nil {
+		return serve.CoordinatorAnswer{}, err
+	}
+	return n.serve.CoordinateHere(ctx, call)
+}
 
 func (n *Node) sendStep(ctx context.Context, leader record.NodeID, step serve.PartitionStep) error {
 	var nothing any
@@ -25,11 +42,18 @@ func (n *Node) handleStep(ctx context.Context, body []byte) error {
 	return n.serve.TransactHere(ctx, step)
 }
 
+// checkTransactions reports the open transactions that hold up readers, and has forgotten ones ended.
+func (n *Node) checkTransactions() {
+	open := n.view.Host().OpenTransactions()
+	n.progress.Set(progress.Reader, n.heldReaders(open))
+	n.serve.SweepTransactions(open)
+}
+
 // heldReaders lists the partitions led here whose committed readers wait for an open transaction. The task names the
 // offset, so a series of short transactions is no stall.
-func (n *Node) heldReaders() (blocked []progress.Blocked) {
+func (n *Node) heldReaders(open []partition.OpenTransaction) (blocked []progress.Blocked) {
 	var oldest []partition.OpenTransaction // of each group
-	for _, t := range n.view.Host().OpenTransactions() {
+	for _, t := range open {
 		switch last := len(oldest) - 1; {
 		case t.First == record.NoRecords:
 		case last < 0 || oldest[last].Group != t.Group:

@@ -35,10 +35,12 @@ const (
 	Metadata    Kind = "metadata"    // registers the node, or changes the cluster's metadata
 	Coordinator Kind = "coordinator" // takes over consumer groups
 	Disk        Kind = "disk"        // frees space, or saves the node's notes
+	Transaction Kind = "transaction" // writes the markers of a transaction
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Reader, Writer, Replication, Upstream, Retention, Compaction, Move, Repair, Scrub, Metadata, Coordinator, Disk, Failover}
+var Kinds = []Kind{Reader, Writer, Replication, Upstream, Retention, Compaction, Move, Repair, Scrub, Metadata, Coordinator, Disk, Failover,
+	Transaction}
 
 // Blocked describes a task that has work and cannot do it.
 type Blocked struct {

@@ -37,6 +37,7 @@ type groupLogs struct {
 	start  time.Time
 	led    map[record.GroupID]*ledLog // owned by run
 	failed map[record.GroupID]error   // logs that failed to load in this iteration; run retries them soon
+	txn    transactions
 }
 
 // ledLog is a log that this node leads in one epoch. c is nil while the log is loading. loadDone is closed exactly
@@ -44,6 +45,7 @@ type groupLogs struct {
 type ledLog struct {
 	epoch    record.Epoch
 	c        *consumergroup.Coordinator
+	txn      *ledTransactions // set with c
 	loadDone chan struct{}
 }
 
@@ -53,6 +55,8 @@ const loadRetryDelay = 50 * time.Millisecond
 func newGroupLogs(srv *Server) *groupLogs {
 	s := &groupLogs{srv: srv, wakeup: make(chan struct{}, 1), start: time.Now(), led: map[record.GroupID]*ledLog{}, failed: map[record.GroupID]error{}}
 	s.mu.states = map[record.GroupID]*consumergroup.State{}
+	s.txn.senders.ctx, s.txn.senders.cancel = context.WithCancel(context.Background())
+	s.txn.mapped = sync.OnceValue(srv.mappedTopics)
 	return s
 }
 
@@ -137,6 +141,7 @@ func (s *groupLogs) runIteration() time.Duration {
 	for _, l := range s.led {
 		if l.c != nil {
 			l.c.Advance(now)
+			l.txn.Advance(now)
 		}
 	}
 	for _, fn := range s.take() {
@@ -147,11 +152,14 @@ func (s *groupLogs) runIteration() time.Duration {
 	if len(s.failed) > 0 {
 		next = now + loadRetryDelay
 	}
+	active := false
 	for _, l := range s.led {
 		if l.c != nil {
-			next = min(next, l.c.NextWake())
+			next = min(next, l.c.NextWake(), l.txn.NextWake())
+			active = active || l.txn.Running() > 0
 		}
 	}
+	s.txn.active.Store(active)
 	return max(next-time.Since(s.start), 0)
 }
 
@@ -166,12 +174,14 @@ func (s *groupLogs) shutdown() {
 	for _, fn := range s.take() {
 		fn()
 	}
+	s.txn.senders.close()
 }
 
 // resign stops coordinating the groups of a log.
 func (s *groupLogs) resign(g record.GroupID) {
 	if l := s.led[g]; l.c != nil {
 		l.c.Close(record.ErrNotCoordinator)
+		l.txn.Close(record.ErrNotCoordinator)
 	} else {
 		close(l.loadDone)
 	}
@@ -240,6 +250,7 @@ func (s *groupLogs) load(h *partition.Host, g record.GroupID, epoch record.Epoch
 			s.srv.Node.AddProblem(fmt.Sprintf("entry %d of %s was skipped by an older release: this node cannot coordinate its consumer groups", st.Skipped(), s.srv.View.GroupText(g)))
 		default:
 			l.c = consumergroup.NewCoordinator(s.config(h, g, epoch, st), time.Since(s.start))
+			l.txn = s.leadTransactions(h, g, epoch, st)
 			close(l.loadDone)
 		}
 	})

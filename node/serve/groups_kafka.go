@@ -91,13 +91,18 @@ func (k kafkaGroups) CommitOffsets(ctx context.Context, req kafka.CommitOffsetsR
 	if err := k.refuseCheckpoints(req.Group); err != nil {
 		return nil, err
 	}
+	commit := commitOf(req)
+	return askGroup(ctx, k.groupLogs, req.Group, func(c *consumergroup.Coordinator, done func([]error, error)) {
+		c.CommitFor(consumergroup.Client(fair.HolderOf(ctx)), commit, done)
+	})
+}
+
+func commitOf(req kafka.CommitOffsetsRequest) consumergroup.CommitRequest {
 	commit := consumergroup.CommitRequest{Identity: consumergroup.Identity(req.MemberIdentity), Offsets: make([]consumergroup.PartitionCommit, len(req.Offsets))}
 	for i, o := range req.Offsets {
 		commit.Offsets[i] = consumergroup.PartitionCommit{Topic: o.Topic, Commit: consumergroup.Commit{Partition: o.Partition, Offset: o.Offset, Epoch: o.Epoch, Metadata: o.Metadata}}
 	}
-	return askGroup(ctx, k.groupLogs, req.Group, func(c *consumergroup.Coordinator, done func([]error, error)) {
-		c.CommitFor(consumergroup.Client(fair.HolderOf(ctx)), commit, done)
-	})
+	return commit
 }
 
 // FetchOffsets returns committed offsets.

@@ -80,6 +80,8 @@ type Config struct {
 	RoomForValues func(*metadata.Topic, *partition.Partition) error
 	// SendStep calls TransactHere on another node.
 	SendStep func(context.Context, record.NodeID, PartitionStep) error
+	// CallCoordinator calls CoordinateHere on another node.
+	CallCoordinator func(context.Context, record.NodeID, CoordinatorCall) (CoordinatorAnswer, error)
 }
 
 // Server serves the requests of all protocols.

@@ -1,0 +1,230 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"edged/consumergroup"
+	"edged/internal/fair"
+	"edged/internal/txn"
+	"edged/metadata"
+	"edged/record"
+	"edged/transport/kafka"
+)
+
+// kafkaTransactions serves transactions; see kafka.Transactions.
+type kafkaTransactions struct{ *groupLogs }
+
+// KafkaTransactions returns the handler of the requests about transactions.
+func (srv *Server) KafkaTransactions() kafka.Transactions { return kafkaTransactions{srv.groups} }
+
+func producerOf(p kafka.TransactionalProducer) txn.Producer {
+	return txn.Producer{ID: p.Producer, Epoch: p.Epoch}
+}
+
+// Enabled reports whether the cluster has transactions.
+func (k kafkaTransactions) Enabled() bool { return k.srv.transactionsEnabled() == nil }
+
+// FindCoordinator returns the node that coordinates a transactional id.
+func (k kafkaTransactions) FindCoordinator(ctx context.Context, id string) (record.NodeID, error) {
+	if err := txn.CheckID(id); err != nil {
+		return record.NoNode, err
+	}
+	return kafkaGroups(k).FindCoordinator(ctx, id)
+}
+
+// logOf returns the log of a transactional id if this node leads it.
+func (k kafkaTransactions) logOf(id string) (record.GroupID, error) {
+	if err := txn.CheckID(id); err != nil {
+		return 0, err
+	}
+	g, err := k.logOfGroup(id)
+	if err != nil {
+		return 0, err
+	}
+	return g, k.srv.transactionsEnabled()
+}
+
+// ask calls fn with the coordinator of a transactional id.
+func (k kafkaTransactions) ask(ctx context.Context, id string, fn func(*txn.Coordinator, func(error))) error {
+	g, err := k.logOf(id)
+	if err == nil {
+		_, err = askTransactions(ctx, k.groupLogs, g, true, func(c *txn.Coordinator, done func(struct{}, error)) {
+			fn(c, func(err error) { done(struct{}{}, err) })
+		})
+	}
+	return err
+}
+
+// InitProducer starts a producer.
+func (k kafkaTransactions) InitProducer(ctx context.Context, p kafka.TransactionalProducer, timeout time.Duration) (kafka.TransactionalProducer, error) {
+	none := kafka.TransactionalProducer{ID: p.ID, Producer: record.NoProducerID, Epoch: record.NoProducerEpoch}
+	g, err := k.logOf(p.ID)
+	if err != nil {
+		return none, err
+	}
+	req := txn.InitRequest{Client: fair.HolderOf(ctx), ID: p.ID, Current: producerOf(p), Timeout: timeout}
+	if p.Producer < 0 {
+		req.Current = txn.NoProducer
+	}
+	if req.Unused, err = k.srv.producerID(ctx); err != nil {
+		return none, fmt.Errorf("the metadata gives no producer id: %v: %w", err, record.ErrNoCoordinator)
+	}
+	got, err := askTransactions(ctx, k.groupLogs, g, true, func(c *txn.Coordinator, done func(txn.Producer, error)) { c.Init(req, done) })
+	if err != nil {
+		return none, err
+	}
+	return kafka.TransactionalProducer{ID: p.ID, Producer: got.ID, Epoch: got.Epoch}, nil
+}
+
+// AddPartitions adds partitions to a transaction.
+func (k kafkaTransactions) AddPartitions(ctx context.Context, p kafka.TransactionalProducer, partitions []record.TopicPartition) ([]error, error) {
+	if _, err := k.logOf(p.ID); err != nil {
+		return nil, err
+	}
+	req := txn.AddRequest{Client: fair.HolderOf(ctx), ID: p.ID, Producer: producerOf(p)}
+	errs, refused := make([]error, len(partitions)), false
+	for i, tp := range partitions {
+		at, _, err := k.srv.locate(tp.Topic, "", tp.Partition)
+		switch {
+		case err != nil:
+		case CheckClientWrite(tp.Topic) != nil:
+			err = fmt.Errorf("%w, because %s is the cluster's own", record.ErrNoTransactions, tp.Topic)
+		case at.Topic.Configs.Durability == metadata.Relaxed:
+			err = fmt.Errorf("%w, because %s has durability=relaxed; set it to fsync", record.ErrNoTransactions, tp.Topic)
+		}
+		if errs[i] = err; err != nil {
+			refused = true
+			continue
+		}
+		errs[i] = record.ErrNotAttempted
+		req.Targets = append(req.Targets, txn.Target{Partition: at.Partition.Group})
+		req.Short = req.Short || slices.Contains(k.txn.mapped(), tp.Topic)
+	}
+	if refused {
+		return errs, nil
+	}
+	if err := k.ask(ctx, p.ID, func(c *txn.Coordinator, done func(error)) { c.Add(req, done) }); err != nil {
+		return nil, err
+	}
+	clear(errs)
+	return errs, nil
+}
+
+// mappedTopics returns the log topics that hold MQTT messages, by this node's settings.
+func (srv *Server) mappedTopics() []string {
+	rules, _ := srv.Settings.MQTTRules() // the node does not start with invalid rules
+	return rules.Topics()
+}
+
+// AddOffsets adds a group to a transaction.
+func (k kafkaTransactions) AddOffsets(ctx context.Context, p kafka.TransactionalProducer, group string) error {
+	if group == "" || len(group) > consumergroup.MaxNameBytes {
+		return record.ErrInvalidGroup
+	}
+	if err := kafkaGroups(k).refuseCheckpoints(group); err != nil {
+		return err
+	}
+	req := txn.AddRequest{Client: fair.HolderOf(ctx), ID: p.ID, Producer: producerOf(p), Targets: []txn.Target{{Group: group}}}
+	return k.ask(ctx, p.ID, func(c *txn.Coordinator, done func(error)) { c.Add(req, done) })
+}
+
+// End commits or aborts a transaction.
+func (k kafkaTransactions) End(ctx context.Context, p kafka.TransactionalProducer, commit bool) error {
+	return k.ask(ctx, p.ID, func(c *txn.Coordinator, done func(error)) { c.End(p.ID, producerOf(p), commit, done) })
+}
+
+// Abort aborts a transaction for an operator.
+func (k kafkaTransactions) Abort(ctx context.Context, id string) error {
+	return k.ask(ctx, id, func(c *txn.Coordinator, done func(error)) { c.Abort(id, 0, done) })
+}
+
+// CommitOffsets stores offsets in a transaction.
+func (k kafkaTransactions) CommitOffsets(ctx context.Context, p kafka.TransactionalProducer, req kafka.CommitOffsetsRequest) ([]error, error) {
+	for _, err := range []error{txn.CheckID(p.ID), k.srv.transactionsEnabled(), kafkaGroups(k).refuseCheckpoints(req.Group)} {
+		if err != nil {
+			return nil, err
+		}
+	}
+	producer, commit := producerOf(p), commitOf(req)
+	errs, err := askGroup(ctx, k.groupLogs, req.Group, func(c *consumergroup.Coordinator, done func([]error, error)) {
+		c.CommitInTransaction(consumergroup.Client(fair.HolderOf(ctx)), producer, commit, done)
+	})
+	if !errors.Is(err, record.ErrTransactionState) {
+		return errs, err
+	}
+	// The group forgets a transaction with its end. Only the id's coordinator knows whether that was a fencing.
+	_, why := k.srv.callCoordinator(ctx, CoordinatorCall{Log: k.srv.groupLog(p.ID).Group, ID: p.ID, Check: &producer})
+	switch {
+	case why == nil:
+		return nil, err
+	case errors.Is(why, record.ErrFencedProducer), errors.Is(why, record.ErrProducerMapping):
+		return nil, why
+	}
+	return nil, fmt.Errorf("the transaction's coordinator does not answer: %v: %w", why, record.ErrCoordinatorLoading)
+}
+
+// UnstableOffsets returns the partitions for which open transactions hold offsets. A majority confirms the answer: a
+// deposed coordinator would call old offsets stable.
+func (k kafkaTransactions) UnstableOffsets(ctx context.Context, group string) ([]record.TopicPartition, error) {
+	g, err := k.logOfGroup(group)
+	if err != nil {
+		return nil, err
+	}
+	return askLog(ctx, k.groupLogs, g, func(c *consumergroup.Coordinator, done func([]record.TopicPartition, error)) {
+		confirmLog(k.groupLogs, g, k.led[g].epoch, c.Unstable(group), nil, done)
+	})
+}
+
+// Describe describes a transactional id.
+func (k kafkaTransactions) Describe(ctx context.Context, id string) (kafka.TransactionDescription, error) {
+	g, err := k.logOf(id)
+	if err != nil {
+		return kafka.TransactionDescription{}, err
+	}
+	d, err := askTransactions(ctx, k.groupLogs, g, false, func(c *txn.Coordinator, done func(txn.Description, error)) { done(c.Describe(id)) })
+	return k.description(d), err
+}
+
+// List describes the transactional ids that this node coordinates.
+func (k kafkaTransactions) List(ctx context.Context) (all []kafka.TransactionDescription, err error) {
+	if err := k.srv.Node.Ready(); err != nil {
+		return nil, err
+	}
+	for _, g := range k.ledLogs() {
+		some, err := askTransactions(ctx, k.groupLogs, g, false, func(c *txn.Coordinator, done func([]txn.Description, error)) { done(c.List(), nil) })
+		if err != nil {
+			return nil, err
+		}
+		for _, d := range some {
+			all = append(all, k.description(d))
+		}
+	}
+	slices.SortFunc(all, func(a, b kafka.TransactionDescription) int { return strings.Compare(a.ID, b.ID) })
+	return all, nil
+}
+
+func (k kafkaTransactions) description(d txn.Description) kafka.TransactionDescription {
+	out := kafka.TransactionDescription{
+		TransactionalProducer: kafka.TransactionalProducer{ID: d.ID, Producer: d.Producer.ID, Epoch: d.Producer.Epoch},
+		State:                 d.State, Timeout: d.Timeout, Started: d.Started, Age: d.Age,
+	}
+	picture := k.srv.View.Picture()
+	for _, t := range d.Targets {
+		if t.Group != "" {
+			out.Groups = append(out.Groups, t.Group)
+		} else if at, ok := picture.Group(t.Partition); ok {
+			out.Partitions = append(out.Partitions, record.TopicPartition{Topic: at.Topic.Name, Partition: at.Number})
+		}
+	}
+	slices.Sort(out.Groups)
+	slices.SortFunc(out.Partitions, func(a, b record.TopicPartition) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return out
+}
