@@ -54,6 +54,9 @@ func NewProducerTable(state []byte) ProducerTable {
 // Apply takes the next batch or marker of the log.
 func (p ProducerTable) Apply(b record.Batch) { p.table.apply(stampOf(b)) }
 
+// ApplyControl takes the next control entry of the log, which may open a transaction.
+func (p ProducerTable) ApplyControl(data []byte) { p.table.apply(controlStamp(data)) }
+
 // State is the table for a checkpoint.
 func (p ProducerTable) State() []byte { return p.table.snapshot() }
 

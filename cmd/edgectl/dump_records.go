@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"cmp"
+	"edged/internal/committed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -38,6 +39,8 @@ type recordDump struct {
 	next       record.Offset // in it
 	elsewhere  int           // partitions that are not on this node
 	incomplete bool
+
+	outcomes *committed.Outcomes // of the partition's transactions; nil until the first is met
 }
 
 // dumpRecords reads through the engine, which is fast. From the first damage on it reads the files themselves.
@@ -87,7 +90,7 @@ func (d *recordDump) storedTopic() (err error) {
 	return nil
 }
 
-func (d *recordDump) nextPartition() { d.number, d.next = d.number+1, 0 }
+func (d *recordDump) nextPartition() { d.number, d.next, d.outcomes = d.number+1, 0, nil }
 
 func (d *recordDump) notHere() {
 	d.elsewhere++
@@ -145,27 +148,39 @@ func (d *recordDump) storedPartition(s *storage.Store, g storage.GroupState) err
 	if g.Err != nil {
 		return g.Err
 	}
-	var buf []byte
-	for d.next = g.Base.LogStart; d.next < g.NextOffset; {
-		var next record.Offset
-		var err error
-		if buf, next, err = s.ReadFrom(g.Group, d.next, g.NextOffset, dumpBytes, buf[:0]); err != nil {
+	d.next = g.Base.LogStart
+	return eachBatch(s, g, d.next, func(b record.Batch) error {
+		if b.InTransaction() && d.outcomes == nil {
+			d.outcomes = new(committed.Outcomes)
+			note := func(b record.Batch) error { d.outcomes.Note(b); return nil }
+			if err := eachBatch(s, g, max(b.BaseOffset(), g.Base.LogStart), note); err != nil {
+				return err
+			}
+		}
+		return d.batch(b)
+	})
+}
+
+// eachBatch calls use for the stored batches from an offset on.
+func eachBatch(s *storage.Store, g storage.GroupState, from record.Offset, use func(record.Batch) error) (err error) {
+	for buf := []byte(nil); from < g.NextOffset; {
+		if buf, from, err = s.ReadFrom(g.Group, from, g.NextOffset, dumpBytes, buf[:0]); err != nil {
 			return err
 		}
 		for batch, err := range record.SplitBatches(buf) {
 			if err == nil {
-				err = d.batch(batch)
+				err = use(batch)
 			}
 			if err != nil {
 				return err
 			}
 		}
-		d.next = next
 	}
 	return nil
 }
 
-// batch prints the records of a batch from d.next on. It names those that cannot be decoded.
+// batch prints the records of a batch from d.next on, unless its transaction is aborted or open. It names
+// those that cannot be decoded.
 func (d *recordDump) batch(b record.Batch) error {
 	end := b.NextOffset()
 	d.next = max(d.next, b.BaseOffset())
@@ -173,7 +188,7 @@ func (d *recordDump) batch(b record.Batch) error {
 		d.reportLost(storage.Remains{Lost: []storage.Offsets{{From: d.next, To: to}}})
 	}
 	switch {
-	case end <= d.next, b.IsControl():
+	case end <= d.next, b.IsControl(), b.InTransaction() && !d.outcomes.Shows(b):
 	case b.IsLost():
 		skipTo(end)
 	default:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"edged/internal/committed"
 	"errors"
 	"fmt"
 	"slices"
@@ -48,6 +49,15 @@ func (d *recordDump) salvageTopic(dir *repair.Directory) error {
 		}
 		d.next = max(d.next, dir.State(source).Base.LogStart)
 		from := d.next
+		d.outcomes = new(committed.Outcomes)
+		if _, err := dir.Walk(source, func(e storage.Entry) error {
+			if e.Kind == storage.KindBatch {
+				d.outcomes.Note(e.Data)
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
 		r, err := dir.Walk(source, func(e storage.Entry) error {
 			if e.Kind != storage.KindBatch {
 				return nil

@@ -47,7 +47,7 @@ func nextTerm(old storage.GroupState, r storage.Remains) uint64 {
 }
 
 // copyRecords copies the batches of a data partition. Their entries get new indexes, so other entries, which name
-// indexes, are left out.
+// indexes, are left out. An open transaction stays open, and its coordinator ends it as in its other partitions.
 func (d *Directory) copyRecords(w *LogWriter, l planned) error {
 	old := d.State(l.source)
 	stateIndex, state := partition.SavedState(old.Checkpoint)
@@ -62,6 +62,9 @@ func (d *Directory) copyRecords(w *LogWriter, l planned) error {
 	}
 	producers := partition.NewProducerTable(state)
 	again, err := d.Walk(l.source, func(e storage.Entry) error {
+		if e.Index > stateIndex && e.Kind == storage.KindControl {
+			producers.ApplyControl(e.Data)
+		}
 		if e.Index == 0 || e.Kind != storage.KindBatch {
 			return nil
 		}
