@@ -264,9 +264,9 @@ func TestCommitted_httpShowsOnlyCommittedRecords(t *testing.T) {
 	open := writeMixedLog(t, n, "t", "k")
 	check := func(want ...string) {
 		t.Helper()
-		for _, query := range []string{"", "?key=k", "?key=k&last=50", "?from=-2"} {
+		for _, query := range []string{"", "?key=k", "?key=k&last=50", "?last=2", "?last=2&partition=0"} {
 			want := want
-			if query == "?from=-2" {
+			if strings.HasPrefix(query, "?last=2") {
 				want = want[len(want)-2:]
 			}
 			var got []string

@@ -161,42 +161,60 @@ func (rd *readRequest) fromParameter(ctx context.Context, q *query, from string,
 	return nil
 }
 
-// fromNewest sets the cursor before the newest records of all partitions together.
-func (rd *readRequest) fromNewest(ctx context.Context, last int) error {
-	type candidate struct {
-		time      int64
-		partition int32
-		offset    record.Offset
+// candidate is a record that may be among the newest.
+type candidate struct {
+	time      int64
+	partition int32
+	offset    record.Offset
+}
+
+// newestOf returns the last records of a partition, and sets its cursor behind them. Markers and aborted records take
+// offsets too, so it goes back in growing steps, until a deadline. from is how far it has come.
+func (rd *readRequest) newestOf(ctx context.Context, p int32, last int, until time.Time) (own []candidate, from record.Offset, _ error) {
+	o, err := rd.s.cfg.Cluster.Offsets(ctx, rd.topic, p, wire.AtEnd)
+	if err != nil {
+		return nil, 0, err
 	}
-	var newest []candidate
-	for _, p := range rd.partitions {
-		o, err := rd.s.cfg.Cluster.Offsets(ctx, rd.topic, p, wire.AtEnd)
-		if err != nil {
-			return err
+	tp := record.TopicPartition{Topic: rd.topic, Partition: p}
+	from, rd.at.next[p] = o.Offset, o.Offset
+	for step := last; len(own) < last && from > o.LogStart && (step == last || time.Now().Before(until)); step = min(2*step, 1<<20) {
+		end := from
+		if from, err = keys.Back(ctx, rd.s.cfg.Cluster.Admin(), tp, o.LogStart, end, step); err != nil {
+			return nil, 0, err
 		}
-		tp := record.TopicPartition{Topic: rd.topic, Partition: p}
-		from, err := keys.Back(ctx, rd.s.cfg.Cluster.Admin(), tp, o.LogStart, o.Offset, last)
-		if err != nil {
-			return err
-		}
-		if rd.at.next[p] = from; len(rd.partitions) == 1 && o.Offset-from <= record.Offset(last) {
-			return nil
-		}
-		var own []candidate
-		for from < o.Offset {
-			got, err := rd.piece(ctx, p, from, streamBytes, last)
+		var older []candidate
+		for at := from; at < end; {
+			got, err := rd.piece(ctx, p, at, streamBytes, last)
 			if err != nil {
-				return err
+				return nil, 0, err
 			}
-			if got.Next == from {
+			if got.Next == at {
 				break
 			}
 			for _, m := range got.Messages {
-				own = append(own, candidate{m.Timestamp, p, m.Offset})
+				if m.Offset < end {
+					older = append(older, candidate{m.Timestamp, p, m.Offset})
+				}
 			}
-			from, own = got.Next, own[max(len(own)-last, 0):]
+			at, older = got.Next, older[max(len(older)-last, 0):]
 		}
-		rd.at.next[p], newest = from, append(newest, own...)
+		own = append(older, own...)
+	}
+	return own[max(len(own)-last, 0):], from, nil
+}
+
+// fromNewest sets the cursor before the newest records of all partitions together.
+func (rd *readRequest) fromNewest(ctx context.Context, last int) error {
+	var newest []candidate
+	until := time.Now().Add(newestTime)
+	for _, p := range rd.partitions {
+		own, from, err := rd.newestOf(ctx, p, last, until)
+		if err != nil {
+			return err
+		}
+		if newest = append(newest, own...); len(rd.partitions) == 1 && len(own) < last {
+			rd.at.next[p] = from // so the answer names the offsets that cannot be read
+		}
 	}
 	slices.SortStableFunc(newest, func(a, b candidate) int { return cmp.Compare(b.time, a.time) })
 	for _, n := range newest[:min(last, len(newest))] {

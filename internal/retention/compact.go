@@ -234,13 +234,14 @@ func (c *compactor) due(t *metadata.Topic, g record.GroupID) (job, error) {
 	return job{limit: limit, room: roomForPass(m.freeSpace()), gain: gain}, nil
 }
 
-// limit returns the offset up to which a pass may go. The last batch stays in the log, unless a replica is short of
-// space: that batch may hold the tombstones that make room.
+// limit returns the offset up to which a pass may go, at most the stable offset. The last batch stays in the log,
+// unless a replica is short of space: that batch may hold the tombstones that make room.
 func (c *compactor) limit(t *metadata.Topic, part *partition.Partition, short bool) (record.Offset, error) {
-	m, limit := c.m, min(part.StableOffset(), part.Readable())
+	m, limit := c.m, part.Readable()
 	if !short {
 		limit--
 	}
+	limit = min(limit, part.StableOffset())
 	if lag := t.Configs.Compaction.MinLag; lag > 0 {
 		if !m.board.Clock.Trusted() {
 			return 0, fmt.Errorf("%w, but %w", errNeedsClock, m.clockError())

@@ -286,7 +286,10 @@ func encodeFetch(o *output, resp *kmsg.FetchResponse) {
 		for range arrayLen() {
 			r.Span(fixed)
 			if resp.Version >= 4 {
-				arrayLen() // of aborted transactions, which there are none of
+				for range arrayLen() { // aborted transactions
+					r.Span(8 + 8)
+					tags()
+				}
 			}
 			if resp.Version >= 11 {
 				r.Int32() // the replica to read from
