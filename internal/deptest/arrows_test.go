@@ -22,7 +22,8 @@ var arrows = []arrow{
 	{pkg: "groups", may: []string{"consumergroup", "record"}, why: "it only forwards the former names of consumergroup"},
 	{pkg: "storage", may: []string{"record", "alarm"}, why: "it knows entries and bytes, not who leads or who asks"},
 	{pkg: "metadata", may: []string{"record", "rights"}, why: "it is pure: the same commands must give the same state on every node"},
-	{pkg: "consumergroup", may: []string{"internal/reconcile", "internal/fair", "record"}, why: "it is pure: the same commands must give the same state on every node"},
+	{pkg: "internal/txn", may: []string{"internal/fair", "record"}, why: "it is pure: the node stores its entries and sends its orders"},
+	{pkg: "consumergroup", may: []string{"internal/txn", "internal/reconcile", "internal/fair", "record"}, why: "it is pure: the same commands must give the same state on every node"},
 	{pkg: "gossip", may: []string{"record"}, why: "it finds and spreads but never decides; node carries its news on"},
 	{pkg: "partition", may: []string{"alarm", "storage", "record"}, why: "it is run by a simulator too, so everything else reaches it by messages"},
 	{pkg: "transport", may: []string{"internal/fair"}, why: "it accepts connections for any protocol and knows none"},
@@ -35,7 +36,7 @@ var arrows = []arrow{
 		why: "it answers from what those packages know, and changes nothing"},
 	{pkg: "node/join", may: []string{"internal/progress", "gossip", "node/cluster", "node/config", "partition", "metadata", "storage", "transport/peer", "record"},
 		why: "it ends when the node is a member, so it knows nothing of what members do"},
-	{pkg: "node/serve", may: []string{"internal/reconcile", "internal/committed", "internal/parts", "internal/screen", "internal/progress", "internal/fair", "alarm", "rights", "node/cluster", "node/board", "node/config", "anywhere", "client", "partition", "metadata", "consumergroup", "storage", "transport/peer", "transport/wire", "transport/kafka", "transport/mqtt", "record", "units"},
+	{pkg: "node/serve", may: []string{"internal/txn", "internal/reconcile", "internal/committed", "internal/parts", "internal/screen", "internal/progress", "internal/fair", "alarm", "rights", "node/cluster", "node/board", "node/config", "anywhere", "client", "partition", "metadata", "consumergroup", "storage", "transport/peer", "transport/wire", "transport/kafka", "transport/mqtt", "record", "units"},
 		why: "it answers clients and asks the node through a small interface; it neither starts nor stops anything"},
 	{pkg: "node/trust", may: []string{"internal/listener", "internal/progress", "rights", "login", "node/cluster", "node/board", "node/config", "gossip", "metadata", "storage", "transport", "transport/peer", "transport/secure", "transport/wire", "record"},
 		why: "it decides whom a node believes, whatever the connection is for"},
@@ -116,7 +117,7 @@ var pure = []struct {
 	pkgs, not []string
 	why       string
 }{
-	{pkgs: []string{"metadata", "consumergroup", "rights"}, not: []string{"net", "net/...", "os", "os/...", "math/rand/...", "crypto/rand", "log/..."},
+	{pkgs: []string{"metadata", "consumergroup", "internal/txn", "rights"}, not: []string{"net", "net/...", "os", "os/...", "math/rand/...", "crypto/rand", "log/..."},
 		why: "all nodes apply the same commands and must reach the same state: ids, times and chance come in the command"},
 	{pkgs: []string{"record"}, not: []string{"net", "net/...", "os", "os/...", "log/..."},
 		why: "the vocabulary does no I/O"},
