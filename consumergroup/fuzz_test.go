@@ -18,6 +18,9 @@ func FuzzApply(f *testing.F) {
 			f.Add(data)
 		}
 	}
+	for _, cmd := range transactionCommands() {
+		f.Add(mustEncode(f, 0, cmd))
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		epoch, cmd, err := Decode(data)
 		if err != nil {
@@ -60,6 +63,7 @@ func FuzzRestore(f *testing.F) {
 		s.Apply(i+1, mustEncode(f, 0, randomCommand(r, i)))
 	}
 	f.Add(s.Snapshot()[snapshotHead:])
+	f.Add(stateWithTransactions(f).Snapshot()[snapshotHead:])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if len(body) > MaxStateBytes {
 			return
