@@ -38,13 +38,13 @@ func TestTransact_reachesThePartitionsLeaderFromAnyNode(t *testing.T) {
 		step("x", partition.StepOpen, 0, nil)
 		produceInTransaction(t, leader, int64(i))
 		await(t, "the waiting readers are reported", func() bool {
-			held := leader.heldReaders()
+			held := leader.heldReaders(leader.view.Host().OpenTransactions())
 			return len(held) == 1 && strings.HasPrefix(held[0].Task, "reading x/0 beyond offset")
 		})
 		step("x", partition.StepAbort, 1, nil)
 		step("x", partition.StepOpen, 0, record.ErrFencedProducer)
 		await(t, "the readers continue", func() bool {
-			return len(leader.heldReaders()) == 0 && leader.view.Host().Partition(g).StableOffset() == record.Offset(2*i+2)
+			return len(leader.heldReaders(leader.view.Host().OpenTransactions())) == 0 && leader.view.Host().Partition(g).StableOffset() == record.Offset(2*i+2)
 		})
 	}
 	end := partition.Transaction{Step: partition.StepAbort}
