@@ -85,7 +85,7 @@ func (n *Node) openPorts() (err error) {
 	n.ports.auth.Record = n.health.audit.Record
 	n.ports.wire = wire.NewServer(n.memory.wire(wire.Config{
 		Broker: nativeBroker{n.serve.Native(), n}, Groups: n.serve.NativeGroups(), Desk: n.ports.auth,
-		Caller: n.ports.trust.Caller, Logger: n.log,
+		Caller: n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),
 		MQTT: mqttAdmin{n}, CheckClientWrite: serve.CheckClientWrite, LargestBatch: n.largestBatch, Flush: n.flushMQTT,
 		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS },
 	}))

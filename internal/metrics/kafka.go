@@ -28,7 +28,7 @@ func (m *Metrics) registerKafka() {
 		func(k kafka.Metrics) int64 { return k.Stalled })
 	counter("edged_kafka_in_bytes_total", "Bytes of Kafka requests.", func(k kafka.Metrics) int64 { return k.BytesIn })
 	counter("edged_kafka_out_bytes_total", "Bytes of Kafka answers.", func(k kafka.Metrics) int64 { return k.BytesOut })
-	m.Registry.MustRegister(kafkaCounts{m.src.Kafka})
+	m.Registry.MustRegister(kafkaCounts{m.src.Kafka}, transactionCounts{m.src.Serve})
 }
 
 // kafkaCounts has the counters with a label. The labels are names of requests, Kafka's errors and our own reasons, so
