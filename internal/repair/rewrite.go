@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"edged/consumergroup"
 	"errors"
 	"fmt"
 	"math"
@@ -112,11 +113,14 @@ func (d *Directory) copySegment(l planned, add func(record.Batch) error) error {
 	return markBefore(l.remains.Start)
 }
 
-// copyCommands copies a log of consumer groups. Its state names indexes, so the commands keep theirs.
+// copyCommands copies a log of consumer groups. Its state names indexes, so the commands keep theirs. It then aborts the
+// undecided transactions.
 func (d *Directory) copyCommands(w *LogWriter, l planned) error {
 	old := d.State(l.source)
 	stateIndex, state := partition.SavedState(old.Checkpoint)
 	w.Sole.Kind = partition.GroupsLog
+	replay := consumergroup.New()
+	readable := len(state) == 0 || replay.Restore(state) == nil // else the node reports it
 	begun := false
 	begin := func(index uint64) error {
 		begun = true
@@ -132,10 +136,18 @@ func (d *Directory) copyCommands(w *LogWriter, l planned) error {
 		for err == nil && w.index+1 < e.Index {
 			err = w.add(storage.Entry{Term: w.term})
 		}
+		replay.Apply(e.Index, e.Data)
 		return errors.Join(err, w.add(e))
 	})
 	if err == nil && !begun {
 		err = begin(stateIndex)
+	}
+	var aborts [][]byte
+	if err == nil && readable {
+		aborts, err = replay.AbortCommands()
+	}
+	for _, data := range aborts {
+		err = errors.Join(err, w.add(storage.Entry{Term: w.term, Kind: storage.KindCommand, BaseOffset: w.next, Data: data}))
 	}
 	if err != nil {
 		return err

@@ -28,6 +28,7 @@ type transactions struct {
 	active  atomic.Bool // a coordinator here has a transaction, as of run's last iteration
 	senders senders
 	sweep   sweep
+	gate    commitGate
 	mapped  func() []string // Server.mappedTopics, once
 }
 

@@ -136,6 +136,11 @@ func (k kafkaTransactions) AddOffsets(ctx context.Context, p kafka.Transactional
 
 // End commits or aborts a transaction.
 func (k kafkaTransactions) End(ctx context.Context, p kafka.TransactionalProducer, commit bool) error {
+	if commit {
+		if err := k.txn.gate.pass(ctx); err != nil {
+			return err
+		}
+	}
 	return k.ask(ctx, p.ID, func(c *txn.Coordinator, done func(error)) { c.End(p.ID, producerOf(p), commit, done) })
 }
 
