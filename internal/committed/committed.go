@@ -16,7 +16,7 @@ func Only(log []byte, aborted []record.Aborted) []byte {
 		if b.IsMarker() || covered(aborted, b) {
 			return false
 		}
-		MakePlain(b)
+		makePlain(b)
 		return true
 	})
 }
@@ -38,8 +38,8 @@ func Listed(log []byte, aborted []record.Aborted) ([]byte, []record.Aborted) {
 	return log, listed
 }
 
-// MakePlain takes a batch out of its transaction, in place. A damaged batch keeps its wrong CRC.
-func MakePlain(b record.Batch) {
+// makePlain takes a batch out of its transaction, in place. A damaged batch keeps its wrong CRC.
+func makePlain(b record.Batch) {
 	if b.IsTransactional() && b.CRCFits() {
 		b.SetTransactional(false)
 	}

@@ -31,13 +31,13 @@ func (o *Outcomes) Note(b record.Batch) {
 		}
 	case b.IsMarker():
 		if m, err := b.Marker(); err == nil { // else it counts as lost
-			o.End(m, b.BaseOffset())
+			o.end(m, b.BaseOffset())
 		}
 	}
 }
 
-// End is Note for a marker at an offset.
-func (o *Outcomes) End(m record.Marker, at record.Offset) {
+// end is Note for a marker at an offset.
+func (o *Outcomes) end(m record.Marker, at record.Offset) {
 	p := o.producers[m.Producer]
 	if p == nil || p.open == record.NoRecords {
 		return
@@ -83,6 +83,6 @@ func (o *Outcomes) Resolved(b record.Batch) record.Batch {
 		return Filler(b)
 	}
 	b = slices.Clone(b)
-	MakePlain(b)
+	makePlain(b)
 	return b
 }

@@ -59,7 +59,7 @@ var arrows = []arrow{
 	{pkg: "internal/bridge", may: []string{"internal/progress", "internal/proxy", "transport/mqtt", "charset", "units", "record"},
 		why: "it talks to any broker, and reaches its cluster through one interface"},
 	{pkg: "internal/progress", why: "it knows tasks by their names, whatever loop runs them"},
-	{pkg: "internal/repair", may: []string{"internal/committed", "rights", "storage", "partition", "metadata", "record"}, why: "it works on the directory of a stopped node, and talks to none"},
+	{pkg: "internal/repair", may: []string{"consumergroup", "rights", "storage", "partition", "metadata", "record"}, why: "it works on the directory of a stopped node, and talks to none"},
 	{pkg: "internal/backup", may: []string{"metadata", "transport/mqtt", "transport/wire", "record"}, tests: []string{"consumergroup"},
 		why: "it knows the files of a backup, and reaches a cluster through one interface"},
 	{pkg: "internal/stale", may: []string{"metadata", "partition", "record"}, why: "it decides from the metadata and the replicas' views, for the node and the simulator"},
