@@ -19,8 +19,8 @@ import (
 )
 
 const hangingHelp = `A transaction hangs if a partition has it open and no coordinator knows it.
-That can follow a recovery or a repair. Readers of committed records then wait
-at its first offset until you abort it.`
+That can follow a recovery or a repair. Readers of committed records wait at
+its first offset, until the node ends it within seconds.`
 
 func transactionCommand() *cli.Command {
 	return group("transaction", "show and abort the transactions of Kafka producers",

@@ -120,7 +120,8 @@ func FuzzConversation(f *testing.F) {
 func fuzzConversation(t *testing.T, in []byte, maxRequest int32) {
 	broker := newFake()
 	broker.topic("t", 2).parts[0].add(batch(record.None, "v"))
-	s := NewServer(Config{Broker: broker, Groups: &fakeGroups{}, AutoCreate: true, MaxRequest: maxRequest, Logger: slog.New(slog.DiscardHandler)})
+	s := NewServer(withTransactions(Config{Broker: broker, Groups: &fakeGroups{}, AutoCreate: true, MaxRequest: maxRequest,
+		Logger: slog.New(slog.DiscardHandler)}))
 	out := converse(s, in)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -145,7 +146,7 @@ func FuzzDecode(f *testing.F) {
 			}
 		}
 	}
-	s := NewServer(Config{Broker: newFake(), Groups: &fakeGroups{}, Logger: slog.New(slog.DiscardHandler)})
+	s := NewServer(withTransactions(Config{Broker: newFake(), Groups: &fakeGroups{}, Logger: slog.New(slog.DiscardHandler)}))
 	f.Fuzz(func(t *testing.T, key, version int16, rest []byte) {
 		decodeWithin(t, s, key, version, rest)
 	})
@@ -183,7 +184,7 @@ func decodeWithin(t testing.TB, s *Server, key, version int16, rest []byte) {
 
 // TestDecode_memoryOfHugeCounts: the counts that cost most, in every place where a count stands.
 func TestDecode_memoryOfHugeCounts(t *testing.T) {
-	s := NewServer(Config{Broker: newFake(), Groups: &fakeGroups{}, Logger: slog.New(slog.DiscardHandler)})
+	s := NewServer(withTransactions(Config{Broker: newFake(), Groups: &fakeGroups{}, Logger: slog.New(slog.DiscardHandler)}))
 	zeros := make([]byte, 64<<10)
 	counts := [][]byte{{0, 1, 0, 0}, {0x80, 0x80, 4}, {0x7f, 0xff, 0xff, 0xff}, {0, 0, 0x20, 0}, {0xff, 0xff, 0xff, 0xff, 7}, {0x80, 0x80, 1}}
 	chosen := seeds.ShortOr(t, 2, uint64(len(counts))) // the first two are as many as there are bytes, in both encodings

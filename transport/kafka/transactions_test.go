@@ -77,6 +77,42 @@ func (f *failingTransactions) serve(c *Config) {
 	c.Transactions, c.Enabled = f, func(f record.Feature) bool { return f == record.Transactions }
 }
 
+func withTransactions(c Config) Config {
+	(&failingTransactions{err: record.ErrProducerMapping}).serve(&c)
+	return c
+}
+
+func (f *failingTransactions) UnstableOffsets(context.Context, string) ([]record.TopicPartition, error) {
+	return nil, nil
+}
+
+func transactionalBatch(value string) record.Batch {
+	b := record.NewBuilder(record.None, 1<<20)
+	b.SetProducer(1, 0, 0)
+	b.Append(1000, nil, []byte(value), nil)
+	batch := b.Build()
+	batch.SetTransactional(true)
+	return batch
+}
+
+func TestProduce_aTransactionalBatchNeedsItsID(t *testing.T) {
+	for _, change := range []func(*Config){func(*Config) {}, streaming} {
+		b := start(t, (&failingTransactions{}).serve, change)
+		b.broker.topic("t", 2)
+		for id, want := range map[*string]int16{nil: kerr.TransactionalIDAuthorizationFailed.Code, new("app"): 0} {
+			req := produceOf("t", 0, -1, transactionalBatch(strings.Repeat("x", streamRequest*2/3)))
+			second := req.Topics[0].Partitions[0]
+			second.Partition = 1
+			req.TransactionID, req.Topics[0].Partitions = id, append(req.Topics[0].Partitions, second)
+			for _, p := range ask[*kmsg.ProduceResponse](b.dial(), req, 9).Topics[0].Partitions {
+				if p.ErrorCode != want {
+					t.Errorf("with the id %q: %v", deref(id), kerr.ErrorForCode(p.ErrorCode))
+				}
+			}
+		}
+	}
+}
+
 // ofProducer returns the requests of a transactional producer.
 func ofProducer() []kmsg.Request {
 	id := "app"
@@ -166,12 +202,7 @@ func TestTransactions_nothingIsDoneWithoutARight(t *testing.T) {
 			t.Errorf("%s v%d: %v", kmsg.NameForKey(key), version, got)
 		}
 	})
-	builder := record.NewBuilder(record.None, 1000)
-	builder.SetProducer(1, 0, 0)
-	builder.Append(1000, nil, []byte("v"), nil)
-	inside := builder.Build()
-	inside.SetTransactional(true)
-	produce := produceOf("t", 0, -1, inside)
+	produce := produceOf("t", 0, -1, transactionalBatch("v"))
 	produce.TransactionID = new("app")
 	marker := ask[*kmsg.WriteTxnMarkersResponse](c, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{
 		{Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "t", Partitions: []int32{0}}}}}}, 1)
