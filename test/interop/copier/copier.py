@@ -3,7 +3,7 @@ import itertools
 import sys
 import time
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 bootstrap, source, target, group, name, membership = sys.argv[1:]
 producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": name, "transaction.timeout.ms": 30000})
@@ -56,6 +56,8 @@ def poll():
     """Returns records. It drops those that were polled before a rebalance, because their partitions may have moved."""
     polled.clear()
     while len(polled) < 500 and (r := consumer.poll(0 if polled else 1)) is not None:
+        if r.error() and r.error().code() == KafkaError._FATAL:
+            raise KafkaException(r.error())
         if r.error():
             print(r.error(), file=sys.stderr)
         else:
