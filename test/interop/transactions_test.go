@@ -183,7 +183,7 @@ func (s *copying) end(m *copier) {
 }
 
 // mayEnd reports whether a copier has ended for a reason that it has with Apache Kafka too: it was fenced, because its transaction
-// or its session timed out, or it is franz-go, which gives up when its coordinator refuses connections.
+// timed out, or it is franz-go, which gives up when its coordinator refuses connections.
 func (m *copier) mayEnd() bool {
 	said := m.stderr.String()
 	if m.client.name == "kgo" && strings.Contains(lastLine(said), "connection refused") {

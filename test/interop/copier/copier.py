@@ -5,10 +5,11 @@ import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
-bootstrap, source, target, group, name, membership = sys.argv[1:]
+# It is never a static member: one of librdkafka can fence itself when its coordinator restarts, with Apache Kafka too.
+bootstrap, source, target, group, name, _ = sys.argv[1:]
 producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": name, "transaction.timeout.ms": 30000})
 consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False,
-                     "session.timeout.ms": 10000, **({"group.instance.id": name} if membership == "static" else {})})
+                     "session.timeout.ms": 10000})
 
 
 def retried(call, *args):
