@@ -84,7 +84,8 @@ func TestPending_theLastOffsetOfTheLogThatIsCommittedCounts(t *testing.T) {
 				}
 			}
 			tp := record.TopicPartition{Topic: "t", Partition: partition}
-			if got := w.c.Fetch("g", []record.TopicPartition{tp})[0].Offset; got != want || slices.Contains(w.c.Unstable("g"), tp) != unstable {
+			got := w.c.Fetch("g", []record.TopicPartition{tp})[0].Offset
+			if got != want || slices.Contains(w.c.Unstable("g"), tp) != unstable {
 				t.Fatalf("seed %d: %v has offset %d, and %v are unstable; want %d, %v", seed, tp, got, w.c.Unstable("g"), want, unstable)
 			}
 		}
@@ -122,7 +123,8 @@ func TestPending_commitsAfterASweepAndIntoAFullState(t *testing.T) {
 	w.advance(2 * w.timing.SweepEvery) // the group has neither members nor offsets
 	var err error
 	for i := 0; err == nil; i++ {
-		w.c.Commit(CommitRequest{Identity{Group: fmt.Sprint(i), Generation: NoGeneration}, []PartitionCommit{large}}, func(_ []error, e error) { err = e })
+		id := Identity{Group: fmt.Sprint(i), Generation: NoGeneration}
+		w.c.Commit(CommitRequest{id, []PartitionCommit{large}}, func(_ []error, e error) { err = e })
 		w.settle()
 	}
 	wantError(t, err, record.ErrLimit)
@@ -164,7 +166,8 @@ func stateWithTransactions(t testing.TB) *State {
 func TestTransactions_surviveASnapshotButNoRestoreOfABackup(t *testing.T) {
 	s, other := stateWithTransactions(t), New()
 	wantError(t, other.Restore(s.Snapshot()), nil)
-	if fmt.Sprint(other.Transactions()) != fmt.Sprint(s.Transactions()) || len(s.Transactions()) != 1 || !bytes.Equal(other.Snapshot(), s.Snapshot()) {
+	if fmt.Sprint(other.Transactions()) != fmt.Sprint(s.Transactions()) || len(s.Transactions()) != 1 ||
+		!bytes.Equal(other.Snapshot(), s.Snapshot()) {
 		t.Errorf("%+v is restored as %+v", s.Transactions(), other.Transactions())
 	}
 	restored, _, _, err := Restored(s.Snapshot(), 1, func(_ string, o Offset) Commit { return o.Commit })

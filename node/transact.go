@@ -16,8 +16,8 @@ const (
 	opCoordinate byte = 51 // serve.CoordinatorCall -> serve.CoordinatorAnswer
 )
 
-func (n *Node) callCoordinator(ctx context.Context, leader record.NodeID, call serve.CoordinatorCall) (a serve.CoordinatorAnswer, err error) {
-	err = n.call(ctx, leader, opCoordinate, call, &a)
+func (n *Node) callCoordinator(ctx context.Context, to record.NodeID, call serve.CoordinatorCall) (a serve.CoordinatorAnswer, err error) {
+	err = n.call(ctx, to, opCoordinate, call, &a)
 	return a, err
 }
 

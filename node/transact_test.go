@@ -44,7 +44,8 @@ func TestTransact_reachesThePartitionsLeaderFromAnyNode(t *testing.T) {
 		step("x", partition.StepAbort, 1, nil)
 		step("x", partition.StepOpen, 0, record.ErrFencedProducer)
 		await(t, "the readers continue", func() bool {
-			return len(leader.heldReaders(leader.view.Host().OpenTransactions())) == 0 && leader.view.Host().Partition(g).StableOffset() == record.Offset(2*i+2)
+			held := leader.heldReaders(leader.view.Host().OpenTransactions())
+			return len(held) == 0 && leader.view.Host().Partition(g).StableOffset() == record.Offset(2*i+2)
 		})
 	}
 	end := partition.Transaction{Step: partition.StepAbort}

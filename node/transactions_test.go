@@ -96,7 +96,8 @@ func TestTransactions_aSuccessorCommitsRecordsAndOffsets(t *testing.T) {
 	pendOffset(t, nodes, zombie, 3)
 	c := transactor(t, nodes, "a")
 	produce(t, c, 6, 6)
-	if err := coordinated(t, nodes, func(k kafka.Transactions) error { return commitIn(t, k, zombie, 4) }); !errors.Is(err, record.ErrFencedProducer) {
+	err := coordinated(t, nodes, func(k kafka.Transactions) error { return commitIn(t, k, zombie, 4) })
+	if !errors.Is(err, record.ErrFencedProducer) {
 		t.Fatalf("the offsets of a fenced producer: %v", err)
 	}
 	pendOffset(t, nodes, describeTransaction(t, nodes, "a").TransactionalProducer, 5)
@@ -166,7 +167,8 @@ func TestTransactions_aRecoveryAbortsTheOpenOnes(t *testing.T) {
 	pendOffset(t, nodes, old, 3)
 	lose(t, nodes[1:], last)
 	recoverOn(t, nodes[0])
-	if err := coordinated(t, last, func(k kafka.Transactions) error { return k.End(within(t), old, true) }); !errors.Is(err, record.ErrProducerMapping) {
+	err := coordinated(t, last, func(k kafka.Transactions) error { return k.End(within(t), old, true) })
+	if !errors.Is(err, record.ErrProducerMapping) {
 		t.Fatalf("a commit after the recovery: %v", err)
 	}
 	c := transactor(t, last, "a")
@@ -176,4 +178,35 @@ func TestTransactions_aRecoveryAbortsTheOpenOnes(t *testing.T) {
 	}
 	wantCommittedValues(t, last, "v000006", "v000011", 6)
 	await(t, "the offset is dropped", func() bool { return len(unstableOffsets(t, last)) == 0 && committed(t, last, "g") == 0 })
+}
+
+func TestTransactions_aMarkerWaitsForItsPartitionToReturn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many nodes")
+	}
+	t.Parallel()
+	nodes := startForTransactions(t, 3)
+	if _, err := nodes[0].Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "single", Partitions: 1, Replication: 1}); err != nil {
+		t.Fatal(err)
+	}
+	awaitSettled(t, nodes)
+	holder, _ := nodes[0].view.Leader(nodes[0].view.Picture().Topic("single").Partitions[0].Group)
+	c := transactor(t, nodes, "a")
+	produce(t, c, 0, 6)
+	if err := c.ProduceSync(within(t), &kgo.Record{Topic: "single"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	p := describeTransaction(t, nodes, "a").TransactionalProducer
+	awaitSettled(t, nodes)
+	away := nodeByID(nodes, holder)
+	away.stop()
+	rest := slices.DeleteFunc(slices.Clone(nodes), func(n *testNode) bool { return n == away })
+	mustCoordinate(t, rest, func(k kafka.Transactions) error { return k.End(within(t), p, true) })
+	wantCommittedValues(t, rest, "v000000", "v000005", 6)
+	await(t, "one marker is missing", func() bool {
+		d := describeTransaction(t, rest, "a")
+		return d.State == "PrepareCommit" && slices.Equal(d.Partitions, []record.TopicPartition{{Topic: "single"}})
+	})
+	rest = append(rest, startNodeIn(t, away.cfg.DataDir, 3, rest[0].Addrs().Gossip))
+	consume(t, rest, "single", 1, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 }

@@ -204,7 +204,8 @@ func (c *Coordinator) open(s *slot, req AddRequest, r *request) {
 			switch {
 			case c.closed:
 				return
-			case errors.Is(err, record.ErrFencedProducer), errors.Is(err, record.ErrTransactionState), errors.Is(err, record.ErrNoTransactions):
+			case errors.Is(err, record.ErrFencedProducer), errors.Is(err, record.ErrTransactionState),
+				errors.Is(err, record.ErrNoTransactions):
 				failure = err
 			case err != nil && failure == nil: // every client retries this error, and keeps its coordinator
 				failure = fmt.Errorf("a partition or group did not open the transaction: %v: %w", err, record.ErrTransactionEnding)

@@ -88,7 +88,9 @@ func heldIn(g record.GroupID, p partition.ProducerState) heldTransaction {
 // blockedTransactions lists the transactions that the coordinators here cannot end.
 func (s *groupLogs) blockedTransactions(ctx context.Context) (blocked []progress.Blocked) {
 	for _, g := range s.ledLogs() {
-		reply := askOnce(ctx, s, g, func(_ *consumergroup.Coordinator, done func([]txn.Blocked, error)) { done(s.led[g].txn.Blocked(), nil) })
+		reply := askOnce(ctx, s, g, func(_ *consumergroup.Coordinator, done func([]txn.Blocked, error)) {
+			done(s.led[g].txn.Blocked(), nil)
+		})
 		for _, b := range reply.value {
 			if b.Target == (txn.Target{}) {
 				b.Target.Partition = g
@@ -144,7 +146,8 @@ func (srv *Server) endHeld(ctx context.Context, h heldTransaction, step txn.Step
 	err := srv.sendOrder(ctx, txn.Order{Target: h.target, Step: step, Producer: h.Producer, Serial: h.Serial}, 0)
 	if err == nil {
 		how := map[txn.Step]string{txn.Commit: "committed", txn.Abort: "aborted"}[step]
-		srv.Logger.Info(fmt.Sprintf("%s: a transaction of producer %d was left open, and is now %s", srv.targetText(h.target), h.Producer.ID, how))
+		srv.Logger.Info(fmt.Sprintf("%s: a transaction of producer %d was left open, and is now %s",
+			srv.targetText(h.target), h.Producer.ID, how))
 	}
 	return err
 }
