@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"github.com/twmb/franz-go/pkg/kversion"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -386,5 +387,35 @@ func TestCommitted_retentionMayPassAnOpenTransaction(t *testing.T) {
 	expectText(t, "Kafka", kafkaValues(consume(t, []*testNode{n}, "t", 1, kgo.FetchIsolationLevel(kgo.ReadCommitted()))), "1")
 	if got := readRecords(t, n, "/topics/t/records").Records; len(got) != 1 || got[0].Offset != 3 {
 		t.Errorf("HTTP: %+v", got)
+	}
+}
+
+// The write-ahead log holds the end of the coordinator's log too, so the repair cannot know the producer's last epoch.
+func TestCommitted_aRepairAfterALossAbortsAndGivesANewProducerID(t *testing.T) {
+	t.Parallel()
+	nodes := startClusterWith(t, 1, smallTables)
+	n, dir := nodes[0], dirOf(nodes[0])
+	createPlain(t, n, "a")
+	await(t, "transactions are enabled", func() bool { return n.view.Picture().Enabled(record.Transactions) })
+	write := func(value string) (*kgo.Client, int64) {
+		c := kafkaClient(t, nodes, kgo.TransactionalID("p"), kgo.TransactionTimeout(10*time.Minute))
+		noErrors(t, c.BeginTransaction())
+		r, err := c.ProduceSync(within(t), &kgo.Record{Topic: "a", Value: []byte(value)}).First()
+		noErrors(t, err)
+		return c, r.ProducerID
+	}
+	_, old := write("open")
+	n.stop()
+	restartAlone(t, dir)[0].stop() // a start moves the entries out of the write-ahead log
+	removeFiles(t, filepath.Join(dir, "store/wal/*.log"))
+	noErrors(t, errorOf(repairDir(t, dir)))
+
+	nodes = restartAlone(t, dir)
+	c, id := write("committed")
+	noErrors(t, c.EndTransaction(within(t), kgo.TryCommit))
+	expectText(t, "Kafka", kafkaValues(consume(t, nodes, "a", 1, kgo.FetchIsolationLevel(kgo.ReadCommitted()))), "committed")
+	expectText(t, "uncommitted", kafkaValues(consume(t, nodes, "a", 2)), "open committed")
+	if id == old {
+		t.Errorf("the producer has the id %d again", id)
 	}
 }

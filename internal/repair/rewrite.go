@@ -144,7 +144,7 @@ func (d *Directory) copyCommands(w *LogWriter, l planned) error {
 	}
 	var aborts [][]byte
 	if err == nil && readable {
-		aborts, err = replay.AbortCommands()
+		aborts, err = replay.AbortCommands(l.remains.TailLost || l.remains.LostEntries > 0)
 	}
 	for _, data := range aborts {
 		err = errors.Join(err, w.add(storage.Entry{Term: w.term, Kind: storage.KindCommand, BaseOffset: w.next, Data: data}))
