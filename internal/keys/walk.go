@@ -28,6 +28,9 @@ const (
 	lateRecords = 100_000
 )
 
+// stepBuffers halve the garbage of a walk on the leader's node, whose collection delays writers.
+var stepBuffers = sync.Pool{New: func() any { return new([stepBytes]byte) }}
+
 // Walker reads partitions in short steps. It is safe for concurrent use, and has no goroutine.
 type Walker struct {
 	client *client.Client
@@ -106,11 +109,15 @@ func (k *Walk) Step(ctx context.Context, visit func(*record.Record) bool) error 
 		return ctx.Err()
 	}
 	release := sync.OnceFunc(func() { <-k.walker.turns })
-	defer runtime.Gosched() // writers go first
+	if runtime.GOMAXPROCS(0) == 1 { // with more cores, yielding would move the walk to the one that writers use
+		defer runtime.Gosched()
+	}
 	defer release()
 	defer time.AfterFunc(turnTimeout, release).Stop()
 
-	resp, err := k.fetch(ctx)
+	buf := stepBuffers.Get().(*[stepBytes]byte)
+	defer stepBuffers.Put(buf)
+	resp, err := k.fetch(ctx, buf[:0])
 	if errors.Is(err, record.ErrOffsetOutOfRange) && resp.LogStart > k.Next {
 		k.Next = resp.LogStart
 		return nil
@@ -124,14 +131,16 @@ func (k *Walk) Step(ctx context.Context, visit func(*record.Record) bool) error 
 	return k.batches(resp.Batches, visit)
 }
 
-func (k *Walk) fetch(ctx context.Context) (wire.FetchResponse, error) {
+func (k *Walk) fetch(ctx context.Context, into []byte) (wire.FetchResponse, error) {
 	if err := ctx.Err(); err != nil {
 		return wire.FetchResponse{}, err
 	}
 	ctx, cancel := k.walker.client.WithReadTimeout(ctx, readTimeout)
 	defer cancel()
-	// It waits only if the leader's disk is behind the majority.
-	return k.walker.client.FetchByID(ctx, k.Partition, k.TopicID, k.Next, stepBytes, time.Second)
+	return k.walker.client.FetchWith(ctx, wire.FetchRequest{
+		Topic: k.Partition.Topic, TopicID: k.TopicID, Partition: k.Partition.Partition, Offset: k.Next, MaxBytes: stepBytes, Into: into,
+		MaxWaitMs: 1000, // it waits only if the leader's disk is behind the majority
+	})
 }
 
 func (k *Walk) batches(batches []byte, visit func(*record.Record) bool) error {

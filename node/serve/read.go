@@ -56,6 +56,7 @@ type ledPartition struct {
 	topic *metadata.Topic
 	epoch record.Epoch
 	since record.Offset // the readable end when the request arrived
+	into  []byte        // see wire.FetchRequest.Into
 }
 
 // fencedError is record.ErrFencedEpoch with the current leader, or NoNode if that is unknown.
@@ -100,7 +101,7 @@ func (srv *Server) asLeaderAt(at metadata.Location, part *partition.Partition, e
 	case now.Role != partition.RoleLeader:
 		return ledPartition{}, srv.View.Redirect(&record.NotLeaderError{Leader: record.NoNode, Epoch: newest}, at.Partition.Group)
 	}
-	return ledPartition{srv, part, at.Topic, now.Epoch, part.Readable()}, nil
+	return ledPartition{srv, part, at.Topic, now.Epoch, part.Readable(), nil}, nil
 }
 
 // awaitServing is asLeader for requests that need the high watermark. A new leader knows that only after its first commit,

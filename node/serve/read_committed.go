@@ -53,6 +53,7 @@ func firstInTransaction(log []byte) record.Offset {
 func (l ledPartition) readIsolated(req wire.FetchRequest, stable record.Offset, most int64) (
 	out []byte, next record.Offset, aborted []record.Aborted, err error,
 ) {
+	l.into = req.Into
 	if req.Isolation == wire.ReadUncommitted {
 		out, next, err = l.read(req.Offset, most)
 		return out, next, nil, err
@@ -113,7 +114,7 @@ func AwaitCommitted(ctx context.Context, part *partition.Partition, at record.Of
 
 // readStore is read from the store alone, up to limit.
 func (l ledPartition) readStore(from, limit record.Offset, most int64) ([]byte, record.Offset, error) {
-	out, next, err := l.srv.Store.ReadFrom(l.part.Group, from, limit, most, nil)
+	out, next, err := l.srv.Store.ReadFrom(l.part.Group, from, limit, most, l.into)
 	if err != nil && !errors.Is(err, record.ErrOffsetOutOfRange) {
 		err = fmt.Errorf("%w: %v", record.ErrDamaged, err)
 	}

@@ -202,6 +202,8 @@ type FetchRequest struct {
 	// at most: it waits until the connection's share of memory has room, so that a
 	// consumer that stops reading costs a bounded amount. At most one call per request.
 	Reserve func(ctx context.Context, bytes int64) error
+	// Into is not on the wire either. A node in the caller's process may append the batches to it, instead of allocating.
+	Into []byte
 }
 
 // FetchResponse carries whole batches, one after the other. The first may begin before
