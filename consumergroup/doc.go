@@ -1,4 +1,4 @@
-// Package consumergroup is the coordinator of consumer groups, Kafka's classic protocol, in two parts.
+// Package consumergroup is the coordinator of consumer groups, in two parts.
 //
 // [State] is the state machine of a coordinator's Raft log: the last stable generation of each group, and its committed
 // offsets. Every replica applies the same commands and holds the same bytes.
@@ -6,6 +6,10 @@
 // [Coordinator] exists only on the leader of that log, and holds the running rebalances and their deadlines. It has no
 // clock, goroutine or lock: its owner passes in the time and the requests, and proposes its commands. After a failover
 // the new leader builds a new one from its State, and the members continue there.
+//
+// A group has Kafka's classic protocol, or the consumer protocol of KIP-848, whose rules are in internal/reconcile. The
+// State holds all of such a group but its timeouts. A group changes its protocol while it is empty, and keeps its offsets.
+// Until then consumers with the other protocol get a temporary error. Invariants 2 and 3 are those of classic groups.
 //
 // # Invariants
 //

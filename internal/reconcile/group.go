@@ -192,7 +192,7 @@ func (g *Group) Without(ids ...string) *Group {
 		next.Epoch++
 	}
 	if len(next.Members) == 0 {
-		next.TargetEpoch, next.Topics = next.Epoch, nil
+		next.TargetEpoch, next.Topics, next.Born = next.Epoch, nil, 0
 	}
 	return next
 }
