@@ -64,7 +64,7 @@ func TestConsumerProtocol_membersKeepTheirPartitionsWhenTheCoordinatorDies(t *te
 
 func TestConsumerProtocol_aRollingRestartChangesItBothWays(t *testing.T) {
 	if testing.Short() {
-		t.Skip("clients back off for seconds")
+		t.Skip("clients back off for a second")
 	}
 	t.Parallel()
 	nodes := startCluster(t, 1)
@@ -199,5 +199,26 @@ func TestConsumerProtocol_theOlderRequestsKnowSuchAGroup(t *testing.T) {
 	described, err := (&kmsg.DescribeGroupsRequest{Groups: []string{"billing"}}).RequestWith(within(t), client)
 	if n.must(err); described.Groups[0].State != "Dead" {
 		t.Errorf("DescribeGroups: %+v", described.Groups)
+	}
+}
+
+func TestConsumerProtocol_aMemberContinuesAfterARecovery(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many nodes")
+	}
+	t.Parallel()
+	nodes := startCluster(t, 3)
+	awaitConsumerProtocol(t, nodes...)
+	producer, got := newProducer(t, nodes), &tally{seen: map[string]int{}}
+	startMember(t, nodes, "g", got, kgo.ServerSideBalancer())
+	produce(t, producer, 0, 12)
+	await(t, "all is committed", func() bool { return committed(t, nodes, "g") == 12 })
+	awaitSettled(t, nodes)
+	lose(t, nodes[1:], nodes[:1])
+	recoverOn(t, nodes[0])
+	produce(t, producer, 12, 12)
+	await(t, "all is read", func() bool { return got.count() == 24 })
+	if d := describeConsumers(t, producer, "g"); d.State != "Stable" || len(d.Members) != 1 {
+		t.Errorf("the group is %+v", d)
 	}
 }
