@@ -58,7 +58,8 @@ func (s *story) step() {
 	topic := []string{"t", "u", "v"}[s.r.IntN(3)]
 	switch n := s.r.IntN(100); {
 	case len(s.readers) == 0 || n < 3 && len(s.readers) < 7:
-		r := &storyReader{epochReader: epochReader{id: fmt.Sprint("m", s.r.Uint32()), instance: []string{"", "", "i", "j"}[s.r.IntN(4)]}, revokeBy: never}
+		r := &storyReader{revokeBy: never}
+		r.id, r.instance = fmt.Sprint("m", s.r.Uint32()), []string{"", "", "i", "j"}[s.r.IntN(4)]
 		s.subscribe(&r.epochReader)
 		s.readers = append(s.readers, r)
 	case n < 30:

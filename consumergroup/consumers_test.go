@@ -126,7 +126,8 @@ func (w *world) stable(ids ...string) (readers []*epochReader) {
 }
 
 func (w *world) commitBy(member string, epoch int32, topic string, partition int32) (err error) {
-	req := CommitRequest{Identity{Group: "g", Member: member, Generation: epoch}, []PartitionCommit{{topic, Commit{Partition: partition, Offset: 7}}}}
+	req := CommitRequest{Identity{Group: "g", Member: member, Generation: epoch},
+		[]PartitionCommit{{topic, Commit{Partition: partition, Offset: 7}}}}
 	w.c.Commit(req, func(errs []error, e error) { err = errors.Join(append(errs, e)...) })
 	w.settle()
 	return err
@@ -171,7 +172,8 @@ func TestConsumers_aNewMemberDoesNotPauseTheOthers(t *testing.T) {
 	w.expect("an epoch before it had the partition", w.commitBy("b", epoch, "t", b.owned[0].Number), reconcile.ErrStaleEpoch)
 	w.expect("a future epoch", w.commitBy("a", a.epoch+1, "t", kept[0].Number), reconcile.ErrStaleEpoch)
 	w.expect("no member", w.commitBy("", NoGeneration, "t", 0), record.ErrUnknownMember)
-	w.expect("a fetch with an old epoch", w.c.CheckMemberEpoch(Identity{Group: "g", Member: "a", Generation: epoch}), reconcile.ErrStaleEpoch)
+	w.expect("a fetch with an old epoch", w.c.CheckMemberEpoch(Identity{Group: "g", Member: "a", Generation: epoch}),
+		reconcile.ErrStaleEpoch)
 }
 
 func TestConsumers_anIdleGroupWritesNothing(t *testing.T) {

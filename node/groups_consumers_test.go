@@ -191,7 +191,8 @@ func TestConsumerProtocol_theOlderRequestsKnowSuchAGroup(t *testing.T) {
 		t.Errorf("the error codes are %v, want %v", got, want)
 	}
 	for kind, want := range map[string]int{"Consumer": 1, "classic": 0} {
-		listed, err := (&kmsg.ListGroupsRequest{TypesFilter: []string{kind}, StatesFilter: []string{"Stable"}}).RequestWith(within(t), client)
+		req := &kmsg.ListGroupsRequest{TypesFilter: []string{kind}, StatesFilter: []string{"Stable"}}
+		listed, err := req.RequestWith(within(t), client)
 		if n.must(err); len(listed.Groups) != want {
 			t.Errorf("%s: %+v", kind, listed.Groups)
 		}

@@ -15,8 +15,6 @@ import (
 func TestConsumerProtocol_offsetsSurviveAKillAndARestore(t *testing.T) {
 	notInShort(t)
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
-	defer cancel()
 	member := func(n *node) *kgo.Client {
 		cl, err := kgo.NewClient(kgo.SeedBrokers(n.addr.Kafka), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"),
 			kgo.ServerSideBalancer(), kgo.DisableAutoCommit())
@@ -29,6 +27,8 @@ func TestConsumerProtocol_offsetsSurviveAKillAndARestore(t *testing.T) {
 	passOn := func(n *node, cl *kgo.Client, value string) {
 		t.Helper()
 		ctl{nodes: []*node{n}, stdin: value + "\n"}.must(t, "produce", "t")
+		ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
+		defer cancel()
 		var got []*kgo.Record
 		for len(got) == 0 && ctx.Err() == nil {
 			got = cl.PollFetches(ctx).Records()

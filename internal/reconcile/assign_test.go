@@ -111,7 +111,8 @@ func TestUniform_balancesUnequalSubscriptions(t *testing.T) {
 			for p, m := range owners(t, g) {
 				for _, i := range g.subscribers()[p.Topic] {
 					if o := g.Members[i]; len(o.Target)+2 <= len(m.Target) {
-						t.Fatalf("seed %d: %s has %d partitions, and %s, which could take one, %d", seed, m.ID, len(m.Target), o.ID, len(o.Target))
+						t.Fatalf("seed %d: %s has %d partitions, and %s, which could take one, %d",
+							seed, m.ID, len(m.Target), o.ID, len(o.Target))
 					}
 				}
 			}
@@ -126,7 +127,8 @@ func TestRange_keepsEqualNumbersTogether(t *testing.T) {
 	}
 	owners(t, g)
 	for i, want := range [][]int32{{0, 1, 2}, {3, 4, 5}, {6, 7}} {
-		if got := ByTopic(g.Members[i].Target); len(got) != 2 || !slices.Equal(got[0].Numbers, want) || !slices.Equal(got[1].Numbers, want) {
+		got := ByTopic(g.Members[i].Target)
+		if len(got) != 2 || !slices.Equal(got[0].Numbers, want) || !slices.Equal(got[1].Numbers, want) {
 			t.Errorf("member %d has %v, want %v of both topics", i, got, want)
 		}
 	}

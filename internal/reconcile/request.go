@@ -19,7 +19,7 @@ const (
 
 // The errors that only this protocol has.
 var (
-	ErrFencedEpoch = &record.Error{Code: "fenced_member_epoch", Message: "the member's epoch is wrong; give up all partitions and join again"}
+	ErrFencedEpoch = &record.Error{Code: "fenced_member_epoch", Message: "the member's epoch is wrong; join again"}
 	ErrStaleEpoch  = &record.Error{Code: "stale_member_epoch", Message: "the member's epoch is outdated; retry after the next heartbeat"}
 	ErrUnreleased  = &record.Error{Code: "unreleased_instance", Message: "another consumer has this group.instance.id, and has not left"}
 	ErrAssignor    = &record.Error{Code: "unsupported_assignor", Message: "the assignors are uniform and range"}

@@ -85,7 +85,8 @@ func (q *call) fetchGroup(ctx context.Context, g kmsg.OffsetFetchRequestGroup, s
 			asked = append(asked, record.TopicPartition{Topic: t.Topic, Partition: p})
 		}
 	}
-	err := q.conn.consumerGroups().CheckMemberEpoch(ctx, MemberIdentity{Group: g.Group, Member: deref(g.MemberID), Generation: g.MemberEpoch})
+	member := MemberIdentity{Group: g.Group, Member: deref(g.MemberID), Generation: g.MemberEpoch}
+	err := q.conn.consumerGroups().CheckMemberEpoch(ctx, member)
 	if out.ErrorCode = q.code(err); err != nil {
 		return out
 	}

@@ -85,7 +85,8 @@ func (g consumerGuard) DescribeConsumers(ctx context.Context, group string) (rec
 	hidden := func(t reconcile.Partitions) bool { return !c.sees(rights.Topic, t.Topic) }
 	for _, m := range d.Members {
 		if slices.ContainsFunc(m.Assigned, hidden) || slices.ContainsFunc(m.Target, hidden) {
-			return reconcile.Description{}, fmt.Errorf("%w: the group reads topics that this user may not describe", kerr.TopicAuthorizationFailed)
+			err := fmt.Errorf("%w: the group reads topics that this user may not describe", kerr.TopicAuthorizationFailed)
+			return reconcile.Description{}, err
 		}
 	}
 	return d, err
@@ -104,8 +105,8 @@ func (g consumerGuard) CheckMemberEpoch(ctx context.Context, id MemberIdentity) 
 
 // CheckClassic leaves a client without the right to commit to that refusal.
 func (g consumerGuard) CheckClassic(ctx context.Context, id MemberIdentity) error {
-	c := g.groups.c
-	if g.consumers == nil || id.Member == "" || !c.s.cfg.Desk.Allows(c.Who, rights.Read, rights.Resource{Kind: rights.Group, Name: id.Group}) {
+	c, group := g.groups.c, rights.Resource{Kind: rights.Group, Name: id.Group}
+	if g.consumers == nil || id.Member == "" || !c.s.cfg.Desk.Allows(c.Who, rights.Read, group) {
 		return nil
 	}
 	return g.consumers.CheckClassic(ctx, id)
