@@ -156,7 +156,7 @@ func stopOne(w *world) {
 }
 
 func transfer(w *world) {
-	ps := w.hist.parts()
+	ps := w.allParts()
 	m := w.anyMachine(running)
 	if m == nil || len(ps) == 0 {
 		return
@@ -548,7 +548,7 @@ func (w *world) redundant() bool {
 			return false
 		}
 	}
-	for _, p := range w.hist.parts() {
+	for _, p := range w.allParts() {
 		_, rs := w.replicas(p)
 		if len(rs) < 3 {
 			return false
@@ -675,7 +675,7 @@ func restoreOne(w *world) {
 		for _, m := range w.machines {
 			if m.life != nil && !m.clone && m.backup == nil {
 				image := m.image(100, rand.New(rand.NewPCG(w.rng.Uint64(), 6)))
-				m.backup = &backup{image, m.life.number}
+				m.backup = &oldDisk{image, m.life.number}
 			}
 		}
 		return

@@ -355,7 +355,7 @@ func (w *world) undamaged() {
 		if v := h.Partition(record.MetadataGroup).View(); v.Role == partition.RoleDamaged {
 			w.fail(lawHealthy, "%s: its copy of the metadata: %v", l.m.name, v.Err)
 		}
-		for _, p := range w.hist.parts() {
+		for _, p := range w.allParts() {
 			t := l.n.Picture().Topic(p.topic.name)
 			if t == nil || int(p.number) >= len(t.Partitions) || p.topic.relaxed {
 				continue

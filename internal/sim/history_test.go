@@ -52,6 +52,10 @@ const (
 	lawOneWriter   = "two replicas never both continue alone (law 2)"
 	lawBothHold    = "of two replicas each holds every acknowledged record, unless it is marked as stale (law 1)"
 	lawGoesOn      = "writes go on after the death of a node that may fail"
+	lawTxnWhole    = "a committed reader sees all of a transaction or nothing (law 14)"
+	lawTxnAborted  = "a committed reader sees no record without a commit (law 14)"
+	lawTxnOnce     = "a committed record appears once and in order (law 14)"
+	lawTxnEnds     = "after the faults every transaction ends (laws 13, 14)"
 	lawEnds        = "a run ends"
 )
 

@@ -22,7 +22,7 @@ import (
 // The profile "mixed" combines what the others have apart: unequal disks, damage during a move, compaction behind
 // kafka-proxy, and a topic that is created again.
 
-func mix(w *world) { w.mixed = true }
+func mix(w *world) { w.mixed, w.proxied = true, true }
 
 func (w *world) startMixed() {
 	w.startDevices()
@@ -255,7 +255,7 @@ func runLong(t *testing.T, p profile) {
 	runSeeds(t, []uint64{0}, p)
 }
 
-func quietMix(w *world) { w.mixed, w.quiet = true, true }
+func quietMix(w *world) { w.mixed, w.proxied, w.quiet = true, true, true }
 
 // The only replicas of a topic die while it gets more. Those moves say what they wait for, and other topics are repaired.
 func TestProgress_movesThatCannotFinishBlockNoRepair(t *testing.T) {

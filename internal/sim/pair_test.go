@@ -181,7 +181,7 @@ func returnBriefly(w *world) {
 	w.boot(m)
 	slow([]*machine{m}, 500*time.Millisecond)
 	w.await(10*time.Second, func() bool {
-		_, rs := w.replicas(w.hist.parts()[0])
+		_, rs := w.replicas(w.allParts()[0])
 		return slices.ContainsFunc(rs, func(r replica) bool { return r.v.Serving && len(r.v.Voters) == 2 })
 	})
 	time.Sleep(w.moment(time.Second))

@@ -88,6 +88,10 @@ func (w *world) setUp(p profile) {
 	if w.over() {
 		return
 	}
+	if w.txns != nil {
+		w.txns.createTopics()
+		return
+	}
 	forever := map[string]string{"retention.ms": "-1"}
 	w.createTopic(&topic{name: "a"}, 1+w.rng.IntN(3), 0, forever)
 	if w.chance(2) {
@@ -168,6 +172,9 @@ func (w *world) settle() {
 	if w.devices != nil && !w.over() {
 		w.devices.check()
 	}
+	if w.txns != nil && !w.over() {
+		w.txns.check()
+	}
 	for _, check := range []func(){w.checkTrimmed, w.checkReplicas, w.checkMetadata, w.checkNoStalls, w.checkDisks} {
 		if !w.over() {
 			check()
@@ -179,6 +186,9 @@ func (w *world) settle() {
 		}
 	}
 	w.wg.Wait()
+	if w.txns != nil {
+		w.txns.close()
+	}
 	time.Sleep(lingering)
 }
 
@@ -230,6 +240,10 @@ func (w *world) awaitMembers(n int) {
 
 // startClients starts producers of every kind for each partition, and readers.
 func (w *world) startClients() {
+	if w.txns != nil {
+		w.txns.start()
+		return
+	}
 	for i, p := range w.hist.parts() {
 		w.produceTo(i, p)
 	}

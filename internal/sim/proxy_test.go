@@ -1,12 +1,8 @@
 package sim
 
 import (
-	"context"
-	"encoding/binary"
 	"errors"
-	"io"
 	"math/rand/v2"
-	"net"
 	"time"
 
 	"edged/record"
@@ -79,31 +75,11 @@ func (d *devices) fetch(rng *rand.Rand, from record.Offset) (batches []byte, hig
 	return got.RecordBatches, record.Offset(got.HighWatermark)
 }
 
-// askKafka sends one request of a version without tagged fields to the Kafka port of any node.
-func (w *world) askKafka(rng *rand.Rand, req kmsg.Request, resp kmsg.Response) (err error) {
-	lives := w.lives()
-	if len(lives) == 0 {
-		return errGone
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
-	defer cancel()
-	conn, err := w.net.Host("10.9.0.2").Dial(ctx, net.JoinHostPort(lives[rng.IntN(len(lives))].m.addr(), "9092"))
+// askKafka sends one request to the Kafka port of any node.
+func (w *world) askKafka(rng *rand.Rand, req kmsg.Request, resp kmsg.Response) error {
+	conn, err := w.dial(w.anyAddress(rng, kafkaPort))
 	if err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	defer func() { err = errors.Join(err, conn.Close()) }()
-	if _, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)); err != nil {
-		return err
-	}
-	var head [8]byte // length and correlation id
-	if _, err := io.ReadFull(conn, head[:]); err != nil {
-		return err
-	}
-	body := make([]byte, binary.BigEndian.Uint32(head[:])-4)
-	if _, err := io.ReadFull(conn, body); err != nil {
-		return err
-	}
-	resp.SetVersion(req.GetVersion())
-	return resp.ReadFrom(body)
+	return errors.Join(exchange(conn, req, resp), conn.Close())
 }

@@ -60,6 +60,9 @@ func runSeed(t *testing.T, p profile, seed uint64) *world {
 	if d := w.devices; d != nil {
 		t.Logf("devices: read %d times from the start, %d copies were compacted, %d times the place of a state is unknown", d.reads, d.passes, d.lost)
 	}
+	if w.txns != nil {
+		t.Logf("transactions: %v", w.txns.ledger)
+	}
 	return w
 }
 
@@ -76,11 +79,23 @@ func number(t *testing.T, name string, otherwise int) int {
 }
 
 func profileNamed(t *testing.T, name string) profile {
-	k := slices.IndexFunc(profiles, func(p profile) bool { return p.name == name })
+	all := slices.Concat(profiles, transactionProfiles)
+	k := slices.IndexFunc(all, func(p profile) bool { return p.name == name })
 	if k < 0 {
 		t.Fatalf("there is no profile %q", name)
 	}
-	return profiles[k]
+	return all[k]
+}
+
+// transactionsEvery gives each 15th seed to a profile with transactions. It has no factor in common with the number of the
+// other profiles, so each of those gives up as many seeds.
+const transactionsEvery = 15
+
+func profileOf(seed int) profile {
+	if seed%transactionsEvery == transactionsEvery-1 {
+		return transactionProfiles[seed/transactionsEvery%len(transactionProfiles)]
+	}
+	return profiles[seed%len(profiles)]
 }
 
 // TestSim runs seeds from EDGED_SIM_FROM on, of all profiles in turn or of EDGED_SIM_PROFILE: EDGED_SIM_SEEDS of
@@ -143,7 +158,7 @@ func (c *campaign) run(t *testing.T) {
 	told := time.Now()
 	for i := 0; i < c.seeds && (c.until.IsZero() || time.Now().Before(c.until)) && !t.Failed(); i++ {
 		seed := uint64(c.from + i*c.step)
-		p := profiles[int(seed)%len(profiles)]
+		p := profileOf(int(seed))
 		if c.only != "" {
 			p = profileNamed(t, c.only)
 		}
@@ -278,7 +293,7 @@ func (c *campaign) progress(running []worker) {
 func TestSim_sameSeedAgain(t *testing.T) {
 	n, same := number(t, "EDGED_SIM_TWICE", 0), 0
 	for seed := range n {
-		p := profiles[seed%len(profiles)]
+		p := profileOf(seed)
 		var hashes [2]uint64
 		for k := range hashes {
 			t.Run(fmt.Sprintf("%s/%d", p.name, seed), func(t *testing.T) { hashes[k] = runSeed(t, p, uint64(seed)).hist.hash })

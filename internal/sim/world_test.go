@@ -51,13 +51,15 @@ type world struct {
 
 	link       memnet.Link   // as long as nothing is wrong with it
 	quiet      bool          // few records, so that porcupine sees all of the run
-	mixed      bool          // disks have a size, and Kafka ports are proxies
+	mixed      bool          // the profile of that name
+	proxied    bool          // Kafka ports are proxies
 	pairNodes  int           // two nodes hold the records: 2, or 3 with a witness; else 0
 	small      bool          // limits that make every queue and cache turn over
 	diskPace   time.Duration // of a healthy disk
 	liveWithin time.Duration // of every partition, after the faults
 	past       past
-	devices    *devices // nil where the profile has none
+	devices    *devices      // nil where the profile has none
+	txns       *transactions // likewise
 
 	// mu guards what clients look up while the script changes it: which machines there are, and the
 	// life of each.
@@ -150,7 +152,7 @@ type machine struct {
 	clone   bool             // of another machine
 	of      *machine         // that one
 	last    storage.Identity // of the last run; zero if the disk is another one
-	backup  *backup          // what the disk was once
+	backup  *oldDisk         // what the disk was once
 	old     bool             // it runs with that
 	removed bool             // from the cluster; it never starts again
 	witness bool
@@ -160,7 +162,7 @@ type machine struct {
 	join   []string
 }
 
-type backup struct {
+type oldDisk struct {
 	mem  *vfs.MemFS
 	life int // in which it was made
 }
@@ -168,7 +170,7 @@ type backup struct {
 func (w *world) addMachine(expect int, join []string) *machine {
 	m := &machine{w: w, index: len(w.machines) + 1, mem: vfs.NewCrashableMem(), expect: expect, join: join}
 	m.name = "n" + strconv.Itoa(m.index)
-	if w.mixed || w.pairNodes > 0 {
+	if w.mixed || w.pairNodes > 0 || w.txns != nil {
 		m.space.size = int64(40+w.rng.IntN(24)) << 20
 	}
 	m.host = w.net.Host(m.addr())
@@ -265,13 +267,10 @@ func (m *machine) start() error {
 	cfg := config.Default()
 	cfg.DataDir, cfg.NodeName, cfg.Cluster = dataDir, m.name, "sim"
 	cfg.Advertise, cfg.BootstrapExpect, cfg.Join = m.addr(), m.expect, m.join
-	cfg.MQTTAddr = config.Off
 	if m.witness {
 		cfg.Role = "witness"
 	}
-	if w.mixed {
-		cfg.KafkaProxy, cfg.HTTPAddr = config.ProxyOn, ":7480"
-	}
+	m.openPorts(&cfg)
 	cfg.MemoryLimit = "1GiB" // whatever the machine has, a seed runs alike
 	host, dead := m.host, new(atomic.Bool)
 	n, err := node.New(cfg, node.Options{
@@ -307,6 +306,23 @@ func (m *machine) start() error {
 		close(l.ended)
 	})
 	return nil
+}
+
+// openPorts sets the ports that the clients of the run need.
+func (m *machine) openPorts(cfg *config.Config) {
+	w, x := m.w, m.w.txns
+	if w.proxied {
+		cfg.KafkaProxy = config.ProxyOn
+	}
+	if w.mixed || x != nil {
+		cfg.HTTPAddr = ":7480"
+	}
+	if x == nil || !x.mqtt {
+		cfg.MQTTAddr = config.Off
+	}
+	if x != nil && x.upstream != nil {
+		cfg.Upstream = upstreamAddr
+	}
 }
 
 // limits of the partitions' queues and caches: the usual ones, or small ones, so that all of them turn over.

@@ -1,0 +1,51 @@
+package sim
+
+import (
+	"testing"
+	"time"
+)
+
+func TestTransactions_keepTheirLawInEachProfile(t *testing.T) {
+	for i, p := range transactionProfiles {
+		if i == 0 || !testing.Short() {
+			t.Run(p.name, func(t *testing.T) { runSeeds(t, []uint64{0}, p) })
+		}
+	}
+}
+
+// scripted is a run on three nodes whose only producer is the script's, with the transactional id "script".
+func scripted(timeout time.Duration, script func(w *world, s *session)) profile {
+	return profile{nodes: []int{3}, steps: 1, pause: time.Second, before: func(w *world) {
+		withTransactions(w)
+		w.txns.scripted = true
+	}, actions: []action{{1, func(w *world) {
+		s := w.txns.scriptSession("script", timeout)
+		defer s.close()
+		if s.must(w.endFaults() && s.init(false)) {
+			script(w, s)
+		}
+	}}}}
+}
+
+// must fails the run unless a step of the script has succeeded.
+func (s *session) must(ok bool) bool {
+	if !ok {
+		s.w.fail(lawLive, "a request of the script has failed")
+	}
+	return ok
+}
+
+// A producer with a long timeout leaves its transaction open. That shows as a stall, also after all nodes have restarted.
+func TestProgress_anOpenTransactionThatHoldsReadersUpIsAStall(t *testing.T) {
+	runLong(t, scripted(15*time.Minute, func(w *world, s *session) {
+		open := s.l.begin(s.id, false)
+		s.must(s.fillIn(open, s.l.parts[0]))
+		cutPowerOfAll(w)
+		time.Sleep(time.Minute)
+		w.awaitStall("transaction", "script")
+		s.must(s.end(open, committed))
+		if !w.await(stallShows, func() bool { return len(w.stalls()) == 0 }) {
+			w.fail(lawNoStall, "%q", w.stalls())
+		}
+	}))
+}

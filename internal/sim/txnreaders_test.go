@@ -1,0 +1,359 @@
+package sim
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"edged/record"
+	"edged/transport/wire"
+
+	"github.com/eclipse/paho.golang/packets"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// committedReader reads partitions by one protocol.
+type committedReader struct {
+	*kafkaClient
+	l       *ledger
+	routers map[*part]*router
+	cursors map[*place]string // of HTTP
+}
+
+// fetcher reads once. It returns the end that the node reported, -1 if there is none.
+type fetcher func(r *committedReader, at *place) (end record.Offset)
+
+func (l *ledger) newReader(number uint64) *committedReader {
+	return &committedReader{kafkaClient: newKafkaClient(l.w, 100+number), l: l, routers: map[*part]*router{}, cursors: map[*place]string{}}
+}
+
+func newPlace(who string, p *part) *place {
+	return &place{who: who, part: p, newest: map[string]*write{}}
+}
+
+// maxBytes is often small, so that answers begin and end within transactions.
+func (r *committedReader) maxBytes() int32 {
+	return []int32{1, 2 << 10, 32 << 10, 32 << 10}[r.rng.IntN(4)]
+}
+
+// sightings returns the records of batches from an offset on, and the offset behind the batches. It drops aborted
+// batches as Kafka's clients do.
+func (l *ledger) sightings(at *place, batches []byte, list []kmsg.FetchResponseTopicPartitionAbortedTransaction) (got []sighting, end record.Offset) {
+	dropping := map[int64]bool{}
+	for b, err := range record.SplitBatches(batches) {
+		if err == nil {
+			err = b.Verify()
+		}
+		if err != nil {
+			l.w.fail(lawHealthy, "%s: a batch of %s after offset %d: %v", at.who, at.part, at.next, err)
+			return nil, 0
+		}
+		end = b.NextOffset()
+		list = slices.DeleteFunc(list, func(a kmsg.FetchResponseTopicPartitionAbortedTransaction) bool {
+			dropping[a.ProducerID] = dropping[a.ProducerID] || a.FirstOffset < int64(end)
+			return a.FirstOffset < int64(end)
+		})
+		for rec, err := range b.Records() {
+			switch {
+			case err != nil:
+				l.w.fail(lawHealthy, "%s: a record of %s before offset %d: %v", at.who, at.part, end, err)
+				return nil, 0
+			case b.IsControl():
+				if b.IsTransactional() && string(rec.Key) == "\x00\x00\x00\x00" { // an abort marker
+					delete(dropping, b.ProducerID())
+				}
+			case rec.Offset >= at.next && (!b.IsTransactional() || !dropping[b.ProducerID()]):
+				if sent := l.find(at.who, string(rec.Value)); sent != nil {
+					got = append(got, sighting{sent, rec.Offset})
+				}
+			}
+		}
+	}
+	return got, end
+}
+
+// take checks an answer with batches.
+func (r *committedReader) take(at *place, batches []byte, list []kmsg.FetchResponseTopicPartitionAbortedTransaction, start, stable record.Offset) {
+	got, end := r.l.sightings(at, batches, list)
+	r.l.read(at, got, end)
+	r.l.stable(at, start, stable)
+}
+
+// skipTo goes on at the log start, after retention.
+func (r *committedReader) skipTo(at *place, start record.Offset) {
+	if at.part.topic.retention {
+		at.next = max(at.next, start)
+	}
+}
+
+func byKafka(r *committedReader, at *place) record.Offset {
+	resp, code := r.ask(at.part, fetchRequest(at.part.topic.name, at.part.number, int64(at.next), r.maxBytes(), int32(r.rng.IntN(50))))
+	if code == kerr.OffsetOutOfRange.Code {
+		r.skipTo(at, r.listOffset(at.part, -2))
+	}
+	if code != 0 {
+		return -1
+	}
+	p := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+	r.take(at, p.RecordBatches, p.AbortedTransactions, record.Offset(p.LogStartOffset), record.Offset(p.LastStableOffset))
+	if !at.part.topic.retention && r.rng.IntN(8) == 0 {
+		r.l.stable(at, 0, r.listOffset(at.part, -1))
+	}
+	return record.Offset(p.LastStableOffset)
+}
+
+// listOffset returns the start (-2) or the stable end (-1) of a partition, or -1.
+func (r *committedReader) listOffset(p *part, which int64) record.Offset {
+	resp, code := r.ask(p, &kmsg.ListOffsetsRequest{Version: 2, ReplicaID: -1, IsolationLevel: 1, Topics: []kmsg.ListOffsetsRequestTopic{{
+		Topic: p.topic.name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: p.number, Timestamp: which}},
+	}}})
+	if code != 0 {
+		return -1
+	}
+	return record.Offset(resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
+}
+
+func byNative(r *committedReader, at *place) record.Offset {
+	if r.routers[at.part] == nil {
+		r.routers[at.part] = &router{w: r.w, rng: r.rng, leader: record.NoNode}
+	}
+	route := r.routers[at.part]
+	l := route.pick()
+	if l == nil {
+		return -1
+	}
+	req := wire.FetchRequest{
+		Topic: at.part.topic.name, Partition: at.part.number, Epoch: record.NoEpoch, Offset: at.next, MaxBytes: r.maxBytes(), MinBytes: 1,
+		MaxWaitMs: int32(r.rng.IntN(50)),
+	}
+	res, ok := ask(l, requestTimeout, func(ctx context.Context, b wire.Broker) wire.FetchResponse { return b.Fetch(ctx, req) })
+	if !ok {
+		res.Err = errGone
+	}
+	if route.learn(res.Err); errors.Is(res.Err, record.ErrOffsetOutOfRange) {
+		r.skipTo(at, res.LogStart)
+	}
+	if res.Err != nil {
+		return -1
+	}
+	r.take(at, res.Batches, nil, res.LogStart, res.HighWatermark)
+	return res.HighWatermark
+}
+
+func byHTTP(r *committedReader, at *place) record.Offset {
+	conn, err := r.w.dial(r.w.anyAddress(r.rng, "7480"))
+	if err != nil {
+		return -1
+	}
+	defer func() { _ = conn.Close() }()
+	_ = conn.SetDeadline(time.Now().Add(requestTimeout))
+	from := r.cursors[at]
+	if from == "" {
+		from = "earliest"
+	}
+	_, _ = fmt.Fprintf(conn, "GET /topics/%s/records?partition=%d&from=%s&count=%d HTTP/1.0\r\nHost: %s\r\n\r\n",
+		at.part.topic.name, at.part.number, from, 1+r.rng.IntN(100), conn.RemoteAddr())
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		return -1
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var page struct {
+		Cursor  string
+		Records []struct {
+			Offset record.Offset
+			Value  string
+		}
+	}
+	if resp.StatusCode != http.StatusOK || json.NewDecoder(resp.Body).Decode(&page) != nil {
+		r.w.story.tell("clients", "%s: %s", at.who, resp.Status)
+		return -1
+	}
+	var got []sighting
+	for _, rec := range page.Records {
+		if sent := r.l.find(at.who, rec.Value); sent != nil {
+			got = append(got, sighting{sent, rec.Offset})
+		}
+	}
+	r.cursors[at] = page.Cursor
+	r.l.read(at, got, 0)
+	return -1
+}
+
+// follower is a reader that stays at the end of its partitions.
+type follower struct {
+	places []*place
+	poll   func()
+	close  func()
+}
+
+// follow reads partitions in turn. In the compacted one it begins again whenever it is at the end.
+func (l *ledger) follow(number uint64, who string, fetch fetcher, parts []*part) *follower {
+	r := l.newReader(number)
+	f := &follower{close: r.close}
+	ends := make([]record.Offset, len(parts))
+	for _, p := range parts {
+		f.places = append(f.places, newPlace(who, p))
+	}
+	f.poll = func() {
+		for i, at := range f.places {
+			end := fetch(r, at)
+			ends[i] = max(ends[i], end) // a record that compaction took has its successor before this
+			if at.part.topic.name == compactedTopic && end >= 0 && at.next >= ends[i] {
+				l.compacted(at)
+				if r.rng.IntN(10) == 0 {
+					f.places[i] = newPlace(who, at.part)
+				}
+			}
+		}
+	}
+	return f
+}
+
+// unnumbered checks a record from a protocol without offsets. With repeats, one that came before is no fault.
+func (l *ledger) unnumbered(places []*place, value string, repeats bool) {
+	sent := l.find(places[0].who, value)
+	if sent == nil {
+		return
+	}
+	at := places[sent.part.number]
+	if repeats {
+		if at.newest[sent.value] != nil {
+			return
+		}
+		at.newest[sent.value] = sent
+	}
+	l.read(at, []sighting{{sent, -1}}, 0)
+}
+
+// subscriber is an MQTT client with a persistent session and QoS 1.
+type subscriber struct {
+	*committedReader
+	id   string
+	conn net.Conn
+	in   *bufio.Reader
+	ping time.Time // when an unanswered one was sent
+}
+
+func (l *ledger) subscribe() *follower {
+	s := &subscriber{committedReader: l.newReader(10), id: fmt.Sprint("subscriber", l.era())}
+	f := &follower{close: s.hangUp}
+	for _, p := range l.partsOf(ledgerTopic) {
+		at := newPlace("MQTT", p)
+		at.next = -1
+		f.places = append(f.places, at)
+	}
+	f.poll = func() {
+		if err := s.poll(f.places); err != nil {
+			l.w.story.tell("clients", "MQTT: %v", err)
+			s.hangUp()
+		}
+	}
+	return f
+}
+
+func (s *subscriber) hangUp() {
+	if s.conn != nil {
+		_ = s.conn.Close()
+	}
+	s.conn = nil
+}
+
+func (s *subscriber) connect() (err error) {
+	if s.conn, err = s.w.dial(s.w.anyAddress(s.rng, "1883")); err != nil {
+		s.conn = nil
+		return err
+	}
+	s.in, s.ping = bufio.NewReader(s.conn), time.Now()
+	expiry := uint32(3600)
+	_, err = (&packets.Connect{ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: s.id, Properties: &packets.Properties{SessionExpiryInterval: &expiry}}).WriteTo(s.conn)
+	return err
+}
+
+// poll handles the packets that arrive within a moment.
+func (s *subscriber) poll(places []*place) (err error) {
+	if s.conn == nil {
+		return s.connect()
+	}
+	for until := time.Now().Add(300 * time.Millisecond); err == nil; {
+		_ = s.conn.SetDeadline(until)
+		_, err = s.in.Peek(1)
+		_ = s.conn.SetDeadline(time.Now().Add(requestTimeout))
+		if err != nil && !time.Now().Before(until) {
+			return s.keepAlive()
+		}
+		var p *packets.ControlPacket
+		if p, err = packets.ReadPacket(s.in); err != nil {
+			return err
+		}
+		s.ping = time.Time{}
+		switch p := p.Content.(type) {
+		case *packets.Connack:
+			filter := packets.SubOptions{Topic: "$kafka/" + ledgerTopic + "/#", QoS: 1}
+			_, err = (&packets.Subscribe{PacketID: 1, Properties: &packets.Properties{}, Subscriptions: []packets.SubOptions{filter}}).WriteTo(s.conn)
+		case *packets.Suback:
+			if p.Reasons[0] != 1 {
+				err = fmt.Errorf("the subscription is refused: %#x", p.Reasons[0])
+			}
+		case *packets.Publish:
+			s.l.unnumbered(places, string(p.Payload), true)
+			_, err = (&packets.Puback{PacketID: p.PacketID, Properties: &packets.Properties{}}).WriteTo(s.conn)
+		}
+	}
+	return err
+}
+
+func (s *subscriber) keepAlive() (err error) {
+	if s.ping.IsZero() {
+		s.ping = time.Now()
+		_, err = (&packets.Pingreq{}).WriteTo(s.conn)
+	} else if time.Since(s.ping) > requestTimeout {
+		err = errGone
+	}
+	return err
+}
+
+// followUpstream reads what has arrived in the other Kafka cluster. That has one partition for each of ours.
+func (l *ledger) followUpstream() *follower {
+	r := l.newReader(11)
+	f := &follower{close: r.close}
+	for _, p := range l.partsOf(ledgerTopic) {
+		f.places = append(f.places, newPlace("upstream", p))
+	}
+	next := make([]record.Offset, len(f.places))
+	f.poll = func() {
+		for i, at := range f.places {
+			resp := r.send(upstreamAddr, fetchRequest(ledgerTopic, at.part.number, int64(next[i]), 1<<20, 0))
+			if errorCode(resp) != 0 {
+				continue
+			}
+			got, end := l.sightings(&place{who: at.who, part: at.part, next: next[i]}, resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches, nil)
+			next[i] = max(next[i], end)
+			for _, s := range got {
+				l.unnumbered(f.places, s.value, false)
+			}
+		}
+	}
+	return f
+}
+
+// behind names the first partition in which a reader has not passed its record of a transaction, "" if there is none.
+func (f *follower) behind(t *txn) string {
+	var lags []string
+	for _, r := range t.writes {
+		for _, at := range f.places {
+			if at.part == r.part && at.next <= r.offset {
+				lags = append(lags, fmt.Sprintf("%s stands at offset %d, before %v", at.who, at.next, r))
+			}
+		}
+	}
+	return strings.Join(lags[:min(len(lags), 1)], "")
+}
