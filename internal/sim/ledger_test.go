@@ -27,6 +27,10 @@ type ledger struct {
 	shown   map[string]int
 }
 
+func newLedger(w *world) *ledger {
+	return &ledger{w: w, byPart: map[*part][]*write{}, pending: map[string][]*txn{}, passed: map[*part]record.Offset{}, shown: map[string]int{}}
+}
+
 // The topics of the transactions.
 const (
 	ledgerTopic    = "ledger"

@@ -61,8 +61,7 @@ type transactions struct {
 }
 
 func withTransactions(w *world) {
-	l := &ledger{w: w, byPart: map[*part][]*write{}, pending: map[string][]*txn{}, passed: map[*part]record.Offset{}, shown: map[string]int{}}
-	w.txns = &transactions{ledger: l, mqtt: w.chance(2), reading: make(chan struct{}, 1)}
+	w.txns = &transactions{ledger: newLedger(w), mqtt: w.chance(2), reading: make(chan struct{}, 1)}
 	if w.proxied = w.chance(3); w.chance(2) {
 		return
 	}
@@ -271,26 +270,27 @@ func (x *transactions) readAll(f *follower, last *txn) {
 	}
 }
 
-// replaceOne gives a node an empty disk, so that new replicas begin with snapshots.
+// replaceOne makes new replicas, which begin with snapshots: it adds nodes to a single one, or replaces a node.
 func replaceOne(w *world) {
 	if len(w.machines) == 1 {
 		grow(w)
 		grow(w)
 		return
 	}
-	if w.past.wiped || !w.endFaults() {
-		return
+	healNetwork(w)
+	healDisks(w)
+	resumeAll(w)
+	w.supervise()
+	if !w.past.wiped && w.endFaults() {
+		wipeOne(w)
 	}
-	m := w.anyMachine(running)
-	id := m.life.id
-	if w.redundant() {
-		w.past.wiped = true
-		m.powerCut(0)
-		m.renew("DISK WIPED")
-		w.change(settleWithin, func(ctx context.Context, b wire.Broker) error {
-			_, err := b.RemoveNode(ctx, wire.RemoveNodeRequest{Node: id, Force: true, TimeoutMs: 4000})
-			return err
-		})
+	for _, n := range w.lives()[0].n.Picture().NodesSorted() {
+		if !slices.ContainsFunc(w.lives(), func(l *life) bool { return l.id == n.ID }) {
+			w.change(liveWithin, func(ctx context.Context, b wire.Broker) error {
+				_, err := b.RemoveNode(ctx, wire.RemoveNodeRequest{Node: n.ID, Force: true, TimeoutMs: 4000})
+				return err
+			})
+		}
 	}
 }
 
