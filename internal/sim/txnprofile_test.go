@@ -359,13 +359,14 @@ func (l *life) recover() bool {
 // backupSource reads slowly, so that transactions end between the copies of their partitions.
 type backupSource struct {
 	client.Admin
-	c   *client.Client
-	rng *rand.Rand
+	c *client.Client
 }
 
 func (s backupSource) Fetch(ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32) (wire.FetchResponse, error) {
-	time.Sleep(time.Duration(s.rng.IntN(300)) * time.Millisecond)
-	return s.c.FetchByID(ctx, tp, id, from, maxBytes, time.Second)
+	time.Sleep(rand.N(300 * time.Millisecond))
+	return s.c.FetchWith(ctx, wire.FetchRequest{
+		Topic: tp.Topic, TopicID: id, Partition: tp.Partition, Offset: from, MaxBytes: maxBytes, MaxWaitMs: 1000, Isolation: wire.ReadUncommitted,
+	})
 }
 
 func (w *world) backUp(dir string) error {
@@ -374,7 +375,7 @@ func (w *world) backUp(dir string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), settleWithin)
 	defer cancel()
 	w.story.tell("script", "BACKUP")
-	_, err := backup.Run(ctx, backupSource{c.Admin(), c, w.rng}, dir, backup.Options{Now: time.Now()})
+	_, err := backup.Run(ctx, backupSource{c.Admin(), c}, dir, backup.Options{Now: time.Now()})
 	return err
 }
 
