@@ -39,7 +39,7 @@ func (f *Forwarder) Check(ctx context.Context, targets map[Target]int) []Found {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	// A link of its own signs in with today's password, and neither waits for the workers nor disturbs them.
-	c := &checker{link: &link{client: client{cfg: &f.cfg}}, leaders: map[string]func() error{}}
+	c := &checker{link: &link{client: client{cfg: &f.cfg}, turn: make(chan struct{}, 1)}, leaders: map[string]func() error{}}
 	defer c.link.closeIdle()
 	topics := slices.SortedFunc(maps.Keys(targets), func(a, b Target) int { return cmp.Compare(a.Topic, b.Topic) })
 	all := make([]Found, len(f.cfg.Brokers)+len(topics))

@@ -64,8 +64,9 @@ func (r *refusal) Error() string { return r.text }
 // link makes the requests to the upstream cluster and caches its metadata. It connects on first use.
 type link struct {
 	client
-	leaders     leaderWatch
-	mu          sync.Mutex
+	leaders leaderWatch
+	// turn locks the rest, also during requests. It is a channel, because a sync.Mutex would stop the simulator's clock.
+	turn        chan struct{}
 	brokers     []string // the one that answered last, and some that it has named
 	topics      map[string]remoteTopic
 	unreachable *unreachableError // of the last try
@@ -97,8 +98,8 @@ func (l *link) connectionLost(cause error) *unreachableError {
 // find returns the metadata of an upstream topic. While the cluster is unreachable, one caller tries in each
 // redialPause and the others get its error.
 func (l *link) find(ctx context.Context, topic string) (remoteTopic, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.turn <- struct{}{}
+	defer func() { <-l.turn }()
 	if p, ok := l.topics[topic]; ok && time.Now().Before(p.until) {
 		return p, nil
 	}
@@ -148,7 +149,7 @@ func (l *link) find(ctx context.Context, topic string) (remoteTopic, error) {
 	return p, nil
 }
 
-// metadata asks one broker after another until one answers. The caller holds l.mu.
+// metadata asks one broker after another until one answers. The caller holds l.turn.
 func (l *link) metadata(ctx context.Context, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
 	var tried []string
 	var cause error // a refusal if there is one, else the first error of a configured broker
@@ -242,8 +243,8 @@ func (l *link) request(ctx context.Context, addr string, req kmsg.Request, timeo
 
 // invalidate drops a topic from the cache.
 func (l *link) invalidate(topic string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.turn <- struct{}{}
+	defer func() { <-l.turn }()
 	delete(l.topics, topic)
 }
 

@@ -164,7 +164,7 @@ func (f *Forwarder) Arrived(tp record.TopicPartition) record.Offset {
 // New makes a Forwarder. It connects when there is something to send.
 func New(cfg Config) *Forwarder {
 	f := &Forwarder{cfg: cfg, slots: make(chan struct{}, max(cfg.Batches, 1)), workers: map[record.TopicPartition]*worker{}, began: time.Now()}
-	f.link.cfg, f.link.limiter.rate = &f.cfg, cfg.Rate
+	f.link.cfg, f.link.limiter.rate, f.link.turn = &f.cfg, cfg.Rate, make(chan struct{}, 1)
 	f.downSlots, f.pace.turns = make(chan struct{}, cap(f.slots)), make(chan struct{}, maxBacklogFetches)
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	return f

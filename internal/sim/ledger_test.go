@@ -175,19 +175,21 @@ type place struct {
 	part   *part
 	next   record.Offset     // -1: wherever its first record is
 	newest map[string]*write // by key
+	got    map[*write]bool
 }
 
 // read checks the records that a reader got next. It has then passed them, and all offsets before end.
 func (l *ledger) read(at *place, got []sighting, end record.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	from, shown := at.next, map[*write]bool{}
+	from := at.next
 	for _, s := range got {
 		if s.at >= 0 {
 			l.place(s.write, s.at, at.who)
 		}
 		l.decide(s.txn, committed, "%s got %v", at.who, s.write)
 		l.shown[strings.Fields(at.who)[0]]++
+		at.got[s.write] = true
 		switch {
 		case s.part != at.part:
 			l.w.fail(lawInvented, "%s got %v from %s", at.who, s.write, at.part)
@@ -198,9 +200,7 @@ func (l *ledger) read(at *place, got []sighting, end record.Offset) {
 		case from < 0:
 			from = s.offset
 		}
-		if at.next, shown[s.write] = s.offset+1, true; at.newest != nil {
-			at.newest[s.key] = s.write
-		}
+		at.next, at.newest[s.key] = s.offset+1, s.write
 	}
 	at.next = max(at.next, end)
 	l.passed[at.part] = max(l.passed[at.part], at.next)
@@ -208,7 +208,7 @@ func (l *ledger) read(at *place, got []sighting, end record.Offset) {
 		return
 	}
 	for _, r := range l.byPart[at.part] {
-		if r.offset >= from && r.offset < at.next && !shown[r] {
+		if r.offset >= from && r.offset < at.next && !at.got[r] {
 			l.decide(r.txn, aborted, "%s passed %v without getting it", at.who, r)
 		}
 	}

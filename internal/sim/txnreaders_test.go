@@ -36,7 +36,7 @@ func (l *ledger) newReader(number uint64) *committedReader {
 }
 
 func newPlace(who string, p *part) *place {
-	return &place{who: who, part: p, newest: map[string]*write{}}
+	return &place{who: who, part: p, newest: map[string]*write{}, got: map[*write]bool{}}
 }
 
 // maxBytes is often small, so that answers begin and end within transactions.
@@ -49,10 +49,7 @@ func (r *committedReader) maxBytes() int32 {
 func (l *ledger) sightings(at *place, batches []byte, list []kmsg.FetchResponseTopicPartitionAbortedTransaction) (got []sighting, end record.Offset) {
 	dropping := map[int64]bool{}
 	for b, err := range record.SplitBatches(batches) {
-		if err == nil {
-			err = b.Verify()
-		}
-		if err != nil {
+		if err != nil || !b.CRCFits() {
 			l.w.fail(lawHealthy, "%s: a batch of %s after offset %d: %v", at.who, at.part, at.next, err)
 			return nil, 0
 		}
@@ -61,6 +58,9 @@ func (l *ledger) sightings(at *place, batches []byte, list []kmsg.FetchResponseT
 			dropping[a.ProducerID] = dropping[a.ProducerID] || a.FirstOffset < int64(end)
 			return a.FirstOffset < int64(end)
 		})
+		if b.IsFiller() || b.Count() == 0 {
+			continue
+		}
 		for rec, err := range b.Records() {
 			switch {
 			case err != nil:
@@ -224,14 +224,9 @@ func (l *ledger) unnumbered(places []*place, value string, repeats bool) {
 	if sent == nil {
 		return
 	}
-	at := places[sent.part.number]
-	if repeats {
-		if at.newest[sent.value] != nil {
-			return
-		}
-		at.newest[sent.value] = sent
+	if at := places[sent.part.number]; !repeats || !at.got[sent] {
+		l.read(at, []sighting{{sent, -1}}, 0)
 	}
-	l.read(at, []sighting{{sent, -1}}, 0)
 }
 
 // subscriber is an MQTT client with a persistent session and QoS 1.
