@@ -225,7 +225,7 @@ func (l *ledger) unnumbered(places []*place, value string, repeats bool) {
 		return
 	}
 	if at := places[sent.part.number]; !repeats || !at.got[sent] {
-		l.read(at, []sighting{{sent, -1}}, 0)
+		l.read(at, []sighting{{sent, -1}}, -1)
 	}
 }
 
