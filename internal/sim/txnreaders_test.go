@@ -84,7 +84,9 @@ func (l *ledger) sightings(at *place, batches []byte, list []kmsg.FetchResponseT
 func (r *committedReader) take(at *place, batches []byte, list []kmsg.FetchResponseTopicPartitionAbortedTransaction, start, stable record.Offset) {
 	got, end := r.l.sightings(at, batches, list)
 	r.l.read(at, got, end)
-	r.l.stable(at, start, stable)
+	if start >= 0 { // a proxy that waits for a leader knows none
+		r.l.stable(at, start, stable)
+	}
 }
 
 // skipTo goes on at the log start, after retention.
