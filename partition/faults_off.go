@@ -24,4 +24,7 @@ const (
 	faultCommitUnsaved  = false // it commits its log before that is on disk
 	faultAloneEndsDoubt = false // it forgets that a power cut may have taken entries
 	faultRejoinEarly    = false // a promoted replica counts as complete at once
+
+	faultNoStable = false // the stable offset ignores open transactions
+	faultLoseOpen = false // a snapshot or a checkpoint forgets which transactions are open
 )

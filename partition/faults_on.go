@@ -8,7 +8,7 @@ var (
 	faultNoBootID, faultIgnoreDigests, faultEarlyAnswer, faultEarlyVote, faultKeepNextOffset,
 	faultLoseProducers, faultStaleReads, faultOffsetAtApply, faultForgetConf, faultNoSnapshot, faultHighTooEarly,
 	faultNoSequences, faultNoSegment, faultMarkTwice, faultAnyVoters, faultCommitUnsaved, faultAloneEndsDoubt,
-	faultRejoinEarly bool
+	faultRejoinEarly, faultNoStable, faultLoseOpen bool
 )
 
 // PlantFault switches one fault on or off. It exists only under the build tag edged_faults.
@@ -20,6 +20,7 @@ func PlantFault(name string, on bool) error {
 		"no-snapshot": &faultNoSnapshot, "high-too-early": &faultHighTooEarly, "no-sequences": &faultNoSequences,
 		"no-kept": &faultNoSegment, "mark-twice": &faultMarkTwice, "any-voters": &faultAnyVoters,
 		"commit-unsaved": &faultCommitUnsaved, "alone-ends-doubt": &faultAloneEndsDoubt, "rejoin-early": &faultRejoinEarly,
+		"no-stable": &faultNoStable, "lose-open": &faultLoseOpen,
 	}[name]
 	if f == nil {
 		return fmt.Errorf("no fault named %q", name)

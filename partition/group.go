@@ -296,6 +296,9 @@ func (g *group) restoreState(state []byte) error {
 	if g.machine != nil {
 		return g.machine.Restore(state)
 	}
+	if faultLoseOpen {
+		defer ProducerTable{g.state.table}.ForgetTransactions()
+	}
 	return g.state.table.restore(state)
 }
 

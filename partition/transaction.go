@@ -297,6 +297,9 @@ func (g *group) stableOffset() (stable record.Offset, ok bool) {
 	if g.state.table == nil || min(g.pos.committed, g.log.durable) < max(g.state.index, g.pos.applied) {
 		return 0, false
 	}
+	if faultNoStable {
+		return g.pos.high, true
+	}
 	stable = min(g.pos.high, g.state.table.firstOpen)
 	for i := range g.pos.tail {
 		t := &g.pos.tail[i]

@@ -107,7 +107,7 @@ func (s *Store) Aborted(id record.GroupID, batches []byte, limit record.Offset) 
 			}
 		}
 	}
-	if len(pending) > 0 {
+	if len(pending) > 0 && !faultShortAborted {
 		var err error
 		if aborted, err = s.appendAborted(aborted, id, batches, pending, limit); err != nil {
 			return nil, err

@@ -203,7 +203,7 @@ func (p *pass) indexBatch(e *Entry) (record.Offset, error) {
 
 // hidden reports whether a batch is a marker or aborted.
 func (p *pass) hidden(b record.Batch) (bool, error) {
-	if !b.InTransaction() {
+	if !b.InTransaction() || faultKeepAborted {
 		return b.IsMarker(), nil
 	}
 	_, aborted, err := p.s.AbortedBatch(p.id, b, p.end)

@@ -8,6 +8,8 @@ const (
 	faultUnsyncedRename = false // the identity file is renamed and its directory not synced
 	faultLateDirectory  = false // a bucket's directory entry is written with the commit after its first entry
 	faultEarlyForget    = false // tombstones go with the next pass, whatever other replicas have
+	faultShortAborted   = false // a read lists only the aborted transactions whose markers it has
+	faultKeepAborted    = false // compaction keeps aborted records
 )
 
 // heldBack holds what faultLateDirectory keeps back.

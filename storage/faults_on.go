@@ -7,12 +7,12 @@ import (
 	"slices"
 )
 
-var faultUnsyncedRename, faultLateDirectory, faultEarlyForget bool
+var faultUnsyncedRename, faultLateDirectory, faultEarlyForget, faultShortAborted, faultKeepAborted bool
 
 // PlantFault switches one fault on or off. It exists only under the build tag edged_faults.
 func PlantFault(name string, on bool) error {
 	f := map[string]*bool{"unsynced-rename": &faultUnsyncedRename, "late-directory": &faultLateDirectory,
-		"early-forget": &faultEarlyForget}[name]
+		"early-forget": &faultEarlyForget, "short-aborted": &faultShortAborted, "keep-aborted": &faultKeepAborted}[name]
 	if f == nil {
 		return fmt.Errorf("no fault named %q", name)
 	}

@@ -67,6 +67,9 @@ func anyTransactions(commits []int64) bool {
 // holdCommits delays commits for a time, or with 0 no longer. It returns wire.SnapshotResponse.Commits of each coordinator.
 func (r *run) holdCommits(ctx context.Context, p *metadata.Picture, hold time.Duration) ([]int64, error) {
 	commits := make([]int64, 1)
+	if faultNoCut {
+		return commits, nil
+	}
 	if groups := p.Topic(metadata.GroupsTopic); groups != nil {
 		commits = make([]int64, len(groups.Partitions))
 	}

@@ -3,11 +3,14 @@
 package sim
 
 import (
-	"edged/metadata"
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 
+	"edged/internal/backup"
+	"edged/internal/txn"
+	"edged/metadata"
 	"edged/partition"
 	"edged/storage"
 )
@@ -38,12 +41,20 @@ var faults = []planted{
 	{"no-kept", partition.PlantFault, "compaction", 30},
 	{"stale-may-win", metadata.PlantFault, "witness", 30},
 	{"rejoin-early", partition.PlantFault, "two", 30},
+	{"no-stable", partition.PlantFault, "transactions", 12},
+	{"lose-open", partition.PlantFault, "transactions", 12},
+	{"short-aborted", storage.PlantFault, "transactions", 12},
+	{"keep-aborted", storage.PlantFault, "transactions", 12},
+	{"no-resume", txn.PlantFault, "transactions", 30},
+	{"no-timeout", txn.PlantFault, "transactions", 12},
+	{"keep-offsets", txn.PlantFault, "transactions", 12},
+	{"no-cut", backup.PlantFault, "transactions-restore", 12},
 }
 
 // EDGED_SIM_FAULT plants a fault for all tests, to hunt it with any profile.
 func init() {
 	if name := os.Getenv("EDGED_SIM_FAULT"); name != "" {
-		if partition.PlantFault(name, true) != nil && storage.PlantFault(name, true) != nil && metadata.PlantFault(name, true) != nil {
+		if !slices.ContainsFunc(faults, func(f planted) bool { return f.plant(name, true) == nil }) {
 			panic("no fault named " + name)
 		}
 	}

@@ -125,7 +125,9 @@ func New(cfg Config, entries []Entry, now Time) *Coordinator {
 		c.uses++
 		s := &slot{id: e.ID, used: c.uses}
 		c.slots[e.ID] = s
-		c.adopt(s, &e)
+		if c.adopt(s, &e); faultNoResume {
+			s.markers = nil
+		}
 		c.book(s, fair.Holder{}, s.entry)
 		c.proceed(s)
 	}
@@ -289,6 +291,9 @@ func (c *Coordinator) adopt(s *slot, e *Entry) {
 	}
 	if old == nil || old.Serial != e.Serial {
 		s.began, s.deadline, s.opened = c.now, c.now+Time(e.TimeoutMs)*time.Millisecond, nil
+	}
+	if faultNoTimeout {
+		s.deadline = never
 	}
 	if e.Short {
 		s.deadline = min(s.deadline, c.now+ShortTimeout)

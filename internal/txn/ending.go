@@ -71,7 +71,8 @@ func (c *Coordinator) sendMarkers(s *slot) {
 			continue
 		}
 		m.sendAt = never
-		c.cfg.Send(Order{m.target, endStep(s.entry.Commit), s.entry.Producer, s.entry.Serial}, func(err error) {
+		step := endStep(s.entry.Commit || faultKeepOffsets && m.target.Group != "")
+		c.cfg.Send(Order{m.target, step, s.entry.Producer, s.entry.Serial}, func(err error) {
 			if c.closed {
 				return
 			}
