@@ -87,6 +87,7 @@ func (a Admin) OpenTransactions(ctx context.Context) ([]wire.OpenTransaction, er
 // AbortInPartition aborts one of OpenTransactions in its partition alone. Use it only if no coordinator knows the
 // transaction: otherwise the other partitions may commit it.
 func (a Admin) AbortInPartition(ctx context.Context, open wire.OpenTransaction) error {
-	_, err := a.change(ctx, wire.APIAbortTransaction, &wire.AbortTransactionRequest{Open: open, TimeoutMs: timeoutMs(ctx, 0)}, &wire.Empty{})
+	_, err := a.change(ctx, wire.APIAbortTransaction, &wire.AbortTransactionRequest{Open: open, TimeoutMs: timeoutMs(ctx, 0)},
+		&wire.Empty{})
 	return err
 }

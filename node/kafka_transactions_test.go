@@ -29,7 +29,8 @@ type transacting struct {
 }
 
 func (x transacting) client(opts ...kgo.Opt) *kgo.Client {
-	return kafkaClient(x.T, x.nodes, slices.Concat(x.opts, opts, []kgo.Opt{kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond })})...)
+	return kafkaClient(x.T, x.nodes, slices.Concat(x.opts, opts,
+		[]kgo.Opt{kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond })})...)
 }
 
 func (x transacting) producer(opts ...kgo.Opt) *kgo.Client {
@@ -61,7 +62,8 @@ func (x transacting) commit(c *kgo.Client, value string) {
 func (x transacting) reads(want ...string) {
 	x.Helper()
 	got := map[int32][]string{}
-	for _, r := range consume(x.T, x.nodes, x.name, 3*len(want), append(slices.Clone(x.opts), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...) {
+	for _, r := range consume(x.T, x.nodes, x.name, 3*len(want),
+		append(slices.Clone(x.opts), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...) {
 		got[r.Partition] = append(got[r.Partition], string(r.Value))
 	}
 	for p := range int32(3) {
@@ -133,9 +135,11 @@ func transactionHoldsOffsets(x transacting) {
 	for offset, end := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit, kgo.TryAbort} {
 		x.begin(c, "v")
 		id, epoch, err := c.ProducerID(ctx)
-		added, addErr := (&kmsg.AddOffsetsToTxnRequest{TransactionalID: x.name, ProducerID: id, ProducerEpoch: epoch, Group: "g"}).RequestWith(ctx, c)
+		added, addErr := (&kmsg.AddOffsetsToTxnRequest{TransactionalID: x.name, ProducerID: id, ProducerEpoch: epoch,
+			Group: "g"}).RequestWith(ctx, c)
 		noErrors(x.T, err, addErr)
-		stored, err := (&kmsg.TxnOffsetCommitRequest{TransactionalID: x.name, ProducerID: id, ProducerEpoch: epoch, Group: "g", Generation: -1,
+		stored, err := (&kmsg.TxnOffsetCommitRequest{TransactionalID: x.name, ProducerID: id, ProducerEpoch: epoch, Group: "g",
+			Generation: -1,
 			Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: x.name, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{
 				{Partition: 1, Offset: int64(offset)}}}}}).RequestWith(ctx, c)
 		noErrors(x.T, err)
@@ -169,7 +173,8 @@ func transactionSeenByKafkaTools(x transacting) {
 	if len(listed) != 1 || listed[x.name].ProducerID != id {
 		x.Errorf("listed: %+v", listed)
 	}
-	if d := described[x.name]; d.State != "Ongoing" || len(d.Topics[x.name]) != 3 || !errors.Is(described["unknown"].Err, kerr.TransactionalIDNotFound) {
+	if d := described[x.name]; d.State != "Ongoing" || len(d.Topics[x.name]) != 3 ||
+		!errors.Is(described["unknown"].Err, kerr.TransactionalIDNotFound) {
 		x.Errorf("described: %+v", described)
 	}
 	for p := range int32(3) {
@@ -178,7 +183,8 @@ func transactionSeenByKafkaTools(x transacting) {
 		}
 	}
 	for _, commit := range []bool{true, false} {
-		written, err := adm.WriteTxnMarkers(ctx, kadm.TxnMarkers{ProducerID: id, ProducerEpoch: epoch, Commit: commit, Topics: kadm.TopicsSet{x.name: {1: {}}}})
+		written, err := adm.WriteTxnMarkers(ctx,
+			kadm.TxnMarkers{ProducerID: id, ProducerEpoch: epoch, Commit: commit, Topics: kadm.TopicsSet{x.name: {1: {}}}})
 		noErrors(x.T, err)
 		if err := written[id].Topics[x.name].Partitions[1].Err; (err != nil) != commit {
 			x.Errorf("a marker with commit %v: %v", commit, err)
@@ -228,7 +234,8 @@ func transactionAbortedByOperator(x transacting) {
 func transactionHangs(x transacting) {
 	const producer = 1 << 40
 	a, ctx, srv := x.admin(), within(x.T), x.nodes[0].serve
-	noErrors(x.T, srv.Transact(ctx, serve.TransactionCall{Topic: x.name, Transaction: partition.Transaction{Step: partition.StepOpen, Producer: producer}}))
+	noErrors(x.T, srv.Transact(ctx, serve.TransactionCall{Topic: x.name,
+		Transaction: partition.Transaction{Step: partition.StepOpen, Producer: producer}}))
 	b := record.NewBuilder(record.None, 1000)
 	b.SetProducer(producer, 0, 0)
 	b.Append(time.Now().UnixMilli(), nil, []byte("hangs"), nil)

@@ -27,7 +27,8 @@ func TestMay_transactionalIDsAreOpenToWritersUntilARuleNamesThem(t *testing.T) {
 			t.Errorf("%s: write %v, describe %v, trusted %v", name, write, describe, trusted)
 		}
 	}
-	if !policy(Rule{User: "bob", Operation: Read, Kind: Topic, Name: "t"}, onID("eve", false, Write)).May(bob, Read, Resource{Group, "app-1"}) {
+	if !policy(Rule{User: "bob", Operation: Read, Kind: Topic, Name: "t"}, onID("eve", false, Write)).May(bob, Read,
+		Resource{Group, "app-1"}) {
 		t.Error("a rule on transactional ids reserves a group")
 	}
 }

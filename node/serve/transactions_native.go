@@ -115,7 +115,8 @@ func (t nativeTransactions) OpenTransactions(context.Context) (all []wire.OpenTr
 	for _, o := range host.OpenTransactions() {
 		if at, ok := p.Group(o.Group); ok {
 			all = append(all, wire.OpenTransaction{
-				Topic: at.Topic.Name, Partition: at.Number, ProducerID: o.ID, ProducerEpoch: o.Epoch, Serial: o.Serial, FirstOffset: o.First,
+				Topic: at.Topic.Name, Partition: at.Number, ProducerID: o.ID, ProducerEpoch: o.Epoch, Serial: o.Serial,
+				FirstOffset: o.First,
 			})
 		}
 	}
@@ -130,7 +131,8 @@ func (t nativeTransactions) AbortInPartition(ctx context.Context, open wire.Open
 	}
 	for _, p := range t.srv.View.Host().Producers(led.part.Group) {
 		if p.Open && p.ID == open.ProducerID && p.Serial == open.Serial {
-			return t.coordinators.AbortAt(ctx, record.TopicPartition{Topic: open.Topic, Partition: open.Partition}, p.ID, open.ProducerEpoch)
+			return t.coordinators.AbortAt(ctx, record.TopicPartition{Topic: open.Topic, Partition: open.Partition}, p.ID,
+				open.ProducerEpoch)
 		}
 	}
 	return nil
@@ -146,7 +148,8 @@ func (b kafkaBroker) Producers(tp record.TopicPartition) (all []kafka.ProducerSt
 	}
 	for _, p := range b.srv.View.Host().Producers(led.part.Group) {
 		state := kafka.ProducerState{
-			ID: p.ID, Epoch: p.Epoch, LastSequence: p.LastSequence, LastTime: p.LastTime, CoordinatorEpoch: p.CoordinatorEpoch, First: record.NoRecords,
+			ID: p.ID, Epoch: p.Epoch, LastSequence: p.LastSequence, LastTime: p.LastTime, CoordinatorEpoch: p.CoordinatorEpoch,
+			First: record.NoRecords,
 		}
 		if p.Open {
 			state.First = p.First

@@ -35,13 +35,15 @@ func (q *call) addPartitionsToTxn(req *kmsg.AddPartitionsToTxnRequest) kmsg.Resp
 			all = append(all, record.TopicPartition{Topic: t.Topic, Partition: p})
 		}
 	}
-	errs, err := q.conn.transactions().AddPartitions(ctx, TransactionalProducer{req.TransactionalID, req.ProducerID, req.ProducerEpoch}, all)
+	producer := TransactionalProducer{req.TransactionalID, req.ProducerID, req.ProducerEpoch}
+	errs, err := q.conn.transactions().AddPartitions(ctx, producer, all)
 	errs = errorOfEach(len(all), errs, err)
 	for _, t := range req.Topics {
 		out := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
 			code := q.code(q.fencedSince(fencedInTransaction, errs[0]))
-			out.Partitions, errs = append(out.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition{Partition: p, ErrorCode: code}), errs[1:]
+			out.Partitions = append(out.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition{Partition: p, ErrorCode: code})
+			errs = errs[1:]
 		}
 		resp.Topics = append(resp.Topics, out)
 	}

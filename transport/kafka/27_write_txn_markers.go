@@ -44,7 +44,8 @@ func (q *call) writeMarker(ctx context.Context, m kmsg.WriteTxnMarkersRequestMar
 	here := func() error { return q.conn.transactions().AbortAt(ctx, tp, m.ProducerID, m.ProducerEpoch) }
 	return q.atLeader(ctx, tp, here, func(leader record.NodeID) error {
 		m.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: tp.Topic, Partitions: []int32{tp.Partition}}}
-		resp, err := q.conn.ask(ctx, leader, &kmsg.WriteTxnMarkersRequest{Version: q.version, Markers: []kmsg.WriteTxnMarkersRequestMarker{m}})
+		resp, err := q.conn.ask(ctx, leader, &kmsg.WriteTxnMarkersRequest{Version: q.version,
+			Markers: []kmsg.WriteTxnMarkersRequestMarker{m}})
 		if err != nil {
 			return err
 		}

@@ -40,7 +40,8 @@ func (q *call) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest) kmsg.Response {
 	for _, t := range req.Topics {
 		out := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
-			out.Partitions = append(out.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: q.code(errs[0])})
+			out.Partitions = append(out.Partitions,
+				kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: q.code(errs[0])})
 			errs = errs[1:]
 		}
 		resp.Topics = append(resp.Topics, out)

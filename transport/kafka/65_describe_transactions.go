@@ -65,7 +65,8 @@ func (q *call) listTransactions(req *kmsg.ListTransactionsRequest) kmsg.Response
 	resp.ErrorCode = q.code(err)
 	for _, d := range all {
 		_, named := slices.BinarySearch(producers, d.Producer)
-		short := q.version >= 1 && req.DurationFilterMillis >= 0 && (!d.Running() || int64(d.Age/time.Millisecond) < req.DurationFilterMillis)
+		short := q.version >= 1 && req.DurationFilterMillis >= 0 &&
+			(!d.Running() || int64(d.Age/time.Millisecond) < req.DurationFilterMillis)
 		if (named || len(producers) == 0) && (len(states) == 0 || slices.Contains(states, d.State)) && !short {
 			resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
 				TransactionalID: d.ID, ProducerID: d.Producer, TransactionState: d.State,

@@ -118,7 +118,8 @@ func ofProducer() []kmsg.Request {
 	id := "app"
 	return []kmsg.Request{
 		&kmsg.InitProducerIDRequest{TransactionalID: &id},
-		&kmsg.AddPartitionsToTxnRequest{TransactionalID: id, Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{0}}}},
+		&kmsg.AddPartitionsToTxnRequest{TransactionalID: id,
+			Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{0}}}},
 		&kmsg.AddOffsetsToTxnRequest{TransactionalID: id, Group: "g"},
 		&kmsg.EndTxnRequest{TransactionalID: id},
 		&kmsg.TxnOffsetCommitRequest{TransactionalID: id, Group: "g", Topics: []kmsg.TxnOffsetCommitRequestTopic{
@@ -160,7 +161,8 @@ func TestTransactions_temporaryErrorsNameTheCoordinator(t *testing.T) {
 		record.ErrInterrupted, record.ErrStorage, record.ErrNotCoordinator, context.DeadlineExceeded,
 	} {
 		eachVersion(start(t, (&failingTransactions{err: err}).serve).dial(), func(key, version int16, got error) {
-			if !errors.Is(got, kerr.NotCoordinator) && !errors.Is(got, kerr.CoordinatorNotAvailable) && !errors.Is(got, kerr.CoordinatorLoadInProgress) {
+			if !errors.Is(got, kerr.NotCoordinator) && !errors.Is(got, kerr.CoordinatorNotAvailable) &&
+				!errors.Is(got, kerr.CoordinatorLoadInProgress) {
 				t.Errorf("%s v%d answers %v with %v", kmsg.NameForKey(key), version, err, got)
 			}
 		})
@@ -169,7 +171,8 @@ func TestTransactions_temporaryErrorsNameTheCoordinator(t *testing.T) {
 
 func TestTransactions_waitForTheirFeature(t *testing.T) {
 	older := fmt.Errorf("pi3 runs 0.1: %w", record.ErrRefused)
-	for _, x := range []struct{ awaited, want error }{{older, kerr.UnsupportedVersion}, {record.ErrNotReady, kerr.CoordinatorNotAvailable}, {nil, nil}} {
+	for _, x := range []struct{ awaited, want error }{{older, kerr.UnsupportedVersion},
+		{record.ErrNotReady, kerr.CoordinatorNotAvailable}, {nil, nil}} {
 		c := start(t, func(c *Config) {
 			c.Transactions, c.Awaited = &failingTransactions{coordinator: 7}, func(record.Feature) error { return x.awaited }
 		}).dial()
@@ -179,7 +182,8 @@ func TestTransactions_waitForTheirFeature(t *testing.T) {
 				got[k.ApiKey] = [2]int16{k.MinVersion, k.MaxVersion}
 			}
 		}
-		found := ask[*kmsg.FindCoordinatorResponse](c, &kmsg.FindCoordinatorRequest{CoordinatorType: transactionKey, CoordinatorKey: "app"}, 2)
+		found := ask[*kmsg.FindCoordinatorResponse](c,
+			&kmsg.FindCoordinatorRequest{CoordinatorType: transactionKey, CoordinatorKey: "app"}, 2)
 		if errors.Is(x.awaited, older) {
 			if want = map[int16][2]int16{}; !strings.Contains(deref(found.ErrorMessage), "pi3 runs 0.1") {
 				t.Errorf("the message is %q", deref(found.ErrorMessage))
@@ -193,8 +197,10 @@ func TestTransactions_waitForTheirFeature(t *testing.T) {
 
 func TestTransactions_nothingIsDoneWithoutARight(t *testing.T) {
 	p, f := closed(t, rights.Rule{User: "bob", Operation: rights.Write, Kind: rights.Topic, Name: "t"},
-		rights.Rule{User: "bob", Deny: true, Operation: rights.All, Kind: rights.Transaction, Name: rights.Everybody}), &failingTransactions{}
-	b := start(t, f.serve, as(rights.Who{Name: "bob", By: rights.Certificate}), func(c *Config) { c.Desk = login.New(func() *rights.Policy { return p }) })
+		rights.Rule{User: "bob", Deny: true, Operation: rights.All, Kind: rights.Transaction, Name: rights.Everybody}),
+		&failingTransactions{}
+	b := start(t, f.serve, as(rights.Who{Name: "bob", By: rights.Certificate}),
+		func(c *Config) { c.Desk = login.New(func() *rights.Policy { return p }) })
 	b.broker.topic("t", 1)
 	c := b.dial()
 	eachVersion(c, func(key, version int16, got error) {
@@ -209,7 +215,8 @@ func TestTransactions_nothingIsDoneWithoutARight(t *testing.T) {
 	producers := ask[*kmsg.DescribeProducersResponse](c, about("t", record.TopicID{}, 61, 0), 0)
 	got := []int16{
 		onlyPartition(t, ask[*kmsg.ProduceResponse](c, produce, 9)).ErrorCode,
-		ask[*kmsg.DescribeTransactionsResponse](c, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"app"}}, 0).TransactionStates[0].ErrorCode,
+		ask[*kmsg.DescribeTransactionsResponse](c, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"app"}},
+			0).TransactionStates[0].ErrorCode,
 		marker.Markers[0].Topics[0].Partitions[0].ErrorCode, producers.Topics[0].Partitions[0].ErrorCode,
 	}
 	listed := ask[*kmsg.ListTransactionsResponse](c, kmsg.NewPtrListTransactionsRequest(), 1).TransactionStates
