@@ -264,7 +264,7 @@ func TestAPI_hasAName(t *testing.T) {
 			t.Errorf("%d", v.API)
 		}
 	}
-	if got := API(99).String(); got != "api 99" {
+	if got := API(127).String(); got != "api 127" {
 		t.Error(got)
 	}
 }

@@ -319,7 +319,7 @@ func TestServer_namesWhatItDoesNotUnderstand(t *testing.T) {
 		correlation              uint32
 		goesOn                   bool
 	}{
-		{"api", "unsupported_version", "there is no api 99", BadAPI, frame(0x94, 99, 1, 5, 0x90), 5, true},
+		{"api", "unsupported_version", "there is no api 127", BadAPI, frame(0x94, 127, 1, 5, 0x90), 5, true},
 		{"version", "unsupported_version", "metadata version 7; this node speaks 1 to 1", BadVersion, frame(0x94, 1, 7, 5, 0x90), 5, true},
 		{"body", "invalid_request", "offsets version 1: at byte", BadBody, frame(0x94, 4, 1, 5, 0x92, 0xa0, 0xa1, 'x'), 5, true},
 		{"body that is no array", "invalid_request", "produce version 1: at byte", BadBody, frame(0x94, 2, 1, 5, 0xa1, 'x'), 5, true},
