@@ -1,15 +1,19 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/client"
 	"edged/node/config"
+	"edged/record"
 )
 
 // Clients ask every node that they know, and not all of them remove duplicates.
@@ -71,4 +75,46 @@ func TestKafka_quorumShowsWhatEachNodeHasApplied(t *testing.T) {
 	await(t, "three voters have caught up", has(3, 0))
 	nodes[2].die()
 	await(t, "the dead voter's position is unknown", has(2, 1))
+}
+
+// Members reach only one node each, so two of the three need the proxy. Operators see both kinds of groups.
+func TestProxy_servesTheConsumerProtocol(t *testing.T) {
+	t.Parallel()
+	nodes := startProxies(t, 3)
+	await(t, "the feature is enabled", func() bool {
+		return !slices.ContainsFunc(nodes, func(n *testNode) bool { return !n.view.Picture().Enabled(record.ConsumerProtocol) })
+	})
+	got := &tally{seen: map[string]int{}}
+	var members []*groupMember
+	for i, n := range nodes {
+		opts := append(onlyAt(natAddr(n)), kgo.ServerSideBalancer(), kgo.InstanceID(fmt.Sprint("pi", i)))
+		members = append(members, startMember(t, nodes, "new", got, opts...))
+	}
+	await(t, "the classic member has all", shared(startMember(t, nodes, "old", got)))
+	await(t, "three members share", shared(members...))
+	members[0].leave()
+	for _, n := range nodes {
+		all, err := kadm.NewClient(kafkaClient(t, nil, onlyAt(natAddr(n))...)).DescribeConsumerGroups(within(t), "new", "old")
+		if err != nil || len(all["new"].Members) != 3 || !errors.Is(all["old"].Err, kerr.GroupIDNotFound) {
+			t.Errorf("%+v, %v", all, err)
+		}
+	}
+	cl, err := client.New(client.Config{Nodes: []string{nodes[0].Addrs().Native}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = cl.Close() }()
+	listed, err := cl.Admin().Groups(within(t))
+	if err != nil || len(listed) != 2 || !listed[0].ConsumerProtocol || listed[0].Members != 3 || listed[1].ConsumerProtocol {
+		t.Errorf("%+v, %v", listed, err)
+	}
+	d, err := cl.Admin().Group(within(t), "new")
+	if err != nil || !d.ConsumerProtocol || d.Protocol != "uniform" || len(d.Members) != 3 {
+		t.Fatalf("%+v, %v", d, err)
+	}
+	for _, m := range d.Members {
+		if m.Away != (m.Instance == "pi0") || len(m.Topics) != 1 || m.Topics[0].Topic != "t" {
+			t.Errorf("%+v", m)
+		}
+	}
 }

@@ -78,6 +78,8 @@ type Group struct {
 	State   string `json:"state"`
 	Members int32  `json:"members"`
 	Lag     int64  `json:"lag"`
+	// ConsumerProtocol is set if the group uses the protocol of KIP-848.
+	ConsumerProtocol bool `json:"consumer_protocol,omitempty"`
 }
 
 // Event is something that happened.
@@ -238,7 +240,7 @@ func (s *Site) groups(ctx context.Context, a client.Admin, ends map[record.Topic
 		return // an election is running; the next report has the groups
 	}
 	for _, g := range listed[:min(len(listed), maxGroups)] {
-		out := Group{Name: g.Group, State: g.State, Members: g.Members}
+		out := Group{Name: g.Group, State: g.State, Members: g.Members, ConsumerProtocol: g.ConsumerProtocol}
 		d, err := a.Group(ctx, g.Group)
 		if err != nil {
 			continue

@@ -40,10 +40,18 @@ func groupList(c *cli.Context) error {
 		names := askNames(ctx, cl)
 		t := newTable("GROUP", "STATE", "MEMBERS", "TYPE", "COORDINATOR")
 		for _, g := range groups {
-			t.row(g.Group, g.State, g.Members, orDash(g.ProtocolType), names.of(g.Coordinator))
+			t.row(g.Group, g.State, g.Members, groupType(g), names.of(g.Coordinator))
 		}
 		return errors.Join(t.print(c.App.Writer), missing)
 	})
+}
+
+// groupType names what a group's members are, and their protocol unless it is the classic one.
+func groupType(g wire.GroupListing) string {
+	if g.ConsumerProtocol {
+		return g.ProtocolType + "/KIP-848"
+	}
+	return orDash(g.ProtocolType)
 }
 
 // groupsTopic is the topic in which nodes keep groups. The leader of each partition coordinates some of them.
@@ -177,13 +185,16 @@ func each(n int, fn func(i int)) {
 
 func printGroup(w io.Writer, g *describedGroup, names nodeNames) error {
 	fmt.Fprintf(w, "group %s is %s, type %s, protocol %s, generation %d, coordinator %s\n",
-		printable(g.Group), g.State, orDash(printable(g.ProtocolType)), orDash(printable(g.Protocol)), g.Generation, names.of(g.Coordinator))
+		printable(g.Group), g.State, printable(groupType(g.GroupListing)), orDash(printable(g.Protocol)), g.Generation, names.of(g.Coordinator))
 	if len(g.Members) > 0 {
 		t := newTable("CLIENT", "HOST", "INSTANCE", "PARTITIONS", "MEMBER")
 		for _, m := range g.Members {
 			n := 0
 			for _, topic := range m.Topics {
 				n += len(topic.Partitions)
+			}
+			if m.Away {
+				m.Instance += " (away)"
 			}
 			t.row(orDash(m.ClientID), orDash(m.ClientHost), orDash(m.Instance), n, m.ID)
 		}

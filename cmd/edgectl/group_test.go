@@ -31,3 +31,19 @@ func TestCoordinatorsMissing(t *testing.T) {
 		t.Errorf("%v, exit code %d", err, exitCode(err))
 	}
 }
+
+func TestPrintGroup_showsTheConsumerProtocolAndWhoIsAway(t *testing.T) {
+	g := describedGroup{
+		GroupListing: wire.GroupListing{Group: "g", State: "Reconciling", ProtocolType: "consumer", ConsumerProtocol: true},
+		Protocol:     "uniform", Members: []wire.GroupMember{{ID: "m", Instance: "pi1", Away: true}},
+	}
+	var out strings.Builder
+	if err := printGroup(&out, &g, nil); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"is Reconciling, type consumer/KIP-848, protocol uniform", "pi1 (away)"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q is missing:\n%s", want, &out)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"edged/consumergroup"
+	"edged/internal/reconcile"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -38,6 +39,7 @@ func (g nativeGroups) ListGroups(ctx context.Context, req wire.ListGroupsRequest
 		}
 		res.Groups = append(res.Groups, wire.GroupListing{
 			Group: l.Group, State: l.State, ProtocolType: l.ProtocolType, Members: int32(l.Members), Coordinator: g.srv.View.Self(),
+			ConsumerProtocol: l.Consumer,
 		})
 	}
 	return res, nil
@@ -89,6 +91,10 @@ func (g nativeGroups) DescribeGroup(ctx context.Context, group string) (wire.Gro
 			ID: m.ID, Instance: m.Instance, ClientID: m.ClientID, ClientHost: m.ClientHost, Topics: assignedTopics(m.Assignment),
 		})
 	}
+	if f.Consumer != nil {
+		d.Members = consumerMembers(f.Consumer)
+		d.ConsumerProtocol, d.GroupListing.Members = true, int32(len(d.Members))
+	}
 	for _, o := range f.offsets {
 		if n := len(d.Offsets); n == 0 || d.Offsets[n-1].Topic != o.Topic {
 			d.Offsets = append(d.Offsets, wire.TopicOffsets{Topic: o.Topic})
@@ -97,6 +103,17 @@ func (g nativeGroups) DescribeGroup(ctx context.Context, group string) (wire.Gro
 		t.Partitions = append(t.Partitions, wire.PartitionOffset{Partition: o.Partition, Offset: o.Offset, Epoch: o.Epoch})
 	}
 	return d, nil
+}
+
+func consumerMembers(d *reconcile.Description) (members []wire.GroupMember) {
+	for _, m := range d.Members {
+		out := wire.GroupMember{ID: m.ID, Instance: m.Instance, ClientID: m.ClientID, ClientHost: m.ClientHost, Away: m.Epoch == reconcile.Away}
+		for _, t := range m.Assigned {
+			out.Topics = append(out.Topics, wire.TopicPartitions{Topic: t.Topic, Partitions: t.Numbers})
+		}
+		members = append(members, out)
+	}
+	return members
 }
 
 func assignedTopics(assignment []byte) []wire.TopicPartitions {

@@ -35,7 +35,7 @@ var pageCases = map[string]func(c object){
 		nodes := nodesNamed("the-node-in-the-cellar-behind-the-boiler-of-building-%d-of-the-northern-site", 2)
 		nodes[1]["name"] = "חיישן־המרתף"
 		c["nodes"], c["topics"] = nodes, topicsNamed(strings.Repeat("long", 60)+"-%d", 2)
-		c["groups"] = []object{{"name": "مجموعة القراءة <b>x</b>", "state": "Stable", "members": 2, "lag": 12345678}}
+		c["groups"] = []object{{"name": "مجموعة القراءة <b>x</b>", "state": "Stable", "members": 2, "lag": 12345678, "consumer_protocol": true}}
 	},
 	"empty": func(object) {},
 }

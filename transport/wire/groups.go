@@ -36,10 +36,12 @@ type ListGroupsResponse struct {
 // GroupListing is one row of `edgectl group list`. States are Kafka's.
 type GroupListing struct {
 	Group        string        `json:"group"`
-	State        string        `json:"state"` // "Empty", "PreparingRebalance", "CompletingRebalance", "Stable"
+	State        string        `json:"state"` // "Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "Stable"
 	ProtocolType string        `json:"protocol_type"`
 	Members      int32         `json:"members"`
 	Coordinator  record.NodeID `json:"coordinator"`
+	// ConsumerProtocol is set if the group uses the protocol of KIP-848. Its generation is then the group's epoch.
+	ConsumerProtocol bool `json:"consumer_protocol,omitempty"`
 }
 
 // DescribeGroupRequest asks for one group.
@@ -65,6 +67,7 @@ type GroupMember struct {
 	ClientID   string            `json:"client_id"`
 	ClientHost string            `json:"client_host"`
 	Topics     []TopicPartitions `json:"topics"`
+	Away       bool              `json:"away,omitempty"` // a static member of KIP-848 that has left; its partitions wait for it
 }
 
 // TopicPartitions names partitions of a topic.
@@ -120,6 +123,7 @@ func (m *GroupListing) walk(w *walker) {
 	w.str(&m.ProtocolType)
 	num(w, &m.Members)
 	num(w, &m.Coordinator)
+	w.boolean(&m.ConsumerProtocol)
 }
 
 func (m *DescribeGroupRequest) walk(w *walker) {
@@ -142,6 +146,7 @@ func (m *GroupMember) walk(w *walker) {
 	w.str(&m.ClientID)
 	w.str(&m.ClientHost)
 	list(w, &m.Topics, func(t *TopicPartitions) { w.message(t) })
+	w.boolean(&m.Away)
 }
 
 func (m *TopicPartitions) walk(w *walker) {

@@ -60,7 +60,8 @@ function show(c) {
   });
   topics(c);
   fill($("groups"), c.groups, "none",
-    g => [name(g.name), make("td", g.state), make("td", number(g.members), "n wide"), make("td", number(g.lag), "n")]);
+    g => [name(g.name, g.consumer_protocol ? make("span", " KIP-848", "soft") : ""), make("td", g.state),
+      make("td", number(g.members), "n wide"), make("td", number(g.lag), "n")]);
   $("events").replaceChildren(...c.events.map(e => {
     const li = make("li"), t = make("time", when(e.at));
     t.dateTime = e.at; li.append(t, e.text);
