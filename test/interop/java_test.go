@@ -56,6 +56,7 @@ func TestJavaTools(t *testing.T) {
 	row := newRow(t, &testedClient{name: javaTools, version: "4.3.1"})
 	s := &shell{t: t, jars: jars(t), c: startCluster(t)}
 	row.run("tools", s.tools)
+	row.run("groups", s.groupKinds)
 	row.run("perf", s.perf)
 	row.run("verifiable", s.verifiable)
 }

@@ -2,6 +2,7 @@
 import os
 import sys
 import threading
+import time
 
 import confluent_kafka
 from confluent_kafka import Consumer, Producer
@@ -45,9 +46,16 @@ def produce(bootstrap, topic, mode, codec):
     producer.flush()
 
 
+def owns(verb):
+    """Says which partitions a member gets or gives up."""
+    return lambda _, partitions: [say(f"{verb} {p.topic}/{p.partition} {time.time_ns() // 1000}") for p in partitions]
+
+
 def consume(bootstrap, topic, group):
-    consumer = Consumer({**common(bootstrap), "group.id": group, "auto.offset.reset": "earliest"})
-    consumer.subscribe([topic])
+    names = {"GROUP_PROTOCOL": "group.protocol", "GROUP_ASSIGNOR": "group.remote.assignor", "GROUP_INSTANCE": "group.instance.id"}
+    membership = {setting: os.environ[variable] for variable, setting in names.items() if variable in os.environ}
+    consumer = Consumer({**common(bootstrap), **membership, "group.id": group, "auto.offset.reset": "earliest"})
+    consumer.subscribe([topic], **({"on_assign": owns("gets"), "on_revoke": owns("gives")} if membership else {}))
     ended = threading.Event()
     threading.Thread(target=lambda: (sys.stdin.read(), ended.set()), daemon=True).start()
     while not ended.is_set():

@@ -12,6 +12,10 @@
 //
 // MODE is default (all settings as they come), all (the same with acks=all and no idempotence) or idempotent. What is
 // said on stderr is only shown if the test fails.
+//
+// The clients that know the consumer protocol of KIP-848 also read GROUP_PROTOCOL (classic or consumer), GROUP_ASSIGNOR
+// and GROUP_INSTANCE. With the first, a TOPIC that begins with ^ is a pattern, and they print "gets TOPIC/PARTITION TIME"
+// and "gives TOPIC/PARTITION TIME", with the time in microseconds since 1970.
 package driver
 
 import (
@@ -23,6 +27,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"time"
 )
 
 // Modes of producing.
@@ -133,6 +138,15 @@ func Fail(value string, err error) { say("fail %s %s", value, oneLine(err)) }
 
 // Rec reports a record that was consumed.
 func Rec(partition int32, offset int64, value string) { say("rec %d %d %s", partition, offset, value) }
+
+// Owns reports that a member "gets" or "gives" partitions.
+func Owns(verb string, partitions map[string][]int32) {
+	for topic, numbers := range partitions {
+		for _, n := range numbers {
+			say("%s %s/%d %d", verb, topic, n, time.Now().UnixMicro())
+		}
+	}
+}
 
 // Error reports an error that reached the application.
 func Error(err error) { say("error %s", oneLine(err)) }

@@ -1,12 +1,18 @@
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.Collections;
 import java.util.List;
+import java.util.Map;
 import java.util.Properties;
 import java.util.concurrent.atomic.AtomicBoolean;
+import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.SubscriptionPattern;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.PartitionInfo;
@@ -85,6 +91,23 @@ public class Driver {
         }
     }
 
+    /** Says which partitions a member gets and gives up. */
+    static class Owner implements ConsumerRebalanceListener {
+        public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
+            report("gets", partitions);
+        }
+
+        public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
+            report("gives", partitions);
+        }
+
+        static void report(String verb, Collection<TopicPartition> partitions) {
+            for (TopicPartition p : partitions) {
+                say(verb + " " + p.topic() + "/" + p.partition() + " " + ChronoUnit.MICROS.between(Instant.EPOCH, Instant.now()));
+            }
+        }
+    }
+
     static void consume(String bootstrap, String topic, String group) throws Exception {
         Properties p = login();
         p.put("bootstrap.servers", bootstrap);
@@ -95,6 +118,12 @@ public class Driver {
         if (!alone) {
             p.put("group.id", group);
         }
+        Map.of("GROUP_PROTOCOL", "group.protocol", "GROUP_ASSIGNOR", "group.remote.assignor", "GROUP_INSTANCE", "group.instance.id")
+            .forEach((variable, setting) -> {
+                if (System.getenv(variable) != null) {
+                    p.put(setting, System.getenv(variable));
+                }
+            });
         KafkaConsumer<String, String> consumer = new KafkaConsumer<>(p);
         AtomicBoolean over = new AtomicBoolean();
         Thread stdin = new Thread(() -> {
@@ -115,8 +144,12 @@ public class Driver {
             }
             consumer.assign(all);
             consumer.seekToBeginning(all);
-        } else {
+        } else if (!p.containsKey("group.protocol")) {
             consumer.subscribe(Collections.singleton(topic));
+        } else if (topic.startsWith("^")) {
+            consumer.subscribe(new SubscriptionPattern(topic), new Owner());
+        } else {
+            consumer.subscribe(Collections.singleton(topic), new Owner());
         }
         try (consumer) {
             while (!over.get()) {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
@@ -71,10 +73,38 @@ func produce(to driver.Target, mode, codec string, lines <-chan driver.Line) err
 	return cl.Flush(ctx)
 }
 
+// membership joins a group as the environment says.
+func membership(topic string) (opts []kgo.Opt) {
+	switch os.Getenv("GROUP_PROTOCOL") {
+	case "":
+		return nil
+	case "consumer":
+		opts = append(opts, kgo.ServerSideBalancer())
+	}
+	if os.Getenv("GROUP_ASSIGNOR") == "range" {
+		opts = append(opts, kgo.Balancers(kgo.RangeBalancer()))
+	}
+	if id := os.Getenv("GROUP_INSTANCE"); id != "" {
+		opts = append(opts, kgo.InstanceID(id))
+	}
+	if strings.HasPrefix(topic, "^") {
+		opts = append(opts, kgo.ConsumeRegex())
+	}
+	return append(opts,
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, p map[string][]int32) { driver.Owns("gets", p) }),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, p map[string][]int32) { driver.Owns("gives", p) }),
+		kgo.OnPartitionsRevoked(func(ctx context.Context, cl *kgo.Client, p map[string][]int32) {
+			if err := cl.CommitUncommittedOffsets(ctx); err != nil { // this callback replaces the one that commits
+				driver.Error(err)
+			}
+			driver.Owns("gives", p)
+		}))
+}
+
 func consume(ctx context.Context, to driver.Target, group string) error {
 	opts := append(login(), kgo.SeedBrokers(to.Bootstrap...), kgo.ConsumeTopics(to.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if group != driver.NoGroup {
-		opts = append(opts, kgo.ConsumerGroup(group))
+		opts = append(append(opts, kgo.ConsumerGroup(group)), membership(to.Topic)...)
 	}
 	cl, err := kgo.NewClient(opts...)
 	if err != nil {
