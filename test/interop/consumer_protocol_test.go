@@ -220,7 +220,7 @@ func (g *team) outlivesItsCoordinator() string {
 func (g *team) keepsStaticRangesOfAPattern() string {
 	g.c.createTopic(g.name+"-not", 1)
 	join := func(instance string) *program {
-		return g.join("^"+g.name+"[0-9]*", "consumer", "GROUP_ASSIGNOR=range", "GROUP_INSTANCE="+instance)
+		return g.join("^"+g.name+"[0-9]*$", "consumer", "GROUP_ASSIGNOR=range", "GROUP_INSTANCE="+instance)
 	}
 	a, b := join("a"), join("b")
 	g.awaitShares(groupPartitions, a, b)

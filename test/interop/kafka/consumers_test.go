@@ -12,6 +12,9 @@ type (
 	beatResp = kmsg.ConsumerGroupHeartbeatResponse
 )
 
+// assignAtOnce makes Kafka compute an assignment within the heartbeat that needs it, so that its answers can be repeated.
+var assignAtOnce = []string{"group.consumer.assignment.interval.ms=0", "group.consumer.assignor.offload.enable=false"}
+
 func init() {
 	of(68, "two members", twoConsumers)
 	of(68, "refusals", refusedHeartbeats)

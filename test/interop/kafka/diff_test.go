@@ -42,7 +42,7 @@ const onlyVariable = "EDGED_INTEROP_ONLY"
 // a fault of edged, unless it is in the list of accepted differences with its reason.
 func TestDifferences(t *testing.T) {
 	only := regexp.MustCompile(os.Getenv(onlyVariable))
-	today, edged := connect(t, "Kafka", Start(t)), connect(t, "edged", startEdged(t))
+	today, edged := connect(t, "Kafka", StartWith(t, assignAtOnce...)), connect(t, "edged", startEdged(t))
 	old := connect(t, "Kafka "+oldVersion, StartBroker(t, oldVersion).Addr)
 	found := map[string][]int16{} // versions by difference
 	compared := 0
