@@ -72,7 +72,10 @@ func (g *Group) Describe() *Description {
 	}
 	d := &Description{State: g.State(), Assignor: g.Assignor, Epoch: g.Epoch, TargetEpoch: g.TargetEpoch}
 	for _, m := range g.Members {
-		assigned := m.Assigned()
+		var assigned []Partition
+		for _, h := range m.Held { // a partition has its owner until that has given it up
+			assigned = append(assigned, h.Partition)
+		}
 		if m.Epoch == Away {
 			assigned = m.Target // reserved for its return
 		}

@@ -33,7 +33,7 @@ func (q *call) consumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest) kms
 		for _, m := range d.Members {
 			out.Members = append(out.Members, kmsg.ConsumerGroupDescribeResponseGroupMember{
 				MemberID: m.ID, InstanceID: nonEmpty(m.Instance), RackID: nonEmpty(m.Rack), MemberEpoch: m.Epoch,
-				ClientID: m.ClientID, ClientHost: m.ClientHost, SubscribedTopics: m.Names, SubscribedTopicRegex: nonEmpty(m.Pattern),
+				ClientID: m.ClientID, ClientHost: m.ClientHost, SubscribedTopics: m.Names, SubscribedTopicRegex: &m.Pattern,
 				Assignment: describedAssignment(m.Assigned), TargetAssignment: describedAssignment(m.Target), MemberType: consumerMember,
 			})
 		}

@@ -87,7 +87,10 @@ func coordinatorMoved(resp kmsg.Response) bool {
 	case *kmsg.HeartbeatResponse:
 		code = r.ErrorCode
 	case *kmsg.ConsumerGroupHeartbeatResponse:
-		code = r.ErrorCode
+		// A member gets this code for as long as classic members remain. It retries at the same node.
+		if r.ErrorCode != kerr.CoordinatorLoadInProgress.Code {
+			code = r.ErrorCode
+		}
 	case *kmsg.LeaveGroupResponse:
 		code = r.ErrorCode
 	case *kmsg.OffsetDeleteResponse:
