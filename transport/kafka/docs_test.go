@@ -25,6 +25,9 @@ func TestDocument_namesWhatIsAdvertised(t *testing.T) {
 	delete(rows, "alterpartitionreassignments")
 	all := maps.Clone(wantAdvertised)
 	maps.Copy(all, wantOfTransactions)
+	for _, key := range []int16{68, 69} { // the consumer protocol
+		all[key] = [2]int16{apis[key].min, apis[key].max}
+	}
 	for key, v := range all {
 		want := fmt.Sprintf("%d–%d", v[0], v[1])
 		if v[0] == v[1] {
