@@ -41,6 +41,7 @@ func TestConsumerProtocol(t *testing.T) {
 			scenario("proxy", func(g *team) string { g.useProxy(); return g.outlivesItsCoordinator() })
 			scenario("static", (*team).keepsStaticRangesOfAPattern)
 			scenario("migration", (*team).changesProtocol)
+			scenario("proxy-migration", func(g *team) string { g.useProxy(); return g.changesProtocol() })
 		})
 	}
 }
@@ -258,7 +259,7 @@ func (g *team) changesProtocol() string {
 		a.finish()
 		a = g.join(g.name, protocol)
 		g.awaitShares(groupPartitions, b)
-		g.write(g.name, 10*time.Second) // the restarted member must keep trying meanwhile
+		g.write(g.name, 6*time.Second) // the restarted member must keep trying meanwhile
 		b.finish()
 		b = g.join(g.name, protocol)
 		g.awaitShares(groupPartitions, a, b)

@@ -22,6 +22,18 @@ func init() {
 	of(68, "offsets", consumerOffsets)
 	within(68, 1, 1, "pattern", consumerPattern)
 	of(69, "plain", describeConsumers)
+	accept(`^ConsumerGroupHeartbeat, .*HeartbeatIntervalMillis is 5000 in Kafka, (3000|200) in edged`,
+		"heartbeats come every 3 s, and faster while partitions move")
+	accept(`^ConsumerGroupHeartbeat, refusals, unknown group: .* is GROUP_ID_NOT_FOUND in Kafka, UNKNOWN_MEMBER_ID in edged`,
+		"a member whose group is gone joins again; Kafka's code would end it")
+	accept(`^ConsumerGroupHeartbeat, two members, a has lost that answer: Assignment`,
+		"a member that has lost an answer gets its assignment again")
+	accept(`^ConsumerGroupHeartbeat, static member, described: .*State is "Reconciling" in Kafka, "Stable" in edged`,
+		"a group is stable while a static member is away: no partition moves")
+	accept(`^ConsumerGroupDescribe, plain, empty: .*(AssignmentEpoch|AssignorName) is`,
+		"an empty group has no assignment to compute, and shows its last assignor")
+	accept(`^ConsumerGroupDescribe, plain, no name: .* is INVALID_GROUP_ID in Kafka, GROUP_ID_NOT_FOUND in edged`,
+		"no group has the empty name")
 }
 
 // consumer is a member with the consumer protocol, as its last answer left it.
@@ -34,6 +46,9 @@ type consumer struct {
 
 func (c *conversation) consumer(group, id string) *consumer {
 	c.said[id] = id
+	if c.server.name == "Kafka" {
+		c.epochsFrom = 1 // its first member gets the epoch 2
+	}
 	return &consumer{c: c, group: group, id: id}
 }
 

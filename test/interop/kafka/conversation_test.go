@@ -64,6 +64,8 @@ type conversation struct {
 
 	// offsetsFrom is taken off offsets of what was produced, where it is not the point which these are.
 	offsetsFrom int64
+	// epochsFrom is taken off the epochs of groups and their members.
+	epochsFrom int64
 
 	nc          net.Conn
 	correlation int32

@@ -173,6 +173,10 @@ func (c *conversation) number(name string, n int64) string {
 		if n >= 0 {
 			n -= c.offsetsFrom
 		}
+	case "MemberEpoch", "Epoch", "AssignmentEpoch":
+		if n > 0 {
+			n -= c.epochsFrom
+		}
 	case "SessionID":
 		if n > 0 {
 			return "a session"
