@@ -19,7 +19,7 @@ func (heldLog) Fetch(context.Context, record.TopicPartition, string, record.Offs
 	return wire.FetchResponse{}, nil
 }
 
-func (l heldLog) FetchUncommitted(context.Context, position, int32) (wire.FetchResponse, error) {
+func (l heldLog) FetchUncommitted(context.Context, record.TopicPartition, string, record.Offset, int32) (wire.FetchResponse, error) {
 	return wire.FetchResponse{HighWatermark: 2, Unstable: 2, Batches: l.behind}, nil
 }
 

@@ -282,8 +282,9 @@ func (l *fakeLog) Fetch(ctx context.Context, tp record.TopicPartition, id string
 	return resp, err
 }
 
-func (l *fakeLog) FetchUncommitted(ctx context.Context, at position, maxBytes int32) (wire.FetchResponse, error) {
-	return l.Fetch(ctx, at.TopicPartition, at.TopicID, at.Offset, maxBytes, 0)
+func (l *fakeLog) FetchUncommitted(ctx context.Context, tp record.TopicPartition, id string, from record.Offset,
+	maxBytes int32) (wire.FetchResponse, error) {
+	return l.Fetch(ctx, tp, id, from, maxBytes, 0)
 }
 
 func (p *fakePartition) read(from record.Offset, maxBytes int32) (wire.FetchResponse, error) {

@@ -28,7 +28,8 @@ type clusterLog interface {
 	// Fetch is client.Client.FetchByID. With a wait it may return an error that a retry could resolve.
 	Fetch(ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32, wait time.Duration) (wire.FetchResponse, error)
 	// FetchUncommitted is Fetch beyond open transactions, which hide the messages behind them.
-	FetchUncommitted(ctx context.Context, at position, maxBytes int32) (wire.FetchResponse, error)
+	FetchUncommitted(ctx context.Context, tp record.TopicPartition, id string, from record.Offset,
+		maxBytes int32) (wire.FetchResponse, error)
 }
 
 // realLog is the clusterLog of a node.
@@ -71,8 +72,9 @@ func (l realLog) Fetch(ctx context.Context, tp record.TopicPartition, id string,
 	return l.cluster.FetchByID(ctx, tp, id, from, maxBytes, wait)
 }
 
-func (l realLog) FetchUncommitted(ctx context.Context, at position, maxBytes int32) (wire.FetchResponse, error) {
-	return l.cluster.FetchWith(ctx, wire.FetchRequest{Topic: at.Topic, TopicID: at.TopicID, Partition: at.Partition, Offset: at.Offset,
+func (l realLog) FetchUncommitted(ctx context.Context, tp record.TopicPartition, id string, from record.Offset,
+	maxBytes int32) (wire.FetchResponse, error) {
+	return l.cluster.FetchWith(ctx, wire.FetchRequest{Topic: tp.Topic, TopicID: id, Partition: tp.Partition, Offset: from,
 		MaxBytes: maxBytes, Isolation: wire.ReadUncommitted})
 }
 

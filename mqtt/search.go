@@ -45,7 +45,7 @@ func (q *search) foundFirst() (found bool) {
 func (s *Server) search(ctx context.Context, q *search) error {
 	q.found = map[int64]record.Offset{}
 	for read, first, last := 0, int64(0), int64(0); ; {
-		resp, err := s.log.FetchUncommitted(ctx, q.position, searchBytes)
+		resp, err := s.log.FetchUncommitted(ctx, q.TopicPartition, q.TopicID, q.Offset, searchBytes)
 		outside := errors.Is(err, record.ErrOffsetOutOfRange)
 		switch {
 		case outside && q.Offset < resp.LogStart:
