@@ -42,7 +42,7 @@ func TestProgress_anOpenTransactionThatHoldsReadersUpIsAStall(t *testing.T) {
 		s.must(s.fillIn(open, s.l.parts[0]))
 		cutPowerOfAll(w)
 		time.Sleep(time.Minute)
-		w.awaitStall("transaction", "script")
+		w.awaitStall("reading ledger/0", "has a transaction open", "edgectl transaction list")
 		s.must(s.end(open, committed))
 		if !w.await(stallShows, func() bool { return len(w.stalls()) == 0 }) {
 			w.fail(lawNoStall, "%q", w.stalls())
