@@ -3,7 +3,7 @@ package consumergroup
 // What one coordinator may hold. There are a handful in a cluster, each on its own log.
 const (
 	// MaxStateBytes bounds the replicated state of one coordinator, and so its snapshot. With it a
-	// checkpoint fits into half a memtable of storage and into one frame between nodes.
+	// checkpoint fits into half a memtable of storage and into one frame between nodes. Transactions may add 448 KiB.
 	MaxStateBytes = 3 << 19
 	// MaxCommandBytes bounds one entry of the log.
 	MaxCommandBytes = 640 << 10

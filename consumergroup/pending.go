@@ -18,8 +18,11 @@ import (
 const (
 	// maxPendingBytes bounds the open transactions of a log's groups, with their offsets.
 	maxPendingBytes = 96 << 10
-	openCost        = 32
-	commitCost      = 32
+	// maxPendingCommitBytes bounds one commit, so that it fits into a client's share.
+	maxPendingCommitBytes = 80 << 10
+
+	openCost   = 32
+	commitCost = 32
 )
 
 // pendingGroup holds the open transactions of one group. It is immutable in the state.
@@ -281,13 +284,66 @@ func (c *Coordinator) Unstable(group string) []record.TopicPartition {
 
 // Transact opens or ends a transaction in the group o.Target.Group. done is called when that is committed to the log.
 func (c *Coordinator) Transact(o txn.Order, done func(error)) {
-	c.change(fair.Holder{}, o.Target.Group, 0, &stepOffsets{o.Target.Group, o.Step, OpenTransaction{o.Producer, o.Serial}}, done)
+	group := o.Target.Group
+	if o.Step == txn.Open {
+		if err := c.admitPending(o.Client, group, len(group)+openCost); err != nil {
+			done(err)
+			return
+		}
+	}
+	c.change(fair.Holder{}, group, 0, &stepOffsets{group, o.Step, OpenTransaction{o.Producer, o.Serial}}, func(err error) {
+		if !c.cfg.State.hasTransactions(group) {
+			delete(c.shares.pendingOwners, group)
+		} else if o.Step == txn.Open && err == nil {
+			c.shares.pendingOwners[group] = o.Client
+		}
+		done(err)
+	})
+}
+
+func (s *State) hasTransactions(group string) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.txn.pending[group] != nil
+}
+
+// admitPending returns why a client may not take more of maxPendingBytes. Shares count only above half of it, which
+// spares the usual commit the sum.
+func (c *Coordinator) admitPending(by fair.Holder, group string, growth int) error {
+	if growth > maxPendingCommitBytes {
+		return fmt.Errorf("group %.80q: a commit in a transaction may have %d KiB: %w", group, maxPendingCommitBytes>>10, record.ErrLimit)
+	}
+	s := c.cfg.State
+	var held fair.Ledger
+	s.mu.RLock()
+	if s.txn.pendingBytes+growth > maxPendingBytes/2 {
+		for name, g := range s.txn.pending {
+			held.Add(c.shares.pendingOwners[name], int64(g.size()))
+		}
+	}
+	s.mu.RUnlock()
+	if by == (fair.Holder{}) || held.Allows(by, int64(growth), maxPendingBytes) {
+		return nil
+	}
+	full := held.Full("the offsets in a coordinator's open transactions", maxPendingBytes, fair.Bytes, "run: edgectl transaction list")
+	c.cfg.Limited(Client(by), full)
+	return fmt.Errorf("%v: %w", full, record.ErrBusy)
 }
 
 // CommitInTransaction is CommitFor within a producer's open transaction. The offsets count once that commits. Without
 // one the error is record.ErrTransactionState.
 func (c *Coordinator) CommitInTransaction(client Client, p txn.Producer, req CommitRequest, done func([]error, error)) {
 	if err := c.mayCommitInTransaction(req.Identity, req.Offsets); err != nil {
+		done(nil, err)
+		return
+	}
+	growth, last := commitCost+len(req.Group), ""
+	for _, o := range req.Offsets {
+		if growth += o.size(); o.Topic != last {
+			growth, last = growth+topicCost+len(o.Topic), o.Topic
+		}
+	}
+	if err := c.admitPending(fair.Holder(client), req.Group, growth); err != nil {
 		done(nil, err)
 		return
 	}

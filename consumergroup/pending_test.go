@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/fair"
 	"edged/internal/txn"
 	"edged/record"
 )
@@ -175,4 +176,26 @@ func TestTransactions_surviveASnapshotButNoRestoreOfABackup(t *testing.T) {
 	if len(other.Transactions())+len(other.OpenTransactions())+len(other.Offsets("g")) > 0 {
 		t.Errorf("a restored backup has %+v and %+v", other.Transactions(), other.OpenTransactions())
 	}
+}
+
+func TestPending_oneClientLeavesRoomForOthers(t *testing.T) {
+	w := newWorld(t)
+	large := offsetOfT(0, 7)
+	large.Metadata = strings.Repeat("x", MaxMetadataBytes)
+	begin := func(client Client, group string) (err error) {
+		open := txn.Order{Target: txn.Target{Group: group}, Step: txn.Open, Serial: 1, Client: fair.Holder(client)}
+		w.c.Transact(open, func(e error) { err = e })
+		if w.settle(); err == nil {
+			req := CommitRequest{Identity{Group: group, Generation: NoGeneration}, []PartitionCommit{large}}
+			w.c.CommitInTransaction(client, txn.Producer{}, req, func(_ []error, e error) { err = e })
+			w.settle()
+		}
+		return err
+	}
+	var err error
+	for i := 0; err == nil; i++ {
+		err = begin(Client{Host: "greedy"}, fmt.Sprint(i))
+	}
+	wantError(t, err, record.ErrBusy)
+	wantError(t, begin(Client{Host: "other"}, "g"), nil)
 }

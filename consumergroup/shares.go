@@ -26,7 +26,8 @@ const (
 type shares struct {
 	accounts                  map[string]*account // of the groups that are stored, or have commands under way
 	storedBytes, storedGroups fair.Ledger
-	liveBytes, liveGroups     fair.Ledger // of members and the ids given out; of the groups in memory
+	liveBytes, liveGroups     fair.Ledger            // of members and the ids given out; of the groups in memory
+	pendingOwners             map[string]fair.Holder // of the groups with open transactions: who opened the last one
 }
 
 type account struct {
@@ -36,7 +37,7 @@ type account struct {
 }
 
 func newShares(state *State) shares {
-	s := shares{accounts: map[string]*account{}}
+	s := shares{accounts: map[string]*account{}, pendingOwners: map[string]fair.Holder{}}
 	for _, g := range state.Groups() {
 		size, _ := state.sizeOf(g.Name)
 		a := &account{bytes: int64(size)}

@@ -49,6 +49,7 @@ type Order struct {
 	Step     Step
 	Producer Producer
 	Serial   int64
+	Client   fair.Holder // whose share an open takes
 }
 
 // Counts are the decisions of coordinators. TimedOut counts in Aborted too.

@@ -72,7 +72,7 @@ func (c *Coordinator) sendMarkers(s *slot) {
 		}
 		m.sendAt = never
 		step := endStep(s.entry.Commit || faultKeepOffsets && m.target.Group != "")
-		c.cfg.Send(Order{m.target, step, s.entry.Producer, s.entry.Serial}, func(err error) {
+		c.cfg.Send(Order{m.target, step, s.entry.Producer, s.entry.Serial, s.owner}, func(err error) {
 			if c.closed {
 				return
 			}

@@ -200,7 +200,7 @@ func (c *Coordinator) open(s *slot, req AddRequest, r *request) {
 			continue
 		}
 		waiting++
-		c.cfg.Send(Order{t, Open, req.Producer, serial}, func(err error) {
+		c.cfg.Send(Order{t, Open, req.Producer, serial, req.Client}, func(err error) {
 			switch {
 			case c.closed:
 				return

@@ -171,7 +171,8 @@ func (s *story) sweep() (open int) {
 			if h := s.held[t][id]; h != nil && h.open {
 				open++
 				if v := s.c.Judge(id, h.serial); v.Step != Open {
-					s.sent = append(s.sent, sent{Order{t, v.Step, Producer{id, h.epoch}, h.serial}, func(error) {}})
+					end := Order{Target: t, Step: v.Step, Producer: Producer{id, h.epoch}, Serial: h.serial}
+					s.sent = append(s.sent, sent{end, func(error) {}})
 				}
 			}
 		}

@@ -130,7 +130,9 @@ func storeError(err error) error {
 	return fmt.Errorf("%w: %v", record.ErrNotCoordinator, err)
 }
 
-var partitionSteps = map[txn.Step]partition.Step{txn.Open: partition.StepOpen, txn.Commit: partition.StepCommit, txn.Abort: partition.StepAbort}
+var partitionSteps = map[txn.Step]partition.Step{
+	txn.Open: partition.StepOpen, txn.Commit: partition.StepCommit, txn.Abort: partition.StepAbort,
+}
 
 // sendOrder makes one attempt to carry out an order of the coordinator of an epoch.
 func (srv *Server) sendOrder(ctx context.Context, o txn.Order, epoch record.Epoch) error {
@@ -160,7 +162,9 @@ func (srv *Server) partitionDeleted(g record.GroupID) bool {
 
 // askTransactions calls fn with the coordinator of a log, as askLog does. An answer that needed no write may come from
 // a deposed leader, and a producer would die of it or take it for a commit. So with confirm a majority has to agree.
-func askTransactions[T any](ctx context.Context, s *groupLogs, g record.GroupID, confirm bool, fn func(*txn.Coordinator, func(T, error))) (T, error) {
+func askTransactions[T any](ctx context.Context, s *groupLogs, g record.GroupID, confirm bool,
+	fn func(*txn.Coordinator, func(T, error)),
+) (T, error) {
 	return askLog(ctx, s, g, func(_ *consumergroup.Coordinator, done func(T, error)) {
 		l := s.led[g]
 		before := l.txn.proposed
@@ -240,7 +244,8 @@ func (srv *Server) CoordinateHere(ctx context.Context, call CoordinatorCall) (Co
 			c.Transact(*call.Order, func(err error) { done(CoordinatorAnswer{}, err) })
 		})
 	}
-	return askTransactions(ctx, s, call.Log, call.Confirm || call.Judge == nil, func(c *txn.Coordinator, done func(CoordinatorAnswer, error)) {
+	confirm := call.Confirm || call.Judge == nil
+	return askTransactions(ctx, s, call.Log, confirm, func(c *txn.Coordinator, done func(CoordinatorAnswer, error)) {
 		var a CoordinatorAnswer
 		switch {
 		case call.Check != nil:

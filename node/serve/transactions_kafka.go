@@ -62,7 +62,8 @@ func (k kafkaTransactions) ask(ctx context.Context, id string, fn func(*txn.Coor
 }
 
 // InitProducer starts a producer.
-func (k kafkaTransactions) InitProducer(ctx context.Context, p kafka.TransactionalProducer, timeout time.Duration) (kafka.TransactionalProducer, error) {
+func (k kafkaTransactions) InitProducer(ctx context.Context, p kafka.TransactionalProducer, timeout time.Duration,
+) (kafka.TransactionalProducer, error) {
 	none := kafka.TransactionalProducer{ID: p.ID, Producer: record.NoProducerID, Epoch: record.NoProducerEpoch}
 	g, err := k.logOf(p.ID)
 	if err != nil {
@@ -83,7 +84,8 @@ func (k kafkaTransactions) InitProducer(ctx context.Context, p kafka.Transaction
 }
 
 // AddPartitions adds partitions to a transaction.
-func (k kafkaTransactions) AddPartitions(ctx context.Context, p kafka.TransactionalProducer, partitions []record.TopicPartition) ([]error, error) {
+func (k kafkaTransactions) AddPartitions(ctx context.Context, p kafka.TransactionalProducer, partitions []record.TopicPartition,
+) ([]error, error) {
 	if _, err := k.logOf(p.ID); err != nil {
 		return nil, err
 	}
@@ -150,7 +152,8 @@ func (k kafkaTransactions) Abort(ctx context.Context, id string) error {
 }
 
 // CommitOffsets stores offsets in a transaction.
-func (k kafkaTransactions) CommitOffsets(ctx context.Context, p kafka.TransactionalProducer, req kafka.CommitOffsetsRequest) ([]error, error) {
+func (k kafkaTransactions) CommitOffsets(ctx context.Context, p kafka.TransactionalProducer, req kafka.CommitOffsetsRequest,
+) ([]error, error) {
 	for _, err := range []error{txn.CheckID(p.ID), k.srv.transactionsEnabled(), kafkaGroups(k).refuseCheckpoints(req.Group)} {
 		if err != nil {
 			return nil, err
@@ -192,7 +195,9 @@ func (k kafkaTransactions) Describe(ctx context.Context, id string) (kafka.Trans
 	if err != nil {
 		return kafka.TransactionDescription{}, err
 	}
-	d, err := askTransactions(ctx, k.groupLogs, g, false, func(c *txn.Coordinator, done func(txn.Description, error)) { done(c.Describe(id)) })
+	d, err := askTransactions(ctx, k.groupLogs, g, false, func(c *txn.Coordinator, done func(txn.Description, error)) {
+		done(c.Describe(id))
+	})
 	return k.description(d), err
 }
 
@@ -202,7 +207,9 @@ func (k kafkaTransactions) List(ctx context.Context) (all []kafka.TransactionDes
 		return nil, err
 	}
 	for _, g := range k.ledLogs() {
-		some, err := askTransactions(ctx, k.groupLogs, g, false, func(c *txn.Coordinator, done func([]txn.Description, error)) { done(c.List(), nil) })
+		some, err := askTransactions(ctx, k.groupLogs, g, false, func(c *txn.Coordinator, done func([]txn.Description, error)) {
+			done(c.List(), nil)
+		})
 		if err != nil {
 			return nil, err
 		}
