@@ -225,7 +225,7 @@ func (r *consumption) bounds(ctx context.Context, partition int32) (from, end re
 		return 0, 0, err
 	}
 	if committed, ok := r.group.at(r.topic, partition); ok {
-		from = min(max(committed, o.LogStart), o.HighWatermark)
+		from = min(max(committed, o.LogStart), logEnd(o))
 		if from != committed {
 			_, _ = fmt.Fprintf(r.c.App.ErrWriter, "%s/%d no longer has offset %d, at which group %s continues; reading from %d\n",
 				r.topic, partition, committed, r.group.name, from) // only a hint
@@ -235,12 +235,15 @@ func (r *consumption) bounds(ctx context.Context, partition int32) (from, end re
 	if r.position.kind != fromOffset {
 		return o.Offset, o.HighWatermark, nil
 	}
-	from = min(max(r.position.offset, o.LogStart), o.HighWatermark)
+	from = min(max(r.position.offset, o.LogStart), logEnd(o))
 	if from != r.position.offset {
-		r.moved = append(r.moved, movedStart{partition, o.LogStart, o.HighWatermark})
+		r.moved = append(r.moved, movedStart{partition, o.LogStart, logEnd(o)})
 	}
 	return from, o.HighWatermark, nil
 }
+
+// logEnd returns where a log ends, also behind an open transaction.
+func logEnd(o wire.OffsetsResponse) record.Offset { return o.HighWatermark + record.Offset(o.Unstable) }
 
 // movedStart is a partition that does not have the offset of --from.
 type movedStart struct {

@@ -164,7 +164,7 @@ func findEnds(ctx context.Context, cl client.Admin, rows []groupOffset) {
 			return
 		}
 		tp := record.TopicPartition{Topic: row.Topic, Partition: row.Partition}
-		row.LogEnd = at.HighWatermark
+		row.LogEnd = logEnd(at)
 		row.Lag = cl.Distance(ctx, tp, max(row.Committed, at.LogStart), row.LogEnd)
 	})
 }

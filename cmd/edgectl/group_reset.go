@@ -147,7 +147,7 @@ func resetOffset(ctx context.Context, cl client.Admin, r *resetRow, to position)
 	if err != nil || to.kind != fromOffset {
 		return found.Offset, err
 	}
-	return to.offset, checkOffset(to.offset, found.LogStart, found.HighWatermark)
+	return to.offset, checkOffset(to.offset, found.LogStart, logEnd(found))
 }
 
 // resetAt returns what a request for offsets asks for.

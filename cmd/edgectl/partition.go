@@ -91,7 +91,7 @@ func askOffsets(ctx context.Context, cl client.Admin, topics []wire.Topic) {
 	each(len(all), func(i int) {
 		p := all[i].Partition
 		if at, err := cl.Offsets(ctx, all[i].topic, p.Partition, wire.AtEnd); err == nil {
-			p.LogStart, p.HighWatermark = at.LogStart, at.HighWatermark
+			p.LogStart, p.HighWatermark = at.LogStart, logEnd(at)
 		}
 	})
 }

@@ -175,7 +175,8 @@ func (b Native) Offsets(ctx context.Context, req wire.OffsetsRequest) (wire.Offs
 	if err != nil {
 		return wire.OffsetsResponse{}, err
 	}
-	res := wire.OffsetsResponse{Offset: log.stable, Timestamp: -1, Epoch: l.epoch, LogStart: log.start, HighWatermark: log.stable, Counted: true}
+	res := wire.OffsetsResponse{Offset: log.stable, Timestamp: -1, Epoch: l.epoch, LogStart: log.start, HighWatermark: log.stable,
+		Counted: true, Unstable: int64(log.high - log.stable)}
 	if res.Records, err = b.srv.Store.Records(l.part.Group, max(req.From, log.start), log.stable); err != nil {
 		return res, err
 	}

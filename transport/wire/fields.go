@@ -128,6 +128,7 @@ func (m *OffsetsResponse) walk(w *walker) {
 	num(w, &m.HighWatermark)
 	num(w, &m.Records)
 	w.boolean(&m.Counted)
+	num(w, &m.Unstable)
 }
 
 func (m *ProducerIDRequest) walk(*walker) {}

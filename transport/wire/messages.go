@@ -238,6 +238,7 @@ type OffsetsResponse struct {
 	HighWatermark record.Offset
 	Records       int64 // about how many there are from OffsetsRequest.From on: compaction leaves offsets without one
 	Counted       bool  // Records is set, even if it is 0; an older node does not say
+	Unstable      int64 // how many offsets follow HighWatermark, which an open transaction hides
 }
 
 // ProducerIDRequest asks for the identity of an idempotent producer.
