@@ -45,7 +45,7 @@ func fill(v reflect.Value, r *rand.Rand) {
 			return
 		}
 		for i := range v.NumField() {
-			if v.Type().Field(i).Name != "Alone" { // which is not sent
+			if name := v.Type().Field(i).Name; name != "Alone" && name != "Into" { // which are not sent
 				fill(v.Field(i), r)
 			}
 		}
