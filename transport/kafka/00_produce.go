@@ -35,6 +35,7 @@ import (
 //	v8:  error message
 //	v9:  flexible
 //	v10: the answer names the new leader (KIP-951)
+//	v11: TRANSACTION_ABORTABLE
 func init() {
 	register(0, 11, func(*call, *kmsg.ProduceRequest) kmsg.Response { return nil })
 }
@@ -305,7 +306,7 @@ func (p *produceOp) answerPartition(out *kmsg.ProduceResponseTopicPartition, r P
 		if errors.Is(r.Err, record.ErrInvalidRequest) { // of a batch, once its topic's settings are known
 			r.Err = fmt.Errorf("%w: %w", kerr.InvalidRecord, r.Err)
 		}
-		out.ErrorCode, out.ErrorMessage = p.code(r.Err), message(r.Err)
+		out.ErrorCode, out.ErrorMessage = p.code(p.abortableSince(11, r.Err)), message(r.Err)
 		if out.ErrorCode == kerr.KafkaStorageError.Code && p.version < storageInProduce {
 			out.ErrorCode = kerr.NotLeaderForPartition.Code // which has old clients try again too
 		}

@@ -41,7 +41,7 @@ func (q *call) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest) kmsg.Response {
 		out := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
 			out.Partitions = append(out.Partitions,
-				kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: q.code(errs[0])})
+				kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: q.code(q.abortableSince(4, errs[0]))})
 			errs = errs[1:]
 		}
 		resp.Topics = append(resp.Topics, out)

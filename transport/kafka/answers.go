@@ -29,7 +29,7 @@ var responseCodes = map[string]expected{
 		kerr.CorruptMessage, kerr.InvalidRecord, kerr.MessageTooLarge, kerr.InvalidTimestamp, kerr.UnsupportedCompressionType,
 		kerr.InvalidTopicException, kerr.InvalidRequiredAcks, kerr.UnsupportedVersion, kerr.TransactionalIDAuthorizationFailed,
 		kerr.DuplicateSequenceNumber, kerr.OutOfOrderSequenceNumber, kerr.UnknownProducerID, kerr.InvalidProducerEpoch,
-		kerr.InvalidTxnState,
+		kerr.InvalidTxnState, kerr.TransactionAbortable,
 	}},
 	"Fetch": {kerr.NotLeaderForPartition, []*kerr.Error{
 		kerr.OffsetOutOfRange, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.TopicAuthorizationFailed,

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -31,7 +32,7 @@ func init() {
 			kerr.NotCoordinator, kerr.CoordinatorLoadInProgress, kerr.TransactionalIDAuthorizationFailed, kerr.GroupAuthorizationFailed,
 			kerr.TopicAuthorizationFailed, kerr.UnknownTopicOrPartition, kerr.InvalidGroupID, kerr.UnknownMemberID, kerr.FencedInstanceID,
 			kerr.IllegalGeneration, kerr.OffsetMetadataTooLarge, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping,
-			kerr.InvalidTxnState, kerr.InvalidRequest,
+			kerr.InvalidTxnState, kerr.TransactionAbortable, kerr.InvalidRequest,
 		}},
 		"OffsetFetch partition": {kerr.UnstableOffsetCommit, nil},
 		"WriteTxnMarkers": {kerr.NotLeaderForPartition, []*kerr.Error{
@@ -54,6 +55,15 @@ func init() {
 func (q *call) fencedSince(version int16, err error) error {
 	if q.version >= version && errors.Is(err, record.ErrFencedProducer) {
 		return kerr.ProducerFenced
+	}
+	return err
+}
+
+// abortableSince returns err, with TRANSACTION_ABORTABLE for a write that is not part of an open transaction if the request has at
+// least that version. The producer then aborts and continues; Java stops at INVALID_TXN_STATE for offsets.
+func (q *call) abortableSince(version int16, err error) error {
+	if q.version >= version && errors.Is(err, record.ErrTransactionState) {
+		return fmt.Errorf("%w: %s", kerr.TransactionAbortable, err.Error())
 	}
 	return err
 }

@@ -154,6 +154,18 @@ func TestTransactions_aFencedProducerGetsTheCodeOfItsVersion(t *testing.T) {
 	})
 }
 
+func TestTransactions_offsetsOutsideATransactionAreAbortableSinceVersion4(t *testing.T) {
+	eachVersion(start(t, (&failingTransactions{err: record.ErrTransactionState}).serve).dial(), func(key, version int16, got error) {
+		want := kerr.InvalidTxnState
+		if key == 28 && version >= 4 {
+			want = kerr.TransactionAbortable
+		}
+		if !errors.Is(got, want) {
+			t.Errorf("%s v%d: %v", kmsg.NameForKey(key), version, got)
+		}
+	})
+}
+
 // The Java producer stops at other codes.
 func TestTransactions_temporaryErrorsNameTheCoordinator(t *testing.T) {
 	for _, err := range []error{
