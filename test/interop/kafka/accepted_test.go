@@ -4,13 +4,13 @@ package kafka
 func init() {
 	accept(`ErrorMessage is null in Kafka, some text in edged`,
 		"edged says what is wrong where Kafka has only the code")
-	accept(`^Produce, .*LogStartOffset is (0|-1) in Kafka, (-1|0) in edged`,
+	accept(`^(Produce|InitProducerID), .*LogStartOffset is (0|-1) in Kafka, (-1|0) in edged`,
 		"the start of the log is reported beside other errors of a batch than in Kafka")
 	accept(`^Produce, .*ErrorRecords is . of them in Kafka, null or none in edged`,
 		"which records of a refused batch are at fault is reported in words only")
 	accept(`^(Produce|Fetch|OffsetCommit|OffsetDelete), .*, no partition: Topics is null or none in Kafka, 1 of them in edged`,
 		"a topic that is named without a partition is in the answer")
-	accept(`^Produce, idempotence, .*LogAppendTime is 1002 in Kafka, -1 in edged`,
+	accept(`^Produce, (idempotence|in a transaction), .*LogAppendTime is 1002 in Kafka, -1 in edged`,
 		"a batch that was there before is answered as it was the first time; Kafka gives the time of its last record")
 	accept(`^Produce, idempotence, older than five: .* is OUT_OF_ORDER_SEQUENCE_NUMBER in Kafka, DUPLICATE_SEQUENCE_NUMBER in edged`,
 		"a batch that is all in the log, but not among the five that are remembered, is a duplicate")
@@ -50,6 +50,21 @@ func init() {
 	accept(`^Metadata, plain, (by |neither)`,
 		"Metadata 10 and 11 take topics by id, as 12 does, and a topic with neither name nor id does not spoil the answer for others")
 
+	accept(`RecordBatches\[[0-9]+\].Headers is 0 in Kafka, 1 in edged`,
+		"the marker of a transaction has a header for the replicas; clients do not look at it")
+	accept(`^Fetch, transactions, (after its records|at its marker): .*AbortedTransactions is 1 of them in Kafka, none in edged`,
+		"an aborted transaction is listed only beside its records")
+	accept(`^InitProducerID, transactions, during a transaction: ErrorCode is CONCURRENT_TRANSACTIONS in Kafka, NONE in edged`,
+		"a new producer waits for the abort of its predecessor's transaction, and need not ask again")
+	accept(`^Produce, in a transaction, plain batch: .* is INVALID_TXN_STATE in Kafka, TRANSACTION_ABORTABLE in edged`,
+		"Produce 11 has one code for all batches that do not fit the state of the transaction")
+	accept(`^ListOffsets, transactions, open, committed, newest: `,
+		"for a committed reader the newest record is the newest stable one; Kafka has none while a newer one is in an open transaction")
+	accept(`^DescribeProducers, plain, (idempotent|open): .*(LastTimestamp|CoordinatorEpoch) is`,
+		"a producer's time and coordinator epoch are those of the last opening or end of a transaction; without one it has no time")
+	accept(`^DescribeTransactions, plain, (aborted|committed): .*StartTimestamp is now in Kafka, -1 in edged`,
+		"a transaction that has ended has no start time")
+
 	accept(`^Fetch, messages, beyond the end: .*HighWatermark is -1 in Kafka, 12 in edged`,
 		"OFFSET_OUT_OF_RANGE says where the log is")
 	accept(`^Fetch, messages, within a compressed batch: .* is 3 messages, .* in Kafka, 2 messages`,
@@ -75,8 +90,6 @@ func init() {
 		"a group that is named twice is described once")
 	accept(`^(FindCoordinator|DescribeConfigs), .*ErrorMessage is ("" in Kafka, (null|some text)|some text in Kafka, null) in edged`,
 		"the message beside no error is null")
-	accept(`^(FindCoordinator|InitProducerID), plain, transactional id: `,
-		"there are no transactions")
 	accept(`^JoinGroup, two members, described before the assignment: .*MemberAssignment is "work" in Kafka, "" in edged`,
 		"a group that waits for its assignment is described without the one before")
 	accept(`^OffsetCommit, plain, member of an unknown group: .* is GROUP_ID_NOT_FOUND in Kafka, ILLEGAL_GENERATION in edged`,

@@ -34,9 +34,13 @@ func connect(t testing.TB, name, addr string) *server {
 	s := &server{name: name, addr: addr, versions: map[int16][2]int16{}}
 	c := &conversation{t: t, server: s, said: map[string]string{}}
 	defer c.close()
-	for _, k := range c.ask(kmsg.NewPtrApiVersionsRequest(), 0).(*kmsg.ApiVersionsResponse).ApiKeys {
-		s.versions[k.ApiKey] = [2]int16{k.MinVersion, k.MaxVersion}
-	}
+	c.until("it announces transactions", func() bool { // the last feature that a new cluster of edged enables
+		for _, k := range c.ask(kmsg.NewPtrApiVersionsRequest(), 0).(*kmsg.ApiVersionsResponse).ApiKeys {
+			s.versions[k.ApiKey] = [2]int16{k.MinVersion, k.MaxVersion}
+		}
+		_, ok := s.versions[kmsg.EndTxn.Int16()]
+		return ok
+	})
 	for limit := time.Now().Add(startLimit); ; {
 		if m := c.ask(kmsg.NewPtrMetadataRequest(), 9).(*kmsg.MetadataResponse); len(m.Brokers) == 1 && m.ControllerID == m.Brokers[0].NodeID {
 			s.node = m.Brokers[0].NodeID
@@ -44,6 +48,7 @@ func connect(t testing.TB, name, addr string) *server {
 			if c.ask(kmsg.NewPtrInitProducerIDRequest(), 1).(*kmsg.InitProducerIDResponse).ErrorCode == 0 {
 				c.topic = "warm"
 				c.group("")
+				c.txn("")
 				return s
 			}
 		}

@@ -33,6 +33,12 @@ func (c *conversation) until(what string, done func() bool) {
 	}
 }
 
+// makeUnrolled makes the script's topic. Markers are decades younger than the records, for which Kafka would begin a new segment, and
+// a fetch ends there.
+func (c *conversation) makeUnrolled(partitions int32) string {
+	return c.makeTopic("", partitions, "segment.ms", "9000000000000", "retention.ms", "-1")
+}
+
 // txn starts a producer. One with the same suffix is fenced.
 func (c *conversation) txn(suffix string) *txn { return c.txnWithin(suffix, 60000) }
 
@@ -168,7 +174,7 @@ func (c *conversation) stableOf(group string) *kmsg.OffsetFetchRequest {
 // Requests of a producer to its coordinator.
 func init() {
 	of(22, "transactions", func(c *conversation) {
-		c.makeTopic("", 1)
+		c.makeUnrolled(1)
 		x := c.txn("")
 		c.compare("new id", initOf(x.id+".new", 60000, -1, -1))
 		c.compare("known id", initOf(x.id, 60000, -1, -1))
@@ -194,7 +200,7 @@ func init() {
 		c.compare("without a producer id", initOf(x.id, 60000, -1, x.epoch))
 	})
 	within(22, 4, 4, "timeout", func(c *conversation) { // Kafka looks for timeouts every 10 s
-		topic := c.makeTopic("", 1)
+		topic := c.makeUnrolled(1)
 		x := c.txnWithin("", 1000)
 		x.write(0)
 		x.ended()
@@ -206,7 +212,7 @@ func init() {
 		c.compare("next epoch", initOf(x.id, 60000, x.producer, x.epoch))
 	})
 	of(24, "plain", func(c *conversation) {
-		topic, x := c.makeTopic("", 3), c.second()
+		topic, x := c.makeUnrolled(3), c.second()
 		x.impostors(func(x *txn) kmsg.Request { return x.addOf(topic, 0) })
 		c.compare("one", x.addOf(topic, 0))
 		c.compare("again, and another", x.addOf(topic, 0, 1))
@@ -223,7 +229,7 @@ func init() {
 		c.compareIn("commit without offsets", x.endOf(true), 3)
 	})
 	of(26, "plain", func(c *conversation) {
-		c.makeTopic("", 1)
+		c.makeUnrolled(1)
 		x := c.second()
 		c.compare("commit of nothing", x.endOf(true))
 		c.compare("abort of nothing", x.endOf(false))
@@ -247,7 +253,7 @@ func init() {
 // Offsets in a transaction.
 func init() {
 	of(28, "plain", func(c *conversation) {
-		topic, group, x := c.makeTopic("", 2), c.group(""), c.second()
+		topic, group, x := c.makeUnrolled(2), c.group(""), c.second()
 		c.compare("group not added", x.offsetOf(group, topic, 0, 4))
 		c.ask(x.addGroupOf(group), 3)
 		c.compare("first", x.offsetOf(group, topic, 0, 5))
@@ -273,7 +279,7 @@ func init() {
 		c.compareIn("a later plain commit", c.stableOf(group), 7)
 	})
 	within(28, 3, 99, "members", func(c *conversation) {
-		topic, group, x := c.makeTopic("", 2), c.group(""), c.txn("")
+		topic, group, x := c.makeUnrolled(2), c.group(""), c.txn("")
 		j := c.member(group)
 		c.ask(x.addGroupOf(group), 3)
 		as := func(label, member string, generation int32) {
@@ -291,10 +297,38 @@ func init() {
 	})
 }
 
+func fetchTransactions(c *conversation) {
+	topic, a, b := c.makeUnrolled(1), c.txn("a"), c.txn("b")
+	c.fill(topic, 1) // 0 to 2
+	a.write(0)       // 3 to 5
+	b.write(0)       // 6 to 8
+	c.compare("open", c.committedOf(0))
+	c.compare("open, uncommitted", c.fetchOf(topic, 0, 0))
+	c.compare("at the stable offset", c.committedOf(3))
+	c.compare("beyond the stable offset", c.committedOf(7))
+	a.end(false) // 9
+	c.compare("aborted, another is open", c.committedOf(0))
+	b.end(true) // 10
+	c.compare("both ended", c.committedOf(0))
+	c.compare("both ended, uncommitted", c.fetchOf(topic, 0, 0))
+	c.compare("within the aborted", c.committedOf(4))
+	c.compare("after its records", c.committedOf(7))
+	c.compare("at its marker", c.committedOf(9))
+	c.compare("after its marker", c.committedOf(10))
+	a.write(0)
+	a.end(true)
+	a.write(0)
+	a.end(false)
+	c.compare("aborted twice", c.committedOf(0))
+	c.ask(a.addOf(topic, 0), 3)
+	a.end(false)
+	c.compare("aborted without records", c.committedOf(19))
+}
+
 // Writers and readers.
 func init() {
 	within(0, 3, 99, "in a transaction", func(c *conversation) {
-		topic, x := c.makeTopic("", 2), c.second()
+		topic, x := c.makeUnrolled(2), c.second()
 		c.compare("before the transaction", x.writeOf(0))
 		c.ask(x.addOf(topic, 0), 3)
 		c.compare("first", x.writeOf(0))
@@ -313,34 +347,11 @@ func init() {
 		c.ask(next.addOf(topic, 0), 3)
 		c.compare("next epoch", next.writeOf(0))
 	})
-	within(1, 4, 99, "transactions", func(c *conversation) {
-		topic, a, b := c.makeTopic("", 1), c.txn("a"), c.txn("b")
-		c.fill(topic, 1) // 0 to 2
-		a.write(0)       // 3 to 5
-		b.write(0)       // 6 to 8
-		c.compare("open", c.committedOf(0))
-		c.compare("open, uncommitted", c.fetchOf(topic, 0, 0))
-		c.compare("at the stable offset", c.committedOf(3))
-		c.compare("beyond the stable offset", c.committedOf(7))
-		a.end(false) // 9
-		c.compare("aborted, another is open", c.committedOf(0))
-		b.end(true) // 10
-		c.compare("both ended", c.committedOf(0))
-		c.compare("both ended, uncommitted", c.fetchOf(topic, 0, 0))
-		c.compare("within the aborted", c.committedOf(7))
-		c.compare("at its marker", c.committedOf(9))
-		c.compare("after its marker", c.committedOf(10))
-		a.write(0)
-		a.end(true)
-		a.write(0)
-		a.end(false)
-		c.compare("aborted twice", c.committedOf(0))
-		c.ask(a.addOf(topic, 0), 3)
-		a.end(false)
-		c.compare("aborted without records", c.committedOf(19))
-	})
+	// Version 10 is that of kafka-go, for which edged itself leaves out markers and aborted records.
+	within(1, 4, 9, "transactions", fetchTransactions)
+	within(1, 11, 99, "transactions", fetchTransactions)
 	within(2, 2, 99, "transactions", func(c *conversation) {
-		topic, x := c.makeTopic("", 1), c.txn("")
+		topic, x := c.makeUnrolled(1), c.txn("")
 		c.ask(produceOf(topic, 0, batchWith([]rec{{value: "a"}})), 7)
 		both := func(label string) {
 			for isolation, name := range []string{"uncommitted", "committed"} {
@@ -364,7 +375,7 @@ func init() {
 // Requests of administrators.
 func init() {
 	of(27, "plain", func(c *conversation) {
-		topic, x := c.makeTopic("", 1), c.second()
+		topic, x := c.makeUnrolled(1), c.second()
 		abort := func(label string, x *txn, topic string, partition int32) {
 			m := kmsg.NewWriteTxnMarkersRequestMarker()
 			m.ProducerID, m.ProducerEpoch = x.producer, x.epoch
@@ -379,7 +390,7 @@ func init() {
 		c.compareIn("what is read", c.committedOf(0), 11)
 	})
 	of(61, "plain", func(c *conversation) {
-		topic, x := c.makeTopic("", 2), c.txn("")
+		topic, x := c.makeUnrolled(2), c.txn("")
 		c.compare("none", producersOf(topic, 0, 1))
 		c.compare("unknown topic", producersOf(topic+".none", 0))
 		c.compare("unknown partition", producersOf(topic, 7))
@@ -392,7 +403,7 @@ func init() {
 		c.compare("committed", producersOf(topic, 0))
 	})
 	of(65, "plain", func(c *conversation) {
-		c.makeTopic("", 2)
+		c.makeUnrolled(2)
 		x := c.txn("")
 		c.compare("new, and unknown", describeOf(x.id, x.id+".none"))
 		c.compare("nothing", describeOf())
@@ -407,7 +418,7 @@ func init() {
 		c.compare("aborted", describeOf(x.id))
 	})
 	of(66, "plain", func(c *conversation) {
-		c.makeTopic("", 1)
+		c.makeUnrolled(1)
 		idle, open, done := c.txn("idle"), c.txn("open"), c.txn("done")
 		open.write(0)
 		done.write(0)
