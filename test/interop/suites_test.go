@@ -37,6 +37,7 @@ const (
 	wantsID   = "wants nodes to have the ids 1 to 5; edged's are random"
 	wantsLate = "wants a topic that it asks for to be made later; edged makes it at once"
 
+	behindToxiproxy    = ":29190" // the port of each node
 	saramaTransactions = "TestFunc.*(Txn|Transaction|InitProducerId|DescribeProducers)"
 )
 
@@ -271,7 +272,7 @@ func fiveNodesBehindToxiproxy(t *testing.T) []string {
 	var proxies []proxy
 	c := startNodes(t, 5, func(i int, n *node) {
 		port := 29091 + i
-		n.kafka = n.ip + ":29190"
+		n.kafka = n.ip + behindToxiproxy
 		n.args = []string{"--kafka-advertise", fmt.Sprintf("127.0.0.1:%d", port)}
 		proxies = append(proxies, proxy{fmt.Sprintf("kafka%d", i+1), fmt.Sprintf("0.0.0.0:%d", port), n.kafka, true})
 	})
@@ -328,6 +329,7 @@ func (c *cluster) asContainers(t *testing.T) (dir string) {
 		t.Fatal(err)
 	}
 	go func() {
+		defer func() { _, _ = fmt.Fprintln(done, 1) }() // for a node that does not start
 		for in := bufio.NewScanner(commands); in.Scan(); {
 			code := 1
 			for _, n := range c.nodes {
@@ -336,6 +338,7 @@ func (c *cluster) asContainers(t *testing.T) (dir string) {
 					n.kill()
 					code = 0
 				case fmt.Sprint("compose start kafka-", n.addr.NodeID):
+					n.kafka = n.ip + behindToxiproxy // not what it advertises
 					n.launch(t)
 					n.awaitReady(t)
 					code = 0

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"edged/internal/nodeproc"
 )
@@ -121,6 +123,7 @@ func copyUnderKills(t *testing.T, clients []*testedClient, proxied bool, length 
 	if proxied {
 		s.bootstrap = strings.Join(doors, ",")
 	}
+	c.awaitTransactions()
 	c.createTopic(txnInput, 3)
 	for _, j := range clients {
 		c.createTopic(j.name, 3)
@@ -149,6 +152,28 @@ func copyUnderKills(t *testing.T, clients []*testedClient, proxied bool, length 
 	return fmt.Sprintf("%d records exactly once in each of %v; %d commits and %d aborts of the copiers; %d clients and %d nodes killed, "+
 		"%d clients gave up; %d compactions of the changelog; nodes took up to %d MiB (%s)", s.fed.count(txnInput), s.outputs,
 		s.ends["commit"], s.ends["abort"], s.clientKills, s.nodeKills, s.gaveUp, s.compactions(length), s.memory>>20, confined)
+}
+
+// awaitTransactions waits until all nodes announce transactions. A new cluster enables them a moment after it is ready, and clients
+// remember what they have heard.
+func (c *cluster) awaitTransactions() {
+	eventually(c.t, "transactions are enabled", func() error {
+		cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(c.bootstrap(nil), ",")...))
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		for _, seed := range cl.SeedBrokers() {
+			resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(c.t.Context(), seed)
+			if err != nil {
+				return err
+			}
+			if !kversion.FromApiVersionsResponse(resp).HasKey(kmsg.EndTxn.Int16()) {
+				return errors.New("a node does not announce EndTxn")
+			}
+		}
+		return nil
+	})
 }
 
 func (s *copying) join(j *testedClient, membership string) {
