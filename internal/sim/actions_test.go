@@ -458,7 +458,7 @@ func (w *world) awaitMended(m *machine) {
 		if v := h.Partition(record.MetadataGroup).View(); v.Role == partition.RoleDamaged {
 			out = append(out, fmt.Sprintf("metadata: %v", v.Err))
 		}
-		for _, p := range w.hist.parts() {
+		for _, p := range w.allParts() {
 			g, _ := w.replicas(p)
 			pp := h.Lookup(g)
 			if pp == nil {

@@ -17,10 +17,10 @@ type ledger struct {
 	parts []*part // of the topics below
 
 	mu      sync.Mutex
-	txns    []*txn
+	txns    []*transaction
 	writes  []*write
 	byPart  map[*part][]*write
-	pending map[string][]*txn // by group: those whose offset the group has accepted
+	pending map[string][]*transaction // by group: those whose offset the group has accepted
 	passed  map[*part]record.Offset
 	losing  bool // a recovery is under way
 	rewinds int  // recoveries and restores so far
@@ -28,7 +28,7 @@ type ledger struct {
 }
 
 func newLedger(w *world) *ledger {
-	return &ledger{w: w, byPart: map[*part][]*write{}, pending: map[string][]*txn{}, passed: map[*part]record.Offset{}, shown: map[string]int{}}
+	return &ledger{w: w, byPart: map[*part][]*write{}, pending: map[string][]*transaction{}, passed: map[*part]record.Offset{}, shown: map[string]int{}}
 }
 
 // The topics of the transactions.
@@ -48,8 +48,8 @@ const (
 
 func (v verdict) String() string { return [...]string{"undecided", "committed", "aborted"}[v] }
 
-// txn is a transaction, or one batch of a producer without transactions.
-type txn struct {
+// transaction is a producer's transaction, or one batch of a producer without transactions.
+type transaction struct {
 	number  int
 	owner   string
 	plain   bool
@@ -61,11 +61,11 @@ type txn struct {
 	torn bool
 }
 
-func (t *txn) String() string { return fmt.Sprintf("transaction %d of %s", t.number, t.owner) }
+func (t *transaction) String() string { return fmt.Sprintf("transaction %d of %s", t.number, t.owner) }
 
 // write is one record. Its value begins with its number.
 type write struct {
-	txn        *txn
+	txn        *transaction
 	part       *part
 	key, value string
 	offset     record.Offset // -1 until an answer or a reader gives it
@@ -75,16 +75,16 @@ func (r *write) String() string {
 	return fmt.Sprintf("record %s at offset %d of %s", short(r.value), r.offset, r.part)
 }
 
-func (l *ledger) begin(owner string, plain bool) *txn {
+func (l *ledger) begin(owner string, plain bool) *transaction {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t := &txn{number: len(l.txns), owner: owner, plain: plain, asked: plain, torn: l.losing}
+	t := &transaction{number: len(l.txns), owner: owner, plain: plain, asked: plain, torn: l.losing}
 	l.txns = append(l.txns, t)
 	return t
 }
 
 // add notes a record before it is sent.
-func (l *ledger) add(t *txn, p *part, key string, pad int) *write {
+func (l *ledger) add(t *transaction, p *part, key string, pad int) *write {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := &write{txn: t, part: p, key: key, value: fmt.Sprintf("%d.t%d%s", len(l.writes), t.number, strings.Repeat("~", pad)), offset: -1}
@@ -112,20 +112,20 @@ func (l *ledger) place(r *write, offset record.Offset, who string) {
 }
 
 // offsetAccepted notes that a group holds the transaction's number as a pending offset.
-func (l *ledger) offsetAccepted(group string, t *txn) {
+func (l *ledger) offsetAccepted(group string, t *transaction) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.pending[group] = append(l.pending[group], t)
 }
 
-func (l *ledger) askCommit(t *txn) {
+func (l *ledger) askCommit(t *transaction) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t.asked = true
 }
 
 // fence notes that a successor has the transactional id. Only a commit that was sent before may still succeed.
-func (l *ledger) fence(t *txn) {
+func (l *ledger) fence(t *transaction) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !t.asked {
@@ -133,13 +133,13 @@ func (l *ledger) fence(t *txn) {
 	}
 }
 
-func (l *ledger) answered(t *txn, v verdict) {
+func (l *ledger) answered(t *transaction, v verdict) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.decide(t, v, "its producer got that answer")
 }
 
-func (l *ledger) decide(t *txn, v verdict, why string, args ...any) {
+func (l *ledger) decide(t *transaction, v verdict, why string, args ...any) {
 	switch {
 	case v == committed && !t.asked:
 		l.w.fail(lawTxnAborted, "%s, but no commit of %v was sent", fmt.Sprintf(why, args...), t)
@@ -236,14 +236,14 @@ func (l *ledger) compacted(at *place) {
 	}
 }
 
-func (l *ledger) accepted(group string) []*txn {
+func (l *ledger) accepted(group string) []*transaction {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.pending[group])
 }
 
 // offsetRead checks a group's stable offset against the transactions that the group had accepted before the request.
-func (l *ledger) offsetRead(group string, offset int64, before []*txn) {
+func (l *ledger) offsetRead(group string, offset int64, before []*transaction) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if offset >= 0 {
@@ -258,10 +258,10 @@ func (l *ledger) offsetRead(group string, offset int64, before []*txn) {
 }
 
 // finished returns the transactions that have a verdict and that a reader has passed in all their partitions.
-func (l *ledger) finished() map[*txn]bool {
+func (l *ledger) finished() map[*transaction]bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	done := map[*txn]bool{}
+	done := map[*transaction]bool{}
 	for _, t := range l.txns {
 		done[t] = t.verdict != undecided && !slices.ContainsFunc(t.writes, func(r *write) bool { return r.offset >= l.passed[r.part] })
 	}
@@ -269,7 +269,7 @@ func (l *ledger) finished() map[*txn]bool {
 }
 
 // beginLoss exempts all transactions but the safe ones, and those that begin before endLoss.
-func (l *ledger) beginLoss(safe map[*txn]bool) {
+func (l *ledger) beginLoss(safe map[*transaction]bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.losing = true
@@ -278,15 +278,19 @@ func (l *ledger) beginLoss(safe map[*txn]bool) {
 	}
 }
 
+// endLoss ends the exemption of the transactions without a commit so far: none of them may commit in part.
 func (l *ledger) endLoss() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.losing = false
 	l.rewinds++
+	for _, t := range l.txns {
+		t.torn = t.torn && t.asked
+	}
 }
 
 // rewind goes back to a backup. It may lack any commit but the safe ones, as a whole.
-func (l *ledger) rewind(safe map[*txn]bool) {
+func (l *ledger) rewind(safe map[*transaction]bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.rewinds++

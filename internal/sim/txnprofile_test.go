@@ -216,7 +216,7 @@ func (x *transactions) check() {
 
 // catchUp commits a transaction in all partitions, and waits until all readers have it. A subscription may begin behind
 // that one, so it commits more.
-func (x *transactions) catchUp(s *session) (first *txn) {
+func (x *transactions) catchUp(s *session) (first *transaction) {
 	lag := "no transaction commits"
 	for deadline := time.Now().Add(settleWithin); lag != "" && !x.w.over(); {
 		if time.Now().After(deadline) {
@@ -241,7 +241,7 @@ func (x *transactions) catchUp(s *session) (first *txn) {
 }
 
 // checkReplicas makes each replica the leader, and reads it from its start.
-func (x *transactions) checkReplicas(p *part, last *txn) {
+func (x *transactions) checkReplicas(p *part, last *transaction) {
 	w := x.w
 	if !w.await(settleWithin, func() bool { return w.settled(p) }) {
 		w.fail(lawEqualLogs, "the copies of %s do not agree %v after the last fault", p, settleWithin)
@@ -262,7 +262,7 @@ func (x *transactions) checkReplicas(p *part, last *txn) {
 	}
 }
 
-func (x *transactions) readAll(f *follower, last *txn) {
+func (x *transactions) readAll(f *follower, last *transaction) {
 	defer f.close()
 	at := f.places[0]
 	if !x.w.await(settleWithin, func() bool { f.poll(); f.places[0] = at; return f.behind(last) == "" }) {
@@ -282,7 +282,7 @@ func replaceOne(w *world) {
 	resumeAll(w)
 	w.supervise()
 	if !w.past.wiped && w.endFaults() {
-		wipeOne(w)
+		[]func(*world){wipeOne, flipBit}[w.rng.IntN(2)](w)
 	}
 	for _, n := range w.lives()[0].n.Picture().NodesSorted() {
 		if !slices.ContainsFunc(w.lives(), func(l *life) bool { return l.id == n.ID }) {
@@ -295,7 +295,7 @@ func replaceOne(w *world) {
 }
 
 // safePoint ends the faults, and returns the transactions that all replicas have finished.
-func (x *transactions) safePoint() map[*txn]bool {
+func (x *transactions) safePoint() map[*transaction]bool {
 	if !x.w.endFaults() {
 		return nil
 	}
@@ -382,7 +382,7 @@ func (w *world) backUp(dir string) error {
 // restoreAll makes a backup while transactions run, in some runs twice. Later it replaces the cluster by a restored node.
 func restoreAll(w *world) {
 	x, dir := w.txns, w.t.TempDir()
-	var safe map[*txn]bool
+	var safe map[*transaction]bool
 	for range 1 + w.rng.IntN(2) {
 		if safe = x.safePoint(); w.over() {
 			return

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"edged/record"
@@ -37,6 +37,12 @@ func (l *ledger) newReader(number uint64) *committedReader {
 
 func newPlace(who string, p *part) *place {
 	return &place{who: who, part: p, newest: map[string]*write{}, got: map[*write]bool{}}
+}
+
+// lateStart lets a reader begin at its first record, wherever that is.
+func lateStart(at *place) *place {
+	at.next = -1
+	return at
 }
 
 // maxBytes is often small, so that answers begin and end within transactions.
@@ -150,44 +156,61 @@ func byNative(r *committedReader, at *place) record.Offset {
 	return res.HighWatermark
 }
 
-func byHTTP(r *committedReader, at *place) record.Offset {
+// page is an answer by HTTP.
+type page struct {
+	Cursor        string
+	Records, Keys []struct {
+		Offset record.Offset
+		Value  string
+	}
+}
+
+// get asks any node. The page is empty if that fails.
+func (r *committedReader) get(format string, args ...any) (p page) {
 	conn, err := r.w.dial(r.w.anyAddress(r.rng, "7480"))
 	if err != nil {
-		return -1
+		return page{}
 	}
 	defer func() { _ = conn.Close() }()
 	_ = conn.SetDeadline(time.Now().Add(requestTimeout))
-	from := r.cursors[at]
-	if from == "" {
-		from = "earliest"
-	}
-	_, _ = fmt.Fprintf(conn, "GET /topics/%s/records?partition=%d&from=%s&count=%d HTTP/1.0\r\nHost: %s\r\n\r\n",
-		at.part.topic.name, at.part.number, from, 1+r.rng.IntN(100), conn.RemoteAddr())
+	_, _ = fmt.Fprintf(conn, "GET %s HTTP/1.0\r\nHost: %s\r\n\r\n", fmt.Sprintf(format, args...), conn.RemoteAddr())
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
-		return -1
+		return page{}
 	}
 	defer func() { _ = resp.Body.Close() }()
-	var page struct {
-		Cursor  string
-		Records []struct {
-			Offset record.Offset
-			Value  string
-		}
+	if resp.StatusCode != http.StatusOK || json.NewDecoder(resp.Body).Decode(&p) != nil {
+		r.w.story.tell("clients", "HTTP: %s", resp.Status)
+		return page{}
 	}
-	if resp.StatusCode != http.StatusOK || json.NewDecoder(resp.Body).Decode(&page) != nil {
-		r.w.story.tell("clients", "%s: %s", at.who, resp.Status)
-		return -1
-	}
+	return p
+}
+
+func byHTTP(r *committedReader, at *place) record.Offset {
+	p := r.get("/topics/%s/records?partition=%d&from=%s&count=%d", at.part.topic.name, at.part.number, cmp.Or(r.cursors[at], "earliest"), 1+r.rng.IntN(100))
 	var got []sighting
-	for _, rec := range page.Records {
+	for _, rec := range p.Records {
 		if sent := r.l.find(at.who, rec.Value); sent != nil {
 			got = append(got, sighting{sent, rec.Offset})
 		}
 	}
-	r.cursors[at] = page.Cursor
+	r.cursors[at] = cmp.Or(p.Cursor, r.cursors[at])
 	r.l.read(at, got, 0)
+	if r.rng.IntN(8) == 0 {
+		r.search()
+	}
 	return -1
+}
+
+// search asks for last values, or for the newest records of a key. These read a log backwards.
+func (r *committedReader) search() {
+	topic := []string{ledgerTopic, compactedTopic}[r.rng.IntN(2)]
+	found := r.get("/topics/%s/%s", topic, []string{"keys", fmt.Sprintf("records?last=3&key=k%d", r.rng.IntN(ledgerKeys))}[r.rng.IntN(2)])
+	for _, rec := range slices.Concat(found.Keys, found.Records) {
+		if sent := r.l.find("a search", rec.Value); sent != nil {
+			r.l.read(lateStart(newPlace("search by HTTP", sent.part)), []sighting{{sent, rec.Offset}}, -1)
+		}
+	}
 }
 
 // follower is a reader that stays at the end of its partitions.
@@ -244,9 +267,7 @@ func (l *ledger) subscribe() *follower {
 	s := &subscriber{committedReader: l.newReader(10), id: fmt.Sprint("subscriber", l.era())}
 	f := &follower{close: s.hangUp}
 	for _, p := range l.partsOf(ledgerTopic) {
-		at := newPlace("MQTT", p)
-		at.next = -1
-		f.places = append(f.places, at)
+		f.places = append(f.places, lateStart(newPlace("MQTT", p)))
 	}
 	f.poll = func() {
 		if err := s.poll(f.places); err != nil {
@@ -343,14 +364,13 @@ func (l *ledger) followUpstream() *follower {
 }
 
 // behind names the first partition in which a reader has not passed its record of a transaction, "" if there is none.
-func (f *follower) behind(t *txn) string {
-	var lags []string
+func (f *follower) behind(t *transaction) string {
 	for _, r := range t.writes {
 		for _, at := range f.places {
 			if at.part == r.part && at.next <= r.offset {
-				lags = append(lags, fmt.Sprintf("%s stands at offset %d, before %v", at.who, at.next, r))
+				return fmt.Sprintf("%s stands at offset %d, before %v. ", at.who, at.next, r)
 			}
 		}
 	}
-	return strings.Join(lags[:min(len(lags), 1)], "")
+	return ""
 }

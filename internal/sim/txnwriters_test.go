@@ -15,7 +15,7 @@ import (
 type session struct {
 	*kafkaClient
 	l       *ledger
-	id      string // the transactional id, and the name of its group; "" without transactions
+	id      string // the transactional id; "" without transactions
 	timeout time.Duration
 	pause   func(time.Duration) bool // false ends the session
 
@@ -33,6 +33,9 @@ func (l *ledger) newSession(number uint64, id string, timeout time.Duration) *se
 }
 
 func (s *session) coordinator() coordinated { return coordinated{1, s.id} }
+
+// group is where the producer commits offsets. It has another coordinator, in most cases.
+func (s *session) group() string { return "group-of-" + s.id }
 
 // retryFor is how long a producer repeats a request.
 const retryFor = 8 * time.Second
@@ -93,7 +96,7 @@ func (s *session) addPartitions(parts ...*part) bool {
 const ledgerKeys = 40
 
 // produce writes one batch.
-func (s *session) produce(t *txn, p *part) bool {
+func (s *session) produce(t *transaction, p *part) bool {
 	pad := map[string]int{ledgerTopic: 100, compactedTopic: 2 << 10, shortTopic: 6 << 10}[p.topic.name]
 	b := record.NewBuilder(record.None, 1<<20)
 	writes := make([]*write, 1+s.rng.IntN(3))
@@ -117,18 +120,18 @@ func (s *session) produce(t *txn, p *part) bool {
 }
 
 // commitOffset makes the number of the transaction the offset of its group.
-func (s *session) commitOffset(t *txn) bool {
-	if s.call(s.coordinator(), &kmsg.AddOffsetsToTxnRequest{Version: 3, TransactionalID: s.id, ProducerID: s.pid, ProducerEpoch: s.epoch, Group: s.id}) == nil {
+func (s *session) commitOffset(t *transaction) bool {
+	if s.call(s.coordinator(), &kmsg.AddOffsetsToTxnRequest{Version: 3, TransactionalID: s.id, ProducerID: s.pid, ProducerEpoch: s.epoch, Group: s.group()}) == nil {
 		return false
 	}
-	req := &kmsg.TxnOffsetCommitRequest{Version: 3, TransactionalID: s.id, ProducerID: s.pid, ProducerEpoch: s.epoch, Group: s.id, Generation: -1}
+	req := &kmsg.TxnOffsetCommitRequest{Version: 3, TransactionalID: s.id, ProducerID: s.pid, ProducerEpoch: s.epoch, Group: s.group(), Generation: -1}
 	req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{
 		Topic: ledgerTopic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: int64(t.number), LeaderEpoch: -1}},
 	}}
-	if s.call(coordinated{0, s.id}, req) == nil {
+	if s.call(coordinated{0, s.group()}, req) == nil {
 		return false
 	}
-	s.l.offsetAccepted(s.id, t)
+	s.l.offsetAccepted(s.group(), t)
 	return true
 }
 
@@ -143,7 +146,7 @@ func (s *session) readOffset(group string) bool {
 	return ok
 }
 
-func (s *session) end(t *txn, v verdict) bool {
+func (s *session) end(t *transaction, v verdict) bool {
 	if v == committed {
 		s.l.askCommit(t)
 	}
@@ -155,7 +158,7 @@ func (s *session) end(t *txn, v verdict) bool {
 }
 
 // fill adds some partitions to a transaction and writes to them.
-func (s *session) fill(t *txn) bool {
+func (s *session) fill(t *transaction) bool {
 	var parts []*part
 	for len(parts) == 0 {
 		for _, p := range s.l.parts {
@@ -167,7 +170,7 @@ func (s *session) fill(t *txn) bool {
 	return s.fillIn(t, parts...)
 }
 
-func (s *session) fillIn(t *txn, parts ...*part) bool {
+func (s *session) fillIn(t *transaction, parts ...*part) bool {
 	if !s.addPartitions(parts...) {
 		return false
 	}
@@ -188,7 +191,7 @@ func (l *ledger) transact(number uint64) {
 	s := l.newSession(number, fmt.Sprint("tx", number), 4*time.Second)
 	defer s.close()
 	for s.linger(400 * time.Millisecond) {
-		if (s.pid < 0 || s.unsure) && (!s.init(true) || !s.readOffset(s.id)) {
+		if (s.pid < 0 || s.unsure) && (!s.init(true) || !s.readOffset(s.group())) {
 			continue
 		}
 		t := l.begin(s.id, false)
@@ -212,7 +215,7 @@ func (l *ledger) transact(number uint64) {
 }
 
 // replace starts a successor while the old producer goes on with its transaction.
-func (s *session) replace(t *txn) {
+func (s *session) replace(t *transaction) {
 	old := *s
 	old.kafkaClient, old.seqs, old.last = newKafkaClient(s.w, 1000+uint64(t.number)), maps.Clone(s.seqs), maps.Clone(s.last)
 	s.w.clients.Go(func() {
@@ -223,7 +226,7 @@ func (s *session) replace(t *txn) {
 	})
 	if s.linger(100*time.Millisecond) && s.init(false) {
 		s.l.fence(t)
-		s.readOffset(s.id)
+		s.readOffset(s.group())
 	}
 }
 
