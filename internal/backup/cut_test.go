@@ -45,7 +45,9 @@ func (f *transacting) SnapshotPart(ctx context.Context, req wire.SnapshotRequest
 	return wire.SnapshotResponse{Commits: commits}, nil
 }
 
-func (f *transacting) Fetch(ctx context.Context, tp record.TopicPartition, id string, from record.Offset, n int32) (wire.FetchResponse, error) {
+func (f *transacting) Fetch(
+	ctx context.Context, tp record.TopicPartition, id string, from record.Offset, n int32,
+) (wire.FetchResponse, error) {
 	r, err := f.fake.Fetch(ctx, tp, id, from, n)
 	r.Compacted = f.compacted
 	return r, err
