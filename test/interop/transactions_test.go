@@ -164,7 +164,8 @@ func (c *cluster) awaitTransactions() {
 		}
 		defer cl.Close()
 		for _, seed := range cl.SeedBrokers() {
-			resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(c.t.Context(), seed)
+			req := kmsg.ApiVersionsRequest{ClientSoftwareName: "interop", ClientSoftwareVersion: "1"}
+			resp, err := req.RequestWith(c.t.Context(), seed)
 			if err != nil {
 				return err
 			}
