@@ -25,7 +25,7 @@ var transactionProfiles = []profile{
 	{name: "transactions", nodes: []int{1, 3, 3, 3}, steps: 20, pause: 700 * time.Millisecond, actions: []action{
 		{4, cutPower}, {3, killOne}, {1, cutPowerOfAll}, {10, bootOne}, {5, transfer}, {2, isolateOne}, {1, cutOneWay}, {1, resetLinks},
 		{1, slowLinks}, {5, healNetwork}, {1, pauseOne}, {3, resumeOne}, {2, grow}, {1, wipeOne}, {1, drainOne}, {1, slowDisk},
-		{1, squeezeOne}, {3, healDisks}, {1, restartFailed},
+		{1, squeezeOne}, {3, healDisks}, {1, restartFailed}, {5, interruptMarkers},
 	}, before: withTransactions, after: replaceOne},
 	{name: "transactions-two", nodes: []int{2}, steps: 8, pause: time.Second, actions: pairActions,
 		before: func(w *world) { twoNodes(w); withTransactions(w) }, formed: maybeWitness, after: loseOne},
@@ -268,6 +268,26 @@ func (x *transactions) readAll(f *follower, last *transaction) {
 	if !x.w.await(settleWithin, func() bool { f.poll(); f.places[0] = at; return f.behind(last) == "" }) {
 		x.w.fail(lawTxnEnds, "%s", f.behind(last))
 	}
+}
+
+// interruptMarkers takes the power from a node, and moves the coordinators while their markers wait for its partitions.
+func interruptMarkers(w *world) {
+	if len(w.lives()) < 3 {
+		return
+	}
+	cutPower(w)
+	time.Sleep(400 * time.Millisecond)
+	l := w.lives()[0]
+	for i := range int32(metadata.GroupsPartitions) {
+		w.wg.Go(func() {
+			ask(l, requestTimeout, func(ctx context.Context, b wire.Broker) error {
+				_, err := b.TransferLeader(ctx, wire.TransferLeaderRequest{Topic: metadata.GroupsTopic, Partition: i, To: record.NoNode})
+				return err
+			})
+		})
+	}
+	time.Sleep(time.Second)
+	bootAll(w)
 }
 
 // replaceOne makes new replicas, which begin with snapshots: it adds nodes to a single one, or replaces a node.

@@ -321,7 +321,7 @@ func (m *machine) openPorts(cfg *config.Config) {
 		cfg.MQTTAddr = config.Off
 	}
 	if x != nil && x.upstream != nil {
-		cfg.Upstream = upstreamAddr
+		cfg.Upstream, cfg.UpstreamCompression = upstreamAddr, "none" // zstd's shared encoder would outlive its bubble
 	}
 }
 
