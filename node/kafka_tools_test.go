@@ -58,7 +58,7 @@ func TestKafka_quorumShowsWhatEachNodeHasApplied(t *testing.T) {
 	nodes := startCluster(t, 3)
 	c := kafkaClient(t, nodes[:1])
 	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
 	has := func(caughtUp, unknown int) func() bool {
 		return func() bool {
 			resp, err := req.RequestWith(within(t), c.SeedBrokers()[0])

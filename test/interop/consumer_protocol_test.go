@@ -15,11 +15,11 @@ import (
 	"edged/test/interop/driver"
 )
 
-// TestConsumerProtocol runs the clients that know the consumer protocol of KIP-848.
+// TestConsumerProtocol runs the clients that know the consumer protocol of KIP-848. A short run has only the quickest.
 func TestConsumerProtocol(t *testing.T) {
 	t.Parallel()
 	for _, known := range kafkaClients {
-		if !slices.Contains([]string{"java", "confluent", "kgo"}, known.name) || !chosen(known.name) {
+		if !slices.Contains([]string{"java", "confluent", "kgo"}, known.name) || !chosen(known.name) || short && known.name != "kgo" {
 			continue
 		}
 		t.Run(known.name, func(t *testing.T) {
@@ -290,7 +290,8 @@ func (s *shell) groupKinds(t *testing.T) string {
 	s.must([]string{`^modern\s+Consumer\s+consumer`}, tools+"GroupsCommand", "--list")
 	a.finish()
 	b.finish()
-	s.must([]string{`^modern\s+modern\s+5\s+0`}, groupTool, "--reset-offsets", "--group", "modern", "--topic", "modern", "--to-earliest", "--execute")
+	s.must([]string{`^modern\s+modern\s+5\s+0`},
+		groupTool, "--reset-offsets", "--group", "modern", "--topic", "modern", "--to-earliest", "--execute")
 	s.must([]string{"successful"}, groupTool, "--delete", "--group", "modern")
 	s.must([]string{`\sLeader\s*$`, `\s0\s.*\sFollower\s*$`}, tools+"MetadataQuorumCommand", "describe", "--replication")
 	s.must([]string{`^MaxFollowerLag:\s+\d`}, tools+"MetadataQuorumCommand", "describe", "--status")
@@ -298,6 +299,7 @@ func (s *shell) groupKinds(t *testing.T) string {
 	s.must([]string{"retention.ms=0 "}, configTool, "--describe", "--entity-type", "topics")
 	s.must(nil, configTool, "--describe", "--entity-type", "groups")
 	s.must(nil, tools+"ClientMetricsCommand", "--list")
-	s.must([]string{`Partition: 0\s`, `Partition: 5\s`}, topicTool, "--describe", "--topic", "modern", "--partition-size-limit-per-response", "2")
+	s.must([]string{`Partition: 0\s`, `Partition: 5\s`},
+		topicTool, "--describe", "--topic", "modern", "--partition-size-limit-per-response", "2")
 	return "consumer-groups and groups with both protocols, metadata-quorum, client-metrics --list"
 }

@@ -78,7 +78,8 @@ func TestTools_showOnlyTheTopicsThatTheUserMaySee(t *testing.T) {
 	if got := ask[*kmsg.ListConfigResourcesResponse](c, list, 1).ConfigResources; len(got) != 1 || got[0].Name != "b" {
 		t.Errorf("resources: %+v", got)
 	}
-	if code := ask[*kmsg.DescribeQuorumResponse](c, kmsg.NewPtrDescribeQuorumRequest(), 2).ErrorCode; code != kerr.ClusterAuthorizationFailed.Code {
+	code := ask[*kmsg.DescribeQuorumResponse](c, kmsg.NewPtrDescribeQuorumRequest(), 2).ErrorCode
+	if code != kerr.ClusterAuthorizationFailed.Code {
 		t.Errorf("the quorum: error %d", code)
 	}
 }

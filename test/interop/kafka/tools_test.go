@@ -24,7 +24,8 @@ func init() {
 		"some faults, at which Kafka stumbles, have a code of their own")
 	accept(`^DescribeTopicPartitions, plain, unknown: .*AuthorizedOperations is 3576 in Kafka, -2147483648 in edged`,
 		"an unknown topic has no operations, so that it looks like one that the user may not see")
-	accept(`^DescribeQuorum, plain, the metadata: .*(ReplicaID|LeaderEpoch|HighWatermark|LogEndOffset|Timestamp) is [1-9]\d* in Kafka, [1-9]\d* in edged`,
+	accept(`^DescribeQuorum, plain, the metadata: .*(ReplicaID|LeaderEpoch|HighWatermark|LogEndOffset|Timestamp) `+
+		`is [1-9]\d* in Kafka, [1-9]\d* in edged`,
 		"each cluster has its own node ids, log and clock")
 	accept(`^DescribeQuorum, plain, the metadata: Nodes.*Listeners`,
 		"a voter has no listener for controllers: its address for clients is shown")
