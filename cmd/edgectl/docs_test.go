@@ -191,7 +191,7 @@ func isOption(commands []*cli.Command, name string) bool {
 // ports returns the ports that edged has by default, and the one that the examples give to a further listener.
 func ports() []string {
 	c := config.Default()
-	all := []string{"9093", "8883", "9001"} // the usual ones of Kafka and MQTT with TLS, and of WebSocket
+	all := []string{"9093", "8883", "9001", "4840"} // the usual ones of Kafka and MQTT with TLS, of WebSocket and of OPC UA
 	for _, addr := range []string{c.NativeAddr, c.GossipAddr, c.KafkaAddr, c.HTTPAddr, c.MQTTAddr} {
 		all = append(all, addr[strings.LastIndex(addr, ":")+1:])
 	}

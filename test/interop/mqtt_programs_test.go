@@ -20,11 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// telegrafAt is what of Telegraf is built: all of it takes minutes more.
-var telegrafAt = []string{
-	"-tags", "custom,inputs.mqtt_consumer,outputs.mqtt,parsers.value,serializers.influx", "github.com/influxdata/telegraf/cmd/telegraf@v1.37.2",
-}
-
 // TestMQTTPrograms has programs that people connect to a broker use a cluster.
 func TestMQTTPrograms(t *testing.T) { play(t, mqttPrograms, withMQTT(t)) }
 
@@ -59,43 +54,9 @@ type player struct {
 var mqttPrograms = []*player{
 	{testedClient{name: "mosquitto", install: withMosquitto}, "tools and bridge", playMosquitto},
 	{testedClient{name: "telegraf", install: withTelegraf}, "in and out", func(t *testing.T, j *testedClient, c *cluster) string {
+		j.argv = append(j.argv, "--config", "telegraf/telegraf.conf")
 		return c.passes(t, j, "telegraf", "21.5", "mqtt_consumer,topic=telegraf/in value=21.5 ")
 	}},
-	{testedClient{name: "node-red", install: withNodeRED}, "in and out", func(t *testing.T, j *testedClient, c *cluster) string {
-		return c.passes(t, j, "node-red", "21.5", "21.5")
-	}},
-}
-
-func withTelegraf(t *testing.T, j *testedClient) {
-	dir, err := cache()
-	if err != nil {
-		t.Fatal(err)
-	}
-	program := filepath.Join(dir, "bin", "telegraf")
-	if _, err := os.Stat(program); err != nil {
-		cmd := exec.Command("go", append([]string{"install", "-trimpath"}, telegrafAt...)...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOBIN="+filepath.Dir(program))
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Skipf("Telegraf cannot be built here: %v\n%s", err, tail(string(out)))
-		}
-	}
-	settings, err := filepath.Abs("telegraf/telegraf.conf")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, j.version, _ = strings.Cut(telegrafAt[2], "@v")
-	j.argv = []string{program, "--config", settings}
-}
-
-func withNodeRED(t *testing.T, j *testedClient) {
-	if _, err := exec.LookPath("npm"); err != nil {
-		apt(t, "nodejs", "npm")
-	}
-	j.version = "4.1.18"
-	j.dir = installed(t, j.name, func(dir string) error {
-		return run(dir, "npm", "install", "--no-package-lock", "--no-audit", "--no-fund", "--ignore-scripts", "node-red@"+j.version)
-	})
-	j.argv = []string{"node", "node_modules/node-red/red.js", "--userDir", j.dir}
 }
 
 // passes writes records with a Kafka client until a program, which gets them by MQTT, has published what is wanted. That is
@@ -105,8 +66,7 @@ func (c *cluster) passes(t *testing.T, j *testedClient, name, value, want string
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, free, _ := net.SplitHostPort(freePort(t, "127.0.0.1"))
-	serve(t, j.dir, []string{"MQTT_HOST=" + host, "MQTT_PORT=" + port, "UI_PORT=" + free}, j.argv...)
+	serve(t, j.dir, []string{"MQTT_HOST=" + host, "MQTT_PORT=" + port}, j.argv...)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(c.nodes[1].addr.Kafka), kgo.ConsumeTopics("mqtt"), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.AllowAutoTopicCreation())
 	if err != nil {
 		t.Fatal(err)

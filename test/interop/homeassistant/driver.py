@@ -6,12 +6,15 @@
 It reads these lines:
 
     count            answers "count ENTITIES SUBSCRIPTIONS STATE=NUMBER...", of the sensors
-    turn_on ENTITY   calls that service of a switch
+    turn_on ENTITY   calls that service of a switch; turn_off likewise
+
+It signs in with LOGIN_USER and LOGIN_PASSWORD, if they are set.
 """
 
 import asyncio
 import collections
 import logging
+import os
 import pathlib
 import sys
 from unittest import mock
@@ -30,9 +33,10 @@ async def start(host, port, config_dir):
     hass.http = mock.Mock()
     hass.config.components.update(("http", "file_upload", "websocket_api"))
     await setup.async_setup_component(hass, "homeassistant", {})
-    entry = config_entries.ConfigEntry(
-        version=1, minor_version=1, domain="mqtt", title="edged", source="user", data={"broker": host, "port": port}
-    )
+    data = {"broker": host, "port": port}
+    if "LOGIN_USER" in os.environ:
+        data.update(username=os.environ["LOGIN_USER"], password=os.environ["LOGIN_PASSWORD"])
+    entry = config_entries.ConfigEntry(version=1, minor_version=1, domain="mqtt", title="edged", source="user", data=data)
     await hass.config_entries.async_add(entry)
     if entry.state is not config_entries.ConfigEntryState.LOADED:
         sys.exit(f"the MQTT integration is in the state {entry.state}")
