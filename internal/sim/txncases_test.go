@@ -49,3 +49,32 @@ func TestProgress_anOpenTransactionThatHoldsReadersUpIsAStall(t *testing.T) {
 		}
 	}))
 }
+
+// A group's coordinator stalls, a transaction commits an offset at its successor, and it comes back cut off. With its old
+// offset a program would copy the same input twice.
+func TestTransactions_aDeposedCoordinatorGivesNoStableOffset(t *testing.T) {
+	runCase(t, 2, scripted(time.Minute, func(w *world, s *session) {
+		commit := func() bool {
+			t := s.l.begin(s.id, false)
+			return s.must(s.commitOffset(t) && s.end(t, committed) && s.readOffset(s.group()))
+		}
+		if !commit() {
+			return
+		}
+		group := coordinated{0, s.group()}
+		addr := s.home(group)
+		old := w.anyMachine(func(m *machine) bool { return m.addr()+":"+kafkaPort == addr })
+		old.life.pause()
+		for _, m := range w.machines {
+			if m != old {
+				w.net.Cut(m.addr(), old.addr())
+			}
+		}
+		if !s.must(w.await(liveWithin, func() bool { return s.init(false) })) || !commit() {
+			return
+		}
+		old.life.resume()
+		s.homes[group] = addr
+		s.readOffset(s.group())
+	}))
+}
