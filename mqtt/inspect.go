@@ -171,6 +171,8 @@ type Metrics struct {
 	In, Out    int64 // messages since the start
 	StateBytes int64 // memory of the sessions and retained messages of the cluster
 	Unlogged   int64 // QoS 0 messages that were delivered, and that the log could not take
+	// StateUsed is the used part of the memory for sessions or for the topics of retained messages, whichever is larger.
+	StateUsed float64
 }
 
 // Metrics returns the counts as they are now.
@@ -179,5 +181,8 @@ func (s *Server) Metrics() Metrics {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	m.Clients, m.StateBytes = int64(len(s.hub.conns)), s.hub.table.sessionShares.Total()+s.hub.table.retained.memory()
+	sessions, _ := s.hub.table.sessionLimit(&s.cfg)
+	m.StateUsed = max(float64(s.hub.table.sessionShares.Total())/float64(max(sessions, 1)),
+		float64(s.hub.table.retained.index.bytes)/float64(s.cfg.Retained.Index))
 	return m
 }

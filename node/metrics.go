@@ -29,6 +29,7 @@ func (d metricsDeps) Damage() metrics.Damage {
 	return metrics.Damage{
 		Repairs: t.patcher.repaired.Load(), LostOffsets: t.patcher.lost.Load(),
 		ScrubbedBytes: t.scrub.bytes.Load(), ScrubCompleted: t.scrub.ended.Load(),
+		ScrubPeriod: int64(d.n.live.Load().ScrubPeriod().Seconds()),
 	}
 }
 

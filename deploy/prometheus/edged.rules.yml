@@ -3,7 +3,7 @@
 #   rule_files: [edged.rules.yml]
 #   scrape_configs: [{job_name: edged, static_configs: [{targets: ["pi1.local:7480", "pi2.local:7480", "pi3.local:7480"]}]}]
 #
-# docs/metrics.md explains each metric, and what to do. `make acceptance` tries these rules.
+# docs/metrics.md explains each metric, and what to do. Severity info is for what can wait.
 groups:
   - name: edged
     rules:
@@ -135,3 +135,162 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has more Kafka connections than its memory allows"
+      - alert: EdgedNeedlessElections
+        expr: increase(edged_campaigns_total[1h]) / clamp_min(edged_replicas, 1) > 2 and changes(edged_peers_up[1h]) == 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} starts elections although no node was lost: a bad network or a slow card"
+      - alert: EdgedClientsRedirected
+        expr: rate(edged_redirects_total[10m]) > 1
+        for: 30m
+        labels: {severity: info}
+        annotations:
+          summary: "clients keep asking {{ $labels.instance }} for partitions that it does not lead"
+      - alert: EdgedScrubOverdue
+        expr: time() - (edged_scrub_completed_timestamp_seconds > 0) > 2 * (edged_scrub_period_seconds > 0)
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not checked all its records for twice scrub-every; edgectl status says why"
+      - alert: EdgedFramesDropped
+        expr: increase(edged_dropped_frames_total[10m]) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps dropping messages of other nodes; edgectl doctor checks the connections"
+      - alert: EdgedNativePortMisused
+        expr: increase(edged_bad_frames_total[1h]) > 5
+        labels: {severity: info}
+        annotations:
+          summary: "another program keeps connecting to the native port of {{ $labels.instance }}"
+      - alert: EdgedSignInsFail
+        expr: increase(edged_failed_sign_ins_total[1h]) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "sign-ins fail on {{ $labels.instance }}: an outdated password, or password guessing; edgectl events names the address"
+      - alert: EdgedRequestsRefused
+        expr: increase(edged_refusals_total[1h]) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "clients of {{ $labels.instance }} lack a right or a sign-in; edgectl events names them"
+      - alert: EdgedLimitReached
+        expr: increase(edged_limit_refusals_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests at a limit; edgectl status says who fills it"
+      - alert: EdgedConsumersFallBehind
+        expr: min_over_time(edged_consumer_group_lag_records[1h]) > min_over_time(edged_consumer_group_lag_records[1h] offset 1h)
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: "group {{ $labels.group }} has fallen behind in {{ $labels.topic }} for 3 hours"
+      - alert: EdgedLagUnknown
+        expr: edged_consumer_group_unknown_lags > 0
+        for: 10m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} cannot tell the lag of some groups: a leader is away or of an older release"
+      - alert: EdgedSeriesOmitted
+        expr: edged_omitted_series > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} leaves out {{ $value }} series of {{ $labels.metric }}"
+      - alert: EdgedDiskHangs
+        expr: edged_disk_stalled_seconds > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "a sync on {{ $labels.instance }} has taken {{ $value | humanize }} s so far: a worn or failing card"
+      - alert: EdgedWriteAmplificationRises
+        expr: edged_storage_write_amplification_ratio > 2 * edged_storage_write_amplification_ratio offset 1d
+        for: 3h
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} writes twice as much for each byte of records as a day ago"
+      - alert: EdgedCompactionFallsBehind
+        expr: min_over_time(edged_compaction_waiting_bytes[1d]) > min_over_time(edged_compaction_waiting_bytes[1d] offset 1d)
+        for: 1d
+        labels: {severity: info}
+        annotations:
+          summary: "records on {{ $labels.instance }} have waited for compaction for days; edgectl status says why"
+      - alert: EdgedClockJumps
+        expr: increase(edged_clock_steps_total[1h]) > 0 and edged_clock_steps_total > 1
+        labels: {severity: warning}
+        annotations:
+          summary: "the clock of {{ $labels.instance }} has jumped again; check its time synchronisation"
+      - alert: EdgedUpstreamFallsBehind
+        expr: min_over_time(edged_upstream_behind_records[1d]) > 0 and edged_upstream_behind_records > edged_upstream_behind_records offset 1d
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not caught up with the upstream cluster for a day; edgectl upstream says why"
+      - alert: EdgedUpstreamRecordsUnsure
+        expr: edged_upstream_unsure_records_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "the upstream cluster may have records of {{ $labels.instance }} twice; let the upstream user read the topic"
+      - alert: EdgedUpstreamRecordsSetAside
+        expr: edged_upstream_set_aside_records_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has stored records in __set_aside that cannot be forwarded; edgectl events names the cause"
+      - alert: EdgedBridgeRepeats
+        expr: increase(edged_bridge_repeated_total[1h]) > 0 and min_over_time(edged_bridge_connected[1h]) == 1
+        for: 2h
+        labels: {severity: info}
+        annotations:
+          summary: "the MQTT bridge {{ $labels.bridge }} keeps repeating messages although it seems connected"
+      - alert: EdgedBridgeMessagesSetAside
+        expr: edged_bridge_set_aside_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "messages cannot cross the MQTT bridge {{ $labels.bridge }}; read the topic __set_aside"
+      - alert: EdgedBridgeWithoutHolder
+        expr: max without (instance) (edged_bridge_holder) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "no node runs the MQTT bridge {{ $labels.bridge }}; edgectl upstream says why"
+      - alert: EdgedBridgeFallsBehind
+        expr: min_over_time(edged_bridge_behind_records[1h]) > min_over_time(edged_bridge_behind_records[1h] offset 1h)
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: "the MQTT bridge {{ $labels.bridge }} has fallen behind for 3 hours; edgectl upstream says why"
+      - alert: EdgedMQTTStateFills
+        expr: edged_mqtt_state_used_ratio > 0.7
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "MQTT sessions or retained messages near their limit on {{ $labels.instance }}; raise memory-limit, or delete some"
+      - alert: EdgedMQTTMessagesUnlogged
+        expr: increase(edged_mqtt_unlogged_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} delivers QoS 0 messages that it cannot store; edgectl events says why"
+      - alert: EdgedTransactionsTimeOut
+        expr: increase(edged_transactions_total{result="timed_out"}[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "transactions on {{ $labels.instance }} time out: a producer died or hangs, and committed readers wait for it"
+      - alert: EdgedKafkaClientsStall
+        expr: increase(edged_kafka_stalled_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} closes Kafka connections that hold memory and make no progress"
+      - alert: EdgedKafkaBadRequests
+        expr: increase(edged_kafka_bad_requests_total{reason!="version"}[1h]) > 5
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} keeps closing Kafka connections: {{ $labels.reason }}"
+      - alert: EdgedKafkaUnforeseenError
+        expr: edged_kafka_unforeseen_errors_total > 0
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} had no fitting Kafka error for {{ $labels.answer }}: a fault in edged, report it"
+      - alert: EdgedKafkaErrors
+        expr: increase(edged_kafka_errors_total{error!~"NOT_LEADER.*|.*_LEADER_EPOCH|NOT_COORDINATOR|MEMBER_ID_REQUIRED|CONCURRENT_TRANSACTIONS"}[10m]) > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} has answered Kafka clients with {{ $labels.error }} for an hour"

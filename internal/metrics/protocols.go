@@ -34,6 +34,8 @@ func (m *Metrics) registerMQTT() {
 		pick(func(s mqtt.Metrics) int64 { return s.Clients }))
 	m.gauge("edged_mqtt_state_bytes", "Memory of the MQTT sessions and retained messages of the cluster.",
 		pick(func(s mqtt.Metrics) int64 { return s.StateBytes }))
+	m.gauge("edged_mqtt_state_used_ratio", "Used part of the memory for MQTT sessions or for retained topics, whichever is fuller.",
+		func() float64 { return m.src.MQTT.Metrics().StateUsed })
 	m.counter("edged_mqtt_in_total", "Messages that MQTT clients have published.",
 		pick(func(s mqtt.Metrics) int64 { return s.In }))
 	m.counter("edged_mqtt_out_total", "Messages sent to MQTT clients.",

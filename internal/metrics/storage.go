@@ -31,6 +31,7 @@ func (m *Metrics) registerDisk() {
 type Damage struct {
 	Repairs, LostOffsets, ScrubbedBytes int64
 	ScrubCompleted                      int64 // Unix seconds; 0 before the first complete scrub
+	ScrubPeriod                         int64 // seconds; 0 for no scrub
 }
 
 // registerDamage registers the metrics of the scrub and of repairs in place.
@@ -44,4 +45,6 @@ func (m *Metrics) registerDamage() {
 		func() float64 { return float64(damage().ScrubbedBytes) })
 	m.gauge("edged_scrub_completed_timestamp_seconds", "When the last complete scrub ended; 0 before the first.",
 		func() float64 { return float64(damage().ScrubCompleted) })
+	m.gauge("edged_scrub_period_seconds", "The setting scrub-every; 0 for no scrub.",
+		func() float64 { return float64(damage().ScrubPeriod) })
 }

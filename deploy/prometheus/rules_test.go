@@ -1,0 +1,95 @@
+// Package prometheus holds the alert rules; its tests hold them to the manual.
+package prometheus
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var (
+	rule     = regexp.MustCompile(`- alert: (\w+)\n +expr: (.+)`)
+	metric   = regexp.MustCompile(`\bedged_[a-z_]+`)
+	row      = regexp.MustCompile("(?m)^\\| `(edged_[a-z_]+)` \\|.*\\|(.*)\\|$")
+	alarming = regexp.MustCompile(`(?i)\b(alerts?|alarming|attention|watch|above 0|rises|grows|lost|missing|dropped|twice)\b`)
+)
+
+func read(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// rules returns the metric that each alert is about: the first of its expression.
+func rules(t *testing.T) map[string]string {
+	t.Helper()
+	text, about := read(t, "edged.rules.yml"), map[string]string{}
+	for _, m := range rule.FindAllStringSubmatch(text, -1) {
+		about[m[1]] = metric.FindString(m[2])
+	}
+	if n := strings.Count(text, "- alert:"); n == 0 || n != len(about) {
+		t.Fatalf("%d of %d rules were read; each needs a name of its own, and expr in the next line", len(about), n)
+	}
+	return about
+}
+
+func TestRules_areThoseOfTheManual(t *testing.T) {
+	hasRule, inTable := map[string]bool{}, map[string]bool{}
+	for _, m := range row.FindAllStringSubmatch(read(t, "../../docs/metrics.md"), -1) {
+		inTable[m[1]] = strings.TrimSpace(m[2]) != ""
+	}
+	for alert, name := range rules(t) {
+		hasRule[name] = true
+		if !inTable[name] && alert != "EdgedDown" {
+			t.Errorf("docs/metrics.md does not say when %s fires for %q", alert, name)
+		}
+	}
+	for name, alerts := range inTable {
+		if alerts && !hasRule[name] {
+			t.Errorf("docs/metrics.md promises an alert for %s, and there is no rule", name)
+		}
+	}
+	pages, err := filepath.Glob("../../docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, page := range append(pages, "../../README.md", "../systemd/edged.toml") {
+		for line := range strings.Lines(read(t, page)) {
+			if row.MatchString(line) || !alarming.MatchString(line) {
+				continue
+			}
+			for _, name := range metric.FindAllString(line, -1) {
+				if _, isMetric := inTable[name]; isMetric && !hasRule[name] {
+					t.Errorf("%s warns of %s, and there is no rule", page, name)
+				}
+			}
+		}
+	}
+}
+
+func TestRules_eachFiresInATest(t *testing.T) {
+	tests := read(t, "edged.rules.test.yml")
+	for alert := range rules(t) {
+		if !strings.Contains(tests, `{alertname="`+alert+`"}', value: 1}`) {
+			t.Errorf("edged.rules.test.yml never sees %s fire", alert)
+		}
+	}
+}
+
+func TestRules_passTheirTests(t *testing.T) {
+	tool, err := exec.LookPath("promtool")
+	if err != nil || testing.Short() {
+		t.Skip("it needs promtool, of Debian's package prometheus, and some seconds")
+	}
+	for _, args := range []string{"check rules --lint=all --lint-fatal edged.rules.yml", "test rules edged.rules.test.yml"} {
+		if out, err := exec.Command(tool, strings.Fields(args)...).CombinedOutput(); err != nil {
+			t.Errorf("promtool %s: %v\n%s", args, err, out)
+		}
+	}
+}
