@@ -71,3 +71,8 @@ WEEK ?= $(CURDIR)/bin/week
 .PHONY: bench-week
 bench-week: ## measure last values and one key's day in 12 million records, which stay in WEEK=bin/week
 	EDGED_WEEK=$(WEEK) go test -count=1 -v -timeout 1h -run '^TestWeek$$' ./test
+
+EMBED_CGO ?= 0 1
+.PHONY: try-embed
+try-embed: ## build and run the example of docs/embed.md as another module, without and with cgo
+	mk/try-embed $(EMBED_CGO)

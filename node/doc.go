@@ -11,6 +11,7 @@
 // the metrics. A package that calls back gets a small interface, which a type named ...Deps implements.
 //
 //	start and stop      node.go, ports.go, router.go, member.go (joining), identity.go (clones), reopen.go (failed disk)
+//	other programs      embed.go (a node inside one)
 //	the metadata        propose.go (change it), reconcile.go (follow it), autopilot.go and moves.go (lead it)
 //	damage              scrub.go (find it), patcher.go and salvage.go (repair in place), repair*.go (replace replicas)
 //	two replicas        stale.go (one continues alone)

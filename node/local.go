@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"edged/internal/pairing"
 	"fmt"
 	"io"
 	"net"
@@ -12,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/pairing"
+	"edged/internal/reload"
 	"edged/metadata"
 	"edged/rights"
 	"edged/transport"
@@ -45,13 +46,15 @@ func (n *Node) openLocal() {
 	}
 	n.ports.local = ln
 	n.ports.localAccept = transport.New(transport.Config{MaxConns: maxLocal, Logger: n.log, Route: func(first [4]byte) transport.Handler {
-		if string(first[:]) == pairing.Magic {
+		switch string(first[:]) {
+		case pairing.Magic:
 			return n.servePairingCall
+		case reload.Magic:
+			return n.serveReload
+		case wire.LocalMagic:
+			return n.serveLocal
 		}
-		if string(first[:]) != wire.LocalMagic {
-			return nil
-		}
-		return n.serveLocal
+		return nil
 	}})
 }
 

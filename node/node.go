@@ -57,6 +57,8 @@ type Options struct {
 	// Reopen lets Run return a *ReopenError when a store that had stopped writing could go on. The caller then makes a
 	// new Node.
 	Reopen bool
+	// Reload, if set, serves edged reload: it loads the settings and returns the result of Node.Reload.
+	Reload func() error
 
 	// The rest lets a simulator replace the machine.
 	FS     vfs.FS

@@ -1,8 +1,15 @@
 package node
 
 import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
 	"edged/internal/bridge"
 	"edged/internal/listener"
+	"edged/internal/reload"
 	"edged/node/board"
 	"edged/transport/mqtt"
 	"edged/transport/secure"
@@ -25,6 +32,9 @@ func (n *Node) Reload(cfg Config, err error) error {
 	var keys *secure.Keys
 	if err == nil {
 		keys, err = n.ports.trust.LoadKeys(cfg)
+	}
+	if err == nil {
+		err = checkRenewed(n.ports.trust.Keys(), keys, n.board.Clock.Time())
 	}
 	var listenerKeys []*listener.Keys
 	if err == nil {
@@ -56,4 +66,38 @@ func (n *Node) Reload(cfg Config, err error) error {
 	n.board.Events.Add(board.EventConfig, "the settings were read again")
 	n.wake()
 	return nil
+}
+
+// checkRenewed refuses an expired certificate in place of a valid one. now is zero if the clock is not trusted.
+func checkRenewed(old, next *secure.Keys, now time.Time) error {
+	if old == nil || next == nil {
+		return nil
+	}
+	check := func(setting string, was, is *x509.Certificate) error {
+		if was == nil || is == nil || now.After(was.NotAfter) || !now.After(is.NotAfter) {
+			return nil
+		}
+		return fmt.Errorf("the new certificate in %s expired on %s; put a valid one there", setting, is.NotAfter.Format(time.DateOnly))
+	}
+	return errors.Join(check("tls-cert", old.Own(), next.Own()), check("tls-server-cert", old.Served(), next.Served()))
+}
+
+// serveReload serves edged reload, on the Unix socket.
+func (n *Node) serveReload(nc net.Conn) {
+	err := reload.Serve(nc, func() error {
+		if n.opts.Reload == nil {
+			return errors.New("this node is part of another program, which has its settings")
+		}
+		err := n.Alive(n.ctx)
+		switch {
+		case n.shutdown.stopping.Load():
+			return errors.New("the node is stopping")
+		case err != nil:
+			return fmt.Errorf("the node hangs: %w; restart it", err)
+		}
+		return n.opts.Reload()
+	})
+	if err != nil {
+		n.log.Debug("edged reload got no answer", "err", err)
+	}
 }

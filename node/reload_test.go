@@ -11,8 +11,11 @@ import (
 	"time"
 
 	"edged/gossip"
+	"edged/internal/reload"
 	"edged/node/board"
 	"edged/node/config"
+	"edged/transport/secure"
+	"edged/transport/wire"
 )
 
 // What can change while the node runs does; if anything else has changed nothing does, and it is named.
@@ -90,4 +93,62 @@ func TestReload_readsTheSecretAgain(t *testing.T) {
 	if err := n.Reload(none, nil); err == nil || !strings.Contains(err.Error(), "cluster-secret-file is not set any more") {
 		t.Errorf("no secret: %v", err)
 	}
+}
+
+func TestReload_keepsAValidCertificateRatherThanAnExpiredOne(t *testing.T) {
+	t.Parallel()
+	now, dir := time.Now(), t.TempDir()
+	authority, err := secure.NewAuthority("test", now.AddDate(-1, 0, 0), now.AddDate(1, 0, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(dir, "server.pem")
+	issue := func(until time.Time) {
+		p, err := authority.Issue(secure.Request{Name: "n", Hosts: []string{"127.0.0.1"}, From: now.AddDate(0, -1, 0), Until: until})
+		if err := errors.Join(err, os.WriteFile(file, slices.Concat(p.Cert, p.Key), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	issue(now.AddDate(0, 1, 0))
+	n := startNodeWith(t, t.TempDir(), func(c *Config, _ *Options) { c.TLSServerCert, c.TLSServerKey, c.ClockTrust = file, file, "always" }, 0)
+	awaitReady(t, n)
+	n.checkClock()
+	issue(now.AddDate(0, 0, -1))
+	if err := n.Reload(n.Config(), nil); err == nil || !strings.Contains(err.Error(), "tls-server-cert expired on") {
+		t.Errorf("an expired certificate: %v", err)
+	}
+	keys := n.ports.trust.Keys()
+	if keys.Served().NotAfter.Before(now) {
+		t.Error("it is served")
+	}
+	if err := checkRenewed(keys, keys, now.AddDate(0, 2, 0)); err != nil {
+		t.Errorf("one that has expired in use holds up other settings: %v", err)
+	}
+}
+
+func TestReload_aNodeThatHangsOrStopsRefusesARequest(t *testing.T) {
+	t.Parallel()
+	dir, err := os.MkdirTemp("", "") // short enough for a socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	cfg := embeddedConfig(dir)
+	n, err := New(cfg, Options{Reload: func() error { t.Error("it reloads"); return nil }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.closeOpened()
+	stuck := n.ports.watched[0]
+	stuck.epoch = stuck.epoch.Add(-time.Hour)
+	stuck.returned.Store(1)
+	go func() { _ = n.ports.localAccept.Serve(n.ports.local) }() // until closeOpened
+	expect := func(want string) {
+		if err := reload.Request(t.Context(), filepath.Join(dir, wire.LocalSocket)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+	expect("the node hangs: the listener")
+	n.shutdown.stopping.Store(true)
+	expect("the node is stopping")
 }

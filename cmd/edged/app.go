@@ -39,6 +39,7 @@ func newApp() *cli.App {
 		Usage: "run a node of an edge streaming cluster that speaks Kafka",
 		UsageText: `edged [settings]
 edged config validate|show [settings]
+edged reload [--config FILE] [--data-dir DIR]
 edged restore [--set-aside] [settings] DIR
 edged version`,
 		Description: `Without a command, edged runs the node until it is interrupted. It needs no
@@ -65,7 +66,7 @@ variable, and a variable over the file.`,
 			}
 			return serve(cfg, func() (config.Config, error) { return load(c, "") })
 		},
-		Commands: []*cli.Command{configCommand(), restoreCommand(), versionCommand()},
+		Commands: []*cli.Command{configCommand(), reloadCommand(), restoreCommand(), versionCommand()},
 		// Func run prints errors, once.
 		ExitErrHandler: func(*cli.Context, error) {},
 		OnUsageError:   onUsageError,
@@ -166,7 +167,7 @@ func settingFlags() []cli.Flag {
 // named, it uses fallback if that exists, and says so.
 func load(c *cli.Context, fallback string) (config.Config, error) {
 	given := map[string][]string{}
-	for _, s := range append(config.Settings(), config.Setting{Name: "config"}) {
+	for _, s := range config.Settings() {
 		for _, at := range c.Lineage() {
 			if at.Command == nil || !isSet(at, s.Name) {
 				continue
@@ -179,15 +180,22 @@ func load(c *cli.Context, fallback string) (config.Config, error) {
 			break
 		}
 	}
-	in := config.Inputs{Flags: given, LookupEnv: os.LookupEnv, File: os.Getenv("EDGED_CONFIG")}
-	if f := given["config"]; f != nil {
-		in.File = f[0]
-	}
+	in := config.Inputs{Flags: given, LookupEnv: os.LookupEnv, File: settingsFileOf(c)}
 	if _, err := os.Stat(fallback); in.File == "" && !errors.Is(err, fs.ErrNotExist) {
 		in.File, in.LookupEnv = fallback, lookupAsService
 		fmt.Fprintln(c.App.ErrWriter, "edged: using "+fallback+"; name another file with --config")
 	}
 	return config.Load(in)
+}
+
+// settingsFileOf returns the file that the last --config or else $EDGED_CONFIG names.
+func settingsFileOf(c *cli.Context) string {
+	for _, at := range c.Lineage() {
+		if at.Command != nil && isSet(at, "config") {
+			return at.String("config")
+		}
+	}
+	return os.Getenv("EDGED_CONFIG")
 }
 
 // isSet reports whether a flag was given to exactly this command.

@@ -8,15 +8,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
+	_ "net/http/pprof" // the node serves these handlers; see node.profiler
 	"os"
 	"os/signal"
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -70,7 +69,7 @@ func run(args []string) int {
 const duplicateSignalWindow = time.Second
 
 // serve runs the node until a signal ends it. The first SIGTERM or SIGINT stops the node after it has handed over its
-// leaderships. A second one, after duplicateSignalWindow, exits at once. SIGHUP reloads the settings by calling
+// leaderships. A second one, after duplicateSignalWindow, exits at once. SIGHUP and edged reload call
 // loadConfig.
 func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 	addSpareProc()
@@ -87,13 +86,15 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 	cfg.Budget().Apply()
 	sd := newNotifier(os.Getenv("NOTIFY_SOCKET"), log)
 	defer sd.close()
+	defer linkSocket(cfg.DataDir, log)()
 	var running atomic.Pointer[node.Node]
+	settings := &reloader{running: &running, load: loadConfig, log: log, level: level}
 	go func() {
 		var stopping time.Time
 		for s := range signals {
 			switch n := running.Load(); {
 			case s == syscall.SIGHUP && n != nil && ctx.Err() == nil:
-				reload(n, sd, log, level, loadConfig)
+				settings.onSignal(sd)
 			case s == syscall.SIGHUP: // the node is starting or stopping
 			case ctx.Err() == nil:
 				stopping = time.Now()
@@ -124,6 +125,7 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 		err := waitForDiskSpace(ctx, log, sd.status, func() (err error) {
 			n, err = node.New(cfg, node.Options{
 				Logger: log, Version: version, Built: built(), Status: status, Quiet: debug.FreeOSMemory, Reopen: true,
+				Reload: settings.onRequest,
 			})
 			return err
 		})
@@ -136,7 +138,7 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 		if err = n.Run(ctx); err == nil {
 			log.Info("stopped")
 		}
-		cfg = n.Config() // SIGHUP may have changed it
+		cfg = n.Config() // a reload may have changed it
 		return err
 	})
 }
@@ -230,21 +232,6 @@ func runWithReopen(ctx context.Context, running *atomic.Pointer[node.Node], stat
 func built() time.Time {
 	t, _ := time.Parse(time.RFC3339, date) // zero without a date
 	return t
-}
-
-// reload loads the settings again. If they have faults, or a change needs a restart, the node keeps its old settings
-// and the log says why.
-func reload(n *node.Node, sd *notifier, log *slog.Logger, level *slog.LevelVar, loadConfig func() (config.Config, error)) {
-	sd.reloading()
-	defer sd.ready()
-	if err := n.Reload(loadConfig()); err != nil {
-		for line := range strings.Lines(err.Error()) {
-			log.Error("the settings were not taken: " + strings.TrimRight(line, "\n"))
-		}
-		return
-	}
-	level.Set(n.Config().Level())
-	log.Info("the settings were read again")
 }
 
 // usageError is a mistake on the command line.

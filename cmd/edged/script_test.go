@@ -82,7 +82,7 @@ type scene struct {
 const scriptTimeout = 20 * time.Second
 
 // listening DIR waits until a new process has opened its listeners on the data in DIR, and
-// demands that it is the same node as before, if there was one. $NATIVE is its address.
+// demands that it is the same node as before, if there was one. $NATIVE is its address, $PID its process.
 func listening(ts *testscript.TestScript, _ bool, args []string) {
 	s := ts.Value("scene").(*scene)
 	file := ts.MkAbs(filepath.Join(args[0], "addresses.json"))
@@ -95,6 +95,7 @@ func listening(ts *testscript.TestScript, _ bool, args []string) {
 			}
 			s.node = a
 			ts.Setenv("NATIVE", a.Native)
+			ts.Setenv("PID", fmt.Sprint(a.PID))
 			return
 		}
 		select {
