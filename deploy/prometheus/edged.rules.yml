@@ -1,8 +1,4 @@
-# Alerts for Prometheus. The job that scrapes the nodes (http-addr, port 7480) must be called edged:
-#
-#   rule_files: [edged.rules.yml]
-#   scrape_configs: [{job_name: edged, static_configs: [{targets: ["pi1.local:7480", "pi2.local:7480", "pi3.local:7480"]}]}]
-#
+# Alerts for Prometheus. The job that scrapes the nodes must be called edged: see docs/recipes.md.
 # docs/metrics.md explains each metric, and what to do. Severity info is for what can wait.
 groups:
   - name: edged

@@ -74,10 +74,10 @@ func TestRules_areThoseOfTheManual(t *testing.T) {
 }
 
 func TestRules_eachFiresInATest(t *testing.T) {
-	tests := read(t, "edged.rules.test.yml")
+	tests := read(t, "edged.rules.test.yml") + read(t, "edged.trends.test.yml")
 	for alert := range rules(t) {
 		if !strings.Contains(tests, `{alertname="`+alert+`"}', value: 1}`) {
-			t.Errorf("edged.rules.test.yml never sees %s fire", alert)
+			t.Errorf("no test of promtool sees %s fire", alert)
 		}
 	}
 }
@@ -87,7 +87,9 @@ func TestRules_passTheirTests(t *testing.T) {
 	if err != nil || testing.Short() {
 		t.Skip("it needs promtool, of Debian's package prometheus, and some seconds")
 	}
-	for _, args := range []string{"check rules --lint=all --lint-fatal edged.rules.yml", "test rules edged.rules.test.yml"} {
+	for _, args := range []string{
+		"check rules --lint=all --lint-fatal edged.rules.yml", "test rules edged.rules.test.yml edged.trends.test.yml",
+	} {
 		if out, err := exec.Command(tool, strings.Fields(args)...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %s: %v\n%s", args, err, out)
 		}
