@@ -51,7 +51,8 @@ func (r *recipeRun) startPrometheus() string {
 	const faster = "global: {scrape_interval: 2s, evaluation_interval: 2s}\n"
 	settings := r.file("prometheus.yml", faster+r.block("yaml", "/usr/share/edged/edged.rules.yml", rules))
 	addr := freePort(r.t, "127.0.0.1")
-	serve(r.t, filepath.Dir(settings), nil, "prometheus", "--config.file", settings, "--storage.tsdb.path", "data", "--web.listen-address", addr)
+	serve(r.t, filepath.Dir(settings), nil, "prometheus", "--config.file", settings,
+		"--storage.tsdb.path", "data", "--web.listen-address", addr)
 	r.awaitSeries("http://"+addr, `edged_ready{job="edged"} == 1`)
 	return "http://" + addr
 }

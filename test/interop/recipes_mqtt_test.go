@@ -172,7 +172,8 @@ func playNodeRED(r *recipeRun) string {
 		r.t.Fatal(err)
 	}
 	defer cl.Close()
-	if err := cl.ProduceSync(r.t.Context(), &kgo.Record{Topic: "mqtt", Key: []byte("plant/temp"), Value: []byte("22.5")}).FirstErr(); err != nil {
+	record := &kgo.Record{Topic: "mqtt", Key: []byte("plant/temp"), Value: []byte("22.5")}
+	if err := cl.ProduceSync(r.t.Context(), record).FirstErr(); err != nil {
 		r.t.Fatal(err)
 	}
 	r.shows("display/temp", `"22.5"`)
