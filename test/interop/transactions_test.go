@@ -209,10 +209,10 @@ func (s *copying) end(m *copier) {
 }
 
 // mayEnd reports whether a copier has ended for a reason that it has with Apache Kafka too: it was fenced, because its transaction
-// timed out, or it is franz-go, which gives up when its coordinator refuses connections.
+// timed out, or it is franz-go, which gives up when a killed node refuses or drops a new connection.
 func (m *copier) mayEnd() bool {
 	said := m.stderr.String()
-	if m.client.name == "kgo" && strings.Contains(lastLine(said), "connection refused") {
+	if m.client.name == "kgo" && tolerated(lastLine(said), []string{"connection refused", "closed the connection immediately"}) {
 		return true
 	}
 	return regexp.MustCompile(`(?i)fenced|old epoch`).MatchString(tail(said))
@@ -298,20 +298,21 @@ func (s *copying) txnCoordinator(id string) *node {
 	return s.c.byID(found)
 }
 
-// catchUp waits until a reader has got, of each output, as many records as the input has now.
+// catchUp waits until a reader has got, of each output, as many records as the input has now. On a busy machine that may take long,
+// but no output may stand still.
 func (s *copying) catchUp(reader *numbers) {
 	want := max(s.fed.count(txnInput), 1)
-	err := nodeproc.Await(3*waitTimeout, 200*time.Millisecond, func() error {
-		s.supervise()
-		for _, topic := range s.outputs {
-			if got := reader.count(topic); got < want {
-				return errors.Join(reader.fault(), fmt.Errorf("%s has %d of %d records", topic, got, want))
+	for _, topic := range s.outputs {
+		for got := reader.count(topic); got < want; got = reader.count(topic) {
+			if err := nodeproc.Await(3*waitTimeout, 200*time.Millisecond, func() error {
+				if s.supervise(); reader.count(topic) == got {
+					return errors.Join(reader.fault(), fmt.Errorf("%s stays at %d of %d records", topic, got, want))
+				}
+				return nil
+			}); err != nil {
+				s.t.Fatal(err)
 			}
 		}
-		return nil
-	})
-	if err != nil {
-		s.t.Fatal(err)
 	}
 }
 

@@ -7,10 +7,11 @@ import org.apache.kafka.streams.kstream.Consumed;
 import org.apache.kafka.streams.kstream.Grouped;
 import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
+import org.apache.kafka.streams.state.Stores;
 
 /**
  * Counts the records of each key with Streams, exactly once, and writes every count. The records pass a repartition topic, and the
- * counts a compacted changelog. The command line is that of main.go, followed by a directory for the state.
+ * counts a compacted changelog, from which every start restores them. The command line is that of main.go, followed by a directory.
  */
 class Counter {
     public static void main(String[] args) {
@@ -29,7 +30,7 @@ class Counter {
         var builder = new StreamsBuilder();
         builder.stream(args[1], Consumed.with(text, text))
             .groupBy((key, value) -> key, Grouped.with("keys", text, text))
-            .count(Materialized.as("counts"))
+            .count(Materialized.as(Stores.inMemoryKeyValueStore("counts")))
             .toStream()
             .mapValues(count -> count.toString())
             .to(args[2], Produced.with(text, text));
