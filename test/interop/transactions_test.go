@@ -209,13 +209,14 @@ func (s *copying) end(m *copier) {
 }
 
 // mayEnd reports whether a copier has ended for a reason that it has with Apache Kafka too: it was fenced, because its transaction
-// timed out, or it is franz-go, which gives up when a killed node refuses or drops a new connection.
+// timed out, or it is franz-go, which gives up when a killed node refuses or drops a new connection, or it is librdkafka,
+// which hangs (see send_offsets in copier.py).
 func (m *copier) mayEnd() bool {
 	said := m.stderr.String()
 	if m.client.name == "kgo" && tolerated(lastLine(said), []string{"connection refused", "closed the connection immediately"}) {
 		return true
 	}
-	return regexp.MustCompile(`(?i)fenced|old epoch`).MatchString(tail(said))
+	return regexp.MustCompile(`(?i)fenced|old epoch|in send_offsets\n.*line \d+ in copy`).MatchString(tail(said))
 }
 
 func lastLine(text string) string {

@@ -1,4 +1,5 @@
 """Copies a topic in transactions with confluent-kafka; main.go describes the command line."""
+import faulthandler
 import itertools
 import sys
 import time
@@ -22,6 +23,18 @@ def retried(call, *args):
             print(e, file=sys.stderr)
 
 
+def send_offsets(offsets):
+    """Ends the program if librdkafka hangs, as it can after the group's coordinator has left the list of brokers.
+
+    https://github.com/confluentinc/librdkafka/issues/5511
+    """
+    faulthandler.dump_traceback_later(20, exit=True)
+    try:
+        retried(producer.send_offsets_to_transaction, offsets, consumer.consumer_group_metadata())
+    finally:
+        faulthandler.cancel_dump_traceback_later()
+
+
 def copy(records, commit):
     """Returns whether the transaction is committed."""
     ends = {r.partition(): TopicPartition(source, r.partition(), r.offset() + 1) for r in records}
@@ -30,7 +43,7 @@ def copy(records, commit):
         for r in records:
             producer.produce(target, key=r.key(), value=r.value())
         producer.flush()
-        retried(producer.send_offsets_to_transaction, list(ends.values()), consumer.consumer_group_metadata())
+        send_offsets(list(ends.values()))
         time.sleep(0.2)
         if commit:
             retried(producer.commit_transaction)
