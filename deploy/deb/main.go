@@ -1,4 +1,4 @@
-// Command deb packs the Debian packages of edged from binaries that make has built.
+// Command deb packs the Debian packages of edged, or its container image, from binaries that make has built.
 //
 // It is a module of its own: what it needs is no part of edged. The same sources give the same
 // packages, byte by byte: every time in them is that of the commit.
@@ -30,7 +30,7 @@ var architectures = map[string]string{"armhf": "armv6", "arm64": "arm64", "amd64
 // packing is one run: from the sources in root and the binaries in bin into out.
 type packing struct {
 	root, bin, out string
-	version        string // for Debian
+	version        string
 	maintainer     string
 	date           time.Time
 	made           string // files that are made on the way
@@ -43,34 +43,50 @@ func main() {
 	maintainer := flag.String("maintainer", "The edged authors <edged@localhost.localdomain>", "who answers for the packages")
 	out := flag.String("out", "", "where the packages go; dist of the sources if empty")
 	arches := flag.String("arch", "armhf arm64 amd64", "Debian's names of the architectures")
+	image := flag.String("image", "", "pack the container image instead, for these platforms")
 	flag.Parse()
-	if err := run(*root, *version, *date, *maintainer, *out, strings.Fields(*arches)); err != nil {
+	var err error
+	if platforms := strings.Fields(*image); len(platforms) > 0 {
+		err = packImages(*root, *version, *date, *out, platforms)
+	} else {
+		err = run(*root, *version, *date, *maintainer, *out, strings.Fields(*arches))
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "deb:", err)
 		os.Exit(1)
 	}
 }
 
-func run(root, version, date, maintainer, out string, arches []string) error {
+// newPacking prepares a run. The caller removes the directory made.
+func newPacking(root, version, date, out string) (*packing, error) {
 	when, err := time.Parse(time.RFC3339, date)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	root, err = filepath.Abs(root)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if out == "" {
 		out = filepath.Join(root, "dist")
 	}
 	if err := os.MkdirAll(out, 0o755); err != nil {
-		return err
+		return nil, err
 	}
 	made, err := os.MkdirTemp("", "edged-deb")
 	if err != nil {
+		return nil, err
+	}
+	return &packing{root: root, bin: filepath.Join(root, "bin"), out: out, version: version, date: when, made: made}, nil
+}
+
+func run(root, version, date, maintainer, out string, arches []string) error {
+	p, err := newPacking(root, version, date, out)
+	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(made)
-	p := packing{root: root, bin: filepath.Join(root, "bin"), out: out, version: debianVersion(version), maintainer: maintainer, date: when, made: made}
+	defer func() { _ = os.RemoveAll(p.made) }()
+	p.version, p.maintainer = debianVersion(version), maintainer
 	if err := p.makeFiles(arches[0]); err != nil {
 		return err
 	}
@@ -112,7 +128,7 @@ func (p *packing) makeFiles(arch string) error {
 	if err := p.compress("changelog.gz", []byte(changes)); err != nil {
 		return err
 	}
-	licences, err := p.licences(arch)
+	licences, err := p.licences(architectures[arch])
 	if err != nil {
 		return err
 	}
@@ -135,10 +151,10 @@ func (p *packing) compress(name string, content []byte) error {
 }
 
 // licences gathers the licence texts of all modules that are built into the programs.
-func (p *packing) licences(arch string) ([]byte, error) {
+func (p *packing) licences(platform string) ([]byte, error) {
 	modules := map[string]bool{}
 	for _, command := range []string{"edged", "edgectl"} {
-		info, err := buildinfo.ReadFile(filepath.Join(p.bin, "linux-"+architectures[arch], command))
+		info, err := buildinfo.ReadFile(filepath.Join(p.bin, "linux-"+platform, command))
 		if err != nil {
 			return nil, err
 		}
