@@ -166,4 +166,4 @@ docs: ## write the manual pages that are made from the code
 picture: build ## draw docs/leader-dies.svg from a run of the demo
 	go run ./internal/demo -picture docs/leader-dies.svg
 
-include mk/release.mk mk/long.mk mk/boards.mk mk/interop.mk
+include mk/release.mk mk/image.mk mk/long.mk mk/boards.mk mk/interop.mk

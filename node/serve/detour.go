@@ -41,7 +41,7 @@ func (e *Elsewhere) Unfit() bool {
 func (e *Elsewhere) Detours(at kafka.Listener) (d kafka.Detours) {
 	unfit, cutOff := e.Unfit(), e.cutOff()
 	for _, node := range e.srv.View.Picture().NodesSorted() {
-		endpoint, ok := endpointFor(at, node.ID, node.KafkaAddr)
+		endpoint, ok := e.srv.endpoint(at, node.ID, node.KafkaAddr)
 		if !ok || node.ID == e.srv.View.Self() {
 			continue
 		}

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"edged/node/board"
 	"net"
 	"net/netip"
 	"slices"
@@ -36,13 +37,13 @@ func (b kafkaBroker) Cluster(at kafka.Listener) kafka.Cluster {
 		if node.ID == self.Node {
 			listeners = srv.Node.KafkaAddr() // the metadata may lag behind
 		}
-		if e, ok := endpointFor(at, node.ID, listeners); ok {
+		if e, ok := srv.endpoint(at, node.ID, listeners); ok {
 			e.Rack = node.Zone
 			c.Nodes = append(c.Nodes, e)
 		}
 	}
 	if len(c.Nodes) == 0 {
-		if e, ok := endpointFor(at, self.Node, srv.Node.KafkaAddr()); ok {
+		if e, ok := srv.endpoint(at, self.Node, srv.Node.KafkaAddr()); ok {
 			c.Nodes = []kafka.Endpoint{e}
 		}
 	}
@@ -50,6 +51,15 @@ func (b kafkaBroker) Cluster(at kafka.Listener) kafka.Cluster {
 		c.Controller = leader
 	}
 	return c
+}
+
+// endpoint is endpointFor, but in a container a loopback address that was set stays. It is that of the container's host,
+// whose clients come through a published port and only seem to be elsewhere.
+func (srv *Server) endpoint(at kafka.Listener, id record.NodeID, listeners string) (kafka.Endpoint, bool) {
+	if (at.Name != "" || srv.Settings.KafkaAdvertise != "") && board.InContainer() {
+		at.Remote = "127.0.0.1:0"
+	}
+	return endpointFor(at, id, listeners)
 }
 
 // endpointFor picks the address of a node for a client that is connected to one of our listeners. A node with an
