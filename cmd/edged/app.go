@@ -39,6 +39,7 @@ func newApp() *cli.App {
 		Usage: "run a node of an edge streaming cluster that speaks Kafka",
 		UsageText: `edged [settings]
 edged config validate|show [settings]
+edged health [settings]
 edged reload [--config FILE] [--data-dir DIR]
 edged restore [--set-aside] [settings] DIR
 edged version`,
@@ -66,7 +67,7 @@ variable, and a variable over the file.`,
 			}
 			return serve(cfg, func() (config.Config, error) { return load(c, "") })
 		},
-		Commands: []*cli.Command{configCommand(), reloadCommand(), restoreCommand(), versionCommand()},
+		Commands: []*cli.Command{configCommand(), healthCommand(), reloadCommand(), restoreCommand(), versionCommand()},
 		// Func run prints errors, once.
 		ExitErrHandler: func(*cli.Context, error) {},
 		OnUsageError:   onUsageError,

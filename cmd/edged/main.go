@@ -83,6 +83,7 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 	for _, line := range config.StrayVariables(os.Environ()) {
 		log.Warn(line)
 	}
+	explainKafkaAddress(log, cfg)
 	cfg.Budget().Apply()
 	sd := newNotifier(os.Getenv("NOTIFY_SOCKET"), log)
 	defer sd.close()
@@ -130,7 +131,7 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 			return err
 		})
 		if err != nil {
-			return unitError(err, cfg.DataDir, os.Getenv("STATE_DIRECTORY"))
+			return unitError(containerError(err, cfg.DataDir), cfg.DataDir, os.Getenv("STATE_DIRECTORY"))
 		}
 		running.Store(n)
 		sd.ready()

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"edged/node"
+	"edged/node/board"
+	"edged/node/config"
+
+	"github.com/urfave/cli/v2"
+)
+
+const (
+	healthTimeout  = 10 * time.Second
+	maxHealthBytes = 4 << 10 // of addresses.json, and of the node's answer
+)
+
+// healthCommand is the health check of the container image, which has no curl.
+func healthCommand() *cli.Command {
+	return &cli.Command{
+		Name: "health", Usage: "exit with 0 if the node on this machine works, and with 1 if not",
+		HideHelpCommand: true, OnUsageError: onUsageError, Flags: settingFlags(),
+		Description: `This is the health check of a container. It asks the node's /livez, so a node
+that waits for other nodes is healthy. "edgectl status" describes the cluster.`,
+		Action: func(c *cli.Context) error {
+			if c.Args().Present() {
+				return usage(c, "unexpected argument %q", c.Args().First())
+			}
+			cfg, _ := load(c, "") // the node may have flags that complete these settings
+			if err := checkHealth(c.Context, httpAddrOf(cfg)); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintln(c.App.Writer, "ok")
+			return err
+		},
+	}
+}
+
+// httpAddrOf returns where the node of a data directory serves HTTP. Its own note wins, because it may have had a flag.
+func httpAddrOf(cfg config.Config) string {
+	var at node.Addrs
+	b, err := board.ReadFile(filepath.Join(cfg.DataDir, "addresses.json"), maxHealthBytes)
+	if err != nil || json.Unmarshal(b, &at) != nil || at.HTTP == "" {
+		return cfg.HTTPAddr
+	}
+	return at.HTTP
+}
+
+func checkHealth(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/livez", nil)
+	if err != nil {
+		return fmt.Errorf("http-addr is %q: %w", addr, err)
+	}
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req) // never through $HTTP_PROXY
+	if err != nil {
+		return fmt.Errorf("the node does not answer at %s: %w; see its log", addr, err)
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if resp.StatusCode == http.StatusOK {
+		return nil
+	}
+	why, _ := io.ReadAll(io.LimitReader(resp.Body, maxHealthBytes)) // the status is enough without it
+	return fmt.Errorf("the node at %s answers %d: %q", addr, resp.StatusCode, strings.TrimSpace(string(why)))
+}
+
+// containerError says what to do if the user of a container may not write its volume.
+func containerError(err error, dir string) error {
+	if !board.InContainer() || !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	return &config.Error{Faults: []string{fmt.Sprintf("%v. This container runs as user %d, who must own the volume at %s: "+
+		"on the host, type `sudo chown -R %[2]d:%[4]d` and the directory that is mounted there", err, os.Getuid(), dir, os.Getgid())}}
+}
+
+// explainKafkaAddress says what a published Kafka port needs. A node cannot find out the host's address and port.
+func explainKafkaAddress(log *slog.Logger, cfg config.Config) {
+	if board.InContainer() && cfg.Advertise == "" && cfg.KafkaAdvertise == "" && len(cfg.KafkaListeners) == 0 {
+		log.Info("Kafka clients are sent to this container's own address; for a published port, set EDGED_KAFKA_ADVERTISE=HOST:PORT")
+	}
+}
