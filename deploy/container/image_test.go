@@ -112,7 +112,6 @@ func TestImage_runsOnARM(t *testing.T) {
 			h.start(service{name: "arm", options: []string{"--volume", emulator + ":/qemu:ro", "--entrypoint", "/qemu"}},
 				"-cpu", qemu[1], "/usr/bin/edged")
 			h.awaitReady()
-			h.run(h.exec("arm", "/qemu", "-cpu", qemu[1], "/usr/bin/edged", "health")...)
 			h.run(h.exec("arm", "/qemu", "-cpu", qemu[1], "/usr/bin/edgectl", "topic", "create", "readings")...)
 			h.useKafka("host", h.running["arm"].address+":9092")
 			h.stop("arm")

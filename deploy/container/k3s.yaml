@@ -96,7 +96,7 @@ metadata:
   name: edged
 spec:
   type: LoadBalancer
-  # All connections of a Kafka client must reach the same pod.
+  # This keeps all connections of a Kafka client at one pod.
   sessionAffinity: ClientIP
   selector: {app: edged}
   ports:
