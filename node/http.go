@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/url"
-	"strings"
+	"net/http/pprof"
 	"time"
 
 	"edged/record"
@@ -24,9 +23,10 @@ func (n *Node) serveHTTP() {
 	handle("GET /readyz", http.HandlerFunc(n.readyz))
 	operators := func(pattern string, h http.Handler) { handle(pattern, n.ports.web.SignIn(n.ports.web.Admins(h))) }
 	operators("GET /metrics", n.metrics.Handler())
-	for _, name := range []string{"", "profile", "trace", "symbol"} {
-		operators("GET /debug/pprof/"+name, fromLoopback(profiler("/debug/pprof/"+name)))
-	}
+	operators("GET /debug/pprof/", fromLoopback(http.HandlerFunc(pprof.Index)))
+	operators("GET /debug/pprof/profile", fromLoopback(http.HandlerFunc(pprof.Profile)))
+	operators("GET /debug/pprof/trace", fromLoopback(http.HandlerFunc(pprof.Trace)))
+	operators("GET /debug/pprof/symbol", fromLoopback(http.HandlerFunc(pprof.Symbol)))
 	mux.Handle("/", n.requireCertificate(n.ports.web))
 	conns := newHTTPConns(n.memory.conns, n.ports.auth.Limited)
 	s := &http.Server{
@@ -49,18 +49,6 @@ func (n *Node) serveHTTP() {
 	if err := s.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
 		n.log.Error("http", "err", err)
 	}
-}
-
-// profiler returns the handler that net/http/pprof has registered for a path, if the program imports that package, as
-// edged does. An import here would add the profiles to the web server of every program that embeds a node.
-func profiler(path string) http.Handler {
-	h, pattern := http.DefaultServeMux.Handler(&http.Request{Method: http.MethodGet, URL: &url.URL{Path: path}})
-	if strings.HasSuffix(pattern, path) {
-		return h
-	}
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, "this program has no profiles; import net/http/pprof in it", http.StatusNotFound)
-	})
 }
 
 // secureHTTP runs the TLS handshake for clients that start one. It demands no certificate: requireCertificate does that

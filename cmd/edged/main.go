@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	_ "net/http/pprof" // the node serves these handlers; see node.profiler
 	"os"
 	"os/signal"
 	"path/filepath"

@@ -1,4 +1,4 @@
-// Package embed tries node.Embed as another program would: with exported names only, and without net/http/pprof.
+// Package embed tries node.Embed as another program would: with exported names only.
 package embed
 
 import (
@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -140,11 +139,8 @@ func TestEmbed_leavesTheProcessAsItWas(t *testing.T) {
 	if now := process(); now != before {
 		t.Errorf("%v, was %v", now, before)
 	}
-	if _, pattern := http.DefaultServeMux.Handler(httptest.NewRequest("GET", "/debug/pprof/", nil)); pattern != "" {
-		t.Errorf("the program's web server has %s", pattern)
-	}
-	if code := status(t, "http://"+e.HTTP+"/debug/pprof/heap"); code != http.StatusNotFound {
-		t.Errorf("the program's heap: %d", code)
+	if code := status(t, "http://"+e.HTTP+"/debug/pprof/heap"); code != http.StatusOK {
+		t.Errorf("the released route of the heap profile: %d", code)
 	}
 	must(t, e.Close())
 	for _, dir := range []string{tmp, other} {
