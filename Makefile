@@ -47,14 +47,16 @@ platform_riscv64 := GOARCH=riscv64
 help: ## list the targets
 	@awk -F ':.*## ' '/^##@ / { print "\n" substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-# Only this machine reaches the node. Another address is a variable, as in: make run EDGED_KAFKA_ADDR=127.0.0.1:9093
-run: export EDGED_NATIVE_ADDR ?= 127.0.0.1:7400
-run: export EDGED_GOSSIP_ADDR ?= 127.0.0.1:7946
-run: export EDGED_KAFKA_ADDR  ?= 127.0.0.1:9092
+# Only this machine reaches the node, unless OPEN=1. Another address is a variable, as in: make run EDGED_KAFKA_ADDR=127.0.0.1:9093
+run_host := $(if $(filter 1 yes true,$(OPEN)),,127.0.0.1)
+run: export EDGED_NATIVE_ADDR ?= $(run_host):7400
+run: export EDGED_GOSSIP_ADDR ?= $(run_host):7946
+run: export EDGED_KAFKA_ADDR  ?= $(run_host):9092
+run: export EDGED_HTTP_ADDR   ?= $(run_host):7480
 .PHONY: run
-run: build ## build edged and start one node; its data is in edged-data/
+run: build ## build edged and start one node; its data is in edged-data/ (OPEN=1: other machines reach it)
 	@if [ -z "$${EDGED_MQTT_ADDR:-}" ]; then \
-		export EDGED_MQTT_ADDR=127.0.0.1:1883; \
+		export EDGED_MQTT_ADDR=$(run_host):1883; \
 		if (: </dev/tcp/127.0.0.1/1883) 2>/dev/null; then \
 			export EDGED_MQTT_ADDR=off; echo "another program has port 1883, so this node serves no MQTT; EDGED_MQTT_ADDR names another port"; \
 		fi; \
