@@ -31,6 +31,14 @@
 //	bridge.go                the local end of the node's bridges to other brokers
 //	inspect.go, admin.go     for edgectl and the metrics
 //
+// An acknowledgement waits for the sync of its record. These wait for a sync of the state log too:
+//
+//   - The acknowledgement of a retained message. After a power cut, retention may delete its record before a node has read it.
+//   - A delivery with QoS 2 to a persistent session. Without a stored packet id, another node could send it under a second one.
+//   - PUBREL and PUBCOMP to a persistent session. They free a packet id, which every node has to know.
+//   - The first QoS 2 publish of a persistent session's connection, which stores a ticket.
+//   - A delivery to a shared subscription, with any QoS, so that only one member gets the message.
+//
 // Locks are taken in this order: hub, conn, then any one of the others.
 package mqtt
 
