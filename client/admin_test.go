@@ -136,7 +136,7 @@ func TestAdmin_nobodyThere(t *testing.T) {
 }
 
 func TestNew_wantsAnAddress(t *testing.T) {
-	for _, nodes := range [][]string{nil, {"edge1"}, {"edge1:7400", ""}} {
+	for _, nodes := range [][]string{nil, {"edge1:"}, {"edge1:7400", ""}} {
 		if _, err := New(Config{Nodes: nodes}); err == nil {
 			t.Errorf("%q was taken", nodes)
 		}

@@ -24,8 +24,8 @@ const MaxNodes = 1024
 
 // Config says where the cluster is. Zero fields but Nodes get defaults.
 type Config struct {
-	// Nodes are addresses (host:port of the native protocol) to begin with; one that
-	// answers is enough, the others are learned.
+	// Nodes are addresses to begin with: a host, or host:port if the native port is not 7400. An IPv6 address needs
+	// brackets only before a port. One node that answers is enough; the others are learned.
 	Nodes []string
 	// User and Password are needed by a cluster that has users. The password is proved to the nodes, and not sent.
 	User, Password string
@@ -96,13 +96,11 @@ func New(cfg Config) (*Client, error) {
 	if len(cfg.Nodes) == 0 {
 		return nil, fmt.Errorf("no node to connect to: give at least one host:port")
 	}
-	for _, addr := range cfg.Nodes {
-		_, port, err := net.SplitHostPort(addr)
-		if err != nil {
-			return nil, fmt.Errorf("node address %q is not HOST:PORT, such as pi1.local:7400", addr)
-		}
-		if n, err := net.DefaultResolver.LookupPort(context.Background(), "tcp", port); err != nil || n == 0 {
-			return nil, fmt.Errorf("node address %q: %q is not a port, which is 1 to 65535", addr, port)
+	cfg.Nodes = slices.Clone(cfg.Nodes)
+	for i, given := range cfg.Nodes {
+		var err error
+		if cfg.Nodes[i], err = nodeAddress(given); err != nil {
+			return nil, err
 		}
 	}
 	if cfg.Name == "" {

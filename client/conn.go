@@ -40,7 +40,7 @@ func (e *ConnError) Error() string {
 	if errors.As(cause, &call) {
 		cause = call.Err
 	}
-	return fmt.Sprintf("connection to %s: %v", e.Addr, cause)
+	return fmt.Sprintf("connection to %s: %v%s", e.Addr, cause, portHint(e.Addr, e.Err))
 }
 
 // Unwrap gives the cause.
@@ -100,12 +100,19 @@ type outgoing struct {
 	ping  bool
 }
 
+// slowLookup is the extra time of a dial whose name did not resolve within the silence limit. A name in .local can take
+// 5 s on macOS and Windows, and so can any name when the first DNS server is down.
+const slowLookup = 6 * time.Second
+
 // openConn dials and says hello, within the peer's silence limit.
 func openConn(ctx context.Context, p *peer, cfg *Config) (*conn, error) {
 	whole := ctx
-	ctx, cancel := context.WithTimeout(ctx, p.silenceLimit())
+	ctx, cancel := context.WithTimeout(ctx, p.silenceLimit()+p.lookupTime)
 	defer cancel()
 	nc, err := cfg.Dial(ctx, p.addr)
+	if lookup := (*net.DNSError)(nil); errors.As(err, &lookup) && lookup.IsTimeout {
+		p.lookupTime = slowLookup
+	}
 	if err != nil {
 		return nil, &ConnError{p.addr, err}
 	}

@@ -22,7 +22,8 @@ type peer struct {
 	addr string
 	// Only the dial goroutine uses these, and one runs at a time; see diagnosePort.
 	probed     bool
-	resetSince time.Time // since when every connection was cut off
+	resetSince time.Time     // since when every connection was cut off
+	lookupTime time.Duration // 0, or slowLookup
 
 	mu struct {
 		sync.Mutex

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"syscall"
 	"time"
 )
 
@@ -27,7 +26,7 @@ func (p *peer) diagnosePort(err error) error {
 	if certificateRefused(err) {
 		return &ConnError{p.addr, fmt.Errorf("%w: %w", ErrCertificate, err)}
 	}
-	cut := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+	cut := errors.Is(err, io.EOF) || wasReset(err)
 	if !cut && !errors.Is(err, errSilent) || p.probed && !cut {
 		p.resetSince = time.Time{}
 		return err
