@@ -8,6 +8,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"runtime"
 	"strings"
 	"time"
 
@@ -23,7 +24,14 @@ const (
 
 // Resolver asks avahi, if it runs, for names that end in .local, and DNS for all others and for those that avahi does
 // not know. Of a .local name it returns the IPv4 address: an IPv6 one would mostly hold on one link alone.
-func Resolver() *net.Resolver { return resolver(avahiSocket) }
+//
+// On macOS and Windows it is the system's resolver, which knows these names and those of a VPN.
+func Resolver() *net.Resolver {
+	if runtime.GOOS == "darwin" || runtime.GOOS == "windows" {
+		return &net.Resolver{}
+	}
+	return resolver(avahiSocket)
+}
 
 func resolver(socket string) *net.Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, server string) (net.Conn, error) {

@@ -6,8 +6,6 @@ import (
 	"io"
 	"os"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 // maxSecret bounds a line without echo, in bytes.
@@ -15,16 +13,11 @@ const maxSecret = 4096
 
 // ReadSecret reads a line from a terminal that does not show it. If ctx ends, it leaves the terminal as it was.
 func ReadSecret(ctx context.Context, f *os.File) (string, error) {
-	was, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	restore, err := echoOff(f)
 	if err != nil {
 		return "", err
 	}
-	silent := *was
-	silent.Lflag &^= unix.ECHO
-	if err := unix.IoctlSetTermios(int(f.Fd()), unix.TCSETS, &silent); err != nil {
-		return "", err
-	}
-	defer func() { _ = unix.IoctlSetTermios(int(f.Fd()), unix.TCSETS, was) }()
+	defer restore()
 	type line struct {
 		text string
 		err  error

@@ -7,38 +7,41 @@ import (
 	"regexp"
 	"strings"
 	"unicode/utf8"
-
-	"golang.org/x/sys/unix"
 )
 
 // narrow is the least width in characters that text is folded into. In less room it stays as it is.
 const narrow = 16
 
 // Is reports whether f is a terminal. /dev/null is a character device too, so only this tells them apart.
-func Is(f *os.File) bool {
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	return err == nil
-}
+func Is(f *os.File) bool { return isTerminal(f) }
 
-// Shows reports whether w writes to a terminal.
+// Shows reports whether w writes to a terminal. On Windows it makes that terminal obey escape sequences.
 func Shows(w io.Writer) bool {
 	f, ok := Raw(w).(*os.File)
-	return ok && Is(f)
+	if !ok || !Is(f) {
+		return false
+	}
+	enableEscapes(f)
+	return true
 }
 
 // Width returns the width in characters of the terminal that w writes to, or 0 if it is none.
-func Width(w io.Writer) int { return int(size(w).Col) }
+func Width(w io.Writer) int {
+	width, _ := size(w)
+	return width
+}
 
 // Height returns its height in lines, or 0.
-func Height(w io.Writer) int { return int(size(w).Row) }
+func Height(w io.Writer) int {
+	_, height := size(w)
+	return height
+}
 
-func size(w io.Writer) unix.Winsize {
+func size(w io.Writer) (width, height int) {
 	if f, ok := Raw(w).(*os.File); ok {
-		if size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil {
-			return *size
-		}
+		return windowSize(f)
 	}
-	return unix.Winsize{}
+	return 0, 0
 }
 
 // Fold breaks text at spaces into lines of at most width characters. A longer word has a line of its own.

@@ -40,7 +40,7 @@ setting, 3 not found, 4 not reachable or timed out, 5 refused.`,
 		DisableSliceFlagSeparator: true,
 		Flags: []cli.Flag{
 			&cli.StringSliceFlag{
-				Name: "node", Usage: "native address `HOST:PORT` of any node, or edged.sock in the data directory of a node on this machine; repeatable",
+				Name: "node", Usage: "`HOST` of any node (HOST:PORT if its native port is not 7400), or edged.sock in the data directory of a node on this machine; repeatable",
 				EnvVars: []string{nodesVariable}, DefaultText: defaultNode,
 			},
 			&cli.BoolFlag{Name: "json", Usage: "print data and errors as JSON", DisableDefaultText: true},

@@ -64,8 +64,17 @@ func doctorCommand() *cli.Command {
 	}, runDoctor)
 }
 
-func runDoctor(c *cli.Context) error {
-	f := &findings{}
+// checkHere checks this machine, and the node on it.
+func checkHere(c *cli.Context, f *findings) error {
+	if !mayHaveNode() {
+		for _, option := range []string{"local", "data-dir", "config"} {
+			if c.IsSet(option) {
+				return needsNode(c, "--"+option)
+			}
+		}
+		f.add("machine", here, verdictOK, "no node runs here; to check a node's disk, memory and power, run edgectl doctor there", "")
+		return nil
+	}
 	m := machine{root: "/"}
 	m.check(f)
 	dir := c.String("data-dir")
@@ -74,6 +83,14 @@ func runDoctor(c *cli.Context) error {
 	}
 	checkDisk(f, m, dir, c.IsSet("data-dir") || dir != c.String("data-dir"))
 	checkConfig(c.Context, f, c.String("config"), c.IsSet("config"))
+	return nil
+}
+
+func runDoctor(c *cli.Context) error {
+	f := &findings{}
+	if err := checkHere(c, f); err != nil {
+		return err
+	}
 	if !c.Bool("local") {
 		if err := withClient(c, func(cl *client.Client) error { return checkCluster(c, f, cl.Admin()) }); err != nil {
 			return err

@@ -10,10 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // here is the machine that edgectl runs on.
@@ -82,14 +79,13 @@ func (m machine) checkMemory(f *findings) {
 
 func (m machine) checkClock(f *findings) {
 	now := time.Now()
-	var t unix.Timex
-	state, err := unix.Adjtimex(&t)
+	synchronised, err := clockSynchronised()
 	switch {
 	case now.Year() < 2025:
 		f.add("clock", here, verdictFailure, "wrong: "+now.Format(time.DateTime), syncClock)
 	case err != nil:
 		f.add("clock", here, verdictWarning, "the kernel does not say whether it is synchronised: "+err.Error(), "type: sudo edgectl doctor")
-	case state == unix.TIME_ERROR || t.Status&unix.STA_UNSYNC != 0:
+	case !synchronised:
 		f.add("clock", here, verdictWarning, "not synchronised: "+now.Format(time.DateTime), syncClock)
 	default:
 		f.add("clock", here, verdictOK, "synchronised: "+now.Format(time.DateTime), "")
@@ -174,6 +170,12 @@ func checkMount(mt mount) (verdict, text, do string) {
 	return verdictOK, text, ""
 }
 
+// space is the room in a file system.
+type space struct {
+	free, total        int64 // bytes
+	freeInodes, inodes uint64
+}
+
 // checkDisk checks the disk that holds a data directory. asked is false if the directory is only the default one.
 func checkDisk(f *findings, m machine, dir string, asked bool) {
 	dir, err := filepath.Abs(dir)
@@ -197,17 +199,15 @@ func checkDisk(f *findings, m machine, dir string, asked bool) {
 		verdict, do := m.checkCard(mt.device)
 		f.add("card", here, verdict, text, do)
 	}
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err == nil {
-		free, total := int64(st.Bavail)*int64(st.Bsize), int64(st.Blocks)*int64(st.Bsize)
+	if s, err := spaceOf(dir); err == nil {
 		verdict := verdictOK
 		switch {
-		case free < 24<<20 || st.Files > 0 && st.Ffree == 0:
+		case s.free < 24<<20 || s.inodes > 0 && s.freeInodes == 0:
 			verdict = verdictFailure
-		case free < total/10 || st.Files > 0 && st.Ffree < st.Files/20:
+		case s.free < s.total/10 || s.inodes > 0 && s.freeInodes < s.inodes/20:
 			verdict = verdictWarning
 		}
-		f.add("space", here, verdict, fmt.Sprintf("%s of %s free in %s", bytesText(free), bytesText(total), dir), freeSpace)
+		f.add("space", here, verdict, fmt.Sprintf("%s of %s free in %s", bytesText(s.free), bytesText(s.total), dir), freeSpace)
 	}
 	checkSync(f, dir)
 }
@@ -298,7 +298,7 @@ func timeSyncs(dir string) ([]time.Duration, error) {
 		if _, err := file.Write(block); err != nil {
 			return nil, err
 		}
-		if err := syscall.Fdatasync(int(file.Fd())); err != nil {
+		if err := syncData(file); err != nil {
 			return nil, err
 		}
 		took = append(took, time.Since(at))

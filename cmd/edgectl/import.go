@@ -58,6 +58,9 @@ type move struct {
 }
 
 func importMosquitto(c *cli.Context) error {
+	if err := needsNode(c, ""); err != nil {
+		return err
+	}
 	m := &move{c: c}
 	if err := m.read(cmp.Or(c.Args().First(), mosquittoConf)); err != nil {
 		if errors.Is(err, fs.ErrPermission) {

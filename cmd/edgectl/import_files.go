@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"edged/charset"
 	"edged/internal/mosquitto"
@@ -53,8 +52,8 @@ func readNodeFiles(path string) (*nodeFiles, error) {
 	if f.current, err = config.Load(config.Inputs{File: path}); err != nil {
 		return nil, fmt.Errorf("correct the settings of edged first (or run this command with sudo): %w", err)
 	}
-	if owner, ok := info.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 {
-		f.mode.uid, f.mode.gid = int(owner.Uid), int(owner.Gid)
+	if os.Geteuid() == 0 {
+		f.mode.uid, f.mode.gid = ownerOf(info)
 	}
 	f.mode.perm = info.Mode().Perm()
 	if f.raw, err = os.ReadFile(path); err != nil {

@@ -31,7 +31,7 @@ func localDial(c *cli.Context) func(context.Context, string) (net.Conn, error) {
 	path := localSocket
 	if given := nodes(c); strings.HasPrefix(given[0], "/") || filepath.Base(given[0]) == wire.LocalSocket {
 		path = given[0]
-	} else if len(c.StringSlice("node")) > 0 || globalUser(c) != "" {
+	} else if len(c.StringSlice("node")) > 0 || globalUser(c) != "" || !mayHaveNode() {
 		return nil
 	} else {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {

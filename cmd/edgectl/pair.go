@@ -104,6 +104,9 @@ type codeOpened struct {
 }
 
 func pair(c *cli.Context) error {
+	if err := needsNode(c, ""); err != nil {
+		return err
+	}
 	socket, err := pairingSocket(c)
 	if err != nil {
 		return err
@@ -147,6 +150,9 @@ type clusterJoined struct {
 }
 
 func joinCluster(c *cli.Context) error {
+	if err := needsNode(c, ""); err != nil {
+		return err
+	}
 	code, err := pairing.ParseCode(c.Args().First())
 	if err != nil {
 		return &usageError{err.Error()}

@@ -39,6 +39,9 @@ type repairJSON struct {
 }
 
 func repairDir(c *cli.Context) (err error) {
+	if err := needsNode(c, ""); err != nil {
+		return err
+	}
 	dir := c.Args().First()
 	if storage.RepairInterrupted(dir, vfs.Default) {
 		return finishRepair(c, dir)

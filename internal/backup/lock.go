@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
 )
 
 const lockName = "lock"
@@ -16,10 +15,10 @@ func lockDir(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); {
+	switch err = tryLock(f); {
 	case err == nil:
 		return f, nil
-	case errors.Is(err, syscall.EWOULDBLOCK):
+	case errors.Is(err, errHeld):
 		err = fmt.Errorf("another backup is writing to %s: wait until it ends", dir)
 	default:
 		err = fmt.Errorf("cannot lock %s: %w; mount it with locks, or use a local directory", f.Name(), err)

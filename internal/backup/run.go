@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"syscall"
 	"time"
 
 	"edged/metadata"
@@ -93,7 +92,7 @@ func Run(ctx context.Context, src Source, dir string, o Options) (_ Result, err 
 	if err != nil && r.unsaved > 0 {
 		_ = r.checkpoint() // it only saves the next run some work, and err names the cause
 	}
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if isDiskFull(err) {
 		err = fmt.Errorf("%w; the disk needs room for the previous backup and the new records: free some, and run the command again", err)
 	}
 	return r.Result, err

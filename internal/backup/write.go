@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"edged/record"
 )
@@ -207,7 +206,7 @@ func (w *Writer) save(name string, m *Manifest) error {
 	if err := errors.Join(syncFile(temp, os.O_WRONLY), syncDir(w.dir)); err != nil {
 		return err
 	}
-	if err := os.Rename(temp, w.path(name)); err != nil {
+	if err := replace(temp, w.path(name)); err != nil {
 		return err
 	}
 	return syncDir(w.dir)
@@ -219,12 +218,4 @@ func syncFile(path string, flag int) error {
 		return err
 	}
 	return errors.Join(f.Sync(), f.Close())
-}
-
-// syncDir ignores file systems that cannot sync a directory, such as SMB.
-func syncDir(dir string) error {
-	if err := syncFile(dir, os.O_RDONLY); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
-		return err
-	}
-	return nil
 }

@@ -3,7 +3,6 @@ package board
 import (
 	"fmt"
 	"sync/atomic"
-	"syscall"
 	"time"
 )
 
@@ -44,11 +43,7 @@ func (d *Disk) SlowSyncs() int64 { return d.slowSyncs.Load() }
 // VolatileText returns a warning if dir is on a volatile file system, and "" otherwise. The node still starts: a trial
 // may run in memory.
 func VolatileText(dir string) string {
-	var st syscall.Statfs_t
-	if dir == "" || syscall.Statfs(dir, &st) != nil {
-		return ""
-	}
-	kind := map[uint32]string{0x01021994: "tmpfs", 0x858458f6: "ramfs", 0x794c7630: "overlay"}[uint32(st.Type)] // see statfs(2)
+	kind := map[uint32]string{0x01021994: "tmpfs", 0x858458f6: "ramfs", 0x794c7630: "overlay"}[fileSystemOf(dir)] // see statfs(2)
 	if kind == "" {
 		return ""
 	}

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 )
 
@@ -75,11 +74,10 @@ func OpenWear(root, dir string, tbw int64, own func() (written, payload int64)) 
 // deviceStat returns the sysfs stat file of the device that holds a directory, or "". For a disk partition it returns
 // the file of the whole card.
 func deviceStat(root, dir string) string {
-	var st syscall.Stat_t
-	if dir == "" || syscall.Stat(dir, &st) != nil {
+	dev, ok := deviceOf(dir)
+	if !ok {
 		return ""
 	}
-	dev := uint64(st.Dev)
 	major, minor := dev>>8&0xfff, dev&0xff|dev>>12&0xfff00
 	device, err := filepath.EvalSymlinks(filepath.Join(root, "sys/dev/block", fmt.Sprintf("%d:%d", major, minor)))
 	if err != nil {

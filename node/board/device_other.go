@@ -1,0 +1,7 @@
+//go:build !linux
+
+package board
+
+func deviceOf(string) (dev uint64, ok bool) { return 0, false }
+
+func fileSystemOf(string) uint32 { return 0 }
