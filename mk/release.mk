@@ -2,6 +2,8 @@
 
 # A release also has platforms that are not tested on their hardware.
 RELEASE_PLATFORMS ?= $(PLATFORMS) riscv64
+# Only edgectl is built for these. Nodes run on Linux.
+LAPTOPS ?= darwin-amd64 darwin-arm64 windows-amd64 windows-arm64
 # The size limit of edged in bytes. It exposes a library that pulls in large dependencies.
 MAX_EDGED := 40000000
 
@@ -59,6 +61,14 @@ $(RELEASE_PLATFORMS:%=build-linux-%): build-linux-%: go-ready
 	@echo "building bin/linux-$*/edged and edgectl"
 	@GOOS=linux $(platform_$*) $(BUILD) -o bin/linux-$*/ $(COMMANDS)
 
+laptop = GOOS=$(word 1,$(subst -, ,$(1))) GOARCH=$(word 2,$(subst -, ,$(1)))
+.PHONY: build-laptops $(LAPTOPS:%=build-%)
+build-laptops: $(LAPTOPS:%=build-%) ## build edgectl for macOS and Windows into bin/{darwin,windows}-{amd64,arm64}/
+$(LAPTOPS:%=build-%): build-%: go-ready
+	@mkdir -p bin/$*
+	@echo "building edgectl in bin/$*"
+	@$(call laptop,$*) $(BUILD) -o bin/$*/ ./cmd/edgectl
+
 # What packs a release is a module of its own, so that it is no part of what is in it.
 PACK := go -C deploy/deb
 
@@ -72,12 +82,8 @@ deb: $(call built_for,$(DEB_ARCHES)) build completions ## make Debian packages i
 	@$(PACK) run . -version '$(VERSION)' -date '$(DATE)' -maintainer '$(MAINTAINER)' -arch '$(DEB_ARCHES)'
 
 .PHONY: release
-release: $(RELEASE_PLATFORMS:%=build-linux-%) check-binaries empty-dist deb ## make all that is published in dist/: archives, Debian packages, SBOMs, SHA256SUMS
-	for p in $(RELEASE_PLATFORMS); do \
-		tar --create --sort=name --format=ustar --mtime='$(DATE)' --owner=0 --group=0 --numeric-owner --mode='u=rwX,go=rX' \
-			--transform "s,^linux-$$p,edged-$(VERSION)," -C bin "linux-$$p/edged" "linux-$$p/edgectl" | \
-			gzip -9 -n >"dist/edged-$(VERSION)-linux-$$p.tar.gz"; \
-	done
+release: $(RELEASE_PLATFORMS:%=build-linux-%) build-laptops check-binaries empty-dist deb ## make all that is published in dist/: archives, Debian packages, SBOMs, SHA256SUMS (needs zip)
+	mk/archives '$(VERSION)' '$(DATE)' $(RELEASE_PLATFORMS:%=linux-%) $(LAPTOPS)
 	for c in edged edgectl; do \
 		$(PACK) tool cyclonedx-gomod bin -json -noserial -notimestamp -version '$(VERSION)' \
 			-output "$(CURDIR)/dist/$$c-$(VERSION).cdx.json" "$(CURDIR)/bin/linux-$(firstword $(RELEASE_PLATFORMS))/$$c"; \
@@ -125,6 +131,16 @@ bin/trees/systemd-%.tar:
 	mmdebstrap --mode=root --variant=minbase --include=systemd,init-system-helpers $* $@.new.tar
 	mv $@.new.tar $@
 
+.PHONY: try-openrc
+try-openrc: build ## try the OpenRC service in a tree of BusyBox (root; downloads Debian's openrc)
+	@deploy/openrc/try bin
+
+# No code of ours differs between the processors of these systems. go test ./internal/deptest checks the types for all four.
+CHECK_LAPTOPS ?= windows-amd64 darwin-arm64
+.PHONY: check-laptops
+check-laptops: $(CHECK_LAPTOPS:%=build-%) ## build and vet edgectl and package client for macOS and Windows
+	$(foreach p,$(CHECK_LAPTOPS),$(call laptop,$(p)) go vet ./cmd/edgectl ./client ./terminal ./internal/backup &&) true
+
 .PHONY: check-binaries
 check-binaries: ## check that the binaries in bin/linux-* are static, stripped, small and for the right CPU
 	@EDGED_BINARIES="$(CURDIR)/bin" MAX_EDGED=$(MAX_EDGED) RELEASE_PLATFORMS='$(RELEASE_PLATFORMS)' $(PACK) test -count=1 -run TestBinaries -v .
@@ -136,7 +152,7 @@ check-reproducible: ## build a release twice and compare the bytes (REPRODUCE=ar
 	@a=$$(mktemp -d); b=$$(mktemp -d); trap 'chmod -R u+w $$a $$b; rm -rf $$a $$b' EXIT; \
 	git clone -q . $$a/src; git clone -q $$a/src $$b/src; \
 	for d in $$a $$b; do \
-		GOCACHE=$$d/cache $(MAKE) --no-print-directory -C $$d/src release RELEASE_PLATFORMS=$(REPRODUCE) DEB_ARCHES=$(REPRODUCE_DEB) VERSION=$(VERSION) >/dev/null; \
+		GOCACHE=$$d/cache $(MAKE) --no-print-directory -C $$d/src release RELEASE_PLATFORMS=$(REPRODUCE) DEB_ARCHES=$(REPRODUCE_DEB) LAPTOPS=windows-amd64 VERSION=$(VERSION) >/dev/null; \
 	done; \
 	diff $$a/src/dist/SHA256SUMS $$b/src/dist/SHA256SUMS && cat $$a/src/dist/SHA256SUMS && echo "built twice: the same bytes"
 
