@@ -168,10 +168,13 @@ func (p *Producer) Produce(ctx context.Context, r Record, done func(Ack)) error 
 // ProduceTo is Produce with the partition chosen by the caller.
 func (p *Producer) ProduceTo(ctx context.Context, partition int32, r Record, done func(Ack)) error {
 	n, err := p.c.PartitionCount(ctx, r.Topic)
+	tp := record.TopicPartition{Topic: r.Topic, Partition: partition}
+	if err == nil && partition >= n && p.c.findPartition(ctx, tp) == nil {
+		n, err = p.c.PartitionCount(ctx, r.Topic)
+	}
 	if err != nil {
 		return err
 	}
-	tp := record.TopicPartition{Topic: r.Topic, Partition: partition}
 	if partition < 0 || partition >= n {
 		return fmt.Errorf("%v: %w: the topic has %d", tp, record.ErrUnknownPartition, n)
 	}

@@ -261,6 +261,9 @@ func (r *leaderRoute) next(ctx context.Context) (string, error) {
 	tctx, cancel := context.WithTimeout(ctx, r.c.attemptTimeout())
 	defer cancel()
 	t, err := r.c.topic(tctx, r.tp.Topic)
+	if err == nil {
+		err = r.c.findPartition(tctx, r.tp)
+	}
 	if err != nil {
 		return "", err
 	}

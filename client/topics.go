@@ -79,6 +79,15 @@ func (c *Client) PartitionCount(ctx context.Context, name string) (int32, error)
 	return int32(len(t.partitions)), nil
 }
 
+// findPartition refreshes a cached topic that lacks a partition, because the partition may be new.
+func (c *Client) findPartition(ctx context.Context, tp record.TopicPartition) error {
+	if tp.Partition < 0 || c.withPartition(tp, func(*partition) {}) {
+		return nil
+	}
+	_, err := c.fetchTopic(ctx, tp.Topic, "")
+	return err
+}
+
 // topic returns the cache entry of a topic. It refreshes an entry that is missing or old.
 func (c *Client) topic(ctx context.Context, name string) (*topic, error) {
 	for {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/client"
 	"edged/internal/keys"
 	"edged/record"
 	"edged/transport/wire"
@@ -200,4 +202,38 @@ func TestKeys_aCheckpointSparesReadingAndEndsWithItsTopic(t *testing.T) {
 		n.ports.lastValues.Refresh(within(t), time.Now())
 		return checkpoints() == nil
 	})
+}
+
+func TestKeys_includeAPartitionThatWasJustAdded(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1)[0]
+	writeKeyed(t, n, 0, record.None, keyed("old", "1", 0))
+	askKeys(t, n, "")
+	admin, done := adminOf(t, n)
+	defer done()
+	grow := func(to int32) {
+		if err := admin.AlterTopic(within(t), wire.AlterTopicRequest{Name: "t", Partitions: to}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	grow(7)
+	if got := askKeys(t, n, "").String(); got != "old=1 " {
+		t.Errorf("after a partition was added: %s", got)
+	}
+	grow(8)
+	p := n.ports.router.NewProducer(client.ProducerConfig{})
+	acked := make(chan error, 1)
+	r := client.Record{Topic: "t", Key: []byte("new"), Value: []byte("2")}
+	if err := p.ProduceTo(within(t), 7, r, func(a client.Ack) { acked <- a.Err }); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(<-acked, p.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if got := askKeys(t, n, "").String(); got != "new=2 old=1 " {
+		t.Errorf("after a write to the new partition: %s", got)
+	}
+	if _, err := n.ports.router.Offsets(within(t), "t", 8, wire.AtEnd); !errors.Is(err, record.ErrUnknownPartition) {
+		t.Errorf("a partition that does not exist: %v", err)
+	}
 }
