@@ -100,10 +100,26 @@ func (c *CreateTopic) configs() (map[string]string, Configs, error) {
 	return given, configs, err
 }
 
+func zeroRetention(settings map[string]string) bool {
+	ms, err := strconv.ParseInt(settings[RetentionMs], 10, 64)
+	return err == nil && ms == 0
+}
+
+// SetsZeroRetention reports whether a command sets retention.ms=0, which fails until record.ConsumerProtocol is enabled.
+func SetsZeroRetention(c Command) (sets bool) {
+	switch c := c.(type) {
+	case *CreateTopic:
+		sets = zeroRetention(c.Configs)
+	case *AlterTopic:
+		sets = zeroRetention(c.Set)
+	}
+	return sets
+}
+
 // checkSettings returns an error if a topic's new settings exceed the limits, or if an older release would refuse them.
 func (p *Picture) checkSettings(old, given map[string]string) error {
 	// The releases that lack the consumer protocol refuse 0, and all replicas must have the same result.
-	if ms, err := strconv.ParseInt(given[RetentionMs], 10, 64); err == nil && ms == 0 && !p.Enabled(record.ConsumerProtocol) {
+	if zeroRetention(given) && !p.Enabled(record.ConsumerProtocol) {
 		return fmt.Errorf("%w: %s=0 needs this version of edged on every node; until then use 1", record.ErrInvalidConfig, RetentionMs)
 	}
 	size := func(settings map[string]string) (n int) {

@@ -43,6 +43,14 @@ func (n *Node) awaitedFeature(f record.Feature) error {
 	return err
 }
 
+// awaitImminent waits for a feature that all nodes know, as in the first moments of a cluster. It does not wait for others.
+func (n *Node) awaitImminent(ctx context.Context, f record.Feature) error {
+	if !record.Retriable(n.requireFeature(f)) {
+		return nil
+	}
+	return n.view.Await(ctx, func(p *metadata.Picture) bool { return p.Enabled(f) })
+}
+
 // nodesLacking describes each registered node that does not know a feature or is not connected.
 func (n *Node) nodesLacking(p *metadata.Picture, f record.Feature) (out []string) {
 	known := map[record.NodeID]record.FeatureSet{n.ident.Get().Node: record.SetOf(n.features())}

@@ -25,6 +25,11 @@ func (n *Node) propose(ctx context.Context, cmd metadata.Command) (ids metadata.
 			return ids, err
 		}
 	}
+	if metadata.SetsZeroRetention(cmd) {
+		if err := n.awaitImminent(ctx, record.ConsumerProtocol); err != nil {
+			return ids, err
+		}
+	}
 	if f := metadata.FeatureOf(cmd); f != nil {
 		if err := n.enableOnUse(ctx, *f); err != nil {
 			return ids, err
