@@ -1,6 +1,8 @@
 package consumergroup
 
 import (
+	"fmt"
+
 	"edged/internal/reconcile"
 	"edged/record"
 )
@@ -53,6 +55,18 @@ func (c *Coordinator) checkConsumer(g *reconcile.Group, id Identity, offsets []P
 		if t, _ := c.cfg.Topic(o.Topic); !m.MayCommit(id.Generation, reconcile.Partition{Topic: t.ID, Number: o.Partition}) {
 			return reconcile.ErrStaleEpoch
 		}
+	}
+	return nil
+}
+
+// checkPredecessor returns an error if a member's offset belongs to a deleted topic of the same name as t.
+func (c *Coordinator) checkPredecessor(id Identity, o PartitionCommit, t Topic) error {
+	g := c.activeConsumers(id.Group)
+	if g == nil {
+		return nil
+	}
+	if m := g.Member(id.Member, id.Instance); m != nil && g.ReadsPredecessor(m, o.Topic, reconcile.Partition{Topic: t.ID, Number: o.Partition}) {
+		return fmt.Errorf("topic %q was deleted and created again: %w", o.Topic, record.ErrUnknownTopic)
 	}
 	return nil
 }

@@ -51,6 +51,9 @@ func (c *Coordinator) commitAs(client Client, req CommitRequest, as func(*Commit
 	parts := make(map[record.TopicPartition]int, len(req.Offsets))
 	for i, o := range req.Offsets {
 		t, err := c.locate(o.Topic, o.Partition)
+		if err == nil {
+			err = c.checkPredecessor(req.Identity, o, t)
+		}
 		if err == nil && len(o.Metadata) > MaxMetadataBytes {
 			err = fmt.Errorf("%d bytes beside the offset, at most %d are kept: %w",
 				len(o.Metadata), MaxMetadataBytes, record.ErrOffsetMetadataLarge)

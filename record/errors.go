@@ -72,7 +72,7 @@ var (
 	ErrNotCoordinator      = &Error{"not_coordinator", "this node does not coordinate the group; ask again who does", true}
 	ErrInvalidGroup        = &Error{"invalid_group", "the group's name is empty or too long", false}
 	ErrUnknownGroup        = &Error{"unknown_group", "no such group", false}
-	ErrGroupNotEmpty       = &Error{"group_not_empty", "the group has members; stop them first", false}
+	ErrGroupNotEmpty       = &Error{"group_not_empty", "the group has members; stop them first; a static or killed one stays until its session timeout", false}
 	ErrGroupFull           = &Error{"group_full", "the group has as many members as it may have", false}
 	ErrGroupSubscribed     = &Error{"group_subscribed", "the group's members read the topic; stop them first", false}
 	ErrUnknownMember       = &Error{"unknown_member", "the group does not know the member; join again", false}

@@ -148,6 +148,20 @@ func (m *Member) MayCommit(epoch int32, p Partition) bool {
 	return epoch > 0 && (epoch == m.Epoch || held && h.Since <= epoch && epoch < m.Epoch)
 }
 
+// ReadsPredecessor reports whether a member may still read a deleted topic, whose name now belongs to the topic of p. A
+// commit has only the name, so the member's offset would skip records of the new topic.
+func (g *Group) ReadsPredecessor(m *Member, name string, p Partition) bool {
+	if _, held := m.holding(p); held {
+		return false
+	}
+	known, _ := g.topic(name)
+	return slices.ContainsFunc(m.Held, func(h Holding) bool {
+		// Once the group knows the new topic, the old one has no name any more.
+		return h.Number == p.Number && (h.Topic == known.ID ||
+			h.Revoking && !slices.ContainsFunc(g.Topics, func(t Topic) bool { return t.ID == h.Topic }))
+	})
+}
+
 // Settled reports whether a member has reached its target.
 func (g *Group) Settled(m *Member) bool {
 	return m.Epoch == Away || m.Epoch == g.Epoch && len(m.Held) == len(m.Target) && !m.Revoking()
