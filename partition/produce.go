@@ -166,7 +166,7 @@ func checkBatch(b record.Batch) error {
 		return fmt.Errorf("a batch of %d bytes, at most %d: %w", len(b), maxEntry, record.ErrTooLarge)
 	case len(b) < record.BatchHeaderSize || b.Span() <= 0 || b.Count() <= 0:
 		return fmt.Errorf("a batch of %d bytes: %w", len(b), record.ErrCorrupt)
-	case b.IsTransactional() && !b.InTransaction():
+	case b.IsMarker(), b.IsTransactional() && b.ProducerID() < 0:
 		return fmt.Errorf("a transactional batch needs a producer id, and must not be a marker: %w", record.ErrInvalidRequest)
 	}
 	return nil

@@ -41,6 +41,9 @@ const (
 	attrLogAppendTime = 1 << 3
 	attrTransactional = 1 << 4
 	attrControl       = 1 << 5
+	// attrOwnTransaction is not Kafka's, and clients ignore it. Releases without transactions stored attrTransactional
+	// as a native client sent it, and no marker follows such a batch. So a batch of a transaction has both bits.
+	attrOwnTransaction = 1 << 14
 )
 
 // NoTimestamp, NoProducerID, NoProducerEpoch and NoSequence stand in a batch that has none.
@@ -107,7 +110,7 @@ func (b Batch) ProducerEpoch() int16 { return b.i16(posProducerEpoch) }
 // BaseSequence is the producer's sequence of the first record, NoSequence if it keeps none.
 func (b Batch) BaseSequence() int32 { return b.i32(posBaseSequence) }
 
-// IsTransactional reports whether the batch belongs to a transaction.
+// IsTransactional reports whether the batch has Kafka's transactional attribute. In a log, ask InTransaction instead.
 func (b Batch) IsTransactional() bool { return b.Attributes()&attrTransactional != 0 }
 
 // IsControl reports whether the records are markers for brokers and not data.

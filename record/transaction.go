@@ -41,12 +41,14 @@ func (m Marker) Batch(timestamp int64) Batch {
 	return b
 }
 
+const attrsInTransaction = attrTransactional | attrOwnTransaction
+
 // IsMarker reports whether b ends a transaction. It reads only the header.
 func (b Batch) IsMarker() bool { return b.IsControl() && b.IsTransactional() }
 
-// InTransaction reports whether b holds records of a transaction. It reads only the header.
+// InTransaction reports whether b holds records of a transaction of this cluster. It reads only the header.
 func (b Batch) InTransaction() bool {
-	return b.IsTransactional() && !b.IsControl() && b.ProducerID() >= 0
+	return b.Attributes()&(attrsInTransaction|attrControl) == attrsInTransaction && b.ProducerID() >= 0
 }
 
 // Marker decodes a whole batch that Marker.Batch has made. The error is ErrCorrupt.
@@ -67,11 +69,11 @@ func (b Batch) Marker() (Marker, error) {
 	return Marker{}, corrupt("it is no marker of a transaction")
 }
 
-// SetTransactional sets or clears the transactional attribute in place, and makes the CRC again.
+// SetTransactional puts a batch into a transaction or takes it out, in place, and makes the CRC again.
 func (b Batch) SetTransactional(on bool) {
-	attributes := b.Attributes() &^ attrTransactional
+	attributes := b.Attributes() &^ attrsInTransaction
 	if on {
-		attributes |= attrTransactional
+		attributes |= attrsInTransaction
 	}
 	binary.BigEndian.PutUint16(b[posAttributes:], uint16(attributes))
 	b.setCRC()

@@ -136,7 +136,7 @@ func (r *run) checkCompaction(ctx context.Context, p *metadata.Picture) error {
 
 // noteTransaction keeps Transactions and Open up to date with a batch that is appended.
 func (p *Partition) noteTransaction(b record.Batch) {
-	if !b.IsTransactional() {
+	if !b.InTransaction() && !b.IsMarker() {
 		return
 	}
 	p.Transactions = true

@@ -235,7 +235,9 @@ func (p *produceOp) check(req *kmsg.ProduceRequest, topic string, in *kmsg.Produ
 		}
 	}
 	if err == nil && batch.IsTransactional() {
-		err = p.checkTransactional(deref(req.TransactionID))
+		if err = p.checkTransactional(deref(req.TransactionID)); err == nil {
+			batch.SetTransactional(true)
+		}
 	}
 	if err != nil {
 		// An unknown partition or another leader is reported first.

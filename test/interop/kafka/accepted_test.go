@@ -52,6 +52,8 @@ func init() {
 
 	accept(`RecordBatches\[[0-9]+\].Headers is 0 in Kafka, 1 in edged`,
 		"the marker of a transaction has a header for the replicas; clients do not look at it")
+	accept(`RecordBatches\[[0-9]+\].Attributes is 16 in Kafka, 16400 in edged`,
+		"a batch of a transaction has a second attribute for the replicas; clients do not look at it")
 	accept(`^Fetch, transactions, (after its records|at its marker): .*AbortedTransactions is 1 of them in Kafka, none in edged`,
 		"an aborted transaction is listed only beside its records")
 	accept(`^InitProducerID, transactions, during a transaction: ErrorCode is CONCURRENT_TRANSACTIONS in Kafka, NONE in edged`,
