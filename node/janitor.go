@@ -1,6 +1,7 @@
 package node
 
 import (
+	"edged/partition"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -85,13 +86,27 @@ func (n *Node) maintainStore() {
 	n.checkFiles()
 	n.retention.StartSharing()
 	n.view.Host().LookForRoom()
-	n.reportLag()
-	n.checkTransactions()
+	replicas := n.inspectReplicas()
+	n.reportLag(replicas)
+	n.checkTransactions(replicas.open)
 	n.reportStatus()
 	n.retention.Apply(n.opts.Wall())
 	n.endSupersededLosses()
 	n.retention.TrimOldest(int64(n.live.Load().RetentionPercent))
 	n.retention.Reclaim()
+}
+
+// replicaSurvey is what a run of the janitor needs to know of the replicas.
+type replicaSurvey struct {
+	lagging []partition.Lag
+	behind  []partition.Behind
+	open    []partition.OpenTransaction
+}
+
+// inspectReplicas asks for all of it at once, because each question wakes the host of an idle node.
+func (n *Node) inspectReplicas() (r replicaSurvey) {
+	n.view.Host().Inspect(func(c *partition.Core) { r = replicaSurvey{c.Lagging(), c.Behind(), c.OpenTransactions()} })
+	return r
 }
 
 // reportBlocked reports to the progress monitor what blocks retention, compaction and the disk.

@@ -23,11 +23,8 @@ type lagCall struct {
 
 // reportLag reports to the other nodes which replicas lag in the partitions that this node leads, or once that none
 // does any more.
-func (n *Node) reportLag() {
-	var found []partition.Lag
-	var behind []partition.Behind
-	n.view.Host().Inspect(func(c *partition.Core) { found, behind = c.Lagging(), c.Behind() })
-	idle := n.checkReplication(behind)
+func (n *Node) reportLag(replicas replicaSurvey) {
+	found, idle := replicas.lagging, n.checkReplication(replicas.behind)
 	n.moves.setIdle(n.ident.Get().Node, idle)
 	n.checkMoves()
 	if len(found) == 0 && !n.janitor.lagging.Load() {

@@ -32,7 +32,7 @@ func TestInSync_aFullDiskIsBehind(t *testing.T) {
 	behind := nodes[full].ident.Get().Node
 	look := func() {
 		for _, n := range nodes {
-			n.reportLag()
+			n.reportLag(n.inspectReplicas())
 		}
 	}
 	under := func(n *testNode) int32 {

@@ -43,8 +43,7 @@ func (n *Node) handleStep(ctx context.Context, body []byte) error {
 }
 
 // checkTransactions reports the open transactions that hold up readers, and has forgotten ones ended.
-func (n *Node) checkTransactions() {
-	open := n.view.Host().OpenTransactions()
+func (n *Node) checkTransactions(open []partition.OpenTransaction) {
 	n.progress.Set(progress.Reader, n.heldReaders(open))
 	n.serve.SweepTransactions(open)
 }

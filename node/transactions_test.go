@@ -128,7 +128,10 @@ func TestTransactions_endWithoutTheirTopicAndWithoutTheirCoordinator(t *testing.
 	if err := n.serve.TransactAt(within(t), n.view.Picture().Topic("t").Partitions[0].Group, forgotten); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the forgotten transaction ends", func() bool { n.checkTransactions(); return len(n.view.Host().OpenTransactions()) <= 6 })
+	await(t, "the forgotten transaction ends", func() bool {
+		n.checkTransactions(n.inspectReplicas().open)
+		return len(n.view.Host().OpenTransactions()) <= 6
+	})
 	if err := running.EndTransaction(within(t), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
