@@ -224,6 +224,9 @@ func (r *consumption) bounds(ctx context.Context, partition int32) (from, end re
 	if err != nil {
 		return 0, 0, err
 	}
+	if o.Unstable > 0 && r.position.kind != fromEnd {
+		_, _ = fmt.Fprintln(r.c.App.ErrWriter, heldText(r.topic, partition, o)) // only a hint
+	}
 	if committed, ok := r.group.at(r.topic, partition); ok {
 		from = min(max(committed, o.LogStart), logEnd(o))
 		if from != committed {
@@ -244,6 +247,12 @@ func (r *consumption) bounds(ctx context.Context, partition int32) (from, end re
 
 // logEnd returns where a log ends, also behind an open transaction.
 func logEnd(o wire.OffsetsResponse) record.Offset { return o.HighWatermark + record.Offset(o.Unstable) }
+
+// heldText says that committed readers stop before the end of a log.
+func heldText(topic string, partition int32, o wire.OffsetsResponse) string {
+	return fmt.Sprintf("the records of %s/%d from offset %d on wait for an open transaction; `edgectl transaction list --open` shows it",
+		topic, partition, o.HighWatermark)
+}
 
 // movedStart is a partition that does not have the offset of --from.
 type movedStart struct {

@@ -47,8 +47,23 @@ func keysList(c *cli.Context) error {
 			}
 			return printJSON(c.App.Writer, map[string]any{"keys": rows, "truncated": all.Truncated, "complete": all.Complete})
 		}
+		defer hintHeld(c, cl, req.Topic)
 		return printKeys(c, req, all)
 	})
+}
+
+// hintHeld names the partitions whose newer values wait for an open transaction. It is only a hint, and ignores errors.
+func hintHeld(c *cli.Context, cl *client.Client, topic string) {
+	ctx, cancel := context.WithTimeout(c.Context, min(c.Duration("timeout"), time.Second))
+	defer cancel()
+	n, _ := cl.PartitionCount(ctx, topic)
+	ends := make([]wire.OffsetsResponse, n)
+	each(len(ends), func(p int) { ends[p], _ = cl.Offsets(ctx, topic, int32(p), wire.AtEnd) })
+	for p, o := range ends {
+		if o.Unstable > 0 {
+			_, _ = fmt.Fprintln(c.App.ErrWriter, heldText(topic, int32(p), o))
+		}
+	}
 }
 
 // awaitKeys asks until the node has read the whole topic.

@@ -61,6 +61,8 @@ type upstreamTopic struct {
 type upstreamState struct {
 	Topics []upstreamTopic `json:"topics"`
 	Behind int64           `json:"behind"`
+	// Held counts the offsets from the first open transaction of each partition on. They are not in Behind.
+	Held int64 `json:"held_by_transactions,omitempty"`
 	// Rate is how many records have arrived in a second.
 	Rate float64 `json:"records_per_second"`
 	// Seconds until everything has arrived at this rate, with what is written meanwhile; -1: never.
@@ -161,6 +163,7 @@ func sampleUpstream(ctx context.Context, cl client.Admin) (s upstreamState, err 
 			}
 			topic.Behind += at.Records
 			s.written += int64(at.HighWatermark)
+			s.Held += at.Unstable
 		}
 		s.Topics, s.Behind = append(s.Topics, topic), s.Behind+topic.Behind
 	}
@@ -197,6 +200,10 @@ func (s upstreamState) String() string {
 	if text += s.workerLines(); sent == 0 && len(s.Topics) > 0 { // all topics come from upstream
 		text = strings.TrimPrefix(s.workerLines(), "\n")
 	}
+	if s.Held > 0 {
+		text += fmt.Sprintf("\nopen transactions hold back up to %s; `edgectl transaction list --open` shows them",
+			units.Count(s.Held, "record"))
+	}
 	if paused > 0 {
 		text += fmt.Sprintf("\n%s paused; `edgectl upstream resume` goes on", units.Count(paused, "topic"))
 	}
@@ -209,6 +216,8 @@ func (s upstreamState) behind(topics int) string {
 	switch {
 	case topics == 0:
 		return "no topic goes upstream; `edgectl topic alter TOPIC --config upstream=NAME` forwards one to the upstream topic NAME"
+	case s.Behind == 0 && s.Held > 0:
+		return "the records before the open transactions have arrived upstream, of " + units.Count(topics, "topic")
 	case s.Behind == 0:
 		return "everything has arrived upstream, of " + units.Count(topics, "topic")
 	case s.Rate <= 0:
