@@ -311,7 +311,7 @@ func (s *State) hasTransactions(group string) bool {
 // spares the usual commit the sum.
 func (c *Coordinator) admitPending(by fair.Holder, group string, growth int) error {
 	if growth > maxPendingCommitBytes {
-		return fmt.Errorf("group %.80q: a commit in a transaction may have %d KiB: %w", group, maxPendingCommitBytes>>10, record.ErrLimit)
+		return fmt.Errorf("group %.80q: a commit in a transaction may have %d KiB: %w", group, maxPendingCommitBytes>>10, record.ErrTooLarge)
 	}
 	s := c.cfg.State
 	var held fair.Ledger

@@ -262,8 +262,11 @@ func (c *DeleteGroup) apply(s *State, _ uint64) error {
 	switch {
 	case g == nil:
 		return fmt.Errorf("group %.80q: %w", c.Group, record.ErrUnknownGroup)
-	case len(g.Members) > 0 || g.consumers.hasMembers() || g.changed > c.UpTo || s.txn.holdsOffsets(c.Group):
+	case len(g.Members) > 0 || g.consumers.hasMembers() || g.changed > c.UpTo:
 		return fmt.Errorf("group %.80q: %w", c.Group, record.ErrGroupNotEmpty)
+	case s.txn.holdsOffsets(c.Group):
+		return &record.Error{Code: record.ErrGroupNotEmpty.Code,
+			Message: fmt.Sprintf("an open transaction has offsets of group %.80q; `edgectl transaction list --open` shows it", c.Group)}
 	}
 	s.bytes -= g.bytes
 	delete(s.groups, c.Group)

@@ -35,7 +35,8 @@ type InitRequest struct {
 func (c *Coordinator) Init(req InitRequest, done func(Producer, error)) {
 	err := CheckID(req.ID)
 	if err == nil && (req.Timeout < time.Millisecond || req.Timeout > MaxTimeout) {
-		err = fmt.Errorf("a timeout of %v, at most %v is allowed: %w", req.Timeout, MaxTimeout, record.ErrTransactionTimeout)
+		err = fmt.Errorf("set transaction.timeout.ms lower: it is %v, and at most %v is allowed: %w",
+			req.Timeout, MaxTimeout, record.ErrTransactionTimeout)
 	}
 	if err != nil {
 		done(NoProducer, err)

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"cmp"
+	"edged/internal/txn"
 	"maps"
 	"slices"
 	"strconv"
@@ -117,6 +118,8 @@ func (b kafkaBroker) NodeSettings() []kafka.Setting {
 		{Name: "offsets.retention.minutes", Value: number(int64(g.Retention.Minutes())), Type: kafka.TypeInt},
 		{Name: "offsets.topic.num.partitions", Value: strconv.Itoa(metadata.GroupsPartitions), Type: kafka.TypeInt},
 		{Name: "offsets.topic.replication.factor", Value: "3", Type: kafka.TypeInt},
+		{Name: "transaction.max.timeout.ms", Value: number(txn.MaxTimeout.Milliseconds()), Type: kafka.TypeInt},
+		{Name: "transactional.id.expiration.ms", Value: number(txn.IDRetention.Milliseconds()), Type: kafka.TypeInt},
 	}
 	for i := range all {
 		all[i].Default, all[i].ReadOnly, all[i].Explicit = all[i].Value, true, true

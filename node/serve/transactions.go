@@ -90,6 +90,11 @@ func (p *senders) close() {
 // leadTransactions starts the coordinator of a log that is loaded.
 func (s *groupLogs) leadTransactions(h *partition.Host, g record.GroupID, epoch record.Epoch, st *consumergroup.State) *ledTransactions {
 	srv, l := s.srv, &ledTransactions{}
+	limited := func(by fair.Holder, err error) {
+		if srv.Limited != nil {
+			srv.Limited(rights.Who{Name: by.User, Host: by.Host}, err)
+		}
+	}
 	l.Coordinator = txn.New(txn.Config{
 		Term: epoch, Wall: srv.groupTime, Counts: &s.txn.counts,
 		Store: func(id string, e *txn.Entry, done func(error)) {
@@ -105,16 +110,15 @@ func (s *groupLogs) leadTransactions(h *partition.Host, g record.GroupID, epoch 
 		Send: func(o txn.Order, done func(error)) {
 			s.txn.senders.start(func(ctx context.Context) {
 				err := srv.sendOrder(ctx, o, epoch)
+				if o.Step == txn.Open && o.Target.Group == "" && errors.Is(err, record.ErrBusy) { // the producer only sees a delay
+					limited(o.Client, fmt.Errorf("%s: %w", srv.targetText(o.Target), err))
+				}
 				s.post(func() { done(err) })
 			})
 		},
 		Recoveries: func() int32 { return srv.View.Picture().RecoveryCount() },
 		Notice:     func(text string) { srv.Logger.Info(text) },
-		Limited: func(by fair.Holder, err error) {
-			if srv.Limited != nil {
-				srv.Limited(rights.Who{Name: by.User, Host: by.Host}, err)
-			}
-		},
+		Limited:    limited,
 	}, st.Transactions(), time.Since(s.start))
 	return l
 }

@@ -32,7 +32,7 @@ func init() {
 			kerr.NotCoordinator, kerr.CoordinatorLoadInProgress, kerr.TransactionalIDAuthorizationFailed, kerr.GroupAuthorizationFailed,
 			kerr.TopicAuthorizationFailed, kerr.UnknownTopicOrPartition, kerr.InvalidGroupID, kerr.UnknownMemberID, kerr.FencedInstanceID,
 			kerr.IllegalGeneration, kerr.OffsetMetadataTooLarge, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping,
-			kerr.InvalidTxnState, kerr.TransactionAbortable, kerr.InvalidRequest,
+			kerr.InvalidTxnState, kerr.TransactionAbortable, kerr.InvalidRequest, kerr.InvalidCommitOffsetSize,
 		}},
 		"OffsetFetch partition": {kerr.UnstableOffsetCommit, nil},
 		"WriteTxnMarkers": {kerr.NotLeaderForPartition, []*kerr.Error{

@@ -38,10 +38,23 @@ type transactionGuard struct{ c *conn }
 
 func (c *conn) transactions() transactionGuard { return transactionGuard{c} }
 
+// explain returns err, and records it as an event if it is a limit. The responses have no room for words,
+// and librdkafka reports some of these errors as a timeout.
+func (g transactionGuard) explain(id string, err error) error {
+	limits := []error{
+		kerr.UnsupportedVersion, record.ErrInvalidRequest, record.ErrTransactionTimeout, record.ErrNoTransactions,
+		record.ErrLimit, record.ErrTooLarge,
+	}
+	if slices.ContainsFunc(limits, func(e error) bool { return errors.Is(err, e) }) {
+		g.c.s.cfg.Desk.Limited(g.c.Who, fmt.Errorf("transactional id %.80q: %w", id, err))
+	}
+	return err
+}
+
 // on returns the coordinators if the client may do something with a transactional id.
 func (g transactionGuard) on(op rights.Operation, id string) (Transactions, error) {
 	if err := g.c.s.transactionsWait(); err != nil {
-		return nil, err
+		return nil, g.explain(id, err)
 	}
 	if err := g.c.s.cfg.Desk.OnTransaction(g.c.Who, op, id); err != nil {
 		return nil, fmt.Errorf("%w: %w", kerr.TransactionalIDAuthorizationFailed, err)
@@ -80,7 +93,8 @@ func (g transactionGuard) FindCoordinator(ctx context.Context, id string) (recor
 	if err != nil {
 		return record.NoNode, err
 	}
-	return t.FindCoordinator(ctx, id)
+	node, err := t.FindCoordinator(ctx, id)
+	return node, g.explain(id, err)
 }
 
 func (g transactionGuard) InitProducer(ctx context.Context, p TransactionalProducer, timeout time.Duration) (TransactionalProducer, error) {
@@ -88,7 +102,8 @@ func (g transactionGuard) InitProducer(ctx context.Context, p TransactionalProdu
 	if err != nil {
 		return p, err
 	}
-	return t.InitProducer(g.counted(ctx), p, timeout)
+	next, err := t.InitProducer(g.counted(ctx), p, timeout)
+	return next, g.explain(p.ID, err)
 }
 
 // AddPartitions adds none if the client may not write one of them.
@@ -108,7 +123,11 @@ func (g transactionGuard) AddPartitions(ctx context.Context, p TransactionalProd
 	if refused {
 		return errs, nil
 	}
-	return t.AddPartitions(g.counted(ctx), p, all)
+	errs, err = t.AddPartitions(g.counted(ctx), p, all)
+	if i := slices.IndexFunc(errs, func(e error) bool { return errors.Is(e, record.ErrNoTransactions) }); i >= 0 {
+		errs[i] = g.explain(p.ID, errs[i])
+	}
+	return errs, g.explain(p.ID, err)
 }
 
 // AddOffsets needs the right to join the group: the transaction takes room in it.
@@ -120,7 +139,7 @@ func (g transactionGuard) AddOffsets(ctx context.Context, p TransactionalProduce
 	if err != nil {
 		return err
 	}
-	return t.AddOffsets(g.counted(ctx), p, group)
+	return g.explain(p.ID, t.AddOffsets(g.counted(ctx), p, group))
 }
 
 func (g transactionGuard) End(ctx context.Context, p TransactionalProducer, commit bool) error {
@@ -145,7 +164,11 @@ func (g transactionGuard) CommitOffsets(ctx context.Context, p TransactionalProd
 		if err := (groupGuard{g.c.s.cfg.Groups, g.c}).onCommit(ctx, req); err != nil {
 			return nil, err
 		}
-		return t.CommitOffsets(g.counted(ctx), p, req)
+		errs, err := t.CommitOffsets(g.counted(ctx), p, req)
+		if errors.Is(g.explain(p.ID, err), record.ErrTooLarge) {
+			err = fmt.Errorf("%w: %v", kerr.InvalidCommitOffsetSize, err)
+		}
+		return errs, err
 	})
 }
 
