@@ -35,7 +35,7 @@ func TestCommitted_aBatchWithOnlyKafkasAttributeIsPlain(t *testing.T) {
 		expectText(t, "Kafka", kafkaValues(consume(t, nodes, "states", 2, kgo.FetchIsolationLevel(kgo.ReadCommitted()))), "old new")
 	}
 	check()
-	s.compacted(nodes, 3)
+	s.compacted(nodes, 2)
 	check()
 }
 
