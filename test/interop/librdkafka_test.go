@@ -134,10 +134,6 @@ func kafkaRelease(t *testing.T) string {
 	return dir
 }
 
-// rdkafkaHangs matches a test that says nothing more after its topic is gone, until it times out. A consumer that is closed at that
-// moment can hang: https://github.com/confluentinc/librdkafka/issues/4362.
-var rdkafkaHangs = regexp.MustCompile(`partition count changed from \d+ to 0\n(.*test\(s\) running.*\n)+(.*\n){3}.* timed out`)
-
 // runRdkafkaTest runs a test, or the parts of it that apply.
 func runRdkafkaTest(t *testing.T, source, conf, name string) (state string) {
 	parts := rdkafkaParts[name]
@@ -147,13 +143,7 @@ func runRdkafkaTest(t *testing.T, source, conf, name string) (state string) {
 	for _, part := range parts {
 		var said string
 		var err error
-		for range 3 {
-			if state, said, err = rdkafkaRun(source, conf, name, part); !rdkafkaHangs.MatchString(said) {
-				break
-			}
-			t.Logf("%s hangs after it has deleted a topic", name)
-		}
-		if state != "PASSED" && state != "SKIPPED" {
+		if state, said, err = rdkafkaRun(source, conf, name, part); state != "PASSED" && state != "SKIPPED" {
 			t.Errorf("%s %s is %s (%v):\n%s", name, part, state, err, tail(said))
 			return state
 		}

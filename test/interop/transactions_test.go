@@ -216,7 +216,7 @@ func (m *copier) mayEnd() bool {
 	if m.client.name == "kgo" && tolerated(lastLine(said), []string{"connection refused", "closed the connection immediately"}) {
 		return true
 	}
-	return regexp.MustCompile(`(?i)fenced|old epoch|in send_offsets\n.*line \d+ in copy`).MatchString(tail(said))
+	return regexp.MustCompile(`(?i)fenced|old epoch|send_offsets_to_transaction hangs`).MatchString(tail(said))
 }
 
 func lastLine(text string) string {

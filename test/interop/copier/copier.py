@@ -1,7 +1,8 @@
 """Copies a topic in transactions with confluent-kafka; main.go describes the command line."""
-import faulthandler
 import itertools
+import os
 import sys
+import threading
 import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -28,11 +29,16 @@ def send_offsets(offsets):
 
     https://github.com/confluentinc/librdkafka/issues/5511
     """
-    faulthandler.dump_traceback_later(20, exit=True)
+    def give_up():
+        os.write(2, b"send_offsets_to_transaction hangs\n")
+        os._exit(1)
+
+    watchdog = threading.Timer(20, give_up)
+    watchdog.start()
     try:
         retried(producer.send_offsets_to_transaction, offsets, consumer.consumer_group_metadata())
     finally:
-        faulthandler.cancel_dump_traceback_later()
+        watchdog.cancel()
 
 
 def copy(records, commit):

@@ -12,6 +12,9 @@ ask source --download-only librdkafka
 tar xf librdkafka_*.orig.tar.*
 mv librdkafka-*/ source
 cd source
+# This test cleans up by deleting each topic just before it closes its consumer, at which librdkafka can hang:
+# https://github.com/confluentinc/librdkafka/issues/4362
+sed -i '/Test::delete_topic(/d' tests/0098-consumer-txn.cpp
 ./configure
 make -j"$(nproc)" libs
 make -j"$(nproc)" -C tests build
