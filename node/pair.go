@@ -221,8 +221,8 @@ func (n *Node) authority(given *secure.Pair) (*secure.Pair, error) {
 	if given == nil {
 		own, err := pairing.ReadAuthority(filepath.Join(cfg.DataDir, pairing.Dir))
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, errors.New("this node has no ca.key to sign a certificate; run `sudo edgectl pair` on the node " +
-				"that was paired first, or name a directory with ca.crt and ca.key by --ca-dir")
+			return nil, errors.New("this node has no ca.key to sign a certificate; add --ca-dir DIR with the ca.crt and ca.key that " +
+				"`edgectl cert` made or that you saved, or run `sudo edgectl pair` on the node that was paired first, if it has them")
 		} else if err != nil {
 			return nil, err
 		}

@@ -54,3 +54,22 @@ func TestRoutes_ask(t *testing.T) {
 		}
 	}
 }
+
+func TestHiddenTopic_answerNamesTheMissingRule(t *testing.T) {
+	keys, err := login.NewKeys("secret")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &rights.Policy{Users: []rights.User{{Name: "bob", Keys: keys}}}
+	s, err := New(Config{Hosts: func() []string { return nil }, Desk: login.New(func() *rights.Policy { return p })})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	req, w := httptest.NewRequest(http.MethodGet, "http://localhost/topics/mqtt/keys", nil), httptest.NewRecorder()
+	req.SetBasicAuth("bob", "secret")
+	s.ServeHTTP(w, req)
+	if w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "edgectl acl allow USER read|write mqtt") {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}

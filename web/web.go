@@ -267,7 +267,11 @@ func (s *Server) fail(w http.ResponseWriter, topic string, err error) {
 		w.Header().Set("Retry-After", "1")
 	}
 	if errors.Is(err, record.ErrUnknownTopic) {
-		refuse(w, status, "topic %q does not exist; create it with: edgectl topic create %s", topic, topic)
+		text := fmt.Sprintf("topic %q does not exist; create it with: edgectl topic create %[1]s", topic)
+		if s.cfg.Desk.Policy().Closed() { // one text for a missing and a hidden topic
+			text += ". If it exists, this user needs a rule for it: edgectl acl allow USER read|write " + topic
+		}
+		refuse(w, status, "%s", text)
 		return
 	}
 	refuse(w, status, "%v", err)

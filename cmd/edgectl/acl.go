@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"edged/metadata"
 	"edged/record"
 	"edged/terminal"
+	"edged/transport/mqtt"
 	"edged/transport/wire"
 	"edged/units"
 
@@ -91,9 +93,25 @@ func aclChange(c *cli.Context, access string) error {
 		if all, err := cl.Users(ctx); err == nil { // the rule is already stored; this is only for a warning
 			warnUnknownUser(c, all.Users, r.User)
 		}
+		if mayMeanMQTT(ctx, cl, r, c.Args().Get(2)) {
+			_, _ = fmt.Fprintf(c.App.ErrWriter, "there is no log topic %s; if you mean the MQTT topic, write mqtt:%[1]s\n", r.Name)
+		}
 		_, err := fmt.Fprintln(c.App.Writer, terminal.Escape(ruleText(r)))
 		return err
 	})
+}
+
+// mayMeanMQTT reports whether where is a bare name that no log topic has, in a cluster with MQTT messages. Such a rule
+// does not cover the MQTT topic of that name, and MQTT 3.1.1 cannot report a refused message to the sensor.
+func mayMeanMQTT(ctx context.Context, cl client.Admin, r wire.Rule, where string) bool {
+	if r.Kind != "topic" || r.Name != where || r.Name == "*" {
+		return false
+	}
+	if _, err := cl.Topic(ctx, mqtt.DefaultTopic); err != nil {
+		return false
+	}
+	_, err := cl.Topic(ctx, r.Name)
+	return errors.Is(err, record.ErrUnknownTopic)
 }
 
 // ruleText says a rule in words.

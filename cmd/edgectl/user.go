@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	closingText = "This is the first user. From now on all clients have to sign in:\n" + closedText
+	closingText = "This is the first user, and so an admin. From now on all clients have to sign in:\n" + closedText
 	closedText  = `clients of Kafka, MQTT and HTTP without a password stop working, and so does
 edgectl from other machines. On a node, root can always use edgectl.`
 )
@@ -98,7 +98,8 @@ func userAdd(c *cli.Context) error {
 		if req.Admin == wire.AdminYes {
 			_, err = fmt.Fprintf(c.App.Writer, "user %s may do everything\n", name)
 		} else {
-			_, err = fmt.Fprintf(c.App.Writer, "user %s may do nothing yet; next: edgectl acl allow %s read TOPIC\n", name, name)
+			_, err = fmt.Fprintf(c.App.Writer, "user %s may do nothing yet; next: edgectl acl allow %[1]s read TOPIC, "+
+				"or for a sensor: edgectl acl allow %[1]s write mqtt:TOPIC\n", name)
 		}
 		return err
 	})

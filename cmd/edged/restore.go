@@ -29,15 +29,32 @@ func restoreCommand() *cli.Command {
 			Name: "set-aside", Usage: "move what the data directory holds into before-restore-N within it", DisableDefaultText: true,
 		}, &cli.BoolFlag{
 			Name: "skip-damaged", Usage: "restore the intact records of a damaged backup, and name what is lost", DisableDefaultText: true,
-		}}, settingFlags()...),
+		}}, restoreSettings()...),
 		Description: `DIR is what "edgectl backup" wrote, or an earlier manifest in it. Stop the
 node first. The result is a new cluster of one node, with the topics, offsets,
 users, rules, groups, MQTT sessions and retained messages of the backup.
 
 Nothing old is sent: MQTT sessions get only new messages, and upstream topics
 and bridges are paused. The command verifies the backup before it writes. If
-it is interrupted, run it again.`,
+it is interrupted, run it again.
+
+Where edged is installed, the default data directory is that of the service.
+The command also takes the settings that "edged --help" lists.`,
 	}
+}
+
+// restoreSettings returns the flags of all settings. The help shows only those that choose the data directory.
+func restoreSettings() []cli.Flag {
+	flags := settingFlags()
+	for _, f := range flags {
+		switch f := f.(type) {
+		case *cli.StringFlag:
+			f.Hidden = f.Name != "config" && f.Name != "data-dir"
+		case *cli.StringSliceFlag:
+			f.Hidden = true
+		}
+	}
+	return flags
 }
 
 func restoreBackup(c *cli.Context) error {

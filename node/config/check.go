@@ -90,7 +90,13 @@ func (v *validator) fault(setting, format string, args ...any) {
 	if source := v.c.sources[setting]; source != "" {
 		where += " (" + source + ")"
 	}
-	v.faults = append(v.faults, where+" "+fmt.Sprintf(format, args...))
+	text := where + " " + fmt.Sprintf(format, args...)
+	for _, arg := range args {
+		if err, ok := arg.(error); ok && errors.Is(err, os.ErrPermission) {
+			text += "; the service must be able to read the file and enter its directory: chgrp edged both, and chmod g+rX"
+		}
+	}
+	v.faults = append(v.faults, text)
 }
 
 func (v *validator) err() error {

@@ -59,3 +59,14 @@ func TestValidate_certificatesForClients(t *testing.T) {
 		}
 	}
 }
+
+// A plain copy of /etc/edged belongs to root. The test makes the error itself, since root may read every file.
+func TestFault_unreadableFileSaysWhatToDo(t *testing.T) {
+	for cause, want := range map[error]bool{os.ErrPermission: true, os.ErrNotExist: false} {
+		var v validator
+		v.fault("tls-ca", "%v", &secure.FileError{Which: "ca", Err: &os.PathError{Op: "open", Path: "ca.crt", Err: cause}})
+		if got := v.err().Error(); strings.Contains(got, "chgrp edged") != want {
+			t.Errorf("%v: %s", cause, got)
+		}
+	}
+}
