@@ -121,11 +121,17 @@ func (s *Store) Aborted(id record.GroupID, batches []byte, limit record.Offset) 
 func (s *Store) appendAborted(aborted []record.Aborted, id record.GroupID, batches []byte, pending map[int64]record.Batch,
 	limit record.Offset) ([]record.Aborted, error) {
 	var end record.Offset
-	for b := range record.SplitBatches(batches) {
+	for b, err := range record.SplitBatches(batches) {
+		if err != nil {
+			return nil, err
+		}
 		end = b.NextOffset()
 	}
 	known := map[int64]record.Offset{} // by producer: the last offset whose outcome was looked up
-	for b := range record.SplitBatches(batches) {
+	for b, err := range record.SplitBatches(batches) {
+		if err != nil {
+			return nil, err
+		}
 		first := pending[b.ProducerID()]
 		last, asked := known[b.ProducerID()]
 		if !b.InTransaction() || first == nil || b.BaseOffset() < first.BaseOffset() || asked && b.BaseOffset() <= last {

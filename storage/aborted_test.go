@@ -71,7 +71,10 @@ func (l *markedLog) compare(t *testing.T, s *Store, from record.Offset, most int
 	if err != nil {
 		t.Fatal(err)
 	}
-	for b := range record.SplitBatches(out) {
+	for b, err := range record.SplitBatches(out) {
+		if err != nil {
+			t.Fatal(err)
+		}
 		lost, hidden := l.hidden[b.BaseOffset()]
 		i := slices.IndexFunc(aborted, func(a record.Aborted) bool { return a.Covers(b) })
 		if i >= 0 != hidden || hidden && aborted[i].Lost != lost {

@@ -164,7 +164,7 @@ func openInput(c *cli.Context) (in io.Reader, closeInput func(), err error) {
 		return f, func() { _ = f.Close() }, nil // it was only read
 	}
 	if f, ok := c.App.Reader.(*os.File); ok && terminal.Is(f) {
-		fmt.Fprintln(c.App.ErrWriter, "Type one record on each line. "+endOfInput()+" ends.")
+		_, _ = fmt.Fprintln(c.App.ErrWriter, "Type one record on each line. "+endOfInput()+" ends.")
 	}
 	return c.App.Reader, func() {}, nil
 }

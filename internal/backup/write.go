@@ -153,8 +153,10 @@ func (w *Writer) Append(p *Partition, batches []byte) error {
 		return err
 	}
 	s.Next = next
-	for b := range record.SplitBatches(batches) {
-		p.noteTransaction(b)
+	for b, err := range record.SplitBatches(batches) {
+		if err == nil { // all were verified above
+			p.noteTransaction(b)
+		}
 	}
 	p.Segments, p.End, p.Last = append(p.Segments[:n:n], s), next, fingerprint(last)
 	return nil

@@ -280,7 +280,7 @@ func interruptMarkers(w *world) {
 	l := w.lives()[0]
 	for i := range int32(metadata.GroupsPartitions) {
 		w.wg.Go(func() {
-			ask(l, requestTimeout, func(ctx context.Context, b wire.Broker) error {
+			_ = ask(l, requestTimeout, func(ctx context.Context, b wire.Broker) error {
 				_, err := b.TransferLeader(ctx, wire.TransferLeaderRequest{Topic: metadata.GroupsTopic, Partition: i, To: record.NoNode})
 				return err
 			})
@@ -391,7 +391,7 @@ func (s backupSource) Fetch(ctx context.Context, tp record.TopicPartition, id st
 
 func (w *world) backUp(dir string) error {
 	c := w.newRealClient().connect()
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	ctx, cancel := context.WithTimeout(context.Background(), settleWithin)
 	defer cancel()
 	w.story.tell("script", "BACKUP")
