@@ -280,7 +280,7 @@ func interruptMarkers(w *world) {
 	l := w.lives()[0]
 	for i := range int32(metadata.GroupsPartitions) {
 		w.wg.Go(func() {
-			_ = ask(l, requestTimeout, func(ctx context.Context, b wire.Broker) error {
+			_, _ = ask(l, requestTimeout, func(ctx context.Context, b wire.Broker) error {
 				_, err := b.TransferLeader(ctx, wire.TransferLeaderRequest{Topic: metadata.GroupsTopic, Partition: i, To: record.NoNode})
 				return err
 			})
