@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -64,7 +65,7 @@ func Embed(ctx context.Context, opts EmbedOptions) (_ *Embedded, err error) {
 	}
 	if cfg.DataDir == "" {
 		if e.temporary, err = os.MkdirTemp("", "edged-"); err != nil {
-			return nil, err
+			return nil, fmt.Errorf("cannot make a temporary directory: %w; correct TMPDIR, or set EmbedOptions.Dir", err)
 		}
 		cfg.DataDir = e.temporary
 	}
@@ -75,6 +76,9 @@ func Embed(ctx context.Context, opts EmbedOptions) (_ *Embedded, err error) {
 		return nil, err
 	}
 	n, err := New(cfg, Options{Logger: opts.Logger, Version: "embedded"})
+	if op := new(net.OpError); errors.As(err, &op) && op.Op == "listen" && op.Net != "unix" { // New's advice names flags and variables
+		return nil, fmt.Errorf("%w; choose another address in EmbedOptions.Configure, port 0 takes a free one", op)
+	}
 	if err != nil {
 		return nil, err
 	}

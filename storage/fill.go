@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -50,7 +49,7 @@ func lockIfStore(dir string, fsys vfs.FS) (unlock func() error, err error) {
 	if _, err := fsys.Stat(fsys.PathJoin(store, "LOCK")); errors.Is(err, fs.ErrNotExist) {
 		return func() error { return nil }, nil
 	}
-	lock, err := pebble.LockDirectory(store, fsys)
+	lock, err := lockStore(store, fsys)
 	if err != nil {
 		return nil, lockError(err)
 	}

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"edged/record"
@@ -94,7 +93,7 @@ func OpenIdentity(dir string, fs vfs.FS, more ...record.Feature) (*IdentityFile,
 	if err := makeDir(fs, store); err != nil {
 		return nil, openError(dir, err)
 	}
-	lock, err := pebble.LockDirectory(store, fs)
+	lock, err := lockStore(store, fs)
 	if err != nil {
 		return nil, openError(dir, lockError(err))
 	}

@@ -109,7 +109,7 @@ func GiveUpReserve(dir string, fs vfs.FS, least int64) {
 
 // removeFlushedWALs frees the write-ahead logs that are in tables and wait to be reused, unless the store is open.
 func removeFlushedWALs(dir string, fs vfs.FS) (err error) {
-	lock, err := pebble.LockDirectory(dir, fs)
+	lock, err := lockStore(dir, fs)
 	if err != nil {
 		return err
 	}

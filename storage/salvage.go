@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -26,7 +25,7 @@ import (
 type Salvage struct {
 	fs        vfs.FS
 	root, dir string // the data directory, and the store in it
-	lock      *pebble.Lock
+	lock      *storeLock
 	data      *dataFiles
 
 	groups   map[record.GroupID]*salvaged
@@ -79,7 +78,7 @@ func OpenSalvage(dir string, fsys vfs.FS) (*Salvage, error) {
 		buckets: map[uint32]bool{}}
 	s.data = newDataFiles(newDisk(fsys, func(Event) {}), s.dir, DefaultMemTableSize)
 	var err error
-	if s.lock, err = pebble.LockDirectory(s.dir, fsys); err != nil {
+	if s.lock, err = lockStore(s.dir, fsys); err != nil {
 		return nil, openError(s.dir, lockError(err))
 	}
 	if err := s.scan(); err != nil {

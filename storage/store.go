@@ -35,7 +35,7 @@ type Store struct {
 	opts Options
 	disk *disk
 	db   *pebble.DB
-	lock *pebble.Lock
+	lock *storeLock
 	// engine are the options of db, with defaults filled in.
 	engine    *pebble.Options
 	mark      *flushMark
@@ -209,7 +209,7 @@ func (s *Store) openEngine() error {
 			return openError(s.dir, err)
 		}
 	}
-	lock, err := pebble.LockDirectory(s.dir, fs)
+	lock, err := lockStore(s.dir, fs)
 	if err != nil {
 		return openError(s.dir, lockError(err))
 	}
@@ -231,7 +231,7 @@ func (s *Store) openEngine() error {
 	}
 	s.disk.secret = m.secret
 	s.engine = engineOptions(&s.opts, s.disk, s)
-	s.engine.Lock = lock
+	s.engine.Lock = lock.file
 	s.engine.EnsureDefaults()
 	db, err := pebble.Open(s.dir, s.engine)
 	if err != nil {

@@ -173,7 +173,8 @@ func TestEmbed_aFailedStartSaysWhyAndLeavesNothing(t *testing.T) {
 	}{
 		{"belongs to a cluster with other nodes", node.EmbedOptions{Dir: member}},
 		{"memory-limit", node.EmbedOptions{Configure: func(c *node.Config) { c.MemoryLimit = "1MiB" }}},
-		{"address already in use", node.EmbedOptions{Configure: func(c *node.Config) { c.MQTTAddr = taken.Addr().String() }}},
+		{"address already in use; choose another address in EmbedOptions.Configure",
+			node.EmbedOptions{Configure: func(c *node.Config) { c.MQTTAddr = taken.Addr().String() }}},
 		{"not ready", node.EmbedOptions{Logger: giveUp, Configure: func(c *node.Config) { c.BootstrapExpect = 3 }}},
 	} {
 		if e, err := node.Embed(ctx, c.opts); e != nil || err == nil || !strings.Contains(err.Error(), c.want) {
@@ -188,3 +189,26 @@ func TestEmbed_aFailedStartSaysWhyAndLeavesNothing(t *testing.T) {
 type onLog func(string)
 
 func (f onLog) Write(p []byte) (int, error) { f(string(p)); return len(p), nil }
+
+func TestEmbed_refusesADirectoryInUseByAnyName(t *testing.T) {
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	must(t, os.Symlink(dir, link))
+	first := start(t, node.EmbedOptions{Dir: dir})
+	for _, name := range []string{dir, link} {
+		if e, err := node.Embed(t.Context(), node.EmbedOptions{Dir: name}); err == nil {
+			t.Fatalf("a second node ran in %s; Close: %v", name, e.Close())
+		} else if !strings.Contains(err.Error(), "is in use") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	createTopic(t, first)
+	must(t, first.Close())
+	start(t, node.EmbedOptions{Dir: link})
+}
+
+func TestEmbed_namesATemporaryDirectoryThatIsMissing(t *testing.T) {
+	t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "missing"))
+	if _, err := node.Embed(t.Context(), node.EmbedOptions{}); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "TMPDIR") {
+		t.Error(err)
+	}
+}
