@@ -17,7 +17,10 @@ const nativePort = "7400"
 func nodeAddress(given string) (string, error) {
 	addr := strings.TrimSpace(given)
 	const example = "such as pi1.local or pi1.local:" + nativePort
-	if _, port, err := net.SplitHostPort(addr); err == nil {
+	if strings.ContainsAny(addr, `'"`) { // cmd.exe passes ' on, and keeps " in a variable
+		return "", fmt.Errorf("node address %q has quotes; write it without them, %s", given, example)
+	}
+	if host, port, err := net.SplitHostPort(addr); err == nil && !strings.ContainsAny(host, "@,;\\ \t") {
 		if n, err := net.DefaultResolver.LookupPort(context.Background(), "tcp", port); err == nil && n != 0 {
 			return addr, nil
 		}

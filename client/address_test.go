@@ -35,6 +35,7 @@ func TestNew_saysWhatIsWrongWithAnAddress(t *testing.T) {
 		"http://pi1": "is a URL", "http://pi1:7480/": "is a URL", "tcp://[::1]:7400": "is a URL", "pi1:7480/status": "is a URL",
 		"7400": "a port without a host", "pi1:x": `"x" is not a port`, "": "is not one HOST", "a,b": "is not one HOST",
 		"[::1": "is not one HOST", "[pi1]": "is not one HOST", "pi1:1:2": "is not one HOST", "pi@pi1": "is not one HOST",
+		"'pi1'": "has quotes", `"pi1:7400"`: "has quotes", "pi@pi1:7400": "is not one HOST", "a b:7400": "is not one HOST",
 	} {
 		if _, err := New(Config{Nodes: []string{given}}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", given, err, want)
