@@ -40,6 +40,11 @@ func requestReload(c *cli.Context) error {
 	if c.Args().Present() {
 		return usage(c, "unexpected argument %q", c.Args().First())
 	}
+	for _, s := range config.Settings() {
+		if s.Name != "data-dir" && isSet(c, s.Name) {
+			fmt.Fprintf(c.App.ErrWriter, "edged: --%s does not reach the node; set it in the node's settings file\n", s.Name)
+		}
+	}
 	pid, _ := strconv.Atoi(os.Getenv("MAINPID")) // systemd sets it; 0 elsewhere
 	socket, faults := socketLink(pid), error(nil)
 	if _, err := os.Lstat(socket); err != nil {
