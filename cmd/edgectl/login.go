@@ -75,29 +75,29 @@ func credentials(c *cli.Context) (user, password string, err error) {
 	if user = globalUser(c); user == "" {
 		return "", "", nil
 	}
-	password, err = readPassword(c, globalString(c, "password-file"), "Password of "+user)
+	file := globalString(c, "password-file")
+	if own := c.String("password-file"); file == "" && own != "" && !atTerminal(c) {
+		// The command's file has a new password. Scripts that use one password for both must keep working.
+		if file = own; !c.Bool("json") {
+			fmt.Fprintf(c.App.ErrWriter,
+				"edgectl: signing in as %s with the new password; name yours with --password-file before the command\n", user)
+		}
+	}
+	password, err = readPassword(c, file, "Password of "+user)
 	return user, password, err
 }
 
 // globalUser returns the user to sign in as. The --user of a command itself selects something, and does not count.
-func globalUser(c *cli.Context) (user string) {
-	for _, level := range c.Lineage() { // the global level is the last one with a command
-		if level.App != nil && level.Command != nil {
-			user = level.String("user")
-		}
-	}
-	return user
-}
+func globalUser(c *cli.Context) string { return globalString(c, "user") }
 
 // globalString returns a global flag, also where the command has one of the same name.
-func globalString(c *cli.Context, name string) string {
-	all := c.Lineage()
-	for i := len(all) - 1; i >= 0; i-- {
-		if all[i].App != nil && all[i].Command != nil && all[i].IsSet(name) {
-			return all[i].String(name)
+func globalString(c *cli.Context, name string) (value string) {
+	for _, level := range c.Lineage() { // the global level is the last one with a command
+		if level.App != nil && level.Command != nil {
+			value = level.String(name)
 		}
 	}
-	return ""
+	return value
 }
 
 // readPassword reads a password from the first line of a file, or asks for it at the terminal.
@@ -135,7 +135,7 @@ func readPassword(c *cli.Context, file, question string) (string, error) {
 // newPassword reads the password of a new user, or of one who gets another. At a terminal it is typed twice.
 func newPassword(c *cli.Context, name string) (string, error) {
 	file := c.String("password-file")
-	if in, ok := c.App.Reader.(*os.File); file == "" && globalString(c, "password-file") != "" && (!ok || !terminal.Is(in)) {
+	if file == "" && globalString(c, "password-file") != "" && !atTerminal(c) {
 		return "", usage(c, "--password-file before the command signs you in; put a second one after it, with the password of %s", name)
 	}
 	password, err := readPassword(c, file, "New password of "+name)
