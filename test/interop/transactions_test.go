@@ -191,8 +191,8 @@ func (m *copier) id() string { return m.args[4] }
 func (s *copying) start(m *copier) { m.program = m.client.run(s.t, m.args...) }
 
 // brokenProtocol matches what clients say about an answer that Kafka would not give them.
-var brokenProtocol = regexp.MustCompile(`(?i).*(unexpected error|unhandled error|unknown.?(server|broker).?error|out.?of.?order.?sequence|` +
-	`invalid.?txn.?state|in an invalid state|invalid.?(pid|producer.?id).?mapping|corrupt.?(message|record)).*`)
+var brokenProtocol = regexp.MustCompile(`(?i).*(unexpected error|unhandled error|unknown.?(server|broker).?error|` +
+	`out.?of.?order.?sequence|invalid.?txn.?state|in an invalid state|invalid.?(pid|producer.?id).?mapping|corrupt.?(message|record)).*`)
 
 // end kills a copier, and checks what it has said.
 func (s *copying) end(m *copier) {

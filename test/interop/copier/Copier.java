@@ -14,10 +14,10 @@ import org.apache.kafka.common.serialization.StringSerializer;
 /** Copies a topic in transactions; main.go describes the command line. */
 class Copier {
     public static void main(String[] args) throws InterruptedException {
-        var producer = new KafkaProducer<>(Map.of("bootstrap.servers", args[0], "transactional.id", args[4], "transaction.timeout.ms", 30_000),
-            new StringSerializer(), new StringSerializer());
-        var settings = new HashMap<String, Object>(Map.of("bootstrap.servers", args[0], "group.id", args[3], "auto.offset.reset", "earliest",
-            "enable.auto.commit", false, "isolation.level", "read_committed", "session.timeout.ms", 10_000));
+        var producer = new KafkaProducer<>(Map.of("bootstrap.servers", args[0], "transactional.id", args[4],
+            "transaction.timeout.ms", 30_000), new StringSerializer(), new StringSerializer());
+        var settings = new HashMap<String, Object>(Map.of("bootstrap.servers", args[0], "group.id", args[3],
+            "auto.offset.reset", "earliest", "enable.auto.commit", false, "isolation.level", "read_committed", "session.timeout.ms", 10_000));
         if (args[5].equals("static")) {
             settings.put("group.instance.id", args[4]);
         }
@@ -39,8 +39,8 @@ class Copier {
     }
 
     /** Returns whether the transaction is committed. After a fatal error the abort throws. */
-    static boolean copy(KafkaConsumer<String, String> consumer, KafkaProducer<String, String> producer, ConsumerRecords<String, String> records,
-            String to, boolean commit) throws InterruptedException {
+    static boolean copy(KafkaConsumer<String, String> consumer, KafkaProducer<String, String> producer,
+            ConsumerRecords<String, String> records, String to, boolean commit) throws InterruptedException {
         producer.beginTransaction();
         try {
             records.forEach(r -> producer.send(new ProducerRecord<>(to, r.key(), r.value())));
