@@ -90,6 +90,7 @@ func (p proxy) Cluster(at Listener) Cluster {
 			c.Nodes = append(c.Nodes, e)
 		}
 	}
+	c.Nodes = slices.DeleteFunc(slices.Clone(c.Nodes), func(e Endpoint) bool { return n.listedAs(e.ID) != e.ID })
 	return c
 }
 

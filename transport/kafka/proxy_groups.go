@@ -231,15 +231,17 @@ func join(all, one kmsg.Response) {
 }
 
 // unlistedNodes returns the nodes for which this one answers a request that clients send to every node. A client knows
-// only the nodes that have its listener. The first of those answers for the rest, so nothing is listed twice.
+// only the nodes that have its listener, and one for each address. So a node answers for all at its address, and at the
+// first address also for those without the listener. Nothing is listed twice.
 func (q *call) unlistedNodes() []record.NodeID {
 	cluster := q.conn.s.cfg.Broker.Cluster(q.conn.at)
-	if len(cluster.Nodes) > 0 && cluster.Nodes[0].ID != cluster.Self {
-		return nil
-	}
+	self, _ := cluster.endpoint(cluster.Self)
+	first := len(cluster.Nodes) == 0 || cluster.Nodes[0].sameAddress(self)
 	return slices.DeleteFunc(q.conn.s.cfg.Elsewhere.Others(), func(node record.NodeID) bool {
-		_, listed := cluster.endpoint(node)
-		return listed
+		if e, ok := cluster.endpoint(node); ok {
+			return !e.sameAddress(self)
+		}
+		return !first
 	})
 }
 

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -36,12 +37,37 @@ type leaderNames struct {
 	redirected   bool                   // stickyBroker is not this node
 	unrelayed    map[record.NodeID]bool // nodes that stickyBroker cannot relay to; they stand for themselves
 	detours      Detours
+	merged       map[record.NodeID]record.NodeID // nodes that are not listed, each with the listed one at its address
+}
+
+// mergeAddresses keeps one node for each address, the sticky broker if it is there. Nodes behind a load balancer share
+// an address. librdkafka keeps only the last broker of an address, and never finds a leader among the others.
+func (n *leaderNames) mergeAddresses(nodes []Endpoint) {
+	nodes = slices.Concat(nodes, n.detours.Homes, n.detours.Hidden)
+	if i := slices.IndexFunc(nodes, func(e Endpoint) bool { return e.ID == n.stickyBroker }); i > 0 {
+		nodes[0], nodes[i] = nodes[i], nodes[0]
+	}
+	n.merged = map[record.NodeID]record.NodeID{}
+	for _, e := range nodes {
+		if first := nodes[slices.IndexFunc(nodes, e.sameAddress)]; first.ID != e.ID && e.ID != n.stickyBroker {
+			n.merged[e.ID] = first.ID
+		}
+	}
+}
+
+func (e Endpoint) sameAddress(other Endpoint) bool {
+	return e.Host == other.Host && e.Port == other.Port
+}
+
+// listedAs returns the node that is listed at the address of a node.
+func (n *leaderNames) listedAs(node record.NodeID) record.NodeID {
+	return cmp.Or(n.merged[node], node)
 }
 
 // of returns the node that the client learns of instead of a leader or coordinator.
 func (n *leaderNames) of(node record.NodeID) record.NodeID {
 	if n.unrelayed[node] {
-		return node
+		return n.listedAs(node)
 	}
 	return n.stickyBroker
 }
@@ -51,7 +77,7 @@ func (n *leaderNames) of(node record.NodeID) record.NodeID {
 func (n *leaderNames) leaderOf(p Partition) record.NodeID {
 	for _, e := range n.detours.Hidden {
 		if !n.redirected && (p.Leader == e.ID || p.Leader == record.NoNode && slices.Contains(p.Replicas, e.ID)) {
-			return e.ID
+			return n.listedAs(e.ID)
 		}
 	}
 	return n.of(p.Leader)
@@ -160,6 +186,7 @@ func (q *call) findStickyBroker() *leaderNames {
 			n.stickyBroker, n.redirected = homes[uint64(time.Now().UnixNano())/uint64(detourRotation)%uint64(len(homes))].ID, true
 		}
 	}
+	n.mergeAddresses(q.conn.s.cfg.Broker.Cluster(q.conn.at).Nodes)
 	return n
 }
 
