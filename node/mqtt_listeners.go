@@ -87,7 +87,8 @@ func (n *Node) secureMQTT(l mqttListener) func(context.Context, [4]byte, net.Con
 			return secured, err
 		}
 		cause := err.Error()
-		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+		// OpenSSL refuses a certificate with an unencrypted alert, which TLS 1.3 reads as a damaged record.
+		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || strings.HasSuffix(cause, "bad record MAC") {
 			cause = "it left during the TLS handshake; it may not trust the listener's certificate"
 		}
 		n.ports.auth.Refused(rights.Who{Host: login.HostOf(nc.RemoteAddr())}, "could not connect to MQTT port %d: %.400s", portOf(l.ln.Addr()), cause)

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"net"
 	"net/url"
+	"strings"
 	"time"
 )
 
@@ -78,6 +79,9 @@ func (authority Pair) Issue(r Request) (Pair, error) {
 		return Pair{}, err
 	}
 	c := template(r.Name, r.From.Add(-clocksBehind), r.Until)
+	if strings.EqualFold(r.Name, a.Leaf.Subject.CommonName) { // OpenSSL would take the certificate for a self-signed one
+		c.Subject.OrganizationalUnit = []string{"member"}
+	}
 	c.ExtraExtensions = []pkix.Extension{{Id: keyPeriodID, Value: made}}
 	c.KeyUsage = x509.KeyUsageDigitalSignature
 	c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
