@@ -23,6 +23,7 @@ import (
 
 	"edged/client"
 	"edged/mdns"
+	"edged/node/board"
 	"edged/record"
 	"edged/terminal"
 
@@ -65,6 +66,9 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	err := app.RunContext(ctx, arrange(app, args))
 	if err == nil {
 		return 0
+	}
+	if advice := board.OwnerAdvice(err.Error()); advice != "" && errors.Is(err, os.ErrPermission) {
+		err = fmt.Errorf("%w; %s", err, advice)
 	}
 	code := exitCode(err)
 	if asksJSON(args) {

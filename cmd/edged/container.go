@@ -3,13 +3,10 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -76,13 +73,12 @@ func checkHealth(ctx context.Context, addr string) error {
 	return fmt.Errorf("the node at %s answers %d: %q", addr, resp.StatusCode, strings.TrimSpace(string(why)))
 }
 
-// containerError says what to do if the user of a container may not write its volume.
-func containerError(err error, dir string) error {
-	if !board.InContainer() || !errors.Is(err, fs.ErrPermission) {
-		return err
+// containerError adds what to do if the user of a container may not open a volume or a mounted file.
+func containerError(err error) error {
+	if advice := board.OwnerAdvice(err.Error()); advice != "" {
+		return fmt.Errorf("%w\n%s", err, advice)
 	}
-	return &config.Error{Faults: []string{fmt.Sprintf("%v. This container runs as user %d, who must own the volume at %s: "+
-		"on the host, type `sudo chown -R %[2]d:%[4]d` and the directory that is mounted there", err, os.Getuid(), dir, os.Getgid())}}
+	return err
 }
 
 // explainKafkaAddress says what a published Kafka port needs. A node cannot find out the host's address and port.

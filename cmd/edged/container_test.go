@@ -45,16 +45,20 @@ func TestHealth_asksLivezWhereTheNodeListens(t *testing.T) {
 func TestContainerError_namesTheOwnerThatAVolumeNeeds(t *testing.T) {
 	denied := config.BeyondRestart(fmt.Errorf("mkdir: %w", syscall.EACCES))
 	t.Setenv("container", "")
-	if err := containerError(denied, "/data"); strings.Contains(err.Error(), "container") {
+	if err := containerError(denied); strings.Contains(err.Error(), "container") {
 		t.Errorf("outside a container: %v", err)
 	}
 	t.Setenv("container", "oci")
 	var final *config.Error
 	want := fmt.Sprintf("chown -R %d:%d", os.Getuid(), os.Getgid())
-	if err := containerError(denied, "/data"); !errors.As(err, &final) || !strings.Contains(err.Error(), want) {
+	if err := containerError(denied); !errors.As(err, &final) || !strings.Contains(err.Error(), want) {
 		t.Errorf("in a container: %v", err)
 	}
-	if err := containerError(syscall.EIO, "/data"); strings.Contains(err.Error(), "chown") {
+	key := &config.Error{Faults: []string{"tls-key: open /tls/edged.key: " + syscall.EACCES.Error()}}
+	if err := containerError(key); !strings.Contains(err.Error(), want) {
+		t.Errorf("a file of the settings: %v", err)
+	}
+	if err := containerError(syscall.EIO); strings.Contains(err.Error(), "chown") {
 		t.Errorf("another error: %v", err)
 	}
 }

@@ -51,7 +51,7 @@ func run(args []string) int {
 	if err == nil {
 		return 0
 	}
-	logExit(err.Error())
+	logExit(containerError(err).Error())
 	var ue *usageError
 	var ce *config.Error
 	switch {
@@ -130,7 +130,7 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 			return err
 		})
 		if err != nil {
-			return unitError(containerError(err, cfg.DataDir), cfg.DataDir, os.Getenv("STATE_DIRECTORY"))
+			return unitError(err, cfg.DataDir, os.Getenv("STATE_DIRECTORY"))
 		}
 		running.Store(n)
 		sd.ready()

@@ -50,7 +50,7 @@ var arrows = []arrow{
 		tests: []string{"consumergroup"}, why: "it wires the parts of a server, and gives an embedded one a client; commands stand outside"},
 	{pkg: "cmd/edged", may: []string{"internal/reload", "transport/wire", "internal/restore", "node", "node/config", "mdns", "terminal"},
 		why: "it parses, calls node and prints; transport/wire has the name of the node's socket"},
-	{pkg: "cmd/edgectl", may: []string{"internal/committed", "internal/sheet", "internal/keys", "internal/when", "internal/pairing", "internal/backup", "internal/mosquitto", "node/config", "internal/repair", "rights", "login", "transport/mqtt", "client", "mqtt", "recordjson", "site", "transport/wire", "transport/secure", "storage", "partition", "metadata", "mdns", "terminal", "charset", "units", "record"}, tests: []string{"node", "node/config", "transport/..."},
+	{pkg: "cmd/edgectl", may: []string{"node/board", "internal/committed", "internal/sheet", "internal/keys", "internal/when", "internal/pairing", "internal/backup", "internal/mosquitto", "node/config", "internal/repair", "rights", "login", "transport/mqtt", "client", "mqtt", "recordjson", "site", "transport/wire", "transport/secure", "storage", "partition", "metadata", "mdns", "terminal", "charset", "units", "record"}, tests: []string{"node", "node/config", "transport/..."},
 		why: "it talks to a node as any client does; storage, partition and metadata are for dump and repair, which read what a stopped node has; node/config and login are for import, which writes settings and compares keys"},
 	{pkg: "test", tests: []string{"client", "record", "storage", "transport/wire", "transport/mqtt"},
 		why: "it tries processes from outside, as users do; storage is for comparing what they left on disk"},
