@@ -46,8 +46,11 @@ type container struct {
 // archive returns the file that make image wrote for a platform, or for all with "".
 func archive(t *testing.T, platform string, tools ...string) string {
 	t.Helper()
-	if os.Getenv("EDGED_IMAGE") == "" || os.Getuid() != 0 {
-		t.Skip("NOT checked: this needs root and make try-image")
+	if os.Getenv("EDGED_IMAGE") == "" {
+		t.Skip("NOT checked: this needs make try-image")
+	}
+	if os.Getuid() != 0 {
+		t.Skip("NOT checked: this needs root")
 	}
 	for _, tool := range tools {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -59,21 +62,56 @@ func archive(t *testing.T, platform string, tools ...string) string {
 
 func newHost(t *testing.T, platform string) *host {
 	t.Helper()
-	file := archive(t, platform, "podman", "runc", "ip", "nft", "kcat", "curl", "mosquitto_pub")
+	file := archive(t, platform, "podman", "runc", "ip", "nsenter", "nft", "kcat", "curl", "mosquitto_pub", "mosquitto_sub")
+	h := emptyHost(t)
+	h.need("network namespaces", "", "ip", "netns", "add", h.id+"host")
+	h.need("network namespaces", "", "ip", "netns", "add", h.id+"lan")
+	h.need("bridges and veth", "link add br0 address 02:00:00:00:00:01 type bridge\nlink add eth0 type veth peer eth0 netns "+h.id+"lan\n",
+		h.in("host", "ip", "-batch", "-")...)
+	h.need("forwarding", "", h.in("host", "sh", "-c", "cd /proc/sys/net/ipv4 && echo 1 >ip_forward && echo 1 >conf/all/route_localnet")...)
+	h.need("NAT", "table ip nat { chain c { type nat hook output priority -100; tcp dport 1 dnat to 10.88.0.1; }; }\nflush ruleset\n",
+		h.in("host", "nft", "-f", "-")...)
+	h.needContainers()
+	h.ip("host", "link set lo up", "addr add 10.88.0.1/24 dev br0", "link set br0 up", "addr add "+hostAddress+"/24 dev eth0", "link set eth0 up")
+	h.ip("lan", "link set lo up", "addr add 192.168.77.2/24 dev eth0", "link set eth0 up")
+	h.run(h.podman("load", "--input", file)...)
+	return h
+}
+
+func emptyHost(t *testing.T) *host {
+	t.Helper()
 	dir, err := os.MkdirTemp("", "edged") // podman refuses a long path
 	must(t, err)
 	h := &host{t: t, dir: dir, id: filepath.Base(dir), running: map[string]container{}}
 	t.Cleanup(h.remove)
-	if out, err := h.try("", "ip", "netns", "add", h.id+"host"); err != nil {
-		t.Skipf("NOT checked: no network namespaces: %s", out)
-	}
-	h.run("ip", "netns", "add", h.id+"lan")
-	h.ip("host", "link set lo up", "link add br0 address 02:00:00:00:00:01 type bridge", "addr add 10.88.0.1/24 dev br0", "link set br0 up",
-		"link add eth0 type veth peer eth0 netns "+h.id+"lan", "addr add "+hostAddress+"/24 dev eth0", "link set eth0 up")
-	h.ip("lan", "link set lo up", "addr add 192.168.77.2/24 dev eth0", "link set eth0 up")
-	h.run(h.in("host", "sh", "-c", "cd /proc/sys/net/ipv4 && echo 1 >ip_forward && echo 1 >conf/all/route_localnet")...)
-	h.run(h.podman("load", "--input", file)...)
 	return h
+}
+
+// need skips the test if this machine refuses a command. The command must not depend on the image.
+func (h *host) need(what, input string, args ...string) string {
+	h.t.Helper()
+	out, err := h.try(input, args...)
+	if err != nil {
+		h.t.Skipf("NOT checked: this machine refuses %s: %v: %s", what, err, out)
+	}
+	return out
+}
+
+// needContainers sets up a container of one empty file and does not start it. So a broken image fails, and never skips.
+func (h *host) needContainers() {
+	h.t.Helper()
+	const what = "podman's containers (namespaces, mounts or cgroups)"
+	root := filepath.Join(h.dir, "probe")
+	must(h.t, os.Mkdir(root, 0o755))
+	must(h.t, os.WriteFile(filepath.Join(root, "empty"), nil, 0o755))
+	create := h.podmanRun("--name", "probe", "--network", "none", "--user", "65532", "--memory", "256m", "--rootfs", root, "/empty")
+	create[slices.Index(create, "run")] = "create"
+	h.need(what, "", create...)
+	h.need(what, "", h.podman("init", "probe")...)
+	if h.need(what, "", h.podman("inspect", "--format", "{{.HostConfig.Memory}}", "probe")...) == "0\n" {
+		h.t.Skip("NOT checked: the cgroups of this machine have no memory controller")
+	}
+	h.need(what, "", h.podman("rm", "--force", "--time", "0", "probe")...)
 }
 
 func (h *host) remove() {
@@ -189,6 +227,12 @@ func (h *host) stop(name string) {
 	if code := h.run(h.podman("inspect", "--format", "{{.State.ExitCode}}", name)...); code != "0\n" {
 		h.t.Fatalf("%s ended with %s", name, code)
 	}
+	h.discard(name)
+}
+
+// discard removes a container that has ended, and its address.
+func (h *host) discard(name string) {
+	h.t.Helper()
 	h.run(h.podman("rm", name)...)
 	var last int
 	_, err := fmt.Sscanf(h.running[name].address, "10.88.0.%d", &last)

@@ -123,7 +123,8 @@ func TestImage_runsOnARM(t *testing.T) {
 func TestImage_isImportedByContainerd(t *testing.T) {
 	long(t)
 	file := archive(t, "", "containerd", "ctr")
-	h := &host{t: t, dir: t.TempDir()}
+	h := emptyHost(t)
+	h.need("mounts", "", "unshare", "--mount", "mount", "--bind", h.dir, h.dir)
 	socket, settings := filepath.Join(h.dir, "s"), filepath.Join(h.dir, "config.toml")
 	must(t, os.WriteFile(settings, []byte("version = 2\ndisabled_plugins = ['io.containerd.grpc.v1.cri', 'io.containerd.internal.v1.opt']\n"), 0o600))
 	daemon := exec.Command("containerd", "--config", settings, "--root", h.dir+"/root", "--state", h.dir+"/state", "--address", socket)
