@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -34,7 +35,14 @@ that waits for other nodes is healthy. "edgectl status" describes the cluster.`,
 			if c.Args().Present() {
 				return usage(c, "unexpected argument %q", c.Args().First())
 			}
-			cfg, _ := load(c, "") // the node may have flags that complete these settings
+			cfg, faults := load(c, installed) // the node may have flags that complete these settings
+			cfg.DataDir = runningDataDir(c, cfg)
+			guessed := cfg.Source("http-addr") == "default" && cfg.Source("data-dir") == "default"
+			if faults != nil && guessed && settingsFileOf(c) != "" && notedHTTPAddr(cfg.DataDir) == "" {
+				// The default port may be another node's. The exit code stays 1, so faults is not wrapped.
+				return fmt.Errorf("%s\nthe settings do not say where the node is; correct them, or name its directory with --data-dir",
+					faults.Error())
+			}
 			if err := checkHealth(c.Context, httpAddrOf(cfg)); err != nil {
 				return err
 			}
@@ -45,11 +53,13 @@ that waits for other nodes is healthy. "edgectl status" describes the cluster.`,
 }
 
 // httpAddrOf returns where the node of a data directory serves HTTP. Its own note wins, because it may have had a flag.
-func httpAddrOf(cfg config.Config) string {
+func httpAddrOf(cfg config.Config) string { return cmp.Or(notedHTTPAddr(cfg.DataDir), cfg.HTTPAddr) }
+
+func notedHTTPAddr(dataDir string) string {
 	var at node.Addrs
-	b, err := board.ReadFile(filepath.Join(cfg.DataDir, "addresses.json"), maxHealthBytes)
-	if err != nil || json.Unmarshal(b, &at) != nil || at.HTTP == "" {
-		return cfg.HTTPAddr
+	b, err := board.ReadFile(filepath.Join(dataDir, "addresses.json"), maxHealthBytes)
+	if err != nil || json.Unmarshal(b, &at) != nil {
+		return ""
 	}
 	return at.HTTP
 }
