@@ -92,7 +92,11 @@ func strayVariables(environ []string) []string {
 	}
 	for _, e := range environ {
 		if name, value, _ := strings.Cut(e, "="); strings.HasPrefix(name, "EDGECTL_") && !slices.Contains(known, name) && value != "" {
-			out = append(out, "the variable "+name+" has no effect; did you mean "+nodesVariable+"?")
+			hint := "edgectl reads " + strings.Join(known, ", ")
+			if i := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, name) || strings.HasPrefix(name, k) }); i >= 0 {
+				hint = "did you mean " + known[i] + "?"
+			}
+			out = append(out, "the variable "+name+" has no effect; "+hint)
 		}
 	}
 	slices.Sort(out)
