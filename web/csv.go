@@ -2,6 +2,7 @@ package web
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,7 @@ var errEnough = errors.New("enough records")
 type csvAnswer struct {
 	*readRequest
 	sheet   *sheet.Sheet
+	spool   *sheet.Spool            // nil while another answer has one
 	most    int64                   // rows; 0: all
 	ends    map[int32]record.Offset // behind the records of the first pass
 	skipped int64
@@ -44,6 +46,10 @@ func (rd *readRequest) csv(q *query) {
 	a := &csvAnswer{readRequest: rd, ends: map[int32]record.Offset{}}
 	if q.Get("count") != "" || q.Get("last") != "" {
 		a.most = int64(rd.count)
+	}
+	if rd.s.spooling.CompareAndSwap(false, true) {
+		defer rd.s.spooling.Store(false)
+		a.spool = new(sheet.Spool)
 	}
 	out := bufio.NewWriterSize(longWriter{rd.exchange}, transferChunk)
 	a.sheet = sheet.New(out, rd.zone, strings.EqualFold(q.Get("decimal"), "comma"))
@@ -74,6 +80,7 @@ func (rd *readRequest) csv(q *query) {
 func (a *csvAnswer) findColumns(ctx context.Context) error {
 	err := a.each(ctx, func(m *client.Message) error {
 		a.sheet.Note(m.Timestamp, m.Value)
+		a.spool.Add(m.Timestamp, m.Key, m.Value)
 		if a.ends[m.Partition] = m.Offset + 1; a.sheet.Noted() == a.most {
 			return errEnough
 		}
@@ -88,6 +95,11 @@ func (a *csvAnswer) findColumns(ctx context.Context) error {
 func (a *csvAnswer) writeRows(ctx context.Context) error {
 	if err := a.sheet.Header(); err != nil || a.sheet.Noted() == 0 {
 		return err
+	}
+	if a.spool.Whole() {
+		return a.spool.Each(func(timestamp int64, key, value []byte) error {
+			return cmp.Or(ctx.Err(), a.sheet.Row(timestamp, key, value))
+		})
 	}
 	err := a.each(ctx, func(m *client.Message) error {
 		if m.Offset >= a.ends[m.Partition] { // the passes may take the partitions in different orders

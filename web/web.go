@@ -33,6 +33,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"edged/anywhere"
@@ -75,6 +76,7 @@ type Server struct {
 	answers  *pool
 	decoding *pool // batches, from their read until their records are counted in answers
 	walker   *keys.Walker
+	spooling atomic.Bool // a CSV answer has a spool; one at a time bounds their memory
 	hubs     hubs
 	active   activeRequests
 	status   statusCache

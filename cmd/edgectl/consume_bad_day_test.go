@@ -20,9 +20,9 @@ func mustRun(t *testing.T, stdin, line string) {
 
 func TestConsume_searchDoesNotContinueInATopicThatTookTheName(t *testing.T) {
 	startMQTTNode(t)
-	fill := func(word string) { // more than one step of a search
+	fill := func(word string) { // more than one step of a search, and than a sheet.Spool holds
 		mustRun(t, "", "topic create t")
-		mustRun(t, strings.Repeat(word+strings.Repeat("x", 10_000)+"\n", 200), "produce t --key k")
+		mustRun(t, strings.Repeat(word+strings.Repeat("x", 10_000)+"\n", 900), "produce t --key k")
 	}
 	for _, flag := range []string{"--csv", "--key=k"} {
 		fill("old")

@@ -48,8 +48,10 @@ func (r *consumption) writeCSV() error {
 		}
 		return match == nil || match(key)
 	}
+	var spool sheet.Spool
 	err := r.each(func(m *client.Message) error {
 		s.Note(m.Timestamp, m.Value)
+		spool.Add(m.Timestamp, m.Key, m.Value)
 		return nil
 	})
 	if err != nil {
@@ -59,7 +61,9 @@ func (r *consumption) writeCSV() error {
 		p.stop()
 		p.tick, p.shown = nil, false
 	}
-	if err = s.Header(); err == nil && s.Noted() > 0 {
+	if err = s.Header(); err == nil && spool.Whole() {
+		err = spool.Each(s.Row)
+	} else if err == nil {
 		err = r.each(func(m *client.Message) error { return s.Row(m.Timestamp, m.Key, m.Value) })
 	}
 	if err == nil {

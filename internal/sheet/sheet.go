@@ -1,6 +1,7 @@
 // Package sheet writes records as CSV for spreadsheets: time, key, and a column for each field of the values.
 //
 // The records are read twice, so that memory does not grow with their number: first for the columns, then for the rows.
+// A Spool serves the second pass if they are few.
 package sheet
 
 import (
