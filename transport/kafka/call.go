@@ -13,9 +13,11 @@ import (
 
 // Keys that the connection itself knows.
 const (
-	keyProduce     = 0
-	keyFetch       = 1
-	keyApiVersions = 18
+	keyProduce         = 0
+	keyFetch           = 1
+	keyApiVersions     = 18
+	keyAddOffsetsToTxn = 25
+	keyEndTxn          = 26
 )
 
 // maxCachedClientID is the longest client id that a connection caches for its next request, in bytes.
@@ -118,6 +120,7 @@ func (c *conn) dispatch(q *call, frame []byte) error {
 		return err
 	}
 	c.s.metrics.requests[q.key].Add(1)
+	c.expectEndTxn(q.key)
 	if !q.isProduce() {
 		q.meter(rights.Write, int(q.size))
 	}

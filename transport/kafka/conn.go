@@ -71,6 +71,7 @@ type conn struct {
 	reading, writing     *transport.Stopwatch    // run while a chunk is being read or written
 	client               atomic.Pointer[string]  // name and version of the client's software, if it sent them
 	sequences            map[[2]uint64]*sequence // by hash of topic and partition, and producer id; reader only
+	endTxnDue            time.Time               // zero unless an EndTxn is expected; reader only
 	carry                struct {                // state that one serial request leaves for the next
 		clientID string      // of the last request of any kind; reader only
 		fields   kbin.Reader // of the request that is being decoded; kmsg would move a local one to the heap
@@ -234,6 +235,9 @@ func (c *conn) awaitRequest(r *bufio.Reader) error {
 
 // readLength waits for the next request and returns its size.
 func (c *conn) readLength(r *bufio.Reader) (int32, error) {
+	if err := c.awaitEndTxn(r); err != nil {
+		return 0, err
+	}
 	if err := c.awaitRequest(r); err != nil {
 		return 0, err
 	}

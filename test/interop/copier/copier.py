@@ -27,6 +27,7 @@ def retried(call, *args):
 def send_offsets(offsets):
     """Ends the program if librdkafka hangs, as it can after the group's coordinator has left the list of brokers.
 
+    A node wakes it by closing its connection, but only once for each call (see transport/kafka/unhang.go).
     https://github.com/confluentinc/librdkafka/issues/5511
     """
     def give_up():
