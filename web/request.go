@@ -196,6 +196,11 @@ func (rd *readRequest) newestOf(ctx context.Context, p int32, last int, until ti
 					older = append(older, candidate{m.Timestamp, p, m.Offset})
 				}
 			}
+			if s := got.Skipped; s != nil && len(rd.partitions) == 1 { // they are records too, but have no time to compare
+				for o := max(s.From, min(s.Next, end)-record.Offset(last)); o < min(s.Next, end); o++ {
+					older = append(older, candidate{0, p, o})
+				}
+			}
 			at, older = got.Next, older[max(len(older)-last, 0):]
 		}
 		own = append(older, own...)
