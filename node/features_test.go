@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-var transactions = record.Feature{Bit: 40, Name: "transactions", Since: "0.3"}
+var shareGroups = record.Feature{Bit: 40, Name: "share groups", Since: "0.3"}
 
-// oldAndNew are the settings of nodes pi1, pi2, ...: the last of size runs 0.1, the others 0.3, which knows transactions.
+// oldAndNew are the settings of nodes pi1, pi2, ...: the last of size runs 0.1, the others 0.3, which knows a feature of the future.
 func oldAndNew(size int) func(*Config, *Options) {
 	started := 0
 	return func(c *Config, o *Options) {
@@ -32,7 +32,7 @@ func release(name string, newer bool) func(*Config, *Options) {
 	return func(c *Config, o *Options) {
 		c.NodeName, o.Version = name, "0.1"
 		if newer {
-			o.Version, o.Features = "0.3", []record.Feature{transactions}
+			o.Version, o.Features = "0.3", []record.Feature{shareGroups}
 		}
 	}
 }
@@ -48,23 +48,23 @@ func TestFeatures_waitForEveryNode(t *testing.T) {
 	says := func(want string) {
 		t.Helper()
 		await(t, want, func() bool {
-			err := nodes[0].requireFeature(transactions)
+			err := nodes[0].requireFeature(shareGroups)
 			return err != nil && err.Error() == want
 		})
 	}
-	says("transactions need a version of edged that supports them on every node; pi3 runs 0.1")
+	says("share groups need a version of edged that supports them on every node; pi3 runs 0.1")
 	dir := dirOf(nodes[2])
 	nodes[2].stop()
-	says("transactions need a version of edged that supports them on every node; pi3 is not connected and ran 0.1")
+	says("share groups need a version of edged that supports them on every node; pi3 is not connected and ran 0.1")
 	for _, n := range nodes[:2] {
-		if slices.Contains(n.ident.Get().Features, transactions) {
+		if slices.Contains(n.ident.Get().Features, shareGroups) {
 			t.Error("a node cannot go back to the older release although the feature is not enabled")
 		}
 	}
 	nodes[2] = startNodeWith(t, dir, release("pi3", true), 3, seed)
 	for _, n := range nodes {
-		await(t, "the feature", func() bool { return n.requireFeature(transactions) == nil })
-		if !slices.Contains(n.ident.Get().Features, transactions) {
+		await(t, "the feature", func() bool { return n.requireFeature(shareGroups) == nil })
+		if !slices.Contains(n.ident.Get().Features, shareGroups) {
 			t.Error("older software would open the data directory")
 		}
 	}
@@ -74,7 +74,7 @@ func TestFeatures_waitForEveryNode(t *testing.T) {
 		for _, n := range nodes {
 			events, _ := n.board.Events.After(0)
 			for _, e := range events {
-				if strings.Contains(e.Text, "transactions are now supported") {
+				if strings.Contains(e.Text, "share groups are now supported") {
 					enabled += int(e.Count)
 				}
 			}
@@ -89,20 +89,20 @@ func TestFeatures_waitForEveryNode(t *testing.T) {
 	cfg := nodes[2].cfg
 	_, err := New(cfg, Options{Version: "0.1"})
 	var beyond *config.Error
-	if !errors.As(err, &beyond) || !strings.Contains(err.Error(), "a newer version of edged is needed for transactions") {
+	if !errors.As(err, &beyond) || !strings.Contains(err.Error(), "a newer version of edged is needed for share groups") {
 		t.Errorf("older software opens a data directory of the cluster: %v", err)
 	}
 	joins := startNodeWith(t, t.TempDir(), release("pi4", false), 0, seed)
 	await(t, "the refusal", func() bool {
 		err := joins.unready()
-		return err != nil && strings.Contains(err.Error(), "a newer version of edged is needed for transactions")
+		return err != nil && strings.Contains(err.Error(), "a newer version of edged is needed for share groups")
 	})
 	if len(nodes[0].view.Picture().NodesSorted()) != 3 {
 		t.Error("it is registered")
 	}
 	late := startNodeWith(t, t.TempDir(), release("pi5", true), 0, seed)
 	await(t, "a newer node joins, and older software is kept from its data", func() bool {
-		return late.unready() == nil && late.requireFeature(transactions) == nil && slices.Contains(late.ident.Get().Features, transactions)
+		return late.unready() == nil && late.requireFeature(shareGroups) == nil && slices.Contains(late.ident.Get().Features, shareGroups)
 	})
 }
 
@@ -118,7 +118,7 @@ func TestFeatures_waitForFounders(t *testing.T) {
 	if err, ok := early.Apply(1, cmd).(error); ok {
 		t.Fatal(err)
 	}
-	if more, err := first.enableFeatures(t.Context(), early.Picture()); more || err != nil || slices.Contains(first.ident.Get().Features, transactions) {
+	if more, err := first.enableFeatures(t.Context(), early.Picture()); more || err != nil || slices.Contains(first.ident.Get().Features, shareGroups) {
 		t.Error("a founder that is not registered yet was not waited for")
 	}
 }
@@ -134,7 +134,7 @@ func TestOutdated_standsAsideUntilItIsUpdated(t *testing.T) {
 		all = append(all, n.ident.Get().Node)
 	}
 	// What never happens, as if pi3 were known to know it.
-	if _, err := others[0].propose(t.Context(), &metadata.EnableFeature{Feature: transactions, Nodes: all}); err != nil {
+	if _, err := others[0].propose(t.Context(), &metadata.EnableFeature{Feature: shareGroups, Nodes: all}); err != nil {
 		t.Fatal(err)
 	}
 	aside := func(n *testNode) {
@@ -181,7 +181,7 @@ func TestOutdated_standsAsideUntilItIsUpdated(t *testing.T) {
 	old.stop()
 	old = startNodeWith(t, dir, release("pi3", true), 3, seed)
 	await(t, "the updated node goes on", func() bool {
-		return old.unready() == nil && old.requireFeature(transactions) == nil && old.view.Picture().Topic("later") != nil
+		return old.unready() == nil && old.requireFeature(shareGroups) == nil && old.view.Picture().Topic("later") != nil
 	})
 	for _, n := range others {
 		if v := n.view.Host().Partition(record.MetadataGroup).View(); v.Role == partition.RoleDamaged {

@@ -184,7 +184,7 @@ func TestCommitted_consumeDumpAndRepairShowOnlyCommittedRecords(t *testing.T) {
 	expect("consume", tool.must(t, "consume", "a"), "1\n2\n")
 	expect("consume --last", tool.must(t, "consume", "a", "--last", "2"), "1\n2\n")
 	tool.must(t, "group", "reset", "g", "a", "--to", "8") // as a reader of uncommitted records would
-	if out, stderr, code := tool.run(t, "consume", "a", "--group", "g"); out != "" || stderr != "" || code != 0 {
+	if out, stderr, code := tool.run(t, "consume", "a", "--group", "g"); out != "" || !strings.Contains(stderr, "open transaction") || code != 0 {
 		t.Errorf("a group beyond the stable offset: exit code %d: %q %q", code, out, stderr)
 	}
 	n.stop()

@@ -135,7 +135,7 @@ func TestGarbage_nativeProtocolNamesWhatIsWrong(t *testing.T) {
 		code string
 		says string
 	}{
-		{99, nil, "unsupported_version", "99"},
+		{127, nil, "unsupported_version", "127"},
 		{rawProduce, []any{"t"}, "corrupt_batch", "0 bytes"},
 		{rawProduce, []any{"t", 0, -1, -1, 0, oneBatch(t, []byte("x"))}, "unknown_topic", `"t"`},
 		{rawProduce, []any{7, 0, -1, -1, 0, []byte("x")}, "invalid_request", "produce"},

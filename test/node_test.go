@@ -304,3 +304,5 @@ func level() string {
 	}
 	return "info"
 }
+
+func (n *node) awaitReadyz() { eventually(n.t, n.name+" is ready", n.ready) }

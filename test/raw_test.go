@@ -211,7 +211,7 @@ func (c *rawConn) produce(topic string, partition int32, acks int, timeout time.
 // fetch asks for batches from an offset on.
 func (c *rawConn) fetch(topic string, partition int32, from int64, wait time.Duration) (high int64, epoch int32, batches []byte, err error) {
 	b, err := c.call(rawFetch, topic, partition, -1, from, 1<<20, 1, wait.Milliseconds())
-	if len(b) == 4 {
+	if len(b) >= 4 { // the protocol lets a node append fields
 		high, epoch = number(b[0]), int32(number(b[2]))
 		batches, _ = b[3].([]byte)
 	}

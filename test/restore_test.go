@@ -35,8 +35,6 @@ func mustName(t *testing.T, text string, parts ...string) {
 	}
 }
 
-func (n *node) awaitReadyz() { eventually(n.t, n.name+" is ready", n.ready) }
-
 func TestRestore_bringsTheSiteBackAndSendsNothingOld(t *testing.T) {
 	notInShort(t)
 	t.Parallel()

@@ -79,7 +79,7 @@ func credentials(c *cli.Context) (user, password string, err error) {
 	if own := c.String("password-file"); file == "" && own != "" && !atTerminal(c) {
 		// The command's file has a new password. Scripts that use one password for both must keep working.
 		if file = own; !c.Bool("json") {
-			fmt.Fprintf(c.App.ErrWriter,
+			_, _ = fmt.Fprintf(c.App.ErrWriter,
 				"edgectl: signing in as %s with the new password; name yours with --password-file before the command\n", user)
 		}
 	}

@@ -42,7 +42,7 @@ func requestReload(c *cli.Context) error {
 	}
 	for _, s := range config.Settings() {
 		if s.Name != "data-dir" && isSet(c, s.Name) {
-			fmt.Fprintf(c.App.ErrWriter, "edged: --%s does not reach the node; set it in the node's settings file\n", s.Name)
+			_, _ = fmt.Fprintf(c.App.ErrWriter, "edged: --%s does not reach the node; set it in the node's settings file\n", s.Name)
 		}
 	}
 	pid, _ := strconv.Atoi(os.Getenv("MAINPID")) // systemd sets it; 0 elsewhere

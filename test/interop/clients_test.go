@@ -98,6 +98,9 @@ func TestJudges(t *testing.T) {
 	for _, p := range slices.Concat(mqttPrograms, platform) {
 		all = append(all, &p.testedClient)
 	}
+	for _, r := range recipes {
+		all = append(all, r.testedClient)
+	}
 	chosen := strings.Fields(os.Getenv("JUDGES"))
 	for _, name := range chosen {
 		if name != javaTools && !slices.ContainsFunc(all, func(j *testedClient) bool { return j.name == name }) {
