@@ -27,10 +27,14 @@ func (n *Node) requireFeature(f record.Feature) error {
 	}
 	lacking := n.nodesLacking(p, f)
 	if len(lacking) == 0 {
-		return &record.Error{Code: record.ErrNotReady.Code, Message: f.Name + " are about to be enabled; retry", Retriable: true}
+		return errImminent(f)
 	}
 	return &record.Error{Code: record.ErrRefused.Code,
 		Message: f.Name + " need a version of edged that supports them on every node; " + strings.Join(lacking, ", ")}
+}
+
+func errImminent(f record.Feature) error {
+	return &record.Error{Code: record.ErrNotReady.Code, Message: f.Name + " are about to be enabled; retry", Retriable: true}
 }
 
 // awaitedFeature is requireFeature for clients, who give up at an error that is not retriable. A node that has saved a
@@ -123,7 +127,7 @@ func (n *Node) enableOnUse(ctx context.Context, f record.Feature) error {
 // allRegistered reports whether every member of the metadata group is registered: a founder may not be yet.
 func (n *Node) allRegistered(p *metadata.Picture) bool {
 	h := n.view.Host()
-	if h == nil {
+	if h == nil || p.Node(n.view.Self()) == nil { // a replica that has just started lists no members
 		return false
 	}
 	v := h.Partition(record.MetadataGroup).View()
@@ -134,8 +138,12 @@ func (n *Node) allRegistered(p *metadata.Picture) bool {
 
 func (n *Node) enableFeature(ctx context.Context, p *metadata.Picture, f record.Feature) error {
 	nodes, err := n.prepareFeature(ctx, p, f)
-	if err == nil {
-		_, err = n.propose(ctx, &metadata.EnableFeature{Feature: f, Nodes: nodes})
+	if err != nil {
+		return err
+	}
+	_, err = n.propose(ctx, &metadata.EnableFeature{Feature: f, Nodes: nodes})
+	if errors.Is(err, record.ErrRefused) { // a node has registered since p, and the next try includes it
+		return errImminent(f)
 	}
 	if err == nil {
 		n.infoEvent(board.EventConfig, f.Name+" are now supported by all nodes; versions of edged without them can no longer join")

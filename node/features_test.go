@@ -123,6 +123,19 @@ func TestFeatures_waitForFounders(t *testing.T) {
 	}
 }
 
+// A user's first command may meet a node's registration. It must then be retried, not refused.
+func TestFeatures_aNodeThatRegistersMeanwhileCausesARetry(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1)[0]
+	before := metadata.New().Picture()
+	if err := n.enableFeature(t.Context(), before, record.Users); !record.Retriable(err) {
+		t.Errorf("got %v, want a retriable error", err)
+	}
+	if err := n.enableOnUse(t.Context(), record.Users); err != nil {
+		t.Errorf("the retry: %v", err)
+	}
+}
+
 // A node that cannot read what the others have written says so, sends clients elsewhere and gives away what it leads,
 // also after a restart. Updated, it goes on by itself.
 func TestOutdated_standsAsideUntilItIsUpdated(t *testing.T) {
