@@ -118,7 +118,8 @@ func (v *View) LocateIn(t *metadata.Topic, number int32) (metadata.Location, *pa
 	return at, v.replica(at.Partition.Group), nil
 }
 
-// Leader returns the leader of a group and its epoch: from the replica on this node, else from gossip.
+// Leader returns the leader of a group and its epoch: from the replica on this node, else from gossip. The epoch does
+// not go back when that leader disconnects.
 func (v *View) Leader(g record.GroupID) (record.NodeID, record.Epoch) {
 	epoch := record.NoEpoch
 	if part := v.replica(g); part != nil {
@@ -128,10 +129,14 @@ func (v *View) Leader(g record.GroupID) (record.NodeID, record.Epoch) {
 		}
 		epoch = now.Epoch
 	}
-	if l, ok := v.gossip.Leader(g); ok && l.Epoch >= epoch && v.connected(l.Leader) {
-		return l.Leader, l.Epoch
+	l, ok := v.gossip.Leader(g)
+	switch {
+	case !ok || l.Epoch < epoch:
+		return record.NoNode, epoch
+	case !v.connected(l.Leader):
+		return record.NoNode, l.Epoch
 	}
-	return record.NoNode, epoch
+	return l.Leader, l.Epoch
 }
 
 // connected keeps clients from being sent to a node that is known to be away.
