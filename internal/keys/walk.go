@@ -109,9 +109,7 @@ func (k *Walk) Step(ctx context.Context, visit func(*record.Record) bool) error 
 		return ctx.Err()
 	}
 	release := sync.OnceFunc(func() { <-k.walker.turns })
-	if runtime.GOMAXPROCS(0) == 1 { // with more cores, yielding would move the walk to the one that writers use
-		defer runtime.Gosched()
-	}
+	defer yield()
 	defer release()
 	defer time.AfterFunc(turnTimeout, release).Stop()
 
@@ -129,6 +127,14 @@ func (k *Walk) Step(ctx context.Context, visit func(*record.Record) bool) error 
 	}
 	k.bytes += int64(len(resp.Batches))
 	return k.batches(resp.Batches, visit)
+}
+
+// yield lets writers run between two steps.
+func yield() {
+	if runtime.GOMAXPROCS(0) == 1 { // with more cores, Gosched would move the walk to the one that writers use
+		runtime.Gosched()
+	}
+	yieldThread()
 }
 
 func (k *Walk) fetch(ctx context.Context, into []byte) (wire.FetchResponse, error) {

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package keys
+
+// yieldThread does nothing: nodes run only on Linux.
+func yieldThread() {}
