@@ -11,6 +11,8 @@
 // State holds all of such a group but its timeouts. A group changes its protocol while it is empty, and keeps its offsets.
 // Until then consumers with the other protocol get a temporary error. Invariants 2 and 3 are those of classic groups.
 //
+// Offsets that are committed in a transaction wait in the State until the transaction ends; see pending.go.
+//
 // # Invariants
 //
 //  1. Every acknowledged commit and assignment is in the log: the next coordinator knows it.
