@@ -78,6 +78,9 @@ func flood(t *testing.T, d *device, packets string, most int) (sent int, err err
 
 // A client that reads none of its answers is not heard any more, and gets them all once it reads.
 func TestClientThatReadsNoAnswers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	addr := startNodes(t, 1, small)[0].Addrs().MQTT
 	watch := other(t, addr)
 	deaf := joined(t, addr, "deaf")

@@ -171,6 +171,9 @@ func TestQuota_countsAllBytesOfAPublish(t *testing.T) {
 
 // One user takes all it can of something that clients share. Another still gets its part, and the node says who has the rest.
 func TestShares_leaveRoomForOthers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	quota := fmt.Sprint(mqtt.Quota)
 	connect := func(t *testing.T, addr, id string, words ...string) (*device, bool) {
 		d := dialled(t, addr)

@@ -130,6 +130,9 @@ func TestCompact_clientsFindTheNewestStateOfEachDevice(t *testing.T) {
 // Copies are compacted each for itself; readers find the same on all of them, after the death of the leader too, and on a
 // node that comes late and has to be given what is left.
 func TestCompact_everyCopyHasTheSameStates(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodes := startClusterWith(t, 3, smallTables)
 	s := makeStates(t, nodes[0], nil)
@@ -170,6 +173,9 @@ func TestCompact_everyCopyHasTheSameStates(t *testing.T) {
 
 // The log start may move into what compaction left: by a request, and by the retention of a topic that does both.
 func TestCompact_recordsThatAreLeftCanBeDeleted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodes := startClusterWith(t, 3, smallTables)
 	s := makeStates(t, nodes[0], map[string]string{"cleanup.policy": "compact,delete"})

@@ -150,6 +150,9 @@ func TestLarge_everyProtocolWritesAndReadsBeyondItsBudget(t *testing.T) {
 }
 
 func TestLarge_mqttRaisesItsTopicWithinTheSmallestBudget(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodes := startWithBudgets(t, nil, "256MiB", "48MiB", "256MiB")
 	button := connectDevice(t, nodes[0], "button")

@@ -60,6 +60,9 @@ func movesOf(t *testing.T, n *testNode) []wire.Move {
 }
 
 func TestMoves_rebalanceFillsANewNode_andDrainEmptiesOne(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodes := startCluster(t, 1)
 	withSingles(t, nodes, 4)

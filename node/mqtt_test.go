@@ -220,6 +220,9 @@ func TestMQTT_acknowledgedIsKeptWhenANodeDies(t *testing.T) {
 // A publish with QoS 2 that was written when its node died, without the client knowing, is there once, although the partition
 // has forgotten its identity when the client sends it again.
 func TestMQTT_onceAfterManyOthers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodes := startCluster(t, 3)
 	away := &sensor{id: "away", qos: 2}

@@ -51,6 +51,9 @@ func onlyAt(at string) []kgo.Opt {
 // A client that can reach one node alone writes to, reads from and manages partitions and groups that other
 // nodes lead.
 func TestProxy_oneAddressIsEnough(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodes := startProxies(t, 3)
 	for i, node := range nodes {

@@ -166,6 +166,9 @@ func TestRemove_aLiveNodeByForce(t *testing.T) {
 // A live node whose replicas no other node can take stays, and the mark can be taken back. Once it is
 // away it is removed, and what it held is made when there is a node again.
 func TestRemove_replicasWithNowhereToGo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodes := startCluster(t, 3)
 	if _, err := nodes[0].Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "three", Partitions: 2, Replication: 3}); err != nil {

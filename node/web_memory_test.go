@@ -178,6 +178,9 @@ func TestCompressed_batchBeyondTheMemoryIsReadByHTTPAndMQTT(t *testing.T) {
 
 // What a user has committed by Kafka's protocol counts for it by every protocol, and leaves room for others.
 func TestGroups_userHasOneShareByEveryProtocol(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	n := startRuled(t, nil)
 	n.user("guest", "allow read topic weather")

@@ -13,6 +13,9 @@ import (
 
 // What a group has in a bucket is counted in 32 bits. Data that is compressed to next to nothing must not go beyond.
 func TestDataFiles_countAllThatIsCompressed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	fs := vfs.NewMem()
 	s := mustOpen(t, fs, Options{})
 	mustCommit(t, s, create(1))

@@ -312,6 +312,9 @@ func TestClock_stepsUnderLoadElectNobody(t *testing.T) {
 // What is committed by the other disks while this one stalls is no damage: a fetch reads no further than this
 // node's own disk, and waits for the rest.
 func TestFetch_readsNoFurtherThanThisNodesOwnDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	ahead := 0
 	// All seeds in the short run too: not each of them comes to it.
 	runSeeds(t, []uint64{0, 1, 2, 3}, profile{nodes: []int{3}, steps: 3, pause: 2 * time.Second, actions: []action{{1, func(w *world) {
