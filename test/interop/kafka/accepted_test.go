@@ -54,6 +54,8 @@ func init() {
 		"the marker of a transaction has a header for the replicas; clients do not look at it")
 	accept(`RecordBatches\[[0-9]+\].Attributes is 16 in Kafka, 16400 in edged`,
 		"a batch of a transaction has a second attribute for the replicas; clients do not look at it")
+	accept(`^WriteTxnMarkers, plain, what is read: .*ProducerEpoch is 1 in Kafka, 2 in edged`,
+		"an operator's abort fences the producer, so its marker has the next epoch")
 	accept(`^Fetch, transactions, (after its records|at its marker): .*AbortedTransactions is 1 of them in Kafka, none in edged`,
 		"an aborted transaction is listed only beside its records")
 	accept(`^InitProducerID, transactions, during a transaction: ErrorCode is CONCURRENT_TRANSACTIONS in Kafka, NONE in edged`,
