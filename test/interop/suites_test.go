@@ -47,6 +47,7 @@ var onlyTransactions = os.Getenv("ONLY") == "transactions"
 var suites = []suite{
 	{name: "kgo", module: "github.com/twmb/franz-go", pkg: "pkg/kgo", run: ".", transactions: "Txn", start: threeNodes, notApplicable: map[string]string{
 		"TestConsumeRegex":                           "wants __consumer_offsets in metadata; edged never shows its log of groups",
+		"Test848RegexBrokerResolves":                 "wants __consumer_offsets assigned to a consumer; edged never shows its log of groups",
 		"TestIssueFetchLargerThanBrokerMaxReadBytes": "wants a max.message.bytes above 1 MiB",
 	}},
 	{name: "kafka-go", module: "github.com/segmentio/kafka-go", pkg: ".", run: ".", start: oneNodeOn9092, notApplicable: map[string]string{
