@@ -164,6 +164,9 @@ func playNodeRED(r *recipeRun) string {
 		r.publish("plant/temp", "21.5", false)
 		return r.has("display/temp", `"21.5"`)
 	})
+	// No publish of Node-RED may be in flight at the kill: while it repeats one, it drops the output of its flows.
+	r.publish("plant/temp", "22.0", false)
+	r.shows("display/temp", `"22.0"`)
 
 	r.restart()
 	login := scram.Auth{User: admin, Pass: recipePassword}.AsSha256Mechanism()
