@@ -193,6 +193,7 @@ func TestProgress_aFullDiskStaysOneNodesProblem(t *testing.T) {
 	runLong(t, profile{nodes: []int{3}, steps: 1, pause: time.Second, retention: true, before: quietMix, actions: []action{{1, func(w *world) {
 		full := w.machines[2]
 		full.squeeze(tightBelow - 1<<20)
+		time.Sleep(2 * partition.DefaultTiming().InSync) // a replica may take so long to count as lagging
 		w.awaitStall("the replication of", "(n3)", "is full")
 		w.awaitTrimmed(w.lives()[:2])
 		w.change(liveWithin, func(ctx context.Context, b wire.Broker) error {
