@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 )
 
 // Addresses is what a node writes to addresses.json in its data directory once it listens.
@@ -48,11 +49,17 @@ func Loopback() string {
 	return fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), rand.IntN(256), 1+rand.IntN(250))
 }
 
+// FreePort counts up from a random port, so it does not return one twice before its listener starts.
+var (
+	firstPort  = rand.IntN(20_000)
+	portsGiven atomic.Int32
+)
+
 // FreePort returns ip with a free TCP port, for an address that must be known before its listener starts. The port is
 // below the kernel's ephemeral range, so a listener on port 0 cannot take it first.
 func FreePort(ip string) string {
 	for {
-		addr := net.JoinHostPort(ip, strconv.Itoa(10_000+rand.IntN(20_000)))
+		addr := net.JoinHostPort(ip, strconv.Itoa(10_000+(firstPort+int(portsGiven.Add(1)))%20_000))
 		if ln, err := net.Listen("tcp", addr); err == nil {
 			_ = ln.Close() // it has no connections
 			return addr
