@@ -28,6 +28,9 @@ func TestMain(m *testing.M) {
 
 // While the link to DNS is away, names that the machine knows itself are still joined.
 func TestJoin_aNameWithoutAnswerHidesNoOther(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	silentDNS.Store(true)
 	defer silentDNS.Store(false)
 	var g *Gossip

@@ -103,6 +103,9 @@ func TestClientThatReadsNoAnswers(t *testing.T) {
 
 // A subscriber that reads nothing slows nobody, and gets all QoS 1 messages later.
 func TestSubscriberThatReadsNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	const count, size = 800, 16 << 10
 	addr := startNodes(t, 1, small)[0].Addrs().MQTT
 	slow, quick, pub := joined(t, addr, "slow"), joined(t, addr, "quick"), joined(t, addr, "pub")
@@ -162,6 +165,9 @@ func TestFloodOfSubscriptions(t *testing.T) {
 
 // A node with 64 MiB stores 20,000 filters for a client, and refuses the next.
 func TestSessionWithManyFilters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	addr := startNodes(t, 1, func(c *config.Config) { c.MemoryLimit = "64MiB" })[0].Addrs().MQTT
 	d, filters := joined(t, addr, "home", "clean=no"), make([]string, 20_001)
 	for i := range filters {

@@ -147,6 +147,9 @@ func (l slowLink) Read(b []byte) (int, error) {
 
 // A message that one node has acknowledged is old for a subscriber on any node, also on one that has not read it yet.
 func TestSubscriberOfANodeThatLags(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	nodes := startNodesWith(t, node.Options{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 		nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		return slowLink{nc}, err

@@ -104,6 +104,9 @@ func TestLostRight_dropsOnlyWhatItCovered(t *testing.T) {
 }
 
 func TestRemovedUser_leavesNoWillAndHoldsNoClientID(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	g := startGuarded(t)
 	g.addUser("gone", "write state/#", "read cmd/#")
 	g.addUser("stays", "write state/#", "read cmd/#")
@@ -228,6 +231,9 @@ func TestShares_leaveRoomForOthers(t *testing.T) {
 
 // Subscribers that read nothing hold a bounded part of the output, and another user gets its large messages meanwhile.
 func TestStalledSubscribers_doNotStopLargeMessagesOfOthers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	g := startGuarded(t, small)
 	g.addUser("stalled", "read #")
 	for i := range 12 {

@@ -217,6 +217,9 @@ func TestRetainedMessage_keepsItsFlagWhenItIsSentAgain(t *testing.T) {
 
 // A node that serves no MQTT may lead the state log. It then ends sessions for the others.
 func TestLeaderWithoutListener_endsSessions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	count := 0
 	nodes := startNodes(t, 3, func(c *config.Config) {
 		if count++; count == 3 {

@@ -139,6 +139,9 @@ func TestFeatures_aNodeThatRegistersMeanwhileCausesARetry(t *testing.T) {
 // A node that cannot read what the others have written says so, sends clients elsewhere and gives away what it leads,
 // also after a restart. Updated, it goes on by itself.
 func TestOutdated_standsAsideUntilItIsUpdated(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodes := startClusterWith(t, 3, oldAndNew(3))
 	old, others := nodes[2], nodes[:2]

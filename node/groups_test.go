@@ -477,6 +477,9 @@ func TestGroups_coordinatorDies(t *testing.T) {
 // TestGroups_coordinatorMoves hands the coordinator's log from node to node while the members read:
 // they go on in their generation, and so do their offsets.
 func TestGroups_coordinatorMoves(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	nodes := startCluster(t, 3)
 	producer := newProducer(t, nodes)
 	got := &tally{seen: map[string]int{}}
@@ -609,6 +612,9 @@ func leaveStatic(t *testing.T, nodes []*testNode, group, instance string) {
 // TestGroups_offsetsOutliveNodes commits on a single node, starts it again, lets the cluster grow around
 // it, and takes it away.
 func TestGroups_offsetsOutliveNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	dir := t.TempDir()
 	first := startNodeIn(t, dir, 1)
 	await(t, "a cluster of one", func() bool { return first.notReady() == nil && first.view.CaughtUp() })

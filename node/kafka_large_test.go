@@ -15,6 +15,9 @@ import (
 // Some clients put into one request all that waits for a node: franz-go up to 100 MiB, a batch of 1 MB for
 // each partition. On a small device that is more than there is memory for; it is taken all the same.
 func TestKafka_aRequestLargerThanTheMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	const partitions, each, size = 100, 50, 16 << 10 // 80 MB
 	const timeout = 2 * time.Minute                  // for a card, or a disk that others use

@@ -95,6 +95,9 @@ func TestLarge_theSmallestBudgetDecides(t *testing.T) {
 
 // A topic keeps its limit when the budget shrinks. Its records are then larger than every pool of the node.
 func TestLarge_everyProtocolWritesAndReadsBeyondItsBudget(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	n := startWithBudgets(t, nil, "256MiB")[0]
 	const size = 5 * mib
@@ -172,6 +175,9 @@ func TestLarge_mqttRaisesItsTopicWithinTheSmallestBudget(t *testing.T) {
 }
 
 func TestLarge_mqttRaisesItsTopicUnlessTheOperatorHasSetIt(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodes := startWithBudgets(t, nil, "64MiB", "64MiB", "64MiB")
 	button, lamp, other := connectDevice(t, nodes[0], "button"), connectDevice(t, nodes[1], "lamp").subscribe(), connectDevice(t, nodes[1], "other").subscribe()

@@ -9,6 +9,9 @@ import (
 
 // A node that knows a leader only from gossip keeps its epoch when the leader is lost.
 func TestLeader_theEpochOutlastsTheLeader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodes := startCluster(t, 3)
 	admin, done := adminOf(t, nodes[0])

@@ -78,6 +78,9 @@ func (tn *testNode) ended(t *testing.T) (err error) {
 // A node that is away is removed, and what it held is made again on others. If it comes back it ends at
 // once and says why. One that is alive stays.
 func TestRemove_aNodeThatIsAway(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodes := clusterOfFour(t)
 	// The one with the greatest id goes: of two nodes the lower one connects, and none will with it.

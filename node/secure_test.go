@@ -98,6 +98,9 @@ func overTLS(t *testing.T, f secure.Files) func(context.Context, string) (net.Co
 // A cluster whose nodes and clients are on different machines speaks TLS and nothing else: nodes with each other,
 // Kafka's clients with their own check of names, native clients.
 func TestSecure_aClusterThatTakesCertificatesOnly(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	nodeFiles, clientFiles := fleetKeys(t)
 	nodes := startClusterWith(t, 3, func(c *Config, o *Options) {

@@ -335,6 +335,9 @@ func TestUsers_byHTTP(t *testing.T) {
 
 // A node that is cut off from all others knows who may do what, also after a restart.
 func TestUsers_holdOnANodeThatIsCutOff(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	secret := writeSecret(t, "s")
 	nodes := startClusterWith(t, 3, withUsers(secret))

@@ -68,6 +68,9 @@ func TestWeb_unpacksGzipWithinTheLimits(t *testing.T) {
 
 // The stalled clients have the address of the other, so no share tells them apart.
 func TestWeb_stalledClientsLoseTheirMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	value := strings.Repeat("\x01", 900<<10) // its JSON is larger than the buffers of a socket
 	for limit, request := range map[string]string{
@@ -97,6 +100,9 @@ func TestWeb_stalledClientsLoseTheirMemory(t *testing.T) {
 
 // The quota counts headers, and a request that waits for it holds up no other.
 func TestWeb_quotaCountsAllBytesAndHoldsNoMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	n := startRuled(t, smallBoard)
 	n.user("bob", "allow read topic large", "allow write topic weather")
@@ -135,6 +141,9 @@ func TestWeb_quotaCountsAllBytesAndHoldsNoMemory(t *testing.T) {
 }
 
 func TestCompressed_batchBeyondTheMemoryIsReadByHTTPAndMQTT(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	n := startClusterWith(t, 1, smallBoard)[0]
 	nc, err := net.Dial("tcp", n.mqttAddr())

@@ -111,6 +111,9 @@ func TestReclaimBesideDamage(t *testing.T) {
 // TestCutInManyBuckets: a new leader replaces the end of many logs at once. That must not close the open bucket each
 // time, however long the logs are.
 func TestCutInManyBuckets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	fs, last := grown(t, 1, 400)
 	s := mustOpen(t, fs, Options{MemTableSize: minMemTableSize})
 	defer mustClose(t, s)

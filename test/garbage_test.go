@@ -114,6 +114,9 @@ func datagram(t *testing.T, addr string, b []byte) {
 // A connection that says nothing, or half of something, is closed in time; requests that are
 // wrong get an error that names what is wrong, and the connection lives.
 func TestGarbage_nativeProtocolNamesWhatIsWrong(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	t.Parallel()
 	n := newNode(t, "n")
 	n.start()

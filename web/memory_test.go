@@ -125,6 +125,9 @@ func TestPool_refusalNamesWhoFills(t *testing.T) {
 }
 
 func TestParseEnvelope_takesNoMemoryForTooManyRecords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	many := `"records":[` + strings.Repeat("{},", maxBody/4) + `{}]`
 	for _, body := range [][]byte{[]byte("{" + many + "}"), []byte("{" + many + `,"records":[{}]}`)} {
 		var before, after runtime.MemStats

@@ -63,6 +63,9 @@ func produceBatches(t *testing.T, n *realNode, batches ...record.Batch) {
 }
 
 func TestConsume_readsBatchesThatExpandBeyond32MiB(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds with the race detector")
+	}
 	produceBatches(t, startMQTTNode(t), zeroBatch(t, 1, 33<<20), zeroBatch(t, 70_000, 500))
 	out, errOut, code := edgectl(t, "", "consume t --format %o=%V,")
 	if code != 0 || !strings.HasPrefix(out, "0=34603008,1=500,") || !strings.HasSuffix(out, ",70000=500,") || strings.Count(out, ",") != 70_001 {
