@@ -1,10 +1,12 @@
 package mqtt_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"edged/record"
 	"edged/transport/mqtt"
 	"edged/transport/wire"
 )
@@ -42,7 +44,12 @@ func TestTooLargeForItsTopic_isAnEvent(t *testing.T) {
 	g.waitsFor(`the will of MQTT client "camera"`, "unless you raise max.message.bytes")
 	d.says(t, "", "publish", "cam/image", text, "qos=1")
 	d.expect(t, "closed")
-	g.waitsFor(`"cam/image" is refused`, "max.message.bytes")
+	eventually(t, "an event for the refusal", func() bool { // among the problems, the dropped will replaces it
+		events, err := g.Broker().Events(t.Context(), wire.EventsRequest{Node: record.NoNode})
+		return err == nil && slices.ContainsFunc(events, func(e wire.NodeEvent) bool {
+			return strings.Contains(e.Text, `"cam/image" is refused`) && strings.Contains(e.Text, "max.message.bytes")
+		})
+	})
 	g.waitsFor(`"cam/state" is dropped`, "max.message.bytes")
 }
 
