@@ -2,6 +2,7 @@ package storage
 
 import (
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -99,13 +100,20 @@ func TestMemoryOfIdleGroups(t *testing.T) {
 		}
 	}
 	mustClose(t, s)
-	s = mustOpen(t, fs, Options{MemTableSize: 256 << 10})
-	entries := s.Metrics().DirectoryEntries
-	mustClose(t, s) // what Pebble frees in the background would count as groups
-	n, with := len(s.mu.groups), settledHeap()
-	s.mu.groups = nil
-	bytes := with - settledHeap()
-	runtime.KeepAlive(s)
+	var n int
+	var entries int64
+	var samples []int64
+	for range 3 { // the median, because memory that earlier tests free late would count as groups
+		s = mustOpen(t, fs, Options{MemTableSize: 256 << 10})
+		entries = s.Metrics().DirectoryEntries
+		mustClose(t, s) // what Pebble frees in the background would count as groups
+		with := settledHeap()
+		n, s.mu.groups = len(s.mu.groups), nil
+		samples = append(samples, with-settledHeap())
+		runtime.KeepAlive(s)
+	}
+	slices.Sort(samples)
+	bytes := samples[1]
 	t.Logf("%d groups, %d directory entries: %d bytes, %d a group", n, entries, bytes, bytes/int64(n))
 	if least, limit := entries*16, int64(n)*600+entries*70; bytes < least || bytes > limit {
 		t.Errorf("%d bytes, %d to %d were expected", bytes, least, limit)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"os"
 	"slices"
 	"sort"
 	"strconv"
@@ -214,6 +215,11 @@ func (s *Store) openEngine() error {
 		return openError(s.dir, lockError(err))
 	}
 	s.lock = lock
+	if !s.opts.ReadOnly {
+		if err := removeLoneMarker(fs, s.dir); err != nil {
+			return openError(s.dir, err)
+		}
+	}
 	if err := checkEngineFiles(fs, s.dir); err != nil {
 		return err
 	}
@@ -271,6 +277,27 @@ func syncDir(fs vfs.FS, dir string) error {
 		return err
 	}
 	return join(f.Sync(), f.Close())
+}
+
+// firstMarker names Pebble's first manifest.
+const firstMarker = "marker.manifest.000001.MANIFEST-000001"
+
+// removeLoneMarker undoes a first start that lost power. Pebble syncs the directory once for its first manifest and
+// the marker, so the marker may survive alone. A store that has ever been open has other files, and is left as it is.
+func removeLoneMarker(fs vfs.FS, dir string) error {
+	names, err := fs.List(dir)
+	if err != nil {
+		return err
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "LOCK" || name == walDirName })
+	if !slices.Equal(names, []string{firstMarker}) {
+		return nil
+	}
+	wals, err := fs.List(fs.PathJoin(dir, walDirName))
+	if len(wals) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return join(fs.Remove(fs.PathJoin(dir, firstMarker)), syncDir(fs, dir))
 }
 
 // checkEngineFiles checks the directory before Pebble can change it.
