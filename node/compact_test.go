@@ -93,6 +93,9 @@ func (s *states) check(nodes []*testNode) (records int) {
 }
 
 // compacted makes passes on all nodes until they all have compacted the topic beyond an offset.
+//
+// A node's own sweep may have stopped anywhere before that offset. So the records after it must be due by themselves: at
+// least 700 of those that write makes, and as many as there are keys unless the topic has a lower dirty ratio.
 func (s *states) compacted(nodes []*testNode, beyond record.Offset) {
 	s.t.Helper()
 	g := nodes[0].view.Picture().Topic("states").Partitions[0].Group
@@ -178,7 +181,7 @@ func TestCompact_recordsThatAreLeftCanBeDeleted(t *testing.T) {
 	}
 	t.Parallel()
 	nodes := startClusterWith(t, 3, smallTables)
-	s := makeStates(t, nodes[0], map[string]string{"cleanup.policy": "compact,delete"})
+	s := makeStates(t, nodes[0], map[string]string{"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": "0.1"})
 	const keys = 1500
 	for range 8 {
 		s.write(nodes, 500, keys)
@@ -202,8 +205,11 @@ func TestCompact_recordsThatAreLeftCanBeDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 	from(2800, 2801)
-	for range 8 {
+	for i := range 8 {
 		s.write(nodes, 250, keys)
+		if i == 2 { // as a sweep may: it leaves fewer records in the log than the segment has
+			nodes[2].retention.Compact()
+		}
 	}
 	s.compacted(nodes, 5000)
 	from(2800, 5000)

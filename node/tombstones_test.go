@@ -28,8 +28,8 @@ func TestDeletions_theirTimeGoesOnAfterARestart(t *testing.T) {
 	g := n.view.Picture().Topic("states").Partitions[0].Group
 	pass := func() {
 		t.Helper()
-		s.write([]*testNode{n}, 1000, 500)
-		s.compacted([]*testNode{n}, record.Offset(s.count)-500)
+		s.write([]*testNode{n}, 1600, 500)
+		s.compacted([]*testNode{n}, record.Offset(s.count)-800)
 	}
 	const deleted = 100
 	var deletions []*kgo.Record
