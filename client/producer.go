@@ -151,18 +151,22 @@ func (c *Client) NewProducer(cfg ProducerConfig) *Producer {
 // called once if and only if the error is nil, in the order of the partition; it must not
 // block, nor call Produce and wait for room. done may be nil.
 func (p *Producer) Produce(ctx context.Context, r Record, done func(Ack)) error {
-	n, err := p.c.PartitionCount(ctx, r.Topic)
+	partition, err := p.choosePartition(ctx, r)
 	if err != nil {
 		return err
 	}
-	partition := int32(0)
-	switch {
-	case r.Key != nil:
-		partition = PartitionForKey(r.Key, n)
-	default:
-		partition = p.stickyPartition(r.Topic, n)
-	}
 	return p.ProduceTo(ctx, partition, r, done)
+}
+
+func (p *Producer) choosePartition(ctx context.Context, r Record) (int32, error) {
+	n, err := p.c.PartitionCount(ctx, r.Topic)
+	switch {
+	case err != nil:
+		return 0, err
+	case r.Key != nil:
+		return PartitionForKey(r.Key, n), nil
+	}
+	return p.stickyPartition(r.Topic, n), nil
 }
 
 // ProduceTo is Produce with the partition chosen by the caller.
@@ -214,14 +218,19 @@ func (p *Producer) append(tp record.TopicPartition, r Record, size int64, done f
 // or may not be in the log. The error is that of the Ack, too.
 func (p *Producer) ProduceSync(ctx context.Context, r Record) (Ack, error) {
 	got := make(chan Ack, 1)
-	if err := p.Produce(ctx, r, func(a Ack) { got <- a }); err != nil {
+	partition, err := p.choosePartition(ctx, r)
+	if err == nil {
+		err = p.ProduceTo(ctx, partition, r, func(a Ack) { got <- a })
+	}
+	if err != nil {
 		return Ack{Topic: r.Topic, Partition: -1, Offset: -1, Err: err}, err
 	}
 	select {
 	case a := <-got:
 		return a, a.Err
 	case <-ctx.Done():
-		err := fmt.Errorf("%w: %w", record.ErrTimeout, ctx.Err())
+		tp := record.TopicPartition{Topic: r.Topic, Partition: partition}
+		err := fmt.Errorf("%w: %w%s", record.ErrTimeout, ctx.Err(), p.lastFailure(&tp))
 		return Ack{Topic: r.Topic, Partition: -1, Offset: -1, Err: err}, err
 	}
 }
@@ -248,8 +257,22 @@ func (p *Producer) Flush(ctx context.Context) error {
 	case <-idle:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("flush: %w", ctx.Err())
+		return fmt.Errorf("flush: %w%s", ctx.Err(), p.lastFailure(nil))
 	}
+}
+
+// lastFailure returns the end of a timeout's message: why the last attempt to write to a partition failed, or to any
+// partition if that is nil. It is text and no wrapped error, because those say that a record is not in the log, and
+// these records are still being retried.
+func (p *Producer) lastFailure(of *record.TopicPartition) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for key, s := range p.mu.senders {
+		if err := s.lastError(); err != nil && (of == nil || *of == key.tp) {
+			return fmt.Sprintf("; the last attempt for %v failed: %v", key.tp, err)
+		}
+	}
+	return ""
 }
 
 // Close gives up what has not been answered, with ErrClosed, and waits for the last
@@ -302,7 +325,7 @@ func (p *Producer) reserve(ctx context.Context, size int64) error {
 	case p.ctx.Err() != nil:
 		return ErrClosed
 	}
-	return fmt.Errorf("%w: %d bytes wait to be sent already: %w", record.ErrBusy, p.cfg.BufferBytes, err)
+	return fmt.Errorf("%w: %d bytes wait to be sent already: %w%s", record.ErrBusy, p.cfg.BufferBytes, err, p.lastFailure(nil))
 }
 
 // sender returns the partition's sender, started if there is none.

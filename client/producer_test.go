@@ -555,6 +555,44 @@ func TestProduce_givesUpInTime(t *testing.T) {
 	})
 }
 
+// A caller's timeout is usually shorter than the delivery timeout.
+func TestProduce_everyTimeoutNamesItsCause(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		c.addTopic("t", 1)
+		c.addTopic("slow", 1)
+		var hasRoom atomic.Bool
+		c.nodes[0].produce = func(r wire.ProduceRequest) error {
+			if r.Topic == "t" && !hasRoom.Load() {
+				return record.ErrDiskFull
+			}
+			return nil
+		}
+		c.commit = 2 * time.Second
+		p := c.client().NewProducer(ProducerConfig{BufferBytes: 1500})
+		r := Record{Topic: "t", Value: make([]byte, 1000)}
+		namesTheDisk := func(err error) bool { return err != nil && strings.Contains(err.Error(), record.ErrDiskFull.Error()) }
+		_, waited := p.ProduceSync(ctxFor(t, time.Second), r)
+		for call, err := range map[string]error{
+			"ProduceSync": waited, "Produce": p.Produce(ctxFor(t, time.Second), r, nil), "Flush": p.Flush(ctxFor(t, time.Second)),
+		} {
+			// ErrDiskFull would say that the record is not written, but it will be.
+			if !namesTheDisk(err) || !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, record.ErrDiskFull) {
+				t.Errorf("%s: %v", call, err)
+			}
+		}
+		if _, err := p.ProduceSync(ctxFor(t, time.Second), Record{Topic: "slow"}); err == nil || namesTheDisk(err) {
+			t.Errorf("another partition: %v", err)
+		}
+		hasRoom.Store(true)
+		if err := p.Flush(ctxFor(t, time.Minute)); err != nil || len(c.partition("t", 0).values()) != 1 {
+			t.Fatalf("with room again: %v", err)
+		}
+		if _, err := p.ProduceSync(ctxFor(t, time.Second), r); err == nil || namesTheDisk(err) {
+			t.Errorf("after a success: %v", err)
+		}
+	})
+}
+
 func TestProduce_boundsWhatItHolds(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		c.addTopic("t", 1)

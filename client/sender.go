@@ -13,9 +13,9 @@ import (
 	"edged/transport/wire"
 )
 
-// sender sends the batches of one partition. Its goroutine (run) owns all fields but mu and orphaned. Producers add
-// batches and connections add results under mu, and then call notify. The window decides what is sent. A round is the
-// sends to one node, up to the first failure.
+// sender sends the batches of one partition. Its goroutine (run) owns all fields but mu and the atomic ones.
+// Producers add batches and connections add results under mu, and then call notify. The window decides what is sent. A
+// round is the sends to one node, up to the first failure.
 type sender struct {
 	p      *Producer
 	key    senderKey
@@ -32,7 +32,7 @@ type sender struct {
 	leaderCheckAfter time.Duration
 	retryAt          time.Time // nothing is sent before; zero: nothing waits for it
 	backoff          backoff
-	lastErr          error // what went wrong last; nil after a success
+	lastErr          atomic.Pointer[error] // what went wrong last; nil after a success. Only run writes it.
 
 	mu struct {
 		sync.Mutex
@@ -125,7 +125,7 @@ func (s *sender) notify() {
 func (s *sender) run() {
 	for s.p.ctx.Err() == nil {
 		s.handleEvents()
-		s.window.expire(time.Now(), s.lastErr)
+		s.window.expire(time.Now(), s.lastError())
 		s.deliver()
 		s.checkLeader()
 		s.fillWindow()
@@ -277,7 +277,7 @@ func (s *sender) connect(ctx context.Context) bool {
 	}
 	s.conn = nil
 	if ctx.Err() != nil {
-		s.lastErr = moreInformative(s.lastErr, rootCause(err))
+		s.noteError(err)
 		return false
 	}
 	v := s.route.failed(ctx, addr, err)
@@ -350,7 +350,8 @@ func (s *sender) handleEvents() {
 		}
 		if !s.window.answer(ev) {
 			if ev.err == nil {
-				s.backoff, s.lastErr, s.leaderCheckAfter = backoff{}, nil, s.p.c.cfg.Silence
+				s.backoff, s.leaderCheckAfter = backoff{}, s.p.c.cfg.Silence
+				s.lastErr.Store(nil)
 				s.route.attempts = 0 // the next search for a leader starts afresh
 			}
 			continue
@@ -377,7 +378,8 @@ func (s *sender) classifyFailure(addr string, err error) retryAction {
 
 // failed ends the round: the next one begins at once or after a pause.
 func (s *sender) failed(addr string, err error, v retryAction) {
-	s.conn, s.lastErr = nil, moreInformative(s.lastErr, rootCause(err))
+	s.conn = nil
+	s.noteError(err)
 	if v == retryNow && s.backoff.allowRedirect() {
 		s.retryAt = time.Time{}
 		return
@@ -385,6 +387,18 @@ func (s *sender) failed(addr string, err error, v retryAction) {
 	pause := s.backoff.pause()
 	s.retryAt = time.Now().Add(pause)
 	s.p.c.cfg.Logger.Debug("produce will be repeated", "partition", s.tp, "node", addr, "err", err, "in", pause)
+}
+
+func (s *sender) noteError(err error) {
+	last := moreInformative(s.lastError(), rootCause(err))
+	s.lastErr.Store(&last)
+}
+
+func (s *sender) lastError() error {
+	if err := s.lastErr.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // checkLeader asks another node who leads, when sends have had no answer for leaderCheckAfter. If the leader is the
