@@ -114,3 +114,38 @@ func TestRestore_bringsTheSiteBackAndSendsNothingOld(t *testing.T) {
 		t.Errorf("the added nodes have:\n%s", got)
 	}
 }
+
+// The manual brings the certificates back after the data.
+func TestRestore_needsNoSettingButTheDataDirectory(t *testing.T) {
+	notInShort(t)
+	t.Parallel()
+	old, dir := newNode(t, "old"), filepath.Join(t.TempDir(), "backup")
+	old.start()
+	old.awaitReadyz()
+	old.onSocket("", "topic", "create", "t")
+	old.onSocket("a\n", "produce", "t")
+	old.onSocket("", "backup", dir)
+	old.kill()
+
+	n, settings := newNode(t, "new"), filepath.Join(t.TempDir(), "edged.toml")
+	restore := func(text string, wantCode int, parts ...string) {
+		t.Helper()
+		if err := os.WriteFile(settings, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		code, said := runEdged(t, "restore", dir, "--config", settings)
+		if code != wantCode {
+			t.Fatalf("exit code %d, want %d: %s", code, wantCode, said)
+		}
+		mustName(t, said, parts...)
+	}
+	const listener = "mqtt-listener = [\"127.0.0.1:8883 tls=required\"]\n"
+	restore(fmt.Sprintf("%sdatadir = %q\n", listener, n.data), 78, "datadir")
+	restore(fmt.Sprintf("%sdata-dir = %q\n", listener, settings), 78, "is a file")
+	restore(fmt.Sprintf("%sdata-dir = %q\n", listener, n.data), 0, "does not start with these settings yet", "needs a certificate")
+	n.start()
+	n.awaitReadyz()
+	if got := n.onSocket("", "consume", "t"); got != "a\n" {
+		t.Errorf("the topic has %q", got)
+	}
+}

@@ -8,11 +8,14 @@ import (
 	"os"
 	"os/signal"
 	"os/user"
+	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
 	"edged/internal/restore"
+	"edged/node/config"
 	"edged/terminal"
 
 	"github.com/urfave/cli/v2"
@@ -64,9 +67,9 @@ func restoreBackup(c *cli.Context) error {
 	if err := parseLaterFlags(c); err != nil {
 		return err
 	}
-	cfg, err := load(c, installed)
-	if err != nil {
-		return err
+	cfg, invalid := load(c, installed)
+	if invalid != nil && !dataDirIsKnown(cfg, invalid) {
+		return invalid
 	}
 	o := restore.Options{DataDir: cfg.DataDir, SetAside: c.Bool("set-aside"), SkipDamaged: c.Bool("skip-damaged")}
 	if _, err := os.Stat(installed); err == nil {
@@ -94,8 +97,21 @@ func restoreBackup(c *cli.Context) error {
 		_, _ = fmt.Fprintf(out, "this node has no certificate, so it serves no TLS; if the old nodes were paired, "+
 			"copy the first node's directory pairing into %s, with its owner, before the start\n", o.DataDir)
 	}
+	if invalid != nil {
+		_, _ = fmt.Fprintf(out, "%s is ready, but edged does not start with these settings yet:\n%v\n", o.DataDir, invalid)
+		return nil
+	}
 	_, _ = fmt.Fprintf(out, "%s is ready; start edged\n", o.DataDir)
 	return nil
+}
+
+// dataDirIsKnown reports whether the settings name a usable data directory despite their faults. A restore needs no more,
+// and the certificates that other settings ask for come back after it. A source that could not be read may have named
+// another directory.
+func dataDirIsKnown(cfg config.Config, loadErr error) bool {
+	var all, checked *config.Error
+	return errors.As(loadErr, &all) && errors.As(cfg.Validate(), &checked) && slices.Equal(all.Faults, checked.Faults) &&
+		!slices.ContainsFunc(all.Faults, func(fault string) bool { return strings.HasPrefix(fault, "data-dir") })
 }
 
 // parseLaterFlags takes the flags that follow DIR. The library stops at the first argument.
