@@ -5,17 +5,45 @@ package test
 import (
 	"sync"
 	"testing"
+	"time"
 )
 
+// watchOwnMemory samples the node's anonymous memory until peak is called. The rest of its resident memory is the
+// executable: the kernel maps more or less of that, depending on how the file came into the page cache.
+func (n *node) watchOwnMemory() (peak func() int64) {
+	var most int64
+	var sampler sync.WaitGroup
+	stop, pid := make(chan struct{}), n.addr.PID
+	sampler.Go(func() {
+		for {
+			if own, err := processMemory(pid, "RssAnon:"); err == nil {
+				most = max(most, own)
+			}
+			select {
+			case <-time.After(5 * time.Millisecond):
+			case <-stop:
+				return
+			}
+		}
+	})
+	end := sync.OnceFunc(func() { close(stop); sampler.Wait() })
+	n.t.Cleanup(end)
+	return func() int64 {
+		end()
+		return max(most, n.memory("RssAnon:"))
+	}
+}
+
 // With a budget of 64 MiB a node under load is slower and not dead: three producers, and consumers that ask
-// for far more than they read, never bring it over 80 MB.
+// for far more than they read, never bring its own memory over 55 MB.
 func TestMemory_theBudgetHoldsUnderLoad(t *testing.T) {
 	notInShort(t)
 	t.Parallel()
-	const most = 80_000_000
+	const most = 55_000_000
 	c := startCluster(t, 1, "--memory-limit", "64MiB")
 	c.createTopic("t", 3, nil)
 	n := c.nodes[0]
+	peak := n.watchOwnMemory()
 	records := pick(20_000, 200_000)
 	warm := 5_000
 	for p := range int32(3) {
@@ -41,8 +69,9 @@ func TestMemory_theBudgetHoldsUnderLoad(t *testing.T) {
 	for p := range int32(3) {
 		verifyFilled(t, c.client(), "t", p, warm+records)
 	}
-	t.Logf("%d records of 1 kB for each of three producers: RSS %d MB, at most %d MB", records, n.rss()/1_000_000, n.peakRSS()/1_000_000)
-	if got := n.peakRSS(); got > most && !raced {
+	got := peak()
+	t.Logf("%d records of 1 kB for each of three producers: RSS at most %d MB, its own %d MB", records, n.peakRSS()/1_000_000, got/1_000_000)
+	if got > most && !raced {
 		t.Errorf("the node took up to %d MB with a budget of 64 MiB, want at most %d MB", got/1_000_000, most/1_000_000)
 	}
 }

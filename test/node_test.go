@@ -186,21 +186,26 @@ func (n *node) peakRSS() int64 { return n.memory("VmHWM:") }
 
 func (n *node) memory(word string) int64 {
 	n.t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.addr.PID))
+	size, err := processMemory(n.addr.PID, word)
 	if err != nil {
 		n.t.Fatal(err)
+	}
+	return size
+}
+
+// processMemory returns a size of /proc/PID/status, in bytes.
+func processMemory(pid int, word string) (int64, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, err
 	}
 	for line := range strings.Lines(string(text)) {
 		if rest, ok := strings.CutPrefix(line, word); ok {
 			kb, err := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-			if err != nil {
-				n.t.Fatal(err)
-			}
-			return kb << 10
+			return kb << 10, err
 		}
 	}
-	n.t.Fatal("/proc tells no " + word)
-	return 0
+	return 0, errors.New("/proc has no " + word)
 }
 
 // cpu is the processor time that the node has taken since its start.

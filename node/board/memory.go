@@ -93,8 +93,8 @@ func cgroupLimit(root string) int64 {
 	return least
 }
 
-// programPages is the memory outside the Go runtime's accounting. It is mostly mapped pages of the executable, 18 to 24
-// MiB under load, of which the kernel can drop some.
+// programPages is the memory outside the Go runtime's accounting. It is mostly pages of the executable. The kernel may
+// map the whole file, but drops the unused pages when memory is short.
 const programPages = 16 << 20
 
 // RuntimeLimit returns the part of the budget that Go's runtime may take.
