@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -69,9 +70,8 @@ func (j *testedClient) answersAreTrue(t *testing.T) string {
 	}
 	refused := 0 // with 503, so that the test has seen some
 	for _, f := range once.failed {
-		value, said, _ := strings.Cut(f, " ")
-		status, _, _ := strings.Cut(said, " ")
-		switch status {
+		value, _, _ := strings.Cut(f, " ")
+		switch statusOf(f) {
 		case "503":
 			refused++
 			if at := stored.positions[id(value)]; len(at) > 0 {
@@ -142,19 +142,37 @@ func (c *cluster) withoutMajority(w *producer) {
 	for _, n := range c.nodes[1:] {
 		n.kill()
 	}
-	w.send(24) // a third of them to the node that runs
-	eventually(c.t, "all records have an answer", func() error {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if got := len(w.acked) + len(w.failed); got < len(w.sent) {
-			return fmt.Errorf("%d of %d", got, len(w.sent))
-		}
-		return nil
-	})
+	// The node may take all of the first records while it still leads, and they get 504. Then the next ones get 503.
+	if !c.sendUntilAnswered(w) {
+		c.sendUntilAnswered(w)
+	}
 	for _, n := range c.nodes[1:] {
 		n.launch(c.t)
 	}
 	for _, n := range c.nodes[1:] {
 		n.awaitReady(c.t)
 	}
+}
+
+// sendUntilAnswered sends 8 records to each node, waits for all answers, and reports whether the writer has seen a 503.
+func (c *cluster) sendUntilAnswered(w *producer) (refused bool) {
+	c.t.Helper()
+	w.send(24)
+	eventually(c.t, "all records have an answer", func() error {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if got := len(w.acked) + len(w.failed); got < len(w.sent) {
+			return fmt.Errorf("%d of %d", got, len(w.sent))
+		}
+		refused = slices.ContainsFunc(w.failed, func(f string) bool { return statusOf(f) == "503" })
+		return nil
+	})
+	return refused
+}
+
+// statusOf returns the HTTP status in a writer's line about a failed record.
+func statusOf(failed string) string {
+	_, said, _ := strings.Cut(failed, " ")
+	status, _, _ := strings.Cut(said, " ")
+	return status
 }
