@@ -38,7 +38,7 @@ func TestSlowUpload_holdsUpNoSmallerMessage(t *testing.T) {
 
 func TestTooLargeForItsTopic_isAnEvent(t *testing.T) {
 	g := startGuarded(t)
-	must(t, g.Broker().AlterTopic(t.Context(), wire.AlterTopicRequest{Name: "mqtt", Set: map[string]string{"max.message.bytes": "2000"}}))
+	limitTo2000Bytes(t, g.Node)
 	text := strings.Repeat("x", 3000)
 	d := joined(t, g.addr, "camera", as("ann", "will=cam/state", "says="+text)...)
 	g.waitsFor(`the will of MQTT client "camera"`, "unless you raise max.message.bytes")

@@ -1,6 +1,7 @@
 package mqtt_test
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	serving "edged/mqtt"
 	"edged/node"
 	"edged/node/config"
+	"edged/record"
 	"edged/transport/wire"
 )
 
@@ -245,7 +247,7 @@ func TestLeaderWithoutListener_endsSessions(t *testing.T) {
 func TestSmallTopic_takesWhatFits(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	d := joined(t, n.Addrs().MQTT, "pub", "version=5")
-	must(t, nativeClient(t, n).Admin().AlterTopic(t.Context(), wire.AlterTopicRequest{Name: "mqtt", Set: map[string]string{"max.message.bytes": "2000"}}))
+	limitTo2000Bytes(t, n)
 	var burst []byte
 	for i, size := range []int{900, 900, 900, 900, 3000, 900} {
 		burst = append(burst, d.packet("", "publish", []string{"t", strings.Repeat("x", size), "qos=1", fmt.Sprint("id=", i+1)})...)
@@ -254,5 +256,23 @@ func TestSmallTopic_takesWhatFits(t *testing.T) {
 	must(t, err)
 	for _, want := range []string{"1", "2", "3", "4", "5 code=131", "6"} {
 		d.expect(t, "puback id=%s", want)
+	}
+}
+
+// limitTo2000Bytes sets max.message.bytes of the topic mqtt. Replicas get a setting a moment after the answer, so it
+// waits until each partition refuses a larger batch.
+func limitTo2000Bytes(t *testing.T, n *node.Node) {
+	t.Helper()
+	must(t, n.Broker().AlterTopic(t.Context(), wire.AlterTopicRequest{Name: "mqtt", Set: map[string]string{"max.message.bytes": "2000"}}))
+	md, err := n.Broker().Metadata(t.Context(), []string{"mqtt"})
+	must(t, err)
+	for i := range md.Topics[0].Partitions {
+		eventually(t, "the limit", func() bool {
+			b, answer := record.NewBuilder(record.None, record.UsualBatchBytes), make(chan error, 1)
+			b.Append(time.Now().UnixMilli(), []byte("probe"), make([]byte, 3000), nil)
+			req := wire.ProduceRequest{Topic: "mqtt", Partition: int32(i), Acks: wire.AcksAll, Epoch: record.NoEpoch, TimeoutMs: 10_000, Batch: b.Build()}
+			n.Broker().Produce(req, func(r wire.ProduceResponse) { answer <- r.Err })
+			return errors.Is(<-answer, record.ErrTooLarge)
+		})
 	}
 }
