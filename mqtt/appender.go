@@ -158,6 +158,10 @@ func (a *appender) run(tp record.TopicPartition, q *queue) {
 		case errors.Is(err, record.ErrDiskFull) && slices.ContainsFunc(batch, func(p *publish) bool { return p.isLive() }):
 			a.putBack(q, batch)
 			a.pause(q, err)
+		case errors.Is(err, record.ErrNotReady) && to.TopicID == noTopic && a.srv.ctx.Err() == nil:
+			// The node does not know its topics yet, as after a start. Nothing was sent, so a retry doubles nothing.
+			a.putBack(q, batch)
+			sleep(a.srv.ctx, retryPause)
 		default:
 			for i, p := range batch {
 				if err == nil || !p.isLive() {

@@ -30,6 +30,8 @@ type fakeCluster struct {
 	leader   *fakeLog
 	electing int
 	changed  chan struct{} // closed and replaced when a node may reach the log again, dies, or a topic changes
+
+	catchingUp bool // nodes do not trust their copies of the metadata, as after a start
 }
 
 type fakeTopic struct {
@@ -221,6 +223,9 @@ func (l *fakeLog) travel(ctx context.Context, extra time.Duration) error {
 func (l *fakeLog) Topic(ctx context.Context, name string, local bool) (string, int32, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if local && l.catchingUp {
+		return "", 0, record.ErrNotReady
+	}
 	t, known := l.metadata[name]
 	if !local {
 		if err := l.travel(ctx, 0); err != nil {

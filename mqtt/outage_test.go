@@ -84,6 +84,29 @@ func TestProvisional_anOlderWillIsNotRepeated(t *testing.T) {
 	})
 }
 
+// The first seconds of a start are no outage, although the node does not know its topics yet.
+func TestLive_aMessageWaitsUntilItsNodeKnowsTheTopic(t *testing.T) {
+	inLiveWorld(t, 1, func(w *liveWorld) {
+		w.subscriber(0, "sub", "t") // the topics exist
+		w.kill(w.nodes[0])
+		w.change(func() { w.catchingUp = true })
+		w.start(0)
+		w.change(func() { w.nodes[0].log.cut, w.nodes[0].log.cutAt = true, time.Now() })
+		time.Sleep(5 * time.Second) // in an outage the client is let in without a stored session
+		pub := w.connect(0, "pub")
+		pub.says(t, "pub", "publish", "t", "a")
+		pub.says(t, "pub", "publish", "t", "b")
+		time.Sleep(time.Second)
+		w.change(func() { w.nodes[0].log.cut = false })
+		time.Sleep(2 * time.Second)
+		w.change(func() { w.catchingUp = false })
+		time.Sleep(2 * time.Second)
+		if _, values := w.logged(logTopic); !slices.Equal(values, []string{"a", "b"}) {
+			t.Errorf("the log has %q", values)
+		}
+	})
+}
+
 func TestLive_gatheredMessagesThatCannotBeWrittenAreAStall(t *testing.T) {
 	for name, set := range map[string]func(*fakeLog, bool){
 		"full": func(l *fakeLog, on bool) { l.full = on },
