@@ -88,15 +88,20 @@ func consume(ctx context.Context, to driver.Target, group string) error {
 		cfg.GroupID = group
 	}
 	r := kafka.NewReader(cfg)
+	// ReadMessage commits first, and drops the record if the coordinator stores the commit but dies before it answers.
 	for {
-		m, err := r.ReadMessage(ctx)
+		m, err := r.FetchMessage(ctx)
+		if err == nil {
+			driver.Rec(int32(m.Partition), m.Offset, string(m.Value))
+			if cfg.GroupID != "" {
+				err = r.CommitMessages(context.WithoutCancel(ctx), m)
+			}
+		}
 		switch {
 		case ctx.Err() != nil:
 			return r.Close()
 		case err != nil:
 			driver.Error(err)
-		default:
-			driver.Rec(int32(m.Partition), m.Offset, string(m.Value))
 		}
 	}
 }
