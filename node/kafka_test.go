@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -488,8 +489,8 @@ func TestKafka_leaderDiesUnderIdempotentProducer(t *testing.T) {
 	}
 }
 
-// A client that loses its leader asks the next node at once, and franz-go not again for 5 s: the answer names the
-// new leader, not that there is none.
+// A client that loses its leader asks the next node at once, and franz-go not again for 5 s. kafka-go asks for all
+// topics, and fails its writes until it asks again. The answer names the new leader, not that there is none.
 func TestKafka_metadataAwaitsTheNextLeader(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 3)
@@ -500,21 +501,34 @@ func TestKafka_metadataAwaitsTheNextLeader(t *testing.T) {
 	for alive.view.Up()[leader] {
 		runtime.Gosched()
 	}
+	var asking sync.WaitGroup
+	for how, ask := range map[string]func() []kafka.Topic{
+		"by name": func() []kafka.Topic {
+			broker.AwaitLeaders(t.Context(), []string{"t"})
+			topic, _ := broker.Topic("t") // an error leaves it without partitions
+			return []kafka.Topic{topic}
+		},
+		"all topics": func() []kafka.Topic { return broker.Topics(t.Context()) },
+	} {
+		asking.Go(func() {
+			began := time.Now()
+			topics := ask()
+			waited := time.Since(began)
+			if len(topics) != 1 || len(topics[0].Partitions) == 0 {
+				t.Errorf("%s: %+v", how, topics)
+				return
+			}
+			for i, p := range topics[0].Partitions {
+				if (p.Leader == record.NoNode || p.Leader == leader) && waited < electionWait {
+					t.Errorf("%s: partition %d: leader %d after %v; %d died", how, i, p.Leader, waited, leader)
+				}
+			}
+		})
+	}
+	asking.Wait()
 	await(t, "the next leaders", func() bool {
-		began := time.Now()
-		broker.AwaitLeaders(t.Context(), []string{"t"})
 		topic, err := broker.Topic("t")
-		noErrors(t, err)
-		for i, p := range topic.Partitions {
-			if p.Leader != record.NoNode && p.Leader != leader {
-				continue
-			}
-			if waited := time.Since(began); waited < electionWait {
-				t.Fatalf("partition %d: leader %d after %v; %d died", i, p.Leader, waited, leader)
-			}
-			return false
-		}
-		return true
+		return err == nil && !slices.ContainsFunc(topic.Partitions, func(p kafka.Partition) bool { return p.Leader == record.NoNode || p.Leader == leader })
 	})
 }
 
@@ -808,6 +822,9 @@ func TestKafka_beforeThereIsACluster(t *testing.T) {
 	got := raw[*kmsg.MetadataResponse](t, n, req)
 	if len(got.Brokers) != 1 || got.Brokers[0].NodeID != int32(n.Identity().Node) || got.Topics[0].ErrorCode != kerr.LeaderNotAvailable.Code {
 		t.Errorf("%+v", got)
+	}
+	if all, err := kafkaClient(t, []*testNode{n}).SeedBrokers()[0].Request(within(t), kmsg.NewPtrMetadataRequest()); err == nil {
+		t.Errorf("all topics: %+v", all)
 	}
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 1, ReplicationFactor: 1}}

@@ -24,7 +24,7 @@ func (srv *Server) Kafka() kafka.Broker { return kafkaBroker(srv.Native()) }
 func (b kafkaBroker) Cluster(at kafka.Listener) kafka.Cluster {
 	srv := b.srv
 	self := srv.Node.Identity()
-	c := kafka.Cluster{Self: self.Node, Controller: self.Node, Outdated: srv.Node.Outdated()}
+	c := kafka.Cluster{Self: self.Node, Controller: self.Node, Outdated: srv.Node.Outdated(), Joining: srv.Node.Member() != nil}
 	if !self.Cluster.IsZero() {
 		c.ID = self.Cluster.String()
 	}
@@ -94,8 +94,9 @@ func isLoopback(host string) bool {
 	return host == "localhost" || err == nil && ip.Unmap().IsLoopback()
 }
 
-// Topics returns all topics by name. It waits for the first elections of new topics, but not for a topic that has lost
-// its leader: that may take long, and would hold up all clients.
+// Topics returns all topics by name. kafka-go keeps this answer for seconds, and fails each write to a partition that
+// has no leader in it. So Topics waits for elections, and for a started node to catch up. It does not wait for a
+// partition that has lost its majority: that may take long, and would hold up all clients.
 func (b kafkaBroker) Topics(ctx context.Context) (out []kafka.Topic) {
 	if b.srv.Node.Member() != nil {
 		return nil
@@ -103,29 +104,23 @@ func (b kafkaBroker) Topics(ctx context.Context) (out []kafka.Topic) {
 	ctx, cancel := context.WithTimeout(ctx, electionWaitTimeout)
 	defer cancel()
 	_ = b.srv.View.Await(ctx, func(p *metadata.Picture) bool {
-		out = b.topics(p)
-		return !slices.ContainsFunc(out, isNew)
+		out = nil
+		settled, up := b.srv.View.CaughtUp(), b.srv.View.Up()
+		for _, t := range p.Topics() {
+			if !t.Internal() {
+				topic := b.srv.kafkaTopic(t, up)
+				out = append(out, topic)
+				settled = settled && !inElection(topic, up)
+			}
+		}
+		return settled
 	})
 	return out
 }
 
-func (b kafkaBroker) topics(p *metadata.Picture) (out []kafka.Topic) {
-	up := b.srv.View.Up()
-	for _, t := range p.Topics() {
-		if !t.Internal() {
-			out = append(out, b.srv.kafkaTopic(t, up))
-		}
-	}
-	return out
-}
-
-// maxInitialEpoch is the highest epoch in which a partition counts as awaiting its first leader. That leader is normally
-// elected in epoch 2, but on a busy machine an election or two may fail.
-const maxInitialEpoch record.Epoch = 4
-
-// isNew reports whether a topic is probably being created: a partition has no leader and a low epoch.
-func isNew(t kafka.Topic) bool {
-	return slices.ContainsFunc(t.Partitions, func(p kafka.Partition) bool { return p.Leader == record.NoNode && p.Epoch <= maxInitialEpoch })
+// inElection reports whether a partition of a topic has no connected leader, but a majority that can elect one.
+func inElection(t kafka.Topic, up map[record.NodeID]bool) bool {
+	return slices.ContainsFunc(t.Partitions, func(p kafka.Partition) bool { return !up[p.Leader] && 2*len(p.Offline) < len(p.Replicas) })
 }
 
 // Topic returns the topic of a name.

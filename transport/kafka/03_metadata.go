@@ -18,8 +18,8 @@ import (
 //
 // Every node answers for the whole cluster. A partition without a leader is answered with
 // LEADER_NOT_AVAILABLE, leader -1 and the last known epoch, after a wait of about an election: some
-// clients give up within a second. Where all topics are asked for, only those are waited for that
-// never had a leader. A leader without an address on the listener that was asked is
+// clients give up within a second. Where all topics are asked for, only partitions that have a
+// majority are waited for. A leader without an address on the listener that was asked is
 // answered the same way, because LISTENER_NOT_FOUND is fatal to some clients. Dead nodes are not in
 // the list of brokers, from which clients pick whom to ask next; they stay among the replicas.
 //
@@ -90,6 +90,16 @@ func (q *call) cluster() (c Cluster, ok bool) {
 	return c, !c.Outdated
 }
 
+// allTopics lists the topics. A node that is still joining ends the connection instead, because the client would believe
+// that there are none.
+func (q *call) allTopics(ctx context.Context) []Topic {
+	if q.conn.broker.Cluster(q.conn.at).Joining {
+		q.conn.Abort()
+		return nil
+	}
+	return q.conn.broker.Topics(ctx)
+}
+
 // operations returns which of all operations the client may do with a thing, if that was asked.
 func (q *call) operations(asked bool, on rights.Resource, all int32) (may int32) {
 	if !asked {
@@ -121,7 +131,7 @@ func (q *call) askedTopics(ctx context.Context, req *kmsg.MetadataRequest) []ask
 	b := q.conn.broker
 	var out []askedTopic
 	if req.Topics == nil || q.version == 0 && len(req.Topics) == 0 {
-		for _, t := range b.Topics(ctx) {
+		for _, t := range q.allTopics(ctx) {
 			out = append(out, askedTopic{Topic: t})
 		}
 		return out

@@ -27,7 +27,6 @@ func (q *call) electLeaders(req *kmsg.ElectLeadersRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
 	ctx, cancel := q.context(req.TimeoutMillis)
 	defer cancel()
-	b := q.conn.broker
 	if req.ElectionType != preferredElection && req.ElectionType != uncleanElection {
 		resp.ErrorCode = q.code(kerr.InvalidRequest)
 		return resp
@@ -35,7 +34,7 @@ func (q *call) electLeaders(req *kmsg.ElectLeadersRequest) kmsg.Response {
 	all := req.Topics == nil
 	asked := req.Topics
 	if all {
-		for _, t := range b.Topics(ctx) {
+		for _, t := range q.allTopics(ctx) {
 			rt := kmsg.ElectLeadersRequestTopic{Topic: t.Name}
 			for i := range t.Partitions {
 				rt.Partitions = append(rt.Partitions, int32(i))

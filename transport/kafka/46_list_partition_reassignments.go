@@ -15,7 +15,7 @@ func (q *call) listPartitionReassignments(req *kmsg.ListPartitionReassignmentsRe
 	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
 	ctx, cancel := q.context(req.TimeoutMillis)
 	defer cancel()
-	for _, t := range q.conn.broker.Topics(ctx) {
+	for _, t := range q.allTopics(ctx) {
 		i := slices.IndexFunc(req.Topics, func(rt kmsg.ListPartitionReassignmentsRequestTopic) bool { return rt.Topic == t.Name })
 		if req.Topics != nil && i < 0 {
 			continue

@@ -46,7 +46,7 @@ func (q *call) listConfigResources(req *kmsg.ListConfigResourcesRequest) kmsg.Re
 	}
 	ctx, cancel := q.context(0)
 	defer cancel()
-	for _, t := range q.conn.broker.Topics(ctx) {
+	for _, t := range q.allTopics(ctx) {
 		add(kmsg.ConfigResourceTypeTopic, t.Name)
 	}
 	return resp

@@ -74,7 +74,7 @@ func (q *call) topicsFrom(ctx context.Context, req *kmsg.DescribeTopicPartitions
 		}
 		return topics
 	case len(names) == 0:
-		for _, t := range q.conn.broker.Topics(ctx) {
+		for _, t := range q.allTopics(ctx) {
 			topics = append(topics, askedTopic{Topic: t})
 		}
 	default:

@@ -18,7 +18,7 @@ type Broker interface {
 	// none: then the node alone. Nodes are those that live, by id.
 	Cluster(at Listener) Cluster
 
-	// Topics returns all topics by name. It waits a moment for one that is being made to have leaders:
+	// Topics returns all topics by name. It waits a moment for elections to end, because
 	// some clients keep the answer for seconds. Topic, DescribeTopic and TopicName give record.ErrUnknownTopic, or
 	// record.ErrNotReady from a node that cannot know.
 	Topics(ctx context.Context) []Topic
@@ -82,6 +82,7 @@ type Cluster struct {
 	Self       record.NodeID
 	Controller record.NodeID // one of Nodes, any of which takes what is meant for a controller
 	Outdated   bool          // this node does not know the cluster as it is now: clients have to ask another one
+	Joining    bool          // this node has not loaded the cluster's metadata yet, and knows of no topics
 	Nodes      []Endpoint    // by id
 }
 

@@ -51,3 +51,25 @@ func TestMetadata_outdatedNodeEndsTheConnection(t *testing.T) {
 		c.gone()
 	}
 }
+
+// joiningBroker is a node that has started, and has not loaded the cluster's metadata yet.
+type joiningBroker struct{ Broker }
+
+func (b joiningBroker) Cluster(at Listener) Cluster {
+	c := b.Broker.Cluster(at)
+	c.Joining = true
+	return c
+}
+
+func TestAllTopics_joiningNodeEndsTheConnection(t *testing.T) {
+	b := start(t, func(c *Config) { c.Broker = joiningBroker{c.Broker} })
+	for _, req := range []kmsg.Request{
+		kmsg.NewPtrMetadataRequest(), kmsg.NewPtrElectLeadersRequest(), kmsg.NewPtrListPartitionReassignmentsRequest(),
+		kmsg.NewPtrListConfigResourcesRequest(), kmsg.NewPtrDescribeTopicPartitionsRequest(),
+	} {
+		version := map[kmsg.Key]int16{kmsg.Metadata: 1, kmsg.ListConfigResources: 1}[kmsg.Key(req.Key())]
+		c := b.dial()
+		c.send(req, version)
+		c.gone()
+	}
+}
