@@ -3,8 +3,8 @@
 ##@ Compare with Kafka
 
 .PHONY: interop
-interop: ## try Kafka's and MQTT clients against real nodes (JUDGES="kcat kgo" for some, SHORT=1 for less)
-	cd test/interop && go vet ./... && JUDGES="$(JUDGES)" SHORT="$(SHORT)" $(TEST) -count=1 -parallel 3 -timeout 45m -v .
+interop: ## try Kafka's and MQTT clients against real nodes (JUDGES="kcat kgo" for some, SHORT=1 for less, QUIET=1 for only failures and the table)
+	cd test/interop && go vet ./... && JUDGES="$(JUDGES)" SHORT="$(SHORT)" $(TEST) -count=1 -parallel 3 -timeout 45m $(if $(QUIET),,-v)
 
 .PHONY: interop-clients
 interop-clients: ## install what make interop needs, and no more
