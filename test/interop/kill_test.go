@@ -6,12 +6,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -88,20 +90,20 @@ func load(producers []*producer, d time.Duration) {
 	}
 }
 
-// leads makes sure that a node leads a partition of the topic, so that its death is one of a leader.
+// leads waits until a node leads a partition of the topic, so that its death is one of a leader. On a busy machine a
+// node can lose the first elections of its partitions, so this asks for the preferred leaders.
 func (c *cluster) leads(n *node) {
 	c.t.Helper()
-	c.awaitLed(killTopic)
-	leaders, err := c.leadersAt(n, killTopic)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	for _, l := range leaders {
-		if l == n.addr.NodeID {
-			return
+	eventually(c.t, n.name+" leads a partition", func() error {
+		leaders := c.awaitLed(killTopic)
+		if slices.Contains(slices.Collect(maps.Values(leaders)), n.addr.NodeID) {
+			return nil
 		}
-	}
-	c.t.Fatalf("%s leads nothing of the topic: %v", n.name, leaders)
+		ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Second)
+		defer cancel()
+		_, err := c.adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, nil)
+		return errors.Join(fmt.Errorf("the leaders are %v", leaders), err)
+	})
 }
 
 // checkProducer compares a producer's acknowledgements with what is stored.
