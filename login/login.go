@@ -22,6 +22,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/xdg-go/scram"
 
@@ -238,8 +239,13 @@ func derive(m rights.Mechanism, password, salt []byte, iterations int32) (rights
 	return KeyOf(m, iterations, salt, salted(hashes[m], password, salt, int(iterations)))
 }
 
-// yieldEvery is the number of iterations after which the goroutine yields.
-const yieldEvery = 32
+const (
+	// yieldEvery is the number of iterations after which the goroutine yields.
+	yieldEvery = 32
+	// maxYielded bounds the time that one derivation gives to others. On a saturated node each yield waits for every
+	// runnable goroutine, and the sign-ins that are queued, or a shutdown, wait with it.
+	maxYielded = time.Second
+)
 
 // salted is PBKDF2 (RFC 8018) for one block. Unlike the libraries, it yields the processor. On a board with one core it
 // takes a tenth of a second, and other requests would wait 10 ms at each goroutine switch.
@@ -248,9 +254,12 @@ func salted(hash scram.HashGeneratorFcn, password, salt []byte, iterations int) 
 	_, _ = mac.Write(append(bytes.Clone(salt), 0, 0, 0, 1))
 	u := mac.Sum(nil)
 	out := bytes.Clone(u)
+	var yielded time.Duration
 	for i := 1; i < iterations; i++ {
-		if i%yieldEvery == 0 {
+		if i%yieldEvery == 0 && yielded < maxYielded {
+			began := time.Now()
 			runtime.Gosched()
+			yielded += time.Since(began)
 		}
 		mac.Reset()
 		_, _ = mac.Write(u)

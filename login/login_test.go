@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -290,6 +291,32 @@ func TestFits_letsOthersRun(t *testing.T) {
 		default:
 			runtime.Gosched()
 		}
+	}
+}
+
+// Each busy goroutine runs for 10 ms or more at a turn, so unbounded yields would take at least 10 s here.
+func TestFits_endsOnASaturatedCore(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	keys, err := NewKeys("secret")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var done atomic.Bool
+	var busy sync.WaitGroup
+	for range 8 {
+		busy.Go(func() {
+			for !done.Load() {
+				_ = time.Now()
+			}
+		})
+	}
+	began := time.Now()
+	right := Fits(keys[0], []byte("secret"))
+	took := time.Since(began)
+	done.Store(true)
+	busy.Wait()
+	if !right || took > 8*time.Second {
+		t.Errorf("%v, after %v", right, took)
 	}
 }
 
