@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"edged/anywhere"
 	"edged/client"
 	"edged/login"
+	"edged/metadata"
 	serving "edged/mqtt"
 	"edged/node"
 	"edged/node/config"
@@ -151,6 +153,7 @@ type question struct {
 func newGate(t *testing.T) *gate {
 	t.Helper()
 	g := &gate{t: t, n: startNodes(t, 1, func(c *config.Config) { c.MQTTAddr = config.Off })[0]}
+	self := g.startWitness()
 	keys, err := login.NewKeys("secret")
 	if err != nil {
 		t.Fatal(err)
@@ -187,9 +190,10 @@ func newGate(t *testing.T) *gate {
 		t.Fatal(err)
 	}
 	g.s = serving.New(serving.Config{
-		Cluster: cluster, Node: 1, Boot: 1, Alive: func(record.NodeID, record.BootID) bool { return true }, Leads: func(string) bool { return false },
+		Cluster: cluster, Node: self.ID, Boot: self.Boot, Alive: func(record.NodeID, record.BootID) bool { return true }, Leads: func(string) bool { return false },
 		Trim: func(string, record.Offset) {}, Clock: time.Now, Desk: desk, Caller: func(net.Conn) login.Caller { return login.Caller{} },
 		Users: func() mqtt.Users { return nil }, Conns: 100, Bytes: 4 << 20, State: 4 << 20,
+		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -205,6 +209,15 @@ func newGate(t *testing.T) *gate {
 	t.Cleanup(g.stop)
 	g.addr = ln.Addr().String()
 	return g
+}
+
+// startWitness starts a node whose identity the gate's server takes. The cluster ends the connections of a server that is
+// not a live node. A witness is one, and its own server stays idle.
+func (g *gate) startWitness() *metadata.Node {
+	witness := startNodesWith(g.t, node.Options{}, 1, func(c *config.Config) {
+		c.Role, c.MQTTAddr, c.BootstrapExpect, c.Join = "witness", config.Off, 0, []string{g.n.Addrs().Gossip}
+	})[0]
+	return witness.Picture().Node(witness.Identity().Node)
 }
 
 // connect connects a client, and returns what it gets for CONNECT.
