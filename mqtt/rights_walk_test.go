@@ -19,7 +19,6 @@ import (
 	"edged/anywhere"
 	"edged/client"
 	"edged/login"
-	"edged/metadata"
 	serving "edged/mqtt"
 	"edged/node"
 	"edged/node/config"
@@ -153,7 +152,7 @@ type question struct {
 func newGate(t *testing.T) *gate {
 	t.Helper()
 	g := &gate{t: t, n: startNodes(t, 1, func(c *config.Config) { c.MQTTAddr = config.Off })[0]}
-	self := g.startWitness()
+	id, boot := g.startWitness()
 	keys, err := login.NewKeys("secret")
 	if err != nil {
 		t.Fatal(err)
@@ -190,7 +189,7 @@ func newGate(t *testing.T) *gate {
 		t.Fatal(err)
 	}
 	g.s = serving.New(serving.Config{
-		Cluster: cluster, Node: self.ID, Boot: self.Boot, Alive: func(record.NodeID, record.BootID) bool { return true }, Leads: func(string) bool { return false },
+		Cluster: cluster, Node: id, Boot: boot, Alive: func(record.NodeID, record.BootID) bool { return true }, Leads: func(string) bool { return false },
 		Trim: func(string, record.Offset) {}, Clock: time.Now, Desk: desk, Caller: func(net.Conn) login.Caller { return login.Caller{} },
 		Users: func() mqtt.Users { return nil }, Conns: 100, Bytes: 4 << 20, State: 4 << 20,
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
@@ -213,11 +212,12 @@ func newGate(t *testing.T) *gate {
 
 // startWitness starts a node whose identity the gate's server takes. The cluster ends the connections of a server that is
 // not a live node. A witness is one, and its own server stays idle.
-func (g *gate) startWitness() *metadata.Node {
+func (g *gate) startWitness() (record.NodeID, record.BootID) {
 	witness := startNodesWith(g.t, node.Options{}, 1, func(c *config.Config) {
 		c.Role, c.MQTTAddr, c.BootstrapExpect, c.Join = "witness", config.Off, 0, []string{g.n.Addrs().Gossip}
 	})[0]
-	return witness.Picture().Node(witness.Identity().Node)
+	self := witness.Picture().Node(witness.Identity().Node)
+	return self.ID, self.Boot
 }
 
 // connect connects a client, and returns what it gets for CONNECT.
