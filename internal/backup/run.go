@@ -21,6 +21,9 @@ const (
 	checkpointBytes = 64 << 20
 	// maxRounds bounds how often a run begins again because the cluster has changed. A round copies only what is new.
 	maxRounds = 10
+	// roundPause, times the rounds so far, passes before the next round. A round ends by releasing the commits that it has
+	// delayed, and the next round must not begin while they are under way.
+	roundPause = 50 * time.Millisecond
 	// maxSnapshotTries bounds how often a snapshot is read from its start.
 	maxSnapshotTries = 10
 )
@@ -137,6 +140,11 @@ func (r *run) rounds(ctx context.Context) error {
 			return err
 		case round == maxRounds:
 			return fmt.Errorf("the cluster changed %d times during the run (last: %w): run the command again", maxRounds, err)
+		}
+		select {
+		case <-time.After(time.Duration(round) * roundPause):
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
 }
