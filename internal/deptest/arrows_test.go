@@ -56,6 +56,9 @@ var arrows = []arrow{
 		why: "it tries processes from outside, as users do; storage is for comparing what they left on disk"},
 	{pkg: "test/embed", tests: []string{"client", "node", "transport/wire"}, why: "it embeds a node as another program does"},
 	{pkg: "test/promises", tests: []string{"client", "record", "transport/wire"}, why: "it uses what users do, in a tree of the released commit too"},
+	{pkg: "internal/admin", may: []string{"record"}, why: "every package may import it"},
+	{pkg: "internal/feature", may: []string{"record"}, why: "every package may import it"},
+	{pkg: "internal/setting", may: []string{"units"}, why: "every package may import it"},
 	{pkg: "internal/audit", may: []string{"internal/fair", "rights"}, why: "it words and bounds entries, whatever protocol brings them and wherever they are stored"},
 	{pkg: "internal/bridge", may: []string{"internal/progress", "internal/proxy", "transport/mqtt", "charset", "units", "record"},
 		why: "it talks to any broker, and reaches its cluster through one interface"},
@@ -88,6 +91,9 @@ var arrows = []arrow{
 	{pkg: "internal/fair", may: []string{"record"}, why: "it is pure, and counts for any owner"},
 	{pkg: "internal/...", may: []string{"..."}, why: "tests and tools may use everything"},
 }
+
+// extensions hold the names that the frozen public packages cannot gain. Every package may import them.
+var extensions = []string{"internal/admin", "internal/feature", "internal/setting"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.
@@ -172,6 +178,9 @@ func judgeOurs(u use) string {
 		return fmt.Sprintf("%s: no row of arrows in internal/deptest says what package %s may import: add one", u.file, u.pkg)
 	}
 	a := arrows[i]
+	if slices.Contains(extensions, u.imports) {
+		return ""
+	}
 	allowed := a.may
 	if u.test {
 		allowed = slices.Concat(allowed, a.tests, []string{u.pkg, "internal/..."})

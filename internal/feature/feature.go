@@ -1,0 +1,8 @@
+// Package feature names the feature flags that are newer than release 98a7dfe8. Package record lists them, but its API
+// is frozen. See package metadata for how to add one.
+package feature
+
+import "edged/record"
+
+// TransactionsV2 is transaction version 2 of KIP-890: each transaction has a producer epoch of its own.
+var TransactionsV2 = record.Features[17]
