@@ -57,6 +57,9 @@ func (c Config) Validate() error {
 	if _, err := units.Duration(c.ScrubEvery); err != nil {
 		v.fault("scrub-every", "%v, or 0 for no scrub", err)
 	}
+	if _, err := c.more.UpgradeDelay(); err != nil {
+		v.fault("upgrade-finish-after", "%v, or never", err)
+	}
 	if _, err := c.ClusterSecrets(); err != nil {
 		v.fault("cluster-secret-file", "%v", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"os"
 	"reflect"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"edged/charset"
+	"edged/internal/setting"
 	"edged/transport/mqtt"
 	"edged/units"
 )
@@ -207,9 +209,13 @@ type Config struct {
 	// LogFormat is text or json.
 	LogFormat string `toml:"log-format" value:"FORMAT" usage:"format of the log: text or json"`
 
+	// more holds the settings that have no exported field.
+	more setting.Values
 	// sources holds where each setting, by name, was set last; nil outside Load.
 	sources map[string]string
 }
+
+func init() { setting.Of = func(c any) *setting.Values { return &c.(*Config).more } }
 
 // nodeName returns a valid node name for a host name, which is "(none)" on a machine without one.
 func nodeName(host string) string {
@@ -264,6 +270,7 @@ func Default() Config {
 		ClockTrust:           clockAuto,
 		LogLevel:             "info",
 		LogFormat:            "text",
+		more:                 setting.Default(),
 	}
 }
 
@@ -294,13 +301,10 @@ type Setting struct {
 
 // Settings returns all settings, in the order of Config.
 func Settings() []Setting {
-	defaults := reflect.ValueOf(Default())
+	defaults := Default()
 	var all []Setting
-	for f := range defaults.Type().Fields() {
+	for f, v := range defaults.fields() {
 		name := f.Tag.Get("toml")
-		if name == "" {
-			continue
-		}
 		s := Setting{
 			Name:     name,
 			Env:      Variable(name),
@@ -309,7 +313,7 @@ func Settings() []Setting {
 			Repeated: f.Type.Kind() == reflect.Slice,
 			Reload:   f.Tag.Get("reload") != "",
 		}
-		if v := defaults.FieldByIndex(f.Index); !v.IsZero() {
+		if !v.IsZero() {
 			s.Default = fmt.Sprint(v.Interface())
 		}
 		all = append(all, s)
@@ -324,13 +328,25 @@ func Variable(setting string) string {
 
 // field returns the addressable field of a setting; it is not valid if there is none of that name.
 func (c *Config) field(name string) reflect.Value {
-	v := reflect.ValueOf(c).Elem()
-	for f := range v.Type().Fields() {
+	for f, v := range c.fields() {
 		if f.Tag.Get("toml") == name {
-			return v.FieldByIndex(f.Index)
+			return v
 		}
 	}
 	return reflect.Value{}
+}
+
+// fields yields the addressable field of each setting.
+func (c *Config) fields() iter.Seq2[reflect.StructField, reflect.Value] {
+	return func(yield func(reflect.StructField, reflect.Value) bool) {
+		for _, part := range []any{c, &c.more} {
+			for f, v := range reflect.ValueOf(part).Elem().Fields() {
+				if f.IsExported() && !yield(f, v) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Source returns where a setting was set: a flag, a variable, a line of the file, or "default".

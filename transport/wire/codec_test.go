@@ -31,7 +31,7 @@ func messages() []Message {
 		&GroupDescription{}, &DeleteGroupRequest{}, &CommitGroupRequest{}, &Empty{},
 		&DeleteMQTTSessionsRequest{}, &DeleteMQTTRetainedRequest{}, &MQTTDeleted{}, &ImportMQTTRequest{}, &MQTTImported{},
 		&UpstreamStatusRequest{}, &UpstreamStatusResponse{}, &UpstreamOffsetsRequest{}, &UpstreamOffsetsResponse{},
-		&RecoverRequest{}, &RecoverPlan{},
+		&RecoverRequest{}, &RecoverPlan{}, &callRequest{}, &callResponse{},
 		&BridgesRequest{}, &BridgesResponse{}, &ChangeBridgeRequest{},
 	}
 }

@@ -71,6 +71,8 @@ var apis = map[API]struct {
 	APIDescribeTransaction: {"describe_transaction", Version, Version},
 	APIAbortTransaction:    {"abort_transaction", Version, Version},
 	APIOpenTransactions:    {"open_transactions", Version, Version},
+
+	apiCall: {"call", Version, Version},
 }
 
 func (a API) String() string {
@@ -220,6 +222,8 @@ func (q *request) startOptional() {
 		unary(q, q.c.topicSizes)
 	case APIListTransactions, APIDescribeTransaction, APIAbortTransaction, APIOpenTransactions:
 		q.transactions()
+	case apiCall:
+		unary(q, q.c.adminCall)
 	case APIKeys:
 		unary(q, q.c.keys)
 	case APISnapshot:
