@@ -120,7 +120,8 @@ func SetsZeroRetention(c Command) (sets bool) {
 func (p *Picture) checkSettings(old, given map[string]string) error {
 	// The releases that lack the consumer protocol refuse 0, and all replicas must have the same result.
 	if zeroRetention(given) && !p.Enabled(record.ConsumerProtocol) {
-		return fmt.Errorf("%w: %s=0 needs this version of edged on every node; until then use 1", record.ErrInvalidConfig, RetentionMs)
+		return fmt.Errorf("%w: %s=0 needs this version of edged on every node, and `edgectl upgrade finish`; until then use 1",
+			record.ErrInvalidConfig, RetentionMs)
 	}
 	size := func(settings map[string]string) (n int) {
 		for k, v := range settings {

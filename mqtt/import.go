@@ -16,7 +16,7 @@ import (
 // may be repeated after an error. It works without a listener.
 func (s *Server) Import(ctx context.Context, req wire.ImportMQTTRequest) (done wire.MQTTImported, err error) {
 	if !s.cfg.Enabled(record.SessionUpdates) {
-		return done, fmt.Errorf("%w: an import needs this release on all nodes; finish the upgrade first", record.ErrRefused)
+		return done, fmt.Errorf("%w: an import needs this release on all nodes; then run `edgectl upgrade finish`", record.ErrRefused)
 	}
 	if err := s.ready(ctx); err != nil {
 		return done, err

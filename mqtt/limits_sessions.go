@@ -38,7 +38,7 @@ func (c *Config) filtersAllow(count, text int) error {
 		if count <= legacyMaxFilters && text <= minFilterText || c.Enabled(record.LargeLimits) {
 			return nil
 		}
-		most, mostText, advice = min(most, legacyMaxFilters), minFilterText, "upgrade all nodes for more"
+		most, mostText, advice = min(most, legacyMaxFilters), minFilterText, "for more, "+upgradeAdvice
 	}
 	return &mqtt.Error{Code: mqtt.Quota, Text: fmt.Sprintf("a client has at most %d filters, with %d KiB; %s", most, mostText>>10, advice)}
 }
@@ -62,7 +62,7 @@ func (t *table) sessionLimit(cfg *Config) (limit int64, advice string) {
 	if len(t.away) > 0 {
 		saved = 1 - float64(t.sessionShares.Total())/float64(t.sessionBytes)
 	}
-	return cfg.State - int64(float64(cfg.State)*saved), "upgrade all nodes"
+	return cfg.State - int64(float64(cfg.State)*saved), upgradeAdvice
 }
 
 // roomForClaim returns an error if a claim would take more than its holder's share. old is nil for a new session.
@@ -169,3 +169,6 @@ func (h *hub) roomToResume(subs []*subscription) error {
 	}
 	return nil
 }
+
+// upgradeAdvice lifts the limits of older releases.
+const upgradeAdvice = "upgrade all nodes and run `edgectl upgrade finish`"

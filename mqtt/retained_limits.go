@@ -100,7 +100,7 @@ func (s *retainedStore) legacyRoomFor(v, old *retained, reserved room, limit int
 	if limit = withReserve(limit); s.sizes.Allows(v.by.holder(), more, limit-reserved.bytes) {
 		return room{bytes: more}, nil
 	}
-	return room{}, s.sizes.Full("retained MQTT messages", limit, fair.Bytes, "upgrade all nodes for a higher limit, or "+retainedAdvice)
+	return room{}, s.sizes.Full("retained MQTT messages", limit, fair.Bytes, upgradeAdvice+" for a higher limit, or "+retainedAdvice)
 }
 
 // roomFor applies the limits that hold now. The lock is held.

@@ -1,8 +1,14 @@
 package node
 
-import "edged/internal/admin"
+import (
+	"edged/internal/admin"
+	"edged/internal/upgrade"
+)
 
 // AdminHandlers lists the calls that a node answers; see package admin.
 func (b nativeBroker) AdminHandlers() []admin.Handler {
-	return []admin.Handler{}
+	return []admin.Handler{
+		upgrade.Status.Handle(b.n.upgrade.Status),
+		upgrade.Finish.Handle(b.n.upgrade.Finish),
+	}
 }

@@ -148,7 +148,7 @@ func (n *Node) stillStarting() error {
 		return errors.New("the metadata has the ports of its last start")
 	}
 	for _, f := range n.features() {
-		if !p.Enabled(f) && !lazyFeatures.Has(f) {
+		if !p.Enabled(f) && !lazyFeatures.Has(f) && !n.held(p, f) {
 			return fmt.Errorf("%s are not enabled yet", f.Name)
 		}
 	}

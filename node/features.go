@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"edged/internal/upgrade"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/record"
@@ -26,11 +27,28 @@ func (n *Node) requireFeature(f record.Feature) error {
 		return nil
 	}
 	lacking := n.nodesLacking(p, f)
-	if len(lacking) == 0 {
+	// A node that has just joined does not know the level of its cluster yet.
+	held := n.held(p, f) && (p.Node(n.view.Self()) != nil || len(n.ident.Get().Features) > 0)
+	text := f.Name + " need a version of edged that supports them on every node; " + strings.Join(lacking, ", ")
+	switch {
+	case len(lacking) == 0 && !held:
 		return errImminent(f)
+	case len(lacking) == 0:
+		text = f.Name + " are off until the upgrade is finished; run `edgectl upgrade finish`, after which the previous release no longer starts"
+	case held:
+		text += "; then run `edgectl upgrade finish`"
 	}
-	return &record.Error{Code: record.ErrRefused.Code,
-		Message: f.Name + " need a version of edged that supports them on every node; " + strings.Join(lacking, ", ")}
+	return &record.Error{Code: record.ErrRefused.Code, Message: text}
+}
+
+// held reports whether a feature waits for the end of an upgrade. An urgent one does not while a node is away, because the
+// upgrade cannot be finished then.
+func (n *Node) held(p *metadata.Picture, f record.Feature) bool {
+	if !record.SetOf(n.upgrade.Held()).Has(f) {
+		return false
+	}
+	up := n.view.Up()
+	return !urgentFeatures.Has(f) || !slices.ContainsFunc(p.NodesSorted(), func(node *metadata.Node) bool { return !up[node.ID] })
 }
 
 func errImminent(f record.Feature) error {
@@ -55,14 +73,20 @@ func (n *Node) awaitImminent(ctx context.Context, f record.Feature) error {
 	return n.view.Await(ctx, func(p *metadata.Picture) bool { return p.Enabled(f) })
 }
 
-// nodesLacking describes each registered node that does not know a feature or is not connected.
-func (n *Node) nodesLacking(p *metadata.Picture, f record.Feature) (out []string) {
+// featuresByNode returns the features that this node and each connected one know.
+func (n *Node) featuresByNode() map[record.NodeID]record.FeatureSet {
 	known := map[record.NodeID]record.FeatureSet{n.ident.Get().Node: record.SetOf(n.features())}
 	for _, s := range n.peers.Peers() {
 		if s.Up {
 			known[s.Node] = s.Identity.Features
 		}
 	}
+	return known
+}
+
+// nodesLacking describes each registered node that does not know a feature or is not connected.
+func (n *Node) nodesLacking(p *metadata.Picture, f record.Feature) (out []string) {
+	known := n.featuresByNode()
 	for _, node := range p.NodesSorted() {
 		switch set, up := known[node.ID]; {
 		case !up && urgentFeatures.Has(f):
@@ -75,27 +99,37 @@ func (n *Node) nodesLacking(p *metadata.Picture, f record.Feature) (out []string
 	return out
 }
 
-// enableFeatures enables the features that every registered node knows. It runs on the leader of the metadata. All
-// nodes save a feature in their data directories before the command is proposed, so none can go back to a release that
-// would misread later data. more is true if a feature was enabled.
+// enableFeatures enables the features that no unfinished upgrade holds back. It runs on the leader of the metadata. more is
+// true if a feature was enabled.
 func (n *Node) enableFeatures(ctx context.Context, p *metadata.Picture) (more bool, err error) {
-	if !n.allRegistered(p) {
-		return false, nil
-	}
-	for _, f := range n.features() {
-		if p.Enabled(f) || lazyFeatures.Has(f) && !inUse(p, f) || len(n.nodesLacking(p, f)) > 0 {
-			continue
-		}
-		if err := n.enableFeature(ctx, p, f); err != nil {
-			return more, fmt.Errorf("%s: %w", f.Name, err)
-		}
-		more = true
-	}
-	return more, nil
+	enabled, err := n.enableExcept(ctx, p, record.SetOf(n.upgrade.Held()))
+	return enabled != 0, err
 }
 
-// lazyFeatures are enabled only when needed: by the first command that uses them, or by inUse. A cluster that never
-// uses them can go back to an older release.
+// enableExcept enables the features that every registered node knows, except the held ones. All nodes save a feature in
+// their data directories before the command is proposed, so none can go back to a release that would misread later data.
+func (n *Node) enableExcept(ctx context.Context, p *metadata.Picture, held record.FeatureSet) (enabled record.FeatureSet, err error) {
+	if !n.allRegistered(p) {
+		return 0, nil
+	}
+	allowed, known := ^held, n.featuresByNode()
+	for _, node := range p.NodesSorted() {
+		allowed &= known[node.ID]
+	}
+	due := slices.DeleteFunc(n.features(), func(f record.Feature) bool {
+		return !allowed.Has(f) || p.Enabled(f) || lazyFeatures.Has(f) && !inUse(p, f)
+	})
+	for _, f := range upgrade.Order(n.features(), due) {
+		if err := n.enableFeature(ctx, p, f); err != nil {
+			return enabled, fmt.Errorf("%s: %w", f.Name, err)
+		}
+		enabled |= 1 << f.Bit
+	}
+	return enabled, nil
+}
+
+// lazyFeatures are enabled only when needed: by the first command that uses them, or by inUse. Each release needs one
+// feature that is not lazy, which marks its level; see package upgrade.
 var lazyFeatures = record.SetOf([]record.Feature{record.UpstreamTopics, record.Users, record.CompactedTopics,
 	record.Revocations, record.ManyUsers, record.MQTTBridges, record.SpreadKeys, record.Witnesses, record.Recoveries})
 
@@ -115,7 +149,7 @@ func (n *Node) enableOnUse(ctx context.Context, f record.Feature) error {
 	if p.Enabled(f) {
 		return nil
 	}
-	if !lazyFeatures.Has(f) || !n.allRegistered(p) || len(n.nodesLacking(p, f)) > 0 {
+	if !lazyFeatures.Has(f) || n.held(p, f) || !n.allRegistered(p) || len(n.nodesLacking(p, f)) > 0 {
 		return n.requireFeature(f)
 	}
 	if err := n.enableFeature(ctx, p, f); err != nil {

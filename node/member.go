@@ -62,6 +62,9 @@ func (j joinDeps) AskIn(ctx context.Context, m gossip.Member) (record.ClusterID,
 	if err == nil {
 		err = decodeBody(b, &w)
 	}
+	if err == nil {
+		err = j.n.upgrade.Joined()
+	}
 	return w.Cluster, w.Voters, err
 }
 

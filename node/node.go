@@ -22,6 +22,7 @@ import (
 	"edged/internal/metrics"
 	"edged/internal/progress"
 	"edged/internal/retention"
+	"edged/internal/upgrade"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/cluster"
@@ -106,6 +107,7 @@ type Node struct {
 
 	retention *retention.Manager
 	progress  *progress.Monitor
+	upgrade   *upgrade.Gate
 
 	member     membership
 	advertised advertisedAddr
@@ -318,6 +320,7 @@ func (n *Node) openData() (err error) {
 		return m.WALBytesWritten + m.DataBytesWritten + m.FlushBytesWritten + m.CompactBytesWritten, m.PayloadBytes
 	})
 	n.openRetention()
+	n.openUpgrade()
 	return nil
 }
 
@@ -418,6 +421,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { n.serve.Run() })
 	n.wg.Go(func() { n.runJanitor() })
 	n.wg.Go(n.runScrub)
+	n.wg.Go(func() { n.upgrade.Run(n.ctx) })
 	n.wg.Go(n.runLastValues)
 	n.wg.Go(n.runRenewal)
 	n.wg.Go(n.runRecovery)

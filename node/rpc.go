@@ -199,6 +199,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer, err = h.n.handleSalvage(body)
 	case opProofs:
 		answer = h.n.ports.trust.Proofs()
+	case opUpgrade:
+		answer = h.n.upgrade.Progress()
 	case opFeature:
 		answer, err = h.n.handlePrepareFeature(body)
 	case opKeys:

@@ -30,7 +30,7 @@ const (
 	setAsideEvents, setAsidePeriod = 10, time.Hour
 )
 
-var errSetAsideTooEarly = errors.New("records are set aside only when all nodes are upgraded; finish the upgrade")
+var errSetAsideTooEarly = errors.New("records are set aside only when all nodes are upgraded; then run `edgectl upgrade finish`")
 
 // setAsideState counts the records that this node has set aside, and limits their events.
 type setAsideState struct {

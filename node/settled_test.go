@@ -52,7 +52,7 @@ func unsettledNode(n *testNode, nodes []*testNode) error {
 		return errors.New("it does not know all nodes")
 	}
 	for _, f := range n.features() {
-		if !p.Enabled(f) && !lazyFeatures.Has(f) && len(n.nodesLacking(p, f)) == 0 {
+		if !p.Enabled(f) && !lazyFeatures.Has(f) && !n.held(p, f) && len(n.nodesLacking(p, f)) == 0 {
 			return fmt.Errorf("%s are not enabled", f.Name)
 		}
 	}

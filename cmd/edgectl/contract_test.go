@@ -53,6 +53,8 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "transaction list"}, // the fake has none: testdata/node/transactions.txtar
 	{command: "transaction describe", args: "app"},
 	{command: "transaction abort", args: "app"},
+	{command: "upgrade status"}, // needs a real node: testdata/node/upgrade.txtar
+	{command: "upgrade finish"},
 	{command: "mqtt clients"},
 	{command: "mqtt sessions"},
 	{command: "mqtt sessions delete", args: "--all"},
@@ -168,7 +170,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 				if c.command == "backup" || c.command == "node recover" || c.command == "pair" || c.command == "join" || c.command == "keys" {
 					continue
 				}
-				if strings.HasPrefix(c.command, "transaction") {
+				if strings.HasPrefix(c.command, "transaction") || strings.HasPrefix(c.command, "upgrade") {
 					continue
 				}
 				if strings.HasPrefix(c.command, "group") || c.command == "upstream reset" || c.command == "dump" || c.command == "repair" || c.command == "cert" {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/upgrade"
 	"edged/record"
 	"edged/site"
 	"edged/transport/wire"
@@ -33,6 +34,8 @@ type statusReport struct {
 	Disks     []diskProblem     `json:"disk_troubles"`  // of all nodes that answer
 	Problems  []string          `json:"problems"`       // of the node that answered
 	Others    []nodeProblem     `json:"other_problems"` // of the other nodes that answer
+	// Upgrade is there while an upgrade is not finished.
+	Upgrade *upgrade.State `json:"upgrade,omitempty"`
 }
 
 // nodeProblem is a problem of one node.
@@ -92,9 +95,10 @@ func status(c *cli.Context) error {
 		described := describeAll(ctx, cl, md.Nodes)
 		st.Pair = site.CheckPair(st.Pair, md.Nodes, described)
 		disks, others := diskProblems(described), otherProblems(md.Nodes, described, node.ID)
+		unfinished := unfinishedUpgrade(ctx, cl)
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, statusReport{st, node.ID, node.DataBytes, node.DiskFree, node.Device,
-				disks, append([]string{}, node.Problems...), others})
+				disks, append([]string{}, node.Problems...), others, unfinished})
 		}
 		names := namesOf(md.Nodes)
 		t := newTable("cluster", fmt.Sprintf("%s (%s)", orDash(st.Cluster), orDash(st.ClusterID)))
@@ -109,6 +113,9 @@ func status(c *cli.Context) error {
 		}
 		if st.Pair.Text != "" {
 			t.row("two nodes", st.Pair.Text)
+		}
+		if unfinished != nil {
+			t.row("upgrade", unfinished.Summary())
 		}
 		t.row("metadata leader", names.of(st.MetadataLeader))
 		t.row("topics", st.Topics)

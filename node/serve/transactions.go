@@ -267,7 +267,7 @@ func (srv *Server) CoordinateHere(ctx context.Context, call CoordinatorCall) (Co
 
 func (srv *Server) transactionsEnabled() error {
 	if !srv.View.Picture().Enabled(record.Transactions) {
-		return fmt.Errorf("transactions wait until all nodes are upgraded and connected: %w", record.ErrUnsupported)
+		return fmt.Errorf("transactions need all nodes upgraded and connected, and `edgectl upgrade finish`: %w", record.ErrUnsupported)
 	}
 	return nil
 }

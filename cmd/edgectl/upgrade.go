@@ -1,0 +1,81 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"edged/client"
+	"edged/internal/admin"
+	"edged/internal/upgrade"
+	"edged/record"
+
+	"github.com/urfave/cli/v2"
+)
+
+const upgradeHelp = `After an upgrade the previous release still starts on the data, and the
+features that it lacks are off. Finishing turns them on, and cannot be undone.
+It needs the new release running on every node. An upgrade also finishes by
+itself after the running time in the nodes' setting upgrade-finish-after.`
+
+func upgradeCommand() *cli.Command {
+	return group("upgrade", "show or finish an upgrade of edged",
+		described(leaf("status", "", "show whether the previous release still starts, and for how long", nil,
+			func(c *cli.Context) error { return callUpgrade(c, upgrade.Status) }), upgradeHelp),
+		described(leaf("finish", "", "turn on the new features; the previous release no longer starts", []cli.Flag{
+			&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation; without a terminal edgectl never asks", DisableDefaultText: true},
+		}, upgradeFinish), upgradeHelp),
+	)
+}
+
+func upgradeFinish(c *cli.Context) error {
+	if !c.Bool("yes") && !confirmed(c, "Finish the upgrade? The previous release will no longer start on this data.") {
+		return errors.New("the upgrade was not finished")
+	}
+	return callUpgrade(c, upgrade.Finish)
+}
+
+func callUpgrade(c *cli.Context, op admin.Op[struct{}, upgrade.State]) error {
+	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
+		s, err := op.Call(ctx, cl, struct{}{})
+		switch {
+		case errors.Is(err, record.ErrUnsupported):
+			return &namedError{"the node runs an older release; upgrade and restart it, or name another with --node", err}
+		case err != nil:
+			return err
+		case c.Bool("json"):
+			return printJSON(c.App.Writer, s)
+		}
+		if _, err := fmt.Fprintln(c.App.Writer, "the upgrade is", printable(s.Summary())); err != nil || s.Finished {
+			return err
+		}
+		fmt.Fprintf(c.App.Writer, "off until then: %s\n\n", printable(strings.Join(s.Features, ", ")))
+		t := newTable("NODE", "VERSION", "STATE", "HAS RUN", "FINISH AFTER")
+		for _, n := range s.Nodes {
+			ran, after := upgrade.Words(n.RanMs), upgrade.Words(n.FinishAfterMs)
+			if n.State != upgrade.Upgraded {
+				ran, after = "-", "-"
+			} else if n.FinishAfterMs == 0 {
+				after = "never"
+			}
+			t.row(n.Name, orDash(n.Version), n.State, ran, after)
+		}
+		return t.print(c.App.Writer)
+	})
+}
+
+// upgradeTimeout is a little longer than a node waits for the others.
+const upgradeTimeout = 3 * time.Second
+
+// unfinishedUpgrade returns nil if the upgrade is finished, or if the node cannot tell, as an older one.
+func unfinishedUpgrade(ctx context.Context, cl client.Admin) *upgrade.State {
+	ctx, cancel := context.WithTimeout(ctx, upgradeTimeout)
+	defer cancel()
+	s, err := upgrade.Status.Call(ctx, cl, struct{}{})
+	if err != nil || s.Finished {
+		return nil
+	}
+	return &s
+}

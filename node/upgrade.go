@@ -1,0 +1,86 @@
+package node
+
+import (
+	"context"
+	"io"
+	"sync"
+	"time"
+
+	"edged/internal/setting"
+	"edged/internal/upgrade"
+	"edged/metadata"
+	"edged/record"
+)
+
+const opUpgrade byte = 75 // nothing -> upgrade.Progress; older software refuses it
+
+// upgradeFile has the checkpoint of package upgrade.
+const (
+	upgradeFile    = "upgrade.json"
+	maxUpgradeFile = 1 << 10
+)
+
+func (n *Node) openUpgrade() {
+	var checkpoint []byte
+	if f, err := n.fs().Open(n.fs().PathJoin(n.cfg.DataDir, upgradeFile)); err == nil {
+		checkpoint, _ = io.ReadAll(io.LimitReader(f, maxUpgradeFile)) // without it the running time begins again
+		_ = f.Close()                                                 // it was only read
+	}
+	id := n.ident.Get()
+	n.upgrade = upgrade.Open(upgrade.Config{
+		Cluster: upgradeDeps{n}, Known: n.features(), Lazy: lazyFeatures,
+		Node: id.Node, Boot: id.BootCounter, Member: !id.Cluster.IsZero(), Checkpoint: checkpoint, Logger: n.log,
+	})
+}
+
+// upgradeDeps is the node as package upgrade sees it; see upgrade.Cluster.
+type upgradeDeps struct{ n *Node }
+
+func (u upgradeDeps) Save(checkpoint []byte) error {
+	return u.n.replaceDurably(upgradeFile, checkpoint)
+}
+
+func (u upgradeDeps) Features() (enabled, saved record.FeatureSet) {
+	return record.SetOf(u.n.view.Picture().Features()), record.SetOf(u.n.ident.Get().Features)
+}
+
+func (u upgradeDeps) Delay() time.Duration {
+	d, _ := setting.Of(u.n.live.Load()).UpgradeDelay() // Validate has checked it
+	return d
+}
+
+func (u upgradeDeps) Enable(ctx context.Context) error {
+	enabled, err := u.n.enableExcept(ctx, u.n.view.Picture(), 0)
+	if err != nil {
+		return err
+	}
+	return u.n.view.Await(ctx, func(p *metadata.Picture) bool { return enabled&^record.SetOf(p.Features()) == 0 })
+}
+
+func (u upgradeDeps) Nodes(ctx context.Context) ([]upgrade.Node, error) {
+	n, p := u.n, u.n.view.Picture()
+	if p.Node(n.view.Self()) == nil {
+		return nil, record.ErrNotReady
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	known, nodes := n.featuresByNode(), make([]upgrade.Node, len(p.NodesSorted()))
+	for i, node := range p.NodesSorted() {
+		nodes[i] = upgrade.Node{ID: node.ID, Name: node.Name, Version: node.Version, State: upgrade.Upgraded}
+		switch set, up := known[node.ID]; {
+		case node.ID == n.view.Self():
+			nodes[i].Progress = n.upgrade.Progress()
+		case up && set.Check(n.features()) != nil:
+			nodes[i].State = upgrade.Older
+		default:
+			wg.Go(func() {
+				if n.call(ctx, node.ID, opUpgrade, struct{}{}, &nodes[i].Progress) != nil {
+					nodes[i].State = upgrade.Away
+				}
+			})
+		}
+	}
+	wg.Wait()
+	return nodes, nil
+}
