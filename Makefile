@@ -149,8 +149,8 @@ lint: go-ready ## run golangci-lint on what is new or changed since commit a0b52
 
 APIDIFF_VERSION := v0.0.0-20261211212107-2c960c75c82f
 .PHONY: apidiff
-apidiff: go-ready ## check that programs written for the released commits still compile
-	@mk/apidiff $(APIDIFF_VERSION) a0b5215 116c201
+apidiff: go-ready ## check that programs written for the released commits still compile, and that the API gains no name
+	@mk/apidiff $(APIDIFF_VERSION) 98a7dfe8 a0b5215 116c201
 
 .PHONY: arrows
 arrows: ## check which package imports which
