@@ -77,6 +77,7 @@ func TestCompact_whatIsStored(t *testing.T) {
 	n := newCluster(t, programs(t), 1, "--memory-limit", "48MiB")[0]
 	unpack(t, filepath.Join("testdata", then.commit, "stored", "stopped-n1.tar.gz"), filepath.Dir(n.data))
 	start(n)
+	finishUpgrade(t, n)
 	s := newSession(t, n)
 	released, _ := s.newest(0)
 	if released["one"] != "1" {
@@ -96,7 +97,7 @@ func TestCompact_whatIsStored(t *testing.T) {
 }
 
 // While a node of the released commit is in the cluster nothing is compacted, and it goes on reading and copying all. After
-// its update all nodes compact, and the old software refuses the data.
+// the finished upgrade all nodes compact, and the old software refuses the data.
 func TestCompact_waitsForTheLastNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
@@ -134,6 +135,7 @@ func TestCompact_waitsForTheLastNode(t *testing.T) {
 	old.programs = now
 	start(old)
 	awaitWhole(s)
+	finishUpgrade(t, old)
 	for _, n := range nodes {
 		eventually(t, "it is compacted", n.compacts)
 	}

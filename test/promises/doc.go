@@ -1,16 +1,17 @@
-// Package promises tests what edged promises to those who use it. Commits 116c201 and a0b5215 count as released, and each
-// has a directory in testdata.
+// Package promises tests what edged promises to those who use it. Commits 116c201, a0b5215 and 98a7dfe8 count as released,
+// and each has a directory in testdata.
 //
 //   - Programs keep working. testdata/COMMIT/names lists what a program could use at that commit: Go names, commands and
 //     flags, settings, fields of --json, exit codes, HTTP routes, metrics, and the requests of both protocols. Each of
-//     them is still there. The Go names of 116c201 are those of package client; a0b5215 adds all packages outside internal.
+//     them is still there. The Go names of 116c201 are those of package client; later ones add all packages outside internal.
 //   - Stored data opens whole. testdata/COMMIT/stored holds data directories that the commit wrote, and a cluster of
-//     each commit is upgraded node by node.
+//     each commit is upgraded node by node. testdata/COMMIT/backup holds a backup.
+//   - An upgrade can be undone. Each commit starts again on the data, until the upgrade is finished.
 //
 // The released commits themselves have written all of testdata: go test ./test/promises -update lets them do so again,
 // which is needed only when a test asks for more. Nothing there changes by hand, and what is new needs no line before it
 // is released.
 //
 // These tests also run in the trees of those commits, so they use only internal/nodeproc and names that 116c201 has.
-// Files with a0b5215 in their name are the exception.
+// Files with a later commit in their name are the exception.
 package promises

@@ -24,7 +24,7 @@ import (
 // A program that uses every name of package client still compiles: functions with their
 // signatures, and of the types that they lead to each field, method, constant and variable.
 func TestReleased_programsCompile(t *testing.T) {
-	if writer == second.commit {
+	if writing && writer != then.commit {
 		t.Skip("TestReleased_goNames lists the names of this release")
 	}
 	dir := filepath.Join("testdata", then.commit, "names", "program")

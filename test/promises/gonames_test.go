@@ -29,7 +29,7 @@ func TestReleased_goNames(t *testing.T) {
 			}
 		}
 	}
-	compareWith(t, []*past{second}, "go", lines)
+	compareWith(t, releases[1:], "go", lines)
 }
 
 // goNames describes an exported name, and the fields and methods of a type.

@@ -15,7 +15,7 @@ import (
 )
 
 // releases are the commits whose users and data the promises are about. Each has a directory in testdata.
-var releases = []*past{then, second}
+var releases = []*past{then, second, third}
 
 // compare checks lines against the list NAME.txt of each release. Every line of a list has to be among them; new lines
 // are fine.
@@ -80,8 +80,8 @@ func (p *past) write(t *testing.T, tests, what string) string {
 	if err := errors.Join(err, os.MkdirAll(from, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	if p == then { // it lacks the names that these files use
-		sources = slices.DeleteFunc(sources, func(name string) bool { return strings.Contains(name, second.commit) })
+	for _, later := range releases[slices.Index(releases, p)+1:] { // it lacks the names that these files use
+		sources = slices.DeleteFunc(sources, func(name string) bool { return strings.Contains(name, later.commit) })
 	}
 	for _, name := range sources {
 		text, err := os.ReadFile(name)
@@ -121,6 +121,8 @@ var (
 	then = &past{commit: "116c201"}
 	// second is the second release, and the first with MQTT.
 	second = &past{commit: "a0b5215"}
+	// third is the third release, and the first with transactions and backups.
+	third = &past{commit: "98a7dfe8"}
 	// guarded is the first commit with users, rights and quotas.
 	guarded = &past{commit: "4a8e001"}
 )

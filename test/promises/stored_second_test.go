@@ -30,6 +30,10 @@ func TestStored_secondReleaseOpensWhole(t *testing.T) {
 	if *update {
 		second.write(t, "^TestStored_secondReleaseOpensWhole$", "stored")
 	}
+	opensWhole(t, second)
+}
+
+func opensWhole(t *testing.T, release *past) {
 	for name, killed := range map[string]bool{"stopped": false, "killed": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -39,7 +43,7 @@ func TestStored_secondReleaseOpensWhole(t *testing.T) {
 			n := withMQTT(newCluster(t, programs(t), 1, "--cluster-secret-file", secretFile(t)))[0]
 			certs := filepath.Join(filepath.Dir(n.data), "certificates")
 			n.args = append(n.args, "--tls-ca", certs+"/ca.crt", "--tls-cert", certs+"/n1.crt", "--tls-key", certs+"/n1.key", "--tls-require", "none")
-			files := filepath.Join("testdata", second.commit, "stored", name)
+			files := filepath.Join("testdata", release.commit, "stored", name)
 			if writing {
 				makeCertificates(t, certs)
 				pack(t, []*node{n}, files, writeSecondRelease(t, n, cases, killed), filepath.Base(certs))
@@ -53,6 +57,9 @@ func TestStored_secondReleaseOpensWhole(t *testing.T) {
 			awaitTopics(s, want)
 			holds(t, s, want)
 			continueProducer(s, want)
+			if release == third {
+				s.transact()
+			}
 			if good, lost := connectsWith(t, n, certs, "good"), connectsWith(t, n, certs, "lost"); good != nil || lost == nil {
 				t.Errorf("a valid certificate: %v; a revoked one: %v", good, lost)
 			}
@@ -105,6 +112,9 @@ func writeSecondRelease(t *testing.T, n *node, cases []mqttCase, killed bool) []
 	start(n)
 	s := newSession(t, n)
 	s.fill()
+	if writer == third.commit {
+		s.transact()
+	}
 	useFeatures(s, n)
 	n.stop() // the next start turns the log into tables
 	start(n)

@@ -43,6 +43,7 @@ func TestUpgrade_mqttClientsMoveBetweenReleases(t *testing.T) {
 				})
 				f.tour()
 			}
+			finishUpgrade(t, nodes[0])
 			eventually(t, "today's format of sessions is enabled", func() error {
 				if !slices.ContainsFunc(nodes, func(n *node) bool { return strings.Contains(n.log(), "MQTT sessions are now supported") }) {
 					return errors.New("no node has logged it")

@@ -21,7 +21,7 @@ import (
 
 // A cluster is upgraded node by node while clients write and read: nothing is lost, doubled or out of order, no
 // client gets an error, and in the end all nodes have the same picture. One node goes back to the released
-// version on the way, which it can until the last node has left that.
+// version on the way.
 func TestUpgrade_nodeByNodeUnderLoad(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")

@@ -89,6 +89,10 @@ func TestUpgrade_usersWaitForEveryNode(t *testing.T) {
 		start(n)
 	}
 	awaitWhole(s)
+	if err := nodes[0].addUser(now, "", "ann"); err == nil || !strings.Contains(err.Error(), "edgectl upgrade finish") {
+		t.Errorf("before the upgrade is finished: %v", err)
+	}
+	finishUpgrade(t, nodes[0])
 	eventually(t, "the first user", func() error { return nodes[0].addUser(now, "", "ann") })
 	for _, n := range nodes {
 		eventually(t, n.name+" knows the user", func() error { _, err := s.sees(n, "ann"); return err })

@@ -27,10 +27,12 @@ func TestUpgrade_aWitnessWaitsForEveryNode(t *testing.T) {
 		})
 	}
 	says("a newer version of edged is needed for witnesses")
-	for i, text := range []string{"witnesses need a version of edged that supports them on every node; n2", "this node is a witness"} {
+	for i, text := range []string{"witnesses need a version of edged that supports them on every node; n2", "off until the upgrade is finished"} {
 		nodes[i].stop()
 		nodes[i].programs = now
 		start(nodes[i])
 		says(text)
 	}
+	finishUpgrade(t, nodes[0])
+	says("this node is a witness")
 }
