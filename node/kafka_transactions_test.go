@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"edged/client"
 	"edged/node/serve"
@@ -27,6 +28,8 @@ type transacting struct {
 	opts  []kgo.Opt
 	name  string
 }
+
+var transactionVersion1 = kgo.MaxVersions(kversion.V3_9_0())
 
 func (x transacting) client(opts ...kgo.Opt) *kgo.Client {
 	return kafkaClient(x.T, x.nodes, slices.Concat(x.opts, opts,
@@ -89,15 +92,23 @@ func (x transacting) wantFenced(c *kgo.Client) {
 	}
 }
 
+// commitAndAbort runs three transactions, which must use up so many epochs.
+func (x transacting) commitAndAbort(c *kgo.Client, epochs int16) {
+	_, first, err := c.ProducerID(within(x.T))
+	noErrors(x.T, err)
+	x.commit(c, "first")
+	x.begin(c, "aborted")
+	noErrors(x.T, c.EndTransaction(within(x.T), kgo.TryAbort))
+	x.commit(c, "last")
+	x.reads("first", "last")
+	if _, last, err := c.ProducerID(within(x.T)); err != nil || last-first != epochs {
+		x.Errorf("the epoch went from %d to %d: %v", first, last, err)
+	}
+}
+
 var transactionStories = map[string]func(transacting){
-	"commit-and-abort": func(x transacting) {
-		c := x.producer()
-		x.commit(c, "first")
-		x.begin(c, "aborted")
-		noErrors(x.T, c.EndTransaction(within(x.T), kgo.TryAbort))
-		x.commit(c, "last")
-		x.reads("first", "last")
-	},
+	"version-1": func(x transacting) { x.commitAndAbort(x.producer(transactionVersion1), 0) },
+	"version-2": func(x transacting) { x.commitAndAbort(x.producer(), 3) },
 	"a-successor-fences": func(x transacting) {
 		old := x.producer()
 		x.begin(old, "old")
@@ -254,7 +265,7 @@ func transactionHangs(x transacting) {
 
 func (x transacting) leaderOf(partition int32) *kgo.Broker {
 	x.Helper()
-	c := x.client()
+	c := x.client(transactionVersion1)
 	topics, err := kadm.NewClient(c).ListTopics(within(x.T), x.name)
 	noErrors(x.T, err)
 	return c.Broker(int(topics[x.name].Partitions[partition].Leader))

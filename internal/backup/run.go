@@ -22,7 +22,7 @@ const (
 	// maxRounds bounds how often a run begins again because the cluster has changed. A round copies only what is new.
 	maxRounds = 10
 	// roundPause, times the rounds so far, passes before the next round. A round ends by releasing the commits that it has
-	// delayed, and the next round must not begin while they are under way.
+	// delayed, and they get their turn before the next round delays them again.
 	roundPause = 50 * time.Millisecond
 	// maxSnapshotTries bounds how often a snapshot is read from its start.
 	maxSnapshotTries = 10

@@ -27,7 +27,7 @@ var arrows = []arrow{
 	{pkg: "gossip", may: []string{"record"}, why: "it finds and spreads but never decides; node carries its news on"},
 	{pkg: "partition", may: []string{"alarm", "storage", "record"}, why: "it is run by a simulator too, so everything else reaches it by messages"},
 	{pkg: "transport", may: []string{"internal/fair"}, why: "it accepts connections for any protocol and knows none"},
-	{pkg: "transport/*", may: []string{"internal/reconcile", "internal/committed", "internal/screen", "internal/progress", "internal/audit", "internal/fair", "transport", "rights", "login", "record", "charset", "alarm"}, why: "a protocol declares the few methods it calls; node happens to have them"},
+	{pkg: "transport/*", may: []string{"internal/txn", "internal/reconcile", "internal/committed", "internal/screen", "internal/progress", "internal/audit", "internal/fair", "transport", "rights", "login", "record", "charset", "alarm"}, why: "a protocol declares the few methods it calls; node happens to have them"},
 	{pkg: "client", may: []string{"transport/wire", "login", "record"}, tests: []string{"node", "node/config"}, why: "it is what others build into their programs"},
 	{pkg: "node/board", may: []string{"record", "units"}, why: "it knows the machine, and nothing of what runs on it"},
 	{pkg: "node/config", may: []string{"internal/pairing", "internal/bridge", "internal/proxy", "internal/listener", "node/board", "metadata", "transport/secure", "transport/mqtt", "charset", "units"},

@@ -59,6 +59,8 @@ type Counts struct{ Committed, Aborted, TimedOut uint64 }
 type Config struct {
 	// Term is the Raft term of the log. It makes serial numbers rise even if the log has lost its tail.
 	Term record.Epoch
+	// Began is when this coordinator took over. A producer may have left any connection from before.
+	Began time.Time
 	// Store replaces the entry of an id in the log's Table, or drops it if e is nil. Calls take effect in their order.
 	Store func(id string, e *Entry, done func(error))
 	// Send carries out an order. A target that was deleted counts as success.
@@ -97,6 +99,7 @@ type slot struct {
 	held    []*request
 	retryAt Time // the coordinator itself writes no earlier
 	failure error
+	conns   fence
 
 	began, deadline Time            // of the transaction
 	opened          map[Target]bool // while Ongoing
@@ -124,7 +127,7 @@ func New(cfg Config, entries []Entry, now Time) *Coordinator {
 	slices.SortStableFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Changed, b.Changed) })
 	for _, e := range entries {
 		c.uses++
-		s := &slot{id: e.ID, used: c.uses}
+		s := &slot{id: e.ID, used: c.uses, conns: fence{newest: cfg.Began}}
 		c.slots[e.ID] = s
 		if c.adopt(s, &e); faultNoResume {
 			s.markers = nil
@@ -178,6 +181,17 @@ func (c *Coordinator) accept(done func(error)) *request {
 	r := &request{done: done, until: c.now + holdFor}
 	c.requests[r] = struct{}{}
 	return r
+}
+
+// acceptForProducer is accept for a request whose answer is the id's producer.
+func (c *Coordinator) acceptForProducer(id string, done func(Producer, error)) *request {
+	return c.accept(func(err error) {
+		if err != nil {
+			done(NoProducer, err)
+		} else {
+			done(c.slots[id].entry.Producer, nil)
+		}
+	})
 }
 
 func (c *Coordinator) answer(r *request, err error) {

@@ -54,7 +54,7 @@ func TestAdd_waitsForTheMarkersOfTheLastTransaction(t *testing.T) {
 	w := newWorld(t)
 	p := w.init("a", NoProducer)
 	w.want(w.add("a", p, one), nil)
-	w.c.End("a", p, true, func(err error) { w.want(err, nil) })
+	w.c.End("a", p, Origin{}, true, func(err error) { w.want(err, nil) })
 	w.apply()()
 	w.sent[0].done(record.ErrNoLeader)
 	w.sent = nil

@@ -13,6 +13,7 @@
 //  5. Ending takes no room, so no bound can refuse it.
 //  6. Every request is answered exactly once, and every open transaction ends within its timeout on one coordinator.
 //  7. Without an open or ending transaction the coordinator writes nothing, except to drop expired ids.
+//  8. A late request does not reach the next transaction. Its epoch fences it (renew.go), or its connection (fence.go).
 //
 // # Recovery
 //

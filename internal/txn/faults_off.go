@@ -7,4 +7,5 @@ const (
 	faultNoResume    = false // a successor takes the markers for written
 	faultNoTimeout   = false // a transaction has no timeout
 	faultKeepOffsets = false // an abort commits the offsets
+	faultNoFence     = false // a request counts on any connection
 )

@@ -140,7 +140,7 @@ func (w *world) add(id string, p Producer, targets ...Target) error {
 }
 
 func (w *world) end(id string, p Producer, commit bool) error {
-	return w.call(func(done func(error)) { w.c.End(id, p, commit, done) })
+	return w.call(func(done func(error)) { w.c.End(id, p, Origin{}, commit, done) })
 }
 
 func (w *world) want(got, want error) {

@@ -25,6 +25,7 @@ func CheckID(id string) error {
 // InitRequest starts a producer.
 type InitRequest struct {
 	Client  fair.Holder
+	From    Origin
 	ID      string
 	Current Producer // NoProducer, unless a running producer wants a new epoch
 	Timeout time.Duration
@@ -42,13 +43,7 @@ func (c *Coordinator) Init(req InitRequest, done func(Producer, error)) {
 		done(NoProducer, err)
 		return
 	}
-	c.init(req, c.accept(func(err error) {
-		if err != nil {
-			done(NoProducer, err)
-		} else {
-			done(c.slots[req.ID].entry.Producer, nil)
-		}
-	}))
+	c.init(req, c.acceptForProducer(req.ID, done))
 }
 
 func (c *Coordinator) init(req InitRequest, r *request) {
@@ -66,6 +61,7 @@ func (c *Coordinator) init(req InitRequest, r *request) {
 		}
 		s = &slot{id: req.ID}
 		c.slots[req.ID] = s
+		s.conns.note(req.From, true)
 		c.write(s, req.Client, next, answer)
 		return
 	}
@@ -78,6 +74,13 @@ func (c *Coordinator) init(req InitRequest, r *request) {
 	switch {
 	case trusted && !repeats && req.Current != NoProducer && req.Current != e.Producer:
 		answer(record.ErrFencedProducer)
+		return
+	case s.conns.older(req.From): // not admit: a busy predecessor ends a transaction during each new connection
+		answer(ErrOldConnection)
+		return
+	}
+	s.conns.note(req.From, true)
+	switch {
 	case repeats && e.Phase == Ongoing: // a delayed copy of a request that was answered
 		answer(nil)
 	case e.Phase == Ongoing:
@@ -122,9 +125,18 @@ func (c *Coordinator) Check(id string, p Producer) error {
 	return record.ErrProducerMapping
 }
 
+// admit is Check, and then the fence of connections. A held request passes both again.
+func (c *Coordinator) admit(id string, p Producer, from Origin, ends bool) error {
+	if err := c.Check(id, p); err != nil {
+		return err
+	}
+	return c.slots[id].conns.admit(from, ends)
+}
+
 // AddRequest adds targets to a transaction, and begins it if none is open.
 type AddRequest struct {
 	Client   fair.Holder
+	From     Origin
 	ID       string
 	Producer Producer
 	Targets  []Target
@@ -135,7 +147,7 @@ type AddRequest struct {
 func (c *Coordinator) Add(req AddRequest, done func(error)) { c.add(req, c.accept(done)) }
 
 func (c *Coordinator) add(req AddRequest, r *request) {
-	if err := c.Check(req.ID, req.Producer); err != nil || len(req.Targets) == 0 {
+	if err := c.admit(req.ID, req.Producer, req.From, false); err != nil || len(req.Targets) == 0 {
 		c.answer(r, err)
 		return
 	}
@@ -223,18 +235,18 @@ func (c *Coordinator) open(s *slot, req AddRequest, r *request) {
 }
 
 // End commits or aborts a transaction. It calls done when the decision is stored.
-func (c *Coordinator) End(id string, p Producer, commit bool, done func(error)) {
-	c.end(id, p, commit, c.accept(done))
+func (c *Coordinator) End(id string, p Producer, from Origin, commit bool, done func(error)) {
+	c.end(id, p, from, commit, c.accept(done))
 }
 
-func (c *Coordinator) end(id string, p Producer, commit bool, r *request) {
-	if err := c.Check(id, p); err != nil {
+func (c *Coordinator) end(id string, p Producer, from Origin, commit bool, r *request) {
+	if err := c.admit(id, p, from, true); err != nil {
 		c.answer(r, err)
 		return
 	}
 	switch s := c.slots[id]; {
 	case s.writing:
-		c.hold(s, r, func() { c.end(id, p, commit, r) })
+		c.hold(s, r, func() { c.end(id, p, from, commit, r) })
 	case s.entry.Phase == Ongoing:
 		next := *s.entry
 		next.Commit = commit

@@ -26,7 +26,8 @@ type story struct {
 	newest  map[string]int // by id: the step at which the newest producer that has started first asked
 	step    int
 	waiting int
-	older   []Entry // an earlier state of the log, for a recovery
+	late    []RenewRequest // copies that may arrive at any time
+	older   []Entry        // an earlier state of the log, for a recovery
 }
 
 // held is what a target knows of a producer id.
@@ -142,12 +143,25 @@ func (s *story) act(c *client) {
 		}
 	default:
 		a.asked = cmp.Or(a.asked, endStep(s.r.IntN(4) > 0))
-		s.c.End(c.id, c.p, a.asked == Commit, s.ask(c, func(err error) {
-			if c.now, c.added = nil, nil; err == nil {
-				a.heard, c.now = a.asked, &attempt{recoveries: s.recoveries}
-			}
-		}))
+		s.finish(c, a)
 	}
+}
+
+// finish ends a transaction. Half of the clients use version 2.
+func (s *story) finish(c *client, a *attempt) {
+	next := c.p
+	done := s.ask(c, func(err error) {
+		if c.now, c.added = nil, nil; err == nil {
+			a.heard, c.now, c.p = a.asked, &attempt{recoveries: s.recoveries}, next
+		}
+	})
+	if c.startsAt%2 == 0 {
+		s.c.End(c.id, c.p, Origin{}, a.asked == Commit, done)
+		return
+	}
+	req := s.renewRequest(c.id, c.p, a.asked == Commit)
+	s.late = append(s.late, req)
+	s.c.Renew(req, func(p Producer, err error) { next = p; done(err) })
 }
 
 // deliver takes one order off the network. With faults it may fail, and take effect later or never.
@@ -202,6 +216,9 @@ func (s *story) fault(recovers bool) {
 		s.sweep()
 	case n == 9:
 		s.older = s.table.Entries()
+	case n == 11 && len(s.late) > 0:
+		req := s.late[max(0, len(s.late)-1-s.r.IntN(4))]
+		s.c.Renew(s.renewRequest(req.ID, req.Producer, req.Commit), func(Producer, error) {})
 	case n == 10 && recovers:
 		s.table = Table{}
 		for _, e := range s.older {

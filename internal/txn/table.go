@@ -67,7 +67,8 @@ type Outcome struct {
 type Entry struct {
 	ID       string
 	Producer Producer
-	// Retry may get Producer from Init without a new epoch: it has missed the answer, or its transaction was aborted for it.
+	// Retry may get Producer from Init or Renew without a new epoch: it has missed the answer, or its transaction was
+	// aborted for it.
 	Retry     Producer
 	TimeoutMs int32
 	Recovery  int32   // how often the cluster had been recovered when the producer id was given

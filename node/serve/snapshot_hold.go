@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"edged/consumergroup"
@@ -26,6 +27,7 @@ type commitGate struct {
 	mu      sync.Mutex
 	until   time.Time
 	changed chan struct{} // closed when until is set again
+	passed  atomic.Int32  // commits that have passed, and have no answer yet
 }
 
 // closeFor replaces the time for which commits wait.
@@ -38,15 +40,18 @@ func (g *commitGate) closeFor(d time.Duration) {
 	g.until, g.changed = time.Now().Add(d), make(chan struct{})
 }
 
-// pass waits until the gate is open. If ctx ends first, it returns an error that producers retry.
+// pass waits until the gate is open. If ctx ends first, it returns an error that producers retry. After nil the
+// caller must call leave.
 func (g *commitGate) pass(ctx context.Context) error {
 	for {
 		g.mu.Lock()
 		until, changed := g.until, g.changed
-		g.mu.Unlock()
 		if changed == nil || !time.Now().Before(until) {
+			g.passed.Add(1)
+			g.mu.Unlock()
 			return nil
 		}
+		g.mu.Unlock()
 		select {
 		case <-changed:
 		case <-time.After(time.Until(until)):
@@ -55,6 +60,8 @@ func (g *commitGate) pass(ctx context.Context) error {
 		}
 	}
 }
+
+func (g *commitGate) leave() { g.passed.Add(-1) }
 
 // holdCommits serves wire.SnapshotRequest.Hold.
 func (srv *Server) holdCommits(ctx context.Context, log int32, hold time.Duration) (int64, error) {
@@ -87,7 +94,7 @@ func (s *groupLogs) countCommits(ctx context.Context, l ledPartition) (int64, er
 		switch led := s.led[g]; {
 		case led.epoch != l.epoch:
 			done(0, record.ErrNotReady)
-		case led.txn.Committing():
+		case led.txn.Committing(), s.txn.gate.passed.Load() > 0: // the latter would be counted after this answer
 			done(wire.CommitsUnsettled, nil)
 		case led.txn.Empty():
 			done(wire.CommitsNone, nil)

@@ -37,6 +37,7 @@ type ledTransactions struct {
 	*txn.Coordinator
 	// proposed numbers the writes, and stored is the last one that was committed.
 	proposed, stored uint64
+	writers          txn.Writers // of offsets in the log's groups
 }
 
 // senders runs jobs on at most maxSenders goroutines, which exist only while there are jobs. close ends them. The queue
@@ -95,8 +96,11 @@ func (s *groupLogs) leadTransactions(h *partition.Host, g record.GroupID, epoch 
 			srv.Limited(rights.Who{Name: by.User, Host: by.Host}, err)
 		}
 	}
+	if st.Bytes() > 0 { // without a group, no predecessor has taken offsets
+		l.writers.Since = time.Now()
+	}
 	l.Coordinator = txn.New(txn.Config{
-		Term: epoch, Wall: srv.groupTime, Counts: &s.txn.counts,
+		Term: epoch, Began: time.Now(), Wall: srv.groupTime, Counts: &s.txn.counts,
 		Store: func(id string, e *txn.Entry, done func(error)) {
 			l.proposed++
 			n := l.proposed

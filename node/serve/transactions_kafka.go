@@ -69,12 +69,12 @@ func (k kafkaTransactions) InitProducer(ctx context.Context, p kafka.Transaction
 	if err != nil {
 		return none, err
 	}
-	req := txn.InitRequest{Client: fair.HolderOf(ctx), ID: p.ID, Current: producerOf(p), Timeout: timeout}
+	req := txn.InitRequest{Client: fair.HolderOf(ctx), From: txn.OriginOf(ctx), ID: p.ID, Current: producerOf(p), Timeout: timeout}
 	if p.Producer < 0 {
 		req.Current = txn.NoProducer
 	}
-	if req.Unused, err = k.srv.producerID(ctx); err != nil {
-		return none, fmt.Errorf("the metadata gives no producer id: %v: %w", err, record.ErrNoCoordinator)
+	if req.Unused, err = k.unusedProducer(ctx); err != nil {
+		return none, err
 	}
 	got, err := askTransactions(ctx, k.groupLogs, g, true, func(c *txn.Coordinator, done func(txn.Producer, error)) { c.Init(req, done) })
 	if err != nil {
@@ -83,13 +83,21 @@ func (k kafkaTransactions) InitProducer(ctx context.Context, p kafka.Transaction
 	return kafka.TransactionalProducer{ID: p.ID, Producer: got.ID, Epoch: got.Epoch}, nil
 }
 
+func (k kafkaTransactions) unusedProducer(ctx context.Context) (int64, error) {
+	id, err := k.srv.producerID(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("the metadata gives no producer id: %v: %w", err, record.ErrNoCoordinator)
+	}
+	return id, nil
+}
+
 // AddPartitions adds partitions to a transaction.
 func (k kafkaTransactions) AddPartitions(ctx context.Context, p kafka.TransactionalProducer, partitions []record.TopicPartition,
 ) ([]error, error) {
 	if _, err := k.logOf(p.ID); err != nil {
 		return nil, err
 	}
-	req := txn.AddRequest{Client: fair.HolderOf(ctx), ID: p.ID, Producer: producerOf(p)}
+	req := txn.AddRequest{Client: fair.HolderOf(ctx), From: txn.OriginOf(ctx), ID: p.ID, Producer: producerOf(p)}
 	errs, refused := make([]error, len(partitions)), false
 	for i, tp := range partitions {
 		at, _, err := k.srv.locate(tp.Topic, "", tp.Partition)
@@ -132,7 +140,8 @@ func (k kafkaTransactions) AddOffsets(ctx context.Context, p kafka.Transactional
 	if err := kafkaGroups(k).refuseCheckpoints(group); err != nil {
 		return err
 	}
-	req := txn.AddRequest{Client: fair.HolderOf(ctx), ID: p.ID, Producer: producerOf(p), Targets: []txn.Target{{Group: group}}}
+	req := txn.AddRequest{Client: fair.HolderOf(ctx), From: txn.OriginOf(ctx), ID: p.ID, Producer: producerOf(p)}
+	req.Targets = []txn.Target{{Group: group}}
 	return k.ask(ctx, p.ID, func(c *txn.Coordinator, done func(error)) { c.Add(req, done) })
 }
 
@@ -142,8 +151,31 @@ func (k kafkaTransactions) End(ctx context.Context, p kafka.TransactionalProduce
 		if err := k.txn.gate.pass(ctx); err != nil {
 			return err
 		}
+		defer k.txn.gate.leave()
 	}
-	return k.ask(ctx, p.ID, func(c *txn.Coordinator, done func(error)) { c.End(p.ID, producerOf(p), commit, done) })
+	return k.ask(ctx, p.ID, func(c *txn.Coordinator, done func(error)) {
+		c.End(p.ID, producerOf(p), txn.OriginOf(ctx), commit, done)
+	})
+}
+
+// Renew is End in transaction version 2. It returns the producer of the next transaction.
+func (k kafkaTransactions) Renew(ctx context.Context, p kafka.TransactionalProducer, commit bool) (kafka.TransactionalProducer, error) {
+	req := txn.RenewRequest{From: txn.OriginOf(ctx), ID: p.ID, Producer: producerOf(p), Commit: commit}
+	g, err := k.logOf(p.ID)
+	if err == nil && req.Producer.Exhausted() {
+		req.Unused, err = k.unusedProducer(ctx)
+	}
+	if err != nil {
+		return p, err
+	}
+	if commit {
+		if err := k.txn.gate.pass(ctx); err != nil {
+			return p, err
+		}
+		defer k.txn.gate.leave()
+	}
+	got, err := askTransactions(ctx, k.groupLogs, g, true, func(c *txn.Coordinator, done func(txn.Producer, error)) { c.Renew(req, done) })
+	return kafka.TransactionalProducer{ID: p.ID, Producer: got.ID, Epoch: got.Epoch}, err
 }
 
 // Abort aborts a transaction for an operator.
@@ -159,9 +191,17 @@ func (k kafkaTransactions) CommitOffsets(ctx context.Context, p kafka.Transactio
 			return nil, err
 		}
 	}
-	producer, commit := producerOf(p), commitOf(req)
-	errs, err := askGroup(ctx, k.groupLogs, req.Group, func(c *consumergroup.Coordinator, done func([]error, error)) {
-		c.CommitInTransaction(consumergroup.Client(fair.HolderOf(ctx)), producer, commit, done)
+	g, err := k.logOfGroup(req.Group)
+	if err != nil {
+		return nil, err
+	}
+	by, producer, commit := fair.HolderOf(ctx), producerOf(p), commitOf(req)
+	errs, err := askLog(ctx, k.groupLogs, g, func(c *consumergroup.Coordinator, done func([]error, error)) {
+		if err := k.led[g].txn.writers.Offsets(by.User, producer, txn.OriginOf(ctx)); err != nil {
+			done(nil, err)
+			return
+		}
+		c.CommitInTransaction(consumergroup.Client(by), producer, commit, done)
 	})
 	if !errors.Is(err, record.ErrTransactionState) {
 		return errs, err

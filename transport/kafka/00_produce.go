@@ -12,11 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/txn"
 	"edged/record"
 	"edged/rights"
 )
 
-// Produce, key 0, versions 0 to 11.
+// Produce, key 0, versions 0 to 12.
 //
 // There is one record batch of format 2 for each partition. Up to v2 there may be a set of messages of format 0 or 1
 // instead, which becomes a batch.
@@ -36,8 +37,9 @@ import (
 //	v9:  flexible
 //	v10: the answer names the new leader (KIP-951)
 //	v11: TRANSACTION_ABORTABLE
+//	v12: a transactional batch adds its partition to the transaction
 func init() {
-	register(0, 11, func(*call, *kmsg.ProduceRequest) kmsg.Response { return nil })
+	register(0, 12, func(*call, *kmsg.ProduceRequest) kmsg.Response { return nil })
 }
 
 // checkProduce verifies the counts of a produce request before it is decoded. Its size is no useful bound for them,
@@ -98,6 +100,8 @@ type produceOp struct {
 	pending   atomic.Int32
 	err       atomic.Pointer[error] // one of them, for acks=0
 	truncated bool                  // the request broke off: it gets no answer
+
+	notAdded map[record.TopicPartition]error // why partitions are not in the transaction; reader only
 }
 
 // produce hands the batches to the broker, in the order of the request. It is called by the
@@ -235,7 +239,7 @@ func (p *produceOp) check(req *kmsg.ProduceRequest, topic string, in *kmsg.Produ
 		}
 	}
 	if err == nil && batch.IsTransactional() {
-		if err = p.checkTransactional(deref(req.TransactionID)); err == nil {
+		if err = p.checkTransactional(req, record.TopicPartition{Topic: topic, Partition: in.Partition}, batch); err == nil {
 			batch.SetTransactional(true)
 		}
 	}
@@ -249,12 +253,17 @@ func (p *produceOp) check(req *kmsg.ProduceRequest, topic string, in *kmsg.Produ
 }
 
 // checkTransactional returns why the client may not write in a transaction. The partition checks that one is open.
-func (p *produceOp) checkTransactional(id string) error {
-	_, err := p.conn.transactions().on(rights.Write, id)
-	if err == nil && id == "" {
+func (p *produceOp) checkTransactional(req *kmsg.ProduceRequest, tp record.TopicPartition, batch record.Batch) error {
+	id := deref(req.TransactionID)
+	switch _, err := p.conn.transactions().on(rights.Write, id); {
+	case err != nil:
+		return err
+	case id == "":
 		return fmt.Errorf("%w: a transactional batch needs a transactional id", kerr.TransactionalIDAuthorizationFailed)
+	case p.version >= implicitInProduce:
+		return p.addImplicitly(req, tp, batch)
 	}
-	return err
+	return p.conn.admitWriter(batch.ProducerID(), batch.ProducerEpoch(), (*txn.Writers).Batch)
 }
 
 // magicAt is where a batch says its format, as did the message sets before there were batches.
@@ -308,7 +317,11 @@ func (p *produceOp) answerPartition(out *kmsg.ProduceResponseTopicPartition, r P
 		if errors.Is(r.Err, record.ErrInvalidRequest) { // of a batch, once its topic's settings are known
 			r.Err = fmt.Errorf("%w: %w", kerr.InvalidRecord, r.Err)
 		}
-		out.ErrorCode, out.ErrorMessage = p.code(p.abortableSince(11, r.Err)), message(r.Err)
+		part := ""
+		if errors.Is(r.Err, errNotAdded) {
+			part = "transactional"
+		}
+		out.ErrorCode, out.ErrorMessage = p.codeIn(part, p.abortableSince(11, r.Err)), message(r.Err)
 		if out.ErrorCode == kerr.KafkaStorageError.Code && p.version < storageInProduce {
 			out.ErrorCode = kerr.NotLeaderForPartition.Code // which has old clients try again too
 		}

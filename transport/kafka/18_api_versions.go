@@ -11,8 +11,7 @@ import (
 //
 // It answers from the registrations, so it cannot lie. A version that we do not know is answered in
 // version 0 with UNSUPPORTED_VERSION and the list all the same (KIP-511): this is the one request
-// that a client sends before it knows anything. No features are announced: transaction.version and
-// group.version would switch clients to protocols that are not served here.
+// that a client sends before it knows anything. The only feature that is announced is transaction.version.
 //
 //	v3: flexible; the client tells its software's name and version
 //	v4: nothing for us
@@ -26,7 +25,9 @@ const maxSoftwareName = 128
 
 func (q *call) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
-	if q.version >= 3 {
+	if q.conn.relayed {
+		q.conn.learnAge(req)
+	} else if q.version >= 3 {
 		name, version := req.ClientSoftwareName, req.ClientSoftwareVersion
 		if !softwareName.MatchString(name) || !softwareName.MatchString(version) || len(name)+len(version) > maxSoftwareName {
 			resp.ErrorCode = q.code(kerr.InvalidRequest)
@@ -38,6 +39,7 @@ func (q *call) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 		}
 	}
 	resp.ApiKeys = q.conn.s.advertised()
+	q.conn.s.announceTransactionVersion(resp)
 	return resp
 }
 

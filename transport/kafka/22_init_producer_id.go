@@ -22,7 +22,7 @@ func init() { register(0, 5, (*call).initProducerID) }
 func (q *call) initProducerID(req *kmsg.InitProducerIDRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	resp.ProducerID, resp.ProducerEpoch = record.NoProducerID, record.NoProducerEpoch
-	ctx, cancel := q.context(0)
+	ctx, cancel := q.fenced(&req.UnknownTags)
 	defer cancel()
 	var p TransactionalProducer
 	var err error
@@ -35,7 +35,7 @@ func (q *call) initProducerID(req *kmsg.InitProducerIDRequest) kmsg.Response {
 			p.Producer, p.Epoch = req.ProducerID, req.ProducerEpoch
 		}
 		p, err = q.conn.transactions().InitProducer(ctx, p, time.Duration(req.TransactionTimeoutMillis)*time.Millisecond)
-		resp.ErrorCode = q.codeIn("transactional", q.fencedSince(4, err))
+		resp.ErrorCode = q.codeIn("transactional", q.fencedSince(4, q.conn.closeIfOld(err)))
 	default:
 		p.Producer, err = q.conn.broker.ProducerID(ctx)
 		resp.ErrorCode = q.code(err)

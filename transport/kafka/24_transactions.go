@@ -10,16 +10,17 @@ import (
 	"edged/record"
 )
 
-// AddPartitionsToTxn, key 24, versions 0 to 3; AddOffsetsToTxn and EndTxn, keys 25 and 26, versions 0 to 4.
+// AddPartitionsToTxn, key 24, versions 0 to 3; AddOffsetsToTxn, key 25, versions 0 to 4; EndTxn, key 26, versions 0 to 5.
 //
-// Later versions belong to KIP-890: those of key 24 are for brokers, and with EndTxn v5 every transaction has its own epoch.
+// Later versions of key 24 are for Kafka's brokers.
 //
 //	v2: PRODUCER_FENCED
 //	v3: flexible
+//	v5: the answer has the epoch of the next transaction
 func init() {
 	register(0, 3, (*call).addPartitionsToTxn, requiresTransactions)
 	register(0, 4, (*call).addOffsetsToTxn, requiresTransactions)
-	register(0, 4, (*call).endTxn, requiresTransactions)
+	register(0, 5, (*call).endTxn, requiresTransactions)
 }
 
 // fencedInTransaction is the version of these requests that came with PRODUCER_FENCED.
@@ -27,7 +28,7 @@ const fencedInTransaction = 2
 
 func (q *call) addPartitionsToTxn(req *kmsg.AddPartitionsToTxnRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
-	ctx, cancel := q.context(0)
+	ctx, cancel := q.fenced(&req.UnknownTags)
 	defer cancel()
 	var all []record.TopicPartition
 	for _, t := range req.Topics {
@@ -37,7 +38,7 @@ func (q *call) addPartitionsToTxn(req *kmsg.AddPartitionsToTxnRequest) kmsg.Resp
 	}
 	producer := TransactionalProducer{req.TransactionalID, req.ProducerID, req.ProducerEpoch}
 	errs, err := q.conn.transactions().AddPartitions(ctx, producer, all)
-	errs = errorOfEach(len(all), errs, err)
+	errs = errorOfEach(len(all), errs, q.conn.closeIfOld(err))
 	for _, t := range req.Topics {
 		out := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
@@ -63,18 +64,21 @@ func errorOfEach(n int, each []error, whole error) []error {
 
 func (q *call) addOffsetsToTxn(req *kmsg.AddOffsetsToTxnRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.AddOffsetsToTxnResponse)
-	ctx, cancel := q.context(0)
+	ctx, cancel := q.fenced(&req.UnknownTags)
 	defer cancel()
 	err := q.conn.transactions().AddOffsets(ctx, TransactionalProducer{req.TransactionalID, req.ProducerID, req.ProducerEpoch}, req.Group)
-	resp.ErrorCode = q.code(q.fencedSince(fencedInTransaction, err))
+	resp.ErrorCode = q.code(q.fencedSince(fencedInTransaction, q.conn.closeIfOld(err)))
 	return resp
 }
 
 func (q *call) endTxn(req *kmsg.EndTxnRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.EndTxnResponse)
-	ctx, cancel := q.context(0)
+	ctx, cancel := q.fenced(&req.UnknownTags)
 	defer cancel()
-	err := q.conn.transactions().End(ctx, TransactionalProducer{req.TransactionalID, req.ProducerID, req.ProducerEpoch}, req.Commit)
-	resp.ErrorCode = q.code(q.fencedSince(fencedInTransaction, err))
+	producer := TransactionalProducer{req.TransactionalID, req.ProducerID, req.ProducerEpoch}
+	next, err := q.conn.transactions().End(ctx, producer, req.Commit, q.version >= renewsInEndTxn)
+	if resp.ErrorCode = q.code(q.fencedSince(fencedInTransaction, q.conn.closeIfOld(err))); err == nil {
+		resp.ProducerID, resp.ProducerEpoch = next.Producer, next.Epoch
+	}
 	return resp
 }

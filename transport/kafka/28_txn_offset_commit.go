@@ -6,17 +6,18 @@ import (
 	"edged/record"
 )
 
-// TxnOffsetCommit, key 28, versions 0 to 4. The group's coordinator answers it.
+// TxnOffsetCommit, key 28, versions 0 to 5. The group's coordinator answers it.
 //
 // A fenced producer gets INVALID_PRODUCER_EPOCH in every version.
 //
 //	v2: leader epoch
 //	v3: flexible; the member and its generation
-func init() { register(0, 4, (*call).txnOffsetCommit, requiresTransactions) }
+//	v5: adds the group to the transaction
+func init() { register(0, 5, (*call).txnOffsetCommit, requiresTransactions) }
 
 func (q *call) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
-	ctx, cancel := q.context(0)
+	ctx, cancel := q.fenced(&req.UnknownTags)
 	defer cancel()
 	commit := CommitOffsetsRequest{MemberIdentity: MemberIdentity{Group: req.Group, Generation: NoGeneration}}
 	if q.version >= 3 {
@@ -35,8 +36,15 @@ func (q *call) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest) kmsg.Response {
 		}
 	}
 	producer := TransactionalProducer{req.TransactionalID, req.ProducerID, req.ProducerEpoch}
-	errs, err := q.conn.transactions().CommitOffsets(ctx, producer, commit)
-	errs = errorOfEach(len(commit.Offsets), errs, err)
+	var errs []error
+	var err error
+	if q.version >= implicitInOffsets {
+		err = q.conn.addGroup(producer, req.Group)
+	}
+	if err == nil {
+		errs, err = q.conn.transactions().CommitOffsets(ctx, producer, commit)
+	}
+	errs = errorOfEach(len(commit.Offsets), errs, q.conn.closeIfOld(err))
 	for _, t := range req.Topics {
 		out := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {

@@ -34,6 +34,10 @@ func init() {
 			kerr.IllegalGeneration, kerr.OffsetMetadataTooLarge, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping,
 			kerr.InvalidTxnState, kerr.TransactionAbortable, kerr.InvalidRequest, kerr.InvalidCommitOffsetSize,
 		}},
+		// What else the coordinator may say when a batch adds its partition.
+		"Produce transactional": {kerr.RequestTimedOut, slices.Concat(responseCodes["Produce"].allowed, []*kerr.Error{
+			kerr.InvalidProducerIDMapping, kerr.PolicyViolation, kerr.InvalidRequest,
+		})},
 		"OffsetFetch partition": {kerr.UnstableOffsetCommit, nil},
 		"WriteTxnMarkers": {kerr.NotLeaderForPartition, []*kerr.Error{
 			kerr.ClusterAuthorizationFailed, kerr.TopicAuthorizationFailed, kerr.UnknownTopicOrPartition, kerr.InvalidProducerEpoch,

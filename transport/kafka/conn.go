@@ -84,6 +84,8 @@ type conn struct {
 		leaderless time.Time
 	}
 
+	txn connTransactions
+
 	serving struct { // the running request, unless it is a produce
 		byWriter chan func()    // hands work to the writer while that is idle
 		active   sync.WaitGroup // counts the request; only the reader adds

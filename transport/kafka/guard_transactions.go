@@ -142,12 +142,16 @@ func (g transactionGuard) AddOffsets(ctx context.Context, p TransactionalProduce
 	return g.explain(p.ID, t.AddOffsets(g.counted(ctx), p, group))
 }
 
-func (g transactionGuard) End(ctx context.Context, p TransactionalProducer, commit bool) error {
+// End returns the producer of the next transaction. With renew that has a new epoch.
+func (g transactionGuard) End(ctx context.Context, p TransactionalProducer, commit, renew bool) (TransactionalProducer, error) {
 	t, err := g.toChange(ctx, p.ID)
 	if err != nil {
-		return err
+		return p, err
 	}
-	return t.End(ctx, p, commit)
+	if r, ok := t.(renewer); ok && renew {
+		return r.Renew(ctx, p, commit)
+	}
+	return p, t.End(ctx, p, commit)
 }
 
 // CommitOffsets needs what groupGuard.CommitOffsets needs, and the right on the id.

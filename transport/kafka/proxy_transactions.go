@@ -46,12 +46,13 @@ func (q *call) proxyTransaction(frame []byte) kmsg.Response {
 	return nil
 }
 
-// relayOnce has the coordinator of a key answer the request. Where no other node does, this one answers.
+// relayOnce has the coordinator of a key answer the request. Where no other node gets it, this one answers. If the relay
+// closes instead of an answer, so does the client's connection: that is how the coordinator refuses an old one.
 func (q *call) relayOnce(find findNode, key string, frame []byte) kmsg.Response {
 	ctx, cancel := q.context(0)
 	defer cancel()
 	node, err := find(ctx, key)
-	if err != nil || node == q.conn.self() {
+	if err != nil || node == q.conn.self() || q.conn.tellAge(ctx, node) != nil {
 		return q.api.serve(q)
 	}
 	if answer, err := q.conn.forward(q.conn.ctx, node, frame, q.reserveAnswer); err == nil {
@@ -59,11 +60,8 @@ func (q *call) relayOnce(find findNode, key string, frame []byte) kmsg.Response 
 			return resp
 		}
 	}
-	if end, ok := q.req.ResponseKind().(*kmsg.EndTxnResponse); ok { // this node may be the coordinator by now
-		end.ErrorCode = q.code(record.ErrCoordinatorLoading)
-		return end
-	}
-	return q.api.serve(q)
+	q.conn.Abort()
+	return q.req.ResponseKind() // it is never written
 }
 
 // followCoordinator repeats relayOnce while the coordinator moves.

@@ -61,8 +61,9 @@ func (s *Server) RelayHandler() transport.Handler {
 // relay is a connection to another node for one client. As Kafka's protocol has it, one request is under way
 // at a time: the client's connection sees to that.
 type relay struct {
-	nc net.Conn
-	r  *bufio.Reader
+	nc      net.Conn
+	r       *bufio.Reader
+	toldAge bool // see tellAge
 }
 
 // relays are those of one client. A request may use several at the same time, but each from one goroutine only.
@@ -105,7 +106,7 @@ func (c *conn) relayTo(ctx context.Context, node record.NodeID) (*relay, error) 
 		_ = nc.Close()
 		return nil, fmt.Errorf("%w: %v", errRelayed, err)
 	}
-	r := &relay{nc, bufio.NewReaderSize(nc, readBuffer)}
+	r := &relay{nc: nc, r: bufio.NewReaderSize(nc, readBuffer)}
 	c.relays.set(node, r)
 	return r, nil
 }
@@ -188,12 +189,16 @@ func (r *relay) exchange(frame []byte, reserve func(int64) error) ([]byte, error
 
 // ask is pass for a request of this node's own making.
 func (c *conn) ask(ctx context.Context, node record.NodeID, req kmsg.Request) (kmsg.Response, error) {
-	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("edged")).AppendRequest(nil, req, 0)[lengthSize:]
-	answer, err := c.forward(ctx, node, frame, nil)
+	answer, err := c.forward(ctx, node, frameOf(req), nil)
 	if err != nil {
 		return nil, err
 	}
 	return readAnswer(req, answer)
+}
+
+// frameOf encodes a request, without its length.
+func frameOf(req kmsg.Request) []byte {
+	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("edged")).AppendRequest(nil, req, 0)[lengthSize:]
 }
 
 // readAnswer decodes another node's answer to a request.

@@ -86,7 +86,7 @@ type Config struct {
 	// DecodeBytes bounds what is decoded at one time while the counts in it are not proved; a plain request
 	// is at most a 128th of it.
 	DecodeBytes int64
-	// Elsewhere is what ProxyHandler needs; it may be nil without one.
+	// Elsewhere is what ProxyHandler needs, and transactions whose coordinator is another node. It may be nil.
 	Elsewhere Elsewhere
 	// Enabled reports whether the cluster has enabled a feature. nil: it has none.
 	Enabled func(record.Feature) bool
@@ -161,6 +161,7 @@ type Server struct {
 	cfg           Config
 	clients       *transport.Clients[*conn]
 	recentClients recentClients
+	fences        fences
 	screen        screen.Screen
 	decoding      *semaphore.Weighted // of DecodeBytes
 	metrics       counters
@@ -203,6 +204,7 @@ func (s *Server) serve(c *conn) {
 		c.Who.Host = host
 	}
 	c.signedAs.Store(new(c.Who))
+	c.txn.id, c.txn.opened = s.fences.lastConn.Add(1), c.opened.Add(-inBacklog(c.nc))
 	if err := s.clients.Admit(c); err != nil {
 		s.metrics.refused.Add(1)
 		_ = c.nc.Close()

@@ -20,7 +20,7 @@ import (
 )
 
 // wantOfTransactions is advertised beside wantAdvertised when the cluster has transactions.
-var wantOfTransactions = map[int16][2]int16{24: {0, 3}, 25: {0, 4}, 26: {0, 4}, 27: {1, 1}, 28: {0, 4}, 61: {0, 0}, 65: {0, 0}, 66: {0, 1}}
+var wantOfTransactions = map[int16][2]int16{24: {0, 3}, 25: {0, 4}, 26: {0, 5}, 27: {1, 1}, 28: {0, 5}, 61: {0, 0}, 65: {0, 0}, 66: {0, 1}}
 
 // failingTransactions answers every change with one error, and counts the changes.
 type failingTransactions struct {

@@ -11,7 +11,7 @@ import (
 
 // advertised is what clients of all ages need to see, and nothing that is half done.
 var wantAdvertised = map[int16][2]int16{
-	0: {0, 11}, 1: {0, 16}, 2: {0, 8}, 3: {0, 12}, 8: {0, 9}, 9: {0, 9}, 10: {0, 5}, 11: {0, 9}, 12: {0, 4}, 13: {0, 5}, 14: {0, 5},
+	0: {0, 12}, 1: {0, 16}, 2: {0, 8}, 3: {0, 12}, 8: {0, 9}, 9: {0, 9}, 10: {0, 5}, 11: {0, 9}, 12: {0, 4}, 13: {0, 5}, 14: {0, 5},
 	15: {0, 5}, 16: {0, 5}, 17: {0, 1}, 18: {0, 4}, 19: {0, 7}, 20: {0, 6}, 21: {0, 2}, 22: {0, 5}, 23: {0, 4}, 32: {0, 4}, 33: {0, 2},
 	35: {0, 4}, 36: {0, 2}, 37: {0, 3}, 42: {0, 2}, 43: {0, 2}, 44: {0, 1}, 45: {0, 1}, 46: {0, 0}, 47: {0, 0}, 60: {0, 1},
 	48: {0, 1}, 49: {0, 1}, 29: {0, 3}, 30: {0, 3}, 31: {0, 3}, 50: {0, 0}, 51: {0, 0}, 55: {0, 2}, 74: {0, 1}, 75: {0, 0},
@@ -44,6 +44,7 @@ func TestApiVersions_lookLikeARelease(t *testing.T) {
 	resp := ask[*kmsg.ApiVersionsResponse](start(t).dial(), kmsg.NewPtrApiVersionsRequest(), 0)
 	v := kversion.FromApiVersionsResponse(resp)
 	known := kversion.V3_9_0()
+	known.SetMaxKeyVersion(0, 12) // of Kafka 4.0; transaction version 2 needs it
 	known.SetMaxKeyVersion(45, 1) // of Kafka 4.1; without it a client cannot forbid a change of the replication
 	known.SetMaxKeyVersion(74, 1) // of Kafka 4.1; version 0 lists no topics
 	known.SetMaxKeyVersion(55, 2) // Kafka 3.9 has these two without ZooKeeper
