@@ -51,6 +51,26 @@ func (n *Network) SetLinks(l Link) {
 // SetLatency sets how long bytes take from here on, in one direction.
 func (n *Network) SetLatency(d time.Duration) { n.SetLinks(Link{Delay: d}) }
 
+// SetLate holds up a share of what a host writes to streams, each write for up to most. Only the bytes behind it on the same
+// connection wait too, as when TCP retransmits. So they may arrive after the host has closed it and has used another one.
+func (n *Network) SetLate(host string, share float64, most time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.late[host] = lateness{share, most}
+}
+
+type lateness struct {
+	share float64
+	most  time.Duration
+}
+
+func (l lateness) delay(r *rand.Rand) time.Duration {
+	if l.share == 0 || r.Float64() >= l.share {
+		return 0
+	}
+	return time.Duration(r.Float64() * float64(l.most))
+}
+
 // Cut separates two hosts: dials hang and bytes are held back until Heal.
 func (n *Network) Cut(a, b string) { n.setCut(true, [2]string{a, b}, [2]string{b, a}) }
 

@@ -41,6 +41,7 @@ type Network struct {
 	packets    map[string]*Packets
 	directions map[[2]string]*direction
 	link       Link
+	late       map[string]lateness // by sending host
 	rand       *rand.Rand
 	conns      map[*conn]struct{}
 	lastPort   int
@@ -52,7 +53,7 @@ func New() *Network {
 	n := &Network{
 		hosts: make(map[string]*Host), listeners: make(map[string]*listener),
 		packets: make(map[string]*Packets), directions: make(map[[2]string]*direction), rand: rand.New(rand.NewPCG(1, 1)),
-		conns: make(map[*conn]struct{}), lastPort: firstPort,
+		conns: make(map[*conn]struct{}), late: make(map[string]lateness), lastPort: firstPort,
 	}
 	n.changed = sync.NewCond(&n.mu)
 	return n
@@ -425,6 +426,7 @@ func (c *conn) send(b []byte) {
 	if k := len(c.peer.arrived); k > 0 && at.Before(c.peer.arrived[k-1].at) {
 		at = c.peer.arrived[k-1].at
 	}
+	at = at.Add(c.n.late[c.host.name].delay(c.n.rand))
 	c.peer.arrived = append(c.peer.arrived, segment{at, b})
 }
 

@@ -142,3 +142,22 @@ func TestCutHoldsBackAndLatencyDelays(t *testing.T) {
 		}
 	})
 }
+
+func TestSetLate_deliversTheBytesOfAClosedConnectionAfterThoseOfTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, got := New(), make(chan string)
+		send := func(text string, share float64) {
+			near, far := connect(t, n, "a", "b")
+			n.SetLate("a", share, time.Minute)
+			_, _ = near.Write([]byte(text))
+			_ = near.Close()
+			go func() { b, _ := io.ReadAll(far); got <- string(b) }()
+			synctest.Wait()
+		}
+		send("old", 1)
+		send("new", 0)
+		if first, second := <-got, <-got; first != "new" || second != "old" {
+			t.Errorf("%q, then %q", first, second)
+		}
+	})
+}

@@ -12,18 +12,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const kafkaPort = "9092"
+const (
+	kafkaPort = "9092"
+	kafkaHost = "10.9.0.2" // of the clients
+)
 
 // kafkaClient sends Kafka's requests one at a time. It keeps its connections, and remembers which node served a target.
 type kafkaClient struct {
-	w     *world
-	rng   *rand.Rand
-	conns map[string]net.Conn // by address
-	homes map[any]string      // the address for a partition or a coordinator's key
+	w        *world
+	rng      *rand.Rand
+	host     string
+	patience time.Duration       // for an answer; then it closes the connection
+	conns    map[string]net.Conn // by address
+	homes    map[any]string      // the address for a partition or a coordinator's key
 }
 
 func newKafkaClient(w *world, number uint64) *kafkaClient {
-	return &kafkaClient{w: w, rng: rand.New(rand.NewPCG(w.seed, 20000+number)), conns: map[string]net.Conn{}, homes: map[any]string{}}
+	return &kafkaClient{
+		w: w, rng: rand.New(rand.NewPCG(w.seed, 20000+number)), host: kafkaHost, patience: requestTimeout,
+		conns: map[string]net.Conn{}, homes: map[any]string{},
+	}
 }
 
 func (c *kafkaClient) close() {
@@ -41,26 +49,30 @@ func (w *world) anyAddress(rng *rand.Rand, port string) string {
 	return net.JoinHostPort(lives[rng.IntN(len(lives))].m.addr(), port)
 }
 
-func (w *world) dial(addr string) (net.Conn, error) {
+func (w *world) dial(addr string) (net.Conn, error) { return w.dialFrom(kafkaHost, addr) }
+
+func (w *world) dialFrom(host, addr string) (net.Conn, error) {
 	if addr == "" {
 		return nil, errGone
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	return w.net.Host("10.9.0.2").Dial(ctx, addr)
+	return w.net.Host(host).Dial(ctx, addr)
 }
 
 // send returns the answer of a node, nil if there is none.
 func (c *kafkaClient) send(addr string, req kmsg.Request) kmsg.Response {
 	if c.conns[addr] == nil {
-		conn, err := c.w.dial(addr)
+		conn, err := c.w.dialFrom(c.host, addr)
 		if err != nil {
 			return nil
 		}
-		c.conns[addr] = conn
+		if c.conns[addr] = conn; c.send(addr, &kmsg.ApiVersionsRequest{}) == nil {
+			return nil
+		}
 	}
 	resp := req.ResponseKind()
-	if exchange(c.conns[addr], req, resp) != nil {
+	if exchange(c.conns[addr], c.patience, req, resp) != nil {
 		_ = c.conns[addr].Close()
 		delete(c.conns, addr)
 		return nil
@@ -68,8 +80,8 @@ func (c *kafkaClient) send(addr string, req kmsg.Request) kmsg.Response {
 	return resp
 }
 
-func exchange(conn net.Conn, req kmsg.Request, resp kmsg.Response) error {
-	if err := conn.SetDeadline(time.Now().Add(requestTimeout)); err != nil {
+func exchange(conn net.Conn, patience time.Duration, req kmsg.Request, resp kmsg.Response) error {
+	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
 		return err
 	}
 	if _, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)); err != nil {

@@ -81,5 +81,5 @@ func (w *world) askKafka(rng *rand.Rand, req kmsg.Request, resp kmsg.Response) e
 	if err != nil {
 		return err
 	}
-	return errors.Join(exchange(conn, req, resp), conn.Close())
+	return errors.Join(exchange(conn, requestTimeout, req, resp), conn.Close())
 }

@@ -33,6 +33,9 @@ var transactionProfiles = []profile{
 		before: withTransactions, after: recoverOne},
 	{name: "transactions-restore", nodes: []int{1, 3}, steps: 6, pause: 700 * time.Millisecond, actions: mildActions,
 		before: withTransactions, after: restoreAll},
+	{name: "transactions-late", nodes: []int{1, 3, 3}, steps: 12, pause: 2 * time.Second, actions: []action{
+		{2, moveCoordinators}, {1, transfer}, {1, pauseOne}, {4, resumeOne}, {1, killOne}, {4, bootOne}, {2, delayStreams},
+	}, before: withLateRequests},
 }
 
 var mildActions = []action{{1, cutPower}, {1, killOne}, {4, bootOne}, {3, transfer}, {2, nothing}}
@@ -53,6 +56,7 @@ type transactions struct {
 	*ledger
 	upstream *kfake.Cluster // nil if the run has none
 	mqtt     bool
+	late     bool // see withLateRequests
 	scripted bool // the script is the only producer
 
 	// reading is held while the readers poll, so that the script can replace them.
@@ -277,6 +281,15 @@ func interruptMarkers(w *world) {
 	}
 	cutPower(w)
 	time.Sleep(400 * time.Millisecond)
+	moveCoordinators(w)
+	time.Sleep(time.Second)
+	bootAll(w)
+}
+
+func moveCoordinators(w *world) {
+	if len(w.lives()) < 2 {
+		return
+	}
 	l := w.lives()[0]
 	for i := range int32(metadata.GroupsPartitions) {
 		w.wg.Go(func() {
@@ -286,8 +299,6 @@ func interruptMarkers(w *world) {
 			})
 		})
 	}
-	time.Sleep(time.Second)
-	bootAll(w)
 }
 
 // replaceOne makes new replicas, which begin with snapshots: it adds nodes to a single one, or replaces a node.

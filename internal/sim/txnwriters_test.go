@@ -11,21 +11,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// session is a Kafka producer with one epoch.
+// session is a Kafka producer.
 type session struct {
 	*kafkaClient
 	l       *ledger
 	id      string // the transactional id; "" without transactions
+	v2      bool   // it uses transaction version 2
 	timeout time.Duration
 	pause   func(time.Duration) bool // false ends the session
 
-	pid   int64
-	epoch int16
-	seqs  map[*part]int32
-	last  map[*part]*write
-	// unsure says that a request may still be on its way. It could reach the next transaction of this epoch, as in Kafka
-	// before KIP-890, so the next one takes a new epoch.
-	unsure bool
+	pid    int64
+	epoch  int16
+	seqs   map[*part]int32
+	last   map[*part]*write
+	failed bool // it has given up on a request, and needs a new epoch
 }
 
 func (l *ledger) newSession(number uint64, id string, timeout time.Duration) *session {
@@ -48,8 +47,6 @@ func (s *session) call(target any, req kmsg.Request) kmsg.Response {
 			return resp
 		}
 		ending := code == kerr.ConcurrentTransactions.Code
-		unstable := code == kerr.UnstableOffsetCommit.Code
-		s.unsure = s.unsure || code == noAnswer || code == kerr.RequestTimedOut.Code || s.w.proxied && !ending && !unstable
 		if code != noAnswer && !ending && !kerr.IsRetriable(kerr.ErrorForCode(code)) || time.Since(began) > retryFor {
 			s.w.story.tell("clients", "%s (producer %d, epoch %d): %s for %v: error %d", s.id, s.pid, s.epoch, kmsg.NameForKey(req.Key()), target, code)
 			return nil
@@ -75,9 +72,21 @@ func (s *session) init(goesOn bool) bool {
 		s.pid, s.epoch = -1, -1
 		return false
 	}
-	s.pid, s.epoch, s.unsure = resp.ProducerID, resp.ProducerEpoch, false
-	s.seqs, s.last = map[*part]int32{}, map[*part]*write{}
+	s.become(resp.ProducerID, resp.ProducerEpoch)
 	return true
+}
+
+func (s *session) become(pid int64, epoch int16) {
+	s.pid, s.epoch, s.failed = pid, epoch, false
+	s.seqs, s.last = map[*part]int32{}, map[*part]*write{}
+}
+
+// version selects that of a request by the transaction version.
+func (s *session) version(v1, v2 int16) int16 {
+	if s.v2 {
+		return v2
+	}
+	return v1
 }
 
 func (s *session) addPartitions(parts ...*part) bool {
@@ -104,7 +113,7 @@ func (s *session) produce(t *transaction, p *part) bool {
 		writes[i] = s.l.add(t, p, fmt.Sprint("k", s.rng.IntN(ledgerKeys)), s.rng.IntN(pad))
 		b.Append(s.w.clock.now().UnixMilli(), []byte(writes[i].key), []byte(writes[i].value), nil)
 	}
-	batch, req := b.Build(), &kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 2000}
+	batch, req := b.Build(), &kmsg.ProduceRequest{Version: s.version(7, 12), Acks: -1, TimeoutMillis: 2000}
 	if !t.plain {
 		batch.SetTransactional(true)
 		req.TransactionID = &s.id
@@ -121,18 +130,25 @@ func (s *session) produce(t *transaction, p *part) bool {
 
 // commitOffset makes the number of the transaction the offset of its group.
 func (s *session) commitOffset(t *transaction) bool {
-	if s.call(s.coordinator(), &kmsg.AddOffsetsToTxnRequest{Version: 3, TransactionalID: s.id, ProducerID: s.pid, ProducerEpoch: s.epoch, Group: s.group()}) == nil {
+	add := &kmsg.AddOffsetsToTxnRequest{Version: 3, TransactionalID: s.id, ProducerID: s.pid, ProducerEpoch: s.epoch, Group: s.group()}
+	if !s.v2 && s.call(s.coordinator(), add) == nil {
 		return false
 	}
-	req := &kmsg.TxnOffsetCommitRequest{Version: 3, TransactionalID: s.id, ProducerID: s.pid, ProducerEpoch: s.epoch, Group: s.group(), Generation: -1}
-	req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{
-		Topic: ledgerTopic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: int64(t.number), LeaderEpoch: -1}},
-	}}
-	if s.call(coordinated{0, s.group()}, req) == nil {
+	if s.call(coordinated{0, s.group()}, s.offsetRequest(t)) == nil {
 		return false
 	}
 	s.l.offsetAccepted(s.group(), t)
 	return true
+}
+
+func (s *session) offsetRequest(t *transaction) kmsg.Request {
+	req := &kmsg.TxnOffsetCommitRequest{
+		Version: s.version(3, 5), TransactionalID: s.id, ProducerID: s.pid, ProducerEpoch: s.epoch, Group: s.group(), Generation: -1,
+	}
+	req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{
+		Topic: ledgerTopic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: int64(t.number), LeaderEpoch: -1}},
+	}}
+	return req
 }
 
 // readOffset reads where the group stands, as a program does before it goes on.
@@ -150,10 +166,15 @@ func (s *session) end(t *transaction, v verdict) bool {
 	if v == committed {
 		s.l.askCommit(t)
 	}
-	if s.call(s.coordinator(), &kmsg.EndTxnRequest{Version: 3, TransactionalID: s.id, ProducerID: s.pid, ProducerEpoch: s.epoch, Commit: v == committed}) == nil {
+	resp, ok := s.call(s.coordinator(), &kmsg.EndTxnRequest{
+		Version: s.version(3, 5), TransactionalID: s.id, ProducerID: s.pid, ProducerEpoch: s.epoch, Commit: v == committed,
+	}).(*kmsg.EndTxnResponse)
+	if !ok {
 		return false
 	}
-	s.l.answered(t, v)
+	if s.l.answered(t, v); s.v2 {
+		s.become(resp.ProducerID, resp.ProducerEpoch)
+	}
 	return true
 }
 
@@ -171,7 +192,7 @@ func (s *session) fill(t *transaction) bool {
 }
 
 func (s *session) fillIn(t *transaction, parts ...*part) bool {
-	if !s.addPartitions(parts...) {
+	if !s.v2 && !s.addPartitions(parts...) {
 		return false
 	}
 	for _, p := range parts {
@@ -189,15 +210,19 @@ func (s *session) linger(most time.Duration) bool {
 // transact runs transactions until the clients stop. Some are left open: for a successor, or for their timeout.
 func (l *ledger) transact(number uint64) {
 	s := l.newSession(number, fmt.Sprint("tx", number), 4*time.Second)
+	if s.v2 = number == 0 || number == 1 && l.w.seed%2 == 0; l.w.txns.late {
+		s.host, s.patience = lateHost, latePatience
+	}
 	defer s.close()
 	for s.linger(400 * time.Millisecond) {
-		if (s.pid < 0 || s.unsure) && (!s.init(true) || !s.readOffset(s.group())) {
+		if (s.pid < 0 || s.failed) && (!s.init(true) || !s.readOffset(s.group())) {
 			continue
 		}
 		t := l.begin(s.id, false)
 		ok := s.fill(t) && s.linger(200*time.Millisecond) && (s.rng.IntN(3) > 0 || s.fill(t)) && (s.rng.IntN(2) > 0 || s.commitOffset(t))
 		switch fate := s.rng.IntN(30); {
-		case !ok:
+		case !ok: // in version 2 an abort brings the new epoch
+			ok = s.v2 && s.end(t, aborted)
 		case fate == 0: // its id is never used again
 			s.w.story.tell("clients", "%v is abandoned", t)
 			s.id, s.pid, s.epoch = fmt.Sprintf("tx%d-%d", number, t.number), -1, -1
@@ -210,7 +235,7 @@ func (l *ledger) transact(number uint64) {
 		default:
 			ok = s.end(t, committed)
 		}
-		s.unsure = s.unsure || !ok
+		s.failed = !ok
 	}
 }
 
