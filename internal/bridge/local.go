@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"edged/record"
 )
@@ -185,6 +186,9 @@ func (j *storeJob) do() error {
 		}
 	}
 	for len(j.pending) > 0 {
+		if err := j.renewLease(); err != nil {
+			return err
+		}
 		n, err := site.Publish(j.ctx, j.pending)
 		j.pending, j.published = j.pending[n:], j.published+n
 		if errors.Is(err, ErrRefused) {
@@ -197,6 +201,24 @@ func (j *storeJob) do() error {
 		}
 	}
 	return nil
+}
+
+// holderLease is how long a holder stores incoming messages before it verifies its checkpoint again. It is shorter than
+// the time after which a silent holder is replaced.
+const holderLease = time.Second
+
+// renewLease returns ErrDeposed if the holder has a successor. A thawed one still has old messages in its socket, which
+// would follow the successor's newer ones.
+func (r *runner) renewLease() error {
+	now := time.Now()
+	if now.Before(r.leaseEnd) {
+		return nil
+	}
+	err := r.store.verify(r.ctx)
+	if err == nil {
+		r.leaseEnd = now.Add(holderLease)
+	}
+	return err
 }
 
 func (j *storeJob) setAside(msg Message, why string) error {

@@ -32,6 +32,8 @@ type runner struct {
 	wg     sync.WaitGroup
 	store  *store
 
+	leaseEnd time.Time // belongs to the storeJob; one runs at a time
+
 	// The machine takes pieces, seeds and packets only while it has room for them.
 	results, pieces, seeds, packets chan func()
 
