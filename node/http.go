@@ -27,7 +27,7 @@ func (n *Node) serveHTTP() {
 	operators("GET /debug/pprof/profile", fromLoopback(http.HandlerFunc(pprof.Profile)))
 	operators("GET /debug/pprof/trace", fromLoopback(http.HandlerFunc(pprof.Trace)))
 	operators("GET /debug/pprof/symbol", fromLoopback(http.HandlerFunc(pprof.Symbol)))
-	mux.Handle("/", n.requireCertificate(n.ports.web))
+	mux.Handle("/", n.requireCertificate(dropAbandonedAcks(n.ports.web)))
 	conns := newHTTPConns(n.memory.conns, n.ports.auth.Limited)
 	s := &http.Server{
 		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute,

@@ -19,6 +19,7 @@ import (
 
 	"edged/gossip"
 	"edged/internal/audit"
+	"edged/internal/late"
 	"edged/internal/metrics"
 	"edged/internal/progress"
 	"edged/internal/retention"
@@ -120,6 +121,7 @@ type Node struct {
 	recovery   recovery
 	bridges    bridges
 	pairing    pairingState
+	forwarded  late.Awaited // proposals that wait for the leader
 	health     health
 	shutdown   shutdownState
 

@@ -3,13 +3,17 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
+	"edged/internal/late"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
 	"edged/transport/peer"
 )
+
+const opAwaited byte = 66 // late.Digest -> bool; older software refuses it
 
 // proposeRetry is the pause before a proposal is tried again while the metadata has no leader.
 const proposeRetry = 50 * time.Millisecond
@@ -49,6 +53,9 @@ func (n *Node) proposeBytes(ctx context.Context, data []byte, forward bool) (ids
 	var last error = record.ErrNotReady
 	began := time.Now()
 	for {
+		if ctx.Err() != nil { // its caller has left, perhaps while this process was frozen
+			return ids, errors.Join(last, ctx.Err())
+		}
 		if h := n.view.Host(); h != nil {
 			v := h.Partition(record.MetadataGroup).View()
 			switch {
@@ -71,7 +78,6 @@ func (n *Node) proposeBytes(ctx context.Context, data []byte, forward bool) (ids
 		select {
 		case <-time.After(proposeRetry):
 		case <-ctx.Done():
-			return ids, errors.Join(last, ctx.Err())
 		case <-n.ctx.Done():
 			return ids, record.ErrShuttingDown
 		}
@@ -102,6 +108,7 @@ func proposeLocal(ctx context.Context, h *partition.Host, data []byte) (ids meta
 func (n *Node) proposeRemote(ctx context.Context, leader record.NodeID, data []byte) (ids metadata.ProducerIDBlock, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	defer n.forwarded.Add(data)()
 	b, err := n.peers.Call(ctx, leader, append([]byte{opPropose}, data...))
 	if err != nil {
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -116,9 +123,28 @@ func (n *Node) proposeRemote(ctx context.Context, leader record.NodeID, data []b
 
 // handlePropose proposes a command for another node. It does not pass the command on: if the leader has changed, the
 // other node learns that too.
-func (n *Node) handlePropose(ctx context.Context, _ peer.Identity, data []byte) (proposeAnswer, error) {
+func (n *Node) handlePropose(ctx context.Context, from peer.Identity, data []byte) (proposeAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	if err := n.confirmAwaited(ctx, from.Node, data); err != nil {
+		return proposeAnswer{}, err
+	}
 	ids, err := n.proposeBytes(ctx, data, false)
 	return proposeAnswer{Index: n.view.Applied(), First: ids.First, Count: ids.Count}, err
+}
+
+// confirmAwaited asks a node whether it still waits for a proposal. One that a link or a freeze has held back beyond its
+// timeout could undo a newer change.
+func (n *Node) confirmAwaited(ctx context.Context, from record.NodeID, data []byte) error {
+	var awaited bool
+	if err := n.call(ctx, from, opAwaited, late.DigestOf(data), &awaited); awaited || errors.Is(err, record.ErrUnsupported) {
+		return nil
+	}
+	return fmt.Errorf("%s has not confirmed its proposal: %w", n.view.NodeText(from), record.ErrTimeout)
+}
+
+func (n *Node) handleAwaited(body []byte) (bool, error) {
+	var proposal late.Digest
+	err := decodeBody(body, &proposal)
+	return n.forwarded.Has(proposal), err
 }

@@ -159,6 +159,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer, err = h.n.handleJoin(ctx, from, body)
 	case opPropose:
 		answer, err = h.n.handlePropose(ctx, from, body)
+	case opAwaited:
+		answer, err = h.n.handleAwaited(body)
 	case opTransfer:
 		var call serve.Transfer
 		if err = decodeBody(body, &call); err == nil {

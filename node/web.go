@@ -6,7 +6,9 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"time"
 
+	"edged/internal/late"
 	"edged/login"
 	"edged/node/serve"
 	"edged/web"
@@ -46,6 +48,17 @@ func (n *Node) hostNames() []string {
 
 // connKey is the key of the connection in the context of a request.
 type connKey struct{}
+
+// dropAbandonedAcks refuses the commit of a client that has closed its connection. It could rewind the group.
+func dropAbandonedAcks(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("ack") != "" && late.Abandoned(r.Context().Value(connKey{}).(net.Conn), time.Time{}) {
+			http.Error(w, "ack is not committed, because the connection is closed; keep it open until the answer comes", http.StatusRequestTimeout)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
 
 // requireCertificate applies tls-require = "cert" to each request.
 func (n *Node) requireCertificate(next http.Handler) http.Handler {

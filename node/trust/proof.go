@@ -50,6 +50,9 @@ type provenConn struct {
 	open   *sync.Map
 }
 
+// Underlying implements late.Wrapper.
+func (p *provenConn) Underlying() net.Conn { return p.Conn }
+
 // Close closes the connection and removes it from Trust.proven.
 func (p *provenConn) Close() error {
 	p.open.Delete(p)

@@ -31,6 +31,7 @@ type call struct {
 	key, version int16
 	correlation  int32
 	clientID     string
+	resumed      time.Time // see late.Arrivals
 	req          kmsg.Request
 	answer       kmsg.Response // nil once done: there is none to send
 	prepare      func()        // if set, the writer calls it before it encodes the answer
@@ -154,7 +155,9 @@ func (c *conn) start(q *call, serve func() kmsg.Response) {
 	c.serving.active.Add(1)
 	c.runAsync(q, func() {
 		defer c.serving.active.Done()
-		q.answer = serve()
+		if !q.abandoned() {
+			q.answer = serve()
+		}
 		c.markDone(q)
 		c.writeInline()
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
+	"edged/internal/late"
 	"edged/record"
 	"edged/transport"
 )
@@ -181,12 +182,13 @@ func (c *conn) readLoop() error {
 	if err := c.nc.SetReadDeadline(c.opened.Add(c.s.cfg.IdleTimeout)); err != nil {
 		return err
 	}
+	var arrivals late.Arrivals
 	for {
 		size, err := c.readLength(r)
 		if err != nil {
 			return err
 		}
-		q := &call{conn: c, size: size}
+		q := &call{conn: c, size: size, resumed: arrivals.Note()}
 		var frame []byte
 		if frame, err = c.readFrame(r, q); err == nil {
 			c.s.metrics.bytesIn.Add(int64(size) + lengthSize)

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/late"
 	"edged/login"
 	"edged/record"
 	"edged/rights"
@@ -48,6 +49,7 @@ type conn struct {
 	scram     *login.Conversation // while the client signs in; of signing
 
 	membership
+	arrivals             late.Arrivals // reader only
 	requestMem, fetchMem *transport.Share
 	fetches              atomic.Int32
 	reading, writing     *transport.Stopwatch // run while a chunk is being read or written

@@ -91,13 +91,15 @@ type request struct {
 	call   bool  // holds a slot in the connection's calls
 	last   bool  // it is small, and no later frame was buffered when it was read
 	inline bool  // a produce that the reader runs inline; see conn
+
+	resumed time.Time // see late.Arrivals
 }
 
 // dispatch starts the request of a frame, which is the last one if nothing has come behind it. An error ends the
 // connection.
 func (c *conn) dispatch(frame []byte, held int64, last bool) error {
 	head, body, err := parseRequest(frame)
-	q := &request{c: c, head: head, body: body, held: held, last: last && len(frame) <= maxInlineProduce}
+	q := &request{c: c, head: head, body: body, held: held, last: last && len(frame) <= maxInlineProduce, resumed: c.arrivals.Note()}
 	if err != nil {
 		c.requestMem.Release(held)
 		return &protocolError{reason: BadHeader, correlation: head.correlation,
@@ -293,6 +295,10 @@ func unary[Q, A any, PQ pointer[Q], PA pointer[A]](q *request, do func(context.C
 		return
 	}
 	q.c.handlers.Go(func() {
+		if q.abandoned() {
+			q.answer(errAbandoned, nil)
+			return
+		}
 		ctx, cancel := context.WithTimeout(q.c.ctx, timeout(ms))
 		defer cancel()
 		a, err := do(ctx, req)

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package late
+
+func socketState(uintptr) State { return State{} }
+
+func acknowledge(uintptr) {}

@@ -1,0 +1,25 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"edged/internal/late"
+)
+
+// abandoned reports whether a request could undo a newer one, and its client has closed the connection. Clients wait
+// for the answers to these. They may send a produce or leave a group and close at once, so those always count.
+func (q *call) abandoned() bool {
+	switch kmsg.Key(q.key) {
+	case kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions, kmsg.DeleteRecords,
+		kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs, kmsg.ElectLeaders, kmsg.AlterPartitionAssignments,
+		kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.AlterClientQuotas, kmsg.AlterUserSCRAMCredentials,
+		kmsg.OffsetCommit, kmsg.OffsetDelete, kmsg.DeleteGroups, kmsg.JoinGroup, kmsg.InitProducerID, kmsg.WriteTxnMarkers:
+	case kmsg.ConsumerGroupHeartbeat:
+		if q.req.(*kmsg.ConsumerGroupHeartbeatRequest).MemberEpoch < 0 { // it leaves
+			return false
+		}
+	default:
+		return false
+	}
+	return late.Abandoned(q.conn.nc, q.resumed)
+}
