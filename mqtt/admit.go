@@ -42,7 +42,7 @@ func (c *conn) account() error {
 	all := slices.Clone(h.conns[c.s.id])
 	h.mu.Unlock()
 	for _, earlier := range all {
-		if earlier.identity.Name == c.identity.Name && earlier.s.owner.Conn < c.s.owner.Conn {
+		if earlier.identity.Name == c.identity.Name && !c.yieldsTo(earlier) {
 			earlier.evict(errTakenOver)
 			c.srv.clients.Unseat(earlier)
 		}

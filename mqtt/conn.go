@@ -48,6 +48,7 @@ type conn struct {
 	cancel context.CancelFunc
 	input
 	identity    identity
+	arrival     arrival
 	publisher   publisher
 	wakeup      chan struct{} // for the reader, which waits for the session or the table
 	done        chan struct{} // closed when the connection has left the hub

@@ -142,6 +142,9 @@ func (c *conn) connect(p *mqtt.Packet) (err error) {
 		}
 		c.will, c.s.hasWill = nil, false // like a forbidden publish, it is dropped and recorded
 	}
+	if err := c.noteArrival(); err != nil {
+		return err
+	}
 	if err := c.account(); err != nil {
 		return err
 	}
@@ -207,6 +210,9 @@ func (c *conn) claim(ctx context.Context, clean bool) (claimed bool, err error) 
 	_, err = srv.state.write(ctx, func() (stateRecord, bool) {
 		e := h.table.session(c.s.id)
 		discard, refused := c.mayTake(e)
+		if refused == nil && c.arrival.outdatedBy(e, &cl) {
+			refused = errTakenOver
+		}
 		if refused == nil {
 			refused = h.table.roomForClaim(c.s.id, &cl, e, &srv.cfg)
 		}

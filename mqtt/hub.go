@@ -293,7 +293,7 @@ func (h *hub) register(c *conn) (earlier *conn, err error) {
 	}
 	all := h.conns[c.s.id]
 	if len(all) > 0 {
-		if earlier = all[len(all)-1]; earlier.s.owner.Conn > c.s.owner.Conn {
+		if earlier = all[len(all)-1]; c.yieldsTo(earlier) {
 			return nil, errTakenOver
 		}
 		earlier.evict(errTakenOver)

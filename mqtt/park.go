@@ -68,6 +68,7 @@ type source struct {
 	nonblocking bool
 	hasDeadline bool // the connection has a read deadline
 	newPacket   bool // a packet has begun for which it is not set
+	unparked    bool // no packet has been read since the connection was parked
 	drained     bool // there was nothing behind the last bytes
 }
 
@@ -165,15 +166,20 @@ func (c *conn) await() (isParked bool, err error) {
 	if from.newPacket = true; in.Buffered() > 0 {
 		return false, nil
 	}
+	if !from.unparked {
+		c.lastPacket.Store(int64(time.Since(processStart)))
+	}
+	from.unparked = false
 	if c.socket == nil {
-		_, err = in.Peek(1)
+		if _, err = in.Peek(1); err == nil {
+			c.learnOfTakeover()
+		}
 		return false, err
 	}
 	if from.hasDeadline {
 		from.hasDeadline = false
 		_ = c.nc.SetReadDeadline(time.Time{})
 	}
-	c.lastPacket.Store(int64(time.Since(processStart)))
 	from.nonblocking = true
 	for {
 		if from.drained && c.evicted.Load() == nil {
@@ -199,7 +205,9 @@ func (c *conn) await() (isParked bool, err error) {
 			break
 		}
 	}
-	from.nonblocking = false
+	if from.nonblocking = false; err == nil {
+		c.learnOfTakeover()
+	}
 	return false, err
 }
 
@@ -236,7 +244,7 @@ func (c *conn) notify() (wasParked bool) {
 
 func (c *conn) serveUnparked() {
 	c.buffer = readBuffers.Get().(*readBuffer)
-	*c.buffer.source = source{c: c}
+	*c.buffer.source = source{c: c, unparked: true}
 	c.serve()
 }
 

@@ -14,6 +14,7 @@ type entry struct {
 	storedSession
 	// When this node learned of the connection's end, and of the last claim or update.
 	endedAt, changedAt time.Time
+	claimedAt          time.Time     // when it learned of the claim; zero after a snapshot
 	awayFor            time.Duration // how long the session had no connection before the claim, as far as this node knows
 	size, charged      int64         // as counted in table.sessionBytes and table.sessionShares
 	counted            int8          // and in table.persistent
@@ -114,7 +115,7 @@ func readSession(value []byte) (s storedSession, ok bool) {
 
 // applyClaim gives a session to a connection.
 func (t *table) applyClaim(id string, r *client.Message, now time.Time) {
-	e := &entry{changedAt: now}
+	e := &entry{changedAt: now, claimedAt: now}
 	old := t.session(id)
 	if json.Unmarshal(r.Value, &e.claim) != nil || old != nil && e.Seen != nil && old.Claimed > *e.Seen {
 		return

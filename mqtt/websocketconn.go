@@ -42,6 +42,9 @@ type webSocketConn struct {
 	pong   atomic.Pointer[[]byte] // the frame that answers the last ping, until it is written
 }
 
+// Underlying implements late.Wrapper.
+func (c *webSocketConn) Underlying() net.Conn { return c.Conn }
+
 // onPing has a pong written now, or behind the message that is being written. It returns false, so the library writes none.
 func (c *webSocketConn) onPing(_ context.Context, payload []byte) bool {
 	const finalPong = 0x8A // the payload of a control frame has at most 125 bytes
