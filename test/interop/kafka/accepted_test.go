@@ -62,6 +62,8 @@ func init() {
 		"a new producer waits for the abort of its predecessor's transaction, and need not ask again")
 	accept(`^Produce, in a transaction, plain batch: .* is INVALID_TXN_STATE in Kafka, TRANSACTION_ABORTABLE in edged`,
 		"Produce 11 has one code for all batches that do not fit the state of the transaction")
+	accept(`^EndTxn, new epochs, write after .*LogStartOffset is -1 in Kafka, 0 in edged`,
+		"the partition itself refuses a batch of a past epoch, and names its start as with any refusal")
 	accept(`^ListOffsets, transactions, open, committed, newest: `,
 		"for a committed reader the newest record is the newest stable one; Kafka has none while a newer one is in an open transaction")
 	accept(`^DescribeProducers, plain, (idempotent|open): .*(LastTimestamp|CoordinatorEpoch) is`,

@@ -42,7 +42,8 @@ func connect(t testing.TB, name, addr string) *server {
 		return ok
 	})
 	for limit := time.Now().Add(startLimit); ; {
-		if m := c.ask(kmsg.NewPtrMetadataRequest(), 9).(*kmsg.MetadataResponse); len(m.Brokers) == 1 && m.ControllerID == m.Brokers[0].NodeID {
+		resp, _, _ := c.try(kmsg.NewPtrMetadataRequest(), 9) // a node that is still starting closes the connection
+		if m, ok := resp.(*kmsg.MetadataResponse); ok && len(m.Brokers) == 1 && m.ControllerID == m.Brokers[0].NodeID {
 			s.node = m.Brokers[0].NodeID
 			// Identities and groups are the last to come.
 			if c.ask(kmsg.NewPtrInitProducerIDRequest(), 1).(*kmsg.InitProducerIDResponse).ErrorCode == 0 {

@@ -228,7 +228,26 @@ func init() {
 		c.compare("again", x.addGroupOf(group))
 		c.compareIn("commit without offsets", x.endOf(true), 3)
 	})
-	of(26, "plain", func(c *conversation) {
+	within(26, 5, 99, "new epochs", func(c *conversation) {
+		c.makeUnrolled(1)
+		x := c.second()
+		c.compare("commit of nothing", x.endOf(true))
+		for _, commit := range []bool{true, false} {
+			name := map[bool]string{true: "commit", false: "abort"}[commit]
+			c.compareIn("write before "+name, x.writeOf(0), 12)
+			c.compare(name, x.endOf(commit))
+			x.ended()
+			c.compare(name+" again", x.endOf(commit))
+			c.compareIn("write after "+name, x.writeOf(0), 12)
+			x.epoch++
+		}
+		c.compareIn("write in the next", x.writeOf(0), 12)
+		c.compare("late abort", x.as("", 0, -1).endOf(false))
+		c.compare("commit of the next", x.endOf(true))
+		x.ended()
+		c.compare("abort of nothing", x.as("", 0, 1).endOf(false))
+	})
+	within(26, 0, 4, "plain", func(c *conversation) {
 		c.makeUnrolled(1)
 		x := c.second()
 		c.compare("commit of nothing", x.endOf(true))
