@@ -48,7 +48,7 @@ var faults = []planted{
 	{"no-resume", txn.PlantFault, "transactions", 30},
 	{"no-timeout", txn.PlantFault, "transactions", 12},
 	{"keep-offsets", txn.PlantFault, "transactions", 12},
-	{"no-fence", txn.PlantFault, "transactions-late", 24},
+	{"no-fence", txn.PlantFault, "transactions-late", 18},
 	{"no-cut", backup.PlantFault, "transactions-restore", 12},
 }
 

@@ -13,7 +13,8 @@ func (q *call) abandoned() bool {
 	case kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions, kmsg.DeleteRecords,
 		kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs, kmsg.ElectLeaders, kmsg.AlterPartitionAssignments,
 		kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.AlterClientQuotas, kmsg.AlterUserSCRAMCredentials,
-		kmsg.OffsetCommit, kmsg.OffsetDelete, kmsg.DeleteGroups, kmsg.JoinGroup, kmsg.InitProducerID, kmsg.WriteTxnMarkers:
+		kmsg.OffsetCommit, kmsg.OffsetDelete, kmsg.DeleteGroups, kmsg.JoinGroup,
+		kmsg.InitProducerID, kmsg.TxnOffsetCommit, kmsg.WriteTxnMarkers:
 	case kmsg.ConsumerGroupHeartbeat:
 		if q.req.(*kmsg.ConsumerGroupHeartbeatRequest).MemberEpoch < 0 { // it leaves
 			return false
