@@ -18,7 +18,9 @@ type mqttCase struct {
 	store, check func(t *testing.T, n *node, name string)
 }
 
-var mqttCases = []mqttCase{
+var mqttCases = slices.Concat(plainCases, stuckCases)
+
+var plainCases = []mqttCase{
 	{"retained", false, storeRetained, checkRetained},
 	subscriptionsCase("subscribed-v3", false, nil),
 	subscriptionsCase("subscribed-v5", true, nil),
@@ -30,6 +32,10 @@ var mqttCases = []mqttCase{
 	unreleasedCase("unreleased-v5", true),
 	{"will-due", false, storeDueWill, checkDueWill},
 	{"will-delayed", true, storeDelayedWills, checkDelayedWills},
+}
+
+// stuckCases are sessions that the second release stores, but does not serve.
+var stuckCases = []mqttCase{
 	fullWindowCase("full-window", 0),
 	fullWindowCase("receive-maximum-1", 1),
 	{"recreated-topic", true, storeRecreatedTopic, checkRecreatedTopic},

@@ -64,12 +64,12 @@ func rollBack(t *testing.T, release *past, size int) {
 	producer := beginProducer(s)
 	hasMQTT := release != then && size == 1 // TestUpgrade_mqttClientsMoveBetweenReleases has clusters
 	if hasMQTT {
-		storeMQTT(t, nodes[0], mqttCases)
+		storeMQTT(t, nodes[0], plainCases)
 	}
 	switchTo(old, (*node).kill)
 	continueProducer(s, []string{producer})
 	if hasMQTT {
-		checkMQTT(t, nodes[0], mqttCases)
+		checkMQTT(t, nodes[0], plainCases)
 	}
 	switchTo(now, (*node).kill)
 	mustBeUnfinished(t, nodes[0])
