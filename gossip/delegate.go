@@ -49,7 +49,13 @@ func (d delegate) MergeRemoteState(b []byte, join bool) {
 	d.leaders.receive(b, d.leaders.limit, times)
 }
 
-func (d delegate) NotifyAlive(n *memberlist.Node) error { return d.members.admit(n.Name, n.Meta) }
+func (d delegate) NotifyAlive(n *memberlist.Node) error {
+	err := d.members.admit(n.Name, n.Meta)
+	if err != nil {
+		d.members.turnAway(n.Addr, n.Port, n.Meta)
+	}
+	return err
+}
 
 func (d delegate) NotifyJoin(n *memberlist.Node) {
 	if !d.retired.Load() {

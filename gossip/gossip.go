@@ -192,8 +192,8 @@ func (g *Gossip) SetMeta(m Meta) error {
 // id. Nodes of other clusters are not among them, unless they or we are virgin.
 func (g *Gossip) Members() []Member { return g.members.list() }
 
-// Strangers are the nodes that use our cluster's name but have another cluster id.
-func (g *Gossip) Strangers() []Member { return g.members.newest(false) }
+// Strangers are the nodes that use our cluster's name but have another cluster id, and were heard lately.
+func (g *Gossip) Strangers() []Member { return g.members.strangers() }
 
 // Looked is closed when the first join round has tried the addresses that were known at the start.
 func (g *Gossip) Looked() <-chan struct{} { return g.firstRound }

@@ -39,6 +39,8 @@ type members struct {
 		clones    uint64
 		lastTwin  string // of the last clone
 		twinAt    time.Time
+
+		turnedAway []incarnation // at most maxTurnedAway; died is the last refusal
 	}
 }
 

@@ -150,7 +150,7 @@ const recentFault = 5 * time.Minute
 
 // peerProblems returns what is wrong now between this node and others. What is over is in the events.
 func (n *Node) peerProblems() []string {
-	out := n.health.refusals.all()
+	out := append(n.split.Problems(), n.health.refusals.all()...)
 	st := n.gossip.Stats()
 	if time.Since(st.RefusedAt) < recentFault {
 		out = append(out, fmt.Sprintf("gossip found fault with a member %v ago: %s",

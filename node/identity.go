@@ -11,8 +11,6 @@ import (
 	"edged/node/join"
 	"edged/partition"
 	"edged/storage"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // stopAsClone stops a node that its peers have refused as a clone. Two processes with one identity would both vote, so
@@ -33,12 +31,6 @@ func (n *Node) repairBootCounter(known uint64) {
 	} else {
 		n.fail(fmt.Errorf("%w: the count of this node's starts is set right, start it again", partition.ErrLostWrites))
 	}
-	n.cancel()
-}
-
-// stopAsRemoved stops a node that was removed from its cluster. It would serve stale data.
-func (n *Node) stopAsRemoved() {
-	n.fail(join.RemovedError(n.ident.Get().Node, n.cfg.DataDir))
 	n.cancel()
 }
 
@@ -68,24 +60,5 @@ func (n *Node) saveMembers(addrs []string) error {
 
 // replaceDurably replaces a file of the data directory atomically, and syncs it.
 func (n *Node) replaceDurably(name string, content []byte) error {
-	path := n.fs().PathJoin(n.cfg.DataDir, name)
-	f, err := n.fs().Create(path+".new", vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := n.fs().Rename(path+".new", path); err != nil {
-		return err
-	}
-	dir, err := n.fs().OpenDir(n.cfg.DataDir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return n.dataDir().Replace(name, content)
 }

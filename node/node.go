@@ -23,6 +23,7 @@ import (
 	"edged/internal/metrics"
 	"edged/internal/progress"
 	"edged/internal/retention"
+	"edged/internal/split"
 	"edged/internal/upgrade"
 	"edged/metadata"
 	"edged/node/board"
@@ -108,6 +109,7 @@ type Node struct {
 
 	retention *retention.Manager
 	progress  *progress.Monitor
+	split     *split.Guard
 	upgrade   *upgrade.Gate
 
 	member     membership
@@ -181,10 +183,19 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	if err := n.openData(); err != nil {
 		return nil, oneLine(err)
 	}
+	if n.split, err = split.Open(splitDeps{n}, n.dataDir(), n.store, n.ident.Get()); err != nil {
+		return nil, config.BeyondRestart(err)
+	}
 	n.member.Joiner = join.New(join.Config{
 		Node: joinDeps{n}, Settings: n.cfg, Identity: n.ident, Store: n.store, View: n.view, Status: n.opts.Status, Logger: n.log,
 	})
 	if err := n.openPorts(); err != nil {
+		return nil, err
+	}
+	if err := n.ports.trust.ReadSecret(); err != nil {
+		return nil, err
+	}
+	if err := n.stopError(n.split.Settle(n.ctx)); err != nil {
 		return nil, err
 	}
 	specs, err := cfg.MQTTBridges()
@@ -328,9 +339,6 @@ func (n *Node) openData() (err error) {
 
 func (n *Node) openGossip() (err error) {
 	keys, err := n.cfg.ClusterSecrets()
-	if err == nil {
-		err = n.ports.trust.ReadSecret()
-	}
 	if err != nil {
 		return err
 	}
@@ -427,6 +435,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(n.runLastValues)
 	n.wg.Go(n.runRenewal)
 	n.wg.Go(n.runRecovery)
+	n.wg.Go(func() { n.split.Run(n.ctx) })
 	n.wg.Go(n.runMarks)
 	n.wg.Go(n.retention.RunCompactor)
 	if n.opts.Reopen {
@@ -485,6 +494,9 @@ func (n *Node) stop() error {
 	if h := n.view.Host(); h != nil {
 		h.CheckpointAll()
 		_ = h.Close()
+	}
+	if err := n.stopError(n.split.Settle(context.Background())); err != nil {
+		failed = err
 	}
 	n.health.audit.Summarize(true)
 	n.board.Events.Add(board.EventStop, "stopped")

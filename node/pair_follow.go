@@ -47,7 +47,8 @@ func (n *Node) answerSearch(packet []byte, gossipPort uint16) (answer []byte, mi
 		return nil, false
 	case from == 0:
 		return q.Answer(n.pairing.codes.Keys(), portOf(n.ports.native.Addr())), true
-	case from != n.view.Self() && n.view.Picture().Node(from) != nil: // so a clone of the first node, with its secret, is silent
+	case from != n.view.Self() && (n.view.Picture().Node(from) != nil || n.split.LeftBehind(from)):
+		// A former member must find the cluster to be stopped. A clone of the first node, with its secret, is silent.
 		return q.Answer(n.secrets(), gossipPort), true
 	}
 	return nil, true

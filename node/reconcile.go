@@ -10,13 +10,13 @@ import (
 
 	"edged/gossip"
 	"edged/internal/progress"
+	"edged/internal/split"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/cluster"
 	"edged/node/serve"
 	"edged/partition"
 	"edged/record"
-	"edged/transport/peer"
 )
 
 // reconcileEvery is the longest pause between two rounds. Some work becomes due by time alone, such as replacing a node
@@ -134,9 +134,10 @@ func (r *reconciler) reconcile() (more bool) {
 	asOf := n.view.Host().Partition(record.MetadataGroup).Applied() // read before the picture, which then includes it
 	p := n.view.Picture()
 	if p.Banned(n.ident.Get().Node) {
-		n.stopAsRemoved()
+		n.split.Removed(split.Member{Node: n.view.Self()})
 		return false
 	}
+	n.split.Wake()
 	r.reportRemoved(p)
 	r.connect(p)
 	r.checkRemoved(p)
@@ -251,15 +252,13 @@ func (r *reconciler) checkRemoved(p *metadata.Picture) {
 	}
 	r.removalCheckedAt = time.Now()
 	r.removalChecks++
-	addr := n.newestAddr(others[r.removalChecks%len(others)])
+	other := others[r.removalChecks%len(others)]
+	addr := n.newestAddr(other)
 	n.wg.Go(func() { // it may take long, and connect must not wait for it
 		ctx, cancel := context.WithTimeout(n.ctx, callTimeout)
 		defer cancel()
 		_, _, err := n.askInfo(ctx, addr)
-		var theirs *peer.RemoteRefusal
-		if errors.As(err, &theirs) && errors.Is(err, metadata.ErrNodeBanned) {
-			n.stopAsRemoved()
-		}
+		n.onRefusal(split.Member{Node: other.ID, Addr: addr}, err)
 	})
 }
 

@@ -236,6 +236,9 @@ func (n *Node) banLost(ctx context.Context, note *recoveryNote) error {
 	if banned(n.view.Picture()) {
 		return nil
 	}
+	if err := n.split.Record(n.splitOf(note)); err != nil { // before the counters advance
+		return err
+	}
 	if _, err := n.propose(ctx, &metadata.RecoverCluster{Number: note.Number, Lost: note.Lost}); err != nil {
 		return err
 	}
@@ -258,6 +261,9 @@ func (n *Node) orderRecoveries(ctx context.Context, note *recoveryNote) error {
 		if s.left[id] && !answered {
 			return fmt.Errorf("it waits for %s, which has replicas", n.view.NodeText(id))
 		}
+	}
+	if err := n.recordEnds(note, rescues); err != nil {
+		return err
 	}
 	cmds, _ := s.pauses(rescues)
 	for _, r := range rescues {

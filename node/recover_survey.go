@@ -157,7 +157,7 @@ func (n *Node) checkLost(ctx context.Context, p *metadata.Picture, lost []record
 // newestAddr returns the native address of a node. Without a leader of the metadata only gossip knows a new one.
 func (n *Node) newestAddr(node *metadata.Node) string {
 	for _, m := range n.gossip.Members() {
-		if m.Node == node.ID && m.BootCounter > node.BootCounter {
+		if m.Node == node.ID && (m.BootCounter > node.BootCounter || m.Boot == node.Boot && m.Moves > 0) {
 			return nativeAddr(m)
 		}
 	}

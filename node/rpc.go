@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/gossip"
+	"edged/internal/split"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/join"
@@ -137,9 +138,7 @@ func (h peerHandler) PeerRefused(node record.NodeID, addr string, err error) {
 	if errors.As(err, &theirs) && join.IsTwin(err) {
 		h.n.stopAsClone(err)
 	}
-	if errors.As(err, &theirs) && errors.Is(err, metadata.ErrNodeBanned) {
-		h.n.stopAsRemoved()
-	}
+	h.n.onRefusal(split.Member{Node: node, Addr: addr}, err)
 }
 
 // PeerCall answers a call of another node.
@@ -197,6 +196,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer, err = h.n.handleReplicas(body)
 	case opMeasure:
 		answer, err = h.n.handleMeasure(ctx, body)
+	case opSplit, opDismiss:
+		answer, err = h.n.splitCall(op, body)
 	case opSalvage:
 		answer, err = h.n.handleSalvage(body)
 	case opProofs:

@@ -82,6 +82,9 @@ func checkHere(c *cli.Context, f *findings) error {
 		dir = dataDir(c.Context, c.String("config"), dir)
 	}
 	checkDisk(f, m, dir, c.IsSet("data-dir") || dir != c.String("data-dir"))
+	if text := cmp.Or(stoppedText(dir), stoppedHere(c)); text != "" {
+		f.add("node", here, verdictFailure, text, "edged does not start on this data again; a new node joins by: edgectl pair")
+	}
 	checkConfig(c.Context, f, c.String("config"), c.IsSet("config"))
 	return nil
 }
@@ -196,6 +199,9 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	md, err := cl.Metadata(ctx, []string{})
 	asked := time.Now()
 	if err != nil {
+		if stoppedHere(c) != "" {
+			return nil // checkHere has reported it
+		}
 		do := "start edged there, or name a running node with --node"
 		if errors.Is(err, record.ErrNotReady) {
 			do = "start the other nodes; each needs the same bootstrap-expect, and join with the address of another one"

@@ -23,6 +23,7 @@ import (
 func dumpCommand() *cli.Command {
 	cmd := leaf("dump", "DATA_DIR", "check the stored data of a stopped node, or print its records", []cli.Flag{
 		&cli.StringFlag{Name: "topic", Usage: "print the records of topic `NAME`, as consume does", DefaultText: "none"},
+		&cli.BoolFlag{Name: "stranded", Usage: "print the records of a removed node that its cluster lacks", DisableDefaultText: true},
 		&cli.Uint64Flag{Name: "group", Usage: "list the log entries of Raft group `N`; 0 is the cluster's metadata", DefaultText: "none"},
 		&cli.Uint64Flag{Name: "from", Usage: "with --group, begin with entry `INDEX`", DefaultText: "the oldest"},
 		&cli.Uint64Flag{Name: "count", Usage: "with --group, list at most `N` entries", DefaultText: "all"},
@@ -32,6 +33,8 @@ func dumpCommand() *cli.Command {
 --topic rescues records from a card without a running cluster. With --json,
 another cluster can read them: edgectl dump DATA_DIR --topic T --json |
 edgectl produce T --from-json
+
+--stranded prints all topics as JSON, unless --topic names one.
 
 The newest records may include some that were never acknowledged. If the node
 was behind, some acknowledged records may be missing.
@@ -49,11 +52,17 @@ func dump(c *cli.Context) error {
 	if c.IsSet("topic") && c.IsSet("group") {
 		return usage(c, "--topic and --group cannot be used together")
 	}
+	if c.Bool("stranded") && c.IsSet("group") {
+		return usage(c, "--stranded and --group cannot be used together")
+	}
 	if err := checkDataDir(dir); err != nil {
 		return err
 	}
+	if c.Bool("stranded") {
+		return dumpStranded(c, dir)
+	}
 	if c.IsSet("topic") {
-		return dumpRecords(c, dir)
+		return dumpRecords(c, dir, c.String("topic"), nil)
 	}
 	if c.IsSet("group") {
 		return dumpEntries(c, dir)

@@ -4,15 +4,16 @@ import (
 	"bufio"
 	"cmp"
 	"edged/internal/committed"
+	"edged/internal/split"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 
 	"edged/client"
 	"edged/internal/repair"
 	"edged/metadata"
-	"edged/partition"
 	"edged/record"
 	"edged/recordjson"
 	"edged/storage"
@@ -21,12 +22,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-const (
-	// dumpBytes is how much of a partition is read at a time.
-	dumpBytes = 1 << 20
-	// dumpRecordBytes bounds one record after decompression.
-	dumpRecordBytes = 256 << 20
-)
+// dumpRecordBytes bounds one record after decompression.
+const dumpRecordBytes = 256 << 20
 
 // recordDump prints the records of a topic that a stopped node holds.
 type recordDump struct {
@@ -34,6 +31,8 @@ type recordDump struct {
 	dir, topic string
 	out        *bufio.Writer
 	json       *json.Encoder // nil: print only values, one on each line
+
+	from map[record.GroupID]record.Offset // the partitions to print, and from where; nil: everything
 
 	number     int           // of the partition that is being printed
 	next       record.Offset // in it
@@ -44,9 +43,9 @@ type recordDump struct {
 }
 
 // dumpRecords reads through the engine, which is fast. From the first damage on it reads the files themselves.
-func dumpRecords(c *cli.Context, dir string) error {
-	d := recordDump{c: c, dir: dir, topic: c.String("topic"), out: bufio.NewWriterSize(recordOutput(c.App.Writer), 64<<10)}
-	if c.Bool("json") {
+func dumpRecords(c *cli.Context, dir, topic string, from map[record.GroupID]record.Offset) error {
+	d := recordDump{c: c, dir: dir, topic: topic, from: from, out: bufio.NewWriterSize(recordOutput(c.App.Writer), 64<<10)}
+	if c.Bool("json") || !c.IsSet("topic") { // values alone would not name their topics
 		d.json = json.NewEncoder(d.out)
 		d.json.SetEscapeHTML(false)
 	}
@@ -71,7 +70,7 @@ func (d *recordDump) storedTopic() (err error) {
 		return openStopped(d.dir, err)
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	p, err := storedMetadata(s)
+	p, err := split.StoredMetadata(s)
 	if err != nil {
 		return fmt.Errorf("%s: the cluster's metadata cannot be read: %w", d.dir, err)
 	}
@@ -117,20 +116,9 @@ func (d *recordDump) find(p *metadata.Picture) (*metadata.Topic, error) {
 	return nil, &notFoundError{fmt.Sprintf("%s has no topic %s; its topics are: %s", d.dir, d.topic, cmp.Or(strings.Join(known, ", "), "none"))}
 }
 
-// storedMetadata returns the metadata of a stopped node. It is empty if the node was never in a cluster.
-func storedMetadata(s *storage.Store) (*metadata.Picture, error) {
-	cluster := metadata.New()
-	if g, ok := s.State(record.MetadataGroup); ok {
-		if err := errors.Join(g.Err, partition.Replay(s, g, cluster)); err != nil {
-			return nil, err
-		}
-	}
-	return cluster.Picture(), nil
-}
-
 // holder returns a function that names the partition of a Raft group.
 func holder(s *storage.Store) func(record.GroupID) string {
-	p, err := storedMetadata(s)
+	p, err := split.StoredMetadata(s)
 	return func(g record.GroupID) string {
 		if g == record.MetadataGroup {
 			return "metadata"
@@ -148,7 +136,7 @@ func (d *recordDump) storedPartition(s *storage.Store, g storage.GroupState) err
 	if g.Err != nil {
 		return g.Err
 	}
-	d.next = g.Base.LogStart
+	d.next = d.start(g.Group, g.Base.LogStart)
 	return eachBatch(s, g, d.next, func(b record.Batch) error {
 		if b.InTransaction() && d.outcomes == nil {
 			d.outcomes = new(committed.Outcomes)
@@ -162,21 +150,17 @@ func (d *recordDump) storedPartition(s *storage.Store, g storage.GroupState) err
 }
 
 // eachBatch calls use for the stored batches from an offset on.
-func eachBatch(s *storage.Store, g storage.GroupState, from record.Offset, use func(record.Batch) error) (err error) {
-	for buf := []byte(nil); from < g.NextOffset; {
-		if buf, from, err = s.ReadFrom(g.Group, from, g.NextOffset, dumpBytes, buf[:0]); err != nil {
-			return err
-		}
-		for batch, err := range record.SplitBatches(buf) {
-			if err == nil {
-				err = use(batch)
-			}
-			if err != nil {
-				return err
-			}
-		}
+func eachBatch(s *storage.Store, g storage.GroupState, from record.Offset, use func(record.Batch) error) error {
+	return split.Range{Group: g.Group, From: from, Next: g.NextOffset}.Batches(s, use)
+}
+
+// start returns the first offset to print of a group whose log starts at logStart.
+func (d *recordDump) start(g record.GroupID, logStart record.Offset) record.Offset {
+	from, ok := d.from[g]
+	if d.from != nil && !ok {
+		return math.MaxInt64
 	}
-	return nil
+	return max(from, logStart)
 }
 
 // batch prints the records of a batch from d.next on, unless its transaction is aborted or open. It names

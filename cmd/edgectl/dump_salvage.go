@@ -47,7 +47,7 @@ func (d *recordDump) salvageTopic(dir *repair.Directory) error {
 			d.notHere()
 			continue
 		}
-		d.next = max(d.next, dir.State(source).Base.LogStart)
+		d.next = max(d.next, d.start(source, dir.State(source).Base.LogStart))
 		from := d.next
 		d.outcomes = new(committed.Outcomes)
 		if _, err := dir.Walk(source, func(e storage.Entry) error {

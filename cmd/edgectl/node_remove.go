@@ -41,7 +41,8 @@ With --stolen, the nodes that are connected refuse the device within seconds.
 Name it by its number if a new node has its name already.
 
 A removed node never comes back. With an empty data directory its machine
-joins as a new node.`
+joins as a new node. If the status reports records on a removed node, this
+command with its id clears that message.`
 	return cmd
 }
 
@@ -56,7 +57,7 @@ func nodeRemove(c *cli.Context) error {
 		}
 		n, err := namedNode(md.Nodes, c.Args().First())
 		if err != nil {
-			return err
+			return dismissReturned(ctx, c, cl, md.Nodes, err)
 		}
 		name := "node " + namesOf(md.Nodes).of(n.ID)
 		var cost removalCost

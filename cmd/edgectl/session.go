@@ -70,6 +70,11 @@ func withClient(c *cli.Context, fn func(cl *client.Client) error) error {
 	if standIn := "connection to " + defaultNode; err != nil && local != nil && strings.Contains(err.Error(), standIn) {
 		err = &namedError{strings.ReplaceAll(err.Error(), standIn, "connection to the local socket"), err} // no port was dialled
 	}
+	if err != nil {
+		if text := stoppedHere(c); text != "" {
+			err = &namedError{text, err}
+		}
+	}
 	return errors.Join(err, cl.Close())
 }
 

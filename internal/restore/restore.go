@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"edged/internal/backup"
+	"edged/internal/split"
 	"edged/metadata"
 	"edged/record"
 	"edged/storage"
@@ -77,6 +78,9 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 	r.begin("writing the records")
 	err = storage.Fill(o.DataDir, o.FS, id, func(to *storage.Store) ([]string, error) {
 		err := r.write(to, id.Node)
+		if err == nil {
+			err = split.Dir{FS: o.FS, Path: o.DataDir}.Restored(id.Cluster, r.split)
+		}
 		res.Lines = r.report()
 		r.begin("checking the new store")
 		return res.Lines, err
@@ -171,6 +175,7 @@ type run struct {
 	snapshot []byte // of the new metadata
 	picture  *metadata.Picture
 	logs     map[string][]backup.Partition // by topic
+	split    split.Split                   // from the old cluster
 
 	step               string
 	done               int64
@@ -201,8 +206,10 @@ func (r *run) plan(id storage.Identity) error {
 	if err := c.Restore(data); err != nil {
 		return fmt.Errorf("the backup's file %s: %w", r.backup.Metadata.Name, err)
 	}
+	old := c.Picture()
+	r.split = split.Split{Cluster: old.ClusterID(), Left: split.Members(old), NextGroup: old.NextGroup(), Complete: true}
 	self := metadata.NodeInfo{ID: id.Node, Instance: id.Instance, Name: "restored"} // its first start corrects the name
-	if r.snapshot, err = c.Picture().Restored(id.Cluster, self); err != nil {
+	if r.snapshot, err = old.Restored(id.Cluster, self); err != nil {
 		return err
 	}
 	if err := c.Restore(r.snapshot); err != nil {
@@ -220,6 +227,9 @@ func (r *run) plan(id storage.Identity) error {
 		if held != len(t.Partitions) {
 			return fmt.Errorf("the backup's manifest has %s of topic %s instead of %d: %w",
 				units.Count(held, "partition"), t.Name, len(t.Partitions), record.ErrDamaged)
+		}
+		for i, p := range r.logs[t.Name] {
+			r.split.Ends = append(r.split.Ends, split.End{Group: t.Partitions[i].Group, Epoch: p.Epoch, Next: p.End})
 		}
 	}
 	return nil

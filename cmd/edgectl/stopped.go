@@ -1,0 +1,90 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"edged/client"
+	"edged/internal/split"
+	"edged/record"
+	"edged/transport/wire"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/urfave/cli/v2"
+)
+
+// A node that was removed or refused does not run, so edgectl reads the reason from its data directory.
+
+// stoppedText returns why the node of a data directory has stopped permanently, or "" if that is not known.
+func stoppedText(dir string) string {
+	s, _ := split.Dir{FS: vfs.Default, Path: dir}.Stop() // edged reports a file that cannot be read
+	if s == nil {
+		return ""
+	}
+	return s.Text(dir)
+}
+
+// stoppedHere is stoppedText for the node that a command asks, if that is on this machine.
+func stoppedHere(c *cli.Context) string {
+	if given := nodes(c)[0]; filepath.Base(given) == wire.LocalSocket {
+		return stoppedText(filepath.Dir(given))
+	}
+	if len(c.StringSlice("node")) > 0 || !mayHaveNode() {
+		return ""
+	}
+	socket := localSocket
+	if _, err := os.Stat(socket); err != nil {
+		socket = cmp.Or(movedSocket(c.Context), socket)
+	}
+	return stoppedText(filepath.Dir(socket))
+}
+
+// dumpStranded prints the records that the node's former cluster lacks.
+func dumpStranded(c *cli.Context, dir string) error {
+	s, err := split.Dir{FS: vfs.Default, Path: dir}.Stop()
+	if err != nil {
+		return err
+	}
+	if s == nil || s.Records < 0 && len(s.Stranded) == 0 {
+		return &notFoundError{dir + " has not been compared with a cluster that has removed its node; --topic without --stranded prints all records"}
+	}
+	from := map[record.GroupID]record.Offset{}
+	var topics []string
+	for _, r := range s.Stranded {
+		from[r.Group], topics = r.From, append(topics, r.Topic)
+	}
+	if c.IsSet("topic") {
+		topics = []string{c.String("topic")}
+	}
+	for _, topic := range slices.Compact(topics) {
+		err = errors.Join(err, dumpRecords(c, dir, topic, from))
+	}
+	return err
+}
+
+// dismissReturned ends the problem about a former node that has returned. It returns unknown if there is none.
+func dismissReturned(ctx context.Context, c *cli.Context, cl client.Admin, members []wire.Node, unknown error) error {
+	number, err := strconv.ParseInt(c.Args().First(), 10, 32)
+	id := record.NodeID(number)
+	reports := func(d wire.NodeDescription) bool {
+		return slices.ContainsFunc(d.Problems, func(p string) bool { return strings.Contains(p, split.DismissCommand(id)) })
+	}
+	if err != nil || c.Bool("cancel") || c.Bool("stolen") || !slices.ContainsFunc(describeAll(ctx, cl, members), reports) {
+		return unknown
+	}
+	res, err := cl.RemoveNode(ctx, wire.RemoveNodeRequest{Node: id})
+	switch {
+	case err != nil:
+		return fmt.Errorf("the message about node %d stays: %w", id, err)
+	case c.Bool("json"):
+		return printJSON(c.App.Writer, res)
+	}
+	return done(c, "the message about the former node %d is cleared", id)
+}

@@ -1,0 +1,254 @@
+package split
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync/atomic"
+
+	"edged/metadata"
+	"edged/record"
+	"edged/storage"
+)
+
+// Node is what a Guard needs of the node that runs it.
+type Node interface {
+	Self() Party
+	Picture() *metadata.Picture
+	// KeepsOut reports whether the cluster has removed a node.
+	KeepsOut(record.NodeID) bool
+	// Heard returns the other nodes that gossip hears, of any cluster.
+	Heard() []Peer
+	// Call sends a message to whichever node has a native address.
+	Call(ctx context.Context, addr string, m Message) (Message, error)
+	// Halt makes the node refuse writes, and end.
+	Halt(*Stop)
+	Event(text string)
+}
+
+// Guard owns the files of one node. Its methods are safe for concurrent use.
+type Guard struct {
+	node  Node
+	dir   Dir
+	store *storage.Store
+	self  record.NodeID
+
+	// lock serialises changes of the files. It is a channel, because its holder waits for the disk: a mutex would stop the
+	// simulator's clock.
+	lock   chan struct{}
+	ledger atomic.Pointer[ledger]
+	stop   atomic.Pointer[Stop] // nil while the node may run
+	// trial is set from the first start of a restored node until it has called the old nodes once. If their cluster works,
+	// the restore is a copy of it, and must not stop it.
+	trial atomic.Bool
+
+	wakeup   chan struct{} // capacity 1
+	suspects chan string   // addresses for Run
+}
+
+// Open reads the files of a node. An error means that the node must not start.
+func Open(node Node, dir Dir, store *storage.Store, id storage.Identity) (*Guard, error) {
+	g := &Guard{node: node, dir: dir, store: store, self: id.Node,
+		lock: make(chan struct{}, 1), wakeup: make(chan struct{}, 1), suspects: make(chan string, maxContacts)}
+	l := new(ledger)
+	if err := dir.read(splitsFile, l); err != nil {
+		node.Event(err.Error() + "; the records of a former node that returns may not be counted")
+		l = new(ledger)
+	} else if l.Cluster != id.Cluster {
+		l = new(ledger)
+	}
+	g.ledger.Store(l)
+	g.trial.Store(id.BootCounter == 1 && len(l.History) > 0)
+	switch s, err := dir.Stop(); {
+	case err != nil:
+		return nil, fmt.Errorf("this node was removed or refused, and %w; move %s away to join as a new node", err, dir.Path)
+	case s != nil && s.Node != id.Node:
+		return g, dir.FS.Remove(dir.FS.PathJoin(dir.Path, stoppedFile))
+	case !faultForgetRemoval:
+		g.stop.Store(s)
+	}
+	return g, nil
+}
+
+// updateLedger changes the ledger, and writes it if it differs. After an error it is unchanged.
+func (g *Guard) updateLedger(change func(*ledger)) error {
+	g.lock <- struct{}{}
+	defer func() { <-g.lock }()
+	old := g.ledger.Load()
+	l := &ledger{old.Cluster, slices.Clone(old.History), slices.Clone(old.Returns)}
+	if change(l); reflect.DeepEqual(l, old) {
+		return nil
+	}
+	l.Cluster = g.node.Self().Cluster
+	if err := g.write(splitsFile, l); err != nil {
+		return err
+	}
+	g.ledger.Store(l)
+	g.Wake()
+	return nil
+}
+
+// updateStop stops the node, also if the disk fails.
+func (g *Guard) updateStop(change func(*Stop)) {
+	g.lock <- struct{}{}
+	defer func() { <-g.lock }()
+	old, s := g.stop.Load(), &Stop{Node: g.self, Records: uncounted}
+	if old != nil {
+		*s = *old
+	}
+	if change(s); reflect.DeepEqual(s, old) {
+		return
+	}
+	if err := g.write(stoppedFile, s); err != nil {
+		g.node.Event("this node cannot store that it has stopped permanently, so do not start it again: " + err.Error())
+	}
+	g.stop.Store(s)
+	if old == nil {
+		g.node.Halt(s)
+	}
+}
+
+// write uses the room of the store's reserve on a full disk.
+func (g *Guard) write(name string, content any) error {
+	if g.dir.write(name, content) == nil {
+		return nil
+	}
+	storage.GiveUpReserve(g.dir.Path, g.dir.FS, maxFileBytes)
+	return g.dir.write(name, content)
+}
+
+// Record adds to the history durably. Run passes it on to the other members.
+func (g *Guard) Record(splits ...Split) error {
+	return g.updateLedger(func(l *ledger) { l.History = l.History.with(splits...) })
+}
+
+// LeftBehind reports whether a removal, a recovery or a restore has left a node behind.
+func (g *Guard) LeftBehind(id record.NodeID) bool {
+	return g.node.KeepsOut(id) || g.ledger.Load().History.left(id)
+}
+
+// removed returns LeftBehind, extended by the removals that a starting node has not applied again yet.
+func (g *Guard) removed() func(record.NodeID) bool {
+	p, err := StoredMetadata(g.store)
+	return func(id record.NodeID) bool { return id != g.self && (g.LeftBehind(id) || err == nil && p.Banned(id)) }
+}
+
+// Refused stops the node permanently. text says why, and what to do.
+func (g *Guard) Refused(text string) {
+	if g.stop.Load() == nil {
+		g.updateStop(func(s *Stop) { s.Refusal, s.Reported = text, true })
+	}
+}
+
+// Removed stops the node permanently, because a node says that it was removed. It ignores a node that was removed itself.
+func (g *Guard) Removed(by Member) {
+	if g.stop.Load() != nil || g.removed()(by.Node) {
+		return
+	}
+	g.updateStop(func(s *Stop) {
+		s.Contacts = g.contacts(by.Addr)
+		s.Reported = by.Node == g.self // it has followed the cluster up to its removal
+	})
+}
+
+// Problems returns a line for each returned node that needs the owner.
+func (g *Guard) Problems() (lines []string) {
+	for _, r := range g.ledger.Load().Returns {
+		if r.isProblem() {
+			lines = append(lines, r.text())
+		}
+	}
+	return lines
+}
+
+// Dismiss ends the problem about a returned node, and reports whether the node is known as one.
+func (g *Guard) Dismiss(id record.NodeID) (known bool, err error) {
+	err = g.updateLedger(func(l *ledger) {
+		if i := l.find(id); i >= 0 {
+			known, l.Returns[i].Dismissed = true, true
+		}
+	})
+	return known, err
+}
+
+// Receive acts on the message of another node, and returns the next message for that node.
+func (g *Guard) Receive(m Message) (Message, error) {
+	self := g.node.Self()
+	out := Message{From: self}
+	if m.From.Node == self.Node || m.From.Cluster.IsZero() || self.Cluster.IsZero() {
+		return out, nil
+	}
+	if m.Verdict.names(self) {
+		if err := g.obey(m); err != nil {
+			return out, err
+		}
+	}
+	if s := g.stop.Load(); s != nil {
+		out.Stopped, out.Records = true, s.Records
+		if s.Verdict.names(m.From) {
+			out.Verdict, out.History = s.Verdict, s.History
+		}
+		return out, nil
+	}
+	history := g.ledger.Load().History
+	v := judge(self, m.From, history, g.LeftBehind)
+	other := returned{Member: m.From.Member, Name: m.From.Name, Running: !m.Stopped, Records: m.Records}
+	switch {
+	case v == nil && m.From.Cluster == self.Cluster && has(self.Members, m.From.Node) && m.Verdict == nil:
+		out.History = history
+		return out, g.Record(m.History...)
+	case v == nil:
+		return out, nil
+	case g.trial.Load() && m.From.Serving:
+		if err := g.updateLedger(func(l *ledger) { l.History = nil }); err != nil {
+			return out, err
+		}
+		return out, g.note(other)
+	case g.trial.Load():
+		return out, nil
+	case !v.isRestore():
+		v.Orphans = orphans(g.node.Picture())
+	}
+	out.Verdict, out.History = v, history
+	if m.Stopped {
+		return out, g.note(other)
+	}
+	return out, nil
+}
+
+// obey stops the node for a verdict about it, unless each half has removed the other.
+func (g *Guard) obey(m Message) error {
+	by := m.Verdict.By
+	if g.stop.Load() == nil && m.Verdict.disputed(g.removed()) {
+		return g.note(returned{Member: by.Member, Name: by.Name, Running: true})
+	}
+	g.updateStop(func(s *Stop) {
+		if s.Verdict == nil {
+			s.Contacts = g.contacts(append([]string{by.Addr}, s.Contacts...)...)
+		}
+		if s.Verdict == nil || by.Recoveries > s.Verdict.By.Recoveries {
+			s.Verdict = m.Verdict
+		}
+		s.History = s.History.with(m.History...)
+	})
+	g.count() // afterwards, because it may take long
+	return nil
+}
+
+func (g *Guard) count() {
+	g.updateStop(func(s *Stop) {
+		if err := s.count(g.store); err != nil {
+			g.node.Event("the records that the cluster lacks cannot be counted: " + err.Error())
+		}
+	})
+}
+
+func (g *Guard) note(r returned) error {
+	news := false
+	err := g.updateLedger(func(l *ledger) { news = l.note(r) })
+	if news {
+		g.node.Event(r.text())
+	}
+	return err
+}

@@ -1,0 +1,161 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"edged/internal/split"
+	"edged/metadata"
+	"edged/node/board"
+	"edged/node/config"
+	"edged/record"
+	"edged/transport/peer"
+	"edged/transport/wire"
+)
+
+// Older software refuses both calls.
+const (
+	opSplit   byte = 62 // split.Message -> split.Message
+	opDismiss byte = 61 // record.NodeID -> bool
+)
+
+// haltDelay lets a node answer the call that stops it. It refuses writes meanwhile.
+const haltDelay = 100 * time.Millisecond
+
+func (n *Node) dataDir() split.Dir { return split.Dir{FS: n.fs(), Path: n.cfg.DataDir} }
+
+// stopError returns nil for a node that has not stopped permanently.
+func (n *Node) stopError(s *split.Stop) error {
+	if s == nil {
+		return nil
+	}
+	err := &config.Error{Faults: []string{s.Text(n.cfg.DataDir)}, Cause: metadata.ErrNodeBanned}
+	if s.Refusal != "" {
+		err.Cause = peer.ErrClone
+	}
+	return err
+}
+
+// onRefusal acts on an error of a connection, if it says that the other node is of another half.
+func (n *Node) onRefusal(by split.Member, err error) {
+	switch theirs := new(peer.RemoteRefusal); {
+	case !errors.As(err, &theirs):
+	case errors.Is(err, metadata.ErrNodeBanned):
+		n.split.Removed(by)
+	case errors.Is(err, peer.ErrOtherCluster):
+		n.split.Suspect(by.Addr)
+	}
+}
+
+func (n *Node) splitCall(op byte, body []byte) (any, error) {
+	if op == opDismiss {
+		var id record.NodeID
+		if err := decodeBody(body, &id); err != nil {
+			return nil, err
+		}
+		return n.split.Dismiss(id)
+	}
+	var m split.Message
+	if err := decodeBody(body, &m); err != nil {
+		return nil, err
+	}
+	return n.split.Receive(m)
+}
+
+// RemoveNode removes a member. For a former node that has returned, it ends the problem about it on all connected nodes.
+func (b nativeBroker) RemoveNode(ctx context.Context, req wire.RemoveNodeRequest) (wire.RemoveNodeResponse, error) {
+	n := b.n
+	if req.Cancel || req.Stolen || n.view.Picture().Node(req.Node) != nil {
+		return b.Native.RemoveNode(ctx, req)
+	}
+	known, err := n.split.Dismiss(req.Node)
+	for id := range n.view.Up() {
+		var there bool
+		if id != n.view.Self() && n.call(ctx, id, opDismiss, req.Node, &there) == nil { // else its problem stays in the status
+			known = known || there
+		}
+	}
+	if known {
+		return wire.RemoveNodeResponse{Removed: true}, err
+	}
+	return b.Native.RemoveNode(ctx, req)
+}
+
+// splitOf returns the split of a recovery, without the ends of its logs.
+func (n *Node) splitOf(note *recoveryNote) split.Split {
+	p := n.view.Picture()
+	s := split.Split{Cluster: p.ClusterID(), Recovery: note.Number, NextGroup: p.NextGroup()}
+	for _, id := range note.Lost {
+		s.Left = append(s.Left, split.Member{Node: id})
+	}
+	return s
+}
+
+// recordEnds stores where the logs end that a recovery continues.
+func (n *Node) recordEnds(note *recoveryNote, rescues []rescue) error {
+	s := n.splitOf(note)
+	for _, r := range rescues {
+		s.Ends = append(s.Ends, split.End{Group: r.order.Group, Epoch: record.Epoch(r.from.LastTerm), Next: r.from.Next})
+	}
+	s.Complete = true
+	return n.split.Record(s)
+}
+
+// splitDeps implements split.Node.
+type splitDeps struct{ n *Node }
+
+func (d splitDeps) Picture() *metadata.Picture     { return d.n.view.Picture() }
+func (d splitDeps) KeepsOut(id record.NodeID) bool { return d.n.keepsOut(id) }
+func (d splitDeps) Event(text string)              { d.n.warnEvent(board.EventMembership, text) }
+
+func (d splitDeps) Halt(s *split.Stop) {
+	d.n.fail(d.n.stopError(s))
+	d.n.shutdown.stopping.Store(true)
+	time.AfterFunc(haltDelay, d.n.cancel)
+}
+
+func (d splitDeps) Self() split.Party {
+	n, p := d.n, d.Picture()
+	self := split.Party{
+		Member: split.Member{Node: n.view.Self(), Addr: n.reachable(n.ports.native.Addr())}, Name: n.cfg.NodeName,
+		Cluster: n.ident.Get().Cluster, Recoveries: p.RecoveryCount(), Serving: n.view.CaughtUp() && n.view.MetadataLeader() != record.NoNode,
+		Members: slices.DeleteFunc(split.Members(p), func(m split.Member) bool { return n.keepsOut(m.Node) }),
+	}
+	if note := n.recovery.note.Load(); note != nil {
+		self.Recoveries = max(self.Recoveries, note.Number)
+	}
+	return self
+}
+
+func (d splitDeps) Heard() (peers []split.Peer) {
+	g := d.n.gossip
+	if g == nil { // a node that has stopped permanently does not start it
+		return nil
+	}
+	members := g.Members()
+	for i, m := range slices.Concat(members, g.Strangers()) {
+		if stranger := i >= len(members); m.Node != d.n.view.Self() && (m.Alive || stranger) {
+			peers = append(peers, split.Peer{Member: split.Member{Node: m.Node, Addr: nativeAddr(m)}, Boot: m.Boot, Cluster: m.Cluster})
+		}
+	}
+	return peers
+}
+
+// Call connects as a node without a cluster, because each half refuses the identities of the other. The connection is
+// authenticated like any between nodes. The call depends on no feature, so it claims all.
+func (d splitDeps) Call(ctx context.Context, addr string, m split.Message) (answer split.Message, err error) {
+	n := d.n
+	call, err := encodeCall(opSplit, m)
+	if err != nil {
+		return answer, err
+	}
+	id := peer.Identity{ClusterName: n.cfg.Cluster, Node: record.NewNodeID(), Boot: n.boot, Features: ^record.FeatureSet(0)}
+	t := peer.New(peer.Config{Identity: func() peer.Identity { return id }, Handler: peerHandler{n}, Dial: n.ports.trust.DialNode, Logger: n.log})
+	_, b, err := t.CallAddr(ctx, addr, call)
+	if err = errors.Join(err, t.Close()); err == nil {
+		err = decodeBody(b, &answer)
+	}
+	return answer, err
+}
