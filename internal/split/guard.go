@@ -141,6 +141,16 @@ func (g *Guard) Refused(text string) {
 	}
 }
 
+// Forked stops a node permanently whose disk has another history than its cluster. Settle tells the contacts.
+func (g *Guard) Forked(stranded []Range, records int64, contacts []string) {
+	g.updateStop(func(s *Stop) {
+		s.Forked, s.Stranded, s.Records, s.Contacts = true, stranded, records, g.contacts(contacts...)
+	})
+}
+
+// WasRemoved is LeftBehind for a node that may not have applied its metadata yet. It reads the disk.
+func (g *Guard) WasRemoved(id record.NodeID) bool { return g.removed()(id) }
+
 // Removed stops the node permanently, because a node says that it was removed. It ignores a node that was removed itself.
 func (g *Guard) Removed(by Member) {
 	if g.stop.Load() != nil || g.removed()(by.Node) {
@@ -155,7 +165,9 @@ func (g *Guard) Removed(by Member) {
 // Problems returns a line for each returned node that needs the owner.
 func (g *Guard) Problems() (lines []string) {
 	for _, r := range g.ledger.Load().Returns {
-		if r.isProblem() {
+		if r.Forked && !g.LeftBehind(r.Node) {
+			lines = append(lines, r.forkedText())
+		} else if r.isProblem() {
 			lines = append(lines, r.text())
 		}
 	}
@@ -185,7 +197,7 @@ func (g *Guard) Receive(m Message) (Message, error) {
 		}
 	}
 	if s := g.stop.Load(); s != nil {
-		out.Stopped, out.Records = true, s.Records
+		out.Stopped, out.Forked, out.Records = true, s.Forked, s.Records
 		if s.Verdict.names(m.From) {
 			out.Verdict, out.History = s.Verdict, s.History
 		}
@@ -195,6 +207,9 @@ func (g *Guard) Receive(m Message) (Message, error) {
 	v := judge(self, m.From, history, g.LeftBehind)
 	other := returned{Member: m.From.Member, Name: m.From.Name, Running: !m.Stopped, Records: m.Records}
 	switch {
+	case m.Forked && m.From.Cluster == self.Cluster && v == nil:
+		other.Forked = true
+		return out, g.note(other)
 	case v == nil && m.From.Cluster == self.Cluster && has(self.Members, m.From.Node) && m.Verdict == nil:
 		out.History = history
 		return out, g.Record(m.History...)
@@ -247,7 +262,9 @@ func (g *Guard) count() {
 func (g *Guard) note(r returned) error {
 	news := false
 	err := g.updateLedger(func(l *ledger) { news = l.note(r) })
-	if news {
+	if news && r.Forked {
+		g.node.Event(r.forkedText())
+	} else if news {
 		g.node.Event(r.text())
 	}
 	return err

@@ -22,8 +22,9 @@ type ledger struct {
 type returned struct {
 	Member
 	Name      string `json:"name"`
-	Running   bool   `json:"running"` // it is not stopped, because the owner has to choose
-	Records   int64  `json:"records"` // stranded, or uncounted
+	Running   bool   `json:"running"`          // it is not stopped, because the owner has to choose
+	Records   int64  `json:"records"`          // stranded, or uncounted
+	Forked    bool   `json:"forked,omitempty"` // it has stopped because of an old image, and was still a member
 	Dismissed bool   `json:"dismissed"`
 }
 
@@ -47,6 +48,15 @@ func (r returned) isProblem() bool { return !r.Dismissed && (r.Running || r.Reco
 
 // DismissCommand returns the command that ends the problem about a node.
 func DismissCommand(id record.NodeID) string { return fmt.Sprintf("`edgectl node remove %d`", id) }
+
+// forkedText is the problem about a forked node until it is removed.
+func (r returned) forkedText() string {
+	text := fmt.Sprintf("%.64q at %.64s has stopped permanently, because an old image of its disk has run. The records here are intact: keep them. ", r.Name, r.Addr)
+	if r.Records > 0 {
+		text += fmt.Sprintf("It holds %s that this cluster lacks: `edgectl dump --stranded DATA_DIR` prints them there. ", units.Count(r.Records, "record"))
+	}
+	return text + "Run " + DismissCommand(r.Node) + " here, or `edgectl node recover` if the majority is lost. Then pair it again"
+}
 
 func (r returned) text() string {
 	who := fmt.Sprintf("the former node %.64q at %.64s", r.Name, r.Addr)

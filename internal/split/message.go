@@ -41,6 +41,7 @@ type Message struct {
 	Verdict *Verdict // about the receiver
 	History History  // with a verdict, and for a member of the sender's cluster
 	Stopped bool     // the sender has stopped permanently
+	Forked  bool     // because of an old image
 	Records int64    // that are stranded on it, or uncounted
 }
 

@@ -24,6 +24,7 @@ const (
 type Stop struct {
 	Node     record.NodeID `json:"node"`              // a directory with a new identity ignores it
 	Refusal  string        `json:"refusal,omitempty"` // the whole message, if the node was not left behind but refused
+	Forked   bool          `json:"forked,omitempty"`  // its disk has another history than the cluster; see package resync
 	Contacts []string      `json:"contacts"`          // native addresses at which the cluster may answer
 	Verdict  *Verdict      `json:"verdict"`           // nil until the cluster has answered
 	History  History       `json:"history"`           // of the cluster
@@ -49,6 +50,10 @@ func (s *Stop) Text(dir string) string {
 	if v := s.Verdict; v != nil && v.isRestore() {
 		what += fmt.Sprintf(", which was restored from a backup and runs on %.64q at %.64s", v.By.Name, v.By.Addr)
 	}
+	if s.Forked {
+		what = fmt.Sprintf("node %d has stopped permanently, because an old image of its disk has run and the cluster has another history. "+
+			"`edgectl status` on a healthy node says how the cluster goes on", s.Node)
+	}
 	if s.Records > 0 {
 		return fmt.Sprintf("%s. It holds %s that the cluster lacks: save them with `edgectl dump --stranded %s`. "+
 			"Then move %s away to join as a new node", what, units.Count(s.Records, "record"), dir, dir)
@@ -69,7 +74,7 @@ func StoredMetadata(s *storage.Store) (*metadata.Picture, error) {
 
 // count sets Stranded and Records, as far as the cluster's history is known.
 func (s *Stop) count(store *storage.Store) error {
-	if s.Verdict == nil {
+	if s.Verdict == nil || s.Forked {
 		return nil
 	}
 	p, err := StoredMetadata(store)
@@ -84,7 +89,7 @@ func (s *Stop) count(store *storage.Store) error {
 	s.Stranded, s.Records = ranges, uncounted
 	var total int64
 	for _, r := range ranges {
-		n, err := r.records(store)
+		n, err := r.Records(store)
 		if err != nil {
 			return fmt.Errorf("topic %s: %w", r.Topic, err)
 		}
@@ -95,21 +100,27 @@ func (s *Stop) count(store *storage.Store) error {
 }
 
 // stranded returns what the cluster lacks of a store, by topic.
-func stranded(store *storage.Store, p *metadata.Picture, missed History, orphans []record.GroupID) (ranges []Range) {
+func stranded(store *storage.Store, p *metadata.Picture, missed History, orphans []record.GroupID) []Range {
+	return Beyond(store, p, func(g record.GroupID, next record.Offset) record.Offset {
+		if slices.Contains(orphans, g) {
+			return 0
+		}
+		return missed.sharedEnd(g, next, func(e record.Epoch) record.Offset {
+			_, end := store.EpochEnd(g, e, next)
+			return end
+		})
+	})
+}
+
+// Beyond returns the parts of the users' topics that follow an offset. shared returns that offset for a log that ends at next.
+func Beyond(store *storage.Store, p *metadata.Picture, shared func(g record.GroupID, next record.Offset) record.Offset) (ranges []Range) {
 	for _, t := range p.Topics() {
 		for _, part := range t.Partitions {
 			base, _, next, ok := store.Bounds(part.Group)
 			if !ok || t.Internal() || t.Name == mqttStateTopic {
 				continue
 			}
-			from := base.LogStart
-			if !slices.Contains(orphans, part.Group) {
-				from = max(from, missed.sharedEnd(part.Group, next, func(e record.Epoch) record.Offset {
-					_, end := store.EpochEnd(part.Group, e, next)
-					return end
-				}))
-			}
-			if from < next {
+			if from := max(base.LogStart, shared(part.Group, next)); from < next {
 				ranges = append(ranges, Range{t.Name, part.Group, from, next})
 			}
 		}
@@ -117,8 +128,8 @@ func stranded(store *storage.Store, p *metadata.Picture, missed History, orphans
 	return ranges
 }
 
-// records counts the records that a committed reader gets.
-func (r Range) records(store *storage.Store) (n int64, err error) {
+// Records counts the records that a committed reader gets.
+func (r Range) Records(store *storage.Store) (n int64, err error) {
 	var outcomes committed.Outcomes
 	transactions := false
 	add := func(b record.Batch) { n += min(int64(b.Count()), int64(b.NextOffset()-r.From)) }
