@@ -200,15 +200,22 @@ func (ms *members) alive(name string, ip net.IP, port uint16, meta []byte) {
 func (ms *members) noteRivalsLocked(m Meta) {
 	for _, l := range ms.mu.names {
 		if l.Alive && l.rivals(m) {
-			ms.refuseLocked(fmt.Sprintf("node %d is heard from two machines that have both counted %d starts: one is a copy", m.Node, m.BootCounter))
+			ms.refuseLocked(rivalsText(m))
 		}
 	}
+}
+
+func rivalsText(m Meta) string {
+	return fmt.Sprintf("node %d is heard from two machines that have both counted %d starts: one is a copy", m.Node, m.BootCounter)
 }
 
 func (ms *members) dead(name string) {
 	ms.mu.Lock()
 	if l := ms.mu.names[name]; l != nil && l.Alive {
 		l.Alive, l.died = false, time.Now()
+		if ms.mu.lastWhy == rivalsText(l.Meta) {
+			ms.mu.refusedAt = time.Time{} // an old image looks like a rival until it restarts with a higher counter
+		}
 	}
 	ms.mu.Unlock()
 	ms.notify()

@@ -33,6 +33,9 @@ func (n *Node) notMember() error {
 				return &record.Error{Code: record.ErrNotReady.Code, Message: text, Retriable: true}
 			}
 		}
+		if text := n.resync.Waiting(); text != "" {
+			return &record.Error{Code: record.ErrNotReady.Code, Message: text, Retriable: true}
+		}
 		if text := n.member.Text(); text != "" {
 			return &record.Error{Code: record.ErrNotReady.Code,
 				Message: "the node is not part of a cluster yet: " + text, Retriable: true}
@@ -171,6 +174,9 @@ func (n *Node) peerProblems() []string {
 // diskProblems returns what is wrong with the disk of the data directory.
 func (n *Node) diskProblems() (out []string) {
 	if text := board.VolatileText(n.stateDir()); text != "" {
+		out = append(out, text)
+	}
+	if text := n.resync.Waiting(); text != "" {
 		out = append(out, text)
 	}
 	out = append(out, n.scrubProblems()...)

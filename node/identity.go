@@ -13,9 +13,8 @@ import (
 	"edged/storage"
 )
 
-// stopAsClone stops a node that its peers have refused as a clone. Two processes with one identity would both vote, so
-// the later one stops.
-func (n *Node) stopAsClone(err error) {
+// stopUnregistered stops a node whose registration the metadata has refused.
+func (n *Node) stopUnregistered(err error) {
 	n.fail(join.TwinError(err, n.ident.Get().Node, n.cfg.DataDir))
 	n.cancel()
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -31,6 +32,9 @@ func (j joinDeps) Announce()                                { j.n.announce() }
 func (j joinDeps) Wake()                                    { j.n.wake() }
 
 func (j joinDeps) Fail(err error) {
+	if errors.Is(err, peer.ErrClone) {
+		j.n.greet() // the refusal is permanent if a third node is connected with the other process
+	}
 	j.n.fail(err)
 	j.n.cancel()
 }
@@ -111,13 +115,17 @@ func (n *Node) onStoreFailed(failure error) {
 
 // startHost starts the Raft groups of this node.
 func (n *Node) startHost(cluster record.ClusterID) error {
+	if err := n.settleDisk(); err != nil {
+		return err
+	}
 	id := n.ident.Get()
 	unclean, err := n.markRunning()
 	if err != nil {
 		return err
 	}
 	h := partition.NewHost(partition.HostConfig{
-		Node: id.Node, Boot: n.boot, Cluster: cluster, Unclean: unclean, Store: n.store, Outbox: outbox{n.peers}, Rand: n.opts.Rand,
+		Node: id.Node, Boot: n.boot, Cluster: cluster, Unclean: unclean, Store: flooredStore{n.store, n.resync},
+		Outbox: outbox{n.peers}, Rand: n.opts.Rand,
 		Timing: n.opts.Timing, Limits: n.memory.core, Logger: n.view.WithNames(n.log),
 		Machine: n.machineOf, OnLeader: n.onLeader, OnConfigured: n.onConfigured, OnDamaged: n.onDamaged,
 		OnOutdated: n.onOutdated, OnPause: n.onPause, OnPeer: n.onPeer, OnUnfit: func() { notify(n.signals.marks) },

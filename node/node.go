@@ -22,6 +22,7 @@ import (
 	"edged/internal/late"
 	"edged/internal/metrics"
 	"edged/internal/progress"
+	"edged/internal/resync"
 	"edged/internal/retention"
 	"edged/internal/split"
 	"edged/internal/upgrade"
@@ -108,6 +109,7 @@ type Node struct {
 	metrics *metrics.Metrics
 
 	retention *retention.Manager
+	resync    *resync.Tracker
 	progress  *progress.Monitor
 	split     *split.Guard
 	upgrade   *upgrade.Gate
@@ -320,10 +322,14 @@ func (n *Node) openData() (err error) {
 	if u, err := n.fs().GetDiskUsage(n.cfg.DataDir); err == nil {
 		reserve = retention.ReserveSize(int64(u.TotalBytes))
 	}
-	n.store, err = storage.Open(n.cfg.DataDir, n.storeFS(), storage.Options{
+	n.resync = n.newResync()
+	n.store, err = storage.Open(n.cfg.DataDir, n.resync.FS(n.storeFS()), storage.Options{
 		MemTableSize: n.memory.memTable, CacheSize: n.memory.cache, Logger: n.log, Unclean: n.ident.Get().State != stateClean,
 		Reserve: reserve, OnEvent: n.onStorage,
 	})
+	if err == nil {
+		err = n.resync.Begin(n.store)
+	}
 	if err != nil {
 		return err
 	}
@@ -397,7 +403,7 @@ func (n *Node) identity() peer.Identity {
 }
 
 // admit refuses nodes that the metadata rules out: removed ones, software that does not know what the cluster uses, and
-// earlier runs of a node, which are clones or restored backups.
+// a boot counter that was used before. That node restarts with a higher one; see package resync.
 func (n *Node) admit(id peer.Identity) error {
 	p := n.view.Picture()
 	if n.keepsOut(id.Node) {
@@ -435,6 +441,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(n.runLastValues)
 	n.wg.Go(n.runRenewal)
 	n.wg.Go(n.runRecovery)
+	n.wg.Go(func() { n.resync.Run(n.ctx) })
 	n.wg.Go(func() { n.split.Run(n.ctx) })
 	n.wg.Go(n.runMarks)
 	n.wg.Go(n.retention.RunCompactor)
@@ -507,7 +514,7 @@ func (n *Node) stop() error {
 	if n.pairing.joining.Load() {
 		return &ReopenError{errors.Join(errJoining, err)}
 	}
-	if failed != nil && n.shutdown.reopen.Load() {
+	if failed != nil && n.shutdown.reopen.Load() || errors.Is(failed, resync.ErrRestart) {
 		return &ReopenError{failed}
 	}
 	if failed != nil {

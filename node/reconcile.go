@@ -302,12 +302,14 @@ func (r *reconciler) register(p *metadata.Picture) (more bool) {
 	r.report(task, err, askDoctor)
 	if errors.Is(err, metadata.ErrHoldsRecords) {
 		n.stopAsHolder(err)
+	} else if errors.Is(err, metadata.ErrNodeStale) {
+		n.onTwin(n.view.MetadataLeader(), err)
 	} else if err != nil && !mayRetry(err) && ctx.Err() == nil {
 		if err.Error() != r.refusal {
 			r.refusal = err.Error()
 			n.log.Error("this node is not let in", "err", err)
 		}
-		n.stopAsClone(err)
+		n.stopUnregistered(err)
 	}
 	return true
 }

@@ -87,6 +87,7 @@ func (n *Node) planRecovery(ctx context.Context) (plan wire.RecoverPlan, note re
 	note = recoveryNote{Node: n.view.Self(), Number: s.number, Current: s.current}
 	if n.recovering() {
 		note = *n.recovery.note.Load()
+		note.Resync = false
 		note.Lost, s.number, s.current = slices.Clone(note.Lost), note.Number, note.Current && s.current
 	}
 	rescues := s.rescues()
@@ -128,6 +129,9 @@ func (n *Node) planRecovery(ctx context.Context) (plan wire.RecoverPlan, note re
 func (n *Node) surveyConnected(ctx context.Context) (s *recoverySurvey, takeOver bool, err error) {
 	if err := n.failure(); err != nil {
 		return nil, false, refusedRecovery("this node cannot write: %s", inLine(err))
+	}
+	if text := n.resync.Waiting(); text != "" {
+		return nil, false, refusedRecovery("%s", text)
 	}
 	if n.view.Host() == nil && !n.ident.Get().Cluster.IsZero() {
 		return nil, false, record.ErrNotReady
@@ -211,6 +215,9 @@ func (n *Node) tryRecovery(note *recoveryNote) error {
 	if err := n.banLost(ctx, note); err != nil {
 		return err
 	}
+	if err := n.orderResyncs(ctx, note); err != nil {
+		return err
+	}
 	if err := n.orderRecoveries(ctx, note); err != nil {
 		return err
 	}
@@ -220,7 +227,7 @@ func (n *Node) tryRecovery(note *recoveryNote) error {
 		return nil
 	}
 	done := *note
-	done.Done = true
+	done.Done, done.Orders = true, nil
 	if err := n.saveRecovery(done); err != nil {
 		return err
 	}
@@ -248,6 +255,9 @@ func (n *Node) banLost(ctx context.Context, note *recoveryNote) error {
 // orderRecoveries gives each partition without a majority its order, and waits until all are carried out. Only removed
 // nodes count as lost here: after a power cut the other survivors may start later than this node.
 func (n *Node) orderRecoveries(ctx context.Context, note *recoveryNote) error {
+	if note.Resync {
+		return n.recordEnds(note, nil)
+	}
 	s := &recoverySurvey{picture: n.view.Picture(), left: map[record.NodeID]bool{}, number: note.Number, current: note.Current}
 	for _, node := range s.picture.NodesSorted() {
 		s.left[node.ID] = true

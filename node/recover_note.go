@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"edged/metadata"
 	"edged/record"
 )
 
@@ -15,7 +16,7 @@ import (
 // keep the lost nodes out before it has applied their ban.
 const (
 	recoveryFile    = "recovery.json"
-	maxRecoveryFile = 64 << 10
+	maxRecoveryFile = 4 << 20
 )
 
 // recoveryNote is the content of recoveryFile.
@@ -26,6 +27,9 @@ type recoveryNote struct {
 	Term    record.Epoch    `json:"term"`    // of the recovered metadata; 0 if that has its majority
 	Current bool            `json:"current"` // see recoverySurvey
 	Done    bool            `json:"done"`
+	// Resync means that only old disks have asked for it, for the partitions in Orders; see package resync.
+	Resync bool                        `json:"resync,omitempty"`
+	Orders []metadata.RecoverPartition `json:"orders,omitempty"`
 }
 
 func (n *Node) loadRecovery() error {

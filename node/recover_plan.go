@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/resync"
 	"edged/metadata"
 	"edged/node/cluster"
 	"edged/partition"
@@ -119,16 +120,10 @@ func (s *recoverySurvey) rescues() (all []rescue) {
 			}
 			r := rescue{Location: metadata.Location{Topic: t, Number: int32(number), Partition: part}, from: best}
 			r.missing = s.missing(r.Location, best)
-			r.order = metadata.RecoverPartition{Group: part.Group, Node: best.Replica.Node(), Term: term + metadata.TermSkip, Resume: best.Next}
-			if r.missing != wire.MissingNothing {
-				r.order.Resume = (best.Next/offsetSkip + 2) * offsetSkip
-			}
-			if best.Replica == 0 || best.Unfinished {
-				r.order.Term = max(r.order.Term, record.Epoch(s.number)*emptyTerms)
-				r.order.Resume = max(r.order.Resume, record.Offset(s.number)*emptyOffsets)
-			}
-			if t.Internal() {
-				r.order.Resume = 0 // its log has no offsets
+			r.order = orderWithGap(resync.Rescue{Group: part.Group, Node: best.Replica.Node(), Term: term, Next: best.Next,
+				Outdated: best.Replica == 0 || best.Unfinished, Internal: t.Internal()}, s.number)
+			if r.missing == wire.MissingNothing {
+				r.order.Resume = min(r.order.Resume, best.Next)
 			}
 			if best.Replica == 0 {
 				r.order.Node = s.emptiest(loads)
@@ -137,6 +132,19 @@ func (s *recoverySurvey) rescues() (all []rescue) {
 		}
 	}
 	return all
+}
+
+// orderWithGap returns the order of the recovery with this number, for a replica that may lack records.
+func orderWithGap(r resync.Rescue, number int32) metadata.RecoverPartition {
+	order := metadata.RecoverPartition{Group: r.Group, Node: r.Node, Term: r.Term + metadata.TermSkip, Resume: (r.Next/offsetSkip + 2) * offsetSkip}
+	if r.Outdated {
+		order.Term = max(order.Term, record.Epoch(number)*emptyTerms)
+		order.Resume = max(order.Resume, record.Offset(number)*emptyOffsets)
+	}
+	if r.Internal {
+		order.Resume = 0 // its log has no offsets
+	}
+	return order
 }
 
 // emptiest returns the surviving node with the fewest replicas, and counts one more for it.

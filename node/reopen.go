@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"edged/internal/progress"
+	"edged/internal/resync"
 	"edged/internal/retention"
 	"edged/node/board"
 	"edged/storage"
@@ -18,12 +19,16 @@ const reopenEvery = 5 * time.Second
 // is full, and the disk takes writes again. The process should make a new Node. Acknowledged records are on the disk. Of
 // later ones the store keeps what it finds there, and writes it once more.
 //
-// It is also the result after edgectl join: the new Node sets the data aside, and joins the other cluster.
+// It is also the result after edgectl join: the new Node sets the data aside, and joins the other cluster. And it is
+// the result if the disk is an old image: the new Node catches up.
 type ReopenError struct{ Cause error }
 
 func (e *ReopenError) Error() string {
 	if errors.Is(e.Cause, errJoining) {
 		return e.Cause.Error() + " at its next start"
+	}
+	if errors.Is(e.Cause, resync.ErrRestart) {
+		return e.Cause.Error()
 	}
 	return "the disk takes writes again; the node restarts after: " + e.Cause.Error()
 }

@@ -246,6 +246,10 @@ func (r *reconciler) replacing(p *metadata.Picture) bool {
 	return false
 }
 
+// divergedAdvice is for a replica that has refused to drop committed entries (law 15).
+const divergedAdvice = "keep this node's data. The leader probably runs from an old image: stop that node, restart this one, " +
+	"and run edgectl node recover here"
+
 // whyNotReplaceable returns why a damaged replica is not replaced, "" if it is.
 func (n *Node) whyNotReplaceable(held metadata.Held, damage error, served bool) string {
 	self := n.ident.Get().Node
@@ -268,7 +272,7 @@ func (n *Node) whyNotReplaceable(held metadata.Held, damage error, served bool) 
 	case errors.Is(damage, record.ErrUnsupported):
 		return "update this node"
 	case errors.Is(damage, partition.ErrDiverged):
-		return "it may be the only copy of acknowledged records; compare it with edgectl dump before the data directory of this node is moved away"
+		return "it may be the only copy of acknowledged records, which edgectl dump reads; " + divergedAdvice
 	case held.Partition.Mark.Stale == held.Replica && leader != record.NoNode:
 		return "" // the winner needs no majority
 	case held.Partition.Mark.Winner == held.Replica && len(rest) == 1:

@@ -130,7 +130,7 @@ func (n *Node) whyMetadataNotReplaceable(v *partition.View) string {
 	case errors.Is(v.Err, record.ErrUnsupported):
 		return "update this node"
 	case errors.Is(v.Err, partition.ErrDiverged):
-		return "it may be the only copy of what was decided; stop this node and move its data directory away once the others are well"
+		return "it may be the only copy of what was decided; " + divergedAdvice
 	case len(n.view.Up()) == 1:
 		return "no other node is connected; it is copied again by itself from the others. If there is no other node, stop this one and run edgectl repair, or restore a backup"
 	}

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"edged/gossip"
+	"edged/internal/resync"
 	"edged/internal/split"
 	"edged/metadata"
 	"edged/node/board"
-	"edged/node/join"
 	"edged/node/serve"
 	"edged/node/trust"
 	"edged/partition"
@@ -100,6 +100,7 @@ func (h peerHandler) PeerUp(id peer.Identity) {
 	h.n.board.Events.Add(board.EventMembership, h.n.view.NodeText(id.Node)+" is connected")
 	h.n.health.refusals.forget(id.Node)
 	h.n.view.NodeConnected(id.Node)
+	h.n.resync.Connected()
 	h.n.ports.trust.NoteCertificate(id.Node)
 	h.n.wake()
 }
@@ -134,9 +135,8 @@ func (h peerHandler) PeerRefused(node record.NodeID, addr string, err error) {
 	if h.n.health.refusals.add(node, addr, err) {
 		h.n.warnEvent(board.EventMembership, "peer refused: "+err.Error(), "addr", addr)
 	}
-	// The others know a later run of this node, or another process with its identity: it must not go on.
-	if errors.As(err, &theirs) && join.IsTwin(err) {
-		h.n.stopAsClone(err)
+	if errors.As(err, &theirs) {
+		h.n.onTwin(node, err)
 	}
 	h.n.onRefusal(split.Member{Node: node, Addr: addr}, err)
 }
@@ -154,6 +154,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer = infoAnswer{Expect: h.n.cfg.BootstrapExpect, Now: h.n.opts.Wall().UnixMilli()}
 	case opForm:
 		return h.n.handleForm(from, body)
+	case resync.OpShow, resync.OpReport, resync.OpTakeover:
+		return h.n.resync.Answer(from.Node, op, body)
 	case opJoin:
 		answer, err = h.n.handleJoin(ctx, from, body)
 	case opPropose:

@@ -152,7 +152,8 @@ func (d splitDeps) Call(ctx context.Context, addr string, m split.Message) (answ
 		return answer, err
 	}
 	id := peer.Identity{ClusterName: n.cfg.Cluster, Node: record.NewNodeID(), Boot: n.boot, Features: ^record.FeatureSet(0)}
-	t := peer.New(peer.Config{Identity: func() peer.Identity { return id }, Handler: peerHandler{n}, Dial: n.ports.trust.DialNode, Logger: n.log})
+	t := peer.New(peer.Config{Identity: func() peer.Identity { return id }, Handler: struct{ peer.Handler }{peerHandler{n}}, // without a history
+		Dial: n.ports.trust.DialNode, Logger: n.log})
 	_, b, err := t.CallAddr(ctx, addr, call)
 	if err = errors.Join(err, t.Close()); err == nil {
 		err = decodeBody(b, &answer)

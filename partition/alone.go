@@ -262,6 +262,9 @@ func (g *group) checkPair(confs []storage.ConfState, stale record.ReplicaID) err
 	if g.kind == MetadataLog || stale == 0 || stale.Node() == g.replica.Node() {
 		return fmt.Errorf("%w: only a partition with replicas on two nodes can continue alone", record.ErrRefused)
 	}
+	if g.belowFloor() {
+		return fmt.Errorf("%w: the replica is from an old disk, and has not caught up", record.ErrRefused)
+	}
 	if faultAnyVoters {
 		confs = []storage.ConfState{{Voters: []record.ReplicaID{g.replica}}}
 	}

@@ -310,6 +310,10 @@ func (c *Core) damage(g *group, err error) {
 	if g.damaged != nil {
 		return
 	}
+	if errors.Is(err, ErrDiverged) {
+		g.raft.commit = g.pos.committed
+		c.writeCheckpoint(g, true) // with the commit index, so that the replica refuses again after a restart
+	}
 	g.damaged = err
 	c.stats.Damaged++
 	c.log.Error("replica damaged, out of service", "group", g.id, "replica", g.replica, "err", err)

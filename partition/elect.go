@@ -394,7 +394,7 @@ func (c *Core) campaign(g *group) {
 
 // mayCampaign reports whether this replica could win an election and should try.
 func (c *Core) mayCampaign(g *group) bool {
-	return g.isVoter(g.replica) && c.quorumLive(g) && (len(g.conf.Voters) == 1 || !c.resigning)
+	return g.isVoter(g.replica) && !g.belowFloor() && c.quorumLive(g) && (len(g.conf.Voters) == 1 || !c.resigning)
 }
 
 // campaignDelay returns how long this replica waits before it campaigns. A node with a slow disk waits longest.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/internal/lineage"
 	"edged/record"
 	"edged/storage"
 
@@ -39,6 +40,7 @@ type group struct {
 	pendingSnapshot pendingSnapshot
 	loss            loss
 	alone           aloneState
+	floor           lineage.Position // see floor.go
 }
 
 // raftState is the Raft node and what it last reported in Ready.
@@ -125,6 +127,7 @@ type saveState struct {
 	inFlight        int
 	truncations     uint64 // counts them; a save from before the last one does not advance log.durable
 	checkpointed    uint64 // applied index of the last checkpoint
+	checkpointedAt  Time
 	commitSaved     uint64 // commit index that the last synced checkpoint names
 	commitDurable   uint64 // the same, of the last one that is on disk
 	sinceCheckpoint int64  // log bytes since the last checkpoint
@@ -200,6 +203,7 @@ func (c *Core) open(s storage.GroupState, unclean bool) *group {
 		g.machine = c.cfg.Machine(s.Group, g.kind)
 	}
 	c.insert(g)
+	c.loadFloor(g)
 	g.log = newGroupLog(s, g.machine != nil, c.cfg.Store, &c.catchUp.read)
 	g.log.whole = c.cfg.Limits.Whole
 	if s.Err == nil && g.kind != DataPartition && g.machine == nil {

@@ -21,7 +21,7 @@ func (c *Core) peerRaft(s *session, id record.GroupID, m *pb.Message) {
 	}
 	if g == nil || g.damaged != nil || m.GetTo() != uint64(g.replica) || !fromNetwork(m.GetType()) ||
 		m.GetTerm() == 0 && m.GetType() != pb.MsgReadIndex ||
-		record.ReplicaID(m.GetFrom()).Node() != s.node {
+		record.ReplicaID(m.GetFrom()).Node() != s.node || g.electsBelowFloor(m) {
 		return
 	}
 	if why := c.checkConsistency(g, m); why != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"edged/record"
 	"edged/storage"
@@ -175,7 +176,7 @@ func (c *Core) makeCheckpoint(g *group) *storage.Checkpoint {
 	saved := checkpointState{kind: g.kind, relaxed: g.relaxed(), index: max(g.pos.applied, g.state.index),
 		term: g.state.term, commit: g.raft.commit, mark: g.alone.mark, state: state}
 	c.countLogBytes(g, -g.saves.sinceCheckpoint)
-	g.saves.checkpointed, g.state.size = g.pos.applied, int64(len(state))
+	g.saves.checkpointed, g.saves.checkpointedAt, g.state.size = g.pos.applied, c.now, int64(len(state))
 	return &storage.Checkpoint{Applied: g.pos.applied, NextOffset: g.pos.appliedNext, Confs: slices.Clone(g.log.confs),
 		State: saved.encode()}
 }
@@ -189,9 +190,21 @@ func (c *Core) checkpoint(g *group) {
 	l := &c.cfg.Limits
 	due := g.saves.baseUnsaved || g.saves.sinceCheckpoint >= max(l.CheckpointBytes, checkpointRatio*g.state.size) ||
 		g.pos.applied-g.saves.checkpointed >= l.CheckpointEntries
-	if (due || g.metadataCopyDue()) && g.damaged == nil {
+	if (due || g.metadataCopyDue() || c.commitIndexDue(g)) && g.damaged == nil {
 		c.writeCheckpoint(g, false)
 	}
+}
+
+// A restarted replica knows only the commit index of its checkpoint, and dropFrom protects no later entry. So a replica
+// with peers writes a small checkpoint with the first commit after commitIndexEvery.
+const (
+	commitIndexEvery = time.Minute
+	smallCheckpoint  = 4 << 10
+)
+
+func (c *Core) commitIndexDue(g *group) bool {
+	return len(g.conf.nodes) > 0 && g.pos.applied > g.saves.checkpointed && g.state.size <= smallCheckpoint &&
+		c.now-g.saves.checkpointedAt >= commitIndexEvery
 }
 
 func (c *Core) writeCheckpoint(g *group, sync bool) {
@@ -238,11 +251,9 @@ func (c *Core) appendEntries(g *group, ents []*pb.Entry, s *Save) error {
 		return g.outdated
 	}
 	if first := ents[0].GetIndex(); first <= g.log.last {
-		if first <= g.pos.committed {
-			return fmt.Errorf("entry %d would replace a committed one (commit %d)", first, g.pos.committed)
+		if err := g.dropFrom(first); err != nil {
+			return err
 		}
-		g.truncateTail(first)
-		g.saves.truncations++
 	}
 	err := g.log.append(ents)
 	c.countCache(g)
@@ -294,10 +305,28 @@ func (c *Core) appendEntries(g *group, ents []*pb.Entry, s *Save) error {
 	return nil
 }
 
+// dropFrom forgets the entries from index on, which a leader's entries or snapshot replace. It is the only way in which a
+// leader shortens a durable log, and it refuses committed entries (law 15).
+func (g *group) dropFrom(index uint64) error {
+	if index <= g.pos.committed {
+		return fmt.Errorf("%w: it would replace entry %d, and %d are committed here", ErrDiverged, index, g.pos.committed)
+	}
+	g.truncateTail(index)
+	g.saves.truncations++
+	return nil
+}
+
 // installSnapshot replaces the local log by a snapshot from the leader.
 func (c *Core) installSnapshot(g *group, snap *pb.Snapshot, u *storage.Update) error {
 	r, err := decodeSnapshotData(snap.GetData())
 	if err != nil {
+		return err
+	}
+	dropped := snap.GetMetadata().GetIndex() + 1
+	if r.next < g.pos.high && !g.relaxed() { // more entries with fewer records: another history
+		dropped = g.pos.committed
+	}
+	if err := g.dropFrom(dropped); err != nil {
 		return err
 	}
 	if err := g.restoreState(r.state); err != nil {
@@ -310,7 +339,6 @@ func (c *Core) installSnapshot(g *group, snap *pb.Snapshot, u *storage.Update) e
 	c.setConf(g, confFromRaft(meta.GetConfState()))
 	g.log.reset(b, g.conf.ConfState)
 	c.countCache(g)
-	g.saves.truncations++
 	g.pos.tail, g.pos.tailConfs, g.state.overlay, g.pos.uncommittedBytes, g.saves.baseUnsaved = nil, 0, nil, 0, false
 	if g.state.index, g.state.term = r.stateIndex, 0; r.stateIndex > b.Index {
 		g.state.term = g.raft.term

@@ -52,7 +52,7 @@ func (c *Core) Stranded() (list []Stranded, recheck bool) {
 
 // fellowVoter returns the other voter, if the group is a partition in service with this replica as one of two voters.
 func (g *group) fellowVoter() (record.ReplicaID, bool) {
-	if g.kind == MetadataLog || g.damaged != nil {
+	if g.kind == MetadataLog || g.damaged != nil || g.belowFloor() {
 		return 0, false
 	}
 	conf := g.conf.ConfState

@@ -112,6 +112,7 @@ func (s *Store) Sync() error {
 		return err
 	}
 	defer s.inUse.Done()
+	sequence := s.sequence.Load()
 	drops, deleteCount, err := s.syncData()
 	if err != nil {
 		return err
@@ -123,6 +124,7 @@ func (s *Store) Sync() error {
 		return fmt.Errorf("%w: %w", record.ErrStorage, err)
 	}
 	s.counts.syncs.Add(1)
+	s.onSynced(sequence)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, sl := range drops {
@@ -396,8 +398,12 @@ func (w *writer) apply(to durability) error {
 	if err := s.disk.frozenErr(); err != nil { // a write to a data file may have failed: readers must not see its entry
 		return err
 	}
+	count := w.batch.Count()
 	if err := w.write(to); err != nil {
 		return err
+	}
+	if count > 0 { // Pebble clears the number of a batch that gets a memtable of its own
+		s.sequence.Store(max(s.sequence.Load(), uint64(w.batch.SeqNum())) + uint64(count))
 	}
 	s.counts.payload.Add(w.payload)
 	w.trackMemTable()
@@ -408,6 +414,7 @@ func (w *writer) apply(to durability) error {
 	w.dropped = w.dropped[:0]
 	if sync {
 		s.counts.syncs.Add(1)
+		s.onSynced(s.sequence.Load())
 		w.releaseDrops()
 	}
 	return nil

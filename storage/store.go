@@ -32,6 +32,9 @@ const (
 // Goroutines: Pebble's own, one for each closed bucket until it is flushed and maintained, one for a merge of meta
 // keys, one for an early sync of the data files, and one that frees removed files. Close waits for all.
 type Store struct {
+	onSynced func(sequence uint64) // see sequence.go
+	sequence atomic.Uint64         // after the last applied batch
+
 	dir  string // Pebble's directory
 	opts Options
 	disk *disk
@@ -104,6 +107,7 @@ func Open(dir string, fs vfs.FS, o Options) (*Store, error) {
 	}
 	s := &Store{dir: fs.PathJoin(dir, storeDirName), opts: o, commitMu: NewTurn(), engineMu: NewTurn(), swapMu: NewTurn()}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.onSynced, fs = observerOf(fs)
 	s.disk = newDisk(fs, s.event)
 	s.data = newDataFiles(s.disk, s.dir, o.MemTableSize)
 	s.disk.data, s.disk.freer.dir = s.data, s.dir
@@ -199,7 +203,10 @@ func (s *Store) open() error {
 	if err := join(unfinished, s.removeSegmentFiles(), s.data.open(newest), s.openEnds()); err != nil {
 		return openError(s.dir, err)
 	}
-	return s.startWriter(newest)
+	if err := s.startWriter(newest); err != nil {
+		return err
+	}
+	return s.reportOpened()
 }
 
 // openEngine takes the lock and opens the engine, with errors that say what to do.

@@ -46,7 +46,7 @@ var arrows = []arrow{
 	{pkg: "mqtt", may: []string{"internal/late", "internal/bridge", "internal/listener", "internal/progress", "internal/origin", "internal/fair", "rights", "login", "anywhere", "client", "transport", "transport/mqtt", "transport/wire", "record"}, tests: []string{"node", "node/config"}, why: "it stands on what any node can do, and knows no node"},
 	{pkg: "anywhere", may: []string{"internal/progress", "client", "transport/wire", "record"}, why: "it is a client of the cluster like any other, made by a node for itself"},
 	{pkg: "upstream", may: []string{"internal/proxy", "internal/progress", "record"}, why: "it reads from any source of batches and writes to any Kafka cluster"},
-	{pkg: "node", may: []string{"internal/split", "internal/late", "internal/upgrade", "client", "internal/reload", "internal/keys", "internal/pairing", "charset", "internal/stale", "internal/bridge", "internal/proxy", "internal/listener", "internal/parts", "internal/metrics", "internal/retention", "internal/repair", "internal/restore", "internal/progress", "internal/audit", "internal/fair", "node/...", "rights", "login", "anywhere", "web", "mqtt", "upstream", "gossip", "partition", "metadata", "storage", "transport/...", "record", "units"},
+	{pkg: "node", may: []string{"internal/resync", "internal/split", "internal/late", "internal/upgrade", "client", "internal/reload", "internal/keys", "internal/pairing", "charset", "internal/stale", "internal/bridge", "internal/proxy", "internal/listener", "internal/parts", "internal/metrics", "internal/retention", "internal/repair", "internal/restore", "internal/progress", "internal/audit", "internal/fair", "node/...", "rights", "login", "anywhere", "web", "mqtt", "upstream", "gossip", "partition", "metadata", "storage", "transport/...", "record", "units"},
 		tests: []string{"consumergroup"}, why: "it wires the parts of a server, and gives an embedded one a client; commands stand outside"},
 	{pkg: "cmd/edged", may: []string{"internal/reload", "transport/wire", "internal/restore", "node", "node/board", "node/config", "mdns", "terminal"},
 		why: "it parses, calls node and prints; transport/wire has the name of the node's socket"},
@@ -68,6 +68,9 @@ var arrows = []arrow{
 		why: "it knows the files of a backup, and reaches a cluster through one interface"},
 	{pkg: "internal/split", may: []string{"internal/committed", "metadata", "partition", "storage", "record", "units"},
 		why: "it compares stored logs with a history; the node carries its messages"},
+	{pkg: "internal/lineage", may: []string{"record"}, why: "it is pure, and every package may import it"},
+	{pkg: "internal/resync", may: []string{"internal/parts", "internal/progress", "internal/split", "node/cluster", "metadata", "partition", "storage", "record", "units"},
+		why: "it prepares the store before the Raft groups open; the node carries its messages"},
 	{pkg: "internal/stale", may: []string{"metadata", "partition", "record"}, why: "it decides from the metadata and the replicas' views, for the node and the simulator"},
 	{pkg: "internal/restore", may: []string{"internal/split", "internal/committed", "internal/backup", "internal/bridge", "internal/repair", "consumergroup", "mqtt", "storage", "partition", "metadata", "record", "units"},
 		tests: []string{"rights"}, why: "it writes the directory of a stopped node; each state machine converts its own state"},
@@ -97,7 +100,7 @@ var arrows = []arrow{
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/admin", "internal/feature", "internal/setting"}
+var extensions = []string{"internal/admin", "internal/feature", "internal/lineage", "internal/setting"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.

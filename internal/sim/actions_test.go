@@ -56,7 +56,7 @@ func (w *world) cloned() bool {
 // boot starts a machine that is off.
 func (w *world) boot(m *machine) {
 	m.powerOn()
-	if err := m.start(); err != nil {
+	if err := m.start(); err != nil && !m.clone {
 		w.fail(lawRuns, "%s does not start: %v", m.name, err)
 	}
 }
@@ -661,41 +661,29 @@ func cloneMet(w *world, byFresh bool) {
 	w.boot(c)
 }
 
-// restoreOne starts a machine with a disk it had in an earlier run, which has to be refused, and then
-// with its own again. A backup that was made in the run that ends with the restore tells no node that it is
-// one: no start was counted in between, or none that anybody heard of.
+// restoreOne takes an image of each disk, or puts one back while the other nodes hold everything. That node has to catch
+// up, and the clients must notice nothing. images_test.go has the cases in which old disks are a majority.
 func restoreOne(w *world) {
-	m := w.anyMachine(func(m *machine) bool {
-		return m.life != nil && m.backup != nil && m.backup.life < m.life.number && m.life.registered()
-	})
-	if w.cloned() {
+	if w.cloned() || w.past.wiped {
 		return
 	}
-	if m == nil || w.anyMachine(off) != nil {
+	m := w.anyMachine(func(m *machine) bool { return m.life != nil && m.backup != nil })
+	if m == nil || !w.redundant() || !w.connected() {
 		for _, m := range w.machines {
 			if m.life != nil && !m.clone && m.backup == nil {
-				image := m.image(100, rand.New(rand.NewPCG(w.rng.Uint64(), 6)))
-				m.backup = &oldDisk{image, m.life.number}
+				m.backup = m.image(100, rand.New(rand.NewPCG(w.rng.Uint64(), 6)))
 			}
 		}
 		return
 	}
+	time.Sleep(time.Second) // the peers learn of the writes since the image
 	m.powerCut(100)
-	own, last := m.mem, m.last
-	m.mem, m.backup, m.last, m.old = m.backup.mem, nil, storage.Identity{}, true
-	w.story.tell(m.name, "BACKUP RESTORED")
-	w.boot(m)
-	l := m.life
-	select {
-	case <-l.ended:
-		w.story.tell(m.name, "ended: %v", l.err)
-	case <-time.After(endsWithin):
-		w.fail(lawClone, "%s runs on with a restored backup", m.name)
-		return
+	m.mem, m.backup, m.last = m.backup, nil, storage.Identity{}
+	w.story.tell(m.name, "IMAGE RESTORED")
+	if !w.await(endsWithin, func() bool { w.revive(m); return m.life != nil && m.life.registered() }) {
+		w.fail(lawResync, "%s has not caught up", m.name)
 	}
-	m.powerCut(100)
-	m.mem, m.last, m.old = own, last, false
-	w.boot(m)
+	w.alive()
 }
 
 // endsWithin is how long a node may go on under an identity that another one has.

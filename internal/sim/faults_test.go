@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"edged/internal/backup"
+	"edged/internal/resync"
 	"edged/internal/txn"
 	"edged/metadata"
 	"edged/partition"
@@ -41,6 +42,7 @@ var faults = []planted{
 	{"no-kept", partition.PlantFault, "compaction", 30},
 	{"stale-may-win", metadata.PlantFault, "witness", 30},
 	{"rejoin-early", partition.PlantFault, "two", 30},
+	{"trust-old-disk", resync.PlantFault, "images", 12},
 	{"no-stable", partition.PlantFault, "transactions", 12},
 	{"lose-open", partition.PlantFault, "transactions", 12},
 	{"short-aborted", storage.PlantFault, "transactions", 12},

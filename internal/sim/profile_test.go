@@ -22,6 +22,7 @@ type profile struct {
 	formed    func(w *world) // when there is a cluster, and no topic yet
 	topics    func(w *world) // makes more topics, and clients for them
 	after     func(w *world) // after the last step, before the faults end
+	script    func(w *world) // replaces all of the above
 }
 
 // action is one thing that goes wrong, or right again.
@@ -71,6 +72,7 @@ var profiles = []profile{
 		before: twoNodes, topics: (*world).watchPair, after: loseOne},
 	{name: "witness", nodes: []int{2}, steps: 14, pause: 1500 * time.Millisecond, actions: pairActions,
 		before: twoNodes, formed: addWitness, topics: (*world).watchPair, after: loseOne},
+	{name: "images", script: runImages},
 }
 
 // grownTo is the most machines that a run gets.
@@ -130,6 +132,11 @@ func (w *world) chance(n int) bool { return w.rng.IntN(n) == 0 }
 
 // run is one whole run.
 func (w *world) run(p profile) {
+	defer w.end()
+	if p.script != nil {
+		p.script(w)
+		return
+	}
 	w.setUp(p)
 	w.startClients()
 	if p.topics != nil && !w.over() {
@@ -180,6 +187,10 @@ func (w *world) settle() {
 			check()
 		}
 	}
+}
+
+// end switches all machines off.
+func (w *world) end() {
 	for _, m := range w.machines {
 		if m.life != nil {
 			m.powerCut(0)

@@ -87,22 +87,21 @@ func profileNamed(t *testing.T, name string) profile {
 	return all[k]
 }
 
-// transactionsEvery gives each 15th seed to a profile with transactions. It has no factor in common with the number of the
-// other profiles, so each of those gives up as many seeds.
+// transactionsEvery gives each 15th seed to a profile with transactions. The other profiles take the rest in turn.
 const transactionsEvery = 15
 
 func profileOf(seed int) profile {
 	if seed%transactionsEvery == transactionsEvery-1 {
 		return transactionProfiles[seed/transactionsEvery%len(transactionProfiles)]
 	}
-	return profiles[seed%len(profiles)]
+	return profiles[(seed-seed/transactionsEvery)%len(profiles)]
 }
 
 // TestSim runs seeds from EDGED_SIM_FROM on, of all profiles in turn or of EDGED_SIM_PROFILE: EDGED_SIM_SEEDS of
 // them, or as many as fit into EDGED_SIM_FOR, in EDGED_SIM_WORKERS processes. It ends at the first that breaks a law.
 func TestSim(t *testing.T) {
 	c := campaign{
-		from: number(t, "EDGED_SIM_FROM", 0), seeds: number(t, "EDGED_SIM_SEEDS", defaultRounds*len(profiles)), step: 1,
+		from: number(t, "EDGED_SIM_FROM", 0), seeds: number(t, "EDGED_SIM_SEEDS", defaultRounds*(len(profiles)+1)), step: 1,
 		only: os.Getenv("EDGED_SIM_PROFILE"), began: time.Now(),
 	}
 	if s := os.Getenv("EDGED_SIM_FOR"); s != "" {

@@ -152,19 +152,14 @@ type machine struct {
 	clone   bool             // of another machine
 	of      *machine         // that one
 	last    storage.Identity // of the last run; zero if the disk is another one
-	backup  *oldDisk         // what the disk was once
-	old     bool             // it runs with that
+	backup  *vfs.MemFS       // what the disk was once
+	refused bool             // its node has stopped permanently
 	removed bool             // from the cluster; it never starts again
 	witness bool
 	rotten  bool // a bit of its disk is flipped
 	// nodes that form the cluster together; 0 joins one
 	expect int
 	join   []string
-}
-
-type oldDisk struct {
-	mem  *vfs.MemFS
-	life int // in which it was made
 }
 
 func (w *world) addMachine(expect int, join []string) *machine {
@@ -197,7 +192,7 @@ type life struct {
 	n      *node.Node
 	id     record.NodeID
 	number int
-	fake   bool // a clone, or an old disk: not the node whose name it bears
+	fake   bool // a clone: not the node whose name it bears
 	cancel context.CancelFunc
 	ended  chan struct{} // Run returned
 	err    error         // what Run returned
@@ -293,7 +288,7 @@ func (m *machine) start() error {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &life{fake: m.clone || m.old, silent: dead, m: m, n: n, id: n.Identity().Node, number: m.boots, cancel: cancel, ended: make(chan struct{}), gone: make(chan struct{})}
+	l := &life{fake: m.clone, silent: dead, m: m, n: n, id: n.Identity().Node, number: m.boots, cancel: cancel, ended: make(chan struct{}), gone: make(chan struct{})}
 	w.mu.Lock()
 	if m.life = l; !m.clone {
 		w.names[l.id] = m.name

@@ -60,8 +60,8 @@
 //	1 hello    version u8, purpose u8, cluster [16], instance [16],  handshake
 //	           node i32, boot u64, boot counter u64,
 //	           cluster name (u8 length + bytes), features u64 (none in
-//	           the first release), rest ignored
-//	2 refuse   error                                                handshake
+//	           the first release), history, rest ignored
+//	2 refuse   error, history                                       handshake
 //	3 ready    none                                                 handshake
 //	4 message  the Handler's bytes                                  control, data
 //	5 call     id u64, timeout in ms u32, the Handler's bytes       control, call
@@ -75,6 +75,7 @@
 //	error: retriable u8, code (u8 length + bytes), leader i32, epoch i32,
 //	       address (u8 length + bytes), Kafka address (u8 length + bytes),
 //	       text (u16 length + bytes)
+//	history: u16 length + a table of package lineage; may be absent
 //
 // Purpose is 0 control, 1 data, 2 call (one request, one answer, end) or 3 knock.
 //
@@ -87,6 +88,6 @@
 //	or refuse and end  ->
 //
 // Both sides check the other: protocol version, cluster name, cluster id, that no other process
-// lives under our own or the same node id, and that a boot counter never goes back. Either
-// side's refusal reaches both Handlers.
+// lives under our own or the same node id, and that a boot counter never goes back. A link
+// also needs equal histories of the disks. Either side's refusal reaches both Handlers.
 package peer

@@ -67,30 +67,36 @@ func appendError(b []byte, err error) []byte {
 // parseError reads what appendError wrote: a *record.NotLeaderError or a *record.Error with
 // the text of the other side. ok is false if the bytes are neither.
 func parseError(b []byte) (err error, ok bool) {
+	err, _, ok = cutError(b)
+	return err, ok
+}
+
+// cutError is parseError, and also returns the bytes after the error.
+func cutError(b []byte) (err error, rest []byte, ok bool) {
 	if len(b) < 1 {
-		return nil, false
+		return nil, nil, false
 	}
 	retriable := b[0] != 0
 	code, b, ok := cutShort(b[1:])
 	if !ok || code == "" || len(b) < 8 {
-		return nil, false
+		return nil, nil, false
 	}
 	nl := &record.NotLeaderError{Leader: record.NodeID(binary.BigEndian.Uint32(b)), Epoch: record.Epoch(binary.BigEndian.Uint32(b[4:]))}
 	var okA, okB bool
 	if nl.Addr, b, okA = cutShort(b[8:]); !okA {
-		return nil, false
+		return nil, nil, false
 	}
 	if nl.KafkaAddr, b, okB = cutShort(b); !okB || len(b) < 2 {
-		return nil, false
+		return nil, nil, false
 	}
 	n := int(binary.BigEndian.Uint16(b))
 	if n > maxErrorText || len(b)-2 < n {
-		return nil, false
+		return nil, nil, false
 	}
 	if code == record.CodeNotLeader {
-		return nl, true
+		return nl, b[2+n:], true
 	}
-	return &record.Error{Code: printable(code), Message: printable(string(b[2 : 2+n])), Retriable: retriable}, true
+	return &record.Error{Code: printable(code), Message: printable(string(b[2 : 2+n])), Retriable: retriable}, b[2+n:], true
 }
 
 // printable makes a string of the other side fit for one line of a log.

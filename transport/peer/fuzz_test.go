@@ -12,8 +12,8 @@ import (
 
 // A hello that is accepted says the same when it is written again.
 func FuzzParseHello(f *testing.F) {
-	f.Add(hello{forControl, identity(1, 1)}.encode())
-	f.Add(append(hello{forKnock, identity(7, 3)}.encode(), "of a later version"...))
+	f.Add(hello{purpose: forControl, id: identity(1, 1)}.encode())
+	f.Add(append(hello{purpose: forKnock, id: identity(7, 3)}.encode(), "of a later version"...))
 	f.Add([]byte{version + 1})
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -114,7 +114,7 @@ func FuzzAccept(f *testing.F) {
 	f.Add(byte(forData), newFrame(framePing).appendHeader(nil))
 	f.Fuzz(func(t *testing.T, p byte, rest []byte) {
 		tr := New(Config{Identity: func() Identity { return identity(2, 1) }, Handler: &recorder{}, Logger: quiet})
-		h := newFrame(frameHello, hello{purpose(p % 5), identity(1, 1)}.encode())
+		h := newFrame(frameHello, hello{purpose: purpose(p % 5), id: identity(1, 1)}.encode())
 		sc := &script{}
 		sc.Reset(append(newFrame(frameReady).appendHeader(append(h.appendHeader([]byte(Magic)), h.body[0]...)), rest...))
 		tr.Accept(sc) // which may be the link's from here on

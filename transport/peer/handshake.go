@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,8 @@ func (t *Transport) dialHandshake(c *conn, p purpose, want record.NodeID) error 
 	if err != nil {
 		return err
 	}
-	err = t.check(h.id, p)
+	h.purpose = p
+	err = t.check(h)
 	if err == nil && want != 0 && h.id.Node != want {
 		err = fmt.Errorf("%w: node %d and not node %d", ErrWrongNode, h.id.Node, want)
 	}
@@ -61,7 +63,7 @@ func (t *Transport) dialHandshake(c *conn, p purpose, want record.NodeID) error 
 		err = t.remember(h.id)
 	}
 	if err != nil {
-		_ = c.write(newFrame(frameRefuse, appendError(nil, err)))
+		c.refuse(err)
 		return err
 	}
 	c.remote = h.id
@@ -81,19 +83,19 @@ func (t *Transport) acceptHandshake(c *conn, why error) (purpose, error) {
 	h, err := c.readHello()
 	if err != nil {
 		if errors.Is(err, ErrVersion) {
-			_ = c.write(newFrame(frameRefuse, appendError(nil, err)))
+			c.refuse(err)
 		}
 		return 0, err
 	}
 	c.remote = h.id // also of one that is refused
 	if err = why; err == nil {
-		err = t.check(h.id, h.purpose)
+		err = t.check(h)
 	}
 	if err == nil {
 		err = t.checkPurpose(h)
 	}
 	if err != nil {
-		_ = c.write(newFrame(frameRefuse, appendError(nil, err)))
+		c.refuse(err)
 		return 0, err
 	}
 	if err := c.writeHello(h.purpose, ""); err != nil {
@@ -104,13 +106,13 @@ func (t *Transport) acceptHandshake(c *conn, why error) (purpose, error) {
 		return 0, err
 	}
 	if typ != frameReady {
-		return 0, unexpected(typ, payload)
+		return 0, c.refusedBy(typ, payload)
 	}
 	return h.purpose, t.remember(h.id)
 }
 
 func (c *conn) writeHello(p purpose, magic string) error {
-	f := newFrame(frameHello, hello{p, c.t.cfg.Identity()}.encode())
+	f := newFrame(frameHello, hello{p, c.t.cfg.Identity(), c.t.history()}.encode())
 	if err := c.nc.SetWriteDeadline(time.Now().Add(c.t.limits.Write)); err != nil {
 		return err
 	}
@@ -124,7 +126,7 @@ func (c *conn) readHello() (hello, error) {
 		return hello{}, err
 	}
 	if typ != frameHello {
-		return hello{}, unexpected(typ, payload)
+		return hello{}, c.refusedBy(typ, payload)
 	}
 	return parseHello(payload)
 }
@@ -139,9 +141,9 @@ func unexpected(typ byte, payload []byte) error {
 	return fmt.Errorf("a frame of type %d was not expected here", typ)
 }
 
-// check decides whether we talk to id at all.
-func (t *Transport) check(id Identity, p purpose) error {
-	self := t.cfg.Identity()
+// check decides whether we talk to a node at all.
+func (t *Transport) check(h hello) error {
+	id, p, self := h.id, h.purpose, t.cfg.Identity()
 	switch {
 	case id.ClusterName != self.ClusterName:
 		return fmt.Errorf("%w: node %d is of %q, node %d of %q", ErrClusterName, id.Node, id.ClusterName, self.Node, self.ClusterName)
@@ -154,13 +156,35 @@ func (t *Transport) check(id Identity, p purpose) error {
 	case p.isLink() && (id.Cluster.IsZero() || self.Cluster.IsZero()):
 		return fmt.Errorf("%w (nodes %d and %d)", record.ErrNotReady, id.Node, self.Node)
 	}
+	if err := t.checkOnlyProcess(id); err != nil {
+		return err
+	}
 	t.mu.Lock()
 	err := t.checkIncarnationLocked(id)
 	t.mu.Unlock()
-	if err == nil && t.cfg.Admit != nil {
-		err = t.cfg.Admit(id)
+	if t.cfg.Admit != nil {
+		err = cmp.Or(t.cfg.Admit(id), err) // a removed node must learn that, however old its disk is
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if err := t.checkHistory(h.history); p.isLink() { // an old disk needs calls to catch up
+		return err
+	}
+	return nil
+}
+
+// checkOnlyProcess refuses a node while another process of it is connected. It pings that one for up to Limits.Probe.
+func (t *Transport) checkOnlyProcess(id Identity) error {
+	s := t.session(id.Node)
+	if s == nil || s.remote.Boot == id.Boot {
+		return nil
+	}
+	if s.alive(t.limits.Probe) {
+		return fmt.Errorf("%w (node %d lives with boot counter %d, another comes with %d)", ErrClone, id.Node, s.remote.BootCounter, id.BootCounter)
+	}
+	s.control.close(fmt.Errorf("node %d has restarted", id.Node))
+	return nil
 }
 
 // checkIncarnationLocked refuses a process that is older than the newest run we know of its node.
@@ -170,9 +194,6 @@ func (t *Transport) checkIncarnationLocked(id Identity) error {
 	case known && old.instance != id.Instance:
 		return fmt.Errorf("%w (node %d is held by instance %v and claimed by %v)", ErrClone, id.Node, old.instance, id.Instance)
 	case known && (id.BootCounter < old.counter || id.BootCounter == old.counter && id.Boot != old.boot):
-		if l := t.mu.links[id.Node]; l != nil && l.shared.session != nil && l.shared.session.remote.Boot == old.boot {
-			return fmt.Errorf("%w (node %d is connected in its start %d, another comes in start %d)", ErrClone, id.Node, old.counter, id.BootCounter)
-		}
 		return fmt.Errorf("%w (node %d was seen in its start %d, which is not connected now, and comes in start %d)", ErrOldLife, id.Node, old.counter, id.BootCounter)
 	case !known && len(t.mu.seen) >= maxSeen:
 		return fmt.Errorf("%w: %d node ids have been seen since the start of this node", record.ErrLimit, maxSeen)
@@ -196,8 +217,7 @@ func (t *Transport) remember(id Identity) error {
 	return nil
 }
 
-// checkPurpose decides whether a connection of this purpose is acceptable now. If another incarnation of the node is
-// still connected, it pings that one for up to Limits.Probe.
+// checkPurpose decides whether a connection of this purpose is acceptable now.
 func (t *Transport) checkPurpose(h hello) error {
 	if !h.purpose.isLink() {
 		return nil
@@ -214,12 +234,5 @@ func (t *Transport) checkPurpose(h hello) error {
 	if h.purpose == forData && (s == nil || s.remote.Boot != h.id.Boot) {
 		return fmt.Errorf("%w: the control connection comes first", ErrNotConnected)
 	}
-	if s == nil || s.remote.Boot == h.id.Boot {
-		return nil
-	}
-	if s.alive(t.limits.Probe) {
-		return fmt.Errorf("%w (node %d lives with boot counter %d, another comes with %d)", ErrClone, h.id.Node, s.remote.BootCounter, h.id.BootCounter)
-	}
-	s.control.close(fmt.Errorf("node %d has restarted", h.id.Node))
 	return nil
 }

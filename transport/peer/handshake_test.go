@@ -211,7 +211,7 @@ func TestCloneOfALivingNodeIsRefused(t *testing.T) {
 
 // Whatever a stranger sends, it is let go, and the Handler sees no peer.
 func TestStrangersAreLetGo(t *testing.T) {
-	h := newFrame(frameHello, hello{forControl, identity(1, 1)}.encode())
+	h := newFrame(frameHello, hello{purpose: forControl, id: identity(1, 1)}.encode())
 	whole := append(h.appendHeader([]byte(Magic)), h.body[0]...)
 	huge := newFrame(frameHello, make([]byte, maxHello+1))
 	for name, sent := range map[string][]byte{

@@ -30,6 +30,7 @@ func (p purpose) isLink() bool { return p != forCall }
 type hello struct {
 	purpose purpose
 	id      Identity
+	history string // a lineage.Table; empty from older software
 }
 
 const helloFixed = 1 + 1 + 16 + 16 + 4 + 8 + 8 + 1
@@ -42,7 +43,8 @@ func (h hello) encode() []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(h.id.Node))
 	b = binary.BigEndian.AppendUint64(b, uint64(h.id.Boot))
 	b = binary.BigEndian.AppendUint64(b, h.id.BootCounter)
-	return binary.BigEndian.AppendUint64(appendShort(b, h.id.ClusterName), uint64(h.id.Features))
+	b = binary.BigEndian.AppendUint64(appendShort(b, h.id.ClusterName), uint64(h.id.Features))
+	return appendHistory(b, h.history)
 }
 
 // parseHello reads a hello. Bytes behind the known fields are left for later versions that
@@ -72,6 +74,7 @@ func parseHello(b []byte) (hello, error) {
 	h.id.ClusterName = name
 	if len(rest) >= 8 { // the first release has none
 		h.id.Features = record.FeatureSet(binary.BigEndian.Uint64(rest))
+		h.history = parseHistory(rest[8:])
 	}
 	return h, nil
 }

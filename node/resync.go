@@ -1,0 +1,172 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"edged/internal/lineage"
+	"edged/internal/resync"
+	"edged/metadata"
+	"edged/node/board"
+	"edged/node/join"
+	"edged/record"
+	"edged/storage"
+	"edged/transport/peer"
+)
+
+// greetTimeout bounds how long a starting node waits for the others' histories. A peer may first ping this node's
+// previous process for 0.5 s.
+const greetTimeout = time.Second
+
+func (n *Node) newResync() *resync.Tracker {
+	return resync.New(resync.Config{Node: resyncDeps{n}, Dir: n.dataDir(), Identity: n.ident, Boot: n.boot, View: n.view,
+		Progress: n.progress, Features: n.opts.Features})
+}
+
+// greet has a handshake with each node that gossip hears. So an old disk or a clone is found before it votes.
+func (n *Node) greet() {
+	ctx, cancel := context.WithTimeout(n.ctx, greetTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, addr := range (resyncDeps{n}).Heard() {
+		wg.Go(func() { _, _ = resyncDeps{n}.CallAddr(ctx, addr, []byte{opInfo}) }) // it acts on refusals
+	}
+	wg.Wait()
+}
+
+// settleDisk returns nil when this node may open its Raft groups.
+func (n *Node) settleDisk() error {
+	if id := n.ident.Get(); !id.Cluster.IsZero() {
+		n.greet()
+	} else if n.resync.Waiting() != "" { // an image from before the node joined
+		return join.TwinError(metadata.ErrNodeStale, id.Node, n.cfg.DataDir)
+	}
+	err := n.resync.Settle(n.ctx)
+	if fork := new(resync.ForkError); errors.As(err, &fork) {
+		n.split.Forked(fork.Ranges, fork.Records, fork.Contacts)
+	}
+	if err == nil && n.shutdown.stopping.Load() {
+		return n.failure()
+	}
+	return err
+}
+
+// onTwin acts on a peer's refusal of this process, for its identity or its boot counter.
+func (n *Node) onTwin(by record.NodeID, err error) {
+	switch {
+	case errors.Is(err, peer.ErrClone):
+		n.split.Refused(join.TwinError(err, n.view.Self(), n.cfg.DataDir).Error())
+	case join.IsTwin(err):
+		n.resync.Convict(by, lineage.Lineage{})
+	}
+}
+
+func (h peerHandler) History() []byte                 { return h.n.resync.History() }
+func (h peerHandler) CheckHistory(table []byte) error { return h.n.resync.CheckHistory(table) }
+
+// flooredStore is the store as the Core sees it.
+type flooredStore struct {
+	*storage.Store
+	lineage.Floors
+}
+
+// resyncDeps implements resync.Node.
+type resyncDeps struct{ n *Node }
+
+func (d resyncDeps) Removed(id record.NodeID) bool { return d.n.split.WasRemoved(id) }
+func (d resyncDeps) Event(text string)             { d.n.warnEvent(board.EventDisk, text) }
+
+func (d resyncDeps) Restart() {
+	d.n.fail(resync.ErrRestart)
+	d.n.cancel()
+}
+
+func (d resyncDeps) Call(ctx context.Context, to record.NodeID, request []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err := d.n.peers.Call(ctx, to, request)
+	return err
+}
+
+func (d resyncDeps) CallAddr(ctx context.Context, addr string, request []byte) ([]byte, error) {
+	_, answer, err := d.n.peers.CallAddr(ctx, addr, request)
+	if errors.As(err, new(*peer.RemoteRefusal)) {
+		by := record.NoNode
+		for id, at := range d.Heard() {
+			if at == addr {
+				by = id
+			}
+		}
+		peerHandler(d).PeerRefused(by, addr, err)
+	}
+	return answer, err
+}
+
+func (d resyncDeps) Heard() map[record.NodeID]string {
+	addrs := map[record.NodeID]string{}
+	for _, m := range d.n.gossip.Members() {
+		if m.Alive && m.Node != d.n.view.Self() {
+			addrs[m.Node] = nativeAddr(m)
+		}
+	}
+	return addrs
+}
+
+// Recover saves a recovery that removes no node, or adds to the one that another old disk has begun.
+func (d resyncDeps) Recover(t resync.Takeover) error {
+	n := d.n
+	n.recovery.mu.Lock()
+	defer n.recovery.mu.Unlock()
+	note := recoveryNote{Node: n.view.Self(), Done: true}
+	if last := n.recovery.note.Load(); last != nil {
+		note = *last
+	}
+	if note.Done {
+		p, err := n.wholeMetadata()
+		if err != nil {
+			return err
+		}
+		note = recoveryNote{Node: note.Node, Number: p.RecoveryCount() + 1, Resync: true}
+	} else if !note.Resync {
+		return fmt.Errorf("`edgectl node recover` has not finished on %s: %w", n.cfg.NodeName, record.ErrBusy)
+	}
+	if note.Orders = slices.Clone(note.Orders); note.Term == 0 {
+		note.Term = t.Term
+	}
+	for _, r := range t.Partitions {
+		if !slices.ContainsFunc(note.Orders, func(o metadata.RecoverPartition) bool { return o.Group == r.Group }) {
+			note.Orders = append(note.Orders, orderWithGap(r, note.Number))
+		}
+	}
+	defer notify(n.recovery.wakeup)
+	return n.saveRecovery(note)
+}
+
+// orderResyncs proposes the orders of such a recovery, and waits for those of this node. An old node may start much later.
+func (n *Node) orderResyncs(ctx context.Context, note *recoveryNote) error {
+	before := n.view.Picture()
+	var own []metadata.Location
+	for _, order := range note.Orders {
+		at, exists := before.Group(order.Group)
+		if !exists || before.Node(order.Node) == nil {
+			continue
+		}
+		if _, err := n.propose(ctx, &order); err != nil {
+			return err
+		}
+		if order.Node == note.Node && n.view.Host().Partition(order.Group).View().Epoch < order.Term {
+			own = append(own, at)
+		}
+	}
+	return n.view.Await(ctx, func(p *metadata.Picture) bool {
+		return !slices.ContainsFunc(own, func(was metadata.Location) bool {
+			at, _ := p.Group(was.Partition.Group)
+			_, open := p.RecoveryOf(was.Partition.Group)
+			return open || at.Partition == was.Partition // this copy does not have the order yet
+		})
+	})
+}

@@ -1,0 +1,56 @@
+package peer
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"edged/internal/lineage"
+	"edged/record"
+)
+
+// This file carries the histories of the nodes' disks through the handshake, for a Handler that is a lineage.Checker.
+
+func (t *Transport) history() string {
+	if c, ok := t.handler.(lineage.Checker); ok {
+		return string(c.History())
+	}
+	return ""
+}
+
+func (t *Transport) checkHistory(history string) error {
+	if c, ok := t.handler.(lineage.Checker); ok && history != "" {
+		return c.CheckHistory([]byte(history))
+	}
+	return nil
+}
+
+// refuse sends a refusal. A node with an old disk also gets the evidence. The code is that of metadata.ErrNodeStale.
+func (c *conn) refuse(why error) {
+	b := appendError(nil, why)
+	if errors.Is(why, lineage.ErrDisputed) || errors.Is(why, ErrOldLife) || record.Code(why) == "node_stale" {
+		b = appendHistory(b, c.t.history())
+	}
+	_ = c.write(newFrame(frameRefuse, b)) // the connection ends in any case
+}
+
+// refusedBy returns the error for a frame that ends the handshake, and passes a refusal's history on.
+func (c *conn) refusedBy(typ byte, payload []byte) error {
+	if _, rest, ok := cutError(payload); ok && typ == frameRefuse {
+		_ = c.t.checkHistory(parseHistory(rest)) // the refusal says the same
+	}
+	return unexpected(typ, payload)
+}
+
+func appendHistory(b []byte, history string) []byte {
+	if history == "" {
+		return b
+	}
+	return append(binary.BigEndian.AppendUint16(b, uint16(len(history))), history...)
+}
+
+func parseHistory(b []byte) string {
+	if len(b) < 2 || int(binary.BigEndian.Uint16(b)) > len(b)-2 {
+		return ""
+	}
+	return string(b[2:][:binary.BigEndian.Uint16(b)])
+}
