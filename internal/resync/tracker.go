@@ -16,6 +16,7 @@ import (
 	"edged/internal/progress"
 	"edged/internal/split"
 	"edged/node/cluster"
+	"edged/partition"
 	"edged/record"
 	"edged/storage"
 
@@ -223,7 +224,7 @@ func (t *Tracker) Convict(peer record.NodeID, seen lineage.Lineage) {
 	}
 	if first {
 		t.Node.Event("this node's disk lacks writes that other nodes have seen. It is an old image; if you have restored none, " +
-			"this card loses writes that it said were on the disk, so replace it")
+			partition.ErrLostWrites.Error() + ", so replace it")
 	}
 	var err error
 	if changed {

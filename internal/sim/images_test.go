@@ -73,17 +73,27 @@ func (r *imageRun) restoreSome() bool {
 			m.kill()
 		}
 	}
-	for i, m := range old {
-		m.powerCut(0)
-		m.mem, m.last = images[i], storage.Identity{}
-		r.story.tell(m.name, "IMAGE RESTORED")
-	}
-	r.acked = map[string]bool{}
+	r.restore(old, images)
 	r.startInAnyOrder()
 	mayPart := unaware || len(r.acked) > 0
 	whole := r.await(settleWithin, r.isWhole)
-	r.check(kept, whole, mayPart)
-	return whole
+	if r.check(kept, whole, mayPart); whole || unaware || r.over() {
+		return whole
+	}
+	r.restore(old, images) // as the status advises
+	r.check(kept, r.await(settleWithin, r.isWhole), false)
+	return false
+}
+
+func (r *imageRun) restore(old []*machine, images []*vfs.MemFS) {
+	for i, m := range old {
+		if m.life != nil {
+			m.powerCut(0)
+		}
+		m.mem, m.last, m.refused = images[i].CrashClone(vfs.CrashCloneCfg{}), storage.Identity{}, false
+		r.story.tell(m.name, "IMAGE RESTORED")
+	}
+	r.acked = map[string]bool{}
 }
 
 // writeBack does what the kernel does within 30 s: it makes durable what the node has seen of its peers.
@@ -172,7 +182,9 @@ func (r *imageRun) isWhole() bool {
 			holders++
 		}
 	}
-	if slices.ContainsFunc(r.machines, func(m *machine) bool { return m.life == nil || ended(m.life) || !m.life.registered() }) {
+	if slices.ContainsFunc(r.machines, func(m *machine) bool {
+		return m.life == nil || ended(m.life) || !m.life.registered() || m.life.n.Picture().Behind(m.life.id) > 0
+	}) {
 		return false
 	}
 	return !slices.ContainsFunc(r.hist.parts(), func(p *part) bool {

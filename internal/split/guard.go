@@ -148,6 +148,16 @@ func (g *Guard) Forked(stranded []Range, records int64, contacts []string) {
 	})
 }
 
+// Rejoined ends the problem about a forked node that is connected again, with another disk.
+func (g *Guard) Rejoined(id record.NodeID) error {
+	if g.ledger.Load().find(id) < 0 {
+		return nil
+	}
+	return g.updateLedger(func(l *ledger) {
+		l.Returns = slices.DeleteFunc(l.Returns, func(r returned) bool { return r.Node == id && r.Forked })
+	})
+}
+
 // WasRemoved is LeftBehind for a node that may not have applied its metadata yet. It reads the disk.
 func (g *Guard) WasRemoved(id record.NodeID) bool { return g.removed()(id) }
 

@@ -55,7 +55,8 @@ func (r returned) forkedText() string {
 	if r.Records > 0 {
 		text += fmt.Sprintf("It holds %s that this cluster lacks: `edgectl dump --stranded DATA_DIR` prints them there. ", units.Count(r.Records, "record"))
 	}
-	return text + "Run " + DismissCommand(r.Node) + " here, or `edgectl node recover` if the majority is lost. Then pair it again"
+	return text + "Then write the image again, and start it while this node runs. Or run " + DismissCommand(r.Node) +
+		" here, `edgectl node recover` if the majority is lost, and pair it as a new node"
 }
 
 func (r returned) text() string {
