@@ -34,6 +34,14 @@ func (s *Server) LargestPacket() int {
 	return s.cfg.Packet
 }
 
+// explainLimit adds advice to the refusal of a packet, if an unfinished upgrade lowers the limit.
+func (s *Server) explainLimit(err error) error {
+	if codeOf(err) == mqtt.TooLarge && s.LargestPacket() < s.cfg.Packet {
+		return fmt.Errorf("%w; for more, %s", err, upgradeAdvice)
+	}
+	return err
+}
+
 // packetLimit returns the bound of a connection's next packet. CONNECT comes before the sign-in, so it is never large.
 func (c *conn) packetLimit() int {
 	if !c.accepted {

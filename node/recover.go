@@ -118,6 +118,9 @@ func (n *Node) planRecovery(ctx context.Context) (plan wire.RecoverPlan, note re
 	}
 	plan = s.describe(note.Lost, rescues)
 	plan.Metadata, plan.Resumed = takeOver, n.recovering()
+	if slices.Contains(n.upgrade.Held(), record.Recoveries) {
+		plan.Warnings = append(plan.Warnings, "The previous release of edged has no recoveries, and will no longer start on this data.")
+	}
 	if n.view.Host().DiskFull() {
 		plan.Warnings = append(plan.Warnings, "The disk of this node is full. It takes no records until you free space.")
 	}
