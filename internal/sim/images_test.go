@@ -52,6 +52,7 @@ func runImages(w *world) {
 
 // restoreSome reports whether the cluster is whole again.
 func (r *imageRun) restoreSome() bool {
+	time.Sleep(failOverWithin) // a change of the voters needs the old ones until it has ended
 	order := slices.Clone(r.machines)
 	r.rng.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 	old := order[:1+r.rng.IntN(len(order)-1)]
