@@ -2,12 +2,14 @@ package node
 
 import (
 	"edged/internal/admin"
+	"edged/internal/backup"
 	"edged/internal/upgrade"
 )
 
 // AdminHandlers lists the calls that a node answers; see package admin.
 func (b nativeBroker) AdminHandlers() []admin.Handler {
 	return []admin.Handler{
+		backup.PauseCompaction.Handle(b.n.retention.PauseCompaction),
 		upgrade.Status.Handle(b.n.upgrade.Status),
 		upgrade.Finish.Handle(b.n.upgrade.Finish),
 	}

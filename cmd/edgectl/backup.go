@@ -103,7 +103,7 @@ func runBackup(c *cli.Context) error {
 	return withClient(c, func(cl *client.Client) error {
 		bar := newProgress(c)
 		res, err := backup.Run(c.Context, backupSource{cl, c.Duration("timeout")}, dir, backup.Options{
-			Keep: keep, Now: time.Now(), Progress: func(p backup.Progress) {
+			Admin: cl.Admin(), Keep: keep, Now: time.Now(), Progress: func(p backup.Progress) {
 				select {
 				case <-bar.tick:
 					bar.show("%s added; partition %d of %d: %v at %d of %d", bytesText(p.Bytes), p.Done+1, p.All, p.Partition, p.Offset, p.End)

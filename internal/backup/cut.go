@@ -129,6 +129,7 @@ func (r *run) checkCompaction(ctx context.Context, p *metadata.Picture) error {
 	}
 	commits, err := r.holdCommits(ctx, p, 0)
 	if err == nil && (anyTransactions(commits) || p.Topic(metadata.GroupsTopic) == nil && commits[0] != wire.CommitsNoLog) {
+		r.outrun = true
 		return &changedError{"compaction of " + r.pastCut + " was quicker than its copy"}
 	}
 	return err

@@ -40,6 +40,7 @@ type Options struct {
 	Keep     time.Duration  // how long an earlier manifest stays; see Kept
 	Now      time.Time      // the wall clock at the start
 	Progress func(Progress) // may be nil
+	Admin    any            // a client.Admin, for PauseCompaction; may be nil
 }
 
 // Progress says where a run is.
@@ -68,7 +69,10 @@ type run struct {
 	previous *Manifest // the directory's backup; nil if it has none
 	m        *Manifest // what is copied so far; nil before the first round, unless an earlier run has left something
 	at       Progress
-	pastCut  string // a partition that compaction has rewritten beyond its cut in this round
+	pastCut  string            // a partition that compaction has rewritten beyond its cut in this round
+	outrun   bool              // compaction has spoiled a round
+	paused   *metadata.Picture // its nodes were asked to pause compaction
+	began    time.Time
 
 	fetchBytes int32
 	saved      time.Time // the last checkpoint
@@ -88,9 +92,12 @@ func Run(ctx context.Context, src Source, dir string, o Options) (_ Result, err 
 		return Result{}, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	r := &run{Options: o, src: src, w: w, fetchBytes: minFetchBytes, saved: time.Now()}
+	r := &run{Options: o, src: src, w: w, fetchBytes: minFetchBytes, began: time.Now(), saved: time.Now()}
 	if err = r.load(); err == nil {
 		err = r.rounds(ctx)
+	}
+	if r.paused != nil {
+		r.pauseCompaction(ctx, r.paused, 0)
 	}
 	if err != nil && r.unsaved > 0 {
 		_ = r.checkpoint() // it only saves the next run some work, and err names the cause
@@ -171,6 +178,10 @@ func (r *run) round(ctx context.Context, round int) error {
 	}
 	if err := r.plan(p, data); err != nil {
 		return err
+	}
+	if r.outrun && r.Admin != nil {
+		r.pauseCompaction(ctx, p, 2*time.Since(r.began)+pauseMargin)
+		r.paused = p
 	}
 	if r.pastCut = ""; p.Enabled(record.Transactions) {
 		err = r.copyAtCut(ctx, p, round)

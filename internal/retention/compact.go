@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"iter"
@@ -41,9 +42,10 @@ type compactor struct {
 	minBytes  int64 // fewer bytes are not worth a pass
 	keyMemory int64
 
-	lock       chan struct{} // capacity 1: a mutex, held during a sweep
-	wake       chan struct{} // capacity 1: sweep now
-	fetchSlots chan struct{} // a semaphore for the segments that are being fetched
+	lock       chan struct{}             // capacity 1: a mutex, held during a sweep
+	wake       chan struct{}             // capacity 1: sweep now
+	fetchSlots chan struct{}             // a semaphore for the segments that are being fetched
+	pauseEnd   atomic.Pointer[time.Time] // never nil
 	passes     atomic.Int64
 	worked     atomic.Bool  // a pass has made progress since the last call of CompactionBlocked
 	written    atomic.Int64 // bytes of the running pass, until the space of what it replaces is free
@@ -68,6 +70,7 @@ func newCompactor(m *Manager, cfg Config) *compactor {
 		futile: map[record.GroupID]futilePass{}, tombstones: openTombstones(cfg.Dir),
 	}
 	c.space.Store(unknownSpace)
+	c.pauseEnd.Store(new(time.Time))
 	return c
 }
 
@@ -97,6 +100,15 @@ func (m *Manager) Compact() (compacted bool) {
 		compacted = true
 	}
 	return compacted
+}
+
+// maxPause bounds the pause that one request can ask for.
+const maxPause = time.Hour
+
+// PauseCompaction serves the request of a backup: for a time, only a lack of space begins a pass.
+func (m *Manager) PauseCompaction(_ context.Context, d time.Duration) (struct{}, error) {
+	m.compactor.pauseEnd.Store(new(time.Now().Add(min(d, maxPause))))
+	return struct{}{}, nil
 }
 
 // Compacting reports whether a sweep is under way.
@@ -215,6 +227,7 @@ func (c *compactor) due(t *metadata.Topic, g record.GroupID) (job, error) {
 		cramped: c.cramped(t, g), urgent: c.urgent(t, g), beingCopied: c.copies.advancing(g),
 		shortFollower: part.View().Role == partition.RoleLeader && m.shortVoter(g) != record.NoNode,
 		mayBeOld:      o.MaxLag <= now && m.board.Clock.MayDelete(),
+		paused:        time.Now().Before(*c.pauseEnd.Load()),
 	}
 	if !r.mayBeDue() {
 		return job{}, storage.ErrNothingToCompact

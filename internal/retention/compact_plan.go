@@ -20,6 +20,7 @@ type replicaState struct {
 	shortFollower bool // the replica leads, and another voter lacks room
 	mayBeOld      bool // max.compaction.lag.ms is set and can be checked
 	beingCopied   bool // another node makes progress in copying the segment
+	paused        bool // for a backup
 }
 
 func (r replicaState) dirty() bool {
@@ -37,6 +38,9 @@ func (r replicaState) forFollower() bool { return r.shortFollower && r.segment >
 
 // mayBeDue reports whether a pass may be due. Only then is the disk read to find out.
 func (r replicaState) mayBeDue() bool {
+	if r.paused && !r.needsSpace() && !r.forFollower() {
+		return false
+	}
 	return (r.dirty() || r.needsSpace() || r.forFollower() || r.mayBeOld) && (r.cramped || !r.beingCopied)
 }
 

@@ -24,6 +24,8 @@ func TestReplicaState_plan(t *testing.T) {
 		"cramped, being copied":   {r: replicaState{log: 100, cramped: true, beingCopied: true}, due: true},
 		"cramped, short log":      {r: replicaState{log: 99, cramped: true}, due: true, gain: 100},
 		"urgent":                  {r: replicaState{log: 100, urgent: true}, due: true},
+		"paused":                  {r: replicaState{log: 6400, paused: true}},
+		"urgent, paused":          {r: replicaState{log: 100, urgent: true, paused: true}, due: true},
 		"urgent, short log":       {r: replicaState{log: 99, urgent: true}},
 		"for a follower":          {r: replicaState{log: 10, shortFollower: true}, due: true, gain: 410},
 		"overdue":                 {r: replicaState{log: 1, mayBeOld: true}, overdue: true, due: true},

@@ -116,3 +116,12 @@ func TestBackup_noCommitFollowsTheAnswerToAHold(t *testing.T) {
 		}
 	}}}})
 }
+
+func TestBackup_endsAlthoughCompactionIsQuickerThanItsCopy(t *testing.T) {
+	runCase(t, 2, profile{nodes: []int{1}, steps: 1, pause: time.Second, before: withTransactions, actions: []action{{1, func(w *world) {
+		time.Sleep(2 * time.Second)
+		if err := w.backUp(w.t.TempDir(), time.Second); err != nil {
+			w.fail(lawRuns, "the backup fails: %v", err)
+		}
+	}}}})
+}

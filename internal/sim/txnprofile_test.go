@@ -390,23 +390,24 @@ func (l *life) recover() bool {
 // backupSource reads slowly, so that transactions end between the copies of their partitions.
 type backupSource struct {
 	client.Admin
-	c *client.Client
+	c     *client.Client
+	delay time.Duration // of a fetch, at most
 }
 
 func (s backupSource) Fetch(ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32) (wire.FetchResponse, error) {
-	time.Sleep(rand.N(300 * time.Millisecond))
+	time.Sleep(rand.N(s.delay))
 	return s.c.FetchWith(ctx, wire.FetchRequest{
 		Topic: tp.Topic, TopicID: id, Partition: tp.Partition, Offset: from, MaxBytes: maxBytes, MaxWaitMs: 1000, Isolation: wire.ReadUncommitted,
 	})
 }
 
-func (w *world) backUp(dir string) error {
+func (w *world) backUp(dir string, delay time.Duration) error {
 	c := w.newRealClient().connect()
 	defer func() { _ = c.Close() }()
 	ctx, cancel := context.WithTimeout(context.Background(), settleWithin)
 	defer cancel()
 	w.story.tell("script", "BACKUP")
-	_, err := backup.Run(ctx, backupSource{c.Admin(), c}, dir, backup.Options{Now: time.Now()})
+	_, err := backup.Run(ctx, backupSource{c.Admin(), c, delay}, dir, backup.Options{Admin: c.Admin(), Now: time.Now()})
 	return err
 }
 
@@ -418,7 +419,7 @@ func restoreAll(w *world) {
 		if safe = x.safePoint(); w.over() {
 			return
 		}
-		if err := w.backUp(dir); err != nil {
+		if err := w.backUp(dir, 300*time.Millisecond); err != nil {
 			w.fail(lawRuns, "the backup fails: %v", err)
 			return
 		}
