@@ -79,6 +79,7 @@ var arrows = []arrow{
 	{pkg: "internal/reload", why: "it carries a request and its result, and knows no settings"},
 	{pkg: "internal/late", may: []string{"transport"}, why: "it judges a connection, whatever protocol it carries"},
 	{pkg: "internal/parts", why: "it caches any value"},
+	{pkg: "internal/keep", may: []string{"record", "units"}, why: "it decides from numbers, and knows no store"},
 	{pkg: "internal/retention", may: []string{"internal/parts", "internal/progress", "node/board", "node/cluster", "node/serve", "mqtt", "partition", "metadata", "storage", "record"},
 		why: "it decides what is deleted, and reaches its node and the others through small interfaces; node/serve has the topic settings in force, mqtt the name of its state topic"},
 	{pkg: "internal/metrics", may: []string{"internal/bridge", "internal/audit", "internal/progress", "internal/retention", "node/board", "node/cluster", "node/serve", "node/trust", "mqtt", "upstream", "partition", "metadata", "storage", "transport", "transport/kafka", "transport/wire", "record"},
@@ -100,7 +101,7 @@ var arrows = []arrow{
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/admin", "internal/feature", "internal/lineage", "internal/setting"}
+var extensions = []string{"internal/admin", "internal/feature", "internal/keep", "internal/lineage", "internal/setting"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.

@@ -1,0 +1,30 @@
+package keep
+
+import "edged/internal/admin"
+
+// Preview asks what a change of a topic's settings would delete. Any node answers for the whole cluster.
+var Preview = admin.Op[Change, Effect]{Name: "retention.preview", ReadOnly: true}
+
+// Change is a proposed change of a topic's settings, with values as in wire.AlterTopicRequest.
+type Change struct {
+	Topic string            `json:"topic"`
+	Set   map[string]string `json:"set,omitempty"`
+	Unset []string          `json:"unset,omitempty"`
+}
+
+// Effect is what a Change would do.
+type Effect struct {
+	// Records of the Stored ones would be deleted that today's settings keep. That includes those which go only after
+	// they are forwarded, or once the clock is trusted.
+	Records int64 `json:"records"`
+	Stored  int64 `json:"stored"`
+	// OldestMs and NewestMs are their timestamps, in Unix milliseconds; 0 if not known.
+	OldestMs int64 `json:"oldest_ms"`
+	NewestMs int64 `json:"newest_ms"`
+	// Compacts is set if the change turns compaction on. Records does not count the older values of keys.
+	Compacts bool `json:"compacts,omitempty"`
+	// Unknown counts the partitions whose leader did not answer. The other fields leave them out.
+	Unknown int `json:"unknown,omitempty"`
+	// Notes are sentences for the owner: that the automatic size limit ends, or that the time does not fit.
+	Notes []string `json:"notes,omitempty"`
+}
