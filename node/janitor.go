@@ -172,6 +172,7 @@ func (n *Node) saveStateFiles(stored bool) {
 	saves.Save("the last trusted time", stored, n.board.Clock.Save)
 	saves.Save("the arrival times of records", stored, n.retention.SaveArrivals)
 	saves.Save("the wear of the card", true, n.board.Wear.Save)
+	saves.Save("the losses of readers", true, n.progress.Losses().Save)
 	saves.Save("the events", true, n.board.Events.Save)
 }
 

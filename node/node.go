@@ -311,6 +311,7 @@ func (n *Node) openData() (err error) {
 	dir := n.stateDir()
 	n.board.Clock = board.NewClock(n.opts.Wall, n.opts.ClockSynced, n.cfg.ClockAlwaysTrusted(), n.opts.Built, dir)
 	n.board.Events = board.OpenEventLog(dir, n.opts.Wall)
+	n.openLosses()
 	n.health.audit = audit.New(n.auditEvent)
 	if err := n.ident.Damage(); err != nil {
 		n.warnEvent(board.EventDisk, "one of the two copies of the node's identity was damaged and is rewritten from the other: "+inLine(err))
@@ -509,7 +510,7 @@ func (n *Node) stop() error {
 	n.board.Events.Add(board.EventStop, "stopped")
 	// An error here costs no records, and a node that stops cannot retry.
 	_ = errors.Join(n.retention.SaveArrivals(true), n.board.Clock.Save(true), n.retention.SaveTombstones(),
-		n.board.Wear.Save(true), n.board.Events.Save(true))
+		n.board.Wear.Save(true), n.progress.Losses().Save(true), n.board.Events.Save(true))
 	err := n.store.Close()
 	if n.pairing.joining.Load() {
 		return &ReopenError{errors.Join(errJoining, err)}

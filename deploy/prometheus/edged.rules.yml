@@ -70,6 +70,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has lost damaged records; edgectl status names them"
+      - alert: EdgedReaderLostRecords
+        expr: edged_reader_losses > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} dropped records before a reader got them; edgectl status says who lost how many"
       - alert: EdgedDiskFull
         expr: edged_disk_full == 1
         for: 1m

@@ -78,6 +78,7 @@ var arrows = []arrow{
 		tests: []string{"node", "node/config"}, why: "it reads logs as any client does, for the node and for edgectl"},
 	{pkg: "internal/reload", why: "it carries a request and its result, and knows no settings"},
 	{pkg: "internal/late", may: []string{"transport"}, why: "it judges a connection, whatever protocol it carries"},
+	{pkg: "internal/loss", may: []string{"units"}, why: "every package may import it"},
 	{pkg: "internal/parts", why: "it caches any value"},
 	{pkg: "internal/keep", may: []string{"record", "units"}, why: "it decides from numbers, and knows no store"},
 	{pkg: "internal/retention", may: []string{"internal/parts", "internal/progress", "node/board", "node/cluster", "node/serve", "mqtt", "partition", "metadata", "storage", "record"},
@@ -101,7 +102,7 @@ var arrows = []arrow{
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/admin", "internal/feature", "internal/keep", "internal/lineage", "internal/setting"}
+var extensions = []string{"internal/admin", "internal/feature", "internal/keep", "internal/lineage", "internal/loss", "internal/setting"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.

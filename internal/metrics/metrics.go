@@ -82,6 +82,7 @@ func New(src Sources) *Metrics {
 	m.registerHealth()
 	m.registerReplicas()
 	m.registerStalls()
+	m.registerLosses()
 	m.registerTrust()
 	m.registerAudit()
 	m.registerStorage()

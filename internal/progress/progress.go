@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"edged/internal/loss"
 )
 
 // StallAfter is how long a task may be blocked before it counts as stalled.
@@ -81,7 +83,8 @@ type entry struct {
 //
 // Each entry belongs to a running Loop or to the last Set of its kind, so the tasks of the node bound its size.
 type Monitor struct {
-	event func(text string, stalled bool)
+	losses *loss.Ledger
+	event  func(text string, stalled bool)
 
 	mu      sync.Mutex
 	blocked map[key]*entry

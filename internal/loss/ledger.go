@@ -1,0 +1,192 @@
+package loss
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"edged/units"
+)
+
+const (
+	// MaxFileBytes bounds what Save writes.
+	MaxFileBytes = 1 << 20
+	// maxEntries bounds the pairs of reader and topic in a ledger, and maxLines those that the status names.
+	maxEntries, maxLines = 256, 10
+	// shownFor is how long the status shows a loss.
+	shownFor = 24 * time.Hour
+	// eventEvery is the least pause between two events of a loss that goes on. Once its line has ended, that is shownFor.
+	eventEvery = time.Minute
+)
+
+// Config connects a Ledger with its node. Its functions must not call the ledger.
+type Config struct {
+	// Saved is what Write got last, nil if there is nothing.
+	Saved []byte
+	// Write stores the ledger durably.
+	Write func([]byte) error
+	// Event records an event. It must not block.
+	Event func(text string)
+	// Clock returns the time, or zero while the clock is not trusted.
+	Clock func() time.Time
+}
+
+// Entry is the sum of a reader's recent losses in one topic, with the newest cause.
+type Entry struct {
+	Loss
+	// At is the time of the last loss that was not Idle, zero if the clock was not trusted.
+	At time.Time `json:"at,omitzero"`
+	// Ended means that the status no longer shows the entry.
+	Ended bool `json:"ended,omitempty"`
+
+	since       time.Time // At on the monotonic clock, or the start of this process
+	announcedAt time.Time
+	announced   int64 // Count in the last event
+}
+
+// Ledger holds the losses that one node has reported. It is safe for concurrent use.
+type Ledger struct {
+	cfg    Config
+	saving sync.Mutex // held during a write, so that Report does not wait for the disk
+
+	mu      sync.Mutex
+	entries []*Entry // the newest loss is last
+	totals  map[Kind]int64
+	dirty   bool
+}
+
+// Open returns a ledger with the saved entries. It begins empty if they cannot be read: the events still have them.
+func Open(cfg Config) *Ledger {
+	l := &Ledger{cfg: cfg, totals: map[Kind]int64{}}
+	var saved []Entry
+	if json.Unmarshal(cfg.Saved, &saved) == nil {
+		for _, e := range saved[max(0, len(saved)-maxEntries):] {
+			e.since, e.announced = time.Now(), e.Count
+			l.entries = append(l.entries, &e)
+		}
+	}
+	l.cfg.Saved = nil
+	return l
+}
+
+// Report records a loss. It does not block. It does nothing if the ledger is nil or the count is not positive.
+func (l *Ledger) Report(lost Loss) {
+	if l == nil || lost.Count <= 0 {
+		return
+	}
+	lost.Reader, lost.Cause = clip(lost.Reader), clip(lost.Cause)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.totals[lost.Kind] += lost.Count
+	e := l.take(lost)
+	if e == nil || e.Ended && !lost.Idle {
+		e, lost.Idle = &Entry{}, false
+	}
+	if !lost.Idle {
+		e.At, e.since = l.cfg.Clock(), time.Now()
+	}
+	lost.Count, lost.AtMost = lost.Count+e.Count, lost.AtMost || e.AtMost
+	e.Loss = lost
+	l.entries, l.dirty = append(l.entries, e), l.dirty || !e.Ended
+	l.announce(e, false)
+}
+
+// take removes and returns the entry for a loss. If there is none, it makes room for one.
+func (l *Ledger) take(lost Loss) *Entry {
+	for i, e := range l.entries {
+		if e.Kind == lost.Kind && e.Reader == lost.Reader && e.Topic == lost.Topic {
+			l.entries = slices.Delete(l.entries, i, i+1)
+			return e
+		}
+	}
+	if len(l.entries) == maxEntries {
+		i := max(0, slices.IndexFunc(l.entries, func(e *Entry) bool { return e.Ended }))
+		l.announce(l.entries[i], true)
+		l.entries = slices.Delete(l.entries, i, i+1)
+	}
+	return nil
+}
+
+// announce makes an event of an entry that has grown, if one is due or forced.
+func (l *Ledger) announce(e *Entry, force bool) {
+	pause := eventEvery
+	if e.Ended {
+		pause = shownFor
+	}
+	if e.Count == e.announced || !force && time.Since(e.announcedAt) < pause {
+		return
+	}
+	text := e.String()
+	if e.announced > 0 {
+		text += fmt.Sprintf(" (%d since the last event)", e.Count-e.announced)
+	}
+	l.cfg.Event(text)
+	e.announced, e.announcedAt, l.dirty = e.Count, time.Now(), true
+}
+
+// Save ends old entries, makes the events that are due, and writes the ledger if it has changed. With force, no event
+// waits. The node calls it every few seconds.
+func (l *Ledger) Save(force bool) error {
+	l.saving.Lock()
+	defer l.saving.Unlock()
+	content := l.advance(force)
+	if content == nil {
+		return nil
+	}
+	err := l.cfg.Write(content)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.dirty = l.dirty || err != nil
+	return err
+}
+
+// advance returns what Save has to write, or nil.
+func (l *Ledger) advance(force bool) []byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.entries {
+		l.announce(e, force)
+		if !e.Ended && (time.Since(e.since) >= shownFor || !e.At.IsZero() && l.cfg.Clock().Sub(e.At) >= shownFor) {
+			e.Ended, l.dirty = true, true
+		}
+	}
+	if !l.dirty {
+		return nil
+	}
+	l.dirty = false
+	content, _ := json.Marshal(l.entries) // text, numbers and times of a trusted clock
+	return content
+}
+
+// Shown returns the entries that have not ended, newest first.
+func (l *Ledger) Shown() (shown []Entry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range slices.Backward(l.entries) {
+		if !e.Ended {
+			shown = append(shown, *e)
+		}
+	}
+	return shown
+}
+
+// Problems returns the lines for the status.
+func (l *Ledger) Problems() (lines []string) {
+	shown := l.Shown()
+	for _, e := range shown[:min(len(shown), maxLines)] {
+		lines = append(lines, e.String())
+	}
+	if more := len(shown) - maxLines; more > 0 {
+		lines = append(lines, units.Count(more, "more reader")+" lost records; run: edgectl events")
+	}
+	return lines
+}
+
+// Total returns how many records the readers of a kind have lost since Open.
+func (l *Ledger) Total(kind Kind) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.totals[kind]
+}

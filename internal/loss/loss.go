@@ -1,0 +1,72 @@
+// Package loss reports acknowledged records that were dropped before a waiting reader got them (law 16).
+//
+// Whoever drops them calls [Ledger.Report], once. The ledger makes the event, the metric and the line in the status.
+package loss
+
+import (
+	"fmt"
+	"strings"
+
+	"edged/units"
+)
+
+// Kind is a kind of reader. Its values are stored, and are labels of a metric.
+type Kind string
+
+// The kinds of readers.
+const (
+	Session  Kind = "session"
+	Bridge   Kind = "bridge"
+	Upstream Kind = "upstream"
+	Group    Kind = "group"
+)
+
+// Kinds lists all kinds.
+var Kinds = []Kind{Session, Bridge, Upstream, Group}
+
+// Loss says who lost how many records of which topic, and why.
+type Loss struct {
+	Kind Kind `json:"kind"`
+	// Reader is the client id, or the name of the bridge or group. Upstream has none.
+	Reader string `json:"reader,omitempty"`
+	// Topic is the log topic, empty if unknown.
+	Topic string `json:"topic,omitempty"`
+	Count int64  `json:"count"`
+	// AtMost means that Count is an upper bound, because the records were gone before they could be counted.
+	AtMost bool `json:"at_most,omitempty"`
+	// Cause is a clause, with advice if there is any: "its queue was full; raise ...".
+	Cause string `json:"cause"`
+	// Idle means that the reader has read nothing since its last loss, and may be abandoned. Such a loss is counted, but
+	// does not prolong the line in the status.
+	Idle bool `json:"-"`
+}
+
+// String returns the loss as a sentence.
+func (l Loss) String() string {
+	who, what := "upstream", "record"
+	switch l.Kind {
+	case Session:
+		who, what = fmt.Sprintf("MQTT client %q", l.Reader), "message"
+	case Bridge:
+		who, what = fmt.Sprintf("bridge %q", l.Reader), "message"
+	case Group:
+		who = fmt.Sprintf("consumer group %q", l.Reader)
+	}
+	if what = units.Count(l.Count, what); l.AtMost {
+		what = "up to " + what
+	}
+	if l.Topic != "" {
+		what += " of topic " + l.Topic
+	}
+	return fmt.Sprintf("%s lost %s: %s", who, what, l.Cause)
+}
+
+// maxText bounds the name of a reader and a cause, in bytes.
+const maxText = 256
+
+func clip(s string) string {
+	if len(s) > maxText {
+		s = s[:maxText] + "…"
+	}
+	return strings.ToValidUTF8(s, "")
+}
