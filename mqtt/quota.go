@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"strconv"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"edged/client"
+	"edged/internal/keep"
 	"edged/transport/wire"
 )
 
@@ -21,8 +21,6 @@ const (
 	freeShare = 4
 	// totalShare: they get at least this part of the disk. The limit stays when a disk that was full has room again.
 	totalShare = 50
-	// minSizeLimit holds a few messages of the largest size.
-	minSizeLimit = 4 << 20
 	// describeTimeout is how long the first client waits for the nodes to report their disks.
 	describeTimeout = time.Second
 	// maxDescribes bounds the concurrent requests for these reports.
@@ -47,7 +45,7 @@ func sizeLimit(nodes []wire.NodeDescription, topics int) (limit int64, ok bool) 
 	if !ok {
 		return 0, false
 	}
-	return max(room/int64(topics)>>20<<20, minSizeLimit), true
+	return max(room/int64(topics)>>20<<20, keep.MinAutomatic), true
 }
 
 // mappedConfigs returns the settings for one of so many mapped topics.
@@ -58,7 +56,7 @@ func mappedConfigs(ctx context.Context, admin client.Admin, topics int) (map[str
 	}
 	configs := map[string]string{}
 	if limit, ok := sizeLimit(nodes, topics); ok {
-		configs["retention.bytes"] = strconv.FormatInt(limit, 10)
+		configs = keep.AutomaticSettings(limit)
 	}
 	return configs, nil
 }

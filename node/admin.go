@@ -3,6 +3,7 @@ package node
 import (
 	"edged/internal/admin"
 	"edged/internal/backup"
+	"edged/internal/keep"
 	"edged/internal/upgrade"
 )
 
@@ -10,6 +11,8 @@ import (
 func (b nativeBroker) AdminHandlers() []admin.Handler {
 	return []admin.Handler{
 		backup.PauseCompaction.Handle(b.n.retention.PauseCompaction),
+		keep.Explain.Handle(b.n.retention.Explain),
+		keep.Preview.Handle(b.n.retention.Preview),
 		upgrade.Status.Handle(b.n.upgrade.Status),
 		upgrade.Finish.Handle(b.n.upgrade.Finish),
 	}

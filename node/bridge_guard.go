@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/keep"
 	"edged/metadata"
 	"edged/record"
 )
@@ -122,6 +123,5 @@ func (n *Node) keepsForBridges(t *metadata.Topic) bool {
 	if t.Settings[metadata.UpstreamFull] != "" {
 		return t.Configs.UpstreamKeeps
 	}
-	rules, _ := n.cfg.MQTTRules() // the node does not start with invalid rules
-	return t.Configs.RetentionBytes != metadata.Unlimited && slices.Contains(rules.Topics(), t.Name)
+	return (t.Configs.RetentionBytes != metadata.Unlimited || keep.Automatic(t.Settings) > 0) && retentionDeps{n}.Mapped(t.Name)
 }

@@ -181,6 +181,7 @@ func (n *Node) diskProblems() (out []string) {
 		out = append(out, text)
 	}
 	out = append(out, n.scrubProblems()...)
+	out = append(out, n.retention.Problems()...)
 	if n.board.Wear.Distrusted() {
 		out = append(out, partition.ErrLostWrites.Error()+": after a power cut it had less than before; replace it")
 	}

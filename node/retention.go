@@ -2,11 +2,15 @@ package node
 
 import (
 	"context"
+	"slices"
 
+	"edged/internal/keep"
 	"edged/internal/retention"
 	"edged/metadata"
 	"edged/record"
 )
+
+const opRetentionSurvey byte = 77 // keep.Change -> retention.Survey; older software refuses it
 
 // openRetention makes the owner of retention, disk room and compaction. The store must be open.
 func (n *Node) openRetention() {
@@ -32,6 +36,18 @@ func (d retentionDeps) SentByBridges(t *metadata.Topic, number int) record.Offse
 }
 
 func (d retentionDeps) KeepsForBridges(t *metadata.Topic) bool { return d.n.keepsForBridges(t) }
+
+func (d retentionDeps) RetentionPercent() int64 { return int64(d.n.live.Load().RetentionPercent) }
+
+func (d retentionDeps) Mapped(topic string) bool {
+	rules, _ := d.n.cfg.MQTTRules() // the node does not start with invalid rules
+	return slices.Contains(rules.Topics(), topic)
+}
+
+func (d retentionDeps) Survey(ctx context.Context, to record.NodeID, c keep.Change) (s retention.Survey, err error) {
+	err = d.n.call(ctx, to, opRetentionSurvey, c, &s)
+	return s, err
+}
 
 func (d retentionDeps) Trim(ctx context.Context, to record.NodeID, req retention.TrimRequest) error {
 	return d.n.call(ctx, to, opTrim, req, &struct{}{})
@@ -72,6 +88,11 @@ func (n *Node) retentionCall(from record.NodeID, op byte, body []byte) (answer a
 		}
 		if err == nil {
 			n.catchUp.segmentFetched(from)
+		}
+	case opRetentionSurvey:
+		var c keep.Change
+		if err = decodeBody(body, &c); err == nil {
+			answer, err = n.retention.HandleSurvey(c)
 		}
 	case opCompacted:
 		var g record.GroupID

@@ -180,7 +180,7 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer, err = h.n.handleStandAside(from, body)
 	case opLagging:
 		answer, err = h.n.handleLagReport(from, body)
-	case opTrim, opShortage, opSegment, opCompacted:
+	case opTrim, opShortage, opSegment, opCompacted, opRetentionSurvey:
 		answer, err = h.n.retentionCall(from.Node, op, body)
 	case opForward:
 		var call serve.ForwardedSwap

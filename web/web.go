@@ -23,6 +23,7 @@ package web
 
 import (
 	"context"
+	"edged/internal/keep"
 	"edged/internal/keys"
 	"encoding/json"
 	"errors"
@@ -176,25 +177,34 @@ const (
 	statusMaxAge  = time.Second
 )
 
+// clusterState is the answer of api/cluster.
+type clusterState struct {
+	*site.Site
+	Retention []keep.Line `json:"retention,omitempty"`
+}
+
 // statusCache holds the last state of the cluster, or the error of collecting it.
 type statusCache struct {
 	sync.Mutex
-	at   time.Time
-	site *site.Site
-	err  error
+	at    time.Time
+	state clusterState
+	err   error
 }
 
 // get returns the cached state, and collects it again if it is old. Concurrent callers wait for one collection.
-func (l *statusCache) get(ctx context.Context, admin client.Admin) (*site.Site, error) {
+func (l *statusCache) get(ctx context.Context, admin client.Admin) (clusterState, error) {
 	l.Lock()
 	defer l.Unlock()
 	if time.Since(l.at) > statusMaxAge {
 		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
-		l.site, l.err = site.Look(ctx, admin)
+		var lines sync.WaitGroup
+		lines.Go(func() { l.state.Retention = keep.Lines(ctx, admin) })
+		l.state.Site, l.err = site.Look(ctx, admin)
+		lines.Wait()
 		l.at = time.Now()
 	}
-	return l.site, l.err
+	return l.state, l.err
 }
 
 func (s *Server) cluster(w http.ResponseWriter, _ *http.Request) {
@@ -203,7 +213,8 @@ func (s *Server) cluster(w http.ResponseWriter, _ *http.Request) {
 		s.fail(w, "", err)
 		return
 	}
-	answer(w, http.StatusOK, seen.ForPeople())
+	seen.Site = seen.ForPeople()
+	answer(w, http.StatusOK, seen)
 }
 
 // topicInfo is one topic, for programs.

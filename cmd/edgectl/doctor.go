@@ -245,6 +245,7 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 		seen[i].check(f, names, down)
 	}
 	checkGrowth(ctx, f, cl, seen)
+	checkRetention(ctx, f, cl)
 	checkPorts(f, seen)
 	checkIdentities(f, md.Nodes, names)
 	checkVersionsAndLeader(f, md, site.CheckPair(st.Pair, md.Nodes, descriptions(seen)), seen, names)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/keep"
 	"edged/internal/upgrade"
 	"edged/record"
 	"edged/site"
@@ -36,6 +37,8 @@ type statusReport struct {
 	Others    []nodeProblem     `json:"other_problems"` // of the other nodes that answer
 	// Upgrade is there while an upgrade is not finished.
 	Upgrade *upgrade.State `json:"upgrade,omitempty"`
+	// Retention says how far back each topic reaches.
+	Retention []keep.Line `json:"retention,omitempty"`
 }
 
 // nodeProblem is a problem of one node.
@@ -96,9 +99,10 @@ func status(c *cli.Context) error {
 		st.Pair = site.CheckPair(st.Pair, md.Nodes, described)
 		disks, others := diskProblems(described), otherProblems(md.Nodes, described, node.ID)
 		unfinished := unfinishedUpgrade(ctx, cl)
+		reaches := keep.Lines(ctx, cl)
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, statusReport{st, node.ID, node.DataBytes, node.DiskFree, node.Device,
-				disks, append([]string{}, node.Problems...), others, unfinished})
+				disks, append([]string{}, node.Problems...), others, unfinished, reaches})
 		}
 		names := namesOf(md.Nodes)
 		t := newTable("cluster", fmt.Sprintf("%s (%s)", orDash(st.Cluster), orDash(st.ClusterID)))
@@ -125,6 +129,7 @@ func status(c *cli.Context) error {
 		}
 		t.row("answered by", names.of(node.ID))
 		deviceRows(t, node)
+		retentionRows(t, reaches)
 		for _, d := range disks {
 			if d.Node != node.ID {
 				t.row("disk of "+names.of(d.Node), d.text())

@@ -1,6 +1,11 @@
 package keep
 
-import "edged/internal/admin"
+import (
+	"context"
+	"time"
+
+	"edged/internal/admin"
+)
 
 // Preview asks what a change of a topic's settings would delete. Any node answers for the whole cluster.
 var Preview = admin.Op[Change, Effect]{Name: "retention.preview", ReadOnly: true}
@@ -27,4 +32,28 @@ type Effect struct {
 	Unknown int `json:"unknown,omitempty"`
 	// Notes are sentences for the owner: that the automatic size limit ends, or that the time does not fit.
 	Notes []string `json:"notes,omitempty"`
+}
+
+// Explain asks for the Line of each topic of users. Any node answers for the whole cluster.
+var Explain = admin.Op[struct{}, []Line]{Name: "retention.explain", ReadOnly: true}
+
+// Line says how far back a topic reaches. See Reach for the numbers.
+type Line struct {
+	Topic  string `json:"topic"`
+	AgeMs  int64  `json:"age_ms"`
+	FitsMs int64  `json:"fits_ms"`
+	Binds  Limit  `json:"limit"`
+	Text   string `json:"text"`             // continues the name of the topic
+	Advice string `json:"advice,omitempty"` // if the owner's time does not fit
+}
+
+const linesTimeout = 2 * time.Second
+
+// Lines calls Explain through a client.Admin. The lines add to a report, so a node that is older, slow or refuses gives
+// none.
+func Lines(ctx context.Context, client any) []Line {
+	ctx, cancel := context.WithTimeout(ctx, linesTimeout)
+	defer cancel()
+	lines, _ := Explain.Call(ctx, client, struct{}{})
+	return lines
 }

@@ -1,7 +1,10 @@
-// Package retention decides which records a node deletes, and keeps room on its disk.
+// Package retention deletes the records that package keep gives up, and keeps room on the disk of a node.
 //
 //	retention.go      retention.ms and retention.bytes of a topic
-//	trim.go           retention-percent, the node's limit over all topics
+//	measure.go        the inputs of keep.Decide
+//	explain.go        previews, and how far back topics reach
+//	early.go          warnings that records go before the owner's time
+//	trim.go           deletion for disk space
 //	disk.go           the free space that the node keeps, and giving space back
 //	pace.go           runs retention early while the disk fills fast
 //	growth.go         how fast each replica grows
@@ -19,6 +22,7 @@ import (
 	"log/slog"
 	"time"
 
+	"edged/internal/keep"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/cluster"
@@ -51,6 +55,10 @@ type Node interface {
 	SentByBridges(t *metadata.Topic, number int) record.Offset
 	// KeepsForBridges reports whether the size limits of a topic wait for its bridges.
 	KeepsForBridges(t *metadata.Topic) bool
+	// Mapped reports whether MQTT stores messages in a topic.
+	Mapped(topic string) bool
+	// RetentionPercent returns the setting retention-percent.
+	RetentionPercent() int64
 	// WakeJanitor asks for a run of the janitor now. It must not block.
 	WakeJanitor()
 	// Go starts a goroutine that the node waits for when it stops.
@@ -62,6 +70,7 @@ type Peers interface {
 	Trim(ctx context.Context, to record.NodeID, req TrimRequest) error
 	Shortage(ctx context.Context, to record.NodeID, report Shortage) (Relief, error)
 	Segment(ctx context.Context, to record.NodeID, req SegmentRequest) (SegmentPart, error)
+	Survey(ctx context.Context, to record.NodeID, c keep.Change) (Survey, error)
 	Progress(ctx context.Context, to record.NodeID, g record.GroupID) (CompactionProgress, error)
 }
 
@@ -99,6 +108,8 @@ type Manager struct {
 	reclaiming  reclaiming
 	pace        pace
 	growth      growth
+	appends     growth // of the end offsets
+	warnings    warnings
 	shortages   shortages
 	compactor   *compactor
 }
@@ -112,7 +123,8 @@ func New(ctx context.Context, cfg Config) *Manager {
 	m := &Manager{
 		ctx: ctx, node: cfg.Node, peers: cfg.Peers, view: cfg.View, store: cfg.Store, board: cfg.Board, log: cfg.Logger,
 		started: cfg.Started, wall: cfg.Wall, ages: board.OpenAges(cfg.Dir, ends),
-		growth: growth{of: map[record.GroupID][2]sizeSample{}},
+		growth: growth{of: map[record.GroupID][2]sizeSample{}}, appends: growth{of: map[record.GroupID][2]sizeSample{}},
+		warnings: warnings{of: map[string]warning{}},
 	}
 	m.compactor = newCompactor(m, cfg)
 	return m

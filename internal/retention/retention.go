@@ -6,10 +6,9 @@ import (
 	"math"
 	"time"
 
+	"edged/internal/keep"
 	"edged/internal/progress"
 	"edged/metadata"
-	"edged/node/board"
-	"edged/node/serve"
 	"edged/partition"
 	"edged/record"
 )
@@ -35,11 +34,13 @@ func (m *Manager) Apply(now time.Time) {
 		exists := func(g record.GroupID) bool { _, ok := picture.Group(g); return ok }
 		ages.Retain(exists)
 		m.growth.retain(exists)
+		m.appends.retain(exists)
 	}
+	m.watchReach()
 	smallest := int64(math.MaxInt64)
 	for _, t := range picture.Topics() {
-		c := serve.ConfigsInForce(t)
-		if c.Cleanup == metadata.CleanupCompact {
+		policy := policyOf(m.node, t)
+		if policy.CompactOnly {
 			continue // only compaction deletes its records
 		}
 		for i, p := range t.Partitions {
@@ -47,15 +48,16 @@ func (m *Manager) Apply(now time.Time) {
 			if part == nil {
 				continue
 			}
-			if c.RetentionBytes != metadata.Unlimited {
-				smallest = min(smallest, c.RetentionBytes)
+			if policy.Bytes != keep.Unlimited {
+				smallest = min(smallest, policy.Bytes)
 			}
 			m.growth.note(p.Group, m.sampleSize(p.Group))
-			if c.RetentionMs != metadata.Unlimited {
-				ages.Note(p.Group, time.Since(m.started), part.HighWatermark(), c.RetentionMs)
+			m.appends.note(p.Group, m.sampleEnd(part))
+			if policy.Ms != keep.Unlimited {
+				ages.Note(p.Group, time.Since(m.started), part.HighWatermark(), policy.Ms)
 			}
 			if part.View().Role == partition.RoleLeader && part.HighWatermark() > part.LogStart() {
-				m.retain(t, i, part, now)
+				m.retain(t, i, policy, part, now)
 			}
 		}
 	}
@@ -63,28 +65,38 @@ func (m *Manager) Apply(now time.Time) {
 }
 
 // retain applies the limits of a topic to one partition that this node leads.
-func (m *Manager) retain(t *metadata.Topic, number int, part *partition.Partition, now time.Time) {
-	c, g, start := serve.ConfigsInForce(t), part.Group, part.LogStart()
-	bySize, sizeErr := m.keepBySize(part, c.RetentionBytes)
-	byTime, timeErr := m.keepByTime(part, now, c.RetentionMs)
-	aged := min(byTime, m.node.ArrivedUpstream(t, number))
-	if aged > start {
-		aged = min(aged, m.node.SentByBridges(t, number))
-	}
-	keep := aged
-	if bySize > start {
-		keep = max(keep, m.sizeLimitUpTo(t, number, bySize))
-	}
-	switch err := errors.Join(sizeErr, timeErr); {
-	case keep > start:
-		m.moveLogStart(g, keep, c.RetentionBytes)
+func (m *Manager) retain(t *metadata.Topic, number int, p keep.Policy, part *partition.Partition, now time.Time) {
+	g := part.Group
+	l, err := measure(m.store, g, p, keep.Log{
+		Start: part.LogStart(), End: part.HighWatermark(),
+		Settled: m.ages.OldBefore(g, time.Since(m.started), p.Ms), ClockTrusted: m.board.Clock.MayDelete(),
+	}, now.UnixMilli())
+	switch wanted, moved := m.enforce(t, number, p, l); {
+	case moved:
 	case err != nil:
 		m.reportBlocked(g, err, checkDisk)
-	case max(bySize, byTime) > start && m.board.Disk.Full(): // with room, waiting for the upstream is what the topic asks for
+	case wanted && m.board.Disk.Full(): // with room, waiting for the upstream is what the topic asks for
 		m.reportBlocked(g, errNotForwarded, "restore the upstream or the bridge, or free space")
-	case !m.board.Clock.Trusted() && m.expiredByArrival(g, c.RetentionMs) > start:
+	case !m.board.Clock.Trusted() && m.expiredByArrival(g, p.Ms) > l.Start:
 		m.reportBlocked(g, fmt.Errorf("records are older than retention.ms, but %w", m.clockError()), checkClock)
 	}
+}
+
+// enforce does what keep.Decide says. It reports whether a limit wants records to go, and whether any do.
+func (m *Manager) enforce(t *metadata.Topic, number int, p keep.Policy, l keep.Log) (wanted, moved bool) {
+	want := keep.Decide(p, l, keep.NoHolds())
+	if want.By == keep.NoLimit {
+		return false, false // to ask for the holds may cost requests
+	}
+	d := keep.Decide(p, l, holdsOn(m.node, t, number))
+	if d.By == keep.NoLimit {
+		return true, false
+	}
+	if p.AsksForTime() && (d.By == keep.BySize || d.By == keep.ByDisk) { // a burst can outrun watchReach
+		m.warn(keep.Reach{Topic: t.Name, Policy: p, FitsMs: keep.Unlimited, Binds: d.By, Trims: m.node.RetentionPercent() > 0, Early: true})
+	}
+	m.moveLogStart(t.Partitions[number].Group, d, p.Bytes)
+	return true, true
 }
 
 func (m *Manager) reportBlocked(g record.GroupID, err error, advice string) {
@@ -110,48 +122,16 @@ func (m *Manager) expiredByArrival(g record.GroupID, retention int64) record.Off
 	return -1
 }
 
-// keepBySize returns the first offset to keep within limit bytes, -1 if everything stays.
-func (m *Manager) keepBySize(part *partition.Partition, limit int64) (record.Offset, error) {
-	if limit == metadata.Unlimited {
-		return -1, nil
-	}
-	keep, ok, err := m.store.FindRetentionPoint(part.Group, 0, limit, part.HighWatermark())
-	if !ok {
-		return -1, err
-	}
-	return keep, nil
-}
-
-// keepByTime returns the first offset to keep by age, -1 if nothing is old. Age is what the timestamps say, unless they
-// cannot be right. With a clock that is not trusted, or has just stepped, nothing is old. A record with a timestamp of a
-// clock that was never set is not old before a later record is. Records that arrived less than the retention ago stay,
-// whatever happened to the clocks.
-func (m *Manager) keepByTime(part *partition.Partition, now time.Time, retention int64) (record.Offset, error) {
-	if retention == metadata.Unlimited || !m.board.Clock.MayDelete() {
-		return -1, nil
-	}
-	g, high := part.Group, part.HighWatermark()
-	keep, ok, err := m.store.FindRetentionPoint(g, max(now.UnixMilli()-retention, 0), -1, high)
-	if !ok {
-		return -1, err
-	}
-	stamped, _, ok, err := m.store.OffsetForTime(g, board.EarliestTime.UnixMilli(), high)
-	if err != nil || !ok || keep <= stamped {
-		return -1, err
-	}
-	return min(keep, m.ages.OldBefore(g, time.Since(m.started), retention)), nil
-}
-
 // moveLogStart proposes a new log start. It waits for followers that are in sync and still need the records, unless the
 // partition has grown to twice its limit or this disk is full.
-func (m *Manager) moveLogStart(g record.GroupID, keep record.Offset, limit int64) {
-	base, err := m.store.BaseAt(g, keep)
+func (m *Manager) moveLogStart(g record.GroupID, d keep.Decision, limit int64) {
+	base, err := m.store.BaseAt(g, d.Start)
 	if err != nil {
 		m.reportBlocked(g, err, checkDisk)
 		return
 	}
 	m.view.Host().MoveLogStart(&partition.LogStartRequest{
-		Group: g, Index: base.Index + 1, Base: base.NextOffset, Offset: keep,
+		Group: g, Index: base.Index + 1, Base: base.NextOffset, Offset: d.Start,
 		Force: limit > 0 && m.store.Size(g)/2 > limit || m.board.Disk.Full(),
 		Done: func(err error) {
 			if err != nil {
@@ -161,18 +141,6 @@ func (m *Manager) moveLogStart(g record.GroupID, keep record.Offset, limit int64
 			}
 		},
 	})
-}
-
-// sizeLimitUpTo returns the offset up to which a size limit may delete: keep, or less if the topic retains records
-// until they are forwarded.
-func (m *Manager) sizeLimitUpTo(t *metadata.Topic, number int, keep record.Offset) record.Offset {
-	if serve.ConfigsInForce(t).UpstreamKeeps {
-		keep = min(keep, m.node.ArrivedUpstream(t, number))
-	}
-	if m.node.KeepsForBridges(t) {
-		keep = min(keep, m.node.SentByBridges(t, number))
-	}
-	return keep
 }
 
 // RetentionBlocked returns the partitions whose log start could not be moved lately.

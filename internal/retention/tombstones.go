@@ -133,13 +133,25 @@ func (c *compactor) compactedEverywhere(g record.GroupID) record.Offset {
 	}
 	ctx, cancel := context.WithTimeout(c.m.ctx, callTimeout) // a replica that hangs delays the tombstones, not the pass
 	defer cancel()
-	to, led := own.To, own.Leads
+	var others []CompactionProgress
 	for _, r := range own.Replicas {
 		if r.Node() == c.m.view.Self() {
 			continue
 		}
 		other, err := c.m.peers.Progress(ctx, r.Node(), g)
-		if err != nil || !slices.Equal(other.Replicas, own.Replicas) {
+		if err != nil {
+			return 0
+		}
+		others = append(others, other)
+	}
+	return leastProgress(own, others)
+}
+
+// leastProgress decides for compactedEverywhere, from the answers of all replicas.
+func leastProgress(own CompactionProgress, others []CompactionProgress) record.Offset {
+	to, led := own.To, own.Leads
+	for _, other := range others {
+		if !slices.Equal(other.Replicas, own.Replicas) {
 			return 0
 		}
 		to, led = min(to, other.To), led || other.Leads

@@ -26,7 +26,7 @@ func (b Native) CreateTopic(ctx context.Context, req wire.CreateTopicRequest) (w
 	}
 	cmd := &metadata.CreateTopic{
 		Name: req.Name, ID: record.NewTopicID(), Partitions: max(req.Partitions, 1), Replication: req.Replication,
-		Configs: req.Configs, Created: srv.Wall().UnixMilli(),
+		Configs: srv.createdSettings(req.Name, req.Configs), Created: srv.Wall().UnixMilli(),
 	}
 	if req.Partitions < 0 {
 		return wire.CreateTopicResponse{}, fmt.Errorf("%d partitions: %w", req.Partitions, record.ErrInvalidRequest)
@@ -181,7 +181,7 @@ func (b Native) AlterTopic(ctx context.Context, req wire.AlterTopicRequest) erro
 		}
 	}
 	cmd := &metadata.AlterTopic{Name: t.Name, ID: t.ID, Set: req.Set, Unset: req.Unset, Partitions: req.Partitions}
-	srv.protectUnforwarded(t, cmd)
+	srv.completeAlter(t, cmd)
 	if err := guardStateAlter(t, cmd); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func (b kafkaBroker) CreateTopic(ctx context.Context, req kafka.CreateTopic) (ka
 	}
 	cmd := &metadata.CreateTopic{
 		Name: req.Name, ID: record.NewTopicID(), Partitions: req.Partitions, Replication: max(req.Replication, metadata.AutoReplication),
-		Configs: req.Configs, Created: srv.Wall().UnixMilli(), Assignments: req.Assignments,
+		Configs: srv.createdSettings(req.Name, req.Configs), Created: srv.Wall().UnixMilli(), Assignments: req.Assignments,
 	}
 	if req.Partitions < 0 {
 		cmd.Partitions = int32(srv.defaultPartitions())
@@ -141,7 +141,7 @@ func (b kafkaBroker) AlterTopic(ctx context.Context, req kafka.AlterTopic) error
 	}
 	// An unknown name to unset counts as unset.
 	cmd := &metadata.AlterTopic{Name: t.Name, ID: t.ID, Set: req.Set, Unset: req.Unset}
-	srv.protectUnforwarded(t, cmd)
+	srv.completeAlter(t, cmd)
 	if err := guardStateAlter(t, cmd); err != nil {
 		return err
 	}

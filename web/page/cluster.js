@@ -90,6 +90,8 @@ function topics(c) {
     return [td, make("td", number(t.records), "n wide"), make("td", rate < 0 ? "–" : number(Math.round(rate)), "n wide"),
       make("td", number(t.partitions), "n wide"), make("td", bytes(t.bytes ?? -1), "n"), oldest(t), make("td", retention(t), "n")];
   });
+  const listed = new Set(list.map(t => t.name));
+  $("reach").replaceChildren(...(c.retention ?? []).filter(l => listed.has(l.topic)).map(l => make("p", l.topic + " " + l.text + ".")));
 }
 function oldest(t) {
   const td = make("td", t.oldest > 0 ? duration(Date.now() - t.oldest) : "–", "n");

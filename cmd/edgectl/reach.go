@@ -1,0 +1,26 @@
+package main
+
+import (
+	"context"
+
+	"edged/client"
+	"edged/internal/keep"
+)
+
+// retentionRows adds how far back each topic reaches.
+func retentionRows(t *table, lines []keep.Line) {
+	for _, l := range lines {
+		t.row("retention", l.Topic+" "+l.Text)
+	}
+}
+
+// checkRetention says how far back each topic reaches, and warns if the owner's time does not fit.
+func checkRetention(ctx context.Context, f *findings, cl client.Admin) {
+	for _, l := range keep.Lines(ctx, cl) {
+		verdict := verdictOK
+		if l.Advice != "" {
+			verdict = verdictWarning
+		}
+		f.add("retention", "cluster", verdict, "topic "+l.Topic+" "+l.Text, l.Advice)
+	}
+}
