@@ -4,6 +4,7 @@ import (
 	"edged/internal/admin"
 	"edged/internal/backup"
 	"edged/internal/keep"
+	"edged/internal/loss"
 	"edged/internal/upgrade"
 )
 
@@ -13,6 +14,8 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		backup.PauseCompaction.Handle(b.n.retention.PauseCompaction),
 		keep.Explain.Handle(b.n.retention.Explain),
 		keep.Preview.Handle(b.n.retention.Preview),
+		loss.List.Handle(b.n.allLosses(false)),
+		loss.Clear.Handle(b.n.allLosses(true)),
 		upgrade.Status.Handle(b.n.upgrade.Status),
 		upgrade.Finish.Handle(b.n.upgrade.Finish),
 	}

@@ -1,9 +1,15 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"io"
 
 	"edged/internal/loss"
+	"edged/internal/unread"
+	"edged/metadata"
+	"edged/partition"
+	"edged/record"
 )
 
 const (
@@ -11,7 +17,7 @@ const (
 	eventLoss  = "loss" // the kind of event
 )
 
-// openLosses opens the ledger of what readers have lost.
+// openLosses opens the ledger of what readers have lost. The store must be open.
 func (n *Node) openLosses() {
 	var saved []byte
 	if f, err := n.fs().Open(n.fs().PathJoin(n.cfg.DataDir, lossesFile)); err == nil {
@@ -26,4 +32,71 @@ func (n *Node) openLosses() {
 			n.janitor.wake() // which saves the ledger
 		},
 	}))
+	n.unread = &unread.Counter{Node: unreadDeps{n}, View: n.view, Store: n.store, Ledger: n.progress.Losses()}
+}
+
+// unreadDeps implements unread.Node.
+type unreadDeps struct{ n *Node }
+
+func (d unreadDeps) Groups() unread.Groups { return d.n.serve.KafkaGroups().(unread.Groups) }
+func (d unreadDeps) Event(text string)     { d.n.warnEvent(eventLoss, text) }
+
+func (d unreadDeps) Call(ctx context.Context, to record.NodeID, op byte, body, into any) error {
+	return d.n.call(ctx, to, op, body, into)
+}
+
+func (d brokerDeps) MoveLogStart(ctx context.Context, r *partition.LogStartRequest, cause string) {
+	d.n.unread.MoveLogStart(ctx, r, cause)
+}
+
+func (d brokerDeps) DeleteTopic(ctx context.Context, t *metadata.Topic, remove func() error) error {
+	return d.n.unread.DeleteTopic(ctx, t, remove)
+}
+
+const opLosses byte = 82 // whether to clear them -> []loss.Entry; older software refuses it
+
+// lossCall serves the calls of other nodes about losses.
+func (n *Node) lossCall(ctx context.Context, op byte, body []byte) (any, error) {
+	if op == opLosses {
+		var end bool
+		if err := decodeBody(body, &end); err != nil {
+			return nil, err
+		}
+		return n.ownLosses(end), nil
+	}
+	var g record.GroupID
+	if err := decodeBody(body, &g); err != nil {
+		return nil, err
+	}
+	if op == unread.OpTally {
+		return n.unread.HandleTally(ctx, g)
+	}
+	return n.unread.HandleCommits(g)
+}
+
+func (n *Node) ownLosses(end bool) []loss.Entry {
+	if !end {
+		return n.progress.Losses().Shown()
+	}
+	defer n.janitor.wake()
+	return n.progress.Losses().End()
+}
+
+// allLosses returns the handler of loss.List, or with end that of loss.Clear.
+func (n *Node) allLosses(end bool) func(context.Context, struct{}) (loss.Listing, error) {
+	return func(ctx context.Context, _ struct{}) (loss.Listing, error) {
+		all := loss.Listing{Losses: []loss.Entry{}}
+		for _, node := range n.view.Picture().NodesSorted() {
+			var entries []loss.Entry
+			call, cancel := context.WithTimeout(ctx, callTimeout)
+			if node.ID == n.view.Self() {
+				entries = n.ownLosses(end)
+			} else if err := n.call(call, node.ID, opLosses, end, &entries); err != nil && !errors.Is(err, record.ErrUnsupported) {
+				all.Unanswered = append(all.Unanswered, node.Name)
+			}
+			cancel()
+			all.Losses = append(all.Losses, entries...)
+		}
+		return all, nil
+	}
 }

@@ -25,6 +25,7 @@ import (
 	"edged/internal/resync"
 	"edged/internal/retention"
 	"edged/internal/split"
+	"edged/internal/unread"
 	"edged/internal/upgrade"
 	"edged/metadata"
 	"edged/node/board"
@@ -112,6 +113,7 @@ type Node struct {
 	resync    *resync.Tracker
 	progress  *progress.Monitor
 	split     *split.Guard
+	unread    *unread.Counter
 	upgrade   *upgrade.Gate
 
 	member     membership
@@ -311,7 +313,6 @@ func (n *Node) openData() (err error) {
 	dir := n.stateDir()
 	n.board.Clock = board.NewClock(n.opts.Wall, n.opts.ClockSynced, n.cfg.ClockAlwaysTrusted(), n.opts.Built, dir)
 	n.board.Events = board.OpenEventLog(dir, n.opts.Wall)
-	n.openLosses()
 	n.health.audit = audit.New(n.auditEvent)
 	if err := n.ident.Damage(); err != nil {
 		n.warnEvent(board.EventDisk, "one of the two copies of the node's identity was damaged and is rewritten from the other: "+inLine(err))
@@ -339,6 +340,7 @@ func (n *Node) openData() (err error) {
 		m := n.store.Metrics()
 		return m.WALBytesWritten + m.DataBytesWritten + m.FlushBytesWritten + m.CompactBytesWritten, m.PayloadBytes
 	})
+	n.openLosses()
 	n.openRetention()
 	n.openUpgrade()
 	return nil

@@ -12,6 +12,7 @@ import (
 	"edged/gossip"
 	"edged/internal/resync"
 	"edged/internal/split"
+	"edged/internal/unread"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/serve"
@@ -203,6 +204,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer, err = h.n.splitCall(op, body)
 	case opSalvage:
 		answer, err = h.n.handleSalvage(body)
+	case opLosses, unread.OpCommits, unread.OpTally:
+		answer, err = h.n.lossCall(ctx, op, body)
 	case opProofs:
 		answer = h.n.ports.trust.Proofs()
 	case opUpgrade:

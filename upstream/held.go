@@ -166,7 +166,8 @@ func (w *worker) setHeldAside(ctx context.Context, pos position) error {
 	if err != nil {
 		return err
 	}
-	if w.f.missing.Add(n); w.refusals.held.from == pos.from {
+	w.countMissing(n, false, "they were refused, and are in topic __set_aside")
+	if w.refusals.held.from == pos.from {
 		w.refusals.held = heldRun{}
 	}
 	return nil
@@ -181,7 +182,7 @@ func (w *worker) setAside(ctx context.Context, from, to record.Offset, cause str
 			log, err = outOfRange.log, outOfRange.error
 		}
 		if errors.Is(err, record.ErrOffsetOutOfRange) && from < log.Start { // deleted since their refusal
-			w.reportGaps(offsetGap{from, min(to, log.Start), "were refused and then deleted"})
+			w.reportGaps(offsetGap{from, min(to, log.Start), "were refused and then deleted", true})
 			from = log.Start
 			continue
 		}

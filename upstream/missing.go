@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/loss"
 	"edged/record"
 )
 
@@ -24,6 +25,7 @@ type missing struct {
 type offsetGap struct {
 	from, to record.Offset // to is not part of it
 	why      string        // follows "offsets 1 to 2 of a/0"
+	dropped  bool          // the source no longer has the records
 }
 
 // appendMissing appends the record that names the skipped offsets of a position.
@@ -54,10 +56,23 @@ func (w *worker) source() string {
 	return w.tp.String()
 }
 
+// countMissing counts the records that the worker passes over, and reports the loss. The local log has reported those
+// that it dropped itself, at that time. Of records that upstream has dropped, only the offsets are known.
+func (w *worker) countMissing(count int64, dropped bool, cause string) {
+	w.f.missing.Add(count)
+	lost := loss.Loss{Kind: loss.Upstream, Topic: w.tp.Topic, Count: count, AtMost: dropped, Cause: cause}
+	if w.target.Down {
+		lost.Kind = loss.Download
+	} else if dropped {
+		return
+	}
+	w.f.cfg.Progress.Losses().Report(lost)
+}
+
 // reportGaps counts the records of gaps as missing, and names them in events.
 func (w *worker) reportGaps(gaps ...offsetGap) {
 	for _, h := range gaps {
-		w.f.missing.Add(int64(h.to - h.from))
+		w.countMissing(int64(h.to-h.from), h.dropped, "they "+h.why)
 		w.f.cfg.Tell(fmt.Sprintf("offsets %d to %d of %s %s and are not forwarded", h.from, h.to-1, w.source(), h.why), false)
 	}
 }
@@ -81,16 +96,18 @@ func (w *worker) skipGap(ctx context.Context, pos position, gap offsetGap) error
 
 // skipDeleted moves w.pos into the source, which does not have its offset: to the start after retention, or to the end
 // if the log is shorter than the position.
-func (w *worker) skipDeleted(outOfRange *outOfRangeError) error {
+func (w *worker) skipDeleted(ctx context.Context, outOfRange *outOfRangeError) error {
 	log, pos := outOfRange.log, w.pos.withoutProducer()
 	switch {
 	case pos.from < log.Start:
-		w.f.missing.Add(int64(log.Start - pos.from))
-		w.f.cfg.Tell(fmt.Sprintf(w.dir.messages().gone, w.tp, pos.from, log.Start-1), false)
-		if !w.target.Down {
-			pos.Lost += int64(log.Start - pos.from)
+		from := pos.from
+		if pos.from = log.Start; !w.target.Down {
+			pos.Lost += int64(log.Start - from)
+		} else if err := w.saveCheckpoint(ctx, pos.withdrawn()); err != nil { // or the next worker would report them again
+			return err
 		}
-		pos.from = log.Start
+		w.countMissing(int64(log.Start-from), true, "they were deleted there; raise the retention upstream")
+		w.f.cfg.Tell(fmt.Sprintf(w.dir.messages().gone, w.tp, from, log.Start-1), false)
 	case pos.from <= log.End: // the log has changed during the read
 		return outOfRange
 	case w.target.Down && pos.SourceID == "": // without topic ids, this is the only sign of a new topic

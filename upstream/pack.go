@@ -144,7 +144,7 @@ func (w *worker) add(p *draft, batch record.Batch, until, end record.Offset) (fu
 			return true, nil
 		case undecodable:
 			// The checksum is right, so the producer has sent these bytes and no replica has better ones.
-			return p.leaveOut(offsetGap{max(p.next, base), batch.NextOffset(), fmt.Sprintf("cannot be decoded (%v)", err)}), nil
+			return p.leaveOut(offsetGap{max(p.next, base), batch.NextOffset(), fmt.Sprintf("cannot be decoded (%v)", err), batch.IsLost()}), nil
 		case err != nil:
 			return false, err
 		case end >= 0 && r.Offset >= end:
@@ -157,7 +157,7 @@ func (w *worker) add(p *draft, batch record.Batch, until, end record.Offset) (fu
 		case end < 0 && p.next > p.from && w.fills(p, r.Record):
 			return true, nil
 		case r.Omitted || !w.appendRecord(p, r.Record):
-			if p.leaveOut(offsetGap{r.Offset, r.Offset + 1, fmt.Sprintf("are too large to be read (%d bytes)", r.Size)}) {
+			if p.leaveOut(offsetGap{r.Offset, r.Offset + 1, fmt.Sprintf("are too large to be read (%d bytes)", r.Size), false}) {
 				return true, nil
 			}
 		default:

@@ -153,7 +153,7 @@ func (w *worker) followChange(ctx context.Context, remote remoteTopic) error {
 // followRange moves w.pos into the source, which does not have its offset.
 func (w *worker) followRange(ctx context.Context, outOfRange *outOfRangeError) error {
 	if w.down == nil || w.pos.Seen.Bytes == 0 || w.pos.from <= outOfRange.log.End {
-		return w.skipDeleted(outOfRange)
+		return w.skipDeleted(ctx, outOfRange)
 	}
 	remote, err := w.down.source(ctx)
 	if err != nil {

@@ -151,7 +151,7 @@ func (r *spreadRig) step() (done bool) {
 	}
 	var gone *outOfRangeError
 	if err := r.w.step(ctx); errors.As(err, &gone) {
-		_ = r.w.skipDeleted(gone) // the next step meets the error again
+		_ = r.w.skipDeleted(ctx, gone) // the next step meets the error again
 	}
 	return false
 }

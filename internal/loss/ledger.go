@@ -19,6 +19,8 @@ const (
 	shownFor = 24 * time.Hour
 	// eventEvery is the least pause between two events of a loss that goes on. Once its line has ended, that is shownFor.
 	eventEvery = time.Minute
+	// quietAfter is the time without a further loss after which an event gives the sum.
+	quietAfter = 7 * time.Second
 )
 
 // Config connects a Ledger with its node. Its functions must not call the ledger.
@@ -42,6 +44,7 @@ type Entry struct {
 	Ended bool `json:"ended,omitempty"`
 
 	since       time.Time // At on the monotonic clock, or the start of this process
+	grownAt     time.Time
 	announcedAt time.Time
 	announced   int64 // Count in the last event
 }
@@ -88,7 +91,7 @@ func (l *Ledger) Report(lost Loss) {
 		e.At, e.since = l.cfg.Clock(), time.Now()
 	}
 	lost.Count, lost.AtMost = lost.Count+e.Count, lost.AtMost || e.AtMost
-	e.Loss = lost
+	e.Loss, e.grownAt = lost, time.Now()
 	l.entries, l.dirty = append(l.entries, e), l.dirty || !e.Ended
 	l.announce(e, false)
 }
@@ -114,6 +117,8 @@ func (l *Ledger) announce(e *Entry, force bool) {
 	pause := eventEvery
 	if e.Ended {
 		pause = shownFor
+	} else if time.Since(e.grownAt) >= quietAfter {
+		pause = 0
 	}
 	if e.Count == e.announced || !force && time.Since(e.announcedAt) < pause {
 		return
@@ -161,12 +166,21 @@ func (l *Ledger) advance(force bool) []byte {
 }
 
 // Shown returns the entries that have not ended, newest first.
-func (l *Ledger) Shown() (shown []Entry) {
+func (l *Ledger) Shown() []Entry { return l.shown(false) }
+
+// End is Shown, and ends those entries.
+func (l *Ledger) End() []Entry { return l.shown(true) }
+
+func (l *Ledger) shown(end bool) (shown []Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range slices.Backward(l.entries) {
 		if !e.Ended {
 			shown = append(shown, *e)
+			if end {
+				l.announce(e, true)
+				e.Ended, l.dirty = true, true
+			}
 		}
 	}
 	return shown
@@ -176,10 +190,10 @@ func (l *Ledger) Shown() (shown []Entry) {
 func (l *Ledger) Problems() (lines []string) {
 	shown := l.Shown()
 	for _, e := range shown[:min(len(shown), maxLines)] {
-		lines = append(lines, e.String())
+		lines = append(lines, e.String()+"; to dismiss this, run: edgectl losses --clear")
 	}
 	if more := len(shown) - maxLines; more > 0 {
-		lines = append(lines, units.Count(more, "more reader")+" lost records; run: edgectl events")
+		lines = append(lines, units.Count(more, "more reader")+" lost records; run: edgectl losses")
 	}
 	return lines
 }

@@ -18,11 +18,12 @@ const (
 	Session  Kind = "session"
 	Bridge   Kind = "bridge"
 	Upstream Kind = "upstream"
+	Download Kind = "download" // a topic that comes from upstream
 	Group    Kind = "group"
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Session, Bridge, Upstream, Group}
+var Kinds = []Kind{Session, Bridge, Upstream, Download, Group}
 
 // Loss says who lost how many records of which topic, and why.
 type Loss struct {
@@ -49,6 +50,8 @@ func (l Loss) String() string {
 		who, what = fmt.Sprintf("MQTT client %q", l.Reader), "message"
 	case Bridge:
 		who, what = fmt.Sprintf("bridge %q", l.Reader), "message"
+	case Download:
+		who = "the download from upstream"
 	case Group:
 		who = fmt.Sprintf("consumer group %q", l.Reader)
 	}

@@ -158,7 +158,7 @@ func (b Native) DeleteTopic(ctx context.Context, req wire.DeleteTopicRequest) er
 			return stateTopicError("delete it while it has a leader")
 		}
 	}
-	if _, err := b.srv.Node.Propose(ctx, &metadata.DeleteTopic{Name: t.Name, ID: t.ID}); err != nil && !errors.Is(err, record.ErrUnknownTopic) {
+	if err := b.srv.deleteTopic(ctx, t); err != nil && !errors.Is(err, record.ErrUnknownTopic) {
 		return err
 	}
 	return b.srv.View.Await(ctx, func(p *metadata.Picture) bool { return p.TopicByID(t.ID) == nil })

@@ -216,7 +216,7 @@ func (srv *Server) tryLogStart(ctx context.Context, part *partition.Partition, t
 		return err
 	}
 	done := make(chan error, 1)
-	srv.View.Host().MoveLogStart(&partition.LogStartRequest{
+	srv.moveLogStart(ctx, &partition.LogStartRequest{
 		Group: part.Group, Index: base.Index + 1, Base: base.NextOffset, Offset: to, Force: true,
 		Done: func(err error) { done <- err },
 	})
