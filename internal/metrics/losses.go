@@ -18,3 +18,9 @@ func (m *Metrics) registerLosses() {
 	m.gauge("edged_reader_losses", "Losses that the status shows, one for each reader and topic.",
 		func() float64 { return float64(len(ledger.Shown())) })
 }
+
+// lostUpstream returns the losses of both directions.
+func (m *Metrics) lostUpstream() float64 {
+	ledger := m.src.Progress.Losses()
+	return float64(ledger.Total(loss.Upstream) + ledger.Total(loss.Download))
+}

@@ -57,7 +57,7 @@ func (m *Metrics) registerUpstream() {
 	m.counter("edged_upstream_records_total", "Records that have arrived in the upstream cluster.",
 		stats(func(s upstream.Stats) float64 { return float64(s.Records) }))
 	m.counter("edged_upstream_missing_records_total", "Records that were deleted before they had gone upstream, or can never go.",
-		stats(func(s upstream.Stats) float64 { return float64(s.Missing) }))
+		m.lostUpstream)
 	m.counter("edged_upstream_unsure_records_total", "Records that may be upstream twice.",
 		stats(func(s upstream.Stats) float64 { return float64(s.Unsure) }))
 	m.gauge("edged_upstream_faults", "Upstream topics that take no records, and 1 more while the upstream cluster is away.",

@@ -47,7 +47,7 @@ func count(store *storage.Store, g record.GroupID, high record.Offset, claims []
 
 // delivered reports whether readers get the records of a batch. Damaged ones were counted when they were given up.
 func delivered(store *storage.Store, g record.GroupID, b record.Batch, high record.Offset) bool {
-	if b.IsControl() || b.IsLost() {
+	if b.IsControl() || b.Length() == record.BatchHeaderSize { // IsLost needs the whole batch
 		return false
 	}
 	if !b.InTransaction() {
