@@ -84,7 +84,7 @@ func (n *Node) runJanitor() {
 // maintainStore deletes what may go, and checks the node's files and replicas.
 func (n *Node) maintainStore() {
 	n.checkFiles()
-	n.unread.Settle()
+	n.losses.Settle()
 	n.retention.StartSharing()
 	n.view.Host().LookForRoom()
 	replicas := n.inspectReplicas()

@@ -32,7 +32,7 @@ func (n *Node) openLosses() {
 			n.janitor.wake() // which saves the ledger
 		},
 	}))
-	n.unread = &unread.Counter{Node: unreadDeps{n}, View: n.view, Store: n.store, Ledger: n.progress.Losses()}
+	n.losses = &unread.Counter{Node: unreadDeps{n}, View: n.view, Store: n.store, Ledger: n.progress.Losses()}
 }
 
 // unreadDeps implements unread.Node.
@@ -46,11 +46,11 @@ func (d unreadDeps) Call(ctx context.Context, to record.NodeID, op byte, body, i
 }
 
 func (d brokerDeps) MoveLogStart(ctx context.Context, r *partition.LogStartRequest, cause string) {
-	d.n.unread.MoveLogStart(ctx, r, cause)
+	d.n.losses.MoveLogStart(ctx, r, cause)
 }
 
 func (d brokerDeps) DeleteTopic(ctx context.Context, t *metadata.Topic, remove func() error) error {
-	return d.n.unread.DeleteTopic(ctx, t, remove)
+	return d.n.losses.DeleteTopic(ctx, t, remove)
 }
 
 const opLosses byte = 82 // whether to clear them -> []loss.Entry; older software refuses it
@@ -69,9 +69,9 @@ func (n *Node) lossCall(ctx context.Context, op byte, body []byte) (any, error) 
 		return nil, err
 	}
 	if op == unread.OpTally {
-		return n.unread.HandleTally(ctx, g)
+		return n.losses.HandleTally(ctx, g)
 	}
-	return n.unread.HandleCommits(g)
+	return n.losses.HandleCommits(g)
 }
 
 func (n *Node) ownLosses(end bool) []loss.Entry {

@@ -113,7 +113,7 @@ type Node struct {
 	resync    *resync.Tracker
 	progress  *progress.Monitor
 	split     *split.Guard
-	unread    *unread.Counter
+	losses    *unread.Counter
 	upgrade   *upgrade.Gate
 
 	member     membership

@@ -318,7 +318,7 @@ func (n *Node) reportLost(g record.GroupID, d storage.Damage) {
 	if d.To > d.From {
 		n.health.patcher.lost.Add(int64(d.To - d.From))
 		n.warnEvent(board.EventDisk, lostText(n.view.GroupText(g), []storage.Damage{d}))
-		n.unread.Damaged(n.ctx, g, d.From, d.To)
+		n.losses.Damaged(n.ctx, g, d.From, d.To)
 	}
 }
 
