@@ -3,6 +3,7 @@ package node
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"edged/internal/loss"
 	"edged/record"
@@ -109,4 +110,17 @@ func TestLosses_byDamageAreNotCountedAgainByADeletion(t *testing.T) {
 	wantLost(t, c.nodes[0], int64(lost.To-lost.From))
 	deleteBefore(t, c.nodes[0], "t", lost.To+1)
 	wantLost(t, c.nodes[0], int64(lost.To+1))
+}
+
+func TestLosses_byRetentionNameTheLimit(t *testing.T) {
+	t.Parallel()
+	n := startClusterWith(t, 1, func(_ *Config, o *Options) { o.Wall = time.Now })[0]
+	createPlain(t, n, "meters")
+	produceValues(t, []*testNode{n}, "meters", "0", "1", "2")
+	commitGroupAt(t, n, "g", "meters", 1)
+	alterTopic(t, n, "meters", map[string]string{"retention.ms": "1"})
+	await(t, "the loss", func() bool {
+		n.janitor.wake()
+		return hasProblem(n, `"g" lost 2 records of topic meters: they were older than retention.ms`)
+	})
 }

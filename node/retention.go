@@ -16,7 +16,8 @@ const opRetentionSurvey byte = 77 // keep.Change -> retention.Survey; older soft
 func (n *Node) openRetention() {
 	n.retention = retention.New(n.ctx, retention.Config{
 		Node: retentionDeps{n}, Peers: retentionDeps{n}, View: n.view, Store: n.store, Board: &n.board, Logger: n.log,
-		Dir: n.stateDir(), Started: n.started, Wall: n.opts.Wall, MemTable: n.memory.memTable, KeyMemory: n.memory.keys,
+		Losses: n.losses,
+		Dir:    n.stateDir(), Started: n.started, Wall: n.opts.Wall, MemTable: n.memory.memTable, KeyMemory: n.memory.keys,
 	})
 }
 

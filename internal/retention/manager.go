@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"edged/internal/keep"
+	"edged/internal/unread"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/cluster"
@@ -81,6 +82,7 @@ type Config struct {
 	View   *cluster.View
 	Store  *storage.Store
 	Board  *board.Board // its Clock and Events must be set
+	Losses *unread.Counter
 	Logger *slog.Logger
 	// Dir holds the arrival times of records and the age of tombstones. If it is empty, neither is saved.
 	Dir string
@@ -99,6 +101,7 @@ type Manager struct {
 	view    *cluster.View
 	store   *storage.Store
 	board   *board.Board
+	losses  *unread.Counter
 	log     *slog.Logger
 	started time.Time
 	wall    func() time.Time
@@ -121,7 +124,8 @@ func New(ctx context.Context, cfg Config) *Manager {
 		ends[g.Group] = g.NextOffset
 	}
 	m := &Manager{
-		ctx: ctx, node: cfg.Node, peers: cfg.Peers, view: cfg.View, store: cfg.Store, board: cfg.Board, log: cfg.Logger,
+		losses: cfg.Losses,
+		ctx:    ctx, node: cfg.Node, peers: cfg.Peers, view: cfg.View, store: cfg.Store, board: cfg.Board, log: cfg.Logger,
 		started: cfg.Started, wall: cfg.Wall, ages: board.OpenAges(cfg.Dir, ends),
 		growth: growth{of: map[record.GroupID][2]sizeSample{}}, appends: growth{of: map[record.GroupID][2]sizeSample{}},
 		warnings: warnings{of: map[string]warning{}},

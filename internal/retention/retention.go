@@ -130,7 +130,7 @@ func (m *Manager) moveLogStart(g record.GroupID, d keep.Decision, limit int64) {
 		m.reportBlocked(g, err, checkDisk)
 		return
 	}
-	m.view.Host().MoveLogStart(&partition.LogStartRequest{
+	m.drop(d.By, &partition.LogStartRequest{
 		Group: g, Index: base.Index + 1, Base: base.NextOffset, Offset: d.Start,
 		Force: limit > 0 && m.store.Size(g)/2 > limit || m.board.Disk.Full(),
 		Done: func(err error) {
