@@ -4,6 +4,7 @@ package units
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -17,8 +18,18 @@ var sizes = map[string]float64{
 var durations = map[string]time.Duration{
 	"ms": time.Millisecond, "s": time.Second, "sec": time.Second, "second": time.Second, "seconds": time.Second,
 	"m": time.Minute, "min": time.Minute, "minute": time.Minute, "minutes": time.Minute,
-	"h": time.Hour, "hour": time.Hour, "hours": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour, "days": 24 * time.Hour,
+	"h": time.Hour, "hour": time.Hour, "hours": time.Hour, "d": day, "day": day, "days": day,
+	"w": 7 * day, "wk": 7 * day, "week": 7 * day, "weeks": 7 * day, "mo": 30 * day, "month": 30 * day, "months": 30 * day,
+	"y": 365 * day, "yr": 365 * day, "yrs": 365 * day, "year": 365 * day, "years": 365 * day,
 }
+
+const day = 24 * time.Hour
+
+// firstPart splits 1y6mo into 1y and the rest. Package time reads sums of hours and less.
+var firstPart = regexp.MustCompile(`^([\d.]+(?:[dwy]|mo)[a-z]*)([\d.]+[^\d.].*)$`)
+
+// maxDurationBytes bounds the text of a sum.
+const maxDurationBytes = 100
 
 // Bytes reads a size in bytes: 64MiB, 64M and 64m are 2^20 each, 64 MB is 10^6 each. Empty is 0. The largest is below
 // 2^60.
@@ -34,13 +45,22 @@ func Bytes(text string) (int64, error) {
 	return int64(n * size), nil
 }
 
-// Duration reads a duration of 0 or more: 30s, 30 min, 1h30m, 7d. Only 0 needs no unit.
+// Duration reads a duration of 0 or more: 30s, 30 min, 1h30m, 7d, 52w, 18mo, 1y6mo. A month has 30 days and a year 365.
+// Only 0 needs no unit.
 func Duration(text string) (time.Duration, error) {
 	n, word, err := split(text)
 	if unit := durations[word]; err == nil && unit > 0 && n >= 0 && n*float64(unit) < math.MaxInt64 {
 		return time.Duration(n * float64(unit)), nil
 	}
-	d, err := time.ParseDuration(strings.ToLower(strings.Join(strings.Fields(text), "")))
+	plain := strings.ToLower(strings.Join(strings.Fields(text), ""))
+	if m := firstPart.FindStringSubmatch(plain); m != nil && len(plain) <= maxDurationBytes {
+		first, err1 := Duration(m[1])
+		rest, err2 := Duration(m[2])
+		if err1 == nil && err2 == nil && first <= math.MaxInt64-rest {
+			return first + rest, nil
+		}
+	}
+	d, err := time.ParseDuration(plain)
 	if err != nil || d < 0 {
 		return 0, fmt.Errorf("is %.40q; write a duration such as 30s, 30m or 2h", text)
 	}

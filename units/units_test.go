@@ -30,12 +30,13 @@ func TestDuration(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"0": 0, "0s": 0, "30s": 30 * time.Second, "30 s": 30 * time.Second, "30S": 30 * time.Second, " 30 sec ": 30 * time.Second, "30M": 30 * time.Minute,
 		"30 min": 30 * time.Minute, "1h30m": 90 * time.Minute, "1h 30m": 90 * time.Minute, "1.5 hours": 90 * time.Minute, "7d": 7 * 24 * time.Hour, "1 day": 24 * time.Hour, "250ms": 250 * time.Millisecond,
+		"1y": 365 * day, "18mo": 540 * day, "52W": 364 * day, "10 Years": 3650 * day, "1y 6mo": 545 * day, "1d12h": 36 * time.Hour,
 	} {
 		if got, err := Duration(text); err != nil || got != want {
 			t.Errorf("%q: %v, %v; want %v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "30", "soon", "-1s", "s", "1 week", "1e30h", "NaN s", "1,5h"} {
+	for _, text := range []string{"", "30", "soon", "-1s", "s", "1 fortnight", "300y", "200y200y", "1y6", "1y-1d", "1e30h", "NaN s", "1,5h"} {
 		if got, err := Duration(text); err == nil || !strings.Contains(err.Error(), "such as 30s") {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}

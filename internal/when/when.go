@@ -3,7 +3,6 @@ package when
 
 import (
 	"fmt"
-	"math"
 	"regexp"
 	"strings"
 	"time"
@@ -28,7 +27,6 @@ var (
 	dated     = regexp.MustCompile(`^(\d{4}-\d\d?-\d\d?|TODAY|YESTERDAY)(?:[T ](\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?(.*))?$`)
 	ambiguous = regexp.MustCompile(`^\d\d?[/.-]\d\d?[/.-]\d{2,4}\b`)
 	offset    = regexp.MustCompile(`^([+-]?)(\d\d?)(?::?([0-5]\d))?$`)
-	longUnit  = regexp.MustCompile(`^([\d.]+)(WEEKS?|W|DAYS?|D)`)
 )
 
 // Parse reads a time. One without a zone is in the zone of now. The error continues a sentence that begins with the name of the
@@ -42,7 +40,7 @@ func Parse(text string, now time.Time) (Time, error) {
 		return Time{Start: now, End: now}, nil
 	}
 	if rest, ok := strings.CutPrefix(clean, "-"); ok {
-		if d, ok := age(rest); ok {
+		if d, err := units.Duration(rest); err == nil {
 			return Time{Start: now.Add(-d), End: now.Add(-d)}, nil
 		}
 	}
@@ -53,27 +51,6 @@ func Parse(text string, now time.Time) (Time, error) {
 		return Time{}, fmt.Errorf("is %.60q, and countries differ in the order of day and month; write year-month-day, such as 2026-12-25", text)
 	}
 	return Time{}, fmt.Errorf("is %.60q; write a time such as %s", text, Examples)
-}
-
-// age reads a duration that may begin with weeks and days. A day has 24 hours.
-func age(text string) (time.Duration, bool) {
-	text = strings.NewReplacer(" ", "", "Μ", "U").Replace(text) // the capital of µ
-	var sum time.Duration
-	for {
-		part, times := text, time.Duration(1)
-		if m := longUnit.FindStringSubmatch(text); m == nil {
-			text = ""
-		} else if part, text = m[1]+"d", text[len(m[0]):]; m[2][0] == 'W' {
-			times = 7
-		}
-		d, err := units.Duration(part)
-		if err != nil || d > (math.MaxInt64-sum)/times {
-			return 0, false
-		}
-		if sum += d * times; text == "" {
-			return sum, true
-		}
-	}
 }
 
 // parseDated reads a match of dated.

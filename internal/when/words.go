@@ -1,0 +1,34 @@
+package when
+
+import (
+	"strings"
+	"time"
+
+	"edged/units"
+)
+
+// Words returns a duration in its largest unit and the next one, rounded down: "365 milliseconds", "1 day 12 hours".
+func Words(d time.Duration) string {
+	sizes := []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second, time.Millisecond}
+	for i, name := range []string{"day", "hour", "minute", "second"} {
+		if d < sizes[i] {
+			continue
+		}
+		text := units.Count(int64(d/sizes[i]), name)
+		if rest := (d % sizes[i]).Truncate(sizes[i+1]); rest > 0 {
+			text += " " + Words(rest)
+		}
+		return text
+	}
+	return units.Count(d.Milliseconds(), "millisecond")
+}
+
+// Echo says what a duration such as 6M means, which its writer may take for months. It is empty for other texts.
+func Echo(text string) string {
+	number, ok := strings.CutSuffix(strings.TrimSpace(text), "M")
+	d, err := units.Duration(text)
+	if !ok || err != nil || strings.Trim(number, "0123456789. ") != "" {
+		return ""
+	}
+	return number + "M is " + Words(d) + "; for months write " + number + "mo"
+}
