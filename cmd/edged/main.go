@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"edged/internal/secret"
 	"edged/mdns"
 	"edged/node"
 	"edged/node/config"
@@ -241,5 +242,5 @@ func (e *usageError) Error() string { return e.msg }
 
 // usage returns the error of a wrong command line, with the next step.
 func usage(c *cli.Context, format string, args ...any) error {
-	return &usageError{fmt.Sprintf(format, args...) + "; see " + c.Command.HelpName + " --help"}
+	return &usageError{secret.Text(fmt.Sprintf(format, args...)) + "; see " + c.Command.HelpName + " --help"}
 }

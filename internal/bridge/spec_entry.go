@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode"
 
-	"edged/internal/proxy"
+	"edged/internal/secret"
 )
 
 // Entry is a bridge as it was written, in a table of the settings file or in one line. Entry.Spec checks it.
@@ -112,18 +112,26 @@ func cutWord(text string) (word, rest string) {
 	return text, ""
 }
 
-// Redacted returns the entry without the passwords that its URLs have.
-func (e Entry) Redacted() Entry {
-	out := Entry{Name: e.Name, Options: map[string][]string{}}
+// optionTypes has the types that package secret tells from plain text.
+var optionTypes = map[string]string{"proxy": "URL", "password-file": "FILE", "ca": "FILE", "cert": "FILE", "key": "FILE"}
+
+// Redact returns the line of a bridge without its secrets. If ParseEntry refuses the line, show only the error that it
+// has for the result.
+func Redact(line string) string {
+	e, err := ParseEntry(line)
+	if err != nil {
+		return secret.Text(line)
+	}
 	e.Each(func(option string, values []string) {
-		for _, v := range values {
-			if option == "proxy" || option == "address" {
-				v = proxy.Redact(v)
+		for i, v := range values {
+			typ := optionTypes[option]
+			if option == "address" && strings.ContainsAny(v, "@?") { // otherwise it is a list of hosts
+				typ = "URL"
 			}
-			out.Options[option] = append(out.Options[option], v)
+			values[i] = secret.Redact(typ, v)
 		}
 	})
-	return out
+	return e.String()
 }
 
 var urlScheme = regexp.MustCompile(`^[A-Za-z0-9]+://`)

@@ -94,6 +94,7 @@ var arrows = []arrow{
 	{pkg: "internal/when", may: []string{"units"}, why: "it reads times, for commands and HTTP alike"},
 	{pkg: "internal/fields", why: "it splits any value"},
 	{pkg: "internal/sheet", may: []string{"internal/fields"}, why: "it writes the same CSV for edgectl and HTTP"},
+	{pkg: "internal/secret", why: "every package may import it"},
 	{pkg: "internal/proxy", why: "it carries any TCP connection"},
 	{pkg: "internal/origin", why: "it judges a request by its headers, whatever port it came to"},
 	{pkg: "internal/committed", may: []string{"record"}, why: "it knows batches and markers, wherever they are read"},
@@ -104,7 +105,7 @@ var arrows = []arrow{
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/admin", "internal/feature", "internal/keep", "internal/lineage", "internal/loss", "internal/setting"}
+var extensions = []string{"internal/admin", "internal/feature", "internal/keep", "internal/lineage", "internal/loss", "internal/secret", "internal/setting"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/secret"
 	"edged/transport/wire"
 )
 
@@ -71,7 +72,7 @@ func noteOf(l Line, why string, args ...any) Note {
 	if len(args) > 0 {
 		why = fmt.Sprintf(why, args...)
 	}
-	return Note{File: l.File, Line: l.Number, Text: strings.TrimSpace(l.Name + " " + l.Value), Why: why}
+	return Note{File: l.File, Line: l.Number, Text: strings.TrimSpace(secret.Text(l.Name + " " + l.Value)), Why: why}
 }
 
 // planner holds a plan while it is made.

@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 
+	"edged/internal/secret"
+
 	socks "golang.org/x/net/proxy"
 )
 
@@ -38,27 +40,15 @@ func Parse(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil || defaultPorts[u.Scheme] == "" || u.Hostname() == "" || strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment != "" {
 		return nil, fmt.Errorf("is %q; write http://, https:// or socks5://, then [USER:PASSWORD@]HOST:PORT; "+
-			"in a password write / as %%2F, # as %%23, ? as %%3F and %% as %%25", Redact(text))
+			"in a password write / as %%2F, # as %%23, ? as %%3F and %% as %%25", secret.URL(text))
 	}
 	if u.Port() == "" {
 		u.Host = net.JoinHostPort(u.Hostname(), defaultPorts[u.Scheme])
 	}
 	if port, err := strconv.ParseUint(u.Port(), 10, 16); err != nil || port == 0 {
-		return nil, fmt.Errorf("is %q; a port is a number from 1 to 65535", Redact(text))
+		return nil, fmt.Errorf("is %q; a port is a number from 1 to 65535", secret.URL(text))
 	}
 	return u, nil
-}
-
-// Redact hides the user and the password in a URL, also in one that Parse refuses.
-func Redact(text string) string {
-	at := strings.LastIndex(text, "@")
-	if at < 0 {
-		return text
-	}
-	if scheme, _, ok := strings.Cut(text[:at], "://"); ok && !strings.Contains(scheme, ":") {
-		return scheme + "://xxxxx" + text[at:]
-	}
-	return "xxxxx" + text[at:]
 }
 
 // Through returns a Dial that goes through the proxy from Parse, or direct itself for nil. The proxy resolves names.

@@ -113,14 +113,14 @@ func (l *loader) addOption(e *bridge.Entry, option string, value any) error {
 	return nil
 }
 
-// bridgeTable returns a bridge as a table of the settings file, without the password of a proxy.
+// bridgeTable returns a bridge as a table of the settings file.
 func bridgeTable(line string) string {
 	e, err := bridge.ParseEntry(line)
 	if err != nil {
 		return "# a bridge cannot be read\n"
 	}
 	text := "[" + bridgeSetting + "." + e.Name + "]\n"
-	e.Redacted().Each(func(option string, values []string) {
+	e.Each(func(option string, values []string) {
 		switch {
 		case len(values) > 1:
 			text += Assignment(option, values)

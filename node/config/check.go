@@ -12,14 +12,17 @@ import (
 	"syscall"
 	"unicode/utf8"
 
+	"edged/internal/secret"
 	"edged/node/board"
 	"edged/units"
 )
 
 // Validate returns an *Error with every fault that shows without creating a file or opening a port. It reads the secret
 // file and the certificates.
-func (c Config) Validate() error {
-	v := validator{c: c}
+func (c Config) Validate() error { return c.check().withoutSecrets() }
+
+func (c Config) check() *validator {
+	v := &validator{c: c}
 	if c.DataDir == "" {
 		v.fault("data-dir", "is empty; name a directory")
 	} else if s, err := os.Stat(c.DataDir); err == nil && !s.IsDir() || errors.Is(err, syscall.ENOTDIR) {
@@ -78,13 +81,14 @@ func (c Config) Validate() error {
 	v.oneOf("clock-trust", c.ClockTrust, clockAuto, clockAlways)
 	v.oneOf("log-level", c.LogLevel, "debug", "info", "warn", "error")
 	v.oneOf("log-format", c.LogFormat, "text", "json")
-	return v.err()
+	return v
 }
 
 // validator collects the faults of a Config.
 type validator struct {
 	c      Config
 	faults []string
+	faulty []string // the setting of each fault
 }
 
 // fault adds one line: the setting, where it was set, and what is wrong with it.
@@ -99,7 +103,10 @@ func (v *validator) fault(setting, format string, args ...any) {
 			text += "; the service must be able to read the file and enter its directory: chgrp edged both, and chmod g+rX"
 		}
 	}
-	v.faults = append(v.faults, text)
+	if strings.Contains(text, secret.Mask+": no such file") {
+		text += "; write the path of a file, not its content (the value is not shown, because it may be a secret)"
+	}
+	v.faults, v.faulty = append(v.faults, text), append(v.faulty, setting)
 }
 
 func (v *validator) err() error {

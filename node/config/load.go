@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 
 	"edged/charset"
-	"edged/internal/proxy"
+	"edged/internal/secret"
 	"edged/node/board"
 
 	"github.com/BurntSushi/toml"
@@ -108,7 +108,7 @@ func (l *loader) set(s Setting, source string, values []string) {
 	case reflect.Int:
 		n, err := strconv.Atoi(last)
 		if err != nil {
-			l.fault("%s (%s) is %q; it must be a whole number", s.Name, source, last)
+			l.fault("%s (%s) is %q; it must be a whole number", s.Name, source, secret.Text(last))
 			return
 		}
 		f.SetInt(int64(n))
@@ -148,6 +148,9 @@ func firstNonUTF8Line(text []byte) int {
 	return 0
 }
 
+// quotedInput matches what the TOML library quotes from a file. A value that cannot be read has no type, so it may be secret.
+var quotedInput = regexp.MustCompile(`"(\\.|[^"\\]){2,}"`)
+
 // toml reads the text of a file, in which each top-level key is a setting. The only tables are those of bridges.
 func (l *loader) toml(base, path, text string) {
 	var raw map[string]toml.Primitive
@@ -159,6 +162,7 @@ func (l *loader) toml(base, path, text string) {
 		what := l.cause(strings.Split(text, "\n")[line-1])
 		if what == "" {
 			what = strings.Join(strings.Fields(pe.Message), " ") // some messages have line ends in them
+			what = quotedInput.ReplaceAllString(what, secret.Mask)
 		}
 		l.fault("%s:%d: %s", path, line, what)
 		return
@@ -319,9 +323,9 @@ func nearest(name string, known []string) string {
 	return closest
 }
 
-// TOML returns the configuration as the text of a file that Load reads, each value with its source. It hides the user
-// and the password in a URL.
+// TOML returns the configuration as the text of a file that Load reads, each value with its source. It hides secrets.
 func (c Config) TOML() string {
+	c = c.redacted()
 	var b strings.Builder
 	for _, s := range Settings() {
 		if s.Name == bridgeSetting {
@@ -338,9 +342,6 @@ func (c Config) TOML() string {
 		case int:
 			value = strconv.Itoa(v)
 		case string:
-			if s.Value == "URL" {
-				v = proxy.Redact(v)
-			}
 			value = tomlQuote(v)
 		}
 		fmt.Fprintf(&b, "%-44s # %s\n", s.Name+" = "+value, c.Source(s.Name))

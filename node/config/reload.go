@@ -5,8 +5,13 @@ import "reflect"
 // CheckReload returns an *Error that names every setting that differs in next and takes effect only with a restart.
 func (c Config) CheckReload(next Config) error {
 	v := validator{c: next}
+	before, after := c.redacted(), next.redacted()
 	for _, s := range Settings() {
-		if was, is := c.field(s.Name), next.field(s.Name); !s.Reload && !reflect.DeepEqual(was.Interface(), is.Interface()) {
+		switch was, is := before.field(s.Name).Interface(), after.field(s.Name).Interface(); {
+		case s.Reload || reflect.DeepEqual(c.field(s.Name).Interface(), next.field(s.Name).Interface()):
+		case reflect.DeepEqual(was, is):
+			v.fault(s.Name, "has another secret now; it takes effect with a restart")
+		default:
 			v.fault(s.Name, "is %v now and was %v; it takes effect with a restart", is, was)
 		}
 	}

@@ -216,7 +216,7 @@ func (v *validator) upstreamLogin() {
 			v.fault("upstream-oauth-url", "is not set; oauthbearer, its scope and its extensions need the token endpoint")
 		}
 	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil:
-		v.fault("upstream-oauth-url", "is %q; write https://HOST/PATH, without a user", proxy.Redact(v.c.UpstreamOAuthURL))
+		v.fault("upstream-oauth-url", "is %q; write https://HOST/PATH, without a user", v.c.UpstreamOAuthURL)
 	case mechanism != mechanismAuto && mechanism != mechanismOAuth:
 		v.fault("upstream-oauth-url", "has no effect while upstream-mechanism is %s; set that to oauthbearer", mechanism)
 	}
