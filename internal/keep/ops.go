@@ -1,6 +1,7 @@
 package keep
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -9,6 +10,9 @@ import (
 
 // Preview asks what a change of a topic's settings would delete. Any node answers for the whole cluster.
 var Preview = admin.Op[Change, Effect]{Name: "retention.preview", ReadOnly: true}
+
+// PreviewPercent asks what a retention-percent would delete on the node that answers.
+var PreviewPercent = admin.Op[int64, Effect]{Name: "retention.preview-percent", ReadOnly: true}
 
 // Change is a proposed change of a topic's settings, with values as in wire.AlterTopicRequest.
 type Change struct {
@@ -32,6 +36,13 @@ type Effect struct {
 	Unknown int `json:"unknown,omitempty"`
 	// Notes are sentences for the owner: that the automatic size limit ends, or that the time does not fit.
 	Notes []string `json:"notes,omitempty"`
+}
+
+// Add counts the records of another partition.
+func (e *Effect) Add(other Effect) {
+	e.Records, e.Stored = e.Records+other.Records, e.Stored+other.Stored
+	e.OldestMs = cmp.Or(min(e.OldestMs, other.OldestMs), e.OldestMs, other.OldestMs)
+	e.NewestMs = max(e.NewestMs, other.NewestMs)
 }
 
 // Explain asks for the Line of each topic of users. Any node answers for the whole cluster.

@@ -1,8 +1,8 @@
 package retention
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -42,14 +42,40 @@ func (m *Manager) Preview(ctx context.Context, c keep.Change) (sum keep.Effect, 
 	before, all := policyOf(m.node, t), m.surveyAll(ctx, c, callTimeout)
 	sum.Compacts, sum.Unknown = after.Compacts && !before.Compacts, max(len(t.Partitions)-len(all.Effects), 0)
 	for _, e := range all.Effects {
-		sum.Records, sum.Stored = sum.Records+e.Records, sum.Stored+e.Stored
-		sum.OldestMs = cmp.Or(min(sum.OldestMs, e.OldestMs), sum.OldestMs, e.OldestMs)
-		sum.NewestMs = max(sum.NewestMs, e.NewestMs)
+		sum.Add(e)
 	}
 	for _, r := range all.Reaches {
 		if r.Topic == t.Name && (after != before || c.Set[metadata.RetentionMs] != "") {
 			sum.Notes = r.Notes(before)
 		}
+	}
+	return sum, nil
+}
+
+// PreviewPercent serves keep.PreviewPercent.
+func (m *Manager) PreviewPercent(_ context.Context, percent int64) (sum keep.Effect, err error) {
+	if percent < 0 || percent > 100 {
+		return sum, fmt.Errorf("%w: %d is no percentage", record.ErrInvalidRequest, percent)
+	}
+	if m.view.Host() == nil {
+		return sum, record.ErrNotReady
+	}
+	if now := m.node.RetentionPercent(); percent == 0 || now > 0 && percent >= now {
+		return sum, nil
+	}
+	oldest, err := m.crowded(percent)
+	if err != nil {
+		return sum, err
+	}
+	replicas, parts := m.replicas()
+	for i, part := range parts {
+		p := keep.Policy{Ms: keep.Unlimited, Bytes: keep.Unlimited, CompactOnly: replicas[i].Policy.CompactOnly}
+		l := keep.Log{Start: part.LogStart(), End: part.Readable(), Crowded: oldest[part.Group]}
+		e, err := effectOn(m.store, part.Group, p, l, m.wall().UnixMilli())
+		if err != nil {
+			return sum, err
+		}
+		sum.Add(e)
 	}
 	return sum, nil
 }
@@ -119,7 +145,8 @@ func (m *Manager) HandleSurvey(c keep.Change) (s Survey, err error) {
 				continue
 			}
 			if part.View().Role == partition.RoleLeader {
-				e, err := effectOn(m.store, part.Group, after.Stricter(r.Policy), part.LogStart(), part.Readable(), m.wall().UnixMilli())
+				l := keep.Log{Start: part.LogStart(), End: part.Readable()}
+				e, err := effectOn(m.store, part.Group, after.Stricter(r.Policy), l, m.wall().UnixMilli())
 				if err != nil {
 					return s, err
 				}

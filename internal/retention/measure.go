@@ -55,16 +55,16 @@ func measure(index logIndex, g record.GroupID, p keep.Policy, l keep.Log, nowMs 
 }
 
 // effectOn returns what p deletes of a log once nothing delays it: no reader, no clock and no recent arrival.
-func effectOn(index logIndex, g record.GroupID, p keep.Policy, start, end record.Offset, nowMs int64) (e keep.Effect, err error) {
-	l, err := measure(index, g, p, keep.Log{Start: start, End: end, Settled: end, ClockTrusted: true}, nowMs)
-	if err != nil {
+func effectOn(index logIndex, g record.GroupID, p keep.Policy, l keep.Log, nowMs int64) (e keep.Effect, err error) {
+	l.Settled, l.ClockTrusted = l.End, true
+	if l, err = measure(index, g, p, l, nowMs); err != nil {
 		return e, err
 	}
 	d := keep.Decide(p, l, keep.NoHolds())
-	if e.Stored, err = index.Records(g, start, end); err != nil || d.By == keep.NoLimit {
+	if e.Stored, err = index.Records(g, l.Start, l.End); err != nil || d.By == keep.NoLimit {
 		return e, err
 	}
-	left, err := index.Records(g, d.Start, end)
+	left, err := index.Records(g, d.Start, l.End)
 	if err != nil {
 		return e, err
 	}
