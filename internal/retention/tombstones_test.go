@@ -47,3 +47,20 @@ func TestTombstones_idleNodesHardlyWrite(t *testing.T) {
 		}
 	}
 }
+
+func TestLeastProgress_waitsForTheSlowestReplica(t *testing.T) {
+	for name, c := range map[string]struct {
+		all  []CompactionProgress
+		want record.Offset
+	}{
+		"alone":              {[]CompactionProgress{{To: 9, Leads: true}}, 9},
+		"another is behind":  {[]CompactionProgress{{To: 9, Leads: true}, {To: 4}, {To: 7}}, 4},
+		"this one is behind": {[]CompactionProgress{{To: 3}, {To: 9, Leads: true}, {To: 7}}, 3},
+		"no leader":          {[]CompactionProgress{{To: 9}, {To: 9}}, 0},
+		"a replica joins":    {[]CompactionProgress{{To: 9, Leads: true}, {To: 9, Replicas: make([]record.ReplicaID, 1)}}, 0},
+	} {
+		if got := leastProgress(c.all[0], c.all[1:]); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}
