@@ -110,6 +110,9 @@ func TestTrim_aFullCardCostsTheOldestRecordsOnly(t *testing.T) {
 	if n[0].retention.TrimOldest(percent); n[0].store.LiveBytes() != all {
 		t.Error("records went although there was room")
 	}
+	if e, err := n[0].retention.PreviewPercent(t.Context(), 20); err != nil || e.Stored != 300 || e.Records < 150 {
+		t.Errorf("the preview of 20 percent: %+v, %v", e, err)
+	}
 	filled.Store(true)
 	const stays = total / 100 * percent / 4
 	await(t, "the oldest go", func() bool { n[0].retention.TrimOldest(percent); return n[0].store.LiveBytes() <= stays })
