@@ -27,10 +27,7 @@ func (n *Node) openLosses() {
 	n.progress.SetLosses(loss.Open(loss.Config{
 		Saved: saved, Clock: n.board.Clock.Time,
 		Write: func(content []byte) error { return n.replaceDurably(lossesFile, content) },
-		Event: func(text string) {
-			n.warnEvent(eventLoss, text)
-			n.janitor.wake() // which saves the ledger
-		},
+		Event: unreadDeps{n}.Event,
 	}))
 	n.losses = &unread.Counter{Node: unreadDeps{n}, View: n.view, Store: n.store, Ledger: n.progress.Losses()}
 }
@@ -78,7 +75,6 @@ func (n *Node) ownLosses(end bool) []loss.Entry {
 	if !end {
 		return n.progress.Losses().Shown()
 	}
-	defer n.janitor.wake()
 	return n.progress.Losses().End()
 }
 

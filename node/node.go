@@ -447,6 +447,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { n.resync.Run(n.ctx) })
 	n.wg.Go(func() { n.split.Run(n.ctx) })
 	n.wg.Go(n.runMarks)
+	n.wg.Go(func() { n.progress.Losses().Run(n.ctx) })
 	n.wg.Go(n.retention.RunCompactor)
 	if n.opts.Reopen {
 		n.wg.Go(func() { n.runReopen() })

@@ -1,6 +1,7 @@
 package loss
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -19,6 +20,7 @@ const (
 	shownFor = 24 * time.Hour
 	// eventEvery is the least pause between two events of a loss that goes on. Once its line has ended, that is shownFor.
 	eventEvery = time.Minute
+	saveEvery  = time.Second
 	// quietAfter is the time without a further loss after which an event gives the sum.
 	quietAfter = 7 * time.Second
 )
@@ -51,8 +53,9 @@ type Entry struct {
 
 // Ledger holds the losses that one node has reported. It is safe for concurrent use.
 type Ledger struct {
-	cfg    Config
-	saving sync.Mutex // held during a write, so that Report does not wait for the disk
+	cfg     Config
+	changed chan struct{} // capacity 1: wakes Run
+	saving  sync.Mutex    // held during a write, so that Report does not wait for the disk
 
 	mu      sync.Mutex
 	entries []*Entry // the newest loss is last
@@ -62,7 +65,7 @@ type Ledger struct {
 
 // Open returns a ledger with the saved entries. It begins empty if they cannot be read: the events still have them.
 func Open(cfg Config) *Ledger {
-	l := &Ledger{cfg: cfg, totals: map[Kind]int64{}}
+	l := &Ledger{cfg: cfg, changed: make(chan struct{}, 1), totals: map[Kind]int64{}}
 	var saved []Entry
 	if json.Unmarshal(cfg.Saved, &saved) == nil {
 		for _, e := range saved[max(0, len(saved)-maxEntries):] {
@@ -94,6 +97,30 @@ func (l *Ledger) Report(lost Loss) {
 	e.Loss, e.grownAt = lost, time.Now()
 	l.entries, l.dirty = append(l.entries, e), l.dirty || !e.Ended
 	l.announce(e, false)
+	l.wake()
+}
+
+func (l *Ledger) wake() {
+	select {
+	case l.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Run saves each change at once, but at most every saveEvery, until ctx ends.
+func (l *Ledger) Run(ctx context.Context) {
+	for {
+		select {
+		case <-l.changed:
+			_ = l.Save(false) // the node's next call repeats the write, and reports its error
+		case <-ctx.Done():
+			return
+		}
+		select {
+		case <-time.After(saveEvery):
+		case <-ctx.Done():
+		}
+	}
 }
 
 // take removes and returns the entry for a loss. If there is none, it makes room for one.
@@ -180,6 +207,7 @@ func (l *Ledger) shown(end bool) (shown []Entry) {
 			if end {
 				l.announce(e, true)
 				e.Ended, l.dirty = true, true
+				l.wake()
 			}
 		}
 	}

@@ -93,6 +93,12 @@ func TestLedger(t *testing.T) {
 				r.t.Error(r.events)
 			}
 		},
+		"a loss is saved at once": func(r *rig) {
+			go r.Run(r.t.Context())
+			synctest.Wait()
+			r.restart()
+			r.after(0, "lost 2")
+		},
 		"a failed write is repeated": func(r *rig) {
 			r.fail = errors.New("full")
 			r.after(0, "lost 2")

@@ -1,0 +1,66 @@
+package sim
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"edged/internal/loss"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+const lawLoss = "no loss is silent, and none is counted twice (law 16)"
+
+// Retention passes a group that never reads, while the partition's leader is cut off or loses power.
+func TestLosses_addUpToWhatRetentionDeleted(t *testing.T) {
+	runCase(t, 2, profile{nodes: []int{3}, steps: 1, pause: time.Second, before: quietMix, actions: []action{{1, loseRecords}}})
+}
+
+func loseRecords(w *world) {
+	const name = "brief"
+	w.change(liveWithin, func(ctx context.Context, b wire.Broker) error {
+		_, err := b.CreateTopic(ctx, wire.CreateTopicRequest{Name: name, Partitions: 1, Configs: map[string]string{"retention.ms": "1"}})
+		return unless(err, record.ErrTopicExists)
+	})
+	w.endFaults()
+	c := (&realClient{w: w, name: "operator"}).connect()
+	defer func() { _ = c.Close() }()
+	ctx, admin := w.t.Context(), c.Admin()
+	if err := admin.CommitGroup(ctx, "away", map[record.TopicPartition]record.Offset{{Topic: name}: 0}); err != nil {
+		w.fail(lawLive, "the commit: %v", err)
+	}
+	isolate := func(m *machine) {
+		for _, o := range w.machines {
+			if o != m {
+				w.net.Cut(m.addr(), o.addr())
+			}
+		}
+	}
+	for round, fault := range []func(*machine){isolate, func(m *machine) { m.powerCut(0) }} {
+		answer := w.post(w.machines[0], name)
+		topic, err := admin.Topic(ctx, name)
+		if err != nil || !strings.Contains(answer, `"offset"`) {
+			w.fail(lawLive, "%s, %v", answer, err)
+			return
+		}
+		time.Sleep(time.Duration(w.rng.Int64N(int64(8 * time.Second))))
+		fault(w.anyMachine(func(m *machine) bool { return m.life.id == topic.Partitions[0].Leader }))
+		time.Sleep(12 * time.Second)
+		w.endFaults()
+		w.await(settleWithin, func() bool {
+			o, err := admin.OffsetsFrom(ctx, name, 0, 0)
+			return err == nil && o.LogStart == o.HighWatermark
+		})
+		time.Sleep(6 * time.Second) // the old leader settles its proposal
+		all, err := loss.List.Call(ctx, admin, struct{}{})
+		var sum int64
+		for _, e := range all.Losses {
+			sum += e.Count
+		}
+		if err != nil || sum != int64(round+1) {
+			w.fail(lawLoss, "%d records are deleted, and the nodes report %v, %v", round+1, all, err)
+		}
+	}
+}
