@@ -155,7 +155,7 @@ func TestWorker_skipsWithinTheSource(t *testing.T) {
 		w := f.newWorker(partitionA, Target{Topic: "far.a", Down: true})
 		w.pos = startAt(c.from)
 		w.pos.SourceID = c.id
-		if err := w.skipDeleted(ctx, &outOfRangeError{Log{Start: 5, End: 9}, record.ErrOffsetOutOfRange}); err != nil || w.pos.from != c.want || len(events.texts) != 1 {
+		if err := w.skipDeleted(t.Context(), &outOfRangeError{Log{Start: 5, End: 9}, record.ErrOffsetOutOfRange}); err != nil || w.pos.from != c.want || len(events.texts) != 1 {
 			t.Errorf("%s: continues at %d: %v, events: %q", name, w.pos.from, err, events.texts)
 		}
 		f.Close()

@@ -39,7 +39,7 @@ func showLosses(c *cli.Context) error {
 			_, err = fmt.Fprint(c.App.Writer, lossesText(all.Losses, c.Bool("clear")))
 		}
 		if err == nil && len(all.Unanswered) > 0 {
-			err = &namedError{"the losses of " + some(all.Unanswered) + " are unknown; repeat this when every node answers", record.ErrTimeout}
+			err = &namedError{"the losses of " + strings.Join(all.Unanswered, ", ") + " are unknown; repeat this when every node answers", record.ErrTimeout}
 		}
 		return err
 	})

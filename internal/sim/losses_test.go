@@ -2,10 +2,10 @@ package sim
 
 import (
 	"context"
-	"strings"
 	"testing"
 	"time"
 
+	"edged/client"
 	"edged/internal/loss"
 	"edged/record"
 	"edged/transport/wire"
@@ -15,7 +15,11 @@ const lawLoss = "no loss is silent, and none is counted twice (law 16)"
 
 // Retention passes a group that never reads, while the partition's leader is cut off or loses power.
 func TestLosses_addUpToWhatRetentionDeleted(t *testing.T) {
-	runCase(t, 2, profile{nodes: []int{3}, steps: 1, pause: time.Second, before: quietMix, actions: []action{{1, loseRecords}}})
+	dated := func(w *world) {
+		w.quiet = true
+		w.clock.ahead.Add(int64(time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC).Sub(w.clock.now())))
+	}
+	runSeeds(t, []uint64{0}, profile{nodes: []int{3}, steps: 1, pause: time.Second, before: dated, actions: []action{{1, loseRecords}}})
 }
 
 func loseRecords(w *world) {
@@ -27,7 +31,8 @@ func loseRecords(w *world) {
 	w.endFaults()
 	c := (&realClient{w: w, name: "operator"}).connect()
 	defer func() { _ = c.Close() }()
-	ctx, admin := w.t.Context(), c.Admin()
+	ctx, admin, producer := w.t.Context(), c.Admin(), c.NewProducer(client.ProducerConfig{})
+	defer func() { _ = producer.Close() }()
 	if err := admin.CommitGroup(ctx, "away", map[record.TopicPartition]record.Offset{{Topic: name}: 0}); err != nil {
 		w.fail(lawLive, "the commit: %v", err)
 	}
@@ -39,10 +44,10 @@ func loseRecords(w *world) {
 		}
 	}
 	for round, fault := range []func(*machine){isolate, func(m *machine) { m.powerCut(0) }} {
-		answer := w.post(w.machines[0], name)
+		_, refused := producer.ProduceSync(ctx, client.Record{Topic: name, Timestamp: w.clock.now().UnixMilli()})
 		topic, err := admin.Topic(ctx, name)
-		if err != nil || !strings.Contains(answer, `"offset"`) {
-			w.fail(lawLive, "%s, %v", answer, err)
+		if err != nil || refused != nil {
+			w.fail(lawLive, "%v, %v", refused, err)
 			return
 		}
 		time.Sleep(time.Duration(w.rng.Int64N(int64(8 * time.Second))))
