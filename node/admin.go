@@ -5,12 +5,14 @@ import (
 	"edged/internal/backup"
 	"edged/internal/keep"
 	"edged/internal/loss"
+	"edged/internal/split"
 	"edged/internal/upgrade"
 )
 
 // AdminHandlers lists the calls that a node answers; see package admin.
 func (b nativeBroker) AdminHandlers() []admin.Handler {
 	return []admin.Handler{
+		split.Dismissal.Handle(b.n.split.Dismiss),
 		backup.PauseCompaction.Handle(b.n.retention.PauseCompaction),
 		keep.Explain.Handle(b.n.retention.Explain),
 		keep.PreviewPercent.Handle(b.n.retention.PreviewPercent),

@@ -200,8 +200,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer, err = h.n.handleReplicas(body)
 	case opMeasure:
 		answer, err = h.n.handleMeasure(ctx, body)
-	case opSplit, opDismiss:
-		answer, err = h.n.splitCall(op, body)
+	case opSplit:
+		answer, err = h.n.handleSplit(body)
 	case opSalvage:
 		answer, err = h.n.handleSalvage(body)
 	case opLosses, unread.OpCommits, unread.OpTally:

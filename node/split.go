@@ -12,14 +12,10 @@ import (
 	"edged/node/config"
 	"edged/record"
 	"edged/transport/peer"
-	"edged/transport/wire"
 )
 
-// Older software refuses both calls.
-const (
-	opSplit   byte = 62 // split.Message -> split.Message
-	opDismiss byte = 61 // record.NodeID -> bool
-)
+// opSplit compares two halves: split.Message -> split.Message. Older software refuses it.
+const opSplit byte = 62
 
 // haltDelay lets a node answer the call that stops it. It refuses writes meanwhile.
 const haltDelay = 100 * time.Millisecond
@@ -49,38 +45,12 @@ func (n *Node) onRefusal(by split.Member, err error) {
 	}
 }
 
-func (n *Node) splitCall(op byte, body []byte) (any, error) {
-	if op == opDismiss {
-		var id record.NodeID
-		if err := decodeBody(body, &id); err != nil {
-			return nil, err
-		}
-		return n.split.Dismiss(id)
-	}
+func (n *Node) handleSplit(body []byte) (any, error) {
 	var m split.Message
 	if err := decodeBody(body, &m); err != nil {
 		return nil, err
 	}
 	return n.split.Receive(m)
-}
-
-// RemoveNode removes a member. For a former node that has returned, it ends the problem about it on all connected nodes.
-func (b nativeBroker) RemoveNode(ctx context.Context, req wire.RemoveNodeRequest) (wire.RemoveNodeResponse, error) {
-	n := b.n
-	if req.Cancel || req.Stolen || n.view.Picture().Node(req.Node) != nil {
-		return b.Native.RemoveNode(ctx, req)
-	}
-	known, err := n.split.Dismiss(req.Node)
-	for id := range n.view.Up() {
-		var there bool
-		if id != n.view.Self() && n.call(ctx, id, opDismiss, req.Node, &there) == nil { // else its problem stays in the status
-			known = known || there
-		}
-	}
-	if known {
-		return wire.RemoveNodeResponse{Removed: true}, err
-	}
-	return b.Native.RemoveNode(ctx, req)
 }
 
 // splitOf returns the split of a recovery, without the ends of its logs.
@@ -120,7 +90,8 @@ func (d splitDeps) Self() split.Party {
 	n, p := d.n, d.Picture()
 	self := split.Party{
 		Member: split.Member{Node: n.view.Self(), Addr: n.reachable(n.ports.native.Addr())}, Name: n.cfg.NodeName,
-		Cluster: n.ident.Get().Cluster, Recoveries: p.RecoveryCount(), Serving: n.view.CaughtUp() && n.view.MetadataLeader() != record.NoNode,
+		Cluster: n.ident.Get().Cluster, Recoveries: p.RecoveryCount(), Serving: n.view.CaughtUp() && n.view.MayElect(record.MetadataGroup),
+		Uptime:  time.Since(n.started),
 		Members: slices.DeleteFunc(split.Members(p), func(m split.Member) bool { return n.keepsOut(m.Node) }),
 	}
 	if note := n.recovery.note.Load(); note != nil {

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	"edged/client"
 	"edged/internal/split"
@@ -73,18 +71,21 @@ func dumpStranded(c *cli.Context, dir string) error {
 func dismissReturned(ctx context.Context, c *cli.Context, cl client.Admin, members []wire.Node, unknown error) error {
 	number, err := strconv.ParseInt(c.Args().First(), 10, 32)
 	id := record.NodeID(number)
-	reports := func(d wire.NodeDescription) bool {
-		return slices.ContainsFunc(d.Problems, func(p string) bool { return strings.Contains(p, split.DismissCommand(id)) })
-	}
-	if err != nil || c.Bool("cancel") || c.Bool("stolen") || !slices.ContainsFunc(describeAll(ctx, cl, members), reports) {
+	if err != nil || c.Bool("cancel") || c.Bool("stolen") {
 		return unknown
 	}
-	res, err := cl.RemoveNode(ctx, wire.RemoveNodeRequest{Node: id})
+	cleared := false
+	for _, m := range members {
+		if m.Alive {
+			known, _ := split.Dismissal.CallAt(ctx, cl, m.Native, id) // the message of a node that fails stays in the status
+			cleared = cleared || known
+		}
+	}
 	switch {
-	case err != nil:
-		return fmt.Errorf("the message about node %d stays: %w", id, err)
+	case !cleared:
+		return unknown
 	case c.Bool("json"):
-		return printJSON(c.App.Writer, res)
+		return printJSON(c.App.Writer, wire.RemoveNodeResponse{Removed: true})
 	}
 	return done(c, "the message about the former node %d is cleared", id)
 }

@@ -51,7 +51,7 @@ func callUpgrade(c *cli.Context, op admin.Op[struct{}, upgrade.State]) error {
 		if _, err := fmt.Fprintln(c.App.Writer, "the upgrade is", printable(s.Summary())); err != nil || s.Finished {
 			return err
 		}
-		fmt.Fprintf(c.App.Writer, "off until then: %s\n\n", printable(strings.Join(s.Features, ", ")))
+		_, _ = fmt.Fprintf(c.App.Writer, "off until then: %s\n\n", printable(strings.Join(s.Features, ", ")))
 		t := newTable("NODE", "VERSION", "STATE", "HAS RUN", "FINISH AFTER")
 		for _, n := range s.Nodes {
 			ran, after := upgrade.Words(n.RanMs), upgrade.Words(n.FinishAfterMs)

@@ -10,6 +10,7 @@ import (
 
 	"edged/internal/backup"
 	"edged/internal/resync"
+	"edged/internal/split"
 	"edged/internal/txn"
 	"edged/metadata"
 	"edged/partition"
@@ -43,6 +44,7 @@ var faults = []planted{
 	{"stale-may-win", metadata.PlantFault, "witness", 30},
 	{"rejoin-early", partition.PlantFault, "two", 30},
 	{"trust-old-disk", resync.PlantFault, "images", 12},
+	{"forget-removal", split.PlantFault, "returns", 6},
 	{"no-stable", partition.PlantFault, "transactions", 12},
 	{"lose-open", partition.PlantFault, "transactions", 12},
 	{"short-aborted", storage.PlantFault, "transactions", 12},

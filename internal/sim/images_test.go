@@ -26,32 +26,38 @@ const (
 	lawResync  = "an old disk that has taken no records catches up by itself"
 	lawSplit   = "nodes with different histories say so"
 
-	imageTopic = "t"
+	scriptTopic = "t"
 )
 
-// imageRun is the script of such a run.
-type imageRun struct {
+// scriptRun is a run with one client, which the script drives.
+type scriptRun struct {
 	*world
 	client *router
 	sent   int
 	acked  map[string]bool
 }
 
-func runImages(w *world) {
-	r := &imageRun{world: w, client: newRouter(w, 1), acked: map[string]bool{}}
+// formForScript makes a cluster of two, of two and a witness, or of three.
+func formForScript(w *world) *scriptRun {
+	r := &scriptRun{world: w, client: newRouter(w, 1), acked: map[string]bool{}}
 	w.swarm()
 	w.form(2 + w.rng.IntN(2))
 	if len(w.machines) == 2 && w.chance(2) {
 		addWitness(w)
 	}
-	w.createTopic(&topic{name: imageTopic}, 1, 0, map[string]string{"retention.ms": "-1"})
+	w.createTopic(&topic{name: scriptTopic}, 1, 0, map[string]string{"retention.ms": "-1"})
 	r.whole(lawLive)
+	return r
+}
+
+func runImages(w *world) {
+	r := formForScript(w)
 	for round := 0; round < 2 && !w.over() && r.restoreSome(); round++ {
 	}
 }
 
 // restoreSome reports whether the cluster is whole again.
-func (r *imageRun) restoreSome() bool {
+func (r *scriptRun) restoreSome() bool {
 	time.Sleep(failOverWithin) // a change of the voters needs the old ones until it has ended
 	order := slices.Clone(r.machines)
 	r.rng.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
@@ -86,11 +92,9 @@ func (r *imageRun) restoreSome() bool {
 	return false
 }
 
-func (r *imageRun) restore(old []*machine, images []*vfs.MemFS) {
+func (r *scriptRun) restore(old []*machine, images []*vfs.MemFS) {
 	for i, m := range old {
-		if m.life != nil {
-			m.powerCut(0)
-		}
+		r.switchOff(m)
 		m.mem, m.last, m.refused = images[i].CrashClone(vfs.CrashCloneCfg{}), storage.Identity{}, false
 		r.story.tell(m.name, "IMAGE RESTORED")
 	}
@@ -107,7 +111,7 @@ func (m *machine) writeBack() {
 }
 
 // takeImages copies disks that run, or that are stopped for it.
-func (r *imageRun) takeImages(of []*machine) (images []*vfs.MemFS) {
+func (r *scriptRun) takeImages(of []*machine) (images []*vfs.MemFS) {
 	for _, m := range of {
 		r.write(3, liveWithin)
 		switch r.rng.IntN(3) {
@@ -126,13 +130,11 @@ func (r *imageRun) takeImages(of []*machine) (images []*vfs.MemFS) {
 	return images
 }
 
-func (r *imageRun) startInAnyOrder() {
+func (r *scriptRun) startInAnyOrder() {
 	writes := r.chance(2)
 	for range r.rng.IntN(10) {
 		m := r.machines[r.rng.IntN(len(r.machines))]
-		if m.life != nil {
-			m.powerCut(r.survivingPercent())
-		}
+		r.switchOff(m)
 		r.revive(m)
 		if time.Sleep(r.moment(8 * time.Second)); writes {
 			r.write(3, failOverWithin)
@@ -153,7 +155,7 @@ func (w *world) revive(m *machine) {
 }
 
 // write returns how many of so many records were acknowledged in time.
-func (r *imageRun) write(count int, within time.Duration) (done int) {
+func (r *scriptRun) write(count int, within time.Duration) (done int) {
 	r.await(within, func() bool {
 		l := r.client.pick()
 		if l == nil || ended(l) {
@@ -163,7 +165,7 @@ func (r *imageRun) write(count int, within time.Duration) (done int) {
 		r.sent++
 		value, b := fmt.Sprint("value ", r.sent), record.NewBuilder(record.None, 1<<10)
 		b.Append(1, nil, []byte(value), nil)
-		res := <-l.produce(wire.ProduceRequest{Topic: imageTopic, Acks: wire.AcksAll, Epoch: record.NoEpoch, TimeoutMs: 2000, Batch: b.Build()}, requestTimeout)
+		res := <-l.produce(wire.ProduceRequest{Topic: scriptTopic, Acks: wire.AcksAll, Epoch: record.NoEpoch, TimeoutMs: 2000, Batch: b.Build()}, requestTimeout)
 		if r.client.learn(res.Err); res.Err == nil {
 			r.acked[value] = true
 			done++
@@ -176,7 +178,7 @@ func (r *imageRun) write(count int, within time.Duration) (done int) {
 }
 
 // isWhole reports whether all nodes run, and those with records are voters with equal logs.
-func (r *imageRun) isWhole() bool {
+func (r *scriptRun) isWhole() bool {
 	holders := 0
 	for _, m := range r.machines {
 		if r.revive(m); !m.witness {
@@ -194,13 +196,13 @@ func (r *imageRun) isWhole() bool {
 	}) && len(r.problems(r.machines...)) == 0
 }
 
-func (r *imageRun) whole(law string) {
+func (r *scriptRun) whole(law string) {
 	if !r.await(settleWithin, r.isWhole) {
 		r.fail(law, "the cluster is not whole after %v: %v", settleWithin, r.problems(r.machines...))
 	}
 }
 
-func (r *imageRun) problems(of ...*machine) (all []string) {
+func (r *scriptRun) problems(of ...*machine) (all []string) {
 	for _, m := range of {
 		if m.life != nil && !ended(m.life) {
 			d, _ := ask(m.life, requestTimeout, func(ctx context.Context, b wire.Broker) wire.NodeDescription {
@@ -214,7 +216,7 @@ func (r *imageRun) problems(of ...*machine) (all []string) {
 }
 
 // valuesOn reads the records on a machine's disk.
-func (r *imageRun) valuesOn(m *machine) map[string]bool {
+func (r *scriptRun) valuesOn(m *machine) map[string]bool {
 	values := map[string]bool{}
 	s, err := storage.Open(dataDir, m.image(100, rand.New(rand.NewPCG(1, 1))), storage.Options{ReadOnly: true})
 	if err != nil {
@@ -224,8 +226,8 @@ func (r *imageRun) valuesOn(m *machine) map[string]bool {
 	for _, g := range s.Groups() {
 		entries, _ := s.Entries(g.Group, g.Base.Index+1, g.LastIndex+1, 1<<30) // what cannot be read counts as lost
 		for _, e := range slices.DeleteFunc(entries, func(e storage.Entry) bool { return e.Kind != storage.KindBatch }) {
-			for rec := range record.Batch(e.Data).Records() {
-				values[string(rec.Value)] = true
+			for rec, err := range record.Batch(e.Data).Records() {
+				values[string(rec.Value)] = err == nil
 			}
 		}
 	}
@@ -235,14 +237,14 @@ func (r *imageRun) valuesOn(m *machine) map[string]bool {
 	return values
 }
 
-func (r *imageRun) ackedOn(m *machine) map[string]bool {
+func (r *scriptRun) ackedOn(m *machine) map[string]bool {
 	values := r.valuesOn(m)
 	maps.DeleteFunc(values, func(v string, _ bool) bool { return !r.acked[v] })
 	return values
 }
 
 // check compares the disks with what the healthy ones had kept, and with what was acknowledged since.
-func (r *imageRun) check(kept map[*machine]map[string]bool, whole, mayPart bool) {
+func (r *scriptRun) check(kept map[*machine]map[string]bool, whole, mayPart bool) {
 	anywhere := map[string]bool{}
 	for _, m := range r.machines {
 		values := r.valuesOn(m)

@@ -73,6 +73,7 @@ var profiles = []profile{
 	{name: "witness", nodes: []int{2}, steps: 14, pause: 1500 * time.Millisecond, actions: pairActions,
 		before: twoNodes, formed: addWitness, topics: (*world).watchPair, after: loseOne},
 	{name: "images", script: runImages},
+	{name: "returns", script: runReturns},
 }
 
 // grownTo is the most machines that a run gets.

@@ -58,7 +58,7 @@ func (g *Guard) Run(ctx context.Context) {
 			return
 		}
 		self := g.node.Self()
-		if g.trial.Load() && !self.Serving {
+		if len(self.Members) == 0 { // it has not applied its metadata yet
 			continue
 		}
 		if l := g.ledger.Load(); l != c.ledger {
@@ -71,10 +71,6 @@ func (g *Guard) Run(ctx context.Context) {
 				c.done(peers[i], from, self, time.Now())
 			}
 			retry = time.After(retryPause)
-		}
-		if g.trial.Swap(false) {
-			clear(c.next)
-			g.Wake()
 		}
 	}
 }

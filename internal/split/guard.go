@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"edged/internal/admin"
 	"edged/metadata"
 	"edged/record"
 	"edged/storage"
@@ -36,12 +37,10 @@ type Guard struct {
 
 	// lock serialises changes of the files. It is a channel, because its holder waits for the disk: a mutex would stop the
 	// simulator's clock.
-	lock   chan struct{}
-	ledger atomic.Pointer[ledger]
-	stop   atomic.Pointer[Stop] // nil while the node may run
-	// trial is set from the first start of a restored node until it has called the old nodes once. If their cluster works,
-	// the restore is a copy of it, and must not stop it.
-	trial atomic.Bool
+	lock     chan struct{}
+	ledger   atomic.Pointer[ledger]
+	stop     atomic.Pointer[Stop] // nil while the node may run
+	firstRun bool                 // of this identity
 
 	wakeup   chan struct{} // capacity 1
 	suspects chan string   // addresses for Run
@@ -59,7 +58,7 @@ func Open(node Node, dir Dir, store *storage.Store, id storage.Identity) (*Guard
 		l = new(ledger)
 	}
 	g.ledger.Store(l)
-	g.trial.Store(id.BootCounter == 1 && len(l.History) > 0)
+	g.firstRun = id.BootCounter == 1
 	switch s, err := dir.Stop(); {
 	case err != nil:
 		return nil, fmt.Errorf("this node was removed or refused, and %w; move %s away to join as a new node", err, dir.Path)
@@ -184,8 +183,11 @@ func (g *Guard) Problems() (lines []string) {
 	return lines
 }
 
+// Dismissal is the request for [Guard.Dismiss]. Each node needs its own.
+var Dismissal = admin.Op[record.NodeID, bool]{Name: "dismiss-returned", Audit: "cleared the message about a former node"}
+
 // Dismiss ends the problem about a returned node, and reports whether the node is known as one.
-func (g *Guard) Dismiss(id record.NodeID) (known bool, err error) {
+func (g *Guard) Dismiss(_ context.Context, id record.NodeID) (known bool, err error) {
 	err = g.updateLedger(func(l *ledger) {
 		if i := l.find(id); i >= 0 {
 			known, l.Returns[i].Dismissed = true, true
@@ -225,13 +227,12 @@ func (g *Guard) Receive(m Message) (Message, error) {
 		return out, g.Record(m.History...)
 	case v == nil:
 		return out, nil
-	case g.trial.Load() && m.From.Serving:
+	case v.isRestore() && g.firstRun && m.From.Serving && m.From.Uptime > self.Uptime:
+		// The old cluster has worked since before this node's first start. So this restore is a trial, and must never stop it.
 		if err := g.updateLedger(func(l *ledger) { l.History = nil }); err != nil {
 			return out, err
 		}
 		return out, g.note(other)
-	case g.trial.Load():
-		return out, nil
 	case !v.isRestore():
 		v.Orphans = orphans(g.node.Picture())
 	}

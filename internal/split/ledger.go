@@ -46,8 +46,8 @@ func (l *ledger) note(r returned) bool {
 
 func (r returned) isProblem() bool { return !r.Dismissed && (r.Running || r.Records != 0) }
 
-// DismissCommand returns the command that ends the problem about a node.
-func DismissCommand(id record.NodeID) string { return fmt.Sprintf("`edgectl node remove %d`", id) }
+// removeCommand returns the command that ends the problem about a node.
+func removeCommand(id record.NodeID) string { return fmt.Sprintf("`edgectl node remove %d`", id) }
 
 // forkedText is the problem about a forked node until it is removed.
 func (r returned) forkedText() string {
@@ -55,13 +55,13 @@ func (r returned) forkedText() string {
 	if r.Records > 0 {
 		text += fmt.Sprintf("It holds %s that this cluster lacks: `edgectl dump --stranded DATA_DIR` prints them there. ", units.Count(r.Records, "record"))
 	}
-	return text + "Then write the image again, and start it while this node runs. Or run " + DismissCommand(r.Node) +
+	return text + "Then write the image again, and start it while this node runs. Or run " + removeCommand(r.Node) +
 		" here, `edgectl node recover` if the majority is lost, and pair it as a new node"
 }
 
 func (r returned) text() string {
 	who := fmt.Sprintf("the former node %.64q at %.64s", r.Name, r.Addr)
-	then := "Then clear this message with " + DismissCommand(r.Node)
+	then := "Then clear this message with " + removeCommand(r.Node)
 	switch {
 	case r.Running:
 		return who + " runs as a separate cluster, and its new records do not reach this one. " +

@@ -2,6 +2,7 @@ package split
 
 import (
 	"slices"
+	"time"
 
 	"edged/metadata"
 	"edged/record"
@@ -14,7 +15,8 @@ type Party struct {
 	Cluster    record.ClusterID `json:"cluster"`
 	Members    []Member         `json:"members"`
 	Recoveries int32            `json:"recoveries"` // including one that has only begun
-	Serving    bool             `json:"serving"`    // its metadata has a leader
+	Serving    bool             `json:"serving"`    // it is connected with a majority
+	Uptime     time.Duration    `json:"uptime"`
 }
 
 // Verdict says that a cluster has left nodes behind.
@@ -53,7 +55,8 @@ func judge(self, other Party, h History, removed func(record.NodeID) bool) *Verd
 	}
 	v := &Verdict{By: self, Cluster: other.Cluster, Nodes: []Member{other.Member}}
 	for _, m := range other.Members {
-		if m.Node != other.Node && (restored || removed(m.Node)) {
+		joinedThere := self.Serving && !has(self.Members, m.Node)
+		if m.Node != other.Node && (restored || removed(m.Node) || joinedThere) {
 			v.Nodes = append(v.Nodes, m)
 		}
 	}

@@ -48,7 +48,8 @@ func (s *Stop) Text(dir string) string {
 	}
 	what := fmt.Sprintf("node %d was permanently removed from its cluster", s.Node)
 	if v := s.Verdict; v != nil && v.isRestore() {
-		what += fmt.Sprintf(", which was restored from a backup and runs on %.64q at %.64s", v.By.Name, v.By.Addr)
+		what += fmt.Sprintf(", which was restored from a backup and runs on %.64q at %.64s (if that was only a trial, stop it and delete %s/%s)",
+			v.By.Name, v.By.Addr, dir, stoppedFile)
 	}
 	if s.Forked {
 		what = fmt.Sprintf("node %d has stopped permanently, because an old image of its disk has run and the cluster has another history. "+

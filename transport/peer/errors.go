@@ -67,36 +67,36 @@ func appendError(b []byte, err error) []byte {
 // parseError reads what appendError wrote: a *record.NotLeaderError or a *record.Error with
 // the text of the other side. ok is false if the bytes are neither.
 func parseError(b []byte) (err error, ok bool) {
-	err, _, ok = cutError(b)
+	_, ok, err = cutError(b)
 	return err, ok
 }
 
 // cutError is parseError, and also returns the bytes after the error.
-func cutError(b []byte) (err error, rest []byte, ok bool) {
+func cutError(b []byte) (rest []byte, ok bool, err error) {
 	if len(b) < 1 {
-		return nil, nil, false
+		return nil, false, nil
 	}
 	retriable := b[0] != 0
 	code, b, ok := cutShort(b[1:])
 	if !ok || code == "" || len(b) < 8 {
-		return nil, nil, false
+		return nil, false, nil
 	}
 	nl := &record.NotLeaderError{Leader: record.NodeID(binary.BigEndian.Uint32(b)), Epoch: record.Epoch(binary.BigEndian.Uint32(b[4:]))}
 	var okA, okB bool
 	if nl.Addr, b, okA = cutShort(b[8:]); !okA {
-		return nil, nil, false
+		return nil, false, nil
 	}
 	if nl.KafkaAddr, b, okB = cutShort(b); !okB || len(b) < 2 {
-		return nil, nil, false
+		return nil, false, nil
 	}
 	n := int(binary.BigEndian.Uint16(b))
 	if n > maxErrorText || len(b)-2 < n {
-		return nil, nil, false
+		return nil, false, nil
 	}
 	if code == record.CodeNotLeader {
-		return nl, b[2+n:], true
+		return b[2+n:], true, nl
 	}
-	return &record.Error{Code: printable(code), Message: printable(string(b[2 : 2+n])), Retriable: retriable}, b[2+n:], true
+	return b[2+n:], true, &record.Error{Code: printable(code), Message: printable(string(b[2 : 2+n])), Retriable: retriable}
 }
 
 // printable makes a string of the other side fit for one line of a log.

@@ -35,7 +35,7 @@ func (c *conn) refuse(why error) {
 
 // refusedBy returns the error for a frame that ends the handshake, and passes a refusal's history on.
 func (c *conn) refusedBy(typ byte, payload []byte) error {
-	if _, rest, ok := cutError(payload); ok && typ == frameRefuse {
+	if rest, ok, _ := cutError(payload); ok && typ == frameRefuse {
 		_ = c.t.checkHistory(parseHistory(rest)) // the refusal says the same
 	}
 	return unexpected(typ, payload)

@@ -1,0 +1,107 @@
+package split
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"edged/metadata"
+	"edged/record"
+	"edged/storage"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+type fakeNode struct {
+	*Guard
+	party  Party
+	bans   map[record.NodeID]bool
+	halted bool
+}
+
+func (f *fakeNode) Self() Party                    { return f.party }
+func (f *fakeNode) Picture() *metadata.Picture     { return metadata.New().Picture() }
+func (f *fakeNode) KeepsOut(id record.NodeID) bool { return f.bans[id] }
+func (f *fakeNode) Heard() []Peer                  { return nil }
+func (f *fakeNode) Halt(*Stop)                     { f.halted = true }
+func (f *fakeNode) Event(string)                   {}
+func (f *fakeNode) Call(context.Context, string, Message) (Message, error) {
+	return Message{}, record.ErrTimeout
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// open returns a node in its first run. Cluster 2 is a restore of cluster 1.
+func open(t *testing.T, cluster byte, members ...record.NodeID) *fakeNode {
+	f := &fakeNode{party: Party{Member: Member{Node: members[0]}, Cluster: record.ClusterID{cluster}, Serving: true, Uptime: time.Hour}}
+	for _, id := range members {
+		f.party.Members = append(f.party.Members, Member{Node: id})
+	}
+	dir := Dir{FS: vfs.NewMem(), Path: "data"}
+	store, err := storage.Open(dir.Path, dir.FS, storage.Options{})
+	must(t, err)
+	t.Cleanup(func() { must(t, store.Close()) })
+	if cluster == 2 {
+		must(t, dir.Restored(f.party.Cluster, Split{Cluster: record.ClusterID{1}, Complete: true}))
+	}
+	f.Guard, err = Open(f, dir, store, storage.Identity{Node: members[0], Cluster: f.party.Cluster, BootCounter: 1})
+	must(t, err)
+	return f
+}
+
+func meet(t *testing.T, caller, callee *fakeNode) {
+	m := Message{From: caller.party}
+	for _, f := range []*fakeNode{callee, caller, callee, caller} {
+		var err error
+		m, err = f.Receive(m)
+		must(t, err)
+	}
+}
+
+func TestRestore_stopsAnOldNodeThatStartsLater(t *testing.T) {
+	old, restored := open(t, 1, 1), open(t, 2, 9)
+	old.party.Uptime = time.Minute
+	if meet(t, old, restored); !old.halted || restored.halted {
+		t.Errorf("stopped: the old node %v, the restored one %v", old.halted, restored.halted)
+	}
+}
+
+func TestRestore_aTrialNeverStopsAClusterThatWorks(t *testing.T) {
+	site, trial := open(t, 1, 1), open(t, 2, 9)
+	site.party.Uptime = 2 * time.Hour
+	meet(t, trial, site)
+	site.party.Uptime = time.Second // it has restarted since
+	if meet(t, site, trial); site.halted || trial.halted || len(trial.Problems()) != 1 {
+		t.Errorf("stopped: the site %v, the trial %v, which says %q", site.halted, trial.halted, trial.Problems())
+	}
+}
+
+func TestVerdict_reachesANodeThatJoinedTheLostHalf(t *testing.T) {
+	survivor, lost, later := open(t, 1, 1), open(t, 1, 2, 1, 3), open(t, 1, 3, 1, 2)
+	survivor.bans = map[record.NodeID]bool{2: true}
+	meet(t, survivor, lost)
+	if meet(t, lost, later); survivor.halted || !lost.halted || !later.halted {
+		t.Errorf("stopped: %v, %v, %v", survivor.halted, lost.halted, later.halted)
+	}
+}
+
+func TestVerdict_halvesThatRemovedEachOtherBothSaySoUntilDismissed(t *testing.T) {
+	a, b := open(t, 1, 1), open(t, 1, 2)
+	a.bans, b.bans = map[record.NodeID]bool{2: true}, map[record.NodeID]bool{1: true}
+	meet(t, a, b)
+	for _, f := range []*fakeNode{a, b} {
+		if f.halted || !strings.Contains(strings.Join(f.Problems(), ""), "runs as a separate cluster") {
+			t.Errorf("node %d: stopped %v, says %q", f.self, f.halted, f.Problems())
+		}
+	}
+	known, err := a.Dismiss(t.Context(), 2)
+	if meet(t, a, b); !known || err != nil || len(a.Problems()) > 0 {
+		t.Errorf("after the dismissal (%v, %v): %q", known, err, a.Problems())
+	}
+}
