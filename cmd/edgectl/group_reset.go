@@ -42,7 +42,7 @@ type resetRow struct {
 
 // reset changes where a group continues to read a topic.
 func reset(c *cli.Context, name, topic string) error {
-	return resetWith(c, topic, resetOffset, func(ctx context.Context, cl client.Admin, offsets map[record.TopicPartition]record.Offset) error {
+	return resetWith(c, topic, "", resetOffset, func(ctx context.Context, cl client.Admin, offsets map[record.TopicPartition]record.Offset) error {
 		if err := cl.CommitGroup(ctx, name, offsets); err != nil {
 			return about("group", name, err)
 		}
@@ -50,8 +50,9 @@ func reset(c *cli.Context, name, topic string) error {
 	})
 }
 
-// resetWith finds the offset of --to in each partition, and stores them all.
-func resetWith(c *cli.Context, topic string,
+// resetWith finds the offset of --to in each partition, and stores them all. checkpoints is the group of the upstream
+// or a bridge, whose backlog is skipped only after a warning. It is empty for a consumer group.
+func resetWith(c *cli.Context, topic, checkpoints string,
 	find func(context.Context, client.Admin, *resetRow, position) (record.Offset, error),
 	store func(context.Context, client.Admin, map[record.TopicPartition]record.Offset) error,
 ) error {
@@ -67,7 +68,10 @@ func resetWith(c *cli.Context, topic string,
 		return usage(c, "%s", strings.Replace(err.Error(), "--from", "--to", 1))
 	}
 	to.state(c, "to")
-	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
+	return withClient(c, func(conn *client.Client) error {
+		cl := conn.Admin()
+		ctx, cancel := requestContext(c)
+		defer cancel()
 		md, err := describeTopics(ctx, cl, []string{topic})
 		if err != nil {
 			return err
@@ -94,7 +98,14 @@ func resetWith(c *cli.Context, topic string,
 		if len(faults) > 0 {
 			return faults[0]
 		}
-		if !c.Bool("dry-run") {
+		if warnings := skipWarning(c, conn, md.Topics[0], checkpoints, rows); c.Bool("dry-run") {
+			prompt(c).Warn(warnings...)
+		} else {
+			if err := confirmLoss(c, "Skip them?", warnings...); err != nil {
+				return err
+			}
+			ctx, cancel := requestContext(c)
+			defer cancel()
 			offsets := map[record.TopicPartition]record.Offset{}
 			for _, r := range rows {
 				offsets[record.TopicPartition{Topic: r.Topic, Partition: r.Partition}] = r.Offset

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/confirm"
+	"edged/internal/when"
 	"edged/mqtt"
 	"edged/record"
 	wiremqtt "edged/transport/mqtt"
@@ -77,7 +79,7 @@ func mqttDeleteFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "all", Usage: "select all", DisableDefaultText: true},
 		&cli.BoolFlag{Name: "dry-run", Usage: "list what would be deleted and change nothing", DisableDefaultText: true},
-		&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation; without a terminal edgectl never asks", DisableDefaultText: true},
+		yesFlag(),
 	}
 }
 
@@ -124,6 +126,7 @@ func parseMQTTSelection(c *cli.Context, now time.Time) (mqttSelection, error) {
 		if err != nil {
 			return s, usage(c, "--older-than %v", err)
 		}
+		echoDuration(c, "--older-than ", text)
 		s.before = now.Add(-age)
 	}
 	return s, nil
@@ -213,7 +216,7 @@ func mqttSessionsDelete(c *cli.Context) error {
 			skipped.print(c.App.ErrWriter)
 		}
 		return mqttDeletion[mqttClient]{
-			kind: "session", selected: selected, table: sessionsTable(selected),
+			kind: "session", selected: selected, table: sessionsTable(selected), cost: sessionsCost(selected),
 			send: func(ctx context.Context, chunk []mqttClient) ([]string, error) {
 				ids := make([]string, len(chunk))
 				for i, one := range chunk {
@@ -236,7 +239,7 @@ func mqttRetainedDelete(c *cli.Context) error {
 			return err
 		}
 		return mqttDeletion[mqttMessage]{
-			kind: "retained message", selected: selected, table: retainedTable(selected),
+			kind: "retained message", selected: selected, table: retainedTable(selected), cost: retainedCost(selected),
 			send: func(ctx context.Context, chunk []mqttMessage) ([]string, error) {
 				messages := make([]wire.RetainedMessage, len(chunk))
 				for i, m := range chunk {
@@ -248,11 +251,40 @@ func mqttRetainedDelete(c *cli.Context) error {
 	})
 }
 
+// sessionsCost says what waits for the clients.
+func sessionsCost(all []mqttClient) string {
+	var waiting int64
+	var away time.Duration
+	for _, one := range all {
+		if waiting += one.Waiting + int64(one.Unacked); !one.Since.IsZero() {
+			away = max(away, time.Since(one.Since))
+		}
+	}
+	if waiting == 0 {
+		return ""
+	}
+	text := " and up to " + units.Count(waiting, "undelivered message")
+	if away > 0 {
+		text += " of the last " + when.Words(away.Truncate(time.Second)+time.Second)
+	}
+	return text
+}
+
+// retainedCost says how old the messages are.
+func retainedCost(all []mqttMessage) string {
+	if len(all) == 0 {
+		return ""
+	}
+	byTime := func(a, b mqttMessage) int { return a.Time.Compare(b.Time) }
+	return confirm.Age(slices.MinFunc(all, byTime).Time.UnixMilli(), slices.MaxFunc(all, byTime).Time.UnixMilli(), time.Now())
+}
+
 // mqttDeletion is what one delete command has selected.
 type mqttDeletion[T any] struct {
 	kind     string
 	selected []T
 	table    *table
+	cost     string // ends the warning
 	send     func(ctx context.Context, chunk []T) (deleted []string, err error)
 }
 
@@ -275,7 +307,7 @@ func (d mqttDeletion[T]) run(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if ask && !confirmed(c, "Delete "+count+"?") {
+	if len(d.selected) > 0 && !dry && !confirmed(c, "Delete "+count+"?", "this deletes "+count+d.cost) {
 		return errors.New("nothing was deleted")
 	}
 	result := mqttDeleted[T]{Selected: append([]T{}, d.selected...), Deleted: []string{}}

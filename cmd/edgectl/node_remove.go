@@ -20,7 +20,7 @@ func nodeRemoveCommand() *cli.Command {
 		&cli.BoolFlag{Name: "force", Usage: "also remove a live node, or one whose removal loses partitions; lists those first", DisableDefaultText: true},
 		&cli.BoolFlag{Name: "stolen", Usage: "remove the node at once, revoke its certificate and change the cluster secret", DisableDefaultText: true},
 		&cli.BoolFlag{Name: "cancel", Usage: "keep a node whose removal has begun", DisableDefaultText: true},
-		&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation; without a terminal edgectl never asks", DisableDefaultText: true},
+		yesFlag(),
 	}, nodeRemove)
 	cmd.Description = `NODE is a name or an id. Where two nodes have the same name, use the id.
 
@@ -50,7 +50,10 @@ func nodeRemove(c *cli.Context) error {
 	if c.Bool("stolen") && c.Bool("cancel") {
 		return usage(c, "--stolen cannot be taken back with --cancel")
 	}
-	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
+	return withClient(c, func(conn *client.Client) error {
+		cl := conn.Admin()
+		ctx, cancel := requestContext(c)
+		defer cancel()
 		md, err := cl.Metadata(ctx, nil)
 		if err != nil {
 			return err
@@ -77,11 +80,12 @@ func nodeRemove(c *cli.Context) error {
 				cost.print(c, name)
 			}
 		}
-		if !c.Bool("cancel") && !c.Bool("yes") && !confirmed(c, fmt.Sprintf("Remove %s (%s) permanently?", name, stateText(n))) {
+		warnings := rangeWarning(c, conn, cost.onlyCopies, "this gives up", "that only "+name+" has")
+		if !c.Bool("cancel") && !confirmed(c, fmt.Sprintf("Remove %s (%s) permanently?", name, stateText(n)), warnings...) {
 			return fmt.Errorf("%s was not removed", name)
 		}
 		// The time that a person took to answer does not count.
-		ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+		ctx, cancel = requestContext(c)
 		defer cancel()
 		if c.Bool("stolen") {
 			out, err := lockOut(ctx, cl, n.ID)
@@ -143,7 +147,8 @@ type removalCost struct {
 	Lost    []string `json:"lost_majority,omitempty"`  // partitions whose last majority goes with the node
 	Waiting []string `json:"without_leader,omitempty"` // partitions that wait for other nodes that are away
 
-	waitFor string // the names of those nodes
+	waitFor    string        // the names of those nodes
+	onlyCopies []offsetRange // partitions without another replica
 }
 
 // costOf returns what is lost with a node. A live node costs nothing: it is removed after others have copied what it
@@ -154,7 +159,8 @@ func costOf(md wire.Metadata, leaving wire.Node) (cost removalCost) {
 	}
 	var waitFor []record.NodeID
 	for _, t := range md.Topics {
-		for _, p := range t.Partitions {
+		ranges := wholeTopic(t)
+		for i, p := range t.Partitions {
 			if !slices.Contains(p.Voters, leaving.ID) {
 				continue
 			}
@@ -168,6 +174,9 @@ func costOf(md wire.Metadata, leaving wire.Node) (cost removalCost) {
 				default:
 					away = append(away, n.ID)
 				}
+			}
+			if alive+len(away) == 0 {
+				cost.onlyCopies = append(cost.onlyCopies, ranges[i])
 			}
 			name := record.TopicPartition{Topic: t.Name, Partition: p.Partition}.String()
 			switch majority := len(p.Voters)/2 + 1; {

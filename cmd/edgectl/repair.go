@@ -16,7 +16,7 @@ import (
 func repairCommand() *cli.Command {
 	cmd := leaf("repair", "DATA_DIR", "repair the damaged store of a stopped single node", []cli.Flag{
 		&cli.BoolFlag{Name: "dry-run", Usage: "say what is lost, and change nothing", DisableDefaultText: true},
-		&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation; without a terminal edgectl never asks", DisableDefaultText: true},
+		yesFlag(),
 	}, repairDir)
 	cmd.Description = `The command writes a new store from the intact data, and names the offsets
 that are lost. Each record keeps its offset. Where the newest records of a
@@ -75,7 +75,7 @@ func repairDir(c *cli.Context) (err error) {
 	switch {
 	case c.Bool("dry-run"):
 		return repairResult(c, result, "nothing was changed; run the command without --dry-run to repair")
-	case !c.Bool("yes") && !confirmed(c, "Repair "+dir+"?"):
+	case !confirmed(c, "Repair "+dir+"?"):
 		return fmt.Errorf("%s was not repaired", dir)
 	}
 	if err := d.Repair(plan); err != nil {

@@ -1,12 +1,9 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"net"
-	"os"
 	"strings"
 	"time"
 
@@ -108,19 +105,7 @@ func withAdmin(c *cli.Context, fn func(ctx context.Context, cl client.Admin) err
 	})
 }
 
-// atTerminal reports whether a person can answer questions.
-func atTerminal(c *cli.Context) bool {
-	in, ok := c.App.Reader.(*os.File)
-	return ok && terminal.Is(in)
-}
-
-// confirmed asks a question at the terminal and reports whether the answer is yes. Without a terminal it returns true.
-func confirmed(c *cli.Context, question string) bool {
-	if !atTerminal(c) {
-		return true
-	}
-	fmt.Fprint(c.App.ErrWriter, question+" [y/N] ")
-	answer, _ := bufio.NewReader(c.App.Reader).ReadString('\n')
-	a := strings.ToLower(strings.TrimSpace(answer))
-	return a == "y" || a == "yes"
+// requestContext has the whole --timeout. A request after a question needs a new one.
+func requestContext(c *cli.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(c.Context, c.Duration("timeout"))
 }

@@ -23,7 +23,7 @@ nodes, topics, consumer groups and the newest events. Ctrl-C ends it.`
 
 func topCommand() *cli.Command {
 	return described(leaf("top", "", "watch the cluster in the terminal", []cli.Flag{
-		&cli.DurationFlag{Name: "every", Value: 2 * time.Second, Usage: "`TIME` between two refreshes"},
+		durationFlag("every", 2*time.Second, "`TIME` between two refreshes"),
 		&cli.BoolFlag{Name: "once", Usage: "print once and exit; exit code 1 unless all is well", DisableDefaultText: true},
 	}, top), topHelp)
 }

@@ -22,8 +22,8 @@ import (
 
 // settingsHelp explains the topic settings that people change.
 const settingsHelp = `Settings (--config KEY=VALUE):
-  retention.ms       keep records for this long: 7d, 12h or milliseconds;
-                     -1 keeps them for ever (default: 7d)
+  retention.ms       keep records for this long: 12h, 7d, 52w, 18mo, 1y or
+                     milliseconds; -1 keeps them for ever (default: 7d)
   retention.bytes    keep this much of each partition: 500MB or bytes;
                      -1 keeps all (default: -1)
   max.message.bytes  refuse larger record batches (default: 1 MiB, at most 16 MiB)
@@ -78,9 +78,10 @@ func topicCommand() *cli.Command {
 			&cli.StringFlag{Name: "replication", Usage: replicationFlag.Usage, DefaultText: "unchanged"},
 			configFlag,
 			&cli.StringSliceFlag{Name: "unset", Usage: "return the setting `KEY` to its default; repeatable"},
+			yesFlag(),
 		}, topicAlter), settingsHelp),
 		leaf("delete", "TOPIC", "delete a topic and all its records", []cli.Flag{
-			&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation; without a terminal edgectl never asks", DisableDefaultText: true},
+			yesFlag(),
 		}, topicDelete),
 	)
 }
@@ -180,12 +181,21 @@ func topicAlter(c *cli.Context) error {
 	if len(set) == 0 && len(req.Unset) == 0 && req.Partitions == 0 {
 		return usage(c, "nothing to change: name a setting with --config, --unset, --partitions or --replication")
 	}
-	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		if err := cl.AlterTopic(ctx, req); err != nil {
+	return withClient(c, func(cl *client.Client) error {
+		warnings, err := topicWarnings(c, cl, req.Name, func(t wire.Topic) []string { return alterWarnings(c, cl, t, req) })
+		if err == nil {
+			err = confirmLoss(c, "Change topic "+req.Name+"?", warnings...)
+		}
+		if err != nil {
+			return err
+		}
+		ctx, cancel := requestContext(c)
+		defer cancel()
+		if err := cl.Admin().AlterTopic(ctx, req); err != nil {
 			return about("topic", req.Name, err)
 		}
 		if req.Partitions > 1 && set[metadata.RetentionBytes] == "" {
-			noteSizeLimit(ctx, c, cl, req.Name)
+			noteSizeLimit(ctx, c, cl.Admin(), req.Name)
 		}
 		return done(c, "topic %s is changed", req.Name)
 	})
@@ -206,11 +216,19 @@ func noteSizeLimit(ctx context.Context, c *cli.Context, cl client.Admin, name st
 
 func topicDelete(c *cli.Context) error {
 	name := c.Args().First()
-	if !c.Bool("yes") && !confirmed(c, fmt.Sprintf("Delete topic %s and all its records?", name)) {
-		return fmt.Errorf("topic %s was not deleted", name)
-	}
-	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		if err := cl.DeleteTopic(ctx, name); err != nil {
+	return withClient(c, func(cl *client.Client) error {
+		warnings, err := topicWarnings(c, cl, name, func(t wire.Topic) []string {
+			return append(rangeWarning(c, cl, wholeTopic(t), "this deletes", "of topic "+name), backlogWarning(c, cl, t)...)
+		})
+		if err != nil {
+			return err
+		}
+		if !confirmed(c, fmt.Sprintf("Delete topic %s and all its records?", name), warnings...) {
+			return fmt.Errorf("topic %s was not deleted", name)
+		}
+		ctx, cancel := requestContext(c)
+		defer cancel()
+		if err := cl.Admin().DeleteTopic(ctx, name); err != nil {
 			return about("topic", name, err)
 		}
 		return done(c, "topic %s is deleted", name)
@@ -262,6 +280,7 @@ func configArgs(c *cli.Context) (configs map[string]string, err error) {
 			return nil, err
 		}
 	}
+	echoSettings(c)
 	return configs, nil
 }
 

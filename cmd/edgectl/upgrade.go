@@ -25,13 +25,13 @@ func upgradeCommand() *cli.Command {
 		described(leaf("status", "", "show whether the previous release still starts, and for how long", nil,
 			func(c *cli.Context) error { return callUpgrade(c, upgrade.Status) }), upgradeHelp),
 		described(leaf("finish", "", "turn on the new features; the previous release no longer starts", []cli.Flag{
-			&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation; without a terminal edgectl never asks", DisableDefaultText: true},
+			yesFlag(),
 		}, upgradeFinish), upgradeHelp),
 	)
 }
 
 func upgradeFinish(c *cli.Context) error {
-	if !c.Bool("yes") && !confirmed(c, "Finish the upgrade? The previous release will no longer start on this data.") {
+	if !confirmed(c, "Finish the upgrade? The previous release will no longer start on this data.") {
 		return errors.New("the upgrade was not finished")
 	}
 	return callUpgrade(c, upgrade.Finish)

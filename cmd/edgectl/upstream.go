@@ -34,7 +34,7 @@ func upstreamCommand() *cli.Command {
 	status := described(leaf("status", "", "show how far the other Kafka cluster and the MQTT bridges are behind (the same as edgectl upstream)", nil, showUpstream), upstreamHelp)
 	cmd := group("upstream", "show, test and pause what is forwarded to another Kafka cluster or MQTT broker", status,
 		leaf("test", "", "try to connect from each node, and look for the topics", nil, testUpstream),
-		leaf("reset", "[TOPIC]", "continue forwarding a topic, or a bridge, at another position", append(resetFlags(), bridgeFlag()), resetUpstream),
+		leaf("reset", "[TOPIC]", "continue forwarding a topic, or a bridge, at another position", append(resetFlags(), bridgeFlag(), yesFlag()), resetUpstream),
 		leaf("pause", "[TOPIC…]", "stop forwarding the named topics, or all topics and bridges; their records wait here",
 			[]cli.Flag{bridgeFlag()}, func(c *cli.Context) error { return pauseUpstream(c, true) }),
 		leaf("resume", "[TOPIC…]", "continue forwarding where it was paused",

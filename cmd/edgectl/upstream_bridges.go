@@ -148,7 +148,8 @@ func resetBridge(c *cli.Context) error {
 	case !slices.Contains(b.Topics, topic):
 		return usage(c, "TOPIC must be a log topic that bridge %s reads: %s", b.Name, strings.Join(b.Topics, ", "))
 	}
-	return resetWith(c, topic, resetOffset, func(ctx context.Context, cl client.Admin, all map[record.TopicPartition]record.Offset) error {
+	group := upstreamGroup + "." + b.Name
+	return resetWith(c, topic, group, resetOffset, func(ctx context.Context, cl client.Admin, all map[record.TopicPartition]record.Offset) error {
 		to := wire.TopicOffsets{Topic: topic}
 		for tp, at := range all {
 			to.Partitions = append(to.Partitions, wire.PartitionOffset{Partition: tp.Partition, Offset: at, Epoch: record.NoEpoch})

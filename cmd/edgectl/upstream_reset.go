@@ -7,6 +7,7 @@ import (
 
 	"edged/client"
 	"edged/record"
+	"edged/transport/wire"
 
 	"github.com/urfave/cli/v2"
 )
@@ -18,10 +19,22 @@ func resetUpstream(c *cli.Context) error {
 	} else if c.NArg() == 0 {
 		return usage(c, "TOPIC is missing")
 	}
-	return resetWith(c, c.Args().First(), upstreamResetOffset,
+	return resetWith(c, c.Args().First(), upstreamGroup, upstreamResetOffset,
 		func(ctx context.Context, cl client.Admin, offsets map[record.TopicPartition]record.Offset) error {
 			return cl.ResetUpstream(ctx, offsets)
 		})
+}
+
+// skipWarning counts the records between the checkpoints of a group and the new positions.
+func skipWarning(c *cli.Context, cl *client.Client, t wire.Topic, group string, rows []resetRow) []string {
+	if group == "" || group == upstreamGroup && t.Configs["upstream"] == "" {
+		return nil
+	}
+	ranges := make([]offsetRange, len(rows))
+	for i, r := range rows {
+		ranges[i] = offsetRange{record.TopicPartition{Topic: r.Topic, Partition: r.Partition}, 0, r.Offset}
+	}
+	return rangeWarning(c, cl, unsent(c, cl, group, ranges), "this skips", "of topic "+t.Name+", which will never be forwarded")
 }
 
 // upstreamResetOffset is resetOffset in the source of a partition. If that is upstream and cannot be asked, the start
