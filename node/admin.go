@@ -15,7 +15,6 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		split.Dismissal.Handle(b.n.split.Dismiss),
 		backup.PauseCompaction.Handle(b.n.retention.PauseCompaction),
 		keep.Explain.Handle(b.n.retention.Explain),
-		keep.PreviewPercent.Handle(b.n.retention.PreviewPercent),
 		keep.Preview.Handle(b.n.retention.Preview),
 		loss.List.Handle(b.n.allLosses(false)),
 		loss.Clear.Handle(b.n.allLosses(true)),

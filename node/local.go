@@ -51,6 +51,8 @@ func (n *Node) openLocal() {
 			return n.servePairingCall
 		case reload.Magic:
 			return n.serveReload
+		case reload.PreviewMagic:
+			return n.serveReloadPreview
 		case wire.LocalMagic:
 			return n.serveLocal
 		}

@@ -64,6 +64,8 @@ type Options struct {
 	Reopen bool
 	// Reload, if set, serves edged reload: it loads the settings and returns the result of Node.Reload.
 	Reload func() error
+	// loadConfig, if set, returns the Config that Reload would apply; see reload.SetLoader.
+	loadConfig func() (any, error)
 
 	// The rest lets a simulator replace the machine.
 	FS     vfs.FS

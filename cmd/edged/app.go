@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strings"
 
+	"edged/internal/when"
 	"edged/node/config"
 	"edged/terminal"
 
@@ -40,7 +41,7 @@ func newApp() *cli.App {
 		UsageText: `edged [settings]
 edged config validate|show [settings]
 edged health [settings]
-edged reload [--config FILE] [--data-dir DIR]
+edged reload [--yes] [--config FILE] [--data-dir DIR]
 edged restore [--set-aside] [settings] DIR
 edged version`,
 		Description: `Without a command, edged runs the node until it is interrupted. It needs no
@@ -109,7 +110,7 @@ func configCommand() *cli.Command {
 }
 
 func validateConfig(c *cli.Context, cfg config.Config, err error) error {
-	for _, line := range config.StrayVariables(os.Environ()) {
+	for _, line := range likelyTypos(cfg) {
 		fmt.Fprintln(c.App.ErrWriter, "edged: "+line)
 	}
 	if err != nil {
@@ -124,6 +125,19 @@ func validateConfig(c *cli.Context, cfg config.Config, err error) error {
 	}
 	fmt.Fprintf(c.App.Writer, "the configuration is valid; advertising %s (%s)\n", host, why)
 	return nil
+}
+
+// likelyTypos returns a line for each stray variable, and for each duration such as 6M.
+func likelyTypos(cfg config.Config) []string {
+	lines, shown := config.StrayVariables(os.Environ()), cfg.TOML()
+	for _, s := range config.Settings() {
+		_, rest, _ := strings.Cut(shown, "\n"+s.Name+` = "`)
+		value, _, _ := strings.Cut(rest, `"`)
+		if echo := when.Echo(value); s.Value == "DURATION" && echo != "" {
+			lines = append(lines, s.Name+": "+echo)
+		}
+	}
+	return lines
 }
 
 // showConfig prints the settings even if they have faults.

@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"edged/internal/reload"
 	"edged/internal/secret"
 	"edged/mdns"
 	"edged/node"
@@ -80,7 +81,7 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 	defer cancel()
 
 	log, level := newLogger(cfg)
-	for _, line := range config.StrayVariables(os.Environ()) {
+	for _, line := range likelyTypos(cfg) {
 		log.Warn(line)
 	}
 	explainKafkaAddress(log, cfg)
@@ -124,10 +125,12 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 	return runWithReopen(ctx, &running, sd.status, func(ctx context.Context) error {
 		var n *node.Node
 		err := waitForDiskSpace(ctx, log, sd.status, func() (err error) {
-			n, err = node.New(cfg, node.Options{
+			opts := node.Options{
 				Logger: log, Version: version, Built: built(), Status: status, Quiet: debug.FreeOSMemory, Reopen: true,
 				Reload: settings.onRequest,
-			})
+			}
+			reload.SetLoader(&opts, func() (any, error) { return loadConfig() })
+			n, err = node.New(cfg, opts)
 			return err
 		})
 		if err != nil {

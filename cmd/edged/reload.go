@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"edged/internal/confirm"
 	"edged/internal/reload"
 	"edged/node"
 	"edged/node/config"
@@ -29,10 +30,12 @@ const reloadTimeout = 30 * time.Second
 func reloadCommand() *cli.Command {
 	return &cli.Command{
 		Name: "reload", Usage: "make the running node reload its settings; fails with the reason if it cannot",
-		Flags: settingFlags(), HideHelpCommand: true, OnUsageError: onUsageError, Action: requestReload,
+		Flags:           append(settingFlags(), &cli.BoolFlag{Name: "yes", Usage: confirm.YesUsage, DisableDefaultText: true}),
+		HideHelpCommand: true, OnUsageError: onUsageError, Action: requestReload,
 		Description: `The node reads its own settings file again, and applies all changes or none.
 --config and --data-dir only say where the node is. Other flags do not reach
-it. Run the command as root or as the node's user.`,
+it. Run the command as root or as the node's user. If the new settings would
+delete records, the command says so first, and asks on a terminal.`,
 	}
 }
 
@@ -54,6 +57,14 @@ func requestReload(c *cli.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(c.Context, reloadTimeout)
 	defer cancel()
+	// An older node has no preview. Request meets any other error again.
+	if effect, _ := reload.Preview(ctx, socket); len(effect.Losses) > 0 {
+		if !(confirm.Prompt{In: c.App.Reader, Err: c.App.ErrWriter, Yes: c.Bool("yes")}).Ask("Reload?", effect.Losses...) {
+			return errors.New("the node keeps its old settings; correct the file, because a restart applies it without asking")
+		}
+		ctx, cancel = context.WithTimeout(c.Context, reloadTimeout) // the time for the answer does not count
+		defer cancel()
+	}
 	var refusal reload.Refusal
 	switch err := reload.Request(ctx, socket); {
 	case err == nil:

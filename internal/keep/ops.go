@@ -11,9 +11,6 @@ import (
 // Preview asks what a change of a topic's settings would delete. Any node answers for the whole cluster.
 var Preview = admin.Op[Change, Effect]{Name: "retention.preview", ReadOnly: true}
 
-// PreviewPercent asks what a retention-percent would delete on the node that answers.
-var PreviewPercent = admin.Op[int64, Effect]{Name: "retention.preview-percent", ReadOnly: true}
-
 // Change is a proposed change of a topic's settings, with values as in wire.AlterTopicRequest.
 type Change struct {
 	Topic string            `json:"topic"`

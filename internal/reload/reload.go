@@ -41,6 +41,10 @@ var (
 // Request returns nil once the node at a Unix socket has applied its settings. Otherwise the error is a Refusal,
 // ErrNoNode, ErrNoAnswer (an older release, or a node that stops), that of ctx, or that of the socket.
 func Request(ctx context.Context, socket string) error {
+	return exchange(ctx, socket, Magic, readAnswer)
+}
+
+func exchange(ctx context.Context, socket, magic string, read func(io.Reader) error) error {
 	nc, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ECONNREFUSED) {
 		return fmt.Errorf("%w at %s", ErrNoNode, socket)
@@ -50,8 +54,8 @@ func Request(ctx context.Context, socket string) error {
 	}
 	defer func() { _ = nc.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
-	if _, err = io.WriteString(nc, Magic); err == nil {
-		err = readAnswer(nc)
+	if _, err = io.WriteString(nc, magic); err == nil {
+		err = read(nc)
 	}
 	switch {
 	case errors.Is(err, net.ErrClosed):

@@ -52,7 +52,7 @@ func (m *Manager) Preview(ctx context.Context, c keep.Change) (sum keep.Effect, 
 	return sum, nil
 }
 
-// PreviewPercent serves keep.PreviewPercent.
+// PreviewPercent says what a retention-percent would delete on this node.
 func (m *Manager) PreviewPercent(_ context.Context, percent int64) (sum keep.Effect, err error) {
 	if percent < 0 || percent > 100 {
 		return sum, fmt.Errorf("%w: %d is no percentage", record.ErrInvalidRequest, percent)
