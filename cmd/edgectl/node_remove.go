@@ -198,13 +198,6 @@ func costOf(md wire.Metadata, leaving wire.Node) (cost removalCost) {
 const mostNamed = 10
 
 func (cost removalCost) print(c *cli.Context, node string) {
-	some := func(partitions []string) string {
-		text := strings.Join(partitions[:min(len(partitions), mostNamed)], ", ")
-		if more := len(partitions) - mostNamed; more > 0 {
-			text += fmt.Sprintf(" and %d more", more)
-		}
-		return text
-	}
 	if n := len(cost.Lost); n > 0 {
 		_, _ = fmt.Fprintf(c.App.ErrWriter, "Without %s, %s cannot be read or written, because no majority of replicas is left: %s\n"+
 			"Afterwards `edgectl node recover` continues each from its best replica, or restarts it empty.\n",
@@ -213,4 +206,13 @@ func (cost removalCost) print(c *cli.Context, node string) {
 	if n := len(cost.Waiting); n > 0 {
 		fmt.Fprintf(c.App.ErrWriter, "Without %s, %s cannot be read or written until %s is back: %s\n", node, units.Count(n, "partition"), cost.waitFor, some(cost.Waiting))
 	}
+}
+
+// some lists the first names, and counts the others.
+func some(names []string) string {
+	text := strings.Join(names[:min(len(names), mostNamed)], ", ")
+	if more := len(names) - mostNamed; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
 }
