@@ -4,6 +4,7 @@ import (
 	"edged/internal/admin"
 	"edged/internal/backup"
 	"edged/internal/keep"
+	"edged/internal/lastbackup"
 	"edged/internal/loss"
 	"edged/internal/split"
 	"edged/internal/upgrade"
@@ -18,6 +19,8 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		keep.Preview.Handle(b.n.retention.Preview),
 		loss.List.Handle(b.n.allLosses(false)),
 		loss.Clear.Handle(b.n.allLosses(true)),
+		lastbackup.Get.Handle(b.n.backups.Get),
+		lastbackup.Done.Handle(b.n.backups.Done),
 		upgrade.Status.Handle(b.n.upgrade.Status),
 		upgrade.Finish.Handle(b.n.upgrade.Finish),
 	}

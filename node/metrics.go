@@ -13,7 +13,7 @@ func (n *Node) openMetrics() {
 		Node: metricsDeps{n}, Started: n.started, View: n.view, Store: n.store, Board: &n.board, Retention: n.retention,
 		Progress: n.progress, Audit: n.health.audit, Trust: p.trust, Serve: n.serve,
 		Native: p.accept, Wire: p.wire, Kafka: p.kafkaServer, MQTT: p.mqttServer, Upstream: p.upstream,
-		SetAside: &p.aside.records,
+		SetAside: &p.aside.records, BackupAge: func() int64 { return n.backups.State().AgeSeconds },
 	})
 }
 

@@ -19,6 +19,7 @@ import (
 
 	"edged/gossip"
 	"edged/internal/audit"
+	"edged/internal/lastbackup"
 	"edged/internal/late"
 	"edged/internal/metrics"
 	"edged/internal/progress"
@@ -117,6 +118,7 @@ type Node struct {
 	split     *split.Guard
 	losses    *unread.Counter
 	upgrade   *upgrade.Gate
+	backups   lastbackup.Store
 
 	member     membership
 	advertised advertisedAddr
@@ -344,6 +346,7 @@ func (n *Node) openData() (err error) {
 	})
 	n.openLosses()
 	n.openRetention()
+	n.backups.Dir, n.backups.Wall = n.stateDir(), n.opts.Wall
 	n.openUpgrade()
 	return nil
 }

@@ -120,11 +120,12 @@ func TestBackup_survivesALeadersDeathAndRestoresEveryRecord(t *testing.T) {
 	}
 	next := filepath.Join(t.TempDir(), "next")
 	for _, value := range []string{"a\n", "b\n"} {
-		if _, stderr, code := now.run(t, "backup", next); code != 0 || stderr != "" {
+		if _, stderr, code := now.run(t, "backup", next); code != 0 || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "same device") {
 			t.Fatalf("a backup of the restored cluster: exit code %d: %s", code, stderr)
 		}
 		ctl{nodes: now.nodes, stdin: value}.must(t, "produce", "t")
 	}
+	mustName(t, now.must(t, "status"), "last backup", "s ago, on the same device")
 	if got := restored("again", next).must(t, "consume", "t", "--from", "5001"); got != "later\na\n" {
 		t.Errorf("after a second restore the topic ends with %.100q", got)
 	}

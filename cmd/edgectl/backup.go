@@ -9,6 +9,8 @@ import (
 
 	"edged/client"
 	"edged/internal/backup"
+	"edged/internal/lastbackup"
+	"edged/internal/when"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -19,14 +21,15 @@ import (
 func backupCommand() *cli.Command {
 	cmd := leaf("backup", "DIR", "copy the running cluster into a directory, or add what is new", []cli.Flag{
 		&cli.BoolFlag{Name: "verify", Usage: "check every file of the backup, without a cluster", DisableDefaultText: true},
-		&cli.StringFlag{Name: "keep", Value: "7d", Usage: "`DURATION` for which a deleted topic stays in DIR"},
+		&cli.StringFlag{Name: "keep", Value: "7d", Usage: "`DURATION` for which deleted records stay; DIR remembers it"},
+		yesFlag(),
 	}, runBackup)
 	cmd.Description = `The backup has all records with their offsets, the topics and their settings,
 users, rules, consumer groups, MQTT sessions and retained messages. It holds
 password keys, so it needs an admin. "edged restore DIR" reads it.
 
 A run that fails leaves the previous backup whole, and the next run continues
-it. Records that retention has deleted leave the backup too. A run that finds
+it. Records that have left the cluster stay for --keep. A run that finds
 a topic deleted keeps the previous backup as DIR/before-TIME, and warns.
 
 The exit code is 0 if the backup is complete. The summary goes to stdout and
@@ -100,10 +103,27 @@ func runBackup(c *cli.Context) error {
 	case c.Bool("verify"):
 		return verifyBackup(c, dir)
 	}
+	if !c.IsSet("keep") {
+		keep = backup.KeepAsBefore
+	} else if echo := when.Echo(c.String("keep")); echo != "" {
+		_, _ = fmt.Fprintln(c.App.ErrWriter, "edgectl: --keep: "+echo)
+	}
 	return withClient(c, func(cl *client.Client) error {
+		ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+		defer cancel()
+		md, err := cl.Admin().Metadata(ctx, []string{})
+		if err != nil {
+			return err
+		}
+		var room func(int64) error
+		own := onOwnDevice(dir, askLiveNodes(c.Context, cl.Admin(), md.Nodes, lastbackup.Get, struct{}{}))
+		if own {
+			room = func(bytes int64) error { return leaveRoom(dir, bytes) }
+		}
 		bar := newProgress(c)
 		res, err := backup.Run(c.Context, backupSource{cl, c.Duration("timeout")}, dir, backup.Options{
-			Admin: cl.Admin(), Keep: keep, Now: time.Now(), Progress: func(p backup.Progress) {
+			Admin: cl.Admin(), Room: room, Confirm: func(losses []string) error { return confirmLoss(c, "Delete them?", losses...) },
+			Keep: keep, Now: time.Now(), Progress: func(p backup.Progress) {
 				select {
 				case <-bar.tick:
 					bar.show("%s added; partition %d of %d: %v at %d of %d", bytesText(p.Bytes), p.Done+1, p.All, p.Partition, p.Offset, p.End)
@@ -112,6 +132,10 @@ func runBackup(c *cli.Context) error {
 			},
 		})
 		bar.stop()
+		if own {
+			res.Warnings = append(res.Warnings,
+				"warning: "+dir+" is on the same device as the node's data, and is lost with it; is its disk mounted?")
+		}
 		if !c.Bool("json") {
 			for _, w := range res.Warnings {
 				_, _ = fmt.Fprintln(c.App.ErrWriter, "edgectl: "+w)
@@ -120,6 +144,7 @@ func runBackup(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
+		askLiveNodes(c.Context, cl.Admin(), md.Nodes, lastbackup.Done, lastbackup.Backup{OwnDevice: own})
 		return printBackup(c, dir, res)
 	})
 }
@@ -160,7 +185,7 @@ func verifyBackup(c *cli.Context, dir string) error {
 		if now, err := backup.Open(dir); err == nil && now.Run != b.Run { // a run has ended meanwhile, and deleted old files
 			return verifyBackup(c, dir)
 		}
-		return fmt.Errorf("%w; if the cluster still runs, delete each damaged file and run edgectl backup again", err)
+		return fmt.Errorf("%w; if the cluster still runs, edgectl backup repairs what it can", err)
 	}
 	if out.Verified = true; err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"edged/client"
 	"edged/internal/keep"
+	"edged/internal/lastbackup"
 	"edged/internal/upgrade"
 	"edged/record"
 	"edged/site"
@@ -37,6 +38,8 @@ type statusReport struct {
 	Others    []nodeProblem     `json:"other_problems"` // of the other nodes that answer
 	// Upgrade is there while an upgrade is not finished.
 	Upgrade *upgrade.State `json:"upgrade,omitempty"`
+	// Backup is missing if the nodes run an older release.
+	Backup *lastbackup.State `json:"last_backup,omitempty"`
 	// Retention says how far back each topic reaches.
 	Retention []keep.Line `json:"retention,omitempty"`
 }
@@ -98,11 +101,11 @@ func status(c *cli.Context) error {
 		described := describeAll(ctx, cl, md.Nodes)
 		st.Pair = site.CheckPair(st.Pair, md.Nodes, described)
 		disks, others := diskProblems(described), otherProblems(md.Nodes, described, node.ID)
-		unfinished := unfinishedUpgrade(ctx, cl)
+		unfinished, backedUp := unfinishedUpgrade(ctx, cl), lastBackup(ctx, cl, md.Nodes)
 		reaches := keep.Lines(ctx, cl)
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, statusReport{st, node.ID, node.DataBytes, node.DiskFree, node.Device,
-				disks, append([]string{}, node.Problems...), others, unfinished, reaches})
+				disks, append([]string{}, node.Problems...), others, unfinished, backedUp, reaches})
 		}
 		names := namesOf(md.Nodes)
 		t := newTable("cluster", fmt.Sprintf("%s (%s)", orDash(st.Cluster), orDash(st.ClusterID)))
@@ -126,6 +129,9 @@ func status(c *cli.Context) error {
 		t.row("partitions", fmt.Sprintf("%d, %d without a leader, %d under-replicated", st.Partitions, st.Leaderless, st.UnderReplicated))
 		if st.InternalUnwell > 0 {
 			t.row("internal partitions", fmt.Sprintf("%d, %d without a leader or under-replicated", st.Internal, st.InternalUnwell))
+		}
+		if backedUp != nil {
+			t.row("last backup", lastBackupText(backedUp))
 		}
 		t.row("answered by", names.of(node.ID))
 		deviceRows(t, node)

@@ -32,6 +32,8 @@ func restoreCommand() *cli.Command {
 			Name: "set-aside", Usage: "move what the data directory holds into before-restore-N within it", DisableDefaultText: true,
 		}, &cli.BoolFlag{
 			Name: "skip-damaged", Usage: "restore the intact records of a damaged backup, and name what is lost", DisableDefaultText: true,
+		}, &cli.BoolFlag{
+			Name: "keep-all", Usage: "lift the time and size limits of all topics", DisableDefaultText: true,
 		}}, restoreSettings()...),
 		Description: `DIR is what "edgectl backup" wrote, or an earlier manifest in it. Stop the
 node first. The result is a new cluster of one node, with the topics, offsets,
@@ -81,9 +83,10 @@ func restoreBackup(c *cli.Context) error {
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	p := restoreProgress{out: c.App.ErrWriter}
-	o.Progress = p.show
-	res, err := restore.Run(ctx, c.Args().First(), o)
 	out := terminal.NewWriter(c.App.Writer)
+	o.Progress, o.Notice = p.show, func(line string) { _, _ = fmt.Fprintln(out, line) }
+	o.KeepAll, o.RetentionPercent = c.Bool("keep-all"), int64(cfg.RetentionPercent)
+	res, err := restore.Run(ctx, c.Args().First(), o)
 	if res.Aside != "" {
 		_, _ = fmt.Fprintf(out, "the former data is in %s; delete it when you no longer need it\n", res.Aside)
 	}

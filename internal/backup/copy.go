@@ -44,16 +44,6 @@ type copier struct {
 func (c *copier) compacted() bool { return c.configs.Cleanup != metadata.CleanupDelete }
 
 func (c *copier) copy(ctx context.Context) error {
-	for _, s := range c.p.Segments {
-		var damage *DamageError
-		if err := present(c.w.path(s.Name), s.File); errors.As(err, &damage) {
-			c.warn("%v; %v is copied again", err, c.tp)
-			c.reset(0)
-			break
-		} else if err != nil {
-			return err
-		}
-	}
 	age := c.Now.UnixMilli() - c.p.Since
 	c.gapsUnsafe = age < 0 || age >= c.configs.Compaction.DeleteRetention/2
 	for ; c.passes < maxPasses; c.passes++ {
@@ -83,13 +73,18 @@ func (c *copier) pass(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if ok, err := c.align(ctx, log); !ok {
+	if ok, err := c.align(ctx, log); !ok || err != nil {
+		return false, err
+	}
+	if err := c.mend(ctx, log); err != nil {
 		return false, err
 	}
 	c.p.Epoch = max(c.p.Epoch, log.Epoch)
 	if c.overtaken >= maxOvertaken && c.tp.Topic != mqtt.StateTopic {
-		c.warn("the backup has no records of %v: retention deletes them faster than they are copied", c.tp)
-		c.reset(log.HighWatermark)
+		c.warn("the backup has no records of %v from this run: retention deletes them faster than they are copied", c.tp)
+		if err := c.follow(log.HighWatermark); err != nil {
+			return false, err
+		}
 	}
 	for end, empty := log.HighWatermark, 0; c.p.End < end; {
 		c.report(end)
@@ -108,8 +103,7 @@ func (c *copier) pass(ctx context.Context) (done bool, err error) {
 		rewritten := c.p.End < resp.Compacted
 		merged := first < c.p.End && len(c.p.Segments) > 0
 		if gap && c.gapsUnsafe || merged || rewritten && len(c.p.Open) > 0 { // the last: compaction may have removed a marker
-			c.reset(log.LogStart)
-			return false, nil
+			return false, c.restart(log.LogStart)
 		}
 		if rewritten && resp.Compacted > c.p.stable {
 			c.pastCut = c.tp.String()
@@ -141,8 +135,7 @@ func (c *copier) align(ctx context.Context, log wire.FetchResponse) (ok bool, er
 		if p.End < log.LogStart && (c.passes > 0 || p.Since != 0 && p.Since != c.Now.UnixMilli()) && c.tp.Topic != mqtt.StateTopic {
 			c.warn("retention deleted the offsets %d to %d of %v before they were copied", p.End, log.LogStart-1, c.tp)
 		}
-		c.reset(log.LogStart)
-		return true, nil
+		return true, c.follow(log.LogStart)
 	}
 	resp, inRange, err := c.fetch(ctx, p.End-1, 1)
 	if err != nil || !inRange || resp.Epoch != log.Epoch || len(resp.Batches) == 0 {
@@ -157,13 +150,43 @@ func (c *copier) align(ctx context.Context, log wire.FetchResponse) (ok bool, er
 		return false, c.cut(log)
 	}
 	if c.compacted() && p.Whole > 0 && p.Bytes() > 2*p.Whole+compactedSlack {
-		c.reset(log.LogStart)
+		return true, c.restart(log.LogStart)
 	}
-	p.Start = max(p.Start, log.LogStart)
-	for len(p.Segments) > 0 && p.Segments[0].Next <= p.Start {
-		p.Segments = p.Segments[1:]
+	return true, c.follow(log.LogStart)
+}
+
+// follow notes that the log begins at start. The copy keeps its older records, and fillers stand for those that it has missed.
+func (c *copier) follow(start record.Offset) error {
+	p, state := c.p, c.tp.Topic == mqtt.StateTopic // the state's log begins with a snapshot, which replaces all before it
+	switch {
+	case len(p.Segments) == 0, state && p.End <= start:
+		c.reset(start)
+	case p.End < start && len(p.Open) > 0: // a later marker would decide a transaction that is not its own
+		if err := c.keep(fmt.Sprintf("retention deleted the end of a transaction in %v", c.tp)); err != nil {
+			return err
+		}
+		c.reset(start)
 	}
-	return true, nil
+	for p.End < start {
+		if err := c.w.Append(p, record.Filler(p.End, int32(min(start-p.End, math.MaxInt32)))); err != nil {
+			return err
+		}
+	}
+	if p.noteTrim(start, c.Now.UnixMilli(), c.Keep); state {
+		p.Forget(math.MaxInt64)
+	}
+	return nil
+}
+
+// restart begins the copy of a compacted log again. The previous manifest keeps the older values.
+func (c *copier) restart(start record.Offset) error {
+	if c.Keep > 0 {
+		if err := c.keep(whyCompacted); err != nil {
+			return err
+		}
+	}
+	c.reset(start)
+	return nil
 }
 
 // cut handles a log that has lost records which the copy has. If that happened during the run, the positions that the

@@ -11,6 +11,7 @@
 //	manifest                  the last complete run
 //	00000001.dat              data files, numbered
 //	before-20270131-020000    the manifest from before a run that found a topic deleted or a log cut; the time is UTC
+//	NAME.copy                 the second copy of a manifest or a snapshot; older releases ignore it
 //	partial                   the checkpoint of an unfinished run; no backup, and only the next run reads it
 //	manifest.new              the next manifest while it is written
 //	lock                      locked while a run writes; empty
@@ -39,7 +40,8 @@
 //
 // # Later runs
 //
-// A run compares the last batch of each copy with the cluster's, and appends what follows. Files whose records retention
-// has deleted go. A compacted partition is copied again when its copy has doubled, or when compaction may have removed
-// a tombstone that the copy lacks. A deleted topic or a log that has lost records keeps the previous manifest; see [Kept].
+// A run compares the last batch of each copy with the cluster's, and appends what follows. Records that have left the log
+// stay for Options.Keep (history.go), and damaged files are replaced (mend.go).
+// A compacted partition is copied again when its copy has doubled, or when compaction may have removed
+// a tombstone that the copy lacks. That, a deleted topic or a log that has lost records keeps the previous manifest; see [Kept].
 package backup

@@ -25,6 +25,7 @@ type fake struct {
 	t        testing.TB
 	dir      string
 	now      time.Time
+	keep     time.Duration
 	meta     *metadata.Cluster
 	logs     map[string]*fakeLog
 	before   func(topic string, from record.Offset) error // called before each fetch
@@ -47,6 +48,7 @@ func ok(t testing.TB, err error) {
 
 func newFake(t testing.TB) *fake {
 	f := &fake{t: t, dir: t.TempDir(), now: time.Date(2027, 1, 31, 2, 0, 0, 0, time.UTC), meta: metadata.New(), perFetch: 3}
+	f.keep = KeepAsBefore
 	f.logs = map[string]*fakeLog{}
 	f.apply(&metadata.InitCluster{Cluster: record.NewClusterID(), Name: "plant"})
 	f.apply(&metadata.RegisterNode{NodeInfo: metadata.NodeInfo{
@@ -179,7 +181,7 @@ func (f *fake) once(topic string, at record.Offset, event func() error) {
 // try runs a backup, an hour after the last one.
 func (f *fake) try() (Result, error) {
 	f.now = f.now.Add(time.Hour)
-	return Run(f.t.Context(), f, f.dir, Options{Keep: 7 * 24 * time.Hour, Now: f.now})
+	return Run(f.t.Context(), f, f.dir, Options{Keep: f.keep, Now: f.now})
 }
 
 // run is try for a run that must succeed, leave an intact backup, and give exactly these warnings.
@@ -223,10 +225,11 @@ func sameBatches(a, b []record.Batch) bool {
 	return slices.EqualFunc(a, b, func(a, b record.Batch) bool { return bytes.Equal(a, b) })
 }
 
-// same fails unless the backup has exactly the batches of a topic.
+// same fails unless the backup has exactly the batches of a topic from its log start on.
 func (f *fake) same(topic string) {
 	f.t.Helper()
-	if got := f.stored(f.dir, topic); !sameBatches(got, f.logs[topic].batches) {
+	trimmed := func(b record.Batch) bool { return b.NextOffset() <= f.logs[topic].start }
+	if got := slices.DeleteFunc(f.stored(f.dir, topic), trimmed); !sameBatches(got, f.logs[topic].batches) {
 		f.t.Fatalf("the backup of %s has %d batches, which are not the %d of the cluster", topic, len(got), len(f.logs[topic].batches))
 	}
 }

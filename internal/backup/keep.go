@@ -10,11 +10,7 @@ import (
 	"time"
 )
 
-const (
-	// maxKept bounds the earlier manifests of a directory.
-	maxKept    = 16
-	keptLayout = keptPrefix + "20060102-150405"
-)
+const keptLayout = keptPrefix + "20060102-150405"
 
 // Kept is an earlier manifest, with records that the cluster no longer has. Its data files stay as long as it does.
 type Kept struct {
@@ -27,19 +23,19 @@ type Kept struct {
 }
 
 func (r *run) loadKept() error {
-	entries, err := os.ReadDir(r.w.dir)
+	names, err := Earlier(r.w.dir)
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
-		at, err := time.Parse(keptLayout, strings.ToLower(e.Name()))
-		if err != nil {
-			continue
-		}
-		k := Kept{Path: r.w.path(e.Name()), Until: at.Add(r.Keep), name: e.Name()}
+	for _, name := range names {
+		at, _ := time.Parse(keptLayout, name) // Earlier has checked it
+		k := Kept{Path: r.w.path(name), Until: at.Add(r.Keep), name: name}
 		m, err := readManifest(k.Path)
 		if err != nil {
 			return fmt.Errorf("%w; move that file out of the directory", err)
+		}
+		if err := r.mendManifest(name, m); err != nil {
+			return err
 		}
 		k.Why, k.latest = m.Why, r.previous != nil && m.Run == r.previous.Run && m.Time.Equal(r.previous.Time)
 		r.Kept = append(r.Kept, k)
@@ -66,10 +62,15 @@ func (r *run) keepDeleted(next *Manifest) error {
 	return nil
 }
 
+// whyCompacted is routine, and gets no warning.
+const whyCompacted = "compaction has removed older values"
+
 // keep warns of a loss, and saves the previous manifest under another name. It does so at once, because the next run
 // cannot see the loss in the checkpoint of this one.
 func (r *run) keep(why string) error {
-	r.warn("%s", why)
+	if why != whyCompacted {
+		r.warn("%s", why)
+	}
 	if r.previous == nil || slices.ContainsFunc(r.Kept, func(k Kept) bool { return k.latest }) {
 		return nil
 	}
@@ -86,17 +87,17 @@ func (r *run) keep(why string) error {
 	return nil
 }
 
-// expireKept deletes the earlier manifests that are too old or too many, the oldest first. The one that this run has replaced stays.
+// expireKept deletes the earlier manifests that are too old. The one that this run has replaced stays.
 func (r *run) expireKept() error {
 	var errs []error
-	left := len(r.Kept)
 	r.Kept = slices.DeleteFunc(r.Kept, func(k Kept) bool {
-		if k.latest || k.Until.After(r.Now) && left <= maxKept {
+		if k.latest || k.Until.After(r.Now) {
 			return false
 		}
-		left--
-		r.warn("deleted the earlier backup %s (%s)", k.Path, k.Why)
-		errs = append(errs, r.w.remove(k.name))
+		if k.Why != whyCompacted {
+			r.warn("deleted the earlier backup %s (%s)", k.Path, k.Why)
+		}
+		errs = append(errs, r.w.remove(k.name+copySuffix), r.w.remove(k.name))
 		return true
 	})
 	return errors.Join(errs...)
@@ -138,7 +139,7 @@ func (w *Writer) trim(needed map[string]int64) error {
 		return err
 	}
 	for _, e := range entries {
-		name := strings.ToLower(e.Name())
+		name := strings.TrimSuffix(strings.ToLower(e.Name()), copySuffix)
 		if !dataName.MatchString(name) {
 			continue
 		}

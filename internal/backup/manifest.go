@@ -40,6 +40,9 @@ type Manifest struct {
 	Groups    []File    `json:"groups"`        // by partition of __groups; empty if the cluster has no such topic
 	Topics    []Topic   `json:"topics"`        // every topic of the metadata except __groups
 	Why       string    `json:"why,omitempty"` // in an earlier manifest: why a run has kept it
+
+	Keep   *time.Duration `json:"keep_ns,omitempty"` // Options.Keep of the run
+	Copies bool           `json:"copies,omitempty"`  // the manifest and the snapshots have second copies
 }
 
 // Topic is the copy of a topic. Its settings are in the metadata.
@@ -47,6 +50,7 @@ type Topic struct {
 	Name       string      `json:"name"`
 	ID         string      `json:"id"` // in hex
 	Partitions []Partition `json:"partitions"`
+	Before     *Limits     `json:"before,omitempty"` // nil unless they were tightened within Options.Keep
 }
 
 // Partition is the copy of a log. Its segments hold all offsets from Start up to End, and may begin before Start.
@@ -55,6 +59,8 @@ type Partition struct {
 	End      record.Offset `json:"end"`
 	Epoch    record.Epoch  `json:"epoch"` // the highest leader epoch that the run saw
 	Segments []Segment     `json:"segments,omitempty"`
+	// Trims say which records only the backup has. Offsets and times rise, and no offset is beyond End.
+	Trims []Trim `json:"trims,omitempty"`
 	// Last identifies the last batch, so that the next run can tell whether the cluster still has the same log.
 	Last uint32 `json:"last,omitempty"`
 	// Whole is the size in bytes of the last copy from the start; 0 until that is complete.

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"edged/record"
 )
@@ -29,18 +31,23 @@ var errMissing = errors.New("it is missing")
 // Backup is a complete backup. Its methods verify what they read, and return a *DamageError for damage.
 type Backup struct {
 	Manifest
-	dir string
+	dir, path string // path is that of the manifest
 }
 
 // Open reads the manifest of the backup in a directory. path may also name a manifest, such as an earlier one.
 func Open(path string) (*Backup, error) {
 	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		if second, secondErr := os.Stat(path + copySuffix); secondErr == nil {
+			info, err = second, nil
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
 	dir, name := path, manifestName
 	if !info.IsDir() {
-		dir, name = filepath.Dir(path), filepath.Base(path)
+		dir, name = filepath.Dir(path), strings.TrimSuffix(filepath.Base(path), copySuffix)
 	}
 	if name == partialName {
 		return nil, fmt.Errorf("%s belongs to an unfinished run: name the directory", path)
@@ -53,27 +60,28 @@ func Open(path string) (*Backup, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Backup{*m, dir}, nil
+	return &Backup{*m, dir, filepath.Join(dir, name)}, nil
 }
 
-func readManifest(path string) (*Manifest, error) {
+func readManifestFile(path string) (m *Manifest, body []byte, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return nil, body, err
 	}
 	defer func() { _ = f.Close() }()
 	data, err := io.ReadAll(io.LimitReader(f, maxManifestBytes))
 	if err != nil {
-		return nil, err
+		return nil, body, err
 	}
-	m, err := decode(data)
+	_, body, _ = bytes.Cut(data, []byte("\n"))
+	m, err = decode(data)
 	switch {
 	case errors.Is(err, errNewer):
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, body, fmt.Errorf("%s: %w", path, err)
 	case err != nil:
-		return nil, &DamageError{path, err}
+		return nil, body, &DamageError{path, err}
 	}
-	return m, nil
+	return m, body, nil
 }
 
 // read calls use with the bytes of a data file, and then compares their checksum. use reads all of them.
@@ -121,8 +129,7 @@ func (c *checksum) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Snapshot returns the content of Manifest.Metadata, or of one of Manifest.Groups.
-func (b *Backup) Snapshot(file File) (data []byte, err error) {
+func (b *Backup) snapshotFile(file File) (data []byte, err error) {
 	err = b.read(file, func(r io.Reader, damaged func(error) error) error {
 		if file.Bytes > maxSnapshotBytes {
 			return damaged(fmt.Errorf("a snapshot has at most %d bytes", maxSnapshotBytes))
@@ -195,9 +202,9 @@ func readBatch(r *bufio.Reader, buf record.Batch, left int64) (record.Batch, err
 	return buf, buf.Verify()
 }
 
-// Verify reads all data files, and returns the errors of all that are damaged, joined. progress, if not nil, gets the
-// number of bytes of each step; an error from it ends Verify.
-func (b *Backup) Verify(progress func(bytes int64) error) error {
+// VerifyRecords reads all segments, and returns the errors of all that are damaged, joined. progress, if not nil, gets the
+// number of bytes of each step; an error from it ends the call.
+func (b *Backup) VerifyRecords(progress func(bytes int64) error) error {
 	var errs []error
 	var stop error
 	step := func(n int64) error {
@@ -205,12 +212,6 @@ func (b *Backup) Verify(progress func(bytes int64) error) error {
 			stop = progress(n)
 		}
 		return stop
-	}
-	for _, f := range append([]File{b.Metadata}, b.Groups...) {
-		_, err := b.Snapshot(f)
-		if errs = append(errs, err); step(f.Bytes) != nil {
-			return stop
-		}
 	}
 	for _, t := range b.Topics {
 		for i, p := range t.Partitions {

@@ -121,7 +121,7 @@ func FuzzReader(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body, data []byte, end uint16) {
 		_, _ = decode(body)
 		if m, err := decode(seal(1, body)); err == nil {
-			_ = (&Backup{*m, dir}).Verify(nil)
+			_ = (&Backup{Manifest: *m, dir: dir}).Verify(nil)
 		}
 		file := File{Name: "99999999.dat", Bytes: int64(len(data)), CRC: record.CRC32C(0, data)}
 		ok(t, os.WriteFile(filepath.Join(dir, file.Name), data, 0o600))

@@ -37,10 +37,14 @@ type Source interface {
 
 // Options configure Run.
 type Options struct {
-	Keep     time.Duration  // how long an earlier manifest stays; see Kept
+	Keep     time.Duration  // how long records stay after they have left the cluster, or KeepAsBefore
 	Now      time.Time      // the wall clock at the start
 	Progress func(Progress) // may be nil
-	Admin    any            // a client.Admin, for PauseCompaction; may be nil
+	// Confirm, if not nil, gets what a lower Keep is about to delete. An error ends the run.
+	Confirm func(losses []string) error
+	// Room, if not nil, is asked before data is written. An error ends the run.
+	Room  func(bytes int64) error
+	Admin any // a client.Admin, for PauseCompaction; may be nil
 }
 
 // Progress says where a run is.
@@ -74,6 +78,7 @@ type run struct {
 	paused   *metadata.Picture // its nodes were asked to pause compaction
 	began    time.Time
 
+	turns      int64 // the runs that it takes to read all old files again
 	fetchBytes int32
 	saved      time.Time // the last checkpoint
 	unsaved    int64     // bytes since then
@@ -92,6 +97,7 @@ func Run(ctx context.Context, src Source, dir string, o Options) (_ Result, err 
 		return Result{}, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
+	w.room = o.Room
 	r := &run{Options: o, src: src, w: w, fetchBytes: minFetchBytes, began: time.Now(), saved: time.Now()}
 	if err = r.load(); err == nil {
 		err = r.rounds(ctx)
@@ -103,7 +109,7 @@ func Run(ctx context.Context, src Source, dir string, o Options) (_ Result, err 
 		_ = r.checkpoint() // it only saves the next run some work, and err names the cause
 	}
 	if isDiskFull(err) {
-		err = fmt.Errorf("%w; the disk needs room for the previous backup and the new records: free some, and run the command again", err)
+		err = fmt.Errorf("%w; the disk needs room for the previous backup and the new records: free some, or lower --keep", err)
 	}
 	return r.Result, err
 }
@@ -113,7 +119,7 @@ func (r *run) load() (err error) {
 	var damage *DamageError
 	switch r.previous, err = readManifest(r.w.path(manifestName)); {
 	case errors.As(err, &damage):
-		return fmt.Errorf("%w; name another directory, or delete that file to copy everything again", err)
+		return fmt.Errorf("%w; name another directory, or delete that file and its copy to copy everything again", err)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
@@ -126,7 +132,18 @@ func (r *run) load() (err error) {
 	default:
 		r.m = r.previous
 	}
-	return r.loadKept()
+	if r.Keep == KeepAsBefore {
+		r.Keep = r.previousKeep()
+	}
+	if r.previous != nil {
+		if err := r.mendManifest(manifestName, r.previous); err != nil {
+			return err
+		}
+	}
+	if err := r.loadKept(); err != nil {
+		return err
+	}
+	return r.confirmKeep()
 }
 
 // number returns the number of this run.
@@ -234,7 +251,7 @@ func (r *run) plan(p *metadata.Picture, snapshot []byte) (err error) {
 	if r.m == nil || r.m.ClusterID != id {
 		r.m, r.Resumed = &Manifest{}, false
 	}
-	if err := r.sweep(); err != nil {
+	if err := r.expire(); err != nil {
 		return err
 	}
 	copied := map[string][]Partition{}
@@ -242,7 +259,8 @@ func (r *run) plan(p *metadata.Picture, snapshot []byte) (err error) {
 		copied[t.ID] = t.Partitions
 	}
 	m := &Manifest{Cluster: p.Name(), ClusterID: id, Run: r.number(), Time: r.Now.UTC().Truncate(time.Second), Groups: r.m.Groups}
-	r.at.All = 0
+	m.Keep, m.Copies = &r.Keep, true
+	r.at.All, r.turns = 0, r.m.Bytes()/scrubBytes+1
 	for _, t := range p.Topics() {
 		if t.Internal() {
 			continue
@@ -258,6 +276,7 @@ func (r *run) plan(p *metadata.Picture, snapshot []byte) (err error) {
 	if p.Topic(metadata.GroupsTopic) == nil {
 		m.Groups = nil
 	}
+	r.noteLimits(m, p)
 	if err := r.keepDeleted(m); err != nil {
 		return err
 	}
@@ -301,7 +320,9 @@ func (r *run) copyGroups(ctx context.Context, i int) error {
 // store writes a snapshot, unless an older file has the same content.
 func (r *run) store(old File, data []byte) (File, error) {
 	if old.Name != "" && old.Bytes == int64(len(data)) {
-		if has, err := (&Backup{dir: r.w.dir}).Snapshot(old); err == nil && bytes.Equal(has, data) {
+		b := &Backup{dir: r.w.dir}
+		_, secondErr := b.snapshotFile(old.second())
+		if has, err := b.snapshotFile(old); err == nil && secondErr == nil && bytes.Equal(has, data) {
 			return old, nil
 		}
 	}
@@ -363,11 +384,12 @@ func (r *run) checkpoint() error {
 
 // finish commits the manifest, and then deletes what only the previous one needed.
 func (r *run) finish() error {
+	r.m, _ = r.m.without(r.Now.Add(-r.Keep))
 	if err := r.w.Commit(r.m); err != nil {
 		return err
 	}
 	r.Manifest, r.previous, r.unsaved = r.m, r.m, 0
-	err := errors.Join(r.w.remove(partialName), r.expireKept())
+	err := r.w.remove(partialName)
 	if err == nil {
 		err = r.sweep()
 	}

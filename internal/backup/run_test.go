@@ -54,6 +54,7 @@ func TestRun_copiesMQTTStateBeforeTheRecordsThatItPointsTo(t *testing.T) {
 
 func TestRun_followsRetentionSoTheDirectoryStaysSmall(t *testing.T) {
 	f := newFake(t)
+	f.keep = 0
 	l := f.create("t", nil)
 	l.fill(100)
 	f.run()
@@ -158,12 +159,12 @@ func TestRun_keepsADeletedTopicForAWeek(t *testing.T) {
 	}
 }
 
-func TestRun_keepsABoundedNumberOfEarlierManifests(t *testing.T) {
+func TestRun_keepsEveryEarlierManifestForItsTime(t *testing.T) {
 	f := newFake(t)
-	for i := range maxKept + 3 {
+	for i := range 19 {
 		f.create("t", nil).fill(1)
 		res, err := f.try()
-		if ok(t, err); len(res.Kept) != min(i, maxKept) {
+		if ok(t, err); len(res.Kept) != i {
 			t.Fatalf("run %d keeps %d", i, len(res.Kept))
 		}
 		f.delete("t")
@@ -230,6 +231,7 @@ func TestRun_aCompactedTopicKeepsEveryKeyAndRevivesNone(t *testing.T) {
 			t.Fatalf("got %v, want %v", got, want)
 		}
 	}
+	f.keep = 0
 	for range 20 {
 		l.put("large", strings.Repeat("x", compactedSlack/4))
 		l.compact(true)

@@ -18,9 +18,10 @@ const segmentBytes = 64 << 20
 type Writer struct {
 	dir    string
 	lock   *os.File
-	number int64           // of the newest data file
-	dirty  map[string]bool // data files that are not synced
-	failed error           // of a sync; the kernel reports it only once, so no manifest may follow
+	number int64                   // of the newest data file
+	dirty  map[string]bool         // data files that are not synced
+	room   func(bytes int64) error // Options.Room
+	failed error                   // of a sync; the kernel reports it only once, so no manifest may follow
 }
 
 // NewWriter creates a directory if needed, and locks it. Its parent must exist: it may be a disk that is not mounted.
@@ -93,6 +94,11 @@ func (w *Writer) newFile() File {
 
 // extend appends to a data file. After an error file is unchanged.
 func (w *Writer) extend(file *File, data []byte) error {
+	if w.room != nil {
+		if err := w.room(int64(len(data))); err != nil {
+			return err
+		}
+	}
 	f, err := os.OpenFile(w.path(file.Name), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
@@ -111,10 +117,11 @@ func (w *Writer) extend(file *File, data []byte) error {
 	return nil
 }
 
-// Snapshot writes a snapshot to a new data file.
+// Snapshot writes a snapshot to a new data file, and to its copy.
 func (w *Writer) Snapshot(data []byte) (File, error) {
 	file := w.newFile()
-	err := w.extend(&file, data)
+	second := file.second()
+	err := errors.Join(w.extend(&file, data), w.extend(&second, data))
 	return file, err
 }
 
@@ -143,7 +150,7 @@ func (w *Writer) Append(p *Partition, batches []byte) error {
 	// A file that retention has reached gets no more batches, so that it can be deleted soon.
 	n := len(p.Segments)
 	var s Segment
-	if n > 0 && p.Segments[n-1].Bytes < segmentBytes && p.Segments[n-1].First >= p.Start && w.endsAt(p.Segments[n-1].File) {
+	if n > 0 && p.Segments[n-1].Bytes < segmentBytes && p.Segments[n-1].First >= p.LogStart() && w.endsAt(p.Segments[n-1].File) {
 		n--
 		s = p.Segments[n]
 	} else {
@@ -182,8 +189,11 @@ func (w *Writer) reserve(m *Manifest) error {
 	entries := len(m.files())
 	for _, t := range m.Topics {
 		entries += len(t.Partitions) + 1
+		for _, p := range t.Partitions {
+			entries += len(p.Trims) / 4
+		}
 	}
-	return os.WriteFile(w.path(tempName), make([]byte, spare+perEntry*entries), 0o600)
+	return os.WriteFile(w.path(tempName), make([]byte, 2*(spare+perEntry*entries)), 0o600)
 }
 
 // save syncs the data files of a manifest, and then writes it atomically.
@@ -193,14 +203,23 @@ func (w *Writer) save(name string, m *Manifest) error {
 		return err
 	}
 	for _, f := range m.files() {
-		if w.failed == nil && w.dirty[f.Name] {
-			w.failed = syncFile(w.path(f.Name), os.O_WRONLY)
-			delete(w.dirty, f.Name)
+		for _, name := range []string{f.Name, f.second().Name} {
+			if w.failed == nil && w.dirty[name] {
+				w.failed = syncFile(w.path(name), os.O_WRONLY)
+				delete(w.dirty, name)
+			}
 		}
 	}
 	if w.failed != nil {
 		return w.failed
 	}
+	if err := w.writeAtomically(name, data); err != nil || name == partialName {
+		return err
+	}
+	return w.writeAtomically(name+copySuffix, data)
+}
+
+func (w *Writer) writeAtomically(name string, data []byte) error {
 	temp := w.path(tempName)
 	if err := os.WriteFile(temp, data, 0o600); err != nil {
 		return err

@@ -62,6 +62,7 @@ type Sources struct {
 	MQTT      *mqtt.Server
 	Upstream  *upstream.Forwarder
 	SetAside  *atomic.Int64 // records that can never be forwarded
+	BackupAge func() int64  // in seconds
 }
 
 // Metrics holds all metrics of a node. It is safe for concurrent use.

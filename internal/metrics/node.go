@@ -13,6 +13,8 @@ func (m *Metrics) registerHealth() {
 	m.flag("edged_ready", "1 if clients should come here.", m.src.Node.Ready)
 	m.flag("edged_outdated", "1 if this node has to be updated: it cannot read what newer nodes have written.",
 		m.src.Node.Outdated)
+	m.gauge("edged_backup_age_seconds", "Time since the last complete backup; -1 if this node knows of none.",
+		func() float64 { return float64(m.src.BackupAge()) })
 	m.gauge("edged_peers_up", "Nodes that are connected.", func() float64 { return float64(len(m.src.View.Up()) - 1) })
 	m.gauge("edged_pausing_links", "Nodes whose frames are held up on their way again and again, as by Wi-Fi that saves power.",
 		func() float64 { return float64(m.src.Node.PausingLinks()) })

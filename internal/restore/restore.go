@@ -34,6 +34,12 @@ type Options struct {
 	SetAside bool
 	// SkipDamaged restores the intact records of damaged files, and marks the others as lost.
 	SkipDamaged bool
+	// KeepAll lifts retention.ms and retention.bytes of all topics.
+	KeepAll bool
+	// RetentionPercent is the node's setting.
+	RetentionPercent int64
+	// Notice, if not nil, is told which records will go, before anything is written.
+	Notice func(line string)
 	// Created, if not nil, is called when the restore has created DataDir. All files get its owner.
 	Created func() error
 	// Progress, if not nil, gets the step that runs, and how many bytes of the backup it has read.
@@ -55,12 +61,15 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	if err := checkTarget(b, path, o); err != nil {
+	if err := checkTarget(path, o); err != nil {
 		return res, err
 	}
 	r := &run{Options: o, ctx: ctx, backup: b, now: o.Now}
 	if r.now.IsZero() {
 		r.now = time.Now()
+	}
+	if err := r.fit(); err != nil {
+		return res, err
 	}
 	r.begin("verifying the backup")
 	if err := r.verify(); err != nil {
@@ -71,13 +80,14 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 	if err := r.plan(id); err != nil {
 		return res, err
 	}
+	r.announce(path)
 	id.Features = r.picture.Features()
 	if res.Aside, err = prepare(o); err != nil {
 		return res, err
 	}
 	r.begin("writing the records")
 	err = storage.Fill(o.DataDir, o.FS, id, func(to *storage.Store) ([]string, error) {
-		err := r.write(to, id.Node)
+		err := errors.Join(r.resetAges(), r.write(to, id.Node))
 		if err == nil {
 			err = split.Dir{FS: o.FS, Path: o.DataDir}.Restored(id.Cluster, r.split)
 		}
@@ -101,15 +111,15 @@ func (r *run) verify() error {
 	if r.SkipDamaged {
 		return nil
 	}
-	err := r.backup.Verify(r.advance)
+	err := r.backup.VerifyRecords(r.advance)
 	if damage := new(backup.DamageError); errors.As(err, &damage) {
 		return fmt.Errorf("%w; use another copy, or add --skip-damaged to restore the intact records", err)
 	}
 	return err
 }
 
-// checkTarget refuses a data directory that is in use, has data, or lacks the space.
-func checkTarget(b *backup.Backup, path string, o Options) error {
+// checkTarget refuses a data directory that is in use or has data.
+func checkTarget(path string, o Options) error {
 	switch err := storage.CheckEmpty(o.DataDir, o.FS); {
 	case errors.Is(err, storage.ErrLocked):
 		return fmt.Errorf("a node or another restore runs in %s; stop it first, as with `sudo systemctl stop edged`: %w",
@@ -124,15 +134,7 @@ func checkTarget(b *backup.Backup, path string, o Options) error {
 	case err != nil && !errors.Is(err, storage.ErrNotEmpty):
 		return err
 	}
-	if err := storage.DropUnfinished(o.DataDir, o.FS); err != nil { // its space is free
-		return err
-	}
-	needed := b.Bytes() + b.Bytes()/4 + storage.FillSpare // entries have headers and checksums
-	if free, known := freeBytes(o); known && free < needed {
-		return fmt.Errorf("%w: the restore needs %d MiB in %s, and %d MiB are free; make room, or name a larger disk with --data-dir",
-			record.ErrDiskFull, needed>>20, o.DataDir, free>>20)
-	}
-	return nil
+	return storage.DropUnfinished(o.DataDir, o.FS) // its space is free
 }
 
 func within(dir, path string) bool {
@@ -141,11 +143,11 @@ func within(dir, path string) bool {
 	return strings.HasPrefix(path+"/", dir+"/")
 }
 
-// freeBytes asks the nearest directory that exists.
-func freeBytes(o Options) (int64, bool) {
+// diskBytes asks the nearest directory that exists.
+func diskBytes(o Options) (free, total int64, known bool) {
 	for dir := o.DataDir; ; dir = o.FS.PathDir(dir) {
 		if u, err := o.FS.GetDiskUsage(dir); err == nil || dir == o.FS.PathDir(dir) {
-			return int64(u.AvailBytes), err == nil
+			return int64(u.AvailBytes), int64(u.TotalBytes), err == nil
 		}
 	}
 }
@@ -205,6 +207,9 @@ func (r *run) plan(id storage.Identity) error {
 	c := metadata.New()
 	if err := c.Restore(data); err != nil {
 		return fmt.Errorf("the backup's file %s: %w", r.backup.Metadata.Name, err)
+	}
+	if err := r.undoLimits(c); err != nil {
+		return err
 	}
 	old := c.Picture()
 	r.split = split.Split{Cluster: old.ClusterID(), Left: split.Members(old), NextGroup: old.NextGroup(), Complete: true}

@@ -169,6 +169,7 @@ func TestRun_skipDamagedBringsTheRestBackAndNamesTheLoss(t *testing.T) {
 		t.Errorf("the report is:\n%s", text)
 	}
 	check(t, os.Remove(filepath.Join(dir, m.Metadata.Name)))
+	check(t, os.Remove(filepath.Join(dir, m.Metadata.Name+".copy")))
 	o.FS = vfs.NewMem()
 	if _, err := Run(t.Context(), dir, o); err == nil || !strings.Contains(err.Error(), m.Metadata.Name) {
 		t.Errorf("without the metadata: %v", err)

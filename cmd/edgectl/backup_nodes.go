@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"edged/client"
+	"edged/internal/admin"
+	"edged/internal/lastbackup"
+	"edged/transport/wire"
+	"edged/units"
+)
+
+const (
+	lastBackupTimeout = 3 * time.Second
+	// A backup on a node's own device leaves this much and a tenth of it free. The node deletes or refuses records only with less.
+	ownDeviceSpare = 32 << 20
+)
+
+// askLiveNodes returns the answers of the connected node and of the other live ones. Older releases give none.
+func askLiveNodes[Q, A any](ctx context.Context, cl client.Admin, nodes []wire.Node, op admin.Op[Q, A], req Q) (answers []A) {
+	ctx, cancel := context.WithTimeout(ctx, lastBackupTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	ask := func(addr string) {
+		if a, err := op.CallAt(ctx, cl, addr, req); err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			answers = append(answers, a)
+		}
+	}
+	for _, n := range nodes {
+		if n.Alive && len(nodes) > 1 {
+			wg.Go(func() { ask(n.Native) })
+		}
+	}
+	ask("")
+	wg.Wait()
+	return answers
+}
+
+// lastBackup returns the newest backup that a node knows of, or nil if no node can tell.
+func lastBackup(ctx context.Context, cl client.Admin, nodes []wire.Node) (last *lastbackup.State) {
+	for _, s := range askLiveNodes(ctx, cl, nodes, lastbackup.Get, struct{}{}) {
+		if s.Device = ""; last == nil || s.Time.After(last.Time) {
+			last = &s
+		}
+	}
+	return last
+}
+
+func lastBackupText(s *lastbackup.State) string {
+	const day = 24 * 60 * 60
+	age := (time.Duration(s.AgeSeconds) * time.Second).String()
+	if s.AgeSeconds < 0 {
+		return "none; run: edgectl backup DIR"
+	} else if s.AgeSeconds >= 2*day {
+		age = units.Count(s.AgeSeconds/day, "day")
+	}
+	if s.OwnDevice {
+		return age + " ago, on the same device as the data"
+	}
+	return age + " ago"
+}
+
+// onOwnDevice reports whether dir, which need not exist yet, shares its file system with the data of a node.
+func onOwnDevice(dir string, nodes []lastbackup.State) bool {
+	id, _, _ := lastbackup.Disk(dir)
+	if id == "" {
+		id, _, _ = lastbackup.Disk(filepath.Dir(filepath.Clean(dir)))
+	}
+	return id != "" && slices.ContainsFunc(nodes, func(s lastbackup.State) bool { return s.Device == id })
+}
+
+// leaveRoom refuses a write that would take space which the node needs.
+func leaveRoom(dir string, bytes int64) error {
+	if _, free, total := lastbackup.Disk(dir); free-bytes < total/10+ownDeviceSpare {
+		return fmt.Errorf("the backup stops, because the node needs the last %s of its device: delete %s, and back up to another disk",
+			bytesText(free), dir)
+	}
+	return nil
+}

@@ -1,0 +1,70 @@
+// Package lastbackup is what a node knows of backups: when the last one was complete, and which device they should avoid.
+package lastbackup
+
+import (
+	"context"
+	"encoding/json"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"edged/internal/admin"
+	"edged/node/board"
+)
+
+const fileName, maxFileBytes = "backup.json", 1 << 10
+
+var (
+	// Get asks one node.
+	Get = admin.Op[struct{}, State]{Name: "backup.last", ReadOnly: true}
+	// Done tells one node that a backup is complete. The node sets the time.
+	Done = admin.Op[Backup, struct{}]{Name: "backup.done"}
+)
+
+// Backup is a complete run.
+type Backup struct {
+	Time      time.Time `json:"time"`       // by the node's clock; zero: there was none
+	OwnDevice bool      `json:"own_device"` // it lies on the device of a node's data
+}
+
+// State answers Get.
+type State struct {
+	Backup
+	AgeSeconds int64  `json:"age_seconds"`      // -1: there was none
+	Device     string `json:"device,omitempty"` // of the node's data; see Disk
+}
+
+// Store keeps the last Backup in a data directory. It is safe for concurrent use.
+type Store struct {
+	Dir  string // empty: nothing is kept
+	Wall func() time.Time
+	mu   sync.Mutex // orders the writes
+}
+
+// State returns what is stored. A damaged file counts as no backup.
+func (s *Store) State() State {
+	st := State{AgeSeconds: -1}
+	if s.Dir == "" {
+		return st
+	}
+	st.Device, _, _ = Disk(s.Dir)
+	if data, err := board.ReadFile(filepath.Join(s.Dir, fileName), maxFileBytes); err == nil && json.Unmarshal(data, &st.Backup) == nil {
+		st.AgeSeconds = max(int64(s.Wall().Sub(st.Time)/time.Second), 0)
+	}
+	return st
+}
+
+// Get serves the request Get.
+func (s *Store) Get(context.Context, struct{}) (State, error) { return s.State(), nil }
+
+// Done serves the request Done.
+func (s *Store) Done(_ context.Context, b Backup) (struct{}, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b.Time = s.Wall().UTC()
+	data, err := json.Marshal(b)
+	if err == nil && s.Dir != "" {
+		err = board.ReplaceFile(filepath.Join(s.Dir, fileName), data)
+	}
+	return struct{}{}, err
+}
