@@ -151,9 +151,9 @@ func TestWorker_skipsWithinTheSource(t *testing.T) {
 		"perhaps another topic": {"", 20, 5},
 	} {
 		events := &said{}
-		f := New(Config{Tell: events.tell})
+		f := New(Config{Site: newSite(), Tell: events.tell})
 		w := f.newWorker(partitionA, Target{Topic: "far.a", Down: true})
-		w.pos = startAt(c.from)
+		w.pos, w.checkpoint = startAt(c.from), Kept{Offset: -1}
 		w.pos.SourceID = c.id
 		if err := w.skipDeleted(t.Context(), &outOfRangeError{Log{Start: 5, End: 9}, record.ErrOffsetOutOfRange}); err != nil || w.pos.from != c.want || len(events.texts) != 1 {
 			t.Errorf("%s: continues at %d: %v, events: %q", name, w.pos.from, err, events.texts)

@@ -23,7 +23,7 @@ func TestLosses_addUpToWhatRetentionDeleted(t *testing.T) {
 }
 
 func loseRecords(w *world) {
-	const name = "brief"
+	const name = "unread"
 	w.change(liveWithin, func(ctx context.Context, b wire.Broker) error {
 		_, err := b.CreateTopic(ctx, wire.CreateTopicRequest{Name: name, Partitions: 1, Configs: map[string]string{"retention.ms": "1"}})
 		return unless(err, record.ErrTopicExists)
