@@ -259,7 +259,7 @@ func (n *Node) banLost(ctx context.Context, note *recoveryNote) error {
 // nodes count as lost here: after a power cut the other survivors may start later than this node.
 func (n *Node) orderRecoveries(ctx context.Context, note *recoveryNote) error {
 	if note.Resync {
-		return n.recordEnds(note, nil)
+		return nil
 	}
 	s := &recoverySurvey{picture: n.view.Picture(), left: map[record.NodeID]bool{}, number: note.Number, current: note.Current}
 	for _, node := range s.picture.NodesSorted() {

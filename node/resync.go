@@ -10,6 +10,7 @@ import (
 
 	"edged/internal/lineage"
 	"edged/internal/resync"
+	"edged/internal/split"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/join"
@@ -125,11 +126,11 @@ func (d resyncDeps) Recover(t resync.Takeover) error {
 	if last := n.recovery.note.Load(); last != nil {
 		note = *last
 	}
+	p, err := n.wholeMetadata()
+	if err != nil {
+		return err
+	}
 	if note.Done {
-		p, err := n.wholeMetadata()
-		if err != nil {
-			return err
-		}
 		note = recoveryNote{Node: note.Node, Number: p.RecoveryCount() + 1, Resync: true}
 	} else if !note.Resync {
 		return fmt.Errorf("`edgectl node recover` has not finished on %s: %w", n.cfg.NodeName, record.ErrBusy)
@@ -137,10 +138,19 @@ func (d resyncDeps) Recover(t resync.Takeover) error {
 	if note.Orders = slices.Clone(note.Orders); note.Term == 0 {
 		note.Term = t.Term
 	}
+	cut := split.Split{Cluster: p.ClusterID(), Recovery: note.Number, NextGroup: p.NextGroup(), Complete: true}
 	for _, r := range t.Partitions {
 		if !slices.ContainsFunc(note.Orders, func(o metadata.RecoverPartition) bool { return o.Group == r.Group }) {
 			note.Orders = append(note.Orders, orderWithGap(r, note.Number))
+			cut.Ends = append(cut.Ends, split.End{Group: r.Group, Epoch: r.LastTerm, Next: r.Next})
 		}
+		if at, ok := p.Group(r.Group); ok && r.Outdated {
+			n.warnEvent(recoveryEvent, fmt.Sprintf("%s/%d has no healthy replica and continues from an old image; any records from offset %d on are lost",
+				at.Topic.Name, at.Number, r.Next))
+		}
+	}
+	if err := n.split.Record(cut); err != nil { // for the lost disk, should it return
+		return err
 	}
 	defer notify(n.recovery.wakeup)
 	return n.saveRecovery(note)

@@ -22,10 +22,11 @@ type Takeover struct {
 
 // Rescue names the replica with which a partition continues.
 type Rescue struct {
-	Group record.GroupID
-	Node  record.NodeID
-	Term  record.Epoch  // the highest that any replica knows
-	Next  record.Offset // the end of its log
+	Group    record.GroupID
+	Node     record.NodeID
+	Term     record.Epoch  // the highest that any replica knows
+	Next     record.Offset // the end of its log
+	LastTerm record.Epoch  // of its last entry
 	// Outdated means that it says nothing about the offsets and terms that were given out.
 	Outdated bool
 	Internal bool
@@ -38,6 +39,7 @@ type plan struct {
 	remove      []record.GroupID
 	takeover    Takeover
 	coordinator record.NodeID // gets the takeover
+	fork        *ForkError    // if set, the node stops after the takeover, and its disk stays as it is
 }
 
 // replicaPlan makes one replica safe to start.
@@ -101,14 +103,25 @@ func (s *survey) healthy(g record.GroupID, ids ...record.ReplicaID) (count int) 
 	return count
 }
 
-// plan returns a *ForkError if the disk cannot rejoin. Any other error names what it waits for.
-func (s *survey) plan() (p plan, err error) {
+// plan returns an error that names what the resync waits for.
+func (s *survey) plan() (plan, error) {
 	if err := s.checkPeers(); err != nil {
-		return p, err
+		return plan{}, err
 	}
-	if err := s.checkFork(); err != nil {
+	p, err := s.planReplicas()
+	fork := s.fork()
+	switch {
+	case fork == nil:
 		return p, err
+	case err != nil || s.misled() || s.reports[p.coordinator].Old:
+		return plan{fork: fork}, nil
 	}
+	// The healthy nodes must not wait for a node that stops.
+	p.takeover.Partitions = slices.DeleteFunc(p.takeover.Partitions, func(r Rescue) bool { return s.reports[r.Node].Old })
+	return plan{fork: fork, takeover: p.takeover, coordinator: p.coordinator}, nil
+}
+
+func (s *survey) planReplicas() (p plan, err error) {
 	if err := s.planMetadata(&p); err != nil {
 		return p, err
 	}
@@ -143,13 +156,12 @@ func (s *survey) checkPeers() error {
 	return nil
 }
 
-// checkFork returns a *ForkError if this disk may hold the only copy of records, or has changed healthy ones.
-func (s *survey) checkFork() error {
+// fork returns nil unless this disk may hold the only copy of records, or has changed healthy ones.
+func (s *survey) fork() *ForkError {
 	own := s.reports[s.self]
 	fork := new(ForkError)
-	changed, recovered := false, false
+	recovered := false
 	for g, r := range own.Replicas {
-		changed = changed || r.Changed
 		best, _ := s.best(g, func(replica) bool { return true })
 		recovered = recovered || !best.End.Before(afterRecovery(r))
 	}
@@ -159,20 +171,30 @@ func (s *survey) checkFork() error {
 		dropped = dropped || count > 0 && !s.onlyHere(r.Group)
 	}
 	slices.SortFunc(fork.Ranges, func(a, b split.Range) int { return cmp.Compare(a.Group, b.Group) })
-	if dropped {
+	if dropped || s.misled() {
 		return fork
 	}
 	incarnation := own.History.Nodes[s.self].Incarnation
 	for _, r := range s.reports {
 		seen := r.History.Nodes[s.self]
-		misled := !r.Old && slices.ContainsFunc(s.unshared, func(run lineage.Run) bool { return seen.Has(run.ID) })
 		// An image has taken the place of this very disk, and the recovery has cut off what only this one held.
 		replaced := seen.Incarnation > incarnation && s.unshared[0].Start >= seen.ReachedIn(incarnation)
-		if misled && changed || replaced && recovered {
+		if replaced && recovered {
 			return fork
 		}
 	}
 	return nil
+}
+
+// misled reports whether logs have changed while a node took this disk for current. That node shares its history.
+func (s *survey) misled() bool {
+	changed := slices.ContainsFunc(slices.Collect(maps.Values(s.reports[s.self].Replicas)), func(r replica) bool { return r.Changed })
+	for _, r := range s.reports {
+		if !r.Old && slices.ContainsFunc(s.unshared, func(run lineage.Run) bool { return r.History.Nodes[s.self].Has(run.ID) }) {
+			return changed
+		}
+	}
+	return false
 }
 
 // onlyHere reports whether this disk has the only replica of a partition, which is then kept whole.
@@ -228,7 +250,8 @@ func (s *survey) planPartition(p *plan, held metadata.Held) error {
 			}
 		}
 		best, _ = s.best(g, func(r replica) bool { return r.End.Index > 0 && slices.Contains(holders, r.ID) })
-		r := Rescue{g, best.ID.Node(), record.Epoch(term), best.Next, best.ID == 0 || best.Old || best.Unfinished, held.Topic.Internal()}
+		r := Rescue{Group: g, Node: best.ID.Node(), Term: record.Epoch(term), Next: best.Next, LastTerm: record.Epoch(best.End.Term),
+			Outdated: best.ID == 0 || best.Old || best.Unfinished, Internal: held.Topic.Internal()}
 		if best.ID == 0 && s.reports[s.self].Replicas[g].Damaged {
 			return fmt.Errorf("the only replica of %s/%d is damaged; save it with `edgectl dump`, and delete the topic", held.Topic.Name, held.Number)
 		} else if best.ID == 0 {

@@ -1,7 +1,6 @@
 package resync
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
@@ -80,13 +79,16 @@ func (s site) replacedAt(sequence uint64) {
 
 func (s site) outcome() string {
 	p, err := s.plan()
-	if fork := new(ForkError); errors.As(err, &fork) {
-		return fmt.Sprintf("stops with %d records", fork.Records)
-	} else if err != nil {
+	if err != nil {
 		return err.Error()
 	}
-	own := p.replicas[1]
-	text := fmt.Sprintf("%s, term %d, floor %v", map[bool]string{false: "keeps", true: "empties"}[own.empty], own.term, own.floor)
+	var text string
+	if p.fork != nil {
+		text = fmt.Sprintf("stops with %d records", p.fork.Records)
+	} else {
+		own := p.replicas[1]
+		text = fmt.Sprintf("%s, term %d, floor %v", map[bool]string{false: "keeps", true: "empties"}[own.empty], own.term, own.floor)
+	}
 	if p.takeover.Term > 0 {
 		text += fmt.Sprintf(", metadata to %d", p.coordinator)
 	}
@@ -123,6 +125,7 @@ func TestPlan(t *testing.T) {
 		{"a replica from after the image", 3, three, three, func(s site) { delete(s.reports[1].Replicas, s.part.Group) }, "empties, term 4, floor {3 30}"},
 		{"went on without records", 3, three, three, func(s site) { s.wentOn(0) }, "empties, term 4, floor {3 30}"},
 		{"went on with records", 3, three, three, func(s site) { s.wentOn(5) }, "stops with 5 records"},
+		{"the first of two went on with records", 2, nodes{1}, two, func(s site) { s.wentOn(5) }, "stops with 5 records, metadata to 2, partition to 2"},
 		{"went on with a healthy node", 3, three, three, func(s site) {
 			s.wentOn(0)
 			s.reports[3].History.Nodes[1] = lineage.Lineage{Runs: s.unshared}

@@ -95,6 +95,9 @@ func (t *Tracker) resync(ctx context.Context, addrs map[record.NodeID]string) er
 	if err != nil {
 		return err
 	}
+	if p.fork != nil {
+		return p.fork
+	}
 	updates, floors := t.updatesOf(p)
 	if err := t.store.Commit(updates, true); err != nil {
 		return err

@@ -87,6 +87,9 @@ func (r *scriptRun) restoreSome() bool {
 	if r.check(kept, whole, mayPart); whole || unaware || r.over() {
 		return whole
 	}
+	if !slices.ContainsFunc(healthy, func(m *machine) bool { return m.witness }) && r.write(1, liveWithin) == 0 {
+		r.fail(lawLive, "the healthy nodes do not go on without the image")
+	}
 	r.restore(old, images) // as the status advises
 	r.check(kept, r.await(settleWithin, r.isWhole), false)
 	return false

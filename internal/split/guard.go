@@ -136,7 +136,7 @@ func (g *Guard) removed() func(record.NodeID) bool {
 // Refused stops the node permanently. text says why, and what to do.
 func (g *Guard) Refused(text string) {
 	if g.stop.Load() == nil {
-		g.updateStop(func(s *Stop) { s.Refusal, s.Reported = text, true })
+		g.updateStop(func(s *Stop) { s.Refusal, s.Contacts = text, g.contacts() })
 	}
 }
 
@@ -203,7 +203,7 @@ func (g *Guard) Receive(m Message) (Message, error) {
 	if m.From.Node == self.Node || m.From.Cluster.IsZero() || self.Cluster.IsZero() {
 		return out, nil
 	}
-	if m.Verdict.names(self) {
+	if m.Verdict.names(self) || m.Verdict != nil && m.Verdict.Cluster == self.Cluster && g.stop.Load() != nil {
 		if err := g.obey(m); err != nil {
 			return out, err
 		}
@@ -219,8 +219,15 @@ func (g *Guard) Receive(m Message) (Message, error) {
 	v := judge(self, m.From, history, g.LeftBehind)
 	other := returned{Member: m.From.Member, Name: m.From.Name, Running: !m.Stopped, Records: m.Records}
 	switch {
-	case m.Forked && m.From.Cluster == self.Cluster && v == nil:
-		other.Forked = true
+	case v == nil && m.Stopped && m.From.Cluster == self.Cluster && has(self.Members, m.From.Node):
+		// A member has two disks. The history tells the stopped one what a recovery has cut off.
+		out.Verdict, out.History = &Verdict{By: self, Cluster: self.Cluster}, history
+		if other.Forked = m.Forked; m.Forked {
+			return out, g.note(other)
+		} else if m.Records <= 0 {
+			return out, nil
+		}
+		other.Node ^= 1 // the other disk runs under that id, and the command that clears the message must not remove it
 		return out, g.note(other)
 	case v == nil && m.From.Cluster == self.Cluster && has(self.Members, m.From.Node) && m.Verdict == nil:
 		out.History = history

@@ -56,7 +56,7 @@ func (r returned) forkedText() string {
 		text += fmt.Sprintf("It holds %s that this cluster lacks: `edgectl dump --stranded DATA_DIR` prints them there. ", units.Count(r.Records, "record"))
 	}
 	return text + "Then write the image again, and start it while this node runs. Or run " + removeCommand(r.Node) +
-		" here, `edgectl node recover` if the majority is lost, and pair it as a new node"
+		" here, and pair it as a new node"
 }
 
 func (r returned) text() string {

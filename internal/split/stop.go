@@ -43,21 +43,24 @@ type Range struct {
 
 // Text tells the owner what has happened, and what to do with the data directory.
 func (s *Stop) Text(dir string) string {
+	save := ""
+	if s.Records > 0 {
+		save = fmt.Sprintf("This disk holds %s that the cluster lacks: save them first with `edgectl dump --stranded %s`. ", units.Count(s.Records, "record"), dir)
+	}
+	if s.Forked {
+		return fmt.Sprintf("node %d has stopped permanently, because an old image of its disk has run and the cluster has another history. %s"+
+			"Write the image again, and start it while the other nodes run. Or move %s away to join as a new node", s.Node, save, dir)
+	}
 	if s.Refusal != "" {
-		return s.Refusal
+		return save + s.Refusal
 	}
 	what := fmt.Sprintf("node %d was permanently removed from its cluster", s.Node)
 	if v := s.Verdict; v != nil && v.isRestore() {
 		what += fmt.Sprintf(", which was restored from a backup and runs on %.64q at %.64s (if that was only a trial, stop it and delete %s/%s)",
 			v.By.Name, v.By.Addr, dir, stoppedFile)
 	}
-	if s.Forked {
-		what = fmt.Sprintf("node %d has stopped permanently, because an old image of its disk has run and the cluster has another history. "+
-			"`edgectl status` on a healthy node says how the cluster goes on", s.Node)
-	}
 	if s.Records > 0 {
-		return fmt.Sprintf("%s. It holds %s that the cluster lacks: save them with `edgectl dump --stranded %s`. "+
-			"Then move %s away to join as a new node", what, units.Count(s.Records, "record"), dir, dir)
+		return fmt.Sprintf("%s. %sThen move %s away to join as a new node", what, save, dir)
 	}
 	return fmt.Sprintf("%s; move %s away to join as a new node. Its records are kept there: `edgectl dump` reads them", what, dir)
 }
@@ -75,7 +78,7 @@ func StoredMetadata(s *storage.Store) (*metadata.Picture, error) {
 
 // count sets Stranded and Records, as far as the cluster's history is known.
 func (s *Stop) count(store *storage.Store) error {
-	if s.Verdict == nil || s.Forked {
+	if s.Verdict == nil || s.Forked && s.Records > 0 {
 		return nil
 	}
 	p, err := StoredMetadata(store)

@@ -1,0 +1,67 @@
+//go:build linux
+
+package test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// An image takes the place of a node that is only switched off, and that alone holds a partition. Then the original starts.
+func TestImage_catchesUpAndTheOriginalHandsOutWhatOnlyItHolds(t *testing.T) {
+	notInShort(t)
+	t.Parallel()
+	c := startCluster(t, 3)
+	all := ctl{nodes: c.nodes}
+	all.must(t, "topic", "create", "t", "--partitions", "1", "--replication", "1")
+	ctl{nodes: c.nodes, stdin: "early\n"}.must(t, "produce", "t")
+	original, _ := c.leader("t", 0)
+	others := ctl{nodes: c.others(original)}
+	original.stop()
+	image := newNode(t, "image", original.args...)
+	if err := os.CopyFS(image.data, os.DirFS(original.data)); err != nil {
+		t.Fatal(err)
+	}
+	original.start()
+	original.awaitReadyz()
+	ctl{nodes: c.nodes, stdin: "late1\nlate2\n"}.must(t, "produce", "t")
+	original.stop()
+
+	image.launch()
+	eventually(t, "the image serves its partition", func() error {
+		if out, stderr, code := others.run(t, "consume", "t"); code != 0 || out != "early\n" {
+			return fmt.Errorf("%d: %s%s", code, out, stderr)
+		}
+		return nil
+	})
+	for range 2 {
+		original.launch()
+		eventually(t, "the original stops", func() error {
+			if original.running() {
+				return errors.New(original.logTail())
+			}
+			return nil
+		})
+	}
+	const count = "holds 2 records"
+	if _, stderr, _ := (ctl{}).run(t, "--timeout", "1s", "--node", filepath.Join(original.data, "edged.sock"), "status"); !strings.Contains(stderr, count) {
+		t.Errorf("the status of the original: %s", stderr)
+	}
+	if out := (ctl{}).must(t, "dump", "--stranded", "--topic", "t", original.data); out != "late1\nlate2\n" {
+		t.Errorf("stranded: %q", out)
+	}
+	status, _, _ := others.run(t, "status")
+	id := regexp.MustCompile(`edgectl node remove (\d+)`).FindStringSubmatch(status)
+	if !strings.Contains(status, count) || id == nil {
+		t.Fatalf("the status of the cluster: %s", status)
+	}
+	others.must(t, "node", "remove", id[1])
+	if status, _, _ := others.run(t, "status"); strings.Contains(status, count) || !image.running() {
+		t.Errorf("after the dismissal: %s", status)
+	}
+}
