@@ -30,12 +30,13 @@ func (s *Server) DeleteSessions(ctx context.Context, clients []string, connected
 	h := s.hub
 	return each(clients, func(i int) (bool, error) {
 		var of owner
+		var state sessionState
 		at, err := s.state.write(ctx, func() (stateRecord, bool) {
 			e := h.table.session(clients[i])
 			if e == nil || !e.Ended && !connectedToo {
 				return stateRecord{}, false
 			}
-			of = e.Owner
+			of, state = e.Owner, e.sessionState.clone()
 			return s.state.renderUpdate(clients[i], &update{Owner: of, End: true, NoWill: true, Expiry: new(uint32(0))})
 		})
 		if err != nil || at < 0 {
@@ -44,7 +45,11 @@ func (s *Server) DeleteSessions(ctx context.Context, clients []string, connected
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		e := h.table.session(clients[i])
-		return e == nil || e.Owner == of || e.Clean, nil // else the client came back first
+		gone := e == nil || e.Owner == of || e.Clean // else the client came back first
+		if gone {
+			h.endedLocked(clients[i], &state, causeDeleted)
+		}
+		return gone, nil
 	})
 }
 

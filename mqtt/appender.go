@@ -33,13 +33,13 @@ type appender struct {
 	srv *Server
 
 	mu      sync.Mutex // nothing else is locked under it
-	queues  map[record.TopicPartition]*queue
+	queues  map[record.TopicPartition]*appendQueue
 	closed  bool
 	changed chan struct{} // closed when a live message is finished; nil without a waiter
 }
 
-// queue is the messages for a partition that are in no batch yet.
-type queue struct {
+// appendQueue is the messages for a partition that are in no batch yet.
+type appendQueue struct {
 	waiting []*publish
 	due     int  // so many of the first are to be written now
 	running bool // its goroutine does
@@ -66,10 +66,10 @@ func (a *appender) add(p *publish) {
 	a.startLocked(p.TopicPartition, a.enqueueLocked(p))
 }
 
-func (a *appender) enqueueLocked(p *publish) *queue {
+func (a *appender) enqueueLocked(p *publish) *appendQueue {
 	q := a.queues[p.TopicPartition]
 	if q == nil {
-		q = &queue{}
+		q = &appendQueue{}
 		a.queues[p.TopicPartition] = q
 	}
 	q.waiting = append(q.waiting, p)
@@ -77,7 +77,7 @@ func (a *appender) enqueueLocked(p *publish) *queue {
 }
 
 // startLocked makes all messages of a queue due.
-func (a *appender) startLocked(tp record.TopicPartition, q *queue) {
+func (a *appender) startLocked(tp record.TopicPartition, q *appendQueue) {
 	if q.due, q.bytes = len(q.waiting), 0; q.timer != nil {
 		q.timer.Stop()
 	}
@@ -95,7 +95,7 @@ func (a *appender) close() {
 }
 
 // take removes the messages for the next batch from a queue. If none is due, the queue's goroutine has to end.
-func (a *appender) take(tp record.TopicPartition, q *queue, most int) (taken []*publish) {
+func (a *appender) take(tp record.TopicPartition, q *appendQueue, most int) (taken []*publish) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if q.due == 0 {
@@ -117,7 +117,7 @@ func (a *appender) take(tp record.TopicPartition, q *queue, most int) (taken []*
 }
 
 // putBack returns messages to the front of their queue.
-func (a *appender) putBack(q *queue, all []*publish) {
+func (a *appender) putBack(q *appendQueue, all []*publish) {
 	if len(all) > 0 {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -126,7 +126,7 @@ func (a *appender) putBack(q *queue, all []*publish) {
 }
 
 // run writes the messages of a partition that are due.
-func (a *appender) run(tp record.TopicPartition, q *queue) {
+func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 	stall := stall{srv: a.srv, tp: tp}
 	defer stall.result(nil)
 	for most := batchBytes; ; { // records in a batch

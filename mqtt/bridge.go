@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"edged/anywhere"
+	"edged/client"
 	"edged/internal/bridge"
+	"edged/internal/loss"
+	"edged/internal/queue"
 	"edged/record"
 	"edged/transport/mqtt"
 )
@@ -44,27 +47,51 @@ func (b BridgeEnd) Read(ctx context.Context, src bridge.Source, from record.Offs
 	s, at := b.Server, position{partition{src.TopicPartition, src.ID}, from}
 	resp, err := s.fetch(ctx, at, bridgeReadBytes, bridgeReadWait)
 	if errors.Is(err, record.ErrOffsetOutOfRange) && from < resp.LogStart {
-		return bridge.Piece{From: resp.LogStart, Next: resp.LogStart}, nil
+		return b.readQueued(ctx, at, resp.LogStart)
 	} else if err != nil {
 		return bridge.Piece{}, err
 	} else if len(resp.Batches) == 0 && resp.HighWatermark > from {
 		return bridge.Piece{}, anywhere.NotOnDisk(from)
 	}
 	read, err := anywhere.Decode(src.TopicPartition, resp.Batches, from, s.decodeLimits(src.Topic))
-	piece := bridge.Piece{From: from, Next: read.Next}
+	piece := bridge.Piece{From: from, Next: read.Next, Messages: b.matching(read.Messages, at.partition)}
 	if read.Skipped != nil {
 		piece.Unreadable = int64(read.Skipped.Next - read.Skipped.From)
 	}
-	for i := range read.Messages {
-		m := messageOf(&read.Messages[i].Record, at.partition, s.hub.permanent[src.Topic] != nil)
+	return piece, err
+}
+
+// readQueued is Read before the start of the log.
+func (b BridgeEnd) readQueued(ctx context.Context, at position, start record.Offset) (bridge.Piece, error) {
+	s := b.Server
+	p, err := s.readQueued(ctx, at, start)
+	if err != nil {
+		return bridge.Piece{}, err
+	} else if p.missing {
+		s.reportMissing(queue.ID{Kind: loss.Bridge, Name: b.Name}, at.Topic, int64(p.next-at.Offset))
+		return bridge.Piece{From: p.next, Next: p.next}, nil
+	}
+	piece := bridge.Piece{From: at.Offset, Next: p.next, Messages: b.matching(p.records, at.partition)}
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	if gap := s.hub.table.queues.Queues[queue.Source(at.partition)].Gaps[b.Name]; at.Offset < gap.Until && gap.Until <= p.next {
+		piece.Dropped = gap.Count
+	}
+	return piece, nil
+}
+
+// matching returns the messages that the out rules match.
+func (b BridgeEnd) matching(records []client.Message, p partition) (all []bridge.Message) {
+	for i := range records {
+		m := messageOf(&records[i].Record, p, b.Server.hub.permanent[p.Topic] != nil)
 		for _, rule := range b.Out {
 			if name := m.nameFor(rule.LocalFilter()); name != "" {
-				piece.Messages = append(piece.Messages, bridgeMessage(m, name, m.Offset))
+				all = append(all, bridgeMessage(m, name, m.Offset))
 				break
 			}
 		}
 	}
-	return piece, err
+	return all
 }
 
 // Retained calls each for the retained values that a filter matches; see bridge.Site.
@@ -170,7 +197,7 @@ func (s *Server) publishRun(ctx context.Context, run []*publish) (durable int, e
 func (a *appender) addAll(all []*publish) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var q *queue
+	var q *appendQueue
 	for _, p := range all {
 		q = a.enqueueLocked(p)
 	}

@@ -153,7 +153,7 @@ func (s *stall) result(err error) {
 }
 
 // pause waits a moment in an outage. The live messages of the queue stay, and the others fail.
-func (a *appender) pause(q *queue, outage error) {
+func (a *appender) pause(q *appendQueue, outage error) {
 	a.mu.Lock()
 	failed := q.remove(func(p *publish) bool { return !p.isLive() })
 	a.mu.Unlock()
@@ -167,7 +167,7 @@ func (a *appender) pause(q *queue, outage error) {
 }
 
 // remove takes messages out of a queue, and returns them. All others are then due.
-func (q *queue) remove(chosen func(*publish) bool) (removed []*publish) {
+func (q *appendQueue) remove(chosen func(*publish) bool) (removed []*publish) {
 	q.waiting = slices.DeleteFunc(q.waiting, func(p *publish) bool {
 		if !chosen(p) {
 			return false

@@ -52,6 +52,7 @@ type hub struct {
 	changed    chan struct{}         // closed when a tail, a topic or the table changes; nil without a waiter
 	hits       []*conn               // the subscribers of the message that is being offered
 	endsBuffer []logEnd
+	ended      []endedReader // whose losses are not counted yet
 
 	system    system
 	streams   streams

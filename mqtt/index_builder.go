@@ -48,8 +48,8 @@ func (b *indexBuilder) add(r *record.Record) {
 
 func (b *indexBuilder) full() bool { return b.keyBytes >= maxIndexKeys }
 
-// trimmed passes over records that retention has deleted. They stay in the backlogs, so the log says whom they were lost
-// to.
+// trimmed passes over records that retention has deleted. They stay in the backlogs, because the queues may have
+// them.
 func (b *indexBuilder) trimmed(start record.Offset) {
 	b.lost, b.Until = b.lost.add(b.Until, start), start
 }

@@ -42,6 +42,7 @@ type cleanup struct {
 	will    *will
 	by      principal
 	claimed record.Offset
+	expires *sessionState // what the update ends
 }
 
 // clusterView is what a node knows beside the table when it decides on cleanups.
@@ -130,7 +131,7 @@ func (o *clusterView) cleanupFor(id string, e *entry) (c *cleanup, waits bool) {
 		}
 	case !o.leads:
 	case e.expired(o.now, o.clock):
-		c = &cleanup{update: update{Owner: e.Owner, Expiry: new(uint32(0))}}
+		c = &cleanup{update: update{Owner: e.Owner, Expiry: new(uint32(0))}, expires: new(e.sessionState)}
 	case e.Will != nil && e.age(o.now, o.clock) >= seconds(e.Will.Delay):
 		c = &cleanup{update: update{Owner: e.Owner, WillDue: true}}
 	}
@@ -196,6 +197,7 @@ func (j *janitor) run(ctx context.Context) {
 		case <-sweep.C:
 			waits, applied, sweptAt = j.round(true), nil, time.Now()
 			signal(j.srv.indexDue)
+			signal(j.srv.queuesDue)
 			pause := sweepEvery
 			if j.mayRest() {
 				pause, applied = restFor, j.srv.hub.applied
@@ -341,6 +343,9 @@ func (j *janitor) finish(id string, c *cleanup, err error) {
 	defer h.mu.Unlock()
 	if delete(j.busy, id); c.will != nil {
 		j.wills--
+	}
+	if e := h.table.session(id); c.expires != nil && (e == nil || e.Expiry == 0 || e.Owner != c.Owner && e.Clean) {
+		h.endedLocked(id, c.expires, causeExpired)
 	}
 	if delete(j.failing, id); err != nil && c.will != nil {
 		j.failing[id] = struct{}{}

@@ -9,6 +9,7 @@ import (
 
 	"edged/anywhere"
 	"edged/client"
+	"edged/internal/queue"
 	"edged/record"
 	"edged/rights"
 	"edged/transport/mqtt"
@@ -48,7 +49,7 @@ func (l realLog) Topic(ctx context.Context, name string, local bool) (string, in
 }
 
 func (l realLog) CreateTopic(ctx context.Context, name string, configs map[string]string) (err error) {
-	if name != StateTopic {
+	if !queue.IsOwn(name) {
 		mapped := slices.Compact(slices.Sorted(slices.Values(l.rules.Topics())))
 		if configs, err = mappedConfigs(ctx, l.cluster.Admin(), len(mapped)); err != nil {
 			return err
@@ -89,17 +90,17 @@ type topicInfo struct {
 	partitions int32
 }
 
-// resolve looks up a log topic. It creates the state log and the mapped topics where they are missing, each with one
+// resolve looks up a log topic. It creates the own and the mapped topics where they are missing, each with one
 // partition, so that all in it has one order.
 func (s *Server) resolve(ctx context.Context, name string) (t topicInfo, err error) {
 	t.id, t.partitions, err = s.log.Topic(ctx, name, true)
 	switch {
 	case !errors.Is(err, record.ErrUnknownTopic):
-	case s.hub.permanent[name] == nil:
+	case s.hub.permanent[name] == nil && !queue.IsOwn(name):
 		t.id, t.partitions, err = s.log.Topic(ctx, name, false)
 	default:
 		var configs map[string]string
-		if name == StateTopic {
+		if queue.IsOwn(name) {
 			configs = map[string]string{"retention.ms": "-1"}
 		}
 		for range 2 { // it may be deleted again before this node knows it

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/queue"
 	"edged/record"
 	"edged/rights"
 	"edged/transport/mqtt"
@@ -32,7 +33,7 @@ func (s *Server) locate(ctx context.Context, p *publish) error {
 			return &mqtt.Error{Code: mqtt.BadTopic, Text: "a topic that begins with $kafka/ goes on with a log topic, a slash and a key"}
 		}
 	}
-	if name == StateTopic || strings.HasPrefix(p.topic, systemPrefix) && !strings.HasPrefix(p.topic, bridgePrefix) || isShared(p.topic) {
+	if queue.IsOwn(name) || strings.HasPrefix(p.topic, systemPrefix) && !strings.HasPrefix(p.topic, bridgePrefix) || isShared(p.topic) {
 		return &mqtt.Error{Code: mqtt.BadTopic, Text: fmt.Sprintf("clients do not publish to %.80q", p.topic)}
 	}
 	var info *topicInfo

@@ -31,7 +31,7 @@ type decodedRange struct {
 	next     record.Offset
 	messages []*message
 	bytes    int
-	trimmed  bool // retention has deleted them
+	trimmed  bool // see logPiece.missing
 }
 
 // backlogReader reads the log for subscribers that are behind. It caches the last ranges, because a subscriber with a
@@ -62,22 +62,20 @@ func (r *backlogReader) read(ctx context.Context, at position) (decodedRange, er
 		return p, nil
 	}
 	resp, err := r.srv.fetch(ctx, at, readBytes, 0)
-	switch {
-	case errors.Is(err, record.ErrOffsetOutOfRange):
-		if at.Offset < resp.LogStart {
-			p.next, p.trimmed = resp.LogStart, true
-		}
+	var piece logPiece
+	switch outside := errors.Is(err, record.ErrOffsetOutOfRange); {
+	case outside && at.Offset < resp.LogStart:
+		piece, err = r.srv.readQueued(ctx, at, resp.LogStart)
+	case outside, isGone(err) && r.srv.deleted(ctx, at.partition):
 		return p, nil
-	case isGone(err) && r.srv.deleted(ctx, at.partition):
-		return p, nil
-	case err != nil:
-		return p, err
+	case err == nil:
+		piece.records, piece.next, err = r.srv.decode(resp.Batches, at)
 	}
-	records, next, err := r.srv.decode(resp.Batches, at)
 	if err != nil {
 		return p, err
 	}
-	if next == at.Offset {
+	records, next := piece.records, piece.next
+	if p.trimmed = piece.missing; next == at.Offset {
 		return p, anywhere.NotOnDisk(next)
 	}
 	mapped := r.srv.hub.wasMapped(at.Topic)
@@ -152,12 +150,13 @@ func (c *conn) readBacklog(at position) {
 	if !ok {
 		return
 	}
-	if p.trimmed {
-		c.srv.cfg.Logger.Warn("retention has deleted records before an MQTT client could read them",
-			"client", c.s.id, "partition", at.TopicPartition, "from", at.Offset, "until", p.next)
-	}
 	c.lock()
 	defer c.unlock()
+	if p.trimmed && c.s.phase == online {
+		if r := c.s.reader(at); len(r.Filters) > 0 {
+			c.srv.reportMissing(r.ID, at.Topic, r.Overlap(at.Offset, p.next))
+		}
+	}
 	c.s.onRead(at, p.messages, p.next, time.Now().UnixMilli())
 }
 
@@ -173,6 +172,8 @@ func (c *conn) findInflight(f inflight) {
 		}
 		if len(p.messages) > 0 && p.messages[0].Offset == f.Offset {
 			m = p.messages[0]
+		} else if p.trimmed && f.Retained == "" {
+			c.srv.reportMissing(sessionID(c.s.id), f.Topic, 1)
 		}
 	}
 	if m != nil && (m.name() == "" || !c.allows(rights.Read, m.name()) && !c.allows(rights.Read, m.directName())) {

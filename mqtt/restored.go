@@ -50,6 +50,9 @@ func (r Restoration) Run() (sessions, retained int64, err error) {
 	for name, s := range t.shares {
 		w.addPart(stateRecord{key: keyShare + name, value: encodeJSON(share{Next: r.atEnds(s.Next)})})
 	}
+	for _, part := range t.queues.Snapshot() { // bridges continue at their checkpoints
+		w.addPart(stateRecord{key: keyQueue, value: encodeJSON(part)})
+	}
 	for topic := range t.origins { // where a session without a position begins
 		if ends := r.endsOf(topic); ends != nil {
 			w.addPart(stateRecord{key: keyOrigin + topic, value: encodeJSON(ends)})

@@ -25,6 +25,7 @@
 //	sharedsub.go             the members of a shared subscription on this node
 //	janitor.go, sweep.go     wills and expiry
 //	compact.go, index.go     keep the state log short, and spare idle sessions the messages for others
+//	queue_*.go               keep what sessions and bridges wait for when the log is trimmed, and report what they lose
 //	signin.go, rights.go     who a client is, and what it may use
 //	limits.go                its share of what is stored; buffer.go and congestion.go of what is under way
 //	system.go                the topics below $SYS
@@ -171,6 +172,7 @@ type Server struct {
 	opened        chan struct{} // closed when the table and the mapped topics are followed
 	topicsChanged chan struct{}
 	indexDue      chan struct{}
+	queuesDue     chan struct{}
 
 	traffic   traffic
 	connCount atomic.Uint64
@@ -212,6 +214,7 @@ func newServer(log clusterLog, cfg Config) *Server {
 	s := &Server{
 		cfg: cfg, self: process{cfg.Node, cfg.Boot}, log: log, closeLog: func() {}, buffer: writeBuffer{limit: cfg.Bytes},
 		parking: parking{unparked: make(chan *conn)}, wanted: wake(), opened: make(chan struct{}), topicsChanged: wake(), indexDue: wake(),
+		queuesDue: wake(),
 	}
 	if cfg.Cluster != nil {
 		s.progress = cfg.Cluster.Progress
@@ -224,7 +227,7 @@ func newServer(log clusterLog, cfg Config) *Server {
 	})
 	s.clients.Divide("MQTT", sharedBufferBytes, func(c *conn, err error) { cfg.Desk.Limited(*c.sharedIdentity.Load(), err) })
 	s.hub, s.janitor = newHub(s), newJanitor(s)
-	s.appender = appender{srv: s, queues: map[record.TopicPartition]*queue{}}
+	s.appender = appender{srv: s, queues: map[record.TopicPartition]*appendQueue{}}
 	s.retainer = retainer{srv: s, pending: map[string]*publish{}, storedAt: map[record.TopicPartition]time.Time{}}
 	s.health.of = map[record.TopicPartition]*attempts{}
 	s.state = stateWriter{srv: s, wake: wake()}

@@ -185,7 +185,9 @@ func (p *sharedSub) step(ctx context.Context) (more, ended bool, err error) {
 	h.mu.Lock()
 	var state share
 	if s := h.table.shares[p.name]; s != nil {
-		state = share{slices.Clone(s.Nodes), slices.Clone(s.Next), slices.Clone(s.Taken), slices.Clone(s.Left), s.lastTaker, s.changedAt}
+		state = *s
+		state.Nodes, state.Next = slices.Clone(s.Nodes), slices.Clone(s.Next)
+		state.Taken, state.Left = slices.Clone(s.Taken), slices.Clone(s.Left)
 	}
 	members := slices.Clone(p.members)
 	listed := slices.Contains(state.Nodes, self)
@@ -392,6 +394,9 @@ func (p *sharedSub) scan(ctx context.Context, from position) (span, error) {
 		read, err := p.srv.reader.read(ctx, at)
 		if err != nil {
 			return w, err
+		} else if read.trimmed { // the node that gets this span reports it
+			w.First, w.Until = at.Offset, read.next
+			break
 		}
 		for _, m := range read.messages {
 			if found < shareBatch && m.nameFor(p.filter) != "" {
@@ -414,6 +419,8 @@ func (p *sharedSub) load(ctx context.Context, w span, state *share) error {
 		read, err := p.srv.reader.read(ctx, at)
 		if err != nil {
 			return err
+		} else if read.trimmed {
+			p.srv.reportMissing(sessionID(p.fullFilter()), at.Topic, int64(min(read.next, w.Until)-at.Offset))
 		}
 		for _, m := range read.messages {
 			if m.Offset < w.Until && m.nameFor(p.filter) != "" {

@@ -41,6 +41,7 @@ type share struct {
 
 	lastTaker process
 	changedAt time.Time
+	abandoned bool // this node has reported the loss of its messages
 }
 
 // shareCommand changes a shared subscription.
@@ -84,6 +85,7 @@ func (t *table) applyShare(name string, r *client.Message, now time.Time) {
 
 func (s *share) apply(c *shareCommand) {
 	if c.Join {
+		s.abandoned = false
 		if c.New && len(s.Nodes) == 0 {
 			*s = share{Next: c.Start}
 		}

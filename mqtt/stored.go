@@ -18,6 +18,7 @@ import (
 // Older nodes ignore keys and fields that they do not know. So a field that only helps may be written at any time.
 // What older nodes would have to obey belongs to record.SessionUpdates: keyUpdate, keyIndex and claim.Seen.
 // A ticket belongs to record.LiveMessages. keyFilters and update.KeepSubs belong to record.LargeLimits.
+// keyQueue belongs to feature.MQTTQueues.
 const (
 	keyClaim    = "claim/"    // a connection becomes the owner of a session: claim
 	keySession  = "session/"  // a whole session: storedSession
@@ -26,6 +27,7 @@ const (
 	keyIndex    = "index/"    // where the messages for idle sessions are: index
 	keyOrigin   = "origin/"   // where MQTT began to use a log topic: []position
 	keyShare    = "share/"    // a change of the shared subscription GROUP/FILTER: shareCommand
+	keyQueue    = "queue/"    // where the copies of trimmed messages are: queue.Change
 	keyRetained = "retained/" // a retained message; an empty one clears
 	keyBegin    = "begin/"    // a snapshot of the state at this offset follows
 	keyDone     = "done/"     // the snapshot is complete: the log before its begin may be deleted

@@ -1,5 +1,7 @@
 package mqtt
 
+import "time"
+
 // ForceSnapshot makes a Server believe that the state log is long enough for a snapshot.
 func ForceSnapshot(s *Server) {
 	s.hub.mu.Lock()
@@ -18,4 +20,11 @@ func ForceIndex(s *Server) {
 		}
 	}
 	signal(s.indexDue)
+}
+
+// Age makes a Server believe that its absent clients have been away for longer.
+func Age(s *Server, by time.Duration) {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	s.hub.table.packer.epoch = s.hub.table.packer.epoch.Add(-by)
 }

@@ -19,6 +19,7 @@ import (
 	"edged/anywhere"
 	"edged/internal/memnet"
 	"edged/internal/progress"
+	"edged/internal/queue"
 	"edged/internal/story"
 	"edged/login"
 	serving "edged/mqtt"
@@ -84,6 +85,8 @@ type fakeWorld struct {
 	servers   map[*fakeLog]*serving.Server // under the cluster's lock
 	monitor   *progress.Monitor            // of all nodes; may be nil
 	faults    bool
+	disk      int64                     // bytes; 0: plenty
+	keepers   map[*fakeLog]queue.Keeper // under the cluster's lock
 	flush     time.Duration
 	rules     mqtt.Rules
 	retained  serving.RetainedLimits
@@ -109,7 +112,7 @@ func newFakeWorld(seed uint64) *fakeWorld {
 
 func (w *fakeWorld) open(rng *rand.Rand, nodes int) *fakeWorld {
 	w.net, w.servers, w.arrivals = memnet.New(), map[*fakeLog]*serving.Server{}, map[[2]*fakeLog]chan struct{}{}
-	w.fakeCluster = newFakeCluster(rng, nodes)
+	w.fakeCluster, w.keepers = newFakeCluster(rng, nodes), map[*fakeLog]queue.Keeper{}
 	if err := w.createTopic(sideTopic, 1); err != nil {
 		panic(err) // the cluster is empty
 	}
@@ -133,7 +136,8 @@ func (w *fakeWorld) start(i int) {
 		Conns:  1000, Bytes: 8 << 20, State: 4 << 20, Retained: w.retained, Packet: 2 << 20,
 	})
 	n.log, n.server, n.host = log, server, n.host.Replace()
-	w.change(func() { log.topicsChanged, w.servers[log] = server.TopicsChanged, server })
+	keeper := queue.Start(server, w.survey)
+	w.change(func() { log.topicsChanged, w.servers[log], w.keepers[log] = server.TopicsChanged, server, keeper })
 	listener, err := n.host.Listen(1883)
 	if err != nil {
 		panic(err) // the host is new

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/internal/queue"
 	"edged/record"
 	"edged/transport/mqtt"
 )
@@ -131,7 +132,7 @@ func (s *Server) checkLogTopic(ctx context.Context, name string) error {
 			_, err = s.awaitTopic(ctx, name)
 		}
 	}
-	if name == StateTopic || errors.Is(err, record.ErrUnknownTopic) || errors.Is(err, record.ErrInvalidTopic) {
+	if queue.IsOwn(name) || errors.Is(err, record.ErrUnknownTopic) || errors.Is(err, record.ErrInvalidTopic) {
 		return &mqtt.Error{Code: mqtt.BadFilter, Text: fmt.Sprintf("there is no log topic %.80q to subscribe to", name)}
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 
 	"edged/client"
 	"edged/internal/fair"
+	"edged/internal/queue"
 	"edged/record"
 )
 
@@ -33,6 +34,7 @@ type table struct {
 	shares   map[string]*share // by GROUP/FILTER
 	retained retainedStore
 	origins  map[string][]position // by log topic
+	queues   queue.Index
 
 	next     record.Offset
 	logBytes int64 // since the last begin
@@ -84,7 +86,8 @@ func (t *table) apply(r *client.Message, now time.Time) {
 			partOf = parseOffset(h.Value)
 		}
 	}
-	if partOf >= 0 && (bytes.HasPrefix(r.Key, []byte(keySession)) || bytes.HasPrefix(r.Key, []byte(keyFilters))) {
+	if partOf >= 0 && (bytes.HasPrefix(r.Key, []byte(keySession)) || bytes.HasPrefix(r.Key, []byte(keyFilters)) ||
+		bytes.HasPrefix(r.Key, []byte(keyQueue))) {
 		t.logBytes -= int64(len(r.Value)) // JSON may be several times sessionBytes, and must not call for the next snapshot
 	}
 	first := t.empty
@@ -150,6 +153,10 @@ func (t *table) load(r *client.Message, now time.Time) {
 		if json.Unmarshal(r.Value, s) == nil {
 			t.shares[name] = s
 		}
+	case keyQueue:
+		if c := (queue.Change{}); json.Unmarshal(r.Value, &c) == nil {
+			t.queues.Load(c)
+		}
 	case keyRetained, keyOrigin:
 		t.change(r, now)
 	}
@@ -165,6 +172,10 @@ func (t *table) change(r *client.Message, now time.Time) {
 		t.applySession(name, r, now)
 	case keyUpdate:
 		t.applyUpdate(name, r, now)
+	case keyQueue:
+		if c := (queue.Change{}); json.Unmarshal(r.Value, &c) == nil {
+			t.queues.Apply(c, r.Offset)
+		}
 	case keyIndex:
 		t.applyIndex(r)
 	case keyShare:
@@ -192,6 +203,9 @@ func (t *table) copy(begin record.Offset) *snapshot {
 	out := &snapshot{begin, t.copySessions(), map[string][]byte{}, t.retained.copy()}
 	for name, s := range t.shares {
 		out.others[keyShare+name] = encodeJSON(s)
+	}
+	for i, part := range t.queues.Snapshot() {
+		out.others[keyQueue+strconv.Itoa(i)] = encodeJSON(part)
 	}
 	for topic, at := range t.origins {
 		out.others[keyOrigin+topic] = encodeJSON(at)

@@ -193,9 +193,14 @@ func (h *hub) runTail(ctx context.Context, t *topic, tl *tail, next record.Offse
 		resp, err := h.srv.fetch(ctx, at, tailBytes, wait)
 		var records []client.Message
 		switch {
+		case errors.Is(err, record.ErrOffsetOutOfRange) && next >= 0 && next < resp.LogStart && t.name != StateTopic:
+			var p logPiece // retention was quicker
+			if p, err = h.srv.readQueued(ctx, at, resp.LogStart); err == nil {
+				records, next = p.records, p.next
+			}
 		case errors.Is(err, record.ErrOffsetOutOfRange):
 			if next >= 0 && next < resp.LogStart && resp.LogStart < resp.HighWatermark {
-				next = resp.LogStart // retention was quicker
+				next = resp.LogStart // a snapshot has replaced the log
 				continue
 			}
 			at.Offset, next, err = resp.HighWatermark, resp.HighWatermark, nil

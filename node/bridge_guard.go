@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/feature"
 	"edged/internal/keep"
 	"edged/metadata"
 	"edged/record"
@@ -118,9 +119,9 @@ func (n *Node) readSentOffsets() {
 }
 
 // keepsForBridges reports whether a size limit waits for the bridges too. Nodes give a mapped topic its limit on their own,
-// so that limit costs no unsent message unless the operator has set upstream.full.
+// so until bridges have queues that limit costs no unsent message, unless the operator has set upstream.full.
 func (n *Node) keepsForBridges(t *metadata.Topic) bool {
-	if t.Settings[metadata.UpstreamFull] != "" {
+	if t.Settings[metadata.UpstreamFull] != "" || n.view.Picture().Enabled(feature.MQTTQueues) {
 		return t.Configs.UpstreamKeeps
 	}
 	return (t.Configs.RetentionBytes != metadata.Unlimited || keep.Automatic(t.Settings) > 0) && retentionDeps{n}.Mapped(t.Name)

@@ -47,7 +47,7 @@ func (d brokerDeps) MoveLogStart(ctx context.Context, r *partition.LogStartReque
 }
 
 func (d brokerDeps) DeleteTopic(ctx context.Context, t *metadata.Topic, remove func() error) error {
-	return d.n.losses.DeleteTopic(ctx, t, remove)
+	return d.n.losses.DeleteTopic(ctx, t, func() error { return d.n.ports.mqttQueues.Load().deleteTopic(ctx, t, remove) })
 }
 
 const opLosses byte = 82 // whether to clear them -> []loss.Entry; older software refuses it

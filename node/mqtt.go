@@ -37,6 +37,7 @@ func (n *Node) openMQTT() error {
 		Conns:    n.memory.mqttConns, Bytes: n.memory.mqtt, State: n.memory.mqttState, Filters: n.memory.mqttFilters(),
 		Retained: mqtt.RetainedLimits{Count: int64(n.cfg.MQTTMaxRetained), Bytes: n.cfg.MQTTRetainedBytes(), Index: n.memory.mqttTopics},
 	})
+	n.ports.mqttQueues.Store(newMQTTQueues(n))
 	if len(n.ports.mqtt) > 0 {
 		n.ports.mqttAccept = transport.New(transport.Config{
 			MaxConns: n.memory.mqttConns + n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log,

@@ -42,6 +42,7 @@ type ports struct {
 	mqtt        []mqttListener    // that of mqtt-addr first
 	mqttAccept  *transport.Server // of all of them; nil if there is none
 	mqttServer  *mqtt.Server
+	mqttQueues  atomic.Pointer[mqttQueues]
 	mqttUsers   atomic.Pointer[wiremqtt.Users]
 	upstream    *upstream.Forwarder // nil without another cluster
 	aside       setAsideState

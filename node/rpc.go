@@ -183,6 +183,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer, err = h.n.handleLagReport(from, body)
 	case opTrim, opShortage, opSegment, opCompacted, opRetentionSurvey:
 		answer, err = h.n.retentionCall(from.Node, op, body)
+	case opQueueSave, opQueueSurvey:
+		answer, err = h.n.ports.mqttQueues.Load().answer(ctx, op, body)
 	case opForward:
 		var call serve.ForwardedSwap
 		if err = decodeBody(body, &call); err == nil {

@@ -70,6 +70,7 @@ var Features = []Feature{
 	MQTTBridges, SpreadKeys, StaleMarks, Witnesses, Recoveries, Moves, ConsumerProtocol, Transactions,
 	// Package internal/feature names the rest.
 	{Bit: 17, Name: "transactions of version 2", Since: "0.4"},
+	{Bit: 18, Name: "MQTT queues", Since: "0.4"},
 }
 
 // FeatureSet is a set of features, by their bits.

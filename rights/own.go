@@ -3,6 +3,7 @@ package rights
 // What the cluster stores for itself. A test of package node compares the names with those that are in use.
 const (
 	mqttTopic     = "__mqtt"
+	queueTopic    = "__mqtt_queue"
 	groupsTopic   = "__groups"
 	setAsideTopic = "__set_aside"    // records of many topics that could not be forwarded
 	upstreamGroup = "edged-upstream" // its offsets decide what is sent upstream
@@ -10,7 +11,7 @@ const (
 
 // IsOwnTopic reports whether a topic is the cluster's own. Only a rule with its exact name allows its records.
 func IsOwnTopic(name string) bool {
-	return name == mqttTopic || name == groupsTopic || name == setAsideTopic
+	return name == mqttTopic || name == queueTopic || name == groupsTopic || name == setAsideTopic
 }
 
 // IsGroupsTopic reports whether a topic is the one that holds the consumer groups. Clients describe it to learn whether

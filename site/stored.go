@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/queue"
 	"edged/transport/wire"
 )
 
@@ -46,7 +47,7 @@ func storedIn(topics []wire.Topic, sizes []wire.TopicSize) []Stored {
 		policy := t.Configs["cleanup.policy"]
 		out[i] = Stored{
 			Bytes: -1, Oldest: -1, RetentionMs: -1,
-			Compacted: policy != "" && policy != "delete", Internal: t.Name == "__mqtt" || t.Name == "__groups",
+			Compacted: policy != "" && policy != "delete", Internal: queue.IsOwn(t.Name) || t.Name == "__groups",
 		}
 		if s, ok := byID[t.ID]; ok {
 			out[i].Bytes, out[i].Oldest = s.Bytes, s.Oldest

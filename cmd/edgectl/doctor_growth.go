@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/queue"
 	"edged/metadata"
-	"edged/mqtt"
 	"edged/transport/wire"
 	"edged/units"
 )
@@ -109,7 +109,7 @@ func growingTopics(d wire.NodeDescription, topics []wire.Topic) (all []growingTo
 			}
 		}
 		c, err := metadata.ParseConfigs(given)
-		if err != nil || t.perDay == 0 || topic.Name == mqtt.StateTopic {
+		if err != nil || t.perDay == 0 || queue.IsOwn(topic.Name) {
 			continue
 		}
 		t.name, t.configs, t.final = topic.Name, c, t.size+t.perDay*horizonDays

@@ -105,6 +105,9 @@ func (m *machine) read(s *source, p Piece) {
 		m.insert(len(m.queue), &item{Message: msg, source: s, seq: s.count, remote: remote, doubt: msg.Offset < s.doubtEnd})
 		s.count++
 	}
+	if m.stats.Missing += p.Dropped; p.Dropped > 0 && m.spec.Retain { // a retained value may be among them
+		m.insert(len(m.queue), &item{Message: Message{Offset: p.Next}, source: s, seq: s.count, marker: m.now.UnixMilli(), doubt: true})
+	}
 	if p.Unreadable > 0 {
 		m.stats.Missing += p.Unreadable
 		m.warn("%d records before offset %d of %s/%d cannot be read, and are not sent", p.Unreadable, p.Next, s.Topic, s.Partition)

@@ -42,6 +42,8 @@ type Piece struct {
 	Messages   []Message
 	// Unreadable is how many records at the end of the piece cannot be decoded.
 	Unreadable int64
+	// Dropped is how many messages before Next did not fit the bridge's queue. The site has reported them.
+	Dropped int64
 }
 
 // Checkpoint is what the cluster stores of a bridge for one partition. Every message before Offset has arrived, is set

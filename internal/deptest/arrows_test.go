@@ -83,6 +83,7 @@ var arrows = []arrow{
 	{pkg: "internal/unread", may: []string{"consumergroup", "node/cluster", "partition", "metadata", "storage", "record"},
 		why: "it compares a deletion with the committed offsets; the node carries its messages"},
 	{pkg: "internal/parts", why: "it caches any value"},
+	{pkg: "internal/queue", may: []string{"internal/progress", "record"}, why: "it knows neither sessions nor nodes"},
 	{pkg: "internal/keep", may: []string{"record", "units"}, why: "it decides from numbers, and knows no store"},
 	{pkg: "internal/retention", may: []string{"internal/unread", "internal/parts", "internal/progress", "node/board", "node/cluster", "node/serve", "mqtt", "partition", "metadata", "storage", "record"},
 		why: "it decides what is deleted, and reaches its node and the others through small interfaces; node/serve has the topic settings in force, mqtt the name of its state topic"},
@@ -107,7 +108,7 @@ var arrows = []arrow{
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/admin", "internal/feature", "internal/keep", "internal/lineage", "internal/loss", "internal/secret", "internal/setting"}
+var extensions = []string{"internal/admin", "internal/feature", "internal/keep", "internal/lineage", "internal/loss", "internal/queue", "internal/secret", "internal/setting"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.

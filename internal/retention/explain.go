@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"edged/internal/keep"
+	"edged/internal/queue"
 	"edged/metadata"
-	"edged/mqtt"
 	"edged/node/board"
 	"edged/partition"
 	"edged/record"
@@ -165,7 +165,7 @@ func (m *Manager) HandleSurvey(c keep.Change) (s Survey, err error) {
 // replicas returns this node's replicas of the topics of users, without their age. It reads memory only.
 func (m *Manager) replicas() (all []keep.Replica, parts []*partition.Partition) {
 	for _, t := range m.view.Picture().Topics() {
-		if t.Internal() || t.Name == mqtt.StateTopic {
+		if t.Internal() || queue.IsOwn(t.Name) {
 			continue
 		}
 		policy := policyOf(m.node, t)

@@ -60,6 +60,9 @@ type Node interface {
 	Mapped(topic string) bool
 	// RetentionPercent returns the setting retention-percent.
 	RetentionPercent() int64
+	// Queued returns the offset before which the waiting messages of MQTT sessions and bridges are in their queues. It has
+	// those before want copied, and then wakes the janitor. ok is false if the partition has no queues.
+	Queued(t *metadata.Topic, number int, start, want record.Offset) (saved record.Offset, ok bool)
 	// WakeJanitor asks for a run of the janitor now. It must not block.
 	WakeJanitor()
 	// Go starts a goroutine that the node waits for when it stops.

@@ -88,7 +88,13 @@ func (m *Manager) enforce(t *metadata.Topic, number int, p keep.Policy, l keep.L
 	if want.By == keep.NoLimit {
 		return false, false // to ask for the holds may cost requests
 	}
-	d := keep.Decide(p, l, holdsOn(m.node, t, number))
+	holds := holdsOn(m.node, t, number)
+	if want = keep.Decide(p, l, keep.Holds{Upstream: holds.Upstream, Readers: l.End}); want.By != keep.NoLimit {
+		if saved, ok := m.node.Queued(t, number, l.Start, want.Start); ok && m.roomForQueues(t.Partitions[number].Group) {
+			holds.Readers, p.WaitsForReaders = saved, true
+		}
+	}
+	d := keep.Decide(p, l, holds)
 	if d.By == keep.NoLimit {
 		return true, false
 	}
@@ -97,6 +103,12 @@ func (m *Manager) enforce(t *metadata.Topic, number int, p keep.Policy, l keep.L
 	}
 	m.moveLogStart(t.Partitions[number].Group, d, p.Bytes)
 	return true, true
+}
+
+// roomForQueues reports whether retention can wait for copies. Full disks take none, and only retention frees them.
+func (m *Manager) roomForQueues(g record.GroupID) bool {
+	_, majority := m.votersWithRoom(g)
+	return majority || !m.board.Disk.Full() && m.shortVoter(g) == record.NoNode
 }
 
 func (m *Manager) reportBlocked(g record.GroupID, err error, advice string) {

@@ -7,8 +7,8 @@ import (
 
 	"edged/internal/keep"
 	"edged/internal/progress"
+	"edged/internal/queue"
 	"edged/metadata"
-	"edged/mqtt"
 	"edged/partition"
 	"edged/record"
 )
@@ -111,7 +111,7 @@ func (m *Manager) askToTrim(leader record.NodeID, g record.GroupID, start record
 // cluster's own, such as the sessions of MQTT clients.
 func mayTrim(p *metadata.Picture, g record.GroupID) bool {
 	at, ok := p.Group(g)
-	return ok && !at.Topic.Internal() && at.Topic.Name != mqtt.StateTopic && at.Topic.Configs.Cleanup != metadata.CleanupCompact
+	return ok && !at.Topic.Internal() && !queue.IsOwn(at.Topic.Name) && at.Topic.Configs.Cleanup != metadata.CleanupCompact
 }
 
 // Trim moves the log start of a partition that this node leads, at most to the end of what is readable.

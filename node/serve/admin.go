@@ -7,10 +7,10 @@ import (
 	"maps"
 	"time"
 
+	"edged/internal/queue"
 	"edged/metadata"
 	"edged/node/cluster"
 	"edged/record"
-	"edged/transport/mqtt"
 	"edged/transport/wire"
 )
 
@@ -153,9 +153,9 @@ func (b Native) DeleteTopic(ctx context.Context, req wire.DeleteTopicRequest) er
 	if t == nil {
 		return b.srv.View.UnknownTopic(req.Name)
 	}
-	if t.Name == mqtt.StateTopic { // without a leader the topic may be lost, and deleting it is the repair
+	if queue.IsOwn(t.Name) { // without a leader the topic may be lost, and deleting it is the repair
 		if leader, _ := b.srv.View.Leader(t.Partitions[0].Group); leader != record.NoNode {
-			return stateTopicError("delete it while it has a leader")
+			return stateTopicError(t.Name, "delete it while it has a leader")
 		}
 	}
 	if err := b.srv.deleteTopic(ctx, t); err != nil && !errors.Is(err, record.ErrUnknownTopic) {

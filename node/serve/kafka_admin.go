@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/queue"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
 	"edged/transport/kafka"
-	"edged/transport/mqtt"
 	"edged/transport/wire"
 )
 
@@ -175,8 +175,8 @@ const deleteRetry = 10 * time.Millisecond
 
 // DeleteRecords moves the log start of a partition to an offset.
 func (b kafkaBroker) DeleteRecords(ctx context.Context, topic string, number int32, before record.Offset) (record.Offset, error) {
-	if topic == mqtt.StateTopic {
-		return -1, stateTopicError("delete its records")
+	if queue.IsOwn(topic) {
+		return -1, stateTopicError(topic, "delete its records")
 	}
 	srv := b.srv
 	waiting, cancel := context.WithTimeout(ctx, electionWaitTimeout)

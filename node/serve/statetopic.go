@@ -5,13 +5,13 @@ import (
 	"maps"
 	"slices"
 
+	"edged/internal/queue"
 	"edged/metadata"
 	"edged/record"
-	"edged/transport/mqtt"
 )
 
-// This file guards mqtt.StateTopic. Nodes rebuild sessions and retained messages from its records, so only they write
-// and trim it. Clients may read it and change its replication.
+// This file guards mqtt.StateTopic, and queue.Topic in the same way. Nodes rebuild sessions and retained messages from its
+// records, so only they write and trim it. Clients may read it and change its replication.
 
 // stateSettings are the settings that nodes create the state topic with.
 var stateSettings = map[string]string{metadata.RetentionMs: "-1"}
@@ -20,17 +20,17 @@ var stateSettings = map[string]string{metadata.RetentionMs: "-1"}
 var freeStateSettings = []string{metadata.ReplicationKey, metadata.UpstreamKey, metadata.UpstreamLive, metadata.UpstreamPaused}
 
 // stateTopicError refuses an action on the state topic, and names the commands to use instead.
-func stateTopicError(action string) error {
+func stateTopicError(topic, action string) error {
 	return &record.Error{Code: record.ErrInvalidTopic.Code, Message: fmt.Sprintf(
 		"topic %s holds the MQTT sessions and retained messages, so clients cannot %s; free its space with "+
 			"`edgectl mqtt retained delete` or `edgectl mqtt sessions delete`, and set a retained message with `mosquitto_pub -r`",
-		mqtt.StateTopic, action)}
+		topic, action)}
 }
 
 // CheckClientWrite returns an error for a topic that only nodes write to.
 func CheckClientWrite(topic string) error {
-	if topic == mqtt.StateTopic {
-		return stateTopicError("write to it")
+	if queue.IsOwn(topic) {
+		return stateTopicError(topic, "write to it")
 	}
 	return nil
 }
@@ -39,7 +39,7 @@ func CheckClientWrite(topic string) error {
 // clients set them for the state topic; they have no effect there.
 func ConfigsInForce(t *metadata.Topic) metadata.Configs {
 	c := t.Configs
-	if t.Name == mqtt.StateTopic {
+	if queue.IsOwn(t.Name) {
 		c.RetentionMs, c.RetentionBytes, c.Cleanup = metadata.Unlimited, metadata.Unlimited, metadata.CleanupDelete
 		c.UpstreamFrom, c.UpstreamKeeps = "", false
 	}
@@ -49,14 +49,14 @@ func ConfigsInForce(t *metadata.Topic) metadata.Configs {
 // LargestBatch returns the size of the largest batch that a topic takes. The state topic takes every message that a node
 // has accepted from an MQTT client.
 func LargestBatch(p *metadata.Picture, t *metadata.Topic) int32 {
-	if t.Name == mqtt.StateTopic && p.Enabled(record.LargeLimits) {
+	if queue.IsOwn(t.Name) && p.Enabled(record.LargeLimits) {
 		return record.MaxBatchBytes
 	}
 	return t.Configs.MaxMessageBytes
 }
 
 // checkStateSetting returns an error unless the state topic may get a setting.
-func checkStateSetting(name, value string) error {
+func checkStateSetting(topic, name, value string) error {
 	if slices.Contains(freeStateSettings, name) {
 		return nil
 	}
@@ -69,14 +69,14 @@ func checkStateSetting(name, value string) error {
 		return err
 	}
 	if asked.Map()[name] != required.Map()[name] {
-		return stateTopicError("change its " + name)
+		return stateTopicError(topic, "change its "+name)
 	}
 	return nil
 }
 
 // checkStateCreate returns an error if a command creates the state topic differently from how nodes do.
 func checkStateCreate(cmd *metadata.CreateTopic) error {
-	if cmd.Name != mqtt.StateTopic {
+	if !queue.IsOwn(cmd.Name) {
 		return nil
 	}
 	asNodesDo := cmd.Partitions == 1 && len(cmd.Assignments) <= 1
@@ -84,10 +84,10 @@ func checkStateCreate(cmd *metadata.CreateTopic) error {
 		asNodesDo = asNodesDo && cmd.Configs[name] == value
 	}
 	for name, value := range cmd.Configs {
-		asNodesDo = asNodesDo && checkStateSetting(name, value) == nil
+		asNodesDo = asNodesDo && checkStateSetting(cmd.Name, name, value) == nil
 	}
 	if !asNodesDo {
-		return stateTopicError("create it with settings of their own (the first MQTT client makes a node create it)")
+		return stateTopicError(cmd.Name, "create it with settings of their own (the first MQTT client makes a node create it)")
 	}
 	return nil
 }
@@ -95,17 +95,17 @@ func checkStateCreate(cmd *metadata.CreateTopic) error {
 // guardStateAlter returns an error if a command changes how the state topic t keeps its records. To unset a setting is
 // always allowed: cmd is rewritten so that the setting returns to the value that nodes create the topic with.
 func guardStateAlter(t *metadata.Topic, cmd *metadata.AlterTopic) error {
-	if t.Name != mqtt.StateTopic {
+	if !queue.IsOwn(t.Name) {
 		return nil
 	}
 	if int(cmd.Partitions) > len(t.Partitions) {
-		return stateTopicError("add partitions to it")
+		return stateTopicError(t.Name, "add partitions to it")
 	}
 	for _, name := range slices.Sorted(maps.Keys(cmd.Set)) {
 		if now, has := t.Settings[name]; has && now == cmd.Set[name] {
 			continue // Kafka's AlterConfigs repeats the settings that stay
 		}
-		if err := checkStateSetting(name, cmd.Set[name]); err != nil {
+		if err := checkStateSetting(t.Name, name, cmd.Set[name]); err != nil {
 			return err
 		}
 	}

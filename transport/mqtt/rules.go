@@ -26,8 +26,8 @@ func ParseRules(texts []string) (out Rules, err error) {
 			return nil, fmt.Errorf("%q is no rule; write FILTER=TOPIC, such as plant/+/alarm=alarms or camera/#=%s", text, NoTopic)
 		case strings.HasPrefix(text, "$"):
 			return nil, fmt.Errorf("%q: the filter must not begin with $", text)
-		case text[i+1:] == StateTopic:
-			return nil, fmt.Errorf("%q: %s holds the sessions; choose another log topic", text, StateTopic)
+		case text[i+1:] == StateTopic, text[i+1:] == StateTopic+"_queue":
+			return nil, fmt.Errorf("%q: %s holds the sessions; choose another log topic", text, text[i+1:])
 		}
 		if err := CheckFilter(text[:i]); err != nil {
 			return nil, fmt.Errorf("%q: %w", text, err)

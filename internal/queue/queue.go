@@ -1,0 +1,113 @@
+// Package queue keeps what MQTT sessions and bridges still need of a log that retention trims.
+//
+// A reader is a position in a log. Before the log start moves, the records that readers wait for are copied to Topic,
+// with their offsets. A read below the log start returns these copies. No position changes, so copying can neither
+// repeat nor reorder a message.
+//
+//	gate.go    holds retention back until the copies are stored
+//	budget.go  decides which records fit
+//	index.go   says where the copies are
+//
+// Package mqtt matches and copies the records, on the leader of its state log.
+package queue
+
+import (
+	"context"
+	"math"
+
+	"edged/internal/loss"
+	"edged/record"
+)
+
+// Topic holds the copies. Only nodes write and trim it.
+const Topic = "__mqtt_queue"
+
+// IsOwn reports whether a topic is Topic or the state log of MQTT.
+func IsOwn(topic string) bool { return topic == Topic || topic == "__mqtt" }
+
+// Source is a partition of one log topic. A topic that is created again has another id.
+type Source struct {
+	record.TopicPartition
+	TopicID string
+}
+
+// Request names the records of a Source before an offset.
+type Request struct {
+	Source Source
+	Until  record.Offset
+}
+
+// ID names a reader. A shared subscription counts as a session.
+type ID struct {
+	Kind loss.Kind
+	Name string
+}
+
+// Filter is a topic filter that matches records from an offset on.
+type Filter struct {
+	Filter  string
+	Since   record.Offset
+	NoLocal bool
+}
+
+// Reader is what a session or a bridge waits for in one Source.
+type Reader struct {
+	ID      ID
+	Filters []Filter
+	Ranges  [][2]record.Offset // each without its end; in any order
+	Guessed bool               // its filters are not known, so Filters matches all
+	Refuses bool               // what does not fit stays in the log, even if that fills the disk
+}
+
+// Next returns the first offset at or after from that the reader waits for, math.MaxInt64 if there is none.
+func (r *Reader) Next(from record.Offset) record.Offset {
+	next := record.Offset(math.MaxInt64)
+	for _, span := range r.Ranges {
+		if at := max(span[0], from); at < span[1] {
+			next = min(next, at)
+		}
+	}
+	return next
+}
+
+// Overlap returns for how many offsets in [from, until) the reader waits.
+func (r *Reader) Overlap(from, until record.Offset) (n int64) {
+	for _, span := range r.Ranges {
+		n += int64(max(min(span[1], until)-max(span[0], from), 0))
+	}
+	return n
+}
+
+// Online is the connections of one node. Their positions are newer than the stored ones.
+type Online struct {
+	Node    record.NodeID
+	Boot    record.BootID
+	Conns   []uint64 // the numbers of all
+	Readers []Reader // those that wait for records of the Request
+}
+
+// Survey is what the running nodes know beside the stored sessions.
+type Survey struct {
+	Online     []Online
+	Bridges    []Reader
+	Disk, Free int64 // the least of all nodes, in bytes
+}
+
+// Surveyor asks all running nodes.
+type Surveyor func(context.Context, Request) (Survey, error)
+
+// Keeper is the part of an MQTT server that keeps the queues.
+type Keeper interface {
+	// Reads reports whether a session may read a Source.
+	Reads(Source) bool
+	// Online returns the connections of this node.
+	Online(Request) Online
+	// Save copies what readers wait for, and reports as lost what does not fit. It returns the offset before which the log
+	// may go, which is less than asked if there is much to copy. Only the leader of the state log serves it.
+	Save(context.Context, Request) (record.Offset, error)
+	// Count returns what readers would lose if the topic were deleted. The losses have no cause.
+	Count(context.Context, Source) ([]loss.Loss, error)
+}
+
+// Start starts the Keeper of an *mqtt.Server, whose exported methods are frozen. Package mqtt sets it during initialization.
+var Start func(server any, survey Surveyor) Keeper

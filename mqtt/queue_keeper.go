@@ -1,0 +1,318 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"edged/client"
+	"edged/internal/feature"
+	"edged/internal/progress"
+	"edged/internal/queue"
+	"edged/record"
+)
+
+const (
+	// maxSaveTime bounds the reading for one answer to retention.
+	maxSaveTime = time.Second
+	// tidyEvery is how often the keeper looks for copies that are no longer needed.
+	tidyEvery = 15 * time.Second
+	// sweepShare: sweeps read all queues, so they get at most this part of the time.
+	sweepShare = 10
+	// The queues are rewritten when their log has twice their size, and queueSlack bytes more.
+	queueSlack = 1 << 20
+)
+
+func init() {
+	queue.Start = func(server any, survey queue.Surveyor) queue.Keeper {
+		s := server.(*Server)
+		k := &keeper{srv: s, survey: survey, jobs: make(chan func()), reported: map[partition]record.Offset{}}
+		s.running.Go(func() { k.run(s.ctx) })
+		return k
+	}
+}
+
+// keeper writes the queues while this node leads the state log; see package queue.
+//
+// Goroutine: run. Only it uses the fields after jobs.
+type keeper struct {
+	srv    *Server
+	survey queue.Surveyor
+	jobs   chan func()
+
+	// budget and oldest describe the index at head, if counted is set. A sweep makes them anew.
+	head    queue.Head
+	counted bool
+	budget  queue.Budget
+	oldest  map[partition]map[queue.ID]queueFront
+
+	reported        map[partition]record.Offset // the losses before it; a retry must not count them again
+	sweepAt, tidyAt time.Time                   // not before
+}
+
+// queueFront is the first copy that a reader waited for, and how many filters it had then.
+type queueFront struct {
+	offset  record.Offset
+	filters int
+	guessed bool
+}
+
+func (k *keeper) run(ctx context.Context) {
+	retry := k.srv.retrier(progress.Compaction, "freeing the space of delivered MQTT messages", "")
+	defer retry.idle()
+	for {
+		select {
+		case job := <-k.jobs:
+			job()
+		case <-k.srv.queuesDue:
+			k.srv.reportEnded(ctx)
+			retry.result(ctx, k.tidy(ctx))
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Save implements queue.Keeper.
+func (k *keeper) Save(ctx context.Context, req queue.Request) (record.Offset, error) {
+	if !k.srv.cfg.Leads(StateTopic) || !k.srv.cfg.Enabled(feature.MQTTQueues) {
+		return 0, record.ErrNotReady
+	} else if err := k.srv.ready(ctx); err != nil {
+		return 0, err
+	}
+	var saved record.Offset
+	done := make(chan error, 1)
+	job := func() {
+		var err error
+		saved, err = k.save(k.srv.ctx, position{partition(req.Source), req.Until})
+		done <- err
+	}
+	for jobs := k.jobs; ; jobs = nil {
+		select {
+		case jobs <- job:
+		case err := <-done:
+			return saved, err
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}
+}
+
+func (k *keeper) save(ctx context.Context, until position) (record.Offset, error) {
+	a, err := k.audienceOf(ctx, until)
+	if err == nil && k.needsSweep(a) {
+		err = k.sweep(ctx)
+	}
+	q := k.srv.hub.queueOf(until.partition)
+	if err != nil || q.Saved >= until.Offset {
+		return q.Saved, err
+	}
+	w, lost := k.newWriter(until.partition, q), tally{}
+	w.From = q.Saved
+	if err := k.copyWaiting(ctx, a, q, w, lost); err != nil || w.Saved == q.Saved {
+		return q.Saved, err
+	}
+	// The report comes first. A crash between the two may repeat it, but cannot hide the loss.
+	k.srv.report(lost.losses(a.Topic), causeFull)
+	k.reported[a.partition] = max(k.reported[a.partition], w.Saved)
+	w.Until, w.Gaps = w.Saved, lost.gaps(a, q.Gaps, w.Saved)
+	if err := w.commit(ctx); err != nil {
+		return q.Saved, err
+	}
+	k.counted = true
+	return w.Saved, nil
+}
+
+// copyWaiting advances w.Saved. It gives each record that readers wait for to w or to lost.
+func (k *keeper) copyWaiting(ctx context.Context, a *audience, q queue.Queue, w *chunkWriter, lost tally) error {
+	_, stored, _ := k.srv.hub.queueExtent()
+	limit, reported, began := queue.Limit(a.disk, a.free, stored), k.reported[a.partition], time.Now()
+	for w.Saved = a.next(w.Saved); w.Saved < a.Offset && time.Since(began) < maxSaveTime && len(w.Chunks) < maxNewChunks; {
+		p, err := k.srv.readAny(ctx, position{a.partition, w.Saved})
+		if err != nil {
+			return err
+		} else if p.missing {
+			lost.addMissing(a, max(w.Saved, reported), p.next)
+		}
+		for _, m := range p.records {
+			switch readers, size := a.waitingFor(&m.Record), queuedSize(&m.Record); {
+			case len(readers) == 0 || m.Offset >= a.Offset:
+			case size+recordWeight <= record.MaxBatchBytes && k.budget.Fits(readers, m.Key, size, limit):
+				k.charge(a, readers, &m.Record)
+				if err := errors.Join(k.absorbLast(ctx, q, w), w.add(ctx, m)); err != nil {
+					return err
+				}
+			case slices.ContainsFunc(readers, func(r *queue.Reader) bool { return r.Refuses }):
+				w.Saved = m.Offset
+				return nil
+			case m.Offset >= reported:
+				lost.add(readers)
+			}
+		}
+		w.Saved = a.next(p.next)
+	}
+	return nil
+}
+
+// absorbLast begins an empty writer with the last chunk of its queue, if that is small. This bounds the index.
+func (k *keeper) absorbLast(ctx context.Context, q queue.Queue, w *chunkWriter) error {
+	last := len(q.Chunks) - 1
+	if w.batch != nil || last < 0 || q.Chunks[last].Bytes >= minChunkBytes {
+		return nil
+	}
+	records, err := k.srv.readChunk(ctx, k.head, q.Chunks[last])
+	if err != nil || len(records) == 0 {
+		return err
+	}
+	w.From = q.Chunks[last].From
+	return w.add(ctx, records...)
+}
+
+// charge counts a copy. The counts are invalid until the caller has stored it.
+func (k *keeper) charge(a *audience, readers []*queue.Reader, r *record.Record) {
+	k.counted = false
+	k.budget.Add(readers, r.Key, queuedSize(r))
+	fronts := k.oldest[a.partition]
+	for _, reader := range readers {
+		if _, ok := fronts[reader.ID]; !ok {
+			putIn(&fronts, reader.ID, queueFront{r.Offset, len(reader.Filters), reader.Guessed})
+		}
+	}
+	putIn(&k.oldest, a.partition, fronts)
+}
+
+// needsSweep reports whether the counts are invalid, or a reader of a partition no longer needs its first copy.
+func (k *keeper) needsSweep(a *audience) bool {
+	moved := maps.Clone(k.oldest[a.partition])
+	for _, r := range a.readers {
+		if was := moved[r.ID]; was == (queueFront{r.Next(was.offset), len(r.Filters), r.Guessed}) {
+			delete(moved, r.ID)
+		}
+	}
+	return !k.counted || k.head != k.srv.hub.queueHead() || (len(moved) > 0 || k.wasteful()) && !time.Now().Before(k.sweepAt)
+}
+
+func (k *keeper) wasteful() bool {
+	_, stored, live := k.srv.hub.queueExtent()
+	return stored > 2*live+queueSlack
+}
+
+func (h *hub) queueSources() (all []partition) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for src := range h.table.queues.Queues {
+		all = append(all, partition(src))
+	}
+	return all
+}
+
+// tidy trims the log of the queues on its leader. On the leader of the state log it sweeps, if that is due.
+func (k *keeper) tidy(ctx context.Context) error {
+	s := k.srv
+	if start, _, _ := s.hub.queueExtent(); start.Offset > 0 && s.cfg.Leads(queue.Topic) {
+		if id, _, err := s.log.Topic(ctx, queue.Topic, true); err == nil && id == start.TopicID {
+			s.cfg.Trim(queue.Topic, start.Offset)
+		}
+	}
+	if !s.cfg.Leads(StateTopic) || time.Now().Before(k.tidyAt) {
+		return nil
+	}
+	for _, p := range s.hub.queueSources() {
+		q, due := s.hub.queueOf(p), s.deleted(ctx, p)
+		if !due && len(q.Chunks) > 0 {
+			a, err := k.audienceOf(ctx, position{p, q.Saved})
+			if err != nil {
+				return err
+			}
+			due = k.needsSweep(a)
+		}
+		if due {
+			if err := k.sweep(ctx); err != nil {
+				return err
+			}
+			break
+		}
+	}
+	k.tidyAt = time.Now().Add(tidyEvery)
+	return nil
+}
+
+// sweep counts all queues anew, and removes the copies that nobody waits for. It drops no other.
+func (k *keeper) sweep(ctx context.Context) error {
+	k.srv.reportEnded(ctx) // while their copies exist
+	began, rewrite := time.Now(), k.wasteful()
+	k.head, k.counted, k.budget, k.oldest = k.srv.hub.queueHead(), false, queue.Budget{}, nil
+	for _, p := range k.srv.hub.queueSources() {
+		var err error
+		if q := k.srv.hub.queueOf(p); k.srv.deletedInCluster(ctx, p) {
+			delete(k.reported, p)
+			err = k.newWriter(p, queue.Queue{}).commit(ctx)
+		} else if len(q.Chunks) > 0 {
+			err = k.sweepQueue(ctx, p, q, rewrite)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	k.counted, k.sweepAt = true, began.Add(sweepShare*time.Since(began))
+	return nil
+}
+
+// deletedInCluster is deleted for a node whose metadata may lag.
+func (s *Server) deletedInCluster(ctx context.Context, p partition) bool {
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	if !s.deleted(ctx, p) {
+		return false
+	}
+	_, _, err := s.bounds(ctx, p)
+	return isGone(err)
+}
+
+// sweepQueue rewrites the chunks of which a quarter is no longer needed, or all.
+func (k *keeper) sweepQueue(ctx context.Context, p partition, q queue.Queue, all bool) error {
+	a, err := k.audienceOf(ctx, position{p, q.Saved})
+	if err != nil {
+		return err
+	}
+	w, lost := k.newWriter(p, q), tally{}
+	for i, c := range q.Chunks {
+		needed, bytes, err := k.neededOf(ctx, a, c, lost)
+		stays := !all && bytes > c.Bytes/4*3
+		if err == nil && !stays {
+			w.Until, err = c.Until, w.add(ctx, needed...)
+		}
+		if err == nil && w.From < w.Until && (stays || len(w.Chunks) >= maxNewChunks || i == len(q.Chunks)-1) {
+			if err = w.commit(ctx); err == nil { // so no other leader has moved the missing chunks
+				k.srv.report(lost.losses(p.Topic), causeMissing)
+				clear(lost)
+			}
+		}
+		if err != nil {
+			return err
+		} else if stays {
+			w.From = c.Until
+		}
+	}
+	return nil
+}
+
+// neededOf charges and returns the records of a chunk that readers wait for.
+func (k *keeper) neededOf(ctx context.Context, a *audience, c queue.Chunk, lost tally) (needed []client.Message, bytes int64, _ error) {
+	if a.next(c.From) >= c.Until {
+		return nil, 0, nil
+	}
+	records, err := k.srv.readChunk(ctx, k.head, c)
+	if err == nil && len(records) == 0 {
+		lost.addMissing(a, c.From, c.Until)
+	}
+	for _, m := range records {
+		if readers := a.waitingFor(&m.Record); len(readers) > 0 {
+			k.charge(a, readers, &m.Record)
+			needed, bytes = append(needed, m), bytes+queuedSize(&m.Record)
+		}
+	}
+	return needed, bytes, err
+}

@@ -1,0 +1,188 @@
+package mqtt
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"edged/internal/loss"
+	"edged/internal/queue"
+	"edged/record"
+)
+
+// This file counts and reports the messages that sessions and bridges lose (law 16).
+
+const (
+	causeFull    = "its queue was full when retention deleted them; raise retention.bytes or retention.ms of the topic"
+	causeMissing = "they were deleted before they could be queued"
+	causeExpired = "its session expired; see mqtt-session-expiry"
+	causeDeleted = "its session was deleted"
+
+	// maxEnded bounds the ended sessions that wait to be counted. Further ones get an upper bound at once.
+	maxEnded = 2 * maxExpiring
+	// maxCountTime bounds the reading for one count. The rest is an upper bound.
+	maxCountTime = 2 * time.Second
+)
+
+// tally counts lost messages. Its keys have no count.
+type tally map[loss.Loss]int64
+
+func (t tally) add(readers []*queue.Reader) {
+	for _, r := range readers {
+		t[loss.Loss{Kind: r.ID.Kind, Reader: r.ID.Name, AtMost: r.Guessed}]++
+	}
+}
+
+// addMissing counts records that cannot be read, for each reader that may have waited for them.
+func (t tally) addMissing(a *audience, from, until record.Offset) {
+	for _, r := range a.readers {
+		if n := r.Overlap(from, min(until, a.Offset)); n > 0 {
+			t[loss.Loss{Kind: r.ID.Kind, Reader: r.ID.Name, AtMost: true, Cause: causeMissing}] += n
+		}
+	}
+}
+
+func (t tally) losses(topic string) (all []loss.Loss) {
+	for l, count := range t {
+		l.Topic, l.Count = topic, count
+		all = append(all, l)
+	}
+	return all
+}
+
+// gaps returns the old gaps that their bridges have not passed, with the new losses before an offset.
+func (t tally) gaps(a *audience, old map[string]queue.Gap, until record.Offset) (gaps map[string]queue.Gap) {
+	for _, r := range a.readers {
+		if gap := old[r.ID.Name]; r.ID.Kind == loss.Bridge && r.Next(0) < gap.Until {
+			putIn(&gaps, r.ID.Name, gap)
+		}
+	}
+	for l, count := range t {
+		if l.Kind == loss.Bridge {
+			putIn(&gaps, l.Reader, queue.Gap{Until: until, Count: gaps[l.Reader].Count + count})
+		}
+	}
+	return gaps
+}
+
+// report reports losses. cause is for those that have none.
+func (s *Server) report(all []loss.Loss, cause string) {
+	for _, l := range all {
+		l.Cause = cmp.Or(l.Cause, cause)
+		s.progress.Losses().Report(l)
+	}
+}
+
+// reportMissing reports that a reader passes over so many records that are gone; see logPiece.missing.
+func (s *Server) reportMissing(id queue.ID, topic string, count int64) {
+	if count > 0 {
+		s.report([]loss.Loss{{Kind: id.Kind, Reader: id.Name, Topic: topic, Count: count, AtMost: true}}, causeMissing)
+	}
+}
+
+// count returns how many messages an audience waits for, as losses without a cause.
+func (s *Server) count(ctx context.Context, a *audience) []loss.Loss {
+	ctx, cancel := context.WithTimeout(ctx, maxCountTime)
+	defer cancel()
+	lost := tally{}
+	for at := a.next(0); at < a.Offset; {
+		p, err := s.readAny(ctx, position{a.partition, at})
+		if err != nil {
+			p = logPiece{next: a.Offset, missing: true}
+		}
+		if p.missing {
+			lost.addMissing(a, at, p.next)
+		}
+		for i := range p.records {
+			if r := &p.records[i].Record; r.Offset < a.Offset {
+				lost.add(a.waitingFor(r))
+			}
+		}
+		at = a.next(p.next)
+	}
+	all := lost.losses(a.Topic)
+	for i := range all {
+		all[i].Cause = ""
+	}
+	return all
+}
+
+// Count implements queue.Keeper.
+func (k *keeper) Count(ctx context.Context, src queue.Source) ([]loss.Loss, error) {
+	if err := k.srv.ready(ctx); err != nil {
+		return nil, err
+	}
+	_, end, err := k.srv.bounds(ctx, partition(src))
+	if err != nil {
+		return nil, err
+	}
+	a, err := k.audienceOf(ctx, position{partition(src), end})
+	if err != nil {
+		return nil, err
+	}
+	return k.srv.count(ctx, a), nil
+}
+
+// endedReader is what a session waited for in a partition when it ended.
+type endedReader struct {
+	queue.Reader
+	partition
+	cause string
+}
+
+// endedLocked has the messages counted that a session waited for, which this node has ended. If it was the last member
+// of a shared subscription, those of that are counted too.
+func (h *hub) endedLocked(id string, s *sessionState, cause string) {
+	for _, at := range s.Next {
+		r := sessionReader(id, at.cursor(), s.Subs, s.Flight)
+		if len(r.Filters) == 0 || at.TopicID == noTopic {
+			continue
+		}
+		end := at.next()
+		if tl := h.tailOf(at.TopicPartition); tl != nil && tl.partition == at.partition {
+			end = tl.next
+			r.Ranges[0][1] = end // later messages were never owed
+		}
+		if len(h.ended) < maxEnded {
+			h.ended = append(h.ended, endedReader{r, at.partition, cause})
+		} else if n := r.Overlap(0, end); n > 0 {
+			h.srv.report([]loss.Loss{{Kind: loss.Session, Reader: id, Topic: at.Topic, Count: n, AtMost: true}}, cause)
+		}
+	}
+	for _, sub := range narrow(s.Subs, 0, sharePrefix) {
+		filter := sub.Filter.Filter
+		name := filter[len(sharePrefix):]
+		if shared := h.table.shares[name]; shared != nil && !shared.abandoned && len(shared.Nodes) == 0 && !h.table.subscribed(filter) {
+			shared.abandoned = true
+			h.endedLocked(filter, shared.asSession(name), cause)
+		}
+	}
+	signal(h.srv.queuesDue)
+}
+
+// reportEnded reports the losses of the sessions that have ended. It reads each partition once for all of them.
+func (s *Server) reportEnded(ctx context.Context) {
+	type group struct {
+		partition
+		cause string
+	}
+	groups := map[group][]queue.Reader{}
+	s.hub.mu.Lock()
+	for _, e := range s.hub.ended {
+		g := group{e.partition, e.cause}
+		groups[g] = append(groups[g], e.Reader)
+	}
+	s.hub.ended = nil
+	s.hub.mu.Unlock()
+	for g, readers := range groups {
+		ask, cancel := context.WithTimeout(ctx, syncTimeout)
+		end, err := s.endOf(ask, g.partition)
+		if cancel(); err == nil {
+			a := s.newAudience(position{g.partition, end})
+			a.add(readers...)
+			s.report(s.count(ctx, a), g.cause)
+		} else if !isGone(err) {
+			s.cfg.Logger.Warn("the messages of ended MQTT sessions were not counted", "partition", g.TopicPartition, "err", err)
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"edged/internal/feature"
+	"edged/internal/loss"
+	"edged/internal/queue"
+	"edged/metadata"
+	"edged/mqtt"
+	"edged/record"
+)
+
+// Older software refuses these calls.
+const (
+	opQueueSave   byte = 85 // queue.Request -> record.Offset
+	opQueueSurvey byte = 86 // queue.Request -> queueReport
+)
+
+// mqttQueues connects package queue with the cluster.
+type mqttQueues struct {
+	n      *Node
+	keeper queue.Keeper
+	gate   queue.Gate
+}
+
+// queueReport is one node's part of a queue.Survey.
+type queueReport struct {
+	Online     queue.Online
+	Filters    map[string][]queue.Filter // of the bridges in its settings
+	Positions  map[string]record.Offset  // of those that it runs
+	Disk, Free int64                     // 0 if unknown
+}
+
+func newMQTTQueues(n *Node) *mqttQueues {
+	q := &mqttQueues{n: n}
+	q.gate = queue.Gate{Save: q.save, Wake: n.janitor.wake, Go: n.wg.Go, Progress: n.progress}
+	q.keeper = queue.Start(n.ports.mqttServer, q.survey)
+	return q
+}
+
+// source returns a partition, and whether sessions or bridges may read it.
+func (q *mqttQueues) source(t *metadata.Topic, number int) (src queue.Source, read bool) {
+	src = queue.Source{TopicPartition: record.TopicPartition{Topic: t.Name, Partition: int32(number)}, TopicID: t.ID.String()}
+	if t.Internal() || queue.IsOwn(t.Name) || q.n.view.Picture().Topic(mqtt.StateTopic) == nil {
+		return src, false
+	}
+	return src, len(q.n.bridgesReading(t.Name)) > 0 || q.keeper.Reads(src)
+}
+
+func (d retentionDeps) Queued(t *metadata.Topic, number int, start, want record.Offset) (record.Offset, bool) {
+	q := d.n.ports.mqttQueues.Load()
+	src, read := q.source(t, number)
+	if !read || !d.n.view.Picture().Enabled(feature.MQTTQueues) {
+		return 0, false
+	}
+	return q.gate.Saved(d.n.ctx, queue.Request{Source: src, Until: want}, start), true
+}
+
+// save calls the keeper on the leader of the state log.
+func (q *mqttQueues) save(ctx context.Context, req queue.Request) (saved record.Offset, err error) {
+	t, err := q.n.view.Topic(mqtt.StateTopic)
+	if err != nil {
+		return 0, err
+	}
+	switch leader, _ := q.n.view.Leader(t.Partitions[0].Group); leader {
+	case record.NoNode:
+		return 0, fmt.Errorf("%s: %w", t.Name, record.ErrNoLeader)
+	case q.n.view.Self():
+		return q.keeper.Save(ctx, req)
+	default:
+		err = q.n.call(ctx, leader, opQueueSave, req, &saved)
+		return saved, err
+	}
+}
+
+// answer serves a call of another node. q is nil while the node starts.
+func (q *mqttQueues) answer(ctx context.Context, op byte, body []byte) (any, error) {
+	var req queue.Request
+	switch err := decodeBody(body, &req); {
+	case err != nil:
+		return nil, err
+	case q == nil:
+		return nil, record.ErrNotReady
+	case op == opQueueSave:
+		return q.keeper.Save(ctx, req)
+	}
+	return q.report(req), nil
+}
+
+func (q *mqttQueues) report(req queue.Request) queueReport {
+	r := queueReport{Online: q.keeper.Online(req), Filters: map[string][]queue.Filter{}, Positions: map[string]record.Offset{}}
+	// A full node takes no copies, and must not shrink the queues of the others.
+	if free, total, err := q.n.store.FreeSpace(); err == nil && !q.n.cfg.IsWitness() && !q.n.board.Disk.Full() {
+		r.Disk, r.Free = total, free
+	}
+	for _, b := range q.n.bridges.list() {
+		name := b.spec.Name
+		for _, rule := range b.spec.Out {
+			r.Filters[name] = append(r.Filters[name], queue.Filter{Filter: rule.LocalFilter()})
+		}
+		stats, _ := q.n.bridges.stats(name)
+		r.Positions[name] = stats.Positions[req.Source.TopicPartition]
+	}
+	return r
+}
+
+// survey implements queue.Surveyor.
+func (q *mqttQueues) survey(ctx context.Context, req queue.Request) (queue.Survey, error) {
+	n, s := q.n, queue.Survey{Disk: math.MaxInt64, Free: math.MaxInt64}
+	if !n.view.CaughtUp() {
+		return s, record.ErrNotReady
+	}
+	reports := []queueReport{q.report(req)}
+	for id := range n.view.Up() {
+		if id == n.view.Self() {
+			continue
+		}
+		var r queueReport
+		call, cancel := context.WithTimeout(ctx, callTimeout)
+		err := n.call(call, id, opQueueSurvey, req, &r)
+		if cancel(); err != nil && !errors.Is(err, record.ErrUnsupported) {
+			return s, fmt.Errorf("%s did not list its MQTT clients: %w", n.view.NodeText(id), err)
+		}
+		reports = append(reports, r)
+	}
+	for _, r := range reports {
+		if s.Online = append(s.Online, r.Online); r.Disk > 0 {
+			s.Disk, s.Free = min(s.Disk, r.Disk), min(s.Free, r.Free)
+		}
+	}
+	for name := range n.bridgesReading(req.Source.Topic) {
+		r, err := q.bridgeReader(ctx, name, req.Source, reports)
+		if err != nil {
+			return s, fmt.Errorf("the checkpoint of bridge %s: %w", name, err)
+		}
+		s.Bridges = append(s.Bridges, r)
+	}
+	return s, nil
+}
+
+// bridgeReader returns what a bridge waits for.
+func (q *mqttQueues) bridgeReader(ctx context.Context, name string, src queue.Source, reports []queueReport) (queue.Reader, error) {
+	stored, err := q.n.bridgeCheckpoint(ctx, name, src.TopicPartition)
+	if err == nil && stored.Offset < 0 { // it will begin in the log, and would pass over a queue
+		err = fmt.Errorf("%w: the bridge has not read %s yet; resume it if it is paused", record.ErrNotReady, src.Topic)
+	}
+	t := q.n.view.Picture().Topic(src.Topic)
+	r := queue.Reader{ID: queue.ID{Kind: loss.Bridge, Name: name}, Refuses: t != nil && t.Configs.UpstreamKeeps}
+	for _, report := range reports {
+		stored.Offset = max(stored.Offset, report.Positions[name])
+		for _, f := range report.Filters[name] {
+			if !slices.Contains(r.Filters, f) {
+				r.Filters = append(r.Filters, f)
+			}
+		}
+	}
+	if r.Ranges = [][2]record.Offset{{stored.Offset, math.MaxInt64}}; r.Filters == nil {
+		r.Guessed, r.Filters = true, []queue.Filter{{Filter: "$kafka/" + src.Topic + "/#"}}
+	}
+	return r, err
+}
+
+// deleteTopic calls remove, and reports what sessions and bridges lose by that.
+func (q *mqttQueues) deleteTopic(ctx context.Context, t *metadata.Topic, remove func() error) error {
+	count, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	var all []loss.Loss
+	var uncounted error
+	for i := range t.Partitions {
+		if src, read := q.source(t, i); read && uncounted == nil {
+			var some []loss.Loss
+			some, uncounted = q.keeper.Count(count, src)
+			all = append(all, some...)
+		}
+	}
+	if err := remove(); err != nil {
+		return err
+	}
+	for _, l := range all {
+		l.Cause = "the topic was deleted"
+		q.n.progress.Losses().Report(l)
+	}
+	if uncounted != nil {
+		q.n.warnEvent(eventLoss, fmt.Sprintf("topic %s is deleted, and its waiting MQTT messages were not counted: %v", t.Name, uncounted))
+	}
+	return nil
+}
