@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"edged/transport/mqtt"
 	"errors"
 	"fmt"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"edged/client"
 	"edged/internal/backup"
 	"edged/internal/lastbackup"
+	"edged/internal/queue"
 	"edged/internal/when"
 	"edged/record"
 	"edged/transport/wire"
@@ -57,7 +57,7 @@ func describeBackup(dir string, m *backup.Manifest) backupJSON {
 	out := backupJSON{Dir: dir, Cluster: m.Cluster, ClusterID: m.ClusterID, Time: m.Time, Bytes: m.Bytes()}
 	out.Warnings, out.Kept = []string{}, []backup.Kept{}
 	for _, t := range m.Topics {
-		if t.Name != mqtt.StateTopic {
+		if !queue.IsOwn(t.Name) {
 			out.Topics, out.Partitions = out.Topics+1, out.Partitions+len(t.Partitions)
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"math"
 	"time"
 
+	"edged/internal/queue"
 	"edged/metadata"
 	"edged/record"
-	"edged/transport/mqtt"
 	"edged/transport/wire"
 )
 
@@ -80,7 +80,7 @@ func (c *copier) pass(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	c.p.Epoch = max(c.p.Epoch, log.Epoch)
-	if c.overtaken >= maxOvertaken && c.tp.Topic != mqtt.StateTopic {
+	if c.overtaken >= maxOvertaken && !queue.IsOwn(c.tp.Topic) {
 		c.warn("the backup has no records of %v from this run: retention deletes them faster than they are copied", c.tp)
 		if err := c.follow(log.HighWatermark); err != nil {
 			return false, err
@@ -132,7 +132,7 @@ func (c *copier) align(ctx context.Context, log wire.FetchResponse) (ok bool, er
 		if p.End < log.LogStart && c.passes > 0 {
 			c.overtaken++
 		}
-		if p.End < log.LogStart && (c.passes > 0 || p.Since != 0 && p.Since != c.Now.UnixMilli()) && c.tp.Topic != mqtt.StateTopic {
+		if p.End < log.LogStart && (c.passes > 0 || p.Since != 0 && p.Since != c.Now.UnixMilli()) && !queue.IsOwn(c.tp.Topic) {
 			c.warn("retention deleted the offsets %d to %d of %v before they were copied", p.End, log.LogStart-1, c.tp)
 		}
 		return true, c.follow(log.LogStart)
@@ -157,7 +157,7 @@ func (c *copier) align(ctx context.Context, log wire.FetchResponse) (ok bool, er
 
 // follow notes that the log begins at start. The copy keeps its older records, and fillers stand for those that it has missed.
 func (c *copier) follow(start record.Offset) error {
-	p, state := c.p, c.tp.Topic == mqtt.StateTopic // the state's log begins with a snapshot, which replaces all before it
+	p, state := c.p, queue.IsOwn(c.tp.Topic) // nodes trim these logs only where nothing needs the records
 	switch {
 	case len(p.Segments) == 0, state && p.End <= start:
 		c.reset(start)

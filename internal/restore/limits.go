@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"edged/internal/backup"
+	"edged/internal/queue"
 	"edged/metadata"
-	"edged/mqtt"
 	"edged/record"
 	"edged/units"
 )
@@ -96,7 +96,7 @@ func (r *run) undoLimits(c *metadata.Cluster) error {
 			copied.Before = &backup.Limits{Ms: metadata.Unlimited, Bytes: metadata.Unlimited,
 				Cleanup: cmp.Or(copied.Before, &backup.Limits{Cleanup: t.Configs.Cleanup}).Cleanup}
 		}
-		if copied == nil || copied.Before == nil || t.Name == mqtt.StateTopic {
+		if copied == nil || copied.Before == nil || queue.IsOwn(t.Name) {
 			continue
 		}
 		set := map[string]string{}
@@ -133,7 +133,7 @@ func (r *run) announce(path string) {
 		for _, p := range r.logs[t.Name] {
 			bytes, over = bytes+size(p), over+max(size(p)-c.RetentionBytes, 0)
 		}
-		if bytes == 0 || t.Name == mqtt.StateTopic || c.Cleanup == metadata.CleanupCompact {
+		if bytes == 0 || queue.IsOwn(t.Name) || c.Cleanup == metadata.CleanupCompact {
 			continue
 		}
 		if c.RetentionMs != metadata.Unlimited {
