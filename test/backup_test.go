@@ -84,7 +84,7 @@ func TestBackup_survivesALeadersDeathAndRestoresEveryRecord(t *testing.T) {
 	}
 	ctl{}.json(t, &second, append(socket, "backup", dir)...)
 	if second.Added == 0 || second.Added > 1<<20 || len(second.Kept) != 1 ||
-		!slices.Equal(second.Warnings, []string{"topic mistake was deleted"}) {
+		len(second.Warnings) != 2 || second.Warnings[0] != "topic mistake was deleted" || !strings.Contains(second.Warnings[1], "same device") {
 		t.Fatalf("the second run: %+v", second)
 	}
 	ctl{}.must(t, "backup", "--verify", dir)

@@ -29,7 +29,7 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "topic create", args: "t --partitions 2"},
 	{command: "topic list"},
 	{command: "topic describe", args: "t"},
-	{command: "topic alter", args: "t --config retention.ms=1000"},
+	{command: "topic alter", args: "t --config retention.ms=1s"},
 	{command: "partition list"},
 	{command: "partition describe", args: "t 0"},
 	{command: "partition transfer", args: "t 0"},
