@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"strings"
 
@@ -42,19 +41,15 @@ const (
 )
 
 func (n *Node) savedMembers() ([]string, error) {
-	f, err := n.fs().Open(n.fs().PathJoin(n.cfg.DataDir, membersFile))
+	b, err := n.dataDir().Read(membersFile, maxMembersFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	b, err := io.ReadAll(io.LimitReader(f, maxMembersFile))
-	return strings.Fields(string(b)), errors.Join(err, f.Close())
+	return strings.Fields(string(b)), err
 }
 
 func (n *Node) saveMembers(addrs []string) error {
-	return n.replaceDurably(membersFile, []byte(strings.Join(addrs, "\n")+"\n"))
+	return n.dataDir().Replace(membersFile, []byte(strings.Join(addrs, "\n")+"\n"))
 }
 
 // replaceDurably replaces a file of the data directory atomically, and syncs it.

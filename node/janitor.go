@@ -179,12 +179,6 @@ func (n *Node) saveStateFiles(stored bool) {
 
 // sleep waits for d. An error means that the node stops.
 func (n *Node) sleep(d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-n.ctx.Done():
-		return n.ctx.Err()
-	}
+	progress.Sleep(n.ctx, d)
+	return n.ctx.Err()
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"io"
 
 	"edged/internal/loss"
 	"edged/internal/unread"
@@ -19,14 +18,10 @@ const (
 
 // openLosses opens the ledger of what readers have lost. The store must be open.
 func (n *Node) openLosses() {
-	var saved []byte
-	if f, err := n.fs().Open(n.fs().PathJoin(n.cfg.DataDir, lossesFile)); err == nil {
-		saved, _ = io.ReadAll(io.LimitReader(f, loss.MaxFileBytes)) // without it the ledger begins empty
-		_ = f.Close()                                               // it was only read
-	}
+	saved, _ := n.dataDir().Read(lossesFile, loss.MaxFileBytes) // without it the ledger begins empty
 	n.progress.SetLosses(loss.Open(loss.Config{
 		Saved: saved, Clock: n.board.Clock.Time,
-		Write: func(content []byte) error { return n.replaceDurably(lossesFile, content) },
+		Write: func(content []byte) error { return n.dataDir().Replace(lossesFile, content) },
 		Event: unreadDeps{n}.Event,
 	}))
 	n.losses = &unread.Counter{Node: unreadDeps{n}, View: n.view, Store: n.store, Ledger: n.progress.Losses()}

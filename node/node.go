@@ -19,6 +19,7 @@ import (
 
 	"edged/gossip"
 	"edged/internal/audit"
+	"edged/internal/env"
 	"edged/internal/lastbackup"
 	"edged/internal/late"
 	"edged/internal/metrics"
@@ -271,7 +272,11 @@ func (n *Node) fs() vfs.FS {
 	return vfs.Default
 }
 
-// stateDir returns the directory for the node's small state files: the data directory, or "" in a simulator.
+// dataDir holds the node's state files.
+func (n *Node) dataDir() env.Dir { return env.Dir{FS: n.fs(), Path: n.cfg.DataDir} }
+
+// stateDir returns the data directory for what needs the real machine, such as its devices and certificates. It is "" in a
+// simulator.
 func (n *Node) stateDir() string {
 	if n.opts.FS != nil {
 		return ""
@@ -314,9 +319,10 @@ func (n *Node) openData() (err error) {
 		return err
 	}
 	n.view = cluster.NewView(n.ident.Get().Node, n.boot, n.ctx.Done(), n.opts.Features...)
-	dir := n.stateDir()
-	n.board.Clock = board.NewClock(n.opts.Wall, n.opts.ClockSynced, n.cfg.ClockAlwaysTrusted(), n.opts.Built, dir)
-	n.board.Events = board.OpenEventLog(dir, n.opts.Wall)
+	n.board.Clock = board.NewClock(n.opts.Wall, n.opts.ClockSynced, n.cfg.ClockAlwaysTrusted(), n.opts.Built, "")
+	n.board.Events = board.OpenEventLog("", n.opts.Wall)
+	env.Attach(n.board.Clock, n.dataDir())
+	env.Attach(n.board.Events, n.dataDir())
 	n.health.audit = audit.New(n.auditEvent)
 	if err := n.ident.Damage(); err != nil {
 		n.warnEvent(board.EventDisk, "one of the two copies of the node's identity was damaged and is rewritten from the other: "+inLine(err))
@@ -340,13 +346,14 @@ func (n *Node) openData() (err error) {
 		return err
 	}
 	n.reportRepair()
-	n.board.Wear = board.OpenWear("/", dir, n.cfg.CardBytes(), func() (int64, int64) {
+	n.board.Wear = board.OpenWear("/", n.stateDir(), n.cfg.CardBytes(), func() (int64, int64) {
 		m := n.store.Metrics()
 		return m.WALBytesWritten + m.DataBytesWritten + m.FlushBytesWritten + m.CompactBytesWritten, m.PayloadBytes
 	})
+	env.Attach(n.board.Wear, n.dataDir())
 	n.openLosses()
 	n.openRetention()
-	n.backups.Dir, n.backups.Wall = n.stateDir(), n.opts.Wall
+	n.backups.Dir, n.backups.Wall = n.dataDir(), n.opts.Wall
 	n.openUpgrade()
 	return nil
 }

@@ -17,7 +17,7 @@ func (n *Node) openRetention() {
 	n.retention = retention.New(n.ctx, retention.Config{
 		Node: retentionDeps{n}, Peers: retentionDeps{n}, View: n.view, Store: n.store, Board: &n.board, Logger: n.log,
 		Losses: n.losses,
-		Dir:    n.stateDir(), Started: n.started, Wall: n.opts.Wall, MemTable: n.memory.memTable, KeyMemory: n.memory.keys,
+		Dir:    n.dataDir(), Started: n.started, Wall: n.opts.Wall, MemTable: n.memory.memTable, KeyMemory: n.memory.keys,
 	})
 }
 

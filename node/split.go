@@ -20,8 +20,6 @@ const opSplit byte = 62
 // haltDelay lets a node answer the call that stops it. It refuses writes meanwhile.
 const haltDelay = 100 * time.Millisecond
 
-func (n *Node) dataDir() split.Dir { return split.Dir{FS: n.fs(), Path: n.cfg.DataDir} }
-
 // stopError returns nil for a node that has not stopped permanently.
 func (n *Node) stopError(s *split.Stop) error {
 	if s == nil {

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"io"
 	"sync"
 	"time"
 
@@ -21,11 +20,7 @@ const (
 )
 
 func (n *Node) openUpgrade() {
-	var checkpoint []byte
-	if f, err := n.fs().Open(n.fs().PathJoin(n.cfg.DataDir, upgradeFile)); err == nil {
-		checkpoint, _ = io.ReadAll(io.LimitReader(f, maxUpgradeFile)) // without it the running time begins again
-		_ = f.Close()                                                 // it was only read
-	}
+	checkpoint, _ := n.dataDir().Read(upgradeFile, maxUpgradeFile) // without it the running time begins again
 	id := n.ident.Get()
 	n.upgrade = upgrade.Open(upgrade.Config{
 		Cluster: upgradeDeps{n}, Known: n.features(), Lazy: lazyFeatures,
@@ -37,7 +32,7 @@ func (n *Node) openUpgrade() {
 type upgradeDeps struct{ n *Node }
 
 func (u upgradeDeps) Save(checkpoint []byte) error {
-	return u.n.replaceDurably(upgradeFile, checkpoint)
+	return u.n.dataDir().Replace(upgradeFile, checkpoint)
 }
 
 func (u upgradeDeps) Features() (enabled, saved record.FeatureSet) {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/progress"
 	"edged/record"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -182,7 +183,7 @@ func (d *download) fetch(ctx context.Context, from record.Offset, wait time.Dura
 		}
 	}
 	if !d.has(from) && !unknown { // a broker that throttles answers at once, with nothing
-		sleep(ctx, time.Until(began.Add(minBackoff)))
+		progress.Sleep(ctx, time.Until(began.Add(minBackoff)))
 	}
 	return ctx.Err()
 }
@@ -194,7 +195,7 @@ func (d *download) request(ctx context.Context, from record.Offset, wait time.Du
 		return got, err
 	}
 	if !at.has(d.tp.Partition) {
-		sleep(ctx, wait)
+		progress.Sleep(ctx, wait)
 		return got, ctx.Err()
 	}
 	d.answeredAt = time.Time{}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"edged/internal/progress"
 )
 
 // hours holds the period in which Config.Closed allows the use of the link.
@@ -24,7 +26,7 @@ func (f *Forwarder) withinHours(ctx context.Context) (context.Context, context.C
 		h.open, h.close = open, end
 		f.running.Go(func() {
 			for open.Err() == nil { // hours end at a whole minute, and the clock may be set
-				sleep(open, time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)))
+				progress.Sleep(open, time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)))
 				f.checkHours()
 			}
 		})

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"edged/internal/progress"
 )
 
 // filesInterval is how often a worker that waits after a refusal looks whether Config.Files have changed.
@@ -75,6 +77,6 @@ func (c *Config) fileStates() []fileState {
 // backOff waits for d, or until one of Config.Files changes. So a corrected password is tried soon, and a wrong one seldom.
 func (c *Config) backOff(ctx context.Context, d time.Duration) {
 	for was := c.fileStates(); d > 0 && ctx.Err() == nil && slices.Equal(was, c.fileStates()); d -= filesInterval {
-		sleep(ctx, min(d, filesInterval))
+		progress.Sleep(ctx, min(d, filesInterval))
 	}
 }

@@ -21,6 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"edged/internal/progress"
 )
 
 // checked returns what Check says about topic far.a.
@@ -155,7 +157,7 @@ func trickle(ctx context.Context, conn net.Conn, pause time.Duration) {
 		body := encodeResponse(usualResponse(key), int16(binary.BigEndian.Uint16(req[2:])))
 		for _, b := range append(append(binary.BigEndian.AppendUint32(nil, uint32(4+len(body))), req[4:8]...), body...) {
 			if key == kmsg.Metadata {
-				sleep(ctx, pause)
+				progress.Sleep(ctx, pause)
 			}
 			if _, err := conn.Write([]byte{b}); err != nil {
 				return
@@ -175,7 +177,7 @@ func TestRequest_timeoutCountsSilence(t *testing.T) {
 			if _, err := c.request(t.Context(), "far:1", kmsg.NewPtrMetadataRequest(), requestTimeout); !errors.Is(err, want) {
 				t.Errorf("a byte every %v: %v", pause, err)
 			}
-			sleep(t.Context(), 2*idleTimeout) // the bubble ends only if the idle session has closed itself
+			progress.Sleep(t.Context(), 2*idleTimeout) // the bubble ends only if the idle session has closed itself
 		})
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 	"github.com/twmb/franz-go/pkg/sasl"
+
+	"edged/internal/progress"
 )
 
 const (
@@ -103,7 +105,7 @@ func (s *session) request(ctx context.Context, req kmsg.Request, timeout time.Du
 // slow link needs minutes for what one write has queued.
 func (s *session) watch(ctx context.Context, cancel context.CancelCauseFunc, timeout, throttled time.Duration) {
 	const looks = 4
-	sleep(ctx, throttled)
+	progress.Sleep(ctx, throttled)
 	var was [2]int64
 	for silent := time.Duration(0); ctx.Err() == nil; {
 		limit := timeout
@@ -115,7 +117,7 @@ func (s *session) watch(ctx context.Context, cancel context.CancelCauseFunc, tim
 			return
 		}
 		pause := min(limit, requestTimeout) / looks
-		if sleep(ctx, pause); ctx.Err() != nil {
+		if progress.Sleep(ctx, pause); ctx.Err() != nil {
 			return
 		}
 		silent += pause

@@ -272,15 +272,6 @@ func (f *Forwarder) awaitSchedule(ctx context.Context) {
 			return
 		}
 		f.link.closeIdle()
-		sleep(ctx, min(closed, time.Minute))
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
+		progress.Sleep(ctx, min(closed, time.Minute))
 	}
 }

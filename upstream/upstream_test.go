@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/progress"
 	"edged/record"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -160,7 +161,7 @@ func await(t *testing.T, what string, ok func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%s: not within 30 s", what)
 		}
-		sleep(t.Context(), 5*time.Millisecond)
+		progress.Sleep(t.Context(), 5*time.Millisecond)
 	}
 }
 
@@ -264,7 +265,7 @@ func TestForwarder_onceWhenAnswersAreLost(t *testing.T) {
 					_ = c.(net.Conn).Close()
 					return true
 				})
-				sleep(t.Context(), 20*time.Millisecond)
+				progress.Sleep(t.Context(), 20*time.Millisecond)
 			}
 		}
 	}()
@@ -451,7 +452,7 @@ func TestForwarder_every(t *testing.T) {
 	startForwarder(t, s, far, func(c *Config) { c.Every = every }, "a")
 	for _, n := range numbers(20) {
 		s.write("a", n)
-		sleep(t.Context(), 10*time.Millisecond)
+		progress.Sleep(t.Context(), 10*time.Millisecond)
 	}
 	if got := values(t, far, "far.a", 20); !slices.Equal(got, numbers(20)) {
 		t.Errorf("%q", got)
@@ -505,7 +506,7 @@ func TestForwarder_liveFirst(t *testing.T) {
 			f.Close()
 			start()
 		}
-		sleep(t.Context(), 10*time.Millisecond)
+		progress.Sleep(t.Context(), 10*time.Millisecond)
 	}
 	got := values(t, far, "far.a", old+fresh)
 	last := slices.Index(got, fmt.Sprint(old+fresh-1))

@@ -137,7 +137,7 @@ func (w *worker) run(ctx context.Context) {
 			if unreachable.confirmed {
 				w.f.reportLink(unreachable.Error())
 			}
-			sleep(ctx, time.Until(unreachable.retryAt)+rand.N(minBackoff/2))
+			progress.Sleep(ctx, time.Until(unreachable.retryAt)+rand.N(minBackoff/2))
 			continue
 		case errors.As(err, &refused):
 			w.f.reportFault(w, fmt.Sprintf(w.dir.messages().fault, w.tp.Topic, refused))
@@ -294,7 +294,7 @@ func (w *worker) awaitInterval(ctx context.Context) error {
 		w.idle()
 		w.f.link.closeIdle()
 		every := w.f.cfg.Every
-		if sleep(ctx, every-time.Since(w.f.began)%every); ctx.Err() != nil {
+		if progress.Sleep(ctx, every-time.Since(w.f.began)%every); ctx.Err() != nil {
 			return ctx.Err()
 		}
 		w.flushDue = true

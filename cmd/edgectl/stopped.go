@@ -10,11 +10,11 @@ import (
 	"strconv"
 
 	"edged/client"
+	"edged/internal/env"
 	"edged/internal/split"
 	"edged/record"
 	"edged/transport/wire"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/urfave/cli/v2"
 )
 
@@ -22,7 +22,7 @@ import (
 
 // stoppedText returns why the node of a data directory has stopped permanently, or "" if that is not known.
 func stoppedText(dir string) string {
-	s, _ := split.Dir{FS: vfs.Default, Path: dir}.Stop() // edged reports a file that cannot be read
+	s, _ := split.Stopped(env.OnDisk(dir)) // edged reports a file that cannot be read
 	if s == nil {
 		return ""
 	}
@@ -46,7 +46,7 @@ func stoppedHere(c *cli.Context) string {
 
 // dumpStranded prints the records that the node's former cluster lacks.
 func dumpStranded(c *cli.Context, dir string) error {
-	s, err := split.Dir{FS: vfs.Default, Path: dir}.Stop()
+	s, err := split.Stopped(env.OnDisk(dir))
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"edged/internal/progress"
 	"edged/transport/mqtt"
 )
 
@@ -65,7 +66,7 @@ func (c *pacedConn) Write(b []byte) (written int, err error) {
 		n := min(len(b)-written, 4*chunkBytes)
 		if c.rate > 0 {
 			n = min(n, int(min(max(c.rate/10, 128), chunkBytes)))
-			if !sleep(c.ctx, time.Until(c.free)) {
+			if !progress.Sleep(c.ctx, time.Until(c.free)) {
 				return written, net.ErrClosed
 			}
 			// A late timer is made up for, but idle time gives no credit.
@@ -77,20 +78,6 @@ func (c *pacedConn) Write(b []byte) (written int, err error) {
 		}
 	}
 	return written, err
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // conn is a connection that the remote broker has accepted.

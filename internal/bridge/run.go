@@ -89,7 +89,7 @@ func (r *runner) saveLast(ctx context.Context, last []*save) {
 			return
 		} else if err != nil {
 			last = append(last, what)
-			sleep(ctx, stopRetryPause)
+			progress.Sleep(ctx, stopRetryPause)
 		}
 	}
 }
@@ -227,7 +227,7 @@ func (r *runner) transmit(fx effects) {
 		return
 	}
 	r.wg.Go(func() { // the remote broker closes first: a reset could overtake the last packets
-		sleep(c.paced.ctx, stopTimeout)
+		progress.Sleep(c.paced.ctx, stopTimeout)
 		c.close()
 	})
 }

@@ -57,6 +57,7 @@ var arrows = []arrow{
 	{pkg: "test/embed", tests: []string{"client", "node", "transport/wire"}, why: "it embeds a node as another program does"},
 	{pkg: "test/promises", tests: []string{"client", "record", "transport/wire"}, why: "it uses what users do, in a tree of the released commit too"},
 	{pkg: "internal/admin", may: []string{"record"}, why: "every package may import it"},
+	{pkg: "internal/env", why: "every package may import it"},
 	{pkg: "internal/feature", may: []string{"record"}, why: "every package may import it"},
 	{pkg: "internal/setting", may: []string{"units"}, why: "every package may import it"},
 	{pkg: "internal/audit", may: []string{"internal/fair", "rights"}, why: "it words and bounds entries, whatever protocol brings them and wherever they are stored"},
@@ -108,7 +109,7 @@ var arrows = []arrow{
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/admin", "internal/feature", "internal/keep", "internal/lineage", "internal/loss", "internal/queue", "internal/secret", "internal/setting"}
+var extensions = []string{"internal/admin", "internal/env", "internal/feature", "internal/keep", "internal/lineage", "internal/loss", "internal/queue", "internal/secret", "internal/setting"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.

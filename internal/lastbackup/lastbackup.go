@@ -3,16 +3,14 @@ package lastbackup
 
 import (
 	"context"
-	"encoding/json"
-	"path/filepath"
 	"sync"
 	"time"
 
 	"edged/internal/admin"
-	"edged/node/board"
+	"edged/internal/env"
 )
 
-const fileName, maxFileBytes = "backup.json", 1 << 10
+var file = env.File[Backup]{Name: "backup.json", MaxBytes: 1 << 10}
 
 var (
 	// Get asks one node.
@@ -36,7 +34,7 @@ type State struct {
 
 // Store keeps the last Backup in a data directory. It is safe for concurrent use.
 type Store struct {
-	Dir  string // empty: nothing is kept
+	Dir  env.Dir
 	Wall func() time.Time
 	mu   sync.Mutex // orders the writes
 }
@@ -44,11 +42,9 @@ type Store struct {
 // State returns what is stored. A damaged file counts as no backup.
 func (s *Store) State() State {
 	st := State{AgeSeconds: -1}
-	if s.Dir == "" {
-		return st
-	}
-	st.Device, _, _ = Disk(s.Dir)
-	if data, err := board.ReadFile(filepath.Join(s.Dir, fileName), maxFileBytes); err == nil && json.Unmarshal(data, &st.Backup) == nil {
+	st.Device, _, _ = Disk(s.Dir.Path)
+	if last, err := file.Load(s.Dir); err == nil {
+		st.Backup = last
 		st.AgeSeconds = max(int64(s.Wall().Sub(st.Time)/time.Second), 0)
 	}
 	return st
@@ -62,9 +58,5 @@ func (s *Store) Done(_ context.Context, b Backup) (struct{}, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b.Time = s.Wall().UTC()
-	data, err := json.Marshal(b)
-	if err == nil && s.Dir != "" {
-		err = board.ReplaceFile(filepath.Join(s.Dir, fileName), data)
-	}
-	return struct{}{}, err
+	return struct{}{}, file.Save(s.Dir, b)
 }

@@ -45,14 +45,7 @@ func (l *Loop) Retry(ctx context.Context, err error) bool {
 		return false
 	}
 	l.Blocked(err)
-	pause := time.NewTimer(min(minPause<<min(max(l.failures-quickRetries, 0), 8), maxPause))
-	defer pause.Stop()
-	select {
-	case <-pause.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return Sleep(ctx, min(minPause<<min(max(l.failures-quickRetries, 0), 8), maxPause))
 }
 
 // Progress reports that the task made progress, has no work, or has ended. It takes no lock unless the task was blocked.

@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"edged/internal/backup"
+	"edged/internal/env"
 	"edged/internal/split"
 	"edged/metadata"
 	"edged/record"
@@ -89,7 +90,7 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 	err = storage.Fill(o.DataDir, o.FS, id, func(to *storage.Store) ([]string, error) {
 		err := errors.Join(r.resetAges(), r.write(to, id.Node))
 		if err == nil {
-			err = split.Dir{FS: o.FS, Path: o.DataDir}.Restored(id.Cluster, r.split)
+			err = split.Restored(env.Dir{FS: o.FS, Path: o.DataDir}, id.Cluster, r.split)
 		}
 		res.Lines = r.report()
 		r.begin("checking the new store")

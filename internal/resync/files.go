@@ -5,11 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 
+	"edged/internal/env"
 	"edged/internal/lineage"
-	"edged/internal/split"
 	"edged/record"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -42,20 +41,16 @@ func unseal(b []byte) ([]byte, error) {
 	return nil, errors.New("its checksum is wrong")
 }
 
-func readSealed(dir split.Dir, name string) ([]byte, error) {
-	f, err := dir.FS.Open(dir.FS.PathJoin(dir.Path, name))
+func readSealed(dir env.Dir, name string) ([]byte, error) {
+	b, err := dir.Read(name, maxFileBytes)
 	if err != nil {
-		return nil, err
-	}
-	b, err := io.ReadAll(io.LimitReader(f, maxFileBytes))
-	if err := errors.Join(err, f.Close()); err != nil {
 		return nil, err
 	}
 	return unseal(b)
 }
 
 // load returns a node's state. After an error it is that of a node without a history.
-func load(dir split.Dir, node record.NodeID) (state, error) {
+func load(dir env.Dir, node record.NodeID) (state, error) {
 	s := newState(node)
 	b, err := readSealed(dir, stateFile)
 	if err == nil {
@@ -74,7 +69,7 @@ func load(dir split.Dir, node record.NodeID) (state, error) {
 	return s, nil
 }
 
-func writeProgress(dir split.Dir, table []byte) error {
+func writeProgress(dir env.Dir, table []byte) error {
 	f, err := dir.FS.OpenReadWrite(dir.FS.PathJoin(dir.Path, progressFile), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"edged/internal/env"
 	"edged/internal/lineage"
-	"edged/internal/split"
 	"edged/record"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -71,7 +71,7 @@ func TestBegin_keepsAFloorUntilItsReplicaHasReachedIt(t *testing.T) {
 }
 
 func TestLoad_takesTheProgressAndNoFlippedBit(t *testing.T) {
-	dir, s := split.Dir{FS: vfs.NewMem()}, newState(1)
+	dir, s := env.Dir{FS: vfs.NewMem()}, newState(1)
 	s.Seen[2] = lineage.Lineage{Runs: []lineage.Run{{ID: 7, End: 100}}}
 	b, err := json.Marshal(s)
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/env"
 	"edged/internal/lineage"
 	"edged/internal/parts"
 	"edged/internal/progress"
-	"edged/internal/split"
 	"edged/node/cluster"
 	"edged/partition"
 	"edged/record"
@@ -55,7 +55,7 @@ type Node interface {
 // Config is what a Tracker works with.
 type Config struct {
 	Node     Node
-	Dir      split.Dir
+	Dir      env.Dir
 	Identity *storage.IdentityFile
 	Boot     record.BootID
 	View     *cluster.View

@@ -22,7 +22,9 @@ import (
 	"log/slog"
 	"time"
 
+	"edged/internal/env"
 	"edged/internal/keep"
+	"edged/internal/progress"
 	"edged/internal/unread"
 	"edged/metadata"
 	"edged/node/board"
@@ -87,8 +89,8 @@ type Config struct {
 	Board  *board.Board // its Clock and Events must be set
 	Losses *unread.Counter
 	Logger *slog.Logger
-	// Dir holds the arrival times of records and the age of tombstones. If it is empty, neither is saved.
-	Dir string
+	// Dir holds the arrival times of records and the age of tombstones.
+	Dir env.Dir
 	// Started is when the process started, and Wall is the wall clock.
 	Started time.Time
 	Wall    func() time.Time
@@ -126,10 +128,12 @@ func New(ctx context.Context, cfg Config) *Manager {
 	for _, g := range cfg.Store.Groups() {
 		ends[g.Group] = g.NextOffset
 	}
+	ages := board.OpenAges("", ends)
+	env.Attach(ages, cfg.Dir)
 	m := &Manager{
 		losses: cfg.Losses,
 		ctx:    ctx, node: cfg.Node, peers: cfg.Peers, view: cfg.View, store: cfg.Store, board: cfg.Board, log: cfg.Logger,
-		started: cfg.Started, wall: cfg.Wall, ages: board.OpenAges(cfg.Dir, ends),
+		started: cfg.Started, wall: cfg.Wall, ages: ages,
 		growth: growth{of: map[record.GroupID][2]sizeSample{}}, appends: growth{of: map[record.GroupID][2]sizeSample{}},
 		warnings: warnings{of: map[string]warning{}},
 	}
@@ -144,12 +148,6 @@ func (m *Manager) SaveArrivals(force bool) error {
 
 // sleep waits for d. An error means that the node stops.
 func (m *Manager) sleep(d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-m.ctx.Done():
-		return m.ctx.Err()
-	}
+	progress.Sleep(m.ctx, d)
+	return m.ctx.Err()
 }

@@ -2,17 +2,12 @@ package retention
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
+	"edged/internal/env"
 	"edged/metadata"
-	"edged/node/board"
 	"edged/partition"
 	"edged/record"
 )
@@ -37,58 +32,43 @@ func (a tombstoneAge) advance(uptime time.Duration, retentionMs int64, compacted
 	return a
 }
 
-const (
-	tombstonesFile    = "deletions.json"
-	maxTombstonesFile = 4 << 20
-	// firstSave is the pause before the first save. Each later pause is twice as long, so an idle node hardly writes,
-	// and a power cut loses half of a run's uptime at most.
-	firstSave = time.Minute
-)
+var tombstonesFile = env.File[map[record.GroupID]tombstoneAge]{Name: "deletions.json", MaxBytes: 4 << 20}
+
+// firstSave is the pause before the first save. Each later pause is twice as long, so an idle node hardly writes,
+// and a power cut loses half of a run's uptime at most.
+const firstSave = time.Minute
 
 // tombstones holds the ages of all groups, and saves them.
 type tombstones struct {
 	of    map[record.GroupID]tombstoneAge
-	file  string        // empty: nothing is saved
+	dir   env.Dir
 	saved time.Duration // the uptime at the last save
 }
 
 // openTombstones reads what the previous run has saved in dir. Without a valid file, aging starts again.
-func openTombstones(dir string) *tombstones {
-	t := &tombstones{of: map[record.GroupID]tombstoneAge{}}
-	if dir == "" {
-		return t
-	}
-	t.file = filepath.Join(dir, tombstonesFile)
-	var saved map[record.GroupID]tombstoneAge
-	if b, err := board.ReadFile(t.file, maxTombstonesFile); err == nil && json.Unmarshal(b, &saved) == nil {
-		maps.Copy(t.of, saved)
-	}
+func openTombstones(dir env.Dir) *tombstones {
+	t := &tombstones{of: map[record.GroupID]tombstoneAge{}, dir: dir}
+	saved, _ := tombstonesFile.Load(dir)
+	maps.Copy(t.of, saved)
 	return t
 }
 
 // save writes the ages of the groups that have tombstones, if that is due or forced. Without any it removes the file.
 func (t *tombstones) save(uptime time.Duration, force bool, hasTombstones func(record.GroupID) bool) error {
-	if t.file == "" || !force && uptime < 2*t.saved+firstSave {
+	if !force && uptime < 2*t.saved+firstSave {
 		return nil
 	}
 	t.saved = uptime
 	maps.DeleteFunc(t.of, func(g record.GroupID, _ tombstoneAge) bool { return !hasTombstones(g) })
 	if len(t.of) == 0 {
-		if err := os.Remove(t.file); !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return nil
+		return tombstonesFile.Remove(t.dir)
 	}
 	ages := maps.Clone(t.of)
 	for g, a := range ages {
 		a.Since -= uptime
 		ages[g] = a
 	}
-	b, err := json.Marshal(ages)
-	if err != nil {
-		return err
-	}
-	return board.ReplaceFile(t.file, b)
+	return tombstonesFile.Save(t.dir, ages)
 }
 
 // SaveTombstones saves the age of tombstones now. It waits for a sweep that is under way.

@@ -2,9 +2,11 @@ package retention
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
+	"edged/internal/env"
 	"edged/record"
 )
 
@@ -26,7 +28,7 @@ func TestTombstoneAge_expiresAfterTheRetention(t *testing.T) {
 // The pauses between two writes of an idle node grow, and without tombstones it writes nothing.
 func TestTombstones_idleNodesHardlyWrite(t *testing.T) {
 	dir := t.TempDir()
-	ts := openTombstones(dir)
+	ts := openTombstones(env.OnDisk(dir))
 	for _, step := range []struct {
 		uptime     time.Duration
 		has, wrote bool
@@ -34,15 +36,15 @@ func TestTombstones_idleNodesHardlyWrite(t *testing.T) {
 		{firstSave - 1, true, false}, {firstSave, true, true}, {3*firstSave - 1, true, false}, {3 * firstSave, true, true},
 		{7 * firstSave, false, false},
 	} {
-		_ = os.Remove(ts.file)
+		_ = os.Remove(filepath.Join(dir, tombstonesFile.Name))
 		ts.of[1] = tombstoneAge{Clean: 5}
 		if err := ts.save(step.uptime, false, func(record.GroupID) bool { return step.has }); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := os.Stat(ts.file); (err == nil) != step.wrote {
+		if _, err := os.Stat(filepath.Join(dir, tombstonesFile.Name)); (err == nil) != step.wrote {
 			t.Errorf("%+v: %v", step, err)
 		}
-		if got := openTombstones(dir).of[1]; step.wrote && got != (tombstoneAge{Clean: 5, Since: -step.uptime}) {
+		if got := openTombstones(env.OnDisk(dir)).of[1]; step.wrote && got != (tombstoneAge{Clean: 5, Since: -step.uptime}) {
 			t.Errorf("%+v: the next run reads %+v", step, got)
 		}
 	}

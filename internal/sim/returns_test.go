@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/env"
 	"edged/internal/split"
 	"edged/record"
 )
@@ -103,7 +104,7 @@ func (r *scriptRun) checkStranded(left *machine, lost []*machine, acked int) {
 			}
 		}
 		most = max(most, lacking)
-		stop, err := split.Dir{FS: m.mem, Path: dataDir}.Stop()
+		stop, err := split.Stopped(env.Dir{FS: m.mem, Path: dataDir})
 		if err != nil || stop == nil || stop.Records != int64(lacking) || lacking > 0 && !strings.Contains(said, fmt.Sprintf("holds %d record", lacking)) {
 			r.fail(lawStranded, "%s has %d such records, and has stored %+v, %v; the survivor says: %s", m.name, lacking, stop, err, said)
 		}

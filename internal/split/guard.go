@@ -2,12 +2,15 @@ package split
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"reflect"
 	"slices"
 	"sync/atomic"
 
 	"edged/internal/admin"
+	"edged/internal/env"
 	"edged/metadata"
 	"edged/record"
 	"edged/storage"
@@ -31,7 +34,7 @@ type Node interface {
 // Guard owns the files of one node. Its methods are safe for concurrent use.
 type Guard struct {
 	node  Node
-	dir   Dir
+	dir   env.Dir
 	store *storage.Store
 	self  record.NodeID
 
@@ -47,23 +50,23 @@ type Guard struct {
 }
 
 // Open reads the files of a node. An error means that the node must not start.
-func Open(node Node, dir Dir, store *storage.Store, id storage.Identity) (*Guard, error) {
+func Open(node Node, dir env.Dir, store *storage.Store, id storage.Identity) (*Guard, error) {
 	g := &Guard{node: node, dir: dir, store: store, self: id.Node,
 		lock: make(chan struct{}, 1), wakeup: make(chan struct{}, 1), suspects: make(chan string, maxContacts)}
-	l := new(ledger)
-	if err := dir.read(splitsFile, l); err != nil {
+	l, err := splitsFile.Load(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		node.Event(err.Error() + "; the records of a former node that returns may not be counted")
-		l = new(ledger)
-	} else if l.Cluster != id.Cluster {
-		l = new(ledger)
 	}
-	g.ledger.Store(l)
+	if l.Cluster != id.Cluster {
+		l = ledger{}
+	}
+	g.ledger.Store(&l)
 	g.firstRun = id.BootCounter == 1
-	switch s, err := dir.Stop(); {
+	switch s, err := Stopped(dir); {
 	case err != nil:
 		return nil, fmt.Errorf("this node was removed or refused, and %w; move %s away to join as a new node", err, dir.Path)
 	case s != nil && s.Node != id.Node:
-		return g, dir.FS.Remove(dir.FS.PathJoin(dir.Path, stoppedFile))
+		return g, stoppedFile.Remove(dir)
 	case !faultForgetRemoval:
 		g.stop.Store(s)
 	}
@@ -80,7 +83,7 @@ func (g *Guard) updateLedger(change func(*ledger)) error {
 		return nil
 	}
 	l.Cluster = g.node.Self().Cluster
-	if err := g.write(splitsFile, l); err != nil {
+	if err := save(g.dir, splitsFile, *l); err != nil {
 		return err
 	}
 	g.ledger.Store(l)
@@ -99,22 +102,13 @@ func (g *Guard) updateStop(change func(*Stop)) {
 	if change(s); reflect.DeepEqual(s, old) {
 		return
 	}
-	if err := g.write(stoppedFile, s); err != nil {
+	if err := save(g.dir, stoppedFile, s); err != nil {
 		g.node.Event("this node cannot store that it has stopped permanently, so do not start it again: " + err.Error())
 	}
 	g.stop.Store(s)
 	if old == nil {
 		g.node.Halt(s)
 	}
-}
-
-// write uses the room of the store's reserve on a full disk.
-func (g *Guard) write(name string, content any) error {
-	if g.dir.write(name, content) == nil {
-		return nil
-	}
-	storage.GiveUpReserve(g.dir.Path, g.dir.FS, maxFileBytes)
-	return g.dir.write(name, content)
 }
 
 // Record adds to the history durably. Run passes it on to the other members.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/env"
 	"edged/metadata"
 	"edged/record"
 	"edged/storage"
@@ -43,12 +44,12 @@ func open(t *testing.T, cluster byte, members ...record.NodeID) *fakeNode {
 	for _, id := range members {
 		f.party.Members = append(f.party.Members, Member{Node: id})
 	}
-	dir := Dir{FS: vfs.NewMem(), Path: "data"}
+	dir := env.Dir{FS: vfs.NewMem(), Path: "data"}
 	store, err := storage.Open(dir.Path, dir.FS, storage.Options{})
 	must(t, err)
 	t.Cleanup(func() { must(t, store.Close()) })
 	if cluster == 2 {
-		must(t, dir.Restored(f.party.Cluster, Split{Cluster: record.ClusterID{1}, Complete: true}))
+		must(t, Restored(dir, f.party.Cluster, Split{Cluster: record.ClusterID{1}, Complete: true}))
 	}
 	f.Guard, err = Open(f, dir, store, storage.Identity{Node: members[0], Cluster: f.party.Cluster, BootCounter: 1})
 	must(t, err)

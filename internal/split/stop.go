@@ -57,7 +57,7 @@ func (s *Stop) Text(dir string) string {
 	what := fmt.Sprintf("node %d was permanently removed from its cluster", s.Node)
 	if v := s.Verdict; v != nil && v.isRestore() {
 		what += fmt.Sprintf(", which was restored from a backup and runs on %.64q at %.64s (if that was only a trial, stop it and delete %s/%s)",
-			v.By.Name, v.By.Addr, dir, stoppedFile)
+			v.By.Name, v.By.Addr, dir, stoppedFile.Name)
 	}
 	if s.Records > 0 {
 		return fmt.Sprintf("%s. %sThen move %s away to join as a new node", what, save, dir)

@@ -1,12 +1,12 @@
 package board
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
 	"sync"
 	"time"
 
+	"edged/internal/env"
 	"edged/units"
 )
 
@@ -16,8 +16,12 @@ const (
 	stepGrace         = time.Hour       // after a large step nothing is deleted by age for so long
 	largeStep         = time.Minute
 	clockSaveInterval = 10 * time.Minute
-	clockFile         = "clock.json"
 )
+
+// storedClock is the last trusted time.
+type storedClock struct{ Trusted time.Time }
+
+var clockFile = env.File[storedClock]{Name: "clock.json", MaxBytes: 4 << 10}
 
 // EarliestTime is before any time at which edged can run. A clock that shows an earlier one was never set.
 var EarliestTime = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -28,7 +32,7 @@ var EarliestTime = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
 type Clock struct {
 	wall   func() time.Time
 	synced func() (bool, string) // reports whether the wall clock is synchronised, and why
-	path   string                // file with the last trusted time; empty: none
+	dir    env.Dir
 
 	mu         sync.Mutex
 	always     bool          // the clock counts as right whatever synced reports
@@ -53,17 +57,17 @@ type stampedRange struct {
 
 // NewClock returns the clock of a process that has just started. dir holds the state of earlier runs; it may be "".
 func NewClock(wall func() time.Time, synced func() (bool, string), always bool, built time.Time, dir string) *Clock {
-	c := &Clock{wall: wall, synced: synced, always: always, path: inDir(dir, clockFile), floor: EarliestTime}
+	c := &Clock{wall: wall, synced: synced, always: always, floor: EarliestTime}
 	if built.After(c.floor) {
 		c.floor = built
 	}
-	var stored struct{ Trusted time.Time }
-	if c.path != "" {
-		if b, err := ReadFile(c.path, 4<<10); err == nil && json.Unmarshal(b, &stored) == nil {
-			c.last = stored.Trusted
-		}
-	}
+	c.attach(env.OnDisk(dir))
 	return c
+}
+
+func (c *Clock) attach(dir env.Dir) {
+	stored, _ := clockFile.Load(dir) // without it the build time is the only bound
+	c.dir, c.last = dir, stored.Trusted
 }
 
 // Look checks the wall clock: it detects steps against age, the process uptime, and updates the trust. It returns
@@ -187,15 +191,11 @@ func (c *Clock) Status() (trusted bool, text string) {
 func (c *Clock) Save(atOnce bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.path == "" || !c.trusted || !atOnce && c.uptime-c.saved < clockSaveInterval {
+	if !c.trusted || !atOnce && c.uptime-c.saved < clockSaveInterval {
 		return nil
 	}
 	c.saved = c.uptime
-	b, err := json.Marshal(struct{ Trusted time.Time }{c.wall().UTC().Truncate(time.Second)})
-	if err != nil {
-		return err
-	}
-	return ReplaceFile(c.path, append(b, '\n'))
+	return clockFile.Save(c.dir, storedClock{c.wall().UTC().Truncate(time.Second)})
 }
 
 // timesyncFile exists once systemd-timesyncd has set the clock since the boot.

@@ -97,7 +97,7 @@ func TestClock_jumpsForwardsAndBack(t *testing.T) {
 // A clock that shows an earlier time than the last trusted one of the run before is wrong.
 func TestClock_theLastRunIsTheFloor(t *testing.T) {
 	dir := t.TempDir()
-	path := filepath.Join(dir, clockFile)
+	path := filepath.Join(dir, clockFile.Name)
 	f := newFakeClock(t, aDay, true, dir)
 	if err := f.Save(true); err != nil || fileExists(path) {
 		t.Errorf("a clock that is not trusted yet was saved: %v", err)

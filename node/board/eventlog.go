@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"edged/internal/env"
 )
 
 // Bounds of the event log.
@@ -62,8 +64,8 @@ type Event struct {
 // this file is what is left after a power cut. It is written as a whole, once a minute at most and only if there is a
 // new event, so that it hardly wears the card. Refusals alone are written once an hour at most.
 type EventLog struct {
-	path string // empty: memory only
-	now  func() time.Time
+	dir env.Dir
+	now func() time.Time
 
 	saving sync.Mutex // held during the file write instead of mu, so that Add does not wait for the disk
 
@@ -79,13 +81,16 @@ type EventLog struct {
 // OpenEventLog reads the events that the previous run saved in dir, and skips unreadable ones. With dir "" the log is
 // in memory only.
 func OpenEventLog(dir string, now func() time.Time) *EventLog {
-	l := &EventLog{path: inDir(dir, eventsFile), now: now, added: make(chan struct{})}
-	if l.path == "" {
-		return l
-	}
-	text, err := ReadFile(l.path, maxEventsFile)
+	l := &EventLog{now: now, added: make(chan struct{})}
+	l.attach(env.OnDisk(dir))
+	return l
+}
+
+func (l *EventLog) attach(dir env.Dir) {
+	l.dir = dir
+	text, err := dir.Read(eventsFile, maxEventsFile)
 	if err != nil {
-		return l
+		return
 	}
 	for line := range bytes.Lines(text) {
 		var e Event
@@ -98,7 +103,6 @@ func OpenEventLog(dir string, now func() time.Time) *EventLog {
 	// events that reuse them.
 	l.seq += maxUnsaved
 	l.saved = l.seq
-	return l
 }
 
 // Add adds an event. A repeat of the same text only raises its count.
@@ -178,7 +182,7 @@ func (l *EventLog) Save(atOnce bool) error {
 	if err != nil {
 		return err
 	}
-	if err := ReplaceFile(l.path, text); err != nil {
+	if err := l.dir.Replace(eventsFile, text); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -195,7 +199,7 @@ func (l *EventLog) snapshot(atOnce bool) (events []Event, seq int64, due bool) {
 	if l.urgent > l.saved {
 		every = eventsEvery
 	}
-	if l.path == "" || l.saved == l.seq || !atOnce && time.Since(l.wrote) < every {
+	if l.saved == l.seq || !atOnce && time.Since(l.wrote) < every {
 		return nil, 0, false
 	}
 	l.wrote = time.Now()

@@ -1,19 +1,19 @@
 package board
 
 import (
-	"encoding/json"
 	"time"
 
+	"edged/internal/env"
 	"edged/record"
 )
 
 const (
 	// agePoints bounds the points of one partition. Retention by time is late by a 32nd at most.
 	agePoints        = 32
-	agesFile         = "arrivals.json"
 	agesSaveInterval = 6 * time.Hour
-	maxAgesFile      = 32 << 20
 )
+
+var agesFile = env.File[storedAges]{Name: "arrivals.json", MaxBytes: 32 << 20}
 
 // Ages samples the log end offset of each partition against the monotonic clock. A record after a sample arrived later
 // than the sample, whatever the wall clocks of clients and of this node show. One goroutine owns Ages.
@@ -22,7 +22,7 @@ const (
 // Otherwise records are retained for longer.
 type Ages struct {
 	of      map[record.GroupID]*partitionAges
-	path    string // empty: none
+	dir     env.Dir
 	saved   time.Duration
 	written time.Time // when the previous run saved, by a trusted clock; zero if unknown or after AddDowntime
 }
@@ -51,24 +51,27 @@ type storedPartition struct {
 // OpenAges reads what the previous run saved in dir. ends has the next offset of each partition. Records after the last
 // sample count as having arrived now. Without a file the age of all records is unknown.
 func OpenAges(dir string, ends map[record.GroupID]record.Offset) *Ages {
-	a := &Ages{of: make(map[record.GroupID]*partitionAges, len(ends)), path: inDir(dir, agesFile), saved: -agesSaveInterval}
-	var stored storedAges
-	b, err := ReadFile(a.path, maxAgesFile)
-	known := err == nil && json.Unmarshal(b, &stored) == nil
-	a.written = stored.Written
+	a := &Ages{of: make(map[record.GroupID]*partitionAges, len(ends)), saved: -agesSaveInterval}
 	for g, end := range ends {
-		p := &partitionAges{before: end}
-		if known {
-			k := stored.Of[g]
-			p.before = min(k.Before, end)
-			for _, q := range k.Points[:min(len(k.Points), agePoints-1)] {
-				p.points = append(p.points, agePoint{-time.Duration(q[0]) * time.Second, min(record.Offset(q[1]), end)})
-			}
-			p.points = append(p.points, agePoint{0, end})
-		}
-		a.of[g] = p
+		a.of[g] = &partitionAges{before: end}
 	}
+	a.attach(env.OnDisk(dir))
 	return a
+}
+
+func (a *Ages) attach(dir env.Dir) {
+	stored, err := agesFile.Load(dir)
+	if a.dir, a.written = dir, stored.Written; err != nil {
+		return
+	}
+	for g, p := range a.of {
+		k, end := stored.Of[g], p.before
+		p.before = min(k.Before, end)
+		for _, q := range k.Points[:min(len(k.Points), agePoints-1)] {
+			p.points = append(p.points, agePoint{-time.Duration(q[0]) * time.Second, min(record.Offset(q[1]), end)})
+		}
+		p.points = append(p.points, agePoint{0, end})
+	}
 }
 
 // AddDowntime adds the time between the previous run and this one to the ages from earlier runs. wall is the time of a
@@ -91,7 +94,7 @@ func (a *Ages) AddDowntime(wall time.Time, now time.Duration) {
 // Save writes the ages for the next run. Unless atOnce is set it writes at most every 6 hours: after a crash, newer
 // records are merely retained for longer. wall is the zero time if the clock is not trusted.
 func (a *Ages) Save(now time.Duration, wall time.Time, atOnce bool) error {
-	if a.path == "" || !atOnce && now-a.saved < agesSaveInterval {
+	if !atOnce && now-a.saved < agesSaveInterval {
 		return nil
 	}
 	a.saved = now
@@ -103,11 +106,7 @@ func (a *Ages) Save(now time.Duration, wall time.Time, atOnce bool) error {
 		}
 		stored.Of[g] = k
 	}
-	b, err := json.Marshal(stored)
-	if err != nil {
-		return err
-	}
-	return ReplaceFile(a.path, b)
+	return agesFile.Save(a.dir, stored)
 }
 
 // Note samples the end of a partition's log. now is the process uptime, and retention is in ms.

@@ -1,7 +1,6 @@
 package board
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,10 +8,11 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"edged/internal/env"
 )
 
 const (
-	wearFile         = "wear.json"
 	wearEvery        = 10 * time.Minute
 	wearSaveInterval = 6 * time.Hour
 	wearSamples      = 145       // one day of intervals, plus one
@@ -20,11 +20,13 @@ const (
 	sectorBytes      = 512       // in /sys/.../stat, whatever the sectors of the disk are
 )
 
+var wearFile = env.File[storedWear]{Name: "wear.json", MaxBytes: 4 << 10}
+
 // Wear counts the bytes written to the card. It uses the block device's counters, which include other programs' writes,
 // because those wear the same card. Without such counters it uses the store's own.
 type Wear struct {
 	stat string // sysfs file with the device's counters; empty: none
-	path string // file with the sum of all runs; empty: none
+	dir  env.Dir
 	own  func() (written, payload int64)
 
 	mu         sync.Mutex
@@ -59,16 +61,16 @@ type WearFigures struct {
 // card's rated endurance in bytes, or 0. own returns the bytes that the store has written, and the bytes of log entries
 // among them. dir "" is on no device.
 func OpenWear(root, dir string, tbw int64, own func() (written, payload int64)) *Wear {
-	w := &Wear{stat: deviceStat(root, dir), path: inDir(dir, wearFile), own: own, tbw: tbw, saved: time.Now()}
-	var stored storedWear
-	if w.path != "" {
-		if b, err := ReadFile(w.path, 4<<10); err == nil && json.Unmarshal(b, &stored) == nil {
-			w.before, w.lostWrites = max(stored.Written, 0), stored.Lies
-		}
-	}
+	w := &Wear{stat: deviceStat(root, dir), own: own, tbw: tbw, saved: time.Now()}
+	w.attach(env.OnDisk(dir))
 	w.first = w.device()
 	w.samples = []wearSample{{}}
 	return w
+}
+
+func (w *Wear) attach(dir env.Dir) {
+	stored, _ := wearFile.Load(dir) // without it the sum begins again
+	w.dir, w.before, w.lostWrites = dir, max(stored.Written, 0), stored.Lies
 }
 
 // deviceStat returns the sysfs stat file of the device that holds a directory, or "". For a disk partition it returns
@@ -173,9 +175,6 @@ func (w *Wear) Figures(age time.Duration) WearFigures {
 // Save writes the sum and the mark of distrust for the next run. Unless atOnce is set it does so every 6 hours at most,
 // and only after a mebibyte.
 func (w *Wear) Save(atOnce bool) error {
-	if w.path == "" {
-		return nil
-	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	atOnce = atOnce || w.saved.IsZero()
@@ -187,9 +186,5 @@ func (w *Wear) Save(atOnce bool) error {
 		return nil
 	}
 	w.saved = time.Now()
-	b, err := json.Marshal(storedWear{w.before + written, w.lostWrites})
-	if err != nil {
-		return err
-	}
-	return ReplaceFile(w.path, append(b, '\n'))
+	return wearFile.Save(w.dir, storedWear{w.before + written, w.lostWrites})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/progress"
 	"edged/record"
 )
 
@@ -240,7 +241,7 @@ func (p proxy) follow(ctx context.Context, topic string, partition int32, here f
 				}
 			}
 		}
-		if time.Since(began) > leaderRetryTimeout || !sleep(ctx, leaderRetryPause) {
+		if time.Since(began) > leaderRetryTimeout || !progress.Sleep(ctx, leaderRetryPause) {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/progress"
 	"edged/record"
 )
 
@@ -85,7 +86,7 @@ func (f *fetchOp) findEnds(queries []*endQuery) {
 			carry.fetched = true
 			return
 		}
-		if !retry || !sleep(ctx, leaderRetryPause) {
+		if !retry || !progress.Sleep(ctx, leaderRetryPause) {
 			break
 		}
 	}
@@ -160,15 +161,5 @@ func (c *conn) askEnds(ctx context.Context, leader record.NodeID, isolation int8
 				q.end, q.err = OffsetResult{Offset: record.Offset(p.Offset), Epoch: record.Epoch(p.LeaderEpoch)}, kerr.ErrorForCode(p.ErrorCode)
 			}
 		}
-	}
-}
-
-// sleep waits, and reports whether ctx outlasted that.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

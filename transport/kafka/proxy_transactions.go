@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/progress"
 	"edged/record"
 )
 
@@ -68,7 +69,7 @@ func (q *call) relayOnce(find findNode, key string, frame []byte) kmsg.Response 
 func (q *call) followCoordinator(find findNode, key string, frame []byte) kmsg.Response {
 	for began := time.Now(); ; {
 		resp := q.relayOnce(find, key, frame)
-		if !namesAnotherCoordinator(firstCode(resp)) || time.Since(began) > leaderRetryTimeout || !sleep(q.conn.ctx, leaderRetryPause) {
+		if !namesAnotherCoordinator(firstCode(resp)) || time.Since(began) > leaderRetryTimeout || !progress.Sleep(q.conn.ctx, leaderRetryPause) {
 			return resp
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"edged/internal/progress"
 	"edged/record"
 )
 
@@ -202,7 +203,7 @@ func (l *link) afterLoss() (c *conn, refused bool) {
 	dials := l.dials() && l.backoff.ready()
 	for pause := minProbePause; ; pause *= 2 {
 		c, err := l.probe(ctx, addr, dials)
-		if !cutOff(err) || !sleep(ctx, pause) {
+		if !cutOff(err) || !progress.Sleep(ctx, pause) {
 			l.failed(addr, err)
 			return c, isRefused(err)
 		}
@@ -227,17 +228,6 @@ func (l *link) probe(ctx context.Context, addr string, dials bool) (*conn, error
 // cutOff reports whether the peer accepted the connection and closed it without an answer.
 func cutOff(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // knock announces this node to the dialing side, and so probes it. The channel delivers the result, at the latest when
