@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"edged/internal/filter"
 )
 
 // maxName bounds a user's name, in bytes; see metadata.
@@ -103,23 +105,19 @@ var checked = map[Kind][]Operation{
 }
 
 // checkFilter returns an error for a filter that no MQTT topic is ever compared with, or can match.
-func checkFilter(filter string) error {
-	levels := strings.Split(filter, "/")
+func checkFilter(name string) error {
+	levels := strings.Split(name, "/")
 	switch {
-	case !utf8.ValidString(filter):
+	case !utf8.ValidString(name):
 		return errors.New("a filter has to be valid UTF-8")
 	case len(levels) > 1 && levels[0] == "$kafka":
-		return fmt.Errorf("rules on %.80q have no effect: $kafka/TOPIC/KEY follows the rules on the whole topic; name TOPIC instead", filter)
+		return fmt.Errorf("rules on %.80q have no effect: $kafka/TOPIC/KEY follows the rules on the whole topic; name TOPIC instead", name)
 	case len(levels) > 1 && levels[0] == "$share":
-		return fmt.Errorf("rules on %.80q have no effect: $share/NAME/FILTER follows the rules on FILTER; name that instead", filter)
-	}
-	for i, l := range levels {
-		switch {
-		case l == "*":
-			return fmt.Errorf("* is no wildcard in the MQTT filter %.80q; use + for one level, or # for all that follow", filter)
-		case len(l) > 1 && strings.ContainsAny(l, "+#"), l == "#" && i < len(levels)-1:
-			return fmt.Errorf("%.80q is not a valid MQTT filter: + and # stand alone in a level, and # comes last", filter)
-		}
+		return fmt.Errorf("rules on %.80q have no effect: $share/NAME/FILTER follows the rules on FILTER; name that instead", name)
+	case slices.Contains(levels, "*"):
+		return fmt.Errorf("* is no wildcard in the MQTT filter %.80q; use + for one level, or # for all that follow", name)
+	case !filter.Valid(name):
+		return fmt.Errorf("%.80q is not a valid MQTT filter: + and # stand alone in a level, and # comes last", name)
 	}
 	return nil
 }

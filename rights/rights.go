@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sort"
 	"strings"
+
+	"edged/internal/filter"
 )
 
 // Operation is what a client wants to do. The numbers are Kafka's.
@@ -288,7 +290,7 @@ func (o Operation) implies(op Operation) bool {
 func (r *Rule) covers(who Who, name string) bool {
 	switch {
 	case r.Kind == Message:
-		return covers(r.filter(who), name)
+		return r.filter(who).Covers(filter.Parse(name))
 	case r.Prefix:
 		return strings.HasPrefix(name, r.Name)
 	}
@@ -298,7 +300,7 @@ func (r *Rule) covers(who Who, name string) bool {
 // touches reports whether a rule is about some of what a name stands for.
 func (r *Rule) touches(who Who, name string) bool {
 	if r.Kind == Message {
-		return overlaps(r.filter(who), strings.Split(name, "/"))
+		return r.filter(who).OverlapsIgnoringDollar(filter.Parse(name))
 	}
 	return r.covers(who, name)
 }

@@ -2,7 +2,6 @@ package rights
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"edged/internal/leak"
@@ -159,7 +158,7 @@ func FuzzCovers(f *testing.F) {
 	f.Add("plant/+/temp", "plant/#")
 	f.Fuzz(func(t *testing.T, rule, name string) {
 		r := Rule{Kind: Message, Name: rule}
-		if covers(r.filter(bob), name) && !strings.HasPrefix(name, "$") && !overlaps(r.filter(bob), strings.Split(name, "/")) {
+		if r.covers(bob, name) && !r.touches(bob, name) {
 			t.Errorf("%q covers %q without touching it", rule, name)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/filter"
 	"edged/transport/mqtt"
 )
 
@@ -69,28 +70,11 @@ type inbox struct {
 // once for each subscription.
 func (rs Rules) filters() (out []string) {
 	for _, r := range rs {
-		if f := r.RemoteFilter(); !slices.ContainsFunc(out, func(wide string) bool { return includes(wide, f) }) {
-			out = append(slices.DeleteFunc(out, func(narrow string) bool { return includes(f, narrow) }), f)
+		if f := r.RemoteFilter(); !slices.ContainsFunc(out, func(wide string) bool { return filter.Covers(wide, f) }) {
+			out = append(slices.DeleteFunc(out, func(narrow string) bool { return filter.Covers(f, narrow) }), f)
 		}
 	}
 	return out
-}
-
-// includes reports whether one filter matches all that another does.
-func includes(wide, narrow string) bool {
-	if strings.HasPrefix(wide, "$") != strings.HasPrefix(narrow, "$") {
-		return false
-	}
-	w, n := strings.Split(wide, "/"), strings.Split(narrow, "/")
-	for i, level := range w {
-		if level == "#" {
-			return true
-		}
-		if i >= len(n) || n[i] == "#" || level != "+" && level != n[i] {
-			return false
-		}
-	}
-	return len(w) == len(n)
 }
 
 // subscribe makes the session have the filters of the rules. It repeats none, because that would bring the retained

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/filter"
 	"edged/transport/mqtt"
 )
 
@@ -21,53 +22,28 @@ func (rs Rules) LogTopics(stored mqtt.Rules) (topics, gaps []string) {
 	return slices.Compact(topics), gaps
 }
 
-func logTopics(filter string, stored mqtt.Rules) (topics []string, gap string) {
-	if rest, direct := strings.CutPrefix(filter, "$kafka/"); direct {
+func logTopics(out string, stored mqtt.Rules) (topics []string, gap string) {
+	if rest, direct := strings.CutPrefix(out, "$kafka/"); direct {
 		topic, _, _ := strings.Cut(rest, "/")
 		if topic == "" || strings.ContainsAny(topic, "+#") || strings.HasPrefix(topic, "__") {
 			return nil, "sends nothing; after $kafka/ name one log topic that does not begin with __"
 		}
 		return []string{topic}, ""
 	}
-	if strings.HasPrefix(filter, "$SYS/") {
+	if strings.HasPrefix(out, "$SYS/") {
 		gap = "the node's own $SYS topics are not stored, so they are not sent"
 	}
-	levels := strings.Split(filter, "/")
 	for _, rule := range stored {
-		switch some, all := compare(strings.Split(rule.Filter, "/"), levels); {
-		case !some || strings.HasPrefix(filter, "$"): // no rule matches such a topic
+		switch {
+		case !filter.Overlaps(rule.Filter, out) || strings.HasPrefix(out, "$"): // no rule matches such a topic
 		case rule.Topic == mqtt.NoTopic:
 			gap = fmt.Sprintf("QoS 0 messages of %.80q are not sent, because mqtt-map does not store them; give them a log topic",
 				rule.Filter)
-		case all:
+		case filter.Covers(rule.Filter, out):
 			return append(topics, rule.Topic), gap
 		default:
 			topics = append(topics, rule.Topic)
 		}
 	}
 	return append(topics, mqtt.DefaultTopic), gap
-}
-
-// compare reports whether the filter outer matches some of the topics that inner matches, and whether it matches all.
-func compare(outer, inner []string) (some, all bool) {
-	all = true
-	for i, level := range outer {
-		switch {
-		case level == "#":
-			return true, all
-		case i == len(inner):
-			return false, false
-		case inner[i] == "#":
-			return true, false
-		case level == "+" || level == inner[i]:
-		case inner[i] == "+":
-			all = false
-		default:
-			return false, false
-		}
-	}
-	if len(inner) > len(outer) {
-		return inner[len(outer)] == "#", false
-	}
-	return true, all
 }

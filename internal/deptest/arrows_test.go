@@ -96,6 +96,7 @@ var arrows = []arrow{
 	{pkg: "internal/upgrade", may: []string{"record", "units"}, why: "it decides which features wait, and reaches its node through one interface"},
 	{pkg: "internal/confirm", may: []string{"internal/when", "terminal"}, why: "both commands warn and ask alike"},
 	{pkg: "internal/when", may: []string{"units"}, why: "it reads times, for commands and HTTP alike"},
+	{pkg: "internal/filter", why: "it is pure, and every package may import it"},
 	{pkg: "internal/fields", why: "it splits any value"},
 	{pkg: "internal/sheet", may: []string{"internal/fields"}, why: "it writes the same CSV for edgectl and HTTP"},
 	{pkg: "internal/secret", why: "every package may import it"},
@@ -109,7 +110,7 @@ var arrows = []arrow{
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/admin", "internal/env", "internal/feature", "internal/keep", "internal/lineage", "internal/loss", "internal/queue", "internal/secret", "internal/setting"}
+var extensions = []string{"internal/admin", "internal/env", "internal/feature", "internal/filter", "internal/keep", "internal/lineage", "internal/loss", "internal/queue", "internal/secret", "internal/setting"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.

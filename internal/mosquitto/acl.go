@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/filter"
 	"edged/rights"
 	"edged/transport/wire"
 )
@@ -84,35 +85,35 @@ func parseEntry(l Line, user string) (e aclEntry, why string, _ error) {
 	if e.Line = l; !e.isPattern() {
 		e.user = user
 	}
-	access, filter := cutWord(l.Value)
-	if filter == "" {
-		access, filter = "readwrite", access
+	access, topics := cutWord(l.Value)
+	if topics == "" {
+		access, topics = "readwrite", access
 	}
 	operations := map[string][]string{"read": {"read"}, "write": {"write"}, "readwrite": {"read", "write"}, "deny": {"read", "write"}}[access]
 	if operations == nil {
 		return e, "", l.errorf("%.40q is not read, write, readwrite or deny", access)
 	}
-	levels := strings.Split(filter, "/")
+	if !filter.Valid(topics) {
+		return e, "", l.errorf("%.80q is not a valid filter; a comment needs a line of its own", topics)
+	}
+	levels := strings.Split(topics, "/")
 	for i, level := range levels {
-		if len(level) > 1 && strings.ContainsAny(level, "+#") || level == "#" && i < len(levels)-1 {
-			return e, "", l.errorf("%.80q is not a valid filter; a comment needs a line of its own", filter)
-		}
 		// Dropping a deny rule would open topics, so it gets wider instead.
 		if access == "deny" && (level == "*" || !e.isPattern() && hasPlaceholder(level)) {
 			levels[i] = "+"
 		}
 	}
-	if wider := strings.Join(levels, "/"); wider != filter {
-		filter, why = wider, "edged cannot match this topic literally, and denies "+wider
+	if wider := strings.Join(levels, "/"); wider != topics {
+		topics, why = wider, "edged cannot match this topic literally, and denies "+wider
 	}
-	if !e.isPattern() && hasPlaceholder(filter) {
+	if !e.isPattern() && hasPlaceholder(topics) {
 		return e, "mosquitto replaces %u and %c only in a pattern, so this line is left out", nil
 	}
-	if err := (rights.Rule{User: rights.Everybody, Operation: rights.Read, Kind: rights.Message, Name: filter}).Check(); err != nil {
+	if err := (rights.Rule{User: rights.Everybody, Operation: rights.Read, Kind: rights.Message, Name: topics}).Check(); err != nil {
 		return e, err.Error(), nil
 	}
 	for _, op := range operations {
-		e.grants = append(e.grants, grant{deny: access == "deny", operation: op, filter: filter})
+		e.grants = append(e.grants, grant{deny: access == "deny", operation: op, filter: topics})
 	}
 	return e, why, nil
 }
@@ -128,7 +129,7 @@ func overriddenDenies(entries []aclEntry) (notes []Note) {
 			continue
 		}
 		i := slices.IndexFunc(entries, func(e aclEntry) bool {
-			return !e.isPattern() && len(e.grants) > 0 && !e.grants[0].deny && overlap(e.grants[0].filter, p.grants[0].filter)
+			return !e.isPattern() && len(e.grants) > 0 && !e.grants[0].deny && denyTouches(p.grants[0].filter, e.grants[0].filter)
 		})
 		if i >= 0 {
 			notes = append(notes, noteOf(p.Line, "in edged this also overrides the lines that allow these topics to one user, such as line %d", entries[i].Number))
@@ -137,34 +138,15 @@ func overriddenDenies(entries []aclEntry) (notes []Note) {
 	return notes
 }
 
-// overlap reports whether a topic can match two filters.
-func overlap(a, b string) bool {
-	x, y := strings.Split(a, "/"), strings.Split(b, "/")
-	for i := range min(len(x), len(y)) {
-		if x[i] == "#" || y[i] == "#" {
-			return true
-		}
-		if x[i] != y[i] && x[i] != "+" && y[i] != "+" && !hasPlaceholder(y[i]) {
-			return false
+// denyTouches reports whether a deny pattern matches some topics of an allowed filter, for any client.
+func denyTouches(pattern, allowed string) bool {
+	levels := filter.Parse(pattern)
+	for i, level := range levels {
+		if hasPlaceholder(level.Text) {
+			levels[i] = filter.Level{Kind: filter.Single}
 		}
 	}
-	return len(x) == len(y)
-}
-
-// covers reports whether all topics that match the filter narrow also match wide.
-func covers(wide, narrow string) bool {
-	w, n := strings.Split(wide, "/"), strings.Split(narrow, "/")
-	for i, level := range w {
-		switch {
-		case i == 0 && (level == "#" || level == "+") && strings.HasPrefix(narrow, "$"):
-			return false
-		case level == "#":
-			return true
-		case i >= len(n), n[i] == "#", level != "+" && level != n[i]:
-			return false
-		}
-	}
-	return len(w) == len(n)
+	return levels.OverlapsIgnoringDollar(filter.Parse(allowed))
 }
 
 // common returns grants that allow only what each of the lists allows.
@@ -172,7 +154,7 @@ func common(lists [][]grant) (out []grant) {
 	for _, g := range slices.Concat(lists...) {
 		lacksIt := func(list []grant) bool {
 			return !slices.ContainsFunc(list, func(o grant) bool {
-				return o == g || !o.deny && o.operation == g.operation && covers(o.filter, g.filter)
+				return o == g || !o.deny && o.operation == g.operation && filter.Covers(o.filter, g.filter)
 			})
 		}
 		if !slices.Contains(out, g) && (g.deny || len(lists) == 1 || !slices.ContainsFunc(lists, lacksIt)) {

@@ -3,6 +3,8 @@ package mqtt
 import (
 	"strings"
 	"unicode/utf8"
+
+	"edged/internal/filter"
 )
 
 // Bounds of topic names and filters. MQTT alone would allow 65,535 bytes, each of them a level.
@@ -30,38 +32,15 @@ func CheckTopic(topic string) error {
 }
 
 // CheckFilter returns an error for what is no topic filter.
-func CheckFilter(filter string) error {
-	if filter == "" || len(filter) > MaxTopicBytes || strings.Count(filter, "/") >= MaxTopicLevels || !ValidText(filter) {
-		return fault(BadFilter, "the filter %.80q is empty, not valid UTF-8 text, or has more than %d bytes or %d levels", filter, MaxTopicBytes, MaxTopicLevels)
+func CheckFilter(topicFilter string) error {
+	if topicFilter == "" || len(topicFilter) > MaxTopicBytes || strings.Count(topicFilter, "/") >= MaxTopicLevels || !ValidText(topicFilter) {
+		return fault(BadFilter, "the filter %.80q is empty, not valid UTF-8 text, or has more than %d bytes or %d levels", topicFilter, MaxTopicBytes, MaxTopicLevels)
 	}
-	levels := strings.Split(filter, "/")
-	for i, l := range levels {
-		if l != "+" && strings.ContainsAny(l, "+#") && (l != "#" || i != len(levels)-1) {
-			return fault(BadFilter, "the filter %.80q has a wildcard inside a level, or a # that is not its end", filter)
-		}
+	if !filter.Valid(topicFilter) {
+		return fault(BadFilter, "the filter %.80q has a wildcard inside a level, or a # that is not its end", topicFilter)
 	}
 	return nil
 }
 
 // Match reports whether a filter matches a topic. A wildcard at its beginning matches no topic that begins with $.
-func Match(filter, topic string) bool {
-	if strings.HasPrefix(topic, "$") && (strings.HasPrefix(filter, "+") || strings.HasPrefix(filter, "#")) {
-		return false
-	}
-	for {
-		f, filterRest, moreFilter := strings.Cut(filter, "/")
-		if f == "#" {
-			return true
-		}
-		t, topicRest, moreTopic := strings.Cut(topic, "/")
-		switch {
-		case f != "+" && f != t:
-			return false
-		case !moreTopic:
-			return !moreFilter || filterRest == "#" // a/# matches a
-		case !moreFilter:
-			return false
-		}
-		filter, topic = filterRest, topicRest
-	}
-}
+func Match(topicFilter, topic string) bool { return filter.Match(topicFilter, topic) }
