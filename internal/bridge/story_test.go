@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -42,7 +43,8 @@ type world struct {
 	delay            time.Duration
 	down, denies     bool
 	echoes, byCode   bool
-	thenCloses       bool // after a refusal by code
+	code             mqtt.Code // of such a refusal; 0: not authorized
+	thenCloses       bool      // after a refusal by code
 	session, filters bool
 	queued           []*mqtt.Packet // for the bridge, unacknowledged
 	lastID           uint16
@@ -285,7 +287,7 @@ func (w *world) serve(c *wire, p *mqtt.Packet) {
 	case mqtt.PUBLISH:
 		switch refuses := w.denies || strings.HasPrefix(string(p.Payload), "poison"); {
 		case refuses && w.byCode:
-			w.answer(c, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID, Code: mqtt.NotAuthorized})
+			w.answer(c, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID, Code: cmp.Or(w.code, mqtt.NotAuthorized)})
 			if w.thenCloses {
 				w.reset(c)
 			}
