@@ -35,6 +35,18 @@ year: ## run a site's load in virtual time: flat memory, bytes and flushes a day
 faults: ## check that the tests find each planted fault (FAULT_PKGS=./partition for half of them)
 	$(TEST) -count=1 -timeout 60m -tags $(TAGS),edged_faults -run Faults $(FAULT_PKGS)
 
+# gremlins is installed by version, like the linter. Its timeout is a multiple of its first run, hence -count=1. A finding
+# of vet would count as a kill. Go's coverage leaves out the conditions of a switch, so they show as NOT COVERED.
+MUTATE_VERSION := v0.6.0
+MUTATE_FLAGS   ?=
+mutator        := bin/tools/gremlins-$(MUTATE_VERSION)/gremlins
+.PHONY: mutate
+mutate: go-ready ## change one operator at a time, and list what the package's quick tests miss (PKG=./rights; FILES=own.go for some)
+	@[ -d "$(PKG)" ] || { echo "mutate needs the folder of one package, as in: make mutate PKG=./rights" >&2; exit 1; }
+	@[ -x $(mutator) ] || GOBIN="$(CURDIR)/$(dir $(mutator))" go install github.com/go-gremlins/gremlins/cmd/gremlins@$(MUTATE_VERSION)
+	@GOFLAGS="$$GOFLAGS -vet=off -short -count=1" $(mutator) unleash --invert-logical --timeout-coefficient 10 --output-statuses lct \
+		$(if $(FILES),$(patsubst %,-E '^%(/|$$)',$(filter-out $(FILES),$(notdir $(wildcard $(PKG)/*))))) $(MUTATE_FLAGS) $(PKG)
+
 .PHONY: fuzz
 fuzz: ## run every fuzz target for a while (FUZZTIME=30s); finds go to testdata/fuzz
 	@grep -rEo --include='*_test.go' '^func Fuzz[A-Za-z0-9_]+' . | sed -E 's|^(.*)/[^/]*:func (.*)|\1 \2|' | sort | \
