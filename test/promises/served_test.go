@@ -221,7 +221,8 @@ func metricNames(t *testing.T, n *node) (lines []string) {
 			lines = append(lines, fmt.Sprintf("%s{%s}", m[1], label[1]))
 		}
 	}
-	lines = unique(lines)
+	// Only the group's coordinator has this one, and that is either node. Package metrics pins its name and labels.
+	lines = slices.DeleteFunc(unique(lines), func(l string) bool { return strings.HasPrefix(l, "edged_consumer_group_lag_records") })
 	slices.Sort(lines)
 	return lines
 }
