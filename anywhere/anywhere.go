@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"edged/client"
+	"edged/internal/logs"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/transport/wire"
@@ -53,10 +54,9 @@ type Cluster struct {
 	// Progress is that of the Config.
 	Progress *progress.Monitor
 
-	producer *client.Producer
-	writes   *forwarding
-	reads    *semaphore.Weighted
-	cfg      *Config
+	writer *logs.Writer
+	reads  *semaphore.Weighted
+	cfg    *Config
 }
 
 // Cluster is comparable, and programs may rely on that.
@@ -76,9 +76,8 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	return &Cluster{
 		Client: c, Progress: cfg.Progress, cfg: &cfg,
-		producer: c.NewProducer(client.ProducerConfig{}),
-		reads:    semaphore.NewWeighted(int64(cfg.Reads)),
-		writes:   &forwarding{monitor: cfg.Progress, failing: map[record.TopicPartition]*failing{}},
+		writer: logs.NewWriter(c, cfg.Progress),
+		reads:  semaphore.NewWeighted(int64(cfg.Reads)),
 	}, nil
 }
 
@@ -94,33 +93,22 @@ func (cfg *Config) dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // Append sends a batch to the leader of its partition; see [client.Producer.Forward]. A batch without a TopicID goes to
 // the topic that has the name in the node's metadata.
-func (c *Cluster) Append(f client.Forward) {
+func (c *Cluster) Append(f client.Forward) { c.writer.Append(c.withTopicID(f)) }
+
+func (c *Cluster) withTopicID(f client.Forward) client.Forward {
 	if f.TopicID == "" && c.cfg.Topic != nil {
 		if id, _, err := c.cfg.Topic(f.Topic); err == nil {
 			f.TopicID = id
 		}
 	}
-	tp, done := record.TopicPartition{Topic: f.Topic, Partition: f.Partition}, f.Done
-	c.writes.began(tp, f.Timeout)
-	f.Done = func(r client.Forwarded) {
-		c.writes.ended(tp, r.Err)
-		done(r)
-	}
-	c.producer.Forward(f)
+	return f
 }
 
 // Write sends a batch to the leader of its partition, waits until a majority has it, and returns its offset.
 func (c *Cluster) Write(
 	ctx context.Context, tp record.TopicPartition, batch record.Batch, timeout time.Duration,
 ) (record.Offset, error) {
-	done := make(chan client.Forwarded, 1)
-	c.Append(client.Forward{Topic: tp.Topic, Partition: tp.Partition, Batch: batch, Timeout: timeout, Done: func(f client.Forwarded) { done <- f }})
-	select {
-	case f := <-done:
-		return f.BaseOffset, f.Err
-	case <-ctx.Done():
-		return -1, ctx.Err()
-	}
+	return c.writer.Write(ctx, c.withTopicID(client.Forward{Topic: tp.Topic, Partition: tp.Partition, Batch: batch, Timeout: timeout}))
 }
 
 // Read waits up to wait for records from an offset on, and returns whole batches: the first whatever its

@@ -9,9 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/leak"
 	"edged/internal/progress"
 	"edged/record"
 )
+
+func TestMain(m *testing.M) { leak.Main(m) }
 
 func TestAppend_writesThatKeepFailingAreAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -33,25 +36,9 @@ func TestAppend_writesThatKeepFailingAreAStall(t *testing.T) {
 		if got := monitor.Stalls(); len(got) != 1 || got[0].Kind != progress.Writer || !strings.Contains(got[0].Task, "t/0") {
 			t.Errorf("while a client retries: %v", got)
 		}
-		time.Sleep(retryWindow)
+		time.Sleep(25 * time.Second) // a client that still has work sends again by then
 		if got := monitor.Stalls(); len(got) != 0 {
 			t.Errorf("after the client has given up: %v", got)
 		}
 	})
-}
-
-func TestForwarding_anAnswerEndsTheStall(t *testing.T) {
-	for _, answer := range []error{nil, record.ErrTooLarge} {
-		synctest.Test(t, func(t *testing.T) {
-			f := forwarding{monitor: progress.New(func(string, bool) {}), failing: map[record.TopicPartition]*failing{}}
-			tp := record.TopicPartition{Topic: "t"}
-			f.ended(tp, record.ErrTimeout)
-			f.began(tp, progress.StallAfter)
-			time.Sleep(progress.StallAfter)
-			before := len(f.monitor.Stalls())
-			if f.ended(tp, answer); before != 1 || len(f.monitor.Stalls()) != 0 {
-				t.Errorf("%v: %d stalls before, then %v", answer, before, f.monitor.Stalls())
-			}
-		})
-	}
 }

@@ -41,9 +41,3 @@ func (c *Cluster) TopicsChanged() {
 		return errors.Is(err, record.ErrUnknownTopic) || err == nil && now != id
 	})
 }
-
-// IsGone reports whether an error says that a partition, its topic, or the topic with the requested id does not exist.
-func IsGone(err error) bool {
-	return errors.Is(err, record.ErrUnknownTopic) || errors.Is(err, record.ErrUnknownTopicID) ||
-		errors.Is(err, record.ErrUnknownPartition)
-}

@@ -44,27 +44,10 @@ func (p *Producer) forget(topic string) {
 	defer p.mu.Unlock()
 	delete(p.mu.sticky, topic)
 	for key, s := range p.mu.senders {
-		if key.tp.Topic == topic {
+		if key.tp.Topic == topic && !p.mu.closed {
 			s.orphaned.Store(true)
+			s.startLocked() // only a driver retires it
 			s.notify()
 		}
 	}
-}
-
-// retire ends an idle sender that is foreign or whose topic is gone. Otherwise there would be one for every producer and
-// partition that ever had a record. It reports whether the sender has ended.
-func (s *sender) retire() bool {
-	if !s.window.foreign && !s.orphaned.Load() || len(s.window.batches) > 0 || len(s.window.done) > 0 {
-		return false
-	}
-	s.p.mu.Lock()
-	defer s.p.mu.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.mu.queue) > 0 || s.mu.open != nil || len(s.mu.events) > 0 {
-		return false
-	}
-	s.mu.retired = true
-	delete(s.p.mu.senders, s.key)
-	return true
 }

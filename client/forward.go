@@ -40,7 +40,10 @@ type Forwarded struct {
 
 // Forward sends a batch after those that came before it from the same producer for the same
 // partition. It does not wait: the caller bounds what is under way.
-func (p *Producer) Forward(f Forward) {
+func (p *Producer) Forward(f Forward) { p.forward(f, true) }
+
+// forward queues a batch. It returns the sender if the caller has become its driver, which never happens with resident.
+func (p *Producer) forward(f Forward, resident bool) *sender {
 	if f.Timeout <= 0 {
 		f.Timeout = p.cfg.DeliveryTimeout
 	}
@@ -51,27 +54,35 @@ func (p *Producer) Forward(f Forward) {
 		p.c.refreshIfDifferent(record.TopicPartition{Topic: f.Topic, Partition: f.Partition}, f.TopicID)
 	}
 	p.count(1)
-	if err := p.enqueue(b); err != nil {
+	claimed, err := p.enqueue(b, resident)
+	if err != nil {
 		p.count(-1)
 		f.Done(Forwarded{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp, Err: err})
 	}
+	return claimed
 }
 
 // enqueue hands a finished batch to its sender.
-func (p *Producer) enqueue(b *batch) error {
+func (p *Producer) enqueue(b *batch, resident bool) (claimed *sender, err error) {
 	tp := record.TopicPartition{Topic: b.forward.Topic, Partition: b.forward.Partition}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, err := p.senderLocked(senderKey{tp, max(b.forward.Batch.ProducerID(), noProducer)})
+	s, err := p.senderLocked(senderKey{tp, max(b.forward.Batch.ProducerID(), noProducer)}, resident)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	s.mu.Lock() // a sender retires only under both locks
+	defer s.mu.Unlock()
+	if s.mu.closed {
+		return nil, ErrClosed
+	}
 	s.sealLocked()
 	s.mu.queue = append(s.mu.queue, b)
-	s.mu.Unlock()
+	if s.claimLocked() {
+		return s, nil
+	}
 	s.notify()
-	return nil
+	return nil, nil
 }
 
 // complete calls f.Done with the result.

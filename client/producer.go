@@ -332,7 +332,7 @@ func (p *Producer) reserve(ctx context.Context, size int64) error {
 func (p *Producer) sender(tp record.TopicPartition) (*sender, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.senderLocked(senderKey{tp, noProducer})
+	return p.senderLocked(senderKey{tp, noProducer}, true)
 }
 
 // noProducer stands for this producer itself, whose batches have no identity before they are sent.
@@ -344,19 +344,21 @@ type senderKey struct {
 	producer int64
 }
 
-func (p *Producer) senderLocked(key senderKey) (*sender, error) {
+// senderLocked finds or makes a sender. A resident one has a driver from now on.
+func (p *Producer) senderLocked(key senderKey, resident bool) (*sender, error) {
 	if p.mu.closed {
 		return nil, ErrClosed
 	}
 	s, ok := p.mu.senders[key]
 	if !ok {
 		s = newSender(p, key)
-		p.running.Add(1)
-		if !p.c.goFunc(func() { defer p.running.Done(); s.run() }) {
-			p.running.Done()
+		p.mu.senders[key] = s
+	}
+	if resident && !s.resident.Load() {
+		if !s.startLocked() {
 			return nil, ErrClosed
 		}
-		p.mu.senders[key] = s
+		s.resident.Store(true)
 	}
 	return s, nil
 }

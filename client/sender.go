@@ -13,7 +13,7 @@ import (
 	"edged/transport/wire"
 )
 
-// sender sends the batches of one partition. Its goroutine (run) owns all fields but mu and the atomic ones.
+// sender sends the batches of one partition. Its driver owns all fields but mu, driven and the atomic ones; see driver.go.
 // Producers add batches and connections add results under mu, and then call notify. The window decides what is sent. A
 // round is the sends to one node, up to the first failure.
 type sender struct {
@@ -24,6 +24,10 @@ type sender struct {
 	route  leaderRoute
 	wake   chan struct{} // capacity 1: there is something in mu, or a flush
 
+	driven   bool            // it has a driver; under the producer's lock
+	resident atomic.Bool     // it keeps its goroutine while it is idle; set under the producer's lock
+	ctx      context.Context // of the driver
+
 	orphaned atomic.Bool // its topic is gone
 	topic    string      // id of the topic that the last batch was sent to
 
@@ -32,7 +36,7 @@ type sender struct {
 	leaderCheckAfter time.Duration
 	retryAt          time.Time // nothing is sent before; zero: nothing waits for it
 	backoff          backoff
-	lastErr          atomic.Pointer[error] // what went wrong last; nil after a success. Only run writes it.
+	lastErr          atomic.Pointer[error] // what went wrong last; nil after a success. Only the driver writes it.
 
 	mu struct {
 		sync.Mutex
@@ -121,24 +125,28 @@ func (s *sender) notify() {
 	}
 }
 
-// run serves the partition until the producer closes.
-func (s *sender) run() {
-	for s.p.ctx.Err() == nil {
+// drive serves the partition until ctx ends or the driver is released.
+func (s *sender) drive(ctx context.Context) (released bool) {
+	s.ctx = ctx
+	for ctx.Err() == nil {
 		s.handleEvents()
 		s.window.expire(time.Now(), s.lastError())
 		s.deliver()
+		if ctx.Err() != nil {
+			break
+		}
 		s.checkLeader()
 		s.fillWindow()
 		s.halt()
 		s.sendWindow()
-		if s.retire() {
-			return
+		if s.release() {
+			return true
 		}
 		if len(s.window.done) == 0 {
 			s.wait()
 		}
 	}
-	s.close()
+	return false
 }
 
 // close answers everything that is left.
@@ -212,7 +220,7 @@ func (s *sender) sendWindow() {
 		if s.window.hasID && s.window.next() == nil && s.window.hasID {
 			return
 		}
-		ctx, cancel := context.WithDeadline(s.p.ctx, s.window.batches[0].deadline)
+		ctx, cancel := context.WithDeadline(s.ctx, s.window.batches[0].deadline)
 		more := s.sendOne(ctx)
 		cancel()
 		if !more {
@@ -280,7 +288,7 @@ func (s *sender) connect(ctx context.Context) bool {
 		s.noteError(err)
 		return false
 	}
-	v := s.route.failed(ctx, addr, err)
+	v := s.routeFailed(ctx, addr, err)
 	if v == noRetry && (isUnknown(err) || denied(err)) {
 		s.window.refuseUnknown(s.window.batches[0], err)
 	}
@@ -371,9 +379,18 @@ func (s *sender) classifyFailure(addr string, err error) retryAction {
 	if len(s.window.batches) > 0 {
 		deadline = s.window.batches[0].deadline
 	}
-	ctx, cancel := context.WithDeadline(s.p.ctx, deadline)
+	ctx, cancel := context.WithDeadline(s.ctx, deadline)
 	defer cancel()
-	return s.route.failed(ctx, addr, err)
+	return s.routeFailed(ctx, addr, err)
+}
+
+// routeFailed is leaderRoute.failed. A lookup that a leaving driver has interrupted proves nothing, so the next one retries.
+func (s *sender) routeFailed(ctx context.Context, addr string, err error) retryAction {
+	v := s.route.failed(ctx, addr, err)
+	if s.ctx.Err() != nil {
+		return retryNow
+	}
+	return v
 }
 
 // failed ends the round: the next one begins at once or after a pause.
@@ -412,7 +429,7 @@ func (s *sender) checkLeader() {
 	addr := s.route.tried
 	var md wire.Metadata
 	other := s.p.c.pick(addr)
-	err := s.p.c.attempt(s.p.ctx, other, s.p.c.attemptTimeout(), wire.APIMetadata, &wire.MetadataRequest{Topics: []string{s.tp.Topic}}, &md)
+	err := s.p.c.attempt(s.ctx, other, s.p.c.attemptTimeout(), wire.APIMetadata, &wire.MetadataRequest{Topics: []string{s.tp.Topic}}, &md)
 	if err != nil {
 		return
 	}
@@ -488,6 +505,6 @@ func (s *sender) wait() {
 	select {
 	case <-s.wake:
 	case <-timer:
-	case <-s.p.ctx.Done():
+	case <-s.ctx.Done():
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/progress"
 	"edged/record"
 )
 
@@ -161,7 +162,7 @@ func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 		case errors.Is(err, record.ErrNotReady) && to.TopicID == noTopic && a.srv.ctx.Err() == nil:
 			// The node does not know its topics yet, as after a start. Nothing was sent, so a retry doubles nothing.
 			a.putBack(q, batch)
-			sleep(a.srv.ctx, retryPause)
+			progress.Sleep(a.srv.ctx, retryPause)
 		default:
 			for i, p := range batch {
 				if err == nil || !p.isLive() {

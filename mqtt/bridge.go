@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"edged/anywhere"
 	"edged/client"
 	"edged/internal/bridge"
+	"edged/internal/logs"
 	"edged/internal/loss"
 	"edged/internal/queue"
 	"edged/record"
@@ -50,10 +50,8 @@ func (b BridgeEnd) Read(ctx context.Context, src bridge.Source, from record.Offs
 		return b.readQueued(ctx, at, resp.LogStart)
 	} else if err != nil {
 		return bridge.Piece{}, err
-	} else if len(resp.Batches) == 0 && resp.HighWatermark > from {
-		return bridge.Piece{}, anywhere.NotOnDisk(from)
 	}
-	read, err := anywhere.Decode(src.TopicPartition, resp.Batches, from, s.decodeLimits(src.Topic))
+	read, err := logs.Decode(src.TopicPartition, resp.Batches, from, s.decodeLimits(src.Topic))
 	piece := bridge.Piece{From: from, Next: read.Next, Messages: b.matching(read.Messages, at.partition)}
 	if read.Skipped != nil {
 		piece.Unreadable = int64(read.Skipped.Next - read.Skipped.From)

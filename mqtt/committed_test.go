@@ -3,8 +3,8 @@ package mqtt
 import (
 	"context"
 	"testing"
-	"time"
 
+	"edged/internal/logs"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -15,11 +15,10 @@ type heldLog struct {
 	behind record.Batch
 }
 
-func (heldLog) Fetch(context.Context, record.TopicPartition, string, record.Offset, int32, time.Duration) (wire.FetchResponse, error) {
-	return wire.FetchResponse{}, nil
-}
-
-func (l heldLog) FetchUncommitted(context.Context, record.TopicPartition, string, record.Offset, int32) (wire.FetchResponse, error) {
+func (l heldLog) Fetch(_ context.Context, req logs.Request) (wire.FetchResponse, error) {
+	if !req.Uncommitted {
+		return wire.FetchResponse{}, nil
+	}
 	return wire.FetchResponse{HighWatermark: 2, Unstable: 2, Batches: l.behind}, nil
 }
 

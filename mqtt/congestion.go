@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/fair"
+	"edged/internal/progress"
 	"edged/transport"
 )
 
@@ -111,7 +112,7 @@ func (g *congestion) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for sleep(ctx, grantEvery) && g.grant() {
+		for progress.Sleep(ctx, grantEvery) && g.grant() {
 		}
 		g.loader = nil
 	}

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"edged/client"
+	"edged/internal/logs"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -258,8 +260,8 @@ func (l *fakeLog) CreateTopic(ctx context.Context, name string, _ map[string]str
 	return l.createTopic(name, 1)
 }
 
-func (l *fakeLog) Fetch(ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32,
-	wait time.Duration) (resp wire.FetchResponse, err error) {
+func (l *fakeLog) Fetch(ctx context.Context, req logs.Request) (resp wire.FetchResponse, err error) {
+	tp, id, from, maxBytes, wait := req.TopicPartition, req.TopicID, req.Offset, req.MaxBytes, req.Wait
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.travel(ctx, 0); err != nil {
@@ -287,11 +289,6 @@ func (l *fakeLog) Fetch(ctx context.Context, tp record.TopicPartition, id string
 	return resp, err
 }
 
-func (l *fakeLog) FetchUncommitted(ctx context.Context, tp record.TopicPartition, id string, from record.Offset,
-	maxBytes int32) (wire.FetchResponse, error) {
-	return l.Fetch(ctx, tp, id, from, maxBytes, 0)
-}
-
 func (p *fakePartition) read(from record.Offset, maxBytes int32) (wire.FetchResponse, error) {
 	resp := wire.FetchResponse{LogStart: p.start, HighWatermark: p.end}
 	if from < p.start || from > p.end {
@@ -307,6 +304,18 @@ func (p *fakePartition) read(from record.Offset, maxBytes int32) (wire.FetchResp
 		resp.Batches = append(resp.Batches, b...)
 	}
 	return resp, nil
+}
+
+func (l *fakeLog) Write(ctx context.Context, f client.Forward) (record.Offset, error) {
+	done := make(chan client.Forwarded, 1)
+	l.Append(record.TopicPartition{Topic: f.Topic, Partition: f.Partition}, f.TopicID, f.Batch, f.Timeout,
+		func(at record.Offset, err error) { done <- client.Forwarded{BaseOffset: at, Err: err} })
+	select {
+	case r := <-done:
+		return r.BaseOffset, r.Err
+	case <-ctx.Done():
+		return -1, ctx.Err()
+	}
 }
 
 func (l *fakeLog) Append(tp record.TopicPartition, id string, batch record.Batch, timeout time.Duration,

@@ -163,7 +163,7 @@ func (a *appender) pause(q *appendQueue, outage error) {
 	if a.srv.buffer.grant() {
 		a.makeRoom(0)
 	}
-	sleep(a.srv.ctx, outageEvery)
+	progress.Sleep(a.srv.ctx, outageEvery)
 }
 
 // remove takes messages out of a queue, and returns them. All others are then due.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/logs"
 	"edged/record"
 )
 
@@ -90,7 +91,7 @@ func (s *Server) indexPartition(ctx context.Context, from position, lag record.O
 	for ; err == nil && end-from.Offset >= lag; lag = 1 {
 		from.Offset, err = s.indexOnce(ctx, from, end)
 	}
-	if isGone(err) {
+	if logs.IsGone(err) {
 		return nil
 	}
 	return err

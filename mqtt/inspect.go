@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/logs"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -103,8 +104,10 @@ func readTable(ctx context.Context, cl *client.Client, cacheLimit int64, timeout
 		var resp wire.FetchResponse
 		var records []client.Message
 		ask, cancel := context.WithTimeout(ctx, timeout)
-		resp, err = cl.Fetch(ask, at.TopicPartition, at.Offset, inspectBytes, time.Second)
-		if cancel(); err == nil {
+		resp, err = logs.Read(ask, logs.Via(cl), logs.Request{
+			TopicPartition: at.TopicPartition, Offset: at.Offset, MaxBytes: inspectBytes, Wait: time.Second,
+		})
+		if cancel(); err == nil || logs.IsNotOnDisk(err) {
 			records, at.Offset, err = decodeState(resp.Batches, at)
 		}
 		for i := range records {

@@ -331,7 +331,7 @@ func (j *janitor) startLocked(id string, c *cleanup) {
 			}
 		}
 		if err != nil {
-			sleep(s.ctx, retryPause)
+			progress.Sleep(s.ctx, retryPause)
 		}
 		j.finish(id, c, err)
 	})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/progress"
 	"edged/record"
 	"edged/transport"
 	"edged/transport/mqtt"
@@ -113,7 +114,7 @@ func (s *Server) append(ctx context.Context, to *partition, batch record.Batch, 
 			return -1, err
 		}
 		at, err := s.appendBatch(ctx, to, batch, timeout)
-		if !errors.Is(err, record.ErrTooLarge) || time.Now().After(until) || !sleep(ctx, retryPause) {
+		if !errors.Is(err, record.ErrTooLarge) || time.Now().After(until) || !progress.Sleep(ctx, retryPause) {
 			return at, err
 		}
 	}

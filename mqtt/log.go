@@ -9,6 +9,8 @@ import (
 
 	"edged/anywhere"
 	"edged/client"
+	"edged/internal/logs"
+	"edged/internal/progress"
 	"edged/internal/queue"
 	"edged/record"
 	"edged/rights"
@@ -23,21 +25,17 @@ type clusterLog interface {
 	Topic(ctx context.Context, name string, local bool) (id string, partitions int32, err error)
 	// CreateTopic creates a topic with one partition: the state log with configs, or a mapped topic with a size limit.
 	CreateTopic(ctx context.Context, name string, configs map[string]string) error
-	// Append calls done once, from another goroutine, within the timeout. A batch with a producer id is appended once,
-	// and a repetition gets the first offset.
-	Append(tp record.TopicPartition, id string, batch record.Batch, timeout time.Duration, done func(record.Offset, error))
-	// Fetch is client.Client.FetchByID. With a wait it may return an error that a retry could resolve.
-	Fetch(ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32, wait time.Duration) (wire.FetchResponse, error)
-	// FetchUncommitted is Fetch beyond open transactions, which hide the messages behind them.
-	FetchUncommitted(ctx context.Context, tp record.TopicPartition, id string, from record.Offset,
-		maxBytes int32) (wire.FetchResponse, error)
+	// Write is logs.Writer.Write. A batch with a producer id is appended once, and a repetition gets the first offset.
+	Write(context.Context, client.Forward) (record.Offset, error)
+	logs.Source
 }
 
 // realLog is the clusterLog of a node.
 type realLog struct {
-	cluster  *anywhere.Cluster
-	producer *client.Producer
-	rules    mqtt.Rules
+	logs.Source
+	*logs.Writer
+	cluster *anywhere.Cluster
+	rules   mqtt.Rules
 }
 
 func (l realLog) Topic(ctx context.Context, name string, local bool) (string, int32, error) {
@@ -57,31 +55,6 @@ func (l realLog) CreateTopic(ctx context.Context, name string, configs map[strin
 	}
 	_, err = l.cluster.Admin().CreateTopic(ctx, wire.CreateTopicRequest{Name: name, Partitions: 1, Configs: configs})
 	return err
-}
-
-func (l realLog) Append(tp record.TopicPartition, id string, batch record.Batch, timeout time.Duration, done func(record.Offset, error)) {
-	l.producer.Forward(client.Forward{
-		Topic: tp.Topic, Partition: tp.Partition, TopicID: id, Batch: batch, Timeout: timeout,
-		Done: func(f client.Forwarded) { done(f.BaseOffset, f.Err) },
-	})
-}
-
-func (l realLog) Fetch(ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32, wait time.Duration) (wire.FetchResponse, error) {
-	if wait > 0 { // a tail has no deadline, and has to report what it waits for
-		return l.cluster.FetchOrFail(ctx, tp, id, from, maxBytes, wait, anywhere.RetryFor)
-	}
-	return l.cluster.FetchByID(ctx, tp, id, from, maxBytes, wait)
-}
-
-func (l realLog) FetchUncommitted(ctx context.Context, tp record.TopicPartition, id string, from record.Offset,
-	maxBytes int32) (wire.FetchResponse, error) {
-	return l.cluster.FetchWith(ctx, wire.FetchRequest{Topic: tp.Topic, TopicID: id, Partition: tp.Partition, Offset: from,
-		MaxBytes: maxBytes, Isolation: wire.ReadUncommitted})
-}
-
-// isGone reports whether an error says that a topic, or the one with this id, does not exist.
-func isGone(err error) bool {
-	return anywhere.IsGone(err)
 }
 
 // topicInfo is what a log topic is now.
@@ -127,7 +100,7 @@ func (s *Server) awaitTopic(ctx context.Context, name string) (t topicInfo, err 
 			s.TopicsChanged()
 			return t, err
 		}
-		if !sleep(ctx, retryPause/10) {
+		if !progress.Sleep(ctx, retryPause/10) {
 			return t, fmt.Errorf("%w: this node does not know the log topic %.80q yet", record.ErrNotReady, name)
 		}
 	}
@@ -137,33 +110,24 @@ func (s *Server) awaitTopic(ctx context.Context, name string) (t topicInfo, err 
 func (s *Server) appendBatch(ctx context.Context, to *partition, batch record.Batch, timeout time.Duration) (at record.Offset, err error) {
 	s.health.begin(to.TopicPartition, len(batch))
 	defer func() { s.health.end(to.TopicPartition, err) }()
-	type result struct {
-		offset record.Offset
-		err    error
-	}
-	done := make(chan result, 1)
 	for deadline := time.Now().Add(timeout); ; {
-		s.log.Append(to.TopicPartition, to.TopicID, batch, timeout, func(at record.Offset, err error) { done <- result{at, err} })
-		var r result
-		select {
-		case r = <-done:
-		case <-ctx.Done():
-			return -1, ctx.Err()
-		}
-		if r.err == nil && r.offset < 0 {
+		offset, failed := s.log.Write(ctx, client.Forward{
+			Topic: to.Topic, Partition: to.Partition, TopicID: to.TopicID, Batch: batch, Timeout: timeout,
+		})
+		if failed == nil && offset < 0 {
 			return -1, fmt.Errorf("%w: the offset of a repeated batch is not known", record.ErrInterrupted)
 		}
-		if !isGone(r.err) {
-			return r.offset, r.err
+		if !logs.IsGone(failed) {
+			return offset, failed
 		}
 		lookup, cancel := context.WithDeadline(ctx, deadline)
 		now, err := s.resolve(lookup, to.Topic)
-		retry := err == nil && to.Partition < now.partitions && (now.id != to.TopicID || sleep(lookup, retryPause))
+		retry := err == nil && to.Partition < now.partitions && (now.id != to.TopicID || progress.Sleep(lookup, retryPause))
 		cancel()
 		if timeout = time.Until(deadline); err != nil {
 			return -1, err
 		} else if !retry || timeout <= 0 {
-			return -1, r.err
+			return -1, failed
 		}
 		to.TopicID = now.id
 	}
@@ -171,24 +135,14 @@ func (s *Server) appendBatch(ctx context.Context, to *partition, batch record.Ba
 
 // bounds returns the first offset of a partition and the one behind its last record.
 func (s *Server) bounds(ctx context.Context, p partition) (start, end record.Offset, err error) {
-	resp, err := s.log.Fetch(ctx, p.TopicPartition, p.TopicID, -1, 1, 0)
-	if errors.Is(err, record.ErrOffsetOutOfRange) {
-		err = nil
-	}
-	return resp.LogStart, resp.HighWatermark, err
+	return logs.Bounds(ctx, s.log, logs.Request{TopicPartition: p.TopicPartition, TopicID: p.TopicID})
 }
 
-// fetch reads batches. It returns some if the partition has a record at the position.
+// fetch is logs.Read at a position. A reader that waits has no deadline, so it fails fast.
 func (s *Server) fetch(ctx context.Context, at position, maxBytes int32, wait time.Duration) (wire.FetchResponse, error) {
-	resp, err := s.log.Fetch(ctx, at.TopicPartition, at.TopicID, at.Offset, maxBytes, wait)
-	if errors.Is(err, record.ErrOffsetOutOfRange) && resp.LogStart <= at.Offset && at.Offset < resp.HighWatermark {
-		// An older node sends the bounds from before the log start moved. A reader would skip to their end.
-		return s.log.Fetch(ctx, at.TopicPartition, at.TopicID, at.Offset, maxBytes, wait)
-	}
-	if err == nil && len(resp.Batches) == 0 && resp.HighWatermark > at.Offset { // the leader's disk is behind the majority
-		return s.log.Fetch(ctx, at.TopicPartition, at.TopicID, at.Offset, maxBytes, max(wait, time.Second))
-	}
-	return resp, err
+	return logs.Read(ctx, s.log, logs.Request{
+		TopicPartition: at.TopicPartition, TopicID: at.TopicID, Offset: at.Offset, MaxBytes: maxBytes, Wait: wait, FailFast: wait > 0,
+	})
 }
 
 // decodeBytes is about the memory of the records that are decoded at a time.
@@ -200,15 +154,15 @@ func (s *Server) decode(batches []byte, at position) ([]client.Message, record.O
 	if at.Topic == StateTopic {
 		return decodeState(batches, at)
 	}
-	p, err := anywhere.Decode(at.TopicPartition, batches, at.Offset, s.decodeLimits(at.Topic))
+	p, err := logs.Decode(at.TopicPartition, batches, at.Offset, s.decodeLimits(at.Topic))
 	if p.Skipped != nil {
 		s.cfg.Desk.Limited(rights.Who{}, fmt.Errorf("MQTT subscribers miss records: %w", p.Skipped.Err))
 	}
 	return p.Messages, p.Next, err
 }
 
-func (s *Server) decodeLimits(topic string) anywhere.Limits {
-	limits := anywhere.Limits{Bytes: decodeBytes, Record: int(min(max(2*s.cfg.Bytes, 2<<20), record.MaxDecompressed))}
+func (s *Server) decodeLimits(topic string) logs.Limits {
+	limits := logs.Limits{Bytes: decodeBytes, Record: int(min(max(2*s.cfg.Bytes, 2<<20), record.MaxDecompressed))}
 	if s.cfg.LargestBatch != nil {
 		limits.Record = max(limits.Record, int(s.cfg.LargestBatch(topic)))
 	}
@@ -216,7 +170,7 @@ func (s *Server) decodeLimits(topic string) anywhere.Limits {
 }
 
 func decodeState(batches []byte, at position) ([]client.Message, record.Offset, error) {
-	p, err := anywhere.Decode(at.TopicPartition, batches, at.Offset, anywhere.Limits{Record: record.MaxDecompressed})
+	p, err := logs.Decode(at.TopicPartition, batches, at.Offset, logs.Limits{Record: record.MaxDecompressed})
 	if p.Skipped != nil { // the node that lost them has reported it
 		p.Messages = append(p.Messages, lostUpTo(p.Next))
 	}

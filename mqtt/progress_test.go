@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"edged/anywhere"
+	"edged/internal/logs"
 	"edged/internal/progress"
 	"edged/login"
 	serving "edged/mqtt"
@@ -25,11 +26,11 @@ type failingLog struct {
 	topic atomic.Value
 }
 
-func (l *failingLog) Fetch(ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32, wait time.Duration) (wire.FetchResponse, error) {
-	if l.topic.Load() == tp.Topic {
+func (l *failingLog) Fetch(ctx context.Context, req logs.Request) (wire.FetchResponse, error) {
+	if l.topic.Load() == req.Topic {
 		return wire.FetchResponse{}, record.ErrDamaged
 	}
-	return l.fakeLog.Fetch(ctx, tp, id, from, maxBytes, wait)
+	return l.fakeLog.Fetch(ctx, req)
 }
 
 func TestTail_reportsAStallOnlyWhileItCannotRead(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/progress"
 	"edged/record"
 	"edged/transport/mqtt"
 )
@@ -119,7 +120,7 @@ func (c *conn) publishOlderWills(ctx context.Context) error {
 
 // probe closes the provisional connections as soon as the state log can be written. It ends when there is none.
 func (s *Server) probe(ctx context.Context) {
-	for h := s.hub; sleep(ctx, probeEvery); {
+	for h := s.hub; progress.Sleep(ctx, probeEvery); {
 		h.mu.Lock()
 		more := len(h.provisionalConns()) > 0
 		h.probing = more
@@ -176,7 +177,7 @@ func (c *conn) awaitReconnect() bool {
 		if here || c.replacedElsewhere() {
 			return true
 		}
-		if closing || time.Now().After(deadline) || !sleep(c.srv.ctx, outageEvery) {
+		if closing || time.Now().After(deadline) || !progress.Sleep(c.srv.ctx, outageEvery) {
 			return false
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/logs"
 	"edged/internal/queue"
 	"edged/record"
 	"edged/rights"
@@ -140,7 +141,7 @@ func (c *conn) prepareOnce(p *publish) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
 	defer cancel()
-	if p.Offset, err = srv.endOf(ctx, p.partition); isGone(err) {
+	if p.Offset, err = srv.endOf(ctx, p.partition); logs.IsGone(err) {
 		p.Offset = 0 // the write goes to the successor
 	} else if err != nil {
 		return err

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"edged/anywhere"
 	"edged/client"
+	"edged/internal/logs"
 	"edged/internal/queue"
 	"edged/record"
 )
@@ -42,7 +42,7 @@ func (s *Server) readChunk(ctx context.Context, head queue.Head, c queue.Chunk) 
 	ctx, cancel := s.withReadTimeout(ctx, readTimeout)
 	defer cancel()
 	resp, err := s.fetch(ctx, position{partition{queuePartition, head.TopicID}, c.At}, 1, 0)
-	if isGone(err) { // this node may lag, so the cluster is asked
+	if logs.IsGone(err) { // this node may lag, so the cluster is asked
 		if id, _, err := s.log.Topic(ctx, queue.Topic, false); errors.Is(err, record.ErrUnknownTopic) || err == nil && id != head.TopicID {
 			return nil, nil
 		}
@@ -58,7 +58,7 @@ func (s *Server) readChunk(ctx context.Context, head queue.Head, c queue.Chunk) 
 		} else if batch.NextOffset() <= c.At {
 			continue
 		}
-		p, err := anywhere.Decode(queuePartition, batch, c.At, anywhere.Limits{Record: record.MaxDecompressed})
+		p, err := logs.Decode(queuePartition, batch, c.At, logs.Limits{Record: record.MaxDecompressed})
 		for _, m := range p.Messages {
 			if last := len(m.Headers) - 1; batch.BaseOffset() == c.At && last >= 0 && m.Headers[last].Key == headerOffset {
 				m.Offset, m.Headers = parseOffset(m.Headers[last].Value), m.Headers[:last]
@@ -67,7 +67,7 @@ func (s *Server) readChunk(ctx context.Context, head queue.Head, c queue.Chunk) 
 		}
 		return records, err
 	}
-	return nil, anywhere.NotOnDisk(c.At)
+	return nil, logs.NotOnDisk(c.At)
 }
 
 // logPiece is the records of a partition from some offset up to next.
@@ -128,7 +128,7 @@ func (s *Server) readAny(ctx context.Context, at position) (p logPiece, err erro
 		return p, err
 	}
 	if p.records, p.next, err = s.decode(resp.Batches, at); err == nil && p.next == at.Offset {
-		err = anywhere.NotOnDisk(p.next)
+		err = logs.NotOnDisk(p.next)
 	}
 	return p, err
 }

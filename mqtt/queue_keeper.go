@@ -9,6 +9,7 @@ import (
 
 	"edged/client"
 	"edged/internal/feature"
+	"edged/internal/logs"
 	"edged/internal/progress"
 	"edged/internal/queue"
 	"edged/record"
@@ -268,7 +269,7 @@ func (s *Server) deletedInCluster(ctx context.Context, p partition) bool {
 		return false
 	}
 	_, _, err := s.bounds(ctx, p)
-	return isGone(err)
+	return logs.IsGone(err)
 }
 
 // sweepQueue rewrites the chunks of which a quarter is no longer needed, or all.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"edged/internal/logs"
 	"edged/internal/loss"
 	"edged/internal/queue"
 	"edged/record"
@@ -181,7 +182,7 @@ func (s *Server) reportEnded(ctx context.Context) {
 			a := s.newAudience(position{g.partition, end})
 			a.add(readers...)
 			s.report(s.count(ctx, a), g.cause)
-		} else if !isGone(err) {
+		} else if !logs.IsGone(err) {
 			s.cfg.Logger.Warn("the messages of ended MQTT sessions were not counted", "partition", g.TopicPartition, "err", err)
 		}
 	}

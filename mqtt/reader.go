@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"edged/anywhere"
+	"edged/internal/logs"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/rights"
@@ -66,7 +66,7 @@ func (r *backlogReader) read(ctx context.Context, at position) (decodedRange, er
 	switch outside := errors.Is(err, record.ErrOffsetOutOfRange); {
 	case outside && at.Offset < resp.LogStart:
 		piece, err = r.srv.readQueued(ctx, at, resp.LogStart)
-	case outside, isGone(err) && r.srv.deleted(ctx, at.partition):
+	case outside, logs.IsGone(err) && r.srv.deleted(ctx, at.partition):
 		return p, nil
 	case err == nil:
 		piece.records, piece.next, err = r.srv.decode(resp.Batches, at)
@@ -76,7 +76,7 @@ func (r *backlogReader) read(ctx context.Context, at position) (decodedRange, er
 	}
 	records, next := piece.records, piece.next
 	if p.trimmed = piece.missing; next == at.Offset {
-		return p, anywhere.NotOnDisk(next)
+		return p, logs.NotOnDisk(next)
 	}
 	mapped := r.srv.hub.wasMapped(at.Topic)
 	for i := range records {

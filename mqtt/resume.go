@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/logs"
 	"edged/record"
 	"edged/rights"
 	"edged/transport/mqtt"
@@ -90,13 +91,13 @@ func (s *Server) stalePositions(ctx context.Context, all []checkpoint) (stale ma
 			stale[at.TopicPartition] = true
 			continue
 		}
-		resp, err := s.log.Fetch(ctx, at.TopicPartition, at.TopicID, at.Offset, 1, 0)
+		resp, err := s.fetch(ctx, at, 1, 0)
 		outside := errors.Is(err, record.ErrOffsetOutOfRange)
-		if isGone(err) || outside && at.Offset > resp.HighWatermark {
+		if logs.IsGone(err) || outside && at.Offset > resp.HighWatermark {
 			stale[at.TopicPartition] = true
 			continue
 		}
-		if err == nil || outside {
+		if err == nil || outside || logs.IsNotOnDisk(err) {
 			s.TopicsChanged()
 			err = h.reach(ctx, position{at.partition, 0})
 		}
@@ -115,7 +116,7 @@ func (c *conn) markUnmapped(ctx context.Context, all []checkpoint) error {
 			continue
 		}
 		_, end, err := c.srv.bounds(ctx, at.partition)
-		if isGone(err) || at.TopicID == noTopic {
+		if logs.IsGone(err) || at.TopicID == noTopic {
 			continue
 		} else if err != nil {
 			return fmt.Errorf("the log topic %s is not available now: %w", at.Topic, err)

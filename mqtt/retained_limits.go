@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/internal/fair"
+	"edged/internal/progress"
 	"edged/record"
 )
 
@@ -175,7 +176,7 @@ var errTooManyPending = errors.New("too many retained QoS 0 messages wait for " 
 func (c *conn) reserveLive(p *publish) {
 	srv := c.srv
 	for srv.retainer.isFull(p.topic) {
-		if srv.retainer.checkpoint(); srv.outage(statePartition) != nil || !sleep(c.ctx, retryPause/10) {
+		if srv.retainer.checkpoint(); srv.outage(statePartition) != nil || !progress.Sleep(c.ctx, retryPause/10) {
 			p.retain = false
 			srv.noteUnretained(c.identity.principal(), p.topic, errTooManyPending)
 			return

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"edged/anywhere"
+	"edged/internal/logs"
 	"edged/record"
 	"edged/rights"
 )
@@ -104,7 +104,7 @@ func (s *Server) readValues(ctx context.Context, log partition, wanted []*retain
 		}
 	}
 	if n == 0 {
-		return 0, anywhere.NotOnDisk(from)
+		return 0, logs.NotOnDisk(from)
 	}
 	return n, nil
 }

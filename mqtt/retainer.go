@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/progress"
 	"edged/record"
 )
 
@@ -134,7 +135,7 @@ func (r *retainer) stored(p *publish, err error) {
 
 // drain stores the pending messages, and waits for that. It gives up in an outage.
 func (r *retainer) drain(ctx context.Context) {
-	for r.srv.outage(statePartition) == nil && r.checkpoint() && sleep(ctx, retryPause/10) {
+	for r.srv.outage(statePartition) == nil && r.checkpoint() && progress.Sleep(ctx, retryPause/10) {
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"edged/anywhere"
+	"edged/internal/logs"
 	"edged/internal/progress"
 )
 
@@ -17,18 +17,6 @@ const (
 	warnAfter = 5 * time.Second
 	warnEvery = time.Minute
 )
-
-// sleep waits, and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
 
 // signal wakes the goroutine that waits on a channel of capacity 1.
 func signal(c chan struct{}) {
@@ -70,7 +58,7 @@ func (r *retrier) result(ctx context.Context, err error, attrs ...any) bool {
 		r.warnAt, r.warned = now.Add(warnEvery), true
 	}
 	r.pause = min(max(2*r.pause, retryPause), maxRetryPause)
-	return sleep(ctx, r.pause)
+	return progress.Sleep(ctx, r.pause)
 }
 
 // idle reports that the loop has no work left, or has ended.
@@ -89,5 +77,5 @@ func adviceFor(topic string) string {
 	if topic == "" {
 		return "see which nodes and partitions are down with: edgectl status"
 	}
-	return anywhere.Advice(topic)
+	return logs.Advice(topic)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/logs"
 	"edged/record"
 )
 
@@ -45,15 +46,17 @@ func (q *search) foundFirst() (found bool) {
 func (s *Server) search(ctx context.Context, q *search) error {
 	q.found = map[int64]record.Offset{}
 	for read, first, last := 0, int64(0), int64(0); ; {
-		resp, err := s.log.FetchUncommitted(ctx, q.TopicPartition, q.TopicID, q.Offset, searchBytes)
+		resp, err := logs.Read(ctx, s.log, logs.Request{
+			TopicPartition: q.TopicPartition, TopicID: q.TopicID, Offset: q.Offset, MaxBytes: searchBytes, Uncommitted: true,
+		})
 		outside := errors.Is(err, record.ErrOffsetOutOfRange)
 		switch {
 		case outside && q.Offset < resp.LogStart:
 			q.Offset = resp.LogStart
 			continue
-		case outside && q.Offset < resp.HighWatermark: // an older node sends the bounds from before the log start moved
+		case logs.IsNotOnDisk(err) && ctx.Err() == nil:
 			continue
-		case outside, isGone(err):
+		case outside, logs.IsGone(err):
 			return nil
 		case err != nil:
 			return err

@@ -55,8 +55,8 @@ import (
 	"time"
 
 	"edged/anywhere"
-	"edged/client"
 	"edged/internal/fair"
+	"edged/internal/logs"
 	"edged/internal/progress"
 	"edged/login"
 	"edged/record"
@@ -182,9 +182,9 @@ type Server struct {
 
 // New makes a Server. It creates nothing in the cluster until the first client comes.
 func New(cfg Config) *Server {
-	producer := cfg.Cluster.NewProducer(client.ProducerConfig{})
-	s := newServer(realLog{cfg.Cluster, producer, cfg.Map}, cfg)
-	s.closeLog = func() { _ = producer.Close() } // always nil
+	writer := logs.NewWriter(cfg.Cluster.Client, nil) // the appender reports its stalls itself
+	s := newServer(realLog{logs.Via(cfg.Cluster.Client), writer, cfg.Cluster, cfg.Map}, cfg)
+	s.closeLog = writer.Close
 	var err error
 	if s.poller, err = transport.NewPoller(); err != nil {
 		s.cfg.Logger.Warn("each MQTT client takes more memory", "err", err)

@@ -347,7 +347,7 @@ func (p *sharedSub) take(ctx context.Context, state *share, done []span) (more b
 			continue
 		}
 		if state.lastTaker == p.srv.self && len(state.Nodes) > 1 { // another node may have idle members
-			sleep(ctx, rand.N(shareYield))
+			progress.Sleep(ctx, rand.N(shareYield))
 		}
 		return true, p.command(ctx, shareCommand{Done: done, Take: &w})
 	}

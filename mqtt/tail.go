@@ -7,9 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"edged/anywhere"
-	"edged/client"
 	"edged/internal/fair"
+	"edged/internal/logs"
 	"edged/internal/progress"
 	"edged/record"
 )
@@ -18,9 +17,6 @@ const (
 	// maxTails bounds the partitions that a node follows for new subscriptions: each costs a fetch that waits. Sessions
 	// that resume and topics that grow may take twice as many.
 	maxTails = 128
-	// tailBytes is how much one fetch of a tail takes beyond its first batch, and tailWait how long it waits.
-	tailBytes = 64 << 10
-	tailWait  = 30 * time.Second
 	// refreshEvery is how often followed topics are looked up without a call of TopicsChanged.
 	refreshEvery = 30 * time.Second
 	// syncTimeout bounds how long a subscriber waits for partitions whose leaders do not answer.
@@ -185,39 +181,41 @@ func (h *hub) followed(want func(*topic) bool) (out []*topic) {
 func (h *hub) runTail(ctx context.Context, t *topic, tl *tail, next record.Offset) {
 	retry := h.srv.retrier(progress.Reader, "MQTT delivery from "+tl.TopicPartition.String(), tl.Topic)
 	defer retry.idle()
-	for {
-		at, wait := position{tl.partition, next}, tailWait
-		if retry.pause > 0 {
-			wait = time.Millisecond // a fetch that waits for records would hide the recovery
-		}
-		resp, err := h.srv.fetch(ctx, at, tailBytes, wait)
-		var records []client.Message
-		switch {
-		case errors.Is(err, record.ErrOffsetOutOfRange) && next >= 0 && next < resp.LogStart && t.name != StateTopic:
-			var p logPiece // retention was quicker
-			if p, err = h.srv.readQueued(ctx, at, resp.LogStart); err == nil {
-				records, next = p.records, p.next
-			}
-		case errors.Is(err, record.ErrOffsetOutOfRange):
-			if next >= 0 && next < resp.LogStart && resp.LogStart < resp.HighWatermark {
-				next = resp.LogStart // a snapshot has replaced the log
-				continue
-			}
-			at.Offset, next, err = resp.HighWatermark, resp.HighWatermark, nil
-		case isGone(err):
-			h.srv.TopicsChanged()
-		case err == nil && len(resp.Batches) == 0 && resp.HighWatermark > next:
-			err = anywhere.NotOnDisk(next)
-		case err == nil:
-			records, next, err = h.srv.decode(resp.Batches, at)
-		}
+	srv := h.srv
+	take := func(from record.Offset, p logPiece, err error) (record.Offset, error) {
 		if err == nil {
-			h.take(ctx, t, tl, at.Offset, records, next)
+			h.take(ctx, t, tl, from, p.records, p.next)
 		}
-		if !retry.result(ctx, err) {
-			return
-		}
+		return p.next, err
 	}
+	follower := logs.Follower{
+		Source: srv.log, Partition: tl.TopicPartition, TopicID: tl.TopicID,
+		Begin: func() (record.Offset, error) {
+			_, end, err := logs.Bounds(ctx, srv.log, logs.Request{TopicPartition: tl.TopicPartition, TopicID: tl.TopicID, FailFast: true})
+			return take(end, logPiece{next: end}, err)
+		},
+		Take: func(at record.Offset, batches []byte) (record.Offset, error) {
+			records, next, err := srv.decode(batches, position{tl.partition, at})
+			return take(at, logPiece{records: records, next: next}, err)
+		},
+		Gap: func(at, start, end record.Offset) (record.Offset, error) {
+			switch {
+			case at < start && t.name != StateTopic: // retention was quicker
+				p, err := srv.readQueued(ctx, position{tl.partition, at}, start)
+				return take(at, p, err)
+			case at < start && start < end: // a snapshot has replaced the log
+				return start, nil
+			}
+			return take(end, logPiece{next: end}, nil)
+		},
+		Result: func(err error) bool {
+			if logs.IsGone(err) {
+				srv.TopicsChanged()
+			}
+			return retry.result(ctx, err)
+		},
+	}
+	_ = follower.Run(ctx, next) // it ends only with ctx
 }
 
 // sync waits until the hub has offered all that any node has acknowledged in some topics, and the table has applied all

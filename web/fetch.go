@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"edged/anywhere"
 	"edged/client"
+	"edged/internal/logs"
 	"edged/record"
 )
 
@@ -41,7 +41,7 @@ func (h *readResult) empty() bool { return len(h.messages) == 0 && len(h.skipped
 // read reads from the request's cursor on: up to count records, and about size bytes. The request holds no memory
 // before. If there is no room for the records, read drops them, waits for room and reads again.
 func (rd *readRequest) read(ctx context.Context, count int, size int64) (readResult, error) {
-	size += int64(count) * anywhere.MessageCost
+	size += int64(count) * logs.MessageCost
 	collect := rd.collect
 	if rd.selective() {
 		collect = rd.search
@@ -100,27 +100,32 @@ func (rd *readRequest) collect(ctx context.Context, count int, size, reserved in
 // piece reads up to count records of a partition, and about size bytes.
 func (rd *readRequest) piece(
 	ctx context.Context, partition int32, from record.Offset, size int64, count int,
-) (anywhere.Piece, error) {
+) (logs.Piece, error) {
 	s, tp := rd.s, record.TopicPartition{Topic: rd.topic, Partition: partition}
 	fetching := s.decoding.lease(rd.memory.holder, nil)
 	defer fetching.release()
 	if err := fetching.grow(ctx, fetchCost); err != nil {
-		return anywhere.Piece{}, err
+		return logs.Piece{}, err
 	}
 	expiry := time.AfterFunc(stallTimeout, fetching.release) // a read that waits for a leader must not hold up others
 	fetch, cancel := s.cfg.Cluster.WithReadTimeout(ctx, clusterTimeout)
 	defer cancel()
-	batches, err := s.cfg.Cluster.BatchesByID(fetch, tp, rd.at.topic, from, int32(min(size, answerBytes/4)), 0)
+	resp, err := logs.Read(fetch, logs.Via(s.cfg.Cluster.Client), logs.Request{
+		TopicPartition: tp, TopicID: rd.at.topic, Offset: from, MaxBytes: int32(min(size, answerBytes/4)),
+	})
+	if logs.IsNotOnDisk(err) { // the client gets the other partitions, and asks again
+		err = nil
+	}
 	if !expiry.Stop() && err == nil {
 		late := s.decoding.lease(rd.memory.holder, nil)
 		defer late.release()
 		err = late.grow(ctx, fetchCost)
 	}
 	if err != nil {
-		return anywhere.Piece{}, err
+		return logs.Piece{}, err
 	}
 	largest := max(LargestRecord(s.cfg.Bytes), int64(s.largestBatch(rd.topic)))
-	return anywhere.Decode(tp, batches, from, anywhere.Limits{Bytes: size, Count: count, Record: int(largest)})
+	return logs.Decode(tp, resp.Batches, from, logs.Limits{Bytes: size, Count: count, Record: int(largest)})
 }
 
 // LargestRecord returns the size of the largest record that a server with this Config.Bytes reads from a compressed batch.

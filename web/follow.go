@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync"
 
-	"edged/anywhere"
 	"edged/internal/fair"
+	"edged/internal/logs"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -57,14 +57,14 @@ type follower struct {
 	memory *lease // holds the pieces
 
 	mu     sync.Mutex
-	pieces []anywhere.Piece
+	pieces []logs.Piece
 	paused bool
 	err    error
 }
 
 // offer adds a piece. A follower that is behind, paused or out of memory gets only its end offset, and reads the
 // records from the log later.
-func (f *follower) offer(p anywhere.Piece) {
+func (f *follower) offer(p logs.Piece) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(p.Messages) > 0 && p.Skipped == nil && !f.paused && len(f.pieces) < maxAhead && f.memory.tryGrow(p.Size) {
@@ -76,8 +76,8 @@ func (f *follower) offer(p anywhere.Piece) {
 }
 
 // setEnd adds or updates an empty piece with the end offset of p.
-func (f *follower) setEnd(p anywhere.Piece) {
-	p = anywhere.Piece{Partition: p.Partition, From: p.Next, Next: p.Next}
+func (f *follower) setEnd(p logs.Piece) {
+	p = logs.Piece{Partition: p.Partition, From: p.Next, Next: p.Next}
 	for i, old := range f.pieces {
 		if old.Partition == p.Partition && old.Messages == nil {
 			f.pieces[i] = p
@@ -120,7 +120,7 @@ func (f *follower) notify() {
 }
 
 // take returns the pieces that wait, or why there will be no more.
-func (f *follower) take() ([]anywhere.Piece, error) {
+func (f *follower) take() ([]logs.Piece, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	pieces := f.pieces
@@ -189,7 +189,7 @@ func (s *Server) join(tp hubKey, f *follower) (*hub, error) {
 	defer h.mu.Unlock()
 	h.followers[f] = struct{}{}
 	if h.next >= 0 {
-		f.offer(anywhere.Piece{Partition: tp.Partition, From: h.next, Next: h.next})
+		f.offer(logs.Piece{Partition: tp.Partition, From: h.next, Next: h.next})
 	}
 	return h, nil
 }
@@ -225,8 +225,11 @@ func (s *Server) closeLocked(h *hub) {
 
 // tail reads the end of a partition until its last follower leaves, or the partition is gone.
 func (s *Server) tail(ctx context.Context, h *hub) {
-	limits := anywhere.Limits{Bytes: hubBytes, Record: hubBytes}
-	if err := s.cfg.Cluster.TailByID(ctx, h.tp.TopicPartition, h.tp.topicID, wire.AtEnd, limits, h.broadcast); ctx.Err() == nil {
+	tail := logs.Tail{
+		Client: s.cfg.Cluster.Client, Progress: s.cfg.Cluster.Progress, Partition: h.tp.TopicPartition, TopicID: h.tp.topicID,
+		At: wire.AtEnd, Limits: logs.Limits{Bytes: hubBytes, Record: hubBytes},
+	}
+	if err := tail.Run(ctx, h.broadcast); ctx.Err() == nil {
 		s.abandon(h, err)
 	}
 }
@@ -243,7 +246,7 @@ func (s *Server) abandon(h *hub, err error) {
 }
 
 // broadcast gives a piece to all followers.
-func (h *hub) broadcast(p anywhere.Piece) {
+func (h *hub) broadcast(p logs.Piece) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.next = p.Next

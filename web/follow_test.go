@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"edged/anywhere"
 	"edged/client"
 	"edged/internal/fair"
+	"edged/internal/logs"
 	"edged/record"
 )
 
@@ -52,7 +52,7 @@ func TestFollower_holdsRecordsOnlyWithinItsMemory(t *testing.T) {
 	p := newPool("answers", mib, 0)
 	f := &follower{memory: p.lease(guest, nil)}
 	give := func(next record.Offset) {
-		f.offer(anywhere.Piece{From: next - 1, Next: next, Messages: make([]client.Message, 1), Size: 600 << 10})
+		f.offer(logs.Piece{From: next - 1, Next: next, Messages: make([]client.Message, 1), Size: 600 << 10})
 	}
 	give(1)
 	if give(2); p.ledger.Total() != 600<<10 || f.pieces[1].Messages != nil {

@@ -19,8 +19,8 @@ import (
 	"strings"
 	"time"
 
-	"edged/anywhere"
 	"edged/client"
+	"edged/internal/logs"
 	"edged/record"
 	"edged/rights"
 )
@@ -387,5 +387,5 @@ func failedWrite(partition int32, err error) written {
 	if errors.Is(err, record.ErrOutOfOrder) {
 		code, text = http.StatusUnprocessableEntity, "this Idempotency-Key was used for other records; give each request a key of its own"
 	}
-	return written{Partition: partition, Offset: -1, Code: &code, Error: text, gone: anywhere.IsGone(err)}
+	return written{Partition: partition, Offset: -1, Code: &code, Error: text, gone: logs.IsGone(err)}
 }

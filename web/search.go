@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"edged/anywhere"
 	"edged/client"
 	"edged/internal/keys"
+	"edged/internal/logs"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -165,9 +165,9 @@ func (rd *readRequest) search(ctx context.Context, count int, size, reserved int
 }
 
 func messageSize(m *client.Message) int64 {
-	size := anywhere.MessageCost + len(m.Key) + len(m.Value)
+	size := logs.MessageCost + len(m.Key) + len(m.Value)
 	for _, h := range m.Headers {
-		size += anywhere.MessageCost/3 + len(h.Key) + len(h.Value)
+		size += logs.MessageCost/3 + len(h.Key) + len(h.Value)
 	}
 	return int64(size)
 }

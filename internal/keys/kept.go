@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"edged/internal/logs"
 	"edged/record"
 	"encoding/hex"
 	"errors"
@@ -10,7 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"edged/anywhere"
 	"edged/transport/wire"
 )
 
@@ -116,7 +116,7 @@ func (l *Last) Refresh(ctx context.Context, now time.Time) {
 	for _, path := range paths {
 		saved, err := l.readCheckpoint(path)
 		if err != nil || now.Sub(time.UnixMilli(saved.asked)) > keptFor+noteAskedEvery ||
-			anywhere.IsGone(l.refresh(ctx, saved.topic, saved.topicID, refreshFor/time.Duration(len(paths)))) {
+			logs.IsGone(l.refresh(ctx, saved.topic, saved.topicID, refreshFor/time.Duration(len(paths)))) {
 			_ = os.Remove(path)
 		}
 	}

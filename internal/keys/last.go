@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"edged/anywhere"
+	"edged/internal/logs"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -135,7 +136,7 @@ func (l *Last) answer(ctx context.Context, id tableID, a asking) (wire.KeysRespo
 		t.bound(i, log)
 	}
 	err := l.read(ctx, t, id, a)
-	if errors.Is(err, record.ErrOffsetOutOfRange) || anywhere.IsGone(err) { // the bounds were those of another log
+	if errors.Is(err, record.ErrOffsetOutOfRange) || logs.IsGone(err) { // the bounds were those of another log
 		*t, c.asked = table{maxBytes: l.cfg.MaxBytes}, 0
 		l.remove(id)
 	}

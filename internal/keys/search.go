@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/logs"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -208,7 +209,9 @@ func (s *Search) readBack(ctx context.Context, records, n int) error {
 func (s *Search) passLost(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	resp, err := s.walker.client.FetchByID(ctx, s.Partition, s.topicID, s.Before, 1, 0)
+	resp, err := logs.Read(ctx, logs.Via(s.walker.client), logs.Request{
+		TopicPartition: s.Partition, TopicID: s.topicID, Offset: s.Before, MaxBytes: 1,
+	})
 	for batch, err := range record.SplitBatches(resp.Batches) {
 		if err == nil && batch.IsLost() && batch.BaseOffset() < s.Before {
 			s.Before = max(batch.BaseOffset(), s.Start)

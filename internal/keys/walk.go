@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/logs"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -122,8 +123,8 @@ func (k *Walk) Step(ctx context.Context, visit func(*record.Record) bool) error 
 	} else if err != nil {
 		return err
 	}
-	if len(resp.Batches) == 0 {
-		return fmt.Errorf("%w: the leader of %v has no record at offset %d yet", record.ErrOffsetUnavailable, k.Partition, k.Next)
+	if len(resp.Batches) == 0 { // the log ends before k.End
+		return logs.NotOnDisk(k.Next)
 	}
 	k.bytes += int64(len(resp.Batches))
 	return k.batches(resp.Batches, visit)
@@ -143,9 +144,8 @@ func (k *Walk) fetch(ctx context.Context, into []byte) (wire.FetchResponse, erro
 	}
 	ctx, cancel := k.walker.client.WithReadTimeout(ctx, readTimeout)
 	defer cancel()
-	return k.walker.client.FetchWith(ctx, wire.FetchRequest{
-		Topic: k.Partition.Topic, TopicID: k.TopicID, Partition: k.Partition.Partition, Offset: k.Next, MaxBytes: stepBytes, Into: into,
-		MaxWaitMs: 1000, // it waits only if the leader's disk is behind the majority
+	return logs.Read(ctx, logs.Via(k.walker.client), logs.Request{
+		TopicPartition: k.Partition, TopicID: k.TopicID, Offset: k.Next, MaxBytes: stepBytes, Into: into, Wait: time.Second,
 	})
 }
 

@@ -1,4 +1,4 @@
-package anywhere
+package logs
 
 import (
 	"fmt"
@@ -9,6 +9,17 @@ import (
 
 // MessageCost is the memory of a client.Message beside its bytes.
 const MessageCost = 144
+
+// Piece is the result of one read of a partition: the records of the offsets [From, Next).
+type Piece struct {
+	Partition  int32
+	From, Next record.Offset
+	Messages   []client.Message
+	// Size is the memory of the messages, in bytes.
+	Size int64
+	// Skipped is set if the piece ends with records that cannot be read.
+	Skipped *Skip
+}
 
 // Limits bound the memory of a Piece.
 type Limits struct {

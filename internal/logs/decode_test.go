@@ -1,4 +1,4 @@
-package anywhere
+package logs
 
 import (
 	"bytes"
