@@ -26,6 +26,7 @@ import (
 	"edged/internal/progress"
 	"edged/internal/resync"
 	"edged/internal/retention"
+	"edged/internal/rpc"
 	"edged/internal/split"
 	"edged/internal/unread"
 	"edged/internal/upgrade"
@@ -108,6 +109,7 @@ type Node struct {
 	board   board.Board
 	gossip  *gossip.Gossip
 	peers   *peer.Transport
+	calls   rpc.Table
 	view    *cluster.View
 	serve   *serve.Server
 	ports   ports
@@ -215,6 +217,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	if err := n.openGossip(); err != nil {
 		return nil, err
 	}
+	n.calls = n.callTable()
 	n.view.Connect(n.peers, n.gossip)
 	n.ports.trust.Connect(n.peers, n.gossip)
 	if opts.FS == nil {

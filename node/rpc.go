@@ -225,7 +225,7 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 			answer = h.n.ports.kafkaServer.ClientAge(client)
 		}
 	default:
-		return nil, fmt.Errorf("call %d: %w", op, record.ErrUnsupported)
+		return h.n.calls.Answer(ctx, from, payload)
 	}
 	if err != nil {
 		return nil, err

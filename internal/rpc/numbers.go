@@ -1,0 +1,47 @@
+package rpc
+
+// Number is the first byte of a call.
+type Number byte
+
+// The numbers of all calls. They are protocol: never change or reuse one.
+const (
+	Info            Number = 1
+	Form            Number = 2
+	Join            Number = 3
+	Propose         Number = 4
+	Transfer        Number = 5
+	Describe        Number = 6
+	Trim            Number = 7
+	Events          Number = 8
+	Network         Number = 9
+	Readmit         Number = 10
+	Lagging         Number = 11
+	Feature         Number = 12
+	Client          Number = 13
+	Forward         Number = 14 // of record.UpstreamTopics
+	Segment         Number = 15 // of record.CompactedTopics
+	Proofs          Number = 16 // of record.Users
+	Compacted       Number = 17 // of record.CompactedTopics
+	Keys            Number = 20 // of record.Revocations
+	Salvage         Number = 22
+	Shortage        Number = 24
+	Reload          Number = 26
+	Bridge          Number = 30 // of record.MQTTBridges
+	StandAside      Number = 32
+	Replicas        Number = 40
+	Measure         Number = 44
+	Transact        Number = 50
+	Coordinate      Number = 51
+	Split           Number = 62
+	Awaited         Number = 66
+	ShowHistory     Number = 70
+	ResyncReport    Number = 71
+	Takeover        Number = 72
+	Upgrade         Number = 75
+	RetentionSurvey Number = 77
+	Commits         Number = 80
+	Tally           Number = 81
+	Losses          Number = 82
+	QueueSave       Number = 85
+	QueueSurvey     Number = 86
+)
