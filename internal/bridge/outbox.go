@@ -32,8 +32,8 @@ type item struct {
 	counted      bool // in Stats.Sent
 	aside        bool // it waits to be set aside
 	doubt        bool // it may have arrived already
-	early        bool // it has arrived as a witness, and goes again only if an earlier message of its topic arrives after it
-	called       int  // how often it was a witness
+	early        bool // it has arrived as a canary, and goes again only if an earlier message of its topic arrives after it
+	called       int  // how often it was a canary
 	tries        int
 	sentAt       time.Time
 	trial
@@ -169,9 +169,9 @@ func (m *machine) pump() {
 	if len(l.requests) > 0 || !l.closing.IsZero() || m.overflowed && len(m.arrived) == 0 {
 		return
 	}
-	if w := m.witness; w != nil {
+	if w := m.canary; w != nil {
 		if len(l.flight) == 0 && m.maySend(w) && !m.transmit(w) {
-			m.witness = nil
+			m.canary = nil
 			m.pump()
 		}
 		return
@@ -283,7 +283,7 @@ func (m *machine) packetOf(it *item) (p *mqtt.Packet, expired bool) {
 }
 
 func (m *machine) oldestInFlight() (oldest *item) {
-	if w := m.witness; w != nil && w.flying {
+	if w := m.canary; w != nil && w.flying {
 		return w
 	}
 	if i := slices.IndexFunc(m.queue, func(it *item) bool { return it.flying }); i >= 0 {

@@ -14,20 +14,20 @@ import (
 //
 //  1. It fails alone, several times in a row. Each time the connection has just answered a ping. Any other failure of the
 //     link starts the count again.
-//  2. The remote broker then accepts another message, the witness.
+//  2. The remote broker then accepts another message, the canary.
 //  3. It fails once more.
 //
-// The witness follows a failure at once, and the pauses come before the suspect. So when a fault of the whole bridge ends,
+// The canary follows a failure at once, and the pauses come before the suspect. So when a fault of the whole bridge ends,
 // the suspect is almost always next, and the order is kept.
 const (
 	// strikesNeeded is for step 1. A reason code that names a lasting cause needs one.
 	strikesNeeded = 5
-	// witnessEvery bounds the growing distance of witnesses, in multiples of step 1. While messages can be repeated, only one
-	// of so many witnesses overtakes the suspect.
-	witnessEvery = 8
-	// After trialsOfATopic in a row, the topic itself counts as refused. Its next withoutWitness messages skip steps 2 and 3.
+	// canaryEvery bounds the growing distance of canaries, in multiples of step 1. While messages can be repeated, only one
+	// of so many canaries overtakes the suspect.
+	canaryEvery = 8
+	// After trialsOfATopic in a row, the topic itself counts as refused. Its next withoutCanary messages skip steps 2 and 3.
 	trialsOfATopic = 4
-	withoutWitness = 100
+	withoutCanary  = 100
 	// maxRefusedTopics bounds the topics whose messages get a short trial.
 	maxRefusedTopics = 256
 	// carefulAfterBusy is how many messages go one by one after the remote broker was busy. A refusal in a pipeline breaks
@@ -41,14 +41,14 @@ const (
 
 // trial is the evidence against a message.
 type trial struct {
-	alone     bool // its last try was one of step 1
-	strikes   int
-	byCode    bool // the last strike left the connection open
-	retryAt   time.Time
-	witnessAt int    // the strike after which the next witness goes
-	witnesses int    // that were tried
-	witnessed string // the topic of an accepted witness
-	reason    string
+	alone       bool // its last try was one of step 1
+	strikes     int
+	byCode      bool // the last strike left the connection open
+	retryAt     time.Time
+	canaryAt    int    // the strike after which the next canary goes
+	canaries    int    // that were tried
+	canaryTopic string // the topic of an accepted canary
+	reason      string
 }
 
 // refusal is a PUBACK with an error.
@@ -60,14 +60,14 @@ type refusal struct {
 
 type refusedTopic struct {
 	size   int // of the last payload
-	trials int // with a witness of another topic
+	trials int // with a canary of another topic
 	since  int // messages that were set aside without one, since the last
 }
 
 // trials is the state that trials share.
 type trials struct {
-	witness *item // goes next
-	last    *item // that was accepted last
+	canary *item // goes next
+	last   *item // that was accepted last
 	// refusedTopics has the remote topics of which a message was set aside, and none was accepted since.
 	refusedTopics map[string]refusedTopic
 	early         []*item // see item.early
@@ -147,7 +147,7 @@ func (m *machine) justRefused() bool {
 
 // closedWithRefusal ends such a connection. The trial goes on, and the end does not count against a message that was sent since.
 func (m *machine) closedWithRefusal() {
-	if r := m.link.refusal; r.of.aside || m.witness != nil {
+	if r := m.link.refusal; r.of.aside || m.canary != nil {
 		m.connectAt = m.now
 	} else {
 		m.linkErr = errors.New(r.why)
@@ -160,15 +160,15 @@ func (m *machine) closedWithRefusal() {
 func (m *machine) judgeLoss(err error, blame bool) {
 	it := m.oldestInFlight()
 	switch {
-	case blame && it != nil && it == m.witness:
-		m.witness = nil
+	case blame && it != nil && it == m.canary:
+		m.canary = nil
 	case blame && it != nil && it.alone:
 		needed := strikesNeeded
 		if m.isKnown(it) {
 			needed = 2
 		}
 		it.byCode = false
-		if m.strike(it, err.Error(), needed); m.witness != nil || it.aside {
+		if m.strike(it, err.Error(), needed); m.canary != nil || it.aside {
 			m.connectAt = m.now
 		}
 	default:
@@ -178,7 +178,7 @@ func (m *machine) judgeLoss(err error, blame bool) {
 
 // acquit forgets the evidence that a failing link may have caused.
 func (m *machine) acquit() {
-	m.witness = nil
+	m.canary = nil
 	for _, it := range m.queue {
 		if it.open() {
 			it.trial = trial{}
@@ -191,8 +191,8 @@ func (m *machine) refused(it *item, p *mqtt.Packet) {
 	it.doubt = it.tries > 1 && !it.byCode // this copy has not arrived
 	why := "the remote broker answers " + reason(p)
 	m.link.refusal = &refusal{of: it, at: m.now, why: why}
-	if it == m.witness {
-		m.witness = nil
+	if it == m.canary {
+		m.canary = nil
 		return
 	}
 	it.byCode = true
@@ -219,30 +219,30 @@ func (m *machine) strike(it *item, why string, needed int) {
 	it.retryAt = m.now.Add(min(time.Duration(it.strikes)*250*time.Millisecond, 5*time.Second))
 	switch {
 	case it.strikes < needed:
-	case it.witnessed != "":
-		if it.witnessed != it.remote {
+	case it.canaryTopic != "":
+		if it.canaryTopic != it.remote {
 			if m.refusedTopics == nil || len(m.refusedTopics) >= maxRefusedTopics {
 				m.refusedTopics = map[string]refusedTopic{}
 			}
 			m.refusedTopics[it.remote] = refusedTopic{size: len(it.Payload), trials: topic.trials + 1}
 		}
 		m.condemn(it, why)
-	case m.isKnown(it) && topic.trials >= trialsOfATopic && topic.since < withoutWitness:
+	case m.isKnown(it) && topic.trials >= trialsOfATopic && topic.since < withoutCanary:
 		topic.since++
 		m.refusedTopics[it.remote] = topic
 		m.condemn(it, why)
-	case it.strikes >= it.witnessAt && it == m.suspect() && (it.alone || len(m.link.flight) == 0) && it.strikes > 1:
-		if m.witness = m.chooseWitness(it); m.witness != nil {
-			m.witness.called++
-			it.witnessAt = it.strikes + min(it.witnesses+1, witnessEvery)*needed
-			it.witnesses++
+	case it.strikes >= it.canaryAt && it == m.suspect() && (it.alone || len(m.link.flight) == 0) && it.strikes > 1:
+		if m.canary = m.chooseCanary(it); m.canary != nil {
+			m.canary.called++
+			it.canaryAt = it.strikes + min(it.canaries+1, canaryEvery)*needed
+			it.canaries++
 		}
 	}
 }
 
-// chooseWitness prefers the first message of another topic, which keeps the order of each topic. Next is a repetition of the
+// chooseCanary prefers the first message of another topic, which keeps the order of each topic. Next is a repetition of the
 // last accepted message. A later message of the same topic serves only if none was ever accepted.
-func (m *machine) chooseWitness(suspect *item) *item {
+func (m *machine) chooseCanary(suspect *item) *item {
 	var other, same *item
 	seen := map[string]bool{suspect.remote: true}
 	for _, it := range m.queue {
@@ -261,7 +261,7 @@ func (m *machine) chooseWitness(suspect *item) *item {
 		seen[it.remote] = true
 	}
 	switch {
-	case other != nil && (suspect.witnesses%witnessEvery == 0 || m.last == nil && (same == nil || suspect.witnesses%4 != 3)):
+	case other != nil && (suspect.canaries%canaryEvery == 0 || m.last == nil && (same == nil || suspect.canaries%4 != 3)):
 		return other
 	case m.last != nil:
 		return m.last
@@ -269,18 +269,18 @@ func (m *machine) chooseWitness(suspect *item) *item {
 	return same
 }
 
-// accepted makes a message the witness against the suspect.
+// accepted counts an accepted message as evidence against the suspect.
 func (m *machine) accepted(it *item) {
 	m.link.refusal = nil
 	switch suspect := m.suspect(); {
-	case it == m.witness && suspect != nil:
-		suspect.witnessed, suspect.retryAt = it.remote, m.now
+	case it == m.canary && suspect != nil:
+		suspect.canaryTopic, suspect.retryAt = it.remote, m.now
 	case it.strikes > 0: // so the fault was not that of single messages
 		m.acquit()
-	case suspect != nil && suspect.byCode && suspect.witnessed == "" && slices.Index(m.queue, suspect) < slices.Index(m.queue, it):
-		suspect.witnessed, suspect.retryAt = it.remote, m.now
+	case suspect != nil && suspect.byCode && suspect.canaryTopic == "" && slices.Index(m.queue, suspect) < slices.Index(m.queue, it):
+		suspect.canaryTopic, suspect.retryAt = it.remote, m.now
 	}
-	if suspect := m.suspect(); it == m.witness && it != m.last && suspect != nil && suspect.remote == it.remote {
+	if suspect := m.suspect(); it == m.canary && it != m.last && suspect != nil && suspect.remote == it.remote {
 		it.done, it.early = false, true
 		m.early = append(m.early, it)
 	}
@@ -288,8 +288,8 @@ func (m *machine) accepted(it *item) {
 		e.early = e.early && (e == it || e.remote != it.remote)
 		return !e.early || e.done
 	})
-	if it == m.witness {
-		m.witness = nil
+	if it == m.canary {
+		m.canary = nil
 	}
 	m.last, m.careful = it, max(m.careful-1, 0)
 	delete(m.refusedTopics, it.remote)

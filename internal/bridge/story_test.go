@@ -441,7 +441,7 @@ func (w *world) judge(refusals bool, commands []string) {
 		}
 	}
 	got := firsts(w.payloads())
-	if refusals { // a witness may overtake messages, and comes again if they are of its topic
+	if refusals { // a canary may overtake messages, and comes again if they are of its topic
 		got = w.payloads()
 		for _, all := range [][]string{got, good} {
 			slices.SortStableFunc(all, func(a, b string) int { return strings.Compare(topics[a], topics[b]) })

@@ -85,17 +85,17 @@ func writeIn(t *testing.T, dir, name, text string) string {
 	return path
 }
 
-// witness is a client that publishes, and keeps the payloads of all topics.
-type witness struct {
+// watcher is a client that publishes, and keeps the payloads of all topics.
+type watcher struct {
 	t      *testing.T
 	client paho.Client
 	mu     sync.Mutex
 	got    map[string][]string
 }
 
-// newWitness connects. With the same id it resumes its session.
-func newWitness(t *testing.T, addr, id string) *witness {
-	w := &witness{t: t, got: map[string][]string{}}
+// newWatcher connects. With the same id it resumes its session.
+func newWatcher(t *testing.T, addr, id string) *watcher {
+	w := &watcher{t: t, got: map[string][]string{}}
 	w.client = paho.NewClient(paho.NewClientOptions().AddBroker("tcp://" + addr).SetClientID(id).SetCleanSession(false).
 		SetAutoReconnect(false).SetDefaultPublishHandler(func(_ paho.Client, m paho.Message) {
 		w.mu.Lock()
@@ -108,20 +108,20 @@ func newWitness(t *testing.T, addr, id string) *witness {
 	return w
 }
 
-func (w *witness) done(token paho.Token) {
+func (w *watcher) done(token paho.Token) {
 	w.t.Helper()
 	if !token.WaitTimeout(waitTimeout) || token.Error() != nil {
 		w.t.Fatalf("no acknowledgement: %v", token.Error())
 	}
 }
 
-func (w *witness) publish(topic, payload string, retain bool) {
+func (w *watcher) publish(topic, payload string, retain bool) {
 	w.t.Helper()
 	w.done(w.client.Publish(topic, 1, retain, payload))
 }
 
 // count publishes the numbers from first to last.
-func (w *witness) count(topic string, first, last int) {
+func (w *watcher) count(topic string, first, last int) {
 	var tokens []paho.Token
 	for i := first; i <= last; i++ {
 		tokens = append(tokens, w.client.Publish(topic, 1, false, strconv.Itoa(i)))
@@ -131,14 +131,14 @@ func (w *witness) count(topic string, first, last int) {
 	}
 }
 
-func (w *witness) payloads(topic string) []string {
+func (w *watcher) payloads(topic string) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.got[topic])
 }
 
 // await returns the payloads of a topic once they include one.
-func (w *witness) await(topic, payload string) []string {
+func (w *watcher) await(topic, payload string) []string {
 	w.t.Helper()
 	eventually(w.t, payload+" arrives on "+topic, func() error {
 		if got := w.payloads(topic); !slices.Contains(got, payload) {
@@ -150,7 +150,7 @@ func (w *witness) await(topic, payload string) []string {
 }
 
 // awaitCount checks that the numbers up to last arrive, each for the first time in order. It returns the repetitions.
-func (w *witness) awaitCount(topic string, last int) (repeated int) {
+func (w *watcher) awaitCount(topic string, last int) (repeated int) {
 	w.t.Helper()
 	next := 1
 	for _, payload := range w.await(topic, strconv.Itoa(last)) {
@@ -167,7 +167,7 @@ func (w *witness) awaitCount(topic string, last int) (repeated int) {
 }
 
 // awaitBridge waits until messages pass in both directions.
-func awaitBridge(t *testing.T, local, remote *witness) {
+func awaitBridge(t *testing.T, local, remote *watcher) {
 	t.Helper()
 	eventually(t, "the bridge carries messages", func() error {
 		local.publish("plant/hello", "x", false)
@@ -181,7 +181,7 @@ func awaitBridge(t *testing.T, local, remote *witness) {
 
 // playBridge bridges a node to bridgeAddr of a broker, which the test itself reaches at remoteAddr.
 func playBridge(t *testing.T, remoteAddr, bridgeAddr, options string) string {
-	link, remote := newRelay(t, bridgeAddr), newWitness(t, remoteAddr, "remote")
+	link, remote := newRelay(t, bridgeAddr), newWatcher(t, remoteAddr, "remote")
 	remote.publish("site7/cmd/mode", "eco", true)
 	c := startNodes(t, 1, func(_ int, n *node) {
 		n.mqtt = freePort(t, n.ip)
@@ -189,7 +189,7 @@ func playBridge(t *testing.T, remoteAddr, bridgeAddr, options string) string {
 			` out="plant/# -> site7/plant/#" in="site7/cmd/# -> cmd/#" out=both/# in=both/# state-topic=site7/online`}
 	})
 	n := c.nodes[0]
-	local := newWitness(t, n.mqtt, "local")
+	local := newWatcher(t, n.mqtt, "local")
 	awaitBridge(t, local, remote)
 	remote.await("site7/online", "1")
 
@@ -208,7 +208,7 @@ func playBridge(t *testing.T, remoteAddr, bridgeAddr, options string) string {
 		remote.publish("both/down", payload, false)
 		local.await("both/down", payload)
 	}
-	for _, w := range []*witness{local, remote} {
+	for _, w := range []*watcher{local, remote} {
 		if w.awaitCount("both/up", 3)+w.awaitCount("both/down", 3) > 0 {
 			t.Errorf("messages come back: %q, %q", w.payloads("both/up"), w.payloads("both/down"))
 		}
@@ -225,7 +225,7 @@ func playBridge(t *testing.T, remoteAddr, bridgeAddr, options string) string {
 	n.kill()
 	n.launch(t)
 	n.awaitReady(t)
-	local = newWitness(t, n.mqtt, "local")
+	local = newWatcher(t, n.mqtt, "local")
 	local.count("plant/n", 601, 900)
 	link.cut(false)
 	remote.await("site7/plant/n", "400")
@@ -276,7 +276,7 @@ func playRefusals(t *testing.T, protocol string) string {
 	listening(t, addr, "/usr/sbin/mosquitto", "-c", writeIn(t, dir, "mosquitto.conf",
 		"user root\nmax_packet_size 2000\nacl_file DIR/acl\n"+listenerLine(addr)+"allow_anonymous true\n"))
 	n := startNodes(t, 1, withBridge(t, "address="+addr+" protocol="+protocol)).nodes[0]
-	local, remote := newWitness(t, n.mqtt, "local"), newWitness(t, addr, "remote")
+	local, remote := newWatcher(t, n.mqtt, "local"), newWatcher(t, addr, "remote")
 	awaitBridge(t, local, remote)
 	local.count("plant/n", 1, 20)
 	local.publish("plant/secret", "x", false)
@@ -297,7 +297,7 @@ func withBridge(t *testing.T, options string) func(int, *node) {
 func playHolderDies(t *testing.T, r remoteMosquitto) string {
 	link := newRelay(t, r.secure)
 	c := startNodes(t, 3, withBridge(t, "address="+link.addr+" "+r.options))
-	local, remote := newWitness(t, c.nodes[0].mqtt, "local"), newWitness(t, r.plain, "remote")
+	local, remote := newWatcher(t, c.nodes[0].mqtt, "local"), newWatcher(t, r.plain, "remote")
 	awaitBridge(t, local, remote)
 	local.count("plant/n", 1, 100)
 	link.cut(true)
@@ -321,9 +321,9 @@ func playHolderDies(t *testing.T, r remoteMosquitto) string {
 }
 
 // resume connects again, and keeps what has arrived.
-func (w *witness) resume(addr, id string) *witness {
+func (w *watcher) resume(addr, id string) *watcher {
 	w.client.Disconnect(0)
-	next := newWitness(w.t, addr, id)
+	next := newWatcher(w.t, addr, id)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	next.mu.Lock()
@@ -342,9 +342,9 @@ func playImportedBridge(t *testing.T, edgectl string) string {
 		"allow_anonymous true\nconnection cloud\naddress "+r.secure+"\nremote_username site\nremote_password "+bridgePassword+"\n"+
 		strings.ReplaceAll("bridge_cafile R/ca.crt\nbridge_certfile R/site.crt\nbridge_keyfile R/site.key\n", "R/", r.dir+"/")+
 		"topic plant/# out 1 \"\" site7/\ntopic # in 1 cmd/ site7/cmd/\n")
-	old, remote := startProcess(t, "/usr/sbin/mosquitto", "-c", conf), newWitness(t, r.plain, "remote")
+	old, remote := startProcess(t, "/usr/sbin/mosquitto", "-c", conf), newWatcher(t, r.plain, "remote")
 	eventually(t, "mosquitto listens", func() error { return exec.Command("mosquitto_pub", "-L", "mqtt://"+addr+"/x", "-n").Run() })
-	local := newWitness(t, addr, "local")
+	local := newWatcher(t, addr, "local")
 	awaitBridge(t, local, remote)
 	local.publish("plant/mode", "old", true)
 	remote.await("site7/plant/mode", "old")
@@ -367,7 +367,7 @@ func playImportedBridge(t *testing.T, edgectl string) string {
 	n.kill()
 	n.launch(t)
 	n.awaitReady(t)
-	local = newWitness(t, addr, "local")
+	local = newWatcher(t, addr, "local")
 	local.await("cmd/meanwhile", "stop")
 	local.publish("plant/mode", "new", true)
 	if got := remote.await("site7/plant/mode", "new"); !slices.Equal(got, []string{"old", "new"}) {
