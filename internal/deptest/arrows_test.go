@@ -58,6 +58,7 @@ var arrows = []arrow{
 	{pkg: "test/promises", tests: []string{"client", "record", "transport/wire"}, why: "it uses what users do, in a tree of the released commit too"},
 	{pkg: "internal/admin", may: []string{"record"}, why: "every package may import it"},
 	{pkg: "internal/env", why: "every package may import it"},
+	{pkg: "internal/rpc", may: []string{"transport/peer", "record"}, why: "it carries the calls of any part, and every package may import it"},
 	{pkg: "internal/feature", may: []string{"record"}, why: "every package may import it"},
 	{pkg: "internal/setting", may: []string{"units"}, why: "every package may import it"},
 	{pkg: "internal/audit", may: []string{"internal/fair", "rights"}, why: "it words and bounds entries, whatever protocol brings them and wherever they are stored"},
@@ -113,7 +114,7 @@ var arrows = []arrow{
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/admin", "internal/env", "internal/feature", "internal/filter", "internal/keep", "internal/lineage", "internal/loss", "internal/queue", "internal/secret", "internal/setting"}
+var extensions = []string{"internal/admin", "internal/env", "internal/feature", "internal/filter", "internal/keep", "internal/lineage", "internal/loss", "internal/queue", "internal/rpc", "internal/secret", "internal/setting"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.
