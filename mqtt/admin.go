@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 
+	"edged/internal/mqttstate"
 	"edged/record"
 	"edged/transport/mqtt"
 )
@@ -29,22 +30,22 @@ func (s *Server) DeleteSessions(ctx context.Context, clients []string, connected
 	}
 	h := s.hub
 	return each(clients, func(i int) (bool, error) {
-		var of owner
-		var state sessionState
-		at, err := s.state.write(ctx, func() (stateRecord, bool) {
-			e := h.table.session(clients[i])
+		var of mqttstate.Owner
+		var state mqttstate.SessionState
+		at, err := s.state.write(ctx, func() (mqttstate.StateRecord, bool) {
+			e := h.table.Session(clients[i])
 			if e == nil || !e.Ended && !connectedToo {
-				return stateRecord{}, false
+				return mqttstate.StateRecord{}, false
 			}
-			of, state = e.Owner, e.sessionState.clone()
-			return s.state.renderUpdate(clients[i], &update{Owner: of, End: true, NoWill: true, Expiry: new(uint32(0))})
+			of, state = e.Owner, e.SessionState.Clone()
+			return s.state.renderUpdate(clients[i], &mqttstate.Update{Owner: of, End: true, NoWill: true, Expiry: new(uint32(0))})
 		})
 		if err != nil || at < 0 {
 			return false, err
 		}
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		e := h.table.session(clients[i])
+		e := h.table.Session(clients[i])
 		gone := e == nil || e.Owner == of || e.Clean // else the client came back first
 		if gone {
 			h.endedLocked(clients[i], &state, causeDeleted)
@@ -65,12 +66,12 @@ func (s *Server) DeleteRetained(ctx context.Context, messages []Retained) (delet
 	}
 	return each(topics, func(i int) (bool, error) {
 		s.hub.mu.Lock()
-		m := s.hub.retained.value(topics[i])
+		m := s.hub.retained.Value(topics[i])
 		s.hub.mu.Unlock()
-		if m == nil || m.time != messages[i].Time.UnixMilli() {
+		if m == nil || m.Time != messages[i].Time.UnixMilli() {
 			return false, nil
 		}
-		err := s.publishNow(ctx, newPublish(&mqtt.Packet{Topic: m.topic, QoS: m.qos, Retain: true}, ""), 0, principal{})
+		err := s.publishNow(ctx, newPublish(&mqtt.Packet{Topic: m.TopicName, QoS: m.QoS, Retain: true}, ""), 0, mqttstate.Principal{})
 		return err == nil, err
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"edged/internal/fair"
+	"edged/internal/mqttsession"
 	"edged/rights"
 	"edged/transport"
 	"edged/transport/mqtt"
@@ -39,11 +40,11 @@ func (c *conn) account() error {
 	c.sharedIdentity.Store(new(c.identity.Who))
 	h := c.srv.hub
 	h.mu.Lock()
-	all := slices.Clone(h.conns[c.s.id])
+	all := slices.Clone(h.conns[c.s.ID])
 	h.mu.Unlock()
 	for _, earlier := range all {
 		if earlier.identity.Name == c.identity.Name && !c.yieldsTo(earlier) {
-			earlier.evict(errTakenOver)
+			earlier.evict(mqttsession.ErrTakenOver)
 			c.srv.clients.Unseat(earlier)
 		}
 	}

@@ -8,13 +8,13 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
 	"edged/internal/progress"
 	"edged/record"
 )
 
 const (
-	// appendTimeout is how long the write of a message may take.
-	appendTimeout = 30 * time.Second
 	// batchBytes is how large a batch of messages grows. A larger message has one of its own.
 	batchBytes = 128 << 10
 )
@@ -41,7 +41,7 @@ type appender struct {
 
 // appendQueue is the messages for a partition that are in no batch yet.
 type appendQueue struct {
-	waiting []*publish
+	waiting []*mqttsession.Publish
 	due     int  // so many of the first are to be written now
 	running bool // its goroutine does
 
@@ -52,13 +52,13 @@ type appendQueue struct {
 }
 
 // add starts to write a message. It does not block. The message's writer gets the result from another goroutine.
-func (a *appender) add(p *publish) {
-	if p.identity != 0 {
+func (a *appender) add(p *mqttsession.Publish) {
+	if p.Identity != 0 {
 		a.srv.running.Go(func() {
-			if p.after != nil {
-				a.drain(a.srv.ctx, p.after)
+			if p.After != nil {
+				a.drain(a.srv.ctx, p.After)
 			}
-			a.finish(p, a.appendOnce(a.srv.ctx, p, appendTimeout))
+			a.finish(p, a.appendOnce(a.srv.ctx, p, mqttmsg.AppendTimeout))
 		})
 		return
 	}
@@ -67,7 +67,7 @@ func (a *appender) add(p *publish) {
 	a.startLocked(p.TopicPartition, a.enqueueLocked(p))
 }
 
-func (a *appender) enqueueLocked(p *publish) *appendQueue {
+func (a *appender) enqueueLocked(p *mqttsession.Publish) *appendQueue {
 	q := a.queues[p.TopicPartition]
 	if q == nil {
 		q = &appendQueue{}
@@ -96,7 +96,7 @@ func (a *appender) close() {
 }
 
 // take removes the messages for the next batch from a queue. If none is due, the queue's goroutine has to end.
-func (a *appender) take(tp record.TopicPartition, q *appendQueue, most int) (taken []*publish) {
+func (a *appender) take(tp record.TopicPartition, q *appendQueue, most int) (taken []*mqttsession.Publish) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if q.due == 0 {
@@ -107,7 +107,7 @@ func (a *appender) take(tp record.TopicPartition, q *appendQueue, most int) (tak
 	}
 	n := 0
 	for bytes := 0; n < min(len(q.waiting), most) && bytes < batchBytes; n++ {
-		bytes += len(q.waiting[n].key) + len(q.waiting[n].payload) + recordWeight/2
+		bytes += len(q.waiting[n].Key) + len(q.waiting[n].Payload) + recordWeight/2
 	}
 	taken = slices.Clone(q.waiting[:n])
 	clear(q.waiting[:n])
@@ -118,7 +118,7 @@ func (a *appender) take(tp record.TopicPartition, q *appendQueue, most int) (tak
 }
 
 // putBack returns messages to the front of their queue.
-func (a *appender) putBack(q *appendQueue, all []*publish) {
+func (a *appender) putBack(q *appendQueue, all []*mqttsession.Publish) {
 	if len(all) > 0 {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -135,7 +135,7 @@ func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 		if taken == nil {
 			return
 		}
-		if taken[0].isLive() && a.srv.ctx.Err() == nil {
+		if taken[0].IsLive() && a.srv.ctx.Err() == nil {
 			if err := a.srv.cfg.Outage(tp); err != nil { // a write that times out would cost the batch
 				stall.result(err)
 				a.putBack(q, taken)
@@ -147,26 +147,26 @@ func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 		if a.putBack(q, rest); len(batch) == 0 {
 			continue
 		}
-		to := batch[len(batch)-1].partition
+		to := batch[len(batch)-1].Log
 		base, err := a.srv.appendLocated(a.srv.ctx, &to, data)
-		if err == nil || slices.ContainsFunc(batch, func(p *publish) bool { return p.isLive() }) {
+		if err == nil || slices.ContainsFunc(batch, func(p *mqttsession.Publish) bool { return p.IsLive() }) {
 			stall.result(err)
 		}
 		switch {
 		case errors.Is(err, record.ErrTooLarge) && len(batch) > 1: // the topic takes less than batchBytes
 			most = len(batch) / 2
 			a.putBack(q, batch)
-		case errors.Is(err, record.ErrDiskFull) && slices.ContainsFunc(batch, func(p *publish) bool { return p.isLive() }):
+		case errors.Is(err, record.ErrDiskFull) && slices.ContainsFunc(batch, func(p *mqttsession.Publish) bool { return p.IsLive() }):
 			a.putBack(q, batch)
 			a.pause(q, err)
-		case errors.Is(err, record.ErrNotReady) && to.TopicID == noTopic && a.srv.ctx.Err() == nil:
+		case errors.Is(err, record.ErrNotReady) && to.TopicID == mqttmsg.NoTopic && a.srv.ctx.Err() == nil:
 			// The node does not know its topics yet, as after a start. Nothing was sent, so a retry doubles nothing.
 			a.putBack(q, batch)
 			progress.Sleep(a.srv.ctx, retryPause)
 		default:
 			for i, p := range batch {
-				if err == nil || !p.isLive() {
-					p.position = position{to, base + record.Offset(i)}
+				if err == nil || !p.IsLive() {
+					p.Position = mqttmsg.Position{Log: to, Offset: base + record.Offset(i)}
 				}
 				a.finish(p, err)
 			}
@@ -181,7 +181,7 @@ var (
 
 // fill builds a batch of the first messages, and returns it with them and the others. A message that is too large for the
 // builder gets a batch of its own.
-func (a *appender) fill(waiting []*publish) (batch []*publish, data record.Batch, rest []*publish) {
+func (a *appender) fill(waiting []*mqttsession.Publish) (batch []*mqttsession.Publish, data record.Batch, rest []*mqttsession.Publish) {
 	pool := &builders
 	if compresses(waiting) {
 		pool = &gzipBuilders
@@ -191,14 +191,14 @@ func (a *appender) fill(waiting []*publish) (batch []*publish, data record.Batch
 	b.Reset()
 	for now := time.Now(); len(waiting) > 0; waiting = waiting[1:] {
 		p := waiting[0]
-		p.live.late = p.isLive() && now.Sub(p.gatheredAt) > a.srv.cfg.Flush+lateAfter
+		p.Live.Late = p.IsLive() && now.Sub(p.GatheredAt) > a.srv.cfg.Flush+mqttmsg.LateAfter
 		switch {
-		case p.writer.aborted.Load():
+		case p.Writer.Aborted.Load():
 			a.finish(p, errAborted)
-		case b.Append(p.time, p.key, p.payload, p.headers()):
+		case b.Append(p.Time, p.Key, p.Payload, p.Headers()):
 			batch = append(batch, p)
 		case len(batch) == 0:
-			return waiting[:1], p.batch(record.NoProducerID), waiting[1:]
+			return waiting[:1], p.Batch(record.NoProducerID), waiting[1:]
 		default:
 			return batch, b.Build(), waiting
 		}
@@ -206,42 +206,32 @@ func (a *appender) fill(waiting []*publish) (batch []*publish, data record.Batch
 	return batch, b.Build(), nil
 }
 
-// batch returns a batch of this message alone.
-func (p *publish) batch(producer int64) record.Batch {
-	b := record.NewBuilder(record.None, record.MaxDecompressed)
-	if producer != record.NoProducerID {
-		b.SetProducer(producer, 0, 0)
-	}
-	b.Append(p.time, p.key, p.payload, p.headers()) // a packet is smaller than that
-	return b.Build()
-}
-
 // finish takes the result of a message's append.
-func (a *appender) finish(p *publish, err error) {
+func (a *appender) finish(p *mqttsession.Publish, err error) {
 	if errors.Is(err, record.ErrTooLarge) {
-		if err = tooLargeRefusal(err); !p.isLive() && !p.writer.isWill { // those have their own events
-			a.srv.limited(p.writer.by, fmt.Errorf("a message to %.80q is refused: %w", p.topic, err))
+		if err = tooLargeRefusal(err); !p.IsLive() && !p.Writer.IsWill { // those have their own events
+			a.srv.limited(p.Writer.By, fmt.Errorf("a message to %.80q is refused: %w", p.TopicName, err))
 		}
 	}
-	if p.isLive() {
+	if p.IsLive() {
 		a.finishLive(p, err)
 		return
 	}
-	if err != nil || !p.retain {
-		p.writer.done(p, err)
+	if err != nil || !p.Retain {
+		p.Writer.Done(p, err)
 		return
 	}
-	a.srv.state.add(a.srv.retainedRecord(p), func(_ record.Offset, err error) { p.writer.done(p, err) })
+	a.srv.state.add(a.srv.retainedRecord(p), func(_ record.Offset, err error) { p.Writer.Done(p, err) })
 }
 
 // appendOnce writes a message under its identity, which the partition recognises whichever node repeats it.
-func (a *appender) appendOnce(ctx context.Context, p *publish, timeout time.Duration) (err error) {
+func (a *appender) appendOnce(ctx context.Context, p *mqttsession.Publish, timeout time.Duration) (err error) {
 	switch {
-	case p.found:
-	case p.writer.aborted.Load():
+	case p.Found:
+	case p.Writer.Aborted.Load():
 		err = errAborted
 	default:
-		p.Offset, err = a.srv.append(ctx, &p.partition, p.batch(p.identity), timeout)
+		p.Offset, err = a.srv.append(ctx, &p.Log, p.Batch(p.Identity), timeout)
 	}
 	return err
 }

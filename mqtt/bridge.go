@@ -11,6 +11,9 @@ import (
 	"edged/internal/bridge"
 	"edged/internal/logs"
 	"edged/internal/loss"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/internal/queue"
 	"edged/record"
 	"edged/transport/mqtt"
@@ -32,19 +35,19 @@ type BridgeEnd struct {
 
 // Open waits until the state log and the mapped topics exist, and this node follows them.
 func (b BridgeEnd) Open(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 	defer cancel()
 	return b.Server.ready(ctx)
 }
 
-func bridgeMessage(m *message, topic string, at record.Offset) bridge.Message {
-	return bridge.Message{Offset: at, Time: m.time, Topic: topic, Payload: m.payload, Retain: m.retain, Properties: m.properties,
-		Bridged: strings.HasPrefix(m.from, bridgeClient)}
+func bridgeMessage(m *mqttmsg.Message, topic string, at record.Offset) bridge.Message {
+	return bridge.Message{Offset: at, Time: m.Time, Topic: topic, Payload: m.Payload, Retain: m.Retain, Properties: m.Properties,
+		Bridged: strings.HasPrefix(m.From, bridgeClient)}
 }
 
 // Read returns the next messages of a partition that the out rules match; see bridge.Site.
 func (b BridgeEnd) Read(ctx context.Context, src bridge.Source, from record.Offset) (bridge.Piece, error) {
-	s, at := b.Server, position{partition{src.TopicPartition, src.ID}, from}
+	s, at := b.Server, mqttmsg.Position{Log: mqttmsg.Log{TopicPartition: src.TopicPartition, TopicID: src.ID}, Offset: from}
 	resp, err := s.fetch(ctx, at, bridgeReadBytes, bridgeReadWait)
 	if errors.Is(err, record.ErrOffsetOutOfRange) && from < resp.LogStart {
 		return b.readQueued(ctx, at, resp.LogStart)
@@ -52,7 +55,7 @@ func (b BridgeEnd) Read(ctx context.Context, src bridge.Source, from record.Offs
 		return bridge.Piece{}, err
 	}
 	read, err := logs.Decode(src.TopicPartition, resp.Batches, from, s.decodeLimits(src.Topic))
-	piece := bridge.Piece{From: from, Next: read.Next, Messages: b.matching(read.Messages, at.partition)}
+	piece := bridge.Piece{From: from, Next: read.Next, Messages: b.matching(read.Messages, at.Log)}
 	if read.Skipped != nil {
 		piece.Unreadable = int64(read.Skipped.Next - read.Skipped.From)
 	}
@@ -60,7 +63,7 @@ func (b BridgeEnd) Read(ctx context.Context, src bridge.Source, from record.Offs
 }
 
 // readQueued is Read before the start of the log.
-func (b BridgeEnd) readQueued(ctx context.Context, at position, start record.Offset) (bridge.Piece, error) {
+func (b BridgeEnd) readQueued(ctx context.Context, at mqttmsg.Position, start record.Offset) (bridge.Piece, error) {
 	s := b.Server
 	p, err := s.readQueued(ctx, at, start)
 	if err != nil {
@@ -69,21 +72,21 @@ func (b BridgeEnd) readQueued(ctx context.Context, at position, start record.Off
 		s.reportMissing(queue.ID{Kind: loss.Bridge, Name: b.Name}, at.Topic, int64(p.next-at.Offset))
 		return bridge.Piece{From: p.next, Next: p.next}, nil
 	}
-	piece := bridge.Piece{From: at.Offset, Next: p.next, Messages: b.matching(p.records, at.partition)}
+	piece := bridge.Piece{From: at.Offset, Next: p.next, Messages: b.matching(p.records, at.Log)}
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
-	if gap := s.hub.table.queues.Queues[queue.Source(at.partition)].Gaps[b.Name]; at.Offset < gap.Until && gap.Until <= p.next {
+	if gap := s.hub.table.Queues.Queues[queue.Source(at.Log)].Gaps[b.Name]; at.Offset < gap.Until && gap.Until <= p.next {
 		piece.Dropped = gap.Count
 	}
 	return piece, nil
 }
 
 // matching returns the messages that the out rules match.
-func (b BridgeEnd) matching(records []client.Message, p partition) (all []bridge.Message) {
+func (b BridgeEnd) matching(records []client.Message, p mqttmsg.Log) (all []bridge.Message) {
 	for i := range records {
-		m := messageOf(&records[i].Record, p, b.Server.hub.permanent[p.Topic] != nil)
+		m := mqttmsg.FromRecord(&records[i].Record, p, b.Server.hub.permanent[p.Topic] != nil)
 		for _, rule := range b.Out {
-			if name := m.nameFor(rule.LocalFilter()); name != "" {
+			if name := m.NameFor(rule.LocalFilter()); name != "" {
 				all = append(all, bridgeMessage(m, name, m.Offset))
 				break
 			}
@@ -100,22 +103,22 @@ func (b BridgeEnd) Retained(ctx context.Context, filter string, each func(bridge
 	} else if err := s.loadTable(ctx); err != nil {
 		return err
 	}
-	for at := (walkPoint{}); ; {
+	for at := (mqttstate.WalkPoint{}); ; {
 		h.mu.Lock()
-		log, step := h.stateLog(), h.stepFrom(at, filter, stepBytes, func(*message) bool { return false })
-		h.table.retained.fromCache(step.values...)
+		log, step := h.stateLog(), h.stepFrom(at, filter, mqttstate.StepBytes, func(*mqttmsg.Message) bool { return false })
+		h.table.Retained.FromCache(step.Values...)
 		h.mu.Unlock()
-		if err := s.loadValues(ctx, log, step.values); errors.Is(err, errMoved) {
+		if err := s.loadValues(ctx, log, step.Values); errors.Is(err, errMoved) {
 			continue
 		} else if err != nil {
 			return err
 		}
-		for _, v := range step.values {
-			if at.pass(step, v); v.isLoaded() && !each(bridgeMessage(v.message, v.topic, -1)) {
+		for _, v := range step.Values {
+			if at.Pass(step, v); v.IsLoaded() && !each(bridgeMessage(v.Message, v.TopicName, -1)) {
 				return nil
 			}
 		}
-		if at.finish(step) {
+		if at.Finish(step) {
 			return nil
 		}
 	}
@@ -128,7 +131,7 @@ func (b BridgeEnd) Publish(ctx context.Context, messages []bridge.Message) (dura
 		return 0, err
 	}
 	for durable < len(messages) && err == nil {
-		var run []*publish
+		var run []*mqttsession.Publish
 		if run, err = b.nextRun(ctx, messages[durable:]); err == nil {
 			var n int
 			n, err = b.Server.publishRun(ctx, run)
@@ -142,17 +145,17 @@ func (b BridgeEnd) Publish(ctx context.Context, messages []bridge.Message) (dura
 }
 
 // nextRun returns the first messages that go to one partition. An error is about the very first.
-func (b BridgeEnd) nextRun(ctx context.Context, messages []bridge.Message) (run []*publish, _ error) {
+func (b BridgeEnd) nextRun(ctx context.Context, messages []bridge.Message) (run []*mqttsession.Publish, _ error) {
 	for _, m := range messages {
 		p := newPublish(&mqtt.Packet{Topic: m.Topic, Payload: m.Payload, QoS: 1, Retain: m.Retain, Properties: m.Properties},
 			bridgeClient+b.Name)
-		err := mqtt.CheckTopic(p.topic)
+		err := mqtt.CheckTopic(p.TopicName)
 		if err == nil {
 			err = b.Server.locate(ctx, p)
 		}
 		if len(run) == 0 && err != nil {
 			return nil, err
-		} else if len(run) > 0 && (err != nil || p.partition != run[0].partition) {
+		} else if len(run) > 0 && (err != nil || p.Log != run[0].Log) {
 			break
 		}
 		run = append(run, p)
@@ -161,20 +164,20 @@ func (b BridgeEnd) nextRun(ctx context.Context, messages []bridge.Message) (run 
 }
 
 // publishRun writes messages for one partition. It returns how many of the first are durable, and the error of the next.
-func (s *Server) publishRun(ctx context.Context, run []*publish) (durable int, err error) {
-	results := make(map[*publish]chan error, len(run))
-	writer := &publisher{}
-	writer.done = func(p *publish, err error) {
+func (s *Server) publishRun(ctx context.Context, run []*mqttsession.Publish) (durable int, err error) {
+	results := make(map[*mqttsession.Publish]chan error, len(run))
+	writer := &mqttsession.Publisher{}
+	writer.Done = func(p *mqttsession.Publish, err error) {
 		if err != nil {
-			writer.aborted.Store(true)
+			writer.Aborted.Store(true)
 		}
 		s.release(p)
 		results[p] <- err
 	}
-	defer writer.aborted.Store(true)
+	defer writer.Aborted.Store(true)
 	for _, p := range run {
-		if p.writer, results[p] = writer, make(chan error, 1); p.retain {
-			s.reserveOrClear(p, principal{})
+		if p.Writer, results[p] = writer, make(chan error, 1); p.Retain {
+			s.reserveOrClear(p, mqttstate.Principal{})
 		}
 	}
 	s.appender.addAll(run)
@@ -192,7 +195,7 @@ func (s *Server) publishRun(ctx context.Context, run []*publish) (durable int, e
 }
 
 // addAll is add for messages without an identity that go to one partition. They share a batch.
-func (a *appender) addAll(all []*publish) {
+func (a *appender) addAll(all []*mqttsession.Publish) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var q *appendQueue
@@ -204,9 +207,9 @@ func (a *appender) addAll(all []*publish) {
 
 // Record returns a message as a record, to set it aside.
 func (b BridgeEnd) Record(in bridge.Message) record.Record {
-	m := message{qos: 1, retain: in.Retain, from: bridgeClient + b.Name, properties: in.Properties}
+	m := mqttmsg.Message{QoS: 1, Retain: in.Retain, From: bridgeClient + b.Name, Properties: in.Properties}
 	if in.Time <= 0 {
 		in.Time = time.Now().UnixMilli()
 	}
-	return record.Record{Offset: in.Offset, Timestamp: in.Time, Key: []byte(in.Topic), Value: in.Payload, Headers: m.headers()}
+	return record.Record{Offset: in.Offset, Timestamp: in.Time, Key: []byte(in.Topic), Value: in.Payload, Headers: m.Headers()}
 }

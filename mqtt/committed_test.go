@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"edged/internal/logs"
+	"edged/internal/mqttsession"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -30,8 +31,8 @@ func TestSearch_findsAMessageBehindAnOpenTransaction(t *testing.T) {
 	b.Append(1, nil, []byte("once"), nil)
 	log := heldLog{behind: b.Build()}
 	log.behind.SetBase(1, 1)
-	q := &search{wanted: []int64{identity}}
-	if err := (&Server{log: log}).search(t.Context(), q); err != nil || q.found[identity] != 1 {
-		t.Errorf("found %v: %v", q.found, err)
+	q := &mqttsession.Search{Wanted: []int64{identity}}
+	if err := (&Server{log: log}).search(t.Context(), q); err != nil || q.Found[identity] != 1 {
+		t.Errorf("found %v: %v", q.Found, err)
 	}
 }

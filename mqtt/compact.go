@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 )
@@ -51,26 +53,26 @@ func (s *Server) compact(ctx context.Context) error {
 	h := s.hub
 	h.mu.Lock()
 	t := h.table
-	t.wantSnapshot = t.logBytes > snapshotBytes+2*t.retained.stored+2*t.sessionBytes
-	wanted, timeout := t.wantSnapshot, snapshotTimeout+time.Duration(t.retained.stored/snapshotRate)*time.Second
+	t.WantSnapshot = t.LogBytes > snapshotBytes+2*t.Retained.Stored+2*t.SessionBytes
+	wanted, timeout := t.WantSnapshot, snapshotTimeout+time.Duration(t.Retained.Stored/snapshotRate)*time.Second
 	h.mu.Unlock()
 	if !wanted {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	begin, err := s.state.put(ctx, keyBegin, nil)
+	begin, err := s.state.put(ctx, mqttstate.KeyBegin, nil)
 	h.mu.Lock()
-	snap, log := t.snapshot, h.stateLog()
-	t.snapshot = nil
+	snap, log := t.Snapshot, h.stateLog()
+	t.Snapshot = nil
 	h.mu.Unlock()
-	if err != nil || snap == nil || snap.begin != begin { // without an error, another node has begun one too
+	if err != nil || snap == nil || snap.Begin != begin { // without an error, another node has begun one too
 		return err
 	}
 	if err := s.writeSnapshot(ctx, log, snap); err != nil {
 		return err
 	}
-	if _, err := s.state.put(ctx, keyDone, formatOffset(begin)); err != nil {
+	if _, err := s.state.put(ctx, mqttstate.KeyDone, mqttstate.FormatOffset(begin)); err != nil {
 		return err
 	}
 	s.cfg.Trim(StateTopic, begin)
@@ -78,31 +80,31 @@ func (s *Server) compact(ctx context.Context) error {
 }
 
 // writeSnapshot writes the records of a snapshot, about a batch at a time, so that clients get their turn in between.
-func (s *Server) writeSnapshot(ctx context.Context, log partition, snap *snapshot) (err error) {
-	header := record.Header{Key: headerSnapshot, Value: formatOffset(snap.begin)}
-	var chunk []stateRecord
+func (s *Server) writeSnapshot(ctx context.Context, log mqttmsg.Log, snap *mqttstate.Snapshot) (err error) {
+	header := record.Header{Key: mqttstate.HeaderSnapshot, Value: mqttstate.FormatOffset(snap.Begin)}
+	var chunk []mqttstate.StateRecord
 	bytes := 0
-	add := func(r stateRecord) {
-		r.headers = append(r.headers, header)
+	add := func(r mqttstate.StateRecord) {
+		r.Headers = append(r.Headers, header)
 		chunk = append(chunk, r)
-		if bytes += len(r.key) + len(r.value) + recordWeight; bytes > stateBatchBytes/2 {
+		if bytes += len(r.Key) + len(r.Value) + recordWeight; bytes > mqttstate.StateBatchBytes/2 {
 			if err == nil {
 				err = s.state.writeEach(ctx, chunk)
 			}
 			chunk, bytes = nil, 0
 		}
 	}
-	for id, session := range snap.sessions.all {
+	for id, session := range snap.Sessions.All {
 		if !s.cfg.Enabled(record.SessionUpdates) {
-			session = session.legacy()
+			session = session.Legacy()
 		}
-		sessionRecords(id, session, s.cfg.Enabled(record.LargeLimits) || len(session.Subs) > legacyMaxFilters, add)
+		mqttstate.SessionRecords(id, session, s.cfg.Enabled(record.LargeLimits) || len(session.Subs) > legacyMaxFilters, add)
 	}
-	for key, value := range snap.others {
-		add(stateRecord{key: key, value: value})
+	for key, value := range snap.Others {
+		add(mqttstate.StateRecord{Key: key, Value: value})
 	}
-	failed := s.eachRetained(ctx, log, &snap.retained, func(v *retained) error {
-		add(v.record(snap.retained.large))
+	failed := s.eachRetained(ctx, log, &snap.Retained, func(v *mqttstate.Retained) error {
+		add(v.Record(snap.Retained.Large))
 		return err
 	})
 	if err = cmp.Or(err, failed); err != nil {
@@ -113,32 +115,32 @@ func (s *Server) writeSnapshot(ctx context.Context, log partition, snap *snapsho
 
 // eachRetained loads the values of a snapshot a step at a time, and calls do for them and for the tombstones. A value
 // whose record is lost is cleared.
-func (s *Server) eachRetained(ctx context.Context, log partition, snap *retainedSnapshot, do func(*retained) error) error {
-	h, w := s.hub, walk{pages: snap.pages, bytes: stepBytes, inMemory: (*retained).isLoaded}
-	for at, over := (walkPoint{}), false; !over; {
-		step := w.next(at)
+func (s *Server) eachRetained(ctx context.Context, log mqttmsg.Log, snap *mqttstate.RetainedSnapshot, do func(*mqttstate.Retained) error) error {
+	h, w := s.hub, mqttstate.Walk{Pages: snap.Pages, Bytes: mqttstate.StepBytes, InMemory: (*mqttstate.Retained).IsLoaded}
+	for at, over := (mqttstate.WalkPoint{}), false; !over; {
+		step := w.Next(at)
 		h.mu.Lock()
 		replaced := h.stateLog() != log
-		h.table.retained.fromCache(step.values...)
+		h.table.Retained.FromCache(step.Values...)
 		h.mu.Unlock()
 		if replaced {
 			return errMoved
-		} else if err := s.loadValues(ctx, log, step.values); err != nil {
+		} else if err := s.loadValues(ctx, log, step.Values); err != nil {
 			return err
 		}
-		for _, v := range step.values {
-			if at.pass(step, v); !v.isLoaded() {
-				s.state.add(v.tombstone().record(snap.large), func(record.Offset, error) {}) // or with the next snapshot
+		for _, v := range step.Values {
+			if at.Pass(step, v); !v.IsLoaded() {
+				s.state.add(v.Tombstone().Record(snap.Large), func(record.Offset, error) {}) // or with the next snapshot
 			} else if err := do(v); err != nil {
 				return err
 			}
 		}
-		over = at.finish(step)
-		for len(w.pages) > 0 && w.pages[0].last <= at.ReplayedTo { // the table has rewritten them, so they are freed
-			w.pages[0], w.pages = nil, w.pages[1:]
+		over = at.Finish(step)
+		for len(w.Pages) > 0 && w.Pages[0].Last <= at.ReplayedTo { // the table has rewritten them, so they are freed
+			w.Pages[0], w.Pages = nil, w.Pages[1:]
 		}
 	}
-	for _, v := range snap.tombstones {
+	for _, v := range snap.Tombstones {
 		if err := do(v); err != nil {
 			return err
 		}
@@ -146,22 +148,8 @@ func (s *Server) eachRetained(ctx context.Context, log partition, snap *retained
 	return nil
 }
 
-// sessionRecords calls add with the records of a session in a snapshot. Without inParts that is one.
-func sessionRecords(id string, s storedSession, inParts bool, add func(stateRecord)) {
-	var rest []*subscription
-	if n := fitting(s.Subs); inParts {
-		s.Subs, rest = s.Subs[:n], s.Subs[n:]
-	}
-	add(stateRecord{key: keySession + id, value: encodeJSON(s)})
-	for len(rest) > 0 {
-		n := fitting(rest)
-		add(stateRecord{key: keyFilters + id, value: encodeJSON(update{Owner: s.Owner, Subs: rest[:n]})})
-		rest = rest[n:]
-	}
-}
-
 // writeEach writes records and waits until all are applied.
-func (w *stateWriter) writeEach(ctx context.Context, all []stateRecord) (err error) {
+func (w *stateWriter) writeEach(ctx context.Context, all []mqttstate.StateRecord) (err error) {
 	done := make(chan error, len(all))
 	for _, r := range all {
 		w.add(r, func(_ record.Offset, err error) { done <- err })

@@ -14,9 +14,6 @@ import (
 )
 
 const (
-	// largeMessage is the size of a payload that needs room in the output of all clients. A smaller one is always sent to
-	// a client that has taken all before it.
-	largeMessage = 4 << 10
 	// grantEvery is how often room is handed to the clients that wait for it.
 	grantEvery = 10 * time.Millisecond
 )
@@ -88,7 +85,7 @@ func (c *conn) tight(total int64) bool {
 	return total >= 2*limit || total >= limit && c.outputShare != nil && c.outputShare.bytes.Load() >= limit/8
 }
 
-// starve queues a connection for onRoom.
+// starve queues a connection for OnRoom.
 func (g *congestion) starve(c *conn, size int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -156,7 +153,7 @@ func (g *congestion) grant() (waiting bool) {
 	}
 	for _, c := range fed {
 		c.lock()
-		c.s.onRoom()
+		c.s.OnRoom()
 		c.unlock()
 	}
 	return waiting

@@ -12,6 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/record"
 	"edged/rights"
 	"edged/transport"
@@ -21,7 +24,7 @@ import (
 const (
 	// maxAnswers is how many bytes may wait for a client that goes on sending: more than messages alone come to. While
 	// all clients together have too much, it is fewAnswers. The client is not read until it has taken them.
-	maxAnswers = maxOutput + MaxPacket
+	maxAnswers = mqttsession.MaxOutput + MaxPacket
 	fewAnswers = 4 << 10
 	// evictGrace is how long an evicted connection is still read, if the poller cannot tell that nothing has come, and
 	// evictTimeout how long otherwise.
@@ -30,8 +33,6 @@ const (
 )
 
 var (
-	// errLeft ends a connection without a DISCONNECT: the client has closed it, or has not said that it speaks MQTT.
-	errLeft     = errors.New("the client left")
 	errStopping = &mqtt.Error{Code: mqtt.ShuttingDown, Text: "this node stops"}
 	errSilent   = &mqtt.Error{Code: mqtt.KeepAliveTimeout, Text: "nothing came within one and a half times the keep-alive"}
 )
@@ -49,7 +50,7 @@ type conn struct {
 	input
 	identity    identity
 	arrival     arrival
-	publisher   publisher
+	publisher   mqttsession.Publisher
 	wakeup      chan struct{} // for the reader, which waits for the session or the table
 	done        chan struct{} // closed when the connection has left the hub
 	evicted     atomic.Pointer[error]
@@ -58,29 +59,29 @@ type conn struct {
 	handoffEnd time.Time
 
 	// The hub's lock guards these.
-	claimed    record.Offset // storedSession.Claimed, once the claim has taken effect
-	tableAt    record.Offset // table.next, when it became provisional
-	hit        hit           // of the message that is being offered
+	claimed    record.Offset // StoredSession.Claimed, once the claim has taken effect
+	tableAt    record.Offset // Table.Next, when it became provisional
+	hit        mqttstate.Hit // of the message that is being offered
 	follows    []string      // log topics that it has a reference to
 	sharedSubs []*sharedSub  // that it is a member of
 
 	// mu is taken by lock. The session's id and owner do not change once the connection is registered. Its subscriptions
 	// change only under both locks.
 	mu sync.Mutex
-	s  session
+	s  mqttsession.Session
 	outputState
-	will       *will
-	liveWriter *publisher // of its live messages; nil before the first
-	bound      rights.Who // identity as the last Recheck has bound it
-	waiting    bool       // the reader wants a wakeup after each event
-	saveQueued bool       // the state writer will take a snapshot
+	will       *mqttstate.Will
+	liveWriter *mqttsession.Publisher // of its live messages; nil before the first
+	bound      rights.Who             // identity as the last Recheck has bound it
+	waiting    bool                   // the reader wants a wakeup after each event
+	saveQueued bool                   // the state writer will take a snapshot
 }
 
 func newConn(srv *Server, nc net.Conn, who identity) *conn {
 	c := &conn{srv: srv, nc: nc, identity: who, wakeup: make(chan struct{}, 1), done: make(chan struct{})}
-	c.s.version, c.flushed = mqtt.V3, make(chan struct{})
+	c.s.Version, c.flushed = mqtt.V3, make(chan struct{})
 	c.share, c.stopwatch = srv.clients.Requests.ShareOf(c, min(srv.cfg.Bytes, 2*MaxPacket)), transport.NewStopwatch()
-	c.publisher.done = c.written
+	c.publisher.Done = c.written
 	c.sharedIdentity.Store(new(who.Who))
 	c.ctx, c.cancel = context.WithCancel(srv.ctx)
 	c.watchSocket()
@@ -91,62 +92,61 @@ func newConn(srv *Server, nc net.Conn, who identity) *conn {
 func (c *conn) lock() {
 	c.mu.Lock()
 	total := c.srv.congestion.total.Load()
-	c.s.output.congested, c.s.output.tight = total >= c.srv.cfg.Bytes, c.tight(total)
-	c.s.output.largeWaits = c.srv.largeWaits(total)
-	c.s.in.gathered = c.liveWriter != nil && c.liveWriter.gathered.Load() > 0
+	c.s.Output.Congested, c.s.Output.Tight = total >= c.srv.cfg.Bytes, c.tight(total)
+	c.s.Output.LargeWaits = c.srv.largeWaits(total)
+	c.s.In.Gathered = c.liveWriter != nil && c.liveWriter.Gathered.Load() > 0
 }
 
 // unlock carries out the effects of the events since lock. None of them blocks or takes the hub's lock.
 func (c *conn) unlock() {
 	defer c.mu.Unlock()
-	srv, fx := c.srv, c.s.fx
-	c.s.fx = effects{}
-	if c.s.in.aborted {
-		c.publisher.aborted.Store(true)
+	srv, fx := c.srv, c.s.TakeEffects()
+	if c.s.In.Aborted {
+		c.publisher.Aborted.Store(true)
 	}
-	for _, p := range fx.write {
+	for _, p := range fx.Write {
 		srv.appender.add(p)
 	}
-	if q := fx.search; q != nil {
+	if q := fx.Search; q != nil {
 		srv.running.Go(func() { c.search(q) })
 	}
-	for _, p := range fx.finished {
+	for _, p := range fx.Finished {
 		srv.release(p)
 	}
-	for _, t := range fx.acked {
-		t.sharedSub.finish(t)
+	for _, t := range fx.Acked {
+		t.Source.Finish(t)
 	}
-	for _, t := range fx.returned {
-		t.sharedSub.takeBack(t)
+	for _, t := range fx.Returned {
+		t.Source.TakeBack(t)
 	}
-	for _, p := range fx.offer {
-		signal(p.wake)
+	for _, p := range fx.Offer {
+		p.OfferAgain()
 	}
-	if fx.read != nil || fx.resend != nil || fx.lookup != nil || fx.catchUp {
-		c.startRead(fx.read, fx.resend, fx.lookup)
+	if fx.Read != nil || fx.Resend != nil || fx.Lookup != nil || fx.CatchUp {
+		c.startRead(fx.Read, fx.Resend, fx.Lookup)
 	}
-	if fx.drain {
+	if fx.Drain {
 		srv.running.Go(c.drain)
 	}
-	if fx.missed {
-		srv.cfg.Desk.Limited(c.identity.Who, fmt.Errorf("MQTT client %.80q reads too slowly, and misses QoS 0 messages that are not stored", c.s.id))
+	if fx.Missed {
+		srv.cfg.Desk.Limited(c.identity.Who, fmt.Errorf("MQTT client %.80q reads too slowly, and misses QoS 0 messages that are not stored", c.s.ID))
 	}
-	if fx.save && !c.saveQueued {
+	if fx.Save && !c.saveQueued {
 		c.saveQueued = true
 		c.queueSave()
 	}
-	if fx.starved > 0 {
-		srv.congestion.starve(c, fx.starved)
+	if fx.Starved > 0 {
+		srv.congestion.starve(c, fx.Starved)
 	}
-	if fx.stalled > 0 {
-		srv.cfg.Logger.Warn("an MQTT client does not acknowledge its messages", "client", c.s.id, "messages", fx.stalled)
+	if fx.Stalled > 0 {
+		srv.cfg.Logger.Warn("an MQTT client does not acknowledge its messages", "client", c.s.ID, "messages", fx.Stalled)
 	}
-	if fx.packets > 0 {
-		srv.out.Add(fx.sent)
-		srv.traffic.payloadOut.Add(fx.payload)
-		srv.traffic.packetsOut.Add(fx.packets)
+	if fx.Packets > 0 {
+		srv.out.Add(fx.Sent)
+		srv.traffic.payloadOut.Add(fx.Payload)
+		srv.traffic.packetsOut.Add(fx.Packets)
 	}
-	if c.flushLocked(); fx.hangUp {
+	if c.flushLocked(); fx.HangUp {
 		c.hangUpLocked()
 	}
 	if c.waiting {
@@ -154,7 +154,7 @@ func (c *conn) unlock() {
 	}
 }
 
-func (c *conn) startRead(at *position, f *inflight, r *replay) {
+func (c *conn) startRead(at *mqttmsg.Position, f *mqttstate.Inflight, r *mqttsession.Replay) {
 	c.srv.running.Go(func() {
 		switch {
 		case at != nil:
@@ -169,48 +169,48 @@ func (c *conn) startRead(at *position, f *inflight, r *replay) {
 	})
 }
 
-// drain carries out effects.drain. The client sends nothing more, so liveWriter does not change.
+// drain carries out effects.Drain. The client sends nothing more, so liveWriter does not change.
 func (c *conn) drain() {
 	c.srv.appender.drain(c.srv.ctx, c.liveWriter)
 	c.lock()
 	defer c.unlock()
-	c.s.onDrained()
+	c.s.OnDrained()
 }
 
-// queueSave carries out effects.save.
+// queueSave carries out effects.Save.
 func (c *conn) queueSave() {
 	h, taken := c.srv.hub, false
 	c.srv.state.enqueue(stateWrite{
-		render: func() (stateRecord, bool) {
+		render: func() (mqttstate.StateRecord, bool) {
 			c.lock()
 			defer c.unlock()
 			c.saveQueued = false
-			c.s.saves.inParts = c.srv.cfg.Enabled(record.LargeLimits) || len(c.s.subs) > legacyMaxFilters
-			u := c.s.snapshot(h.ends())
+			c.s.Saves.InParts = c.srv.cfg.Enabled(record.LargeLimits) || len(c.s.Subs) > legacyMaxFilters
+			u := c.s.Snapshot(h.ends())
 			if taken = u != nil; !taken {
-				return stateRecord{}, false
+				return mqttstate.StateRecord{}, false
 			}
-			return c.srv.state.renderUpdate(c.s.id, u)
+			return c.srv.state.renderUpdate(c.s.ID, u)
 		},
 		done: func(at record.Offset, err error) {
 			if !taken {
 				return
 			}
 			h.mu.Lock()
-			e := h.table.session(c.s.id)
-			held := at >= 0 && e != nil && e.heldBy(c.s.owner)
+			e := h.table.Session(c.s.ID)
+			held := at >= 0 && e != nil && e.HeldBy(c.s.Owner)
 			h.mu.Unlock()
 			c.lock()
 			defer c.unlock()
-			c.s.onSaved(held, err)
+			c.s.OnSaved(held, err)
 		},
 	})
 }
 
-func (c *conn) written(p *publish, err error) {
+func (c *conn) written(p *mqttsession.Publish, err error) {
 	c.lock()
 	defer c.unlock()
-	c.s.onWritten(p, err)
+	c.s.OnWritten(p, err)
 }
 
 // waitUntil makes the reader wait for a condition of the session.
@@ -235,22 +235,22 @@ func (c *conn) waitUntil(ctx context.Context, cond func() bool) error {
 func (c *conn) close(reason error) {
 	c.lock()
 	defer c.unlock()
-	c.s.onClose(reason)
+	c.s.OnClose(reason)
 }
 
 // fence ends a connection that no longer has its session.
 func (c *conn) fence(reason error) {
 	c.lock()
 	defer c.unlock()
-	c.s.onFenced(reason)
+	c.s.OnFenced(reason)
 }
 
 // evict ends the connection after the packets that have arrived. They may be its last messages and its DISCONNECT.
 func (c *conn) evict(reason error) {
 	c.lock()
 	defer c.unlock()
-	if c.s.phase != online {
-		c.s.onClose(reason)
+	if c.s.Phase != mqttsession.Online {
+		c.s.OnClose(reason)
 	} else if c.evicted.CompareAndSwap(nil, &reason) {
 		grace := evictTimeout
 		if c.socket == nil {
@@ -304,14 +304,14 @@ func (c *conn) step() error {
 	defer c.unlock()
 	switch p.Kind {
 	case mqtt.PUBACK, mqtt.PUBREC, mqtt.PUBCOMP:
-		c.s.onAck(p)
+		c.s.OnAck(p)
 	case mqtt.PUBREL:
-		c.s.onRelease(p.ID)
+		c.s.OnRelease(p.ID)
 	case mqtt.PINGREQ:
-		c.s.onPing()
+		c.s.OnPing()
 	case mqtt.DISCONNECT:
-		c.s.onDisconnect(p)
-		return errLeft
+		c.s.OnDisconnect(p)
+		return mqttsession.ErrLeft
 	default:
 		return &mqtt.Error{Code: mqtt.ProtocolError, Text: "a packet of type " + strconv.Itoa(int(p.Kind)) + " is not expected here"}
 	}
@@ -320,7 +320,7 @@ func (c *conn) step() error {
 
 // takesAnswers reports whether the client has few enough answers waiting to be read further.
 func (c *conn) takesAnswers() bool {
-	waiting := c.s.output.size()
+	waiting := c.s.Output.Size()
 	return waiting < fewAnswers || waiting < maxAnswers && c.srv.congestion.total.Load() < 2*c.srv.cfg.Bytes
 }
 
@@ -332,14 +332,14 @@ func (c *conn) finish(cause error) {
 	case errors.As(cause, &late) && late.Timeout():
 		cause = errSilent
 	case errors.Is(cause, io.EOF), errors.Is(cause, net.ErrClosed), errors.Is(cause, context.Canceled):
-		cause = errLeft
+		cause = mqttsession.ErrLeft
 	}
 	c.lock()
-	c.s.onClose(cause)
-	reason := c.s.reason
+	c.s.OnClose(cause)
+	reason := c.s.Reason
 	c.unlock()
-	if c.accepted && !errors.Is(reason, errLeft) {
-		c.srv.cfg.Logger.Info("an MQTT client is disconnected", "client", c.s.id, "from", c.nc.RemoteAddr(), "err", reason)
+	if c.accepted && !errors.Is(reason, mqttsession.ErrLeft) {
+		c.srv.cfg.Logger.Info("an MQTT client is disconnected", "client", c.s.ID, "from", c.nc.RemoteAddr(), "err", reason)
 	}
 	h := c.srv.hub
 	h.mu.Lock()
@@ -350,7 +350,7 @@ func (c *conn) finish(cause error) {
 		defer close(hungUp)
 		c.closeSocket()
 	}()
-	_ = c.waitUntil(c.srv.ctx, func() bool { return c.s.phase == closed }) // if the server closes first, another janitor goes on
+	_ = c.waitUntil(c.srv.ctx, func() bool { return c.s.Phase == mqttsession.Closed }) // if the server closes first, another janitor goes on
 	if c.provisional.Load() {
 		c.publishProvisionalWill()
 	}

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/login"
 	"edged/record"
 	"edged/rights"
@@ -16,12 +19,6 @@ const (
 	connectTimeout = 10 * time.Second
 	// maxClientID bounds a client id, in bytes.
 	maxClientID = 256
-	// window is how many messages with QoS 1 and 2 may be under way to a client, and how many of its own are written at a
-	// time.
-	window = 100
-	// receiveMaximum is the Receive Maximum for clients of MQTT 5. It is far above window, because some do not count: their bursts
-	// are slowed down. Only QoS 2 can exceed it, since the PUBRELs of a burst come behind all of it.
-	receiveMaximum = 5000
 	// maxAliases bounds the topic aliases of MQTT 5 in each direction.
 	maxAliases = 16
 	// reclaimWithin is how long after CONNECT a claim is repeated that lost against another one. Later the client has
@@ -61,63 +58,63 @@ func (c *conn) begin() error {
 		return nil
 	}
 	c.mu.Lock()
-	if c.s.reason != nil {
-		err = c.s.reason
+	if c.s.Reason != nil {
+		err = c.s.Reason
 	}
 	c.mu.Unlock()
 	if login.News(err) {
-		c.srv.cfg.Logger.Info("an MQTT client is refused", "from", c.nc.RemoteAddr(), "client", c.s.id, "err", err)
+		c.srv.cfg.Logger.Info("an MQTT client is refused", "from", c.nc.RemoteAddr(), "client", c.s.ID, "err", err)
 	}
-	if p == nil && codeOf(err) != mqtt.BadVersion {
-		return errLeft
+	if p == nil && mqttsession.CodeOf(err) != mqtt.BadVersion {
+		return mqttsession.ErrLeft
 	}
 	return err
 }
 
 // negotiate settles the terms of a CONNECT, and returns the CONNACK that states them.
-func negotiate(p *mqtt.Packet, me owner, largestPacket int, maxExpiry uint32) (terms, *mqtt.Packet, error) {
+func negotiate(p *mqtt.Packet, me mqttstate.Owner, largestPacket int, maxExpiry uint32) (mqttsession.Terms, *mqtt.Packet, error) {
 	in, connack := p.Connect, &mqtt.Packet{Kind: mqtt.CONNACK}
-	t := terms{
-		id: in.ClientID, owner: me, version: in.Version, keepAlive: time.Duration(in.KeepAlive) * time.Second * 3 / 2,
-		hasWill: in.Will != nil, bridge: in.Bridge, window: window, maxExpiry: maxExpiry,
+	t := mqttsession.Terms{
+		ID: in.ClientID, Owner: me, Version: in.Version, KeepAlive: time.Duration(in.KeepAlive) * time.Second * 3 / 2,
+		HasWill: in.Will != nil, Bridge: in.Bridge, Window: mqttsession.Window, MaxExpiry: maxExpiry,
 	}
 	_, wantsAuth := p.Properties.Find(mqtt.AuthMethod)
 	switch {
-	case len(t.id) > maxClientID:
-		return terms{version: t.version}, nil, &mqtt.Error{Code: mqtt.BadClientID, Text: fmt.Sprintf(
-			"the client id has %d bytes; at most %d are allowed", len(t.id), maxClientID)}
-	case t.id == "" && !in.Clean && t.version != mqtt.V5:
+	case len(t.ID) > maxClientID:
+		return mqttsession.Terms{Version: t.Version}, nil, &mqtt.Error{Code: mqtt.BadClientID, Text: fmt.Sprintf(
+			"the client id has %d bytes; at most %d are allowed", len(t.ID), maxClientID)}
+	case t.ID == "" && !in.Clean && t.Version != mqtt.V5:
 		return t, nil, &mqtt.Error{Code: mqtt.BadClientID, Text: "a client without an id has no session to come back to"}
 	case wantsAuth:
 		return t, nil, &mqtt.Error{Code: mqtt.BadAuthMethod, Text: "clients authenticate by user name and password only"}
-	case t.id == "":
-		t.id = fmt.Sprintf("auto-%d-%x-%d", me.Node, uint64(me.Boot), me.Conn)
-		connack.Properties = append(connack.Properties, mqtt.Value{ID: mqtt.AssignedClientID, Text: t.id})
+	case t.ID == "":
+		t.ID = fmt.Sprintf("auto-%d-%x-%d", me.Node, uint64(me.Boot), me.Conn)
+		connack.Properties = append(connack.Properties, mqtt.Value{ID: mqtt.AssignedClientID, Text: t.ID})
 	}
-	if t.version == mqtt.V5 {
+	if t.Version == mqtt.V5 {
 		asked := p.Properties.Number(mqtt.SessionExpiry, 0)
-		if t.expiry = min(asked, maxExpiry); t.expiry != asked {
-			connack.Properties = append(connack.Properties, mqtt.Value{ID: mqtt.SessionExpiry, Number: t.expiry})
+		if t.Expiry = min(asked, maxExpiry); t.Expiry != asked {
+			connack.Properties = append(connack.Properties, mqtt.Value{ID: mqtt.SessionExpiry, Number: t.Expiry})
 		}
-		t.window = int(min(window, p.Properties.Number(mqtt.ReceiveMax, window)))
-		t.maxPacket = int(min(2*record.MaxDecompressed, p.Properties.Number(mqtt.MaximumPacketSize, 0)))
-		t.aliases = int(min(maxAliases, p.Properties.Number(mqtt.TopicAliasMax, 0)))
-		t.noReasons = p.Properties.Number(mqtt.RequestProblemInfo, 1) == 0
-		connack.Properties = append(connack.Properties, mqtt.Value{ID: mqtt.ReceiveMax, Number: receiveMaximum},
+		t.Window = int(min(mqttsession.Window, p.Properties.Number(mqtt.ReceiveMax, mqttsession.Window)))
+		t.MaxPacket = int(min(2*record.MaxDecompressed, p.Properties.Number(mqtt.MaximumPacketSize, 0)))
+		t.Aliases = int(min(maxAliases, p.Properties.Number(mqtt.TopicAliasMax, 0)))
+		t.NoReasons = p.Properties.Number(mqtt.RequestProblemInfo, 1) == 0
+		connack.Properties = append(connack.Properties, mqtt.Value{ID: mqtt.ReceiveMax, Number: mqttsession.ReceiveMaximum},
 			mqtt.Value{ID: mqtt.MaximumPacketSize, Number: uint32(largestPacket)},
 			mqtt.Value{ID: mqtt.TopicAliasMax, Number: maxAliases})
 	} else if !in.Clean {
-		t.expiry = maxExpiry
+		t.Expiry = maxExpiry
 	}
-	t.listed = in.ClientID != "" || t.expiry > 0 || t.hasWill // else no other node needs to know of it
+	t.Listed = in.ClientID != "" || t.Expiry > 0 || t.HasWill // else no other node needs to know of it
 	return t, connack, nil
 }
 
-func willOf(p *mqtt.Packet) *will {
+func willOf(p *mqtt.Packet) *mqttstate.Will {
 	if p == nil {
 		return nil
 	}
-	return &will{
+	return &mqttstate.Will{
 		Topic: p.Topic, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain,
 		Properties: p.Properties.Without(mqtt.WillDelay), Delay: p.Properties.Number(mqtt.WillDelay, 0),
 	}
@@ -127,20 +124,21 @@ func willOf(p *mqtt.Packet) *will {
 func (c *conn) connect(p *mqtt.Packet) (err error) {
 	var connack *mqtt.Packet
 	c.will = willOf(p.Connect.Will)
-	if c.s.terms, connack, err = negotiate(p, owner{c.srv.self, c.srv.connCount.Add(1)}, c.srv.LargestPacket(), c.srv.cfg.SessionExpiry); err != nil {
+	owner := mqttstate.Owner{Process: c.srv.self, Conn: c.srv.connCount.Add(1)}
+	if c.s.Terms, connack, err = negotiate(p, owner, c.srv.LargestPacket(), c.srv.cfg.SessionExpiry); err != nil {
 		c.srv.cfg.Desk.Refused(c.identity.Who, "may not connect by MQTT: %v", err)
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, mqttmsg.RequestTimeout)
 	defer cancel()
 	if err := c.signIn(ctx, p.Connect); err != nil {
 		return err
 	}
-	if c.publisher.by = c.identity.principal(); c.will != nil && c.may(rights.Write, c.will.Topic) != nil {
+	if c.publisher.By = c.identity.principal(); c.will != nil && c.may(rights.Write, c.will.Topic) != nil {
 		if !c.signedIn(c.identity.Who) {
 			return errRights
 		}
-		c.will, c.s.hasWill = nil, false // like a forbidden publish, it is dropped and recorded
+		c.will, c.s.HasWill = nil, false // like a forbidden publish, it is dropped and recorded
 	}
 	if err := c.noteArrival(); err != nil {
 		return err
@@ -153,11 +151,11 @@ func (c *conn) connect(p *mqtt.Packet) (err error) {
 	if err != nil {
 		return err
 	}
-	if c.s.listed {
+	if c.s.Listed {
 		c.handoffEnd = time.Now().Add(syncTimeout)
 	}
-	connack.SessionPresent = !state.Clean && c.s.version != mqtt.V31
-	return c.resume(ctx, connack, &state.sessionState)
+	connack.SessionPresent = !state.Clean && c.s.Version != mqtt.V31
+	return c.resume(ctx, connack, &state.SessionState)
 }
 
 // register adds the connection to the hub, if its user may have the client id. It returns the connection that it replaces.
@@ -170,10 +168,10 @@ func (c *conn) register(ctx context.Context) (earlier *conn, err error) {
 }
 
 // acquire makes the connection the owner of its session, and returns the session once the connection before it has ended.
-func (c *conn) acquire(ctx context.Context, clean bool) (storedSession, error) {
-	began, none := time.Now(), storedSession{claim: claim{Clean: true}}
+func (c *conn) acquire(ctx context.Context, clean bool) (mqttstate.StoredSession, error) {
+	began, none := time.Now(), mqttstate.StoredSession{Claim: mqttstate.Claim{Clean: true}}
 	earlier, err := c.register(ctx)
-	if err != nil || !c.s.listed {
+	if err != nil || !c.s.Listed {
 		return none, err
 	}
 	if earlier != nil {
@@ -195,7 +193,7 @@ func (c *conn) acquire(ctx context.Context, clean bool) (storedSession, error) {
 		case claimed:
 			return c.awaitHandoff(ctx)
 		case time.Since(began) > reclaimWithin:
-			return none, errTakenOver
+			return none, mqttsession.ErrTakenOver
 		}
 	}
 }
@@ -204,25 +202,25 @@ func (c *conn) acquire(ctx context.Context, clean bool) (storedSession, error) {
 func (c *conn) claim(ctx context.Context, clean bool) (claimed bool, err error) {
 	srv, h := c.srv, c.srv.hub
 	c.mu.Lock()
-	cl := claim{Owner: c.s.owner, principal: c.identity.principal(), Clean: clean, Expiry: c.s.expiry, Will: c.will, Handoff: true}
+	cl := mqttstate.Claim{Owner: c.s.Owner, Principal: c.identity.principal(), Clean: clean, Expiry: c.s.Expiry, Will: c.will, Handoff: true}
 	c.mu.Unlock()
 	refusal := make(chan error, 1)
-	_, err = srv.state.write(ctx, func() (stateRecord, bool) {
-		e := h.table.session(c.s.id)
+	_, err = srv.state.write(ctx, func() (mqttstate.StateRecord, bool) {
+		e := h.table.Session(c.s.ID)
 		discard, refused := c.mayTake(e)
 		if refused == nil && c.arrival.outdatedBy(e, &cl) {
-			refused = errTakenOver
+			refused = mqttsession.ErrTakenOver
 		}
 		if refused == nil {
-			refused = h.table.roomForClaim(c.s.id, &cl, e, &srv.cfg)
+			refused = h.table.RoomForClaim(c.s.ID, &cl, e, srv.cfg.sessionLimits())
 		}
 		cl.Clean = cl.Clean || discard ||
-			e != nil && (e.expired(time.Now(), srv.cfg.Clock()) || e.Expiry == 0 && !srv.cfg.Enabled(record.SessionUpdates))
+			e != nil && (e.Expired(time.Now(), srv.cfg.Clock()) || e.Expiry == 0 && !srv.cfg.Enabled(record.SessionUpdates))
 		if srv.cfg.Enabled(record.SessionUpdates) {
-			cl.Seen = new(h.table.next)
+			cl.Seen = new(h.table.Next)
 		}
 		refusal <- refused
-		return stateRecord{key: keyClaim + c.s.id, value: encodeJSON(cl)}, refused == nil
+		return mqttstate.StateRecord{Key: mqttstate.KeyClaim + c.s.ID, Value: mqttstate.EncodeJSON(cl)}, refused == nil
 	})
 	if err != nil {
 		return false, fmt.Errorf("the session is not available now: %w", err)
@@ -233,23 +231,23 @@ func (c *conn) claim(ctx context.Context, clean bool) (claimed bool, err error) 
 }
 
 // awaitHandoff waits until the connection before has written all that it will, and its will is published.
-func (c *conn) awaitHandoff(ctx context.Context) (storedSession, error) {
+func (c *conn) awaitHandoff(ctx context.Context) (mqttstate.StoredSession, error) {
 	h := c.srv.hub
 	for {
 		h.mu.Lock()
-		if e := h.table.session(c.s.id); e != nil && e.Owner == c.s.owner && e.Former == nil {
+		if e := h.table.Session(c.s.ID); e != nil && e.Owner == c.s.Owner && e.Former == nil {
 			defer h.mu.Unlock()
-			c.publisher.rank = rankOf(e.Claimed, false)
+			c.publisher.Rank = mqttstate.RankOf(e.Claimed, false)
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.s.in.tickets.settled = e.awayFor > ticketSettles
-			return e.clone(), nil
+			c.s.In.Tickets.Settled = e.AwayFor > mqttsession.TicketSettles
+			return e.Clone(), nil
 		}
 		h.mu.Unlock()
 		select {
 		case <-c.wakeup:
 		case <-ctx.Done():
-			return storedSession{}, fmt.Errorf("%w: the will of the client's earlier connection is not published yet", record.ErrBusy)
+			return mqttstate.StoredSession{}, fmt.Errorf("%w: the will of the client's earlier connection is not published yet", record.ErrBusy)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/transport"
 	"edged/transport/mqtt"
 )
@@ -25,12 +27,12 @@ func TestFilterCost(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		var all []*conn
 		for c := range clients {
-			s := &conn{s: session{phase: online}}
+			s := &conn{s: mqttsession.Session{Phase: mqttsession.Online}}
 			all = append(all, s)
 			for i := range each {
-				sub := &subscription{Filter: mqtt.Filter{Filter: fmt.Sprintf("plant/%d/%d/%s", c, i, end)}}
+				sub := &mqttstate.Subscription{Filter: mqtt.Filter{Filter: fmt.Sprintf("plant/%d/%d/%s", c, i, end)}}
 				h.attach(s, sub)
-				s.s.addSub(sub)
+				s.s.AddSub(sub)
 			}
 		}
 		runtime.GC()
@@ -47,11 +49,11 @@ func TestFilterCost(t *testing.T) {
 func TestClose_endsTheWaitForSilence(t *testing.T) {
 	near, far := net.Pipe()
 	defer func() { _, _ = near.Close(), far.Close() }()
-	c := &conn{srv: &Server{}, nc: near, s: session{phase: online, terms: terms{keepAlive: time.Hour}}}
+	c := &conn{srv: &Server{}, nc: near, s: mqttsession.Session{Phase: mqttsession.Online, Terms: mqttsession.Terms{KeepAlive: time.Hour}}}
 	c.socket, c.flushed = &transport.Socket{}, make(chan struct{})
 	c.ctx, c.cancel = context.WithCancel(t.Context())
 	c.startKeepAlive()
-	c.close(errLeft)
+	c.close(mqttsession.ErrLeft)
 	if c.timer.Stop() {
 		t.Error("a timer still has the session")
 	}

@@ -5,15 +5,18 @@ package mqtt
 import (
 	"maps"
 	"slices"
+
+	"edged/internal/mqttmsg"
 )
 
-var faultDeafSession, faultWipedSession, faultWillOvertakes, faultStaleWill, faultQoS2Unsaved,
-	faultPublishBeforeConnack, faultPositionWithoutID bool
-
 var faults = map[string]*bool{
-	"deaf-session": &faultDeafSession, "wiped-session": &faultWipedSession, "will-overtakes": &faultWillOvertakes,
-	"stale-will": &faultStaleWill, "qos2-unsaved": &faultQoS2Unsaved,
-	"publish-before-connack": &faultPublishBeforeConnack, "position-without-id": &faultPositionWithoutID,
+	"deaf-session":           &mqttmsg.FaultDeafSession,
+	"wiped-session":          &mqttmsg.FaultWipedSession,
+	"will-overtakes":         &mqttmsg.FaultWillOvertakes,
+	"stale-will":             &mqttmsg.FaultStaleWill,
+	"qos2-unsaved":           &mqttmsg.FaultQoS2Unsaved,
+	"publish-before-connack": &mqttmsg.FaultPublishBeforeConnack,
+	"position-without-id":    &mqttmsg.FaultPositionWithoutID,
 }
 
 // FaultNames are the faults that PlantFault knows. Both exist only under the build tag edged_faults.

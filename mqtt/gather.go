@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/rights"
@@ -16,9 +18,6 @@ import (
 // written at once. Others wait for Config.Flush, for a batch's worth, or for any message that has to be written now.
 
 const (
-	// lateAfter is how much longer than Config.Flush a live message may wait for its write, and still be delivered from the
-	// log. A command must not reach its device long after it was given.
-	lateAfter = 10 * time.Second
 	// A batch of live messages is compressed if it has minCompressed records and at most maxCompressed bytes. Larger ones
 	// come in floods, which need the processor more than the space.
 	minCompressed = 4
@@ -28,14 +27,14 @@ const (
 var errUnlocated = errors.New("its node did not know the partitions of the log topic")
 
 // gather queues a live message. now makes it due at once. It does not block.
-func (a *appender) gather(p *publish, now bool) {
+func (a *appender) gather(p *mqttsession.Publish, now bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	q, tp, flush := a.enqueueLocked(p), p.TopicPartition, a.srv.cfg.Flush
 	first := q.bytes == 0
-	p.gatheredAt, q.live, q.bytes = time.Now(), true, q.bytes+p.charged
+	p.GatheredAt, q.live, q.bytes = time.Now(), true, q.bytes+p.Charged
 	switch {
-	case now, q.bytes >= min(batchBytes, a.srv.cfg.Bytes/4), first && p.gatheredAt.Sub(q.wroteAt) >= flush:
+	case now, q.bytes >= min(batchBytes, a.srv.cfg.Bytes/4), first && p.GatheredAt.Sub(q.wroteAt) >= flush:
 		a.startLocked(tp, q)
 	case first && q.timer != nil:
 		q.timer.Reset(flush)
@@ -50,10 +49,10 @@ func (a *appender) gather(p *publish, now bool) {
 
 // compresses reports whether a batch of these messages is worth compressing. The codec is gzip, because it is the only
 // one that every Kafka client reads without a plugin.
-func compresses(all []*publish) bool {
+func compresses(all []*mqttsession.Publish) bool {
 	bytes := 0
 	for _, p := range all {
-		if bytes += len(p.payload); !p.isLive() || bytes > maxCompressed {
+		if bytes += len(p.Payload); !p.IsLive() || bytes > maxCompressed {
 			return false
 		}
 	}
@@ -72,31 +71,31 @@ func (a *appender) flush(topic string) {
 }
 
 // finishLive takes the result of a live message's write. Its retained value is stored in any case.
-func (a *appender) finishLive(p *publish, err error) {
+func (a *appender) finishLive(p *mqttsession.Publish, err error) {
 	srv := a.srv
-	if p.charged > 0 {
-		srv.buffer.release(p.writer.by.holder(), p.charged)
+	if p.Charged > 0 {
+		srv.buffer.release(p.Writer.By.Holder(), p.Charged)
 	}
 	if err != nil {
 		srv.unlogged.Add(1)
 		srv.cfg.Desk.Limited(rights.Who{}, fmt.Errorf("QoS 0 messages are delivered, but missing in the log topic %s: %w", p.Topic, err))
 	}
-	if p.retain {
+	if p.Retain {
 		srv.retainer.add(p)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if p.writer.gathered.Add(-1); a.changed != nil {
+	if p.Writer.Gathered.Add(-1); a.changed != nil {
 		close(a.changed)
 		a.changed = nil
 	}
 }
 
 // drain writes the live messages of a publisher, or with nil of all, and waits for that. It gives up in an outage.
-func (a *appender) drain(ctx context.Context, of *publisher) {
-	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
+func (a *appender) drain(ctx context.Context, of *mqttsession.Publisher) {
+	ctx, cancel := context.WithTimeout(ctx, mqttmsg.AppendTimeout)
 	defer cancel()
-	for ctx.Err() == nil && (of == nil || of.gathered.Load() > 0) {
+	for ctx.Err() == nil && (of == nil || of.Gathered.Load() > 0) {
 		a.flush("")
 		a.mu.Lock()
 		if a.changed == nil {
@@ -105,7 +104,7 @@ func (a *appender) drain(ctx context.Context, of *publisher) {
 		changed := a.changed
 		a.mu.Unlock()
 		busy := a.busy()
-		if of == nil && len(busy) == 0 || of != nil && of.gathered.Load() == 0 ||
+		if of == nil && len(busy) == 0 || of != nil && of.Gathered.Load() == 0 ||
 			len(busy) > 0 && !slices.ContainsFunc(busy, func(tp record.TopicPartition) bool { return a.srv.outage(tp) == nil }) {
 			return
 		}
@@ -155,7 +154,7 @@ func (s *stall) result(err error) {
 // pause waits a moment in an outage. The live messages of the queue stay, and the others fail.
 func (a *appender) pause(q *appendQueue, outage error) {
 	a.mu.Lock()
-	failed := q.remove(func(p *publish) bool { return !p.isLive() })
+	failed := q.remove(func(p *mqttsession.Publish) bool { return !p.IsLive() })
 	a.mu.Unlock()
 	for _, p := range failed {
 		a.finish(p, outage)
@@ -167,8 +166,8 @@ func (a *appender) pause(q *appendQueue, outage error) {
 }
 
 // remove takes messages out of a queue, and returns them. All others are then due.
-func (q *appendQueue) remove(chosen func(*publish) bool) (removed []*publish) {
-	q.waiting = slices.DeleteFunc(q.waiting, func(p *publish) bool {
+func (q *appendQueue) remove(chosen func(*mqttsession.Publish) bool) (removed []*mqttsession.Publish) {
+	q.waiting = slices.DeleteFunc(q.waiting, func(p *mqttsession.Publish) bool {
 		if !chosen(p) {
 			return false
 		}
@@ -191,11 +190,11 @@ func (a *appender) makeRoom(bytes int64) {
 		left := bytes + a.srv.cfg.Bytes/8
 		a.mu.Lock()
 		q := a.queues[tp]
-		dropped := q.remove(func(p *publish) bool {
-			if !p.isLive() || left <= 0 {
+		dropped := q.remove(func(p *mqttsession.Publish) bool {
+			if !p.IsLive() || left <= 0 {
 				return false
 			}
-			left -= p.charged
+			left -= p.Charged
 			return true
 		})
 		a.startLocked(tp, q)
@@ -208,9 +207,9 @@ func (a *appender) makeRoom(bytes int64) {
 }
 
 // appendLocated is append for the batch of a queue. Live messages may lack a topic id; see locateLive.
-func (s *Server) appendLocated(ctx context.Context, to *partition, batch record.Batch) (record.Offset, error) {
-	if to.TopicID == noTopic {
-		lookup, cancel := context.WithTimeout(ctx, requestTimeout)
+func (s *Server) appendLocated(ctx context.Context, to *mqttmsg.Log, batch record.Batch) (record.Offset, error) {
+	if to.TopicID == mqttmsg.NoTopic {
+		lookup, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 		defer cancel()
 		t, err := s.resolve(lookup, to.Topic)
 		if err != nil {
@@ -220,5 +219,5 @@ func (s *Server) appendLocated(ctx context.Context, to *partition, batch record.
 		}
 		to.TopicID = t.id
 	}
-	return s.append(ctx, to, batch, appendTimeout)
+	return s.append(ctx, to, batch, mqttmsg.AppendTimeout)
 }

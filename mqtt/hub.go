@@ -10,6 +10,9 @@ import (
 
 	"edged/client"
 	"edged/internal/fair"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/record"
 	"edged/transport/mqtt"
 )
@@ -20,7 +23,7 @@ const filterCost, levelCost, sharedSubCost = 272, 68, 32 << 10
 
 func costOf(filter string) int64 {
 	cost := len(filter) + filterCost
-	if _, rest, _ := splitFilter(filter); rest != "" {
+	if _, rest, _ := mqttstate.SplitFilter(filter); rest != "" {
 		cost += (strings.Count(rest, "/") + 1) * levelCost
 	}
 	return int64(cost)
@@ -39,25 +42,25 @@ type hub struct {
 
 	// mu is taken before the lock of a conn, never after it.
 	mu         sync.Mutex
-	table      *table
-	closing    bool   // no connection is registered any more
-	reloading  *table // is being read from a snapshot, and then replaces table; else nil
-	retained   retainedView
+	table      *mqttstate.Table
+	closing    bool             // no connection is registered any more
+	reloading  *mqttstate.Table // is being read from a snapshot, and then replaces table; else nil
+	retained   mqttstate.RetainedView
 	topics     map[string]*topic
 	tailShares fair.Ledger        // partitions
 	conns      map[string][]*conn // by client id, oldest first; all but the last are ending
-	subs       trie[*conn]
+	subs       mqttstate.Trie[*conn]
 	sharedSubs map[string]*sharedSub // by GROUP/FILTER
 	filters    fair.Ledger           // bytes
 	changed    chan struct{}         // closed when a tail, a topic or the table changes; nil without a waiter
 	hits       []*conn               // the subscribers of the message that is being offered
-	endsBuffer []logEnd
+	endsBuffer []mqttmsg.LogEnd
 	ended      []endedReader // whose losses are not counted yet
 
 	system    system
-	streams   streams
+	streams   mqttsession.Streams
 	own       map[ownStreamKey]*ownStream
-	step      int64 // the last liveMark.step
+	step      int64 // the last LiveMark.Step
 	releasing bool  // a timer will call releaseHeld
 	probing   bool  // Server.probe runs
 }
@@ -75,12 +78,13 @@ func newHub(srv *Server) *hub {
 	}
 	h.own = map[ownStreamKey]*ownStream{}
 	h.system = system{startedAt: time.Now(), sampledAt: time.Now(), loads: map[string]*load{}}
-	h.streams = streams{
-		offer: h.offerLive, end: h.endOf, away: srv.unreadable, limit: srv.cfg.Bytes / 2, flush: srv.cfg.Flush, all: map[streamID]*stream{},
+	h.streams = mqttsession.Streams{
+		Offer: h.offerLive, End: h.endOf, Away: srv.unreadable, Limit: srv.cfg.Bytes / 2, Flush: srv.cfg.Flush,
+		All: map[mqttmsg.StreamID]*mqttsession.Stream{},
 	}
-	h.table, h.applied = newTable(h.tableChanged), make(chan struct{}, 1)
-	h.table.retained.cacheLimit = srv.cfg.Retained.Cache
-	h.retained = retainedView{store: &h.table.retained, undecided: map[string]undecided{}}
+	h.table, h.applied = mqttstate.NewTable(h.tableChanged), make(chan struct{}, 1)
+	h.table.Retained.CacheLimit = srv.cfg.Retained.Cache
+	h.retained = mqttstate.RetainedView{Store: &h.table.Retained, Undecided: map[string]mqttstate.Undecided{}}
 	return h
 }
 
@@ -127,32 +131,32 @@ func (h *hub) take(ctx context.Context, t *topic, tl *tail, from record.Offset, 
 		h.dispatch(t, tl, records)
 	}
 	tl.next = next
-	h.streams.release(time.Now())
+	h.streams.Release(time.Now())
 	h.broadcast()
 }
 
 // dispatch offers records to their subscribers.
 func (h *hub) dispatch(t *topic, tl *tail, records []client.Message) {
-	now, subscribed := time.Now(), h.subs.count+len(h.sharedSubs) > 0
+	now, subscribed := time.Now(), h.subs.Count+len(h.sharedSubs) > 0
 	for i := range records {
 		r := &records[i].Record
 		size := recordWeight + int64(len(r.Value))
-		if tl.unindexed, tl.unretained = tl.unindexed+size, tl.unretained+size; !subscribed && !isTracked(r) {
+		if tl.unindexed, tl.unretained = tl.unindexed+size, tl.unretained+size; !subscribed && !mqttmsg.IsTracked(r) {
 			continue
 		}
-		m := messageOf(r, tl.partition, t.mapped)
-		if h.streams.isCopied(m) {
-			m.live = liveMark{}
+		m := mqttmsg.FromRecord(r, tl.Log, t.mapped)
+		if h.streams.IsCopied(m) {
+			m.Live = mqttmsg.LiveMark{}
 		}
-		offered := !m.isLive() || h.streams.onRecord(m, now)
-		if m.retain && m.topic != "" {
-			h.retained.saw(m, now)
+		offered := !m.IsLive() || h.streams.OnRecord(m, now)
+		if m.Retain && m.TopicName != "" {
+			h.retained.Saw(m, now)
 		}
 		for _, p := range h.sharedSubs {
 			p.saw(m)
 		}
 		if offered {
-			h.eachSubscriber(m, func(c *conn) { c.s.onMessage(m, &c.hit, now.UnixMilli()) })
+			h.eachSubscriber(m, func(c *conn) { c.s.OnMessage(m, &c.hit, now.UnixMilli()) })
 		}
 	}
 	if tl.unindexed >= indexBytes {
@@ -165,21 +169,21 @@ func (h *hub) dispatch(t *topic, tl *tail, records []client.Message) {
 }
 
 // eachSubscriber calls do for each connection that subscribes to a message, under its lock and with its hit set.
-func (h *hub) eachSubscriber(m *message, do func(*conn)) {
-	h.subs.matchRecord(m.Topic, m.recordKey(), m.topic, func(c *conn, sub *subscription, name string) {
-		if sub.NoLocal && m.from == c.s.id {
+func (h *hub) eachSubscriber(m *mqttmsg.Message, do func(*conn)) {
+	h.subs.MatchRecord(m.Topic, m.RecordKey(), m.TopicName, func(c *conn, sub *mqttstate.Subscription, name string) {
+		if sub.NoLocal && m.From == c.s.ID {
 			return
 		}
-		if c.hit.name == "" {
+		if c.hit.Name == "" {
 			h.hits = append(h.hits, c)
 		}
-		c.hit.add(name, sub)
+		c.hit.Add(name, sub)
 	})
 	for _, c := range h.hits {
 		c.lock()
 		do(c)
 		c.unlock()
-		c.hit = hit{}
+		c.hit = mqttstate.Hit{}
 	}
 	clear(h.hits) // or a client that has left stays in memory
 	h.hits = h.hits[:0]
@@ -189,16 +193,16 @@ func (h *hub) eachSubscriber(m *message, do func(*conn)) {
 // reached, they go to a new table. The old one stays in use until that is complete: it lags, but it lacks no session.
 func (h *hub) applyState(from record.Offset, records []client.Message, next record.Offset) {
 	t := cmp.Or(h.reloading, h.table)
-	if from != t.next {
-		t = newTable(func(_, _ string) {})
-		h.reloading, t.retained.cacheLimit = t, h.table.retained.cacheLimit
+	if from != t.Next {
+		t = mqttstate.NewTable(func(_, _ string) {})
+		h.reloading, t.Retained.CacheLimit = t, h.table.Retained.CacheLimit
 	}
 	now := time.Now()
 	for i := range records {
-		t.apply(&records[i], now)
+		t.Apply(&records[i], now)
 	}
-	if t.next = next; t == h.reloading && t.loading < 0 {
-		t.changed = h.table.changed
+	if t.Next = next; t == h.reloading && t.Loading < 0 {
+		t.Changed = h.table.Changed
 		*h.table = *t
 		h.compareAll()
 	}
@@ -207,12 +211,12 @@ func (h *hub) applyState(from record.Offset, records []client.Message, next reco
 // replaced is called when the topic with an id is gone.
 func (h *hub) replaced(t *topic, id string) {
 	if t.name == StateTopic {
-		h.table.reset(0)
+		h.table.Reset(0)
 		h.compareAll()
 	}
-	for name, u := range h.retained.undecided {
-		if u.TopicID == id && !u.isLive() { // the node of a live one stores it
-			h.retained.drop(name)
+	for name, u := range h.retained.Undecided {
+		if u.TopicID == id && !u.IsLive() { // the node of a live one stores it
+			h.retained.Drop(name)
 		}
 	}
 	for _, p := range h.sharedSubs {
@@ -226,8 +230,8 @@ func (h *hub) compareAll() {
 	for id := range h.conns {
 		h.sessionChanged(id)
 	}
-	for topic := range h.retained.undecided {
-		h.retained.stored(topic)
+	for topic := range h.retained.Undecided {
+		h.retained.Stored(topic)
 	}
 	for _, p := range h.sharedSubs {
 		signal(p.wake)
@@ -237,20 +241,20 @@ func (h *hub) compareAll() {
 // tableChanged passes a change of the table on.
 func (h *hub) tableChanged(kind, name string) {
 	switch {
-	case kind == keyClaim, kind == keySession, kind == keyUpdate:
+	case kind == mqttstate.KeyClaim, kind == mqttstate.KeySession, kind == mqttstate.KeyUpdate:
 		h.sessionChanged(name)
-	case kind == keyRetained:
-		h.retained.stored(name)
-	case kind == keyShare && h.sharedSubs[name] != nil:
+	case kind == mqttstate.KeyRetained:
+		h.retained.Stored(name)
+	case kind == mqttstate.KeyShare && h.sharedSubs[name] != nil:
 		signal(h.sharedSubs[name].wake)
 	}
 }
 
 // sessionChanged tells the connections of a client id whether they have the session.
 func (h *hub) sessionChanged(id string) {
-	e := h.table.session(id)
+	e := h.table.Session(id)
 	for _, c := range h.conns[id] {
-		owns := e != nil && e.Owner == c.s.owner
+		owns := e != nil && e.Owner == c.s.Owner
 		if owns && c.claimed == 0 {
 			c.claimed = max(e.Claimed, 1)
 		}
@@ -262,16 +266,16 @@ func (h *hub) sessionChanged(id string) {
 			c.fence(errNodeLost)
 		case e == nil:
 			c.fence(errDeleted)
-		case e.Former != nil && e.Former.Owner == c.s.owner && !e.Former.Ended:
+		case e.Former != nil && e.Former.Owner == c.s.Owner && !e.Former.Ended:
 			c.lock()
-			c.s.onSuperseded()
+			c.s.OnSuperseded()
 			c.unlock()
-			c.evict(errTakenOver)
+			c.evict(mqttsession.ErrTakenOver)
 		default:
-			c.fence(errTakenOver)
+			c.fence(mqttsession.ErrTakenOver)
 		}
 	}
-	if e != nil && (e.Former != nil || e.willOwed() || e.Owner.process == h.srv.self && !e.Ended && !h.hasConn(id, e.Owner)) {
+	if e != nil && (e.Former != nil || e.WillOwed() || e.Owner.Process == h.srv.self && !e.Ended && !h.hasConn(id, e.Owner)) {
 		h.srv.janitor.noteLocked(id)
 	}
 }
@@ -281,8 +285,8 @@ var (
 	errDeleted  = &mqtt.Error{Code: mqtt.Busy, Text: "the session was deleted"}
 )
 
-func (h *hub) hasConn(id string, o owner) bool {
-	return slices.ContainsFunc(h.conns[id], func(c *conn) bool { return c.s.owner == o })
+func (h *hub) hasConn(id string, o mqttstate.Owner) bool {
+	return slices.ContainsFunc(h.conns[id], func(c *conn) bool { return c.s.Owner == o })
 }
 
 // register adds a connection, and evicts the earlier ones of its client id. It returns the last of those, or nil.
@@ -292,14 +296,14 @@ func (h *hub) register(c *conn) (earlier *conn, err error) {
 	if h.closing {
 		return nil, errStopping
 	}
-	all := h.conns[c.s.id]
+	all := h.conns[c.s.ID]
 	if len(all) > 0 {
 		if earlier = all[len(all)-1]; c.yieldsTo(earlier) {
-			return nil, errTakenOver
+			return nil, mqttsession.ErrTakenOver
 		}
-		earlier.evict(errTakenOver)
+		earlier.evict(mqttsession.ErrTakenOver)
 	}
-	h.conns[c.s.id] = append(all, c)
+	h.conns[c.s.ID] = append(all, c)
 	h.system.maxClients = max(h.system.maxClients, len(h.conns))
 	c.outputShare = h.srv.congestion.join(c.holder()) // before it has any output
 	return earlier, nil
@@ -309,11 +313,11 @@ func (h *hub) register(c *conn) (earlier *conn, err error) {
 func (h *hub) unregister(c *conn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	id := c.s.id
+	id := c.s.ID
 	if h.conns[id] = slices.DeleteFunc(h.conns[id], func(other *conn) bool { return other == c }); len(h.conns[id]) == 0 {
 		delete(h.conns, id)
 	}
-	for filter := range c.s.subs { // the session is closed, or the server
+	for filter := range c.s.Subs { // the session is closed, or the server
 		h.detach(c, filter)
 	}
 	for _, name := range c.follows {
@@ -336,24 +340,24 @@ func (h *hub) connected() (out []*conn) {
 }
 
 // attach and detach add and remove a subscription. The members of a shared one are in its sharedSub. The lock is held.
-func (h *hub) attach(c *conn, sub *subscription) {
+func (h *hub) attach(c *conn, sub *mqttstate.Subscription) {
 	h.filters.Add(c.holder(), costOf(sub.Filter.Filter))
 	h.system.count(c, sub.Filter.Filter, 1)
-	if !isShared(sub.Filter.Filter) {
-		h.subs.add(sub.Filter.Filter, c, sub)
+	if !mqttmsg.IsShared(sub.Filter.Filter) {
+		h.subs.Add(sub.Filter.Filter, c, sub)
 	}
 }
 
 func (h *hub) detach(c *conn, filter string) {
 	h.filters.Add(c.holder(), -costOf(filter))
 	h.system.count(c, filter, -1)
-	if !isShared(filter) {
-		h.subs.remove(filter, c)
+	if !mqttmsg.IsShared(filter) {
+		h.subs.Remove(filter, c)
 	}
 }
 
 func (h *hub) hasRetained(topic string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.retained.value(topic) != nil
+	return h.retained.Value(topic) != nil
 }

@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"strings"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/record"
 	"edged/transport/mqtt"
 	"edged/transport/wire"
@@ -38,15 +41,15 @@ func (s *Server) Import(ctx context.Context, req wire.ImportMQTTRequest) (done w
 // importRetained writes only to the state log: the messages are not new, so no subscription gets them as such.
 func (s *Server) importRetained(ctx context.Context, all []wire.ImportedMessage) ([]wire.ImportResult, error) {
 	h, results := s.hub, make([]wire.ImportResult, len(all))
-	var records []stateRecord
+	var records []mqttstate.StateRecord
 	for i, in := range all {
 		p, err := s.importedMessage(ctx, in.Publish)
 		if err != nil && !isInvalidImport(err) {
 			return nil, err
 		}
-		by := principal{User: in.User}
+		by := mqttstate.Principal{User: in.User}
 		if err == nil {
-			if results[i].Exists = h.knowsRetained(p.topic); results[i].Exists {
+			if results[i].Exists = h.knowsRetained(p.TopicName); results[i].Exists {
 				continue
 			}
 			err = h.reserve(p, by)
@@ -55,23 +58,23 @@ func (s *Server) importRetained(ctx context.Context, all []wire.ImportedMessage)
 			results[i].Refusal = refusalText(err)
 			continue
 		}
-		defer h.reserved.release(p.room)
-		records = append(records, (&retained{message: &p.message, by: by}).record(s.cfg.Enabled(record.LargeLimits)))
+		defer h.reserved.release(p.Room)
+		records = append(records, (&mqttstate.Retained{Message: &p.Message, By: by}).Record(s.cfg.Enabled(record.LargeLimits)))
 	}
 	return results, s.state.writeEach(ctx, records)
 }
 
 // importedMessage decodes a retained message. Its position is before the first record of its partition. So it loses
 // against every value that a client publishes, in whichever order the two reach the state log.
-func (s *Server) importedMessage(ctx context.Context, packet []byte) (*publish, error) {
+func (s *Server) importedMessage(ctx context.Context, packet []byte) (*mqttsession.Publish, error) {
 	in, _, err := nextPacket(packet, mqtt.PUBLISH, s.LargestPacket())
-	if err != nil && codeOf(err) == mqtt.TooLarge {
+	if err != nil && mqttsession.CodeOf(err) == mqtt.TooLarge {
 		return nil, fmt.Errorf("%w; raise mqtt-max-packet", err)
 	} else if err != nil {
 		return nil, err
 	}
-	if len(in.Payload) == 0 || in.Topic == "" || strings.HasPrefix(in.Topic, kafkaPrefix) {
-		return nil, &mqtt.Error{Code: mqtt.BadTopic, Text: "a retained message needs a payload, and a topic outside " + kafkaPrefix}
+	if len(in.Payload) == 0 || in.Topic == "" || strings.HasPrefix(in.Topic, mqttmsg.KafkaPrefix) {
+		return nil, &mqtt.Error{Code: mqtt.BadTopic, Text: "a retained message needs a payload, and a topic outside " + mqttmsg.KafkaPrefix}
 	}
 	in.Retain = true
 	p := newPublish(in, "")
@@ -83,7 +86,7 @@ func (s *Server) importedMessage(ctx context.Context, packet []byte) (*publish, 
 func (h *hub) knowsRetained(topic string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.retained.latest(topic) != nil
+	return h.retained.Latest(topic) != nil
 }
 
 // nextPacket decodes the first of several packets of MQTT 5. It must be of one kind, and have at most limit bytes.

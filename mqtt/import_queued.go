@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/record"
 	"edged/transport/mqtt"
 	"edged/transport/wire"
@@ -21,7 +23,7 @@ const ImportTopic = "mqtt-import"
 const maxImportQueue = wire.MaxMQTTImportQueue
 
 // decodeQueue returns the messages of PUBLISH packets.
-func decodeQueue(packets []byte) (all []*message, err error) {
+func decodeQueue(packets []byte) (all []*mqttmsg.Message, err error) {
 	if len(packets) > maxImportQueue {
 		return nil, fmt.Errorf("its queued messages have over %d KiB", maxImportQueue>>10)
 	}
@@ -31,33 +33,33 @@ func decodeQueue(packets []byte) (all []*message, err error) {
 			return nil, err
 		}
 		p.Retain = false
-		all = append(all, &newPublish(p, "").message)
+		all = append(all, &newPublish(p, "").Message)
 	}
 	return all, nil
 }
 
 // importQueues writes the queued messages of sessions, and gives each its checkpoint.
 func (s *Server) importQueues(ctx context.Context, all []*sessionImport) error {
-	var to partition
+	var to mqttmsg.Log
 	var owners []*sessionImport // of the records in b
-	b := record.NewBuilder(record.None, stateBatchBytes)
+	b := record.NewBuilder(record.None, mqttstate.StateBatchBytes)
 	flush := func() (err error) {
 		if to.TopicID == "" {
 			if to, err = s.openImportTopic(ctx); err != nil {
 				return err
 			}
 		}
-		base, err := s.append(ctx, &to, b.Build(), requestTimeout)
+		base, err := s.append(ctx, &to, b.Build(), mqttmsg.RequestTimeout)
 		for i, im := range owners {
 			at := base + record.Offset(i)
-			im.queue = cursor{to, im.queue.backlog.add(at, at+1), endOfLog}
+			im.queue = mqttmsg.Cursor{Log: to, Backlog: im.queue.Backlog.Add(at, at+1), Next: mqttmsg.EndOfLog}
 		}
-		b, owners = record.NewBuilder(record.None, stateBatchBytes), nil
+		b, owners = record.NewBuilder(record.None, mqttstate.StateBatchBytes), nil
 		return err
 	}
 	for _, im := range all {
 		for _, m := range im.queued {
-			for !b.Append(m.time, []byte(m.topic), m.payload, m.headers()) {
+			for !b.Append(m.Time, []byte(m.TopicName), m.Payload, m.Headers()) {
 				if len(owners) == 0 {
 					return fmt.Errorf("%w: a queued message of %.80q does not fit a batch", record.ErrInvalidRequest, im.id)
 				} else if err := flush(); err != nil {
@@ -74,17 +76,17 @@ func (s *Server) importQueues(ctx context.Context, all []*sessionImport) error {
 }
 
 // openImportTopic creates ImportTopic if needed. Its origin tells all nodes that its keys are topics of MQTT.
-func (s *Server) openImportTopic(ctx context.Context) (partition, error) {
+func (s *Server) openImportTopic(ctx context.Context) (mqttmsg.Log, error) {
 	if s.hub.permanent[ImportTopic] != nil {
-		return partition{}, fmt.Errorf("%w: an import needs the log topic %s for itself; take it out of mqtt-map", record.ErrRefused, ImportTopic)
+		return mqttmsg.Log{}, fmt.Errorf("%w: an import needs the log topic %s for itself; take it out of mqtt-map", record.ErrRefused, ImportTopic)
 	}
 	if err := s.log.CreateTopic(ctx, ImportTopic, nil); err != nil && !errors.Is(err, record.ErrTopicExists) {
-		return partition{}, err
+		return mqttmsg.Log{}, err
 	}
 	t, err := s.awaitTopic(ctx, ImportTopic)
-	to := partition{record.TopicPartition{Topic: ImportTopic}, t.id}
+	to := mqttmsg.Log{TopicPartition: record.TopicPartition{Topic: ImportTopic}, TopicID: t.id}
 	if err == nil && !s.hub.wasMapped(ImportTopic) {
-		_, err = s.state.put(ctx, keyOrigin+ImportTopic, encodeJSON([]position{{to, 0}}))
+		_, err = s.state.put(ctx, mqttstate.KeyOrigin+ImportTopic, mqttstate.EncodeJSON([]mqttmsg.Position{{Log: to, Offset: 0}}))
 	}
 	return to, err
 }

@@ -6,12 +6,14 @@ import (
 	"math"
 	"strings"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/record"
 	"edged/transport/mqtt"
 	"edged/transport/wire"
 )
 
-// importUpdateBytes bounds the subscriptions of one update, as subscriptionCost counts them. JSON may take six times that.
+// importUpdateBytes bounds the subscriptions of one update, as SubscriptionCost counts them. JSON may take six times that.
 const importUpdateBytes = 128 << 10
 
 // sessionImport is a session on its way into the state log. It is written as a connection would write it: a claim, and
@@ -21,11 +23,11 @@ const importUpdateBytes = 128 << 10
 // janitor removes a session whose import was interrupted, and no client resumes a part of it.
 type sessionImport struct {
 	id     string
-	claim  claim
+	claim  mqttstate.Claim
 	expiry uint32
-	subs   []*subscription
-	queued []*message
-	queue  cursor // where those are in ImportTopic
+	subs   []*mqttstate.Subscription
+	queued []*mqttmsg.Message
+	queue  mqttmsg.Cursor // where those are in ImportTopic
 
 	// The hub's lock guards these.
 	result  wire.ImportResult
@@ -33,22 +35,22 @@ type sessionImport struct {
 }
 
 // importOwner is the owner of imported sessions. No connection has the number 0.
-func (s *Server) importOwner() owner { return owner{process: s.self} }
+func (s *Server) importOwner() mqttstate.Owner { return mqttstate.Owner{Process: s.self} }
 
 func (s *Server) importSessions(ctx context.Context, all []wire.ImportedSession) ([]wire.ImportResult, error) {
 	h, imports := s.hub, make([]*sessionImport, len(all))
 	var admitted []*sessionImport
 	var pending importLoad
 	h.mu.Lock()
-	var ends []position
+	var ends []mqttmsg.Position
 	for _, end := range h.ends() {
-		if end.mapped {
-			ends = append(ends, end.position)
+		if end.Mapped {
+			ends = append(ends, end.Position)
 		}
 	}
 	h.mu.Unlock()
 	for i, in := range all {
-		im := &sessionImport{id: in.Client, claim: claim{Owner: s.importOwner(), principal: principal{User: in.User}}}
+		im := &sessionImport{id: in.Client, claim: mqttstate.Claim{Owner: s.importOwner(), Principal: mqttstate.Principal{User: in.User}}}
 		if imports[i] = im; im.admit(s, in, ends, &pending) {
 			admitted = append(admitted, im)
 		}
@@ -56,7 +58,7 @@ func (s *Server) importSessions(ctx context.Context, all []wire.ImportedSession)
 	if err := s.importQueues(ctx, admitted); err != nil {
 		return nil, err
 	}
-	var writes []func() (stateRecord, bool)
+	var writes []func() (mqttstate.StateRecord, bool)
 	for _, im := range admitted {
 		writes = append(writes, im.writes(s, ends)...)
 	}
@@ -73,7 +75,7 @@ func (h *hub) importResults(all []*sessionImport) ([]wire.ImportResult, error) {
 	results := make([]wire.ImportResult, len(all))
 	for i, im := range all {
 		results[i] = im.result
-		if e := h.table.session(im.id); im.claimed && e == nil {
+		if e := h.table.Session(im.id); im.claimed && e == nil {
 			return nil, fmt.Errorf("%w: the import of the session %.80q was interrupted", record.ErrBusy, im.id)
 		} else if im.claimed && e.Owner != im.claim.Owner && e.Clean { // its client came first
 			results[i].Exists = true
@@ -89,7 +91,7 @@ type importLoad struct {
 }
 
 // admit decodes a session and checks it against the limits. It reports whether the session is to be written.
-func (im *sessionImport) admit(s *Server, in wire.ImportedSession, ends []position, pending *importLoad) bool {
+func (im *sessionImport) admit(s *Server, in wire.ImportedSession, ends []mqttmsg.Position, pending *importLoad) bool {
 	err := im.decode(in, &s.cfg)
 	h := s.hub
 	h.mu.Lock()
@@ -97,18 +99,18 @@ func (im *sessionImport) admit(s *Server, in wire.ImportedSession, ends []positi
 	if im.result.Exists = im.exists(h); im.result.Exists {
 		return false
 	}
-	e := entry{storedSession: storedSession{claim: im.claim, Ended: true}}
+	e := mqttstate.Entry{StoredSession: mqttstate.StoredSession{Claim: im.claim, Ended: true}}
 	e.Expiry = im.expiry
-	e.mergeSubs(nil, im.subs)
-	size := e.memory(im.id) + checkpointCost*int64(len(ends))
-	if p, ok := new(packer).pack(&e); ok && s.cfg.Enabled(record.LargeLimits) {
-		size = p.charge(im.id, size)
+	e.MergeSubs(nil, im.subs)
+	size := e.Memory(im.id) + mqttstate.CheckpointCost*int64(len(ends))
+	if p, ok := new(mqttstate.Packer).Pack(&e); ok && s.cfg.Enabled(record.LargeLimits) {
+		size = p.Charge(im.id, size)
 	}
 	if err == nil {
-		err = h.table.roomForAnother(e.holder(), pending.sessions, &s.cfg)
+		err = h.table.RoomForAnother(e.Holder(), pending.sessions, s.cfg.sessionLimits())
 	}
 	if err == nil {
-		err = h.table.roomForSession(e.holder(), pending.bytes+size, &s.cfg, true)
+		err = h.table.RoomForSession(e.Holder(), pending.bytes+size, s.cfg.sessionLimits(), true)
 	}
 	if err != nil {
 		im.result.Refusal = refusalText(err)
@@ -120,7 +122,7 @@ func (im *sessionImport) admit(s *Server, in wire.ImportedSession, ends []positi
 
 // exists reports whether the client id is in use. What an interrupted import has left does not count. The hub's lock is held.
 func (im *sessionImport) exists(h *hub) bool {
-	e := h.table.session(im.id)
+	e := h.table.Session(im.id)
 	return len(h.conns[im.id]) > 0 || e != nil && (e.Owner.Conn != 0 || e.Expiry > 0)
 }
 
@@ -145,10 +147,10 @@ func (im *sessionImport) decode(in wire.ImportedSession, cfg *Config) (err error
 			if err := cfg.filtersAllow(len(seen)+1, text); err != nil {
 				return err
 			}
-			if seen[f.Filter] = true; isShared(f.Filter) {
+			if seen[f.Filter] = true; mqttmsg.IsShared(f.Filter) {
 				f.QoS, f.NoLocal = min(f.QoS, 1), false
 			}
-			im.subs = append(im.subs, &subscription{Filter: f, ID: p.Properties.Number(mqtt.SubscriptionID, 0), Replayed: true})
+			im.subs = append(im.subs, &mqttstate.Subscription{Filter: f, ID: p.Properties.Number(mqtt.SubscriptionID, 0), Replayed: true})
 		}
 		rest = next
 	}
@@ -160,48 +162,48 @@ func checkImportedFilter(filter string) error {
 	if err := mqtt.CheckFilter(filter); err != nil {
 		return err
 	}
-	inner, err := splitShare(filter)
-	if err == nil && strings.HasPrefix(inner, kafkaPrefix) {
-		return fmt.Errorf("%s names log topics here", kafkaPrefix)
+	inner, err := mqttmsg.SplitShare(filter)
+	if err == nil && strings.HasPrefix(inner, mqttmsg.KafkaPrefix) {
+		return fmt.Errorf("%s names log topics here", mqttmsg.KafkaPrefix)
 	}
 	return err
 }
 
 // writes returns the renderers of the session's records. Its subscriptions begin at ends.
-func (im *sessionImport) writes(s *Server, ends []position) []func() (stateRecord, bool) {
+func (im *sessionImport) writes(s *Server, ends []mqttmsg.Position) []func() (mqttstate.StateRecord, bool) {
 	h := s.hub
-	out := []func() (stateRecord, bool){func() (stateRecord, bool) {
+	out := []func() (mqttstate.StateRecord, bool){func() (mqttstate.StateRecord, bool) {
 		im.result.Exists = im.exists(h)
-		im.claimed, im.claim.Clean, im.claim.Seen = !im.result.Exists, true, new(h.table.next)
-		return stateRecord{key: keyClaim + im.id, value: encodeJSON(im.claim)}, im.claimed
+		im.claimed, im.claim.Clean, im.claim.Seen = !im.result.Exists, true, new(h.table.Next)
+		return mqttstate.StateRecord{Key: mqttstate.KeyClaim + im.id, Value: mqttstate.EncodeJSON(im.claim)}, im.claimed
 	}}
-	add := func(u *update) {
-		out = append(out, func() (stateRecord, bool) {
+	add := func(u *mqttstate.Update) {
+		out = append(out, func() (mqttstate.StateRecord, bool) {
 			if !im.claimed {
-				return stateRecord{}, false
+				return mqttstate.StateRecord{}, false
 			}
 			return s.state.renderUpdate(im.id, u)
 		})
 	}
-	u, bytes := &update{Owner: im.claim.Owner, Seq: 1}, 0
+	u, bytes := &mqttstate.Update{Owner: im.claim.Owner, Seq: 1}, 0
 	for _, sub := range im.subs {
-		if u.Subs, bytes = append(u.Subs, sub), bytes+subscriptionCost+len(sub.Filter.Filter); bytes > importUpdateBytes {
+		if u.Subs, bytes = append(u.Subs, sub), bytes+mqttstate.SubscriptionCost+len(sub.Filter.Filter); bytes > importUpdateBytes {
 			add(u)
-			u, bytes = &update{Owner: u.Owner, Seq: u.Seq + 1}, 0
+			u, bytes = &mqttstate.Update{Owner: u.Owner, Seq: u.Seq + 1}, 0
 		}
 	}
 	for _, end := range ends {
-		u.Next = append(u.Next, checkpoint{position: end})
+		u.Next = append(u.Next, mqttmsg.Checkpoint{Position: end})
 	}
 	if len(im.queued) > 0 {
-		u.Next = append(u.Next, im.queue.checkpoint())
+		u.Next = append(u.Next, im.queue.Checkpoint())
 	}
 	u.End, u.Expiry = true, &im.expiry
 	add(u)
 	for _, sub := range im.subs {
-		if name, shared := strings.CutPrefix(sub.Filter.Filter, sharePrefix); shared { // no node has a member yet
-			r := shareRecord(name, shareCommand{Join: true, Leave: true, Start: ends})
-			out = append(out, func() (stateRecord, bool) { return r, im.claimed && h.table.shares[name] == nil })
+		if name, shared := strings.CutPrefix(sub.Filter.Filter, mqttmsg.SharePrefix); shared { // no node has a member yet
+			r := mqttstate.ShareRecord(name, mqttstate.ShareCommand{Join: true, Leave: true, Start: ends})
+			out = append(out, func() (mqttstate.StateRecord, bool) { return r, im.claimed && h.table.Shares[name] == nil })
 		}
 	}
 	return out
@@ -209,7 +211,7 @@ func (im *sessionImport) writes(s *Server, ends []position) []func() (stateRecor
 
 // renderEach writes records that are rendered at their turn, and waits until all are applied. They are queued at once,
 // so no other record of this node comes between them.
-func (w *stateWriter) renderEach(ctx context.Context, all []func() (stateRecord, bool)) (err error) {
+func (w *stateWriter) renderEach(ctx context.Context, all []func() (mqttstate.StateRecord, bool)) (err error) {
 	done := make(chan error, len(all))
 	w.mu.Lock()
 	for _, render := range all {

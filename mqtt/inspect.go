@@ -11,6 +11,8 @@ import (
 
 	"edged/client"
 	"edged/internal/logs"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -72,34 +74,34 @@ func look(ctx context.Context, cl *client.Client, cacheLimit int64, timeout time
 		return &State{}, err
 	}
 	out, logs := &State{}, logBounds{}
-	for id, e := range t.copySessions().all {
+	for id, e := range t.CopySessions().All {
 		s := describe(id, &e)
 		if len(s.Next) > 0 {
 			s.Waiting = logs.waiting(ctx, cl, e.Next)
 		}
 		out.Sessions = append(out.Sessions, s)
 	}
-	out.Retained = slices.Grow(out.Retained, int(t.retained.count()))
-	for r := range rowsOf(t.retained.index.pages) {
-		if v := r.entry(); !v.isTombstone() {
-			t.retained.fromCache(v)
-			out.Retained = append(out.Retained, Retained{v.topic, v.payload, v.qos, v.from, time.UnixMilli(v.time), v.by.User, int(v.length)})
+	out.Retained = slices.Grow(out.Retained, int(t.Retained.Count()))
+	for r := range mqttstate.RowsOf(t.Retained.Index.Pages) {
+		if v := r.Entry(); !v.IsTombstone() {
+			t.Retained.FromCache(v)
+			out.Retained = append(out.Retained, Retained{v.TopicName, v.Payload, v.QoS, v.From, time.UnixMilli(v.Time), v.By.User, int(v.Length)})
 		}
 	}
 	slices.SortFunc(out.Sessions, func(a, b Session) int { return strings.Compare(a.Client, b.Client) })
 	return out, nil
 }
 
-func readTable(ctx context.Context, cl *client.Client, cacheLimit int64, timeout time.Duration) (*table, error) {
-	t := newTable(func(string, string) {})
-	t.retained.cacheLimit = cacheLimit
+func readTable(ctx context.Context, cl *client.Client, cacheLimit int64, timeout time.Duration) (*mqttstate.Table, error) {
+	t := mqttstate.NewTable(func(string, string) {})
+	t.Retained.CacheLimit = cacheLimit
 	ask, cancel := context.WithTimeout(ctx, timeout)
 	log, err := cl.Offsets(ask, StateTopic, 0, wire.AtStart)
 	cancel()
 	if errors.Is(err, record.ErrUnknownTopic) {
 		return t, nil // no MQTT client has come yet
 	}
-	at := position{partition{TopicPartition: record.TopicPartition{Topic: StateTopic}}, log.LogStart}
+	at := mqttmsg.Position{Log: mqttmsg.Log{TopicPartition: record.TopicPartition{Topic: StateTopic}}, Offset: log.LogStart}
 	for err == nil && at.Offset < log.HighWatermark {
 		var resp wire.FetchResponse
 		var records []client.Message
@@ -111,14 +113,14 @@ func readTable(ctx context.Context, cl *client.Client, cacheLimit int64, timeout
 			records, at.Offset, err = decodeState(resp.Batches, at)
 		}
 		for i := range records {
-			t.apply(&records[i], time.Time{})
+			t.Apply(&records[i], time.Time{})
 		}
 	}
 	return t, err
 }
 
-func describe(id string, e *storedSession) Session {
-	s := Session{Client: id, Node: e.Owner.Node, Connected: !e.Ended, Keep: seconds(e.Expiry), Unacked: len(e.Flight), User: e.User}
+func describe(id string, e *mqttstate.StoredSession) Session {
+	s := Session{Client: id, Node: e.Owner.Node, Connected: !e.Ended, Keep: mqttstate.Seconds(e.Expiry), Unacked: len(e.Flight), User: e.User}
 	if at := cmp.Or(e.EndedAt, e.EndedAround); e.Ended && at > 0 {
 		s.Since = time.UnixMilli(at)
 	}
@@ -144,7 +146,7 @@ type partitionBounds struct {
 }
 
 // waiting returns how many records a session has to read from its checkpoints on.
-func (l logBounds) waiting(ctx context.Context, cl *client.Client, all []checkpoint) (n int64) {
+func (l logBounds) waiting(ctx context.Context, cl *client.Client, all []mqttmsg.Checkpoint) (n int64) {
 	for _, at := range all {
 		log, known := l[at.TopicPartition]
 		if !known {
@@ -157,11 +159,11 @@ func (l logBounds) waiting(ctx context.Context, cl *client.Client, all []checkpo
 			cancel()
 			l[at.TopicPartition] = log
 		}
-		cur := at.cursor()
-		if at.TopicID != "" && at.TopicID != log.id || cur.next > log.end && cur.next != endOfLog { // see ImportTopic
-			cur = cursor{}
+		cur := at.Cursor()
+		if at.TopicID != "" && at.TopicID != log.id || cur.Next > log.end && cur.Next != mqttmsg.EndOfLog { // see ImportTopic
+			cur = mqttmsg.Cursor{}
 		}
-		for _, r := range cur.backlog.add(cur.next, log.end).from(log.start) {
+		for _, r := range cur.Backlog.Add(cur.Next, log.end).From(log.start) {
 			n += int64(r[1] - r[0])
 		}
 	}
@@ -183,9 +185,9 @@ func (s *Server) Metrics() Metrics {
 	m := Metrics{In: s.in.Load(), Out: s.out.Load(), Unlogged: s.unlogged.Load()}
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
-	m.Clients, m.StateBytes = int64(len(s.hub.conns)), s.hub.table.sessionShares.Total()+s.hub.table.retained.memory()
-	sessions, _ := s.hub.table.sessionLimit(&s.cfg)
-	m.StateUsed = max(float64(s.hub.table.sessionShares.Total())/float64(max(sessions, 1)),
-		float64(s.hub.table.retained.index.bytes)/float64(s.cfg.Retained.Index))
+	m.Clients, m.StateBytes = int64(len(s.hub.conns)), s.hub.table.SessionShares.Total()+s.hub.table.Retained.Memory()
+	sessions, _ := s.hub.table.SessionLimit(s.cfg.sessionLimits())
+	m.StateUsed = max(float64(s.hub.table.SessionShares.Total())/float64(max(sessions, 1)),
+		float64(s.hub.table.Retained.Index.Bytes)/float64(s.cfg.Retained.Index))
 	return m
 }

@@ -7,6 +7,9 @@ import (
 	"hash/fnv"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/transport/mqtt"
@@ -21,12 +24,6 @@ const (
 	// that the leader of the state log reaches has a connection to it.
 	// It ends just before the second sweep. A connection to a silent node lasts for about 6 s, and its wills are due in 10.
 	lostAfter = 2*sweepEvery - 200*time.Millisecond
-	// handoffTimeout is how long a new connection waits for an update from the one before it, if that is on another node
-	// which seems to run. It is short because that node may be frozen. With a will it is willHandoffTimeout: the client
-	// may have withdrawn the will. drainTimeout is how long it waits once that one has said that it is still writing.
-	handoffTimeout     = 250 * time.Millisecond
-	willHandoffTimeout = time.Second
-	drainTimeout       = appendTimeout
 	// willTakeoverAfter is how long the leader of the state log leaves a will to the running node whose job it is.
 	willTakeoverAfter = 2 * time.Second
 	// maxWills bounds the wills that a node publishes at one time. It is below the number of identities that a partition
@@ -38,23 +35,23 @@ const (
 
 // cleanup is what has to be written for a session without its connection: a will, and after it an update.
 type cleanup struct {
-	update
-	will    *will
-	by      principal
+	mqttstate.Update
+	will    *mqttstate.Will
+	by      mqttstate.Principal
 	claimed record.Offset
-	expires *sessionState // what the update ends
+	expires *mqttstate.SessionState // what the update ends
 }
 
 // clusterView is what a node knows beside the table when it decides on cleanups.
 type clusterView struct {
-	self        process
+	self        mqttstate.Process
 	leads       bool // the state log
 	now         time.Time
 	clock       time.Time // zero if the wall clock is not trusted
-	alive       func(process) bool
-	unreachable func(process) bool // from this node, for lostAfter
-	lost        func(process) bool // as long from the nodes that this one reaches, too
-	hasConn     func(id string, o owner) bool
+	alive       func(mqttstate.Process) bool
+	unreachable func(mqttstate.Process) bool // from this node, for lostAfter
+	lost        func(mqttstate.Process) bool // as long from the nodes that this one reaches, too
+	hasConn     func(id string, o mqttstate.Owner) bool
 }
 
 // absence is a process that the leader of the state log has no connection to.
@@ -64,55 +61,28 @@ type absence struct {
 	reachedAt time.Time // when one of them last had a connection to it
 }
 
-// age returns for how long a session has had no connection, as far as this node knows.
-func (e *entry) age(now, clock time.Time) time.Duration {
-	return ageOf(e.endedAt, e.EndedAt, now, clock)
-}
-
-func ageOf(endedAt time.Time, endedAtWall int64, now, clock time.Time) time.Duration {
-	age := now.Sub(endedAt)
-	if endedAtWall > 0 && !clock.IsZero() {
-		age = max(age, clock.Sub(time.UnixMilli(endedAtWall)))
-	}
-	return age
-}
-
-func (e *entry) expired(now, clock time.Time) bool {
-	return e.Ended && e.age(now, clock) >= seconds(e.Expiry)
-}
-
-func seconds(n uint32) time.Duration { return time.Duration(n) * time.Second }
-
-func (f *former) timeout() time.Duration {
-	switch {
-	case f.Draining:
-		return drainTimeout
-	case f.Will != nil:
-		return willHandoffTimeout
-	}
-	return handoffTimeout
-}
-
 // cleanupFor returns what this node has to do for a session now, or nil. It is pure. waits means that something may be
 // due soon although the table does not change.
 //
 // A will is published only after the state log says that it is owed: its connection has ended, and a later connection
 // waits for it. Several nodes may then publish it, under one identity.
-func (o *clusterView) cleanupFor(id string, e *entry) (c *cleanup, waits bool) {
-	mine, idle := e.Owner.process == o.self, o.now.Sub(e.changedAt)
-	abandon := func(of owner) *cleanup { return &cleanup{update: update{Owner: of, End: true, NoWill: true}} }
+func (o *clusterView) cleanupFor(id string, e *mqttstate.Entry) (c *cleanup, waits bool) {
+	mine, idle := e.Owner.Process == o.self, o.now.Sub(e.ChangedAt)
+	abandon := func(of mqttstate.Owner) *cleanup {
+		return &cleanup{Update: mqttstate.Update{Owner: of, End: true, NoWill: true}}
+	}
 	if f := e.Former; f != nil {
-		local := f.Owner.process == o.self
-		over := f.Ended || !o.alive(f.Owner.process) || !local && idle > f.timeout()
+		local := f.Owner.Process == o.self
+		over := f.Ended || !o.alive(f.Owner.Process) || !local && idle > f.Timeout()
 		switch {
 		case local && !f.Ended && !o.hasConn(id, f.Owner):
-			return &cleanup{update: update{Owner: f.Owner, End: true, NoWill: f.Seq == 0}}, false // as for an owner, below
-		case !over || !mine && (!o.leads || o.alive(e.Owner.process)):
+			return &cleanup{Update: mqttstate.Update{Owner: f.Owner, End: true, NoWill: f.Seq == 0}}, false // as for an owner, below
+		case !over || !mine && (!o.leads || o.alive(e.Owner.Process)):
 		case !f.Ended && f.Will != nil:
-			c = &cleanup{update: update{Owner: f.Owner, End: true}}
+			c = &cleanup{Update: mqttstate.Update{Owner: f.Owner, End: true}}
 		default:
 			c = abandon(f.Owner)
-			c.will, c.by, c.claimed = f.Will, f.principal, f.Claimed
+			c.will, c.by, c.claimed = f.Will, f.Principal, f.Claimed
 		}
 		return c, mine
 	}
@@ -120,20 +90,20 @@ func (o *clusterView) cleanupFor(id string, e *entry) (c *cleanup, waits bool) {
 	case !e.Ended && mine && !o.hasConn(id, e.Owner):
 		// Its claim took effect after its CONNECT was refused, and its will is void. Or it has saved, so it was accepted,
 		// and a record of the first format landed late and undid its end.
-		c = &cleanup{update: update{Owner: e.Owner, End: true, NoWill: e.Seq == 0}}
-	case !e.Ended && o.leads && o.lost(e.Owner.process):
-		c = &cleanup{update: update{Owner: e.Owner, End: true}}
+		c = &cleanup{Update: mqttstate.Update{Owner: e.Owner, End: true, NoWill: e.Seq == 0}}
+	case !e.Ended && o.leads && o.lost(e.Owner.Process):
+		c = &cleanup{Update: mqttstate.Update{Owner: e.Owner, End: true}}
 	case !e.Ended:
-	case e.willOwed():
-		if mine || o.leads && (!o.alive(e.Owner.process) || idle > willTakeoverAfter) {
+	case e.WillOwed():
+		if mine || o.leads && (!o.alive(e.Owner.Process) || idle > willTakeoverAfter) {
 			c = abandon(e.Owner)
-			c.will, c.by, c.claimed = e.Will, e.principal, e.Claimed
+			c.will, c.by, c.claimed = e.Will, e.Principal, e.Claimed
 		}
 	case !o.leads:
-	case e.expired(o.now, o.clock):
-		c = &cleanup{update: update{Owner: e.Owner, Expiry: new(uint32(0))}, expires: new(e.sessionState)}
-	case e.Will != nil && e.age(o.now, o.clock) >= seconds(e.Will.Delay):
-		c = &cleanup{update: update{Owner: e.Owner, WillDue: true}}
+	case e.Expired(o.now, o.clock):
+		c = &cleanup{Update: mqttstate.Update{Owner: e.Owner, Expiry: new(uint32(0))}, expires: new(e.SessionState)}
+	case e.Will != nil && e.Age(o.now, o.clock) >= mqttstate.Seconds(e.Will.Delay):
+		c = &cleanup{Update: mqttstate.Update{Owner: e.Owner, WillDue: true}}
 	}
 	return c, false
 }
@@ -150,8 +120,8 @@ type janitor struct {
 	noted     map[string]struct{} // client ids that may have a cleanup
 	busy      map[string]struct{} // those with a cleanup under way
 	wills     int                 // of those
-	away      map[process]*absence
-	preempted map[string]owner // by client id: the table has its will, which is published already; see publishOlderWills
+	away      map[mqttstate.Process]*absence
+	preempted map[string]mqttstate.Owner // by client id: the table has its will, which is published already; see publishOlderWills
 	warnedAt  time.Time
 	failing   map[string]struct{} // of noted: the last attempt to publish their will has failed
 	loop      *progress.Loop      // blocked while failing has any
@@ -162,8 +132,8 @@ type janitor struct {
 func newJanitor(srv *Server) *janitor {
 	return &janitor{
 		srv: srv, wake: make(chan struct{}, 1),
-		noted: map[string]struct{}{}, busy: map[string]struct{}{}, away: map[process]*absence{},
-		preempted: map[string]owner{}, failing: map[string]struct{}{},
+		noted: map[string]struct{}{}, busy: map[string]struct{}{}, away: map[mqttstate.Process]*absence{},
+		preempted: map[string]mqttstate.Owner{}, failing: map[string]struct{}{},
 		loop: srv.progress.Loop(progress.Writer, "publishing MQTT wills", adviceFor("")),
 	}
 }
@@ -213,8 +183,8 @@ func (j *janitor) run(ctx context.Context) {
 func (j *janitor) clusterViewLocked() *clusterView {
 	cfg := &j.srv.cfg
 	o := &clusterView{self: j.srv.self, leads: cfg.Leads(StateTopic), now: time.Now(), clock: cfg.Clock(), hasConn: j.srv.hub.hasConn}
-	known := map[process]bool{}
-	o.alive = func(p process) bool {
+	known := map[mqttstate.Process]bool{}
+	o.alive = func(p mqttstate.Process) bool {
 		alive, ok := known[p]
 		if !ok {
 			alive = cfg.Alive(p.Node, p.Boot)
@@ -227,8 +197,10 @@ func (j *janitor) clusterViewLocked() *clusterView {
 			delete(j.away, p)
 		}
 	}
-	o.unreachable = func(p process) bool { return !o.alive(p) && o.now.Sub(j.absenceLocked(p, o.now).since) >= lostAfter }
-	o.lost = func(p process) bool {
+	o.unreachable = func(p mqttstate.Process) bool {
+		return !o.alive(p) && o.now.Sub(j.absenceLocked(p, o.now).since) >= lostAfter
+	}
+	o.lost = func(p mqttstate.Process) bool {
 		if o.alive(p) {
 			return false
 		}
@@ -244,7 +216,7 @@ func (j *janitor) clusterViewLocked() *clusterView {
 	return o
 }
 
-func (j *janitor) absenceLocked(p process, now time.Time) *absence {
+func (j *janitor) absenceLocked(p mqttstate.Process, now time.Time) *absence {
 	if j.away[p] == nil {
 		j.away[p] = &absence{since: now, reachedAt: now}
 	}
@@ -252,7 +224,7 @@ func (j *janitor) absenceLocked(p process, now time.Time) *absence {
 }
 
 // reached notes that another node has a connection to a process.
-func (j *janitor) reached(p process) {
+func (j *janitor) reached(p mqttstate.Process) {
 	j.srv.hub.mu.Lock()
 	defer j.srv.hub.mu.Unlock()
 	if a := j.away[p]; a != nil {
@@ -265,7 +237,7 @@ func (j *janitor) round(all bool) (waits bool) {
 	h := j.srv.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.reloading != nil || h.table.loading >= 0 {
+	if h.reloading != nil || h.table.Loading >= 0 {
 		return false
 	}
 	o := j.clusterViewLocked()
@@ -276,7 +248,7 @@ func (j *janitor) round(all bool) (waits bool) {
 		if _, busy := j.busy[id]; busy {
 			continue
 		}
-		e := h.table.session(id)
+		e := h.table.Session(id)
 		if e == nil {
 			delete(j.noted, id)
 			continue
@@ -312,7 +284,7 @@ func (j *janitor) reportLocked() {
 func (j *janitor) startLocked(id string, c *cleanup) {
 	s := j.srv
 	j.busy[id] = struct{}{}
-	render := func() (stateRecord, bool) { return s.state.renderUpdate(id, &c.update) }
+	render := func() (mqttstate.StateRecord, bool) { return s.state.renderUpdate(id, &c.Update) }
 	if of, ok := j.preempted[id]; ok && of == c.Owner {
 		c.will = nil
 	}
@@ -322,7 +294,7 @@ func (j *janitor) startLocked(id string, c *cleanup) {
 	}
 	j.wills++
 	s.running.Go(func() {
-		ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
+		ctx, cancel := context.WithTimeout(s.ctx, mqttmsg.RequestTimeout)
 		defer cancel()
 		owed, err := j.stillOwed(ctx, id, c.Owner)
 		if owed {
@@ -344,7 +316,7 @@ func (j *janitor) finish(id string, c *cleanup, err error) {
 	if delete(j.busy, id); c.will != nil {
 		j.wills--
 	}
-	if e := h.table.session(id); c.expires != nil && (e == nil || e.Expiry == 0 || e.Owner != c.Owner && e.Clean) {
+	if e := h.table.Session(id); c.expires != nil && (e == nil || e.Expiry == 0 || e.Owner != c.Owner && e.Clean) {
 		h.endedLocked(id, c.expires, causeExpired)
 	}
 	if delete(j.failing, id); err != nil && c.will != nil {
@@ -360,15 +332,16 @@ func (j *janitor) finish(id string, c *cleanup, err error) {
 
 // stillOwed reads the state log to its end first. A node that was cut off would otherwise publish a will that another one
 // has published long ago.
-func (j *janitor) stillOwed(ctx context.Context, id string, of owner) (bool, error) {
+func (j *janitor) stillOwed(ctx context.Context, id string, of mqttstate.Owner) (bool, error) {
 	h := j.srv.hub
 	if err := h.syncTopic(ctx, h.permanent[StateTopic]); err != nil {
 		return false, err
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	e := h.table.session(id)
-	return faultStaleWill || e != nil && (e.Owner == of && e.willOwed() || e.Former != nil && e.Former.Owner == of && e.Former.Will != nil), nil
+	e := h.table.Session(id)
+	return mqttmsg.FaultStaleWill ||
+		e != nil && (e.Owner == of && e.WillOwed() || e.Former != nil && e.Former.Owner == of && e.Former.Will != nil), nil
 }
 
 // publishWill writes the will of a cleanup, once for its connection. A will that its user may no longer
@@ -379,15 +352,15 @@ func (s *Server) publishWill(ctx context.Context, id string, c *cleanup) error {
 		return err
 	}
 	p := newPublish(&mqtt.Packet{Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain, Properties: w.Properties}, id)
-	p.partitions = w.Partitions
+	p.Partitions = w.Partitions
 	hash := fnv.New64a()
 	_, _ = fmt.Fprint(hash, c.Owner.Node, c.Owner.Boot, c.Owner.Conn) // a hash never fails
-	p.identity = record.FirstKeyedProducer | int64(hash.Sum64()>>2)
-	if p.retain && (w.memory() > smallWill || !s.hub.hasRetained(p.topic)) { // a small will may always replace a value
+	p.Identity = record.FirstKeyedProducer | int64(hash.Sum64()>>2)
+	if p.Retain && (w.Memory() > mqttstate.SmallWill || !s.hub.hasRetained(p.TopicName)) { // a small will may always replace a value
 		s.reserveOrClear(p, c.by)
 		defer s.release(p)
 	}
-	err := s.publishNow(ctx, p, rankOf(c.claimed, true), c.by)
+	err := s.publishNow(ctx, p, mqttstate.RankOf(c.claimed, true), c.by)
 	if refused := (*mqtt.Error)(nil); errors.As(err, &refused) {
 		s.noteDroppedWill(id, c.by, w, err)
 		return nil
@@ -396,13 +369,13 @@ func (s *Server) publishWill(ctx context.Context, id string, c *cleanup) error {
 }
 
 // publishNow writes a message that no connection sends, and waits.
-func (s *Server) publishNow(ctx context.Context, p *publish, rank int64, by principal) error {
+func (s *Server) publishNow(ctx context.Context, p *mqttsession.Publish, rank int64, by mqttstate.Principal) error {
 	if err := s.locate(ctx, p); err != nil {
 		return err
 	}
 	done := make(chan error, 1)
-	p.writer = &publisher{isWill: true, rank: rank, by: by, done: func(_ *publish, err error) { done <- err }}
-	if p.identity != 0 {
+	p.Writer = &mqttsession.Publisher{IsWill: true, Rank: rank, By: by, Done: func(_ *mqttsession.Publish, err error) { done <- err }}
+	if p.Identity != 0 {
 		s.appender.finish(p, s.appender.appendOnce(ctx, p, willTimeout))
 	} else {
 		s.appender.add(p)

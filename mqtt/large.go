@@ -8,6 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/transport"
@@ -37,8 +40,8 @@ func (s *Server) LargestPacket() int {
 
 // explainLimit adds advice to the refusal of a packet, if an unfinished upgrade lowers the limit.
 func (s *Server) explainLimit(err error) error {
-	if codeOf(err) == mqtt.TooLarge && s.LargestPacket() < s.cfg.Packet {
-		return fmt.Errorf("%w; for more, %s", err, upgradeAdvice)
+	if mqttsession.CodeOf(err) == mqtt.TooLarge && s.LargestPacket() < s.cfg.Packet {
+		return fmt.Errorf("%w; for more, %s", err, mqttstate.UpgradeAdvice)
 	}
 	return err
 }
@@ -66,14 +69,14 @@ func (c *conn) chooseShare(length int) {
 
 // dropsLarge drops a large QoS 0 message while its log cannot be written, and reports whether it did. The connection
 // stays, because the client's smaller messages are still delivered.
-func (c *conn) dropsLarge(p *publish) bool {
+func (c *conn) dropsLarge(p *mqttsession.Publish) bool {
 	srv := c.srv
-	if len(p.payload) <= MaxPacket || !srv.liveEnabled() || strings.HasPrefix(p.topic, kafkaPrefix) || srv.locateLive(c.ctx, p) != nil {
+	if len(p.Payload) <= MaxPacket || !srv.liveEnabled() || strings.HasPrefix(p.TopicName, mqttmsg.KafkaPrefix) || srv.locateLive(c.ctx, p) != nil {
 		return false
 	}
 	err := srv.outage(p.TopicPartition)
 	if err != nil {
-		srv.cfg.Desk.Limited(c.identity.Who, fmt.Errorf("a large QoS 0 message to %.80q is dropped, because it cannot be stored now: %w", p.topic, err))
+		srv.cfg.Desk.Limited(c.identity.Who, fmt.Errorf("a large QoS 0 message to %.80q is dropped, because it cannot be stored now: %w", p.TopicName, err))
 	}
 	return err != nil
 }
@@ -103,7 +106,7 @@ func (c *conn) fillPacket(b []byte) error {
 
 // append writes a batch and waits for its offset. If the topic was deleted, the batch goes to its successor, whose id
 // is then in to. A mapped topic is made to take a large batch first.
-func (s *Server) append(ctx context.Context, to *partition, batch record.Batch, timeout time.Duration) (record.Offset, error) {
+func (s *Server) append(ctx context.Context, to *mqttmsg.Log, batch record.Batch, timeout time.Duration) (record.Offset, error) {
 	if len(batch) <= record.UsualBatchBytes || s.cfg.RaiseLimit == nil || s.hub.permanent[to.Topic] == nil {
 		return s.appendBatch(ctx, to, batch, timeout)
 	}
@@ -144,10 +147,10 @@ func (g *congestion) loadsLarge() bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.s.out.reading
+	return c.s.Out.Reading
 }
 
-// largeWaits reports whether a packet above MaxPacket has to wait, if so many bytes of output are held.
+// LargeWaits reports whether a packet above MaxPacket has to wait, if so many bytes of output are held.
 func (s *Server) largeWaits(total int64) bool {
 	return total+s.congestion.large.Load() >= 2*s.cfg.Bytes
 }

@@ -1,9 +1,11 @@
 package mqtt
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"edged/internal/mqttstate"
 	"edged/record"
 )
 
@@ -22,11 +24,21 @@ func TestLargestPacket_waitsForItsFeature(t *testing.T) {
 func TestGrant_waitsUntilTheLastLargeMessageIsRead(t *testing.T) {
 	s := &Server{cfg: Config{Bytes: 1 << 20}}
 	loader := &conn{srv: s}
-	loader.s.out.reading = true
+	loader.s.Out.Reading = true
 	g := &s.congestion
 	g.srv, g.loader, g.loadedAt = s, loader, time.Now().Add(time.Hour) // however slow the machine is
 	g.starved = []starvedConn{{&conn{srv: s, ctx: t.Context()}, 4 << 20}}
 	if !g.grant() {
 		t.Error("a second subscriber reads a large message at the same time")
+	}
+}
+
+func TestLimits_areLowerBesideOlderNodes(t *testing.T) {
+	cfg := &Config{MaxFilters: 20_000, MaxSessions: 1, Sessions: 2, State: 3, Enabled: func(record.Feature) bool { return false }}
+	if got := cfg.sessionLimits(); got != (mqttstate.SessionLimits{Count: 1, Bytes: 2, LegacyBytes: 3}) {
+		t.Errorf("the limits of sessions are %+v", got)
+	}
+	if err := cfg.filtersAllow(legacyMaxFilters+1, 0); err == nil || !strings.Contains(err.Error(), "upgrade all nodes") {
+		t.Errorf("many filters beside older nodes: %v", err)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"edged/internal/late"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 )
 
 // A CONNECT is late if its client has given up on it and connected again, during a link outage or while this node was
@@ -18,13 +20,13 @@ type arrival struct {
 	closed  bool      // the client had closed the connection by then
 }
 
-// noteArrival returns errLeft if the client has sent nothing but CONNECT, and has closed the connection.
+// noteArrival returns ErrLeft if the client has sent nothing but CONNECT, and has closed the connection.
 func (c *conn) noteArrival() error {
 	age := late.StateOf(c.nc).SinceSent
 	c.arrival = arrival{opened: time.Now().Add(-age), delayed: age >= late.Gap}
 	if c.arrival.closed = late.Abandoned(c.nc, time.Time{}); c.arrival.closed {
 		if _, err := c.buffer.Peek(1); err != nil {
-			return errLeft
+			return mqttsession.ErrLeft
 		}
 	}
 	return nil
@@ -34,18 +36,18 @@ func (c *conn) noteArrival() error {
 // the waiting connections in any order, so their numbers say nothing.
 func (c *conn) yieldsTo(other *conn) bool {
 	if !c.arrival.delayed && !other.arrival.delayed {
-		return other.s.owner.Conn > c.s.owner.Conn
+		return other.s.Owner.Conn > c.s.Owner.Conn
 	}
 	return other.arrival.opened.After(c.arrival.opened) && !other.arrival.closed
 }
 
 // outdatedBy reports whether a CONNECT has to leave a session of the table alone. e may be nil.
-func (a arrival) outdatedBy(e *entry, cl *claim) bool {
+func (a arrival) outdatedBy(e *mqttstate.Entry, cl *mqttstate.Claim) bool {
 	switch {
 	case !a.delayed || e == nil:
 		return false
 	case !e.Ended && e.Owner.Node != cl.Owner.Node:
-		return a.closed || e.claimedAt.After(a.opened)
+		return a.closed || e.ClaimedAt.After(a.opened)
 	}
 	return a.closed && cl.Clean && e.Expiry > 0 && len(e.Subs) > 0
 }
@@ -55,7 +57,7 @@ func (a arrival) outdatedBy(e *entry, cl *claim) bool {
 // in that case. It takes a write: a deposed leader still answers reads.
 func (c *conn) learnOfTakeover() {
 	pause := time.Since(processStart) - time.Duration(c.lastPacket.Load())
-	if pause < late.Gap || !c.s.listed || late.StateOf(c.nc).SinceArrived < late.Gap {
+	if pause < late.Gap || !c.s.Listed || late.StateOf(c.nc).SinceArrived < late.Gap {
 		return
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, thawTimeout)

@@ -6,22 +6,13 @@ import (
 	"strings"
 
 	"edged/internal/fair"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/rights"
 	"edged/transport"
 	"edged/transport/mqtt"
 )
-
-// smallWill is the size of a will that a stored session may always have, in bytes. A fleet that has reached its share
-// must still be able to reconnect.
-const smallWill = 1 << 10
-
-// withReserve returns the total at which one user at one address gets a limit. The rest is for the others.
-func withReserve(limit int64) int64 { return limit / 7 * 8 }
-
-// quotaError gives a limit the reason code of MQTT.
-func quotaError(full *fair.Error) error {
-	return fmt.Errorf("%w%.0w", full, &mqtt.Error{Code: mqtt.Quota, Text: full.Error()})
-}
 
 // noteLimit records an error if it is a limit that the client has met, a shared one or its own. It returns the error.
 func (c *conn) noteLimit(err error) error {
@@ -30,21 +21,21 @@ func (c *conn) noteLimit(err error) error {
 	case err == nil, errors.Is(err, transport.ErrTooMany): // the connections record that themselves
 	case errors.As(err, &full):
 		c.srv.cfg.Desk.Limited(c.identity.Who, full)
-	case codeOf(err) == mqtt.Quota, codeOf(err) == mqtt.TooLarge:
-		c.srv.cfg.Desk.Limited(c.identity.Who, fmt.Errorf("MQTT client %.80q: %w", c.s.id, err))
-	case codeOf(err) == mqtt.BadTopic, codeOf(err) == mqtt.BadFilter:
-		c.srv.cfg.Desk.Refused(c.identity.Who, "is refused as MQTT client %.80q: %v", c.s.id, err)
+	case mqttsession.CodeOf(err) == mqtt.Quota, mqttsession.CodeOf(err) == mqtt.TooLarge:
+		c.srv.cfg.Desk.Limited(c.identity.Who, fmt.Errorf("MQTT client %.80q: %w", c.s.ID, err))
+	case mqttsession.CodeOf(err) == mqtt.BadTopic, mqttsession.CodeOf(err) == mqtt.BadFilter:
+		c.srv.cfg.Desk.Refused(c.identity.Who, "is refused as MQTT client %.80q: %v", c.s.ID, err)
 	}
 	return err
 }
 
 // limited records a limit that a client has met, which may be gone by now.
-func (s *Server) limited(by principal, err error) {
+func (s *Server) limited(by mqttstate.Principal, err error) {
 	s.cfg.Desk.Limited(rights.Who{Name: by.User, Host: by.Host, By: by.By}, err)
 }
 
 // noteDroppedWill records a will that the log will never take. Its client cannot learn of that.
-func (s *Server) noteDroppedWill(id string, by principal, w *will, err error) {
+func (s *Server) noteDroppedWill(id string, by mqttstate.Principal, w *mqttstate.Will, err error) {
 	s.cfg.Logger.Warn("a will is dropped", "client", id, "err", err)
 	s.limited(by, fmt.Errorf("the will of MQTT client %.80q to %.80q is dropped: %w", id, w.Topic, err))
 }
@@ -56,13 +47,13 @@ func (c *conn) checkWillSize() {
 		return
 	}
 	topic := cfg.Map.Topic(w.Topic)
-	if rest, direct := strings.CutPrefix(w.Topic, kafkaPrefix); direct {
+	if rest, direct := strings.CutPrefix(w.Topic, mqttmsg.KafkaPrefix); direct {
 		topic, _, _ = strings.Cut(rest, "/")
 	}
 	if size, most := len(w.Topic)+len(w.Payload), int(cfg.LargestBatch(topic)); size > most {
 		cfg.Desk.Limited(c.identity.Who, fmt.Errorf("the will of MQTT client %.80q has %d bytes, and log topic %.80q takes %d; "+
-			"it will be dropped unless you raise max.message.bytes", c.s.id, size, topic, most))
+			"it will be dropped unless you raise max.message.bytes", c.s.ID, size, topic, most))
 	}
 }
 
-func (c *conn) holder() fair.Holder { return c.identity.principal().holder() }
+func (c *conn) holder() fair.Holder { return c.identity.principal().Holder() }

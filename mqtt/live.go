@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
 	"edged/record"
 )
 
@@ -23,9 +25,9 @@ const releaseEvery = 250 * time.Millisecond
 
 // ownStream is a stream of this node.
 type ownStream struct {
-	id   streamID
+	id   mqttmsg.StreamID
 	seq  int64
-	base position // of the last message; it never goes back within a topic id
+	base mqttmsg.Position // of the last message; it never goes back within a topic id
 }
 
 type ownStreamKey struct {
@@ -37,13 +39,13 @@ type ownStreamKey struct {
 func (s *Server) liveEnabled() bool { return s.cfg.Flush > 0 && s.cfg.Enabled(record.LiveMessages) }
 
 // tryLive publishes a QoS 0 message live. It returns false if the message has to go through the log instead.
-func (c *conn) tryLive(p *publish) (done bool, err error) {
+func (c *conn) tryLive(p *mqttsession.Publish) (done bool, err error) {
 	srv := c.srv
-	if len(p.payload) > MaxPacket { // a copy would not fit beside the traffic of Raft
+	if len(p.Payload) > MaxPacket { // a copy would not fit beside the traffic of Raft
 		return false, nil
 	}
-	p.live.unstored = srv.cfg.Map.Discards(p.topic)
-	if !srv.liveEnabled() && !(p.live.unstored && srv.cfg.Enabled(record.LiveMessages)) || strings.HasPrefix(p.topic, kafkaPrefix) {
+	p.Live.Unstored = srv.cfg.Map.Discards(p.TopicName)
+	if !srv.liveEnabled() && !(p.Live.Unstored && srv.cfg.Enabled(record.LiveMessages)) || strings.HasPrefix(p.TopicName, mqttmsg.KafkaPrefix) {
 		return false, nil
 	}
 	if err := srv.locateLive(c.ctx, p); err != nil {
@@ -52,16 +54,16 @@ func (c *conn) tryLive(p *publish) (done bool, err error) {
 	if !c.awaitOwnWrites(p) {
 		return false, nil
 	}
-	if p.retain {
+	if p.Retain {
 		c.reserveLive(p)
 	}
 	c.lock()
 	if c.liveWriter == nil { // apart from the conn, which must not stay in memory while its messages wait for the log
-		c.liveWriter = &publisher{rank: c.publisher.rank, by: c.publisher.by}
+		c.liveWriter = &mqttsession.Publisher{Rank: c.publisher.Rank, By: c.publisher.By}
 	}
-	p.writer, p.live.base = c.liveWriter, c.s.in.writtenTo(p.partition)
-	if done = c.s.phase == online; done {
-		p.writer.gathered.Add(1) // before the session can end without it
+	p.Writer, p.Live.Base = c.liveWriter, c.s.In.WrittenTo(p.Log)
+	if done = c.s.Phase == mqttsession.Online; done {
+		p.Writer.Gathered.Add(1) // before the session can end without it
 	}
 	c.unlock()
 	if done {
@@ -73,9 +75,9 @@ func (c *conn) tryLive(p *publish) (done bool, err error) {
 }
 
 // locateLive is locate without an answer from the cluster, if none can come. The message then has no topic id.
-func (s *Server) locateLive(ctx context.Context, p *publish) error {
-	first := record.TopicPartition{Topic: s.cfg.Map.Topic(p.topic)}
-	if info := s.hub.permanent[first.Topic].info.Load(); info == nil || info.id == noTopic {
+func (s *Server) locateLive(ctx context.Context, p *mqttsession.Publish) error {
+	first := record.TopicPartition{Topic: s.cfg.Map.Topic(p.TopicName)}
+	if info := s.hub.permanent[first.Topic].info.Load(); info == nil || info.id == mqttmsg.NoTopic {
 		var cancel context.CancelFunc
 		ctx, cancel = s.untilOutage(ctx, first)
 		defer cancel()
@@ -84,16 +86,16 @@ func (s *Server) locateLive(ctx context.Context, p *publish) error {
 	if err == nil || isRefusal(err) {
 		return err
 	}
-	p.key, p.partition = []byte(p.topic), partition{first, noTopic}
+	p.Key, p.Log = []byte(p.TopicName), mqttmsg.Log{TopicPartition: first, TopicID: mqttmsg.NoTopic}
 	return nil
 }
 
 // awaitOwnWrites waits until the client's earlier records have their offsets. It returns false if some of them are to be
 // acknowledged: waiting for those would stall a client that sends many at a time. In an outage nothing is waited for.
-func (c *conn) awaitOwnWrites(p *publish) bool {
+func (c *conn) awaitOwnWrites(p *mqttsession.Publish) bool {
 	srv := c.srv
 	c.mu.Lock()
-	settled, unacked, handoff := c.s.settled(), c.s.in.unacked, time.Until(c.handoffEnd)
+	settled, unacked, handoff := c.s.Settled(), c.s.In.Unacked, time.Until(c.handoffEnd)
 	c.mu.Unlock()
 	if unacked > 0 {
 		return srv.outage(p.TopicPartition) != nil
@@ -103,7 +105,7 @@ func (c *conn) awaitOwnWrites(p *publish) bool {
 	}
 	ctx, cancel := srv.untilOutage(c.ctx, p.TopicPartition)
 	defer cancel()
-	_ = c.waitUntil(ctx, c.s.settled) // after an outage or a hang-up it goes on as well
+	_ = c.waitUntil(ctx, c.s.Settled) // after an outage or a hang-up it goes on as well
 	if handoff > 0 {
 		// The client's last connection may have written on another node. This node has to read that first.
 		ctx, cancel := context.WithTimeout(ctx, handoff)
@@ -117,14 +119,14 @@ func (c *conn) awaitOwnWrites(p *publish) bool {
 }
 
 // publishLive delivers a message and gathers it. The caller has counted it in p.writer.gathered.
-func (s *Server) publishLive(ctx context.Context, p *publish, stalled func(error) error) {
+func (s *Server) publishLive(ctx context.Context, p *mqttsession.Publish, stalled func(error) error) {
 	shared, full := s.admitLive(ctx, p, stalled)
 	s.sendLive(p, shared, full)
 }
 
 // publishInline is publishLive for the reader. It writes to the subscribers itself, unless the client's next packet is at
 // hand: the outbox then writes several messages at a time.
-func (c *conn) publishInline(p *publish) {
+func (c *conn) publishInline(p *mqttsession.Publish) {
 	shared, full := c.srv.admitLive(c.ctx, p, c.noteLimit)
 	if c.buffer.Buffered() == 0 && c.srv.outbox.hold() {
 		defer c.srv.outbox.release()
@@ -134,13 +136,13 @@ func (c *conn) publishInline(p *publish) {
 
 // admitLive waits for room while the log takes messages, so a flood is slowed down and loses nothing. It reports whether a
 // shared subscription matches the message, and why it has no room.
-func (s *Server) admitLive(ctx context.Context, p *publish, stalled func(error) error) (shared bool, full error) {
+func (s *Server) admitLive(ctx context.Context, p *mqttsession.Publish, stalled func(error) error) (shared bool, full error) {
 	h := s.hub
 	h.mu.Lock()
-	shared = h.sharedMatch(&p.message)
+	shared = h.sharedMatch(&p.Message)
 	h.mu.Unlock()
-	p.live.unstored = p.live.unstored && !shared // the members of a shared subscription read the log
-	if !p.live.unstored && !s.tryCharge(p) {
+	p.Live.Unstored = p.Live.Unstored && !shared // the members of a shared subscription read the log
+	if !p.Live.Unstored && !s.tryCharge(p) {
 		ctx, cancel := s.untilOutage(ctx, p.TopicPartition)
 		if s.charge(ctx, p, stalled) != nil {
 			full = context.Cause(ctx)
@@ -151,13 +153,13 @@ func (s *Server) admitLive(ctx context.Context, p *publish, stalled func(error) 
 }
 
 // sendLive delivers and gathers a message after admitLive. It does not block.
-func (s *Server) sendLive(p *publish, shared bool, full error) {
+func (s *Server) sendLive(p *mqttsession.Publish, shared bool, full error) {
 	h := s.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.stamp(p)
-	m := new(p.message) // the appender changes p
-	if p.live.unstored || full != nil {
+	m := new(p.Message) // the appender changes p
+	if p.Live.Unstored || full != nil {
 		s.appender.finishLive(p, full)
 	} else {
 		s.appender.gather(p, shared)
@@ -169,9 +171,9 @@ func (s *Server) sendLive(p *publish, shared bool, full error) {
 }
 
 // sharedMatch reports whether a shared subscription with a connected member matches a message. The lock is held.
-func (h *hub) sharedMatch(m *message) bool {
-	for name, s := range h.table.shares {
-		if _, filter, _ := strings.Cut(name, "/"); len(s.Nodes) > 0 && m.nameFor(filter) != "" {
+func (h *hub) sharedMatch(m *mqttmsg.Message) bool {
+	for name, s := range h.table.Shares {
+		if _, filter, _ := strings.Cut(name, "/"); len(s.Nodes) > 0 && m.NameFor(filter) != "" {
 			return true
 		}
 	}
@@ -179,43 +181,43 @@ func (h *hub) sharedMatch(m *message) bool {
 }
 
 // stamp gives a message of this node its mark. The lock is held until the message is queued everywhere.
-func (h *hub) stamp(p *publish) {
-	key := ownStreamKey{p.TopicPartition, p.live.unstored}
+func (h *hub) stamp(p *mqttsession.Publish) {
+	key := ownStreamKey{p.TopicPartition, p.Live.Unstored}
 	own := h.own[key]
 	if own == nil {
-		own = &ownStream{id: streamID(rand.Uint64() | 1)}
+		own = &ownStream{id: mqttmsg.StreamID(rand.Uint64() | 1)}
 		h.own[key] = own
 	}
-	base := p.live.base
-	if end := h.endOf(p.partition); end != endOfLog {
+	base := p.Live.Base
+	if end := h.endOf(p.Log); end != mqttmsg.EndOfLog {
 		base = max(base, end)
 	}
-	if own.base.partition == p.partition {
+	if own.base.Log == p.Log {
 		base = max(base, own.base.Offset)
 	}
-	if p.retain {
-		if old := h.retained.latest(p.topic); old != nil && old.partition == p.partition {
-			base, h.step = max(base, old.version().end), max(h.step, old.live.step)
+	if p.Retain {
+		if old := h.retained.Latest(p.TopicName); old != nil && old.Log == p.Log {
+			base, h.step = max(base, old.Version().End), max(h.step, old.Live.Step)
 		}
 		h.step++
-		p.live.step = h.step
+		p.Live.Step = h.step
 	}
-	own.seq, own.base = own.seq+1, position{p.partition, base}
-	p.Offset, p.live.stream, p.live.seq, p.live.base = -1, own.id, own.seq, base
+	own.seq, own.base = own.seq+1, mqttmsg.Position{Log: p.Log, Offset: base}
+	p.Offset, p.Live.Stream, p.Live.Seq, p.Live.Base = -1, own.id, own.seq, base
 }
 
-// endOf is streams.end. The lock is held.
-func (h *hub) endOf(p partition) record.Offset {
-	if tl := h.tailOf(p.TopicPartition); tl != nil && tl.partition == p && tl.next >= 0 {
+// endOf is Streams.End. The lock is held.
+func (h *hub) endOf(p mqttmsg.Log) record.Offset {
+	if tl := h.tailOf(p.TopicPartition); tl != nil && tl.Log == p && tl.next >= 0 {
 		return tl.next
 	}
-	return endOfLog
+	return mqttmsg.EndOfLog
 }
 
 // takeCopy takes a live message that did not come from the log. The lock is held.
-func (h *hub) takeCopy(m *message, own bool) {
-	h.streams.onCopy(m, own, time.Now())
-	if h.streams.heldBytes > 0 && !h.releasing {
+func (h *hub) takeCopy(m *mqttmsg.Message, own bool) {
+	h.streams.OnCopy(m, own, time.Now())
+	if h.streams.HeldBytes > 0 && !h.releasing {
 		h.releasing = true
 		time.AfterFunc(releaseEvery, h.releaseHeld)
 	}
@@ -224,37 +226,37 @@ func (h *hub) takeCopy(m *message, own bool) {
 func (h *hub) releaseHeld() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.releasing = h.streams.release(time.Now()) && h.srv.ctx.Err() == nil; h.releasing {
+	if h.releasing = h.streams.Release(time.Now()) && h.srv.ctx.Err() == nil; h.releasing {
 		time.AfterFunc(releaseEvery, h.releaseHeld)
 	}
 }
 
-// offerLive is streams.offer. The lock is held.
-func (h *hub) offerLive(m *message) (deferred bool) {
+// offerLive is Streams.Offer. The lock is held.
+func (h *hub) offerLive(m *mqttmsg.Message) (deferred bool) {
 	now := time.Now()
-	if m.retain && m.topic != "" {
-		if h.retained.saw(m, now); h.isOvertaken(m, now) {
+	if m.Retain && m.TopicName != "" {
+		if h.retained.Saw(m, now); h.isOvertaken(m, now) {
 			return false
 		}
 	}
-	h.eachSubscriber(m, func(c *conn) { deferred = c.s.onLive(m, &c.hit, now.UnixMilli()) || deferred })
+	h.eachSubscriber(m, func(c *conn) { deferred = c.s.OnLive(m, &c.hit, now.UnixMilli()) || deferred })
 	return deferred
 }
 
 // isOvertaken reports whether a retained message comes late from the log, after a newer value of its topic. Subscribers
 // would otherwise end on the older value.
-func (h *hub) isOvertaken(m *message, now time.Time) bool {
-	latest := h.retained.latest(m.topic)
-	return m.Offset >= 0 && now.Sub(time.UnixMilli(m.time)) > h.srv.cfg.Flush+holdTimeout/2 &&
-		latest != nil && latest.live.stream != m.live.stream && latest.partition == m.partition && latest.version().after(m.version())
+func (h *hub) isOvertaken(m *mqttmsg.Message, now time.Time) bool {
+	latest := h.retained.Latest(m.TopicName)
+	return m.Offset >= 0 && now.Sub(time.UnixMilli(m.Time)) > h.srv.cfg.Flush+mqttsession.HoldTimeout/2 &&
+		latest != nil && latest.Live.Stream != m.Live.Stream && latest.Log == m.Log && latest.Version().After(m.Version())
 }
 
-// catchUp carries out effects.catchUp.
+// CatchUp carries out effects.CatchUp.
 func (c *conn) catchUp() {
 	h := c.srv.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c.lock()
 	defer c.unlock()
-	c.s.onCatchUp(&h.streams, time.Now())
+	c.s.OnCatchUp(&h.streams, time.Now())
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/record"
 )
 
@@ -29,11 +31,11 @@ const flushTimeout = 2 * time.Second
 
 var errFrame = errors.New("a live MQTT message from another node is malformed")
 
-func encodeCopy(m *message) []byte {
+func encodeCopy(m *mqttmsg.Message) []byte {
 	b := record.NewBuilder(record.None, record.MaxDecompressed)
-	b.Append(m.time, m.key, m.payload, m.headers()) // a packet is smaller than that
+	b.Append(m.Time, m.Key, m.Payload, m.Headers()) // a packet is smaller than that
 	batch, kind := b.Build(), frameCopy
-	if m.live.unstored {
+	if m.Live.Unstored {
 		kind = frameUnstored
 	}
 	out := append(make([]byte, 0, 7+len(m.Topic)+len(m.TopicID)+len(batch)), kind)
@@ -44,11 +46,11 @@ func encodeCopy(m *message) []byte {
 	return append(out, batch...)
 }
 
-func decodeCopy(frame []byte) (*message, error) {
+func decodeCopy(frame []byte) (*mqttmsg.Message, error) {
 	if len(frame) < 5 {
 		return nil, errFrame
 	}
-	at, rest := partition{}, frame[5:]
+	at, rest := mqttmsg.Log{}, frame[5:]
 	at.Partition = int32(binary.BigEndian.Uint32(frame[1:]))
 	for _, text := range [...]*string{&at.Topic, &at.TopicID} {
 		if len(rest) == 0 || len(rest) <= int(rest[0]) {
@@ -61,8 +63,8 @@ func decodeCopy(frame []byte) (*message, error) {
 		return nil, fmt.Errorf("%w: %w", errFrame, err)
 	}
 	for r, err := range record.Batch(rest).Records() {
-		if m := messageOf(&r, at, true); err == nil && m.isLive() {
-			m.Offset, m.live.unstored = -1, frame[0] == frameUnstored
+		if m := mqttmsg.FromRecord(&r, at, true); err == nil && m.IsLive() {
+			m.Offset, m.Live.Unstored = -1, frame[0] == frameUnstored
 			return m, nil
 		}
 	}
@@ -91,7 +93,7 @@ func (s *Server) Receive(frame []byte) error {
 		if len(frame) < 13 {
 			return errFrame
 		}
-		p := process{record.NodeID(binary.BigEndian.Uint32(frame[1:])), record.BootID(binary.BigEndian.Uint64(frame[5:]))}
+		p := mqttstate.Process{Node: record.NodeID(binary.BigEndian.Uint32(frame[1:])), Boot: record.BootID(binary.BigEndian.Uint64(frame[5:]))}
 		if frame[0] == frameReached {
 			s.janitor.reached(p)
 		} else if s.cfg.Alive(p.Node, p.Boot) {
@@ -101,7 +103,7 @@ func (s *Server) Receive(frame []byte) error {
 	return nil
 }
 
-func (s *Server) broadcastProcess(kind byte, p process) {
+func (s *Server) broadcastProcess(kind byte, p mqttstate.Process) {
 	if s.cfg.Broadcast != nil {
 		s.cfg.Broadcast(func() []byte {
 			return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32([]byte{kind}, uint32(p.Node)), uint64(p.Boot))
@@ -145,18 +147,18 @@ func (h *hub) awaitedIn(topic string) (written func() bool) {
 	now := time.Now()
 	if topic == StateTopic {
 		written = func() bool {
-			for _, u := range h.retained.undecided {
-				if u.isLive() && !u.since.After(now) {
+			for _, u := range h.retained.Undecided {
+				if u.IsLive() && !u.Since.After(now) {
 					return false
 				}
 			}
 			return true
 		}
 	} else {
-		offered := h.streams.offered()
+		offered := h.streams.Offered()
 		written = func() bool {
-			for id, s := range h.streams.all {
-				if s.tp.Topic == topic && s.logged < offered[id] && h.streams.logging(s, now) {
+			for id, s := range h.streams.All {
+				if s.Partition.Topic == topic && s.Logged < offered[id] && h.streams.Logging(s, now) {
 					return false
 				}
 			}

@@ -10,6 +10,8 @@ import (
 	"edged/anywhere"
 	"edged/client"
 	"edged/internal/logs"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 	"edged/internal/queue"
 	"edged/record"
@@ -107,7 +109,7 @@ func (s *Server) awaitTopic(ctx context.Context, name string) (t topicInfo, err 
 }
 
 // appendBatch is append for a topic as it is.
-func (s *Server) appendBatch(ctx context.Context, to *partition, batch record.Batch, timeout time.Duration) (at record.Offset, err error) {
+func (s *Server) appendBatch(ctx context.Context, to *mqttmsg.Log, batch record.Batch, timeout time.Duration) (at record.Offset, err error) {
 	s.health.begin(to.TopicPartition, len(batch))
 	defer func() { s.health.end(to.TopicPartition, err) }()
 	for deadline := time.Now().Add(timeout); ; {
@@ -134,12 +136,12 @@ func (s *Server) appendBatch(ctx context.Context, to *partition, batch record.Ba
 }
 
 // bounds returns the first offset of a partition and the one behind its last record.
-func (s *Server) bounds(ctx context.Context, p partition) (start, end record.Offset, err error) {
+func (s *Server) bounds(ctx context.Context, p mqttmsg.Log) (start, end record.Offset, err error) {
 	return logs.Bounds(ctx, s.log, logs.Request{TopicPartition: p.TopicPartition, TopicID: p.TopicID})
 }
 
 // fetch is logs.Read at a position. A reader that waits has no deadline, so it fails fast.
-func (s *Server) fetch(ctx context.Context, at position, maxBytes int32, wait time.Duration) (wire.FetchResponse, error) {
+func (s *Server) fetch(ctx context.Context, at mqttmsg.Position, maxBytes int32, wait time.Duration) (wire.FetchResponse, error) {
 	return logs.Read(ctx, s.log, logs.Request{
 		TopicPartition: at.TopicPartition, TopicID: at.TopicID, Offset: at.Offset, MaxBytes: maxBytes, Wait: wait, FailFast: wait > 0,
 	})
@@ -150,7 +152,7 @@ const decodeBytes = 256 << 10
 
 // decode returns the first records of batches from a position on, and the offset behind them. It passes over records that
 // cannot be read, and reports them. The state log is read in whole batches.
-func (s *Server) decode(batches []byte, at position) ([]client.Message, record.Offset, error) {
+func (s *Server) decode(batches []byte, at mqttmsg.Position) ([]client.Message, record.Offset, error) {
 	if at.Topic == StateTopic {
 		return decodeState(batches, at)
 	}
@@ -169,10 +171,10 @@ func (s *Server) decodeLimits(topic string) logs.Limits {
 	return limits
 }
 
-func decodeState(batches []byte, at position) ([]client.Message, record.Offset, error) {
+func decodeState(batches []byte, at mqttmsg.Position) ([]client.Message, record.Offset, error) {
 	p, err := logs.Decode(at.TopicPartition, batches, at.Offset, logs.Limits{Record: record.MaxDecompressed})
 	if p.Skipped != nil { // the node that lost them has reported it
-		p.Messages = append(p.Messages, lostUpTo(p.Next))
+		p.Messages = append(p.Messages, mqttstate.LostUpTo(p.Next))
 	}
 	return p.Messages, p.Next, err
 }

@@ -8,13 +8,12 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/mqttmsg"
 	"edged/record"
 	"edged/transport/mqtt"
 )
 
 const (
-	// hangTimeout is how long writes to a partition may hang or fail before that is an outage. Cards pause for some seconds.
-	hangTimeout = 5 * time.Second
 	// failureLasts is how long a failed write counts, if no other follows.
 	failureLasts = 2 * time.Second
 	// outageEvery is how often a wait checks for an outage, and a queue for its end.
@@ -84,7 +83,7 @@ func (w *writeHealth) outage(tp record.TopicPartition) error {
 	case errors.Is(a.failure, record.ErrDiskFull) && now.Sub(a.failedAt) <= failureLasts:
 		return a.failure
 	case a.failure == nil && now.Before(a.largeUntil):
-	case now.Sub(a.since) >= hangTimeout:
+	case now.Sub(a.since) >= mqttmsg.HangTimeout:
 		return fmt.Errorf("no write to %v has succeeded for %v: %w", tp, now.Sub(a.since).Round(time.Second), cmp.Or[error](a.failure, record.ErrTimeout))
 	}
 	return nil
@@ -135,7 +134,7 @@ func (c *conn) refusalIn(tp record.TopicPartition) error {
 		return nil
 	}
 	err = fmt.Errorf("messages cannot be stored now: %w", err)
-	if c.s.persistent() {
+	if c.s.Persistent() {
 		return err
 	}
 	code := mqtt.Refused

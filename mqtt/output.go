@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/mqttsession"
 	"edged/login"
 	"edged/record"
 	"edged/rights"
@@ -32,17 +33,17 @@ type outputState struct {
 
 // flushLocked has new output written.
 func (c *conn) flushLocked() {
-	if size := c.s.output.size(); size != c.counted {
+	if size := c.s.Output.Size(); size != c.counted {
 		c.count(size - c.counted)
 		c.counted = size
 	}
-	if !c.writing && len(c.s.output.ready) > 0 {
+	if !c.writing && len(c.s.Output.Ready) > 0 {
 		c.writing = true
 		c.srv.outbox.add(c)
 	}
 }
 
-// hangUpLocked carries out effects.hangUp. The reader then finishes the connection.
+// hangUpLocked carries out effects.HangUp. The reader then finishes the connection.
 func (c *conn) hangUpLocked() {
 	c.hungUp = true
 	if c.timer != nil {
@@ -97,7 +98,7 @@ func (c *conn) closeSocket() {
 func (c *conn) takeOutput() []byte {
 	c.lock()
 	defer c.unlock()
-	b := c.s.output.take()
+	b := c.s.Output.Take()
 	if c.counted -= len(b); len(b) > 0 {
 		c.srv.traffic.bytesOut.Add(int64(len(b)))
 		return b
@@ -105,7 +106,7 @@ func (c *conn) takeOutput() []byte {
 	if c.writing = false; c.hungUp {
 		c.closeWrite()
 	}
-	c.s.onFlushed()
+	c.s.OnFlushed()
 	return nil
 }
 
@@ -119,7 +120,7 @@ func (c *conn) writeNow() (again bool) {
 	n, err, pause := 0, error(nil), time.Duration(0)
 	if c.socket != nil {
 		n, err = c.socket.TryWrite(b)
-		pause = c.srv.cfg.Desk.Throttle(c.identity.Who, c.s.id, rights.Read, n)
+		pause = c.srv.cfg.Desk.Throttle(c.identity.Who, c.s.ID, rights.Read, n)
 	}
 	if err != nil {
 		c.writeFailed(err)
@@ -133,7 +134,7 @@ func (c *conn) writeNow() (again bool) {
 		c.srv.running.Go(func() { c.writeSlowly(b[n:], pause) })
 		return false
 	}
-	recycle(b)
+	mqttsession.Recycle(b)
 	return true
 }
 
@@ -143,7 +144,7 @@ func (c *conn) writeSlowly(b []byte, pause time.Duration) {
 	for failed := false; ; pause = 0 {
 		if failed = failed || !c.writeAll(b); len(b) > 0 { // after a part of a packet nothing else may follow
 			c.count(-len(b))
-			pause = c.srv.cfg.Desk.Throttle(c.identity.Who, c.s.id, rights.Read, len(b))
+			pause = c.srv.cfg.Desk.Throttle(c.identity.Who, c.s.ID, rights.Read, len(b))
 		}
 		if pause > 0 {
 			c.setThrottled(true)
@@ -159,7 +160,7 @@ func (c *conn) writeSlowly(b []byte, pause time.Duration) {
 func (c *conn) setThrottled(on bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.s.output.throttled = on
+	c.s.Output.Throttled = on
 }
 
 // writeAll writes in parts with a deadline each, so that only a stalled link times out. It reports whether all was written.
@@ -187,7 +188,7 @@ func (c *conn) writeFailed(err error) {
 		c.close(errNotReading)
 		c.Abort()
 	} else {
-		c.evict(errLeft)
+		c.evict(mqttsession.ErrLeft)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/mqttsession"
 	"edged/login"
 	"edged/rights"
 	"edged/transport"
@@ -96,8 +97,8 @@ func (in *source) Read(b []byte) (int, error) {
 // setPacketDeadline sets the time by which the next packet has to be there.
 func (c *conn) setPacketDeadline() {
 	deadline := time.Time{}
-	if c.s.keepAlive > 0 {
-		deadline = time.Now().Add(c.s.keepAlive)
+	if c.s.KeepAlive > 0 {
+		deadline = time.Now().Add(c.s.KeepAlive)
 	}
 	_ = c.nc.SetReadDeadline(deadline)
 	if c.ctx.Err() != nil { // the hang-up has set a deadline of its own
@@ -141,7 +142,7 @@ func (c *conn) readHeld() (p *mqtt.Packet, held int64, err error) {
 	c.srv.traffic.bytesIn.Add(int64(length + 1 + (bits.Len(uint(length|1))+6)/7)) // with its fixed header
 	// A quota counts all bytes, and sleeps before the packet takes memory.
 	if mqtt.Kind(first>>4) == mqtt.PUBLISH && c.accepted {
-		if pause := c.srv.cfg.Desk.Throttle(c.identity.Who, c.s.id, rights.Write, length); pause > 0 {
+		if pause := c.srv.cfg.Desk.Throttle(c.identity.Who, c.s.ID, rights.Write, length); pause > 0 {
 			login.Wait(c.ctx, pause)
 			c.buffer.source.newPacket = true // the wait does not count against the keep-alive
 		}
@@ -155,7 +156,7 @@ func (c *conn) readHeld() (p *mqtt.Packet, held int64, err error) {
 		body, held, err = c.share.Read(c.ctx, length, arrived, int64(length), c.fillPacket)
 	}
 	if err == nil {
-		p, err = mqtt.ParseFromClient(first, body, c.s.version)
+		p, err = mqtt.ParseFromClient(first, body, c.s.Version)
 	}
 	return p, held, err
 }
@@ -273,21 +274,21 @@ func (s *Server) readWorker(c *conn) {
 func (c *conn) startKeepAlive() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.socket != nil && c.s.keepAlive > 0 && c.s.phase == online && c.evicted.Load() == nil {
-		c.setTimerLocked(c.s.keepAlive, c.checkKeepAlive)
+	if c.socket != nil && c.s.KeepAlive > 0 && c.s.Phase == mqttsession.Online && c.evicted.Load() == nil {
+		c.setTimerLocked(c.s.KeepAlive, c.checkKeepAlive)
 	}
 }
 
 func (c *conn) checkKeepAlive() {
-	left := c.s.keepAlive
+	left := c.s.KeepAlive
 	if c.state.Load() == parked {
 		left -= time.Since(processStart) - time.Duration(c.lastPacket.Load())
 	}
 	c.lock()
 	defer c.unlock()
 	if left <= 0 {
-		c.s.onClose(errSilent)
-	} else if c.s.phase == online && c.evicted.Load() == nil {
+		c.s.OnClose(errSilent)
+	} else if c.s.Phase == mqttsession.Online && c.evicted.Load() == nil {
 		c.timer.Reset(left)
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/transport/mqtt"
@@ -32,13 +35,13 @@ var (
 )
 
 // acquireOrProvisional is acquire. In an outage it accepts a clean session provisionally, and refuses any other.
-func (c *conn) acquireOrProvisional(ctx context.Context, clean bool) (storedSession, error) {
-	srv, none := c.srv, storedSession{claim: claim{Clean: true}}
+func (c *conn) acquireOrProvisional(ctx context.Context, clean bool) (mqttstate.StoredSession, error) {
+	srv, none := c.srv, mqttstate.StoredSession{Claim: mqttstate.Claim{Clean: true}}
 	healthy, cancel := srv.untilOutage(ctx, statePartition)
 	defer cancel()
 	err := srv.ready(healthy)
-	if err == nil && (healthy.Err() == nil || !c.s.listed) {
-		var state storedSession
+	if err == nil && (healthy.Err() == nil || !c.s.Listed) {
+		var state mqttstate.StoredSession
 		if state, err = c.acquire(healthy, clean); err == nil {
 			return state, nil
 		}
@@ -47,7 +50,7 @@ func (c *conn) acquireOrProvisional(ctx context.Context, clean bool) (storedSess
 	switch outage := cmp.Or(context.Cause(healthy), srv.outage(statePartition)); {
 	case outage == nil || ctx.Err() != nil:
 		return none, err
-	case !clean || c.s.persistent() || !srv.liveEnabled():
+	case !clean || c.s.Persistent() || !srv.liveEnabled():
 		return none, &mqtt.Error{Code: mqtt.Unavailable, Text: "sessions cannot be stored now: " + outage.Error()}
 	}
 	return none, c.beginProvisional(ctx)
@@ -75,11 +78,11 @@ func (c *conn) beginProvisional(ctx context.Context) error {
 	defer h.mu.Unlock()
 	c.lock()
 	defer c.unlock()
-	if !c.s.listed { // the table would not have it anyway
+	if !c.s.Listed { // the table would not have it anyway
 		return nil
 	}
-	c.tableAt = h.table.next
-	c.s.listed = false // if a claim still takes effect, the janitor ends it as that of a refused client
+	c.tableAt = h.table.Next
+	c.s.Listed = false // if a claim still takes effect, the janitor ends it as that of a refused client
 	if c.provisional.Store(true); !h.probing && !h.closing {
 		h.probing = true
 		c.srv.running.Go(func() { c.srv.probe(c.srv.ctx) })
@@ -93,7 +96,7 @@ func (c *conn) beginProvisional(ctx context.Context) error {
 func (c *conn) publishOlderWills(ctx context.Context) error {
 	h := c.srv.hub
 	h.mu.Lock()
-	all := slices.Clone(h.conns[c.s.id])
+	all := slices.Clone(h.conns[c.s.ID])
 	h.mu.Unlock()
 	for _, old := range all[:max(slices.Index(all, c), 0)] {
 		select {
@@ -103,11 +106,11 @@ func (c *conn) publishOlderWills(ctx context.Context) error {
 		}
 		h.mu.Lock()
 		old.lock()
-		owed := old.s.hasWill && old.s.listed && old.accepted && h.table.willOf(c.s.id, old.s.owner) != nil &&
+		owed := old.s.HasWill && old.s.Listed && old.accepted && h.table.WillOf(c.s.ID, old.s.Owner) != nil &&
 			(old.will.Retain || old.will.QoS == 0)
 		if owed {
-			old.s.onWillRevoked()
-			c.srv.janitor.preempted[c.s.id] = old.s.owner // a record of its end may be under way
+			old.s.OnWillRevoked()
+			c.srv.janitor.preempted[c.s.ID] = old.s.Owner // a record of its end may be under way
 		}
 		old.unlock()
 		h.mu.Unlock()
@@ -131,7 +134,7 @@ func (s *Server) probe(ctx context.Context) {
 		if s.cfg.Outage(statePartition) != nil {
 			continue
 		}
-		attempt, cancel := context.WithTimeout(ctx, requestTimeout)
+		attempt, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 		_, err := s.state.put(attempt, keyProbe, nil)
 		if cancel(); err != nil {
 			continue
@@ -159,7 +162,7 @@ func (h *hub) provisionalConns() (out []*conn) {
 // publishProvisionalWill publishes the will of a provisional connection that has ended, if it is owed.
 func (c *conn) publishProvisionalWill() {
 	c.mu.Lock()
-	owed, asked := c.s.hasWill && c.accepted, errors.Is(c.s.reason, errReconnect)
+	owed, asked := c.s.HasWill && c.accepted, errors.Is(c.s.Reason, errReconnect)
 	c.mu.Unlock()
 	if owed && (!asked || !c.awaitReconnect()) && !c.replacedElsewhere() {
 		c.publishWillLive()
@@ -171,7 +174,7 @@ func (c *conn) awaitReconnect() bool {
 	h := c.srv.hub
 	for deadline := time.Now().Add(reconnectTimeout); ; {
 		h.mu.Lock()
-		all := h.conns[c.s.id]
+		all := h.conns[c.s.ID]
 		here, closing := all[len(all)-1] != c, h.closing
 		h.mu.Unlock()
 		if here || c.replacedElsewhere() {
@@ -189,21 +192,21 @@ func (c *conn) publishWillLive() {
 	c.mu.Lock()
 	w := c.will
 	c.mu.Unlock()
-	if may, _ := srv.mayPublishWill(c.s.id, c.publisher.by, w); !may { // without the users there is no later attempt either
+	if may, _ := srv.mayPublishWill(c.s.ID, c.publisher.By, w); !may { // without the users there is no later attempt either
 		return
 	}
-	p := newPublish(&mqtt.Packet{Topic: w.Topic, Payload: w.Payload, Retain: w.Retain, Properties: w.Properties}, c.s.id)
+	p := newPublish(&mqtt.Packet{Topic: w.Topic, Payload: w.Payload, Retain: w.Retain, Properties: w.Properties}, c.s.ID)
 	if err := srv.locateLive(srv.ctx, p); err != nil {
-		srv.noteDroppedWill(c.s.id, c.publisher.by, w, err)
+		srv.noteDroppedWill(c.s.ID, c.publisher.By, w, err)
 		return
 	}
-	if p.retain {
-		srv.reserveOrClear(p, c.publisher.by)
+	if p.Retain {
+		srv.reserveOrClear(p, c.publisher.By)
 	}
-	p.writer = &publisher{by: c.publisher.by}
-	p.writer.gathered.Add(1)
+	p.Writer = &mqttsession.Publisher{By: c.publisher.By}
+	p.Writer.Gathered.Add(1)
 	c.mu.Lock()
-	p.live.base = c.s.in.writtenTo(p.partition)
+	p.Live.Base = c.s.In.WrittenTo(p.Log)
 	c.mu.Unlock()
 	srv.publishLive(srv.ctx, p, c.noteLimit)
 }
@@ -214,6 +217,6 @@ func (c *conn) replacedElsewhere() bool {
 	h := c.srv.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	e := h.table.session(c.s.id)
-	return e != nil && e.Owner != c.s.owner && e.Claimed > c.tableAt
+	e := h.table.Session(c.s.ID)
+	return e != nil && e.Owner != c.s.Owner && e.Claimed > c.tableAt
 }

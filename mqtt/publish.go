@@ -10,6 +10,8 @@ import (
 
 	"edged/client"
 	"edged/internal/logs"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
 	"edged/internal/queue"
 	"edged/record"
 	"edged/rights"
@@ -19,30 +21,31 @@ import (
 // bridgePrefix begins the topics by which mosquitto's bridges say whether they are connected.
 const bridgePrefix = "$SYS/broker/connection/"
 
-func newPublish(p *mqtt.Packet, from string) *publish {
-	return &publish{packetID: p.ID, dup: p.Dup, message: message{
-		topic: p.Topic, payload: p.Payload, qos: p.QoS, from: from, properties: p.Properties, time: time.Now().UnixMilli(),
-		retain: p.Retain && !strings.HasPrefix(p.Topic, kafkaPrefix), // that is a record, not the state of a topic
+func newPublish(p *mqtt.Packet, from string) *mqttsession.Publish {
+	return &mqttsession.Publish{PacketID: p.ID, Dup: p.Dup, Message: mqttmsg.Message{
+		TopicName: p.Topic, Payload: p.Payload, QoS: p.QoS, From: from, Properties: p.Properties, Time: time.Now().UnixMilli(),
+		Retain: p.Retain && !strings.HasPrefix(p.Topic, mqttmsg.KafkaPrefix), // that is a record, not the state of a topic
 	}}
 }
 
 // locate sets the partition and the key of a message. The first rule that matches decides.
-func (s *Server) locate(ctx context.Context, p *publish) error {
-	name, key := s.cfg.Map.Topic(p.topic), p.topic
-	if rest, direct := strings.CutPrefix(p.topic, kafkaPrefix); direct {
+func (s *Server) locate(ctx context.Context, p *mqttsession.Publish) error {
+	name, key := s.cfg.Map.Topic(p.TopicName), p.TopicName
+	if rest, direct := strings.CutPrefix(p.TopicName, mqttmsg.KafkaPrefix); direct {
 		if name, key, direct = strings.Cut(rest, "/"); !direct {
 			return &mqtt.Error{Code: mqtt.BadTopic, Text: "a topic that begins with $kafka/ goes on with a log topic, a slash and a key"}
 		}
 	}
-	if queue.IsOwn(name) || strings.HasPrefix(p.topic, systemPrefix) && !strings.HasPrefix(p.topic, bridgePrefix) || isShared(p.topic) {
-		return &mqtt.Error{Code: mqtt.BadTopic, Text: fmt.Sprintf("clients do not publish to %.80q", p.topic)}
+	if queue.IsOwn(name) || strings.HasPrefix(p.TopicName, systemPrefix) && !strings.HasPrefix(p.TopicName, bridgePrefix) ||
+		mqttmsg.IsShared(p.TopicName) {
+		return &mqtt.Error{Code: mqtt.BadTopic, Text: fmt.Sprintf("clients do not publish to %.80q", p.TopicName)}
 	}
 	var info *topicInfo
 	if t := s.hub.permanent[name]; t != nil {
 		info = t.info.Load()
 	}
-	if info == nil || info.id == noTopic {
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	if info == nil || info.id == mqttmsg.NoTopic {
+		ctx, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 		defer cancel()
 		found, err := s.resolve(ctx, name)
 		if err != nil {
@@ -50,11 +53,13 @@ func (s *Server) locate(ctx context.Context, p *publish) error {
 		}
 		info = &found
 	}
-	p.key = append(make([]byte, 0, len(key)), key...)        // not nil, which would be no key
-	if p.partitions == 0 || p.partitions > info.partitions { // only a will brings a number along
-		p.partitions = info.partitions
+	p.Key = append(make([]byte, 0, len(key)), key...)        // not nil, which would be no key
+	if p.Partitions == 0 || p.Partitions > info.partitions { // only a will brings a number along
+		p.Partitions = info.partitions
 	}
-	p.partition = partition{record.TopicPartition{Topic: name, Partition: client.PartitionForKey(p.key, p.partitions)}, info.id}
+	p.Log = mqttmsg.Log{
+		TopicPartition: record.TopicPartition{Topic: name, Partition: client.PartitionForKey(p.Key, p.Partitions)}, TopicID: info.id,
+	}
 	return nil
 }
 
@@ -67,36 +72,36 @@ func (c *conn) publish(packet *mqtt.Packet) error {
 		return err
 	}
 	if packet.QoS > 0 {
-		if err := c.waitUntil(c.ctx, c.s.takesPublish); err != nil {
+		if err := c.waitUntil(c.ctx, c.s.TakesPublish); err != nil {
 			return err
 		}
 	}
-	p := newPublish(packet, c.s.id)
-	p.writer, p.refusable = &c.publisher, c.s.version == mqtt.V5 && p.qos > 0
+	p := newPublish(packet, c.s.ID)
+	p.Writer, p.Refusable = &c.publisher, c.s.Version == mqtt.V5 && p.QoS > 0
 	done, err := c.prepare(p)
 	if done {
 		return nil
 	}
-	if err := c.noteLimit(err); err != nil && (!p.refusable && !c.isForbidden(p, err) || !errors.As(err, &p.refusal)) {
+	if err := c.noteLimit(err); err != nil && (!p.Refusable && !c.isForbidden(p, err) || !errors.As(err, &p.Refusal)) {
 		srv.release(p)
 		return err // MQTT has no way to refuse it, so the connection ends
 	}
 	c.lock()
 	defer c.unlock()
-	c.s.onPublish(p)
+	c.s.OnPublish(p)
 	return nil
 }
 
 // prepare checks a message. It publishes a live one, and makes any other ready for the session.
-func (c *conn) prepare(p *publish) (done bool, err error) {
-	if err := c.may(rights.Write, p.topic); err != nil {
+func (c *conn) prepare(p *mqttsession.Publish) (done bool, err error) {
+	if err := c.may(rights.Write, p.TopicName); err != nil {
 		return false, err
 	}
-	if p.qos == 0 {
+	if p.QoS == 0 {
 		if done, err := c.tryLive(p); done || err != nil {
 			return done, err
 		}
-		if p.live = (liveMark{}); c.dropsLarge(p) {
+		if p.Live = (mqttmsg.LiveMark{}); c.dropsLarge(p) {
 			return true, nil
 		}
 	}
@@ -104,9 +109,9 @@ func (c *conn) prepare(p *publish) (done bool, err error) {
 }
 
 // prepareRecord finds the partition of a message, and takes the memory for it.
-func (c *conn) prepareRecord(p *publish) error {
+func (c *conn) prepareRecord(p *mqttsession.Publish) error {
 	srv := c.srv
-	if !strings.HasPrefix(p.topic, kafkaPrefix) && srv.hub.permanent[StateTopic].info.Load() == nil { // locate would wait
+	if !strings.HasPrefix(p.TopicName, mqttmsg.KafkaPrefix) && srv.hub.permanent[StateTopic].info.Load() == nil { // locate would wait
 		if err := c.refusalIn(statePartition); err != nil {
 			return err
 		}
@@ -117,7 +122,7 @@ func (c *conn) prepareRecord(p *publish) error {
 	if err := c.refusalIn(p.TopicPartition); err != nil {
 		return err
 	}
-	if p.qos == 2 {
+	if p.QoS == 2 {
 		if err := c.prepareOnce(p); err != nil {
 			return err
 		}
@@ -127,28 +132,28 @@ func (c *conn) prepareRecord(p *publish) error {
 			return err
 		}
 	}
-	if p.retain {
+	if p.Retain {
 		c.reserveRetained(p)
 	}
 	return nil
 }
 
-// prepareOnce gives a QoS 2 message what session.receiveOnce needs. It only reads the log, so it waits for no sync.
-func (c *conn) prepareOnce(p *publish) (err error) {
+// prepareOnce gives a QoS 2 message what Session.receiveOnce needs. It only reads the log, so it waits for no sync.
+func (c *conn) prepareOnce(p *mqttsession.Publish) (err error) {
 	srv := c.srv
-	if err := c.waitUntil(c.ctx, c.s.knowsAttempts); err != nil || !c.s.persistent() { // the search has a timeout
+	if err := c.waitUntil(c.ctx, c.s.KnowsAttempts); err != nil || !c.s.Persistent() { // the search has a timeout
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, mqttmsg.RequestTimeout)
 	defer cancel()
-	if p.Offset, err = srv.endOf(ctx, p.partition); logs.IsGone(err) {
+	if p.Offset, err = srv.endOf(ctx, p.Log); logs.IsGone(err) {
 		p.Offset = 0 // the write goes to the successor
 	} else if err != nil {
 		return err
 	}
-	p.identity = record.FirstKeyedProducer | rand.Int64N(record.FirstKeyedProducer)
-	p.after = c.liveWriter // only the reader sets it
-	if p.ticketed = srv.cfg.Enabled(record.LiveMessages) && srv.cfg.Enabled(record.SessionUpdates); !p.ticketed {
+	p.Identity = record.FirstKeyedProducer | rand.Int64N(record.FirstKeyedProducer)
+	p.After = c.liveWriter // only the reader sets it
+	if p.Ticketed = srv.cfg.Enabled(record.LiveMessages) && srv.cfg.Enabled(record.SessionUpdates); !p.Ticketed {
 		return nil
 	}
 	// A node that was frozen has to learn of a takeover first. It would write a message that the client has long sent again.
@@ -156,33 +161,33 @@ func (c *conn) prepareOnce(p *publish) (err error) {
 }
 
 // tryCharge takes the memory for a message from the write buffer, if that needs no wait. Gathered messages make way.
-func (s *Server) tryCharge(p *publish) bool {
-	size, holder := min(p.size(), s.cfg.Bytes), p.writer.by.holder()
+func (s *Server) tryCharge(p *mqttsession.Publish) bool {
+	size, holder := min(p.Size(), s.cfg.Bytes), p.Writer.By.Holder()
 	if !s.buffer.tryAcquire(holder, size) {
 		if s.appender.makeRoom(size); !s.buffer.tryAcquire(holder, size) {
 			return false
 		}
 	}
-	p.charged = size
+	p.Charged = size
 	return true
 }
 
 // charge waits for that memory; see writeBuffer.acquire.
-func (s *Server) charge(ctx context.Context, p *publish, stalled func(error) error) error {
-	size := min(p.size(), s.cfg.Bytes)
-	err := s.buffer.acquire(ctx, p.writer.by.holder(), size, stalled)
+func (s *Server) charge(ctx context.Context, p *mqttsession.Publish, stalled func(error) error) error {
+	size := min(p.Size(), s.cfg.Bytes)
+	err := s.buffer.acquire(ctx, p.Writer.By.Holder(), size, stalled)
 	if err == nil {
-		p.charged = size
+		p.Charged = size
 	}
 	return err
 }
 
 // release gives back the memory of a publish that is finished.
-func (s *Server) release(p *publish) {
-	if p.charged > 0 {
-		s.buffer.release(p.writer.by.holder(), p.charged)
+func (s *Server) release(p *mqttsession.Publish) {
+	if p.Charged > 0 {
+		s.buffer.release(p.Writer.By.Holder(), p.Charged)
 	}
-	s.hub.reserved.release(p.room)
+	s.hub.reserved.release(p.Room)
 }
 
 // resolveAlias puts the topic in place of its alias.

@@ -8,6 +8,8 @@ import (
 
 	"edged/client"
 	"edged/internal/logs"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/internal/queue"
 	"edged/record"
 )
@@ -41,7 +43,7 @@ func queuedSize(r *record.Record) int64 {
 func (s *Server) readChunk(ctx context.Context, head queue.Head, c queue.Chunk) (records []client.Message, _ error) {
 	ctx, cancel := s.withReadTimeout(ctx, readTimeout)
 	defer cancel()
-	resp, err := s.fetch(ctx, position{partition{queuePartition, head.TopicID}, c.At}, 1, 0)
+	resp, err := s.fetch(ctx, mqttmsg.Position{Log: mqttmsg.Log{TopicPartition: queuePartition, TopicID: head.TopicID}, Offset: c.At}, 1, 0)
 	if logs.IsGone(err) { // this node may lag, so the cluster is asked
 		if id, _, err := s.log.Topic(ctx, queue.Topic, false); errors.Is(err, record.ErrUnknownTopic) || err == nil && id != head.TopicID {
 			return nil, nil
@@ -61,7 +63,7 @@ func (s *Server) readChunk(ctx context.Context, head queue.Head, c queue.Chunk) 
 		p, err := logs.Decode(queuePartition, batch, c.At, logs.Limits{Record: record.MaxDecompressed})
 		for _, m := range p.Messages {
 			if last := len(m.Headers) - 1; batch.BaseOffset() == c.At && last >= 0 && m.Headers[last].Key == headerOffset {
-				m.Offset, m.Headers = parseOffset(m.Headers[last].Value), m.Headers[:last]
+				m.Offset, m.Headers = mqttstate.ParseOffset(m.Headers[last].Value), m.Headers[:last]
 				records = append(records, m)
 			}
 		}
@@ -78,12 +80,12 @@ type logPiece struct {
 }
 
 // readQueued reads from a position before the start of its log.
-func (s *Server) readQueued(ctx context.Context, at position, start record.Offset) (logPiece, error) {
+func (s *Server) readQueued(ctx context.Context, at mqttmsg.Position, start record.Offset) (logPiece, error) {
 	h := s.hub
 	for synced := false; ; synced = true {
 		var c queue.Chunk
 		h.mu.Lock()
-		head, q := h.table.queues.Head, h.table.queues.Queues[queue.Source(at.partition)]
+		head, q := h.table.Queues.Head, h.table.Queues.Queues[queue.Source(at.Log)]
 		if i := q.Find(at.Offset); i < len(q.Chunks) {
 			c = q.Chunks[i]
 		}
@@ -118,7 +120,7 @@ func (s *Server) readQueued(ctx context.Context, at position, start record.Offse
 }
 
 // readAny reads from the log, or from the queue if the log starts later.
-func (s *Server) readAny(ctx context.Context, at position) (p logPiece, err error) {
+func (s *Server) readAny(ctx context.Context, at mqttmsg.Position) (p logPiece, err error) {
 	ctx, cancel := s.withReadTimeout(ctx, readTimeout)
 	defer cancel()
 	resp, err := s.fetch(ctx, at, searchBytes, 0)
@@ -136,23 +138,23 @@ func (s *Server) readAny(ctx context.Context, at position) (p logPiece, err erro
 func (h *hub) queueHead() queue.Head {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.table.queues.Head
+	return h.table.Queues.Head
 }
 
 // queueOf returns a copy of the queue of a partition.
-func (h *hub) queueOf(p partition) queue.Queue {
+func (h *hub) queueOf(p mqttmsg.Log) queue.Queue {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	q := h.table.queues.Queues[queue.Source(p)]
+	q := h.table.Queues.Queues[queue.Source(p)]
 	q.Chunks = slices.Clone(q.Chunks)
 	return q
 }
 
-func (h *hub) queueExtent() (start position, stored, live int64) {
+func (h *hub) queueExtent() (start mqttmsg.Position, stored, live int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	start.partition = partition{queuePartition, h.table.queues.Head.TopicID}
-	start.Offset, stored, live = h.table.queues.Extent()
+	start.Log = mqttmsg.Log{TopicPartition: queuePartition, TopicID: h.table.Queues.Head.TopicID}
+	start.Offset, stored, live = h.table.Queues.Extent()
 	return start, stored, live
 }
 
@@ -164,7 +166,7 @@ type chunkWriter struct {
 	batch *record.Builder // of open; nil if that is empty
 }
 
-func (k *keeper) newWriter(p partition, q queue.Queue) *chunkWriter {
+func (k *keeper) newWriter(p mqttmsg.Log, q queue.Queue) *chunkWriter {
 	q.Chunks = nil
 	return &chunkWriter{k: k, Change: queue.Change{Head: k.head, Source: queue.Source(p), Queue: q}}
 }
@@ -181,7 +183,7 @@ func (w *chunkWriter) add(ctx context.Context, all ...client.Message) error {
 		if w.batch == nil {
 			w.batch, w.open.From = record.NewBuilder(record.None, record.MaxDecompressed), m.Offset
 		}
-		headers := append(slices.Clip(m.Headers), record.Header{Key: headerOffset, Value: formatOffset(m.Offset)})
+		headers := append(slices.Clip(m.Headers), record.Header{Key: headerOffset, Value: mqttstate.FormatOffset(m.Offset)})
 		if !w.batch.Append(m.Timestamp, m.Key, m.Value, headers) {
 			return record.ErrTooLarge
 		}
@@ -194,15 +196,15 @@ func (w *chunkWriter) flush(ctx context.Context) error {
 	if w.batch == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 	defer cancel()
 	s, batch := w.k.srv, w.batch.Build()
 	t, err := s.resolve(ctx, queue.Topic)
 	if err != nil {
 		return err
 	}
-	to, count := partition{queuePartition, t.id}, record.Offset(batch.Count())
-	if w.open.At, err = s.appendBatch(ctx, &to, batch, requestTimeout); err != nil {
+	to, count := mqttmsg.Log{TopicPartition: queuePartition, TopicID: t.id}, record.Offset(batch.Count())
+	if w.open.At, err = s.appendBatch(ctx, &to, batch, mqttmsg.RequestTimeout); err != nil {
 		return err
 	}
 	if to.TopicID != w.Head.TopicID {
@@ -221,7 +223,7 @@ func (w *chunkWriter) commit(ctx context.Context) error {
 	if err := w.flush(ctx); err != nil {
 		return err
 	}
-	at, err := w.k.srv.state.put(ctx, keyQueue, encodeJSON(w.Change))
+	at, err := w.k.srv.state.put(ctx, mqttstate.KeyQueue, mqttstate.EncodeJSON(w.Change))
 	if err != nil {
 		return err
 	}

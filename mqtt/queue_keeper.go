@@ -10,6 +10,8 @@ import (
 	"edged/client"
 	"edged/internal/feature"
 	"edged/internal/logs"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 	"edged/internal/queue"
 	"edged/record"
@@ -29,7 +31,7 @@ const (
 func init() {
 	queue.Start = func(server any, survey queue.Surveyor) queue.Keeper {
 		s := server.(*Server)
-		k := &keeper{srv: s, survey: survey, jobs: make(chan func()), reported: map[partition]record.Offset{}}
+		k := &keeper{srv: s, survey: survey, jobs: make(chan func()), reported: map[mqttmsg.Log]record.Offset{}}
 		s.running.Go(func() { k.run(s.ctx) })
 		return k
 	}
@@ -47,10 +49,10 @@ type keeper struct {
 	head    queue.Head
 	counted bool
 	budget  queue.Budget
-	oldest  map[partition]map[queue.ID]queueFront
+	oldest  map[mqttmsg.Log]map[queue.ID]queueFront
 
-	reported        map[partition]record.Offset // the losses before it; a retry must not count them again
-	sweepAt, tidyAt time.Time                   // not before
+	reported        map[mqttmsg.Log]record.Offset // the losses before it; a retry must not count them again
+	sweepAt, tidyAt time.Time                     // not before
 }
 
 // queueFront is the first copy that a reader waited for, and how many filters it had then.
@@ -87,7 +89,7 @@ func (k *keeper) Save(ctx context.Context, req queue.Request) (record.Offset, er
 	done := make(chan error, 1)
 	job := func() {
 		var err error
-		saved, err = k.save(k.srv.ctx, position{partition(req.Source), req.Until})
+		saved, err = k.save(k.srv.ctx, mqttmsg.Position{Log: mqttmsg.Log(req.Source), Offset: req.Until})
 		done <- err
 	}
 	for jobs := k.jobs; ; jobs = nil {
@@ -101,23 +103,23 @@ func (k *keeper) Save(ctx context.Context, req queue.Request) (record.Offset, er
 	}
 }
 
-func (k *keeper) save(ctx context.Context, until position) (record.Offset, error) {
+func (k *keeper) save(ctx context.Context, until mqttmsg.Position) (record.Offset, error) {
 	a, err := k.audienceOf(ctx, until)
 	if err == nil && k.needsSweep(a) {
 		err = k.sweep(ctx)
 	}
-	q := k.srv.hub.queueOf(until.partition)
+	q := k.srv.hub.queueOf(until.Log)
 	if err != nil || q.Saved >= until.Offset {
 		return q.Saved, err
 	}
-	w, lost := k.newWriter(until.partition, q), tally{}
+	w, lost := k.newWriter(until.Log, q), tally{}
 	w.From = q.Saved
 	if err := k.copyWaiting(ctx, a, q, w, lost); err != nil || w.Saved == q.Saved {
 		return q.Saved, err
 	}
 	// The report comes first. A crash between the two may repeat it, but cannot hide the loss.
 	k.srv.report(lost.losses(a.Topic), causeFull)
-	k.reported[a.partition] = max(k.reported[a.partition], w.Saved)
+	k.reported[a.Log] = max(k.reported[a.Log], w.Saved)
 	w.Until, w.Gaps = w.Saved, lost.gaps(a, q.Gaps, w.Saved)
 	if err := w.commit(ctx); err != nil {
 		return q.Saved, err
@@ -129,9 +131,9 @@ func (k *keeper) save(ctx context.Context, until position) (record.Offset, error
 // copyWaiting advances w.Saved. It gives each record that readers wait for to w or to lost.
 func (k *keeper) copyWaiting(ctx context.Context, a *audience, q queue.Queue, w *chunkWriter, lost tally) error {
 	_, stored, _ := k.srv.hub.queueExtent()
-	limit, reported, began := queue.Limit(a.disk, a.free, stored), k.reported[a.partition], time.Now()
+	limit, reported, began := queue.Limit(a.disk, a.free, stored), k.reported[a.Log], time.Now()
 	for w.Saved = a.next(w.Saved); w.Saved < a.Offset && time.Since(began) < maxSaveTime && len(w.Chunks) < maxNewChunks; {
-		p, err := k.srv.readAny(ctx, position{a.partition, w.Saved})
+		p, err := k.srv.readAny(ctx, mqttmsg.Position{Log: a.Log, Offset: w.Saved})
 		if err != nil {
 			return err
 		} else if p.missing {
@@ -175,18 +177,18 @@ func (k *keeper) absorbLast(ctx context.Context, q queue.Queue, w *chunkWriter) 
 func (k *keeper) charge(a *audience, readers []*queue.Reader, r *record.Record) {
 	k.counted = false
 	k.budget.Add(readers, r.Key, queuedSize(r))
-	fronts := k.oldest[a.partition]
+	fronts := k.oldest[a.Log]
 	for _, reader := range readers {
 		if _, ok := fronts[reader.ID]; !ok {
-			putIn(&fronts, reader.ID, queueFront{r.Offset, len(reader.Filters), reader.Guessed})
+			mqttstate.PutIn(&fronts, reader.ID, queueFront{r.Offset, len(reader.Filters), reader.Guessed})
 		}
 	}
-	putIn(&k.oldest, a.partition, fronts)
+	mqttstate.PutIn(&k.oldest, a.Log, fronts)
 }
 
 // needsSweep reports whether the counts are invalid, or a reader of a partition no longer needs its first copy.
 func (k *keeper) needsSweep(a *audience) bool {
-	moved := maps.Clone(k.oldest[a.partition])
+	moved := maps.Clone(k.oldest[a.Log])
 	for _, r := range a.readers {
 		if was := moved[r.ID]; was == (queueFront{r.Next(was.offset), len(r.Filters), r.Guessed}) {
 			delete(moved, r.ID)
@@ -200,11 +202,11 @@ func (k *keeper) wasteful() bool {
 	return stored > 2*live+queueSlack
 }
 
-func (h *hub) queueSources() (all []partition) {
+func (h *hub) queueSources() (all []mqttmsg.Log) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for src := range h.table.queues.Queues {
-		all = append(all, partition(src))
+	for src := range h.table.Queues.Queues {
+		all = append(all, mqttmsg.Log(src))
 	}
 	return all
 }
@@ -223,7 +225,7 @@ func (k *keeper) tidy(ctx context.Context) error {
 	for _, p := range s.hub.queueSources() {
 		q, due := s.hub.queueOf(p), s.deleted(ctx, p)
 		if !due && len(q.Chunks) > 0 {
-			a, err := k.audienceOf(ctx, position{p, q.Saved})
+			a, err := k.audienceOf(ctx, mqttmsg.Position{Log: p, Offset: q.Saved})
 			if err != nil {
 				return err
 			}
@@ -262,7 +264,7 @@ func (k *keeper) sweep(ctx context.Context) error {
 }
 
 // deletedInCluster is deleted for a node whose metadata may lag.
-func (s *Server) deletedInCluster(ctx context.Context, p partition) bool {
+func (s *Server) deletedInCluster(ctx context.Context, p mqttmsg.Log) bool {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	if !s.deleted(ctx, p) {
@@ -273,8 +275,8 @@ func (s *Server) deletedInCluster(ctx context.Context, p partition) bool {
 }
 
 // sweepQueue rewrites the chunks of which a quarter is no longer needed, or all.
-func (k *keeper) sweepQueue(ctx context.Context, p partition, q queue.Queue, all bool) error {
-	a, err := k.audienceOf(ctx, position{p, q.Saved})
+func (k *keeper) sweepQueue(ctx context.Context, p mqttmsg.Log, q queue.Queue, all bool) error {
+	a, err := k.audienceOf(ctx, mqttmsg.Position{Log: p, Offset: q.Saved})
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,8 @@ import (
 
 	"edged/internal/logs"
 	"edged/internal/loss"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/internal/queue"
 	"edged/record"
 )
@@ -55,12 +57,12 @@ func (t tally) losses(topic string) (all []loss.Loss) {
 func (t tally) gaps(a *audience, old map[string]queue.Gap, until record.Offset) (gaps map[string]queue.Gap) {
 	for _, r := range a.readers {
 		if gap := old[r.ID.Name]; r.ID.Kind == loss.Bridge && r.Next(0) < gap.Until {
-			putIn(&gaps, r.ID.Name, gap)
+			mqttstate.PutIn(&gaps, r.ID.Name, gap)
 		}
 	}
 	for l, count := range t {
 		if l.Kind == loss.Bridge {
-			putIn(&gaps, l.Reader, queue.Gap{Until: until, Count: gaps[l.Reader].Count + count})
+			mqttstate.PutIn(&gaps, l.Reader, queue.Gap{Until: until, Count: gaps[l.Reader].Count + count})
 		}
 	}
 	return gaps
@@ -87,7 +89,7 @@ func (s *Server) count(ctx context.Context, a *audience) []loss.Loss {
 	defer cancel()
 	lost := tally{}
 	for at := a.next(0); at < a.Offset; {
-		p, err := s.readAny(ctx, position{a.partition, at})
+		p, err := s.readAny(ctx, mqttmsg.Position{Log: a.Log, Offset: at})
 		if err != nil {
 			p = logPiece{next: a.Offset, missing: true}
 		}
@@ -113,11 +115,11 @@ func (k *keeper) Count(ctx context.Context, src queue.Source) ([]loss.Loss, erro
 	if err := k.srv.ready(ctx); err != nil {
 		return nil, err
 	}
-	_, end, err := k.srv.bounds(ctx, partition(src))
+	_, end, err := k.srv.bounds(ctx, mqttmsg.Log(src))
 	if err != nil {
 		return nil, err
 	}
-	a, err := k.audienceOf(ctx, position{partition(src), end})
+	a, err := k.audienceOf(ctx, mqttmsg.Position{Log: mqttmsg.Log(src), Offset: end})
 	if err != nil {
 		return nil, err
 	}
@@ -127,35 +129,35 @@ func (k *keeper) Count(ctx context.Context, src queue.Source) ([]loss.Loss, erro
 // endedReader is what a session waited for in a partition when it ended.
 type endedReader struct {
 	queue.Reader
-	partition
+	mqttmsg.Log
 	cause string
 }
 
 // endedLocked has the messages counted that a session waited for, which this node has ended. If it was the last member
 // of a shared subscription, those of that are counted too.
-func (h *hub) endedLocked(id string, s *sessionState, cause string) {
+func (h *hub) endedLocked(id string, s *mqttstate.SessionState, cause string) {
 	for _, at := range s.Next {
-		r := sessionReader(id, at.cursor(), s.Subs, s.Flight)
-		if len(r.Filters) == 0 || at.TopicID == noTopic {
+		r := mqttstate.SessionReader(id, at.Cursor(), s.Subs, s.Flight)
+		if len(r.Filters) == 0 || at.TopicID == mqttmsg.NoTopic {
 			continue
 		}
-		end := at.next()
-		if tl := h.tailOf(at.TopicPartition); tl != nil && tl.partition == at.partition {
+		end := at.Next()
+		if tl := h.tailOf(at.TopicPartition); tl != nil && tl.Log == at.Log {
 			end = tl.next
 			r.Ranges[0][1] = end // later messages were never owed
 		}
 		if len(h.ended) < maxEnded {
-			h.ended = append(h.ended, endedReader{r, at.partition, cause})
+			h.ended = append(h.ended, endedReader{r, at.Log, cause})
 		} else if n := r.Overlap(0, end); n > 0 {
 			h.srv.report([]loss.Loss{{Kind: loss.Session, Reader: id, Topic: at.Topic, Count: n, AtMost: true}}, cause)
 		}
 	}
-	for _, sub := range narrow(s.Subs, 0, sharePrefix) {
+	for _, sub := range mqttstate.Narrow(s.Subs, 0, mqttmsg.SharePrefix) {
 		filter := sub.Filter.Filter
-		name := filter[len(sharePrefix):]
-		if shared := h.table.shares[name]; shared != nil && !shared.abandoned && len(shared.Nodes) == 0 && !h.table.subscribed(filter) {
-			shared.abandoned = true
-			h.endedLocked(filter, shared.asSession(name), cause)
+		name := filter[len(mqttmsg.SharePrefix):]
+		if shared := h.table.Shares[name]; shared != nil && !shared.Abandoned && len(shared.Nodes) == 0 && !h.table.Subscribed(filter) {
+			shared.Abandoned = true
+			h.endedLocked(filter, shared.AsSession(name), cause)
 		}
 	}
 	signal(h.srv.queuesDue)
@@ -164,22 +166,22 @@ func (h *hub) endedLocked(id string, s *sessionState, cause string) {
 // reportEnded reports the losses of the sessions that have ended. It reads each partition once for all of them.
 func (s *Server) reportEnded(ctx context.Context) {
 	type group struct {
-		partition
+		mqttmsg.Log
 		cause string
 	}
 	groups := map[group][]queue.Reader{}
 	s.hub.mu.Lock()
 	for _, e := range s.hub.ended {
-		g := group{e.partition, e.cause}
+		g := group{e.Log, e.cause}
 		groups[g] = append(groups[g], e.Reader)
 	}
 	s.hub.ended = nil
 	s.hub.mu.Unlock()
 	for g, readers := range groups {
 		ask, cancel := context.WithTimeout(ctx, syncTimeout)
-		end, err := s.endOf(ask, g.partition)
+		end, err := s.endOf(ask, g.Log)
 		if cancel(); err == nil {
-			a := s.newAudience(position{g.partition, end})
+			a := s.newAudience(mqttmsg.Position{Log: g.Log, Offset: end})
 			a.add(readers...)
 			s.report(s.count(ctx, a), g.cause)
 		} else if !logs.IsGone(err) {

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"edged/internal/logs"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/rights"
@@ -27,9 +30,9 @@ const (
 
 // decodedRange is the messages of a partition from a position up to next. Nothing changes it.
 type decodedRange struct {
-	position
+	mqttmsg.Position
 	next     record.Offset
-	messages []*message
+	messages []*mqttmsg.Message
 	bytes    int
 	trimmed  bool // see logPiece.missing
 }
@@ -44,8 +47,8 @@ type backlogReader struct {
 	cache []decodedRange // oldest first
 }
 
-// read returns messages from a position on. next is greater than that offset, and endOfLog if the topic is gone.
-func (r *backlogReader) read(ctx context.Context, at position) (decodedRange, error) {
+// read returns messages from a position on. next is greater than that offset, and EndOfLog if the topic is gone.
+func (r *backlogReader) read(ctx context.Context, at mqttmsg.Position) (decodedRange, error) {
 	if p, ok := r.cached(at); ok {
 		return p, nil
 	}
@@ -57,8 +60,8 @@ func (r *backlogReader) read(ctx context.Context, at position) (decodedRange, er
 	}
 	ctx, cancel := r.srv.withReadTimeout(ctx, readTimeout)
 	defer cancel()
-	p := decodedRange{position: at, next: endOfLog}
-	if at.TopicID == noTopic {
+	p := decodedRange{Position: at, next: mqttmsg.EndOfLog}
+	if at.TopicID == mqttmsg.NoTopic {
 		return p, nil
 	}
 	resp, err := r.srv.fetch(ctx, at, readBytes, 0)
@@ -66,7 +69,7 @@ func (r *backlogReader) read(ctx context.Context, at position) (decodedRange, er
 	switch outside := errors.Is(err, record.ErrOffsetOutOfRange); {
 	case outside && at.Offset < resp.LogStart:
 		piece, err = r.srv.readQueued(ctx, at, resp.LogStart)
-	case outside, logs.IsGone(err) && r.srv.deleted(ctx, at.partition):
+	case outside, logs.IsGone(err) && r.srv.deleted(ctx, at.Log):
 		return p, nil
 	case err == nil:
 		piece.records, piece.next, err = r.srv.decode(resp.Batches, at)
@@ -80,7 +83,7 @@ func (r *backlogReader) read(ctx context.Context, at position) (decodedRange, er
 	}
 	mapped := r.srv.hub.wasMapped(at.Topic)
 	for i := range records {
-		p.messages = append(p.messages, messageOf(&records[i].Record, at.partition, mapped))
+		p.messages = append(p.messages, mqttmsg.FromRecord(&records[i].Record, at.Log, mapped))
 		p.bytes += recordWeight + len(records[i].Value)
 	}
 	p.next, p.bytes = next, max(p.bytes, len(resp.Batches))
@@ -89,18 +92,18 @@ func (r *backlogReader) read(ctx context.Context, at position) (decodedRange, er
 }
 
 // deleted reports whether this node's metadata agrees that a partition is gone.
-func (s *Server) deleted(ctx context.Context, p partition) bool {
+func (s *Server) deleted(ctx context.Context, p mqttmsg.Log) bool {
 	id, count, err := s.log.Topic(ctx, p.Topic, true)
 	return errors.Is(err, record.ErrUnknownTopic) || err == nil && (id != p.TopicID || p.Partition >= count)
 }
 
-func (r *backlogReader) cached(at position) (decodedRange, bool) {
+func (r *backlogReader) cached(at mqttmsg.Position) (decodedRange, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range r.cache {
-		if p.partition == at.partition && p.Offset <= at.Offset && at.Offset < p.next {
+		if p.Log == at.Log && p.Offset <= at.Offset && at.Offset < p.next {
 			first := sort.Search(len(p.messages), func(i int) bool { return p.messages[i].Offset >= at.Offset })
-			p.position, p.messages = at, p.messages[first:]
+			p.Position, p.messages = at, p.messages[first:]
 			return p, true
 		}
 	}
@@ -131,12 +134,12 @@ func (r *backlogReader) forget() {
 }
 
 // readUntilDone reads for a connection until that succeeds or the connection ends.
-func (c *conn) readUntilDone(at position) (p decodedRange, ok bool) {
+func (c *conn) readUntilDone(at mqttmsg.Position) (p decodedRange, ok bool) {
 	retry := c.srv.retrier(progress.Reader, "reading the MQTT backlog of "+at.TopicPartition.String(), at.Topic)
 	defer retry.idle()
 	for {
 		p, err := c.srv.reader.read(c.ctx, at)
-		if !retry.result(c.ctx, err, "client", c.s.id, "offset", at.Offset) {
+		if !retry.result(c.ctx, err, "client", c.s.ID, "offset", at.Offset) {
 			return p, false
 		} else if err == nil {
 			return p, true
@@ -144,42 +147,42 @@ func (c *conn) readUntilDone(at position) (p decodedRange, ok bool) {
 	}
 }
 
-// readBacklog carries out effects.read.
-func (c *conn) readBacklog(at position) {
+// readBacklog carries out effects.Read.
+func (c *conn) readBacklog(at mqttmsg.Position) {
 	p, ok := c.readUntilDone(at)
 	if !ok {
 		return
 	}
 	c.lock()
 	defer c.unlock()
-	if p.trimmed && c.s.phase == online {
-		if r := c.s.reader(at); len(r.Filters) > 0 {
+	if p.trimmed && c.s.Phase == mqttsession.Online {
+		if r := c.s.Reader(at); len(r.Filters) > 0 {
 			c.srv.reportMissing(r.ID, at.Topic, r.Overlap(at.Offset, p.next))
 		}
 	}
-	c.s.onRead(at, p.messages, p.next, time.Now().UnixMilli())
+	c.s.OnRead(at, p.messages, p.next, time.Now().UnixMilli())
 }
 
-// findInflight carries out effects.resend.
-func (c *conn) findInflight(f inflight) {
+// findInflight carries out effects.Resend.
+func (c *conn) findInflight(f mqttstate.Inflight) {
 	m, ok := c.retainedInFlight(f)
 	if !ok {
 		return
 	} else if m == nil {
-		p, ok := c.readUntilDone(f.position)
+		p, ok := c.readUntilDone(f.Position)
 		if !ok {
 			return
 		}
 		if len(p.messages) > 0 && p.messages[0].Offset == f.Offset {
 			m = p.messages[0]
 		} else if p.trimmed && f.Retained == "" {
-			c.srv.reportMissing(sessionID(c.s.id), f.Topic, 1)
+			c.srv.reportMissing(mqttstate.SessionID(c.s.ID), f.Topic, 1)
 		}
 	}
-	if m != nil && (m.name() == "" || !c.allows(rights.Read, m.name()) && !c.allows(rights.Read, m.directName())) {
+	if m != nil && (m.Name() == "" || !c.allows(rights.Read, m.Name()) && !c.allows(rights.Read, m.DirectName())) {
 		m = nil
 	}
 	c.lock()
 	defer c.unlock()
-	c.s.onResend(f.ID, m, time.Now().UnixMilli())
+	c.s.OnResend(f.ID, m, time.Now().UnixMilli())
 }

@@ -6,6 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 )
 
@@ -21,28 +24,28 @@ type unsentSteps struct {
 }
 
 type unsentStep struct {
-	of    *replay
-	step  *walkStep
+	of    *mqttsession.Replay
+	step  *mqttstate.WalkStep
 	bytes int64
 }
 
 // take removes the step of a replay. Without one it returns how large a new one may be.
-func (u *unsentSteps) take(r *replay) (_ *walkStep, room int64) {
+func (u *unsentSteps) take(r *mqttsession.Replay) (_ *mqttstate.WalkStep, room int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	i := slices.IndexFunc(u.all, func(s unsentStep) bool { return s.of == r })
 	if i < 0 {
-		return nil, min(max(maxUnsentBytes/2/int64(len(u.all)+1), stepBytes/16), stepBytes)
+		return nil, min(max(maxUnsentBytes/2/int64(len(u.all)+1), mqttstate.StepBytes/16), mqttstate.StepBytes)
 	}
 	s := u.all[i]
 	u.all, u.bytes = slices.Delete(u.all, i, i+1), u.bytes-s.bytes
 	return s.step, 0
 }
 
-func (u *unsentSteps) put(r *replay, step *walkStep) {
+func (u *unsentSteps) put(r *mqttsession.Replay, step *mqttstate.WalkStep) {
 	s := unsentStep{of: r, step: step}
-	for _, v := range step.values {
-		s.bytes += v.size()
+	for _, v := range step.Values {
+		s.bytes += v.Size()
 	}
 	if s.bytes == 0 || s.bytes > maxUnsentBytes {
 		return
@@ -61,14 +64,14 @@ func (u *unsentSteps) forget() {
 	u.all, u.bytes = nil, 0
 }
 
-// lookUpRetained carries out effects.lookup. Only this effect and its event change the replay's progress.
-func (c *conn) lookUpRetained(r *replay) {
+// lookUpRetained carries out effects.Lookup. Only this effect and its event change the replay's progress.
+func (c *conn) lookUpRetained(r *mqttsession.Replay) {
 	srv := c.srv
 	step, room := srv.unsent.take(r)
 	if step == nil {
-		choose := func() []*retained {
+		choose := func() []*mqttstate.Retained {
 			step = srv.hub.nextStep(r, room)
-			return step.values
+			return step.Values
 		}
 		if !c.loadUntilDone(choose) {
 			return
@@ -76,18 +79,18 @@ func (c *conn) lookUpRetained(r *replay) {
 	}
 	c.lock()
 	defer c.unlock()
-	c.s.onRetained(r, step, time.Now().UnixMilli())
+	c.s.OnRetained(r, step, time.Now().UnixMilli())
 	srv.unsent.put(r, step)
 }
 
 // loadUntilDone loads the entries that choose returns under the hub's lock. It retries until the connection ends.
-func (c *conn) loadUntilDone(choose func() []*retained) bool {
+func (c *conn) loadUntilDone(choose func() []*mqttstate.Retained) bool {
 	h := c.srv.hub
 	var retry *retrier
 	for {
 		h.mu.Lock()
 		log, values := h.stateLog(), choose()
-		h.table.retained.fromCache(values...)
+		h.table.Retained.FromCache(values...)
 		h.mu.Unlock()
 		err := c.srv.loadValues(c.ctx, log, values)
 		if err == nil {
@@ -98,58 +101,58 @@ func (c *conn) loadUntilDone(choose func() []*retained) bool {
 			retry = c.srv.retrier(progress.Reader, "reading retained MQTT messages", StateTopic)
 			defer retry.idle()
 		}
-		if !retry.result(c.ctx, err, "client", c.s.id) {
+		if !retry.result(c.ctx, err, "client", c.s.ID) {
 			return false
 		}
 	}
 }
 
 // nextStep returns the next retained messages of a replay. The lock is held.
-func (h *hub) nextStep(r *replay, bytes int64) *walkStep {
-	return h.stepFrom(r.sub.walkPoint, r.filter, bytes, func(m *message) bool { return h.isNewFor(r, m) })
+func (h *hub) nextStep(r *mqttsession.Replay, bytes int64) *mqttstate.WalkStep {
+	return h.stepFrom(r.Sub.WalkPoint, r.Filter, bytes, func(m *mqttmsg.Message) bool { return h.isNewFor(r, m) })
 }
 
 // stepFrom returns the next retained messages that a filter matches. The lock is held.
-func (h *hub) stepFrom(at walkPoint, filter string, bytes int64, skips func(*message) bool) *walkStep {
-	store := &h.table.retained
-	if !hasWildcard(filter) {
-		step := &walkStep{complete: true}
-		if v := h.retained.value(filter); v != nil && v.topic > at.ReplayedTo && !skips(v.message) {
-			step.values = []*retained{v}
+func (h *hub) stepFrom(at mqttstate.WalkPoint, filter string, bytes int64, skips func(*mqttmsg.Message) bool) *mqttstate.WalkStep {
+	store := &h.table.Retained
+	if !mqttmsg.HasWildcard(filter) {
+		step := &mqttstate.WalkStep{Complete: true}
+		if v := h.retained.Value(filter); v != nil && v.TopicName > at.ReplayedTo && !skips(v.Message) {
+			step.Values = []*mqttstate.Retained{v}
 		}
 		return step
 	}
-	w := walk{
-		pages: store.index.pages, filter: filter, bytes: min(bytes, store.cacheLimit), undecided: h.retained.undecided, skips: skips,
-		inMemory: func(v *retained) bool { return v.isLoaded() || store.cache[v.at] != nil },
+	w := mqttstate.Walk{
+		Pages: store.Index.Pages, Filter: filter, Bytes: min(bytes, store.CacheLimit), Undecided: h.retained.Undecided, Skips: skips,
+		InMemory: func(v *mqttstate.Retained) bool { return v.IsLoaded() || store.Cache[v.At] != nil },
 	}
-	return w.next(at)
+	return w.Next(at)
 }
 
 // isNewFor reports whether a retained message is younger than the subscription of a replay. The client then gets it as an
 // ordinary message. The lock is held.
-func (h *hub) isNewFor(r *replay, m *message) bool {
-	at, known := offsetIn(r.at, m.partition)
+func (h *hub) isNewFor(r *mqttsession.Replay, m *mqttmsg.Message) bool {
+	at, known := mqttmsg.OffsetIn(r.At, m.Log)
 	logged := known && m.Offset >= at
-	if !m.isLive() {
+	if !m.IsLive() {
 		return logged
 	}
-	return m.live.seq > r.offered[m.live.stream] && (logged || h.streams.wasOffered(m))
+	return m.Live.Seq > r.Offered[m.Live.Stream] && (logged || h.streams.WasOffered(m))
 }
 
 // retainedInFlight returns the message of a delivery if it is still the value of its topic, else nil. ok is false if the
 // connection has ended.
-func (c *conn) retainedInFlight(f inflight) (m *message, ok bool) {
-	var found []*retained
-	ok = c.loadUntilDone(func() []*retained {
-		v := c.srv.hub.retained.value(f.Retained)
+func (c *conn) retainedInFlight(f mqttstate.Inflight) (m *mqttmsg.Message, ok bool) {
+	var found []*mqttstate.Retained
+	ok = c.loadUntilDone(func() []*mqttstate.Retained {
+		v := c.srv.hub.retained.Value(f.Retained)
 		if found = nil; v != nil && v.TopicPartition == f.TopicPartition && v.Offset == f.Offset && (v.TopicID == "" || v.TopicID == f.TopicID) {
-			found = []*retained{v}
+			found = []*mqttstate.Retained{v}
 		}
 		return found
 	})
-	if len(found) > 0 && found[0].isLoaded() {
-		m = found[0].message
+	if len(found) > 0 && found[0].IsLoaded() {
+		m = found[0].Message
 	}
 	return m, ok
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/record"
 )
 
@@ -30,48 +32,48 @@ type Restoration struct {
 
 // Run writes the new state log. It returns how many sessions and retained messages that has.
 func (r Restoration) Run() (sessions, retained int64, err error) {
-	t := newTable(func(_, _ string) {})
-	t.retained.cacheLimit = 0
-	if err := r.each(func(m *client.Message) { t.apply(m, r.Now) }); err != nil {
+	t := mqttstate.NewTable(func(_, _ string) {})
+	t.Retained.CacheLimit = 0
+	if err := r.each(func(m *client.Message) { t.Apply(m, r.Now) }); err != nil {
 		return 0, 0, err
 	}
-	if t.loading >= 0 {
-		t.endLoading(r.Now)
+	if t.Loading >= 0 {
+		t.EndLoading(r.Now)
 	}
 	w := restoredLog{Restoration: r, batch: record.NewBuilder(record.None, record.MaxDecompressed)}
-	w.add(stateRecord{key: keyBegin})
-	for id, s := range t.copySessions().all {
+	w.add(mqttstate.StateRecord{Key: mqttstate.KeyBegin})
+	for id, s := range t.CopySessions().All {
 		if s.Expiry == 0 {
 			continue
 		}
 		sessions++
-		sessionRecords(id, r.session(s), r.Enabled(record.LargeLimits) || len(s.Subs) > legacyMaxFilters, w.addPart)
+		mqttstate.SessionRecords(id, r.session(s), r.Enabled(record.LargeLimits) || len(s.Subs) > legacyMaxFilters, w.addPart)
 	}
-	for name, s := range t.shares {
-		w.addPart(stateRecord{key: keyShare + name, value: encodeJSON(share{Next: r.atEnds(s.Next)})})
+	for name, s := range t.Shares {
+		w.addPart(mqttstate.StateRecord{Key: mqttstate.KeyShare + name, Value: mqttstate.EncodeJSON(mqttstate.Share{Next: r.atEnds(s.Next)})})
 	}
-	for _, part := range t.queues.Snapshot() { // bridges continue at their checkpoints
-		w.addPart(stateRecord{key: keyQueue, value: encodeJSON(part)})
+	for _, part := range t.Queues.Snapshot() { // bridges continue at their checkpoints
+		w.addPart(mqttstate.StateRecord{Key: mqttstate.KeyQueue, Value: mqttstate.EncodeJSON(part)})
 	}
-	for topic := range t.origins { // where a session without a position begins
+	for topic := range t.Origins { // where a session without a position begins
 		if ends := r.endsOf(topic); ends != nil {
-			w.addPart(stateRecord{key: keyOrigin + topic, value: encodeJSON(ends)})
+			w.addPart(mqttstate.StateRecord{Key: mqttstate.KeyOrigin + topic, Value: mqttstate.EncodeJSON(ends)})
 		}
 	}
-	if err := r.each(func(m *client.Message) { w.addRetained(&t.retained, m) }); err != nil {
+	if err := r.each(func(m *client.Message) { w.addRetained(&t.Retained, m) }); err != nil {
 		return 0, 0, err
 	}
-	for _, v := range t.retained.copy().tombstones {
-		w.addPart(v.record(t.retained.large))
+	for _, v := range t.Retained.Copy().Tombstones {
+		w.addPart(v.Record(t.Retained.Large))
 	}
-	w.add(stateRecord{key: keyDone, value: formatOffset(r.Begin)})
+	w.add(mqttstate.StateRecord{Key: mqttstate.KeyDone, Value: mqttstate.FormatOffset(r.Begin)})
 	w.flush()
-	return sessions, t.retained.count(), w.err
+	return sessions, t.Retained.Count(), w.err
 }
 
 // each calls use for the records of the old state log.
 func (r Restoration) each(use func(*client.Message)) error {
-	at := position{partition{TopicPartition: statePartition}, r.Start}
+	at := mqttmsg.Position{Log: mqttmsg.Log{TopicPartition: statePartition}, Offset: r.Start}
 	return r.Read(func(b record.Batch) error {
 		b = slices.Clone(b) // the table may keep parts of it
 		for at.Offset < b.NextOffset() {
@@ -91,41 +93,42 @@ func (r Restoration) each(use func(*client.Message)) error {
 }
 
 // session returns a session without a connection and without messages. Its expiry begins again.
-func (r Restoration) session(old storedSession) storedSession {
-	s := storedSession{claim: old.claim, Ended: true, EndedAround: r.Now.UnixMilli(), Claimed: old.Claimed, Changed: old.Changed}
+func (r Restoration) session(old mqttstate.StoredSession) mqttstate.StoredSession {
+	s := mqttstate.StoredSession{Claim: old.Claim, Ended: true, EndedAround: r.Now.UnixMilli(), Claimed: old.Claimed, Changed: old.Changed}
 	s.Will, s.Clean, s.LastID = nil, false, old.LastID
 	for _, sub := range old.Subs {
-		s.Subs = append(s.Subs, &subscription{Filter: sub.Filter, ID: sub.ID, Replayed: true})
+		s.Subs = append(s.Subs, &mqttstate.Subscription{Filter: sub.Filter, ID: sub.ID, Replayed: true})
 	}
-	var read []position
+	var read []mqttmsg.Position
 	for _, c := range old.Next {
-		read = append(read, c.position)
+		read = append(read, c.Position)
 	}
 	for _, at := range r.atEnds(read) {
-		s.Next = append(s.Next, checkpoint{position: at})
+		s.Next = append(s.Next, mqttmsg.Checkpoint{Position: at})
 	}
 	return s
 }
 
 // atEnds returns the ends of all partitions of the topics that the positions name.
-func (r Restoration) atEnds(old []position) (out []position) {
+func (r Restoration) atEnds(old []mqttmsg.Position) (out []mqttmsg.Position) {
 	for _, at := range old {
-		if slices.ContainsFunc(out, func(p position) bool { return p.Topic == at.Topic }) {
+		if slices.ContainsFunc(out, func(p mqttmsg.Position) bool { return p.Topic == at.Topic }) {
 			continue
 		}
 		ends := r.endsOf(at.Topic)
 		if ends == nil { // a later topic of this name is read from its start
-			ends = []position{{partition{record.TopicPartition{Topic: at.Topic}, noTopic}, 0}}
+			ends = []mqttmsg.Position{{Log: mqttmsg.Log{TopicPartition: record.TopicPartition{Topic: at.Topic}, TopicID: mqttmsg.NoTopic}, Offset: 0}}
 		}
 		out = append(out, ends...)
 	}
 	return out
 }
 
-func (r Restoration) endsOf(topic string) (ends []position) {
+func (r Restoration) endsOf(topic string) (ends []mqttmsg.Position) {
 	id, next := r.Ends(topic)
 	for i, offset := range next {
-		ends = append(ends, position{partition{record.TopicPartition{Topic: topic, Partition: int32(i)}, id}, offset})
+		log := mqttmsg.Log{TopicPartition: record.TopicPartition{Topic: topic, Partition: int32(i)}, TopicID: id}
+		ends = append(ends, mqttmsg.Position{Log: log, Offset: offset})
 	}
 	return ends
 }
@@ -138,31 +141,31 @@ type restoredLog struct {
 }
 
 // addRetained adds a record of the old log if it holds the value of its topic.
-func (w *restoredLog) addRetained(s *retainedStore, m *client.Message) {
-	topic, ok := bytes.CutPrefix(m.Key, []byte(keyRetained))
+func (w *restoredLog) addRetained(s *mqttstate.RetainedStore, m *client.Message) {
+	topic, ok := bytes.CutPrefix(m.Key, []byte(mqttstate.KeyRetained))
 	if !ok {
 		return
 	}
-	if current := s.value(string(topic)); current != nil && current.at == m.Offset {
-		w.addPart(readRetained(&m.Record, string(topic)).record(s.large))
+	if current := s.Value(string(topic)); current != nil && current.At == m.Offset {
+		w.addPart(mqttstate.ReadRetained(&m.Record, string(topic)).Record(s.Large))
 	}
 }
 
 // addPart adds a record of the snapshot.
-func (w *restoredLog) addPart(r stateRecord) {
-	r.headers = append(r.headers, record.Header{Key: headerSnapshot, Value: formatOffset(w.Begin)})
+func (w *restoredLog) addPart(r mqttstate.StateRecord) {
+	r.Headers = append(r.Headers, record.Header{Key: mqttstate.HeaderSnapshot, Value: mqttstate.FormatOffset(w.Begin)})
 	w.add(r)
 }
 
-func (w *restoredLog) add(r stateRecord) {
-	if w.batch.Len()+len(r.key)+len(r.value) > stateBatchBytes/2 {
+func (w *restoredLog) add(r mqttstate.StateRecord) {
+	if w.batch.Len()+len(r.Key)+len(r.Value) > mqttstate.StateBatchBytes/2 {
 		w.flush()
 	}
-	if r.time == 0 {
-		r.time = w.Now.UnixMilli()
+	if r.Time == 0 {
+		r.Time = w.Now.UnixMilli()
 	}
-	if !w.batch.Append(r.time, []byte(r.key), r.value, r.headers) && w.err == nil {
-		w.err = fmt.Errorf("the record %.80q of %s: %w", r.key, StateTopic, record.ErrTooLarge)
+	if !w.batch.Append(r.Time, []byte(r.Key), r.Value, r.Headers) && w.err == nil {
+		w.err = fmt.Errorf("the record %.80q of %s: %w", r.Key, StateTopic, record.ErrTooLarge)
 	}
 }
 

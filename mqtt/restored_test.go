@@ -6,28 +6,30 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/record"
 	"edged/transport/mqtt"
 )
 
 func TestRestoration_keepsSubscriptionsAndNothingToSend(t *testing.T) {
-	at := func(number int32, offset record.Offset) position {
-		return position{partition{record.TopicPartition{Topic: "mqtt", Partition: number}, "id"}, offset}
+	at := func(number int32, offset record.Offset) mqttmsg.Position {
+		return mqttmsg.Position{Log: mqttmsg.Log{TopicPartition: record.TopicPartition{Topic: "mqtt", Partition: number}, TopicID: "id"}, Offset: offset}
 	}
-	me, old := owner{process{1, 1}, 1}, record.NewBuilder(record.None, 1<<20)
-	add := func(r stateRecord) { old.Append(1, []byte(r.key), r.value, r.headers) }
-	add(stateRecord{key: keyClaim + "pump", value: encodeJSON(claim{Owner: me, Expiry: 60, Will: &will{Topic: "gone"}})})
-	add(stateRecord{key: keyClaim + "clean", value: encodeJSON(claim{Owner: me, Will: &will{Topic: "gone"}})})
-	add(stateRecord{key: keyUpdate + "pump", value: encodeJSON(update{
-		Owner: me, Seq: 1, Subs: []*subscription{{Filter: mqtt.Filter{Filter: "cmd"}}}, Next: []checkpoint{{position: at(0, 3)}},
-		Flight: []inflight{{position: at(0, 2), ID: 1, QoS: 2}}, Received: []received{{ID: 4}, {ID: 5, Identity: 9}}, Ticket: &ticket{},
+	me, old := mqttstate.Owner{Process: mqttstate.Process{Node: 1, Boot: 1}, Conn: 1}, record.NewBuilder(record.None, 1<<20)
+	add := func(r mqttstate.StateRecord) { old.Append(1, []byte(r.Key), r.Value, r.Headers) }
+	add(mqttstate.StateRecord{Key: mqttstate.KeyClaim + "pump", Value: mqttstate.EncodeJSON(mqttstate.Claim{Owner: me, Expiry: 60, Will: &mqttstate.Will{Topic: "gone"}})})
+	add(mqttstate.StateRecord{Key: mqttstate.KeyClaim + "clean", Value: mqttstate.EncodeJSON(mqttstate.Claim{Owner: me, Will: &mqttstate.Will{Topic: "gone"}})})
+	add(mqttstate.StateRecord{Key: mqttstate.KeyUpdate + "pump", Value: mqttstate.EncodeJSON(mqttstate.Update{
+		Owner: me, Seq: 1, Subs: []*mqttstate.Subscription{{Filter: mqtt.Filter{Filter: "cmd"}}}, Next: []mqttmsg.Checkpoint{{Position: at(0, 3)}},
+		Flight: []mqttstate.Inflight{{Position: at(0, 2), ID: 1, QoS: 2}}, Received: []mqttstate.Received{{ID: 4}, {ID: 5, Identity: 9}}, Ticket: &mqttstate.Ticket{},
 	})})
-	add(shareRecord("g/cmd", shareCommand{By: me.process, Join: true, Start: []position{at(0, 1)}, Take: &span{position: at(0, 1), Until: 3}}))
+	add(mqttstate.ShareRecord("g/cmd", mqttstate.ShareCommand{By: me.Process, Join: true, Start: []mqttmsg.Position{at(0, 1)}, Take: &mqttstate.Span{Position: at(0, 1), Until: 3}}))
 	for i, value := range []string{"replaced", "current"} {
-		add(newRetained(&message{position: at(0, record.Offset(i)), topic: "level", payload: []byte(value), time: 1}).record(false))
+		add(mqttstate.NewRetained(&mqttmsg.Message{Position: at(0, record.Offset(i)), TopicName: "level", Payload: []byte(value), Time: 1}).Record(false))
 	}
 
-	got, next := newTable(func(_, _ string) {}), record.Offset(500)
+	got, next := mqttstate.NewTable(func(_, _ string) {}), record.Offset(500)
 	_, _, err := Restoration{
 		Read: func(use func(record.Batch) error) error { return use(old.Build()) },
 		Ends: func(string) (string, []record.Offset) { return "id", []record.Offset{100, 200} },
@@ -38,32 +40,24 @@ func TestRestoration_keepsSubscriptionsAndNothingToSend(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				got.apply(&client.Message{Record: r}, time.Time{})
+				got.Apply(&client.Message{Record: r}, time.Time{})
 			}
 			return nil
 		},
 		Begin: next, Enabled: func(record.Feature) bool { return true }, Now: time.UnixMilli(1),
 	}.Run()
-	if err != nil || got.loading >= 0 || got.session("clean") != nil {
-		t.Fatalf("%v; loading: %d; the clean session: %v", err, got.loading, got.session("clean"))
+	if err != nil || got.Loading >= 0 || got.Session("clean") != nil {
+		t.Fatalf("%v; loading: %d; the clean session: %v", err, got.Loading, got.Session("clean"))
 	}
-	s := got.session("pump")
+	s := got.Session("pump")
 	if !s.Ended || s.Will != nil || s.Ticket != nil || len(s.Flight)+len(s.Received)+len(s.Unreleased) > 0 || len(s.Subs) != 1 ||
-		!reflect.DeepEqual(s.Next, []checkpoint{{position: at(0, 100)}, {position: at(1, 200)}}) {
-		t.Errorf("the session is %s", encodeJSON(s.storedSession))
+		!reflect.DeepEqual(s.Next, []mqttmsg.Checkpoint{{Position: at(0, 100)}, {Position: at(1, 200)}}) {
+		t.Errorf("the session is %s", mqttstate.EncodeJSON(s.StoredSession))
 	}
-	if g := got.shares["g/cmd"]; len(g.holders())+len(g.Left) > 0 || !reflect.DeepEqual(g.Next, []position{at(0, 100), at(1, 200)}) {
-		t.Errorf("the shared subscription is %s", encodeJSON(g))
+	if g := got.Shares["g/cmd"]; len(g.Holders())+len(g.Left) > 0 || !reflect.DeepEqual(g.Next, []mqttmsg.Position{at(0, 100), at(1, 200)}) {
+		t.Errorf("the shared subscription is %s", mqttstate.EncodeJSON(g))
 	}
-	if v := got.retained.value("level"); v == nil || v.length != int64(len("current")) || v.at < 500 {
+	if v := got.Retained.Value("level"); v == nil || v.Length != int64(len("current")) || v.At < 500 {
 		t.Errorf("the retained message is %+v", v)
-	}
-}
-
-func TestMessageOf_anOldRecordMatchesNoFilter(t *testing.T) {
-	r := record.Record{Key: []byte("pump"), Headers: []record.Header{{Key: mqtt.OldHeader}}}
-	m := messageOf(&r, partition{TopicPartition: record.TopicPartition{Topic: "mqtt"}}, true)
-	if name := m.nameFor("#") + m.nameFor(kafkaPrefix+"mqtt/#"); name != "" {
-		t.Errorf("it is delivered as %s", name)
 	}
 }

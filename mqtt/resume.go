@@ -8,13 +8,16 @@ import (
 	"time"
 
 	"edged/internal/logs"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/record"
 	"edged/rights"
 	"edged/transport/mqtt"
 )
 
 // resume follows what the subscriptions of a session read, and accepts the connection.
-func (c *conn) resume(ctx context.Context, connack *mqtt.Packet, state *sessionState) error {
+func (c *conn) resume(ctx context.Context, connack *mqtt.Packet, state *mqttstate.SessionState) error {
 	stored := slices.Clone(state.Subs)
 	h, dropped := c.srv.hub, c.dropForbidden(state)
 	if err := h.roomToResume(state.Subs); err != nil {
@@ -42,26 +45,26 @@ func (c *conn) resume(ctx context.Context, connack *mqtt.Packet, state *sessionS
 	defer h.mu.Unlock()
 	c.lock()
 	defer c.unlock()
-	if c.s.phase != claiming {
-		return c.s.reason
+	if c.s.Phase != mqttsession.Claiming {
+		return c.s.Reason
 	}
 	// The rights may have changed before Recheck could see the connection and its subscriptions.
 	if !c.signedIn(c.identity.Who) || c.will != nil && !c.allows(rights.Write, c.will.Topic) || !c.screen(state.Subs...) {
 		return errRights
 	}
 	ends := h.ends()
-	rebased := state.rebase(ends, stale, h.table)
-	c.s.out.offered = h.streams.offered()
+	rebased := state.Rebase(ends, stale, h.table)
+	c.s.Out.Offered = h.streams.Offered()
 	if len(state.Subs) > 0 {
-		c.s.out.resumedAt = time.Now().UnixMilli()
+		c.s.Out.ResumedAt = time.Now().UnixMilli()
 	}
-	c.s.onLoaded(connack, state, rebased || dropped, ends)
+	c.s.OnLoaded(connack, state, rebased || dropped, ends)
 	for _, sub := range stored { // the reset may keep the stored subscriptions
-		if filter := sub.Filter.Filter; c.s.subs[filter] == nil || rebased && len(sub.Since) > 0 {
-			c.s.touchSub(filter)
+		if filter := sub.Filter.Filter; c.s.Subs[filter] == nil || rebased && len(sub.Since) > 0 {
+			c.s.TouchSub(filter)
 		}
 	}
-	for _, sub := range c.s.subs {
+	for _, sub := range c.s.Subs {
 		h.attach(c, sub)
 	}
 	h.beginSystem(c, state.Subs)
@@ -72,22 +75,22 @@ func (c *conn) resume(ctx context.Context, connack *mqtt.Packet, state *sessionS
 
 // stalePositions returns the partitions whose checkpoints are not in the log that the hub follows: the topic was deleted,
 // or ends before them. A node that lags must not take a checkpoint for stale, so the cluster is asked.
-func (s *Server) stalePositions(ctx context.Context, all []checkpoint) (stale map[record.TopicPartition]bool, err error) {
+func (s *Server) stalePositions(ctx context.Context, all []mqttmsg.Checkpoint) (stale map[record.TopicPartition]bool, err error) {
 	h := s.hub
 	stale = map[record.TopicPartition]bool{}
 	for _, c := range all {
-		at := position{c.partition, c.next()}
+		at := mqttmsg.Position{Log: c.Log, Offset: c.Next()}
 		h.mu.Lock()
 		t, tl := h.topics[at.Topic], h.tailOf(at.TopicPartition)
 		if tl != nil && at.TopicID == "" {
 			at.TopicID = tl.TopicID
 		}
-		known := tl != nil && tl.partition == at.partition && at.Offset <= tl.next
+		known := tl != nil && tl.Log == at.Log && at.Offset <= tl.next
 		h.mu.Unlock()
 		if t == nil || known {
 			continue
 		}
-		if at.TopicID == "" || at.TopicID == noTopic {
+		if at.TopicID == "" || at.TopicID == mqttmsg.NoTopic {
 			stale[at.TopicPartition] = true
 			continue
 		}
@@ -99,7 +102,7 @@ func (s *Server) stalePositions(ctx context.Context, all []checkpoint) (stale ma
 		}
 		if err == nil || outside || logs.IsNotOnDisk(err) {
 			s.TopicsChanged()
-			err = h.reach(ctx, position{at.partition, 0})
+			err = h.reach(ctx, mqttmsg.Position{Log: at.Log, Offset: 0})
 		}
 		if err != nil {
 			return nil, fmt.Errorf("the log topic %s is not available now: %w", at.Topic, err)
@@ -110,21 +113,21 @@ func (s *Server) stalePositions(ctx context.Context, all []checkpoint) (stale ma
 
 // markUnmapped finds the checkpoints in log topics that were mapped and no longer are. It adds the rest of such a
 // partition to its backlog: those messages were acknowledged while the session was subscribed.
-func (c *conn) markUnmapped(ctx context.Context, all []checkpoint) error {
+func (c *conn) markUnmapped(ctx context.Context, all []mqttmsg.Checkpoint) error {
 	for i, at := range all {
 		if c.srv.hub.permanent[at.Topic] != nil || slices.Contains(c.follows, at.Topic) || !c.srv.hub.wasMapped(at.Topic) {
 			continue
 		}
-		_, end, err := c.srv.bounds(ctx, at.partition)
-		if logs.IsGone(err) || at.TopicID == noTopic {
+		_, end, err := c.srv.bounds(ctx, at.Log)
+		if logs.IsGone(err) || at.TopicID == mqttmsg.NoTopic {
 			continue
 		} else if err != nil {
 			return fmt.Errorf("the log topic %s is not available now: %w", at.Topic, err)
 		}
-		cur := at.cursor()
-		cur.backlog, cur.next = cur.backlog.add(cur.next, end), max(cur.next, end)
-		all[i] = cur.checkpoint()
-		all[i].generation = unmapped
+		cur := at.Cursor()
+		cur.Backlog, cur.Next = cur.Backlog.Add(cur.Next, end), max(cur.Next, end)
+		all[i] = cur.Checkpoint()
+		all[i].Generation = mqttmsg.Unmapped
 	}
 	return nil
 }
@@ -136,5 +139,5 @@ func (h *hub) wasMapped(name string) bool {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.table.origins[name] != nil
+	return h.table.Origins[name] != nil
 }

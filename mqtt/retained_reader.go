@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"edged/internal/logs"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/record"
 	"edged/rights"
 )
@@ -23,8 +25,8 @@ const (
 var errMoved = errors.New("a snapshot has moved retained messages")
 
 // stateLog returns the partition whose offsets the table has. The lock is held.
-func (h *hub) stateLog() partition {
-	p := partition{statePartition, noTopic}
+func (h *hub) stateLog() mqttmsg.Log {
+	p := mqttmsg.Log{TopicPartition: statePartition, TopicID: mqttmsg.NoTopic}
 	if info := h.permanent[StateTopic].info.Load(); info != nil {
 		p.TopicID = info.id
 	}
@@ -33,12 +35,12 @@ func (h *hub) stateLog() partition {
 
 // loadValues reads those of some entries from the state log that are not loaded. One whose record is lost stays as it is,
 // and an event says so.
-func (s *Server) loadValues(ctx context.Context, log partition, values []*retained) error {
-	wanted := slices.DeleteFunc(slices.Clone(values), (*retained).isLoaded)
+func (s *Server) loadValues(ctx context.Context, log mqttmsg.Log, values []*mqttstate.Retained) error {
+	wanted := slices.DeleteFunc(slices.Clone(values), (*mqttstate.Retained).IsLoaded)
 	if len(wanted) == 0 {
 		return nil
 	}
-	slices.SortFunc(wanted, func(a, b *retained) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(wanted, func(a, b *mqttstate.Retained) int { return cmp.Compare(a.At, b.At) })
 	select {
 	case s.valueReads <- struct{}{}:
 		defer func() { <-s.valueReads }()
@@ -52,39 +54,39 @@ func (s *Server) loadValues(ctx context.Context, log partition, values []*retain
 		}
 		rest = rest[n:]
 	}
-	lost := slices.DeleteFunc(wanted, (*retained).isLoaded)
+	lost := slices.DeleteFunc(wanted, (*mqttstate.Retained).IsLoaded)
 	if len(lost) == 0 {
 		return nil
 	} else if s.hub.hasMoved(log, lost) {
 		return errMoved
 	}
 	s.cfg.Desk.Limited(rights.Who{}, fmt.Errorf("retained MQTT messages such as that of %.80q are lost: %s cannot be read at offset %d; publish them again",
-		lost[0].topic, StateTopic, lost[0].at))
+		lost[0].TopicName, StateTopic, lost[0].At))
 	return nil
 }
 
 // hasMoved reports whether the table has another record for any of some entries.
-func (h *hub) hasMoved(log partition, values []*retained) bool {
+func (h *hub) hasMoved(log mqttmsg.Log, values []*mqttstate.Retained) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.stateLog() != log || slices.ContainsFunc(values, func(v *retained) bool {
-		now := h.table.retained.index.get(v.topic)
-		return now == nil || now.at != v.at
+	return h.stateLog() != log || slices.ContainsFunc(values, func(v *mqttstate.Retained) bool {
+		now := h.table.Retained.Index.Get(v.TopicName)
+		return now == nil || now.At != v.At
 	})
 }
 
 // readValues makes one fetch for entries in the order of the log. It returns how many are loaded or not in the log.
-func (s *Server) readValues(ctx context.Context, log partition, wanted []*retained) (n int, err error) {
-	ctx, cancel := s.withReadTimeout(ctx, requestTimeout)
+func (s *Server) readValues(ctx context.Context, log mqttmsg.Log, wanted []*mqttstate.Retained) (n int, err error) {
+	ctx, cancel := s.withReadTimeout(ctx, mqttmsg.RequestTimeout)
 	defer cancel()
-	from, maxBytes := wanted[0].at, int32(1)
-	if len(wanted) > 1 && wanted[1].at-from <= nearbyRecords {
+	from, maxBytes := wanted[0].At, int32(1)
+	if len(wanted) > 1 && wanted[1].At-from <= nearbyRecords {
 		maxBytes = nearbyBytes
 	}
-	resp, err := s.fetch(ctx, position{log, from}, maxBytes, 0)
+	resp, err := s.fetch(ctx, mqttmsg.Position{Log: log, Offset: from}, maxBytes, 0)
 	if errors.Is(err, record.ErrOffsetOutOfRange) && from < resp.LogStart {
 		// The snapshot that has the value lies before the end of the log.
-		return 1, s.hub.reach(ctx, position{log, resp.HighWatermark})
+		return 1, s.hub.reach(ctx, mqttmsg.Position{Log: log, Offset: resp.HighWatermark})
 	} else if err != nil {
 		return 0, err
 	}
@@ -96,7 +98,7 @@ func (s *Server) readValues(ctx context.Context, log partition, wanted []*retain
 			return 0, err
 		}
 		first := n
-		for n < len(wanted) && wanted[n].at < batch.NextOffset() {
+		for n < len(wanted) && wanted[n].At < batch.NextOffset() {
 			n++
 		}
 		if n > first {
@@ -110,15 +112,16 @@ func (s *Server) readValues(ctx context.Context, log partition, wanted []*retain
 }
 
 // loadFrom loads entries from the batch that has their offsets.
-func loadFrom(batch record.Batch, wanted []*retained) {
-	for r, err := range batch.Scan(record.ScanOptions{From: wanted[0].at, MaxRecord: record.MaxDecompressed}) {
+func loadFrom(batch record.Batch, wanted []*mqttstate.Retained) {
+	for r, err := range batch.Scan(record.ScanOptions{From: wanted[0].At, MaxRecord: record.MaxDecompressed}) {
 		if err != nil {
 			return
 		}
-		if v := wanted[0]; r.Offset == v.at {
-			if read := readRetained(&r.Record, v.topic); read != nil && string(r.Key) == keyRetained+v.topic && read.isSame(v) {
-				if v.message, v.by = read.message, read.by; v.length < nearbyBytes || batch.Count() > 1 || batch.Codec() != record.None {
-					v.message = v.detach() // only a large value that fills its batch shares the memory of the fetch
+		if v := wanted[0]; r.Offset == v.At {
+			read := mqttstate.ReadRetained(&r.Record, v.TopicName)
+			if read != nil && string(r.Key) == mqttstate.KeyRetained+v.TopicName && read.IsSame(v) {
+				if v.Message, v.By = read.Message, read.By; v.Length < nearbyBytes || batch.Count() > 1 || batch.Codec() != record.None {
+					v.Message = v.Detach() // only a large value that fills its batch shares the memory of the fetch
 				}
 			}
 			if wanted = wanted[1:]; len(wanted) == 0 {

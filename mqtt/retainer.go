@@ -7,6 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 )
@@ -30,8 +33,8 @@ const (
 type retainer struct {
 	srv *Server
 
-	mu         sync.Mutex          // nothing else is locked under it
-	pending    map[string]*publish // by topic
+	mu         sync.Mutex                      // nothing else is locked under it
+	pending    map[string]*mqttsession.Publish // by topic
 	bytes      int64
 	writing    int64 // bytes of the messages of a checkpoint that have no result
 	timer      *time.Timer
@@ -40,7 +43,7 @@ type retainer struct {
 }
 
 // add takes a message whose record is written or given up. It does not block.
-func (r *retainer) add(p *publish) {
+func (r *retainer) add(p *mqttsession.Publish) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	first, now := len(r.pending) == 0, time.Now()
@@ -53,16 +56,16 @@ func (r *retainer) add(p *publish) {
 }
 
 // putLocked makes a message pending, unless a later one of its topic is. The one that stays holds the room of both.
-func (r *retainer) putLocked(p *publish) {
-	if old := r.pending[p.topic]; old != nil {
-		if r.bytes -= old.size(); old.live.step > p.live.step {
+func (r *retainer) putLocked(p *mqttsession.Publish) {
+	if old := r.pending[p.TopicName]; old != nil {
+		if r.bytes -= old.Size(); old.Live.Step > p.Live.Step {
 			old, p = p, old
 		}
-		both := room{p.room.bytes + old.room.bytes, p.room.count + old.room.count}
-		p.room = room{min(both.bytes, p.size()), min(both.count, 1)}
-		r.srv.hub.reserved.release(room{both.bytes - p.room.bytes, both.count - p.room.count})
+		both := mqttstate.Room{Bytes: p.Room.Bytes + old.Room.Bytes, Count: p.Room.Count + old.Room.Count}
+		p.Room = mqttstate.Room{Bytes: min(both.Bytes, p.Size()), Count: min(both.Count, 1)}
+		r.srv.hub.reserved.release(mqttstate.Room{Bytes: both.Bytes - p.Room.Bytes, Count: both.Count - p.Room.Count})
 	}
-	r.pending[p.topic], r.bytes = p, r.bytes+p.size()
+	r.pending[p.TopicName], r.bytes = p, r.bytes+p.Size()
 }
 
 // isFull reports whether a message of a topic would add to pending ones that are at their bound.
@@ -106,31 +109,31 @@ func (r *retainer) take() []stateWrite {
 		return nil
 	}
 	// Clears come first, because they may make the room for the others.
-	all := slices.SortedFunc(maps.Values(r.pending), func(a, b *publish) int { return len(a.payload) - len(b.payload) })
+	all := slices.SortedFunc(maps.Values(r.pending), func(a, b *mqttsession.Publish) int { return len(a.Payload) - len(b.Payload) })
 	writes, now := make([]stateWrite, len(all)), time.Now()
 	for i, p := range all {
 		writes[i] = stateWrite{
-			render: func() (stateRecord, bool) { return r.srv.retainedRecord(p), true },
+			render: func() (mqttstate.StateRecord, bool) { return r.srv.retainedRecord(p), true },
 			done:   func(_ record.Offset, err error) { r.stored(p, err) },
 		}
 		r.storedAt[p.TopicPartition] = now
 	}
-	if r.pending, r.bytes, r.writing = map[string]*publish{}, 0, r.writing+r.bytes; r.timer != nil {
+	if r.pending, r.bytes, r.writing = map[string]*mqttsession.Publish{}, 0, r.writing+r.bytes; r.timer != nil {
 		r.timer.Stop()
 	}
 	return writes
 }
 
 // stored takes the result of a message's write. One that failed stays pending; a repetition changes nothing.
-func (r *retainer) stored(p *publish, err error) {
+func (r *retainer) stored(p *mqttsession.Publish, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.writing -= p.size(); err == nil || isRefusal(err) {
-		r.srv.hub.reserved.release(p.room)
+	if r.writing -= p.Size(); err == nil || isRefusal(err) {
+		r.srv.hub.reserved.release(p.Room)
 		return
 	}
 	r.putLocked(p)
-	r.setTimerLocked(hangTimeout)
+	r.setTimerLocked(mqttmsg.HangTimeout)
 }
 
 // drain stores the pending messages, and waits for that. It gives up in an outage.
@@ -144,24 +147,24 @@ func (r *retainer) drain(ctx context.Context) {
 func (s *Server) recoverRetained(ctx context.Context) {
 	h := s.hub
 	h.mu.Lock()
-	ends := slices.DeleteFunc(slices.Clone(h.ends()), func(end logEnd) bool { return !end.mapped })
-	pages := slices.Clone(h.table.retained.index.pages)
+	ends := slices.DeleteFunc(slices.Clone(h.ends()), func(end mqttmsg.LogEnd) bool { return !end.Mapped })
+	pages := slices.Clone(h.table.Retained.Index.Pages)
 	h.mu.Unlock()
 	ranges := recoveryRanges(pages, 2*retainEvery+s.cfg.Flush)
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	for _, end := range ends {
-		span, ok := ranges[end.partition]
+		span, ok := ranges[end.Log]
 		from, until := span.from, span.until
 		for bytes := 0; ok && from < end.Offset && bytes < recoverBytes; {
-			read, err := s.reader.read(ctx, position{end.partition, from})
-			if err != nil || len(read.messages) > 0 && read.messages[0].time > until {
+			read, err := s.reader.read(ctx, mqttmsg.Position{Log: end.Log, Offset: from})
+			if err != nil || len(read.messages) > 0 && read.messages[0].Time > until {
 				break
 			}
 			h.mu.Lock()
 			for _, m := range read.messages {
-				if m.isLive() && m.retain && m.Offset < end.Offset {
-					h.retained.saw(m, time.Now().Add(-s.cfg.Flush-retainEvery-adoptAfter))
+				if m.IsLive() && m.Retain && m.Offset < end.Offset {
+					h.retained.Saw(m, time.Now().Add(-s.cfg.Flush-retainEvery-adoptAfter))
 				}
 			}
 			h.mu.Unlock()
@@ -178,20 +181,20 @@ type recoveryRange struct {
 }
 
 // recoveryRanges returns the ranges of the partitions that have a stored live message.
-func recoveryRanges(pages []*page, window time.Duration) map[partition]recoveryRange {
-	newest, ranges := map[partition]*retained{}, map[partition]recoveryRange{}
-	for r := range rowsOf(pages) {
-		if v := r.entry(); v.isLive() && (newest[v.partition] == nil || v.version().after(newest[v.partition].version())) {
-			newest[v.partition], ranges[v.partition] = v, recoveryRange{v.live.base, v.time + window.Milliseconds()}
+func recoveryRanges(pages []*mqttstate.Page, window time.Duration) map[mqttmsg.Log]recoveryRange {
+	newest, ranges := map[mqttmsg.Log]*mqttstate.Retained{}, map[mqttmsg.Log]recoveryRange{}
+	for r := range mqttstate.RowsOf(pages) {
+		if v := r.Entry(); v.IsLive() && (newest[v.Log] == nil || v.Version().After(newest[v.Log].Version())) {
+			newest[v.Log], ranges[v.Log] = v, recoveryRange{v.Live.Base, v.Time + window.Milliseconds()}
 		}
 	}
 	if len(ranges) == 0 {
 		return nil
 	}
-	for r := range rowsOf(pages) { // another node may have stored its last checkpoint earlier
-		if v := r.entry(); v.isLive() && v.time >= newest[v.partition].time-window.Milliseconds() {
-			span := ranges[v.partition]
-			ranges[v.partition] = recoveryRange{min(span.from, v.live.base), span.until}
+	for r := range mqttstate.RowsOf(pages) { // another node may have stored its last checkpoint earlier
+		if v := r.Entry(); v.IsLive() && v.Time >= newest[v.Log].Time-window.Milliseconds() {
+			span := ranges[v.Log]
+			ranges[v.Log] = recoveryRange{min(span.from, v.Live.Base), span.until}
 		}
 	}
 	return ranges

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"edged/internal/fair"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/record"
 	"edged/rights"
 	"edged/transport/mqtt"
@@ -25,21 +27,8 @@ type identity struct {
 	via *Listener // where it has connected
 }
 
-// principal is an identity as the state log has it.
-type principal struct {
-	User string       `json:",omitempty"`
-	Host string       `json:",omitempty"`
-	By   rights.Proof `json:",omitempty"` // older nodes leave it out
-	// Bound means that a certificate had the name of a user, and holds only while that user exists.
-	Bound bool `json:",omitempty"`
-	// Password is 16 bits of the mark of a user's key: enough to notice a new password, too few to help guessing.
-	Password uint16 `json:",omitempty"`
-	// Anonymous stands for By = rights.Anonymous. Older nodes would take an unknown By for a user who has signed in.
-	Anonymous bool `json:",omitempty"`
-}
-
-func (id identity) principal() principal {
-	p := principal{User: id.Name, Host: id.Host, By: id.By, Bound: id.By == rights.Certificate && id.Key != 0}
+func (id identity) principal() mqttstate.Principal {
+	p := mqttstate.Principal{User: id.Name, Host: id.Host, By: id.By, Bound: id.By == rights.Certificate && id.Key != 0}
 	if id.By == rights.Password {
 		p.Password = uint16(id.Key)
 	}
@@ -49,11 +38,9 @@ func (id identity) principal() principal {
 	return p
 }
 
-func (p principal) holder() fair.Holder { return fair.Holder{User: p.User, Host: p.Host} }
-
 // present returns who a stored principal would be if it signed in now, and false if its user was removed. The file of
 // another node is not known, so without a file here its users count as present.
-func (s *Server) present(p principal) (rights.Who, bool) {
+func (s *Server) present(p mqttstate.Principal) (rights.Who, bool) {
 	who, file := rights.Who{Name: p.User, Host: p.Host, By: p.By}, s.cfg.Users()
 	user := s.cfg.Desk.Policy().User(p.User)
 	_, inFile := file[p.User]
@@ -79,8 +66,8 @@ func (s *Server) present(p principal) (rights.Who, bool) {
 
 // resourceOf returns what a topic or filter names: topics of MQTT, or a log topic.
 func resourceOf(name string) rights.Resource {
-	filter, _ := splitShare(name) // an invalid one is refused before
-	if rest, ok := strings.CutPrefix(filter, kafkaPrefix); ok {
+	filter, _ := mqttmsg.SplitShare(name) // an invalid one is refused before
+	if rest, ok := strings.CutPrefix(filter, mqttmsg.KafkaPrefix); ok {
 		topic, _, _ := strings.Cut(rest, "/")
 		return rights.Resource{Kind: rights.Topic, Name: topic}
 	}
@@ -89,7 +76,7 @@ func resourceOf(name string) rights.Resource {
 
 func (c *conn) who() rights.Who {
 	who := c.identity.Who
-	who.Client = c.s.id
+	who.Client = c.s.ID
 	return who
 }
 
@@ -121,7 +108,7 @@ func (c *conn) reachOf(filter string) reach {
 	switch on := resourceOf(filter); {
 	case c.allows(rights.Read, filter):
 		return reachAll
-	case on.Kind == rights.Message && !isShared(filter) && c.srv.cfg.Desk.Policy().MayReadSome(c.who(), filter):
+	case on.Kind == rights.Message && !mqttmsg.IsShared(filter) && c.srv.cfg.Desk.Policy().MayReadSome(c.who(), filter):
 		return reachSome
 	}
 	return reachNone
@@ -137,13 +124,13 @@ func (c *conn) maySubscribe(filter string) error {
 
 // screen reports whether the client may have all of these subscriptions. If one is wider than its rights, the session checks
 // each message from now on. The connection's lock is held.
-func (c *conn) screen(subs ...*subscription) bool {
+func (c *conn) screen(subs ...*mqttstate.Subscription) bool {
 	for _, sub := range subs {
 		switch c.reachOf(sub.Filter.Filter) {
 		case reachNone:
 			return false
 		case reachSome:
-			c.s.out.mayRead = func(topic string) bool { return c.allows(rights.Read, topic) }
+			c.s.Out.MayRead = func(topic string) bool { return c.allows(rights.Read, topic) }
 		case reachAll:
 		}
 	}
@@ -152,13 +139,13 @@ func (c *conn) screen(subs ...*subscription) bool {
 
 // isForbidden reports whether a publish is refused because of its topic, and would be again on a new connection. It is
 // then dropped, and the client stays.
-func (c *conn) isForbidden(p *publish, err error) bool {
-	return codeOf(err) == mqtt.NotAuthorized && c.signedIn(c.identity.Who) ||
-		codeOf(err) == mqtt.BadTopic && strings.HasPrefix(p.topic, systemPrefix)
+func (c *conn) isForbidden(p *mqttsession.Publish, err error) bool {
+	return mqttsession.CodeOf(err) == mqtt.NotAuthorized && c.signedIn(c.identity.Who) ||
+		mqttsession.CodeOf(err) == mqtt.BadTopic && strings.HasPrefix(p.TopicName, systemPrefix)
 }
 
 // mayPublishWill checks a will when it is due. Its user may have lost the right, have another password, or be gone.
-func (s *Server) mayPublishWill(id string, of principal, w *will) (bool, error) {
+func (s *Server) mayPublishWill(id string, of mqttstate.Principal, w *mqttstate.Will) (bool, error) {
 	if policy := s.cfg.Desk.Policy(); policy != nil && policy.Unknown {
 		return false, record.ErrNotReady
 	}
@@ -172,7 +159,7 @@ func (s *Server) mayPublishWill(id string, of principal, w *will) (bool, error) 
 
 // mayTake decides whether the client gets a stored session. A session belongs to its user for as long as it has anything
 // to lose. Only an admin takes it from that user. discard means that the client must not have what the session holds.
-func (c *conn) mayTake(e *entry) (discard bool, err error) {
+func (c *conn) mayTake(e *mqttstate.Entry) (discard bool, err error) {
 	cfg := &c.srv.cfg
 	if e == nil || e.User == "" || e.User == c.identity.Name {
 		return false, nil
@@ -183,7 +170,7 @@ func (c *conn) mayTake(e *entry) (discard bool, err error) {
 	}
 	connected := !e.Ended && cfg.Alive(e.Owner.Node, e.Owner.Boot)
 	empty := len(e.Subs)+len(e.Flight)+len(e.Received)+len(e.Unreleased) == 0 && e.Ticket == nil && (e.Will == nil || e.Expiry == 0)
-	if _, present := c.srv.present(e.principal); !present || !connected && (empty || e.expired(time.Now(), cfg.Clock())) {
+	if _, present := c.srv.present(e.Principal); !present || !connected && (empty || e.Expired(time.Now(), cfg.Clock())) {
 		return true, nil
 	}
 	return false, &mqtt.Error{Code: mqtt.NotAuthorized, Text: "this client id has a session of another user; " +
@@ -196,26 +183,27 @@ func (c *conn) mayReplace(ctx context.Context) (refusal error) {
 	defer cancel()
 	h := c.srv.hub
 	_ = h.waitUntil(ctx, func() bool { // after a timeout the refusal stands
-		e := h.table.session(c.s.id)
+		e := h.table.Session(c.s.ID)
 		if _, refusal = c.mayTake(e); refusal != nil {
 			return e.Ended
 		}
-		if all := h.conns[c.s.id]; len(all) > 0 { // a connection here may not be in the table yet
+		if all := h.conns[c.s.ID]; len(all) > 0 { // a connection here may not be in the table yet
 			last := all[len(all)-1]
-			_, refusal = c.mayTake(&entry{storedSession: storedSession{claim: claim{Owner: last.s.owner, principal: last.identity.principal()}}})
+			claim := mqttstate.Claim{Owner: last.s.Owner, Principal: last.identity.principal()}
+			_, refusal = c.mayTake(&mqttstate.Entry{StoredSession: mqttstate.StoredSession{Claim: claim}})
 		}
 		return refusal == nil
 	})
 	if refusal != nil {
-		c.srv.cfg.Desk.Refused(c.identity.Who, "may not take the MQTT session %.80q of another user", c.s.id)
+		c.srv.cfg.Desk.Refused(c.identity.Who, "may not take the MQTT session %.80q of another user", c.s.ID)
 	}
 	return refusal
 }
 
 // dropForbidden removes the subscriptions that the client may no longer have from a session that it resumes.
-func (c *conn) dropForbidden(state *sessionState) (dropped bool) {
+func (c *conn) dropForbidden(state *mqttstate.SessionState) (dropped bool) {
 	before := len(state.Subs)
-	state.Subs = slices.DeleteFunc(state.Subs, func(sub *subscription) bool { return !c.keeps(sub.Filter.Filter) })
+	state.Subs = slices.DeleteFunc(state.Subs, func(sub *mqttstate.Subscription) bool { return !c.keeps(sub.Filter.Filter) })
 	return len(state.Subs) < before
 }
 
@@ -224,7 +212,7 @@ func (c *conn) keeps(filter string) bool {
 	if c.reachOf(filter) != reachNone {
 		return true
 	}
-	c.srv.cfg.Desk.Refused(c.identity.Who, "may no longer read %.80q, so MQTT client %.80q loses that subscription", filter, c.s.id)
+	c.srv.cfg.Desk.Refused(c.identity.Who, "may no longer read %.80q, so MQTT client %.80q loses that subscription", filter, c.s.ID)
 	return false
 }
 
@@ -246,32 +234,18 @@ func (c *conn) recheck() {
 	// The user of a certificate may be younger than the connection.
 	c.bound = c.srv.cfg.Desk.Policy().Bind(cmp.Or(c.bound, c.identity.Who))
 	if !c.signedIn(c.bound) {
-		c.s.onWillRevoked()
-		c.s.onClose(errRights)
+		c.s.OnWillRevoked()
+		c.s.OnClose(errRights)
 		return
 	}
-	if c.s.phase != online {
+	if c.s.Phase != mqttsession.Online {
 		return
 	}
-	for filter, sub := range c.s.subs {
+	for filter, sub := range c.s.Subs {
 		if !c.keeps(filter) || !c.screen(sub) {
 			h.detach(c, filter)
-			c.s.onRevoked(filter)
+			c.s.OnRevoked(filter)
 			h.leaveSharedLocked(c, func(shared string) bool { return shared == filter })
 		}
 	}
-}
-
-// directHit returns what the subscriptions below kafkaPrefix say to a message. Those have a right of their own.
-func (s *session) directHit(m *message) *hit {
-	h := &hit{}
-	if s.reads[m.Topic] == 0 {
-		return h
-	}
-	s.eachDirectCandidate(m, func(sub *subscription) {
-		if m.nameFor(sub.Filter.Filter) != "" && !sub.beginsAfter(m) && (!sub.NoLocal || m.from != s.id) {
-			h.add(m.directName(), sub)
-		}
-	})
-	return h
 }

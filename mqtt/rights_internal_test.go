@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"edged/internal/mqttsession"
 	"edged/login"
 	"edged/rights"
 	"edged/transport/mqtt"
@@ -18,13 +19,13 @@ func TestRecheck_endsACertificateWhoseUserIsRemoved(t *testing.T) {
 	near, far := net.Pipe()
 	defer func() { _, _ = near.Close(), far.Close() }()
 	c := &conn{srv: srv, nc: near, identity: identity{rights.Who{Name: "plc", By: rights.Certificate}, defaultListener}}
-	c.s.phase, c.s.hasWill, c.flushed, c.cancel = online, true, make(chan struct{}), func() {}
+	c.s.Phase, c.s.HasWill, c.flushed, c.cancel = mqttsession.Online, true, make(chan struct{}), func() {}
 	without := &rights.Policy{Users: []rights.User{{Name: "ann"}}}
 	with := &rights.Policy{Users: []rights.User{{Name: "ann"}, {Name: "plc"}}}
 	for i, p := range []*rights.Policy{without, with, without} {
 		policy.Store(p)
-		if c.recheck(); (c.s.phase == online) != (i < 2) || c.s.hasWill != (i < 2) {
-			t.Fatalf("after change %d: phase %d, will %v", i, c.s.phase, c.s.hasWill)
+		if c.recheck(); (c.s.Phase == mqttsession.Online) != (i < 2) || c.s.HasWill != (i < 2) {
+			t.Fatalf("after change %d: phase %d, will %v", i, c.s.Phase, c.s.HasWill)
 		}
 	}
 	if _, present := srv.present(identity{Who: with.Bind(c.identity.Who)}.principal()); present {

@@ -3,17 +3,16 @@
 //
 // Two pure state machines decide:
 //
-//	session*.go   one connection: its phases, its publishes, its deliveries, its output
-//	table*.go     the state log: who owns a session, and what is stored of it
-//	              (stored.go has the records, retained.go and shares.go the other parts of the table)
+//	internal/mqttsession   one connection: its phases, its publishes, its deliveries, its output
+//	internal/mqttstate     the state log: who owns a session, and what is stored of it
 //
-// The other files wait, lock and do I/O for them:
+// The files here wait, lock and do I/O for them:
 //
 //	server.go                starts and stops
 //	conn.go                  turns packets and results into events of a session, and carries out its effects
 //	admit.go                 a connection's share of connections and memory
 //	connect.go               CONNECT: claims a session, and waits for the connection before
-//	resume.go, rebase.go     finds where its subscriptions go on
+//	resume.go                finds where its subscriptions go on
 //	publish.go, subscribe.go PUBLISH, SUBSCRIBE and UNSUBSCRIBE
 //	park.go, output.go       reading and writing without a goroutine for each client; websocket.go
 //	appender.go              writes messages, search.go finds repeated ones, statewriter.go writes the state log
@@ -21,7 +20,7 @@
 //	live*.go                 QoS 0: delivered at once, and gathered for the log (gather.go, retainer.go)
 //	outage.go, provisional.go what goes on while the log cannot be written
 //	hub.go, tail.go          one read of each partition for all subscribers; reader.go for those that are behind
-//	replay.go                retained messages for a new subscriber; retained_*.go index, walk, read and limit them
+//	replay.go                retained messages for a new subscriber; retained_*.go read and limit them
 //	sharedsub.go             the members of a shared subscription on this node
 //	janitor.go, sweep.go     wills and expiry
 //	compact.go, index.go     keep the state log short, and spare idle sessions the messages for others
@@ -57,6 +56,9 @@ import (
 	"edged/anywhere"
 	"edged/internal/fair"
 	"edged/internal/logs"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 	"edged/login"
 	"edged/record"
@@ -65,12 +67,10 @@ import (
 )
 
 const (
-	// requestTimeout bounds how long a client waits for the cluster, and a write of the state log.
-	requestTimeout = 15 * time.Second
 	// closeTimeout bounds how long Close waits for the cluster.
 	closeTimeout = 3 * time.Second
 	// MaxPacket is the size of the largest packet that a topic with the default max.message.bytes takes; see Config.Packet.
-	MaxPacket = 1<<20 - 4<<10
+	MaxPacket = mqttsession.UsualPacket
 )
 
 // Config says what a Server serves. All but Enabled, Flush, Broadcast, Outage and Logger is needed.
@@ -142,7 +142,7 @@ type Config struct {
 // Goroutines: those of its parts, readWorker, open, and maintain.
 type Server struct {
 	cfg      Config
-	self     process
+	self     mqttstate.Process
 	log      clusterLog
 	closeLog func()
 	progress *progress.Monitor // may be nil
@@ -212,7 +212,7 @@ func newServer(log clusterLog, cfg Config) *Server {
 	cfg.defaultSessionLimits()
 	wake := func() chan struct{} { return make(chan struct{}, 1) }
 	s := &Server{
-		cfg: cfg, self: process{cfg.Node, cfg.Boot}, log: log, closeLog: func() {}, buffer: writeBuffer{limit: cfg.Bytes},
+		cfg: cfg, self: mqttstate.Process{Node: cfg.Node, Boot: cfg.Boot}, log: log, closeLog: func() {}, buffer: writeBuffer{limit: cfg.Bytes},
 		parking: parking{unparked: make(chan *conn)}, wanted: wake(), opened: make(chan struct{}), topicsChanged: wake(), indexDue: wake(),
 		queuesDue: wake(),
 	}
@@ -228,7 +228,7 @@ func newServer(log clusterLog, cfg Config) *Server {
 	s.clients.Divide("MQTT", sharedBufferBytes, func(c *conn, err error) { cfg.Desk.Limited(*c.sharedIdentity.Load(), err) })
 	s.hub, s.janitor = newHub(s), newJanitor(s)
 	s.appender = appender{srv: s, queues: map[record.TopicPartition]*appendQueue{}}
-	s.retainer = retainer{srv: s, pending: map[string]*publish{}, storedAt: map[record.TopicPartition]time.Time{}}
+	s.retainer = retainer{srv: s, pending: map[string]*mqttsession.Publish{}, storedAt: map[record.TopicPartition]time.Time{}}
 	s.health.of = map[record.TopicPartition]*attempts{}
 	s.state = stateWriter{srv: s, wake: wake()}
 	s.reader = backlogReader{srv: s, slots: make(chan struct{}, maxReads)}
@@ -251,7 +251,7 @@ func (s *Server) open(ctx context.Context) {
 	tick := time.NewTicker(refreshEvery)
 	defer tick.Stop()
 	for wanted := false; !wanted; {
-		lookup, cancel := context.WithTimeout(ctx, requestTimeout)
+		lookup, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 		_, _, err := s.log.Topic(lookup, StateTopic, true)
 		if cancel(); err == nil && !s.cfg.OnDemand {
 			break
@@ -292,7 +292,7 @@ func (s *Server) open(ctx context.Context) {
 // followPermanent follows the mapped topics, and then the state log. That one then has all retained messages which the
 // others no longer bring.
 func (s *Server) followPermanent(parent context.Context) error {
-	ctx, cancel := context.WithTimeout(parent, requestTimeout)
+	ctx, cancel := context.WithTimeout(parent, mqttmsg.RequestTimeout)
 	defer cancel()
 	all := append(s.cfg.Map.Topics(), StateTopic)
 	for _, name := range all {
@@ -314,11 +314,11 @@ func (s *Server) loadTable(parent context.Context) error {
 	applied := func() record.Offset {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		return cmp.Or(h.reloading, h.table).next
+		return cmp.Or(h.reloading, h.table).Next
 	}
 	for {
 		before := applied()
-		ctx, cancel := context.WithTimeout(parent, requestTimeout)
+		ctx, cancel := context.WithTimeout(parent, mqttmsg.RequestTimeout)
 		err := h.syncTopic(ctx, h.permanent[StateTopic])
 		if cancel(); !errors.Is(err, context.DeadlineExceeded) || applied() == before {
 			return err
@@ -332,14 +332,15 @@ func (s *Server) storeOrigins() {
 	h := s.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	origins := map[string][]position{}
+	origins := map[string][]mqttmsg.Position{}
 	for _, end := range h.ends() {
-		if h.table.origins[end.Topic] == nil {
-			origins[end.Topic] = append(origins[end.Topic], end.position)
+		if h.table.Origins[end.Topic] == nil {
+			origins[end.Topic] = append(origins[end.Topic], end.Position)
 		}
 	}
 	for name, at := range origins {
-		s.state.add(stateRecord{key: keyOrigin + name, value: encodeJSON(at)}, func(record.Offset, error) {}) // or at the next start
+		origin := mqttstate.StateRecord{Key: mqttstate.KeyOrigin + name, Value: mqttstate.EncodeJSON(at)}
+		s.state.add(origin, func(record.Offset, error) {}) // or at the next start
 	}
 }
 

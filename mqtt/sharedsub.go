@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"edged/internal/fair"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 )
 
@@ -33,41 +36,28 @@ type sharedSub struct {
 
 	// The hub's lock guards these.
 	members []*conn
-	joined  bool                  // the table has this node, and it is not leaving
-	seen    map[partition]backlog // where matching messages may be
+	joined  bool                            // the table has this node, and it is not leaving
+	seen    map[mqttmsg.Log]mqttmsg.Backlog // where matching messages may be
 
 	// Only run uses these.
 	nextMember int
 	everJoined bool
 
-	mu    sync.Mutex   // taken after the lock of a conn
-	ready []*shareTask // leased, and given to no member yet
-	open  map[span]*openLease
-	done  []span // leases to be reported
+	mu    sync.Mutex               // taken after the lock of a conn
+	ready []*mqttsession.ShareTask // leased, and given to no member yet
+	open  map[mqttstate.Span]*mqttsession.OpenLease
+	done  []mqttstate.Span // leases to be reported
 }
 
-// shareTask is a message of a lease.
-type shareTask struct {
-	*message
-	sharedSub *sharedSub
-	lease     *openLease
-}
-
-// openLease is a lease with unacknowledged messages.
-type openLease struct {
-	span
-	left int
-}
-
-func (p *sharedSub) fullFilter() string { return sharePrefix + p.name }
+func (p *sharedSub) FullFilter() string { return mqttmsg.SharePrefix + p.name }
 
 // joinShared makes a connection a member of its shared subscriptions, and waits until the cluster knows.
-func (c *conn) joinShared(ctx context.Context, subs []*subscription) error {
+func (c *conn) joinShared(ctx context.Context, subs []*mqttstate.Subscription) error {
 	h := c.srv.hub
 	var sharedSubs []*sharedSub
 	h.mu.Lock()
 	for _, sub := range subs {
-		if name, shared := strings.CutPrefix(sub.Filter.Filter, sharePrefix); shared {
+		if name, shared := strings.CutPrefix(sub.Filter.Filter, mqttmsg.SharePrefix); shared {
 			sharedSubs = append(sharedSubs, h.joinLocked(c, name))
 		}
 	}
@@ -86,19 +76,19 @@ func (c *conn) joinShared(ctx context.Context, subs []*subscription) error {
 func (h *hub) joinLocked(c *conn, name string) *sharedSub {
 	p := h.sharedSubs[name]
 	if p == nil {
-		filter, _ := splitShare(sharePrefix + name) // it was checked
+		filter, _ := mqttmsg.SplitShare(mqttmsg.SharePrefix + name) // it was checked
 		p = &sharedSub{
 			srv: h.srv, name: name, filter: filter, holder: c.holder(), wake: make(chan struct{}, 1),
-			seen: map[partition]backlog{}, open: map[span]*openLease{},
+			seen: map[mqttmsg.Log]mqttmsg.Backlog{}, open: map[mqttstate.Span]*mqttsession.OpenLease{},
 		}
 		h.sharedSubs[name] = p
 		h.filters.Add(p.holder, sharedSubCost)
-		if t := h.topics[logTopicOf(filter)]; t != nil {
+		if t := h.topics[mqttmsg.LogTopicOf(filter)]; t != nil {
 			t.refs++
 		}
 		for _, end := range h.ends() {
-			if end.readBy(logTopicOf(filter)) {
-				p.seen[end.partition] = backlog{}.add(0, end.Offset)
+			if end.ReadBy(mqttmsg.LogTopicOf(filter)) {
+				p.seen[end.Log] = mqttmsg.Backlog{}.Add(0, end.Offset)
 			}
 		}
 		h.srv.running.Go(func() { p.run(h.srv.ctx) })
@@ -113,7 +103,7 @@ func (h *hub) joinLocked(c *conn, name string) *sharedSub {
 // leaveSharedLocked ends the memberships of a connection whose filters pass a test. Its session has returned their tasks.
 func (h *hub) leaveSharedLocked(c *conn, ends func(filter string) bool) {
 	c.sharedSubs = slices.DeleteFunc(c.sharedSubs, func(p *sharedSub) bool {
-		if !ends(p.fullFilter()) {
+		if !ends(p.FullFilter()) {
 			return false
 		}
 		p.members = slices.DeleteFunc(p.members, func(m *conn) bool { return m == c })
@@ -129,39 +119,42 @@ func (c *conn) wakeShared() {
 }
 
 // saw notes a new message. The hub's lock is held.
-func (p *sharedSub) saw(m *message) {
-	if m.nameFor(p.filter) == "" {
+func (p *sharedSub) saw(m *mqttmsg.Message) {
+	if m.NameFor(p.filter) == "" {
 		return
 	}
-	p.seen[m.partition] = p.seen[m.partition].add(m.Offset, m.Offset+1)
+	p.seen[m.Log] = p.seen[m.Log].Add(m.Offset, m.Offset+1)
 	signal(p.wake)
 }
 
-// finish marks a message as acknowledged.
-func (p *sharedSub) finish(t *shareTask) {
+// OfferAgain says that a member has room again.
+func (p *sharedSub) OfferAgain() { signal(p.wake) }
+
+// Finish marks a message as acknowledged.
+func (p *sharedSub) Finish(t *mqttsession.ShareTask) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if t.lease.left--; t.lease.left == 0 && p.open[t.lease.span] == t.lease {
-		delete(p.open, t.lease.span)
-		p.done = append(p.done, t.lease.span)
+	if t.Lease.Left--; t.Lease.Left == 0 && p.open[t.Lease.Span] == t.Lease {
+		delete(p.open, t.Lease.Span)
+		p.done = append(p.done, t.Lease.Span)
 		signal(p.wake)
 	}
 }
 
-// takeBack takes a message that its member has not acknowledged.
-func (p *sharedSub) takeBack(t *shareTask) {
+// TakeBack takes a message that its member has not acknowledged.
+func (p *sharedSub) TakeBack(t *mqttsession.ShareTask) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at, _ := slices.BinarySearchFunc(p.ready, t, func(a, b *shareTask) int { return cmp.Compare(a.Offset, b.Offset) })
+	at, _ := slices.BinarySearchFunc(p.ready, t, func(a, b *mqttsession.ShareTask) int { return cmp.Compare(a.Offset, b.Offset) })
 	p.ready = slices.Insert(p.ready, at, t)
 	signal(p.wake)
 }
 
 func (p *sharedSub) run(ctx context.Context) {
-	retry := p.srv.retrier(progress.Reader, fmt.Sprintf("MQTT delivery to the shared subscription %.80q", p.fullFilter()), "")
+	retry := p.srv.retrier(progress.Reader, fmt.Sprintf("MQTT delivery to the shared subscription %.80q", p.FullFilter()), "")
 	defer retry.idle()
 	for {
-		attempt, cancel := context.WithTimeout(ctx, requestTimeout)
+		attempt, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 		more, ended, err := p.step(attempt)
 		cancel()
 		if ended || !retry.result(ctx, err) {
@@ -183,8 +176,8 @@ func (p *sharedSub) run(ctx context.Context) {
 func (p *sharedSub) step(ctx context.Context) (more, ended bool, err error) {
 	h, self := p.srv.hub, p.srv.self
 	h.mu.Lock()
-	var state share
-	if s := h.table.shares[p.name]; s != nil {
+	var state mqttstate.Share
+	if s := h.table.Shares[p.name]; s != nil {
 		state = *s
 		state.Nodes, state.Next = slices.Clone(s.Nodes), slices.Clone(s.Next)
 		state.Taken, state.Left = slices.Clone(s.Taken), slices.Clone(s.Left)
@@ -212,17 +205,17 @@ func (p *sharedSub) step(ctx context.Context) (more, ended bool, err error) {
 	if len(done) == 0 {
 		return false, false, nil
 	}
-	return true, false, p.command(ctx, shareCommand{Done: done})
+	return true, false, p.command(ctx, mqttstate.ShareCommand{Done: done})
 }
 
 // command writes a command, and forgets the leases that it reports as done.
-func (p *sharedSub) command(ctx context.Context, c shareCommand) error {
+func (p *sharedSub) command(ctx context.Context, c mqttstate.ShareCommand) error {
 	c.By = p.srv.self
-	_, err := p.srv.state.write(ctx, func() (stateRecord, bool) { return shareRecord(p.name, c), true })
+	_, err := p.srv.state.write(ctx, func() (mqttstate.StateRecord, bool) { return mqttstate.ShareRecord(p.name, c), true })
 	if err == nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.done = slices.DeleteFunc(p.done, func(w span) bool { return slices.Contains(c.Done, w) })
+		p.done = slices.DeleteFunc(p.done, func(w mqttstate.Span) bool { return slices.Contains(c.Done, w) })
 	}
 	return err
 }
@@ -231,10 +224,10 @@ func (p *sharedSub) command(ctx context.Context, c shareCommand) error {
 func (p *sharedSub) join(ctx context.Context) error {
 	h := p.srv.hub
 	h.mu.Lock()
-	c := shareCommand{Join: true, New: !p.everJoined && !h.table.subscribed(p.fullFilter())}
+	c := mqttstate.ShareCommand{Join: true, New: !p.everJoined && !h.table.Subscribed(p.FullFilter())}
 	for _, end := range h.ends() {
-		if end.readBy(logTopicOf(p.filter)) {
-			c.Start = append(c.Start, end.position)
+		if end.ReadBy(mqttmsg.LogTopicOf(p.filter)) {
+			c.Start = append(c.Start, end.Position)
 		}
 	}
 	h.mu.Unlock()
@@ -251,12 +244,12 @@ func (p *sharedSub) join(ctx context.Context) error {
 // leave gives back what no member has acknowledged, and ends the sharedSub unless a member has come meanwhile.
 func (p *sharedSub) leave(ctx context.Context) (ended bool, err error) {
 	p.mu.Lock()
-	c := shareCommand{Leave: true, Done: slices.Clone(p.done)}
+	c := mqttstate.ShareCommand{Leave: true, Done: slices.Clone(p.done)}
 	for w := range p.open {
 		c.Done = append(c.Done, w)
 	}
 	for _, t := range p.ready {
-		c.Back = append(c.Back, span{position: t.position, Until: t.Offset + 1})
+		c.Back = append(c.Back, mqttstate.Span{Position: t.Position, Until: t.Offset + 1})
 	}
 	p.mu.Unlock()
 	if err := p.command(ctx, c); err != nil {
@@ -267,12 +260,12 @@ func (p *sharedSub) leave(ctx context.Context) (ended bool, err error) {
 	defer h.mu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ready, p.open, p.done = nil, map[span]*openLease{}, nil; len(p.members) > 0 {
+	if p.ready, p.open, p.done = nil, map[mqttstate.Span]*mqttsession.OpenLease{}, nil; len(p.members) > 0 {
 		return false, nil
 	}
 	delete(h.sharedSubs, p.name)
 	h.filters.Add(p.holder, -sharedSubCost)
-	if name := logTopicOf(p.filter); name != mappedTopics {
+	if name := mqttmsg.LogTopicOf(p.filter); name != mqttmsg.MappedTopics {
 		h.unfollowLocked(name)
 	}
 	h.broadcast()
@@ -295,7 +288,7 @@ func (p *sharedSub) give(members []*conn) bool {
 			p.nextMember++
 			c := members[p.nextMember%len(members)]
 			c.lock()
-			given = c.s.onShared(t, time.Now().UnixMilli())
+			given = c.s.OnShared(t, time.Now().UnixMilli())
 			c.unlock()
 		}
 		if !given {
@@ -309,34 +302,34 @@ func (p *sharedSub) give(members []*conn) bool {
 
 // take gets the next messages: those of a lease that this node has, of a span that was given back, or new ones. Its
 // command reports done as well. It returns false if there are none.
-func (p *sharedSub) take(ctx context.Context, state *share, done []span) (more bool, err error) {
+func (p *sharedSub) take(ctx context.Context, state *mqttstate.Share, done []mqttstate.Span) (more bool, err error) {
 	for _, l := range state.Taken {
 		p.mu.Lock()
-		_, known := p.open[l.span]
-		known = known || slices.Contains(p.done, l.span)
+		_, known := p.open[l.Span]
+		known = known || slices.Contains(p.done, l.Span)
 		p.mu.Unlock()
 		if l.By == p.srv.self && !known {
-			return true, p.load(ctx, l.span, state)
+			return true, p.load(ctx, l.Span, state)
 		}
 	}
 	if len(state.Left) > 0 {
 		p.mu.Lock()
 		delete(p.open, state.Left[0]) // if this node had it when the others took the node for lost
 		p.mu.Unlock()
-		return true, p.command(ctx, shareCommand{Done: done, Take: &state.Left[0]})
+		return true, p.command(ctx, mqttstate.ShareCommand{Done: done, Take: &state.Left[0]})
 	}
 	h := p.srv.hub
 	h.mu.Lock()
-	ends := slices.DeleteFunc(slices.Clone(h.ends()), func(end logEnd) bool { return !end.readBy(logTopicOf(p.filter)) })
+	ends := slices.DeleteFunc(slices.Clone(h.ends()), func(end mqttmsg.LogEnd) bool { return !end.ReadBy(mqttmsg.LogTopicOf(p.filter)) })
 	for seen := range p.seen {
-		if !slices.ContainsFunc(ends, func(end logEnd) bool { return end.partition == seen }) {
+		if !slices.ContainsFunc(ends, func(end mqttmsg.LogEnd) bool { return end.Log == seen }) {
 			delete(p.seen, seen)
 		}
 	}
 	h.mu.Unlock()
 	rand.Shuffle(len(ends), func(i, k int) { ends[i], ends[k] = ends[k], ends[i] }) // partitions take turns
 	for _, end := range ends {
-		next := state.nextIn(end.TopicPartition)
+		next := state.NextIn(end.TopicPartition)
 		if next == nil || next.TopicID != end.TopicID {
 			return true, p.rebase(ctx, state, end)
 		}
@@ -346,20 +339,20 @@ func (p *sharedSub) take(ctx context.Context, state *share, done []span) (more b
 		} else if w.Until == w.Offset {
 			continue
 		}
-		if state.lastTaker == p.srv.self && len(state.Nodes) > 1 { // another node may have idle members
+		if state.LastTaker == p.srv.self && len(state.Nodes) > 1 { // another node may have idle members
 			progress.Sleep(ctx, rand.N(shareYield))
 		}
-		return true, p.command(ctx, shareCommand{Done: done, Take: &w})
+		return true, p.command(ctx, mqttstate.ShareCommand{Done: done, Take: &w})
 	}
 	return false, nil
 }
 
 // rebase moves the subscription to a partition that it has no position in, or only a stale one.
-func (p *sharedSub) rebase(ctx context.Context, state *share, end logEnd) error {
-	var stored sessionState
-	c := shareCommand{}
+func (p *sharedSub) rebase(ctx context.Context, state *mqttstate.Share, end mqttmsg.LogEnd) error {
+	var stored mqttstate.SessionState
+	c := mqttstate.ShareCommand{}
 	for _, at := range state.Next {
-		if stored.Next = append(stored.Next, checkpoint{position: at}); at.TopicPartition == end.TopicPartition {
+		if stored.Next = append(stored.Next, mqttmsg.Checkpoint{Position: at}); at.TopicPartition == end.TopicPartition {
 			c.Replaces = at.TopicID
 		}
 	}
@@ -372,19 +365,19 @@ func (p *sharedSub) rebase(ctx context.Context, state *share, end logEnd) error 
 	}
 	h := p.srv.hub
 	h.mu.Lock()
-	to := stored.resumeAt(end, stale[end.TopicPartition], h.table.origins[end.Topic]).position
+	to := stored.ResumeAt(end, stale[end.TopicPartition], h.table.Origins[end.Topic]).Position
 	h.mu.Unlock()
 	c.Rebase = &to
 	return p.command(ctx, c)
 }
 
 // scan returns the span from a position on that ends with the next shareBatch messages. It is empty if there is none.
-func (p *sharedSub) scan(ctx context.Context, from position) (span, error) {
-	h, w := p.srv.hub, span{position: from, Until: from.Offset}
+func (p *sharedSub) scan(ctx context.Context, from mqttmsg.Position) (mqttstate.Span, error) {
+	h, w := p.srv.hub, mqttstate.Span{Position: from, Until: from.Offset}
 	for at, found := from, 0; found == 0; {
 		h.mu.Lock()
-		seen := p.seen[from.partition].from(at.Offset)
-		if p.seen[from.partition] = seen; len(seen) > 0 {
+		seen := p.seen[from.Log].From(at.Offset)
+		if p.seen[from.Log] = seen; len(seen) > 0 {
 			at.Offset = seen[0][0]
 		}
 		h.mu.Unlock()
@@ -399,7 +392,7 @@ func (p *sharedSub) scan(ctx context.Context, from position) (span, error) {
 			break
 		}
 		for _, m := range read.messages {
-			if found < shareBatch && m.nameFor(p.filter) != "" {
+			if found < shareBatch && m.NameFor(p.filter) != "" {
 				w.First, w.Until, found = at.Offset, m.Offset+1, found+1
 			}
 		}
@@ -409,22 +402,22 @@ func (p *sharedSub) scan(ctx context.Context, from position) (span, error) {
 }
 
 // load reads the messages of a lease.
-func (p *sharedSub) load(ctx context.Context, w span, state *share) error {
-	at, open := position{w.partition, max(w.Offset, w.First)}, &openLease{span: w}
-	if next := state.nextIn(w.TopicPartition); at.TopicID == "" && next != nil {
+func (p *sharedSub) load(ctx context.Context, w mqttstate.Span, state *mqttstate.Share) error {
+	at, open := mqttmsg.Position{Log: w.Log, Offset: max(w.Offset, w.First)}, &mqttsession.OpenLease{Span: w}
+	if next := state.NextIn(w.TopicPartition); at.TopicID == "" && next != nil {
 		at.TopicID = next.TopicID
 	}
-	var tasks []*shareTask
+	var tasks []*mqttsession.ShareTask
 	for at.Offset < w.Until {
 		read, err := p.srv.reader.read(ctx, at)
 		if err != nil {
 			return err
 		} else if read.trimmed {
-			p.srv.reportMissing(sessionID(p.fullFilter()), at.Topic, int64(min(read.next, w.Until)-at.Offset))
+			p.srv.reportMissing(mqttstate.SessionID(p.FullFilter()), at.Topic, int64(min(read.next, w.Until)-at.Offset))
 		}
 		for _, m := range read.messages {
-			if m.Offset < w.Until && m.nameFor(p.filter) != "" {
-				tasks = append(tasks, &shareTask{m.detach(), p, open})
+			if m.Offset < w.Until && m.NameFor(p.filter) != "" {
+				tasks = append(tasks, &mqttsession.ShareTask{Message: m.Detach(), Source: p, Matched: p.filter, Lease: open})
 			}
 		}
 		at.Offset = read.next
@@ -432,7 +425,7 @@ func (p *sharedSub) load(ctx context.Context, w span, state *share) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ready = append(p.ready, tasks...); len(tasks) > 0 {
-		p.open[w], open.left = open, len(tasks)
+		p.open[w], open.Left = open, len(tasks)
 	} else {
 		p.done = append(p.done, w)
 	}

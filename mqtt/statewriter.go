@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/transport/mqtt"
@@ -14,26 +16,13 @@ import (
 const (
 	// StateTopic is the log of the sessions and retained messages. Only nodes write to it, and retention leaves it whole.
 	StateTopic = mqtt.StateTopic
-	// stateBatchBytes bounds a batch of the state log, unless it has only one record.
-	stateBatchBytes = 900 << 10
-	// checkpointEvery is how often progress is saved that nothing waits for. After a node has died, a client may get the
-	// QoS 1 messages of this time twice.
-	checkpointEvery = 5 * time.Second
 )
-
-// stateRecord is a record of the state log.
-type stateRecord struct {
-	time    int64 // ms since 1970; 0: now
-	key     string
-	value   []byte
-	headers []record.Header
-}
 
 // stateWrite is a record that waits to be written.
 type stateWrite struct {
 	// render returns the record, or false if there is none after all. It is called under the hub's lock, when the table
 	// has all earlier batches of this node.
-	render func() (stateRecord, bool)
+	render func() (mqttstate.StateRecord, bool)
 	// done is called without a lock, when the table has applied the record. After an error the record may be in the
 	// log or not. Without a record the offset is -1.
 	done func(record.Offset, error)
@@ -59,18 +48,18 @@ func (w *stateWriter) enqueue(write stateWrite) {
 	signal(w.wake)
 }
 
-func (w *stateWriter) add(r stateRecord, done func(record.Offset, error)) {
-	w.enqueue(stateWrite{func() (stateRecord, bool) { return r, true }, done})
+func (w *stateWriter) add(r mqttstate.StateRecord, done func(record.Offset, error)) {
+	w.enqueue(stateWrite{func() (mqttstate.StateRecord, bool) { return r, true }, done})
 }
 
 // write writes a record and waits until the table has applied it. It is left out if ctx ends before its turn.
-func (w *stateWriter) write(ctx context.Context, render func() (stateRecord, bool)) (record.Offset, error) {
+func (w *stateWriter) write(ctx context.Context, render func() (mqttstate.StateRecord, bool)) (record.Offset, error) {
 	var offset record.Offset
 	done := make(chan error, 1)
 	w.enqueue(stateWrite{
-		render: func() (stateRecord, bool) {
+		render: func() (mqttstate.StateRecord, bool) {
 			if ctx.Err() != nil {
-				return stateRecord{}, false
+				return mqttstate.StateRecord{}, false
 			}
 			return render()
 		},
@@ -90,28 +79,28 @@ func (w *stateWriter) write(ctx context.Context, render func() (stateRecord, boo
 }
 
 func (w *stateWriter) put(ctx context.Context, key string, value []byte) (record.Offset, error) {
-	return w.write(ctx, func() (stateRecord, bool) { return stateRecord{key: key, value: value}, true })
+	return w.write(ctx, func() (mqttstate.StateRecord, bool) { return mqttstate.StateRecord{Key: key, Value: value}, true })
 }
 
 // renderUpdate returns the record for an update, in the format that all nodes read. The hub's lock is held.
-func (w *stateWriter) renderUpdate(id string, u *update) (stateRecord, bool) {
+func (w *stateWriter) renderUpdate(id string, u *mqttstate.Update) (mqttstate.StateRecord, bool) {
 	if now := w.srv.cfg.Clock(); u.End && !now.IsZero() {
 		u.EndedAt = now.UnixMilli()
 	}
 	if h := w.srv.hub; u.End && !u.NoWill {
-		if will := h.table.willOf(id, u.Owner); will != nil && !strings.HasPrefix(will.Topic, kafkaPrefix) {
+		if will := h.table.WillOf(id, u.Owner); will != nil && !strings.HasPrefix(will.Topic, mqttmsg.KafkaPrefix) {
 			u.WillPartitions = h.permanent[w.srv.cfg.Map.Topic(will.Topic)].info.Load().partitions
 		}
 	}
 	if w.srv.cfg.Enabled(record.SessionUpdates) {
-		return stateRecord{key: keyUpdate + id, value: encodeJSON(u)}, true
+		return mqttstate.StateRecord{Key: mqttstate.KeyUpdate + id, Value: mqttstate.EncodeJSON(u)}, true
 	}
-	value := w.srv.hub.table.legacyRecord(id, u)
-	return stateRecord{key: keySession + id, value: value}, value != nil
+	value := w.srv.hub.table.LegacyRecord(id, u)
+	return mqttstate.StateRecord{Key: mqttstate.KeySession + id, Value: value}, value != nil
 }
 
 func (w *stateWriter) run(ctx context.Context) {
-	tick := time.NewTicker(checkpointEvery)
+	tick := time.NewTicker(mqttmsg.CheckpointEvery)
 	defer tick.Stop()
 	retry := w.srv.retrier(progress.Writer, "storing MQTT sessions and retained messages", StateTopic)
 	defer retry.idle()
@@ -119,14 +108,14 @@ func (w *stateWriter) run(ctx context.Context) {
 		select {
 		case <-w.wake:
 		case <-tick.C:
-			if time.Since(wrote) > requestTimeout { // no failed write was retried
+			if time.Since(wrote) > mqttmsg.RequestTimeout { // no failed write was retried
 				retry.idle()
 			}
 			w.srv.reader.forget()
 			w.srv.unsent.forget()
 			for _, c := range w.srv.hub.connected() {
 				c.lock()
-				c.s.onCheckpoint()
+				c.s.OnCheckpoint()
 				c.unlock()
 			}
 			continue
@@ -151,7 +140,7 @@ func (w *stateWriter) run(ctx context.Context) {
 // writeAll writes records in as few batches as it can. After a failure it fails the others too, so none overtakes.
 func (w *stateWriter) writeAll(ctx context.Context, all []stateWrite) (err error) {
 	h := w.srv.hub
-	b := record.NewBuilder(record.None, stateBatchBytes)
+	b := record.NewBuilder(record.None, mqttstate.StateBatchBytes)
 	var batch []stateWrite
 	flush := func() {
 		base := record.Offset(-1)
@@ -161,7 +150,7 @@ func (w *stateWriter) writeAll(ctx context.Context, all []stateWrite) (err error
 		for i, write := range batch {
 			write.done(base+record.Offset(i), err)
 		}
-		b, batch = record.NewBuilder(record.None, stateBatchBytes), nil
+		b, batch = record.NewBuilder(record.None, mqttstate.StateBatchBytes), nil
 	}
 	for _, write := range all {
 		h.mu.Lock()
@@ -171,15 +160,15 @@ func (w *stateWriter) writeAll(ctx context.Context, all []stateWrite) (err error
 			write.done(-1, nil)
 			continue
 		}
-		if r.time == 0 {
-			r.time = time.Now().UnixMilli()
+		if r.Time == 0 {
+			r.Time = time.Now().UnixMilli()
 		}
-		fits := b.Append(r.time, []byte(r.key), r.value, r.headers)
+		fits := b.Append(r.Time, []byte(r.Key), r.Value, r.Headers)
 		if !fits {
 			flush()
-			if fits = b.Append(r.time, []byte(r.key), r.value, r.headers); !fits {
+			if fits = b.Append(r.Time, []byte(r.Key), r.Value, r.Headers); !fits {
 				b = record.NewBuilder(record.None, record.MaxDecompressed)
-				b.Append(r.time, []byte(r.key), r.value, r.headers)
+				b.Append(r.Time, []byte(r.Key), r.Value, r.Headers)
 			}
 		}
 		if batch = append(batch, write); !fits {
@@ -192,20 +181,20 @@ func (w *stateWriter) writeAll(ctx context.Context, all []stateWrite) (err error
 
 // append writes a batch, and waits until the table has applied it.
 func (w *stateWriter) append(ctx context.Context, batch record.Batch) (record.Offset, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 	defer cancel()
 	count, h := record.Offset(batch.Count()), w.srv.hub
-	to := partition{record.TopicPartition{Topic: StateTopic}, h.permanent[StateTopic].info.Load().id}
-	if to.TopicID == noTopic {
+	to := mqttmsg.Log{TopicPartition: record.TopicPartition{Topic: StateTopic}, TopicID: h.permanent[StateTopic].info.Load().id}
+	if to.TopicID == mqttmsg.NoTopic {
 		t, err := w.srv.resolve(ctx, StateTopic)
 		if err != nil {
 			return -1, err
 		}
 		to.TopicID = t.id
 	}
-	base, err := w.srv.append(w.srv.ctx, &to, batch, requestTimeout)
+	base, err := w.srv.append(w.srv.ctx, &to, batch, mqttmsg.RequestTimeout)
 	if err != nil {
 		return -1, err
 	}
-	return base, h.reach(ctx, position{to, base + count})
+	return base, h.reach(ctx, mqttmsg.Position{Log: to, Offset: base + count})
 }

@@ -6,7 +6,7 @@ import "time"
 func ForceSnapshot(s *Server) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
-	s.hub.table.logBytes += 2 * snapshotBytes
+	s.hub.table.LogBytes += 2 * snapshotBytes
 	signal(s.hub.applied)
 }
 
@@ -26,5 +26,5 @@ func ForceIndex(s *Server) {
 func Age(s *Server, by time.Duration) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
-	s.hub.table.packer.epoch = s.hub.table.packer.epoch.Add(-by)
+	s.hub.table.Packer.Epoch = s.hub.table.Packer.Epoch.Add(-by)
 }

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttsession"
+	"edged/internal/mqttstate"
 	"edged/internal/queue"
 	"edged/record"
 	"edged/transport/mqtt"
@@ -24,41 +27,41 @@ type filterBudget struct {
 // subscribe takes a SUBSCRIBE. The subscriptions begin behind all that the client has published and any node has
 // acknowledged.
 func (c *conn) subscribe(p *mqtt.Packet) error {
-	if err := c.waitUntil(c.ctx, c.s.settled); err != nil {
+	if err := c.waitUntil(c.ctx, c.s.Settled); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, mqttmsg.RequestTimeout)
 	defer cancel()
 	suback := &mqtt.Packet{Kind: mqtt.SUBACK, ID: p.ID}
 	budget := c.budgetFor(p.Filters)
-	var subs []*subscription
+	var subs []*mqttstate.Subscription
 	var refusal error // the last that was reported
 	for _, f := range p.Filters {
-		if isShared(f.Filter) {
+		if mqttmsg.IsShared(f.Filter) {
 			f.QoS = min(f.QoS, 1) // a message that one member leaves goes to another, which may get it again
 			if f.NoLocal {
 				return &mqtt.Error{Code: mqtt.ProtocolError, Text: "a shared subscription with no-local"}
 			}
-		} else if c.s.bridge {
+		} else if c.s.Bridge {
 			f.NoLocal, f.RetainAsPublished = true, true
 		}
 		err := c.admitFilter(ctx, f.Filter, &budget)
-		if err != nil && (refusal == nil || codeOf(err) != codeOf(refusal)) { // a packet may have thousands
+		if err != nil && (refusal == nil || mqttsession.CodeOf(err) != mqttsession.CodeOf(refusal)) { // a packet may have thousands
 			refusal = c.noteLimit(err)
-			c.srv.cfg.Logger.Info("a subscription is refused", "client", c.s.id, "filter", f.Filter, "err", err)
+			c.srv.cfg.Logger.Info("a subscription is refused", "client", c.s.ID, "filter", f.Filter, "err", err)
 		}
-		if err != nil && codeOf(err) == mqtt.Busy { // SUBACK has no code for it, and the client would not ask again
+		if err != nil && mqttsession.CodeOf(err) == mqtt.Busy { // SUBACK has no code for it, and the client would not ask again
 			return err
 		} else if err != nil {
-			suback.Codes = append(suback.Codes, codeOf(err))
+			suback.Codes = append(suback.Codes, mqttsession.CodeOf(err))
 			continue
 		}
 		suback.Codes = append(suback.Codes, mqtt.Code(f.QoS))
 		budget.has[f.Filter] = true
-		subs = append(subs, &subscription{Filter: f, ID: p.Properties.Number(mqtt.SubscriptionID, 0)})
+		subs = append(subs, &mqttstate.Subscription{Filter: f, ID: p.Properties.Number(mqtt.SubscriptionID, 0)})
 	}
 	subs = lastOfEach(subs)
-	if slices.ContainsFunc(subs, func(sub *subscription) bool { return isShared(sub.Filter.Filter) }) {
+	if slices.ContainsFunc(subs, func(sub *mqttstate.Subscription) bool { return mqttmsg.IsShared(sub.Filter.Filter) }) {
 		for _, name := range c.srv.cfg.Map.Topics() { // its members read the log, so it begins behind the gathered messages
 			c.srv.Flush(ctx, name)
 		}
@@ -71,20 +74,20 @@ func (c *conn) subscribe(p *mqtt.Packet) error {
 }
 
 // lastOfEach removes the subscriptions whose filter comes again later in the list.
-func lastOfEach(subs []*subscription) []*subscription {
-	last := make(map[string]*subscription, len(subs))
+func lastOfEach(subs []*mqttstate.Subscription) []*mqttstate.Subscription {
+	last := make(map[string]*mqttstate.Subscription, len(subs))
 	for _, sub := range subs {
 		last[sub.Filter.Filter] = sub
 	}
-	return slices.DeleteFunc(subs, func(sub *subscription) bool { return last[sub.Filter.Filter] != sub })
+	return slices.DeleteFunc(subs, func(sub *mqttstate.Subscription) bool { return last[sub.Filter.Filter] != sub })
 }
 
 func (c *conn) budgetFor(filters []mqtt.Filter) filterBudget {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	budget := filterBudget{count: len(c.s.subs), text: c.s.text, has: map[string]bool{}}
+	budget := filterBudget{count: len(c.s.Subs), text: c.s.Text, has: map[string]bool{}}
 	for _, f := range filters {
-		budget.has[f.Filter] = c.s.subs[f.Filter] != nil
+		budget.has[f.Filter] = c.s.Subs[f.Filter] != nil
 	}
 	return budget
 }
@@ -94,13 +97,13 @@ func (c *conn) admitFilter(ctx context.Context, filter string, budget *filterBud
 	if err := mqtt.CheckFilter(filter); err != nil {
 		return err
 	}
-	if _, err := splitShare(filter); err != nil {
+	if _, err := mqttmsg.SplitShare(filter); err != nil {
 		return err
 	}
 	if err := c.maySubscribe(filter); err != nil {
 		return err
 	}
-	if isShared(filter) { // its members agree by the state log
+	if mqttmsg.IsShared(filter) { // its members agree by the state log
 		if err := c.refusalIn(statePartition); err != nil {
 			return err
 		}
@@ -111,7 +114,7 @@ func (c *conn) admitFilter(ctx context.Context, filter string, budget *filterBud
 	if err := c.srv.cfg.filtersAllow(budget.count+1, budget.text+len(filter)); err != nil {
 		return err
 	}
-	if err := c.srv.checkLogTopic(ctx, logTopicOf(filter)); err != nil {
+	if err := c.srv.checkLogTopic(ctx, mqttmsg.LogTopicOf(filter)); err != nil {
 		return err
 	}
 	if err := c.srv.hub.roomForFilter(c, filter, budget); err != nil {
@@ -123,7 +126,7 @@ func (c *conn) admitFilter(ctx context.Context, filter string, budget *filterBud
 
 // checkLogTopic refuses a new subscription to a log topic that does not exist.
 func (s *Server) checkLogTopic(ctx context.Context, name string) error {
-	if name == mappedTopics {
+	if name == mqttmsg.MappedTopics {
 		return nil
 	}
 	_, _, err := s.log.Topic(ctx, name, true)
@@ -140,8 +143,8 @@ func (s *Server) checkLogTopic(ctx context.Context, name string) error {
 
 // follow makes sure that the hub follows the log topic of a filter for this connection.
 func (c *conn) follow(ctx context.Context, filter string, limit int64) error {
-	h, name := c.srv.hub, logTopicOf(filter)
-	if name == mappedTopics || slices.Contains(c.follows, name) { // only the reader changes them
+	h, name := c.srv.hub, mqttmsg.LogTopicOf(filter)
+	if name == mqttmsg.MappedTopics || slices.Contains(c.follows, name) { // only the reader changes them
 		return nil
 	}
 	err := h.follow(ctx, name, c.holder(), limit)
@@ -158,7 +161,7 @@ func (c *conn) follow(ctx context.Context, filter string, limit int64) error {
 // unfollowUnusedLocked releases the log topics that no subscription of the connection reads.
 func (c *conn) unfollowUnusedLocked() {
 	c.follows = slices.DeleteFunc(c.follows, func(name string) bool {
-		if c.s.reads[name] > 0 {
+		if c.s.Reads[name] > 0 {
 			return false
 		}
 		c.srv.hub.unfollowLocked(name) // a sharedSub has a reference of its own
@@ -166,24 +169,24 @@ func (c *conn) unfollowUnusedLocked() {
 	})
 }
 
-// readBy returns a test for the topics that subscriptions read.
-func readBy(subs []*subscription) func(*topic) bool {
+// ReadBy returns a test for the topics that subscriptions read.
+func readBy(subs []*mqttstate.Subscription) func(*topic) bool {
 	names := map[string]bool{}
 	for _, sub := range subs {
-		names[logTopicOf(sub.Filter.Filter)] = true
+		names[mqttmsg.LogTopicOf(sub.Filter.Filter)] = true
 	}
-	return func(t *topic) bool { return names[t.name] || t.mapped && names[mappedTopics] }
+	return func(t *topic) bool { return names[t.name] || t.mapped && names[mqttmsg.MappedTopics] }
 }
 
 // addSubs puts subscriptions in force.
-func (c *conn) addSubs(suback *mqtt.Packet, subs []*subscription) error {
+func (c *conn) addSubs(suback *mqtt.Packet, subs []*mqttstate.Subscription) error {
 	h := c.srv.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c.lock()
 	defer c.unlock()
-	if c.s.phase != online {
-		return c.s.reason
+	if c.s.Phase != mqttsession.Online {
+		return c.s.Reason
 	}
 	// The rights may have changed before Recheck could see these.
 	if !c.screen(subs...) {
@@ -191,16 +194,16 @@ func (c *conn) addSubs(suback *mqtt.Packet, subs []*subscription) error {
 	}
 	for _, sub := range subs {
 		filter := sub.Filter.Filter
-		if c.s.subs[filter] != nil {
+		if c.s.Subs[filter] != nil {
 			h.detach(c, filter)
 		}
 		h.attach(c, sub)
 		// The lookup for a wildcard takes long, so it is left to the replay, which holds the lock for one filter at a time.
-		sub.Replayed = logTopicOf(filter) != mappedTopics || h.retained.isEmpty() ||
-			!hasWildcard(filter) && h.retained.value(filter) == nil
+		sub.Replayed = mqttmsg.LogTopicOf(filter) != mqttmsg.MappedTopics || h.retained.IsEmpty() ||
+			!mqttmsg.HasWildcard(filter) && h.retained.Value(filter) == nil
 	}
-	c.s.out.offered = h.streams.offered()
-	c.s.onSubscribe(suback, subs, h.ends())
+	c.s.Out.Offered = h.streams.Offered()
+	c.s.OnSubscribe(suback, subs, h.ends())
 	h.beginSystem(c, subs)
 	c.unfollowUnusedLocked()
 	c.wakeShared()
@@ -214,14 +217,14 @@ func (c *conn) unsubscribe(p *mqtt.Packet) {
 	defer h.mu.Unlock()
 	c.lock()
 	ending := map[string]bool{}
-	if c.s.phase == online {
+	if c.s.Phase == mqttsession.Online {
 		for _, f := range p.Filters {
-			if c.s.subs[f.Filter] != nil && !ending[f.Filter] {
+			if c.s.Subs[f.Filter] != nil && !ending[f.Filter] {
 				ending[f.Filter] = true
 				h.detach(c, f.Filter)
 			}
 		}
-		c.s.onUnsubscribe(p)
+		c.s.OnUnsubscribe(p)
 		c.unfollowUnusedLocked()
 	}
 	c.unlock()

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"time"
 
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/record"
 )
 
@@ -15,8 +17,6 @@ const (
 	shareExpiry = 10 * time.Second
 	// expireEvery is how often expired retained messages give their room back.
 	expireEvery = 10 * time.Second
-	// expireAtOnce bounds how many of them one sweep clears.
-	expireAtOnce = 2048
 	// restFor is the pause between two sweeps while nothing can time out. It must not exceed adoptAfter, or a retained
 	// message could be forgotten before a sweep has adopted it.
 	restFor = adoptAfter
@@ -29,38 +29,38 @@ func (j *janitor) sweepLocked(o *clusterView) {
 	h := j.srv.hub
 	idle := j.sweeping == 0 // else the records of an earlier sweep are still under way
 	j.sweepUndecided(o)
-	h.streams.expire(o.now)
-	maps.DeleteFunc(j.preempted, func(id string, of owner) bool { return h.table.willOf(id, of) == nil })
-	for name, s := range h.table.shares {
-		for _, p := range s.holders() {
+	h.streams.Expire(o.now)
+	maps.DeleteFunc(j.preempted, func(id string, of mqttstate.Owner) bool { return h.table.WillOf(id, of) == nil })
+	for name, s := range h.table.Shares {
+		for _, p := range s.Holders() {
 			// A command that landed after its timeout may have given this node a lease behind its Leave. A node that has no link
 			// to the leader cannot use its lease, although it may run.
 			if idle && (p == o.self && h.sharedSubs[name] == nil || o.leads && o.unreachable(p)) {
-				j.writeLocked(shareRecord(name, shareCommand{By: p, Leave: true}))
+				j.writeLocked(mqttstate.ShareRecord(name, mqttstate.ShareCommand{By: p, Leave: true}))
 			}
 		}
 	}
 	if !o.leads {
 		return
 	}
-	for id, e := range h.table.active {
+	for id, e := range h.table.Active {
 		if c, _ := o.cleanupFor(id, e); c != nil {
 			j.noted[id] = struct{}{}
 		}
 	}
-	for id, p := range h.table.away {
+	for id, p := range h.table.Away {
 		if len(j.noted) >= maxExpiring {
 			break
-		} else if h.table.packer.timeLeft(p, o.now, o.clock) <= 0 {
+		} else if h.table.Packer.TimeLeft(p, o.now, o.clock) <= 0 {
 			j.noted[id] = struct{}{}
 		}
 	}
 	if !idle {
 		return
 	}
-	for name, s := range h.table.shares {
-		if len(s.Nodes) == 0 && o.now.Sub(s.changedAt) > shareExpiry && !h.table.subscribed(sharePrefix+name) {
-			j.writeLocked(shareRecord(name, shareCommand{Drop: true}))
+	for name, s := range h.table.Shares {
+		if len(s.Nodes) == 0 && o.now.Sub(s.ChangedAt) > shareExpiry && !h.table.Subscribed(mqttmsg.SharePrefix+name) {
+			j.writeLocked(mqttstate.ShareRecord(name, mqttstate.ShareCommand{Drop: true}))
 		}
 	}
 	if !o.clock.IsZero() && o.now.Sub(j.expiredAt) >= expireEvery {
@@ -73,21 +73,21 @@ func (j *janitor) mayRest() bool {
 	h, now, clock := j.srv.hub, time.Now(), j.srv.cfg.Clock()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.reloading != nil || h.table.loading >= 0 || j.sweeping+len(h.table.shares) > 0 {
+	if h.reloading != nil || h.table.Loading >= 0 || j.sweeping+len(h.table.Shares) > 0 {
 		return false
 	}
-	for _, u := range h.retained.undecided {
+	for _, u := range h.retained.Undecided {
 		if j.undecidedAge(u, now) > 0 {
 			return false
 		}
 	}
-	for _, e := range h.table.active {
-		if e.mayTimeOut(j.srv.self, now, clock) {
+	for _, e := range h.table.Active {
+		if mayTimeOut(e, j.srv.self, now, clock) {
 			return false
 		}
 	}
-	for _, p := range h.table.away {
-		if h.table.packer.timeLeft(p, now, clock) <= restFor {
+	for _, p := range h.table.Away {
+		if h.table.Packer.TimeLeft(p, now, clock) <= restFor {
 			return false
 		}
 	}
@@ -95,39 +95,39 @@ func (j *janitor) mayRest() bool {
 }
 
 // mayTimeOut reports whether a session may need a cleanup within restFor, although the table does not change.
-func (e *entry) mayTimeOut(self process, now, clock time.Time) bool {
+func mayTimeOut(e *mqttstate.Entry, self mqttstate.Process, now, clock time.Time) bool {
 	switch {
 	case e.Former != nil:
 		return true
 	case !e.Ended:
-		return e.Owner.process != self // its node may be lost
+		return e.Owner.Process != self // its node may be lost
 	}
-	return e.Will != nil || e.age(now, clock)+restFor >= seconds(e.Expiry)
+	return e.Will != nil || e.Age(now, clock)+restFor >= mqttstate.Seconds(e.Expiry)
 }
 
 // undecidedAge returns for how long a retained message is overdue in the state log.
-func (j *janitor) undecidedAge(u undecided, now time.Time) time.Duration {
-	if u.isLive() { // its node stores it with its next checkpoint
-		return now.Sub(u.since) - j.srv.cfg.Flush - retainEvery
+func (j *janitor) undecidedAge(u mqttstate.Undecided, now time.Time) time.Duration {
+	if u.IsLive() { // its node stores it with its next checkpoint
+		return now.Sub(u.Since) - j.srv.cfg.Flush - retainEvery
 	}
-	return now.Sub(u.since)
+	return now.Sub(u.Since)
 }
 
 // sweepUndecided ends the wait for retained messages that have not reached the state log. One of the client that has
 // the stored value is not adopted: it was never acknowledged, and may be of an earlier connection.
 func (j *janitor) sweepUndecided(o *clusterView) {
 	view, adopts := &j.srv.hub.retained, o.leads && j.sweeping == 0
-	for topic, u := range view.undecided {
+	for topic, u := range view.Undecided {
 		age := j.undecidedAge(u, o.now)
 		switch {
-		case u.isLive() && age > adoptAfter && j.srv.outage(statePartition) != nil: // it stays visible, and is adopted afterwards
-			u.since = u.since.Add(age - adoptAfter)
-			view.undecided[topic] = u
+		case u.IsLive() && age > adoptAfter && j.srv.outage(statePartition) != nil: // it stays visible, and is adopted afterwards
+			u.Since = u.Since.Add(age - adoptAfter)
+			view.Undecided[topic] = u
 		case age > 2*adoptAfter:
-			view.drop(topic)
+			view.Drop(topic)
 		case age > adoptAfter && adopts:
-			if stored := view.store.index.get(topic); stored == nil || u.isLive() || u.from == "" || u.from != stored.from {
-				j.writeLocked(j.srv.hub.adoption(u.message))
+			if stored := view.Store.Index.Get(topic); stored == nil || u.IsLive() || u.From == "" || u.From != stored.From {
+				j.writeLocked(j.srv.hub.adoption(u.Message))
 			}
 		}
 	}
@@ -135,17 +135,17 @@ func (j *janitor) sweepUndecided(o *clusterView) {
 
 // sweepExpired clears retained messages whose time is over. If there are many, the next sweep goes on.
 func (j *janitor) sweepExpired(o *clusterView) {
-	expired := j.srv.hub.table.retained.expired(o.clock.UnixMilli(), expireAtOnce)
+	expired := j.srv.hub.table.Retained.Expired(o.clock.UnixMilli(), mqttstate.ExpireAtOnce)
 	for _, v := range expired {
-		j.writeLocked(v.tombstone().record(false))
+		j.writeLocked(v.Tombstone().Record(false))
 	}
-	if len(expired) < expireAtOnce {
+	if len(expired) < mqttstate.ExpireAtOnce {
 		j.expiredAt = o.now
 	}
 }
 
 // writeLocked writes a record of a sweep. After a failure the next sweep writes it again.
-func (j *janitor) writeLocked(r stateRecord) {
+func (j *janitor) writeLocked(r mqttstate.StateRecord) {
 	j.sweeping++
 	j.srv.state.add(r, func(record.Offset, error) {
 		j.srv.hub.mu.Lock()

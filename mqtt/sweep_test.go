@@ -7,13 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/mqttstate"
 	"edged/record"
 )
 
 func TestJanitor_restsWhileNothingCanTimeOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var rounds atomic.Int64
-		srv := &Server{self: one.process, cfg: Config{
+		srv := &Server{self: one.Process, cfg: Config{
 			Leads: func(string) bool { return rounds.Add(1) < 0 },
 			Clock: time.Now,
 			Alive: func(record.NodeID, record.BootID) bool { return true },
@@ -32,7 +33,7 @@ func TestJanitor_restsWhileNothingCanTimeOut(t *testing.T) {
 		}
 		expect("with an empty table", 2*restFor, 2)
 		b := &book{}
-		b.write(keyClaim+"c", claim{Owner: two, Expiry: 60})
+		b.write(mqttstate.KeyClaim+"c", mqttstate.Claim{Owner: two, Expiry: 60})
 		srv.hub.take(ctx, srv.hub.permanent[StateTopic], &tail{}, 0, b.records, 1)
 		expect("with a client of another node", 3*sweepEvery+time.Millisecond, 3)
 	})
@@ -42,17 +43,17 @@ func TestEntry_mayTimeOut(t *testing.T) {
 	now := time.Now()
 	for _, c := range []struct {
 		name    string
-		session storedSession
+		session mqttstate.StoredSession
 		want    bool
 	}{
-		{"connected here", storedSession{claim: claim{Owner: one, Will: &will{}}}, false},
-		{"connected elsewhere", storedSession{claim: claim{Owner: two}}, true},
-		{"taken over", storedSession{claim: claim{Owner: one}, Former: &former{Owner: two}}, true},
-		{"expires later", storedSession{claim: claim{Owner: two, Expiry: 60}, Ended: true}, false},
-		{"expires soon", storedSession{claim: claim{Owner: one, Expiry: 3}, Ended: true}, true},
-		{"with a delayed will", storedSession{claim: claim{Owner: one, Expiry: 60, Will: &will{Delay: 2}}, Ended: true}, true},
+		{"connected here", mqttstate.StoredSession{Claim: mqttstate.Claim{Owner: one, Will: &mqttstate.Will{}}}, false},
+		{"connected elsewhere", mqttstate.StoredSession{Claim: mqttstate.Claim{Owner: two}}, true},
+		{"taken over", mqttstate.StoredSession{Claim: mqttstate.Claim{Owner: one}, Former: &mqttstate.Former{Owner: two}}, true},
+		{"expires later", mqttstate.StoredSession{Claim: mqttstate.Claim{Owner: two, Expiry: 60}, Ended: true}, false},
+		{"expires soon", mqttstate.StoredSession{Claim: mqttstate.Claim{Owner: one, Expiry: 3}, Ended: true}, true},
+		{"with a delayed will", mqttstate.StoredSession{Claim: mqttstate.Claim{Owner: one, Expiry: 60, Will: &mqttstate.Will{Delay: 2}}, Ended: true}, true},
 	} {
-		if e := (&entry{storedSession: c.session, endedAt: now}); e.mayTimeOut(one.process, now, now) != c.want {
+		if e := (&mqttstate.Entry{StoredSession: c.session, SawEndAt: now}); mayTimeOut(e, one.Process, now, now) != c.want {
 			t.Errorf("%s: want %v", c.name, c.want)
 		}
 	}

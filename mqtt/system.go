@@ -9,7 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"edged/transport/mqtt"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 )
 
 // The topics below $SYS/broker/ describe one node, under mosquitto's names. They are computed for their subscribers and
@@ -83,21 +84,21 @@ func heapBytes() uint64 {
 }
 
 // systemMessages returns the present values. The lock is held.
-func (h *hub) systemMessages(now time.Time) (all []*message) {
+func (h *hub) systemMessages(now time.Time) (all []*mqttmsg.Message) {
 	add := func(topic, value string) {
-		all = append(all, &message{topic: systemPrefix + "broker/" + topic, payload: []byte(value), time: now.UnixMilli()})
+		all = append(all, &mqttmsg.Message{TopicName: systemPrefix + "broker/" + topic, Payload: []byte(value), Time: now.UnixMilli()})
 	}
 	number := func(topic string, n int) { add(topic, strconv.Itoa(n)) }
 	add("version", "edged version "+h.srv.cfg.Version)
 	add("uptime", strconv.Itoa(int(now.Sub(h.system.startedAt).Seconds()))+" seconds")
-	away, subs := len(h.table.away), h.table.awaySubs
-	for _, e := range h.table.active {
+	away, subs := len(h.table.Away), h.table.AwaySubs
+	for _, e := range h.table.Active {
 		if e.Ended && e.Expiry > 0 {
 			away, subs = away+1, subs+len(e.Subs)
 		}
 	}
 	for _, all := range h.conns {
-		subs += len(all[len(all)-1].s.subs)
+		subs += len(all[len(all)-1].s.Subs)
 	}
 	number("clients/connected", len(h.conns))
 	number("clients/active", len(h.conns))
@@ -106,7 +107,7 @@ func (h *hub) systemMessages(now time.Time) (all []*message) {
 	number("clients/total", len(h.conns)+away)
 	number("clients/maximum", h.system.maxClients)
 	number("subscriptions/count", subs)
-	number("retained messages/count", h.retained.count())
+	number("retained messages/count", h.retained.Count())
 	add("heap/current", strconv.FormatUint(heapBytes(), 10))
 	for _, c := range h.srv.systemCounters() {
 		if c.topic != "" {
@@ -130,13 +131,15 @@ func (h *hub) systemMessages(now time.Time) (all []*message) {
 }
 
 // beginSystem gives a connection the present values for its new subscriptions. Its lock and the hub's are held.
-func (h *hub) beginSystem(c *conn, subs []*subscription) {
-	subs = slices.DeleteFunc(slices.Clone(subs), func(sub *subscription) bool { return !strings.HasPrefix(sub.Filter.Filter, systemPrefix) })
+func (h *hub) beginSystem(c *conn, subs []*mqttstate.Subscription) {
+	subs = slices.DeleteFunc(slices.Clone(subs), func(sub *mqttstate.Subscription) bool {
+		return !strings.HasPrefix(sub.Filter.Filter, systemPrefix)
+	})
 	if len(subs) == 0 {
 		return
 	}
 	now := time.Now()
-	c.s.onSystem(h.systemMessages(now), subs, now.UnixMilli())
+	c.s.OnSystem(h.systemMessages(now), subs, now.UnixMilli())
 	if !h.system.ticking {
 		h.system.ticking = true
 		time.AfterFunc(systemEvery, h.tickSystem)
@@ -148,8 +151,8 @@ func (s *system) count(c *conn, filter string, add int) {
 	if !strings.HasPrefix(filter, systemPrefix) {
 		return
 	}
-	if putIn(&s.subscribers, c, s.subscribers[c]+add); s.subscribers[c] == 0 {
-		deleteFrom(&s.subscribers, c)
+	if mqttstate.PutIn(&s.subscribers, c, s.subscribers[c]+add); s.subscribers[c] == 0 {
+		mqttstate.DeleteFrom(&s.subscribers, c)
 	}
 }
 
@@ -163,47 +166,8 @@ func (h *hub) tickSystem() {
 	all := h.systemMessages(now)
 	for c := range h.system.subscribers {
 		c.lock()
-		c.s.onSystem(all, nil, now.UnixMilli())
+		c.s.OnSystem(all, nil, now.UnixMilli())
 		c.unlock()
 	}
 	time.AfterFunc(systemEvery, h.tickSystem)
-}
-
-// onSystem sends the values that the client does not have. A subscription in begun gets all of its values as retained
-// messages. A value that finds no room is sent with the next ones.
-func (s *session) onSystem(all []*message, begun []*subscription, now int64) {
-	for _, m := range all {
-		h := s.match(m, true)
-		if h.name == "" {
-			continue
-		}
-		if s.out.system == nil {
-			s.out.system = map[string]string{}
-		}
-		for _, sub := range begun {
-			if !mqtt.Match(sub.Filter.Filter, m.topic) {
-				continue
-			}
-			if delete(s.out.system, m.topic); sub.RetainHandling == 2 {
-				s.out.system[m.topic] = string(m.payload)
-			}
-		}
-		if had, sent := s.out.system[m.topic]; had != string(m.payload) && s.deliver(m, &h, !sent, now) {
-			s.out.system[m.topic] = string(m.payload)
-		}
-	}
-}
-
-// count returns how many topics have a retained message.
-func (v *retainedView) count() int {
-	n := int(v.store.count())
-	for topic, u := range v.undecided {
-		if v.store.value(topic) != nil {
-			n--
-		}
-		if len(u.payload) > 0 {
-			n++
-		}
-	}
-	return n
 }

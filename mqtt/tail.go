@@ -9,6 +9,8 @@ import (
 
 	"edged/internal/fair"
 	"edged/internal/logs"
+	"edged/internal/mqttmsg"
+	"edged/internal/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 )
@@ -29,7 +31,7 @@ type topic struct {
 	name   string
 	mapped bool
 	holder fair.Holder               // of its first subscriber
-	info   atomic.Pointer[topicInfo] // nil until it is looked up; its id is noTopic while it does not exist
+	info   atomic.Pointer[topicInfo] // nil until it is looked up; its id is NoTopic while it does not exist
 
 	// The hub's lock guards these.
 	refs  int
@@ -48,7 +50,7 @@ func newTopic(name string, mapped bool) *topic {
 //
 // Goroutine: hub.runTail, until stop.
 type tail struct {
-	partition
+	mqttmsg.Log
 	stop context.CancelFunc // called under the hub's lock
 
 	// The hub's lock guards these.
@@ -102,7 +104,7 @@ func (h *hub) refresh(ctx context.Context, t *topic, limit int64) error {
 	}
 	id, count, err := h.srv.log.Topic(ctx, t.name, true)
 	if errors.Is(err, record.ErrUnknownTopic) || errors.Is(err, record.ErrInvalidTopic) {
-		id, count = noTopic, 0
+		id, count = mqttmsg.NoTopic, 0
 	} else if err != nil {
 		return err
 	}
@@ -117,17 +119,18 @@ func (h *hub) refresh(ctx context.Context, t *topic, limit int64) error {
 		h.stopTails(t)
 		h.replaced(t, old.id)
 	}
-	limit = withReserve(limit)
+	limit = mqttstate.WithReserve(limit)
 	tooMany := !h.tailShares.Allows(t.holder, int64(count)-int64(len(t.tails)), limit)
 	if old != nil || !tooMany {
 		t.info.Store(&topicInfo{id, count})
 	}
 	if tooMany {
-		return quotaError(h.tailShares.Full("partitions that are followed for MQTT clients", limit, fair.Count, "subscribe to fewer log topics"))
+		return mqttstate.QuotaError(h.tailShares.Full("partitions that are followed for MQTT clients", limit, fair.Count,
+			"subscribe to fewer log topics"))
 	}
 	for p := int32(len(t.tails)); p < count; p++ {
 		ctx, stop := context.WithCancel(h.srv.ctx)
-		tl := &tail{partition: partition{record.TopicPartition{Topic: t.name, Partition: p}, id}, stop: stop}
+		tl := &tail{Log: mqttmsg.Log{TopicPartition: record.TopicPartition{Topic: t.name, Partition: p}, TopicID: id}, stop: stop}
 		if old == nil && t.name != StateTopic {
 			tl.next = -1
 		}
@@ -158,7 +161,7 @@ func (h *hub) watchTopics(ctx context.Context) {
 }
 
 func (h *hub) refreshAll(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 	defer cancel()
 	for _, t := range h.followed(func(t *topic) bool { return t.info.Load() != nil }) {
 		err = errors.Join(err, h.refresh(ctx, t, 2*maxTails))
@@ -195,13 +198,13 @@ func (h *hub) runTail(ctx context.Context, t *topic, tl *tail, next record.Offse
 			return take(end, logPiece{next: end}, err)
 		},
 		Take: func(at record.Offset, batches []byte) (record.Offset, error) {
-			records, next, err := srv.decode(batches, position{tl.partition, at})
+			records, next, err := srv.decode(batches, mqttmsg.Position{Log: tl.Log, Offset: at})
 			return take(at, logPiece{records: records, next: next}, err)
 		},
 		Gap: func(at, start, end record.Offset) (record.Offset, error) {
 			switch {
 			case at < start && t.name != StateTopic: // retention was quicker
-				p, err := srv.readQueued(ctx, position{tl.partition, at}, start)
+				p, err := srv.readQueued(ctx, mqttmsg.Position{Log: tl.Log, Offset: at}, start)
 				return take(at, p, err)
 			case at < start && start < end: // a snapshot has replaced the log
 				return start, nil
@@ -252,9 +255,9 @@ func (h *hub) syncTopic(ctx context.Context, t *topic) error {
 	tails := t.tails
 	h.mu.Unlock()
 	for _, tl := range tails {
-		_, end, err := h.srv.bounds(ctx, tl.partition)
+		_, end, err := h.srv.bounds(ctx, tl.Log)
 		if err == nil {
-			err = h.reach(ctx, position{tl.partition, end})
+			err = h.reach(ctx, mqttmsg.Position{Log: tl.Log, Offset: end})
 		}
 		if err != nil {
 			return err
@@ -265,11 +268,11 @@ func (h *hub) syncTopic(ctx context.Context, t *topic) error {
 }
 
 // reach waits until the hub has taken the records before a position.
-func (h *hub) reach(ctx context.Context, at position) error {
+func (h *hub) reach(ctx context.Context, at mqttmsg.Position) error {
 	return h.waitUntil(ctx, func() bool {
 		tl := h.tailOf(at.TopicPartition)
-		return tl != nil && tl.partition == at.partition && tl.next >= at.Offset &&
-			(at.Topic != StateTopic || h.reloading == nil && h.table.loading < 0)
+		return tl != nil && tl.Log == at.Log && tl.next >= at.Offset &&
+			(at.Topic != StateTopic || h.reloading == nil && h.table.Loading < 0)
 	})
 }
 
@@ -283,7 +286,7 @@ func (h *hub) tailOf(tp record.TopicPartition) *tail {
 
 // ends returns where the followed partitions end. A topic that does not exist has one partition, so that a session
 // stores a position which its successor makes stale. The result is valid until the lock is released.
-func (h *hub) ends() []logEnd {
+func (h *hub) ends() []mqttmsg.LogEnd {
 	out := h.endsBuffer[:0]
 	for _, t := range h.topics {
 		info := t.info.Load()
@@ -291,11 +294,12 @@ func (h *hub) ends() []logEnd {
 			continue
 		}
 		if len(t.tails) == 0 {
-			out = append(out, logEnd{position{partition{record.TopicPartition{Topic: t.name}, info.id}, 0}, t.mapped})
+			log := mqttmsg.Log{TopicPartition: record.TopicPartition{Topic: t.name}, TopicID: info.id}
+			out = append(out, mqttmsg.LogEnd{Position: mqttmsg.Position{Log: log, Offset: 0}, Mapped: t.mapped})
 		}
 		for _, tl := range t.tails {
 			if tl.next >= 0 {
-				out = append(out, logEnd{position{tl.partition, tl.next}, t.mapped})
+				out = append(out, mqttmsg.LogEnd{Position: mqttmsg.Position{Log: tl.Log, Offset: tl.next}, Mapped: t.mapped})
 			}
 		}
 	}

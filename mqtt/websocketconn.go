@@ -45,7 +45,7 @@ type webSocketConn struct {
 // Underlying implements late.Wrapper.
 func (c *webSocketConn) Underlying() net.Conn { return c.Conn }
 
-// onPing has a pong written now, or behind the message that is being written. It returns false, so the library writes none.
+// OnPing has a pong written now, or behind the message that is being written. It returns false, so the library writes none.
 func (c *webSocketConn) onPing(_ context.Context, payload []byte) bool {
 	const finalPong = 0x8A // the payload of a control frame has at most 125 bytes
 	c.pong.Store(new(append([]byte{finalPong, byte(len(payload))}, payload...)))

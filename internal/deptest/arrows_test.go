@@ -43,7 +43,7 @@ var arrows = []arrow{
 	{pkg: "recordjson", may: []string{"client", "record"}, why: "it writes down what clients read"},
 	{pkg: "site", may: []string{"client", "transport/wire", "record"}, why: "it asks the cluster as any client does"},
 	{pkg: "web", may: []string{"internal/logs", "internal/fields", "internal/sheet", "internal/keys", "internal/when", "internal/progress", "internal/origin", "internal/fair", "rights", "login", "anywhere", "client", "recordjson", "site", "transport/wire", "record"}, why: "it stands on what any node can do, and knows no node"},
-	{pkg: "mqtt", may: []string{"internal/logs", "internal/late", "internal/bridge", "internal/listener", "internal/progress", "internal/origin", "internal/fair", "rights", "login", "anywhere", "client", "transport", "transport/mqtt", "transport/wire", "record"}, tests: []string{"node", "node/config"}, why: "it stands on what any node can do, and knows no node"},
+	{pkg: "mqtt", may: []string{"internal/mqttmsg", "internal/mqttstate", "internal/mqttsession", "internal/logs", "internal/late", "internal/bridge", "internal/listener", "internal/progress", "internal/origin", "internal/fair", "rights", "login", "anywhere", "client", "transport", "transport/mqtt", "transport/wire", "record"}, tests: []string{"node", "node/config"}, why: "it stands on what any node can do, and knows no node"},
 	{pkg: "anywhere", may: []string{"internal/logs", "internal/progress", "client", "transport/wire", "record"}, why: "it is a client of the cluster like any other, made by a node for itself"},
 	{pkg: "upstream", may: []string{"internal/proxy", "internal/progress", "record"}, why: "it reads from any source of batches and writes to any Kafka cluster"},
 	{pkg: "node", may: []string{"internal/lastbackup", "internal/confirm", "internal/unread", "internal/backup", "internal/resync", "internal/split", "internal/late", "internal/upgrade", "client", "internal/reload", "internal/keys", "internal/pairing", "charset", "internal/stale", "internal/bridge", "internal/proxy", "internal/listener", "internal/parts", "internal/metrics", "internal/retention", "internal/repair", "internal/restore", "internal/progress", "internal/audit", "internal/fair", "node/...", "rights", "login", "anywhere", "web", "mqtt", "upstream", "gossip", "partition", "metadata", "storage", "transport/...", "record", "units"},
@@ -100,6 +100,11 @@ var arrows = []arrow{
 	{pkg: "internal/logs", may: []string{"internal/inline", "internal/progress", "client", "transport/wire", "record"},
 		why: "it reads and appends for every feature, and knows none"},
 	{pkg: "internal/inline", why: "it only carries a method from client to internal/logs"},
+	{pkg: "internal/mqttmsg", may: []string{"transport/mqtt", "record"}, why: "it is the vocabulary of MQTT's state machines"},
+	{pkg: "internal/mqttstate", may: []string{"internal/mqttmsg", "internal/fair", "client", "rights", "transport/mqtt", "record"},
+		why: "it is pure: the same records must give the same table on every node; client has the type of a record"},
+	{pkg: "internal/mqttsession", may: []string{"internal/mqttmsg", "internal/mqttstate", "client", "transport/mqtt", "record"},
+		why: "it is pure: package mqtt carries out its effects; client has the partitioner"},
 	{pkg: "internal/filter", why: "it is pure, and every package may import it"},
 	{pkg: "internal/fields", why: "it splits any value"},
 	{pkg: "internal/sheet", may: []string{"internal/fields"}, why: "it writes the same CSV for edgectl and HTTP"},
@@ -148,6 +153,9 @@ var pure = []struct {
 }{
 	{pkgs: []string{"metadata", "consumergroup", "internal/txn", "rights"}, not: []string{"net", "net/...", "os", "os/...", "math/rand/...", "crypto/rand", "log/..."},
 		why: "all nodes apply the same commands and must reach the same state: ids, times and chance come in the command"},
+	{pkgs: []string{"internal/mqttmsg", "internal/mqttstate", "internal/mqttsession"},
+		not: []string{"context", "net/...", "os/...", "math/rand/...", "crypto/rand", "log/..."},
+		why: "MQTT's state machines only decide: package mqtt waits and does the I/O"},
 	{pkgs: []string{"record"}, not: []string{"net", "net/...", "os", "os/...", "log/..."},
 		why: "the vocabulary does no I/O"},
 }
@@ -214,13 +222,16 @@ func judgeOurs(u use) string {
 
 // judgeLibrary returns what is wrong with the import of anybody else's package, or "".
 func judgeLibrary(u use) string {
-	if u.test || matches("internal/...", u.pkg) {
+	if u.test {
 		return ""
 	}
 	for _, p := range pure {
 		if slices.Contains(p.pkgs, u.pkg) && matchesAny(p.not, u.imports) {
 			return fmt.Sprintf("%s: imports %s, which %s may not: %s", u.file, u.imports, u.pkg, p.why)
 		}
+	}
+	if matches("internal/...", u.pkg) {
+		return ""
 	}
 	for _, l := range libraries {
 		if !matches(l.path, u.imports) {

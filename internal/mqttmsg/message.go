@@ -1,0 +1,214 @@
+package mqttmsg
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"edged/record"
+	"edged/transport/mqtt"
+)
+
+// Headers of a record that came by MQTT. A user property of MQTT 5 is a header of its own name, and so is every header
+// of a record that came another way.
+const (
+	headerMQTT     = mqtt.OriginHeader // qos=1 retain client=ID
+	wordRetain     = "retain"
+	headerFormat   = "mqtt.payload-format"
+	headerExpiry   = "mqtt.message-expiry" // seconds
+	headerType     = "mqtt.content-type"
+	headerResponse = "mqtt.response-topic"
+	headerData     = "mqtt.correlation-data"
+	HeaderUser     = "mqtt.user." // before the name of a user property that begins with mqtt
+)
+
+// propertyHeader is a property of a PUBLISH that is a header of the record.
+type propertyHeader struct {
+	id     mqtt.Property
+	name   string
+	number bool
+}
+
+var headerNames = []propertyHeader{
+	{mqtt.PayloadFormat, headerFormat, true},
+	{mqtt.MessageExpiry, headerExpiry, true},
+	{mqtt.ContentType, headerType, false},
+	{mqtt.ResponseTopic, headerResponse, false},
+	{mqtt.CorrelationData, headerData, false},
+}
+
+// Message is a record as subscribers get it. Nothing changes it, and it shares the memory of its record.
+type Message struct {
+	Position
+	TopicName  string // the key; "" if that is no topic, or the log topic is not mapped
+	Key        []byte
+	Payload    []byte
+	QoS        byte
+	Retain     bool
+	From       string // client id of the publisher
+	Properties mqtt.Properties
+	Time       int64    // ms since 1970
+	Live       LiveMark // with one, Offset is -1 until the message is in the log
+}
+
+// Headers returns the headers of the message's record.
+func (m *Message) Headers() []record.Header {
+	origin := strconv.AppendInt(append(make([]byte, 0, 24+len(m.From)), "qos="...), int64(m.QoS), 10)
+	if m.Retain {
+		origin = append(origin, " "+wordRetain...)
+	}
+	origin = append(append(origin, " client="...), m.From...)
+	out := append(make([]record.Header, 0, 2+len(m.Properties)), record.Header{Key: headerMQTT, Value: origin})
+	if m.IsLive() {
+		out = append(out, m.Live.header())
+	}
+	for _, v := range m.Properties {
+		if v.ID == mqtt.UserProperty {
+			name := v.Name
+			if strings.HasPrefix(name, headerMQTT) {
+				name = HeaderUser + name
+			}
+			out = append(out, record.Header{Key: name, Value: []byte(v.Text)})
+			continue
+		}
+		for _, h := range headerNames {
+			if h.id == v.ID && h.number {
+				out = append(out, record.Header{Key: h.name, Value: strconv.AppendUint(nil, uint64(v.Number), 10)})
+			} else if h.id == v.ID {
+				out = append(out, record.Header{Key: h.name, Value: []byte(v.Text)})
+			}
+		}
+	}
+	return out
+}
+
+// FromRecord reads a record. One that did not come by MQTT counts as published with QoS 1. The keys of a mapped log topic
+// are topics of MQTT.
+func FromRecord(r *record.Record, p Log, mapped bool) *Message {
+	m := &Message{Position: Position{p, r.Offset}, Key: r.Key, Payload: r.Value, QoS: 1, Time: r.Timestamp}
+	if key := string(r.Key); mapped && mqtt.CheckTopic(key) == nil {
+		m.TopicName = key
+	}
+	for _, h := range r.Headers {
+		value := string(h.Value)
+		if h.Key == headerMQTT {
+			m.readOrigin(value)
+			continue
+		}
+		if h.Key == mqtt.OldHeader { // without a name it matches no filter
+			m.TopicName, m.Key = "", nil
+			continue
+		}
+		if h.Key == headerLive {
+			m.Live = parseMark(value)
+			continue
+		}
+		i := slices.IndexFunc(headerNames, func(n propertyHeader) bool { return n.name == h.Key })
+		switch {
+		case i >= 0 && headerNames[i].number:
+			if n, err := strconv.ParseUint(value, 10, 32); err == nil && (headerNames[i].id == mqtt.MessageExpiry || n < 2) {
+				m.Properties = append(m.Properties, mqtt.Value{ID: headerNames[i].id, Number: uint32(n)})
+			}
+		case i >= 0 && (headerNames[i].id == mqtt.CorrelationData || mqtt.ValidText(value)):
+			m.Properties = append(m.Properties, mqtt.Value{ID: headerNames[i].id, Text: value})
+		case i < 0 && mqtt.ValidText(value) && mqtt.ValidText(h.Key):
+			m.Properties = append(m.Properties, mqtt.Value{ID: mqtt.UserProperty, Name: strings.TrimPrefix(h.Key, HeaderUser), Text: value})
+		}
+	}
+	if m.QoS > 0 || m.TopicName == "" { // another protocol has copied the header
+		m.Live = LiveMark{}
+	}
+	return m
+}
+
+// IsTracked reports, without decoding it, whether a record is live or may have the retain flag. The hub follows those
+// also without a subscriber.
+func IsTracked(r *record.Record) bool {
+	return slices.ContainsFunc(r.Headers, func(h record.Header) bool {
+		return h.Key == headerLive || h.Key == headerMQTT && bytes.Contains(h.Value, []byte(wordRetain))
+	})
+}
+
+func (m *Message) readOrigin(text string) {
+	origin, from, _ := strings.Cut(text, " client=")
+	m.From = from
+	for _, word := range strings.Fields(origin) {
+		switch word {
+		case wordRetain:
+			m.Retain = true
+		case "qos=0", "qos=1", "qos=2":
+			m.QoS = word[4] - '0'
+		}
+	}
+}
+
+// DirectName returns the message's topic below KafkaPrefix, "" if its key cannot be part of a topic.
+func (m *Message) DirectName() string { return DirectName(m.Topic, m.RecordKey()) }
+
+// RecordKey returns the key of the message's record, nil if it has none.
+func (m *Message) RecordKey() []byte {
+	if m.Live.Unstored {
+		return nil
+	}
+	return m.Key
+}
+
+func DirectName(logTopic string, key []byte) string {
+	name := KafkaPrefix + logTopic + "/" + string(key)
+	if key == nil || len(name) > math.MaxUint16 || !mqtt.ValidText(name) {
+		return ""
+	}
+	return name
+}
+
+// NameFor returns the topic under which a filter gets the message, "" if it does not match.
+func (m *Message) NameFor(filter string) string {
+	name := m.TopicName
+	if strings.HasPrefix(filter, KafkaPrefix) {
+		name = m.DirectName()
+	}
+	if name == "" || !mqtt.Match(filter, name) {
+		return ""
+	}
+	return name
+}
+
+// Lifetime returns how many seconds the message may still wait at a time in ms since 1970, and whether it has expired.
+// It is 0 for a message without a limit. An interval of 0 is no limit, as with mosquitto.
+func (m *Message) Lifetime(now int64) (seconds uint32, expired bool) {
+	limit := int64(m.Properties.Number(mqtt.MessageExpiry, 0))
+	if limit == 0 {
+		return 0, false
+	}
+	left := limit - max(0, now-m.Time)/1000
+	return uint32(max(left, 1)), left <= 0
+}
+
+// Detach returns a copy that does not hold the memory of the batch that the message was read from.
+func (m *Message) Detach() *Message {
+	own := *m
+	own.Key, own.Payload = bytes.Clone(m.Key), bytes.Clone(m.Payload)
+	return &own
+}
+
+// Size estimates what a message takes in memory, in bytes.
+func (m *Message) Size() int64 {
+	return int64(len(m.TopicName) + len(m.Key) + len(m.Payload) + 200 + PropertiesSize(m.Properties))
+}
+
+func PropertiesSize(all mqtt.Properties) (n int) {
+	for _, p := range all {
+		n += len(p.Name) + len(p.Text) + 48
+	}
+	return n
+}
+
+// Name returns the message's own topic, or its direct name if it has none.
+func (m *Message) Name() string {
+	if m.TopicName != "" {
+		return m.TopicName
+	}
+	return m.DirectName()
+}

@@ -1,0 +1,21 @@
+package mqttstate
+
+import (
+	"edged/internal/fair"
+	"edged/rights"
+)
+
+// Principal is an identity as the state log has it.
+type Principal struct {
+	User string       `json:",omitempty"`
+	Host string       `json:",omitempty"`
+	By   rights.Proof `json:",omitempty"` // older nodes leave it out
+	// Bound means that a certificate had the name of a user, and holds only while that user exists.
+	Bound bool `json:",omitempty"`
+	// Password is 16 bits of the mark of a user's key: enough to notice a new password, too few to help guessing.
+	Password uint16 `json:",omitempty"`
+	// Anonymous stands for By = rights.Anonymous. Older nodes would take an unknown By for a user who has signed in.
+	Anonymous bool `json:",omitempty"`
+}
+
+func (p Principal) Holder() fair.Holder { return fair.Holder{User: p.User, Host: p.Host} }
