@@ -55,26 +55,21 @@ func (s brokerDeps) Change(ctx context.Context, cmd metadata.Command) error {
 }
 
 func (s brokerDeps) Transfer(ctx context.Context, leader record.NodeID, call serve.Transfer) (serve.Transferred, error) {
-	var a serve.Transferred
-	return a, s.n.call(ctx, leader, opTransfer, call, &a)
+	return callTransfer.Send(ctx, s.n.peers, leader, call)
 }
 
 func (s brokerDeps) ClientAge(ctx context.Context, node record.NodeID, client string) (age time.Duration, err error) {
-	err = s.n.call(ctx, node, opClient, client, &age)
-	return age, err
+	return callClient.Send(ctx, s.n.peers, node, client)
 }
 
 func (s brokerDeps) SwapForwarded(ctx context.Context, at record.NodeID, call serve.ForwardedSwap) (serve.Forwarded, error) {
-	var a serve.Forwarded
-	return a, s.n.call(ctx, at, opForward, call, &a)
+	return callForward.Send(ctx, s.n.peers, at, call)
 }
 
 func (s brokerDeps) AskProofs(ctx context.Context, node record.NodeID) (p trust.Proofs, err error) {
-	err = s.n.call(ctx, node, opProofs, struct{}{}, &p)
-	return p, err
+	return callProofs.Send(ctx, s.n.peers, node, struct{}{})
 }
 
 func (s brokerDeps) AskKeys(ctx context.Context, node record.NodeID, call trust.KeysCall) (cert metadata.RevokedCertificate, err error) {
-	err = s.n.call(ctx, node, opKeys, call, &cert)
-	return cert, err
+	return callKeys.Send(ctx, s.n.peers, node, call)
 }

@@ -2,14 +2,76 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"edged/internal/rpc"
+	"edged/internal/split"
+	"edged/internal/upgrade"
+	"edged/metadata"
+	"edged/node/serve"
+	"edged/node/trust"
 	"edged/record"
+	"edged/transport/wire"
+)
+
+// The calls about membership and diagnosis, and those of public packages, which cannot export handlers.
+const (
+	callInfo     = rpc.Call[rpc.Raw, infoAnswer](rpc.Info) // the request is empty
+	callForm     = rpc.Call[rpc.Raw, rpc.Raw](rpc.Form)    // a metadata.Message each way
+	callJoin     = rpc.Call[metadata.NodeInfo, joinAnswer](rpc.Join)
+	callFeature  = rpc.Call[record.Feature, rpc.Nothing](rpc.Feature)
+	callDescribe = rpc.Call[rpc.Nothing, wire.NodeDescription](rpc.Describe)
+	callEvents   = rpc.Call[wire.EventsRequest, []wire.NodeEvent](rpc.Events)
+	callNetwork  = rpc.Call[networkCall, []wire.Reach](rpc.Network)
+	callTransfer = rpc.Call[serve.Transfer, serve.Transferred](rpc.Transfer)
+	callForward  = rpc.Call[serve.ForwardedSwap, serve.Forwarded](rpc.Forward)
+	callClient   = rpc.Call[string, time.Duration](rpc.Client) // the age of a Kafka client
+	callProofs   = rpc.Call[rpc.Nothing, trust.Proofs](rpc.Proofs)
+	callKeys     = rpc.Call[trust.KeysCall, metadata.RevokedCertificate](rpc.Keys)
 )
 
 // callTable lists the calls of other nodes that this node answers. All parts must exist.
 func (n *Node) callTable() rpc.Table {
-	return rpc.NewTable()
+	return rpc.NewTable(
+		n.ownCalls(),
+		n.resync.Calls(),
+		n.retention.Calls(n.catchUp.segmentFetched),
+		n.losses.Calls(),
+		queueCalls(n.ports.mqttQueues.Load),
+	)
+}
+
+// ownCalls answers the calls that this package declares.
+func (n *Node) ownCalls() []rpc.Handler {
+	return []rpc.Handler{
+		callInfo.Report(func(rpc.Raw) infoAnswer {
+			return infoAnswer{Expect: n.cfg.BootstrapExpect, Now: n.opts.Wall().UnixMilli()}
+		}),
+		callForm.HandleFrom(n.handleForm),
+		callJoin.HandleFrom(n.handleJoin),
+		callPropose.HandleFrom(n.handlePropose),
+		callAwaited.Report(n.forwarded.Has),
+		callFeature.Handle(n.handlePrepareFeature),
+		callUpgrade.Report(func(rpc.Nothing) upgrade.Progress { return n.upgrade.Progress() }),
+		callSplit.Handle(func(_ context.Context, m split.Message) (split.Message, error) { return n.split.Receive(m) }),
+
+		callDescribe.Report(func(rpc.Nothing) wire.NodeDescription { return n.describeSelf() }),
+		callEvents.Handle(func(ctx context.Context, req wire.EventsRequest) ([]wire.NodeEvent, error) {
+			return n.awaitEvents(ctx, req), nil
+		}),
+		callNetwork.Handle(n.handleNetwork),
+		callLosses.Report(n.ownLosses),
+
+		callTransfer.Handle(n.serve.Transfer),
+		callForward.Handle(n.serve.SwapForwardedHere),
+		callCoordinate.Handle(n.serve.CoordinateHere),
+		callTransact.Handle(func(ctx context.Context, step serve.PartitionStep) (any, error) {
+			return nil, n.serve.TransactHere(ctx, step)
+		}),
+		callClient.Report(func(client string) time.Duration { return n.ports.kafkaServer.ClientAge(client) }),
+		callProofs.Report(func(rpc.Nothing) trust.Proofs { return n.ports.trust.Proofs() }),
+		callKeys.Handle(n.ports.trust.AnswerKeys),
+	}
 }
 
 // Call implements rpc.Peers, also for parts that are made before the peer transport.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"edged/record"
-	"edged/transport/peer"
 	"edged/transport/wire"
 )
 
@@ -19,8 +18,7 @@ func (b nativeBroker) Events(ctx context.Context, req wire.EventsRequest) ([]wir
 	if n.view.Picture().Node(req.Node) == nil {
 		return nil, fmt.Errorf("node %d: %w", req.Node, record.ErrUnknownNode)
 	}
-	var out []wire.NodeEvent
-	return out, n.call(ctx, req.Node, opEvents, req, &out)
+	return callEvents.Send(ctx, n.peers, req.Node, req)
 }
 
 // maxEventWait bounds the wait for new events: a call between nodes takes a minute at most.
@@ -49,14 +47,6 @@ func (n *Node) awaitEvents(ctx context.Context, req wire.EventsRequest) []wire.N
 			over = true
 		}
 	}
-}
-
-func (n *Node) handleEvents(ctx context.Context, _ peer.Identity, body []byte) ([]wire.NodeEvent, error) {
-	var req wire.EventsRequest
-	if err := decodeBody(body, &req); err != nil {
-		return nil, err
-	}
-	return n.awaitEvents(ctx, req), nil
 }
 
 // warnEvent adds an event and logs it as a warning. infoEvent logs it as information.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"edged/internal/rpc"
 	"edged/internal/upgrade"
 	"edged/metadata"
 	"edged/node/board"
@@ -196,7 +197,7 @@ func (n *Node) prepareFeature(ctx context.Context, p *metadata.Picture, f record
 			if node.ID == n.ident.Get().Node {
 				errs[i] = n.saveFeatures(f)
 			} else {
-				errs[i] = n.call(ctx, node.ID, opFeature, f, &struct{}{})
+				_, errs[i] = callFeature.Send(ctx, n.peers, node.ID, f)
 				away := errors.Is(errs[i], peer.ErrNotConnected) || errors.Is(errs[i], peer.ErrConnectionLost)
 				if away && urgentFeatures.Has(f) {
 					errs[i] = nil
@@ -213,16 +214,12 @@ func (n *Node) prepareFeature(ctx context.Context, p *metadata.Picture, f record
 	return nodes, nil
 }
 
-func (n *Node) handlePrepareFeature(body []byte) (struct{}, error) {
-	var f record.Feature
-	err := decodeBody(body, &f)
-	if err == nil {
-		err = record.SetOf(n.features()).Check([]record.Feature{f})
-	}
+func (n *Node) handlePrepareFeature(_ context.Context, f record.Feature) (rpc.Nothing, error) {
+	err := record.SetOf(n.features()).Check([]record.Feature{f})
 	if err == nil {
 		err = n.saveFeatures(f)
 	}
-	return struct{}{}, err
+	return rpc.Nothing{}, err
 }
 
 // saveFeatures records in the identity file that features may be in use, so that software without them refuses the data

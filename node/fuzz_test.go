@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"edged/internal/retention"
+	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/node/serve"
 	"edged/record"
@@ -22,27 +23,27 @@ func FuzzDecodeBody(f *testing.F) {
 		infoAnswer{Expect: 3}, joinAnswer{Voters: []record.NodeID{1, 2, 3}}, retention.TrimRequest{Group: 4, Keep: 9},
 		metadata.NodeInfo{ID: 7, Name: "n7", NativeAddr: "10.0.0.7:7400"}, wire.NodeDescription{Problems: []string{"disk"}},
 	} {
-		b, err := encodeCall(opJoin, full)
+		b, err := rpc.Encode(full)
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(b[1:])
+		f.Add(b)
 	}
 	f.Add([]byte{0xdd, 0xff, 0xff, 0xff, 0xff}) // an array that claims to be very long
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for i, into := range bodies() {
-			if decodeBody(b, into) != nil {
+			if rpc.Decode(b, into) != nil {
 				continue
 			}
-			once, err := encodeCall(opJoin, into)
+			once, err := rpc.Encode(into)
 			if err != nil {
 				t.Fatalf("%T: %v", into, err)
 			}
 			again := bodies()[i]
-			if err := decodeBody(once[1:], again); err != nil {
+			if err := rpc.Decode(once, again); err != nil {
 				t.Fatalf("%T: %x is not taken again: %v", into, once, err)
 			}
-			twice, err := encodeCall(opJoin, again)
+			twice, err := rpc.Encode(again)
 			if err != nil || !bytes.Equal(once, twice) {
 				t.Fatalf("%T: %x is %x when written again, %v", into, once, twice, err)
 			}
@@ -53,7 +54,7 @@ func FuzzDecodeBody(f *testing.F) {
 // A list that claims to be very long costs nothing.
 func TestDecodeBody_claimedLengthCostsNothing(t *testing.T) {
 	var list []wire.NodeEvent
-	if decodeBody([]byte{0xdd, 0xff, 0xff, 0xff, 0xff}, &list) == nil || cap(list) > 0 {
+	if rpc.Decode([]byte{0xdd, 0xff, 0xff, 0xff, 0xff}, &list) == nil || cap(list) > 0 {
 		t.Errorf("room for %d was made", cap(list))
 	}
 }

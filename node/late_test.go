@@ -25,7 +25,7 @@ func TestLateProposal_isRefusedOnceItsSenderHasGivenUp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = from.peers.Call(t.Context(), from.view.MetadataLeader(), append([]byte{opPropose}, data...))
+	_, err = callPropose.Send(t.Context(), from.peers, from.view.MetadataLeader(), data)
 	if !errors.Is(err, record.ErrTimeout) {
 		t.Errorf("a late copy of the proposal ends with %v", err)
 	}

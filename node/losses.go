@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"edged/internal/loss"
+	"edged/internal/rpc"
 	"edged/internal/unread"
 	"edged/metadata"
 	"edged/partition"
@@ -24,7 +25,7 @@ func (n *Node) openLosses() {
 		Write: func(content []byte) error { return n.dataDir().Replace(lossesFile, content) },
 		Event: unreadDeps{n}.Event,
 	}))
-	n.losses = &unread.Counter{Node: unreadDeps{n}, View: n.view, Store: n.store, Ledger: n.progress.Losses()}
+	n.losses = &unread.Counter{Node: unreadDeps{n}, Peers: peerHandler{n}, View: n.view, Store: n.store, Ledger: n.progress.Losses()}
 }
 
 // unreadDeps implements unread.Node.
@@ -32,10 +33,6 @@ type unreadDeps struct{ n *Node }
 
 func (d unreadDeps) Groups() unread.Groups { return d.n.serve.KafkaGroups().(unread.Groups) }
 func (d unreadDeps) Event(text string)     { d.n.warnEvent(eventLoss, text) }
-
-func (d unreadDeps) Call(ctx context.Context, to record.NodeID, op byte, body, into any) error {
-	return d.n.call(ctx, to, op, body, into)
-}
 
 func (d brokerDeps) MoveLogStart(ctx context.Context, r *partition.LogStartRequest, cause string) {
 	d.n.losses.MoveLogStart(ctx, r, cause)
@@ -45,26 +42,8 @@ func (d brokerDeps) DeleteTopic(ctx context.Context, t *metadata.Topic, remove f
 	return d.n.losses.DeleteTopic(ctx, t, func() error { return d.n.ports.mqttQueues.Load().deleteTopic(ctx, t, remove) })
 }
 
-const opLosses byte = 82 // whether to clear them -> []loss.Entry; older software refuses it
-
-// lossCall serves the calls of other nodes about losses.
-func (n *Node) lossCall(ctx context.Context, op byte, body []byte) (any, error) {
-	if op == opLosses {
-		var end bool
-		if err := decodeBody(body, &end); err != nil {
-			return nil, err
-		}
-		return n.ownLosses(end), nil
-	}
-	var g record.GroupID
-	if err := decodeBody(body, &g); err != nil {
-		return nil, err
-	}
-	if op == unread.OpTally {
-		return n.losses.HandleTally(ctx, g)
-	}
-	return n.losses.HandleCommits(g)
-}
+// callLosses lists a node's losses, and clears them if the request is true.
+const callLosses = rpc.Call[bool, []loss.Entry](rpc.Losses)
 
 func (n *Node) ownLosses(end bool) []loss.Entry {
 	if !end {
@@ -79,10 +58,11 @@ func (n *Node) allLosses(end bool) func(context.Context, struct{}) (loss.Listing
 		all := loss.Listing{Losses: []loss.Entry{}}
 		for _, node := range n.view.Picture().NodesSorted() {
 			var entries []loss.Entry
+			var err error
 			call, cancel := context.WithTimeout(ctx, callTimeout)
 			if node.ID == n.view.Self() {
 				entries = n.ownLosses(end)
-			} else if err := n.call(call, node.ID, opLosses, end, &entries); err != nil && !errors.Is(err, record.ErrUnsupported) {
+			} else if entries, err = callLosses.Send(call, n.peers, node.ID, end); err != nil && !errors.Is(err, record.ErrUnsupported) {
 				all.Unanswered = append(all.Unanswered, node.Name)
 			}
 			cancel()

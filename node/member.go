@@ -45,7 +45,7 @@ func (j joinDeps) AskInfo(ctx context.Context, m gossip.Member) (peer.Identity, 
 }
 
 func (j joinDeps) AskForm(ctx context.Context, m gossip.Member, msg metadata.Message) (peer.Identity, metadata.Message, error) {
-	id, b, err := j.n.peers.CallAddr(ctx, nativeAddr(m), append([]byte{opForm}, msg.Encode()...))
+	id, b, err := callForm.SendAddr(ctx, j.n.peers, nativeAddr(m), msg.Encode())
 	if err != nil {
 		return id, metadata.Message{}, err
 	}
@@ -58,14 +58,7 @@ func (j joinDeps) AskIn(ctx context.Context, m gossip.Member) (record.ClusterID,
 	if err := j.n.mayJoinThrough(ctx, m); err != nil {
 		return w.Cluster, nil, err
 	}
-	call, err := encodeCall(opJoin, j.n.info())
-	if err != nil {
-		return w.Cluster, nil, err
-	}
-	_, b, err := j.n.peers.CallAddr(ctx, nativeAddr(m), call)
-	if err == nil {
-		err = decodeBody(b, &w)
-	}
+	_, w, err := callJoin.SendAddr(ctx, j.n.peers, nativeAddr(m), j.n.info())
 	if err == nil {
 		err = j.n.upgrade.Joined()
 	}

@@ -10,6 +10,7 @@ import (
 	"edged/internal/feature"
 	"edged/internal/loss"
 	"edged/internal/queue"
+	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/mqtt"
 	"edged/record"
@@ -17,8 +18,8 @@ import (
 
 // Older software refuses these calls.
 const (
-	opQueueSave   byte = 85 // queue.Request -> record.Offset
-	opQueueSurvey byte = 86 // queue.Request -> queueReport
+	callQueueSave   = rpc.Call[queue.Request, record.Offset](rpc.QueueSave)
+	callQueueSurvey = rpc.Call[queue.Request, queueReport](rpc.QueueSurvey)
 )
 
 // mqttQueues connects package queue with the cluster.
@@ -73,23 +74,26 @@ func (q *mqttQueues) save(ctx context.Context, req queue.Request) (saved record.
 	case q.n.view.Self():
 		return q.keeper.Save(ctx, req)
 	default:
-		err = q.n.call(ctx, leader, opQueueSave, req, &saved)
-		return saved, err
+		return callQueueSave.Send(ctx, q.n.peers, leader, req)
 	}
 }
 
-// answer serves a call of another node. q is nil while the node starts.
-func (q *mqttQueues) answer(ctx context.Context, op byte, body []byte) (any, error) {
-	var req queue.Request
-	switch err := decodeBody(body, &req); {
-	case err != nil:
-		return nil, err
-	case q == nil:
-		return nil, record.ErrNotReady
-	case op == opQueueSave:
-		return q.keeper.Save(ctx, req)
+// queueCalls answers other nodes, once the MQTT server runs.
+func queueCalls(load func() *mqttQueues) []rpc.Handler {
+	return []rpc.Handler{
+		callQueueSave.Handle(func(ctx context.Context, req queue.Request) (record.Offset, error) {
+			if q := load(); q != nil {
+				return q.keeper.Save(ctx, req)
+			}
+			return 0, record.ErrNotReady
+		}),
+		callQueueSurvey.Handle(func(_ context.Context, req queue.Request) (queueReport, error) {
+			if q := load(); q != nil {
+				return q.report(req), nil
+			}
+			return queueReport{}, record.ErrNotReady
+		}),
 	}
-	return q.report(req), nil
 }
 
 func (q *mqttQueues) report(req queue.Request) queueReport {
@@ -120,9 +124,8 @@ func (q *mqttQueues) survey(ctx context.Context, req queue.Request) (queue.Surve
 		if id == n.view.Self() {
 			continue
 		}
-		var r queueReport
 		call, cancel := context.WithTimeout(ctx, callTimeout)
-		err := n.call(call, id, opQueueSurvey, req, &r)
+		r, err := callQueueSurvey.Send(call, n.peers, id, req)
 		if cancel(); err != nil && !errors.Is(err, record.ErrUnsupported) {
 			return s, fmt.Errorf("%s did not list its MQTT clients: %w", n.view.NodeText(id), err)
 		}

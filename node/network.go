@@ -40,18 +40,13 @@ func (b nativeBroker) Network(ctx context.Context, req wire.NetworkRequest) ([]w
 	if n.view.Picture().Node(req.Node) == nil {
 		return nil, fmt.Errorf("node %d: %w", req.Node, record.ErrUnknownNode)
 	}
-	var out []wire.Reach
-	return out, n.call(ctx, req.Node, opNetwork, networkCall{req.Upstream}, &out)
+	return callNetwork.Send(ctx, n.peers, req.Node, networkCall{req.Upstream})
 }
 
 // networkCall asks another node for what it finds. Older nodes do not read it.
 type networkCall struct{ Upstream bool }
 
-func (n *Node) handleNetwork(ctx context.Context, body []byte) ([]wire.Reach, error) {
-	var call networkCall
-	if err := decodeBody(body, &call); err != nil {
-		return nil, err
-	}
+func (n *Node) handleNetwork(ctx context.Context, call networkCall) ([]wire.Reach, error) {
 	if call.Upstream {
 		return n.probeUpstreams(ctx), nil
 	}

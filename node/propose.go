@@ -7,13 +7,17 @@ import (
 	"time"
 
 	"edged/internal/late"
+	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
 	"edged/transport/peer"
 )
 
-const opAwaited byte = 66 // late.Digest -> bool; older software refuses it
+const (
+	callPropose = rpc.Call[rpc.Raw, proposeAnswer](rpc.Propose) // a metadata command
+	callAwaited = rpc.Call[late.Digest, bool](rpc.Awaited)      // older software refuses it
+)
 
 // proposeRetry is the pause before a proposal is tried again while the metadata has no leader.
 const proposeRetry = 50 * time.Millisecond
@@ -109,21 +113,19 @@ func (n *Node) proposeRemote(ctx context.Context, leader record.NodeID, data []b
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	defer n.forwarded.Add(data)()
-	b, err := n.peers.Call(ctx, leader, append([]byte{opPropose}, data...))
+	a, err := callPropose.Send(ctx, n.peers, leader, data)
 	if err != nil {
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = record.ErrTimeout
 		}
 		return ids, err
 	}
-	var a proposeAnswer
-	err = decodeBody(b, &a)
-	return metadata.ProducerIDBlock{First: a.First, Count: a.Count}, err
+	return metadata.ProducerIDBlock{First: a.First, Count: a.Count}, nil
 }
 
 // handlePropose proposes a command for another node. It does not pass the command on: if the leader has changed, the
 // other node learns that too.
-func (n *Node) handlePropose(ctx context.Context, from peer.Identity, data []byte) (proposeAnswer, error) {
+func (n *Node) handlePropose(ctx context.Context, from peer.Identity, data rpc.Raw) (proposeAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if err := n.confirmAwaited(ctx, from.Node, data); err != nil {
@@ -136,15 +138,8 @@ func (n *Node) handlePropose(ctx context.Context, from peer.Identity, data []byt
 // confirmAwaited asks a node whether it still waits for a proposal. One that a link or a freeze has held back beyond its
 // timeout could undo a newer change.
 func (n *Node) confirmAwaited(ctx context.Context, from record.NodeID, data []byte) error {
-	var awaited bool
-	if err := n.call(ctx, from, opAwaited, late.DigestOf(data), &awaited); awaited || errors.Is(err, record.ErrUnsupported) {
+	if awaited, err := callAwaited.Send(ctx, n.peers, from, late.DigestOf(data)); awaited || errors.Is(err, record.ErrUnsupported) {
 		return nil
 	}
 	return fmt.Errorf("%s has not confirmed its proposal: %w", n.view.NodeText(from), record.ErrTimeout)
-}
-
-func (n *Node) handleAwaited(body []byte) (bool, error) {
-	var proposal late.Digest
-	err := decodeBody(body, &proposal)
-	return n.forwarded.Has(proposal), err
 }

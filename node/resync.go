@@ -34,7 +34,7 @@ func (n *Node) greet() {
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, addr := range (resyncDeps{n}).Heard() {
-		wg.Go(func() { _, _ = resyncDeps{n}.CallAddr(ctx, addr, []byte{opInfo}) }) // it acts on refusals
+		wg.Go(func() { _, _, _ = callInfo.SendAddr(ctx, resyncDeps{n}, addr, nil) }) // it acts on refusals
 	}
 	wg.Wait()
 }
@@ -86,15 +86,14 @@ func (d resyncDeps) Restart() {
 	d.n.cancel()
 }
 
-func (d resyncDeps) Call(ctx context.Context, to record.NodeID, request []byte) error {
+func (d resyncDeps) Call(ctx context.Context, to record.NodeID, request []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	_, err := d.n.peers.Call(ctx, to, request)
-	return err
+	return d.n.peers.Call(ctx, to, request)
 }
 
-func (d resyncDeps) CallAddr(ctx context.Context, addr string, request []byte) ([]byte, error) {
-	_, answer, err := d.n.peers.CallAddr(ctx, addr, request)
+func (d resyncDeps) CallAddr(ctx context.Context, addr string, request []byte) (peer.Identity, []byte, error) {
+	from, answer, err := d.n.peers.CallAddr(ctx, addr, request)
 	if errors.As(err, new(*peer.RemoteRefusal)) {
 		by := record.NoNode
 		for id, at := range d.Heard() {
@@ -104,7 +103,7 @@ func (d resyncDeps) CallAddr(ctx context.Context, addr string, request []byte) (
 		}
 		peerHandler(d).PeerRefused(by, addr, err)
 	}
-	return answer, err
+	return from, answer, err
 }
 
 func (d resyncDeps) Heard() map[record.NodeID]string {

@@ -7,16 +7,12 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"time"
 
 	"edged/gossip"
-	"edged/internal/resync"
+	"edged/internal/rpc"
 	"edged/internal/split"
-	"edged/internal/unread"
 	"edged/metadata"
 	"edged/node/board"
-	"edged/node/serve"
-	"edged/node/trust"
 	"edged/partition"
 	"edged/record"
 	"edged/transport/peer"
@@ -26,29 +22,12 @@ import (
 )
 
 // callTimeout bounds most calls to another node.
-const callTimeout = 2 * time.Second
+const callTimeout = rpc.Timeout
 
 // Calls between nodes, by the first byte. Bodies are msgpack. The peer transport bounds their size.
 const (
-	opInfo      byte = 1  // -> infoAnswer
-	opForm      byte = 2  // a formation message -> a formation message
-	opJoin      byte = 3  // metadata.NodeInfo -> welcome
-	opPropose   byte = 4  // a metadata command -> proposeAnswer
-	opTransfer  byte = 5  // serve.Transfer -> serve.Transferred
-	opDescribe  byte = 6  // nothing -> wire.NodeDescription
-	opTrim      byte = 7  // retention.TrimRequest -> nothing
-	opEvents    byte = 8  // wire.EventsRequest -> []wire.NodeEvent
-	opNetwork   byte = 9  // networkCall -> []wire.Reach
-	opReadmit   byte = 10 // nothing -> readmission
-	opLagging   byte = 11 // lagCall -> nothing
-	opFeature   byte = 12 // record.Feature -> nothing
-	opClient    byte = 13 // a Kafka client -> time.Duration
-	opForward   byte = 14 // serve.ForwardedSwap -> serve.Forwarded; of record.UpstreamTopics
-	opSegment   byte = 15 // retention.SegmentRequest -> retention.SegmentPart; of record.CompactedTopics
-	opProofs    byte = 16 // nothing -> trust.Proofs; of record.Users
-	opCompacted byte = 17 // record.GroupID -> retention.CompactionProgress; of record.CompactedTopics
-	opKeys      byte = 20 // trust.KeysCall -> metadata.RevokedCertificate; of record.Revocations
-	opShortage  byte = 24 // retention.Shortage -> retention.Relief; older software refuses it
+	opReadmit byte = 10 // nothing -> readmission
+	opLagging byte = 11 // lagCall -> nothing
 )
 
 // infoAnswer is what a node reports beside its identity.
@@ -152,48 +131,12 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 	var answer any
 	var err error
 	switch op {
-	case opInfo:
-		answer = infoAnswer{Expect: h.n.cfg.BootstrapExpect, Now: h.n.opts.Wall().UnixMilli()}
-	case opForm:
-		return h.n.handleForm(from, body)
-	case resync.OpShow, resync.OpReport, resync.OpTakeover:
-		return h.n.resync.Answer(from.Node, op, body)
-	case opJoin:
-		answer, err = h.n.handleJoin(ctx, from, body)
-	case opPropose:
-		answer, err = h.n.handlePropose(ctx, from, body)
-	case opAwaited:
-		answer, err = h.n.handleAwaited(body)
-	case opTransfer:
-		var call serve.Transfer
-		if err = decodeBody(body, &call); err == nil {
-			answer, err = h.n.serve.Transfer(ctx, call)
-		}
-	case opDescribe:
-		answer, err = h.n.describeSelf(), nil
-	case opNetwork:
-		answer, err = h.n.handleNetwork(ctx, body)
-	case opEvents:
-		answer, err = h.n.handleEvents(ctx, from, body)
 	case opReadmit:
 		answer, err = h.n.readmit(from)
 	case opStandAside:
 		answer, err = h.n.handleStandAside(from, body)
 	case opLagging:
 		answer, err = h.n.handleLagReport(from, body)
-	case opTrim, opShortage, opSegment, opCompacted, opRetentionSurvey:
-		answer, err = h.n.retentionCall(from.Node, op, body)
-	case opQueueSave, opQueueSurvey:
-		answer, err = h.n.ports.mqttQueues.Load().answer(ctx, op, body)
-	case opForward:
-		var call serve.ForwardedSwap
-		if err = decodeBody(body, &call); err == nil {
-			answer, err = h.n.serve.SwapForwardedHere(ctx, call)
-		}
-	case opCoordinate:
-		answer, err = h.n.handleCoordinate(ctx, body)
-	case opTransact:
-		err = h.n.handleStep(ctx, body)
 	case opReload:
 		err = h.n.handleReload(body)
 	case opBridge:
@@ -202,28 +145,8 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer, err = h.n.handleReplicas(body)
 	case opMeasure:
 		answer, err = h.n.handleMeasure(ctx, body)
-	case opSplit:
-		answer, err = h.n.handleSplit(body)
 	case opSalvage:
 		answer, err = h.n.handleSalvage(body)
-	case opLosses, unread.OpCommits, unread.OpTally:
-		answer, err = h.n.lossCall(ctx, op, body)
-	case opProofs:
-		answer = h.n.ports.trust.Proofs()
-	case opUpgrade:
-		answer = h.n.upgrade.Progress()
-	case opFeature:
-		answer, err = h.n.handlePrepareFeature(body)
-	case opKeys:
-		var call trust.KeysCall
-		if err = decodeBody(body, &call); err == nil {
-			answer, err = h.n.ports.trust.AnswerKeys(ctx, call)
-		}
-	case opClient:
-		var client string
-		if err = decodeBody(body, &client); err == nil {
-			answer = h.n.ports.kafkaServer.ClientAge(client)
-		}
 	default:
 		return h.n.calls.Answer(ctx, from, payload)
 	}
@@ -234,7 +157,7 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 }
 
 // handleForm answers a message of a node that forms a cluster. These messages have an encoding of their own.
-func (n *Node) handleForm(from peer.Identity, body []byte) ([]byte, error) {
+func (n *Node) handleForm(_ context.Context, from peer.Identity, body rpc.Raw) (rpc.Raw, error) {
 	m, err := metadata.DecodeMessage(body)
 	if err != nil {
 		return nil, err
@@ -246,11 +169,7 @@ func (n *Node) handleForm(from peer.Identity, body []byte) ([]byte, error) {
 }
 
 // handleJoin registers a node that wants to join. Any member may do it; the leader of the metadata decides.
-func (n *Node) handleJoin(ctx context.Context, from peer.Identity, body []byte) (joinAnswer, error) {
-	var info metadata.NodeInfo
-	if err := decodeBody(body, &info); err != nil {
-		return joinAnswer{}, err
-	}
+func (n *Node) handleJoin(ctx context.Context, from peer.Identity, info metadata.NodeInfo) (joinAnswer, error) {
 	c := n.member.cluster.Load()
 	p := n.view.Picture()
 	if c == nil || p.ClusterID().IsZero() {
@@ -276,12 +195,7 @@ func (n *Node) handleJoin(ctx context.Context, from peer.Identity, body []byte) 
 }
 
 func (n *Node) askInfo(ctx context.Context, addr string) (peer.Identity, infoAnswer, error) {
-	var a infoAnswer
-	id, b, err := n.peers.CallAddr(ctx, addr, []byte{opInfo})
-	if err == nil {
-		err = decodeBody(b, &a)
-	}
-	return id, a, err
+	return callInfo.SendAddr(ctx, n.peers, addr, nil)
 }
 
 // call sends a call to a connected node and decodes the answer.
@@ -303,6 +217,5 @@ func nativeAddr(m gossip.Member) string {
 
 // describeNode asks another node to describe itself.
 func (n *Node) describeNode(ctx context.Context, id record.NodeID) (wire.NodeDescription, error) {
-	var d wire.NodeDescription
-	return d, n.call(ctx, id, opDescribe, struct{}{}, &d)
+	return callDescribe.Send(ctx, n.peers, id, struct{}{})
 }

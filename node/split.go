@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/rpc"
 	"edged/internal/split"
 	"edged/metadata"
 	"edged/node/board"
@@ -14,8 +15,8 @@ import (
 	"edged/transport/peer"
 )
 
-// opSplit compares two halves: split.Message -> split.Message. Older software refuses it.
-const opSplit byte = 62
+// callSplit compares two halves. Older software refuses it.
+const callSplit = rpc.Call[split.Message, split.Message](rpc.Split)
 
 // haltDelay lets a node answer the call that stops it. It refuses writes meanwhile.
 const haltDelay = 100 * time.Millisecond
@@ -41,14 +42,6 @@ func (n *Node) onRefusal(by split.Member, err error) {
 	case errors.Is(err, peer.ErrOtherCluster):
 		n.split.Suspect(by.Addr)
 	}
-}
-
-func (n *Node) handleSplit(body []byte) (any, error) {
-	var m split.Message
-	if err := decodeBody(body, &m); err != nil {
-		return nil, err
-	}
-	return n.split.Receive(m)
 }
 
 // splitOf returns the split of a recovery, without the ends of its logs.
@@ -116,16 +109,9 @@ func (d splitDeps) Heard() (peers []split.Peer) {
 // authenticated like any between nodes. The call depends on no feature, so it claims all.
 func (d splitDeps) Call(ctx context.Context, addr string, m split.Message) (answer split.Message, err error) {
 	n := d.n
-	call, err := encodeCall(opSplit, m)
-	if err != nil {
-		return answer, err
-	}
 	id := peer.Identity{ClusterName: n.cfg.Cluster, Node: record.NewNodeID(), Boot: n.boot, Features: ^record.FeatureSet(0)}
 	t := peer.New(peer.Config{Identity: func() peer.Identity { return id }, Handler: struct{ peer.Handler }{peerHandler{n}}, // without a history
 		Dial: n.ports.trust.DialNode, Logger: n.log})
-	_, b, err := t.CallAddr(ctx, addr, call)
-	if err = errors.Join(err, t.Close()); err == nil {
-		err = decodeBody(b, &answer)
-	}
-	return answer, err
+	_, answer, err = callSplit.SendAddr(ctx, t, addr, m)
+	return answer, errors.Join(err, t.Close())
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"edged/internal/progress"
+	"edged/internal/rpc"
 	"edged/partition"
 	"fmt"
 
@@ -12,34 +13,17 @@ import (
 
 // Calls of record.Transactions.
 const (
-	opTransact   byte = 50 // serve.PartitionStep -> nothing
-	opCoordinate byte = 51 // serve.CoordinatorCall -> serve.CoordinatorAnswer
+	callTransact   = rpc.Call[serve.PartitionStep, any](rpc.Transact) // the response is nil
+	callCoordinate = rpc.Call[serve.CoordinatorCall, serve.CoordinatorAnswer](rpc.Coordinate)
 )
 
 func (n *Node) callCoordinator(ctx context.Context, to record.NodeID, call serve.CoordinatorCall) (a serve.CoordinatorAnswer, err error) {
-	err = n.call(ctx, to, opCoordinate, call, &a)
-	return a, err
-}
-
-func (n *Node) handleCoordinate(ctx context.Context, body []byte) (serve.CoordinatorAnswer, error) {
-	var call serve.CoordinatorCall
-	if err := decodeBody(body, &call); err != nil {
-		return serve.CoordinatorAnswer{}, err
-	}
-	return n.serve.CoordinateHere(ctx, call)
+	return callCoordinate.Send(ctx, n.peers, to, call)
 }
 
 func (n *Node) sendStep(ctx context.Context, leader record.NodeID, step serve.PartitionStep) error {
-	var nothing any
-	return n.call(ctx, leader, opTransact, step, &nothing)
-}
-
-func (n *Node) handleStep(ctx context.Context, body []byte) error {
-	var step serve.PartitionStep
-	if err := decodeBody(body, &step); err != nil {
-		return err
-	}
-	return n.serve.TransactHere(ctx, step)
+	_, err := callTransact.Send(ctx, n.peers, leader, step)
+	return err
 }
 
 // checkTransactions reports the open transactions that hold up readers, and has forgotten ones ended.

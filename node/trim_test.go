@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"edged/internal/retention"
+	"edged/internal/rpc"
 	"edged/record"
+	"edged/transport/peer"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -92,7 +94,7 @@ func TestTrim_leadersMakeRoomForASmallDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := nodes[0].retentionCall(record.NoNode, opTrim, body); !errors.Is(err, record.ErrRefused) {
+	if _, err := nodes[0].calls.Answer(t.Context(), peer.Identity{}, append([]byte{byte(rpc.Trim)}, body...)); !errors.Is(err, record.ErrRefused) {
 		t.Errorf("trimming the metadata: %v", err)
 	}
 }

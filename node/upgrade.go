@@ -5,13 +5,14 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/rpc"
 	"edged/internal/setting"
 	"edged/internal/upgrade"
 	"edged/metadata"
 	"edged/record"
 )
 
-const opUpgrade byte = 75 // nothing -> upgrade.Progress; older software refuses it
+const callUpgrade = rpc.Call[rpc.Nothing, upgrade.Progress](rpc.Upgrade) // older software refuses it
 
 // upgradeFile has the checkpoint of package upgrade.
 const (
@@ -70,7 +71,8 @@ func (u upgradeDeps) Nodes(ctx context.Context) ([]upgrade.Node, error) {
 			nodes[i].State = upgrade.Older
 		default:
 			wg.Go(func() {
-				if n.call(ctx, node.ID, opUpgrade, struct{}{}, &nodes[i].Progress) != nil {
+				var err error
+				if nodes[i].Progress, err = callUpgrade.Send(ctx, n.peers, node.ID, rpc.Nothing{}); err != nil {
 					nodes[i].State = upgrade.Away
 				}
 			})

@@ -118,7 +118,7 @@ func (t *Tracker) reportPart(to record.NodeID, body []byte) ([]byte, error) {
 func (t *Tracker) fetchReport(ctx context.Context, addr string) (r report, err error) {
 	var whole []byte
 	for more := true; more && len(whole) < maxReportBytes; {
-		part, err := t.Node.CallAddr(ctx, addr, binary.BigEndian.AppendUint32([]byte{OpReport}, uint32(len(whole))))
+		_, part, err := callReport.SendAddr(ctx, t.Node, addr, binary.BigEndian.AppendUint32(nil, uint32(len(whole))))
 		if err != nil {
 			return r, err
 		}

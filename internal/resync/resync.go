@@ -197,7 +197,7 @@ func (t *Tracker) requestTakeover(ctx context.Context, p plan, addr string) erro
 		n := min(len(rest), rescuesPerCall)
 		body, err := json.Marshal(Takeover{p.takeover.Term, rest[:n]})
 		if err == nil {
-			_, err = t.Node.CallAddr(ctx, addr, append([]byte{OpTakeover}, body...))
+			_, _, err = callTakeover.SendAddr(ctx, t.Node, addr, body)
 		}
 		if rest = rest[n:]; err != nil || len(rest) == 0 {
 			return err

@@ -15,19 +15,21 @@ import (
 	"edged/internal/lineage"
 	"edged/internal/parts"
 	"edged/internal/progress"
+	"edged/internal/rpc"
 	"edged/node/cluster"
 	"edged/partition"
 	"edged/record"
 	"edged/storage"
+	"edged/transport/peer"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // Calls between nodes. Older software refuses them.
 const (
-	OpShow     byte = 70 // an encoded lineage.Table of the sender alone -> nothing
-	OpReport   byte = 71 // the position in the report, u32 -> a part of it; see report.go
-	OpTakeover byte = 72 // Takeover as JSON -> nothing
+	callShow     = rpc.Call[rpc.Raw, rpc.Raw](rpc.ShowHistory)  // an encoded lineage.Table of the sender alone -> nothing
+	callReport   = rpc.Call[rpc.Raw, rpc.Raw](rpc.ResyncReport) // the position in the report, u32 -> a part of it; see report.go
+	callTakeover = rpc.Call[rpc.Raw, rpc.Raw](rpc.Takeover)     // Takeover as JSON -> nothing
 )
 
 // showEvery is the least pause between two updates of the peers, for each four nodes. An idle node sends none.
@@ -38,9 +40,8 @@ var ErrRestart = errors.New("this node's disk lacks writes that other nodes have
 
 // Node is what a Tracker needs of the node that runs it.
 type Node interface {
-	// Call and CallAddr send a request to a connected node, and to the node at a native address.
-	Call(ctx context.Context, to record.NodeID, request []byte) error
-	CallAddr(ctx context.Context, addr string, request []byte) ([]byte, error)
+	rpc.Peers
+	rpc.Dialer
 	// Heard returns the native addresses of the live nodes that gossip knows.
 	Heard() map[record.NodeID]string
 	// Removed reports whether the cluster has removed a node.
@@ -256,18 +257,26 @@ func (t *Tracker) Connected() {
 	signal(t.changed)
 }
 
-// Answer serves one of this package's calls.
-func (t *Tracker) Answer(from record.NodeID, op byte, body []byte) ([]byte, error) {
-	switch op {
-	case OpReport:
-		return t.reportPart(from, body)
-	case OpTakeover:
-		var takeover Takeover
-		if err := json.Unmarshal(body, &takeover); err != nil {
-			return nil, fmt.Errorf("%w: %w", record.ErrInvalidRequest, err)
-		}
-		return nil, t.Node.Recover(takeover)
+// Calls answers the Trackers of other nodes.
+func (t *Tracker) Calls() []rpc.Handler {
+	return []rpc.Handler{
+		callShow.HandleFrom(t.handleShow),
+		callReport.HandleFrom(func(_ context.Context, from peer.Identity, body rpc.Raw) (rpc.Raw, error) {
+			return t.reportPart(from.Node, body)
+		}),
+		callTakeover.Handle(t.handleTakeover),
 	}
+}
+
+func (t *Tracker) handleTakeover(_ context.Context, body rpc.Raw) (rpc.Raw, error) {
+	var takeover Takeover
+	if err := json.Unmarshal(body, &takeover); err != nil {
+		return nil, fmt.Errorf("%w: %w", record.ErrInvalidRequest, err)
+	}
+	return nil, t.Node.Recover(takeover)
+}
+
+func (t *Tracker) handleShow(_ context.Context, from peer.Identity, body rpc.Raw) (rpc.Raw, error) {
 	shown, err := lineage.Decode(body)
 	if err != nil {
 		return nil, err
@@ -275,7 +284,7 @@ func (t *Tracker) Answer(from record.NodeID, op byte, body []byte) ([]byte, erro
 	p := t.View.Picture()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	newRun := t.mu.see(from, shown.Nodes[from], func(id record.NodeID) bool { return !p.Banned(id) })
+	newRun := t.mu.see(from.Node, shown.Nodes[from.Node], func(id record.NodeID) bool { return !p.Banned(id) })
 	t.mu.unsaved, t.mu.advanced = t.mu.unsaved || newRun, true
 	signal(t.changed)
 	return nil, nil
@@ -320,9 +329,9 @@ func (t *Tracker) show(ctx context.Context, calls *sync.WaitGroup) <-chan time.T
 		return nil
 	}
 	own.Nodes = map[record.NodeID]lineage.Lineage{own.From: own.Nodes[own.From]}
-	request := append([]byte{OpShow}, own.Encode(lineage.ShownRuns)...)
+	request := own.Encode(lineage.ShownRuns)
 	for id := range up {
-		calls.Go(func() { _ = t.Node.Call(ctx, id, request) }) // a new connection repeats it
+		calls.Go(func() { _, _ = callShow.Send(ctx, t.Node, id, request) }) // a new connection repeats it
 	}
 	return time.After(showEvery * time.Duration(1+len(up)/4))
 }

@@ -110,7 +110,7 @@ func (m *Manager) surveyAll(ctx context.Context, c keep.Change, timeout time.Dur
 			if to == m.view.Self() {
 				answers[i], err = m.HandleSurvey(c)
 			} else {
-				answers[i], err = m.peers.Survey(ctx, to, c)
+				answers[i], err = callSurvey.Send(ctx, m.peers, to, c)
 			}
 			if err != nil { // a preview counts its partitions as unknown
 				m.log.Debug("a node did not report its retention", "node", to, "err", err)

@@ -23,8 +23,8 @@ import (
 	"time"
 
 	"edged/internal/env"
-	"edged/internal/keep"
 	"edged/internal/progress"
+	"edged/internal/rpc"
 	"edged/internal/unread"
 	"edged/metadata"
 	"edged/node/board"
@@ -71,19 +71,10 @@ type Node interface {
 	Go(func())
 }
 
-// Peers calls the Manager of another node. Each method reaches the Handle method of the same name there.
-type Peers interface {
-	Trim(ctx context.Context, to record.NodeID, req TrimRequest) error
-	Shortage(ctx context.Context, to record.NodeID, report Shortage) (Relief, error)
-	Segment(ctx context.Context, to record.NodeID, req SegmentRequest) (SegmentPart, error)
-	Survey(ctx context.Context, to record.NodeID, c keep.Change) (Survey, error)
-	Progress(ctx context.Context, to record.NodeID, g record.GroupID) (CompactionProgress, error)
-}
-
 // Config holds what a Manager works with.
 type Config struct {
 	Node   Node
-	Peers  Peers
+	Peers  rpc.Peers
 	View   *cluster.View
 	Store  *storage.Store
 	Board  *board.Board // its Clock and Events must be set
@@ -102,7 +93,7 @@ type Config struct {
 type Manager struct {
 	ctx     context.Context // ends when the node stops
 	node    Node
-	peers   Peers
+	peers   rpc.Peers
 	view    *cluster.View
 	store   *storage.Store
 	board   *board.Board

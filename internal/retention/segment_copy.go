@@ -153,7 +153,7 @@ func (m *Manager) fetchRows(w partition.KeptWanted, from record.Offset) ([]stora
 func (m *Manager) fetchPart(from record.NodeID, call SegmentRequest) (SegmentPart, error) {
 	ctx, cancel := context.WithTimeout(m.ctx, partTimeout)
 	defer cancel()
-	return m.peers.Segment(ctx, from, call)
+	return callSegment.Send(ctx, m.peers, from, call)
 }
 
 // roomForSegment returns an error unless the disk has room for so many more bytes of a compacted segment.

@@ -133,7 +133,7 @@ func (m *Manager) shareShortage(own Shortage) {
 				return
 			}
 			var err error
-			if answers[i], err = m.peers.Shortage(ctx, to, own); err != nil {
+			if answers[i], err = callShortage.Send(ctx, m.peers, to, own); err != nil {
 				// The next report follows. A shortage that lasts is a stall: see SpaceBlocked and CompactionBlocked.
 				m.log.Debug("a report of missing disk space was not delivered", "node", to, "err", err)
 			}

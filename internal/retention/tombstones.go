@@ -118,7 +118,7 @@ func (c *compactor) compactedEverywhere(g record.GroupID) record.Offset {
 		if r.Node() == c.m.view.Self() {
 			continue
 		}
-		other, err := c.m.peers.Progress(ctx, r.Node(), g)
+		other, err := callProgress.Send(ctx, c.m.peers, r.Node(), g)
 		if err != nil {
 			return 0
 		}

@@ -104,7 +104,8 @@ func (m *Manager) askToTrim(leader record.NodeID, g record.GroupID, start record
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, callTimeout)
 	defer cancel()
-	return m.peers.Trim(ctx, leader, TrimRequest{g, start})
+	_, err := callTrim.Send(ctx, m.peers, leader, TrimRequest{g, start})
+	return err
 }
 
 // mayTrim reports whether a limit of the node may delete records of a group: not those of compacted topics, nor of the

@@ -80,6 +80,11 @@ func (c Call[Q, A]) Handle(serve func(context.Context, Q) (A, error)) Handler {
 	return c.HandleFrom(func(ctx context.Context, _ peer.Identity, req Q) (A, error) { return serve(ctx, req) })
 }
 
+// Report is Handle for an answer that neither waits nor fails.
+func (c Call[Q, A]) Report(answer func(Q) A) Handler {
+	return c.Handle(func(_ context.Context, req Q) (A, error) { return answer(req), nil })
+}
+
 // HandleFrom is Handle for an answer that depends on the caller.
 func (c Call[Q, A]) HandleFrom(serve func(ctx context.Context, from peer.Identity, req Q) (A, error)) Handler {
 	return Handler{Number(c), func(ctx context.Context, from peer.Identity, body []byte) ([]byte, error) {

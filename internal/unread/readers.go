@@ -108,7 +108,8 @@ func (c *Counter) ask(ctx context.Context, node record.NodeID, g record.GroupID)
 	}
 	call, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if err := c.Node.Call(call, node, OpCommits, g, &answers); err != nil && call.Err() != nil && ctx.Err() == nil {
+	answers, err := callCommits.Send(call, c.Peers, node, g)
+	if err != nil && call.Err() != nil && ctx.Err() == nil {
 		c.silent.Store(node, time.Now())
 	}
 	return answers

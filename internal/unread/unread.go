@@ -13,6 +13,7 @@ import (
 
 	"edged/consumergroup"
 	"edged/internal/loss"
+	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/node/cluster"
 	"edged/partition"
@@ -24,8 +25,8 @@ import (
 
 // Calls between nodes. Older software refuses them.
 const (
-	OpCommits byte = 80 // record.GroupID -> []Commits
-	OpTally   byte = 81 // record.GroupID -> Tally
+	callCommits = rpc.Call[record.GroupID, []Commits](rpc.Commits)
+	callTally   = rpc.Call[record.GroupID, Tally](rpc.Tally)
 )
 
 const (
@@ -46,8 +47,6 @@ type Groups interface {
 // Node is what a Counter needs of its node.
 type Node interface {
 	Groups() Groups
-	// Call reaches a Handle method of another node's Counter.
-	Call(ctx context.Context, to record.NodeID, op byte, body, into any) error
 	// Event records an event. It must not block.
 	Event(text string)
 }
@@ -55,6 +54,7 @@ type Node interface {
 // Counter is the one way to drop records of a partition. It is safe for concurrent use.
 type Counter struct {
 	Node   Node
+	Peers  rpc.Peers
 	View   *cluster.View
 	Store  *storage.Store
 	Ledger *loss.Ledger
@@ -63,6 +63,14 @@ type Counter struct {
 
 	mu    sync.Mutex
 	moves map[record.GroupID]*moves
+}
+
+// Calls answers the Counters of other nodes.
+func (c *Counter) Calls() []rpc.Handler {
+	return []rpc.Handler{
+		callCommits.Handle(func(_ context.Context, g record.GroupID) ([]Commits, error) { return c.HandleCommits(g) }),
+		callTally.Handle(c.HandleTally),
+	}
 }
 
 // moves is what a node remembers of the log starts that it has proposed for one partition.
@@ -212,8 +220,10 @@ func (c *Counter) DeleteTopic(ctx context.Context, t *metadata.Topic, remove fun
 	for i, p := range t.Partitions {
 		counting.Go(func() (err error) {
 			leader, _ := c.View.Leader(p.Group)
-			if leader != c.View.Self() && c.Node.Call(ctx, leader, OpTally, p.Group, &tallies[i]) == nil {
-				return nil
+			if leader != c.View.Self() {
+				if tallies[i], err = callTally.Send(ctx, c.Peers, leader, p.Group); err == nil {
+					return nil
+				}
 			}
 			if err = ctx.Err(); err == nil {
 				tallies[i], err = c.HandleTally(ctx, p.Group)
