@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"edged/client"
 	"edged/internal/logs"
 	"edged/internal/progress"
 	"edged/record"
@@ -18,19 +19,43 @@ const (
 	MessageCost = logs.MessageCost
 )
 
-type (
-	// Piece is the result of one read of a partition: the Messages of the offsets [From, Next).
-	Piece = logs.Piece
-	// Limits bound the memory of a Piece: its Bytes, its Count, and the largest Record that is decompressed.
-	Limits = logs.Limits
-	// Skip is records that cannot be read, from an offset up to Next.
-	Skip = logs.Skip
-)
+// Piece is the result of one read of a partition: the records of the offsets [From, Next).
+type Piece struct {
+	Partition  int32
+	From, Next record.Offset
+	Messages   []client.Message
+	// Size is the memory of the messages, in bytes.
+	Size int64
+	// Skipped is set if the piece ends with records that cannot be read.
+	Skipped *Skip
+}
+
+// Limits bound the memory of a Piece.
+type Limits struct {
+	// Bytes and Count end the piece with the record that reaches them. 0: there is no such limit.
+	Bytes int64
+	Count int
+	// Record is the largest record that is decompressed, in bytes. A larger one is skipped. In a batch above
+	// record.UsualBatchBytes the limit is at least record.MaxBatchBytes.
+	Record int
+}
+
+// Skip is records that cannot be read, from an offset up to Next.
+type Skip struct {
+	From, Next record.Offset
+	Err        error
+}
+
+// publicPiece converts a piece. The types are no aliases, because apidiff counts a move to another package as a break.
+func publicPiece(p logs.Piece) Piece {
+	return Piece{Partition: p.Partition, From: p.From, Next: p.Next, Messages: p.Messages, Size: p.Size, Skipped: (*Skip)(p.Skipped)}
+}
 
 // Decode returns the records of batches from an offset on, as far as the limits allow. The piece may end inside a batch.
 // It also ends behind records that it skips.
 func Decode(tp record.TopicPartition, batches []byte, from record.Offset, limits Limits) (Piece, error) {
-	return logs.Decode(tp, batches, from, limits)
+	p, err := logs.Decode(tp, batches, from, logs.Limits(limits))
+	return publicPiece(p), err
 }
 
 // defaultLimits are those of the methods that take none.
@@ -91,7 +116,8 @@ func (c *Cluster) TailWithin(ctx context.Context, tp record.TopicPartition, at i
 func (c *Cluster) TailByID(
 	ctx context.Context, tp record.TopicPartition, id string, at int64, limits Limits, each func(Piece),
 ) error {
-	return logs.Tail{Client: c.Client, Progress: c.Progress, Partition: tp, TopicID: id, At: at, Limits: limits}.Run(ctx, each)
+	tail := logs.Tail{Client: c.Client, Progress: c.Progress, Partition: tp, TopicID: id, At: at, Limits: logs.Limits(limits)}
+	return tail.Run(ctx, func(p logs.Piece) { each(publicPiece(p)) })
 }
 
 // Advice returns the advice for a task that is stalled on a topic.
