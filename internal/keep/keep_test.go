@@ -135,3 +135,65 @@ func TestByTopic_takesTheTightestReplica(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestPolicy_Lifted(t *testing.T) {
+	for p, want := range map[Policy]bool{
+		{Automatic: 5, Bytes: Unlimited}: true, {Bytes: Unlimited}: false, {Automatic: 5, Bytes: 5}: false,
+		{Automatic: 5, Bytes: Unlimited, CompactOnly: true}: false,
+	} {
+		if p.Lifted() != want {
+			t.Errorf("%+v: want %v", p, want)
+		}
+	}
+}
+
+func TestAutomatic_beginsAtMinAutomatic(t *testing.T) {
+	for size, want := range map[int64]int64{MinAutomatic: MinAutomatic, MinAutomatic - 1<<20: 0} {
+		settings := AutomaticSettings(size)
+		if Automatic(settings) != want || Automatic(map[string]string{sizeKey: settings[sizeKey]}) != want {
+			t.Errorf("%d bytes: want %d", size, want)
+		}
+	}
+}
+
+func TestEffect_Add_ignoresUnknownTimes(t *testing.T) {
+	var e Effect
+	for _, other := range []Effect{{Records: 1, Stored: 2, OldestMs: 5, NewestMs: 9}, {Records: 2, Stored: 4, OldestMs: 3, NewestMs: 4}, {Stored: 1}} {
+		e.Add(other)
+	}
+	if e.Records != 3 || e.Stored != 7 || e.OldestMs != 3 || e.NewestMs != 9 {
+		t.Errorf("%+v", e)
+	}
+}
+
+func TestNear_beginsAtThreeQuarters(t *testing.T) {
+	lifted, tight := Policy{Bytes: Unlimited, Automatic: 400}, Disk{Live: 300, Spare: 100}
+	for name, c := range map[string]struct {
+		r    Replica
+		d    Disk
+		want bool
+	}{
+		"of the size":            {Replica{Policy: Policy{Bytes: 400}, Bytes: 300}, tight, true},
+		"below it":               {Replica{Policy: Policy{Bytes: 400}, Bytes: 299}, tight, false},
+		"of the disk":            {Replica{Policy: lifted, Bytes: 300}, tight, true},
+		"below that":             {Replica{Policy: lifted, Bytes: 300}, Disk{Live: 300, Spare: 101}, false},
+		"within the lifted size": {Replica{Policy: lifted, Bytes: 299}, tight, false},
+		"retention-percent":      {Replica{Policy: lifted}, Disk{Trims: true}, true},
+		"compacted":              {Replica{Policy: Policy{CompactOnly: true}}, Disk{Trims: true}, false},
+	} {
+		if c.r.Near(c.d) != c.want {
+			t.Errorf("%s: want %v", name, c.want)
+		}
+	}
+}
+
+func TestWarning_saysWhetherRecordsAreDeleted(t *testing.T) {
+	for r, want := range map[Reach]bool{
+		{Binds: ByDisk}: false, {Binds: BySize}: true, {Binds: ByDisk, Trims: true}: true,
+		{Binds: ByDisk, Policy: Policy{Bytes: Unlimited, Automatic: 5}}: true,
+	} {
+		if strings.Contains(r.Warning(), "deleted early") != want {
+			t.Errorf("%+v: %s", r, r.Warning())
+		}
+	}
+}

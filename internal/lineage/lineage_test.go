@@ -74,6 +74,60 @@ func TestEncode_fitsTheLargestCluster(t *testing.T) {
 	}
 }
 
+func TestContinues(t *testing.T) {
+	known := runs(Run{1, 0, 100})
+	for name, c := range map[string]struct {
+		l    Lineage
+		want bool
+	}{
+		"the same":         {known, true},
+		"a restart":        {runs(Run{2, 100, 110}), true},
+		"a resync":         {Lineage{Incarnation: 1}, true},
+		"an earlier state": {runs(Run{1, 0, 99}), false},
+		"an image":         {runs(Run{2, 99, 500}), false},
+	} {
+		if c.l.Continues(known) != c.want {
+			t.Errorf("%s: want %v", name, c.want)
+		}
+	}
+	if !known.Has(1) || known.Has(2) {
+		t.Error("Has does not go by the id")
+	}
+}
+
+func TestBefore_ordersByTermAndThenByIndex(t *testing.T) {
+	sorted := []Position{{}, {1, 5}, {1, 9}, {2, 1}, {2, 5}}
+	for i, a := range sorted {
+		for j, b := range sorted {
+			if a.Before(b) != (i < j) {
+				t.Errorf("%v before %v: %v", a, b, a.Before(b))
+			}
+		}
+	}
+}
+
+func TestDisputed_namesASenderBeforeItHasWritten(t *testing.T) {
+	image := Table{1, map[record.NodeID]Lineage{1: runs(Run{8, 100, 100})}}
+	healthy := Table{2, map[record.NodeID]Lineage{1: runs(Run{7, 0, 150})}}
+	if a, b := image.Disputed(healthy), healthy.Disputed(image); a != 1 || b != 1 {
+		t.Errorf("the image disputes node %d, its peer node %d", a, b)
+	}
+}
+
+func TestDecode_takesTheLargestValuesAndNoCutTable(t *testing.T) {
+	l := Lineage{1<<32 - 1, make([]uint64, maxReached), make([]Run, ShownRuns), 1 << 62}
+	table := Table{1, map[record.NodeID]Lineage{1<<31 - 1: l}}
+	b := table.Encode(ShownRuns)
+	if got, err := Decode(b); err != nil || !reflect.DeepEqual(got, table) {
+		t.Errorf("%+v, %v", got, err)
+	}
+	for n := 2; n < len(b); n++ { // the first byte alone is a table without nodes
+		if _, err := Decode(b[:n]); err == nil {
+			t.Errorf("%d of %d bytes pass", n, len(b))
+		}
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	f.Add(Table{1, map[record.NodeID]Lineage{1: {2, []uint64{3, 4}, []Run{{5, 6, 7}}, 8}}}.Encode(ShownRuns))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -2,13 +2,17 @@ package queue
 
 import (
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"testing"
 
+	"edged/internal/leak"
 	"edged/internal/loss"
 	"edged/record"
 )
+
+func TestMain(m *testing.M) { leak.Main(m) }
 
 func TestIndex_fencesOldWritersAndSurvivesASnapshot(t *testing.T) {
 	var x, loaded Index
@@ -49,5 +53,56 @@ func TestBudget_boundsEachReaderAndAllAndLeavesRoomForAMeter(t *testing.T) {
 		if !b.Fits(r, []byte("meter"), 200, limit) {
 			t.Errorf("reader %d has no room for a meter", i)
 		}
+	}
+}
+
+func TestIndex_aChangeAtOffsetZeroFencesToo(t *testing.T) {
+	var x, loaded Index
+	x.Apply(Change{Head: Head{End: 7}}, 0)
+	x.Apply(Change{Head: Head{End: 3}}, 1)
+	for _, part := range x.Snapshot() {
+		loaded.Load(part)
+	}
+	if loaded.Head != (Head{Version: 1, End: 7}) {
+		t.Errorf("a snapshot without queues has the head %+v", loaded.Head)
+	}
+}
+
+// A session gets 400 of 1600 bytes, and a reserve of 100.
+func TestBudget_theReserveIsForQuietTopics(t *testing.T) {
+	var b Budget
+	both := []*Reader{{ID: ID{loss.Session, "full"}}, {ID: ID{loss.Session, "empty"}}}
+	b.Add(both[:1], []byte("camera"), 400)
+	for _, c := range []struct {
+		readers []*Reader
+		topic   string
+		most    int64
+	}{{both[:1], "camera", 0}, {both[:1], "meter", 25}, {both, "camera", 400}} {
+		if !b.Fits(c.readers, []byte(c.topic), c.most, 1600) || b.Fits(c.readers, []byte(c.topic), c.most+1, 1600) {
+			t.Errorf("%d readers must have room for exactly %d bytes of %s", len(c.readers), c.most, c.topic)
+		}
+	}
+}
+
+func TestLimit_isTheLeastOfThree(t *testing.T) {
+	for in, want := range map[[3]int64]int64{{1600, 1600, 0}: 100, {1600, 80, 40}: 30, {1 << 40, 1 << 40, 0}: 1 << 30} {
+		if got := Limit(in[0], in[1], in[2]); got != want {
+			t.Errorf("%v: %d, want %d", in, got, want)
+		}
+	}
+}
+
+func TestReader_waitsForItsRangesWithoutTheirEnds(t *testing.T) {
+	r := Reader{Ranges: [][2]record.Offset{{20, 30}, {5, 10}}}
+	for from, want := range map[record.Offset][2]int64{0: {5, 10}, 9: {9, 6}, 10: {20, 5}, 30: {math.MaxInt64, 0}} {
+		if got := [2]int64{int64(r.Next(from)), r.Overlap(from, 25)}; got != want {
+			t.Errorf("from %d: next and overlap are %v, want %v", from, got, want)
+		}
+	}
+}
+
+func TestIsOwn(t *testing.T) {
+	if !IsOwn(Topic) || !IsOwn("__mqtt") || IsOwn("mqtt") {
+		t.Error("only the queues and the state log are MQTT's own")
 	}
 }

@@ -47,8 +47,14 @@ func TestDecide_followsAMarkFromStartToEnd(t *testing.T) {
 	apply(&metadata.EnableFeature{Feature: record.StaleMarks, Nodes: both})
 	apply(&metadata.MarkStale{Marks: decide("the other is silent", partition.View{Replica: a}, b, [5]int{0: 1}).Mark})
 	decide("the mark is won", partition.View{Replica: a}, b, [5]int{1: 1})
+	decide("the winner is damaged", partition.View{Replica: a, Role: partition.RoleDamaged}, 0, [5]int{})
+	decide("a new replica has replaced the winner", partition.View{Replica: record.MakeReplicaID(1, 99)}, 0, [5]int{})
 	decide("the mark is lost", partition.View{Replica: b}, a, [5]int{3: 1})
 	decide("it continues alone", partition.View{Replica: a, Mark: 1}, 0, [5]int{4: 1})
+	marked := c.Picture().Topic("t").Partitions[0]
+	marked.Removing = []record.ReplicaID{record.MakeReplicaID(3, 1)}
+	decide("the other is back during a move", partition.View{Replica: a, Mark: 1, Rejoined: true}, 0, [5]int{4: 1})
+	marked.Removing = nil
 	late := decide("the other is back", partition.View{Replica: a, Mark: 1, Rejoined: true}, 0, [5]int{2: 1}).Clear
 	again := decide("the other fails again", partition.View{Replica: a, Mark: 1, Rejoined: true}, b, [5]int{0: 1, 4: 1}).Mark
 	apply(&metadata.MarkStale{Marks: again})
