@@ -202,3 +202,11 @@ func TestKnows_aPasswordEndsWhenItIsChanged(t *testing.T) {
 		t.Error("the old password still holds")
 	}
 }
+
+func TestParseOperation_readsWhatStringWrites(t *testing.T) {
+	for op := range operations {
+		if got, ok := ParseOperation(op.String()); !ok || got != op {
+			t.Errorf("%v is read as %v", op, got)
+		}
+	}
+}

@@ -63,7 +63,7 @@ func TestCheckRule_refusesWhatCannotWork(t *testing.T) {
 			{Kind: Message, Name: "a/#/b"}, {Kind: Message, Name: "a/b+"}, {Kind: Message, Name: "a#"}, {Kind: Message, Name: "a/*"},
 			{Kind: Message, Name: "a", Operation: Delete}, {Kind: Group, Name: "g", Operation: Write}, {Kind: Group, Name: "g-%u"},
 			{Kind: Topic, Name: "a/b"}, {Kind: Topic, Name: "a*b"}, {Kind: Topic, Name: "*", Prefix: true}, {Kind: Cluster, Name: "mine"},
-			{User: "ann", Deny: true, Kind: Topic, Name: "t"},
+			{User: "ann", Deny: true, Kind: Topic, Name: "t"}, {Kind: 99, Name: "t"}, {Kind: Message, Name: "a\n"},
 		},
 		true: {
 			{Kind: Message, Name: "$SYS/#"}, {Kind: Message, Name: "+/%u/#"}, {Kind: Group, Name: "my group"}, {Kind: Topic, Name: "*"},

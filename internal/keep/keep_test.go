@@ -76,6 +76,7 @@ func TestByOwner_aTimeLiftsOnlyTheAutomaticLimit(t *testing.T) {
 		automatic int64
 	}{
 		"another setting":          {chosen, []Change{{Set: settings{"upstream": "u"}}}, text, limit},
+		"another, after a time":    {chosen, []Change{setTime, {Set: settings{"upstream": "u"}}}, "", limit},
 		"a time, twice":            {chosen, []Change{setTime, setTime}, "", limit},
 		"Kafka unsets the rest":    {chosen, []Change{{Set: setTime.Set, Unset: []string{sizeKey, originKey}}}, "", limit},
 		"an older release":         {settings{sizeKey: text}, []Change{setTime}, "", limit},

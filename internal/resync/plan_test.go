@@ -135,12 +135,55 @@ func TestPlan(t *testing.T) {
 		{"a voter is away", 3, three, three, func(s site) { delete(s.reports, 3) }, "it waits for pi3, which may have newer records"},
 		{"the partner is damaged", 3, three, two, func(s site) { s.change(2, func(r *replica) { r.Damaged = true }) },
 			"pi2 has a damaged replica, which may have newer records"},
+		{"half of the voters are healthy", 2, two, two, nothing, "keeps, term 4, floor {50003 0}, metadata to 2, partition to 2"},
+		{"its own log is the longest", 3, three, three, func(s site) { s.change(1, func(r *replica) { r.End.Term = 4 }) }, catchesUp},
+		{"a removed replica has the longest log", 3, nodes{1}, two, func(s site) {
+			s.reports[3].Replicas[s.part.Group] = replica{ID: record.MakeReplicaID(3, 1), End: lineage.Position{Term: 3, Index: 99}}
+		}, "keeps, term 4, floor {50003 0}, metadata to 2, partition to 2"},
+		{"the only replica is damaged", 3, three, nodes{1}, func(s site) { s.change(1, func(r *replica) { r.Damaged = true }) },
+			"the only replica of t/0 is damaged; save it with `edgectl dump`, and delete the topic"},
+		{"the first of two is damaged", 2, nodes{1}, two, func(s site) { s.change(1, func(r *replica) { r.Damaged = true }) },
+			"empties, term 4, floor {50003 0}, metadata to 2, partition to 2"},
+		{"the only replica has lost its new records", 3, three, nodes{1}, func(s site) {
+			s.wentOn(5)
+			s.change(1, func(r *replica) { r.End = lineage.Position{} })
+		}, "stops with 5 records"},
+		{"a misled node takes nothing over", 2, nodes{1}, two, func(s site) {
+			s.wentOn(0)
+			s.reports[2].History.Nodes[1] = lineage.Lineage{Runs: s.unshared}
+		}, "stops with 0 records"},
 		{"another old disk", 3, three, three, func(s site) { s.reports[3].History.Nodes[2] = lineage.Lineage{Incarnation: 1} },
 			"pi2 has an old disk too, and has not noticed yet"},
 	} {
 		s := newSite(t, c.count, c.voters, c.holders)
 		if c.change(s); s.outcome() != c.want {
 			t.Errorf("%s: %s\nwant: %s", c.name, s.outcome(), c.want)
+		}
+	}
+}
+
+func TestPlan_discardsOldMetadataAndUnknownReplicas(t *testing.T) {
+	s := newSite(t, 2, nodes{2}, nodes{1, 2})
+	s.reports[1].Replicas[999] = replica{ID: record.MakeReplicaID(1, 1)}
+	if p, err := s.plan(); err != nil || !p.replicas[0].empty || len(p.remove) != 1 || p.remove[0] != 999 {
+		t.Errorf("%+v, %v", p, err)
+	}
+}
+
+func TestPlan_trustsOnlyTheOffsetsOfAHealthyLog(t *testing.T) {
+	for name, c := range map[string]struct {
+		change   func(*replica)
+		outdated bool
+	}{
+		"healthy":    {func(*replica) {}, false},
+		"old":        {func(r *replica) { r.Old = true }, true},
+		"unfinished": {func(r *replica) { r.Unfinished = true }, true},
+		"empty":      {func(r *replica) { r.End.Index = 0 }, true},
+	} {
+		s := newSite(t, 2, nodes{1}, nodes{1, 2})
+		s.change(2, c.change)
+		if p, err := s.plan(); err != nil || p.takeover.Partitions[0].Outdated != c.outdated {
+			t.Errorf("%s: %+v, %v", name, p.takeover, err)
 		}
 	}
 }

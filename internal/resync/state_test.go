@@ -98,3 +98,71 @@ func TestLoad_takesTheProgressAndNoFlippedBit(t *testing.T) {
 		}
 	}
 }
+
+func oneRun(id uint32, end uint64) lineage.Lineage {
+	return lineage.Lineage{Runs: []lineage.Run{{ID: id, End: end}}}
+}
+
+func TestConvict_followsThePeerThatSharesTheMost(t *testing.T) {
+	s := newState(1)
+	for id := range uint32(3) {
+		s.start(id+1, uint64(id+1)*10)
+	}
+	for _, step := range []struct {
+		shared, since uint32
+		changed       bool
+	}{{99, 1, true}, {2, 3, true}, {2, 3, false}, {1, 3, false}, {3, 0, true}} {
+		if changed := s.convict(2, oneRun(step.shared, 0)); changed != step.changed || s.Old.Since != step.since {
+			t.Errorf("%+v: changed %v, since run %d", step, changed, s.Old.Since)
+		}
+	}
+	for id := uint32(4); id < 6+recentStarts; id++ {
+		s.start(id, uint64(id)*10)
+	}
+	if got := s.sharedEnds()[1].Index; got != 40 {
+		t.Errorf("after more starts it is shared up to %d", got)
+	}
+}
+
+func TestSee_reportsANewRunOfEitherNode(t *testing.T) {
+	s := newState(1)
+	s.start(1, 0)
+	got := []bool{s.see(2, oneRun(7, 0), everyNode), s.see(2, oneRun(7, 0), everyNode), s.see(2, oneRun(8, 0), everyNode)}
+	s.start(2, 10)
+	got = append(got, s.see(2, oneRun(8, 0), everyNode))
+	if !slices.Equal(got, []bool{true, false, true, true}) {
+		t.Errorf("first, again, after the peer's restart, after its own: %v", got)
+	}
+}
+
+func TestSee_remembersRemovedNodesWhileThereIsRoom(t *testing.T) {
+	s := newState(1)
+	for i := range maxSeen + 1 {
+		s.see(record.NodeID(i+2), oneRun(7, 0), func(record.NodeID) bool { return false })
+		if len(s.Seen) != i%maxSeen+1 {
+			t.Fatalf("it remembers %d of %d nodes", len(s.Seen), i+1)
+		}
+	}
+}
+
+func TestAdvance_ignoresOtherRuns(t *testing.T) {
+	s := newState(1)
+	s.Seen[2] = oneRun(7, 100)
+	s.advance(lineage.Table{Nodes: map[record.NodeID]lineage.Lineage{2: oneRun(8, 150), 3: oneRun(9, 150)}})
+	if len(s.Seen) != 1 || s.Seen[2].Last().End != 100 {
+		t.Errorf("%+v", s.Seen)
+	}
+}
+
+func TestResynced_takesTheAccountsOfHealthyNodes(t *testing.T) {
+	account := func(old bool, own, third uint64) report {
+		return report{Old: old, History: lineage.Table{Nodes: map[record.NodeID]lineage.Lineage{1: oneRun(5, own), 3: oneRun(7, third)}}}
+	}
+	s := newState(1)
+	s.start(1, 10)
+	s.Old, s.Seen[3] = &verdict{}, oneRun(6, 900)
+	s.resynced(map[record.NodeID]report{1: account(true, 900, 900), 2: account(false, 150, 100), 4: account(true, 120, 500)}, nil, logEnds{1: {}})
+	if s.Old != nil || len(s.Floors) != 1 || s.Own.Incarnation != 1 || s.Own.ReachedIn(0) != 150 || s.Seen[3].Last().End != 100 {
+		t.Errorf("%+v", s)
+	}
+}

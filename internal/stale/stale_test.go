@@ -62,4 +62,7 @@ func TestDecide_followsAMarkFromStartToEnd(t *testing.T) {
 	decide("the late report has cleared nothing", partition.View{Replica: a, Mark: 1, Rejoined: true}, b, [5]int{1: 1})
 	apply(&metadata.ClearStale{Marks: decide("it is back again", partition.View{Replica: a, Mark: 2, Rejoined: true}, 0, [5]int{2: 1}).Clear})
 	decide("the other may win now", partition.View{Replica: b}, a, [5]int{0: 1})
+	if m := decide("the metadata is behind the log", partition.View{Replica: b, Mark: 7}, a, [5]int{0: 1}).Mark[0]; m.Number != 8 {
+		t.Errorf("a replica that has carried out mark 7 proposes %+v", m)
+	}
 }

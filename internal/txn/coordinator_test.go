@@ -226,3 +226,66 @@ func TestRecovery_fencesAllProducersAndRemembersTheLastOutcome(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestAbort_endsOnlyTheNamedTransaction(t *testing.T) {
+	for _, named := range []bool{true, false} {
+		w := newWorld(t)
+		abort := func(serial int64) error { return w.call(func(done func(error)) { w.c.Abort("a", serial, done) }) }
+		w.want(abort(0), record.ErrUnknownTransaction)
+		p := w.init("a", NoProducer)
+		w.want(w.add("a", p, one), nil)
+		w.want(w.end("a", p, true), nil)
+		w.want(abort(0), record.ErrTransactionState)
+		w.want(w.add("a", p, one), nil)
+		w.want(abort(w.orders[0].Serial), record.ErrTransactionState)
+		w.wantState("a", "Ongoing")
+		var serial int64
+		if named {
+			serial = w.orders[len(w.orders)-1].Serial
+		}
+		w.c.Abort("a", serial, func(err error) { w.want(err, nil) })
+		w.want(abort(serial), nil) // a repetition, while the markers are under way
+		w.wantState("a", "CompleteAbort")
+		w.want(w.end("a", p, true), record.ErrFencedProducer)
+	}
+}
+
+func TestAdd_aLateAnswerOpensNothingForTheNextTransaction(t *testing.T) {
+	w := newWorld(t)
+	p, answer := w.init("a", NoProducer), errUnanswered
+	w.c.Add(AddRequest{ID: "a", Producer: p, Targets: []Target{one}}, func(err error) { answer = err })
+	w.apply()()
+	late := w.sent[0]
+	w.sent = nil
+	w.want(w.end("a", p, false), nil)
+	w.want(w.add("a", p, two), nil)
+	late.done(nil)
+	w.want(answer, record.ErrTransactionState)
+	w.orders = nil
+	w.want(w.add("a", p, one), nil)
+	if len(w.orders) != 1 || w.orders[0].Serial <= late.Serial {
+		t.Errorf("after %+v the orders are %+v", late.Order, w.orders)
+	}
+}
+
+func TestNextWake_isTheEarliestOfExpiryAndTimeout(t *testing.T) {
+	w := newWorld(t)
+	empty := w.c.NextWake()
+	p := w.init("a", NoProducer)
+	idle := w.c.NextWake()
+	w.want(w.add("a", p, one), nil)
+	if open := w.c.NextWake(); empty != never || idle != expireEvery || open != time.Minute {
+		t.Errorf("without ids %v, with an idle one %v, with a transaction %v", empty, idle, open)
+	}
+}
+
+func TestExpiry_sparesAnOpenTransactionWhenTheClockSteps(t *testing.T) {
+	w := newWorld(t)
+	p := w.init("a", NoProducer)
+	w.pass(expireEvery - time.Second)
+	w.want(w.add("a", p, one), nil)
+	w.wall += 2 * IDRetention.Milliseconds()
+	w.pass(time.Second)
+	w.settle()
+	w.want(w.end("a", p, true), nil)
+}

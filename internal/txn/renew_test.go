@@ -21,8 +21,11 @@ func (w *world) renew(p Producer, commit bool, want error) (next Producer) {
 }
 
 func TestRenew_fencesTheTransactionThatItEnds(t *testing.T) {
-	for epoch, want := range map[int16]Producer{3: {100, 4}, maxEpoch: {1, 0}} {
+	for epoch, want := range map[int16]Producer{3: {100, 4}, maxEpoch - 1: {100, maxEpoch}, maxEpoch: {1, 0}} {
 		w, p := newWorld(t), Producer{100, epoch}
+		if p.Exhausted() != (want.ID != p.ID) {
+			t.Errorf("%+v is exhausted: %v", p, p.Exhausted())
+		}
 		w.want(w.table.Put(Entry{ID: "a", Producer: p, Retry: NoProducer, TimeoutMs: 1000}), nil)
 		w.lead()
 		w.want(w.add("a", p, one), nil)
