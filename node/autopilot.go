@@ -104,7 +104,7 @@ func (n *Node) configureVoters(p *metadata.Picture, h *partition.Host, v *partit
 			a.Learners = append(a.Learners, r)
 		}
 	}
-	n.signals.lost.leaveOut(a)
+	n.heal.LeaveOutDamaged(a)
 	if sameReplicas(a.Voters, v.Voters) && sameReplicas(a.Learners, v.Learners) {
 		return false
 	}

@@ -33,6 +33,7 @@ const (
 // callTable lists the calls of other nodes that this node answers. All parts must exist.
 func (n *Node) callTable() rpc.Table {
 	return rpc.NewTable(
+		n.heal.Calls(),
 		n.ownCalls(),
 		n.resync.Calls(),
 		n.retention.Calls(n.catchUp.segmentFetched),

@@ -29,7 +29,7 @@ func (n *Node) notMember() error {
 	}
 	if h := n.view.Host(); h == nil || n.view.Picture().ClusterID().IsZero() {
 		if h != nil {
-			if text := n.damagedMetadataText(h.Partition(record.MetadataGroup).View()); text != "" {
+			if text := n.heal.MetadataProblem(h.Partition(record.MetadataGroup).View()); text != "" {
 				return &record.Error{Code: record.ErrNotReady.Code, Message: text, Retriable: true}
 			}
 		}
@@ -115,7 +115,7 @@ func (n *Node) describeSelf() wire.NodeDescription {
 
 // describeReplicas adds the replicas of this node, and their damage.
 func (n *Node) describeReplicas(d *wire.NodeDescription, h *partition.Host) {
-	if text := n.damagedMetadataText(h.Partition(record.MetadataGroup).View()); text != "" {
+	if text := n.heal.MetadataProblem(h.Partition(record.MetadataGroup).View()); text != "" {
 		d.Problems = append(d.Problems, text)
 	}
 	for _, held := range n.view.Picture().ReplicasOn(d.ID) {
@@ -137,7 +137,7 @@ func (n *Node) describeReplicas(d *wire.NodeDescription, h *partition.Host) {
 		case slices.Contains(v.Learners, held.Replica):
 			np.Role = "learner"
 		}
-		if text := n.damagedText(held); text != "" {
+		if text := n.heal.ReplicaProblem(held); text != "" {
 			d.Problems = append(d.Problems, text)
 		}
 		if held.Topic.Internal() {
@@ -180,7 +180,7 @@ func (n *Node) diskProblems() (out []string) {
 	if text := n.resync.Waiting(); text != "" {
 		out = append(out, text)
 	}
-	out = append(out, n.scrubProblems()...)
+	out = append(out, n.heal.Problems()...)
 	out = append(out, n.retention.Problems()...)
 	if n.board.Wear.Distrusted() {
 		out = append(out, partition.ErrLostWrites.Error()+": after a power cut it had less than before; replace it")

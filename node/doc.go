@@ -13,7 +13,7 @@
 //	start and stop      node.go, ports.go, router.go, member.go (joining), identity.go (clones), reopen.go (failed disk)
 //	other programs      embed.go (a node inside one)
 //	the metadata        propose.go (change it), reconcile.go (follow it), autopilot.go and moves.go (lead it)
-//	damage              scrub.go (find it), patcher.go and salvage.go (repair in place), repair*.go (replace replicas)
+//	damage              heal.go (wires internal/heal)
 //	two replicas        stale.go (one continues alone)
 //	upgrades            features.go (what every node knows), outdated.go (what this one does not)
 //	every few seconds   janitor.go, retention.go, lag.go and catchup.go (lagging replicas)

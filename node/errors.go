@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"strings"
 
+	"edged/internal/events"
 	"edged/node/config"
 	"edged/storage"
 )
@@ -25,11 +26,6 @@ func oneLine(err error) error {
 	return &lineError{text, err}
 }
 
-// inLine returns the text of an error in one line.
-func inLine(err error) string {
-	return strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' }), "; ")
-}
-
 // lineError is an error with a text of one line.
 type lineError struct {
 	text string
@@ -38,3 +34,5 @@ type lineError struct {
 
 func (e *lineError) Error() string { return e.text }
 func (e *lineError) Unwrap() error { return e.err }
+
+func inLine(err error) string { return events.InLine(err) }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/events"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -49,13 +50,7 @@ func (n *Node) awaitEvents(ctx context.Context, req wire.EventsRequest) []wire.N
 	}
 }
 
-// warnEvent adds an event and logs it as a warning. infoEvent logs it as information.
-func (n *Node) warnEvent(kind, text string, args ...any) {
-	n.board.Events.Add(kind, text)
-	n.log.Warn(text, args...)
-}
+func (n *Node) eventLog() events.Log { return events.Log{Events: n.board.Events, Logger: n.log} }
 
-func (n *Node) infoEvent(kind, text string) {
-	n.board.Events.Add(kind, text)
-	n.log.Info(text)
-}
+func (n *Node) warnEvent(kind, text string, args ...any) { n.eventLog().Warn(kind, text, args...) }
+func (n *Node) infoEvent(kind, text string)              { n.eventLog().Info(kind, text) }

@@ -13,7 +13,7 @@ import (
 	"edged/record"
 )
 
-// health holds the faults of this node and its connections that operators should see, and the state of repairs.
+// health holds the faults of this node and its connections that operators should see.
 type health struct {
 	problems   problems
 	foreign    problems // clusters of the same name that were logged
@@ -21,9 +21,6 @@ type health struct {
 	pausing    pausing
 	leadership leadership
 	deferred   deferredEvents
-	patcher    patcher
-	repaired   repaired
-	scrub      scrubStats
 	files      problems // damaged ones that an event has named
 	outdated   outdated
 	audit      *audit.Trail

@@ -83,7 +83,7 @@ func (n *Node) runJanitor() {
 
 // maintainStore deletes what may go, and checks the node's files and replicas.
 func (n *Node) maintainStore() {
-	n.checkFiles()
+	n.heal.CheckFiles()
 	n.losses.Settle()
 	n.retention.StartSharing()
 	n.view.Host().LookForRoom()
@@ -92,7 +92,7 @@ func (n *Node) maintainStore() {
 	n.checkTransactions(replicas.open)
 	n.reportStatus()
 	n.retention.Apply(n.opts.Wall())
-	n.endSupersededLosses()
+	n.heal.EndSupersededLosses()
 	n.retention.TrimOldest(int64(n.live.Load().RetentionPercent))
 	n.retention.Reclaim()
 }

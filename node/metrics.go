@@ -24,14 +24,7 @@ func (d metricsDeps) Ready() bool       { return d.n.unready() == nil }
 func (d metricsDeps) Outdated() bool    { return d.n.health.outdated.text() != "" }
 func (d metricsDeps) PausingLinks() int { return d.n.pausingLinks() }
 
-func (d metricsDeps) Damage() metrics.Damage {
-	t := &d.n.health
-	return metrics.Damage{
-		Repairs: t.patcher.repaired.Load(), LostOffsets: t.patcher.lost.Load(),
-		ScrubbedBytes: t.scrub.bytes.Load(), ScrubCompleted: t.scrub.ended.Load(),
-		ScrubPeriod: int64(d.n.live.Load().ScrubPeriod().Seconds()),
-	}
-}
+func (d metricsDeps) Damage() metrics.Damage { return metrics.Damage(d.n.heal.Stats()) }
 
 func (d metricsDeps) ArrivedUpstream(t *metadata.Topic, number int) record.Offset {
 	return d.n.arrivedUpstream(t, number)

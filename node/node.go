@@ -20,6 +20,7 @@ import (
 	"edged/gossip"
 	"edged/internal/audit"
 	"edged/internal/env"
+	"edged/internal/heal"
 	"edged/internal/lastbackup"
 	"edged/internal/late"
 	"edged/internal/metrics"
@@ -116,6 +117,7 @@ type Node struct {
 	metrics *metrics.Metrics
 
 	retention *retention.Manager
+	heal      *heal.Healer
 	resync    *resync.Tracker
 	progress  *progress.Monitor
 	split     *split.Guard
@@ -129,7 +131,6 @@ type Node struct {
 	janitor    janitor
 	oldest     oldestCache
 	catchUp    catchUp
-	salvaging  salvageCache
 	moves      moves
 	recovery   recovery
 	bridges    bridges
@@ -348,7 +349,6 @@ func (n *Node) openData() (err error) {
 	if err != nil {
 		return err
 	}
-	n.reportRepair()
 	n.board.Wear = board.OpenWear("/", n.stateDir(), n.cfg.CardBytes(), func() (int64, int64) {
 		m := n.store.Metrics()
 		return m.WALBytesWritten + m.DataBytesWritten + m.FlushBytesWritten + m.CompactBytesWritten, m.PayloadBytes
@@ -356,6 +356,7 @@ func (n *Node) openData() (err error) {
 	env.Attach(n.board.Wear, n.dataDir())
 	n.openLosses()
 	n.openRetention()
+	n.openHeal()
 	n.backups.Dir, n.backups.Wall = n.dataDir(), n.opts.Wall
 	n.openUpgrade()
 	return nil
@@ -454,7 +455,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { n.runReports() })
 	n.wg.Go(func() { n.serve.Run() })
 	n.wg.Go(func() { n.runJanitor() })
-	n.wg.Go(n.runScrub)
+	n.wg.Go(func() { n.heal.Run(n.ctx) })
 	n.wg.Go(func() { n.upgrade.Run(n.ctx) })
 	n.wg.Go(n.runLastValues)
 	n.wg.Go(n.runRenewal)

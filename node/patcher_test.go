@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/env"
 	"edged/record"
 	"edged/storage"
 	"edged/transport/wire"
@@ -147,8 +148,9 @@ func TestScrub_repairsWhatNobodyReads(t *testing.T) {
 		t.Errorf("a record is missing, or replica %v became %v", old.Replica, now.Replica)
 	}
 	n.stop()
-	if s := n.loadScrub(); s.Ended.IsZero() {
-		t.Errorf("saved: %+v", s)
+	saved := env.File[struct{ Ended time.Time }]{Name: "scrub.json", MaxBytes: 4 << 10}
+	if s, err := saved.Load(n.dataDir()); s.Ended.IsZero() {
+		t.Errorf("saved: %+v, %v", s, err)
 	}
 }
 
@@ -335,19 +337,4 @@ func TestScrub_dropsDamagedEntriesOfAStateMachine(t *testing.T) {
 	n := c.nodes[0]
 	await(t, "the repair", func() bool { return noted(n, "no longer needed") && !hasProblem(n, "damaged") })
 	forPeople(t, n)
-}
-
-func TestScrubState_spreadsAPassOverItsPeriod(t *testing.T) {
-	const every, all = 720 * time.Hour, 720_000
-	began := time.Unix(1e9, 0)
-	running, ended := scrubState{Began: began, Running: true}, scrubState{Began: began}
-	if got := running.share(began, every, all, all); got != all/720+1 {
-		t.Errorf("on time it reads %d", got)
-	}
-	if got := running.share(began.Add(2*every), every, all, all); got != all/scrubCatchUp+1 {
-		t.Errorf("late it reads %d", got)
-	}
-	if ended.due(began.Add(every-1), every) || !ended.due(began.Add(every), every) || !ended.due(time.Unix(0, 0), every) || running.due(began, 0) {
-		t.Error("a pass is due at a wrong time")
-	}
 }

@@ -37,24 +37,21 @@ type reconcileSignals struct {
 	leaders leaderUpdates // for gossip
 	reports reportQueue   // for the metadata
 	addrs   addresses     // of the other nodes
-	lost    lostCopies    // of the metadata, on other nodes
 }
 
 // reconciler makes the replicas and connections of this node match the metadata. The reconcile goroutine owns it.
 type reconciler struct {
-	n                *Node
-	assigned         map[record.GroupID]assignedVersion // last assignment that the Core got
-	removing         map[metadata.Tombstone]bool        // being removed
-	partitionCount   int                                // partitions in the cluster at the last round
-	known            map[record.NodeID]string           // names of the nodes at the last round
-	retries          assignRetries
-	removalCheckedAt time.Time // when checkRemoved last asked
-	removalChecks    int       // how often it has
-	unanswered       bool      // gossip hears a node that is not connected, so checkRemoved asks again soon
-	repairer
+	n                  *Node
+	assigned           map[record.GroupID]assignedVersion // last assignment that the Core got
+	removing           map[metadata.Tombstone]bool        // being removed
+	partitionCount     int                                // partitions in the cluster at the last round
+	known              map[record.NodeID]string           // names of the nodes at the last round
+	retries            assignRetries
+	removalCheckedAt   time.Time           // when checkRemoved last asked
+	removalChecks      int                 // how often it has
+	unanswered         bool                // gossip hears a node that is not connected, so checkRemoved asks again soon
 	recovered          []metadata.Recovery // open orders that are carried out
-	readmitAsked       time.Time
-	pairText           string // of the last event about two nodes
+	pairText           string              // of the last event about two nodes
 	aloneReported      bool
 	noUpstreamReported bool
 	refusal            string             // of this node's registration, as logged last
@@ -164,7 +161,7 @@ func (r *reconciler) reconcile() (more bool) {
 	n.ports.mqttServer.TopicsChanged()
 	n.ports.router.TopicsChanged()
 	r.deleteTombstoned(p)
-	more = r.repairAll(p) || more
+	more = n.heal.Round(n.ctx, p) || more
 	if err := n.saveFeatures(p.Features()...); err != nil { // a node that joined after they were enabled
 		r.report("the saving of the enabled features", err, "check this node's disk")
 	} else if p.Enabled(record.DataFiles) {

@@ -20,6 +20,8 @@ const opReplicas byte = 40
 const (
 	// reportsPerCall bounds the groups of one opReplicas.
 	reportsPerCall = 128
+	// reportTimeout is longer than callTimeout, because the other node reads its disk.
+	reportTimeout = 5 * callTimeout
 	// lastTimeEntries is how many entries at the end of a log are searched for the time of its last record.
 	lastTimeEntries = 32
 )
@@ -104,7 +106,7 @@ func (n *Node) askReplicas(ctx context.Context, id record.NodeID, groups []recor
 	if id == n.view.Self() {
 		return n.replicaReports(groups)
 	}
-	ctx, cancel := context.WithTimeout(ctx, salvageTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	if err = n.call(ctx, id, opReplicas, groups, &reports); err == nil && len(reports) != len(groups) {
 		err = record.ErrInvalidRequest

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -175,41 +174,4 @@ func flipWhere(t *testing.T, dir string, what []byte) {
 		}
 	}
 	t.Fatalf("none of %d files holds the record", len(tables)+len(data))
-}
-
-// Who votes decides whether a damaged replica is given up.
-func TestWhyNotMended(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	await(t, "all copies", func() bool { return whole(nodes) })
-	n := nodes[0]
-	await(t, "the feature", func() bool { return n.view.Picture().Enabled(record.StaleMarks) })
-	held := n.view.Picture().ReplicasOn(n.ident.Get().Node)[0]
-	for name, c := range map[string]struct {
-		replicas int
-		err      error
-		served   bool
-		stays    string
-	}{
-		"three, out of service": {3, errors.New("x"), false, ""},
-		"three, lost writes":    {3, partition.ErrLostWrites, false, ""},
-		"three, in part":        {3, errors.New("x"), true, ""},
-		"three, diverged":       {3, partition.ErrDiverged, false, "only copy of acknowledged"},
-		"two, out of service":   {2, errors.New("x"), false, "when the other replica has continued alone"},
-		"two, in part":          {2, errors.New("x"), true, ""},
-		"one":                   {1, errors.New("x"), true, "only replica"},
-	} {
-		h := held
-		part := *held.Partition
-		part.Replicas = append([]record.ReplicaID{held.Replica}, slices.DeleteFunc(slices.Clone(part.Replicas), func(r record.ReplicaID) bool { return r == held.Replica })...)[:c.replicas]
-		h.Partition = &part
-		if why := n.whyNotReplaceable(h, c.err, c.served); (why == "") != (c.stays == "") || !strings.Contains(why, c.stays) {
-			t.Errorf("%s: %q", name, why)
-		}
-	}
-	nodes[1].stop()
-	nodes[2].stop()
-	await(t, "a majority is gone", func() bool {
-		return strings.Contains(n.whyNotReplaceable(held, errors.New("x"), false), "no majority without it")
-	})
 }

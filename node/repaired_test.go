@@ -105,7 +105,7 @@ func TestRepair_lostLogReusesNoOffset(t *testing.T) {
 	if got := valuesOf(consume(t, nodes, "plain", 3)); got != "abe" {
 		t.Errorf("read %q", got)
 	}
-	if problems := nodes[0].repairProblems(); !slices.ContainsFunc(problems, func(p string) bool { return strings.HasPrefix(p, "plain/0: records from offset 2 on") }) {
+	if problems := nodes[0].heal.Problems(); !slices.ContainsFunc(problems, func(p string) bool { return strings.HasPrefix(p, "plain/0: records from offset 2 on") }) {
 		t.Errorf("problems: %q", problems)
 	}
 	noErrors(t, nodes[0].Broker().DeleteTopic(t.Context(), wire.DeleteTopicRequest{Name: "plain"}))
@@ -114,7 +114,7 @@ func TestRepair_lostLogReusesNoOffset(t *testing.T) {
 		t.Errorf("a cluster that never had users is closed, or the damaged store is not named: %s", problems)
 	}
 	noErrors(t, os.RemoveAll(filepath.Join(dir, "damaged-1")))
-	if problems := nodes[0].repairProblems(); len(problems) > 0 {
+	if problems := nodes[0].heal.Problems(); len(problems) > 0 {
 		t.Errorf("without the damaged store: %q", problems)
 	}
 	nodes[0].stop()

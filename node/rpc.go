@@ -26,7 +26,6 @@ const callTimeout = rpc.Timeout
 
 // Calls between nodes, by the first byte. Bodies are msgpack. The peer transport bounds their size.
 const (
-	opReadmit byte = 10 // nothing -> readmission
 	opLagging byte = 11 // lagCall -> nothing
 )
 
@@ -131,8 +130,6 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 	var answer any
 	var err error
 	switch op {
-	case opReadmit:
-		answer, err = h.n.readmit(from)
 	case opStandAside:
 		answer, err = h.n.handleStandAside(from, body)
 	case opLagging:
@@ -145,8 +142,6 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		answer, err = h.n.handleReplicas(body)
 	case opMeasure:
 		answer, err = h.n.handleMeasure(ctx, body)
-	case opSalvage:
-		answer, err = h.n.handleSalvage(body)
 	default:
 		return h.n.calls.Answer(ctx, from, payload)
 	}

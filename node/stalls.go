@@ -1,9 +1,11 @@
 package node
 
-import "edged/node/board"
+import (
+	"edged/internal/events"
+	"edged/node/board"
+)
 
-// askDoctor is the advice for a stall whose cause may be on any node.
-const askDoctor = "run: edgectl doctor"
+const askDoctor = events.AskDoctor
 
 // stallEvent records that a task has stalled, or continues.
 func (n *Node) stallEvent(text string, stalled bool) {

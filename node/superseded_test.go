@@ -15,9 +15,9 @@ func TestLose_endsInACompactedTopicWhenItsKeysAreWrittenAgain(t *testing.T) {
 	c.compactAll(s, c.nodes)
 	c.flipKept(0, 20)
 	n := c.nodes[0]
-	n.onlyPlaceholders(c.group, 20, 21) // a read finds the damage
+	n.heal.OnlyPlaceholders(c.group, 20, 21) // a read finds the damage
 	await(t, "the loss", func() bool { return hasProblem(n, "has lost") })
-	if n.onlyPlaceholders(c.group, 0, 60) {
+	if n.heal.OnlyPlaceholders(c.group, 0, 60) {
 		t.Fatal("records that are whole count as superseded")
 	}
 	await(t, "the end of the loss", func() bool {

@@ -1,6 +1,7 @@
-package node
+package heal
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,9 +20,9 @@ import (
 
 // The patcher repairs damaged records in place: it copies them from another replica, and the replica here keeps its vote
 // and its leadership. It gives records up as lost only when every other replica has answered that it lacks them. Where
-// it cannot work (storage.ErrNoPatch), repair.go replaces the whole replica.
+// it cannot work (storage.ErrNoPatch), replace.go replaces the whole replica.
 //
-// Its goroutine runs only while something is damaged. The pause between two tries for one replica doubles from
+// It has a timer only while something is damaged. The pause between two tries for one replica doubles from
 // patchPause to patchPauseMax, and ends when a node connects.
 const (
 	patchPause    = 250 * time.Millisecond
@@ -33,7 +34,7 @@ type patcher struct {
 	marks          map[record.GroupID]lossMark // the janitor's; see superseded.go
 
 	mu     sync.Mutex
-	wakeup chan struct{}                    // capacity 1; nil while the goroutine does not run
+	wakeup chan struct{}                    // capacity 1
 	jobs   map[record.GroupID]*patchAttempt // at most one for each replica of this node
 }
 
@@ -57,25 +58,20 @@ func (p *patcher) lastResult(g record.GroupID) (working bool, err error) {
 
 // startPatches gives the patcher a job for each replica in which reads have met damage, and removes the patches
 // of records that are deleted.
-func (n *Node) startPatches() {
-	if err := n.store.DropPatches(); err != nil {
-		n.log.Warn("patches that are not needed any more were not removed", "err", err)
+func (h *Healer) startPatches() {
+	if err := h.Store.DropPatches(); err != nil {
+		h.Log.Warn("patches that are not needed any more were not removed", "err", err)
 	}
-	p, damaged := &n.health.patcher, n.store.DamagedGroups()
+	p, damaged := &h.patcher, h.Store.DamagedGroups()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, g := range damaged {
-		if p.jobs == nil {
-			p.jobs = map[record.GroupID]*patchAttempt{}
-		}
 		if p.jobs[g] == nil {
 			p.jobs[g] = &patchAttempt{}
 		}
 	}
-	if p.wakeup == nil && len(p.jobs) > 0 {
-		wakeup := make(chan struct{}, 1)
-		p.wakeup = wakeup
-		n.wg.Go(func() { n.runPatches(wakeup) })
+	if len(p.jobs) == 0 {
+		return
 	}
 	select {
 	case p.wakeup <- struct{}{}:
@@ -83,7 +79,7 @@ func (n *Node) startPatches() {
 	}
 }
 
-// due returns the jobs to try now, and the pause until the next other one. Without jobs the goroutine must end.
+// due returns the jobs to try now, and the pause until the next other one. some is false without jobs.
 func (p *patcher) due(up int) (groups []record.GroupID, pause time.Duration, some bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,9 +90,6 @@ func (p *patcher) due(up int) (groups []record.GroupID, pause time.Duration, som
 		} else {
 			pause = min(pause, left)
 		}
-	}
-	if len(p.jobs) == 0 {
-		p.wakeup = nil
 	}
 	slices.Sort(groups)
 	return groups, pause, len(p.jobs) > 0
@@ -112,57 +105,58 @@ func (p *patcher) tried(g record.GroupID, up int, err error) {
 	p.jobs[g] = &patchAttempt{err: err, pause: min(max(2*p.jobs[g].pause, patchPause), patchPauseMax), at: time.Now(), up: up}
 }
 
-func (n *Node) runPatches(wakeup <-chan struct{}) {
-	p := &n.health.patcher
-	for n.ctx.Err() == nil {
-		up := len(n.view.Up())
+func (h *Healer) runPatches(ctx context.Context) {
+	p := &h.patcher
+	for ctx.Err() == nil {
+		up := len(h.View.Up())
 		groups, pause, some := p.due(up)
-		if !some {
-			return
-		}
 		for _, g := range groups {
-			err := n.patchReplica(g)
+			err := h.patchReplica(ctx, g)
 			if errors.Is(err, storage.ErrNoPatch) { // readers and new replicas need a leader that is whole
-				n.view.Host().Transfer(g, record.NoNode, func(error) {}) // refused if it does not lead, or has no successor
+				h.View.Host().Transfer(g, record.NoNode, func(error) {}) // refused if it does not lead, or has no successor
 			}
 			p.tried(g, up, err)
-			n.wake()
+			h.Reconcile()
 		}
 		if len(groups) > 0 {
 			continue
 		}
+		var again <-chan time.Time
+		if some {
+			again = time.After(pause)
+		}
 		select {
-		case <-wakeup:
-		case <-time.After(pause):
-		case <-n.ctx.Done():
+		case <-p.wakeup:
+		case <-again:
+		case <-ctx.Done():
 		}
 	}
 }
 
 // patchReplica repairs all damage that is known of a replica, and puts it back in service.
-func (n *Node) patchReplica(g record.GroupID) error {
-	at, known := n.view.Picture().Group(g)
-	part := n.view.Host().Lookup(g)
-	if n.store.Damage(g) == nil && (part == nil || part.View().Role != partition.RoleDamaged) {
+func (h *Healer) patchReplica(ctx context.Context, g record.GroupID) error {
+	at, known := h.View.Picture().Group(g)
+	part := h.View.Host().Lookup(g)
+	if h.Store.Damage(g) == nil && (part == nil || part.View().Role != partition.RoleDamaged) {
 		return nil
 	}
 	switch {
 	case g == record.MetadataGroup || known && at.Topic.Internal():
-		return n.trimMachineLog(g)
-	case !known || part == nil || !n.view.CaughtUp():
+		return h.trimMachineLog(ctx, g)
+	case !known || part == nil || !h.View.CaughtUp():
 		return errors.New("it needs the current metadata, to know the other replicas")
 	}
 	for {
-		d, found, err := n.store.FindDamage(g)
+		d, found, err := h.Store.FindDamage(g)
 		switch {
 		case err != nil:
 			return err
 		case !found:
-			return n.reopenReplica(part)
+			return h.reopenReplica(ctx, part)
 		case d.InKept():
-			err = n.patchSegment(at, part)
+			err = h.patchSegment(ctx, at, part)
 		default:
-			err = n.patchEntries(at, part, d)
+			err = h.patchEntries(ctx, at, part, d)
 		}
 		if err != nil {
 			return err
@@ -171,31 +165,31 @@ func (n *Node) patchReplica(g record.GroupID) error {
 }
 
 // otherReplicas returns the other nodes that may have records of a partition. A removed node never returns.
-func (n *Node) otherReplicas(at metadata.Location, part *partition.Partition) []record.NodeID {
-	p, v := n.view.Picture(), part.View()
+func (h *Healer) otherReplicas(at metadata.Location, part *partition.Partition) []record.NodeID {
+	p, v := h.View.Picture(), part.View()
 	nodes := cluster.NodesOf(slices.Concat(at.Partition.Replicas, at.Partition.Adding, at.Partition.Removing, v.Voters, v.Learners))
 	slices.Sort(nodes)
-	return slices.DeleteFunc(slices.Compact(nodes), func(id record.NodeID) bool { return id == n.ident.Get().Node || p.Banned(id) })
+	return slices.DeleteFunc(slices.Compact(nodes), func(id record.NodeID) bool { return id == h.View.Self() || p.Banned(id) })
 }
 
 // patchEntries copies damaged entries from other replicas, or gives them up. It may leave a part for the next call.
-func (n *Node) patchEntries(at metadata.Location, part *partition.Partition, d storage.Damage) error {
-	g, others := part.Group, n.otherReplicas(at, part)
+func (h *Healer) patchEntries(ctx context.Context, at metadata.Location, part *partition.Partition, d storage.Damage) error {
+	g, others := part.Group, h.otherReplicas(at, part)
 	copied := storage.Damage{From: d.From, To: d.From}
-	defer func() { n.reportCopied(g, copied) }()
+	defer func() { h.reportCopied(g, copied) }()
 	for d.First <= d.Last {
 		var got storage.Damage
-		err := n.salvage(others, salvageCall{Group: g, Damage: d}, func(a salvaged) (err error) {
-			got, err = n.store.Patch(g, d, a.Data)
+		err := h.salvage(ctx, others, salvageCall{Group: g, Damage: d}, func(a salvaged) (err error) {
+			got, err = h.Store.Patch(g, d, a.Data)
 			return err
 		})
 		switch {
 		case errors.Is(err, errNoReplicaHasIt):
-			return n.loseEntries(part, d, len(others) == 0)
+			return h.loseEntries(ctx, part, d, len(others) == 0)
 		case err != nil:
 			return err
 		case got.First > d.First:
-			n.reportCopied(g, got)
+			h.reportCopied(g, got)
 			return nil
 		}
 		d.First, d.From = got.Last+1, got.To
@@ -205,7 +199,7 @@ func (n *Node) patchEntries(at metadata.Location, part *partition.Partition, d s
 }
 
 // loseEntries gives up entries that no replica has. A replica in service must have applied them.
-func (n *Node) loseEntries(part *partition.Partition, d storage.Damage, alone bool) error {
+func (h *Healer) loseEntries(ctx context.Context, part *partition.Partition, d storage.Damage, alone bool) error {
 	switch {
 	case d.Last <= part.Applied():
 	case !alone: // they may not be committed, and a leader may replace them
@@ -213,22 +207,22 @@ func (n *Node) loseEntries(part *partition.Partition, d storage.Damage, alone bo
 	case part.View().Role != partition.RoleDamaged:
 		return errors.New("it waits until the damaged entries are committed")
 	}
-	err := n.store.Lose(part.Group, d)
+	err := h.Store.Lose(part.Group, d)
 	if err == nil {
-		n.reportLost(part.Group, d)
+		h.reportLost(ctx, part.Group, d)
 	}
 	return err
 }
 
 // patchSegment writes the compacted segment again, with records of other replicas where it is damaged.
-func (n *Node) patchSegment(at metadata.Location, part *partition.Partition) error {
-	g, others := part.Group, n.otherReplicas(at, part)
-	need := n.store.Kept(g).Bytes + retention.TightFree
-	if free, _, err := n.store.FreeSpace(); err == nil && free < need {
+func (h *Healer) patchSegment(ctx context.Context, at metadata.Location, part *partition.Partition) error {
+	g, others := part.Group, h.otherReplicas(at, part)
+	need := h.Store.Kept(g).Bytes + retention.TightFree
+	if free, _, err := h.Store.FreeSpace(); err == nil && free < need {
 		return fmt.Errorf("it needs %d MiB of free space to write the compacted records again", need>>20+1)
 	}
-	copied, lost, err := n.store.RepairKept(g, func(index uint64, from, to record.Offset) (batches []byte, next record.Offset, err error) {
-		err = n.salvage(others, salvageCall{Group: g, Damage: storage.Damage{From: from, To: to}, Index: index}, func(a salvaged) error {
+	copied, lost, err := h.Store.RepairKept(g, func(index uint64, from, to record.Offset) (batches []byte, next record.Offset, err error) {
+		err = h.salvage(ctx, others, salvageCall{Group: g, Damage: storage.Damage{From: from, To: to}, Index: index}, func(a salvaged) error {
 			batches, next = a.Data, a.Next
 			return nil
 		})
@@ -238,13 +232,13 @@ func (n *Node) patchSegment(at metadata.Location, part *partition.Partition) err
 		return err
 	}
 	for _, d := range copied {
-		n.reportCopied(g, d)
+		h.reportCopied(g, d)
 	}
 	for _, d := range lost {
-		n.reportLost(g, d)
+		h.reportLost(ctx, g, d)
 	}
 	if len(copied)+len(lost) == 0 { // only its foot was damaged; a second time would be a loop
-		if _, found, err := n.store.FindDamage(g); found || err != nil {
+		if _, found, err := h.Store.FindDamage(g); found || err != nil {
 			return storage.ErrNoPatch
 		}
 	}
@@ -252,73 +246,73 @@ func (n *Node) patchSegment(at metadata.Location, part *partition.Partition) err
 }
 
 // trimMachineLog repairs the log of a state machine by dropping the damaged entries, which its state holds.
-func (n *Node) trimMachineLog(g record.GroupID) error {
-	if n.view.Host().Partition(g).View().Role == partition.RoleDamaged {
+func (h *Healer) trimMachineLog(ctx context.Context, g record.GroupID) error {
+	if h.View.Host().Partition(g).View().Role == partition.RoleDamaged {
 		return storage.ErrNoPatch
 	}
-	if _, found, err := n.store.FindDamage(g); err != nil || !found {
+	if _, found, err := h.Store.FindDamage(g); err != nil || !found {
 		return err
 	}
-	err := n.awaitCore(func(done func(error)) { n.view.Host().TrimMachineLog(&partition.TrimMachineLog{Group: g, Done: done}) })
+	err := awaitCore(ctx, func(done func(error)) { h.View.Host().TrimMachineLog(&partition.TrimMachineLog{Group: g, Done: done}) })
 	if err != nil {
 		return err
 	}
-	if _, found, err := n.store.FindDamage(g); err != nil || found {
+	if _, found, err := h.Store.FindDamage(g); err != nil || found {
 		return errors.Join(err, errors.New("it waits until the damaged entries are applied"))
 	}
-	n.health.patcher.repaired.Add(1)
-	n.infoEvent(board.EventDisk, n.view.GroupText(g)+" is repaired: the damaged entries of its log were no longer needed")
+	h.patcher.repaired.Add(1)
+	h.Events.Info(board.EventDisk, h.View.GroupText(g)+" is repaired: the damaged entries of its log were no longer needed")
 	return nil
 }
 
 // reopenReplica puts a replica back in service, if damaged entries had taken it out.
-func (n *Node) reopenReplica(part *partition.Partition) error {
+func (h *Healer) reopenReplica(ctx context.Context, part *partition.Partition) error {
 	if part.View().Role != partition.RoleDamaged {
 		return nil
 	}
 	g := part.Group
-	state := func() (storage.GroupState, bool) { return n.store.State(g) }
-	err := n.awaitCore(func(done func(error)) {
-		n.view.Host().Reopen(&partition.ReopenReplica{Group: g, State: state, Done: done})
+	state := func() (storage.GroupState, bool) { return h.Store.State(g) }
+	err := awaitCore(ctx, func(done func(error)) {
+		h.View.Host().Reopen(&partition.ReopenReplica{Group: g, State: state, Done: done})
 	})
 	switch {
 	case errors.Is(err, record.ErrRefused): // it is out of service for another reason
 		return nil
 	case err == nil:
-		n.infoEvent(board.EventDisk, fmt.Sprintf("the replica of %s here is in service again", n.view.GroupText(g)))
+		h.Events.Info(board.EventDisk, fmt.Sprintf("the replica of %s here is in service again", h.View.GroupText(g)))
 	}
 	return err
 }
 
 // awaitCore posts a request to the Core and waits for its answer.
-func (n *Node) awaitCore(post func(done func(error))) error {
+func awaitCore(ctx context.Context, post func(done func(error))) error {
 	answer := make(chan error, 1)
 	post(func(err error) { answer <- err })
 	select {
 	case err := <-answer:
 		return err
-	case <-n.ctx.Done():
-		return n.ctx.Err()
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 
-func (n *Node) reportCopied(g record.GroupID, d storage.Damage) {
+func (h *Healer) reportCopied(g record.GroupID, d storage.Damage) {
 	if d.Last == 0 && d.From == d.To {
 		return
 	}
-	n.health.patcher.repaired.Add(1)
+	h.patcher.repaired.Add(1)
 	what := "damaged entries without records"
 	if d.To > d.From {
 		what = "the damaged records at " + offsetsText([]storage.Damage{d})
 	}
-	n.infoEvent(board.EventDisk, fmt.Sprintf("%s is repaired: %s were copied from another replica", n.view.GroupText(g), what))
+	h.Events.Info(board.EventDisk, fmt.Sprintf("%s is repaired: %s were copied from another replica", h.View.GroupText(g), what))
 }
 
-func (n *Node) reportLost(g record.GroupID, d storage.Damage) {
+func (h *Healer) reportLost(ctx context.Context, g record.GroupID, d storage.Damage) {
 	if d.To > d.From {
-		n.health.patcher.lost.Add(int64(d.To - d.From))
-		n.warnEvent(board.EventDisk, lostText(n.view.GroupText(g), []storage.Damage{d}))
-		n.losses.Damaged(n.ctx, g, d.From, d.To)
+		h.patcher.lost.Add(int64(d.To - d.From))
+		h.Events.Warn(board.EventDisk, lostText(h.View.GroupText(g), []storage.Damage{d}))
+		h.Losses.Damaged(ctx, g, d.From, d.To)
 	}
 }
 

@@ -1,16 +1,18 @@
-package node
+package heal
 
 import (
 	"context"
 	"errors"
 	"fmt"
 
+	"edged/internal/events"
 	"edged/internal/parts"
+	"edged/internal/rpc"
 	"edged/record"
 	"edged/storage"
 )
 
-const opSalvage byte = 22 // salvageCall -> salvaged
+const callSalvage = rpc.Call[salvageCall, salvaged](rpc.Salvage)
 
 // salvageCall asks another replica for what is damaged here: log entries, or offsets of the compacted segment of the
 // snapshot at Index. The answer leaves out the first Skip bytes.
@@ -42,21 +44,17 @@ const (
 const salvagePartBytes = 128 << 10
 
 // handleSalvage answers a salvageCall.
-func (n *Node) handleSalvage(body []byte) (a salvaged, err error) {
-	var call salvageCall
-	if err := decodeBody(body, &call); err != nil {
-		return a, err
-	}
+func (h *Healer) handleSalvage(_ context.Context, call salvageCall) (salvaged, error) {
 	key := call
 	if key.Skip = 0; call.Skip == 0 {
-		n.salvaging.Drop(key)
+		h.salvaging.Drop(key)
 	}
-	whole, err := n.salvaging.Get(key, func() (salvaged, error) { return n.readSalvage(call) })
-	a = whole
+	whole, err := h.salvaging.Get(key, func() (salvaged, error) { return h.readSalvage(call) })
+	a := whole
 	switch {
 	case errors.Is(err, storage.ErrCompacted), errors.Is(err, storage.ErrNoPatch):
 		// The caller may give up its replica for this answer, so a replica that is damaged itself does not give it.
-		return salvaged{Has: holdsOtherForm}, n.store.Damage(call.Group)
+		return salvaged{Has: holdsOtherForm}, h.Store.Damage(call.Group)
 	case errors.Is(err, record.ErrOffsetOutOfRange), err == nil && !call.InKept() && a.Data == nil:
 		return salvaged{Has: holdsNone}, nil
 	case err != nil:
@@ -67,7 +65,7 @@ func (n *Node) handleSalvage(body []byte) (a salvaged, err error) {
 	a.Has, a.Data = holdsThem, a.Data[call.Skip:]
 	a.Left = max(len(a.Data)-salvagePartBytes, 0)
 	a.Data = a.Data[:len(a.Data)-a.Left]
-	n.salvaging.Served(key, whole, a.Left > 0)
+	h.salvaging.Served(key, whole, a.Left > 0)
 	return a, nil
 }
 
@@ -75,23 +73,22 @@ func (n *Node) handleSalvage(body []byte) (a salvaged, err error) {
 type salvageCache = parts.Cache[salvageCall, salvaged]
 
 // readSalvage reads the whole answer to a call.
-func (n *Node) readSalvage(call salvageCall) (a salvaged, err error) {
+func (h *Healer) readSalvage(call salvageCall) (a salvaged, err error) {
 	if call.InKept() {
-		a.Data, a.Next, err = n.store.SalvageKept(call.Group, call.Index, call.From, call.To)
+		a.Data, a.Next, err = h.Store.SalvageKept(call.Group, call.Index, call.From, call.To)
 	} else {
-		a.Data, err = n.store.Salvage(call.Group, call.First, call.Last)
+		a.Data, err = h.Store.Salvage(call.Group, call.First, call.Last)
 	}
 	return a, err
 }
 
 // askSalvage returns the whole answer of one node. The store checks its checksums.
-func (n *Node) askSalvage(from record.NodeID, call salvageCall) (salvaged, error) {
+func (h *Healer) askSalvage(ctx context.Context, from record.NodeID, call salvageCall) (salvaged, error) {
 	var data []byte
 	for {
-		var part salvaged
 		call.Skip = len(data)
-		ctx, cancel := context.WithTimeout(n.ctx, salvageTimeout)
-		err := n.call(ctx, from, opSalvage, call, &part)
+		ctx, cancel := context.WithTimeout(ctx, salvageTimeout)
+		part, err := callSalvage.Send(ctx, h.Peers, from, call)
 		cancel()
 		switch {
 		case errors.Is(err, record.ErrUnsupported): // an older release
@@ -108,17 +105,17 @@ func (n *Node) askSalvage(from record.NodeID, call salvageCall) (salvaged, error
 	}
 }
 
-// salvageTimeout is longer than callTimeout, because the other node reads its disk.
-const salvageTimeout = 5 * callTimeout
+// salvageTimeout is longer than rpc.Timeout, because the other node reads its disk.
+const salvageTimeout = 5 * rpc.Timeout
 
 // errNoReplicaHasIt means that every other replica has answered, and none has the records.
 var errNoReplicaHasIt = fmt.Errorf("no other replica has the records: %w", record.ErrOffsetOutOfRange)
 
 // salvage asks the other replicas one after the other, until use accepts an answer.
-func (n *Node) salvage(others []record.NodeID, call salvageCall, use func(salvaged) error) error {
+func (h *Healer) salvage(ctx context.Context, others []record.NodeID, call salvageCall, use func(salvaged) error) error {
 	var otherForm, waits error
 	for _, id := range others {
-		a, err := n.askSalvage(id, call)
+		a, err := h.askSalvage(ctx, id, call)
 		switch {
 		case err != nil:
 		case a.Has == holdsNone:
@@ -134,7 +131,7 @@ func (n *Node) salvage(others []record.NodeID, call salvageCall, use func(salvag
 		case errors.Is(err, storage.ErrNoPatch):
 			otherForm = err
 		default: // not wrapped: no error of one replica may pass for the answer of all
-			waits = fmt.Errorf("it needs the records from %s: %s", n.view.NodeText(id), inLine(err))
+			waits = fmt.Errorf("it needs the records from %s: %s", h.View.NodeText(id), events.InLine(err))
 		}
 	}
 	switch {

@@ -1,4 +1,4 @@
-package node
+package heal
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/events"
+	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/partition"
@@ -24,6 +26,8 @@ const (
 	readmitEvery = 500 * time.Millisecond
 	readmitFor   = 10 * time.Second
 )
+
+const callReadmit = rpc.Call[rpc.Nothing, readmission](rpc.Readmit)
 
 // readmission is the answer to a node whose copy of the metadata is damaged.
 type readmission struct {
@@ -51,8 +55,9 @@ func (l *lostCopies) remove(id record.NodeID) {
 	delete(l.asked, id)
 }
 
-// leaveOut removes their replicas from an assignment of the metadata group.
-func (l *lostCopies) leaveOut(a *partition.Assignment) {
+// LeaveOutDamaged removes the nodes that have reported a damaged copy from an assignment of the metadata group.
+func (h *Healer) LeaveOutDamaged(a *partition.Assignment) {
+	l := &h.lost
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	lost := func(r record.ReplicaID) bool {
@@ -67,56 +72,57 @@ func (l *lostCopies) leaveOut(a *partition.Assignment) {
 }
 
 // readmit handles the request of a node whose copy of the metadata is damaged.
-func (n *Node) readmit(from peer.Identity) (readmission, error) {
-	h := n.view.Host()
-	if h == nil || n.view.Picture().Node(from.Node) == nil {
+func (h *Healer) readmit(_ context.Context, from peer.Identity, _ rpc.Nothing) (readmission, error) {
+	host := h.View.Host()
+	if host == nil || h.View.Picture().Node(from.Node) == nil {
 		return readmission{}, record.ErrNotReady
 	}
-	v := h.Partition(record.MetadataGroup).View()
+	v := host.Partition(record.MetadataGroup).View()
 	if v.Role != partition.RoleLeader || !v.Serving {
 		return readmission{}, &record.NotLeaderError{Leader: v.Leader, Epoch: v.Epoch}
 	}
 	replica := metadata.MetadataReplica(from.Node)
 	if slices.Contains(v.Voters, replica) || slices.Contains(v.Learners, replica) {
-		n.signals.lost.add(from.Node)
-		n.wake()
+		h.lost.add(from.Node)
+		h.Reconcile()
 		return readmission{}, nil
 	}
-	n.signals.lost.remove(from.Node)
-	n.wake() // the autopilot makes it a learner again
+	h.lost.remove(from.Node)
+	h.Reconcile() // the autopilot makes it a learner again
 	return readmission{Out: true}, nil
 }
 
 // repairMetadata replaces a damaged copy of the metadata. more is true while that is under way.
-func (r *reconciler) repairMetadata() (damaged, more bool) {
-	n := r.n
-	v := n.view.Host().Partition(record.MetadataGroup).View()
+func (h *Healer) repairMetadata(ctx context.Context) (damaged, more bool) {
+	v := h.View.Host().Partition(record.MetadataGroup).View()
 	if v.Role != partition.RoleDamaged {
 		return false, false
 	}
-	if n.whyMetadataNotReplaceable(v) != "" {
+	if h.whyMetadataNotReplaceable(v) != "" {
 		return true, false
 	}
-	if time.Since(r.readmitAsked) < readmitEvery {
+	if time.Since(h.replacer.readmitAsked) < readmitEvery {
 		return true, true
 	}
-	r.readmitAsked = time.Now()
-	ctx, cancel := context.WithTimeout(n.ctx, callTimeout)
+	h.replacer.readmitAsked = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, rpc.Timeout)
 	defer cancel()
-	self := n.ident.Get().Node
-	for id := range n.view.Up() { // one of them leads the metadata
-		var answer readmission
-		if id == self || n.call(ctx, id, opReadmit, struct{}{}, &answer) != nil || !answer.Out {
+	self := h.View.Self()
+	for id := range h.View.Up() { // one of them leads the metadata
+		if id == self {
 			continue
 		}
-		n.warnEvent(board.EventDisk, "the damaged copy of the metadata here is given up, to be copied again from the others")
-		n.view.Host().Refill(&partition.RefillReplica{
+		if answer, err := callReadmit.Send(ctx, h.Peers, id, rpc.Nothing{}); err != nil || !answer.Out {
+			continue
+		}
+		h.Events.Warn(board.EventDisk, "the damaged copy of the metadata here is given up, to be copied again from the others")
+		h.View.Host().Refill(&partition.RefillReplica{
 			Group: record.MetadataGroup, Replica: metadata.MetadataReplica(self), Machine: partition.MetadataLog,
 			Done: func(err error) {
 				if err != nil {
-					n.log.Error("the copy of the metadata could not be reset", "err", err)
+					h.Log.Error("the copy of the metadata could not be reset", "err", err)
 				}
-				n.wake()
+				h.Reconcile()
 			},
 		})
 		break
@@ -125,25 +131,25 @@ func (r *reconciler) repairMetadata() (damaged, more bool) {
 }
 
 // whyMetadataNotReplaceable returns why a damaged copy of the metadata is not replaced, "" if it is.
-func (n *Node) whyMetadataNotReplaceable(v *partition.View) string {
+func (h *Healer) whyMetadataNotReplaceable(v *partition.View) string {
 	switch {
 	case errors.Is(v.Err, record.ErrUnsupported):
 		return "update this node"
 	case errors.Is(v.Err, partition.ErrDiverged):
 		return "it may be the only copy of what was decided; " + divergedAdvice
-	case len(n.view.Up()) == 1:
+	case len(h.View.Up()) == 1:
 		return "no other node is connected; it is copied again by itself from the others. If there is no other node, stop this one and run edgectl repair, or restore a backup"
 	}
 	return ""
 }
 
-// damagedMetadataText describes a damaged copy of the metadata and what happens to it, "" if it is well.
-func (n *Node) damagedMetadataText(v *partition.View) string {
+// MetadataProblem describes a damaged copy of the metadata and what happens to it, "" if it is well.
+func (h *Healer) MetadataProblem(v *partition.View) string {
 	if v.Role != partition.RoleDamaged {
 		return ""
 	}
-	text := fmt.Sprintf("the copy of the metadata here is damaged and out of service: %v", inLine(v.Err))
-	if why := n.whyMetadataNotReplaceable(v); why != "" {
+	text := fmt.Sprintf("the copy of the metadata here is damaged and out of service: %v", events.InLine(v.Err))
+	if why := h.whyMetadataNotReplaceable(v); why != "" {
 		return text + "; " + why
 	}
 	return text + "; it is copied again from the other nodes by itself when they have a leader"

@@ -1,4 +1,4 @@
-package node
+package heal
 
 import (
 	"fmt"
@@ -20,38 +20,38 @@ type lossMark struct {
 	ended bool // an event has said so
 }
 
-// endSupersededLosses is for the janitor. It reads no disk unless a compacted partition has lost records.
-func (n *Node) endSupersededLosses() {
+// EndSupersededLosses is for the janitor. It reads no disk unless a compacted partition has lost records.
+func (h *Healer) EndSupersededLosses() {
 	marks := map[record.GroupID]lossMark{}
-	for _, g := range n.store.GroupsWithLosses() {
-		at, known := n.view.Picture().Group(g)
-		part := n.view.Host().Lookup(g)
-		base, _, end, ok := n.store.Bounds(g)
+	for _, g := range h.Store.GroupsWithLosses() {
+		at, known := h.View.Picture().Group(g)
+		part := h.View.Host().Lookup(g)
+		base, _, end, ok := h.Store.Bounds(g)
 		if !known || !ok || part == nil || at.Topic.Configs.Cleanup == metadata.CleanupDelete {
 			continue
 		}
-		lost, mark := n.store.Lost(g), n.health.patcher.marks[g]
+		lost, mark := h.Store.Lost(g), h.patcher.marks[g]
 		if len(lost) > mark.runs {
 			mark = lossMark{runs: len(lost), end: end}
 		}
 		if len(lost) > 0 && part.View().Role == partition.RoleLeader && base.NextOffset >= mark.end &&
-			n.onlyPlaceholders(g, base.LogStart, mark.end) {
+			h.OnlyPlaceholders(g, base.LogStart, mark.end) {
 			if !mark.ended {
-				n.infoEvent(board.EventDisk, fmt.Sprintf("%s stops reporting the lost records at %s: all other keys of their time were written again", n.view.GroupText(g), offsetsText(lost)))
+				h.Events.Info(board.EventDisk, fmt.Sprintf("%s stops reporting the lost records at %s: all other keys of their time were written again", h.View.GroupText(g), offsetsText(lost)))
 			}
 			mark.ended = true
-			n.retention.Trim(g, lost[len(lost)-1].To)
+			h.Retention.Trim(g, lost[len(lost)-1].To)
 		}
 		marks[g] = mark
 	}
-	n.health.patcher.marks = marks
+	h.patcher.marks = marks
 }
 
-// onlyPlaceholders reports whether a partition has no record from one offset up to another.
-func (n *Node) onlyPlaceholders(g record.GroupID, from, to record.Offset) bool {
-	_, _, end, _ := n.store.Bounds(g)
+// OnlyPlaceholders reports whether a partition has no record from one offset up to another.
+func (h *Healer) OnlyPlaceholders(g record.GroupID, from, to record.Offset) bool {
+	_, _, end, _ := h.Store.Bounds(g)
 	for from < to {
-		batches, next, err := n.store.ReadFrom(g, from, end, 1, nil)
+		batches, next, err := h.Store.ReadFrom(g, from, end, 1, nil)
 		if err != nil || next <= from { // the store reports damage itself
 			return false
 		}

@@ -1,4 +1,4 @@
-package node
+package heal
 
 import (
 	"errors"
@@ -16,28 +16,28 @@ import (
 // The report of a repair has a line for each partition that lost something. So many become events, and problems.
 const repairEvents, maxRepairProblems = 64, 8
 
-// reportRepair adds events for what edgectl repair has given up, at the first start after it.
-func (n *Node) reportRepair() {
-	lines, err := storage.RepairReport(n.cfg.DataDir, n.fs())
+// AnnounceRepair adds events for what edgectl repair has given up, at the first start after it.
+func (h *Healer) AnnounceRepair() {
+	lines, err := storage.RepairReport(h.Dir.Path, h.Dir.FS)
 	if err == nil && len(lines) == 0 {
 		return
 	}
 	if restore.IsReport(lines) {
-		n.reportRestore(lines)
+		h.reportRestore(lines)
 		return
 	}
 	for _, line := range firstLines(lines, repairEvents) {
-		n.warnEvent(board.EventDisk, line)
+		h.Events.Warn(board.EventDisk, line)
 	}
-	n.health.repaired.lines = lines
+	h.repaired.lines = lines
 	if err == nil {
-		err = n.board.Events.Save(true)
+		err = h.Board.Events.Save(true)
 	}
 	if err == nil {
-		err = storage.RepairReported(n.cfg.DataDir, n.fs())
+		err = storage.RepairReported(h.Dir.Path, h.Dir.FS)
 	}
 	if err != nil {
-		n.log.Warn("the report of the repair could not be saved as events; the next start tries again", "err", err)
+		h.Log.Warn("the report of the repair could not be saved as events; the next start tries again", "err", err)
 	}
 }
 
@@ -51,34 +51,34 @@ type repaired struct {
 
 // repairProblems returns what is left of a repair. The loss of a partition ends with its offsets, and every line ends
 // when the damaged store is deleted. Lost users are a problem until a user is added, also in later runs.
-func (n *Node) repairProblems() (out []string) {
-	if users := n.view.Picture().Policy().Users; len(users) == 1 && users[0].Name == repair.LockUser {
+func (h *Healer) repairProblems() (out []string) {
+	if users := h.View.Picture().Policy().Users; len(users) == 1 && users[0].Name == repair.LockUser {
 		out = append(out, repair.LockedText)
 	}
-	r := &n.health.repaired
+	r := &h.repaired
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if out = append(out, n.restoreProblems()...); len(r.lines) == 0 {
+	if out = append(out, h.restoreProblems()...); len(r.lines) == 0 {
 		return out
 	}
-	if _, err := n.fs().Stat(n.fs().PathJoin(n.cfg.DataDir, repair.AsideIn(r.lines[0]))); errors.Is(err, fs.ErrNotExist) {
+	if _, err := h.Dir.FS.Stat(h.Dir.FS.PathJoin(h.Dir.Path, repair.AsideIn(r.lines[0]))); errors.Is(err, fs.ErrNotExist) {
 		r.lines = nil
 	}
-	r.lines = slices.DeleteFunc(r.lines, func(line string) bool { return line == repair.LockedText || n.lossEnded(line) })
+	r.lines = slices.DeleteFunc(r.lines, func(line string) bool { return line == repair.LockedText || h.lossEnded(line) })
 	return append(out, firstLines(r.lines, maxRepairProblems)...)
 }
 
 // lossEnded reports whether a line of the report names offsets that are deleted.
-func (n *Node) lossEnded(line string) bool {
+func (h *Healer) lossEnded(line string) bool {
 	at, last, ok := repair.LossIn(line)
-	if !ok || !n.view.CaughtUp() {
+	if !ok || !h.View.CaughtUp() {
 		return false
 	}
-	t := n.view.Picture().Topic(at.Topic)
+	t := h.View.Picture().Topic(at.Topic)
 	if t == nil || int(at.Partition) >= len(t.Partitions) {
 		return true
 	}
-	base, _, next, ok := n.store.Bounds(t.Partitions[at.Partition].Group)
+	base, _, next, ok := h.Store.Bounds(t.Partitions[at.Partition].Group)
 	return ok && (base.LogStart > last || next <= last) // a shorter log is of a new topic with that name
 }
 

@@ -1,4 +1,4 @@
-package node
+package heal
 
 import (
 	"slices"
@@ -9,27 +9,27 @@ import (
 )
 
 // reportRestore adds events for what edged restore has done. Each start repeats them until nothing is paused by it.
-func (n *Node) reportRestore(lines []string) {
+func (h *Healer) reportRestore(lines []string) {
 	for _, line := range lines[:min(len(lines), repairEvents)] {
-		n.infoEvent(board.EventStart, line)
+		h.Events.Info(board.EventStart, line)
 	}
-	n.health.repaired.restored = lines
+	h.repaired.restored = lines
 }
 
 // restoreProblems names the upstream topics and bridges that are paused since a restore. repaired.mu is held.
-func (n *Node) restoreProblems() []string {
-	r := &n.health.repaired
-	if len(r.restored) == 0 || !n.view.CaughtUp() {
+func (h *Healer) restoreProblems() []string {
+	r := &h.repaired
+	if len(r.restored) == 0 || !h.View.CaughtUp() {
 		return nil
 	}
-	p := n.view.Picture()
+	p := h.View.Picture()
 	r.restored = slices.DeleteFunc(r.restored, func(line string) bool { return !restore.StillPaused(line, p) })
 	if len(r.restored) > maxRepairProblems {
 		return append(slices.Clone(r.restored[:maxRepairProblems]), "more are paused since the restore; see `edgectl upstream status`")
 	}
 	if len(r.restored) == 0 {
-		if err := storage.RepairReported(n.cfg.DataDir, n.fs()); err != nil {
-			n.log.Warn("the next start repeats the events of the restore", "err", err)
+		if err := storage.RepairReported(h.Dir.Path, h.Dir.FS); err != nil {
+			h.Log.Warn("the next start repeats the events of the restore", "err", err)
 		}
 	}
 	return r.restored

@@ -1,12 +1,12 @@
-package node
+package heal
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
+	"edged/internal/env"
 	"edged/internal/progress"
 	"edged/node/board"
 	"edged/storage"
@@ -26,10 +26,9 @@ const (
 	scrubCatchUp = 8
 	// scrubRest sets the pause after each read within a step, as a multiple of the time that the read took.
 	scrubRest = 4
-
-	scrubFile    = "scrub.json"
-	maxScrubFile = 4 << 10
 )
+
+var scrubFile = env.File[scrubState]{Name: "scrub.json", MaxBytes: 4 << 10}
 
 // scrubState is saved after each step that has read something.
 type scrubState struct {
@@ -66,28 +65,31 @@ func (s *scrubState) share(now time.Time, every time.Duration, all, left int64) 
 	return max(all/steps, left/stepsLeft) + 1
 }
 
-func (n *Node) runScrub() {
-	state := n.loadScrub()
-	loop := n.progress.Loop(progress.Scrub, "the scrub", "check the disk")
+func (h *Healer) runScrub(ctx context.Context) {
+	state, _ := scrubFile.Load(h.Dir) // without it a pass begins
+	if !state.Ended.IsZero() {
+		h.scrub.ended.Store(state.Ended.Unix())
+	}
+	loop := h.Progress.Loop(progress.Scrub, "the scrub", "check the disk")
 	defer loop.Progress()
 	for longest := scrubFirst; ; longest = scrubPauseMax {
 		pause := longest
-		if every := n.live.Load().ScrubPeriod(); every > 0 {
+		if every := h.ScrubPeriod(); every > 0 {
 			pause = min(pause, scrubPause(every))
 		}
-		if n.sleep(pause) != nil {
+		if !progress.Sleep(ctx, pause) {
 			return
 		}
-		every := n.live.Load().ScrubPeriod()
-		if n.view.Host() == nil || !state.due(n.opts.Wall(), every) {
+		every := h.ScrubPeriod()
+		if h.View.Host() == nil || !state.due(h.Wall(), every) {
 			loop.Progress()
 			continue
 		}
-		err := n.scrubStep(&state, every)
-		if saveErr := n.saveScrub(state); err == nil && !n.board.Disk.Full() {
+		err := h.scrubStep(ctx, &state, every)
+		if saveErr := scrubFile.Save(h.Dir, state); err == nil && !h.Board.Disk.Full() {
 			err = saveErr
 		}
-		if err != nil && n.ctx.Err() == nil {
+		if err != nil && ctx.Err() == nil {
 			loop.Blocked(err)
 		} else {
 			loop.Progress()
@@ -96,96 +98,51 @@ func (n *Node) runScrub() {
 }
 
 // scrubStep reads one share, and begins or ends a pass.
-func (n *Node) scrubStep(s *scrubState, every time.Duration) error {
-	now := n.opts.Wall()
+func (h *Healer) scrubStep(ctx context.Context, s *scrubState, every time.Duration) error {
+	now := h.Wall()
 	if !s.Running {
 		*s = scrubState{Began: now, Ended: s.Ended, Running: true}
 	}
-	share := s.share(now, every, n.store.LiveBytes(), n.store.ScrubLeft(s.Position))
-	for share > 0 || n.store.ScrubLeft(s.Position) == 0 {
+	share := s.share(now, every, h.Store.LiveBytes(), h.Store.ScrubLeft(s.Position))
+	for share > 0 || h.Store.ScrubLeft(s.Position) == 0 {
 		began := time.Now()
-		res, err := n.store.Scrub(s.Position)
+		res, err := h.Store.Scrub(s.Position)
 		if err != nil {
 			return err
 		}
 		took := time.Since(began)
-		n.health.scrub.bytes.Add(res.Bytes)
+		h.scrub.bytes.Add(res.Bytes)
 		s.Position, s.Found, share = res.Next, s.Found+len(res.Damaged)+len(res.Tables), share-res.Bytes
 		if res.Done {
-			n.endScrub(s, res.Tables)
+			h.endScrub(s, res.Tables)
 			return nil
 		}
-		if err := n.sleep(scrubRest * took); err != nil {
-			return err
+		if !progress.Sleep(ctx, scrubRest*took) {
+			return ctx.Err()
 		}
 	}
 	return nil
 }
 
-func (n *Node) endScrub(s *scrubState, tables []string) {
-	s.Running, s.Ended = false, n.opts.Wall()
-	n.health.scrub.ended.Store(s.Ended.Unix())
-	n.health.scrub.tables.Store(&tables)
-	for _, text := range n.tableProblems() {
-		n.warnEvent(board.EventDisk, text)
+func (h *Healer) endScrub(s *scrubState, tables []string) {
+	s.Running, s.Ended = false, h.Wall()
+	h.scrub.ended.Store(s.Ended.Unix())
+	h.scrub.tables.Store(&tables)
+	for _, text := range h.tableProblems() {
+		h.Events.Warn(board.EventDisk, text)
 	}
 	if s.Found > 0 {
-		n.warnEvent(board.EventDisk, fmt.Sprintf("the scrub has read all stored records; damaged places: %d; earlier events say what was repaired; replace the card", s.Found))
+		h.Events.Warn(board.EventDisk, fmt.Sprintf("the scrub has read all stored records; damaged places: %d; earlier events say what was repaired; replace the card", s.Found))
 	} else {
-		n.log.Info("the scrub has read all stored records and found no damage", "bytes", n.store.LiveBytes())
+		h.Log.Info("the scrub has read all stored records and found no damage", "bytes", h.Store.LiveBytes())
 	}
-}
-
-// checkFiles restores the files of the store that another program has deleted or replaced.
-func (n *Node) checkFiles() {
-	var blocked []progress.Blocked
-	if err := n.store.CheckFiles(); err != nil {
-		blocked = append(blocked, progress.Blocked{Task: "restoring a file", Err: err,
-			Advice: "free space; a stop of this node loses the file, so first save its records with edgectl consume"})
-	}
-	n.progress.Set(progress.Scrub, blocked)
-}
-
-// scrubProblems returns the damage of the store that is no single replica's, and what a repair has left.
-func (n *Node) scrubProblems() []string {
-	out := append(n.tableProblems(), n.repairProblems()...)
-	if err := n.store.Unchecked(); err != nil {
-		out = append(out, err.Error()+"; a restart ends this line")
-	}
-	return out
 }
 
 // tableProblems returns the damage that the last pass found outside of records. The node cannot repair it while it runs.
-func (n *Node) tableProblems() []string {
-	tables := n.health.scrub.tables.Load()
+func (h *Healer) tableProblems() []string {
+	tables := h.scrub.tables.Load()
 	if tables == nil || len(*tables) == 0 {
 		return nil
 	}
 	return []string{fmt.Sprintf("the table %s is damaged or missing, and the next start may need it; if that start fails, run edgectl repair; replace the card", (*tables)[0])}
-}
-
-// loadScrub returns what the run before has saved. Without it a pass begins.
-func (n *Node) loadScrub() (s scrubState) {
-	if n.stateDir() == "" {
-		return s
-	}
-	b, err := board.ReadFile(filepath.Join(n.stateDir(), scrubFile), maxScrubFile)
-	if err != nil || json.Unmarshal(b, &s) != nil {
-		return scrubState{}
-	}
-	if !s.Ended.IsZero() {
-		n.health.scrub.ended.Store(s.Ended.Unix())
-	}
-	return s
-}
-
-func (n *Node) saveScrub(s scrubState) error {
-	if n.stateDir() == "" {
-		return nil
-	}
-	b, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-	return board.ReplaceFile(filepath.Join(n.stateDir(), scrubFile), b)
 }

@@ -1,0 +1,35 @@
+// Package events is how the parts of a node tell operators what has happened.
+package events
+
+import (
+	"log/slog"
+	"strings"
+
+	"edged/node/board"
+)
+
+// AskDoctor is the advice for a stall whose cause may be on any node.
+const AskDoctor = "run: edgectl doctor"
+
+// Log writes to a node's events and to its log. The kinds of events are those of package board.
+type Log struct {
+	Events *board.EventLog
+	Logger *slog.Logger
+}
+
+// Warn adds an event and logs it as a warning. Only the log gets args.
+func (l Log) Warn(kind, text string, args ...any) {
+	l.Events.Add(kind, text)
+	l.Logger.Warn(text, args...)
+}
+
+// Info adds an event and logs it as information.
+func (l Log) Info(kind, text string) {
+	l.Events.Add(kind, text)
+	l.Logger.Info(text)
+}
+
+// InLine returns the text of an error in one line.
+func InLine(err error) string {
+	return strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' }), "; ")
+}
