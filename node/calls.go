@@ -33,6 +33,7 @@ const (
 // callTable lists the calls of other nodes that this node answers. All parts must exist.
 func (n *Node) callTable() rpc.Table {
 	return rpc.NewTable(
+		n.marker.Calls(),
 		n.heal.Calls(),
 		n.ownCalls(),
 		n.resync.Calls(),

@@ -14,7 +14,7 @@
 //	other programs      embed.go (a node inside one)
 //	the metadata        propose.go (change it), reconcile.go (follow it), autopilot.go and moves.go (lead it)
 //	damage              heal.go (wires internal/heal)
-//	two replicas        stale.go (one continues alone)
+//	two replicas        stale.go (wires internal/stale)
 //	upgrades            features.go (what every node knows), outdated.go (what this one does not)
 //	every few seconds   janitor.go, retention.go, lag.go and catchup.go (lagging replicas)
 //	other nodes         rpc.go, advertise.go (this node's address), network.go (probes), pauses.go (Wi-Fi)

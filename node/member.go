@@ -121,13 +121,13 @@ func (n *Node) startHost(cluster record.ClusterID) error {
 		Outbox: outbox{n.peers}, Rand: n.opts.Rand,
 		Timing: n.opts.Timing, Limits: n.memory.core, Logger: n.view.WithNames(n.log),
 		Machine: n.machineOf, OnLeader: n.onLeader, OnConfigured: n.onConfigured, OnDamaged: n.onDamaged,
-		OnOutdated: n.onOutdated, OnPause: n.onPause, OnPeer: n.onPeer, OnUnfit: func() { notify(n.signals.marks) },
+		OnOutdated: n.onOutdated, OnPause: n.onPause, OnPeer: n.onPeer, OnUnfit: n.marker.Wake,
 		FetchKept: n.retention.FetchSegment, OnFailed: n.onStoreFailed, Room: n.retention.Room,
 		Tight: func() bool { return n.store.Tight(retention.TightFree) },
 	})
 	n.view.OnChange = func() {
 		n.wake()
-		notify(n.signals.marks)
+		n.marker.Wake()
 		n.ports.trust.Look()
 	}
 	n.view.SetHost(h)

@@ -29,6 +29,7 @@ import (
 	"edged/internal/retention"
 	"edged/internal/rpc"
 	"edged/internal/split"
+	"edged/internal/stale"
 	"edged/internal/unread"
 	"edged/internal/upgrade"
 	"edged/metadata"
@@ -118,6 +119,7 @@ type Node struct {
 
 	retention *retention.Manager
 	heal      *heal.Healer
+	marker    *stale.Marker
 	resync    *resync.Tracker
 	progress  *progress.Monitor
 	split     *split.Guard
@@ -178,7 +180,6 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.progress = progress.New(n.stallEvent)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.signals.changed = make(chan struct{}, 1)
-	n.signals.marks = make(chan struct{}, 1)
 	n.signals.reports.wakeup = make(chan struct{}, 1)
 	n.recovery.wakeup = make(chan struct{}, 1)
 	n.janitor.wakeup, n.janitor.quiet = make(chan struct{}, 1), justStarted
@@ -198,6 +199,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	if n.split, err = split.Open(splitDeps{n}, n.dataDir(), n.store, n.ident.Get()); err != nil {
 		return nil, config.BeyondRestart(err)
 	}
+	n.marker = n.newMarker()
 	n.member.Joiner = join.New(join.Config{
 		Node: joinDeps{n}, Settings: n.cfg, Identity: n.ident, Store: n.store, View: n.view, Status: n.opts.Status, Logger: n.log,
 	})
@@ -462,7 +464,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(n.runRecovery)
 	n.wg.Go(func() { n.resync.Run(n.ctx) })
 	n.wg.Go(func() { n.split.Run(n.ctx) })
-	n.wg.Go(n.runMarks)
+	n.wg.Go(func() { n.marker.Run(n.ctx) })
 	n.wg.Go(func() { n.progress.Losses().Run(n.ctx) })
 	n.wg.Go(n.retention.RunCompactor)
 	if n.opts.Reopen {

@@ -47,7 +47,7 @@ func (n *Node) awaitPartner() {
 func (n *Node) leaveToPartner(h *partition.Host) {
 	ctx, cancel := context.WithTimeout(n.ctx, shutdownTimeout)
 	defer cancel()
-	if err := n.standAside(ctx); err != nil {
+	if err := n.marker.StandAside(ctx); err != nil {
 		n.log.Warn("stopping although the other node has not taken over all partitions", "err", inLine(err))
 	}
 	n.lendVote(h)
@@ -64,8 +64,7 @@ func (n *Node) lendVote(h *partition.Host) {
 		return
 	}
 	partner := n.view.Picture().Partner(self)
-	unmarked := func(held metadata.Held) bool { return !held.Partition.Marked() }
-	if partner == nil || len(n.fellows(n.view.Picture(), unmarked)) > 0 {
+	if partner == nil || !n.marker.AllMarked() {
 		return // it has not taken over the partitions: it stops too, or its disk is full
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, shutdownTimeout)

@@ -33,7 +33,6 @@ const assignRetry = 50 * time.Millisecond
 // reconcileSignals holds what other goroutines pass to the reconcile goroutine.
 type reconcileSignals struct {
 	changed chan struct{} // capacity 1: run a round now
-	marks   chan struct{} // capacity 1: for runMarks
 	leaders leaderUpdates // for gossip
 	reports reportQueue   // for the metadata
 	addrs   addresses     // of the other nodes
@@ -153,7 +152,7 @@ func (r *reconciler) reconcile() (more bool) {
 	more = r.register(p) || more
 	r.assignReplicas(p, asOf)
 	more = r.recoverReplicas(p) || more
-	notify(n.signals.marks) // a new replica may lack its fellow voter from the start
+	n.marker.Wake() // a new replica may lack its fellow voter from the start
 	r.forwardLed(p)
 	r.reportPair()
 	more = r.followBridges(p) || more

@@ -130,8 +130,6 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 	var answer any
 	var err error
 	switch op {
-	case opStandAside:
-		answer, err = h.n.handleStandAside(from, body)
 	case opLagging:
 		answer, err = h.n.handleLagReport(from, body)
 	case opReload:

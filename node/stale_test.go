@@ -266,9 +266,8 @@ func TestStaleReplica_waitsForTheWinnerAndSaysSo(t *testing.T) {
 		if h := stale.view.Host(); h == nil || !stale.view.CaughtUp() || !h.Inspect(func(c *partition.Core) { stranded, _ = c.Stranded() }) {
 			return false
 		}
-		m := &marker{n: stale.Node}
-		m.round()
-		return len(stranded) == 1 && hasBlocked(m.blocked, "shared with", "it had continued alone")
+		_, blocked := stale.newMarker().Round(t.Context())
+		return len(stranded) == 1 && hasBlocked(blocked, "shared with", "it had continued alone")
 	})
 	if err := tryOne(stale, "two", wire.AcksAll); err == nil {
 		t.Error("the stale replica acknowledged a record")

@@ -1,5 +1,4 @@
-// Package stale decides, for one node, what its partitions with two voters need next. It is pure, so that the node and
-// the simulator share it.
+// Package stale keeps partitions with two voters going when one fails. Decide is pure, and a Marker carries out its steps.
 //
 // A replica whose fellow voter is unfit proposes a mark. When its copy of the metadata shows that it has won, it
 // continues alone. When the other votes again and has caught up, it clears the mark.
