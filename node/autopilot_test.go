@@ -13,7 +13,8 @@ func TestAutopilot_waitsForTheEndOfTheStart(t *testing.T) {
 	n := startCluster(t, 1)[0]
 	await(t, "a leader", func() bool { return n.view.Host().Partition(record.MetadataGroup).View().Serving })
 	defer n.member.cluster.Store(n.member.cluster.Swap(nil))
-	if more := (&reconciler{n: n.Node}).autopilot(metadata.New().Picture()); !more {
+	report := func(task string, _ error, _ string) { t.Error("it has tried", task) }
+	if more := n.placement.Autopilot(t.Context(), metadata.New().Picture(), report); !more {
 		t.Error("it does not come back for the cluster's name")
 	}
 }

@@ -33,11 +33,12 @@ const (
 // callTable lists the calls of other nodes that this node answers. All parts must exist.
 func (n *Node) callTable() rpc.Table {
 	return rpc.NewTable(
+		n.placement.Calls(),
 		n.marker.Calls(),
 		n.heal.Calls(),
 		n.ownCalls(),
 		n.resync.Calls(),
-		n.retention.Calls(n.catchUp.segmentFetched),
+		n.retention.Calls(n.placement.SegmentFetched),
 		n.losses.Calls(),
 		queueCalls(n.ports.mqttQueues.Load),
 	)

@@ -12,11 +12,11 @@
 //
 //	start and stop      node.go, ports.go, router.go, member.go (joining), identity.go (clones), reopen.go (failed disk)
 //	other programs      embed.go (a node inside one)
-//	the metadata        propose.go (change it), reconcile.go (follow it), autopilot.go and moves.go (lead it)
+//	the metadata        propose.go (change it), reconcile.go (follow it), placement.go (wires internal/placement)
 //	damage              heal.go (wires internal/heal)
 //	two replicas        stale.go (wires internal/stale)
 //	upgrades            features.go (what every node knows), outdated.go (what this one does not)
-//	every few seconds   janitor.go, retention.go, lag.go and catchup.go (lagging replicas)
+//	every few seconds   janitor.go, retention.go
 //	other nodes         rpc.go, advertise.go (this node's address), network.go (probes), pauses.go (Wi-Fi)
 //	other protocols     web.go (HTTP), mqtt.go, upstream.go, bridge*.go (MQTT bridges)
 //	operators           describe.go, events.go, health.go, http.go, metrics.go, watchdog.go, systemd_status.go

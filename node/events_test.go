@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"edged/node/board"
-	"edged/partition"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -41,21 +40,5 @@ func TestEvents_ofAnotherNodeAndOfTheLifeBefore(t *testing.T) {
 	}
 	if again, _ := board.OpenEventLog(nodes[1].cfg.DataDir, nodes[1].opts.Wall).After(0); len(again) < 3 {
 		t.Errorf("%d events would be there after a restart", len(again))
-	}
-}
-
-// A node that dies with a hundred partitions is one event, not a hundred.
-func TestEvents_leadershipIsCounted(t *testing.T) {
-	var l leadership
-	for g := range record.GroupID(100) {
-		l.count(partition.LeaderChange{Group: g, Leader: 1}, 1)
-		l.count(partition.LeaderChange{Group: g, Leader: 1}, 1) // another epoch
-		if g < 30 {
-			l.count(partition.LeaderChange{Group: g, Leader: record.NoNode}, 1)
-			l.count(partition.LeaderChange{Group: g, Leader: 2}, 1)
-		}
-	}
-	if l.taken.Load() != 100 || l.lost.Load() != 30 || l.others.Load() != 30 {
-		t.Errorf("%d taken, %d lost, %d others", l.taken.Load(), l.lost.Load(), l.others.Load())
 	}
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"edged/partition"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"edged/internal/progress"
@@ -28,7 +27,6 @@ type janitor struct {
 	committed int64         // commits of the store at the last run
 	quiet     idleRuns
 	status    serviceStatus
-	lagging   atomic.Bool // the last report said that replicas lag
 	saves     progress.Saves
 }
 
@@ -66,7 +64,7 @@ func (n *Node) runJanitor() {
 			return
 		}
 		n.checkClock()
-		n.reportLeadership()
+		n.placement.ReportLeadership()
 		n.health.audit.Summarize(false)
 		stored := n.storedSinceLastRun()
 		n.saveStateFiles(stored)
@@ -88,7 +86,7 @@ func (n *Node) maintainStore() {
 	n.retention.StartSharing()
 	n.view.Host().LookForRoom()
 	replicas := n.inspectReplicas()
-	n.reportLag(replicas)
+	n.placement.CheckReplicas(n.ctx, replicas.lagging, replicas.behind)
 	n.checkTransactions(replicas.open)
 	n.reportStatus()
 	n.retention.Apply(n.opts.Wall())

@@ -32,7 +32,8 @@ func TestInSync_aFullDiskIsBehind(t *testing.T) {
 	behind := nodes[full].ident.Get().Node
 	look := func() {
 		for _, n := range nodes {
-			n.reportLag(n.inspectReplicas())
+			replicas := n.inspectReplicas()
+			n.placement.CheckReplicas(n.ctx, replicas.lagging, replicas.behind)
 		}
 	}
 	under := func(n *testNode) int32 {

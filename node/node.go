@@ -24,6 +24,7 @@ import (
 	"edged/internal/lastbackup"
 	"edged/internal/late"
 	"edged/internal/metrics"
+	"edged/internal/placement"
 	"edged/internal/progress"
 	"edged/internal/resync"
 	"edged/internal/retention"
@@ -94,7 +95,7 @@ type Options struct {
 }
 
 // shutdownTimeout bounds each step of a graceful stop.
-const shutdownTimeout = 3 * time.Second
+const shutdownTimeout = placement.StopTimeout
 
 // Node is one running node.
 type Node struct {
@@ -120,6 +121,7 @@ type Node struct {
 	retention *retention.Manager
 	heal      *heal.Healer
 	marker    *stale.Marker
+	placement *placement.Controller
 	resync    *resync.Tracker
 	progress  *progress.Monitor
 	split     *split.Guard
@@ -132,8 +134,6 @@ type Node struct {
 	signals    reconcileSignals
 	janitor    janitor
 	oldest     oldestCache
-	catchUp    catchUp
-	moves      moves
 	recovery   recovery
 	bridges    bridges
 	pairing    pairingState
@@ -149,7 +149,6 @@ type Node struct {
 // shutdownState is the state of a node that stops or has failed.
 type shutdownState struct {
 	stopping atomic.Bool           // it refuses new requests
-	lending  atomic.Bool           // it hands the only vote on the metadata to the other node
 	failed   atomic.Pointer[error] // why it can no longer write
 	frozen   chan struct{}         // closed when the store has stopped writing
 	freeze   sync.Once             // closes frozen
@@ -220,6 +219,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	if err := n.openGossip(); err != nil {
 		return nil, err
 	}
+	n.placement = n.newPlacement()
 	n.calls = n.callTable()
 	n.view.Connect(n.peers, n.gossip)
 	n.ports.trust.Connect(n.peers, n.gossip)
@@ -491,7 +491,7 @@ func (n *Node) Run(ctx context.Context) error {
 // stop undoes the start in the opposite order: hand over, leave, stop accepting, close.
 func (n *Node) stop() error {
 	n.opts.Status("handing leadership over")
-	n.awaitPartner()
+	n.placement.AwaitPartner(n.ctx)
 	n.closeBridges() // while this node still takes their last checkpoints
 	n.shutdown.stopping.Store(true)
 	n.closeMQTT() // while the cluster can still store sessions and wills
@@ -499,7 +499,7 @@ func (n *Node) stop() error {
 		_ = n.peers.Close() // a node that must not go on, such as a clone, must not vote while it stops
 	} else if h := n.view.Host(); h != nil {
 		n.handOver(h)
-		n.leaveToPartner(h)
+		n.placement.LeaveToPartner(n.ctx, h)
 	}
 	// While gossip informs the others, this node still redirects clients to the new leaders.
 	n.opts.Status("leaving")

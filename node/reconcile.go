@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/gossip"
+	"edged/internal/placement"
 	"edged/internal/progress"
 	"edged/internal/split"
 	"edged/metadata"
@@ -19,9 +20,8 @@ import (
 	"edged/record"
 )
 
-// reconcileEvery is the longest pause between two rounds. Some work becomes due by time alone, such as replacing a node
-// that has been away for long.
-const reconcileEvery = 30 * time.Second
+// reconcileEvery is the longest pause between two rounds.
+const reconcileEvery = placement.RoundEvery
 
 // busyInterval is the pause between rounds while a change is under way.
 const busyInterval = 200 * time.Millisecond
@@ -33,7 +33,6 @@ const assignRetry = 50 * time.Millisecond
 // reconcileSignals holds what other goroutines pass to the reconcile goroutine.
 type reconcileSignals struct {
 	changed chan struct{} // capacity 1: run a round now
-	leaders leaderUpdates // for gossip
 	reports reportQueue   // for the metadata
 	addrs   addresses     // of the other nodes
 }
@@ -43,14 +42,12 @@ type reconciler struct {
 	n                  *Node
 	assigned           map[record.GroupID]assignedVersion // last assignment that the Core got
 	removing           map[metadata.Tombstone]bool        // being removed
-	partitionCount     int                                // partitions in the cluster at the last round
 	known              map[record.NodeID]string           // names of the nodes at the last round
 	retries            assignRetries
 	removalCheckedAt   time.Time           // when checkRemoved last asked
 	removalChecks      int                 // how often it has
 	unanswered         bool                // gossip hears a node that is not connected, so checkRemoved asks again soon
 	recovered          []metadata.Recovery // open orders that are carried out
-	pairText           string              // of the last event about two nodes
 	aloneReported      bool
 	noUpstreamReported bool
 	refusal            string             // of this node's registration, as logged last
@@ -137,13 +134,7 @@ func (r *reconciler) reconcile() (more bool) {
 	r.reportRemoved(p)
 	r.connect(p)
 	r.checkRemoved(p)
-	if updates := n.signals.leaders.take(); len(updates) > 0 {
-		n.gossip.PublishLeaders(updates)
-	}
-	if p.PartitionCount() < r.partitionCount { // else the leaders of deleted topics would fill gossip's table
-		n.gossip.RetainLeaders(func(g record.GroupID) bool { _, ok := p.Group(g); return ok })
-	}
-	r.partitionCount = p.PartitionCount()
+	n.placement.PublishLeaders(p)
 	if text := n.member.Alone(); text != "" && !r.aloneReported {
 		r.aloneReported = true
 		n.warnEvent(board.EventConfig, text)
@@ -154,7 +145,7 @@ func (r *reconciler) reconcile() (more bool) {
 	more = r.recoverReplicas(p) || more
 	n.marker.Wake() // a new replica may lack its fellow voter from the start
 	r.forwardLed(p)
-	r.reportPair()
+	n.placement.ReportPair()
 	more = r.followBridges(p) || more
 	n.followPolicy(p.Policy())
 	n.ports.mqttServer.TopicsChanged()
@@ -170,7 +161,7 @@ func (r *reconciler) reconcile() (more bool) {
 		n.view.Host().Resign() // at each round, because a node that can take over may come later
 		return more
 	}
-	return r.autopilot(p) || more
+	return n.placement.Autopilot(n.ctx, p, r.report) || more
 }
 
 // reportRemoved adds an event for each node that was removed since the last round.

@@ -175,7 +175,8 @@ func (s *recoverySurvey) missing(at metadata.Location, best replicaReport) strin
 		return wire.MissingStale
 	}
 	// Of two voters each has every acknowledged record, unless the other went on alone by a mark that is unknown here.
-	pair := len(best.Voters) <= 2 && len(part.Adding)+len(part.Removing) == 0 && sameReplicas(best.Voters, part.Replicas)
+	pair := len(best.Voters) <= 2 && len(part.Adding)+len(part.Removing) == 0 &&
+		slices.Equal(slices.Sorted(slices.Values(best.Voters)), slices.Sorted(slices.Values(part.Replicas)))
 	if pair && s.current && at.Topic.Configs.Durability != metadata.Relaxed {
 		return wire.MissingNothing
 	}

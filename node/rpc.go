@@ -24,11 +24,6 @@ import (
 // callTimeout bounds most calls to another node.
 const callTimeout = rpc.Timeout
 
-// Calls between nodes, by the first byte. Bodies are msgpack. The peer transport bounds their size.
-const (
-	opLagging byte = 11 // lagCall -> nothing
-)
-
 // infoAnswer is what a node reports beside its identity.
 type infoAnswer struct {
 	Expect int
@@ -130,8 +125,6 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 	var answer any
 	var err error
 	switch op {
-	case opLagging:
-		answer, err = h.n.handleLagReport(from, body)
 	case opReload:
 		err = h.n.handleReload(body)
 	case opBridge:

@@ -213,7 +213,8 @@ func TestTwoNodes_aDamagedReplicaIsCopiedAgain(t *testing.T) {
 		return next >= 2
 	})
 	awaitUnmarked(t, first, second)
-	if now := first.view.Picture().Topic("t").Partitions[0]; sameReplicas(now.Replicas, before.Replicas) {
+	if now := first.view.Picture().Topic("t").Partitions[0]; slices.Contains(now.Replicas, before.Replicas[0]) &&
+		slices.Contains(now.Replicas, before.Replicas[1]) {
 		t.Log("the leader had stepped down, so the second replica caught up without being found damaged")
 	}
 }

@@ -19,7 +19,7 @@ type serviceStatus struct {
 // reportStatus reports what this node leads and what is wrong with it, if that has changed. It does nothing unless there
 // is an event, a change of the metadata, or a lagging replica.
 func (n *Node) reportStatus() {
-	now := serviceStatus{n.janitor.status.line, n.board.Events.Last(), n.view.Picture(), n.janitor.lagging.Load()}
+	now := serviceStatus{n.janitor.status.line, n.board.Events.Last(), n.view.Picture(), n.placement.Lagging()}
 	if now == n.janitor.status && !now.lag || n.stateName() != gossip.StateMember.String() {
 		return
 	}

@@ -8,7 +8,6 @@ import (
 	"edged/gossip"
 	"edged/metadata"
 	"edged/node/config"
-	"edged/partition"
 	"edged/record"
 )
 
@@ -43,19 +42,4 @@ func (n *Node) stopAsHolder(err error) {
 	n.fail(config.BeyondRestart(fmt.Errorf("role is witness, but %w; remove that setting and start the node. "+
 		"To make it a witness, move its records away first: edgectl node drain %s", err, n.cfg.NodeName)))
 	n.cancel()
-}
-
-// leadElsewhere hands the leadership of the metadata from a witness to a voter with records. A witness may be a slow
-// machine on a slow link. more is true while such a voter is connected.
-func (n *Node) leadElsewhere(p *metadata.Picture, v *partition.View, up map[record.NodeID]bool) (more bool) {
-	if !p.IsWitness(n.view.Self()) {
-		return false
-	}
-	for _, r := range v.Voters {
-		if up[r.Node()] && !p.IsWitness(r.Node()) {
-			more = true
-			n.view.Host().Transfer(record.MetadataGroup, r.Node(), func(error) {}) // the first that is up to date gets it
-		}
-	}
-	return more
 }

@@ -17,6 +17,9 @@ type Log struct {
 	Logger *slog.Logger
 }
 
+// Add adds an event that is too frequent for the log.
+func (l Log) Add(kind, text string) { l.Events.Add(kind, text) }
+
 // Warn adds an event and logs it as a warning. Only the log gets args.
 func (l Log) Warn(kind, text string, args ...any) {
 	l.Events.Add(kind, text)

@@ -1,4 +1,4 @@
-package node
+package placement
 
 import (
 	"cmp"
@@ -42,7 +42,9 @@ func (m match) movedTo(b partition.Behind) bool {
 	return b.Match != m.index || b.LargeBytes > m.largeBytes
 }
 
-// segmentFetched records that a node has fetched a part of a compacted segment.
+// SegmentFetched records that a node has fetched a part of a compacted segment.
+func (c *Controller) SegmentFetched(node record.NodeID) { c.catchUp.segmentFetched(node) }
+
 func (c *catchUp) segmentFetched(node record.NodeID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,12 +87,12 @@ var (
 )
 
 // checkReplication reports the lagging replicas that do not catch up, and returns their nodes.
-func (n *Node) checkReplication(behind []partition.Behind) (idle []record.NodeID) {
+func (c *Controller) checkReplication(behind []partition.Behind) (idle []record.NodeID) {
 	var blocked []progress.Blocked
-	for _, b := range n.catchUp.idle(behind, time.Now()) {
+	for _, b := range c.catchUp.idle(behind, time.Now()) {
 		node := b.Replica.Node()
-		task := progress.Blocked{Task: "the replication of " + n.view.GroupText(b.Group) + " to " + n.view.NodeText(node), Err: errNoProgress, Advice: checkFollower}
-		if b.FullDisk || n.retention.LacksRoom(node, b.Group) {
+		task := progress.Blocked{Task: "the replication of " + c.View.GroupText(b.Group) + " to " + c.View.NodeText(node), Err: errNoProgress, Advice: checkFollower}
+		if b.FullDisk || c.Retention.LacksRoom(node, b.Group) {
 			task.Err, task.Advice = errItsDiskFull, "free space there, or lower retention.bytes"
 		}
 		blocked = append(blocked, task)
@@ -98,20 +100,20 @@ func (n *Node) checkReplication(behind []partition.Behind) (idle []record.NodeID
 			idle = append(idle, node)
 		}
 	}
-	n.progress.Set(progress.Replication, append(blocked, n.brokenLinks()...))
+	c.Progress.Set(progress.Replication, append(blocked, c.brokenLinks()...))
 	return idle
 }
 
 // brokenLinks returns the nodes that gossip reports alive, perhaps through others, but that have no connection with
 // this one. Gossip declares a node dead well before that would count as a stall.
-func (n *Node) brokenLinks() (blocked []progress.Blocked) {
-	for _, s := range n.peers.Peers() {
-		if s.Up || n.view.Picture().Node(s.Node) == nil {
+func (c *Controller) brokenLinks() (blocked []progress.Blocked) {
+	for _, s := range c.Peers.Peers() {
+		if s.Up || c.View.Picture().Node(s.Node) == nil {
 			continue
 		}
-		if slices.ContainsFunc(n.gossip.Members(), func(m gossip.Member) bool { return m.Node == s.Node && m.Alive }) {
+		if slices.ContainsFunc(c.Gossip.Members(), func(m gossip.Member) bool { return m.Node == s.Node && m.Alive }) {
 			blocked = append(blocked, progress.Blocked{
-				Task:   "the replication with " + n.view.NodeText(s.Node),
+				Task:   "the replication with " + c.View.NodeText(s.Node),
 				Err:    fmt.Errorf("that node runs, but has no connection with this one: %s", cmp.Or(s.LastError, "no answer")),
 				Advice: "check the network and the firewalls between the two",
 			})

@@ -1,4 +1,4 @@
-package node
+package placement
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/events"
 	"edged/internal/progress"
 	"edged/metadata"
 	"edged/partition"
@@ -15,8 +16,8 @@ import (
 )
 
 const (
-	// idleReportTTL is how long a leader's report of idle nodes holds. It repeats the report every janitorEvery.
-	idleReportTTL = 3 * janitorEvery
+	// idleReportTTL is how long a leader's report of idle nodes holds. It repeats the report every checkEvery.
+	idleReportTTL = 3 * checkEvery
 	// avoidFor is how long a node that took no data is the last choice for new replicas.
 	avoidFor = 10 * time.Minute
 	// refusedFor is the pause before a step that the metadata has refused twice is proposed again.
@@ -102,8 +103,8 @@ func (m *moves) setStalled(stalled map[record.GroupID]bool, waitFor []record.Nod
 		m.avoided[node] = time.Now()
 	}
 	maps.DeleteFunc(m.avoided, func(_ record.NodeID, at time.Time) bool { return time.Since(at) > avoidFor })
-	// The autopilot retries within reconcileEvery. A step that it has not retried is no longer part of the plan.
-	maps.DeleteFunc(m.refused, func(_ record.GroupID, s refusedStep) bool { return time.Since(s.at) > refusedFor+reconcileEvery })
+	// The autopilot retries within RoundEvery. A step that it has not retried is no longer part of the plan.
+	maps.DeleteFunc(m.refused, func(_ record.GroupID, s refusedStep) bool { return time.Since(s.at) > refusedFor+RoundEvery })
 	return more
 }
 
@@ -130,26 +131,26 @@ type blockedMove struct {
 }
 
 // checkMoves reports the moves that make no progress, and has the autopilot plan around those that are stalled.
-func (n *Node) checkMoves() {
+func (c *Controller) checkMoves() {
 	var tasks []progress.Blocked
 	byTask := map[string]blockedMove{}
-	if n.view.Host().Partition(record.MetadataGroup).View().Role == partition.RoleLeader {
-		p, up := n.view.Picture(), n.view.Up()
+	if c.View.Host().Partition(record.MetadataGroup).View().Role == partition.RoleLeader {
+		p, up := c.View.Picture(), c.View.Up()
 		for _, t := range p.Topics() {
 			for _, part := range t.Partitions {
-				if b := n.blockedMove(part, up); b.waitFor != nil {
-					task := "the move of " + n.view.GroupText(part.Group)
+				if b := c.blockedMove(part, up); b.waitFor != nil {
+					task := "the move of " + c.View.GroupText(part.Group)
 					byTask[task] = b
 					tasks = append(tasks, progress.Blocked{Task: task, Err: b.waitFor, Advice: b.advice})
 				}
 			}
 		}
-		tasks = append(tasks, n.blockedRemovals(p, up)...)
+		tasks = append(tasks, c.blockedRemovals(p, up)...)
 	}
-	n.progress.Set(progress.Move, tasks)
+	c.Progress.Set(progress.Move, tasks)
 	stalled := map[record.GroupID]bool{}
 	var idle []record.NodeID
-	for _, s := range n.progress.Stalls() {
+	for _, s := range c.Progress.Stalls() {
 		if b, ok := byTask[s.Task]; ok {
 			stalled[b.group] = true
 			if b.idle != record.NoNode {
@@ -157,34 +158,34 @@ func (n *Node) checkMoves() {
 			}
 		}
 	}
-	if n.moves.setStalled(stalled, idle) {
-		n.wake()
+	if c.moves.setStalled(stalled, idle) {
+		c.Reconcile()
 	}
 }
 
 // blockedMove returns what the move of a partition waits for. waitFor is nil if it has no move, or copies data.
-func (n *Node) blockedMove(part *metadata.Partition, up map[record.NodeID]bool) blockedMove {
-	b := blockedMove{group: part.Group, idle: record.NoNode, advice: askDoctor}
+func (c *Controller) blockedMove(part *metadata.Partition, up map[record.NodeID]bool) blockedMove {
+	b := blockedMove{group: part.Group, idle: record.NoNode, advice: events.AskDoctor}
 	if len(part.Adding)+len(part.Removing) == 0 {
-		if b.advice, b.waitFor = n.waitingMove(part, up); b.waitFor == nil {
-			b.waitFor = n.moves.refusal(part.Group)
+		if b.advice, b.waitFor = c.waitingMove(part, up); b.waitFor == nil {
+			b.waitFor = c.moves.refusal(part.Group)
 		}
 		return b
 	}
-	leader, _ := n.view.Leader(part.Group)
+	leader, _ := c.View.Leader(part.Group)
 	if leader == record.NoNode {
-		b.waitFor, b.advice = n.view.NoLeader(part.Group), ""
+		b.waitFor, b.advice = c.View.NoLeader(part.Group), ""
 		return b
 	}
 	for _, r := range part.Adding {
 		switch node := r.Node(); {
 		case !up[node]:
-			b.waitFor = fmt.Errorf("it waits for %s, which is away", n.view.NodeText(node))
+			b.waitFor = fmt.Errorf("it waits for %s, which is away", c.View.NodeText(node))
 			b.advice = "start that node, or add another"
 			return b
-		case !slices.Contains(n.view.LaggingIn(part.Group, leader), r):
-		case n.moves.isIdle(leader, node) || n.retention.IsFull(node):
-			b.waitFor, b.idle = fmt.Errorf("it waits for %s, which takes no records", n.view.NodeText(node)), node
+		case !slices.Contains(c.View.LaggingIn(part.Group, leader), r):
+		case c.moves.isIdle(leader, node) || c.Retention.IsFull(node):
+			b.waitFor, b.idle = fmt.Errorf("it waits for %s, which takes no records", c.View.NodeText(node)), node
 			b.advice = "free space on that node, or add another"
 			return b
 		default:
@@ -192,18 +193,18 @@ func (n *Node) blockedMove(part *metadata.Partition, up map[record.NodeID]bool) 
 		}
 	}
 	b.usual = true
-	b.waitFor = fmt.Errorf("it waits for its leader, %s, to change the voters, which needs a majority of the old and of the new ones", n.view.NodeText(leader))
+	b.waitFor = fmt.Errorf("it waits for its leader, %s, to change the voters, which needs a majority of the old and of the new ones", c.View.NodeText(leader))
 	return b
 }
 
 var errNoDestination = errors.New("no other node can take its replicas")
 
 // blockedRemovals returns the nodes that are being removed and cannot give their replicas away.
-func (n *Node) blockedRemovals(p *metadata.Picture, up map[record.NodeID]bool) (tasks []progress.Blocked) {
+func (c *Controller) blockedRemovals(p *metadata.Picture, up map[record.NodeID]bool) (tasks []progress.Blocked) {
 	for _, node := range p.NodesSorted() {
-		if n.cannotLeave(p, node, up) {
+		if c.cannotLeave(p, node, up) {
 			tasks = append(tasks, progress.Blocked{
-				Task: "the removal of " + n.view.NodeText(node.ID), Err: errNoDestination,
+				Task: "the removal of " + c.View.NodeText(node.ID), Err: errNoDestination,
 				Advice: "add a node, lower the replication of the topics, or run: edgectl node remove --cancel " + node.Name,
 			})
 		}
@@ -212,6 +213,6 @@ func (n *Node) blockedRemovals(p *metadata.Picture, up map[record.NodeID]bool) (
 }
 
 // cannotLeave reports whether a node is leaving, and none of its replicas can move.
-func (n *Node) cannotLeave(p *metadata.Picture, node *metadata.Node, up map[record.NodeID]bool) bool {
-	return node.Leaving && len(p.ReplicasOn(node.ID)) > 0 && metadata.Movable(p, node.ID, n.view.AliveLately(p, up), up) == 0
+func (c *Controller) cannotLeave(p *metadata.Picture, node *metadata.Node, up map[record.NodeID]bool) bool {
+	return node.Leaving && len(p.ReplicasOn(node.ID)) > 0 && metadata.Movable(p, node.ID, c.View.AliveLately(p, up), up) == 0
 }

@@ -1,4 +1,4 @@
-package node
+package placement
 
 import (
 	"cmp"
@@ -7,13 +7,13 @@ import (
 	"slices"
 	"sync"
 
+	"edged/internal/events"
+	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/node/cluster"
 	"edged/record"
 	"edged/transport/wire"
 )
-
-var _ wire.MoveAdmin = nativeBroker{}
 
 // spareDivisor says how much of a disk's free space moves leave for new records: a tenth.
 const spareDivisor = 10
@@ -26,19 +26,19 @@ type survey struct {
 }
 
 // survey asks all connected nodes. One that does not answer counts as away.
-func (n *Node) survey(ctx context.Context) (*survey, error) {
-	if err := n.notReady(); err != nil {
+func (c *Controller) survey(ctx context.Context) (*survey, error) {
+	if err := c.Ready(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, rpc.Timeout)
 	defer cancel()
-	s := &survey{p: n.view.Picture(), held: map[record.NodeID]map[record.GroupID]int64{},
+	s := &survey{p: c.View.Picture(), held: map[record.NodeID]map[record.GroupID]int64{},
 		Usage: metadata.Usage{Size: map[record.GroupID]int64{}, Room: map[record.NodeID]int64{}}}
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	for _, node := range s.p.NodesSorted() {
 		wg.Go(func() {
-			if d, err := (nativeBroker{n: n}).DescribeNode(ctx, node.ID); err == nil {
+			if d, err := c.DescribeNode(ctx, node.ID); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				s.add(d)
@@ -96,16 +96,16 @@ func (s *survey) describeAll(moves []metadata.Move, requested bool) (out []wire.
 
 // Moves returns the moves that operators have requested, those of the cluster, and the replicas that have yet to leave
 // a drained node.
-func (b nativeBroker) Moves(ctx context.Context) (out []wire.Move, err error) {
-	s, err := b.n.survey(ctx)
+func (c *Controller) Moves(ctx context.Context) (out []wire.Move, err error) {
+	s, err := c.survey(ctx)
 	if err != nil {
 		return nil, err
 	}
-	up := b.n.view.Up()
+	up := c.View.Up()
 	leaving := func(r record.ReplicaID) bool { node := s.p.Node(r.Node()); return node != nil && node.Leaving }
 	blocked := map[record.NodeID]bool{}
 	for _, node := range s.p.NodesSorted() {
-		blocked[node.ID] = b.n.cannotLeave(s.p, node, up)
+		blocked[node.ID] = c.cannotLeave(s.p, node, up)
 	}
 	for _, t := range s.p.Topics() {
 		for i, part := range t.Partitions {
@@ -120,11 +120,11 @@ func (b nativeBroker) Moves(ctx context.Context) (out []wire.Move, err error) {
 			case gone < 0:
 				continue
 			case blocked[part.Replicas[gone].Node()]:
-				m.Problem = fmt.Sprintf("it cannot leave %s: %v", b.n.view.NodeText(part.Replicas[gone].Node()), errNoDestination)
+				m.Problem = fmt.Sprintf("it cannot leave %s: %v", c.View.NodeText(part.Replicas[gone].Node()), errNoDestination)
 			case s.p.WantedReplicas(t) >= len(part.Replicas):
 				m.Bytes = s.Size[part.Group]
 			}
-			if why := b.n.blockedMove(part, up); why.waitFor != nil && !why.usual {
+			if why := c.blockedMove(part, up); why.waitFor != nil && !why.usual {
 				m.Problem = why.waitFor.Error()
 			}
 			out = append(out, m)
@@ -134,33 +134,33 @@ func (b nativeBroker) Moves(ctx context.Context) (out []wire.Move, err error) {
 }
 
 // MovePartitions requests or cancels moves. It refuses a target that is away or lacks the space.
-func (b nativeBroker) MovePartitions(ctx context.Context, req wire.MovePartitionsRequest) ([]wire.Move, error) {
-	s, err := b.n.survey(ctx)
+func (c *Controller) MovePartitions(ctx context.Context, req wire.MovePartitionsRequest) ([]wire.Move, error) {
+	s, err := c.survey(ctx)
 	if err != nil {
 		return nil, err
 	}
 	moves := make([]metadata.Move, len(req.Moves))
 	for i, m := range req.Moves {
-		if moves[i], err = b.n.serve.MoveOf(s.p, record.TopicPartition{Topic: m.Topic, Partition: m.Partition}, m.To); err != nil {
+		if moves[i], err = c.Serve.MoveOf(s.p, record.TopicPartition{Topic: m.Topic, Partition: m.Partition}, m.To); err != nil {
 			return nil, err
 		}
 	}
 	for i, err := range s.p.CheckMoves(moves) {
 		if err == nil {
-			err = b.n.checkRoom(s, moves[i])
+			err = c.checkRoom(s, moves[i])
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
 	if !req.DryRun {
-		err = b.n.serve.SetMoves(ctx, moves)
+		err = c.Serve.SetMoves(ctx, moves)
 	}
 	return s.describeAll(moves, true), err
 }
 
 // checkRoom returns an error unless the new nodes of a move can take it, and takes its size from their room.
-func (n *Node) checkRoom(s *survey, m metadata.Move) error {
+func (c *Controller) checkRoom(s *survey, m metadata.Move) error {
 	at, _ := s.p.Group(m.Group)
 	for _, node := range m.Nodes {
 		room, up := s.Room[node]
@@ -177,27 +177,27 @@ func (n *Node) checkRoom(s *survey, m metadata.Move) error {
 			continue
 		}
 		return &record.Error{Code: record.ErrRefused.Code, Message: fmt.Sprintf("%s/%d cannot move: %s %s, or choose another node",
-			at.Topic.Name, at.Number, n.view.NodeText(node), why)}
+			at.Topic.Name, at.Number, c.View.NodeText(node), why)}
 	}
 	return nil
 }
 
 // Rebalance requests the moves that even out the nodes.
-func (b nativeBroker) Rebalance(ctx context.Context, req wire.RebalanceRequest) ([]wire.Move, error) {
-	s, err := b.n.survey(ctx)
+func (c *Controller) Rebalance(ctx context.Context, req wire.RebalanceRequest) ([]wire.Move, error) {
+	s, err := c.survey(ctx)
 	if err != nil {
 		return nil, err
 	}
 	moves := metadata.Rebalance(s.p, s.Usage)
 	if !req.DryRun {
-		err = b.n.serve.SetMoves(ctx, moves)
+		err = c.Serve.SetMoves(ctx, moves)
 	}
 	return s.describeAll(moves, true), err
 }
 
 // DrainNode marks a node as leaving if its replicas fit elsewhere, or takes the mark back.
-func (b nativeBroker) DrainNode(ctx context.Context, req wire.DrainNodeRequest) ([]wire.Move, error) {
-	s, err := b.n.survey(ctx)
+func (c *Controller) DrainNode(ctx context.Context, req wire.DrainNodeRequest) ([]wire.Move, error) {
+	s, err := c.survey(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -205,37 +205,37 @@ func (b nativeBroker) DrainNode(ctx context.Context, req wire.DrainNodeRequest) 
 	switch {
 	case req.Cancel:
 	case s.p.IsWitness(req.Node):
-		err = &record.Error{Code: record.ErrRefused.Code, Message: b.n.view.NodeText(req.Node) + " is a witness, and holds no records"}
+		err = &record.Error{Code: record.ErrRefused.Code, Message: c.View.NodeText(req.Node) + " is a witness, and holds no records"}
 	default:
 		moves, err = metadata.Drain(s.p, req.Node, s.Usage)
 	}
 	if err != nil || req.DryRun {
 		return s.describeAll(moves, false), err
 	}
-	if _, err := b.n.propose(ctx, &metadata.NodeLeft{ID: req.Node, Cancel: req.Cancel}); err != nil {
+	if _, err := c.Propose(ctx, &metadata.NodeLeft{ID: req.Node, Cancel: req.Cancel}); err != nil {
 		return nil, err
 	}
-	return s.describeAll(moves, false), b.n.view.Await(ctx, func(p *metadata.Picture) bool {
+	return s.describeAll(moves, false), c.View.Await(ctx, func(p *metadata.Picture) bool {
 		node := p.Node(req.Node)
 		return node == nil || node.Leaving != req.Cancel
 	})
 }
 
 // fullNodes returns the nodes whose disks are known to be full.
-func (n *Node) fullNodes(p *metadata.Picture) map[record.NodeID]bool {
+func (c *Controller) fullNodes(p *metadata.Picture) map[record.NodeID]bool {
 	full := map[record.NodeID]bool{}
 	for _, node := range p.NodesSorted() {
-		full[node.ID] = n.retention.IsFull(node.ID)
+		full[node.ID] = c.Retention.IsFull(node.ID)
 	}
 	return full
 }
 
 // waitingMove returns what keeps a requested move from beginning, other than the moves before it.
-func (n *Node) waitingMove(part *metadata.Partition, up map[record.NodeID]bool) (advice string, waitFor error) {
-	p := n.view.Picture()
+func (c *Controller) waitingMove(part *metadata.Partition, up map[record.NodeID]bool) (advice string, waitFor error) {
+	p := c.View.Picture()
 	to := p.MoveTarget(part.Group)
 	if to == nil {
-		return askDoctor, nil
+		return events.AskDoctor, nil
 	}
 	const orCancel = ", or run: edgectl partition cancel"
 	on := cluster.NodesOf(part.Replicas)
@@ -245,15 +245,15 @@ func (n *Node) waitingMove(part *metadata.Partition, up map[record.NodeID]bool) 
 	for _, node := range slices.Concat(to, on) {
 		switch added := !slices.Contains(on, node); {
 		case !up[node] && (added || minority(on) || minority(to)):
-			return "start that node" + orCancel, fmt.Errorf("it waits for %s, which is away", n.view.NodeText(node))
-		case added && n.retention.IsFull(node):
-			return "free space on that node" + orCancel, fmt.Errorf("it waits for %s, whose disk is full", n.view.NodeText(node))
+			return "start that node" + orCancel, fmt.Errorf("it waits for %s, which is away", c.View.NodeText(node))
+		case added && c.Retention.IsFull(node):
+			return "free space on that node" + orCancel, fmt.Errorf("it waits for %s, whose disk is full", c.View.NodeText(node))
 		case added && slices.ContainsFunc(p.Tombstones(node), func(t metadata.Tombstone) bool { return t.Group == part.Group }):
-			return askDoctor, fmt.Errorf("it waits for %s to delete an older replica", n.view.NodeText(node))
+			return events.AskDoctor, fmt.Errorf("it waits for %s to delete an older replica", c.View.NodeText(node))
 		}
 	}
 	if part.Marked() {
-		return askDoctor, fmt.Errorf("it waits for the stale replica on %s to catch up", n.view.NodeText(part.Mark.Stale.Node()))
+		return events.AskDoctor, fmt.Errorf("it waits for the stale replica on %s to catch up", c.View.NodeText(part.Mark.Stale.Node()))
 	}
-	return askDoctor, nil
+	return events.AskDoctor, nil
 }

@@ -1,4 +1,4 @@
-package node
+package placement
 
 import (
 	"slices"
@@ -27,7 +27,7 @@ func TestCopies_findTheReplicasThatDoNotCatchUp(t *testing.T) {
 		{first: 3, after: maxQueueWait, want: []record.GroupID{2}},
 		{first: 3, second: 1},
 	} {
-		if now = now.Add(step.after + janitorEvery); step.fetched {
+		if now = now.Add(step.after + checkEvery); step.fetched {
 			c.segmentFetched(replica.Node())
 		}
 		var got []record.GroupID
