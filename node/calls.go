@@ -33,6 +33,7 @@ const (
 // callTable lists the calls of other nodes that this node answers. All parts must exist.
 func (n *Node) callTable() rpc.Table {
 	return rpc.NewTable(
+		n.recovery.Calls(),
 		n.placement.Calls(),
 		n.marker.Calls(),
 		n.heal.Calls(),

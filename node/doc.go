@@ -15,6 +15,7 @@
 //	the metadata        propose.go (change it), reconcile.go (follow it), placement.go (wires internal/placement)
 //	damage              heal.go (wires internal/heal)
 //	two replicas        stale.go (wires internal/stale)
+//	a lost majority     recovery.go (wires internal/recovery)
 //	upgrades            features.go (what every node knows), outdated.go (what this one does not)
 //	every few seconds   janitor.go, retention.go
 //	other nodes         rpc.go, advertise.go (this node's address), network.go (probes), pauses.go (Wi-Fi)

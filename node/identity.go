@@ -51,8 +51,3 @@ func (n *Node) savedMembers() ([]string, error) {
 func (n *Node) saveMembers(addrs []string) error {
 	return n.dataDir().Replace(membersFile, []byte(strings.Join(addrs, "\n")+"\n"))
 }
-
-// replaceDurably replaces a file of the data directory atomically, and syncs it.
-func (n *Node) replaceDurably(name string, content []byte) error {
-	return n.dataDir().Replace(name, content)
-}

@@ -26,6 +26,7 @@ import (
 	"edged/internal/metrics"
 	"edged/internal/placement"
 	"edged/internal/progress"
+	"edged/internal/recovery"
 	"edged/internal/resync"
 	"edged/internal/retention"
 	"edged/internal/rpc"
@@ -122,6 +123,7 @@ type Node struct {
 	heal      *heal.Healer
 	marker    *stale.Marker
 	placement *placement.Controller
+	recovery  *recovery.Manager
 	resync    *resync.Tracker
 	progress  *progress.Monitor
 	split     *split.Guard
@@ -134,7 +136,6 @@ type Node struct {
 	signals    reconcileSignals
 	janitor    janitor
 	oldest     oldestCache
-	recovery   recovery
 	bridges    bridges
 	pairing    pairingState
 	forwarded  late.Awaited // proposals that wait for the leader
@@ -180,7 +181,6 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.signals.changed = make(chan struct{}, 1)
 	n.signals.reports.wakeup = make(chan struct{}, 1)
-	n.recovery.wakeup = make(chan struct{}, 1)
 	n.janitor.wakeup, n.janitor.quiet = make(chan struct{}, 1), justStarted
 	defer func() {
 		if err != nil {
@@ -333,9 +333,6 @@ func (n *Node) openData() (err error) {
 	if err := n.ident.Damage(); err != nil {
 		n.warnEvent(board.EventDisk, "one of the two copies of the node's identity was damaged and is rewritten from the other: "+inLine(err))
 	}
-	if err := n.loadRecovery(); err != nil {
-		return err
-	}
 	reserve := int64(0)
 	if u, err := n.fs().GetDiskUsage(n.cfg.DataDir); err == nil {
 		reserve = retention.ReserveSize(int64(u.TotalBytes))
@@ -361,7 +358,7 @@ func (n *Node) openData() (err error) {
 	n.openHeal()
 	n.backups.Dir, n.backups.Wall = n.dataDir(), n.opts.Wall
 	n.openUpgrade()
-	return nil
+	return n.openRecovery()
 }
 
 func (n *Node) openGossip() (err error) {
@@ -427,7 +424,7 @@ func (n *Node) identity() peer.Identity {
 // a boot counter that was used before. That node restarts with a higher one; see package resync.
 func (n *Node) admit(id peer.Identity) error {
 	p := n.view.Picture()
-	if n.keepsOut(id.Node) {
+	if n.recovery.KeepsOut(id.Node) {
 		return metadata.ErrNodeBanned
 	}
 	if known := p.Node(id.Node); known != nil {
@@ -461,7 +458,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { n.upgrade.Run(n.ctx) })
 	n.wg.Go(n.runLastValues)
 	n.wg.Go(n.runRenewal)
-	n.wg.Go(n.runRecovery)
+	n.wg.Go(func() { n.recovery.Run(n.ctx) })
 	n.wg.Go(func() { n.resync.Run(n.ctx) })
 	n.wg.Go(func() { n.split.Run(n.ctx) })
 	n.wg.Go(func() { n.marker.Run(n.ctx) })

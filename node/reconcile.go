@@ -44,10 +44,9 @@ type reconciler struct {
 	removing           map[metadata.Tombstone]bool        // being removed
 	known              map[record.NodeID]string           // names of the nodes at the last round
 	retries            assignRetries
-	removalCheckedAt   time.Time           // when checkRemoved last asked
-	removalChecks      int                 // how often it has
-	unanswered         bool                // gossip hears a node that is not connected, so checkRemoved asks again soon
-	recovered          []metadata.Recovery // open orders that are carried out
+	removalCheckedAt   time.Time // when checkRemoved last asked
+	removalChecks      int       // how often it has
+	unanswered         bool      // gossip hears a node that is not connected, so checkRemoved asks again soon
 	aloneReported      bool
 	noUpstreamReported bool
 	refusal            string             // of this node's registration, as logged last
@@ -142,7 +141,7 @@ func (r *reconciler) reconcile() (more bool) {
 	more = n.health.deferred.flush(n, false)
 	more = r.register(p) || more
 	r.assignReplicas(p, asOf)
-	more = r.recoverReplicas(p) || more
+	more = n.recovery.RecoverReplicas(n.ctx, p, r.report) || more
 	n.marker.Wake() // a new replica may lack its fellow voter from the start
 	r.forwardLed(p)
 	n.placement.ReportPair()
@@ -230,7 +229,7 @@ const removalCheckInterval = 3 * time.Second
 func (r *reconciler) checkRemoved(p *metadata.Picture) {
 	n := r.n
 	up := n.view.Up()
-	others := slices.DeleteFunc(slices.Clone(p.NodesSorted()), func(o *metadata.Node) bool { return up[o.ID] || n.keepsOut(o.ID) })
+	others := slices.DeleteFunc(slices.Clone(p.NodesSorted()), func(o *metadata.Node) bool { return up[o.ID] || n.recovery.KeepsOut(o.ID) })
 	heard := func(o *metadata.Node) bool {
 		return slices.ContainsFunc(n.gossip.Members(), func(m gossip.Member) bool { return m.Node == o.ID && m.Alive })
 	}
@@ -490,4 +489,14 @@ func (n *Node) runReports() {
 			}
 		}
 	}
+}
+
+// newestAddr returns the native address of a node. Without a leader of the metadata only gossip knows a new one.
+func (n *Node) newestAddr(node *metadata.Node) string {
+	for _, m := range n.gossip.Members() {
+		if m.Node == node.ID && (m.BootCounter > node.BootCounter || m.Boot == node.Boot && m.Moves > 0) {
+			return nativeAddr(m)
+		}
+	}
+	return node.NativeAddr
 }

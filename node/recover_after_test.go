@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"edged/metadata"
+	"edged/partition"
 	"edged/record"
 	"edged/transport/wire"
 
@@ -24,7 +25,7 @@ type noRoomForNote struct {
 }
 
 func (f noRoomForNote) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	if f.full.Load() && strings.Contains(name, recoveryFile) {
+	if f.full.Load() && strings.Contains(name, "recovery.json") {
 		return nil, syscall.ENOSPC
 	}
 	return f.FS.Create(name, category)
@@ -52,7 +53,7 @@ func TestRecover_namesAFullDiskAndItsGapCountsAsNoRecords(t *testing.T) {
 
 	full.Store(true)
 	_, err := n.Broker().(wire.Recoverer).Recover(within(t), confirmationOf(t, n))
-	if !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "no space") || n.recovering() {
+	if !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "no space") || n.recovery.Running() {
 		t.Fatalf("with a full disk: %v", err)
 	}
 	full.Store(false)
@@ -85,7 +86,7 @@ func TestRecover_namesAFullDiskAndItsGapCountsAsNoRecords(t *testing.T) {
 		}
 	}
 	want(12, 0)
-	reports, err := n.replicaReports([]record.GroupID{n.view.Picture().Topic("t").Partitions[0].Group})
+	reports, err := n.recovery.ReplicaReports([]record.GroupID{n.view.Picture().Topic("t").Partitions[0].Group})
 	if err != nil || reports[0].Next-reports[0].Gap != 2 {
 		t.Errorf("the next recovery would not show offset 1 as the last: %+v, %v", reports, err)
 	}
@@ -94,10 +95,10 @@ func TestRecover_namesAFullDiskAndItsGapCountsAsNoRecords(t *testing.T) {
 	newest("last=12", 0, 0, 0, 0, 0, 0, 1, 1, 1, 1, 1, 1)
 	produce(t, newProducer(t, nodes[:1]), 12, 6)
 	want(18, 6)
-	newest("partition=0&last=1", 2*offsetSkip)
-	newest("partition=0&last=2", 1, 2*offsetSkip)
-	newest("partition=0&last=2&from=-1d", 1, 2*offsetSkip)
-	newest("partition=0&last=5&to=2999-01-01", 0, 1, 2*offsetSkip)
+	newest("partition=0&last=1", 2*partition.RecoveryGap)
+	newest("partition=0&last=2", 1, 2*partition.RecoveryGap)
+	newest("partition=0&last=2&from=-1d", 1, 2*partition.RecoveryGap)
+	newest("partition=0&last=5&to=2999-01-01", 0, 1, 2*partition.RecoveryGap)
 }
 
 // The others may have copied and carried out commands for days while the survivor was off.

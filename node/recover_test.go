@@ -10,6 +10,7 @@ import (
 
 	"edged/client"
 	"edged/metadata"
+	"edged/partition"
 	"edged/record"
 	"edged/transport/mqtt"
 	"edged/transport/wire"
@@ -181,7 +182,7 @@ func TestRecover_theLastOfThreeKeepsGroupsAndSessionsAndGrowsAgain(t *testing.T)
 	lose(t, nodes[1:], last)
 
 	wrong := wire.RecoverRequest{Apply: true, Lost: []record.NodeID{nodes[1].view.Self()}}
-	if _, err := nodes[0].Broker().(wire.Recoverer).Recover(within(t), wrong); !errors.Is(err, record.ErrRefused) || nodes[0].recovering() {
+	if _, err := nodes[0].Broker().(wire.Recoverer).Recover(within(t), wrong); !errors.Is(err, record.ErrRefused) || nodes[0].recovery.Running() {
 		t.Fatalf("the confirmation of another plan: %v", err)
 	}
 	plan := recoverOn(t, nodes[0])
@@ -286,17 +287,17 @@ func TestRecover_aPowerCutAtAnyStepIsResumed(t *testing.T) {
 	awaitSettled(t, nodes)
 	n := nodes[0]
 	lose(t, nodes[1:], nodes[:1])
-	if _, err := n.confirmRecovery(within(t), confirmationOf(t, n)); err != nil {
+	if _, err := n.recovery.Confirm(within(t), confirmationOf(t, n)); err != nil {
 		t.Fatal(err)
 	}
 	cuts := []*vfs.MemFS{disks[0].CrashClone(vfs.CrashCloneCfg{})}
-	n.recovery.wakeup <- struct{}{}
+	n.recovery.Wake()
 	first := n.view.Picture().Topic("t").Partitions[0].Group
 	for _, reached := range []func() bool{
 		func() bool { return n.view.Host().Partition(record.MetadataGroup).View().Epoch >= metadata.TermSkip },
 		func() bool { return n.view.Picture().RecoveryCount() > 0 },
 		func() bool { return n.view.Host().Partition(first).View().Epoch >= metadata.TermSkip },
-		func() bool { return !n.recovering() },
+		func() bool { return !n.recovery.Running() },
 	} {
 		for ctx := within(t); !reached(); runtime.Gosched() { // a step takes less than await's pause
 			if ctx.Err() != nil {
@@ -308,10 +309,10 @@ func TestRecover_aPowerCutAtAnyStepIsResumed(t *testing.T) {
 	n.stop()
 	for i, disk := range cuts {
 		again := startNodeWith(t, dirOf(n), func(_ *Config, o *Options) { o.FS = disk }, 3)
-		await(t, fmt.Sprint("the recovery after cut ", i), func() bool { return !again.recovering() && again.view.CaughtUp() })
+		await(t, fmt.Sprint("the recovery after cut ", i), func() bool { return !again.recovery.Running() && again.view.CaughtUp() })
 		produce(t, newProducer(t, []*testNode{again}), 6, 6)
 		for _, r := range consume(t, []*testNode{again}, "t", 12) {
-			if isNew := string(r.Value) >= "v000006"; isNew && r.Offset != 2*offsetSkip || !isNew && r.Offset != 0 {
+			if isNew := string(r.Value) >= "v000006"; isNew && r.Offset != 2*partition.RecoveryGap || !isNew && r.Offset != 0 {
 				t.Errorf("after cut %d, %s has offset %d", i, r.Value, r.Offset)
 			}
 		}
@@ -343,7 +344,7 @@ func TestRecover_theSecondOfTwoKeepsAClosedClusterClosed(t *testing.T) {
 		t.Errorf("a stranger: %v", err)
 	}
 	ann := kafkaAs(t, n, "ann", "secret", kgo.DefaultProduceTopic("t"))
-	if r, err := ann.ProduceSync(within(t), kgo.StringRecord("new")).First(); err != nil || r.Offset != 2*offsetSkip {
+	if r, err := ann.ProduceSync(within(t), kgo.StringRecord("new")).First(); err != nil || r.Offset != 2*partition.RecoveryGap {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -390,7 +391,7 @@ func TestRecover_partitionsOfAForcedRemovalRestartEmptyAboveTheirOldOffsets(t *t
 	}
 	c := kafkaClient(t, left, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	noErrors(t, c.ProduceSync(within(t), &kgo.Record{Topic: "one", Partition: plan.Partitions[0].Partition}).FirstErr())
-	if got := consume(t, left, "one", 1); got[0].Offset != emptyOffsets || got[0].LeaderEpoch < emptyTerms {
+	if got := consume(t, left, "one", 1); got[0].Offset != 1_000_000_000_000 || got[0].LeaderEpoch < 10*metadata.TermSkip {
 		t.Errorf("%+v", got[0])
 	}
 	admin := native(t, client.Config{Nodes: []string{left[0].Addrs().Native}}).Admin()

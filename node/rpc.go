@@ -104,7 +104,7 @@ func (h peerHandler) PeerRefused(node record.NodeID, addr string, err error) {
 		return // the address belongs to another node now; gossip will bring the new one
 	}
 	var theirs *peer.RemoteRefusal
-	if errors.As(err, &theirs) && h.n.keepsOut(node) {
+	if errors.As(err, &theirs) && h.n.recovery.KeepsOut(node) {
 		return // lost nodes may have gone on as a cluster, and removed this node there
 	}
 	if h.n.health.refusals.add(node, addr, err) {
@@ -129,8 +129,6 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 		err = h.n.handleReload(body)
 	case opBridge:
 		answer, err = h.n.handleBridge(ctx, body)
-	case opReplicas:
-		answer, err = h.n.handleReplicas(body)
 	case opMeasure:
 		answer, err = h.n.handleMeasure(ctx, body)
 	default:

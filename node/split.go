@@ -44,31 +44,11 @@ func (n *Node) onRefusal(by split.Member, err error) {
 	}
 }
 
-// splitOf returns the split of a recovery, without the ends of its logs.
-func (n *Node) splitOf(note *recoveryNote) split.Split {
-	p := n.view.Picture()
-	s := split.Split{Cluster: p.ClusterID(), Recovery: note.Number, NextGroup: p.NextGroup()}
-	for _, id := range note.Lost {
-		s.Left = append(s.Left, split.Member{Node: id})
-	}
-	return s
-}
-
-// recordEnds stores where the logs end that a recovery continues.
-func (n *Node) recordEnds(note *recoveryNote, rescues []rescue) error {
-	s := n.splitOf(note)
-	for _, r := range rescues {
-		s.Ends = append(s.Ends, split.End{Group: r.order.Group, Epoch: record.Epoch(r.from.LastTerm), Next: r.from.Next})
-	}
-	s.Complete = true
-	return n.split.Record(s)
-}
-
 // splitDeps implements split.Node.
 type splitDeps struct{ n *Node }
 
 func (d splitDeps) Picture() *metadata.Picture     { return d.n.view.Picture() }
-func (d splitDeps) KeepsOut(id record.NodeID) bool { return d.n.keepsOut(id) }
+func (d splitDeps) KeepsOut(id record.NodeID) bool { return d.n.recovery.KeepsOut(id) }
 func (d splitDeps) Event(text string)              { d.n.warnEvent(board.EventMembership, text) }
 
 func (d splitDeps) Halt(s *split.Stop) {
@@ -83,11 +63,9 @@ func (d splitDeps) Self() split.Party {
 		Member: split.Member{Node: n.view.Self(), Addr: n.reachable(n.ports.native.Addr())}, Name: n.cfg.NodeName,
 		Cluster: n.ident.Get().Cluster, Recoveries: p.RecoveryCount(), Serving: n.view.CaughtUp() && n.view.MayElect(record.MetadataGroup),
 		Uptime:  time.Since(n.started),
-		Members: slices.DeleteFunc(split.Members(p), func(m split.Member) bool { return n.keepsOut(m.Node) }),
+		Members: slices.DeleteFunc(split.Members(p), func(m split.Member) bool { return n.recovery.KeepsOut(m.Node) }),
 	}
-	if note := n.recovery.note.Load(); note != nil {
-		self.Recoveries = max(self.Recoveries, note.Number)
-	}
+	self.Recoveries = max(self.Recoveries, n.recovery.Number())
 	return self
 }
 

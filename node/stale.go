@@ -8,6 +8,6 @@ import (
 func (n *Node) newMarker() *stale.Marker {
 	return stale.New(stale.Config{
 		View: n.view, Peers: peerHandler{n}, Progress: n.progress, Events: n.eventLog(), Log: n.log,
-		Propose: n.propose, Failure: n.failure, Stopping: n.shutdown.stopping.Load, Recovering: n.recovering,
+		Propose: n.propose, Failure: n.failure, Stopping: n.shutdown.stopping.Load, Recovering: n.recovery.Running,
 	})
 }

@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"strings"
@@ -14,7 +14,9 @@ func TestSurvey_pausesWhatMayHaveOldCheckpoints(t *testing.T) {
 	apply := func(cmd metadata.Command) {
 		data, err := m.Picture().Encode(cmd)
 		failed, _ := m.Apply(0, data).(error)
-		noErrors(t, err, failed)
+		if err != nil || failed != nil {
+			t.Fatal(err, failed)
+		}
 	}
 	apply(&metadata.RegisterNode{NodeInfo: metadata.NodeInfo{ID: 1, Instance: record.NewInstanceID(), Name: "n"}})
 	for _, f := range record.Features {
@@ -27,7 +29,7 @@ func TestSurvey_pausesWhatMayHaveOldCheckpoints(t *testing.T) {
 			Configs: configs, Assignments: [][]record.NodeID{{1}}})
 	}
 	apply(&metadata.SetBridges{Node: 1, Setups: []metadata.BridgeSetup{{Name: "cloud", Node: 1}}})
-	s := recoverySurvey{picture: m.Picture()}
+	s := survey{picture: m.Picture()}
 	for missing, want := range map[string]string{
 		wire.MissingNothing: "",
 		wire.MissingUnknown: "topic in, bridge cloud",

@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/consumergroup"
 	"edged/internal/resync"
 	"edged/metadata"
 	"edged/node/cluster"
@@ -27,8 +28,8 @@ const (
 // mostPausesNamed bounds how many paused topics and bridges a plan names.
 const mostPausesNamed = 10
 
-// replicaReport is what a surviving node has of one group.
-type replicaReport struct {
+// ReplicaReport is what a surviving node has of one group.
+type ReplicaReport struct {
 	Replica             record.ReplicaID
 	Damaged, Leads      bool
 	Unfinished          bool // it is empty, or was still being copied
@@ -41,15 +42,15 @@ type replicaReport struct {
 }
 
 // compareLogs orders replicas as an election does: the greater one holds every committed entry that the other holds.
-func compareLogs(a, b replicaReport) int {
+func compareLogs(a, b ReplicaReport) int {
 	return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex))
 }
 
-// recoverySurvey is all that a recovery is planned from. Its methods are pure.
-type recoverySurvey struct {
+// survey is all that a recovery is planned from. Its methods are pure.
+type survey struct {
 	picture *metadata.Picture
 	left    map[record.NodeID]bool // the nodes that stay in the cluster
-	reports map[record.GroupID][]replicaReport
+	reports map[record.GroupID][]ReplicaReport
 	number  int32 // of this recovery
 	// current means that the picture has every committed command, so that no stale mark is unknown.
 	current bool
@@ -59,11 +60,11 @@ type recoverySurvey struct {
 type rescue struct {
 	metadata.Location
 	order   metadata.RecoverPartition // without a node if only damaged replicas are left
-	from    replicaReport
+	from    ReplicaReport
 	missing string
 }
 
-func (s *recoverySurvey) hasMajority(voters []record.ReplicaID) bool {
+func (s *survey) hasMajority(voters []record.ReplicaID) bool {
 	count := 0
 	for _, r := range voters {
 		if s.left[r.Node()] {
@@ -74,7 +75,7 @@ func (s *recoverySurvey) hasMajority(voters []record.ReplicaID) bool {
 }
 
 // best returns the surviving replica with the newest log, and the highest term of all.
-func (s *recoverySurvey) best(part *metadata.Partition) (best replicaReport, term record.Epoch) {
+func (s *survey) best(part *metadata.Partition) (best ReplicaReport, term record.Epoch) {
 	for _, r := range s.reports[part.Group] {
 		if !slices.Contains(heldReplicas(part), r.Replica) || !s.left[r.Replica.Node()] {
 			continue
@@ -92,7 +93,7 @@ func heldReplicas(part *metadata.Partition) []record.ReplicaID {
 }
 
 // canElect reports whether a partition has a leader, or gets one without the lost nodes.
-func (s *recoverySurvey) canElect(part *metadata.Partition, best replicaReport) bool {
+func (s *survey) canElect(part *metadata.Partition, best ReplicaReport) bool {
 	if order, ok := s.picture.RecoveryOf(part.Group); ok {
 		return s.left[order.Replica.Node()]
 	}
@@ -105,12 +106,12 @@ func (s *recoverySurvey) canElect(part *metadata.Partition, best replicaReport) 
 }
 
 // votersChanging reports whether a new replica of a move has begun to vote.
-func (s *recoverySurvey) votersChanging(part *metadata.Partition, best replicaReport) bool {
+func (s *survey) votersChanging(part *metadata.Partition, best ReplicaReport) bool {
 	return slices.ContainsFunc(part.Adding, func(r record.ReplicaID) bool { return slices.Contains(best.Voters, r) })
 }
 
 // rescues returns the plans of all partitions that cannot elect a leader, by topic and partition.
-func (s *recoverySurvey) rescues() (all []rescue) {
+func (s *survey) rescues() (all []rescue) {
 	loads := s.picture.Loads()
 	for _, t := range s.picture.Topics() {
 		for number, part := range t.Partitions {
@@ -148,7 +149,7 @@ func orderWithGap(r resync.Rescue, number int32) metadata.RecoverPartition {
 }
 
 // emptiest returns the surviving node with the fewest replicas, and counts one more for it.
-func (s *recoverySurvey) emptiest(loads map[record.NodeID]metadata.Load) record.NodeID {
+func (s *survey) emptiest(loads map[record.NodeID]metadata.Load) record.NodeID {
 	best := record.NoNode
 	candidates := slices.DeleteFunc(s.picture.DataNodes(), func(n *metadata.Node) bool { return !s.left[n.ID] })
 	if len(candidates) == 0 { // all are leaving, and the recovery keeps them
@@ -164,7 +165,7 @@ func (s *recoverySurvey) emptiest(loads map[record.NodeID]metadata.Load) record.
 }
 
 // missing says what the best replica of a partition may lack.
-func (s *recoverySurvey) missing(at metadata.Location, best replicaReport) string {
+func (s *survey) missing(at metadata.Location, best ReplicaReport) string {
 	part := at.Partition
 	switch {
 	case best.Damaged:
@@ -193,7 +194,7 @@ func holders(rescues []rescue) (nodes []record.NodeID) {
 }
 
 // checkpointsOf says what the log that holds the checkpoints of a group may lack.
-func (s *recoverySurvey) checkpointsOf(group string, rescues []rescue) (missing string) {
+func (s *survey) checkpointsOf(group string, rescues []rescue) (missing string) {
 	for _, r := range rescues {
 		if r.Partition == s.picture.GroupLog(group) {
 			return r.missing
@@ -205,9 +206,9 @@ func (s *recoverySurvey) checkpointsOf(group string, rescues []rescue) (missing 
 // pauses returns the commands that stop what would repeat old messages from old checkpoints, and names what they stop.
 // A survivor cannot tell whether the lost nodes have failed, or have gone on without it. So it stops bridges and topics
 // with upstream.from unless their checkpoints are complete. Topics that go upstream stop only if theirs are known to be old.
-func (s *recoverySurvey) pauses(rescues []rescue) (cmds []metadata.Command, names []string) {
+func (s *survey) pauses(rescues []rescue) (cmds []metadata.Command, names []string) {
 	mayBeOld := func(missing string) bool { return missing != wire.MissingNothing && missing != wire.MissingDamaged }
-	missing := s.checkpointsOf(strings.TrimSuffix(bridgeGroup, "."), rescues) // consumergroup.UpstreamGroup
+	missing := s.checkpointsOf(consumergroup.UpstreamGroup, rescues)
 	for _, t := range s.picture.Topics() {
 		repeats := t.Configs.UpstreamFrom != "" || t.Configs.Upstream != "" && missing != wire.MissingUnknown
 		if repeats && mayBeOld(missing) && !t.Configs.UpstreamPaused {
@@ -216,7 +217,7 @@ func (s *recoverySurvey) pauses(rescues []rescue) (cmds []metadata.Command, name
 		}
 	}
 	for _, b := range s.picture.Bridges() {
-		if mayBeOld(s.checkpointsOf(bridgeGroup+b.Name, rescues)) && !b.Paused {
+		if mayBeOld(s.checkpointsOf(consumergroup.UpstreamGroup+"."+b.Name, rescues)) && !b.Paused {
 			cmds = append(cmds, &metadata.PauseBridge{Name: b.Name, Paused: true})
 			names = append(names, "bridge "+b.Name)
 		}
@@ -225,7 +226,7 @@ func (s *recoverySurvey) pauses(rescues []rescue) (cmds []metadata.Command, name
 }
 
 // describe returns the plan for people.
-func (s *recoverySurvey) describe(lost []record.NodeID, rescues []rescue) wire.RecoverPlan {
+func (s *survey) describe(lost []record.NodeID, rescues []rescue) wire.RecoverPlan {
 	var plan wire.RecoverPlan
 	name := func(id record.NodeID) string {
 		if n := s.picture.Node(id); n != nil {

@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"testing"
@@ -14,7 +14,7 @@ func TestSurvey_choosesTheBestReplicaAndSaysWhatItMayLack(t *testing.T) {
 		on, left ids
 		current  bool
 		marked   bool // node 1 went on without node 2
-		change   func(node record.NodeID, r *replicaReport)
+		change   func(node record.NodeID, r *ReplicaReport)
 		node     record.NodeID
 		missing  string // empty if the partition needs no recovery
 		resume   record.Offset
@@ -26,21 +26,23 @@ func TestSurvey_choosesTheBestReplicaAndSaysWhatItMayLack(t *testing.T) {
 		"the stale one of two": {on: ids{1, 2}, left: ids{2}, current: true, marked: true,
 			node: 2, missing: wire.MissingStale, resume: 2 * offsetSkip},
 		"the winner goes on": {on: ids{1, 2}, left: ids{1}, marked: true,
-			change: func(_ record.NodeID, r *replicaReport) { r.Voters = r.Voters[:1] }},
+			change: func(_ record.NodeID, r *ReplicaReport) { r.Voters = r.Voters[:1] }},
 		"no replica is left": {on: ids{1}, left: ids{2}, node: 2, missing: wire.MissingAll, resume: emptyOffsets},
 		"a later term beats a longer log": {on: ids{1, 2, 3, 4, 5}, left: ids{1, 2},
 			node: 1, missing: wire.MissingUnknown, resume: 2 * offsetSkip,
-			change: func(n record.NodeID, r *replicaReport) { r.LastTerm, r.LastIndex = uint64(3-n), uint64(10*n) }},
+			change: func(n record.NodeID, r *ReplicaReport) { r.LastTerm, r.LastIndex = uint64(3-n), uint64(10*n) }},
 		"a whole replica beats a damaged one": {on: ids{1, 2, 3, 4, 5}, left: ids{1, 2},
 			node: 1, missing: wire.MissingUnknown, resume: 2 * offsetSkip,
-			change: func(n record.NodeID, r *replicaReport) { r.Damaged, r.LastIndex = n == 2, uint64(10*n) }},
+			change: func(n record.NodeID, r *ReplicaReport) { r.Damaged, r.LastIndex = n == 2, uint64(10*n) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := metadata.New()
 			apply := func(cmd metadata.Command) {
 				data, err := m.Picture().Encode(cmd)
 				failed, _ := m.Apply(0, data).(error)
-				noErrors(t, err, failed)
+				if err != nil || failed != nil {
+					t.Fatal(err, failed)
+				}
 			}
 			for id := record.NodeID(1); id <= 5; id++ {
 				apply(&metadata.RegisterNode{NodeInfo: metadata.NodeInfo{ID: id, Instance: record.NewInstanceID(), Name: "n"}})
@@ -53,13 +55,13 @@ func TestSurvey_choosesTheBestReplicaAndSaysWhatItMayLack(t *testing.T) {
 				mark := metadata.Mark{Winner: part.Replicas[0], Stale: part.Replicas[1], Number: 1}
 				apply(&metadata.MarkStale{Marks: []metadata.GroupMark{{Group: part.Group, Mark: mark}}})
 			}
-			s := recoverySurvey{picture: m.Picture(), left: map[record.NodeID]bool{}, reports: map[record.GroupID][]replicaReport{},
+			s := survey{picture: m.Picture(), left: map[record.NodeID]bool{}, reports: map[record.GroupID][]ReplicaReport{},
 				number: 1, current: c.current}
 			for _, id := range c.left {
 				s.left[id] = true
 			}
 			for _, replica := range part.Replicas {
-				r := replicaReport{Replica: replica, Term: 4, LastTerm: 4, LastIndex: 9, Next: 50, Voters: part.Replicas}
+				r := ReplicaReport{Replica: replica, Term: 4, LastTerm: 4, LastIndex: 9, Next: 50, Voters: part.Replicas}
 				if c.change != nil {
 					c.change(replica.Node(), &r)
 				}
