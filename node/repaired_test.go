@@ -222,3 +222,19 @@ func TestRepair_keepsAClusterClosedThatLostItsUsers(t *testing.T) {
 		t.Error("the problem outlasts a new user")
 	}
 }
+
+// Release 98a7dfe8 writes the lines of a report, and no summary.
+func TestRepair_showsAReportWithoutASummary(t *testing.T) {
+	t.Parallel()
+	n := restartAlone(t, t.TempDir())[0]
+	n.stop()
+	lines := []string{
+		"edgectl repair has replaced the damaged store; the old one is kept in damaged-1 in the data directory",
+		"plain/0: offsets 2 to 3 are damaged or missing",
+	}
+	noErrors(t, os.WriteFile(filepath.Join(dirOf(n), "store/repaired.new"), []byte(strings.Join(lines, "\n")+"\n"), 0o600))
+	n = restartAlone(t, dirOf(n))[0]
+	if problems := n.heal.Problems(); !slices.Equal(problems, lines) || !noted(n, lines[1]) {
+		t.Errorf("the event is missing, or the problems are %q", problems)
+	}
+}

@@ -29,7 +29,7 @@ func (h *Healer) AnnounceRepair() {
 	for _, line := range firstLines(lines, repairEvents) {
 		h.Events.Warn(board.EventDisk, line)
 	}
-	h.repaired.lines = lines
+	h.keepAsProblems(lines)
 	if err == nil {
 		err = h.Board.Events.Save(true)
 	}
@@ -44,9 +44,33 @@ func (h *Healer) AnnounceRepair() {
 // repaired holds the lines of a repair's report that are still problems.
 type repaired struct {
 	mu    sync.Mutex
-	lines []string
+	lines []reportLine
+	aside string // the name of the damaged store, "" if it is not known
 	// restored is the same for the report of a restore.
 	restored []string
+}
+
+type reportLine struct {
+	text string
+	loss *repair.LastLost // nil if the line names no offsets, or they are not known
+}
+
+// keepAsProblems joins the lines of a report with its summary. Without one, they are problems until the node stops.
+func (h *Healer) keepAsProblems(lines []string) {
+	summary, err := repair.LoadSummary(h.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		h.Log.Warn("the status shows the report of the repair until the next start", "err", err)
+	}
+	h.repaired.aside = summary.Aside
+	for i, text := range lines {
+		line := reportLine{text: text}
+		if loss, ok := summary.Losses[int32(i)]; ok {
+			line.loss = &loss
+		}
+		if text != repair.LockedText { // repairProblems takes that from the metadata
+			h.repaired.lines = append(h.repaired.lines, line)
+		}
+	}
 }
 
 // repairProblems returns what is left of a repair. The loss of a partition ends with its offsets, and every line ends
@@ -61,25 +85,28 @@ func (h *Healer) repairProblems() (out []string) {
 	if out = append(out, h.restoreProblems()...); len(r.lines) == 0 {
 		return out
 	}
-	if _, err := h.Dir.FS.Stat(h.Dir.FS.PathJoin(h.Dir.Path, repair.AsideIn(r.lines[0]))); errors.Is(err, fs.ErrNotExist) {
+	if _, err := h.Dir.FS.Stat(h.Dir.FS.PathJoin(h.Dir.Path, r.aside)); errors.Is(err, fs.ErrNotExist) {
 		r.lines = nil
 	}
-	r.lines = slices.DeleteFunc(r.lines, func(line string) bool { return line == repair.LockedText || h.lossEnded(line) })
-	return append(out, firstLines(r.lines, maxRepairProblems)...)
+	r.lines = slices.DeleteFunc(r.lines, func(line reportLine) bool { return h.lossEnded(line.loss) })
+	var texts []string
+	for _, line := range r.lines {
+		texts = append(texts, line.text)
+	}
+	return append(out, firstLines(texts, maxRepairProblems)...)
 }
 
-// lossEnded reports whether a line of the report names offsets that are deleted.
-func (h *Healer) lossEnded(line string) bool {
-	at, last, ok := repair.LossIn(line)
-	if !ok || !h.View.CaughtUp() {
+// lossEnded reports whether the lost offsets are deleted.
+func (h *Healer) lossEnded(at *repair.LastLost) bool {
+	if at == nil || !h.View.CaughtUp() {
 		return false
 	}
 	t := h.View.Picture().Topic(at.Topic)
-	if t == nil || int(at.Partition) >= len(t.Partitions) {
+	if t == nil || at.Partition < 0 || int(at.Partition) >= len(t.Partitions) {
 		return true
 	}
 	base, _, next, ok := h.Store.Bounds(t.Partitions[at.Partition].Group)
-	return ok && (base.LogStart > last || next <= last) // a shorter log is of a new topic with that name
+	return ok && (base.LogStart > at.Offset || next <= at.Offset) // a shorter log is of a new topic with that name
 }
 
 func firstLines(lines []string, most int) []string {

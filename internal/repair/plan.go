@@ -103,7 +103,16 @@ func (l Loss) Text(repaired bool) string {
 }
 
 // Lines says what is lost, for people.
-func (p *Plan) Lines(repaired bool) (lines []string) {
+func (p *Plan) Lines(repaired bool) []string {
+	lines := p.notes()
+	for _, l := range p.Losses {
+		lines = append(lines, l.Text(repaired))
+	}
+	return lines
+}
+
+// notes says what is lost besides records.
+func (p *Plan) notes() (lines []string) {
 	if p.MetadataLost {
 		lines = append(lines, "the newest changes of the metadata, if there were any, are lost: check topics, their settings, users and rights; "+
 			"removed users, old passwords and revoked certificates may be valid again")
@@ -119,9 +128,6 @@ func (p *Plan) Lines(repaired bool) (lines []string) {
 	}
 	if p.IdentityLost {
 		lines = append(lines, "both copies of the node's identity are lost; the metadata has it too")
-	}
-	for _, l := range p.Losses {
-		lines = append(lines, l.Text(repaired))
 	}
 	return lines
 }

@@ -149,6 +149,11 @@ func (d *Directory) Repair(p *Plan) error {
 			return err
 		}
 	}
-	report := append([]string{fmt.Sprintf(asideText, d.fs.PathBase(p.Aside))}, p.Lines(true)...)
-	return d.Replace(report, func(to *storage.Store) error { return d.rewrite(to, p) })
+	lines, summary := p.report(d.fs.PathBase(p.Aside))
+	return d.Replace(lines, func(to *storage.Store) error {
+		if err := d.rewrite(to, p); err != nil {
+			return err
+		}
+		return d.saveSummary(summary)
+	})
 }
