@@ -34,15 +34,14 @@ func (a Admin) Topic(ctx context.Context, name string) (wire.Topic, error) {
 // Status sums the cluster up.
 func (a Admin) Status(ctx context.Context) (wire.Status, error) {
 	var resp wire.Status
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, a.c.attemptTimeout(), wire.APIStatus, &wire.StatusRequest{TimeoutMs: timeoutMs(ctx, 0)}, &resp)
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, &wire.StatusRequest{}, &resp)
 	return resp, err
 }
 
 // DescribeNode shows the insides of a node; record.NoNode is whichever answers.
 func (a Admin) DescribeNode(ctx context.Context, node record.NodeID) (wire.NodeDescription, error) {
 	var resp wire.NodeDescription
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, 0, wire.APIDescribeNode,
-		&wire.DescribeNodeRequest{Node: node, TimeoutMs: timeoutMs(ctx, 0)}, &resp)
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, &wire.DescribeNodeRequest{Node: node}, &resp)
 	return resp, err
 }
 
@@ -50,46 +49,42 @@ func (a Admin) DescribeNode(ctx context.Context, node record.NodeID) (wire.NodeD
 // removed.
 func (a Admin) RemoveNode(ctx context.Context, req wire.RemoveNodeRequest) (wire.RemoveNodeResponse, error) {
 	var resp wire.RemoveNodeResponse
-	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
-	_, err := a.change(ctx, wire.APIRemoveNode, &req, &resp)
+	_, err := a.change(ctx, &req, &resp)
 	return resp, err
 }
 
 // Revoke makes all nodes refuse certificates or the present gossip key; see wire.RevokeRequest.
 func (a Admin) Revoke(ctx context.Context, req wire.RevokeRequest) (wire.RevokeResponse, error) {
 	var resp wire.RevokeResponse
-	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
-	_, err := a.change(ctx, wire.APIRevoke, &req, &resp)
+	_, err := a.change(ctx, &req, &resp)
 	return resp, err
 }
 
 // LeaderHistory lists past leader changes, newest first, as the node that answers has seen them.
 func (a Admin) LeaderHistory(ctx context.Context, req wire.LeaderHistoryRequest) (wire.LeaderHistoryResponse, error) {
 	var resp wire.LeaderHistoryResponse
-	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, a.c.attemptTimeout(), wire.APILeaderHistory, &req, &resp)
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, &req, &resp)
 	return resp, err
 }
 
 // Network makes a node test its connections to all other nodes.
 func (a Admin) Network(ctx context.Context, node record.NodeID) ([]wire.Reach, error) {
 	var resp wire.NetworkResponse
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, 0, wire.APINetwork, &wire.NetworkRequest{Node: node, TimeoutMs: timeoutMs(ctx, 0)}, &resp)
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, &wire.NetworkRequest{Node: node}, &resp)
 	return resp.Reaches, err
 }
 
 // Upstream makes a node test its connection to the upstream cluster, and check the topics there.
 func (a Admin) Upstream(ctx context.Context, node record.NodeID) ([]wire.Reach, error) {
 	var resp wire.NetworkResponse
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, 0, wire.APINetwork, &wire.NetworkRequest{Node: node, TimeoutMs: timeoutMs(ctx, 0), Upstream: true}, &resp)
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, &wire.NetworkRequest{Node: node, Upstream: true}, &resp)
 	return slices.DeleteFunc(resp.Reaches, func(r wire.Reach) bool { return r.Protocol != "upstream" }), err
 }
 
 // Events returns what a node noted after req.After, oldest first.
 func (a Admin) Events(ctx context.Context, req wire.EventsRequest) ([]wire.NodeEvent, error) {
 	var resp wire.EventsResponse
-	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, 0, wire.APIEvents, &req, &resp)
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, &req, &resp)
 	return resp.Events, err
 }
 
@@ -125,8 +120,7 @@ func (a Admin) Distance(ctx context.Context, tp record.TopicPartition, from, end
 // with as many partitions as asked for, it is taken for the one that was made.
 func (a Admin) CreateTopic(ctx context.Context, req wire.CreateTopicRequest) (wire.CreateTopicResponse, error) {
 	var resp wire.CreateTopicResponse
-	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
-	unsure, err := a.change(ctx, wire.APICreateTopic, &req, &resp)
+	unsure, err := a.change(ctx, &req, &resp)
 	if !unsure || !errors.Is(err, record.ErrTopicExists) {
 		return resp, err
 	}
@@ -142,8 +136,8 @@ func (a Admin) CreateTopic(ctx context.Context, req wire.CreateTopicRequest) (wi
 
 // DeleteTopic removes a topic and its data.
 func (a Admin) DeleteTopic(ctx context.Context, name string) error {
-	req := &wire.DeleteTopicRequest{Name: name, TimeoutMs: timeoutMs(ctx, 0)}
-	unsure, err := a.change(ctx, wire.APIDeleteTopic, req, &wire.Empty{})
+	req := &wire.DeleteTopicRequest{Name: name}
+	unsure, err := a.change(ctx, req, &wire.Empty{})
 	if unsure && errors.Is(err, record.ErrUnknownTopic) {
 		return nil // by us: it was there when we asked first, or it is gone either way
 	}
@@ -152,8 +146,7 @@ func (a Admin) DeleteTopic(ctx context.Context, name string) error {
 
 // AlterTopic changes settings of a topic.
 func (a Admin) AlterTopic(ctx context.Context, req wire.AlterTopicRequest) error {
-	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
-	_, err := a.change(ctx, wire.APIAlterTopic, &req, &wire.Empty{})
+	_, err := a.change(ctx, &req, &wire.Empty{})
 	return err
 }
 
@@ -161,17 +154,16 @@ func (a Admin) AlterTopic(ctx context.Context, req wire.AlterTopicRequest) error
 // the leader.
 func (a Admin) TransferLeader(ctx context.Context, req wire.TransferLeaderRequest) (wire.TransferLeaderResponse, error) {
 	var resp wire.TransferLeaderResponse
-	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
 	tp := record.TopicPartition{Topic: req.Topic, Partition: req.Partition}
-	err := a.c.do(ctx, &leaderRoute{c: a.c, tp: tp}, 0, wire.APITransferLeader, &req, &resp)
+	err := a.c.ask(ctx, &leaderRoute{c: a.c, tp: tp}, &req, &resp)
 	return resp, err
 }
 
 // change sends a request that changes something. unsure reports whether an earlier attempt may have taken effect
 // although its answer was lost.
-func (a Admin) change(ctx context.Context, api wire.API, req, resp wire.Message) (unsure bool, err error) {
+func (a Admin) change(ctx context.Context, req, resp wire.Message) (unsure bool, err error) {
 	r := &changeRoute{anyNodeRoute: anyNodeRoute{c: a.c}}
-	err = a.c.do(ctx, r, 0, api, req, resp)
+	err = a.c.ask(ctx, r, req, resp)
 	return r.unsure, err
 }
 
@@ -199,16 +191,4 @@ func (r *changeRoute) failed(ctx context.Context, addr string, err error) retryA
 		r.unsure = true
 	}
 	return v
-}
-
-// timeoutMs returns the timeout to send with a request: asked, or else the time until ctx's deadline.
-func timeoutMs(ctx context.Context, asked int32) int32 {
-	if asked > 0 {
-		return asked
-	}
-	left := defaultAdminTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		left = time.Until(deadline)
-	}
-	return int32(min(max(left.Milliseconds(), 1), wire.MaxTimeout.Milliseconds()))
 }

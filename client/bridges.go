@@ -9,13 +9,12 @@ import (
 // Bridges returns the MQTT bridges of the cluster. A node of a release without them answers record.ErrUnsupported.
 func (a Admin) Bridges(ctx context.Context) ([]wire.Bridge, error) {
 	var resp wire.BridgesResponse
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, 0, wire.APIBridges, &wire.BridgesRequest{TimeoutMs: timeoutMs(ctx, 0)}, &resp)
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, &wire.BridgesRequest{}, &resp)
 	return resp.Bridges, err
 }
 
 // ChangeBridge pauses, resumes or resets an MQTT bridge.
 func (a Admin) ChangeBridge(ctx context.Context, req wire.ChangeBridgeRequest) error {
-	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
-	_, err := a.change(ctx, wire.APIChangeBridge, &req, &wire.Empty{})
+	_, err := a.change(ctx, &req, &wire.Empty{})
 	return err
 }

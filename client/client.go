@@ -283,7 +283,7 @@ func (c *Client) pickLocked(from []string, avoid []string) string {
 // Metadata describes the cluster and the named topics; nil is all of them. It updates the cached leaders.
 func (c *Client) Metadata(ctx context.Context, topics []string) (wire.Metadata, error) {
 	var md wire.Metadata
-	err := c.do(ctx, &anyNodeRoute{c: c}, c.attemptTimeout(), wire.APIMetadata, &wire.MetadataRequest{Topics: topics}, &md)
+	err := c.ask(ctx, &anyNodeRoute{c: c}, &wire.MetadataRequest{Topics: topics}, &md)
 	if err == nil {
 		c.learnMetadata(md)
 	}
@@ -306,7 +306,7 @@ func (c *Client) offsets(
 	tp := record.TopicPartition{Topic: req.Topic, Partition: req.Partition}
 	route, began := &leaderRoute{c: c, tp: tp}, time.Now()
 	err = route.atCurrentLeader(ctx, wire.APIOffsets, func() (bool, error) {
-		err := c.do(ctx, route, c.attemptTimeout(), wire.APIOffsets, &req, &resp)
+		err := c.ask(ctx, route, &req, &resp)
 		return err == nil && resp.Epoch < c.newestEpoch(tp, epoch) && time.Since(began) <= staleFor, err
 	})
 	return resp, err
@@ -314,6 +314,6 @@ func (c *Client) offsets(
 
 func (c *Client) producerID(ctx context.Context) (producerIdentity, error) {
 	var resp wire.ProducerIDResponse
-	err := c.do(ctx, &anyNodeRoute{c: c}, c.attemptTimeout(), wire.APIProducerID, &wire.ProducerIDRequest{}, &resp)
+	err := c.ask(ctx, &anyNodeRoute{c: c}, &wire.ProducerIDRequest{}, &resp)
 	return producerIdentity{resp.ID, resp.Epoch}, err
 }

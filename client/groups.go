@@ -47,8 +47,8 @@ func (a Admin) Groups(ctx context.Context) ([]wire.GroupListing, error) {
 func (a Admin) groupsOf(ctx context.Context, addr string) (all []wire.GroupListing, err error) {
 	for after := ""; ; {
 		var resp wire.ListGroupsResponse
-		req := &wire.ListGroupsRequest{After: after, TimeoutMs: timeoutMs(ctx, 0)}
-		if err := a.c.do(ctx, fixedRoute(addr), a.c.attemptTimeout(), wire.APIListGroups, req, &resp); err != nil {
+		req := &wire.ListGroupsRequest{After: after}
+		if err := a.c.ask(ctx, fixedRoute(addr), req, &resp); err != nil {
 			return nil, err
 		}
 		all = append(all, resp.Groups...)
@@ -62,15 +62,15 @@ func (a Admin) groupsOf(ctx context.Context, addr string) (all []wire.GroupListi
 // Group describes a consumer group, or tells why not: record.ErrUnknownGroup.
 func (a Admin) Group(ctx context.Context, group string) (wire.GroupDescription, error) {
 	var resp wire.GroupDescription
-	req := &wire.DescribeGroupRequest{Group: group, TimeoutMs: timeoutMs(ctx, 0)}
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, a.c.attemptTimeout(), wire.APIDescribeGroup, req, &resp)
+	req := &wire.DescribeGroupRequest{Group: group}
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, req, &resp)
 	return resp, err
 }
 
 // DeleteGroup forgets a consumer group without members, with its offsets.
 func (a Admin) DeleteGroup(ctx context.Context, group string) error {
-	req := &wire.DeleteGroupRequest{Group: group, TimeoutMs: timeoutMs(ctx, 0)}
-	unsure, err := a.change(ctx, wire.APIDeleteGroup, req, &wire.Empty{})
+	req := &wire.DeleteGroupRequest{Group: group}
+	unsure, err := a.change(ctx, req, &wire.Empty{})
 	if unsure && errors.Is(err, record.ErrUnknownGroup) {
 		return nil
 	}
@@ -91,7 +91,6 @@ func (a Admin) CommitGroupFor(
 }
 
 func (a Admin) commit(ctx context.Context, req *wire.CommitGroupRequest, offsets map[record.TopicPartition]record.Offset) error {
-	req.TimeoutMs = timeoutMs(ctx, 0)
 	byTopic := map[string][]wire.PartitionOffset{}
 	for tp, o := range offsets {
 		byTopic[tp.Topic] = append(byTopic[tp.Topic], wire.PartitionOffset{Partition: tp.Partition, Offset: o, Epoch: record.NoEpoch})
@@ -101,6 +100,6 @@ func (a Admin) commit(ctx context.Context, req *wire.CommitGroupRequest, offsets
 		req.Offsets = append(req.Offsets, wire.TopicOffsets{Topic: topic, Partitions: ps})
 	}
 	slices.SortFunc(req.Offsets, func(a, b wire.TopicOffsets) int { return strings.Compare(a.Topic, b.Topic) })
-	_, err := a.change(ctx, wire.APICommitGroup, req, &wire.Empty{})
+	_, err := a.change(ctx, req, &wire.Empty{})
 	return err
 }

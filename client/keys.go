@@ -10,7 +10,6 @@ import (
 // record.ErrUnsupported.
 func (a Admin) Keys(ctx context.Context, req wire.KeysRequest) (wire.KeysResponse, error) {
 	var resp wire.KeysResponse
-	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, 0, wire.APIKeys, &req, &resp)
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, &req, &resp)
 	return resp, err
 }

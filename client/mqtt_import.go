@@ -16,8 +16,8 @@ func (a Admin) ImportMQTT(ctx context.Context, retained []wire.ImportedMessage, 
 	var resp wire.MQTTImported
 	// A configured node comes first: only the node of a local socket knows who uses it, and records that.
 	route := &anyNodeRoute{c: a.c, redirect: a.c.pickFrom(a.c.cfg.Nodes)}
-	req := &wire.ImportMQTTRequest{Retained: retained, Sessions: sessions, TimeoutMs: timeoutMs(ctx, 0)}
-	err := a.c.do(ctx, route, 0, wire.APIImportMQTT, req, &resp)
+	req := &wire.ImportMQTTRequest{Retained: retained, Sessions: sessions}
+	err := a.c.ask(ctx, route, req, &resp)
 	switch {
 	case errors.Is(err, record.ErrUnsupported):
 		err = fmt.Errorf("this needs a newer edged; update all nodes first: %w", record.ErrUnsupported)

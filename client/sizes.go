@@ -15,8 +15,8 @@ const maxSizedTopics = 4000
 func (a Admin) TopicSizes(ctx context.Context, topics []string) (all []wire.TopicSize, err error) {
 	for part := range slices.Chunk(topics, maxSizedTopics) {
 		var resp wire.TopicSizesResponse
-		req := &wire.TopicSizesRequest{Topics: part, TimeoutMs: timeoutMs(ctx, 0)}
-		if err := a.c.do(ctx, &anyNodeRoute{c: a.c}, 0, wire.APITopicSizes, req, &resp); err != nil {
+		req := &wire.TopicSizesRequest{Topics: part}
+		if err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, req, &resp); err != nil {
 			return nil, err
 		}
 		all = append(all, resp.Sizes...)

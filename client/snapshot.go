@@ -10,7 +10,6 @@ import (
 // without backups answers record.ErrUnsupported.
 func (a Admin) SnapshotPart(ctx context.Context, req wire.SnapshotRequest) (wire.SnapshotResponse, error) {
 	var resp wire.SnapshotResponse
-	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, a.c.attemptTimeout(), wire.APISnapshot, &req, &resp)
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, &req, &resp)
 	return resp, err
 }

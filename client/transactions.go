@@ -42,22 +42,22 @@ func (a Admin) transactionsIn(ctx context.Context, log int32) (all []wire.Transa
 }
 
 func (a Admin) transactionPage(ctx context.Context, log int32, after string) (page wire.ListTransactionsResponse, err error) {
-	req := &wire.ListTransactionsRequest{Log: log, After: after, TimeoutMs: timeoutMs(ctx, 0)}
-	err = a.c.do(ctx, &anyNodeRoute{c: a.c}, a.c.attemptTimeout(), wire.APIListTransactions, req, &page)
+	req := &wire.ListTransactionsRequest{Log: log, After: after}
+	err = a.c.ask(ctx, &anyNodeRoute{c: a.c}, req, &page)
 	return page, err
 }
 
 // Transaction describes a transactional id, with the partitions and groups of its transaction.
 func (a Admin) Transaction(ctx context.Context, id string) (wire.Transaction, error) {
 	var resp wire.Transaction
-	req := &wire.DescribeTransactionRequest{ID: id, TimeoutMs: timeoutMs(ctx, 0)}
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, a.c.attemptTimeout(), wire.APIDescribeTransaction, req, &resp)
+	req := &wire.DescribeTransactionRequest{ID: id}
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, req, &resp)
 	return resp, err
 }
 
 // AbortTransaction aborts the open transaction of a transactional id, as its timeout would.
 func (a Admin) AbortTransaction(ctx context.Context, id string) error {
-	_, err := a.change(ctx, wire.APIAbortTransaction, &wire.AbortTransactionRequest{ID: id, TimeoutMs: timeoutMs(ctx, 0)}, &wire.Empty{})
+	_, err := a.change(ctx, &wire.AbortTransactionRequest{ID: id}, &wire.Empty{})
 	return err
 }
 
@@ -69,10 +69,10 @@ func (a Admin) OpenTransactions(ctx context.Context) ([]wire.OpenTransaction, er
 	}
 	var all []wire.OpenTransaction
 	for _, n := range md.Nodes {
-		req := &wire.OpenTransactionsRequest{TimeoutMs: timeoutMs(ctx, 0)}
+		req := &wire.OpenTransactionsRequest{}
 		for more := n.Alive && n.Native != ""; more; {
 			var page wire.OpenTransactionsResponse
-			if err := a.c.do(ctx, fixedRoute(n.Native), a.c.attemptTimeout(), wire.APIOpenTransactions, req, &page); err != nil {
+			if err := a.c.ask(ctx, fixedRoute(n.Native), req, &page); err != nil {
 				return nil, fmt.Errorf("node %d at %s: %w", n.ID, n.Native, err)
 			}
 			if all, more = append(all, page.Open...), page.More && len(page.Open) > 0; more {
@@ -87,7 +87,6 @@ func (a Admin) OpenTransactions(ctx context.Context) ([]wire.OpenTransaction, er
 // AbortInPartition aborts one of OpenTransactions in its partition alone. Use it only if no coordinator knows the
 // transaction: otherwise the other partitions may commit it.
 func (a Admin) AbortInPartition(ctx context.Context, open wire.OpenTransaction) error {
-	_, err := a.change(ctx, wire.APIAbortTransaction, &wire.AbortTransactionRequest{Open: open, TimeoutMs: timeoutMs(ctx, 0)},
-		&wire.Empty{})
+	_, err := a.change(ctx, &wire.AbortTransactionRequest{Open: open}, &wire.Empty{})
 	return err
 }

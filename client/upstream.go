@@ -19,14 +19,14 @@ func (a Admin) ResetUpstream(ctx context.Context, offsets map[record.TopicPartit
 // UpstreamOffsets is Offsets for the source of a topic with upstream.from.
 func (a Admin) UpstreamOffsets(ctx context.Context, topic string, partition int32, at int64) (wire.UpstreamOffsetsResponse, error) {
 	var resp wire.UpstreamOffsetsResponse
-	req := &wire.UpstreamOffsetsRequest{Topic: topic, Partition: partition, At: at, TimeoutMs: timeoutMs(ctx, 0)}
-	err := a.c.do(ctx, &anyNodeRoute{c: a.c}, 0, wire.APIUpstreamOffsets, req, &resp)
+	req := &wire.UpstreamOffsetsRequest{Topic: topic, Partition: partition, At: at}
+	err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, req, &resp)
 	return resp, err
 }
 
 // UpstreamStatus returns the partitions that the node at a native address forwards upstream or fetches from there.
 func (a Admin) UpstreamStatus(ctx context.Context, addr string) ([]wire.UpstreamPartition, error) {
 	var resp wire.UpstreamStatusResponse
-	err := a.c.do(ctx, fixedRoute(addr), a.c.attemptTimeout(), wire.APIUpstreamStatus, &wire.UpstreamStatusRequest{}, &resp)
+	err := a.c.ask(ctx, fixedRoute(addr), &wire.UpstreamStatusRequest{}, &resp)
 	return resp.Partitions, err
 }

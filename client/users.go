@@ -14,8 +14,7 @@ func (a Admin) Users(ctx context.Context) (wire.Users, error) {
 	var all wire.Users
 	for req := (wire.UsersPageRequest{Paged: true}); ; {
 		var page wire.UsersPage
-		req.TimeoutMs = timeoutMs(ctx, 0)
-		if err := a.c.do(ctx, &anyNodeRoute{c: a.c}, a.c.attemptTimeout(), wire.APIUsers, &req, &page); err != nil {
+		if err := a.c.ask(ctx, &anyNodeRoute{c: a.c}, &req, &page); err != nil {
 			return wire.Users{}, err
 		}
 		if req.Later {
@@ -41,8 +40,7 @@ func (a Admin) PutUser(ctx context.Context, req wire.PutUserRequest, password st
 			req.Keys = append(req.Keys, wire.UserKey{Mechanism: int16(k.Mechanism), Iterations: k.Iterations, Salt: k.Salt, Stored: k.Stored, Server: k.Server})
 		}
 	}
-	req.TimeoutMs = timeoutMs(ctx, req.TimeoutMs)
-	unsure, err := a.change(ctx, wire.APIPutUser, &req, &wire.Empty{})
+	unsure, err := a.change(ctx, &req, &wire.Empty{})
 	if unsure && errors.Is(err, record.ErrUserExists) {
 		return nil // made by us
 	}
@@ -51,7 +49,7 @@ func (a Admin) PutUser(ctx context.Context, req wire.PutUserRequest, password st
 
 // RemoveUser removes a user with its rules and quota.
 func (a Admin) RemoveUser(ctx context.Context, name string) error {
-	unsure, err := a.change(ctx, wire.APIRemoveUser, &wire.RemoveUserRequest{Name: name, TimeoutMs: timeoutMs(ctx, 0)}, &wire.Empty{})
+	unsure, err := a.change(ctx, &wire.RemoveUserRequest{Name: name}, &wire.Empty{})
 	if unsure && errors.Is(err, record.ErrUnknownUser) {
 		return nil
 	}
@@ -60,12 +58,12 @@ func (a Admin) RemoveUser(ctx context.Context, name string) error {
 
 // ChangeRules removes rules, then adds others.
 func (a Admin) ChangeRules(ctx context.Context, remove, add []wire.Rule) error {
-	_, err := a.change(ctx, wire.APIChangeRules, &wire.ChangeRulesRequest{Remove: remove, Add: add, TimeoutMs: timeoutMs(ctx, 0)}, &wire.Empty{})
+	_, err := a.change(ctx, &wire.ChangeRulesRequest{Remove: remove, Add: add}, &wire.Empty{})
 	return err
 }
 
 // PutQuota makes or changes a quota; without a rate it removes it.
 func (a Admin) PutQuota(ctx context.Context, q wire.Quota) error {
-	_, err := a.change(ctx, wire.APIPutQuota, &wire.PutQuotaRequest{Quota: q, TimeoutMs: timeoutMs(ctx, 0)}, &wire.Empty{})
+	_, err := a.change(ctx, &wire.PutQuotaRequest{Quota: q}, &wire.Empty{})
 	return err
 }

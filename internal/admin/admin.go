@@ -1,7 +1,8 @@
-// Package admin declares native requests that are no part of the public Go API. All of them travel in the request "call",
-// by name and with JSON bodies, so a new one needs no change in packages client and wire.
+// Package admin makes a native request one [Row], which checks its right and writes its audit line.
 //
-// To add one, declare an [Op], list its [Op.Handle] in node/admin.go, and use [Op.Call].
+// The requests of the public Go API have numbers, and their rows are in transport/wire/table.go. A new request is an [Op]:
+// a row that travels in the request "call", by name and with JSON bodies, so packages client and wire need no change.
+// To add one, [Define] it, list its [Op.Handle] in node/admin.go, and use [Op.Call].
 package admin
 
 import (
@@ -10,10 +11,8 @@ import (
 	"fmt"
 
 	"edged/record"
+	"edged/rights"
 )
-
-// API is the number of the native request "call".
-const API = 101
 
 // MaxRequestBytes bounds the body of a request. The size of a frame bounds that of a response.
 const MaxRequestBytes = 64 << 10
@@ -21,11 +20,23 @@ const MaxRequestBytes = 64 << 10
 // Op is a request of type Q with a response of type A. Clients retry it, so it must be safe to repeat. Its name and the
 // JSON names of its fields are protocol.
 type Op[Q, A any] struct {
-	Name string
-	// ReadOnly requests need the right to describe the cluster, all others the right to alter it.
-	ReadOnly bool
-	// Audit is the entry in the audit log, such as "finished the upgrade". Empty: none.
-	Audit string
+	name string
+	row  Row[Caller, []byte, []byte] // of the encoded bodies: nothing is parsed for a client without the right
+}
+
+// The usual rights of an Op: to describe the cluster, and to alter it.
+const Describe, Alter = rights.Describe, rights.Alter
+
+// Define declares a request, and the right on the cluster that it needs.
+func Define[Q, A any](name string, right rights.Operation) Op[Q, A] {
+	check := func(c Caller, _ context.Context, _ []byte) error { return c.OnCluster(right) }
+	return Op[Q, A]{name, NewRow[Caller, []byte, []byte](check)}
+}
+
+// Audited adds an audit line, such as "finished the upgrade".
+func (o Op[Q, A]) Audited(line string) Op[Q, A] {
+	o.row = o.row.Audited(func([]byte) string { return line })
+	return o
 }
 
 // Call sends the request to any node through client, which is a client.Admin. It follows a record.NotLeaderError. A node
@@ -38,7 +49,7 @@ func (o Op[Q, A]) Call(ctx context.Context, client any, req Q) (A, error) {
 func (o Op[Q, A]) CallAt(ctx context.Context, client any, addr string, req Q) (resp A, err error) {
 	body, err := json.Marshal(req)
 	if err == nil {
-		body, err = Send(ctx, client, addr, Request{Name: o.Name, Body: body})
+		body, err = Send(ctx, client, addr, Request{Name: o.name, Body: body})
 	}
 	if err == nil {
 		err = json.Unmarshal(body, &resp)
@@ -48,13 +59,13 @@ func (o Op[Q, A]) CallAt(ctx context.Context, client any, addr string, req Q) (r
 
 // Handle returns the handler that answers the request with serve.
 func (o Op[Q, A]) Handle(serve func(context.Context, Q) (A, error)) Handler {
-	return Handler{o.Name, o.ReadOnly, o.Audit, func(ctx context.Context, body []byte) ([]byte, error) {
+	return Handler{o.name, o.row, func(_ Caller, ctx context.Context, body []byte) ([]byte, error) {
 		if len(body) > MaxRequestBytes {
-			return nil, fmt.Errorf("%w: %s has %d bytes, the most is %d", record.ErrInvalidRequest, o.Name, len(body), MaxRequestBytes)
+			return nil, fmt.Errorf("%w: %s has %d bytes, the most is %d", record.ErrInvalidRequest, o.name, len(body), MaxRequestBytes)
 		}
 		var req Q
 		if err := json.Unmarshal(body, &req); err != nil {
-			return nil, fmt.Errorf("%w: %s: %w", record.ErrInvalidRequest, o.Name, err)
+			return nil, fmt.Errorf("%w: %s: %w", record.ErrInvalidRequest, o.name, err)
 		}
 		resp, err := serve(ctx, req)
 		if err != nil {
@@ -66,10 +77,22 @@ func (o Op[Q, A]) Handle(serve func(context.Context, Q) (A, error)) Handler {
 
 // Handler is a node's side of an Op.
 type Handler struct {
-	Name     string
-	ReadOnly bool
-	Audit    string
-	Serve    func(ctx context.Context, body []byte) ([]byte, error)
+	name  string
+	row   Row[Caller, []byte, []byte]
+	serve func(Caller, context.Context, []byte) ([]byte, error)
+}
+
+// Answer serves a request by the handler of its name.
+func Answer(ctx context.Context, handlers []Handler, c Caller, req Request) ([]byte, error) {
+	for _, h := range handlers {
+		if h.name == req.Name {
+			return h.row.Serve(ctx, c, req.Body, h.serve)
+		}
+	}
+	if err := c.OnCluster(rights.Describe); err != nil {
+		return nil, err
+	}
+	return nil, fmt.Errorf("%w: this node does not know the call %.64q; upgrade it", record.ErrUnsupported, req.Name)
 }
 
 // Server is a wire.Broker that also answers calls.
@@ -85,10 +108,21 @@ type Request struct {
 // Response answers a Request.
 type Response struct{ Body []byte }
 
+// Sending is what the row of a request tells a client.
+type Sending struct {
+	API uint16
+	// Quick says that a working node answers at once, so an attempt needs only a short timeout.
+	Quick bool
+	// TimeoutMs points to the request's field, if it has one.
+	TimeoutMs *int32
+}
+
 // These functions give access to unexported code. Their packages set them during initialization.
 var (
 	// Messages returns both as a wire.Message. Package wire sets it.
 	Messages func(*Request, *Response) (req, resp any)
+	// SendingOf looks up the row of a wire.Message. Package wire sets it.
+	SendingOf func(req any) Sending
 	// Send sends a request through a client.Admin, to any node if addr is empty. Package client sets it.
 	Send func(ctx context.Context, client any, addr string, req Request) ([]byte, error)
 )

@@ -13,7 +13,7 @@ import (
 // first such round the nodes pause compaction. The pause only makes success likely: the check remains the proof.
 
 // PauseCompaction asks one node to begin no compaction for a time, or with 0 to resume it.
-var PauseCompaction = admin.Op[time.Duration, struct{}]{Name: "pause-compaction"}
+var PauseCompaction = admin.Define[time.Duration, struct{}]("pause-compaction", admin.Alter)
 
 // A pause lasts for twice the time of the run so far, plus pauseMargin.
 const pauseMargin = 10 * time.Second

@@ -56,7 +56,7 @@ var arrows = []arrow{
 		why: "it tries processes from outside, as users do; storage is for comparing what they left on disk"},
 	{pkg: "test/embed", tests: []string{"client", "node", "transport/wire"}, why: "it embeds a node as another program does"},
 	{pkg: "test/promises", tests: []string{"client", "record", "transport/wire"}, why: "it uses what users do, in a tree of the released commit too"},
-	{pkg: "internal/admin", may: []string{"record"}, why: "every package may import it"},
+	{pkg: "internal/admin", may: []string{"rights", "record"}, why: "every package may import it"},
 	{pkg: "internal/env", why: "every package may import it"},
 	{pkg: "internal/rpc", may: []string{"transport/peer", "record"}, why: "it carries the calls of any part, and every package may import it"},
 	{pkg: "internal/feature", may: []string{"record"}, why: "every package may import it"},

@@ -9,7 +9,7 @@ import (
 )
 
 // Preview asks what a change of a topic's settings would delete. Any node answers for the whole cluster.
-var Preview = admin.Op[Change, Effect]{Name: "retention.preview", ReadOnly: true}
+var Preview = admin.Define[Change, Effect]("retention.preview", admin.Describe)
 
 // Change is a proposed change of a topic's settings, with values as in wire.AlterTopicRequest.
 type Change struct {
@@ -43,7 +43,7 @@ func (e *Effect) Add(other Effect) {
 }
 
 // Explain asks for the Line of each topic of users. Any node answers for the whole cluster.
-var Explain = admin.Op[struct{}, []Line]{Name: "retention.explain", ReadOnly: true}
+var Explain = admin.Define[struct{}, []Line]("retention.explain", admin.Describe)
 
 // Line says how far back a topic reaches. See Reach for the numbers.
 type Line struct {

@@ -14,9 +14,9 @@ var file = env.File[Backup]{Name: "backup.json", MaxBytes: 1 << 10}
 
 var (
 	// Get asks one node.
-	Get = admin.Op[struct{}, State]{Name: "backup.last", ReadOnly: true}
+	Get = admin.Define[struct{}, State]("backup.last", admin.Describe)
 	// Done tells one node that a backup is complete. The node sets the time.
-	Done = admin.Op[Backup, struct{}]{Name: "backup.done"}
+	Done = admin.Define[Backup, struct{}]("backup.done", admin.Alter)
 )
 
 // Backup is a complete run.

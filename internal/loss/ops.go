@@ -4,8 +4,8 @@ import "edged/internal/admin"
 
 // List returns the losses that the status shows, of all nodes. Clear also ends their lines.
 var (
-	List  = admin.Op[struct{}, Listing]{Name: "losses", ReadOnly: true}
-	Clear = admin.Op[struct{}, Listing]{Name: "losses-clear", Audit: "cleared the losses from the status"}
+	List  = admin.Define[struct{}, Listing]("losses", admin.Describe)
+	Clear = admin.Define[struct{}, Listing]("losses-clear", admin.Alter).Audited("cleared the losses from the status")
 )
 
 // Listing answers List and Clear.

@@ -178,7 +178,7 @@ func (g *Guard) Problems() (lines []string) {
 }
 
 // Dismissal is the request for [Guard.Dismiss]. Each node needs its own.
-var Dismissal = admin.Op[record.NodeID, bool]{Name: "dismiss-returned", Audit: "cleared the message about a former node"}
+var Dismissal = admin.Define[record.NodeID, bool]("dismiss-returned", admin.Alter).Audited("cleared the message about a former node")
 
 // Dismiss ends the problem about a returned node, and reports whether the node is known as one.
 func (g *Guard) Dismiss(_ context.Context, id record.NodeID) (known bool, err error) {

@@ -13,8 +13,8 @@ import (
 
 // The requests of edgectl upgrade.
 var (
-	Status = admin.Op[struct{}, State]{Name: "upgrade_status", ReadOnly: true}
-	Finish = admin.Op[struct{}, State]{Name: "upgrade_finish", Audit: "finished the upgrade"}
+	Status = admin.Define[struct{}, State]("upgrade_status", admin.Describe)
+	Finish = admin.Define[struct{}, State]("upgrade_finish", admin.Alter).Audited("finished the upgrade")
 )
 
 // State is the state of a cluster's upgrade, and the shape of edgectl upgrade --json. Its lists are empty once it is finished.

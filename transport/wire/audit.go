@@ -9,31 +9,25 @@ import (
 	"edged/rights"
 )
 
-// changed records a change of the client unless it failed, and returns err.
-func (c *conn) changed(err error, format string, args ...any) error {
-	return c.s.cfg.Desk.Attempted(*c.who.Load(), err, format, args...)
+// Attempted implements admin.Caller.
+func (c *conn) Attempted(err error, line string) {
+	_ = c.s.cfg.Desk.Attempted(*c.who.Load(), err, "%s", line) // it returns err
 }
 
 // deleted records the MQTT sessions or retained messages that a request has deleted, also if it failed after them.
-// If the request ended unanswered, the others that it asked for are recorded as unconfirmed. It returns err.
-func (c *conn) deleted(what string, asked []string, done MQTTDeleted, err error) error {
+// If the request ended unanswered, the others that it asked for are recorded as unconfirmed.
+func (c *conn) deleted(what string, asked []string, done MQTTDeleted, err error) {
 	const format = "deleted MQTT %s: %s"
 	if len(done.Names) > 0 {
 		c.s.cfg.Desk.Changed(*c.who.Load(), format, what, audit.List(done.Names, audit.Quote))
 	}
 	if err == nil {
-		return nil
+		return
 	}
 	rest := slices.DeleteFunc(slices.Clone(asked), func(name string) bool { return slices.Contains(done.Names, name) })
-	if len(rest) == 0 {
-		return err
+	if len(rest) > 0 {
+		c.Attempted(err, fmt.Sprintf(format, what, audit.List(rest, audit.Quote)))
 	}
-	return c.changed(err, format, what, audit.List(rest, audit.Quote))
-}
-
-// sees reports whether a listing has a topic or group for the client. To leave one out is no refusal.
-func (c *conn) sees(kind rights.Kind, name string) bool {
-	return c.s.cfg.Desk.Allows(*c.who.Load(), rights.Describe, rights.Resource{Kind: kind, Name: name})
 }
 
 func ruleText(r Rule) string {
@@ -96,4 +90,115 @@ func (r RevokeRequest) auditText() string {
 		parts = append(parts, "changed the cluster secret")
 	}
 	return strings.Join(parts, " and ")
+}
+
+func (r CreateTopicRequest) auditText() string {
+	return fmt.Sprintf("created topic %q%s", r.Name, audit.Settings(r.Configs, nil))
+}
+
+func (r DeleteTopicRequest) auditText() string {
+	return fmt.Sprintf("deleted topic %q", r.Name)
+}
+
+func (r TransferLeaderRequest) auditText() string {
+	return fmt.Sprintf("moved the leader of partition %d of topic %q", r.Partition, r.Topic)
+}
+
+func (r RemoveUserRequest) auditText() string {
+	return fmt.Sprintf("removed user %q", r.Name)
+}
+
+func (r ChangeRulesRequest) auditText() string {
+	return audit.Rules(r.Remove, r.Add, ruleText)
+}
+
+func (r PutQuotaRequest) auditText() string {
+	return audit.Quota(rights.Quota(r.Quota))
+}
+
+func (r DeleteGroupRequest) auditText() string {
+	return fmt.Sprintf("deleted group %.80q", r.Group)
+}
+
+func (r ChangeBridgeRequest) auditText() string {
+	return fmt.Sprintf("changed MQTT bridge %.64q: %.16q", r.Name, r.Action)
+}
+
+func (r RecoverRequest) auditText() string {
+	if !r.Apply {
+		return ""
+	}
+	return fmt.Sprintf("recovered the cluster without the nodes %v", r.Lost)
+}
+
+func (r MovePartitionsRequest) auditText() string {
+	if r.DryRun {
+		return ""
+	}
+	return audit.List(r.Moves, func(m Move) string { return audit.Move(m.Topic, m.Partition, m.To) })
+}
+
+func (r RebalanceRequest) auditText() string {
+	if r.DryRun {
+		return ""
+	}
+	return "rebalanced the nodes"
+}
+
+func (r DrainNodeRequest) auditText() string {
+	if r.DryRun {
+		return ""
+	}
+	if r.Cancel {
+		return fmt.Sprintf("cancelled the drain of node %d", r.Node)
+	}
+	return fmt.Sprintf("drained node %d", r.Node)
+}
+
+func (r AbortTransactionRequest) auditText() string {
+	if r.ID != "" {
+		return fmt.Sprintf("aborted the transaction of %.80q", r.ID)
+	}
+	return fmt.Sprintf("aborted the transaction of producer %d in partition %d of topic %q",
+		r.Open.ProducerID, r.Open.Partition, r.Open.Topic)
+}
+
+func auditPutUser(c *conn, r PutUserRequest) func(Empty, error) {
+	existed := c.s.cfg.Desk.Policy().User(r.Name) != nil
+	return func(_ Empty, err error) { c.Attempted(err, r.auditText(existed)) }
+}
+
+func auditRemoveNode(c *conn, r RemoveNodeRequest) func(RemoveNodeResponse, error) {
+	return func(resp RemoveNodeResponse, err error) { c.Attempted(err, r.auditText(resp)) }
+}
+
+func auditSnapshot(c *conn, r SnapshotRequest) func(SnapshotResponse, error) {
+	return func(resp SnapshotResponse, err error) {
+		if err == nil && r.Log == MetadataLog && resp.From == 0 {
+			c.Attempted(nil, "copied the metadata, with the password keys, for a backup")
+		}
+	}
+}
+
+func auditDeleteMQTTSessions(c *conn, r DeleteMQTTSessionsRequest) func(MQTTDeleted, error) {
+	return func(done MQTTDeleted, err error) { c.deleted("sessions", r.Clients, done, err) }
+}
+
+func auditDeleteMQTTRetained(c *conn, r DeleteMQTTRetainedRequest) func(MQTTDeleted, error) {
+	topics := make([]string, len(r.Messages))
+	for i, message := range r.Messages {
+		topics[i] = message.Topic
+	}
+	return func(done MQTTDeleted, err error) { c.deleted("retained messages", topics, done, err) }
+}
+
+func auditImportMQTT(c *conn, r ImportMQTTRequest) func(MQTTImported, error) {
+	const format = "imported into MQTT: retained messages %d, sessions %d"
+	return func(done MQTTImported, err error) {
+		if err != nil {
+			c.Attempted(err, fmt.Sprintf(format, len(r.Retained), len(r.Sessions)))
+		} else if retained, sessions := countStored(done.Retained), countStored(done.Sessions); retained+sessions > 0 {
+			c.Attempted(nil, fmt.Sprintf(format, retained, sessions))
+		}
+	}
 }

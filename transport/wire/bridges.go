@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"edged/record"
-	"edged/rights"
 )
 
 // BridgeAdmin is a Broker that also answers the requests about MQTT bridges.
@@ -68,33 +67,21 @@ func (m *ChangeBridgeRequest) walk(w *walker) {
 	num(w, &m.TimeoutMs)
 }
 
-func (r BridgesRequest) timeoutMs() int32      { return r.TimeoutMs }
-func (r ChangeBridgeRequest) timeoutMs() int32 { return r.TimeoutMs }
+var errNoBridges = fmt.Errorf("%w: this node has no MQTT bridges", record.ErrUnsupported)
 
-// bridgeAdmin returns the Broker if the client has a right on the cluster.
-func (c *conn) bridgeAdmin(op rights.Operation) (BridgeAdmin, error) {
-	if err := c.onCluster(op); err != nil {
-		return nil, err
-	}
-	admin, ok := c.s.cfg.Broker.(BridgeAdmin)
+func (c *conn) bridges(ctx context.Context, _ BridgesRequest) (BridgesResponse, error) {
+	b, ok := c.s.cfg.Broker.(BridgeAdmin)
 	if !ok {
-		return nil, fmt.Errorf("%w: this node has no MQTT bridges", record.ErrUnsupported)
+		return BridgesResponse{}, errNoBridges
 	}
-	return admin, nil
+	bridges, err := b.Bridges(ctx)
+	return BridgesResponse{Bridges: bridges}, err
 }
 
-func (c *conn) bridges(ctx context.Context, _ BridgesRequest) (resp BridgesResponse, err error) {
-	admin, err := c.bridgeAdmin(rights.Describe)
-	if err == nil {
-		resp.Bridges, err = admin.Bridges(ctx)
+func (c *conn) changeBridge(ctx context.Context, req ChangeBridgeRequest) (Empty, error) {
+	b, ok := c.s.cfg.Broker.(BridgeAdmin)
+	if !ok {
+		return Empty{}, errNoBridges
 	}
-	return resp, err
-}
-
-func (c *conn) changeBridge(ctx context.Context, r ChangeBridgeRequest) (Empty, error) {
-	admin, err := c.bridgeAdmin(rights.Alter)
-	if err != nil {
-		return Empty{}, err
-	}
-	return Empty{}, c.changed(admin.ChangeBridge(ctx, r), "changed MQTT bridge %.64q: %.16q", r.Name, r.Action)
+	return Empty{}, b.ChangeBridge(ctx, req)
 }

@@ -53,7 +53,7 @@ type conn struct {
 	requestMem, fetchMem *transport.Share
 	fetches              atomic.Int32
 	reading, writing     *transport.Stopwatch // run while a chunk is being read or written
-	calls                chan struct{}        // capacity maxCalls: filled by unary, emptied by release
+	calls                chan struct{}        // capacity maxCalls: filled by startUnary, emptied by release
 
 	handlers   sync.WaitGroup // requests that have a goroutine; added to by the reader only
 	writerDone chan struct{}  // closed when the writer is gone

@@ -10,7 +10,7 @@ import (
 // fetch waits for records in a goroutine of its own. While it waits it holds next to
 // nothing; before batches are read, the connection's fetch memory must have room for
 // them, and it is taken until they are written.
-func (q *request) fetch(b Broker) {
+func (q *request) fetch(may right[FetchRequest]) {
 	var req FetchRequest
 	if !q.decode(&req) {
 		return
@@ -36,11 +36,11 @@ func (q *request) fetch(b Broker) {
 			held, err = c.fetchMem.Acquire(ctx, bytes)
 			return err
 		}
-		resp := c.fetchWithinQuota(b, req, func() {
+		resp := c.fetchWithinQuota(may, req, func() {
 			c.fetchMem.Release(held)
 			held = 0
 		})
-		c.countLarge(b, req, &resp, &held)
+		c.countLarge(may, req, &resp, &held)
 		used, err := c.holdOnly(held, int64(len(resp.Batches)))
 		if err != nil {
 			resp = FetchResponse{Err: err}
@@ -53,6 +53,19 @@ func (q *request) fetch(b Broker) {
 		c.mu.Unlock()
 		c.writeInline()
 	})
+}
+
+// read fetches from the broker. It checks the right again afterwards, because that may end while the fetch waits.
+func (c *conn) read(may right[FetchRequest], req FetchRequest) (resp FetchResponse) {
+	err := may(c, c.ctx, req)
+	if err == nil {
+		resp = c.s.cfg.Broker.Fetch(c.ctx, req)
+		err = may(c, c.ctx, req)
+	}
+	if err != nil {
+		return FetchResponse{HighWatermark: -1, LogStart: -1, Epoch: record.NoEpoch, Err: err}
+	}
+	return resp
 }
 
 // holdOnly changes what a fetch holds from what it reserved to what it read.
@@ -83,7 +96,7 @@ func (q *request) boundFetch(req *FetchRequest) {
 
 // countLarge makes the memory that a fetch holds cover a large first batch. It holds no batch while it waits for that
 // memory, and reads again afterwards.
-func (c *conn) countLarge(b Broker, req FetchRequest, resp *FetchResponse, held *int64) {
+func (c *conn) countLarge(may right[FetchRequest], req FetchRequest, resp *FetchResponse, held *int64) {
 	size := int64(len(resp.Batches))
 	if size <= record.UsualBatchBytes {
 		return
@@ -95,6 +108,6 @@ func (c *conn) countLarge(b Broker, req FetchRequest, resp *FetchResponse, held 
 	}
 	*resp = FetchResponse{}
 	if *held, resp.Err = c.fetchMem.Acquire(c.ctx, size); resp.Err == nil {
-		*resp = b.Fetch(c.ctx, req)
+		*resp = c.read(may, req)
 	}
 }

@@ -3,8 +3,10 @@ package wire
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"edged/record"
+	"edged/rights"
 )
 
 // Groups is what the native protocol needs of consumer groups, for operators. Members speak Kafka's
@@ -179,30 +181,34 @@ func (m *CommitGroupRequest) walk(w *walker) {
 	w.boolean(&m.Consumer)
 }
 
-func (r ListGroupsRequest) timeoutMs() int32    { return r.TimeoutMs }
-func (r DescribeGroupRequest) timeoutMs() int32 { return r.TimeoutMs }
-func (r DeleteGroupRequest) timeoutMs() int32   { return r.TimeoutMs }
-func (r CommitGroupRequest) timeoutMs() int32   { return r.TimeoutMs }
+var errNoGroups = fmt.Errorf("%w: this node has no consumer groups", record.ErrUnsupported)
 
-// groups starts a request about consumer groups.
-func (q *request) groups() {
-	if q.c.s.cfg.Groups == nil {
-		q.answer(fmt.Errorf("%w: this node has no consumer groups", record.ErrUnsupported), nil)
-		return
+func (c *conn) listGroups(ctx context.Context, req ListGroupsRequest) (ListGroupsResponse, error) {
+	if c.s.cfg.Groups == nil {
+		return ListGroupsResponse{}, errNoGroups
 	}
-	g := groupGuard{q.c.s.cfg.Groups, q.c}
-	switch q.head.api {
-	case APIListGroups:
-		unary(q, g.ListGroups)
-	case APIDescribeGroup:
-		unary(q, func(ctx context.Context, r DescribeGroupRequest) (GroupDescription, error) {
-			return g.DescribeGroup(ctx, r.Group)
-		})
-	case APIDeleteGroup:
-		unary(q, func(ctx context.Context, r DeleteGroupRequest) (Empty, error) {
-			return Empty{}, g.DeleteGroup(ctx, r.Group)
-		})
-	case APICommitGroup:
-		unary(q, func(ctx context.Context, r CommitGroupRequest) (Empty, error) { return Empty{}, g.CommitGroup(ctx, r) })
+	resp, err := c.s.cfg.Groups.ListGroups(ctx, req)
+	resp.Groups = slices.DeleteFunc(resp.Groups, func(l GroupListing) bool { return !c.sees(rights.Group, l.Group) })
+	return resp, err
+}
+
+func (c *conn) describeGroup(ctx context.Context, req DescribeGroupRequest) (GroupDescription, error) {
+	if c.s.cfg.Groups == nil {
+		return GroupDescription{}, errNoGroups
 	}
+	d, err := c.s.cfg.Groups.DescribeGroup(ctx, req.Group)
+	d.Offsets = slices.DeleteFunc(d.Offsets, func(t TopicOffsets) bool { return !c.sees(rights.Topic, t.Topic) })
+	return d, err
+}
+
+// deleteGroup and commitGroup rely on their rights, which refuse them on a node without Groups.
+func (c *conn) deleteGroup(ctx context.Context, req DeleteGroupRequest) (Empty, error) {
+	return Empty{}, c.s.cfg.Groups.DeleteGroup(ctx, req.Group)
+}
+
+func (c *conn) commitGroup(ctx context.Context, req CommitGroupRequest) (Empty, error) {
+	if who := c.who.Load(); who.By != rights.Node {
+		req.User, req.Host = who.Name, who.Host
+	}
+	return Empty{}, c.s.cfg.Groups.CommitGroup(ctx, req)
 }

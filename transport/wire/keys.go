@@ -68,12 +68,7 @@ func (m *LastValue) walk(w *walker) {
 	num(w, &m.Offset)
 }
 
-func (r KeysRequest) timeoutMs() int32 { return r.TimeoutMs }
-
 func (c *conn) keys(ctx context.Context, r KeysRequest) (KeysResponse, error) {
-	if err := c.onTopic(rights.Read, r.Topic); err != nil {
-		return KeysResponse{}, err
-	}
 	source, ok := c.s.cfg.Broker.(KeysSource)
 	if !ok {
 		return KeysResponse{}, fmt.Errorf("%w: this node has no last values", record.ErrUnsupported)

@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"edged/internal/audit"
 	"edged/record"
-	"edged/rights"
 )
 
 // MoveAdmin is a Broker that also moves replicas between nodes. Each method returns the moves that it is about.
@@ -90,57 +88,25 @@ func (m *DrainNodeRequest) walk(w *walker) {
 	num(w, &m.TimeoutMs)
 }
 
-func (r MovesRequest) timeoutMs() int32          { return r.TimeoutMs }
-func (r MovePartitionsRequest) timeoutMs() int32 { return r.TimeoutMs }
-func (r RebalanceRequest) timeoutMs() int32      { return r.TimeoutMs }
-func (r DrainNodeRequest) timeoutMs() int32      { return r.TimeoutMs }
+var errNoMoves = fmt.Errorf("%w: this node moves no partitions", record.ErrUnsupported)
 
-// withMoveAdmin calls do if the client has a right on the cluster. It records change, unless that is empty.
-func (c *conn) withMoveAdmin(op rights.Operation, change string, do func(MoveAdmin) ([]Move, error)) (MovesResponse, error) {
-	if err := c.onCluster(op); err != nil {
-		return MovesResponse{}, err
-	}
-	admin, ok := c.s.cfg.Broker.(MoveAdmin)
+func (c *conn) moves(ctx context.Context, _ MovesRequest) (MovesResponse, error) {
+	b, ok := c.s.cfg.Broker.(MoveAdmin)
 	if !ok {
-		return MovesResponse{}, fmt.Errorf("%w: this node moves no partitions", record.ErrUnsupported)
+		return MovesResponse{}, errNoMoves
 	}
-	moves, err := do(admin)
-	if change != "" {
-		err = c.changed(err, "%s", change)
-	}
+	moves, err := b.Moves(ctx)
 	return MovesResponse{moves}, err
 }
 
-func (q *request) moves() {
-	c := q.c
-	unless := func(dryRun bool, change string) string {
-		if dryRun {
-			return ""
+// moving makes a handler of a method of MoveAdmin.
+func moving[Q any](method func(MoveAdmin, context.Context, Q) ([]Move, error)) handler[Q, MovesResponse] {
+	return func(c *conn, ctx context.Context, req Q) (MovesResponse, error) {
+		b, ok := c.s.cfg.Broker.(MoveAdmin)
+		if !ok {
+			return MovesResponse{}, errNoMoves
 		}
-		return change
-	}
-	switch q.head.api {
-	case APIMoves:
-		unary(q, func(ctx context.Context, _ MovesRequest) (MovesResponse, error) {
-			return c.withMoveAdmin(rights.Describe, "", func(a MoveAdmin) ([]Move, error) { return a.Moves(ctx) })
-		})
-	case APIMovePartitions:
-		unary(q, func(ctx context.Context, r MovePartitionsRequest) (MovesResponse, error) {
-			change := unless(r.DryRun, audit.List(r.Moves, func(m Move) string { return audit.Move(m.Topic, m.Partition, m.To) }))
-			return c.withMoveAdmin(rights.Alter, change, func(a MoveAdmin) ([]Move, error) { return a.MovePartitions(ctx, r) })
-		})
-	case APIRebalance:
-		unary(q, func(ctx context.Context, r RebalanceRequest) (MovesResponse, error) {
-			change := unless(r.DryRun, "rebalanced the nodes")
-			return c.withMoveAdmin(rights.Alter, change, func(a MoveAdmin) ([]Move, error) { return a.Rebalance(ctx, r) })
-		})
-	default:
-		unary(q, func(ctx context.Context, r DrainNodeRequest) (MovesResponse, error) {
-			change := fmt.Sprintf("drained node %d", r.Node)
-			if r.Cancel {
-				change = fmt.Sprintf("cancelled the drain of node %d", r.Node)
-			}
-			return c.withMoveAdmin(rights.Alter, unless(r.DryRun, change), func(a MoveAdmin) ([]Move, error) { return a.DrainNode(ctx, r) })
-		})
+		moves, err := method(b, ctx, req)
+		return MovesResponse{moves}, err
 	}
 }

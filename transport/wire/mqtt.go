@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"edged/record"
-	"edged/rights"
 )
 
 // MaxMQTTDeletes bounds the sessions or retained messages of one request. So many of the longest topics fit in a frame.
@@ -57,41 +56,22 @@ func (m *RetainedMessage) walk(w *walker) {
 
 func (m *MQTTDeleted) walk(w *walker) { list(w, &m.Names, w.str) }
 
-func (r DeleteMQTTSessionsRequest) timeoutMs() int32 { return r.TimeoutMs }
-func (r DeleteMQTTRetainedRequest) timeoutMs() int32 { return r.TimeoutMs }
-
-// mqtt starts a request about MQTT.
-func (q *request) mqtt() {
-	m := q.c.s.cfg.MQTT
-	switch q.head.api {
-	case APIDeleteMQTTSessions:
-		unary(q, func(ctx context.Context, r DeleteMQTTSessionsRequest) (MQTTDeleted, error) {
-			if err := q.c.checkMQTTDelete(len(r.Clients)); err != nil {
-				return MQTTDeleted{}, err
-			}
-			done, err := m.DeleteMQTTSessions(ctx, r)
-			return done, q.c.deleted("sessions", r.Clients, done, err)
-		})
-	case APIDeleteMQTTRetained:
-		unary(q, func(ctx context.Context, r DeleteMQTTRetainedRequest) (MQTTDeleted, error) {
-			if err := q.c.checkMQTTDelete(len(r.Messages)); err != nil {
-				return MQTTDeleted{}, err
-			}
-			done, err := m.DeleteMQTTRetained(ctx, r)
-			topics := make([]string, len(r.Messages))
-			for i, message := range r.Messages {
-				topics[i] = message.Topic
-			}
-			return done, q.c.deleted("retained messages", topics, done, err)
-		})
+func (c *conn) deleteMQTTSessions(ctx context.Context, req DeleteMQTTSessionsRequest) (MQTTDeleted, error) {
+	if err := c.checkMQTTDelete(len(req.Clients)); err != nil {
+		return MQTTDeleted{}, err
 	}
+	return c.s.cfg.MQTT.DeleteMQTTSessions(ctx, req)
 }
 
-// checkMQTTDelete returns an error unless the client may delete so many sessions or retained messages here.
-func (c *conn) checkMQTTDelete(count int) error {
-	if err := c.onCluster(rights.Alter); err != nil {
-		return err
+func (c *conn) deleteMQTTRetained(ctx context.Context, req DeleteMQTTRetainedRequest) (MQTTDeleted, error) {
+	if err := c.checkMQTTDelete(len(req.Messages)); err != nil {
+		return MQTTDeleted{}, err
 	}
+	return c.s.cfg.MQTT.DeleteMQTTRetained(ctx, req)
+}
+
+// checkMQTTDelete returns an error unless this node can delete so many sessions or retained messages at once.
+func (c *conn) checkMQTTDelete(count int) error {
 	if c.s.cfg.MQTT == nil {
 		return fmt.Errorf("%w: this node has no MQTT server", record.ErrUnsupported)
 	}

@@ -81,12 +81,7 @@ func (m *ImportResult) walk(w *walker) {
 	w.str(&m.Refusal)
 }
 
-func (r ImportMQTTRequest) timeoutMs() int32 { return r.TimeoutMs }
-
 func (c *conn) importMQTT(ctx context.Context, r ImportMQTTRequest) (MQTTImported, error) {
-	if err := c.onCluster(rights.Alter); err != nil {
-		return MQTTImported{}, err
-	}
 	importer, ok := c.s.cfg.MQTT.(MQTTImporter)
 	if !ok {
 		return MQTTImported{}, fmt.Errorf("%w: this node has no MQTT server", record.ErrUnsupported)
@@ -94,15 +89,7 @@ func (c *conn) importMQTT(ctx context.Context, r ImportMQTTRequest) (MQTTImporte
 	if count := len(r.Retained) + len(r.Sessions); count > MaxMQTTImports {
 		return MQTTImported{}, fmt.Errorf("%w: it has %d entries; send at most %d at a time", record.ErrInvalidRequest, count, MaxMQTTImports)
 	}
-	const format = "imported into MQTT: retained messages %d, sessions %d"
-	done, err := importer.ImportMQTT(ctx, r)
-	if err != nil {
-		return done, c.changed(err, format, len(r.Retained), len(r.Sessions))
-	}
-	if retained, sessions := countStored(done.Retained), countStored(done.Sessions); retained+sessions > 0 {
-		return done, c.changed(nil, format, retained, sessions)
-	}
-	return done, nil
+	return importer.ImportMQTT(ctx, r)
 }
 
 // mqttStateTopic stores what is imported.
@@ -112,7 +99,7 @@ const mqttStateTopic = "__mqtt"
 func (c *conn) admitLargeImport(r *bufio.Reader, head requestHeader, size int32) (admitted bool, err error) {
 	refusal := c.signedIn(head.api)
 	if refusal == nil {
-		refusal = c.onCluster(rights.Alter)
+		refusal = c.OnCluster(rights.Alter)
 	}
 	if refusal == nil {
 		limit := c.s.cfg.LargestBatch(mqttStateTopic)

@@ -7,7 +7,7 @@ import (
 )
 
 // produce hands one batch to the broker. The batch aliases the frame, which the broker owns from here on.
-func (q *request) produce(b Broker) {
+func (q *request) produce(may right[ProduceRequest]) {
 	var req ProduceRequest
 	if !q.decode(&req) {
 		return
@@ -17,11 +17,15 @@ func (q *request) produce(b Broker) {
 	if q.inline = pending.inline; q.inline {
 		req.Alone = q.c.writeIfAnswered
 	}
-	if err := checkProduce(&req); err != nil {
+	err := checkProduce(&req)
+	if err == nil {
+		err = may(q.c, q.c.ctx, req)
+	}
+	if err != nil {
 		q.c.complete(tp, pending, q.toAnswer(err, nil))
 		return
 	}
-	b.Produce(req, func(resp ProduceResponse) {
+	q.c.s.cfg.Broker.Produce(req, func(resp ProduceResponse) {
 		body := Message(&resp)
 		if resp.Err != nil {
 			body = nil // an offset beside an error could be taken for one

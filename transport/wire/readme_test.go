@@ -176,8 +176,8 @@ func TestReadme_listsEveryField(t *testing.T) {
 		APIKeys:     {&KeysRequest{}, &KeysResponse{}},
 	}
 	rows := regexp.MustCompile(`(?m)^\| (\d+) \| (\w+) \| (\[.*\]) \| (\[.*\]) \|$`).FindAllStringSubmatch(text, -1)
-	if len(rows) != len(apis) || len(requests) != len(apis) {
-		t.Errorf("%d rows, %d in this test, %d APIs", len(rows), len(requests), len(apis))
+	if len(rows) != len(rowOf) || len(requests) != len(rowOf) {
+		t.Errorf("%d rows, %d in this test, %d APIs", len(rows), len(requests), len(rowOf))
 	}
 	for _, row := range rows {
 		n, err := strconv.Atoi(row[1])

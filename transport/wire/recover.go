@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"edged/record"
-	"edged/rights"
 )
 
 // Recoverer is a Broker that also recovers a cluster from the loss of its majority.
@@ -84,23 +83,10 @@ func (m *RecoveredPartition) walk(w *walker) {
 	num(w, &m.NextOffset)
 }
 
-func (r RecoverRequest) timeoutMs() int32 { return r.TimeoutMs }
-
 func (c *conn) recoverCluster(ctx context.Context, r RecoverRequest) (RecoverPlan, error) {
-	if err := c.onCluster(rights.Alter); err != nil {
-		return RecoverPlan{}, err
-	}
-	if c.who.Load().By != rights.Node || c.nc.LocalAddr().Network() != "unix" {
-		return RecoverPlan{}, &record.Error{Code: record.ErrRefused.Code,
-			Message: "a recovery needs the node's local socket: on the surviving node, run `sudo edgectl node recover` without --node and --user"}
-	}
 	b, ok := c.s.cfg.Broker.(Recoverer)
 	if !ok {
 		return RecoverPlan{}, fmt.Errorf("%w: this node cannot recover a cluster", record.ErrUnsupported)
 	}
-	plan, err := b.Recover(ctx, r)
-	if r.Apply {
-		err = c.changed(err, "recovered the cluster without the nodes %v", r.Lost)
-	}
-	return plan, err
+	return b.Recover(ctx, r)
 }

@@ -106,7 +106,7 @@ func TestRights_everyRequestAsks(t *testing.T) {
 		if err := bob.signIn("bob", "secret"); err != nil {
 			t.Fatal(err)
 		}
-		for api := range apis {
+		for api := range rowOf {
 			if api == APIHello || api == APISignIn {
 				continue
 			}

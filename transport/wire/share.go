@@ -100,8 +100,8 @@ func (c *conn) meterAnswer(a answer, size int64) {
 
 // fetchWithinQuota fetches, and waits as long as the read quota demands. It holds no batches while it waits: it calls
 // drop, and reads them again afterwards.
-func (c *conn) fetchWithinQuota(b Broker, req FetchRequest, drop func()) FetchResponse {
-	resp := b.Fetch(c.ctx, req)
+func (c *conn) fetchWithinQuota(may right[FetchRequest], req FetchRequest, drop func()) FetchResponse {
+	resp := c.read(may, req)
 	size := len(resp.Batches)
 	pause := c.s.cfg.Desk.Throttle(*c.who.Load(), "", rights.Read, size)
 	if pause <= 0 {
@@ -113,5 +113,5 @@ func (c *conn) fetchWithinQuota(b Broker, req FetchRequest, drop func()) FetchRe
 		return resp
 	}
 	req.MinBytes, req.MaxBytes = 0, int32(size)
-	return b.Fetch(c.ctx, req)
+	return c.read(may, req)
 }

@@ -46,8 +46,6 @@ func (m *TopicSize) walk(w *walker) {
 	num(w, &m.Oldest)
 }
 
-func (r TopicSizesRequest) timeoutMs() int32 { return r.TimeoutMs }
-
 func (c *conn) topicSizes(ctx context.Context, r TopicSizesRequest) (resp TopicSizesResponse, err error) {
 	visible := slices.DeleteFunc(r.Topics, func(name string) bool { return !c.sees(rights.Topic, name) })
 	if len(visible) == 0 {

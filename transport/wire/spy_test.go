@@ -45,8 +45,8 @@ func (s *spy) called(ctx context.Context, method string) error {
 func (s *spy) AdminHandlers() []admin.Handler {
 	serve := func(ctx context.Context, _ int) (int, error) { return 0, s.called(ctx, "Call") }
 	return []admin.Handler{
-		admin.Op[int, int]{Name: "look", ReadOnly: true}.Handle(serve),
-		admin.Op[int, int]{Name: "change", Audit: "changed it"}.Handle(serve),
+		admin.Define[int, int]("look", admin.Describe).Handle(serve),
+		admin.Define[int, int]("change", admin.Alter).Audited("changed it").Handle(serve),
 	}
 }
 

@@ -152,79 +152,43 @@ func (m *OpenTransactionsResponse) walk(w *walker) {
 	w.boolean(&m.More)
 }
 
-func (r ListTransactionsRequest) timeoutMs() int32    { return r.TimeoutMs }
-func (r DescribeTransactionRequest) timeoutMs() int32 { return r.TimeoutMs }
-func (r AbortTransactionRequest) timeoutMs() int32    { return r.TimeoutMs }
-func (r OpenTransactionsRequest) timeoutMs() int32    { return r.TimeoutMs }
-
-func (q *request) transactions() {
-	switch q.head.api {
-	case APIListTransactions:
-		unary(q, q.c.listTransactions)
-	case APIDescribeTransaction:
-		unary(q, q.c.describeTransaction)
-	case APIAbortTransaction:
-		unary(q, func(ctx context.Context, r AbortTransactionRequest) (Empty, error) {
-			return Empty{}, q.c.abortTransaction(ctx, r)
-		})
-	default:
-		unary(q, q.c.openTransactions)
-	}
-}
-
-// transactionAdmin returns the node's TransactionAdmin, unless the client was refused.
-func (c *conn) transactionAdmin(refused error) (TransactionAdmin, error) {
-	if refused == nil && c.s.cfg.Transactions == nil {
-		return nil, fmt.Errorf("%w: this node has no transactions", record.ErrUnsupported)
-	}
-	return c.s.cfg.Transactions, refused
-}
+var errNoTransactions = fmt.Errorf("%w: this node has no transactions", record.ErrUnsupported)
 
 // listTransactions is for those who may describe the cluster, and so complete: it decides which transactions hang.
 func (c *conn) listTransactions(ctx context.Context, r ListTransactionsRequest) (ListTransactionsResponse, error) {
-	admin, err := c.transactionAdmin(c.onCluster(rights.Describe))
-	if err != nil {
-		return ListTransactionsResponse{}, err
+	if c.s.cfg.Transactions == nil {
+		return ListTransactionsResponse{}, errNoTransactions
 	}
-	return admin.ListTransactions(ctx, r)
+	return c.s.cfg.Transactions.ListTransactions(ctx, r)
 }
 
 func (c *conn) describeTransaction(ctx context.Context, r DescribeTransactionRequest) (Transaction, error) {
-	monitors := c.sees(rights.Cluster, rights.ClusterName)
-	var refused error
-	if !monitors {
-		refused = c.s.cfg.Desk.OnTransaction(*c.who.Load(), rights.Describe, r.ID)
+	if c.s.cfg.Transactions == nil {
+		return Transaction{}, errNoTransactions
 	}
-	admin, err := c.transactionAdmin(refused)
-	if err != nil {
-		return Transaction{}, err
-	}
-	t, err := admin.DescribeTransaction(ctx, r.ID)
-	if !monitors {
+	t, err := c.s.cfg.Transactions.DescribeTransaction(ctx, r.ID)
+	if !c.sees(rights.Cluster, rights.ClusterName) {
 		t.Topics = slices.DeleteFunc(t.Topics, func(t TopicPartitions) bool { return !c.sees(rights.Topic, t.Topic) })
 		t.Groups = slices.DeleteFunc(t.Groups, func(g string) bool { return !c.sees(rights.Group, g) })
 	}
 	return t, err
 }
 
-func (c *conn) abortTransaction(ctx context.Context, r AbortTransactionRequest) error {
-	admin, err := c.transactionAdmin(c.onCluster(rights.Alter))
-	switch {
-	case err != nil:
-		return err
-	case r.ID != "":
-		return c.changed(admin.AbortTransaction(ctx, r.ID), "aborted the transaction of %.80q", r.ID)
+func (c *conn) abortTransaction(ctx context.Context, req AbortTransactionRequest) (Empty, error) {
+	if c.s.cfg.Transactions == nil {
+		return Empty{}, errNoTransactions
 	}
-	return c.changed(admin.AbortInPartition(ctx, r.Open), "aborted the transaction of producer %d in partition %d of topic %q",
-		r.Open.ProducerID, r.Open.Partition, r.Open.Topic)
+	if req.ID != "" {
+		return Empty{}, c.s.cfg.Transactions.AbortTransaction(ctx, req.ID)
+	}
+	return Empty{}, c.s.cfg.Transactions.AbortInPartition(ctx, req.Open)
 }
 
 func (c *conn) openTransactions(ctx context.Context, r OpenTransactionsRequest) (OpenTransactionsResponse, error) {
-	admin, err := c.transactionAdmin(c.onCluster(rights.Describe))
-	if err != nil {
-		return OpenTransactionsResponse{}, err
+	if c.s.cfg.Transactions == nil {
+		return OpenTransactionsResponse{}, errNoTransactions
 	}
-	open, err := admin.OpenTransactions(ctx)
+	open, err := c.s.cfg.Transactions.OpenTransactions(ctx)
 	open = slices.DeleteFunc(open, func(o OpenTransaction) bool { return o.Compare(r.After) <= 0 })
 	slices.SortFunc(open, OpenTransaction.Compare)
 	return OpenTransactionsResponse{open[:min(len(open), maxOpenListed)], len(open) > maxOpenListed}, err

@@ -75,36 +75,21 @@ func (m *UpstreamOffsetsResponse) walk(w *walker) {
 	w.str(&m.Problem)
 }
 
-func (r UpstreamOffsetsRequest) timeoutMs() int32 { return r.TimeoutMs }
-
-// upstreamAdmin returns the Broker if the client has a right on the checkpoints.
-func (c *conn) upstreamAdmin(op rights.Operation) (UpstreamAdmin, error) {
-	if err := c.onGroup(op, upstreamGroup); err != nil {
-		return nil, err
-	}
-	admin, ok := c.s.cfg.Broker.(UpstreamAdmin)
-	if !ok {
-		return nil, fmt.Errorf("%w: this node has no upstream", record.ErrUnsupported)
-	}
-	return admin, nil
-}
+var errNoUpstream = fmt.Errorf("%w: this node has no upstream", record.ErrUnsupported)
 
 func (c *conn) upstreamStatus(ctx context.Context, _ UpstreamStatusRequest) (UpstreamStatusResponse, error) {
-	admin, err := c.upstreamAdmin(rights.Describe)
-	if err != nil {
-		return UpstreamStatusResponse{}, err
+	b, ok := c.s.cfg.Broker.(UpstreamAdmin)
+	if !ok {
+		return UpstreamStatusResponse{}, errNoUpstream
 	}
 	hidden := func(p UpstreamPartition) bool { return !c.sees(rights.Topic, p.Topic) }
-	return UpstreamStatusResponse{slices.DeleteFunc(admin.UpstreamStatus(ctx), hidden)}, nil
+	return UpstreamStatusResponse{slices.DeleteFunc(b.UpstreamStatus(ctx), hidden)}, nil
 }
 
-func (c *conn) upstreamOffsets(ctx context.Context, r UpstreamOffsetsRequest) (UpstreamOffsetsResponse, error) {
-	admin, err := c.upstreamAdmin(rights.Read)
-	if err == nil {
-		err = c.onTopic(rights.Read, r.Topic)
+func (c *conn) upstreamOffsets(ctx context.Context, req UpstreamOffsetsRequest) (UpstreamOffsetsResponse, error) {
+	b, ok := c.s.cfg.Broker.(UpstreamAdmin)
+	if !ok {
+		return UpstreamOffsetsResponse{}, errNoUpstream
 	}
-	if err != nil {
-		return UpstreamOffsetsResponse{}, err
-	}
-	return admin.UpstreamOffsets(ctx, r)
+	return b.UpstreamOffsets(ctx, req)
 }

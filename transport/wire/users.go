@@ -79,8 +79,6 @@ func (m *PutQuotaRequest) walk(w *walker) {
 	num(w, &m.TimeoutMs)
 }
 
-func (r PutQuotaRequest) timeoutMs() int32 { return r.TimeoutMs }
-
 // User is one row of `edgectl user list`.
 type User struct {
 	Name  string `json:"name"`
@@ -205,30 +203,6 @@ func (m *ChangeRulesRequest) walk(w *walker) {
 	list(w, &m.Remove, func(r *Rule) { w.message(r) })
 	list(w, &m.Add, func(r *Rule) { w.message(r) })
 	num(w, &m.TimeoutMs)
-}
-
-func (r UsersRequest) timeoutMs() int32       { return r.TimeoutMs }
-func (r PutUserRequest) timeoutMs() int32     { return r.TimeoutMs }
-func (r RemoveUserRequest) timeoutMs() int32  { return r.TimeoutMs }
-func (r ChangeRulesRequest) timeoutMs() int32 { return r.TimeoutMs }
-
-// users starts a request about users.
-func (q *request) users(b Broker) {
-	switch q.head.api {
-	case APIUsers:
-		unary(q, func(ctx context.Context, r UsersPageRequest) (UsersPage, error) {
-			all, err := b.Users(ctx)
-			return r.cut(all), err
-		})
-	case APIPutUser:
-		unary(q, func(ctx context.Context, r PutUserRequest) (Empty, error) { return Empty{}, b.PutUser(ctx, r) })
-	case APIRemoveUser:
-		unary(q, func(ctx context.Context, r RemoveUserRequest) (Empty, error) { return Empty{}, b.RemoveUser(ctx, r) })
-	case APIPutQuota:
-		unary(q, func(ctx context.Context, r PutQuotaRequest) (Empty, error) { return Empty{}, b.PutQuota(ctx, r) })
-	case APIChangeRules:
-		unary(q, func(ctx context.Context, r ChangeRulesRequest) (Empty, error) { return Empty{}, b.ChangeRules(ctx, r) })
-	}
 }
 
 // signIn takes a message of SCRAM. A wrong one pauses, and the reader has to notice if the client leaves meanwhile.

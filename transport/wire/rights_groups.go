@@ -33,11 +33,36 @@ func CheckGroupTopics(ctx context.Context, desk *login.Desk, who rights.Who, op 
 	return nil
 }
 
-// onTopics is CheckGroupTopics for the client.
-func (g groupGuard) onTopics(ctx context.Context, op rights.Operation, group string, offsets []TopicOffsets) error {
+// onGroupTopics is CheckGroupTopics for the client.
+func (c *conn) onGroupTopics(ctx context.Context, op rights.Operation, group string, offsets []TopicOffsets) error {
+	if c.s.cfg.Groups == nil {
+		return errNoGroups
+	}
 	topics := make([]string, len(offsets))
 	for i, t := range offsets {
 		topics[i] = t.Topic
 	}
-	return CheckGroupTopics(ctx, g.c.s.cfg.Desk, *g.c.who.Load(), op, group, topics, g.g.DescribeGroup)
+	return CheckGroupTopics(ctx, c.s.cfg.Desk, *c.who.Load(), op, group, topics, c.s.cfg.Groups.DescribeGroup)
+}
+
+func mayDescribeGroup(c *conn, _ context.Context, req DescribeGroupRequest) error {
+	return c.onGroup(rights.Describe, req.Group)
+}
+
+func mayDeleteGroup(c *conn, ctx context.Context, req DeleteGroupRequest) error {
+	if err := c.onGroup(rights.Delete, req.Group); err != nil {
+		return err
+	}
+	return c.onGroupTopics(ctx, rights.Delete, req.Group, nil)
+}
+
+func mayCommitGroup(c *conn, ctx context.Context, req CommitGroupRequest) error {
+	err := c.onGroup(rights.Read, req.Group)
+	for _, t := range req.Offsets {
+		err = errors.Join(err, c.onTopic(rights.Read, t.Topic))
+	}
+	if err != nil {
+		return err
+	}
+	return c.onGroupTopics(ctx, rights.Read, req.Group, req.Offsets)
 }
