@@ -28,9 +28,24 @@ func (t *Transport) checkHistory(history string) error {
 func (c *conn) refuse(why error) {
 	b := appendError(nil, why)
 	if errors.Is(why, lineage.ErrDisputed) || errors.Is(why, ErrOldLife) || record.Code(why) == "node_stale" {
-		b = appendHistory(b, c.t.history())
+		b = appendHistory(b, c.t.withBootCounters(c.t.history()))
 	}
 	_ = c.write(newFrame(frameRefuse, b)) // the connection ends in any case
+}
+
+// withBootCounters adds the counters that only handshakes have seen. A refused node must pass those too.
+func (t *Transport) withBootCounters(history string) string {
+	table, err := lineage.Decode([]byte(history))
+	if err != nil {
+		return history
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, l := range table.Nodes {
+		l.Starts = max(l.Starts, t.mu.seen[id].counter)
+		table.Nodes[id] = l
+	}
+	return string(table.Encode(lineage.ShownRuns))
 }
 
 // refusedBy returns the error for a frame that ends the handshake, and passes a refusal's history on.
