@@ -96,7 +96,7 @@ var arrows = []arrow{
 	{pkg: "internal/parts", why: "it caches any value"},
 	{pkg: "internal/queue", may: []string{"internal/progress", "record"}, why: "it knows neither sessions nor nodes"},
 	{pkg: "internal/keep", may: []string{"record", "units"}, why: "it decides from numbers, and knows no store"},
-	{pkg: "internal/retention", may: []string{"transport/peer", "internal/unread", "internal/parts", "internal/progress", "node/board", "node/cluster", "node/serve", "mqtt", "partition", "metadata", "storage", "record"}, tests: []string{"transport/peer"},
+	{pkg: "internal/retention", may: []string{"transport/peer", "internal/unread", "internal/parts", "internal/progress", "node/board", "node/cluster", "node/serve", "mqtt", "partition", "metadata", "storage", "record"},
 		why: "it decides what is deleted, and reaches its node and the others through small interfaces; node/serve has the topic settings in force, mqtt the name of its state topic"},
 	{pkg: "internal/metrics", may: []string{"internal/bridge", "internal/audit", "internal/progress", "internal/retention", "node/board", "node/cluster", "node/serve", "node/trust", "mqtt", "upstream", "partition", "metadata", "storage", "transport", "transport/kafka", "transport/wire", "record"},
 		why: "it reads the figures of a node's parts and changes nothing; it does not know the node"},

@@ -13,6 +13,7 @@ import (
 
 	"edged/internal/keep"
 	"edged/internal/leak"
+	"edged/internal/rpc"
 	"edged/internal/unread"
 	"edged/metadata"
 	"edged/node/board"
@@ -33,7 +34,6 @@ const recordBytes = 40_000
 // fakeNode is the rest of the node and its peers. Tests set its answers.
 type fakeNode struct {
 	Node
-	Peers
 	holds           keep.Holds
 	keepsForBridges bool
 	unmapped        bool
@@ -56,12 +56,13 @@ func (n *fakeNode) Queued(_ *metadata.Topic, _ int, _, want record.Offset) (reco
 	return n.queued, n.queued > 0
 }
 
-func (n *fakeNode) Progress(_ context.Context, to record.NodeID, _ record.GroupID) (CompactionProgress, error) {
+// Call answers callProgress, the only call of these tests.
+func (n *fakeNode) Call(_ context.Context, to record.NodeID, _ []byte) ([]byte, error) {
 	p, ok := n.progress[to]
 	if !ok {
-		return p, record.ErrTimeout
+		return nil, record.ErrTimeout
 	}
-	return p, nil
+	return rpc.Encode(p)
 }
 
 // fakeDisk has 1 GiB, of which a test says how much is used.
