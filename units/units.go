@@ -49,7 +49,10 @@ func Bytes(text string) (int64, error) {
 // Only 0 needs no unit.
 func Duration(text string) (time.Duration, error) {
 	n, word, err := split(text)
-	if unit := durations[word]; err == nil && unit > 0 && n >= 0 && n*float64(unit) < math.MaxInt64 {
+	if unit := durations[word]; err == nil && unit > 0 && n >= 0 {
+		if n*float64(unit) >= math.MaxInt64 {
+			return 0, fmt.Errorf("is %.40q; write a duration of at most 292y", text)
+		}
 		return time.Duration(n * float64(unit)), nil
 	}
 	plain := strings.ToLower(strings.Join(strings.Fields(text), ""))

@@ -36,9 +36,20 @@ func TestDuration(t *testing.T) {
 			t.Errorf("%q: %v, %v; want %v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "30", "soon", "-1s", "s", "1 fortnight", "300y", "200y200y", "1y6", "1y-1d", "1e30h", "NaN s", "1,5h"} {
+	for _, text := range []string{"", "30", "soon", "-1s", "s", "1 fortnight", "200y200y", "1y6", "1y-1d", "NaN s", "1,5h"} {
 		if got, err := Duration(text); err == nil || !strings.Contains(err.Error(), "such as 30s") {
 			t.Errorf("%q: %v, %v", text, got, err)
+		}
+	}
+}
+
+func TestDuration_namesTheLongest(t *testing.T) {
+	if _, err := Duration("292y"); err != nil {
+		t.Error(err)
+	}
+	for _, text := range []string{"300y", "1e30h"} {
+		if _, err := Duration(text); err == nil || !strings.Contains(err.Error(), "292y") {
+			t.Errorf("%s: %v", text, err)
 		}
 	}
 }
