@@ -66,11 +66,15 @@ func retentionWarnings(c *cli.Context, cl *client.Client, t wire.Topic, req wire
 		warnings = append(warnings, fmt.Sprintf("this deletes %d of %s of topic %s%s", effect.Records,
 			units.Count(effect.Stored, "record"), t.Name, confirm.Age(effect.OldestMs, effect.NewestMs, time.Now())))
 	}
+	if effect.Soon > 0 {
+		warnings = append(warnings, fmt.Sprintf("within a minute, this deletes %d of %s of topic %s", effect.Records+effect.Soon,
+			units.Count(effect.Stored, "record"), t.Name))
+	}
 	switch {
 	case effect.Compacts:
 		return append(warnings, rangeWarning(c, cl, wholeTopic(t), "compaction deletes all but the newest of each key among", "of topic "+t.Name)...)
 	case (err != nil || effect.Unknown > 0) && tightens(t.Configs, req): // an older node, a missing right or no leader
-		return append(warnings, rangeWarning(c, cl, wholeTopic(t), "the cluster gives no full preview; this may delete up to", "of topic "+t.Name)...)
+		return append(warnings, rangeWarning(c, cl, wholeTopic(t), "the cluster gives no full preview; this may delete any of", "of topic "+t.Name)...)
 	}
 	return warnings
 }

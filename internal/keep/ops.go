@@ -27,6 +27,8 @@ type Effect struct {
 	// OldestMs and NewestMs are their timestamps, in Unix milliseconds; 0 if not known.
 	OldestMs int64 `json:"oldest_ms"`
 	NewestMs int64 `json:"newest_ms"`
+	// Soon counts the further records that the change lets expire within a minute.
+	Soon int64 `json:"soon,omitempty"`
 	// Compacts is set if the change turns compaction on. Records does not count the older values of keys.
 	Compacts bool `json:"compacts,omitempty"`
 	// Unknown counts the partitions whose leader did not answer. The other fields leave them out.
@@ -38,6 +40,7 @@ type Effect struct {
 // Add counts the records of another partition.
 func (e *Effect) Add(other Effect) {
 	e.Records, e.Stored = e.Records+other.Records, e.Stored+other.Stored
+	e.Soon += other.Soon
 	e.OldestMs = cmp.Or(min(e.OldestMs, other.OldestMs), e.OldestMs, other.OldestMs)
 	e.NewestMs = max(e.NewestMs, other.NewestMs)
 }

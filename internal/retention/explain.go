@@ -146,7 +146,7 @@ func (m *Manager) HandleSurvey(c keep.Change) (s Survey, err error) {
 			}
 			if part.View().Role == partition.RoleLeader {
 				l := keep.Log{Start: part.LogStart(), End: part.Readable()}
-				e, err := effectOn(m.store, part.Group, after.Stricter(r.Policy), l, m.wall().UnixMilli())
+				e, err := previewOn(m.store, part.Group, after.Stricter(r.Policy), l, m.wall().UnixMilli())
 				if err != nil {
 					return s, err
 				}

@@ -2,6 +2,7 @@ package retention
 
 import (
 	"errors"
+	"time"
 
 	"edged/internal/keep"
 	"edged/metadata"
@@ -70,6 +71,17 @@ func effectOn(index logIndex, g record.GroupID, p keep.Policy, l keep.Log, nowMs
 	}
 	e.Records = e.Stored - left
 	e.OldestMs, e.NewestMs, err = timesBefore(index, g, d.Start, nowMs)
+	return e, err
+}
+
+// previewOn is effectOn with Effect.Soon: a short time deletes the rest while the owner reads the warning.
+func previewOn(index logIndex, g record.GroupID, p keep.Policy, l keep.Log, nowMs int64) (keep.Effect, error) {
+	e, err := effectOn(index, g, p, l, nowMs)
+	if err != nil {
+		return e, err
+	}
+	later, err := effectOn(index, g, p, l, nowMs+time.Minute.Milliseconds())
+	e.Soon = max(later.Records-e.Records, 0)
 	return e, err
 }
 

@@ -55,6 +55,17 @@ func TestEffectOn(t *testing.T) {
 	}
 }
 
+func TestPreviewOn_countsWhatExpiresWithinAMinute(t *testing.T) {
+	now := board.EarliestTime.UnixMilli() + 1000
+	log := stamps{now - 900, now - 500, now - 100}
+	for ms, want := range map[int64][2]int64{365: {2, 1}, 3650: {0, 3}, 3_600_000: {}, keep.Unlimited: {}} {
+		got, err := previewOn(log, 1, keep.Policy{Ms: ms, Bytes: keep.Unlimited}, keep.Log{End: 3}, now)
+		if err != nil || [2]int64{got.Records, got.Soon} != want {
+			t.Errorf("retention.ms=%d: %+v, %v; want %v", ms, got, err, want)
+		}
+	}
+}
+
 type holdingNode struct{ Node }
 
 func (holdingNode) ArrivedUpstream(*metadata.Topic, int) record.Offset { return 3 }
