@@ -1,4 +1,19 @@
 package metadata
 
+import (
+	"slices"
+
+	"edged/internal/feature"
+	"edged/record"
+)
+
+func init() {
+	feature.SnapshotWithout = func(picture any, off record.FeatureSet) []byte {
+		p := *picture.(*Picture)
+		p.features = slices.DeleteFunc(slices.Clone(p.features), off.Has)
+		return p.snapshot()
+	}
+}
+
 // Snapshot returns the picture as Cluster.Snapshot does. A backup stores it.
 func (p *Picture) Snapshot() []byte { return p.snapshot() }

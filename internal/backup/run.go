@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/feature"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/mqtt"
@@ -331,7 +332,7 @@ func (r *run) store(old File, data []byte) (File, error) {
 
 // snapshot reads the state of a log in parts.
 func (r *run) snapshot(ctx context.Context, log int32) (data []byte, err error) {
-	req := wire.SnapshotRequest{Log: log}
+	req := wire.SnapshotRequest{Log: log, HoldMs: feature.WholeSnapshot}
 	for tries := 0; tries < maxSnapshotTries; {
 		resp, err := r.src.SnapshotPart(ctx, req)
 		if errors.Is(err, record.ErrUnsupported) {

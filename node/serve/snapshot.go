@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/feature"
 	"edged/internal/parts"
 	"edged/metadata"
 	"edged/record"
@@ -34,7 +35,7 @@ func (b Native) Snapshot(ctx context.Context, req wire.SnapshotRequest) (wire.Sn
 	key, from := snapshotKey{req.Log, req.Sum}, req.From
 	data, err := b.snapshots.Get(key, func() ([]byte, error) { return nil, errSnapshotGone })
 	if err != nil || from == 0 {
-		if data, err = b.srv.snapshot(ctx, req.Log); err != nil {
+		if data, err = b.srv.snapshot(ctx, req); err != nil {
 			return wire.SnapshotResponse{}, err
 		}
 		if key.sum = int64(record.CRC32C(0, data)); key.sum != req.Sum {
@@ -77,12 +78,15 @@ func (srv *Server) confirmedLog(ctx context.Context, log int32) (ledPartition, e
 }
 
 // snapshot returns the state of a log that this node leads, with every change that was acknowledged before the call.
-func (srv *Server) snapshot(ctx context.Context, log int32) ([]byte, error) {
-	l, err := srv.confirmedLog(ctx, log)
+func (srv *Server) snapshot(ctx context.Context, req wire.SnapshotRequest) ([]byte, error) {
+	l, err := srv.confirmedLog(ctx, req.Log)
 	if err != nil {
 		return nil, err
 	}
-	if log == wire.MetadataLog {
+	if req.Log == wire.MetadataLog {
+		if req.HoldMs != feature.WholeSnapshot {
+			return feature.SnapshotWithout(srv.View.Picture(), feature.Optional), nil
+		}
 		return srv.View.Picture().Snapshot(), nil
 	}
 	g := l.part.Group

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"edged/client"
+	"edged/internal/feature"
+	"edged/metadata"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+func TestBackup_anOlderEdgectlGetsOnlyFeaturesThatItKnows(t *testing.T) {
+	n := &realNode{dir: t.TempDir()}
+	if _, err := n.start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := n.stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	cl, err := client.New(client.Config{Nodes: []string{n.addrs.Native}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = cl.Close() }()
+	picture := func(holdMs int32) *metadata.Picture {
+		resp, err := cl.Admin().SnapshotPart(t.Context(), wire.SnapshotRequest{Log: wire.MetadataLog, HoldMs: holdMs})
+		cluster := metadata.New()
+		if err == nil {
+			err = cluster.Restore(resp.Part)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return cluster.Picture()
+	}
+	for began := time.Now(); !picture(feature.WholeSnapshot).Enabled(feature.MQTTQueues); time.Sleep(50 * time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			t.Fatal("the whole snapshot lacks the newer features")
+		}
+	}
+	released := record.SetOf(record.Features[:17]) // by 98a7dfe8
+	if err := released.Check(picture(0).Features()); err != nil {
+		t.Error(err)
+	}
+}
