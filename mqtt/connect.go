@@ -205,6 +205,7 @@ func (c *conn) claim(ctx context.Context, clean bool) (claimed bool, err error) 
 	cl := mqttstate.Claim{Owner: c.s.Owner, Principal: c.identity.principal(), Clean: clean, Expiry: c.s.Expiry, Will: c.will, Handoff: true}
 	c.mu.Unlock()
 	refusal := make(chan error, 1)
+	var expired *mqttstate.SessionState // guarded by h.mu
 	_, err = srv.state.write(ctx, func() (mqttstate.StateRecord, bool) {
 		e := h.table.Session(c.s.ID)
 		discard, refused := c.mayTake(e)
@@ -214,8 +215,11 @@ func (c *conn) claim(ctx context.Context, clean bool) (claimed bool, err error) 
 		if refused == nil {
 			refused = h.table.RoomForClaim(c.s.ID, &cl, e, srv.cfg.sessionLimits())
 		}
-		cl.Clean = cl.Clean || discard ||
-			e != nil && (e.Expired(time.Now(), srv.cfg.Clock()) || e.Expiry == 0 && !srv.cfg.Enabled(record.SessionUpdates))
+		over := e != nil && e.Expired(time.Now(), srv.cfg.Clock())
+		if _, ending := srv.janitor.busy[c.s.ID]; over && e.Expiry > 0 && !ending { // the janitor reports what it ends
+			expired = new(e.SessionState)
+		}
+		cl.Clean = cl.Clean || discard || over || e != nil && e.Expiry == 0 && !srv.cfg.Enabled(record.SessionUpdates)
 		if srv.cfg.Enabled(record.SessionUpdates) {
 			cl.Seen = new(h.table.Next)
 		}
@@ -227,6 +231,9 @@ func (c *conn) claim(ctx context.Context, clean bool) (claimed bool, err error) 
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if c.claimed > 0 && expired != nil {
+		h.endedLocked(c.s.ID, expired, causeExpired)
+	}
 	return c.claimed > 0, <-refusal
 }
 

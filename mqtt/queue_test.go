@@ -174,6 +174,11 @@ func TestQueue_reportsWhatASessionLoses(t *testing.T) {
 			must(w.t, err)
 		},
 		"lost 2 messages of topic mqtt: its session expired": func(w *liveWorld) { serving.Age(w.nodes[0].server, 8*24*time.Hour) },
+		"lost 2 messages of topic mqtt: its session expired; see": func(w *liveWorld) { // before the janitor sees it
+			time.Sleep(300 * time.Millisecond)
+			serving.Age(w.nodes[0].server, 8*24*time.Hour)
+			w.connect(0, "plc", "clean=no")
+		},
 		"lost up to 2 messages": func(w *liveWorld) {
 			w.nodes[0].log.trim(logTopic, 3)
 			w.resume(0).receives(w.t, "queued")
