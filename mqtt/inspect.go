@@ -13,6 +13,7 @@ import (
 	"edged/internal/logs"
 	"edged/internal/mqttmsg"
 	"edged/internal/mqttstate"
+	"edged/internal/queue"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -77,7 +78,7 @@ func look(ctx context.Context, cl *client.Client, cacheLimit int64, timeout time
 	for id, e := range t.CopySessions().All {
 		s := describe(id, &e)
 		if len(s.Next) > 0 {
-			s.Waiting = logs.waiting(ctx, cl, e.Next)
+			s.Waiting = logs.waiting(ctx, cl, e.Next, &t.Queues)
 		}
 		out.Sessions = append(out.Sessions, s)
 	}
@@ -146,7 +147,7 @@ type partitionBounds struct {
 }
 
 // waiting returns how many records a session has to read from its checkpoints on.
-func (l logBounds) waiting(ctx context.Context, cl *client.Client, all []mqttmsg.Checkpoint) (n int64) {
+func (l logBounds) waiting(ctx context.Context, cl *client.Client, all []mqttmsg.Checkpoint, queues *queue.Index) (n int64) {
 	for _, at := range all {
 		log, known := l[at.TopicPartition]
 		if !known {
@@ -163,9 +164,13 @@ func (l logBounds) waiting(ctx context.Context, cl *client.Client, all []mqttmsg
 		if at.TopicID != "" && at.TopicID != log.id || cur.Next > log.end && cur.Next != mqttmsg.EndOfLog { // see ImportTopic
 			cur = mqttmsg.Cursor{}
 		}
-		for _, r := range cur.Backlog.Add(cur.Next, log.end).From(log.start) {
-			n += int64(r[1] - r[0])
+		ranges := cur.Backlog.Add(cur.Next, log.end)
+		var queued queue.Reader
+		for _, r := range ranges {
+			queued.Ranges = append(queued.Ranges, [2]record.Offset{r[0], min(r[1], log.start)})
+			n += int64(max(r[1]-max(r[0], log.start), 0))
 		}
+		n += queues.Queues[queue.Source{TopicPartition: at.TopicPartition, TopicID: log.id}].Count(&queued)
 	}
 	return n
 }

@@ -150,6 +150,9 @@ func (h *hub) queueOf(p mqttmsg.Log) queue.Queue {
 	return q
 }
 
+// Queue implements queue.Keeper.
+func (k *keeper) Queue(src queue.Source) queue.Queue { return k.srv.hub.queueOf(mqttmsg.Log(src)) }
+
 func (h *hub) queueExtent() (start mqttmsg.Position, stored, live int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -212,7 +215,7 @@ func (w *chunkWriter) flush(ctx context.Context) error {
 			return errQueueChanged // the topic was deleted; the next sweep reports what it held
 		}
 	}
-	w.open.Written = w.Head.Written
+	w.open.Written, w.open.Records = w.Head.Written, int64(count)
 	w.Head.TopicID, w.Head.End, w.Head.Written = to.TopicID, w.open.At+count, w.Head.Written+w.open.Bytes
 	w.Chunks, w.open, w.batch = append(w.Chunks, w.open), queue.Chunk{}, nil
 	return nil

@@ -6,6 +6,7 @@ import (
 	"edged/internal/keep"
 	"edged/internal/lastbackup"
 	"edged/internal/loss"
+	"edged/internal/queue"
 	"edged/internal/split"
 	"edged/internal/upgrade"
 )
@@ -17,6 +18,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		backup.PauseCompaction.Handle(b.n.retention.PauseCompaction),
 		keep.Explain.Handle(b.n.retention.Explain),
 		keep.Preview.Handle(b.n.retention.Preview),
+		queue.Copies.Handle(b.n.ports.mqttQueues.Load().copies),
 		loss.List.Handle(b.n.allLosses(false)),
 		loss.Clear.Handle(b.n.allLosses(true)),
 		lastbackup.Get.Handle(b.n.backups.Get),

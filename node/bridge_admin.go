@@ -10,6 +10,7 @@ import (
 
 	"edged/internal/bridge"
 	"edged/internal/metrics"
+	"edged/internal/queue"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"
@@ -68,7 +69,11 @@ func (n *Node) bridgeBehind(
 		}
 	}
 	at, err := n.ports.router.Admin().OffsetsFrom(ctx, tp.Topic, tp.Partition, from)
-	return at.Records, err
+	if err != nil || from >= at.LogStart {
+		return at.Records, err
+	}
+	queued, err := n.ports.mqttQueues.Load().copies(ctx, queue.Range{TopicPartition: tp, From: from, Until: at.LogStart})
+	return at.Records + queued, err
 }
 
 func (n *Node) handleBridge(ctx context.Context, body []byte) (wire.Bridge, error) {

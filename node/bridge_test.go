@@ -270,6 +270,19 @@ func awaitRetention(t *testing.T, nodes []*testNode, ok func() bool) {
 	})
 }
 
+func TestBridge_countsItsQueueAsBacklog(t *testing.T) {
+	t.Parallel()
+	b := startBridged(t, 1, 1)
+	n := b.near[0]
+	b.cut(true)
+	publishNumbers(t, n, "plant/temp", false, 0, 5)
+	alterTopic(t, n, "mqtt", map[string]string{metadata.RetentionMs: "1"})
+	awaitRetention(t, b.near, func() bool { return logStart(t, n, "mqtt") == 5 })
+	if s := b.state(n); s.Behind != 5 {
+		t.Errorf("with 5 messages in its queue: %+v", s)
+	}
+}
+
 func TestBridge_thatIsRemovedHoldsNothingBack(t *testing.T) {
 	t.Parallel()
 	b := startBridged(t, 1, 1)

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"edged/client"
 	"edged/internal/confirm"
+	"edged/internal/queue"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -109,6 +111,22 @@ func rangeWarning(c *cli.Context, cl *client.Client, ranges []offsetRange, befor
 		text = "at least " + text
 	}
 	return []string{fmt.Sprintf("%s %s %s%s", before, text, after, confirm.Age(oldest, 0, time.Now()))}
+}
+
+// queueWarning counts the messages of the ranges that retention has moved to the MQTT queues. An older node has none.
+func queueWarning(c *cli.Context, cl *client.Client, ranges []offsetRange, before string) []string {
+	ctx, cancel := countContext(c)
+	defer cancel()
+	var count atomic.Int64
+	each(len(ranges), func(i int) {
+		r := ranges[i]
+		n, _ := queue.Copies.Call(ctx, cl.Admin(), queue.Range{TopicPartition: r.TopicPartition, From: r.from, Until: r.until})
+		count.Add(n)
+	})
+	if count.Load() == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s up to %s from before the topic's oldest record", before, units.Count(count.Load(), "queued MQTT message"))}
 }
 
 // measure returns the number of records, and the timestamp of the first, which is 0 if the user may not read it.

@@ -17,6 +17,8 @@ import (
 
 // realNode is a node of one in this process, on free ports of loopback.
 type realNode struct {
+	trustsClock bool
+
 	dir    string
 	expect int    // nodes that form its cluster; 0: it alone
 	mqtt   string // its address for MQTT clients; empty: none
@@ -28,6 +30,9 @@ type realNode struct {
 func (r *realNode) start() (addr string, err error) {
 	cfg := config.Default()
 	cfg.MQTTAddr = cmp.Or(r.mqtt, config.Off)
+	if r.trustsClock {
+		cfg.ClockTrust = "always"
+	}
 	cfg.DataDir, cfg.NodeName, cfg.BootstrapExpect = r.dir, "pi1", r.expect
 	cfg.NativeAddr, cfg.GossipAddr, cfg.KafkaAddr, cfg.HTTPAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	n, err := node.New(cfg, node.Options{Version: "test"})

@@ -218,7 +218,8 @@ func topicDelete(c *cli.Context) error {
 	name := c.Args().First()
 	return withClient(c, func(cl *client.Client) error {
 		warnings, err := topicWarnings(c, cl, name, func(t wire.Topic) []string {
-			return append(rangeWarning(c, cl, wholeTopic(t), "this deletes", "of topic "+name), backlogWarning(c, cl, t)...)
+			return slices.Concat(rangeWarning(c, cl, wholeTopic(t), "this deletes", "of topic "+name),
+				queueWarning(c, cl, wholeTopic(t), "this deletes"), backlogWarning(c, cl, t))
 		})
 		if err != nil {
 			return err

@@ -34,7 +34,12 @@ func skipWarning(c *cli.Context, cl *client.Client, t wire.Topic, group string, 
 	for i, r := range rows {
 		ranges[i] = offsetRange{record.TopicPartition{Topic: r.Topic, Partition: r.Partition}, 0, r.Offset}
 	}
-	return rangeWarning(c, cl, unsent(c, cl, group, ranges), "this skips", "of topic "+t.Name+", which will never be forwarded")
+	ranges = unsent(c, cl, group, ranges)
+	warnings := rangeWarning(c, cl, ranges, "this skips", "of topic "+t.Name+", which will never be forwarded")
+	if group != upstreamGroup { // a bridge
+		warnings = append(warnings, queueWarning(c, cl, ranges, "this skips")...)
+	}
+	return warnings
 }
 
 // upstreamResetOffset is resetOffset in the source of a partition. If that is upstream and cannot be asked, the start

@@ -14,6 +14,7 @@ type Chunk struct {
 	From, Until record.Offset
 	At          record.Offset // in Topic
 	Bytes       int64
+	Records     int64
 	Written     int64 // Head.Written before it
 }
 
@@ -42,6 +43,14 @@ type Queue struct {
 // Find returns the index of the first chunk that ends after an offset.
 func (q Queue) Find(at record.Offset) int {
 	return sort.Search(len(q.Chunks), func(i int) bool { return q.Chunks[i].Until > at })
+}
+
+// Count returns an upper bound of the copies in the ranges of a reader.
+func (q Queue) Count(r *Reader) (n int64) {
+	for _, c := range q.Chunks {
+		n += min(c.Records, r.Overlap(c.From, c.Until))
+	}
+	return n
 }
 
 // Change replaces the chunks within [From, Until) of a Source, and the other fields of its Queue. With Saved 0 it removes

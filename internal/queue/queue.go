@@ -15,6 +15,7 @@ import (
 	"context"
 	"math"
 
+	"edged/internal/admin"
 	"edged/internal/loss"
 	"edged/record"
 )
@@ -35,6 +36,15 @@ type Source struct {
 type Request struct {
 	Source Source
 	Until  record.Offset
+}
+
+// Copies asks for an upper bound of the queued messages in a Range.
+var Copies = admin.Define[Range, int64]("queue.copies", admin.Describe)
+
+// Range is the offsets [From, Until) of a partition.
+type Range struct {
+	record.TopicPartition
+	From, Until record.Offset
 }
 
 // ID names a reader. A shared subscription counts as a session.
@@ -102,6 +112,8 @@ type Keeper interface {
 	Reads(Source) bool
 	// Online returns the connections of this node.
 	Online(Request) Online
+	// Queue returns what is kept of a Source.
+	Queue(Source) Queue
 	// Save copies what readers wait for, and reports as lost what does not fit. It returns the offset before which the log
 	// may go, which is less than asked if there is much to copy. Only the leader of the state log serves it.
 	Save(context.Context, Request) (record.Offset, error)
