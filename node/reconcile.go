@@ -450,17 +450,10 @@ func (n *Node) onConfigured(g record.GroupID, voters, learners []record.ReplicaI
 		n.wake()
 		return
 	}
-	at, ok := n.view.Picture().Group(g)
-	if !ok || len(at.Partition.Adding) == 0 && len(at.Partition.Removing) == 0 {
-		return
+	epoch := n.view.Host().Partition(g).View().Epoch
+	if report := placement.ReportOf(n.view.Picture(), g, epoch, voters, learners); report != nil {
+		n.signals.reports.add(report)
 	}
-	cmd := &metadata.ReplicasChanged{Group: g, Added: voters}
-	for _, r := range at.Partition.Removing {
-		if !slices.Contains(voters, r) && !slices.Contains(learners, r) {
-			cmd.Removed = append(cmd.Removed, r)
-		}
-	}
-	n.signals.reports.add(cmd)
 }
 
 // runReports proposes the collected reports.

@@ -271,6 +271,7 @@ func (s *Site) summarize(st wire.Status, md wire.Metadata, described []wire.Node
 	for _, n := range s.Nodes {
 		switch {
 		case n.Up:
+		case explained(described, record.NodeID(n.ID)): // starting it would not help
 		case connectedWith(described, record.NodeID(n.ID)):
 			say("%s runs, but has no connection with the node that answers. Check the network between the two.", n.Name)
 		default:
@@ -306,6 +307,13 @@ func (s *Site) summarize(st wire.Status, md wire.Metadata, described []wire.Node
 		all[0] = strings.TrimSpace(all[0] + " " + st.Pair.Text)
 	}
 	s.Sentence, s.More = all[0], append(s.More, all[1:]...)
+}
+
+// explained reports whether a node lists the reason for another's absence among its problems.
+func explained(nodes []wire.NodeDescription, id record.NodeID) bool {
+	return slices.ContainsFunc(nodes, func(d wire.NodeDescription) bool {
+		return slices.ContainsFunc(d.Peers, func(p wire.PeerStatus) bool { return p.ID == id && slices.Contains(d.Problems, p.Problem) })
+	})
 }
 
 // connectedWith reports whether one of the nodes has a connection with a node.

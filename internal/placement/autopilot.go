@@ -52,6 +52,9 @@ func (c *Controller) Autopilot(ctx context.Context, p *metadata.Picture, report 
 		more = true
 		_, err := c.Propose(ctx, cmd)
 		if step, ok := cmd.(*metadata.SetReplicas); ok {
+			if at, _ := c.View.Picture().Group(step.Group); at.Partition != nil && !slices.Equal(at.Partition.Replicas, step.Was) {
+				err = nil // another change came first, and the next round plans from that
+			}
 			c.moves.proposed(step.Group, err)
 		}
 		if ctx.Err() != nil {

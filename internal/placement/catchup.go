@@ -115,7 +115,7 @@ func (c *Controller) brokenLinks() (blocked []progress.Blocked) {
 			blocked = append(blocked, progress.Blocked{
 				Task:   "the replication with " + c.View.NodeText(s.Node),
 				Err:    fmt.Errorf("that node runs, but has no connection with this one: %s", cmp.Or(s.LastError, "no answer")),
-				Advice: "check the network and the firewalls between the two",
+				Advice: "run edgectl status on that node; check the network and the firewalls between the two",
 			})
 		}
 	}

@@ -165,6 +165,15 @@ func (g *Guard) Removed(by Member) {
 	})
 }
 
+// WhyAway returns the problem about a member that has stopped permanently, or "".
+func (g *Guard) WhyAway(id record.NodeID) string {
+	l := g.ledger.Load()
+	if i := l.find(id); i >= 0 && l.Returns[i].Forked {
+		return l.Returns[i].forkedText()
+	}
+	return ""
+}
+
 // Problems returns a line for each returned node that needs the owner.
 func (g *Guard) Problems() (lines []string) {
 	for _, r := range g.ledger.Load().Returns {
