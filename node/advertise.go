@@ -79,10 +79,7 @@ func (n *Node) announceAddr(p config.Place) error {
 	before := n.advertised.Swap(&p)
 	n.infoEvent(board.EventNetwork, fmt.Sprintf("others find this node at %s now (%s), before at %s", p.Host, p.Why, before.Host))
 	n.wake()
-	select {
-	case n.pairing.moved <- struct{}{}:
-	default:
-	}
+	n.pairer.Moved()
 	if n.opts.FS != nil {
 		return nil
 	}

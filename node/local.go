@@ -48,7 +48,7 @@ func (n *Node) openLocal() {
 	n.ports.localAccept = transport.New(transport.Config{MaxConns: maxLocal, Logger: n.log, Route: func(first [4]byte) transport.Handler {
 		switch string(first[:]) {
 		case pairing.Magic:
-			return n.servePairingCall
+			return func(nc net.Conn) { n.pairer.ServeCall(n.ctx, nc) }
 		case reload.Magic:
 			return n.serveReload
 		case reload.PreviewMagic:

@@ -24,6 +24,7 @@ import (
 	"edged/internal/lastbackup"
 	"edged/internal/late"
 	"edged/internal/metrics"
+	"edged/internal/pairer"
 	"edged/internal/placement"
 	"edged/internal/progress"
 	"edged/internal/recovery"
@@ -130,6 +131,7 @@ type Node struct {
 	losses    *unread.Counter
 	upgrade   *upgrade.Gate
 	backups   lastbackup.Store
+	pairer    *pairer.Service
 
 	member     membership
 	advertised advertisedAddr
@@ -137,7 +139,6 @@ type Node struct {
 	janitor    janitor
 	oldest     oldestCache
 	bridges    bridges
-	pairing    pairingState
 	forwarded  late.Awaited // proposals that wait for the leader
 	health     health
 	shutdown   shutdownState
@@ -172,11 +173,13 @@ type Addrs struct {
 func New(cfg Config, opts Options) (_ *Node, err error) {
 	n := &Node{cfg: cfg, opts: opts, boot: record.NewBootID(), started: time.Now()}
 	n.shutdown.frozen = make(chan struct{})
-	n.live.Store(&cfg)
 	n.defaults()
-	if err := n.openPairing(); err != nil {
-		return nil, err
+	if n.stateDir() != "" {
+		if n.cfg, err = pairer.Apply(cfg, n.log); err != nil {
+			return nil, err
+		}
 	}
+	n.live.Store(new(n.cfg))
 	n.progress = progress.New(n.stallEvent)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.signals.changed = make(chan struct{}, 1)
@@ -370,7 +373,8 @@ func (n *Node) openGossip() (err error) {
 		Meta: n.gossipMeta(), ClusterName: n.cfg.Cluster, Keys: n.ports.trust.GossipKeys(keys),
 		BindAddr: n.cfg.GossipAddr, AdvertiseHost: n.advertised.Load().IP,
 		Join: n.cfg.Join, Transport: n.opts.Gossip, Logger: n.log,
-		SavedFile: n.knownMembers, Save: n.saveMembers, Other: n.answerSearch,
+		SavedFile: func() ([]string, error) { return n.pairer.KnownMembers(n.ctx) },
+		Save:      n.saveMembers, Other: n.pairer.AnswerSearch,
 	})
 	var op *net.OpError
 	switch {
@@ -457,7 +461,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { n.heal.Run(n.ctx) })
 	n.wg.Go(func() { n.upgrade.Run(n.ctx) })
 	n.wg.Go(n.runLastValues)
-	n.wg.Go(n.runRenewal)
+	n.wg.Go(func() { n.pairer.Run(n.ctx) })
 	n.wg.Go(func() { n.recovery.Run(n.ctx) })
 	n.wg.Go(func() { n.resync.Run(n.ctx) })
 	n.wg.Go(func() { n.split.Run(n.ctx) })
@@ -530,8 +534,8 @@ func (n *Node) stop() error {
 	_ = errors.Join(n.retention.SaveArrivals(true), n.board.Clock.Save(true), n.retention.SaveTombstones(),
 		n.board.Wear.Save(true), n.progress.Losses().Save(true), n.board.Events.Save(true))
 	err := n.store.Close()
-	if n.pairing.joining.Load() {
-		return &ReopenError{errors.Join(errJoining, err)}
+	if n.pairer.Joining() {
+		return &ReopenError{errors.Join(pairer.ErrJoining, err)}
 	}
 	if failed != nil && n.shutdown.reopen.Load() || errors.Is(failed, resync.ErrRestart) {
 		return &ReopenError{failed}

@@ -90,15 +90,16 @@ func (n *Node) openPorts() (err error) {
 		MQTT: mqttAdmin{n}, CheckClientWrite: serve.CheckClientWrite, LargestBatch: n.largestBatch, Flush: n.flushMQTT,
 		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS },
 	}))
+	n.openPairer()
 	// The native port also carries the Kafka connections that other nodes relay.
-	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log, Secure: n.secureNative, Route: func(first [4]byte) transport.Handler {
+	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log, Secure: n.pairer.Secure, Route: func(first [4]byte) transport.Handler {
 		switch string(first[:]) {
 		case peer.Magic:
 			return n.ports.trust.AcceptPeer
 		case pairing.Magic:
-			return n.servePairing
+			return n.pairer.ServeDevice
 		case pairing.RenewMagic:
-			return n.serveRenewal
+			return n.pairer.ServeRenewal
 		case kafka.RelayMagic:
 			return n.ports.trust.ForNodes(n.ports.kafkaServer.RelayHandler())
 		}

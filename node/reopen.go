@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/pairer"
 	"edged/internal/progress"
 	"edged/internal/resync"
 	"edged/internal/retention"
@@ -24,7 +25,7 @@ const reopenEvery = 5 * time.Second
 type ReopenError struct{ Cause error }
 
 func (e *ReopenError) Error() string {
-	if errors.Is(e.Cause, errJoining) {
+	if errors.Is(e.Cause, pairer.ErrJoining) {
 		return e.Cause.Error() + " at its next start"
 	}
 	if errors.Is(e.Cause, resync.ErrRestart) {

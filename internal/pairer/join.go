@@ -1,7 +1,8 @@
-package node
+package pairer
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,26 +15,26 @@ import (
 	"edged/storage"
 )
 
-// errJoining is why a node restarts after edgectl join.
-var errJoining = errors.New("this node joins another cluster")
+// ErrJoining is why a node restarts after edgectl join.
+var ErrJoining = errors.New("this node joins another cluster")
 
 // joinByCode pairs with the member that gave out a code, and commits the join. Nothing changes before that commit. The
 // next Node of this process, or of the next one, sets the data aside.
-func (n *Node) joinByCode(call pairing.JoinCall) (r pairing.Reply, err error) {
-	n.pairing.mu.Lock()
-	defer n.pairing.mu.Unlock()
-	cfg := n.Config()
-	if err := n.mayJoin(cfg, call); err != nil {
+func (s *Service) joinByCode(ctx context.Context, call pairing.JoinCall) (r pairing.Reply, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	cfg := *s.Settings()
+	if err := s.mayJoin(cfg, call); err != nil {
 		return r, err
 	}
-	if r.Holds = n.holdings(); r.Holds != "" && !call.SetAside {
+	if r.Holds = s.holdings(); r.Holds != "" && !call.SetAside {
 		return r, nil
 	}
-	g, err := pairing.Join(n.ctx, call.Code, call.Hints, n.broadcasts(), pairing.Request{
-		Name: cfg.NodeName, Fixed: cfg.Explicit("node-name"), Hosts: n.certificateHosts(), Features: record.SetOf(n.features()),
+	g, err := pairing.Join(ctx, call.Code, call.Hints, s.broadcasts(), pairing.Request{
+		Name: cfg.NodeName, Fixed: cfg.Explicit("node-name"), Hosts: s.certificateHosts(), Features: s.Features,
 	})
 	if err != nil {
-		if n.ctx.Err() != nil { // the search was cut short, so its error would blame the network
+		if ctx.Err() != nil { // the search was cut short, so its error would blame the network
 			err = errors.New("edged stopped during the join, and its log says why. A removed node needs an empty data directory to join")
 		}
 		return r, err
@@ -43,7 +44,7 @@ func (n *Node) joinByCode(call pairing.JoinCall) (r pairing.Reply, err error) {
 	if err != nil {
 		return r, fmt.Errorf("%w; remove the setting and restart edged. %s", err, again)
 	}
-	nc, err := pairing.Dial(n.ctx, g.Join[0])
+	nc, err := pairing.Dial(ctx, g.Join[0])
 	if err != nil {
 		return r, fmt.Errorf("%w for gossip: %s: %w. %s", pairing.ErrNoAnswer, g.Join[0], err, again)
 	}
@@ -51,28 +52,28 @@ func (n *Node) joinByCode(call pairing.JoinCall) (r pairing.Reply, err error) {
 	if call.Witness {
 		result.Set("role", "witness")
 	}
-	if r.Holds = n.holdings(); r.Holds != "" && !call.SetAside {
+	if r.Holds = s.holdings(); r.Holds != "" && !call.SetAside {
 		return r, fmt.Errorf("this node has just received %s; stop its clients, or add --yes. %s", r.Holds, again)
 	}
 	if r.Aside, err = result.Commit(cfg.DataDir); err != nil {
 		return r, fmt.Errorf("%w. %s", err, again)
 	}
-	n.pairing.joining.Store(true)
-	n.infoEvent(board.EventMembership, fmt.Sprintf("this node joins cluster %s as %s; its data goes to %s", g.Cluster, g.Name, r.Aside))
+	s.joining.Store(true)
+	s.Events.Info(board.EventMembership, fmt.Sprintf("this node joins cluster %s as %s; its data goes to %s", g.Cluster, g.Name, r.Aside))
 	return r, nil
 }
 
 // mayJoin returns the obstacles that show before the code is used.
-func (n *Node) mayJoin(cfg Config, call pairing.JoinCall) error {
+func (s *Service) mayJoin(cfg config.Config, call pairing.JoinCall) error {
 	inside := cfg.SettingsInDataDir()
 	switch {
-	case n.pairing.joining.Load():
+	case s.joining.Load():
 		return errors.New("this node is joining a cluster already")
-	case !n.opts.Reopen:
+	case !s.Restarts:
 		return errors.New("the program that runs this node cannot restart it, so it cannot join by a code")
-	case slices.ContainsFunc(n.pairing.codes.Keys(), func(k []byte) bool { return string(k) == string(call.Code) }):
+	case slices.ContainsFunc(s.codes.Keys(), func(k []byte) bool { return string(k) == string(call.Code) }):
 		return errors.New("this node has printed the code; paste the line on the new device")
-	case len(n.view.Up()) > 1:
+	case len(s.View.Up()) > 1:
 		return errors.New("this node is a member of a cluster with other nodes; to move it, run `edgectl node remove` there first, " +
 			"then start it with an empty data directory")
 	case cfg.BootstrapExpect == 1 || cfg.BootstrapExpect > 0 && call.Witness:
@@ -85,22 +86,22 @@ func (n *Node) mayJoin(cfg Config, call pairing.JoinCall) error {
 	return nil
 }
 
-func conflict(cfg Config, setting, what string) error {
+func conflict(cfg config.Config, setting, what string) error {
 	return fmt.Errorf("the setting %s (%s) %s", setting, cfg.Source(setting), what)
 }
 
 // holdings says what the node would set aside that a person may miss; "" if there is nothing.
-func (n *Node) holdings() string {
+func (s *Service) holdings() string {
 	var all []string
-	if slices.ContainsFunc(n.store.Groups(), func(g storage.GroupState) bool {
+	if slices.ContainsFunc(s.Store.Groups(), func(g storage.GroupState) bool {
 		return g.Group != record.MetadataGroup && (g.NextOffset > 0 || g.Err != nil)
 	}) {
 		all = append(all, "records")
 	}
-	if n.ports.trust.Closed() {
+	if s.Trust.Closed() {
 		all = append(all, "users")
 	}
-	if len(n.view.Picture().NodesSorted()) > 1 {
+	if len(s.View.Picture().NodesSorted()) > 1 {
 		all = append(all, "a place in a cluster whose other nodes are away")
 	}
 	return strings.Join(all, " and ")
@@ -108,7 +109,7 @@ func (n *Node) holdings() string {
 
 // resultOf returns what a device stores of a grant. Explicit settings stay in force, so the error names the first one
 // with which the cluster would refuse the device.
-func resultOf(g pairing.Grant, cfg Config) (r pairing.Result, _ error) {
+func resultOf(g pairing.Grant, cfg config.Config) (r pairing.Result, _ error) {
 	r.Set("cluster", g.Cluster)
 	r.Set("node-name", g.Name)
 	r.Set("join", g.Join...)

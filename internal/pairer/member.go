@@ -1,4 +1,4 @@
-package node
+package pairer
 
 import (
 	"bytes"
@@ -13,11 +13,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"edged/charset"
+	"edged/internal/events"
 	"edged/internal/pairing"
 	"edged/metadata"
 	"edged/node/board"
@@ -26,110 +25,45 @@ import (
 	"edged/transport/secure"
 )
 
-// pairingState is the node's part in pairing: as a member (pair.go), as the new device (pair_join.go), and afterwards,
-// when addresses change (pair_follow.go).
-type pairingState struct {
-	codes   pairing.Codes
-	mu      sync.Mutex    // one change of the stored result at a time
-	joining atomic.Bool   // a join is committed, so the process has to make a new Node
-	moved   chan struct{} // capacity 1: the advertised address has changed
-	// searched is when this node last broadcast for the others. The goroutine of gossip that rejoins owns it.
-	searched time.Time
-}
-
-// openPairing completes a committed join, and applies the result of pairing to the settings.
-func (n *Node) openPairing() error {
-	n.pairing.moved = make(chan struct{}, 1)
-	if n.stateDir() == "" {
-		return nil
-	}
-	if err := pairing.Finish(n.cfg.DataDir); err != nil {
-		return err
-	}
-	cfg, conflicts, err := n.cfg.WithPairing()
-	for _, text := range conflicts {
-		n.log.Warn(text)
-	}
-	n.cfg = cfg
-	n.live.Store(&cfg)
-	return err
-}
-
-// secureNative is Trust.Secure, but leaves a pairing alone: it has its own TLS, and the device has no certificate yet.
-func (n *Node) secureNative(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
-	if string(first[:]) == pairing.Magic {
-		return nc, nil
-	}
-	return n.ports.trust.Secure(ctx, first, nc)
-}
-
-// servePairingCall serves edgectl pair and edgectl join, on the Unix socket.
-func (n *Node) servePairingCall(nc net.Conn) {
-	err := pairing.ServeCall(nc, func(c pairing.Call) (r pairing.Reply) {
-		var err error
-		switch {
-		case c.Pair != nil:
-			r, err = n.pair(*c.Pair)
-		case c.Join != nil:
-			r, err = n.joinByCode(*c.Join)
-		}
-		if err != nil {
-			r.Refusal, r.Unreachable = inLine(err), errors.Is(err, pairing.ErrNoAnswer)
-		}
-		cfg := n.live.Load()
-		r.State = pairing.State{Node: n.view.Self(), Name: cfg.NodeName, Cluster: cfg.Cluster, Text: n.member.Text(), CA: cfg.TLSCA}
-		if n.view.CaughtUp() {
-			r.State.Nodes = len(n.view.Picture().NodesSorted())
-		}
-		return r
-	})
-	if err != nil {
-		n.log.Debug("a request of edgectl for pairing failed", "err", err)
-	}
-	if n.pairing.joining.Load() { // after the reply
-		n.cancel()
-	}
-}
-
 // memberTimeout is how long edgectl pair waits for a node that has just started.
 const memberTimeout = 5 * time.Second
 
 // pair opens a code. A node that is alone first gets the secret and the certificates that it lacks.
-func (n *Node) pair(call pairing.PairCall) (r pairing.Reply, err error) {
-	ctx, cancel := context.WithTimeout(n.ctx, memberTimeout)
+func (s *Service) pair(ctx context.Context, call pairing.PairCall) (r pairing.Reply, err error) {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	if n.view.Await(ctx, func(*metadata.Picture) bool { return n.view.CaughtUp() }) != nil {
-		return r, fmt.Errorf("this node is not in a working cluster (%s); `edgectl status` says why", n.member.Text())
+	if s.View.Await(ctx, func(*metadata.Picture) bool { return s.View.CaughtUp() }) != nil {
+		return r, fmt.Errorf("this node is not in a working cluster (%s); `edgectl status` says why", s.Membership())
 	}
-	if p := n.advertised.Load(); p.Provisional {
+	if p := s.Place(); p.Provisional {
 		return r, fmt.Errorf("other machines cannot reach this node (%s); connect it to the network first", p.Why)
 	}
-	n.pairing.mu.Lock()
-	defer n.pairing.mu.Unlock()
-	if _, err := n.authority(call.Authority); err != nil { // before anything changes
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, err := s.authority(call.Authority); err != nil { // before anything changes
 		return r, err
 	}
-	if len(n.view.Picture().NodesSorted()) == 1 {
-		r.Notes, err = n.secureAlone(call)
+	if len(s.View.Picture().NodesSorted()) == 1 {
+		r.Notes, err = s.secureAlone(call)
 	} else {
-		r.Notes, err = securityOfCluster(n.Config(), call)
+		r.Notes, err = securityOfCluster(*s.Settings(), call)
 	}
 	if err != nil {
 		return r, err
 	}
-	authority, err := n.authority(call.Authority)
+	authority, err := s.authority(call.Authority)
 	if err != nil {
 		return r, err
 	}
-	if r.Code, err = n.pairing.codes.Open(authority); err == nil {
-		r.Hint = n.reachable(n.ports.native.Addr())
-		n.infoEvent(board.EventMembership, "a pairing code is open for 10 minutes")
+	if r.Code, err = s.codes.Open(authority); err == nil {
+		r.Hint = s.NativeAddr()
+		s.Events.Info(board.EventMembership, "a pairing code is open for 10 minutes")
 	}
 	return r, err
 }
 
 // securityOfCluster says what a cluster of several nodes lacks. One node cannot add it: the others would be cut off.
-func securityOfCluster(cfg Config, call pairing.PairCall) (notes []string, _ error) {
+func securityOfCluster(cfg config.Config, call pairing.PairCall) (notes []string, _ error) {
 	switch {
 	case cfg.TLSCert == "" && (call.RequireTLS || call.Authority != nil):
 		return nil, errors.New(`pairing turns TLS on only while a node is alone; see "Encrypt with TLS" in the manual`)
@@ -146,8 +80,8 @@ func securityOfCluster(cfg Config, call pairing.PairCall) (notes []string, _ err
 
 // secureAlone gives a single node a secret and certificates, unless it has them. Clients without TLS keep working,
 // unless the call or the settings require TLS.
-func (n *Node) secureAlone(call pairing.PairCall) (notes []string, err error) {
-	cfg := n.Config()
+func (s *Service) secureAlone(call pairing.PairCall) (notes []string, err error) {
+	cfg := *s.Settings()
 	result, _, err := pairing.Read(cfg.DataDir)
 	if err != nil {
 		return nil, err
@@ -173,7 +107,7 @@ func (n *Node) secureAlone(call pairing.PairCall) (notes []string, err error) {
 		notes = append(notes, "Nodes use TLS with each other. Clients may connect with or without it.")
 	}
 	if cfg.TLSCert == "" {
-		note, err := n.firstCertificate(&result, call.Authority)
+		note, err := s.firstCertificate(&result, call.Authority)
 		if err != nil {
 			return nil, err
 		}
@@ -186,12 +120,12 @@ func (n *Node) secureAlone(call pairing.PairCall) (notes []string, err error) {
 		return nil, err
 	}
 	cfg, _, err = cfg.WithPairing()
-	return notes, n.Reload(cfg, err)
+	return notes, s.Reload(cfg, err)
 }
 
 // firstCertificate adds this node's certificate to a result. Without an authority it makes one, and keeps its key.
-func (n *Node) firstCertificate(result *pairing.Result, authority *secure.Pair) (notes []string, err error) {
-	dir, _ := filepath.Abs(filepath.Join(n.cfg.DataDir, pairing.Dir)) // only for the notes
+func (s *Service) firstCertificate(result *pairing.Result, authority *secure.Pair) (notes []string, err error) {
+	dir, _ := filepath.Abs(filepath.Join(s.Initial.DataDir, pairing.Dir)) // only for the notes
 	notes = []string{"Clients that use TLS need a copy of " + filepath.Join(dir, pairing.CAFile) + "."}
 	if authority == nil {
 		made, err := pairing.NewAuthority()
@@ -203,7 +137,7 @@ func (n *Node) firstCertificate(result *pairing.Result, authority *secure.Pair) 
 		notes = append(notes, "Only this node has ca.key, in the same directory. Keep a copy of both files in a safe place: "+
 			"if this node is lost, you need them to add another.")
 	}
-	cert, err := pairing.Issue(*authority, n.cfg.NodeName, n.certificateHosts())
+	cert, err := pairing.Issue(*authority, s.Initial.NodeName, s.certificateHosts())
 	if err != nil {
 		return nil, fmt.Errorf("the authority cannot sign: %w", err)
 	}
@@ -213,8 +147,8 @@ func (n *Node) firstCertificate(result *pairing.Result, authority *secure.Pair) 
 
 // authority returns what signs the certificates of this cluster: given, or else the one that this node keeps. It is nil
 // in a cluster without TLS.
-func (n *Node) authority(given *secure.Pair) (*secure.Pair, error) {
-	cfg := n.live.Load()
+func (s *Service) authority(given *secure.Pair) (*secure.Pair, error) {
+	cfg := s.Settings()
 	if cfg.TLSCert == "" {
 		return nil, nil
 	}
@@ -266,9 +200,9 @@ func readCA(file string) ([]byte, error) {
 }
 
 // certificateHosts returns the names and addresses that clients are given for this node.
-func (n *Node) certificateHosts() []string {
-	hosts := []string{n.advertised.Load().Host, n.advertised.Load().IP, "localhost", "127.0.0.1"}
-	for _, l := range cluster.KafkaListeners(n.kafkaAddr()) {
+func (s *Service) certificateHosts() []string {
+	hosts := []string{s.Place().Host, s.Place().IP, "localhost", "127.0.0.1"}
+	for _, l := range cluster.KafkaListeners(s.KafkaAddr()) {
 		host, _, _ := net.SplitHostPort(l.Addr) // empty after an error
 		hosts = append(hosts, host)
 	}
@@ -276,41 +210,41 @@ func (n *Node) certificateHosts() []string {
 	return slices.DeleteFunc(slices.Compact(hosts), func(h string) bool { return h == "" })
 }
 
-// servePairing serves a device that comes with a code.
-func (n *Node) servePairing(nc net.Conn) {
+// ServeDevice serves a device that comes with a code.
+func (s *Service) ServeDevice(nc net.Conn) {
 	name := ""
-	err := n.pairing.codes.Serve(nc, func(req pairing.Request, authority *secure.Pair, promised []string) (pairing.Grant, error) {
-		g, err := n.grant(req, authority, promised)
+	err := s.codes.Serve(nc, func(req pairing.Request, authority *secure.Pair, promised []string) (pairing.Grant, error) {
+		g, err := s.grant(req, authority, promised)
 		name = g.Name
 		return g, err
 	})
 	if err != nil {
-		n.log.Warn("a pairing failed", "from", nc.RemoteAddr(), "err", inLine(err))
+		s.Log.Warn("a pairing failed", "from", nc.RemoteAddr(), "err", events.InLine(err))
 		return
 	}
-	n.infoEvent(board.EventMembership, fmt.Sprintf("the device at %v has used a pairing code, and joins as %s", nc.RemoteAddr(), name))
+	s.Events.Info(board.EventMembership, fmt.Sprintf("the device at %v has used a pairing code, and joins as %s", nc.RemoteAddr(), name))
 }
 
 // maxJoinHints is how many gossip addresses a device gets.
 const maxJoinHints = 8
 
 // grant returns what a device with a valid code gets.
-func (n *Node) grant(req pairing.Request, authority *secure.Pair, promised []string) (g pairing.Grant, err error) {
-	cfg, p := n.live.Load(), n.view.Picture()
+func (s *Service) grant(req pairing.Request, authority *secure.Pair, promised []string) (g pairing.Grant, err error) {
+	cfg, p := s.Settings(), s.View.Picture()
 	if err := req.Features.Check(p.Features()); err != nil {
 		return g, fmt.Errorf("the new device runs an older release than the cluster needs; upgrade it: %w", err)
 	}
-	g = pairing.Grant{Cluster: cfg.Cluster, Join: []string{n.gossip.Addr()}}
+	g = pairing.Grant{Cluster: cfg.Cluster, Join: []string{s.Gossip().Addr()}}
 	if g.Name, err = uniqueName(req, p, promised); err != nil {
 		return g, err
 	}
-	for _, m := range n.gossip.Members() {
-		if m.Alive && m.Node != n.view.Self() && len(g.Join) < maxJoinHints {
+	for _, m := range s.Gossip().Members() {
+		if m.Alive && m.Node != s.View.Self() && len(g.Join) < maxJoinHints {
 			g.Join = append(g.Join, m.Addr)
 		}
 	}
 	secrets, err := cfg.ClusterSecrets()
-	g.Secrets = n.ports.trust.GossipKeys(secrets)
+	g.Secrets = s.Trust.GossipKeys(secrets)
 	if err != nil || authority == nil {
 		return g, err
 	}
