@@ -11,6 +11,7 @@ import (
 	"edged/internal/bridge"
 	"edged/internal/metrics"
 	"edged/internal/queue"
+	"edged/internal/uplink"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"
@@ -192,7 +193,7 @@ func (n *Node) resetBridge(ctx context.Context, b metadata.Bridge, offsets []wir
 func (n *Node) probeUpstreams(ctx context.Context) []wire.Reach {
 	bridged := make(chan []wire.Reach, 1)
 	go func() { bridged <- n.probeBridges(ctx) }()
-	kafka := n.probeUpstream(ctx)
+	kafka := n.uplink.Probe(ctx)
 	return append(kafka, <-bridged...)
 }
 
@@ -203,7 +204,7 @@ func (n *Node) probeBridges(ctx context.Context) []wire.Reach {
 	var wg sync.WaitGroup
 	for i, b := range all {
 		add := func(what, problem string, took time.Duration) {
-			found[i] = append(found[i], wire.Reach{Node: n.view.Self(), Protocol: protocolUpstream, Addr: "bridge " + b.spec.Name + what,
+			found[i] = append(found[i], wire.Reach{Node: n.view.Self(), Protocol: uplink.Protocol, Addr: "bridge " + b.spec.Name + what,
 				Up: problem == "", RTTMicros: took.Microseconds(), Problem: problem})
 		}
 		wg.Go(func() {

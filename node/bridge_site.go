@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"edged/internal/bridge"
 	"edged/mqtt"
@@ -14,6 +15,9 @@ import (
 
 // bridgeGroup begins the name of the group that holds the checkpoints of a bridge; see consumergroup.HoldsCheckpoints.
 const bridgeGroup = "edged-upstream."
+
+// checkpointTimeout bounds a request to the cluster, so that a bridge can report a node that does not answer.
+const checkpointTimeout = 20 * time.Second
 
 // bridgeSite implements bridge.Site: this cluster, as one bridge uses it.
 type bridgeSite struct {
@@ -56,7 +60,7 @@ func (s bridgeSite) SetAside(ctx context.Context, r bridge.Refusal) error {
 	if r.Source.Topic != "" {
 		source = r.Source.TopicPartition.String()
 	}
-	return s.n.setAside(ctx, source, fmt.Sprintf("bridge %s: %s", s.Name, r.Reason), []record.Record{s.Record(r.Message)})
+	return s.n.uplink.SetAside(ctx, source, fmt.Sprintf("bridge %s: %s", s.Name, r.Reason), []record.Record{s.Record(r.Message)})
 }
 
 // Swap keeps the bridge's own state as the checkpoint of the state log, which no bridge reads.

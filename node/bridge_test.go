@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/uplink"
 	"edged/metadata"
 	"edged/mqtt"
 	"edged/record"
@@ -347,7 +348,7 @@ func TestBridge_readsMappedAndDirectTopicsAndSetsAsideWhatIsRefusedHere(t *testi
 	publishNumbers(t, b.far, "lost/key", false, 0, 1)
 	publishNumbers(t, b.far, "commands/valve", false, 0, 3)
 	awaitNumbers(t, n, "commands/valve", 3)
-	if got := readAll(t, n, setAsideTopic); len(got) != 1 || string(got[0].Key) != "$kafka/nowhere/key" {
+	if got := readAll(t, n, uplink.SetAsideTopic); len(got) != 1 || string(got[0].Key) != "$kafka/nowhere/key" {
 		t.Errorf("set aside: %+v", got)
 	}
 }

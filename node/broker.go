@@ -14,13 +14,18 @@ import (
 )
 
 // nativeBroker serves the native protocol. Package serve has the requests about the cluster and its records; those about
-// single nodes are in describe.go, events.go and network.go.
+// single nodes are in describe.go, events.go and network.go. The other embedded parts answer their own.
 type nativeBroker struct {
 	serve.Native
+	wire.UpstreamAdmin
 	n *Node
 }
 
-var _ wire.Broker = nativeBroker{}
+// A method that two embedded parts have would be dropped silently.
+var _ interface {
+	wire.Broker
+	wire.UpstreamAdmin
+} = nativeBroker{}
 
 // Revoke makes the whole cluster refuse certificates or the present gossip key; see wire.Broker.
 func (b nativeBroker) Revoke(ctx context.Context, req wire.RevokeRequest) (resp wire.RevokeResponse, err error) {

@@ -42,6 +42,7 @@ func (n *Node) callTable() rpc.Table {
 		n.retention.Calls(n.placement.SegmentFetched),
 		n.losses.Calls(),
 		queueCalls(n.ports.mqttQueues.Load),
+		n.uplink.Calls(),
 	)
 }
 

@@ -3,12 +3,13 @@ package node
 import (
 	"context"
 	"fmt"
-	"github.com/twmb/franz-go/pkg/kversion"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -247,7 +248,7 @@ func TestCommitted_theNativeLogEndsAtTheStableOffset(t *testing.T) {
 	}
 	short, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
-	if err := (localLog{n.Node}).Await(short, record.TopicPartition{Topic: "t"}, 7); err == nil {
+	if err := n.uplink.Await(short, record.TopicPartition{Topic: "t"}, 7); err == nil {
 		t.Error("upstream does not wait at the stable offset")
 	}
 	woken := make(chan wire.FetchResponse, 1)

@@ -3,6 +3,7 @@ package node
 import (
 	"edged/gossip"
 	"edged/internal/pairer"
+	"edged/internal/uplink"
 	"edged/record"
 )
 
@@ -18,4 +19,14 @@ func (n *Node) openPairer() {
 		NativeAddr: func() string { return n.reachable(n.ports.native.Addr()) }, KafkaAddr: n.kafkaAddr,
 		Place: n.advertised.Load, Membership: n.member.Text, LeftBehind: n.split.LeftBehind,
 	})
+}
+
+// openUplink makes the part that forwards topics to another cluster. The router must exist.
+func (n *Node) openUplink() (err error) {
+	n.uplink, err = uplink.New(uplink.Config{
+		LocalLog: uplink.LocalLog{View: n.view, Serve: n.serve, Router: n.ports.router},
+		Settings: n.cfg, Batches: int(n.memory.shared / (4 * mib)), Dial: n.opts.Dial,
+		Peers: peerHandler{n}, Progress: n.progress, Events: n.eventLog(), Log: n.log,
+	})
+	return err
 }

@@ -90,14 +90,14 @@ func TestLosses_ofUpstreamAreReportedOnce(t *testing.T) {
 		produceValues(t, source, topic, "0")
 		awaitCheckpoints(t, upstreamAdmin(t, n), 1)
 		alterTopic(t, n, "near", map[string]string{"upstream.paused": "true"})
-		await(t, "the pause", func() bool { return n.ports.upstream.Arrived(record.TopicPartition{Topic: "near"}) == 0 })
+		await(t, "the pause", func() bool { return n.uplink.Forwarder().Arrived(record.TopicPartition{Topic: "near"}) == 0 })
 		produceValues(t, source, topic, "1", "2", "3")
 		deleteBefore(t, source[0], topic, 3)
 		if setting == "upstream" {
 			wantLost(t, n, 2)
 		}
 		alterTopic(t, n, "near", map[string]string{"upstream.paused": "false"})
-		await(t, "the last record", func() bool { return n.ports.upstream.Arrived(record.TopicPartition{Topic: "near"}) == 4 })
+		await(t, "the last record", func() bool { return n.uplink.Forwarder().Arrived(record.TopicPartition{Topic: "near"}) == 4 })
 		wantLost(t, n, 2)
 	}
 }

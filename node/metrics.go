@@ -12,8 +12,8 @@ func (n *Node) openMetrics() {
 	n.metrics = metrics.New(metrics.Sources{
 		Node: metricsDeps{n}, Started: n.started, View: n.view, Store: n.store, Board: &n.board, Retention: n.retention,
 		Progress: n.progress, Audit: n.health.audit, Trust: p.trust, Serve: n.serve,
-		Native: p.accept, Wire: p.wire, Kafka: p.kafkaServer, MQTT: p.mqttServer, Upstream: p.upstream,
-		SetAside: &p.aside.records, BackupAge: func() int64 { return n.backups.State().AgeSeconds },
+		Native: p.accept, Wire: p.wire, Kafka: p.kafkaServer, MQTT: p.mqttServer, Upstream: n.uplink.Forwarder(),
+		SetAside: n.uplink.SetAsideCount, BackupAge: func() int64 { return n.backups.State().AgeSeconds },
 	})
 }
 
@@ -27,5 +27,5 @@ func (d metricsDeps) PausingLinks() int { return d.n.pausingLinks() }
 func (d metricsDeps) Damage() metrics.Damage { return metrics.Damage(d.n.heal.Stats()) }
 
 func (d metricsDeps) ArrivedUpstream(t *metadata.Topic, number int) record.Offset {
-	return d.n.arrivedUpstream(t, number)
+	return d.n.uplink.Arrived(t, number)
 }

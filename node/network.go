@@ -21,7 +21,6 @@ const (
 	protocolGossip    = "gossip"     // by UDP
 	protocolGossipTCP = "gossip-tcp" // no node joins without it
 	protocolKafka     = "kafka"
-	protocolUpstream  = "upstream" // the upstream cluster
 )
 
 // probeTimeout bounds the time of all probes.

@@ -35,6 +35,7 @@ import (
 	"edged/internal/stale"
 	"edged/internal/unread"
 	"edged/internal/upgrade"
+	"edged/internal/uplink"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/cluster"
@@ -131,6 +132,7 @@ type Node struct {
 	losses    *unread.Counter
 	upgrade   *upgrade.Gate
 	backups   lastbackup.Store
+	uplink    *uplink.Link
 	pairer    *pairer.Service
 
 	member     membership
@@ -508,9 +510,7 @@ func (n *Node) stop() error {
 	n.opts.Status("stopping")
 	n.cancel()
 	failed := n.failure()
-	if n.ports.upstream != nil {
-		n.ports.upstream.Close()
-	}
+	n.uplink.Close()
 	n.store.EndWaits() // the log writer may be waiting for disk space, and Close waits for the log writer
 	_ = n.ports.http.Close()
 	_ = n.ports.accept.Close()
@@ -590,6 +590,9 @@ func (n *Node) handOver(h *partition.Host) {
 // closeOpened closes what a failed New has opened.
 func (n *Node) closeOpened() {
 	n.cancel()
+	if n.uplink != nil {
+		n.uplink.Close()
+	}
 	n.closeMQTT()
 	n.closeLocal()
 	n.closeKafka()

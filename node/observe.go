@@ -11,7 +11,12 @@ import (
 // The methods in this file let tests and the simulator inspect a node.
 
 // Broker returns what serves the native protocol.
-func (n *Node) Broker() wire.Broker { return nativeBroker{n.serve.Native(), n} }
+func (n *Node) Broker() wire.Broker {
+	return nativeBroker{
+		Native: n.serve.Native(), n: n,
+		UpstreamAdmin: n.uplink,
+	}
+}
 
 // Store returns the storage of the node.
 func (n *Node) Store() *storage.Store { return n.store }

@@ -1,8 +1,10 @@
 package node
 
 import (
+	"context"
 	"edged/internal/keys"
 	"edged/internal/pairing"
+	"edged/internal/uplink"
 	"edged/node/board"
 	"errors"
 	"fmt"
@@ -25,7 +27,6 @@ import (
 	wiremqtt "edged/transport/mqtt"
 	"edged/transport/peer"
 	"edged/transport/wire"
-	"edged/upstream"
 	"edged/web"
 )
 
@@ -44,8 +45,6 @@ type ports struct {
 	mqttServer  *mqtt.Server
 	mqttQueues  atomic.Pointer[mqttQueues]
 	mqttUsers   atomic.Pointer[wiremqtt.Users]
-	upstream    *upstream.Forwarder // nil without another cluster
-	aside       setAsideState
 	router      *anywhere.Cluster // reaches every partition, on any node
 	lastValues  *keys.Last
 	forwarder   *serve.Elsewhere // the same for Kafka clients
@@ -77,15 +76,22 @@ func (n *Node) openPorts() (err error) {
 		Node: brokerDeps{n}, View: n.view, Store: n.store, Clock: n.board.Clock, Wall: n.opts.Wall, Settings: n.cfg,
 		Version: n.opts.Version, FetchBytes: n.memory.fetch, Logger: n.log, Stop: n.ctx.Done(), Progress: n.progress,
 		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep, CallCoordinator: n.callCoordinator,
-		Limited:          func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
-		CheckpointsReset: n.announceReset, CheckpointsRefused: n.checkpointRefusals(),
-		GroupWaits: func(text string) { n.warnEvent(board.EventLimit, text) },
+		Limited:            func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
+		CheckpointsReset:   func(ctx context.Context, reset []record.TopicPartition) { n.uplink.AnnounceReset(ctx, reset) },
+		CheckpointsRefused: uplink.CheckpointRefusals(n.eventLog()),
+		GroupWaits:         func(text string) { n.warnEvent(board.EventLimit, text) },
 	})
 	n.ports.auth = login.New(n.ports.trust.Policy)
 	n.ports.auth.Renew = n.renewKeys
 	n.ports.auth.Record = n.health.audit.Record
+	if err := n.openRouter(); err != nil {
+		return err
+	}
+	if err := n.openUplink(); err != nil {
+		return err
+	}
 	n.ports.wire = wire.NewServer(n.memory.wire(wire.Config{
-		Broker: nativeBroker{n.serve.Native(), n}, Groups: n.serve.NativeGroups(), Desk: n.ports.auth,
+		Broker: n.Broker(), Groups: n.serve.NativeGroups(), Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),
 		MQTT: mqttAdmin{n}, CheckClientWrite: serve.CheckClientWrite, LargestBatch: n.largestBatch, Flush: n.flushMQTT,
 		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS },
@@ -106,9 +112,6 @@ func (n *Node) openPorts() (err error) {
 		return n.ports.wire.Handle
 	}})
 	n.openLocal()
-	if err := n.openRouter(); err != nil {
-		return err
-	}
 	if err := n.openKafka(); err != nil {
 		return err
 	}
@@ -116,9 +119,6 @@ func (n *Node) openPorts() (err error) {
 		return err
 	}
 	if err := n.openMQTT(); err != nil {
-		return err
-	}
-	if err := n.openUpstream(); err != nil {
 		return err
 	}
 	n.openMetrics()

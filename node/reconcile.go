@@ -39,18 +39,17 @@ type reconcileSignals struct {
 
 // reconciler makes the replicas and connections of this node match the metadata. The reconcile goroutine owns it.
 type reconciler struct {
-	n                  *Node
-	assigned           map[record.GroupID]assignedVersion // last assignment that the Core got
-	removing           map[metadata.Tombstone]bool        // being removed
-	known              map[record.NodeID]string           // names of the nodes at the last round
-	retries            assignRetries
-	removalCheckedAt   time.Time // when checkRemoved last asked
-	removalChecks      int       // how often it has
-	unanswered         bool      // gossip hears a node that is not connected, so checkRemoved asks again soon
-	aloneReported      bool
-	noUpstreamReported bool
-	refusal            string             // of this node's registration, as logged last
-	blocked            []progress.Blocked // in the current round
+	n                *Node
+	assigned         map[record.GroupID]assignedVersion // last assignment that the Core got
+	removing         map[metadata.Tombstone]bool        // being removed
+	known            map[record.NodeID]string           // names of the nodes at the last round
+	retries          assignRetries
+	removalCheckedAt time.Time // when checkRemoved last asked
+	removalChecks    int       // how often it has
+	unanswered       bool      // gossip hears a node that is not connected, so checkRemoved asks again soon
+	aloneReported    bool
+	refusal          string             // of this node's registration, as logged last
+	blocked          []progress.Blocked // in the current round
 }
 
 // assignRetries holds the groups whose assignment the Core refused, because the copy of the metadata may be older than
@@ -143,7 +142,7 @@ func (r *reconciler) reconcile() (more bool) {
 	r.assignReplicas(p, asOf)
 	more = n.recovery.RecoverReplicas(n.ctx, p, r.report) || more
 	n.marker.Wake() // a new replica may lack its fellow voter from the start
-	r.forwardLed(p)
+	n.uplink.Round(p)
 	n.placement.ReportPair()
 	more = r.followBridges(p) || more
 	n.followPolicy(p.Policy())

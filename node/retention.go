@@ -25,7 +25,7 @@ func (d retentionDeps) WakeJanitor()   { d.n.janitor.wake() }
 func (d retentionDeps) Go(f func())    { d.n.wg.Go(f) }
 
 func (d retentionDeps) ArrivedUpstream(t *metadata.Topic, number int) record.Offset {
-	return d.n.arrivedUpstream(t, number)
+	return d.n.uplink.Arrived(t, number)
 }
 
 func (d retentionDeps) SentByBridges(t *metadata.Topic, number int) record.Offset {

@@ -125,8 +125,6 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 	var answer any
 	var err error
 	switch op {
-	case opReload:
-		err = h.n.handleReload(body)
 	case opBridge:
 		answer, err = h.n.handleBridge(ctx, body)
 	case opMeasure:

@@ -252,7 +252,7 @@ func TestUpstream_compactedWhileTheLinkIsAway(t *testing.T) {
 		t.Fatal("device-3 has no state")
 	}
 	arrived := func() record.Offset {
-		return near[0].arrivedUpstream(near[0].view.Picture().Topic("states"), 0)
+		return near[0].uplink.Arrived(near[0].view.Picture().Topic("states"), 0)
 	}
 	await(t, "it is kept that they have arrived", func() bool { return arrived() == 200 })
 	mu.Lock()

@@ -6,7 +6,6 @@ package metrics
 
 import (
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"edged/internal/audit"
@@ -61,8 +60,8 @@ type Sources struct {
 	Kafka     *kafka.Server
 	MQTT      *mqtt.Server
 	Upstream  *upstream.Forwarder
-	SetAside  *atomic.Int64 // records that can never be forwarded
-	BackupAge func() int64  // in seconds
+	SetAside  func() int64 // records that can never be forwarded
+	BackupAge func() int64 // in seconds
 }
 
 // Metrics holds all metrics of a node. It is safe for concurrent use.
@@ -96,7 +95,7 @@ func New(src Sources) *Metrics {
 	m.registerBridges()
 	m.Registry.MustRegister(topicCollector{src.Node})
 	m.counter("edged_upstream_set_aside_records_total", "Records that can never be forwarded, and were stored in topic __set_aside.",
-		func() float64 { return float64(m.src.SetAside.Load()) })
+		func() float64 { return float64(m.src.SetAside()) })
 	return m
 }
 

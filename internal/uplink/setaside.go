@@ -1,4 +1,4 @@
-package node
+package uplink
 
 import (
 	"context"
@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// setAsideTopic holds the records that can never be forwarded. They come from many topics, so only a rule with its
+	// SetAsideTopic holds the records that can never be forwarded. They come from many topics, so only a rule with its
 	// exact name allows reading it (rights.IsOwnTopic).
-	setAsideTopic = "__set_aside"
+	SetAsideTopic = "__set_aside"
 	// setAsideBytes is the retention.bytes that the topic is created with.
-	setAsideBytes = 64 * mib
+	setAsideBytes = 64 << 20
 	// setAsideBatch is the size of its batches, unless one record is larger.
 	setAsideBatch   = 512 << 10
 	setAsideTimeout = time.Minute
@@ -41,40 +41,45 @@ type setAsideState struct {
 	events int       // in the period
 }
 
-// setAside stores records that can never be forwarded, and returns when a majority has them. source says where they come
+// SetAside stores records that can never be forwarded, and returns when a majority has them. source says where they come
 // from, such as "readings/0", and each record has its offset there. A caller that fails afterwards may store them twice.
-// Without records, setAside only checks that it could store some.
-func (n *Node) setAside(ctx context.Context, source, cause string, records []record.Record) error {
-	if !n.view.Picture().Enabled(record.LargeLimits) { // older releases let * read the topic
+// Without records, SetAside only checks that it could store some.
+func (l *Link) SetAside(ctx context.Context, source, cause string, records []record.Record) error {
+	if !l.View.Picture().Enabled(record.LargeLimits) { // older releases let * read the topic
 		return errSetAsideTooEarly
 	}
-	if len(records) == 0 || source == setAsideTopic+"/0" { // its own records are there already
+	if len(records) == 0 || source == SetAsideTopic+"/0" { // its own records are there already
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, setAsideTimeout)
 	defer cancel()
-	if err := n.storeAside(ctx, source, cause, records); err != nil {
-		return fmt.Errorf("offset %d of %s cannot be set aside in topic %s: %w", records[0].Offset, source, setAsideTopic, err)
+	if err := l.storeAside(ctx, source, cause, records); err != nil {
+		return fmt.Errorf("offset %d of %s cannot be set aside in topic %s: %w", records[0].Offset, source, SetAsideTopic, err)
 	}
-	n.ports.aside.records.Add(int64(len(records)))
-	if text := n.ports.aside.event(time.Now(), source, cause, records); text != "" {
-		n.warnEvent(board.EventUpstream, text)
+	l.aside.records.Add(int64(len(records)))
+	if text := l.aside.event(time.Now(), source, cause, records); text != "" {
+		l.Events.Warn(board.EventUpstream, text)
 	}
 	return nil
 }
 
-func (n *Node) storeAside(ctx context.Context, source, cause string, records []record.Record) error {
-	topic := n.view.Picture().Topic(setAsideTopic)
+// SetAsideCount returns how many records this node has set aside since its start.
+func (l *Link) SetAsideCount() int64 { return l.aside.records.Load() }
+
+func (l *Link) storeAside(ctx context.Context, source, cause string, records []record.Record) error {
+	topic := l.View.Picture().Topic(SetAsideTopic)
 	limit := record.MaxBatchBytes
 	if topic != nil {
 		limit = int(topic.Configs.MaxMessageBytes)
-	} else if _, err := n.Broker().CreateTopic(ctx, wire.CreateTopicRequest{Name: setAsideTopic, Partitions: 1, Configs: map[string]string{
-		metadata.RetentionMs: "-1", metadata.RetentionBytes: strconv.Itoa(setAsideBytes), metadata.MaxMessageBytes: strconv.Itoa(limit),
-	}}); err != nil && !errors.Is(err, record.ErrTopicExists) {
+	} else if _, err := l.Serve.Native().CreateTopic(ctx, wire.CreateTopicRequest{
+		Name: SetAsideTopic, Partitions: 1, Configs: map[string]string{
+			metadata.RetentionMs: "-1", metadata.RetentionBytes: strconv.Itoa(setAsideBytes), metadata.MaxMessageBytes: strconv.Itoa(limit),
+		},
+	}); err != nil && !errors.Is(err, record.ErrTopicExists) {
 		return err
 	}
 	for _, batch := range setAsideBatches(source, cause, records, limit) {
-		if _, err := n.ports.router.Write(ctx, record.TopicPartition{Topic: setAsideTopic}, batch, setAsideTimeout); err != nil {
+		if _, err := l.Router.Write(ctx, record.TopicPartition{Topic: SetAsideTopic}, batch, setAsideTimeout); err != nil {
 			return err
 		}
 	}
@@ -125,7 +130,7 @@ func (s *setAsideState) event(now time.Time, source, cause string, records []rec
 		what = fmt.Sprintf("%s at offsets %d to %d of %s are",
 			units.Count(int64(len(records)), "record"), records[0].Offset, records[len(records)-1].Offset, source)
 	}
-	text := fmt.Sprintf("%s set aside in topic %s: %s", what, setAsideTopic, cause)
+	text := fmt.Sprintf("%s set aside in topic %s: %s", what, SetAsideTopic, cause)
 	if s.events++; s.events == setAsideEvents {
 		text += "; for up to an hour, further ones get no event: see edged_upstream_set_aside_records_total"
 	}

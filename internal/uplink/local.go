@@ -1,0 +1,65 @@
+package uplink
+
+import (
+	"context"
+	"time"
+
+	"edged/anywhere"
+	"edged/node/cluster"
+	"edged/node/serve"
+	"edged/record"
+	"edged/transport/wire"
+	"edged/upstream"
+)
+
+// checkpointTimeout bounds a checkpoint of upstream, so that its worker can report a coordinator that does not answer.
+const checkpointTimeout = 20 * time.Second
+
+// LocalLog implements upstream.Site: the partitions of this cluster, as the forwarder uses them.
+type LocalLog struct {
+	View   *cluster.View
+	Serve  *serve.Server
+	Router *anywhere.Cluster
+}
+
+// Await waits until the record at an offset is committed.
+func (s LocalLog) Await(ctx context.Context, tp record.TopicPartition, at record.Offset) error {
+	_, part, err := s.View.Locate(tp.Topic, tp.Partition)
+	if err != nil || part == nil {
+		return err
+	}
+	return serve.AwaitCommitted(ctx, part, at)
+}
+
+// Read fetches from a partition that this node leads.
+func (s LocalLog) Read(ctx context.Context, tp record.TopicPartition, from record.Offset, maxBytes int32) (upstream.Log, error) {
+	r := s.Serve.Native().Fetch(ctx, wire.FetchRequest{Topic: tp.Topic, Partition: tp.Partition, Epoch: record.NoEpoch,
+		Offset: from, MaxBytes: maxBytes})
+	log := upstream.Log{Batches: r.Batches, Start: r.LogStart, End: r.HighWatermark}
+	if t := s.View.Picture().Topic(tp.Topic); t != nil {
+		log.TopicID = t.ID
+	}
+	return log, r.Err
+}
+
+// Write appends a batch, whichever node leads the partition.
+func (s LocalLog) Write(ctx context.Context, tp record.TopicPartition, batch record.Batch, timeout time.Duration) (record.Offset, error) {
+	return s.Router.Write(ctx, tp, batch, timeout)
+}
+
+// NewProducer returns an unused producer id.
+func (s LocalLog) NewProducer(ctx context.Context) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	id, _, err := s.Serve.Native().ProducerID(ctx)
+	return id, err
+}
+
+// Swap is a compare-and-swap of a partition's checkpoint.
+func (s LocalLog) Swap(ctx context.Context, tp record.TopicPartition, was, now upstream.Kept) (upstream.Kept, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	stored, err := s.Serve.SwapForwarded(ctx,
+		serve.ForwardedSwap{Topic: tp.Topic, Partition: tp.Partition, Was: serve.Forwarded(was), Now: serve.Forwarded(now)})
+	return upstream.Kept(stored), err
+}
