@@ -36,4 +36,6 @@ func (n *Node) describePorts() (out []wire.Port) {
 }
 
 // warnings returns what an operator should change, although the node works.
-func (n *Node) warnings() []string { return append(n.ports.trust.Warnings(), n.readableSecrets()...) }
+func (n *Node) warnings() []string {
+	return append(n.ports.trust.Warnings(), n.readableSecrets(n.bridges.Specs())...)
+}

@@ -17,7 +17,7 @@ func TestBridge_repeatsNothingWhenItsHolderStopsOrIsRemoved(t *testing.T) {
 			other := b.near[(slices.Index(b.near, holder)+1)%3]
 			publishNumbers(t, other, "plant/temp", false, 0, 20)
 			awaitNumbers(t, b.far, "plant/temp", 20)
-			await(t, "all acknowledgements", func() bool { s, _ := holder.bridges.stats("cloud"); return s.Sent >= 20 })
+			await(t, "all acknowledgements", func() bool { s, _ := holder.bridges.Stats("cloud"); return s.Sent >= 20 })
 			if end == "stops" {
 				holder.stop()
 			} else {

@@ -238,7 +238,7 @@ func TestBridge_goesOnWhenItsHolderDies(t *testing.T) {
 	publishNumbers(t, other, "plant/temp", false, 50, 100)
 	awaitNumbers(t, b.far, "plant/temp", 100)
 	awaitNumbers(t, other, "commands/valve", 100)
-	await(t, "the end of the run on the node that is cut off", func() bool { _, runs := holder.bridges.stats("cloud"); return !runs })
+	await(t, "the end of the run on the node that is cut off", func() bool { _, runs := holder.bridges.Stats("cloud"); return !runs })
 }
 
 // The leader of the log has no bridge in its settings, and the only node that has is away for a time.
@@ -290,7 +290,7 @@ func TestBridge_thatIsRemovedHoldsNothingBack(t *testing.T) {
 	n := b.near[0]
 	b.cut(true)
 	publishNumbers(t, n, "plant/temp", false, 0, 5)
-	if topic := n.view.Picture().Topic("mqtt"); n.sentByBridges(topic, 0) != 0 {
+	if topic := n.view.Picture().Topic("mqtt"); n.bridges.Sent(topic, 0) != 0 {
 		t.Error("unsent messages may be deleted")
 	}
 	alterTopic(t, n, "mqtt", map[string]string{metadata.RetentionMs: "1"})

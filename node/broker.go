@@ -18,6 +18,7 @@ import (
 type nativeBroker struct {
 	serve.Native
 	wire.UpstreamAdmin
+	wire.BridgeAdmin
 	n *Node
 }
 
@@ -25,6 +26,7 @@ type nativeBroker struct {
 var _ interface {
 	wire.Broker
 	wire.UpstreamAdmin
+	wire.BridgeAdmin
 } = nativeBroker{}
 
 // Revoke makes the whole cluster refuse certificates or the present gossip key; see wire.Broker.

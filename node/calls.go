@@ -43,6 +43,7 @@ func (n *Node) callTable() rpc.Table {
 		n.losses.Calls(),
 		queueCalls(n.ports.mqttQueues.Load),
 		n.uplink.Calls(),
+		n.bridges.Calls(),
 	)
 }
 

@@ -71,7 +71,7 @@ func (n *Node) describeSelf() wire.NodeDescription {
 	d := wire.NodeDescription{
 		Instance: id.Instance.String(), State: n.stateName(), Zone: n.cfg.Zone, BootCounter: id.BootCounter,
 		UptimeMs: time.Since(n.started).Milliseconds(), DataBytes: n.store.Metrics().DiskBytes, DiskFree: -1,
-		Problems: append(n.health.problems.all(), n.bridgeProblems(n.view.Picture())...),
+		Problems: append(n.health.problems.all(), n.bridges.Problems(n.view.Picture())...),
 		MQTT:     n.mqttAccess(), Ports: n.describePorts(), Warnings: n.warnings(),
 	}
 	info := n.info()

@@ -19,7 +19,7 @@
 //	upgrades            features.go (what every node knows), outdated.go (what this one does not)
 //	every few seconds   janitor.go, retention.go
 //	other nodes         rpc.go, advertise.go (this node's address), network.go (probes), pauses.go (Wi-Fi)
-//	other protocols     web.go (HTTP), mqtt.go, links.go, bridge*.go (MQTT bridges)
+//	other protocols     web.go (HTTP), mqtt.go, links.go (upstream, MQTT bridges, pairing)
 //	operators           describe.go, events.go, health.go, http.go, metrics.go, watchdog.go, systemd_status.go
 //
 // Goroutines start through Node.wg, and stop waits for them. One runs join until the node is in a cluster. There is one

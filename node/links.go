@@ -1,9 +1,13 @@
 package node
 
 import (
+	"context"
 	"edged/gossip"
+	"edged/internal/bridges"
 	"edged/internal/pairer"
+	"edged/internal/queue"
 	"edged/internal/uplink"
+	"edged/mqtt"
 	"edged/record"
 )
 
@@ -29,4 +33,18 @@ func (n *Node) openUplink() (err error) {
 		Peers: peerHandler{n}, Progress: n.progress, Events: n.eventLog(), Log: n.log,
 	})
 	return err
+}
+
+// openBridges makes the part that runs MQTT bridges. The uplink must exist.
+func (n *Node) openBridges() {
+	n.bridges = bridges.New(bridges.Config{
+		View: n.view, Serve: n.serve, Router: n.ports.router, Uplink: n.uplink, Settings: n.cfg, Dial: n.opts.Dial,
+		Peers: peerHandler{n}, Progress: n.progress, Events: n.eventLog(), Log: n.log, Wall: n.opts.Wall,
+		MQTT: func() *mqtt.Server { return n.ports.mqttServer }, Topic: n.localTopic, Mapped: retentionDeps{n}.Mapped,
+		Propose: n.propose, RequireFeature: n.requireFeature, Member: n.notMember, Ready: n.notReady, Failure: n.failure,
+		Reconcile: n.wake, WakeRetention: n.janitor.wake,
+		Queued: func(ctx context.Context, r queue.Range) (int64, error) {
+			return n.ports.mqttQueues.Load().copies(ctx, r)
+		},
+	})
 }

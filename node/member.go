@@ -168,3 +168,9 @@ func (o outbox) Send(to record.NodeID, class partition.Class, payload [][]byte) 
 	}
 	return o.t.Send(to, 0, c, payload) // every frame names the run of the node that it is for
 }
+
+// onPeer is called by the Core when it takes a node for dead, and when that node is alive again. It does not block.
+func (n *Node) onPeer(id record.NodeID, alive bool) {
+	n.ports.forwarder.NodeLives(id, alive)
+	n.bridges.NodeLives(id, alive)
+}

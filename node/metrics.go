@@ -29,3 +29,5 @@ func (d metricsDeps) Damage() metrics.Damage { return metrics.Damage(d.n.heal.St
 func (d metricsDeps) ArrivedUpstream(t *metadata.Topic, number int) record.Offset {
 	return d.n.uplink.Arrived(t, number)
 }
+
+func (d metricsDeps) Bridges() []metrics.Bridge { return d.n.bridges.Figures(d.n.ctx) }

@@ -50,7 +50,7 @@ func (q *mqttQueues) source(t *metadata.Topic, number int) (src queue.Source, re
 	if t.Internal() || queue.IsOwn(t.Name) || q.n.view.Picture().Topic(mqtt.StateTopic) == nil {
 		return src, false
 	}
-	return src, len(q.n.bridgesReading(t.Name)) > 0 || q.keeper.Reads(src)
+	return src, len(q.n.bridges.Reading(t.Name)) > 0 || q.keeper.Reads(src)
 }
 
 func (d retentionDeps) Queued(t *metadata.Topic, number int, start, want record.Offset) (record.Offset, bool) {
@@ -102,12 +102,12 @@ func (q *mqttQueues) report(req queue.Request) queueReport {
 	if free, total, err := q.n.store.FreeSpace(); err == nil && !q.n.cfg.IsWitness() && !q.n.board.Disk.Full() {
 		r.Disk, r.Free = total, free
 	}
-	for _, b := range q.n.bridges.list() {
-		name := b.spec.Name
-		for _, rule := range b.spec.Out {
+	for _, b := range q.n.bridges.Specs() {
+		name := b.Name
+		for _, rule := range b.Out {
 			r.Filters[name] = append(r.Filters[name], queue.Filter{Filter: rule.LocalFilter()})
 		}
-		stats, _ := q.n.bridges.stats(name)
+		stats, _ := q.n.bridges.Stats(name)
 		r.Positions[name] = stats.Positions[req.Source.TopicPartition]
 	}
 	return r
@@ -136,7 +136,7 @@ func (q *mqttQueues) survey(ctx context.Context, req queue.Request) (queue.Surve
 			s.Disk, s.Free = min(s.Disk, r.Disk), min(s.Free, r.Free)
 		}
 	}
-	for name := range n.bridgesReading(req.Source.Topic) {
+	for name := range n.bridges.Reading(req.Source.Topic) {
 		r, err := q.bridgeReader(ctx, name, req.Source, reports)
 		if err != nil {
 			return s, fmt.Errorf("the checkpoint of bridge %s: %w", name, err)
@@ -148,7 +148,7 @@ func (q *mqttQueues) survey(ctx context.Context, req queue.Request) (queue.Surve
 
 // bridgeReader returns what a bridge waits for.
 func (q *mqttQueues) bridgeReader(ctx context.Context, name string, src queue.Source, reports []queueReport) (queue.Reader, error) {
-	stored, err := q.n.bridgeCheckpoint(ctx, name, src.TopicPartition)
+	stored, err := q.n.bridges.Checkpoint(ctx, name, src.TopicPartition)
 	if err == nil && stored.Offset < 0 { // it will begin in the log, and would pass over a queue
 		err = fmt.Errorf("%w: the bridge has not read %s yet; resume it if it is paused", record.ErrNotReady, src.Topic)
 	}

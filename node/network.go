@@ -130,3 +130,11 @@ func probeTCP(ctx context.Context, addr string) error {
 	}
 	return c.Close()
 }
+
+// probeUpstreams tries the Kafka upstream and the bridges at the same time.
+func (n *Node) probeUpstreams(ctx context.Context) []wire.Reach {
+	bridged := make(chan []wire.Reach, 1)
+	go func() { bridged <- n.bridges.Probe(ctx) }()
+	kafka := n.uplink.Probe(ctx)
+	return append(kafka, <-bridged...)
+}

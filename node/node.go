@@ -19,6 +19,7 @@ import (
 
 	"edged/gossip"
 	"edged/internal/audit"
+	"edged/internal/bridges"
 	"edged/internal/env"
 	"edged/internal/heal"
 	"edged/internal/lastbackup"
@@ -132,6 +133,7 @@ type Node struct {
 	losses    *unread.Counter
 	upgrade   *upgrade.Gate
 	backups   lastbackup.Store
+	bridges   *bridges.Manager
 	uplink    *uplink.Link
 	pairer    *pairer.Service
 
@@ -140,7 +142,6 @@ type Node struct {
 	signals    reconcileSignals
 	janitor    janitor
 	oldest     oldestCache
-	bridges    bridges
 	forwarded  late.Awaited // proposals that wait for the leader
 	health     health
 	shutdown   shutdownState
@@ -220,7 +221,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	n.useBridges(specs)
+	n.bridges.Use(specs)
 	if err := n.openGossip(); err != nil {
 		return nil, err
 	}
@@ -463,6 +464,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { n.heal.Run(n.ctx) })
 	n.wg.Go(func() { n.upgrade.Run(n.ctx) })
 	n.wg.Go(n.runLastValues)
+	n.wg.Go(func() { n.bridges.Run(n.ctx) })
 	n.wg.Go(func() { n.pairer.Run(n.ctx) })
 	n.wg.Go(func() { n.recovery.Run(n.ctx) })
 	n.wg.Go(func() { n.resync.Run(n.ctx) })
@@ -495,7 +497,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) stop() error {
 	n.opts.Status("handing leadership over")
 	n.placement.AwaitPartner(n.ctx)
-	n.closeBridges() // while this node still takes their last checkpoints
+	n.bridges.Close() // while this node still takes their last checkpoints
 	n.shutdown.stopping.Store(true)
 	n.closeMQTT() // while the cluster can still store sessions and wills
 	if n.failure() != nil {

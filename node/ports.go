@@ -90,6 +90,7 @@ func (n *Node) openPorts() (err error) {
 	if err := n.openUplink(); err != nil {
 		return err
 	}
+	n.openBridges()
 	n.ports.wire = wire.NewServer(n.memory.wire(wire.Config{
 		Broker: n.Broker(), Groups: n.serve.NativeGroups(), Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"edged/internal/bridge"
 )
 
 // otherPerms are the permissions of accounts that are neither the owner of a file nor in its group. The group keeps
@@ -76,7 +78,7 @@ func (n *Node) storeFS() vfs.FS {
 	if err := makePrivate(n.cfg.DataDir); err != nil {
 		n.log.Warn("the data directory cannot be closed to other accounts of this machine", "err", err)
 	}
-	for _, text := range n.readableSecrets() {
+	for _, text := range n.readableSecrets(nil) { // the bridges are not read yet
 		n.log.Warn(text)
 	}
 	return privateFS{vfs.Default}
@@ -84,11 +86,11 @@ func (n *Node) storeFS() vfs.FS {
 
 // readableSecrets returns a warning for each file with secrets that every account can read. The settings refuse the other
 // files of that kind.
-func (n *Node) readableSecrets() (out []string) {
+func (n *Node) readableSecrets(specs []bridge.Spec) (out []string) {
 	cfg := n.live.Load()
 	files := []struct{ what, path string }{{"mqtt-users", cfg.MQTTUsers}, {"upstream-key", cfg.UpstreamKey}}
-	for _, b := range n.bridges.list() {
-		files = append(files, struct{ what, path string }{"key of bridge " + b.spec.Name, b.spec.Key})
+	for _, b := range specs {
+		files = append(files, struct{ what, path string }{"key of bridge " + b.Name, b.Key})
 	}
 	if st, err := os.Stat(n.stateDir()); err == nil && st.Mode()&otherPerms != 0 {
 		files = append(files, struct{ what, path string }{"data-dir", filepath.Join(n.stateDir(), privateNames[0])})

@@ -144,7 +144,7 @@ func (r *reconciler) reconcile() (more bool) {
 	n.marker.Wake() // a new replica may lack its fellow voter from the start
 	n.uplink.Round(p)
 	n.placement.ReportPair()
-	more = r.followBridges(p) || more
+	more = n.bridges.Round(n.ctx, p, r.report) || more
 	n.followPolicy(p.Policy())
 	n.ports.mqttServer.TopicsChanged()
 	n.ports.router.TopicsChanged()

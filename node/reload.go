@@ -60,7 +60,7 @@ func (n *Node) Reload(cfg Config, err error) error {
 	n.ports.trust.UseListenerKeys(listenerKeys)
 	n.ports.mqttUsers.Store(&users)
 	n.ports.mqttServer.Recheck()
-	n.useBridges(specs)
+	n.bridges.Use(specs)
 	n.board.Clock.TrustAlways(cfg.ClockAlwaysTrusted())
 	n.board.Wear.SetTBW(cfg.CardBytes())
 	n.board.Events.Add(board.EventConfig, "the settings were read again")

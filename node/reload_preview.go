@@ -48,12 +48,12 @@ func (n *Node) bridgeWarnings(next Config) (warnings []string) {
 	ctx, cancel := context.WithTimeout(n.ctx, callTimeout)
 	defer cancel()
 	specs, _ := next.MQTTBridges() // Load has checked them
-	for _, b := range n.bridges.list() {
-		name := b.spec.Name
+	for _, b := range n.bridges.Specs() {
+		name := b.Name
 		if slices.ContainsFunc(specs, func(s bridge.Spec) bool { return s.Name == name }) {
 			continue
 		}
-		behind, backlog := n.bridgeState(ctx, name).Behind, "its backlog"
+		behind, backlog := n.bridges.State(ctx, name).Behind, "its backlog"
 		if behind > 0 {
 			backlog += " of up to " + units.Count(behind, "message")
 		}

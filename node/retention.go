@@ -29,10 +29,10 @@ func (d retentionDeps) ArrivedUpstream(t *metadata.Topic, number int) record.Off
 }
 
 func (d retentionDeps) SentByBridges(t *metadata.Topic, number int) record.Offset {
-	return d.n.sentByBridges(t, number)
+	return d.n.bridges.Sent(t, number)
 }
 
-func (d retentionDeps) KeepsForBridges(t *metadata.Topic) bool { return d.n.keepsForBridges(t) }
+func (d retentionDeps) KeepsForBridges(t *metadata.Topic) bool { return d.n.bridges.Keeps(t) }
 
 func (d retentionDeps) RetentionPercent() int64 { return int64(d.n.live.Load().RetentionPercent) }
 

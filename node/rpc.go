@@ -125,8 +125,6 @@ func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload [
 	var answer any
 	var err error
 	switch op {
-	case opBridge:
-		answer, err = h.n.handleBridge(ctx, body)
 	case opMeasure:
 		answer, err = h.n.handleMeasure(ctx, body)
 	default:

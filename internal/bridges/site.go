@@ -1,4 +1,4 @@
-package node
+package bridges
 
 import (
 	"context"
@@ -13,25 +13,25 @@ import (
 	"edged/transport/wire"
 )
 
-// bridgeGroup begins the name of the group that holds the checkpoints of a bridge; see consumergroup.HoldsCheckpoints.
-const bridgeGroup = "edged-upstream."
+// groupPrefix begins the name of the group that holds the checkpoints of a bridge; see consumergroup.HoldsCheckpoints.
+const groupPrefix = "edged-upstream."
 
 // checkpointTimeout bounds a request to the cluster, so that a bridge can report a node that does not answer.
 const checkpointTimeout = 20 * time.Second
 
-// bridgeSite implements bridge.Site: this cluster, as one bridge uses it.
-type bridgeSite struct {
+// site implements bridge.Site: this cluster, as one bridge uses it.
+type site struct {
 	mqtt.BridgeEnd
-	n      *Node
+	m      *Manager
 	topics []string // that it reads
 }
 
-func (s bridgeSite) Sources(ctx context.Context) (all []bridge.Source, _ error) {
+func (s site) Sources(ctx context.Context) (all []bridge.Source, _ error) {
 	if err := s.Open(ctx); err != nil {
 		return nil, err
 	}
 	for _, name := range s.topics {
-		id, partitions, err := s.n.localTopic(name)
+		id, partitions, err := s.m.Topic(name)
 		if err != nil && !errors.Is(err, record.ErrUnknownTopic) {
 			return nil, err
 		}
@@ -42,53 +42,53 @@ func (s bridgeSite) Sources(ctx context.Context) (all []bridge.Source, _ error) 
 	return all, nil
 }
 
-func (s bridgeSite) Bounds(ctx context.Context, src bridge.Source, since int64) (first, end record.Offset, err error) {
+func (s site) Bounds(ctx context.Context, src bridge.Source, since int64) (first, end record.Offset, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	if since <= 0 {
 		since = wire.AtStart
 	}
-	at, err := s.n.ports.router.Offsets(ctx, src.Topic, src.Partition, since)
+	at, err := s.m.Router.Offsets(ctx, src.Topic, src.Partition, since)
 	if at.Offset < 0 {
 		at.Offset = at.HighWatermark
 	}
 	return at.Offset, at.HighWatermark, err
 }
 
-func (s bridgeSite) SetAside(ctx context.Context, r bridge.Refusal) error {
+func (s site) SetAside(ctx context.Context, r bridge.Refusal) error {
 	source := "bridge " + s.Name
 	if r.Source.Topic != "" {
 		source = r.Source.TopicPartition.String()
 	}
-	return s.n.uplink.SetAside(ctx, source, fmt.Sprintf("bridge %s: %s", s.Name, r.Reason), []record.Record{s.Record(r.Message)})
+	return s.m.Uplink.SetAside(ctx, source, fmt.Sprintf("bridge %s: %s", s.Name, r.Reason), []record.Record{s.Record(r.Message)})
 }
 
 // Swap keeps the bridge's own state as the checkpoint of the state log, which no bridge reads.
-func (s bridgeSite) Swap(ctx context.Context, tp record.TopicPartition, was, now bridge.Checkpoint) (bridge.Checkpoint, error) {
+func (s site) Swap(ctx context.Context, tp record.TopicPartition, was, now bridge.Checkpoint) (bridge.Checkpoint, error) {
 	if tp == (record.TopicPartition{}) {
 		if err := s.Open(ctx); err != nil {
 			return was, err
 		}
 		tp.Topic = mqtt.StateTopic
 	}
-	return s.n.swapBridge(ctx, s.Name, tp, was, now)
+	return s.m.swap(ctx, s.Name, tp, was, now)
 }
 
-// swapBridge is a compare-and-swap of a bridge's checkpoint.
-func (n *Node) swapBridge(
+// swap is a compare-and-swap of a bridge's checkpoint.
+func (m *Manager) swap(
 	ctx context.Context, name string, tp record.TopicPartition, was, now bridge.Checkpoint,
 ) (bridge.Checkpoint, error) {
-	if err := n.requireFeature(record.MQTTBridges); err != nil { // an older coordinator would take the Kafka upstream's group
+	if err := m.RequireFeature(record.MQTTBridges); err != nil { // an older coordinator would take the Kafka upstream's group
 		return was, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	stored, err := n.serve.SwapForwarded(ctx, serve.ForwardedSwap{Group: bridgeGroup + name,
+	stored, err := m.Serve.SwapForwarded(ctx, serve.ForwardedSwap{Group: groupPrefix + name,
 		Topic: tp.Topic, Partition: tp.Partition, Was: serve.Forwarded(was), Now: serve.Forwarded(now)})
 	return bridge.Checkpoint(stored), err
 }
 
-// bridgeCheckpoint reads a bridge's checkpoint.
-func (n *Node) bridgeCheckpoint(ctx context.Context, name string, tp record.TopicPartition) (bridge.Checkpoint, error) {
-	return n.swapBridge(ctx, name, tp, bridge.Checkpoint{}, bridge.Checkpoint{})
+// Checkpoint reads a bridge's checkpoint.
+func (m *Manager) Checkpoint(ctx context.Context, name string, tp record.TopicPartition) (bridge.Checkpoint, error) {
+	return m.swap(ctx, name, tp, bridge.Checkpoint{}, bridge.Checkpoint{})
 }
