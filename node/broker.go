@@ -19,6 +19,7 @@ type nativeBroker struct {
 	serve.Native
 	wire.UpstreamAdmin
 	wire.BridgeAdmin
+	wire.TopicSizer
 	n *Node
 }
 
@@ -27,6 +28,7 @@ var _ interface {
 	wire.Broker
 	wire.UpstreamAdmin
 	wire.BridgeAdmin
+	wire.TopicSizer
 } = nativeBroker{}
 
 // Revoke makes the whole cluster refuse certificates or the present gossip key; see wire.Broker.

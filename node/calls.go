@@ -44,6 +44,7 @@ func (n *Node) callTable() rpc.Table {
 		queueCalls(n.ports.mqttQueues.Load),
 		n.uplink.Calls(),
 		n.bridges.Calls(),
+		n.sizes.Calls(),
 	)
 }
 

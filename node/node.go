@@ -32,6 +32,7 @@ import (
 	"edged/internal/resync"
 	"edged/internal/retention"
 	"edged/internal/rpc"
+	"edged/internal/sizes"
 	"edged/internal/split"
 	"edged/internal/stale"
 	"edged/internal/unread"
@@ -133,6 +134,7 @@ type Node struct {
 	losses    *unread.Counter
 	upgrade   *upgrade.Gate
 	backups   lastbackup.Store
+	sizes     *sizes.Meter
 	bridges   *bridges.Manager
 	uplink    *uplink.Link
 	pairer    *pairer.Service
@@ -141,7 +143,6 @@ type Node struct {
 	advertised advertisedAddr
 	signals    reconcileSignals
 	janitor    janitor
-	oldest     oldestCache
 	forwarded  late.Awaited // proposals that wait for the leader
 	health     health
 	shutdown   shutdownState

@@ -4,6 +4,7 @@ import (
 	"context"
 	"edged/internal/keys"
 	"edged/internal/pairing"
+	"edged/internal/sizes"
 	"edged/internal/uplink"
 	"edged/node/board"
 	"errors"
@@ -91,6 +92,7 @@ func (n *Node) openPorts() (err error) {
 		return err
 	}
 	n.openBridges()
+	n.sizes = sizes.New(sizes.Config{View: n.view, Store: n.store, Serve: n.serve, Peers: peerHandler{n}, Member: n.notMember})
 	n.ports.wire = wire.NewServer(n.memory.wire(wire.Config{
 		Broker: n.Broker(), Groups: n.serve.NativeGroups(), Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),

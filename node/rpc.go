@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -17,8 +16,6 @@ import (
 	"edged/record"
 	"edged/transport/peer"
 	"edged/transport/wire"
-
-	"github.com/vmihailenco/msgpack/v5"
 )
 
 // callTimeout bounds most calls to another node.
@@ -41,27 +38,6 @@ type proposeAnswer struct {
 	Index int64 // log index that the answering node has applied
 	First int64 // of a producer id block
 	Count int32
-}
-
-func encodeCall(op byte, body any) ([]byte, error) {
-	b, err := msgpack.Marshal(body)
-	if err != nil {
-		return nil, err
-	}
-	return append([]byte{op}, b...), nil
-}
-
-// decodeBody decodes what another node sent. It skips over the whole body first, because the library allocates as many
-// elements as a list claims to have.
-func decodeBody(b []byte, into any) error {
-	err := msgpack.NewDecoder(bytes.NewReader(b)).Skip()
-	if err == nil {
-		err = msgpack.Unmarshal(b, into)
-	}
-	if err != nil {
-		return fmt.Errorf("a call between nodes: %v: %w", err, record.ErrInvalidRequest)
-	}
-	return nil
 }
 
 // peerHandler handles what the connections to other nodes report.
@@ -118,22 +94,7 @@ func (h peerHandler) PeerRefused(node record.NodeID, addr string, err error) {
 
 // PeerCall answers a call of another node.
 func (h peerHandler) PeerCall(ctx context.Context, from peer.Identity, payload []byte) ([]byte, error) {
-	if len(payload) == 0 {
-		return nil, record.ErrInvalidRequest
-	}
-	op, body := payload[0], payload[1:]
-	var answer any
-	var err error
-	switch op {
-	case opMeasure:
-		answer, err = h.n.handleMeasure(ctx, body)
-	default:
-		return h.n.calls.Answer(ctx, from, payload)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return msgpack.Marshal(answer)
+	return h.n.calls.Answer(ctx, from, payload)
 }
 
 // handleForm answers a message of a node that forms a cluster. These messages have an encoding of their own.
@@ -176,19 +137,6 @@ func (n *Node) handleJoin(ctx context.Context, from peer.Identity, info metadata
 
 func (n *Node) askInfo(ctx context.Context, addr string) (peer.Identity, infoAnswer, error) {
 	return callInfo.SendAddr(ctx, n.peers, addr, nil)
-}
-
-// call sends a call to a connected node and decodes the answer.
-func (n *Node) call(ctx context.Context, to record.NodeID, op byte, body, into any) error {
-	call, err := encodeCall(op, body)
-	if err != nil {
-		return err
-	}
-	b, err := n.peers.Call(ctx, to, call)
-	if err != nil {
-		return err
-	}
-	return decodeBody(b, into)
 }
 
 func nativeAddr(m gossip.Member) string {

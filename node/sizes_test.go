@@ -96,11 +96,11 @@ func TestSizes_countOnceInAClusterAndAreUnknownWithoutALeadersAnswer(t *testing.
 
 	// A leader stays connected and does not answer, as with a stalled disk.
 	leader, _ := nodes[0].view.Leader(nodes[0].view.Picture().Topic("t").Partitions[0].Group)
-	turn := nodeByID(nodes, leader).oldest.turn
-	turn <- struct{}{}
+	lock := nodeByID(nodes, leader).sizes.DiskLock
+	lock <- struct{}{}
 	awaitSize(t, admin, "unknown figures", func(s wire.TopicSize) bool { return s.Bytes == -1 && s.Oldest == -1 })
 	await(t, "an unknown lag", func() bool { return scrapedSum(t, nodes, "edged_consumer_group_unknown_lags") == 1 })
-	<-turn
+	<-lock
 
 	noErrors(t, admin.DeleteTopic(within(t), "t"))
 	awaitLags(t, nodes)

@@ -1,4 +1,6 @@
-package node
+// Package sizes measures the size and the oldest record of topics, and the lag of consumer groups. The leader of a
+// partition measures it when someone asks. Nothing runs in between.
+package sizes
 
 import (
 	"context"
@@ -8,16 +10,18 @@ import (
 	"time"
 
 	"edged/internal/metrics"
+	"edged/internal/rpc"
 	"edged/metadata"
+	"edged/node/cluster"
+	"edged/node/serve"
 	"edged/partition"
 	"edged/record"
+	"edged/storage"
 	"edged/transport/wire"
 )
 
-// The leader of a partition measures it when someone asks. Nothing runs in between.
-
-// opMeasure: []measureAsk -> []measured. Older software refuses it, so its figures are unknown.
-const opMeasure byte = 44
+// callMeasure asks the leader of partitions. Older software refuses it, so its figures are unknown.
+const callMeasure = rpc.Call[[]measureAsk, []measured](rpc.Measure)
 
 const (
 	// measureTimeout is how long a node waits for the leaders, and for its own disk.
@@ -42,12 +46,34 @@ type measured struct{ Bytes, Oldest, Records int64 }
 
 var unmeasured = measured{-1, -1, -1}
 
-// oldestCache holds the timestamp of the first record of replicas here: at most one entry for each.
-type oldestCache struct {
-	once    sync.Once
-	turn    chan struct{} // capacity 1: a lock on entries that is held while the disk is read
-	entries map[record.GroupID]oldestEntry
+// Config is what a Meter needs of its node.
+type Config struct {
+	View  *cluster.View
+	Store *storage.Store
+	Serve *serve.Server
+	Peers rpc.Peers
+	// Member returns why the node cannot serve metadata, nil if it can.
+	Member func() error
 }
+
+// Meter measures topics and lags for one node.
+//
+// Goroutine: one while the disk is read; see measureHere.
+type Meter struct {
+	Config
+	// DiskLock has capacity 1. It is held while the disk is read, and guards oldest. A test holds it to stall the Meter.
+	DiskLock chan struct{}
+	// oldest holds the timestamp of the first record of replicas here: at most one entry for each.
+	oldest map[record.GroupID]oldestEntry
+}
+
+// New returns the Meter of an open store.
+func New(cfg Config) *Meter {
+	return &Meter{Config: cfg, DiskLock: make(chan struct{}, 1), oldest: map[record.GroupID]oldestEntry{}}
+}
+
+// Calls returns what the Meter answers to other nodes.
+func (m *Meter) Calls() []rpc.Handler { return []rpc.Handler{callMeasure.Handle(m.handleMeasure)} }
 
 // oldestEntry is valid until retention or compaction changes the start of the log.
 type oldestEntry struct {
@@ -57,21 +83,21 @@ type oldestEntry struct {
 }
 
 // TopicSizes implements wire.TopicSizer.
-func (b nativeBroker) TopicSizes(ctx context.Context, names []string) ([]wire.TopicSize, error) {
-	if err := b.n.notMember(); err != nil {
+func (m *Meter) TopicSizes(ctx context.Context, names []string) ([]wire.TopicSize, error) {
+	if err := m.Member(); err != nil {
 		return nil, err
 	}
 	var topics []*metadata.Topic
 	var asks []measureAsk
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		if t := b.n.view.Picture().Topic(name); t != nil {
+		if t := m.View.Picture().Topic(name); t != nil {
 			topics = append(topics, t)
 			for _, p := range t.Partitions {
 				asks = append(asks, measureAsk{Group: p.Group})
 			}
 		}
 	}
-	figures := b.n.measure(ctx, asks)
+	figures := m.measure(ctx, asks)
 	sizes := make([]wire.TopicSize, len(topics))
 	for i, t := range topics {
 		sizes[i].ID = t.ID.String()
@@ -100,12 +126,12 @@ func addKnown(a, b int64) int64 {
 }
 
 // measure asks all leaders at the same time, and returns within measureTimeout. The figures have the order of asks.
-func (n *Node) measure(ctx context.Context, asks []measureAsk) []measured {
+func (m *Meter) measure(ctx context.Context, asks []measureAsk) []measured {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	up, byLeader := n.view.Up(), map[record.NodeID][]int{}
+	up, byLeader := m.View.Up(), map[record.NodeID][]int{}
 	for i, ask := range asks {
-		if leader, _ := n.view.Leader(ask.Group); up[leader] {
+		if leader, _ := m.View.Leader(ask.Group); up[leader] {
 			byLeader[leader] = append(byLeader[leader], i)
 		}
 	}
@@ -118,7 +144,7 @@ func (n *Node) measure(ctx context.Context, asks []measureAsk) []measured {
 				for i, at := range indexes {
 					call[i] = asks[at]
 				}
-				figures, err := n.measureAt(ctx, leader, call)
+				figures, err := m.measureAt(ctx, leader, call)
 				if err != nil || len(figures) != len(call) {
 					return
 				}
@@ -132,46 +158,39 @@ func (n *Node) measure(ctx context.Context, asks []measureAsk) []measured {
 	return out
 }
 
-func (n *Node) measureAt(ctx context.Context, leader record.NodeID, asks []measureAsk) (figures []measured, err error) {
-	if leader == n.view.Self() {
-		return n.measureHere(ctx, asks)
+func (m *Meter) measureAt(ctx context.Context, leader record.NodeID, asks []measureAsk) ([]measured, error) {
+	if leader == m.View.Self() {
+		return m.measureHere(ctx, asks)
 	}
-	err = n.call(ctx, leader, opMeasure, asks, &figures)
-	return figures, err
+	return callMeasure.Send(ctx, m.Peers, leader, asks)
 }
 
-// handleMeasure answers opMeasure.
-func (n *Node) handleMeasure(ctx context.Context, body []byte) ([]measured, error) {
-	var asks []measureAsk
-	if err := decodeBody(body, &asks); err != nil {
-		return nil, err
-	}
+// handleMeasure answers callMeasure.
+func (m *Meter) handleMeasure(ctx context.Context, asks []measureAsk) ([]measured, error) {
 	if len(asks) > maxMeasured {
 		return nil, record.ErrInvalidRequest
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	return n.measureHere(ctx, asks)
+	return m.measureHere(ctx, asks)
 }
 
 // measureHere measures partitions that this node leads. One goroutine at a time reads the disk, so a stalled disk holds
 // only that one and no caller. It ends with its read; closing the store waits for that.
-func (n *Node) measureHere(ctx context.Context, asks []measureAsk) ([]measured, error) {
-	c := &n.oldest
-	c.once.Do(func() { c.turn, c.entries = make(chan struct{}, 1), map[record.GroupID]oldestEntry{} })
+func (m *Meter) measureHere(ctx context.Context, asks []measureAsk) ([]measured, error) {
 	readUntil := time.Now().Add(measureReadTime)
 	select {
-	case c.turn <- struct{}{}:
+	case m.DiskLock <- struct{}{}:
 	case <-ctx.Done():
 		return nil, record.ErrTimeout
 	}
 	done := make(chan []measured, 1)
 	go func() {
-		defer func() { <-c.turn }()
-		maps.DeleteFunc(c.entries, func(g record.GroupID, _ oldestEntry) bool { return n.serving(g) == nil })
+		defer func() { <-m.DiskLock }()
+		maps.DeleteFunc(m.oldest, func(g record.GroupID, _ oldestEntry) bool { return m.serving(g) == nil })
 		out := make([]measured, len(asks))
 		for i, ask := range asks {
-			out[i] = n.measureOne(ask, readUntil)
+			out[i] = m.measureOne(ask, readUntil)
 		}
 		done <- out
 	}()
@@ -184,8 +203,8 @@ func (n *Node) measureHere(ctx context.Context, asks []measureAsk) ([]measured, 
 }
 
 // serving returns a partition if this node leads it and knows its high watermark, else nil.
-func (n *Node) serving(g record.GroupID) *partition.Partition {
-	if h := n.view.Host(); h != nil {
+func (m *Meter) serving(g record.GroupID) *partition.Partition {
+	if h := m.View.Host(); h != nil {
 		if part := h.Lookup(g); part != nil {
 			if v := part.View(); v.Role == partition.RoleLeader && v.Serving {
 				return part
@@ -195,27 +214,27 @@ func (n *Node) serving(g record.GroupID) *partition.Partition {
 	return nil
 }
 
-func (n *Node) measureOne(ask measureAsk, readUntil time.Time) measured {
-	out, part := unmeasured, n.serving(ask.Group)
+func (m *Meter) measureOne(ask measureAsk, readUntil time.Time) measured {
+	out, part := unmeasured, m.serving(ask.Group)
 	switch {
 	case part == nil:
 	case ask.Lag:
-		out.Records = n.unread(part, ask.From)
+		out.Records = m.unread(part, ask.From)
 	default:
-		out.Bytes, out.Oldest = n.store.Size(part.Group), n.oldestRecord(part, readUntil)
+		out.Bytes, out.Oldest = m.Store.Size(part.Group), m.oldestRecord(part, readUntil)
 	}
 	return out
 }
 
 // unread counts offsets as client.Admin.Distance does: without the gap of a restore or a recovery.
-func (n *Node) unread(part *partition.Partition, from record.Offset) int64 {
+func (m *Meter) unread(part *partition.Partition, from record.Offset) int64 {
 	from = max(from, part.LogStart())
 	end := part.HighWatermark()
 	all := int64(max(end-from, 0))
 	if all <= record.LeastGap {
 		return all
 	}
-	records, err := n.store.Records(part.Group, from, end)
+	records, err := m.Store.Records(part.Group, from, end)
 	if err != nil {
 		return -1
 	}
@@ -223,10 +242,10 @@ func (n *Node) unread(part *partition.Partition, from record.Offset) int64 {
 }
 
 // oldestRecord returns the timestamp of the first record: 0 if there is none, -1 if it is unknown.
-func (n *Node) oldestRecord(part *partition.Partition, readUntil time.Time) int64 {
-	base, _, _, _ := n.store.Bounds(part.Group)
+func (m *Meter) oldestRecord(part *partition.Partition, readUntil time.Time) int64 {
+	base, _, _, _ := m.Store.Bounds(part.Group)
 	entry := oldestEntry{start: part.LogStart(), base: base.Index}
-	if old, ok := n.oldest.entries[part.Group]; ok && old.start == entry.start && old.base == entry.base {
+	if old, ok := m.oldest[part.Group]; ok && old.start == entry.start && old.base == entry.base {
 		return old.ms
 	}
 	from := entry.start
@@ -237,13 +256,13 @@ func (n *Node) oldestRecord(part *partition.Partition, readUntil time.Time) int6
 		if time.Now().After(readUntil) {
 			break
 		}
-		data, next, err := n.store.ReadFrom(part.Group, from, part.Readable(), 1, nil)
+		data, next, err := m.Store.ReadFrom(part.Group, from, part.Readable(), 1, nil)
 		if err != nil {
 			break
 		}
 		if ms, found := firstTimestamp(data, from); found {
 			entry.ms = ms
-			n.oldest.entries[part.Group] = entry
+			m.oldest[part.Group] = entry
 			return ms
 		}
 		from = max(from, next)
@@ -271,28 +290,28 @@ func firstTimestamp(batches []byte, from record.Offset) (ms int64, found bool) {
 	return 0, false
 }
 
-// TopicBytes implements metrics.Node.
-func (d metricsDeps) TopicBytes() map[string]int64 {
+// TopicBytes returns the size of the partitions that this node leads, by topic.
+func (m *Meter) TopicBytes() map[string]int64 {
 	bytes := map[string]int64{}
-	for _, held := range d.n.view.Picture().ReplicasOn(d.n.view.Self()) {
-		if g := held.Partition.Group; d.n.serving(g) != nil {
-			bytes[held.Topic.Name] += d.n.store.Size(g)
+	for _, held := range m.View.Picture().ReplicasOn(m.View.Self()) {
+		if g := held.Partition.Group; m.serving(g) != nil {
+			bytes[held.Topic.Name] += m.Store.Size(g)
 		}
 	}
 	return bytes
 }
 
-// Lags implements metrics.Node.
-func (d metricsDeps) Lags(limit int) (lags []metrics.Lag, omitted int) {
-	ctx, cancel := context.WithTimeout(d.n.ctx, 2*measureTimeout)
+// Lags returns at most limit lags of the groups that this node coordinates, and how many more there are.
+func (m *Meter) Lags(ctx context.Context, limit int) (lags []metrics.Lag, omitted int) {
+	ctx, cancel := context.WithTimeout(ctx, 2*measureTimeout)
 	defer cancel()
-	committed := d.n.serve.CommittedOffsets(ctx)
+	committed := m.Serve.CommittedOffsets(ctx)
 	var asks []measureAsk
 	var lagOf []int // for each ask, its index in lags
 	for _, group := range slices.Sorted(maps.Keys(committed)) {
 		topic := ""
 		for _, o := range committed[group] { // sorted by topic
-			t := d.n.view.Picture().Topic(o.Topic)
+			t := m.View.Picture().Topic(o.Topic)
 			if t == nil || t.Partitions[0].Group != o.First || int(o.Partition) >= len(t.Partitions) || o.Offset < 0 {
 				continue
 			}
@@ -308,9 +327,9 @@ func (d metricsDeps) Lags(limit int) (lags []metrics.Lag, omitted int) {
 			}
 		}
 	}
-	for i, m := range d.n.measure(ctx, asks) {
+	for i, figures := range m.measure(ctx, asks) {
 		lag := &lags[lagOf[i]]
-		lag.Records = addKnown(lag.Records, m.Records)
+		lag.Records = addKnown(lag.Records, figures.Records)
 	}
 	return lags, omitted
 }
