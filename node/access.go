@@ -5,9 +5,19 @@ import (
 	"net/netip"
 
 	"edged/internal/listener"
+	"edged/internal/users"
 	"edged/node/config"
+	"edged/rights"
 	"edged/transport/wire"
 )
+
+// openUsers makes the part that changes users, rules and quotas. Trust must exist.
+func (n *Node) openUsers() {
+	n.users = users.New(users.Config{
+		View: n.view, Trust: n.ports.trust, Events: n.eventLog(),
+		Member: n.notMember, Propose: n.propose, RequireFeature: n.requireFeature, EnableFeature: n.enableOnUse,
+	})
+}
 
 // describePorts returns each port that reaches records, and what it demands of a client.
 func (n *Node) describePorts() (out []wire.Port) {
@@ -38,4 +48,23 @@ func (n *Node) describePorts() (out []wire.Port) {
 // warnings returns what an operator should change, although the node works.
 func (n *Node) warnings() []string {
 	return append(n.ports.trust.Warnings(), n.readableSecrets(n.bridges.Specs())...)
+}
+
+// followPolicy does what a change of the users and rules asks for beside the answers to new requests.
+func (n *Node) followPolicy(p *rights.Policy) {
+	n.ports.trust.EndReplaced()
+	was := n.ports.policy.Swap(p)
+	if was == p || was == nil && !p.Closed() && !p.HasAnonymousRules() {
+		return
+	}
+	n.ports.wire.Recheck()
+	n.ports.kafkaServer.Recheck()
+	n.ports.web.Recheck()
+	if n.ports.mqttServer != nil {
+		n.ports.mqttServer.Recheck()
+	}
+	if p.Closed() && !was.Closed() { // connections from before are not authenticated
+		n.peers.Renew(func(nc net.Conn) bool { return !n.ports.trust.IsProven(nc) })
+		n.ports.forwarder.Renew() // new connections authenticate this node
+	}
 }

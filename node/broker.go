@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"edged/internal/users"
 	"edged/metadata"
 	"edged/node/serve"
 	"edged/node/trust"
@@ -20,6 +21,7 @@ type nativeBroker struct {
 	wire.UpstreamAdmin
 	wire.BridgeAdmin
 	wire.TopicSizer
+	*users.Registry
 	n *Node
 }
 
@@ -56,11 +58,11 @@ func (s brokerDeps) Propose(ctx context.Context, cmd metadata.Command) (metadata
 }
 
 func (s brokerDeps) PutUser(ctx context.Context, user rights.User) error {
-	return s.n.putUser(ctx, user)
+	return s.n.users.Add(ctx, user)
 }
 
 func (s brokerDeps) Change(ctx context.Context, cmd metadata.Command) error {
-	return s.n.change(ctx, cmd)
+	return s.n.users.Change(ctx, cmd)
 }
 
 func (s brokerDeps) Transfer(ctx context.Context, leader record.NodeID, call serve.Transfer) (serve.Transferred, error) {

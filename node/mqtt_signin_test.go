@@ -194,7 +194,7 @@ func TestMQTTSignIn_neverWithAnEmptyPassword(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := startListeners(t, func(c *Config) { c.MQTTUsers = file }, "")
-	if err := n.change(within(t), &metadata.PutUser{User: rights.User{Name: "imported", Keys: []rights.Key{key}}}); err != nil {
+	if err := n.users.Change(within(t), &metadata.PutUser{User: rights.User{Name: "imported", Keys: []rights.Key{key}}}); err != nil {
 		t.Fatal(err)
 	}
 	if n.mqttLogins().Check("empty", nil) {

@@ -38,6 +38,7 @@ import (
 	"edged/internal/unread"
 	"edged/internal/upgrade"
 	"edged/internal/uplink"
+	"edged/internal/users"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/cluster"
@@ -134,6 +135,7 @@ type Node struct {
 	losses    *unread.Counter
 	upgrade   *upgrade.Gate
 	backups   lastbackup.Store
+	users     *users.Registry
 	sizes     *sizes.Meter
 	bridges   *bridges.Manager
 	uplink    *uplink.Link

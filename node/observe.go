@@ -14,7 +14,7 @@ import (
 func (n *Node) Broker() wire.Broker {
 	return nativeBroker{
 		Native: n.serve.Native(), n: n,
-		UpstreamAdmin: n.uplink, BridgeAdmin: n.bridges, TopicSizer: n.sizes,
+		UpstreamAdmin: n.uplink, BridgeAdmin: n.bridges, TopicSizer: n.sizes, Registry: n.users,
 	}
 }
 

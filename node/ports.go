@@ -82,8 +82,9 @@ func (n *Node) openPorts() (err error) {
 		CheckpointsRefused: uplink.CheckpointRefusals(n.eventLog()),
 		GroupWaits:         func(text string) { n.warnEvent(board.EventLimit, text) },
 	})
+	n.openUsers()
 	n.ports.auth = login.New(n.ports.trust.Policy)
-	n.ports.auth.Renew = n.renewKeys
+	n.ports.auth.Renew = n.users.RenewKeys
 	n.ports.auth.Record = n.health.audit.Record
 	if err := n.openRouter(); err != nil {
 		return err

@@ -205,7 +205,7 @@ func TestRepair_keepsAClusterClosedThatLostItsUsers(t *testing.T) {
 	t.Parallel()
 	nodes := startClusterWith(t, 1, smallTables)
 	dir := dirOf(nodes[0])
-	noErrors(t, nodes[0].putUser(within(t), rights.User{Name: "ann"}))
+	noErrors(t, nodes[0].users.Add(within(t), rights.User{Name: "ann"}))
 	nodes[0].stop()
 	removeFiles(t, filepath.Join(dir, "store/wal/*.log"))
 	plan, err := repairDir(t, dir)
@@ -217,7 +217,7 @@ func TestRepair_keepsAClusterClosedThatLostItsUsers(t *testing.T) {
 	if !n.ports.trust.Closed() || !slices.Contains(n.diskProblems(), repair.LockedText) {
 		t.Errorf("closed: %v; problems: %q", n.ports.trust.Closed(), n.diskProblems())
 	}
-	noErrors(t, n.putUser(within(t), rights.User{Name: "bob", Admin: true}))
+	noErrors(t, n.users.Add(within(t), rights.User{Name: "bob", Admin: true}))
 	if slices.Contains(n.diskProblems(), repair.LockedText) {
 		t.Error("the problem outlasts a new user")
 	}

@@ -139,7 +139,8 @@ func TestRules_thatCannotWorkAreRefusedButCanBeRemoved(t *testing.T) {
 		}
 	}
 	old := rights.Rule{User: "plc", Operation: rights.Write, Kind: rights.Message, Name: "$kafka/cmd/plc"}
-	n.must(n.changePolicy(within(t), &metadata.ChangeRules{Add: []rights.Rule{old}}))
+	n.must(errorOf(n.propose(within(t), &metadata.ChangeRules{Add: []rights.Rule{old}})))
+	n.must(n.view.Await(within(t), func(p *metadata.Picture) bool { return len(p.Policy().Rules) > 0 }))
 	all, err := n.Broker().Users(within(t))
 	n.must(err)
 	n.must(n.Broker().ChangeRules(within(t), wire.ChangeRulesRequest{Remove: all.Rules}))

@@ -190,7 +190,7 @@ func TestStateTopic_ignoresStoredLimitsAndLetsThemBeUnset(t *testing.T) {
 	makeStates(t, n, nil) // it enables compaction
 	topic := n.view.Picture().Topic(mqtt.StateTopic)
 	limits := map[string]string{"retention.bytes": "1000", "retention.ms": "1", "cleanup.policy": "compact,delete"}
-	if err := n.change(within(t), &metadata.AlterTopic{Name: topic.Name, ID: topic.ID, Set: limits}); err != nil {
+	if err := n.users.Change(within(t), &metadata.AlterTopic{Name: topic.Name, ID: topic.ID, Set: limits}); err != nil {
 		t.Fatal(err)
 	}
 	write := func() {

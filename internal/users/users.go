@@ -1,27 +1,53 @@
-package node
+// Package users lists and changes the users, rules and quotas of a cluster, for every protocol. The protocol has checked
+// the caller's rights before.
+package users
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 
+	"edged/internal/events"
 	"edged/login"
 	"edged/metadata"
 	"edged/node/board"
+	"edged/node/cluster"
+	"edged/node/trust"
 	"edged/record"
 	"edged/rights"
 	"edged/transport/wire"
 )
 
+// Config is what a Registry needs of its node.
+type Config struct {
+	View   *cluster.View
+	Trust  *trust.Trust
+	Events events.Log
+
+	// Member returns why the node cannot serve metadata, nil if it can.
+	Member func() error
+	// Propose changes the metadata.
+	Propose func(context.Context, metadata.Command) (metadata.ProducerIDBlock, error)
+	// RequireFeature returns an error unless a feature is enabled.
+	RequireFeature func(record.Feature) error
+	// EnableFeature enables a feature that waits for its first use.
+	EnableFeature func(context.Context, record.Feature) error
+}
+
+// Registry serves the requests about users. All its state is in the metadata.
+type Registry struct{ cfg Config }
+
+// New returns the Registry of a node.
+func New(cfg Config) *Registry { return &Registry{cfg} }
+
 // Users lists the users and rules; see wire.Broker.
-func (b nativeBroker) Users(context.Context) (out wire.Users, err error) {
-	if err := b.n.notMember(); err != nil {
+func (reg *Registry) Users(context.Context) (out wire.Users, err error) {
+	if err := reg.cfg.Member(); err != nil {
 		return out, err
 	}
-	p := b.n.view.Picture().Policy()
+	p := reg.cfg.View.Picture().Policy()
 	out.Users, out.Rules = slices.Grow(out.Users, len(p.Users)), slices.Grow(out.Rules, len(p.Rules))
 	for _, u := range p.Users {
 		user := wire.User{Name: u.Name, Admin: u.Admin}
@@ -31,7 +57,7 @@ func (b nativeBroker) Users(context.Context) (out wire.Users, err error) {
 		out.Users = append(out.Users, user)
 	}
 	if !p.Closed() {
-		proofs := b.n.ports.trust.Proofs()
+		proofs := reg.cfg.Trust.Proofs()
 		out.LacksSecret = !proofs.TLS && len(proofs.Secrets) == 0
 	}
 	for _, r := range p.Rules {
@@ -49,7 +75,7 @@ func (b nativeBroker) Users(context.Context) (out wire.Users, err error) {
 }
 
 // PutUser makes or changes a user; see wire.Broker.
-func (b nativeBroker) PutUser(ctx context.Context, req wire.PutUserRequest) error {
+func (reg *Registry) PutUser(ctx context.Context, req wire.PutUserRequest) error {
 	keys := make([]rights.Key, len(req.Keys))
 	for i, k := range req.Keys {
 		keys[i] = rights.Key{Mechanism: rights.Mechanism(k.Mechanism), Iterations: k.Iterations, Salt: k.Salt,
@@ -58,18 +84,18 @@ func (b nativeBroker) PutUser(ctx context.Context, req wire.PutUserRequest) erro
 			return fmt.Errorf("%w: %v", record.ErrInvalidRequest, err)
 		}
 		if login.IsPlainHash(keys[i]) {
-			if err := b.n.requireFeature(record.LargeLimits); err != nil {
+			if err := reg.cfg.RequireFeature(record.LargeLimits); err != nil {
 				return fmt.Errorf("a password of mosquitto's older kind ($6$): %w", err)
 			}
 		}
 	}
-	known := b.n.view.Picture().Policy().User(req.Name) != nil
+	known := reg.cfg.View.Picture().Policy().User(req.Name) != nil
 	user := rights.User{Name: req.Name, Admin: req.Admin == wire.AdminYes, Keys: keys}
 	switch {
 	case known && req.New:
 		return fmt.Errorf("user %q: %w", req.Name, record.ErrUserExists)
 	case known:
-		return b.n.change(ctx, &metadata.ChangeUser{User: user, SameAdmin: req.Admin == wire.AdminAsItIs})
+		return reg.Change(ctx, &metadata.ChangeUser{User: user, SameAdmin: req.Admin == wire.AdminAsItIs})
 	case !req.New:
 		return fmt.Errorf("user %q: %w", req.Name, record.ErrUnknownUser)
 	case len(keys) == 0:
@@ -78,31 +104,31 @@ func (b nativeBroker) PutUser(ctx context.Context, req wire.PutUserRequest) erro
 	if err := rights.CheckName(req.Name); err != nil {
 		return fmt.Errorf("%w: %v", record.ErrInvalidRequest, err)
 	}
-	return b.n.putUser(ctx, user)
+	return reg.Add(ctx, user)
 }
 
-// putUser makes a user. The first one is an admin. Before that it makes sure that the nodes can go on among
+// Add makes a user. The first one is an admin. Before that it makes sure that the nodes can go on among
 // themselves.
-func (n *Node) putUser(ctx context.Context, user rights.User) error {
-	first := !n.view.Picture().Policy().Closed()
+func (reg *Registry) Add(ctx context.Context, user rights.User) error {
+	first := !reg.cfg.View.Picture().Policy().Closed()
 	if first {
-		if err := n.enableOnUse(ctx, record.Users); err != nil {
+		if err := reg.cfg.EnableFeature(ctx, record.Users); err != nil {
 			return err
 		}
-		closed, err := n.ports.trust.MayClose(ctx)
+		closed, err := reg.cfg.Trust.MayClose(ctx)
 		if closed { // the first one was made through another node just now
-			first, err = false, n.view.Await(ctx, func(p *metadata.Picture) bool { return p.Policy().Closed() })
+			first, err = false, reg.cfg.View.Await(ctx, func(p *metadata.Picture) bool { return p.Policy().Closed() })
 		}
 		if err != nil {
 			return err
 		}
 		user.Admin = user.Admin || first
 	}
-	if err := n.change(ctx, &metadata.PutUser{User: user}); err != nil {
+	if err := reg.Change(ctx, &metadata.PutUser{User: user}); err != nil {
 		return err
 	}
 	if first {
-		n.warnEvent(board.EventConfig, "the first user was made: all clients now have to sign in")
+		reg.cfg.Events.Warn(board.EventConfig, "the first user was made: all clients now have to sign in")
 	}
 	return nil
 }
@@ -111,25 +137,25 @@ func (n *Node) putUser(ctx context.Context, user rights.User) error {
 const rulesPerCommand = 2_000
 
 // changeRules checks and proposes a change of the rules. A large one takes several commands.
-func (n *Node) changeRules(ctx context.Context, c *metadata.ChangeRules) error {
+func (reg *Registry) changeRules(ctx context.Context, c *metadata.ChangeRules) error {
 	for _, r := range c.Add { // rules that an older release took can still be removed
-		if err := n.view.Picture().Policy().CheckRule(r); err != nil {
+		if err := reg.cfg.View.Picture().Policy().CheckRule(r); err != nil {
 			return fmt.Errorf("%w: %v", record.ErrInvalidRequest, err)
 		}
 	}
 	if i := slices.IndexFunc(c.Add, func(r rights.Rule) bool { return strings.Contains(r.User, ":") }); i >= 0 {
 		// An older node cannot remove such a rule, and would discard the wills that one for rights.AnonymousUser allows.
-		if err := n.requireFeature(record.LargeLimits); err != nil {
+		if err := reg.cfg.RequireFeature(record.LargeLimits); err != nil {
 			return fmt.Errorf("rules for %s: %w", c.Add[i].User, err)
 		}
 	}
 	if slices.ContainsFunc(c.Add, func(r rights.Rule) bool { return r.Kind == rights.Transaction }) {
-		if err := n.requireFeature(record.Transactions); err != nil { // before any part of a large change is made
+		if err := reg.cfg.RequireFeature(record.Transactions); err != nil { // before any part of a large change is made
 			return fmt.Errorf("rules on transactional ids: %w", err)
 		}
 	}
 	if len(c.Remove)+len(c.Add) <= rulesPerCommand {
-		return n.changePolicy(ctx, c)
+		return reg.changePolicy(ctx, c)
 	}
 	// Changes that take rights away go first. So no intermediate state grants a right that neither the old nor the new
 	// rules grant.
@@ -146,7 +172,7 @@ func (n *Node) changeRules(ctx context.Context, c *metadata.ChangeRules) error {
 			if len(step.Remove) > 0 {
 				part = &metadata.ChangeRules{Remove: rules}
 			}
-			if err := n.changePolicy(ctx, part); err != nil {
+			if err := reg.changePolicy(ctx, part); err != nil {
 				return err
 			}
 		}
@@ -162,43 +188,43 @@ func hasRule(sorted []rights.Rule, r rights.Rule) bool {
 
 // proposeWithRoom proposes a change of the users, rules or quotas. At the limits of older releases it enables the
 // larger ones.
-func (n *Node) proposeWithRoom(ctx context.Context, cmd metadata.Command) error {
-	large := n.view.Picture().Enabled(record.ManyUsers)
-	_, err := n.propose(ctx, cmd)
+func (reg *Registry) proposeWithRoom(ctx context.Context, cmd metadata.Command) error {
+	large := reg.cfg.View.Picture().Enabled(record.ManyUsers)
+	_, err := reg.cfg.Propose(ctx, cmd)
 	if large || !errors.Is(err, record.ErrLimit) {
 		return err
 	}
-	if waits := n.enableOnUse(ctx, record.ManyUsers); record.Retriable(waits) {
+	if waits := reg.cfg.EnableFeature(ctx, record.ManyUsers); record.Retriable(waits) {
 		return waits
 	} else if waits != nil {
 		return fmt.Errorf("%w; %v", err, waits)
 	}
-	_, err = n.propose(ctx, cmd)
+	_, err = reg.cfg.Propose(ctx, cmd)
 	return err
 }
 
-// change proposes a command, and waits until this node has everything up to it.
-func (n *Node) change(ctx context.Context, cmd metadata.Command) error {
+// Change proposes a command, and waits until this node has everything up to it.
+func (reg *Registry) Change(ctx context.Context, cmd metadata.Command) error {
 	if c, ok := cmd.(*metadata.ChangeRules); ok {
-		return n.changeRules(ctx, c)
+		return reg.changeRules(ctx, c)
 	}
-	return n.changePolicy(ctx, cmd)
+	return reg.changePolicy(ctx, cmd)
 }
 
-// changePolicy is change for what fits into one command.
-func (n *Node) changePolicy(ctx context.Context, cmd metadata.Command) error {
-	if c, ok := cmd.(*metadata.RemoveUser); ok && !(c.KeepLast && len(n.view.Picture().Policy().Users) == 1) {
+// changePolicy is Change for what fits into one command.
+func (reg *Registry) changePolicy(ctx context.Context, cmd metadata.Command) error {
+	if c, ok := cmd.(*metadata.RemoveUser); ok && !(c.KeepLast && len(reg.cfg.View.Picture().Policy().Users) == 1) {
 		// The quota would bind the next user of that name. It goes first, so that a request that fails halfway can be
 		// repeated.
-		if err := n.change(ctx, &metadata.PutQuota{Quota: rights.Quota{User: c.Name}}); err != nil {
+		if err := reg.Change(ctx, &metadata.PutQuota{Quota: rights.Quota{User: c.Name}}); err != nil {
 			return err
 		}
 	}
-	if err := n.proposeWithRoom(ctx, cmd); err != nil {
+	if err := reg.proposeWithRoom(ctx, cmd); err != nil {
 		return err
 	}
 	same := func(a, b rights.Key) bool { return a.Mark() == b.Mark() }
-	return n.view.Await(ctx, func(p *metadata.Picture) bool {
+	return reg.cfg.View.Await(ctx, func(p *metadata.Picture) bool {
 		switch c := cmd.(type) {
 		case *metadata.PutUser:
 			u := p.Policy().User(c.Name)
@@ -219,39 +245,20 @@ func (n *Node) changePolicy(ctx context.Context, cmd metadata.Command) error {
 	})
 }
 
-// followPolicy does what a change of the users and rules asks for beside the answers to new requests.
-func (n *Node) followPolicy(p *rights.Policy) {
-	n.ports.trust.EndReplaced()
-	was := n.ports.policy.Swap(p)
-	if was == p || was == nil && !p.Closed() && !p.HasAnonymousRules() {
-		return
-	}
-	n.ports.wire.Recheck()
-	n.ports.kafkaServer.Recheck()
-	n.ports.web.Recheck()
-	if n.ports.mqttServer != nil {
-		n.ports.mqttServer.Recheck()
-	}
-	if p.Closed() && !was.Closed() { // connections from before are not authenticated
-		n.peers.Renew(func(nc net.Conn) bool { return !n.ports.trust.IsProven(nc) })
-		n.ports.forwarder.Renew() // new connections authenticate this node
-	}
-}
-
 // RemoveUser removes a user with its rules and quota; see wire.Broker.
-func (b nativeBroker) RemoveUser(ctx context.Context, req wire.RemoveUserRequest) error {
-	if b.n.view.Picture().Policy().User(req.Name) == nil {
+func (reg *Registry) RemoveUser(ctx context.Context, req wire.RemoveUserRequest) error {
+	if reg.cfg.View.Picture().Policy().User(req.Name) == nil {
 		return fmt.Errorf("user %q: %w", req.Name, record.ErrUnknownUser)
 	}
-	err := b.n.change(ctx, &metadata.RemoveUser{Name: req.Name})
-	if err == nil && !b.n.view.Picture().Policy().Closed() {
-		b.n.warnEvent(board.EventConfig, "the last user was removed: everybody on the network can read and write")
+	err := reg.Change(ctx, &metadata.RemoveUser{Name: req.Name})
+	if err == nil && !reg.cfg.View.Picture().Policy().Closed() {
+		reg.cfg.Events.Warn(board.EventConfig, "the last user was removed: everybody on the network can read and write")
 	}
 	return err
 }
 
 // ChangeRules changes the rules; see wire.Broker.
-func (b nativeBroker) ChangeRules(ctx context.Context, req wire.ChangeRulesRequest) error {
+func (reg *Registry) ChangeRules(ctx context.Context, req wire.ChangeRulesRequest) error {
 	cmd := &metadata.ChangeRules{}
 	for _, part := range []struct {
 		from []wire.Rule
@@ -265,7 +272,7 @@ func (b nativeBroker) ChangeRules(ctx context.Context, req wire.ChangeRulesReque
 			*part.to = append(*part.to, rule)
 		}
 	}
-	return b.n.change(ctx, cmd)
+	return reg.Change(ctx, cmd)
 }
 
 func ruleOf(r wire.Rule) (rights.Rule, error) {
@@ -278,16 +285,16 @@ func ruleOf(r wire.Rule) (rights.Rule, error) {
 	return rule, nil
 }
 
-// renewKeys replaces the keys of a user with new ones for the same password, unless the password has changed since old
+// RenewKeys replaces the keys of a user with new ones for the same password, unless the password has changed since old
 // was read.
-func (n *Node) renewKeys(ctx context.Context, name string, old rights.Key, keys []rights.Key) error {
-	return n.change(ctx, &metadata.ChangeUser{User: rights.User{Name: name, Keys: keys}, SameAdmin: true, Instead: old.Mark()})
+func (reg *Registry) RenewKeys(ctx context.Context, name string, old rights.Key, keys []rights.Key) error {
+	return reg.Change(ctx, &metadata.ChangeUser{User: rights.User{Name: name, Keys: keys}, SameAdmin: true, Instead: old.Mark()})
 }
 
 // PutQuota makes, changes or removes a quota; see wire.Broker.
-func (b nativeBroker) PutQuota(ctx context.Context, req wire.PutQuotaRequest) error {
+func (reg *Registry) PutQuota(ctx context.Context, req wire.PutQuotaRequest) error {
 	if (req.User == "") == (req.Client == "") || req.Write < 0 || req.Read < 0 {
 		return fmt.Errorf("%w: a quota is for a user or a client id, and has rates", record.ErrInvalidRequest)
 	}
-	return b.n.change(ctx, &metadata.PutQuota{Quota: rights.Quota(req.Quota)})
+	return reg.Change(ctx, &metadata.PutQuota{Quota: rights.Quota(req.Quota)})
 }
