@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -26,14 +27,14 @@ type advertisedAddr struct {
 }
 
 // followAddr keeps the address of this node up to date for others, until the node stops.
-func (n *Node) followAddr() {
+func (n *Node) followAddr(ctx context.Context) {
 	if p := n.advertised.Load(); p.Provisional {
 		n.log.Warn("nobody finds this node yet", "advertise", p.Host, "why", p.Why)
 	}
 	if !n.advertised.Load().MayChange {
 		return
 	}
-	changes, every := networkChanges(n.ctx, &n.wg), addrCheckInterval
+	changes, every := networkChanges(ctx, &n.wg), addrCheckInterval
 	if changes == nil {
 		every = addrPollInterval
 	}
@@ -43,7 +44,7 @@ func (n *Node) followAddr() {
 		case <-time.After(pause):
 		case <-changes:
 			time.Sleep(settlePause)
-		case <-n.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 		err := n.checkAddr()

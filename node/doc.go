@@ -22,7 +22,6 @@
 //	other protocols     web.go (HTTP), mqtt.go, links.go (upstream, MQTT bridges, pairing)
 //	operators           describe.go, events.go, health.go, http.go, metrics.go, watchdog.go, systemd_status.go
 //
-// Goroutines start through Node.wg, and stop waits for them. One runs join until the node is in a cluster. There is one
-// each for reconcile, the janitor, the compactor, the scrub, reports to the metadata, marks, consumer groups and the advertised
-// address, one for each listener, and those of requests.
+// Goroutines start through Node.wg, and stop waits for them. There is one for each entry of Node.parts, one for each
+// listener, and those of requests.
 package node

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"edged/partition"
 	"fmt"
 	"time"
@@ -42,7 +43,7 @@ func notify(c chan struct{}) {
 }
 
 // runJanitor is the goroutine for periodic work: retention, disk space, lag reports, stalls and state files.
-func (n *Node) runJanitor() {
+func (n *Node) runJanitor(ctx context.Context) {
 	ticker := time.NewTicker(janitorEvery)
 	defer ticker.Stop()
 	for {
@@ -60,7 +61,7 @@ func (n *Node) runJanitor() {
 		case <-ticker.C:
 			n.reportProcessPause(time.Since(waits))
 		case <-n.janitor.wakeup:
-		case <-n.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 		n.checkClock()
@@ -173,10 +174,4 @@ func (n *Node) saveStateFiles(stored bool) {
 	saves.Save("the wear of the card", true, n.board.Wear.Save)
 	saves.Save("the losses of readers", true, n.progress.Losses().Save)
 	saves.Save("the events", true, n.board.Events.Save)
-}
-
-// sleep waits for d. An error means that the node stops.
-func (n *Node) sleep(d time.Duration) error {
-	progress.Sleep(n.ctx, d)
-	return n.ctx.Err()
 }

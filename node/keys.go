@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"edged/internal/keys"
+	"edged/internal/progress"
 	"edged/metadata"
 	"edged/transport/wire"
 )
@@ -28,10 +29,10 @@ func (n *Node) newLastValues() *keys.Last {
 
 // runLastValues refreshes the last values of the topics that were asked for. The first time is soon, because a node may never
 // run for an hour.
-func (n *Node) runLastValues() {
-	for pause := keys.RefreshEvery / 12; n.stateDir() != "" && n.sleep(pause) == nil; pause = keys.RefreshEvery {
+func (n *Node) runLastValues(ctx context.Context) {
+	for pause := keys.RefreshEvery / 12; n.stateDir() != "" && progress.Sleep(ctx, pause); pause = keys.RefreshEvery {
 		if n.notReady() == nil {
-			n.ports.lastValues.Refresh(n.ctx, n.opts.Wall())
+			n.ports.lastValues.Refresh(ctx, n.opts.Wall())
 		}
 	}
 }

@@ -448,6 +448,40 @@ func (n *Node) admit(id peer.Identity) error {
 	return id.Features.Check(p.Features())
 }
 
+// part is a loop of the node. It returns when ctx ends, or before if its work is done.
+type part func(ctx context.Context)
+
+// parts lists the loops in the order in which Run starts them. Each has its own goroutine, so none may rely on the
+// progress of an earlier one. They end together, and stop waits for them before it closes the store.
+func (n *Node) parts() []part {
+	// bound adapts a part that got the node's context when it was made.
+	bound := func(run func()) part { return func(context.Context) { run() } }
+	parts := []part{
+		func(ctx context.Context) { n.member.Run(ctx, n.gossip) },
+		n.runReconcile,
+		bound(n.ports.trust.Run),
+		n.runReports,
+		bound(n.serve.Run),
+		n.runJanitor,
+		n.heal.Run,
+		n.upgrade.Run,
+		n.runLastValues,
+		n.bridges.Run,
+		n.pairer.Run,
+		n.recovery.Run,
+		n.resync.Run,
+		n.split.Run,
+		n.marker.Run,
+		n.progress.Losses().Run,
+		bound(n.retention.RunCompactor),
+		n.followAddr,
+	}
+	if n.opts.Reopen {
+		parts = append(parts, n.runReopen)
+	}
+	return parts
+}
+
 // Run serves until ctx ends, then hands over leadership and closes. It returns nil after a graceful stop, and the cause
 // if the node could not go on.
 func (n *Node) Run(ctx context.Context) error {
@@ -458,27 +492,9 @@ func (n *Node) Run(ctx context.Context) error {
 	n.serveKafka()
 	n.serveMQTT()
 	n.wg.Go(func() { n.serveHTTP() })
-	n.wg.Go(func() { n.member.Run(n.ctx, n.gossip) })
-	n.wg.Go(func() { n.runReconcile() })
-	n.wg.Go(func() { n.ports.trust.Run() })
-	n.wg.Go(func() { n.runReports() })
-	n.wg.Go(func() { n.serve.Run() })
-	n.wg.Go(func() { n.runJanitor() })
-	n.wg.Go(func() { n.heal.Run(n.ctx) })
-	n.wg.Go(func() { n.upgrade.Run(n.ctx) })
-	n.wg.Go(n.runLastValues)
-	n.wg.Go(func() { n.bridges.Run(n.ctx) })
-	n.wg.Go(func() { n.pairer.Run(n.ctx) })
-	n.wg.Go(func() { n.recovery.Run(n.ctx) })
-	n.wg.Go(func() { n.resync.Run(n.ctx) })
-	n.wg.Go(func() { n.split.Run(n.ctx) })
-	n.wg.Go(func() { n.marker.Run(n.ctx) })
-	n.wg.Go(func() { n.progress.Losses().Run(n.ctx) })
-	n.wg.Go(n.retention.RunCompactor)
-	if n.opts.Reopen {
-		n.wg.Go(func() { n.runReopen() })
+	for _, run := range n.parts() {
+		n.wg.Go(func() { run(n.ctx) })
 	}
-	n.wg.Go(func() { n.followAddr() })
 	n.board.Events.Add(board.EventStart, fmt.Sprintf("edged %s started, start %d of node %d", n.opts.Version,
 		n.ident.Get().BootCounter, n.ident.Get().Node))
 	if text := board.VolatileText(n.stateDir()); text != "" {

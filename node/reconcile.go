@@ -82,7 +82,7 @@ type assignedVersion struct {
 	maxBatch  int32
 }
 
-func (n *Node) runReconcile() {
+func (n *Node) runReconcile(ctx context.Context) {
 	r := &reconciler{n: n, assigned: map[record.GroupID]assignedVersion{}, removing: map[metadata.Tombstone]bool{}}
 	timer := time.NewTimer(reconcileEvery)
 	defer timer.Stop()
@@ -91,7 +91,7 @@ func (n *Node) runReconcile() {
 		case <-n.signals.changed:
 		case <-n.gossip.Events():
 		case <-timer.C:
-		case <-n.ctx.Done():
+		case <-ctx.Done():
 			n.health.deferred.flush(n, true)
 			return
 		}
@@ -456,25 +456,25 @@ func (n *Node) onConfigured(g record.GroupID, voters, learners []record.ReplicaI
 }
 
 // runReports proposes the collected reports.
-func (n *Node) runReports() {
+func (n *Node) runReports(ctx context.Context) {
 	loop := n.progress.Loop(progress.Metadata, "the report of changed replicas", "")
 	defer loop.Progress()
 	for {
 		select {
 		case <-n.signals.reports.wakeup:
-		case <-n.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 		for _, cmd := range n.signals.reports.take() {
-			ctx, cancel := context.WithTimeout(n.ctx, 10*time.Second)
-			_, err := n.propose(ctx, cmd)
+			call, cancel := context.WithTimeout(ctx, 10*time.Second)
+			_, err := n.propose(call, cmd)
 			cancel()
 			switch {
-			case err == nil || n.ctx.Err() != nil:
+			case err == nil || ctx.Err() != nil:
 				loop.Progress()
 			case errors.Is(err, context.DeadlineExceeded) || mayRetry(err):
 				n.signals.reports.add(cmd) // without the report the partition would stay in its change for ever
-				loop.Retry(n.ctx, err)
+				loop.Retry(ctx, err)
 			default:
 				loop.Progress()
 				n.log.Warn("the metadata did not take a report", "report", cmd, "err", err)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -37,10 +38,10 @@ func (e *ReopenError) Error() string {
 func (e *ReopenError) Unwrap() error { return e.Cause }
 
 // runReopen stops a node whose store has stopped writing as soon as the disk takes writes again.
-func (n *Node) runReopen() {
+func (n *Node) runReopen(ctx context.Context) {
 	select {
 	case <-n.shutdown.frozen:
-	case <-n.ctx.Done():
+	case <-ctx.Done():
 		return
 	}
 	loop := n.progress.Loop(progress.Disk, "the restart of the store", "free space, or check the disk: dmesg")
@@ -48,7 +49,7 @@ func (n *Node) runReopen() {
 	for {
 		select {
 		case <-time.After(reopenEvery):
-		case <-n.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 		err := n.tryDisk()
