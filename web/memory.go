@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"edged/internal/fair"
@@ -28,7 +29,8 @@ const (
 type pool struct {
 	what  string
 	limit int64
-	free  int64 // of each lease, not counted
+	free  int64         // of each lease, not counted
+	made  atomic.Uint64 // counts the leases
 
 	mu        sync.Mutex
 	ledger    fair.Ledger
@@ -45,6 +47,7 @@ func newPool(what string, limit, free int64) *pool {
 // lease is the memory of one request. The pool's lock guards its fields.
 type lease struct {
 	pool   *pool
+	number uint64 // from pool.made
 	holder fair.Holder
 	abort  func() // makes the transfer that is under way fail; it does not block
 
@@ -61,7 +64,7 @@ type waiter struct {
 }
 
 func (p *pool) lease(holder fair.Holder, abort func()) *lease {
-	return &lease{pool: p, holder: holder, abort: abort}
+	return &lease{pool: p, number: p.made.Add(1), holder: holder, abort: abort}
 }
 
 // tryGrow takes an amount more if the holder's share has room now. It leaves the room to requests that wait.
@@ -179,7 +182,8 @@ func (p *pool) grant() {
 	}
 	order := slices.Clone(p.waiters)
 	if time.Since(p.evictedAt) < 2*stallTimeout {
-		slices.Reverse(order)
+		// By request, not by wait: a request waits again at each step of its growth.
+		slices.SortFunc(order, func(a, b *waiter) int { return cmp.Compare(b.lease.number, a.lease.number) })
 	}
 	slices.SortStableFunc(order, func(a, b *waiter) int { return cmp.Compare(p.held(a.lease.holder), p.held(b.lease.holder)) })
 	for _, w := range order {
