@@ -9,11 +9,23 @@ FAULT_PKGS ?= ./partition ./internal/sim ./mqtt
 
 ##@ Test at length
 
-.PHONY: sim
-sim: ## run the simulated cluster with many seeds (SEEDS=100, or for a time: SIM_FOR=3m)
+# The build flag for a runtime in which a seed repeats its run; see internal/sim/README.md.
+sim_runtime = $$(go run ./internal/sim/overlay bin/overlay)
+
+.PHONY: sim-build
+sim-build:
 	mkdir -p bin
-	$(TEST) -c -o bin/sim.test ./internal/sim
-	cd internal/sim && EDGED_SIM_SEEDS=$(SEEDS) EDGED_SIM_FOR=$(SIM_FOR) EDGED_SIM_WORKERS=$$(nproc) ../../bin/sim.test -test.run '^TestSim$$' -test.timeout 0
+	$(TEST) $(sim_runtime) -vet=off -tags "$(TAGS),$(if $(FAULT),edged_faults)" -c -o bin/sim.test ./internal/sim
+
+run_sim = EDGED_SIM_FROM=$(SEED) EDGED_SIM_PROFILE=$(PROFILE) EDGED_SIM_FAULT=$(FAULT) bin/sim.test -test.timeout 0
+
+.PHONY: sim
+sim: sim-build ## run the simulated cluster with many seeds (SEEDS=100, or for a time: SIM_FOR=3m)
+	EDGED_SIM_SEEDS=$(SEEDS) EDGED_SIM_FOR=$(SIM_FOR) EDGED_SIM_WORKERS=$$(nproc) $(run_sim) -test.failfast -test.run '^TestSim(_sameSeedAgain)?$$'
+
+.PHONY: replay
+replay: sim-build ## repeat one run of the simulated cluster and print its story (SEED=37 PROFILE=splits)
+	EDGED_SIM_SEEDS=1 EDGED_SIM_STORY=1 $(run_sim) -test.run '^TestSim$$'
 
 # A story uses one core, so each core gets processes of its own, with 500 seeds each.
 .PHONY: stories
@@ -33,7 +45,7 @@ year: ## run a site's load in virtual time: flat memory, bytes and flushes a day
 
 .PHONY: faults
 faults: ## check that the tests find each planted fault (FAULT_PKGS=./partition for half of them)
-	$(TEST) -count=1 -timeout 60m -tags $(TAGS),edged_faults -run Faults $(FAULT_PKGS)
+	$(TEST) -count=1 -timeout 60m -tags $(TAGS),edged_faults -run Faults $(if $(filter ./internal/sim,$(FAULT_PKGS)),$(sim_runtime)) $(FAULT_PKGS)
 
 # gremlins is installed by version, like the linter. Its timeout is a multiple of its first run, hence -count=1. A finding
 # of vet would count as a kill. Go's coverage leaves out the conditions of a switch, so they show as NOT COVERED.

@@ -46,6 +46,7 @@ type Network struct {
 	conns      map[*conn]struct{}
 	lastPort   int
 	lastConn   int
+	checksum   uint32
 }
 
 // New makes a network without hosts.
@@ -427,6 +428,7 @@ func (c *conn) send(b []byte) {
 		at = c.peer.arrived[k-1].at
 	}
 	at = at.Add(c.n.late[c.host.name].delay(c.n.rand))
+	c.n.sent(b)
 	c.peer.arrived = append(c.peer.arrived, segment{at, b})
 }
 

@@ -98,6 +98,7 @@ func (p *Packets) WriteTo(b []byte, to net.Addr) (int, error) {
 	if p.host.frozen {
 		return len(b), nil
 	}
+	n.sent(b)
 	w := n.direction(p.host.name, name)
 	if w.cut || n.chance(w.Loss) {
 		return len(b), nil

@@ -4,7 +4,6 @@ package sim
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 
@@ -56,40 +55,44 @@ var faults = []planted{
 	{"no-cut", backup.PlantFault, "transactions-restore", 12},
 }
 
-// EDGED_SIM_FAULT plants a fault for all tests, to hunt it with any profile.
 func init() {
-	if name := os.Getenv("EDGED_SIM_FAULT"); name != "" {
-		if !slices.ContainsFunc(faults, func(f planted) bool { return f.plant(name, true) == nil }) {
-			panic("no fault named " + name)
+	plantFault = func(name string, p *profile) error {
+		switch {
+		case p.name == "lagging":
+			p.nodes = []int{3} // where no node needs a snapshot to begin with
+		case name == "late-directory":
+			p.nodes = []int{1} // where no other replica has what is lost
 		}
+		if !slices.ContainsFunc(faults, func(f planted) bool { return f.plant(name, true) == nil }) {
+			return fmt.Errorf("there is no fault %q; see faults_test.go", name)
+		}
+		return nil
 	}
 }
 
 // Every planted fault breaks a law within its number of seeds, from EDGED_SIM_FROM on. early-vote and no-boot-id are found by the Core's own
 // simulation, which sees what leaves a Core before a disk has it: no machine here could.
+// With the deterministic runtime, the seed that finds a fault must fail again in the same way.
 func TestFaults_areFoundWithinTheirSeeds(t *testing.T) {
+	exact, from := deterministic(t), number(t, "EDGED_SIM_FROM", 0)
 	for _, f := range faults {
 		t.Run(f.name, func(t *testing.T) {
-			if err := f.plant(f.name, true); err != nil {
-				t.Fatal(err)
-			}
-			defer func() { _ = f.plant(f.name, false) }()
-			p := profileNamed(t, f.profile)
-			switch {
-			case f.profile == "lagging":
-				p.nodes = []int{3} // where no node needs a snapshot to begin with
-			case f.name == "late-directory":
-				p.nodes = []int{1} // where no other replica has what is lost
-			}
-			from := number(t, "EDGED_SIM_FROM", 0)
 			for i := range f.within {
-				seed := uint64(from + i)
-				var broken *violation
-				t.Run(fmt.Sprint(seed), func(t *testing.T) { broken = runSeed(t, p, seed).broken.Load() })
-				if broken != nil {
-					t.Logf("seed %d, profile %s: %s: %s", seed, f.profile, broken.law, broken.text)
-					return
+				tr := trial{Seed: from + i, Profile: f.profile, Fault: f.name}
+				r := tr.run(exact)
+				switch r.Law {
+				case "":
+					continue
+				case lawEnds:
+					t.Fatalf("%s: %s", tr.command(), r.Text)
 				}
+				t.Logf("%s: %s: %s", tr.command(), r.Law, r.Text)
+				if exact && !r.Collected {
+					if again := tr.run(exact); again.Trace != r.Trace || again.Law != r.Law {
+						t.Errorf("the replay differs: %+v, then %+v", r, again)
+					}
+				}
+				return
 			}
 			t.Errorf("not found within %d seeds of profile %s", f.within, f.profile)
 		})

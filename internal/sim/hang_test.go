@@ -107,7 +107,7 @@ func TestSim_aRunThatHangsIsToldOf(t *testing.T) {
 		t.Run(tt.how, func(t *testing.T) {
 			t.Parallel()
 			cmd := exec.Command(os.Args[0], "-test.run", "^TestSim$", "-test.timeout", "0")
-			cmd.Env = append(os.Environ(), hangEnv+"="+tt.how, hangsAfterEnv+"=500ms", "EDGED_SIM_FROM=7", "EDGED_SIM_SEEDS=2", "EDGED_SIM_WORKERS=2", "EDGED_SIM_FOR=")
+			cmd.Env = append(os.Environ(), hangEnv+"="+tt.how, hangsAfterEnv+"=500ms", "EDGED_SIM_PROFILE=hanging", "EDGED_SIM_FROM=7", "EDGED_SIM_SEEDS=2", "EDGED_SIM_WORKERS=2", "EDGED_SIM_FOR=")
 			out, err := cmd.CombinedOutput()
 			if err == nil {
 				t.Fatalf("it was taken for a good run:\n%s", out)

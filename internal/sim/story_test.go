@@ -3,6 +3,8 @@ package sim
 import (
 	"context"
 	"fmt"
+	"hash"
+	"hash/fnv"
 	"log/slog"
 	"slices"
 	"strings"
@@ -25,6 +27,7 @@ type story struct {
 	mu    sync.Mutex
 	began time.Time
 	next  int
+	sum   hash.Hash64 // of every line and its time
 	lines map[string][]line
 }
 
@@ -37,7 +40,9 @@ type line struct {
 	attrs  []slog.Attr
 }
 
-func newStory() *story { return &story{began: time.Now(), lines: map[string][]line{}} }
+func newStory() *story {
+	return &story{began: time.Now(), sum: fnv.New64a(), lines: map[string][]line{}}
+}
 
 func (s *story) tell(teller, format string, args ...any) {
 	s.add(teller, fmt.Sprintf(format, args...), nil)
@@ -47,6 +52,7 @@ func (s *story) add(teller, text string, attrs []slog.Attr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.next++
+	fmt.Fprintln(s.sum, time.Since(s.began), teller, text, attrs)
 	lines := s.lines[teller]
 	for i := len(lines) - 1; i >= max(0, len(lines)-repeats); i-- {
 		if lines[i].text == text && slices.EqualFunc(lines[i].attrs, attrs, sameAttr) {
