@@ -158,6 +158,14 @@ func errorCode(resp kmsg.Response) int16 {
 		return r.Topics[0].Partitions[0].ErrorCode
 	case *kmsg.EndTxnResponse:
 		return r.ErrorCode
+	case *kmsg.JoinGroupResponse:
+		return r.ErrorCode
+	case *kmsg.SyncGroupResponse:
+		return r.ErrorCode
+	case *kmsg.HeartbeatResponse:
+		return r.ErrorCode
+	case *kmsg.OffsetCommitResponse:
+		return r.Topics[0].Partitions[0].ErrorCode
 	case *kmsg.OffsetFetchResponse:
 		if r.ErrorCode != 0 {
 			return r.ErrorCode

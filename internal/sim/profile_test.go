@@ -74,6 +74,7 @@ var profiles = []profile{
 		before: twoNodes, formed: addWitness, topics: (*world).watchPair, after: loseOne},
 	{name: "images", script: runImages},
 	{name: "returns", script: runReturns},
+	{name: "swarm", script: runSwarm},
 }
 
 // grownTo is the most machines that a run gets.
@@ -138,6 +139,11 @@ func (w *world) run(p profile) {
 		p.script(w)
 		return
 	}
+	w.play(p)
+}
+
+// play forms the cluster, takes the steps of the profile and checks the laws.
+func (w *world) play(p profile) {
 	w.setUp(p)
 	w.startClients()
 	if p.topics != nil && !w.over() {
@@ -262,11 +268,15 @@ func (w *world) startClients() {
 	for i := range 1 + w.rng.IntN(2) {
 		w.clients.Go(newConsumer(w, i).run)
 	}
-	if w.chance(2) {
-		r := w.newRealClient()
-		w.clients.Go(r.produce)
-		w.clients.Go(r.consume)
+	if w.chance(2) && !w.hasUsers() { // else it starts when its user exists
+		w.startRealClient()
 	}
+}
+
+func (w *world) startRealClient() {
+	r := w.newRealClient()
+	w.clients.Go(r.produce)
+	w.clients.Go(r.consume)
 }
 
 func (w *world) produceTo(i int, p *part) {

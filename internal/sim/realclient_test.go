@@ -31,7 +31,11 @@ func (r *realClient) connect() *client.Client {
 	for _, m := range r.w.machines {
 		nodes = append(nodes, fmt.Sprintf("%s:%d", m.addr(), nativePort))
 	}
-	c, err := client.New(client.Config{Nodes: nodes, Name: r.name, Dial: func(ctx context.Context, addr string) (net.Conn, error) { return host.Dial(ctx, addr) }})
+	cfg := client.Config{Nodes: nodes, Name: r.name, Dial: func(ctx context.Context, addr string) (net.Conn, error) { return host.Dial(ctx, addr) }}
+	if r.w.hasUsers() {
+		cfg.User, cfg.Password = adminName, adminPassword
+	}
+	c, err := client.New(cfg)
 	if err != nil {
 		r.w.fail(lawRuns, "the client: %v", err)
 		return nil

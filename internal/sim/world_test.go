@@ -57,6 +57,7 @@ type world struct {
 	small      bool          // limits that make every queue and cache turn over
 	diskPace   time.Duration // of a healthy disk
 	liveWithin time.Duration // of every partition, after the faults
+	secretFile string        // of a cluster with users
 	past       past
 	devices    *devices      // nil where the profile has none
 	txns       *transactions // likewise
@@ -160,6 +161,8 @@ type machine struct {
 	// nodes that form the cluster together; 0 joins one
 	expect int
 	join   []string
+
+	features []record.Feature // that its release adds to this one
 }
 
 func (w *world) addMachine(expect int, join []string) *machine {
@@ -266,10 +269,11 @@ func (m *machine) start() error {
 		cfg.Role = "witness"
 	}
 	m.openPorts(&cfg)
+	cfg.ClusterSecretFile = w.secretFile
 	cfg.MemoryLimit = "1GiB" // whatever the machine has, a seed runs alike
 	host, dead := m.host, new(atomic.Bool)
 	n, err := node.New(cfg, node.Options{
-		Logger: slog.New(teller{s: w.story, name: m.name, dead: dead}), Version: "sim", FS: m.disk, Gossip: g,
+		Logger: slog.New(teller{s: w.story, name: m.name, dead: dead}), Version: "sim", FS: m.disk, Gossip: g, Features: m.features,
 		Listen: func(addr string) (net.Listener, error) {
 			_, p, err := net.SplitHostPort(addr)
 			if err != nil {
