@@ -105,6 +105,9 @@ func TestSim_aRunThatHangsIsToldOf(t *testing.T) {
 		{"process", []string{"does not end itself", "goroutine "}},
 	} {
 		t.Run(tt.how, func(t *testing.T) {
+			if tt.how == "loop" && deterministic(t) {
+				tt.wants = tt.wants[1:] // nothing preempts the loop to print the story
+			}
 			t.Parallel()
 			cmd := exec.Command(os.Args[0], "-test.run", "^TestSim$", "-test.timeout", "0")
 			cmd.Env = append(os.Environ(), hangEnv+"="+tt.how, hangsAfterEnv+"=500ms", "EDGED_SIM_PROFILE=hanging", "EDGED_SIM_FROM=7", "EDGED_SIM_SEEDS=2", "EDGED_SIM_WORKERS=2", "EDGED_SIM_FOR=")

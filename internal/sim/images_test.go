@@ -40,7 +40,7 @@ type scriptRun struct {
 // formForScript makes a cluster of two, of two and a witness, or of three.
 func formForScript(w *world) *scriptRun {
 	r := &scriptRun{world: w, client: newRouter(w, 1), acked: map[string]bool{}}
-	w.swarm()
+	w.drawConditions()
 	w.form(2 + w.rng.IntN(2))
 	if len(w.machines) == 2 && w.chance(2) {
 		addWitness(w)

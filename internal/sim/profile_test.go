@@ -81,7 +81,7 @@ var profiles = []profile{
 const grownTo = 5
 
 func (w *world) setUp(p profile) {
-	w.swarm()
+	w.drawConditions()
 	if p.before != nil {
 		p.before(w)
 	}
@@ -114,8 +114,8 @@ func (w *world) setUp(p profile) {
 	}
 }
 
-// swarm makes each run another one: what does not change during it.
-func (w *world) swarm() {
+// drawConditions draws what does not change during a run.
+func (w *world) drawConditions() {
 	link := memnet.Link{Delay: time.Duration(50+w.rng.IntN(500)) * time.Microsecond, Jitter: time.Millisecond}
 	if w.chance(4) {
 		link.Jitter = 30 * time.Millisecond // Wi-Fi

@@ -52,7 +52,7 @@ func (s *story) add(teller, text string, attrs []slog.Attr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.next++
-	fmt.Fprintln(s.sum, time.Since(s.began), teller, text, attrs)
+	_, _ = fmt.Fprintln(s.sum, time.Since(s.began), teller, text, attrs)
 	lines := s.lines[teller]
 	for i := len(lines) - 1; i >= max(0, len(lines)-repeats); i-- {
 		if lines[i].text == text && slices.EqualFunc(lines[i].attrs, attrs, sameAttr) {
