@@ -206,7 +206,7 @@ func (n *Node) describeDevice() wire.DeviceStatus {
 		Now: n.opts.Wall().UnixMilli(), RetentionPercent: int32(n.live.Load().RetentionPercent),
 	}
 	d.ClockTrusted, d.Clock = n.board.Clock.Status()
-	if used := board.ResidentMemory(); used > 0 {
+	if used := board.ResidentMemory(); used > 0 && n.opts.FS == nil { // simulated nodes share one process
 		d.MemoryUsed = used
 	}
 	if _, total, err := n.store.FreeSpace(); err == nil {
