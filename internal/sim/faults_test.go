@@ -60,7 +60,7 @@ func init() {
 		switch {
 		case p.name == "lagging":
 			p.nodes = []int{3} // where no node needs a snapshot to begin with
-		case name == "late-directory":
+		case name == "late-directory", name == "unsynced-rename":
 			p.nodes = []int{1} // where no other replica has what is lost
 		}
 		if !slices.ContainsFunc(faults, func(f planted) bool { return f.plant(name, true) == nil }) {
