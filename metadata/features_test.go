@@ -10,7 +10,7 @@ import (
 	"edged/record"
 )
 
-var feature = record.Feature{Bit: 40, Name: "transactions", Since: "0.3"}
+var testFeature = record.Feature{Bit: 40, Name: "transactions", Since: "0.3"}
 
 // grown is NodeLeft as a later release could have it: with one more field, which belongs to the feature.
 type grown struct {
@@ -20,7 +20,7 @@ type grown struct {
 
 const kindGrown = 2<<8 | kindNodeLeft&0xff
 
-func init() { formats[kindGrown] = format{func() Command { return &grown{} }, &feature} }
+func init() { formats[kindGrown] = format{func() Command { return &grown{} }, &testFeature} }
 
 func (c *grown) kind() kind {
 	if c.Reason == "" {
@@ -57,13 +57,13 @@ func TestEncode_aNewFieldIsAVersionOfItsCommandAlone(t *testing.T) {
 
 // What belongs to a feature cannot be written before the cluster has enabled it.
 func TestEncode_waitsForTheFeature(t *testing.T) {
-	c := New(feature)
+	c := New(testFeature)
 	must[any](t, c, &RegisterNode{info(1)})
 	cmd := &grown{NodeLeft{ID: 1}, "sold"}
 	if _, err := c.Picture().Encode(cmd); !errors.Is(err, record.ErrUnsupported) || !strings.Contains(err.Error(), "transactions") {
 		t.Errorf("before: %v", err)
 	}
-	must[any](t, c, &EnableFeature{feature, nodes{1}})
+	must[any](t, c, &EnableFeature{testFeature, nodes{1}})
 	if _, err := c.Picture().Encode(cmd); err != nil {
 		t.Errorf("after: %v", err)
 	}
@@ -89,21 +89,21 @@ func TestFormats_newOnesBelongToAFeature(t *testing.T) {
 
 // A feature is enabled only for nodes that are all known to know it: one that registers meanwhile is in the way.
 func TestEnableFeature_needsEveryRegisteredNode(t *testing.T) {
-	c := New(feature)
+	c := New(testFeature)
 	must[any](t, c, &RegisterNode{info(1)})
 	must[any](t, c, &RegisterNode{info(2)})
-	refused(t, c, &EnableFeature{feature, nodes{1}}, record.ErrRefused)
+	refused(t, c, &EnableFeature{testFeature, nodes{1}}, record.ErrRefused)
 	must[any](t, c, &RemoveNode{ID: 2})
-	must[any](t, c, &EnableFeature{feature, nodes{1}})
+	must[any](t, c, &EnableFeature{testFeature, nodes{1}})
 	before := c.Picture()
-	if must[any](t, c, &EnableFeature{feature, nil}); c.Picture() != before || !before.Enabled(feature) {
+	if must[any](t, c, &EnableFeature{testFeature, nil}); c.Picture() != before || !before.Enabled(testFeature) {
 		t.Error("enabled twice")
 	}
 }
 
 // Software that does not know an enabled feature says which release does, and keeps the state that it had.
 func TestEnableFeature_olderSoftwareStopsThere(t *testing.T) {
-	c, old := New(feature), New()
+	c, old := New(testFeature), New()
 	for _, m := range []*Cluster{c, old} {
 		must[any](t, m, &RegisterNode{info(1)})
 	}
@@ -112,14 +112,14 @@ func TestEnableFeature_olderSoftwareStopsThere(t *testing.T) {
 		t.Fatal("a state without features is not written as ever")
 	}
 	before := old.Picture()
-	must[any](t, c, &EnableFeature{feature, nodes{1}})
+	must[any](t, c, &EnableFeature{testFeature, nodes{1}})
 	says := func(what string, err error) {
 		t.Helper()
 		if !errors.Is(err, record.ErrUnsupported) || !strings.Contains(err.Error(), "a newer version of edged is needed for transactions") || old.Picture() != before {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	data, err := encode(&EnableFeature{feature, nodes{1}})
+	data, err := encode(&EnableFeature{testFeature, nodes{1}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,10 +128,10 @@ func TestEnableFeature_olderSoftwareStopsThere(t *testing.T) {
 	says("the snapshot", old.Restore(c.Snapshot()))
 	// It is refused there as everywhere: the older node does not stop for a feature that is not enabled.
 	other := cluster(t, 2)
-	refused(t, other, &EnableFeature{feature, nodes{1}}, record.ErrRefused)
+	refused(t, other, &EnableFeature{testFeature, nodes{1}}, record.ErrRefused)
 
-	again := New(feature)
-	if err := again.Restore(c.Snapshot()); err != nil || !bytes.Equal(again.Snapshot(), c.Snapshot()) || !slices.Equal(again.Picture().Features(), []record.Feature{feature}) {
+	again := New(testFeature)
+	if err := again.Restore(c.Snapshot()); err != nil || !bytes.Equal(again.Snapshot(), c.Snapshot()) || !slices.Equal(again.Picture().Features(), []record.Feature{testFeature}) {
 		t.Errorf("the snapshot with the feature: %v", err)
 	}
 }
