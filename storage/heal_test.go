@@ -219,6 +219,21 @@ func TestCommit_movesTheBaseOntoADamagedEntry(t *testing.T) {
 	trimTo(t, s, es[900].BaseOffset)
 }
 
+func TestVerify_acceptsABaseThatMovedWhileItsEntryWasDamaged(t *testing.T) {
+	fs, es := noisyLog(t, 1000, 700)
+	e := es[100]
+	path, at := fileWith(t, fs, e.Data[100:130])
+	flip(t, fs, path, at)
+	s := mustOpen(t, fs, healOptions)
+	b := Base{Index: e.Index, Term: e.Term, NextOffset: e.End(), LogStart: e.End()}
+	mustCommit(t, s, Update{Group: 1, Base: &b, Checkpoint: &Checkpoint{Applied: b.Index, NextOffset: b.NextOffset}})
+	mustClose(t, s)
+	flip(t, fs, path, at)
+	if report, err := Verify(fs, "data"); err != nil || len(report.Problems) > 0 {
+		t.Errorf("%v, %v", report.Problems, err)
+	}
+}
+
 // compactedPair returns two replicas of a log. The first has compacted half of it and has damage there, and the second
 // has compacted up to a percentage.
 func compactedPair(t *testing.T, percent record.Offset) (hurt, whole *keyed) {

@@ -118,7 +118,7 @@ func OpenIdentity(dir string, fs vfs.FS, more ...record.Feature) (*IdentityFile,
 // ourNames are what a node leaves in its data directory, the small files of package node included.
 var ourNames = []string{
 	identityNames[0], identityNames[1], storeDirName, reserveName, "addresses.json", "members", "events.jsonl", "clock.json", "wear.json", "deletions.json",
-	"recovery.json", "lineage", "lineage.progress", "last-values", "splits.json", "stopped.json", "losses.json", "upgrade.json",
+	"recovery.json", "lineage", "lineage.progress", "last-values", "splits.json", "stopped.json", "losses.json", "upgrade.json", "backup.json",
 }
 
 // checkOurs refuses a directory that has foreign files and no identity, which is probably a wrong path. It ignores

@@ -163,6 +163,9 @@ func (v *verifier) bucketRange(i int) error {
 				g.id, patched.First, patched.Last)
 		}
 		v.entry(index, h)
+		if index == start && !whole && bytes == 0 { // headBytes is 0 also if the entry at the base was damaged
+			bytes = h.BucketBytes - uint64(len(h.Data))
+		}
 		if p, ok := points[index]; ok {
 			delete(points, index)
 			if p.offset != h.Pos || p.BytesBefore != bytes || h.Kind != KindBatch || whole && p.MaxTsBefore != maxTs {
