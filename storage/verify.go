@@ -165,6 +165,7 @@ func (v *verifier) bucketRange(i int) error {
 		v.entry(index, h)
 		if index == start && !whole && bytes == 0 { // headBytes is 0 also if the entry at the base was damaged
 			bytes = h.BucketBytes - uint64(len(h.Data))
+			v.bytes += int64(bytes) // the log's size then includes them
 		}
 		if p, ok := points[index]; ok {
 			delete(points, index)

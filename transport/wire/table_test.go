@@ -104,7 +104,7 @@ func (s situation) try(t *testing.T, policy *rights.Policy) []string {
 	}
 	desk.Record = func(e audit.Entry) { b.note("audit: %s", fmt.Sprintf(e.Format, e.Args...)) }
 	server := NewServer(cfg)
-	defer server.Close()
+	defer func() { _ = server.Close() }()
 	near, far := net.Pipe()
 	go server.Handle(&late.Simulated{Conn: far, State: late.State{Closed: s.abandoned}})
 	c := &rawClient{t: t, nc: near, r: bufio.NewReader(near)}
