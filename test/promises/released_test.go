@@ -113,7 +113,8 @@ type past struct {
 	commit       string
 	once, build  sync.Once
 	dir          string // of the tree and of the programs
-	skipped, err error
+	skipped, err error  // set by once
+	buildErr     error  // set by build
 }
 
 var (
@@ -156,9 +157,9 @@ func (p *past) tree(t testing.TB) string {
 func (p *past) programs(t testing.TB) string {
 	t.Helper()
 	tree := p.tree(t)
-	p.build.Do(func() { p.err = build(tree, filepath.Join(tree, "bin"), p.commit) })
-	if p.err != nil {
-		t.Fatal(p.err)
+	p.build.Do(func() { p.buildErr = build(tree, filepath.Join(tree, "bin"), p.commit) })
+	if p.buildErr != nil {
+		t.Fatal(p.buildErr)
 	}
 	return filepath.Join(tree, "bin")
 }
