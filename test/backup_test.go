@@ -137,3 +137,12 @@ func TestBackup_survivesALeadersDeathAndRestoresEveryRecord(t *testing.T) {
 		t.Errorf("a cut backup: exit code %d: %s", code, stderr)
 	}
 }
+
+func mustName(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("%q is missing in:\n%s", part, text)
+		}
+	}
+}

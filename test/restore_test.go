@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"edged/transport/mqtt"
@@ -24,15 +23,6 @@ func (c *mqttClient) publish(topic, payload string, retain bool) {
 	c.t.Helper()
 	c.write((&mqtt.Packet{Kind: mqtt.PUBLISH, Topic: topic, Payload: []byte(payload), QoS: 1, ID: 1, Retain: retain}).Append(nil, mqtt.V3))
 	c.read(mqtt.PUBACK)
-}
-
-func mustName(t *testing.T, text string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			t.Errorf("%q is missing in:\n%s", part, text)
-		}
-	}
 }
 
 func TestRestore_bringsTheSiteBackAndSendsNothingOld(t *testing.T) {
