@@ -45,7 +45,7 @@ type keeper struct {
 	survey queue.Surveyor
 	jobs   chan func()
 
-	// budget and oldest describe the index at head, if counted is set. A sweep makes them anew.
+	// budget and oldest describe the index at head, if counted is set. A sweep recomputes them.
 	head    queue.Head
 	counted bool
 	budget  queue.Budget
@@ -242,7 +242,7 @@ func (k *keeper) tidy(ctx context.Context) error {
 	return nil
 }
 
-// sweep counts all queues anew, and removes the copies that nobody waits for. It drops no other.
+// sweep recounts all queues, and removes the copies that nobody waits for. It drops no other.
 func (k *keeper) sweep(ctx context.Context) error {
 	k.srv.reportEnded(ctx) // while their copies exist
 	began, rewrite := time.Now(), k.wasteful()

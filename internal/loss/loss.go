@@ -1,6 +1,6 @@
 // Package loss reports acknowledged records that were dropped before a waiting reader got them (law 16).
 //
-// Whoever drops them calls [Ledger.Report], once. The ledger makes the event, the metric and the line in the status.
+// Code that drops them calls [Ledger.Report], once. The ledger makes the event, the metric and the line in the status.
 package loss
 
 import (

@@ -39,7 +39,7 @@ type Options struct {
 	KeepAll bool
 	// RetentionPercent is the node's setting.
 	RetentionPercent int64
-	// Notice, if not nil, is told which records will go, before anything is written.
+	// Notice, if not nil, reports which records will go, before anything is written.
 	Notice func(line string)
 	// Created, if not nil, is called when the restore has created DataDir. All files get its owner.
 	Created func() error
