@@ -64,7 +64,7 @@ run: build ## build edged and start one node; its data is in edged-data/ (OPEN=1
 
 .PHONY: demo
 demo: build ## start three nodes, kill the leader, and count every record
-	@go run ./internal/demo
+	@go run ./internal/dev/demo
 
 .PHONY: build
 build: go-ready ## build edged and edgectl into bin/
@@ -94,7 +94,7 @@ test: go-ready ## run the quick tests, with the race detector (PKGS=./record for
 
 .PHONY: test-full
 test-full: go-ready ## run whole the tests that make test shortens or leaves out
-	@read -r tests packages <<<"$$(go run ./internal/longer)"; \
+	@read -r tests packages <<<"$$(go run ./internal/dev/longer)"; \
 	$(TEST_RACE) -timeout $(TIMEOUT) -run "$$tests" $$packages
 
 # A statement counts as covered if a test of any package in PKGS runs it. Nodes that run as processes are not counted.
@@ -124,7 +124,7 @@ check-tidy:
 .PHONY: vet
 vet:
 	go vet $(PKGS)
-	GOFLAGS="$$GOFLAGS -tags=$(TAGS),edged_faults" go vet ./partition ./internal/sim ./mqtt
+	GOFLAGS="$$GOFLAGS -tags=$(TAGS),edged_faults" go vet ./partition ./internal/dev/sim ./mqtt
 	GOOS=linux $(platform_armv6) go vet $(PKGS)
 
 # go tool ignores GOFLAGS, and would compile the standard library again.
@@ -154,7 +154,7 @@ apidiff: go-ready ## check that programs written for the released commits still 
 
 .PHONY: arrows
 arrows: ## check which package imports which
-	$(TEST) ./internal/deptest
+	$(TEST) ./internal/dev/deptest
 
 .PHONY: format
 format: ## format all Go files
@@ -166,6 +166,6 @@ docs: ## write the manual pages that are made from the code
 
 .PHONY: picture
 picture: build ## draw docs/leader-dies.svg from a run of the demo
-	go run ./internal/demo -picture docs/leader-dies.svg
+	go run ./internal/dev/demo -picture docs/leader-dies.svg
 
 include mk/release.mk mk/image.mk mk/long.mk mk/boards.mk mk/interop.mk

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 	"edged/internal/progress"
 	"edged/record"
 )

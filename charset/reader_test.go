@@ -10,7 +10,7 @@ import (
 	"testing/iotest"
 	"unicode/utf16"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }

@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 
-	"edged/internal/inline"
+	"edged/internal/base/inline"
 )
 
 // This file decides which goroutine runs a sender's loop. That goroutine is its driver.

@@ -3,7 +3,7 @@ package consumergroup
 import (
 	"testing"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }

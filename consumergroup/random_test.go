@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/seeds"
+	"edged/internal/dev/seeds"
 	"edged/record"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"edged/internal/seeds"
+	"edged/internal/dev/seeds"
 	"edged/record"
 )
 

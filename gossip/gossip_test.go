@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/memnet"
+	"edged/internal/dev/memnet"
 	"edged/record"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/internal/memnet"
+	"edged/internal/dev/memnet"
 	"edged/record"
 )
 

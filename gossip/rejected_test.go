@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/memnet"
+	"edged/internal/dev/memnet"
 )
 
 // heard is a log that a test looks at.

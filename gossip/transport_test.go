@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/internal/memnet"
+	"edged/internal/dev/memnet"
 )
 
 func transport(t *testing.T, n *memnet.Network, ip string) *Transport {

@@ -18,7 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 	"edged/rights"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }

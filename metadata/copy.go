@@ -3,7 +3,7 @@ package metadata
 import (
 	"slices"
 
-	"edged/internal/feature"
+	"edged/internal/base/feature"
 	"edged/record"
 )
 

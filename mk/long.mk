@@ -5,17 +5,17 @@ SEEDS    ?= 100
 SIM_FOR  ?=
 STORIES  ?= 10000
 # Where planted faults are hunted.
-FAULT_PKGS ?= ./partition ./internal/sim ./mqtt
+FAULT_PKGS ?= ./partition ./internal/dev/sim ./mqtt
 
 ##@ Test at length
 
-# The build flag for a runtime in which a seed repeats its run; see internal/sim/README.md.
-sim_runtime = $$(go run ./internal/sim/overlay bin/overlay)
+# The build flag for a runtime in which a seed repeats its run; see internal/dev/sim/README.md.
+sim_runtime = $$(go run ./internal/dev/sim/overlay bin/overlay)
 
 .PHONY: sim-build
 sim-build:
 	mkdir -p bin
-	$(TEST) $(sim_runtime) -vet=off -tags "$(TAGS),$(if $(FAULT),edged_faults)" -c -o bin/sim.test ./internal/sim
+	$(TEST) $(sim_runtime) -vet=off -tags "$(TAGS),$(if $(FAULT),edged_faults)" -c -o bin/sim.test ./internal/dev/sim
 
 run_sim = EDGED_SIM_FROM=$(SEED) EDGED_SIM_PROFILE=$(PROFILE) EDGED_SIM_FAULT=$(FAULT) bin/sim.test -test.timeout 0
 
@@ -41,11 +41,11 @@ stories: ## play random MQTT stories against the reference model, on all cores (
 SITE_FOR ?= 168h
 .PHONY: year
 year: ## run a site's load in virtual time: flat memory, bytes and flushes a day (SITE_FOR=168h)
-	EDGED_SITE_FOR=$(SITE_FOR) $(TEST) -count=1 -v -timeout 0 -run '^TestYear$$' ./internal/story
+	EDGED_SITE_FOR=$(SITE_FOR) $(TEST) -count=1 -v -timeout 0 -run '^TestYear$$' ./internal/dev/story
 
 .PHONY: faults
 faults: ## check that the tests find each planted fault (FAULT_PKGS=./partition for half of them)
-	$(TEST) -count=1 -timeout 60m -tags $(TAGS),edged_faults -run Faults $(if $(filter ./internal/sim,$(FAULT_PKGS)),$(sim_runtime)) $(FAULT_PKGS)
+	$(TEST) -count=1 -timeout 60m -tags $(TAGS),edged_faults -run Faults $(if $(filter ./internal/dev/sim,$(FAULT_PKGS)),$(sim_runtime)) $(FAULT_PKGS)
 
 # gremlins is installed by version, like the linter. Its timeout is a multiple of its first run, hence -count=1. A finding
 # of vet would count as a kill. Go's coverage leaves out the conditions of a switch, so they show as NOT COVERED.
@@ -74,14 +74,14 @@ test-long: ## run the tests with real processes at length, and print figures (an
 CUTS ?= 200
 .PHONY: power-cut
 power-cut: ## cut the power of one node and of three under load (CUTS=200; root)
-	EDGED_POWER_CUTS=$(CUTS) go test -count=1 ./internal/card
+	EDGED_POWER_CUTS=$(CUTS) go test -count=1 ./internal/dev/card
 	EDGED_POWER_CUTS=$(CUTS) go test -count=1 -v -timeout 5h -run '^Test(PowerCut|SlowCard)_' ./test
 
 .PHONY: power-cut-short
 power-cut-short: ## cut it five times each (root)
 	$(TEST) -c -o bin/power.test ./test
 	cd test && EDGED_POWER_CUTS=5 timeout --kill-after=10 300 ../bin/power.test -test.v -test.timeout 280s -test.run '^TestPowerCut_' || \
-		{ cd .. && EDGED_POWER_CUTS=1 timeout 60 go test -count=1 -run '^TestSweep' ./internal/card; exit 1; } # nothing stays mounted
+		{ cd .. && EDGED_POWER_CUTS=1 timeout 60 go test -count=1 -run '^TestSweep' ./internal/dev/card; exit 1; } # nothing stays mounted
 
 .PHONY: bench
 bench: ## run all benchmarks (PKGS=./storage for one package)

@@ -135,11 +135,11 @@ bin/trees/systemd-%.tar:
 try-openrc: build ## try the OpenRC service in a tree of BusyBox (root; downloads Debian's openrc)
 	@deploy/openrc/try bin
 
-# No code of ours differs between the processors of these systems. go test ./internal/deptest checks the types for all four.
+# No code of ours differs between the processors of these systems. go test ./internal/dev/deptest checks the types for all four.
 CHECK_LAPTOPS ?= windows-amd64 darwin-arm64
 .PHONY: check-laptops
 check-laptops: $(CHECK_LAPTOPS:%=build-%) ## build and vet edgectl and package client for macOS and Windows
-	$(foreach p,$(CHECK_LAPTOPS),$(call laptop,$(p)) go vet ./cmd/edgectl ./client ./terminal ./internal/backup &&) true
+	$(foreach p,$(CHECK_LAPTOPS),$(call laptop,$(p)) go vet ./cmd/edgectl ./client ./terminal ./internal/data/backup &&) true
 
 .PHONY: check-binaries
 check-binaries: ## check that the binaries in bin/linux-* are static, stripped, small and for the right CPU

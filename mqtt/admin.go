@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync"
 
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 	"edged/transport/mqtt"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"edged/internal/fair"
-	"edged/internal/mqttsession"
+	"edged/internal/mqtt/mqttsession"
 	"edged/rights"
 	"edged/transport"
 	"edged/transport/mqtt"

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
 	"edged/internal/progress"
 	"edged/record"
 )

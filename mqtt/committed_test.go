@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"edged/internal/logs"
-	"edged/internal/mqttsession"
+	"edged/internal/mqtt/mqttsession"
 	"edged/record"
 	"edged/transport/wire"
 )

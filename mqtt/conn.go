@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 	"edged/rights"
 	"edged/transport"

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 	"edged/login"
 	"edged/record"
 	"edged/rights"

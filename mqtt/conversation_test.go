@@ -20,8 +20,8 @@ import (
 	"golang.org/x/net/websocket"
 
 	"edged/client"
-	"edged/internal/leak"
-	"edged/internal/steady"
+	"edged/internal/dev/leak"
+	"edged/internal/dev/steady"
 	serving "edged/mqtt"
 	"edged/node"
 	"edged/node/config"

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 	"edged/transport"
 	"edged/transport/mqtt"
 )

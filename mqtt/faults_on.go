@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"edged/internal/mqttmsg"
+	"edged/internal/mqtt/mqttmsg"
 )
 
 var faults = map[string]*bool{

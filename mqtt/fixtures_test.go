@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 )
 

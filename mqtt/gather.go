@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/rights"

@@ -10,9 +10,9 @@ import (
 
 	"edged/client"
 	"edged/internal/fair"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 	"edged/transport/mqtt"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 	"edged/transport/mqtt"
 	"edged/transport/wire"

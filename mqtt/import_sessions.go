@@ -6,8 +6,8 @@ import (
 	"math"
 	"strings"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 	"edged/transport/mqtt"
 	"edged/transport/wire"

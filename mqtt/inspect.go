@@ -11,9 +11,9 @@ import (
 
 	"edged/client"
 	"edged/internal/logs"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
-	"edged/internal/queue"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
+	"edged/internal/mqtt/queue"
 	"edged/record"
 	"edged/transport/wire"
 )

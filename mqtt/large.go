@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/transport"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 )
 

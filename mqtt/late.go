@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"edged/internal/late"
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
+	"edged/internal/base/late"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 )
 
 // A CONNECT is late if its client has given up on it and connected again, during a link outage or while this node was

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/late"
+	"edged/internal/base/late"
 )
 
 // dialWith opens a connection to node 0 whose socket has a state.

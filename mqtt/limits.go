@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"edged/internal/fair"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 	"edged/rights"
 	"edged/transport"
 	"edged/transport/mqtt"

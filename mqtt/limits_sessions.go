@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"edged/internal/fair"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 	"edged/transport/mqtt"
 )

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
 	"edged/record"
 )
 

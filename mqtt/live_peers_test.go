@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"edged/internal/mqttmsg"
+	"edged/internal/mqtt/mqttmsg"
 )
 
 // A frame is refused, or gives a message that encodes to the same again.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/mqttmsg"
+	"edged/internal/mqtt/mqttmsg"
 	"edged/record"
 	"edged/transport/mqtt"
 )

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/internal/mqttmsg"
+	"edged/internal/mqtt/mqttmsg"
 	"edged/record"
 )
 

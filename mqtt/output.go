@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/mqttsession"
+	"edged/internal/mqtt/mqttsession"
 	"edged/login"
 	"edged/record"
 	"edged/rights"

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"edged/internal/mqttsession"
+	"edged/internal/mqtt/mqttsession"
 	"edged/login"
 	"edged/rights"
 	"edged/transport"

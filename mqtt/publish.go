@@ -10,9 +10,9 @@ import (
 
 	"edged/client"
 	"edged/internal/logs"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
-	"edged/internal/queue"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/queue"
 	"edged/record"
 	"edged/rights"
 	"edged/transport/mqtt"

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/feature"
+	"edged/internal/base/feature"
 	"edged/internal/logs"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
+	"edged/internal/mqtt/queue"
 	"edged/internal/progress"
-	"edged/internal/queue"
 	"edged/record"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"edged/internal/logs"
 	"edged/internal/loss"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
-	"edged/internal/queue"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
+	"edged/internal/mqtt/queue"
 	"edged/record"
 )
 

@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/dev/story"
 	"edged/internal/loss"
+	"edged/internal/mqtt/queue"
 	"edged/internal/progress"
-	"edged/internal/queue"
-	"edged/internal/story"
 	serving "edged/mqtt"
 	"edged/record"
 )

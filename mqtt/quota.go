@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"edged/client"
-	"edged/internal/keep"
+	"edged/internal/data/keep"
 	"edged/transport/wire"
 )
 

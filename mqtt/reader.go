@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"edged/internal/logs"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/rights"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 )
 

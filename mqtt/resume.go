@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"edged/internal/logs"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 	"edged/rights"
 	"edged/transport/mqtt"

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"edged/internal/logs"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 	"edged/rights"
 )

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"edged/internal/mqttsession"
+	"edged/internal/mqtt/mqttsession"
 	"edged/login"
 	"edged/rights"
 	"edged/transport/mqtt"

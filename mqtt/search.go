@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"edged/internal/logs"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
 	"edged/record"
 )
 

@@ -3,8 +3,8 @@
 //
 // Two pure state machines decide:
 //
-//	internal/mqttsession   one connection: its phases, its publishes, its deliveries, its output
-//	internal/mqttstate     the state log: who owns a session, and what is stored of it
+//	internal/mqtt/mqttsession   one connection: its phases, its publishes, its deliveries, its output
+//	internal/mqtt/mqttstate     the state log: who owns a session, and what is stored of it
 //
 // The files here wait, lock and do I/O for them:
 //
@@ -56,9 +56,9 @@ import (
 	"edged/anywhere"
 	"edged/internal/fair"
 	"edged/internal/logs"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 	"edged/internal/progress"
 	"edged/login"
 	"edged/record"

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"edged/internal/fair"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 	"edged/internal/progress"
 )
 

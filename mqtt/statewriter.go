@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/transport/mqtt"

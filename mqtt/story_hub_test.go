@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 )
 

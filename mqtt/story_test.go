@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"edged/anywhere"
-	"edged/internal/memnet"
+	"edged/internal/dev/memnet"
+	"edged/internal/dev/story"
+	"edged/internal/mqtt/queue"
 	"edged/internal/progress"
-	"edged/internal/queue"
-	"edged/internal/story"
 	"edged/login"
 	serving "edged/mqtt"
 	"edged/record"
@@ -28,7 +28,7 @@ import (
 	"edged/transport/mqtt"
 )
 
-// Servers, one or three, over a fake log keep the laws of internal/story. `make stories` runs many more seeds.
+// Servers, one or three, over a fake log keep the laws of internal/dev/story. `make stories` runs many more seeds.
 func TestStories(t *testing.T) {
 	tuneForStories(t)
 	var published, delivered, owed int
@@ -49,7 +49,7 @@ func TestStories(t *testing.T) {
 	}
 }
 
-// tuneForStories uses one processor, as TestMain in internal/sim explains, and collects garbage rarely.
+// tuneForStories uses one processor, as TestMain in internal/dev/sim explains, and collects garbage rarely.
 func tuneForStories(t *testing.T) {
 	procs, percent := runtime.GOMAXPROCS(1), debug.SetGCPercent(800)
 	t.Cleanup(func() {

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttsession"
-	"edged/internal/mqttstate"
-	"edged/internal/queue"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
+	"edged/internal/mqtt/queue"
 	"edged/record"
 	"edged/transport/mqtt"
 )

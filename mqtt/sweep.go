@@ -4,8 +4,8 @@ import (
 	"maps"
 	"time"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 )
 

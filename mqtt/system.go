@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
 )
 
 // The topics below $SYS/broker/ describe one node, under mosquitto's names. They are computed for their subscribers and

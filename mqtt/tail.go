@@ -9,8 +9,8 @@ import (
 
 	"edged/internal/fair"
 	"edged/internal/logs"
-	"edged/internal/mqttmsg"
-	"edged/internal/mqttstate"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
 	"edged/internal/progress"
 	"edged/record"
 )

@@ -14,8 +14,8 @@ import (
 
 	"github.com/coder/websocket"
 
+	"edged/internal/base/origin"
 	"edged/internal/listener"
-	"edged/internal/origin"
 	"edged/rights"
 	"edged/transport"
 )

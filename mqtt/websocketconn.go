@@ -12,7 +12,7 @@ import (
 
 	"github.com/coder/websocket"
 
-	"edged/internal/origin"
+	"edged/internal/base/origin"
 )
 
 // closeFrameTimeout bounds the write of the close frame.

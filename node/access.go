@@ -4,8 +4,8 @@ import (
 	"net"
 	"net/netip"
 
+	"edged/internal/access/users"
 	"edged/internal/listener"
-	"edged/internal/users"
 	"edged/node/config"
 	"edged/rights"
 	"edged/transport/wire"

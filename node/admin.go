@@ -2,13 +2,13 @@ package node
 
 import (
 	"edged/internal/admin"
-	"edged/internal/backup"
-	"edged/internal/keep"
-	"edged/internal/lastbackup"
+	"edged/internal/cluster/split"
+	"edged/internal/cluster/upgrade"
+	"edged/internal/data/backup"
+	"edged/internal/data/keep"
+	"edged/internal/data/lastbackup"
 	"edged/internal/loss"
-	"edged/internal/queue"
-	"edged/internal/split"
-	"edged/internal/upgrade"
+	"edged/internal/mqtt/queue"
 )
 
 // AdminHandlers lists the calls that a node answers; see package admin.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/uplink"
+	"edged/internal/cloud/uplink"
 	"edged/metadata"
 	"edged/mqtt"
 	"edged/record"

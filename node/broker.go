@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"edged/internal/users"
+	"edged/internal/access/users"
 	"edged/metadata"
 	"edged/node/serve"
 	"edged/node/trust"

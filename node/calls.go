@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"edged/internal/cluster/split"
+	"edged/internal/cluster/upgrade"
 	"edged/internal/rpc"
-	"edged/internal/split"
-	"edged/internal/upgrade"
 	"edged/metadata"
 	"edged/node/serve"
 	"edged/node/trust"

@@ -7,15 +7,15 @@
 //
 // The packages below it have one job each and do not import it. config has the settings, and board the device. join gets
 // the node into a cluster, and cluster is its view of the other nodes. trust authenticates peers (TLS, the cluster's
-// secret), and serve answers clients. internal/retention owns retention, disk room and compaction, and internal/metrics
+// secret), and serve answers clients. internal/data/retention owns retention, disk room and compaction, and internal/metrics
 // the metrics. A package that calls back gets a small interface, which a type named ...Deps implements.
 //
 //	start and stop      node.go, ports.go, router.go, member.go (joining), identity.go (clones), reopen.go (failed disk)
 //	other programs      embed.go (a node inside one)
-//	the metadata        propose.go (change it), reconcile.go (follow it), placement.go (wires internal/placement)
-//	damage              heal.go (wires internal/heal)
-//	two replicas        stale.go (wires internal/stale)
-//	a lost majority     recovery.go (wires internal/recovery)
+//	the metadata        propose.go (change it), reconcile.go (follow it), placement.go (wires internal/cluster/placement)
+//	damage              heal.go (wires internal/cluster/heal)
+//	two replicas        stale.go (wires internal/cluster/stale)
+//	a lost majority     recovery.go (wires internal/cluster/recovery)
 //	upgrades            features.go (what every node knows), outdated.go (what this one does not)
 //	every few seconds   janitor.go, retention.go
 //	other nodes         rpc.go, advertise.go (this node's address), network.go (probes), pauses.go (Wi-Fi)

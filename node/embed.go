@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/pairing"
+	"edged/internal/access/pairing"
 	"edged/node/config"
 	"edged/record"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
+	"edged/internal/cluster/upgrade"
 	"edged/internal/rpc"
-	"edged/internal/upgrade"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/record"

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"edged/internal/retention"
+	"edged/internal/data/retention"
 	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/node/serve"

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/steady"
+	"edged/internal/dev/steady"
 	"edged/metadata"
 	"edged/node/config"
 	"edged/record"

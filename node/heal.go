@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/heal"
+	"edged/internal/cluster/heal"
 	"edged/node/board"
 	"edged/partition"
 	"edged/record"

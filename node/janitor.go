@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/data/retention"
 	"edged/internal/progress"
-	"edged/internal/retention"
 	"edged/node/board"
 )
 

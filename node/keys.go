@@ -4,7 +4,7 @@ import (
 	"context"
 	"path/filepath"
 
-	"edged/internal/keys"
+	"edged/internal/history/keys"
 	"edged/internal/progress"
 	"edged/metadata"
 	"edged/transport/wire"

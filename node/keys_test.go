@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/keys"
+	"edged/internal/history/keys"
 	"edged/record"
 	"edged/transport/wire"
 )

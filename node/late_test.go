@@ -7,7 +7,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"edged/internal/late"
+	"edged/internal/base/late"
 	"edged/metadata"
 	"edged/record"
 )

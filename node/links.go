@@ -3,10 +3,10 @@ package node
 import (
 	"context"
 	"edged/gossip"
-	"edged/internal/bridges"
-	"edged/internal/pairer"
-	"edged/internal/queue"
-	"edged/internal/uplink"
+	"edged/internal/access/pairer"
+	"edged/internal/cloud/bridges"
+	"edged/internal/cloud/uplink"
+	"edged/internal/mqtt/queue"
 	"edged/mqtt"
 	"edged/record"
 )

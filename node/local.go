@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/pairing"
-	"edged/internal/reload"
+	"edged/internal/access/pairing"
+	"edged/internal/base/reload"
 	"edged/metadata"
 	"edged/rights"
 	"edged/transport"

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"edged/internal/data/unread"
 	"edged/internal/loss"
 	"edged/internal/rpc"
-	"edged/internal/unread"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"edged/gossip"
-	"edged/internal/retention"
+	"edged/internal/data/retention"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/join"

@@ -7,9 +7,9 @@ import (
 	"math"
 	"slices"
 
-	"edged/internal/feature"
+	"edged/internal/base/feature"
 	"edged/internal/loss"
-	"edged/internal/queue"
+	"edged/internal/mqtt/queue"
 	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/mqtt"

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"edged/internal/queue"
+	"edged/internal/mqtt/queue"
 	"edged/record"
 )
 

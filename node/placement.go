@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/placement"
+	"edged/internal/cluster/placement"
 	"edged/node/board"
 	"edged/partition"
 	"edged/record"

@@ -2,10 +2,10 @@ package node
 
 import (
 	"context"
-	"edged/internal/keys"
-	"edged/internal/pairing"
-	"edged/internal/sizes"
-	"edged/internal/uplink"
+	"edged/internal/access/pairing"
+	"edged/internal/cloud/uplink"
+	"edged/internal/data/sizes"
+	"edged/internal/history/keys"
 	"edged/node/board"
 	"errors"
 	"fmt"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/late"
+	"edged/internal/base/late"
 	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/partition"

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"edged/gossip"
-	"edged/internal/placement"
+	"edged/internal/cluster/placement"
+	"edged/internal/cluster/split"
 	"edged/internal/progress"
-	"edged/internal/split"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/cluster"

@@ -3,8 +3,8 @@ package node
 import (
 	"context"
 
-	"edged/internal/recovery"
-	"edged/internal/split"
+	"edged/internal/cluster/recovery"
+	"edged/internal/cluster/split"
 	"edged/metadata"
 	"edged/transport/wire"
 )

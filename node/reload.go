@@ -7,9 +7,9 @@ import (
 	"net"
 	"time"
 
+	"edged/internal/base/reload"
 	"edged/internal/bridge"
 	"edged/internal/listener"
-	"edged/internal/reload"
 	"edged/node/board"
 	"edged/transport/mqtt"
 	"edged/transport/secure"

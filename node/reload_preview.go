@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/base/confirm"
+	"edged/internal/base/reload"
 	"edged/internal/bridge"
-	"edged/internal/confirm"
-	"edged/internal/reload"
 	"edged/units"
 )
 

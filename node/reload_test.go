@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"edged/gossip"
-	"edged/internal/reload"
+	"edged/internal/base/reload"
 	"edged/node/board"
 	"edged/node/config"
 	"edged/transport/secure"

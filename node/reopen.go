@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/pairer"
+	"edged/internal/access/pairer"
+	"edged/internal/cluster/resync"
+	"edged/internal/data/retention"
 	"edged/internal/progress"
-	"edged/internal/resync"
-	"edged/internal/retention"
 	"edged/node/board"
 	"edged/storage"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"edged/internal/repair"
+	"edged/internal/data/repair"
 	"edged/record"
 	"edged/rights"
 	"edged/storage"

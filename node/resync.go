@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/lineage"
-	"edged/internal/resync"
+	"edged/internal/cluster/lineage"
+	"edged/internal/cluster/resync"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/join"

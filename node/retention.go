@@ -3,7 +3,7 @@ package node
 import (
 	"slices"
 
-	"edged/internal/retention"
+	"edged/internal/data/retention"
 	"edged/metadata"
 	"edged/record"
 )

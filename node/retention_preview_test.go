@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"edged/internal/keep"
+	"edged/internal/data/keep"
 	"edged/transport/wire"
 
 	"github.com/twmb/franz-go/pkg/kadm"

@@ -8,8 +8,8 @@ import (
 	"strconv"
 
 	"edged/gossip"
+	"edged/internal/cluster/split"
 	"edged/internal/rpc"
-	"edged/internal/split"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/partition"

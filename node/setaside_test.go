@@ -3,7 +3,7 @@ package node
 import (
 	"testing"
 
-	"edged/internal/uplink"
+	"edged/internal/cloud/uplink"
 	"edged/metadata"
 	"edged/transport/wire"
 

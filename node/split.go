@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/cluster/split"
 	"edged/internal/rpc"
-	"edged/internal/split"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/config"

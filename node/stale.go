@@ -1,7 +1,7 @@
 package node
 
 import (
-	"edged/internal/stale"
+	"edged/internal/cluster/stale"
 )
 
 // newMarker makes the part that lets one of two replicas continue alone.

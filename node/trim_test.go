@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/retention"
+	"edged/internal/data/retention"
 	"edged/internal/rpc"
 	"edged/record"
 	"edged/transport/peer"

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/setting"
+	"edged/internal/cluster/upgrade"
 	"edged/internal/rpc"
-	"edged/internal/setting"
-	"edged/internal/upgrade"
 	"edged/metadata"
 	"edged/record"
 )

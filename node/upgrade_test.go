@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/setting"
+	"edged/internal/base/setting"
 	"edged/record"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"edged/internal/late"
+	"edged/internal/base/late"
 	"edged/login"
 	"edged/node/serve"
 	"edged/web"

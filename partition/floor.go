@@ -1,7 +1,7 @@
 package partition
 
 import (
-	"edged/internal/lineage"
+	"edged/internal/cluster/lineage"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"edged/internal/lineage"
+	"edged/internal/cluster/lineage"
 	"edged/record"
 	"edged/storage"
 

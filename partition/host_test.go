@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 	"edged/record"
 	"edged/storage"
 )

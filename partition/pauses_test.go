@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/seeds"
+	"edged/internal/dev/seeds"
 )
 
 const ms = time.Millisecond

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/seeds"
+	"edged/internal/dev/seeds"
 	"edged/record"
 	"edged/storage"
 )

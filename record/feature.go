@@ -68,7 +68,7 @@ var Transactions = Feature{Bit: 16, Name: "transactions", Since: SessionUpdates.
 var Features = []Feature{
 	UpstreamTopics, Users, CompactedTopics, Revocations, DataFiles, SessionUpdates, ManyUsers, LiveMessages, LargeLimits,
 	MQTTBridges, SpreadKeys, StaleMarks, Witnesses, Recoveries, Moves, ConsumerProtocol, Transactions,
-	// Package internal/feature names the rest.
+	// Package internal/base/feature names the rest.
 	{Bit: 17, Name: "transactions of version 2", Since: "0.4"},
 	{Bit: 18, Name: "MQTT queues", Since: "0.4"},
 }

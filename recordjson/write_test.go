@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"edged/client"
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 	"edged/record"
 )
 

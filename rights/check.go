@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"edged/internal/filter"
+	"edged/internal/base/filter"
 )
 
 // maxName bounds a user's name, in bytes; see metadata.

@@ -3,7 +3,7 @@ package rights
 import (
 	"strings"
 
-	"edged/internal/filter"
+	"edged/internal/base/filter"
 )
 
 // filter returns the levels of a rule's filter for a client. %u and %c are replaced literally: a wildcard in a name

@@ -11,7 +11,7 @@ import (
 	"sort"
 	"strings"
 
-	"edged/internal/filter"
+	"edged/internal/base/filter"
 )
 
 // Operation is what a client wants to do. The numbers are Kafka's.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/queue"
+	"edged/internal/mqtt/queue"
 	"edged/transport/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"edged/internal/seeds"
+	"edged/internal/dev/seeds"
 	"edged/record"
 )
 

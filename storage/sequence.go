@@ -1,7 +1,7 @@
 package storage
 
 import (
-	"edged/internal/lineage"
+	"edged/internal/cluster/lineage"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )

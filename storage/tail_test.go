@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"edged/internal/seeds"
+	"edged/internal/dev/seeds"
 )
 
 // A log is what was written to it after each sync, however the writes fall on pages, and zeros behind that.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/backup"
+	"edged/internal/data/backup"
 	"edged/record"
 	"edged/transport/wire"
 )

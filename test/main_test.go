@@ -15,7 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 )
 
 // long asks for the slow variants: many rounds, large backlogs, and figures.

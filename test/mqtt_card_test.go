@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/card"
+	"edged/internal/dev/card"
 	"edged/record"
 	"edged/transport/mqtt"
 )

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/card"
+	"edged/internal/dev/card"
 )
 
 // powerCuts is how often each test of this file takes the power away: $EDGED_POWER_CUTS (make power-cut,

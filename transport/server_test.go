@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/internal/leak"
-	"edged/internal/memnet"
+	"edged/internal/dev/leak"
+	"edged/internal/dev/memnet"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }

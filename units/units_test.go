@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"edged/internal/proxy"
+	"edged/internal/base/proxy"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

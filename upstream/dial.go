@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"edged/internal/proxy"
+	"edged/internal/base/proxy"
 )
 
 // dialTimeout is short because TCP repeats a lost SYN only after 1, 3 and 7 s. A new dial is sooner.

@@ -3,7 +3,7 @@ package upstream
 import (
 	"testing"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 )
 
 func TestMain(pos *testing.M) { leak.Main(pos) }

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/proxy"
+	"edged/internal/base/proxy"
 
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"

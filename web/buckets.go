@@ -1,6 +1,6 @@
 package web
 
-import "edged/internal/fields"
+import "edged/internal/history/fields"
 
 const (
 	// maxPoints bounds the buckets of one field, and maxSeries the fields of one answer.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/sheet"
+	"edged/internal/history/sheet"
 	"edged/record"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"edged/internal/keys"
+	"edged/internal/history/keys"
 	"edged/rights"
 	"edged/transport/wire"
 )

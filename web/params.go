@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"edged/internal/when"
+	"edged/internal/base/when"
 )
 
 // parameters are those that each route knows. A route that is not listed has none.

@@ -3,7 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
-	"edged/internal/keys"
+	"edged/internal/history/keys"
 	"errors"
 	"fmt"
 	"net/http"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 	"edged/login"
 	"edged/rights"
 )

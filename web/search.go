@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/keys"
+	"edged/internal/history/keys"
 	"edged/internal/logs"
 	"edged/record"
 	"edged/transport/wire"

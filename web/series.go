@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"edged/internal/keys"
+	"edged/internal/history/keys"
 	"edged/record"
 	"edged/rights"
 )

@@ -23,8 +23,8 @@ package web
 
 import (
 	"context"
-	"edged/internal/keep"
-	"edged/internal/keys"
+	"edged/internal/data/keep"
+	"edged/internal/history/keys"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -39,7 +39,7 @@ import (
 
 	"edged/anywhere"
 	"edged/client"
-	"edged/internal/origin"
+	"edged/internal/base/origin"
 	"edged/login"
 	"edged/record"
 	"edged/rights"

@@ -10,7 +10,7 @@ import (
 
 	"edged/client"
 	"edged/internal/admin"
-	"edged/internal/lastbackup"
+	"edged/internal/data/lastbackup"
 	"edged/transport/wire"
 	"edged/units"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/feature"
+	"edged/internal/base/feature"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/confirm"
-	"edged/internal/queue"
+	"edged/internal/base/confirm"
+	"edged/internal/mqtt/queue"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"

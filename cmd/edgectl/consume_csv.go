@@ -2,7 +2,7 @@ package main
 
 import (
 	"edged/client"
-	"edged/internal/sheet"
+	"edged/internal/history/sheet"
 	"edged/terminal"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/keys"
-	"edged/internal/when"
+	"edged/internal/base/when"
+	"edged/internal/history/keys"
 	"edged/record"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"edged/internal/manual"
+	"edged/internal/dev/manual"
 
 	"github.com/urfave/cli/v2"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/queue"
+	"edged/internal/mqtt/queue"
 	"edged/metadata"
 	"edged/transport/wire"
 	"edged/units"

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"edged/internal/repair"
+	"edged/internal/data/repair"
 	"edged/record"
 	"edged/storage"
 	"edged/units"

@@ -3,8 +3,8 @@ package main
 import (
 	"bufio"
 	"cmp"
-	"edged/internal/committed"
-	"edged/internal/split"
+	"edged/internal/base/committed"
+	"edged/internal/cluster/split"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"edged/client"
-	"edged/internal/repair"
+	"edged/internal/data/repair"
 	"edged/metadata"
 	"edged/record"
 	"edged/recordjson"

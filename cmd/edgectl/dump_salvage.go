@@ -1,12 +1,12 @@
 package main
 
 import (
-	"edged/internal/committed"
+	"edged/internal/base/committed"
 	"errors"
 	"fmt"
 	"slices"
 
-	"edged/internal/repair"
+	"edged/internal/data/repair"
 	"edged/record"
 	"edged/storage"
 	"edged/terminal"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/when"
+	"edged/internal/base/when"
 	"edged/units"
 
 	"github.com/urfave/cli/v2"

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"edged/client"
-	"edged/internal/mosquitto"
+	"edged/internal/mqtt/mosquitto"
 	"edged/node/config"
 	"edged/record"
 	"edged/transport/wire"

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"edged/client"
-	"edged/internal/mosquitto"
+	"edged/internal/mqtt/mosquitto"
 	"edged/login"
 	"edged/transport/wire"
 )

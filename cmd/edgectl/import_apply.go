@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/mosquitto"
+	"edged/internal/mqtt/mosquitto"
 	"edged/transport/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"edged/internal/mosquitto"
+	"edged/internal/mqtt/mosquitto"
 	"edged/node/config"
 	"edged/transport/wire"
 )

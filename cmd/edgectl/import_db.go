@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/mosquitto"
+	"edged/internal/mqtt/mosquitto"
 	"edged/record"
 	wiremqtt "edged/transport/mqtt"
 	"edged/transport/wire"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/mosquitto"
+	"edged/internal/mqtt/mosquitto"
 	wiremqtt "edged/transport/mqtt"
 
 	"github.com/urfave/cli/v2"
@@ -19,7 +19,7 @@ import (
 
 // sampleDB copies a database that mosquitto wrote. What has an expiry in it ends at expires.
 func sampleDB(t *testing.T, expires time.Time) string {
-	b, err := os.ReadFile("../../internal/mosquitto/testdata/mosquitto-2.0.11.db")
+	b, err := os.ReadFile("../../internal/mqtt/mosquitto/testdata/mosquitto-2.0.11.db")
 	if err != nil {
 		t.Fatal(err)
 	}

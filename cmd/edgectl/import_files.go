@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"edged/charset"
-	"edged/internal/mosquitto"
+	"edged/internal/mqtt/mosquitto"
 	"edged/node/config"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/keys"
+	"edged/internal/history/keys"
 	"edged/record"
 	"edged/terminal"
 	"edged/transport/wire"

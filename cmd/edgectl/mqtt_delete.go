@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/confirm"
-	"edged/internal/when"
+	"edged/internal/base/confirm"
+	"edged/internal/base/when"
 	"edged/mqtt"
 	"edged/record"
 	wiremqtt "edged/transport/mqtt"

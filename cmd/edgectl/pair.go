@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"edged/internal/pairing"
+	"edged/internal/access/pairing"
 	"edged/record"
 	"edged/transport/wire"
 

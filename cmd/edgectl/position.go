@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"edged/internal/when"
+	"edged/internal/base/when"
 	"edged/record"
 
 	"github.com/urfave/cli/v2"

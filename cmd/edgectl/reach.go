@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"edged/client"
-	"edged/internal/keep"
+	"edged/internal/data/keep"
 )
 
 // retentionRows adds how far back each topic reaches.

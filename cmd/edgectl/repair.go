@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"edged/internal/repair"
+	"edged/internal/data/repair"
 	"edged/record"
 	"edged/storage"
 	"edged/terminal"

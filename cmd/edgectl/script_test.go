@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 	"edged/node/config"
 
 	"github.com/rogpeppe/go-internal/testscript"

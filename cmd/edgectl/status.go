@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/keep"
-	"edged/internal/lastbackup"
-	"edged/internal/upgrade"
+	"edged/internal/cluster/upgrade"
+	"edged/internal/data/keep"
+	"edged/internal/data/lastbackup"
 	"edged/record"
 	"edged/site"
 	"edged/transport/wire"

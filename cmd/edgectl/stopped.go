@@ -10,8 +10,8 @@ import (
 	"strconv"
 
 	"edged/client"
+	"edged/internal/cluster/split"
 	"edged/internal/env"
-	"edged/internal/split"
 	"edged/record"
 	"edged/transport/wire"
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/confirm"
-	"edged/internal/keep"
-	"edged/internal/when"
+	"edged/internal/base/confirm"
+	"edged/internal/base/when"
+	"edged/internal/data/keep"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"

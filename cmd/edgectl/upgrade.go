@@ -9,7 +9,7 @@ import (
 
 	"edged/client"
 	"edged/internal/admin"
-	"edged/internal/upgrade"
+	"edged/internal/cluster/upgrade"
 	"edged/record"
 
 	"github.com/urfave/cli/v2"

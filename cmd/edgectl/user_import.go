@@ -13,7 +13,7 @@ import (
 
 	"edged/charset"
 	"edged/client"
-	"edged/internal/mosquitto"
+	"edged/internal/mqtt/mosquitto"
 	"edged/record"
 	"edged/rights"
 	"edged/transport/mqtt"

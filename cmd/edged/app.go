@@ -10,7 +10,7 @@ import (
 	"runtime"
 	"strings"
 
-	"edged/internal/when"
+	"edged/internal/base/when"
 	"edged/node/config"
 	"edged/terminal"
 

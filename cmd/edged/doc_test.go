@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"edged/internal/manual"
+	"edged/internal/dev/manual"
 	"edged/node/config"
 )
 

@@ -20,8 +20,8 @@ import (
 	"syscall"
 	"time"
 
-	"edged/internal/reload"
-	"edged/internal/secret"
+	"edged/internal/base/reload"
+	"edged/internal/base/secret"
 	"edged/mdns"
 	"edged/node"
 	"edged/node/config"

@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"edged/internal/confirm"
-	"edged/internal/reload"
+	"edged/internal/base/confirm"
+	"edged/internal/base/reload"
 	"edged/node"
 	"edged/node/config"
 	"edged/transport/wire"

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"edged/internal/restore"
+	"edged/internal/data/restore"
 	"edged/node/config"
 	"edged/terminal"
 

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 	"edged/node"
 	"edged/node/config"
 

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/dev/leak"
 	"edged/internal/fair"
-	"edged/internal/leak"
 	"edged/rights"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"edged/internal/filter"
+	"edged/internal/base/filter"
 	"edged/transport/mqtt"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/internal/memnet"
+	"edged/internal/dev/memnet"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/transport/mqtt"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode"
 
-	"edged/internal/secret"
+	"edged/internal/base/secret"
 )
 
 // Entry is a bridge as it was written, in a table of the settings file or in one line. Entry.Spec checks it.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"edged/internal/proxy"
+	"edged/internal/base/proxy"
 	"edged/transport/mqtt"
 	"edged/units"
 )

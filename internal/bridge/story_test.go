@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/seeds"
+	"edged/internal/dev/seeds"
 	"edged/record"
 	"edged/transport/mqtt"
 )

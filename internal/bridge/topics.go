@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"edged/internal/filter"
+	"edged/internal/base/filter"
 	"edged/transport/mqtt"
 )
 

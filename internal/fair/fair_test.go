@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 	"edged/record"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 	"edged/record"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"edged/client"
-	"edged/internal/inline"
+	"edged/internal/base/inline"
 	"edged/internal/progress"
 	"edged/record"
 )

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }

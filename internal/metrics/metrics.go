@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"edged/internal/audit"
+	"edged/internal/data/retention"
 	"edged/internal/progress"
-	"edged/internal/retention"
 	"edged/metadata"
 	"edged/mqtt"
 	"edged/node/board"

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"unicode/utf8"
 
-	"edged/internal/secret"
+	"edged/internal/base/secret"
 	"edged/node/board"
 	"edged/units"
 )

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"edged/charset"
-	"edged/internal/setting"
+	"edged/internal/base/setting"
 	"edged/transport/mqtt"
 	"edged/units"
 )

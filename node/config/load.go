@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 
 	"edged/charset"
-	"edged/internal/secret"
+	"edged/internal/base/secret"
 	"edged/node/board"
 
 	"github.com/BurntSushi/toml"

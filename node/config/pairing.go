@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"edged/internal/pairing"
+	"edged/internal/access/pairing"
 )
 
 // sourcePairing is the Source of the settings that edgectl pair and edgectl join have stored in the data directory.

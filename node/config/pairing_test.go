@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"edged/internal/pairing"
+	"edged/internal/access/pairing"
 )
 
 func TestLoad_explicitSettingsWinOverPairingAndAConflictIsNamed(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"edged/charset"
-	"edged/internal/proxy"
+	"edged/internal/base/proxy"
 	"edged/units"
 )
 

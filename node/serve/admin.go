@@ -7,7 +7,7 @@ import (
 	"maps"
 	"time"
 
-	"edged/internal/queue"
+	"edged/internal/mqtt/queue"
 	"edged/metadata"
 	"edged/node/cluster"
 	"edged/record"

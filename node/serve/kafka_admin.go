@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/queue"
+	"edged/internal/mqtt/queue"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"

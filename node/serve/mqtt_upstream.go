@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"edged/internal/keep"
+	"edged/internal/data/keep"
 	"edged/metadata"
 )
 

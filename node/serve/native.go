@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/screen"
+	"edged/internal/base/screen"
 	"edged/metadata"
 	"edged/record"
 	"edged/rights"

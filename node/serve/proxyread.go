@@ -2,7 +2,7 @@ package serve
 
 import (
 	"context"
-	"edged/internal/committed"
+	"edged/internal/base/committed"
 	"edged/transport/wire"
 	"errors"
 	"fmt"

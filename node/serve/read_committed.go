@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"edged/internal/committed"
+	"edged/internal/base/committed"
 	"edged/partition"
 	"edged/record"
 	"edged/transport/kafka"

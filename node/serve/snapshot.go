@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/feature"
-	"edged/internal/parts"
+	"edged/internal/base/feature"
+	"edged/internal/base/parts"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"

@@ -12,7 +12,7 @@ import (
 	"edged/transport/wire"
 )
 
-// This file gives a backup a moment without commits of transactions; see internal/backup/cut.go.
+// This file gives a backup a moment without commits of transactions; see internal/data/backup/cut.go.
 
 const (
 	// maxHold bounds how long one request delays commits.

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"edged/internal/queue"
+	"edged/internal/mqtt/queue"
 	"edged/metadata"
 	"edged/record"
 )

@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"edged/client"
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 	"edged/node"
 	"edged/transport/wire"
 

@@ -4,7 +4,7 @@ import (
 	"net"
 	"time"
 
-	"edged/internal/late"
+	"edged/internal/base/late"
 )
 
 // kernelTick is the longest step of the clock in TCP_INFO.

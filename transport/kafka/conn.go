@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
-	"edged/internal/late"
+	"edged/internal/base/late"
 	"edged/record"
 	"edged/transport"
 )

@@ -3,7 +3,7 @@ package kafka
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"edged/internal/committed"
+	"edged/internal/base/committed"
 	"edged/record"
 )
 

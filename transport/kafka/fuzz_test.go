@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"edged/internal/seeds"
+	"edged/internal/dev/seeds"
 	"edged/record"
 )
 

@@ -3,7 +3,7 @@ package kafka
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"edged/internal/late"
+	"edged/internal/base/late"
 )
 
 // abandoned reports whether a request could undo a newer one, and its client has closed the connection. Clients wait

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"edged/internal/late"
+	"edged/internal/base/late"
 	"edged/record"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"edged/internal/screen"
+	"edged/internal/base/screen"
 	"edged/login"
 	"edged/record"
 	"edged/rights"

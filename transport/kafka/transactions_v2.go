@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"edged/internal/feature"
+	"edged/internal/base/feature"
 	"edged/record"
 )
 

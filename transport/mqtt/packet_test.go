@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"edged/internal/leak"
+	"edged/internal/dev/leak"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"edged/internal/filter"
+	"edged/internal/base/filter"
 )
 
 // Bounds of topic names and filters. MQTT alone would allow 65,535 bytes, each of them a level.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/memnet"
+	"edged/internal/dev/memnet"
 	"edged/record"
 )
 

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"edged/internal/lineage"
+	"edged/internal/cluster/lineage"
 	"edged/record"
 )
 

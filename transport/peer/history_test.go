@@ -3,7 +3,7 @@ package peer
 import (
 	"testing"
 
-	"edged/internal/lineage"
+	"edged/internal/cluster/lineage"
 	"edged/record"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/internal/memnet"
+	"edged/internal/dev/memnet"
 	"edged/record"
 )
 

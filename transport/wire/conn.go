@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"edged/internal/late"
+	"edged/internal/base/late"
 	"edged/login"
 	"edged/record"
 	"edged/rights"

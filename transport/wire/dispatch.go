@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"edged/internal/late"
+	"edged/internal/base/late"
 	"edged/record"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net"
 	"testing"
 
-	"edged/internal/late"
+	"edged/internal/base/late"
 	"edged/record"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 
 	"edged/internal/audit"
-	"edged/internal/late"
+	"edged/internal/base/late"
 	"edged/login"
 	"edged/record"
 	"edged/rights"

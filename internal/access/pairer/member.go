@@ -1,0 +1,284 @@
+package pairer
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"edged/charset"
+	"edged/internal/access/pairing"
+	"edged/internal/events"
+	"edged/metadata"
+	"edged/node/board"
+	"edged/node/cluster"
+	"edged/node/config"
+	"edged/transport/secure"
+)
+
+// memberTimeout is how long edgectl pair waits for a node that has just started.
+const memberTimeout = 5 * time.Second
+
+// pair opens a code. A node that is alone first gets the secret and the certificates that it lacks.
+func (s *Service) pair(ctx context.Context, call pairing.PairCall) (r pairing.Reply, err error) {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	if s.View.Await(ctx, func(*metadata.Picture) bool { return s.View.CaughtUp() }) != nil {
+		return r, fmt.Errorf("this node is not in a working cluster (%s); `edgectl status` says why", s.Membership())
+	}
+	if p := s.Place(); p.Provisional {
+		return r, fmt.Errorf("other machines cannot reach this node (%s); connect it to the network first", p.Why)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, err := s.authority(call.Authority); err != nil { // before anything changes
+		return r, err
+	}
+	if len(s.View.Picture().NodesSorted()) == 1 {
+		r.Notes, err = s.secureAlone(call)
+	} else {
+		r.Notes, err = securityOfCluster(*s.Settings(), call)
+	}
+	if err != nil {
+		return r, err
+	}
+	authority, err := s.authority(call.Authority)
+	if err != nil {
+		return r, err
+	}
+	if r.Code, err = s.codes.Open(authority); err == nil {
+		r.Hint = s.NativeAddr()
+		s.Events.Info(board.EventMembership, "a pairing code is open for 10 minutes")
+	}
+	return r, err
+}
+
+// securityOfCluster says what a cluster of several nodes lacks. One node cannot add it: the others would be cut off.
+func securityOfCluster(cfg config.Config, call pairing.PairCall) (notes []string, _ error) {
+	switch {
+	case cfg.TLSCert == "" && (call.RequireTLS || call.Authority != nil):
+		return nil, errors.New(`pairing turns TLS on only while a node is alone; see "Encrypt with TLS" in the manual`)
+	case call.RequireTLS && cfg.TLSRequire == config.RequireNone:
+		return nil, errors.New(`--tls works only while a node is alone; set tls-require = "tls" on each node, and reload`)
+	case cfg.TLSCert == "":
+		notes = append(notes, "This cluster has no TLS, so the new device gets no certificate.")
+	}
+	if cfg.ClusterSecretFile == "" {
+		notes = append(notes, "This cluster has no secret, so any machine on the network can join it.")
+	}
+	return notes, nil
+}
+
+// secureAlone gives a single node a secret and certificates, unless it has them. Clients without TLS keep working,
+// unless the call or the settings require TLS.
+func (s *Service) secureAlone(call pairing.PairCall) (notes []string, err error) {
+	cfg := *s.Settings()
+	result, _, err := pairing.Read(cfg.DataDir)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.ClusterSecretFile == "" {
+		secret := make([]byte, 32)
+		_, _ = rand.Read(secret) // it never fails
+		result.SetSecrets([][]byte{secret})
+		notes = append(notes, "This node now has a cluster secret.")
+	}
+	plain := cfg.TLSCert == "" && cfg.TLSServerCert == ""
+	switch explicit := cfg.Explicit("tls-require"); {
+	case explicit && call.RequireTLS && cfg.TLSRequire == config.RequireNone:
+		return nil, fmt.Errorf("--tls conflicts with tls-require = %q (%s); remove one of them", cfg.TLSRequire, cfg.Source("tls-require"))
+	case explicit && plain && !call.RequireTLS && cfg.TLSRequire != config.RequireNone:
+		return nil, fmt.Errorf("with certificates, tls-require = %q (%s) would cut off clients without TLS; add --tls to agree, "+
+			"or remove the setting and reload", cfg.TLSRequire, cfg.Source("tls-require"))
+	case call.RequireTLS && !explicit:
+		result.Set("tls-require", config.RequireTLS)
+		notes = append(notes, "Clients on other machines must use TLS from now on.")
+	case plain && !explicit:
+		result.Set("tls-require", config.RequireNone)
+		notes = append(notes, "Nodes use TLS with each other. Clients may connect with or without it.")
+	}
+	if cfg.TLSCert == "" {
+		note, err := s.firstCertificate(&result, call.Authority)
+		if err != nil {
+			return nil, err
+		}
+		notes = append(notes, note...)
+	}
+	if len(notes) == 0 {
+		return nil, nil
+	}
+	if err := result.Save(cfg.DataDir); err != nil {
+		return nil, err
+	}
+	cfg, _, err = cfg.WithPairing()
+	return notes, s.Reload(cfg, err)
+}
+
+// firstCertificate adds this node's certificate to a result. Without an authority it makes one, and keeps its key.
+func (s *Service) firstCertificate(result *pairing.Result, authority *secure.Pair) (notes []string, err error) {
+	dir, _ := filepath.Abs(filepath.Join(s.Initial.DataDir, pairing.Dir)) // only for the notes
+	notes = []string{"Clients that use TLS need a copy of " + filepath.Join(dir, pairing.CAFile) + "."}
+	if authority == nil {
+		made, err := pairing.NewAuthority()
+		if err != nil {
+			return nil, err
+		}
+		authority = &made
+		result.SetAuthorityKey(made.Key)
+		notes = append(notes, "Only this node has ca.key, in the same directory. Keep a copy of both files in a safe place: "+
+			"if this node is lost, you need them to add another.")
+	}
+	cert, err := pairing.Issue(*authority, s.Initial.NodeName, s.certificateHosts())
+	if err != nil {
+		return nil, fmt.Errorf("the authority cannot sign: %w", err)
+	}
+	result.SetCertificate(authority.Cert, cert)
+	return notes, nil
+}
+
+// authority returns what signs the certificates of this cluster: given, or else the one that this node keeps. It is nil
+// in a cluster without TLS.
+func (s *Service) authority(given *secure.Pair) (*secure.Pair, error) {
+	cfg := s.Settings()
+	if cfg.TLSCert == "" {
+		return nil, nil
+	}
+	if given == nil {
+		own, err := pairing.ReadAuthority(filepath.Join(cfg.DataDir, pairing.Dir))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, errors.New("this node has no ca.key to sign a certificate; add --ca-dir DIR with the ca.crt and ca.key that " +
+				"`edgectl cert` made or that you saved, or run `sudo edgectl pair` on the node that was paired first, if it has them")
+		} else if err != nil {
+			return nil, err
+		}
+		given = &own
+	}
+	if err := trusts(cfg.TLSCA, given.Cert); err != nil {
+		return nil, err
+	}
+	if _, err := pairing.Issue(*given, "trial", nil); err != nil {
+		return nil, fmt.Errorf("the authority cannot sign: %w", err)
+	}
+	return given, nil
+}
+
+// maxCABytes is the largest tls-ca that package secure reads.
+const maxCABytes = 1 << 20
+
+// trusts returns an error unless a file of authorities has the first certificate in ca.
+func trusts(file string, ca []byte) error {
+	rest, err := readCA(file)
+	want, _ := pem.Decode(ca)
+	for err == nil {
+		var b *pem.Block
+		if b, rest = pem.Decode(rest); b == nil || want == nil {
+			return fmt.Errorf("tls-ca is %s, which has another authority than the one that would sign the new certificate", file)
+		}
+		if bytes.Equal(b.Bytes, want.Bytes) {
+			return nil
+		}
+	}
+	return err
+}
+
+// readCA reads a file of authorities as UTF-8.
+func readCA(file string) ([]byte, error) {
+	b, err := board.ReadFile(file, maxCABytes)
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(charset.NewReader(bytes.NewReader(b)))
+}
+
+// certificateHosts returns the names and addresses that clients are given for this node.
+func (s *Service) certificateHosts() []string {
+	hosts := []string{s.Place().Host, s.Place().IP, "localhost", "127.0.0.1"}
+	for _, l := range cluster.KafkaListeners(s.KafkaAddr()) {
+		host, _, _ := net.SplitHostPort(l.Addr) // empty after an error
+		hosts = append(hosts, host)
+	}
+	slices.Sort(hosts)
+	return slices.DeleteFunc(slices.Compact(hosts), func(h string) bool { return h == "" })
+}
+
+// ServeDevice serves a device that comes with a code.
+func (s *Service) ServeDevice(nc net.Conn) {
+	name := ""
+	err := s.codes.Serve(nc, func(req pairing.Request, authority *secure.Pair, promised []string) (pairing.Grant, error) {
+		g, err := s.grant(req, authority, promised)
+		name = g.Name
+		return g, err
+	})
+	if err != nil {
+		s.Log.Warn("a pairing failed", "from", nc.RemoteAddr(), "err", events.InLine(err))
+		return
+	}
+	s.Events.Info(board.EventMembership, fmt.Sprintf("the device at %v has used a pairing code, and joins as %s", nc.RemoteAddr(), name))
+}
+
+// maxJoinHints is how many gossip addresses a device gets.
+const maxJoinHints = 8
+
+// grant returns what a device with a valid code gets.
+func (s *Service) grant(req pairing.Request, authority *secure.Pair, promised []string) (g pairing.Grant, err error) {
+	cfg, p := s.Settings(), s.View.Picture()
+	if err := req.Features.Check(p.Features()); err != nil {
+		return g, fmt.Errorf("the new device runs an older release than the cluster needs; upgrade it: %w", err)
+	}
+	g = pairing.Grant{Cluster: cfg.Cluster, Join: []string{s.Gossip().Addr()}}
+	if g.Name, err = uniqueName(req, p, promised); err != nil {
+		return g, err
+	}
+	for _, m := range s.Gossip().Members() {
+		if m.Alive && m.Node != s.View.Self() && len(g.Join) < maxJoinHints {
+			g.Join = append(g.Join, m.Addr)
+		}
+	}
+	secrets, err := cfg.ClusterSecrets()
+	g.Secrets = s.Trust.GossipKeys(secrets)
+	if err != nil || authority == nil {
+		return g, err
+	}
+	g.TLSRequire, g.NodeNames = cfg.TLSRequire, cfg.TLSNodeNames
+	if g.Cert, err = pairing.Issue(*authority, g.Name, req.Hosts); err != nil {
+		return g, err
+	}
+	all, err := readCA(cfg.TLSCA)
+	g.CA = slices.Concat(authority.Cert, []byte("\n"), bytes.Replace(all, authority.Cert, nil, 1)) // the signer comes first
+	return g, err
+}
+
+// maxNameStem leaves room for a number in a node's name.
+const maxNameStem = 56
+
+// uniqueName returns the name that a device asks for, with a number if it is taken. A revoked name is taken too.
+func uniqueName(req pairing.Request, p *metadata.Picture, promised []string) (string, error) {
+	var taken []string
+	for _, node := range p.NodesSorted() {
+		taken = append(taken, node.Name)
+	}
+	for _, c := range p.Revocations().Certificates {
+		taken = append(taken, c.Name)
+	}
+	if !req.Fixed {
+		taken = append(taken, promised...)
+	}
+	name := req.Name
+	for i := 2; slices.ContainsFunc(taken, func(t string) bool { return strings.EqualFold(t, name) }); i++ {
+		if req.Fixed {
+			return "", fmt.Errorf("the new device has node-name = %q, which belongs to a node of the cluster or to a revoked "+
+				"certificate; change or remove the setting, and restart edged. The code is still valid", name)
+		}
+		name = fmt.Sprintf("%s-%d", req.Name[:min(len(req.Name), maxNameStem)], i)
+	}
+	return name, nil
+}

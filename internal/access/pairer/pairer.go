@@ -1,0 +1,130 @@
+// Package pairer is a running node's part in pairing. Package pairing has the exchange and its files.
+//
+//	member.go  gives out a code, and admits the device that brings it
+//	join.go    joins another cluster by a code
+//	follow.go  finds the other nodes and renews the certificate when addresses change
+package pairer
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"edged/gossip"
+	"edged/internal/access/pairing"
+	"edged/internal/events"
+	"edged/internal/progress"
+	"edged/node/cluster"
+	"edged/node/config"
+	"edged/node/trust"
+	"edged/record"
+	"edged/storage"
+)
+
+// Config is what a Service needs of its node.
+type Config struct {
+	View      *cluster.View
+	Store     *storage.Store
+	Trust     *trust.Trust
+	Progress  *progress.Monitor
+	Events    events.Log
+	Log       *slog.Logger
+	Features  record.FeatureSet // that this release knows
+	Initial   config.Config     // the settings at the start
+	Simulated bool              // the data directory is not on the machine, so it has no result of pairing
+
+	// Settings returns the settings in force, and Reload replaces them.
+	Settings func() *config.Config
+	Reload   func(config.Config, error) error
+	// Gossip starts after the Service, because it calls AnswerSearch and KnownMembers.
+	Gossip func() *gossip.Gossip
+	// SavedMembers returns the gossip addresses that the node has stored.
+	SavedMembers func() ([]string, error)
+	// Place, NativeAddr and KafkaAddr return what the node advertises.
+	Place                 func() *config.Place
+	NativeAddr, KafkaAddr func() string
+	// Membership describes how far the node is with joining its cluster.
+	Membership func() string
+	// LeftBehind reports whether the cluster has gone on without a node.
+	LeftBehind func(record.NodeID) bool
+	// Stop ends the node after a join. Restarts is true if its program then starts it again.
+	Stop     func()
+	Restarts bool
+}
+
+// Service pairs one node with others. It starts no goroutine.
+type Service struct {
+	Config
+	codes   pairing.Codes
+	mu      sync.Mutex // one change of the stored result at a time
+	joining atomic.Bool
+	moved   chan struct{} // capacity 1: the advertised address has changed
+	// searched is when this node last broadcast for the others. The goroutine of gossip that rejoins owns it.
+	searched time.Time
+}
+
+// New returns a Service without an open code.
+func New(cfg Config) *Service { return &Service{Config: cfg, moved: make(chan struct{}, 1)} }
+
+// Apply completes a committed join, and returns the settings with the result of pairing. The data must not be open yet.
+func Apply(cfg config.Config, log *slog.Logger) (config.Config, error) {
+	if err := pairing.Finish(cfg.DataDir); err != nil {
+		return cfg, err
+	}
+	cfg, conflicts, err := cfg.WithPairing()
+	for _, text := range conflicts {
+		log.Warn(text)
+	}
+	return cfg, err
+}
+
+// Joining reports whether a join is committed, so that the node has to restart.
+func (s *Service) Joining() bool { return s.joining.Load() }
+
+// Moved tells Run that the advertised address has changed. It does not block.
+func (s *Service) Moved() {
+	select {
+	case s.moved <- struct{}{}:
+	default:
+	}
+}
+
+// Secure is Trust.Secure, but leaves a pairing alone: it has its own TLS, and the device has no certificate yet.
+func (s *Service) Secure(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
+	if string(first[:]) == pairing.Magic {
+		return nc, nil
+	}
+	return s.Trust.Secure(ctx, first, nc)
+}
+
+// ServeCall serves edgectl pair and edgectl join, on the Unix socket.
+func (s *Service) ServeCall(ctx context.Context, nc net.Conn) {
+	err := pairing.ServeCall(nc, func(c pairing.Call) (r pairing.Reply) {
+		var err error
+		switch {
+		case c.Pair != nil:
+			r, err = s.pair(ctx, *c.Pair)
+		case c.Join != nil:
+			r, err = s.joinByCode(ctx, *c.Join)
+		}
+		if err != nil {
+			r.Refusal, r.Unreachable = events.InLine(err), errors.Is(err, pairing.ErrNoAnswer)
+		}
+		cfg := s.Settings()
+		r.State = pairing.State{Node: s.View.Self(), Name: cfg.NodeName, Cluster: cfg.Cluster, Text: s.Membership(), CA: cfg.TLSCA}
+		if s.View.CaughtUp() {
+			r.State.Nodes = len(s.View.Picture().NodesSorted())
+		}
+		return r
+	})
+	if err != nil {
+		s.Log.Debug("a request of edgectl for pairing failed", "err", err)
+	}
+	if s.joining.Load() { // after the reply
+		s.Stop()
+	}
+}

@@ -1,0 +1,227 @@
+package bridges
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"edged/internal/bridge"
+	"edged/internal/cloud/uplink"
+	"edged/internal/events"
+	"edged/internal/metrics"
+	"edged/internal/mqtt/queue"
+	"edged/internal/rpc"
+	"edged/metadata"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+// callState asks the holder of a bridge for its state, by its name.
+const callState = rpc.Call[string, wire.Bridge](rpc.Bridge)
+
+// Calls returns what the Manager answers to other nodes.
+func (m *Manager) Calls() []rpc.Handler { return []rpc.Handler{callState.Handle(m.handleState)} }
+
+// Stats returns the figures of a bridge of this node's settings, and whether it runs here.
+func (m *Manager) Stats(name string) (stats bridge.Stats, runs bool) {
+	m.mu.Lock()
+	i := slices.IndexFunc(m.all, func(b *localBridge) bool { return b.spec.Name == name && b.engine != nil })
+	if i < 0 {
+		m.mu.Unlock()
+		return stats, false
+	}
+	engine, runs := m.all[i].engine, m.all[i].stop != nil
+	m.mu.Unlock()
+	if stats = engine.Stats(); !runs {
+		stats.Connected, stats.Problem, stats.Positions = false, "", nil
+	}
+	return stats, runs
+}
+
+// State returns what this node can find out about a bridge. Only the holder knows more than the checkpoints.
+func (m *Manager) State(ctx context.Context, name string) (out wire.Bridge) {
+	stats, _ := m.Stats(name)
+	out.Connected, out.Problem = stats.Connected, stats.Problem
+	p := m.View.Picture()
+	b := p.Bridge(name)
+	if b == nil {
+		return out
+	}
+	for _, topic := range topicsOf(*b) {
+		t := p.Topic(topic)
+		for i := 0; t != nil && i < len(t.Partitions); i++ {
+			behind, err := m.behind(ctx, name, record.TopicPartition{Topic: topic, Partition: int32(i)}, stats.Positions)
+			if out.Behind += behind; err != nil {
+				out.Behind = -1
+				return out
+			}
+		}
+	}
+	return out
+}
+
+// behind counts the records of a partition after the bridge's position, or after its checkpoint if it has none.
+func (m *Manager) behind(
+	ctx context.Context, name string, tp record.TopicPartition, positions map[record.TopicPartition]record.Offset,
+) (int64, error) {
+	from, ok := positions[tp]
+	if !ok {
+		stored, err := m.Checkpoint(ctx, name, tp)
+		if from = stored.Offset; err != nil || from < 0 { // without a checkpoint the bridge has not begun
+			return 0, err
+		}
+	}
+	at, err := m.Router.Admin().OffsetsFrom(ctx, tp.Topic, tp.Partition, from)
+	if err != nil || from >= at.LogStart {
+		return at.Records, err
+	}
+	queued, err := m.Queued(ctx, queue.Range{TopicPartition: tp, From: from, Until: at.LogStart})
+	return at.Records + queued, err
+}
+
+func (m *Manager) handleState(ctx context.Context, name string) (wire.Bridge, error) {
+	ctx, cancel := context.WithTimeout(ctx, rpc.Timeout)
+	defer cancel()
+	return m.State(ctx, name), nil
+}
+
+// Bridges describes the bridges of the cluster; see wire.BridgeAdmin.
+func (m *Manager) Bridges(ctx context.Context) ([]wire.Bridge, error) {
+	if err := m.Member(); err != nil {
+		return nil, err
+	}
+	p := m.View.Picture()
+	out := make([]wire.Bridge, len(p.Bridges()))
+	var wg sync.WaitGroup
+	for i, b := range p.Bridges() {
+		wg.Go(func() { out[i] = m.describe(ctx, b) })
+	}
+	wg.Wait()
+	for _, b := range m.list() {
+		if p.Bridge(b.spec.Name) == nil {
+			problem := "the cluster has not recorded it yet; see: edgectl status"
+			if err := m.RequireFeature(record.MQTTBridges); err != nil {
+				problem = events.InLine(err)
+			}
+			out = append(out, wire.Bridge{Name: b.spec.Name, Holder: record.NoNode, Nodes: []record.NodeID{m.View.Self()},
+				Topics: b.setup.Topics, Behind: -1, Problem: problem})
+		}
+	}
+	return out, nil
+}
+
+func (m *Manager) describe(ctx context.Context, b metadata.Bridge) (out wire.Bridge) {
+	var err error
+	elsewhere := b.Holder != m.View.Self() && b.Holder != record.NoNode
+	if elsewhere {
+		call, cancel := context.WithTimeout(ctx, rpc.Timeout+time.Second)
+		out, err = callState.Send(call, m.Peers, b.Holder, b.Name)
+		cancel()
+	}
+	if !elsewhere || err != nil {
+		ctx, cancel := context.WithTimeout(ctx, rpc.Timeout)
+		defer cancel()
+		out = m.State(ctx, b.Name)
+	}
+	if err != nil {
+		out.Problem = "its holder does not answer: " + events.InLine(err)
+	}
+	if text := m.difference(b); text != "" {
+		out.Problem = strings.TrimPrefix(out.Problem+"; "+text, "; ")
+	}
+	out.Name, out.Holder, out.Topics, out.Paused = b.Name, b.Holder, topicsOf(b), b.Paused
+	for _, s := range b.Setups {
+		out.Nodes = append(out.Nodes, s.Node)
+	}
+	return out
+}
+
+// ChangeBridge pauses, resumes or resets a bridge; see wire.BridgeAdmin.
+func (m *Manager) ChangeBridge(ctx context.Context, req wire.ChangeBridgeRequest) (err error) {
+	if err := m.Ready(); err != nil {
+		return err
+	}
+	b := m.View.Picture().Bridge(req.Name)
+	switch {
+	case b == nil:
+		err = fmt.Errorf("%w: no node has a bridge %.64q in its settings", record.ErrInvalidRequest, req.Name)
+	case req.Action == wire.BridgePause || req.Action == wire.BridgeResume:
+		_, err = m.Propose(ctx, &metadata.PauseBridge{Name: b.Name, Paused: req.Action == wire.BridgePause})
+	case req.Action == wire.BridgeReset:
+		err = m.reset(ctx, *b, req.Offsets)
+	default:
+		err = fmt.Errorf("%w: %.16q is no action for a bridge; use pause, resume or reset", record.ErrInvalidRequest, req.Action)
+	}
+	return err
+}
+
+// reset replaces checkpoints, and makes the holder start again. The holder's own swaps fail from then on.
+func (m *Manager) reset(ctx context.Context, b metadata.Bridge, offsets []wire.TopicOffsets) error {
+	for _, t := range offsets {
+		if !slices.Contains(topicsOf(b), t.Topic) {
+			return fmt.Errorf("%w: bridge %s does not read the log topic %.80q", record.ErrInvalidRequest, b.Name, t.Topic)
+		}
+		if slices.ContainsFunc(t.Partitions, func(p wire.PartitionOffset) bool { return p.Offset < 0 }) {
+			return fmt.Errorf("%w: an offset for %s is negative", record.ErrInvalidRequest, t.Topic)
+		}
+	}
+	for _, t := range offsets {
+		for _, p := range t.Partitions {
+			tp, want := record.TopicPartition{Topic: t.Topic, Partition: p.Partition}, bridge.Checkpoint{Offset: p.Offset}
+			stored, err := m.Checkpoint(ctx, b.Name, tp)
+			for err == nil && stored != want {
+				stored, err = m.swap(ctx, b.Name, tp, stored, want)
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w", tp, err)
+			}
+		}
+	}
+	now := m.View.Picture().Bridge(b.Name)
+	if now == nil || now.Holder == record.NoNode {
+		return nil
+	}
+	_, err := m.Propose(ctx, &metadata.HoldBridge{Name: b.Name, Holder: now.Holder})
+	return err
+}
+
+// Probe signs in at the far end of each bridge of this node's settings.
+func (m *Manager) Probe(ctx context.Context) []wire.Reach {
+	all := m.list()
+	found := make([][]wire.Reach, len(all))
+	var wg sync.WaitGroup
+	for i, b := range all {
+		add := func(what, problem string, took time.Duration) {
+			found[i] = append(found[i], wire.Reach{Node: m.View.Self(), Protocol: uplink.Protocol, Addr: "bridge " + b.spec.Name + what,
+				Up: problem == "", RTTMicros: took.Microseconds(), Problem: problem})
+		}
+		wg.Go(func() {
+			for _, f := range bridge.Check(ctx, m.engineConfig(b)) {
+				add(" at "+f.Address, f.Problem, f.Took)
+			}
+			for _, gap := range b.gaps {
+				add("", gap, 0)
+			}
+		})
+	}
+	wg.Wait()
+	return slices.Concat(found...)
+}
+
+// Figures returns the figures of the bridges in this node's settings.
+func (m *Manager) Figures(ctx context.Context) (out []metrics.Bridge) {
+	ctx, cancel := context.WithTimeout(ctx, rpc.Timeout)
+	defer cancel()
+	for _, b := range m.list() {
+		f := metrics.Bridge{Name: b.spec.Name}
+		f.Stats, _ = m.Stats(f.Name)
+		if known := m.View.Picture().Bridge(f.Name); known != nil && known.Holder == m.View.Self() {
+			f.Holds, f.Behind = true, m.State(ctx, f.Name).Behind
+		}
+		out = append(out, f)
+	}
+	return out
+}

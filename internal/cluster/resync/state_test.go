@@ -1,0 +1,168 @@
+package resync
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+
+	"edged/internal/cluster/lineage"
+	"edged/internal/env"
+	"edged/record"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+func everyNode(record.NodeID) bool { return true }
+
+// start begins a run whose only log ends at the sequence number.
+func (s *state) start(id uint32, sequence uint64) {
+	s.begin(id, sequence, logEnds{1: {Position: lineage.Position{Term: 1, Index: sequence}}})
+}
+
+func TestConvict_findsWhereAnImageLeftTheHistoryAfterAnyNumberOfStarts(t *testing.T) {
+	for _, starts := range []uint32{1, recentStarts + 3, maxRuns + 10} {
+		s := newState(1)
+		s.start(1, 0)
+		s.start(2, 50)
+		s.see(2, lineage.Lineage{}, everyNode)
+		for i := range starts {
+			s.start(10+i, 100+uint64(i)*10)
+		}
+		seen := lineage.Lineage{Runs: []lineage.Run{{ID: 3, Start: 100, End: 105}}}
+		if !s.Own.Lacks(seen) || !s.convict(2, seen) || s.sharedEnds()[1].Index != 100 {
+			t.Errorf("after %d starts: verdict %+v, shared up to %+v", starts, s.Old, s.sharedEnds())
+		}
+		if len(s.Own.Runs) > maxRuns || len(s.Ends) > recentStarts+3 {
+			t.Errorf("after %d starts it keeps %d runs and %d lists of ends", starts, len(s.Own.Runs), len(s.Ends))
+		}
+	}
+}
+
+func TestConvict_aDiskThatItsLiveImageHasReplacedSharesNothingOfThatRun(t *testing.T) {
+	s := newState(1)
+	s.start(1, 10)
+	s.start(2, 200)
+	s.convict(2, lineage.Lineage{Runs: []lineage.Run{{ID: 1, Start: 10, End: 100}, {ID: 3, Start: 100, End: 300}}})
+	if got := s.sharedEnds()[1].Index; got != 10 {
+		t.Errorf("shared up to %d", got)
+	}
+}
+
+func TestSee_keepsTheEvidenceAgainstAnImageAndALateUpdate(t *testing.T) {
+	s := newState(1)
+	s.start(1, 0)
+	newest := []lineage.Run{{ID: 7, End: 150}}
+	for _, runs := range [][]lineage.Run{newest, {{ID: 7, End: 120}}, {{ID: 7, End: 100}, {ID: 8, Start: 100, End: 900}}} {
+		if s.see(2, lineage.Lineage{Runs: runs}, everyNode); !slices.Equal(s.Seen[2].Runs, newest) {
+			t.Errorf("after %v it knows %v", runs, s.Seen[2].Runs)
+		}
+	}
+}
+
+func TestBegin_keepsAFloorUntilItsReplicaHasReachedIt(t *testing.T) {
+	s := newState(1)
+	s.Floors = logEnds{1: {Position: lineage.Position{Term: 1, Index: 100}}}
+	if s.start(1, 99); len(s.Floors) != 1 {
+		t.Error("a restart has dropped the floor")
+	}
+	if s.start(2, 100); len(s.Floors) != 0 {
+		t.Error("a floor that was reached stays")
+	}
+}
+
+func TestLoad_takesTheProgressAndNoFlippedBit(t *testing.T) {
+	dir, s := env.Dir{FS: vfs.NewMem()}, newState(1)
+	s.Seen[2] = lineage.Lineage{Runs: []lineage.Run{{ID: 7, End: 100}}}
+	b, err := json.Marshal(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	progress := lineage.Table{Nodes: map[record.NodeID]lineage.Lineage{2: {Runs: []lineage.Run{{ID: 7, End: 150}}}}}
+	if dir.Replace(stateFile, seal(b)) != nil || writeProgress(dir, progress.Encode(1)) != nil {
+		t.Fatal("the files cannot be written")
+	}
+	if got, err := load(dir, 1); err != nil || got.Seen[2].Last().End != 150 {
+		t.Errorf("loaded %+v, %v", got.Seen, err)
+	}
+	if got, err := load(dir, 5); err != nil || len(got.Seen) > 0 {
+		t.Errorf("a new identity has loaded %+v, %v", got.Seen, err)
+	}
+	for i := range seal(b) {
+		damaged := seal(b)
+		damaged[i] ^= 1
+		if err := dir.Replace(stateFile, damaged); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := load(dir, 1); err == nil || len(got.Seen) > 0 {
+			t.Fatalf("with byte %d changed: %+v, %v", i, got.Seen, err)
+		}
+	}
+}
+
+func oneRun(id uint32, end uint64) lineage.Lineage {
+	return lineage.Lineage{Runs: []lineage.Run{{ID: id, End: end}}}
+}
+
+func TestConvict_followsThePeerThatSharesTheMost(t *testing.T) {
+	s := newState(1)
+	for id := range uint32(3) {
+		s.start(id+1, uint64(id+1)*10)
+	}
+	for _, step := range []struct {
+		shared, since uint32
+		changed       bool
+	}{{99, 1, true}, {2, 3, true}, {2, 3, false}, {1, 3, false}, {3, 0, true}} {
+		if changed := s.convict(2, oneRun(step.shared, 0)); changed != step.changed || s.Old.Since != step.since {
+			t.Errorf("%+v: changed %v, since run %d", step, changed, s.Old.Since)
+		}
+	}
+	for id := uint32(4); id < 6+recentStarts; id++ {
+		s.start(id, uint64(id)*10)
+	}
+	if got := s.sharedEnds()[1].Index; got != 40 {
+		t.Errorf("after more starts it is shared up to %d", got)
+	}
+}
+
+func TestSee_reportsANewRunOfEitherNode(t *testing.T) {
+	s := newState(1)
+	s.start(1, 0)
+	got := []bool{s.see(2, oneRun(7, 0), everyNode), s.see(2, oneRun(7, 0), everyNode), s.see(2, oneRun(8, 0), everyNode)}
+	s.start(2, 10)
+	got = append(got, s.see(2, oneRun(8, 0), everyNode))
+	if !slices.Equal(got, []bool{true, false, true, true}) {
+		t.Errorf("first, again, after the peer's restart, after its own: %v", got)
+	}
+}
+
+func TestSee_remembersRemovedNodesWhileThereIsRoom(t *testing.T) {
+	s := newState(1)
+	for i := range maxSeen + 1 {
+		s.see(record.NodeID(i+2), oneRun(7, 0), func(record.NodeID) bool { return false })
+		if len(s.Seen) != i%maxSeen+1 {
+			t.Fatalf("it remembers %d of %d nodes", len(s.Seen), i+1)
+		}
+	}
+}
+
+func TestAdvance_ignoresOtherRuns(t *testing.T) {
+	s := newState(1)
+	s.Seen[2] = oneRun(7, 100)
+	s.advance(lineage.Table{Nodes: map[record.NodeID]lineage.Lineage{2: oneRun(8, 150), 3: oneRun(9, 150)}})
+	if len(s.Seen) != 1 || s.Seen[2].Last().End != 100 {
+		t.Errorf("%+v", s.Seen)
+	}
+}
+
+func TestResynced_takesTheAccountsOfHealthyNodes(t *testing.T) {
+	account := func(old bool, own, third uint64) report {
+		return report{Old: old, History: lineage.Table{Nodes: map[record.NodeID]lineage.Lineage{1: oneRun(5, own), 3: oneRun(7, third)}}}
+	}
+	s := newState(1)
+	s.start(1, 10)
+	s.Old, s.Seen[3] = &verdict{}, oneRun(6, 900)
+	s.resynced(map[record.NodeID]report{1: account(true, 900, 900), 2: account(false, 150, 100), 4: account(true, 120, 500)}, nil, logEnds{1: {}})
+	if s.Old != nil || len(s.Floors) != 1 || s.Own.Incarnation != 1 || s.Own.ReachedIn(0) != 150 || s.Seen[3].Last().End != 100 {
+		t.Errorf("%+v", s)
+	}
+}

@@ -1,0 +1,54 @@
+package restore
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"edged/internal/data/backup"
+	"edged/internal/data/repair"
+	"edged/node/board"
+	"edged/record"
+)
+
+func TestRun_undoesATighterLimitAndRetentionBeginsAgain(t *testing.T) {
+	dir, m := writeBackup(t)
+	w, err := backup.NewWriter(dir)
+	check(t, err)
+	const year, group = 365 * 24 * 3600 * 1000, record.MetadataGroup + 1
+	m.Topics[0].Before = &backup.Limits{Ms: year}
+	check(t, errors.Join(w.Commit(m), w.Close()))
+	data, said := t.TempDir(), ""
+	_, err = Run(t.Context(), dir, Options{DataDir: data, Notice: func(line string) { said += line }})
+	check(t, err)
+	d, err := repair.Open(data, vfs.Default)
+	check(t, err)
+	if ms := d.Picture().Topic("up").Configs.RetentionMs; ms != year || !strings.Contains(said, "retention of 365 days") {
+		t.Errorf("retention.ms is %d: %s", ms, said)
+	}
+	check(t, d.Close())
+	if old := board.OpenAges(data, map[record.GroupID]record.Offset{group: 3}).OldBefore(group, 0, 1); old != 0 {
+		t.Errorf("%d records count as old at the start", old)
+	}
+}
+
+type emptyCard struct{ vfs.FS }
+
+func (emptyCard) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: 1000 << 20, TotalBytes: 1000 << 20}, nil
+}
+
+func TestFit_aFullCardFitsItsTwinWithoutWhatItHadDeleted(t *testing.T) {
+	for live, start := range map[record.Offset]record.Offset{100: 0, 500: 300, 970: 600} { // an offset takes 1 MiB
+		p := []backup.Partition{{End: 600 + live, Trims: []backup.Trim{{Before: 300, At: 1}, {Before: 600, At: 2}},
+			Segments: []backup.Segment{{File: backup.File{Bytes: int64(600+live) << 20}, Next: 600 + live}}}}
+		said := false
+		r := run{Options: Options{FS: emptyCard{vfs.NewMem()}, Notice: func(string) { said = true }},
+			backup: &backup.Backup{Manifest: backup.Manifest{Topics: []backup.Topic{{Partitions: p}}}}}
+		if check(t, r.fit()); p[0].Start != start || said != (start > 0) {
+			t.Errorf("%d MiB: it begins at %d, want %d; said so: %t", live, p[0].Start, start, said)
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package retention
+
+import (
+	"context"
+
+	"edged/internal/data/keep"
+	"edged/internal/rpc"
+	"edged/record"
+	"edged/transport/peer"
+)
+
+const (
+	callTrim     = rpc.Call[TrimRequest, rpc.Nothing](rpc.Trim)
+	callShortage = rpc.Call[Shortage, Relief](rpc.Shortage)
+	callSegment  = rpc.Call[SegmentRequest, SegmentPart](rpc.Segment)
+	callSurvey   = rpc.Call[keep.Change, Survey](rpc.RetentionSurvey)
+	callProgress = rpc.Call[record.GroupID, CompactionProgress](rpc.Compacted)
+)
+
+// Calls answers the Managers of other nodes. fetched hears of each node that has got a part of a segment.
+func (m *Manager) Calls(fetched func(record.NodeID)) []rpc.Handler {
+	return []rpc.Handler{
+		callTrim.Handle(func(_ context.Context, req TrimRequest) (rpc.Nothing, error) { return rpc.Nothing{}, m.HandleTrim(req) }),
+		callShortage.HandleFrom(func(_ context.Context, from peer.Identity, report Shortage) (Relief, error) {
+			return m.HandleShortage(from.Node, report)
+		}),
+		callSegment.HandleFrom(func(_ context.Context, from peer.Identity, req SegmentRequest) (SegmentPart, error) {
+			part, err := m.HandleSegment(req)
+			if err == nil {
+				fetched(from.Node)
+			}
+			return part, err
+		}),
+		callSurvey.Handle(func(_ context.Context, c keep.Change) (Survey, error) { return m.HandleSurvey(c) }),
+		callProgress.Handle(func(_ context.Context, g record.GroupID) (CompactionProgress, error) { return m.HandleProgress(g) }),
+	}
+}

@@ -1,9 +1,0 @@
-package recovery
-
-import (
-	"testing"
-
-	"edged/internal/leak"
-)
-
-func TestMain(m *testing.M) { leak.Main(m) }
