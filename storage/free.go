@@ -9,9 +9,12 @@ import (
 )
 
 const (
-	// freeStep is how many bytes of removed files are freed at once, and freePause is the pause before each step.
+	// freeStep is how many bytes of removed files are freed at once, and freePause is the least pause before each step.
 	freeStep  = 1 << 20
 	freePause = 10 * time.Millisecond
+	// A store is idle after freeIdle without a write. While it is not, a step waits for at most maxFreeWait.
+	freeIdle    = 40 * time.Millisecond
+	maxFreeWait = 5 * time.Second
 	// maxFreeing bounds the descriptors of removed files. Further files are freed at once.
 	maxFreeing = 512
 	// minFreeToPace is the free space below which everything is freed at once.
@@ -19,7 +22,8 @@ const (
 )
 
 // freer returns the space of removed files to the file system in small steps. A disk that discards freed blocks serves
-// no fsync meanwhile, so commits would wait for all the files that retention drops together.
+// no fsync meanwhile, so commits would wait for all the files that retention drops together. Even one step
+// delays the commits behind it, so steps yield to writes; see awaitTurn.
 //
 // A file loses its name at once. The freer holds its last descriptor, and truncates it step by step. So a crash leaves
 // the same files as without a freer. One goroutine runs while there are such files.
@@ -27,6 +31,7 @@ type freer struct {
 	disk    *disk
 	dir     string       // on the file system of the files
 	pending atomic.Int64 // bytes that are not freed yet
+	written atomic.Int64 // bytes that the store has written since the last step
 	running sync.WaitGroup
 
 	mu    sync.Mutex
@@ -99,7 +104,7 @@ func (r *freer) run(f *removedFile) {
 	for ; f != nil; f = r.next() {
 		for f.size > 0 && !r.urgent() {
 			if sincePause >= freeStep {
-				r.disk.sleep(freePause)
+				r.awaitTurn()
 				sincePause = 0
 			}
 			rest := (f.size - 1) / freeStep * freeStep // aligned, or the kernel would rewrite the last block
@@ -112,6 +117,25 @@ func (r *freer) run(f *removedFile) {
 		}
 		r.pending.Add(-f.size)
 		_ = f.Close() // its content is dead
+	}
+}
+
+// awaitTurn waits until the store is idle, or has written half a step. So a busy store frees faster than it writes, and
+// small commits rarely meet a step.
+func (r *freer) awaitTurn() {
+	defer r.written.Store(0)
+	r.disk.sleep(freePause)
+	var seen int64
+	idle := freeIdle
+	for waited := freePause; waited < maxFreeWait && !r.urgent(); waited += freePause {
+		if written := r.written.Load(); written != seen {
+			seen, idle = written, 0
+		}
+		if idle >= freeIdle || seen >= freeStep/2 {
+			return
+		}
+		r.disk.sleep(freePause)
+		idle += freePause
 	}
 }
 

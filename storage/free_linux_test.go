@@ -74,6 +74,33 @@ func TestFreer_freesOneStepAfterEachPause(t *testing.T) {
 	})
 }
 
+func TestFreer_yieldsToSmallWritesAndKeepsUpWithLargeOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newFreeingDisk(t)
+		f := &diskFile{File: nullFile{}, disk: d.disk}
+		write := func(bytes int, length time.Duration) {
+			for range length / freePause {
+				if _, err := f.Write(make([]byte, bytes)); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(freePause)
+				synctest.Wait()
+			}
+		}
+		d.mustRemove(t)
+		write(100, maxFreeWait-freePause)
+		d.want(t, 8, 8)
+		write(100, freePause)
+		d.want(t, 7, 7)
+		write(freeStep/2, 3*freePause)
+		d.want(t, 4, 4)
+		write(100, freePause)
+		time.Sleep(freeIdle)
+		d.want(t, 3, 3)
+		d.freer.running.Wait()
+	})
+}
+
 func TestFreer_releasesEverythingWhenUrgent(t *testing.T) {
 	for name, hurry := range map[string]func(*freeingDisk){
 		"space is short":   func(d *freeingDisk) { d.avail.Store(minFreeToPace - 1) },

@@ -262,6 +262,7 @@ func (f *diskFile) Write(p []byte) (int, error) {
 	if err := f.disk.frozenErr(); err != nil {
 		return len(p), f.disk.frozenResult(f.kind, err)
 	}
+	f.disk.freer.written.Add(int64(len(p)))
 	n, err := f.writeThrough(p)
 	if err != nil {
 		if err = f.disk.handleError(f.name, f.kind, "write", err); err == nil {
