@@ -12,9 +12,8 @@ const (
 	// freeStep is how many bytes of removed files are freed at once, and freePause is the least pause before each step.
 	freeStep  = 1 << 20
 	freePause = 10 * time.Millisecond
-	// A store is idle after freeIdle without a write. While it is not, a step waits for at most maxFreeWait.
-	freeIdle    = 40 * time.Millisecond
-	maxFreeWait = 5 * time.Second
+	// freeWait is the longest pause before a step. A store that has not written for as long is idle.
+	freeWait = time.Second
 	// maxFreeing bounds the descriptors of removed files. Further files are freed at once.
 	maxFreeing = 512
 	// minFreeToPace is the free space below which everything is freed at once.
@@ -31,8 +30,10 @@ type freer struct {
 	disk    *disk
 	dir     string       // on the file system of the files
 	pending atomic.Int64 // bytes that are not freed yet
-	written atomic.Int64 // bytes that the store has written since the last step
+	written atomic.Int64 // bytes that the store has written since the goroutine last looked
 	running sync.WaitGroup
+
+	untilIdle time.Duration // the goroutine owns it
 
 	mu    sync.Mutex
 	queue []*removedFile // the goroutine works on the first, and ends when it has taken out the last
@@ -121,21 +122,18 @@ func (r *freer) run(f *removedFile) {
 }
 
 // awaitTurn waits until the store is idle, or has written half a step. So a busy store frees faster than it writes, and
-// small commits rarely meet a step.
+// small commits rarely meet a step. A short gap between writes is not used: a disk may work off a burst of discards later.
 func (r *freer) awaitTurn() {
-	defer r.written.Store(0)
-	r.disk.sleep(freePause)
-	var seen int64
-	idle := freeIdle
-	for waited := freePause; waited < maxFreeWait && !r.urgent(); waited += freePause {
-		if written := r.written.Load(); written != seen {
-			seen, idle = written, 0
+	var written int64
+	for range freeWait / freePause {
+		r.disk.sleep(freePause)
+		r.untilIdle = max(0, r.untilIdle-freePause)
+		if more := r.written.Swap(0); more > 0 {
+			written, r.untilIdle = written+more, freeWait
 		}
-		if idle >= freeIdle || seen >= freeStep/2 {
+		if r.untilIdle == 0 || written >= freeStep/2 || r.urgent() {
 			return
 		}
-		r.disk.sleep(freePause)
-		idle += freePause
 	}
 }
 

@@ -88,15 +88,14 @@ func TestFreer_yieldsToSmallWritesAndKeepsUpWithLargeOnes(t *testing.T) {
 			}
 		}
 		d.mustRemove(t)
-		write(100, maxFreeWait-freePause)
+		write(100, freeWait-freePause)
 		d.want(t, 8, 8)
 		write(100, freePause)
 		d.want(t, 7, 7)
 		write(freeStep/2, 3*freePause)
 		d.want(t, 4, 4)
-		write(100, freePause)
-		time.Sleep(freeIdle)
-		d.want(t, 3, 3)
+		time.Sleep(freeWait + freePause)
+		d.want(t, 2, 2)
 		d.freer.running.Wait()
 	})
 }
