@@ -32,7 +32,7 @@ func TestMQTTPeers(t *testing.T) {
 		t.Skip("PEERS is not set")
 	}
 	withMosquitto(t, &testedClient{})
-	all := []broker{mqttEdged(t), mqttMosquitto(t), mqttNATS(t)}
+	all := []broker{mqttEdged(t, ""), mqttMosquitto(t), mqttNATS(t)}
 	fmt.Println("| one node, MQTT | edged | mosquitto | NATS | only acknowledging |\n|---|---|---|---|---|")
 	for _, m := range []struct {
 		what    string
@@ -59,10 +59,11 @@ func TestMQTTPeers(t *testing.T) {
 	}
 }
 
-func mqttEdged(t *testing.T) broker {
+// mqttEdged starts a node of a program, or of this tree if that is empty.
+func mqttEdged(t *testing.T, program string) broker {
 	n := startNodes(t, 1, func(i int, n *node) {
 		withMQTT(t)(i, n)
-		n.args = []string{"--memory-limit", "256MiB"}
+		n.program, n.args = program, []string{"--memory-limit", "256MiB"}
 	}).nodes[0]
 	return broker{"edged", n.mqtt, n.addr.PID}
 }

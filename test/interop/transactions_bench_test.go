@@ -186,4 +186,23 @@ func TestBefore(t *testing.T) {
 			}
 		})
 	}
+	compareMQTT(t, tree, now)
+}
+
+// compareMQTT prints the rows of TestBefore for the MQTT clients of one node.
+func compareMQTT(t *testing.T, before, now string) {
+	brokers := []broker{mqttEdged(t, filepath.Join(before, "edged")), mqttEdged(t, filepath.Join(now, "edged"))}
+	compare := func(load string, measure func(*testing.T, broker) float64) {
+		var all [2][]figures
+		var ratios []figures
+		for turn := range turns() {
+			for _, i := range []int{turn % 2, 1 - turn%2} {
+				all[i] = append(all[i], figures{rate: measure(t, brokers[i])})
+			}
+			ratios = append(ratios, figures{rate: all[1][turn].rate / all[0][turn].rate})
+		}
+		fmt.Printf("| 1 | %s | %s | %s | %.2f | |\n", load, rates(all[0]), rates(all[1]), medians(ratios).rate)
+	}
+	compare("MQTT, 100 devices with QoS 1", acknowledged)
+	compare("MQTT, 100 subscribers", fannedOut)
 }
