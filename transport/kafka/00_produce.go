@@ -262,8 +262,10 @@ func (p *produceOp) checkTransactional(req *kmsg.ProduceRequest, tp record.Topic
 		return fmt.Errorf("%w: a transactional batch needs a transactional id", kerr.TransactionalIDAuthorizationFailed)
 	case p.version >= implicitInProduce:
 		return p.addImplicitly(req, tp, batch)
+	case !p.conn.admitWriter(batch.ProducerID(), batch.ProducerEpoch(), (*txn.Writers).Batch):
+		return txn.ErrOldConnection
 	}
-	return p.conn.admitWriter(batch.ProducerID(), batch.ProducerEpoch(), (*txn.Writers).Batch)
+	return nil
 }
 
 // magicAt is where a batch says its format, as did the message sets before there were batches.

@@ -121,10 +121,7 @@ func (c *conn) dispatch(q *call, frame []byte) error {
 		return err
 	}
 	c.s.metrics.requests[q.key].Add(1)
-	if err := c.admitTransactional(q.req); err != nil {
-		c.complete(q)
-		return err
-	}
+	c.admitTransactional(q.req)
 	c.expectEndTxn(q.key)
 	if !q.isProduce() {
 		q.meter(rights.Write, int(q.size))

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"edged/internal/reconcile"
+	"edged/internal/txn"
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -82,6 +83,7 @@ var kafkaErrors = map[string][]*kerr.Error{
 	record.ErrTransactionTimeout.Code: {kerr.InvalidTransactionTimeout},
 	record.ErrUnknownTransaction.Code: {kerr.TransactionalIDNotFound},
 	record.ErrNotAttempted.Code:       {kerr.OperationNotAttempted},
+	txn.ErrOldConnection.Code:         {kerr.CoordinatorNotAvailable, kerr.RequestTimedOut},
 	record.ErrUnstableOffset.Code:     {kerr.UnstableOffsetCommit},
 }
 

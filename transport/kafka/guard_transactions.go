@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"edged/internal/txn"
 	"edged/record"
 	"edged/rights"
 )
@@ -53,6 +54,9 @@ func (g transactionGuard) explain(id string, err error) error {
 
 // on returns the coordinators if the client may do something with a transactional id.
 func (g transactionGuard) on(op rights.Operation, id string) (Transactions, error) {
+	if g.c.txn.refused.Load() {
+		return nil, txn.ErrOldConnection
+	}
 	if err := g.c.s.transactionsWait(); err != nil {
 		return nil, g.explain(id, err)
 	}

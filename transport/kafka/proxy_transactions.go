@@ -48,12 +48,12 @@ func (q *call) proxyTransaction(frame []byte) kmsg.Response {
 }
 
 // relayOnce has the coordinator of a key answer the request. Where no other node gets it, this one answers. If the relay
-// closes instead of an answer, so does the client's connection: that is how the coordinator refuses an old one.
+// closes instead of an answer, the client's connection is refused: that is how the coordinator fences an old one.
 func (q *call) relayOnce(find findNode, key string, frame []byte) kmsg.Response {
 	ctx, cancel := q.context(0)
 	defer cancel()
 	node, err := find(ctx, key)
-	if err != nil || node == q.conn.self() || q.conn.tellAge(ctx, node) != nil {
+	if err != nil || q.conn.txn.refused.Load() || node == q.conn.self() || q.conn.tellAge(ctx, node) != nil {
 		return q.api.serve(q)
 	}
 	if answer, err := q.conn.forward(q.conn.ctx, node, frame, q.reserveAnswer); err == nil {
@@ -61,15 +61,16 @@ func (q *call) relayOnce(find findNode, key string, frame []byte) kmsg.Response 
 			return resp
 		}
 	}
-	q.conn.Abort()
-	return q.req.ResponseKind() // it is never written
+	q.conn.refuseTransactions()
+	return q.api.serve(q)
 }
 
 // followCoordinator repeats relayOnce while the coordinator moves.
 func (q *call) followCoordinator(find findNode, key string, frame []byte) kmsg.Response {
 	for began := time.Now(); ; {
 		resp := q.relayOnce(find, key, frame)
-		if !namesAnotherCoordinator(firstCode(resp)) || time.Since(began) > leaderRetryTimeout || !progress.Sleep(q.conn.ctx, leaderRetryPause) {
+		moves := namesAnotherCoordinator(firstCode(resp)) && !q.conn.txn.refused.Load()
+		if !moves || time.Since(began) > leaderRetryTimeout || !progress.Sleep(q.conn.ctx, leaderRetryPause) {
 			return resp
 		}
 	}

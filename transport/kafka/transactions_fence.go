@@ -38,6 +38,8 @@ type connTransactions struct {
 	opened time.Time // the client connected no earlier; on a relay, to the other node
 	probed time.Time // when the last ApiVersions came on a relay
 	added  addedPartitions
+
+	refused atomic.Bool // see refuseTransactions; the writer reads it too
 }
 
 // origin describes a request that is starting.
@@ -63,43 +65,52 @@ func tagged(tags *kmsg.Tags, key uint32) (value []byte) {
 	return value
 }
 
-// closeIfOld returns err, and closes the connection if a fence has refused it. No error code makes all clients reconnect.
+// closeIfOld returns err, and refuses the connection if a fence has done so.
 func (c *conn) closeIfOld(err error) error {
 	if errors.Is(err, txn.ErrOldConnection) {
-		c.s.cfg.Logger.Debug("kafka: a connection is closed, because its transactional request may be late", "from", c.at.Remote)
-		c.Abort()
+		c.refuseTransactions()
 	}
 	return err
 }
 
+// refuseTransactions gives all further transactional requests a retriable error, and closes the connection behind its
+// answers. No error code makes all clients reconnect, and franz-go gives up if its first request gets only a close.
+// A relay gets no answer; see relayOnce.
+func (c *conn) refuseTransactions() {
+	c.s.cfg.Logger.Debug("kafka: a connection is closed, because its transactional request may be late", "from", c.at.Remote)
+	if c.txn.refused.Store(true); c.relayed {
+		c.Abort()
+	}
+}
+
 // admitTransactional shows a request to the fence of the node that the client is connected to.
-func (c *conn) admitTransactional(req kmsg.Request) error {
+func (c *conn) admitTransactional(req kmsg.Request) {
 	control := func(w *txn.Writers, user string, p txn.Producer, o txn.Origin) error {
 		w.Control(user, p, o)
 		return nil
 	}
 	switch r := req.(type) {
 	case *kmsg.AddPartitionsToTxnRequest:
-		return c.admitWriter(r.ProducerID, r.ProducerEpoch, control)
+		c.admitWriter(r.ProducerID, r.ProducerEpoch, control)
 	case *kmsg.AddOffsetsToTxnRequest:
-		return c.admitWriter(r.ProducerID, r.ProducerEpoch, control)
+		c.admitWriter(r.ProducerID, r.ProducerEpoch, control)
 	case *kmsg.EndTxnRequest:
-		return c.admitWriter(r.ProducerID, r.ProducerEpoch, control)
+		c.admitWriter(r.ProducerID, r.ProducerEpoch, control)
 	case *kmsg.TxnOffsetCommitRequest:
-		return c.admitWriter(r.ProducerID, r.ProducerEpoch, (*txn.Writers).Offsets)
+		c.admitWriter(r.ProducerID, r.ProducerEpoch, (*txn.Writers).Offsets)
 	}
-	return nil
 }
 
-func (c *conn) admitWriter(producer int64, epoch int16, admit func(*txn.Writers, string, txn.Producer, txn.Origin) error) error {
-	if c.relayed {
-		return nil
+// admitWriter reports whether the connection may still write in a transaction.
+func (c *conn) admitWriter(producer int64, epoch int16, admit func(*txn.Writers, string, txn.Producer, txn.Origin) error) bool {
+	if refused := c.txn.refused.Load(); refused || c.relayed {
+		return !refused
 	}
 	f := &c.s.fences
 	f.mu.Lock()
 	err := admit(&f.writers, c.Who.Name, txn.Producer{ID: producer, Epoch: epoch}, c.origin())
 	f.mu.Unlock()
-	return c.closeIfOld(err)
+	return c.closeIfOld(err) == nil
 }
 
 // tellAge tells another node how old the client's connection is, once for each relay. The age is measured after a first

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/txn"
 	"edged/login"
 	"edged/record"
 	"edged/rights"
@@ -152,6 +153,23 @@ func TestTransactions_aFencedProducerGetsTheCodeOfItsVersion(t *testing.T) {
 			t.Errorf("%s v%d: %v", kmsg.NameForKey(key), version, got)
 		}
 	})
+}
+
+// franz-go gives up if the first request of a connection gets no answer.
+func TestTransactions_anOldConnectionIsAnsweredBeforeItIsClosed(t *testing.T) {
+	b := start(t, (&failingTransactions{err: txn.ErrOldConnection}).serve)
+	for _, req := range ofProducer() {
+		c := b.dial()
+		resp := c.receive(req, c.send(req, 1))
+		code := firstCode(resp)
+		if end, ok := resp.(*kmsg.EndTxnResponse); ok {
+			code = end.ErrorCode
+		}
+		if code != kerr.CoordinatorNotAvailable.Code {
+			t.Errorf("%s: %v", kmsg.NameForKey(req.Key()), kerr.ErrorForCode(code))
+		}
+		c.gone()
+	}
 }
 
 func TestTransactions_offsetsOutsideATransactionAreAbortableSinceVersion4(t *testing.T) {

@@ -43,13 +43,20 @@ func (c *conn) flush() {
 
 // unlockOutput releases the output lock. An error ends the connection.
 func (c *conn) unlockOutput(err error) {
-	if err != nil {
+	if err != nil || c.txn.refused.Load() && c.allWritten() {
 		c.Abort()
 	}
 	if c.out.size() == 0 && cap(c.out.buf) > chunk {
 		c.out.buf = nil // an idle connection holds next to nothing
 	}
 	<-c.out.lock
+}
+
+// allWritten reports whether each request has had its response. The caller holds out.lock.
+func (c *conn) allWritten() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.mu.queue) == 0 && c.out.size() == 0
 }
 
 // writeDone writes the responses that are ready. The caller holds out.lock.
