@@ -18,6 +18,7 @@ type Caller interface {
 type Right[C Caller, Q any] func(c C, ctx context.Context, req Q) error
 
 // Row holds the rules of a request of type Q with a response of type A, whatever its encoding. Only NewRow makes one.
+// Inlining would copy its methods several times for each row.
 type Row[C Caller, Q, A any] struct {
 	right Right[C, Q]
 	audit func(C, Q) func(A, error)
@@ -32,6 +33,8 @@ func NewRow[C Caller, Q, A any](right Right[C, Q]) Row[C, Q, A] {
 }
 
 // Audited adds an audit line, such as "finished the upgrade". An empty line is not written.
+//
+//go:noinline
 func (r Row[C, Q, A]) Audited(line func(Q) string) Row[C, Q, A] {
 	return r.AuditedBy(func(c C, req Q) func(A, error) {
 		text := line(req)
@@ -51,6 +54,8 @@ func (r Row[C, Q, A]) AuditedBy(begin func(C, Q) func(A, error)) Row[C, Q, A] {
 }
 
 // Serve checks the right, runs the handler and writes the audit line.
+//
+//go:noinline
 func (r Row[C, Q, A]) Serve(ctx context.Context, c C, req Q, handler func(C, context.Context, Q) (A, error)) (resp A, err error) {
 	if err := r.right(c, ctx, req); err != nil {
 		return resp, err

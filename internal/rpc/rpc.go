@@ -69,23 +69,30 @@ func (c Call[Q, A]) payload(req Q) ([]byte, error) {
 	return append([]byte{byte(c)}, body...), err
 }
 
-// Handler is the answering side of a Call.
+// Handler is the answering side of a Call. Its constructors are not inlined, because the compiler would copy their
+// closures up to nine times for each call.
 type Handler struct {
 	number Number
 	serve  func(ctx context.Context, from peer.Identity, body []byte) ([]byte, error)
 }
 
 // Handle returns the handler that answers the call with serve.
+//
+//go:noinline
 func (c Call[Q, A]) Handle(serve func(context.Context, Q) (A, error)) Handler {
 	return c.HandleFrom(func(ctx context.Context, _ peer.Identity, req Q) (A, error) { return serve(ctx, req) })
 }
 
 // Report is Handle for an answer that neither waits nor fails.
+//
+//go:noinline
 func (c Call[Q, A]) Report(answer func(Q) A) Handler {
 	return c.Handle(func(_ context.Context, req Q) (A, error) { return answer(req), nil })
 }
 
 // HandleFrom is Handle for an answer that depends on the caller.
+//
+//go:noinline
 func (c Call[Q, A]) HandleFrom(serve func(ctx context.Context, from peer.Identity, req Q) (A, error)) Handler {
 	return Handler{Number(c), func(ctx context.Context, from peer.Identity, body []byte) ([]byte, error) {
 		var req Q
