@@ -4,7 +4,6 @@ package test
 
 import (
 	"encoding/binary"
-	"errors"
 	"hash/crc32"
 	"net"
 	"os"
@@ -13,7 +12,6 @@ import (
 	"testing"
 
 	"edged/internal/nodeproc"
-	"edged/record"
 )
 
 // refusedWith starts edged with what cannot work. It has to end by itself with the code, and its
@@ -99,12 +97,7 @@ func TestRefused_dataDirectoryInUse(t *testing.T) {
 	n := newNode(t, "first")
 	n.start()
 	eventually(t, "ready", n.ready)
-	eventually(t, "the node has noted its features in the identity", func() error {
-		if !strings.Contains(n.logText(), record.Transactions.Name+" are now supported") { // the last that is enabled at once
-			return errors.New("not yet")
-		}
-		return nil
-	})
+	ctl{nodes: []*node{n}}.must(t, "upgrade", "finish") // returns when the identity has all its features
 	before, err := os.ReadFile(filepath.Join(n.data, "identity"))
 	if err != nil {
 		t.Fatal(err)
