@@ -15,6 +15,7 @@ import (
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
+	"edged/internal/progress"
 	"edged/record"
 	"edged/rights"
 	"edged/transport"
@@ -127,6 +128,9 @@ func (c *conn) unlock() {
 	}
 	if fx.Drain {
 		srv.running.Go(c.drain)
+	}
+	if fx.Broken {
+		_ = srv.progress.Assert(progress.Reader, "an MQTT connection", c.s.Reason) // the session has closed it
 	}
 	if fx.Missed {
 		srv.cfg.Desk.Limited(c.identity.Who, fmt.Errorf("MQTT client %.80q reads too slowly, and misses QoS 0 messages that are not stored", c.s.ID))

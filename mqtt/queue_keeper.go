@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -115,6 +116,13 @@ func (k *keeper) save(ctx context.Context, until mqttmsg.Position) (record.Offse
 	w, lost := k.newWriter(until.Log, q), tally{}
 	w.From = q.Saved
 	if err := k.copyWaiting(ctx, a, q, w, lost); err != nil || w.Saved == q.Saved {
+		return q.Saved, err
+	}
+	var violation error
+	if w.Saved < q.Saved || w.Saved > until.Offset {
+		violation = fmt.Errorf("its checkpoint would move from %d to %d, and retention has asked for %d", q.Saved, w.Saved, until.Offset)
+	}
+	if err := k.srv.progress.Assert(progress.Writer, "the MQTT queue of "+w.Source.String(), violation); err != nil {
 		return q.Saved, err
 	}
 	// The report comes first. A crash between the two may repeat it, but cannot hide the loss.

@@ -56,6 +56,9 @@ func (w *worker) sendNext(ctx context.Context, remote remoteTopic) error {
 	if err := w.saveCheckpoint(ctx, w.startBackfill(pos, p.end)); err != nil {
 		return err
 	}
+	if w.encodeCheckpoint(w.pos) != w.checkpoint {
+		return w.loop.Assert(fmt.Errorf("the batch at offset %d would be sent before the checkpoint names it", w.pos.from))
+	}
 	w.dedupFrom = time.Now()
 	if p.route != nil && len(p.route.builders) > 1 {
 		return w.sendRound(ctx, remote, p)

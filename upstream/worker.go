@@ -106,14 +106,14 @@ type worker struct {
 	failedSteps int // in a row; lengthens the backoff
 }
 
-// run repeats step until ctx ends. It reports each failure to the progress monitor, and backs off.
+// run repeats step until ctx ends or an invariant breaks. It reports each failure to the progress monitor, and backs off.
 func (w *worker) run(ctx context.Context) {
 	defer w.loop.Progress()
 	defer w.growth.Progress()
 	if w.down != nil {
 		defer w.down.open.loop.Progress()
 	}
-	for ctx.Err() == nil {
+	for ctx.Err() == nil && w.loop.Assert(nil) == nil {
 		err := w.stepWithinHours(ctx)
 		if ctx.Err() != nil {
 			return

@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -215,6 +216,19 @@ func (m *machine) saveIfDue() {
 			return
 		}
 	}
+}
+
+// checkSave returns the invariant that a new checkpoint would break, or nil.
+func (m *machine) checkSave(what *save) error {
+	if what == nil || what.source == nil {
+		return nil
+	}
+	for _, it := range m.queue {
+		if it.source == what.source && !it.done && it.seq < what.mark.seq {
+			return fmt.Errorf("its checkpoint would pass %s, which is not acknowledged", it.name())
+		}
+	}
+	return nil
 }
 
 // saved reports that the checkpoint is stored.

@@ -59,18 +59,21 @@ func (b *Bridge) Run(ctx context.Context) error {
 	if len(b.cfg.Spec.Out) > 0 {
 		r.wg.Go(func() { r.followSources(own.Since) })
 	}
-	r.loop()
+	broken := r.loop()
 	deposed := errors.Is(context.Cause(r.ctx), ErrDeposed)
 	if deposed { // its state is not this node's to announce
 		r.m.spec.StateTopic = ""
 	}
 	fx, last := r.m.stop()
 	r.transmit(fx)
-	r.publishStats(nil)
-	if !deposed {
+	r.publishStats(broken)
+	if !deposed && broken == nil {
 		r.saveLast(context.WithoutCancel(ctx), last)
 	}
 	r.wg.Wait()
+	if broken != nil { // the caller would start it again
+		<-ctx.Done()
+	}
 	if deposed {
 		return ErrDeposed
 	}
@@ -94,7 +97,8 @@ func (r *runner) saveLast(ctx context.Context, last []*save) {
 	}
 }
 
-func (r *runner) loop() {
+// loop runs the machine until the run ends. The error is a broken invariant.
+func (r *runner) loop() error {
 	stalls := r.cfg.Progress.Loop(progress.Upstream, "bridge "+r.cfg.Spec.Name, "edgectl upstream test tries the connection")
 	defer stalls.Progress()
 	timer := time.NewTimer(0)
@@ -106,7 +110,13 @@ func (r *runner) loop() {
 		return nil
 	}
 	for m := r.m; r.ctx.Err() == nil; {
-		r.carryOut(m.advance())
+		fx := m.advance()
+		if err := stalls.Assert(m.checkSave(fx.save)); err != nil {
+			r.transmit(effects{hangUp: fx.hangUp, events: fx.events})
+			r.cancel(err)
+			return err
+		}
+		r.carryOut(fx)
 		problem := m.blocked()
 		if r.publishStats(problem); problem != nil {
 			stalls.Blocked(problem)
@@ -131,6 +141,7 @@ func (r *runner) loop() {
 		}
 		report()
 	}
+	return nil
 }
 
 func (r *runner) publishStats(problem error) {

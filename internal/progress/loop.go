@@ -25,7 +25,7 @@ type Loop struct {
 // Loop returns a Loop for a task. Blocked describes task and advice.
 func (m *Monitor) Loop(kind Kind, task, advice string) *Loop {
 	l := &Loop{monitor: m, advice: advice}
-	l.key = key{kind, task, l}
+	l.key = key{kind: kind, task: task, loop: l}
 	return l
 }
 

@@ -51,7 +51,7 @@ type Blocked struct {
 	Advice string // what the operator can do: "free space on its disk"
 }
 
-// Stall is a task that has been blocked for StallAfter or longer.
+// Stall is a task that has been blocked for StallAfter or longer, or that Assert has stopped.
 type Stall struct {
 	Blocked
 	Kind  Kind
@@ -69,9 +69,10 @@ func (s Stall) String() string {
 }
 
 type key struct {
-	kind Kind
-	task string
-	loop *Loop // two loops may have the same task
+	kind   Kind
+	task   string
+	loop   *Loop // two loops may have the same task
+	broken bool  // the entry is of Assert, and stays
 }
 
 type entry struct {
@@ -81,7 +82,7 @@ type entry struct {
 
 // Monitor holds the blocked tasks of a node. It has no goroutine and no timer. A nil Monitor ignores all reports.
 //
-// Each entry belongs to a running Loop or to the last Set of its kind, so the tasks of the node bound its size.
+// Each entry belongs to a running Loop, to the last Set of its kind or to Assert, so the tasks of the node bound its size.
 type Monitor struct {
 	losses *loss.Ledger
 	event  func(text string, stalled bool)
@@ -110,7 +111,7 @@ func (m *Monitor) Set(kind Kind, tasks []Blocked) {
 	}
 	var ended []key
 	for k := range m.blocked {
-		if k.kind == kind && k.loop == nil && !listed[k.task] {
+		if k.kind == kind && k.loop == nil && !k.broken && !listed[k.task] {
 			ended = append(ended, k)
 		}
 	}
@@ -149,7 +150,7 @@ func (m *Monitor) Stalls() []Stall {
 	defer m.mu.Unlock()
 	var all, fresh []Stall
 	for _, e := range m.blocked {
-		if time.Since(e.Since) < StallAfter {
+		if !e.announced && time.Since(e.Since) < StallAfter {
 			continue
 		}
 		all = append(all, e.Stall)

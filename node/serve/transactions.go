@@ -10,6 +10,7 @@ import (
 
 	"edged/consumergroup"
 	"edged/internal/fair"
+	"edged/internal/progress"
 	"edged/internal/txn"
 	"edged/partition"
 	"edged/record"
@@ -99,9 +100,14 @@ func (s *groupLogs) leadTransactions(h *partition.Host, g record.GroupID, epoch 
 	if st.Bytes() > 0 { // without a group, no predecessor has taken offsets
 		l.writers.Since = time.Now()
 	}
+	task := "the coordinator of transactions in " + srv.View.GroupText(g)
 	l.Coordinator = txn.New(txn.Config{
 		Term: epoch, Began: time.Now(), Wall: srv.groupTime, Counts: &s.txn.counts,
 		Store: func(id string, e *txn.Entry, done func(error)) {
+			if err := srv.Progress.Assert(progress.Transaction, task, l.CheckWrite(id, e)); err != nil {
+				s.txn.senders.start(func(context.Context) { s.post(func() { done(storeError(err)) }) })
+				return
+			}
 			l.proposed++
 			n := l.proposed
 			s.propose(h, g, epoch, consumergroup.StoreTransaction(id, e), func(err error) {

@@ -73,13 +73,14 @@ type Node interface {
 
 // Config holds what a Manager works with.
 type Config struct {
-	Node   Node
-	Peers  rpc.Peers
-	View   *cluster.View
-	Store  *storage.Store
-	Board  *board.Board // its Clock and Events must be set
-	Losses *unread.Counter
-	Logger *slog.Logger
+	Node     Node
+	Peers    rpc.Peers
+	View     *cluster.View
+	Store    *storage.Store
+	Board    *board.Board // its Clock and Events must be set
+	Losses   *unread.Counter
+	Logger   *slog.Logger
+	Progress *progress.Monitor
 	// Dir holds the arrival times of records and the age of tombstones.
 	Dir env.Dir
 	// Started is when the process started, and Wall is the wall clock.
@@ -102,6 +103,7 @@ type Manager struct {
 	started time.Time
 	wall    func() time.Time
 
+	progress    *progress.Monitor
 	ages        *board.Ages
 	failedMoves failures // of log starts
 	reclaiming  reclaiming
@@ -122,8 +124,8 @@ func New(ctx context.Context, cfg Config) *Manager {
 	ages := board.OpenAges("", ends)
 	env.Attach(ages, cfg.Dir)
 	m := &Manager{
-		losses: cfg.Losses,
-		ctx:    ctx, node: cfg.Node, peers: cfg.Peers, view: cfg.View, store: cfg.Store, board: cfg.Board, log: cfg.Logger,
+		losses: cfg.Losses, progress: cfg.Progress,
+		ctx: ctx, node: cfg.Node, peers: cfg.Peers, view: cfg.View, store: cfg.Store, board: cfg.Board, log: cfg.Logger,
 		started: cfg.Started, wall: cfg.Wall, ages: ages,
 		growth: growth{of: map[record.GroupID][2]sizeSample{}}, appends: growth{of: map[record.GroupID][2]sizeSample{}},
 		warnings: warnings{of: map[string]warning{}},

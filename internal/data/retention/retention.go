@@ -98,12 +98,30 @@ func (m *Manager) enforce(t *metadata.Topic, number int, p keep.Policy, l keep.L
 	if d.By == keep.NoLimit {
 		return true, false
 	}
+	if m.progress.Assert(progress.Retention, m.taskOf(t.Partitions[number].Group), checkDecision(d, p, l, holds)) != nil {
+		return false, false
+	}
 	if p.AsksForTime() && (d.By == keep.BySize || d.By == keep.ByDisk) { // a burst can outrun watchReach
 		m.warn(keep.Reach{Topic: t.Name, Policy: p, FitsMs: keep.Unlimited, Binds: d.By, Trims: m.node.RetentionPercent() > 0, Early: true})
 	}
 	m.moveLogStart(t.Partitions[number].Group, d, p.Bytes)
 	return true, true
 }
+
+// checkDecision returns the invariant that a deletion would break, or nil.
+func checkDecision(d keep.Decision, p keep.Policy, l keep.Log, h keep.Holds) error {
+	switch byTime := d.By == keep.ByTime; {
+	case d.Start < l.Start || d.Start > l.End:
+		return fmt.Errorf("the new log start %d is outside the log, %d to %d", d.Start, l.Start, l.End)
+	case d.Start > h.Upstream && (byTime || p.WaitsForUpstream):
+		return fmt.Errorf("the new log start %d is past offset %d, which upstream holds", d.Start, h.Upstream)
+	case d.Start > h.Readers && (byTime || p.WaitsForReaders):
+		return fmt.Errorf("the new log start %d is past offset %d, which a reader holds", d.Start, h.Readers)
+	}
+	return nil
+}
+
+func (m *Manager) taskOf(g record.GroupID) string { return "retention of " + m.view.GroupText(g) }
 
 // roomForQueues reports whether retention can wait for copies. Full disks take none, and only retention frees them.
 func (m *Manager) roomForQueues(g record.GroupID) bool {
@@ -112,7 +130,7 @@ func (m *Manager) roomForQueues(g record.GroupID) bool {
 }
 
 func (m *Manager) reportBlocked(g record.GroupID, err error, advice string) {
-	m.failedMoves.add(g, progress.Blocked{Task: "retention of " + m.view.GroupText(g), Err: err, Advice: advice})
+	m.failedMoves.add(g, progress.Blocked{Task: m.taskOf(g), Err: err, Advice: advice})
 }
 
 func (m *Manager) clockError() error {

@@ -1,6 +1,7 @@
 package mqttsession
 
 import (
+	"fmt"
 	"slices"
 
 	"edged/internal/mqtt/mqttmsg"
@@ -356,6 +357,11 @@ func (s *Session) pump() {
 		return
 	}
 	for i := 0; o.unsent > 0; i++ {
+		if i == len(o.inflights) { // the next connection counts them again
+			s.fx.Broken = true
+			s.OnClose(fmt.Errorf("client %.80q is owed %d messages that are not in flight", s.ID, o.unsent))
+			return
+		}
 		switch d := o.inflights[i]; {
 		case !d.unsent:
 		case d.Released:

@@ -88,6 +88,7 @@ type effects struct {
 	Offer    []TaskSource        // these may offer their messages again
 	Save     bool                // call snapshot, write the update, and call OnSaved
 	HangUp   bool                // close the connection behind the output
+	Broken   bool                // report that Reason is a broken invariant
 	Starved  int                 // call OnRoom when all clients have room for a message of this size
 	Stalled  int                 // warn that the client does not acknowledge so many messages
 	Sent     int64               // messages, for the metrics

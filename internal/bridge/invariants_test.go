@@ -1,0 +1,38 @@
+package bridge
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"edged/internal/progress"
+)
+
+func TestCheckSave_refusesToPassAnUnacknowledgedMessage(t *testing.T) {
+	var m machine
+	s := &source{}
+	m.queue = []*item{{source: &source{}}, {source: s, done: true}, {source: s, seq: 1}}
+	for seq, ok := range []bool{true, true, false} {
+		if err := m.checkSave(&save{source: s, mark: mark{seq: int64(seq)}}); (err == nil) != ok {
+			t.Errorf("before message %d: %v", seq, err)
+		}
+	}
+}
+
+func TestBrokenInvariant_stopsTheBridge(t *testing.T) {
+	withRig(t, func(g *rig) {
+		b, stop := g.start(nil)
+		g.publish("a")
+		g.wantArrived(time.Minute, "a")
+		_ = g.monitor.Assert(progress.Upstream, "bridge cloud", errors.New("on purpose"))
+		g.publish("b")
+		g.wantArrived(time.Minute, "a")
+		if s := b.Stats(); s.Connected || !strings.Contains(s.Problem, "on purpose") {
+			t.Errorf("stats: %+v", s)
+		}
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+	})
+}
