@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -28,20 +29,11 @@ const localTimeout = 5 * time.Second
 // openLocal opens the Unix socket in the data directory, for edgectl on this machine; see wire.LocalMagic. Those who
 // may open it, root and the group of the node, could read the data directory as well: they need not sign in.
 func (n *Node) openLocal() {
-	if n.opts.FS != nil {
-		return
-	}
-	path := filepath.Join(n.cfg.DataDir, wire.LocalSocket)
-	_ = os.Remove(path) // of a process that was killed
-	ln, err := net.Listen("unix", path)
-	if err == nil {
-		err = os.Chmod(path, 0o660)
-	}
+	ln, err := n.listenLocal(filepath.Join(n.cfg.DataDir, wire.LocalSocket))
 	if err != nil { // such as a path that is too long for a socket
 		n.log.Warn("there is no socket for edgectl on this machine", "err", err)
-		if ln != nil {
-			_ = ln.Close()
-		}
+	}
+	if ln == nil {
 		return
 	}
 	n.ports.local = ln
@@ -58,6 +50,27 @@ func (n *Node) openLocal() {
 		}
 		return nil
 	}})
+}
+
+// listenLocal makes a socket on the node's file system. It returns nil if that has no sockets.
+func (n *Node) listenLocal(path string) (net.Listener, error) {
+	type sockets interface {
+		ListenUnix(path string) (net.Listener, error)
+	}
+	if fs, ok := n.opts.FS.(sockets); ok {
+		return fs.ListenUnix(path)
+	} else if n.opts.FS != nil {
+		return nil, nil
+	}
+	_ = os.Remove(path) // of a process that was killed
+	ln, err := net.Listen("unix", path)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Chmod(path, 0o660); err != nil {
+		return nil, errors.Join(err, ln.Close())
+	}
+	return ln, nil
 }
 
 // closeLocal closes the socket and its connections.

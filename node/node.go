@@ -180,10 +180,8 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n := &Node{cfg: cfg, opts: opts, boot: record.NewBootID(), started: time.Now()}
 	n.shutdown.frozen = make(chan struct{})
 	n.defaults()
-	if n.stateDir() != "" {
-		if n.cfg, err = pairer.Apply(cfg, n.log); err != nil {
-			return nil, err
-		}
+	if n.cfg, err = pairer.Apply(cfg, n.dataDir(), n.log); err != nil {
+		return nil, err
 	}
 	n.live.Store(new(n.cfg))
 	n.progress = progress.New(n.stallEvent)

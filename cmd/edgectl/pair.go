@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"edged/internal/access/pairing"
+	"edged/internal/env"
 	"edged/record"
 	"edged/transport/wire"
 
@@ -113,7 +114,7 @@ func pair(c *cli.Context) error {
 	}
 	call := pairing.PairCall{RequireTLS: c.Bool("tls")}
 	if c.IsSet("ca-dir") {
-		authority, err := pairing.ReadAuthority(c.String("ca-dir"))
+		authority, err := pairing.ReadAuthority(env.OnDisk(filepath.Clean(c.String("ca-dir"))))
 		if err != nil {
 			return fmt.Errorf("--ca-dir: %w", err)
 		}

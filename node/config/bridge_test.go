@@ -16,7 +16,7 @@ func TestLoad_readsBridgesFromTablesAndVariables(t *testing.T) {
 	if err != nil || !slices.Equal(c.Bridges, want) {
 		t.Fatalf("%q, %v", c.Bridges, err)
 	}
-	for _, in := range []Inputs{{File: write(t, "shown.toml", c.TOML())}, {LookupEnv: env("EDGED_BRIDGE", strings.Join(want, ","))}} {
+	for _, in := range []Inputs{{File: write(t, "shown.toml", c.TOML())}, {LookupEnv: variables("EDGED_BRIDGE", strings.Join(want, ","))}} {
 		if c, err := Load(in); err != nil || !slices.Equal(c.Bridges, want) {
 			t.Errorf("%q, %v", c.Bridges, err)
 		}

@@ -15,7 +15,10 @@ import (
 	"time"
 
 	"edged/charset"
+	"edged/internal/access/pairing"
+	"edged/internal/base/keyfile"
 	"edged/internal/base/setting"
+	"edged/internal/env"
 	"edged/transport/mqtt"
 	"edged/units"
 )
@@ -213,6 +216,8 @@ type Config struct {
 	more setting.Values
 	// sources holds where each setting, by name, was set last; nil outside Load.
 	sources map[string]string
+	// simulated is the data directory if it is not on the real disk; see pairing.Attach.
+	simulated *env.Dir
 }
 
 func init() { setting.Of = func(c any) *setting.Values { return &c.(*Config).more } }
@@ -432,16 +437,16 @@ func (c Config) ClusterSecrets() ([][]byte, error) {
 	if c.ClusterSecretFile == "" {
 		return nil, nil
 	}
-	f, err := os.Open(c.ClusterSecretFile)
+	f, err := pairing.Opener(c.data())(c.ClusterSecretFile)
 	if err != nil {
 		return nil, fmt.Errorf("cannot be read: %w", err)
 	}
-	defer f.Close()
-	st, err := f.Stat()
+	defer func() { _ = f.Close() }()
+	exposed, err := keyfile.Exposed(f)
 	if err != nil {
 		return nil, fmt.Errorf("cannot be read: %w", err)
 	}
-	if st.Mode().Perm()&0o007 != 0 {
+	if exposed {
 		return nil, fmt.Errorf("is %s, which every user of this machine can read; chmod 600 it", c.ClusterSecretFile)
 	}
 	text, err := io.ReadAll(charset.NewReader(io.LimitReader(f, maxSecretFileBytes)))

@@ -17,7 +17,7 @@ import (
 	"unicode/utf16"
 )
 
-func env(pairs ...string) func(string) (string, bool) {
+func variables(pairs ...string) func(string) (string, bool) {
 	return func(name string) (string, bool) {
 		for i := 0; i < len(pairs); i += 2 {
 			if pairs[i] == name {
@@ -52,7 +52,7 @@ func TestDefault_isValidAndWhole(t *testing.T) {
 	if err := c.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	if len(Settings()) != reflect.TypeFor[Config]().NumField()-2+reflect.TypeOf(Config{}.more).NumField() {
+	if len(Settings()) != reflect.TypeFor[Config]().NumField()-3+reflect.TypeOf(Config{}.more).NumField() {
 		t.Error("a field of Config has no toml tag")
 	}
 	for _, s := range Settings() {
@@ -65,7 +65,7 @@ func TestDefault_isValidAndWhole(t *testing.T) {
 // Each source wins over all weaker ones, for a text, a number and a list.
 func TestLoad_strongerSourceWins(t *testing.T) {
 	file := write(t, "edged.toml", "zone = \"file\"\nbootstrap-expect = 3\n\njoin = [\"file:1\",\n  \"file:2\"]\n")
-	vars := env("EDGED_ZONE", "env", "EDGED_BOOTSTRAP_EXPECT", "4", "EDGED_JOIN", "env:1, env:2",
+	vars := variables("EDGED_ZONE", "env", "EDGED_BOOTSTRAP_EXPECT", "4", "EDGED_JOIN", "env:1, env:2",
 		"EDGED_PORT", "tcp://10.0.0.1:80", "EDGED_CLUSTER", "")
 	flags := map[string][]string{"zone": {"flag"}, "bootstrap-expect": {"5"}, "join": {"flag:1", "flag:2"}}
 	for _, tc := range []struct {
@@ -101,7 +101,7 @@ func TestLoad_strongerSourceWins(t *testing.T) {
 }
 
 func TestLoad_stateDirectoryIsTheDefaultForData(t *testing.T) {
-	vars := env("STATE_DIRECTORY", "/var/lib/edged:/var/lib/other")
+	vars := variables("STATE_DIRECTORY", "/var/lib/edged:/var/lib/other")
 	c, err := Load(Inputs{LookupEnv: vars})
 	if err != nil || c.DataDir != "/var/lib/edged" || c.Source("data-dir") != "$STATE_DIRECTORY" {
 		t.Errorf("got %q from %s, %v", c.DataDir, c.Source("data-dir"), err)
@@ -125,7 +125,7 @@ kafka-addr = ":7400"
 [log]
 level = "debug"
 `)
-	_, err := Load(Inputs{File: file, LookupEnv: env("EDGED_LOG_LEVEL", "loud", "EDGED_BOOTSTRAP_EXPECT", "many"),
+	_, err := Load(Inputs{File: file, LookupEnv: variables("EDGED_LOG_LEVEL", "loud", "EDGED_BOOTSTRAP_EXPECT", "many"),
 		Flags: map[string][]string{"cluster": {"a b"}, "join": {"pi1"}}})
 	want := []string{
 		file + `:2: unknown setting "data_dir"; did you mean data-dir?`,

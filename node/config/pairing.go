@@ -9,10 +9,23 @@ import (
 	"strings"
 
 	"edged/internal/access/pairing"
+	"edged/internal/env"
 )
 
 // sourcePairing is the Source of the settings that edgectl pair and edgectl join have stored in the data directory.
 const sourcePairing = "pairing"
+
+func init() {
+	pairing.Attach = func(c any, data env.Dir) { c.(*Config).simulated = &data }
+}
+
+// data returns the data directory.
+func (c Config) data() env.Dir {
+	if c.simulated != nil {
+		return *c.simulated
+	}
+	return env.OnDisk(c.DataDir)
+}
 
 // Paired reports whether a setting comes from pairing.
 func (c Config) Paired(name string) bool { return c.sources[name] == sourcePairing }
@@ -36,7 +49,7 @@ func (c Config) NodesMayBePlain() bool {
 // WithPairing returns the settings with the present result of pairing in place of the defaults. Explicit settings win:
 // conflicts has a sentence for each that differs from the result.
 func (c Config) WithPairing() (_ Config, conflicts []string, _ error) {
-	result, dir, err := pairing.Read(c.DataDir)
+	result, dir, err := pairing.Read(c.data())
 	if err != nil || dir == "" {
 		return c, nil, err
 	}

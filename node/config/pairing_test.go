@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"edged/internal/access/pairing"
+	"edged/internal/env"
 )
 
 func TestLoad_explicitSettingsWinOverPairingAndAConflictIsNamed(t *testing.T) {
@@ -14,7 +15,7 @@ func TestLoad_explicitSettingsWinOverPairingAndAConflictIsNamed(t *testing.T) {
 	r.Set("cluster", "plant")
 	r.Set("node-name", "pi-2")
 	r.SetSecrets([][]byte{bytes.Repeat([]byte{1}, 32)})
-	if err := r.Save(dir); err != nil {
+	if err := r.Save(env.OnDisk(dir)); err != nil {
 		t.Fatal(err)
 	}
 	c, err := Load(Inputs{Flags: map[string][]string{"data-dir": {dir}, "cluster": {"edge"}}})

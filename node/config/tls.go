@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"edged/internal/access/pairing"
+	"edged/internal/base/keyfile"
 	"edged/transport/secure"
 )
 
@@ -42,6 +44,7 @@ func (c Config) Keys(now func() time.Time) (*secure.Keys, error) {
 	if c.TLSMinVersion == tls13 {
 		o.MinVersion = tls.VersionTLS13
 	}
+	keyfile.Use(&o, pairing.Opener(c.data()))
 	return secure.LoadWith(secure.Files{Cert: c.TLSCert, Key: c.TLSKey, CA: c.TLSCA}, o, now)
 }
 

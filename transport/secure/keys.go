@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"edged/charset"
+	"edged/internal/base/keyfile"
 )
 
 // maxFileBytes is far above any real file and keeps a mistaken path from filling the memory.
@@ -38,6 +39,12 @@ type Options struct {
 	MinVersion uint16
 	// NodeNames are the common names of certificates of Files.CA that are nodes' although they do not say so.
 	NodeNames []string
+
+	open keyfile.Opener // nil for the real disk
+}
+
+func init() {
+	keyfile.Use = func(o any, open keyfile.Opener) { o.(*Options).open = open }
 }
 
 // FileError is a file that Load can do nothing with.
@@ -73,8 +80,11 @@ func LoadWith(f Files, o Options, now func() time.Time) (_ *Keys, err error) {
 	if now == nil {
 		now = time.Now
 	}
+	if o.open == nil {
+		o.open = keyfile.Open
+	}
 	k := &Keys{now: now, opts: o, roots: x509.NewCertPool(), clientRoots: x509.NewCertPool()}
-	if k.served, err = readPair("server-", o.ServerCert, o.ServerKey); err != nil {
+	if k.served, err = k.readPair("server-", o.ServerCert, o.ServerKey); err != nil {
 		return nil, err
 	}
 	if f != (Files{}) || k.served == nil {
@@ -87,7 +97,7 @@ func LoadWith(f Files, o Options, now func() time.Time) (_ *Keys, err error) {
 			return nil, err
 		}
 	}
-	if k.own, err = readPair("", f.Cert, f.Key); err != nil {
+	if k.own, err = k.readPair("", f.Cert, f.Key); err != nil {
 		return nil, err
 	}
 	k.configure()
@@ -95,18 +105,18 @@ func LoadWith(f Files, o Options, now func() time.Time) (_ *Keys, err error) {
 }
 
 // readPair reads a certificate and its key; nil if neither is set. prefix begins FileError.Which.
-func readPair(prefix, certFile, keyFile string) ([]tls.Certificate, error) {
+func (k *Keys) readPair(prefix, certFile, keyFile string) ([]tls.Certificate, error) {
 	if certFile == "" && keyFile == "" {
 		return nil, nil
 	}
-	cert, err := read(prefix+"cert", certFile)
+	cert, err := k.read(prefix+"cert", certFile)
 	if err != nil {
 		return nil, err
 	}
 	if err := isCertificate(cert); err != nil {
 		return nil, &FileError{prefix + "cert", fmt.Errorf("%s: %w", certFile, err)}
 	}
-	key, err := read(prefix+"key", keyFile)
+	key, err := k.read(prefix+"key", keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +156,7 @@ func (k *Keys) readClientAuthorities(path string) error {
 
 // readAuthorities adds the authorities of a file to the pools.
 func (k *Keys) readAuthorities(which, path string, pools ...*x509.CertPool) error {
-	b, err := read(which, path)
+	b, err := k.read(which, path)
 	if err != nil {
 		return err
 	}
@@ -165,16 +175,16 @@ func (k *Keys) readAuthorities(which, path string, pools ...*x509.CertPool) erro
 	return nil
 }
 
-func read(which, path string) ([]byte, error) {
+func (k *Keys) read(which, path string) ([]byte, error) {
 	if path == "" {
 		return nil, &FileError{which, errors.New("is not set; a certificate, its key and the authority belong together")}
 	}
-	f, err := os.Open(path)
+	f, err := k.opts.open(path)
 	if err != nil {
 		return nil, &FileError{which, err}
 	}
-	defer f.Close()
-	if st, err := f.Stat(); err == nil && strings.HasSuffix(which, "key") && st.Mode().Perm()&0o007 != 0 {
+	defer func() { _ = f.Close() }()
+	if exposed, _ := keyfile.Exposed(f); exposed && strings.HasSuffix(which, "key") {
 		return nil, &FileError{which, fmt.Errorf("%s can be read by every user of this machine; chmod 640 it", path)}
 	}
 	b, err := io.ReadAll(io.LimitReader(charset.NewReader(f), maxFileBytes+1))

@@ -27,7 +27,7 @@ const searchEvery = 3 * time.Second
 func (s *Service) broadcasts() []netip.AddrPort {
 	host, _, _ := net.SplitHostPort(s.Initial.GossipAddr) // Validate has checked it
 	bound, err := netip.ParseAddr(host)
-	if err != nil && host != "" {
+	if s.Simulated || err != nil && host != "" {
 		return nil
 	}
 	return pairing.Broadcasts(bound, portIn(config.Default().GossipAddr), portIn(s.Gossip().Addr()))
@@ -63,18 +63,15 @@ func (s *Service) secrets() [][]byte {
 // Paired nodes know each other only by address, and all addresses may change while the power is off.
 func (s *Service) KnownMembers(ctx context.Context) ([]string, error) {
 	addrs, err := s.SavedMembers()
-	if s.Simulated {
-		return addrs, err
-	}
 	if addrs == nil && !s.Initial.Paired("join") { // an explicit join may name other nodes than the one that paired this one
-		result, _, _ := pairing.Read(s.Initial.DataDir) // New has read it
+		result, _, _ := pairing.Read(s.Data) // New has read it
 		addrs = result.Settings["join"]
 	}
 	nodes := len(s.View.Picture().NodesSorted())
 	if nodes < 2 || len(s.View.Up()) >= nodes || time.Since(s.searched) < searchEvery {
 		return addrs, err
 	}
-	if _, dir, _ := pairing.Read(s.Initial.DataDir); dir == "" {
+	if _, dir, _ := pairing.Read(s.Data); dir == "" {
 		return addrs, err
 	}
 	s.searched = time.Now()
@@ -134,7 +131,7 @@ func (s *Service) renewCertificate(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := board.ReplaceFile(cfg.TLSCert, cert); err != nil { // after a power cut the old one is renewed again
+	if err := pairing.In(s.Data, pairing.Dir).Replace(pairing.CertFile, cert); err != nil {
 		return err
 	}
 	if keys, err = s.Trust.LoadKeys(*s.Settings()); err != nil {

@@ -30,7 +30,7 @@ func (s *Service) joinByCode(ctx context.Context, call pairing.JoinCall) (r pair
 	if r.Holds = s.holdings(); r.Holds != "" && !call.SetAside {
 		return r, nil
 	}
-	g, err := pairing.Join(ctx, call.Code, call.Hints, s.broadcasts(), pairing.Request{
+	g, err := pairing.Join(ctx, s.Network, call.Code, call.Hints, s.broadcasts(), pairing.Request{
 		Name: cfg.NodeName, Fixed: cfg.Explicit("node-name"), Hosts: s.certificateHosts(), Features: s.Features,
 	})
 	if err != nil {
@@ -40,11 +40,11 @@ func (s *Service) joinByCode(ctx context.Context, call pairing.JoinCall) (r pair
 		return r, err
 	}
 	const again = "Nothing has changed here. The code is used up; `sudo edgectl pair` prints a new one"
-	result, err := resultOf(g, cfg)
+	result, err := s.resultOf(g, cfg)
 	if err != nil {
 		return r, fmt.Errorf("%w; remove the setting and restart edged. %s", err, again)
 	}
-	nc, err := pairing.Dial(ctx, g.Join[0])
+	nc, err := s.Network.Dial(ctx, g.Join[0])
 	if err != nil {
 		return r, fmt.Errorf("%w for gossip: %s: %w. %s", pairing.ErrNoAnswer, g.Join[0], err, again)
 	}
@@ -55,7 +55,7 @@ func (s *Service) joinByCode(ctx context.Context, call pairing.JoinCall) (r pair
 	if r.Holds = s.holdings(); r.Holds != "" && !call.SetAside {
 		return r, fmt.Errorf("this node has just received %s; stop its clients, or add --yes. %s", r.Holds, again)
 	}
-	if r.Aside, err = result.Commit(cfg.DataDir); err != nil {
+	if r.Aside, err = result.Commit(s.Data); err != nil {
 		return r, fmt.Errorf("%w. %s", err, again)
 	}
 	s.joining.Store(true)
@@ -109,7 +109,7 @@ func (s *Service) holdings() string {
 
 // resultOf returns what a device stores of a grant. Explicit settings stay in force, so the error names the first one
 // with which the cluster would refuse the device.
-func resultOf(g pairing.Grant, cfg config.Config) (r pairing.Result, _ error) {
+func (s *Service) resultOf(g pairing.Grant, cfg config.Config) (r pairing.Result, _ error) {
 	r.Set("cluster", g.Cluster)
 	r.Set("node-name", g.Name)
 	r.Set("join", g.Join...)
@@ -127,7 +127,7 @@ func resultOf(g pairing.Grant, cfg config.Config) (r pairing.Result, _ error) {
 	switch own := cfg.Explicit("tls-cert"); {
 	case own && len(g.CA) == 0 && cfg.TLSRequire != config.RequireNone:
 		return r, conflict(cfg, "tls-cert", "turns TLS on, and the cluster has none")
-	case own && len(g.CA) > 0 && trusts(cfg.TLSCA, g.CA) != nil:
+	case own && len(g.CA) > 0 && s.trusts(cfg.TLSCA, g.CA) != nil:
 		return r, conflict(cfg, "tls-ca", "does not have the cluster's authority")
 	case len(g.CA) == 0 && !own && cfg.TLSRequire != config.RequireNone &&
 		(cfg.TLSServerCert != "" || cfg.TLSRequire == config.RequireCert):

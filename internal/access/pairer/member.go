@@ -82,7 +82,7 @@ func securityOfCluster(cfg config.Config, call pairing.PairCall) (notes []string
 // unless the call or the settings require TLS.
 func (s *Service) secureAlone(call pairing.PairCall) (notes []string, err error) {
 	cfg := *s.Settings()
-	result, _, err := pairing.Read(cfg.DataDir)
+	result, _, err := pairing.Read(s.Data)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (s *Service) secureAlone(call pairing.PairCall) (notes []string, err error)
 	if len(notes) == 0 {
 		return nil, nil
 	}
-	if err := result.Save(cfg.DataDir); err != nil {
+	if err := result.Save(s.Data); err != nil {
 		return nil, err
 	}
 	cfg, _, err = cfg.WithPairing()
@@ -153,7 +153,7 @@ func (s *Service) authority(given *secure.Pair) (*secure.Pair, error) {
 		return nil, nil
 	}
 	if given == nil {
-		own, err := pairing.ReadAuthority(filepath.Join(cfg.DataDir, pairing.Dir))
+		own, err := pairing.ReadAuthority(pairing.In(s.Data, pairing.Dir))
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, errors.New("this node has no ca.key to sign a certificate; add --ca-dir DIR with the ca.crt and ca.key that " +
 				"`edgectl cert` made or that you saved, or run `sudo edgectl pair` on the node that was paired first, if it has them")
@@ -162,7 +162,7 @@ func (s *Service) authority(given *secure.Pair) (*secure.Pair, error) {
 		}
 		given = &own
 	}
-	if err := trusts(cfg.TLSCA, given.Cert); err != nil {
+	if err := s.trusts(cfg.TLSCA, given.Cert); err != nil {
 		return nil, err
 	}
 	if _, err := pairing.Issue(*given, "trial", nil); err != nil {
@@ -175,8 +175,8 @@ func (s *Service) authority(given *secure.Pair) (*secure.Pair, error) {
 const maxCABytes = 1 << 20
 
 // trusts returns an error unless a file of authorities has the first certificate in ca.
-func trusts(file string, ca []byte) error {
-	rest, err := readCA(file)
+func (s *Service) trusts(file string, ca []byte) error {
+	rest, err := s.readCA(file)
 	want, _ := pem.Decode(ca)
 	for err == nil {
 		var b *pem.Block
@@ -191,12 +191,13 @@ func trusts(file string, ca []byte) error {
 }
 
 // readCA reads a file of authorities as UTF-8.
-func readCA(file string) ([]byte, error) {
-	b, err := board.ReadFile(file, maxCABytes)
+func (s *Service) readCA(file string) ([]byte, error) {
+	f, err := pairing.Opener(s.Data)(file)
 	if err != nil {
 		return nil, err
 	}
-	return io.ReadAll(charset.NewReader(bytes.NewReader(b)))
+	defer func() { _ = f.Close() }()
+	return io.ReadAll(io.LimitReader(charset.NewReader(f), maxCABytes))
 }
 
 // certificateHosts returns the names and addresses that clients are given for this node.
@@ -252,7 +253,7 @@ func (s *Service) grant(req pairing.Request, authority *secure.Pair, promised []
 	if g.Cert, err = pairing.Issue(*authority, g.Name, req.Hosts); err != nil {
 		return g, err
 	}
-	all, err := readCA(cfg.TLSCA)
+	all, err := s.readCA(cfg.TLSCA)
 	g.CA = slices.Concat(authority.Cert, []byte("\n"), bytes.Replace(all, authority.Cert, nil, 1)) // the signer comes first
 	return g, err
 }

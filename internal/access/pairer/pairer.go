@@ -16,6 +16,7 @@ import (
 
 	"edged/gossip"
 	"edged/internal/access/pairing"
+	"edged/internal/env"
 	"edged/internal/events"
 	"edged/internal/progress"
 	"edged/node/cluster"
@@ -35,7 +36,9 @@ type Config struct {
 	Log       *slog.Logger
 	Features  record.FeatureSet // that this release knows
 	Initial   config.Config     // the settings at the start
-	Simulated bool              // the data directory is not on the machine, so it has no result of pairing
+	Simulated bool              // the node is not on the networks of the machine, so it sends no broadcasts
+	Data      env.Dir
+	Network   pairing.Network
 
 	// Settings returns the settings in force, and Reload replaces them.
 	Settings func() *config.Config
@@ -71,9 +74,12 @@ type Service struct {
 func New(cfg Config) *Service { return &Service{Config: cfg, moved: make(chan struct{}, 1)} }
 
 // Apply completes a committed join, and returns the settings with the result of pairing. The data must not be open yet.
-func Apply(cfg config.Config, log *slog.Logger) (config.Config, error) {
-	if err := pairing.Finish(cfg.DataDir); err != nil {
+func Apply(cfg config.Config, data env.Dir, log *slog.Logger) (config.Config, error) {
+	if err := pairing.Finish(data); err != nil {
 		return cfg, err
+	}
+	if data != env.OnDisk(data.Path) {
+		pairing.Attach(&cfg, data)
 	}
 	cfg, conflicts, err := cfg.WithPairing()
 	for _, text := range conflicts {

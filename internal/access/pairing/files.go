@@ -5,13 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"edged/node/board"
+	"edged/internal/base/keyfile"
+	"edged/internal/env"
 	"edged/transport/secure"
 )
 
@@ -34,6 +35,25 @@ const (
 )
 
 const maxFileBytes = 1 << 20
+
+// In returns a directory inside the data directory.
+func In(data env.Dir, name string) env.Dir {
+	return env.Dir{FS: data.FS, Path: filepath.Join(data.Path, name)}
+}
+
+// Attach makes a *config.Config read the result of pairing from a simulated data directory. That package can gain no name.
+// It sets Attach during its initialization.
+var Attach func(config any, data env.Dir)
+
+// Opener opens the files of pairing on the file system of the data directory, and all others on the real disk.
+func Opener(data env.Dir) keyfile.Opener {
+	return func(path string) (io.ReadCloser, error) {
+		if data == env.OnDisk(data.Path) || filepath.Dir(path) != In(data, Dir).Path {
+			return keyfile.Open(path)
+		}
+		return data.FS.Open(path)
+	}
+}
 
 // Result is what pairing has given a node.
 type Result struct {
@@ -83,13 +103,16 @@ func (r *Result) SetAuthorityKey(key []byte) { r.setFile(CAKeyFile, key) }
 
 // Read returns the result in a data directory and its directory, which is "" if the node was never paired. A committed
 // join counts, also before Finish.
-func Read(dataDir string) (r Result, dir string, err error) {
+func Read(data env.Dir) (r Result, dir string, err error) {
+	if data.FS == nil {
+		return r, "", nil
+	}
 	for _, name := range []string{nextDir, Dir} {
-		dir = filepath.Join(dataDir, name)
-		if _, err := os.Stat(dir); err != nil { // also for an account that cannot enter the data directory
+		dir = filepath.Join(data.Path, name)
+		if _, err := data.FS.Stat(dir); err != nil { // also for an account that cannot enter the data directory
 			continue
 		}
-		b, err := board.ReadFile(filepath.Join(dir, settingsFile), maxFileBytes)
+		b, err := In(data, name).Read(settingsFile, maxFileBytes)
 		if errors.Is(err, fs.ErrNotExist) && name == Dir { // the first Save was cut off
 			break
 		}
@@ -105,97 +128,97 @@ func Read(dataDir string) (r Result, dir string, err error) {
 }
 
 // ReadAuthority reads ca.crt and ca.key in a directory.
-func ReadAuthority(dir string) (p secure.Pair, err error) {
-	if p.Key, err = board.ReadFile(filepath.Join(dir, CAKeyFile), maxFileBytes); err == nil {
-		p.Cert, err = board.ReadFile(filepath.Join(dir, CAFile), maxFileBytes)
+func ReadAuthority(dir env.Dir) (p secure.Pair, err error) {
+	if p.Key, err = dir.Read(CAKeyFile, maxFileBytes); err == nil {
+		p.Cert, err = dir.Read(CAFile, maxFileBytes)
 	}
 	return p, err
 }
 
 // Save stores the result of a node that stays in its cluster.
-func (r Result) Save(dataDir string) error { return r.write(filepath.Join(dataDir, Dir)) }
+func (r Result) Save(data env.Dir) error { return r.write(data, Dir) }
 
 // write makes the files durable, and then the settings that name them.
-func (r Result) write(dir string) error {
-	if err := os.MkdirAll(dir, 0o750); err != nil {
+func (r Result) write(data env.Dir, sub string) error {
+	dir := In(data, sub)
+	if err := data.FS.MkdirAll(dir.Path, 0o750); err != nil {
 		return err
 	}
 	for name, content := range r.files {
-		if err := board.ReplaceFile(filepath.Join(dir, name), content); err != nil {
+		if err := dir.Replace(name, content); err != nil {
 			return err
 		}
 	}
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err == nil {
-		err = syncDirs(dir)
-	}
-	if err == nil {
-		err = board.ReplaceFile(filepath.Join(dir, settingsFile), append(b, '\n'))
+		err = dir.Replace(settingsFile, append(b, '\n'))
 	}
 	if err != nil {
 		return err
 	}
-	return syncDirs(dir, filepath.Dir(dir))
+	return syncDirs(data, data.Path)
 }
 
 // Commit stores the result of a node that joins another cluster at its next start. It returns where the node's present
 // data will be.
-func (r Result) Commit(dataDir string) (aside string, err error) {
+func (r Result) Commit(data env.Dir) (aside string, err error) {
+	taken, err := data.FS.List(data.Path)
+	if err != nil {
+		return "", err
+	}
 	for i := 1; r.Aside == ""; i++ {
-		name := fmt.Sprint(asidePrefix, i)
-		if _, err := os.Lstat(filepath.Join(dataDir, name)); err != nil {
+		if name := fmt.Sprint(asidePrefix, i); !slices.Contains(taken, name) {
 			r.Aside = name
 		}
 	}
-	draft := filepath.Join(dataDir, draftDir)
-	if err = os.RemoveAll(draft); err == nil {
-		err = r.write(draft)
+	draft := filepath.Join(data.Path, draftDir)
+	if err = data.FS.RemoveAll(draft); err == nil {
+		err = r.write(data, draftDir)
 	}
 	if err == nil {
-		err = os.Rename(draft, filepath.Join(dataDir, nextDir))
+		err = data.FS.Rename(draft, filepath.Join(data.Path, nextDir))
 	}
 	if err != nil {
-		return "", errors.Join(err, os.RemoveAll(draft))
+		return "", errors.Join(err, data.FS.RemoveAll(draft))
 	}
-	_ = syncDirs(dataDir) // the join is committed; Finish syncs again before it moves anything
-	return filepath.Join(dataDir, r.Aside), nil
+	_ = syncDirs(data, data.Path) // the join is committed; Finish syncs again before it moves anything
+	return filepath.Join(data.Path, r.Aside), nil
 }
 
 // staying are the entries of a data directory that belong to no node. Hidden ones stay too.
 var staying = []string{nextDir, "lost+found", "reserve"}
 
 // Finish completes a committed join, if there is one. The store must be closed. It may be cut off and called again.
-func Finish(dataDir string) error {
-	r, dir, err := Read(dataDir)
+func Finish(data env.Dir) error {
+	r, dir, err := Read(data)
 	if err != nil || filepath.Base(dir) != nextDir {
 		return err
 	}
-	aside := filepath.Join(dataDir, r.Aside)
-	entries, err := os.ReadDir(dataDir)
-	if err := errors.Join(err, os.MkdirAll(aside, 0o750), syncDirs(dataDir)); err != nil {
+	aside := filepath.Join(data.Path, r.Aside)
+	entries, err := data.FS.List(data.Path)
+	if err := errors.Join(err, data.FS.MkdirAll(aside, 0o750), syncDirs(data, data.Path)); err != nil {
 		return err
 	}
-	for _, e := range entries {
-		name := e.Name()
+	for _, name := range entries {
 		if slices.Contains(staying, name) || strings.HasPrefix(name, asidePrefix) || strings.HasPrefix(name, ".") {
 			continue
 		}
-		if err := os.Rename(filepath.Join(dataDir, name), filepath.Join(aside, name)); err != nil {
+		if err := data.FS.Rename(filepath.Join(data.Path, name), filepath.Join(aside, name)); err != nil {
 			return fmt.Errorf("the old data cannot be set aside for the join: %w", err)
 		}
 	}
-	if err := syncDirs(aside, dataDir); err != nil {
+	if err := syncDirs(data, aside, data.Path); err != nil {
 		return err
 	}
-	if err := os.Rename(dir, filepath.Join(dataDir, Dir)); err != nil {
+	if err := data.FS.Rename(dir, filepath.Join(data.Path, Dir)); err != nil {
 		return err
 	}
-	return syncDirs(dataDir)
+	return syncDirs(data, data.Path)
 }
 
-func syncDirs(dirs ...string) error {
+func syncDirs(data env.Dir, dirs ...string) error {
 	for _, dir := range dirs {
-		f, err := os.Open(dir)
+		f, err := data.FS.OpenDir(dir)
 		if err != nil {
 			return err
 		}

@@ -130,7 +130,7 @@ var ErrNoAnswer = errors.New("the cluster was not reached")
 
 // Join finds the member that printed a code, and asks it. It tries the hints, which are native addresses, and searches.
 // The error is a *RefusedError, or wraps ErrNoAnswer.
-func Join(ctx context.Context, code Code, hints []string, broadcasts []netip.AddrPort, req Request) (Grant, error) {
+func Join(ctx context.Context, network Network, code Code, hints []string, broadcasts []netip.AddrPort, req Request) (Grant, error) {
 	var tried, causes []string
 	for round, addrs := 0, hints; round <= searches && ctx.Err() == nil; round++ {
 		if round > 0 {
@@ -141,7 +141,7 @@ func Join(ctx context.Context, code Code, hints []string, broadcasts []netip.Add
 				continue
 			}
 			tried = append(tried, addr)
-			nc, err := Dial(ctx, addr)
+			nc, err := network.Dial(ctx, addr)
 			if err == nil {
 				var g Grant
 				var refused *RefusedError
@@ -159,9 +159,14 @@ func Join(ctx context.Context, code Code, hints []string, broadcasts []netip.Add
 	return Grant{}, fmt.Errorf("%w: %s", ErrNoAnswer, strings.Join(causes, "; "))
 }
 
+// Network opens the TCP connections of a node.
+type Network func(ctx context.Context, addr string) (net.Conn, error)
+
 // Dial opens a TCP connection. Its error names the likely cause.
-func Dial(ctx context.Context, addr string) (net.Conn, error) {
-	nc, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
+func (n Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	nc, err := n(ctx, addr)
 	_, port, _ := net.SplitHostPort(addr) // empty if err says so
 	var timeout net.Error
 	switch {

@@ -66,6 +66,11 @@ func (c Call) Do(ctx context.Context, socket string) (r Reply, err error) {
 	if err != nil {
 		return r, err
 	}
+	return c.Send(ctx, nc)
+}
+
+// Send is Do on a connection, which it closes.
+func (c Call) Send(ctx context.Context, nc net.Conn) (r Reply, err error) {
 	defer func() { _ = nc.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
 	talk := converse(nc, maxGrantBytes)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"edged/internal/dev/leak"
+	"edged/internal/env"
 	"edged/transport/secure"
 )
 
@@ -145,13 +146,13 @@ func TestJoin_namesWhyNoMemberWasReached(t *testing.T) {
 		}
 	})
 	hints := []string{older.Addr().String()}
-	_, err = Join(t.Context(), newCode(), hints, nil, Request{})
+	_, err = Join(t.Context(), dialTCP, newCode(), hints, nil, Request{})
 	wantError(t, err, errors.New("older release"))
 	must(t, older.Close())
 	wg.Wait()
-	_, err = Join(t.Context(), newCode(), hints, nil, Request{})
+	_, err = Join(t.Context(), dialTCP, newCode(), hints, nil, Request{})
 	wantError(t, err, errors.New("firewall rejects TCP port"))
-	_, err = Join(t.Context(), newCode(), nil, nil, Request{})
+	_, err = Join(t.Context(), dialTCP, newCode(), nil, nil, Request{})
 	wantError(t, err, errors.New("no node answered the broadcast"))
 }
 
@@ -185,22 +186,22 @@ func TestFinish_completesAJoinThatWasCutOffAnywhere(t *testing.T) {
 			must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
 			must(t, os.WriteFile(filepath.Join(dir, name), []byte("{}"), 0o600))
 		}
-		must(t, Finish(dir)) // a draft changes nothing
+		must(t, Finish(env.OnDisk(dir))) // a draft changes nothing
 		_, err := os.Stat(filepath.Join(dir, "store"))
 		must(t, err)
 		var r Result
 		r.Set("cluster", "new")
-		aside, err := r.Commit(dir)
+		aside, err := r.Commit(env.OnDisk(dir))
 		must(t, err)
 		for _, name := range old[:moved] {
 			top, _, _ := strings.Cut(name, "/")
 			must(t, errors.Join(os.MkdirAll(aside, 0o700), os.Rename(filepath.Join(dir, top), filepath.Join(aside, top))))
 		}
 		for range 3 { // before Finish, after it, and after a second one
-			if r, _, err := Read(dir); err != nil || len(r.Settings["cluster"]) != 1 {
+			if r, _, err := Read(env.OnDisk(dir)); err != nil || len(r.Settings["cluster"]) != 1 {
 				t.Fatal(r, err)
 			}
-			must(t, Finish(dir))
+			must(t, Finish(env.OnDisk(dir)))
 		}
 		for _, name := range old {
 			_, err := os.Stat(filepath.Join(aside, name))
@@ -227,4 +228,8 @@ func FuzzDecoders(f *testing.F) {
 		go func() { _, _ = in.Write(b); _ = in.Close() }()
 		_ = ServeRenewal(out, func([]string) ([]byte, error) { return nil, nil })
 	})
+}
+
+func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }

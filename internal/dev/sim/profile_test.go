@@ -73,6 +73,7 @@ var profiles = []profile{
 	{name: "witness", nodes: []int{2}, steps: 14, pause: 1500 * time.Millisecond, actions: pairActions,
 		before: twoNodes, formed: addWitness, topics: (*world).watchPair, after: loseOne},
 	{name: "images", script: runImages},
+	{name: "pairing", script: runPairing},
 	{name: "returns", script: runReturns},
 	{name: "swarm", script: runSwarm},
 }

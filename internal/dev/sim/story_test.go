@@ -96,6 +96,7 @@ type teller struct {
 	s     *story
 	name  string
 	dead  *atomic.Bool // what a dead process still does is of no interest
+	check func(text string)
 	attrs []slog.Attr
 }
 
@@ -104,6 +105,9 @@ func (t teller) Enabled(_ context.Context, l slog.Level) bool { return l >= slog
 func (t teller) Handle(_ context.Context, r slog.Record) error {
 	if t.dead.Load() || strings.HasPrefix(r.Message, "memberlist: ") {
 		return nil // that complains of every lost packet
+	}
+	if t.check != nil {
+		t.check(r.Message)
 	}
 	attrs := slices.Clone(t.attrs)
 	r.Attrs(func(a slog.Attr) bool {

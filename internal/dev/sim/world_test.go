@@ -39,6 +39,7 @@ type world struct {
 	rng      *rand.Rand // the script's; nothing else draws from it
 	began    time.Time
 	net      *memnet.Network
+	sockets  *memnet.Network // the Unix sockets of all machines; nil without pairing
 	story    *story
 	hist     *history
 	clock    wall
@@ -273,7 +274,8 @@ func (m *machine) start() error {
 	cfg.MemoryLimit = "1GiB" // whatever the machine has, a seed runs alike
 	host, dead := m.host, new(atomic.Bool)
 	n, err := node.New(cfg, node.Options{
-		Logger: slog.New(teller{s: w.story, name: m.name, dead: dead}), Version: "sim", FS: m.disk, Gossip: g, Features: m.features,
+		Logger: slog.New(teller{s: w.story, name: m.name, dead: dead, check: m.checkLogLine}), Version: "sim", FS: m.fileSystem(), Gossip: g, Features: m.features,
+		Reopen: w.sockets != nil,
 		Listen: func(addr string) (net.Listener, error) {
 			_, p, err := net.SplitHostPort(addr)
 			if err != nil {
