@@ -28,7 +28,7 @@ func (c *Core) requestMetadataIndex(g *group) {
 		c.metadataRead = metadataReadIndex{known: true, index: g.pos.committed}
 	case g.raft.role == RoleFollower && g.raft.lead != 0 &&
 		(c.metadataRead.requestedAt == 0 || c.now >= c.metadataRead.requestedAt+c.cfg.Timing.Tick):
-		c.metadataRead.requestedAt = c.now
+		c.metadataRead.requestedAt = max(c.now, 1) // 0 means never
 		c.guard(g, func() { g.raft.node.ReadIndex(c.metadataReadContext()) })
 		c.markDirty(g, true)
 	}
