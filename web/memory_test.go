@@ -23,7 +23,12 @@ const mib = 1 << 20
 // upload reads a body of which sent bytes arrive; then the client stalls, if stalls is set.
 func upload(ctx context.Context, p *pool, h fair.Holder, sent int, stalls bool) error {
 	rest, end := io.Pipe()
-	l := p.lease(h, func() { end.CloseWithError(errors.New("aborted")) })
+	l := p.lease(h, nil)
+	// Each connection closes at an instant of its own. Otherwise the scheduler decides whether a request is between two
+	// waits when the overdraft comes free. It then misses the overdraft, which costs it another stallTimeout.
+	l.abort = func() {
+		time.AfterFunc(time.Duration(l.number), func() { end.CloseWithError(errors.New("aborted")) })
+	}
 	defer l.release()
 	defer context.AfterFunc(ctx, l.abort)()
 	if !stalls {
