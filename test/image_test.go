@@ -55,13 +55,20 @@ func TestImage_catchesUpAndTheOriginalHandsOutWhatOnlyItHolds(t *testing.T) {
 	if out := (ctl{}).must(t, "dump", "--stranded", "--topic", "t", original.data); out != "late1\nlate2\n" {
 		t.Errorf("stranded: %q", out)
 	}
-	status, _, _ := others.run(t, "status")
-	id := regexp.MustCompile(`edgectl node remove (\d+)`).FindStringSubmatch(status)
-	if !strings.Contains(status, count) || id == nil {
-		t.Fatalf("the status of the cluster: %s", status)
-	}
+	var id []string
+	eventually(t, "the cluster names the original", func() error {
+		status, _, _ := others.run(t, "status")
+		id = regexp.MustCompile(`edgectl node remove (\d+)`).FindStringSubmatch(status)
+		if !strings.Contains(status, count) || id == nil {
+			return errors.New(status)
+		}
+		return nil
+	})
 	others.must(t, "node", "remove", id[1])
-	if status, _, _ := others.run(t, "status"); strings.Contains(status, count) || !image.running() {
-		t.Errorf("after the dismissal: %s", status)
-	}
+	eventually(t, "the original is dismissed, and the image runs", func() error {
+		if status, _, _ := others.run(t, "status"); status == "" || strings.Contains(status, count) || !image.running() {
+			return errors.New(status)
+		}
+		return nil
+	})
 }

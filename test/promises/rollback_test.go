@@ -73,7 +73,9 @@ func rollBack(t *testing.T, release *past, size int) {
 	}
 	switchTo(now, (*node).kill)
 	mustBeUnfinished(t, nodes[0])
-	finishUpgrade(t, nodes[0])
+	for _, n := range nodes { // a node answers once it has applied the finish
+		finishUpgrade(t, n)
+	}
 	s.transact()
 
 	last := nodes[size-1]
