@@ -272,7 +272,7 @@ func TestAccess_aDenyRuleHoldsForMQTTUsersWithoutAUserOfTheCluster(t *testing.T)
 		t.Fatal(err)
 	}
 	for topic, allowed := range map[string]bool{"door/open": false, "hall/light": true} {
-		nc, err := net.Dial("tcp", n.mqttAddr())
+		nc, err := dialAt(n.mqttAddr())
 		if err != nil {
 			t.Fatal(err)
 		}

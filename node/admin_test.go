@@ -22,18 +22,20 @@ func (h rightHolder) OnCluster(op rights.Operation) error {
 func (rightHolder) Attempted(error, string) {}
 
 func TestAdminHandlers_keepTheirRights(t *testing.T) {
-	handlers := startCluster(t, 1)[0].Broker().(admin.Server).AdminHandlers()
-	for right, names := range map[rights.Operation][]string{
-		rights.Describe: {"retention.preview", "retention.explain", "backup.last", "losses", "upgrade_status"},
-		rights.Alter:    {"pause-compaction", "backup.done", "losses-clear", "dismiss-returned", "upgrade_finish"},
-	} {
-		for _, name := range names {
-			// With the right, a request gets as far as its missing body.
-			for client, want := range map[rightHolder]error{rightHolder(right): record.ErrInvalidRequest, 0: record.ErrForbidden} {
-				if _, err := admin.Answer(t.Context(), handlers, client, admin.Request{Name: name}); !errors.Is(err, want) {
-					t.Errorf("%s with the right %v: %v", name, rights.Operation(client), err)
+	virtual(t, func(t *testing.T) {
+		handlers := startCluster(t, 1)[0].Broker().(admin.Server).AdminHandlers()
+		for right, names := range map[rights.Operation][]string{
+			rights.Describe: {"retention.preview", "retention.explain", "backup.last", "losses", "upgrade_status"},
+			rights.Alter:    {"pause-compaction", "backup.done", "losses-clear", "dismiss-returned", "upgrade_finish"},
+		} {
+			for _, name := range names {
+				// With the right, a request gets as far as its missing body.
+				for client, want := range map[rightHolder]error{rightHolder(right): record.ErrInvalidRequest, 0: record.ErrForbidden} {
+					if _, err := admin.Answer(t.Context(), handlers, client, admin.Request{Name: name}); !errors.Is(err, want) {
+						t.Errorf("%s with the right %v: %v", name, rights.Operation(client), err)
+					}
 				}
 			}
 		}
-	}
+	})
 }

@@ -171,55 +171,59 @@ func reloadBridges(t *testing.T, n *testNode, lines ...string) {
 
 func TestBridge_carriesBothDirectionsWithoutALoop(t *testing.T) {
 	t.Parallel()
-	near, far := startCluster(t, 1)[0], startCluster(t, 1)[0]
-	publishNumbers(t, near, "plant/old", true, 0, 1)
-	reloadBridges(t, near, "cloud address="+far.mqttAddr()+" out=# in=#")
-	b := &bridged{t: t, near: []*testNode{near}, far: far}
-	await(t, "a connected bridge", func() bool { return b.state(near).Connected })
-	publishNumbers(t, near, "plant/temp", false, 0, 20)
-	awaitNumbers(t, far, "plant/temp", 20)
-	publishNumbers(t, far, "commands/valve", true, 0, 20)
-	awaitNumbers(t, near, "commands/valve", 20)
-	publishNumbers(t, near, "plant/last", false, 0, 1) // behind any echo
-	awaitNumbers(t, far, "plant/last", 1)
-	for _, n := range []*testNode{near, far} {
-		for _, topic := range []string{"plant/temp", "commands/valve"} {
-			if got := numbersOf(t, n, topic); len(got) != 20 {
-				t.Errorf("%s: %v", topic, got)
+	virtual(t, func(t *testing.T) {
+		near, far := startCluster(t, 1)[0], startCluster(t, 1)[0]
+		publishNumbers(t, near, "plant/old", true, 0, 1)
+		reloadBridges(t, near, "cloud address="+far.mqttAddr()+" out=# in=#")
+		b := &bridged{t: t, near: []*testNode{near}, far: far}
+		await(t, "a connected bridge", func() bool { return b.state(near).Connected })
+		publishNumbers(t, near, "plant/temp", false, 0, 20)
+		awaitNumbers(t, far, "plant/temp", 20)
+		publishNumbers(t, far, "commands/valve", true, 0, 20)
+		awaitNumbers(t, near, "commands/valve", 20)
+		publishNumbers(t, near, "plant/last", false, 0, 1) // behind any echo
+		awaitNumbers(t, far, "plant/last", 1)
+		for _, n := range []*testNode{near, far} {
+			for _, topic := range []string{"plant/temp", "commands/valve"} {
+				if got := numbersOf(t, n, topic); len(got) != 20 {
+					t.Errorf("%s: %v", topic, got)
+				}
 			}
+			await(t, "both retained values", func() bool {
+				state, err := mqtt.Look(within(t), n.ports.router.Client)
+				var got []string
+				for _, r := range state.Retained {
+					got = append(got, r.Topic+"="+string(r.Payload))
+				}
+				return err == nil && strings.Join(got, " ") == "commands/valve=19 plant/old=0"
+			})
 		}
-		await(t, "both retained values", func() bool {
-			state, err := mqtt.Look(within(t), n.ports.router.Client)
-			var got []string
-			for _, r := range state.Retained {
-				got = append(got, r.Topic+"="+string(r.Payload))
-			}
-			return err == nil && strings.Join(got, " ") == "commands/valve=19 plant/old=0"
+		await(t, "the figures", func() bool {
+			m := metricsDeps{near.Node}.Bridges()[0]
+			return m.Sent == 22 && m.Received == 20 && m.Behind == 0 && m.Holds
 		})
-	}
-	await(t, "the figures", func() bool {
-		m := metricsDeps{near.Node}.Bridges()[0]
-		return m.Sent == 22 && m.Received == 20 && m.Behind == 0 && m.Holds
+		if found := near.probeUpstreams(within(t)); len(found) != 1 || !found[0].Up {
+			t.Errorf("upstream test: %+v", found)
+		}
 	})
-	if found := near.probeUpstreams(within(t)); len(found) != 1 || !found[0].Up {
-		t.Errorf("upstream test: %+v", found)
-	}
 }
 
 func TestBridge_pausesResumesAndResets(t *testing.T) {
 	t.Parallel()
-	b := startBridged(t, 1, 1)
-	n := b.near[0]
-	b.change(wire.BridgePause)
-	await(t, "the pause", func() bool { s := b.state(n); return s.Paused && !s.Connected })
-	publishNumbers(t, n, "plant/temp", false, 0, 5)
-	if s := b.state(n); s.Behind != 5 || len(numbersOf(t, b.far, "plant/temp")) > 0 {
-		t.Errorf("while it is paused: %+v", s)
-	}
-	b.change(wire.BridgeResume)
-	awaitNumbers(t, b.far, "plant/temp", 5)
-	b.change(wire.BridgeReset, wire.TopicOffsets{Topic: "mqtt", Partitions: []wire.PartitionOffset{{Offset: 3}}})
-	await(t, "the last two again", func() bool { return strings.Join(numbersOf(t, b.far, "plant/temp"), "") == "0123434" })
+	virtual(t, func(t *testing.T) {
+		b := startBridged(t, 1, 1)
+		n := b.near[0]
+		b.change(wire.BridgePause)
+		await(t, "the pause", func() bool { s := b.state(n); return s.Paused && !s.Connected })
+		publishNumbers(t, n, "plant/temp", false, 0, 5)
+		if s := b.state(n); s.Behind != 5 || len(numbersOf(t, b.far, "plant/temp")) > 0 {
+			t.Errorf("while it is paused: %+v", s)
+		}
+		b.change(wire.BridgeResume)
+		awaitNumbers(t, b.far, "plant/temp", 5)
+		b.change(wire.BridgeReset, wire.TopicOffsets{Topic: "mqtt", Partitions: []wire.PartitionOffset{{Offset: 3}}})
+		await(t, "the last two again", func() bool { return strings.Join(numbersOf(t, b.far, "plant/temp"), "") == "0123434" })
+	})
 }
 
 func TestBridge_goesOnWhenItsHolderDies(t *testing.T) {
@@ -273,48 +277,54 @@ func awaitRetention(t *testing.T, nodes []*testNode, ok func() bool) {
 
 func TestBridge_countsItsQueueAsBacklog(t *testing.T) {
 	t.Parallel()
-	b := startBridged(t, 1, 1)
-	n := b.near[0]
-	b.cut(true)
-	publishNumbers(t, n, "plant/temp", false, 0, 5)
-	alterTopic(t, n, "mqtt", map[string]string{metadata.RetentionMs: "1"})
-	awaitRetention(t, b.near, func() bool { return logStart(t, n, "mqtt") == 5 })
-	if s := b.state(n); s.Behind != 5 {
-		t.Errorf("with 5 messages in its queue: %+v", s)
-	}
+	virtual(t, func(t *testing.T) {
+		b := startBridged(t, 1, 1)
+		n := b.near[0]
+		b.cut(true)
+		publishNumbers(t, n, "plant/temp", false, 0, 5)
+		alterTopic(t, n, "mqtt", map[string]string{metadata.RetentionMs: "1"})
+		awaitRetention(t, b.near, func() bool { return logStart(t, n, "mqtt") == 5 })
+		if s := b.state(n); s.Behind != 5 {
+			t.Errorf("with 5 messages in its queue: %+v", s)
+		}
+	})
 }
 
 func TestBridge_thatIsRemovedHoldsNothingBack(t *testing.T) {
 	t.Parallel()
-	b := startBridged(t, 1, 1)
-	n := b.near[0]
-	b.cut(true)
-	publishNumbers(t, n, "plant/temp", false, 0, 5)
-	if topic := n.view.Picture().Topic("mqtt"); n.bridges.Sent(topic, 0) != 0 {
-		t.Error("unsent messages may be deleted")
-	}
-	alterTopic(t, n, "mqtt", map[string]string{metadata.RetentionMs: "1"})
-	reloadBridges(t, n)
-	awaitRetention(t, b.near, func() bool { return logStart(t, n, "mqtt") == 5 })
+	virtual(t, func(t *testing.T) {
+		b := startBridged(t, 1, 1)
+		n := b.near[0]
+		b.cut(true)
+		publishNumbers(t, n, "plant/temp", false, 0, 5)
+		if topic := n.view.Picture().Topic("mqtt"); n.bridges.Sent(topic, 0) != 0 {
+			t.Error("unsent messages may be deleted")
+		}
+		alterTopic(t, n, "mqtt", map[string]string{metadata.RetentionMs: "1"})
+		reloadBridges(t, n)
+		awaitRetention(t, b.near, func() bool { return logStart(t, n, "mqtt") == 5 })
+	})
 }
 
 func TestBridge_sendsItsBacklogAfterARestart(t *testing.T) {
 	t.Parallel()
-	b := startBridged(t, 1, 1)
-	n := b.near[0]
-	publishNumbers(t, n, "plant/temp", false, 0, 10)
-	awaitNumbers(t, b.far, "plant/temp", 10)
-	await(t, "the acknowledgements", func() bool { return b.state(n).Behind == 0 })
-	b.cut(true)
-	publishNumbers(t, n, "plant/temp", false, 10, 20)
-	publishNumbers(t, b.far, "commands/valve", false, 0, 10)
-	n.stop()
-	b.cut(false)
-	n = startNodeWith(t, n.cfg.DataDir, b.configure, 1)
-	if got := awaitNumbers(t, b.far, "plant/temp", 20); len(got) != 20 {
-		t.Errorf("a graceful stop repeats messages: %v", got)
-	}
-	awaitNumbers(t, n, "commands/valve", 10)
+	virtual(t, func(t *testing.T) {
+		b := startBridged(t, 1, 1)
+		n := b.near[0]
+		publishNumbers(t, n, "plant/temp", false, 0, 10)
+		awaitNumbers(t, b.far, "plant/temp", 10)
+		await(t, "the acknowledgements", func() bool { return b.state(n).Behind == 0 })
+		b.cut(true)
+		publishNumbers(t, n, "plant/temp", false, 10, 20)
+		publishNumbers(t, b.far, "commands/valve", false, 0, 10)
+		n.stop()
+		b.cut(false)
+		n = startNodeWith(t, n.cfg.DataDir, b.configure, 1)
+		if got := awaitNumbers(t, b.far, "plant/temp", 20); len(got) != 20 {
+			t.Errorf("a graceful stop repeats messages: %v", got)
+		}
+		awaitNumbers(t, n, "commands/valve", 10)
+	})
 }
 
 func TestBridge_withDifferentSettingsSaysSo(t *testing.T) {
@@ -335,20 +345,22 @@ func TestBridge_withDifferentSettingsSaysSo(t *testing.T) {
 
 func TestBridge_readsMappedAndDirectTopicsAndSetsAsideWhatIsRefusedHere(t *testing.T) {
 	t.Parallel()
-	b := &bridged{t: t, far: startCluster(t, 1)[0]}
-	n := startClusterWith(t, 1, func(c *Config, _ *Options) {
-		c.MQTTMap = []string{"alarms/#=alarms"}
-		c.Bridges = []string{b.line(`out=alarms/# out="$kafka/t/# -> kafka/#" in="lost/# -> $kafka/nowhere/#" in=commands/#`)}
-	})[0]
-	await(t, "a connected bridge", func() bool { return b.state(n).Connected })
-	publishNumbers(t, n, "alarms/fire", false, 0, 3)
-	publishNumbers(t, n, "$kafka/t/key", false, 0, 3)
-	awaitNumbers(t, b.far, "alarms/fire", 3)
-	awaitNumbers(t, b.far, "kafka/key", 3)
-	publishNumbers(t, b.far, "lost/key", false, 0, 1)
-	publishNumbers(t, b.far, "commands/valve", false, 0, 3)
-	awaitNumbers(t, n, "commands/valve", 3)
-	if got := readAll(t, n, uplink.SetAsideTopic); len(got) != 1 || string(got[0].Key) != "$kafka/nowhere/key" {
-		t.Errorf("set aside: %+v", got)
-	}
+	virtual(t, func(t *testing.T) {
+		b := &bridged{t: t, far: startCluster(t, 1)[0]}
+		n := startClusterWith(t, 1, func(c *Config, _ *Options) {
+			c.MQTTMap = []string{"alarms/#=alarms"}
+			c.Bridges = []string{b.line(`out=alarms/# out="$kafka/t/# -> kafka/#" in="lost/# -> $kafka/nowhere/#" in=commands/#`)}
+		})[0]
+		await(t, "a connected bridge", func() bool { return b.state(n).Connected })
+		publishNumbers(t, n, "alarms/fire", false, 0, 3)
+		publishNumbers(t, n, "$kafka/t/key", false, 0, 3)
+		awaitNumbers(t, b.far, "alarms/fire", 3)
+		awaitNumbers(t, b.far, "kafka/key", 3)
+		publishNumbers(t, b.far, "lost/key", false, 0, 1)
+		publishNumbers(t, b.far, "commands/valve", false, 0, 3)
+		awaitNumbers(t, n, "commands/valve", 3)
+		if got := readAll(t, n, uplink.SetAsideTopic); len(got) != 1 || string(got[0].Key) != "$kafka/nowhere/key" {
+			t.Errorf("set aside: %+v", got)
+		}
+	})
 }

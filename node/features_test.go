@@ -109,31 +109,35 @@ func TestFeatures_waitForEveryNode(t *testing.T) {
 // While a cluster forms, its first node may be the only one that is registered. The others vote, and may be older.
 func TestFeatures_waitForFounders(t *testing.T) {
 	t.Parallel()
-	first := startClusterWith(t, 2, oldAndNew(2))[0]
-	early := metadata.New()
-	cmd, err := early.Picture().Encode(&metadata.RegisterNode{NodeInfo: first.info()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err, ok := early.Apply(1, cmd).(error); ok {
-		t.Fatal(err)
-	}
-	if more, err := first.enableFeatures(t.Context(), early.Picture()); more || err != nil || slices.Contains(first.ident.Get().Features, shareGroups) {
-		t.Error("a founder that is not registered yet was not waited for")
-	}
+	virtual(t, func(t *testing.T) {
+		first := startClusterWith(t, 2, oldAndNew(2))[0]
+		early := metadata.New()
+		cmd, err := early.Picture().Encode(&metadata.RegisterNode{NodeInfo: first.info()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err, ok := early.Apply(1, cmd).(error); ok {
+			t.Fatal(err)
+		}
+		if more, err := first.enableFeatures(t.Context(), early.Picture()); more || err != nil || slices.Contains(first.ident.Get().Features, shareGroups) {
+			t.Error("a founder that is not registered yet was not waited for")
+		}
+	})
 }
 
 // A user's first command may meet a node's registration. It must then be retried, not refused.
 func TestFeatures_aNodeThatRegistersMeanwhileCausesARetry(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1)[0]
-	before := metadata.New().Picture()
-	if err := n.enableFeature(t.Context(), before, record.Users); !record.Retriable(err) {
-		t.Errorf("got %v, want a retriable error", err)
-	}
-	if err := n.enableOnUse(t.Context(), record.Users); err != nil {
-		t.Errorf("the retry: %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		before := metadata.New().Picture()
+		if err := n.enableFeature(t.Context(), before, record.Users); !record.Retriable(err) {
+			t.Errorf("got %v, want a retriable error", err)
+		}
+		if err := n.enableOnUse(t.Context(), record.Users); err != nil {
+			t.Errorf("the retry: %v", err)
+		}
+	})
 }
 
 // A node that cannot read what the others have written says so, sends clients elsewhere and gives away what it leads,
@@ -143,82 +147,86 @@ func TestOutdated_standsAsideUntilItIsUpdated(t *testing.T) {
 		t.Skip("it takes seconds with the race detector")
 	}
 	t.Parallel()
-	nodes := startClusterWith(t, 3, oldAndNew(3))
-	old, others := nodes[2], nodes[:2]
-	var all []record.NodeID
-	for _, n := range nodes {
-		all = append(all, n.ident.Get().Node)
-	}
-	// What never happens, as if pi3 were known to know it.
-	if _, err := others[0].propose(t.Context(), &metadata.EnableFeature{Feature: shareGroups, Nodes: all}); err != nil {
-		t.Fatal(err)
-	}
-	aside := func(n *testNode) {
-		t.Helper()
-		const want = "this node runs edged 0.1, which is too old for its cluster: update it"
-		await(t, "the reason in /readyz", func() bool { err := n.unready(); return err != nil && strings.Contains(err.Error(), want) })
-		if !strings.Contains(strings.Join(n.describeSelf().Problems, "\n"), want) {
-			t.Errorf("no problem: %q", n.describeSelf().Problems)
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 3, oldAndNew(3))
+		old, others := nodes[2], nodes[:2]
+		var all []record.NodeID
+		for _, n := range nodes {
+			all = append(all, n.ident.Get().Node)
 		}
-		if _, err := n.Broker().Metadata(t.Context(), nil); !errors.Is(err, record.ErrNotReady) {
-			t.Errorf("it answers metadata: %v", err)
+		// What never happens, as if pi3 were known to know it.
+		if _, err := others[0].propose(t.Context(), &metadata.EnableFeature{Feature: shareGroups, Nodes: all}); err != nil {
+			t.Fatal(err)
 		}
-		if events, _ := n.board.Events.After(0); !slices.ContainsFunc(events, func(e board.Event) bool { return e.Kind == board.EventMembership && strings.Contains(e.Text, want) }) {
-			t.Error("no event")
-		}
-	}
-	aside(old)
-	if _, err := others[0].Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "later", Partitions: 3}); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "the others lead everything", func() bool {
-		for _, topic := range others[0].view.Picture().Topics() {
-			for _, p := range topic.Partitions {
-				if leader, _ := others[0].view.Leader(p.Group); leader == record.NoNode || leader == all[2] {
-					return false
-				}
+		aside := func(n *testNode) {
+			t.Helper()
+			const want = "this node runs edged 0.1, which is too old for its cluster: update it"
+			await(t, "the reason in /readyz", func() bool { err := n.unready(); return err != nil && strings.Contains(err.Error(), want) })
+			if !strings.Contains(strings.Join(n.describeSelf().Problems, "\n"), want) {
+				t.Errorf("no problem: %q", n.describeSelf().Problems)
+			}
+			if _, err := n.Broker().Metadata(t.Context(), nil); !errors.Is(err, record.ErrNotReady) {
+				t.Errorf("it answers metadata: %v", err)
+			}
+			if events, _ := n.board.Events.After(0); !slices.ContainsFunc(events, func(e board.Event) bool { return e.Kind == board.EventMembership && strings.Contains(e.Text, want) }) {
+				t.Error("no event")
 			}
 		}
-		return others[0].view.MetadataLeader() != all[2]
-	})
-	client, err := kgo.NewClient(kgo.SeedBrokers(old.Addrs().Kafka, others[0].Addrs().Kafka), kgo.DefaultProduceTopic("later"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	if err := client.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
-		t.Errorf("a client that asks the outdated node first: %v", err)
-	}
-
-	dir, seed := dirOf(old), others[0].Addrs().Gossip
-	old.stop()
-	old = startNodeWith(t, dir, release("pi3", false), 3, seed)
-	aside(old)
-	old.stop()
-	old = startNodeWith(t, dir, release("pi3", true), 3, seed)
-	await(t, "the updated node goes on", func() bool {
-		return old.unready() == nil && old.requireFeature(shareGroups) == nil && old.view.Picture().Topic("later") != nil
-	})
-	for _, n := range others {
-		if v := n.view.Host().Partition(record.MetadataGroup).View(); v.Role == partition.RoleDamaged {
-			t.Errorf("damaged: %v", v.Err)
+		aside(old)
+		if _, err := others[0].Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "later", Partitions: 3}); err != nil {
+			t.Fatal(err)
 		}
-	}
+		await(t, "the others lead everything", func() bool {
+			for _, topic := range others[0].view.Picture().Topics() {
+				for _, p := range topic.Partitions {
+					if leader, _ := others[0].view.Leader(p.Group); leader == record.NoNode || leader == all[2] {
+						return false
+					}
+				}
+			}
+			return others[0].view.MetadataLeader() != all[2]
+		})
+		client, err := newKafkaClient(kgo.SeedBrokers(old.Addrs().Kafka, others[0].Addrs().Kafka), kgo.DefaultProduceTopic("later"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		if err := client.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
+			t.Errorf("a client that asks the outdated node first: %v", err)
+		}
+
+		dir, seed := dirOf(old), others[0].Addrs().Gossip
+		old.stop()
+		old = startNodeWith(t, dir, release("pi3", false), 3, seed)
+		aside(old)
+		old.stop()
+		old = startNodeWith(t, dir, release("pi3", true), 3, seed)
+		await(t, "the updated node goes on", func() bool {
+			return old.unready() == nil && old.requireFeature(shareGroups) == nil && old.view.Picture().Topic("later") != nil
+		})
+		for _, n := range others {
+			if v := n.view.Host().Partition(record.MetadataGroup).View(); v.Role == partition.RoleDamaged {
+				t.Errorf("damaged: %v", v.Err)
+			}
+		}
+	})
 }
 
 // A stolen node is away, and must not keep the others from revoking what it has. Old software that is there does.
 func TestFeatures_revocationsWaitForNobodyWhoIsAway(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	id := nodes[2].ident.Get().Node
-	nodes[2].stop()
-	await(t, "it is away", func() bool { return !nodes[0].view.Up()[id] })
-	if err := nodes[0].requireFeature(record.Users); err == nil {
-		t.Fatal("other features do not wait either")
-	}
-	if _, err := nodes[0].propose(within(t), &metadata.Revoke{Certificates: []metadata.RevokedCertificate{{Name: "pi2"}}}); err != nil {
-		t.Fatal(err)
-	}
-	back := startNodeIn(t, dirOf(nodes[2]), 3, nodes[0].Addrs().Gossip)
-	await(t, "it learns what was revoked", func() bool { return len(back.view.Picture().Revocations().Certificates) == 1 })
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		id := nodes[2].ident.Get().Node
+		nodes[2].stop()
+		await(t, "it is away", func() bool { return !nodes[0].view.Up()[id] })
+		if err := nodes[0].requireFeature(record.Users); err == nil {
+			t.Fatal("other features do not wait either")
+		}
+		if _, err := nodes[0].propose(within(t), &metadata.Revoke{Certificates: []metadata.RevokedCertificate{{Name: "pi2"}}}); err != nil {
+			t.Fatal(err)
+		}
+		back := startNodeIn(t, dirOf(nodes[2]), 3, nodes[0].Addrs().Gossip)
+		await(t, "it learns what was revoked", func() bool { return len(back.view.Picture().Revocations().Certificates) == 1 })
+	})
 }

@@ -157,50 +157,52 @@ func TestConsumerProtocol_rightsDecideOnTopicsAndMembers(t *testing.T) {
 
 func TestConsumerProtocol_theOlderRequestsKnowSuchAGroup(t *testing.T) {
 	t.Parallel()
-	n := startRuled(t, nil)
-	awaitConsumerProtocol(t, n.testNode)
-	versions := kversion.Stable()
-	versions.SetMaxKeyVersion(int16(kmsg.OffsetCommit), 8)
-	versions.SetMaxKeyVersion(int16(kmsg.ConsumerGroupHeartbeat), 0)
-	client, old := n.kafka("ann"), n.kafka("ann", kgo.MaxVersions(versions))
-	joined, err := joinConsumers(t, old, "", "readings") // in version 0 the coordinator chooses the id
-	n.must(err)
-	commit := func(client *kgo.Client, epoch int32) int16 {
-		req := kmsg.NewPtrOffsetCommitRequest()
-		req.Group, req.MemberID, req.Generation = "billing", *joined.MemberID, epoch
-		req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "readings", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1}}}}
-		resp, err := req.RequestWith(within(t), client)
+	virtual(t, func(t *testing.T) {
+		n := startRuled(t, nil)
+		awaitConsumerProtocol(t, n.testNode)
+		versions := kversion.Stable()
+		versions.SetMaxKeyVersion(int16(kmsg.OffsetCommit), 8)
+		versions.SetMaxKeyVersion(int16(kmsg.ConsumerGroupHeartbeat), 0)
+		client, old := n.kafka("ann"), n.kafka("ann", kgo.MaxVersions(versions))
+		joined, err := joinConsumers(t, old, "", "readings") // in version 0 the coordinator chooses the id
 		n.must(err)
-		return resp.Topics[0].Partitions[0].ErrorCode
-	}
-	fetch := func(member string, epoch int32) int16 {
-		req := kmsg.NewPtrOffsetFetchRequest()
-		req.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "billing", MemberID: &member, MemberEpoch: epoch}}
-		resp, err := req.RequestWith(within(t), client)
-		n.must(err)
-		return resp.Groups[0].ErrorCode
-	}
-	deleted, err := (&kmsg.DeleteGroupsRequest{Groups: []string{"billing"}}).RequestWith(within(t), client)
-	n.must(err)
-	epoch := joined.MemberEpoch
-	got := []int16{
-		commit(client, epoch), commit(client, epoch+1), commit(old, epoch),
-		fetch(*joined.MemberID, epoch), fetch(*joined.MemberID, epoch+1), fetch("other", epoch), deleted.Groups[0].ErrorCode,
-	}
-	if want := []int16{0, 113, 35, 0, 113, 25, 68}; !slices.Equal(got, want) {
-		t.Errorf("the error codes are %v, want %v", got, want)
-	}
-	for kind, want := range map[string]int{"Consumer": 1, "classic": 0} {
-		req := &kmsg.ListGroupsRequest{TypesFilter: []string{kind}, StatesFilter: []string{"Stable"}}
-		listed, err := req.RequestWith(within(t), client)
-		if n.must(err); len(listed.Groups) != want {
-			t.Errorf("%s: %+v", kind, listed.Groups)
+		commit := func(client *kgo.Client, epoch int32) int16 {
+			req := kmsg.NewPtrOffsetCommitRequest()
+			req.Group, req.MemberID, req.Generation = "billing", *joined.MemberID, epoch
+			req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "readings", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1}}}}
+			resp, err := req.RequestWith(within(t), client)
+			n.must(err)
+			return resp.Topics[0].Partitions[0].ErrorCode
 		}
-	}
-	described, err := (&kmsg.DescribeGroupsRequest{Groups: []string{"billing"}}).RequestWith(within(t), client)
-	if n.must(err); described.Groups[0].State != "Dead" {
-		t.Errorf("DescribeGroups: %+v", described.Groups)
-	}
+		fetch := func(member string, epoch int32) int16 {
+			req := kmsg.NewPtrOffsetFetchRequest()
+			req.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "billing", MemberID: &member, MemberEpoch: epoch}}
+			resp, err := req.RequestWith(within(t), client)
+			n.must(err)
+			return resp.Groups[0].ErrorCode
+		}
+		deleted, err := (&kmsg.DeleteGroupsRequest{Groups: []string{"billing"}}).RequestWith(within(t), client)
+		n.must(err)
+		epoch := joined.MemberEpoch
+		got := []int16{
+			commit(client, epoch), commit(client, epoch+1), commit(old, epoch),
+			fetch(*joined.MemberID, epoch), fetch(*joined.MemberID, epoch+1), fetch("other", epoch), deleted.Groups[0].ErrorCode,
+		}
+		if want := []int16{0, 113, 35, 0, 113, 25, 68}; !slices.Equal(got, want) {
+			t.Errorf("the error codes are %v, want %v", got, want)
+		}
+		for kind, want := range map[string]int{"Consumer": 1, "classic": 0} {
+			req := &kmsg.ListGroupsRequest{TypesFilter: []string{kind}, StatesFilter: []string{"Stable"}}
+			listed, err := req.RequestWith(within(t), client)
+			if n.must(err); len(listed.Groups) != want {
+				t.Errorf("%s: %+v", kind, listed.Groups)
+			}
+		}
+		described, err := (&kmsg.DescribeGroupsRequest{Groups: []string{"billing"}}).RequestWith(within(t), client)
+		if n.must(err); described.Groups[0].State != "Dead" {
+			t.Errorf("DescribeGroups: %+v", described.Groups)
+		}
+	})
 }
 
 func TestConsumerProtocol_aMemberContinuesAfterARecovery(t *testing.T) {

@@ -91,7 +91,7 @@ func loopbackOnly(_, addr string, _ syscall.RawConn) error {
 func lastingAddr(t *testing.T) string {
 	t.Helper()
 	for range 100 {
-		if ln, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", 10_000+rand.IntN(20_000))); err == nil {
+		if ln, err := listenAt(fmt.Sprint("127.0.0.1:", 10_000+rand.IntN(20_000))); err == nil {
 			_ = ln.Close()
 			return ln.Addr().String()
 		}
@@ -124,15 +124,14 @@ func startNodeWith(t testing.TB, dir string, change func(*Config, *Options), exp
 		ClockSynced: func() (bool, string) { return true, "for a test" },
 		Logger:      slog.New(slog.NewTextHandler(testLog{t}, &slog.HandlerOptions{Level: slog.LevelInfo})),
 		Listen: func(addr string) (net.Listener, error) {
-			ln, err := net.Listen("tcp", addr)
+			ln, err := listenAt(addr)
 			if err == nil {
 				err = tn.track(ln)
 			}
 			return deadly{ln, tn}, err
 		},
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			d := net.Dialer{Control: loopbackOnly}
-			c, err := d.DialContext(ctx, "tcp", addr)
+			c, err := dialContext(ctx, "tcp", addr)
 			if err == nil {
 				err = tn.track(c)
 			}
@@ -140,6 +139,9 @@ func startNodeWith(t testing.TB, dir string, change func(*Config, *Options), exp
 		},
 	}
 	change(&cfg, &opts)
+	if virtualHost != nil {
+		useVirtualMachine(t, &opts)
+	}
 	n, err := New(cfg, opts)
 	if err != nil {
 		t.Fatal(err)
@@ -175,8 +177,8 @@ func (l testLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// waitTimeout ends a wait for something that must happen. It is no claim about speed.
-const waitTimeout = time.Minute
+// waitTimeout ends a wait for something that must happen. In real time it is no claim about speed; virtual shortens it.
+var waitTimeout = time.Minute
 
 // await waits until something holds.
 func await(t testing.TB, what string, ok func() bool) {
@@ -296,7 +298,7 @@ func startMember(t *testing.T, nodes []*testNode, group string, into *tally, opt
 		kgo.OnPartitionsAssigned(change(true, false)), kgo.OnPartitionsRevoked(change(false, false)), kgo.OnPartitionsLost(change(false, true)),
 	}, opts...)
 	var err error
-	if m.client, err = kgo.NewClient(opts...); err != nil {
+	if m.client, err = newKafkaClient(opts...); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -341,7 +343,7 @@ func produce(t *testing.T, client *kgo.Client, from, n int) {
 
 func newProducer(t *testing.T, nodes []*testNode) *kgo.Client {
 	t.Helper()
-	client, err := kgo.NewClient(seeds(nodes), kgo.MetadataMinAge(100*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client, err := newKafkaClient(seeds(nodes), kgo.MetadataMinAge(100*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -526,7 +528,7 @@ func TestGroups_operators(t *testing.T) {
 		members = append(members, m)
 	}
 	for _, n := range nodes {
-		cl, err := client.New(client.Config{Nodes: []string{n.Addrs().Native}})
+		cl, err := newNativeClient(client.Config{Nodes: []string{n.Addrs().Native}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -589,7 +591,7 @@ func TestGroups_operators(t *testing.T) {
 
 func adminOf(t *testing.T, n *testNode) (client.Admin, func()) {
 	t.Helper()
-	cl, err := client.New(client.Config{Nodes: []string{n.Addrs().Native}})
+	cl, err := newNativeClient(client.Config{Nodes: []string{n.Addrs().Native}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -615,56 +617,58 @@ func TestGroups_offsetsOutliveNodes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes seconds with the race detector")
 	}
-	dir := t.TempDir()
-	first := startNodeIn(t, dir, 1)
-	await(t, "a cluster of one", func() bool { return first.notReady() == nil && first.view.CaughtUp() })
-	if _, err := first.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "t", Partitions: 6}); err != nil {
-		t.Fatal(err)
-	}
-	commit := func(n *testNode, group string, offset record.Offset) {
-		t.Helper()
-		k := n.serve.KafkaGroups()
-		if _, err := k.FindCoordinator(t.Context(), group); err != nil {
+	virtual(t, func(t *testing.T) {
+		dir := t.TempDir()
+		first := startNodeIn(t, dir, 1)
+		await(t, "a cluster of one", func() bool { return first.notReady() == nil && first.view.CaughtUp() })
+		if _, err := first.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "t", Partitions: 6}); err != nil {
 			t.Fatal(err)
 		}
-		req := kafka.CommitOffsetsRequest{MemberIdentity: kafka.MemberIdentity{Group: group, Generation: kafka.NoGeneration}}
-		req.Offsets = []kafka.CommittedOffset{{TopicPartition: record.TopicPartition{Topic: "t", Partition: 0}, Offset: offset}}
-		var err error
-		await(t, "a commit", func() bool {
-			var errs []error
-			if errs, err = k.CommitOffsets(t.Context(), req); err == nil {
-				err = errs[0]
+		commit := func(n *testNode, group string, offset record.Offset) {
+			t.Helper()
+			k := n.serve.KafkaGroups()
+			if _, err := k.FindCoordinator(t.Context(), group); err != nil {
+				t.Fatal(err)
 			}
-			return err == nil || !record.Retriable(err)
-		})
-		if err != nil {
-			t.Fatal(err)
+			req := kafka.CommitOffsetsRequest{MemberIdentity: kafka.MemberIdentity{Group: group, Generation: kafka.NoGeneration}}
+			req.Offsets = []kafka.CommittedOffset{{TopicPartition: record.TopicPartition{Topic: "t", Partition: 0}, Offset: offset}}
+			var err error
+			await(t, "a commit", func() bool {
+				var errs []error
+				if errs, err = k.CommitOffsets(t.Context(), req); err == nil {
+					err = errs[0]
+				}
+				return err == nil || !record.Retriable(err)
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	groups := []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"}
-	for _, g := range groups {
-		commit(first, g, 5)
-	}
-	first.stop()
-	first = startNodeIn(t, dir, 1)
-	await(t, "the offsets after a restart", func() bool { return committed(t, []*testNode{first}, "a") == 5 })
-	for _, g := range groups[1:] {
-		await(t, "the offsets after a restart", func() bool { return committed(t, []*testNode{first}, g) == 5 })
-		commit(first, g, 6)
-	}
+		groups := []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"}
+		for _, g := range groups {
+			commit(first, g, 5)
+		}
+		first.stop()
+		first = startNodeIn(t, dir, 1)
+		await(t, "the offsets after a restart", func() bool { return committed(t, []*testNode{first}, "a") == 5 })
+		for _, g := range groups[1:] {
+			await(t, "the offsets after a restart", func() bool { return committed(t, []*testNode{first}, g) == 5 })
+			commit(first, g, 6)
+		}
 
-	nodes := []*testNode{first}
-	for range 2 {
-		nodes = append(nodes, startNode(t, 0, first.Addrs().Gossip))
-	}
-	await(t, "three copies of everything", func() bool {
-		s, err := first.Broker().Status(t.Context())
-		return err == nil && s.NodesAlive == 3 && s.UnderReplicated == 0
+		nodes := []*testNode{first}
+		for range 2 {
+			nodes = append(nodes, startNode(t, 0, first.Addrs().Gossip))
+		}
+		await(t, "three copies of everything", func() bool {
+			s, err := first.Broker().Status(t.Context())
+			return err == nil && s.NodesAlive == 3 && s.UnderReplicated == 0
+		})
+		first.stop()
+		for _, g := range groups[1:] {
+			await(t, "the offsets on the other nodes", func() bool { return committed(t, nodes[1:], g) == 6 })
+		}
 	})
-	first.stop()
-	for _, g := range groups[1:] {
-		await(t, "the offsets on the other nodes", func() bool { return committed(t, nodes[1:], g) == 6 })
-	}
 }
 
 func describe(t *testing.T, nodes []*testNode, group string) (d kafka.GroupDescription, err error) {

@@ -2,7 +2,6 @@ package node
 
 import (
 	"bufio"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +17,7 @@ import (
 // annsSensor connects as the user ann with a persistent session. present is whether the cluster had the session.
 func annsSensor(t *testing.T, n *testNode, id string) (s *sensor, present bool) {
 	t.Helper()
-	nc, err := net.Dial("tcp", n.mqttAddr())
+	nc, err := dialAt(n.mqttAddr())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,7 +3,6 @@ package node
 import (
 	"math"
 	"math/rand/v2"
-	"net"
 	"os"
 	"reflect"
 	"strconv"
@@ -145,7 +144,7 @@ func TestKafka_anyRequest(t *testing.T) {
 
 // converse sends one request and waits a moment for an answer: some have none, some wait for others.
 func converse(addr string, req kmsg.Request) error {
-	nc, err := net.Dial("tcp", addr)
+	nc, err := dialAt(addr)
 	if err != nil {
 		return err
 	}

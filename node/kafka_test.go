@@ -26,7 +26,7 @@ import (
 // kafkaClient is franz-go with its defaults.
 func kafkaClient(t *testing.T, nodes []*testNode, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	c, err := kgo.NewClient(append([]kgo.Opt{seeds(nodes)}, opts...)...)
+	c, err := newKafkaClient(append([]kgo.Opt{seeds(nodes)}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func raw[R kmsg.Response](t *testing.T, n *testNode, req kmsg.Request) R {
 
 func rawAt[R kmsg.Response](t *testing.T, addr string, req kmsg.Request) R {
 	t.Helper()
-	c, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.MaxVersions(nil))
+	c, err := newKafkaClient(kgo.SeedBrokers(addr), kgo.MaxVersions(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,110 +105,118 @@ func TestKafka_everyCodecThereAndBack(t *testing.T) {
 // Acks of each kind, idempotent or not.
 func TestKafka_acks(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	want := 0
-	for i, opts := range [][]kgo.Opt{
-		{}, {kgo.DisableIdempotentWrite()}, {kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite()}, {kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite()},
-	} {
-		c := kafkaClient(t, nodes, append(opts, kgo.DefaultProduceTopic("t"))...)
-		for range 20 {
-			if err := c.ProduceSync(within(t), kgo.StringRecord(fmt.Sprint(i))).FirstErr(); err != nil {
-				t.Fatal(i, err)
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		want := 0
+		for i, opts := range [][]kgo.Opt{
+			{}, {kgo.DisableIdempotentWrite()}, {kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite()}, {kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite()},
+		} {
+			c := kafkaClient(t, nodes, append(opts, kgo.DefaultProduceTopic("t"))...)
+			for range 20 {
+				if err := c.ProduceSync(within(t), kgo.StringRecord(fmt.Sprint(i))).FirstErr(); err != nil {
+					t.Fatal(i, err)
+				}
+				want++
 			}
-			want++
 		}
-	}
-	if got := consume(t, nodes, "t", want); len(got) != want {
-		t.Errorf("%d records, want %d", len(got), want)
-	}
+		if got := consume(t, nodes, "t", want); len(got) != want {
+			t.Errorf("%d records, want %d", len(got), want)
+		}
+	})
 }
 
 // A topic that stamps records at their append tells producer and consumer the same time, also for a batch
 // that came twice.
 func TestKafka_logAppendTime(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 1)
-	adm := kadm.NewClient(kafkaClient(t, nodes))
-	kind := "LogAppendTime"
-	if _, err := adm.CreateTopic(within(t), 1, 1, map[string]*string{metadata.TimestampType: &kind}, "stamped"); err != nil {
-		t.Fatal(err)
-	}
-	send := func() kafka.ProduceResult {
-		b := record.NewBuilder(record.Gzip, 1<<20)
-		b.Append(5, nil, []byte("v"), nil)
-		b.SetProducer(77, 0, 0)
-		done := make(chan kafka.ProduceResult, 1)
-		nodes[0].serve.Kafka().Produce(kafka.ProduceRequest{Topic: "stamped", Acks: -1, TimeoutMs: 5000, Batch: b.Build()}, func(r kafka.ProduceResult) { done <- r })
-		return <-done
-	}
-	first := send()
-	if first.Err != nil || first.AppendTime < 1_700_000_000_000 {
-		t.Fatalf("%+v", first)
-	}
-	if again := send(); again.Err != nil || again.AppendTime != first.AppendTime || again.BaseOffset != first.BaseOffset {
-		t.Errorf("the same batch again: %+v, first %+v", again, first)
-	}
-	got := consume(t, nodes, "stamped", 1)
-	if ms := got[0].Timestamp.UnixMilli(); ms != first.AppendTime || got[0].Attrs.TimestampType() != 1 {
-		t.Errorf("consumed with %d, type %d", ms, got[0].Attrs.TimestampType())
-	}
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 1)
+		adm := kadm.NewClient(kafkaClient(t, nodes))
+		kind := "LogAppendTime"
+		if _, err := adm.CreateTopic(within(t), 1, 1, map[string]*string{metadata.TimestampType: &kind}, "stamped"); err != nil {
+			t.Fatal(err)
+		}
+		send := func() kafka.ProduceResult {
+			b := record.NewBuilder(record.Gzip, 1<<20)
+			b.Append(5, nil, []byte("v"), nil)
+			b.SetProducer(77, 0, 0)
+			done := make(chan kafka.ProduceResult, 1)
+			nodes[0].serve.Kafka().Produce(kafka.ProduceRequest{Topic: "stamped", Acks: -1, TimeoutMs: 5000, Batch: b.Build()}, func(r kafka.ProduceResult) { done <- r })
+			return <-done
+		}
+		first := send()
+		if first.Err != nil || first.AppendTime < 1_700_000_000_000 {
+			t.Fatalf("%+v", first)
+		}
+		if again := send(); again.Err != nil || again.AppendTime != first.AppendTime || again.BaseOffset != first.BaseOffset {
+			t.Errorf("the same batch again: %+v, first %+v", again, first)
+		}
+		got := consume(t, nodes, "stamped", 1)
+		if ms := got[0].Timestamp.UnixMilli(); ms != first.AppendTime || got[0].Attrs.TimestampType() != 1 {
+			t.Errorf("consumed with %d, type %d", ms, got[0].Attrs.TimestampType())
+		}
+	})
 }
 
 func TestKafka_timestampLimits(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 1)
-	c := kafkaClient(t, nodes, kgo.DefaultProduceTopic("strict"), kgo.DisableIdempotentWrite())
-	hour := "3600000"
-	if _, err := kadm.NewClient(c).CreateTopic(within(t), 1, 1, map[string]*string{metadata.TimestampBefore: &hour, metadata.TimestampAfter: &hour}, "strict"); err != nil {
-		t.Fatal(err)
-	}
-	now := time.Now()
-	for at, want := range map[time.Time]error{now: nil, now.Add(-50 * time.Minute): nil, now.Add(-2 * time.Hour): kerr.InvalidTimestamp, now.Add(2 * time.Hour): kerr.InvalidTimestamp, time.UnixMilli(0): kerr.InvalidTimestamp} {
-		if err := c.ProduceSync(within(t), &kgo.Record{Timestamp: at, Value: []byte("v")}).FirstErr(); !errors.Is(err, want) {
-			t.Errorf("%v: %v, want %v", at, err, want)
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 1)
+		c := kafkaClient(t, nodes, kgo.DefaultProduceTopic("strict"), kgo.DisableIdempotentWrite())
+		hour := "3600000"
+		if _, err := kadm.NewClient(c).CreateTopic(within(t), 1, 1, map[string]*string{metadata.TimestampBefore: &hour, metadata.TimestampAfter: &hour}, "strict"); err != nil {
+			t.Fatal(err)
 		}
-	}
+		now := time.Now()
+		for at, want := range map[time.Time]error{now: nil, now.Add(-50 * time.Minute): nil, now.Add(-2 * time.Hour): kerr.InvalidTimestamp, now.Add(2 * time.Hour): kerr.InvalidTimestamp, time.UnixMilli(0): kerr.InvalidTimestamp} {
+			if err := c.ProduceSync(within(t), &kgo.Record{Timestamp: at, Value: []byte("v")}).FirstErr(); !errors.Is(err, want) {
+				t.Errorf("%v: %v, want %v", at, err, want)
+			}
+		}
+	})
 }
 
 // A producer that a partition does not know goes on where it is, as in Kafka: the topic may have been made again, or
 // the producer forgotten. But not behind a batch of its that was refused, and what it sent before is no duplicate.
 func TestKafka_unknownProducerGoesOn(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 1)
-	c := kafkaClient(t, nodes, kgo.MaxVersions(nil))
-	limit := "2000"
-	if _, err := kadm.NewClient(c).CreateTopic(within(t), 1, 1, map[string]*string{metadata.MaxMessageBytes: &limit}, "p"); err != nil {
-		t.Fatal(err)
-	}
-	b := c.SeedBrokers()[0] // one connection for all that is produced
-	send := func(producer int64, sequence int32, size int) error {
-		t.Helper()
-		builder := record.NewBuilder(record.None, 1<<16)
-		builder.SetProducer(producer, 0, sequence)
-		builder.Append(1000, nil, make([]byte, size), nil)
-		batch := builder.Build()
-		req := kmsg.NewPtrProduceRequest()
-		req.Acks, req.TimeoutMillis, req.Version = -1, 5000, 9
-		req.Topics = []kmsg.ProduceRequestTopic{{Topic: "p", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
-		resp, err := b.Request(within(t), req)
-		if err != nil {
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 1)
+		c := kafkaClient(t, nodes, kgo.MaxVersions(nil))
+		limit := "2000"
+		if _, err := kadm.NewClient(c).CreateTopic(within(t), 1, 1, map[string]*string{metadata.MaxMessageBytes: &limit}, "p"); err != nil {
 			t.Fatal(err)
 		}
-		return kerr.ErrorForCode(resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode)
-	}
-	for _, x := range []struct {
-		producer int64
-		sequence int32
-		size     int
-		want     error
-	}{
-		{900, 7, 10, nil}, {900, 8, 10, nil}, {900, 6, 10, kerr.OutOfOrderSequenceNumber}, {900, 7, 10, nil},
-		{901, 0, 3000, kerr.MessageTooLarge}, {901, 1, 10, kerr.UnknownProducerID}, {901, 0, 10, nil}, {901, 1, 10, nil},
-	} {
-		if err := send(x.producer, x.sequence, x.size); !errors.Is(err, x.want) {
-			t.Errorf("producer %d, sequence %d: %v, want %v", x.producer, x.sequence, err, x.want)
+		b := c.SeedBrokers()[0] // one connection for all that is produced
+		send := func(producer int64, sequence int32, size int) error {
+			t.Helper()
+			builder := record.NewBuilder(record.None, 1<<16)
+			builder.SetProducer(producer, 0, sequence)
+			builder.Append(1000, nil, make([]byte, size), nil)
+			batch := builder.Build()
+			req := kmsg.NewPtrProduceRequest()
+			req.Acks, req.TimeoutMillis, req.Version = -1, 5000, 9
+			req.Topics = []kmsg.ProduceRequestTopic{{Topic: "p", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
+			resp, err := b.Request(within(t), req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return kerr.ErrorForCode(resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode)
 		}
-	}
+		for _, x := range []struct {
+			producer int64
+			sequence int32
+			size     int
+			want     error
+		}{
+			{900, 7, 10, nil}, {900, 8, 10, nil}, {900, 6, 10, kerr.OutOfOrderSequenceNumber}, {900, 7, 10, nil},
+			{901, 0, 3000, kerr.MessageTooLarge}, {901, 1, 10, kerr.UnknownProducerID}, {901, 0, 10, nil}, {901, 1, 10, nil},
+		} {
+			if err := send(x.producer, x.sequence, x.size); !errors.Is(err, x.want) {
+				t.Errorf("producer %d, sequence %d: %v, want %v", x.producer, x.sequence, err, x.want)
+			}
+		}
+	})
 }
 
 // A record without a key would be none that compaction may keep or drop; looked for in compressed batches too.
@@ -235,155 +243,163 @@ func TestKafka_compactedTopicsTakeOnlyKeys(t *testing.T) {
 
 func TestKafka_maxMessageBytes(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 1)
-	c := kafkaClient(t, nodes, kgo.DefaultProduceTopic("small"), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	limit := "2000"
-	if _, err := kadm.NewClient(c).CreateTopic(within(t), 1, 1, map[string]*string{metadata.MaxMessageBytes: &limit}, "small"); err != nil {
-		t.Fatal(err)
-	}
-	for size, want := range map[int]error{1000: nil, 3000: kerr.MessageTooLarge} {
-		if err := c.ProduceSync(within(t), kgo.SliceRecord(make([]byte, size))).FirstErr(); !errors.Is(err, want) {
-			t.Errorf("%d bytes: %v, want %v", size, err, want)
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 1)
+		c := kafkaClient(t, nodes, kgo.DefaultProduceTopic("small"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		limit := "2000"
+		if _, err := kadm.NewClient(c).CreateTopic(within(t), 1, 1, map[string]*string{metadata.MaxMessageBytes: &limit}, "small"); err != nil {
+			t.Fatal(err)
 		}
-	}
+		for size, want := range map[int]error{1000: nil, 3000: kerr.MessageTooLarge} {
+			if err := c.ProduceSync(within(t), kgo.SliceRecord(make([]byte, size))).FirstErr(); !errors.Is(err, want) {
+				t.Errorf("%d bytes: %v, want %v", size, err, want)
+			}
+		}
+	})
 }
 
 // ListOffsets in all its ways, against records whose offsets and times are known.
 func TestKafka_listOffsets(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 1)
-	c := kafkaClient(t, nodes, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("t"))
-	adm := kadm.NewClient(c)
-	times := []int64{1000, 3000, 2000, 3000, 2500} // the largest twice
-	for _, ms := range times {
-		if err := c.ProduceSync(within(t), &kgo.Record{Value: []byte("v"), Timestamp: time.UnixMilli(ms)}).FirstErr(); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 1)
+		c := kafkaClient(t, nodes, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("t"))
+		adm := kadm.NewClient(c)
+		times := []int64{1000, 3000, 2000, 3000, 2500} // the largest twice
+		for _, ms := range times {
+			if err := c.ProduceSync(within(t), &kgo.Record{Value: []byte("v"), Timestamp: time.UnixMilli(ms)}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	at := func(l kadm.ListedOffsets, err error, partition int32) kadm.ListedOffset {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+		at := func(l kadm.ListedOffsets, err error, partition int32) kadm.ListedOffset {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+			o, _ := l.Lookup("t", partition)
+			if o.Err != nil {
+				t.Fatal(o.Err)
+			}
+			return o
 		}
-		o, _ := l.Lookup("t", partition)
-		if o.Err != nil {
-			t.Fatal(o.Err)
+		l, err := adm.ListEndOffsets(within(t), "t")
+		if o := at(l, err, 0); o.Offset != 5 {
+			t.Errorf("end %d", o.Offset)
 		}
-		return o
-	}
-	l, err := adm.ListEndOffsets(within(t), "t")
-	if o := at(l, err, 0); o.Offset != 5 {
-		t.Errorf("end %d", o.Offset)
-	}
-	if o := at(l, err, 1); o.Offset != 0 {
-		t.Errorf("end of an empty one %d", o.Offset)
-	}
-	l, err = adm.ListStartOffsets(within(t), "t")
-	if o := at(l, err, 0); o.Offset != 0 {
-		t.Errorf("start %d", o.Offset)
-	}
-	l, err = adm.ListMaxTimestampOffsets(within(t), "t")
-	if o := at(l, err, 0); o.Offset != 1 || o.Timestamp != 3000 {
-		t.Errorf("largest time: %+v", o)
-	}
-	if o := at(l, err, 1); o.Offset != -1 {
-		t.Errorf("largest time of an empty one: %+v", o)
-	}
-	for ms, want := range map[int64]int64{0: 0, 1000: 0, 1001: 1, 2001: 1, 3000: 1, 3001: -1} {
-		res, err := nodes[0].serve.Kafka().Offset(within(t), kafka.OffsetRequest{Topic: "t", Epoch: record.NoEpoch, At: ms})
-		if err != nil || int64(res.Offset) != want || (want < 0) != (res.Epoch == record.NoEpoch) {
-			t.Errorf("time %d: %+v, %v, want %d", ms, res, err, want)
+		if o := at(l, err, 1); o.Offset != 0 {
+			t.Errorf("end of an empty one %d", o.Offset)
 		}
-	}
+		l, err = adm.ListStartOffsets(within(t), "t")
+		if o := at(l, err, 0); o.Offset != 0 {
+			t.Errorf("start %d", o.Offset)
+		}
+		l, err = adm.ListMaxTimestampOffsets(within(t), "t")
+		if o := at(l, err, 0); o.Offset != 1 || o.Timestamp != 3000 {
+			t.Errorf("largest time: %+v", o)
+		}
+		if o := at(l, err, 1); o.Offset != -1 {
+			t.Errorf("largest time of an empty one: %+v", o)
+		}
+		for ms, want := range map[int64]int64{0: 0, 1000: 0, 1001: 1, 2001: 1, 3000: 1, 3001: -1} {
+			res, err := nodes[0].serve.Kafka().Offset(within(t), kafka.OffsetRequest{Topic: "t", Epoch: record.NoEpoch, At: ms})
+			if err != nil || int64(res.Offset) != want || (want < 0) != (res.Epoch == record.NoEpoch) {
+				t.Errorf("time %d: %+v, %v, want %d", ms, res, err, want)
+			}
+		}
+	})
 }
 
 // The epoch in every answer is one and the same, and it is the Raft term.
 func TestKafka_epochsAgree(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	c := kafkaClient(t, nodes, kgo.DefaultProduceTopic("t"))
-	for range 30 {
-		if err := c.ProduceSync(within(t), kgo.StringRecord("v")).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	epochs := map[int32]int32{}
-	for _, n := range nodes {
-		req := kmsg.NewPtrMetadataRequest()
-		for _, p := range raw[*kmsg.MetadataResponse](t, n, req).Topics[0].Partitions {
-			if e, ok := epochs[p.Partition]; ok && e != p.LeaderEpoch {
-				t.Errorf("partition %d has epoch %d and %d", p.Partition, e, p.LeaderEpoch)
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		c := kafkaClient(t, nodes, kgo.DefaultProduceTopic("t"))
+		for range 30 {
+			if err := c.ProduceSync(within(t), kgo.StringRecord("v")).FirstErr(); err != nil {
+				t.Fatal(err)
 			}
-			epochs[p.Partition] = p.LeaderEpoch
 		}
-	}
-	for _, r := range consume(t, nodes, "t", 30) {
-		if r.LeaderEpoch != epochs[r.Partition] {
-			t.Errorf("a record of partition %d has epoch %d, its leader %d", r.Partition, r.LeaderEpoch, epochs[r.Partition])
-		}
-	}
-	for number, epoch := range epochs {
+		epochs := map[int32]int32{}
 		for _, n := range nodes {
-			res, err := n.serve.Kafka().Offset(within(t), kafka.OffsetRequest{Topic: "t", Partition: number, Epoch: record.Epoch(epoch), At: kafka.AtEnd})
-			if err == nil && res.Epoch != record.Epoch(epoch) {
-				t.Errorf("partition %d: offsets with epoch %d, want %d", number, res.Epoch, epoch)
-			}
-			err = openReader(n.Node, "t", number, record.Epoch(epoch-1))
-			var fenced *kafka.FencedError
-			if !errors.As(err, &fenced) || fenced.Epoch != record.Epoch(epoch) {
-				t.Errorf("an older epoch at node %d: %v", n.Identity().Node, err)
-			}
-			if err = openReader(n.Node, "t", number, record.Epoch(epoch+1)); !errors.Is(err, record.ErrUnknownEpoch) {
-				t.Errorf("a newer epoch at node %d: %v", n.Identity().Node, err)
+			req := kmsg.NewPtrMetadataRequest()
+			for _, p := range raw[*kmsg.MetadataResponse](t, n, req).Topics[0].Partitions {
+				if e, ok := epochs[p.Partition]; ok && e != p.LeaderEpoch {
+					t.Errorf("partition %d has epoch %d and %d", p.Partition, e, p.LeaderEpoch)
+				}
+				epochs[p.Partition] = p.LeaderEpoch
 			}
 		}
-	}
+		for _, r := range consume(t, nodes, "t", 30) {
+			if r.LeaderEpoch != epochs[r.Partition] {
+				t.Errorf("a record of partition %d has epoch %d, its leader %d", r.Partition, r.LeaderEpoch, epochs[r.Partition])
+			}
+		}
+		for number, epoch := range epochs {
+			for _, n := range nodes {
+				res, err := n.serve.Kafka().Offset(within(t), kafka.OffsetRequest{Topic: "t", Partition: number, Epoch: record.Epoch(epoch), At: kafka.AtEnd})
+				if err == nil && res.Epoch != record.Epoch(epoch) {
+					t.Errorf("partition %d: offsets with epoch %d, want %d", number, res.Epoch, epoch)
+				}
+				err = openReader(n.Node, "t", number, record.Epoch(epoch-1))
+				var fenced *kafka.FencedError
+				if !errors.As(err, &fenced) || fenced.Epoch != record.Epoch(epoch) {
+					t.Errorf("an older epoch at node %d: %v", n.Identity().Node, err)
+				}
+				if err = openReader(n.Node, "t", number, record.Epoch(epoch+1)); !errors.Is(err, record.ErrUnknownEpoch) {
+					t.Errorf("a newer epoch at node %d: %v", n.Identity().Node, err)
+				}
+			}
+		}
+	})
 }
 
 // What was written in an epoch ends where the next one began, and restarts do not change that.
 func TestKafka_epochEnd(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	n := startNodeIn(t, dir, 0)
-	await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
-	if _, err := n.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "t", Partitions: 1}); err != nil {
-		t.Fatal(err)
-	}
-	type mark struct {
-		epoch record.Epoch
-		end   record.Offset
-	}
-	var marks []mark
-	for i := range 3 {
-		nodes := []*testNode{n}
-		c := kafkaClient(t, nodes, kgo.DefaultProduceTopic("t"))
-		for range i + 1 {
-			if err := c.ProduceSync(within(t), kgo.StringRecord("v")).FirstErr(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		c.Close()
-		end, err := n.serve.Kafka().Offset(within(t), kafka.OffsetRequest{Topic: "t", Epoch: record.NoEpoch, At: kafka.AtEnd})
-		if err != nil {
+	virtual(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startNodeIn(t, dir, 0)
+		await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
+		if _, err := n.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "t", Partitions: 1}); err != nil {
 			t.Fatal(err)
 		}
-		marks = append(marks, mark{end.Epoch, end.Offset})
-		n.stop()
-		n = startNodeIn(t, dir, 0)
-		await(t, "its partition", func() bool { err := openReader(n.Node, "t", 0, record.NoEpoch); return err == nil })
-	}
-	b := n.serve.Kafka()
-	for i, m := range marks {
-		if i > 0 && m.epoch <= marks[i-1].epoch {
-			t.Fatalf("epochs %+v", marks)
+		type mark struct {
+			epoch record.Epoch
+			end   record.Offset
 		}
-		if e, end, err := b.EpochEnd("t", 0, record.NoEpoch, m.epoch); err != nil || e != m.epoch || end != m.end {
-			t.Errorf("epoch %d ended at %d (%d, %v), want %d", m.epoch, end, e, err, m.end)
+		var marks []mark
+		for i := range 3 {
+			nodes := []*testNode{n}
+			c := kafkaClient(t, nodes, kgo.DefaultProduceTopic("t"))
+			for range i + 1 {
+				if err := c.ProduceSync(within(t), kgo.StringRecord("v")).FirstErr(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.Close()
+			end, err := n.serve.Kafka().Offset(within(t), kafka.OffsetRequest{Topic: "t", Epoch: record.NoEpoch, At: kafka.AtEnd})
+			if err != nil {
+				t.Fatal(err)
+			}
+			marks = append(marks, mark{end.Epoch, end.Offset})
+			n.stop()
+			n = startNodeIn(t, dir, 0)
+			await(t, "its partition", func() bool { err := openReader(n.Node, "t", 0, record.NoEpoch); return err == nil })
 		}
-	}
-	if e, end, err := b.EpochEnd("t", 0, record.NoEpoch, 1000); err != nil || e != record.NoEpoch || end != -1 {
-		t.Errorf("an epoch to come: %d, %d, %v", e, end, err)
-	}
+		b := n.serve.Kafka()
+		for i, m := range marks {
+			if i > 0 && m.epoch <= marks[i-1].epoch {
+				t.Fatalf("epochs %+v", marks)
+			}
+			if e, end, err := b.EpochEnd("t", 0, record.NoEpoch, m.epoch); err != nil || e != m.epoch || end != m.end {
+				t.Errorf("epoch %d ended at %d (%d, %v), want %d", m.epoch, end, e, err, m.end)
+			}
+		}
+		if e, end, err := b.EpochEnd("t", 0, record.NoEpoch, 1000); err != nil || e != record.NoEpoch || end != -1 {
+			t.Errorf("an epoch to come: %d, %d, %v", e, end, err)
+		}
+	})
 }
 
 // What operators and tools ask of a cluster. One cluster is made for all of it.
@@ -452,41 +468,43 @@ func kafkaEveryNodeIsAsGood(t *testing.T, nodes []*testNode) {
 // nothing is there twice, order is kept, no error reaches the application.
 func TestKafka_leaderDiesUnderIdempotentProducer(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	c := kafkaClient(t, nodes, kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	const count = 3000
-	failed := make(chan error, count)
-	// The first record shows that the producer is at work: one that has no identity yet takes a closed
-	// connection for a refused login.
-	if err := c.ProduceSync(within(t), kgo.StringRecord("0")).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	sent := 0
-	killed := false
-	for i := 1; i < count; i++ {
-		c.Produce(within(t), kgo.StringRecord(fmt.Sprint(i)), func(_ *kgo.Record, err error) { failed <- err })
-		sent++
-		if i == count/3 && !killed {
-			killed = true
-			leaderOf(t, nodes, "t").die()
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		c := kafkaClient(t, nodes, kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		const count = 3000
+		failed := make(chan error, count)
+		// The first record shows that the producer is at work: one that has no identity yet takes a closed
+		// connection for a refused login.
+		if err := c.ProduceSync(within(t), kgo.StringRecord("0")).FirstErr(); err != nil {
+			t.Fatal(err)
 		}
-	}
-	for range sent {
-		if err := <-failed; err != nil {
-			t.Fatalf("an error for the application: %v", err)
+		sent := 0
+		killed := false
+		for i := 1; i < count; i++ {
+			c.Produce(within(t), kgo.StringRecord(fmt.Sprint(i)), func(_ *kgo.Record, err error) { failed <- err })
+			sent++
+			if i == count/3 && !killed {
+				killed = true
+				leaderOf(t, nodes, "t").die()
+			}
 		}
-	}
-	var alive []*testNode
-	for _, n := range nodes {
-		if !n.dead {
-			alive = append(alive, n)
+		for range sent {
+			if err := <-failed; err != nil {
+				t.Fatalf("an error for the application: %v", err)
+			}
 		}
-	}
-	for i, r := range consume(t, alive, "t", count) {
-		if string(r.Value) != fmt.Sprint(i) || r.Offset != int64(i) {
-			t.Fatalf("record %d is %s at offset %d", i, r.Value, r.Offset)
+		var alive []*testNode
+		for _, n := range nodes {
+			if !n.dead {
+				alive = append(alive, n)
+			}
 		}
-	}
+		for i, r := range consume(t, alive, "t", count) {
+			if string(r.Value) != fmt.Sprint(i) || r.Offset != int64(i) {
+				t.Fatalf("record %d is %s at offset %d", i, r.Value, r.Offset)
+			}
+		}
+	})
 }
 
 // A client that loses its leader asks the next node at once, and franz-go not again for 5 s. kafka-go asks for all
@@ -538,33 +556,35 @@ const electionWait = 400 * time.Millisecond
 // A consumer that waits at a leader gets an error when it hands over, and goes on at the next one at once.
 func TestKafka_leaderMovesUnderConsumer(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	producer := kafkaClient(t, nodes, kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	consumer := kafkaClient(t, nodes, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": {0: kgo.NewOffset().AtStart()}}), kgo.FetchMaxWait(30*time.Second))
-	read := func(want string) {
-		t.Helper()
-		for {
-			fs := consumer.PollFetches(within(t))
-			if err := fs.Err0(); err != nil {
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		producer := kafkaClient(t, nodes, kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		consumer := kafkaClient(t, nodes, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": {0: kgo.NewOffset().AtStart()}}), kgo.FetchMaxWait(30*time.Second))
+		read := func(want string) {
+			t.Helper()
+			for {
+				fs := consumer.PollFetches(within(t))
+				if err := fs.Err0(); err != nil {
+					t.Fatal(err)
+				}
+				for _, r := range fs.Records() {
+					if string(r.Value) != want {
+						t.Fatalf("read %s, want %s", r.Value, want)
+					}
+					return
+				}
+			}
+		}
+		for i := range 4 {
+			if err := producer.ProduceSync(within(t), kgo.StringRecord(fmt.Sprint(i))).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
-			for _, r := range fs.Records() {
-				if string(r.Value) != want {
-					t.Fatalf("read %s, want %s", r.Value, want)
-				}
-				return
-			}
+			read(fmt.Sprint(i))
+			await(t, "another replica that can lead", func() bool {
+				return errorOf(nodes[i%3].Broker().TransferLeader(within(t), wire.TransferLeaderRequest{Topic: "t", To: record.NoNode})) == nil
+			})
 		}
-	}
-	for i := range 4 {
-		if err := producer.ProduceSync(within(t), kgo.StringRecord(fmt.Sprint(i))).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-		read(fmt.Sprint(i))
-		await(t, "another replica that can lead", func() bool {
-			return errorOf(nodes[i%3].Broker().TransferLeader(within(t), wire.TransferLeaderRequest{Topic: "t", To: record.NoNode})) == nil
-		})
-	}
+	})
 }
 
 func TestKafka_deleteRecords(t *testing.T) {
@@ -815,61 +835,65 @@ func kafkaDiskAndCluster(t *testing.T, nodes []*testNode) {
 // A node that is in no cluster yet tells clients to wait, and knows of no topic that it could deny.
 func TestKafka_beforeThereIsACluster(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, 3)
-	req := kmsg.NewPtrMetadataRequest()
-	name := "t"
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
-	got := raw[*kmsg.MetadataResponse](t, n, req)
-	if len(got.Brokers) != 1 || got.Brokers[0].NodeID != int32(n.Identity().Node) || got.Topics[0].ErrorCode != kerr.LeaderNotAvailable.Code {
-		t.Errorf("%+v", got)
-	}
-	if all, err := kafkaClient(t, []*testNode{n}).SeedBrokers()[0].Request(within(t), kmsg.NewPtrMetadataRequest()); err == nil {
-		t.Errorf("all topics: %+v", all)
-	}
-	create := kmsg.NewPtrCreateTopicsRequest()
-	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 1, ReplicationFactor: 1}}
-	if got := raw[*kmsg.CreateTopicsResponse](t, n, create).Topics[0]; got.ErrorCode != kerr.NotController.Code {
-		t.Errorf("%+v", got)
-	}
-	if got := raw[*kmsg.InitProducerIDResponse](t, n, kmsg.NewPtrInitProducerIDRequest()); got.ErrorCode != kerr.CoordinatorLoadInProgress.Code {
-		t.Errorf("%+v", got)
-	}
+	virtual(t, func(t *testing.T) {
+		n := startNode(t, 3)
+		req := kmsg.NewPtrMetadataRequest()
+		name := "t"
+		req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
+		got := raw[*kmsg.MetadataResponse](t, n, req)
+		if len(got.Brokers) != 1 || got.Brokers[0].NodeID != int32(n.Identity().Node) || got.Topics[0].ErrorCode != kerr.LeaderNotAvailable.Code {
+			t.Errorf("%+v", got)
+		}
+		if all, err := kafkaClient(t, []*testNode{n}).SeedBrokers()[0].Request(within(t), kmsg.NewPtrMetadataRequest()); err == nil {
+			t.Errorf("all topics: %+v", all)
+		}
+		create := kmsg.NewPtrCreateTopicsRequest()
+		create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 1, ReplicationFactor: 1}}
+		if got := raw[*kmsg.CreateTopicsResponse](t, n, create).Topics[0]; got.ErrorCode != kerr.NotController.Code {
+			t.Errorf("%+v", got)
+		}
+		if got := raw[*kmsg.InitProducerIDResponse](t, n, kmsg.NewPtrInitProducerIDRequest()); got.ErrorCode != kerr.CoordinatorLoadInProgress.Code {
+			t.Errorf("%+v", got)
+		}
+	})
 }
 
 // While there is no leader, metadata says so with the last epoch, and a produce is held for about an election.
 func TestKafka_noLeader(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 3, defaultTiming)
-	var epochs []record.Epoch
-	for _, mp := range nodes[0].view.Picture().Topic("t").Partitions {
-		epochs = append(epochs, nodes[0].view.Host().Lookup(mp.Group).View().Epoch)
-	}
-	nodes[1].die()
-	nodes[2].die()
-	await(t, "no leader", func() bool {
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 3, defaultTiming)
+		var epochs []record.Epoch
 		for _, mp := range nodes[0].view.Picture().Topic("t").Partitions {
-			if v := nodes[0].view.Host().Lookup(mp.Group).View(); v.Leader != record.NoNode || v.Role == partition.RoleLeader {
-				return false
+			epochs = append(epochs, nodes[0].view.Host().Lookup(mp.Group).View().Epoch)
+		}
+		nodes[1].die()
+		nodes[2].die()
+		await(t, "no leader", func() bool {
+			for _, mp := range nodes[0].view.Picture().Topic("t").Partitions {
+				if v := nodes[0].view.Host().Lookup(mp.Group).View(); v.Leader != record.NoNode || v.Role == partition.RoleLeader {
+					return false
+				}
+			}
+			return true
+		})
+		req := kmsg.NewPtrMetadataRequest()
+		name := "t"
+		req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
+		got := raw[*kmsg.MetadataResponse](t, nodes[0], req)
+		if len(got.Brokers) != 1 {
+			t.Errorf("brokers %+v", got.Brokers)
+		}
+		for _, p := range got.Topics[0].Partitions {
+			if p.ErrorCode != kerr.LeaderNotAvailable.Code || p.Leader != -1 || p.LeaderEpoch < int32(epochs[p.Partition]) ||
+				len(p.Replicas) != 3 || len(p.OfflineReplicas) != 2 {
+				t.Errorf("%+v", p)
 			}
 		}
-		return true
-	})
-	req := kmsg.NewPtrMetadataRequest()
-	name := "t"
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
-	got := raw[*kmsg.MetadataResponse](t, nodes[0], req)
-	if len(got.Brokers) != 1 {
-		t.Errorf("brokers %+v", got.Brokers)
-	}
-	for _, p := range got.Topics[0].Partitions {
-		if p.ErrorCode != kerr.LeaderNotAvailable.Code || p.Leader != -1 || p.LeaderEpoch < int32(epochs[p.Partition]) ||
-			len(p.Replicas) != 3 || len(p.OfflineReplicas) != 2 {
-			t.Errorf("%+v", p)
+		if err := nodes[0].serve.Kafka().Leads("t", 0); record.Code(err) != "no_leader" {
+			t.Errorf("%v", err)
 		}
-	}
-	if err := nodes[0].serve.Kafka().Leads("t", 0); record.Code(err) != "no_leader" {
-		t.Errorf("%v", err)
-	}
+	})
 }
 
 // openReader returns why the Kafka port of a node would not read a partition, nil if it would.

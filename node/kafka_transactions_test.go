@@ -303,41 +303,43 @@ func TestKafkaTransactions_workThroughOneNode(t *testing.T) {
 
 func TestKafkaTransactions_needRights(t *testing.T) {
 	t.Parallel()
-	n, ctx := startRuled(t, nil), within(t)
-	awaitSettled(t, []*testNode{n.testNode})
-	n.user("reader", "allow read topic readings")
-	n.user("plc", "allow write topic readings", "allow describe topic weather")
-	n.user("mast", "allow write topic weather")
-	write := func(user, id, topic string) (*kgo.Client, error) {
-		c := n.kafka(user, kgo.TransactionalID(id))
-		if err := c.BeginTransaction(); err != nil {
-			return c, err
+	virtual(t, func(t *testing.T) {
+		n, ctx := startRuled(t, nil), within(t)
+		awaitSettled(t, []*testNode{n.testNode})
+		n.user("reader", "allow read topic readings")
+		n.user("plc", "allow write topic readings", "allow describe topic weather")
+		n.user("mast", "allow write topic weather")
+		write := func(user, id, topic string) (*kgo.Client, error) {
+			c := n.kafka(user, kgo.TransactionalID(id))
+			if err := c.BeginTransaction(); err != nil {
+				return c, err
+			}
+			return c, c.ProduceSync(ctx, &kgo.Record{Topic: topic}).FirstErr()
 		}
-		return c, c.ProduceSync(ctx, &kgo.Record{Topic: topic}).FirstErr()
-	}
-	refused := func(what, user, id, topic string, want error) {
-		t.Helper()
-		if _, err := write(user, id, topic); !errors.Is(err, want) {
-			t.Errorf("%s: %v", what, err)
+		refused := func(what, user, id, topic string, want error) {
+			t.Helper()
+			if _, err := write(user, id, topic); !errors.Is(err, want) {
+				t.Errorf("%s: %v", what, err)
+			}
 		}
-	}
-	refused("a reader", "reader", "a", "readings", kerr.TransactionalIDAuthorizationFailed)
-	refused("another's topic", "plc", "b", "weather", kerr.TopicAuthorizationFailed)
-	open, err := write("plc", "c", "readings")
-	n.must(err)
-	refused("another's open transaction", "mast", "c", "weather", kerr.TransactionalIDAuthorizationFailed)
-	refusedWith(t, "an abort by a writer", n.native("plc").Admin().AbortTransaction(ctx, "c"), "")
-	n.must(open.EndTransaction(ctx, kgo.TryCommit))
+		refused("a reader", "reader", "a", "readings", kerr.TransactionalIDAuthorizationFailed)
+		refused("another's topic", "plc", "b", "weather", kerr.TopicAuthorizationFailed)
+		open, err := write("plc", "c", "readings")
+		n.must(err)
+		refused("another's open transaction", "mast", "c", "weather", kerr.TransactionalIDAuthorizationFailed)
+		refusedWith(t, "an abort by a writer", n.native("plc").Admin().AbortTransaction(ctx, "c"), "")
+		n.must(open.EndTransaction(ctx, kgo.TryCommit))
 
-	acl := kadm.NewACLs().Allow("User:plc").TransactionalIDs("plc-").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpWrite)
-	made, err := kadm.NewClient(n.kafka("ann")).CreateACLs(ctx, acl)
-	n.must(err)
-	n.must(made[0].Err)
-	refused("a reserved id", "mast", "plc-1", "weather", kerr.TransactionalIDAuthorizationFailed)
-	n.must(errorOf(write("plc", "plc-1", "readings")))
-	if listed, err := kadm.NewClient(n.kafka("mast")).ListTransactions(ctx, nil, []string{"Ongoing"}); err != nil || len(listed) > 0 {
-		t.Errorf("another user lists %+v, %v", listed, err)
-	}
-	n.must(n.native("ann").Admin().AbortTransaction(ctx, "plc-1"))
-	wantEvents(t, n.testNode, `aborted the transaction of "plc-1"`, `transaction prefix "plc-"`, `has no right to describe transaction "a"`)
+		acl := kadm.NewACLs().Allow("User:plc").TransactionalIDs("plc-").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpWrite)
+		made, err := kadm.NewClient(n.kafka("ann")).CreateACLs(ctx, acl)
+		n.must(err)
+		n.must(made[0].Err)
+		refused("a reserved id", "mast", "plc-1", "weather", kerr.TransactionalIDAuthorizationFailed)
+		n.must(errorOf(write("plc", "plc-1", "readings")))
+		if listed, err := kadm.NewClient(n.kafka("mast")).ListTransactions(ctx, nil, []string{"Ongoing"}); err != nil || len(listed) > 0 {
+			t.Errorf("another user lists %+v, %v", listed, err)
+		}
+		n.must(n.native("ann").Admin().AbortTransaction(ctx, "plc-1"))
+		wantEvents(t, n.testNode, `aborted the transaction of "plc-1"`, `transaction prefix "plc-"`, `has no right to describe transaction "a"`)
+	})
 }

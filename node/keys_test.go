@@ -64,86 +64,92 @@ func keyed(key, value string, age time.Duration) record.Record {
 
 func TestKeys_anyNodeHasTheLastValues(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	old := []record.Record{keyed("door", "open", 72*time.Hour), keyed("gone", "1", time.Hour), keyed("moved", "old", time.Hour), {Value: []byte("no key")}}
-	for i := range 3000 {
-		old = append(old, keyed("hall/temp", fmt.Sprint(i), time.Hour+time.Duration(3000-i)*time.Minute))
-	}
-	writeKeyed(t, nodes[0], 0, record.Gzip, old...)
-	writeKeyed(t, nodes[0], 1, record.None, keyed("moved", "new", 0), keyed("", "", 0), keyed("\xff", "\xfe", 0))
-	want := "= door=open gone=1 hall/temp=2999 moved=new map[base64:/w==]=map[base64:/g==] "
-	for _, n := range nodes {
-		if got := askKeys(t, n, ""); got.String() != want || got.Truncated {
-			t.Fatalf("got %v, want %s", got, want)
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		old := []record.Record{keyed("door", "open", 72*time.Hour), keyed("gone", "1", time.Hour), keyed("moved", "old", time.Hour), {Value: []byte("no key")}}
+		for i := range 3000 {
+			old = append(old, keyed("hall/temp", fmt.Sprint(i), time.Hour+time.Duration(3000-i)*time.Minute))
 		}
-	}
-	if k := askKeys(t, nodes[1], "?key=%2B/temp").Keys; len(k) != 1 || !k[0].Quiet || *k[0].IntervalMs/1000 < 55 || *k[0].IntervalMs/1000 > 60 {
-		t.Errorf("a sensor that stopped an hour ago: %+v", k)
-	}
-	if k := askKeys(t, nodes[1], "?key=door").Keys; len(k) != 1 || k[0].Quiet || k[0].IntervalMs != nil || k[0].AgeMs < 72*3600_000 {
-		t.Errorf("a door that reported once: %+v", k)
-	}
-	writeKeyed(t, nodes[0], 0, record.None, record.Record{Key: []byte("gone")}, keyed("door", "shut", 0))
-	if got := askKeys(t, nodes[2], "").String(); strings.Contains(got, "gone") || !strings.Contains(got, "door=shut") {
-		t.Errorf("after a tombstone and a new value: %s", got)
-	}
-	recreate(t, nodes, 2)
-	post(t, nodes[0], "/topics/t?key=fresh", "1")
-	if got := askKeys(t, nodes[2], "").String(); got != "fresh=1 " {
-		t.Errorf("a recreated topic: %s", got)
-	}
+		writeKeyed(t, nodes[0], 0, record.Gzip, old...)
+		writeKeyed(t, nodes[0], 1, record.None, keyed("moved", "new", 0), keyed("", "", 0), keyed("\xff", "\xfe", 0))
+		want := "= door=open gone=1 hall/temp=2999 moved=new map[base64:/w==]=map[base64:/g==] "
+		for _, n := range nodes {
+			if got := askKeys(t, n, ""); got.String() != want || got.Truncated {
+				t.Fatalf("got %v, want %s", got, want)
+			}
+		}
+		if k := askKeys(t, nodes[1], "?key=%2B/temp").Keys; len(k) != 1 || !k[0].Quiet || *k[0].IntervalMs/1000 < 55 || *k[0].IntervalMs/1000 > 60 {
+			t.Errorf("a sensor that stopped an hour ago: %+v", k)
+		}
+		if k := askKeys(t, nodes[1], "?key=door").Keys; len(k) != 1 || k[0].Quiet || k[0].IntervalMs != nil || k[0].AgeMs < 72*3600_000 {
+			t.Errorf("a door that reported once: %+v", k)
+		}
+		writeKeyed(t, nodes[0], 0, record.None, record.Record{Key: []byte("gone")}, keyed("door", "shut", 0))
+		if got := askKeys(t, nodes[2], "").String(); strings.Contains(got, "gone") || !strings.Contains(got, "door=shut") {
+			t.Errorf("after a tombstone and a new value: %s", got)
+		}
+		recreate(t, nodes, 2)
+		post(t, nodes[0], "/topics/t?key=fresh", "1")
+		if got := askKeys(t, nodes[2], "").String(); got != "fresh=1 " {
+			t.Errorf("a recreated topic: %s", got)
+		}
+	})
 }
 
 func TestKeys_limitsAndRights(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1)[0]
-	many := []record.Record{keyed("first", "1", 0)}
-	for i := range keys.MaxKeys + 500 {
-		many = append(many, keyed(fmt.Sprint("k/", i), "v", 0))
-	}
-	writeKeyed(t, n, 0, record.None, append(many, keyed("big", "x"+strings.Repeat("é", keys.MaxValueBytes), 0), keyed("secret/a", "1", 0))...)
-	if a := askKeys(t, n, ""); !a.Truncated || len(a.Keys) > keys.MaxKeys || len(a.Keys) < keys.MaxKeys/2 || a.Keys[0].Key != "big" {
-		t.Errorf("%d keys, truncated %t", len(a.Keys), a.Truncated)
-	} else if text, _ := a.Keys[0].Value.(string); len(text) != keys.MaxValueBytes-1 || a.Keys[0].ValueBytes != 2*keys.MaxValueBytes+1 {
-		t.Errorf("a long value has %d of %d bytes", len(text), a.Keys[0].ValueBytes)
-	}
-	if a := askKeys(t, n, "?key=first"); a.String() != "first=1 " || a.Truncated {
-		t.Errorf("a filter beyond the limit: %+v", a)
-	}
-	r := ruled{t: t, testNode: n}
-	r.user("ann", "allow read topic t")
-	r.user("bob", "allow read topic t", "deny read mqtt secret/#")
-	for user, want := range map[string]int{"ann": 1, "bob": 0} {
-		resp, err := r.native(user).Admin().Keys(within(t), wire.KeysRequest{Topic: "t", Filter: "secret/+"})
-		if a := askKeys(t, n, "?key=secret/%2B", basicAuth(user, "secret")...); len(a.Keys) != want || len(resp.Keys) != want || err != nil {
-			t.Errorf("%s sees %v by HTTP, and %v %v by the native protocol", user, a, resp.Keys, err)
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		many := []record.Record{keyed("first", "1", 0)}
+		for i := range keys.MaxKeys + 500 {
+			many = append(many, keyed(fmt.Sprint("k/", i), "v", 0))
 		}
-	}
+		writeKeyed(t, n, 0, record.None, append(many, keyed("big", "x"+strings.Repeat("é", keys.MaxValueBytes), 0), keyed("secret/a", "1", 0))...)
+		if a := askKeys(t, n, ""); !a.Truncated || len(a.Keys) > keys.MaxKeys || len(a.Keys) < keys.MaxKeys/2 || a.Keys[0].Key != "big" {
+			t.Errorf("%d keys, truncated %t", len(a.Keys), a.Truncated)
+		} else if text, _ := a.Keys[0].Value.(string); len(text) != keys.MaxValueBytes-1 || a.Keys[0].ValueBytes != 2*keys.MaxValueBytes+1 {
+			t.Errorf("a long value has %d of %d bytes", len(text), a.Keys[0].ValueBytes)
+		}
+		if a := askKeys(t, n, "?key=first"); a.String() != "first=1 " || a.Truncated {
+			t.Errorf("a filter beyond the limit: %+v", a)
+		}
+		r := ruled{t: t, testNode: n}
+		r.user("ann", "allow read topic t")
+		r.user("bob", "allow read topic t", "deny read mqtt secret/#")
+		for user, want := range map[string]int{"ann": 1, "bob": 0} {
+			resp, err := r.native(user).Admin().Keys(within(t), wire.KeysRequest{Topic: "t", Filter: "secret/+"})
+			if a := askKeys(t, n, "?key=secret/%2B", basicAuth(user, "secret")...); len(a.Keys) != want || len(resp.Keys) != want || err != nil {
+				t.Errorf("%s sees %v by HTTP, and %v %v by the native protocol", user, a, resp.Keys, err)
+			}
+		}
+	})
 }
 
 func TestKeys_followACompactedTopic(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 1, smallTables)
-	s := makeStates(t, nodes[0], map[string]string{"delete.retention.ms": "0"})
-	for _, devices := range []int{200, 50, 20} {
-		s.write(nodes, 3000, devices)
-		s.compacted(nodes, record.Offset(s.count)-1000)
-		var resp wire.KeysResponse
-		await(t, "complete keys", func() bool {
-			var err error
-			if resp, err = nodes[0].ports.router.Admin().Keys(within(t), wire.KeysRequest{Topic: "states"}); err != nil {
-				t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 1, smallTables)
+		s := makeStates(t, nodes[0], map[string]string{"delete.retention.ms": "0"})
+		for _, devices := range []int{200, 50, 20} {
+			s.write(nodes, 3000, devices)
+			s.compacted(nodes, record.Offset(s.count)-1000)
+			var resp wire.KeysResponse
+			await(t, "complete keys", func() bool {
+				var err error
+				if resp, err = nodes[0].ports.router.Admin().Keys(within(t), wire.KeysRequest{Topic: "states"}); err != nil {
+					t.Fatal(err)
+				}
+				return resp.Complete
+			})
+			got := map[string]string{}
+			for _, v := range resp.Keys {
+				got[string(v.Key)] = string(v.Value)
 			}
-			return resp.Complete
-		})
-		got := map[string]string{}
-		for _, v := range resp.Keys {
-			got[string(v.Key)] = string(v.Value)
+			if !maps.Equal(got, s.newest) || resp.Truncated {
+				t.Fatalf("%d keys, %d are there, or they differ; truncated %t", len(got), len(s.newest), resp.Truncated)
+			}
 		}
-		if !maps.Equal(got, s.newest) || resp.Truncated {
-			t.Fatalf("%d keys, %d are there, or they differ; truncated %t", len(got), len(s.newest), resp.Truncated)
-		}
-	}
+	})
 }
 
 // The checkpoint holds the door, so the node needs no record before the checkpoint's end to show it.

@@ -83,14 +83,16 @@ func TestLargestPacket_followsSettingAndBudget(t *testing.T) {
 
 func TestLarge_theSmallestBudgetDecides(t *testing.T) {
 	t.Parallel()
-	nodes := startWithBudgets(t, nil, "256MiB", "64MiB", "256MiB")
-	err := setMessageBytes(t, nodes[0], "t", 8*mib)
-	if !errors.Is(err, record.ErrInvalidConfig) || !strings.Contains(err.Error(), "budget of 128 MiB on every node, and pi2 has 64 MiB") {
-		t.Errorf("8 MiB: %v", err)
-	}
-	if err := setMessageBytes(t, nodes[0], "t", 4*mib); err != nil {
-		t.Errorf("4 MiB: %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		nodes := startWithBudgets(t, nil, "256MiB", "64MiB", "256MiB")
+		err := setMessageBytes(t, nodes[0], "t", 8*mib)
+		if !errors.Is(err, record.ErrInvalidConfig) || !strings.Contains(err.Error(), "budget of 128 MiB on every node, and pi2 has 64 MiB") {
+			t.Errorf("8 MiB: %v", err)
+		}
+		if err := setMessageBytes(t, nodes[0], "t", 4*mib); err != nil {
+			t.Errorf("4 MiB: %v", err)
+		}
+	})
 }
 
 // A topic keeps its limit when the budget shrinks. Its records are then larger than every pool of the node.
@@ -99,57 +101,59 @@ func TestLarge_everyProtocolWritesAndReadsBeyondItsBudget(t *testing.T) {
 		t.Skip("it takes seconds with the race detector")
 	}
 	t.Parallel()
-	n := startWithBudgets(t, nil, "256MiB")[0]
-	const size = 5 * mib
-	if _, err := n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "big", Partitions: 1,
-		Configs: map[string]string{metadata.MaxMessageBytes: strconv.Itoa(size + kib)}}); err != nil {
-		t.Fatal(err)
-	}
-	n.stop()
-	n = startNodeWith(t, dirOf(n), func(c *Config, _ *Options) { c.NodeName, c.MemoryLimit = "pi1", "48MiB" }, 1)
-	nodes, value := []*testNode{n}, randomText(size)
-	awaitSettled(t, nodes)
-
-	native, err := client.New(client.Config{Nodes: []string{n.Addrs().Native}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = native.Close() })
-	producer := native.NewProducer(client.ProducerConfig{})
-	for _, c := range []struct {
-		value string
-		want  error
-	}{{value + value, record.ErrTooLarge}, {value, nil}} { // the connection survives the refusal
-		acked := make(chan error, 1)
-		if err := producer.Produce(within(t), client.Record{Topic: "big", Value: []byte(c.value)}, func(a client.Ack) { acked <- a.Err }); err != nil {
+	virtual(t, func(t *testing.T) {
+		n := startWithBudgets(t, nil, "256MiB")[0]
+		const size = 5 * mib
+		if _, err := n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "big", Partitions: 1,
+			Configs: map[string]string{metadata.MaxMessageBytes: strconv.Itoa(size + kib)}}); err != nil {
 			t.Fatal(err)
 		}
-		if err := <-acked; !errors.Is(err, c.want) {
-			t.Fatalf("native, %d bytes: %v", len(c.value), err)
-		}
-	}
-	k := kafkaClient(t, nodes, kgo.ProducerBatchMaxBytes(2*size), kgo.ProducerBatchCompression(kgo.Lz4Compression()))
-	values := []string{value, value, strings.Repeat("x", size), value}
-	for _, v := range values[1:3] {
-		if err := k.ProduceSync(within(t), &kgo.Record{Topic: "big", Value: []byte(v)}).FirstErr(); err != nil {
+		n.stop()
+		n = startNodeWith(t, dirOf(n), func(c *Config, _ *Options) { c.NodeName, c.MemoryLimit = "pi1", "48MiB" }, 1)
+		nodes, value := []*testNode{n}, randomText(size)
+		awaitSettled(t, nodes)
+
+		native, err := newNativeClient(client.Config{Nodes: []string{n.Addrs().Native}})
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if status, _, body := ask(t, n, http.MethodPost, "/topics/big", value); status != http.StatusOK {
-		t.Fatalf("HTTP: %d %s", status, body)
-	}
+		t.Cleanup(func() { _ = native.Close() })
+		producer := native.NewProducer(client.ProducerConfig{})
+		for _, c := range []struct {
+			value string
+			want  error
+		}{{value + value, record.ErrTooLarge}, {value, nil}} { // the connection survives the refusal
+			acked := make(chan error, 1)
+			if err := producer.Produce(within(t), client.Record{Topic: "big", Value: []byte(c.value)}, func(a client.Ack) { acked <- a.Err }); err != nil {
+				t.Fatal(err)
+			}
+			if err := <-acked; !errors.Is(err, c.want) {
+				t.Fatalf("native, %d bytes: %v", len(c.value), err)
+			}
+		}
+		k := kafkaClient(t, nodes, kgo.ProducerBatchMaxBytes(2*size), kgo.ProducerBatchCompression(kgo.Lz4Compression()))
+		values := []string{value, value, strings.Repeat("x", size), value}
+		for _, v := range values[1:3] {
+			if err := k.ProduceSync(within(t), &kgo.Record{Topic: "big", Value: []byte(v)}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if status, _, body := ask(t, n, http.MethodPost, "/topics/big", value); status != http.StatusOK {
+			t.Fatalf("HTTP: %d %s", status, body)
+		}
 
-	byKafka, cursor := consume(t, nodes, "big", len(values)), "earliest"
-	for i, want := range values {
-		p, err := native.Fetch(within(t), record.TopicPartition{Topic: "big"}, record.Offset(i), 1, 0)
-		if err != nil || i != 2 && len(p.Batches) < size/2 {
-			t.Errorf("native, record %d: %d bytes, %v", i, len(p.Batches), err)
+		byKafka, cursor := consume(t, nodes, "big", len(values)), "earliest"
+		for i, want := range values {
+			p, err := native.Fetch(within(t), record.TopicPartition{Topic: "big"}, record.Offset(i), 1, 0)
+			if err != nil || i != 2 && len(p.Batches) < size/2 {
+				t.Errorf("native, record %d: %d bytes, %v", i, len(p.Batches), err)
+			}
+			_, header, body := ask(t, n, http.MethodGet, "/topics/big/records?count=1&format=text&from="+cursor, "")
+			if cursor = header.Get("Cursor"); body != want+"\n" || !bytes.Equal(byKafka[i].Value, []byte(want)) {
+				t.Errorf("record %d: %d bytes by HTTP (%.100s), %d by Kafka", i, len(body), body, len(byKafka[i].Value))
+			}
 		}
-		_, header, body := ask(t, n, http.MethodGet, "/topics/big/records?count=1&format=text&from="+cursor, "")
-		if cursor = header.Get("Cursor"); body != want+"\n" || !bytes.Equal(byKafka[i].Value, []byte(want)) {
-			t.Errorf("record %d: %d bytes by HTTP (%.100s), %d by Kafka", i, len(body), body, len(byKafka[i].Value))
-		}
-	}
+	})
 }
 
 func TestLarge_mqttRaisesItsTopicWithinTheSmallestBudget(t *testing.T) {
@@ -157,21 +161,23 @@ func TestLarge_mqttRaisesItsTopicWithinTheSmallestBudget(t *testing.T) {
 		t.Skip("it takes seconds with the race detector")
 	}
 	t.Parallel()
-	nodes := startWithBudgets(t, nil, "256MiB", "48MiB", "256MiB")
-	button := connectDevice(t, nodes[0], "button")
-	for range 2 { // before and after the limit is raised
-		button.send(1, randomText(4*mib))
-		if ack := button.next(mqtt.PUBACK); !bytes.Contains(ack, []byte("budget of 64 MiB on every node, and pi2 has 48 MiB")) {
-			t.Fatalf("above the budget: PUBACK %q", ack)
+	virtual(t, func(t *testing.T) {
+		nodes := startWithBudgets(t, nil, "256MiB", "48MiB", "256MiB")
+		button := connectDevice(t, nodes[0], "button")
+		for range 2 { // before and after the limit is raised
+			button.send(1, randomText(4*mib))
+			if ack := button.next(mqtt.PUBACK); !bytes.Contains(ack, []byte("budget of 64 MiB on every node, and pi2 has 48 MiB")) {
+				t.Fatalf("above the budget: PUBACK %q", ack)
+			}
+			button.send(1, randomText(2*mib))
+			if code := button.ack(); code != 0 {
+				t.Fatalf("within the budget: PUBACK %#x", code)
+			}
 		}
-		button.send(1, randomText(2*mib))
-		if code := button.ack(); code != 0 {
-			t.Fatalf("within the budget: PUBACK %#x", code)
+		if got := nodes[0].largestBatch("mqtt"); got != 3*mib+batchHeadroom {
+			t.Errorf("max.message.bytes is %d", got)
 		}
-	}
-	if got := nodes[0].largestBatch("mqtt"); got != 3*mib+batchHeadroom {
-		t.Errorf("max.message.bytes is %d", got)
-	}
+	})
 }
 
 func TestLarge_mqttRaisesItsTopicUnlessTheOperatorHasSetIt(t *testing.T) {

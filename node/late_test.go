@@ -13,22 +13,24 @@ import (
 )
 
 func TestLateProposal_isRefusedOnceItsSenderHasGivenUp(t *testing.T) {
-	nodes := startCluster(t, 3)
-	from, cmd := nodes[0], &metadata.AllocProducerIDs{Node: nodes[0].view.Self(), Count: 1}
-	if from.view.MetadataLeader() == from.view.Self() {
-		from = nodes[1]
-	}
-	if _, err := from.propose(t.Context(), cmd); err != nil {
-		t.Fatal(err)
-	}
-	data, err := from.view.Picture().Encode(cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = callPropose.Send(t.Context(), from.peers, from.view.MetadataLeader(), data)
-	if !errors.Is(err, record.ErrTimeout) {
-		t.Errorf("a late copy of the proposal ends with %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		from, cmd := nodes[0], &metadata.AllocProducerIDs{Node: nodes[0].view.Self(), Count: 1}
+		if from.view.MetadataLeader() == from.view.Self() {
+			from = nodes[1]
+		}
+		if _, err := from.propose(t.Context(), cmd); err != nil {
+			t.Fatal(err)
+		}
+		data, err := from.view.Picture().Encode(cmd)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = callPropose.Send(t.Context(), from.peers, from.view.MetadataLeader(), data)
+		if !errors.Is(err, record.ErrTimeout) {
+			t.Errorf("a late copy of the proposal ends with %v", err)
+		}
+	})
 }
 
 func TestLateAck_isNotCommitted(t *testing.T) {

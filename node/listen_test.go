@@ -14,21 +14,23 @@ import (
 // A program that reads the log as JSON finds each address as a text.
 func TestRun_tellsItsAddressesAsTexts(t *testing.T) {
 	t.Parallel()
-	var out bytes.Buffer
-	n := startNodeWith(t, t.TempDir(), func(_ *Config, o *Options) { o.Logger = slog.New(slog.NewJSONHandler(&out, nil)) }, 0)
-	awaitReady(t, n)
-	n.stop()
-	for line := range bytes.Lines(out.Bytes()) {
-		var told struct{ Msg, Native, Gossip, Kafka, HTTP string }
-		if !bytes.Contains(line, []byte(`"msg":"listening"`)) {
-			continue
+	virtual(t, func(t *testing.T) {
+		var out bytes.Buffer
+		n := startNodeWith(t, t.TempDir(), func(_ *Config, o *Options) { o.Logger = slog.New(slog.NewJSONHandler(&out, nil)) }, 0)
+		awaitReady(t, n)
+		n.stop()
+		for line := range bytes.Lines(out.Bytes()) {
+			var told struct{ Msg, Native, Gossip, Kafka, HTTP string }
+			if !bytes.Contains(line, []byte(`"msg":"listening"`)) {
+				continue
+			}
+			if err := json.Unmarshal(line, &told); err != nil || told.Native != n.ports.native.Addr().String() || told.HTTP != n.ports.http.Addr().String() || told.Gossip == "" || told.Kafka == "" {
+				t.Errorf("%v: %s", err, line)
+			}
+			return
 		}
-		if err := json.Unmarshal(line, &told); err != nil || told.Native != n.ports.native.Addr().String() || told.HTTP != n.ports.http.Addr().String() || told.Gossip == "" || told.Kafka == "" {
-			t.Errorf("%v: %s", err, line)
-		}
-		return
-	}
-	t.Errorf("it does not say where it listens:\n%s", &out)
+		t.Errorf("it does not say where it listens:\n%s", &out)
+	})
 }
 
 // A port that is taken is said in one line that names the setting to change, and the address once.

@@ -40,43 +40,46 @@ func wantLost(t *testing.T, n *testNode, want int64) {
 
 func TestLosses_countCommittedRecordsAndSurviveARestart(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1)[0]
-	writeMixedLog(t, n, "t", "k").commit()
-	commitGroupAt(t, n, "late", "t", 0)
-	commitGroupAt(t, n, "done", "t", 9) // only a marker follows
-	deleteBefore(t, n, "t", 10)
-	wantLost(t, n, 4)
-	if _, _, body := ask(t, n, "GET", "/metrics", ""); !strings.Contains(body, `edged_reader_lost_records_total{kind="group"} 4`) {
-		t.Error("the metric lacks the loss")
-	}
-	n.stop()
-	n = restartAlone(t, n.cfg.DataDir)[0]
-	if line := `consumer group "late" lost 4 records of topic t`; !hasProblem(n, line) || !noted(n, line) {
-		t.Errorf("the status or the events lack the loss: %q", n.describeSelf().Problems)
-	}
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		writeMixedLog(t, n, "t", "k").commit()
+		commitGroupAt(t, n, "late", "t", 0)
+		commitGroupAt(t, n, "done", "t", 9) // only a marker follows
+		deleteBefore(t, n, "t", 10)
+		wantLost(t, n, 4)
+		if _, _, body := ask(t, n, "GET", "/metrics", ""); !strings.Contains(body, `edged_reader_lost_records_total{kind="group"} 4`) {
+			t.Error("the metric lacks the loss")
+		}
+		n.stop()
+		n = restartAlone(t, n.cfg.DataDir)[0]
+		const line = `consumer group "late" lost 4 records of topic t`
+		await(t, "the loss in the status and the events", func() bool { return hasProblem(n, line) && noted(n, line) })
+	})
 }
 
 func TestLosses_areCountedOnceAcrossLeaders(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	createPlain(t, nodes[0], "meters")
-	awaitSettled(t, nodes)
-	var records []*kgo.Record
-	for range 100 {
-		records = append(records, &kgo.Record{Topic: "meters", Value: make([]byte, 200)})
-	}
-	// The header of a gzip batch resembles the placeholder of damaged records.
-	noErrors(t, kafkaClient(t, nodes, kgo.ProducerBatchCompression(kgo.GzipCompression())).ProduceSync(within(t), records...).FirstErr())
-	commitGroupAt(t, nodes[0], "billing", "meters", 10)
-	for i, n := range nodes[:2] {
-		leadOn(t, nodes, "meters", n)
-		deleteBefore(t, n, "meters", record.Offset(30+30*i))
-		wantLost(t, nodes[2], int64(20+30*i))
-	}
-	noErrors(t, upstreamAdmin(t, nodes[2]).DeleteTopic(within(t), "meters"))
-	wantLost(t, nodes[0], 90)
-	noErrors(t, errorOf(loss.Clear.Call(within(t), upstreamAdmin(t, nodes[0]), struct{}{})))
-	wantLost(t, nodes[1], 0)
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		createPlain(t, nodes[0], "meters")
+		awaitSettled(t, nodes)
+		var records []*kgo.Record
+		for range 100 {
+			records = append(records, &kgo.Record{Topic: "meters", Value: make([]byte, 200)})
+		}
+		// The header of a gzip batch resembles the placeholder of damaged records.
+		noErrors(t, kafkaClient(t, nodes, kgo.ProducerBatchCompression(kgo.GzipCompression())).ProduceSync(within(t), records...).FirstErr())
+		commitGroupAt(t, nodes[0], "billing", "meters", 10)
+		for i, n := range nodes[:2] {
+			leadOn(t, nodes, "meters", n)
+			deleteBefore(t, n, "meters", record.Offset(30+30*i))
+			wantLost(t, nodes[2], int64(20+30*i))
+		}
+		noErrors(t, upstreamAdmin(t, nodes[2]).DeleteTopic(within(t), "meters"))
+		wantLost(t, nodes[0], 90)
+		noErrors(t, errorOf(loss.Clear.Call(within(t), upstreamAdmin(t, nodes[0]), struct{}{})))
+		wantLost(t, nodes[1], 0)
+	})
 }
 
 func TestLosses_ofUpstreamAreReportedOnce(t *testing.T) {
@@ -114,13 +117,15 @@ func TestLosses_byDamageAreNotCountedAgainByADeletion(t *testing.T) {
 
 func TestLosses_byRetentionNameTheLimit(t *testing.T) {
 	t.Parallel()
-	n := startClusterWith(t, 1, func(_ *Config, o *Options) { o.Wall = time.Now })[0]
-	createPlain(t, n, "meters")
-	produceValues(t, []*testNode{n}, "meters", "0", "1", "2")
-	commitGroupAt(t, n, "g", "meters", 1)
-	alterTopic(t, n, "meters", map[string]string{"retention.ms": "1"})
-	await(t, "the loss", func() bool {
-		n.janitor.wake()
-		return hasProblem(n, `"g" lost 2 records of topic meters: they were older than retention.ms`)
+	virtual(t, func(t *testing.T) {
+		n := startClusterWith(t, 1, func(_ *Config, o *Options) { o.Wall = time.Now })[0]
+		createPlain(t, n, "meters")
+		produceValues(t, []*testNode{n}, "meters", "0", "1", "2")
+		commitGroupAt(t, n, "g", "meters", 1)
+		alterTopic(t, n, "meters", map[string]string{"retention.ms": "1"})
+		await(t, "the loss", func() bool {
+			n.janitor.wake()
+			return hasProblem(n, `"g" lost 2 records of topic meters: they were older than retention.ms`)
+		})
 	})
 }

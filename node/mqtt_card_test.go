@@ -2,7 +2,6 @@ package node
 
 import (
 	"bufio"
-	"net"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -112,7 +111,7 @@ type device struct {
 // dialDevice connects with a clean session, or with one that is stored. login is a user and a password, if any.
 func dialDevice(t *testing.T, n *testNode, id string, stored bool, login ...string) *device {
 	t.Helper()
-	nc, err := net.Dial("tcp", n.mqttAddr())
+	nc, err := dialAt(n.mqttAddr())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ type visitor struct {
 // connect returns the connection, or why it is refused.
 func (v visitor) connect(t *testing.T, n *testNode, listener int) (*sensor, error) {
 	t.Helper()
-	nc, err := net.Dial("tcp", n.ports.mqtt[listener].ln.Addr().String())
+	nc, err := dialAt(n.ports.mqtt[listener].ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -132,7 +132,7 @@ func TestMQTTSignIn_byTheCertificatesOfDevices(t *testing.T) {
 // byWebSocket connects to a host name with an Origin. It returns "ok", "refused", or the status of a refused upgrade.
 func (v visitor) byWebSocket(t *testing.T, n *testNode, listener int, host, origin string) string {
 	t.Helper()
-	nc, err := net.Dial("tcp", n.ports.mqtt[listener].ln.Addr().String())
+	nc, err := dialAt(n.ports.mqtt[listener].ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -75,23 +75,25 @@ func texts(events []board.Event) string {
 // A node that knows the registry refuses an earlier run of a node, and another one of the same number, before it can vote.
 func TestOldLife_isNotAdmitted(t *testing.T) {
 	t.Parallel()
-	n := startNodeIn(t, t.TempDir(), 0)
-	awaitReady(t, n)
-	self := n.identity()
-	await(t, "the start is registered", func() bool { return n.view.Picture().Node(self.Node) != nil })
-	for _, c := range []struct {
-		name   string
-		change func(*peer.Identity)
-		want   error
-	}{
-		{"this life", func(*peer.Identity) {}, nil},
-		{"the next one", func(id *peer.Identity) { id.BootCounter++; id.Boot++ }, nil},
-		{"an earlier one", func(id *peer.Identity) { id.BootCounter-- }, metadata.ErrNodeStale},
-		{"another of the same number", func(id *peer.Identity) { id.Boot++ }, metadata.ErrNodeStale},
-	} {
-		id := self
-		if c.change(&id); !errors.Is(n.admit(id), c.want) {
-			t.Errorf("%s: %v, want %v", c.name, n.admit(id), c.want)
+	virtual(t, func(t *testing.T) {
+		n := startNodeIn(t, t.TempDir(), 0)
+		awaitReady(t, n)
+		self := n.identity()
+		await(t, "the start is registered", func() bool { return n.view.Picture().Node(self.Node) != nil })
+		for _, c := range []struct {
+			name   string
+			change func(*peer.Identity)
+			want   error
+		}{
+			{"this life", func(*peer.Identity) {}, nil},
+			{"the next one", func(id *peer.Identity) { id.BootCounter++; id.Boot++ }, nil},
+			{"an earlier one", func(id *peer.Identity) { id.BootCounter-- }, metadata.ErrNodeStale},
+			{"another of the same number", func(id *peer.Identity) { id.Boot++ }, metadata.ErrNodeStale},
+		} {
+			id := self
+			if c.change(&id); !errors.Is(n.admit(id), c.want) {
+				t.Errorf("%s: %v, want %v", c.name, n.admit(id), c.want)
+			}
 		}
-	}
+	})
 }

@@ -55,25 +55,27 @@ func TestRefusals_areOverWhenTheyAreOver(t *testing.T) {
 // A node says that there is no connection while it is refused, and no more when it stands again.
 func TestProblems_aConnectionThatStandsAgainIsNone(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 2)
-	has := func() bool {
-		return strings.Contains(strings.Join(nodes[0].describeSelf().Problems, "\n"), "no connection with")
-	}
-	other := nodes[1].ident.Get().Node
-	h := peerHandler{nodes[0].Node}
-	h.PeerRefused(other, "127.0.0.1:1", fmt.Errorf("%w (another life)", peer.ErrClusterName))
-	if !has() {
-		t.Fatalf("%q", nodes[0].describeSelf().Problems)
-	}
-	nodes[0].peers.RemovePeer(other) // the connection breaks and comes again
-	if err := nodes[0].peers.SetPeer(other, nodes[1].Addrs().Native); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "nothing is said", func() bool { return !has() })
-	h.PeerRefused(other, "127.0.0.1:1", errors.Join(peer.ErrWrongNode))
-	if has() {
-		t.Error("an address that changed hands is reported as a problem")
-	}
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 2)
+		has := func() bool {
+			return strings.Contains(strings.Join(nodes[0].describeSelf().Problems, "\n"), "no connection with")
+		}
+		other := nodes[1].ident.Get().Node
+		h := peerHandler{nodes[0].Node}
+		h.PeerRefused(other, "127.0.0.1:1", fmt.Errorf("%w (another life)", peer.ErrClusterName))
+		if !has() {
+			t.Fatalf("%q", nodes[0].describeSelf().Problems)
+		}
+		nodes[0].peers.RemovePeer(other) // the connection breaks and comes again
+		if err := nodes[0].peers.SetPeer(other, nodes[1].Addrs().Native); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "nothing is said", func() bool { return !has() })
+		h.PeerRefused(other, "127.0.0.1:1", errors.Join(peer.ErrWrongNode))
+		if has() {
+			t.Error("an address that changed hands is reported as a problem")
+		}
+	})
 }
 
 // A wait that took far longer than it can is a process that was paused, and is reported as that.

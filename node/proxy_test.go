@@ -44,7 +44,7 @@ func onlyAt(at string) []kgo.Opt {
 		if addr != at {
 			return nil, errors.New("there is no way to " + addr)
 		}
-		return new(net.Dialer).DialContext(ctx, network, addr)
+		return dialContext(ctx, network, addr)
 	})}
 }
 
@@ -120,48 +120,50 @@ func TestProxy_oneAddressIsEnough(t *testing.T) {
 
 // unnoticed bounds the pause of a client whose node handles a failover. A client that noticed it would wait 5 s for new
 // metadata, and the proxy gives up after 5 s.
-const unnoticed = 4500 * time.Millisecond
+const unnoticed = 2 * time.Second
 
 // A leader that dies is not noticed by clients of another node.
 func TestProxy_deadLeaderIsNotNoticed(t *testing.T) {
 	t.Parallel()
-	nodes := startProxies(t, 3)
-	c := kafkaClient(t, nil, append(onlyAt(natAddr(nodes[0])), kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
-	var mu sync.Mutex
-	last, worst, acked := time.Now(), time.Duration(0), 0
-	send := func(from, to int) {
-		for i := from; i < to; i++ {
-			c.Produce(t.Context(), &kgo.Record{Partition: int32(i % 6), Value: fmt.Append(nil, i)}, func(_ *kgo.Record, err error) {
-				mu.Lock()
-				defer mu.Unlock()
-				if err != nil {
-					t.Errorf("record %d: %v", i, err)
-				}
-				worst, last = max(worst, time.Since(last)), time.Now()
-				acked++
-			})
-			time.Sleep(time.Millisecond)
+	virtual(t, func(t *testing.T) {
+		nodes := startProxies(t, 3)
+		c := kafkaClient(t, nil, append(onlyAt(natAddr(nodes[0])), kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+		var mu sync.Mutex
+		last, worst, acked := time.Now(), time.Duration(0), 0
+		send := func(from, to int) {
+			for i := from; i < to; i++ {
+				c.Produce(t.Context(), &kgo.Record{Partition: int32(i % 6), Value: fmt.Append(nil, i)}, func(_ *kgo.Record, err error) {
+					mu.Lock()
+					defer mu.Unlock()
+					if err != nil {
+						t.Errorf("record %d: %v", i, err)
+					}
+					worst, last = max(worst, time.Since(last)), time.Now()
+					acked++
+				})
+				time.Sleep(time.Millisecond)
+			}
 		}
-	}
-	send(0, 300)
-	nodes[2].die()
-	send(300, 1500)
-	if err := c.Flush(within(t)); err != nil {
-		t.Fatal(err)
-	}
-	if acked != 1500 || worst > unnoticed {
-		t.Errorf("%d acknowledged, the longest time without an answer was %v", acked, worst)
-	}
-	t.Logf("the longest time without an answer was %v", worst)
-	next := map[int32]int{}
-	for _, r := range consume(t, nil, "t", 1500, onlyAt(natAddr(nodes[0]))...) {
-		var i int
-		_, _ = fmt.Sscan(string(r.Value), &i)
-		if want := next[r.Partition]; i != want*6+int(r.Partition) {
-			t.Fatalf("partition %d has record %d where %d should follow", r.Partition, i, want*6+int(r.Partition))
+		send(0, 300)
+		nodes[2].die()
+		send(300, 1500)
+		if err := c.Flush(within(t)); err != nil {
+			t.Fatal(err)
 		}
-		next[r.Partition]++
-	}
+		if acked != 1500 || worst > unnoticed {
+			t.Errorf("%d acknowledged, the longest time without an answer was %v", acked, worst)
+		}
+		t.Logf("the longest time without an answer was %v", worst)
+		next := map[int32]int{}
+		for _, r := range consume(t, nil, "t", 1500, onlyAt(natAddr(nodes[0]))...) {
+			var i int
+			_, _ = fmt.Sscan(string(r.Value), &i)
+			if want := next[r.Partition]; i != want*6+int(r.Partition) {
+				t.Fatalf("partition %d has record %d where %d should follow", r.Partition, i, want*6+int(r.Partition))
+			}
+			next[r.Partition]++
+		}
+	})
 }
 
 // Clients ask any node that they know for metadata and coordinators. All name the node that the client came to first, or
@@ -218,32 +220,34 @@ func TestProxy_clientThatComesBackIsSentToItsNode(t *testing.T) {
 // A coordinator that dies is not noticed by the members of its groups at another node: no request of theirs fails.
 func TestProxy_deadCoordinatorIsNotNoticed(t *testing.T) {
 	t.Parallel()
-	nodes := startProxies(t, 3)
-	c := kafkaClient(t, nil, onlyAt(natAddr(nodes[0]))...)
-	group, victim := "", nodes[0]
-	for i := 0; victim == nodes[0]; i++ {
-		group = fmt.Sprint("g", i)
-		id, err := nodes[0].serve.KafkaGroups().FindCoordinator(within(t), group)
-		if err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		nodes := startProxies(t, 3)
+		c := kafkaClient(t, nil, onlyAt(natAddr(nodes[0]))...)
+		group, victim := "", nodes[0]
+		for i := 0; victim == nodes[0]; i++ {
+			group = fmt.Sprint("g", i)
+			id, err := nodes[0].serve.KafkaGroups().FindCoordinator(within(t), group)
+			if err != nil {
+				t.Fatal(err)
+			}
+			victim = nodes[slices.IndexFunc(nodes, func(n *testNode) bool { return n.Addrs().NodeID == id })]
 		}
-		victim = nodes[slices.IndexFunc(nodes, func(n *testNode) bool { return n.Addrs().NodeID == id })]
-	}
-	commit := kmsg.NewPtrOffsetCommitRequest()
-	commit.Group, commit.Generation = group, -1
-	commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{kmsg.NewOffsetCommitRequestTopicPartition()}}}
-	for i := range 200 {
-		if i == 50 {
-			go victim.die()
+		commit := kmsg.NewPtrOffsetCommitRequest()
+		commit.Group, commit.Generation = group, -1
+		commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{kmsg.NewOffsetCommitRequestTopicPartition()}}}
+		for i := range 200 {
+			if i == 50 {
+				go victim.die()
+			}
+			commit.Topics[0].Partitions[0].Offset = int64(i)
+			began := time.Now()
+			resp, err := c.SeedBrokers()[0].Request(within(t), commit)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if code := resp.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode; code != 0 || time.Since(began) > unnoticed {
+				t.Fatalf("commit %d was answered with %v after %v", i, kerr.ErrorForCode(code), time.Since(began))
+			}
 		}
-		commit.Topics[0].Partitions[0].Offset = int64(i)
-		began := time.Now()
-		resp, err := c.SeedBrokers()[0].Request(within(t), commit)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if code := resp.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode; code != 0 || time.Since(began) > unnoticed {
-			t.Fatalf("commit %d was answered with %v after %v", i, kerr.ErrorForCode(code), time.Since(began))
-		}
-	}
+	})
 }

@@ -85,34 +85,36 @@ func TestProxy_servesWhileItsReplicaLeavesAndReturns(t *testing.T) {
 		t.Skip("moves take seconds")
 	}
 	t.Parallel()
-	nodes := startProxies(t, 3)
-	var fetches []func(int64, int32) kmsg.FetchResponseTopicPartition
-	for _, n := range nodes {
-		appendAt(t, nodes, 1000)
-		fetches = append(fetches, fetcher(t, n))
-	}
-	for _, want := range []int{1, 3} {
-		set := map[string]string{"replication": strconv.Itoa(want)}
-		if err := nodes[0].Broker().AlterTopic(within(t), wire.AlterTopicRequest{Name: "t", Set: set}); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		nodes := startProxies(t, 3)
+		var fetches []func(int64, int32) kmsg.FetchResponseTopicPartition
+		for _, n := range nodes {
+			appendAt(t, nodes, 1000)
+			fetches = append(fetches, fetcher(t, n))
 		}
-		await(t, "the replicas have moved, and all nodes serve", func() bool {
-			held, served := 0, 0
-			for i, n := range nodes {
-				if _, part, _ := n.view.Locate("t", 0); part != nil && part.Readable() == 3 {
-					held++
-				}
-				got := fetches[i](2, 0)
-				if got.ErrorCode == kerr.OffsetOutOfRange.Code || got.ErrorCode == 0 && got.HighWatermark != 3 {
-					t.Fatalf("node %d: %+v", i, got)
-				}
-				if len(got.RecordBatches) > 0 {
-					served++
-				}
+		for _, want := range []int{1, 3} {
+			set := map[string]string{"replication": strconv.Itoa(want)}
+			if err := nodes[0].Broker().AlterTopic(within(t), wire.AlterTopicRequest{Name: "t", Set: set}); err != nil {
+				t.Fatal(err)
 			}
-			return held == want && served == len(nodes)
-		})
-	}
+			await(t, "the replicas have moved, and all nodes serve", func() bool {
+				held, served := 0, 0
+				for i, n := range nodes {
+					if _, part, _ := n.view.Locate("t", 0); part != nil && part.Readable() == 3 {
+						held++
+					}
+					got := fetches[i](2, 0)
+					if got.ErrorCode == kerr.OffsetOutOfRange.Code || got.ErrorCode == 0 && got.HighWatermark != 3 {
+						t.Fatalf("node %d: %+v", i, got)
+					}
+					if len(got.RecordBatches) > 0 {
+						served++
+					}
+				}
+				return held == want && served == len(nodes)
+			})
+		}
+	})
 }
 
 // To the node that is left, the death of the two others looks like a cut.
@@ -121,28 +123,30 @@ func TestProxy_nodeThatIsCutOffSendsItsClientsAway(t *testing.T) {
 		t.Skip("it waits for timeouts")
 	}
 	t.Parallel()
-	nodes := startClusterWith(t, 3, func(c *Config, _ *Options) { c.KafkaProxy = config.ProxyOn })
-	appendAt(t, nodes, 1000)
-	i := followerOf(nodes)
-	left, fetch := nodes[i], fetcher(t, nodes[i])
-	fetch(0, 0)
-	waited := make(chan kmsg.FetchResponseTopicPartition)
-	go func() { waited <- fetch(1, 15_000) }()
-	for _, n := range slices.Delete(slices.Clone(nodes), i, i+1) {
-		n.die()
-	}
-	if got := <-waited; got.ErrorCode != kerr.NotLeaderForPartition.Code {
-		t.Errorf("the fetch that waited: %+v", got)
-	}
-	await(t, "another node is named as leader and coordinator", func() bool {
-		find := kmsg.NewPtrFindCoordinatorRequest()
-		find.Version, find.CoordinatorKeys = 4, []string{"g"}
-		ask := kmsg.NewPtrMetadataRequest()
-		ask.Version = 9
-		coordinator, meta := raw[*kmsg.FindCoordinatorResponse](t, left, find).Coordinators[0].NodeID, raw[*kmsg.MetadataResponse](t, left, ask)
-		other := func(id int32) bool {
-			return record.NodeID(id) != left.view.Self() && slices.ContainsFunc(meta.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id })
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 3, func(c *Config, _ *Options) { c.KafkaProxy = config.ProxyOn })
+		appendAt(t, nodes, 1000)
+		i := followerOf(nodes)
+		left, fetch := nodes[i], fetcher(t, nodes[i])
+		fetch(0, 0)
+		waited := make(chan kmsg.FetchResponseTopicPartition)
+		go func() { waited <- fetch(1, 15_000) }()
+		for _, n := range slices.Delete(slices.Clone(nodes), i, i+1) {
+			n.die()
 		}
-		return other(coordinator) && other(meta.Topics[0].Partitions[0].Leader)
+		if got := <-waited; got.ErrorCode != kerr.NotLeaderForPartition.Code {
+			t.Errorf("the fetch that waited: %+v", got)
+		}
+		await(t, "another node is named as leader and coordinator", func() bool {
+			find := kmsg.NewPtrFindCoordinatorRequest()
+			find.Version, find.CoordinatorKeys = 4, []string{"g"}
+			ask := kmsg.NewPtrMetadataRequest()
+			ask.Version = 9
+			coordinator, meta := raw[*kmsg.FindCoordinatorResponse](t, left, find).Coordinators[0].NodeID, raw[*kmsg.MetadataResponse](t, left, ask)
+			other := func(id int32) bool {
+				return record.NodeID(id) != left.view.Self() && slices.ContainsFunc(meta.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id })
+			}
+			return other(coordinator) && other(meta.Topics[0].Partitions[0].Leader)
+		})
 	})
 }

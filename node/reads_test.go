@@ -34,74 +34,76 @@ func appendAt(t *testing.T, nodes []*testNode, ms int64) {
 // Both protocols find the same beginning, end and times in a log, on the leader, and give the same errors, on every node.
 func TestReads_agreeInBothProtocols(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	for _, ms := range []int64{1000, 3000, 2000, 3000} {
-		appendAt(t, nodes, ms)
-	}
-	type answer struct {
-		offset    record.Offset
-		timestamp int64
-		epoch     record.Epoch
-		code      string
-	}
-	native := func(n *testNode, topic string, partition int32, at int64) answer {
-		r, err := n.Broker().Offsets(within(t), wire.OffsetsRequest{Topic: topic, Partition: partition, At: at})
-		if err != nil {
-			return answer{code: record.Code(err)}
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		for _, ms := range []int64{1000, 3000, 2000, 3000} {
+			appendAt(t, nodes, ms)
 		}
-		if at >= 0 && r.Timestamp < 0 && r.Offset == r.HighWatermark { // no such record: the native protocol says where the log ends
-			return answer{-1, -1, record.NoEpoch, ""}
-		}
-		return answer{r.Offset, r.Timestamp, r.Epoch, ""}
-	}
-	kafkas := func(n *testNode, topic string, partition int32, at int64) answer {
-		r, err := n.serve.Kafka().Offset(within(t), kafka.OffsetRequest{Topic: topic, Partition: partition, Epoch: record.NoEpoch, At: at})
-		if err != nil {
-			return answer{code: record.Code(err)}
-		}
-		return answer{r.Offset, r.Timestamp, r.Epoch, ""}
-	}
-	leaders := 0
-	for _, n := range nodes {
-		for at, want := range map[int64]record.Offset{wire.AtStart: 0, wire.AtEnd: 4, 0: 0, 1000: 0, 1001: 1, 2500: 1, 3000: 1, 3001: -1} {
-			a, b := native(n, "t", 0, at), kafkas(n, "t", 0, at)
-			if a != b {
-				t.Errorf("node %d, position %d: native %+v, Kafka %+v", n.view.Self(), at, a, b)
-			}
-			if a.code == "" && a.offset != want {
-				t.Errorf("node %d, position %d: offset %d, want %d", n.view.Self(), at, a.offset, want)
-			}
-			if a.code == "" && at == wire.AtEnd {
-				leaders++
-			}
-		}
-		for _, q := range []struct {
-			topic     string
-			partition int32
+		type answer struct {
+			offset    record.Offset
+			timestamp int64
+			epoch     record.Epoch
 			code      string
-		}{
-			{"none", 0, record.ErrUnknownTopic.Code}, {"t", 99, record.ErrUnknownPartition.Code}, {"t", -1, record.ErrUnknownPartition.Code},
-			{metadata.GroupsTopic, 0, record.ErrInvalidTopic.Code},
-		} {
-			if a, b := native(n, q.topic, q.partition, wire.AtEnd), kafkas(n, q.topic, q.partition, wire.AtEnd); a != b || a.code != q.code {
-				t.Errorf("%s/%d: native %+v, Kafka %+v, want %s", q.topic, q.partition, a, b, q.code)
+		}
+		native := func(n *testNode, topic string, partition int32, at int64) answer {
+			r, err := n.Broker().Offsets(within(t), wire.OffsetsRequest{Topic: topic, Partition: partition, At: at})
+			if err != nil {
+				return answer{code: record.Code(err)}
+			}
+			if at >= 0 && r.Timestamp < 0 && r.Offset == r.HighWatermark { // no such record: the native protocol says where the log ends
+				return answer{-1, -1, record.NoEpoch, ""}
+			}
+			return answer{r.Offset, r.Timestamp, r.Epoch, ""}
+		}
+		kafkas := func(n *testNode, topic string, partition int32, at int64) answer {
+			r, err := n.serve.Kafka().Offset(within(t), kafka.OffsetRequest{Topic: topic, Partition: partition, Epoch: record.NoEpoch, At: at})
+			if err != nil {
+				return answer{code: record.Code(err)}
+			}
+			return answer{r.Offset, r.Timestamp, r.Epoch, ""}
+		}
+		leaders := 0
+		for _, n := range nodes {
+			for at, want := range map[int64]record.Offset{wire.AtStart: 0, wire.AtEnd: 4, 0: 0, 1000: 0, 1001: 1, 2500: 1, 3000: 1, 3001: -1} {
+				a, b := native(n, "t", 0, at), kafkas(n, "t", 0, at)
+				if a != b {
+					t.Errorf("node %d, position %d: native %+v, Kafka %+v", n.view.Self(), at, a, b)
+				}
+				if a.code == "" && a.offset != want {
+					t.Errorf("node %d, position %d: offset %d, want %d", n.view.Self(), at, a.offset, want)
+				}
+				if a.code == "" && at == wire.AtEnd {
+					leaders++
+				}
+			}
+			for _, q := range []struct {
+				topic     string
+				partition int32
+				code      string
+			}{
+				{"none", 0, record.ErrUnknownTopic.Code}, {"t", 99, record.ErrUnknownPartition.Code}, {"t", -1, record.ErrUnknownPartition.Code},
+				{metadata.GroupsTopic, 0, record.ErrInvalidTopic.Code},
+			} {
+				if a, b := native(n, q.topic, q.partition, wire.AtEnd), kafkas(n, q.topic, q.partition, wire.AtEnd); a != b || a.code != q.code {
+					t.Errorf("%s/%d: native %+v, Kafka %+v, want %s", q.topic, q.partition, a, b, q.code)
+				}
+			}
+			now, err := n.serve.Kafka().Topic("t")
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, epoch := range []record.Epoch{record.NoEpoch, now.Partitions[0].Epoch - 1, now.Partitions[0].Epoch, now.Partitions[0].Epoch + 1} {
+				a := n.Broker().Fetch(within(t), wire.FetchRequest{Topic: "t", Epoch: epoch, MaxBytes: 1 << 10}).Err
+				b := openReader(n.Node, "t", 0, epoch)
+				if record.Code(a) != record.Code(b) {
+					t.Errorf("node %d, epoch %d: native %v, Kafka %v", n.view.Self(), epoch, a, b)
+				}
 			}
 		}
-		now, err := n.serve.Kafka().Topic("t")
-		if err != nil {
-			t.Fatal(err)
+		if leaders != 1 {
+			t.Errorf("%d nodes answered as the leader", leaders)
 		}
-		for _, epoch := range []record.Epoch{record.NoEpoch, now.Partitions[0].Epoch - 1, now.Partitions[0].Epoch, now.Partitions[0].Epoch + 1} {
-			a := n.Broker().Fetch(within(t), wire.FetchRequest{Topic: "t", Epoch: epoch, MaxBytes: 1 << 10}).Err
-			b := openReader(n.Node, "t", 0, epoch)
-			if record.Code(a) != record.Code(b) {
-				t.Errorf("node %d, epoch %d: native %v, Kafka %v", n.view.Self(), epoch, a, b)
-			}
-		}
-	}
-	if leaders != 1 {
-		t.Errorf("%d nodes answered as the leader", leaders)
-	}
+	})
 }
 
 // heldFS holds the syncs of its logs while hold is locked.
@@ -195,23 +197,25 @@ func TestReads_aSearchByTimeFindsWhatIsCommitted(t *testing.T) {
 // A fetch may wait for memory while its records are deleted. With the bounds from before, its reader would skip to the end.
 func TestFetch_namesTheLogStartThatMovedMeanwhile(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 1)
-	for range 3 {
-		appendAt(t, nodes, time.Now().UnixMilli())
-	}
-	n := nodes[0]
-	res := n.Broker().Fetch(within(t), wire.FetchRequest{Topic: "t", Epoch: record.NoEpoch, MaxBytes: 1 << 20,
-		Reserve: func(ctx context.Context, _ int64) error {
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 1)
+		for range 3 {
 			appendAt(t, nodes, time.Now().UnixMilli())
-			_, err := n.serve.Kafka().DeleteRecords(ctx, "t", 0, 3)
-			_, part, _ := n.view.Locate("t", 0)
-			await(t, "the store has the new log start", func() bool {
-				base, _, _, _ := n.store.Bounds(part.Group)
-				return base.LogStart == 3
-			})
-			return err
-		}})
-	if !errors.Is(res.Err, record.ErrOffsetOutOfRange) || res.LogStart != 3 || res.HighWatermark != 4 {
-		t.Errorf("the log has %d to %d: %v", res.LogStart, res.HighWatermark, res.Err)
-	}
+		}
+		n := nodes[0]
+		res := n.Broker().Fetch(within(t), wire.FetchRequest{Topic: "t", Epoch: record.NoEpoch, MaxBytes: 1 << 20,
+			Reserve: func(ctx context.Context, _ int64) error {
+				appendAt(t, nodes, time.Now().UnixMilli())
+				_, err := n.serve.Kafka().DeleteRecords(ctx, "t", 0, 3)
+				_, part, _ := n.view.Locate("t", 0)
+				await(t, "the store has the new log start", func() bool {
+					base, _, _, _ := n.store.Bounds(part.Group)
+					return base.LogStart == 3
+				})
+				return err
+			}})
+		if !errors.Is(res.Err, record.ErrOffsetOutOfRange) || res.LogStart != 3 || res.HighWatermark != 4 {
+			t.Errorf("the log has %d to %d: %v", res.LogStart, res.HighWatermark, res.Err)
+		}
+	})
 }

@@ -66,23 +66,25 @@ func TestReconcile_oldMetadataMakesNoReplica(t *testing.T) {
 // What a node held that has been away for replace-after is made again on another node.
 func TestAutopilot_replacesWhatAGoneNodeHeld(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 3, func(c *Config, _ *Options) { c.ReplaceAfter = "1s" })
-	fourth := startNodeIn(t, t.TempDir(), 0, nodes[0].Addrs().Gossip)
-	await(t, "four nodes", func() bool { return len(nodes[0].view.Picture().NodesSorted()) == 4 })
-	lost := nodes[2].ident.Get().Node
-	nodes[2].stop()
-	nodes = append(nodes[:2], fourth)
-	await(t, "t is on the three that are left", func() bool {
-		for _, n := range nodes {
-			n.wake()
-		}
-		for _, p := range nodes[0].view.Picture().Topic("t").Partitions {
-			on := cluster.NodesOf(p.Replicas)
-			if len(on) != 3 || slices.Contains(on, lost) || len(p.Adding)+len(p.Removing) > 0 {
-				return false
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 3, func(c *Config, _ *Options) { c.ReplaceAfter = "1s" })
+		fourth := startNodeIn(t, t.TempDir(), 0, nodes[0].Addrs().Gossip)
+		await(t, "four nodes", func() bool { return len(nodes[0].view.Picture().NodesSorted()) == 4 })
+		lost := nodes[2].ident.Get().Node
+		nodes[2].stop()
+		nodes = append(nodes[:2], fourth)
+		await(t, "t is on the three that are left", func() bool {
+			for _, n := range nodes {
+				n.wake()
 			}
-		}
-		return true
+			for _, p := range nodes[0].view.Picture().Topic("t").Partitions {
+				on := cluster.NodesOf(p.Replicas)
+				if len(on) != 3 || slices.Contains(on, lost) || len(p.Adding)+len(p.Removing) > 0 {
+					return false
+				}
+			}
+			return true
+		})
 	})
 }
 

@@ -215,62 +215,64 @@ func TestRecover_aSurvivorThatWasBehindGivesNothingTwiceAndKeepsTheLostOut(t *te
 		t.Skip("starts many nodes")
 	}
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	// Of two nodes the lower one connects, so the lost ones have no reason to dial the survivor.
-	slices.SortFunc(nodes, func(a, b *testNode) int { return int(a.view.Self()) - int(b.view.Self()) })
-	produce(t, newProducer(t, nodes), 0, 6)
-	awaitSettled(t, nodes)
-	nodes[0].stop()
-	produce(t, newProducer(t, nodes[1:]), 6, 60)
-	if _, err := nodes[1].Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "unseen", Partitions: 1, Replication: 1}); err != nil {
-		t.Fatal(err)
-	}
-	old := nodes[1].view.Picture()
-	oldProducer, _, err := nodes[1].Broker().ProducerID(within(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	lose(t, nodes[1:], nil)
-
-	last := startNodeIn(t, dirOf(nodes[0]), 3)
-	if plan := recoverOn(t, last); len(plan.Warnings) != 1 {
-		t.Errorf("warnings: %q", plan.Warnings)
-	}
-	if id, _, err := last.Broker().ProducerID(within(t)); err != nil || id <= oldProducer ||
-		last.view.Picture().NextGroup() <= old.NextGroup() {
-		t.Errorf("producer %d after %d, %v; next group %d", id, oldProducer, err, last.view.Picture().NextGroup())
-	}
-	producer := newProducer(t, []*testNode{last})
-	produce(t, producer, 100, 6)
-	ahead := map[int32]kgo.Offset{}
-	for i := range int32(6) {
-		ahead[i] = kgo.NewOffset().At(11)
-	}
-	reader := kafkaClient(t, []*testNode{last}, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": ahead}),
-		kgo.ConsumeResetOffset(kgo.NoResetOffset()))
-	for count, ctx := 0, within(t); count < 6; {
-		fetches := reader.PollFetches(ctx)
-		if count += fetches.NumRecords(); fetches.Err0() != nil {
-			t.Fatalf("a reader at the lost end, after %d records: %v", count, fetches.Err0())
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		// Of two nodes the lower one connects, so the lost ones have no reason to dial the survivor.
+		slices.SortFunc(nodes, func(a, b *testNode) int { return int(a.view.Self()) - int(b.view.Self()) })
+		produce(t, newProducer(t, nodes), 0, 6)
+		awaitSettled(t, nodes)
+		nodes[0].stop()
+		produce(t, newProducer(t, nodes[1:]), 6, 60)
+		if _, err := nodes[1].Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "unseen", Partitions: 1, Replication: 1}); err != nil {
+			t.Fatal(err)
 		}
-	}
-
-	epoch := last.view.Host().Partition(record.MetadataGroup).View().Epoch
-	first := startNodeIn(t, dirOf(nodes[1]), 3)
-	second := startNodeIn(t, dirOf(nodes[2]), 3, first.Addrs().Gossip)
-	await(t, "the lost nodes are a cluster", func() bool { return first.view.CaughtUp() && second.view.CaughtUp() })
-	last.stop()
-	last = startNodeIn(t, dirOf(last), 3, first.Addrs().Gossip)
-	for _, lost := range []*testNode{first, second} {
-		if err := lost.ended(t); !errors.Is(err, metadata.ErrNodeBanned) || !strings.Contains(err.Error(), "edgectl dump") {
-			t.Errorf("a lost node ended with %v", err)
+		old := nodes[1].view.Picture()
+		oldProducer, _, err := nodes[1].Broker().ProducerID(within(t))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	produce(t, newProducer(t, []*testNode{last}), 106, 6)
-	wantProduced(t, []*testNode{last}, [][2]int{{0, 6}, {100, 112}})
-	if v := last.view.Host().Partition(record.MetadataGroup).View(); v.Epoch > epoch+2 || len(v.Voters)+len(v.Learners) != 1 {
-		t.Errorf("the survivor's metadata after epoch %d: %+v", epoch, v)
-	}
+		lose(t, nodes[1:], nil)
+
+		last := startNodeIn(t, dirOf(nodes[0]), 3)
+		if plan := recoverOn(t, last); len(plan.Warnings) != 1 {
+			t.Errorf("warnings: %q", plan.Warnings)
+		}
+		if id, _, err := last.Broker().ProducerID(within(t)); err != nil || id <= oldProducer ||
+			last.view.Picture().NextGroup() <= old.NextGroup() {
+			t.Errorf("producer %d after %d, %v; next group %d", id, oldProducer, err, last.view.Picture().NextGroup())
+		}
+		producer := newProducer(t, []*testNode{last})
+		produce(t, producer, 100, 6)
+		ahead := map[int32]kgo.Offset{}
+		for i := range int32(6) {
+			ahead[i] = kgo.NewOffset().At(11)
+		}
+		reader := kafkaClient(t, []*testNode{last}, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": ahead}),
+			kgo.ConsumeResetOffset(kgo.NoResetOffset()))
+		for count, ctx := 0, within(t); count < 6; {
+			fetches := reader.PollFetches(ctx)
+			if count += fetches.NumRecords(); fetches.Err0() != nil {
+				t.Fatalf("a reader at the lost end, after %d records: %v", count, fetches.Err0())
+			}
+		}
+
+		epoch := last.view.Host().Partition(record.MetadataGroup).View().Epoch
+		first := startNodeIn(t, dirOf(nodes[1]), 3)
+		second := startNodeIn(t, dirOf(nodes[2]), 3, first.Addrs().Gossip)
+		await(t, "the lost nodes are a cluster", func() bool { return first.view.CaughtUp() && second.view.CaughtUp() })
+		last.stop()
+		last = startNodeIn(t, dirOf(last), 3, first.Addrs().Gossip)
+		for _, lost := range []*testNode{first, second} {
+			if err := lost.ended(t); !errors.Is(err, metadata.ErrNodeBanned) || !strings.Contains(err.Error(), "edgectl dump") {
+				t.Errorf("a lost node ended with %v", err)
+			}
+		}
+		produce(t, newProducer(t, []*testNode{last}), 106, 6)
+		wantProduced(t, []*testNode{last}, [][2]int{{0, 6}, {100, 112}})
+		if v := last.view.Host().Partition(record.MetadataGroup).View(); v.Epoch > epoch+2 || len(v.Voters)+len(v.Learners) != 1 {
+			t.Errorf("the survivor's metadata after epoch %d: %+v", epoch, v)
+		}
+	})
 }
 
 func TestRecover_aPowerCutAtAnyStepIsResumed(t *testing.T) {
@@ -354,54 +356,58 @@ func TestRecover_twoSurvivorsOfFiveStayTogether(t *testing.T) {
 		t.Skip("starts five nodes")
 	}
 	t.Parallel()
-	nodes := startCluster(t, 5)
-	produce(t, newProducer(t, nodes), 0, 6)
-	awaitSettled(t, nodes)
-	voters := nodes[0].view.Voters(record.MetadataGroup)
-	slices.SortFunc(nodes, func(a, b *testNode) int {
-		return slices.Index(voters, a.view.Self()) - slices.Index(voters, b.view.Self())
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 5)
+		produce(t, newProducer(t, nodes), 0, 6)
+		awaitSettled(t, nodes)
+		voters := nodes[0].view.Voters(record.MetadataGroup)
+		slices.SortFunc(nodes, func(a, b *testNode) int {
+			return slices.Index(voters, a.view.Self()) - slices.Index(voters, b.view.Self())
+		})
+		left := nodes[:2] // without a vote
+		lose(t, nodes[2:], left)
+		plan := recoverOn(t, left[0])
+		if !plan.Metadata || len(plan.Lost) != 3 {
+			t.Errorf("%+v", plan)
+		}
+		await(t, "the other survivor follows", func() bool { return len(left[1].view.Picture().NodesSorted()) == 2 })
+		produce(t, newProducer(t, left), 6, 6)
+		consume(t, left, "t", 12-missingIn(plan, "t")[wire.MissingAll])
+		awaitOn(t, left[0], left)
 	})
-	left := nodes[:2] // without a vote
-	lose(t, nodes[2:], left)
-	plan := recoverOn(t, left[0])
-	if !plan.Metadata || len(plan.Lost) != 3 {
-		t.Errorf("%+v", plan)
-	}
-	await(t, "the other survivor follows", func() bool { return len(left[1].view.Picture().NodesSorted()) == 2 })
-	produce(t, newProducer(t, left), 6, 6)
-	consume(t, left, "t", 12-missingIn(plan, "t")[wire.MissingAll])
-	awaitOn(t, left[0], left)
 }
 
 func TestRecover_partitionsOfAForcedRemovalRestartEmptyAboveTheirOldOffsets(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	if _, err := nodes[0].Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "one", Partitions: 3, Replication: 1}); err != nil {
-		t.Fatal(err)
-	}
-	awaitSettled(t, nodes)
-	left := nodes[:2]
-	lose(t, nodes[2:], left)
-	if _, err := remove(t, left[0], wire.RemoveNodeRequest{Node: nodes[2].view.Self(), Force: true}); err != nil {
-		t.Fatal(err)
-	}
-	plan := recoverOn(t, left[0])
-	if plan.Metadata || len(plan.Lost) != 0 || len(plan.Partitions) != 1 || missingIn(plan, "one")[wire.MissingAll] != 1 {
-		t.Fatalf("%+v", plan)
-	}
-	c := kafkaClient(t, left, kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	noErrors(t, c.ProduceSync(within(t), &kgo.Record{Topic: "one", Partition: plan.Partitions[0].Partition}).FirstErr())
-	if got := consume(t, left, "one", 1); got[0].Offset != 1_000_000_000_000 || got[0].LeaderEpoch < 10*metadata.TermSkip {
-		t.Errorf("%+v", got[0])
-	}
-	admin := native(t, client.Config{Nodes: []string{left[0].Addrs().Native}}).Admin()
-	at, err := admin.OffsetsFrom(within(t), "one", plan.Partitions[0].Partition, 5)
-	if err != nil || at.Records != 1 {
-		t.Errorf("the gap counts as a backlog: %+v, %v", at, err)
-	}
-	if _, err := tryPlan(t, left[1]); !errors.Is(err, record.ErrRefused) {
-		t.Errorf("a second recovery: %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		if _, err := nodes[0].Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "one", Partitions: 3, Replication: 1}); err != nil {
+			t.Fatal(err)
+		}
+		awaitSettled(t, nodes)
+		left := nodes[:2]
+		lose(t, nodes[2:], left)
+		if _, err := remove(t, left[0], wire.RemoveNodeRequest{Node: nodes[2].view.Self(), Force: true}); err != nil {
+			t.Fatal(err)
+		}
+		plan := recoverOn(t, left[0])
+		if plan.Metadata || len(plan.Lost) != 0 || len(plan.Partitions) != 1 || missingIn(plan, "one")[wire.MissingAll] != 1 {
+			t.Fatalf("%+v", plan)
+		}
+		c := kafkaClient(t, left, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		noErrors(t, c.ProduceSync(within(t), &kgo.Record{Topic: "one", Partition: plan.Partitions[0].Partition}).FirstErr())
+		if got := consume(t, left, "one", 1); got[0].Offset != 1_000_000_000_000 || got[0].LeaderEpoch < 10*metadata.TermSkip {
+			t.Errorf("%+v", got[0])
+		}
+		admin := native(t, client.Config{Nodes: []string{left[0].Addrs().Native}}).Admin()
+		at, err := admin.OffsetsFrom(within(t), "one", plan.Partitions[0].Partition, 5)
+		if err != nil || at.Records != 1 {
+			t.Errorf("the gap counts as a backlog: %+v, %v", at, err)
+		}
+		if _, err := tryPlan(t, left[1]); !errors.Is(err, record.ErrRefused) {
+			t.Errorf("a second recovery: %v", err)
+		}
+	})
 }
 
 // The survivor was stale, so the witness waits with it. The checkpoints of upstream are as old as its other logs.

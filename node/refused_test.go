@@ -89,42 +89,44 @@ func (f fullFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 // next start takes the stop for one that was cut off.
 func TestStop_onAFullDisk(t *testing.T) {
 	t.Parallel()
-	var full atomic.Bool
-	var log lockedBuffer
-	mem := vfs.NewMem()
-	fs := fullFS{mem, func(name string) bool { return full.Load() && strings.Contains(name, "identity") }}
-	start := func() *testNode {
-		n := startNodeWith(t, "data", func(_ *Config, o *Options) {
-			o.FS, o.Logger = fs, slog.New(slog.NewTextHandler(&log, nil))
-		}, 0)
-		await(t, "ready", func() bool { return n.unready() == nil })
-		return n
-	}
-	end := func(n *testNode) error {
-		n.cancel()
-		err := <-n.done
-		n.done <- err
-		return err
-	}
-	n := start()
-	full.Store(true)
-	if err := end(n); err != nil {
-		t.Errorf("it ended with %v", err)
-	}
-	if text := log.String(); strings.Count(text, "that could not be written down") != 1 || strings.Contains(text, "cannot open") {
-		t.Errorf("the log says:\n%s", text)
-	}
-	full.Store(false)
-	n = start()
-	if state := n.ident.Get(); state.BootCounter != 2 {
-		t.Errorf("start %d", state.BootCounter)
-	}
-	if !strings.Contains(log.String(), "did not end cleanly") {
-		t.Error("the next start takes the stop for a clean one")
-	}
-	if err := end(n); err != nil {
-		t.Error(err)
-	}
+	virtual(t, func(t *testing.T) {
+		var full atomic.Bool
+		var log lockedBuffer
+		mem := vfs.NewMem()
+		fs := fullFS{mem, func(name string) bool { return full.Load() && strings.Contains(name, "identity") }}
+		start := func() *testNode {
+			n := startNodeWith(t, "data", func(_ *Config, o *Options) {
+				o.FS, o.Logger = fs, slog.New(slog.NewTextHandler(&log, nil))
+			}, 0)
+			await(t, "ready", func() bool { return n.unready() == nil })
+			return n
+		}
+		end := func(n *testNode) error {
+			n.cancel()
+			err := <-n.done
+			n.done <- err
+			return err
+		}
+		n := start()
+		full.Store(true)
+		if err := end(n); err != nil {
+			t.Errorf("it ended with %v", err)
+		}
+		if text := log.String(); strings.Count(text, "that could not be written down") != 1 || strings.Contains(text, "cannot open") {
+			t.Errorf("the log says:\n%s", text)
+		}
+		full.Store(false)
+		n = start()
+		if state := n.ident.Get(); state.BootCounter != 2 {
+			t.Errorf("start %d", state.BootCounter)
+		}
+		if !strings.Contains(log.String(), "did not end cleanly") {
+			t.Error("the next start takes the stop for a clean one")
+		}
+		if err := end(n); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // A first start that ended before the node took part in anything, such as at a port that is taken, was no run that was cut off.
@@ -178,56 +180,58 @@ func (f fullLog) Write(p []byte) (int, error) {
 // A node whose log waits for room on a full disk stops on request, and keeps what it acknowledged.
 func TestStop_whileTheLogWaitsForRoom(t *testing.T) {
 	t.Parallel()
-	var full atomic.Bool
-	fs := fullLogFS{vfs.NewMem(), &full}
-	start := func() *testNode {
-		n := startNodeWith(t, "data", func(_ *Config, o *Options) { o.FS = fs }, 0)
-		await(t, "ready", func() bool { return n.unready() == nil })
-		return n
-	}
-	send := func(n *testNode) chan wire.ProduceResponse {
-		batch := record.NewBuilder(record.None, 1<<10)
-		batch.Append(1, nil, []byte("x"), nil)
-		done := make(chan wire.ProduceResponse, 1)
-		n.Broker().Produce(wire.ProduceRequest{Topic: "t", Acks: wire.AcksAll, Epoch: record.NoEpoch, Batch: batch.Build()}, func(r wire.ProduceResponse) { done <- r })
-		return done
-	}
-	n := start()
-	if _, err := n.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "t", Partitions: 1}); err != nil {
-		t.Fatal(err)
-	}
-	acked := record.Offset(-1)
-	await(t, "a record is taken", func() bool {
-		r := <-send(n)
-		acked = r.BaseOffset
-		return r.Err == nil
-	})
-	full.Store(true)
-	waits := send(n)
-	await(t, "the log waits for room", func() bool { return n.board.Disk.Full() })
-	n.cancel()
-	select {
-	case err := <-n.done:
-		n.done <- err
-		if err != nil {
-			t.Errorf("it ended with %v", err)
+	virtual(t, func(t *testing.T) {
+		var full atomic.Bool
+		fs := fullLogFS{vfs.NewMem(), &full}
+		start := func() *testNode {
+			n := startNodeWith(t, "data", func(_ *Config, o *Options) { o.FS = fs }, 0)
+			await(t, "ready", func() bool { return n.unready() == nil })
+			return n
 		}
-	case <-time.After(20 * time.Second):
-		full.Store(false) // or the test would never end
-		t.Error("it does not stop")
-	}
-	if r := <-waits; r.Err == nil {
-		t.Error("a record that is not on the disk was acknowledged")
-	}
-	full.Store(false)
-	n = start()
-	await(t, "the record is there", func() bool {
-		topic := n.view.Picture().Topic("t") // known when the metadata has been applied, which may be after ready
-		if topic == nil {
-			return false
+		send := func(n *testNode) chan wire.ProduceResponse {
+			batch := record.NewBuilder(record.None, 1<<10)
+			batch.Append(1, nil, []byte("x"), nil)
+			done := make(chan wire.ProduceResponse, 1)
+			n.Broker().Produce(wire.ProduceRequest{Topic: "t", Acks: wire.AcksAll, Epoch: record.NoEpoch, Batch: batch.Build()}, func(r wire.ProduceResponse) { done <- r })
+			return done
 		}
-		p := n.view.Host().Lookup(topic.Partitions[0].Group)
-		return p != nil && p.HighWatermark() > acked
+		n := start()
+		if _, err := n.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "t", Partitions: 1}); err != nil {
+			t.Fatal(err)
+		}
+		acked := record.Offset(-1)
+		await(t, "a record is taken", func() bool {
+			r := <-send(n)
+			acked = r.BaseOffset
+			return r.Err == nil
+		})
+		full.Store(true)
+		waits := send(n)
+		await(t, "the log waits for room", func() bool { return n.board.Disk.Full() })
+		n.cancel()
+		select {
+		case err := <-n.done:
+			n.done <- err
+			if err != nil {
+				t.Errorf("it ended with %v", err)
+			}
+		case <-time.After(20 * time.Second):
+			full.Store(false) // or the test would never end
+			t.Error("it does not stop")
+		}
+		if r := <-waits; r.Err == nil {
+			t.Error("a record that is not on the disk was acknowledged")
+		}
+		full.Store(false)
+		n = start()
+		await(t, "the record is there", func() bool {
+			topic := n.view.Picture().Topic("t") // known when the metadata has been applied, which may be after ready
+			if topic == nil {
+				return false
+			}
+			p := n.view.Host().Lookup(topic.Partitions[0].Group)
+			return p != nil && p.HighWatermark() > acked
+		})
 	})
 }
 
@@ -253,19 +257,21 @@ func TestNew_mendedIdentityIsAnEvent(t *testing.T) {
 // Clients are sent elsewhere while the cluster can decide nothing, and /livez does not mind.
 func TestReadyz_withoutALeader(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 3, defaultTiming)
-	await(t, "three voters", func() bool {
-		return len(nodes[0].view.Host().Partition(record.MetadataGroup).View().Voters) == 3 && nodes[0].unready() == nil
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 3, defaultTiming)
+		await(t, "three voters", func() bool {
+			return len(nodes[0].view.Host().Partition(record.MetadataGroup).View().Voters) == 3 && nodes[0].unready() == nil
+		})
+		nodes[1].stop()
+		nodes[2].stop()
+		await(t, "the reason", func() bool {
+			err := nodes[0].unready()
+			return err != nil && strings.Contains(err.Error(), "the cluster's metadata has no leader")
+		})
+		if err := nodes[0].Alive(t.Context()); err != nil {
+			t.Errorf("livez: %v", err)
+		}
 	})
-	nodes[1].stop()
-	nodes[2].stop()
-	await(t, "the reason", func() bool {
-		err := nodes[0].unready()
-		return err != nil && strings.Contains(err.Error(), "the cluster's metadata has no leader")
-	})
-	if err := nodes[0].Alive(t.Context()); err != nil {
-		t.Errorf("livez: %v", err)
-	}
 }
 
 // lowFS has no room to speak of while low.
@@ -286,17 +292,19 @@ func (f lowFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 // A node that takes no records for want of room is not ready, says why, and is ready again with room.
 func TestReadyz_withAFullDisk(t *testing.T) {
 	t.Parallel()
-	var low atomic.Bool
-	n := startNodeWith(t, "data", func(_ *Config, o *Options) { o.FS = lowFS{vfs.NewMem(), &low} }, 0)
-	await(t, "ready", func() bool { return n.unready() == nil })
-	low.Store(true)
-	n.view.Host().LookForRoom()
-	if err := n.unready(); !errors.Is(err, record.ErrDiskFull) || n.Alive(t.Context()) != nil {
-		t.Errorf("with a full disk: %v", err)
-	}
-	low.Store(false)
-	n.view.Host().LookForRoom()
-	await(t, "ready with room", func() bool { return n.unready() == nil })
+	virtual(t, func(t *testing.T) {
+		var low atomic.Bool
+		n := startNodeWith(t, "data", func(_ *Config, o *Options) { o.FS = lowFS{vfs.NewMem(), &low} }, 0)
+		await(t, "ready", func() bool { return n.unready() == nil })
+		low.Store(true)
+		n.view.Host().LookForRoom()
+		if err := n.unready(); !errors.Is(err, record.ErrDiskFull) || n.Alive(t.Context()) != nil {
+			t.Errorf("with a full disk: %v", err)
+		}
+		low.Store(false)
+		n.view.Host().LookForRoom()
+		await(t, "ready with room", func() bool { return n.unready() == nil })
+	})
 }
 
 // Why a node ends is found among the events of its kind: a copied card is no trouble with the disk.

@@ -91,21 +91,23 @@ func forPeople(t *testing.T, n *testNode) {
 
 // What damage is called does not depend on whether the metadata is read yet: it waits for the name, not for long.
 func TestUnnamed_waitsForTheName(t *testing.T) {
-	n := startNode(t, 0)
-	awaitReady(t, n)
-	n.onStorage(storage.Event{Kind: storage.EventCorruption, Err: &storage.CorruptError{Group: 1 << 20, Index: 7, What: "entry", Cause: errors.New("wrong checksum")}})
-	if noted(n, "wrong checksum") {
-		t.Error("it is reported without a name at once")
-	}
-	if _, err := n.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "t", Partitions: 1}); err != nil {
-		t.Fatal(err)
-	}
-	n.health.deferred.mu.Lock()
-	n.health.deferred.list[0].group = n.view.Picture().Topic("t").Partitions[0].Group
-	n.health.deferred.mu.Unlock()
-	n.wake()
-	await(t, "it is reported with its name", func() bool { return noted(n, "t/0: stored data is damaged: entry 7: entry: wrong checksum") })
-	forPeople(t, n)
+	virtual(t, func(t *testing.T) {
+		n := startNode(t, 0)
+		awaitReady(t, n)
+		n.onStorage(storage.Event{Kind: storage.EventCorruption, Err: &storage.CorruptError{Group: 1 << 20, Index: 7, What: "entry", Cause: errors.New("wrong checksum")}})
+		if noted(n, "wrong checksum") {
+			t.Error("it is reported without a name at once")
+		}
+		if _, err := n.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "t", Partitions: 1}); err != nil {
+			t.Fatal(err)
+		}
+		n.health.deferred.mu.Lock()
+		n.health.deferred.list[0].group = n.view.Picture().Topic("t").Partitions[0].Group
+		n.health.deferred.mu.Unlock()
+		n.wake()
+		await(t, "it is reported with its name", func() bool { return noted(n, "t/0: stored data is damaged: entry 7: entry: wrong checksum") })
+		forPeople(t, n)
+	})
 }
 
 // A card has forgotten what it had said it had written: the data of partitions and of the metadata. The node goes on, says

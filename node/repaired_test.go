@@ -234,7 +234,5 @@ func TestRepair_showsAReportWithoutASummary(t *testing.T) {
 	}
 	noErrors(t, os.WriteFile(filepath.Join(dirOf(n), "store/repaired.new"), []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 	n = restartAlone(t, dirOf(n))[0]
-	if problems := n.heal.Problems(); !slices.Equal(problems, lines) || !noted(n, lines[1]) {
-		t.Errorf("the event is missing, or the problems are %q", problems)
-	}
+	await(t, "the report in the problems and the events", func() bool { return slices.Equal(n.heal.Problems(), lines) && noted(n, lines[1]) })
 }

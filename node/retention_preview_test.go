@@ -27,16 +27,18 @@ func TestRetention_aPreviewCountsThePartitionsOfAllLeaders(t *testing.T) {
 
 func TestRetention_aTimeSetThroughKafkaLiftsTheAutomaticLimit(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 1, func(*Config, *Options) {})
-	create := wire.CreateTopicRequest{Name: "mqtt", Partitions: 1, Configs: keep.AutomaticSettings(8 << 20)}
-	if _, err := nodes[0].Broker().CreateTopic(t.Context(), create); err != nil {
-		t.Fatal(err)
-	}
-	change := []kadm.AlterConfig{{Name: "retention.ms", Value: kadm.StringPtr("315360000000")}}
-	if rs, err := kadm.NewClient(newProducer(t, nodes)).AlterTopicConfigs(within(t), change, "mqtt"); err != nil || rs[0].Err != nil {
-		t.Fatal(rs, err)
-	}
-	if got := nodes[0].view.Picture().Topic("mqtt"); got.Configs.RetentionBytes != keep.Unlimited || keep.Automatic(got.Settings) != 8<<20 {
-		t.Errorf("the settings are %v", got.Settings)
-	}
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 1, func(*Config, *Options) {})
+		create := wire.CreateTopicRequest{Name: "mqtt", Partitions: 1, Configs: keep.AutomaticSettings(8 << 20)}
+		if _, err := nodes[0].Broker().CreateTopic(t.Context(), create); err != nil {
+			t.Fatal(err)
+		}
+		change := []kadm.AlterConfig{{Name: "retention.ms", Value: kadm.StringPtr("315360000000")}}
+		if rs, err := kadm.NewClient(newProducer(t, nodes)).AlterTopicConfigs(within(t), change, "mqtt"); err != nil || rs[0].Err != nil {
+			t.Fatal(rs, err)
+		}
+		if got := nodes[0].view.Picture().Topic("mqtt"); got.Configs.RetentionBytes != keep.Unlimited || keep.Automatic(got.Settings) != 8<<20 {
+			t.Errorf("the settings are %v", got.Settings)
+		}
+	})
 }

@@ -41,19 +41,21 @@ func TestRetention_aFullFollowerLearnsTheLogStart(t *testing.T) {
 
 func TestRetention_anUntrustedClockBlocksOnlyRecordsThatAreOld(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 1, func(_ *Config, o *Options) { o.ClockSynced = func() (bool, string) { return false, "no time server" } })
-	n := nodes[0]
-	if _, err := n.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "short", Partitions: 1, Configs: map[string]string{"retention.ms": "1"}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(putKeys(t, nodes, "t", 0, 1, 10), putKeys(t, nodes, "short", 0, 1, 10)); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "the report", func() bool {
-		n.janitor.wake()
-		return hasBlocked(n.retention.RetentionBlocked(), "retention of short/0", "no time server")
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 1, func(_ *Config, o *Options) { o.ClockSynced = func() (bool, string) { return false, "no time server" } })
+		n := nodes[0]
+		if _, err := n.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "short", Partitions: 1, Configs: map[string]string{"retention.ms": "1"}}); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(putKeys(t, nodes, "t", 0, 1, 10), putKeys(t, nodes, "short", 0, 1, 10)); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "the report", func() bool {
+			n.janitor.wake()
+			return hasBlocked(n.retention.RetentionBlocked(), "retention of short/0", "no time server")
+		})
+		if all := n.retention.RetentionBlocked(); len(all) != 1 {
+			t.Errorf("blocked: %v", all)
+		}
 	})
-	if all := n.retention.RetentionBlocked(); len(all) != 1 {
-		t.Errorf("blocked: %v", all)
-	}
 }

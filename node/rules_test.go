@@ -106,79 +106,85 @@ func refusedWith(t *testing.T, what string, err error, hint string) {
 
 func TestRules_starLeavesOutTheClustersOwn(t *testing.T) {
 	t.Parallel()
-	n := startRuled(t, nil)
-	n.user("etl", "allow all topic *", "allow all group *")
-	_, err := n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: mqtt.StateTopic, Partitions: 1, Configs: map[string]string{metadata.RetentionMs: "-1"}})
-	n.must(err)
-	look := func(user, topic string) error {
-		_, err := n.native(user).Offsets(within(t), topic, 0, wire.AtStart)
-		return err
-	}
-	refusedWith(t, mqtt.StateTopic, look("etl", mqtt.StateTopic), "acl allow etl read "+mqtt.StateTopic)
-	for _, topic := range []string{mqtt.StateTopic, metadata.GroupsTopic} {
-		for _, op := range []rights.Operation{rights.Read, rights.Write, rights.Delete, rights.Alter} {
-			refusedWith(t, topic, n.ports.auth.OnTopic(rights.Who{Name: "etl", By: rights.Password}, op, topic), "acl allow etl read "+topic)
+	virtual(t, func(t *testing.T) {
+		n := startRuled(t, nil)
+		n.user("etl", "allow all topic *", "allow all group *")
+		_, err := n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: mqtt.StateTopic, Partitions: 1, Configs: map[string]string{metadata.RetentionMs: "-1"}})
+		n.must(err)
+		look := func(user, topic string) error {
+			_, err := n.native(user).Offsets(within(t), topic, 0, wire.AtStart)
+			return err
 		}
-	}
-	err = n.native("etl").Admin().CommitGroup(within(t), consumergroup.UpstreamGroup, map[record.TopicPartition]record.Offset{{Topic: "readings"}: 1})
-	refusedWith(t, "the offsets of what goes upstream", err, "acl allow etl admin group:"+consumergroup.UpstreamGroup)
-	if err := n.kafka("etl").ProduceSync(within(t), &kgo.Record{Topic: mqtt.StateTopic}).FirstErr(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
-		t.Errorf("a Kafka producer: %v", err)
-	}
-	n.must(look("ann", mqtt.StateTopic))
-	n.must(n.rule("etl", "allow read topic "+mqtt.StateTopic))
-	n.must(look("etl", mqtt.StateTopic))
+		refusedWith(t, mqtt.StateTopic, look("etl", mqtt.StateTopic), "acl allow etl read "+mqtt.StateTopic)
+		for _, topic := range []string{mqtt.StateTopic, metadata.GroupsTopic} {
+			for _, op := range []rights.Operation{rights.Read, rights.Write, rights.Delete, rights.Alter} {
+				refusedWith(t, topic, n.ports.auth.OnTopic(rights.Who{Name: "etl", By: rights.Password}, op, topic), "acl allow etl read "+topic)
+			}
+		}
+		err = n.native("etl").Admin().CommitGroup(within(t), consumergroup.UpstreamGroup, map[record.TopicPartition]record.Offset{{Topic: "readings"}: 1})
+		refusedWith(t, "the offsets of what goes upstream", err, "acl allow etl admin group:"+consumergroup.UpstreamGroup)
+		if err := n.kafka("etl").ProduceSync(within(t), &kgo.Record{Topic: mqtt.StateTopic}).FirstErr(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+			t.Errorf("a Kafka producer: %v", err)
+		}
+		n.must(look("ann", mqtt.StateTopic))
+		n.must(n.rule("etl", "allow read topic "+mqtt.StateTopic))
+		n.must(look("etl", mqtt.StateTopic))
+	})
 }
 
 func TestRules_thatCannotWorkAreRefusedButCanBeRemoved(t *testing.T) {
 	t.Parallel()
-	n := startRuled(t, nil)
-	for user, text := range map[string]string{"plc": "allow write mqtt $kafka/cmd/plc", "ann": "deny read topic readings"} {
-		if err := n.rule(user, text); !errors.Is(err, record.ErrInvalidRequest) {
-			t.Errorf("%s %s: %v", user, text, err)
+	virtual(t, func(t *testing.T) {
+		n := startRuled(t, nil)
+		for user, text := range map[string]string{"plc": "allow write mqtt $kafka/cmd/plc", "ann": "deny read topic readings"} {
+			if err := n.rule(user, text); !errors.Is(err, record.ErrInvalidRequest) {
+				t.Errorf("%s %s: %v", user, text, err)
+			}
 		}
-	}
-	old := rights.Rule{User: "plc", Operation: rights.Write, Kind: rights.Message, Name: "$kafka/cmd/plc"}
-	n.must(errorOf(n.propose(within(t), &metadata.ChangeRules{Add: []rights.Rule{old}})))
-	n.must(n.view.Await(within(t), func(p *metadata.Picture) bool { return len(p.Policy().Rules) > 0 }))
-	all, err := n.Broker().Users(within(t))
-	n.must(err)
-	n.must(n.Broker().ChangeRules(within(t), wire.ChangeRulesRequest{Remove: all.Rules}))
-	if left := n.view.Picture().Policy().Rules; len(all.Rules) != 1 || len(left) != 0 {
-		t.Errorf("of %+v are left %+v", all.Rules, left)
-	}
+		old := rights.Rule{User: "plc", Operation: rights.Write, Kind: rights.Message, Name: "$kafka/cmd/plc"}
+		n.must(errorOf(n.propose(within(t), &metadata.ChangeRules{Add: []rights.Rule{old}})))
+		n.must(n.view.Await(within(t), func(p *metadata.Picture) bool { return len(p.Policy().Rules) > 0 }))
+		all, err := n.Broker().Users(within(t))
+		n.must(err)
+		n.must(n.Broker().ChangeRules(within(t), wire.ChangeRulesRequest{Remove: all.Rules}))
+		if left := n.view.Picture().Policy().Rules; len(all.Rules) != 1 || len(left) != 0 {
+			t.Errorf("of %+v are left %+v", all.Rules, left)
+		}
+	})
 }
 
 func TestRules_upstreamNeedsARightOnTheCluster(t *testing.T) {
 	t.Parallel()
-	n := startRuled(t, nil)
-	n.user("intern", "allow all topic *")
-	ctx, admin, adm := within(t), n.native("intern").Admin(), kadm.NewClient(n.kafka("intern"))
-	n.must(n.native("ann").Admin().AlterTopic(ctx, wire.AlterTopicRequest{Name: "weather", Set: map[string]string{metadata.UpstreamKey: "site.weather"}}))
-	alter := func(replace bool, topic string, configs ...kadm.AlterConfig) error {
-		call := adm.AlterTopicConfigs
-		if replace {
-			call = adm.AlterTopicConfigsState
+	virtual(t, func(t *testing.T) {
+		n := startRuled(t, nil)
+		n.user("intern", "allow all topic *")
+		ctx, admin, adm := within(t), n.native("intern").Admin(), kadm.NewClient(n.kafka("intern"))
+		n.must(n.native("ann").Admin().AlterTopic(ctx, wire.AlterTopicRequest{Name: "weather", Set: map[string]string{metadata.UpstreamKey: "site.weather"}}))
+		alter := func(replace bool, topic string, configs ...kadm.AlterConfig) error {
+			call := adm.AlterTopicConfigs
+			if replace {
+				call = adm.AlterTopicConfigsState
+			}
+			got, err := call(ctx, configs, topic)
+			n.must(err)
+			return got[0].Err
 		}
-		got, err := call(ctx, configs, topic)
-		n.must(err)
-		return got[0].Err
-	}
-	for _, name := range []string{metadata.UpstreamKey, metadata.UpstreamFrom} {
-		set, config := map[string]string{name: "payroll"}, kadm.AlterConfig{Name: name, Value: new("payroll")}
-		_, err := admin.CreateTopic(ctx, wire.CreateTopicRequest{Name: "new", Partitions: 1, Configs: set})
-		refusedWith(t, "create", err, "admin cluster:")
-		refusedWith(t, "alter", admin.AlterTopic(ctx, wire.AlterTopicRequest{Name: "readings", Set: set}), "admin cluster:")
-		_, err = adm.CreateTopic(ctx, 1, 1, map[string]*string{name: config.Value}, "new")
-		for i, err := range []error{err, alter(false, "readings", config), alter(true, "readings", config), alter(true, "weather")} {
-			if !errors.Is(err, kerr.TopicAuthorizationFailed) {
-				t.Errorf("Kafka's request %d with %s: %v", i, name, err)
+		for _, name := range []string{metadata.UpstreamKey, metadata.UpstreamFrom} {
+			set, config := map[string]string{name: "payroll"}, kadm.AlterConfig{Name: name, Value: new("payroll")}
+			_, err := admin.CreateTopic(ctx, wire.CreateTopicRequest{Name: "new", Partitions: 1, Configs: set})
+			refusedWith(t, "create", err, "admin cluster:")
+			refusedWith(t, "alter", admin.AlterTopic(ctx, wire.AlterTopicRequest{Name: "readings", Set: set}), "admin cluster:")
+			_, err = adm.CreateTopic(ctx, 1, 1, map[string]*string{name: config.Value}, "new")
+			for i, err := range []error{err, alter(false, "readings", config), alter(true, "readings", config), alter(true, "weather")} {
+				if !errors.Is(err, kerr.TopicAuthorizationFailed) {
+					t.Errorf("Kafka's request %d with %s: %v", i, name, err)
+				}
 			}
 		}
-	}
-	n.must(alter(true, "weather", kadm.AlterConfig{Name: metadata.UpstreamKey, Value: new("site.weather")}, kadm.AlterConfig{Name: metadata.RetentionMs, Value: new("86400000")}))
-	n.must(n.rule("intern", "allow alter-configs cluster "+rights.ClusterName))
-	n.must(alter(false, "readings", kadm.AlterConfig{Name: metadata.UpstreamKey, Value: new("site.readings")}))
+		n.must(alter(true, "weather", kadm.AlterConfig{Name: metadata.UpstreamKey, Value: new("site.weather")}, kadm.AlterConfig{Name: metadata.RetentionMs, Value: new("86400000")}))
+		n.must(n.rule("intern", "allow alter-configs cluster "+rights.ClusterName))
+		n.must(alter(false, "readings", kadm.AlterConfig{Name: metadata.UpstreamKey, Value: new("site.readings")}))
+	})
 }
 
 func TestRules_aStrangerInAGroupDoesNotStallIt(t *testing.T) {
@@ -250,48 +256,52 @@ func TestRules_nobodyDisturbsAForeignGroup(t *testing.T) {
 
 func TestRules_aWaitingFetchGetsNothingAfterADeny(t *testing.T) {
 	t.Parallel()
-	n := startRuled(t, nil)
-	n.user("app", "allow read topic readings")
-	ctx, viaNative := within(t), n.native("app")
-	viaKafka := n.kafka("app", kgo.FetchMaxWait(15*time.Second), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"readings": {0: kgo.NewOffset().At(1)}}))
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		if resp, err := viaNative.Fetch(ctx, record.TopicPartition{Topic: "readings"}, 1, 1000, 15*time.Second); len(resp.Batches) > 0 {
-			t.Errorf("the native fetch got records, and %v", err)
+	virtual(t, func(t *testing.T) {
+		n := startRuled(t, nil)
+		n.user("app", "allow read topic readings")
+		ctx, viaNative := within(t), n.native("app")
+		viaKafka := n.kafka("app", kgo.FetchMaxWait(15*time.Second), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"readings": {0: kgo.NewOffset().At(1)}}))
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			if resp, err := viaNative.Fetch(ctx, record.TopicPartition{Topic: "readings"}, 1, 1000, 15*time.Second); len(resp.Batches) > 0 {
+				t.Errorf("the native fetch got records, and %v", err)
+			}
+		})
+		await(t, "both fetches", func() bool {
+			return n.ports.wire.Metrics().Requests["fetch"] > 0 && n.ports.kafkaServer.Metrics().Requests["Fetch"] > 0
+		})
+		n.must(n.rule("app", "deny read topic readings"))
+		n.must(n.rule("app", "allow describe topic readings"))
+		n.write("readings")
+		if got := viaKafka.PollFetches(ctx); !errors.Is(got.Err0(), kerr.TopicAuthorizationFailed) {
+			t.Errorf("Kafka's fetch got %d records, and %v", got.NumRecords(), got.Err0())
 		}
+		wg.Wait()
 	})
-	await(t, "both fetches", func() bool {
-		return n.ports.wire.Metrics().Requests["fetch"] > 0 && n.ports.kafkaServer.Metrics().Requests["Fetch"] > 0
-	})
-	n.must(n.rule("app", "deny read topic readings"))
-	n.must(n.rule("app", "allow describe topic readings"))
-	n.write("readings")
-	if got := viaKafka.PollFetches(ctx); !errors.Is(got.Err0(), kerr.TopicAuthorizationFailed) {
-		t.Errorf("Kafka's fetch got %d records, and %v", got.NumRecords(), got.Err0())
-	}
-	wg.Wait()
 }
 
 func TestUsers_aPasswordChangedByKafkaHoldsEverywhere(t *testing.T) {
 	t.Parallel()
-	n := startRuled(t, nil)
-	for user, m := range map[string]kadm.ScramMechanism{"plc1": kadm.ScramSha256, "plc2": kadm.ScramSha512} {
-		n.user(user)
-		got, err := kadm.NewClient(n.kafka("ann")).AlterUserSCRAMs(within(t), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: m, Iterations: 4096, Password: "new"}})
-		n.must(errors.Join(err, got.Error()))
-		_, err = native(t, client.Config{Nodes: []string{n.Addrs().Native}, User: user, Password: "new"}).Metadata(within(t), nil)
-		if status, _, _ := n.get(user+":new", "/topics"); err != nil || status != http.StatusOK {
-			t.Errorf("the new password of %s: %v, %d", user, err, status)
+	virtual(t, func(t *testing.T) {
+		n := startRuled(t, nil)
+		for user, m := range map[string]kadm.ScramMechanism{"plc1": kadm.ScramSha256, "plc2": kadm.ScramSha512} {
+			n.user(user)
+			got, err := kadm.NewClient(n.kafka("ann")).AlterUserSCRAMs(within(t), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: m, Iterations: 4096, Password: "new"}})
+			n.must(errors.Join(err, got.Error()))
+			_, err = native(t, client.Config{Nodes: []string{n.Addrs().Native}, User: user, Password: "new"}).Metadata(within(t), nil)
+			if status, _, _ := n.get(user+":new", "/topics"); err != nil || status != http.StatusOK {
+				t.Errorf("the new password of %s: %v, %d", user, err, status)
+			}
+			if keys := n.view.Picture().Policy().User(user).Keys; len(keys) != 1 {
+				t.Errorf("%s has %d keys", user, len(keys))
+			}
 		}
-		if keys := n.view.Picture().Policy().User(user).Keys; len(keys) != 1 {
-			t.Errorf("%s has %d keys", user, len(keys))
+		if status, _, _ := n.get("plc2:secret", "/topics"); status != http.StatusUnauthorized {
+			t.Errorf("the old password: %d", status)
 		}
-	}
-	if status, _, _ := n.get("plc2:secret", "/topics"); status != http.StatusUnauthorized {
-		t.Errorf("the old password: %d", status)
-	}
-	// The connection that changes its own password gets its answer.
-	n.must(n.native("ann").Admin().PutUser(within(t), wire.PutUserRequest{Name: "ann", Admin: wire.AdminAsItIs}, "new"))
+		// The connection that changes its own password gets its answer.
+		n.must(n.native("ann").Admin().PutUser(within(t), wire.PutUserRequest{Name: "ann", Admin: wire.AdminAsItIs}, "new"))
+	})
 }
 
 // watchedConn reports when the node has closed it.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"edged/transport/wire"
@@ -18,10 +19,8 @@ import (
 const (
 	// victimBytes is what the client writes and reads that must go on: more than the eighth that a hog leaves.
 	victimBytes = 600_000
-	// The client that must go on has less time than the node gives a stalled one anyway: 10 s before it has signed in,
-	// and 30 s afterwards.
-	besideStrangers = 8 * time.Second
-	besideUsers     = 25 * time.Second
+	// victimTimeout is shorter than the timeouts after which the node ends stalled clients anyway.
+	victimTimeout = 8 * time.Second
 	// hogBytes is the size of a hog's requests, and hogs the number of its connections where it is after memory.
 	hogBytes = 1_000_000
 	hogs     = 12
@@ -34,7 +33,6 @@ type siege struct {
 	node    *testNode
 	open    []net.Conn
 	senders sync.WaitGroup
-	unknown bool // some connections have not signed in
 }
 
 // stages are the ways in which a client stalls, or takes all it can.
@@ -63,7 +61,6 @@ var stages = []struct {
 		s.each("slow", func(l *link) []byte { return bytes.Repeat(s.read(l), 5) })
 	}},
 	{"waiting for a password check", true, func(s *siege) {
-		s.unknown = true
 		for range 2 * s.limit(s.node) {
 			l := s.dial("outdated")
 			s.senders.Go(func() { _ = s.signIn(l) }) // it fails, or makes room
@@ -77,24 +74,25 @@ func TestShares_oneClientCannotStopTheOthers(t *testing.T) {
 	for name, d := range dialects {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := startSharedNode(t)
-			(&siege{T: t, dialect: d, node: n}).goOn() // it also stores what hogs read
-			for _, stage := range stages {
-				t.Run(stage.name, func(t *testing.T) {
+			virtual(t, func(t *testing.T) {
+				n := startSharedNode(t)
+				(&siege{T: t, dialect: d, node: n}).goOn() // it also stores what hogs read
+				for _, stage := range stages {
 					if stage.long && testing.Short() {
-						t.Skip("make test-full runs it")
+						continue
 					}
+					t.Log("stage:", stage.name)
 					s := &siege{T: t, dialect: d, node: n}
-					defer s.lift()
 					stage.attack(s)
-					pause(t, 300*time.Millisecond) // no event says that the node has taken all that it will
+					pause(t, 300*time.Millisecond) // the node takes all that it will
 					s.goOn()
-				})
-			}
-			began := time.Now()
-			if n.stop(); time.Since(began) > besideUsers { // a quota sleeps for up to 30 s
-				t.Errorf("the node waits %v for clients before it stops", time.Since(began))
-			}
+					s.lift()
+				}
+				began := time.Now()
+				if n.stop(); time.Since(began) > 2*victimTimeout { // a quota sleeps for up to 30 s
+					t.Errorf("the node waits %v for clients before it stops", time.Since(began))
+				}
+			})
 		})
 	}
 }
@@ -119,7 +117,8 @@ func startSharedNode(t *testing.T) *testNode {
 
 func (s *siege) dial(user string) *link {
 	s.Helper()
-	nc, err := net.Dial("tcp", s.addr(s.node))
+	synctest.Wait() // the node empties its backlog
+	nc, err := dialAt(s.addr(s.node))
 	if err == nil {
 		err = nc.SetDeadline(time.Now().Add(time.Minute))
 	}
@@ -141,7 +140,6 @@ func (s *siege) lift() {
 
 // flood opens more connections than the port has room for. Each sends a text, and nothing more.
 func (s *siege) flood(text string) {
-	s.unknown = true
 	for range s.limit(s.node) + 2*s.node.memory.conns + 16 {
 		_, _ = s.dial("").Write([]byte(text)) // it may have made room already
 	}
@@ -200,11 +198,7 @@ func (s *siege) awaitProblem(text string) {
 func (s *siege) goOn() {
 	s.Helper()
 	l, began := s.dial("ann"), time.Now()
-	timeout := besideUsers
-	if s.unknown {
-		timeout = besideStrangers
-	}
-	err := l.SetDeadline(began.Add(timeout))
+	err := l.SetDeadline(began.Add(victimTimeout))
 	if err == nil {
 		err = s.use(l, victimBytes)
 	}

@@ -13,49 +13,51 @@ import (
 
 func TestTransact_reachesThePartitionsLeaderFromAnyNode(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	for name, configs := range map[string]map[string]string{"x": nil, "r": {"durability": "relaxed"}} {
-		if _, err := nodes[0].Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: name, Partitions: 1, Configs: configs}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, n := range nodes {
-		await(t, "the topics are known", func() bool { return n.view.Picture().Topic("x") != nil && n.view.Picture().Topic("r") != nil })
-	}
-	awaitSettled(t, nodes)
-	g := nodes[0].view.Picture().Topic("x").Partitions[0].Group
-	id, _ := nodes[0].view.Leader(g)
-	leader := nodeByID(nodes, id)
-	for i, n := range nodes {
-		step := func(topic string, step partition.Step, epoch int16, want error) {
-			t.Helper()
-			call := serve.TransactionCall{Topic: topic, Transaction: partition.Transaction{Step: step, Producer: int64(i), Epoch: epoch}}
-			if err := n.serve.Transact(within(t), call); !errors.Is(err, want) {
-				t.Fatalf("node %d, step %d in %s: %v, want %v", i, step, topic, err, want)
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		for name, configs := range map[string]map[string]string{"x": nil, "r": {"durability": "relaxed"}} {
+			if _, err := nodes[0].Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: name, Partitions: 1, Configs: configs}); err != nil {
+				t.Fatal(err)
 			}
 		}
-		step("r", partition.StepOpen, 0, record.ErrNoTransactions)
-		step("x", partition.StepOpen, 0, nil)
-		produceInTransaction(t, leader, int64(i))
-		await(t, "the waiting readers are reported", func() bool {
-			held := leader.heldReaders(leader.view.Host().OpenTransactions())
-			return len(held) == 1 && strings.HasPrefix(held[0].Task, "reading x/0 beyond offset")
-		})
-		step("x", partition.StepAbort, 1, nil)
-		step("x", partition.StepOpen, 0, record.ErrFencedProducer)
-		await(t, "the readers continue", func() bool {
-			held := leader.heldReaders(leader.view.Host().OpenTransactions())
-			return len(held) == 0 && leader.view.Host().Partition(g).StableOffset() == record.Offset(2*i+2)
-		})
-	}
-	end := partition.Transaction{Step: partition.StepAbort}
-	if err := leader.serve.TransactAt(within(t), leader.view.Picture().NextGroup()+100, end); !record.Retriable(err) {
-		t.Errorf("a partition that this node does not know yet: %v", err)
-	}
-	if err := leader.Broker().DeleteTopic(within(t), wire.DeleteTopicRequest{Name: "x"}); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "the deletion is known", func() bool { return errors.Is(leader.serve.TransactAt(within(t), g, end), record.ErrUnknownPartition) })
+		for _, n := range nodes {
+			await(t, "the topics are known", func() bool { return n.view.Picture().Topic("x") != nil && n.view.Picture().Topic("r") != nil })
+		}
+		awaitSettled(t, nodes)
+		g := nodes[0].view.Picture().Topic("x").Partitions[0].Group
+		id, _ := nodes[0].view.Leader(g)
+		leader := nodeByID(nodes, id)
+		for i, n := range nodes {
+			step := func(topic string, step partition.Step, epoch int16, want error) {
+				t.Helper()
+				call := serve.TransactionCall{Topic: topic, Transaction: partition.Transaction{Step: step, Producer: int64(i), Epoch: epoch}}
+				if err := n.serve.Transact(within(t), call); !errors.Is(err, want) {
+					t.Fatalf("node %d, step %d in %s: %v, want %v", i, step, topic, err, want)
+				}
+			}
+			step("r", partition.StepOpen, 0, record.ErrNoTransactions)
+			step("x", partition.StepOpen, 0, nil)
+			produceInTransaction(t, leader, int64(i))
+			await(t, "the waiting readers are reported", func() bool {
+				held := leader.heldReaders(leader.view.Host().OpenTransactions())
+				return len(held) == 1 && strings.HasPrefix(held[0].Task, "reading x/0 beyond offset")
+			})
+			step("x", partition.StepAbort, 1, nil)
+			step("x", partition.StepOpen, 0, record.ErrFencedProducer)
+			await(t, "the readers continue", func() bool {
+				held := leader.heldReaders(leader.view.Host().OpenTransactions())
+				return len(held) == 0 && leader.view.Host().Partition(g).StableOffset() == record.Offset(2*i+2)
+			})
+		}
+		end := partition.Transaction{Step: partition.StepAbort}
+		if err := leader.serve.TransactAt(within(t), leader.view.Picture().NextGroup()+100, end); !record.Retriable(err) {
+			t.Errorf("a partition that this node does not know yet: %v", err)
+		}
+		if err := leader.Broker().DeleteTopic(within(t), wire.DeleteTopicRequest{Name: "x"}); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "the deletion is known", func() bool { return errors.Is(leader.serve.TransactAt(within(t), g, end), record.ErrUnknownPartition) })
+	})
 }
 
 // produceInTransaction writes a producer's first batch to x/0.

@@ -19,36 +19,40 @@ import (
 // Releases without transactions stored such a batch from the native port as it came.
 func TestCommitted_aBatchWithOnlyKafkasAttributeIsPlain(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 1, smallTables)
-	n := nodes[0]
-	s := makeStates(t, n, map[string]string{"max.compaction.lag.ms": "1"})
-	old := pairBatch("x=old")
-	const attributesAt, transactional = 21, 0x10
-	binary.BigEndian.PutUint16(old[attributesAt:], transactional)
-	old.SetProducer(9001, 0, 0)
-	noErrors(t, errorOf(n.ports.router.Write(within(t), record.TopicPartition{Topic: "states"}, old, time.Minute)))
-	transactByHand(t, n, "states", 9002).write("x=666").abort()
-	writePlain(t, n, "states", "y=new")
-	check := func() {
-		t.Helper()
-		expectText(t, "native", valuesIn(readAll(t, n, "states")), "old new")
-		expectText(t, "Kafka", kafkaValues(consume(t, nodes, "states", 2, kgo.FetchIsolationLevel(kgo.ReadCommitted()))), "old new")
-	}
-	check()
-	s.compacted(nodes, 2)
-	check()
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 1, smallTables)
+		n := nodes[0]
+		s := makeStates(t, n, map[string]string{"max.compaction.lag.ms": "1"})
+		old := pairBatch("x=old")
+		const attributesAt, transactional = 21, 0x10
+		binary.BigEndian.PutUint16(old[attributesAt:], transactional)
+		old.SetProducer(9001, 0, 0)
+		noErrors(t, errorOf(n.ports.router.Write(within(t), record.TopicPartition{Topic: "states"}, old, time.Minute)))
+		transactByHand(t, n, "states", 9002).write("x=666").abort()
+		writePlain(t, n, "states", "y=new")
+		check := func() {
+			t.Helper()
+			expectText(t, "native", valuesIn(readAll(t, n, "states")), "old new")
+			expectText(t, "Kafka", kafkaValues(consume(t, nodes, "states", 2, kgo.FetchIsolationLevel(kgo.ReadCommitted()))), "old new")
+		}
+		check()
+		s.compacted(nodes, 2)
+		check()
+	})
 }
 
 func TestTransactions_theSweepDoesNotWakeAnIdleHost(t *testing.T) {
 	t.Parallel()
-	n := startForTransactions(t, 1)[0]
-	await(t, "ten sweeps need no iteration", func() bool { // the host has its own ticks
-		before, _ := n.view.Host().Progress()
-		for range 10 {
-			n.checkTransactions(nil)
-		}
-		after, _ := n.view.Host().Progress()
-		return after == before
+	virtual(t, func(t *testing.T) {
+		n := startForTransactions(t, 1)[0]
+		await(t, "ten sweeps need no iteration", func() bool { // the host has its own ticks
+			before, _ := n.view.Host().Progress()
+			for range 10 {
+				n.checkTransactions(nil)
+			}
+			after, _ := n.view.Host().Progress()
+			return after == before
+		})
 	})
 }
 
@@ -120,12 +124,14 @@ func commitTooManyOffsets(x transacting, p kafka.TransactionalProducer) {
 
 func TestTransactions_aRefusedDeletionOfAGroupNamesTheTransaction(t *testing.T) {
 	t.Parallel()
-	x := transacting{T: t, nodes: startForTransactions(t, 1), name: "app"}
-	id, epoch, err := x.producer().ProducerID(within(t))
-	noErrors(t, err)
-	pendOffset(t, x.nodes, kafka.TransactionalProducer{ID: x.name, Producer: id, Epoch: epoch}, 5)
-	err = x.admin().DeleteGroup(within(t), "g")
-	if !errors.Is(err, record.ErrGroupNotEmpty) || !strings.Contains(err.Error(), "open transaction") {
-		t.Errorf("deleting the group: %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		x := transacting{T: t, nodes: startForTransactions(t, 1), name: "app"}
+		id, epoch, err := x.producer().ProducerID(within(t))
+		noErrors(t, err)
+		pendOffset(t, x.nodes, kafka.TransactionalProducer{ID: x.name, Producer: id, Epoch: epoch}, 5)
+		err = x.admin().DeleteGroup(within(t), "g")
+		if !errors.Is(err, record.ErrGroupNotEmpty) || !strings.Contains(err.Error(), "open transaction") {
+			t.Errorf("deleting the group: %v", err)
+		}
+	})
 }

@@ -90,72 +90,76 @@ func wantCommittedValues(t *testing.T, nodes []*testNode, first, last string, co
 
 func TestTransactions_aSuccessorCommitsRecordsAndOffsets(t *testing.T) {
 	t.Parallel()
-	nodes := startForTransactions(t, 3)
-	produce(t, transactor(t, nodes, "a"), 0, 6)
-	zombie := describeTransaction(t, nodes, "a").TransactionalProducer
-	pendOffset(t, nodes, zombie, 3)
-	c := transactor(t, nodes, "a")
-	produce(t, c, 6, 6)
-	err := coordinated(t, nodes, func(k kafka.Transactions) error { return commitIn(t, k, zombie, 4) })
-	if !errors.Is(err, record.ErrFencedProducer) {
-		t.Fatalf("the offsets of a fenced producer: %v", err)
-	}
-	pendOffset(t, nodes, describeTransaction(t, nodes, "a").TransactionalProducer, 5)
+	virtual(t, func(t *testing.T) {
+		nodes := startForTransactions(t, 3)
+		produce(t, transactor(t, nodes, "a"), 0, 6)
+		zombie := describeTransaction(t, nodes, "a").TransactionalProducer
+		pendOffset(t, nodes, zombie, 3)
+		c := transactor(t, nodes, "a")
+		produce(t, c, 6, 6)
+		err := coordinated(t, nodes, func(k kafka.Transactions) error { return commitIn(t, k, zombie, 4) })
+		if !errors.Is(err, record.ErrFencedProducer) {
+			t.Fatalf("the offsets of a fenced producer: %v", err)
+		}
+		pendOffset(t, nodes, describeTransaction(t, nodes, "a").TransactionalProducer, 5)
 
-	id, err := nodes[0].serve.KafkaTransactions().FindCoordinator(within(t), "a")
-	if err != nil {
-		t.Fatal(err)
-	}
-	nodeByID(nodes, id).die()
-	rest := slices.DeleteFunc(slices.Clone(nodes), func(n *testNode) bool { return n.view.Self() == id })
-	if d := describeTransaction(t, rest, "a"); d.State != "Ongoing" || len(d.Partitions) != 6 || len(unstableOffsets(t, rest)) != 1 {
-		t.Fatalf("the successor has %+v", d)
-	}
-	if err := c.EndTransaction(within(t), kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
-	wantCommittedValues(t, rest, "v000006", "v000011", 6)
-	await(t, "the offset is committed", func() bool { return len(unstableOffsets(t, rest)) == 0 && committed(t, rest, "g") == 5 })
+		id, err := nodes[0].serve.KafkaTransactions().FindCoordinator(within(t), "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		nodeByID(nodes, id).die()
+		rest := slices.DeleteFunc(slices.Clone(nodes), func(n *testNode) bool { return n.view.Self() == id })
+		if d := describeTransaction(t, rest, "a"); d.State != "Ongoing" || len(d.Partitions) != 6 || len(unstableOffsets(t, rest)) != 1 {
+			t.Fatalf("the successor has %+v", d)
+		}
+		if err := c.EndTransaction(within(t), kgo.TryCommit); err != nil {
+			t.Fatal(err)
+		}
+		wantCommittedValues(t, rest, "v000006", "v000011", 6)
+		await(t, "the offset is committed", func() bool { return len(unstableOffsets(t, rest)) == 0 && committed(t, rest, "g") == 5 })
+	})
 }
 
 func TestTransactions_endWithoutTheirTopicAndWithoutTheirCoordinator(t *testing.T) {
 	t.Parallel()
-	nodes := startForTransactions(t, 1)
-	n, k := nodes[0], nodes[0].serve.KafkaTransactions()
-	running := transactor(t, nodes, "running")
-	produce(t, running, 0, 6)
-	forgotten := partition.Transaction{Step: partition.StepOpen, Producer: 1 << 40, Serial: 1}
-	if err := n.serve.TransactAt(within(t), n.view.Picture().Topic("t").Partitions[0].Group, forgotten); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "the forgotten transaction ends", func() bool {
-		n.checkTransactions(n.inspectReplicas().open)
-		return len(n.view.Host().OpenTransactions()) <= 6
+	virtual(t, func(t *testing.T) {
+		nodes := startForTransactions(t, 1)
+		n, k := nodes[0], nodes[0].serve.KafkaTransactions()
+		running := transactor(t, nodes, "running")
+		produce(t, running, 0, 6)
+		forgotten := partition.Transaction{Step: partition.StepOpen, Producer: 1 << 40, Serial: 1}
+		if err := n.serve.TransactAt(within(t), n.view.Picture().Topic("t").Partitions[0].Group, forgotten); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "the forgotten transaction ends", func() bool {
+			n.checkTransactions(n.inspectReplicas().open)
+			return len(n.view.Host().OpenTransactions()) <= 6
+		})
+		if err := running.EndTransaction(within(t), kgo.TryCommit); err != nil {
+			t.Fatal(err)
+		}
+		wantCommittedValues(t, nodes, "v000000", "v000005", 6)
+
+		produce(t, transactor(t, nodes, "stuck"), 6, 6)
+		stuck := describeTransaction(t, nodes, "stuck")
+		if err := k.AbortAt(within(t), record.TopicPartition{Topic: "t"}, stuck.Producer, stuck.Epoch); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "all its partitions are free", func() bool { return len(n.view.Host().OpenTransactions()) == 0 })
+
+		late := transactor(t, nodes, "late")
+		produce(t, late, 12, 6)
+		if err := n.Broker().DeleteTopic(within(t), wire.DeleteTopicRequest{Name: "t"}); err != nil {
+			t.Fatal(err)
+		}
+		if err := late.EndTransaction(within(t), kgo.TryCommit); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "the commit completes", func() bool { return describeTransaction(t, nodes, "late").State == "CompleteCommit" })
+		if open, commits, aborts, _ := n.serve.TransactionCounts(); open != 0 || commits != 2 || aborts != 1 {
+			t.Errorf("%d open, %d committed, %d aborted", open, commits, aborts)
+		}
 	})
-	if err := running.EndTransaction(within(t), kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
-	wantCommittedValues(t, nodes, "v000000", "v000005", 6)
-
-	produce(t, transactor(t, nodes, "stuck"), 6, 6)
-	stuck := describeTransaction(t, nodes, "stuck")
-	if err := k.AbortAt(within(t), record.TopicPartition{Topic: "t"}, stuck.Producer, stuck.Epoch); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "all its partitions are free", func() bool { return len(n.view.Host().OpenTransactions()) == 0 })
-
-	late := transactor(t, nodes, "late")
-	produce(t, late, 12, 6)
-	if err := n.Broker().DeleteTopic(within(t), wire.DeleteTopicRequest{Name: "t"}); err != nil {
-		t.Fatal(err)
-	}
-	if err := late.EndTransaction(within(t), kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "the commit completes", func() bool { return describeTransaction(t, nodes, "late").State == "CompleteCommit" })
-	if open, commits, aborts, _ := n.serve.TransactionCounts(); open != 0 || commits != 2 || aborts != 1 {
-		t.Errorf("%d open, %d committed, %d aborted", open, commits, aborts)
-	}
 }
 
 func TestTransactions_aRecoveryAbortsTheOpenOnes(t *testing.T) {
@@ -163,24 +167,26 @@ func TestTransactions_aRecoveryAbortsTheOpenOnes(t *testing.T) {
 		t.Skip("starts many nodes")
 	}
 	t.Parallel()
-	nodes := startForTransactions(t, 3)
-	last := nodes[:1]
-	produce(t, transactor(t, nodes, "a"), 0, 6)
-	old := describeTransaction(t, nodes, "a").TransactionalProducer
-	pendOffset(t, nodes, old, 3)
-	lose(t, nodes[1:], last)
-	recoverOn(t, nodes[0])
-	err := coordinated(t, last, func(k kafka.Transactions) error { return k.End(within(t), old, true) })
-	if !errors.Is(err, record.ErrProducerMapping) {
-		t.Fatalf("a commit after the recovery: %v", err)
-	}
-	c := transactor(t, last, "a")
-	produce(t, c, 6, 6)
-	if err := c.EndTransaction(within(t), kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
-	wantCommittedValues(t, last, "v000006", "v000011", 6)
-	await(t, "the offset is dropped", func() bool { return len(unstableOffsets(t, last)) == 0 && committed(t, last, "g") == 0 })
+	virtual(t, func(t *testing.T) {
+		nodes := startForTransactions(t, 3)
+		last := nodes[:1]
+		produce(t, transactor(t, nodes, "a"), 0, 6)
+		old := describeTransaction(t, nodes, "a").TransactionalProducer
+		pendOffset(t, nodes, old, 3)
+		lose(t, nodes[1:], last)
+		recoverOn(t, nodes[0])
+		err := coordinated(t, last, func(k kafka.Transactions) error { return k.End(within(t), old, true) })
+		if !errors.Is(err, record.ErrProducerMapping) {
+			t.Fatalf("a commit after the recovery: %v", err)
+		}
+		c := transactor(t, last, "a")
+		produce(t, c, 6, 6)
+		if err := c.EndTransaction(within(t), kgo.TryCommit); err != nil {
+			t.Fatal(err)
+		}
+		wantCommittedValues(t, last, "v000006", "v000011", 6)
+		await(t, "the offset is dropped", func() bool { return len(unstableOffsets(t, last)) == 0 && committed(t, last, "g") == 0 })
+	})
 }
 
 func TestTransactions_aMarkerWaitsForItsPartitionToReturn(t *testing.T) {
@@ -188,28 +194,30 @@ func TestTransactions_aMarkerWaitsForItsPartitionToReturn(t *testing.T) {
 		t.Skip("starts many nodes")
 	}
 	t.Parallel()
-	nodes := startForTransactions(t, 3)
-	if _, err := nodes[0].Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "single", Partitions: 1, Replication: 1}); err != nil {
-		t.Fatal(err)
-	}
-	awaitSettled(t, nodes)
-	holder, _ := nodes[0].view.Leader(nodes[0].view.Picture().Topic("single").Partitions[0].Group)
-	c := transactor(t, nodes, "a")
-	produce(t, c, 0, 6)
-	if err := c.ProduceSync(within(t), &kgo.Record{Topic: "single"}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	p := describeTransaction(t, nodes, "a").TransactionalProducer
-	awaitSettled(t, nodes)
-	away := nodeByID(nodes, holder)
-	away.stop()
-	rest := slices.DeleteFunc(slices.Clone(nodes), func(n *testNode) bool { return n == away })
-	mustCoordinate(t, rest, func(k kafka.Transactions) error { return k.End(within(t), p, true) })
-	wantCommittedValues(t, rest, "v000000", "v000005", 6)
-	await(t, "one marker is missing", func() bool {
-		d := describeTransaction(t, rest, "a")
-		return d.State == "PrepareCommit" && slices.Equal(d.Partitions, []record.TopicPartition{{Topic: "single"}})
+	virtual(t, func(t *testing.T) {
+		nodes := startForTransactions(t, 3)
+		if _, err := nodes[0].Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "single", Partitions: 1, Replication: 1}); err != nil {
+			t.Fatal(err)
+		}
+		awaitSettled(t, nodes)
+		holder, _ := nodes[0].view.Leader(nodes[0].view.Picture().Topic("single").Partitions[0].Group)
+		c := transactor(t, nodes, "a")
+		produce(t, c, 0, 6)
+		if err := c.ProduceSync(within(t), &kgo.Record{Topic: "single"}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		p := describeTransaction(t, nodes, "a").TransactionalProducer
+		awaitSettled(t, nodes)
+		away := nodeByID(nodes, holder)
+		away.stop()
+		rest := slices.DeleteFunc(slices.Clone(nodes), func(n *testNode) bool { return n == away })
+		mustCoordinate(t, rest, func(k kafka.Transactions) error { return k.End(within(t), p, true) })
+		wantCommittedValues(t, rest, "v000000", "v000005", 6)
+		await(t, "one marker is missing", func() bool {
+			d := describeTransaction(t, rest, "a")
+			return d.State == "PrepareCommit" && slices.Equal(d.Partitions, []record.TopicPartition{{Topic: "single"}})
+		})
+		rest = append(rest, startNodeIn(t, away.cfg.DataDir, 3, rest[0].Addrs().Gossip))
+		consume(t, rest, "single", 1, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	})
-	rest = append(rest, startNodeIn(t, away.cfg.DataDir, 3, rest[0].Addrs().Gossip))
-	consume(t, rest, "single", 1, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 }

@@ -26,31 +26,33 @@ func TestFeatures_eachLevelHasOneThatIsNotLazy(t *testing.T) {
 
 func TestUpgrade_finishesByRunningTimeAndNotByTheClock(t *testing.T) {
 	t.Parallel()
-	future := record.Feature{Bit: 41, Name: "queues", Since: "9.0"}
-	n := startCluster(t, 1)[0]
-	await(t, "a new cluster has everything on", func() bool { return n.stillStarting() == nil })
-	if held := n.upgrade.Held(); len(held) > 0 {
-		t.Fatalf("a new cluster holds back %v", held)
-	}
-	var years atomic.Int32
-	restart := func(after string) {
-		n.stop()
-		n = startNodeWith(t, dirOf(n), func(c *Config, o *Options) {
-			setting.Of(c).UpgradeFinishAfter, o.Features = after, []record.Feature{future}
-			o.Wall = func() time.Time { return time.Now().AddDate(int(years.Load()), 0, 0) }
-		}, 1)
-		await(t, "the start", func() bool { return n.stillStarting() == nil })
-	}
-	for range 2 {
-		restart("7d")
-		years.Add(1)
-		if err := n.requireFeature(future); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "edgectl upgrade finish") {
-			t.Errorf("a new feature: %v", err)
+	virtual(t, func(t *testing.T) {
+		future := record.Feature{Bit: 41, Name: "queues", Since: "9.0"}
+		n := startCluster(t, 1)[0]
+		await(t, "a new cluster has everything on", func() bool { return n.stillStarting() == nil })
+		if held := n.upgrade.Held(); len(held) > 0 {
+			t.Fatalf("a new cluster holds back %v", held)
 		}
-	}
-	if err := n.enableOnUse(within(t), record.MQTTBridges); err != nil {
-		t.Errorf("a feature of the previous release: %v", err)
-	}
-	restart("200ms")
-	await(t, "the finish", func() bool { return n.requireFeature(future) == nil })
+		var years atomic.Int32
+		restart := func(after string) {
+			n.stop()
+			n = startNodeWith(t, dirOf(n), func(c *Config, o *Options) {
+				setting.Of(c).UpgradeFinishAfter, o.Features = after, []record.Feature{future}
+				o.Wall = func() time.Time { return time.Now().AddDate(int(years.Load()), 0, 0) }
+			}, 1)
+			await(t, "the start", func() bool { return n.stillStarting() == nil })
+		}
+		for range 2 {
+			restart("7d")
+			years.Add(1)
+			if err := n.requireFeature(future); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "edgectl upgrade finish") {
+				t.Errorf("a new feature: %v", err)
+			}
+		}
+		if err := n.enableOnUse(within(t), record.MQTTBridges); err != nil {
+			t.Errorf("a feature of the previous release: %v", err)
+		}
+		restart("200ms")
+		await(t, "the finish", func() bool { return n.requireFeature(future) == nil })
+	})
 }

@@ -18,7 +18,7 @@ import (
 
 func upstreamAdmin(t *testing.T, n *testNode) client.Admin {
 	t.Helper()
-	cl, err := client.New(client.Config{Nodes: []string{n.Addrs().Native}})
+	cl, err := newNativeClient(client.Config{Nodes: []string{n.Addrs().Native}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -100,7 +100,7 @@ func TestUsers_aNewPasswordBringsNoRightsBack(t *testing.T) {
 
 func native(t *testing.T, cfg client.Config) *client.Client {
 	t.Helper()
-	cl, err := client.New(cfg)
+	cl, err := newNativeClient(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,70 +175,76 @@ func TestUsers_theFirstOneClosesTheCluster(t *testing.T) {
 // Nodes that could not prove to each other that they are nodes stay open.
 func TestUsers_needNodesThatCanProveThemselves(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 2, withUsers(""))
-	if err := addUser(t, nodes[0], "ann", "secret"); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "cluster-secret-file") {
-		t.Errorf("%v", err)
-	}
-	if nodes[0].ports.trust.Closed() {
-		t.Error("the cluster is closed")
-	}
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 2, withUsers(""))
+		if err := addUser(t, nodes[0], "ann", "secret"); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "cluster-secret-file") {
+			t.Errorf("%v", err)
+		}
+		if nodes[0].ports.trust.Closed() {
+			t.Error("the cluster is closed")
+		}
+	})
 }
 
 // Without its last user the cluster is open again, and the node says so.
 func TestUsers_theLastOneOpensTheCluster(t *testing.T) {
 	t.Parallel()
-	n := startNodeWith(t, t.TempDir(), func(*Config, *Options) {}, 0)
-	await(t, "ready", func() bool { return n.unready() == nil })
-	opened := func() bool {
-		found, _ := n.board.Events.After(0)
-		return strings.Contains(texts(found), "the last user was removed")
-	}
-	for _, name := range []string{"ann", "bob"} {
-		if err := addUser(t, n, name, "secret"); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		n := startNodeWith(t, t.TempDir(), func(*Config, *Options) {}, 0)
+		await(t, "ready", func() bool { return n.unready() == nil })
+		opened := func() bool {
+			found, _ := n.board.Events.After(0)
+			return strings.Contains(texts(found), "the last user was removed")
 		}
-	}
-	for _, name := range []string{"bob", "ann"} {
-		if opened() {
-			t.Errorf("it says so before %s is removed", name)
+		for _, name := range []string{"ann", "bob"} {
+			if err := addUser(t, n, name, "secret"); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if err := n.Broker().RemoveUser(within(t), wire.RemoveUserRequest{Name: name}); err != nil {
-			t.Fatal(err)
+		for _, name := range []string{"bob", "ann"} {
+			if opened() {
+				t.Errorf("it says so before %s is removed", name)
+			}
+			if err := n.Broker().RemoveUser(within(t), wire.RemoveUserRequest{Name: name}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if n.ports.trust.Closed() || !opened() {
-		t.Errorf("closed: %v, said: %v", n.ports.trust.Closed(), opened())
-	}
+		if n.ports.trust.Closed() || !opened() {
+			t.Errorf("closed: %v, said: %v", n.ports.trust.Closed(), opened())
+		}
+	})
 }
 
 // Who gets the name of a user who was removed does not get that quota, however the user was removed.
 func TestUsers_leaveNoQuota(t *testing.T) {
 	t.Parallel()
-	n := startNodeWith(t, t.TempDir(), func(*Config, *Options) {}, 0)
-	await(t, "ready", func() bool { return n.unready() == nil })
-	for _, name := range []string{"ann", "bob", "eve"} {
-		if err := addUser(t, n, name, "secret"); err != nil {
+	virtual(t, func(t *testing.T) {
+		n := startNodeWith(t, t.TempDir(), func(*Config, *Options) {}, 0)
+		await(t, "ready", func() bool { return n.unready() == nil })
+		for _, name := range []string{"ann", "bob", "eve"} {
+			if err := addUser(t, n, name, "secret"); err != nil {
+				t.Fatal(err)
+			}
+			if err := n.Broker().PutQuota(within(t), wire.PutQuotaRequest{Quota: wire.Quota{User: name, Write: 5}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := n.Broker().RemoveUser(within(t), wire.RemoveUserRequest{Name: "bob"}); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.Broker().PutQuota(within(t), wire.PutQuotaRequest{Quota: wire.Quota{User: name, Write: 5}}); err != nil {
+		byKafka := func(name string) error {
+			return brokerDeps{n.Node}.Change(within(t), &metadata.RemoveUser{Name: name, KeepLast: true})
+		}
+		if err := byKafka("eve"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := n.Broker().RemoveUser(within(t), wire.RemoveUserRequest{Name: "bob"}); err != nil {
-		t.Fatal(err)
-	}
-	byKafka := func(name string) error {
-		return brokerDeps{n.Node}.Change(within(t), &metadata.RemoveUser{Name: name, KeepLast: true})
-	}
-	if err := byKafka("eve"); err != nil {
-		t.Fatal(err)
-	}
-	if err := byKafka("ann"); !errors.Is(err, record.ErrRefused) {
-		t.Errorf("the last user: %v", err)
-	}
-	if q := n.view.Picture().Policy().Quotas; len(q) != 1 || q[0].User != "ann" {
-		t.Errorf("left are %+v", q)
-	}
+		if err := byKafka("ann"); !errors.Is(err, record.ErrRefused) {
+			t.Errorf("the last user: %v", err)
+		}
+		if q := n.view.Picture().Policy().Quotas; len(q) != 1 || q[0].User != "ann" {
+			t.Errorf("left are %+v", q)
+		}
+	})
 }
 
 // The socket in the data directory serves without a password, for this node and for others.
@@ -285,52 +291,54 @@ func TestUsers_rootIsNeverLockedOut(t *testing.T) {
 // HTTP asks for a name and a password, and whether the user may. Health is for everybody.
 func TestUsers_byHTTP(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, 1)
-	await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
-	for _, topic := range []string{"mine", "other"} {
-		if _, err := n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: topic, Partitions: 1}); err != nil {
+	virtual(t, func(t *testing.T) {
+		n := startNode(t, 1)
+		await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
+		for _, topic := range []string{"mine", "other"} {
+			if _, err := n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: topic, Partitions: 1}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := addUser(t, n, "ann", "secret"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := addUser(t, n, "ann", "secret"); err != nil {
-		t.Fatal(err)
-	}
-	if err := addUser(t, n, "bob", "secret"); err != nil {
-		t.Fatal(err)
-	}
-	add := []wire.Rule{{User: "bob", Access: wire.Allow, Operation: "read", Kind: "topic", Name: "mine"}}
-	if err := n.Broker().ChangeRules(within(t), wire.ChangeRulesRequest{Add: add}); err != nil {
-		t.Fatal(err)
-	}
-	basic := func(user, password string) string {
-		return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
-	}
-	_, _, missing := ask(t, n, "GET", "/topics/there-not", "", "Authorization", basic("bob", "secret"))
-	for _, c := range []struct {
-		method, path, login string
-		want                int
-	}{
-		{"GET", "/livez", "", 200}, {"GET", "/readyz", "", 200},
-		{"GET", "/", "", 401}, {"GET", "/metrics", "", 401}, {"GET", "/api/cluster", "", 401}, {"GET", "/topics", "", 401}, {"GET", "/debug/pprof/", "", 401},
-		{"GET", "/topics/mine", "", 401}, {"POST", "/topics/mine", "", 401}, {"GET", "/topics/mine/records", "", 401},
-		{"GET", "/topics", basic("bob", "wrong"), 401},
-		{"GET", "/metrics", basic("ann", "secret"), 200}, {"GET", "/api/cluster", "Bearer ann:secret", 200}, {"POST", "/topics/mine", basic("ann", "secret"), 200},
-		{"GET", "/", basic("bob", "secret"), 200}, {"GET", "/metrics", basic("bob", "secret"), 403}, {"GET", "/api/cluster", basic("bob", "secret"), 403},
-		{"GET", "/debug/pprof/", basic("bob", "secret"), 403},
-		{"GET", "/topics/mine", basic("bob", "secret"), 200}, {"GET", "/topics/mine/records", basic("bob", "secret"), 200}, {"POST", "/topics/mine", basic("bob", "secret"), 403},
-		{"GET", "/topics/other", basic("bob", "secret"), 404}, {"GET", "/topics/other/records", basic("bob", "secret"), 404}, {"POST", "/topics/other", basic("bob", "secret"), 404},
-	} {
-		status, _, body := ask(t, n, c.method, c.path, "v", "Authorization", c.login)
-		if status != c.want {
-			t.Errorf("%s %s as %q: %d, want %d: %s", c.method, c.path, c.login, status, c.want, body)
+		if err := addUser(t, n, "bob", "secret"); err != nil {
+			t.Fatal(err)
 		}
-		if status == 404 && strings.ReplaceAll(body, "other", "there-not") != missing {
-			t.Errorf("%s tells that it exists: %s", c.path, body)
+		add := []wire.Rule{{User: "bob", Access: wire.Allow, Operation: "read", Kind: "topic", Name: "mine"}}
+		if err := n.Broker().ChangeRules(within(t), wire.ChangeRulesRequest{Add: add}); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if _, _, body := ask(t, n, "GET", "/topics", "", "Authorization", basic("bob", "secret")); strings.TrimSpace(body) != `["mine"]` {
-		t.Errorf("the topics of bob: %s", body)
-	}
+		basic := func(user, password string) string {
+			return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
+		}
+		_, _, missing := ask(t, n, "GET", "/topics/there-not", "", "Authorization", basic("bob", "secret"))
+		for _, c := range []struct {
+			method, path, login string
+			want                int
+		}{
+			{"GET", "/livez", "", 200}, {"GET", "/readyz", "", 200},
+			{"GET", "/", "", 401}, {"GET", "/metrics", "", 401}, {"GET", "/api/cluster", "", 401}, {"GET", "/topics", "", 401}, {"GET", "/debug/pprof/", "", 401},
+			{"GET", "/topics/mine", "", 401}, {"POST", "/topics/mine", "", 401}, {"GET", "/topics/mine/records", "", 401},
+			{"GET", "/topics", basic("bob", "wrong"), 401},
+			{"GET", "/metrics", basic("ann", "secret"), 200}, {"GET", "/api/cluster", "Bearer ann:secret", 200}, {"POST", "/topics/mine", basic("ann", "secret"), 200},
+			{"GET", "/", basic("bob", "secret"), 200}, {"GET", "/metrics", basic("bob", "secret"), 403}, {"GET", "/api/cluster", basic("bob", "secret"), 403},
+			{"GET", "/debug/pprof/", basic("bob", "secret"), 403},
+			{"GET", "/topics/mine", basic("bob", "secret"), 200}, {"GET", "/topics/mine/records", basic("bob", "secret"), 200}, {"POST", "/topics/mine", basic("bob", "secret"), 403},
+			{"GET", "/topics/other", basic("bob", "secret"), 404}, {"GET", "/topics/other/records", basic("bob", "secret"), 404}, {"POST", "/topics/other", basic("bob", "secret"), 404},
+		} {
+			status, _, body := ask(t, n, c.method, c.path, "v", "Authorization", c.login)
+			if status != c.want {
+				t.Errorf("%s %s as %q: %d, want %d: %s", c.method, c.path, c.login, status, c.want, body)
+			}
+			if status == 404 && strings.ReplaceAll(body, "other", "there-not") != missing {
+				t.Errorf("%s tells that it exists: %s", c.path, body)
+			}
+		}
+		if _, _, body := ask(t, n, "GET", "/topics", "", "Authorization", basic("bob", "secret")); strings.TrimSpace(body) != `["mine"]` {
+			t.Errorf("the topics of bob: %s", body)
+		}
+	})
 }
 
 // A node that is cut off from all others knows who may do what, also after a restart.
@@ -607,7 +615,7 @@ func TestUsers_nothingSecretIsShown(t *testing.T) {
 			status, header, body := ask(t, n, "GET", path, "", "Authorization", "Bearer ann:"+password)
 			fmt.Fprintln(&shown, status, header, body)
 		}
-		nc, err := net.Dial("tcp", n.mqttAddr())
+		nc, err := dialAt(n.mqttAddr())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -68,23 +68,25 @@ func TestAlive_aListenerThatNobodyServes(t *testing.T) {
 }
 
 func TestAlive_aCoreThatTakesNoTurn(t *testing.T) {
-	tn := startNode(t, 0)
-	await(t, "the node to serve", func() bool { return tn.unready() == nil })
-	if err := tn.Alive(t.Context()); err != nil {
-		t.Errorf("a node that serves: %v", err)
-	}
-	release, held := make(chan struct{}), make(chan struct{})
-	go tn.view.Host().Inspect(func(*partition.Core) { close(held); <-release })
-	<-held
-	ctx, cancel := context.WithCancel(t.Context())
-	result := make(chan error, 1)
-	go func() { result <- tn.Alive(ctx) }()
-	cancel()
-	if err := <-result; !errors.Is(err, context.Canceled) {
-		t.Errorf("the core is stuck, and Alive says %v", err)
-	}
-	close(release)
-	if err := tn.Alive(t.Context()); err != nil {
-		t.Errorf("the core goes on: %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		tn := startNode(t, 0)
+		await(t, "the node to serve", func() bool { return tn.unready() == nil })
+		if err := tn.Alive(t.Context()); err != nil {
+			t.Errorf("a node that serves: %v", err)
+		}
+		release, held := make(chan struct{}), make(chan struct{})
+		go tn.view.Host().Inspect(func(*partition.Core) { close(held); <-release })
+		<-held
+		ctx, cancel := context.WithCancel(t.Context())
+		result := make(chan error, 1)
+		go func() { result <- tn.Alive(ctx) }()
+		cancel()
+		if err := <-result; !errors.Is(err, context.Canceled) {
+			t.Errorf("the core is stuck, and Alive says %v", err)
+		}
+		close(release)
+		if err := tn.Alive(t.Context()); err != nil {
+			t.Errorf("the core goes on: %v", err)
+		}
+	})
 }

@@ -7,7 +7,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"hash/fnv"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -39,31 +38,33 @@ func basicAuth(user, password string) []string {
 
 func TestWeb_unpacksGzipWithinTheLimits(t *testing.T) {
 	t.Parallel()
-	n := startClusterWith(t, 1, smallBoard)[0]
-	lines := gzipped(t, "a\nb\n")
-	for _, c := range []struct {
-		query, encoding, body string
-		status                int
-	}{
-		{"", "gzip", lines, 200},
-		{"", "X-Gzip", lines, 200},
-		{"", "identity", "a\nb\n", 200},
-		{"", "br", lines, 415},
-		{"", "gzip, gzip", gzipped(t, lines), 415},
-		{"", "gzip", "a\nb\n", 400},
-		{"", "gzip", "", 400},
-		{"", "gzip", lines[:len(lines)-1], 400},
-		{"", "gzip", gzipped(t, strings.Repeat("x", 4<<20+1)), 413},
-		{"&key=" + strings.Repeat("k", 1000), "gzip", gzipped(t, strings.Repeat("a\n", 10_000)), 413},
-	} {
-		status, header, said := ask(t, n, "POST", "/topics/t?lines&partition=0"+c.query, c.body, "Content-Encoding", c.encoding)
-		if status != c.status || status == 415 && header.Get("Accept-Encoding") != "gzip" {
-			t.Errorf("%s, %d bytes: %d %.200s", c.encoding, len(c.body), status, said)
+	virtual(t, func(t *testing.T) {
+		n := startClusterWith(t, 1, smallBoard)[0]
+		lines := gzipped(t, "a\nb\n")
+		for _, c := range []struct {
+			query, encoding, body string
+			status                int
+		}{
+			{"", "gzip", lines, 200},
+			{"", "X-Gzip", lines, 200},
+			{"", "identity", "a\nb\n", 200},
+			{"", "br", lines, 415},
+			{"", "gzip, gzip", gzipped(t, lines), 415},
+			{"", "gzip", "a\nb\n", 400},
+			{"", "gzip", "", 400},
+			{"", "gzip", lines[:len(lines)-1], 400},
+			{"", "gzip", gzipped(t, strings.Repeat("x", 4<<20+1)), 413},
+			{"&key=" + strings.Repeat("k", 1000), "gzip", gzipped(t, strings.Repeat("a\n", 10_000)), 413},
+		} {
+			status, header, said := ask(t, n, "POST", "/topics/t?lines&partition=0"+c.query, c.body, "Content-Encoding", c.encoding)
+			if status != c.status || status == 415 && header.Get("Accept-Encoding") != "gzip" {
+				t.Errorf("%s, %d bytes: %d %.200s", c.encoding, len(c.body), status, said)
+			}
 		}
-	}
-	if _, _, got := ask(t, n, "GET", "/topics/t/records?format=text", ""); got != strings.Repeat("a\nb\n", 3) {
-		t.Errorf("%.200q", got)
-	}
+		if _, _, got := ask(t, n, "GET", "/topics/t/records?format=text", ""); got != strings.Repeat("a\nb\n", 3) {
+			t.Errorf("%.200q", got)
+		}
+	})
 }
 
 // The stalled clients have the address of the other, so no share tells them apart.
@@ -72,30 +73,32 @@ func TestWeb_stalledClientsLoseTheirMemory(t *testing.T) {
 		t.Skip("it takes seconds with the race detector")
 	}
 	t.Parallel()
-	value := strings.Repeat("\x01", 900<<10) // its JSON is larger than the buffers of a socket
-	for limit, request := range map[string]string{
-		"the bodies of HTTP requests":  "POST /topics/t HTTP/1.1\r\nHost: localhost\r\nContent-Length: 4000000\r\n\r\n" + value + value,
-		"the answers to HTTP requests": "GET /topics/t/records HTTP/1.1\r\nHost: localhost\r\n\r\n",
-	} {
-		n := startClusterWith(t, 1, smallBoard)[0]
-		post(t, n, "/topics/t?partition=0", value)
-		for range 8 {
-			nc, err := net.Dial("tcp", n.Addrs().HTTP)
-			noErrors(t, err)
-			t.Cleanup(func() { _ = nc.Close() })
-			go func() { _, _ = nc.Write([]byte(request)) }() // the node may not take all of it
-		}
-		await(t, "an event", func() bool {
-			began := time.Now()
-			post(t, n, "/topics/t?partition=1", value)
-			if r := readRecords(t, n, "/topics/t/records?partition=0"); len(r.Records) != 1 || time.Since(began) > 25*time.Second { // a stalled client ends after 30 s anyway
-				t.Fatalf("%s: %d records after %v", limit, len(r.Records), time.Since(began))
+	virtual(t, func(t *testing.T) {
+		value := strings.Repeat("\x01", 900<<10) // its JSON is larger than the buffers of a socket
+		for limit, request := range map[string]string{
+			"the bodies of HTTP requests":  "POST /topics/t HTTP/1.1\r\nHost: localhost\r\nContent-Length: 4000000\r\n\r\n" + value + value,
+			"the answers to HTTP requests": "GET /topics/t/records HTTP/1.1\r\nHost: localhost\r\n\r\n",
+		} {
+			n := startClusterWith(t, 1, smallBoard)[0]
+			post(t, n, "/topics/t?partition=0", value)
+			for range 8 {
+				nc, err := dialAt(n.Addrs().HTTP)
+				noErrors(t, err)
+				t.Cleanup(func() { _ = nc.Close() })
+				go func() { _, _ = nc.Write([]byte(request)) }() // the node may not take all of it
 			}
-			events, _ := n.board.Events.After(0)
-			return strings.Contains(texts(events), limit+" are at their limit")
-		})
-		wantEvents(t, n, "belong to the clients at 127.0.0.1; this client stalled")
-	}
+			await(t, "an event", func() bool {
+				began := time.Now()
+				post(t, n, "/topics/t?partition=1", value)
+				if r := readRecords(t, n, "/topics/t/records?partition=0"); len(r.Records) != 1 || time.Since(began) > 9*time.Second { // a stalled client ends after 30 s anyway
+					t.Fatalf("%s: %d records after %v", limit, len(r.Records), time.Since(began))
+				}
+				events, _ := n.board.Events.After(0)
+				return strings.Contains(texts(events), limit+" are at their limit")
+			})
+			wantEvents(t, n, "belong to the clients at 127.0.0.1; this client stalled")
+		}
+	})
 }
 
 // The quota counts headers, and a request that waits for it holds up no other.
@@ -104,40 +107,42 @@ func TestWeb_quotaCountsAllBytesAndHoldsNoMemory(t *testing.T) {
 		t.Skip("it takes seconds with the race detector")
 	}
 	t.Parallel()
-	n := startRuled(t, smallBoard)
-	n.user("bob", "allow read topic large", "allow write topic weather")
-	// The topic has only the large record. When memory is short, an answer may end after a small one, within the quota.
-	n.must(errorOf(n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "large", Partitions: 1})))
-	n.must(errorOf(n.native("ann").NewProducer(client.ProducerConfig{}).ProduceSync(within(t),
-		client.Record{Topic: "large", Headers: []record.Header{{Key: "h", Value: make([]byte, 900<<10)}}})))
-	n.must(n.Broker().PutQuota(within(t), wire.PutQuotaRequest{Quota: wire.Quota{User: "bob", Read: 1000, Write: 1000}}))
-	value, done := strings.Repeat("x", 900<<10), make(chan string, 8)
-	for i := range cap(done) {
-		req, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+n.Addrs().HTTP+"/topics/large/records?format=text&count=1", nil)
-		if i%2 == 1 {
-			req, err = http.NewRequestWithContext(t.Context(), "POST", "http://"+n.Addrs().HTTP+"/topics/weather", strings.NewReader(gzipped(t, value)))
-			req.Header.Set("Content-Encoding", "gzip")
-		}
-		n.must(err)
-		req.SetBasicAuth("bob", "secret")
-		go func() {
-			if resp, err := http.DefaultClient.Do(req); err == nil {
-				done <- req.Method + " " + resp.Status
-				_ = resp.Body.Close()
+	virtual(t, func(t *testing.T) {
+		n := startRuled(t, smallBoard)
+		n.user("bob", "allow read topic large", "allow write topic weather")
+		// The topic has only the large record. When memory is short, an answer may end after a small one, within the quota.
+		n.must(errorOf(n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "large", Partitions: 1})))
+		n.must(errorOf(n.native("ann").NewProducer(client.ProducerConfig{}).ProduceSync(within(t),
+			client.Record{Topic: "large", Headers: []record.Header{{Key: "h", Value: make([]byte, 900<<10)}}})))
+		n.must(n.Broker().PutQuota(within(t), wire.PutQuotaRequest{Quota: wire.Quota{User: "bob", Read: 1000, Write: 1000}}))
+		value, done := strings.Repeat("x", 900<<10), make(chan string, 8)
+		for i := range cap(done) {
+			req, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+n.Addrs().HTTP+"/topics/large/records?format=text&count=1", nil)
+			if i%2 == 1 {
+				req, err = http.NewRequestWithContext(t.Context(), "POST", "http://"+n.Addrs().HTTP+"/topics/weather", strings.NewReader(gzipped(t, value)))
+				req.Header.Set("Content-Encoding", "gzip")
 			}
-		}()
-	}
-	await(t, "the debts", func() bool {
-		bob := rights.Who{Name: "bob", By: rights.Password}
-		return n.ports.auth.Throttle(bob, "", rights.Read, 0) > time.Second && n.ports.auth.Throttle(bob, "", rights.Write, 0) > time.Second
+			n.must(err)
+			req.SetBasicAuth("bob", "secret")
+			go func() {
+				if resp, err := http.DefaultClient.Do(req); err == nil {
+					done <- req.Method + " " + resp.Status
+					_ = resp.Body.Close()
+				}
+			}()
+		}
+		await(t, "the debts", func() bool {
+			bob := rights.Who{Name: "bob", By: rights.Password}
+			return n.ports.auth.Throttle(bob, "", rights.Read, 0) > time.Second && n.ports.auth.Throttle(bob, "", rights.Write, 0) > time.Second
+		})
+		post(t, n.testNode, "/topics/readings?lines", strings.Repeat(value+"\n", 4), basicAuth("ann", "secret")...)
+		if status, _, got := ask(t, n.testNode, "GET", "/topics/readings/records?format=text", "", basicAuth("ann", "secret")...); status != 200 || len(got) < len(value) {
+			t.Errorf("%d, %d bytes", status, len(got))
+		}
+		if len(done) > 0 {
+			t.Errorf("beyond the quota: %s", <-done)
+		}
 	})
-	post(t, n.testNode, "/topics/readings?lines", strings.Repeat(value+"\n", 4), basicAuth("ann", "secret")...)
-	if status, _, got := ask(t, n.testNode, "GET", "/topics/readings/records?format=text", "", basicAuth("ann", "secret")...); status != 200 || len(got) < len(value) {
-		t.Errorf("%d, %d bytes", status, len(got))
-	}
-	if len(done) > 0 {
-		t.Errorf("beyond the quota: %s", <-done)
-	}
 }
 
 func TestCompressed_batchBeyondTheMemoryIsReadByHTTPAndMQTT(t *testing.T) {
@@ -146,7 +151,7 @@ func TestCompressed_batchBeyondTheMemoryIsReadByHTTPAndMQTT(t *testing.T) {
 	}
 	t.Parallel()
 	n := startClusterWith(t, 1, smallBoard)[0]
-	nc, err := net.Dial("tcp", n.mqttAddr())
+	nc, err := dialAt(n.mqttAddr())
 	noErrors(t, err)
 	t.Cleanup(func() { _ = nc.Close() })
 	hello := []byte("\x10\x0d\x00\x04MQTT\x04\x02\x00\x00\x00\x01c" + "\x82\x09\x00\x01\x00\x04last\x00")
@@ -191,36 +196,38 @@ func TestGroups_userHasOneShareByEveryProtocol(t *testing.T) {
 		t.Skip("it takes seconds with the race detector")
 	}
 	t.Parallel()
-	n := startRuled(t, nil)
-	n.user("guest", "allow read topic weather")
-	n.user("app", "allow read topic weather")
-	_, header, _ := ask(t, n.testNode, "GET", "/topics/weather/records", "", basicAuth("app", "secret")...)
-	byKafka := kadm.NewClient(kafkaAs(t, n.testNode, "guest", "secret", kgo.RequestRetries(0)))
-	n.must(n.native("ann").Admin().CommitGroup(within(t), "first", map[record.TopicPartition]record.Offset{{Topic: "weather"}: 0}))
-	next := 0
-	name := func() string { // of a group of the first coordinator
-		for {
-			next++
-			name, h := fmt.Sprintf("g%06d", next), fnv.New32a()
-			if _, _ = h.Write([]byte(name)); h.Sum32()%metadata.GroupsPartitions == 0 {
-				return name
+	virtual(t, func(t *testing.T) {
+		n := startRuled(t, nil)
+		n.user("guest", "allow read topic weather")
+		n.user("app", "allow read topic weather")
+		_, header, _ := ask(t, n.testNode, "GET", "/topics/weather/records", "", basicAuth("app", "secret")...)
+		byKafka := kadm.NewClient(kafkaAs(t, n.testNode, "guest", "secret", kgo.RequestRetries(0)))
+		n.must(n.native("ann").Admin().CommitGroup(within(t), "first", map[record.TopicPartition]record.Offset{{Topic: "weather"}: 0}))
+		next := 0
+		name := func() string { // of a group of the first coordinator
+			for {
+				next++
+				name, h := fmt.Sprintf("g%06d", next), fnv.New32a()
+				if _, _ = h.Write([]byte(name)); h.Sum32()%metadata.GroupsPartitions == 0 {
+					return name
+				}
 			}
 		}
-	}
-	for _, size := range []int{4000, 0} {
-		for refused := false; !refused; {
-			offsets := kadm.Offsets{}
-			offsets.Add(kadm.Offset{Topic: "weather", LeaderEpoch: -1, Metadata: "m" + strings.Repeat("x", size)})
-			refused = byKafka.CommitAllOffsets(within(t), name(), offsets) != nil
+		for _, size := range []int{4000, 0} {
+			for refused := false; !refused; {
+				offsets := kadm.Offsets{}
+				offsets.Add(kadm.Offset{Topic: "weather", LeaderEpoch: -1, Metadata: "m" + strings.Repeat("x", size)})
+				refused = byKafka.CommitAllOffsets(within(t), name(), offsets) != nil
+			}
 		}
-	}
-	for user, refused := range map[string]bool{"guest": true, "app": false} {
-		err := n.native(user).Admin().CommitGroupFor(within(t), "somebody else", "", name(), map[record.TopicPartition]record.Offset{{Topic: "weather"}: 1})
-		status, _, said := ask(t, n.testNode, "GET", "/topics/weather/records?group="+name()+"&ack="+header.Get("Cursor"), "", basicAuth(user, "secret")...)
-		const fills = `belong to user "guest" at 127.0.0.1`
-		if refused != strings.Contains(fmt.Sprint(err), fills) || refused != (status == 503 && strings.Contains(said, "guest")) || !refused && (err != nil || status != 200) {
-			t.Errorf("%s: natively %v; by HTTP %d %s", user, err, status, said)
+		for user, refused := range map[string]bool{"guest": true, "app": false} {
+			err := n.native(user).Admin().CommitGroupFor(within(t), "somebody else", "", name(), map[record.TopicPartition]record.Offset{{Topic: "weather"}: 1})
+			status, _, said := ask(t, n.testNode, "GET", "/topics/weather/records?group="+name()+"&ack="+header.Get("Cursor"), "", basicAuth(user, "secret")...)
+			const fills = `belong to user "guest" at 127.0.0.1`
+			if refused != strings.Contains(fmt.Sprint(err), fills) || refused != (status == 503 && strings.Contains(said, "guest")) || !refused && (err != nil || status != 200) {
+				t.Errorf("%s: natively %v; by HTTP %d %s", user, err, status, said)
+			}
 		}
-	}
-	wantEvents(t, n.testNode, `user "guest" at 127.0.0.1 met a limit: the offsets and assignments of a coordinator are at their limit`)
+		wantEvents(t, n.testNode, `user "guest" at 127.0.0.1 met a limit: the offsets and assignments of a coordinator are at their limit`)
+	})
 }

@@ -52,32 +52,36 @@ func TestWeb_firstWriteToASuccessorArrives(t *testing.T) {
 // The offsets of a stream mean nothing in another topic, so it would skip the first records of the successor.
 func TestWeb_streamEndsWithItsTopic(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 1)
-	s := followTopic(t, nodes[0], "/topics/t/records?partition=0")
-	post(t, nodes[0], "/topics/t?partition=0", "old")
-	s.next()
-	recreate(t, nodes, 1)
-	post(t, nodes[0], "/topics/t?lines", "a\nb")
-	if rest, err := io.ReadAll(s.in); err != nil || !strings.HasPrefix(string(rest), "\nevent: end\n") {
-		t.Errorf("%q, %v", rest, err)
-	}
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 1)
+		s := followTopic(t, nodes[0], "/topics/t/records?partition=0")
+		post(t, nodes[0], "/topics/t?partition=0", "old")
+		s.next()
+		recreate(t, nodes, 1)
+		post(t, nodes[0], "/topics/t?lines", "a\nb")
+		if rest, err := io.ReadAll(s.in); err != nil || !strings.HasPrefix(string(rest), "\nevent: end\n") {
+			t.Errorf("%q, %v", rest, err)
+		}
+	})
 }
 
 func TestWeb_streamHasAnIDBeforeItsFirstRecord(t *testing.T) {
 	t.Parallel()
-	n, id := startCluster(t, 1)[0], ""
-	for first := followTopic(t, n, "/topics/t/records?from=latest"); id == ""; {
-		line, err := first.in.ReadString('\n')
-		if err != nil || line == "\n" {
-			t.Fatalf("the first event has no id: %v", err)
+	virtual(t, func(t *testing.T) {
+		n, id := startCluster(t, 1)[0], ""
+		for first := followTopic(t, n, "/topics/t/records?from=latest"); id == ""; {
+			line, err := first.in.ReadString('\n')
+			if err != nil || line == "\n" {
+				t.Fatalf("the first event has no id: %v", err)
+			}
+			if v, ok := strings.CutPrefix(line, "id: "); ok {
+				id = strings.TrimSpace(v)
+			}
 		}
-		if v, ok := strings.CutPrefix(line, "id: "); ok {
-			id = strings.TrimSpace(v)
+		post(t, n, "/topics/t", "alarm")
+		again := followTopic(t, n, "/topics/t/records?from=latest", "Last-Event-ID", id)
+		if got := again.next(); again.resp.StatusCode != http.StatusOK || !strings.Contains(got, "alarm") {
+			t.Error(got)
 		}
-	}
-	post(t, n, "/topics/t", "alarm")
-	again := followTopic(t, n, "/topics/t/records?from=latest", "Last-Event-ID", id)
-	if got := again.next(); again.resp.StatusCode != http.StatusOK || !strings.Contains(got, "alarm") {
-		t.Error(got)
-	}
+	})
 }

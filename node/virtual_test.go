@@ -1,0 +1,126 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"flag"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"edged/client"
+	"edged/gossip"
+	"edged/internal/dev/memnet"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// virtualEnv names the test for which a process was started.
+const virtualEnv = "EDGED_TEST_VIRTUAL"
+
+// The machine of a virtual test. Both are nil in real time.
+var (
+	virtualHost *memnet.Host
+	virtualDisk vfs.FS
+)
+
+// virtual runs the body of a test in a synctest bubble. Its nodes and clients use a network and a disk in memory.
+//
+// The bubble gets a process of its own. Libraries keep channels in global pools, and a channel must not leave its bubble.
+// The process has one processor, because timers that fire in parallel can crash the race detector (Go issue 78156).
+func virtual(t *testing.T, body func(*testing.T)) {
+	t.Helper()
+	if os.Getenv(virtualEnv) != t.Name() {
+		runInOwnProcess(t)
+		return
+	}
+	today := time.Now().Truncate(time.Second)
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(today)) // a bubble starts in the year 2000
+		virtualHost, virtualDisk, waitTimeout = memnet.New().Host("127.0.0.1"), vfs.NewMem(), 20*time.Second
+		http.DefaultTransport = &http.Transport{DialContext: dialContext}
+		t.Cleanup(func() {
+			virtualHost.Kill()
+			time.Sleep(time.Minute) // memberlist's last probe outlives its node
+		})
+		body(t)
+	})
+}
+
+func runInOwnProcess(t *testing.T) {
+	t.Helper()
+	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
+	args := []string{"-test.run=" + only, "-test.v", "-test.timeout=5m"}
+	for _, name := range []string{"test.short", "test.gocoverdir"} {
+		args = append(args, "-"+name+"="+flag.Lookup(name).Value.String())
+	}
+	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
+	cmd.Env = append(os.Environ(), virtualEnv+"="+t.Name(), "GOMAXPROCS=1", "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
+	out, err := cmd.CombinedOutput()
+	if err != nil || !bytes.Contains(out, []byte("--- PASS: "+t.Name())) {
+		t.Fatalf("in virtual time: %v\n%s", err, out)
+	}
+	t.Logf("%s", out)
+}
+
+// useVirtualMachine gives a node of a virtual test its gossip port, and the disk unless the test has brought one.
+func useVirtualMachine(t testing.TB, o *Options) {
+	t.Helper()
+	ln, err := virtualHost.Listen(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	packets, err := virtualHost.ListenPackets(portNumber(ln.Addr().String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.Gossip = gossip.NewTransport(ln, packets, virtualHost.Dial)
+	if o.FS == nil {
+		o.FS = virtualDisk
+	}
+}
+
+func portNumber(addr string) int {
+	port, _ := strconv.Atoi(addr[strings.LastIndex(addr, ":")+1:]) // 0 asks for a free port
+	return port
+}
+
+// The functions below use the test's network: loopback, or the one in memory.
+
+func listenAt(addr string) (net.Listener, error) {
+	if virtualHost != nil {
+		return virtualHost.Listen(portNumber(addr))
+	}
+	return net.Listen("tcp", addr)
+}
+
+func dialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	if virtualHost != nil {
+		return virtualHost.Dial(ctx, addr)
+	}
+	return (&net.Dialer{Control: loopbackOnly}).DialContext(ctx, network, addr)
+}
+
+func dialAt(addr string) (net.Conn, error) { return dialContext(context.Background(), "tcp", addr) }
+
+func newKafkaClient(opts ...kgo.Opt) (*kgo.Client, error) {
+	if virtualHost != nil {
+		opts = append([]kgo.Opt{kgo.Dialer(dialContext)}, opts...)
+	}
+	return kgo.NewClient(opts...)
+}
+
+func newNativeClient(cfg client.Config) (*client.Client, error) {
+	if virtualHost != nil && cfg.Dial == nil {
+		cfg.Dial = virtualHost.Dial
+	}
+	return client.New(cfg)
+}
