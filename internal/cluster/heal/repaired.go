@@ -22,7 +22,7 @@ func (h *Healer) AnnounceRepair() {
 	if err == nil && len(lines) == 0 {
 		return
 	}
-	if restore.IsReport(lines) {
+	if h.repaired.restored = restore.LoadSummary(h.Dir, lines); h.repaired.restored != nil {
 		h.reportRestore(lines)
 		return
 	}
@@ -46,8 +46,8 @@ type repaired struct {
 	mu    sync.Mutex
 	lines []reportLine
 	aside string // the name of the damaged store, "" if it is not known
-	// restored is the same for the report of a restore.
-	restored []string
+	// restored is nil unless something may be paused since a restore.
+	restored *restore.Summary
 }
 
 type reportLine struct {

@@ -1,9 +1,6 @@
 package heal
 
 import (
-	"slices"
-
-	"edged/internal/data/restore"
 	"edged/node/board"
 	"edged/storage"
 )
@@ -13,24 +10,23 @@ func (h *Healer) reportRestore(lines []string) {
 	for _, line := range lines[:min(len(lines), repairEvents)] {
 		h.Events.Info(board.EventStart, line)
 	}
-	h.repaired.restored = lines
 }
 
 // restoreProblems names the upstream topics and bridges that are paused since a restore. repaired.mu is held.
 func (h *Healer) restoreProblems() []string {
 	r := &h.repaired
-	if len(r.restored) == 0 || !h.View.CaughtUp() {
+	if r.restored == nil || !h.View.CaughtUp() {
 		return nil
 	}
-	p := h.View.Picture()
-	r.restored = slices.DeleteFunc(r.restored, func(line string) bool { return !restore.StillPaused(line, p) })
-	if len(r.restored) > maxRepairProblems {
-		return append(slices.Clone(r.restored[:maxRepairProblems]), "more are paused since the restore; see `edgectl upstream status`")
+	lines := r.restored.StillPaused(h.View.Picture())
+	if len(lines) > maxRepairProblems {
+		return append(lines[:maxRepairProblems], "more are paused since the restore; see `edgectl upstream status`")
 	}
-	if len(r.restored) == 0 {
+	if len(lines) == 0 {
+		r.restored = nil
 		if err := storage.RepairReported(h.Dir.Path, h.Dir.FS); err != nil {
 			h.Log.Warn("the next start repeats the events of the restore", "err", err)
 		}
 	}
-	return r.restored
+	return lines
 }

@@ -1,22 +1,15 @@
 package restore
 
 import (
-	"edged/mqtt"
 	"fmt"
 	"strings"
 	"time"
 
-	"edged/metadata"
+	"edged/mqtt"
 	"edged/units"
 )
 
-// The report of a restore is a list of lines. The node makes events of them, and reads from them what is paused.
-const (
-	reportHead   = "edged restore has restored "
-	pausedText   = " is paused since the restore, because it may repeat old messages; run `edgectl upstream resume "
-	bridgePrefix = "--bridge "
-)
-
+// report returns the lines of storage.RepairReport. They are for people: the node makes events of them.
 func (r *run) report() []string {
 	p := r.picture
 	topics := 0
@@ -39,16 +32,8 @@ func (r *run) report() []string {
 	if r.sessions > 0 {
 		lines = append(lines, "MQTT sessions keep their subscriptions and get only new messages; their queued messages and wills are not sent")
 	}
-	paused := func(what, argument string) {
-		lines = append(lines, what+pausedText+argument+"`, or first skip them with `edgectl upstream reset "+argument+" --to end`")
-	}
-	for _, t := range p.Topics() {
-		if t.Configs.UpstreamPaused && t.Configs.Upstream+t.Configs.UpstreamFrom != "" {
-			paused("the upstream of topic "+t.Name, t.Name)
-		}
-	}
-	for _, b := range p.Bridges() {
-		paused("bridge "+b.Name, bridgePrefix+b.Name)
+	for _, paused := range pausedIn(p) {
+		lines = append(lines, paused.text())
 	}
 	return append(lines, r.losses...)
 }
@@ -63,17 +48,4 @@ func (r *run) reportLoss(topic string, partition int) {
 		line += "; MQTT sessions and retained messages may be missing or outdated"
 	}
 	r.losses = append(r.losses, line)
-}
-
-// IsReport reports whether the lines of storage.RepairReport come from a restore.
-func IsReport(lines []string) bool { return len(lines) > 0 && strings.HasPrefix(lines[0], reportHead) }
-
-// StillPaused reports whether a line of the report names a topic or a bridge that is paused.
-func StillPaused(line string, p *metadata.Picture) bool {
-	_, rest, found := strings.Cut(line, pausedText)
-	argument, _, _ := strings.Cut(rest, "`")
-	if name, ok := strings.CutPrefix(argument, bridgePrefix); ok {
-		return p.Bridge(name) != nil && p.Bridge(name).Paused
-	}
-	return found && p.Topic(argument) != nil && p.Topic(argument).Configs.UpstreamPaused
 }

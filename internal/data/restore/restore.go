@@ -90,7 +90,8 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 	err = storage.Fill(o.DataDir, o.FS, id, func(to *storage.Store) ([]string, error) {
 		err := errors.Join(r.resetAges(), r.write(to, id.Node))
 		if err == nil {
-			err = split.Restored(env.Dir{FS: o.FS, Path: o.DataDir}, id.Cluster, r.split)
+			data, summary := env.Dir{FS: o.FS, Path: o.DataDir}, Summary{Paused: pausedIn(r.picture)}
+			err = errors.Join(split.Restored(data, id.Cluster, r.split), summaryFile.Save(storeIn(data), summary))
 		}
 		res.Lines = r.report()
 		r.begin("checking the new store")

@@ -3,11 +3,13 @@ package restore
 import (
 	"context"
 	"edged/consumergroup"
+	"edged/internal/env"
 	"edged/mqtt"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -79,14 +81,20 @@ func TestRun_keepsTheClusterClosedAndPausesWhatSends(t *testing.T) {
 	if !p.Policy().Closed() || p.Node(7) != nil || !p.Bridge("cloud").AwaitsSettings(self) {
 		t.Errorf("closed: %t; nodes: %v; bridges: %v", p.Policy().Closed(), p.NodesSorted(), p.Bridges())
 	}
-	paused := 0
-	for _, line := range res.Lines {
-		if StillPaused(line, p) {
-			paused++
-		}
+	data, want := env.Dir{FS: fs, Path: "data"}, res.Lines[len(res.Lines)-2:]
+	if got := LoadSummary(data, []string{"any wording"}).StillPaused(p); !slices.Equal(got, want) {
+		t.Errorf("the summary must name the topic and the bridge as paused: %q", got)
 	}
-	if paused != 2 || !IsReport(res.Lines) {
-		t.Errorf("the report must name the topic and the bridge as paused: %q", res.Lines)
+	other := Summary{Paused: []Paused{{Topic: "deleted"}, {Bridge: "cloud"}}}
+	if got := other.StillPaused(p); !slices.Equal(got, want[1:]) || len(other.Paused) != 1 {
+		t.Errorf("only the bridge was paused by that restore, and still is: %q", got)
+	}
+	check(t, summaryFile.Remove(storeIn(data)))
+	if got := LoadSummary(data, []string{"edged restore has restored the backup of"}).StillPaused(p); !slices.Equal(got, want) {
+		t.Errorf("a restore by 98a7dfe8 shows %q", got)
+	}
+	if LoadSummary(data, []string{"edgectl repair has replaced the damaged store"}) != nil {
+		t.Error("a repair counts as a restore")
 	}
 }
 
