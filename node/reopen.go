@@ -47,9 +47,7 @@ func (n *Node) runReopen(ctx context.Context) {
 	loop := n.progress.Loop(progress.Disk, "the restart of the store", "free space, or check the disk: dmesg")
 	defer loop.Progress()
 	for {
-		select {
-		case <-time.After(reopenEvery):
-		case <-ctx.Done():
+		if !progress.Sleep(ctx, reopenEvery) {
 			return
 		}
 		err := n.tryDisk()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/progress"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -110,7 +111,7 @@ type bench struct {
 func (b *bench) produce(records int64, rate float64) error {
 	start := time.Now()
 	for i := range records {
-		if rate > 0 && !sleepUntil(b.c.Context, start.Add(time.Duration(float64(i)/rate*float64(time.Second)))) {
+		if rate > 0 && !progress.Sleep(b.c.Context, time.Duration(float64(i)/rate*float64(time.Second))-time.Since(start)) {
 			return errInterrupted
 		}
 		ctx, cancel := context.WithTimeout(b.c.Context, b.c.Duration("timeout"))

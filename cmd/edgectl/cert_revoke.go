@@ -16,6 +16,7 @@ import (
 
 	"edged/charset"
 	"edged/client"
+	"edged/internal/progress"
 	"edged/record"
 	"edged/transport/wire"
 
@@ -68,10 +69,7 @@ func certRevoke(c *cli.Context) error {
 		}
 		// Certificate times have whole seconds. Wait, so that the next certificate for this name is later than the
 		// revocation.
-		select {
-		case <-time.After(time.Until(now.Truncate(time.Second).Add(time.Second))):
-		case <-ctx.Done():
-		}
+		progress.Sleep(ctx, time.Until(now.Truncate(time.Second).Add(time.Second)))
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, r)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/progress"
 	"edged/record"
 	"edged/terminal"
 	"edged/transport/wire"
@@ -390,9 +391,7 @@ func (r moveRun) wait(planned []wire.Move, ours func(wire.Move) bool) error {
 			logged = time.Now()
 			r.note("%s", line)
 		}
-		select {
-		case <-time.After(pause):
-		case <-r.c.Context.Done():
+		if !progress.Sleep(r.c.Context, pause) {
 			return r.c.Context.Err()
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"edged/charset"
 	"edged/client"
+	"edged/internal/progress"
 	"edged/record"
 	"edged/terminal"
 	"edged/units"
@@ -200,8 +201,8 @@ func (r *production) run() error {
 // send sends the records of the input until it ends, a record fails, or a signal comes.
 func (r *production) send() error {
 	input := r.read()
-	progress := newProgress(r.c)
-	defer progress.stop()
+	status := newProgress(r.c)
+	defer status.stop()
 	for {
 		select {
 		case in, ok := <-input:
@@ -214,8 +215,8 @@ func (r *production) send() error {
 			if err := r.sendOne(in); err != nil {
 				return err
 			}
-		case <-progress.tick:
-			progress.show("%s sent, %d acknowledged", units.Count(r.records, "record"), r.acked.Load())
+		case <-status.tick:
+			status.show("%s sent, %d acknowledged", units.Count(r.records, "record"), r.acked.Load())
 		case err := <-r.failed:
 			r.failed <- err // for run
 			return nil
@@ -259,7 +260,7 @@ func (r *production) read() <-chan inputRecord {
 func (r *production) sendOne(in inputRecord) error {
 	if r.rate > 0 {
 		due := r.start.Add(time.Duration(float64(r.records) / r.rate * float64(time.Second)))
-		if !sleepUntil(r.c.Context, due) {
+		if !progress.Sleep(r.c.Context, time.Until(due)) {
 			return errInterrupted
 		}
 	}
@@ -354,20 +355,4 @@ func (r *production) summary() error {
 	fmt.Fprintf(r.c.App.ErrWriter, "%s, %d acknowledged, %d failed, %s, %s, %.2f s\n",
 		units.Count(r.records, "record"), acked, r.records-acked, units.Count(st.Redirects, "redirect"), units.Count(st.Retries, "retry"), seconds)
 	return nil
-}
-
-// sleepUntil waits until due. It returns false if ctx ended first.
-func sleepUntil(ctx context.Context, due time.Time) bool {
-	wait := time.Until(due)
-	if wait <= 0 {
-		return ctx.Err() == nil
-	}
-	t := time.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

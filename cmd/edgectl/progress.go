@@ -10,16 +10,16 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// progress shows a progress line on stderr, if that is a terminal.
-type progress struct {
+// progressLine shows a progress line on stderr, if that is a terminal.
+type progressLine struct {
 	tick   <-chan time.Time // nil without a terminal
 	ticker *time.Ticker
 	out    io.Writer
 	shown  bool
 }
 
-func newProgress(c *cli.Context) *progress {
-	p := &progress{out: terminal.Raw(c.App.ErrWriter)}
+func newProgress(c *cli.Context) *progressLine {
+	p := &progressLine{out: terminal.Raw(c.App.ErrWriter)}
 	if terminal.Shows(p.out) {
 		p.ticker = time.NewTicker(500 * time.Millisecond)
 		p.tick = p.ticker.C
@@ -28,12 +28,12 @@ func newProgress(c *cli.Context) *progress {
 }
 
 // show writes over the line that it wrote before.
-func (p *progress) show(format string, args ...any) {
+func (p *progressLine) show(format string, args ...any) {
 	p.shown = true
 	_, _ = fmt.Fprint(p.out, "\r\x1b[K"+terminal.Escape(fmt.Sprintf(format, args...))) // the command works without it
 }
 
-func (p *progress) stop() {
+func (p *progressLine) stop() {
 	if p.ticker != nil {
 		p.ticker.Stop()
 	}

@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"edged/client"
+	"edged/internal/progress"
 	"edged/site"
 	"edged/terminal"
 
@@ -70,9 +71,7 @@ func topWatch(c *cli.Context, cl client.Admin, out io.Writer) error {
 			last, seen = now, began
 		}
 		shown.paint(out, fit(text, width), width, height)
-		select {
-		case <-time.After(c.Duration("every") - time.Since(began)):
-		case <-c.Context.Done():
+		if !progress.Sleep(c.Context, c.Duration("every")-time.Since(began)) {
 			return c.Context.Err()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/progress"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -86,9 +87,7 @@ func showUpstream(c *cli.Context) error {
 		}
 		now := first
 		if first.Behind > 0 {
-			select {
-			case <-time.After(upstreamWatch):
-			case <-ctx.Done():
+			if !progress.Sleep(ctx, upstreamWatch) {
 				return ctx.Err()
 			}
 			if now, err = sampleUpstream(ctx, cl); err != nil {

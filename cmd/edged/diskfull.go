@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"syscall"
 	"time"
+
+	"edged/internal/progress"
 )
 
 // diskFullRetryInterval is the pause between two starts on a full disk.
@@ -23,9 +25,7 @@ func waitForDiskSpace(ctx context.Context, log *slog.Logger, status func(string)
 			log.Error("the node cannot start on a full disk; free some MiB, and it starts by itself", "err", err)
 		}
 		status("waiting for free space on the disk")
-		select {
-		case <-time.After(diskFullRetryInterval):
-		case <-ctx.Done():
+		if !progress.Sleep(ctx, diskFullRetryInterval) {
 			return err
 		}
 	}

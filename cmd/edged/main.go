@@ -22,6 +22,7 @@ import (
 
 	"edged/internal/base/reload"
 	"edged/internal/base/secret"
+	"edged/internal/progress"
 	"edged/mdns"
 	"edged/node"
 	"edged/node/config"
@@ -223,9 +224,7 @@ func runWithReopen(ctx context.Context, running *atomic.Pointer[node.Node], stat
 		}
 		running.Store(nil)
 		status("waiting for the disk")
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !progress.Sleep(ctx, pause) {
 			return err
 		}
 		pause = min(2*pause, reopenPauseMax)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/internal/mqtt/queue"
+	"edged/internal/progress"
 	"edged/metadata"
 	"edged/node/cluster"
 	"edged/record"
@@ -117,9 +118,7 @@ func (srv *Server) awaitNodes(ctx context.Context, rf int) {
 		if ready >= want || ready >= max(coming-witnesses, srv.Settings.BootstrapExpect) || !srv.View.MayElect(record.MetadataGroup) {
 			return
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
+		if !progress.Sleep(ctx, 20*time.Millisecond) {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"edged/consumergroup"
+	"edged/internal/progress"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"
@@ -78,9 +79,7 @@ func (srv *Server) holdCommits(ctx context.Context, log int32, hold time.Duratio
 		if err != nil || commits != wire.CommitsUnsettled || !time.Now().Before(end) {
 			return commits, err
 		}
-		select {
-		case <-time.After(settlePoll):
-		case <-ctx.Done():
+		if !progress.Sleep(ctx, settlePoll) {
 			return 0, record.ErrTimeout
 		}
 	}

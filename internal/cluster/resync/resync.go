@@ -56,10 +56,7 @@ func (t *Tracker) Settle(ctx context.Context) error {
 			t.mu.waiting = err
 			t.mu.Unlock()
 			loop.Blocked(err)
-			select {
-			case <-time.After(retryPause):
-			case <-ctx.Done():
-			}
+			progress.Sleep(ctx, retryPause)
 		}
 	}
 	return ctx.Err()

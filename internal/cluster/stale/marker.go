@@ -270,9 +270,7 @@ func (m *Marker) StandAside(ctx context.Context) error {
 		if len(nodes) == 0 {
 			return nil
 		}
-		select {
-		case <-time.After(markPoll / 5):
-		case <-ctx.Done():
+		if !progress.Sleep(ctx, markPoll/5) {
 			return fmt.Errorf("%s still need this node for a majority: %w", units.Count(len(nodes), "node"), ctx.Err())
 		}
 	}

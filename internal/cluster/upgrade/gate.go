@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/progress"
 	"edged/record"
 )
 
@@ -178,9 +179,7 @@ func (g *Gate) Run(ctx context.Context) {
 		if delay := g.cfg.Cluster.Delay(); delay > 0 {
 			step = min(tick, max(delay/20, tick/100))
 		}
-		select {
-		case <-time.After(step):
-		case <-ctx.Done():
+		if !progress.Sleep(ctx, step) {
 			g.saveProgress()
 			return
 		}

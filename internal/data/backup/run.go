@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/internal/base/feature"
+	"edged/internal/progress"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/mqtt"
@@ -166,9 +167,7 @@ func (r *run) rounds(ctx context.Context) error {
 		case round == maxRounds:
 			return fmt.Errorf("the cluster changed %d times during the run (last: %w): run the command again", maxRounds, err)
 		}
-		select {
-		case <-time.After(time.Duration(round) * roundPause):
-		case <-ctx.Done():
+		if !progress.Sleep(ctx, time.Duration(round)*roundPause) {
 			return ctx.Err()
 		}
 	}
