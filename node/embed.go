@@ -110,7 +110,7 @@ func embeddedConfig(dir string) Config {
 
 // checkAlone refuses the data of a cluster's member, which would dial the others, unless the settings ask for that.
 func checkAlone(cfg Config) error {
-	members, _ := os.ReadFile(filepath.Join(cfg.DataDir, membersFile)) // New reports a directory that cannot be read
+	members, _ := env.OnDisk(cfg.DataDir).Read(membersFile, maxMembersFile) // New reports a directory that cannot be read
 	paired, _, _ := pairing.Read(env.OnDisk(cfg.DataDir))
 	others := slices.Concat(strings.Fields(string(members)), paired.Settings["join"])
 	if len(others) == 0 || cfg.ExpectsPeers() {
