@@ -47,7 +47,8 @@ type runner struct {
 func (b *Bridge) Run(ctx context.Context) error {
 	r := &runner{Bridge: b, results: make(chan func()), pieces: make(chan func()), seeds: make(chan func()), packets: make(chan func())}
 	r.store = &store{
-		site: b.cfg.Site, holder: rand.Text()[:12], seen: map[record.TopicPartition]Checkpoint{}, ids: map[record.TopicPartition]string{},
+		site: b.cfg.Site, holder: rand.Text()[:12], lock: make(chan struct{}, 1),
+		seen: map[record.TopicPartition]Checkpoint{}, ids: map[record.TopicPartition]string{},
 	}
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	defer r.cancel(nil)

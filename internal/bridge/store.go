@@ -3,7 +3,6 @@ package bridge
 import (
 	"context"
 	"encoding/json"
-	"sync"
 
 	"edged/record"
 )
@@ -14,7 +13,7 @@ type store struct {
 	site   Site
 	holder string
 
-	mu   sync.Mutex // held during a write
+	lock chan struct{} // full during a write; waiting for a sync.Mutex would stop virtual time
 	seen map[record.TopicPartition]Checkpoint
 	ids  map[record.TopicPartition]string // of the topics that the checkpoints belong to
 }
@@ -42,8 +41,8 @@ func (s *store) verify(ctx context.Context) error {
 
 // claim replaces the checkpoint was, of any holder. It reports false if that is not current any more.
 func (s *store) claim(ctx context.Context, src Source, was, now Checkpoint) (bool, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
 	current, err := s.site.Swap(ctx, src.TopicPartition, was, now)
 	if err != nil || current != now {
 		return false, err
@@ -54,8 +53,8 @@ func (s *store) claim(ctx context.Context, src Source, was, now Checkpoint) (boo
 
 // release makes later writes for a deleted source do nothing.
 func (s *store) release(src Source) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
 	if s.ids[src.TopicPartition] == src.ID {
 		delete(s.ids, src.TopicPartition)
 		delete(s.seen, src.TopicPartition)
@@ -67,8 +66,8 @@ func (s *store) write(ctx context.Context, what *save) error {
 	if what.source != nil {
 		src = what.source.Source
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
 	for {
 		if id, ok := s.ids[src.TopicPartition]; !ok || id != src.ID {
 			return nil
