@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 const (
@@ -70,6 +71,11 @@ func (c *kafkaClient) send(addr string, req kmsg.Request) kmsg.Response {
 		if c.conns[addr] = conn; c.send(addr, &kmsg.ApiVersionsRequest{}) == nil {
 			return nil
 		}
+		if c.w.hasUsers() && !c.signIn(addr) {
+			_ = conn.Close()
+			delete(c.conns, addr)
+			return nil
+		}
 	}
 	resp := req.ResponseKind()
 	if exchange(c.conns[addr], c.patience, req, resp) != nil {
@@ -78,6 +84,23 @@ func (c *kafkaClient) send(addr string, req kmsg.Request) kmsg.Response {
 		return nil
 	}
 	return resp
+}
+
+// signIn authenticates a new connection as the admin.
+func (c *kafkaClient) signIn(addr string) bool {
+	mechanism := scram.Auth{User: adminName, Pass: adminPassword}.AsSha256Mechanism()
+	if c.send(addr, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism.Name()}) == nil {
+		return false
+	}
+	session, out, err := mechanism.Authenticate(context.Background(), addr)
+	for done := false; err == nil && !done; {
+		resp, ok := c.send(addr, &kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: out}).(*kmsg.SASLAuthenticateResponse)
+		if !ok || resp.ErrorCode != 0 {
+			return false
+		}
+		done, out, err = session.Challenge(resp.SASLAuthBytes)
+	}
+	return err == nil
 }
 
 func exchange(conn net.Conn, patience time.Duration, req kmsg.Request, resp kmsg.Response) error {
@@ -166,7 +189,15 @@ func errorCode(resp kmsg.Response) int16 {
 		return r.ErrorCode
 	case *kmsg.OffsetCommitResponse:
 		return r.Topics[0].Partitions[0].ErrorCode
+	case *kmsg.ConsumerGroupHeartbeatResponse:
+		return r.ErrorCode
 	case *kmsg.OffsetFetchResponse:
+		if len(r.Groups) > 0 { // from version 8 on
+			if code := r.Groups[0].ErrorCode; code != 0 {
+				return code
+			}
+			return r.Groups[0].Topics[0].Partitions[0].ErrorCode
+		}
 		if r.ErrorCode != 0 {
 			return r.ErrorCode
 		}

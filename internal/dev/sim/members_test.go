@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,18 +20,31 @@ const (
 	memberSession = 6 * time.Second
 )
 
-// memberLedger is what the members of a classic consumer group were told. They compete for partition a/0.
+// memberLedger holds the answers that the members of a group got about one partition.
 type memberLedger struct {
-	w *world
+	w       *world
+	group   string
+	part    *part
+	ackedAt atomic.Int64 // the time of the last commit, since the world began
 
 	mu      sync.Mutex
 	offset  int64            // the last that was sent; each commit has a higher one
+	newest  int32            // the highest generation in owners
 	owners  map[int32]string // by generation
 	started map[int32]int64  // the offset that the owner of a generation fetched
 	acked   map[int32]int64  // its last acknowledged commit
 }
 
-// groupMember joins, commits while it owns the partition, and now and then leaves without a word.
+func newMemberLedger(w *world, group string, p *part) *memberLedger {
+	return &memberLedger{w: w, group: group, part: p, owners: map[int32]string{}, started: map[int32]int64{}, acked: map[int32]int64{}}
+}
+
+// groupParts returns the partitions for which members compete.
+func (w *world) groupParts() []*part {
+	return slices.DeleteFunc(w.allParts(), func(p *part) bool { return p.topic.name != "a" && p.topic.name != ledgerTopic })
+}
+
+// groupMember uses the classic protocol. It joins, commits while it owns the partition, and now and then leaves without a word.
 type groupMember struct {
 	*memberLedger
 	kafka      *kafkaClient
@@ -40,7 +55,7 @@ type groupMember struct {
 }
 
 func startMembers(w *world) {
-	g := &memberLedger{w: w, owners: map[int32]string{}, started: map[int32]int64{}, acked: map[int32]int64{}}
+	g := newMemberLedger(w, memberGroup, w.groupParts()[0])
 	for i := range uint64(3) {
 		m := &groupMember{memberLedger: g, kafka: newKafkaClient(w, 7200+i)}
 		m.kafka.patience = memberSession + requestTimeout // a join waits for the other members
@@ -70,7 +85,10 @@ func (m *groupMember) step() bool {
 		return false
 	}
 	if m.owns {
-		m.joined = m.commit()
+		code := m.commit(m.kafka, 5, m.generation, m.id)
+		if m.joined = code == 0; code == noAnswer || code == kerr.UnknownMemberID.Code {
+			m.id = "" // the commit may still arrive; a new generation keeps it from overwriting a later one
+		}
 	} else {
 		_, m.joined = m.ask(&kmsg.HeartbeatRequest{Version: 1, Group: memberGroup, Generation: m.generation, MemberID: m.id})
 	}
@@ -110,42 +128,49 @@ func (m *groupMember) join() bool {
 	if m.owns = owner == m.id; !m.owns {
 		return true
 	}
-	resp, ok = m.ask(&kmsg.OffsetFetchRequest{Version: 3, Group: memberGroup, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "a", Partitions: []int32{0}}}})
+	resp, ok = m.ask(&kmsg.OffsetFetchRequest{Version: 3, Group: memberGroup, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: m.part.topic.name, Partitions: []int32{0}}}})
 	if ok {
 		m.note(m.started, m.generation, resp.(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0].Offset)
 	}
 	return ok
 }
 
-func (m *groupMember) commit() bool {
-	m.mu.Lock()
-	m.offset++
-	offset := m.offset
-	m.mu.Unlock()
-	resp, ok := m.ask(&kmsg.OffsetCommitRequest{
-		Version: 5, Group: memberGroup, Generation: m.generation, MemberID: m.id,
-		Topics: []kmsg.OffsetCommitRequestTopic{{Topic: "a", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}}},
+// commit sends the next offset for a member, and returns the error code.
+func (g *memberLedger) commit(c *kafkaClient, version int16, generation int32, member string) int16 {
+	g.mu.Lock()
+	g.offset++
+	offset, newest, owner := g.offset, g.newest, g.owners[g.newest]
+	g.mu.Unlock()
+	_, code := c.ask(coordinated{key: g.group}, &kmsg.OffsetCommitRequest{
+		Version: version, Group: g.group, Generation: generation, MemberID: member,
+		Topics: []kmsg.OffsetCommitRequestTopic{{
+			Topic: g.part.topic.name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: g.part.number, Offset: offset, LeaderEpoch: -1}},
+		}},
 	})
-	if ok {
-		m.note(m.acked, m.generation, offset)
-	} else if resp == nil {
-		m.id = "" // the commit may still arrive; a new generation keeps it from overwriting a later one
+	if code != 0 {
+		return code
 	}
-	return ok
+	if newest > generation && owner != member {
+		g.w.fail(lawOneOwner, "%s committed for %s in generation %d, after %s got it in generation %d", member, g.part, generation, owner, newest)
+	}
+	g.note(g.acked, generation, offset)
+	g.ackedAt.Store(int64(g.w.since()))
+	return 0
 }
 
 func (g *memberLedger) assigned(generation int32, owner string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.w.story.tell(memberGroup, "generation %d: %s owns the partition; %d commits were sent", generation, owner, g.offset)
+	g.w.story.tell(g.group, "generation %d: %s owns %s; %d commits were sent", generation, owner, g.part, g.offset)
 	if len(g.acked) == 0 { // an empty group without offsets may be deleted, and count its generations again
 		clear(g.owners)
 		clear(g.started)
+		g.newest = 0
 	}
 	if other, ok := g.owners[generation]; ok && other != owner {
 		g.w.fail(lawOneOwner, "generation %d has the owners %q and %q", generation, other, owner)
 	}
-	g.owners[generation] = owner
+	g.owners[generation], g.newest = owner, max(g.newest, generation)
 }
 
 // note adds an offset to started or acked, and compares the two.

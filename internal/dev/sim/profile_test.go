@@ -204,6 +204,9 @@ func (w *world) end() {
 			m.powerCut(0)
 		}
 	}
+	for _, cleanup := range w.cleanups {
+		cleanup()
+	}
 	w.wg.Wait()
 	if w.txns != nil {
 		w.txns.close()

@@ -12,20 +12,24 @@ import (
 
 // swarmFeature is a part of the product with its clients and laws.
 type swarmFeature struct {
-	name    string
-	before  func(w *world) // before the first machine starts
-	start   func(w *world) // when the topics exist
-	actions []action
-	signsIn bool // its clients work in a cluster with users
+	name      string
+	before    func(w *world) // before the first machine starts
+	start     func(w *world) // when the topics exist
+	actions   []action
+	anonymous bool // its clients cannot sign in
 }
 
-// Users come first, because they rule out other features.
+// Users come first, because the other clients sign in or stay out.
 var swarmFeatures = []swarmFeature{
 	{name: "users", before: writeSecret, start: startUsers},
-	{name: "group members", start: startMembers},
-	{name: "compaction", start: (*world).startDevices, signsIn: true},
-	{name: "new topics", actions: []action{{2, createTopic}, {1, deleteTopic}}, signsIn: true},
-	{name: "an unfinished upgrade", start: watchUpgrade, actions: []action{{4, changeRelease}}, signsIn: true},
+	{name: "transactions", before: withTransactions, actions: []action{{1, moveCoordinators}}, anonymous: true},
+	{name: "a bridge", before: withBridge, start: startBridge, actions: []action{{2, cutBridge}, {2, resetBridge}}},
+	{name: "classic members", start: startMembers},
+	{name: "members of KIP-848", before: shortSessions, start: startConsumers, actions: []action{{1, moveCoordinators}}},
+	{name: "compaction", start: (*world).startDevices},
+	{name: "backups", start: startBackups},
+	{name: "new topics", actions: []action{{2, createTopic}, {1, deleteTopic}}},
+	{name: "an unfinished upgrade", start: watchUpgrade, actions: []action{{4, changeRelease}}},
 }
 
 // swarmFaults has each kind of fault with the action that ends it.
@@ -45,7 +49,7 @@ func runSwarm(w *world) {
 	p := profile{nodes: []int{1, 3, 3, 3}, steps: 18, pause: time.Second, actions: []action{{2, transfer}}, retention: w.chance(4)}
 	var starts []func(*world)
 	for _, f := range swarmFeatures {
-		if w.chance(2) || w.hasUsers() && !f.signsIn {
+		if w.chance(2) || w.hasUsers() && f.anonymous {
 			continue
 		}
 		w.story.tell("swarm", "with %s", f.name)

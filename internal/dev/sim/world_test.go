@@ -63,6 +63,9 @@ type world struct {
 	devices    *devices      // nil where the profile has none
 	txns       *transactions // likewise
 
+	settings []func(*config.Config) // of the features of a swarm
+	cleanups []func()               // called when the machines are off
+
 	// mu guards what clients look up while the script changes it: which machines there are, and the
 	// life of each.
 	mu    sync.RWMutex
@@ -270,6 +273,9 @@ func (m *machine) start() error {
 		cfg.Role = "witness"
 	}
 	m.openPorts(&cfg)
+	for _, set := range w.settings {
+		set(&cfg)
+	}
 	cfg.ClusterSecretFile = w.secretFile
 	cfg.MemoryLimit = "1GiB" // whatever the machine has, a seed runs alike
 	host, dead := m.host, new(atomic.Bool)
