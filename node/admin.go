@@ -1,6 +1,7 @@
 package node
 
 import (
+	"edged/internal/access/certs"
 	"edged/internal/admin"
 	"edged/internal/cluster/split"
 	"edged/internal/cluster/upgrade"
@@ -19,6 +20,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		keep.Explain.Handle(b.n.retention.Explain),
 		keep.Preview.Handle(b.n.retention.Preview),
 		queue.Copies.Handle(b.n.ports.mqttQueues.Load().copies),
+		certs.List.Handle(b.n.allCertificates),
 		loss.List.Handle(b.n.allLosses(false)),
 		loss.Clear.Handle(b.n.allLosses(true)),
 		lastbackup.Get.Handle(b.n.backups.Get),

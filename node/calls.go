@@ -67,6 +67,7 @@ func (n *Node) ownCalls() []rpc.Handler {
 			return n.awaitEvents(ctx, req), nil
 		}),
 		callNetwork.Handle(n.handleNetwork),
+		callCertificates.Report(n.ownCertificates),
 		callLosses.Report(n.ownLosses),
 
 		callTransfer.Handle(n.serve.Transfer),

@@ -40,7 +40,7 @@ func (n *Node) serveHTTP() {
 	}
 	ln := chanListener{n.ports.http, make(chan net.Conn), n.ctx.Done()}
 	accept := transport.New(transport.Config{
-		MaxConns: n.memory.conns, Limited: n.limitedAt, Logger: n.log, Secure: n.secureHTTP,
+		MaxConns: n.memory.conns, Limited: n.limitedAt, Logger: n.log, Secure: n.auditCertificates("HTTP", n.secureHTTP),
 		Route: func([4]byte) transport.Handler { return ln.deliver },
 	})
 	n.wg.Go(func() { _ = accept.Serve(n.ports.http) })

@@ -65,6 +65,7 @@ func (n *Node) runJanitor(ctx context.Context) {
 			return
 		}
 		n.checkClock()
+		n.certs().Refresh()
 		n.placement.ReportLeadership()
 		n.health.audit.Summarize(false)
 		stored := n.storedSinceLastRun()

@@ -30,7 +30,7 @@ func (n *Node) openUplink() (err error) {
 	n.uplink, err = uplink.New(uplink.Config{
 		LocalLog: uplink.LocalLog{View: n.view, Serve: n.serve, Router: n.ports.router},
 		Settings: n.cfg, Batches: int(n.memory.shared / (4 * mib)), Dial: n.opts.Dial,
-		Peers: peerHandler{n}, Progress: n.progress, Events: n.eventLog(), Log: n.log,
+		Peers: peerHandler{n}, Progress: n.progress, Events: n.eventLog(), Log: n.log, Certs: n.certs(),
 	})
 	return err
 }
@@ -39,7 +39,7 @@ func (n *Node) openUplink() (err error) {
 func (n *Node) openBridges() {
 	n.bridges = bridges.New(bridges.Config{
 		View: n.view, Serve: n.serve, Router: n.ports.router, Uplink: n.uplink, Settings: n.cfg, Dial: n.opts.Dial,
-		Peers: peerHandler{n}, Progress: n.progress, Events: n.eventLog(), Log: n.log, Wall: n.opts.Wall,
+		Peers: peerHandler{n}, Progress: n.progress, Events: n.eventLog(), Log: n.log, Wall: n.opts.Wall, Certs: n.certs(),
 		MQTT: func() *mqtt.Server { return n.ports.mqttServer }, Topic: n.localTopic, Mapped: retentionDeps{n}.Mapped,
 		Propose: n.propose, RequireFeature: n.requireFeature, Member: n.notMember, Ready: n.notReady, Failure: n.failure,
 		Reconcile: n.wake, WakeRetention: n.janitor.wake,

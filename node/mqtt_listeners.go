@@ -80,7 +80,7 @@ func (n *Node) serveMQTT() {
 }
 
 // secureMQTT returns the listener's Secure, which also records each refusal.
-func (n *Node) secureMQTT(l mqttListener) func(context.Context, [4]byte, net.Conn) (net.Conn, error) {
+func (n *Node) secureMQTT(l mqttListener) handshake {
 	return func(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
 		secured, err := l.Secure(ctx, first, nc)
 		if err == nil || errors.Is(err, net.ErrClosed) { // this node has closed it, to stop or to make room

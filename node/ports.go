@@ -102,7 +102,7 @@ func (n *Node) openPorts() (err error) {
 	}))
 	n.openPairer()
 	// The native port also carries the Kafka connections that other nodes relay.
-	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log, Secure: n.pairer.Secure, Route: func(first [4]byte) transport.Handler {
+	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log, Secure: n.auditCertificates("native", n.pairer.Secure), Route: func(first [4]byte) transport.Handler {
 		switch string(first[:]) {
 		case peer.Magic:
 			return n.ports.trust.AcceptPeer
@@ -224,7 +224,7 @@ func (n *Node) openKafka() error {
 		}
 		l.accept = transport.New(transport.Config{
 			MaxConns: 2 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, FirstByteTimeout: kafkaFirstByte,
-			Logger: n.log, Secure: n.ports.trust.SecureClient, Route: func([4]byte) transport.Handler { return handle },
+			Logger: n.log, Secure: n.auditCertificates("Kafka", n.ports.trust.SecureClient), Route: func([4]byte) transport.Handler { return handle },
 		})
 	}
 	return nil

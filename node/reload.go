@@ -1,18 +1,15 @@
 package node
 
 import (
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
-	"time"
 
+	"edged/internal/access/certs"
 	"edged/internal/base/reload"
 	"edged/internal/bridge"
-	"edged/internal/listener"
 	"edged/node/board"
 	"edged/transport/mqtt"
-	"edged/transport/secure"
 )
 
 // Config returns the settings in force: those of the start with what reloads have changed.
@@ -29,16 +26,9 @@ func (n *Node) Reload(cfg Config, err error) error {
 	if err == nil {
 		secrets, err = cfg.ClusterSecrets() // like those below, also when the files have the names that they had
 	}
-	var keys *secure.Keys
+	var useCerts func()
 	if err == nil {
-		keys, err = n.ports.trust.LoadKeys(cfg)
-	}
-	if err == nil {
-		err = checkRenewed(n.ports.trust.Keys(), keys, n.board.Clock.Time())
-	}
-	var listenerKeys []*listener.Keys
-	if err == nil {
-		listenerKeys, err = n.ports.trust.LoadListenerKeys(cfg)
+		useCerts, err = certs.Reload(n.ports.trust, cfg)
 	}
 	var users mqtt.Users
 	if err == nil {
@@ -56,8 +46,7 @@ func (n *Node) Reload(cfg Config, err error) error {
 		return err
 	}
 	n.live.Store(&cfg)
-	n.ports.trust.UseKeys(keys)
-	n.ports.trust.UseListenerKeys(listenerKeys)
+	useCerts()
 	n.ports.mqttUsers.Store(&users)
 	n.ports.mqttServer.Recheck()
 	n.bridges.Use(specs)
@@ -66,20 +55,6 @@ func (n *Node) Reload(cfg Config, err error) error {
 	n.board.Events.Add(board.EventConfig, "the settings were read again")
 	n.wake()
 	return nil
-}
-
-// checkRenewed refuses an expired certificate in place of a valid one. now is zero if the clock is not trusted.
-func checkRenewed(old, next *secure.Keys, now time.Time) error {
-	if old == nil || next == nil {
-		return nil
-	}
-	check := func(setting string, was, is *x509.Certificate) error {
-		if was == nil || is == nil || now.After(was.NotAfter) || !now.After(is.NotAfter) {
-			return nil
-		}
-		return fmt.Errorf("the new certificate in %s expired on %s; put a valid one there", setting, is.NotAfter.Format(time.DateOnly))
-	}
-	return errors.Join(check("tls-cert", old.Own(), next.Own()), check("tls-server-cert", old.Served(), next.Served()))
 }
 
 // serveReload serves edged reload, on the Unix socket.

@@ -125,9 +125,6 @@ func TestReload_keepsAValidCertificateRatherThanAnExpiredOne(t *testing.T) {
 	if keys.Served().NotAfter.Before(now) {
 		t.Error("it is served")
 	}
-	if err := checkRenewed(keys, keys, now.AddDate(0, 2, 0)); err != nil {
-		t.Errorf("one that has expired in use holds up other settings: %v", err)
-	}
 }
 
 func TestReload_aNodeThatHangsOrStopsRefusesARequest(t *testing.T) {

@@ -55,7 +55,8 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "transaction abort", args: "app"},
 	{command: "upgrade status"}, // needs a real node: testdata/node/upgrade.txtar
 	{command: "upgrade finish"},
-	{command: "losses"}, // needs a real node: testdata/node/losses.txtar
+	{command: "cert list"}, // needs a real node: testdata/node/cert_list.txtar
+	{command: "losses"},    // needs a real node: testdata/node/losses.txtar
 	{command: "mqtt clients"},
 	{command: "mqtt sessions"},
 	{command: "mqtt sessions delete", args: "--all"},
@@ -171,7 +172,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 				if c.command == "backup" || c.command == "node recover" || c.command == "pair" || c.command == "join" || c.command == "keys" {
 					continue
 				}
-				if strings.HasPrefix(c.command, "transaction") || strings.HasPrefix(c.command, "upgrade") || c.command == "losses" {
+				if strings.HasPrefix(c.command, "transaction") || strings.HasPrefix(c.command, "upgrade") || c.command == "losses" || c.command == "cert list" {
 					continue
 				}
 				if strings.HasPrefix(c.command, "group") || c.command == "upstream reset" || c.command == "dump" || c.command == "repair" || c.command == "cert" {

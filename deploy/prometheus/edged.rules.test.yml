@@ -17,8 +17,8 @@ tests:
       - {series: 'edged_slow_syncs_total{instance="pi1"}', values: 0+0.05x1500}
       - {series: 'edged_disk_wear_days{instance="pi1"}', values: 3000x1500}
       - {series: 'edged_clock_trusted{instance="pi1"}', values: 0x20 1x1479}
-      - {series: 'edged_certificate_end_timestamp_seconds{instance="pi1"}', values: 300000000x1500}
-      - {series: 'edged_certificate_end_timestamp_seconds{instance="plain"}', values: 0x1500}
+      - {series: 'edged_certificate_expiry_timestamp_seconds{instance="pi1"}', values: 300000000x1500}
+      - {series: 'edged_certificate_warning_seconds{instance="pi1"}', values: 2592000x1500}
       - {series: 'edged_outdated{instance="pi1"}', values: 0x1500}
       - {series: 'edged_under_replicated{instance="pi1"}', values: 0x700 2x5 0x794}
       - {series: 'edged_one_disk_partitions{instance="pi1"}', values: 0x700 2x3 0x796}
@@ -49,7 +49,8 @@ tests:
       - {series: 'edged_slow_syncs_total{instance="pi2"}', values: 0+1x1500}
       - {series: 'edged_disk_wear_days{instance="pi2"}', values: 200x1500}
       - {series: 'edged_clock_trusted{instance="pi2"}', values: 0x1500}
-      - {series: 'edged_certificate_end_timestamp_seconds{instance="pi2"}', values: 1000000x1500}
+      - {series: 'edged_certificate_expiry_timestamp_seconds{instance="pi2"}', values: 1000000x1500}
+      - {series: 'edged_certificate_warning_seconds{instance="pi2"}', values: 1296000x1500}
       - {series: 'edged_outdated{instance="pi2"}', values: 1x1500}
       - {series: 'edged_under_replicated{instance="pi2"}', values: 1x1500}
       - {series: 'edged_one_disk_partitions{instance="pi2"}', values: 1x1500}

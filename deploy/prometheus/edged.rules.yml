@@ -105,10 +105,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} deletes nothing by age, because its clock is not synchronised"
       - alert: EdgedCertificateEnds
-        expr: edged_certificate_end_timestamp_seconds > 0 and edged_certificate_end_timestamp_seconds - time() < 30 * 86400
+        expr: edged_certificate_expiry_timestamp_seconds - time() < edged_certificate_warning_seconds
         labels: {severity: warning}
         annotations:
-          summary: "the certificate of {{ $labels.instance }} expires within 30 days; other nodes will then refuse it"
+          summary: "the {{ $labels.kind }} of {{ $labels.setting }} on {{ $labels.instance }} expires soon or has expired; see edgectl cert list"
       - alert: EdgedUpstreamFault
         expr: edged_upstream_faults > 0
         for: 3h

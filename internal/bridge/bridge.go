@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"crypto/tls"
 	"edged/internal/progress"
 	"edged/record"
 )
@@ -25,6 +26,8 @@ type Config struct {
 	Site Site
 	// Dial connects with an address, through the proxy if there is one. The bridge adds TLS and keeps to the rate.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// TLS returns the configuration for one connection. It is called only with Spec.TLS.
+	TLS func() (*tls.Config, error)
 	// Since is when the node started. A new bridge sends the records from then on, and the older retained values.
 	Since time.Time
 	// MaxPacket is the largest packet that comes in, in bytes. A larger message is dropped, and an event says so.

@@ -121,9 +121,14 @@ func connect(ctx context.Context, cfg Config, addr string, try attempt) (*conn, 
 	if err != nil {
 		return nil, setupError{err}
 	}
-	keys, err := spec.TLSConfig()
-	if err != nil {
-		return nil, setupError{err}
+	var keys *tls.Config
+	if spec.TLS {
+		if keys, err = cfg.TLS(); err != nil {
+			return nil, setupError{err}
+		}
+		if spec.ALPN != "" {
+			keys.NextProtos = []string{spec.ALPN}
+		}
 	}
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

@@ -2,7 +2,6 @@ package bridge
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"io"
 	"os"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"edged/charset"
+	"edged/internal/base/keyfile"
 	"edged/transport/mqtt"
 	"edged/units"
 )
@@ -22,7 +22,6 @@ const (
 
 	MaxNameBytes     = 32
 	maxPasswordBytes = 16 << 10 // some brokers take a signed token
-	maxPEMBytes      = 1 << 20
 )
 
 // LimitsAWS is the value of Spec.Limits for AWS IoT Core.
@@ -143,43 +142,12 @@ func (s Spec) Password() (string, error) {
 	return password, nil
 }
 
-// TLSConfig reads the certificates, each time, so that a renewed one needs no restart. It is nil without TLS. The caller
-// sets ServerName.
-func (s Spec) TLSConfig() (*tls.Config, error) {
-	if !s.TLS {
-		return nil, nil
+// TLSConfig reads the certificates, to check them. It is nil without TLS. Connections use Config.TLS.
+func (s Spec) TLSConfig() (conf *tls.Config, err error) {
+	if s.TLS {
+		conf, _, err = keyfile.Client{CA: s.CA, Cert: s.Cert, Key: s.Key}.Load()
 	}
-	conf := &tls.Config{MinVersion: tls.VersionTLS12}
-	if s.ALPN != "" {
-		conf.NextProtos = []string{s.ALPN}
-	}
-	if s.CA != "" {
-		text, err := readFile("ca", s.CA, maxPEMBytes)
-		if err != nil {
-			return nil, err
-		}
-		if conf.RootCAs = x509.NewCertPool(); !conf.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("ca is %s, which holds no certificate in PEM format", s.CA)
-		}
-	}
-	if s.Cert == "" {
-		return conf, nil
-	}
-	chain, err := readFile("cert", s.Cert, maxPEMBytes)
-	if err != nil {
-		return nil, err
-	}
-	key, err := readFile("key", s.Key, maxPEMBytes)
-	if err != nil {
-		return nil, err
-	}
-	pair, err := tls.X509KeyPair(chain, key)
-	if err != nil {
-		return nil, fmt.Errorf("cert %s and key %s cannot be used: %w", s.Cert, s.Key, err)
-	}
-	// With Certificates, Go would withhold one whose issuer the broker does not name.
-	conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
-	return conf, nil
+	return conf, err
 }
 
 func readFile(option, path string, most int64) ([]byte, error) {

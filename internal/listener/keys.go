@@ -9,16 +9,12 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"math/big"
-	"os"
 	"time"
 
+	"edged/internal/base/keyfile"
 	"edged/transport/secure"
 )
-
-// maxCRLBytes bounds the file of Spec.CRL.
-const maxCRLBytes = 1 << 20
 
 // Keys are the contents of a listener's files. They do not change.
 type Keys struct {
@@ -96,17 +92,9 @@ type revocationList struct {
 // readCRL reads the lists of a PEM file. The operator supplies them, and they can only refuse clients, so neither their
 // signatures nor their dates are checked.
 func readCRL(path string) (revocations, error) {
-	f, err := os.Open(path)
+	rest, err := keyfile.Read(path)
 	if err != nil {
 		return nil, err
-	}
-	defer func() { _ = f.Close() }()
-	rest, err := io.ReadAll(io.LimitReader(f, maxCRLBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(rest) > maxCRLBytes {
-		return nil, fmt.Errorf("%s has more than %d KiB", path, maxCRLBytes>>10)
 	}
 	revoked := revocations{}
 	for block, rest := pem.Decode(rest); block != nil; block, rest = pem.Decode(rest) {

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"edged/internal/access/certs"
 	"edged/internal/audit"
 	"edged/internal/progress"
 	"edged/partition"
@@ -62,12 +63,7 @@ func (m *Metrics) registerTrust() {
 	m.flag("edged_clock_trusted", "1 if the clock is believed: see clock-trust.", m.src.Board.Clock.Trusted)
 	m.counter("edged_clock_steps_total", "Jumps of the clock of two seconds and more.",
 		func() float64 { return float64(m.src.Board.Clock.Steps()) })
-	m.gauge("edged_certificate_end_timestamp_seconds", "When this node's certificate ends, 0 without one.", func() float64 {
-		if keys := m.src.Trust.Keys(); keys != nil && keys.Own() != nil {
-			return float64(keys.Until().Unix())
-		}
-		return 0
-	})
+	m.Registry.MustRegister(certCollector{certs.Of(m.src.Trust)})
 }
 
 // registerAudit registers the counters of the audit trail.

@@ -44,4 +44,5 @@ const (
 	Losses          Number = 82
 	QueueSave       Number = 85
 	QueueSurvey     Number = 86
+	Certificates    Number = 97
 )

@@ -1,11 +1,14 @@
 package board
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"edged/internal/access/certs"
 	"edged/internal/env"
 	"edged/units"
 )
@@ -38,6 +41,8 @@ type Clock struct {
 	always     bool          // the clock counts as right whatever synced reports
 	floor      time.Time     // the build time: a correct clock shows no earlier time
 	last       time.Time     // last trusted time of earlier runs
+	began      time.Time     // when the process started, by the last trusted check; zero before one
+	isSynced   bool          // at the last check
 	uptime     time.Duration // process uptime at the last check
 	offset     time.Duration // wall clock minus uptime at the last check
 	checked    bool
@@ -100,6 +105,9 @@ func (c *Clock) Look(age time.Duration) (messages []string) {
 	case now.Before(c.last):
 		c.trusted, c.why = false, fmt.Sprintf("it says %s, and it has been %s already; if that was wrong, vouch for the clock with clock-trust = \"always\"", says, c.last.UTC().Format(time.DateOnly))
 	}
+	if c.isSynced = synced; c.trusted {
+		c.began = now.Add(-age)
+	}
 	switch {
 	case c.trusted && !was:
 		text := "the clock is trusted: " + c.why
@@ -135,6 +143,35 @@ func (c *Clock) Time() time.Time {
 		return time.Time{}
 	}
 	return c.wall().UTC().Truncate(time.Second)
+}
+
+// A remembered time may come from a clock that ran ahead. It no longer counts once a clock is this far behind it.
+const (
+	maxLeadOverSynced = 30 * 24 * time.Hour
+	maxLeadOverSet    = 366 * 24 * time.Hour // not synchronised, but later than the build
+)
+
+func init() {
+	certs.Passed = func(c any, issued time.Time) time.Time { return c.(*Clock).passed(issued) }
+}
+
+// passed returns the latest time that is known to have passed. An untrusted clock counts only up to issued, which
+// another clock has shown too.
+func (c *Clock) passed(issued time.Time) time.Time {
+	now := c.wall().UTC()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.trusted && !now.Before(c.floor) {
+		return now
+	}
+	remembered := cmp.Or(c.began, c.last).Add(c.uptime)
+	if lead := remembered.Sub(now); !now.Before(c.floor) && (lead > maxLeadOverSet || c.isSynced && lead > maxLeadOverSynced) {
+		remembered = now
+	}
+	if now.Before(issued) || c.isSynced {
+		issued = now
+	}
+	return slices.MaxFunc([]time.Time{c.floor.Add(c.uptime), remembered, issued}, time.Time.Compare)
 }
 
 // TrustAlways sets whether the clock is trusted unconditionally. It takes effect with the next Look.

@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"io"
 	"net/url"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"edged/charset"
+	"edged/internal/base/keyfile"
 	"edged/internal/base/proxy"
 	"edged/units"
 )
@@ -33,9 +33,6 @@ const maxPasswordBytes = 64 << 10
 
 // kafkaPort is the port of a broker that is named without one.
 const kafkaPort = 9092
-
-// maxAuthorityBytes bounds the file of UpstreamCA.
-const maxAuthorityBytes = 1 << 20
 
 // UpstreamBrokers returns the brokers of Upstream, each as HOST:PORT.
 func (c Config) UpstreamBrokers() (brokers []string) {
@@ -74,28 +71,8 @@ func (c Config) UpstreamKeys() (*tls.Config, error) {
 	if c.UpstreamTLS != upstreamTLS {
 		return nil, nil
 	}
-	conf := &tls.Config{MinVersion: tls.VersionTLS12}
-	if c.UpstreamCert != "" {
-		conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.upstreamCert() } // a new one is used at once
-	}
-	if c.UpstreamCA == "" {
-		return conf, nil
-	}
-	text, err := readSmall(c.UpstreamCA, maxAuthorityBytes)
-	if err != nil {
-		return nil, err
-	}
-	conf.RootCAs = x509.NewCertPool()
-	if !conf.RootCAs.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("is %s, which holds no certificate in PEM format", c.UpstreamCA)
-	}
-	return conf, nil
-}
-
-// upstreamCert reads this node's client certificate for the upstream cluster.
-func (c Config) upstreamCert() (*tls.Certificate, error) {
-	cert, err := tls.LoadX509KeyPair(c.UpstreamCert, c.UpstreamKey)
-	return &cert, err
+	conf, _, err := keyfile.Client{CA: c.UpstreamCA, Cert: c.UpstreamCert, Key: c.UpstreamKey}.Load()
+	return conf, err
 }
 
 // UpstreamPassword reads the password of UpstreamUser, each time, so that a new one is used at once. It refuses a file
@@ -166,18 +143,15 @@ func (v *validator) upstream() {
 		}
 	}
 	v.oneOf("upstream-tls", v.c.UpstreamTLS, upstreamPlain, upstreamTLS)
-	if _, err := v.c.UpstreamKeys(); err != nil {
-		v.fault("upstream-ca", "%v", err)
-	}
 	switch {
 	case (v.c.UpstreamCert == "") != (v.c.UpstreamKey == ""):
 		v.fault("upstream-cert", "and upstream-key belong together")
-	case v.c.UpstreamCert == "":
-	case v.c.UpstreamTLS == upstreamPlain:
+	case v.c.UpstreamCert != "" && v.c.UpstreamTLS == upstreamPlain:
 		v.fault("upstream-cert", "has no effect while upstream-tls is off; set that to on")
 	default:
-		if _, err := v.c.upstreamCert(); err != nil {
-			v.fault("upstream-cert", "cannot be used: %v", err)
+		if _, err := v.c.UpstreamKeys(); err != nil {
+			option, cause, _ := strings.Cut(err.Error(), " ")
+			v.fault("upstream-"+option, "%s", cause)
 		}
 	}
 	if v.c.UpstreamCA != "" && v.c.UpstreamTLS == upstreamPlain {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync/atomic"
 
+	"edged/internal/base/keyfile"
 	"edged/internal/listener"
 	"edged/login"
 	"edged/node/config"
@@ -31,7 +32,7 @@ func (tr *Trust) Listeners() []*Listener { return tr.listeners }
 // DefaultListener returns a listener without options, as that of mqtt-addr is.
 func (tr *Trust) DefaultListener() *Listener { return &Listener{tr: tr} }
 
-// openListeners makes the listeners and reads their files.
+// openListeners makes the listeners.
 func (tr *Trust) openListeners(cfg config.Config) error {
 	specs, err := cfg.ExtraMQTTListeners()
 	if err != nil {
@@ -42,22 +43,36 @@ func (tr *Trust) openListeners(cfg config.Config) error {
 		l.guard.Revoked = func(c *x509.Certificate) bool { return l.keys.Load().Revokes(c) || tr.revoked(c) }
 		tr.listeners = append(tr.listeners, l)
 	}
-	keys, err := tr.LoadListenerKeys(cfg)
-	if err == nil {
-		tr.UseListenerKeys(keys)
+	return nil
+}
+
+func (l *Listener) load(cfg config.Config) (*listener.Keys, error) {
+	keys, err := l.Load(cfg.TLSMinVersion, l.tr.certs.Now)
+	if err != nil {
+		return nil, fmt.Errorf("mqtt-listener %q: %w", l.Addr, err)
 	}
-	return err
+	if keys != nil {
+		keys.Under(&l.guard)
+	}
+	return keys, nil
+}
+
+// use sets the certificates for new connections, and closes the connections of revoked clients.
+func (l *Listener) use(keys *listener.Keys) {
+	l.keys.Store(keys)
+	if n := l.guard.Look(); n > 0 {
+		l.tr.Logger.Warn("MQTT clients with a revoked certificate are disconnected", "listener", l.Addr, "clients", n)
+	}
 }
 
 // LoadListenerKeys reads the files of each listener, for UseListenerKeys.
+//
+// Deprecated: A node takes up changed files by itself.
 func (tr *Trust) LoadListenerKeys(cfg config.Config) (all []*listener.Keys, _ error) {
 	for _, l := range tr.listeners {
-		keys, err := l.Load(cfg.TLSMinVersion, tr.Clock.Time)
+		keys, err := l.load(cfg)
 		if err != nil {
-			return nil, fmt.Errorf("mqtt-listener %q: %w", l.Addr, err)
-		}
-		if keys != nil {
-			keys.Under(&l.guard)
+			return nil, err
 		}
 		all = append(all, keys)
 	}
@@ -65,12 +80,11 @@ func (tr *Trust) LoadListenerKeys(cfg config.Config) (all []*listener.Keys, _ er
 }
 
 // UseListenerKeys sets the certificates for new connections, and closes the connections of revoked clients.
+//
+// Deprecated: A node takes up changed files by itself.
 func (tr *Trust) UseListenerKeys(all []*listener.Keys) {
 	for i, l := range tr.listeners {
-		l.keys.Store(all[i])
-		if n := l.guard.Look(); n > 0 {
-			tr.Logger.Warn("MQTT clients with a revoked certificate are disconnected", "listener", l.Addr, "clients", n)
-		}
+		l.use(all[i])
 	}
 }
 
@@ -95,15 +109,15 @@ func (l *Listener) Secure(ctx context.Context, first [4]byte, nc net.Conn) (net.
 // accept is the TLS handshake with the listener's own certificate.
 func (l *Listener) accept(ctx context.Context, own *listener.Keys, nc net.Conn) (net.Conn, error) {
 	c, err := own.AcceptClient(ctx, nc, l.NeedsCertificate())
-	if unknown := new(x509.UnknownAuthorityError); errors.As(err, unknown) {
-		return nil, fmt.Errorf("the client's certificate is of no authority in %s: %w", l.CA, unknown)
+	if refused, ok := errors.AsType[*keyfile.RefusedError](err); ok && errors.As(err, new(x509.UnknownAuthorityError)) {
+		return nil, fmt.Errorf("the client's certificate is of no authority in %s: %w", l.CA, refused)
 	} else if err != nil {
 		return nil, err
 	}
 	if shown := c.ConnectionState().PeerCertificates; len(shown) > 0 && own.LacksList(shown[0]) {
 		_ = c.Close() // the refusal is the error that matters
-		return nil, fmt.Errorf("%s has no revocation list of %.120q, which signed the client's certificate; append that list and reload",
-			l.CRL, shown[0].Issuer)
+		return nil, fmt.Errorf("%s has no revocation list of %.120q, which signed the certificate %s; append that list",
+			l.CRL, shown[0].Issuer, keyfile.Name(shown[0]))
 	}
 	return c, nil
 }
@@ -143,14 +157,4 @@ func (l *Listener) HostNames() []string {
 		return keys.HostNames()
 	}
 	return nil
-}
-
-func (tr *Trust) listenerProblems() (out []string) {
-	for _, l := range tr.listeners {
-		if keys := l.keys.Load(); keys != nil {
-			served := keys.Served()
-			out = append(out, expiryProblem("the certificate of mqtt-listener "+l.Addr, served, tr.Clock.Time(), renewalMissed(served))...)
-		}
-	}
-	return out
 }

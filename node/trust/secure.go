@@ -2,13 +2,11 @@ package trust
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
-	"time"
 
 	"edged/node/config"
 	"edged/transport"
@@ -16,12 +14,9 @@ import (
 	"edged/transport/secure"
 )
 
-// expiryWarning is how long before its expiry a certificate is reported as a problem.
-const expiryWarning = 30 * 24 * time.Hour
-
 // LoadKeys reads the certificates that the settings name.
 func (tr *Trust) LoadKeys(cfg config.Config) (*secure.Keys, error) {
-	keys, err := cfg.Keys(tr.Clock.Time)
+	keys, err := cfg.Keys(tr.certs.Now)
 	if keys != nil {
 		keys.Under(&tr.guard)
 	}
@@ -33,7 +28,7 @@ func (tr *Trust) LoadKeys(cfg config.Config) (*secure.Keys, error) {
 func (tr *Trust) UseKeys(keys *secure.Keys) {
 	tr.keys.Store(keys)
 	tr.logCertificate()
-	if tr.nodeKeys() != nil {
+	if tr.nodeKeys() != nil && tr.peers != nil {
 		tr.peers.Renew(func(nc net.Conn) bool { return encrypted(nc) == nil })
 	}
 }
@@ -126,11 +121,11 @@ func isLocal(nc net.Conn) bool {
 // Problems returns the current and imminent problems of this node's certificates and of the secret file. kafkaAddr is
 // the advertised Kafka address.
 func (tr *Trust) Problems(kafkaAddr string) []string {
-	return slices.Concat(tr.certificateProblems(kafkaAddr), tr.listenerProblems(), tr.secretProblems())
+	return slices.Concat(tr.certificateProblems(kafkaAddr), tr.certs.Problems(), tr.secretProblems())
 }
 
 func (tr *Trust) certificateProblems(kafkaAddr string) (out []string) {
-	keys, now := tr.keys.Load(), tr.Clock.Time()
+	keys := tr.keys.Load()
 	if keys == nil {
 		return nil
 	}
@@ -140,37 +135,7 @@ func (tr *Trust) certificateProblems(kafkaAddr string) (out []string) {
 	if text := tr.notNodeText(); text != "" && tr.hasPeers() {
 		out = append(out, text)
 	}
-	if own := keys.Own(); own != nil {
-		warn := expiryWarning
-		if keys.CheckNode() != nil {
-			warn = renewalMissed(own)
-		}
-		out = append(out, expiryProblem("the certificate of this node", own, now, warn)...)
-	}
-	if served := keys.Served(); served != nil {
-		out = append(out, expiryProblem("the certificate in tls-server-cert", served, now, renewalMissed(served))...)
-	}
 	return out
-}
-
-// renewalMissed returns how long before its expiry a server certificate is reported as a problem. Certificates of
-// public authorities are short-lived, and are renewed when a third of their lifetime is left.
-func renewalMissed(c *x509.Certificate) time.Duration {
-	return min(expiryWarning, c.NotAfter.Sub(c.NotBefore)/6)
-}
-
-// expiryProblem returns a problem if a certificate has expired, or expires within warn.
-func expiryProblem(what string, c *x509.Certificate, now time.Time, warn time.Duration) []string {
-	const do = "make a new one and reload (systemctl reload edged)"
-	day := c.NotAfter.Format(time.DateOnly)
-	switch left := c.NotAfter.Sub(now); {
-	case now.IsZero():
-	case left <= 0:
-		return []string{fmt.Sprintf("%s has ended on %s, and others refuse it: %s", what, day, do)}
-	case left < warn:
-		return []string{fmt.Sprintf("%s ends on %s: %s", what, day, do)}
-	}
-	return nil
 }
 
 // hasPeers reports whether the cluster has other nodes, or the settings expect some.

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"edged/gossip"
+	"edged/internal/access/certs"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/cluster"
@@ -52,6 +53,7 @@ type Trust struct {
 	peers  *peer.Transport
 	gossip *gossip.Gossip
 
+	certs     certs.Inventory
 	keys      atomic.Pointer[secure.Keys] // nil without TLS
 	proven    sync.Map                    // of *proven that are open
 	guard     secure.Guard
@@ -69,13 +71,10 @@ type Trust struct {
 func New(c Config) (*Trust, error) {
 	tr := &Trust{Config: c, changed: make(chan struct{}, 1)}
 	tr.guard.Revoked = tr.revoked
-	keys, err := tr.LoadKeys(*c.Settings())
-	tr.keys.Store(keys)
-	tr.logCertificate()
-	if err != nil {
+	if err := tr.openListeners(*c.Settings()); err != nil {
 		return tr, err
 	}
-	return tr, tr.openListeners(*c.Settings())
+	return tr, tr.openInventory()
 }
 
 // Connect sets the peer transport and gossip. It is called once, before any other goroutine uses them.

@@ -6,7 +6,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -14,12 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"edged/charset"
 	"edged/internal/base/keyfile"
 )
-
-// maxFileBytes is far above any real file and keeps a mistaken path from filling the memory.
-const maxFileBytes = 1 << 20
 
 // Files name what Load reads, all in PEM. A client that shows no certificate has CA alone.
 type Files struct {
@@ -45,6 +40,7 @@ type Options struct {
 
 func init() {
 	keyfile.Use = func(o any, open keyfile.Opener) { o.(*Options).open = open }
+	keyfile.Certs = func(k any) []keyfile.Cert { return k.(*Keys).certs }
 }
 
 // FileError is a file that Load can do nothing with.
@@ -63,6 +59,7 @@ type Keys struct {
 	roots       *x509.CertPool    // of nodes
 	clientRoots *x509.CertPool    // roots and Options.ClientCA
 	since       time.Time         // when the newest authority began
+	certs       []keyfile.Cert    // all that was read
 	opts        Options
 	now         func() time.Time
 	guard       *Guard // nil: nothing is revoked
@@ -124,11 +121,9 @@ func (k *Keys) readPair(prefix, certFile, keyFile string) ([]tls.Certificate, er
 	if err != nil {
 		return nil, &FileError{prefix + "key", fmt.Errorf("%s: %w", keyFile, err)}
 	}
+	k.certs = append(k.certs, keyfile.Parse(cert, keyfile.Leaf, prefix+"cert", certFile)...)
 	return []tls.Certificate{pair}, nil
 }
-
-// authorityEndings are those of the files in a directory of authorities. `openssl rehash` makes the digits.
-var authorityEndings = []string{".pem", ".crt", ".0", ".1"}
 
 // readClientAuthorities reads a file, or the files of a directory. It skips those of a directory that begin with no
 // authority: such a directory often has the server's certificate and key too.
@@ -143,7 +138,7 @@ func (k *Keys) readClientAuthorities(path string) error {
 	}
 	found, last := false, errors.New("no file is named *.pem or *.crt")
 	for _, e := range entries {
-		if slices.Contains(authorityEndings, filepath.Ext(e.Name())) {
+		if keyfile.MayHoldAuthority(e.Name()) {
 			last = k.readAuthorities(which, filepath.Join(path, e.Name()), k.clientRoots)
 			found = found || last == nil
 		}
@@ -165,6 +160,7 @@ func (k *Keys) readAuthorities(which, path string, pools ...*x509.CertPool) erro
 		return &FileError{which, fmt.Errorf("%s: %w", path, err)}
 	}
 	for _, c := range all {
+		k.certs = append(k.certs, keyfile.Cert{Certificate: c, Kind: keyfile.Authority, Option: which, File: path})
 		for _, pool := range pools {
 			pool.AddCert(c)
 		}
@@ -187,10 +183,7 @@ func (k *Keys) read(which, path string) ([]byte, error) {
 	if exposed, _ := keyfile.Exposed(f); exposed && strings.HasSuffix(which, "key") {
 		return nil, &FileError{which, fmt.Errorf("%s can be read by every user of this machine; chmod 640 it", path)}
 	}
-	b, err := io.ReadAll(io.LimitReader(charset.NewReader(f), maxFileBytes+1))
-	if err == nil && len(b) > maxFileBytes {
-		err = fmt.Errorf("%s has more than %d KiB, which no certificate has", path, maxFileBytes>>10)
-	}
+	b, err := keyfile.ReadAll(f, path)
 	if err != nil {
 		return nil, &FileError{which, err}
 	}
@@ -281,13 +274,11 @@ func (k *Keys) Check() error {
 	if len(k.own) == 0 {
 		return nil
 	}
-	chain := []*x509.Certificate{k.own[0].Leaf}
-	for _, der := range k.own[0].Certificate[1:] {
-		c, err := x509.ParseCertificate(der)
-		if err != nil {
-			return err
+	var chain []*x509.Certificate
+	for _, c := range k.certs {
+		if c.Option == "cert" {
+			chain = append(chain, c.Certificate)
 		}
-		chain = append(chain, c)
 	}
 	for _, use := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		if err := k.verifyAt(time.Time{}, k.roots, chain, use); err != nil {
@@ -310,10 +301,19 @@ func (k *Keys) CheckNode() error {
 // It accepts a certificate that is not valid yet: a board without a clock starts in the past, and must reach the others
 // to learn the time. An attacker gains nothing by such a certificate. An expired one is refused.
 func (k *Keys) verify(roots *x509.CertPool, shown []*x509.Certificate, use x509.ExtKeyUsage) error {
-	if err := k.verifyAt(k.now(), roots, shown, use); err != nil {
-		return err
+	err := k.verifyAt(k.now(), roots, shown, use)
+	if err == nil {
+		err = k.guard.check(shown[0])
 	}
-	return k.guard.check(shown[0])
+	if err == nil {
+		return nil
+	}
+	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
+		// It may be an authority. Without the current time, the text repeats and makes only one event.
+		e.Detail = fmt.Sprintf("%.64q is valid from %s until %s", keyfile.Subject(e.Cert), e.Cert.NotBefore.Format(time.DateOnly), e.Cert.NotAfter.Format(time.DateOnly))
+		err = e
+	}
+	return &keyfile.RefusedError{Cert: shown[0], Err: err}
 }
 
 func (k *Keys) verifyAt(now time.Time, roots *x509.CertPool, shown []*x509.Certificate, use x509.ExtKeyUsage) error {

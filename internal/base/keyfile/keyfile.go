@@ -1,4 +1,4 @@
-// Package keyfile lets secrets and certificates come from the real disk or from a simulated one.
+// Package keyfile reads secrets and certificates, from the real disk or from a simulated one.
 package keyfile
 
 import (

@@ -16,7 +16,9 @@ import (
 	"sync"
 	"time"
 
+	"crypto/tls"
 	"edged/anywhere"
+	"edged/internal/access/certs"
 	"edged/internal/base/proxy"
 	"edged/internal/bridge"
 	"edged/internal/cloud/uplink"
@@ -52,6 +54,7 @@ type Config struct {
 	Settings config.Config // as at the start; Use gets the bridges
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)
 	Peers    rpc.Peers
+	Certs    *certs.Inventory
 	Progress *progress.Monitor
 	Events   events.Log
 	Log      *slog.Logger
@@ -196,6 +199,7 @@ func (m *Manager) engineConfig(b *localBridge) bridge.Config {
 		Spec: spec, Since: b.since, MaxPacket: m.MQTT().LargestPacket(), Progress: m.Progress,
 		Site: site{mqtt.BridgeEnd{Server: m.MQTT(), Name: spec.Name, Out: spec.Out}, m, b.setup.Topics},
 		Dial: proxy.Through(via, m.Dial),
+		TLS:  func() (*tls.Config, error) { return m.Certs.ClientTLS(certs.Bridge(spec.Name)) },
 		Event: func(text string, ok bool) {
 			if ok {
 				m.Events.Info(board.EventUpstream, text)

@@ -10,6 +10,8 @@ import (
 	"math"
 	"net"
 
+	"crypto/tls"
+	"edged/internal/access/certs"
 	"edged/internal/base/proxy"
 	"edged/internal/events"
 	"edged/internal/progress"
@@ -34,6 +36,7 @@ type Config struct {
 	Batches  int // see upstream.Config
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)
 	Peers    rpc.Peers
+	Certs    *certs.Inventory
 	Progress *progress.Monitor
 	Events   events.Log
 	Log      *slog.Logger
@@ -75,17 +78,18 @@ func (l *Link) openForwarder() error {
 	}
 	keys, err := cfg.UpstreamKeys()
 	if err != nil {
-		return fmt.Errorf("upstream-ca %w", err)
+		return fmt.Errorf("upstream-%w", err)
 	}
 	via, err := proxy.Parse(cfg.UpstreamProxy)
 	if err != nil {
 		return fmt.Errorf("upstream-proxy %w", err)
 	}
 	l.forwarder = upstream.New(upstream.Config{
-		Proxy: via, ReloadTLS: cfg.UpstreamKeys, Mechanism: cfg.UpstreamMechanism,
-		OAuth: upstream.OAuth{URL: cfg.UpstreamOAuthURL, Scope: cfg.UpstreamOAuthScope, Extensions: cfg.UpstreamExtensions()},
-		Files: []string{cfg.UpstreamPasswordFile, cfg.UpstreamCA, cfg.UpstreamCert, cfg.UpstreamKey},
-		Site:  l.LocalLog, Brokers: cfg.UpstreamBrokers(), Dial: l.Dial,
+		Proxy: via, Mechanism: cfg.UpstreamMechanism,
+		ReloadTLS: func() (*tls.Config, error) { return l.Certs.ClientTLS(certs.Upstream) },
+		OAuth:     upstream.OAuth{URL: cfg.UpstreamOAuthURL, Scope: cfg.UpstreamOAuthScope, Extensions: cfg.UpstreamExtensions()},
+		Files:     []string{cfg.UpstreamPasswordFile, cfg.UpstreamCA, cfg.UpstreamCert, cfg.UpstreamKey},
+		Site:      l.LocalLog, Brokers: cfg.UpstreamBrokers(), Dial: l.Dial,
 		TLS: keys, User: cfg.UpstreamUser, Password: cfg.UpstreamPassword, Rate: cfg.UpstreamBytes(),
 		Codec: record.CodecNamed(cfg.UpstreamCompression), Every: cfg.UpstreamPause(), SiteName: cfg.UpstreamSite,
 		Closed: cfg.UpstreamTimes().Until, Batches: l.Batches, Logger: l.Log, Progress: l.Progress,

@@ -107,6 +107,7 @@ var arrows = []arrow{
 		why: "it reads logs and changes nothing"},
 	{pkg: "internal/access/users", may: []string{"internal/events", "login", "metadata", "node/board", "node/cluster", "node/trust", "record", "rights", "transport/wire"},
 		why: "it checks and proposes changes, whatever protocol brings them"},
+	{pkg: "internal/access/certs", why: "it knows no setting and no port: its sources do"},
 	{pkg: "internal/listener", may: []string{"transport/secure"}, why: "it reads a setting and the files that it names, for the node and for edgectl"},
 	{pkg: "internal/cluster/upgrade", may: []string{"internal/progress", "record", "units"}, why: "it decides which features wait, and reaches its node through one interface"},
 	{pkg: "internal/logs", may: []string{"internal/progress", "client", "transport/wire", "record"},
@@ -122,13 +123,13 @@ var arrows = []arrow{
 	{pkg: "internal/fair", may: []string{"record"}, why: "it is pure, and counts for any owner"},
 	{pkg: "internal/mqtt/mosquitto", may: []string{"internal/bridge", "internal/listener", "charset", "login", "node/config", "rights", "transport/mqtt", "transport/wire"},
 		why: "it reads files and plans an import; edgectl carries that out"},
-	{pkg: "internal/base/*", may: []string{"record", "units", "terminal", "transport"}, why: "every package may import it, so it knows no feature"},
+	{pkg: "internal/base/*", may: []string{"charset", "record", "units", "terminal", "transport"}, why: "every package may import it, so it knows no feature"},
 	{pkg: "internal/nodeproc", why: "test/promises copies it into the trees of earlier releases"},
 	{pkg: "internal/dev/...", may: []string{"..."}, why: "tests and tools may use everything"},
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/base/*", "internal/admin", "internal/env", "internal/data/keep", "internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/rpc"}
+var extensions = []string{"internal/base/*", "internal/access/certs", "internal/admin", "internal/env", "internal/data/keep", "internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/rpc"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.

@@ -1,0 +1,62 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"edged/internal/access/certs"
+	"edged/internal/base/keyfile"
+	"edged/internal/rpc"
+	"edged/login"
+	"edged/rights"
+)
+
+const callCertificates = rpc.Call[rpc.Nothing, []certs.Entry](rpc.Certificates)
+
+func (n *Node) certs() *certs.Inventory { return certs.Of(n.ports.trust) }
+
+func (n *Node) ownCertificates(rpc.Nothing) []certs.Entry {
+	n.certs().Refresh()
+	return n.certs().Entries()
+}
+
+// allCertificates handles certs.List.
+func (n *Node) allCertificates(ctx context.Context, _ struct{}) (certs.Listing, error) {
+	all := certs.Listing{Certificates: []certs.Entry{}}
+	add := func(node string, entries []certs.Entry) {
+		for _, e := range entries {
+			e.Node = node
+			all.Certificates = append(all.Certificates, e)
+		}
+	}
+	add(n.cfg.NodeName, n.ownCertificates(rpc.Nothing{})) // also while a certificate keeps this node from joining
+	for _, node := range n.view.Picture().NodesSorted() {
+		if node.ID == n.view.Self() {
+			continue
+		}
+		call, cancel := context.WithTimeout(ctx, callTimeout)
+		entries, err := callCertificates.Send(call, n.peers, node.ID, rpc.Nothing{})
+		cancel()
+		if err != nil {
+			all.Unanswered = append(all.Unanswered, node.Name)
+		}
+		add(node.Name, entries)
+	}
+	return all, nil
+}
+
+// handshake is the type of transport.Config.Secure.
+type handshake = func(context.Context, [4]byte, net.Conn) (net.Conn, error)
+
+// auditCertificates makes an event of each certificate that a port refuses.
+func (n *Node) auditCertificates(protocol string, secure handshake) handshake {
+	return func(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
+		secured, err := secure(ctx, first, nc)
+		if refused, ok := errors.AsType[*keyfile.RefusedError](err); ok {
+			n.ports.auth.Refused(rights.Who{Host: login.HostOf(nc.RemoteAddr())}, "could not connect to %s port %d: %.400s",
+				protocol, portOf(nc.LocalAddr()), refused.Error())
+		}
+		return secured, err
+	}
+}
