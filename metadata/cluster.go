@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"edged/internal/access/ledger"
 	"edged/record"
 	"edged/rights"
 )
@@ -25,7 +26,7 @@ func New(more ...record.Feature) *Cluster {
 
 func newPicture() *Picture {
 	return &Picture{nextGroup: firstGroup, nextAttempt: firstAttempt, nextProducer: firstProducerID,
-		policy: new(rights.Policy{}.WithRules(nil)), revocations: &Revocations{}}
+		policy: new(rights.Policy{}.WithRules(nil)), revocations: &Revocations{}, ledger: &ledger.Ledger{}}
 }
 
 // Picture returns the state as of the last command. It is one atomic load.

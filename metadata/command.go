@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"edged/internal/base/feature"
 	"edged/record"
 )
 
@@ -41,6 +42,7 @@ const (
 	kindClearStale
 	kindLendVote
 	kindSetMoves
+	kindChangeLedger
 )
 
 // upstreamVersion is added to the kind of a command with a setting for the upstream cluster, which the first release
@@ -113,6 +115,7 @@ var formats = map[kind]format{
 
 	kindRevoke:       {func() Command { return &Revoke{} }, &record.Revocations},
 	kindChangeSecret: {func() Command { return &ChangeSecret{} }, &record.Revocations},
+	kindChangeLedger: {func() Command { return &changeLedger{} }, &feature.Ledger},
 
 	kindSetMoves: {func() Command { return &SetMoves{} }, &record.Moves},
 

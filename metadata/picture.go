@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"edged/internal/access/ledger"
 	"edged/record"
 	"edged/rights"
 )
@@ -28,6 +29,7 @@ type Picture struct {
 
 	features    []record.Feature // enabled, by bit
 	policy      *rights.Policy   // never nil
+	ledger      *ledger.Ledger   // never nil
 	revocations *Revocations     // never nil
 	bridges     []Bridge         // by Name
 	recoveries  recoveries

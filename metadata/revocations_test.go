@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/access/ledger"
+	"edged/internal/base/feature"
 	"edged/record"
 )
 
@@ -100,5 +102,19 @@ func TestChangeSecret(t *testing.T) {
 	again := New(record.Revocations)
 	if err := again.Restore(c.Snapshot()); err != nil || !reflect.DeepEqual(again.Picture().Revocations(), want) {
 		t.Errorf("restored: %v, %+v", err, again.Picture().Revocations())
+	}
+}
+
+func TestLedger_survivesASnapshotAndARestore(t *testing.T) {
+	c := revoking(t)
+	must[any](t, c, &EnableFeature{feature.Ledger, nodes{1}})
+	must[any](t, c, &changeLedger{Add: []ledger.Certificate{{Name: "plc7"}}, Retire: ledger.Authority{Cert: []byte{1}}, Next: []byte{2}})
+	restored, err := c.Picture().Restored(record.ClusterID{7}, info(2))
+	for _, data := range [][]byte{c.Snapshot(), restored} {
+		again := New()
+		err = errors.Join(err, again.Restore(data))
+		if l := again.Picture().ledger; err != nil || l.Generation != 1 || !reflect.DeepEqual(l, c.Picture().ledger) {
+			t.Errorf("%+v, %v", l, err)
+		}
 	}
 }

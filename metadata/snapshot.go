@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"edged/internal/base/feature"
 	"edged/record"
 )
 
@@ -131,6 +132,9 @@ func (p *Picture) fields(x *codec) {
 	}
 	if p.Enabled(record.Moves) {
 		list(x, "moves", &p.moves, MaxMoves, x.move)
+	}
+	if p.Enabled(feature.Ledger) {
+		x.ledger(&p.ledger)
 	}
 }
 

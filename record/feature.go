@@ -71,6 +71,7 @@ var Features = []Feature{
 	// Package internal/base/feature names the rest.
 	{Bit: 17, Name: "transactions of version 2", Since: "0.4"},
 	{Bit: 18, Name: "MQTT queues", Since: "0.4"},
+	{Bit: 19, Name: "changes of trusted certificates", Since: "0.4"},
 }
 
 // FeatureSet is a set of features, by their bits.

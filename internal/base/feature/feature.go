@@ -9,3 +9,6 @@ var TransactionsV2 = record.Features[17]
 
 // MQTTQueues keeps the waiting messages of sessions and bridges beyond retention; see package queue.
 var MQTTQueues = record.Features[18]
+
+// Ledger records the certificates in use and the retired authorities in the metadata; see package ledger.
+var Ledger = record.Features[19]

@@ -95,9 +95,10 @@ var arrows = []arrow{
 		why: "it decides what is deleted, and reaches its node and the others through small interfaces; node/serve has the topic settings in force, mqtt the name of its state topic"},
 	{pkg: "internal/metrics", may: []string{"internal/bridge", "internal/audit", "internal/progress", "internal/data/retention", "node/board", "node/cluster", "node/serve", "node/trust", "mqtt", "upstream", "partition", "metadata", "storage", "transport", "transport/kafka", "transport/wire", "record"},
 		why: "it reads the figures of a node's parts and changes nothing; it does not know the node"},
+	{pkg: "internal/access/ledger", may: []string{"record"}, why: "it is a pure part of the metadata"},
 	{pkg: "internal/access/pairing", may: []string{"node/board", "transport/secure", "record"},
 		why: "the exchange and its files are shared by the node, its settings and edgectl"},
-	{pkg: "internal/access/pairer", may: []string{"charset", "gossip", "internal/events", "internal/access/pairing", "internal/progress", "metadata", "node/board", "node/cluster", "node/config", "node/trust", "record", "storage", "transport", "transport/secure"},
+	{pkg: "internal/access/pairer", may: []string{"charset", "gossip", "internal/events", "internal/access/pairing", "internal/progress", "metadata", "node/board", "node/cluster", "node/config", "node/trust", "record", "storage", "transport", "transport/peer", "transport/secure"},
 		why: "it is the node's side of pairing, which edgectl and the settings must not import"},
 	{pkg: "internal/cloud/uplink", may: []string{"anywhere", "internal/events", "internal/progress", "metadata", "node/board", "node/cluster", "node/config", "node/serve", "partition", "record", "transport/wire", "units", "upstream"},
 		tests: []string{"rights"}, why: "it connects package upstream with the cluster, and does not know the node"},
@@ -129,7 +130,7 @@ var arrows = []arrow{
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/base/*", "internal/access/certs", "internal/admin", "internal/env", "internal/data/keep", "internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/rpc"}
+var extensions = []string{"internal/access/ledger", "internal/base/*", "internal/access/certs", "internal/admin", "internal/env", "internal/data/keep", "internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/rpc"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.

@@ -1,0 +1,74 @@
+package metadata
+
+import (
+	"math"
+
+	"edged/internal/access/ledger"
+	"edged/record"
+)
+
+func init() {
+	ledger.Of = func(p any) *ledger.Ledger { return p.(*Picture).ledger }
+	ledger.Command = func(c ledger.Change) any { return (*changeLedger)(&c) }
+}
+
+// changeLedger records certificates or replaces the authority; see package ledger. The result is nil.
+type changeLedger ledger.Change
+
+func (*changeLedger) kind() kind { return kindChangeLedger }
+
+func (c *changeLedger) fields(x *codec) {
+	unsigned(x, "generation", &c.Generation)
+	list(x, "certificates", &c.Add, ledger.MaxKnown, x.knownCertificate)
+	x.optionalNode(&c.Back)
+	x.authority(&c.Retire)
+	x.authorityCertificate(&c.Next)
+	x.bool("finish", &c.Finish)
+}
+
+func (c *changeLedger) apply(p *Picture) (*Picture, any, error) {
+	l, err := p.ledger.Apply(ledger.Change(*c), func(id record.NodeID) bool { return p.Node(id) != nil })
+	if err != nil {
+		return nil, nil, err
+	}
+	next := *p
+	if next.ledger = l; l.Generation != p.ledger.Generation {
+		next.revocations = new(*p.revocations) // a new pointer makes the nodes check their open connections
+	}
+	return &next, nil, nil
+}
+
+func (x *codec) ledger(p **ledger.Ledger) {
+	v := **p
+	unsigned(x, "generation", &v.Generation)
+	list(x, "authorities", &v.Authorities, ledger.MaxAuthorities, x.authority)
+	unsigned(x, "serving authority", &v.Serving)
+	list(x, "certificates", &v.Known, ledger.MaxKnown, x.knownCertificate)
+	if x.dec != nil {
+		*p = &v
+	}
+}
+
+func (x *codec) authority(a *ledger.Authority) {
+	x.authorityCertificate(&a.Cert)
+	x.bool("exposed", &a.Exposed)
+	x.optionalNode(&a.Stolen)
+}
+
+func (x *codec) authorityCertificate(der *[]byte) {
+	v := append([]byte{}, *der...) // nil has no length
+	if x.raw("authority", &v, 0, ledger.MaxAuthorityBytes); x.dec != nil && len(v) > 0 {
+		*der = v
+	}
+}
+
+func (x *codec) knownCertificate(c *ledger.Certificate) {
+	x.sum("certificate's fingerprint", &c.Sum)
+	x.str("certificate's name", &c.Name, 0, ledger.MaxNameBytes)
+	x.optionalNode(&c.Node)
+	x.optionalNode(&c.Card)
+	x.bool("allowed", &c.Allowed)
+	list(x, "absent nodes", &c.Absent, MaxNodes, func(n *record.NodeID) { x.node("node id", n) })
+}
+
+func (x *codec) optionalNode(v *record.NodeID) { signed(x, "node id", v, 0, math.MaxInt32) }
