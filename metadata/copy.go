@@ -11,9 +11,11 @@ func init() {
 	feature.SnapshotWithout = func(picture any, off record.FeatureSet) []byte {
 		p := *picture.(*Picture)
 		p.features = slices.DeleteFunc(slices.Clone(p.features), off.Has)
+		r := *p.revocations
+		r.Secret, p.revocations = nil, &r
 		return p.snapshot()
 	}
 }
 
-// Snapshot returns the picture as Cluster.Snapshot does. A backup stores it.
+// Snapshot returns the picture as Cluster.Snapshot does.
 func (p *Picture) Snapshot() []byte { return p.snapshot() }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 
+	"edged/internal/base/witness"
 	"edged/internal/listener"
 	"edged/login"
 	"edged/record"
@@ -67,6 +68,9 @@ func (c *conn) authenticate(ctx context.Context, in *mqtt.Connect) error {
 	named := in.HasUser && (in.User != "" || l.Anonymous != listener.AnonymousYes) // some devices always send the field
 	policy := desk.Policy()
 	switch {
+	case c.identity.By == witness.Proof:
+		desk.Refused(c.identity.Who, "may not use MQTT")
+		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: "this is the certificate of a witness, which only votes"}
 	case l.ClientCert == listener.CertUser && c.identity.By != rights.Certificate:
 		desk.Refused(c.identity.Who, "connected by MQTT with a certificate whose common name is no valid user name")
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: "the common name of the certificate is no valid user name"}

@@ -3,6 +3,7 @@ package node
 import (
 	"net"
 	"net/netip"
+	"slices"
 
 	"edged/internal/access/users"
 	"edged/internal/listener"
@@ -47,7 +48,7 @@ func (n *Node) describePorts() (out []wire.Port) {
 
 // warnings returns what an operator should change, although the node works.
 func (n *Node) warnings() []string {
-	return append(n.ports.trust.Warnings(), n.readableSecrets(n.bridges.Specs())...)
+	return slices.Concat(n.ports.trust.Warnings(), n.witnessWarnings(), n.readableSecrets(n.bridges.Specs()))
 }
 
 // followPolicy does what a change of the users and rules asks for beside the answers to new requests.
@@ -64,7 +65,7 @@ func (n *Node) followPolicy(p *rights.Policy) {
 		n.ports.mqttServer.Recheck()
 	}
 	if p.Closed() && !was.Closed() { // connections from before are not authenticated
-		n.peers.Renew(func(nc net.Conn) bool { return !n.ports.trust.IsProven(nc) })
+		n.peers.Renew(func(nc net.Conn) bool { return n.ports.trust.Caller(nc).Who.By == rights.Nothing })
 		n.ports.forwarder.Renew() // new connections authenticate this node
 	}
 }

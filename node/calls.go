@@ -4,8 +4,10 @@ import (
 	"context"
 	"time"
 
+	"edged/internal/base/witness"
 	"edged/internal/cluster/split"
 	"edged/internal/cluster/upgrade"
+	"edged/internal/loss"
 	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/node/serve"
@@ -68,7 +70,12 @@ func (n *Node) ownCalls() []rpc.Handler {
 		}),
 		callNetwork.Handle(n.handleNetwork),
 		callCertificates.Report(n.ownCertificates),
-		callLosses.Report(n.ownLosses),
+		callLosses.Handle(func(ctx context.Context, end bool) ([]loss.Entry, error) {
+			if end && witness.Calls(ctx) {
+				return nil, witness.ErrOnlyVotes
+			}
+			return n.ownLosses(end), nil
+		}),
 
 		callTransfer.Handle(n.serve.Transfer),
 		callForward.Handle(n.serve.SwapForwardedHere),

@@ -14,6 +14,7 @@ import (
 
 	"edged/internal/access/pairing"
 	"edged/internal/base/reload"
+	"edged/internal/base/witness"
 	"edged/metadata"
 	"edged/rights"
 	"edged/transport"
@@ -85,6 +86,11 @@ func (n *Node) closeLocal() {
 func (n *Node) serveLocal(nc net.Conn) {
 	_ = nc.SetDeadline(time.Now().Add(localTimeout))
 	addr, err := wire.ReadLocal(nc)
+	who := rights.Who{Name: "root", By: rights.Node}
+	if (n.cfg.IsWitness() || n.view.Picture().IsWitness(n.view.Self())) && n.restrictsWitnesses() {
+		who.By = witness.Proof
+		addr = "" // the cluster secret or a shared certificate would have every right at another node
+	}
 	var far net.Conn
 	if err == nil && addr != "" && addr != n.reachable(n.ports.native.Addr()) {
 		far, err = n.dialMember(addr)
@@ -98,7 +104,7 @@ func (n *Node) serveLocal(nc net.Conn) {
 	}
 	_ = nc.SetDeadline(time.Time{})
 	if far == nil {
-		n.ports.wire.HandleFor(rights.Who{Name: "root", By: rights.Node}, nc)
+		n.ports.wire.HandleFor(who, nc)
 		return
 	}
 	var wg sync.WaitGroup

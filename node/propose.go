@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"edged/internal/base/late"
+	"edged/internal/base/witness"
 	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/partition"
@@ -128,6 +129,15 @@ func (n *Node) proposeRemote(ctx context.Context, leader record.NodeID, data []b
 func (n *Node) handlePropose(ctx context.Context, from peer.Identity, data rpc.Raw) (proposeAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	if witness.Calls(ctx) {
+		cmd, err := metadata.Decode(data)
+		if err == nil {
+			err = n.checkWitnessCommand(from.Node, cmd)
+		}
+		if err != nil {
+			return proposeAnswer{}, err
+		}
+	}
 	if err := n.confirmAwaited(ctx, from.Node, data); err != nil {
 		return proposeAnswer{}, err
 	}

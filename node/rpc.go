@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"edged/gossip"
+	"edged/internal/base/witness"
 	"edged/internal/cluster/split"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -119,7 +120,13 @@ func (n *Node) handleJoin(ctx context.Context, from peer.Identity, info metadata
 	if info.ID != from.Node || info.Instance != from.Instance {
 		return joinAnswer{}, fmt.Errorf("node %d asks for node %d: %w", from.Node, info.ID, record.ErrRefused)
 	}
-	if _, err := n.propose(ctx, &metadata.RegisterNode{NodeInfo: info}); err != nil {
+	cmd := &metadata.RegisterNode{NodeInfo: info}
+	if witness.Calls(ctx) {
+		if err := n.checkWitnessCommand(from.Node, cmd); err != nil {
+			return joinAnswer{}, err
+		}
+	}
+	if _, err := n.propose(ctx, cmd); err != nil {
 		return joinAnswer{}, err
 	}
 	w := joinAnswer{Cluster: *c}

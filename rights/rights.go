@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"edged/internal/base/filter"
+	"edged/internal/base/witness"
 )
 
 // Operation is what a client wants to do. The numbers are Kafka's.
@@ -179,7 +180,7 @@ func (p *Policy) Bind(who Who) Who {
 // changed.
 func (p *Policy) Knows(who Who) bool {
 	switch {
-	case !p.Closed(), who.By == Node:
+	case !p.Closed(), who.By == Node, who.By == witness.Proof:
 		return true
 	case p.Unknown:
 		return false
@@ -201,6 +202,9 @@ func (p *Policy) Knows(who Who) bool {
 //
 // The cluster's own topics, and changes to its own group, are allowed only by a rule with their exact name.
 func (p *Policy) May(who Who, op Operation, on Resource) bool {
+	if who.By == witness.Proof {
+		return op == Describe || op == DescribeConfigs
+	}
 	if p == nil {
 		return who.By != Anonymous
 	}

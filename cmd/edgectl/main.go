@@ -22,6 +22,7 @@ import (
 	"syscall"
 
 	"edged/client"
+	"edged/internal/base/witness"
 	"edged/mdns"
 	"edged/node/board"
 	"edged/record"
@@ -164,7 +165,7 @@ func nextStep(err error) string {
 		return " with --user and --password-file, or run edgectl as root on a node (if edged is no service there: with --node DATA_DIR/edged.sock)"
 	case is(record.ErrNotSignedIn):
 		return "; check --user and its password"
-	case is(record.ErrForbidden):
+	case is(record.ErrForbidden) && !strings.Contains(err.Error(), witness.ErrOnlyVotes.Message):
 		return "; an admin can allow it with edgectl acl allow"
 	case is(record.ErrUnknownUser) && !strings.Contains(err.Error(), "rule"):
 		return "; `edgectl user list` lists all users"

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/witness"
 	"edged/rights"
 )
 
@@ -19,6 +20,8 @@ func subject(who rights.Who) string {
 		return "this node"
 	case who.By == rights.Node:
 		text = "a client with the rights of a node"
+	case who.By == witness.Proof:
+		text = "a witness"
 	case who.By == rights.Anonymous:
 		text = "an anonymous client"
 	case who.Name != "":

@@ -46,3 +46,16 @@ const (
 	QueueSurvey     Number = 86
 	Certificates    Number = 97
 )
+
+// forWitnesses reports whether a witness may send a call. Every call that is not listed is closed to it.
+func (n Number) forWitnesses() bool {
+	switch n {
+	case Info, Join, Propose, Awaited, Shortage: // it is a member; the handlers limit what it joins as and proposes
+	case Feature, Upgrade: // it may lead the metadata
+	case Readmit, ShowHistory, ResyncReport, Takeover, Replicas, Split: // its copy of the metadata may be damaged, old or the newest
+	case Describe, Events, Network, Losses, Measure, RetentionSurvey, Bridge, Certificates: // status and doctor
+	default:
+		return false
+	}
+	return true
+}

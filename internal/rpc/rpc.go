@@ -3,7 +3,8 @@
 //	const callTrim = rpc.Call[TrimRequest, rpc.Nothing](rpc.Trim)
 //
 // The part offers [Call.Handle] for its node's [Table], and uses [Call.Send]. On the wire a call is its [Number] and a
-// msgpack body, so the names of fields are protocol. The peer transport admits the caller and bounds the size.
+// msgpack body, so the names of fields are protocol. The peer transport admits the caller and bounds the size. A call is
+// closed to witnesses unless numbers.go opens it.
 package rpc
 
 import (
@@ -12,6 +13,7 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/base/witness"
 	"edged/record"
 	"edged/transport/peer"
 
@@ -132,6 +134,9 @@ func (t Table) Answer(ctx context.Context, from peer.Identity, payload []byte) (
 	h, ok := t[Number(payload[0])]
 	if !ok {
 		return nil, fmt.Errorf("call %d: %w", payload[0], record.ErrUnsupported)
+	}
+	if witness.Calls(ctx) && !h.number.forWitnesses() {
+		return nil, witness.ErrOnlyVotes
 	}
 	return h.serve(ctx, from, payload[1:])
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"edged/internal/base/witness"
 	"edged/record"
 	"edged/transport/peer"
 )
@@ -55,4 +56,14 @@ func TestNewTable_refusesANumberTwice(t *testing.T) {
 	}()
 	part := []Handler{Call[Raw, Raw](Form).Report(func(b Raw) Raw { return b })}
 	NewTable(part, part)
+}
+
+func TestAnswer_closesNewCallsToWitnesses(t *testing.T) {
+	for number, want := range map[Number]error{Describe: nil, Salvage: witness.ErrOnlyVotes, Segment: witness.ErrOnlyVotes, 255: witness.ErrOnlyVotes} {
+		call := Call[Raw, Raw](number)
+		l := &loop{table: NewTable([]Handler{call.Report(func(b Raw) Raw { return b })})}
+		if _, err := call.Send(witness.Call(t.Context()), l, 1, nil); !errors.Is(err, want) {
+			t.Errorf("call %d: %v, want %v", number, err, want)
+		}
+	}
 }

@@ -43,7 +43,7 @@ func (c Config) Explicit(name string) bool {
 // NodesMayBePlain reports whether nodes with certificates may fall back to connections without TLS. The tls-require of
 // pairing keeps the ports open for clients only: all paired nodes have certificates.
 func (c Config) NodesMayBePlain() bool {
-	return c.TLSRequire == RequireNone && !c.Paired("tls-require")
+	return c.TLSRequire == RequireNone && !c.Paired("tls-require") && !c.Paired("tls-cert")
 }
 
 // WithPairing returns the settings with the present result of pairing in place of the defaults. Explicit settings win:

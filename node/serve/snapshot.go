@@ -87,7 +87,7 @@ func (srv *Server) snapshot(ctx context.Context, req wire.SnapshotRequest) ([]by
 		if req.HoldMs != feature.WholeSnapshot {
 			return feature.SnapshotWithout(srv.View.Picture(), feature.Optional), nil
 		}
-		return srv.View.Picture().Snapshot(), nil
+		return feature.SnapshotWithout(srv.View.Picture(), 0), nil
 	}
 	g := l.part.Group
 	state := srv.groups.state(g)

@@ -2,38 +2,122 @@ package trust
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
+	"edged/internal/base/witness"
+	"edged/login"
+	"edged/metadata"
+	"edged/rights"
+	"edged/transport"
 	"edged/transport/peer"
 	"edged/transport/secure"
 )
 
+var (
+	errNoProof       = errors.New("this cluster has users, so a node has to prove that it is one: it needs the cluster's cluster-secret-file, or a certificate")
+	errNoCertificate = fmt.Errorf("%w, and the nodes of this cluster have certificates; pair the node, or set tls-cert on it", secure.ErrPlain)
+	errWitnessRelay  = errors.New("a witness may not forward clients; connect them to another node")
+)
+
+// identify decides who is a node, for every port and protocol. It returns rights.Node, witness.Proof, or why the other
+// end is neither. rights.Nothing without an error means that the cluster asks nodes for no credential.
+func (tr *Trust) identify(nc net.Conn) (rights.Proof, error) {
+	if c, ok := nc.(*transport.Conn); ok {
+		nc = c.Conn
+	}
+	keys, t := tr.keys.Load(), encrypted(nc)
+	_, hasSecret := nc.(*provenConn)
+	switch {
+	case keys != nil && t != nil:
+		if err := keys.IsNode(t); err != nil {
+			return rights.Nothing, err
+		}
+		if isWitness(t.ConnectionState().PeerCertificates[0], keys.Own(), tr.View.Picture().NodesSorted()) {
+			return witness.Proof, nil
+		}
+		return rights.Node, nil
+	case tr.needsCertificates():
+		return rights.Nothing, errNoCertificate
+	case hasSecret:
+		return rights.Node, nil
+	case tr.Closed():
+		return rights.Nothing, errNoProof
+	case keys != nil && !mayBePlain(nc, tr.Settings().TLSRequire): // it has only tls-server-cert
+		return rights.Nothing, secure.ErrPlain
+	}
+	return rights.Nothing, nil
+}
+
+// isWitness reports whether a node certificate is that of a witness: it has the mark, or a name that only witnesses have.
+// The name of this node's own certificate says nothing, because nodes may share one.
+func isWitness(c, own *x509.Certificate, nodes []*metadata.Node) bool {
+	name := c.Subject.CommonName
+	named := func(witness bool) bool {
+		return slices.ContainsFunc(nodes, func(n *metadata.Node) bool { return n.Name == name && n.Witness == witness })
+	}
+	return witness.Marked(c) || named(true) && !named(false) && (own == nil || own.Subject.CommonName != name)
+}
+
+// needsCertificates reports whether only a certificate makes a node. That holds once this node has one, except during the
+// switch of a running cluster to TLS.
+func (tr *Trust) needsCertificates() bool {
+	return tr.nodeKeys() != nil && (!tr.Settings().NodesMayBePlain() || tr.switched.Load())
+}
+
+// allSpeakTLS reports whether the cluster is complete, and every other node is connected by TLS.
+func (tr *Trust) allSpeakTLS() bool {
+	nodes := tr.View.Picture().NodesSorted()
+	return tr.View.CaughtUp() && len(nodes) >= tr.Settings().BootstrapExpect && !slices.ContainsFunc(nodes, func(n *metadata.Node) bool {
+		return n.ID != tr.View.Self() && encrypted(tr.peers.Conn(n.ID)) == nil
+	})
+}
+
+// IsProven reports whether the other end of a connection has authenticated as a node with every right. The certificate
+// of a witness does not do that.
+func (tr *Trust) IsProven(nc net.Conn) bool {
+	by, _ := tr.identify(nc)
+	return by == rights.Node
+}
+
+// Caller returns what the connection itself reveals about its peer.
+func (tr *Trust) Caller(nc net.Conn) login.Caller {
+	c := login.Caller{Private: encrypted(nc) != nil}
+	if c.Who.By, _ = tr.identify(nc); c.Who.By == rights.Nothing && c.Private {
+		if name := encrypted(nc).Name(); rights.CheckName(name) == nil {
+			c.Who = tr.Policy().Bind(rights.Who{Name: name, By: rights.Certificate})
+		}
+	}
+	return c
+}
+
 // AcceptPeer authenticates and accepts the connection of another node.
 func (tr *Trust) AcceptPeer(nc net.Conn) {
-	if err := tr.provenNode(nc); err != nil {
+	if _, err := tr.identify(nc); err != nil {
 		tr.peers.Refuse(nc, fmt.Errorf("%w (%v)", peer.ErrUnproven, err))
 		return
 	}
 	tr.peers.Accept(nc)
 }
 
-func (tr *Trust) provenNode(nc net.Conn) error {
-	keys, t := tr.keys.Load(), encrypted(nc)
-	switch {
-	case tr.IsProven(nc):
-		return nil
-	case keys != nil && t != nil && (!tr.Closed() || errors.Is(keys.IsNode(t), secure.ErrNotNode)):
-		return keys.IsNode(t)
-	case tr.Closed():
-		return errNoProof
-	case keys == nil:
-		return nil
-	case !tr.Settings().NodesMayBePlain() && !isLocal(nc):
-		return secure.ErrPlain
+// ForNodes returns a handler for connections on which another node forwards its clients' requests. That node is trusted
+// to have authenticated them.
+func (tr *Trust) ForNodes(handle transport.Handler) transport.Handler {
+	return func(nc net.Conn) {
+		by, err := tr.identify(nc)
+		if by == witness.Proof {
+			err = errWitnessRelay
+		}
+		if err != nil {
+			tr.Logger.Warn("a connection for the clients of another node is refused", "from", nc.RemoteAddr(), "err", err)
+			_ = nc.Close()
+			return
+		}
+		handle(nc)
 	}
-	return nil
 }
 
 // DialNode connects with another node. With tls-require = "none", a node that does not speak TLS yet gets a plain
@@ -51,7 +135,7 @@ func (tr *Trust) DialNode(ctx context.Context, addr string) (net.Conn, error) {
 	if err == nil {
 		return t, nil
 	}
-	if tr.Settings().NodesMayBePlain() && ctx.Err() == nil && !errors.Is(err, secure.ErrRevoked) {
+	if !tr.needsCertificates() && ctx.Err() == nil && !errors.Is(err, secure.ErrRevoked) {
 		tr.Logger.Warn("a connection to another node is not encrypted", "addr", addr, "err", err) // with tls-require = "tls" it would be unreachable
 		return tr.dialPlain(ctx, addr)
 	}

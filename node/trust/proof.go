@@ -14,15 +14,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"edged/login"
 	"edged/record"
 	"edged/rights"
-	"edged/transport"
-	"edged/transport/secure"
 )
 
-// In a cluster with users, nodes must authenticate to each other, by a node certificate or by the cluster secret. With
-// the secret, a connection without TLS begins with this challenge-response, whatever protocol follows.
+// In a cluster with users, nodes must authenticate to each other, by the cluster secret if they have no certificates.
+// A connection then begins with this challenge-response, whatever protocol follows.
 //
 //	dialer      EDGN, which secret [8], nonce [16]
 //	acceptor    nonce [16], proof [32], or it closes the connection
@@ -38,10 +35,7 @@ const (
 	proofTimeout = 5 * time.Second
 )
 
-var (
-	errNoProof = errors.New("this cluster has users, so a node has to prove that it is one: it needs the cluster's cluster-secret-file, or a certificate")
-	errSecret  = errors.New("the other node does not know the secret in cluster-secret-file")
-)
+var errSecret = errors.New("the other node does not know the secret in cluster-secret-file")
 
 // provenConn is a connection whose peer has proved that it knows a cluster secret.
 type provenConn struct {
@@ -66,21 +60,6 @@ func (tr *Trust) newProven(nc net.Conn, key []byte) *provenConn {
 	return p
 }
 
-// IsProven reports whether the other end of a connection has authenticated as a node.
-func (tr *Trust) IsProven(nc net.Conn) bool {
-	if c, ok := nc.(*transport.Conn); ok {
-		nc = c.Conn
-	}
-	switch c := nc.(type) {
-	case *provenConn:
-		return true
-	case *secure.Conn:
-		keys := tr.keys.Load()
-		return keys != nil && keys.IsNode(c) == nil
-	}
-	return false
-}
-
 // Policy returns the access policy. A starting node in a cluster that may have users does not know them at once.
 func (tr *Trust) Policy() *rights.Policy {
 	p := tr.View.Picture()
@@ -92,19 +71,6 @@ func (tr *Trust) Policy() *rights.Policy {
 
 // Closed reports whether the cluster has users.
 func (tr *Trust) Closed() bool { return tr.Policy().Closed() }
-
-// Caller returns what the connection itself reveals about its peer.
-func (tr *Trust) Caller(nc net.Conn) login.Caller {
-	c := login.Caller{Private: encrypted(nc) != nil}
-	if tr.IsProven(nc) {
-		c.Who.By = rights.Node
-	} else if c.Private {
-		if name := encrypted(nc).Name(); rights.CheckName(name) == nil {
-			c.Who = tr.Policy().Bind(rights.Who{Name: name, By: rights.Certificate})
-		}
-	}
-	return c
-}
 
 // proofKeys returns the HMAC keys derived from the cluster secrets, the primary one first.
 func (tr *Trust) proofKeys() (out [][]byte) {
@@ -167,6 +133,9 @@ func (tr *Trust) prove(ctx context.Context, nc net.Conn, key []byte) (net.Conn, 
 
 // acceptProof runs the acceptor's side of the challenge-response. The magic has not been read yet.
 func (tr *Trust) acceptProof(nc net.Conn) (net.Conn, error) {
+	if tr.needsCertificates() { // or the proof would be a way around tls-require
+		return nil, errNoCertificate
+	}
 	_ = nc.SetDeadline(time.Now().Add(proofTimeout))
 	head := make([]byte, len(proofMagic)+secretNameSize+nonceSize)
 	if _, err := io.ReadFull(nc, head); err != nil {
@@ -259,8 +228,10 @@ func (tr *Trust) MayClose(ctx context.Context) (closed bool, err error) {
 	return known.Load(), errors.Join(errs...)
 }
 
-// EndReplaced closes the connections that authenticated with a secret that has since been replaced.
+// EndReplaced closes the connections that authenticated with a secret that has since been replaced, by another one or by
+// certificates. Call it after a change of the settings, the metadata or the connected nodes.
 func (tr *Trust) EndReplaced() {
+	tr.switched.Store(tr.nodeKeys() != nil && tr.allSpeakTLS())
 	var names []string
 	tr.proven.Range(func(c, _ any) bool {
 		if names == nil {
@@ -268,22 +239,9 @@ func (tr *Trust) EndReplaced() {
 				names = append(names, string(secretName(key)))
 			}
 		}
-		if p := c.(*provenConn); !slices.Contains(names, p.secret) {
+		if p := c.(*provenConn); !tr.IsProven(p) || !slices.Contains(names, p.secret) {
 			_ = p.Close()
 		}
 		return true
 	})
-}
-
-// ForNodes returns a handler for connections on which another node forwards its clients' requests. That node is trusted
-// to have authenticated them.
-func (tr *Trust) ForNodes(handle transport.Handler) transport.Handler {
-	return func(nc net.Conn) {
-		if tr.Closed() && !tr.IsProven(nc) {
-			tr.Logger.Warn("a connection for the clients of another node is refused", "from", nc.RemoteAddr(), "err", errNoProof)
-			_ = nc.Close()
-			return
-		}
-		handle(nc)
-	}
 }

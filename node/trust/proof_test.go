@@ -13,7 +13,11 @@ import (
 	"time"
 
 	"edged/metadata"
+	"edged/node/cluster"
 	"edged/node/config"
+	"edged/storage"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // knowing returns the Trust of a node whose cluster-secret-file has a secret.
@@ -23,7 +27,11 @@ func knowing(t *testing.T, secret []byte) *Trust {
 	if err := os.WriteFile(file, []byte(base64.StdEncoding.EncodeToString(secret)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	tr := &Trust{Config: Config{Settings: func() *config.Config { return &config.Config{ClusterSecretFile: file} }}}
+	identity, err := storage.OpenIdentity("data", vfs.NewMem())
+	if err != nil {
+		t.Fatal(err)
+	}
+	tr := &Trust{Config: Config{View: cluster.NewView(1, 1, nil), Identity: identity, Settings: func() *config.Config { return &config.Config{ClusterSecretFile: file} }}}
 	if err := tr.ReadSecret(); err != nil {
 		t.Fatal(err)
 	}

@@ -56,6 +56,7 @@ type Trust struct {
 	certs     certs.Inventory
 	keys      atomic.Pointer[secure.Keys] // nil without TLS
 	proven    sync.Map                    // of *proven that are open
+	switched  atomic.Bool                 // allSpeakTLS, as of the last EndReplaced
 	guard     secure.Guard
 	listeners []*Listener   // of mqtt-listener
 	changed   chan struct{} // capacity 1: the metadata may have revoked more

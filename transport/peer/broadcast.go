@@ -39,7 +39,7 @@ func (t *Transport) Broadcast(feature record.Feature, payload func() []byte) {
 	to := make([]*session, 0, 8)
 	t.mu.Lock()
 	for _, l := range t.mu.links {
-		if s := l.shared.session; s != nil && s.remote.Features.Has(feature) {
+		if s := l.shared.session; s != nil && s.remote.Features.Has(feature) && !s.control.isWitness() {
 			to = append(to, s)
 		}
 	}
@@ -86,7 +86,9 @@ func (r *rateLimit) take(bytes int64, now time.Time) bool {
 
 // receiveBroadcast queues a broadcast for deliverBroadcasts, or drops it. It never blocks.
 func (s *session) receiveBroadcast(payload []byte) {
-	s.broadcasts.offer(newFrame(frameBroadcast, payload), s.broadcasts.limit)
+	if !s.control.isWitness() {
+		s.broadcasts.offer(newFrame(frameBroadcast, payload), s.broadcasts.limit)
+	}
 }
 
 // deliverBroadcasts gives the received broadcasts to the Handler until the session ends.

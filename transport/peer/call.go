@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/witness"
 	"edged/record"
 )
 
@@ -221,10 +222,13 @@ func parseReply(typ byte, b []byte) (uint64, reply, error) {
 }
 
 // answer runs the Handler for one request and makes the frame that goes back.
-func (t *Transport) answer(ctx context.Context, from Identity, id uint64, timeout time.Duration, payload []byte) frame {
+func (t *Transport) answer(ctx context.Context, from *conn, id uint64, timeout time.Duration, payload []byte) frame {
+	if from.isWitness() {
+		ctx = witness.Call(ctx)
+	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	out, err := t.handler.PeerCall(ctx, from, payload)
+	out, err := t.handler.PeerCall(ctx, from.remote, payload)
 	if err != nil && ctx.Err() != nil {
 		err = record.ErrTimeout
 	}
@@ -252,7 +256,7 @@ func (s *session) handleCall(b []byte) error {
 	}
 	s.t.goIfOpen(func() {
 		defer func() { <-s.serving }()
-		s.controlQ.push(s.t.answer(s.ctx, s.remote, id, timeout, payload))
+		s.controlQ.push(s.t.answer(s.ctx, s.control, id, timeout, payload))
 	})
 	return nil
 }
@@ -278,7 +282,7 @@ func (t *Transport) serveShort(c *conn) error {
 	default:
 		return errors.Join(c.write(answerFrame(id, nil, record.ErrBusy)), record.ErrBusy)
 	}
-	if err := c.write(t.answer(t.ctx, c.remote, id, timeout, payload)); err != nil {
+	if err := c.write(t.answer(t.ctx, c, id, timeout, payload)); err != nil {
 		return err
 	}
 	return errServed

@@ -21,11 +21,12 @@ const (
 // conn is one connection with frames on it. Its reader and its writer are one goroutine each;
 // during the handshake both are the same one.
 type conn struct {
-	t      *Transport
-	nc     net.Conn
-	in     timeoutReader
-	r      *bufio.Reader
-	remote Identity // set by the handshake
+	t       *Transport
+	nc      net.Conn
+	in      timeoutReader
+	r       *bufio.Reader
+	remote  Identity    // set by the handshake
+	witness func() bool // likewise; nil without a screener
 
 	once  sync.Once
 	ended chan struct{} // closed by close

@@ -55,7 +55,7 @@ func (t *Transport) dialHandshake(c *conn, p purpose, want record.NodeID) error 
 		return err
 	}
 	h.purpose = p
-	err = t.check(h)
+	err = c.check(h)
 	if err == nil && want != 0 && h.id.Node != want {
 		err = fmt.Errorf("%w: node %d and not node %d", ErrWrongNode, h.id.Node, want)
 	}
@@ -89,7 +89,7 @@ func (t *Transport) acceptHandshake(c *conn, why error) (purpose, error) {
 	}
 	c.remote = h.id // also of one that is refused
 	if err = why; err == nil {
-		err = t.check(h)
+		err = c.check(h)
 	}
 	if err == nil {
 		err = t.checkPurpose(h)

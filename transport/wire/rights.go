@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"edged/internal/base/witness"
 	"edged/record"
 	"edged/rights"
 )
@@ -34,7 +35,7 @@ func (c *conn) isNode(name string) bool {
 }
 
 func (c *conn) onTopic(op rights.Operation, name string) error {
-	return c.s.cfg.Desk.OnTopic(*c.who.Load(), op, name)
+	return c.explain(c.s.cfg.Desk.OnTopic(*c.who.Load(), op, name))
 }
 
 func (c *conn) onGroup(op rights.Operation, name string) error {
@@ -46,7 +47,15 @@ func (c *conn) OnCluster(op rights.Operation) error {
 	if c.s.cfg.Desk.May(*c.who.Load(), op, rights.TheCluster) {
 		return nil
 	}
-	return record.ErrForbidden
+	return c.explain(record.ErrForbidden)
+}
+
+// explain words the refusal of a witness, for which no rule can be added.
+func (c *conn) explain(err error) error {
+	if err != nil && c.who.Load().By == witness.Proof {
+		return witness.ErrOnlyVotes
+	}
+	return err
 }
 
 // sees reports whether a listing has a topic or group for the client. To leave one out is no refusal.
@@ -133,10 +142,14 @@ func mayPutUser(c *conn, _ context.Context, req PutUserRequest) error {
 }
 
 func mayRecover(c *conn, _ context.Context, _ RecoverRequest) error {
+	local := c.nc.LocalAddr().Network() == "unix"
+	if local && c.who.Load().By == witness.Proof { // it may have the newest metadata
+		return nil
+	}
 	if err := c.OnCluster(rights.Alter); err != nil {
 		return err
 	}
-	if c.who.Load().By != rights.Node || c.nc.LocalAddr().Network() != "unix" {
+	if c.who.Load().By != rights.Node || !local {
 		return &record.Error{Code: record.ErrRefused.Code,
 			Message: "a recovery needs the node's local socket: on the surviving node, run `sudo edgectl node recover` without --node and --user"}
 	}

@@ -11,6 +11,6 @@ var Optional = record.SetOf([]record.Feature{TransactionsV2, MQTTQueues})
 // WholeSnapshot is the HoldMs of a wire.SnapshotRequest without Hold, whose fields are frozen. Older nodes ignore it.
 const WholeSnapshot = -1
 
-// SnapshotWithout returns the snapshot of a *metadata.Picture with some features off. Package metadata sets it during
-// initialization.
+// SnapshotWithout returns the snapshot of a *metadata.Picture for a backup: without the cluster secret, and with some
+// features off. Package metadata sets it during initialization.
 var SnapshotWithout func(picture any, off record.FeatureSet) []byte

@@ -167,6 +167,9 @@ func (m *Manager) planRecovery(ctx context.Context) (plan wire.RecoverPlan, note
 		return plan, note, refused("the metadata and every partition have a majority, so there is nothing to recover; " +
 			"`edgectl node remove` removes a node that is lost")
 	}
+	if !takeOver && !m.Running() && s.picture.IsWitness(m.View.Self()) {
+		return plan, note, refused("a witness recovers only the metadata, which has a majority; run the command on a node that holds records")
+	}
 	if err := m.checkLost(ctx, s.picture, note.Lost); err != nil {
 		return plan, note, err
 	}

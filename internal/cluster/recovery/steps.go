@@ -211,3 +211,19 @@ func (m *Manager) recordEnds(note *recoveryNote, rescues []rescue) error {
 	s.Complete = true
 	return m.RecordSplit(s)
 }
+
+// IsStep reports whether a command can be a step of a recovery that another node runs.
+func IsStep(cmd metadata.Command, view *cluster.View) bool {
+	up, recovered := view.Up(), view.Picture().RecoveryCount() > 0
+	switch c := cmd.(type) {
+	case *metadata.RecoverCluster:
+		return !slices.ContainsFunc(c.Lost, func(id record.NodeID) bool { return up[id] })
+	case *metadata.RecoverPartition:
+		return true
+	case *metadata.PauseBridge:
+		return recovered && c.Paused
+	case *metadata.AlterTopic:
+		return recovered && len(c.Set) == 1 && c.Set[metadata.UpstreamPaused] == "true" && len(c.Unset) == 0 && c.Partitions == 0
+	}
+	return false
+}
