@@ -6,7 +6,9 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
+	"edged/partition"
 	"edged/record"
 	"edged/transport/mqtt"
 )
@@ -75,4 +77,31 @@ func TestOutage_noLinkToTheLeader(t *testing.T) {
 			t.Errorf("PUBACK %#x", code)
 		}
 	}
+}
+
+func TestCutLink_stopsNoDevice(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		var dialers []*cuttableDialer
+		nodes := startClusterWith(t, 3, func(_ *Config, o *Options) {
+			d := &cuttableDialer{dial: o.Dial, open: map[string][]net.Conn{}}
+			dialers, o.Dial, o.Timing = append(dialers, d), d.Dial, partition.DefaultTiming()
+		})
+		await(t, "all are connected", func() bool { return len(nodes[0].view.Up()) == 3 })
+		connectPair(t, nodes[0], nodes[0])
+		var a int
+		await(t, "a leader", func() bool {
+			a = slices.IndexFunc(nodes, func(n *testNode) bool { return n.leadsFirst(mqtt.DefaultTopic) })
+			return a >= 0
+		})
+		b, third := (a+1)%3, nodes[(a+2)%3]
+		dialers[a].cut(nodes[b])
+		dialers[b].cut(nodes[a])
+		await(t, "the third node leads", func() bool {
+			return third.leadsFirst(mqtt.DefaultTopic) && third.leadsFirst("__mqtt") && third.view.MetadataLeader() == third.view.Self()
+		})
+		synctest.Wait() // the followers learn of it
+		connectPair(t, nodes[a], nodes[b])
+		connectPair(t, nodes[b], nodes[a])
+	})
 }

@@ -23,7 +23,7 @@ const (
 	frameHeadSize = 1 + 16 + 4 + 8 + 4 + 8
 
 	itemRaft        = 1 // one Raft message
-	itemHeartbeat   = 2 // period u16 ms, flags u8, send time u32 ms, groups led u32, digest u64
+	itemHeartbeat   = 2 // period u16 ms, reach and flags u8, send time u32 ms, groups led u32, digest u64
 	itemListRequest = 3 // empty: asks for itemLeaderList
 	itemLeaderList  = 4 // count u32, then group u64 and term u64 each
 	itemWake        = 5 // count u32, then group u64 each: asks their leader for Raft heartbeats

@@ -74,6 +74,7 @@ type session struct {
 	fullDisk      bool   // from the peer's last heartbeat
 	deadReason    string // why it was declared dead, for the log
 	unfit         unfitness
+	reach         reachComparison
 
 	takesPieces     bool          // from the peer's last heartbeat: its software takes large messages in pieces
 	sending         []*largeSend  // large messages for the peer; the first one is being sent
@@ -445,7 +446,7 @@ func (c *Core) sendPeerHeartbeats() {
 		if !s.up || c.now < due {
 			continue
 		}
-		flags := byte(flagPieces)
+		flags := flagPieces | c.announcedReach()<<reachShift
 		if c.diskSlow() {
 			flags |= flagSlowDisk
 		}
@@ -504,6 +505,7 @@ func (c *Core) handleHeartbeat(s *session, r *frameReader) {
 	s.slowDisk, s.fullDisk = flags&flagSlowDisk != 0, flags&flagFullDisk != 0
 	s.takesPieces = flags&flagPieces != 0
 	c.observeDelay(s, sentAt)
+	c.compareReach(s, flags>>reachShift)
 	c.idleHeartbeatSeen = c.idleHeartbeatSeen || period >= c.cfg.Timing.BeatIdle
 	s.timeout = t.DeadIdle // a shorter period gives a proportionally shorter timeout, but at least DeadBusy
 	if period < t.BeatIdle {

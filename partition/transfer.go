@@ -120,7 +120,7 @@ func (g *group) byPreference() []record.ReplicaID {
 const returnRetry = 5 * time.Second
 
 // returnLeadership transfers one group back to its preferred leader, once that node has been up for
-// Timing.CalmBeforeReturn.
+// Timing.CalmBeforeReturn, and has reached as many nodes as this one.
 func (c *Core) returnLeadership() {
 	c.next.returnLeader = never
 	if c.resigning {
@@ -134,7 +134,8 @@ func (c *Core) returnLeadership() {
 		if !c.live(to.Node()) {
 			continue // markAlive schedules another attempt
 		}
-		if calm := c.sessions[to.Node()].liveSince + c.cfg.Timing.CalmBeforeReturn; calm > c.now {
+		s := c.sessions[to.Node()]
+		if calm := max(s.liveSince, s.reach.lowerAt) + c.cfg.Timing.CalmBeforeReturn; calm > c.now {
 			c.next.returnLeader = min(c.next.returnLeader, calm)
 			continue
 		}
