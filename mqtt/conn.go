@@ -289,6 +289,7 @@ func (c *conn) step() error {
 		return err
 	}
 	p, held, err := c.readHeld()
+	c.reads = c.reads || expectsAnswer(p, err)
 	if held > 0 { // until the write buffer has the message, or the packet is answered
 		defer c.share.Release(held)
 	}
@@ -320,6 +321,14 @@ func (c *conn) step() error {
 		return &mqtt.Error{Code: mqtt.ProtocolError, Text: "a packet of type " + strconv.Itoa(int(p.Kind)) + " is not expected here"}
 	}
 	return nil
+}
+
+// expectsAnswer reports whether the result of a read is a refused packet, or anything but QoS 0 and a ping.
+func expectsAnswer(p *mqtt.Packet, err error) bool {
+	if err != nil {
+		return isRefusal(err)
+	}
+	return p.Kind != mqtt.PINGREQ && (p.Kind != mqtt.PUBLISH || p.QoS > 0)
 }
 
 // takesAnswers reports whether the client has few enough answers waiting to be read further.

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"slices"
 	"sync"
@@ -20,6 +21,9 @@ const (
 	writeTimeout = 30 * time.Second
 	writeBytes   = 16 << 10
 )
+
+// sendOnlyLinger is how long a client that may never read has to take its last packet.
+const sendOnlyLinger = 500 * time.Millisecond
 
 // outputState is how far a connection's output is written. The conn's lock guards it.
 type outputState struct {
@@ -74,6 +78,9 @@ func (c *conn) closeWrite() {
 
 // closeSocket waits until the output is written, and reads what the client still sends. A socket that is closed with
 // unread bytes is reset, and the client may then lose the last packet, which says why.
+//
+// A client that only sends notices nothing but a failed write, and its messages are lost until then. So it gets a reset
+// after sendOnlyLinger.
 func (c *conn) closeSocket() {
 	t := time.NewTimer(connectTimeout)
 	defer t.Stop()
@@ -82,15 +89,32 @@ func (c *conn) closeSocket() {
 	case <-t.C:
 	case <-c.srv.ctx.Done():
 	}
-	buffer, until := make([]byte, ownBufferBytes), time.Now().Add(connectTimeout)
+	linger := connectTimeout
+	if c.accepted && !c.reads {
+		linger = sendOnlyLinger
+		resetOnClose(c.nc)
+	}
+	buffer, until := make([]byte, ownBufferBytes), time.Now().Add(linger)
 	for left := 2 * record.MaxBatchBytes; left > 0 && time.Now().Before(until); { // it may answer many packets before it reaches the last
-		_ = c.nc.SetReadDeadline(time.Now().Add(time.Second))
+		_ = c.nc.SetReadDeadline(time.Now().Add(min(time.Second, time.Until(until))))
 		n, err := c.nc.Read(buffer)
 		if left -= n; err != nil {
 			break
 		}
 	}
 	c.Abort()
+}
+
+// resetOnClose makes the client's first write after the close fail. After an ordinary close only the second one does.
+func resetOnClose(nc net.Conn) {
+	switch c := transport.Unwrap(nc).(type) {
+	case *net.TCPConn:
+		_ = c.SetLinger(0)
+	case *webSocketConn:
+		resetOnClose(c.Conn)
+	case transport.Encrypted:
+		resetOnClose(c.NetConn())
+	}
 }
 
 // takeOutput returns the bytes to write next. The caller takes them out of the count. If there are none, the

@@ -39,6 +39,7 @@ type input struct {
 	aliases    map[uint16]string // the client's topic aliases
 	registered bool              // with the hub
 	accepted   bool              // CONNECT was
+	reads      bool              // the client has sent more than a device that never reads its socket would
 	uploading  bool              // share belongs to the pool of uploads
 }
 
