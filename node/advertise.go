@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/access/pairer"
 	"edged/node/board"
 	"edged/node/config"
 )
@@ -64,7 +65,7 @@ func (n *Node) checkAddr() error {
 	n.advertised.checking.Lock()
 	defer n.advertised.checking.Unlock()
 	now := *n.advertised.Load()
-	next, err := n.cfg.NextPlace(now, n.opts.network)
+	next, err := pairer.Advertised(n.cfg, n.dataDir(), n.opts.network, &now)
 	if err != nil || next == now {
 		return err
 	}

@@ -194,7 +194,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 			n.closeOpened()
 		}
 	}()
-	p, err := n.cfg.Place(n.opts.network)
+	p, err := pairer.Advertised(n.cfg, n.dataDir(), n.opts.network, nil)
 	if err != nil {
 		return nil, err
 	}

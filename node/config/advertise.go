@@ -168,6 +168,10 @@ func guessedAddr(nw Network) (Place, error) {
 	// as long as there is only one of it.
 	if v4 := slices.DeleteFunc(slices.Clone(found), func(ia IfaceAddr) bool { return !ia.Addr.Is4() }); len(v4) > 0 {
 		found = v4
+	} else if len(found) > 1 && !slices.ContainsFunc(found, func(ia IfaceAddr) bool { return ia.Iface != found[0].Iface }) {
+		// Several IPv6 addresses on one interface are usual. A unique local one outlasts the provider's prefix.
+		i := max(0, slices.IndexFunc(found, func(ia IfaceAddr) bool { return ia.Addr.IsPrivate() }))
+		return interfaceAddr(found[i].Addr, "address of the only network, on "+found[i].Iface), nil
 	}
 	switch len(found) {
 	case 0:

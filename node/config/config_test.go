@@ -353,6 +353,7 @@ func TestAdvertiseHost(t *testing.T) {
 		"no route, one address":   {nil, "", append(lo, "eth0", "192.168.1.5", "eth0", "fe80::1"), "192.168.1.5"},
 		"no route, v4 before v6":  {nil, "", []string{"eth0", "fd00::5", "eth0", "192.168.1.5"}, "192.168.1.5"},
 		"no route, only v6":       {nil, "", []string{"eth0", "fd00::5", "eth0", "fe80::1"}, "fd00::5"},
+		"no route, several v6":    {nil, "", []string{"eth0", "2001:db8::5", "eth0", "fd00::5"}, "fd00::5"},
 		"no route, containers":    {nil, "", []string{"docker0", "172.17.0.1", "br-12ab", "172.18.0.1", "eth0", "192.168.1.5"}, "192.168.1.5"},
 		"no route, two addresses": {nil, "", []string{"eth0", "192.168.1.5", "wlan0", "10.0.0.7"}, "!eth0 192.168.1.5, wlan0 10.0.0.7"},
 		"no network, alone":       {nil, "", lo, "127.0.0.1"},

@@ -48,6 +48,9 @@ func (s *Service) joinByCode(ctx context.Context, call pairing.JoinCall) (r pair
 	if err != nil {
 		return r, fmt.Errorf("%w for gossip: %s: %w. %s", pairing.ErrNoAnswer, g.Join[0], err, again)
 	}
+	if via, ok := s.via(nc); ok {
+		result.SetVia(via)
+	}
 	_ = nc.Close() // it only had to open
 	if call.Witness {
 		result.Set("role", "witness")

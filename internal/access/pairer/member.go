@@ -215,6 +215,9 @@ func (s *Service) certificateHosts() []string {
 func (s *Service) ServeDevice(nc net.Conn) {
 	name := ""
 	err := s.codes.Serve(nc, func(req pairing.Request, authority *secure.Pair, promised []string) (pairing.Grant, error) {
+		if err := s.advertiseTo(nc); err != nil {
+			return pairing.Grant{}, err
+		}
 		g, err := s.grant(req, authority, promised)
 		name = g.Name
 		return g, err

@@ -2,7 +2,9 @@
 //
 //	member.go  gives out a code, and admits the device that brings it
 //	join.go    joins another cluster by a code
-//	follow.go  finds the other nodes and renews the certificate when addresses change
+//	follow.go  renews the certificate when addresses change
+//	search.go  finds the other nodes after that
+//	address.go advertises the address at which pairing worked
 package pairer
 
 import (
@@ -50,6 +52,8 @@ type Config struct {
 	// Place, NativeAddr and KafkaAddr return what the node advertises.
 	Place                 func() *config.Place
 	NativeAddr, KafkaAddr func() string
+	// CheckAddr makes the node announce what Advertised returns now.
+	CheckAddr func() error
 	// Membership describes how far the node is with joining its cluster.
 	Membership func() string
 	// LeftBehind reports whether the cluster has gone on without a node.

@@ -12,14 +12,15 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"edged/record"
 )
 
-// A search is a UDP broadcast to the gossip port. Only a node that knows its key answers. The key is a code, or the
-// cluster secret when a member looks for the others.
+// A search is a UDP broadcast to the gossip port; in IPv6 it is a multicast to all nodes of the link. Only a node that knows
+// its key answers. The key is a code, or the cluster's secret or id when a member looks for the others.
 //
 //	query    Magic, the sender's node id [4] or 0, nonce [16], HMAC of all that [32]
 //	answer   the TCP port to connect to [2], HMAC of the query and that port [32]
@@ -68,9 +69,16 @@ func (q Query) answer(key []byte, port uint16) []byte {
 	return append(a, sign(key, "answer", slices.Concat(q, a))...)
 }
 
-// Broadcasts returns where a node with this gossip address searches: on each IPv4 network of the machine, or only on the
+// Broadcast is the source and the destination of a query. IPv6 would choose a link-local source, and so get an answer
+// from a link-local address, which gossip cannot use.
+type Broadcast struct {
+	From netip.Addr
+	To   netip.AddrPort
+}
+
+// Broadcasts returns where a node with this gossip address searches: on each network of the machine, or only on the
 // one that it is bound to. Loopback has no broadcast address.
-func Broadcasts(bound netip.Addr, ports ...uint16) (out []netip.AddrPort) {
+func Broadcasts(bound netip.Addr, ports ...uint16) (out []Broadcast) {
 	interfaces, _ := net.Interfaces() // without them only the given addresses are tried
 	for _, in := range interfaces {
 		if in.Flags&net.FlagUp == 0 || in.Flags&net.FlagBroadcast == 0 {
@@ -79,14 +87,13 @@ func Broadcasts(bound netip.Addr, ports ...uint16) (out []netip.AddrPort) {
 		addrs, _ := in.Addrs() // likewise
 		for _, a := range addrs {
 			p, err := netip.ParsePrefix(a.String())
-			if err != nil || !p.Addr().Is4() || bound.IsValid() && !bound.IsUnspecified() && bound != p.Addr() {
+			if err != nil || bound.IsValid() && !bound.IsUnspecified() && bound != p.Addr() {
 				continue
 			}
-			ip := p.Addr().As4()
-			binary.BigEndian.PutUint32(ip[:], binary.BigEndian.Uint32(ip[:])|^uint32(0)>>p.Bits())
 			for _, port := range ports {
-				if to := netip.AddrPortFrom(netip.AddrFrom4(ip), port); !slices.Contains(out, to) {
-					out = append(out, to)
+				b := Broadcast{p.Addr(), netip.AddrPortFrom(allHosts(p, in.Name), port)}
+				if b.To.IsValid() && !slices.Contains(out, b) {
+					out = append(out, b)
 				}
 			}
 		}
@@ -94,12 +101,34 @@ func Broadcasts(bound netip.Addr, ports ...uint16) (out []netip.AddrPort) {
 	return out
 }
 
-// Search sends one query to each address, and returns the TCP addresses in the answers.
-func Search(ctx context.Context, key []byte, from record.NodeID, to []netip.AddrPort) (found []string) {
-	if len(to) == 0 {
-		return nil
+// allHosts returns the address of all hosts on a network. It is invalid for a link-local IPv6 network.
+func allHosts(p netip.Prefix, iface string) netip.Addr {
+	switch {
+	case p.Addr().Is4():
+		ip := p.Addr().As4()
+		binary.BigEndian.PutUint32(ip[:], binary.BigEndian.Uint32(ip[:])|^uint32(0)>>p.Bits())
+		return netip.AddrFrom4(ip)
+	case p.Addr().IsGlobalUnicast():
+		return netip.IPv6LinkLocalAllNodes().WithZone(iface)
 	}
-	pc, err := net.ListenUDP("udp4", nil)
+	return netip.Addr{}
+}
+
+// Search sends all broadcasts at once, and returns the TCP addresses in the answers, IPv4 first.
+func Search(ctx context.Context, key []byte, from record.NodeID, broadcasts []Broadcast) []string {
+	found := make([][]string, len(broadcasts))
+	var wg sync.WaitGroup
+	for i, b := range broadcasts {
+		wg.Go(func() { found[i] = b.search(ctx, key, from) })
+	}
+	wg.Wait()
+	all := slices.Concat(found...)
+	slices.Sort(all) // digits come before the bracket of IPv6
+	return slices.Compact(all)
+}
+
+func (b Broadcast) search(ctx context.Context, key []byte, from record.NodeID) (found []string) {
+	pc, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(b.From, 0)))
 	if err != nil {
 		return nil
 	}
@@ -108,9 +137,7 @@ func Search(ctx context.Context, key []byte, from record.NodeID, to []netip.Addr
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = pc.Close() })()
 	q := newQuery(key, from)
-	for _, addr := range to {
-		_, _ = pc.WriteToUDPAddrPort(q, addr) // another network may work
-	}
+	_, _ = pc.WriteToUDPAddrPort(q, b.To) // another network may work
 	for buf := make([]byte, answerSize+1); len(found) < maxFound; {
 		n, sender, err := pc.ReadFromUDPAddrPort(buf)
 		if err != nil {
@@ -130,7 +157,7 @@ var ErrNoAnswer = errors.New("the cluster was not reached")
 
 // Join finds the member that printed a code, and asks it. It tries the hints, which are native addresses, and searches.
 // The error is a *RefusedError, or wraps ErrNoAnswer.
-func Join(ctx context.Context, network Network, code Code, hints []string, broadcasts []netip.AddrPort, req Request) (Grant, error) {
+func Join(ctx context.Context, network Network, code Code, hints []string, broadcasts []Broadcast, req Request) (Grant, error) {
 	var tried, causes []string
 	for round, addrs := 0, hints; round <= searches && ctx.Err() == nil; round++ {
 		if round > 0 {

@@ -1,0 +1,90 @@
+package pairer
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+
+	"edged/internal/access/pairing"
+	"edged/internal/env"
+	"edged/node/config"
+)
+
+// Advertised returns the address that a node advertises. now is its present one, or nil at the start. The interface of
+// pairing takes the place of the default route, which on a gateway leads to LTE or a VPN. Settings override both.
+func Advertised(cfg config.Config, data env.Dir, nw config.Network, now *config.Place) (p config.Place, err error) {
+	var paired []config.IfaceAddr
+	if via := pairing.ReadVia(data); via.Interface != "" && cfg.Advertise == "" {
+		all, err := nw.Addrs()
+		if err != nil {
+			return p, err
+		}
+		paired = candidates(via, all)
+	}
+	if len(paired) > 0 {
+		nw.Source = func(string) (netip.Addr, bool) { return paired[0].Addr, true }
+		nw.Addrs = func() ([]config.IfaceAddr, error) { return paired, nil }
+	}
+	if now == nil {
+		p, err = cfg.Place(nw)
+	} else if p, err = cfg.NextPlace(*now, nw); p == *now {
+		return p, err
+	}
+	if len(paired) > 0 && p.MayChange && p.Host == p.IP {
+		p.Why = "this node was paired over " + paired[0].Iface
+	}
+	return p, err
+}
+
+// candidates returns the address of pairing while the machine has it. Otherwise it returns those of its interface, if
+// possible of the same IP version.
+func candidates(via pairing.Via, all []config.IfaceAddr) []config.IfaceAddr {
+	var same, other []config.IfaceAddr
+	for _, a := range all {
+		switch {
+		case a.Addr == via.Addr:
+			return []config.IfaceAddr{a}
+		case a.Iface != via.Interface || !a.Addr.IsGlobalUnicast():
+		case a.Addr.Is4() == via.Addr.Is4():
+			same = append(same, a)
+		default:
+			other = append(other, a)
+		}
+	}
+	if len(same) > 0 {
+		return same
+	}
+	return other
+}
+
+// via returns the interface that leads to the other end of a connection. The local address would not tell: a gateway
+// also accepts connections to its LTE address from its LAN.
+func (s *Service) via(nc net.Conn) (_ pairing.Via, ok bool) {
+	if s.Simulated {
+		return pairing.Via{}, false
+	}
+	route, err := net.Dial("udp", nc.RemoteAddr().String()) // it sends nothing
+	if err != nil {
+		return pairing.Via{}, false
+	}
+	defer func() { _ = route.Close() }()
+	source, _ := netip.ParseAddrPort(route.LocalAddr().String()) // after an error nothing matches, here and below
+	all, _ := config.SystemNetwork().Addrs()
+	i := slices.IndexFunc(all, func(a config.IfaceAddr) bool { return a.Addr == source.Addr() && a.Addr.IsGlobalUnicast() })
+	if i < 0 {
+		return pairing.Via{}, false
+	}
+	return pairing.Via{Interface: all[i].Iface, Addr: all[i].Addr}, true
+}
+
+// advertiseTo moves a single node to the network of the device that it pairs. A node with peers stays where they reach it.
+func (s *Service) advertiseTo(device net.Conn) error {
+	via, ok := s.via(device)
+	if !ok || len(s.View.Picture().NodesSorted()) > 1 {
+		return nil
+	}
+	if err := via.Save(s.Data); err != nil {
+		return err
+	}
+	return s.CheckAddr()
+}
