@@ -234,13 +234,13 @@ func TestRemove_aNodeThatIsNeeded(t *testing.T) {
 				needed = held.Partition.Group
 			}
 		}
-		if text := nodes[0].view.NoLeader(needed).Error(); !strings.Contains(text, "; start node") {
+		if text := nodes[0].view.NoLeader(needed).Error(); !strings.Contains(text, "; check that node") {
 			t.Error(text)
 		}
 		if r, err := remove(t, nodes[0], wire.RemoveNodeRequest{Node: id, Force: true}); err != nil || !r.Removed || r.Missing != 1 {
 			t.Errorf("%+v, %v", r, err)
 		}
-		if text := nodes[0].view.NoLeader(needed).Error(); strings.Contains(text, "; start node") || !strings.Contains(text, "was removed with force") {
+		if text := nodes[0].view.NoLeader(needed).Error(); strings.Contains(text, "; check that node") || !strings.Contains(text, "was removed with force") {
 			t.Error(text)
 		}
 	})

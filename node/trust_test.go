@@ -218,7 +218,7 @@ func TestRevoke_leavesTheClusterAMajority(t *testing.T) {
 	_, revoked := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Node: id, Until: time.Now()})
 	_, removed := f.nodes[0].Broker().RemoveNode(within(t), wire.RemoveNodeRequest{Node: id, Stolen: true})
 	for _, err := range []error{revoked, removed} {
-		if !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "first start ") || !strings.Contains(err.Error(), "(pi2)") {
+		if !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "first check that ") || !strings.Contains(err.Error(), "(pi2)") {
 			t.Errorf("%v", err)
 		}
 	}

@@ -138,7 +138,7 @@ func (g *group) checkProducer(s stamp, mayJoin bool) (base record.Offset, fresh 
 }
 
 var errOneVoter = &record.Error{Code: record.ErrBusy.Code, Retriable: true,
-	Message: "only one replica is in sync, and the topic's min.insync.replicas asks for more; start the other node, or set it to 1"}
+	Message: "only one replica is in sync, and the topic's min.insync.replicas asks for more; check the other node, or set it to 1"}
 
 // checkDisks returns an error if too few disks can take a batch.
 func (c *Core) checkDisks(g *group, r *ProduceRequest) error {

@@ -39,7 +39,7 @@ func TestJudge_saysAllIsWellOnlyIfNothingWaits(t *testing.T) {
 }
 
 func TestJudge_tellsABrokenLinkFromADeadNode(t *testing.T) {
-	for up, want := range map[bool]string{true: "n3 runs, but has no connection", false: "Start n3 again"} {
+	for up, want := range map[bool]string{true: "n3 runs, but has no connection", false: "Check that n3 is running and reachable"} {
 		s := Site{Nodes: []Node{{Name: "n1", ID: 1, Up: true}, {Name: "n2", ID: 2, Up: true}, {Name: "n3", ID: 3}}}
 		s.summarize(wire.Status{Leaderless: 1}, wire.Metadata{Nodes: []wire.Node{{Alive: true}, {Alive: true}, {}}},
 			[]wire.NodeDescription{{Peers: []wire.PeerStatus{{ID: 3}}}, {Peers: []wire.PeerStatus{{ID: 3, Up: up}}}})

@@ -289,7 +289,8 @@ func (s *Site) summarize(st wire.Status, md wire.Metadata, described []wire.Node
 			say("%s has been away%s.", n.Name, sinceText(n.Away))
 			continue
 		}
-		say("%s has been away%s. Nothing is lost. Start it again; if it is permanently lost, run: edgectl node remove %s", n.Name, sinceText(n.Away), n.Name)
+		say("%s has been away%s. Nothing is lost. Check that it is running and reachable; "+
+			"if it is permanently lost, run: edgectl node remove %s", n.Name, sinceText(n.Away), n.Name)
 	}
 	for _, n := range s.Nodes {
 		for _, p := range n.Problems {
@@ -323,7 +324,7 @@ func connectedWith(nodes []wire.NodeDescription, id record.NodeID) bool {
 	})
 }
 
-// leaderlessAdvice returns the advice for partitions without a leader.
+// leaderlessAdvice returns the advice for partitions without a leader. A node that is away may run behind a broken link.
 func leaderlessAdvice(away []Node) string {
 	if len(away) == 0 {
 		return "Wait a moment; if it stays so, run: edgectl doctor"
@@ -332,7 +333,7 @@ func leaderlessAdvice(away []Node) string {
 	for _, n := range away {
 		names = append(names, n.Name)
 	}
-	return "Start " + strings.Join(names, " or ") + " again."
+	return "Check that " + strings.Join(names, " or ") + " is running and reachable."
 }
 
 func pronoun(n int) string {

@@ -85,7 +85,7 @@ func TestMinority_saysSoAndAcknowledgesNothing(t *testing.T) {
 	all := ctl{nodes: append([]*node{only}, c.others(only)...), stdin: "x\n"}
 	for _, args := range [][]string{{"produce", "t"}, {"consume", "t"}, {"topic", "create", "u"}, {"partition", "transfer", "t", "0"}} {
 		_, said, code := all.run(t, append([]string{"--timeout", "4s"}, args...)...)
-		if code != 4 || strings.Count(said, "\n") > 2 || !strings.Contains(said, "it needs 2 of its 3 replicas and has 1; start node") ||
+		if code != 4 || strings.Count(said, "\n") > 2 || !strings.Contains(said, "it needs 2 of its 3 replicas and has 1; check that node") ||
 			strings.Contains(said, "refused") || strings.Count(said, "last:") > 1 {
 			t.Errorf("%s: exit code %d, %q", args[0], code, said)
 		}

@@ -90,7 +90,7 @@ func TestPlannedStop_writesGoOnThroughARestartOfEitherOfTwo(t *testing.T) {
 	finishWithin(t, l, 5*time.Second)
 
 	first.kill()
-	awaitPair(second, "it waits", pairSays("n2 waits for n1. Start n1. If it is permanently lost, run on n2: edgectl node recover"))
+	awaitPair(second, "it waits", pairSays("n2 waits for n1. Check that n1 is running and reachable. If it is permanently lost, run on n2: edgectl node recover"))
 	if took := second.stop(); took > 10*time.Second {
 		t.Errorf("the stop beside a dead node took %v", took)
 	}

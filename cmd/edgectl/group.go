@@ -75,7 +75,7 @@ func coordinatorsMissing(ctx context.Context, cl client.Admin) error {
 	if leaderless == 0 {
 		return nil
 	}
-	return &namedError{fmt.Sprintf("some groups may be missing from the list: %d of the %s that hold groups have no leader; start the nodes that `edgectl node list` shows as away",
+	return &namedError{fmt.Sprintf("some groups may be missing from the list: %d of the %s that hold groups have no leader; check the nodes that `edgectl node list` shows as away",
 		leaderless, units.Count(len(partitions), "partition")), record.ErrNoCoordinator}
 }
 

@@ -52,7 +52,7 @@ func (m *move) checkCluster(all []wire.Node, have wire.Users) {
 	}
 	for _, n := range all {
 		if !n.Alive {
-			r.Obstacles = append(r.Obstacles, fmt.Sprintf("the first user needs all nodes: start %s", n.Name))
+			r.Obstacles = append(r.Obstacles, fmt.Sprintf("the first user needs all nodes: check that %s is running and reachable", n.Name))
 		}
 	}
 }

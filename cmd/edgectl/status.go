@@ -142,7 +142,7 @@ func status(c *cli.Context) error {
 			}
 		}
 		if st.Leaderless > 0 {
-			t.row("problem", "partitions without a leader cannot be read or written; start the nodes that are away, "+
+			t.row("problem", "partitions without a leader cannot be read or written; check the nodes that are away, "+
 				"or after a permanent loss see `edgectl node recover --dry-run`")
 		}
 		if _, text, do := site.TooFewNodes(md); text != "" {

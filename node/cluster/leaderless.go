@@ -23,7 +23,7 @@ func (v *View) NoLeader(g record.GroupID) error {
 	away := v.disconnected(voters)
 	text := fmt.Sprintf("%s has no leader%s; retry", what, since)
 	if alive := len(voters) - len(away); len(away) > 0 && alive <= len(voters)/2 {
-		do := "start " + v.nodeTexts(away)
+		do := v.checkAdvice(away)
 		if g == record.MetadataGroup && v.Picture().Partner(v.self) != nil {
 			do += "; after a permanent loss, run on this node: edgectl node recover"
 		}
@@ -54,7 +54,7 @@ func (v *View) DecidesWithout(id record.NodeID) error {
 	}
 	text := fmt.Sprintf("without node %d the cluster can decide nothing any more", id)
 	if others := slices.DeleteFunc(away, func(n record.NodeID) bool { return n == id }); len(others) > 0 {
-		text += ", because too few nodes that vote are connected: first start " + v.nodeTexts(others)
+		text += ", because too few nodes that vote are connected: first " + v.checkAdvice(others)
 	}
 	return &record.Error{Code: record.ErrRefused.Code, Message: text}
 }
@@ -82,6 +82,14 @@ func (v *View) disconnected(nodes []record.NodeID) []record.NodeID {
 func (v *View) banned(nodes []record.NodeID) []record.NodeID {
 	p := v.Picture()
 	return slices.DeleteFunc(slices.Clone(nodes), func(id record.NodeID) bool { return !p.Banned(id) })
+}
+
+// checkAdvice says what to do about nodes that are not connected. They may run behind a broken link.
+func (v *View) checkAdvice(ids []record.NodeID) string {
+	if len(ids) == 1 {
+		return "check that " + v.nodeTexts(ids) + " is running and reachable"
+	}
+	return "check that " + v.nodeTexts(ids) + " are running and reachable"
 }
 
 func (v *View) nodeTexts(ids []record.NodeID) string {

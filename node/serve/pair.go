@@ -88,7 +88,8 @@ func (s pairState) trouble() string {
 		}
 	}
 	if !s.up[s.first.ID] {
-		return fmt.Sprintf("%s and %s are away, and only they hold records. Start them.", s.first.Name, s.second.Name)
+		return fmt.Sprintf("%s and %s are away, and only they hold records. Check that they are running and reachable.",
+			s.first.Name, s.second.Name)
 	}
 	for _, n := range both {
 		if s.p.Behind(n[0].ID) > 0 {
@@ -97,7 +98,7 @@ func (s pairState) trouble() string {
 	}
 	for _, id := range s.voters {
 		if n := s.p.Node(id); n != nil && !s.up[id] {
-			return fmt.Sprintf("The witness %s is away. Start it, or check the network, before you stop %s or %s.",
+			return fmt.Sprintf("The witness %s is away. Check that it is running and reachable before you stop %s or %s.",
 				n.Name, s.first.Name, s.second.Name)
 		}
 	}
@@ -116,7 +117,7 @@ func (s pairState) alone(n, away *metadata.Node) string {
 	switch {
 	case s.p.IsWitness(s.self) && (!led || s.p.Behind(away.ID)+s.p.Behind(n.ID) == 0):
 		// Nothing shows that the two have lost each other.
-		return fmt.Sprintf("The witness %s has no connection with %s. Start %[2]s, or check the network between them. Do not stop %s.",
+		return fmt.Sprintf("The witness %s has no connection with %s. Check that %[2]s is running and reachable. Do not stop %s.",
 			s.p.Node(s.self).Name, away.Name, n.Name)
 	case !s.goesOnAlone(n, away):
 		return s.waits(n, away)
@@ -130,11 +131,11 @@ func (s pairState) alone(n, away *metadata.Node) string {
 
 // waits describes a node that cannot go on without its partner.
 func (s pairState) waits(n, away *metadata.Node) string {
-	text, start, lost := fmt.Sprintf("%s waits for %s.", n.Name, away.Name), away.Name, "it is"
+	text, missing, lost := fmt.Sprintf("%s waits for %s.", n.Name, away.Name), away.Name, "it is"
 	if s.p.Behind(n.ID) > 0 {
 		text = fmt.Sprintf("%s waits for %s, which may have newer records.", n.Name, away.Name)
 	} else if i := slices.IndexFunc(s.voters, s.p.IsWitness); i >= 0 && !s.up[s.voters[i]] {
-		start += " or the witness " + s.p.Node(s.voters[i]).Name
+		missing += " or the witness " + s.p.Node(s.voters[i]).Name
 		text, lost = n.Name+" waits for a second vote.", "both are"
 	}
 	if s.p.Behind(away.ID) > 0 {
@@ -144,7 +145,8 @@ func (s pairState) waits(n, away *metadata.Node) string {
 	if s.decidesWithout(away.ID) {
 		command = fmt.Sprintf("edgectl node remove --force %s, and then edgectl node recover", away.Name)
 	}
-	return fmt.Sprintf("%s Start %s. If %s permanently lost, run on %s: %s", text, start, lost, n.Name, command)
+	return fmt.Sprintf("%s Check that %s is running and reachable. If %s permanently lost, run on %s: %s",
+		text, missing, lost, n.Name, command)
 }
 
 // promise says which node may fail while all is well.

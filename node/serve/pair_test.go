@@ -67,7 +67,7 @@ func TestPair_saysWhichNodeMayFailAndWhatToDo(t *testing.T) {
 		{"a", "ab", false, false, true, true, "b may fail: a goes on. If a is lost, run on b: edgectl node recover"},
 		{"b", "ab", false, false, true, true, "a may fail: b goes on."},
 		{"a", "a", true, false, true, false, "a goes on without b. New records are on one disk only."},
-		{"a", "b", false, false, false, false, "b waits for a. Start a. If it is permanently lost, run on b: edgectl node recover"},
+		{"a", "b", false, false, false, false, "b waits for a. Check that a is running and reachable. If it is permanently lost, run on b: edgectl node recover"},
 		{"ab", "ab", false, false, false, false, "Stop neither."},
 		{"abw", "abw", false, true, true, true, "Either a or b may fail"},
 		{"abw", "abw", true, false, true, false, "b is not in sync: some records are on the disk of a only. Do not stop a."},
@@ -104,9 +104,9 @@ func TestPair_claimsOnlyWhatTheAnsweringNodeKnows(t *testing.T) {
 		{"the witness lacks the leader", "abw", "wb", '-', false, "The witness w has no connection with a."},
 		{"the witness knows that b is behind", "abw", "wa", 'a', true, "a goes on without b."},
 		{"the first is frozen", "a", "ba", '-', false, "The metadata has no leader. Stop neither a nor b."},
-		{"the witness would do", "abw", "a", '-', false, "a waits for a second vote. Start b or the witness w. If both are permanently lost"},
+		{"the witness would do", "abw", "a", '-', false, "a waits for a second vote. Check that b or the witness w is running and reachable. If both are permanently lost"},
 		{"b stopped after the witness", "abw", "a", '-', true, "Partitions that still have a leader write to one disk only."},
-		{"the witness would not do", "abw", "b", '-', true, "b waits for a, which may have newer records. Start a. If it is"},
+		{"the witness would not do", "abw", "b", '-', true, "b waits for a, which may have newer records. Check that a is running and reachable. If it is"},
 	} {
 		got := describePair(seenBy(twoNodes(t, x.stale), x.voters, x.up, x.leader))
 		if got.Well || !strings.Contains(got.Text, x.text) || x.leader == '-' && (got.FirstMayFail || got.SecondMayFail) {

@@ -74,7 +74,7 @@ func (srv *Server) mayRemove(p *metadata.Picture, req wire.RemoveNodeRequest) er
 	case srv.View.Up()[req.Node]:
 		return refused("node %d is alive; stop it first, or use --force: other nodes then copy what it holds before it is removed", req.Node)
 	case lost > 0:
-		return refused("without node %d, %s have no majority of replicas, such as %s; start the nodes that `edgectl node list` shows as away. "+
+		return refused("without node %d, %s have no majority of replicas, such as %s; check the nodes that `edgectl node list` shows as away. "+
 			"Only if their cards are permanently lost, run `edgectl node recover`: it continues these partitions from the replicas that are left",
 			req.Node, units.Count(lost, "partition"), first)
 	}

@@ -181,7 +181,7 @@ func (c *Controller) blockedMove(part *metadata.Partition, up map[record.NodeID]
 		switch node := r.Node(); {
 		case !up[node]:
 			b.waitFor = fmt.Errorf("it waits for %s, which is away", c.View.NodeText(node))
-			b.advice = "start that node, or add another"
+			b.advice = "check that node, or add another"
 			return b
 		case !slices.Contains(c.View.LaggingIn(part.Group, leader), r):
 		case c.moves.isIdle(leader, node) || c.Retention.IsFull(node):

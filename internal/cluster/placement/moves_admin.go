@@ -169,7 +169,7 @@ func (c *Controller) checkRoom(s *survey, m metadata.Move) error {
 		case slices.Contains(cluster.NodesOf(at.Partition.Replicas), node):
 			continue
 		case !up:
-			why = "is away; start it"
+			why = "is away; check that it is running and reachable"
 		case room < s.Size[m.Group]:
 			why = "lacks the disk space; free some"
 		default:
@@ -245,7 +245,7 @@ func (c *Controller) waitingMove(part *metadata.Partition, up map[record.NodeID]
 	for _, node := range slices.Concat(to, on) {
 		switch added := !slices.Contains(on, node); {
 		case !up[node] && (added || minority(on) || minority(to)):
-			return "start that node" + orCancel, fmt.Errorf("it waits for %s, which is away", c.View.NodeText(node))
+			return "check that node" + orCancel, fmt.Errorf("it waits for %s, which is away", c.View.NodeText(node))
 		case added && c.Retention.IsFull(node):
 			return "free space on that node" + orCancel, fmt.Errorf("it waits for %s, whose disk is full", c.View.NodeText(node))
 		case added && slices.ContainsFunc(p.Tombstones(node), func(t metadata.Tombstone) bool { return t.Group == part.Group }):

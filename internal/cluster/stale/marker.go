@@ -178,7 +178,7 @@ func (m *Marker) continueAlone(ctx context.Context, marks []metadata.GroupMark) 
 				without[o.mark.Stale.Node()] = append(without[o.mark.Stale.Node()], o.mark)
 			} else {
 				m.blocked = append(m.blocked, progress.Blocked{Task: "the switch to one replica of " + m.View.GroupText(o.mark.Group),
-					Err: o.err, Advice: "start " + m.View.NodeText(o.mark.Stale.Node())})
+					Err: o.err, Advice: "check that " + m.View.NodeText(o.mark.Stale.Node()) + " is running and reachable"})
 			}
 		case <-ctx.Done():
 			return
