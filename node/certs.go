@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"edged/internal/access/certs"
+	"edged/internal/access/ledger"
 	"edged/internal/base/keyfile"
 	"edged/internal/rpc"
 	"edged/login"
@@ -43,6 +44,11 @@ func (n *Node) allCertificates(ctx context.Context, _ struct{}) (certs.Listing, 
 		}
 		add(node.Name, entries)
 	}
+	var revoked []certs.Revocation
+	for _, r := range n.view.Picture().Revocations().Certificates {
+		revoked = append(revoked, certs.Revocation(r))
+	}
+	add("", certs.OfCluster(ledger.Of(n.view.Picture()).Known, revoked))
 	return all, nil
 }
 

@@ -1,10 +1,12 @@
 package trust
 
 import (
+	"crypto/x509"
 	"fmt"
 	"time"
 
 	"edged/internal/access/certs"
+	"edged/internal/access/ledger"
 	"edged/internal/base/keyfile"
 	"edged/node/board"
 	"edged/node/config"
@@ -19,6 +21,7 @@ func init() {
 func (tr *Trust) openInventory() error {
 	tr.certs.Passed = func(issued time.Time) time.Time { return certs.Passed(tr.Clock, issued) }
 	tr.certs.Revoked = tr.revoked
+	tr.certs.Retired = func(ca *x509.Certificate) bool { return ledger.Of(tr.View.Picture()).Retired(ca) }
 	tr.certs.Event = func(text string) { tr.Node.Note(board.EventConfig, text) }
 	commit, err := tr.prepare(*tr.Settings())
 	if err == nil {

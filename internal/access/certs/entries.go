@@ -26,6 +26,8 @@ const (
 	Expiring = "expiring"
 	Expired  = "expired"
 	Revoked  = "revoked"
+	Retired  = "retired" // an authority that the cluster has replaced
+	Known    = "known"   // a client's certificate that is not revoked
 )
 
 // Entry describes one certificate. Its JSON is the output of edgectl cert list.
@@ -64,6 +66,8 @@ func (inv *Inventory) Entries() (all []Entry) {
 			switch {
 			case c.Kind == keyfile.Leaf && s.client == nil && inv.Revoked(c.Certificate):
 				e.State = Revoked
+			case c.Kind == keyfile.Authority && s.client == nil && inv.Retired(c.Certificate):
+				e.State, e.Warning = Retired, 0
 			case now.After(c.NotAfter):
 				e.State = Expired
 			case now.Add(e.Warning).After(c.NotAfter):

@@ -62,6 +62,7 @@ type Inventory struct {
 	// Passed returns the latest time known to have passed. issued is when the newest certificate began.
 	Passed  func(issued time.Time) time.Time
 	Revoked func(*x509.Certificate) bool
+	Retired func(authority *x509.Certificate) bool
 	Event   func(text string)
 
 	mu    sync.Mutex             // orders changes; readers never wait for a disk

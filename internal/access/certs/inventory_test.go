@@ -7,12 +7,14 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"edged/internal/access/ledger"
 	"edged/internal/base/keyfile"
 )
 
@@ -24,6 +26,7 @@ func newInventory(t *testing.T, src Source) (inv *Inventory, events *[]string) {
 	inv = &Inventory{
 		Passed:  func(time.Time) time.Time { return today },
 		Revoked: func(c *x509.Certificate) bool { return c.Subject.CommonName == "lost" },
+		Retired: func(c *x509.Certificate) bool { return c.Subject.CommonName == "retired" },
 		Event:   func(text string) { *events = append(*events, text) },
 	}
 	commit, err := inv.Prepare([]Source{src})
@@ -122,6 +125,7 @@ func TestProblems(t *testing.T) {
 		"before its leaf":    {list{cert(leaf, "a", -1, 90), cert(keyfile.Intermediate, "b", -1, 20)}, `intermediate of s, "b", expires`},
 		"named twice":        {list{old, old}, `authority of s, "old", expired`},
 		"renewed authority":  {list{old, cert(ca, "old", -1, 900)}, ""},
+		"retired authority":  {list{cert(ca, "retired", -900, -1)}, ""},
 		"public bundle":      {bundle, ""},
 	} {
 		inv, _ := newInventory(t, Source{Name: "s", Load: func() (Loaded, error) { return Loaded{Certs: c.certs, Node: node.Certificate}, nil }})
@@ -131,5 +135,16 @@ func TestProblems(t *testing.T) {
 		if _, err := inv.Prepare([]Source{inv.find("s").Source}); err != nil {
 			t.Errorf("%s: what is in use holds up a reload: %v", name, err)
 		}
+	}
+}
+
+func TestOfCluster(t *testing.T) {
+	known := []ledger.Certificate{{Name: "pi1", Node: 1}, {Name: "b", Sum: ledger.Sum{1}}, {Name: "a"}, {Name: "a", Allowed: true}}
+	var got string
+	for _, e := range OfCluster(known, []Revocation{{Name: "a", Until: math.MaxInt64}, {Sum: ledger.Sum{1}}, {Name: "c", Until: 5}}) {
+		got += e.Name + " " + e.State + ";"
+	}
+	if want := "a revoked;a known;b revoked;c revoked;"; got != want {
+		t.Errorf("%s, want %s", got, want)
 	}
 }

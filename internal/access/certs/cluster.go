@@ -1,0 +1,46 @@
+package certs
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"edged/internal/access/ledger"
+	"edged/internal/base/keyfile"
+)
+
+// Revocation has the fields of metadata.RevokedCertificate.
+type Revocation struct {
+	Name  string
+	Until int64
+	Sum   ledger.Sum
+}
+
+// OfCluster describes what only the metadata has: the certificates of clients, and revocations. It keeps no dates.
+func OfCluster(known []ledger.Certificate, revoked []Revocation) (all []Entry) {
+	shown := make([]bool, len(revoked))
+	for _, k := range known {
+		if k.Node != 0 {
+			continue
+		}
+		e := Entry{Kind: "client", Name: k.Name, Fingerprint: fmt.Sprintf("%x", k.Sum), State: Known}
+		if i := slices.IndexFunc(revoked, func(r Revocation) bool {
+			return r.Name == "" && r.Sum == k.Sum || r.Name != "" && r.Name == k.Name && r.Until == math.MaxInt64 && !k.Allowed
+		}); i >= 0 {
+			e.State, shown[i] = Revoked, true
+		}
+		all = append(all, e)
+	}
+	for i, r := range revoked {
+		e := Entry{Kind: keyfile.Leaf, Name: r.Name, State: Revoked}
+		if r.Name == "" {
+			e.Fingerprint = fmt.Sprintf("%x", r.Sum)
+		}
+		if !shown[i] {
+			all = append(all, e)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
