@@ -191,7 +191,7 @@ func (c *Coordinator) afterHeartbeat(g *reconcile.Group, r *reconcile.Request, c
 		s.deadline = c.now + c.cfg.Timing.session()
 	}
 	old, m := g.Member(r.Member, r.Instance), next.Member(r.Member, "")
-	if r.MayEnter != nil && m != nil && m != old && (old == nil || !slices.Equal(old.Subscribed(), m.Subscribed())) {
+	if r.MayEnter != nil && m != nil && m != old && (old == nil || reconcile.AddsTopics(old.Subscribed(), m.Subscribed())) {
 		committed, members := c.Topics(r.Group)
 		err = r.MayEnter(m.Subscribed(), committed, members)
 	}

@@ -95,6 +95,9 @@ func (d *Desk) OnTopic(who rights.Who, op rights.Operation, name string) error {
 		return fmt.Errorf("topic %q: %w", name, record.ErrUnknownTopic)
 	case d.May(who, op, on):
 		return nil
+	case op == rights.Read && rights.IsOwnTopic(name) && !rights.IsGroupsTopic(name) && d.policy().Knows(who) && d.policy().KeyCheck(who) != nil:
+		return fmt.Errorf("%w: topic %s holds copies of messages, and an MQTT deny rule hides some from %s; use a user without such a rule",
+			record.ErrForbidden, name, who.Name)
 	case rights.IsOwnTopic(name):
 		return fmt.Errorf("%w: topic %s is the cluster's own, and * does not include it; to read it, this user needs `edgectl acl allow %s read %[2]s`",
 			record.ErrForbidden, name, who.Name)

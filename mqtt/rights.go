@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/access/permit"
+	"edged/internal/base/resource"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
@@ -64,14 +66,26 @@ func (s *Server) present(p mqttstate.Principal) (rights.Who, bool) {
 	return who, s.cfg.Desk.Policy().Knows(who)
 }
 
-// resourceOf returns what a topic or filter names: topics of MQTT, or a log topic.
-func resourceOf(name string) rights.Resource {
+// resourceOf returns what a topic or filter names: topics of MQTT, or a log topic and keys of it.
+func resourceOf(name string) (on rights.Resource, keys string) {
 	filter, _ := mqttmsg.SplitShare(name) // an invalid one is refused before
 	if rest, ok := strings.CutPrefix(filter, mqttmsg.KafkaPrefix); ok {
-		topic, _, _ := strings.Cut(rest, "/")
-		return rights.Resource{Kind: rights.Topic, Name: topic}
+		topic, keys, _ := strings.Cut(rest, "/")
+		return rights.Resource{Kind: rights.Topic, Name: topic}, keys
 	}
-	return rights.Resource{Kind: rights.Message, Name: filter}
+	return rights.Resource{Kind: rights.Message, Name: filter}, ""
+}
+
+// may returns why a user may not read or write all of a topic or filter, and records that.
+func (s *Server) may(who rights.Who, op rights.Operation, name string) error {
+	on, keys := resourceOf(name)
+	if !s.cfg.Desk.May(who, op, on) {
+		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: fmt.Sprintf("this user may not use %.80q", name)}
+	}
+	if keys != "" && permit.Key(s.cfg.Desk, who, op, on.Name, []byte(keys)) != nil {
+		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: fmt.Sprintf("an MQTT deny rule of this user matches %.80q", keys)}
+	}
+	return nil
 }
 
 func (c *conn) who() rights.Who {
@@ -82,15 +96,14 @@ func (c *conn) who() rights.Who {
 
 // may answers a request of the client to read or write a topic or filter.
 func (c *conn) may(op rights.Operation, name string) error {
-	if c.srv.cfg.Desk.May(c.who(), op, resourceOf(name)) {
-		return nil
-	}
-	return &mqtt.Error{Code: mqtt.NotAuthorized, Text: fmt.Sprintf("this user may not use %.80q", name)}
+	return c.srv.may(c.who(), op, name)
 }
 
 // allows is may for what the client has already. It records no refusal.
 func (c *conn) allows(op rights.Operation, name string) bool {
-	return c.srv.cfg.Desk.Allows(c.who(), op, resourceOf(name))
+	on, keys := resourceOf(name)
+	desk := c.srv.cfg.Desk
+	return desk.Allows(c.who(), op, on) && (keys == "" || desk.Policy().May(c.who(), op, rights.Resource{Kind: resource.Key, Name: keys}))
 }
 
 // reach is how much of a filter a client may read.
@@ -105,10 +118,12 @@ const (
 // reachOf returns how much of a filter the client gets. A member of a shared subscription needs the right to all of it,
 // or it would swallow messages that are for other members.
 func (c *conn) reachOf(filter string) reach {
-	switch on := resourceOf(filter); {
+	switch on, keys := resourceOf(filter); {
 	case c.allows(rights.Read, filter):
 		return reachAll
-	case on.Kind == rights.Message && !mqttmsg.IsShared(filter) && c.srv.cfg.Desk.Policy().MayReadSome(c.who(), filter):
+	case mqttmsg.IsShared(filter):
+	case mqttmsg.HasWildcard(keys) && c.srv.cfg.Desk.Policy().May(c.who(), rights.Read, on),
+		on.Kind == rights.Message && c.srv.cfg.Desk.Policy().MayReadSome(c.who(), filter):
 		return reachSome
 	}
 	return reachNone
@@ -154,7 +169,7 @@ func (s *Server) mayPublishWill(id string, of mqttstate.Principal, w *mqttstate.
 		present = slices.ContainsFunc(user.Keys, func(k rights.Key) bool { return uint16(k.Mark()) == of.Password })
 	}
 	who.Client = id
-	return present && s.cfg.Desk.May(who, rights.Write, resourceOf(w.Topic)), nil
+	return present && s.may(who, rights.Write, w.Topic) == nil, nil
 }
 
 // mayTake decides whether the client gets a stored session. A session belongs to its user for as long as it has anything

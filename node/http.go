@@ -9,6 +9,7 @@ import (
 	"net/http/pprof"
 	"time"
 
+	"edged/internal/base/origin"
 	"edged/record"
 	"edged/transport"
 	"edged/transport/secure"
@@ -18,7 +19,8 @@ import (
 // serveHTTP serves health, metrics, profiles, records and the page for people until the node stops.
 func (n *Node) serveHTTP() {
 	mux := http.NewServeMux()
-	handle := func(pattern string, h http.Handler) { mux.Handle(pattern, web.NameUnknownParameters(h)) }
+	sites := origin.Policy{Hosts: n.hostNames, Origins: n.cfg.HTTPOrigins}
+	handle := func(pattern string, h http.Handler) { mux.Handle(pattern, sites.Guard(web.NameUnknownParameters(h))) }
 	handle("GET /livez", http.HandlerFunc(n.livez))
 	handle("GET /readyz", http.HandlerFunc(n.readyz))
 	operators := func(pattern string, h http.Handler) { handle(pattern, n.ports.web.SignIn(n.ports.web.Admins(h))) }

@@ -14,6 +14,11 @@ func IsOwnTopic(name string) bool {
 	return name == mqttTopic || name == queueTopic || name == groupsTopic || name == setAsideTopic
 }
 
+// holdsCopies reports whether a resource is a topic with copies of other topics' records.
+func holdsCopies(on Resource) bool {
+	return on.Kind == Topic && IsOwnTopic(on.Name) && on.Name != groupsTopic
+}
+
 // IsGroupsTopic reports whether a topic is the one that holds the consumer groups. Clients describe it to learn whether
 // all groups have a coordinator, so * and prefixes allow that much.
 func IsGroupsTopic(name string) bool { return name == groupsTopic }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"edged/internal/base/filter"
+	"edged/internal/base/resource"
 	"edged/internal/base/witness"
 )
 
@@ -201,6 +202,9 @@ func (p *Policy) Knows(who Who) bool {
 // A password in the file of mqtt-users is good for all topics of MQTT.
 //
 // The cluster's own topics, and changes to its own group, are allowed only by a rule with their exact name.
+//
+// A deny rule for MQTT topics also denies the records with such keys. One for reading closes the topics that hold copies
+// of records under other keys.
 func (p *Policy) May(who Who, op Operation, on Resource) bool {
 	if who.By == witness.Proof {
 		return op == Describe || op == DescribeConfigs
@@ -217,22 +221,15 @@ func (p *Policy) May(who Who, op Operation, on Resource) bool {
 	if p.isAdmin(who) {
 		return true
 	}
-	allowed, own := false, isOwn(op, on)
-	for _, rules := range p.rulesFor(who) {
-		for i := range rules {
-			switch r := &rules[i]; {
-			case r.Kind != on.Kind:
-			case r.Deny:
-				if (r.Operation == All || r.Operation == op) && r.touches(who, on.Name) {
-					return false
-				}
-			case !own || !r.Prefix && r.Name == on.Name:
-				allowed = allowed || r.Operation.implies(op) && r.covers(who, on.Name)
-			}
-		}
-	}
+	own := isOwn(op, on)
 	switch {
-	case allowed:
+	case on.Kind == resource.Key:
+		return on.Name == "" || !p.denies(who, op, Resource{Message, on.Name})
+	case p.denies(who, op, on), op == Read && holdsCopies(on) && p.denies(who, Read, Resource{Message, resource.AllKeys}):
+		return false
+	case p.hasRule(who, func(r Rule) bool {
+		return r.Kind == on.Kind && !r.Deny && (!own || !r.Prefix && r.Name == on.Name) && r.Operation.implies(op) && r.covers(who, on.Name)
+	}):
 		return true
 	case who.By == File:
 		return on.Kind == Message
@@ -246,6 +243,13 @@ func (p *Policy) May(who Who, op Operation, on Resource) bool {
 		return p.mayWithSome(who, Write)
 	}
 	return false
+}
+
+// denies reports whether a deny rule is about some of what a resource stands for.
+func (p *Policy) denies(who Who, op Operation, on Resource) bool {
+	return p.hasRule(who, func(r Rule) bool {
+		return r.Deny && r.Kind == on.Kind && (r.Operation == All || r.Operation == op) && r.touches(who, on.Name)
+	})
 }
 
 func (p *Policy) isAdmin(who Who) bool {

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/access/permit"
 	"edged/internal/logs"
 	"edged/record"
 	"edged/rights"
@@ -96,8 +97,13 @@ func (x *exchange) store(topic string) (out []written, single bool, size int, er
 		}
 		return nil, false, size, err
 	}
-	stored := 0
+	stored, allKeys := 0, permit.AllKeys(x.s.cfg.Desk, x.who, rights.Write)
 	for _, r := range records {
+		if !allKeys {
+			if err := permit.Key(x.s.cfg.Desk, x.who, rights.Write, topic, r.Key); err != nil {
+				return nil, false, size, err
+			}
+		}
 		stored += len(r.Key) + len(r.Value)
 	}
 	if maxStored := limit + maxBody; stored > maxStored { // they exceed the body where each line gets the same key

@@ -3,7 +3,6 @@ package web
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"math"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"edged/internal/access/permit"
 	"edged/internal/history/keys"
 	"edged/record"
 	"edged/rights"
@@ -127,10 +127,10 @@ func (sr *seriesRequest) authorize() error {
 	if sr.s.ctx.Err() != nil {
 		return record.ErrShuttingDown
 	}
-	if allows := sr.s.cfg.Desk.Policy().KeyCheck(sr.who); allows != nil && !allows([]byte(sr.key)) {
-		return fmt.Errorf("%w: a rule denies the key %.80q", record.ErrForbidden, sr.key)
+	if err := sr.s.onTopic(sr.r, rights.Read, sr.topic); err != nil {
+		return err
 	}
-	return sr.s.onTopic(sr.r, rights.Read, sr.topic)
+	return permit.Key(sr.s.cfg.Desk, sr.who, rights.Read, sr.topic, []byte(sr.key))
 }
 
 func (sr *seriesRequest) walk(ctx context.Context, k *keys.Walk) error {

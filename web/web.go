@@ -121,7 +121,7 @@ func New(cfg Config) (*Server, error) {
 			return nil, fmt.Errorf("http-origin: %w", err)
 		}
 	}
-	s.handler = s.checkOrigin(s.allowOrigins(s.SignIn(mux)))
+	s.handler = origin.Policy{Hosts: cfg.Hosts, Origins: cfg.Origins}.Guard(s.allowOrigins(s.SignIn(mux)))
 	return s, nil
 }
 
@@ -131,18 +131,6 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.S
 func (s *Server) Close() {
 	s.cancel()
 	s.hubs.running.Wait()
-}
-
-// checkOrigin refuses requests for a host name that is not this node's, and writes by the pages of other sites.
-func (s *Server) checkOrigin(next http.Handler) http.Handler {
-	policy := origin.Policy{Hosts: s.cfg.Hosts, Origins: s.cfg.Origins}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if refusal := policy.CheckRequest(r); refusal != nil {
-			refuse(w, refusal.Status, "%s", refusal.Text)
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
 }
 
 // hostOf returns the host of host:port.

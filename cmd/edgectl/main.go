@@ -165,7 +165,7 @@ func nextStep(err error) string {
 		return " with --user and --password-file, or run edgectl as root on a node (if edged is no service there: with --node DATA_DIR/edged.sock)"
 	case is(record.ErrNotSignedIn):
 		return "; check --user and its password"
-	case is(record.ErrForbidden) && !strings.Contains(err.Error(), witness.ErrOnlyVotes.Message):
+	case is(record.ErrForbidden) && !strings.Contains(err.Error(), witness.ErrOnlyVotes.Message) && !strings.Contains(err.Error(), "deny rule"):
 		return "; an admin can allow it with edgectl acl allow"
 	case is(record.ErrUnknownUser) && !strings.Contains(err.Error(), "rule"):
 		return "; `edgectl user list` lists all users"

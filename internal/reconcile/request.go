@@ -40,9 +40,12 @@ type Request struct {
 	// Sees reports whether a pattern may match a topic for this client. nil allows all.
 	Sees func(topic string) bool
 	// MayEnter returns why the client may not subscribe to topics in a group that has offsets for the committed topics,
-	// and whose members read others. It is called when the member's topics change. nil allows all.
+	// and whose members read others. It is called when a member joins or adds topics. nil allows all.
 	MayEnter func(topics, committed []string, members map[string][]string) error
 }
+
+// AddsTopics reports whether a subscription has a topic that the one before lacks. Both are sorted, without repeats.
+func AddsTopics(before, after []string) bool { return len(union(before, after)) > len(before) }
 
 // Response is the answer to a heartbeat.
 type Response struct {

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/access/permit"
 	"edged/record"
 	"edged/rights"
 )
@@ -275,16 +276,22 @@ func (f *fetchOp) readPart(p *fetchPart, inline bool) error {
 // read returns the next records of a partition in the client's format. Old clients get no control batches, so it reads
 // on until it has records for them.
 func (f *fetchOp) read(p *fetchPart, newest record.Batch, room int32, inline bool) (out []byte, next record.Offset, err error) {
-	if p.found = nil; newest != nil {
-		next = newest.NextOffset()
-		return f.forClient(p, newest), next, nil
-	}
-	if inline {
+	desk, who := f.conn.s.cfg.Desk, *f.conn.signedAs.Load()
+	allKeys := permit.AllKeys(desk, who, rights.Read)
+	if p.found = nil; inline && (newest == nil || !allKeys) {
 		return nil, 0, errBlocks
 	}
 	for at := p.next; ; at = next {
-		out, next, err = f.readBatches(p, at, room)
-		out = f.forClient(p, out)
+		if newest != nil { // never for an old client
+			out, next = newest, newest.NextOffset()
+		} else {
+			out, next, err = f.readBatches(p, at, room)
+		}
+		if out = f.forClient(p, out); err == nil && !allKeys {
+			if err := permit.Batches(desk, who, rights.Read, f.nameOf(p), out); err != nil {
+				return nil, 0, err
+			}
+		}
 		if f.version >= batchesInFetch || err != nil || len(out) == 0 {
 			return out, next, err
 		}
@@ -295,6 +302,15 @@ func (f *fetchOp) read(p *fetchPart, newest record.Batch, room int32, inline boo
 	}
 }
 
+// nameOf returns the topic of a part for an event.
+func (f *fetchOp) nameOf(p *fetchPart) string {
+	if f.version < 13 {
+		return p.topic
+	}
+	name, _ := f.topicName(p.id) // empty if the topic is gone
+	return name
+}
+
 // kafkaGoFetch is the version that kafka-go's Reader uses. It hands control records to its application.
 const kafkaGoFetch = 10
 
@@ -303,11 +319,7 @@ const kafkaGoFetch = 10
 func (f *fetchOp) forClient(p *fetchPart, log []byte) []byte {
 	if f.version >= batchesInFetch { // messagesOf decodes them all
 		log = f.conn.s.screen.Pass(log, func(err error) {
-			name := p.topic
-			if f.version >= 13 {
-				name, _ = f.topicName(p.id) // empty if the topic is gone
-			}
-			f.conn.s.cfg.Desk.Limited(*f.conn.signedAs.Load(), fmt.Errorf("%s/%d: %w", name, p.partition, err))
+			f.conn.s.cfg.Desk.Limited(*f.conn.signedAs.Load(), fmt.Errorf("%s/%d: %w", f.nameOf(p), p.partition, err))
 		})
 	}
 	if f.version == kafkaGoFetch {

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"edged/internal/access/permit"
 	"edged/internal/audit"
 	"edged/internal/fair"
 	"edged/login"
@@ -27,6 +29,7 @@ type access struct {
 	groups  Groups
 
 	signedAs    atomic.Pointer[rights.Who] // Caller.Who, for other goroutines
+	member      atomic.Pointer[membership] // see speaksFor
 	altersUsers atomic.Bool                // the client has changed users, perhaps its own
 	freshKeys   map[uint64]time.Time       // when the client set which keys, by their marks; see isFreshKey
 }
@@ -102,7 +105,11 @@ func (g guard) Leads(topic string, partition int32) error {
 }
 
 func (g guard) Produce(req ProduceRequest, done func(ProduceResult)) {
-	if err := g.c.onTopic(rights.Write, req.Topic); err != nil {
+	err := g.c.onTopic(rights.Write, req.Topic)
+	if err == nil {
+		err = permit.Batches(g.c.s.cfg.Desk, g.c.Who, rights.Write, req.Topic, req.Batch)
+	}
+	if err != nil {
 		done(ProduceResult{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp, Err: err})
 		return
 	}
@@ -289,10 +296,14 @@ func (g groupGuard) JoinGroup(ctx context.Context, req JoinGroupRequest) JoinGro
 	if err := g.c.onGroup(rights.Read, req.Group); err != nil {
 		return JoinGroupResponse{Err: err}
 	}
-	if err := g.onJoin(ctx, req); err != nil {
+	if err := g.onJoin(ctx, &req); err != nil {
 		return JoinGroupResponse{Err: err}
 	}
-	return g.g.JoinGroup(g.counted(ctx), req)
+	resp := g.g.JoinGroup(g.counted(ctx), req)
+	if resp.Err == nil || errors.Is(resp.Err, record.ErrMemberIDRequired) {
+		g.c.remember(MemberIdentity{Group: req.Group, Member: resp.Member, Instance: req.Instance}, nil, nil)
+	}
+	return resp
 }
 
 func (g groupGuard) SyncGroup(ctx context.Context, req SyncGroupRequest) SyncGroupResponse {
@@ -316,7 +327,11 @@ func (g groupGuard) Heartbeat(ctx context.Context, req HeartbeatRequest) error {
 	if _, err := g.onMember(ctx, req.MemberIdentity); err != nil {
 		return err
 	}
-	return g.g.Heartbeat(ctx, req)
+	err := g.g.Heartbeat(ctx, req)
+	if err == nil {
+		g.c.remember(req.MemberIdentity, nil, nil)
+	}
+	return err
 }
 
 func (g groupGuard) LeaveGroup(ctx context.Context, req LeaveGroupRequest) ([]error, error) {

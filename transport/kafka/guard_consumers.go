@@ -47,29 +47,35 @@ func (g consumerGuard) ConsumerHeartbeat(ctx context.Context, req reconcile.Requ
 	if g.consumers == nil {
 		return reconcile.Response{}, record.ErrUnsupported
 	}
-	for _, name := range req.Names {
-		if !c.may(rights.Describe, rights.Topic, name) {
-			return reconcile.Response{}, fmt.Errorf("%w: topic %.80q", kerr.TopicAuthorizationFailed, name)
-		}
+	id := MemberIdentity{Group: req.Group, Member: req.Member, Instance: req.Instance}
+	names, sent, last, policy := req.Names, req.Names != nil, c.member.Load(), c.s.cfg.Desk.Policy()
+	if !sent && req.Epoch > 0 && last.is(id) && last.policy != policy && policy.Closed() {
+		names = last.names // so that the subscription follows the rules, both ways
 	}
-	if _, err := g.groups.onMember(ctx, MemberIdentity{Group: req.Group, Member: req.Member, Instance: req.Instance}); err != nil {
+	if req.Names = c.readable(names); sent && len(names) > 0 && len(req.Names) == 0 {
+		return reconcile.Response{}, fmt.Errorf("%w: topic %.80q", kerr.TopicAuthorizationFailed, names[0])
+	}
+	if _, err := g.groups.onMember(ctx, id); err != nil {
 		return reconcile.Response{}, err
 	}
 	// These functions run on another goroutine, perhaps after the request has timed out.
-	desk, who, needed := c.s.cfg.Desk, c.Who, rights.Describe
+	who := c.Who
 	if g.groups.topicsIfNeeded(rights.Read, req.Group) != nil {
-		needed = rights.Read
 		req.MayEnter = func(topics, committed []string, members map[string][]string) error {
-			if desk.Policy().MayEnter(who, rights.GroupUse{Committed: committed, Members: members}, topics) {
-				return nil
-			}
-			return fmt.Errorf("%w: %w", kerr.GroupAuthorizationFailed, desk.ForeignGroup(who, rights.Read, req.Group))
+			return c.s.mayEnter(who, rights.Read, req.Group, rights.GroupUse{Committed: committed, Members: members}, topics)
 		}
 	}
 	req.Sees = func(topic string) bool {
-		return desk.Allows(who, needed, rights.Resource{Kind: rights.Topic, Name: topic})
+		return c.s.cfg.Desk.Allows(who, rights.Read, rights.Resource{Kind: rights.Topic, Name: topic})
 	}
-	return g.consumers.ConsumerHeartbeat(g.groups.counted(ctx), req)
+	resp, err := g.consumers.ConsumerHeartbeat(g.groups.counted(ctx), req)
+	if err == nil {
+		id.Member = resp.Member
+		c.remember(id, names, policy)
+	} else if sent && last.is(id) {
+		c.remember(last.id, []string{}, nil) // the group may have either subscription
+	}
+	return resp, err
 }
 
 // DescribeConsumers refuses a group with partitions of a topic that the client may not see, as Kafka does.

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/reconcile"
 	"edged/rights"
 )
 
@@ -31,20 +32,31 @@ func (g groupGuard) topicsIfNeeded(op rights.Operation, group string) GroupTopic
 	return nil
 }
 
-func (g groupGuard) foreign(op rights.Operation, group string) error {
-	return fmt.Errorf("%w: %w", kerr.GroupAuthorizationFailed, g.c.s.cfg.Desk.ForeignGroup(g.c.Who, op, group))
+func (s *Server) foreign(who rights.Who, op rights.Operation, group string) error {
+	return fmt.Errorf("%w: %w", kerr.GroupAuthorizationFailed, s.cfg.Desk.ForeignGroup(who, op, group))
 }
 
-// onMember returns why the client may not speak for a member: member ids are no secret. checked is false if there is no
-// such member, or nothing to check.
+// mayEnter is rights.Policy.MayEnter, where the user's own members are no obstacle. It changes use.
+func (s *Server) mayEnter(who rights.Who, op rights.Operation, group string, use rights.GroupUse, topics []string) error {
+	maps.DeleteFunc(use.Members, func(id string, theirs []string) bool {
+		return s.speaksFor(who, MemberIdentity{Group: group, Member: id}, theirs)
+	})
+	if !s.cfg.Desk.Policy().MayEnter(who, use, topics) {
+		return s.foreign(who, op, group)
+	}
+	return nil
+}
+
+// onMember returns why the client may not speak for a member. checked is false if there is no such member, or nothing to
+// check.
 func (g groupGuard) onMember(ctx context.Context, id MemberIdentity) (checked bool, err error) {
 	groups := g.topicsIfNeeded(rights.Read, id.Group)
 	if groups == nil || id.Member == "" && id.Instance == "" {
 		return false, nil
 	}
 	topics, found, err := groups.MemberTopics(ctx, id)
-	if err == nil && !g.c.s.cfg.Desk.Policy().MayReadAll(g.c.Who, topics) {
-		err = g.foreign(rights.Read, id.Group)
+	if err == nil && !g.c.s.speaksFor(g.c.Who, id, topics) {
+		err = g.c.s.foreign(g.c.Who, rights.Read, id.Group)
 	}
 	return found, err
 }
@@ -56,25 +68,31 @@ func (g groupGuard) onEntry(ctx context.Context, op rights.Operation, group stri
 		return nil
 	}
 	use, err := groups.GroupUse(ctx, group)
-	if err == nil && !g.c.s.cfg.Desk.Policy().MayEnter(g.c.Who, use, topics) {
-		err = g.foreign(op, group)
+	if err != nil {
+		return err
 	}
-	return err
+	return g.c.s.mayEnter(g.c.Who, op, group, use, topics)
 }
 
-// onJoin returns why the client may not join. A member that keeps its topics is not asked to enter again.
-func (g groupGuard) onJoin(ctx context.Context, req JoinGroupRequest) error {
+// onJoin returns why the client may not join. If it may read only some of its topics, it joins for those. A member that
+// adds no topic is not asked to enter again.
+func (g groupGuard) onJoin(ctx context.Context, req *JoinGroupRequest) error {
 	groups := g.topicsIfNeeded(rights.Read, req.Group)
 	if groups == nil {
 		return nil
 	}
-	before, member, err := groups.MemberTopics(ctx, MemberIdentity{Group: req.Group, Member: req.Member, Instance: req.Instance})
-	switch topics := groups.Subscribed(req); {
+	topics := groups.Subscribed(*req)
+	if some := g.c.readable(topics); len(some) > 0 && len(some) < len(topics) {
+		req.Protocols = subscribedOnlyTo(req.Protocols, some)
+		topics = groups.Subscribed(*req)
+	}
+	id := MemberIdentity{Group: req.Group, Member: req.Member, Instance: req.Instance}
+	switch before, member, err := groups.MemberTopics(ctx, id); {
 	case err != nil:
 		return err
-	case !g.c.s.cfg.Desk.Policy().MayReadAll(g.c.Who, before):
-		return g.foreign(rights.Read, req.Group)
-	case member && slices.Equal(topics, before):
+	case !g.c.s.speaksFor(g.c.Who, id, before):
+		return g.c.s.foreign(g.c.Who, rights.Read, req.Group)
+	case member && !reconcile.AddsTopics(before, topics) && g.c.s.cfg.Desk.Policy().MayReadAll(g.c.Who, topics):
 		return nil
 	default:
 		return g.onEntry(ctx, rights.Read, req.Group, topics)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 
+	"edged/internal/access/permit"
 	"edged/record"
+	"edged/rights"
 )
 
 // fetch waits for records in a goroutine of its own. While it waits it holds next to
@@ -61,6 +63,9 @@ func (c *conn) read(may right[FetchRequest], req FetchRequest) (resp FetchRespon
 	if err == nil {
 		resp = c.s.cfg.Broker.Fetch(c.ctx, req)
 		err = may(c, c.ctx, req)
+	}
+	if err == nil {
+		err = permit.Batches(c.s.cfg.Desk, *c.who.Load(), rights.Read, req.Topic, resp.Batches)
 	}
 	if err != nil {
 		return FetchResponse{HighWatermark: -1, LogStart: -1, Epoch: record.NoEpoch, Err: err}

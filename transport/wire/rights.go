@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"edged/internal/access/permit"
 	"edged/internal/base/witness"
 	"edged/record"
 	"edged/rights"
@@ -93,7 +94,10 @@ func listing[Q any](*conn, context.Context, Q) error { return nil }
 func rightOfOp(*conn, context.Context, callRequest) error { return nil }
 
 func mayProduce(c *conn, _ context.Context, req ProduceRequest) error {
-	return c.checkWrite(req.Topic)
+	if err := c.checkWrite(req.Topic); err != nil {
+		return err
+	}
+	return permit.Batches(c.s.cfg.Desk, *c.who.Load(), rights.Write, req.Topic, req.Batch)
 }
 
 func mayFetch(c *conn, _ context.Context, req FetchRequest) error {

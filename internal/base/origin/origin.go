@@ -2,6 +2,7 @@
 package origin
 
 import (
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -33,6 +34,21 @@ func (r *Refusal) Error() string { return r.Text }
 // only the origin of a request that writes is checked.
 func (p Policy) CheckRequest(r *http.Request) *Refusal {
 	return p.check(r, http.NewCrossOriginProtection().Check(r) == nil)
+}
+
+// Guard answers the requests that CheckRequest refuses. Every route of the HTTP port stands behind it.
+func (p Policy) Guard(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		refusal := p.CheckRequest(r)
+		if refusal == nil {
+			next.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		w.WriteHeader(refusal.Status)
+		_ = json.NewEncoder(w).Encode(map[string]any{"error_code": refusal.Status, "message": refusal.Text}) // the client may have left
+	})
 }
 
 // CheckWebSocket returns why the request for a WebSocket is refused, or nil. Its port serves no pages, so the pages on

@@ -227,7 +227,7 @@ func (s *Session) returnTasks(filter string) {
 // returns false if there is no room.
 func (s *Session) deliver(m *mqttmsg.Message, h *mqttstate.Hit, replayed bool, now int64) bool {
 	if s.Out.MayRead != nil && !s.Out.MayRead(h.Name) {
-		if h = s.directHit(m); replayed || h.Name == "" {
+		if h = s.directHit(m); replayed || h.Name == "" || !s.Out.MayRead(h.Name) {
 			return true
 		}
 	}
