@@ -2,6 +2,7 @@ package node
 
 import (
 	"edged/internal/access/certs"
+	"edged/internal/access/pairing"
 	"edged/internal/admin"
 	"edged/internal/cluster/split"
 	"edged/internal/cluster/upgrade"
@@ -25,6 +26,11 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		loss.Clear.Handle(b.n.allLosses(true)),
 		lastbackup.Get.Handle(b.n.backups.Get),
 		lastbackup.Done.Handle(b.n.backups.Done),
+		pairing.Replace.Handle(b.n.pairer.Replace),
+		pairing.Switch.Handle(b.n.pairer.Switch),
+		pairing.Generation.Handle(b.n.pairer.Generation),
+		pairing.Allow.Handle(b.n.pairer.Allow),
+		pairing.Knows.Handle(b.n.pairer.Knows),
 		upgrade.Status.Handle(b.n.upgrade.Status),
 		upgrade.Finish.Handle(b.n.upgrade.Finish),
 	}

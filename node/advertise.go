@@ -81,7 +81,7 @@ func (n *Node) announceAddr(p config.Place) error {
 	before := n.advertised.Swap(&p)
 	n.infoEvent(board.EventNetwork, fmt.Sprintf("others find this node at %s now (%s), before at %s", p.Host, p.Why, before.Host))
 	n.wake()
-	n.pairer.Moved()
+	n.pairer.Wake()
 	if n.opts.FS != nil {
 		return nil
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/x509"
 	"time"
 
 	"edged/internal/access/users"
@@ -41,6 +42,16 @@ func (b nativeBroker) Revoke(ctx context.Context, req wire.RevokeRequest) (resp 
 	return b.n.ports.trust.Revoke(ctx, req)
 }
 
+// RemoveNode keeps a copy of the authority's key in the cluster; see wire.Broker.
+func (b nativeBroker) RemoveNode(ctx context.Context, req wire.RemoveNodeRequest) (resp wire.RemoveNodeResponse, err error) {
+	if !req.Stolen && !req.Cancel {
+		if err := b.n.pairer.MayRemove(ctx, req.Node); err != nil {
+			return resp, err
+		}
+	}
+	return b.Native.RemoveNode(ctx, req)
+}
+
 // brokerDeps implements serve.Node and trust.Node.
 type brokerDeps struct{ n *Node }
 
@@ -52,6 +63,8 @@ func (s brokerDeps) Outdated() bool          { return s.n.health.outdated.text()
 func (s brokerDeps) KafkaAddr() string       { return s.n.kafkaAddr() }
 func (s brokerDeps) AddProblem(text string)  { s.n.health.problems.add(text) }
 func (s brokerDeps) Note(kind, text string)  { s.n.warnEvent(kind, text) }
+
+func (s brokerDeps) SawCertificate(c *x509.Certificate) { s.n.pairer.Saw(c) }
 
 func (s brokerDeps) Propose(ctx context.Context, cmd metadata.Command) (metadata.ProducerIDBlock, error) {
 	return s.n.propose(ctx, cmd)

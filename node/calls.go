@@ -47,6 +47,7 @@ func (n *Node) callTable() rpc.Table {
 		n.uplink.Calls(),
 		n.bridges.Calls(),
 		n.sizes.Calls(),
+		n.pairer.Calls(),
 	)
 }
 

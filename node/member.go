@@ -129,6 +129,7 @@ func (n *Node) startHost(cluster record.ClusterID) error {
 		n.wake()
 		n.marker.Wake()
 		n.ports.trust.Look()
+		n.pairer.Wake()
 	}
 	n.view.SetHost(h)
 	h.Start()

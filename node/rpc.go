@@ -54,6 +54,7 @@ func (h peerHandler) PeerUp(id peer.Identity) {
 	h.n.resync.Connected()
 	_ = h.n.split.Rejoined(id.Node) // after an error the problem stays until the next connection
 	h.n.ports.trust.NoteCertificate(id.Node)
+	h.n.pairer.Wake()
 	h.n.wake()
 }
 

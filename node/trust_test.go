@@ -18,6 +18,7 @@ import (
 
 	"edged/client"
 	"edged/gossip"
+	"edged/internal/access/pairing"
 	"edged/node/config"
 	"edged/record"
 	"edged/transport/secure"
@@ -126,7 +127,7 @@ func kafkaConn(t *testing.T, n *testNode, f secure.Files) (*tls.Conn, error) {
 }
 
 // A client whose certificate is revoked is out on every node and every port, with the connections that it has. Others stay,
-// and its name is free for a new certificate.
+// and an admin can allow a new certificate for its name. The admin's clock is two days behind.
 func TestRevoke_aClient(t *testing.T) {
 	t.Parallel()
 	f := startFenced(t, "pi1", "pi2", "pi3")
@@ -140,8 +141,7 @@ func TestRevoke_aClient(t *testing.T) {
 		}
 		ends, stays = append(ends, a), append(stays, b)
 	}
-	began := time.Now()
-	resp, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Name: "gateway", Until: began})
+	resp, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Name: "gateway", Until: time.Now().AddDate(0, 0, -2)})
 	if err != nil || resp.Name != "gateway" || resp.Open || len(resp.Away) > 0 {
 		t.Fatalf("%+v, %v", resp, err)
 	}
@@ -178,9 +178,20 @@ func TestRevoke_aClient(t *testing.T) {
 	for _, n := range f.nodes {
 		await(t, "no connection that has ended is remembered", func() bool { return n.ports.trust.EndRevoked() == 0 })
 	}
-	await(t, "the time of the revocation passes", func() bool { return time.Now().After(began.Add(time.Second)) })
-	if _, err := kafkaConn(t, f.nodes[1], f.issue(t, "gateway", false)); err != nil {
+	next := f.issue(t, "gateway", false)
+	if _, err := kafkaConn(t, f.nodes[1], next); err == nil {
+		t.Error("an unseen certificate with the name connects")
+	}
+	await(t, "it is allowed", func() bool {
+		_, err := f.nodes[1].pairer.Allow(within(t), pairing.AllowRequest{Cert: plainTLS(t, next).Certificates[0].Leaf.Raw})
+		return err == nil
+	})
+	if _, err := kafkaConn(t, f.nodes[1], next); err != nil {
 		t.Errorf("a new certificate for the name: %v", err)
+	}
+	_, err = f.nodes[1].Broker().Revoke(within(t), wire.RevokeRequest{Name: "gateway"})
+	if _, refused := kafkaConn(t, f.nodes[1], next); err != nil || refused == nil {
+		t.Errorf("a second revocation misses the allowed certificate: %v", err)
 	}
 	if _, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Name: "pi3", Until: time.Now().Add(time.Hour)}); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "(pi3) would be cut off too") {
 		t.Errorf("the certificate of a node: %v", err)

@@ -156,7 +156,7 @@ func TestPairing_threeClonesBecomeAClusterThatSurvivesNewAddresses(t *testing.T)
 			t.Errorf("%s does not serve clients with and without TLS: %v", x.name, err)
 		}
 	}
-	b.refuses("has no ca.key", "pair")
+	eventually(t, "b can pair too", func() error { _, err := b.try("", "pair"); return err })
 	b.signal(syscall.SIGHUP)
 	eventually(t, "a reload works", func() error {
 		if out, err := b.try("", "events"); err != nil || !strings.Contains(out, "the settings were read again") {

@@ -23,7 +23,7 @@ func certCommand() *cli.Command {
 		&cli.IntFlag{Name: "days", Usage: "valid for `N` days", Value: 3650},
 		&cli.BoolFlag{Name: "client", Usage: "create the certificate of a client instead", DisableDefaultText: true},
 	}, makeCert)
-	cmd.Subcommands = []*cli.Command{certListCommand(), certRevokeCommand(), certSecretCommand()}
+	cmd.Subcommands = []*cli.Command{certListCommand(), certRevokeCommand(), certAllowCommand(), certSecretCommand(), certAuthorityCommand()}
 	cmd.Description = `The first call also creates the certificate authority of the cluster: ca.crt
 and ca.key.
 
@@ -85,6 +85,7 @@ func makeCert(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	announce(c, made, p.Cert)
 	made.ValidUntil = until.Format(time.DateOnly)
 	if c.Bool("json") {
 		return printJSON(c.App.Writer, made)

@@ -16,7 +16,7 @@ import (
 
 	"edged/charset"
 	"edged/client"
-	"edged/internal/progress"
+	"edged/internal/access/pairing"
 	"edged/record"
 	"edged/transport/wire"
 
@@ -26,8 +26,9 @@ import (
 func certRevokeCommand() *cli.Command {
 	cmd := leaf("revoke", "CERTIFICATE", "make all nodes refuse a certificate, and end its connections", nil, certRevoke)
 	cmd.Description = `CERTIFICATE is the name that it was made for, its file, or its SHA-256
-fingerprint. A name revokes all existing certificates with that name; a new
-certificate may use it again.
+fingerprint. A name revokes all certificates with that name, whatever their
+dates. A new one works if you make it in a node's pairing directory or with
+--node, or after "edgectl cert allow".
 
 For a node that was stolen, see "edgectl node remove --stolen".`
 	return cmd
@@ -57,8 +58,7 @@ const newSecretText = "Nodes that join later need it, and pairing passes it on. 
 	"a cluster-secret-file: a copy of the file cluster-secret in the data directory of another node."
 
 func certRevoke(c *cli.Context) error {
-	now := time.Now()
-	req, err := certificateNamed(c.Args().First(), now)
+	req, _, err := certificateNamed(c.Args().First(), time.Now()) // only older nodes read the time
 	if err != nil {
 		return err
 	}
@@ -67,14 +67,25 @@ func certRevoke(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		// Certificate times have whole seconds. Wait, so that the next certificate for this name is later than the
-		// revocation.
-		progress.Sleep(ctx, time.Until(now.Truncate(time.Second).Add(time.Second)))
+		known, err := pairing.Knows.Call(ctx, cl, req.Name)
+		if err != nil { // an older node compares whole seconds, so the next certificate must be one later
+			time.Sleep(time.Until(req.Until.Truncate(time.Second).Add(time.Second)))
+		}
+		unknown := req.Name != "" && err == nil && !known
+		if unknown {
+			_, _ = fmt.Fprintf(c.App.ErrWriter, "No certificate that the cluster knows matches the name %q. Check it with `edgectl cert list`.\n", req.Name)
+		}
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, r)
 		}
 		if r.Open {
 			fmt.Fprintln(c.App.ErrWriter, openText)
+		}
+		if unknown {
+			return done(c, "the name is blocked all the same, in case a device with it has not connected yet")
+		}
+		if req.Name != "" {
+			_, _ = fmt.Fprintln(c.App.ErrWriter, "A new certificate with this name needs `edgectl cert allow FILE`, unless you make it in a node's pairing directory.")
 		}
 		return done(c, "%s is refused from now on%s", c.Args().First(), laterText(askNames(ctx, cl), r.Away))
 	})
@@ -93,36 +104,37 @@ func laterText(names nodeNames, away []record.NodeID) string {
 // maxCertificateFile is far above any real file.
 const maxCertificateFile = 1 << 20
 
-// certificateNamed returns what text means: a file, a fingerprint as openssl prints it, or a name.
-func certificateNamed(text string, now time.Time) (req wire.RevokeRequest, err error) {
+// certificateNamed returns what text means: a file, a fingerprint as openssl prints it, or a name. der is the
+// certificate in the file.
+func certificateNamed(text string, now time.Time) (req wire.RevokeRequest, der []byte, err error) {
 	text = strings.TrimSpace(text)
 	digits := strings.ToLower(strings.ReplaceAll(text[strings.LastIndex(text, "=")+1:], ":", ""))
 	if b, err := hex.DecodeString(digits); err == nil && len(b) == sha256.Size {
-		return wire.RevokeRequest{Fingerprint: digits}, nil
+		return wire.RevokeRequest{Fingerprint: digits}, nil, nil
 	}
 	if !strings.ContainsRune(text, '/') && !slices.Contains([]string{".crt", ".pem", ".cer", ".key"}, filepath.Ext(text)) {
-		return wire.RevokeRequest{Name: text, Until: now}, nil
+		return wire.RevokeRequest{Name: text, Until: now}, nil, nil
 	}
 	f, err := os.Open(text)
 	if err != nil {
-		return req, err
+		return req, nil, err
 	}
 	defer f.Close()
 	b, err := io.ReadAll(charset.NewReader(io.LimitReader(f, maxCertificateFile)))
 	if err != nil {
-		return req, fmt.Errorf("%s: %w", text, err)
+		return req, nil, fmt.Errorf("%s: %w", text, err)
 	}
 	p, _ := pem.Decode(b)
 	if p == nil || p.Type != "CERTIFICATE" {
-		return req, fmt.Errorf("%s holds no certificate in PEM", text)
+		return req, nil, fmt.Errorf("%s holds no certificate in PEM", text)
 	}
 	cert, err := x509.ParseCertificate(p.Bytes)
 	switch {
 	case err != nil:
-		return req, fmt.Errorf("%s: %w", text, err)
+		return req, nil, fmt.Errorf("%s: %w", text, err)
 	case cert.IsCA:
-		return req, fmt.Errorf("%s is an authority; to stop trusting it, put another one into tls-ca of each node, with new certificates, and reload", text)
+		return req, nil, fmt.Errorf("%s is an authority; to stop trusting it, put another one into tls-ca of each node, with new certificates, and reload", text)
 	}
 	sum := sha256.Sum256(p.Bytes)
-	return wire.RevokeRequest{Fingerprint: hex.EncodeToString(sum[:])}, nil
+	return wire.RevokeRequest{Fingerprint: hex.EncodeToString(sum[:])}, p.Bytes, nil
 }

@@ -20,7 +20,7 @@ func TestCertificateNamed(t *testing.T) {
 		"sha256 Fingerprint=" + strings.TrimSuffix(strings.Repeat("AB:", 32), ":"): {Fingerprint: sum},
 		sum[2:]: {Name: sum[2:], Until: now},
 	} {
-		if got, err := certificateNamed(text, now); err != nil || got != want {
+		if got, _, err := certificateNamed(text, now); err != nil || got != want {
 			t.Errorf("%q: %+v, %v", text, got, err)
 		}
 	}

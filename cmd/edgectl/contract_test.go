@@ -83,9 +83,11 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "cert"}, // writes files: testdata/cert.txtar
 	{command: "cert revoke", args: "gateway"},
 	{command: "cert secret"},
-	{command: "dump"},   // needs a store: its own test
-	{command: "repair"}, // as dump
-	{command: "backup"}, // needs a real node: its own test
+	{command: "cert allow"},         // needs paired nodes: test/stolen_test.go
+	{command: "cert new-authority"}, // as cert allow
+	{command: "dump"},               // needs a store: its own test
+	{command: "repair"},             // as dump
+	{command: "backup"},             // needs a real node: its own test
 }
 
 // isGroup reports whether a command only holds others: cert and the lists of mqtt do something as well.

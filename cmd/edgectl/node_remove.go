@@ -18,7 +18,7 @@ import (
 func nodeRemoveCommand() *cli.Command {
 	cmd := leaf("remove", "NODE", "remove a node from the cluster permanently", []cli.Flag{
 		&cli.BoolFlag{Name: "force", Usage: "also remove a live node, or one whose removal loses partitions; lists those first", DisableDefaultText: true},
-		&cli.BoolFlag{Name: "stolen", Usage: "remove the node at once, revoke its certificate and change the cluster secret", DisableDefaultText: true},
+		&cli.BoolFlag{Name: "stolen", Usage: "remove the node at once, and replace the keys that its card holds", DisableDefaultText: true},
 		&cli.BoolFlag{Name: "cancel", Usage: "keep a node whose removal has begun", DisableDefaultText: true},
 		yesFlag(),
 	}, nodeRemove)
@@ -38,7 +38,8 @@ node is not removed then (exit code 5): run the command again when another
 node has joined.
 
 With --stolen, the nodes that are connected refuse the device within seconds.
-Name it by its number if a new node has its name already.
+Name it by its number if a new node has its name already, or if it is
+already removed.
 
 A removed node never comes back. With an empty data directory its machine
 joins as a new node. If the status reports records on a removed node, this
@@ -59,6 +60,9 @@ func nodeRemove(c *cli.Context) error {
 			return err
 		}
 		n, err := namedNode(md.Nodes, c.Args().First())
+		if err != nil && c.Bool("stolen") {
+			n, err = formerNode(c.Args().First(), err)
+		}
 		if err != nil {
 			return dismissReturned(ctx, c, cl, md.Nodes, err)
 		}
@@ -88,7 +92,7 @@ func nodeRemove(c *cli.Context) error {
 		ctx, cancel = requestContext(c)
 		defer cancel()
 		if c.Bool("stolen") {
-			out, err := lockOut(ctx, cl, n.ID)
+			out, err := lockOut(c, cl, n.ID)
 			if err != nil {
 				return err
 			}

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
 	"edged/client"
+	"edged/internal/access/pairing"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -24,36 +27,69 @@ type lockedOut struct {
 	Open        bool            `json:"open"`              // clients need neither a certificate nor a password
 	Away        []record.NodeID `json:"away"`              // nodes that learn of it when they are connected again
 	Failed      []string        `json:"refused,omitempty"` // what the cluster could not do, and why
+
+	Authority pairing.Replaced `json:"authority"`
+	olderNode bool             // it cannot replace the authority
 }
 
-// lockOut removes a stolen node and invalidates its credentials. It revokes the certificate first, so that the node
-// cannot receive the new secret.
-func lockOut(ctx context.Context, cl client.Admin, node record.NodeID) (out lockedOut, err error) {
-	revoke := func(what string, req wire.RevokeRequest) (wire.RevokeResponse, bool, error) {
-		r, err := cl.Revoke(ctx, req)
-		if errors.Is(err, record.ErrRefused) || errors.Is(err, record.ErrUnsupported) {
-			out.Failed = append(out.Failed, what+": "+err.Error())
-			return r, false, nil
+// formerNode returns the node with an id that is not listed. The cluster knows whether it was a member.
+func formerNode(text string, unlisted error) (wire.Node, error) {
+	if id, err := strconv.ParseInt(text, 10, 32); err == nil && id > 0 {
+		return wire.Node{ID: record.NodeID(id)}, nil
+	}
+	if errors.Is(unlisted, record.ErrUnknownNode) {
+		unlisted = fmt.Errorf("%w; name a node that is already removed by its id, which `edgectl events` shows", unlisted)
+	}
+	return wire.Node{}, unlisted
+}
+
+// lockOut removes a stolen node and invalidates its credentials. The secret changes last, when the card can no longer
+// receive the new one. Each step is safe to repeat, and has the whole timeout.
+func lockOut(c *cli.Context, cl client.Admin, node record.NodeID) (out lockedOut, failed error) {
+	again := fmt.Sprintf("to finish, run `edgectl node remove --stolen %d`", node)
+	step := func(refusal string, do func(context.Context) error) {
+		if failed != nil {
+			return
 		}
-		return r, err == nil, err
+		ctx, cancel := requestContext(c)
+		defer cancel()
+		switch err := do(ctx); {
+		case refusal != "" && (errors.Is(err, record.ErrRefused) || errors.Is(err, record.ErrUnsupported)):
+			out.Failed = append(out.Failed, refusal+": "+err.Error())
+		case errors.Is(err, record.ErrUnknownNode):
+			failed = err
+		case err != nil:
+			failed = fmt.Errorf("%w; %s", err, again)
+		}
 	}
-	r, _, err := revoke("its certificate is not revoked", wire.RevokeRequest{Node: node, Until: time.Now()})
-	if err != nil {
-		return out, err
-	}
-	if out.Certificate = r.Name; r.Name == "" {
-		out.Certificate = r.Fingerprint
-	}
-	out.Open, out.Away = r.Open, append([]record.NodeID{}, r.Away...)
-	removed, err := cl.RemoveNode(ctx, wire.RemoveNodeRequest{Node: node, Force: true, Stolen: true})
-	if err != nil {
-		return out, err
-	}
-	out.Removed, out.Missing = removed.Removed, removed.Missing
-	if r, out.NewSecret, err = revoke("the cluster secret is not changed", wire.RevokeRequest{Secret: true}); out.NewSecret {
-		out.Away = r.Away
-	}
-	return out, err
+	step("its certificate is not revoked", func(ctx context.Context) error {
+		r, err := cl.Revoke(ctx, wire.RevokeRequest{Node: node, Until: time.Now()})
+		out.Certificate, out.Open, out.Away = cmp.Or(r.Name, r.Fingerprint), r.Open, append([]record.NodeID{}, r.Away...)
+		return err
+	})
+	step("the authority on its card is not replaced ("+again+")", func(ctx context.Context) (err error) {
+		out.Authority, err = pairing.Replace.Call(ctx, cl, pairing.ReplaceRequest{Stolen: node})
+		if out.olderNode = errors.Is(err, record.ErrUnsupported); out.olderNode {
+			return nil
+		}
+		if out.Authority.Exposed { // that locks out the node's own certificate too
+			out.Failed = nil
+		}
+		return err
+	})
+	step("", func(ctx context.Context) error {
+		r, err := cl.RemoveNode(ctx, wire.RemoveNodeRequest{Node: node, Force: true, Stolen: true})
+		out.Removed, out.Missing = r.Removed, r.Missing
+		return err
+	})
+	step("the cluster secret is not changed", func(ctx context.Context) error {
+		r, err := cl.Revoke(ctx, wire.RevokeRequest{Secret: true})
+		if out.NewSecret = err == nil; out.NewSecret {
+			out.Away = r.Away
+		}
+		return err
+	})
+	return out, failed
 }
 
 func (out lockedOut) print(c *cli.Context, name string, names nodeNames) error {
@@ -66,9 +102,16 @@ func (out lockedOut) print(c *cli.Context, name string, names nodeNames) error {
 		if out.Certificate != "" {
 			fmt.Fprintf(c.App.Writer, "The certificate %s is refused%s.\n", out.Certificate, laterText(names, out.Away))
 		}
+		printReplaced(c.App.Writer, out.Authority, names)
+		if out.olderNode {
+			_, _ = fmt.Fprintln(c.App.ErrWriter, "This node's release cannot replace the authority. If the card has ca.key, upgrade all nodes and repeat this with the node's id.")
+		} else if !out.Authority.Replaced && len(out.Failed) == 0 {
+			_, _ = fmt.Fprintln(c.App.Writer, "The certificate authority stays, because edged did not store its key on that card.")
+		}
 		if out.NewSecret {
 			fmt.Fprintf(c.App.Writer, "The cluster secret is changed. %s\n", newSecretText)
 		}
+		_, _ = fmt.Fprintln(c.App.Writer, "To do: change the logins of upstream and bridges, and weak passwords: the card has their hashes. The thief can read its records.")
 		if out.Certificate != "" && out.Open {
 			fmt.Fprintln(c.App.ErrWriter, openText)
 		}

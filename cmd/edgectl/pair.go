@@ -28,8 +28,8 @@ func pairCommand() *cli.Command {
 valid for one device, for 10 minutes, and until this node restarts.
 
 A node that is alone first gets a cluster secret and certificates. Clients
-without TLS keep working, unless you add --tls. That node keeps ca.key, so
-pair further devices there.`
+without TLS keep working, unless you add --tls. Any node but a witness can
+pair further devices.`
 	return cmd
 }
 

@@ -44,6 +44,7 @@ const (
 	Losses          Number = 82
 	QueueSave       Number = 85
 	QueueSurvey     Number = 86
+	Authority       Number = 94
 	Certificates    Number = 97
 )
 

@@ -40,7 +40,7 @@ func (tr *Trust) openListeners(cfg config.Config) error {
 	}
 	for _, spec := range specs {
 		l := &Listener{Spec: spec, tr: tr}
-		l.guard.Revoked = func(c *x509.Certificate) bool { return l.keys.Load().Revokes(c) || tr.revoked(c) }
+		l.guard.Revoked = func(c *x509.Certificate) bool { return l.keys.Load().Revokes(c) || tr.refuses(c) }
 		tr.listeners = append(tr.listeners, l)
 	}
 	return nil

@@ -6,11 +6,13 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"edged/internal/access/ledger"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/config"
@@ -26,12 +28,22 @@ func certificateOf(c *x509.Certificate) metadata.RevokedCertificate {
 
 // revoked reports whether the cluster has revoked a certificate, as far as this node knows.
 func (tr *Trust) revoked(c *x509.Certificate) bool {
-	r := tr.View.Picture().Revocations()
-	if len(r.Certificates) == 0 {
-		return false
+	p, cert := tr.View.Picture(), certificateOf(c)
+	if ledger.Of(p).Allows(c) {
+		cert.Name = "" // only its fingerprint can revoke it
 	}
-	cert := certificateOf(c)
-	return r.Revokes(cert.Name, cert.Until, cert.Sum)
+	return p.Revocations().Revokes(cert.Name, cert.Until, cert.Sum) || ledger.Of(p).Refuses(c)
+}
+
+// refuses is revoked for the verified certificate of a connection. It passes one that is not revoked on to the ledger.
+func (tr *Trust) refuses(c *x509.Certificate) bool {
+	if tr.revoked(c) {
+		return true
+	}
+	if n, ok := tr.Node.(interface{ SawCertificate(*x509.Certificate) }); ok { // Node can gain no method
+		n.SawCertificate(c)
+	}
+	return false
 }
 
 // NoteCertificate remembers the certificate of a node that has just connected.
@@ -163,7 +175,8 @@ func (tr *Trust) Revoke(ctx context.Context, req wire.RevokeRequest) (resp wire.
 }
 
 func (tr *Trust) revokeCertificate(ctx context.Context, req wire.RevokeRequest, resp *wire.RevokeResponse) error {
-	if tr.keys.Load() == nil {
+	ownKeys := func(l *Listener) bool { return l.keys.Load() != nil }
+	if tr.keys.Load() == nil && !slices.ContainsFunc(tr.listeners, ownKeys) && len(ledger.Of(tr.View.Picture()).Known) == 0 {
 		return refuse("this cluster has no certificates; see \"Encrypt with TLS\" in the manual")
 	}
 	cert, one, err := tr.certificateToRevoke(req)
@@ -174,8 +187,8 @@ func (tr *Trust) revokeCertificate(ctx context.Context, req wire.RevokeRequest, 
 		return err
 	}
 	others, _ := tr.askKeys(ctx, req.Node, KeysCall{})
-	if req.Node != tr.View.Self() {
-		others[tr.View.Self()] = certificateOf(tr.keys.Load().Own())
+	if keys := tr.nodeKeys(); keys != nil && req.Node != tr.View.Self() {
+		others[tr.View.Self()] = certificateOf(keys.Own())
 	}
 	hit := tr.lockedOutBy(cert, others)
 	if len(hit) > 0 && one != (metadata.RevokedCertificate{}) { // perhaps only the name is the same
@@ -191,7 +204,10 @@ func (tr *Trust) revokeCertificate(ctx context.Context, req wire.RevokeRequest, 
 		resp.Fingerprint = fmt.Sprintf("%x", cert.Sum)
 	}
 	resp.Open = tr.Settings().TLSRequire != config.RequireCert && !tr.View.Picture().Policy().Closed()
-	return tr.View.Await(ctx, func(p *metadata.Picture) bool { return p.Revocations().Revokes(cert.Name, cert.Until, cert.Sum) })
+	return tr.View.Await(ctx, func(p *metadata.Picture) bool {
+		allowed := func(k ledger.Certificate) bool { return k.Allowed && k.Name == cert.Name }
+		return p.Revocations().Revokes(cert.Name, cert.Until, cert.Sum) && !slices.ContainsFunc(ledger.Of(p).Known, allowed)
+	})
 }
 
 // lockedOutBy returns the nodes that revoking cert would lock out.
@@ -206,11 +222,11 @@ func (tr *Trust) lockedOutBy(cert metadata.RevokedCertificate, all map[record.No
 	return hit
 }
 
-// certificateToRevoke returns the revocation c that a request means. For a node, c has the name in the certificate that
-// the node presented here. Failing that, it has the node's name, which edgectl cert puts into certificates. one has
-// only the fingerprint of the presented certificate, and is zero if there was none.
+// certificateToRevoke returns the revocation c that a request means. It covers all certificates of a name, whatever their
+// dates. If a node has presented its certificate here, c covers at least that one and leaves the name free for a successor.
+// one then has only its fingerprint, and is zero otherwise.
 func (tr *Trust) certificateToRevoke(req wire.RevokeRequest) (c, one metadata.RevokedCertificate, err error) {
-	c = metadata.RevokedCertificate{Name: req.Name, Until: req.Until.Unix()}
+	c = metadata.RevokedCertificate{Name: req.Name, Until: math.MaxInt64}
 	if req.Fingerprint != "" {
 		c = metadata.RevokedCertificate{}
 		if b, err := hex.DecodeString(req.Fingerprint); err != nil || copy(c.Sum[:], b) != len(b) || len(b) != len(c.Sum) {
@@ -218,27 +234,30 @@ func (tr *Trust) certificateToRevoke(req wire.RevokeRequest) (c, one metadata.Re
 		}
 		return c, one, nil
 	}
-	if req.Node > 0 {
-		node := tr.View.Picture().Node(req.Node)
-		if node == nil {
-			return c, one, fmt.Errorf("node %d: %w", req.Node, record.ErrUnknownNode)
-		}
-		tr.mu.Lock()
-		shown := tr.presented[req.Node]
-		tr.mu.Unlock()
-		one.Sum = shown.Sum
-		switch c.Name = shown.Name; {
-		case c.Name != "":
-		case one.Sum != c.Sum: // it has no name
-			return one, one, nil
-		default:
-			c.Name = node.Name
-		}
+	if req.Node <= 0 {
+		return c, one, nil
 	}
-	if c.Name == "" || req.Until.IsZero() {
-		return c, one, fmt.Errorf("%w: a name and a time belong together", record.ErrInvalidRequest)
+	p := tr.View.Picture()
+	node, known := p.Node(req.Node), ledger.Of(p).Known
+	tr.mu.Lock()
+	shown, presented := tr.presented[req.Node]
+	tr.mu.Unlock()
+	one.Sum = shown.Sum
+	switch i := slices.IndexFunc(known, func(k ledger.Certificate) bool { return k.Node == req.Node && k.Name != "" }); {
+	case node == nil && !p.Banned(req.Node):
+		err = fmt.Errorf("node %d: %w", req.Node, record.ErrUnknownNode)
+	case presented && shown.Name == "":
+		c = one
+	case presented:
+		c.Name, c.Until = shown.Name, max(shown.Until, req.Until.Unix(), 0)
+	case i >= 0:
+		c.Name = known[i].Name
+	case node != nil:
+		c.Name = node.Name // edgectl cert puts it into certificates
+	default:
+		err = refuse("the name of the former node %d is not known; run `edgectl cert revoke NAME`", req.Node)
 	}
-	return c, one, nil
+	return c, one, err
 }
 
 // refuse returns record.ErrRefused with a text of its own.

@@ -71,7 +71,7 @@ type Trust struct {
 // New reads the certificates that the settings name. ReadSecret and Connect have to follow before connections are made.
 func New(c Config) (*Trust, error) {
 	tr := &Trust{Config: c, changed: make(chan struct{}, 1)}
-	tr.guard.Revoked = tr.revoked
+	tr.guard.Revoked = tr.refuses
 	if err := tr.openListeners(*c.Settings()); err != nil {
 		return tr, err
 	}

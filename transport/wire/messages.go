@@ -364,10 +364,10 @@ type RemoveNodeResponse struct {
 
 // RevokeRequest makes the whole cluster refuse a certificate, the gossip key, or both.
 type RevokeRequest struct {
-	Name        string        // all certificates for this name that were made until Until
+	Name        string        // all certificates for this name; older nodes take only those made until Until
 	Until       time.Time     // s precision
 	Fingerprint string        // or one certificate: its SHA-256, in hex
-	Node        record.NodeID // or those of this node, whose name the cluster knows; made until Until, too
+	Node        record.NodeID // or those of this node, whose name the cluster knows; at least those made until Until
 	Secret      bool          // replace the gossip key
 	TimeoutMs   int32
 }

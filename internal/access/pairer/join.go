@@ -32,6 +32,7 @@ func (s *Service) joinByCode(ctx context.Context, call pairing.JoinCall) (r pair
 	}
 	g, err := pairing.Join(ctx, s.Network, call.Code, call.Hints, s.broadcasts(), pairing.Request{
 		Name: cfg.NodeName, Fixed: cfg.Explicit("node-name"), Hosts: s.certificateHosts(), Features: s.Features,
+		Witness: call.Witness || cfg.IsWitness() && cfg.Explicit("role"),
 	})
 	if err != nil {
 		if ctx.Err() != nil { // the search was cut short, so its error would blame the network

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
 	"path/filepath"
 	"slices"
@@ -30,6 +29,10 @@ const memberTimeout = 5 * time.Second
 
 // pair opens a code. A node that is alone first gets the secret and the certificates that it lacks.
 func (s *Service) pair(ctx context.Context, call pairing.PairCall) (r pairing.Reply, err error) {
+	if s.Initial.IsWitness() {
+		return r, errors.New("a witness cannot pair a device; run the command on another node")
+	}
+	defer s.Wake()
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	if s.View.Await(ctx, func(*metadata.Picture) bool { return s.View.CaughtUp() }) != nil {
@@ -134,10 +137,12 @@ func (s *Service) firstCertificate(result *pairing.Result, authority *secure.Pai
 		}
 		authority = &made
 		result.SetAuthorityKey(made.Key)
-		notes = append(notes, "Only this node has ca.key, in the same directory. Keep a copy of both files in a safe place: "+
-			"if this node is lost, you need them to add another.")
 	}
-	cert, err := pairing.Issue(*authority, s.Initial.NodeName, s.certificateHosts())
+	ring, err := pairing.OpenKeyring(s.ledger(), *authority, time.Time{})
+	if err != nil {
+		return nil, err
+	}
+	cert, err := ring.Issue(pairing.Subject{Name: s.Initial.NodeName, Hosts: s.certificateHosts()})
 	if err != nil {
 		return nil, fmt.Errorf("the authority cannot sign: %w", err)
 	}
@@ -145,30 +150,24 @@ func (s *Service) firstCertificate(result *pairing.Result, authority *secure.Pai
 	return notes, nil
 }
 
-// authority returns what signs the certificates of this cluster: given, or else the one that this node keeps. It is nil
-// in a cluster without TLS.
+// authority checks that this node can sign, and returns what a code adds to its keyring: given, or else nothing. The result
+// is nil in a cluster without TLS.
 func (s *Service) authority(given *secure.Pair) (*secure.Pair, error) {
 	cfg := s.Settings()
 	if cfg.TLSCert == "" {
 		return nil, nil
 	}
 	if given == nil {
-		own, err := pairing.ReadAuthority(pairing.In(s.Data, pairing.Dir))
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil, errors.New("this node has no ca.key to sign a certificate; add --ca-dir DIR with the ca.crt and ca.key that " +
-				"`edgectl cert` made or that you saved, or run `sudo edgectl pair` on the node that was paired first, if it has them")
-		} else if err != nil {
-			return nil, err
-		}
-		given = &own
-	}
-	if err := s.trusts(cfg.TLSCA, given.Cert); err != nil {
+		given = &secure.Pair{}
+	} else if err := s.trusts(cfg.TLSCA, given.Cert); err != nil {
 		return nil, err
 	}
-	if _, err := pairing.Issue(*given, "trial", nil); err != nil {
-		return nil, fmt.Errorf("the authority cannot sign: %w", err)
+	ring, err := s.keyring(*given)
+	if err == nil && !ring.CanSign() {
+		err = fmt.Errorf("%w; add --ca-dir DIR with the present ca.crt and ca.key, or start and upgrade the node that has them. "+
+			"If the key is lost, `edgectl cert new-authority` gives paired nodes another", pairing.ErrNoKey)
 	}
-	return given, nil
+	return given, err
 }
 
 // maxCABytes is the largest tls-ca that package secure reads.
@@ -253,12 +252,15 @@ func (s *Service) grant(req pairing.Request, authority *secure.Pair, promised []
 		return g, err
 	}
 	g.TLSRequire, g.NodeNames = cfg.TLSRequire, cfg.TLSNodeNames
-	if g.Cert, err = pairing.Issue(*authority, g.Name, req.Hosts); err != nil {
+	ring, err := s.keyring(*authority)
+	if err != nil {
 		return g, err
 	}
-	all, err := s.readCA(cfg.TLSCA)
-	g.CA = slices.Concat(authority.Cert, []byte("\n"), bytes.Replace(all, authority.Cert, nil, 1)) // the signer comes first
-	return g, err
+	if g.Cert, err = ring.Issue(pairing.Subject{Name: g.Name, Hosts: req.Hosts, Witness: req.Witness}); err != nil {
+		return g, err
+	}
+	g.CA = ring.Files().Cert
+	return g, nil
 }
 
 // maxNameStem leaves room for a number in a node's name.

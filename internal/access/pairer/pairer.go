@@ -2,13 +2,17 @@
 //
 //	member.go  gives out a code, and admits the device that brings it
 //	join.go    joins another cluster by a code
-//	follow.go  renews the certificate when addresses change
+//	keys.go    keeps the files of the authority, and passes its key to the other nodes
+//	known.go   records the certificates in use in the ledger
+//	replace.go replaces the authority
+//	renew.go   runs that upkeep, and renews the certificate when addresses change
 //	search.go  finds the other nodes after that
 //	address.go advertises the address at which pairing worked
 package pairer
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"net"
@@ -17,15 +21,18 @@ import (
 	"time"
 
 	"edged/gossip"
+	"edged/internal/access/ledger"
 	"edged/internal/access/pairing"
 	"edged/internal/env"
 	"edged/internal/events"
 	"edged/internal/progress"
+	"edged/metadata"
 	"edged/node/cluster"
 	"edged/node/config"
 	"edged/node/trust"
 	"edged/record"
 	"edged/storage"
+	"edged/transport/peer"
 )
 
 // Config is what a Service needs of its node.
@@ -41,6 +48,8 @@ type Config struct {
 	Simulated bool              // the node is not on the networks of the machine, so it sends no broadcasts
 	Data      env.Dir
 	Network   pairing.Network
+	Peers     *peer.Transport
+	Propose   func(context.Context, metadata.Command) (metadata.ProducerIDBlock, error)
 
 	// Settings returns the settings in force, and Reload replaces them.
 	Settings func() *config.Config
@@ -66,16 +75,21 @@ type Config struct {
 // Service pairs one node with others. It starts no goroutine.
 type Service struct {
 	Config
-	codes   pairing.Codes
-	mu      sync.Mutex // one change of the stored result at a time
-	joining atomic.Bool
-	moved   chan struct{} // capacity 1: the advertised address has changed
+	codes    pairing.Codes
+	mu       sync.Mutex // one change of the stored result at a time
+	loadedCA []byte     // the ca.crt that store has put in force; mu guards it
+	joining  atomic.Bool
+	woken    chan struct{} // capacity 1
+	known    known
 	// searched is when this node last broadcast for the others. The goroutine of gossip that rejoins owns it.
 	searched time.Time
 }
 
 // New returns a Service without an open code.
-func New(cfg Config) *Service { return &Service{Config: cfg, moved: make(chan struct{}, 1)} }
+func New(cfg Config) *Service {
+	return &Service{Config: cfg, woken: make(chan struct{}, 1),
+		known: known{shown: map[ledger.Sum]*x509.Certificate{}, pending: &ledger.Ledger{}}}
+}
 
 // Apply completes a committed join, and returns the settings with the result of pairing. The data must not be open yet.
 func Apply(cfg config.Config, data env.Dir, log *slog.Logger) (config.Config, error) {
@@ -95,10 +109,10 @@ func Apply(cfg config.Config, data env.Dir, log *slog.Logger) (config.Config, er
 // Joining reports whether a join is committed, so that the node has to restart.
 func (s *Service) Joining() bool { return s.joining.Load() }
 
-// Moved tells Run that the advertised address has changed. It does not block.
-func (s *Service) Moved() {
+// Wake tells Run that the advertised address, the metadata or the connected nodes have changed. It does not block.
+func (s *Service) Wake() {
 	select {
-	case s.moved <- struct{}{}:
+	case s.woken <- struct{}{}:
 	default:
 	}
 }
@@ -120,6 +134,8 @@ func (s *Service) ServeCall(ctx context.Context, nc net.Conn) {
 			r, err = s.pair(ctx, *c.Pair)
 		case c.Join != nil:
 			r, err = s.joinByCode(ctx, *c.Join)
+		case c.Issued != nil:
+			err = s.allow(ctx, pairing.AllowRequest{Cert: c.Issued, New: true}, s.View.Self())
 		}
 		if err != nil {
 			r.Refusal, r.Unreachable = events.InLine(err), errors.Is(err, pairing.ErrNoAnswer)

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"edged/record"
-	"edged/transport/secure"
 )
 
 // Magic begins a pairing on the native port, and a request of edgectl on the Unix socket.
@@ -48,6 +47,8 @@ type Request struct {
 	Fixed    bool     // its settings have the name, so it cannot take another
 	Hosts    []string // for its certificate
 	Features record.FeatureSet
+	Witness  bool
+	KeepsKey bool // a renewal is for the key that the node has shown
 }
 
 // Grant is what a device needs to join.
@@ -184,24 +185,6 @@ func ask(ctx context.Context, nc net.Conn, code Code, req Request) (Grant, error
 	return *m.Grant, nil
 }
 
-// Certificates of pairing depend on no clock: they are valid from 1970, where a board without a battery starts, to 2099.
-var (
-	validFrom  = time.Unix(0, 0)
-	validUntil = time.Date(2099, 12, 31, 0, 0, 0, 0, time.UTC)
-)
-
-// NewAuthority makes the certificate authority of a cluster.
-func NewAuthority() (secure.Pair, error) { return secure.NewAuthority("edged", validFrom, validUntil) }
-
-// Issue returns a node's certificate and then its key, in PEM. In one file they can be replaced atomically.
-//
-// Any revocation of the name covers the certificate, because it counts as made in 1970.
-func Issue(authority secure.Pair, name string, hosts []string) ([]byte, error) {
-	hosts = append([]string{name, name + ".local"}, hosts...)
-	p, err := authority.Issue(secure.Request{Name: name, Hosts: hosts, Node: true, From: validFrom.Add(time.Hour), Until: validUntil})
-	return append(p.Cert, p.Key...), err
-}
-
 // RenewMagic begins the request for a certificate with other hosts, inside a TLS connection between two nodes. A Request
 // and a Grant follow. An older node closes the connection.
 const RenewMagic = "EDGW"
@@ -213,7 +196,7 @@ func Renew(nc net.Conn, hosts []string) ([]byte, error) {
 	if _, err := io.WriteString(nc, RenewMagic); err != nil {
 		return nil, err
 	}
-	m, err := converse(nc, maxGrantBytes).call(message{Request: &Request{Hosts: hosts}})
+	m, err := converse(nc, maxGrantBytes).call(message{Request: &Request{Hosts: hosts, KeepsKey: true}})
 	if err != nil {
 		return nil, err
 	}
@@ -224,7 +207,7 @@ func Renew(nc net.Conn, hosts []string) ([]byte, error) {
 }
 
 // ServeRenewal answers Renew. It closes nc, whose magic has not been read yet.
-func ServeRenewal(nc net.Conn, issue func(hosts []string) ([]byte, error)) error {
+func ServeRenewal(nc net.Conn, issue func(Request) ([]byte, error)) error {
 	defer func() { _ = nc.Close() }()
 	if err := errors.Join(nc.SetDeadline(time.Now().Add(exchangeTimeout)), skipMagic(nc)); err != nil {
 		return err
@@ -234,7 +217,7 @@ func ServeRenewal(nc net.Conn, issue func(hosts []string) ([]byte, error)) error
 	if err := talk.Decode(&m); err != nil || m.Request == nil {
 		return err
 	}
-	cert, err := issue(m.Request.Hosts)
+	cert, err := issue(*m.Request)
 	if err != nil {
 		return talk.Encode(message{Refusal: err.Error()})
 	}

@@ -29,6 +29,7 @@ const (
 const (
 	CAFile       = "ca.crt"
 	CAKeyFile    = "ca.key"
+	NewestCAFile = "ca-newest.crt" // CAFile without the retired authorities
 	CertFile     = "node.pem"
 	secretFile   = "secret"
 	settingsFile = "settings.json"
@@ -98,7 +99,7 @@ func (r *Result) SetCertificate(ca, cert []byte) {
 	r.setFile(CertFile, cert, "tls-cert", "tls-key")
 }
 
-// SetAuthorityKey makes this node the one that signs certificates.
+// SetAuthorityKey sets the key of a new authority.
 func (r *Result) SetAuthorityKey(key []byte) { r.setFile(CAKeyFile, key) }
 
 // Read returns the result in a data directory and its directory, which is "" if the node was never paired. A committed

@@ -12,11 +12,12 @@ import (
 	"edged/transport/secure"
 )
 
-// Call is a request of edgectl on the node's Unix socket: Magic, then this as JSON. Without Pair and Join it asks only
+// Call is a request of edgectl on the node's Unix socket: Magic, then this as JSON. An empty one asks only
 // for the node's State. No network port takes it.
 type Call struct {
-	Pair *PairCall
-	Join *JoinCall
+	Pair   *PairCall
+	Join   *JoinCall
+	Issued []byte // a certificate that edgectl cert has made in the pairing directory, in DER
 }
 
 // PairCall asks a member for a code.

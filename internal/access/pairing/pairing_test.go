@@ -226,7 +226,7 @@ func FuzzDecoders(f *testing.F) {
 		}
 		in, out := net.Pipe()
 		go func() { _, _ = in.Write(b); _ = in.Close() }()
-		_ = ServeRenewal(out, func([]string) ([]byte, error) { return nil, nil })
+		_ = ServeRenewal(out, func(Request) ([]byte, error) { return nil, nil })
 	})
 }
 

@@ -5,8 +5,9 @@ import "edged/record"
 // The edgectl of release 98a7dfe8 refuses to back up metadata that names a newer feature. So a node leaves the Optional
 // features out of the snapshot, unless the request says WholeSnapshot.
 
-// Optional features add no field to the metadata, and a backup can be copied and restored without knowing them.
-var Optional = record.SetOf([]record.Feature{TransactionsV2, MQTTQueues})
+// Optional features are those without which a backup can be copied and restored. Ledger is one only until it has a retired
+// authority.
+var Optional = record.SetOf([]record.Feature{TransactionsV2, MQTTQueues, Ledger})
 
 // WholeSnapshot is the HoldMs of a wire.SnapshotRequest without Hold, whose fields are frozen. Older nodes ignore it.
 const WholeSnapshot = -1

@@ -1,0 +1,147 @@
+package pairer
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"edged/internal/access/pairing"
+	"edged/internal/progress"
+	"edged/node/board"
+	"edged/record"
+	"edged/transport/secure"
+)
+
+const (
+	minPause    = 50 * time.Millisecond // between two rounds of Run
+	maxPause    = time.Minute           // after a failed round
+	expiryCheck = 20 * time.Minute      // between two rounds while a retired authority may expire
+)
+
+// Run records the certificates in use, keeps the files of pairing current, and passes the authority's key on.
+func (s *Service) Run(ctx context.Context) {
+	loop := s.Progress.Loop(progress.Metadata, "the upkeep of certificates",
+		"start the nodes that are away; if no node has ca.key, run edgectl cert new-authority")
+	defer loop.Progress()
+	sent := map[record.NodeID]shared{}
+	for pause := time.Second; ; {
+		var retry <-chan time.Time
+		if err := s.round(ctx, sent); err != nil {
+			loop.Blocked(err)
+			retry, pause = time.After(pause), min(pause*3/2, maxPause)
+		} else {
+			loop.Progress()
+			if pause = time.Second; s.ledger().Generation > 0 {
+				retry = time.After(expiryCheck)
+			}
+		}
+		if s.Trust.Keys() != nil && !progress.Sleep(ctx, minPause) {
+			return
+		}
+		select {
+		case <-retry:
+		case <-s.woken:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Service) round(ctx context.Context, sent map[record.NodeID]shared) (err error) {
+	if s.View.CaughtUp() {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		err = s.record(ctx)
+		cancel()
+	}
+	if !s.paired() {
+		return err
+	}
+	ring, failed := s.store(nil)
+	if failed != nil {
+		return failed
+	}
+	if s.View.CaughtUp() && !s.Initial.IsWitness() {
+		err = errors.Join(err, s.spread(ctx, ring, sent))
+	}
+	return errors.Join(err, s.renewCertificate(ctx, ring))
+}
+
+// renewCertificate replaces a certificate that is outdated, or lacks an address of this node. Nodes and edgectl check no
+// addresses, but the clients of Kafka and MQTT do. The key stays, because the ledger knows a node by it.
+func (s *Service) renewCertificate(ctx context.Context, ring *pairing.Keyring) error {
+	keys, hosts := s.Trust.Keys(), s.certificateHosts()
+	if keys == nil || keys.Own() == nil || s.Place().Provisional {
+		return nil
+	}
+	own := keys.Own()
+	if !ring.Outdated(own) && !slices.ContainsFunc(hosts, func(h string) bool { return own.VerifyHostname(h) != nil }) {
+		return nil
+	}
+	cert, err := ring.Sign(pairing.Subject{Name: own.Subject.CommonName, Hosts: hosts}, own.PublicKey)
+	for _, node := range s.View.Picture().NodesSorted() {
+		if err != nil && node.ID != s.View.Self() && s.View.Up()[node.ID] {
+			cert, err = s.askCertificate(ctx, node.NativeAddr, hosts)
+		}
+	}
+	if err != nil {
+		return errors.New("this node needs a new certificate, and no node with ca.key answers")
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	old, err := s.dir().Read(pairing.CertFile, maxCABytes)
+	if err != nil {
+		return err
+	}
+	cert = pairing.WithKey(cert, old)
+	if _, err := tls.X509KeyPair(cert, cert); err != nil {
+		return fmt.Errorf("the new certificate: %w", err)
+	}
+	if err := errors.Join(s.write(pairing.CertFile, cert), s.reloadKeys()); err != nil {
+		return err
+	}
+	s.Events.Info(board.EventConfig, "this node has a new certificate, for "+s.Place().Host)
+	if ring.Outdated(s.Trust.Keys().Own()) {
+		return errors.New("the node that signed the new certificate is behind with the metadata")
+	}
+	return nil
+}
+
+func (s *Service) askCertificate(ctx context.Context, addr string, hosts []string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	nc, err := s.Trust.DialNode(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
+	if tlsOf(nc) == nil {
+		return nil, errors.Join(secure.ErrPlain, nc.Close())
+	}
+	return pairing.Renew(nc, hosts)
+}
+
+// ServeRenewal gives a node a certificate for other hosts. Name and role stay those of the certificate which it has shown.
+func (s *Service) ServeRenewal(nc net.Conn) {
+	err := pairing.ServeRenewal(nc, func(req pairing.Request) ([]byte, error) {
+		ring, err := s.keyring(secure.Pair{}) // before the check, as in share
+		t, keys := tlsOf(nc), s.Trust.Keys()
+		if t == nil || keys == nil || keys.IsNode(t) != nil {
+			return nil, fmt.Errorf("only a node with a certificate gets another: %w", record.ErrRefused)
+		}
+		if err != nil || !s.View.CaughtUp() {
+			return nil, errors.Join(err, record.ErrNotReady)
+		}
+		subject := pairing.Subject{Name: t.Name(), Hosts: req.Hosts, Witness: !s.Trust.IsProven(nc)}
+		if req.KeepsKey {
+			return ring.Sign(subject, t.ConnectionState().PeerCertificates[0].PublicKey)
+		}
+		return ring.Issue(subject)
+	})
+	if err != nil {
+		s.Log.Debug("a request for a certificate failed", "from", nc.RemoteAddr(), "err", err)
+	}
+}

@@ -1,0 +1,213 @@
+package pairer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"edged/internal/access/certs"
+	"edged/internal/access/ledger"
+	"edged/internal/access/pairing"
+	"edged/metadata"
+	"edged/node/board"
+	"edged/record"
+	"edged/transport/secure"
+)
+
+// expiresSoon is how long before its expiry the removal of a stolen node replaces an authority that no card holds.
+const expiresSoon = 30 * 24 * time.Hour
+
+// Generation answers the request of that name.
+func (s *Service) Generation(context.Context, struct{}) (uint32, error) {
+	if !s.View.CaughtUp() {
+		return 0, record.ErrNotReady
+	}
+	return s.ledger().Generation, nil
+}
+
+// Replace answers the request of that name.
+func (s *Service) Replace(ctx context.Context, req pairing.ReplaceRequest) (r pairing.Replaced, err error) {
+	p := s.View.Picture()
+	before, stolen := ledger.Of(p), p.Node(req.Stolen)
+	switch {
+	case !s.View.CaughtUp():
+		return r, record.ErrNotReady
+	case req.Stolen != 0 && stolen == nil && !p.Banned(req.Stolen):
+		return r, fmt.Errorf("node %d: %w", req.Stolen, record.ErrUnknownNode)
+	case req.Stolen != 0 && s.Settings().TLSCA == "":
+		return r, nil
+	case s.Settings().TLSCA == "":
+		return r, s.mayReplace(0)
+	}
+	ring, err := s.keyring(secure.Pair{})
+	if err != nil {
+		return r, err
+	}
+	done := before.Generation > req.Generation
+	if req.Stolen != 0 {
+		done = retiredFor(before, req.Stolen)
+		exposed := ring.OnCards() && (stolen == nil || !stolen.Witness)
+		if expires := s.paired() && ring.Newest().NotAfter.Sub(certs.Of(s.Trust).Now()) < expiresSoon; !done && !exposed && !expires {
+			return r, nil
+		}
+	}
+	if err := s.mayReplace(req.Stolen); err != nil {
+		return r, err
+	}
+	if !done {
+		if before, err = s.replace(ctx, before.Generation, req.Stolen, ring); err != nil {
+			return r, err
+		}
+	}
+	r, err = s.outcome(ctx, before, req.Stolen)
+	r.KeyLost = !done && !ring.CanSign()
+	return r, err
+}
+
+func retiredFor(l *ledger.Ledger, stolen record.NodeID) bool {
+	return slices.ContainsFunc(l.Authorities, func(a ledger.Authority) bool { return a.Stolen == stolen })
+}
+
+func (s *Service) mayReplace(stolen record.NodeID) error {
+	switch {
+	case !s.paired():
+		return refuse("the certificates of this node are not from pairing; run the command on a paired node, " +
+			`or see "Replace the authority" in the manual`)
+	case s.Initial.IsWitness() || stolen == s.View.Self():
+		return refuse("this node must not hold the new key; run the command on another")
+	case stolen == 0:
+		return nil
+	}
+	return s.View.DecidesWithout(stolen)
+}
+
+// replace retires the newest authority of a generation, and returns the ledger as it was before. One command commits it,
+// and the new key is durable before that.
+func (s *Service) replace(ctx context.Context, generation uint32, stolen record.NodeID, ring *pairing.Keyring) (*ledger.Ledger, error) {
+	change := ledger.Change{Generation: generation}
+	if err := s.change(ctx, change); err != nil { // it enables the ledger during an upgrade
+		return nil, err
+	}
+	s.shareWithAll(ctx, ring, stolen) // each node records what it has seen
+	before := s.ledger()
+	for _, n := range s.View.Picture().NodesSorted() {
+		if n.ID != stolen && !slices.ContainsFunc(before.Known, func(k ledger.Certificate) bool { return k.Node == n.ID }) {
+			return nil, refuse("%s would be cut off, because its certificate is not known yet; start or remove it first", s.View.NodeText(n.ID))
+		}
+	}
+	next, err := pairing.NextAuthority(before)
+	if err == nil {
+		_, err = s.store(next.Key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	change.Retire = ledger.Authority{Cert: ring.Newest().Raw, Exposed: ring.OnCards(), Stolen: stolen}
+	change.Next = pairing.Certificates(next.Cert)[0].Raw
+	if err := s.change(ctx, change); err != nil {
+		return nil, err
+	}
+	if !retiredFor(s.ledger(), stolen) { // another replacement came first; the client retries
+		return nil, record.ErrNotReady
+	}
+	s.Events.Info(board.EventConfig, "the certificate authority was replaced")
+	return before, nil
+}
+
+// shareWithAll shares with every registered node but one, and returns the answers that came.
+func (s *Service) shareWithAll(ctx context.Context, ring *pairing.Keyring, but record.NodeID) map[record.NodeID]shareAnswer {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	answers := map[record.NodeID]shareAnswer{}
+	for _, n := range s.View.Picture().NodesSorted() {
+		if n.ID == but {
+			continue
+		}
+		wg.Go(func() {
+			if a, err := s.share(ctx, n, ring); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[n.ID] = a
+			}
+		})
+	}
+	wg.Wait()
+	return answers
+}
+
+// outcome brings all nodes up to date, and describes what has changed since before.
+func (s *Service) outcome(ctx context.Context, before *ledger.Ledger, stolen record.NodeID) (r pairing.Replaced, _ error) {
+	ring, err := s.store(nil)
+	if err != nil || !ring.Replaced() {
+		return r, err
+	}
+	answers, p := s.shareWithAll(ctx, ring, stolen), s.View.Picture()
+	l := ledger.Of(p)
+	r = pairing.Replaced{Replaced: true, Exposed: l.Authorities[len(l.Authorities)-2].Exposed, Full: before.Full(), Dir: s.dir().Path}
+	for _, n := range p.NodesSorted() {
+		if n.ID == stolen {
+			continue
+		}
+		if r.Nodes = append(r.Nodes, n.Name); !answers[n.ID].Trusts {
+			r.Away = append(r.Away, n.ID)
+		}
+	}
+	for _, k := range before.Known {
+		switch _, kept := l.Find(k.Sum); {
+		case k.Node != 0 || p.Revocations().Revokes("", 0, k.Sum) || !k.Allowed && p.Revocations().Revokes(k.Name, 0, k.Sum):
+		case !kept:
+			r.Dropped = append(r.Dropped, fmt.Sprintf("%s %x", k.Name, k.Sum))
+		default:
+			if r.Kept++; stolen != 0 && k.Card == stolen {
+				r.OnCard = append(r.OnCard, k.Name)
+			}
+		}
+	}
+	slices.Sort(r.OnCard)
+	return r, nil
+}
+
+// Switch answers the request of that name. Every node must trust the newest authority first, or it would refuse the others.
+func (s *Service) Switch(ctx context.Context, _ struct{}) (r pairing.Replaced, err error) {
+	if !s.View.CaughtUp() {
+		return r, record.ErrNotReady
+	}
+	if err := s.mayReplace(0); err != nil {
+		return r, err
+	}
+	l := s.ledger()
+	switch r, err = s.outcome(ctx, l, 0); {
+	case err != nil:
+		return r, err
+	case !r.Replaced:
+		return r, refuse("the authority was never replaced, so there is nothing to finish")
+	case len(r.Away) > 0:
+		return r, refuse("%s may not trust the new authority; start or remove it, or add %s to its own tls-ca",
+			s.View.NodeText(r.Away[0]), pairing.NewestCAFile)
+	}
+	if err := s.change(ctx, ledger.Change{Generation: l.Generation, Finish: true}); err != nil {
+		return r, err
+	}
+	return s.outcome(ctx, l, 0)
+}
+
+// MayRemove returns an error if the planned removal of a running node may take the last copy of the authority's key.
+func (s *Service) MayRemove(ctx context.Context, id record.NodeID) error {
+	p := s.View.Picture()
+	if n := p.Node(id); n == nil || n.Witness || !s.paired() || !s.View.Up()[id] || len(p.NodesSorted()) == 1 {
+		return nil
+	}
+	ring, err := s.keyring(secure.Pair{})
+	if err != nil || !ring.OnCards() || ring.CanSign() && id != s.View.Self() {
+		return err
+	}
+	answers := s.shareWithAll(ctx, ring, 0)
+	if a, ok := answers[id]; ok && !a.CanSign ||
+		slices.ContainsFunc(p.NodesSorted(), func(n *metadata.Node) bool { return n.ID != id && answers[n.ID].CanSign }) {
+		return nil
+	}
+	return refuse("%s may have the only ca.key, which pairs new nodes. Start and upgrade all nodes, so that it passes the key on, "+
+		"and try again", s.View.NodeText(id))
+}
