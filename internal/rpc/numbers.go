@@ -52,7 +52,7 @@ const (
 func (n Number) forWitnesses() bool {
 	switch n {
 	case Info, Join, Propose, Awaited, Shortage: // it is a member; the handlers limit what it joins as and proposes
-	case Feature, Upgrade: // it may lead the metadata
+	case Feature, Upgrade, Lagging: // it may lead the metadata
 	case Readmit, ShowHistory, ResyncReport, Takeover, Replicas, Split: // its copy of the metadata may be damaged, old or the newest
 	case Describe, Events, Network, Losses, Measure, RetentionSurvey, Bridge, Certificates: // status and doctor
 	default:
