@@ -6,6 +6,7 @@ import (
 	"net"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"edged/client"
 	"edged/internal/base/feature"
@@ -113,4 +114,33 @@ func TestCredentials_aWitnessOnlyVotes(t *testing.T) {
 	}
 	a.peers.Broadcast(record.LiveMessages, func() []byte { t.Error("it gets live messages"); return nil })
 	a.ports.trust.ForNodes(func(net.Conn) { t.Error("it may relay") })(nc)
+}
+
+// Each change of a password needs the node that has just reloaded, and a majority.
+func TestCredentials_certificatesReplaceTheSecretOfARunningCluster(t *testing.T) {
+	t.Parallel()
+	files, _ := fleetKeys(t)
+	nodes := startClusterWith(t, 3, withUsers(writeSecret(t, "s")))
+	if err := addUser(t, nodes[0], "ann", "secret"); err != nil {
+		t.Fatal(err)
+	}
+	awaitMetadata(t, nodes)
+	old, err := nodes[1].ports.trust.DialNode(within(t), nodes[0].Addrs().Native)
+	if err != nil || !nodes[1].ports.trust.IsProven(old) {
+		t.Fatalf("the secret does not count: %v", err)
+	}
+	defer old.Close()
+	for _, require := range []string{config.RequireNone, config.RequireTLS} {
+		for _, n := range nodes {
+			cfg := n.Config()
+			cfg.TLSCert, cfg.TLSKey, cfg.TLSCA, cfg.TLSRequire = files.Cert, files.Key, files.CA, require
+			if err := n.Reload(cfg, cfg.Validate()); err != nil {
+				t.Fatal(err)
+			}
+			await(t, "a change", func() bool {
+				return n.Broker().PutUser(within(t), wire.PutUserRequest{Name: "ann", Keys: userKeys(t, "another")}) == nil
+			})
+		}
+		await(t, "the end of the secret's connection", func() bool { return old.SetDeadline(time.Time{}) != nil })
+	}
 }
