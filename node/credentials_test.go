@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"net"
 	"path/filepath"
@@ -80,6 +81,13 @@ func TestCredentials_aWitnessOnlyVotes(t *testing.T) {
 	}
 	_, err := cl.Admin().Users(within(t))
 	forbidden("the users", err)
+	root := native(t, client.Config{Nodes: []string{w.Addrs().Native}, Dial: func(context.Context, string) (net.Conn, error) {
+		here, there := net.Pipe()
+		go w.serveLocal(there)
+		return here, wire.DialLocal(here, "")
+	}})
+	_, err = root.Admin().Users(within(t))
+	forbidden("the users, by its socket", err)
 	if _, err := w.describeNode(within(t), a.view.Self()); err != nil {
 		t.Errorf("a call of the doctor: %v", err)
 	}
