@@ -204,7 +204,7 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 		}
 		do := "start edged there, or name a running node with --node"
 		if errors.Is(err, record.ErrNotReady) {
-			do = "start the other nodes; each needs the same bootstrap-expect, and join with the address of another one"
+			do = "check that the other nodes are running and reachable; each needs the same bootstrap-expect, and join with the address of another one"
 		}
 		f.add("node", strings.Join(nodes(c), ","), verdictFailure, err.Error(), do)
 		return nil
@@ -297,10 +297,10 @@ func checkPartitions(f *findings, st wire.Status) {
 	switch all := units.Count(int(st.Partitions), "partition"); {
 	case st.Leaderless > 0:
 		f.add("partitions", "cluster", verdictFailure, fmt.Sprintf("%d of %s have no leader and cannot be read or written", st.Leaderless, all),
-			"start the nodes that `edgectl node list` shows as away")
+			"check the nodes that `edgectl node list` shows as away")
 	case st.UnderReplicated > 0:
 		f.add("partitions", "cluster", verdictWarning, fmt.Sprintf("%d of %s have too few replicas in sync", st.UnderReplicated, all),
-			"start the nodes that `edgectl node list` shows as away, or wait for the copying to end; to see which partitions, type: edgectl partition list")
+			"check the nodes that `edgectl node list` shows as away, or wait for the copying to end; to see which partitions, type: edgectl partition list")
 	case st.Partitions > 0:
 		f.add("partitions", "cluster", verdictOK, all+", each with a leader and all replicas in sync", "")
 	}
@@ -368,7 +368,7 @@ func downText(n wire.Node, names nodeNames, ways []wire.Reach, now time.Time) (t
 		do = "type there: sudo systemctl start edged. The log says why it ended: journalctl -u edged"
 	default:
 		text += ": no other node can reach it"
-		do = "switch the machine on, or repair its network"
+		do = "check the machine's power and network"
 	}
 	return text, do + ". If the machine is permanently lost, type: edgectl node remove " + names.argument(n.ID)
 }
@@ -517,7 +517,7 @@ func checkVersionsAndLeader(f *findings, md wire.Metadata, pair wire.Pair, seen 
 	case pair.Text != "":
 		checkPair(f, md, pair)
 	case md.MetadataLeader == record.NoNode:
-		f.add("quorum", "cluster", verdictFailure, "the cluster's metadata has no leader: topics cannot be created or changed", "start the nodes that `edgectl node list` shows as away, until most are alive")
+		f.add("quorum", "cluster", verdictFailure, "the cluster's metadata has no leader: topics cannot be created or changed", "check the nodes that `edgectl node list` shows as away, until most are alive")
 	case holders == 1 && n > 1:
 		f.add("quorum", "cluster", verdictWarning, "only one node holds records, so the witness has no vote", "add a second node for records")
 	case n == 1:
@@ -533,7 +533,7 @@ func checkVersionsAndLeader(f *findings, md wire.Metadata, pair wire.Pair, seen 
 func checkPair(f *findings, md wire.Metadata, pair wire.Pair) {
 	switch {
 	case md.MetadataLeader == record.NoNode:
-		f.add("quorum", "cluster", verdictFailure, pair.Text, "start the nodes that `edgectl node list` shows as away")
+		f.add("quorum", "cluster", verdictFailure, pair.Text, "check the nodes that `edgectl node list` shows as away")
 	case !pair.Well:
 		f.add("quorum", "cluster", verdictWarning, pair.Text, "stop no node until `edgectl status` shows all nodes alive and in sync")
 	default:

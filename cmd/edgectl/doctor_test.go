@@ -180,7 +180,7 @@ func TestDoctor_aNodeThatIsDown(t *testing.T) {
 		wantsNone []string
 	}{
 		"killed":       {errors.New("no connection"), "dial tcp h:1: connect: connection refused", "no answer", "connection refused", []string{"node 3 pi3: down since 20", "(1m)", "systemctl start edged", "edgectl node remove pi3"}, []string{"open the port", "advertise", "cannot reach"}},
-		"switched off": {errors.New("no connection"), "i/o timeout", "no answer", "i/o timeout", []string{"down since", "switch the machine on, or repair its network", "edgectl node remove pi3"}, []string{"open the port", "advertise", "systemctl"}},
+		"switched off": {errors.New("no connection"), "i/o timeout", "no answer", "i/o timeout", []string{"down since", "check the machine's power and network", "edgectl node remove pi3"}, []string{"open the port", "advertise", "systemctl"}},
 		"hung":         {errors.New("no answer"), "i/o timeout", "no answer", "", []string{"down since", "the machine accepts connections, but edged does not answer", "systemctl restart edged"}, []string{"open the port", "advertise", "cannot reach", "no other node"}},
 		"a shut port":  {nil, "i/o timeout", "", "", []string{"cannot reach pi3 at h:1 (native)", "open the port"}, []string{"down since"}},
 		"another CA":   {errors.New("no connection"), "x509: certificate signed by unknown authority", "", "", []string{"certificates of the same authority"}, []string{"down since", "open the port"}},

@@ -19,7 +19,7 @@ import (
 // Run carries out the recovery of the note, and each later one.
 func (m *Manager) Run(ctx context.Context) {
 	loop := m.Progress.Loop(progress.Repair, "the recovery of the cluster",
-		"start the other surviving nodes, or run `edgectl node recover` again")
+		"check the other surviving nodes, or run `edgectl node recover` again")
 	defer loop.Progress()
 	for {
 		for m.Running() {
