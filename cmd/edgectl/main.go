@@ -172,7 +172,7 @@ func nextStep(err error) string {
 	case is(record.ErrTooLarge):
 		return "; send smaller records"
 	case is(record.ErrNotReady) && !is(context.DeadlineExceeded) && !strings.Contains(err.Error(), "damaged"): // that text says what to do
-		return "; start the other nodes"
+		return "; check that the other nodes are running and reachable"
 	case is(record.ErrTopicExists):
 		return "; `edgectl topic alter` changes it"
 	case is(client.ErrEncrypted):
