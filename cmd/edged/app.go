@@ -10,7 +10,9 @@ import (
 	"runtime"
 	"strings"
 
+	"edged/internal/access/pairer"
 	"edged/internal/base/when"
+	"edged/internal/env"
 	"edged/node/config"
 	"edged/terminal"
 
@@ -119,11 +121,11 @@ func validateConfig(c *cli.Context, cfg config.Config, err error) error {
 	if err := cfg.CheckNodeCertificate(); err != nil {
 		return err
 	}
-	host, why, err := cfg.AdvertiseHost()
+	place, err := pairer.Advertised(cfg, env.OnDisk(cfg.DataDir), config.SystemNetwork(), nil)
 	if err != nil {
 		return &config.Error{Faults: []string{"advertise: " + err.Error()}}
 	}
-	fmt.Fprintf(c.App.Writer, "the configuration is valid; advertising %s (%s)\n", host, why)
+	fmt.Fprintf(c.App.Writer, "the configuration is valid; advertising %s (%s)\n", place.Host, place.Why)
 	return nil
 }
 
