@@ -3,9 +3,11 @@ package sim
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"net"
+	"os"
 	"strconv"
 	"time"
 
@@ -20,17 +22,18 @@ const (
 
 // kafkaClient sends Kafka's requests one at a time. It keeps its connections, and remembers which node served a target.
 type kafkaClient struct {
-	w        *world
-	rng      *rand.Rand
-	host     string
-	patience time.Duration       // for an answer; then it closes the connection
-	conns    map[string]net.Conn // by address
-	homes    map[any]string      // the address for a partition or a coordinator's key
+	w             *world
+	rng           *rand.Rand
+	host          string
+	answerTimeout time.Duration       // for an answer; then it closes the connection
+	conns         map[string]net.Conn // by address
+	homes         map[any]string      // the address for a partition or a coordinator's key
+	silent        string              // the address whose answer last timed out
 }
 
 func newKafkaClient(w *world, number uint64) *kafkaClient {
 	return &kafkaClient{
-		w: w, rng: rand.New(rand.NewPCG(w.seed, 20000+number)), host: kafkaHost, patience: requestTimeout,
+		w: w, rng: rand.New(rand.NewPCG(w.seed, 20000+number)), host: kafkaHost, answerTimeout: requestTimeout,
 		conns: map[string]net.Conn{}, homes: map[any]string{},
 	}
 }
@@ -78,7 +81,10 @@ func (c *kafkaClient) send(addr string, req kmsg.Request) kmsg.Response {
 		}
 	}
 	resp := req.ResponseKind()
-	if exchange(c.conns[addr], c.patience, req, resp) != nil {
+	if err := exchange(c.conns[addr], c.answerTimeout, req, resp); err != nil {
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			c.silent = addr
+		}
 		_ = c.conns[addr].Close()
 		delete(c.conns, addr)
 		return nil
@@ -103,8 +109,8 @@ func (c *kafkaClient) signIn(addr string) bool {
 	return err == nil
 }
 
-func exchange(conn net.Conn, patience time.Duration, req kmsg.Request, resp kmsg.Response) error {
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+func exchange(conn net.Conn, answerTimeout time.Duration, req kmsg.Request, resp kmsg.Response) error {
+	if err := conn.SetDeadline(time.Now().Add(answerTimeout)); err != nil {
 		return err
 	}
 	if _, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)); err != nil {
@@ -138,6 +144,9 @@ func (c *kafkaClient) home(target any) string {
 	}
 	addr := c.w.anyAddress(c.rng, kafkaPort)
 	if of, ok := target.(coordinated); ok {
+		for addr == c.silent && len(c.w.lives()) > 1 { // real clients turn to another broker too
+			addr = c.w.anyAddress(c.rng, kafkaPort)
+		}
 		found, _ := c.send(addr, &kmsg.FindCoordinatorRequest{Version: 2, CoordinatorType: of.kind, CoordinatorKey: of.key}).(*kmsg.FindCoordinatorResponse)
 		if found == nil || found.ErrorCode != 0 {
 			return ""

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	lateHost     = "10.9.0.7"
-	latePatience = 300 * time.Millisecond
+	lateHost    = "10.9.0.7"
+	lateTimeout = 300 * time.Millisecond
 )
 
 // withLateRequests holds up some requests of the producers for longer than these wait. They repeat them on another
@@ -23,14 +23,14 @@ const (
 func withLateRequests(w *world) {
 	withTransactions(w)
 	w.txns.late, w.proxied = true, w.chance(2)
-	w.net.SetLate(lateHost, 0.15, 4*latePatience)
+	w.net.SetLate(lateHost, 0.15, 4*lateTimeout)
 }
 
 // delayStreams does the same for a while to what one node sends, such as the requests that it relays.
 func delayStreams(w *world) {
 	if m := w.anyMachine(running); m != nil {
 		w.story.tell(m.name, "sends late")
-		w.net.SetLate(m.addr(), 0.03, 4*latePatience)
+		w.net.SetLate(m.addr(), 0.03, 4*lateTimeout)
 		time.Sleep(2 * time.Second)
 		w.net.SetLate(m.addr(), 0, 0)
 	}

@@ -211,7 +211,7 @@ func (s *session) linger(most time.Duration) bool {
 func (l *ledger) transact(number uint64) {
 	s := l.newSession(number, fmt.Sprint("tx", number), 4*time.Second)
 	if s.v2 = number == 0 || number == 1 && l.w.seed%2 == 0; l.w.txns.late {
-		s.host, s.patience = lateHost, latePatience
+		s.host, s.answerTimeout = lateHost, lateTimeout
 	}
 	defer s.close()
 	for s.linger(400 * time.Millisecond) {
