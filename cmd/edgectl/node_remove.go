@@ -51,7 +51,7 @@ func nodeRemove(c *cli.Context) error {
 	if c.Bool("stolen") && c.Bool("cancel") {
 		return usage(c, "--stolen cannot be taken back with --cancel")
 	}
-	return withClient(c, func(conn *client.Client) error {
+	return withConfig(c, func(conn *client.Client, cfg client.Config) error {
 		cl := conn.Admin()
 		ctx, cancel := requestContext(c)
 		defer cancel()
@@ -92,7 +92,8 @@ func nodeRemove(c *cli.Context) error {
 		ctx, cancel = requestContext(c)
 		defer cancel()
 		if c.Bool("stolen") {
-			out, err := lockOut(c, cl, n.ID)
+			cfg.Nodes = survivors(cfg.Nodes, md.Nodes, n.ID)
+			out, err := lockOut(c, cfg, n.ID)
 			if err != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -43,9 +44,34 @@ func formerNode(text string, unlisted error) (wire.Node, error) {
 	return wire.Node{}, unlisted
 }
 
+// survivors returns the given addresses without the stolen node and witnesses, or else those of the other nodes.
+func survivors(given []string, nodes []wire.Node, stolen record.NodeID) []string {
+	left, others := slices.Clone(given), []string(nil)
+	for _, n := range nodes {
+		if n.ID == stolen || n.Witness {
+			left = slices.DeleteFunc(left, func(addr string) bool { return addr == n.Native })
+		} else if n.Alive && n.Native != "" {
+			others = append(others, n.Native)
+		}
+	}
+	switch {
+	case len(left) > 0:
+		return left
+	case len(others) > 0:
+		return others
+	}
+	return given
+}
+
 // lockOut removes a stolen node and invalidates its credentials. The secret changes last, when the card can no longer
 // receive the new one. Each step is safe to repeat, and has the whole timeout.
-func lockOut(c *cli.Context, cl client.Admin, node record.NodeID) (out lockedOut, failed error) {
+func lockOut(c *cli.Context, cfg client.Config, node record.NodeID) (out lockedOut, failed error) {
+	conn, err := client.New(cfg) // a client that has read the metadata would also ask the stolen node
+	if err != nil {
+		return out, err
+	}
+	defer func() { _ = conn.Close() }()
+	cl := conn.Admin()
 	again := fmt.Sprintf("to finish, run `edgectl node remove --stolen %d`", node)
 	step := func(refusal string, do func(context.Context) error) {
 		if failed != nil {

@@ -35,6 +35,11 @@ func nodes(c *cli.Context) []string {
 
 // withClient runs fn with a client of the cluster and closes it.
 func withClient(c *cli.Context, fn func(cl *client.Client) error) error {
+	return withConfig(c, func(cl *client.Client, _ client.Config) error { return fn(cl) })
+}
+
+// withConfig is withClient for a command that needs a second client.
+func withConfig(c *cli.Context, fn func(*client.Client, client.Config) error) error {
 	if c.Duration("timeout") <= 0 {
 		return usage(c, "--timeout is %v; it must be above 0", c.Duration("timeout"))
 	}
@@ -55,12 +60,13 @@ func withClient(c *cli.Context, fn func(cl *client.Client) error) error {
 	if terminal.Shows(c.App.ErrWriter) && !c.Bool("json") {
 		w.out = c.App.ErrWriter
 	}
-	cl, err := client.New(client.Config{Nodes: at, Name: "edgectl", StopAtWrongNodes: true, Dial: dial, GiveUp: w.giveUp, User: user, Password: password})
+	cfg := client.Config{Nodes: at, Name: "edgectl", StopAtWrongNodes: true, Dial: dial, GiveUp: w.giveUp, User: user, Password: password}
+	cl, err := client.New(cfg)
 	if err != nil {
 		return usage(c, "%v", err)
 	}
 	w.client = cl
-	err = fn(cl)
+	err = fn(cl, cfg)
 	if err != nil && !c.Bool("json") && numbered.MatchString(err.Error()) {
 		err = &namedError{askNames(c.Context, cl.Admin()).text(err.Error()), err}
 	}
