@@ -58,7 +58,7 @@ func startMembers(w *world) {
 	g := newMemberLedger(w, memberGroup, w.groupParts()[0])
 	for i := range uint64(3) {
 		m := &groupMember{memberLedger: g, kafka: newKafkaClient(w, 7200+i)}
-		m.kafka.patience = memberSession + requestTimeout // a join waits for the other members
+		m.kafka.answerTimeout = memberSession + requestTimeout // a join waits for the other members
 		w.clients.Go(m.run)
 	}
 }
