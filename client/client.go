@@ -220,7 +220,9 @@ func (c *Client) resetLocked(nodes []wire.Node) {
 		c.rememberLocked(addr)
 	}
 	for _, n := range nodes {
-		c.rememberLocked(n.Native)
+		if !n.Witness { // it refuses changes
+			c.rememberLocked(n.Native)
+		}
 	}
 	for addr, p := range c.mu.peers {
 		if !slices.Contains(c.mu.addrs, addr) && p.idle() {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"edged/transport/wire"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -34,4 +35,12 @@ func TestPick_doesNotAlternateBetweenNodesWithoutPower(t *testing.T) {
 			t.Errorf("later it picks %s, or still avoids it", got)
 		}
 	})
+}
+
+func TestPick_skipsAWitness(t *testing.T) {
+	c := &Client{}
+	c.resetLocked([]wire.Node{{ID: 1, Native: "pi1:7400", Alive: true}, {ID: 2, Native: "witness:7400", Alive: true, Witness: true}})
+	if first, second := c.pick(), c.pick(); first != "pi1:7400" || second != first {
+		t.Errorf("picked %s and %s", first, second)
+	}
 }
