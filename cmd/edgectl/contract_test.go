@@ -83,11 +83,11 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "cert"}, // writes files: testdata/cert.txtar
 	{command: "cert revoke", args: "gateway"},
 	{command: "cert secret"},
-	{command: "cert allow"},         // needs paired nodes: test/stolen_test.go
-	{command: "cert new-authority"}, // as cert allow
-	{command: "dump"},               // needs a store: its own test
-	{command: "repair"},             // as dump
-	{command: "backup"},             // needs a real node: its own test
+	{command: "cert allow", args: strings.Repeat("ab", 32)}, // needs paired nodes: test/stolen_test.go
+	{command: "cert new-authority"},                         // as cert allow
+	{command: "dump"},                                       // needs a store: its own test
+	{command: "repair"},                                     // as dump
+	{command: "backup"},                                     // needs a real node: its own test
 }
 
 // isGroup reports whether a command only holds others: cert and the lists of mqtt do something as well.
@@ -178,6 +178,9 @@ func TestContract_ofEveryCommand(t *testing.T) {
 					continue
 				}
 				if strings.HasPrefix(c.command, "group") || c.command == "upstream reset" || c.command == "dump" || c.command == "repair" || c.command == "cert" {
+					continue
+				}
+				if c.command == "cert allow" || c.command == "cert new-authority" {
 					continue
 				}
 				out, errOut, code := edgectl(t, c.stdin, line)
