@@ -34,7 +34,7 @@ type known struct {
 	shown   map[ledger.Sum]*x509.Certificate // by clients
 	pending *ledger.Ledger                   // of one generation
 
-	recording sync.Mutex // one call of record at a time
+	recording lock // one call of record at a time
 	saved     *ledger.Ledger
 }
 

@@ -16,7 +16,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -76,8 +75,8 @@ type Config struct {
 type Service struct {
 	Config
 	codes    pairing.Codes
-	mu       sync.Mutex // one change of the stored result at a time
-	loadedCA []byte     // the ca.crt that store has put in force; mu guards it
+	mu       lock   // one change of the stored result at a time
+	loadedCA []byte // the ca.crt that store has put in force; mu guards it
 	joining  atomic.Bool
 	woken    chan struct{} // capacity 1
 	known    known
@@ -85,10 +84,16 @@ type Service struct {
 	searched time.Time
 }
 
+// lock is a mutex that may be held while waiting for the disk or the network. A wait for a sync.Mutex stops virtual time.
+type lock chan struct{}
+
+func (l lock) Lock()   { l <- struct{}{} }
+func (l lock) Unlock() { <-l }
+
 // New returns a Service without an open code.
 func New(cfg Config) *Service {
-	return &Service{Config: cfg, woken: make(chan struct{}, 1),
-		known: known{shown: map[ledger.Sum]*x509.Certificate{}, pending: &ledger.Ledger{}}}
+	return &Service{Config: cfg, mu: make(lock, 1), woken: make(chan struct{}, 1),
+		known: known{recording: make(lock, 1), shown: map[ledger.Sum]*x509.Certificate{}, pending: &ledger.Ledger{}}}
 }
 
 // Apply completes a committed join, and returns the settings with the result of pairing. The data must not be open yet.
