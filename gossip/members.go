@@ -191,6 +191,9 @@ func (ms *members) alive(name string, ip net.IP, port uint16, meta []byte) {
 	if l != nil {
 		host := ip.String()
 		l.Member, l.died = Member{Meta: m, Host: host, Addr: net.JoinHostPort(host, strconv.Itoa(int(port))), Alive: true}, time.Time{}
+		if m.Node != ms.mu.self.Node && ms.mu.lastWhy == host+": "+otherSecretText {
+			ms.mu.refusedAt = time.Time{} // a node that missed a change of the secret has caught up
+		}
 	}
 	ms.mu.Unlock()
 	ms.notify()

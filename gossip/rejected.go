@@ -28,6 +28,8 @@ var (
 	lineCrypt = regexp.MustCompile(`(?:Decrypt packet failed|failed to receive): .*crypt.* from=(\S+)`)
 )
 
+const otherSecretText = "a node with another cluster secret, or none on one side, wants to join; cluster-secret-file has to hold the same on both"
+
 // parseRejection parses a line of memberlist's log. The text is empty unless the line reports a misconfigured peer.
 func parseRejection(line string) (host, text string) {
 	if m := lineLabel.FindStringSubmatch(line); m != nil {
@@ -35,7 +37,7 @@ func parseRejection(line string) (host, text string) {
 		return hostOf(m[2]), fmt.Sprintf("a node of another cluster name (\"%s\") wants to join; give both the same cluster, or take this node's address out of its join list", name)
 	}
 	if m := lineCrypt.FindStringSubmatch(line); m != nil {
-		return hostOf(m[1]), "a node with another cluster secret, or none on one side, wants to join; cluster-secret-file has to hold the same on both"
+		return hostOf(m[1]), otherSecretText
 	}
 	return "", ""
 }

@@ -87,3 +87,19 @@ func TestRejectedPeers_areBounded(t *testing.T) {
 		t.Errorf("%d told, %d remembered", told, len(k.logged))
 	}
 }
+
+func TestRejectedPeers_areNoFaultOnceTheyHaveTheSecret(t *testing.T) {
+	bubble(t, func(t *testing.T, n *memnet.Network) {
+		secret := func(b byte) func(*Config) { return func(c *Config) { c.Keys = [][]byte{bytes.Repeat([]byte{b}, 32)} } }
+		a := start(t, n, "10.0.0.1", meta(1, 1), secret(1))
+		for _, key := range []byte{2, 1} {
+			b := start(t, n, "10.0.0.2", meta(2, 1), secret(key), joining("10.0.0.1:7946"))
+			time.Sleep(time.Minute)
+			if st := a.Stats(); st.RefusedAt.IsZero() != (key == 1) {
+				t.Errorf("with key %d: %+v", key, st)
+			}
+			_ = b.Close()
+		}
+		_ = a.Close()
+	})
+}

@@ -30,6 +30,8 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		pairing.Switch.Handle(b.n.pairer.Switch),
 		pairing.Generation.Handle(b.n.pairer.Generation),
 		pairing.Allow.Handle(b.n.pairer.Allow),
+		pairing.Removed.Handle(b.n.pairer.Removed),
+		pairing.MayLockOut.Handle(b.n.pairer.MayLockOut),
 		pairing.Knows.Handle(b.n.pairer.Knows),
 		upgrade.Status.Handle(b.n.upgrade.Status),
 		upgrade.Finish.Handle(b.n.upgrade.Finish),

@@ -96,6 +96,7 @@ func (n *Node) describeSelf() wire.NodeDescription {
 	d.Problems = append(d.Problems, n.peerProblems()...)
 	d.Problems = append(d.Problems, n.diskProblems()...)
 	d.Problems = append(d.Problems, n.ports.trust.Problems(n.kafkaAt(n.ports.kafka[0]))...)
+	d.Problems = append(d.Problems, n.pairer.Problems()...)
 	d.Problems = append(d.Problems, n.health.audit.Problems()...)
 	d.Problems = append(d.Problems, n.progress.Losses().Problems()...)
 	d.Device = n.describeDevice()

@@ -80,7 +80,12 @@ func startFenced(t *testing.T, names ...string) *fenced {
 	started := 0
 	f.nodes = startClusterWith(t, len(names), func(c *Config, o *Options) {
 		started++
-		f.settings(t, names[started-1])(c, o)
+		own := *f
+		if slices.Index(names, names[started-1]) < started-1 { // the first of that name would load the new files
+			own.dir = t.TempDir()
+		}
+		own.settings(t, names[started-1])(c, o)
+		c.ClusterSecretFile = filepath.Join(f.dir, "cluster.key")
 	})
 	return f
 }
@@ -177,6 +182,10 @@ func TestRevoke_aClient(t *testing.T) {
 	}
 	for _, n := range f.nodes {
 		await(t, "no connection that has ended is remembered", func() bool { return n.ports.trust.EndRevoked() == 0 })
+		await(t, "an event names the certificate", func() bool {
+			events, _ := n.board.Events.After(0)
+			return strings.Contains(texts(events), `, of "gateway" (`)
+		})
 	}
 	next := f.issue(t, "gateway", false)
 	if _, err := kafkaConn(t, f.nodes[1], next); err == nil {

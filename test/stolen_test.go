@@ -5,6 +5,7 @@ package test
 import (
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -88,5 +89,46 @@ func TestPairing_theFirstNodeIsStolenAndReplaced(t *testing.T) {
 	})
 	if _, err := os.Stat(w.data + "/pairing/ca.key"); err == nil {
 		t.Error("the witness has the authority's key")
+	}
+}
+
+// The thief connects between the removal and the lockout, as is possible after a recovery.
+func TestPairing_aRemovedNodeIsLockedOutLater(t *testing.T) {
+	notInShort(t)
+	t.Parallel()
+	if !inOwnNamespaces(t) {
+		return
+	}
+	makeBridge(t)
+	a, b := newBox(t, "a", "10.77.0.11"), newBox(t, "b", "10.77.0.12")
+	for _, x := range []box{a, b} {
+		x.args = []string{"--node-name", x.name}
+		x.boot()
+	}
+	says := func(want string, args ...string) {
+		t.Helper()
+		eventually(t, want, func() error {
+			if out, err := a.try("", args...); !strings.Contains(fmt.Sprint(out, err), want) {
+				return errors.Join(errors.New(out), err)
+			}
+			return nil
+		})
+	}
+	b.do(a.pair()...)
+	eventually(t, "b has the key", func() error { _, err := os.Stat(b.data + "/pairing/ca.key"); return err })
+	says("b may fail", "status")
+	device := a.issue("plc7", "--client")
+	says("cannot lock itself out", "node", "remove", "--stolen", "--yes", "a")
+	says("matches the fingerprint", "cert", "revoke", strings.Repeat("ab", 32))
+	b.kill()
+	says("b is refused", "cert", "revoke", "b")
+	says("its card has other keys that still work", "status")
+	says("is removed", "node", "remove", "--force", "--yes", "b")
+	forged := b.issue("forged", "--client")
+	eventually(t, "the thief connects", func() error { return a.admits(forged) })
+	says("forged", "cert", "list")
+	a.do("--timeout", "1m", "node", "remove", "--stolen", "--yes", "b")
+	if err := a.admits(device); err != nil || a.admits(forged) == nil {
+		t.Errorf("the thief's certificate works, or the device's does not: %v", err)
 	}
 }

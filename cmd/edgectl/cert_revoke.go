@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -58,22 +59,30 @@ const newSecretText = "Nodes that join later need it, and pairing passes it on. 
 	"a cluster-secret-file: a copy of the file cluster-secret in the data directory of another node."
 
 func certRevoke(c *cli.Context) error {
-	req, _, err := certificateNamed(c.Args().First(), time.Now()) // only older nodes read the time
+	req, der, err := certificateNamed(c.Args().First(), time.Now()) // only older nodes read the time
 	if err != nil {
 		return err
+	}
+	what, text := "name", cmp.Or(req.Name, req.Fingerprint)
+	if text == "" {
+		return usage(c, "the name of the certificate is empty")
+	}
+	if req.Name == "" {
+		what = "fingerprint"
 	}
 	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
 		r, err := cl.Revoke(ctx, req)
 		if err != nil {
 			return err
 		}
-		known, err := pairing.Knows.Call(ctx, cl, req.Name)
+		known, err := pairing.Knows.Call(ctx, cl, text)
 		if err != nil { // an older node compares whole seconds, so the next certificate must be one later
 			time.Sleep(time.Until(req.Until.Truncate(time.Second).Add(time.Second)))
 		}
-		unknown := req.Name != "" && err == nil && !known
+		unknown := der == nil && err == nil && !known
 		if unknown {
-			_, _ = fmt.Fprintf(c.App.ErrWriter, "No certificate that the cluster knows matches the name %q. Check it with `edgectl cert list`.\n", req.Name)
+			_, _ = fmt.Fprintf(c.App.ErrWriter, "No certificate that the cluster knows matches the %s %q. Check it with `edgectl cert list`.\n"+
+				"If it is an authority or an intermediate, its certificates stay valid: revoke each of them.\n", what, text)
 		}
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, r)
@@ -82,7 +91,7 @@ func certRevoke(c *cli.Context) error {
 			fmt.Fprintln(c.App.ErrWriter, openText)
 		}
 		if unknown {
-			return done(c, "the name is blocked all the same, in case a device with it has not connected yet")
+			return done(c, "the %s is blocked all the same, in case a device with it has not connected yet", what)
 		}
 		if req.Name != "" {
 			_, _ = fmt.Fprintln(c.App.ErrWriter, "A new certificate with this name needs `edgectl cert allow FILE`, unless you make it in a node's pairing directory.")

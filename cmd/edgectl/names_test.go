@@ -75,3 +75,15 @@ func TestWithUnit(t *testing.T) {
 		}
 	}
 }
+
+func TestCostOf_aReplicaInSyncGoesOnWithAWitness(t *testing.T) {
+	for inSync, lost := range map[record.NodeID]int{1: 1, 2: 0} {
+		md := wire.Metadata{
+			Nodes:  []wire.Node{{ID: 1}, {ID: 2, Alive: true}, {ID: 3, Alive: true, Witness: true}},
+			Topics: []wire.Topic{{Name: "t", Partitions: []wire.Partition{{Voters: []record.NodeID{1, 2}, InSync: []record.NodeID{inSync}}}}},
+		}
+		if cost := costOf(md, md.Nodes[0]); len(cost.Lost) != lost {
+			t.Errorf("node %d is in sync: %+v", inSync, cost)
+		}
+	}
+}

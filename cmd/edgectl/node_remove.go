@@ -38,8 +38,8 @@ node is not removed then (exit code 5): run the command again when another
 node has joined.
 
 With --stolen, the nodes that are connected refuse the device within seconds.
-Name it by its number if a new node has its name already, or if it is
-already removed.
+Name it by its number if a new node has its name already. It also works
+for a node that is already removed.
 
 A removed node never comes back. With an empty data directory its machine
 joins as a new node. If the status reports records on a removed node, this
@@ -61,7 +61,7 @@ func nodeRemove(c *cli.Context) error {
 		}
 		n, err := namedNode(md.Nodes, c.Args().First())
 		if err != nil && c.Bool("stolen") {
-			n, err = formerNode(c.Args().First(), err)
+			n, err = formerNode(ctx, cl, c.Args().First(), err)
 		}
 		if err != nil {
 			return dismissReturned(ctx, c, cl, md.Nodes, err)
@@ -163,6 +163,8 @@ func costOf(md wire.Metadata, leaving wire.Node) (cost removalCost) {
 		return cost
 	}
 	var waitFor []record.NodeID
+	witness := slices.ContainsFunc(md.Nodes, func(n wire.Node) bool { return n.Witness && n.Alive })
+	stays := func(id record.NodeID) bool { return id != leaving.ID }
 	for _, t := range md.Topics {
 		ranges := wholeTopic(t)
 		for i, p := range t.Partitions {
@@ -186,6 +188,7 @@ func costOf(md wire.Metadata, leaving wire.Node) (cost removalCost) {
 			name := record.TopicPartition{Topic: t.Name, Partition: p.Partition}.String()
 			switch majority := len(p.Voters)/2 + 1; {
 			case alive >= majority:
+			case witness && len(p.Voters) == 2 && alive == 1 && slices.ContainsFunc(p.InSync, stays): // it goes on alone
 			case alive+len(away) >= majority:
 				cost.Waiting = append(cost.Waiting, name)
 				waitFor = append(waitFor, away...)

@@ -33,12 +33,15 @@ type lockedOut struct {
 	olderNode bool             // it cannot replace the authority
 }
 
-// formerNode returns the node with an id that is not listed. The cluster knows whether it was a member.
-func formerNode(text string, unlisted error) (wire.Node, error) {
+// formerNode returns a node that is not listed, by its id or name. The cluster knows whether it was a member.
+func formerNode(ctx context.Context, cl client.Admin, text string, unlisted error) (wire.Node, error) {
 	if id, err := strconv.ParseInt(text, 10, 32); err == nil && id > 0 {
 		return wire.Node{ID: record.NodeID(id)}, nil
 	}
 	if errors.Is(unlisted, record.ErrUnknownNode) {
+		if ids, _ := pairing.Removed.Call(ctx, cl, text); len(ids) == 1 { // without an answer the advice below holds
+			return wire.Node{ID: ids[0]}, nil
+		}
 		unlisted = fmt.Errorf("%w; name a node that is already removed by its id, which `edgectl events` shows", unlisted)
 	}
 	return wire.Node{}, unlisted
@@ -72,6 +75,11 @@ func lockOut(c *cli.Context, cfg client.Config, node record.NodeID) (out lockedO
 	}
 	defer func() { _ = conn.Close() }()
 	cl := conn.Admin()
+	ctx, cancel := requestContext(c)
+	defer cancel()
+	if _, err := pairing.MayLockOut.Call(ctx, cl, node); err != nil && !errors.Is(err, record.ErrUnsupported) {
+		return out, err
+	}
 	again := fmt.Sprintf("to finish, run `edgectl node remove --stolen %d`", node)
 	step := func(refusal string, do func(context.Context) error) {
 		if failed != nil {

@@ -98,7 +98,7 @@ func restoreBackup(c *cli.Context) error {
 	}
 	if !cfg.Explicit("tls-cert") {
 		_, _ = fmt.Fprintf(out, "this node has no certificate, so it serves no TLS; if the old nodes were paired, "+
-			"copy the first node's directory pairing into %s, with its owner, before the start\n", o.DataDir)
+			"copy their saved directory pairing into %s, with its owner, before the start\n", o.DataDir)
 	}
 	if invalid != nil {
 		_, _ = fmt.Fprintf(out, "%s is ready, but edged does not start with these settings yet:\n%v\n", o.DataDir, invalid)

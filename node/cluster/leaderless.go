@@ -55,6 +55,8 @@ func (v *View) DecidesWithout(id record.NodeID) error {
 	text := fmt.Sprintf("without node %d the cluster can decide nothing any more", id)
 	if others := slices.DeleteFunc(away, func(n record.NodeID) bool { return n == id }); len(others) > 0 {
 		text += ", because too few nodes that vote are connected: first " + v.checkAdvice(others)
+	} else {
+		text += "; if that node is lost, first run `edgectl node recover`"
 	}
 	return &record.Error{Code: record.ErrRefused.Code, Message: text}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"edged/internal/access/ledger"
+	"edged/internal/base/keyfile"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/config"
@@ -69,10 +70,28 @@ func (tr *Trust) Look() {
 }
 
 // EndRevoked closes the connections whose certificate is revoked, and returns their number.
-func (tr *Trust) EndRevoked() int {
-	ended := tr.guard.Look()
+func (tr *Trust) EndRevoked() int { return len(tr.endRevoked()) }
+
+// maxNamed bounds the certificates that one event names.
+const maxNamed = 3
+
+// namesOf names the first distinct certificates.
+func namesOf(all []*x509.Certificate) string {
+	var names []string
+	for _, c := range all {
+		names = append(names, keyfile.Name(c))
+	}
+	slices.Sort(names)
+	if names = slices.Compact(names); len(names) > maxNamed {
+		names = append(names[:maxNamed], fmt.Sprintf("and %d more", len(names)-maxNamed))
+	}
+	return strings.Join(names, ", ")
+}
+
+func (tr *Trust) endRevoked() []*x509.Certificate {
+	ended := keyfile.EndRevoked(&tr.guard)
 	for _, l := range tr.listeners {
-		ended += l.guard.Look()
+		ended = append(ended, keyfile.EndRevoked(&l.guard)...)
 	}
 	return ended
 }
@@ -97,8 +116,8 @@ func (tr *Trust) Run() {
 			continue
 		}
 		known = now
-		if ended := tr.EndRevoked(); ended > 0 {
-			tr.Node.Note(board.EventMembership, fmt.Sprintf("connections were ended because their certificate was revoked: %d", ended))
+		if ended := tr.endRevoked(); len(ended) > 0 {
+			tr.Node.Note(board.EventMembership, fmt.Sprintf("connections were ended because their certificate was revoked: %d, of %s", len(ended), namesOf(ended)))
 		}
 		if before := tr.replaced.Load(); now.Secret != nil && !slices.Equal(now.Secret, before.Secret) {
 			tr.replaceSecret(before, now)

@@ -19,7 +19,7 @@ var (
 	// ErrOldLife: the node comes with an earlier run than the last one that was seen, which is not connected.
 	ErrOldLife = &record.Error{Code: "old_life", Message: "the data of this node is older than what others have seen of it: a copied card, a backup that was put back, or a card that lost what it had confirmed"}
 	// ErrUnproven: the node did not show a certificate of the cluster.
-	ErrUnproven  = &record.Error{Code: "unproven", Message: "this cluster takes nodes with a certificate only: set tls-cert, tls-key and tls-ca"}
+	ErrUnproven  = &record.Error{Code: "unproven", Message: "this cluster takes nodes with a certificate only: set tls-cert, tls-key and tls-ca, or copy ca.crt to a node that has missed a new authority"}
 	ErrSelf      = &record.Error{Code: "self", Message: "the address is this node's own"}
 	ErrWrongNode = &record.Error{Code: "wrong_node", Message: "another node answers at the address"}
 )

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+
+	"edged/internal/base/keyfile"
 )
 
 // ErrRevoked is for a certificate that is valid but revoked.
@@ -21,13 +23,19 @@ type Guard struct {
 }
 
 // Look closes the connections whose certificate is revoked now, and returns their number.
-func (g *Guard) Look() (ended int) {
+func (g *Guard) Look() (ended int) { return len(g.endRevoked()) }
+
+func init() {
+	keyfile.EndRevoked = func(g any) []*x509.Certificate { return g.(*Guard).endRevoked() }
+}
+
+func (g *Guard) endRevoked() (ended []*x509.Certificate) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for c, cert := range g.open {
 		if g.Revoked(cert) {
 			_ = c.NetConn().Close() // the reader of c fails, and closes c
-			ended++
+			ended = append(ended, cert)
 		}
 	}
 	return ended

@@ -3,6 +3,7 @@ package pairer
 import (
 	"context"
 	"crypto/x509"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -92,12 +93,18 @@ func misses(l *ledger.Ledger, id record.NodeID) bool {
 	return slices.ContainsFunc(l.Known, func(k ledger.Certificate) bool { return slices.Contains(k.Absent, id) })
 }
 
-// absent returns the nodes that may hold the authority's key and are not connected.
+// absent returns the nodes that may hold the authority's key and are not connected. Removed ones count, because a
+// lockout may follow the removal, as after a recovery.
 func (s *Service) absent() (ids []record.NodeID) {
 	up := s.View.Up()
 	for _, n := range s.View.Picture().NodesSorted() {
 		if !up[n.ID] && !n.Witness {
 			ids = append(ids, n.ID)
+		}
+	}
+	for _, k := range s.removed() {
+		if len(ids) < metadata.MaxNodes && !slices.Contains(ids, k.Node) {
+			ids = append(ids, k.Node)
 		}
 	}
 	return ids
@@ -240,7 +247,7 @@ func (s *Service) Knows(_ context.Context, name string) (bool, error) {
 		return false, record.ErrNotReady
 	}
 	s.collect()
-	named := func(k ledger.Certificate) bool { return k.Name == name }
+	named := func(k ledger.Certificate) bool { return k.Name == name || hex.EncodeToString(k.Sum[:]) == name }
 	return slices.ContainsFunc(s.pending().Known, named) || slices.ContainsFunc(s.ledger().Known, named), nil
 }
 

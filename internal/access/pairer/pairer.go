@@ -5,6 +5,7 @@
 //	keys.go    keeps the files of the authority, and passes its key to the other nodes
 //	known.go   records the certificates in use in the ledger
 //	replace.go replaces the authority
+//	stolen.go  finds the node to lock out, and reports an unfinished lockout
 //	renew.go   runs that upkeep, and renews the certificate when addresses change
 //	search.go  finds the other nodes after that
 //	address.go advertises the address at which pairing worked

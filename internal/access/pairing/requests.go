@@ -11,8 +11,12 @@ var (
 	Replace = admin.Define[ReplaceRequest, Replaced]("authority.replace", admin.Alter).Audited("asked for a new certificate authority")
 	Switch  = admin.Define[struct{}, Replaced]("authority.finish", admin.Alter).Audited("moved the nodes to the newest certificate authority")
 	Allow   = admin.Define[AllowRequest, struct{}]("certificate.allow", admin.Alter).Audited("allowed a certificate")
-	// Knows reports whether the cluster knows a certificate with a name.
+	// Knows reports whether the cluster knows a certificate with a name, or with a fingerprint in hex.
 	Knows = admin.Define[string, bool]("certificate.knows", admin.Describe)
+	// Removed returns the removed nodes with a name, unless the authority was replaced since.
+	Removed = admin.Define[string, []record.NodeID]("certificate.removed", admin.Describe)
+	// MayLockOut fails if the node that answers would be cut off by the first step of a lockout. It changes nothing.
+	MayLockOut = admin.Define[record.NodeID, struct{}]("certificate.lockout", admin.Describe)
 	// Generation returns the number of replacements so far.
 	Generation = admin.Define[struct{}, uint32]("authority.generation", admin.Describe)
 )

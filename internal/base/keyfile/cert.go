@@ -79,6 +79,10 @@ func Name(c *x509.Certificate) string {
 	return fmt.Sprintf("%.64q (issuer %.64q, SHA-256 %.8x)", Subject(c), c.Issuer.CommonName, sha256.Sum256(c.Raw))
 }
 
+// EndRevoked is Look of a *secure.Guard, and returns the certificate of each closed connection. Package secure can gain no
+// exported name, and sets this during its initialization.
+var EndRevoked func(guard any) []*x509.Certificate
+
 // RefusedError says why the certificate of a peer is refused.
 type RefusedError struct {
 	Cert *x509.Certificate
