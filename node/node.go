@@ -376,7 +376,7 @@ func (n *Node) openGossip() (err error) {
 	n.gossip, err = gossip.Start(gossip.Config{
 		Meta: n.gossipMeta(), ClusterName: n.cfg.Cluster, Keys: n.ports.trust.GossipKeys(keys),
 		BindAddr: n.cfg.GossipAddr, AdvertiseHost: n.advertised.Load().IP,
-		Join: n.cfg.Join, Transport: n.opts.Gossip, Logger: n.log,
+		Join: n.pairer.Seeds(), Transport: n.opts.Gossip, Logger: n.log,
 		SavedFile: func() ([]string, error) { return n.pairer.KnownMembers(n.ctx) },
 		Save:      n.saveMembers, Other: n.pairer.AnswerSearch,
 	})

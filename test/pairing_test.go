@@ -175,6 +175,13 @@ func TestPairing_threeClonesBecomeAClusterThatSurvivesNewAddresses(t *testing.T)
 	for _, x := range boxes {
 		eventually(t, x.name+" has a certificate for its new address", func() error { return x.servesTLS(ca) })
 		eventually(t, x.name+" is well again", func() error { return x.well(3) })
+		eventually(t, x.name+" has forgotten the former addresses", func() error {
+			saved, err := os.ReadFile(filepath.Join(x.data, "members"))
+			if text := string(saved); err != nil || strings.Contains(text, "10.77.0.1") || strings.Count(text, "10.77.0.2") != 2 {
+				return fmt.Errorf("%v: %s", err, text)
+			}
+			return nil
+		})
 	}
 	if out := b.do("consume", "t"); !strings.Contains(out, "one") {
 		t.Errorf("the record is gone: %s", out)

@@ -7,8 +7,10 @@ import (
 	"strconv"
 	"time"
 
+	"edged/gossip"
 	"edged/internal/access/pairing"
 	"edged/node/config"
+	"slices"
 )
 
 // searchEvery is the least time between two broadcasts of a member that misses others.
@@ -58,7 +60,11 @@ func (s *Service) searchKeys() [][]byte {
 
 // KnownMembers returns the gossip addresses to try: the saved ones, and those that a broadcast finds.
 // Nodes may know each other only by address, and all addresses may change while the power is off.
+// Once all nodes are found, gossip forgets their former addresses: DHCP may give those to nodes of another cluster.
 func (s *Service) KnownMembers(ctx context.Context) ([]string, error) {
+	if s.allFound() {
+		return nil, nil
+	}
 	addrs, err := s.SavedMembers()
 	if addrs == nil && !s.Initial.Paired("join") { // an explicit join may name other nodes than the one that paired this one
 		result, _, _ := pairing.Read(s.Data) // New has read it
@@ -73,4 +79,23 @@ func (s *Service) KnownMembers(ctx context.Context) ([]string, error) {
 		addrs = append(pairing.Search(ctx, keys[0], s.View.Self(), s.broadcasts()), addrs...)
 	}
 	return addrs, err
+}
+
+// allFound reports whether gossip hears every node of a cluster of several. The nodes that a recovery has left behind
+// always count as missing: they may have a majority of their own, and must be stopped.
+func (s *Service) allFound() bool {
+	p := s.View.Picture()
+	if !s.View.CaughtUp() || len(p.NodesSorted()) < 2 || p.RecoveryCount() > 0 {
+		return false
+	}
+	heard := slices.DeleteFunc(s.Gossip().Members(), func(m gossip.Member) bool { return !m.Alive || p.Node(m.Node) == nil })
+	return len(heard) == len(p.NodesSorted())
+}
+
+// Seeds returns the addresses that gossip never forgets. Those from pairing are needed only until it has saved a member.
+func (s *Service) Seeds() []string {
+	if saved, _ := s.SavedMembers(); len(saved) > 0 && s.Initial.Paired("join") { // after an error they are still needed
+		return nil
+	}
+	return s.Initial.Join
 }
