@@ -124,11 +124,13 @@ func pair(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	hint := r.Hint
-	if strings.Contains(hint, "[") { // IPv6: a shell would take the brackets for a pattern
-		hint = "'" + hint + "'"
+	line := "sudo edgectl join " + string(r.Code)
+	for _, hint := range append([]string{r.Hint}, r.OtherHints...) {
+		if strings.Contains(hint, "[") { // IPv6: a shell would take the brackets for a pattern
+			hint = "'" + hint + "'"
+		}
+		line += " " + hint
 	}
-	line := fmt.Sprintf("sudo edgectl join %s %s", r.Code, hint)
 	if c.Bool("json") {
 		return printJSON(c.App.Writer, codeOpened{string(r.Code), r.Hint, line, int64(pairing.Lifetime.Seconds()), r.State.CA, r.Notes})
 	}

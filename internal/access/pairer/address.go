@@ -37,13 +37,17 @@ func Advertised(cfg config.Config, data env.Dir, nw config.Network, now *config.
 }
 
 // candidates returns the address of pairing while the machine has it. Otherwise it returns those of its interface, if
-// possible of the same IP version.
+// possible of the same IP version. An address near that of pairing counts on any interface, because an upgrade or another
+// adapter changes the name.
 func candidates(via pairing.Via, all []config.IfaceAddr) []config.IfaceAddr {
-	var same, other []config.IfaceAddr
+	var same, near, other []config.IfaceAddr
+	network, _ := via.Addr.Prefix(min(via.Addr.BitLen()-8, 64)) // the usual size of a LAN: /24 or /64
 	for _, a := range all {
 		switch {
 		case a.Addr == via.Addr:
 			return []config.IfaceAddr{a}
+		case a.Iface != via.Interface && network.Contains(a.Addr):
+			near = append(near, a)
 		case a.Iface != via.Interface || !a.Addr.IsGlobalUnicast():
 		case a.Addr.Is4() == via.Addr.Is4():
 			same = append(same, a)
@@ -54,7 +58,41 @@ func candidates(via pairing.Via, all []config.IfaceAddr) []config.IfaceAddr {
 	if len(same) > 0 {
 		return same
 	}
+	if len(near) > 0 {
+		return near
+	}
 	return other
+}
+
+// maxOtherHosts bounds the result of otherHosts.
+const maxOtherHosts = 4
+
+// otherHosts returns an address on each further interface of a single node that has guessed the one it advertises. Such a
+// node cannot know on which network its devices are.
+func (s *Service) otherHosts() []string {
+	if s.Simulated || s.Initial.Advertise != "" || len(s.View.Picture().NodesSorted()) > 1 {
+		return nil
+	}
+	all, _ := config.SystemNetwork().Addrs() // after an error there is only the advertised one
+	return hostsBeside(s.Initial, s.Place().IP, all)
+}
+
+// hostsBeside returns what the node would advertise on each interface if it had no other, except for its own address.
+func hostsBeside(cfg config.Config, own string, all []config.IfaceAddr) (hosts []string) {
+	for _, a := range all {
+		nw := config.Network{
+			Source:  func(string) (netip.Addr, bool) { return netip.Addr{}, false },
+			Resolve: func(string) (netip.Addr, bool) { return netip.Addr{}, false },
+			Addrs: func() ([]config.IfaceAddr, error) {
+				return slices.DeleteFunc(slices.Clone(all), func(o config.IfaceAddr) bool { return o.Iface != a.Iface }), nil
+			},
+		}
+		p, err := cfg.Place(nw)
+		if err == nil && !p.Provisional && p.IP != own && !slices.Contains(hosts, p.IP) && len(hosts) < maxOtherHosts {
+			hosts = append(hosts, p.IP)
+		}
+	}
+	return hosts
 }
 
 // via returns the interface that leads to the other end of a connection. The local address would not tell: a gateway

@@ -2,6 +2,7 @@ package pairer
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,5 +39,38 @@ func TestAdvertised_prefersTheInterfaceOfPairingToTheDefaultRoute(t *testing.T) 
 				t.Errorf("%s, from %v: %+v, %v", tc.name, now, got, err)
 			}
 		}
+	}
+}
+
+// addrsOf parses pairs of an interface and an address.
+func addrsOf(text string) (all []config.IfaceAddr) {
+	for pair := range slices.Chunk(strings.Fields(text), 2) {
+		all = append(all, config.IfaceAddr{Iface: pair[0], Addr: netip.MustParseAddr(pair[1])})
+	}
+	return all
+}
+
+func TestCandidates_followTheLANToAnotherInterface(t *testing.T) {
+	for _, tc := range []struct{ paired, has, want string }{
+		{"10.0.0.1", "wwan0 10.0.1.9 end0 10.0.0.7", "end0 10.0.0.7"},
+		{"10.0.0.1", "wlan0 10.0.0.8 eth0 10.0.0.7", "eth0 10.0.0.7"},
+		{"fd00::1", "wg0 fd01::1 end0 fd00::7:7", "end0 fd00::7:7"},
+	} {
+		via := pairing.Via{Interface: "eth0", Addr: netip.MustParseAddr(tc.paired)}
+		if got := candidates(via, addrsOf(tc.has)); !slices.Equal(got, addrsOf(tc.want)) {
+			t.Errorf("%+v: %v", tc, got)
+		}
+	}
+}
+
+func TestHostsBeside_namesOneAddressOfEachOtherNetwork(t *testing.T) {
+	all := addrsOf("lo 127.0.0.1 wwan0 100.64.0.9 eth0 fd00::1 eth0 10.0.0.1 docker0 172.17.0.1 eth1 fe80::1 wlan0 fd01::1")
+	cfg := config.Default()
+	if got := hostsBeside(cfg, "100.64.0.9", all); !slices.Equal(got, []string{"10.0.0.1", "fd01::1"}) {
+		t.Errorf("a gateway: %v", got)
+	}
+	cfg.NativeAddr = "127.0.0.1:7400"
+	if got := hostsBeside(cfg, "127.0.0.1", all); got != nil {
+		t.Errorf("a node that is bound to one address: %v", got)
 	}
 }

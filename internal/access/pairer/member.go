@@ -22,6 +22,7 @@ import (
 	"edged/node/cluster"
 	"edged/node/config"
 	"edged/transport/secure"
+	"strconv"
 )
 
 // memberTimeout is how long edgectl pair waits for a node that has just started.
@@ -60,6 +61,9 @@ func (s *Service) pair(ctx context.Context, call pairing.PairCall) (r pairing.Re
 	}
 	if r.Code, err = s.codes.Open(authority); err == nil {
 		r.Hint = s.NativeAddr()
+		for _, host := range s.otherHosts() {
+			r.OtherHints = append(r.OtherHints, net.JoinHostPort(host, strconv.Itoa(int(portIn(r.Hint)))))
+		}
 		s.Events.Info(board.EventMembership, "a pairing code is open for 10 minutes")
 	}
 	return r, err
@@ -164,7 +168,7 @@ func (s *Service) authority(given *secure.Pair) (*secure.Pair, error) {
 	}
 	ring, err := s.keyring(*given)
 	if err == nil && !ring.CanSign() {
-		err = fmt.Errorf("%w; add --ca-dir DIR with the present ca.crt and ca.key, or start and upgrade the node that has them. "+
+		err = fmt.Errorf("%w; add --ca-dir DIR with the present ca.crt and ca.key, or check that the node that has them is reachable and upgraded. "+
 			"If the key is lost, `edgectl cert new-authority` gives paired nodes another", pairing.ErrNoKey)
 	}
 	return given, err
@@ -201,7 +205,7 @@ func (s *Service) readCA(file string) ([]byte, error) {
 
 // certificateHosts returns the names and addresses that clients are given for this node.
 func (s *Service) certificateHosts() []string {
-	hosts := []string{s.Place().Host, s.Place().IP, "localhost", "127.0.0.1"}
+	hosts := append(s.otherHosts(), s.Place().Host, s.Place().IP, "localhost", "127.0.0.1")
 	for _, l := range cluster.KafkaListeners(s.KafkaAddr()) {
 		host, _, _ := net.SplitHostPort(l.Addr) // empty after an error
 		hosts = append(hosts, host)

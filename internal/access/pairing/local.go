@@ -40,9 +40,10 @@ type Reply struct {
 	Unreachable bool // the refusal is that no member was reached
 	State       State
 
-	Code  Code     // of a PairCall, like Hint and Notes
-	Hint  string   // the member's native address
-	Notes []string // sentences for the operator
+	Code       Code     // of a PairCall, like the hints and Notes
+	Hint       string   // the member's native address
+	OtherHints []string // the same on its other networks
+	Notes      []string // sentences for the operator
 
 	Holds string // of a JoinCall without SetAside that did nothing: what the node holds
 	Aside string // of a JoinCall: where the old data goes
