@@ -77,7 +77,8 @@ func (p *Picture) withTombstones(dead []Tombstone) (*Picture, error) {
 	}
 	if next.tombstoneCount > MaxTombstones && len(byNode) > 0 {
 		worst := slices.MaxFunc(next.tombstonesByNode, func(a, b nodeTombstones) int { return cmp.Compare(len(a.list), len(b.list)) })
-		return nil, fmt.Errorf("nodes have yet to delete %d replicas, more than %d; node %d has the most: start it, or remove it if it is lost: %w",
+		return nil, fmt.Errorf("nodes have yet to delete %d replicas, more than %d; node %d has the most: "+
+			"check that it is running and reachable, or remove it if it is lost: %w",
 			next.tombstoneCount, MaxTombstones, worst.node, record.ErrLimit)
 	}
 	return &next, nil

@@ -77,6 +77,7 @@ func (j *Joiner) Alone() string {
 		return ""
 	}
 	return fmt.Sprintf("this node is alone in its cluster %v, though it has join or bootstrap-expect. "+
-		"Start the other nodes: new ones join this cluster, and its data stays. If they have a cluster already, "+
+		"Check that the other nodes are running and reachable: new ones join this cluster, and its data stays. "+
+		"If they have a cluster already, "+
 		"run `edgectl pair` there and paste its line here. To stay alone, delete the two settings", p.ClusterID())
 }

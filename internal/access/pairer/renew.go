@@ -25,7 +25,7 @@ const (
 // Run records the certificates in use, keeps the files of pairing current, and passes the authority's key on.
 func (s *Service) Run(ctx context.Context) {
 	loop := s.Progress.Loop(progress.Metadata, "the upkeep of certificates",
-		"start the nodes that are away; if no node has ca.key, run edgectl cert new-authority")
+		"check that all nodes are running and reachable; if no node has ca.key, run edgectl cert new-authority")
 	defer loop.Progress()
 	sent := map[record.NodeID]shared{}
 	for pause := time.Second; ; {
