@@ -25,7 +25,8 @@ const (
 	// rescuesPerCall keeps a Takeover within the size of a call between nodes.
 	rescuesPerCall = 1000
 
-	advice = "start all other nodes, with this release. If one is lost, stop this node and run `edgectl node recover` on a healthy one"
+	advice = "check that all other nodes run this release and are reachable. " +
+		"If one is lost, stop this node and run `edgectl node recover` on a healthy one"
 )
 
 var errAlone = errors.New("it waits for the other nodes")
