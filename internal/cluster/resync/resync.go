@@ -143,7 +143,7 @@ func (t *Tracker) survey(ctx context.Context, addrs map[record.NodeID]string) (*
 	if unreadable != nil {
 		stored = s.picture
 	}
-	s.taken, err = takenSince(t.store, stored, own)
+	s.taken, err = takenSince(t.store, stored, s)
 	return s, err
 }
 
@@ -172,9 +172,13 @@ func (t *Tracker) fetchReports(ctx context.Context, addrs map[record.NodeID]stri
 }
 
 // takenSince counts the records that an old disk has appended since it left the cluster's history.
-func takenSince(store *storage.Store, p *metadata.Picture, own report) (map[split.Range]int64, error) {
+func takenSince(store *storage.Store, p *metadata.Picture, s *survey) (map[split.Range]int64, error) {
 	taken := map[split.Range]int64{}
-	for _, r := range split.Beyond(store, p, func(g record.GroupID, _ record.Offset) record.Offset { return own.Replicas[g].Next }) {
+	shared := func(g record.GroupID, next record.Offset) record.Offset {
+		_, termEnd := store.EpochEnd(g, record.Epoch(s.reports[s.self].Replicas[g].End.Term), next)
+		return s.sharedNext(g, termEnd)
+	}
+	for _, r := range split.Beyond(store, p, shared) {
 		count, err := r.Records(store)
 		if err != nil {
 			return nil, fmt.Errorf("its newest records of %s cannot be read: %w", r.Topic, err)
