@@ -257,9 +257,9 @@ func TestImportMosquitto_dryRunNamesTheLimitsThatWillRefuse(t *testing.T) {
 func TestImportMosquitto_findsWhatKeepsAClusterFromItsFirstUser(t *testing.T) {
 	have := wire.Users{LacksSecret: true}
 	for want, all := range map[string][]wire.Node{
-		"":                    {{Alive: true}},
-		"cluster-secret-file": {{Alive: true}, {Alive: true}},
-		"start b":             {{Alive: true}, {Name: "b"}},
+		"":                        {{Alive: true}},
+		"cluster-secret-file":     {{Alive: true}, {Alive: true}},
+		"check that b is running": {{Alive: true}, {Name: "b"}},
 	} {
 		m := move{report: moveReport{Admin: "first"}}
 		m.checkCluster(all, have)
