@@ -190,7 +190,7 @@ func (s *Server) release(p *mqttsession.Publish) {
 	s.hub.reserved.release(p.Room)
 }
 
-// resolveAlias puts the topic in place of its alias.
+// resolveAlias puts the topic in place of its alias. An alias belongs to one connection, so no subscriber may get it.
 func (c *conn) resolveAlias(p *mqtt.Packet) error {
 	v, ok := p.Properties.Find(mqtt.TopicAlias)
 	if !ok {
@@ -199,6 +199,7 @@ func (c *conn) resolveAlias(p *mqtt.Packet) error {
 		}
 		return nil
 	}
+	p.Properties = p.Properties.Without(mqtt.TopicAlias)
 	alias := uint16(v.Number)
 	if alias == 0 || alias > maxAliases {
 		return &mqtt.Error{Code: mqtt.BadAlias, Text: fmt.Sprintf("topic alias %d; 1 to %d are allowed", alias, maxAliases)}

@@ -1,0 +1,21 @@
+package mqtt
+
+import (
+	"slices"
+	"testing"
+
+	"edged/transport/mqtt"
+)
+
+func TestPublish_aTopicAliasStaysWithItsConnection(t *testing.T) {
+	c, kept := new(conn), mqtt.Value{ID: mqtt.ContentType, Text: "text/plain"}
+	for _, topic := range []string{"plant/temp", ""} {
+		p := &mqtt.Packet{Topic: topic, Properties: mqtt.Properties{{ID: mqtt.TopicAlias, Number: 3}, kept}}
+		if err := c.resolveAlias(p); err != nil {
+			t.Fatal(err)
+		}
+		if m := newPublish(p, "sensor"); m.TopicName != "plant/temp" || !slices.Equal(m.Properties, mqtt.Properties{kept}) {
+			t.Errorf("published to %q: topic %q, properties %v", topic, m.TopicName, m.Properties)
+		}
+	}
+}
