@@ -37,6 +37,7 @@ const (
 	ShowHistory     Number = 70
 	ResyncReport    Number = 71
 	Takeover        Number = 72
+	BatchSum        Number = 73
 	Upgrade         Number = 75
 	RetentionSurvey Number = 77
 	Commits         Number = 80

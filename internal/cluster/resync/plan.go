@@ -186,20 +186,6 @@ func (s *survey) fork() *ForkError {
 	return nil
 }
 
-// sharedNext returns the offset up to which this disk's log belongs to the cluster's history. termEnd is where the last
-// term of its image ends in that log now. The disk may have copied more of that term from a later image of another node.
-// Those records are not its own, because the term had one leader. A later term proves nothing: it may have been reused.
-func (s *survey) sharedNext(g record.GroupID, termEnd record.Offset) record.Offset {
-	own := s.reports[s.self].Replicas[g]
-	next := own.Next
-	for _, r := range s.reports {
-		if other := r.Replicas[g]; r.Old && !other.Damaged && other.End.Term == own.End.Term {
-			next = max(next, min(other.Next, termEnd))
-		}
-	}
-	return next
-}
-
 // misled reports whether logs have changed while a node took this disk for current. That node shares its history.
 func (s *survey) misled() bool {
 	changed := slices.ContainsFunc(slices.Collect(maps.Values(s.reports[s.self].Replicas)), func(r replica) bool { return r.Changed })

@@ -187,25 +187,3 @@ func TestPlan_trustsOnlyTheOffsetsOfAHealthyLog(t *testing.T) {
 		}
 	}
 }
-
-func TestSharedNext_coversOnlyWhatALaterImageHoldsOfTheSameTerm(t *testing.T) {
-	for name, c := range map[string]struct {
-		term          uint64
-		damaged       bool
-		termEnd, want record.Offset
-	}{
-		"copied":               {2, false, 13, 13},
-		"written in its place": {2, false, 10, 10},
-		"beyond that image":    {2, false, 15, 13},
-		"another term":         {3, false, 13, 10},
-		"damaged":              {2, true, 13, 10},
-	} {
-		s := newSite(t, 3, nodes{1, 2, 3}, nodes{1, 2})
-		s.makeOld(2)
-		s.change(1, func(r *replica) { r.Next = 10 })
-		s.change(2, func(r *replica) { r.Next, r.End.Term, r.Damaged = 13, c.term, c.damaged })
-		if got := s.sharedNext(s.part.Group, c.termEnd); got != c.want {
-			t.Errorf("%s: %d, want %d", name, got, c.want)
-		}
-	}
-}

@@ -143,8 +143,10 @@ func (t *Tracker) survey(ctx context.Context, addrs map[record.NodeID]string) (*
 	if unreadable != nil {
 		stored = s.picture
 	}
-	s.taken, err = takenSince(t.store, stored, s)
-	return s, err
+	if s.taken, err = takenSince(t.store, stored, own); err != nil {
+		return nil, err
+	}
+	return s, t.dropCopied(ctx, s, addrs)
 }
 
 func addAddrs(addrs map[record.NodeID]string, p *metadata.Picture) {
@@ -172,13 +174,9 @@ func (t *Tracker) fetchReports(ctx context.Context, addrs map[record.NodeID]stri
 }
 
 // takenSince counts the records that an old disk has appended since it left the cluster's history.
-func takenSince(store *storage.Store, p *metadata.Picture, s *survey) (map[split.Range]int64, error) {
+func takenSince(store *storage.Store, p *metadata.Picture, own report) (map[split.Range]int64, error) {
 	taken := map[split.Range]int64{}
-	shared := func(g record.GroupID, next record.Offset) record.Offset {
-		_, termEnd := store.EpochEnd(g, record.Epoch(s.reports[s.self].Replicas[g].End.Term), next)
-		return s.sharedNext(g, termEnd)
-	}
-	for _, r := range split.Beyond(store, p, shared) {
+	for _, r := range split.Beyond(store, p, func(g record.GroupID, _ record.Offset) record.Offset { return own.Replicas[g].Next }) {
 		count, err := r.Records(store)
 		if err != nil {
 			return nil, fmt.Errorf("its newest records of %s cannot be read: %w", r.Topic, err)

@@ -67,11 +67,13 @@ type history struct {
 	mu     sync.Mutex
 	topics map[string]*topic
 	groups map[record.GroupID]map[record.Epoch]record.NodeID // who led, as any node said
-	ops    []*sent
-	acked  int
-	read   int
-	lives  int
-	hash   uint64 // of all that happened, in order: equal for equal runs
+	// epochsReused is set once old disks could elect leaders without a healthy one.
+	epochsReused atomic.Bool
+	ops          []*sent
+	acked        int
+	read         int
+	lives        int
+	hash         uint64 // of all that happened, in order: equal for equal runs
 }
 
 // topic is what the script knows of a topic that it made.
@@ -314,7 +316,7 @@ func (h *history) led(who string, g record.GroupID, e record.Epoch, leader recor
 		m = map[record.Epoch]record.NodeID{}
 		h.groups[g] = m
 	}
-	if old, ok := m[e]; ok && old != leader {
+	if old, ok := m[e]; ok && old != leader && !h.epochsReused.Load() {
 		h.w.fail(lawOneLeader, "%s says that %s leads group %d in epoch %d, where %s did", who, h.w.name(leader), g, e, h.w.name(old))
 	}
 	m[e] = leader

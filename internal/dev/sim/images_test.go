@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"edged/node"
@@ -101,7 +102,39 @@ func (r *scriptRun) restore(old []*machine, images []*vfs.MemFS) {
 		m.mem, m.last, m.refused = images[i].CrashClone(vfs.CrashCloneCfg{}), storage.Identity{}, false
 		r.story.tell(m.name, "IMAGE RESTORED")
 	}
+	if 2*len(old) >= len(r.machines) {
+		r.hist.epochsReused.Store(true)
+	}
 	r.acked = map[string]bool{}
+}
+
+func TestImages_recordsCopiedFromALaterImageAreNoFork(t *testing.T) {
+	runCase(t, 2, profile{script: func(w *world) {
+		r := &scriptRun{world: w, client: newRouter(w, 1), acked: map[string]bool{}}
+		w.drawConditions()
+		w.form(3)
+		w.createTopic(&topic{name: scriptTopic}, 1, 0, nil)
+		r.whole(lawLive)
+		old, healthy := w.machines[:2], w.machines[2]
+		images := r.takeImages(old[:1])
+		for _, m := range w.machines { // the later image has a newer term
+			m.kill()
+			w.revive(m)
+			r.whole(lawLive)
+		}
+		r.write(3, liveWithin)
+		images = append(images, r.takeImages(old[1:])...)
+		r.write(3, liveWithin)
+		time.Sleep(2 * time.Second)
+		kept := map[*machine]map[string]bool{healthy: r.ackedOn(healthy)}
+		healthy.kill()
+		r.restore(old, images)
+		for _, m := range old {
+			w.revive(m)
+		}
+		time.Sleep(failOverWithin)
+		r.check(kept, r.await(settleWithin, r.isWhole), false)
+	}})
 }
 
 // writeBack does what the kernel does within 30 s: it makes durable what the node has seen of its peers.
@@ -195,7 +228,7 @@ func (r *scriptRun) isWhole() bool {
 	}
 	return !slices.ContainsFunc(r.hist.parts(), func(p *part) bool {
 		_, rs := r.replicas(p)
-		return len(rs) != holders || len(rs[0].v.Voters) != holders || !r.settled(p)
+		return len(rs) != holders || len(rs[0].v.Voters) != holders || !r.led(p) || !r.settled(p)
 	}) && len(r.problems(r.machines...)) == 0
 }
 
