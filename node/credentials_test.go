@@ -113,7 +113,7 @@ func TestCredentials_aWitnessOnlyVotes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer nc.Close()
+	defer func() { _ = nc.Close() }()
 	if a.ports.auth.Allows(a.ports.trust.Caller(nc).Who, rights.Read, rights.Resource{Kind: rights.Topic, Name: "t"}) {
 		t.Error("it may read")
 	}
@@ -137,7 +137,7 @@ func TestCredentials_certificatesReplaceTheSecretOfARunningCluster(t *testing.T)
 	if err != nil || !nodes[1].ports.trust.IsProven(old) {
 		t.Fatalf("the secret does not count: %v", err)
 	}
-	defer old.Close()
+	defer func() { _ = old.Close() }()
 	for _, require := range []string{config.RequireNone, config.RequireTLS} {
 		for _, n := range nodes {
 			cfg := n.Config()

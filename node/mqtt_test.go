@@ -250,7 +250,7 @@ func TestMQTT_onceAfterManyOthers(t *testing.T) {
 		if err := away.connect(nodes[2].mqttAddr()); err != nil {
 			t.Fatal(err)
 		}
-		defer away.nc.Close()
+		defer func() { _ = away.nc.Close() }()
 		if err := away.publish("once", "x", 9, true); err != nil {
 			t.Fatal(err)
 		}
@@ -292,7 +292,7 @@ func TestMQTT_recordsOfOthersReachSubscribers(t *testing.T) {
 		if err := s.connect(n.mqttAddr()); err != nil {
 			t.Fatal(err)
 		}
-		defer s.nc.Close()
+		defer func() { _ = s.nc.Close() }()
 		for i, filter := range []string{"plant/+", "$kafka/t/#"} {
 			if _, err := s.nc.Write(append([]byte{0x82, byte(5 + len(filter)), 0, byte(i + 1), 0, byte(len(filter))}, filter+"\x00"...)); err != nil {
 				t.Fatal(err)
@@ -376,7 +376,7 @@ func TestMQTT_tableIsWrittenAgain(t *testing.T) {
 		if err := again.connect(n.mqttAddr()); err != nil {
 			t.Fatal(err)
 		}
-		defer again.nc.Close()
+		defer func() { _ = again.nc.Close() }()
 		for _, filter := range []string{"state/small"} {
 			if _, err := again.nc.Write(append([]byte{0x82, byte(5 + len(filter)), 0, 2, 0, byte(len(filter))}, filter+"\x00"...)); err != nil {
 				t.Fatal(err)
@@ -404,7 +404,7 @@ func TestMQTT_willOutlivesItsNode(t *testing.T) {
 		if err := s.connect(nodes[0].mqttAddr()); err != nil {
 			t.Fatal(err)
 		}
-		defer s.nc.Close()
+		defer func() { _ = s.nc.Close() }()
 		if _, err := s.nc.Write([]byte("\x82\x06\x00\x01\x00\x01w\x00")); err != nil {
 			t.Fatal(err)
 		}
@@ -415,7 +415,7 @@ func TestMQTT_willOutlivesItsNode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer nc.Close()
+		defer func() { _ = nc.Close() }()
 		willing := &sensor{nc: nc, r: bufio.NewReader(nc)}
 		if _, err := nc.Write([]byte("\x10\x15\x00\x04MQTT\x04\x06\x00\x00\x00\x01p\x00\x01w\x00\x03off")); err != nil {
 			t.Fatal(err)
@@ -467,7 +467,7 @@ func TestMQTT_sessionsCannotBeDeletedOrOverwritten(t *testing.T) {
 		if err := s.connect(n.mqttAddr()); err != nil {
 			t.Fatal(err)
 		}
-		defer s.nc.Close()
+		defer func() { _ = s.nc.Close() }()
 		if err := n.ports.router.Admin().DeleteTopic(t.Context(), mqtt.StateTopic); !errors.Is(err, record.ErrInvalidTopic) {
 			t.Errorf("delete: %v", err)
 		}

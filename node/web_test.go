@@ -148,7 +148,7 @@ func TestWeb_followAndGoOnElsewhere(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer resp.Body.Close()
+			defer func() { _ = resp.Body.Close() }()
 			lines := bufio.NewScanner(resp.Body)
 			for next < until && lines.Scan() {
 				if v, ok := strings.CutPrefix(lines.Text(), "id: "); ok {

@@ -125,7 +125,7 @@ func validateConfig(c *cli.Context, cfg config.Config, err error) error {
 	if err != nil {
 		return &config.Error{Faults: []string{"advertise: " + err.Error()}}
 	}
-	fmt.Fprintf(c.App.Writer, "the configuration is valid; advertising %s (%s)\n", place.Host, place.Why)
+	_, _ = fmt.Fprintf(c.App.Writer, "the configuration is valid; advertising %s (%s)\n", place.Host, place.Why)
 	return nil
 }
 
