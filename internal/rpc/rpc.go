@@ -44,31 +44,42 @@ type Dialer interface {
 
 // Send calls a connected node.
 func (c Call[Q, A]) Send(ctx context.Context, peers Peers, to record.NodeID, req Q) (resp A, err error) {
-	b, err := c.payload(req)
-	if err == nil {
-		b, err = peers.Call(ctx, to, b)
-	}
-	if err == nil {
-		err = Decode(b, &resp)
-	}
+	err = Number(c).send(ctx, peers, to, req, &resp)
 	return resp, err
 }
 
 // SendAddr calls the node at a native address, and also returns its identity.
 func (c Call[Q, A]) SendAddr(ctx context.Context, d Dialer, addr string, req Q) (id peer.Identity, resp A, err error) {
-	b, err := c.payload(req)
+	id, err = Number(c).sendAddr(ctx, d, addr, req, &resp)
+	return id, resp, err
+}
+
+// send and sendAddr are not generic, so the program holds one copy of each.
+func (n Number) send(ctx context.Context, peers Peers, to record.NodeID, req, resp any) error {
+	b, err := n.payload(req)
+	if err == nil {
+		b, err = peers.Call(ctx, to, b)
+	}
+	if err == nil {
+		err = Decode(b, resp)
+	}
+	return err
+}
+
+func (n Number) sendAddr(ctx context.Context, d Dialer, addr string, req, resp any) (id peer.Identity, err error) {
+	b, err := n.payload(req)
 	if err == nil {
 		id, b, err = d.CallAddr(ctx, addr, b)
 	}
 	if err == nil {
-		err = Decode(b, &resp)
+		err = Decode(b, resp)
 	}
-	return id, resp, err
+	return id, err
 }
 
-func (c Call[Q, A]) payload(req Q) ([]byte, error) {
+func (n Number) payload(req any) ([]byte, error) {
 	body, err := Encode(req)
-	return append([]byte{byte(c)}, body...), err
+	return append([]byte{byte(n)}, body...), err
 }
 
 // Handler is the answering side of a Call. Its constructors are not inlined, because the compiler would copy their
