@@ -180,6 +180,9 @@ func (c *Core) applyConf(g *group, e *pb.Entry) error {
 	if g.conf.pending <= e.GetIndex() {
 		g.conf.pending = 0
 	}
+	if g.raft.role == RoleLeader { // until the followers learn of the commit, they may be unable to elect a successor
+		c.sendRaftHeartbeats(g)
+	}
 	c.log.Info("configuration changed", "group", g.id, "voters", g.conf.Voters, "learners", g.conf.Learners,
 		"leaving", g.conf.VotersOutgoing)
 	return nil

@@ -35,6 +35,18 @@ func (s *sim) awaitWhile(what string, limit Time, each func(), ok func() bool) {
 	}
 }
 
+func TestMember_theLeaderMayDieSoonAfterAThirdReplicaVotes(t *testing.T) {
+	s := newSim(t, 3, 3)
+	s.create(1, 2)
+	s.await("a leader", time.Second, s.led(1))
+	voters := s.replicas(1, 0, 1, 2)
+	s.reassign(1, voters...)
+	s.await("three voters", 5*time.Second, s.has(1, voters...))
+	s.run(20 * time.Millisecond) // far less than the time between two heartbeats
+	s.crash(s.leader(1), true)
+	s.await("a new leader", 5*time.Second, s.led(1))
+}
+
 func TestMember_growsFromOneToThreeUnderWrites(t *testing.T) {
 	s := newSim(t, 3, 3)
 	s.single(1)
