@@ -196,10 +196,10 @@ func TestPowerCut_aCardThatLiesIsFoundOutAndCostsNothing(t *testing.T) {
 	}
 	said := 0
 	for _, n := range cs.nodes {
-		said += strings.Count(n.logText(), "here is damaged and out of service: this card loses writes")
+		said += strings.Count(n.logText(), "this card loses writes") // of one replica, or of the whole disk
 	}
 	if said < cuts {
-		t.Errorf("of %d cuts the nodes told of %d replicas that had lost something", cuts, said)
+		t.Errorf("after %d cuts the nodes have reported lost writes %d times", cuts, said)
 	}
 	r := l.finish()
 	t.Logf("%d cuts: %s", cuts, r)
