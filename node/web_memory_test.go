@@ -171,7 +171,6 @@ func TestCompressed_batchBeyondTheMemoryIsReadByHTTPAndMQTT(t *testing.T) {
 		producer.Produce(within(t), r, written.Promise())
 	}
 	noErrors(t, producer.Flush(within(t)), written.Err())
-	noErrors(t, nc.SetDeadline(time.Now().Add(30*time.Second))) // the time for the test's own compression does not count
 
 	want := (&mqtt.Packet{Kind: mqtt.PUBLISH, Topic: "last", Payload: []byte("21.5")}).Append(nil, mqtt.V3)
 	if got, err := in.Peek(len(want)); !bytes.Equal(got, want) {
