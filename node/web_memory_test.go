@@ -150,6 +150,10 @@ func TestCompressed_batchBeyondTheMemoryIsReadByHTTPAndMQTT(t *testing.T) {
 		t.Skip("it takes seconds with the race detector")
 	}
 	t.Parallel()
+	virtual(t, readBatchBeyondTheMemory)
+}
+
+func readBatchBeyondTheMemory(t *testing.T) {
 	n := startClusterWith(t, 1, smallBoard)[0]
 	nc, err := dialAt(n.mqttAddr())
 	noErrors(t, err)
