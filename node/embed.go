@@ -144,16 +144,10 @@ func (n *Node) stillStarting() error {
 	if err := n.unready(); err != nil && !errors.Is(err, record.ErrDiskFull) {
 		return err
 	}
-	p := n.view.Picture()
-	if self := p.Node(n.view.Self()); self == nil || self.Boot != n.boot {
+	if !n.view.CaughtUp() {
 		return errors.New("the metadata has the ports of its last start")
 	}
-	for _, f := range n.features() {
-		if !p.Enabled(f) && !lazyFeatures.Has(f) && !n.held(p, f) {
-			return fmt.Errorf("%s are not enabled yet", f.Name)
-		}
-	}
-	return nil
+	return n.pendingFeature()
 }
 
 // Close closes Client, stops the node, waits for its goroutines and removes a temporary directory. It returns the cause

@@ -75,6 +75,20 @@ func (n *Node) awaitImminent(ctx context.Context, f record.Feature) error {
 	return n.view.Await(ctx, func(p *metadata.Picture) bool { return p.Enabled(f) })
 }
 
+// pendingFeature returns an error while a feature is off that the cluster is about to enable by itself.
+func (n *Node) pendingFeature() error {
+	p, due := n.view.Picture(), ^lazyFeatures
+	for _, known := range n.featuresByNode() {
+		due &= known
+	}
+	for _, f := range n.features() {
+		if due.Has(f) && !p.Enabled(f) && !n.held(p, f) {
+			return errImminent(f)
+		}
+	}
+	return nil
+}
+
 // featuresByNode returns the features that this node and each connected one know.
 func (n *Node) featuresByNode() map[record.NodeID]record.FeatureSet {
 	known := map[record.NodeID]record.FeatureSet{n.ident.Get().Node: record.SetOf(n.features())}

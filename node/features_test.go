@@ -3,9 +3,12 @@ package node
 import (
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"edged/metadata"
 	"edged/node/board"
@@ -228,5 +231,47 @@ func TestFeatures_revocationsWaitForNobodyWhoIsAway(t *testing.T) {
 		}
 		back := startNodeIn(t, dirOf(nodes[2]), 3, nodes[0].Addrs().Gossip)
 		await(t, "it learns what was revoked", func() bool { return len(back.view.Picture().Revocations().Certificates) == 1 })
+	})
+}
+
+// slowFeatures pauses a node after each feature that it enables, as a slow card does.
+func slowFeatures(_ *Config, o *Options) {
+	o.Logger = slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		if strings.Contains(a.Value.String(), "are now supported by all nodes") {
+			time.Sleep(100 * time.Millisecond)
+		}
+		return a
+	}}))
+}
+
+// startWithoutFeatures returns a new node that takes requests, and is still enabling its features.
+func startWithoutFeatures(t *testing.T) *testNode {
+	t.Helper()
+	n := startNodeWith(t, t.TempDir(), slowFeatures, 0)
+	await(t, "the registration", n.view.CaughtUp)
+	if n.view.Picture().Enabled(record.SessionUpdates) {
+		t.Fatal("the features came too early for this test")
+	}
+	return n
+}
+
+func TestFeatures_newClusterIsReadyOnlyWithThem(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := startWithoutFeatures(t)
+		awaitReady(t, n)
+		for _, f := range record.Features {
+			if !lazyFeatures.Has(f) && !n.view.Picture().Enabled(f) {
+				t.Errorf("the node is ready without %s", f.Name)
+			}
+		}
+	})
+}
+
+func TestFeatures_importIntoNewClusterWaitsForThem(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := startWithoutFeatures(t)
+		noErrors(t, errorOf(mqttAdmin{n.Node}.ImportMQTT(within(t), wire.ImportMQTTRequest{})))
 	})
 }

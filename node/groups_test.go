@@ -620,7 +620,7 @@ func TestGroups_offsetsOutliveNodes(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		dir := t.TempDir()
 		first := startNodeIn(t, dir, 1)
-		await(t, "a cluster of one", func() bool { return first.notReady() == nil && first.view.CaughtUp() })
+		await(t, "a cluster of one", first.serves)
 		if _, err := first.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "t", Partitions: 6}); err != nil {
 			t.Fatal(err)
 		}

@@ -126,8 +126,17 @@ func (n *Node) unready() error {
 	if n.view.Host().DiskFull() {
 		return fmt.Errorf("%w: records are refused here until there is room; what is stored can be read", record.ErrDiskFull)
 	}
+	if n.upgrade.Founder() && time.Since(n.started) < foundingTimeout {
+		if err := n.pendingFeature(); err != nil {
+			return err
+		}
+	}
 	return n.noMetadataLeader()
 }
+
+// foundingTimeout is how long after its start a founder's readiness waits for the features of its new cluster. They need
+// every founder, and a majority must serve without one that has died.
+const foundingTimeout = 10 * time.Second
 
 // leaderlessAfter is how long the metadata may be without a leader before the node is not ready. An election takes less.
 const leaderlessAfter = 3 * time.Second

@@ -31,7 +31,7 @@ func TestKafka_listenersTellTheirOwnAddress(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
 	t.Cleanup(func() { cancel(); <-done })
-	await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
+	await(t, "a cluster", n.serves)
 	for i, want := range []string{"pi1.lan:" + itoa(int32(portOf(n.ports.kafka[0].ln.Addr()))), "pi1.vpn:19093"} {
 		addr := n.ports.kafka[i].ln.Addr().String()
 		got := rawAt[*kmsg.MetadataResponse](t, addr, kmsg.NewPtrMetadataRequest()).Brokers

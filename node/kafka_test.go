@@ -360,7 +360,7 @@ func TestKafka_epochEnd(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		dir := t.TempDir()
 		n := startNodeIn(t, dir, 0)
-		await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
+		await(t, "a cluster", n.serves)
 		if _, err := n.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "t", Partitions: 1}); err != nil {
 			t.Fatal(err)
 		}

@@ -139,7 +139,7 @@ func startListeners(t *testing.T, change func(*Config), options ...string) *test
 			return distant{ln}, err
 		}
 	}, 1)
-	await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
+	await(t, "a cluster", n.serves)
 	return n
 }
 

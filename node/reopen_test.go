@@ -63,7 +63,7 @@ func TestReopen_afterASyncThatFoundTheDiskFull(t *testing.T) {
 		return startNodeWith(t, dir, func(_ *Config, o *Options) { o.FS, o.Reopen = fs, true }, 0)
 	}
 	n := start()
-	await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
+	await(t, "a cluster", n.serves)
 	if _, err := n.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "t", Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func startRuled(t *testing.T, change func(*Config, *Options)) ruled {
 			change(c, o)
 		}
 	}, 1), t}
-	await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
+	await(t, "a cluster", n.serves)
 	n.user("ann")
 	for _, topic := range []string{"readings", "weather"} {
 		_, err := n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: topic, Partitions: 1})

@@ -14,6 +14,11 @@ import (
 // defaultTiming is for tests that wait for a timeout of the product.
 func defaultTiming(_ *Config, o *Options) { o.Timing = partition.DefaultTiming() }
 
+// serves reports whether a node takes requests, has caught up with the metadata, and has its cluster's features.
+func (n *Node) serves() bool {
+	return n.notReady() == nil && n.view.CaughtUp() && n.pendingFeature() == nil
+}
+
 // awaitSettled waits until all nodes are connected, and agree on features, topics and leaders. The preferred replicas
 // lead, and every replica has what is committed. Nothing may write to the cluster meanwhile.
 func awaitSettled(t testing.TB, nodes []*testNode) {

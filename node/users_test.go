@@ -293,7 +293,7 @@ func TestUsers_byHTTP(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		n := startNode(t, 1)
-		await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
+		await(t, "a cluster", n.serves)
 		for _, topic := range []string{"mine", "other"} {
 			if _, err := n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: topic, Partitions: 1}); err != nil {
 				t.Fatal(err)
@@ -402,7 +402,7 @@ func TestUsers_byCertificate(t *testing.T) {
 	n := startNodeWith(t, t.TempDir(), func(c *Config, _ *Options) {
 		c.TLSCert, c.TLSKey, c.TLSCA = nodeFiles.Cert, nodeFiles.Key, nodeFiles.CA
 	}, 1)
-	await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
+	await(t, "a cluster", n.serves)
 	for _, topic := range []string{"mine", "other"} {
 		if _, err := n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: topic, Partitions: 1}); err != nil {
 			t.Fatal(err)
@@ -600,7 +600,7 @@ func TestUsers_nothingSecretIsShown(t *testing.T) {
 	n := startNodeWith(t, t.TempDir(), func(_ *Config, o *Options) {
 		o.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}, 1)
-	await(t, "a cluster", func() bool { return n.notReady() == nil && n.view.CaughtUp() })
+	await(t, "a cluster", n.serves)
 	if err := addUser(t, n, "ann", right); err != nil {
 		t.Fatal(err)
 	}

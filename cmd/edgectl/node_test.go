@@ -3,11 +3,16 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"edged/node"
 	"edged/node/config"
@@ -43,7 +48,28 @@ func (r *realNode) start() (addr string, err error) {
 	r.cancel, r.ended = cancel, make(chan error, 1)
 	go func() { r.ended <- n.Run(ctx) }()
 	r.addrs = n.Addrs()
-	return r.addrs.Native, nil
+	if r.expect == 0 {
+		err = awaitReadyz(r.addrs.HTTP)
+	}
+	return r.addrs.Native, err
+}
+
+// awaitReadyz waits until the node at an HTTP address is ready for clients.
+func awaitReadyz(addr string) error {
+	web := http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		resp, err := web.Get("http://" + addr + "/readyz")
+		if err != nil {
+			return err
+		}
+		why, err := io.ReadAll(resp.Body)
+		if err = errors.Join(err, resp.Body.Close()); err != nil || resp.StatusCode == http.StatusOK {
+			return err
+		}
+		if time.Since(began) > web.Timeout {
+			return fmt.Errorf("the node is not ready: %s", why)
+		}
+	}
 }
 
 func (r *realNode) stop() error {

@@ -30,6 +30,9 @@ func startBridgeNode(t *testing.T, bridges ...string) node.Addrs {
 			t.Error(err)
 		}
 	})
+	if err := awaitReadyz(n.Addrs().HTTP); err != nil {
+		t.Fatal(err)
+	}
 	return n.Addrs()
 }
 

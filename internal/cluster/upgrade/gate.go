@@ -119,12 +119,15 @@ func (g *Gate) Joined() error {
 	return g.save()
 }
 
+// Founder reports whether the node has founded its cluster with this release.
+func (g *Gate) Founder() bool { return g.current().Founder }
+
 // Held returns the features that wait for the end of the upgrade. A new cluster holds back nothing. Its first features set
 // its level, which is that of its oldest founder.
 func (g *Gate) Held() []record.Feature {
 	enabled, saved := g.cfg.Cluster.Features()
 	used := enabled | saved
-	if g.current().Founder && used&^g.cfg.Lazy == 0 {
+	if g.Founder() && used&^g.cfg.Lazy == 0 {
 		return nil
 	}
 	return above(g.cfg.Known, used)
