@@ -177,7 +177,7 @@ func TestSessionWithManyFilters(t *testing.T) {
 	if got, want := d.next(), "suback id=1 codes=["+strings.Repeat("1 ", 20_000)+"128]"; got != want {
 		t.Fatalf("%d filters are refused in %.40q", strings.Count(got, "128"), got)
 	}
-	_ = d.nc.Close()
+	d.vanish(t, "home")
 	pub := joined(t, addr, "pub")
 	pub.says(t, "", "publish", filters[9999], "on", "qos=1")
 	pub.next()

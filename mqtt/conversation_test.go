@@ -33,7 +33,8 @@ import (
 func TestMain(m *testing.M) { leak.Main(m) }
 
 // TestConversations plays the conversations of testdata against a cluster of three nodes. Lines that begin with > are
-// what clients do, the lines below are the packets that clients get after it, for each client in this order.
+// what clients do, the lines below are the packets that clients get after it, for each client in this order. Packets that
+// are joined by & come in any order.
 //
 //	> a@2 connect …    client a connects with the third node
 //	> a subscribe plant/# qos=1
@@ -349,11 +350,7 @@ func play(t *testing.T, nodes []*node.Node, file, text string) {
 			}
 			d := devices[name]
 			if words[1] == "vanish" { // the next line comes when the node has noticed
-				_ = d.nc.(*net.TCPConn).CloseWrite()
-				if got := d.next(); got != "closed" {
-					t.Fatalf("%s: %s gets %q", where, name, got)
-				}
-				_ = d.nc.Close()
+				d.vanish(t, where+": "+name)
 				continue
 			}
 			if _, err := d.nc.Write(d.packet(name, words[1], words[2:])); err != nil {
@@ -364,11 +361,26 @@ func play(t *testing.T, nodes []*node.Node, file, text string) {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		name, want, _ := strings.Cut(line, ": ")
-		if got := devices[name].next(); got != want {
-			t.Fatalf("%s: %s gets %q, want %q", where, name, got, want)
+		name, packets, _ := strings.Cut(line, ": ")
+		for want := strings.Split(packets, " & "); len(want) > 0; {
+			got := devices[name].next()
+			at := slices.Index(want, got)
+			if at < 0 {
+				t.Fatalf("%s: %s gets %q, want %q", where, name, got, want)
+			}
+			want = slices.Delete(want, at, at+1)
 		}
 	}
+}
+
+// vanish ends the connection without DISCONNECT, and waits until the node has noticed.
+func (d *device) vanish(t *testing.T, name string) {
+	t.Helper()
+	_ = d.nc.(*net.TCPConn).CloseWrite()
+	if got := d.next(); got != "closed" {
+		t.Fatalf("%s gets %q", name, got)
+	}
+	_ = d.nc.Close()
 }
 
 func str(s string) string { return string(binary.BigEndian.AppendUint16(nil, uint16(len(s)))) + s }

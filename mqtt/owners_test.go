@@ -114,14 +114,18 @@ func TestRemovedUser_leavesNoWillAndHoldsNoClientID(t *testing.T) {
 	watch := joined(t, g.addr, "watch", as("ann")...)
 	watch.says(t, "", "subscribe", "state/#", "qos=1")
 	watch.expect(t, "suback id=1 codes=[1]")
+	devices, otherKeys := map[string]*device{}, keysOf(t, "other")
 	for i, user := range []string{"gone", "changed", "stays"} {
 		d := joined(t, g.addr, user, as(user, "version=5", "expiry=60", "will=state/x", "says="+user, fmt.Sprint("delay=", 2+i/2*2))...)
 		d.says(t, "", "subscribe", "cmd/#")
 		d.expect(t, "suback id=1 codes=[0 0]")
-		must(t, d.nc.Close())
+		devices[user] = d
 	}
+	devices["gone"].vanish(t, "gone") // the delay of a will runs from here, so no setup may follow
 	must(t, g.Broker().RemoveUser(t.Context(), wire.RemoveUserRequest{Name: "gone"}))
-	must(t, g.Broker().PutUser(t.Context(), wire.PutUserRequest{Name: "changed", Keys: keysOf(t, "other")}))
+	devices["changed"].vanish(t, "changed")
+	must(t, g.Broker().PutUser(t.Context(), wire.PutUserRequest{Name: "changed", Keys: otherKeys}))
+	devices["stays"].vanish(t, "stays")
 	watch.receives(t, "stays")
 	joined(t, g.addr, "gone", as("stays", "clean=no")...) // without the other's session
 }

@@ -93,6 +93,7 @@ wide: publish plant/z 2 qos=1 id=1 retain
 > ann publish dev/bob/x live
 wide: publish dev/bob/x live qos=0
 > wide disconnect
+wide: closed
 > ann publish plant/secret - qos=1 retain=1 id=3
 ann: puback id=3
 > ann publish dev/bob/y queued qos=1 id=4

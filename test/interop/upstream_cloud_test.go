@@ -191,6 +191,7 @@ func commandsResumeAfterRetention(t *testing.T, c *cloud) {
 	s.expect("commands", "first")
 	s.set("commands", "upstream.paused", "true")
 	s.says("upstream", "paused")
+	s.says("upstream --json", `"behind_unknown": ?true`) // the worker stops a moment after the setting
 	c.write(far, "expires", "expires too")
 	c.set(far, "retention.ms", "1")
 	eventually(t, "Kafka deletes the records", func() error {
