@@ -92,6 +92,7 @@ func TestLosses_ofUpstreamAreReportedOnce(t *testing.T) {
 		}
 		produceValues(t, source, topic, "0")
 		awaitCheckpoints(t, upstreamAdmin(t, n), 1)
+		await(t, "the first record", func() bool { return n.uplink.Forwarder().Arrived(record.TopicPartition{Topic: "near"}) == 1 })
 		alterTopic(t, n, "near", map[string]string{"upstream.paused": "true"})
 		await(t, "the pause", func() bool { return n.uplink.Forwarder().Arrived(record.TopicPartition{Topic: "near"}) == 0 })
 		produceValues(t, source, topic, "1", "2", "3")

@@ -176,6 +176,8 @@ func TestRecover_theLastOfThreeKeepsGroupsAndSessionsAndGrowsAgain(t *testing.T)
 	pump.wantMessage(t, "kept/state", "0")
 	publishNumbers(t, nodes[1], "kept/command", false, 1, 2)
 	pump.wantMessage(t, "kept/command", "1")
+	// A takeover drops a PUBACK that the node has not read yet.
+	exchangeMQTT(t, pump, mqttPacket(0xc0, ""), mqtt.PINGRESP)
 	_ = subscribed(t, nodes[1], "pump", false).nc.Close() // the CONNACK follows the save of the session
 	publishNumbers(t, nodes[1], "kept/command", false, 2, 3)
 	awaitSettled(t, nodes)
