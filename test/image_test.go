@@ -28,7 +28,7 @@ func TestImage_catchesUpAndTheOriginalHandsOutWhatOnlyItHolds(t *testing.T) {
 		t.Fatal(err)
 	}
 	original.start()
-	original.awaitReadyz()
+	c.awaitFormed() // the image is old only if the others have seen this run
 	ctl{nodes: c.nodes, stdin: "late1\nlate2\n"}.must(t, "produce", "t")
 	original.stop()
 

@@ -5,6 +5,7 @@
 package test
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -15,7 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/cluster/lineage"
 	"edged/internal/dev/card"
+	"edged/record"
 )
 
 // powerCuts is how often each test of this file takes the power away: $EDGED_POWER_CUTS (make power-cut,
@@ -42,8 +45,9 @@ func powerCuts(t *testing.T) int {
 // cards is a cluster with each node's data on a card of its own.
 type cards struct {
 	*cluster
-	of map[*node]*card.Card
-	at map[*node]string
+	of  map[*node]*card.Card
+	at  map[*node]string
+	dir map[*node]string // of the card's image
 }
 
 func startCards(t *testing.T, size int, o card.Options) *cards {
@@ -51,12 +55,13 @@ func startCards(t *testing.T, size int, o card.Options) *cards {
 	type mounted struct {
 		card *card.Card
 		at   string
+		dir  string
 	}
 	var mounts []mounted
 	for range size { // made before the nodes, so that these have ended when their cards are taken out
-		p := mounted{at: t.TempDir()}
+		p := mounted{at: t.TempDir(), dir: t.TempDir()}
 		var err error
-		if p.card, err = card.New(t.TempDir(), o); err != nil {
+		if p.card, err = card.New(p.dir, o); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() {
@@ -70,10 +75,10 @@ func startCards(t *testing.T, size int, o card.Options) *cards {
 		o.Seed++
 		mounts = append(mounts, p)
 	}
-	cs := &cards{cluster: newCluster(t, size), of: map[*node]*card.Card{}, at: map[*node]string{}}
+	cs := &cards{cluster: newCluster(t, size), of: map[*node]*card.Card{}, at: map[*node]string{}, dir: map[*node]string{}}
 	for i, n := range cs.nodes {
 		n.data = filepath.Join(mounts[i].at, "data")
-		cs.of[n], cs.at[n] = mounts[i].card, mounts[i].at
+		cs.of[n], cs.at[n], cs.dir[n] = mounts[i].card, mounts[i].at, mounts[i].dir
 		n.launch()
 	}
 	for _, n := range cs.nodes {
@@ -96,11 +101,24 @@ func (cs *cards) cut(nodes ...*node) {
 		if err := cs.of[n].Unmount(); err != nil {
 			cs.t.Fatal(err)
 		}
+		eventually(cs.t, "the kernel releases the card of "+n.name, func() error { return released(cs.dir[n]) })
 		cs.of[n].Power()
 		if err := cs.of[n].Mount(cs.at[n]); err != nil {
 			cs.t.Fatal(err)
 		}
 	}
+}
+
+// released returns an error while a loop device uses an image in dir. A file system can outlive umount, as in another mount
+// namespace. The next mount would reuse it, and its page cache would survive the power cut.
+func released(dir string) error {
+	loops, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
+	for _, loop := range loops {
+		if image, _ := os.ReadFile(loop); strings.HasPrefix(string(image), dir+"/") { // a free device has no such file
+			return fmt.Errorf("%s names %s", loop, image)
+		}
+	}
+	return err
 }
 
 // awaitNoticed waits until a node has said so many times that its life before did not end cleanly.
@@ -183,10 +201,13 @@ func TestPowerCut_aCardThatLiesIsFoundOutAndCostsNothing(t *testing.T) {
 	cs.createTopic("t", 4, nil)
 	l := cs.startLoad("t", loadConfig{})
 	l.awaitAcks(100)
-	for range cuts {
+	for i := range cuts {
 		liar, _ := cs.leader("t", 0)
 		cs.of[liar].Lie(true)
 		l.awaitAcks(300)
+		if i > 0 { // it may lead every partition by now, and then only its history reveals the loss
+			awaitHistorySeen(liar, cs.others(liar)[0])
+		}
 		cs.cut(liar)
 		cs.of[liar].Lie(false)
 		l.awaitAcks(50) // another node leads
@@ -205,6 +226,28 @@ func TestPowerCut_aCardThatLiesIsFoundOutAndCostsNothing(t *testing.T) {
 	t.Logf("%d cuts: %s", cuts, r)
 	noErrors(t, r.errs)
 	cs.stopAndCompare()
+}
+
+// awaitHistorySeen waits until a peer knows of a write that a busy node has synced since the call.
+func awaitHistorySeen(n, peer *node) {
+	n.t.Helper()
+	const headerBytes = 8 // length and checksum
+	ends := map[uint64]bool{}
+	eventually(n.t, peer.name+" sees the history of "+n.name+" grow", func() error {
+		b, err := os.ReadFile(filepath.Join(peer.data, "lineage.progress"))
+		if err != nil || len(b) < headerBytes {
+			return errors.Join(errors.New("it has stored none"), err)
+		}
+		table, err := lineage.Decode(b[headerBytes:min(len(b), headerBytes+int(binary.BigEndian.Uint32(b)))])
+		if err != nil {
+			return err
+		}
+		ends[table.Nodes[record.NodeID(n.addr.NodeID)].Last().End] = true
+		if len(ends) < 3 { // the first is old, and the second may have been on its way
+			return fmt.Errorf("it has seen the ends %v", ends)
+		}
+		return nil
+	})
 }
 
 // lyingCuts is how often at most the power of a card that lies goes: of the node that leads then, which has lost all
