@@ -2,15 +2,19 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"net"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"edged/client"
 	"edged/internal/base/feature"
+	"edged/internal/progress"
 	"edged/metadata"
 	"edged/node/config"
 	"edged/node/serve"
@@ -151,4 +155,35 @@ func TestCredentials_certificatesReplaceTheSecretOfARunningCluster(t *testing.T)
 		}
 		await(t, "the end of the secret's connection", func() bool { return old.SetDeadline(time.Time{}) != nil })
 	}
+}
+
+func TestCredentials_reloadDuringAPlainHandshakeStillEncryptsTheLink(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		files, _ := fleetKeys(t)
+		var slow atomic.Bool
+		nodes := startClusterWith(t, 2, func(_ *Config, o *Options) {
+			dial := o.Dial
+			o.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				if slow.Load() && !progress.Sleep(ctx, 100*time.Millisecond) {
+					return nil, ctx.Err()
+				}
+				return dial(ctx, addr)
+			}
+		})
+		slices.SortFunc(nodes, func(a, b *testNode) int { return cmp.Compare(b.view.Self(), a.view.Self()) }) // the last one dials
+
+		time.Sleep(time.Minute) // a link that was stable is dialled again at once
+		slow.Store(true)
+		for _, n := range nodes {
+			cfg := n.Config()
+			cfg.TLSCert, cfg.TLSKey, cfg.TLSCA, cfg.TLSRequire = files.Cert, files.Key, files.CA, config.RequireNone
+			noErrors(t, n.Reload(cfg, cfg.Validate()))
+			time.Sleep(50 * time.Millisecond)
+		}
+		await(t, "an encrypted link", func() bool {
+			_, ok := nodes[1].peers.Conn(nodes[0].view.Self()).(*secure.Conn)
+			return ok
+		})
+	})
 }

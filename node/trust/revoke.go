@@ -47,8 +47,10 @@ func (tr *Trust) refuses(c *x509.Certificate) bool {
 	return false
 }
 
-// NoteCertificate remembers the certificate of a node that has just connected.
+// NoteCertificate remembers the certificate of a node that has just connected. It renews a connection that may predate
+// this node's own certificate.
 func (tr *Trust) NoteCertificate(id record.NodeID) {
+	tr.renewMissed(id)
 	t := encrypted(tr.peers.Conn(id))
 	if t == nil || len(t.ConnectionState().PeerCertificates) == 0 {
 		return

@@ -7,8 +7,10 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"edged/node/config"
+	"edged/record"
 	"edged/transport"
 	"edged/transport/peer"
 	"edged/transport/secure"
@@ -29,7 +31,24 @@ func (tr *Trust) UseKeys(keys *secure.Keys) {
 	tr.keys.Store(keys)
 	tr.logCertificate()
 	if tr.nodeKeys() != nil && tr.peers != nil {
+		for _, s := range tr.peers.Peers() {
+			if !s.Up {
+				tr.unlinked.Store(s.Node, time.Now())
+			}
+		}
 		tr.peers.Renew(func(nc net.Conn) bool { return encrypted(nc) == nil })
+	}
+}
+
+// maxHandshake is longer than any handshake between nodes.
+const maxHandshake = 30 * time.Second
+
+// renewMissed closes a new plaintext session once if its handshake may have begun before UseKeys, which missed it then.
+func (tr *Trust) renewMissed(id record.NodeID) {
+	v, _ := tr.unlinked.LoadAndDelete(id)
+	if at, ok := v.(time.Time); ok && time.Since(at) < maxHandshake {
+		missed := tr.peers.Conn(id)
+		tr.peers.Renew(func(nc net.Conn) bool { return nc == missed && encrypted(nc) == nil })
 	}
 }
 

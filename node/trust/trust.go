@@ -56,6 +56,7 @@ type Trust struct {
 	certs     certs.Inventory
 	keys      atomic.Pointer[secure.Keys] // nil without TLS
 	proven    sync.Map                    // of *proven that are open
+	unlinked  sync.Map                    // by record.NodeID: the time.Time at which UseKeys found no session with it
 	switched  atomic.Bool                 // allSpeakTLS, as of the last EndReplaced
 	guard     secure.Guard
 	listeners []*Listener   // of mqtt-listener
