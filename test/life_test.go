@@ -186,11 +186,13 @@ func TestWipedDisk_isANewNode(t *testing.T) {
 		t.Errorf("node list says %q", said)
 	}
 	any.must(t, "--timeout", "60s", "node", "remove", fmt.Sprint(was))
-	var after statusJSON
-	any.json(t, &after, "status")
-	if after.Nodes != 3 || after.NodesAlive != 3 {
-		t.Errorf("after the removal: %+v", after)
-	}
+	eventually(t, "three nodes are left", func() error { // another node may have done the removal
+		var after statusJSON
+		if any.json(t, &after, "status"); after.Nodes != 3 || after.NodesAlive != 3 {
+			return fmt.Errorf("after the removal: %+v", after)
+		}
+		return nil
+	})
 	c.awaitWhole("t")
 }
 
