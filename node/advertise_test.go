@@ -121,3 +121,19 @@ func TestPlace_bootBeforeTheNetwork(t *testing.T) {
 		t.Errorf("events: %q", told)
 	}
 }
+
+// Without the other nodes the new address cannot be registered.
+func TestAdvertise_nodeIsNotReadyUnderItsPreviousAddress(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		for _, n := range nodes {
+			n.stop()
+		}
+		moved := startNodeWith(t, dirOf(nodes[0]), func(*Config, *Options) {}, 3)
+		await(t, "its copy of the metadata", func() bool { return moved.view.Picture().Topic("t") != nil })
+		if err := moved.unready(); err == nil || !strings.Contains(err.Error(), nodes[0].Addrs().Native) {
+			t.Errorf("/readyz: %v", err)
+		}
+	})
+}

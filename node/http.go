@@ -120,18 +120,23 @@ func (n *Node) unready() error {
 	if err := n.notReady(); err != nil {
 		return err
 	}
-	if n.view.Picture().Node(n.ident.Get().Node) == nil {
+	self := n.view.Picture().Node(n.view.Self())
+	if self == nil {
 		return fmt.Errorf("%w: not registered with the cluster yet", record.ErrNotReady)
 	}
 	if n.view.Host().DiskFull() {
 		return fmt.Errorf("%w: records are refused here until there is room; what is stored can be read", record.ErrDiskFull)
 	}
-	if n.upgrade.Founder() && time.Since(n.started) < foundingTimeout {
-		if err := n.pendingFeature(); err != nil {
-			return err
-		}
+	if err := n.noMetadataLeader(); err != nil {
+		return err
 	}
-	return n.noMetadataLeader()
+	if self.Boot != n.boot && self.NativeAddr != n.info().NativeAddr { // clients would be sent there
+		return fmt.Errorf("%w: the cluster still has this node's previous address, %s", record.ErrNotReady, self.NativeAddr)
+	}
+	if n.upgrade.Founder() && time.Since(n.started) < foundingTimeout {
+		return n.pendingFeature()
+	}
+	return nil
 }
 
 // foundingTimeout is how long after its start a founder's readiness waits for the features of its new cluster. They need
