@@ -136,20 +136,29 @@ staticcheck:
 LINT_VERSION := v2.15.0
 LINT_SINCE   ?= a0b5215
 linter       := bin/tools/golangci-lint-$(LINT_VERSION)/golangci-lint
+$(linter):
+	GOBIN="$(CURDIR)/$(@D)" go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
+
 .PHONY: lint
-lint: go-ready ## run golangci-lint on what is new or changed since commit a0b5215, in all modules
+lint: go-ready $(linter) ## run golangci-lint on what is new or changed since commit a0b5215, in all modules
 	@if ! git cat-file -e '$(LINT_SINCE)^{commit}' 2>/dev/null; then \
 		echo "lint: NOT checked, because this clone has no commit $(LINT_SINCE) (run: git fetch --unshallow)"; exit 0; \
 	fi; \
-	[ -x $(linter) ] || GOBIN="$(CURDIR)/$(dir $(linter))" go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION); \
 	code=0; for file in $$(git ls-files --cached --others --exclude-standard go.mod '*/go.mod'); do \
 		echo "lint: $$file"; \
 		(cd "$$(dirname "$$file")" && "$(CURDIR)/$(linter)" run --new-from-rev '$(LINT_SINCE)' ./...) || code=1; \
 	done; exit $$code
 
 APIDIFF_VERSION := v0.0.0-20261211212107-2c960c75c82f
+apidiff         := bin/tools/apidiff-$(APIDIFF_VERSION)/apidiff
+$(apidiff):
+	GOBIN="$(CURDIR)/$(@D)" go install golang.org/x/exp/cmd/apidiff@$(APIDIFF_VERSION)
+
+.PHONY: tools
+tools: go-ready $(linter) $(apidiff)
+
 .PHONY: apidiff
-apidiff: go-ready ## check that programs written for the released commits still compile, and that the API gains no name
+apidiff: go-ready $(apidiff) ## check that programs written for the released commits still compile, and that the API gains no name
 	@mk/apidiff $(APIDIFF_VERSION) 98a7dfe8 a0b5215 116c201
 
 .PHONY: arrows
