@@ -21,7 +21,8 @@ import (
 	"edged/transport/wire"
 )
 
-// handTransaction plays a producer and its coordinator in partition 0 of a topic.
+// handTransaction plays a producer and its coordinator in partition 0 of a topic. No real coordinator knows it, so the
+// second sweep aborts it: use it in virtual time.
 type handTransaction struct {
 	t        *testing.T
 	n        *testNode
@@ -204,94 +205,102 @@ func pollValues(t *testing.T, c *kgo.Client, count int) string {
 
 func TestCommitted_kafkaFollowsTheIsolationLevel(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1)[0]
-	open := writeMixedLog(t, n, "t", "k")
-	expectText(t, "uncommitted", fetchText(t, n.Addrs().Kafka, "t", 0, 0, 1<<20), "error 0, stable 7, to 9")
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes, req.SessionEpoch = 1<<20, -1
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t",
-		Partitions: []kmsg.FetchRequestTopicPartition{{CurrentLeaderEpoch: -1, PartitionMaxBytes: 1 << 20}}}}
-	for b, err := range record.SplitBatches(fetchAt(t, n.Addrs().Kafka, 10, req).Topics[0].Partitions[0].RecordBatches) {
-		if err != nil || b.IsControl() {
-			t.Fatalf("kafka-go gets a control batch: %v", err)
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		open := writeMixedLog(t, n, "t", "k")
+		expectText(t, "uncommitted", fetchText(t, n.Addrs().Kafka, "t", 0, 0, 1<<20), "error 0, stable 7, to 9")
+		req := kmsg.NewPtrFetchRequest()
+		req.MaxBytes, req.SessionEpoch = 1<<20, -1
+		req.Topics = []kmsg.FetchRequestTopic{{Topic: "t",
+			Partitions: []kmsg.FetchRequestTopicPartition{{CurrentLeaderEpoch: -1, PartitionMaxBytes: 1 << 20}}}}
+		for b, err := range record.SplitBatches(fetchAt(t, n.Addrs().Kafka, 10, req).Topics[0].Partitions[0].RecordBatches) {
+			if err != nil || b.IsControl() {
+				t.Fatalf("kafka-go gets a control batch: %v", err)
+			}
 		}
-	}
-	checkIsolation(t, open, n.Addrs().Kafka)
+		checkIsolation(t, open, n.Addrs().Kafka)
+	})
 }
 
 // With two replicas among three nodes, one proxy leads, one follows, and one has to ask the leader.
 func TestCommitted_everyProxyFollowsTheIsolationLevel(t *testing.T) {
 	t.Parallel()
-	nodes := startProxies(t, 3)
-	noErrors(t, errorOf(nodes[0].Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "two", Partitions: 1, Replication: 2})))
-	awaitSettled(t, nodes)
-	checkIsolation(t, writeMixedLog(t, nodes[0], "two", "k"), natAddr(nodes[0]), natAddr(nodes[1]), natAddr(nodes[2]))
+	virtual(t, func(t *testing.T) {
+		nodes := startProxies(t, 3)
+		noErrors(t, errorOf(nodes[0].Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "two", Partitions: 1, Replication: 2})))
+		awaitSettled(t, nodes)
+		checkIsolation(t, writeMixedLog(t, nodes[0], "two", "k"), natAddr(nodes[0]), natAddr(nodes[1]), natAddr(nodes[2]))
+	})
 }
 
 func TestCommitted_theNativeLogEndsAtTheStableOffset(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1)[0]
-	open := writeMixedLog(t, n, "t", "k")
-	expectText(t, "records", valuesIn(readAll(t, n, "t")), "1 2")
-	fetch := func(ctx context.Context, from record.Offset, waitMs int32) wire.FetchResponse {
-		return n.Broker().Fetch(ctx, wire.FetchRequest{Topic: "t", Epoch: record.NoEpoch, Offset: from, MaxBytes: 1 << 20, MaxWaitMs: waitMs})
-	}
-	for b, err := range record.SplitBatches(fetch(within(t), 0, 0).Batches) {
-		if err != nil || b.Verify() != nil || b.IsTransactional() {
-			t.Errorf("a batch is damaged or transactional: %v", err)
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		open := writeMixedLog(t, n, "t", "k")
+		expectText(t, "records", valuesIn(readAll(t, n, "t")), "1 2")
+		fetch := func(ctx context.Context, from record.Offset, waitMs int32) wire.FetchResponse {
+			return n.Broker().Fetch(ctx, wire.FetchRequest{Topic: "t", Epoch: record.NoEpoch, Offset: from, MaxBytes: 1 << 20, MaxWaitMs: waitMs})
 		}
-	}
-	for from := record.Offset(7); from <= 9; from++ {
-		if r := fetch(within(t), from, 0); r.Err != nil || r.HighWatermark != 7 || len(r.Batches) > 0 {
-			t.Errorf("from %d: %+v", from, r)
+		for b, err := range record.SplitBatches(fetch(within(t), 0, 0).Batches) {
+			if err != nil || b.Verify() != nil || b.IsTransactional() {
+				t.Errorf("a batch is damaged or transactional: %v", err)
+			}
 		}
-	}
-	short, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	if err := n.uplink.Await(short, record.TopicPartition{Topic: "t"}, 7); err == nil {
-		t.Error("upstream does not wait at the stable offset")
-	}
-	woken := make(chan wire.FetchResponse, 1)
-	go func() { woken <- fetch(within(t), 7, 600_000) }()
-	open.abort()
-	if r := <-woken; r.Err != nil || len(r.Batches) == 0 {
-		t.Errorf("after the abort: %+v", r)
-	}
-	expectText(t, "records", valuesIn(readAll(t, n, "t")), "1 2 4")
+		for from := record.Offset(7); from <= 9; from++ {
+			if r := fetch(within(t), from, 0); r.Err != nil || r.HighWatermark != 7 || len(r.Batches) > 0 {
+				t.Errorf("from %d: %+v", from, r)
+			}
+		}
+		short, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		if err := n.uplink.Await(short, record.TopicPartition{Topic: "t"}, 7); err == nil {
+			t.Error("upstream does not wait at the stable offset")
+		}
+		woken := make(chan wire.FetchResponse, 1)
+		go func() { woken <- fetch(within(t), 7, 600_000) }()
+		open.abort()
+		if r := <-woken; r.Err != nil || len(r.Batches) == 0 {
+			t.Errorf("after the abort: %+v", r)
+		}
+		expectText(t, "records", valuesIn(readAll(t, n, "t")), "1 2 4")
+	})
 }
 
 func TestCommitted_httpShowsOnlyCommittedRecords(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1)[0]
-	open := writeMixedLog(t, n, "t", "k")
-	check := func(want ...string) {
-		t.Helper()
-		for _, query := range []string{"", "?key=k", "?key=k&last=50", "?last=2", "?last=2&partition=0"} {
-			want := want
-			if strings.HasPrefix(query, "?last=2") {
-				want = want[len(want)-2:]
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		open := writeMixedLog(t, n, "t", "k")
+		check := func(want ...string) {
+			t.Helper()
+			for _, query := range []string{"", "?key=k", "?key=k&last=50", "?last=2", "?last=2&partition=0"} {
+				want := want
+				if strings.HasPrefix(query, "?last=2") {
+					want = want[len(want)-2:]
+				}
+				var got []string
+				for _, r := range readRecords(t, n, "/topics/t/records"+query).Records {
+					got = append(got, fmt.Sprint(r.Value))
+				}
+				expectText(t, "records"+query, fmt.Sprint(got), fmt.Sprint(want))
 			}
-			var got []string
-			for _, r := range readRecords(t, n, "/topics/t/records"+query).Records {
-				got = append(got, fmt.Sprint(r.Value))
+			status, _, csv := ask(t, n, "GET", "/topics/t/records?format=csv", "")
+			if status != 200 || strings.Count(csv, "\n") != 1+len(want) || strings.Contains(csv, ",666") {
+				t.Errorf("CSV: %d %s", status, csv)
 			}
-			expectText(t, "records"+query, fmt.Sprint(got), fmt.Sprint(want))
+			now := time.Now().UnixMilli()
+			status, _, series := ask(t, n, "GET", fmt.Sprintf("/topics/t/series?key=k&points=1&from=%d&to=%d", now-3_600_000, now+1000), "")
+			if status != 200 || !strings.Contains(series, ",1,"+want[len(want)-1]+",") || !strings.Contains(series, `"done":true`) {
+				t.Errorf("series: %d %s", status, series)
+			}
+			expectText(t, "keys", askKeys(t, n, "").String(), "k="+want[len(want)-1]+" ")
 		}
-		status, _, csv := ask(t, n, "GET", "/topics/t/records?format=csv", "")
-		if status != 200 || strings.Count(csv, "\n") != 1+len(want) || strings.Contains(csv, ",666") {
-			t.Errorf("CSV: %d %s", status, csv)
-		}
-		now := time.Now().UnixMilli()
-		status, _, series := ask(t, n, "GET", fmt.Sprintf("/topics/t/series?key=k&points=1&from=%d&to=%d", now-3_600_000, now+1000), "")
-		if status != 200 || !strings.Contains(series, ",1,"+want[len(want)-1]+",") || !strings.Contains(series, `"done":true`) {
-			t.Errorf("series: %d %s", status, series)
-		}
-		expectText(t, "keys", askKeys(t, n, "").String(), "k="+want[len(want)-1]+" ")
-	}
-	check("1", "2")
-	open.commit()
-	open.write("k=666").abort()
-	check("1", "2", "3", "4")
+		check("1", "2")
+		open.commit()
+		open.write("k=666").abort()
+		check("1", "2", "3", "4")
+	})
 }
 
 // nextPayloads returns the next messages of a subscription with QoS 0.
@@ -318,77 +327,85 @@ func subscribeTo(t *testing.T, n *testNode, id, filter string) *sensor {
 
 func TestCommitted_mqttAndItsBridgeCarryOnlyCommittedRecords(t *testing.T) {
 	t.Parallel()
-	b := startBridged(t, 1, 1)
-	n := b.near[0]
-	early := subscribeTo(t, n, "early", "plant/#")
-	open := writeMixedLog(t, n, "mqtt", "plant/a")
-	expectText(t, "subscriber", nextPayloads(t, early, 2), "1 2")
-	late := subscribeTo(t, n, "late", "plant/#")
-	await(t, "the bridge has sent", func() bool { return slices.Contains(numbersOf(t, b.far, "plant/a"), "2") })
-	open.abort()
-	expectText(t, "subscriber", nextPayloads(t, early, 1), "4")
-	expectText(t, "later subscriber", nextPayloads(t, late, 1), "4")
-	await(t, "the bridge has sent", func() bool { return slices.Contains(numbersOf(t, b.far, "plant/a"), "4") })
-	expectText(t, "bridge", fmt.Sprint(slices.Compact(numbersOf(t, b.far, "plant/a"))), "[1 2 4]")
+	virtual(t, func(t *testing.T) {
+		b := startBridged(t, 1, 1)
+		n := b.near[0]
+		early := subscribeTo(t, n, "early", "plant/#")
+		open := writeMixedLog(t, n, "mqtt", "plant/a")
+		expectText(t, "subscriber", nextPayloads(t, early, 2), "1 2")
+		late := subscribeTo(t, n, "late", "plant/#")
+		await(t, "the bridge has sent", func() bool { return slices.Contains(numbersOf(t, b.far, "plant/a"), "2") })
+		open.abort()
+		expectText(t, "subscriber", nextPayloads(t, early, 1), "4")
+		expectText(t, "later subscriber", nextPayloads(t, late, 1), "4")
+		await(t, "the bridge has sent", func() bool { return slices.Contains(numbersOf(t, b.far, "plant/a"), "4") })
+		expectText(t, "bridge", fmt.Sprint(slices.Compact(numbersOf(t, b.far, "plant/a"))), "[1 2 4]")
+	})
 }
 
 func TestCommitted_upstreamGetsCommittedRecordsAsPlainOnes(t *testing.T) {
 	t.Parallel()
-	near, far := startUpstream(t, 1, 1, "upstream")
-	open := writeMixedLog(t, near[0], "near", "k")
-	expectText(t, "upstream", kafkaValues(consume(t, []*testNode{far}, "far", 2)), "1 2")
-	open.commit()
-	got := consume(t, []*testNode{far}, "far", 4)
-	expectText(t, "upstream", kafkaValues(got), "1 2 3 4")
-	if slices.ContainsFunc(got, func(r *kgo.Record) bool { return r.Attrs.IsTransactional() }) {
-		t.Error("a record is transactional upstream")
-	}
+	virtual(t, func(t *testing.T) {
+		near, far := startUpstream(t, 1, 1, "upstream")
+		open := writeMixedLog(t, near[0], "near", "k")
+		expectText(t, "upstream", kafkaValues(consume(t, []*testNode{far}, "far", 2)), "1 2")
+		open.commit()
+		got := consume(t, []*testNode{far}, "far", 4)
+		expectText(t, "upstream", kafkaValues(got), "1 2 3 4")
+		if slices.ContainsFunc(got, func(r *kgo.Record) bool { return r.Attrs.IsTransactional() }) {
+			t.Error("a record is transactional upstream")
+		}
+	})
 }
 
 func TestCommitted_compactionKeepsTheNewestCommittedValues(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 1, smallTables)
-	n := nodes[0]
-	s := makeStates(t, n, map[string]string{"max.compaction.lag.ms": "1"})
-	a, b := transactByHand(t, n, "states", 9001), transactByHand(t, n, "states", 9002)
-	writePlain(t, n, "states", "\x00\x00\x00\x01=marker's key")
-	a.write("x=old", "y=kept").commit()
-	b.write("y=666", "z=666").abort()
-	a.write("x=new").commit()
-	b.write("x=open") // at offset 9
-	writePlain(t, n, "states", "w="+strings.Repeat("w", 200<<10))
-	writePlain(t, n, "states", "w=last")
-	s.compacted(nodes, 8)
-	g := n.view.Picture().Topic("states").Partitions[0].Group
-	if base, _, _, _ := n.store.Bounds(g); base.NextOffset != 9 {
-		t.Errorf("compaction has reached offset %d", base.NextOffset)
-	}
-	expectText(t, "native", valuesIn(readAll(t, n, "states")), "marker's key kept new")
-	expectText(t, "Kafka", fetchText(t, n.Addrs().Kafka, "states", 1, 0, 1<<20), "error 0, stable 9, to 9")
-	b.abort()
-	b.write("v=later").commit()
-	writePlain(t, n, "states", "u=end")
-	s.compacted(nodes, 13)
-	const want = "marker's key kept new last later end"
-	expectText(t, "native", valuesIn(readAll(t, n, "states")), want)
-	for _, level := range []kgo.IsolationLevel{kgo.ReadCommitted(), kgo.ReadUncommitted()} {
-		expectText(t, "Kafka", kafkaValues(consume(t, nodes, "states", 6, kgo.FetchIsolationLevel(level))), want)
-	}
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 1, smallTables)
+		n := nodes[0]
+		s := makeStates(t, n, map[string]string{"max.compaction.lag.ms": "1"})
+		a, b := transactByHand(t, n, "states", 9001), transactByHand(t, n, "states", 9002)
+		writePlain(t, n, "states", "\x00\x00\x00\x01=marker's key")
+		a.write("x=old", "y=kept").commit()
+		b.write("y=666", "z=666").abort()
+		a.write("x=new").commit()
+		b.write("x=open") // at offset 9
+		writePlain(t, n, "states", "w="+strings.Repeat("w", 200<<10))
+		writePlain(t, n, "states", "w=last")
+		s.compacted(nodes, 8)
+		g := n.view.Picture().Topic("states").Partitions[0].Group
+		if base, _, _, _ := n.store.Bounds(g); base.NextOffset != 9 {
+			t.Errorf("compaction has reached offset %d", base.NextOffset)
+		}
+		expectText(t, "native", valuesIn(readAll(t, n, "states")), "marker's key kept new")
+		expectText(t, "Kafka", fetchText(t, n.Addrs().Kafka, "states", 1, 0, 1<<20), "error 0, stable 9, to 9")
+		b.abort()
+		b.write("v=later").commit()
+		writePlain(t, n, "states", "u=end")
+		s.compacted(nodes, 13)
+		const want = "marker's key kept new last later end"
+		expectText(t, "native", valuesIn(readAll(t, n, "states")), want)
+		for _, level := range []kgo.IsolationLevel{kgo.ReadCommitted(), kgo.ReadUncommitted()} {
+			expectText(t, "Kafka", kafkaValues(consume(t, nodes, "states", 6, kgo.FetchIsolationLevel(level))), want)
+		}
+	})
 }
 
 func TestCommitted_retentionMayPassAnOpenTransaction(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1)[0]
-	open := transactByHand(t, n, "t", 9001).write("k=666", "k=666", "k=666")
-	writePlain(t, n, "t", "k=1")
-	n.retention.Trim(n.view.Picture().Topic("t").Partitions[0].Group, 2)
-	await(t, "the log start has moved", func() bool { return logStart(t, n, "t") == 2 })
-	expectText(t, "open", fetchText(t, n.Addrs().Kafka, "t", 1, 2, 1<<20), "error 0, stable 2, to 2")
-	open.abort()
-	expectText(t, "Kafka", kafkaValues(consume(t, []*testNode{n}, "t", 1, kgo.FetchIsolationLevel(kgo.ReadCommitted()))), "1")
-	if got := readRecords(t, n, "/topics/t/records").Records; len(got) != 1 || got[0].Offset != 3 {
-		t.Errorf("HTTP: %+v", got)
-	}
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		open := transactByHand(t, n, "t", 9001).write("k=666", "k=666", "k=666")
+		writePlain(t, n, "t", "k=1")
+		n.retention.Trim(n.view.Picture().Topic("t").Partitions[0].Group, 2)
+		await(t, "the log start has moved", func() bool { return logStart(t, n, "t") == 2 })
+		expectText(t, "open", fetchText(t, n.Addrs().Kafka, "t", 1, 2, 1<<20), "error 0, stable 2, to 2")
+		open.abort()
+		expectText(t, "Kafka", kafkaValues(consume(t, []*testNode{n}, "t", 1, kgo.FetchIsolationLevel(kgo.ReadCommitted()))), "1")
+		if got := readRecords(t, n, "/topics/t/records").Records; len(got) != 1 || got[0].Offset != 3 {
+			t.Errorf("HTTP: %+v", got)
+		}
+	})
 }
 
 // The write-ahead log holds the end of the coordinator's log too, so the repair cannot know the producer's last epoch.
