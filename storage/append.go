@@ -146,9 +146,9 @@ func (w *writer) checkBase(g *group, u *Update, end logEnd) error {
 	case b.Index == g.base.Index:
 		term, next = g.base.Term, g.base.NextOffset
 	default:
-		h, err := w.readEntry(g, b.Index)
+		h, damaged, err := w.readDropped(g, b.Index)
 		switch {
-		case isDamage(err): // damage in a dropped entry must not fail the commit of all groups
+		case damaged:
 			term, next = g.term(b.Index), b.NextOffset
 		case err != nil:
 			return err

@@ -757,8 +757,8 @@ func (w *writer) moveBase(g *group, base Base) error {
 	}
 	headBytes := uint64(0)
 	if drop < g.dirs.len() && base.Index >= g.dirs.at(drop).first {
-		h, err := w.readEntry(g, base.Index)
-		if err != nil && !isDamage(err) { // damage in a dropped entry must not fail the commit; it counts as 0 bytes
+		h, _, err := w.readDropped(g, base.Index) // a damaged entry counts as 0 bytes
+		if err != nil {
 			return err
 		}
 		headBytes = h.BucketBytes
@@ -801,6 +801,18 @@ func (w *writer) loadSegment(g *group) (err error) {
 	w.dropsSegment = w.dropsSegment || g.compacted != nil
 	g.compacted, err = w.s.segmentFor(g.id, g.base)
 	return err
+}
+
+// readDropped is readEntry for an entry that a new base drops. Its damage must not fail the commit of all groups. A failed
+// write must, and may have the same error, so the pending batch is applied apart.
+func (w *writer) readDropped(g *group, index uint64) (h storedEntry, damaged bool, err error) {
+	if err := w.apply(toEngine); err != nil {
+		return h, false, err
+	}
+	if h, err = w.readEntry(g, index); isDamage(err) {
+		return h, true, nil
+	}
+	return h, false, err
 }
 
 // readEntry reads an entry without its data. It first applies the pending batch, which may hold the entry.

@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"errors"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -34,5 +36,24 @@ func TestApplyAndPublish_aRejectedBatchChangesNothing(t *testing.T) {
 	}
 	if es, err := s.Entries(1, 1, 4, 1<<20); err != nil || len(es) != 3 {
 		t.Errorf("read %d of 3 entries: %v", len(es), err)
+	}
+}
+
+// EIO of a read is damage, which a new base passes over. After EIO of a write the batch must not be used again.
+func TestUpdate_aFailedWriteIsNotTakenForADamagedEntry(t *testing.T) {
+	s := mustOpen(t, vfs.NewMem(), Options{})
+	defer func() { _ = s.Close() }() // it is frozen
+	mustCommit(t, s, create(1), Update{Group: 1, Entries: batches(1, 1, 0, 3, 100)})
+
+	s.commitMu.Lock()
+	defer s.commitMu.Unlock()
+	s.w.begin()
+	if err := s.w.update(&Update{Group: 1, Entries: batches(4, 1, 6, 1, 100)}); err != nil {
+		t.Fatal(err)
+	}
+	s.disk.freeze(syscall.EIO)
+	base := Base{Index: 2, Term: 1, NextOffset: 4, LogStart: 4}
+	if err := s.w.update(&Update{Group: 1, Base: &base, Checkpoint: &Checkpoint{Applied: 2, NextOffset: 4}}); !errors.Is(err, syscall.EIO) {
+		t.Errorf("the update after the failure: %v", err)
 	}
 }
