@@ -22,6 +22,8 @@ func awaitConsumerProtocol(t *testing.T, nodes ...*testNode) {
 	}
 }
 
+// describeConsumers needs a client that knows no dead node. franz-go looks for the coordinator once, at the next of its
+// brokers and seeds, and a refused connection does not clear a coordinator that it has cached.
 func describeConsumers(t *testing.T, client *kgo.Client, group string) kmsg.ConsumerGroupDescribeResponseGroup {
 	t.Helper()
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
@@ -52,7 +54,7 @@ func TestConsumerProtocol_membersKeepTheirPartitionsWhenTheCoordinatorDies(t *te
 	nodes = slices.Delete(nodes, i, i+1)
 	produce(t, producer, 60, 60)
 	await(t, "all is read", func() bool { return got.count() == 120 })
-	if after := describeConsumers(t, producer, "g"); after.Epoch != before.Epoch || after.State != "Stable" || len(after.Members) != 2 {
+	if after := describeConsumers(t, newProducer(t, nodes), "g"); after.Epoch != before.Epoch || after.State != "Stable" || len(after.Members) != 2 {
 		t.Errorf("the group was %+v and is %+v", before, after)
 	}
 	b.leave()
@@ -221,7 +223,7 @@ func TestConsumerProtocol_aMemberContinuesAfterARecovery(t *testing.T) {
 	recoverOn(t, nodes[0])
 	produce(t, producer, 12, 12)
 	await(t, "all is read", func() bool { return got.count() == 24 })
-	if d := describeConsumers(t, producer, "g"); d.State != "Stable" || len(d.Members) != 1 {
+	if d := describeConsumers(t, newProducer(t, nodes[:1]), "g"); d.State != "Stable" || len(d.Members) != 1 {
 		t.Errorf("the group is %+v", d)
 	}
 }
