@@ -48,9 +48,10 @@ func (tr *Trust) refuses(c *x509.Certificate) bool {
 }
 
 // NoteCertificate remembers the certificate of a node that has just connected. It renews a connection that may predate
-// this node's own certificate.
+// this node's own certificate or the first user.
 func (tr *Trust) NoteCertificate(id record.NodeID) {
 	tr.renewMissed(id)
+	tr.endUnproven()
 	t := encrypted(tr.peers.Conn(id))
 	if t == nil || len(t.ConnectionState().PeerCertificates) == 0 {
 		return

@@ -52,6 +52,21 @@ func (tr *Trust) renewMissed(id record.NodeID) {
 	}
 }
 
+// endUnproven closes the sessions without any proof if the cluster has users. The first user ends the open sessions, but
+// not one whose handshake is under way.
+func (tr *Trust) endUnproven() {
+	if !tr.View.Picture().Policy().Closed() {
+		return
+	}
+	tr.peers.Renew(func(nc net.Conn) bool {
+		if c, ok := nc.(*transport.Conn); ok {
+			nc = c.Conn
+		}
+		_, hasSecret := nc.(*provenConn)
+		return !hasSecret && encrypted(nc) == nil
+	})
+}
+
 // nodeKeys returns the current certificates if this node has one to present to other nodes, or else nil.
 func (tr *Trust) nodeKeys() *secure.Keys {
 	if keys := tr.keys.Load(); keys != nil && keys.Own() != nil {
