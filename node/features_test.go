@@ -46,66 +46,68 @@ func dirOf(n *testNode) string { return n.cfg.DataDir }
 // comes in neither with a data directory of the cluster nor with a new one.
 func TestFeatures_waitForEveryNode(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 3, oldAndNew(3))
-	seed := nodes[0].Addrs().Gossip
-	says := func(want string) {
-		t.Helper()
-		await(t, want, func() bool {
-			err := nodes[0].requireFeature(shareGroups)
-			return err != nil && err.Error() == want
-		})
-	}
-	says("share groups need a version of edged that supports them on every node; pi3 runs 0.1")
-	dir := dirOf(nodes[2])
-	nodes[2].stop()
-	says("share groups need a version of edged that supports them on every node; pi3 is not connected and ran 0.1")
-	for _, n := range nodes[:2] {
-		if slices.Contains(n.ident.Get().Features, shareGroups) {
-			t.Error("a node cannot go back to the older release although the feature is not enabled")
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 3, oldAndNew(3))
+		seed := nodes[0].Addrs().Gossip
+		says := func(want string) {
+			t.Helper()
+			await(t, want, func() bool {
+				err := nodes[0].requireFeature(shareGroups)
+				return err != nil && err.Error() == want
+			})
 		}
-	}
-	nodes[2] = startNodeWith(t, dir, release("pi3", true), 3, seed)
-	for _, n := range nodes {
-		await(t, "the feature", func() bool { return n.requireFeature(shareGroups) == nil })
-		if !slices.Contains(n.ident.Get().Features, shareGroups) {
-			t.Error("older software would open the data directory")
-		}
-	}
-	// It came once, whichever node led meanwhile.
-	enabled := 0
-	await(t, "its event", func() bool { // which follows the commit
-		for _, n := range nodes {
-			events, _ := n.board.Events.After(0)
-			for _, e := range events {
-				if strings.Contains(e.Text, "share groups are now supported") {
-					enabled += int(e.Count)
-				}
+		says("share groups need a version of edged that supports them on every node; pi3 runs 0.1")
+		dir := dirOf(nodes[2])
+		nodes[2].stop()
+		says("share groups need a version of edged that supports them on every node; pi3 is not connected and ran 0.1")
+		for _, n := range nodes[:2] {
+			if slices.Contains(n.ident.Get().Features, shareGroups) {
+				t.Error("a node cannot go back to the older release although the feature is not enabled")
 			}
 		}
-		return enabled > 0
-	})
-	if enabled != 1 {
-		t.Errorf("enabled %d times", enabled)
-	}
+		nodes[2] = startNodeWith(t, dir, release("pi3", true), 3, seed)
+		for _, n := range nodes {
+			await(t, "the feature", func() bool { return n.requireFeature(shareGroups) == nil })
+			if !slices.Contains(n.ident.Get().Features, shareGroups) {
+				t.Error("older software would open the data directory")
+			}
+		}
+		// It came once, whichever node led meanwhile.
+		enabled := 0
+		await(t, "its event", func() bool { // which follows the commit
+			for _, n := range nodes {
+				events, _ := n.board.Events.After(0)
+				for _, e := range events {
+					if strings.Contains(e.Text, "share groups are now supported") {
+						enabled += int(e.Count)
+					}
+				}
+			}
+			return enabled > 0
+		})
+		if enabled != 1 {
+			t.Errorf("enabled %d times", enabled)
+		}
 
-	nodes[2].stop()
-	cfg := nodes[2].cfg
-	_, err := New(cfg, Options{Version: "0.1"})
-	var beyond *config.Error
-	if !errors.As(err, &beyond) || !strings.Contains(err.Error(), "a newer version of edged is needed for share groups") {
-		t.Errorf("older software opens a data directory of the cluster: %v", err)
-	}
-	joins := startNodeWith(t, t.TempDir(), release("pi4", false), 0, seed)
-	await(t, "the refusal", func() bool {
-		err := joins.unready()
-		return err != nil && strings.Contains(err.Error(), "a newer version of edged is needed for share groups")
-	})
-	if len(nodes[0].view.Picture().NodesSorted()) != 3 {
-		t.Error("it is registered")
-	}
-	late := startNodeWith(t, t.TempDir(), release("pi5", true), 0, seed)
-	await(t, "a newer node joins, and older software is kept from its data", func() bool {
-		return late.unready() == nil && late.requireFeature(shareGroups) == nil && slices.Contains(late.ident.Get().Features, shareGroups)
+		nodes[2].stop()
+		cfg := nodes[2].cfg
+		_, err := New(cfg, Options{Version: "0.1", FS: virtualDisk})
+		var beyond *config.Error
+		if !errors.As(err, &beyond) || !strings.Contains(err.Error(), "a newer version of edged is needed for share groups") {
+			t.Errorf("older software opens a data directory of the cluster: %v", err)
+		}
+		joins := startNodeWith(t, t.TempDir(), release("pi4", false), 0, seed)
+		await(t, "the refusal", func() bool {
+			err := joins.unready()
+			return err != nil && strings.Contains(err.Error(), "a newer version of edged is needed for share groups")
+		})
+		if len(nodes[0].view.Picture().NodesSorted()) != 3 {
+			t.Error("it is registered")
+		}
+		late := startNodeWith(t, t.TempDir(), release("pi5", true), 0, seed)
+		await(t, "a newer node joins, and older software is kept from its data", func() bool {
+			return late.unready() == nil && late.requireFeature(shareGroups) == nil && slices.Contains(late.ident.Get().Features, shareGroups)
+		})
 	})
 }
 

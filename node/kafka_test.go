@@ -405,14 +405,12 @@ func TestKafka_epochEnd(t *testing.T) {
 // What operators and tools ask of a cluster. One cluster is made for all of it.
 func TestKafka_admin(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
 	for name, test := range map[string]func(*testing.T, []*testNode){
 		"every node is as good": kafkaEveryNodeIsAsGood, "topic settings": kafkaTopicSettings, "topics": kafkaTopics,
 		"elect leaders": kafkaElectLeaders, "disk and cluster": kafkaDiskAndCluster,
 	} {
 		t.Run(name, func(t *testing.T) {
-			awaitSettled(t, nodes)
-			test(t, nodes)
+			virtual(t, func(t *testing.T) { test(t, startCluster(t, 3)) })
 		})
 	}
 }

@@ -46,37 +46,39 @@ func (d *cuttableDialer) cut(to *testNode) {
 
 func TestOutage_noLinkToTheLeader(t *testing.T) {
 	slowTest(t)
-	var dialers []*cuttableDialer
-	nodes, _ := startOnCards(t, 3, func(_ *Config, o *Options) {
-		d := &cuttableDialer{dial: o.Dial, open: map[string][]net.Conn{}}
-		dialers, o.Dial = append(dialers, d), d.Dial
-	})
-	for _, n := range nodes {
-		connectPair(t, n, n)
-	}
-	leader := func() int {
-		return slices.IndexFunc(nodes, func(n *testNode) bool { return n.leadsFirst(mqtt.DefaultTopic) })
-	}
-	var a int
-	await(t, "a leader", func() bool { a = leader(); return a >= 0 })
-	b := (a + 1) % 3
-	dialers[a].cut(nodes[b])
-	dialers[b].cut(nodes[a])
-	if third := nodes[(a+2)%3]; third.outage(mqttPartition) != nil {
-		t.Errorf("the third node: %v", third.outage(mqttPartition))
-	}
-	await(t, "an outage on the node that does not lead, unless the third one leads", func() bool {
-		now := leader()
-		return now == (a+2)%3 || now >= 0 && nodes[a+b-now].outage(mqttPartition) != nil
-	})
-	if now := leader(); now == a || now == b {
-		awaitOutage(t, nodes[a+b-now], record.ErrNoLeader)
-		button := connectDevice(t, nodes[a+b-now], "")
-		button.send(1, "refused")
-		if code := button.ack(); code != byte(mqtt.Refused) {
-			t.Errorf("PUBACK %#x", code)
+	virtualOnFiles(t, func(t *testing.T) {
+		var dialers []*cuttableDialer
+		nodes, _ := startOnCards(t, 3, func(_ *Config, o *Options) {
+			d := &cuttableDialer{dial: o.Dial, open: map[string][]net.Conn{}}
+			dialers, o.Dial = append(dialers, d), d.Dial
+		})
+		for _, n := range nodes {
+			connectPair(t, n, n)
 		}
-	}
+		leader := func() int {
+			return slices.IndexFunc(nodes, func(n *testNode) bool { return n.leadsFirst(mqtt.DefaultTopic) })
+		}
+		var a int
+		await(t, "a leader", func() bool { a = leader(); return a >= 0 })
+		b := (a + 1) % 3
+		dialers[a].cut(nodes[b])
+		dialers[b].cut(nodes[a])
+		if third := nodes[(a+2)%3]; third.outage(mqttPartition) != nil {
+			t.Errorf("the third node: %v", third.outage(mqttPartition))
+		}
+		await(t, "an outage on the node that does not lead, unless the third one leads", func() bool {
+			now := leader()
+			return now == (a+2)%3 || now >= 0 && nodes[a+b-now].outage(mqttPartition) != nil
+		})
+		if now := leader(); now == a || now == b {
+			awaitOutage(t, nodes[a+b-now], record.ErrNoLeader)
+			button := connectDevice(t, nodes[a+b-now], "")
+			button.send(1, "refused")
+			if code := button.ack(); code != byte(mqtt.Refused) {
+				t.Errorf("PUBACK %#x", code)
+			}
+		}
+	})
 }
 
 func TestCutLink_stopsNoDevice(t *testing.T) {

@@ -84,29 +84,32 @@ func TestLosses_areCountedOnceAcrossLeaders(t *testing.T) {
 
 func TestLosses_ofUpstreamAreReportedOnce(t *testing.T) {
 	t.Parallel()
-	for _, setting := range []string{"upstream", "upstream.from"} {
-		near, far := startUpstream(t, 1, 1, setting)
-		n, source, topic := near[0], near, "near"
-		if setting == "upstream.from" {
-			source, topic = []*testNode{far}, "far"
-		}
-		produceValues(t, source, topic, "0")
-		awaitCheckpoints(t, upstreamAdmin(t, n), 1)
-		await(t, "the first record", func() bool { return n.uplink.Forwarder().Arrived(record.TopicPartition{Topic: "near"}) == 1 })
-		alterTopic(t, n, "near", map[string]string{"upstream.paused": "true"})
-		await(t, "the pause", func() bool { return n.uplink.Forwarder().Arrived(record.TopicPartition{Topic: "near"}) == 0 })
-		produceValues(t, source, topic, "1", "2", "3")
-		deleteBefore(t, source[0], topic, 3)
-		if setting == "upstream" {
+	virtual(t, func(t *testing.T) {
+		for _, setting := range []string{"upstream", "upstream.from"} {
+			near, far := startUpstream(t, 1, 1, setting)
+			n, source, topic := near[0], near, "near"
+			if setting == "upstream.from" {
+				source, topic = []*testNode{far}, "far"
+			}
+			produceValues(t, source, topic, "0")
+			awaitCheckpoints(t, upstreamAdmin(t, n), 1)
+			await(t, "the first record", func() bool { return n.uplink.Forwarder().Arrived(record.TopicPartition{Topic: "near"}) == 1 })
+			alterTopic(t, n, "near", map[string]string{"upstream.paused": "true"})
+			await(t, "the pause", func() bool { return n.uplink.Forwarder().Arrived(record.TopicPartition{Topic: "near"}) == 0 })
+			produceValues(t, source, topic, "1", "2", "3")
+			deleteBefore(t, source[0], topic, 3)
+			if setting == "upstream" {
+				wantLost(t, n, 2)
+			}
+			alterTopic(t, n, "near", map[string]string{"upstream.paused": "false"})
+			await(t, "the last record", func() bool { return n.uplink.Forwarder().Arrived(record.TopicPartition{Topic: "near"}) == 4 })
 			wantLost(t, n, 2)
 		}
-		alterTopic(t, n, "near", map[string]string{"upstream.paused": "false"})
-		await(t, "the last record", func() bool { return n.uplink.Forwarder().Arrived(record.TopicPartition{Topic: "near"}) == 4 })
-		wantLost(t, n, 2)
-	}
+	})
 }
 
 func TestLosses_byDamageAreNotCountedAgainByADeletion(t *testing.T) {
+	t.Parallel()
 	c := startNoisy(t, 1)
 	commitGroupAt(t, c.nodes[0], "g", "t", 0)
 	c.flip(0, 3, nil)

@@ -43,7 +43,9 @@ func (c *slowCard) sync(do func() error) error {
 		g.waiting.Add(1)
 		<-g.open
 	}
-	<-time.After(cardSync)
+	if virtualHost == nil { // Pebble holds a mutex across some syncs, which stops virtual time
+		<-time.After(cardSync)
+	}
 	return do()
 }
 

@@ -120,26 +120,28 @@ func TestOutage_hangingDisk(t *testing.T) {
 
 func TestOutage_oneNodeOfThreeIsNone(t *testing.T) {
 	slowTest(t)
-	nodes, cards := startOnCards(t, 3, nil)
-	button, _ := connectPair(t, nodes[0], nodes[0])
-	check := func() {
-		t.Helper()
-		button.send(1, "on")
-		if code := button.ack(); code != 0 {
-			t.Fatalf("PUBACK %#x", code)
+	virtualOnFiles(t, func(t *testing.T) {
+		nodes, cards := startOnCards(t, 3, nil)
+		button, _ := connectPair(t, nodes[0], nodes[0])
+		check := func() {
+			t.Helper()
+			button.send(1, "on")
+			if code := button.ack(); code != 0 {
+				t.Fatalf("PUBACK %#x", code)
+			}
 		}
-	}
-	setFull(t, nodes[0], cards[0], true)
-	check()
-	setFull(t, nodes[0], cards[0], false)
-	nodes[2].stop()
-	await(t, "the node is away", func() bool {
-		if err := nodes[0].outage(mqttPartition); err != nil {
-			t.Fatal(err)
-		}
-		return nodes[0].view.AwayFor(nodes[2].view.Self()) > outageAfter
+		setFull(t, nodes[0], cards[0], true)
+		check()
+		setFull(t, nodes[0], cards[0], false)
+		nodes[2].stop()
+		await(t, "the node is away", func() bool {
+			if err := nodes[0].outage(mqttPartition); err != nil {
+				t.Fatal(err)
+			}
+			return nodes[0].view.AwayFor(nodes[2].view.Self()) > outageAfter
+		})
+		check()
 	})
-	check()
 }
 
 // startAgain starts a stopped node of a cluster of three.
@@ -150,70 +152,78 @@ func startAgain(t *testing.T, n *testNode, change func(*Config, *Options), join 
 
 func TestOutage_noMajority(t *testing.T) {
 	slowTest(t)
-	nodes, _ := startOnCards(t, 3, nil)
-	n := nodes[0]
-	button, lamp := connectPair(t, n, n)
-	nodes[1].stop()
-	nodes[2].stop()
-	switchLamp(button, lamp, "on")
-	awaitOutage(t, n, record.ErrNoLeader)
-	checkOutage(t, n, mqtt.Refused)
-	startAgain(t, nodes[1], func(*Config, *Options) {}, n.Addrs().Gossip)
-	checkRecovery(t, n, "first", "on", "a", "b")
+	virtualOnFiles(t, func(t *testing.T) {
+		nodes, _ := startOnCards(t, 3, nil)
+		n := nodes[0]
+		button, lamp := connectPair(t, n, n)
+		nodes[1].stop()
+		nodes[2].stop()
+		switchLamp(button, lamp, "on")
+		awaitOutage(t, n, record.ErrNoLeader)
+		checkOutage(t, n, mqtt.Refused)
+		startAgain(t, nodes[1], func(*Config, *Options) {}, n.Addrs().Gossip)
+		checkRecovery(t, n, "first", "on", "a", "b")
+	})
 }
 
 func TestOutage_startWithoutAMajority(t *testing.T) {
 	slowTest(t)
-	nodes, _ := startOnCards(t, 3, nil)
-	connectPair(t, nodes[0], nodes[0])
-	for _, n := range nodes {
-		n.stop()
-	}
-	n := startAgain(t, nodes[0], func(*Config, *Options) {})
-	awaitOutage(t, n, record.ErrNoLeader)
-	checkOutage(t, n, mqtt.Refused)
-	startAgain(t, nodes[1], func(*Config, *Options) {}, n.Addrs().Gossip)
-	checkRecovery(t, n, "first", "a", "b")
+	virtualOnFiles(t, func(t *testing.T) {
+		nodes, _ := startOnCards(t, 3, nil)
+		connectPair(t, nodes[0], nodes[0])
+		for _, n := range nodes {
+			n.stop()
+		}
+		n := startAgain(t, nodes[0], func(*Config, *Options) {})
+		awaitOutage(t, n, record.ErrNoLeader)
+		checkOutage(t, n, mqtt.Refused)
+		startAgain(t, nodes[1], func(*Config, *Options) {}, n.Addrs().Gossip)
+		checkRecovery(t, n, "first", "a", "b")
+	})
 }
 
 func TestOutage_aLoneNodeChecksItsUsers(t *testing.T) {
 	slowTest(t)
-	secret := withUsers(writeSecret(t, "s"))
-	nodes, _ := startOnCards(t, 3, secret)
-	connectPair(t, nodes[0], nodes[0])
-	if err := addUser(t, nodes[0], "ann", "secret"); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range slices.Backward(nodes) {
-		n.stop()
-	}
-	n := startAgain(t, nodes[0], secret)
-	for _, login := range [][]string{nil, {"ann", "wrong"}} {
-		if dialDevice(t, n, "stranger", false, login...).code == 0 {
-			t.Errorf("a client with %q is accepted", login)
+	virtualOnFiles(t, func(t *testing.T) {
+		secret := withUsers(writeSecret(t, "s"))
+		nodes, _ := startOnCards(t, 3, secret)
+		connectPair(t, nodes[0], nodes[0])
+		if err := addUser(t, nodes[0], "ann", "secret"); err != nil {
+			t.Fatal(err)
 		}
-	}
-	awaitOutage(t, n, record.ErrNoLeader)
-	checkOutage(t, n, mqtt.Refused, "ann", "secret")
+		for _, n := range slices.Backward(nodes) {
+			n.stop()
+		}
+		n := startAgain(t, nodes[0], secret)
+		for _, login := range [][]string{nil, {"ann", "wrong"}} {
+			if dialDevice(t, n, "stranger", false, login...).code == 0 {
+				t.Errorf("a client with %q is accepted", login)
+			}
+		}
+		awaitOutage(t, n, record.ErrNoLeader)
+		checkOutage(t, n, mqtt.Refused, "ann", "secret")
+	})
 }
 
 // A copy of the metadata that ends before the first user looks like one after the last user's removal.
 func TestOutage_aLoneNodeThatKnewUsersIsNotOpen(t *testing.T) {
 	slowTest(t)
-	secret := withUsers(writeSecret(t, "s"))
-	nodes, _ := startOnCards(t, 3, secret)
-	connectPair(t, nodes[0], nodes[0])
-	if err := nodes[0].saveFeatures(record.Users); err != nil { // as before the first user is proposed
-		t.Fatal(err)
-	}
-	for _, n := range nodes {
-		n.stop()
-	}
-	n := startAgain(t, nodes[0], secret)
-	awaitOutage(t, n, record.ErrNoLeader)
-	for _, id := range []string{"", "stranger"} {
-		if code := dialDevice(t, n, id, false).code; code != byte(mqtt.Unavailable) {
-			t.Errorf("the client %q gets %#x", id, code)
+	virtualOnFiles(t, func(t *testing.T) {
+		secret := withUsers(writeSecret(t, "s"))
+		nodes, _ := startOnCards(t, 3, secret)
+		connectPair(t, nodes[0], nodes[0])
+		if err := nodes[0].saveFeatures(record.Users); err != nil { // as before the first user is proposed
+			t.Fatal(err)
 		}
-	}
+		for _, n := range nodes {
+			n.stop()
+		}
+		n := startAgain(t, nodes[0], secret)
+		awaitOutage(t, n, record.ErrNoLeader)
+		for _, id := range []string{"", "stranger"} {
+			if code := dialDevice(t, n, id, false).code; code != byte(mqtt.Unavailable) {
+				t.Errorf("the client %q gets %#x", id, code)
+			}
+		}
+	})
 }

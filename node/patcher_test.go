@@ -30,10 +30,6 @@ type noisy struct {
 }
 
 func startNoisy(t *testing.T, size int) *noisy {
-	if testing.Short() && size > 1 {
-		t.Skip("restarts nodes of a cluster")
-	}
-	t.Parallel()
 	c := &noisy{t: t, nodes: startClusterWith(t, size, smallTables)}
 	await(t, "all copies", func() bool { return whole(c.nodes) })
 	c.group = c.nodes[0].view.Picture().Topic("t").Partitions[0].Group
@@ -96,11 +92,14 @@ func hasProblem(n *testNode, part string) bool {
 
 // One node of three is replaced. The other two are needed for a majority, and each has another damaged record.
 func TestPatch_aRebuildTakesDamagedRecordsFromTheOtherReplica(t *testing.T) {
-	c := startNoisy(t, 3)
-	c.flip(0, 3, nil)
-	c.flip(1, 20, nil)
-	c.replaceThird()
-	produceTo(t, c.nodes, 0, "new")
+	slowTest(t)
+	virtualOnFiles(t, func(t *testing.T) {
+		c := startNoisy(t, 3)
+		c.flip(0, 3, nil)
+		c.flip(1, 20, nil)
+		c.replaceThird()
+		produceTo(t, c.nodes, 0, "new")
+	})
 }
 
 // replaceThird puts a new node in the place of the third, and waits until all nodes have all records.
@@ -122,36 +121,42 @@ func (c *noisy) replaceThird() {
 }
 
 func TestPatch_waitsForAReplicaThatIsAway(t *testing.T) {
-	c := startNoisy(t, 3)
-	c.flip(0, 3, nil)
-	c.flip(1, 3, nil)
-	c.nodes[2].stop()
-	n := c.nodes[0]
-	await(t, "the node says what it waits for", func() bool {
-		return !c.holdsAll(n) && hasProblem(n, "it needs the records from "+n.view.NodeText(c.nodes[2].ident.Get().Node))
+	slowTest(t)
+	virtualOnFiles(t, func(t *testing.T) {
+		c := startNoisy(t, 3)
+		c.flip(0, 3, nil)
+		c.flip(1, 3, nil)
+		c.nodes[2].stop()
+		n := c.nodes[0]
+		await(t, "the node says what it waits for", func() bool {
+			return !c.holdsAll(n) && hasProblem(n, "it needs the records from "+n.view.NodeText(c.nodes[2].ident.Get().Node))
+		})
+		if lost := n.store.Lost(c.group); len(lost) > 0 {
+			t.Fatalf("given up: %v", lost)
+		}
+		c.restart(2, nil)
+		await(t, "the record is back", func() bool { return c.holdsAll(n) && !hasProblem(n, "damaged") })
+		forPeople(t, n)
 	})
-	if lost := n.store.Lost(c.group); len(lost) > 0 {
-		t.Fatalf("given up: %v", lost)
-	}
-	c.restart(2, nil)
-	await(t, "the record is back", func() bool { return c.holdsAll(n) && !hasProblem(n, "damaged") })
-	forPeople(t, n)
 }
 
 func TestScrub_repairsWhatNobodyReads(t *testing.T) {
-	c := startNoisy(t, 3)
-	old, _ := c.nodes[2].store.State(c.group)
-	c.flip(2, 3, func(cfg *Config) { cfg.ScrubEvery = "1s" })
-	n := c.nodes[2]
-	await(t, "the repair", func() bool { return noted(n, "t/0 is repaired") && noted(n, "the scrub has read all stored records") })
-	if now, _ := n.store.State(c.group); !c.holdsAll(n) || now.Replica != old.Replica {
-		t.Errorf("a record is missing, or replica %v became %v", old.Replica, now.Replica)
-	}
-	n.stop()
-	saved := env.File[struct{ Ended time.Time }]{Name: "scrub.json", MaxBytes: 4 << 10}
-	if s, err := saved.Load(n.dataDir()); s.Ended.IsZero() {
-		t.Errorf("saved: %+v, %v", s, err)
-	}
+	slowTest(t)
+	virtualOnFiles(t, func(t *testing.T) {
+		c := startNoisy(t, 3)
+		old, _ := c.nodes[2].store.State(c.group)
+		c.flip(2, 3, func(cfg *Config) { cfg.ScrubEvery = "1s" })
+		n := c.nodes[2]
+		await(t, "the repair", func() bool { return noted(n, "t/0 is repaired") && noted(n, "the scrub has read all stored records") })
+		if now, _ := n.store.State(c.group); !c.holdsAll(n) || now.Replica != old.Replica {
+			t.Errorf("a record is missing, or replica %v became %v", old.Replica, now.Replica)
+		}
+		n.stop()
+		saved := env.File[struct{ Ended time.Time }]{Name: "scrub.json", MaxBytes: 4 << 10}
+		if s, err := saved.Load(n.dataDir()); s.Ended.IsZero() {
+			t.Errorf("saved: %+v, %v", s, err)
+		}
+	})
 }
 
 // readAround checks that a Kafka client and a native one get all records but the lost ones, and that the native one gets an error.
@@ -207,6 +212,7 @@ func (c *noisy) awaitLoss() storage.Damage {
 }
 
 func TestLose_aSingleNodeServesAllThatIsWhole(t *testing.T) {
+	t.Parallel()
 	c := startNoisy(t, 1)
 	c.flip(0, 3, nil)
 	lost := c.awaitLoss()
@@ -220,6 +226,7 @@ func TestLose_aSingleNodeServesAllThatIsWhole(t *testing.T) {
 
 // After a crash the replica applies its newest entries again, and damage in those takes it out of service at first.
 func TestLose_aReplicaReturnsToServiceAfterACrash(t *testing.T) {
+	t.Parallel()
 	c := startNoisy(t, 1)
 	n := c.nodes[0]
 	state, _ := n.store.State(c.group)
@@ -292,33 +299,40 @@ func (c *noisy) flipKept(i, offset int) {
 }
 
 func TestPatch_aRebuildGetsPastDamageInTwoKeptSections(t *testing.T) {
-	c := startNoisy(t, 3)
-	s := c.writeKeyed()
-	c.compactAll(s, c.nodes)
-	c.flipKept(0, 3)
-	c.flipKept(1, 20)
-	c.replaceThird()
-	s.check(c.nodes)
+	slowTest(t)
+	virtualOnFiles(t, func(t *testing.T) {
+		c := startNoisy(t, 3)
+		s := c.writeKeyed()
+		c.compactAll(s, c.nodes)
+		c.flipKept(0, 3)
+		c.flipKept(1, 20)
+		c.replaceThird()
+		s.check(c.nodes)
+	})
 }
 
 // The other replicas have compacted the entry that is damaged here, so the replica is copied as a whole.
 func TestMend_replacesAReplicaThatCannotBePatched(t *testing.T) {
-	c := startNoisy(t, 3)
-	s := c.writeKeyed()
-	await(t, "the third replica has all records", func() bool { return c.holdsAll(c.nodes[2]) })
-	old, _ := c.nodes[2].store.State(c.group)
-	c.nodes[2].stop()
-	c.compactAll(s, c.nodes[:2])
-	c.flip(2, 3, nil)
-	await(t, "another replica with all records", func() bool {
-		now, _ := c.nodes[2].store.State(c.group)
-		return c.holdsAll(c.nodes[2]) && now.Replica != old.Replica
+	slowTest(t)
+	virtualOnFiles(t, func(t *testing.T) {
+		c := startNoisy(t, 3)
+		s := c.writeKeyed()
+		await(t, "the third replica has all records", func() bool { return c.holdsAll(c.nodes[2]) })
+		old, _ := c.nodes[2].store.State(c.group)
+		c.nodes[2].stop()
+		c.compactAll(s, c.nodes[:2])
+		c.flip(2, 3, nil)
+		await(t, "another replica with all records", func() bool {
+			now, _ := c.nodes[2].store.State(c.group)
+			return c.holdsAll(c.nodes[2]) && now.Replica != old.Replica
+		})
+		forPeople(t, c.nodes[2])
 	})
-	forPeople(t, c.nodes[2])
 }
 
 // The log of the consumer groups needs no other replica: its state holds what the damaged entries said.
 func TestScrub_dropsDamagedEntriesOfAStateMachine(t *testing.T) {
+	t.Parallel()
 	c := startNoisy(t, 1)
 	client := kafkaClient(t, c.nodes)
 	defer client.Close()

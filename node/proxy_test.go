@@ -55,67 +55,69 @@ func TestProxy_oneAddressIsEnough(t *testing.T) {
 		t.Skip("it takes seconds with the race detector")
 	}
 	t.Parallel()
-	nodes := startProxies(t, 3)
-	for i, node := range nodes {
-		door := natAddr(node)
-		topic, group := fmt.Sprint("t", i), fmt.Sprint("g", i)
-		c := kafkaClient(t, nil, append(onlyAt(door), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
-		adm := kadm.NewClient(c)
-		for replicas := range int16(2) { // one replica: mostly on another node; three: one here
-			name := fmt.Sprint(topic, "-", 2*replicas+1)
-			if _, err := adm.CreateTopic(within(t), 6, 2*replicas+1, nil, name); err != nil {
-				t.Fatal(err)
-			}
-			for p := range int32(6) {
-				for v := range 5 {
-					r := &kgo.Record{Topic: name, Partition: p, Value: fmt.Append(nil, p, v)}
-					if err := c.ProduceSync(within(t), r).FirstErr(); err != nil {
-						t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		nodes := startProxies(t, 3)
+		for i, node := range nodes {
+			door := natAddr(node)
+			topic, group := fmt.Sprint("t", i), fmt.Sprint("g", i)
+			c := kafkaClient(t, nil, append(onlyAt(door), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+			adm := kadm.NewClient(c)
+			for replicas := range int16(2) { // one replica: mostly on another node; three: one here
+				name := fmt.Sprint(topic, "-", 2*replicas+1)
+				if _, err := adm.CreateTopic(within(t), 6, 2*replicas+1, nil, name); err != nil {
+					t.Fatal(err)
+				}
+				for p := range int32(6) {
+					for v := range 5 {
+						r := &kgo.Record{Topic: name, Partition: p, Value: fmt.Append(nil, p, v)}
+						if err := c.ProduceSync(within(t), r).FirstErr(); err != nil {
+							t.Fatal(err)
+						}
 					}
 				}
-			}
-			got := consume(t, nil, name, 30, append(onlyAt(door), kgo.ConsumerGroup(group))...)
-			seen := map[string]bool{}
-			for _, r := range got {
-				seen[string(r.Value)] = true
-			}
-			if len(seen) != 30 {
-				t.Errorf("%s: %d different records of 30", name, len(seen))
-			}
-			ends, err := adm.ListEndOffsets(within(t), name)
-			if err != nil || ends.Error() != nil {
-				t.Fatal(err, ends.Error())
-			}
-			ends.Each(func(o kadm.ListedOffset) {
-				if o.Offset != 5 {
-					t.Errorf("%s partition %d ends at %d", name, o.Partition, o.Offset)
+				got := consume(t, nil, name, 30, append(onlyAt(door), kgo.ConsumerGroup(group))...)
+				seen := map[string]bool{}
+				for _, r := range got {
+					seen[string(r.Value)] = true
 				}
-			})
-			if _, err := adm.DeleteRecords(within(t), kadm.Offsets{name: {3: {Topic: name, Partition: 3, At: 2}}}); err != nil {
+				if len(seen) != 30 {
+					t.Errorf("%s: %d different records of 30", name, len(seen))
+				}
+				ends, err := adm.ListEndOffsets(within(t), name)
+				if err != nil || ends.Error() != nil {
+					t.Fatal(err, ends.Error())
+				}
+				ends.Each(func(o kadm.ListedOffset) {
+					if o.Offset != 5 {
+						t.Errorf("%s partition %d ends at %d", name, o.Partition, o.Offset)
+					}
+				})
+				if _, err := adm.DeleteRecords(within(t), kadm.Offsets{name: {3: {Topic: name, Partition: 3, At: 2}}}); err != nil {
+					t.Error(err)
+				}
+				starts, err := adm.ListStartOffsets(within(t), name)
+				if o, _ := starts.Lookup(name, 3); err != nil || o.Err != nil || o.Offset != 2 {
+					t.Errorf("partition 3 begins at %d (%v, %v)", o.Offset, err, o.Err)
+				}
+			}
+			groups, err := adm.DescribeGroups(within(t), group, "another")
+			if err != nil || groups.Error() != nil || groups[group].State != "Empty" || groups["another"].State != "Dead" {
+				t.Errorf("%+v %v %v", groups, err, groups.Error())
+			}
+			commit := kadm.Offsets{topic + "-3": {0: {Topic: topic + "-3", Partition: 0, At: 3, LeaderEpoch: -1}}}
+			if err := adm.CommitAllOffsets(within(t), group, commit); err != nil {
 				t.Error(err)
 			}
-			starts, err := adm.ListStartOffsets(within(t), name)
-			if o, _ := starts.Lookup(name, 3); err != nil || o.Err != nil || o.Offset != 2 {
-				t.Errorf("partition 3 begins at %d (%v, %v)", o.Offset, err, o.Err)
+			offsets, err := adm.FetchOffsets(within(t), group)
+			if o, ok := offsets.Lookup(topic+"-3", 0); err != nil || !ok || o.At != 3 {
+				t.Errorf("committed: %+v, %v", o, err)
 			}
 		}
-		groups, err := adm.DescribeGroups(within(t), group, "another")
-		if err != nil || groups.Error() != nil || groups[group].State != "Empty" || groups["another"].State != "Dead" {
-			t.Errorf("%+v %v %v", groups, err, groups.Error())
+		listed, err := kadm.NewClient(kafkaClient(t, nil, onlyAt(natAddr(nodes[0]))...)).ListGroups(within(t))
+		if names := listed.Groups(); err != nil || !slices.Equal(names, []string{"g0", "g1", "g2"}) {
+			t.Errorf("groups %v, %v", names, err)
 		}
-		commit := kadm.Offsets{topic + "-3": {0: {Topic: topic + "-3", Partition: 0, At: 3, LeaderEpoch: -1}}}
-		if err := adm.CommitAllOffsets(within(t), group, commit); err != nil {
-			t.Error(err)
-		}
-		offsets, err := adm.FetchOffsets(within(t), group)
-		if o, ok := offsets.Lookup(topic+"-3", 0); err != nil || !ok || o.At != 3 {
-			t.Errorf("committed: %+v, %v", o, err)
-		}
-	}
-	listed, err := kadm.NewClient(kafkaClient(t, nil, onlyAt(natAddr(nodes[0]))...)).ListGroups(within(t))
-	if names := listed.Groups(); err != nil || !slices.Equal(names, []string{"g0", "g1", "g2"}) {
-		t.Errorf("groups %v, %v", names, err)
-	}
+	})
 }
 
 // unnoticed bounds the pause of a client whose node handles a failover. A client that noticed it would wait 5 s for new
@@ -170,51 +172,57 @@ func TestProxy_deadLeaderIsNotNoticed(t *testing.T) {
 // the next one that dies could take the client along.
 func TestProxy_allNodesNameTheOneOfTheClient(t *testing.T) {
 	t.Parallel()
-	nodes := startProxies(t, 3)
-	for _, home := range nodes {
-		id := int32(home.Addrs().NodeID)
-		c := kafkaClient(t, []*testNode{home}, kgo.ClientID(fmt.Sprint("client of ", id)))
-		first, err := c.SeedBrokers()[0].Request(within(t), kmsg.NewPtrMetadataRequest())
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, node := range first.(*kmsg.MetadataResponse).Brokers {
-			b := c.Broker(int(node.NodeID))
-			resp, err := b.Request(within(t), kmsg.NewPtrMetadataRequest())
+	virtual(t, func(t *testing.T) {
+		nodes := startProxies(t, 3)
+		for _, home := range nodes {
+			id := int32(home.Addrs().NodeID)
+			c := kafkaClient(t, []*testNode{home}, kgo.ClientID(fmt.Sprint("client of ", id)))
+			first, err := c.SeedBrokers()[0].Request(within(t), kmsg.NewPtrMetadataRequest())
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := resp.(*kmsg.MetadataResponse).ControllerID; got != id {
-				t.Errorf("node %d names %d, the client is at %d", node.NodeID, got, id)
-			}
-			find := kmsg.NewPtrFindCoordinatorRequest()
-			find.CoordinatorKey, find.CoordinatorKeys = "g", []string{"g"}
-			if resp, err = b.Request(within(t), find); err != nil {
-				t.Fatal(err)
-			}
-			if got := resp.(*kmsg.FindCoordinatorResponse).Coordinators[0]; got.NodeID != id {
-				t.Errorf("node %d names the coordinator %d (error %d), the client is at %d", node.NodeID, got.NodeID, got.ErrorCode, id)
+			time.Sleep(time.Millisecond) // nodes compare for how long they know a client
+			for _, node := range first.(*kmsg.MetadataResponse).Brokers {
+				b := c.Broker(int(node.NodeID))
+				resp, err := b.Request(within(t), kmsg.NewPtrMetadataRequest())
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got := resp.(*kmsg.MetadataResponse).ControllerID; got != id {
+					t.Errorf("node %d names %d, the client is at %d", node.NodeID, got, id)
+				}
+				find := kmsg.NewPtrFindCoordinatorRequest()
+				find.CoordinatorKey, find.CoordinatorKeys = "g", []string{"g"}
+				if resp, err = b.Request(within(t), find); err != nil {
+					t.Fatal(err)
+				}
+				if got := resp.(*kmsg.FindCoordinatorResponse).Coordinators[0]; got.NodeID != id {
+					t.Errorf("node %d names the coordinator %d (error %d), the client is at %d", node.NodeID, got.NodeID, got.ErrorCode, id)
+				}
 			}
 		}
-	}
+	})
 }
 
 // Some clients close their first connection before they open the next, perhaps to another node.
 func TestProxy_clientThatComesBackIsSentToItsNode(t *testing.T) {
 	t.Parallel()
-	nodes := startProxies(t, 3)
-	home := nodes[0].Addrs().NodeID
-	for _, node := range nodes[:2] {
-		c := kafkaClient(t, []*testNode{node}, kgo.ClientID("guest"))
-		resp, err := c.SeedBrokers()[0].Request(within(t), kmsg.NewPtrMetadataRequest())
-		if err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		nodes := startProxies(t, 3)
+		home := nodes[0].Addrs().NodeID
+		for _, node := range nodes[:2] {
+			c := kafkaClient(t, []*testNode{node}, kgo.ClientID("guest"))
+			resp, err := c.SeedBrokers()[0].Request(within(t), kmsg.NewPtrMetadataRequest())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := resp.(*kmsg.MetadataResponse).ControllerID; got != int32(home) {
+				t.Errorf("node %d names %d, the client was at %d before", node.Addrs().NodeID, got, home)
+			}
+			c.Close()
+			time.Sleep(time.Millisecond) // nodes compare for how long they know a client
 		}
-		if got := resp.(*kmsg.MetadataResponse).ControllerID; got != int32(home) {
-			t.Errorf("node %d names %d, the client was at %d before", node.Addrs().NodeID, got, home)
-		}
-		c.Close()
-	}
+	})
 }
 
 // A coordinator that dies is not noticed by the members of its groups at another node: no request of theirs fails.

@@ -18,49 +18,51 @@ import (
 // made once the copy is as recent as the cluster was.
 func TestReconcile_oldMetadataMakesNoReplica(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	at := nodes[0].view.Picture().Topic("t").Partitions[0]
-	await(t, "all replicas of t", func() bool {
-		for _, n := range nodes {
-			if p := n.view.Host().Lookup(at.Group); p == nil || p.View().Role == partition.RoleNone {
-				return false
+	virtualOnFiles(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		at := nodes[0].view.Picture().Topic("t").Partitions[0]
+		await(t, "all replicas of t", func() bool {
+			for _, n := range nodes {
+				if p := n.view.Host().Lookup(at.Group); p == nil || p.View().Role == partition.RoleNone {
+					return false
+				}
 			}
+			return true
+		})
+		dirs := make([]string, len(nodes))
+		for i, n := range nodes {
+			dirs[i] = n.cfg.DataDir
+			n.stop()
 		}
-		return true
-	})
-	dirs := make([]string, len(nodes))
-	for i, n := range nodes {
-		dirs[i] = n.cfg.DataDir
-		n.stop()
-	}
-	forgetReplica(t, dirs[2], at.Group)
+		forgetReplica(t, dirs[2], at.Group)
 
-	join := nodes[0].cfg.Join
-	alone := startNodeIn(t, dirs[2], 3, join...)
-	await(t, "the old copy of the metadata", func() bool {
-		return alone.view.Host() != nil && alone.view.Picture().Topic("t") != nil
+		join := nodes[0].cfg.Join
+		alone := startNodeIn(t, dirs[2], 3, join...)
+		await(t, "the old copy of the metadata", func() bool {
+			return alone.view.Host() != nil && alone.view.Picture().Topic("t") != nil
+		})
+		made := func() bool {
+			p := alone.view.Host().Lookup(at.Group)
+			return p != nil && p.View().Role != partition.RoleNone
+		}
+		others := alone.view.Picture().Topic("t").Partitions[1].Group
+		await(t, "its other replicas", func() bool {
+			p := alone.view.Host().Lookup(others)
+			return p != nil && p.View().Role != partition.RoleNone
+		})
+		select { // long enough for it to be told more than once
+		case <-time.After(2 * busyInterval):
+		case <-t.Context().Done():
+		}
+		alone.view.Host().Inspect(func(*partition.Core) {})
+		if made() {
+			t.Fatal("a replica was made by an old copy of the metadata")
+		}
+		for _, dir := range dirs[:2] {
+			startNodeIn(t, dir, 3, alone.Addrs().Gossip)
+		}
+		await(t, "the replica, by a current copy", made)
 	})
-	made := func() bool {
-		p := alone.view.Host().Lookup(at.Group)
-		return p != nil && p.View().Role != partition.RoleNone
-	}
-	others := alone.view.Picture().Topic("t").Partitions[1].Group
-	await(t, "its other replicas", func() bool {
-		p := alone.view.Host().Lookup(others)
-		return p != nil && p.View().Role != partition.RoleNone
-	})
-	select { // long enough for it to be told more than once
-	case <-time.After(2 * busyInterval):
-	case <-t.Context().Done():
-	}
-	alone.view.Host().Inspect(func(*partition.Core) {})
-	if made() {
-		t.Fatal("a replica was made by an old copy of the metadata")
-	}
-	for _, dir := range dirs[:2] {
-		startNodeIn(t, dir, 3, alone.Addrs().Gossip)
-	}
-	await(t, "the replica, by a current copy", made)
 }
 
 // What a node held that has been away for replace-after is made again on another node.

@@ -163,52 +163,54 @@ func TestRecover_theLastOfThreeKeepsGroupsAndSessionsAndGrowsAgain(t *testing.T)
 		t.Skip("starts many nodes")
 	}
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	last := nodes[:1]
-	if _, err := tryPlan(t, nodes[0]); !errors.Is(err, record.ErrRefused) {
-		t.Fatalf("with a majority: %v", err)
-	}
-	producer := newProducer(t, nodes)
-	produce(t, producer, 0, 12)
-	readInGroup(t, nodes, 12)
-	publishNumbers(t, nodes[1], "kept/state", true, 0, 1)
-	pump := subscribed(t, nodes[1], "pump", true)
-	pump.wantMessage(t, "kept/state", "0")
-	publishNumbers(t, nodes[1], "kept/command", false, 1, 2)
-	pump.wantMessage(t, "kept/command", "1")
-	// A takeover drops a PUBACK that the node has not read yet.
-	exchangeMQTT(t, pump, mqttPacket(0xc0, ""), mqtt.PINGRESP)
-	_ = subscribed(t, nodes[1], "pump", false).nc.Close() // the CONNACK follows the save of the session
-	publishNumbers(t, nodes[1], "kept/command", false, 2, 3)
-	awaitSettled(t, nodes)
-	lose(t, nodes[1:], last)
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		last := nodes[:1]
+		if _, err := tryPlan(t, nodes[0]); !errors.Is(err, record.ErrRefused) {
+			t.Fatalf("with a majority: %v", err)
+		}
+		producer := newProducer(t, nodes)
+		produce(t, producer, 0, 12)
+		readInGroup(t, nodes, 12)
+		publishNumbers(t, nodes[1], "kept/state", true, 0, 1)
+		pump := subscribed(t, nodes[1], "pump", true)
+		pump.wantMessage(t, "kept/state", "0")
+		publishNumbers(t, nodes[1], "kept/command", false, 1, 2)
+		pump.wantMessage(t, "kept/command", "1")
+		// A takeover drops a PUBACK that the node has not read yet.
+		exchangeMQTT(t, pump, mqttPacket(0xc0, ""), mqtt.PINGRESP)
+		_ = subscribed(t, nodes[1], "pump", false).nc.Close() // the CONNACK follows the save of the session
+		publishNumbers(t, nodes[1], "kept/command", false, 2, 3)
+		awaitSettled(t, nodes)
+		lose(t, nodes[1:], last)
 
-	wrong := wire.RecoverRequest{Apply: true, Lost: []record.NodeID{nodes[1].view.Self()}}
-	if _, err := nodes[0].Broker().(wire.Recoverer).Recover(within(t), wrong); !errors.Is(err, record.ErrRefused) || nodes[0].recovery.Running() {
-		t.Fatalf("the confirmation of another plan: %v", err)
-	}
-	plan := recoverOn(t, nodes[0])
-	i := slices.IndexFunc(plan.Partitions, func(p wire.RecoveredPartition) bool { return p.Topic == "t" })
-	if !plan.Metadata || len(plan.Lost) != 2 || missingIn(plan, "t")[wire.MissingUnknown] != 6 ||
-		plan.Partitions[i].LastOffset != 1 || plan.Partitions[i].LastTimeMs <= 0 {
-		t.Errorf("%+v", plan)
-	}
-	produce(t, producer, 12, 12)
-	if got := sortedValues(readInGroup(t, last, 12)); len(got) != 12 || got[0] != "v000012" {
-		t.Errorf("the group goes on with %v", got)
-	}
-	publishNumbers(t, nodes[0], "kept/command", false, 3, 4)
-	pump = subscribed(t, nodes[0], "pump", false)
-	pump.wantMessage(t, "kept/command", "2")
-	pump.wantMessage(t, "kept/command", "3")
-	subscribed(t, nodes[0], "new", true).wantMessage(t, "kept/state", "0")
+		wrong := wire.RecoverRequest{Apply: true, Lost: []record.NodeID{nodes[1].view.Self()}}
+		if _, err := nodes[0].Broker().(wire.Recoverer).Recover(within(t), wrong); !errors.Is(err, record.ErrRefused) || nodes[0].recovery.Running() {
+			t.Fatalf("the confirmation of another plan: %v", err)
+		}
+		plan := recoverOn(t, nodes[0])
+		i := slices.IndexFunc(plan.Partitions, func(p wire.RecoveredPartition) bool { return p.Topic == "t" })
+		if !plan.Metadata || len(plan.Lost) != 2 || missingIn(plan, "t")[wire.MissingUnknown] != 6 ||
+			plan.Partitions[i].LastOffset != 1 || plan.Partitions[i].LastTimeMs <= 0 {
+			t.Errorf("%+v", plan)
+		}
+		produce(t, producer, 12, 12)
+		if got := sortedValues(readInGroup(t, last, 12)); len(got) != 12 || got[0] != "v000012" {
+			t.Errorf("the group goes on with %v", got)
+		}
+		publishNumbers(t, nodes[0], "kept/command", false, 3, 4)
+		pump = subscribed(t, nodes[0], "pump", false)
+		pump.wantMessage(t, "kept/command", "2")
+		pump.wantMessage(t, "kept/command", "3")
+		subscribed(t, nodes[0], "new", true).wantMessage(t, "kept/state", "0")
 
-	grown := []*testNode{nodes[0], startNode(t, 0, nodes[0].Addrs().Gossip), startNode(t, 0, nodes[0].Addrs().Gossip)}
-	awaitOn(t, nodes[0], grown)
-	await(t, "three voters", func() bool { return len(grown[1].view.Voters(record.MetadataGroup)) == 3 })
-	awaitSettled(t, grown)
-	lose(t, last, grown[1:])
-	wantProduced(t, grown[1:], [][2]int{{0, 24}})
+		grown := []*testNode{nodes[0], startNode(t, 0, nodes[0].Addrs().Gossip), startNode(t, 0, nodes[0].Addrs().Gossip)}
+		awaitOn(t, nodes[0], grown)
+		await(t, "three voters", func() bool { return len(grown[1].view.Voters(record.MetadataGroup)) == 3 })
+		awaitSettled(t, grown)
+		lose(t, last, grown[1:])
+		wantProduced(t, grown[1:], [][2]int{{0, 24}})
+	})
 }
 
 // The two others went on while the survivor was off. Their readers are ahead of its logs, and they return as a majority.
@@ -327,30 +329,32 @@ func TestRecover_aPowerCutAtAnyStepIsResumed(t *testing.T) {
 // The second node only follows the metadata.
 func TestRecover_theSecondOfTwoKeepsAClosedClusterClosed(t *testing.T) {
 	t.Parallel()
-	secret := withUsers(writeSecret(t, "s"))
-	nodes := startClusterWith(t, 1, secret)
-	nodes = append(nodes, startNodeWith(t, t.TempDir(), secret, 0, nodes[0].Addrs().Gossip))
-	awaitOn(t, nodes[0], nodes)
-	produce(t, newProducer(t, nodes), 0, 6)
-	noErrors(t, addUser(t, nodes[0], "ann", "secret"))
-	awaitSettled(t, nodes)
-	lose(t, nodes[:1], nodes[1:])
-	n := nodes[1]
-	if _, err := nativeAs(t, n, "ann", "secret").Recover(within(t), wire.RecoverRequest{}); !errors.Is(err, record.ErrRefused) ||
-		!strings.Contains(err.Error(), "local socket") {
-		t.Errorf("an admin by the network: %v", err)
-	}
-	if plan := recoverOn(t, n); !plan.Metadata || missingIn(plan, "t")[wire.MissingUnknown] != 6 {
-		t.Errorf("%+v", plan)
-	}
-	stranger := native(t, client.Config{Nodes: []string{n.Addrs().Native}})
-	if _, err := stranger.Admin().Metadata(within(t), nil); !errors.Is(err, record.ErrNotSignedIn) {
-		t.Errorf("a stranger: %v", err)
-	}
-	ann := kafkaAs(t, n, "ann", "secret", kgo.DefaultProduceTopic("t"))
-	if r, err := ann.ProduceSync(within(t), kgo.StringRecord("new")).First(); err != nil || r.Offset != 2*partition.RecoveryGap {
-		t.Errorf("%+v, %v", r, err)
-	}
+	virtual(t, func(t *testing.T) {
+		secret := withUsers(writeSecret(t, "s"))
+		nodes := startClusterWith(t, 1, secret)
+		nodes = append(nodes, startNodeWith(t, t.TempDir(), secret, 0, nodes[0].Addrs().Gossip))
+		awaitOn(t, nodes[0], nodes)
+		produce(t, newProducer(t, nodes), 0, 6)
+		noErrors(t, addUser(t, nodes[0], "ann", "secret"))
+		awaitSettled(t, nodes)
+		lose(t, nodes[:1], nodes[1:])
+		n := nodes[1]
+		if _, err := nativeAs(t, n, "ann", "secret").Recover(within(t), wire.RecoverRequest{}); !errors.Is(err, record.ErrRefused) ||
+			!strings.Contains(err.Error(), "local socket") {
+			t.Errorf("an admin by the network: %v", err)
+		}
+		if plan := recoverOn(t, n); !plan.Metadata || missingIn(plan, "t")[wire.MissingUnknown] != 6 {
+			t.Errorf("%+v", plan)
+		}
+		stranger := native(t, client.Config{Nodes: []string{n.Addrs().Native}})
+		if _, err := stranger.Admin().Metadata(within(t), nil); !errors.Is(err, record.ErrNotSignedIn) {
+			t.Errorf("a stranger: %v", err)
+		}
+		ann := kafkaAs(t, n, "ann", "secret", kgo.DefaultProduceTopic("t"))
+		if r, err := ann.ProduceSync(within(t), kgo.StringRecord("new")).First(); err != nil || r.Offset != 2*partition.RecoveryGap {
+			t.Errorf("%+v, %v", r, err)
+		}
+	})
 }
 
 func TestRecover_twoSurvivorsOfFiveStayTogether(t *testing.T) {
@@ -418,31 +422,33 @@ func TestRecover_aStaleSurvivorAndItsWitnessPauseUpstream(t *testing.T) {
 		t.Skip("starts many nodes")
 	}
 	t.Parallel()
-	nodes := startClusterWith(t, 2, defaultTiming) // it waits for the marks
-	witness := startNodeWith(t, t.TempDir(), func(c *Config, _ *Options) { c.Role = "witness" }, 0, nodes[0].Addrs().Gossip)
-	await(t, "three voters", func() bool { return len(witness.view.Voters(record.MetadataGroup)) == 3 })
-	produce(t, newProducer(t, nodes), 0, 6)
-	readInGroup(t, nodes, 6)
-	commands := wire.CreateTopicRequest{Name: "commands", Partitions: 1, Configs: map[string]string{metadata.UpstreamFrom: "cloud"}}
-	noErrors(t, errorOf(nodes[0].Broker().CreateTopic(within(t), commands)))
-	awaitSettled(t, append(nodes[:2:2], witness))
-	lose(t, nodes[1:], []*testNode{nodes[0], witness})
-	await(t, "all are marked", func() bool { p := witness.view.Picture(); return len(p.Marks()) == p.PartitionCount() })
-	produce(t, newProducer(t, nodes[:1]), 6, 6)
-	lose(t, nodes[:1], []*testNode{witness})
-	if _, err := tryPlan(t, witness); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "only a witness") {
-		t.Errorf("the witness alone: %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 2, defaultTiming) // it waits for the marks
+		witness := startNodeWith(t, t.TempDir(), func(c *Config, _ *Options) { c.Role = "witness" }, 0, nodes[0].Addrs().Gossip)
+		await(t, "three voters", func() bool { return len(witness.view.Voters(record.MetadataGroup)) == 3 })
+		produce(t, newProducer(t, nodes), 0, 6)
+		readInGroup(t, nodes, 6)
+		commands := wire.CreateTopicRequest{Name: "commands", Partitions: 1, Configs: map[string]string{metadata.UpstreamFrom: "cloud"}}
+		noErrors(t, errorOf(nodes[0].Broker().CreateTopic(within(t), commands)))
+		awaitSettled(t, append(nodes[:2:2], witness))
+		lose(t, nodes[1:], []*testNode{nodes[0], witness})
+		await(t, "all are marked", func() bool { p := witness.view.Picture(); return len(p.Marks()) == p.PartitionCount() })
+		produce(t, newProducer(t, nodes[:1]), 6, 6)
+		lose(t, nodes[:1], []*testNode{witness})
+		if _, err := tryPlan(t, witness); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "only a witness") {
+			t.Errorf("the witness alone: %v", err)
+		}
 
-	last := startNodeIn(t, dirOf(nodes[1]), 2, witness.Addrs().Gossip)
-	await(t, "the metadata has a majority", last.view.CaughtUp)
-	plan := recoverOn(t, last)
-	if plan.Metadata || len(plan.Lost) != 1 || missingIn(plan, "t")[wire.MissingStale] != 6 || len(plan.Warnings) != 1 {
-		t.Errorf("%+v", plan)
-	}
-	if !last.view.Picture().Topic("commands").Configs.UpstreamPaused {
-		t.Error("upstream is not paused")
-	}
-	produce(t, newProducer(t, []*testNode{last}), 100, 6)
-	wantProduced(t, []*testNode{last}, [][2]int{{0, 6}, {100, 106}})
+		last := startNodeIn(t, dirOf(nodes[1]), 2, witness.Addrs().Gossip)
+		await(t, "the metadata has a majority", last.view.CaughtUp)
+		plan := recoverOn(t, last)
+		if plan.Metadata || len(plan.Lost) != 1 || missingIn(plan, "t")[wire.MissingStale] != 6 || len(plan.Warnings) != 1 {
+			t.Errorf("%+v", plan)
+		}
+		if !last.view.Picture().Topic("commands").Configs.UpstreamPaused {
+			t.Error("upstream is not paused")
+		}
+		produce(t, newProducer(t, []*testNode{last}), 100, 6)
+		wantProduced(t, []*testNode{last}, [][2]int{{0, 6}, {100, 106}})
+	})
 }

@@ -114,44 +114,46 @@ func TestUnnamed_waitsForTheName(t *testing.T) {
 // so, and fetches all of it again from the others; no operator has to act, and nothing is missing.
 func TestMend_aCardThatForgotIsFilledAnew(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	await(t, "all copies", func() bool { return whole(nodes) })
-	put := func(n int) {
-		for p := range int32(6) {
-			for i := range n {
-				produceTo(t, nodes, p, fmt.Sprintf("%d %d", p, i))
+	virtualOnFiles(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		await(t, "all copies", func() bool { return whole(nodes) })
+		put := func(n int) {
+			for p := range int32(6) {
+				for i := range n {
+					produceTo(t, nodes, p, fmt.Sprintf("%d %d", p, i))
+				}
 			}
 		}
-	}
-	put(5)
-	dir, join := nodes[2].cfg.DataDir, nodes[0].Addrs().Gossip
-	nodes[2].stop()
-	old := t.TempDir()
-	if err := os.CopyFS(old, os.DirFS(filepath.Join(dir, "store"))); err != nil {
-		t.Fatal(err)
-	}
-	nodes[2] = startNodeIn(t, dir, 3, join)
-	await(t, "all copies again", func() bool { return whole(nodes) })
-	put(5)
-	await(t, "all have it", func() bool { return whole(nodes) })
-	nodes[2].stop()
-	if err := os.RemoveAll(filepath.Join(dir, "store")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.CopyFS(filepath.Join(dir, "store"), os.DirFS(old)); err != nil {
-		t.Fatal(err)
-	}
-	nodes[2] = startNodeIn(t, dir, 3, join)
-	await(t, "the loss is noticed", func() bool { return noted(nodes[2], partition.ErrLostWrites.Error()) })
-	await(t, "all copies after the loss", func() bool { return whole(nodes) })
-	put(1)
-	await(t, "all copies at the end", func() bool { return whole(nodes) })
-	for p, part := range nodes[2].view.Picture().Topic("t").Partitions {
-		st, ok := nodes[2].store.State(part.Group)
-		if !ok || st.Err != nil || st.NextOffset < 11 {
-			t.Errorf("partition %d ends at %d, %v", p, st.NextOffset, st.Err)
+		put(5)
+		dir, join := nodes[2].cfg.DataDir, nodes[0].Addrs().Gossip
+		nodes[2].stop()
+		old := t.TempDir()
+		if err := os.CopyFS(old, os.DirFS(filepath.Join(dir, "store"))); err != nil {
+			t.Fatal(err)
 		}
-	}
+		nodes[2] = startNodeIn(t, dir, 3, join)
+		await(t, "all copies again", func() bool { return whole(nodes) })
+		put(5)
+		await(t, "all have it", func() bool { return whole(nodes) })
+		nodes[2].stop()
+		if err := os.RemoveAll(filepath.Join(dir, "store")); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.CopyFS(filepath.Join(dir, "store"), os.DirFS(old)); err != nil {
+			t.Fatal(err)
+		}
+		nodes[2] = startNodeIn(t, dir, 3, join)
+		await(t, "the loss is noticed", func() bool { return noted(nodes[2], partition.ErrLostWrites.Error()) })
+		await(t, "all copies after the loss", func() bool { return whole(nodes) })
+		put(1)
+		await(t, "all copies at the end", func() bool { return whole(nodes) })
+		for p, part := range nodes[2].view.Picture().Topic("t").Partitions {
+			st, ok := nodes[2].store.State(part.Group)
+			if !ok || st.Err != nil || st.NextOffset < 11 {
+				t.Errorf("partition %d ends at %d, %v", p, st.NextOffset, st.Err)
+			}
+		}
+	})
 }
 
 // flipWhere flips a bit of the one table that holds what, or data file: a replica that lags gets many records in one commit.

@@ -12,17 +12,19 @@ import (
 
 func TestRetention_aPreviewCountsThePartitionsOfAllLeaders(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 2, func(*Config, *Options) {})
-	produceNoise(t, nodes, 60)
-	for _, n := range nodes {
-		await(t, "the count", func() bool {
-			e, err := n.retention.Preview(t.Context(), keep.Change{Topic: "t", Set: map[string]string{"retention.ms": "1"}})
-			return err == nil && e.Records == 60 && e.Stored == 60 && e.Unknown == 0 && e.OldestMs > 0
-		})
-	}
-	if lines, err := nodes[0].retention.Explain(t.Context(), struct{}{}); err != nil || len(lines) != 1 || !strings.HasPrefix(lines[0].Text, "reaches back") {
-		t.Errorf("%+v, %v", lines, err)
-	}
+	virtualOnFiles(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 2, func(*Config, *Options) {})
+		produceNoise(t, nodes, 60)
+		for _, n := range nodes {
+			await(t, "the count", func() bool {
+				e, err := n.retention.Preview(t.Context(), keep.Change{Topic: "t", Set: map[string]string{"retention.ms": "1"}})
+				return err == nil && e.Records == 60 && e.Stored == 60 && e.Unknown == 0 && e.OldestMs > 0
+			})
+		}
+		if lines, err := nodes[0].retention.Explain(t.Context(), struct{}{}); err != nil || len(lines) != 1 || !strings.HasPrefix(lines[0].Text, "reaches back") {
+			t.Errorf("%+v, %v", lines, err)
+		}
+	})
 }
 
 func TestRetention_aTimeSetThroughKafkaLiftsTheAutomaticLimit(t *testing.T) {

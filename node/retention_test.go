@@ -13,30 +13,32 @@ func TestRetention_aFullFollowerLearnsTheLogStart(t *testing.T) {
 		t.Skip("waits for reports between nodes")
 	}
 	t.Parallel()
-	nodes, totals := startSized(t, 1000, 1000, 1000)
-	leadOn(t, nodes, "t", nodes[0])
-	full, g := nodes[2], nodes[0].view.Picture().Topic("t").Partitions[0].Group
-	put := func() {
-		for key := range 10 {
-			if err := putKeys(t, nodes, "t", key, key+1, 1000); err != nil {
-				t.Fatal(err)
+	virtualOnFiles(t, func(t *testing.T) {
+		nodes, totals := startSized(t, 1000, 1000, 1000)
+		leadOn(t, nodes, "t", nodes[0])
+		full, g := nodes[2], nodes[0].view.Picture().Topic("t").Partitions[0].Group
+		put := func() {
+			for key := range 10 {
+				if err := putKeys(t, nodes, "t", key, key+1, 1000); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	put()
-	await(t, "the follower has the records", func() bool { p := full.view.Host().Lookup(g); return p != nil && p.Readable() >= 10 })
-	totals[2].Store(0)
-	full.view.Host().LookForRoom()
-	put()
-	await(t, "the full follower trims its log", func() bool {
-		nodes[0].retention.Trim(g, 5)
-		return full.view.Host().Lookup(g).LogStart() == 5
+		put()
+		await(t, "the follower has the records", func() bool { p := full.view.Host().Lookup(g); return p != nil && p.Readable() >= 10 })
+		totals[2].Store(0)
+		full.view.Host().LookForRoom()
+		put()
+		await(t, "the full follower trims its log", func() bool {
+			nodes[0].retention.Trim(g, 5)
+			return full.view.Host().Lookup(g).LogStart() == 5
+		})
+		await(t, "the report", func() bool {
+			return hasBlocked(full.retention.SpaceBlocked(), "freeing disk space", "the disk is full")
+		})
+		totals[2].Store(1000 << 20)
+		await(t, "the follower catches up", func() bool { return full.view.Host().Lookup(g).Readable() >= 20 })
 	})
-	await(t, "the report", func() bool {
-		return hasBlocked(full.retention.SpaceBlocked(), "freeing disk space", "the disk is full")
-	})
-	totals[2].Store(1000 << 20)
-	await(t, "the follower catches up", func() bool { return full.view.Host().Lookup(g).Readable() >= 20 })
 }
 
 func TestRetention_anUntrustedClockBlocksOnlyRecordsThatAreOld(t *testing.T) {

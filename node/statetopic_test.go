@@ -91,29 +91,33 @@ func TestStateTopic_usesTheProofOfNodes(t *testing.T) {
 	t.Parallel()
 	const nodeName = "another node"
 	t.Run("certificates", func(t *testing.T) {
-		nodeFiles, clientFiles := fleetKeys(t)
-		nodes := startClusterWith(t, 2, func(c *Config, _ *Options) {
-			c.TLSCert, c.TLSKey, c.TLSCA, c.TLSRequire = nodeFiles.Cert, nodeFiles.Key, nodeFiles.CA, config.RequireCert
+		virtual(t, func(t *testing.T) {
+			nodeFiles, clientFiles := fleetKeys(t)
+			nodes := startClusterWith(t, 2, func(c *Config, _ *Options) {
+				c.TLSCert, c.TLSKey, c.TLSCA, c.TLSRequire = nodeFiles.Cert, nodeFiles.Key, nodeFiles.CA, config.RequireCert
+			})
+			at := checkNodesWriteState(t, nodes)
+			wantStateRefusal(t, "plain", writeState(within(t), native(t, client.Config{Nodes: at, Name: nodeName}), nil))
+			certified := native(t, client.Config{Nodes: at, Name: nodeName, Dial: overTLS(t, clientFiles)})
+			wantStateRefusal(t, "a client's certificate", writeState(within(t), certified, nil))
 		})
-		at := checkNodesWriteState(t, nodes)
-		wantStateRefusal(t, "plain", writeState(within(t), native(t, client.Config{Nodes: at, Name: nodeName}), nil))
-		certified := native(t, client.Config{Nodes: at, Name: nodeName, Dial: overTLS(t, clientFiles)})
-		wantStateRefusal(t, "a client's certificate", writeState(within(t), certified, nil))
 	})
 	t.Run("users", func(t *testing.T) {
-		nodes := startClusterWith(t, 2, withUsers(writeSecret(t, "s")))
-		admin := wire.PutUserRequest{Name: "ann", New: true, Admin: wire.AdminYes, Keys: userKeys(t, "secret")}
-		await(t, "the first user", func() bool { return nodes[0].Broker().PutUser(within(t), admin) == nil })
-		await(t, "all know the user", nodes[1].ports.trust.Closed)
-		at := checkNodesWriteState(t, nodes)
-		ann := native(t, client.Config{Nodes: at, Name: nodeName, User: "ann", Password: "secret"})
-		wantStateRefusal(t, "an admin", writeState(within(t), ann, nil))
-		root := native(t, client.Config{Nodes: at, Name: "edgectl", Dial: func(_ context.Context, addr string) (net.Conn, error) {
-			near, far := net.Pipe()
-			go nodes[0].serveLocal(far)
-			return near, wire.DialLocal(near, addr)
-		}})
-		wantStateRefusal(t, "the local socket", writeState(within(t), root, nil))
+		virtual(t, func(t *testing.T) {
+			nodes := startClusterWith(t, 2, withUsers(writeSecret(t, "s")))
+			admin := wire.PutUserRequest{Name: "ann", New: true, Admin: wire.AdminYes, Keys: userKeys(t, "secret")}
+			await(t, "the first user", func() bool { return nodes[0].Broker().PutUser(within(t), admin) == nil })
+			await(t, "all know the user", nodes[1].ports.trust.Closed)
+			at := checkNodesWriteState(t, nodes)
+			ann := native(t, client.Config{Nodes: at, Name: nodeName, User: "ann", Password: "secret"})
+			wantStateRefusal(t, "an admin", writeState(within(t), ann, nil))
+			root := native(t, client.Config{Nodes: at, Name: "edgectl", Dial: func(_ context.Context, addr string) (net.Conn, error) {
+				near, far := net.Pipe()
+				go nodes[0].serveLocal(far)
+				return near, wire.DialLocal(near, addr)
+			}})
+			wantStateRefusal(t, "the local socket", writeState(within(t), root, nil))
+		})
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 )
 
 func TestLose_endsInACompactedTopicWhenItsKeysAreWrittenAgain(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for turns of the janitor")
 	}

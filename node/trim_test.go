@@ -53,50 +53,52 @@ func produceNoise(t *testing.T, nodes []*testNode, count int) {
 // there; of what is no topic's, or not committed, nothing does.
 func TestTrim_leadersMakeRoomForASmallDisk(t *testing.T) {
 	t.Parallel()
-	const small, percent = 1 << 20, 20
-	made := 0
-	nodes := startClusterWith(t, 2, func(c *Config, o *Options) {
-		fs := smallFS{vfs.Default, 1 << 40, &atomic.Bool{}}
-		if made++; made == 2 {
-			fs.total = small
+	virtualOnFiles(t, func(t *testing.T) {
+		const small, percent = 1 << 20, 20
+		made := 0
+		nodes := startClusterWith(t, 2, func(c *Config, o *Options) {
+			fs := smallFS{vfs.Default, 1 << 40, &atomic.Bool{}}
+			if made++; made == 2 {
+				fs.total = small
+			}
+			c.RetentionPercent, o.FS, o.MemTable = percent, fs, 64<<10
+		})
+		produceNoise(t, nodes, 180)
+		var groups []record.GroupID
+		for _, p := range nodes[0].view.Picture().Topic("t").Partitions {
+			groups = append(groups, p.Group)
 		}
-		c.RetentionPercent, o.FS, o.MemTable = percent, fs, 64<<10
-	})
-	produceNoise(t, nodes, 180)
-	var groups []record.GroupID
-	for _, p := range nodes[0].view.Picture().Topic("t").Partitions {
-		groups = append(groups, p.Group)
-	}
-	asked := func() bool { // the other node, with room for all of it, has moved a beginning
+		asked := func() bool { // the other node, with room for all of it, has moved a beginning
+			for _, g := range groups {
+				if p := nodes[0].view.Host().Lookup(g); p.View().Serving && p.LogStart() > 0 {
+					return true
+				}
+			}
+			return false
+		}
+		await(t, "room", func() bool {
+			nodes[1].retention.TrimOldest(percent)
+			return asked() && nodes[1].store.LiveBytes() <= small/100*percent+64<<10
+		})
 		for _, g := range groups {
-			if p := nodes[0].view.Host().Lookup(g); p.View().Serving && p.LogStart() > 0 {
-				return true
+			p := nodes[0].view.Host().Lookup(g)
+			nodes[0].retention.Trim(g, p.HighWatermark()+1000)
+			nodes[1].retention.Trim(g, p.HighWatermark()+1000)
+		}
+		await(t, "all that is committed is gone", func() bool { return nodes[1].store.LiveBytes() < 64<<10 })
+		for _, g := range groups {
+			if p := nodes[0].view.Host().Lookup(g); p.LogStart() > p.HighWatermark() {
+				t.Errorf("group %d begins at %d, committed is %d", g, p.LogStart(), p.HighWatermark())
 			}
 		}
-		return false
-	}
-	await(t, "room", func() bool {
-		nodes[1].retention.TrimOldest(percent)
-		return asked() && nodes[1].store.LiveBytes() <= small/100*percent+64<<10
-	})
-	for _, g := range groups {
-		p := nodes[0].view.Host().Lookup(g)
-		nodes[0].retention.Trim(g, p.HighWatermark()+1000)
-		nodes[1].retention.Trim(g, p.HighWatermark()+1000)
-	}
-	await(t, "all that is committed is gone", func() bool { return nodes[1].store.LiveBytes() < 64<<10 })
-	for _, g := range groups {
-		if p := nodes[0].view.Host().Lookup(g); p.LogStart() > p.HighWatermark() {
-			t.Errorf("group %d begins at %d, committed is %d", g, p.LogStart(), p.HighWatermark())
+		body, err := msgpack.Marshal(retention.TrimRequest{Group: record.MetadataGroup, Keep: 1})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	body, err := msgpack.Marshal(retention.TrimRequest{Group: record.MetadataGroup, Keep: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := nodes[0].calls.Answer(t.Context(), peer.Identity{}, append([]byte{byte(rpc.Trim)}, body...)); !errors.Is(err, record.ErrRefused) {
-		t.Errorf("trimming the metadata: %v", err)
-	}
+		if _, err := nodes[0].calls.Answer(t.Context(), peer.Identity{}, append([]byte{byte(rpc.Trim)}, body...)); !errors.Is(err, record.ErrRefused) {
+			t.Errorf("trimming the metadata: %v", err)
+		}
+	})
 }
 
 // A node on a card that others have filled gives up its oldest records, and keeps the newest.

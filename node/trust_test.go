@@ -115,7 +115,7 @@ const (
 // tlsConn connects with a certificate and waits for the first answer: TLS 1.3 tells a client no earlier that it is refused.
 func tlsConn(t *testing.T, addr string, f secure.Files, first string) (*tls.Conn, error) {
 	t.Helper()
-	c, err := tls.Dial("tcp", addr, plainTLS(t, f))
+	c, err := dialTLS(t.Context(), addr, plainTLS(t, f))
 	if err != nil {
 		return nil, err
 	}
@@ -135,113 +135,119 @@ func kafkaConn(t *testing.T, n *testNode, f secure.Files) (*tls.Conn, error) {
 // and an admin can allow a new certificate for its name. The admin's clock is two days behind.
 func TestRevoke_aClient(t *testing.T) {
 	t.Parallel()
-	f := startFenced(t, "pi1", "pi2", "pi3")
-	lost, kept := f.issue(t, "gateway", false), f.issue(t, "panel", false)
-	var ends, stays []*tls.Conn
-	for _, n := range f.nodes {
-		a, err := kafkaConn(t, n, lost)
-		b, err2 := kafkaConn(t, n, kept)
-		if err := errors.Join(err, err2); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		f := startFenced(t, "pi1", "pi2", "pi3")
+		lost, kept := f.issue(t, "gateway", false), f.issue(t, "panel", false)
+		var ends, stays []*tls.Conn
+		for _, n := range f.nodes {
+			a, err := kafkaConn(t, n, lost)
+			b, err2 := kafkaConn(t, n, kept)
+			if err := errors.Join(err, err2); err != nil {
+				t.Fatal(err)
+			}
+			ends, stays = append(ends, a), append(stays, b)
 		}
-		ends, stays = append(ends, a), append(stays, b)
-	}
-	resp, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Name: "gateway", Until: time.Now().AddDate(0, 0, -2)})
-	if err != nil || resp.Name != "gateway" || resp.Open || len(resp.Away) > 0 {
-		t.Fatalf("%+v, %v", resp, err)
-	}
-	if _, err := tlsConn(t, f.nodes[0].Addrs().MQTT, kept, connectMQTT); err != nil {
-		t.Errorf("another client at the MQTT port: %v", err)
-	}
-	for i, c := range ends {
-		_ = c.SetReadDeadline(time.Now().Add(20 * time.Second)) // a connection without a request stays open for minutes
-		if _, err := io.Copy(io.Discard, c); errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("node %d: the open connection: %v", i, err)
+		resp, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Name: "gateway", Until: time.Now().AddDate(0, 0, -2)})
+		if err != nil || resp.Name != "gateway" || resp.Open || len(resp.Away) > 0 {
+			t.Fatalf("%+v, %v", resp, err)
 		}
-		if _, err := kafkaConn(t, f.nodes[i], lost); err == nil {
-			t.Errorf("node %d takes it again", i)
+		if _, err := tlsConn(t, f.nodes[0].Addrs().MQTT, kept, connectMQTT); err != nil {
+			t.Errorf("another client at the MQTT port: %v", err)
 		}
-		if _, err := tlsConn(t, f.nodes[i].Addrs().MQTT, lost, connectMQTT); err == nil {
-			t.Errorf("node %d takes it at the MQTT port", i)
+		for i, c := range ends {
+			_ = c.SetReadDeadline(time.Now().Add(20 * time.Second)) // a connection without a request stays open for minutes
+			if _, err := io.Copy(io.Discard, c); errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("node %d: the open connection: %v", i, err)
+			}
+			if _, err := kafkaConn(t, f.nodes[i], lost); err == nil {
+				t.Errorf("node %d takes it again", i)
+			}
+			if _, err := tlsConn(t, f.nodes[i].Addrs().MQTT, lost, connectMQTT); err == nil {
+				t.Errorf("node %d takes it at the MQTT port", i)
+			}
+			cl, err := newNativeClient(client.Config{Nodes: []string{f.nodes[i].Addrs().Native}, Dial: overTLS(t, lost)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			if _, err := cl.Admin().Status(ctx); err == nil {
+				t.Errorf("node %d takes it at the native port", i)
+			}
+			cancel()
+			_ = cl.Close()
 		}
-		cl, err := client.New(client.Config{Nodes: []string{f.nodes[i].Addrs().Native}, Dial: overTLS(t, lost)})
-		if err != nil {
-			t.Fatal(err)
+		for i, c := range stays {
+			if _, err := c.Write([]byte{0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 2, 0xff, 0xff}); err != nil {
+				t.Errorf("node %d: the connection of another client: %v", i, err)
+			}
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		if _, err := cl.Admin().Status(ctx); err == nil {
-			t.Errorf("node %d takes it at the native port", i)
+		for _, n := range f.nodes {
+			await(t, "no connection that has ended is remembered", func() bool { return n.ports.trust.EndRevoked() == 0 })
+			await(t, "an event names the certificate", func() bool {
+				events, _ := n.board.Events.After(0)
+				return strings.Contains(texts(events), `, of "gateway" (`)
+			})
 		}
-		cancel()
-		_ = cl.Close()
-	}
-	for i, c := range stays {
-		if _, err := c.Write([]byte{0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 2, 0xff, 0xff}); err != nil {
-			t.Errorf("node %d: the connection of another client: %v", i, err)
+		next := f.issue(t, "gateway", false)
+		if _, err := kafkaConn(t, f.nodes[1], next); err == nil {
+			t.Error("an unseen certificate with the name connects")
 		}
-	}
-	for _, n := range f.nodes {
-		await(t, "no connection that has ended is remembered", func() bool { return n.ports.trust.EndRevoked() == 0 })
-		await(t, "an event names the certificate", func() bool {
-			events, _ := n.board.Events.After(0)
-			return strings.Contains(texts(events), `, of "gateway" (`)
+		await(t, "it is allowed", func() bool {
+			_, err := f.nodes[1].pairer.Allow(within(t), pairing.AllowRequest{Cert: plainTLS(t, next).Certificates[0].Leaf.Raw})
+			return err == nil
 		})
-	}
-	next := f.issue(t, "gateway", false)
-	if _, err := kafkaConn(t, f.nodes[1], next); err == nil {
-		t.Error("an unseen certificate with the name connects")
-	}
-	await(t, "it is allowed", func() bool {
-		_, err := f.nodes[1].pairer.Allow(within(t), pairing.AllowRequest{Cert: plainTLS(t, next).Certificates[0].Leaf.Raw})
-		return err == nil
+		if _, err := kafkaConn(t, f.nodes[1], next); err != nil {
+			t.Errorf("a new certificate for the name: %v", err)
+		}
+		_, err = f.nodes[1].Broker().Revoke(within(t), wire.RevokeRequest{Name: "gateway"})
+		if _, refused := kafkaConn(t, f.nodes[1], next); err != nil || refused == nil {
+			t.Errorf("a second revocation misses the allowed certificate: %v", err)
+		}
+		if _, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Name: "pi3", Until: time.Now().Add(time.Hour)}); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "(pi3) would be cut off too") {
+			t.Errorf("the certificate of a node: %v", err)
+		}
 	})
-	if _, err := kafkaConn(t, f.nodes[1], next); err != nil {
-		t.Errorf("a new certificate for the name: %v", err)
-	}
-	_, err = f.nodes[1].Broker().Revoke(within(t), wire.RevokeRequest{Name: "gateway"})
-	if _, refused := kafkaConn(t, f.nodes[1], next); err != nil || refused == nil {
-		t.Errorf("a second revocation misses the allowed certificate: %v", err)
-	}
-	if _, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Name: "pi3", Until: time.Now().Add(time.Hour)}); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "(pi3) would be cut off too") {
-		t.Errorf("the certificate of a node: %v", err)
-	}
 }
 
 // Where all certificates of nodes have one name, the one of the stolen node is revoked alone.
 func TestRevoke_aNodeWithTheNameOfOthers(t *testing.T) {
 	t.Parallel()
-	f := startFenced(t, "edge", "edge", "edge")
-	id := f.nodes[2].ident.Get().Node
-	resp, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Node: id, Until: time.Now()})
-	if err != nil || resp.Name != "" || len(resp.Fingerprint) != 64 {
-		t.Fatalf("%+v, %v", resp, err)
-	}
-	for _, n := range f.nodes[:2] {
-		await(t, "it alone is out", func() bool { up := n.view.Up(); return len(up) == 2 && !up[id] })
-	}
-	again, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Fingerprint: resp.Fingerprint})
-	if err != nil || again.Fingerprint != resp.Fingerprint {
-		t.Errorf("the same by its fingerprint: %+v, %v", again, err)
-	}
-	if _, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Fingerprint: "ab"}); !errors.Is(err, record.ErrInvalidRequest) {
-		t.Errorf("half a fingerprint: %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		f := startFenced(t, "edge", "edge", "edge")
+		id := f.nodes[2].ident.Get().Node
+		resp, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Node: id, Until: time.Now()})
+		if err != nil || resp.Name != "" || len(resp.Fingerprint) != 64 {
+			t.Fatalf("%+v, %v", resp, err)
+		}
+		for _, n := range f.nodes[:2] {
+			await(t, "it alone is out", func() bool { up := n.view.Up(); return len(up) == 2 && !up[id] })
+		}
+		again, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Fingerprint: resp.Fingerprint})
+		if err != nil || again.Fingerprint != resp.Fingerprint {
+			t.Errorf("the same by its fingerprint: %+v, %v", again, err)
+		}
+		if _, err := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Fingerprint: "ab"}); !errors.Is(err, record.ErrInvalidRequest) {
+			t.Errorf("half a fingerprint: %v", err)
+		}
+	})
 }
 
 // A node is not cut off if the others could not remove it then.
 func TestRevoke_leavesTheClusterAMajority(t *testing.T) {
 	t.Parallel()
-	f := startFenced(t, "pi1", "pi2", "pi3")
-	f.nodes[1].stop()
-	away, id := f.nodes[1].ident.Get().Node, f.nodes[2].ident.Get().Node
-	await(t, "one is away", func() bool { return !f.nodes[0].view.Up()[away] })
-	_, revoked := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Node: id, Until: time.Now()})
-	_, removed := f.nodes[0].Broker().RemoveNode(within(t), wire.RemoveNodeRequest{Node: id, Stolen: true})
-	for _, err := range []error{revoked, removed} {
-		if !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "first check that ") || !strings.Contains(err.Error(), "(pi2)") {
-			t.Errorf("%v", err)
+	virtual(t, func(t *testing.T) {
+		f := startFenced(t, "pi1", "pi2", "pi3")
+		f.nodes[1].stop()
+		away, id := f.nodes[1].ident.Get().Node, f.nodes[2].ident.Get().Node
+		await(t, "one is away", func() bool { return !f.nodes[0].view.Up()[away] })
+		_, revoked := f.nodes[0].Broker().Revoke(within(t), wire.RevokeRequest{Node: id, Until: time.Now()})
+		_, removed := f.nodes[0].Broker().RemoveNode(within(t), wire.RemoveNodeRequest{Node: id, Stolen: true})
+		for _, err := range []error{revoked, removed} {
+			if !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "first check that ") || !strings.Contains(err.Error(), "(pi2)") {
+				t.Errorf("%v", err)
+			}
 		}
-	}
+	})
 }
 
 // A stolen node that runs on is out within 5 s: its connections, its certificate under any identity, and the gossip key. The

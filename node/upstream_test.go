@@ -42,39 +42,43 @@ func startUpstream(t *testing.T, size int, partitions int32, setting string) (ne
 // Everything about a record arrives: also what is null, empty or repeated.
 func TestUpstream_recordsStayAsTheyAre(t *testing.T) {
 	t.Parallel()
-	near, far := startUpstream(t, 1, 1, "upstream")
-	sent := []*kgo.Record{
-		{Key: []byte("k"), Value: []byte("v"), Timestamp: time.UnixMilli(1_000_000_000_000), Headers: []kgo.RecordHeader{{Key: "a", Value: []byte("1")}, {Key: "a", Value: []byte{}}, {Key: "", Value: nil}}},
-		{Key: nil, Value: nil, Timestamp: time.UnixMilli(2_000_000_000_000)},
-		{Key: []byte{}, Value: []byte{}, Timestamp: time.UnixMilli(40_000_000_000)},
-	}
-	client := kafkaClient(t, near, kgo.DefaultProduceTopic("near"))
-	if err := client.ProduceSync(within(t), sent...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	for i, r := range consume(t, []*testNode{far}, "far", len(sent)) {
-		text := func(r *kgo.Record) string {
-			return fmt.Sprintf("%#v %#v %v %#v", r.Key, r.Value, r.Timestamp.UnixMilli(), r.Headers)
+	virtual(t, func(t *testing.T) {
+		near, far := startUpstream(t, 1, 1, "upstream")
+		sent := []*kgo.Record{
+			{Key: []byte("k"), Value: []byte("v"), Timestamp: time.UnixMilli(1_000_000_000_000), Headers: []kgo.RecordHeader{{Key: "a", Value: []byte("1")}, {Key: "a", Value: []byte{}}, {Key: "", Value: nil}}},
+			{Key: nil, Value: nil, Timestamp: time.UnixMilli(2_000_000_000_000)},
+			{Key: []byte{}, Value: []byte{}, Timestamp: time.UnixMilli(40_000_000_000)},
 		}
-		if text(r) != text(sent[i]) {
-			t.Errorf("%s became %s", text(sent[i]), text(r))
+		client := kafkaClient(t, near, kgo.DefaultProduceTopic("near"))
+		if err := client.ProduceSync(within(t), sent...).FirstErr(); err != nil {
+			t.Fatal(err)
 		}
-	}
+		for i, r := range consume(t, []*testNode{far}, "far", len(sent)) {
+			text := func(r *kgo.Record) string {
+				return fmt.Sprintf("%#v %#v %v %#v", r.Key, r.Value, r.Timestamp.UnixMilli(), r.Headers)
+			}
+			if text(r) != text(sent[i]) {
+				t.Errorf("%s became %s", text(sent[i]), text(r))
+			}
+		}
+	})
 }
 
 // What is written upstream comes, and goes on coming.
 func TestUpstream_from(t *testing.T) {
 	t.Parallel()
-	near, far := startUpstream(t, 1, 1, "upstream.from")
-	client := kafkaClient(t, []*testNode{far}, kgo.DefaultProduceTopic("far"))
-	for i := range 3 {
-		if err := client.ProduceSync(within(t), kgo.KeySliceRecord([]byte("valve"), []byte(strconv.Itoa(i)))).FirstErr(); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		near, far := startUpstream(t, 1, 1, "upstream.from")
+		client := kafkaClient(t, []*testNode{far}, kgo.DefaultProduceTopic("far"))
+		for i := range 3 {
+			if err := client.ProduceSync(within(t), kgo.KeySliceRecord([]byte("valve"), []byte(strconv.Itoa(i)))).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			if got := consume(t, near, "near", i+1)[i]; string(got.Key) != "valve" || string(got.Value) != strconv.Itoa(i) {
+				t.Errorf("record %d is %s=%s", i, got.Key, got.Value)
+			}
 		}
-		if got := consume(t, near, "near", i+1)[i]; string(got.Key) != "valve" || string(got.Value) != strconv.Itoa(i) {
-			t.Errorf("record %d is %s=%s", i, got.Key, got.Value)
-		}
-	}
+	})
 }
 
 // Leaders die while they forward, and records arrive once and in order.
@@ -84,7 +88,7 @@ func TestUpstream_onceAndInOrderWhileLeadersDie(t *testing.T) {
 		t.Skip("nodes are started again and again")
 	}
 	for _, setting := range []string{"upstream", "upstream.from"} {
-		t.Run(setting, func(t *testing.T) { forwardWhileLeadersDie(t, setting) })
+		t.Run(setting, func(t *testing.T) { forwardWhileLeadersDie(t, setting) }) // real time: records must be in flight
 	}
 }
 
@@ -292,35 +296,37 @@ func TestUpstream_compactedWhileTheLinkIsAway(t *testing.T) {
 // With upstream.full=refuse a full disk costs no record that has not gone upstream.
 func TestUpstream_fullDiskKeepsWhatHasNotLeft(t *testing.T) {
 	t.Parallel()
-	filled := new(atomic.Bool)
-	n := startClusterWith(t, 1, func(c *Config, o *Options) {
-		c.RetentionPercent, o.FS, o.MemTable = 80, smallFS{vfs.Default, 2 << 20, filled}, 64<<10
-	})
-	produceNoise(t, n, 300)
-	for _, full := range []string{"refuse", "drop"} {
-		if err := n[0].Broker().AlterTopic(t.Context(), wire.AlterTopicRequest{Name: "t", Set: map[string]string{"upstream": "t", "upstream.full": full}}); err != nil {
-			t.Fatal(err)
-		}
-		filled.Store(true)
-		for range 20 {
-			n[0].retention.TrimOldest(int64(n[0].cfg.RetentionPercent))
-		}
-		gone := func() (sum record.Offset) { // of all partitions
-			for p := range int32(6) {
-				_, part, err := n[0].view.Locate("t", p)
-				if err != nil {
-					t.Fatal(err)
-				}
-				sum += part.LogStart()
+	virtualOnFiles(t, func(t *testing.T) {
+		filled := new(atomic.Bool)
+		n := startClusterWith(t, 1, func(c *Config, o *Options) {
+			c.RetentionPercent, o.FS, o.MemTable = 80, smallFS{vfs.Default, 2 << 20, filled}, 64<<10
+		})
+		produceNoise(t, n, 300)
+		for _, full := range []string{"refuse", "drop"} {
+			if err := n[0].Broker().AlterTopic(t.Context(), wire.AlterTopicRequest{Name: "t", Set: map[string]string{"upstream": "t", "upstream.full": full}}); err != nil {
+				t.Fatal(err)
 			}
-			return sum
+			filled.Store(true)
+			for range 20 {
+				n[0].retention.TrimOldest(int64(n[0].cfg.RetentionPercent))
+			}
+			gone := func() (sum record.Offset) { // of all partitions
+				for p := range int32(6) {
+					_, part, err := n[0].view.Locate("t", p)
+					if err != nil {
+						t.Fatal(err)
+					}
+					sum += part.LogStart()
+				}
+				return sum
+			}
+			if full == "drop" {
+				await(t, "the oldest go", func() bool { n[0].retention.TrimOldest(int64(n[0].cfg.RetentionPercent)); return gone() > 0 })
+			} else if lost := gone(); lost != 0 {
+				t.Errorf("%d records are gone", lost)
+			}
 		}
-		if full == "drop" {
-			await(t, "the oldest go", func() bool { n[0].retention.TrimOldest(int64(n[0].cfg.RetentionPercent)); return gone() > 0 })
-		} else if lost := gone(); lost != 0 {
-			t.Errorf("%d records are gone", lost)
-		}
-	}
+	})
 }
 
 // A topic that is created again at once has the name and the settings of the old one, and its first record arrives.
@@ -329,20 +335,22 @@ func TestUpstream_topicIsCreatedAgain(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
-	near, far := startUpstream(t, 1, 1, "upstream")
-	for i := range 3 {
-		client := kafkaClient(t, near, kgo.DefaultProduceTopic("near"))
-		if err := client.ProduceSync(within(t), kgo.StringRecord(strconv.Itoa(i))).FirstErr(); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		near, far := startUpstream(t, 1, 1, "upstream")
+		for i := range 3 {
+			client := kafkaClient(t, near, kgo.DefaultProduceTopic("near"))
+			if err := client.ProduceSync(within(t), kgo.StringRecord(strconv.Itoa(i))).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			if got := consume(t, []*testNode{far}, "far", i+1)[i]; string(got.Value) != strconv.Itoa(i) {
+				t.Fatalf("record %d is %s", i, got.Value)
+			}
+			if err := near[0].Broker().DeleteTopic(t.Context(), wire.DeleteTopicRequest{Name: "near"}); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := near[0].Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "near", Partitions: 1, Configs: map[string]string{"upstream": "far"}}); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if got := consume(t, []*testNode{far}, "far", i+1)[i]; string(got.Value) != strconv.Itoa(i) {
-			t.Fatalf("record %d is %s", i, got.Value)
-		}
-		if err := near[0].Broker().DeleteTopic(t.Context(), wire.DeleteTopicRequest{Name: "near"}); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := near[0].Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "near", Partitions: 1, Configs: map[string]string{"upstream": "far"}}); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
 }

@@ -71,31 +71,33 @@ func userKeys(t *testing.T, password string) (out []wire.UserKey) {
 // Who was an admin a moment ago, and has another password now, is none: also by a node that has not heard of the first.
 func TestUsers_aNewPasswordBringsNoRightsBack(t *testing.T) {
 	t.Parallel()
-	nodes := startClusterWith(t, 3, withUsers(writeSecret(t, "s")))
-	for _, name := range []string{"ann", "bob"} {
-		if err := addUser(t, nodes[0], name, "secret"); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 3, withUsers(writeSecret(t, "s")))
+		for _, name := range []string{"ann", "bob"} {
+			if err := addUser(t, nodes[0], name, "secret"); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	awaitMetadata(t, nodes)
-	at := slices.Index(nodes, awaitMetadataLeader(t, nodes))
-	first, late := nodes[at], nodes[(at+1)%3]
-	put := func(n *testNode, req wire.PutUserRequest) {
-		t.Helper()
-		if err := n.Broker().PutUser(within(t), req); err != nil {
-			t.Fatal(err)
+		awaitMetadata(t, nodes)
+		at := slices.Index(nodes, awaitMetadataLeader(t, nodes))
+		first, late := nodes[at], nodes[(at+1)%3]
+		put := func(n *testNode, req wire.PutUserRequest) {
+			t.Helper()
+			if err := n.Broker().PutUser(within(t), req); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	for i := range 30 {
-		keys := userKeys(t, fmt.Sprint("secret", i))
-		put(first, wire.PutUserRequest{Name: "bob", Admin: wire.AdminYes})
-		await(t, "an admin", func() bool { return late.view.Picture().Policy().User("bob").Admin })
-		put(first, wire.PutUserRequest{Name: "bob", Admin: wire.AdminNo})
-		put(late, wire.PutUserRequest{Name: "bob", Admin: wire.AdminAsItIs, Keys: keys})
-		if late.view.Picture().Policy().User("bob").Admin {
-			t.Fatalf("bob is an admin again after %d new passwords", i+1)
+		for i := range 30 {
+			keys := userKeys(t, fmt.Sprint("secret", i))
+			put(first, wire.PutUserRequest{Name: "bob", Admin: wire.AdminYes})
+			await(t, "an admin", func() bool { return late.view.Picture().Policy().User("bob").Admin })
+			put(first, wire.PutUserRequest{Name: "bob", Admin: wire.AdminNo})
+			put(late, wire.PutUserRequest{Name: "bob", Admin: wire.AdminAsItIs, Keys: keys})
+			if late.view.Picture().Policy().User("bob").Admin {
+				t.Fatalf("bob is an admin again after %d new passwords", i+1)
+			}
 		}
-	}
+	})
 }
 
 func native(t *testing.T, cfg client.Config) *client.Client {
@@ -112,64 +114,66 @@ func native(t *testing.T, cfg client.Config) *client.Client {
 // restart. A node without the secret does not come in.
 func TestUsers_theFirstOneClosesTheCluster(t *testing.T) {
 	t.Parallel()
-	secret := writeSecret(t, "s")
-	nodes := startClusterWith(t, 3, withUsers(secret))
-	before := kafkaClient(t, nodes, kgo.DefaultProduceTopic("t"))
-	if err := before.ProduceSync(within(t), kgo.StringRecord("open")).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	if err := addUser(t, nodes[0], "ann", "secret"); err != nil {
-		t.Fatal(err)
-	}
-	awaitMetadata(t, nodes)
-	if err := addUser(t, nodes[1], "bob", "secret"); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range nodes {
-		await(t, "users on every node", func() bool { return len(n.view.Picture().Policy().Users) == 2 })
-	}
-	soon, cancel := context.WithTimeout(t.Context(), 2*time.Second) // it tries again for ever
-	defer cancel()
-	if err := before.Ping(soon); err == nil {
-		t.Error("who had connected before goes on")
-	}
-	addrs := []string{nodes[0].Addrs().Native, nodes[1].Addrs().Native, nodes[2].Addrs().Native}
-	if _, err := native(t, client.Config{Nodes: addrs}).Metadata(within(t), nil); !errors.Is(err, record.ErrNotSignedIn) {
-		t.Errorf("a stranger: %v", err)
-	}
-	if _, err := native(t, client.Config{Nodes: addrs, User: "ann", Password: "Secret"}).Metadata(within(t), nil); !errors.Is(err, record.ErrNotSignedIn) {
-		t.Errorf("a wrong password: %v", err)
-	}
-	if md, err := native(t, client.Config{Nodes: addrs, User: "ann", Password: "secret"}).Metadata(within(t), nil); err != nil || len(md.Topics) != 1 {
-		t.Errorf("the admin: %+v, %v", md.Topics, err)
-	}
-	if md, err := native(t, client.Config{Nodes: addrs, User: "bob", Password: "secret"}).Metadata(within(t), nil); err != nil || len(md.Topics) != 0 {
-		t.Errorf("a user without rights: %+v, %v", md.Topics, err)
-	}
-	ann := kgo.SASL(scram.Auth{User: "ann", Pass: "secret"}.AsSha512Mechanism())
-	if err := kafkaClient(t, nodes, ann, kgo.DefaultProduceTopic("t")).ProduceSync(within(t), kgo.StringRecord("ann")).FirstErr(); err != nil {
-		t.Error(err)
-	}
-	if err := kafkaClient(t, nodes, kgo.SASL(scram.Auth{User: "bob", Pass: "x"}.AsSha256Mechanism())).Ping(within(t)); !errors.Is(err, kerr.SaslAuthenticationFailed) {
-		t.Errorf("a wrong password: %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		secret := writeSecret(t, "s")
+		nodes := startClusterWith(t, 3, withUsers(secret))
+		before := kafkaClient(t, nodes, kgo.DefaultProduceTopic("t"))
+		if err := before.ProduceSync(within(t), kgo.StringRecord("open")).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		if err := addUser(t, nodes[0], "ann", "secret"); err != nil {
+			t.Fatal(err)
+		}
+		awaitMetadata(t, nodes)
+		if err := addUser(t, nodes[1], "bob", "secret"); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range nodes {
+			await(t, "users on every node", func() bool { return len(n.view.Picture().Policy().Users) == 2 })
+		}
+		soon, cancel := context.WithTimeout(t.Context(), 2*time.Second) // it tries again for ever
+		defer cancel()
+		if err := before.Ping(soon); err == nil {
+			t.Error("who had connected before goes on")
+		}
+		addrs := []string{nodes[0].Addrs().Native, nodes[1].Addrs().Native, nodes[2].Addrs().Native}
+		if _, err := native(t, client.Config{Nodes: addrs}).Metadata(within(t), nil); !errors.Is(err, record.ErrNotSignedIn) {
+			t.Errorf("a stranger: %v", err)
+		}
+		if _, err := native(t, client.Config{Nodes: addrs, User: "ann", Password: "Secret"}).Metadata(within(t), nil); !errors.Is(err, record.ErrNotSignedIn) {
+			t.Errorf("a wrong password: %v", err)
+		}
+		if md, err := native(t, client.Config{Nodes: addrs, User: "ann", Password: "secret"}).Metadata(within(t), nil); err != nil || len(md.Topics) != 1 {
+			t.Errorf("the admin: %+v, %v", md.Topics, err)
+		}
+		if md, err := native(t, client.Config{Nodes: addrs, User: "bob", Password: "secret"}).Metadata(within(t), nil); err != nil || len(md.Topics) != 0 {
+			t.Errorf("a user without rights: %+v, %v", md.Topics, err)
+		}
+		ann := kgo.SASL(scram.Auth{User: "ann", Pass: "secret"}.AsSha512Mechanism())
+		if err := kafkaClient(t, nodes, ann, kgo.DefaultProduceTopic("t")).ProduceSync(within(t), kgo.StringRecord("ann")).FirstErr(); err != nil {
+			t.Error(err)
+		}
+		if err := kafkaClient(t, nodes, kgo.SASL(scram.Auth{User: "bob", Pass: "x"}.AsSha256Mechanism())).Ping(within(t)); !errors.Is(err, kerr.SaslAuthenticationFailed) {
+			t.Errorf("a wrong password: %v", err)
+		}
 
-	nodes[2].stop()
-	again := startNodeWith(t, nodes[2].cfg.DataDir, withUsers(secret), 3, nodes[0].Addrs().Gossip)
-	await(t, "the third node is back", func() bool { return len(again.view.Up()) == 3 && again.view.CaughtUp() })
-	await(t, "the first node sees it", func() bool { return len(nodes[0].view.Up()) == 3 })
-	for _, n := range []*testNode{nodes[0], again} {
-		for _, s := range n.peers.Peers() {
-			if !s.Up {
-				t.Errorf("%v is not connected: %s", s.Node, s.LastError)
+		nodes[2].stop()
+		again := startNodeWith(t, nodes[2].cfg.DataDir, withUsers(secret), 3, nodes[0].Addrs().Gossip)
+		await(t, "the third node is back", func() bool { return len(again.view.Up()) == 3 && again.view.CaughtUp() })
+		await(t, "the first node sees it", func() bool { return len(nodes[0].view.Up()) == 3 })
+		for _, n := range []*testNode{nodes[0], again} {
+			for _, s := range n.peers.Peers() {
+				if !s.Up {
+					t.Errorf("%v is not connected: %s", s.Node, s.LastError)
+				}
 			}
 		}
-	}
 
-	stranger := startNode(t, 0, nodes[0].Addrs().Gossip)
-	if _, _, err := stranger.askInfo(within(t), nodes[0].Addrs().Native); err == nil || !strings.Contains(err.Error(), "cluster-secret-file") {
-		t.Errorf("a node without the secret: %v", err)
-	}
+		stranger := startNode(t, 0, nodes[0].Addrs().Gossip)
+		if _, _, err := stranger.askInfo(within(t), nodes[0].Addrs().Native); err == nil || !strings.Contains(err.Error(), "cluster-secret-file") {
+			t.Errorf("a node without the secret: %v", err)
+		}
+	})
 }
 
 // Nodes that could not prove to each other that they are nodes stay open.
@@ -347,52 +351,54 @@ func TestUsers_holdOnANodeThatIsCutOff(t *testing.T) {
 		t.Skip("it takes seconds with the race detector")
 	}
 	t.Parallel()
-	secret := writeSecret(t, "s")
-	nodes := startClusterWith(t, 3, withUsers(secret))
-	if _, err := nodes[0].Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "mine", Partitions: 1}); err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"ann", "bob"} {
-		if err := addUser(t, nodes[0], name, "secret"); err != nil {
+	virtual(t, func(t *testing.T) {
+		secret := writeSecret(t, "s")
+		nodes := startClusterWith(t, 3, withUsers(secret))
+		if _, err := nodes[0].Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "mine", Partitions: 1}); err != nil {
 			t.Fatal(err)
 		}
-	}
-	add := []wire.Rule{{User: "bob", Access: wire.Allow, Operation: "read", Kind: "topic", Name: "mine"}}
-	if err := nodes[0].Broker().ChangeRules(within(t), wire.ChangeRulesRequest{Add: add}); err != nil {
-		t.Fatal(err)
-	}
-	alone := nodes[2]
-	await(t, "the rule on the last node", func() bool { return len(alone.view.Picture().Policy().Rules) == 1 })
-	nodes[0].stop()
-	nodes[1].stop()
-	await(t, "the node is alone", func() bool { return len(alone.view.Up()) == 1 })
-	for _, when := range []string{"alone", "after a restart"} {
-		as := func(user, password string) (names []string, err error) {
-			md, err := native(t, client.Config{Nodes: []string{alone.Addrs().Native}, User: user, Password: password}).Metadata(within(t), nil)
-			for _, topic := range md.Topics {
-				names = append(names, topic.Name)
-			}
-			return names, err
-		}
-		for _, login := range [][2]string{{"", ""}, {"bob", "wrong"}, {"joe", "secret"}} {
-			if names, err := as(login[0], login[1]); !errors.Is(err, record.ErrNotSignedIn) {
-				t.Errorf("%s, %q gets %v, %v", when, login, names, err)
+		for _, name := range []string{"ann", "bob"} {
+			if err := addUser(t, nodes[0], name, "secret"); err != nil {
+				t.Fatal(err)
 			}
 		}
-		for user, want := range map[string]string{"ann": "[mine t]", "bob": "[mine]"} {
-			if names, err := as(user, "secret"); err != nil || fmt.Sprint(names) != want {
-				t.Errorf("%s, %s sees %v, %v", when, user, names, err)
+		add := []wire.Rule{{User: "bob", Access: wire.Allow, Operation: "read", Kind: "topic", Name: "mine"}}
+		if err := nodes[0].Broker().ChangeRules(within(t), wire.ChangeRulesRequest{Add: add}); err != nil {
+			t.Fatal(err)
+		}
+		alone := nodes[2]
+		await(t, "the rule on the last node", func() bool { return len(alone.view.Picture().Policy().Rules) == 1 })
+		nodes[0].stop()
+		nodes[1].stop()
+		await(t, "the node is alone", func() bool { return len(alone.view.Up()) == 1 })
+		for _, when := range []string{"alone", "after a restart"} {
+			as := func(user, password string) (names []string, err error) {
+				md, err := native(t, client.Config{Nodes: []string{alone.Addrs().Native}, User: user, Password: password}).Metadata(within(t), nil)
+				for _, topic := range md.Topics {
+					names = append(names, topic.Name)
+				}
+				return names, err
 			}
-			auth := kgo.SASL(scram.Auth{User: user, Pass: "secret"}.AsSha256Mechanism())
-			if topics, err := kadm.NewClient(kafkaClient(t, []*testNode{alone}, auth)).ListTopics(within(t)); err != nil || fmt.Sprint(topics.Names()) != want {
-				t.Errorf("%s, %s sees %v by Kafka's protocol, %v", when, user, topics.Names(), err)
+			for _, login := range [][2]string{{"", ""}, {"bob", "wrong"}, {"joe", "secret"}} {
+				if names, err := as(login[0], login[1]); !errors.Is(err, record.ErrNotSignedIn) {
+					t.Errorf("%s, %q gets %v, %v", when, login, names, err)
+				}
+			}
+			for user, want := range map[string]string{"ann": "[mine t]", "bob": "[mine]"} {
+				if names, err := as(user, "secret"); err != nil || fmt.Sprint(names) != want {
+					t.Errorf("%s, %s sees %v, %v", when, user, names, err)
+				}
+				auth := kgo.SASL(scram.Auth{User: user, Pass: "secret"}.AsSha256Mechanism())
+				if topics, err := kadm.NewClient(kafkaClient(t, []*testNode{alone}, auth)).ListTopics(within(t)); err != nil || fmt.Sprint(topics.Names()) != want {
+					t.Errorf("%s, %s sees %v by Kafka's protocol, %v", when, user, topics.Names(), err)
+				}
+			}
+			if when == "alone" {
+				alone.stop()
+				alone = startNodeWith(t, alone.cfg.DataDir, withUsers(secret), 3, nodes[0].Addrs().Gossip)
 			}
 		}
-		if when == "alone" {
-			alone.stop()
-			alone = startNodeWith(t, alone.cfg.DataDir, withUsers(secret), 3, nodes[0].Addrs().Gossip)
-		}
-	}
+	})
 }
 
 // A certificate signs its owner in by its name, in every protocol: he may what the rules allow that name.
@@ -513,83 +519,87 @@ func publishMQTT5(nc net.Conn, connect, topic string) error {
 // A cluster that was switched off comes back closed, and whole.
 func TestUsers_afterARestartOfAllNodes(t *testing.T) {
 	t.Parallel()
-	secret := writeSecret(t, "s")
-	nodes := startClusterWith(t, 3, withUsers(secret))
-	if err := addUser(t, nodes[0], "ann", "secret"); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range nodes {
-		await(t, "the user on every node", func() bool { return n.view.Picture().Policy().User("ann") != nil })
-	}
-	for _, n := range nodes {
-		n.stop()
-	}
-	var again []*testNode
-	var join []string
-	for _, n := range nodes {
-		a := startNodeWith(t, n.cfg.DataDir, withUsers(secret), 3, join...)
-		if !a.ports.trust.Closed() {
-			t.Error("a node that starts is open")
+	virtual(t, func(t *testing.T) {
+		secret := writeSecret(t, "s")
+		nodes := startClusterWith(t, 3, withUsers(secret))
+		if err := addUser(t, nodes[0], "ann", "secret"); err != nil {
+			t.Fatal(err)
 		}
-		again = append(again, a)
-		join = []string{again[0].Addrs().Gossip}
-	}
-	for _, n := range again {
-		await(t, "the cluster is back", func() bool { return n.notReady() == nil && n.view.CaughtUp() && len(n.view.Up()) == 3 })
-	}
-	ann := kgo.SASL(scram.Auth{User: "ann", Pass: "secret"}.AsSha256Mechanism())
-	if err := kafkaClient(t, again, ann, kgo.DefaultProduceTopic("t")).ProduceSync(within(t), kgo.StringRecord("v")).FirstErr(); err != nil {
-		t.Error(err)
-	}
+		for _, n := range nodes {
+			await(t, "the user on every node", func() bool { return n.view.Picture().Policy().User("ann") != nil })
+		}
+		for _, n := range nodes {
+			n.stop()
+		}
+		var again []*testNode
+		var join []string
+		for _, n := range nodes {
+			a := startNodeWith(t, n.cfg.DataDir, withUsers(secret), 3, join...)
+			if !a.ports.trust.Closed() {
+				t.Error("a node that starts is open")
+			}
+			again = append(again, a)
+			join = []string{again[0].Addrs().Gossip}
+		}
+		for _, n := range again {
+			await(t, "the cluster is back", func() bool { return n.notReady() == nil && n.view.CaughtUp() && len(n.view.Up()) == 3 })
+		}
+		ann := kgo.SASL(scram.Auth{User: "ann", Pass: "secret"}.AsSha256Mechanism())
+		if err := kafkaClient(t, again, ann, kgo.DefaultProduceTopic("t")).ProduceSync(within(t), kgo.StringRecord("v")).FirstErr(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // Clients that use the whole cluster through one node have their rights on all of them: for what others lead, and for groups
 // that others coordinate.
 func TestUsers_throughAProxy(t *testing.T) {
 	t.Parallel()
-	secret := writeSecret(t, "s")
-	nodes := startProxiesWith(t, 3, withUsers(secret))
-	for _, name := range []string{"ann", "bob"} {
-		if err := addUser(t, nodes[0], name, "secret"); err != nil {
+	virtual(t, func(t *testing.T) {
+		secret := writeSecret(t, "s")
+		nodes := startProxiesWith(t, 3, withUsers(secret))
+		for _, name := range []string{"ann", "bob"} {
+			if err := addUser(t, nodes[0], name, "secret"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		add := []wire.Rule{{User: "bob", Access: wire.Allow, Operation: "read", Kind: "topic", Name: "t"}, {User: "ann", Access: wire.Allow, Operation: "read", Kind: "group", Name: "hers"}}
+		if err := nodes[0].Broker().ChangeRules(within(t), wire.ChangeRulesRequest{Add: add}); err != nil {
 			t.Fatal(err)
 		}
-	}
-	add := []wire.Rule{{User: "bob", Access: wire.Allow, Operation: "read", Kind: "topic", Name: "t"}, {User: "ann", Access: wire.Allow, Operation: "read", Kind: "group", Name: "hers"}}
-	if err := nodes[0].Broker().ChangeRules(within(t), wire.ChangeRulesRequest{Add: add}); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range nodes {
-		await(t, "the rules on every node", func() bool { return len(n.view.Picture().Policy().Rules) == 2 })
-	}
-	as := func(name string, opts ...kgo.Opt) *kgo.Client {
-		opts = append(opts, kgo.SASL(scram.Auth{User: name, Pass: "secret"}.AsSha512Mechanism()))
-		return kafkaClient(t, nil, append(onlyAt(natAddr(nodes[0])), opts...)...)
-	}
-	ann := as("ann", kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	for i := range int32(6) {
-		if err := ann.ProduceSync(within(t), &kgo.Record{Topic: "t", Partition: i, Value: []byte("v")}).FirstErr(); err != nil {
-			t.Errorf("partition %d: %v", i, err)
+		for _, n := range nodes {
+			await(t, "the rules on every node", func() bool { return len(n.view.Picture().Policy().Rules) == 2 })
 		}
-	}
-	if err := as("bob").ProduceSync(within(t), &kgo.Record{Topic: "t", Value: []byte("v")}).FirstErr(); !errors.Is(err, kerr.TopicAuthorizationFailed) && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		t.Errorf("bob writes: %v", err)
-	}
-	for i := range 4 { // coordinated by different nodes
-		c := as("bob", kgo.ConsumerGroup(fmt.Sprint("g", i)), kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-		for got := 0; got < 6; {
-			fetches := c.PollFetches(within(t))
-			if err := fetches.Err(); err != nil {
-				t.Fatalf("group g%d: %v", i, err)
+		as := func(name string, opts ...kgo.Opt) *kgo.Client {
+			opts = append(opts, kgo.SASL(scram.Auth{User: name, Pass: "secret"}.AsSha512Mechanism()))
+			return kafkaClient(t, nil, append(onlyAt(natAddr(nodes[0])), opts...)...)
+		}
+		ann := as("ann", kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		for i := range int32(6) {
+			if err := ann.ProduceSync(within(t), &kgo.Record{Topic: "t", Partition: i, Value: []byte("v")}).FirstErr(); err != nil {
+				t.Errorf("partition %d: %v", i, err)
 			}
-			got += fetches.NumRecords()
 		}
-		if err := c.CommitUncommittedOffsets(within(t)); err != nil {
-			t.Errorf("group g%d: %v", i, err)
+		if err := as("bob").ProduceSync(within(t), &kgo.Record{Topic: "t", Value: []byte("v")}).FirstErr(); !errors.Is(err, kerr.TopicAuthorizationFailed) && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+			t.Errorf("bob writes: %v", err)
 		}
-	}
-	if _, err := kadm.NewClient(as("bob")).FetchOffsets(within(t), "hers"); !errors.Is(err, kerr.GroupAuthorizationFailed) {
-		t.Errorf("a group of ann's: %v", err)
-	}
+		for i := range 4 { // coordinated by different nodes
+			c := as("bob", kgo.ConsumerGroup(fmt.Sprint("g", i)), kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+			for got := 0; got < 6; {
+				fetches := c.PollFetches(within(t))
+				if err := fetches.Err(); err != nil {
+					t.Fatalf("group g%d: %v", i, err)
+				}
+				got += fetches.NumRecords()
+			}
+			if err := c.CommitUncommittedOffsets(within(t)); err != nil {
+				t.Errorf("group g%d: %v", i, err)
+			}
+		}
+		if _, err := kadm.NewClient(as("bob")).FetchOffsets(within(t), "hers"); !errors.Is(err, kerr.GroupAuthorizationFailed) {
+			t.Errorf("a group of ann's: %v", err)
+		}
+	})
 }
 
 // Neither a password nor a key of one is in the log, in what the node tells, or, for the password, in its files.

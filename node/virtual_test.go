@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"flag"
 	"net"
 	"net/http"
@@ -20,6 +21,7 @@ import (
 	"edged/internal/dev/memnet"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -51,6 +53,16 @@ func virtual(t *testing.T, body func(*testing.T)) {
 			virtualHost.Kill()
 			time.Sleep(time.Minute) // memberlist's last probe outlives its node
 		})
+		body(t)
+	})
+}
+
+// virtualOnFiles is virtual with the real disk, for a test that changes a store's files or needs the size of the disk.
+// File operations take no virtual time.
+func virtualOnFiles(t *testing.T, body func(*testing.T)) {
+	t.Helper()
+	virtual(t, func(t *testing.T) {
+		virtualDisk = vfs.Default
 		body(t)
 	})
 }
@@ -111,9 +123,40 @@ func dialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 
 func dialAt(addr string) (net.Conn, error) { return dialContext(context.Background(), "tcp", addr) }
 
+func dialTLS(ctx context.Context, addr string, cfg *tls.Config) (*tls.Conn, error) {
+	nc, err := dialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	if cfg = cfg.Clone(); cfg.ServerName == "" {
+		cfg.ServerName, _, _ = net.SplitHostPort(addr) // the dial has checked it
+	}
+	c := tls.Client(nc, cfg)
+	if err := c.HandshakeContext(ctx); err != nil {
+		_ = nc.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// bubbleDecompressor replaces franz-go's zstd decoder, whose finalizer uses a channel from outside its bubble.
+type bubbleDecompressor struct{ kgo.Decompressor }
+
+func (d bubbleDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	if codec != kgo.CodecZstd {
+		return d.Decompressor.Decompress(src, codec)
+	}
+	r, err := zstd.NewReader(nil)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	return r.DecodeAll(src, nil)
+}
+
 func newKafkaClient(opts ...kgo.Opt) (*kgo.Client, error) {
 	if virtualHost != nil {
-		opts = append([]kgo.Opt{kgo.Dialer(dialContext)}, opts...)
+		opts = append([]kgo.Opt{kgo.Dialer(dialContext), kgo.WithDecompressor(bubbleDecompressor{kgo.DefaultDecompressor()})}, opts...)
 	}
 	return kgo.NewClient(opts...)
 }
