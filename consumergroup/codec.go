@@ -11,10 +11,11 @@ import (
 // are varints. Strings and lists have a length prefix, which is checked before allocating. After the first error, later
 // calls do nothing. Encoding modifies no value, so other goroutines may read them meanwhile.
 type codec struct {
-	out    []byte
-	in     []byte
-	decode bool
-	err    error
+	out      []byte
+	in       []byte
+	decode   bool
+	err      error
+	extended bool // the layout is that of feature.MixedGroups
 }
 
 func encoder() *codec         { return &codec{} }

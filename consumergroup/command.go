@@ -42,6 +42,10 @@ func newCommand(k kind) Command {
 		return &DeleteGroup{}
 	case kindChangeConsumers:
 		return &changeConsumers{}
+	case kindExtended:
+		return &extended{}
+	case kindMakeClassic:
+		return &makeClassic{}
 	case kindPutTransaction:
 		return &putTransaction{}
 	case kindDropTransaction:
@@ -69,7 +73,7 @@ type Group struct {
 	ProtocolType string // "consumer", "connect", ...; empty for a group that never had members
 	Generation   int32
 	Protocol     string // the assignment strategy that the members chose
-	Leader       string // id of a member, empty without members
+	Leader       string // id of a member, empty without members and after a change of protocol
 	EmptySince   int64  // ms since 1970; 0 while there are members, or if the clock was not set
 	Members      []Member
 }
@@ -91,6 +95,11 @@ type Protocol struct {
 	Metadata []byte
 }
 
+func (p *Protocol) fields(x *codec) {
+	x.str("protocol", &p.Name, 1, MaxNameBytes)
+	x.bytes("protocol metadata", &p.Metadata, MaxMembersBytes)
+}
+
 func (g *Group) fields(x *codec) {
 	x.str("group", &g.Name, 1, MaxNameBytes)
 	x.str("protocol type", &g.ProtocolType, 0, MaxNameBytes)
@@ -105,10 +114,7 @@ func (g *Group) fields(x *codec) {
 		x.str("host", &m.ClientHost, 0, maxClientBytes)
 		number(x, "session timeout", &m.SessionMs, math.MaxInt32)
 		number(x, "rebalance timeout", &m.RebalanceMs, math.MaxInt32)
-		list(x, "protocols", &m.Protocols, maxProtocols, 2, func(p *Protocol) {
-			x.str("protocol", &p.Name, 1, MaxNameBytes)
-			x.bytes("protocol metadata", &p.Metadata, MaxMembersBytes)
-		})
+		list(x, "protocols", &m.Protocols, maxProtocols, 2, func(p *Protocol) { p.fields(x) })
 		x.bytes("assignment", &m.Assignment, MaxAssignmentBytes)
 	})
 }
@@ -133,7 +139,7 @@ type TopicCommit struct {
 	Parts []Commit
 }
 
-// Commit is a group's committed offset in a partition. A negative offset deletes the stored one.
+// Commit is a group's committed offset in a partition. The offset -1 without metadata deletes the stored one.
 type Commit struct {
 	Partition int32
 	Offset    record.Offset

@@ -38,9 +38,10 @@ type liveConsumers struct {
 
 // step is one change of a group: a heartbeat, or a removal of members.
 type step struct {
-	client fair.Holder
-	joins  bool
-	change func(*reconcile.Group) (*reconcile.Group, error)
+	client   fair.Holder
+	joins    bool
+	converts bool // it may convert a classic group
+	change   func(*reconcile.Group) (*reconcile.Group, error)
 	// done gets the group before and after the step, when that is committed.
 	done func(before, after *reconcile.Group, err error)
 }
@@ -48,8 +49,9 @@ type step struct {
 // session is what a new coordinator need not know of a member.
 type session struct {
 	client      fair.Holder
+	timeout     Time
 	deadline    Time
-	revokeBy    Time // never, unless the member has partitions to give up
+	revokeBy    Time // never, unless the member has partitions to give up, or is classic and has to join
 	resendAt    Time // when a heartbeat gets the assignment again
 	unconfirmed bool // the member has not listed its new assignment yet
 	rematchAt   Time
@@ -59,9 +61,7 @@ type session struct {
 // loadConsumers gives the members of a stored group their full timeouts.
 func (c *Coordinator) loadConsumers(name string) {
 	if stored := c.cfg.State.head(name).consumers; stored.hasMembers() {
-		l := &liveConsumers{name: name, sessions: map[string]*session{}}
-		c.consumers[name] = l
-		c.syncSessions(l, stored.Group)
+		c.syncSessions(c.live(name), stored.Group)
 	}
 }
 
@@ -69,17 +69,30 @@ func (c *Coordinator) loadConsumers(name string) {
 func (c *Coordinator) syncSessions(l *liveConsumers, g *reconcile.Group) {
 	maps.DeleteFunc(l.sessions, func(id string, _ *session) bool { return g.Member(id, "") == nil })
 	for _, m := range g.Members {
-		s := l.sessions[m.ID]
+		s, timeout := l.sessions[m.ID], c.cfg.Timing.session()
+		if m.Classic != nil {
+			timeout = ms(m.Classic.SessionMs)
+		}
 		if s == nil {
-			s = &session{deadline: c.now + c.cfg.Timing.session(), revokeBy: never}
+			s = &session{revokeBy: never}
 			l.sessions[m.ID] = s
 		}
-		if !m.Revoking() {
+		if s.timeout != timeout {
+			s.timeout, s.deadline = timeout, c.now+timeout
+		}
+		if m.Revoking() {
+			s.revokeBy = min(s.revokeBy, c.now+ms(m.RebalanceMs))
+		} else if m.Classic == nil {
 			s.revokeBy = never
-		} else if s.revokeBy == never {
-			s.revokeBy = c.now + ms(m.RebalanceMs)
 		}
 		c.nextExpiry = min(c.nextExpiry, s.deadline, s.revokeBy)
+	}
+}
+
+// heard restarts a member's session timeout.
+func (l *liveConsumers) heard(member string, now Time) {
+	if s := l.sessions[member]; s != nil {
+		s.deadline = now + s.timeout
 	}
 }
 
@@ -94,16 +107,13 @@ func (t *Timing) session() time.Duration {
 // log. A heartbeat that changes nothing writes nothing. The cluster must have enabled record.ConsumerProtocol.
 func (c *Coordinator) ConsumerHeartbeat(client Client, r reconcile.Request, done func(reconcile.Response, error)) {
 	err := r.Check()
-	switch classic := c.groups[r.Group]; {
+	c.followProtocol(r.Group)
+	switch {
 	case r.Group == "" || len(r.Group) > MaxNameBytes:
 		err = fmt.Errorf("a group's name of %d bytes, 1 to %d are allowed: %w", len(r.Group), MaxNameBytes, record.ErrInvalidRequest)
 	case err != nil:
 	case r.Epoch != reconcile.Joining && c.consumers[r.Group] == nil:
 		err = record.ErrUnknownMember
-	case classic != nil && len(classic.members) > 0 && classic.protocolType != consumerType:
-		err = fmt.Errorf("group %.80q is of type %.80q, not of consumers: %w", r.Group, classic.protocolType, record.ErrUnknownGroup)
-	case classic != nil:
-		err = c.waitForOthers(r.Group, "consumer", "classic", &classic.warned)
 	}
 	if err != nil {
 		done(reconcile.Response{}, err)
@@ -114,7 +124,7 @@ func (c *Coordinator) ConsumerHeartbeat(client Client, r reconcile.Request, done
 	}
 	var cluster reconcile.Cluster
 	c.enqueue(r.Group, step{
-		client: fair.Holder(client), joins: r.Epoch == reconcile.Joining,
+		client: fair.Holder(client), joins: r.Epoch == reconcile.Joining, converts: r.Epoch == reconcile.Joining,
 		change: func(g *reconcile.Group) (*reconcile.Group, error) {
 			cluster = c.cluster(c.consumers[r.Group], r.Member, client)
 			return c.afterHeartbeat(g, &r, cluster)
@@ -132,36 +142,10 @@ func (c *Coordinator) ConsumerHeartbeat(client Client, r reconcile.Request, done
 	})
 }
 
-// waitForOthers returns the temporary error for a consumer whose group has members of the other protocol. It retries, and
-// takes over when the last of them has left. So a rolling restart can change the protocol.
-func (c *Coordinator) waitForOthers(group, own, other string, warned *bool) error {
-	text := fmt.Sprintf("consumers with group.protocol=%s wait until the members with group.protocol=%s have left group %.80q",
-		own, other, group)
-	if !*warned && c.cfg.Warn != nil {
-		*warned = true
-		c.cfg.Warn(text + "; give all its consumers the same protocol")
-	}
-	return fmt.Errorf("%s: %w", text, record.ErrCoordinatorLoading)
-}
-
-// admitClassic returns why a member with the classic protocol cannot join a group now.
-func (c *Coordinator) admitClassic(req *JoinRequest) error {
-	switch l := c.consumers[req.Group]; {
-	case l == nil:
-		return nil
-	case req.ProtocolType != consumerType:
-		return record.ErrGroupProtocol
-	default:
-		return c.waitForOthers(req.Group, "classic", "consumer", &l.warned)
-	}
-}
-
-// cluster returns the topics for a member's heartbeat.
-func (c *Coordinator) cluster(l *liveConsumers, member string, client Client) reconcile.Cluster {
-	born := c.cfg.Born() // read first, so that the topics are at least as new
-	s := l.sessions[member]
+// topics returns what this node knows of the topics.
+func (c *Coordinator) topics() reconcile.Cluster {
 	return reconcile.Cluster{
-		Born: born, Rematch: s == nil || s.born != born || s.rematchAt <= c.now,
+		Born: c.cfg.Born(), // read first, so that the topics are at least as new
 		Topic: func(name string) (reconcile.Topic, bool) {
 			if t, ok := c.cfg.Topic(name); ok {
 				return reconcile.Topic{Name: name, ID: t.ID, Partitions: t.Partitions}, true
@@ -174,11 +158,18 @@ func (c *Coordinator) cluster(l *liveConsumers, member string, client Client) re
 			}
 			return c.cfg.TopicNames()
 		},
-		SameUser: func(id string) bool {
-			o := l.sessions[id]
-			return o != nil && o.rematchAt > 0 && o.client.User == client.User
-		},
 	}
+}
+
+// cluster returns the topics for a member's heartbeat.
+func (c *Coordinator) cluster(l *liveConsumers, member string, client Client) reconcile.Cluster {
+	cluster, s := c.topics(), l.sessions[member]
+	cluster.Rematch = s == nil || s.born != cluster.Born || s.rematchAt <= c.now
+	cluster.SameUser = func(id string) bool {
+		o := l.sessions[id]
+		return o != nil && o.rematchAt > 0 && o.client.User == client.User
+	}
+	return cluster
 }
 
 // afterHeartbeat returns the group after a heartbeat, if the client's rights allow that.
@@ -187,9 +178,7 @@ func (c *Coordinator) afterHeartbeat(g *reconcile.Group, r *reconcile.Request, c
 	if err != nil {
 		return nil, err
 	}
-	if s := c.consumers[r.Group].sessions[r.Member]; s != nil { // also if the log refuses the change
-		s.deadline = c.now + c.cfg.Timing.session()
-	}
+	c.consumers[r.Group].heard(r.Member, c.now) // also if the log refuses the change
 	old, m := g.Member(r.Member, r.Instance), next.Member(r.Member, "")
 	if r.MayEnter != nil && m != nil && m != old && (old == nil || reconcile.AddsTopics(old.Subscribed(), m.Subscribed())) {
 		committed, members := c.Topics(r.Group)
@@ -235,13 +224,17 @@ func (c *Coordinator) noticeConsumers(l *liveConsumers, format string, args ...a
 	c.cfg.Notice(fmt.Sprintf("group %s: ", l.name) + fmt.Sprintf(format, args...))
 }
 
+// live returns the memory of a group, which runSteps drops when it is unused.
+func (c *Coordinator) live(group string) *liveConsumers {
+	if c.consumers[group] == nil {
+		c.consumers[group] = &liveConsumers{name: group, sessions: map[string]*session{}}
+	}
+	return c.consumers[group]
+}
+
 // enqueue runs a step after the earlier ones of its group.
 func (c *Coordinator) enqueue(group string, s step) {
-	l := c.consumers[group]
-	if l == nil {
-		l = &liveConsumers{name: group, sessions: map[string]*session{}}
-		c.consumers[group] = l
-	}
+	l := c.live(group)
 	if len(l.waiting) >= maxWaiting {
 		s.done(nil, nil, fmt.Errorf("%d heartbeats of group %.80q wait for the log: %w", maxWaiting, group, record.ErrBusy))
 		return
@@ -265,14 +258,23 @@ func (c *Coordinator) runSteps(l *liveConsumers) {
 }
 
 // runStep calls the step's done function, now or later, unless it returns an error.
-func (c *Coordinator) runStep(l *liveConsumers, s step) error {
+func (c *Coordinator) runStep(l *liveConsumers, s step) (err error) {
 	stored := c.cfg.State.head(l.name)
 	before := stored.consumersOrNew()
 	if stored.consumers.revision != l.revision {
 		l.revision = stored.consumers.revision // a command may be applied although its proposal failed
 		c.syncSessions(l, before)
 	}
-	after, err := s.change(before)
+	from, classic := before, c.groups[l.name]
+	switch {
+	case classic != nil && s.converts && !stored.consumers.hasMembers():
+		if from, err = c.fromClassic(classic); err != nil {
+			return err
+		}
+	case classic != nil || len(stored.Members) > 0:
+		return errClassicGroup
+	}
+	after, err := s.change(from)
 	if err != nil {
 		return err
 	}
@@ -285,27 +287,41 @@ func (c *Coordinator) runStep(l *liveConsumers, s step) error {
 	if err := c.admitConsumers(l.name, s, after, growth); err != nil {
 		return err
 	}
-	cmd := &changeConsumers{group: l.name, revision: stored.consumers.revision, Change: change}
+	cmd := &changeConsumers{group: l.name, revision: stored.consumers.revision, converts: classic != nil, Change: change}
 	if len(after.Members) == 0 {
 		cmd.emptySince = c.cfg.Wall()
 	}
-	l.writing = true
-	c.change(s.client, l.name, growth, cmd, func(err error) {
-		if c.closed {
-			s.done(nil, nil, record.ErrNotCoordinator)
-			return
-		}
-		if errors.Is(err, record.ErrLimit) {
-			c.cfg.Limited(Client(s.client), err)
-		}
-		if err == nil {
+	var proposal Command = cmd
+	if cmd.converts || slices.ContainsFunc(change.Members, func(m *reconcile.Member) bool { return m.Classic != nil }) {
+		proposal = &extended{cmd}
+	}
+	c.write(l, s.client, growth, proposal, func(err error) {
+		switch {
+		case err == nil:
 			c.syncSessions(l, after)
+		case errors.Is(err, record.ErrLimit):
+			c.cfg.Limited(Client(s.client), err)
+		case errors.Is(err, record.ErrUnsupported):
+			err = c.waitForUpgrade(l)
 		}
 		s.done(before, after, temporary(err))
+	})
+	return nil
+}
+
+// write proposes a command, and holds back the group's steps until done has returned.
+func (c *Coordinator) write(l *liveConsumers, by fair.Holder, growth int, cmd Command, done func(error)) {
+	l.writing = true
+	c.change(by, l.name, growth, cmd, func(err error) {
+		if c.closed {
+			done(record.ErrNotCoordinator)
+			return
+		}
+		done(err)
+		c.followProtocol(l.name)
 		l.writing = false
 		c.runSteps(l)
 	})
-	return nil
 }
 
 // admitConsumers returns why a group may not grow. Only a member that joins gets an error that ends its consumer.
@@ -359,7 +375,7 @@ func (c *Coordinator) overdue(l *liveConsumers, g *reconcile.Group) (ids []strin
 	for _, m := range g.Members {
 		switch s := l.sessions[m.ID]; {
 		case s.deadline <= c.now:
-			c.noticeConsumers(l, "member %.80q was not heard for %v", m.ID, c.cfg.Timing.session())
+			c.noticeConsumers(l, "member %.80q was not heard for %v", m.ID, s.timeout)
 		case s.revokeBy <= c.now:
 			c.noticeConsumers(l, "member %.80q did not give up its partitions within %v", m.ID, ms(m.RebalanceMs))
 		default:

@@ -1,6 +1,7 @@
 package consumergroup
 
 import (
+	"errors"
 	"fmt"
 
 	"edged/internal/reconcile"
@@ -30,7 +31,11 @@ func (c *Coordinator) activeConsumers(name string) *reconcile.Group {
 // HasMemberEpoch reports whether a member uses the consumer protocol.
 func (c *Coordinator) HasMemberEpoch(group, member string) bool {
 	g := c.activeConsumers(group)
-	return g != nil && g.Member(member, "") != nil
+	if g == nil {
+		return false
+	}
+	m := g.Member(member, "")
+	return m != nil && m.Classic == nil
 }
 
 // CheckMemberEpoch returns why a member with the consumer protocol may not fetch offsets. It accepts any request for a
@@ -48,11 +53,14 @@ func (c *Coordinator) checkConsumer(g *reconcile.Group, id Identity, offsets []P
 	switch {
 	case err != nil || id.Generation > 0 && id.Generation == m.Epoch:
 		return err
-	case len(offsets) == 0:
+	case len(offsets) == 0 && m.Classic == nil:
 		return reconcile.ErrStaleEpoch
 	}
 	for _, o := range offsets {
 		if t, _ := c.cfg.Topic(o.Topic); !m.MayCommit(id.Generation, reconcile.Partition{Topic: t.ID, Number: o.Partition}) {
+			if m.Classic != nil {
+				return record.ErrIllegalGeneration
+			}
 			return reconcile.ErrStaleEpoch
 		}
 	}
@@ -104,7 +112,11 @@ func (c *Coordinator) removeConsumers(name string, g *reconcile.Group, members [
 	}
 	c.enqueue(name, step{
 		change: func(g *reconcile.Group) (*reconcile.Group, error) { return g.Without(ids...), nil },
-		done:   func(_, _ *reconcile.Group, _ error) {},
+		done: func(_, _ *reconcile.Group, err error) {
+			if errors.Is(err, errClassicGroup) && c.groups[name] != nil {
+				c.Leave(name, members)
+			}
+		},
 	})
 	return errs
 }

@@ -19,11 +19,12 @@ type consumers struct {
 	revision uint64 // index of the last changeConsumers
 }
 
-// changeConsumers changes a group with the consumer protocol, or makes one of a group without members.
+// changeConsumers changes a group with the consumer protocol, or makes one of a classic group.
 type changeConsumers struct {
 	group      string
 	revision   uint64 // that the change was computed from; 0 if the group was of no such kind
 	emptySince int64
+	converts   bool // the classic group may have members
 	reconcile.Change
 }
 
@@ -34,8 +35,11 @@ func (c *changeConsumers) fields(x *codec) {
 	number(x, "index", &c.revision, math.MaxUint64)
 	number(x, "time", &c.emptySince, math.MaxInt64)
 	consumerGroupFields(x, &c.Group)
-	yesOrNo(x, "same topics", &c.SameTopics)
+	x.yesNo("same topics", &c.SameTopics)
 	list(x, "removed members", &c.Removed, MaxMembers, 2, func(id *string) { x.str("member", id, 1, reconcile.MaxIDBytes) })
+	if x.extended {
+		x.yesNo("converts", &c.converts)
+	}
 }
 
 func (c *changeConsumers) apply(s *State, index uint64) error {
@@ -43,7 +47,7 @@ func (c *changeConsumers) apply(s *State, index uint64) error {
 	if g == nil {
 		g = &storedGroup{}
 	}
-	if g.consumers.revision != c.revision || len(g.Members) > 0 {
+	if g.consumers.revision != c.revision || len(g.Members) > 0 && !c.converts {
 		return fmt.Errorf("group %.80q has changed meanwhile: %w", c.group, record.ErrBusy)
 	}
 	next := g.consumersOrNew().With(&c.Change)
@@ -173,14 +177,17 @@ func consumerMemberFields(x *codec, m *reconcile.Member) {
 	list(x, "partitions", &m.Held, MaxStateBytes, 4, func(h *reconcile.Holding) {
 		nextPartition(x, &last, &h.Partition)
 		number(x, "epoch", &h.Since, math.MaxInt32)
-		yesOrNo(x, "revoking", &h.Revoking)
+		x.yesNo("revoking", &h.Revoking)
 	})
+	if x.extended {
+		classicFields(x, m)
+	}
 }
 
 // nextPartition carries an element of a sorted list. The topic's id is written only where it changes.
 func nextPartition(x *codec, last, p *reconcile.Partition) {
 	other := p.Topic != last.Topic
-	if yesOrNo(x, "other topic", &other); other {
+	if x.yesNo("other topic", &other); other {
 		if topicID(x, &p.Topic); slices.Compare(p.Topic[:], last.Topic[:]) <= 0 {
 			x.fail("topic", "%v is not in order", p.Topic)
 		}
@@ -197,16 +204,6 @@ func topicID(x *codec, id *record.TopicID) {
 	s := string(id[:])
 	if x.str("topic id", &s, len(id), len(id)); x.decode {
 		copy(id[:], s)
-	}
-}
-
-func yesOrNo(x *codec, what string, v *bool) {
-	var n uint8
-	if *v {
-		n = 1
-	}
-	if number(x, what, &n, 1); x.decode {
-		*v = n == 1
 	}
 }
 
@@ -235,6 +232,12 @@ func consumersSize(name string, g *reconcile.Group) int {
 		for _, names := range [][]string{m.Names, m.Matched} {
 			for _, name := range names {
 				n += 2 + len(name)
+			}
+		}
+		if m.Classic != nil {
+			n += memberCost
+			for _, p := range m.Classic.Protocols {
+				n += protocolCost + len(p.Name) + len(p.Metadata)
 			}
 		}
 		targetIDs, heldIDs := 0, 0

@@ -310,8 +310,9 @@ func TestConsumers_offsetsOfSubscribedTopicsStay(t *testing.T) {
 	}
 }
 
-func TestConsumers_aGroupChangesItsProtocolAndKeepsItsOffsets(t *testing.T) {
+func TestConsumers_duringAnUpgradeOnlyAnEmptyGroupChangesItsProtocol(t *testing.T) {
 	w := consumerWorld(t)
+	w.upgrading = true
 	var warnings []string
 	w.c.cfg.Warn = func(text string) { warnings = append(warnings, text) }
 	joinClassic := func() (r JoinResult) {

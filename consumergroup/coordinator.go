@@ -97,7 +97,7 @@ type Coordinator struct {
 	// inflight counts the commits of checkpoints that are not answered yet.
 	inflight map[checkpointKey]int
 
-	consumers  map[string]*liveConsumers // the groups with the consumer protocol; none of them is in groups
+	consumers  map[string]*liveConsumers // the groups with the consumer protocol; in groups too only while they are converted
 	nextExpiry Time                      // no later than the first timeout of their members
 }
 
@@ -114,11 +114,19 @@ func NewCoordinator(cfg Config, now Time) *Coordinator {
 	c.shares = newShares(cfg.State)
 	for _, s := range cfg.State.Groups() {
 		if len(s.Members) > 0 {
-			c.track(loadGroup(s, now))
+			c.loadClassic(s)
 		}
 		c.loadConsumers(s.Name)
 	}
 	return c
+}
+
+// loadClassic continues a stored group that has members.
+func (c *Coordinator) loadClassic(s Group) {
+	g := loadGroup(s, c.now)
+	if c.track(g); s.Leader == "" {
+		c.prepareRebalance(g)
+	}
 }
 
 // Advance sets the time and handles the deadlines that have passed.

@@ -8,8 +8,8 @@
 // the new leader builds a new one from its State, and the members continue there.
 //
 // A group has Kafka's classic protocol, or the consumer protocol of KIP-848, whose rules are in internal/reconcile. The
-// State holds all of such a group but its timeouts. A group changes its protocol while it is empty, and keeps its offsets.
-// Until then consumers with the other protocol get a temporary error. Invariants 2 and 3 are those of classic groups.
+// State holds all of such a group but its timeouts. A group has the consumer protocol while any member has it, and may
+// then have classic members too; see mixed.go. Invariants 2 and 3 are those of classic groups.
 //
 // Offsets that are committed in a transaction wait in the State until the transaction ends; see pending.go.
 //

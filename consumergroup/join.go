@@ -58,10 +58,12 @@ type clientJoin struct {
 // JoinFor is Join within a client's share of the room.
 func (c *Coordinator) JoinFor(client Client, request JoinRequest, done func(JoinResult)) {
 	req := clientJoin{request, fair.Holder(client)}
+	c.followProtocol(req.Group)
 	g := c.find(req.Group)
 	err := c.checkJoin(&req.JoinRequest)
-	if err == nil {
-		err = c.admitClassic(&req.JoinRequest)
+	if err == nil && c.groups[req.Group] == nil && c.consumers[req.Group] != nil {
+		c.joinConsumers(&req, done)
+		return
 	}
 	switch {
 	case err != nil || c.groups[req.Group] != nil:

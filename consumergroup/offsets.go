@@ -49,6 +49,7 @@ func (c *Coordinator) commitAs(client Client, req CommitRequest, as func(*Commit
 	topicIndex := map[string]int{} // of topics in the command
 	// Each partition goes into the command once, or the state would miscalculate its growth.
 	parts := make(map[record.TopicPartition]int, len(req.Offsets))
+	negative := false // an offset below 0 has to be stored
 	for i, o := range req.Offsets {
 		t, err := c.locate(o.Topic, o.Partition)
 		if err == nil {
@@ -61,6 +62,10 @@ func (c *Coordinator) commitAs(client Client, req CommitRequest, as func(*Commit
 		if errs[i] = err; err != nil {
 			continue
 		}
+		if o.Offset < 0 && HoldsCheckpoints(req.Group) {
+			o.Commit = NoCommit(o.Partition)
+		}
+		negative = negative || o.Offset < 0 && !o.deletes(true)
 		at, ok := topicIndex[o.Topic]
 		if !ok {
 			at = len(cmd.Topics)
@@ -88,7 +93,11 @@ func (c *Coordinator) commitAs(client Client, req CommitRequest, as func(*Commit
 	if HoldsCheckpoints(req.Group) {
 		done = c.markInflight(req.Group, req.Offsets, done)
 	}
-	c.change(fair.Holder(client), req.Group, growth, as(cmd), func(err error) {
+	proposal := as(cmd)
+	if negative {
+		proposal = &extended{proposal}
+	}
+	c.change(fair.Holder(client), req.Group, growth, proposal, func(err error) {
 		if err != nil {
 			errs = nil
 		}

@@ -206,7 +206,7 @@ func (s *State) commitPending(p *pendingGroup, producer int64, index uint64) {
 		}
 		for _, t := range c.offsets.Topics {
 			if j, ok := g.find(t.Name); !ok || g.topics[j].first <= t.First {
-				s.grow(g, g.commit(&t, c.offsets.At, index))
+				s.grow(g, g.commit(&t, c.offsets.At, index, s.extended))
 			}
 		}
 		g.changed = index
@@ -240,7 +240,7 @@ func (c *pendOffsets) apply(s *State, index uint64) error {
 	p.supersede(&c.offsets, func(i int) bool { return p.commits[i].producer == c.producer.ID })
 	p.commits = append(p.commits, pendingCommit{c.producer.ID, c.offsets})
 	p.dropSuperseded()
-	if err := errors.Join(s.txn.room(p), s.room(name, s.growthLocked(&c.offsets))); err != nil {
+	if err := errors.Join(s.txn.room(p), s.room(name, s.growthLocked(&c.offsets, s.extended))); err != nil {
 		return err
 	}
 	if s.groups[name] == nil {

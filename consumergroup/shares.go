@@ -205,17 +205,17 @@ func (s *State) growthByPut(g *Group) int {
 func (s *State) growthByCommit(c *CommitOffsets) int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.growthLocked(c)
+	return s.growthLocked(c, true)
 }
 
-func (s *State) growthLocked(c *CommitOffsets) (growth int) {
+func (s *State) growthLocked(c *CommitOffsets, extended bool) (growth int) {
 	g := s.groups[c.Group]
 	if g == nil {
 		g = &storedGroup{Group: Group{Name: c.Group}}
 		growth = g.Group.size()
 	}
 	for i := range c.Topics {
-		growth += g.growth(&c.Topics[i])
+		growth += g.growth(&c.Topics[i], extended)
 	}
 	return growth
 }

@@ -12,15 +12,17 @@ import (
 
 // snapshotVersion is the newest snapshot format that this software reads. A newer one is written only by a state that
 // has something in it which belongs to a record.Feature.
-const snapshotVersion = 2
+const snapshotVersion = 3
 
 // A snapshot is the version u8, the CRC32C of the rest u32, and the state in order: what was
-// skipped, the last index, the epoch, the groups by name. Version 2 appends the additions. Equal states give equal bytes.
+// skipped, the last index, the epoch, the groups by name. Version 2 appends the additions. Version 3 is
+// version 2 in the extended layout. Equal states give equal bytes.
 const snapshotHead = 5
 
 // Snapshot returns the whole state. It takes no lock: the only writer is the caller.
 func (s *State) Snapshot() []byte {
 	x := encoder()
+	x.extended = s.extended
 	x.out = append(make([]byte, 0, snapshotHead+20+s.bytes), 1, 0, 0, 0, 0)
 	groups := make([]*storedGroup, 0, len(s.groups))
 	for _, name := range slices.Sorted(maps.Keys(s.groups)) {
@@ -28,8 +30,10 @@ func (s *State) Snapshot() []byte {
 	}
 	h := header{s.skipped.Load(), s.applied, s.epoch}
 	snapshotFields(x, &h, &groups)
-	if more := (additions{txn: s.txn, consumers: consumersOf(groups)}); !more.empty() {
-		x.out[0] = 2
+	if more := (additions{txn: s.txn, consumers: consumersOf(groups)}); s.extended || !more.empty() {
+		if x.out[0] = 2; s.extended {
+			x.out[0] = 3
+		}
 		more.fields(x)
 	}
 	if x.err != nil {
@@ -68,7 +72,7 @@ func (s *State) Restore(data []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.groups, s.bytes, s.applied, s.epoch = m, size, h.applied, h.epoch
-	s.txn = more.txn
+	s.txn, s.extended = more.txn, len(data) > 0 && data[0] == 3
 	s.skipped.Store(h.skipped)
 	return nil
 }
@@ -81,9 +85,10 @@ func readSnapshot(data []byte, h *header, groups *[]*storedGroup, more *addition
 		return fmt.Errorf("groups snapshot: its format or checksum is wrong: %w", record.ErrDamaged)
 	}
 	x := decoder(data[snapshotHead:])
+	x.extended = data[0] == 3
 	snapshotFields(x, h, groups)
-	if data[0] == 2 {
-		if more.fields(x); more.empty() {
+	if data[0] >= 2 {
+		if more.fields(x); more.empty() && !x.extended {
 			x.fail("format 2", "has nothing that needs it")
 		}
 	}
@@ -133,7 +138,11 @@ func (g *storedGroup) fields(x *codec) {
 		number(x, "first partition", &t.first, math.MaxInt64)
 		list(x, "partitions", &t.parts, maxPartition, 6, func(p *storedOffset) {
 			number(x, "partition", &p.Partition, maxPartition)
-			number(x, "offset", &p.Offset, math.MaxInt64)
+			if x.extended {
+				signed(x, "offset", &p.Offset)
+			} else {
+				number(x, "offset", &p.Offset, math.MaxInt64)
+			}
 			signed(x, "epoch", &p.Epoch)
 			x.str("metadata", &p.Metadata, 0, MaxMetadataBytes)
 			number(x, "time", &p.at, math.MaxInt64)

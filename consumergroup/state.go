@@ -15,14 +15,15 @@ import (
 // State is what every replica of a coordinator's log holds: groups and their offsets. Apply,
 // Snapshot and Restore are called by one goroutine, the one of the log; the rest by any.
 type State struct {
-	mu      sync.RWMutex // held by Apply and Restore while they write, by others while they read
-	groups  map[string]*storedGroup
-	bytes   int           // upper bound of the snapshot, without what every snapshot has
-	applied uint64        // index of the last command
-	epoch   record.Epoch  // of the newest coordinator; commands of other epochs are refused
-	skipped atomic.Uint64 // see Skipped
-	unknown atomic.Uint64 // see Unknown; not part of a snapshot
-	txn     transactional
+	mu       sync.RWMutex // held by Apply and Restore while they write, by others while they read
+	groups   map[string]*storedGroup
+	bytes    int           // upper bound of the snapshot, without what every snapshot has
+	applied  uint64        // index of the last command
+	epoch    record.Epoch  // of the newest coordinator; commands of other epochs are refused
+	skipped  atomic.Uint64 // see Skipped
+	unknown  atomic.Uint64 // see Unknown; not part of a snapshot
+	txn      transactional
+	extended bool // an extended command was applied
 }
 
 // storedGroup is one group of the state.
@@ -105,12 +106,16 @@ func (s *State) grow(g *storedGroup, by int) {
 }
 
 func (c *PutGroup) apply(s *State, index uint64) error {
+	if g := s.groups[c.Name]; g != nil && g.consumers.hasMembers() {
+		return fmt.Errorf("group %.80q has members with the consumer protocol: %w", c.Name, record.ErrBusy)
+	}
+	return c.replace(s, index)
+}
+
+func (c *PutGroup) replace(s *State, index uint64) error {
 	g := s.groups[c.Name]
 	by := c.size()
 	if g != nil {
-		if g.consumers.hasMembers() {
-			return fmt.Errorf("group %.80q has members with the consumer protocol: %w", c.Name, record.ErrBusy)
-		}
 		by -= g.Group.size() + consumersSize(g.Name, g.consumers.Group)
 	}
 	if err := s.room(c.Name, by); err != nil {
@@ -139,7 +144,7 @@ func (c *CommitOffsets) apply(s *State, index uint64) error {
 		if i, ok := g.find(t.Name); ok && g.topics[i].first > t.First {
 			return fmt.Errorf("topic %q was deleted and created again meanwhile: %w", t.Name, record.ErrUnknownTopic)
 		}
-		most += g.growth(&t)
+		most += g.growth(&t, s.extended)
 	}
 	if err := s.room(c.Group, most); err != nil {
 		return err
@@ -149,7 +154,7 @@ func (c *CommitOffsets) apply(s *State, index uint64) error {
 		s.bytes += g.bytes
 	}
 	for _, t := range c.Topics {
-		s.grow(g, g.commit(&t, c.At, index))
+		s.grow(g, g.commit(&t, c.At, index, s.extended))
 	}
 	g.changed = index
 	s.txn.committed(c)
@@ -165,14 +170,14 @@ func (t *topicOffsets) find(n int32) (int, bool) {
 }
 
 // growth is an upper bound of what a commit adds to the size of the group.
-func (g *storedGroup) growth(c *TopicCommit) int {
+func (g *storedGroup) growth(c *TopicCommit, extended bool) int {
 	i, known := g.find(c.Name)
 	n := 0
 	if !known {
 		n = topicCost + len(c.Name)
 	}
 	for _, p := range c.Parts {
-		if p.Offset < 0 {
+		if p.deletes(extended) {
 			continue
 		}
 		n += p.size()
@@ -186,7 +191,7 @@ func (g *storedGroup) growth(c *TopicCommit) int {
 }
 
 // commit takes one topic's offsets and says by how much the group's size changed.
-func (g *storedGroup) commit(c *TopicCommit, at int64, index uint64) (by int) {
+func (g *storedGroup) commit(c *TopicCommit, at int64, index uint64, extended bool) (by int) {
 	i, ok := g.find(c.Name)
 	if !ok {
 		g.topics = slices.Insert(g.topics, i, topicOffsets{name: c.Name, first: c.First})
@@ -204,9 +209,9 @@ func (g *storedGroup) commit(c *TopicCommit, at int64, index uint64) (by int) {
 			by -= t.parts[j].size()
 		}
 		switch k := (storedOffset{p, at, index}); {
-		case p.Offset < 0 && found:
+		case p.deletes(extended) && found:
 			t.parts = slices.Delete(t.parts, j, j+1)
-		case p.Offset < 0:
+		case p.deletes(extended):
 		case found:
 			t.parts[j] = k
 			by += k.size()

@@ -3,10 +3,12 @@ package consumergroup
 import (
 	"encoding/binary"
 	"slices"
+
+	"edged/internal/reconcile"
 )
 
 // Member metadata and assignments are opaque to a coordinator. Only those of Kafka's consumer protocol are parsed: to
-// know which topics a group reads, and for display.
+// know which topics a group reads, for display, and to mix protocols.
 
 // consumerType is that protocol type.
 const consumerType = "consumer"
@@ -67,13 +69,46 @@ func ReadAssignment(assignment []byte) (map[string][]int32, bool) {
 	r := clientReader{assignment, true}
 	r.i16()
 	out := map[string][]int32{}
+	r.partitions(out)
+	return out, r.ok
+}
+
+// partitions adds a list of partitions by topic to out.
+func (r *clientReader) partitions(out map[string][]int32) {
 	for range r.count(6) {
 		topic := string(r.take(r.i16()))
 		for range r.count(4) {
 			out[topic] = append(out[topic], int32(r.i32()))
 		}
 	}
-	return out, r.ok
+}
+
+// writeAssignment returns an assignment of version 0, which every consumer reads.
+func writeAssignment(topics []reconcile.Partitions) []byte {
+	b := binary.BigEndian.AppendUint32([]byte{0, 0}, uint32(len(topics)))
+	for _, t := range topics {
+		b = append(binary.BigEndian.AppendUint16(b, uint16(len(t.Topic))), t.Topic...)
+		b = binary.BigEndian.AppendUint32(b, uint32(len(t.Numbers)))
+		for _, n := range t.Numbers {
+			b = binary.BigEndian.AppendUint32(b, uint32(n))
+		}
+	}
+	return append(b, 0, 0, 0, 0) // no user data
+}
+
+// ownedPartitions returns the partitions that a consumer keeps reading while it joins. Version 0 has none.
+func ownedPartitions(protocols []Protocol) map[string][]int32 {
+	owned := map[string][]int32{}
+	for _, p := range protocols {
+		if r := (clientReader{p.Metadata, true}); r.i16() >= 1 {
+			for range r.count(2) {
+				r.take(r.i16()) // a topic
+			}
+			r.take(max(r.i32(), 0)) // user data
+			r.partitions(owned)
+		}
+	}
+	return owned
 }
 
 // sameSubscription reports whether two versions of a member's metadata subscribe to the same topics. The rest of a

@@ -23,6 +23,11 @@ type SyncResult struct {
 // Sync implements SyncGroup. done is called when the leader's assignment is committed to the log, so no member uses an
 // assignment that the next coordinator would not know.
 func (c *Coordinator) Sync(req SyncRequest, done func(SyncResult)) {
+	c.followProtocol(req.Group)
+	if g := c.activeConsumers(req.Group); g != nil {
+		done(c.syncConsumers(g, &req))
+		return
+	}
 	g := c.find(req.Group)
 	m, err := (*member)(nil), error(record.ErrUnknownMember)
 	if g != nil {
@@ -109,6 +114,10 @@ func (c *Coordinator) assign(g *group, assignments map[string][]byte) {
 
 // Heartbeat keeps a member alive. record.ErrRebalance tells it to join again.
 func (c *Coordinator) Heartbeat(id Identity) error {
+	c.followProtocol(id.Group)
+	if g := c.activeConsumers(id.Group); g != nil {
+		return c.heartbeatConsumers(g, id)
+	}
 	g := c.find(id.Group)
 	if g == nil {
 		return record.ErrUnknownMember
@@ -132,6 +141,7 @@ type Leaving struct {
 
 // Leave takes members out of a group and returns an error for each.
 func (c *Coordinator) Leave(name string, members []Leaving) []error {
+	c.followProtocol(name)
 	if g := c.activeConsumers(name); g != nil {
 		return c.removeConsumers(name, g, members)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"edged/node/board"
 	"edged/record"
 )
 
@@ -66,7 +65,7 @@ func TestConsumerProtocol_membersKeepTheirPartitionsWhenTheCoordinatorDies(t *te
 
 func TestConsumerProtocol_aRollingRestartChangesItBothWays(t *testing.T) {
 	if testing.Short() {
-		t.Skip("clients back off for a second")
+		t.Skip("heartbeats of three seconds")
 	}
 	t.Parallel()
 	nodes := startCluster(t, 1)
@@ -74,12 +73,15 @@ func TestConsumerProtocol_aRollingRestartChangesItBothWays(t *testing.T) {
 	producer, got := newProducer(t, nodes), &tally{seen: map[string]int{}}
 	last := startMember(t, nodes, "g", got)
 	for round, protocol := range []string{"consumer", "classic", ""} {
+		await(t, "the group is stable in its member's protocol", func() bool {
+			if round == 1 {
+				return describeConsumers(t, producer, "g").State == "Stable"
+			}
+			d, err := nodes[0].serve.KafkaGroups().DescribeGroup(t.Context(), "g")
+			return err == nil && d.State == "Stable" && d.Protocol != ""
+		})
 		produce(t, producer, 60*round, 60)
 		await(t, "all is committed", func() bool { return committed(t, nodes, "g") == int64(60*round+60) })
-		code := describeConsumers(t, producer, "g").ErrorCode
-		if classic := round != 1; (code == kerr.GroupIDNotFound.Code) != classic {
-			t.Fatalf("round %d: ConsumerGroupDescribe answers %v", round, kerr.ErrorForCode(code))
-		}
 		if protocol == "" {
 			break
 		}
@@ -88,12 +90,7 @@ func TestConsumerProtocol_aRollingRestartChangesItBothWays(t *testing.T) {
 			opts = append(opts, kgo.ServerSideBalancer())
 		}
 		next := startMember(t, nodes, "g", got, opts...)
-		await(t, "an event", func() bool {
-			events, _ := nodes[0].board.Events.After(0)
-			return slices.ContainsFunc(events, func(e board.Event) bool {
-				return strings.Contains(e.Text, "group.protocol="+protocol+" wait")
-			})
-		})
+		await(t, "both protocols share", shared(last, next))
 		last.leave()
 		await(t, "the new member has all", shared(next))
 		last = next

@@ -72,6 +72,7 @@ var Features = []Feature{
 	{Bit: 17, Name: "transactions of version 2", Since: "0.4"},
 	{Bit: 18, Name: "MQTT queues", Since: "0.4"},
 	{Bit: 19, Name: "changes of trusted certificates", Since: "0.4"},
+	{Bit: 20, Name: "mixed groups and negative offsets", Since: "0.4"},
 }
 
 // FeatureSet is a set of features, by their bits.

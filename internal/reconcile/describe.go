@@ -2,7 +2,6 @@ package reconcile
 
 import (
 	"slices"
-	"strings"
 
 	"edged/record"
 )
@@ -22,6 +21,7 @@ type MemberDescription struct {
 	Names                []string
 	Pattern              string
 	Assigned, Target     []Partitions // by name
+	Classic              bool
 }
 
 // Partitions are some partitions of one topic.
@@ -56,20 +56,22 @@ func (g *Group) State() string {
 	return "Stable"
 }
 
-// Describe shows the group. It leaves out partitions of deleted topics.
-func (g *Group) Describe() *Description {
-	names := make(map[record.TopicID]string, len(g.Topics))
+// ByName groups sorted partitions by topic, in the order of the names. It leaves out partitions of deleted topics.
+func (g *Group) ByName(sorted []Partition) (out []Partitions) {
+	numbers := map[record.TopicID][]int32{}
+	for _, t := range ByTopic(sorted) {
+		numbers[t.ID] = t.Numbers
+	}
 	for _, t := range g.Topics {
-		names[t.ID] = t.Name
-	}
-	named := func(sorted []Partition) []Partitions {
-		topics := slices.DeleteFunc(ByTopic(sorted), func(t Partitions) bool { return names[t.ID] == "" })
-		for i := range topics {
-			topics[i].Topic = names[topics[i].ID]
+		if some := numbers[t.ID]; some != nil {
+			out = append(out, Partitions{t.Name, t.ID, some})
 		}
-		slices.SortFunc(topics, func(a, b Partitions) int { return strings.Compare(a.Topic, b.Topic) })
-		return topics
 	}
+	return out
+}
+
+// Describe shows the group.
+func (g *Group) Describe() *Description {
 	d := &Description{State: g.State(), Assignor: g.Assignor, Epoch: g.Epoch, TargetEpoch: g.TargetEpoch}
 	for _, m := range g.Members {
 		var assigned []Partition
@@ -81,7 +83,7 @@ func (g *Group) Describe() *Description {
 		}
 		d.Members = append(d.Members, MemberDescription{
 			ID: m.ID, Instance: m.Instance, Rack: m.Rack, ClientID: m.ClientID, ClientHost: m.ClientHost, Epoch: m.Epoch,
-			Names: m.Names, Pattern: m.Pattern, Assigned: named(assigned), Target: named(m.Target),
+			Names: m.Names, Pattern: m.Pattern, Assigned: g.ByName(assigned), Target: g.ByName(m.Target), Classic: m.Classic != nil,
 		})
 	}
 	return d

@@ -8,5 +8,6 @@
 //  2. When a heartbeat no longer lists those partitions, they are free, and the member gets the group's epoch.
 //  3. The member gets the rest of its target as it becomes free.
 //
-// So no partition has two owners, and a member reads the partitions that it keeps without a pause.
+// So no partition has two owners, and a member reads the partitions that it keeps without a pause. A [Classic] member
+// takes the same steps by joining again.
 package reconcile

@@ -46,6 +46,7 @@ type Member struct {
 	Matched              []string    // subscribed by Pattern, sorted
 	Target               []Partition // sorted
 	Held                 []Holding   // sorted
+	Classic              *Classic    // nil for a member with the consumer protocol
 }
 
 // Partition names a partition by its topic's id. So a topic that is created again has other partitions.
@@ -109,7 +110,7 @@ func (m *Member) sameSubscription(o *Member) bool {
 func (m *Member) equal(o *Member) bool {
 	return m.ID == o.ID && m.Instance == o.Instance && m.Rack == o.Rack && m.ClientID == o.ClientID && m.ClientHost == o.ClientHost &&
 		m.Epoch == o.Epoch && m.PreviousEpoch == o.PreviousEpoch && m.RebalanceMs == o.RebalanceMs && m.sameSubscription(o) &&
-		slices.Equal(m.Target, o.Target) && slices.Equal(m.Held, o.Held)
+		slices.Equal(m.Target, o.Target) && slices.Equal(m.Held, o.Held) && m.Classic.equal(o.Classic)
 }
 
 func (g *Group) index(id string) (int, bool) {

@@ -30,9 +30,8 @@ func (g *Group) Heartbeat(r *Request, c Cluster) (*Group, error) {
 	if r.Epoch == Leaving || r.Epoch == Away && old.Instance == "" {
 		return g.Without(old.ID), nil
 	}
-	next := g.clone()
 	if r.Epoch == Away {
-		m := *old
+		next, m := g.clone(), *old
 		m.Epoch, m.Held = Away, nil // its target stays, so no other member gets those partitions
 		next.put(&m)
 		return next, nil
@@ -41,6 +40,12 @@ func (g *Group) Heartbeat(r *Request, c Cluster) (*Group, error) {
 	if m.Matched, err = g.matches(old, m, r, c); err != nil {
 		return nil, err
 	}
+	return g.advance(old, m, r, c), nil
+}
+
+// advance returns the group in which m has replaced old, or is new, and has taken a step toward its target.
+func (g *Group) advance(old, m *Member, r *Request, c Cluster) *Group {
+	next := g.clone()
 	if old != nil && old.ID != m.ID {
 		next.drop(old.ID)
 	}
@@ -53,7 +58,7 @@ func (g *Group) Heartbeat(r *Request, c Cluster) (*Group, error) {
 		next.retarget(c, changed || g.TargetEpoch == g.Epoch)
 	}
 	next.put(next.approach(*next.Member(m.ID, ""), r))
-	return next, nil
+	return next
 }
 
 // sender returns the member that a heartbeat continues, nil for a new one.
@@ -63,12 +68,15 @@ func (g *Group) sender(r *Request) (*Member, error) {
 		switch {
 		case byID != nil && byID.Instance != r.Instance:
 			return nil, fmt.Errorf("member %.80q has another instance id: %w", r.Member, record.ErrFencedInstance)
-		case m != nil && m.ID != r.Member && m.Epoch != Away:
+		case m != nil && m.ID != r.Member && m.Epoch != Away && m.Classic == nil: // a static classic member stops without leaving
 			return nil, fmt.Errorf("instance %.80q at %s: %w", r.Instance, m.ClientHost, ErrUnreleased)
 		}
 		return m, nil
 	}
 	m, err := g.Identify(r.Member, r.Instance)
+	if err == nil && m.Classic != nil {
+		return nil, record.ErrUnknownMember
+	}
 	if err != nil || r.Epoch < 0 || r.Epoch == m.Epoch {
 		return m, err
 	}

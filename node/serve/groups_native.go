@@ -72,7 +72,7 @@ func (g nativeGroups) DescribeGroup(ctx context.Context, group string) (wire.Gro
 		offsets []consumergroup.Offset
 	}
 	f, err := askGroup(ctx, g.groupLogs, group, func(c *consumergroup.Coordinator, done func(found, error)) {
-		done(found{c.Describe(group), c.Fetch(group, nil)}, nil)
+		done(found{c.Describe(group), positions(c, group)}, nil)
 	})
 	if err == nil && f.State == consumergroup.Dead {
 		err = fmt.Errorf("group %.80q: %w", group, record.ErrUnknownGroup)
@@ -151,6 +151,7 @@ func (g nativeGroups) CommitGroup(ctx context.Context, req wire.CommitGroupReque
 			if _, err := g.srv.groupPartition(t.Topic, p.Partition); err != nil {
 				return err
 			}
+			p.Offset = max(p.Offset, -1) // in this protocol each negative offset deletes
 			commit.Offsets = append(commit.Offsets, consumergroup.PartitionCommit{Topic: t.Topic, Commit: consumergroup.Commit{Partition: p.Partition, Offset: p.Offset, Epoch: p.Epoch}})
 		}
 	}

@@ -3,9 +3,15 @@ package serve
 import (
 	"context"
 	"maps"
+	"slices"
 
 	"edged/consumergroup"
 )
+
+// positions returns a group's offsets without the negative ones, whose meaning only their Kafka client knows.
+func positions(c *consumergroup.Coordinator, group string) []consumergroup.Offset {
+	return slices.DeleteFunc(c.Fetch(group, nil), func(o consumergroup.Offset) bool { return o.Offset < 0 })
+}
 
 // CommittedOffsets returns the offsets of the consumer groups that this node coordinates, by group. It leaves out the
 // checkpoints of upstream and bridges, and does not wait for a coordinator that is loading.
@@ -20,7 +26,7 @@ func (srv *Server) CommittedOffsets(ctx context.Context) map[string][]consumergr
 			found := offsets{}
 			for _, l := range c.List() {
 				if !consumergroup.HoldsCheckpoints(l.Group) {
-					found[l.Group] = c.Fetch(l.Group, nil)
+					found[l.Group] = positions(c, l.Group)
 				}
 			}
 			done(found, nil)

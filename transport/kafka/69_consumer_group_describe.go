@@ -16,8 +16,13 @@ func init() {
 	register(0, 1, (*call).consumerGroupDescribe, requiresGroups, requiresFeature(record.ConsumerProtocol))
 }
 
-// consumerMember is the type of a member with the consumer protocol.
-const consumerMember = 1
+// memberType is 0 for a classic member, and 1 for one with the consumer protocol.
+func memberType(classic bool) int8 {
+	if classic {
+		return 0
+	}
+	return 1
+}
 
 func (q *call) consumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.ConsumerGroupDescribeResponse)
@@ -34,7 +39,7 @@ func (q *call) consumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest) kms
 			out.Members = append(out.Members, kmsg.ConsumerGroupDescribeResponseGroupMember{
 				MemberID: m.ID, InstanceID: nonEmpty(m.Instance), RackID: nonEmpty(m.Rack), MemberEpoch: m.Epoch,
 				ClientID: m.ClientID, ClientHost: m.ClientHost, SubscribedTopics: m.Names, SubscribedTopicRegex: &m.Pattern,
-				Assignment: describedAssignment(m.Assigned), TargetAssignment: describedAssignment(m.Target), MemberType: consumerMember,
+				Assignment: describedAssignment(m.Assigned), TargetAssignment: describedAssignment(m.Target), MemberType: memberType(m.Classic),
 			})
 		}
 		resp.Groups = append(resp.Groups, out)

@@ -12,3 +12,6 @@ var MQTTQueues = record.Features[18]
 
 // Ledger records the certificates in use and the retired authorities in the metadata; see package ledger.
 var Ledger = record.Features[19]
+
+// MixedGroups lets a consumer group have members of both protocols, and negative offsets; see package consumergroup.
+var MixedGroups = record.Features[20]

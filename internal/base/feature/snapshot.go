@@ -7,7 +7,7 @@ import "edged/record"
 
 // Optional features are those without which a backup can be copied and restored. Ledger is one only until it has a retired
 // authority.
-var Optional = record.SetOf([]record.Feature{TransactionsV2, MQTTQueues, Ledger})
+var Optional = record.SetOf([]record.Feature{TransactionsV2, MQTTQueues, Ledger, MixedGroups})
 
 // WholeSnapshot is the HoldMs of a wire.SnapshotRequest without Hold, whose fields are frozen. Older nodes ignore it.
 const WholeSnapshot = -1
