@@ -258,8 +258,8 @@ func (g *team) changesProtocol() string {
 		g.write(g.name, 0)
 		a.finish()
 		a = g.join(g.name, protocol)
-		g.awaitShares(groupPartitions, b)
-		g.write(g.name, 6*time.Second) // the restarted member must keep trying meanwhile
+		g.awaitShares(groupPartitions, a, b) // one of each protocol
+		g.write(g.name, time.Second)
 		b.finish()
 		b = g.join(g.name, protocol)
 		g.awaitShares(groupPartitions, a, b)
