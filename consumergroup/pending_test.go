@@ -146,7 +146,7 @@ func transactionCommands() []Command {
 		StoreTransaction("a", &txn.Entry{
 			ID: "a", Producer: p, Retry: p, TimeoutMs: math.MaxInt32, Recovery: math.MaxInt32, Changed: math.MaxInt64,
 			Before: txn.Outcome{Producer: math.MaxInt64, Serial: math.MaxInt64, Commit: true}, Phase: txn.Ending, Serial: math.MaxInt64,
-			Commit: true, Short: true, Started: math.MaxInt64, Targets: []txn.Target{{Partition: math.MaxInt64}, {Group: "g"}},
+			Commit: true, Started: math.MaxInt64, Targets: []txn.Target{{Partition: math.MaxInt64}, {Group: "g"}},
 		}),
 		&stepOffsets{"g", txn.Open, OpenTransaction{p, math.MaxInt64}},
 		&pendOffsets{p, CommitOffsets{Group: "g", At: 1, Topics: []TopicCommit{{Name: "t", First: 10, Parts: []Commit{{Offset: 5}}}}}},

@@ -310,9 +310,6 @@ func (c *Coordinator) adopt(s *slot, e *Entry) {
 	if faultNoTimeout {
 		s.deadline = never
 	}
-	if e.Short {
-		s.deadline = min(s.deadline, c.now+ShortTimeout)
-	}
 	if e.Phase == Ending {
 		s.opened = nil
 		for _, t := range e.Targets {

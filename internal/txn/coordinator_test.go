@@ -121,24 +121,20 @@ func TestInit_changesTheProducerIDBeforeTheEpochsRunOut(t *testing.T) {
 }
 
 func TestTimeout_abortsWhateverTheWallClockSays(t *testing.T) {
-	for limit, short := range map[Time]bool{time.Minute: false, ShortTimeout: true} {
-		w := newWorld(t)
-		p := w.init("a", NoProducer)
-		w.want(w.call(func(done func(error)) {
-			w.c.Add(AddRequest{ID: "a", Producer: p, Targets: []Target{one}, Short: short}, done)
-		}), nil)
-		w.wall += 1e9
-		w.pass(limit - 1)
-		w.want(w.add("a", p, two), nil)
-		w.wall = 0
-		w.pass(1)
-		w.settle()
-		w.wantState("a", "CompleteAbort")
-		w.want(w.end("a", p, true), record.ErrFencedProducer)
-		w.want(w.add("a", w.init("a", p), one), nil)
-		if w.counts != (Counts{Aborted: 1, TimedOut: 1}) {
-			t.Errorf("%+v", w.counts)
-		}
+	w := newWorld(t)
+	p := w.init("a", NoProducer)
+	w.want(w.add("a", p, one), nil)
+	w.wall += 1e9
+	w.pass(time.Minute - 1)
+	w.want(w.add("a", p, two), nil)
+	w.wall = 0
+	w.pass(1)
+	w.settle()
+	w.wantState("a", "CompleteAbort")
+	w.want(w.end("a", p, true), record.ErrFencedProducer)
+	w.want(w.add("a", w.init("a", p), one), nil)
+	if w.counts != (Counts{Aborted: 1, TimedOut: 1}) {
+		t.Errorf("%+v", w.counts)
 	}
 }
 

@@ -54,9 +54,6 @@ func (c *Coordinator) conclude(s *slot) {
 			return
 		case recovered:
 			why = "the cluster was recovered"
-		case e.Short && age < Time(e.TimeoutMs)*time.Millisecond:
-			why = fmt.Sprintf("it held up MQTT subscribers for %v", ShortTimeout)
-			fallthrough
 		default:
 			c.cfg.Counts.TimedOut++
 		}

@@ -140,7 +140,6 @@ type AddRequest struct {
 	ID       string
 	Producer Producer
 	Targets  []Target
-	Short    bool // ShortTimeout applies
 }
 
 // Add calls done when all targets are stored and opened.
@@ -159,10 +158,10 @@ func (c *Coordinator) add(req AddRequest, r *request) {
 	next := *s.entry
 	if next.Phase != Ongoing {
 		next.Serial = max(next.Serial+1, int64(c.cfg.Term)<<32)
-		next.Phase, next.Commit, next.Short, next.Started, next.Targets = Ongoing, false, false, c.cfg.Wall(), nil
+		next.Phase, next.Commit, next.Started, next.Targets = Ongoing, false, c.cfg.Wall(), nil
 	}
 	had := len(next.Targets)
-	next.Targets, next.Short = union(next.Targets, req.Targets), next.Short || req.Short
+	next.Targets = union(next.Targets, req.Targets)
 	_, size := next.size()
 	switch {
 	case len(next.Targets) == had:

@@ -21,8 +21,6 @@ const (
 	MaxTargetsBytes = 96 << 10
 	// MaxTimeout bounds the timeout that a producer may ask for.
 	MaxTimeout = 15 * time.Minute
-	// ShortTimeout bounds how long a transaction stays open after it has added a target that MQTT subscribers read.
-	ShortTimeout = 10 * time.Second
 	// IDRetention is how long an idle id is retained.
 	IDRetention = 7 * 24 * time.Hour
 
@@ -79,7 +77,6 @@ type Entry struct {
 	Phase   Phase
 	Serial  int64
 	Commit  bool
-	Short   bool  // ShortTimeout applies
 	Started int64 // ms since 1970; 0 if the clock was not set
 	Targets []Target
 }

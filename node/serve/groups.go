@@ -56,7 +56,6 @@ func newGroupLogs(srv *Server) *groupLogs {
 	s := &groupLogs{srv: srv, wakeup: make(chan struct{}, 1), start: time.Now(), led: map[record.GroupID]*ledLog{}, failed: map[record.GroupID]error{}}
 	s.mu.states = map[record.GroupID]*consumergroup.State{}
 	s.txn.senders.ctx, s.txn.senders.cancel = context.WithCancel(context.Background())
-	s.txn.mapped = sync.OnceValue(srv.mappedTopics)
 	return s
 }
 

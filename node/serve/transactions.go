@@ -30,7 +30,6 @@ type transactions struct {
 	senders senders
 	sweep   sweep
 	gate    commitGate
-	mapped  func() []string // Server.mappedTopics, once
 }
 
 // ledTransactions is the coordinator of transactions of a log that this node leads. groupLogs.run owns it.

@@ -114,7 +114,6 @@ func (k kafkaTransactions) AddPartitions(ctx context.Context, p kafka.Transactio
 		}
 		errs[i] = record.ErrNotAttempted
 		req.Targets = append(req.Targets, txn.Target{Partition: at.Partition.Group})
-		req.Short = req.Short || slices.Contains(k.txn.mapped(), tp.Topic)
 	}
 	if refused {
 		return errs, nil
@@ -124,12 +123,6 @@ func (k kafkaTransactions) AddPartitions(ctx context.Context, p kafka.Transactio
 	}
 	clear(errs)
 	return errs, nil
-}
-
-// mappedTopics returns the log topics that hold MQTT messages, by this node's settings.
-func (srv *Server) mappedTopics() []string {
-	rules, _ := srv.Settings.MQTTRules() // the node does not start with invalid rules
-	return rules.Topics()
 }
 
 // AddOffsets adds a group to a transaction.
