@@ -94,6 +94,7 @@ type Coordinator struct {
 // slot is the coordinator's state of one id.
 type slot struct {
 	id      string
+	series  string // seriesOf(id)
 	entry   *Entry // as stored; nil while the first write is under way
 	writing bool   // at most one write is under way
 	held    []*request
@@ -127,7 +128,7 @@ func New(cfg Config, entries []Entry, now Time) *Coordinator {
 	slices.SortStableFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Changed, b.Changed) })
 	for _, e := range entries {
 		c.uses++
-		s := &slot{id: e.ID, used: c.uses, conns: fence{newest: cfg.Began}}
+		s := &slot{id: e.ID, series: seriesOf(e.ID), used: c.uses, conns: fence{newest: cfg.Began}}
 		c.slots[e.ID] = s
 		if c.adopt(s, &e); faultNoResume {
 			s.markers = nil
@@ -329,27 +330,6 @@ func (c *Coordinator) book(s *slot, by fair.Holder, e *Entry) {
 }
 
 func (c *Coordinator) idle(s *slot) bool { return !s.busy() && s.phase() != Ongoing }
-
-// makeRoom drops idle ids until a new entry fits. It takes them from the client that has the most, oldest first.
-func (c *Coordinator) makeRoom(by fair.Holder, e *Entry) error {
-	for need, _ := e.size(); c.own.Total()+need > MaxEntriesBytes; {
-		var victim *slot
-		var weight float64
-		for _, s := range c.slots {
-			if !c.idle(s) {
-				continue
-			}
-			if w := c.own.Weight(s.owner); victim == nil || w > weight || w == weight && s.used < victim.used {
-				victim, weight = s, w
-			}
-		}
-		if victim == nil {
-			return c.refuse(by, &c.own, "the transactional ids of a coordinator", MaxEntriesBytes)
-		}
-		c.write(victim, victim.owner, nil, nil)
-	}
-	return nil
-}
 
 // refuse reports a bound that is reached. The error is temporary, because transactions end.
 func (c *Coordinator) refuse(by fair.Holder, l *fair.Ledger, what string, limit int64) error {

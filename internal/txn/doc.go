@@ -14,6 +14,7 @@
 //  6. Every request is answered exactly once, and every open transaction ends within its timeout on one coordinator.
 //  7. Without an open or ending transaction the coordinator writes nothing, except to drop expired ids.
 //  8. A late request does not reach the next transaction. Its epoch fences it (renew.go), or its connection (fence.go).
+//  9. A new id evicts none that has a transaction or a connected producer (evict.go).
 //
 // # Recovery
 //

@@ -19,9 +19,19 @@ var ErrOldConnection = &record.Error{Code: "old_connection", Retriable: true,
 // Origin is the connection of a request. The times are of this node's monotonic clock. The zero Origin passes every
 // fence: it is for requests that their epoch fences.
 type Origin struct {
-	Conn    uint64    // unique in this process
-	Opened  time.Time // the client sent the request after this
-	Arrived time.Time // and before this
+	Conn    uint64          // unique in this process
+	Opened  time.Time       // the client sent the request after this
+	Arrived time.Time       // and before this
+	Closed  <-chan struct{} // is closed with the connection; nil counts as closed
+}
+
+func (o Origin) connected() bool {
+	select {
+	case <-o.Closed:
+		return false
+	default:
+		return o.Closed != nil
+	}
 }
 
 type originKey struct{}
@@ -41,6 +51,7 @@ func OriginOf(ctx context.Context) Origin {
 type fence struct {
 	newest time.Time // when the newest one was opened
 	ended  Origin    // of the last request after which the producer may have begun another transaction
+	last   Origin    // of the last request
 }
 
 // older reports whether the producer has used a newer connection.
@@ -61,6 +72,9 @@ func (f *fence) admit(o Origin, ends bool) error {
 }
 
 func (f *fence) note(o Origin, ends bool) {
+	if o.Conn != 0 {
+		f.last = o
+	}
 	if o.Opened.After(f.newest) {
 		f.newest = o.Opened
 	}

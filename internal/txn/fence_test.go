@@ -7,7 +7,7 @@ import (
 
 // from is a request that arrives at one second on the connection that was opened at another.
 func from(opened, arrived int64) Origin {
-	return Origin{uint64(opened), time.Unix(opened, 0), time.Unix(arrived, 0)}
+	return Origin{Conn: uint64(opened), Opened: time.Unix(opened, 0), Arrived: time.Unix(arrived, 0)}
 }
 
 func TestFence_refusesConnectionsThatTheProducerMayHaveLeft(t *testing.T) {

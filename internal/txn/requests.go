@@ -59,7 +59,7 @@ func (c *Coordinator) init(req InitRequest, r *request) {
 			answer(err)
 			return
 		}
-		s = &slot{id: req.ID}
+		s = &slot{id: req.ID, series: seriesOf(req.ID)}
 		c.slots[req.ID] = s
 		s.conns.note(req.From, true)
 		c.write(s, req.Client, next, answer)

@@ -15,7 +15,7 @@ const (
 	MaxIDBytes = 512
 	// MaxTargets bounds the partitions and groups of one transaction.
 	MaxTargets = 4000
-	// MaxEntriesBytes bounds all entries without their targets. When it is reached, a new id replaces an idle one.
+	// MaxEntriesBytes bounds all entries without their targets. When it is reached, a new id evicts another; see evict.go.
 	MaxEntriesBytes = 160 << 10
 	// MaxTargetsBytes bounds the targets of all transactions.
 	MaxTargetsBytes = 96 << 10

@@ -44,7 +44,7 @@ type connTransactions struct {
 
 // origin describes a request that is starting.
 func (c *conn) origin() txn.Origin {
-	return txn.Origin{Conn: c.txn.id, Opened: c.txn.opened, Arrived: time.Now()}
+	return txn.Origin{Conn: c.txn.id, Opened: c.txn.opened, Arrived: time.Now(), Closed: c.ctx.Done()}
 }
 
 // fenced returns the context of a request for a coordinator.

@@ -1,0 +1,66 @@
+package txn
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"edged/internal/fair"
+)
+
+// This file chooses the ids that a full table forgets. No request says that a producer has ended, and a running one may
+// have no connection for days. But the programs that fill the table generate their ids: Flink numbers one for each
+// checkpoint, and others take a UUID at each start. So such a series evicts its own oldest ids.
+
+// seriesOf returns an id without its decimal and hexadecimal digits.
+func seriesOf(id string) string {
+	return strings.Map(func(r rune) rune {
+		if strings.ContainsRune("0123456789abcdefABCDEF", r) {
+			return -1
+		}
+		return r
+	}, id)
+}
+
+// makeRoom evicts ids until a new entry fits. It refuses the entry if all ids are in use.
+func (c *Coordinator) makeRoom(by fair.Holder, e *Entry) error {
+	for need, _ := e.size(); c.own.Total()+need > MaxEntriesBytes; {
+		victim, generated := c.victim()
+		if victim == nil {
+			return c.refuse(by, &c.own, "the transactional ids of a coordinator", MaxEntriesBytes)
+		}
+		if !generated {
+			c.cfg.Limited(by, fmt.Errorf("a full coordinator forgets the idle transactional id %.80q; use fewer ids", victim.id))
+		}
+		c.write(victim, victim.owner, nil, nil)
+	}
+	return nil
+}
+
+// victim returns the oldest unused id of the series and client that take the most room, or nil. generated reports whether
+// its series has other ids.
+func (c *Coordinator) victim() (victim *slot, generated bool) {
+	bytes := map[string]int64{}   // by series
+	current := map[uint64]*slot{} // by open connection: the id that it has named last
+	for _, s := range c.slots {
+		bytes[s.series] += s.own
+		if from := s.conns.last; from.connected() && s.namedAfter(current[from.Conn]) {
+			current[from.Conn] = s
+		}
+	}
+	var most float64
+	for _, s := range c.slots {
+		if !c.idle(s) || current[s.conns.last.Conn] == s {
+			continue
+		}
+		if w := c.own.Weight(s.owner) + float64(bytes[s.series]); victim == nil || w > most || w == most && s.used < victim.used {
+			victim, most = s, w
+		}
+	}
+	return victim, victim != nil && bytes[victim.series] > victim.own
+}
+
+// namedAfter reports whether the last request for s came after that for other, which may be nil.
+func (s *slot) namedAfter(other *slot) bool {
+	return other == nil || cmp.Or(s.conns.last.Arrived.Compare(other.conns.last.Arrived), cmp.Compare(s.used, other.used)) > 0
+}

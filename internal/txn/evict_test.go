@@ -1,0 +1,73 @@
+package txn
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"edged/record"
+)
+
+// fitting is how many ids of long fill a table.
+const fitting = MaxEntriesBytes / (entryCost + MaxIDBytes)
+
+func long(id string) string { return id + strings.Repeat("-", MaxIDBytes-len(id)) }
+
+func numbered(i int) string { return long(fmt.Sprintf("sink-%08x", i*7919)) }
+
+func (w *world) initOn(id string, conn int, closed chan struct{}) (Producer, error) {
+	req := w.initRequest(id, NoProducer)
+	req.From = Origin{Conn: uint64(conn), Closed: closed}
+	return w.tryInit(req)
+}
+
+func TestEviction_aSeriesEvictsItsOwnOldestIDs(t *testing.T) {
+	w := newWorld(t)
+	running := map[string]Producer{}
+	for i := range 2 * fitting {
+		if i%100 == 0 {
+			id := fmt.Sprint("billing-", i)
+			running[id] = w.init(id, NoProducer)
+			w.lead()
+		}
+		p := w.init(numbered(i), NoProducer)
+		w.want(w.add(numbered(i), p, one), nil)
+		w.want(w.end(numbered(i), p, true), nil)
+		w.pass(completeAfter)
+		w.settle()
+		w.wantState(numbered(max(i-50, 0)), "CompleteCommit") // Flink repeats its last commits after a failure
+	}
+	for id, p := range running {
+		w.want(w.add(id, p, one), nil)
+	}
+	if w.limited > 0 {
+		t.Errorf("%d events", w.limited)
+	}
+}
+
+func TestEviction_sparesAConnectedProducerOfTheSameSeries(t *testing.T) {
+	w, open := newWorld(t), make(chan struct{})
+	p, err := w.initOn(numbered(0), 1, open)
+	w.want(err, nil)
+	for i := range fitting + 10 {
+		_, err := w.initOn(numbered(i+1), 2, open)
+		w.want(err, nil)
+	}
+	w.want(w.add(numbered(0), p, one), nil)
+}
+
+func TestEviction_refusesANewIDWhileAllProducersAreConnected(t *testing.T) {
+	w, open, leaving := newWorld(t), make(chan struct{}), make(chan struct{})
+	_, err := w.initOn(long("single"), 1, leaving)
+	w.want(err, nil)
+	for i := range fitting - 1 {
+		_, err := w.initOn(numbered(i), i+2, open)
+		w.want(err, nil)
+	}
+	_, err = w.tryInit(w.initRequest(long("new"), NoProducer))
+	w.want(err, record.ErrBusy)
+	close(leaving)
+	if w.init(long("new"), NoProducer); w.limited != 2 {
+		t.Errorf("%d events for a refusal and an evicted id of no series", w.limited)
+	}
+}
