@@ -94,6 +94,9 @@ type Configs struct {
 	UpstreamPaused bool
 	// UpstreamByKey is whether a record's key chooses its partition upstream.
 	UpstreamByKey bool
+
+	// noCleanup stands for an empty cleanup.policy. That is CleanupDelete without limits of time and size.
+	noCleanup bool
 }
 
 // Cleanup is a topic's cleanup policy.
@@ -146,7 +149,7 @@ type setting struct {
 
 // settings are all that have an effect, by name. Those of Kafka that have none are in configs_kafka.go.
 var settings = []setting{
-	{CleanupPolicy, parseCleanup, func(c Configs) string { return c.Cleanup.String() }},
+	{CleanupPolicy, parseCleanup, func(c Configs) string { return wordOf(!c.noCleanup, c.Cleanup.String()) }},
 	hideDefault(number(DeleteRetentionMs, 0, func(c *Configs) *int64 { return &c.Compaction.DeleteRetention })),
 	{DurabilityKey, parseDurability, func(c Configs) string { return c.Durability.String() }},
 	hideDefault(number(MaxCompactionLag, 1, func(c *Configs) *int64 { return &c.Compaction.MaxLag })),
@@ -236,6 +239,9 @@ func ParseConfigs(given map[string]string) (Configs, error) {
 			break
 		}
 	}
+	if c.noCleanup {
+		c.RetentionMs, c.RetentionBytes = Unlimited, Unlimited
+	}
 	if c.Upstream != "" && c.UpstreamFrom != "" {
 		faults = append(faults, UpstreamKey+" and "+UpstreamFrom+" exclude each other: a topic either goes upstream or comes from there")
 	}
@@ -289,6 +295,9 @@ func parseDirtyRatio(c *Configs, value string) (err error) {
 }
 
 func parseCleanup(c *Configs, value string) error {
+	if c.noCleanup = value == ""; c.noCleanup {
+		return nil
+	}
 	var compact, del bool
 	for _, word := range strings.Split(value, ",") {
 		switch strings.TrimSpace(word) {

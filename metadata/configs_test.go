@@ -71,7 +71,7 @@ func TestParseConfigs_values(t *testing.T) {
 		{RetentionBytes, "-1", true}, {RetentionBytes, "0", false},
 		{MaxMessageBytes, "1023", false}, {MaxMessageBytes, "1024", true}, {MaxMessageBytes, "-1", false}, {MaxMessageBytes, "16842752", true}, {MaxMessageBytes, "16842753", false},
 		{DurabilityKey, "fsync", true}, {DurabilityKey, "Fsync", false},
-		{CleanupPolicy, "compact", true}, {CleanupPolicy, "compact, delete", true}, {CleanupPolicy, "", false}, {CleanupPolicy, "delete,", false},
+		{CleanupPolicy, "compact", true}, {CleanupPolicy, "compact, delete", true}, {CleanupPolicy, "", true}, {CleanupPolicy, "delete,", false},
 		{TimestampType, "LogAppendTime", true}, {TimestampType, "logappendtime", false},
 		{TimestampBefore, "0", true}, {TimestampAfter, "-1", false},
 		{"compression.type", "producer", true}, {"compression.type", "lzma", false}, {"preallocate", "yes", false},

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"edged/internal/base/feature"
 	"edged/record"
 )
 
@@ -122,6 +123,10 @@ func (p *Picture) checkSettings(old, given map[string]string) error {
 	if zeroRetention(given) && !p.Enabled(record.ConsumerProtocol) {
 		return fmt.Errorf("%w: %s=0 needs this version of edged on every node, and `edgectl upgrade finish`; until then use 1",
 			record.ErrInvalidConfig, RetentionMs)
+	}
+	if policy, set := given[CleanupPolicy]; set && policy == "" && !p.Enabled(feature.EmptyCleanup) {
+		return fmt.Errorf("%w: an empty %s needs this version of edged on every node, and `edgectl upgrade finish`; until then use %s=-1",
+			record.ErrInvalidConfig, CleanupPolicy, RetentionMs)
 	}
 	size := func(settings map[string]string) (n int) {
 		for k, v := range settings {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/base/feature"
 	"edged/internal/base/late"
 	"edged/internal/base/witness"
 	"edged/internal/rpc"
@@ -39,6 +40,11 @@ func (n *Node) propose(ctx context.Context, cmd metadata.Command) (ids metadata.
 			return ids, err
 		}
 	}
+	if emptiesCleanup(cmd) {
+		if err := n.awaitImminent(ctx, feature.EmptyCleanup); err != nil {
+			return ids, err
+		}
+	}
 	if f := metadata.FeatureOf(cmd); f != nil {
 		if err := n.enableOnUse(ctx, *f); err != nil {
 			return ids, err
@@ -52,6 +58,18 @@ func (n *Node) propose(ctx context.Context, cmd metadata.Command) (ids metadata.
 		return ids, err
 	}
 	return n.proposeBytes(ctx, data, true)
+}
+
+// emptiesCleanup reports whether a command sets an empty cleanup.policy.
+func emptiesCleanup(cmd metadata.Command) bool {
+	policy, set := "", false
+	switch c := cmd.(type) {
+	case *metadata.CreateTopic:
+		policy, set = c.Configs[metadata.CleanupPolicy]
+	case *metadata.AlterTopic:
+		policy, set = c.Set[metadata.CleanupPolicy]
+	}
+	return set && policy == ""
 }
 
 func (n *Node) proposeBytes(ctx context.Context, data []byte, forward bool) (ids metadata.ProducerIDBlock, err error) {

@@ -55,6 +55,11 @@ func (b kafkaBroker) CreateTopic(ctx context.Context, req kafka.CreateTopic) (ka
 			return kafka.Topic{}, err
 		}
 	}
+	for _, nodes := range cmd.Assignments {
+		if err := checkHonored(nil, cmd.Configs, len(nodes)); err != nil {
+			return kafka.Topic{}, err
+		}
+	}
 	if req.ValidateOnly {
 		return plannedTopic(cmd, configs), nil
 	}
@@ -145,6 +150,9 @@ func (b kafkaBroker) AlterTopic(ctx context.Context, req kafka.AlterTopic) error
 	if err := guardStateAlter(t, cmd); err != nil {
 		return err
 	}
+	if err := checkHonored(t.Settings, cmd.Set, len(t.Partitions[0].Replicas)); err != nil {
+		return err
+	}
 	if _, err := metadata.ParseConfigs(cmd.Set); err != nil || req.ValidateOnly {
 		return err
 	}
@@ -157,7 +165,7 @@ func (b kafkaBroker) AlterTopic(ctx context.Context, req kafka.AlterTopic) error
 			return true
 		}
 		for k, v := range cmd.Set {
-			if now.Settings[k] != v {
+			if stored, set := now.Settings[k]; !set || stored != v {
 				return false
 			}
 		}

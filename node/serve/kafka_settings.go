@@ -3,6 +3,8 @@ package serve
 import (
 	"cmp"
 	"edged/internal/txn"
+	"edged/record"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -58,9 +60,15 @@ func topicSettings(given map[string]string, configs metadata.Configs) []kafka.Se
 		if name == metadata.ReplicationKey {
 			continue
 		}
-		_, explicit := given[name]
+		stored, explicit := given[name]
+		if name == metadata.RetentionMs || name == metadata.RetentionBytes {
+			value = stored // an empty cleanup.policy only suspends them
+		}
+		if name != metadata.CleanupPolicy {
+			value = cmp.Or(value, defaults[name])
+		}
 		out = append(out, kafka.Setting{
-			Name: name, Value: cmp.Or(value, defaults[name]), Default: defaults[name], Explicit: explicit, Type: cmp.Or(settingTypes[name], kafka.TypeString), Doc: settingDocs[name],
+			Name: name, Value: value, Default: defaults[name], Explicit: explicit, Type: cmp.Or(settingTypes[name], kafka.TypeString), Doc: settingDocs[name],
 		})
 	}
 	for _, s := range metadata.IdleSettings() {
@@ -72,6 +80,28 @@ func topicSettings(given map[string]string, configs metadata.Configs) []kafka.Se
 	}
 	slices.SortFunc(out, func(a, b kafka.Setting) int { return cmp.Compare(a.Name, b.Name) })
 	return out
+}
+
+// checkHonored refuses the new settings of a topic that would promise what edged does not do. A topic may keep those that
+// it has, because Kafka's AlterConfigs repeats them.
+func checkHonored(old, set map[string]string, replicas int) error {
+	for name, value := range set {
+		n, _ := strconv.ParseInt(value, 10, 64) // ParseConfigs reports what is no number
+		var why string
+		switch majority := int64(replicas/2 + 1); {
+		case old[name] == value:
+		case name == "min.insync.replicas" && min(n, int64(replicas)) > majority:
+			why = fmt.Sprintf("acks=all waits for %d of %d replicas; lower it, or add replicas", majority, replicas)
+		case name == "unclean.leader.election.enable" && value == "true":
+			why = "an election needs a majority; after its loss use `edgectl node recover`"
+		case name == "message.timestamp.difference.max.ms" && n != metadata.NoTimestampLimit:
+			why = "set " + metadata.TimestampBefore + " and " + metadata.TimestampAfter + ", as in Kafka 4"
+		}
+		if why != "" {
+			return fmt.Errorf("%w: %s=%.40s is not supported: %s", record.ErrInvalidConfig, name, value, why)
+		}
+	}
+	return nil
 }
 
 // emulatedKafkaVersion is the Kafka release that the supported API versions correspond to. Some tools ask for it.

@@ -7,6 +7,9 @@ import "edged/record"
 // TransactionsV2 is transaction version 2 of KIP-890: each transaction has a producer epoch of its own.
 var TransactionsV2 = record.Features[17]
 
+// EmptyCleanup lets a topic have an empty cleanup.policy. It shares the flag of a feature of the same release.
+var EmptyCleanup = TransactionsV2
+
 // MQTTQueues keeps the waiting messages of sessions and bridges beyond retention; see package queue.
 var MQTTQueues = record.Features[18]
 

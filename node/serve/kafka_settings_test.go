@@ -1,0 +1,44 @@
+package serve
+
+import (
+	"errors"
+	"testing"
+
+	"edged/metadata"
+	"edged/record"
+)
+
+func TestCheckHonored_refusesOnlyNewFalsePromises(t *testing.T) {
+	for _, c := range []struct {
+		name, value string
+		replicas    int
+		refused     bool
+	}{
+		{"min.insync.replicas", "2", 1, false}, {"min.insync.replicas", "2", 3, false},
+		{"min.insync.replicas", "3", 3, true}, {"min.insync.replicas", "3", 5, false},
+		{"unclean.leader.election.enable", "false", 3, false}, {"unclean.leader.election.enable", "true", 3, true},
+		{"message.timestamp.difference.max.ms", "9223372036854775807", 1, false}, {"message.timestamp.difference.max.ms", "5", 1, true},
+		{"segment.bytes", "52428800", 3, false}, {"compression.type", "lz4", 3, false}, // Streams and Connect set these
+	} {
+		set := map[string]string{c.name: c.value}
+		if err := checkHonored(nil, set, c.replicas); errors.Is(err, record.ErrInvalidConfig) != c.refused {
+			t.Errorf("%+v: %v", c, err)
+		}
+		if err := checkHonored(set, set, c.replicas); err != nil {
+			t.Errorf("%+v, repeated: %v", c, err)
+		}
+	}
+}
+
+func TestTopicSettings_showAnEmptyCleanupPolicyAsStored(t *testing.T) {
+	given := map[string]string{metadata.CleanupPolicy: "", metadata.RetentionMs: "5"}
+	configs, err := metadata.ParseConfigs(given)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range topicSettings(given, configs) {
+		if want, set := given[s.Name]; set != s.Explicit || set && s.Value != want || !set && s.Value != s.Default {
+			t.Errorf("%+v", s)
+		}
+	}
+}
