@@ -45,9 +45,21 @@ func (b Batch) scanSmall(o ScanOptions, yield func(Scanned, error) bool) bool {
 
 // scanBuffer is scanSmall without a slot.
 func (b Batch) scanBuffer(o ScanOptions, yield func(Scanned, error) bool) bool {
+	if len(b) <= tinyBatch/4 {
+		buf := tinyBuffers.Get().(*[tinyBatch]byte)
+		defer tinyBuffers.Put(buf)
+		if b.scanIn(buf[:], o, yield) {
+			return true
+		}
+	}
 	buf := smallBuffers.Get().(*[smallBatch]byte)
 	defer smallBuffers.Put(buf)
-	size := min(smallBatch, o.MaxExpanded)
+	return b.scanIn(buf[:], o, yield)
+}
+
+// scanIn scans a batch if it decompresses into buf.
+func (b Batch) scanIn(buf []byte, o ScanOptions, yield func(Scanned, error) bool) bool {
+	size := min(int64(len(buf)), o.MaxExpanded)
 	plain, err := decompressInto(buf[:size:size], b.Codec(), b[BatchHeaderSize:])
 	if err == nil {
 		s := scanner{batch: b, plain: plain, previous: -1}

@@ -302,6 +302,9 @@ func checkProduced(b record.Batch) error {
 		return fmt.Errorf("%w: base offset %d of a new batch", kerr.InvalidRecord, b.BaseOffset())
 	}
 	err := b.VerifyProduced()
+	if err == nil {
+		err = checkRecords(b)
+	}
 	switch {
 	case errors.Is(err, record.ErrInvalidRequest):
 		return fmt.Errorf("%w: %w", kerr.InvalidRecord, err)
@@ -310,6 +313,17 @@ func checkProduced(b record.Batch) error {
 		return fmt.Errorf("%w: %w", kerr.InvalidRecord, err)
 	}
 	return err
+}
+
+// checkRecords refuses a batch that no consumer could decode. It reads at most record.MaxDecompressed bytes, which bounds
+// the CPU time that a producer can cause.
+func checkRecords(b record.Batch) error {
+	for _, err := range b.Scan(record.ScanOptions{From: math.MaxInt64, MaxExpanded: record.MaxDecompressed}) {
+		if errors.Is(err, record.ErrCorrupt) {
+			return err
+		}
+	}
+	return nil
 }
 
 // answerPartition fills in the result of one partition. Partitions share no memory, so it needs no lock. The last one

@@ -162,6 +162,11 @@ func (f *fetchOp) open() {
 	}
 }
 
+// invalid reports whether the request has an unknown isolation level or a negative limit.
+func (f *fetchOp) invalid() bool {
+	return f.req.IsolationLevel != 0 && !f.onlyStable() || f.req.MaxBytes < 0
+}
+
 // findTopic returns the name of a topic that the client may read, and what opens its partitions unless the client is
 // proxied.
 func (f *fetchOp) findTopic(key fetchKey) (name string, open OpenReader, err error) {
@@ -169,6 +174,8 @@ func (f *fetchOp) findTopic(key fetchKey) (name string, open OpenReader, err err
 		name, err = f.topicName(key.id)
 	}
 	switch {
+	case f.invalid():
+		err = kerr.InvalidRequest
 	case err != nil:
 	case f.version < 15 && f.req.ReplicaID >= 0 || f.req.ReplicaState.ID >= 0:
 		err = kerr.NotLeaderForPartition // replicas are not filled by this protocol
@@ -363,7 +370,9 @@ func (f *fetchOp) reserveAll(inline bool) error {
 func (f *fetchOp) fill() {
 	f.dropForbidden()
 	h, part := hints{call: f.call}, ""
-	if f.version < batchesInFetch {
+	if f.invalid() {
+		part = "invalid"
+	} else if f.version < batchesInFetch {
 		part = "messages"
 	}
 	for i := range f.parts {

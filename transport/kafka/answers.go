@@ -35,6 +35,7 @@ var responseCodes = map[string]expected{
 		kerr.OffsetOutOfRange, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.TopicAuthorizationFailed,
 		kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch,
 	}},
+	"Fetch invalid": {kerr.InvalidRequest, nil},
 	"Fetch session": {kerr.FetchSessionIDNotFound, []*kerr.Error{kerr.InvalidFetchSessionEpoch}},
 	// Old clients get converted records, and some records cannot be converted.
 	"Fetch messages": {kerr.NotLeaderForPartition, []*kerr.Error{

@@ -406,3 +406,15 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 		}
 	}
 }
+
+func TestFetch_refusesAnUnknownIsolationLevelAndANegativeLimit(t *testing.T) {
+	b := start(t)
+	b.broker.topic("t", 1).parts[0].add(batch(record.None, "v"))
+	odd, negative := fetchOf("t", 0, 0), fetchOf("t", 0, 0)
+	odd.IsolationLevel, negative.MaxBytes = 9, -1
+	for _, req := range []*kmsg.FetchRequest{odd, negative} {
+		if p := parts(ask[*kmsg.FetchResponse](b.dial(), req, 12))[0]; p.ErrorCode != kerr.InvalidRequest.Code {
+			t.Errorf("%+v", p)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
 	"strings"
 	"testing"
@@ -333,5 +334,19 @@ func TestProduce_noProducerJoinsBehindARefusedBatch(t *testing.T) {
 	}
 	if say(many, 0, sequenced(9, 1)) {
 		t.Error("one of more producers than a connection remembers may")
+	}
+}
+
+func TestProduce_refusesRecordsThatCannotBeDecoded(t *testing.T) {
+	for codec := record.None; codec <= record.Zstd; codec++ {
+		b := record.Batch(batch(codec, strings.Repeat("v", 500)))
+		if err := checkProduced(b); err != nil {
+			t.Errorf("%v: %v", codec, err)
+		}
+		clear(b[record.BatchHeaderSize:])
+		b.SetProducer(record.NoProducerID, record.NoProducerEpoch, record.NoSequence) // makes its CRC fit
+		if err := checkProduced(b); !errors.Is(err, kerr.InvalidRecord) {
+			t.Errorf("%v, broken: %v", codec, err)
+		}
 	}
 }

@@ -1,6 +1,6 @@
 // Package screen finds batches that cannot be decoded on their way to consumers.
 //
-// The node stores a batch as its producer wrote it, and checks only its header and CRC. Decoding every batch would cost
+// Kafka's Produce refuses such a batch, but the native protocol and older releases store it. Decoding every batch would cost
 // more than serving it. So a Screen checks batches within a share of the time: all of them on a quiet node, a sample on a
 // busy one. A batch that consumers come back to has a share of its own, because a consumer that stops at it does so.
 package screen

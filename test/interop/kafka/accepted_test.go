@@ -20,10 +20,8 @@ func init() {
 		"bytes after a batch are refused, not dropped")
 	accept(`^Produce, broken batches, log append time: .* is NONE in Kafka, INVALID_TIMESTAMP in edged`,
 		"a client that claims the append time is refused, not corrected")
-	accept(`^Produce, broken batches, (length huge|codec .): .* is UNKNOWN_SERVER_ERROR in Kafka, (INVALID_RECORD|UNSUPPORTED_COMPRESSION_TYPE) in edged`,
+	accept(`^Produce, broken batches, (length huge|codec .|.* that is none): .* is UNKNOWN_SERVER_ERROR in Kafka, (INVALID_RECORD|UNSUPPORTED_COMPRESSION_TYPE) in edged`,
 		"some faults, at which Kafka stumbles, have a code of their own")
-	accept(`^Produce, broken batches, (bytes after the records|(gzip|snappy|lz4|zstd) that is none): .* is (INVALID_RECORD|UNKNOWN_SERVER_ERROR) in Kafka, NONE in edged`,
-		"records are not decompressed and not checked one by one, but for compacted topics and limits on timestamps")
 	accept(`^Produce, times, negative: .* is NONE in Kafka, INVALID_RECORD in edged`,
 		"timestamps before 1970 are refused, but for -1")
 	accept(`^Produce, times, none: .*BaseOffset is 3 in Kafka, 0 in edged`,
@@ -35,12 +33,10 @@ func init() {
 		"beside an error the list of aborted transactions is null")
 	accept(`^Fetch, epochs, last fetched epoch is newer: .* is OFFSET_OUT_OF_RANGE in Kafka, NONE in edged`,
 		"the last fetched epoch, which only Kafka's own replicas send, is not checked")
-	accept(`^Fetch, limits, negative bytes: .* is UNKNOWN_SERVER_ERROR in Kafka, NONE in edged`,
-		"negative limits of a fetch are none at all")
+	accept(`^Fetch, (limits, negative bytes|plain, unknown isolation): .* is UNKNOWN_SERVER_ERROR in Kafka, (NONE|INVALID_REQUEST) in edged`,
+		"each partition of such a fetch is refused with INVALID_REQUEST")
 	accept(`^(Fetch, plain, (beyond the end|far beyond|offset -1)|DeleteRecords, plain, fetch below it): .*(HighWatermark|LastStableOffset|LogStartOffset) is -1 in Kafka, . in edged`,
 		"OFFSET_OUT_OF_RANGE says where the log is")
-	accept(`^Fetch, plain, unknown isolation: .* is UNKNOWN_SERVER_ERROR in Kafka, NONE in edged`,
-		"an isolation level that there is not reads what is committed, as both others do")
 	accept(`^Fetch, replicas, debugging consumer: it is closed in Kafka, answered in edged`,
 		"replica id -2 is read as a consumer's")
 	accept(`^ListOffsets, plain, twice: .*Partitions is 1 of them in Kafka, 2 of them in edged`,
