@@ -46,6 +46,9 @@ func (b Native) CreateTopic(ctx context.Context, req wire.CreateTopicRequest) (w
 	if err := srv.assignReplicas(ctx, cmd, rf); err != nil {
 		return wire.CreateTopicResponse{}, err
 	}
+	if err := checkHonored(nil, cmd.Configs, len(cmd.Assignments[0])); err != nil {
+		return wire.CreateTopicResponse{}, err
+	}
 	t, err := srv.makeTopic(ctx, cmd)
 	if err != nil {
 		return wire.CreateTopicResponse{}, err
@@ -182,6 +185,9 @@ func (b Native) AlterTopic(ctx context.Context, req wire.AlterTopicRequest) erro
 	cmd := &metadata.AlterTopic{Name: t.Name, ID: t.ID, Set: req.Set, Unset: req.Unset, Partitions: req.Partitions}
 	srv.completeAlter(t, cmd)
 	if err := guardStateAlter(t, cmd); err != nil {
+		return err
+	}
+	if err := checkHonored(t.Settings, cmd.Set, len(t.Partitions[0].Replicas)); err != nil {
 		return err
 	}
 	if add := req.Partitions - int32(len(t.Partitions)); req.Partitions > 0 && add > 0 {
