@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"edged/internal/listener"
 	"edged/login"
 	"edged/mqtt"
 	"edged/node/config"
@@ -38,11 +39,17 @@ func (n *Node) listenMQTT() error {
 		return err
 	}
 	for _, l := range n.ports.trust.Listeners() {
-		ln, err := n.listen("mqtt-listener", l.Addr)
+		addrs, err := listener.Resolve(l.Addr)
 		if err != nil {
-			return err
+			return listenError("mqtt-listener", l.Addr, err)
 		}
-		n.ports.mqtt = append(n.ports.mqtt, mqttListener{l, ln})
+		for _, addr := range addrs {
+			ln, err := n.listen("mqtt-listener", addr)
+			if err != nil {
+				return err
+			}
+			n.ports.mqtt = append(n.ports.mqtt, mqttListener{l, ln})
+		}
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"edged/client"
+	"edged/internal/listener"
 	"edged/internal/mqtt/mosquitto"
 	"edged/node/config"
 	"edged/record"
@@ -145,7 +146,6 @@ func (m *move) read(path string) error {
 			m.warn("%v", err)
 		}
 	}
-	r.withoutACL = m.plan.WithoutACL
 	m.settings, err = m.files.validate(r.Settings, r.Copies)
 	return err
 }
@@ -153,7 +153,11 @@ func (m *move) read(path string) error {
 // canBind returns an error for an address that this machine does not have. A node would not start with it.
 func canBind(hosts []string) error {
 	for _, host := range hosts {
-		ln, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
+		var ln net.Listener
+		addrs, err := listener.Resolve(net.JoinHostPort(host, "0"))
+		if err == nil {
+			ln, err = net.Listen("tcp", addrs[0])
+		}
 		if err == nil {
 			err = ln.Close()
 		}
@@ -262,6 +266,7 @@ func (m *move) selectNew(have wire.Users) {
 	} else if len(m.users) > 0 || m.plan.Restricted && !done[closedMark] {
 		r.Admin = newAdminName()
 	}
+	r.Differences = m.plan.Differences(have.Users, slices.Concat(have.Rules, r.Rules))
 	if done[m.database] {
 		r.Database = nil
 	}

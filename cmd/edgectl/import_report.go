@@ -15,26 +15,27 @@ import (
 
 // moveReport is the shape of import mosquitto --json. It lists what this run changes.
 type moveReport struct {
-	DryRun        bool                `json:"dry_run"`
-	Read          []string            `json:"read"`
-	SettingsFile  string              `json:"settings_file"`
-	Settings      []mosquitto.Setting `json:"settings"`
-	KeptSettings  []mosquitto.Setting `json:"kept_settings"` // the admin's, which differ from mosquitto's
-	Copies        []mosquitto.Copy    `json:"copies"`
-	Admin         string              `json:"admin"` // the first user; empty if the cluster has users or stays open
-	Users         []string            `json:"users"`
-	ExistingUsers []string            `json:"existing_users"`
-	Passwords     []string            `json:"passwords"` // the users that get mosquitto's new password
-	Stale         []string            `json:"stale"`     // commands for what mosquitto has changed or dropped, and the cluster keeps
-	Obstacles     []string            `json:"obstacles"` // why a real run changes nothing
-	Rules         []wire.Rule         `json:"rules"`
-	DatabaseFile  string              `json:"database_file"`
-	Database      *dbPlan             `json:"database"`
-	Notes         []mosquitto.Note    `json:"not_honoured"`
-	Ignored       []string            `json:"ignored"`
-	Warnings      []string            `json:"warnings"`
-	MosquittoPID  int                 `json:"mosquitto_pid"` // 0: it does not run
-	Nodes         int                 `json:"nodes"`
+	DryRun        bool                   `json:"dry_run"`
+	Read          []string               `json:"read"`
+	SettingsFile  string                 `json:"settings_file"`
+	Settings      []mosquitto.Setting    `json:"settings"`
+	KeptSettings  []mosquitto.Setting    `json:"kept_settings"` // the admin's, which differ from mosquitto's
+	Copies        []mosquitto.Copy       `json:"copies"`
+	Admin         string                 `json:"admin"` // the first user; empty if the cluster has users or stays open
+	Users         []string               `json:"users"`
+	ExistingUsers []string               `json:"existing_users"`
+	Passwords     []string               `json:"passwords"` // the users that get mosquitto's new password
+	Stale         []string               `json:"stale"`     // commands for what mosquitto has changed or dropped, and the cluster keeps
+	Obstacles     []string               `json:"obstacles"` // why a real run changes nothing
+	Rules         []wire.Rule            `json:"rules"`
+	DatabaseFile  string                 `json:"database_file"`
+	Database      *dbPlan                `json:"database"`
+	Notes         []mosquitto.Note       `json:"not_honoured"`
+	Differences   []mosquitto.Difference `json:"differences"`
+	Ignored       []string               `json:"ignored"`
+	Warnings      []string               `json:"warnings"`
+	MosquittoPID  int                    `json:"mosquitto_pid"` // 0: it does not run
+	Nodes         int                    `json:"nodes"`
 
 	Changed   bool      `json:"changed"`
 	Imported  *dbResult `json:"imported"`
@@ -42,8 +43,6 @@ type moveReport struct {
 	Backup    string    `json:"backup"`
 	Restarted bool      `json:"restarted"`
 	Next      []string  `json:"next"`
-
-	withoutACL bool
 }
 
 // maxListed bounds the users and the rules that the text names.
@@ -63,7 +62,7 @@ func (r *moveReport) withEmptyLists() moveReport {
 		*list = notNil(*list)
 	}
 	out.Settings, out.KeptSettings, out.Copies = notNil(r.Settings), notNil(r.KeptSettings), notNil(r.Copies)
-	out.Rules, out.Notes = notNil(r.Rules), notNil(r.Notes)
+	out.Rules, out.Notes, out.Differences = notNil(r.Rules), notNil(r.Notes), notNil(r.Differences)
 	return out
 }
 
@@ -105,11 +104,7 @@ func (r *moveReport) printPlan(w io.Writer) {
 	printSection(w, units.Count(len(r.Users), "user")+" to add", strings.Join(shortened(r.Users), ", "))
 	printSection(w, "Users that exist, and keep their passwords and other rights", strings.Join(shortened(r.ExistingUsers), ", "))
 	printSection(w, "Users that get mosquitto's new password", strings.Join(r.Passwords, ", "))
-	rules := shortened(texts(r.Rules, ruleText))
-	if r.withoutACL && len(rules) > 0 {
-		rules = append(rules, "(# does not cover topics that begin with $, such as $aws/#; allow those with edgectl acl allow)")
-	}
-	printSection(w, units.Count(len(r.Rules), "rule")+" to add", rules...)
+	printSection(w, units.Count(len(r.Rules), "rule")+" to add", shortened(texts(r.Rules, ruleText))...)
 	printSection(w, "Changed or gone in mosquitto, but unchanged in the cluster until you type", r.Stale...)
 	if r.Database != nil {
 		printSection(w, "To import from "+r.DatabaseFile, append([]string{
@@ -117,6 +112,9 @@ func (r *moveReport) printPlan(w io.Writer) {
 		}, r.Database.Notes...)...)
 	}
 	printSection(w, "Not honoured", texts(r.Notes, mosquitto.Note.String)...)
+	printSection(w, "What changes for clients (edgectl acl changes their rights)", texts(r.Differences, func(d mosquitto.Difference) string {
+		return fmt.Sprintf("port %s, %s: %s", strings.Join(d.Ports, " and "), strings.Join(shortened(d.Clients), ", "), d.Change)
+	})...)
 	printSection(w, "Not needed", strings.Join(r.Ignored, ", "))
 	printSection(w, "Warnings", r.Warnings...)
 	printSection(w, "To do before the import", r.Obstacles...)

@@ -38,7 +38,7 @@ const (
 
 // Spec describes a listener for MQTT clients. Without options it behaves as the listener of mqtt-addr.
 type Spec struct {
-	Addr       string // HOST:PORT
+	Addr       string // HOST:PORT or INTERFACE:PORT
 	TLS        string // empty: TLSRequired with Cert, or else as tls-require says
 	Cert, Key  string // PEM files; empty: the node's certificate
 	CA         string // PEM file, or directory of such, with the authorities for clients

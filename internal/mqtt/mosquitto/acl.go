@@ -25,7 +25,13 @@ func (g grant) rule(user string) wire.Rule {
 }
 
 // everything is what a client may do without an ACL file. # does not cover topics that begin with $.
-var everything = []grant{{operation: "read", filter: "#"}, {operation: "write", filter: "#"}, {operation: "read", filter: "$SYS/#"}}
+var everything = []grant{
+	{operation: "read", filter: "#"}, {operation: "write", filter: "#"},
+	{operation: "read", filter: "$SYS/#"}, {operation: "write", filter: bridgeStates},
+}
+
+// bridgeStates are the only topics below $SYS that a client may write.
+const bridgeStates = "$SYS/broker/connection/+/state"
 
 // UserRules returns the rules of an ACL file for clients that sign in.
 func UserRules(f File) (rules []wire.Rule, _ []Note, _ error) {
@@ -51,8 +57,9 @@ func UserRules(f File) (rules []wire.Rule, _ []Note, _ error) {
 // aclEntry is a topic or pattern line of an ACL file.
 type aclEntry struct {
 	Line
-	user   string // empty for anonymous clients, and for a pattern
-	grants []grant
+	user    string  // empty for anonymous clients, and for a pattern
+	written []grant // as mosquitto applies the line
+	grants  []grant // as edged can
 }
 
 func (e aclEntry) isPattern() bool { return e.Name == "pattern" }
@@ -95,6 +102,9 @@ func parseEntry(l Line, user string) (e aclEntry, why string, _ error) {
 	}
 	if !filter.Valid(topics) {
 		return e, "", l.errorf("%.80q is not a valid filter; a comment needs a line of its own", topics)
+	}
+	for _, op := range operations {
+		e.written = append(e.written, grant{deny: access == "deny", operation: op, filter: topics})
 	}
 	levels := strings.Split(topics, "/")
 	for i, level := range levels {

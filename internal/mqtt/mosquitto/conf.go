@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -76,12 +77,13 @@ type File struct {
 
 // Config is a configuration with the files that it names.
 type Config struct {
-	Path     string          // of the main file
-	Lines    []Line          // in the order in which mosquitto reads them
-	Files    map[string]File // by the value of the line that names them
-	Database string          // path of mosquitto.db, which may not exist; empty without persistence
-	Host     string          // the name of this machine
-	IPv6     bool            // this machine has the address ::1
+	Path       string          // of the main file
+	Lines      []Line          // in the order in which mosquitto reads them
+	Files      map[string]File // by the value of the line that names them
+	Database   string          // path of mosquitto.db, which may not exist; empty without persistence
+	Host       string          // the name of this machine
+	IPv6       bool            // this machine has the address ::1
+	Interfaces []string        // the names of its network interfaces
 }
 
 // fileOptions are the options whose files a plan needs.
@@ -115,6 +117,10 @@ func Load(path string) (Config, error) {
 	c.Host, _ = os.Hostname()                         // without it, a bridge gets another client id
 	addresses, _ := os.ReadFile("/proc/net/if_inet6") // it is missing without IPv6
 	c.IPv6 = strings.Contains(string(addresses), strings.Repeat("0", 31)+"1 ")
+	interfaces, _ := net.Interfaces() // without them, a listener with bind_interface is left out
+	for _, i := range interfaces {
+		c.Interfaces = append(c.Interfaces, i.Name)
+	}
 	return c, nil
 }
 

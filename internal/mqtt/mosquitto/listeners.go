@@ -27,8 +27,10 @@ type endpoint struct {
 // isOpen reports whether a listener gives everything to everybody, without TLS and on all addresses.
 func (e endpoint) isOpen() bool {
 	return e.spec.AllowsAnonymous() && e.spec.TLS == listener.TLSOff && !e.options["acl_file"].isSet() &&
-		!e.options["bind_interface"].isSet() && slices.Contains([]string{"", "0.0.0.0", "::"}, e.host)
+		!e.options["bind_interface"].isSet() && isWildcard(e.host)
 }
+
+func isWildcard(host string) bool { return host == "" || host == "0.0.0.0" || host == "::" }
 
 func (p *planner) leaveOut(port int, l Line, why string) {
 	p.note(l, "%s, so the listener on port %d is left out", why, port)
@@ -91,8 +93,8 @@ func (p *planner) obstacle(s *section, all []*section, count int) (Line, string)
 		return o["mount_point"], "edged cannot confine a listener to a prefix"
 	case o["psk_hint"].isSet() && !o["certfile"].isSet():
 		return o["psk_hint"], "edged has no TLS with pre-shared keys"
-	case o["bind_interface"].isSet() && o["bind_interface"].Value != "lo":
-		return o["bind_interface"], "edged binds addresses, not interfaces"
+	case o["bind_interface"].isSet() && o["bind_interface"].Value != "lo" && !slices.Contains(p.conf.Interfaces, o["bind_interface"].Value):
+		return o["bind_interface"], "this machine has no such interface"
 	case isTrue(o["use_subject_as_username"]) && !isTrue(o["use_identity_as_username"]) && isTrue(o["require_certificate"]):
 		return o["use_subject_as_username"], "edged takes the common name of a certificate as the user, not its subject"
 	case count+len(p.hosts(s)) > listener.Max:
@@ -101,15 +103,20 @@ func (p *planner) obstacle(s *section, all []*section, count int) (Line, string)
 	return Line{}, ""
 }
 
-// hosts returns the addresses that a listener binds.
+// hosts returns the addresses or the interface that a listener binds.
 func (p *planner) hosts(s *section) []string {
-	domain := s.options["socket_domain"].Value
+	host, domain := s.host, s.options["socket_domain"].Value
+	if isWildcard(host) { // mosquitto accepts any other address only if the interface has it
+		host = cmp.Or(s.options["bind_interface"].Value, host)
+	}
 	switch {
-	case s.host != "localhost" && s.options["bind_interface"].Value != "lo":
-		if s.host == "" && domain == "ipv4" {
-			return []string{"0.0.0.0"}
+	case host == "" && domain == "ipv4":
+		return []string{"0.0.0.0"}
+	case host != "localhost" && host != "lo":
+		if domain != "" && slices.Contains(p.conf.Interfaces, host) {
+			p.note(s.options["socket_domain"], "edged listens on the IPv4 and IPv6 addresses of %s", host)
 		}
-		return []string{s.host}
+		return []string{host}
 	case p.conf.IPv6 && domain != "ipv4":
 		return []string{"127.0.0.1", "::1"}
 	}

@@ -21,8 +21,6 @@ type Plan struct {
 	Restricted bool
 	// NamesByCertificate means that a listener takes the names of users from certificates.
 	NamesByCertificate bool
-	// WithoutACL means that mosquitto had no rules for a listener. The plan's rules lack the topics that begin with $.
-	WithoutACL bool
 
 	Ports   []int    // that mosquitto listens on
 	Hosts   []string // that edged will bind
@@ -32,6 +30,7 @@ type Plan struct {
 
 	leftOut       map[int]Note    // by port: why a listener is not served
 	served        []int           // the other ports
+	access        []access        // of the listeners that are served
 	verified      map[string]bool // the users of password files
 	certUsersOnly bool            // every other name comes from a certificate
 }

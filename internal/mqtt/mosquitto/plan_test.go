@@ -43,7 +43,7 @@ func planOf(t *testing.T, main string, files map[string]string) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	c.IPv6 = false
+	c.IPv6, c.Interfaces = false, []string{"lo", "eth1"}
 	return NewPlan(c, Needs{}, "/tls")
 }
 
@@ -69,7 +69,9 @@ func summary(p Plan) string {
 	return strings.Join(strings.Fields(text), " ")
 }
 
-func allOf(user string) string { return fmt.Sprintf("%[1]s r #, %[1]s w #, %[1]s r $SYS/#", user) }
+func allOf(user string) string {
+	return fmt.Sprintf("%[1]s r #, %[1]s w #, %[1]s r $SYS/#, %[1]s w %s", user, bridgeStates)
+}
 
 func TestNewPlan(t *testing.T) {
 	const passwd = "ann:" + secret7 + "\n"
@@ -137,6 +139,8 @@ func TestNewPlan(t *testing.T) {
 			want:  ":1883 tls=off anonymous=no | ann | " + allOf("ann") + " | pw:1, pw:3, pw:4"},
 		"one interface is not everybody": {conf: "listener 1883\nbind_interface lo\nallow_anonymous true",
 			want: "127.0.0.1:1883 tls=off anonymous=all | | " + anonymous + " |"},
+		"interfaces": {conf: "allow_anonymous false\nlistener 1883 lo\nlistener 1884 eth1\nlistener 1885\nbind_interface eth1\nlistener 1886 10.0.0.1\nbind_interface eth1",
+			want: "127.0.0.1:1883 tls=off anonymous=no, eth1:1884 tls=off anonymous=no, eth1:1885 tls=off anonymous=no, 10.0.0.1:1886 tls=off anonymous=no | | |"},
 		"the user name is the client id": {conf: "listener 1883\nuse_username_as_clientid true\nallow_anonymous true\npassword_file pw\nacl_file acl",
 			files: map[string]string{"pw": passwd, "acl": "pattern read c/%c"}, want: ":1883 tls=off anonymous=no | ann | * r c/%u | m.conf:2"},
 		"a plugin beside users": {conf: "per_listener_settings true\nlistener 1883 127.0.0.1\npassword_file pw\nlistener 1884\nplugin /x.so",

@@ -14,10 +14,12 @@ import (
 // access is who may connect to a listener, and what each may do there.
 type access struct {
 	endpoint
-	users    map[string]bool    // of its password file
-	grants   map[string][]grant // by user; "" is anonymous clients
-	patterns []grant            // for all its clients
-	entries  []aclEntry
+	hasPlugin bool
+	users     map[string]bool    // of its password file
+	grants    map[string][]grant // by user; "" is anonymous clients
+	patterns  []grant            // for all its clients
+	entries   []aclEntry
+	unlimited bool // it has no ACL file
 }
 
 func (a access) namesByCertificate() bool { return a.spec.ClientCert == listener.CertUser }
@@ -46,6 +48,7 @@ func (p *planner) usersAndRules(endpoints []endpoint) error {
 	p.certUsersOnly = p.NamesByCertificate && !slices.ContainsFunc(all, func(a access) bool {
 		return a.spec.Anonymous == listener.AnonymousAll
 	})
+	p.access = all
 	p.rules(all)
 	p.noteDifferences(all)
 	return nil
@@ -99,6 +102,7 @@ func (p *planner) addUsers(a *access, f File) {
 func (p *planner) readGrants(a *access) error {
 	l := a.options["acl_file"]
 	if plugin := p.plugin(a.section); plugin.isSet() {
+		a.hasPlugin = true
 		const addUsers = "Add missing users with edgectl user add, and rights with edgectl acl allow USER read '#' (and write)"
 		entries, unlimited, ok := p.goAuthRules(a)
 		switch {
@@ -117,7 +121,7 @@ func (p *planner) readGrants(a *access) error {
 			"The plugin is taken to restrict none of them. "+addUsers)
 	}
 	if !l.isSet() {
-		a.patterns, p.WithoutACL = everything, true
+		a.patterns, a.unlimited = everything, true
 		return nil
 	}
 	f, err := p.file(l)

@@ -1,0 +1,260 @@
+package mosquitto
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"edged/internal/base/filter"
+	"edged/internal/listener"
+	"edged/rights"
+	"edged/transport/wire"
+)
+
+// Difference is a change in what some clients may do.
+type Difference struct {
+	Ports   []string `json:"ports"`
+	Clients []string `json:"clients"`
+	Change  string   `json:"change"`
+}
+
+// Samples. Each stands for all values that no rule names.
+const (
+	otherUser   = "%u"
+	otherID     = "%c"
+	otherLevel  = "\x00"
+	otherDollar = "$\x00/#"
+)
+
+const allClients = "all clients"
+
+var ruleOperations = map[string]rights.Operation{"read": rights.Read, "write": rights.Write, "all": rights.All}
+
+// Differences compares what each kind of client may do in mosquitto, and in a cluster with these users and rules.
+// It asks the policy that the nodes use, so it does not depend on how the plan has made its rules.
+func (p *Plan) Differences(users []wire.User, rules []wire.Rule) (out []Difference) {
+	add := func(port, change string, clients ...string) {
+		i := slices.IndexFunc(out, func(d Difference) bool { return d.Change == change && slices.Equal(d.Clients, clients) })
+		if i < 0 {
+			out = append(out, Difference{[]string{port}, clients, change})
+		} else if !slices.Contains(out[i].Ports, port) {
+			out[i].Ports = append(out[i].Ports, port)
+		}
+	}
+	for _, port := range slices.Sorted(maps.Keys(p.leftOut)) {
+		add(strconv.Itoa(port), "can no longer connect: "+p.leftOut[port].Why, allClients)
+	}
+	policy := p.policy(users, rules)
+	for _, a := range p.access {
+		clients := map[string][]string{} // by change
+		for _, name := range a.names(policy) {
+			for _, change := range a.changes(name, policy) {
+				clients[change] = append(clients[change], describe(name))
+			}
+		}
+		for _, change := range slices.Sorted(maps.Keys(clients)) {
+			add(a.port, change, clients[change]...)
+		}
+		if a.hasPlugin {
+			add(a.port, "what the plugin has allowed or denied cannot be compared", allClients)
+		}
+		if !a.unlimited {
+			add(a.port, "a filter with no readable topic is now refused, and so is a shared one with any unreadable topic", allClients)
+		}
+		if len(a.users) > 0 || a.namesByCertificate() {
+			add(a.port, "may no longer take over the session of another user", allClients)
+		}
+	}
+	return out
+}
+
+// policy returns the MQTT rights of the cluster after the import.
+func (p *Plan) policy(users []wire.User, rules []wire.Rule) *rights.Policy {
+	admin := map[string]bool{"": false} // rules apply only in a cluster that has a user
+	for _, u := range p.Users {
+		admin[u.Name] = false
+	}
+	for _, u := range users {
+		admin[u.Name] = u.Admin
+	}
+	policy := &rights.Policy{}
+	for _, name := range slices.Sorted(maps.Keys(admin)) {
+		policy.Users = append(policy.Users, rights.User{Name: name, Admin: admin[name]})
+	}
+	for _, r := range rules {
+		if r.Kind == "mqtt" {
+			policy.Rules = append(policy.Rules,
+				rights.Rule{User: r.User, Deny: r.Access == wire.Deny, Operation: ruleOperations[r.Operation], Kind: rights.Message, Name: r.Name})
+		}
+	}
+	slices.SortFunc(policy.Rules, rights.Compare)
+	return policy
+}
+
+// names returns the user names that either broker tells apart; "" is an anonymous client.
+func (a access) names(policy *rights.Policy) []string {
+	names := slices.AppendSeq([]string{"", otherUser}, maps.Keys(a.grants))
+	if a.spec.Anonymous != listener.AnonymousAll {
+		for _, u := range policy.Users {
+			names = append(names, u.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func describe(name string) string {
+	switch name {
+	case "":
+		return "anonymous clients"
+	case otherUser:
+		return "other user names"
+	}
+	return strconv.Quote(name)
+}
+
+// changes returns what changes on a listener for the clients with one user name.
+func (a access) changes(name string, policy *rights.Policy) []string {
+	who := rights.Who{Name: name, By: rights.Certificate, Client: otherID} // the rules are the same for a password
+	switch {
+	case a.spec.Anonymous == listener.AnonymousAll, name == "" && a.admits(name):
+		who.Name, who.By = "", rights.Anonymous
+	case a.admits(name):
+	case name != "" && policy.User(name) != nil:
+		return []string{"can now sign in"}
+	default:
+		return nil
+	}
+	if a.hasPlugin && !a.unlimited && len(a.entries) == 0 {
+		return nil
+	}
+	changes := a.topicChanges(name, who, policy)
+	for _, odd := range []struct{ id, change string }{
+		{otherID + "/x", "with / in the client id, may no longer use the topics of a pattern with %c"},
+		{otherID + "+", "with + or # in the client id, may now use the topics of a pattern"},
+	} {
+		who.Client = odd.id
+		if slices.ContainsFunc(a.topicChanges(name, who, policy), func(change string) bool {
+			return !slices.Contains(changes, strings.ReplaceAll(change, odd.id, otherID))
+		}) {
+			changes = append(changes, odd.change)
+		}
+	}
+	return changes
+}
+
+// before returns the grants of a client in mosquitto's order: its own lines and then the patterns, each with the denials
+// first. The first grant that matches decides.
+func (a access) before(name, id string) []grant {
+	if a.unlimited {
+		return append(slices.Clone(everything), grant{operation: "read", filter: otherDollar}, grant{operation: "write", filter: otherDollar})
+	}
+	if a.userIsClientID() {
+		id = name
+	}
+	own, patterns := map[bool][]grant{}, map[bool][]grant{} // by grant.deny
+	for _, e := range a.entries {
+		for _, g := range e.written {
+			if !e.isPattern() && e.user == name {
+				own[g.deny] = append(own[g.deny], g)
+			} else if e.isPattern() && !strings.ContainsAny(name+id, "+#") && (name != "" || !strings.Contains(g.filter, "%u")) {
+				g.filter = expand(g.filter, name, id)
+				patterns[g.deny] = append(patterns[g.deny], g)
+			}
+		}
+	}
+	return slices.Concat(own[true], own[false], patterns[true], patterns[false])
+}
+
+func expand(pattern, name, id string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(pattern, "%c", id), "%u", name)
+}
+
+// topicChanges compares the topics that one client may read and write.
+func (a access) topicChanges(name string, who rights.Who, policy *rights.Policy) (changes []string) {
+	before := a.before(name, who.Client)
+	all := slices.Concat(everything, before)
+	for _, r := range policy.Rules {
+		if r.User == who.Name || r.User == rights.Everybody || r.User == rights.AnonymousUser {
+			all = append(all, grant{deny: r.Deny, filter: expand(r.Name, name, who.Client)})
+		}
+	}
+	filters, depth := regions(all)
+	for _, op := range []string{"read", "write"} {
+		for _, f := range filters {
+			for _, topic := range samples(f, depth) {
+				system := strings.HasPrefix(topic, "$SYS")
+				if system && op == "write" && !filter.Match(bridgeStates, topic) { // neither broker takes it
+					continue
+				}
+				i := slices.IndexFunc(before, func(g grant) bool { return g.operation == op && filter.Match(g.filter, topic) })
+				was := a.unlimited || i >= 0 && !before[i].deny
+				switch is := policy.May(who, ruleOperations[op], rights.Resource{Kind: rights.Message, Name: topic}); {
+				case was && !is && f == otherDollar:
+					changes = append(changes, "may no longer "+op+" topics that begin with $ outside $SYS, such as $aws/#")
+				case was && !is:
+					changes = append(changes, "may no longer "+op+" "+f)
+				case is && !was:
+					changes = append(changes, "may now "+op+" "+f)
+				case is && system && op == "read":
+					changes = append(changes, "$SYS has fewer topics, for example no $SYS/broker/log/#; docs/mqtt.md lists them")
+				}
+			}
+		}
+	}
+	slices.Sort(changes)
+	return slices.Compact(changes)
+}
+
+// regions returns the filters in which two brokers with these grants can disagree, and the most levels of any. One grant
+// decides in each broker, or none. So a region is a grant's filter, or what a denial has in common with an allowance.
+func regions(all []grant) (filters []string, depth int) {
+	for _, g := range all {
+		filters, depth = append(filters, g.filter), max(depth, strings.Count(g.filter, "/")+1)
+		if !g.deny {
+			continue
+		}
+		for _, o := range all {
+			if !o.deny && o.filter != otherDollar && filter.Parse(g.filter).OverlapsIgnoringDollar(filter.Parse(o.filter)) {
+				filters = append(filters, intersect(g.filter, o.filter))
+			}
+		}
+	}
+	slices.Sort(filters)
+	return slices.Compact(filters), depth
+}
+
+// intersect returns the filter for the common topics of two filters that overlap.
+func intersect(a, b string) string {
+	x, y := strings.Split(a, "/"), strings.Split(b, "/")
+	for i, level := range x {
+		if level == "#" {
+			return strings.Join(append(x[:i], y[i:]...), "/")
+		} else if y[i] == "#" {
+			break
+		} else if level == "+" {
+			x[i] = y[i]
+		}
+	}
+	return strings.Join(x, "/")
+}
+
+// samples returns a topic of a filter for each length up to depth+1 levels. No narrower filter matches all of them.
+func samples(f string, depth int) (topics []string) {
+	levels := strings.Split(f, "/")
+	for i, level := range levels {
+		if level == "+" {
+			levels[i] = otherLevel
+		}
+	}
+	if levels[len(levels)-1] != "#" {
+		return []string{strings.Join(levels, "/")}
+	}
+	for levels = levels[:len(levels)-1]; len(levels) <= depth+1; levels = append(levels, otherLevel) {
+		if len(levels) > 0 {
+			topics = append(topics, strings.Join(levels, "/"))
+		}
+	}
+	return topics
+}
