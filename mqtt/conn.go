@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -318,7 +317,7 @@ func (c *conn) step() error {
 		c.s.OnDisconnect(p)
 		return mqttsession.ErrLeft
 	default:
-		return &mqtt.Error{Code: mqtt.ProtocolError, Text: "a packet of type " + strconv.Itoa(int(p.Kind)) + " is not expected here"}
+		return mqttsession.Unexpected(p.Kind)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (c *conn) begin() error {
 	p, held, err := c.readHeld()
 	defer c.share.Release(held) // CONNECT stays in memory while its password waits for a check
 	if err == nil && p.Kind != mqtt.CONNECT {
-		err = &mqtt.Error{Code: mqtt.ProtocolError, Text: "the first packet is not CONNECT"}
+		err = mqttsession.Unexpected(p.Kind)
 	} else if err == nil {
 		err = c.noteLimit(c.connect(p))
 	}
@@ -85,6 +85,8 @@ func negotiate(p *mqtt.Packet, me mqttstate.Owner, largestPacket int, maxExpiry 
 			"the client id has %d bytes; at most %d are allowed", len(t.ID), maxClientID)}
 	case t.ID == "" && !in.Clean && t.Version != mqtt.V5:
 		return t, nil, &mqtt.Error{Code: mqtt.BadClientID, Text: "a client without an id has no session to come back to"}
+	case t.ID == "" && t.Version == mqtt.V31:
+		return t, nil, &mqtt.Error{Code: mqtt.BadClientID, Text: "MQTT 3.1 needs a client id; set one, or use 3.1.1"}
 	case wantsAuth:
 		return t, nil, &mqtt.Error{Code: mqtt.BadAuthMethod, Text: "clients authenticate by user name and password only"}
 	case t.ID == "":
@@ -103,6 +105,9 @@ func negotiate(p *mqtt.Packet, me mqttstate.Owner, largestPacket int, maxExpiry 
 		connack.Properties = append(connack.Properties, mqtt.Value{ID: mqtt.ReceiveMax, Number: mqttsession.ReceiveMaximum},
 			mqtt.Value{ID: mqtt.MaximumPacketSize, Number: uint32(largestPacket)},
 			mqtt.Value{ID: mqtt.TopicAliasMax, Number: maxAliases})
+		if t.MaxPacket > 0 && len(connack.Append(nil, t.Version)) > t.MaxPacket { // MQTT-3.1.2-24
+			return t, nil, &mqtt.Error{Code: mqtt.TooLarge, Text: "the client's Maximum Packet Size is too small for CONNACK"}
+		}
 	} else if !in.Clean {
 		t.Expiry = maxExpiry
 	}

@@ -14,7 +14,7 @@ import (
 	"edged/transport/mqtt"
 )
 
-// noteLimit records an error if it is a limit that the client has met, a shared one or its own. It returns the error.
+// noteLimit records an error if it is a limit that the client has met, or a packet that is refused. It returns the error.
 func (c *conn) noteLimit(err error) error {
 	var full *fair.Error
 	switch {
@@ -23,7 +23,7 @@ func (c *conn) noteLimit(err error) error {
 		c.srv.cfg.Desk.Limited(c.identity.Who, full)
 	case mqttsession.CodeOf(err) == mqtt.Quota, mqttsession.CodeOf(err) == mqtt.TooLarge:
 		c.srv.cfg.Desk.Limited(c.identity.Who, fmt.Errorf("MQTT client %.80q: %w", c.s.ID, err))
-	case mqttsession.CodeOf(err) == mqtt.BadTopic, mqttsession.CodeOf(err) == mqtt.BadFilter:
+	case mqttsession.CodeOf(err) == mqtt.BadTopic, mqttsession.CodeOf(err) == mqtt.BadFilter, mqttsession.IsViolation(err):
 		c.srv.cfg.Desk.Refused(c.identity.Who, "is refused as MQTT client %.80q: %v", c.s.ID, err)
 	}
 	return err

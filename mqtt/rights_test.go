@@ -41,7 +41,7 @@ func TestRights(t *testing.T) {
 > x@0 connect
 x: connack session=0 code=5
 > x@0 connect user=bob password=wrong
-x: connack session=0 code=4
+x: connack session=0 code=5
 > ann@0 connect user=ann password=secret
 ann: connack session=0 code=0
 > ann subscribe # qos=1

@@ -95,7 +95,7 @@ func (c *conn) checkPassword(ctx context.Context, in *mqtt.Connect) error {
 	desk, file := c.srv.cfg.Desk, c.srv.cfg.Users()
 	who, err := desk.Password(ctx, c.identity.Host, in.User, in.Password, func() bool { return file != nil && file.Check(in.User, in.Password) })
 	if errors.Is(err, record.ErrNotSignedIn) {
-		return fmt.Errorf("%w%w", &mqtt.Error{Code: mqtt.BadCredentials}, err)
+		return fmt.Errorf("%w%w", &mqtt.Error{Code: mqtt.NotAuthorized}, err) // as mosquitto answers
 	} else if err != nil {
 		return err
 	}

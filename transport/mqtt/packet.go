@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"io"
 	"slices"
+
+	"edged/internal/base/filter"
 )
 
 // Kind is the type of a packet.
@@ -235,7 +237,9 @@ func (r *reader) publish(p *Packet, flags byte) {
 		p.Properties = r.properties(PUBLISH)
 	}
 	if r.err == nil && (p.Topic != "" || !r.v5) { // an alias may stand for it
-		r.err = CheckTopic(p.Topic)
+		if err := CheckTopic(p.Topic); err != nil {
+			r.fail(ProtocolError, "%v", err)
+		}
 	}
 	p.Payload = r.take(len(r.b))
 }
@@ -252,12 +256,17 @@ func (r *reader) reason(p *Packet) {
 }
 
 func (r *reader) filters(p *Packet, version byte) {
-	p.ID = r.id()
+	if p.ID = r.uint16(); p.ID == 0 {
+		r.fail(Malformed, "the packet identifier is 0")
+	}
 	if r.v5 {
 		p.Properties = r.properties(p.Kind)
 	}
 	for len(r.b) > 0 && r.err == nil {
 		f := Filter{Filter: r.text()}
+		if f.Filter == "" || !filter.Valid(f.Filter) { // a filter that is only too long fails in SUBACK
+			r.fail(Malformed, "%v", CheckFilter(f.Filter))
+		}
 		if p.Kind == SUBSCRIBE {
 			o := r.byte()
 			f.QoS, f.NoLocal, f.RetainAsPublished, f.RetainHandling = o&3, o&4 != 0, o&8 != 0, o>>4&3
@@ -271,7 +280,7 @@ func (r *reader) filters(p *Packet, version byte) {
 		p.Filters = append(p.Filters, f)
 	}
 	if r.err == nil && len(p.Filters) == 0 && version != V31 {
-		r.fail(ProtocolError, "a packet of type %d without a filter", p.Kind)
+		r.fail(Malformed, "a packet of type %d without a filter", p.Kind)
 	}
 }
 

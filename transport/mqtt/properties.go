@@ -160,7 +160,7 @@ func (r *reader) properties(in Kind) Properties {
 		case !repeats && slices.ContainsFunc(out, func(o Value) bool { return o.ID == v.ID }):
 			sub.fail(ProtocolError, "property %d stands twice", v.ID)
 		case v.Number == 0 && (v.ID == ReceiveMax || v.ID == MaximumPacketSize || v.ID == SubscriptionID):
-			sub.fail(ProtocolError, "property %d is 0", v.ID)
+			sub.fail(Malformed, "property %d is 0", v.ID)
 		case v.ID == ResponseTopic && strings.ContainsAny(v.Text, "+#"): // MQTT-3.3.2-14
 			sub.fail(ProtocolError, "the Response Topic %.80q has a wildcard, which only filters may have", v.Text)
 		case len(out) == maxProperties:

@@ -296,20 +296,21 @@ func (o *Outbound) markSent(d *delivery) {
 // OnAck takes PUBACK, PUBREC and PUBCOMP.
 func (s *Session) OnAck(p *mqtt.Packet) {
 	i := s.Out.find(p.ID)
-	if i < 0 || (s.Out.inflights[i].QoS == 1) != (p.Kind == mqtt.PUBACK) {
-		if p.Kind == mqtt.PUBREC && p.Code < mqtt.Unspecified {
-			s.sendInOrder(&mqtt.Packet{Kind: mqtt.PUBREL, ID: p.ID, Code: mqtt.UnknownPacketID})
+	fits := i >= 0 && (s.Out.inflights[i].QoS == 1) == (p.Kind == mqtt.PUBACK) && (p.Kind != mqtt.PUBCOMP || s.Out.inflights[i].Released)
+	received := p.Kind == mqtt.PUBREC && p.Code < mqtt.Unspecified
+	switch {
+	case fits:
+		if s.Out.silentFor = 0; received {
+			s.releaseDelivery(s.Out.inflights[i])
+		} else {
+			s.endDelivery(i)
 		}
-		return
+		s.pump()
+	case i >= 0 && !s.Persistent(): // in a persistent session it may be meant for an earlier connection's use of the id
+		s.OnClose(Unexpected(p.Kind))
+	case received:
+		s.sendInOrder(&mqtt.Packet{Kind: mqtt.PUBREL, ID: p.ID})
 	}
-	s.Out.silentFor = 0
-	switch d := s.Out.inflights[i]; {
-	case p.Kind == mqtt.PUBREC && p.Code < mqtt.Unspecified:
-		s.releaseDelivery(d)
-	case p.Kind != mqtt.PUBCOMP || d.Released:
-		s.endDelivery(i)
-	}
-	s.pump()
 }
 
 // releaseDelivery sends PUBREL. After it the client forgets the packet id, so no connection may repeat the PUBLISH.

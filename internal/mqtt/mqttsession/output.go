@@ -2,6 +2,7 @@ package mqttsession
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -75,6 +76,8 @@ func (s *Session) sendAfterSave(p *mqtt.Packet) {
 func (s *Session) sendReason(reason error) {
 	p := &mqtt.Packet{Kind: mqtt.DISCONNECT, Code: CodeOf(reason)}
 	switch {
+	case errors.Is(reason, errUnexpected):
+		return
 	case s.Phase == Claiming:
 		if p.Kind = mqtt.CONNACK; p.Code == mqtt.TakenOver || p.Code == mqtt.ShuttingDown { // CONNACK has neither
 			p.Code = mqtt.Unavailable
@@ -84,10 +87,24 @@ func (s *Session) sendReason(reason error) {
 		}
 	case s.Version != mqtt.V5:
 		return
-	case mqtt.ValidText(reason.Error()):
+	case !IsViolation(reason) && mqtt.ValidText(reason.Error()):
 		p.Properties = mqtt.Properties{{ID: mqtt.ReasonString, Text: reason.Error()}}
 	}
-	s.Output.Ready = s.trimmed(p).Append(s.Output.Ready, s.Version)
+	if p = s.trimmed(p); s.fits(p) {
+		s.Output.Ready = p.Append(s.Output.Ready, s.Version)
+	}
+}
+
+var errUnexpected = &mqtt.Error{Code: mqtt.ProtocolError, Text: "is not expected here"}
+
+// Unexpected returns the error for a packet that is out of place. As with mosquitto, the connection ends without an answer.
+func Unexpected(k mqtt.Kind) error { return fmt.Errorf("a packet of type %d %w", k, errUnexpected) }
+
+// IsViolation reports whether the client has broken the protocol. As with mosquitto, it gets no Reason String. The node
+// logs the cause.
+func IsViolation(err error) bool {
+	code := CodeOf(err)
+	return code == mqtt.Malformed || code == mqtt.ProtocolError || code == mqtt.BadAlias
 }
 
 // CodeOf returns the reason code for an error.
