@@ -164,6 +164,12 @@ func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 			a.putBack(q, batch)
 			progress.Sleep(a.srv.ctx, retryPause)
 		default:
+			for i, p := range slices.Backward(batch) {
+				if err == nil && !p.IsLive() {
+					a.srv.hub.wrote(mqttmsg.Position{Log: to, Offset: base + record.Offset(i)})
+					break
+				}
+			}
 			for i, p := range batch {
 				if err == nil || !p.IsLive() {
 					p.Position = mqttmsg.Position{Log: to, Offset: base + record.Offset(i)}
@@ -231,7 +237,9 @@ func (a *appender) appendOnce(ctx context.Context, p *mqttsession.Publish, timeo
 	case p.Writer.Aborted.Load():
 		err = errAborted
 	default:
-		p.Offset, err = a.srv.append(ctx, &p.Log, p.Batch(p.Identity), timeout)
+		if p.Offset, err = a.srv.append(ctx, &p.Log, p.Batch(p.Identity), timeout); err == nil {
+			a.srv.hub.wrote(p.Position)
+		}
 	}
 	return err
 }

@@ -60,6 +60,7 @@ type hub struct {
 	system    system
 	streams   mqttsession.Streams
 	own       map[ownStreamKey]*ownStream
+	rounds    rounds
 	step      int64 // the last LiveMark.Step
 	releasing bool  // a timer will call releaseHeld
 	probing   bool  // Server.probe runs
@@ -130,7 +131,7 @@ func (h *hub) take(ctx context.Context, t *topic, tl *tail, from record.Offset, 
 	} else {
 		h.dispatch(t, tl, records)
 	}
-	tl.next = next
+	tl.next, tl.stuck = next, false
 	h.streams.Release(time.Now())
 	h.broadcast()
 }

@@ -190,7 +190,7 @@ func (h *hub) stamp(p *mqttsession.Publish) {
 	}
 	base := p.Live.Base
 	if end := h.endOf(p.Log); end != mqttmsg.EndOfLog {
-		base = max(base, end)
+		base = max(base, end, h.tailOf(p.TopicPartition).known)
 	}
 	if own.base.Log == p.Log {
 		base = max(base, own.base.Offset)
@@ -247,7 +247,7 @@ func (h *hub) offerLive(m *mqttmsg.Message) (deferred bool) {
 // would otherwise end on the older value.
 func (h *hub) isOvertaken(m *mqttmsg.Message, now time.Time) bool {
 	latest := h.retained.Latest(m.TopicName)
-	return m.Offset >= 0 && now.Sub(time.UnixMilli(m.Time)) > h.srv.cfg.Flush+mqttsession.HoldTimeout/2 &&
+	return m.Offset >= 0 && now.Sub(time.UnixMilli(m.Time)).Abs() > h.srv.cfg.Flush+mqttsession.HoldTimeout/2 &&
 		latest != nil && latest.Live.Stream != m.Live.Stream && latest.Log == m.Log && latest.Version().After(m.Version())
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 )
@@ -18,12 +19,16 @@ const (
 	frameCopy byte = iota + 1
 	// frameUnstored is the same for a message that gets no record.
 	frameUnstored
-	// frameFlush asks for the gathered messages of the log topic that follows.
+	// frameFlush asks for the gathered messages of the log topic that follows, or without one for all.
 	frameFlush
 	// frameWhoReaches asks who has a connection to a process: node u32, boot u64. Each node that has one answers with
 	// frameReached and the same bytes.
 	frameWhoReaches
 	frameReached
+	// frameAsk is the question of a round: the process that asks, round u64. frameAnswer is the process that answers, the
+	// question, and a mqttsession.Report.
+	frameAsk
+	frameAnswer
 )
 
 // flushTimeout is how long a reader waits for gathered messages.
@@ -89,11 +94,22 @@ func (s *Server) Receive(frame []byte) error {
 		}
 	case frameFlush:
 		s.flushOwn(string(frame[1:]))
+	case frameAsk:
+		if len(frame) < 21 || s.cfg.Broadcast == nil {
+			return errFrame
+		}
+		s.hub.answer(readProcess(frame[1:]), frame[1:21])
+	case frameAnswer:
+		if len(frame) < 33 || s.cfg.Broadcast == nil {
+			return errFrame
+		} else if readProcess(frame[13:]) == s.self {
+			s.hub.answered(readProcess(frame[1:]), binary.BigEndian.Uint64(frame[25:]), mqttsession.ParseReport(frame[33:]))
+		}
 	case frameWhoReaches, frameReached:
 		if len(frame) < 13 {
 			return errFrame
 		}
-		p := mqttstate.Process{Node: record.NodeID(binary.BigEndian.Uint32(frame[1:])), Boot: record.BootID(binary.BigEndian.Uint64(frame[5:]))}
+		p := readProcess(frame[1:])
 		if frame[0] == frameReached {
 			s.janitor.reached(p)
 		} else if s.cfg.Alive(p.Node, p.Boot) {
@@ -105,10 +121,16 @@ func (s *Server) Receive(frame []byte) error {
 
 func (s *Server) broadcastProcess(kind byte, p mqttstate.Process) {
 	if s.cfg.Broadcast != nil {
-		s.cfg.Broadcast(func() []byte {
-			return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32([]byte{kind}, uint32(p.Node)), uint64(p.Boot))
-		})
+		s.cfg.Broadcast(func() []byte { return processFrame(kind, p) })
 	}
+}
+
+func processFrame(kind byte, p mqttstate.Process) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32([]byte{kind}, uint32(p.Node)), uint64(p.Boot))
+}
+
+func readProcess(b []byte) mqttstate.Process {
+	return mqttstate.Process{Node: record.NodeID(binary.BigEndian.Uint32(b)), Boot: record.BootID(binary.BigEndian.Uint64(b[4:]))}
 }
 
 func (s *Server) flushOwn(topic string) {

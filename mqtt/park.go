@@ -72,6 +72,8 @@ type source struct {
 	newPacket   bool // a packet has begun for which it is not set
 	unparked    bool // no packet has been read since the connection was parked
 	drained     bool // there was nothing behind the last bytes
+
+	behindOwn, behindPeers bool // conn.awaitEarlier has waited since the last bytes came
 }
 
 var readBuffers = sync.Pool{New: func() any { return newReadBuffer(sharedBufferBytes) }}
@@ -82,7 +84,7 @@ func newReadBuffer(size int) *readBuffer {
 }
 
 func (in *source) Read(b []byte) (int, error) {
-	in.drained = false
+	in.drained, in.behindOwn, in.behindPeers = false, false, false
 	if in.nonblocking {
 		n, err := in.c.socket.TryRead(b)
 		in.drained = n < len(b)

@@ -18,12 +18,10 @@ import (
 	"edged/transport/mqtt"
 )
 
-// bridgePrefix begins the topics by which mosquitto's bridges say whether they are connected.
-const bridgePrefix = "$SYS/broker/connection/"
-
+// newPublish is where every message enters that is no record yet.
 func newPublish(p *mqtt.Packet, from string) *mqttsession.Publish {
 	return &mqttsession.Publish{PacketID: p.ID, Dup: p.Dup, Message: mqttmsg.Message{
-		TopicName: p.Topic, Payload: p.Payload, QoS: p.QoS, From: from, Properties: p.Properties, Time: time.Now().UnixMilli(),
+		TopicName: p.Topic, Payload: p.Payload, QoS: p.QoS, From: from, Properties: mqttmsg.Clean(p.Properties), Time: time.Now().UnixMilli(),
 		Retain: p.Retain && !strings.HasPrefix(p.Topic, mqttmsg.KafkaPrefix), // that is a record, not the state of a topic
 	}}
 }
@@ -36,8 +34,7 @@ func (s *Server) locate(ctx context.Context, p *mqttsession.Publish) error {
 			return &mqtt.Error{Code: mqtt.BadTopic, Text: "a topic that begins with $kafka/ goes on with a log topic, a slash and a key"}
 		}
 	}
-	if queue.IsOwn(name) || strings.HasPrefix(p.TopicName, systemPrefix) && !strings.HasPrefix(p.TopicName, bridgePrefix) ||
-		mqttmsg.IsShared(p.TopicName) {
+	if queue.IsOwn(name) || mqttmsg.IsReserved(p.TopicName) {
 		return &mqtt.Error{Code: mqtt.BadTopic, Text: fmt.Sprintf("clients do not publish to %.80q", p.TopicName)}
 	}
 	var info *topicInfo
@@ -97,6 +94,7 @@ func (c *conn) prepare(p *mqttsession.Publish) (done bool, err error) {
 	if err := c.may(rights.Write, p.TopicName); err != nil {
 		return false, err
 	}
+	c.awaitEarlier(p.Retain)
 	if p.QoS == 0 {
 		if done, err := c.tryLive(p); done || err != nil {
 			return done, err
@@ -190,7 +188,7 @@ func (s *Server) release(p *mqttsession.Publish) {
 	s.hub.reserved.release(p.Room)
 }
 
-// resolveAlias puts the topic in place of its alias. An alias belongs to one connection, so no subscriber may get it.
+// resolveAlias puts the topic in place of its alias.
 func (c *conn) resolveAlias(p *mqtt.Packet) error {
 	v, ok := p.Properties.Find(mqtt.TopicAlias)
 	if !ok {
@@ -199,7 +197,6 @@ func (c *conn) resolveAlias(p *mqtt.Packet) error {
 		}
 		return nil
 	}
-	p.Properties = p.Properties.Without(mqtt.TopicAlias)
 	alias := uint16(v.Number)
 	if alias == 0 || alias > maxAliases {
 		return &mqtt.Error{Code: mqtt.BadAlias, Text: fmt.Sprintf("topic alias %d; 1 to %d are allowed", alias, maxAliases)}

@@ -283,6 +283,7 @@ func (s *Server) open(ctx context.Context) {
 	}
 	s.TopicsChanged()
 	s.storeOrigins()
+	s.ask(0)
 	close(s.opened)
 	if s.cfg.Broadcast != nil { // other nodes may hold retained values that were live before this start
 		s.cfg.Broadcast(func() []byte { return append([]byte{frameFlush}, StateTopic...) })

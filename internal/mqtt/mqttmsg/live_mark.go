@@ -19,7 +19,7 @@ type LiveMark struct {
 	Stream StreamID
 	Seq    int64 // counts the messages of the stream from 1
 	// Base is an offset of the message's partition. The message comes after all records before it: its node had read
-	// them, or its client had written them.
+	// or written them, or another node had reported them.
 	Base record.Offset
 	// Step orders retained messages with the same base. It is a Lamport clock.
 	Step int64

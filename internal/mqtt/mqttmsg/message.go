@@ -88,7 +88,7 @@ func (m *Message) Headers() []record.Header {
 // are topics of MQTT.
 func FromRecord(r *record.Record, p Log, mapped bool) *Message {
 	m := &Message{Position: Position{p, r.Offset}, Key: r.Key, Payload: r.Value, QoS: 1, Time: r.Timestamp}
-	if key := string(r.Key); mapped && mqtt.CheckTopic(key) == nil {
+	if key := string(r.Key); mapped && mqtt.CheckTopic(key) == nil && !IsReserved(key) {
 		m.TopicName = key
 	}
 	for _, h := range r.Headers {
@@ -108,15 +108,16 @@ func FromRecord(r *record.Record, p Log, mapped bool) *Message {
 		i := slices.IndexFunc(headerNames, func(n propertyHeader) bool { return n.name == h.Key })
 		switch {
 		case i >= 0 && headerNames[i].number:
-			if n, err := strconv.ParseUint(value, 10, 32); err == nil && (headerNames[i].id == mqtt.MessageExpiry || n < 2) {
+			if n, err := strconv.ParseUint(value, 10, 32); err == nil {
 				m.Properties = append(m.Properties, mqtt.Value{ID: headerNames[i].id, Number: uint32(n)})
 			}
-		case i >= 0 && (headerNames[i].id == mqtt.CorrelationData || mqtt.ValidText(value)):
+		case i >= 0:
 			m.Properties = append(m.Properties, mqtt.Value{ID: headerNames[i].id, Text: value})
-		case i < 0 && mqtt.ValidText(value) && mqtt.ValidText(h.Key):
+		default:
 			m.Properties = append(m.Properties, mqtt.Value{ID: mqtt.UserProperty, Name: strings.TrimPrefix(h.Key, HeaderUser), Text: value})
 		}
 	}
+	m.Properties = Clean(m.Properties)
 	if m.QoS > 0 || m.TopicName == "" { // another protocol has copied the header
 		m.Live = LiveMark{}
 	}

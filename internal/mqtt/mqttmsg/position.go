@@ -1,6 +1,7 @@
 package mqttmsg
 
 import (
+	"hash/crc32"
 	"math"
 	"slices"
 
@@ -19,6 +20,11 @@ const EndOfLog = record.Offset(math.MaxInt64)
 type Log struct {
 	record.TopicPartition
 	TopicID string `json:",omitempty"`
+}
+
+// Hash names a partition in few bytes.
+func (l Log) Hash() uint64 {
+	return uint64(crc32.ChecksumIEEE([]byte(l.TopicID)))<<32 | uint64(uint32(l.Partition))
 }
 
 // Position is an offset in a partition.

@@ -46,6 +46,8 @@ type Stream struct {
 	Logged         int64     // the last seq that the log has brought
 	activeAt       time.Time // when offered last grew
 	loggedAt       time.Time // when logged last grew, or began to lag
+	retained       int64     // the last retained seq that was offered here
+	retainedAt     time.Time
 
 	skipped mqttmsg.Backlog // seqs before logged that the log has not brought: a write that timed out may still land
 
@@ -199,6 +201,9 @@ func (ss *Streams) pass(s *Stream, m *mqttmsg.Message, now time.Time) {
 		s.loggedAt = now
 	}
 	s.first, s.offered, s.activeAt, ss.snapshot = cmp.Or(s.first, m.Live.Seq), m.Live.Seq, now, nil
+	if m.Retain {
+		s.retained, s.retainedAt = m.Live.Seq, now
+	}
 	if !ss.Offer(m) || m.Live.Seq <= s.Logged {
 		return
 	}
