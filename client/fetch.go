@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/base/committed"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -48,7 +49,11 @@ func fetchRequest(tp record.TopicPartition, id string, from record.Offset, maxBy
 func (c *Client) FetchOrFail(
 	ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32, wait, retryFor time.Duration,
 ) (wire.FetchResponse, error) {
-	return c.fetch(ctx, fetchRequest(tp, id, from, maxBytes, wait), max(retryFor, 1))
+	req := fetchRequest(tp, id, from, maxBytes, wait)
+	if committed.IsBeyond(ctx) {
+		req.Isolation = wire.ReadUncommitted
+	}
+	return c.fetch(ctx, req, max(retryFor, 1))
 }
 
 // boundedRoute gives up a fetch whose attempts have failed for retryFor.

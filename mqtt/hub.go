@@ -117,40 +117,46 @@ func (h *hub) broadcast() {
 	}
 }
 
-// take handles what a tail has read: the records from one offset up to another. ctx is the tail's.
-func (h *hub) take(ctx context.Context, t *topic, tl *tail, from record.Offset, records []client.Message, next record.Offset) {
+// take handles what a tail has read: the records from an offset on. ctx is the tail's.
+func (h *hub) take(ctx context.Context, t *topic, tl *tail, from record.Offset, p logPiece) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if ctx.Err() != nil {
 		return
 	}
 	if t.name == StateTopic {
-		if h.applyState(from, records, next); len(records) > 0 {
+		if h.applyState(from, p.records, p.next); len(p.records) > 0 {
 			signal(h.applied)
 		}
 	} else {
-		h.dispatch(t, tl, records)
+		h.moveStable(tl, p.stable) // the response with the marker may have had an older one
+		h.dispatch(t, tl, p)
 	}
-	tl.next, tl.stuck = next, false
+	tl.next, tl.stuck = p.next, false
+	h.moveStable(tl, p.stable)
 	h.streams.Release(time.Now())
 	h.broadcast()
 }
 
 // dispatch offers records to their subscribers.
-func (h *hub) dispatch(t *topic, tl *tail, records []client.Message) {
+func (h *hub) dispatch(t *topic, tl *tail, piece logPiece) {
 	now, subscribed := time.Now(), h.subs.Count+len(h.sharedSubs) > 0
-	for i := range records {
-		r := &records[i].Record
+	for i := range piece.records {
+		r := &piece.records[i].Record
+		unstable := piece.inTransaction(r.Offset)
+		if unstable {
+			tl.saw(r)
+		}
 		size := recordWeight + int64(len(r.Value))
 		if tl.unindexed, tl.unretained = tl.unindexed+size, tl.unretained+size; !subscribed && !mqttmsg.IsTracked(r) {
 			continue
 		}
 		m := mqttmsg.FromRecord(r, tl.Log, t.mapped)
-		if h.streams.IsCopied(m) {
+		if m.Unstable = unstable; unstable || h.streams.IsCopied(m) {
 			m.Live = mqttmsg.LiveMark{}
 		}
 		offered := !m.IsLive() || h.streams.OnRecord(m, now)
-		if m.Retain && m.TopicName != "" {
+		if m.Retain && m.TopicName != "" && !unstable {
 			h.retained.Saw(m, now)
 		}
 		for _, p := range h.sharedSubs {

@@ -73,12 +73,12 @@ func (s *Server) indexPartition(ctx context.Context, from mqttmsg.Position, lag 
 	return err
 }
 
-// endOf returns an offset that a partition has reached.
+// endOf returns a stable offset that a partition has reached.
 func (s *Server) endOf(ctx context.Context, p mqttmsg.Log) (record.Offset, error) {
 	s.hub.mu.Lock()
 	end := record.Offset(-1)
 	if tl := s.hub.tailOf(p.TopicPartition); tl != nil && tl.Log == p {
-		end = tl.next
+		end = tl.committedEnd()
 	}
 	s.hub.mu.Unlock()
 	if end >= 0 {

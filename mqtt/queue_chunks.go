@@ -77,6 +77,9 @@ type logPiece struct {
 	records []client.Message
 	next    record.Offset
 	missing bool // they are gone, and nobody has counted who waited for them
+
+	transactional []mqttmsg.OffsetRange
+	stable        record.Offset // of the partition; only a tail sets it
 }
 
 // readQueued reads from a position before the start of its log.

@@ -143,7 +143,7 @@ func (h *hub) endedLocked(id string, s *mqttstate.SessionState, cause string) {
 		}
 		end := at.Next()
 		if tl := h.tailOf(at.TopicPartition); tl != nil && tl.Log == at.Log {
-			end = tl.next
+			end = tl.committedEnd()
 			r.Ranges[0][1] = end // later messages were never owed
 		}
 		if len(h.ended) < maxEnded {

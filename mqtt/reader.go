@@ -35,6 +35,7 @@ type decodedRange struct {
 	messages []*mqttmsg.Message
 	bytes    int
 	trimmed  bool // see logPiece.missing
+	unstable bool // it was read beyond tail.stable
 }
 
 // backlogReader reads the log for subscribers that are behind. It caches the last ranges, because a subscriber with a
@@ -49,7 +50,9 @@ type backlogReader struct {
 
 // read returns messages from a position on. next is greater than that offset, and EndOfLog if the topic is gone.
 func (r *backlogReader) read(ctx context.Context, at mqttmsg.Position) (decodedRange, error) {
-	if p, ok := r.cached(at); ok {
+	stable := r.srv.hub.stableOf(at.Log)
+	unstable := at.Offset >= stable
+	if p, ok := r.cached(at, unstable); ok {
 		return p, nil
 	}
 	select {
@@ -60,11 +63,13 @@ func (r *backlogReader) read(ctx context.Context, at mqttmsg.Position) (decodedR
 	}
 	ctx, cancel := r.srv.withReadTimeout(ctx, readTimeout)
 	defer cancel()
-	p := decodedRange{Position: at, next: mqttmsg.EndOfLog}
+	p := decodedRange{Position: at, next: mqttmsg.EndOfLog, unstable: unstable}
 	if at.TopicID == mqttmsg.NoTopic {
 		return p, nil
 	}
-	resp, err := r.srv.fetch(ctx, at, readBytes, 0)
+	resp, err := logs.Read(ctx, r.srv.log, logs.Request{
+		TopicPartition: at.TopicPartition, TopicID: at.TopicID, Offset: at.Offset, MaxBytes: readBytes, Uncommitted: unstable, Stable: true,
+	})
 	var piece logPiece
 	switch outside := errors.Is(err, record.ErrOffsetOutOfRange); {
 	case outside && at.Offset < resp.LogStart:
@@ -72,7 +77,7 @@ func (r *backlogReader) read(ctx context.Context, at mqttmsg.Position) (decodedR
 	case outside, logs.IsGone(err) && r.srv.deleted(ctx, at.Log):
 		return p, nil
 	case err == nil:
-		piece.records, piece.next, err = r.srv.decode(resp.Batches, at)
+		piece, err = r.srv.decodePiece(resp.Batches, resp.Aborted, at)
 	}
 	if err != nil {
 		return p, err
@@ -83,7 +88,15 @@ func (r *backlogReader) read(ctx context.Context, at mqttmsg.Position) (decodedR
 	}
 	mapped := r.srv.hub.wasMapped(at.Topic)
 	for i := range records {
-		p.messages = append(p.messages, mqttmsg.FromRecord(&records[i].Record, at.Log, mapped))
+		m := mqttmsg.FromRecord(&records[i].Record, at.Log, mapped)
+		if piece.inTransaction(m.Offset) {
+			if !unstable && m.Offset >= stable { // no subscriber gets ahead of the hub
+				next = m.Offset
+				break
+			}
+			m.Unstable, m.Live = unstable, mqttmsg.LiveMark{} // its producer has copied the mark
+		}
+		p.messages = append(p.messages, m)
 		p.bytes += recordWeight + len(records[i].Value)
 	}
 	p.next, p.bytes = next, max(p.bytes, len(resp.Batches))
@@ -97,11 +110,11 @@ func (s *Server) deleted(ctx context.Context, p mqttmsg.Log) bool {
 	return errors.Is(err, record.ErrUnknownTopic) || err == nil && (id != p.TopicID || p.Partition >= count)
 }
 
-func (r *backlogReader) cached(at mqttmsg.Position) (decodedRange, bool) {
+func (r *backlogReader) cached(at mqttmsg.Position, unstable bool) (decodedRange, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range r.cache {
-		if p.Log == at.Log && p.Offset <= at.Offset && at.Offset < p.next {
+		if p.Log == at.Log && p.unstable == unstable && p.Offset <= at.Offset && at.Offset < p.next {
 			first := sort.Search(len(p.messages), func(i int) bool { return p.messages[i].Offset >= at.Offset })
 			p.Position, p.messages = at, p.messages[first:]
 			return p, true

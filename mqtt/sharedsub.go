@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -15,11 +16,14 @@ import (
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
 	"edged/internal/progress"
+	"edged/record"
 )
 
 const (
 	// shareBatch is how many messages a node takes at a time.
 	shareBatch = 20
+	// maxUnstableLeases bounds the leases of a node that wait for transactions. Beyond it later messages wait too.
+	maxUnstableLeases = 32
 	// shareYield is how long a node waits at most for another one to take the next messages, if it took the last ones.
 	shareYield = 4 * time.Millisecond
 )
@@ -42,6 +46,7 @@ type sharedSub struct {
 	// Only run uses these.
 	nextMember int
 	everJoined bool
+	unstable   map[mqttstate.Span]record.Offset // leases that are loaded when the stable offset has passed this one
 
 	mu    sync.Mutex               // taken after the lock of a conn
 	ready []*mqttsession.ShareTask // leased, and given to no member yet
@@ -80,6 +85,7 @@ func (h *hub) joinLocked(c *conn, name string) *sharedSub {
 		p = &sharedSub{
 			srv: h.srv, name: name, filter: filter, holder: c.holder(), wake: make(chan struct{}, 1),
 			seen: map[mqttmsg.Log]mqttmsg.Backlog{}, open: map[mqttstate.Span]*mqttsession.OpenLease{},
+			unstable: map[mqttstate.Span]record.Offset{},
 		}
 		h.sharedSubs[name] = p
 		h.filters.Add(p.holder, sharedSubCost)
@@ -303,12 +309,13 @@ func (p *sharedSub) give(members []*conn) bool {
 // take gets the next messages: those of a lease that this node has, of a span that was given back, or new ones. Its
 // command reports done as well. It returns false if there are none.
 func (p *sharedSub) take(ctx context.Context, state *mqttstate.Share, done []mqttstate.Span) (more bool, err error) {
+	maps.DeleteFunc(p.unstable, func(w mqttstate.Span, at record.Offset) bool { return at < p.srv.hub.stableOf(w.Log) })
 	for _, l := range state.Taken {
 		p.mu.Lock()
 		_, known := p.open[l.Span]
 		known = known || slices.Contains(p.done, l.Span)
 		p.mu.Unlock()
-		if l.By == p.srv.self && !known {
+		if _, waits := p.unstable[l.Span]; l.By == p.srv.self && !known && !waits {
 			return true, p.load(ctx, l.Span, state)
 		}
 	}
@@ -391,10 +398,14 @@ func (p *sharedSub) scan(ctx context.Context, from mqttmsg.Position) (mqttstate.
 			w.First, w.Until = at.Offset, read.next
 			break
 		}
+		unstable := false // a span has only such messages, or none
 		for _, m := range read.messages {
-			if found < shareBatch && m.NameFor(p.filter) != "" {
-				w.First, w.Until, found = at.Offset, m.Offset+1, found+1
+			if m.NameFor(p.filter) == "" {
+				continue
+			} else if found == shareBatch || found > 0 && m.Unstable != unstable || m.Unstable && len(p.unstable) >= maxUnstableLeases {
+				return w, nil
 			}
+			w.First, w.Until, found, unstable = at.Offset, m.Offset+1, found+1, m.Unstable
 		}
 		at.Offset = read.next
 	}
@@ -417,6 +428,10 @@ func (p *sharedSub) load(ctx context.Context, w mqttstate.Span, state *mqttstate
 		}
 		for _, m := range read.messages {
 			if m.Offset < w.Until && m.NameFor(p.filter) != "" {
+				if m.Unstable {
+					p.unstable[w] = m.Offset
+					return nil
+				}
 				tasks = append(tasks, &mqttsession.ShareTask{Message: m.Detach(), Source: p, Matched: p.filter, Lease: open})
 			}
 		}

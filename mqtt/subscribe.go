@@ -204,6 +204,11 @@ func (c *conn) addSubs(suback *mqtt.Packet, subs []*mqttstate.Subscription) erro
 	}
 	c.s.Out.Offered = h.streams.Offered()
 	c.s.OnSubscribe(suback, subs, h.ends())
+	for _, end := range h.ends() {
+		if tl := h.tailOf(end.TopicPartition); tl != nil && len(tl.open) > 0 {
+			c.s.OnOpen(end.Position, tl.open)
+		}
+	}
 	h.beginSystem(c, subs)
 	c.unfollowUnusedLocked()
 	c.wakeShared()

@@ -34,7 +34,7 @@ func TestJanitor_restsWhileNothingCanTimeOut(t *testing.T) {
 		expect("with an empty table", 2*restFor, 2)
 		b := &book{}
 		b.write(mqttstate.KeyClaim+"c", mqttstate.Claim{Owner: two, Expiry: 60})
-		srv.hub.take(ctx, srv.hub.permanent[StateTopic], &tail{}, 0, b.records, 1)
+		srv.hub.take(ctx, srv.hub.permanent[StateTopic], &tail{}, 0, logPiece{records: b.records, next: 1})
 		expect("with a client of another node", 3*sweepEvery+time.Millisecond, 3)
 	})
 }

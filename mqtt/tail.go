@@ -52,6 +52,7 @@ func newTopic(name string, mapped bool) *topic {
 type tail struct {
 	mqttmsg.Log
 	stop context.CancelFunc // called under the hub's lock
+	transactions
 
 	// The hub's lock guards these.
 	next       record.Offset // -1 until the end of the partition is known
@@ -186,22 +187,24 @@ func (h *hub) followed(want func(*topic) bool) (out []*topic) {
 func (h *hub) runTail(ctx context.Context, t *topic, tl *tail, next record.Offset) {
 	retry := h.srv.retrier(progress.Reader, "MQTT delivery from "+tl.TopicPartition.String(), tl.Topic)
 	defer retry.idle()
-	srv := h.srv
+	srv, source := h.srv, &tailSource{Source: h.srv.log, tail: tl}
 	take := func(from record.Offset, p logPiece, err error) (record.Offset, error) {
 		if err == nil {
-			h.take(ctx, t, tl, from, p.records, p.next)
+			p.stable = source.stable
+			h.take(ctx, t, tl, from, p)
+			h.retainCommitted(ctx, tl)
 		}
 		return p.next, err
 	}
 	follower := logs.Follower{
-		Source: srv.log, Partition: tl.TopicPartition, TopicID: tl.TopicID,
+		Source: source, Partition: tl.TopicPartition, TopicID: tl.TopicID,
 		Begin: func() (record.Offset, error) {
-			_, end, err := logs.Bounds(ctx, srv.log, logs.Request{TopicPartition: tl.TopicPartition, TopicID: tl.TopicID, FailFast: true})
-			return take(end, logPiece{next: end}, err)
+			_, _, err := logs.Bounds(ctx, source, logs.Request{TopicPartition: tl.TopicPartition, TopicID: tl.TopicID, FailFast: true})
+			return take(source.stable, logPiece{next: source.stable}, err)
 		},
 		Take: func(at record.Offset, batches []byte) (record.Offset, error) {
-			records, next, err := srv.decode(batches, mqttmsg.Position{Log: tl.Log, Offset: at})
-			return take(at, logPiece{records: records, next: next}, err)
+			p, err := srv.decodePiece(batches, nil, mqttmsg.Position{Log: tl.Log, Offset: at})
+			return take(at, p, err)
 		},
 		Gap: func(at, start, end record.Offset) (record.Offset, error) {
 			switch {
@@ -211,7 +214,7 @@ func (h *hub) runTail(ctx context.Context, t *topic, tl *tail, next record.Offse
 			case at < start && start < end: // a snapshot has replaced the log
 				return start, nil
 			}
-			return take(end, logPiece{next: end}, nil)
+			return take(source.stable, logPiece{next: source.stable}, nil)
 		},
 		Result: func(err error) bool {
 			if logs.IsGone(err) {
@@ -257,7 +260,7 @@ func (h *hub) syncTopic(ctx context.Context, t *topic) error {
 	tails := t.tails
 	h.mu.Unlock()
 	for _, tl := range tails {
-		_, end, err := h.srv.bounds(ctx, tl.Log)
+		_, end, err := logs.Bounds(ctx, h.srv.log, logs.Request{TopicPartition: tl.TopicPartition, TopicID: tl.TopicID, Uncommitted: t.name != StateTopic})
 		if err == nil {
 			err = h.reach(ctx, mqttmsg.Position{Log: tl.Log, Offset: end})
 		}

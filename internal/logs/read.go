@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/base/committed"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -38,10 +39,12 @@ type Request struct {
 	Wait time.Duration
 	// Uncommitted reads beyond open transactions.
 	Uncommitted bool
+	// Stable, without Uncommitted, leaves the transactions in the batches, and lists the aborted ones.
+	Stable bool
 	// Into, if set, is memory that a local leader may use for the batches.
 	Into []byte
 	// FailFast ends the retries after RetryFor, so that a loop without a deadline can report the error. Such a request
-	// ignores Uncommitted and Into.
+	// ignores Stable and Into.
 	FailFast bool
 }
 
@@ -57,6 +60,9 @@ type clientSource struct{ client *client.Client }
 
 func (s clientSource) Fetch(ctx context.Context, r Request) (wire.FetchResponse, error) {
 	if r.FailFast {
+		if r.Uncommitted {
+			ctx = committed.Beyond(ctx)
+		}
 		return s.client.FetchOrFail(ctx, r.TopicPartition, r.TopicID, r.Offset, r.MaxBytes, r.Wait, RetryFor)
 	}
 	req := wire.FetchRequest{
@@ -65,6 +71,8 @@ func (s clientSource) Fetch(ctx context.Context, r Request) (wire.FetchResponse,
 	}
 	if r.Uncommitted {
 		req.Isolation = wire.ReadUncommitted
+	} else if r.Stable {
+		req.Isolation = wire.ReadStable
 	}
 	return s.client.FetchWith(ctx, req)
 }

@@ -47,6 +47,7 @@ type Message struct {
 	Payload    []byte
 	QoS        byte
 	Retain     bool
+	Unstable   bool   // its transaction may be open or aborted, so no client gets it yet
 	From       string // client id of the publisher
 	Properties mqtt.Properties
 	Time       int64    // ms since 1970

@@ -49,6 +49,10 @@ type OffsetRange [2]record.Offset
 // maxRanges bounds the ranges of one backlog. Beyond it the closest two are joined, which only costs reading.
 const maxRanges = 32
 
+// ExactRanges is how many of the first ranges are never joined to the next. Messages that have overtaken a transaction may
+// lie behind them.
+const ExactRanges = 8
+
 // Backlog is the parts of a partition that may hold messages for a subscriber. Its ranges are sorted, not empty, and
 // do not touch.
 type Backlog []OffsetRange
@@ -65,8 +69,8 @@ func (b Backlog) Add(from, until record.Offset) Backlog {
 	if b = append(b, OffsetRange{from, until}); len(b) <= maxRanges {
 		return b
 	}
-	closest := 1
-	for i := 2; i < len(b); i++ {
+	closest := ExactRanges + 1
+	for i := closest + 1; i < len(b); i++ {
 		if b[i][0]-b[i-1][1] < b[closest][0]-b[closest-1][1] {
 			closest = i
 		}

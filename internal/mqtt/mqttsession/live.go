@@ -36,7 +36,7 @@ func (o *Outbound) gapIn(id mqttmsg.StreamID) *gap {
 // behindIn reports whether older messages of a partition wait for the client.
 func (o *Outbound) behindIn(tp record.TopicPartition) bool {
 	return o.unsent > 0 || len(o.replays) > 0 || slices.ContainsFunc(o.cursors, func(cur *sessionCursor) bool {
-		return cur.TopicPartition == tp && (len(cur.Backlog) > 0 || o.waits(cur))
+		return cur.TopicPartition == tp && (len(cur.Backlog) > 0 && (!cur.blocked || len(o.gaps) > 0) || o.waits(cur))
 	})
 }
 

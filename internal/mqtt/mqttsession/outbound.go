@@ -20,7 +20,7 @@ import (
 //
 // Progress: each event that can make room or work ends with pump. pump returns without an effect only if a read is under
 // way, nothing waits, the client owes an acknowledgement or has output to take, or its quota or the output
-// of all clients is used up. Each of those ends with an event.
+// of all clients is used up, or a transaction is open. Each of those ends with an event.
 type Outbound struct {
 	cursors   []*sessionCursor
 	inflights []*delivery // oldest first
@@ -41,6 +41,7 @@ type Outbound struct {
 
 type sessionCursor struct {
 	mqttmsg.Cursor
+	unstable
 	resumed    record.Offset // QoS 0 messages before it are skipped: the client was away
 	changed    bool          // since the last snapshot
 	generation mqttmsg.Generation
@@ -89,7 +90,7 @@ func (o *Outbound) snapshot(u *mqttstate.Update, allCursors bool) {
 	u.LastID = o.lastID
 	for _, cur := range o.cursors {
 		if cur.changed || allCursors {
-			u.Next, cur.changed = append(u.Next, cur.Checkpoint()), false
+			u.Next, cur.changed = append(u.Next, cur.owed().Checkpoint()), false
 		}
 	}
 	for _, d := range o.inflights {
@@ -120,7 +121,7 @@ func (o *Outbound) cursorAt(at mqttmsg.Position) *sessionCursor {
 func (o *Outbound) beginOfNewSub(logTopic string, ends []mqttmsg.LogEnd) (since []mqttmsg.Position) {
 	for _, cur := range o.cursors {
 		for _, end := range ends {
-			if len(cur.Backlog) > 0 && end.Log == cur.Log && end.ReadBy(logTopic) {
+			if cur.isBehind() && end.Log == cur.Log && end.ReadBy(logTopic) {
 				since = append(since, end.Position)
 			}
 		}
@@ -132,7 +133,7 @@ func (o *Outbound) beginOfNewSub(logTopic string, ends []mqttmsg.LogEnd) (since 
 // gets none of that, and may have got some already. So a higher QoS must not bring it back.
 func (o *Outbound) notBeforeResume(since []mqttmsg.Position) (out []mqttmsg.Position) {
 	for _, cur := range o.cursors {
-		if at, _ := mqttmsg.OffsetIn(since, cur.Log); len(cur.Backlog) > 0 {
+		if at, _ := mqttmsg.OffsetIn(since, cur.Log); cur.isBehind() {
 			out = append(out, mqttmsg.Position{Log: cur.Log, Offset: max(at, cur.resumed)})
 		}
 	}
@@ -186,10 +187,10 @@ func (s *Session) OnMessage(m *mqttmsg.Message, h *mqttstate.Hit, now int64) {
 			return
 		}
 	}
-	if len(cur.Backlog) == 0 && s.Out.unsent == 0 && len(s.Out.replays) == 0 && !s.Out.waits(cur) && s.deliver(m, h, false, now) {
+	if len(cur.Backlog) == 0 && s.Out.unsent == 0 && len(s.Out.replays) == 0 && !s.Out.waits(cur) && s.take(cur, m, h, now) {
 		return
 	}
-	cur.Backlog = cur.Backlog.Add(m.Offset, m.Offset+1)
+	cur.postpone(m.Offset)
 	s.pump()
 }
 
@@ -354,6 +355,11 @@ func (s *Session) OnFlushed() { s.pump() }
 // pump asks for what the client is to get next; see outbound.
 func (s *Session) pump() {
 	o := &s.Out
+	for _, cur := range o.cursors {
+		if cur.isDue() {
+			cur.rewind()
+		}
+	}
 	if s.Phase != Online || o.Reading || mqttmsg.FaultDeafSession && len(o.inflights) >= s.Window {
 		return
 	}
@@ -384,7 +390,7 @@ func (s *Session) pump() {
 	}
 	s.fx.Offer, o.refused = append(s.fx.Offer, o.refused...), nil
 	for _, cur := range o.cursors {
-		if len(cur.Backlog) > 0 && cur.Backlog[0][0] < o.limit(cur) && !o.waits(cur) {
+		if len(cur.Backlog) > 0 && cur.Backlog[0][0] < o.limit(cur) && !o.waits(cur) && !cur.blocked {
 			o.Reading, s.fx.Read = true, &mqttmsg.Position{Log: cur.Log, Offset: cur.Backlog[0][0]}
 			return
 		}
@@ -451,21 +457,25 @@ func (s *Session) OnRead(from mqttmsg.Position, all []*mqttmsg.Message, next rec
 		return
 	}
 	cur := s.Out.cursors[i]
+	if len(cur.Backlog) > 0 && cur.Backlog[0][0] < from.Offset { // it was rewound during the read
+		return
+	}
 	s.Out.cursors = append(slices.Delete(s.Out.cursors, i, i+1), cur) // partitions take turns
 	next = min(next, s.Out.limit(cur))
 	for _, m := range all {
 		if m.Offset >= next {
 			break
 		}
-		if cur.Backlog = cur.Backlog.From(m.Offset); len(cur.Backlog) == 0 || m.Offset < cur.Backlog[0][0] || m.IsLive() && !s.Out.owes(m) {
+		if cur.advance(m.Offset); len(cur.Backlog) == 0 || m.Offset < cur.Backlog[0][0] || m.IsLive() && !s.Out.owes(m) {
 			continue
 		}
 		h := s.match(m, false)
-		if h.Name != "" && (m.Offset >= cur.resumed || min(m.QoS, h.QoS) > 0) && !s.deliver(m, &h, false, now) {
+		if h.Name != "" && (m.Offset >= cur.resumed || min(m.QoS, h.QoS) > 0) && !s.take(cur, m, &h, now) {
 			next = m.Offset
 		}
 	}
-	cur.Backlog, cur.changed = cur.Backlog.From(next), true
+	cur.advance(next)
+	cur.changed = true
 }
 
 // match returns what the subscriptions say to a message of the log, or to a retained one. Its name is "" if none matches.

@@ -453,7 +453,7 @@ func (s *Session) Reader(offered mqttmsg.Position) queue.Reader {
 	cur := mqttmsg.Cursor{Log: offered.Log, Next: offered.Offset}
 	for _, own := range s.Out.cursors {
 		if own.Log == cur.Log {
-			cur.Backlog, cur.Next = own.Backlog, max(cur.Next, own.Next)
+			cur.Backlog, cur.Next = own.owed().Backlog, max(cur.Next, own.Next)
 		}
 	}
 	var flight []mqttstate.Inflight
