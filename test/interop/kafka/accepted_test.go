@@ -96,8 +96,6 @@ func init() {
 		"a group that waits for its assignment is described without the one before")
 	accept(`^OffsetCommit, plain, member of an unknown group: .* is GROUP_ID_NOT_FOUND in Kafka, ILLEGAL_GENERATION in edged`,
 		"a commit of a member of a group that there is not is ILLEGAL_GENERATION in version 9 too")
-	accept(`^OffsetCommit, plain, what is there: .*Partitions is 2 of them in Kafka, 1 of them in edged`,
-		"a committed offset below 0 is none")
 	accept(`^CreateTopics, plain, only checked: .*TopicID is an id in Kafka, id 0 in edged`,
 		"a topic that is only checked gets no id")
 	accept(`^CreateTopics, plain, .*Configs is 33 of them in Kafka, 38 of them in edged`,
