@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -309,7 +308,7 @@ func (p *sharedSub) give(members []*conn) bool {
 // take gets the next messages: those of a lease that this node has, of a span that was given back, or new ones. Its
 // command reports done as well. It returns false if there are none.
 func (p *sharedSub) take(ctx context.Context, state *mqttstate.Share, done []mqttstate.Span) (more bool, err error) {
-	maps.DeleteFunc(p.unstable, func(w mqttstate.Span, at record.Offset) bool { return at < p.srv.hub.stableOf(w.Log) })
+	p.releaseStable()
 	for _, l := range state.Taken {
 		p.mu.Lock()
 		_, known := p.open[l.Span]

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"edged/internal/logs"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -114,6 +116,16 @@ func (h *hub) stableOf(p mqttmsg.Log) record.Offset {
 		return mqttmsg.EndOfLog
 	}
 	return h.tailOf(p.TopicPartition).stable
+}
+
+// releaseStable ends the wait of the leases whose transactions have ended. It holds the lock for all, so they keep their order.
+func (p *sharedSub) releaseStable() {
+	h := p.srv.hub
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	maps.DeleteFunc(p.unstable, func(w mqttstate.Span, at record.Offset) bool {
+		return h.endOf(w.Log) == mqttmsg.EndOfLog || at < h.tailOf(w.TopicPartition).stable
+	})
 }
 
 // retainCommitted finds the retained messages of transactions that have ended. After an error the tail's next step goes on.
