@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// checkTimeout bounds a Check without a deadline. It is below the default timeout of edgectl.
-	checkTimeout = 9 * time.Second
+	// checkTimeout bounds a Check without a deadline.
+	checkTimeout = 45 * time.Second
 	// parallelChecks bounds the brokers, and the topics, that are tried at one time.
 	parallelChecks = 4
 )

@@ -5,19 +5,13 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
-	"time"
 
 	"edged/internal/base/proxy"
 )
 
-// dialTimeout is short because TCP repeats a lost SYN only after 1, 3 and 7 s. A new dial is sooner.
-const dialTimeout = 4 * time.Second
-
 // connect returns a connection with a host, through the proxy if there is one, and the TCP connection below it.
 func (c *Config) connect(ctx context.Context, addr string) (conn, tcp net.Conn, err error) {
 	conn, err = proxy.Through(c.Proxy, func(ctx context.Context, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-		defer cancel()
 		var err error
 		tcp, err = c.Dial(ctx, addr)
 		return tcp, err

@@ -54,6 +54,7 @@ type session struct {
 	expiry    *time.Timer // while idle
 
 	step      atomic.Int32 // the key of the request that was written last, or connecting
+	dialing   atomic.Bool  // a dial has its own timeout
 	moved     atomic.Int64 // bytes read and written
 	throttled atomic.Int64 // the pause that kgo makes before the next request, as a time.Duration
 
@@ -110,7 +111,9 @@ func (s *session) watch(ctx context.Context, cancel context.CancelCauseFunc, tim
 	for silent := time.Duration(0); ctx.Err() == nil; {
 		limit := timeout
 		if !s.signedIn() {
-			limit = min(timeout, requestTimeout)
+			if limit = min(timeout, requestTimeout); s.c.cfg.usesOAuth() {
+				limit += tokenTimeout
+			}
 		}
 		if silent >= limit {
 			cancel(errSilent)
@@ -121,7 +124,7 @@ func (s *session) watch(ctx context.Context, cancel context.CancelCauseFunc, tim
 			return
 		}
 		silent += pause
-		if now := [2]int64{s.moved.Load(), s.queued()}; now != was {
+		if now := [2]int64{s.moved.Load(), s.queued()}; now != was || s.dialing.Load() {
 			was, silent = now, 0
 		}
 	}
@@ -144,7 +147,9 @@ func (s *session) queued() (n int64) {
 
 func (s *session) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	s.step.Store(connecting)
+	s.dialing.Store(true)
 	conn, tcp, err := s.c.cfg.connect(ctx, addr)
+	s.dialing.Store(false)
 	if err == nil && !s.plain {
 		conn, err = s.c.cfg.encrypt(ctx, conn, addr)
 	}

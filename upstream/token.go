@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// tokenTimeout bounds a request for a token. It is below requestTimeout, so that its error names the cause.
-	tokenTimeout = 15 * time.Second
+	// tokenTimeout bounds a request for a token. A sign-in waits longer, so that this error names the cause.
+	tokenTimeout = proxy.DialTimeout
 	// defaultTokenLife is assumed for a token that comes without expires_in.
 	defaultTokenLife = 2 * time.Minute
 	// maxTokenHeader bounds the header of a response in bytes. The library bounds its body.

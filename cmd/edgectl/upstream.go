@@ -25,6 +25,9 @@ const upstreamGroup = "edged-upstream"
 // upstreamWatch is how long upstream watches to find the rate.
 const upstreamWatch = 2 * time.Second
 
+// upstreamTestTimeout leaves room for the timeouts of forwarding, so that the test of a slow link has the same result.
+const upstreamTestTimeout = 55 * time.Second
+
 const upstreamHelp = `Topics with the setting upstream are forwarded to the Kafka cluster that is set
 by edged --upstream. This command watches them for two seconds. It prints how
 many records are waiting, and how long they will take at the current rate.
@@ -240,6 +243,11 @@ func testUpstream(c *cli.Context) error {
 		md, err := cl.Metadata(ctx, []string{})
 		if err != nil {
 			return err
+		}
+		if !c.IsSet("timeout") {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(c.Context, upstreamTestTimeout)
+			defer cancel()
 		}
 		names := namesOf(md.Nodes)
 		found := make([][]upstreamCheck, len(md.Nodes))

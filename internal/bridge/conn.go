@@ -18,8 +18,7 @@ import (
 )
 
 const (
-	// dialTimeout bounds the dial, and handshakeTimeout what follows up to the CONNACK.
-	dialTimeout      = 15 * time.Second
+	// handshakeTimeout bounds what follows the dial, up to the CONNACK.
 	handshakeTimeout = 30 * time.Second
 	// writeTimeout bounds the write of one chunk. The kernel takes more only when a part of its buffer is free.
 	writeTimeout = 5 * time.Minute
@@ -130,9 +129,7 @@ func connect(ctx context.Context, cfg Config, addr string, try attempt) (*conn, 
 			keys.NextProtos = []string{spec.ALPN}
 		}
 	}
-	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	raw, err := cfg.Dial(dialing, addr)
+	raw, err := cfg.Dial(ctx, addr)
 	if err != nil {
 		return nil, dialError{fmt.Errorf("the remote broker %s cannot be reached: %w", addr, err)}
 	}
@@ -142,7 +139,7 @@ func connect(ctx context.Context, cfg Config, addr string, try attempt) (*conn, 
 		end()
 		_ = raw.Close() // nothing more is expected of it
 	}
-	ctx, cancel = context.WithTimeout(ctx, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	stop := context.AfterFunc(ctx, c.close)
 	var stream net.Conn = c.paced

@@ -78,6 +78,11 @@ func (c *conn) events(ctx context.Context, req EventsRequest) (EventsResponse, e
 }
 
 func (c *conn) network(ctx context.Context, req NetworkRequest) (NetworkResponse, error) {
+	if req.Upstream {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(c.ctx, upstreamTimeout)
+		defer cancel()
+	}
 	reaches, err := c.s.cfg.Broker.Network(ctx, req)
 	return NetworkResponse{Reaches: reaches}, err
 }

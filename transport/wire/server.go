@@ -32,6 +32,8 @@ const (
 	// MaxTimeout bounds in time what a request may ask for; defaultTimeout is for 0.
 	MaxTimeout     = 5 * time.Minute
 	defaultTimeout = 30 * time.Second
+	// upstreamTimeout is for the test of upstream, which makes several connections over a slow link.
+	upstreamTimeout = 50 * time.Second
 	// maxCalls bounds the requests of one connection that are neither produce nor fetch,
 	// until their answers are written. Above it the server stops reading requests.
 	maxCalls = 16

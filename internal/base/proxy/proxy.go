@@ -11,9 +11,12 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"edged/internal/base/secret"
 
@@ -51,13 +54,44 @@ func Parse(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// Through returns a Dial that goes through the proxy from Parse, or direct itself for nil. The proxy resolves names.
-func Through(u *url.URL, direct Dial) Dial {
-	if u == nil {
-		return direct
+const (
+	// DialTimeout bounds a dial, with the lookup of the name and the proxy's answer. Each silent name server takes 5 s.
+	DialTimeout = 40 * time.Second
+	// connectTimeout bounds the TCP handshake with a host's only address. TCP repeats a lost SYN after 1, 3, 7 and 15 s, so
+	// a new dial is sooner.
+	connectTimeout = 10 * time.Second
+)
+
+// dialHost applies connectTimeout. The lookup does not count, and net.Dialer divides the time of ctx among several addresses.
+func dialHost(ctx context.Context, direct Dial, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := time.AfterFunc(connectTimeout, func() { cancel(os.ErrDeadlineExceeded) })
+	defer timer.Stop()
+	conn, err := direct(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		DNSStart: func(httptrace.DNSStartInfo) { timer.Stop() },
+		DNSDone: func(found httptrace.DNSDoneInfo) {
+			if len(found.Addrs) == 1 {
+				timer.Reset(connectTimeout)
+			}
+		},
+	}), addr)
+	if err != nil && errors.Is(context.Cause(ctx), os.ErrDeadlineExceeded) {
+		err = os.ErrDeadlineExceeded
 	}
+	return conn, err
+}
+
+// Through returns a Dial with the timeouts for a slow link. It goes through the proxy from Parse, unless that is nil. The
+// proxy resolves names.
+func Through(u *url.URL, direct Dial) Dial {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, err := direct(ctx, u.Host)
+		ctx, cancel := context.WithTimeout(ctx, DialTimeout)
+		defer cancel()
+		if u == nil {
+			return dialHost(ctx, direct, addr)
+		}
+		conn, err := dialHost(ctx, direct, u.Host)
 		if err != nil {
 			return nil, fmt.Errorf("the proxy %s cannot be reached: %w", u.Host, Cause(err))
 		}

@@ -6,8 +6,12 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http/httptrace"
+	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // scripted is a proxy that gives fixed answers.
@@ -70,4 +74,32 @@ func FuzzConnectResponse(f *testing.F) {
 			t.Errorf("%q", err)
 		}
 	})
+}
+
+func TestThrough_leavesRoomForASlowLookupAndASlowHandshake(t *testing.T) {
+	for _, c := range []struct {
+		lookup, handshake, took time.Duration // in seconds
+		ok                      bool
+	}{{25, 8, 33, true}, {1, 99, 11, false}, {99, 1, 40, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			_, err := Through(nil, func(ctx context.Context, _ string) (net.Conn, error) {
+				wait := func(seconds time.Duration) {
+					select {
+					case <-time.After(seconds * time.Second):
+					case <-ctx.Done():
+					}
+				}
+				trace := httptrace.ContextClientTrace(ctx)
+				trace.DNSStart(httptrace.DNSStartInfo{})
+				wait(c.lookup)
+				trace.DNSDone(httptrace.DNSDoneInfo{Addrs: make([]net.IPAddr, 1)})
+				wait(c.handshake)
+				return nil, ctx.Err()
+			})(t.Context(), "far:1")
+			if took := time.Since(began); took != c.took*time.Second || c.ok && err != nil || !c.ok && !os.IsTimeout(err) {
+				t.Errorf("%v: after %v: %v", c, took, err)
+			}
+		})
+	}
 }
