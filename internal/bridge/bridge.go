@@ -12,6 +12,7 @@ import (
 	"maps"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"crypto/tls"
@@ -24,7 +25,7 @@ type Config struct {
 	// Spec needs a ClientID here.
 	Spec Spec
 	Site Site
-	// Dial connects with an address, through the proxy if there is one. The bridge adds TLS and keeps to the rate.
+	// Dial connects with an address, through the proxy if there is one, and has a timeout. The bridge adds TLS and the rate.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// TLS returns the configuration for one connection. It is called only with Spec.TLS.
 	TLS func() (*tls.Config, error)
@@ -42,6 +43,7 @@ type Config struct {
 type Stats struct {
 	Connected bool
 	Problem   string // why the bridge makes no progress; empty if it does
+	Refused   bool   // the remote broker does not take the first message
 	Sent      int64  // that the remote broker has acknowledged
 	Received  int64  // that are stored here
 	Repeated  int64  // that may have arrived twice, in either direction
@@ -59,6 +61,7 @@ var ErrDeposed = errors.New("another node holds the bridge now")
 type Bridge struct {
 	cfg     Config
 	changed chan struct{}
+	eager   atomic.Bool // it would send a new message at once
 
 	mu    sync.Mutex
 	stats Stats
@@ -75,6 +78,23 @@ func (b *Bridge) TopicsChanged() {
 	case b.changed <- struct{}{}:
 	default:
 	}
+}
+
+type runKey struct{}
+
+// Caller returns the bridge that calls a Site with ctx, or nil.
+func Caller(ctx context.Context) *Bridge {
+	b, _ := ctx.Value(runKey{}).(*Bridge)
+	return b
+}
+
+// Awaits reports whether the bridge would send a message of a local topic as soon as the log has it. It does not block.
+func (b *Bridge) Awaits(topic string) bool {
+	if !b.eager.Load() {
+		return false
+	}
+	_, ok := b.cfg.Spec.Out.ToRemote(topic)
+	return ok
 }
 
 // Stats may be called at any time.

@@ -13,8 +13,11 @@ import (
 // A checkpoint follows the acknowledgements late, to spare the card. It also says how far the holder may have sent, so the
 // next holder can count what it repeats.
 const (
-	// maxUnsaved is how many messages of a source are sent beyond its checkpoint. It bounds the repetitions after a crash.
-	maxUnsaved = 1000
+	// saveEvery is after how many messages of a source its checkpoint is saved. With the window it bounds the repetitions after
+	// a crash.
+	saveEvery = 50
+	// maxAhead is that bound while one topic waits and others pass it.
+	maxAhead = 1000
 	// saveAfter is how long a checkpoint lags behind a sent message.
 	saveAfter = 10 * time.Second
 	// saveSkippedAfter is how long it lags behind records that are not sent.
@@ -126,13 +129,12 @@ func (s *source) checkpoint(holder string, at mark) Checkpoint {
 	return Checkpoint{Offset: at.offset, Note: string(text)}
 }
 
-// reaches reports whether a message is within maxUnsaved of the checkpoint.
-func (s *source) reaches(it *item) bool { return s.gone || it.seq < s.saved.seq+maxUnsaved }
-
 // covers reports whether the checkpoint allows sending a message. If not, it asks for one that does.
-func (s *source) covers(it *item) bool {
+func (m *machine) covers(it *item) bool {
+	s := it.source
+	_, first := m.position(s)
 	s.wanted = s.wanted || !s.sending
-	return s.gone || s.sending && s.reaches(it)
+	return s.gone || s.sending && first-s.saved.seq+int64(len(m.link.flight)) < maxFlight+saveEvery && it.seq < s.saved.seq+maxAhead
 }
 
 // save is a checkpoint to store.
@@ -200,7 +202,7 @@ func (m *machine) saveIfDue() {
 		}
 		wait := saveSkippedAfter
 		switch {
-		case now.sent == anywhere && !s.sending, now.seq-s.saved.seq >= maxUnsaved/2:
+		case now.sent == anywhere && !s.sending, now.seq-s.saved.seq >= saveEvery:
 			wait = 0
 		case now.seq != s.saved.seq, now.sent != anywhere && s.sending:
 			wait = saveAfter

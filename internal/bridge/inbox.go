@@ -277,7 +277,7 @@ func (m *machine) stored(published int) {
 		}
 	}
 	m.arrived, m.storing = slices.Delete(m.arrived, 0, m.storing), 0
-	if m.link != nil && published > 0 && m.suspect() == nil {
+	if m.link != nil && published > 0 && m.refusal() == nil {
 		m.works()
 	}
 }

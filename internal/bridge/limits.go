@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ const (
 	awsInterval        = 11 * time.Millisecond // a tenth below 100 messages a second, because the link bunches them
 	awsBytesPerSecond  = 480 << 10             // of 512 KiB
 	awsConnectInterval = time.Second
+	awsRetainInterval  = 1050 * time.Millisecond // one retained message a second for each topic
 	awsMinKeepalive    = 30 * time.Second
 	awsMaxKeepalive    = 1200 * time.Second
 	// filtersPerPacket is kept with every broker.
@@ -41,6 +43,15 @@ func (m *machine) breach(p *mqtt.Packet) (why string, bySize bool) {
 		return fmt.Sprintf("its remote topic %q has more than the %d slashes that AWS IoT Core takes", p.Topic, awsSlashes), false
 	}
 	return "", false
+}
+
+// paceRetained delays the next retained message of a topic. It is called at the acknowledgement too, because the link may have
+// delayed this one.
+func (m *machine) paceRetained(it *item) {
+	if m.spec.Limits == LimitsAWS && it.Retain && m.spec.Retain && m.mayRetain(it.remote) {
+		maps.DeleteFunc(m.retainAt, func(_ string, at time.Time) bool { return at.Before(m.now) })
+		m.retainAt[it.remote] = m.now.Add(awsRetainInterval)
+	}
 }
 
 // mayRetain reports whether the remote broker takes the retain flag on a topic.

@@ -58,14 +58,14 @@ type link struct {
 	sent, heard time.Time
 	pings       []time.Time // when the unanswered ones were sent
 	confirmed   time.Time   // the remote broker has read all that was sent up to then
-	acked       time.Time   // the last acknowledgement
+	acked       time.Time   // the last PUBACK
 	lastID      uint16
 	flight      map[uint16]*item
 	flightBytes int
 	requests    map[uint16]*mqtt.Packet // unanswered SUBSCRIBE and UNSUBSCRIBE
 	busy        time.Time               // when it last had a backlog in either direction
 	closing     time.Time               // when its hours ended
-	refusal     *refusal                // nil after any other answer
+	refusedAt   time.Time               // of a PUBACK with an error; zero after any other answer
 }
 
 // machine decides everything that a bridge does. It has no clock and no I/O. The runner sets now, reports one event by its
@@ -87,6 +87,7 @@ type machine struct {
 	unanswered int       // attempts in a row with the bit for bridges that got no CONNACK
 	plainWill  bool      // the last attempt was refused for the retain flag of its will
 	linkErr    error     // why the last connection failed, until one works
+	blamed     bool      // a message may have ended the last connection, and no attempt has failed since
 	reported   string
 
 	own state
@@ -97,7 +98,7 @@ type machine struct {
 
 func newMachine(spec Spec, holder string, own state, stats Stats, now time.Time) *machine {
 	m := &machine{spec: spec, own: own, stats: stats, now: now}
-	m.holder = holder
+	m.holder, m.seedAt, m.latest, m.retainAt = holder, now.Add(time.Second), map[string]*item{}, map[string]time.Time{}
 	if own.Seed != 0 {
 		m.seedFirst(own.Seed)
 	}
@@ -110,7 +111,7 @@ func (m *machine) advance() effects {
 	if m.link != nil {
 		m.watch()
 	}
-	if m.link != nil {
+	if m.settle(); m.link != nil {
 		m.pump()
 	}
 	m.settle()
@@ -202,7 +203,7 @@ func (m *machine) failed(err error) {
 	if isRefusal || errors.As(err, new(setupError)) {
 		m.warnOnce(err)
 	}
-	m.acquit()
+	m.linkFailed()
 	m.pause(!errors.As(err, new(dialError)))
 }
 
@@ -232,14 +233,14 @@ func (m *machine) connected(t terms) {
 	}
 	m.echoes.renew(m.endedAt, m.now)
 	m.announce("1")
-	if !t.session && m.own.Connected && !m.spec.CleanSession {
-		if len(m.spec.In) > 0 {
+	if !t.session && m.own.Connected && (!m.spec.CleanSession || !m.blamed) { // a clean session hides whether it has lost data
+		if len(m.spec.In) > 0 && !m.spec.CleanSession {
 			m.warn("the remote broker has lost the session of %q, so messages that it had queued for this site are missing; "+
 				"let it keep sessions for longer than the link is down", m.spec.ClientID)
 		}
 		m.seedAgain()
 	}
-	if !t.session {
+	if m.blamed = false; !t.session {
 		m.own.Filters, m.unacked = nil, nil
 	}
 	m.subscribe()
@@ -281,7 +282,7 @@ func (m *machine) received(p *mqtt.Packet, oversize int) {
 	l.heard = m.now
 	switch p.Kind {
 	case mqtt.PUBACK:
-		m.answered(p)
+		m.answered(p.ID, p)
 	case mqtt.PUBLISH:
 		m.take(p, oversize)
 	case mqtt.PUBREL: // a session that another program began may have subscriptions with QoS 2
@@ -289,7 +290,8 @@ func (m *machine) received(p *mqtt.Packet, oversize int) {
 	case mqtt.SUBACK, mqtt.UNSUBACK:
 		m.subscribed(p)
 	case mqtt.PINGRESP:
-		if l.refusal = nil; len(l.pings) > 0 {
+		l.refusedAt = time.Time{}
+		if len(l.pings) > 0 {
 			l.confirmed, l.pings = l.pings[0], l.pings[1:]
 		}
 	case mqtt.DISCONNECT:
@@ -297,6 +299,11 @@ func (m *machine) received(p *mqtt.Packet, oversize int) {
 		if p.Code == mqtt.TakenOver {
 			err = fmt.Errorf("another client has connected to the remote broker as %q; give each bridge its own client-id", m.spec.ClientID)
 			m.warnOnce(err)
+		}
+		if isLasting(p.Code) && !m.justRefused() && len(l.flight) == 1 {
+			for id := range l.flight {
+				m.answered(id, p)
+			}
 		}
 		if isAboutMessage(p.Code) && m.justRefused() {
 			m.closedWithRefusal()
@@ -333,13 +340,18 @@ func (m *machine) lost(err error, byPeer bool) {
 func (m *machine) drop(err error, blame bool) {
 	m.linkErr = err
 	m.pause(true)
-	m.judgeLoss(err, blame)
+	if m.blamed = blame; blame {
+		m.strike(err.Error())
+	} else {
+		m.linkFailed()
+	}
 	m.hangUp()
 }
 
 func (m *machine) hangUp() {
 	for _, it := range m.link.flight {
-		it.flying = false
+		it.flying, it.doubt = false, true
+		it.losses++
 	}
 	m.link, m.fx.hangUp, m.endedAt = nil, true, m.now
 	m.forgetLink()
@@ -387,7 +399,7 @@ func (m *machine) watch() {
 	if m.outsideHours() && l.closing.IsZero() {
 		l.closing = m.now
 	}
-	if (m.linkErr != nil || m.reported != "") && m.suspect() == nil && len(l.requests) == 0 && m.due(l.since.Add(stableAfter)) {
+	if (m.linkErr != nil || m.reported != "") && m.refusal() == nil && len(l.requests) == 0 && m.due(l.since.Add(stableAfter)) {
 		m.works()
 	}
 	if m.holdsBack() { // nothing is read meanwhile
@@ -428,18 +440,14 @@ func later(a, b time.Time) time.Time {
 
 // blocked returns why messages do not cross the link, nil if they do or none wait.
 func (m *machine) blocked() error {
-	if it := m.suspect(); it != nil && it.strikes > 0 {
-		return fmt.Errorf("%s is not accepted: %s. No other message is accepted since, so it is not set aside; "+
-			"check the rights and the prefixes of the bridge", it.name(), it.reason)
+	if err := m.refusal(); err != nil && (m.link != nil || m.blamed) {
+		return err
 	}
 	if m.storing > 0 && m.due(m.storingSince.Add(stableAfter)) {
 		return errors.New("incoming messages cannot be stored, and wait at the remote broker; see edgectl status")
 	}
 	if m.linkErr != nil || m.link == nil {
 		return m.linkErr
-	}
-	if m.unfit != nil {
-		return m.unfit
 	}
 	if it := m.oldestInFlight(); it != nil && m.due(later(it.sentAt, m.link.acked).Add(stableAfter)) {
 		return fmt.Errorf("the remote broker has not acknowledged %s yet", it.name())

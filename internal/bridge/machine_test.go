@@ -67,7 +67,9 @@ func TestMachine_aRefusedMessageBlocksNoOther(t *testing.T) {
 			w.boot()
 			w.publish("plant/a", all...)
 			w.run(10 * time.Second)
-			w.want("arrived", firsts(w.payloads()), "1", "2")
+			w.want("arrived", w.payloads(), "1", "2")
+			w.publish("plant/b", "shows that others are accepted")
+			w.run(time.Second)
 			w.want("set aside", w.aside, "poison")
 		}
 	}
@@ -88,7 +90,7 @@ func TestMachine_aFaultOfTheWholeBridgeSetsNothingAside(t *testing.T) {
 		w.denies = false
 		w.run(2 * time.Minute)
 		w.want("set aside", w.aside)
-		w.want("arrived", w.payloads(), numbers(0, 300)...)
+		w.want("arrived", slices.Sorted(slices.Values(w.payloads())), slices.Sorted(slices.Values(numbers(0, 300)))...)
 	}
 }
 
@@ -118,7 +120,7 @@ func TestMachine_keepsTheLimitsOfAWS(t *testing.T) {
 	w.publish("plant/a", large)
 	w.publish("plant/1/2/3/4/5/6/7", numbers(0, 500)...)
 	w.run(time.Minute)
-	w.want("set aside", w.aside, "deep", "long", large)
+	w.want("set aside", w.aside, large, "deep", "long")
 	w.want("arrived", w.payloads(), numbers(0, 500)...)
 	for i, at := range w.arrivedAt[100:] {
 		if at.Sub(w.arrivedAt[i]) < time.Second {
@@ -348,13 +350,13 @@ func TestMachine_aBrokerThatRefusesAllAndClosesGetsFewConnections(t *testing.T) 
 		w.publish("plant/"+n, n)
 	}
 	w.run(time.Hour)
-	if err := w.m.blocked(); err == nil || !strings.Contains(err.Error(), "not authorized") || w.connects > 300 {
+	if err := w.m.blocked(); err == nil || !strings.Contains(err.Error(), "not authorized") || w.connects > 300+150 { // one for each topic, and the retries
 		t.Errorf("after %d connections the stall is %v", w.connects, err)
 	}
 	w.denies = false
 	w.run(2 * time.Minute)
 	w.want("set aside", w.aside)
-	w.want("arrived", w.payloads(), numbers(0, 300)...)
+	w.want("arrived", slices.Sorted(slices.Values(w.payloads())), slices.Sorted(slices.Values(numbers(0, 300)))...)
 }
 
 func TestMachine_retainedValuesAgreeAfterBothSidesChangedInAnOutage(t *testing.T) {

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -27,16 +28,23 @@ type item struct {
 	cost   int
 
 	marker int64 // the retained values before this time, in ms since 1970, are sent here
+	twice  bool  // the remote broker may have lost the first of them meanwhile
 
 	flying, done bool
-	counted      bool // in Stats.Sent
 	aside        bool // it waits to be set aside
 	doubt        bool // it may have arrived already
-	early        bool // it has arrived as a canary, and goes again only if an earlier message of its topic arrives after it
-	called       int  // how often it was a canary
+	superseded   bool // a later retained message of its topic is read
+	alone        bool // no other is sent while it is in flight
 	tries        int
 	sentAt       time.Time
-	trial
+
+	refused    bool
+	reason     string
+	losses     int       // connections that ended while it was in flight
+	strikes    int       // those in a row that count against it
+	busy       int       // reason codes that name no lasting cause
+	sentBefore int64     // Stats.Sent at the first of them
+	retryAt    time.Time // after the last of them
 }
 
 func (it *item) name() string {
@@ -56,12 +64,14 @@ type outbox struct {
 	seeding    *item // the marker whose retained values are being read
 	setting    *item // is being set aside
 	sendAt     time.Time
-	unfit      error // why the first message cannot be sent
-	trials
+	seedAt     time.Time            // a new holder reads its backlog before it repeats retained values
+	latest     map[string]*item     // the last retained message in the queue, by remote topic
+	retainAt   map[string]time.Time // when the remote broker's quota allows the next one
+	refusals
 }
 
 // hasRoom reports whether the machine takes another piece.
-func (m *machine) hasRoom() bool { return m.queueBytes < maxQueueBytes }
+func (m *machine) hasRoom() bool { return m.queueBytes < maxQueueBytes && len(m.queue) < maxAhead }
 
 // wantsSeed reports whether the machine takes another retained value.
 func (m *machine) wantsSeed() bool {
@@ -72,7 +82,7 @@ func (m *machine) wantsSeed() bool {
 	for _, it := range m.queue[:slices.Index(m.queue, m.seeding)] {
 		bytes += it.cost
 	}
-	return bytes < maxFlightBytes
+	return bytes < maxQueueBytes
 }
 
 func (m *machine) insert(at int, it *item) {
@@ -99,11 +109,18 @@ func (m *machine) read(s *source, p Piece) {
 		if !ok || msg.Bridged {
 			continue
 		}
-		if s.count >= maxUnsaved { // no earlier holder can have come so far
+		if s.count >= maxAhead { // no earlier holder can have come so far
 			s.doubtEnd = min(s.doubtEnd, msg.Offset)
 		}
-		m.insert(len(m.queue), &item{Message: msg, source: s, seq: s.count, remote: remote, doubt: msg.Offset < s.doubtEnd})
+		it := &item{Message: msg, source: s, seq: s.count, remote: remote, doubt: msg.Offset < s.doubtEnd}
+		m.insert(len(m.queue), it)
 		s.count++
+		if msg.Retain {
+			if old := m.latest[remote]; old != nil {
+				old.superseded = true
+			}
+			m.latest[remote], m.own.Seed = it, min(m.own.Seed, max(msg.Time, 1))
+		}
 	}
 	if m.stats.Missing += p.Dropped; p.Dropped > 0 && m.spec.Retain { // a retained value may be among them
 		m.insert(len(m.queue), &item{Message: Message{Offset: p.Next}, source: s, seq: s.count, marker: m.now.UnixMilli(), doubt: true})
@@ -127,22 +144,32 @@ func (m *machine) seedFirst(before int64) {
 
 // seedAgain sends the retained values to a remote broker that may have lost them together with the session.
 func (m *machine) seedAgain() {
-	if m.own.Seed != 0 || m.seeding != nil || !m.spec.Retain || len(m.spec.Out) == 0 {
+	if !m.spec.Retain || len(m.spec.Out) == 0 {
+		return
+	}
+	if i := slices.IndexFunc(m.queue, func(it *item) bool { return it.marker != 0 && it.source == nil }); i >= 0 {
+		if it := m.queue[i]; it.tries == 1 { // not more often, or a bad link would carry nothing else
+			it.twice, it.doubt, it.done = true, true, false
+		}
 		return
 	}
 	m.own.Seed = m.now.UnixMilli()
 	for _, it := range m.queue {
-		if it.marker == 0 && it.open() {
+		if it.source != nil && it.Retain && it.open() {
 			m.own.Seed = max(min(m.own.Seed, it.Time), 1)
 		}
 	}
 	m.seedFirst(m.own.Seed)
-	m.ownChanged(saveAfter)
+	m.ownChanged(0)
 }
 
 // seed reports a retained value.
 func (m *machine) seed(msg Message) {
-	if remote, ok := m.spec.Out.ToRemote(msg.Topic); ok && !msg.Bridged && msg.Time < m.seeding.marker {
+	before := m.seeding.marker
+	if m.seeding.source == nil {
+		before = m.own.Seed // the log brings the later ones
+	}
+	if remote, ok := m.spec.Out.ToRemote(msg.Topic); ok && !msg.Bridged && msg.Time < before {
 		msg.Retain = true
 		m.insert(slices.Index(m.queue, m.seeding), &item{Message: msg, remote: remote, doubt: m.seeding.doubt})
 	}
@@ -150,71 +177,81 @@ func (m *machine) seed(msg Message) {
 
 // seeded reports that all retained values are read.
 func (m *machine) seeded() {
-	m.seeding.done = true
+	m.seeding.done, m.seeding.twice = !m.seeding.twice, false
 	m.seeding = nil
 }
 
 // window returns how many messages may be in flight.
 func (m *machine) window() int {
-	if m.link.acked.IsZero() || m.careful > 0 { // a broker that refuses everything gets no pipeline
+	if m.link.acked.IsZero() { // a broker that closes at every message gets no pipeline
 		return 1
 	}
 	return min(m.link.window, maxFlight)
 }
 
-// pump sends what may be sent, in order.
+// pump sends what may be sent.
 func (m *machine) pump() {
 	l := m.link
-	m.unfit = nil
-	if len(l.requests) > 0 || !l.closing.IsZero() || m.overflowed && len(m.arrived) == 0 {
+	if len(l.requests) > 0 || !l.closing.IsZero() || m.overflowed && len(m.arrived) == 0 || len(l.flight) == 1 && m.oldestInFlight().alone {
 		return
 	}
-	if w := m.canary; w != nil {
-		if len(l.flight) == 0 && m.maySend(w) && !m.transmit(w) {
-			m.canary = nil
-			m.pump()
-		}
-		return
-	}
-	first := true
-	for _, it := range m.queue {
-		switch {
-		case !it.open():
-			continue
-		case it.early:
-			if !first {
-				return
-			}
-			it.done = true
-			continue
-		case it.marker != 0:
-			if first && m.seeding == nil {
-				m.seeding, m.fx.seed = it, it.marker
-			}
-			return
-		case it.flying:
-			if m.goesAlone(it) {
-				return
-			}
-		case len(l.flight) >= m.window() || len(l.flight) > 0 && l.flightBytes+it.cost > maxFlightBytes:
-			return
-		case m.goesAlone(it) && (!first || len(l.flight) > 0 || !m.mayTry(it)), !m.maySend(it):
-			return
-		case !m.transmit(it):
-			if it.open() {
-				return
-			}
-			continue
-		case m.goesAlone(it):
+	for len(l.flight) < m.window() {
+		next, retry := m.pipeline()
+		if len(l.flight) > 0 {
 			return
 		}
-		first = false
+		if next == nil && retry != nil {
+			if m.evict(); retry.open() && m.due(m.retryAt) {
+				next = retry
+			}
+		}
+		if next == nil || m.goesAlone(next) && !m.proven(next) || !m.maySend(next) || m.transmit(next) {
+			return
+		}
 	}
 }
 
-// maySend applies the bound of repetitions, and the limit of messages a second.
+// pipeline sends messages in order. One that has to wait holds back only its topic. It returns the first that has to go alone,
+// and the refused one that was tried longest ago.
+func (m *machine) pipeline() (lone, retry *item) {
+	l, held := m.link, map[string]bool{}
+	pipelined := m.careful == 0 && len(m.accepts) > 0 // else a topic has one message in flight
+	for _, it := range m.queue {
+		switch {
+		case !it.open(), it.flying && pipelined, held[it.remote] && (it != m.overtaker || m.now.After(m.retryAt)):
+			continue
+		case it.marker != 0:
+			if m.seeding == nil && (!it.doubt || m.due(m.seedAt)) {
+				m.seeding, m.fx.seed = it, it.marker
+				it.tries++
+			}
+			return lone, retry
+		case it.flying, m.awaitsRetry(it), !m.due(it.retryAt), it.Retain && !it.superseded && !m.due(m.retainAt[it.remote]):
+		case lone != nil && (!m.closes() || it.Time > l.since.UnixMilli()): // each connection first carries the backlog that is safe
+			return lone, retry
+		case !m.maySend(it):
+			return lone, retry
+		case m.goesAlone(it):
+			lone = cmp.Or(lone, it)
+		default:
+			m.transmit(it)
+		}
+		if it.open() && m.awaitsRetry(it) && (retry == nil || it.sentAt.Before(retry.sentAt)) {
+			retry = it
+		}
+		if it.open() && (!it.flying || !pipelined) {
+			held[it.remote] = true
+		}
+	}
+	return lone, retry
+}
+
+// maySend applies the window, the bound of repetitions, and the limit of messages a second.
 func (m *machine) maySend(it *item) bool {
-	if it.source != nil && !it.done && !it.source.covers(it) {
+	if l := m.link; len(l.flight) >= m.window() || len(l.flight) > 0 && l.flightBytes+it.cost > maxFlightBytes {
+		return false
+	}
+	if it.source != nil && !m.covers(it) {
 		return false
 	}
 	if _, comesIn := m.spec.In.ToLocal(it.remote); it.source == nil && comesIn && !m.due(m.replayUntil) {
@@ -228,20 +265,24 @@ func (m *machine) transmit(it *item) bool {
 	l := m.link
 	p, expired := m.packetOf(it)
 	if expired || it.source == nil && m.own.Seed != 0 && m.replaced[digestOf(it.remote, nil)] {
-		if expired && !it.done {
+		if expired {
 			m.stats.Expired++
 		}
 		it.done = true
 		return false
 	}
-	if why, bySize := m.breach(p); why != "" {
-		if bySize || m.last != nil || slices.ContainsFunc(m.queue, m.fits) {
-			m.condemn(it, why)
-		} else { // the prefix may be wrong for all
-			m.unfit = fmt.Errorf("%s cannot be sent: %s; check the prefixes of the bridge", it.name(), why)
-		}
+	it.sentAt = m.now
+	if why, bySize := m.breach(p); bySize {
+		m.condemn(it, why)
+		return false
+	} else if why != "" { // the prefix may be wrong for all
+		m.refuse(it, why)
 		return false
 	}
+	if it.superseded && (it.busy > 0 || m.careful > 0 || m.retainAt[it.remote].After(m.now)) { // so it needs no quota of retained messages
+		it.Retain, p.Retain = false, false
+	}
+	m.paceRetained(it)
 	if it.doubt {
 		m.stats.Repeated++
 	}
@@ -255,16 +296,11 @@ func (m *machine) transmit(it *item) bool {
 		m.sendAt = m.now.Add(max(awsInterval, time.Duration(it.cost)*time.Second/awsBytesPerSecond))
 	}
 	p.ID = l.newID()
-	it.flying, it.doubt, it.sentAt, it.alone = true, true, m.now, m.goesAlone(it)
+	it.flying, it.alone = true, m.goesAlone(it)
 	it.tries++
 	l.flight[p.ID], l.flightBytes = it, l.flightBytes+it.cost
 	m.send(p)
 	return true
-}
-
-func (m *machine) fits(it *item) bool {
-	why, _ := m.breach(&mqtt.Packet{Topic: it.remote})
-	return it.marker == 0 && why == ""
 }
 
 // packetOf returns the PUBLISH of a message, with what is left of its expiry. An interval of 0 is no limit.
@@ -282,34 +318,29 @@ func (m *machine) packetOf(it *item) (p *mqtt.Packet, expired bool) {
 	return p, limit > 0 && left <= 0
 }
 
-func (m *machine) oldestInFlight() (oldest *item) {
-	if w := m.canary; w != nil && w.flying {
-		return w
-	}
+func (m *machine) oldestInFlight() *item {
 	if i := slices.IndexFunc(m.queue, func(it *item) bool { return it.flying }); i >= 0 {
 		return m.queue[i]
 	}
 	return nil
 }
 
-// answered takes a PUBACK.
-func (m *machine) answered(p *mqtt.Packet) {
+// answered takes the answer to the message with a packet id.
+func (m *machine) answered(id uint16, p *mqtt.Packet) {
 	l := m.link
-	it := l.flight[p.ID]
+	it := l.flight[id]
 	if it == nil {
 		return
 	}
-	delete(l.flight, p.ID)
-	it.flying, l.flightBytes = false, l.flightBytes-it.cost
+	delete(l.flight, id)
+	it.flying, l.flightBytes, l.acked = false, l.flightBytes-it.cost, m.now
 	if p.Code >= mqtt.Unspecified {
-		m.refused(it, p)
+		m.declined(it, p)
 		return
 	}
-	if !it.counted {
-		it.counted = true
-		m.stats.Sent++
-	}
-	it.done, l.acked, m.idleCloses = true, m.now, 0
+	m.stats.Sent++
+	it.done, m.idleCloses = true, 0
+	m.paceRetained(it)
 	m.accepted(it)
 	m.works()
 }
@@ -321,6 +352,9 @@ func (m *machine) settle() {
 		if it.marker != 0 && it.source == nil {
 			m.own.Seed, m.replaced = 0, nil
 			m.ownChanged(0)
+		}
+		if m.latest[it.remote] == it {
+			delete(m.latest, it.remote)
 		}
 		m.queue[0] = nil
 		m.queue, m.queueBytes = m.queue[1:], m.queueBytes-it.cost

@@ -1,6 +1,10 @@
 package bridge
 
 import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,5 +24,115 @@ func TestOutbox_everyFailureCodeKeepsTheMessage(t *testing.T) {
 		w.denies = false
 		w.run(5 * time.Minute)
 		w.want("arrived", w.payloads(), "1", "2")
+	}
+}
+
+func TestOutbox_refusedTopicsHoldBackNoOtherAndRepeatNothing(t *testing.T) {
+	for _, c := range []struct {
+		byCode, warm  bool
+		topics, tries int
+		within        time.Duration
+	}{
+		{true, true, 500, 1, time.Second}, {true, false, 500, 2, time.Second}, {true, false, 1200, 3, 15 * time.Second},
+		{false, true, 200, strikesNeeded + 2, 10 * time.Second},
+	} {
+		w := newWorld(t, 1, nil)
+		w.byCode = c.byCode
+		w.boot()
+		if c.warm {
+			w.publish("plant/a", "command")
+		}
+		w.run(time.Second)
+		w.arrived = nil
+		for _, n := range numbers(0, c.topics) {
+			w.publish("plant/config/"+n, "poison"+n)
+		}
+		w.publish("plant/a", "1", "2")
+		w.run(c.within)
+		w.want(fmt.Sprint(c), w.payloads(), "1", "2")
+		w.run(time.Hour)
+		w.want("arrived in the end", w.payloads(), "1", "2")
+		if tries := slices.Max(slices.Collect(maps.Values(w.refused))); len(w.aside) != c.topics || tries > c.tries {
+			t.Errorf("%v: %d are set aside, after up to %d tries", c, len(w.aside), tries)
+		}
+	}
+}
+
+func TestOutbox_aBrokerThatRefusesAllLeavesALongBacklogInTheLog(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.byCode, w.denies = true, true
+	w.boot()
+	for _, n := range numbers(0, 2000) {
+		w.publish("plant/a", n+strings.Repeat(" ", 4<<10))
+	}
+	w.run(10 * time.Minute)
+	w.denies = false
+	w.run(time.Minute)
+	if len(w.aside) > maxEvictedBytes/(4<<10) || len(w.aside)+len(w.arrived) != 2000 {
+		t.Errorf("%d are set aside, and %d have arrived", len(w.aside), len(w.arrived))
+	}
+}
+
+func TestOutbox_aQuotaOfRetainedMessagesLosesAndDelaysNoValue(t *testing.T) {
+	for _, limits := range []string{LimitsAWS, ""} {
+		w := newWorld(t, 1, func(s *Spec) { s.Limits = limits })
+		var last time.Time
+		w.limit = func(p *mqtt.Packet) bool {
+			exceeds := p.Retain && w.now.Sub(last) < time.Second
+			if exceeds && limits == LimitsAWS {
+				t.Fatalf("%s exceeds the quota", p.Payload)
+			} else if p.Retain && !exceeds {
+				last = w.now
+			}
+			return exceeds
+		}
+		w.boot()
+		for _, n := range numbers(0, 100) {
+			w.append(Message{Topic: "plant/meter", Payload: []byte(n), Retain: true})
+			w.run(200 * time.Millisecond)
+		}
+		w.run(2 * time.Second)
+		w.want("arrived", w.payloads(), numbers(0, 100)...)
+		if !w.arrived[99].Retain || w.connects != 1 {
+			t.Errorf("after %d connections the last is %+v", w.connects, w.arrived[99])
+		}
+	}
+}
+
+func TestOutbox_aTopicWithoutQuotaHoldsBackNoOther(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.limit = func(p *mqtt.Packet) bool { return p.Topic == "site/limited" }
+	w.delay = time.Millisecond
+	w.boot()
+	w.publish("plant/limited", "a", "b")
+	w.publish("plant/a", numbers(0, 1200)...)
+	w.run(10 * time.Second)
+	w.want("arrived", w.payloads(), numbers(0, 1200)...)
+	w.want("set aside", w.aside, "a", "b")
+}
+
+func TestOutbox_aPowerCutRepeatsLittleMoreThanTheWindow(t *testing.T) {
+	for after := time.Duration(0); after < time.Second; after += 70 * time.Millisecond {
+		w := newWorld(t, 1, nil)
+		w.boot()
+		w.publish("plant/a", numbers(0, 900)...)
+		w.run(after)
+		w.boot()
+		w.run(time.Minute)
+		if len(w.got) != 900 || len(w.arrived) > 900+150 {
+			t.Errorf("cut after %v: %d messages have arrived %d times", after, len(w.got), len(w.arrived))
+		}
+	}
+}
+
+func TestOutbox_retainedValuesGoAgainWithEveryKindOfSession(t *testing.T) {
+	for _, clean := range []bool{false, true} {
+		w := newWorld(t, 1, func(s *Spec) { s.CleanSession = clean })
+		w.boot()
+		w.append(Message{Topic: "plant/a", Payload: []byte("on"), Retain: true})
+		w.run(time.Minute)
+		w.loseSession()
+		w.run(time.Minute)
+		w.want("arrived", w.payloads(), "on", "on")
 	}
 }

@@ -1,78 +1,68 @@
 package bridge
 
 import (
-	"errors"
 	"fmt"
+	"math/bits"
 	"slices"
 	"time"
 
 	"edged/transport/mqtt"
 )
 
-// A remote broker refuses a message by a reason code, or by closing the connection. But a bad link closes connections too,
-// and a missing right refuses every message. So a message is set aside only after a trial:
+// A refused message is set aside if the remote broker accepts others. If it accepts none, a right or a prefix may be wrong for
+// all. Then the message waits, with the rest of its topic, and other topics go on. An accepted message is never sent again.
 //
-//  1. It fails alone, several times in a row. Each time the connection has just answered a ping. Any other failure of the
-//     link starts the count again.
-//  2. The remote broker then accepts another message, the canary.
-//  3. It fails once more.
-//
-// The canary follows a failure at once, and the pauses come before the suspect. So when a fault of the whole bridge ends,
-// the suspect is almost always next, and the order is kept.
+// MQTT 5 refuses by a reason code. MQTT 3.1.1 can only close the connection, as a bad link does too. So a close counts only
+// if the message was alone in flight, on a connection that had answered, several times in a row.
 const (
-	// strikesNeeded is for step 1. A reason code that names a lasting cause needs one.
+	// strikesNeeded is how many such closes are a refusal, or how many reason codes that name no cause.
 	strikesNeeded = 5
-	// canaryEvery bounds the growing distance of canaries, in multiples of step 1. While messages can be repeated, only one
-	// of so many canaries overtakes the suspect.
-	canaryEvery = 8
-	// After trialsOfATopic in a row, the topic itself counts as refused. Its next withoutCanary messages skip steps 2 and 3.
-	trialsOfATopic = 4
-	withoutCanary  = 100
-	// maxRefusedTopics bounds the topics whose messages get a short trial.
-	maxRefusedTopics = 256
-	// carefulAfterBusy is how many messages go one by one after the remote broker was busy. A refusal in a pipeline breaks
-	// the order.
-	carefulAfterBusy = 1000
 	// closeWithin is how soon the end of a connection must follow a message to count as the answer.
 	closeWithin = 5 * time.Second
+	// closesFor is how long a remote broker that has refused by closing is expected to do so again.
+	closesFor = 10 * time.Minute
+	// maxEvictedBytes bounds what is set aside while nothing is accepted; see evict. A message counts as 1 KiB at least.
+	maxEvictedBytes = 4 << 20
+	// maxKinds bounds a set of kinds.
+	maxKinds = 4096
+	// carefulAfterBusy is for how many messages each topic has only one in flight, after the remote broker was busy. A failure
+	// in a pipeline breaks the order.
+	carefulAfterBusy = 1000
 	// eventsPerMinute bounds the events about single messages.
 	eventsPerMinute = 20
 )
 
-// trial is the evidence against a message.
-type trial struct {
-	alone       bool // its last try was one of step 1
-	strikes     int
-	byCode      bool // the last strike left the connection open
-	retryAt     time.Time
-	canaryAt    int    // the strike after which the next canary goes
-	canaries    int    // that were tried
-	canaryTopic string // the topic of an accepted canary
-	reason      string
+// kinds is a set of messages, by what rights and limits depend on: the topic, the retain flag and the rough size.
+type kinds map[uint64]bool
+
+func (it *item) kind() uint64 {
+	class := byte(bits.Len(uint(len(it.Payload) >> 8)))
+	if it.Retain {
+		class |= 0x80
+	}
+	return digestOf(it.remote, []byte{class})
 }
 
-// refusal is a PUBACK with an error.
-type refusal struct {
-	of  *item
-	at  time.Time
-	why string
+func (k *kinds) add(it *item) {
+	if *k == nil || len(*k) >= maxKinds {
+		*k = kinds{}
+	}
+	(*k)[it.kind()] = true
 }
 
-type refusedTopic struct {
-	size   int // of the last payload
-	trials int // with a canary of another topic
-	since  int // messages that were set aside without one, since the last
-}
+// refusals is what the bridge knows of the remote broker's refusals.
+type refusals struct {
+	accepts   kinds     // empty while the remote broker may be refusing everything
+	rejects   kinds     // that were set aside, and not accepted since
+	closedAt  time.Time // when it last refused by closing
+	careful   int
+	condemned int // items that wait to be set aside
 
-// trials is the state that trials share.
-type trials struct {
-	canary *item // goes next
-	last   *item // that was accepted last
-	// refusedTopics has the remote topics of which a message was set aside, and none was accepted since.
-	refusedTopics map[string]refusedTopic
-	early         []*item // see item.early
-	careful       int
-	condemned     int // items that wait to be set aside
+	// These count while accepts is empty.
+	retryAt   time.Time // of one refused message
+	retries   int
+	evicted   int   // bytes
+	overtaker *item // may pass the refused messages of its topic, until retryAt
 
 	eventsSince time.Time
 	events      int
@@ -90,46 +80,42 @@ func (m *machine) warnOften(format string, args ...any) {
 	}
 }
 
-// suspect returns the first open message if it is on trial.
-func (m *machine) suspect() *item {
-	for _, it := range m.queue {
-		if it.open() && it.strikes > 0 {
-			return it
-		} else if it.open() {
-			break
-		}
+// refusal returns the error of the first open message, nil if it has none.
+func (m *machine) refusal() error {
+	i := slices.IndexFunc(m.queue, (*item).open)
+	if i < 0 || m.queue[i].reason == "" {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("%s is not accepted, and waits: %s; check the rights, quotas and prefixes of the bridge",
+		m.queue[i].name(), m.queue[i].reason)
 }
 
-// isKnown reports whether a similar message was set aside.
-func (m *machine) isKnown(it *item) bool {
-	t, ok := m.refusedTopics[it.remote]
-	return ok && len(it.Payload) >= t.size/2
+// awaitsRetry reports whether a message waits for refusals.retryAt.
+func (m *machine) awaitsRetry(it *item) bool {
+	return it.refused && it.strikes == 0 && len(m.accepts) == 0
 }
 
+// closes reports whether the remote broker is known to refuse by closing.
+func (m *machine) closes() bool { return m.now.Before(m.closedAt.Add(closesFor)) }
+
+// goesAlone reports whether a message may cost the connection.
 func (m *machine) goesAlone(it *item) bool {
-	if it.flying {
-		return it.alone
-	}
-	return it.tries >= 2 || it.strikes > 0 || m.isKnown(it)
+	return it.losses >= 2 || m.closes() && !m.accepts[it.kind()]
 }
 
-// mayTry reports whether the connection has proved itself for a try of step 1. The connection is older each time, so a link
-// that breaks after a fixed time does not break right after each try.
-func (m *machine) mayTry(it *item) bool {
+// proven reports whether the connection has answered, so that a close would count against a message. The connection is older
+// each time, so a link that breaks after a fixed time does not break right after each try.
+func (m *machine) proven(it *item) bool {
 	l := m.link
-	if it.byCode || it.strikes == 0 && !l.acked.IsZero() {
-		return m.due(it.retryAt)
+	ready := l.since
+	if !m.closes() {
+		ready = ready.Add(time.Duration(it.strikes) * 200 * time.Millisecond)
 	}
-	ready := l.since.Add(time.Duration(min(it.strikes, strikesNeeded)) * 200 * time.Millisecond)
-	if !m.due(ready) {
-		return false
-	}
-	if l.confirmed.Before(ready) && len(l.pings) == 0 {
+	answered := !later(l.confirmed, l.acked).Before(ready)
+	if !answered && m.due(ready) && len(l.pings) == 0 {
 		m.ping()
 	}
-	return !l.confirmed.Before(ready)
+	return answered
 }
 
 // closedPromptly reports whether the end of the connection can be the answer to the message in flight.
@@ -140,159 +126,115 @@ func (m *machine) closedPromptly() bool {
 
 // justRefused reports whether the end of the connection can be part of a refusal. Some brokers send a reason code and then
 // close, such as mosquitto 2.0.11 with max_queued_messages 0.
-func (m *machine) justRefused() bool {
-	r := m.link.refusal
-	return r != nil && m.now.Sub(r.at) <= closeWithin
-}
+func (m *machine) justRefused() bool { return m.now.Before(m.link.refusedAt.Add(closeWithin)) }
 
-// closedWithRefusal ends such a connection. The trial goes on, and the end does not count against a message that was sent since.
+// closedWithRefusal ends such a connection. That does not count against a message that was sent since.
 func (m *machine) closedWithRefusal() {
-	if r := m.link.refusal; r.of.aside || m.canary != nil {
-		m.connectAt = m.now
-	} else {
-		m.linkErr = errors.New(r.why)
-		m.pause(true)
-	}
+	m.closedAt, m.blamed = m.now, true
 	m.hangUp()
 }
 
-// judgeLoss draws the conclusions from a connection that ends.
-func (m *machine) judgeLoss(err error, blame bool) {
+// strike counts a close against the message in flight, if that was alone.
+func (m *machine) strike(why string) {
 	it := m.oldestInFlight()
-	switch {
-	case blame && it != nil && it == m.canary:
-		m.canary = nil
-	case blame && it != nil && it.alone:
-		needed := strikesNeeded
-		if m.isKnown(it) {
-			needed = 2
-		}
-		it.byCode = false
-		if m.strike(it, err.Error(), needed); m.canary != nil || it.aside {
-			m.connectAt = m.now
-		}
-	default:
-		m.acquit()
-	}
-}
-
-// acquit forgets the evidence that a failing link may have caused.
-func (m *machine) acquit() {
-	m.canary = nil
-	for _, it := range m.queue {
-		if it.open() {
-			it.trial = trial{}
-		}
-	}
-}
-
-// refused takes a PUBACK with an error.
-func (m *machine) refused(it *item, p *mqtt.Packet) {
-	it.doubt = it.tries > 1 && !it.byCode // this copy has not arrived
-	why := "the remote broker answers " + reason(p)
-	m.link.refusal = &refusal{of: it, at: m.now, why: why}
-	if it == m.canary {
-		m.canary = nil
+	if it == nil || !it.alone {
 		return
 	}
-	it.byCode = true
-	switch p.Code {
-	case mqtt.BadPayload, mqtt.TooLarge:
-		m.condemn(it, why)
-	case mqtt.NotAuthorized, mqtt.BadTopic:
-		m.strike(it, why, 1)
-	default:
-		m.careful = carefulAfterBusy
-		if len(m.link.flight) > 0 || p.Code == mqtt.Quota { // those in flight go again, behind it
-			m.drop(errors.New(why), false)
-		} else {
-			m.strike(it, why, strikesNeeded)
-		}
+	if it.strikes++; it.strikes >= strikesNeeded || it.strikes >= 2 && m.closes() {
+		m.closedAt = m.now
+		m.refuse(it, why)
+	}
+	if m.closes() {
+		m.connectAt = m.now
 	}
 }
 
-// strike counts a failure of a message.
-func (m *machine) strike(it *item, why string, needed int) {
-	it.strikes++
-	it.reason = why
-	topic := m.refusedTopics[it.remote]
-	it.retryAt = m.now.Add(min(time.Duration(it.strikes)*250*time.Millisecond, 5*time.Second))
-	switch {
-	case it.strikes < needed:
-	case it.canaryTopic != "":
-		if it.canaryTopic != it.remote {
-			if m.refusedTopics == nil || len(m.refusedTopics) >= maxRefusedTopics {
-				m.refusedTopics = map[string]refusedTopic{}
-			}
-			m.refusedTopics[it.remote] = refusedTopic{size: len(it.Payload), trials: topic.trials + 1}
-		}
-		m.condemn(it, why)
-	case m.isKnown(it) && topic.trials >= trialsOfATopic && topic.since < withoutCanary:
-		topic.since++
-		m.refusedTopics[it.remote] = topic
-		m.condemn(it, why)
-	case it.strikes >= it.canaryAt && it == m.suspect() && (it.alone || len(m.link.flight) == 0) && it.strikes > 1:
-		if m.canary = m.chooseCanary(it); m.canary != nil {
-			m.canary.called++
-			it.canaryAt = it.strikes + min(it.canaries+1, canaryEvery)*needed
-			it.canaries++
-		}
-	}
-}
-
-// chooseCanary prefers the first message of another topic, which keeps the order of each topic. Next is a repetition of the
-// last accepted message. A later message of the same topic serves only if none was ever accepted.
-func (m *machine) chooseCanary(suspect *item) *item {
-	var other, same *item
-	seen := map[string]bool{suspect.remote: true}
+// linkFailed forgets what a failing link may have caused, and what a restart of the remote broker may have changed.
+func (m *machine) linkFailed() {
+	m.accepts, m.overtaker, m.closedAt, m.blamed = nil, nil, time.Time{}, false
 	for _, it := range m.queue {
-		if it.marker != 0 && !it.done && suspect.source != nil {
-			break
-		}
-		if !it.open() || it.early || it == suspect || it.marker != 0 || it.source != nil && !it.source.reaches(it) || !m.fits(it) {
-			continue
-		}
-		if it.remote == suspect.remote && (same == nil || it.called < same.called || it.called == same.called && it.cost < same.cost/2) {
-			same = it
-		}
-		if !seen[it.remote] && !m.isKnown(it) && (other == nil || it.called < other.called) {
-			other = it
-		}
-		seen[it.remote] = true
+		it.strikes = 0
 	}
-	switch {
-	case other != nil && (suspect.canaries%canaryEvery == 0 || m.last == nil && (same == nil || suspect.canaries%4 != 3)):
-		return other
-	case m.last != nil:
-		return m.last
-	}
-	return same
 }
 
-// accepted counts an accepted message as evidence against the suspect.
+// declined takes a reason code for a message.
+func (m *machine) declined(it *item, p *mqtt.Packet) {
+	why := "the remote broker answers " + reason(p)
+	if m.link.refusedAt = m.now; it.busy == 0 {
+		it.sentBefore = m.stats.Sent
+	}
+	passed := m.stats.Sent - it.sentBefore
+	switch {
+	case p.Code == mqtt.BadPayload, p.Code == mqtt.TooLarge:
+		m.condemn(it, why)
+	case isLasting(p.Code), m.rejects[it.kind()]:
+		m.refuse(it, why)
+	case it.busy >= strikesNeeded-1 && (p.Code != mqtt.Quota || passed >= maxFlight && m.blocksAlone(it)):
+		if passed == 0 {
+			m.accepts = nil
+		}
+		m.refuse(it, why)
+	default:
+		it.reason, it.retryAt = why, m.now.Add(250*time.Millisecond<<min(it.busy, 5))
+		it.busy++
+		m.careful, m.overtaker = carefulAfterBusy, nil
+	}
+}
+
+// blocksAlone reports whether the queue is full, and a message's topic is the only one that the remote broker limits.
+func (m *machine) blocksAlone(it *item) bool {
+	return !m.hasRoom() && !slices.ContainsFunc(m.queue, func(o *item) bool { return o.busy > 0 && o.remote != it.remote })
+}
+
+// refuse sets a message aside, or lets it wait.
+func (m *machine) refuse(it *item, why string) {
+	if m.overtaker = nil; m.accepts[it.kind()] { // the rights have changed
+		m.accepts = nil
+	}
+	if len(m.accepts) > 0 {
+		m.rejects.add(it)
+		m.condemn(it, why)
+		return
+	}
+	if it.refused { // the cause may be the payload, so the next message of the topic gets its turn
+		m.retries++
+		if i := slices.IndexFunc(m.queue, func(o *item) bool { return o.remote == it.remote && o.open() && !o.refused }); i >= 0 {
+			m.overtaker = m.queue[i]
+		}
+	}
+	if it.refused || m.retryAt.IsZero() {
+		longest := 8 * time.Second
+		if m.closes() { // each try costs a connection
+			longest = 30 * time.Second
+		}
+		m.retryAt = m.now.Add(min(time.Second<<min(m.retries, 5), longest))
+	}
+	it.refused, it.reason, it.strikes = true, why, 0
+}
+
+// evict sets the first message aside if it is refused and the queue is full: allowed messages may be next in the log.
+func (m *machine) evict() {
+	full := m.seeding == nil && !m.hasRoom() || m.seeding != nil && !m.wantsSeed()
+	if !full || m.evicted >= maxEvictedBytes {
+		return
+	}
+	if it := m.queue[0]; it.refused && it.open() {
+		m.evicted += max(it.cost, 1<<10)
+		m.condemn(it, it.reason)
+	}
+}
+
+// accepted takes the acknowledgement of a message. Earlier ones of its topic that were refused cannot follow it.
 func (m *machine) accepted(it *item) {
-	m.link.refusal = nil
-	switch suspect := m.suspect(); {
-	case it == m.canary && suspect != nil:
-		suspect.canaryTopic, suspect.retryAt = it.remote, m.now
-	case it.strikes > 0: // so the fault was not that of single messages
-		m.acquit()
-	case suspect != nil && suspect.byCode && suspect.canaryTopic == "" && slices.Index(m.queue, suspect) < slices.Index(m.queue, it):
-		suspect.canaryTopic, suspect.retryAt = it.remote, m.now
+	for _, earlier := range m.queue[:slices.Index(m.queue, it)] {
+		if earlier.refused && !earlier.flying && earlier.remote == it.remote {
+			m.condemn(earlier, earlier.reason)
+		}
 	}
-	if suspect := m.suspect(); it == m.canary && it != m.last && suspect != nil && suspect.remote == it.remote {
-		it.done, it.early = false, true
-		m.early = append(m.early, it)
-	}
-	m.early = slices.DeleteFunc(m.early, func(e *item) bool {
-		e.early = e.early && (e == it || e.remote != it.remote)
-		return !e.early || e.done
-	})
-	if it == m.canary {
-		m.canary = nil
-	}
-	m.last, m.careful = it, max(m.careful-1, 0)
-	delete(m.refusedTopics, it.remote)
+	m.accepts.add(it)
+	delete(m.rejects, it.kind())
+	m.link.refusedAt, m.retryAt, m.retries, m.evicted, m.overtaker = time.Time{}, time.Time{}, 0, 0, nil
+	m.careful = max(m.careful-1, 0)
 }
 
 func (m *machine) condemn(it *item, why string) {
@@ -302,14 +244,14 @@ func (m *machine) condemn(it *item, why string) {
 	}
 }
 
+// isLasting reports whether a reason code names a cause in the message.
+func isLasting(code mqtt.Code) bool {
+	return slices.Contains([]mqtt.Code{mqtt.NotAuthorized, mqtt.BadTopic, mqtt.TooLarge, mqtt.BadPayload, mqtt.NoRetain}, code)
+}
+
 // isAboutMessage reports whether a DISCONNECT may be the answer to a PUBLISH.
 func isAboutMessage(code mqtt.Code) bool {
-	switch code {
-	case mqtt.Unspecified, mqtt.Malformed, mqtt.ProtocolError, mqtt.Refused, mqtt.NotAuthorized, mqtt.BadTopic, mqtt.TooLarge,
-		mqtt.BadPayload, mqtt.NoRetain:
-		return true
-	}
-	return false
+	return isLasting(code) || slices.Contains([]mqtt.Code{mqtt.Unspecified, mqtt.Malformed, mqtt.ProtocolError, mqtt.Refused}, code)
 }
 
 // noQoS is a reason code that the node's own listener never sends.

@@ -50,7 +50,7 @@ func (b *Bridge) Run(ctx context.Context) error {
 		site: b.cfg.Site, holder: rand.Text()[:12], lock: make(chan struct{}, 1),
 		seen: map[record.TopicPartition]Checkpoint{}, ids: map[record.TopicPartition]string{},
 	}
-	r.ctx, r.cancel = context.WithCancelCause(ctx)
+	r.ctx, r.cancel = context.WithCancelCause(context.WithValue(ctx, runKey{}, b))
 	defer r.cancel(nil)
 	own, ok := r.takeOver()
 	if !ok {
@@ -154,6 +154,8 @@ func (r *runner) publishStats(problem error) {
 	if problem != nil {
 		r.stats.Problem = problem.Error()
 	}
+	r.stats.Refused = problem != nil && r.m.refusal() != nil
+	r.eager.Store(r.m.link != nil && r.m.spec.Every == 0 && r.m.hasRoom())
 	clear(positions)
 	for _, s := range r.m.sources {
 		positions[s.TopicPartition], _ = r.m.position(s)

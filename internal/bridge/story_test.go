@@ -52,7 +52,8 @@ type world struct {
 	arrivedAt        []time.Time
 	got              map[string]int
 	values           []*mqtt.Packet // its retained messages
-	denials          int
+	refused          map[string]int
+	limit            func(*mqtt.Packet) bool // reports whether a message exceeds a quota
 	connects         int
 }
 
@@ -69,7 +70,7 @@ var storySource = Source{TopicPartition: record.TopicPartition{Topic: "mqtt"}, I
 func newWorld(t *testing.T, seed uint64, change func(*Spec)) *world {
 	w := &world{
 		t: t, rand: rand.New(rand.NewPCG(seed, 38)), now: time.UnixMilli(1_800_000_000_000), own: noCheckpoint, stored: noCheckpoint,
-		got: map[string]int{}, delay: 20 * time.Millisecond,
+		got: map[string]int{}, refused: map[string]int{}, delay: 20 * time.Millisecond,
 		spec: Spec{Name: "cloud", ClientID: "site", Protocol: mqtt.V5, Retain: true, Out: Rules{{"#", "plant/", "site/"}}},
 	}
 	if change != nil {
@@ -243,7 +244,7 @@ func (w *world) accept(m *machine) {
 	w.connects++
 	w.wire = &wire{}
 	m.connected(terms{session: w.session, private: m.connecting.private, window: maxFlight, keepalive: time.Minute})
-	w.session = true
+	w.session = !w.spec.CleanSession
 	for _, p := range w.queued {
 		again := *p
 		w.answer(w.wire, &again)
@@ -285,7 +286,13 @@ func (w *world) serve(c *wire, p *mqtt.Packet) {
 	case mqtt.PUBACK:
 		w.queued = slices.DeleteFunc(w.queued, func(q *mqtt.Packet) bool { return q.ID == p.ID })
 	case mqtt.PUBLISH:
-		switch refuses := w.denies || strings.HasPrefix(string(p.Payload), "poison"); {
+		refuses := w.denies || strings.HasPrefix(string(p.Payload), "poison")
+		if refuses {
+			w.refused[string(p.Payload)]++
+		}
+		switch {
+		case w.limit != nil && w.limit(p):
+			w.answer(c, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID, Code: mqtt.Quota})
 		case refuses && w.byCode:
 			w.answer(c, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID, Code: cmp.Or(w.code, mqtt.NotAuthorized)})
 			if w.thenCloses {
@@ -381,7 +388,6 @@ func (w *world) trouble(refusals bool, commands *[]string) {
 		w.diskFull = !w.diskFull && r.IntN(2) == 0
 	case 5:
 		w.denies = refusals
-		w.denials++
 		w.run(time.Duration(5+r.IntN(300)) * time.Second)
 		w.denies = false
 		w.run(10 * time.Second)
@@ -423,8 +429,10 @@ func TestStory(t *testing.T) {
 				w.run(time.Duration(w.rand.IntN(1<<w.rand.IntN(16))) * time.Millisecond)
 			}
 			w.down, w.diskFull = false, false
-			w.publish("plant/end", "end")
-			w.run(2 * time.Hour)
+			for _, n := range numbers(0, 6) { // a refused message waits until another is accepted
+				w.publish("plant/end", "end"+n)
+				w.run(20 * time.Minute)
+			}
 			w.judge(refusals, commands)
 		})
 	}
@@ -434,26 +442,18 @@ func (w *world) judge(refusals bool, commands []string) {
 	var good, bad []string
 	topics := map[string]string{}
 	for _, msg := range w.log {
-		if p := string(msg.Payload); goesOut(msg) && strings.HasPrefix(p, "poison") {
+		if p := string(msg.Payload); goesOut(msg) && (strings.HasPrefix(p, "poison") || w.refused[p] > 0 && slices.Contains(w.aside, p)) {
 			bad = append(bad, p)
 		} else if goesOut(msg) {
 			good, topics[p] = append(good, p), msg.Topic
 		}
 	}
 	got := firsts(w.payloads())
-	if refusals { // a canary may overtake messages, and comes again if they are of its topic
-		got = w.payloads()
+	if refusals { // other topics pass one that waits
+		got = slices.DeleteFunc(got, func(p string) bool { return topics[p] == "" }) // set aside, and sent after a power cut
 		for _, all := range [][]string{got, good} {
 			slices.SortStableFunc(all, func(a, b string) int { return strings.Compare(topics[a], topics[b]) })
 		}
-		next := 0
-		got = slices.DeleteFunc(got, func(p string) bool {
-			if next < len(good) && p == good[next] {
-				next++
-				return false
-			}
-			return true
-		})
 	}
 	if !slices.Equal(got, good) {
 		i := 0
@@ -469,8 +469,8 @@ func (w *world) judge(refusals bool, commands []string) {
 	w.want("set aside", aside, bad...)
 	in := slices.DeleteFunc(w.cameIn(), func(p string) bool { return w.echoes && !strings.HasPrefix(p, "command") })
 	w.want("came in", firsts(in), commands...)
-	twice, counted := len(w.arrived)-len(got)+len(in)-len(commands), int(w.repeated+w.m.stats.Repeated)
-	if twice > counted || len(w.arrived)-len(got) > w.losses*maxFlight+w.cuts*maxUnsaved+len(w.aside)+w.denials {
+	twice, counted := len(w.arrived)-len(w.got)+len(in)-len(commands), int(w.repeated+w.m.stats.Repeated)
+	if twice > counted || len(w.arrived)-len(got) > w.losses*maxFlight+w.cuts*maxAhead {
 		w.t.Errorf("%d repetitions, %d counted, after %d lost connections and %d power cuts", twice, counted, w.losses, w.cuts)
 	}
 	if err := w.m.blocked(); err != nil || w.stored.Offset != record.Offset(len(w.log)) || len(w.queued) > 0 {

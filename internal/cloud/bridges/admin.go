@@ -202,6 +202,9 @@ func (m *Manager) Probe(ctx context.Context) []wire.Reach {
 			for _, f := range bridge.Check(ctx, m.engineConfig(b)) {
 				add(" at "+f.Address, f.Problem, f.Took)
 			}
+			if stats, runs := m.Stats(b.spec.Name); runs && stats.Refused { // a sign-in does not show that
+				add("", stats.Problem, 0)
+			}
 			for _, gap := range b.gaps {
 				add("", gap, 0)
 			}
