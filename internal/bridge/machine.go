@@ -87,7 +87,7 @@ type machine struct {
 	unanswered int       // attempts in a row with the bit for bridges that got no CONNACK
 	plainWill  bool      // the last attempt was refused for the retain flag of its will
 	linkErr    error     // why the last connection failed, until one works
-	blamed     bool      // a message may have ended the last connection, and no attempt has failed since
+	blamed     bool      // the last close counts against a message, and no attempt has failed since
 	reported   string
 
 	own state
@@ -340,7 +340,7 @@ func (m *machine) lost(err error, byPeer bool) {
 func (m *machine) drop(err error, blame bool) {
 	m.linkErr = err
 	m.pause(true)
-	if m.blamed = blame; blame {
+	if blame {
 		m.strike(err.Error())
 	} else {
 		m.linkFailed()

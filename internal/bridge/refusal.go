@@ -144,7 +144,7 @@ func (m *machine) strike(why string) {
 		m.closedAt = m.now
 		m.refuse(it, why)
 	}
-	if m.closes() {
+	if m.blamed = true; m.closes() || m.failures == 1 {
 		m.connectAt = m.now
 	}
 }
