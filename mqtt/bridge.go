@@ -35,9 +35,28 @@ type BridgeEnd struct {
 
 // Open waits until the state log and the mapped topics exist, and this node follows them.
 func (b BridgeEnd) Open(ctx context.Context) error {
+	if caller := bridge.Caller(ctx); caller != nil {
+		b.Server.hub.bridges.Store(b.Name, caller)
+	}
 	ctx, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 	defer cancel()
 	return b.Server.ready(ctx)
+}
+
+// flushForBridges has the node of a live message write it now, if a bridge of this node would send it. Bridges read only the log.
+func (h *hub) flushForBridges(m *mqttmsg.Message, own bool) {
+	awaited := false
+	h.bridges.Range(func(_, b any) bool {
+		awaited = b.(*bridge.Bridge).Awaits(m.TopicName)
+		return !awaited
+	})
+	switch s := h.srv; {
+	case !awaited, m.Live.Unstored:
+	case own:
+		s.flushOwn(m.Topic)
+	case s.cfg.Broadcast != nil:
+		s.cfg.Broadcast(func() []byte { return append([]byte{frameFlush}, m.Topic...) })
+	}
 }
 
 func bridgeMessage(m *mqttmsg.Message, topic string, at record.Offset) bridge.Message {

@@ -38,6 +38,7 @@ type hub struct {
 	permanent  map[string]*topic // the state log and the mapped topics; the map never changes
 	refreshing chan struct{}     // a lock, held by refresh, so that lookups are applied in their order
 	reserved   reservations
+	bridges    sync.Map      // name -> *bridge.Bridge, of those that have run here
 	applied    chan struct{} // for the janitor: the table has taken records
 
 	// mu is taken before the lock of a conn, never after it.
