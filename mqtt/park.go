@@ -160,6 +160,9 @@ func (c *conn) readHeld() (p *mqtt.Packet, held int64, err error) {
 	}
 	if err == nil {
 		p, err = mqtt.ParseFromClient(first, body, c.s.Version)
+		if k := mqtt.Kind(first >> 4); k == mqtt.CONNACK || k == mqtt.SUBACK || k == mqtt.UNSUBACK {
+			err = mqttsession.Unexpected(k)
+		}
 	}
 	return p, held, err
 }

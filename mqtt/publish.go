@@ -79,7 +79,7 @@ func (c *conn) publish(packet *mqtt.Packet) error {
 	if done {
 		return nil
 	}
-	if err := c.noteLimit(err); err != nil && (!p.Refusable && !c.isForbidden(p, err) || !errors.As(err, &p.Refusal)) {
+	if err := c.noteLimit(err); err != nil && (!p.Refusable && !c.isForbidden(err) || !errors.As(err, &p.Refusal)) {
 		srv.release(p)
 		return err // MQTT has no way to refuse it, so the connection ends
 	}
@@ -203,7 +203,7 @@ func (c *conn) resolveAlias(p *mqtt.Packet) error {
 	}
 	if p.Topic == "" {
 		if p.Topic = c.aliases[alias]; p.Topic == "" {
-			return &mqtt.Error{Code: mqtt.BadAlias, Text: fmt.Sprintf("topic alias %d has no topic yet", alias)}
+			return &mqtt.Error{Code: mqtt.ProtocolError, Text: fmt.Sprintf("topic alias %d has no topic yet", alias)}
 		}
 		return nil
 	}

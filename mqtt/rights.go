@@ -78,6 +78,10 @@ func resourceOf(name string) (on rights.Resource, keys string) {
 
 // may returns why a user may not read or write all of a topic or filter, and records that.
 func (s *Server) may(who rights.Who, op rights.Operation, name string) error {
+	if op == rights.Write && mqttmsg.IsReserved(name) {
+		s.cfg.Desk.Refused(who, "may not publish to %.80q, which only the broker uses", name)
+		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: fmt.Sprintf("clients do not publish to %.80q", name)}
+	}
 	on, keys := resourceOf(name)
 	if !s.cfg.Desk.May(who, op, on) {
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: fmt.Sprintf("this user may not use %.80q", name)}
@@ -154,9 +158,8 @@ func (c *conn) screen(subs ...*mqttstate.Subscription) bool {
 
 // isForbidden reports whether a publish is refused because of its topic, and would be again on a new connection. It is
 // then dropped, and the client stays.
-func (c *conn) isForbidden(p *mqttsession.Publish, err error) bool {
-	return mqttsession.CodeOf(err) == mqtt.NotAuthorized && c.signedIn(c.identity.Who) ||
-		mqttsession.CodeOf(err) == mqtt.BadTopic && strings.HasPrefix(p.TopicName, systemPrefix)
+func (c *conn) isForbidden(err error) bool {
+	return mqttsession.CodeOf(err) == mqtt.NotAuthorized && c.signedIn(c.identity.Who)
 }
 
 // mayPublishWill checks a will when it is due. Its user may have lost the right, have another password, or be gone.
