@@ -27,7 +27,17 @@ type Field struct {
 	// Text is a string without its quotes, a number or boolean as it was sent, or the bytes of a value that is no JSON.
 	// It is empty for null.
 	Text []byte
+	Unit []byte // of a number, if the value names one
 }
+
+// IsState reports whether the field is a boolean or a state word. Its Level is then 0 or 1.
+func (f Field) IsState() bool {
+	_, ok := f.Level()
+	return ok && !f.IsNumber()
+}
+
+// Sensor returns the id of the sensor that sent the last value, or nothing. Each name then begins with it and a dot.
+func (s *Splitter) Sensor() []byte { return nil }
 
 // IsNumber reports whether the field is a number in JSON's notation. Many devices send numbers in quotes; those count too.
 func (f Field) IsNumber() bool {
@@ -97,7 +107,7 @@ func (s *Splitter) Split(value []byte, visit func(Field)) (whole bool) {
 	text := bytes.Trim(bytes.TrimSuffix(bytes.TrimPrefix(value, []byte("\xef\xbb\xbf")), []byte{0}), space)
 	s.name = append(s.name[:0], plainName...)
 	if !utf8.Valid(text) || !json.Valid(text) {
-		visit(Field{s.name, value})
+		visit(Field{Name: s.name, Text: value})
 		return true
 	}
 	s.rest, s.count, s.leftOut, s.visit = text, 0, false, visit
@@ -149,7 +159,7 @@ func (s *Splitter) emit(text []byte) {
 		return
 	}
 	s.count++
-	s.visit(Field{s.name, text})
+	s.visit(Field{Name: s.name, Text: text})
 }
 
 func isSeparator(c byte) bool { return c <= ' ' || c == ',' || c == ':' }
