@@ -109,7 +109,7 @@ func (m *machine) proven(it *item) bool {
 	l := m.link
 	ready := l.since
 	if !m.closes() {
-		ready = ready.Add(time.Duration(it.strikes) * 200 * time.Millisecond)
+		ready = ready.Add(time.Duration(max(it.strikes-1, 0)) * 250 * time.Millisecond)
 	}
 	answered := !later(l.confirmed, l.acked).Before(ready)
 	if !answered && m.due(ready) && len(l.pings) == 0 {

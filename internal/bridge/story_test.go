@@ -449,11 +449,19 @@ func (w *world) judge(refusals bool, commands []string) {
 		}
 	}
 	got := firsts(w.payloads())
-	if refusals { // other topics pass one that waits
-		got = slices.DeleteFunc(got, func(p string) bool { return topics[p] == "" }) // set aside, and sent after a power cut
+	if refusals { // a message may overtake refused ones, and comes again if those of its topic arrive after all
+		got = w.payloads()
 		for _, all := range [][]string{got, good} {
 			slices.SortStableFunc(all, func(a, b string) int { return strings.Compare(topics[a], topics[b]) })
 		}
+		next := 0
+		got = slices.DeleteFunc(got, func(p string) bool {
+			if next < len(good) && p == good[next] {
+				next++
+				return false
+			}
+			return true
+		})
 	}
 	if !slices.Equal(got, good) {
 		i := 0
