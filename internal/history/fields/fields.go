@@ -1,13 +1,22 @@
-// Package fields splits the value of a record into named fields, for charts and spreadsheets.
+// Package fields splits the value of a record into named fields, for last values, charts, spreadsheets and summaries.
 //
-// Nested JSON gets dotted names: {"a":{"b":[7]}} has the field a.b.0. A value that is no JSON object is the field "value".
+// It reads what devices send, which is often not what a standard says. A bad field costs only itself.
+// Nested JSON gets dotted names: {"a":{"b":[7]}} has the field a.b.0. A value without names is the field "value".
+//
+//	fields.go  the Splitter, and which format a value has
+//	json.go    JSON, and what resembles it
+//	text.go    lists, key=value, Influx lines and meter telegrams
+//	scalar.go  numbers, units and state words
+//	sensor.go  sensors that share a key
 package fields
 
 import (
 	"bytes"
-	"encoding/json"
-	"strconv"
+	"io"
+	"slices"
 	"unicode/utf8"
+
+	"edged/charset"
 )
 
 const (
@@ -18,188 +27,155 @@ const (
 	maxName   = 256
 
 	plainName = "value"
-	space     = " \t\r\n"
 )
 
 // Field is one field of a value. Its bytes are valid only during the call that gets it.
 type Field struct {
-	Name []byte // UTF-8
-	// Text is a string without its quotes, a number or boolean as it was sent, or the bytes of a value that is no JSON.
+	// Name is UTF-8. If the value says which sensor measured the field, it begins with that: [Nexus-TH 71 1].humidity.
+	Name []byte
+	// Short is Name without the sensor, unless the value has several sensors.
+	Short []byte
+	// Text is a number in JSON's notation, a string without its quotes, or the bytes of a value of no known format.
 	// It is empty for null.
 	Text []byte
 	Unit []byte // of a number, if the value names one
+
+	label bool
 }
 
-// IsState reports whether the field is a boolean or a state word. Its Level is then 0 or 1.
-func (f Field) IsState() bool {
-	_, ok := f.Level()
-	return ok && !f.IsNumber()
-}
-
-// Sensor returns the id of the sensor that sent the last value, or nothing. Each name then begins with it and a dot.
-func (s *Splitter) Sensor() []byte { return nil }
-
-// IsNumber reports whether the field is a number in JSON's notation. Many devices send numbers in quotes; those count too.
-func (f Field) IsNumber() bool {
-	t := bytes.TrimPrefix(f.Text, []byte("-"))
-	n := digits(t)
-	if n == 0 || n > 1 && t[0] == '0' {
-		return false
-	}
-	if t = t[n:]; len(t) > 0 && t[0] == '.' {
-		if n = digits(t[1:]); n == 0 {
-			return false
-		}
-		t = t[1+n:]
-	}
-	if len(t) > 1 && (t[0] == 'e' || t[0] == 'E') {
-		if t = t[1:]; t[0] == '+' || t[0] == '-' {
-			t = t[1:]
-		}
-		return len(t) > 0 && digits(t) == len(t)
-	}
-	return len(t) == 0
-}
-
-func digits(b []byte) (n int) {
-	for n < len(b) && b[n] >= '0' && b[n] <= '9' {
-		n++
-	}
-	return n
-}
-
-// switches are the words that a chart draws as 1 and 0, in any letter case.
-var switches = [...]struct {
-	word  string
-	level float64
-}{{"true", 1}, {"false", 0}, {"on", 1}, {"off", 0}, {"open", 1}, {"closed", 0}, {"online", 1}, {"offline", 0}}
-
-// Level returns the finite number that a chart draws for the field, if there is one.
-func (f Field) Level() (float64, bool) {
-	if f.IsNumber() {
-		v, err := strconv.ParseFloat(string(f.Text), 64)
-		return v, err == nil
-	}
-	for _, s := range switches {
-		if len(f.Text) == len(s.word) && bytes.EqualFold(f.Text, []byte(s.word)) {
-			return s.level, true
-		}
-	}
-	return 0, false
+// item is a field as a format found it.
+type item struct {
+	name, text, sensor []byte
+	quoted             bool
+	label              bool // it identifies a sensor or a time, and is no reading
 }
 
 // Splitter splits values, and reuses its memory. The zero value is ready.
 type Splitter struct {
-	rest    []byte // valid JSON that is not read yet
-	name    []byte
-	count   int
+	items   []item
+	names   []byte // holds the names and sensors of items
 	leftOut bool
-	visit   func(Field)
+	sensor  []byte
+
+	rest    []byte // JSON that is not read yet
+	damaged bool   // a part of the value is in no item
+
+	name, digits []byte // scratch
 }
 
 // Split calls visit for each field of a value, in their order. It returns false if a bound left fields out.
-// An empty value has no fields.
+// An empty value has no fields. A value that is readable only in part ends with the field "value", which holds all of it.
 func (s *Splitter) Split(value []byte, visit func(Field)) (whole bool) {
-	if len(value) == 0 {
-		return true
+	s.reset()
+	if len(value) > 0 && (!s.read(decode(value), utf8.Valid(value)) || s.damaged) {
+		s.add([]byte(plainName), item{text: value, label: true})
 	}
-	// C programs often send the zero that ends their string.
-	text := bytes.Trim(bytes.TrimSuffix(bytes.TrimPrefix(value, []byte("\xef\xbb\xbf")), []byte{0}), space)
-	s.name = append(s.name[:0], plainName...)
-	if !utf8.Valid(text) || !json.Valid(text) {
-		visit(Field{Name: s.name, Text: value})
-		return true
+	s.sensor = onlySensor(s.items)
+	for i := range s.items {
+		if f := s.field(&s.items[i]); len(f.Name) <= maxName {
+			visit(f)
+		} else {
+			s.leftOut = true
+		}
 	}
-	s.rest, s.count, s.leftOut, s.visit = text, 0, false, visit
-	s.value(0)
-	s.rest, s.visit = nil, nil
+	clear(s.items) // they point into the value
+	s.items, s.rest = s.items[:0], nil
 	return !s.leftOut
 }
 
-func (s *Splitter) value(depth int) {
-	switch first := s.rest[0]; {
-	case first == '"':
-		s.emit(unquote(s.token()))
-	case first == 'n':
-		s.token()
-		s.emit(nil)
-	case (first == '{' || first == '[') && depth < maxDepth:
-		s.members(depth)
-	default:
-		s.emit(s.token())
-	}
+func (s *Splitter) reset() {
+	clear(s.items)
+	s.items, s.names, s.leftOut, s.damaged = s.items[:0], s.names[:0], false, false
 }
 
-// members reads an object or an array.
-func (s *Splitter) members(depth int) {
-	object, parent := s.rest[0] == '{', len(s.name)
-	s.rest = s.rest[1:]
-	for i := int64(0); ; i++ {
-		if s.skipSeparators(); s.rest[0] == '}' || s.rest[0] == ']' {
-			s.rest = s.rest[1:]
-			return
-		}
-		if s.name = append(s.name[:parent], '.'); object && depth == 0 {
-			s.name = s.name[:0]
-		}
-		if object {
-			part := unquote(s.token())
-			s.name = append(s.name, part[:min(len(part), maxName+1)]...)
-			s.skipSeparators()
-		} else {
-			s.name = strconv.AppendInt(s.name, i, 10)
-		}
-		s.value(depth + 1)
-	}
+// formats are tried in this order. Each adds items, and reports whether the text has its format.
+var formats = [...]func(*Splitter, []byte) bool{
+	(*Splitter).json, (*Splitter).scalar, (*Splitter).influx, (*Splitter).telegram, (*Splitter).pairs, (*Splitter).list,
 }
 
-func (s *Splitter) emit(text []byte) {
-	if s.count == maxFields || len(s.name) > maxName {
+// read adds the items of a text, and reports whether it has a known format.
+func (s *Splitter) read(text []byte, wasUTF8 bool) bool {
+	text, quoted := unquote(text) // also JSON that was encoded twice
+	if inner := bytes.TrimSpace(text); len(inner) > 0 && !(quoted && isCode(inner, true)) {
+		for _, format := range formats {
+			if format(s, inner) {
+				return true
+			}
+			s.reset()
+		}
+	}
+	if quoted && wasUTF8 {
+		s.add([]byte(plainName), item{text: text, quoted: true})
+	}
+	return len(s.items) > 0
+}
+
+func (s *Splitter) add(name []byte, it item) {
+	if len(s.items) == maxFields || len(name) > maxName {
 		s.leftOut = true
 		return
 	}
-	s.count++
-	s.visit(Field{Name: s.name, Text: text})
+	s.names = append(s.names, name...)
+	it.name = slices.Clip(s.names[len(s.names)-len(name):])
+	s.items = append(s.items, it)
 }
 
-func isSeparator(c byte) bool { return c <= ' ' || c == ',' || c == ':' }
-
-func (s *Splitter) skipSeparators() {
-	for isSeparator(s.rest[0]) {
-		s.rest = s.rest[1:]
-	}
-}
-
-// token takes the next JSON value, with all that is nested in it.
-func (s *Splitter) token() []byte {
-	b, end := s.rest, 0
-	for open := 0; end < len(b); end++ {
-		c := b[end]
-		if open == 0 && (isSeparator(c) || c == '}' || c == ']') {
-			break
-		}
-		switch c {
-		case '{', '[':
-			open++
-		case '}', ']':
-			open--
-		case '"':
-			for end++; b[end] != '"'; end++ {
-				if b[end] == '\\' {
-					end++
-				}
-			}
+func (s *Splitter) field(it *item) Field {
+	f := Field{Name: it.name, Short: it.name, Text: it.text, label: it.label}
+	if len(it.sensor) > 0 {
+		s.name = append(append(append(append(s.name[:0], '['), it.sensor...), "]."...), it.name...)
+		if f.Name = s.name; s.sensor == nil {
+			f.Short = f.Name
 		}
 	}
-	s.rest = b[end:]
-	return b[:end]
+	if !it.label && !f.IsNumber() && !isCode(it.text, it.quoted) {
+		if number, unit, ok := s.number(it.text); ok {
+			f.Text, f.Unit = number, unit
+		}
+	}
+	return f
 }
 
-func unquote(quoted []byte) []byte {
-	if bytes.IndexByte(quoted, '\\') < 0 {
-		return quoted[1 : len(quoted)-1]
+// decode returns a value as UTF-8 without its padding, or nil if it is binary.
+func decode(b []byte) []byte {
+	if hasPrefix(b, "\xff\xfe") || hasPrefix(b, "\xfe\xff") {
+		var err error
+		if b, err = io.ReadAll(charset.NewReader(bytes.NewReader(b))); err != nil {
+			return nil
+		}
 	}
-	var text string
-	_ = json.Unmarshal(quoted, &text) // the JSON is valid
-	return []byte(text)
+	b = bytes.TrimPrefix(b, []byte("\xef\xbb\xbf"))
+	// C programs send the zero that ends their string, or their whole buffer. One byte and several zeros are an integer.
+	if text := bytes.TrimRight(b, "\x00"); len(text) > 1 || len(b) == 2 {
+		b = text
+	}
+	b = bytes.TrimSpace(b)
+	if !hasPrefix(b, `{"`) && slices.ContainsFunc(b, func(c byte) bool { return c < ' ' && !isOneOf(c, "\t\r\n") }) {
+		return nil
+	}
+	if utf8.Valid(b) {
+		return b
+	}
+	text := make([]byte, 0, len(b)+utf8.UTFMax)
+	for len(b) > 0 {
+		r, size := utf8.DecodeRune(b)
+		if size == 1 {
+			r = rune(b[0]) // Latin-1
+		}
+		text, b = utf8.AppendRune(text, r), b[size:]
+	}
+	return text
+}
+
+func hasPrefix(b []byte, prefix string) bool {
+	return len(b) >= len(prefix) && string(b[:len(prefix)]) == prefix
+}
+
+func isOneOf(c byte, set string) bool {
+	for i := range len(set) {
+		if set[i] == c {
+			return true
+		}
+	}
+	return false
 }
