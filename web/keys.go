@@ -6,10 +6,17 @@ import (
 	"net/http"
 	"time"
 
+	"edged/internal/history/fields"
 	"edged/internal/history/keys"
 	"edged/rights"
 	"edged/transport/wire"
 )
+
+// lastValue is one key of GET /topics/T/keys.
+type lastValue struct {
+	keys.JSON
+	Fields []keys.Field `json:"fields"`
+}
 
 // lastValues answers GET /topics/T/keys. It holds one page of keys at a time.
 func (s *Server) lastValues(w http.ResponseWriter, r *http.Request) {
@@ -17,7 +24,8 @@ func (s *Server) lastValues(w http.ResponseWriter, r *http.Request) {
 	defer x.memory.release()
 	_ = x.control.SetReadDeadline(time.Time{}) // the request is read
 	x.throttle(0)
-	req := wire.KeysRequest{Topic: r.PathValue("topic"), Filter: r.URL.Query().Get("key")}
+	q := &query{Values: r.URL.Query()}
+	req := wire.KeysRequest{Topic: r.PathValue("topic"), Filter: q.key()}
 	if len(req.Filter) > keys.MaxKeyBytes {
 		refuse(w, http.StatusBadRequest, "key has %d bytes; the limit is %d", len(req.Filter), keys.MaxKeyBytes)
 		return
@@ -32,12 +40,13 @@ func (s *Server) lastValues(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	x.printf(`{"keys":[`)
 	enc, comma, complete, truncated := json.NewEncoder(x), "", true, false
+	var splitter fields.Splitter
 	for {
 		show := s.cfg.Desk.Policy().KeyCheck(x.who)
 		for _, v := range page.Keys {
 			if show == nil || show(v.Key) {
 				x.printf("%s", comma)
-				_, comma = enc.Encode(keys.AsJSON(v)), "," // an error is in x.err
+				_, comma = enc.Encode(lastValue{keys.AsJSON(v), keys.Fields(&splitter, v)}), "," // an error is in x.err
 			}
 		}
 		complete, truncated = complete && page.Complete, truncated || page.Truncated

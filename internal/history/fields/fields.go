@@ -96,7 +96,7 @@ var formats = [...]func(*Splitter, []byte) bool{
 // read adds the items of a text, and reports whether it has a known format.
 func (s *Splitter) read(text []byte, wasUTF8 bool) bool {
 	text, quoted := unquote(text) // also JSON that was encoded twice
-	if inner := bytes.TrimSpace(text); len(inner) > 0 && !(quoted && isCode(inner, true)) {
+	if inner := bytes.TrimSpace(text); len(inner) > 0 && (!quoted || !isCode(inner, true)) {
 		for _, format := range formats {
 			if format(s, inner) {
 				return true

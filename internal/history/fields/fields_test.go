@@ -67,9 +67,12 @@ func FuzzSplit(f *testing.F) {
 	for value := range samples {
 		f.Add([]byte(value))
 	}
+	for _, shape := range shapes {
+		f.Add([]byte(shape[0]))
+	}
 	f.Fuzz(func(t *testing.T, value []byte) {
-		n := 0
-		new(Splitter).Split(value, func(f Field) {
+		n, s := 0, new(Splitter)
+		s.Split(value, func(f Field) {
 			if n++; n > maxFields || len(f.Name) > maxName || !utf8.Valid(f.Name) {
 				t.Fatalf("field %d is %q", n, f.Name)
 			}
@@ -77,5 +80,8 @@ func FuzzSplit(f *testing.F) {
 				t.Fatalf("%q counts as the number %v", f.Text, v)
 			}
 		})
+		if s.damaged && json.Valid(value) && value[0] == '{' {
+			t.Fatal("valid JSON counts as damaged")
+		}
 	})
 }

@@ -105,3 +105,13 @@ func TestSplit_inventsNoReading(t *testing.T) {
 		}
 	}
 }
+
+func TestSplit_allocatesNothingForCommonValues(t *testing.T) {
+	var s Splitter
+	for _, text := range []string{"21.5", "ON", "idle", "t=21,5 °C;h=4", `{"model":"M","id":1,"a":{"t":[1.5,"ON"]}}`} {
+		value := []byte(text)
+		if n := testing.AllocsPerRun(100, func() { s.Split(value, func(f Field) { f.Level() }) }); n > 0 {
+			t.Errorf("%s: %v allocations", text, n)
+		}
+	}
+}

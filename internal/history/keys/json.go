@@ -4,6 +4,7 @@ import (
 	"unicode/utf8"
 
 	"edged/client"
+	"edged/internal/history/fields"
 	"edged/record"
 	"edged/recordjson"
 	"edged/transport/wire"
@@ -43,4 +44,28 @@ func Value(v wire.LastValue) []byte {
 		}
 	}
 	return append([]byte{}, v.Value...)
+}
+
+// maxFields bounds the fields that are shown of a last value.
+const maxFields = 100
+
+// Field is a field of a last value, as HTTP writes it.
+type Field struct {
+	Name string `json:"name"`
+	Text string `json:"text"`
+	Unit string `json:"unit,omitempty"`
+}
+
+// Fields returns the first fields of a last value. Binary data has none.
+func Fields(s *fields.Splitter, v wire.LastValue) []Field {
+	all, last := []Field{}, 0
+	s.Split(Value(v), func(f fields.Field) {
+		if last = len(all); last < maxFields && utf8.Valid(f.Text) {
+			all = append(all, Field{string(f.Short), string(f.Text), string(f.Unit)})
+		}
+	})
+	if int(v.ValueBytes) > len(v.Value) { // the last field is cut
+		return all[:last]
+	}
+	return all
 }

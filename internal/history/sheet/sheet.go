@@ -19,9 +19,6 @@ import (
 	"edged/internal/history/fields"
 )
 
-// maxColumns bounds the columns of fields. Older versions of LibreOffice have 1,024 columns.
-const maxColumns = 1000
-
 // Sheet is one CSV file. Call Note for every record, then Header, then Row for every record, then Finish.
 type Sheet struct {
 	out       io.Writer
@@ -31,43 +28,30 @@ type Sheet struct {
 	separator byte
 	point     byte
 
-	splitter fields.Splitter
-	columns  map[string]int
-	names    []string
-	overflow bool // a value does not fit the columns, so the last column holds such values whole
-
+	columns        columns
 	noted, written int64
 
-	cells []cell
-	row   int64
 	texts []byte // of the row's cells
 	line  []byte
 }
 
-// cell is a range of Sheet.texts, if row is the current one.
-type cell struct {
-	row        int64
-	start, end int
-}
-
 // New returns a Sheet with times in a zone. With decimalComma, numbers have a comma and semicolons separate the cells.
 func New(out io.Writer, zone *time.Location, decimalComma bool) *Sheet {
-	s := &Sheet{out: out, zone: zone, separator: ',', point: '.', columns: map[string]int{}}
+	s := &Sheet{out: out, zone: zone, separator: ',', point: '.', columns: columns{byName: map[string]*column{}}}
 	if decimalComma {
 		s.separator, s.point = ';', ','
 	}
 	return s
 }
 
-// Note adds the columns that a record needs.
+// Note counts the fields of a record.
 func (s *Sheet) Note(timestamp int64, value []byte) {
 	if _, offset := time.UnixMilli(timestamp).In(s.zone).Zone(); timestamp >= 0 && !slices.Contains(s.offsets, offset) {
 		s.offsets = append(s.offsets, offset)
 	}
 	s.repeats = s.repeats || timestamp >= 0 && isRepeated(time.UnixMilli(timestamp).In(s.zone))
-	if s.noted++; !s.place(value, true) {
-		s.overflow = true
-	}
+	s.noted++
+	s.columns.note(value)
 }
 
 // isRepeated reports whether the clocks of t's zone showed the same time before, and were then set back.
@@ -78,29 +62,14 @@ func isRepeated(t time.Time) bool {
 	return !start.IsZero() && t.Sub(start) < time.Duration(before-offset)*time.Second
 }
 
-// place starts a row, and reports whether each field has a cell of its own. While noting, it adds columns and fills no cells.
-func (s *Sheet) place(value []byte, noting bool) bool {
-	s.row++
+// place fills the cells of a row, and reports whether each field has a cell of its own.
+func (s *Sheet) place(value []byte) bool {
 	s.texts = s.texts[:0]
-	fits := true
-	whole := s.splitter.Split(value, func(f fields.Field) {
-		i, known := s.columns[string(f.Name)]
-		if !known && noting && len(s.names) < maxColumns {
-			name := string(f.Name)
-			i, known = len(s.names), true
-			s.columns[name], s.names, s.cells = i, append(s.names, name), append(s.cells, cell{})
-		}
-		if !known || s.cells[i].row == s.row {
-			fits = false
-			return
-		}
-		start := len(s.texts)
-		if !noting {
-			s.texts = s.appendField(s.texts, f)
-		}
-		s.cells[i] = cell{s.row, start, len(s.texts)}
+	return s.columns.split(value, false, func(c *column, f fields.Field) {
+		c.start = len(s.texts)
+		s.texts = s.appendField(s.texts, f)
+		c.end = len(s.texts)
 	})
-	return whole && fits
 }
 
 // zoneName names the zone of the times. One without a name is given by its offsets, which daylight saving time makes two.
@@ -119,7 +88,9 @@ func (s *Sheet) zoneName() string {
 func (s *Sheet) Header() error {
 	b := appendText([]byte("\xef\xbb\xbf"), []byte("time ("+s.zoneName()+")")) // without the byte order mark, Excel does not read UTF-8
 	b = appendText(append(b, s.separator), []byte("key"))
-	for _, name := range s.names {
+	s.columns.trim()
+	for _, c := range s.columns.all {
+		name := c.name
 		if name == "key" {
 			name = "value.key"
 		}
@@ -128,7 +99,7 @@ func (s *Sheet) Header() error {
 	if s.repeats {
 		b = appendText(append(b, s.separator), []byte("time zone"))
 	}
-	if s.overflow {
+	if s.columns.overflow {
 		b = appendText(append(b, s.separator), []byte("whole value"))
 	}
 	return s.writeLine(b)
@@ -137,15 +108,15 @@ func (s *Sheet) Header() error {
 // Row writes a record. Its timestamp is in ms since 1970, or negative if it has none.
 func (s *Sheet) Row(timestamp int64, key, value []byte) error {
 	s.written++
-	fits := s.place(value, false)
+	fits := s.place(value)
 	b := s.line[:0]
 	if timestamp >= 0 {
 		b = time.UnixMilli(timestamp).In(s.zone).AppendFormat(b, "2006-01-02 15:04:05.000")
 		b[len(b)-4] = s.point
 	}
 	b = appendText(append(b, s.separator), key)
-	for _, c := range s.cells {
-		if b = append(b, s.separator); c.row == s.row {
+	for _, c := range s.columns.all {
+		if b = append(b, s.separator); c.row == s.columns.row {
 			b = append(b, s.texts[c.start:c.end]...)
 		}
 	}
@@ -154,7 +125,7 @@ func (s *Sheet) Row(timestamp int64, key, value []byte) error {
 			b = time.UnixMilli(timestamp).In(s.zone).AppendFormat(b, `"UTC-07:00"`)
 		}
 	}
-	if s.overflow || !fits {
+	if s.columns.overflow || !fits {
 		b = append(b, s.separator)
 	}
 	if !fits {

@@ -149,3 +149,26 @@ func TestSheet_tellsTheRepeatedHourApart(t *testing.T) {
 		}
 	}
 }
+
+func TestSheet_givesTheColumnsToTheFieldsThatOccurMost(t *testing.T) {
+	var records []string
+	for i := range 18 { // six inventories, each three times
+		records = append(records, "list", fmt.Sprintf(`{"l%d":[%s1]}`, i/3, strings.Repeat("1,", maxColumns)))
+	}
+	records = append(records, "k", `{"once":1}`)
+	for i := range maxColumns {
+		records = append(records, "k", fmt.Sprintf(`{"f%d":1}`, i))
+	}
+	header, _, _ := strings.Cut(write(t, false, append(records, "k", "twice=1", "k", "twice=2")...), "\r")
+	if !strings.Contains(header, `"key","once","f0"`) || !strings.HasSuffix(header, `"f997","twice","whole value"`) {
+		t.Error(header)
+	}
+}
+
+func TestSheet_keepsUnitsAndSensorsBesideTheNumbers(t *testing.T) {
+	got := write(t, false, "k", `{"model":"M","id":"12C","t":"+4,5 °C"}`, "k", `{"model":"M","id":2,"t":nan}`)
+	want := `"key","model","id","t","t.unit"|"k","M","12C",4.5,"°C"|"k","M",2,"nan",` + "\r\n"
+	if got = strings.ReplaceAll(got, "\r\n2026-12-25 18:00:00.250,", "|"); !strings.HasSuffix(got, want) {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
