@@ -149,7 +149,9 @@ func decode(b []byte) []byte {
 	if text := bytes.TrimRight(b, "\x00"); len(text) > 1 || len(b) == 2 {
 		b = text
 	}
-	b = bytes.TrimSpace(b)
+	if b = bytes.TrimSpace(b); len(b) > 3 && b[0] == 2 && b[len(b)-1] == 3 { // STX and ETX of a serial line
+		b = b[1 : len(b)-1]
+	}
 	if !hasPrefix(b, `{"`) && slices.ContainsFunc(b, func(c byte) bool { return c < ' ' && !isOneOf(c, "\t\r\n") }) {
 		return nil
 	}

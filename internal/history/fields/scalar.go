@@ -61,7 +61,7 @@ var words = func() map[string]wordKind {
 		offWord: `false off closed close offline no unlocked unlock not_home away absent clear no_motion unoccupied vacant dry
 			disconnected inactive disabled stopped released low down`,
 		failedWord: `nan -nan inf -inf +inf infinity -infinity ovf null none n/a unavailable unknown`,
-		unitWord: `° °c °f °k ºc ºf ℃ ℉ deg degc degf degrees celsius fahrenheit %rh rh %r.h. percent ‰ ppm ppb ph ntu
+		unitWord: `° °c °f °k ºc ºf ℃ ℉ deg degc degf degrees grad celsius fahrenheit %rh rh %r.h. percent ‰ ppm ppb ph ntu
 			pa hpa kpa mpa bar mbar psi inhg mmhg mv kv vac vdc volt volts ma µa amps ah mah mw kw watt watts wh kwh mwh
 			va kva var kvar varh kvarh kj mj gj hz khz mhz ohm kohm Ω kΩ lx lux lm db dba db(a) dbm rpm bpm cpm nm µsv usv
 			mm cm km in ft mi mph kmh kph kn kt m2 m² m3 m³ ml dl gal lpm µg μg ug mg kg lb lbs oz
@@ -129,7 +129,7 @@ func isCode(b []byte, quoted bool) bool {
 }
 
 func isUnit(b []byte) bool {
-	known := func(b []byte) bool { return len(b) == 1 && isOneOf(b[0], "%CFKVAWJLNlmgsh$") || kindOf(b) == unitWord }
+	known := func(b []byte) bool { return len(b) == 1 && isOneOf(b[0], "%CFKVAWJLNlmgshvw$") || kindOf(b) == unitWord }
 	over, under, ratio := bytes.Cut(b, []byte("/"))
 	return known(over) && (!ratio || known(under))
 }

@@ -39,7 +39,7 @@ func (s *Splitter) list(text []byte) bool {
 	return false
 }
 
-// elements adds the elements of a list under s.name, if a third of them are readings. Between spaces, all must be.
+// elements adds the elements of a list under s.name, if a third of them are readings. Between spaces, all but times must be.
 func (s *Splitter) elements(text []byte, separators string) bool {
 	first, names, parent, leftOut := len(s.items), len(s.names), len(s.name), s.leftOut
 	readings, others := 0, 0
@@ -54,7 +54,7 @@ func (s *Splitter) elements(text []byte, separators string) bool {
 		element, quoted := unquote(element)
 		if text = rest; s.isReading(element) {
 			readings++
-		} else if len(element) > 0 {
+		} else if len(element) > 0 && !isTime(element) {
 			others++
 		}
 		s.name = strconv.AppendInt(append(s.name[:parent], '.'), i, 10)
@@ -67,6 +67,12 @@ func (s *Splitter) elements(text []byte, separators string) bool {
 	clear(s.items[first:])
 	s.items, s.names, s.leftOut = s.items[:first], s.names[:names], leftOut
 	return false
+}
+
+// isTime reports whether b begins like 2026-12-25 or 18:00.
+func isTime(b []byte) bool {
+	n := digits(b)
+	return (n == 4 && hasPrefix(b[n:], "-") || n == 2 && hasPrefix(b[n:], ":")) && digits(b[n+1:]) == 2
 }
 
 // cut splits b at the first separator that is neither in quotes nor escaped, and drops the spaces around it.
