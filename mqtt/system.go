@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/base/systopic"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttstate"
 )
@@ -60,6 +61,16 @@ type system struct {
 	loads                map[string]*load // by systemCounter.loadTopic
 	maxClients           int
 	ticking              bool // a timer will call tickSystem
+	more                 systopic.Source
+}
+
+func init() {
+	systopic.Set = func(server any, source systopic.Source) {
+		h := server.(*Server).hub
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.system.more = source
+	}
 }
 
 func (s *Server) systemCounters() []systemCounter {
@@ -125,6 +136,9 @@ func (h *hub) systemMessages(now time.Time) (all []*mqttmsg.Message) {
 		for i, minutes := range loadMinutes {
 			add("load/"+c.loadTopic+"/"+strconv.Itoa(int(minutes))+"min", strconv.FormatFloat(l.averages[i], 'f', 2, 64))
 		}
+	}
+	if h.system.more != nil {
+		h.system.more(add)
 	}
 	h.system.sampledAt = now
 	return all

@@ -9,6 +9,7 @@ import (
 	"edged/internal/data/backup"
 	"edged/internal/data/keep"
 	"edged/internal/data/lastbackup"
+	"edged/internal/history/devices"
 	"edged/internal/loss"
 	"edged/internal/mqtt/queue"
 )
@@ -22,6 +23,8 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		keep.Preview.Handle(b.n.retention.Preview),
 		queue.Copies.Handle(b.n.ports.mqttQueues.Load().copies),
 		certs.List.Handle(b.n.allCertificates),
+		devices.List.Handle(b.n.ports.devices.List),
+		devices.Forget.Handle(b.n.ports.devices.Forget),
 		loss.List.Handle(b.n.allLosses(false)),
 		loss.Clear.Handle(b.n.allLosses(true)),
 		lastbackup.Get.Handle(b.n.backups.Get),

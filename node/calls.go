@@ -48,6 +48,7 @@ func (n *Node) callTable() rpc.Table {
 		n.bridges.Calls(),
 		n.sizes.Calls(),
 		n.pairer.Calls(),
+		n.ports.devices.Calls(),
 	)
 }
 

@@ -42,5 +42,9 @@ func (b nativeBroker) Keys(ctx context.Context, req wire.KeysRequest, show func(
 	if err := b.n.notReady(); err != nil {
 		return wire.KeysResponse{}, err
 	}
-	return b.n.ports.lastValues.Keys(ctx, req, show)
+	resp, err := b.n.ports.lastValues.Keys(ctx, req, show)
+	if err == nil {
+		b.n.ports.devices.MarkQuiet(ctx, req.Topic, resp.Keys)
+	}
+	return resp, err
 }

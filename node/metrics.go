@@ -14,6 +14,7 @@ func (n *Node) openMetrics() {
 		Progress: n.progress, Audit: n.health.audit, Trust: p.trust, Serve: n.serve,
 		Native: p.accept, Wire: p.wire, Kafka: p.kafkaServer, MQTT: p.mqttServer, Upstream: n.uplink.Forwarder(),
 		SetAside: n.uplink.SetAsideCount, BackupAge: func() int64 { return n.backups.State().AgeSeconds },
+		DeadDevices: func() int { return len(p.devices.Dead()) },
 	})
 }
 

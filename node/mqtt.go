@@ -38,6 +38,7 @@ func (n *Node) openMQTT() error {
 		Retained: mqtt.RetainedLimits{Count: int64(n.cfg.MQTTMaxRetained), Bytes: n.cfg.MQTTRetainedBytes(), Index: n.memory.mqttTopics},
 	})
 	n.ports.mqttQueues.Store(newMQTTQueues(n))
+	n.openDevices(rules.Topics())
 	if len(n.ports.mqtt) > 0 {
 		n.ports.mqttAccept = transport.New(transport.Config{
 			MaxConns: n.memory.mqttConns + n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log,

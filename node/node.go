@@ -466,6 +466,7 @@ func (n *Node) parts() []part {
 		n.runLastValues,
 		n.bridges.Run,
 		n.pairer.Run,
+		n.ports.devices.Run,
 		n.recovery.Run,
 		n.resync.Run,
 		n.split.Run,

@@ -5,6 +5,7 @@ import (
 	"edged/internal/access/pairing"
 	"edged/internal/cloud/uplink"
 	"edged/internal/data/sizes"
+	"edged/internal/history/devices"
 	"edged/internal/history/keys"
 	"edged/node/board"
 	"errors"
@@ -48,6 +49,7 @@ type ports struct {
 	mqttUsers   atomic.Pointer[wiremqtt.Users]
 	router      *anywhere.Cluster // reaches every partition, on any node
 	lastValues  *keys.Last
+	devices     *devices.Watcher
 	forwarder   *serve.Elsewhere // the same for Kafka clients
 	trust       *trust.Trust
 	auth        *login.Desk

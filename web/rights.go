@@ -20,7 +20,7 @@ type route struct {
 	serve   http.HandlerFunc
 }
 
-// noRight marks a route that needs only a sign-in. The page has no data of its own, and the list of topics is filtered.
+// noRight marks a route that needs only a sign-in. The page has no data of its own, and the lists of topics and devices are filtered.
 const noRight rights.Operation = 0
 
 func (s *Server) routes() []route {
@@ -28,6 +28,8 @@ func (s *Server) routes() []route {
 		{"GET /{$}", noRight, s.page},
 		{"GET /page/{file}", noRight, s.page},
 		{"GET /api/cluster", rights.Describe, s.cluster},
+		{"GET /devices", noRight, s.listDevices},
+		{"DELETE /devices", rights.Alter, s.forgetDevice},
 		{"GET /topics", noRight, s.topics},
 		{"GET /topics/{topic}", rights.DescribeConfigs, s.topic},
 		{"POST /topics/{topic}", rights.Write, s.produce},

@@ -29,7 +29,7 @@ func TestRoutes_ask(t *testing.T) {
 	}
 	defer s.Close()
 	for _, rt := range s.routes() {
-		if rt.op == noRight && rt.pattern != "GET /{$}" && rt.pattern != "GET /page/{file}" && rt.pattern != "GET /topics" {
+		if rt.op == noRight && rt.pattern != "GET /{$}" && rt.pattern != "GET /page/{file}" && rt.pattern != "GET /topics" && rt.pattern != "GET /devices" {
 			t.Errorf("%s is for anybody", rt.pattern)
 		}
 		method, path, _ := strings.Cut(strings.NewReplacer("{topic}", "t", "{$}", "").Replace(rt.pattern), " ")

@@ -168,7 +168,8 @@ const (
 // clusterState is the answer of api/cluster.
 type clusterState struct {
 	*site.Site
-	Retention []keep.Line `json:"retention,omitempty"`
+	Retention   []keep.Line `json:"retention,omitempty"`
+	DeadDevices int         `json:"dead_devices,omitempty"`
 }
 
 // statusCache holds the last state of the cluster, or the error of collecting it.
@@ -195,13 +196,14 @@ func (l *statusCache) get(ctx context.Context, admin client.Admin) (clusterState
 	return l.state, l.err
 }
 
-func (s *Server) cluster(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) cluster(w http.ResponseWriter, r *http.Request) {
 	seen, err := s.status.get(s.ctx, s.cfg.Cluster.Admin())
 	if err != nil {
 		s.fail(w, "", err)
 		return
 	}
 	seen.Site = seen.ForPeople()
+	s.addDeadDevices(r, &seen)
 	answer(w, http.StatusOK, seen)
 }
 

@@ -10,6 +10,7 @@ import (
 	"edged/internal/cluster/upgrade"
 	"edged/internal/data/keep"
 	"edged/internal/data/lastbackup"
+	"edged/internal/history/devices"
 	"edged/record"
 	"edged/site"
 	"edged/transport/wire"
@@ -41,7 +42,8 @@ type statusReport struct {
 	// Backup is missing if the nodes run an older release.
 	Backup *lastbackup.State `json:"last_backup,omitempty"`
 	// Retention says how far back each topic reaches.
-	Retention []keep.Line `json:"retention,omitempty"`
+	Retention []keep.Line      `json:"retention,omitempty"`
+	Dead      []devices.Device `json:"dead_devices,omitempty"`
 }
 
 // nodeProblem is a problem of one node.
@@ -102,10 +104,10 @@ func status(c *cli.Context) error {
 		st.Pair = site.CheckPair(st.Pair, md.Nodes, described)
 		disks, others := diskProblems(described), otherProblems(md.Nodes, described, node.ID)
 		unfinished, backedUp := unfinishedUpgrade(ctx, cl), lastBackup(ctx, cl, md.Nodes)
-		reaches := keep.Lines(ctx, cl)
+		reaches, dead := keep.Lines(ctx, cl), deadDevices(ctx, cl)
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, statusReport{st, node.ID, node.DataBytes, node.DiskFree, node.Device,
-				disks, append([]string{}, node.Problems...), others, unfinished, backedUp, reaches})
+				disks, append([]string{}, node.Problems...), others, unfinished, backedUp, reaches, dead.Devices})
 		}
 		names := namesOf(md.Nodes)
 		t := newTable("cluster", fmt.Sprintf("%s (%s)", orDash(st.Cluster), orDash(st.ClusterID)))
@@ -157,6 +159,7 @@ func status(c *cli.Context) error {
 		for _, p := range others {
 			t.row("problem of "+names.of(p.Node), names.text(p.Text))
 		}
+		deadDeviceRows(t, dead)
 		return t.print(c.App.Writer)
 	})
 }

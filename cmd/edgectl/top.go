@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"edged/client"
+	"edged/internal/history/devices"
 	"edged/internal/progress"
 	"edged/site"
 	"edged/terminal"
@@ -97,7 +98,11 @@ func topOnce(c *cli.Context, cl client.Admin) error {
 func collectOnce(c *cli.Context, cl client.Admin) (*site.Site, error) {
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
-	return site.Look(ctx, cl)
+	s, err := site.Look(ctx, cl)
+	if err == nil {
+		s.Sentence, s.More = devices.Headline(deadDevices(ctx, cl).Devices, s.Well, s.Sentence, s.More)
+	}
+	return s, err
 }
 
 func width(w io.Writer) int {

@@ -43,6 +43,7 @@ tests:
       - {series: 'edged_damaged_replicas_total{instance="pi2"}', values: 1x1500}
       - {series: 'edged_repairs_total{instance="pi2"}', values: 1x1500}
       - {series: 'edged_reader_losses{instance="pi2"}', values: 1x1500}
+      - {series: 'edged_devices_dead{instance="pi2"}', values: 1x1500}
       - {series: 'edged_lost_offsets_total{instance="pi2"}', values: 1x1500}
       - {series: 'edged_disk_full{instance="pi2"}', values: 1x1500}
       - {series: 'edged_stalled_tasks{instance="pi2",kind="retention"}', values: 1x1500}
@@ -72,6 +73,7 @@ tests:
           - {labels: '{alertname="EdgedReplicaDamaged"}', value: 1}
           - {labels: '{alertname="EdgedRecordsRepaired"}', value: 1}
           - {labels: '{alertname="EdgedReaderLostRecords"}', value: 1}
+          - {labels: '{alertname="EdgedDeviceDead"}', value: 1}
           - {labels: '{alertname="EdgedRecordsLost"}', value: 1}
           - {labels: '{alertname="EdgedDiskFull"}', value: 1}
           - {labels: '{alertname="EdgedTaskStalled"}', value: 1}

@@ -75,6 +75,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} dropped records before a reader got them; edgectl status says who lost how many"
+      - alert: EdgedDeviceDead
+        expr: edged_devices_dead > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} knows of dead MQTT devices; edgectl devices names them"
       - alert: EdgedDiskFull
         expr: edged_disk_full == 1
         for: 1m

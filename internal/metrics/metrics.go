@@ -62,6 +62,8 @@ type Sources struct {
 	Upstream  *upstream.Forwarder
 	SetAside  func() int64 // records that can never be forwarded
 	BackupAge func() int64 // in seconds
+
+	DeadDevices func() int
 }
 
 // Metrics holds all metrics of a node. It is safe for concurrent use.
@@ -96,6 +98,7 @@ func New(src Sources) *Metrics {
 	m.Registry.MustRegister(topicCollector{src.Node})
 	m.counter("edged_upstream_set_aside_records_total", "Records that can never be forwarded, and were stored in topic __set_aside.",
 		func() float64 { return float64(m.src.SetAside()) })
+	m.gauge("edged_devices_dead", "MQTT devices of the cluster that are dead.", func() float64 { return float64(m.src.DeadDevices()) })
 	return m
 }
 

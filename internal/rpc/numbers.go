@@ -47,6 +47,7 @@ const (
 	QueueSurvey     Number = 86
 	Authority       Number = 94
 	Certificates    Number = 97
+	DeviceMarks     Number = 100
 )
 
 // forWitnesses reports whether a witness may send a call. Every call that is not listed is closed to it.

@@ -31,6 +31,7 @@ func (c *conn) adminCall(ctx context.Context, req callRequest) (callResponse, er
 	if s, ok := c.s.cfg.Broker.(admin.Server); ok {
 		handlers = s.AdminHandlers()
 	}
+	ctx = admin.WithReader(ctx, admin.Reader(c.s.cfg.Desk.Policy(), *c.who.Load()))
 	body, err := admin.Answer(ctx, handlers, c, admin.Request(req))
 	return callResponse{Body: body}, err
 }

@@ -1,0 +1,146 @@
+package devices
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"edged/internal/history/fields"
+)
+
+// role is what a message means for its device. The numbers are stored in checkpoints.
+type role uint8
+
+const (
+	reading role = iota
+	online
+	offline
+	discovery
+	ignored // commands, announcements and tyres
+)
+
+func words(list string) func(string) bool {
+	all := strings.Fields(list)
+	return func(word string) bool { return slices.Contains(all, strings.ToLower(word)) }
+}
+
+// The words that common firmware uses as levels of topics, and as payloads.
+var (
+	isCommand      = words("set get cmnd cmd command commands request response discovery discover")
+	isAnnouncement = words("announce config info1 info2 info3 debug log logging version birth")
+	isPresence     = words("availability available avail lwt will lastwill online $online connected alive")
+	isStatus       = words("status state $state connection")
+	isTyre         = words("tpms tyre tyres tire tires schrader schrader-eg53ma4 toyota ford renault citroen hyundai-vdo pmv-107j")
+	isComponent    = words("sensor binary_sensor text_sensor switch light cover fan climate number select")
+	isTasmota      = words("tele stat")
+	isSolar        = words("solar pv inverter opendtu ahoy")
+	saysUp         = words("online connected alive ready up true on 1 2")
+	saysDown       = words("offline disconnected dead lost down false off 0")
+	saysPresence   = words("online offline")
+	saysConnection = words("connected disconnected alive dead lost")
+)
+
+// maxPresenceBytes bounds a payload that is read as availability.
+const maxPresenceBytes = 200
+
+func cutLeaf(key string) (parent, leaf string) {
+	i := strings.LastIndexByte(key, '/')
+	return key[:max(i, 0)], key[i+1:]
+}
+
+// roleOfKey returns reading, unless the key alone shows another role.
+func roleOfKey(key string) role {
+	levels := strings.Split(key, "/")
+	leaf := levels[len(levels)-1]
+	switch {
+	case leaf == "config" && len(levels) >= 4:
+		return discovery
+	case slices.ContainsFunc(levels, isCommand), isAnnouncement(leaf), key == "homeassistant/status", strings.HasPrefix(key, "$"),
+		strings.HasPrefix(leaf, "$") && !isStatus(leaf) && !isPresence(leaf),
+		strings.HasPrefix(key, "zigbee") && strings.Contains(key, "/bridge/") && leaf != "state",
+		leaf == "rpc" && len(levels) == 2,
+		strings.Contains(strings.ToLower(key), "tpms"), isRadio(key) && slices.ContainsFunc(levels, isTyre):
+		return ignored
+	}
+	return reading
+}
+
+// roleOfValue returns the role of a message whose key has none.
+func roleOfValue(split *fields.Splitter, key string, value []byte) role {
+	if bytes.Contains(value, []byte(`"TPMS"`)) {
+		return ignored
+	}
+	if len(value) == 0 || len(value) > maxPresenceBytes {
+		return reading
+	}
+	_, leaf := cutLeaf(key)
+	named, word := isPresence(leaf), ""
+	if value[0] != '{' {
+		word = string(bytes.Trim(value, "\" \r\n\x00"))
+	} else if named || isStatus(leaf) {
+		split.Split(value, func(f fields.Field) {
+			if name := string(f.Name[bytes.LastIndexByte(f.Name, '.')+1:]); word == "" && (isStatus(name) || name == "online") {
+				word, named = string(f.Text), named || name == "online"
+			}
+		})
+	}
+	if named || leaf == "$state" || saysPresence(word) || leaf == "status" && saysConnection(word) {
+		if saysUp(word) {
+			return online
+		} else if saysDown(word) {
+			return offline
+		}
+	}
+	return reading
+}
+
+// isRadio reports whether a key comes from a receiver, which also hears neighbours and passers-by.
+func isRadio(key string) bool {
+	return strings.Contains(key, "rtl_433") || strings.Contains(key, "rtl433") || strings.Contains(key, "toMQTT/")
+}
+
+// sleepsAtNight reports whether a key names a solar device. Other devices have to show their pauses first.
+func sleepsAtNight(key string) bool {
+	return slices.ContainsFunc(strings.FieldsFunc(key, func(r rune) bool { return r < 'A' || r == '_' }), isSolar)
+}
+
+// owner returns the id of the device that sends a stream. guessed means that the streams of this id may have several
+// senders. hasPresence holds the ids that have an availability topic.
+func owner(s *stream, hasPresence map[string]bool) (id string, guessed bool) {
+	levels := strings.Split(s.Key, "/")
+	parent, leaf := cutLeaf(s.Key)
+	n := len(levels)
+	switch {
+	case s.Sensor != "":
+		return s.Key + "/" + s.Sensor, false
+	case parent == "":
+		return s.Key, false
+	case n >= 3 && isTasmota(levels[0]):
+		return strings.Join(levels[1:n-1], "/"), false
+	case n >= 3 && isTasmota(levels[n-2]):
+		return strings.Join(levels[:n-2], "/"), false
+	case levels[0] == "shellies", levels[0] == "homie":
+		return levels[0] + "/" + levels[1], false
+	case strings.HasPrefix(levels[0], "shelly") && strings.Contains(levels[0], "-"):
+		return levels[0], false
+	case n >= 4 && leaf == "state" && isComponent(levels[n-3]) && levels[0] != "homeassistant": // ESPHome
+		return strings.Join(levels[:n-3], "/"), !hasPresence[strings.Join(levels[:n-3], "/")]
+	case n >= 3 && (levels[n-2] == "status" && strings.Contains(leaf, ":") || leaf == "rpc"): // Shelly's second generation
+		return strings.Join(levels[:n-2], "/"), false
+	case s.Role != reading && (isPresence(leaf) || isStatus(leaf)), isRadio(s.Key) && strings.Contains(parent, "/devices/"):
+		return parent, false
+	case s.Role != reading, hasPresence[s.Key], strings.HasPrefix(s.Key, "zigbee") && !hasPresence[parent]:
+		return s.Key, false
+	}
+	// A first level such as "home" may hold many devices, although it has a status.
+	if part := isQuantity(leaf) || isStatus(leaf); hasPresence[parent] && (n >= 3 || part) || n >= 3 && part {
+		return parent, true
+	}
+	return s.Key, false
+}
+
+// gatewayOf returns the id that the gateway of a device has, if there is one.
+func gatewayOf(id string) string {
+	first, _, _ := strings.Cut(id, "/")
+	return first + "/bridge"
+}

@@ -1,0 +1,85 @@
+// Package devices finds the devices behind MQTT topics, and notices when one is dead.
+//
+// Each node reads the MQTT log topics into tables of its own. The leader of a topic's first partition reports changes,
+// and the nodes share those reports as marks. Only the Watcher does I/O or reads a clock. Times are ms since 1970.
+package devices
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"edged/internal/admin"
+)
+
+// The requests of clients. Forget takes the id of a device.
+var (
+	List   = admin.Define[Request, Listing]("devices", admin.Describe)
+	Forget = admin.Define[string, struct{}]("devices.forget", admin.Alter).Audited("forgot a device")
+)
+
+// Request selects devices.
+type Request struct {
+	// Reported selects those that are reported as dead, without values. The node answers from memory.
+	Reported bool `json:"reported"`
+}
+
+// Listing holds devices, the dead first.
+type Listing struct {
+	Complete  bool     `json:"complete"` // the node has read its logs to the end
+	Truncated bool     `json:"truncated"`
+	Devices   []Device `json:"devices"`
+}
+
+// Device is the sender of some keys of a log topic.
+type Device struct {
+	ID       string   `json:"id"`
+	Name     string   `json:"name"`
+	Topic    string   `json:"topic"`
+	Dead     bool     `json:"dead"`
+	Why      string   `json:"why"`
+	LastSeen int64    `json:"last_seen_ms"`
+	Keys     []string `json:"keys"`
+	Values   []Value  `json:"values"` // the main ones first
+}
+
+// Value is the newest value of a field.
+type Value struct {
+	Key   string `json:"key"`
+	Field string `json:"field"`
+	Name  string `json:"name"`
+	Text  string `json:"text"`
+	Unit  string `json:"unit"`
+}
+
+// Restrict removes each device with a key that the client may not read.
+func (l *Listing) Restrict(mayRead func(topic, key string) bool) {
+	l.Devices = slices.DeleteFunc(l.Devices, func(d Device) bool {
+		return slices.ContainsFunc(d.Keys, func(key string) bool { return !mayRead(d.Topic, key) })
+	})
+}
+
+// maxNamed bounds the names in a headline.
+const maxNamed = 5
+
+// Headline adds the dead devices to the summary of a cluster. The cluster's own problems come first.
+func Headline(dead []Device, well bool, sentence string, more []string) (string, []string) {
+	if len(dead) == 0 {
+		return sentence, more
+	}
+	var names []string
+	for _, d := range dead[:min(len(dead), maxNamed)] {
+		names = append(names, d.Name)
+	}
+	if len(dead) > maxNamed {
+		names = append(names, fmt.Sprintf("and %d more", len(dead)-maxNamed))
+	}
+	text := fmt.Sprintf("%d devices are dead: %s.", len(dead), strings.Join(names, ", "))
+	if len(dead) == 1 {
+		text = "1 device is dead: " + names[0] + "."
+	}
+	if well {
+		return text, more
+	}
+	return sentence, append(slices.Clip(more), text)
+}

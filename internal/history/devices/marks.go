@@ -1,0 +1,93 @@
+package devices
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"edged/record"
+)
+
+const (
+	// maxMarks bounds the marks of a log topic, and maxEvents the events of one round.
+	maxMarks  = 500
+	maxEvents = 10
+)
+
+// mark is what was last reported or ordered for a device. The highest version wins on all nodes.
+type mark struct {
+	Version int64
+	Device  Device // zero unless it is dead
+	// The ends of the partitions when the death was reported, and when the device was forgotten.
+	Reported, Forgotten []record.Offset
+}
+
+// marks holds the marks of one log topic, by device id.
+type marks map[string]mark
+
+func (s *stream) precedes(ends []record.Offset) bool {
+	return s.Partition < len(ends) && s.Offset < ends[s.Partition]
+}
+
+func (g *group) reportedSince(ends []record.Offset) bool {
+	return slices.ContainsFunc(g.streams, func(s *stream) bool { return s.Role != offline && !s.precedes(ends) })
+}
+
+// merge takes a mark, and reports whether it is new. At the bound it displaces the oldest mark of a device that is not dead.
+func (m marks) merge(id string, k mark) bool {
+	was, known := m[id]
+	if k.Version <= was.Version {
+		return false
+	}
+	if !known && len(m) >= maxMarks {
+		oldest, version := "", k.Version
+		for id, other := range m {
+			if !other.Device.Dead && other.Version < version {
+				oldest, version = id, other.Version
+			}
+		}
+		if oldest == "" {
+			return false
+		}
+		delete(m, oldest)
+	}
+	m[id] = k
+	return true
+}
+
+func (m marks) set(id string, k mark, now int64) bool {
+	k.Version = max(m[id].Version+1, now)
+	return m.merge(id, k)
+}
+
+// report marks the devices that have died or returned, and returns the events. A death counts once two rounds have seen it
+// with the same deadline, which a reconnect or a running import prevents.
+func (t *table) report(m marks) (events []string) {
+	all, suspects := t.judge(m), map[string]int64{}
+	for id, was := range m {
+		if was.Device.Dead && all[id] == nil { // its keys belong to another device now
+			m.set(id, mark{Forgotten: was.Forgotten}, t.completeAt)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		g, next := all[id], mark{Forgotten: m[id].Forgotten}
+		if g.Dead == m[id].Device.Dead {
+			continue
+		}
+		text := fmt.Sprintf("device %q is back", g.Name)
+		if g.Dead {
+			if suspects[id] = g.deadline; t.suspects[id] != g.deadline {
+				continue
+			}
+			next.Device, next.Reported = g.Device, slices.Clone(t.Next)
+			text = fmt.Sprintf("device %q is dead: %s", g.Name, g.Why)
+		}
+		if m.set(id, next, t.completeAt) {
+			events = append(events, text)
+		}
+	}
+	if t.suspects = suspects; len(events) > maxEvents {
+		events = append(events[:maxEvents-1], fmt.Sprintf("%d more devices have died or are back; see: edgectl devices", len(events)-maxEvents+1))
+	}
+	return events
+}

@@ -1,0 +1,91 @@
+package devices
+
+import (
+	"context"
+	"errors"
+	"maps"
+
+	"edged/internal/rpc"
+	"edged/record"
+)
+
+// callMarks exchanges the marks of two nodes.
+const callMarks = rpc.Call[map[string]marks, map[string]marks](rpc.DeviceMarks)
+
+// sharing says which generation of this node's marks a process of another node has.
+type sharing struct {
+	boot       record.BootID
+	generation int64
+}
+
+// Calls answers the other nodes.
+func (w *Watcher) Calls() []rpc.Handler {
+	return []rpc.Handler{callMarks.Report(func(theirs map[string]marks) map[string]marks {
+		w.merge(theirs)
+		return w.copyMarks()
+	})}
+}
+
+// share exchanges marks with each connected node that may lack some.
+func (w *Watcher) share(ctx context.Context) {
+	logs, peers, err := w.cfg.Cluster()
+	if err != nil || len(logs) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, rpc.Timeout)
+	defer cancel()
+	w.mu.Lock()
+	generation, before, after := w.generation, w.shared, map[record.NodeID]sharing{}
+	w.mu.Unlock()
+	for id, boot := range peers {
+		if before[id] != (sharing{boot, generation}) {
+			theirs, err := callMarks.Send(ctx, w.cfg.Peers, id, w.copyMarks())
+			if err != nil && !errors.Is(err, record.ErrUnsupported) {
+				continue
+			}
+			w.merge(theirs)
+		}
+		after[id] = sharing{boot, generation}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.shared = after
+}
+
+func (w *Watcher) merge(theirs map[string]marks) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for topic, m := range theirs {
+		if w.marks[topic] == nil {
+			w.marks[topic] = marks{}
+		}
+		for id, k := range m {
+			if w.marks[topic].merge(id, k) {
+				w.generation++
+			}
+		}
+	}
+}
+
+func (w *Watcher) copyMarks() map[string]marks {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	all := map[string]marks{}
+	for topic, m := range w.marks {
+		all[topic] = maps.Clone(m)
+	}
+	return all
+}
+
+// keepMarks leaves marks for exactly the topics that have a table. The caller holds the turn.
+func (w *Watcher) keepMarks() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	kept := map[string]marks{}
+	for topic := range w.tables {
+		if kept[topic] = w.marks[topic]; kept[topic] == nil {
+			kept[topic] = marks{}
+		}
+	}
+	w.marks = kept
+}

@@ -1,0 +1,202 @@
+package devices
+
+import (
+	"bytes"
+	"slices"
+	"unicode/utf8"
+
+	"edged/internal/history/fields"
+	"edged/record"
+)
+
+const (
+	maxKeyBytes   = 256
+	maxValueBytes = 2 << 10
+	// streamCost is the memory of a stream beside its texts, in bytes.
+	streamCost = 450
+	// Messages within burstTime are one report. Radio sensors repeat theirs for longer.
+	burstTime      = second / 2
+	radioBurstTime = 3 * second
+	// provenReports make a rhythm count, however short it has lasted.
+	provenReports = 30
+)
+
+// stream is the messages of one key, or of one of the sensors that share a key.
+type stream struct {
+	Key, Sensor string
+	Role        role
+	Value       []byte
+	Entity      *entity `json:",omitempty"`
+	Rhythm      rhythm
+	// The position of the newest reading, or of the last change of availability.
+	Partition int
+	Offset    record.Offset
+	// Stamp is the timestamp of the newest message, and Read is when the node read it. Seen is the one that counts:
+	// Read if the sender's clock is wrong.
+	Stamp, Read, Seen int64
+	// Began is the timestamp at which the newest report or the present availability began. Before is the one before it.
+	Began, Before int64
+}
+
+func (s *stream) cost() int64 {
+	n := streamCost + 2*(len(s.Key)+len(s.Sensor)) + cap(s.Value)
+	if e := s.Entity; e != nil {
+		n += len(e.Key) + len(e.Field) + len(e.Name) + len(e.Unit) + len(e.Device)
+	}
+	return int64(n)
+}
+
+// table holds the streams of one log topic. They outlast its retention.
+type table struct {
+	Topic     string
+	Next      []record.Offset // of each partition
+	Streams   map[string]*stream
+	Timeline  timeline
+	EvictedAt int64
+
+	bytes, maxBytes int64
+	completeAt      int64 // when the log had no more records than the table; 0 while the table is behind
+	split           fields.Splitter
+	suspects        map[string]int64 // the deadlines of the unreported deaths of the last round
+}
+
+// add takes the next record of a partition.
+func (t *table) add(partition int, r *record.Record, now int64) {
+	stamp := r.Timestamp
+	if stamp <= 0 || stamp > now+5000*week {
+		stamp = now
+	}
+	if stamp <= now+outageSlack {
+		t.Timeline.heard(stamp)
+	}
+	id, s, is := t.streamOf(r)
+	if s == nil || stamp < min(s.Stamp, now-minute) && s.Stamp <= now { // an import behind newer messages
+		return
+	}
+	if s.Stamp != 0 {
+		t.bytes -= s.cost()
+	}
+	if len(r.Value) == 0 { // it clears a retained message
+		delete(t.Streams, id)
+		return
+	}
+	if is == reading || is != s.Role {
+		s.Partition, s.Offset = partition, r.Offset
+		t.learn(s, is, stamp)
+	}
+	s.see(stamp, now)
+	if s.Role = is; is == discovery {
+		s.Entity = parseEntity(r.Value)
+	} else {
+		s.Value = append(s.Value[:0], r.Value[:min(len(r.Value), maxValueBytes)]...)
+	}
+	if t.bytes += s.cost(); t.bytes > t.maxBytes {
+		t.evict(now)
+	}
+}
+
+// streamOf finds or adds the stream of a record. It is nil for a record that says nothing about a device.
+func (t *table) streamOf(r *record.Record) (id string, s *stream, is role) {
+	var key, sensor string
+	if s = t.Streams[string(r.Key)]; s != nil && s.Role != discovery {
+		key = s.Key
+	} else if len(r.Key) == 0 || len(r.Key) > maxKeyBytes || !utf8.Valid(r.Key) || bytes.IndexByte(r.Key, 0) >= 0 {
+		return "", nil, ignored
+	} else {
+		key = string(r.Key)
+		is = roleOfKey(key)
+	}
+	if is == reading {
+		is = roleOfValue(&t.split, key, r.Value)
+	}
+	if is == ignored {
+		return "", nil, is
+	}
+	// Splitting is most of the work, so a key that is known without sensors is spared it.
+	if id = key; is == reading && len(r.Value) > 0 && len(r.Value) <= maxValueBytes && (s == nil || bytes.Contains(r.Value, []byte(`"id"`))) {
+		t.split.Split(r.Value, func(fields.Field) {})
+		if sensor = string(t.split.Sensor()); sensor != "" {
+			id += "\x00" + sensor
+			s = t.Streams[id]
+		}
+	}
+	if s == nil {
+		s = &stream{Key: key, Sensor: sensor}
+		t.Streams[id] = s
+	}
+	return id, s, is
+}
+
+// learn takes a reading, or a change of availability.
+func (t *table) learn(s *stream, is role, stamp int64) {
+	gap := stamp - s.Began
+	if is == s.Role && gap >= 0 && (gap < burstTime || gap < radioBurstTime && isRadio(s.Key)) {
+		return
+	}
+	if s.Began > 0 && gap > 0 && (is == s.Role || s.Role == offline) && !t.Timeline.interrupted(s.Began, stamp) {
+		s.Rhythm.add(gap)
+	}
+	s.Before, s.Began = s.Began, stamp
+}
+
+// see notes the time of a message. Old timestamps that keep pace with their arrival come from a slow clock, not from an import.
+func (s *stream) see(stamp, now int64) {
+	drift := (now - stamp) - (s.Read - s.Stamp)
+	slow := now-stamp > outageSlack && max(drift, -drift) < outageSlack/2 && (now-s.Read >= second || s.Seen > s.Stamp)
+	if s.Stamp, s.Read, s.Seen = stamp, now, min(stamp, now); slow {
+		s.Seen = now
+	}
+}
+
+// timeout returns the silence after which a stream of readings has stopped, or 0 if silence means nothing.
+func (t *table) timeout(s *stream) int64 {
+	// A visitor has a rhythm too, but only for a small part of the site's history.
+	stay := min(max((s.Seen-t.Timeline.First)/20, 10*second), 6*hour)
+	if s.Role != reading || s.Rhythm.Sum < stay && (s.Rhythm.Count < provenReports || isRadio(s.Key)) {
+		return 0
+	}
+	timeout := s.Rhythm.timeout()
+	if timeout > 0 && s.Rhythm.Sum < 3*day && sleepsAtNight(s.Key) {
+		return max(timeout, night)
+	}
+	return timeout
+}
+
+// evict drops an eighth of the streams, those with the fewest reports. So ever new keys displace only each other.
+func (t *table) evict(now int64) {
+	worth := func(s *stream) int64 {
+		reports := min(s.Rhythm.Count, provenReports)
+		if s.Role != reading {
+			reports = minGaps
+		}
+		return reports<<48 + int64(s.Offset)
+	}
+	all := make([]int64, 0, len(t.Streams))
+	for _, s := range t.Streams {
+		all = append(all, worth(s))
+	}
+	slices.Sort(all)
+	for id, s := range t.Streams {
+		if worth(s) <= all[len(all)/8] {
+			t.bytes -= s.cost()
+			delete(t.Streams, id)
+		}
+	}
+	t.EvictedAt = now
+}
+
+// quiet corrects the mark of a key, which package keys derives from a few timestamps.
+func (t *table) quiet(key string, value []byte, age int64, marked bool) bool {
+	is := roleOfKey(key)
+	if is == reading {
+		is = roleOfValue(&t.split, key, value)
+	}
+	if is != reading {
+		return is == offline
+	}
+	if s := t.Streams[key]; s != nil && t.completeAt > 0 && t.Timeline.Newest-t.Timeline.First > day {
+		timeout := t.timeout(s)
+		return timeout > 0 && age > timeout
+	}
+	return marked
+}

@@ -1,0 +1,227 @@
+package devices
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"edged/client"
+	"edged/internal/env"
+	"edged/internal/history/keys"
+	"edged/internal/progress"
+	"edged/internal/rpc"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+const (
+	// A round reads for at most a twentieth of the time. A request reads for as long as a round.
+	roundEvery  = 5 * time.Second
+	readFor     = roundEvery / 20
+	readTimeout = 2 * time.Second
+	// Tables that have changed are saved every saveEvery, or after saveDeathAfter if marks have changed too.
+	saveEvery      = 6 * time.Hour
+	saveDeathAfter = 15 * time.Minute
+)
+
+// Log is an MQTT log topic.
+type Log struct {
+	Topic, ID  string
+	Partitions int
+	Leads      bool // this node leads the first partition
+	Outage     bool // a partition takes no records
+}
+
+// Config is what a Watcher needs of its node.
+type Config struct {
+	Node      record.NodeID
+	Restarted bool // this is not its first start
+	Client    *client.Client
+	Peers     rpc.Peers
+	// Cluster returns the logs, and the other connected nodes that watch them. It fails while the node does not know them.
+	Cluster  func() ([]Log, map[record.NodeID]record.BootID, error)
+	Dir      env.Dir
+	MaxBytes int64 // of all tables
+	Wall     func() time.Time
+	Event    func(text string)
+}
+
+// checkpoint spares reading the logs again, and keeps the devices whose messages retention has deleted.
+type checkpoint struct {
+	Node   record.NodeID // a restored node has the same topics and other records
+	Tables map[string]*table
+}
+
+var (
+	tablesFile = env.File[checkpoint]{Name: "devices.json", MaxBytes: 16 << 20}
+	marksFile  = env.File[map[string]marks]{Name: "device-marks.json", MaxBytes: 16 << 20}
+)
+
+// Watcher follows the devices of a cluster. It is safe for concurrent use, and its only goroutine is Run.
+type Watcher struct {
+	cfg    Config
+	walker *keys.Walker
+	behind atomic.Bool // the last round ran out of time
+
+	turn      chan struct{}     // the lock of this block; it is held during I/O
+	tables    map[string]*table // by topic id
+	started   int64
+	listened  map[string]int64 // when each log last took records
+	lastRound int64
+	peers     int
+	stored    int64 // the generation of marksFile
+	unsaved   bool
+	savedAt   time.Time
+	savedWith int64 // the generation at that time
+
+	mu         sync.Mutex
+	marks      map[string]marks // by topic id
+	generation int64            // counts the changes of marks
+	shared     map[record.NodeID]sharing
+}
+
+// Open loads a Watcher's files. Without them it learns from the logs and from the other nodes.
+func Open(cfg Config) *Watcher {
+	w := &Watcher{
+		cfg: cfg, walker: keys.NewWalker(cfg.Client), turn: make(chan struct{}, 1), started: cfg.Wall().UnixMilli(),
+		tables: map[string]*table{}, listened: map[string]int64{}, marks: map[string]marks{}, shared: map[record.NodeID]sharing{},
+	}
+	if saved, err := tablesFile.Load(cfg.Dir); err == nil && saved.Node == cfg.Node {
+		maps.Copy(w.tables, saved.Tables)
+	}
+	for _, t := range w.tables {
+		for _, s := range t.Streams {
+			t.bytes += s.cost()
+		}
+	}
+	saved, _ := marksFile.Load(cfg.Dir)
+	maps.Copy(w.marks, saved)
+	return w
+}
+
+// Run reads the logs and reports changes until ctx ends.
+func (w *Watcher) Run(ctx context.Context) {
+	began := time.Now()
+	for progress.Sleep(ctx, roundEvery) {
+		w.share(ctx) // first, because another node may have reported already
+		_ = w.withTables(ctx, func(logs []Log) error {
+			w.report(logs)
+			return w.save(min(time.Since(began), time.Since(w.savedAt)) >= saveEvery)
+		}) // The next round tries again. The node itself reports a missing leader or a failing disk.
+		w.share(ctx)
+	}
+	w.turn <- struct{}{}
+	_ = w.save(true) // the next start reads the logs instead
+	<-w.turn
+}
+
+// withTables reads what is new in the logs, and calls use while it holds the turn.
+func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
+	select {
+	case w.turn <- struct{}{}:
+		defer func() { <-w.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	logs, peers, err := w.cfg.Cluster()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	tables, listened, behind := map[string]*table{}, map[string]int64{}, false
+	for _, log := range logs {
+		t, now := w.tableOf(log), w.cfg.Wall().UnixMilli()
+		tables[log.ID], listened[log.ID] = t, w.listened[log.ID]
+		if t.maxBytes, t.completeAt = w.cfg.MaxBytes/int64(len(logs)), 0; log.Outage {
+			continue
+		}
+		// The node was frozen, the log had an outage, the clock has stepped, or a node has taken its connections with it.
+		if gap := now - listened[log.ID]; max(gap, -gap) > outageSlack/2 || len(peers) < w.peers {
+			t.Timeline.resume(now)
+		}
+		listened[log.ID] = now
+		if done, err := w.read(ctx, log, t, now, readFor/time.Duration(len(logs))); done {
+			t.completeAt = now
+		} else if err == nil {
+			behind = true
+		}
+	}
+	w.tables, w.listened, w.peers = tables, listened, len(peers)
+	w.keepMarks()
+	w.behind.Store(behind)
+	w.lastRound = w.cfg.Wall().UnixMilli()
+	return use(logs)
+}
+
+// tableOf returns the table of a log. Its first use notes the time before the node's start as an outage.
+func (w *Watcher) tableOf(log Log) *table {
+	t := w.tables[log.ID]
+	if t == nil {
+		t = &table{Topic: log.Topic, Streams: map[string]*stream{}}
+		t.Timeline.resume(w.started)
+	}
+	if _, used := w.listened[log.ID]; !used {
+		if w.listened[log.ID] = max(w.started, w.lastRound); w.cfg.Restarted {
+			t.Timeline.resume(w.started)
+		}
+	}
+	t.Next = append(t.Next, make([]record.Offset, max(0, log.Partitions-len(t.Next)))...)
+	return t
+}
+
+// read reads for a time, but at least one step of each partition. It reports whether it has reached their ends.
+func (w *Watcher) read(ctx context.Context, log Log, t *table, now int64, most time.Duration) (done bool, err error) {
+	done, until := true, time.Now().Add(most)
+	for i := range log.Partitions {
+		tp := record.TopicPartition{Topic: log.Topic, Partition: int32(i)}
+		o, err := w.cfg.Client.Offsets(ctx, tp.Topic, tp.Partition, wire.AtEnd)
+		if err != nil {
+			return false, err
+		}
+		k := w.walker.Between(keys.Query{Partition: tp, TopicID: log.ID}, max(t.Next[i], o.LogStart), o.HighWatermark)
+		for more := true; more && !k.Done(); more = time.Now().Before(until) {
+			err := k.Step(ctx, func(r *record.Record) bool { t.add(i, r, now); return true })
+			if t.Next[i], w.unsaved = k.Next, true; err != nil {
+				return false, err
+			}
+		}
+		done = done && k.Done()
+	}
+	return done, nil
+}
+
+// report writes the events of the logs that this node leads.
+func (w *Watcher) report(logs []Log) {
+	for _, log := range logs {
+		if t := w.tables[log.ID]; log.Leads && t.completeAt > 0 {
+			m := w.copyMarks()[log.ID]
+			events := t.report(m)
+			w.merge(map[string]marks{log.ID: m})
+			for _, text := range events {
+				w.cfg.Event(text)
+			}
+		}
+	}
+}
+
+// save writes the marks if they have changed, and the tables if that is due. The caller holds the turn.
+func (w *Watcher) save(due bool) error {
+	w.mu.Lock()
+	generation := w.generation
+	w.mu.Unlock()
+	if generation != w.stored {
+		if err := marksFile.Save(w.cfg.Dir, w.copyMarks()); err != nil {
+			return err
+		}
+		w.stored = generation
+	}
+	if due = due || generation != w.savedWith && time.Since(w.savedAt) >= saveDeathAfter; !due || !w.unsaved {
+		return nil
+	}
+	err := tablesFile.Save(w.cfg.Dir, checkpoint{w.cfg.Node, w.tables})
+	w.unsaved, w.savedAt, w.savedWith = err != nil, time.Now(), generation
+	return err
+}

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"slices"
+
+	"edged/internal/base/systopic"
+	"edged/internal/history/devices"
+	"edged/record"
+)
+
+const (
+	eventDevice = "device" // the kind of event
+	// maxDeviceTables bounds the tables of devices on a large machine.
+	maxDeviceTables = 4 * mib
+)
+
+// openDevices opens the watcher of the devices that write to these log topics. The MQTT server must exist.
+func (n *Node) openDevices(topics []string) {
+	slices.Sort(topics)
+	if topics = slices.Compact(topics); n.cfg.IsWitness() {
+		topics = nil
+	}
+	n.ports.devices = devices.Open(devices.Config{
+		Node: n.ident.Get().Node, Restarted: n.ident.Get().BootCounter > 1, Client: n.ports.router.Client, Peers: peerHandler{n},
+		Dir: n.dataDir(), MaxBytes: min(n.memory.shared, maxDeviceTables), Wall: n.opts.Wall,
+		Cluster: func() ([]devices.Log, map[record.NodeID]record.BootID, error) { return n.deviceLogs(topics) },
+		Event:   func(text string) { n.board.Events.Add(eventDevice, text) },
+	})
+	systopic.Set(n.ports.mqttServer, n.ports.devices.SystemTopics)
+}
+
+// deviceLogs is devices.Config.Cluster.
+func (n *Node) deviceLogs(topics []string) (logs []devices.Log, peers map[record.NodeID]record.BootID, err error) {
+	if n.notReady() != nil || !n.view.CaughtUp() {
+		return nil, nil, record.ErrNotReady
+	}
+	picture := n.view.Picture()
+	for _, name := range topics {
+		if t := picture.Topic(name); t != nil {
+			log := devices.Log{Topic: name, ID: t.ID.String(), Partitions: len(t.Partitions), Leads: n.leadsFirst(name)}
+			for i := range t.Partitions {
+				log.Outage = log.Outage || n.outage(record.TopicPartition{Topic: name, Partition: int32(i)}) != nil
+			}
+			logs = append(logs, log)
+		}
+	}
+	peers = map[record.NodeID]record.BootID{}
+	for id, up := range n.view.Up() {
+		if peer := picture.Node(id); up && peer != nil && id != n.view.Self() && !peer.Witness {
+			peers[id] = peer.Boot
+		}
+	}
+	return logs, peers, nil
+}
