@@ -14,6 +14,7 @@ import (
 
 // parameters are those that each route knows. A route that is not listed has none.
 var parameters = map[string][]string{
+	"DELETE /devices":      {"id"},
 	"POST /topics/{topic}": {"key", "partition", "lines"},
 	"GET /topics/{topic}/records": {
 		"key", "from", "to", "last", "late", "tz", "count", "wait", "partition", "format", "group", "ack", "decimal",

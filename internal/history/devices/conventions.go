@@ -104,15 +104,13 @@ func sleepsAtNight(key string) bool {
 	return slices.ContainsFunc(strings.FieldsFunc(key, func(r rune) bool { return r < 'A' || r == '_' }), isSolar)
 }
 
-// owner returns the id of the device that sends a stream. guessed means that the streams of this id may have several
+// owner returns the id of the device that sends on a stream's key. guessed means that the streams of this id may have several
 // senders. hasPresence holds the ids that have an availability topic.
 func owner(s *stream, hasPresence map[string]bool) (id string, guessed bool) {
 	levels := strings.Split(s.Key, "/")
 	parent, leaf := cutLeaf(s.Key)
 	n := len(levels)
 	switch {
-	case s.Sensor != "":
-		return s.Key + "/" + s.Sensor, false
 	case parent == "":
 		return s.Key, false
 	case n >= 3 && isTasmota(levels[0]):

@@ -27,28 +27,34 @@ type group struct {
 
 // groups returns the devices by id, without what is forgotten.
 func (t *table) groups(m marks) map[string]*group {
-	hasPresence, names := map[string]bool{}, map[string]string{}
+	hasPresence, names, sensors := map[string]bool{}, map[string]string{}, map[string]int{}
 	for _, s := range t.Streams {
 		if s.Role == online || s.Role == offline {
 			id, _ := owner(s, nil)
 			hasPresence[id] = true
 		} else if e := s.Entity; e != nil {
 			names[e.Key] = max(names[e.Key], e.Device)
+		} else if s.Sensor != "" {
+			sensors[s.Key]++
 		}
 	}
 	all := map[string]*group{}
-	for _, name := range slices.Sorted(maps.Keys(t.Streams)) {
-		s := t.Streams[name]
+	for _, key := range slices.Sorted(maps.Keys(t.Streams)) {
+		s := t.Streams[key]
 		if s.Role == discovery || t.passedBy(s) {
 			continue
 		}
 		id, guessed := owner(s, hasPresence)
+		name := names[s.Key]
+		if s.Sensor != "" && (sensors[s.Key] > 1 || isRadio(s.Key)) {
+			id, name, guessed = s.Key+"/"+s.Sensor, s.Sensor, false
+		}
 		if s.precedes(m[id].Forgotten) {
 			continue
 		}
 		g := all[id]
 		if g == nil {
-			g = &group{Device: Device{ID: id, Name: s.Sensor, Topic: t.Topic, Values: []Value{}}, deadline: never}
+			g = &group{Device: Device{ID: id, Topic: t.Topic, Values: []Value{}}, deadline: never}
 			all[id] = g
 		}
 		if s.Role != reading && (g.presence == nil || s.Seen > g.presence.Seen) {
@@ -57,7 +63,7 @@ func (t *table) groups(m marks) map[string]*group {
 		if g.LastSeen = max(g.LastSeen, s.alive()); len(g.Keys) < maxKeys || s == g.presence && len(g.Keys) == maxKeys {
 			g.streams, g.Keys = append(g.streams, s), append(g.Keys, s.Key)
 		}
-		g.Name, g.guessed = cmp.Or(g.Name, names[s.Key]), g.guessed || guessed
+		g.Name, g.guessed = cmp.Or(g.Name, name), g.guessed || guessed
 	}
 	return all
 }

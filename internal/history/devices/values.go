@@ -103,8 +103,10 @@ func (t *table) values(g *group, entities map[[2]string]*entity) []Value {
 			if len(f.Text) == 0 || len(f.Text) > maxTextBytes || !utf8.Valid(f.Text) {
 				return
 			}
-			v := Value{Key: s.Key, Field: string(f.Name), Text: string(f.Text), Unit: string(f.Unit)}
-			v.Name = strings.TrimPrefix(v.Field, s.Sensor+".")
+			v := Value{Key: s.Key, Field: string(f.Short), Name: string(f.Short), Text: string(f.Text), Unit: string(f.Unit)}
+			if g.ID == s.Key+"/"+s.Sensor {
+				v.Field = string(f.Name)
+			}
 			e := cmp.Or(entities[[2]string{s.Key, v.Name}], &entity{})
 			if v.Name == "value" {
 				_, v.Name = cutLeaf(strings.TrimSuffix(strings.TrimSuffix(s.Key, "/state"), "/0"))

@@ -1,0 +1,103 @@
+package node
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"edged/internal/history/devices"
+	"edged/transport/mqtt"
+)
+
+// sayOffline publishes on a device's availability topic, and waits until all nodes have it as their only dead device.
+func sayOffline(t *testing.T, nodes []*testNode, device string) *sensor {
+	t.Helper()
+	s := &sensor{id: device, qos: 1}
+	await(t, "a stored message", func() bool {
+		return s.connect(nodes[0].ports.mqtt[0].ln.Addr().String()) == nil && s.publish(device+"/status", "offline", 1, false) == nil
+	})
+	for _, n := range nodes {
+		awaitBody(t, n, "/api/cluster", "1 device is dead: "+device)
+	}
+	return s
+}
+
+func awaitBody(t *testing.T, n *testNode, path, want string, header ...string) {
+	t.Helper()
+	await(t, want+" in "+path, func() bool {
+		time.Sleep(time.Second / 2)
+		_, _, body := ask(t, n, "GET", path, "", header...)
+		return strings.Contains(body, want)
+	})
+}
+
+func deviceEvents(nodes ...*testNode) (count int) {
+	for _, n := range nodes {
+		events, _ := n.board.Events.After(0)
+		for _, e := range events {
+			if e.Kind == eventDevice {
+				count++
+			}
+		}
+	}
+	return count
+}
+
+func TestDevices_aFailoverRepeatsNoEvent(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		sayOffline(t, nodes, "pump")
+		await(t, "the leader first", func() bool {
+			nodes = append(nodes[1:], nodes[0])
+			return nodes[0].leadsFirst("mqtt")
+		})
+		nodes[0].stop()
+		time.Sleep(20 * time.Second)
+		if got := deviceEvents(nodes...); got != 1 {
+			t.Errorf("%d events", got)
+		}
+		awaitBody(t, nodes[2], "/metrics", "edged_devices_dead 1")
+		for id, want := range map[string]int{"pump": 200, "absent": 400} {
+			if status, _, body := ask(t, nodes[1], "DELETE", "/devices?id="+id, ""); status != want {
+				t.Errorf("forgetting %s: %d %s", id, status, body)
+			}
+		}
+		awaitBody(t, nodes[2], "/devices", `"devices":[]`)
+	})
+}
+
+func TestDevices_stayDeadAndKeepTheRules(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		s := sayOffline(t, []*testNode{n}, "pump")
+		awaitBody(t, n, "/api/cluster", `"well":true,"sentence":"1 device`)
+		if _, err := s.nc.Write([]byte("\x82\x1d\x00\x02\x00\x18$SYS/broker/devices/dead\x00")); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := s.answer(mqtt.PUBLISH); !strings.HasSuffix(string(got), `{"count":1,"names":["pump"]}`) {
+			t.Errorf("the MQTT topic has %q, %v", got, err)
+		}
+		n.trimFirst("mqtt", 1)
+		awaitBody(t, n, "/topics/mqtt/keys", `"keys":[]`)
+		n.stop()
+		n = restartAlone(t, n.cfg.DataDir)[0]
+		before := deviceEvents(n)
+		time.Sleep(20 * time.Second)
+		if got := deviceEvents(n); got != before {
+			t.Errorf("%d events after a restart, %d before", got, before)
+		}
+		r := ruled{t: t, testNode: n}
+		r.user("ann", "allow describe cluster", "allow read topic mqtt")
+		r.user("bob", "allow describe cluster", "allow read topic mqtt", "deny read mqtt pump/#")
+		r.user("eve", "allow describe cluster")
+		for user, want := range map[string]string{"ann": `"dead":true`, "bob": `"devices":[]`, "eve": `"devices":[]`} {
+			awaitBody(t, n, "/devices", want, basicAuth(user, "secret")...)
+			l, err := devices.List.Call(within(t), r.native(user).Admin(), devices.Request{})
+			if err != nil || (len(l.Devices) == 1 && len(l.Devices[0].Values) == 1) != (user == "ann") {
+				t.Errorf("%s sees %+v, %v", user, l, err)
+			}
+		}
+	})
+}
