@@ -129,7 +129,9 @@ func isCode(b []byte, quoted bool) bool {
 }
 
 func isUnit(b []byte) bool {
-	known := func(b []byte) bool { return len(b) == 1 && isOneOf(b[0], "%CFKVAWJLNlmgshvw$") || kindOf(b) == unitWord }
+	known := func(b []byte) bool {
+		return len(b) == 1 && isOneOf(b[0], "%CFKVAWJLNlmgshvw$") || kindOf(b) == unitWord
+	}
 	over, under, ratio := bytes.Cut(b, []byte("/"))
 	return known(over) && (!ratio || known(under))
 }
