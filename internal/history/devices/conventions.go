@@ -33,12 +33,16 @@ var (
 	isTyre         = words("tpms tyre tyres tire tires schrader schrader-eg53ma4 toyota ford renault citroen hyundai-vdo pmv-107j")
 	isComponent    = words("sensor binary_sensor text_sensor switch light cover fan climate number select")
 	isTasmota      = words("tele stat")
+	isSite         = words("home house site plant farm sensor sensors devices iot") // many devices, even with one status
 	isSolar        = words("solar pv inverter opendtu ahoy")
 	saysUp         = words("online connected alive ready up true on 1 2")
 	saysDown       = words("offline disconnected dead lost down false off 0")
 	saysPresence   = words("online offline")
 	saysConnection = words("connected disconnected alive dead lost")
 )
+
+// tyreField is a field of tyre sensors. Weather stations report hPa.
+const tyreField = "pressure_kPa"
 
 // maxPresenceBytes bounds a payload that is read as availability.
 const maxPresenceBytes = 200
@@ -67,7 +71,7 @@ func roleOfKey(key string) role {
 
 // roleOfValue returns the role of a message whose key has none.
 func roleOfValue(split *fields.Splitter, key string, value []byte) role {
-	if bytes.Contains(value, []byte(`"TPMS"`)) {
+	if bytes.Contains(value, []byte(`"TPMS"`)) || isRadio(key) && (strings.HasSuffix(key, tyreField) || bytes.Contains(value, []byte(tyreField))) {
 		return ignored
 	}
 	if len(value) == 0 || len(value) > maxPresenceBytes {
@@ -130,8 +134,12 @@ func owner(s *stream, hasPresence map[string]bool) (id string, guessed bool) {
 	case s.Role != reading, hasPresence[s.Key], strings.HasPrefix(s.Key, "zigbee") && !hasPresence[parent]:
 		return s.Key, false
 	}
-	// A first level such as "home" may hold many devices, although it has a status.
-	if part := isQuantity(leaf) || isStatus(leaf); hasPresence[parent] && (n >= 3 || part) || n >= 3 && part {
+	for above := parent; above != "" && !isSite(above) && !isRadio(above); above, _ = cutLeaf(above) {
+		if hasPresence[above] {
+			return above, true
+		}
+	}
+	if n >= 3 && (isQuantity(leaf) || isStatus(leaf)) {
 		return parent, true
 	}
 	return s.Key, false

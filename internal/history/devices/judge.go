@@ -10,8 +10,6 @@ import (
 
 const (
 	never = math.MaxInt64
-	// maxKeys bounds the keys that a device lists.
-	maxKeys = 64
 	// A device that has returned from minSleeps times offline is expected to return again.
 	minSleeps = 3
 )
@@ -60,9 +58,7 @@ func (t *table) groups(m marks) map[string]*group {
 		if s.Role != reading && (g.presence == nil || s.Seen > g.presence.Seen) {
 			g.presence = s
 		}
-		if g.LastSeen = max(g.LastSeen, s.alive()); len(g.Keys) < maxKeys || s == g.presence && len(g.Keys) == maxKeys {
-			g.streams, g.Keys = append(g.streams, s), append(g.Keys, s.Key)
-		}
+		g.streams, g.Keys, g.LastSeen = append(g.streams, s), append(g.Keys, s.Key), max(g.LastSeen, s.alive())
 		g.Name, g.guessed = cmp.Or(g.Name, name), g.guessed || guessed
 	}
 	return all

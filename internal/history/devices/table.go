@@ -73,6 +73,9 @@ func (t *table) add(partition int, r *record.Record, now int64) {
 	if s == nil || stamp < min(s.Stamp, now-minute) && s.Stamp <= now { // an import behind newer messages
 		return
 	}
+	if is == reading && t.replays(s, r.Value, stamp) {
+		return
+	}
 	if s.Stamp != 0 {
 		t.bytes -= s.cost()
 	}
@@ -125,6 +128,15 @@ func (t *table) streamOf(r *record.Record) (id string, s *stream, is role) {
 		t.Streams[id] = s
 	}
 	return id, s, is
+}
+
+// replays reports whether a reading comes from the cache of a gateway that has just started. The device may be dead.
+func (t *table) replays(s *stream, value []byte, stamp int64) bool {
+	if len(value) == 0 || stamp-s.Stamp < minute || !bytes.Equal(value, s.Value) {
+		return false
+	}
+	gateway := t.Streams[gatewayOf(s.Key)+"/state"]
+	return gateway != nil && gateway.Role == online && stamp >= gateway.Stamp && stamp-gateway.Stamp < outageSlack
 }
 
 // learn takes a reading, or a change of availability.

@@ -138,6 +138,8 @@ func TestJudge_stories(t *testing.T) {
 		"a gateway returns alone":      {gateway().send(bridge + "online").run(hour), "zigbee2mqtt/a"},
 		"an inverter's first night":    {newSite().run(8*hour, "solar/w=1").run(16 * hour), ""},
 		"an inverter stays dark":       {newSite().run(8*hour, "solar/w=1").run(day), "solar/w"},
+		"a gateway replays its cache":  {gateway().send(bridge+"online").run(hour).send(bridge+"online", "zigbee2mqtt/a=1"), "zigbee2mqtt/a"},
+		"topics below a will":          {newSite().run(hour, "pump/in/flow=1", "home/a=1").send("pump/status=offline", "home/status=online").run(hour), "home/a pump"},
 		"deep sleep":                   {sleeper().run(hour), ""},
 		"no waking":                    {sleeper().run(3 * hour), "soil"},
 		"a slow clock":                 {skewed(-week), ""},
