@@ -79,7 +79,9 @@ func TestDevices_stayDeadAndKeepTheRules(t *testing.T) {
 		if got, err := s.answer(mqtt.PUBLISH); !strings.HasSuffix(string(got), `{"count":1,"names":["pump"]}`) {
 			t.Errorf("the MQTT topic has %q, %v", got, err)
 		}
-		n.trimFirst("mqtt", 1)
+		await(t, "a deleted message", func() bool {
+			return errorOf(n.serve.Kafka().DeleteRecords(within(t), "mqtt", 0, 1)) == nil
+		})
 		awaitBody(t, n, "/topics/mqtt/keys", `"keys":[]`)
 		n.stop()
 		n = restartAlone(t, n.cfg.DataDir)[0]
@@ -89,9 +91,9 @@ func TestDevices_stayDeadAndKeepTheRules(t *testing.T) {
 			t.Errorf("%d events after a restart, %d before", got, before)
 		}
 		r := ruled{t: t, testNode: n}
-		r.user("ann", "allow describe cluster", "allow read topic mqtt")
-		r.user("bob", "allow describe cluster", "allow read topic mqtt", "deny read mqtt pump/#")
-		r.user("eve", "allow describe cluster")
+		r.user("ann", "allow describe cluster kafka-cluster", "allow read topic mqtt")
+		r.user("bob", "allow describe cluster kafka-cluster", "allow read topic mqtt", "deny read mqtt pump/#")
+		r.user("eve", "allow describe cluster kafka-cluster")
 		for user, want := range map[string]string{"ann": `"dead":true`, "bob": `"devices":[]`, "eve": `"devices":[]`} {
 			awaitBody(t, n, "/devices", want, basicAuth(user, "secret")...)
 			l, err := devices.List.Call(within(t), r.native(user).Admin(), devices.Request{})

@@ -40,6 +40,8 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "node drain", args: "8 --dry-run"},
 	{command: "produce", args: "t", stdin: "one\ntwo\n"},
 	{command: "consume", args: "t"},
+	{command: "devices"}, // needs a real node: testdata/node/devices.txtar
+	{command: "devices forget", args: "a"},
 	{command: "keys", args: "t"}, // the fake has no last values: testdata/node/keys.txtar
 	{command: "leader history", args: "t/0"},
 	{command: "bench produce", args: "t --records 10"},
@@ -92,7 +94,7 @@ var tries = []struct{ command, args, stdin string }{
 
 // isGroup reports whether a command only holds others: cert and the lists of mqtt do something as well.
 func isGroup(c *cli.Command) bool {
-	return len(c.Subcommands) > 0 && c.ArgsUsage == "" && c.Name != "sessions" && c.Name != "retained"
+	return len(c.Subcommands) > 0 && c.ArgsUsage == "" && c.Name != "sessions" && c.Name != "retained" && c.Name != "devices"
 }
 
 // leaves calls f for each command that does something.
@@ -171,7 +173,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 			t.Setenv("EDGECTL_NODES", addr)
 			for _, c := range tries {
 				line := c.command + " " + c.args + asJSON
-				if c.command == "backup" || c.command == "node recover" || c.command == "pair" || c.command == "join" || c.command == "keys" {
+				if c.command == "backup" || c.command == "node recover" || c.command == "pair" || c.command == "join" || c.command == "keys" || strings.HasPrefix(c.command, "devices") {
 					continue
 				}
 				if strings.HasPrefix(c.command, "transaction") || strings.HasPrefix(c.command, "upgrade") || c.command == "losses" || c.command == "cert list" {

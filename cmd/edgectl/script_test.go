@@ -147,7 +147,7 @@ func TestCommands_areThoseOfTheContract(t *testing.T) {
 		"topic create TOPIC", "topic list", "topic describe TOPIC", "topic alter TOPIC", "topic delete TOPIC",
 		"partition list [TOPIC…]", "partition describe TOPIC PARTITION", "partition transfer TOPIC PARTITION",
 		"partition move TOPIC PARTITION", "partition moves", "partition cancel [TOPIC] [PARTITION]",
-		"produce TOPIC", "consume TOPIC", "keys TOPIC [FILTER]",
+		"produce TOPIC", "consume TOPIC", "devices", "devices forget ID", "keys TOPIC [FILTER]",
 		"group list", "group describe GROUP", "group reset GROUP TOPIC", "group delete GROUP",
 		"transaction list", "transaction describe ID", "transaction abort [ID]",
 		"upstream status", "upstream test", "upstream reset [TOPIC]", "upstream pause [TOPIC…]", "upstream resume [TOPIC…]",
