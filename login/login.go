@@ -27,6 +27,7 @@ import (
 	"github.com/xdg-go/scram"
 
 	"edged/internal/audit"
+	"edged/internal/base/resource"
 	"edged/record"
 	"edged/rights"
 )
@@ -95,7 +96,8 @@ func (d *Desk) OnTopic(who rights.Who, op rights.Operation, name string) error {
 		return fmt.Errorf("topic %q: %w", name, record.ErrUnknownTopic)
 	case d.May(who, op, on):
 		return nil
-	case op == rights.Read && rights.IsOwnTopic(name) && !rights.IsGroupsTopic(name) && d.policy().Knows(who) && d.policy().KeyCheck(who) != nil:
+	case op == rights.Read && rights.IsOwnTopic(name) && !rights.IsGroupsTopic(name) && !resource.IsSummaries(name) &&
+		d.policy().Knows(who) && d.policy().KeyCheck(who) != nil:
 		return fmt.Errorf("%w: topic %s holds copies of messages, and an MQTT deny rule hides some from %s; use a user without such a rule",
 			record.ErrForbidden, name, who.Name)
 	case rights.IsOwnTopic(name):

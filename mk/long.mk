@@ -96,6 +96,11 @@ WEEK ?= $(CURDIR)/bin/week
 bench-week: ## measure last values and one key's day in 12 million records, which stay in WEEK=bin/week
 	EDGED_WEEK=$(WEEK) go test -count=1 -v -timeout 1h -run '^TestWeek$$' ./test
 
+DEVICES ?= 200
+.PHONY: bench-charts
+bench-charts: ## measure one key's day, month and year at a site with DEVICES=200
+	EDGED_DEVICES=$(DEVICES) go test -count=1 -v -timeout 1h -run '^TestCharts$$' ./test
+
 EMBED_CGO ?= 0 1
 .PHONY: try-embed
 try-embed: ## build and run the example of docs/embed.md as another module, without and with cgo

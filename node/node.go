@@ -465,6 +465,7 @@ func (n *Node) parts() []part {
 		n.upgrade.Run,
 		n.runLastValues,
 		n.bridges.Run,
+		n.runSummaries,
 		n.pairer.Run,
 		n.ports.devices.Run,
 		n.recovery.Run,

@@ -1,5 +1,7 @@
 package rights
 
+import "edged/internal/base/resource"
+
 // What the cluster stores for itself. A test of package node compares the names with those that are in use.
 const (
 	mqttTopic     = "__mqtt"
@@ -11,12 +13,13 @@ const (
 
 // IsOwnTopic reports whether a topic is the cluster's own. Only a rule with its exact name allows its records.
 func IsOwnTopic(name string) bool {
-	return name == mqttTopic || name == queueTopic || name == groupsTopic || name == setAsideTopic
+	return name == mqttTopic || name == queueTopic || name == groupsTopic || name == setAsideTopic || resource.IsSummaries(name)
 }
 
-// holdsCopies reports whether a resource is a topic with copies of other topics' records.
+// holdsCopies reports whether a resource is a topic with copies of other topics' records. Summaries have the keys of
+// their records, so deny rules apply to them one by one.
 func holdsCopies(on Resource) bool {
-	return on.Kind == Topic && IsOwnTopic(on.Name) && on.Name != groupsTopic
+	return on.Kind == Topic && IsOwnTopic(on.Name) && on.Name != groupsTopic && !resource.IsSummaries(on.Name)
 }
 
 // IsGroupsTopic reports whether a topic is the one that holds the consumer groups. Clients describe it to learn whether

@@ -3,196 +3,187 @@ package web
 import (
 	"context"
 	"encoding/json"
-	"maps"
-	"math"
 	"net/http"
-	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"edged/internal/access/permit"
-	"edged/internal/history/keys"
+	"edged/internal/history/series"
+	"edged/internal/history/summary"
 	"edged/record"
 	"edged/rights"
 )
 
 const (
 	defaultPoints = 300
-	// seriesParts is the number of parts in which a series is read, the newest first.
-	seriesParts = 8
-	// seriesInterval is the time between two lines of a series.
-	seriesInterval = 300 * time.Millisecond
+	// seriesInterval is the time between two checks of the rights, and two lines, while a chart is read.
+	seriesInterval = time.Second
 )
 
-// seriesRequest is a request for the chart of one key.
-type seriesRequest struct {
-	*exchange
-	topic, key string
-	buckets    *buckets
-	held       int64     // memory of the buckets, as the lease knows it
-	skipped    int64     // records that cannot be read
-	sentAt     time.Time // of the last line; zero before the first
-}
-
-// series answers GET /topics/T/series with lines of JSON, while it reads the log.
+// series answers GET /topics/T/series with lines of JSON. The last one has the points; the others keep the connection alive.
 func (s *Server) series(w http.ResponseWriter, r *http.Request) {
-	lookup, cancel := context.WithTimeout(r.Context(), clusterTimeout)
-	defer cancel()
-	t, err := s.cfg.Cluster.Admin().Topic(lookup, r.PathValue("topic"))
-	if err != nil {
-		s.fail(w, r.PathValue("topic"), err)
-		return
-	}
 	q := &query{Values: r.URL.Query()}
-	sr := &seriesRequest{topic: r.PathValue("topic"), key: q.key(), buckets: q.buckets(q.window(w))}
-	if sr.key == "" {
-		q.invalid("key", "needed: the key whose values are drawn")
-	}
+	asked := q.series(r.PathValue("topic"), q.window(w))
 	if q.err != nil {
 		refuse(w, http.StatusBadRequest, "%v", q.err)
 		return
 	}
-	if s.cfg.Flush != nil {
-		s.cfg.Flush(lookup, sr.topic)
+	x, begun := s.newExchange(w, r, rights.Read, s.answers), false
+	defer x.memory.release()
+	_ = x.control.SetReadDeadline(time.Time{}) // the request is read; the answer may take longer
+	x.throttle(0)
+	beginLine := func(c *series.Chart, done bool) {
+		if h := x.Header(); !begun {
+			h.Set("Content-Type", "application/x-ndjson")
+			h.Set("X-Content-Type-Options", "nosniff")
+			h.Set("Cache-Control", "no-store")
+			h.Set("X-Accel-Buffering", "no")
+		}
+		begun = true
+		x.writeWithin(responseTimeout)
+		x.printf(`{"from":%d,"to":%d,"step_ms":%d,"done":%t,"truncated":%t,"skipped":%d`, c.From, c.To, c.Step, done, c.Truncated, c.Skipped)
 	}
-	sr.exchange = s.newExchange(w, r, rights.Read, s.answers)
-	defer sr.memory.release()
-	_ = sr.control.SetReadDeadline(time.Time{}) // the request is read; the answer may take longer
-	sr.throttle(0)
-	err = sr.run(r.Context(), t.ID, len(t.Partitions))
-	sr.limited(err)
-	sr.writeWithin(responseTimeout)
+	c, err := x.chart(asked, func(c *series.Chart) {
+		beginLine(c, false)
+		x.printf(`,"fields":{}}` + "\n")
+		x.flush()
+	})
+	x.limited(err)
+	x.writeWithin(responseTimeout)
 	switch {
 	case err == nil:
-		sr.send(true)
-	case sr.sentAt.IsZero():
-		s.fail(w, sr.topic, err)
+		beginLine(c, true)
+		x.printChart(c, asked)
+	case !begun:
+		s.fail(w, asked.Topic, err)
 	default:
-		sr.printf("{\"error\":%s}\n", marshal(err.Error()))
+		x.printf("{\"error\":%s}\n", marshal(err.Error()))
 	}
-	sr.throttle(sr.sent(nil))
+	x.throttle(x.sent(nil))
 }
 
-// buckets returns the empty buckets of a series. Without from, it covers one day.
-func (q *query) buckets(w window) *buckets {
-	points, err := defaultPoints, error(nil)
+// series returns the query for a chart. Without from, it covers one day.
+func (q *query) series(topic string, w window) series.Query {
+	s := series.Query{Topic: topic, Filter: q.key(), From: w.from, To: w.to, Points: defaultPoints, Late: q.Has("late")}
 	if text := q.Get("points"); text != "" {
-		if points, err = strconv.Atoi(text); err != nil || points < 1 {
+		var err error
+		if s.Points, err = strconv.Atoi(text); err != nil || s.Points < 1 {
 			q.invalid("points", "a number above 0")
-			return nil
 		}
 	}
-	if w.to == 0 {
-		w.to = time.Now().UnixMilli() + 1
+	if step := q.Get("step"); step == "day" {
+		s.Days = w.zone
+	} else if step != "" {
+		q.invalid("step", "day; use points for other steps")
 	}
-	if w.from == 0 {
-		w.from = w.to - (24 * time.Hour).Milliseconds()
+	if s.To == 0 {
+		s.To = time.Now().UnixMilli() + 1
 	}
-	if w.from = max(w.from, 0); w.from >= w.to {
+	if s.From == 0 {
+		s.From = max(s.To-(24*time.Hour).Milliseconds(), 0)
+	}
+	if s.From >= s.To {
 		q.invalid("from", "a time before to, which is now if not set")
-		return nil
 	}
-	return newBuckets(w.from, w.to, min(points, maxPoints))
+	if s.Filter == "" {
+		q.invalid("key", "needed: the key whose values are drawn")
+	}
+	return s
 }
 
-// run reads the log into the buckets. Each part ends at the offset where the newer one began, so a record counts once,
-// whatever its clock said.
-func (sr *seriesRequest) run(ctx context.Context, topicID string, partitions int) error {
-	b := sr.buckets
-	ends := slices.Repeat([]record.Offset{math.MaxInt64}, partitions)
-	for part := int64(seriesParts - 1); part >= 0; part-- {
-		for p := range ends {
-			if err := sr.authorize(); err != nil {
+// chart reads a chart with the client's rights, within its share of the memory. Meanwhile it calls alive, if that is set.
+func (x *exchange) chart(q series.Query, alive func(*series.Chart)) (*series.Chart, error) {
+	if err := x.mayChart(q, nil); err != nil {
+		return nil, err
+	}
+	ctx, held, checked := x.r.Context(), int64(0), time.Now()
+	if x.s.cfg.Flush != nil {
+		flush, cancel := context.WithTimeout(ctx, clusterTimeout)
+		defer cancel()
+		x.s.cfg.Flush(flush, q.Topic)
+	}
+	q.Show, q.MaxBytes = x.s.cfg.Desk.Policy().KeyCheck(x.who), x.s.cfg.Bytes/4*3
+	c, err := series.Read(ctx, x.s.cfg.Cluster, x.s.walker, q, func(c *series.Chart) error {
+		if time.Since(checked) >= seriesInterval {
+			if err := x.mayChart(q, c.Series); err != nil {
 				return err
 			}
-			k, err := sr.s.walker.Seek(ctx, keys.Query{
-				Partition: record.TopicPartition{Topic: sr.topic, Partition: int32(p)}, TopicID: topicID,
-				From: b.from + (b.to-b.from)/seriesParts*part, To: b.to, Match: keys.Exactly(sr.key),
-			})
-			if err != nil {
-				return err
-			}
-			k.From, k.End = b.from, min(k.End, ends[p])
-			ends[p] = min(k.Next, k.End)
-			if err := sr.walk(ctx, k); err != nil {
-				return err
+			if checked = time.Now(); alive != nil {
+				alive(c)
 			}
 		}
+		more := c.Bytes() - held
+		if more <= 0 {
+			return x.err
+		}
+		ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+		defer cancel()
+		held += more
+		return x.memory.grow(ctx, more)
+	})
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	return c, x.mayChart(q, c.Series)
 }
 
-// authorize is repeated during the answer, because the rules may change.
-func (sr *seriesRequest) authorize() error {
-	if sr.s.ctx.Err() != nil {
+// mayChart is repeated during the answer, because the rules may change. A filter leaves denied keys out.
+func (x *exchange) mayChart(q series.Query, found []*series.Series) error {
+	if x.s.ctx.Err() != nil {
 		return record.ErrShuttingDown
 	}
-	if err := sr.s.onTopic(sr.r, rights.Read, sr.topic); err != nil {
-		return err
+	err := x.s.onTopic(x.r, rights.Read, q.Topic)
+	if !strings.ContainsAny(q.Filter, "+#") {
+		found = []*series.Series{{Key: q.Filter}}
 	}
-	return permit.Key(sr.s.cfg.Desk, sr.who, rights.Read, sr.topic, []byte(sr.key))
+	for i := 0; i < len(found) && err == nil; i++ {
+		err = permit.Key(x.s.cfg.Desk, x.who, rights.Read, q.Topic, []byte(found[i].Key))
+	}
+	return err
 }
 
-func (sr *seriesRequest) walk(ctx context.Context, k *keys.Walk) error {
-	for !k.Done() && sr.err == nil {
-		err := k.Step(ctx, func(r *record.Record) bool {
-			sr.buckets.add(r.Timestamp, r.Value)
-			return true
-		})
-		if err == nil {
-			err = sr.reserve(ctx)
+// printChart ends the last line of a series.
+func (x *exchange) printChart(c *series.Chart, q series.Query) {
+	name := func(s *series.Series) string {
+		if s.Key == q.Filter || c.Series[0].Key == c.Series[len(c.Series)-1].Key {
+			return s.Field
 		}
-		if err == nil && time.Since(sr.sentAt) >= seriesInterval {
-			if err = sr.authorize(); err == nil {
-				sr.send(false)
+		return s.Key + " " + s.Field
+	}
+	kinds := map[string]string{}
+	for _, s := range c.Series {
+		if kind := s.Kind(); kind != "" {
+			kinds[name(s)] = kind
+		}
+	}
+	member := func(title string, all bool, numbers func(summary.Stat) []float64) {
+		x.printf(`,%q:{`, title)
+		comma := ""
+		for _, s := range c.Series {
+			if !all && kinds[name(s)] == "" {
+				continue
 			}
-		}
-		if err != nil {
-			return err
-		}
-	}
-	sr.skipped += k.Skipped
-	return sr.err
-}
-
-// reserve counts the buckets of new fields against the client's share of the memory.
-func (sr *seriesRequest) reserve(ctx context.Context) error {
-	more := sr.buckets.size() - sr.held
-	if more == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
-	defer cancel()
-	sr.held += more
-	return sr.memory.grow(ctx, more)
-}
-
-// send writes a line with the buckets that have changed. An error is in sr.err.
-func (sr *seriesRequest) send(done bool) {
-	if sr.sentAt.IsZero() {
-		h := sr.Header()
-		h.Set("Content-Type", "application/x-ndjson")
-		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Cache-Control", "no-store")
-		h.Set("X-Accel-Buffering", "no")
-	}
-	b, comma := sr.buckets, ""
-	sr.writeWithin(responseTimeout)
-	sr.printf(`{"from":%d,"to":%d,"step_ms":%d,"done":%t,"truncated":%t,"skipped":%d,"fields":{`,
-		b.from, b.to, b.step, done, b.truncated, sr.skipped)
-	for _, name := range slices.Sorted(maps.Keys(b.fields)) {
-		if points := b.takeChanged(name); points != nil {
-			sr.writeWithin(responseTimeout)
-			sr.printf("%s%s:%s", comma, marshal(name), marshal(points))
+			var points [][]float64
+			for start, p := range c.Points(s) {
+				points = append(points, append([]float64{float64(start)}, numbers(p)...))
+			}
+			x.writeWithin(responseTimeout)
+			x.printf("%s%s:%s", comma, marshal(name(s)), marshal(points))
 			comma = ","
 		}
+		x.printf("}")
 	}
-	sr.printf("}}\n")
-	sr.flush()
-	sr.sentAt = time.Now()
+	member("fields", true, func(p summary.Stat) []float64 { return []float64{p.Least, p.Most, p.Mean, float64(p.Count)} })
+	member("last", q.Days != nil, func(p summary.Stat) []float64 { return []float64{p.Last} })
+	member("increase", q.Days != nil, func(p summary.Stat) []float64 { return []float64{p.Increase} })
+	if c.Incomplete != "" {
+		x.printf(`,"incomplete":%s`, marshal(c.Incomplete))
+	}
+	x.printf(`,"kinds":%s}`+"\n", marshal(kinds))
 }
 
-func marshal[T string | [][5]float64](v T) []byte {
+func marshal(v any) []byte {
 	text, _ := json.Marshal(v) // strings and finite numbers never fail
 	return text
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"edged/internal/base/resource"
 	"edged/internal/data/keep"
 	"edged/internal/mqtt/queue"
 	"edged/internal/progress"
@@ -109,10 +110,11 @@ func (m *Manager) askToTrim(leader record.NodeID, g record.GroupID, start record
 }
 
 // mayTrim reports whether a limit of the node may delete records of a group: not those of compacted topics, nor of the
-// cluster's own, such as the sessions of MQTT clients.
+// cluster's own, such as the sessions of MQTT clients. Summaries are always the oldest, and have a limit of their own.
 func mayTrim(p *metadata.Picture, g record.GroupID) bool {
 	at, ok := p.Group(g)
-	return ok && !at.Topic.Internal() && !queue.IsOwn(at.Topic.Name) && at.Topic.Configs.Cleanup != metadata.CleanupCompact
+	return ok && !at.Topic.Internal() && !queue.IsOwn(at.Topic.Name) && !resource.IsSummaries(at.Topic.Name) &&
+		at.Topic.Configs.Cleanup != metadata.CleanupCompact
 }
 
 // Trim moves the log start of a partition that this node leads, at most to the end of what is readable.

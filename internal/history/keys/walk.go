@@ -67,6 +67,8 @@ type Walk struct {
 	Skipped int64
 	// OnSkip, if set, is called for each range of them. It must not block.
 	OnSkip func(from, next record.Offset, err error)
+	// OnDeleted, if set, is called for each range that retention has deleted ahead of the walk.
+	OnDeleted func(from, next record.Offset)
 	// Epoch is the leader epoch of the record that is being visited.
 	Epoch record.Epoch
 
@@ -118,6 +120,9 @@ func (k *Walk) Step(ctx context.Context, visit func(*record.Record) bool) error 
 	defer stepBuffers.Put(buf)
 	resp, err := k.fetch(ctx, buf[:0])
 	if errors.Is(err, record.ErrOffsetOutOfRange) && resp.LogStart > k.Next {
+		if k.OnDeleted != nil {
+			k.OnDeleted(k.Next, resp.LogStart)
+		}
 		k.Next = resp.LogStart
 		return nil
 	} else if err != nil {

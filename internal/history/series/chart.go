@@ -1,0 +1,218 @@
+package series
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"sort"
+	"strings"
+	"time"
+	"unsafe"
+
+	"edged/internal/history/fields"
+	"edged/internal/history/summary"
+	"edged/record"
+)
+
+const (
+	// MaxPoints bounds the points of a series, and MaxSeries the series of a chart.
+	MaxPoints = 1000
+	MaxSeries = 64
+
+	hour = summary.Hour
+	day  = 24 * hour
+	// maxTime is far beyond the year 9999, and leaves room to round up.
+	maxTime = 1 << 53
+)
+
+// Chart reduces readings to a bounded number of points. The readings may come in any order. It is pure.
+type Chart struct {
+	From, To, Step int64     // ms; To is excluded. A calendar day may differ from Step.
+	Series         []*Series // by key and field
+	Truncated      bool      // a bound left fields out
+	Skipped        int64     // records that cannot be read
+	Incomplete     string    // why readings may be missing
+
+	starts   []int64 // of the points
+	since    int64   // readings from here to From only give the first point its increase
+	byName   map[[2]string]*Series
+	wants    func(field string) bool
+	splitter fields.Splitter
+}
+
+// Series is one field of one key.
+type Series struct {
+	Key, Field string
+	stats      []summary.Stat // the time before Chart.From, and then the points
+}
+
+// newChart returns an empty chart. With hourly its points are whole hours.
+func newChart(q Query, hourly bool) *Chart {
+	c := &Chart{From: min(q.From, maxTime-1), To: min(q.To, maxTime), byName: map[[2]string]*Series{}, wants: q.Field}
+	if q.Days != nil {
+		c.cutIntoDays(q.Days)
+		return c
+	}
+	unit := int64(1)
+	if hourly {
+		unit = hour
+	}
+	up := func(v int64) int64 { return (v + unit - 1) / unit * unit }
+	c.From, c.To = c.From/unit*unit, up(c.To)
+	c.since, c.Step = c.From, up((c.To-c.From-1)/int64(min(q.Points, MaxPoints))+1)
+	for at := c.From; at < c.To; at += c.Step {
+		c.starts = append(c.starts, at)
+	}
+	return c
+}
+
+func (c *Chart) cutIntoDays(zone *time.Location) {
+	if c.To-c.From > MaxPoints*day {
+		c.From, c.Incomplete = c.To-(MaxPoints-2)*day, "a chart has at most 1,000 days; ask for the earlier ones separately"
+	}
+	for y, m, d := time.UnixMilli(c.From).In(zone).Date(); ; d++ {
+		midnight := time.Date(y, m, d, 0, 0, 0, 0, zone)
+		if midnight.Hour() == 23 { // daylight saving time skips this midnight
+			midnight = midnight.Add(time.Hour)
+		}
+		if at := midnight.UnixMilli(); at >= c.To && len(c.starts) > 0 {
+			c.From, c.To, c.Step, c.since = c.starts[0], at, day, max(c.starts[0]-day, 0)
+			return
+		}
+		c.starts = append(c.starts, midnight.UnixMilli())
+	}
+}
+
+// slot returns the index in Series.stats for a time, or -1.
+func (c *Chart) slot(at int64) int {
+	if at < c.since || at >= c.To {
+		return -1
+	}
+	i, _ := slices.BinarySearch(c.starts, at+1)
+	return i
+}
+
+func (c *Chart) merge(key, field []byte, slot int, stat summary.Stat) {
+	if slot < 0 {
+		return
+	}
+	s := c.byName[[2]string{string(key), string(field)}]
+	if s == nil {
+		if c.wants != nil && !c.wants(string(field)) {
+			return
+		} else if len(c.Series) == MaxSeries {
+			c.Truncated = true
+			return
+		}
+		s = &Series{string(key), string(field), make([]summary.Stat, len(c.starts)+1)}
+		c.Series, c.byName[[2]string{s.Key, s.Field}] = append(c.Series, s), s
+	}
+	s.stats[slot].Merge(stat)
+}
+
+func (c *Chart) addRecord(r *record.Record) {
+	slot := c.slot(r.Timestamp)
+	if slot < 0 {
+		return
+	}
+	whole := c.splitter.Split(r.Value, func(f fields.Field) {
+		if v, ok := f.Level(); ok {
+			c.merge(r.Key, f.Name, slot, summary.Reading(r.Timestamp, v, f.IsState()))
+		}
+	})
+	c.Truncated = c.Truncated || !whole
+}
+
+// splits reports whether the readings of a summary belong to more than one point.
+func (c *Chart) splits(s summary.Summary) bool {
+	for _, row := range s.Fields {
+		stat := row.Stat(s.Hour)
+		if c.slot(stat.FirstAt) != c.slot(stat.LastAt) || stat.FirstAt < c.since && stat.LastAt >= c.To {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *Chart) addSummary(key string, s summary.Summary) {
+	for _, name := range slices.Sorted(maps.Keys(s.Fields)) { // so that MaxSeries always leaves out the same
+		stat := s.Fields[name].Stat(s.Hour)
+		c.merge([]byte(key), []byte(name), c.slot(stat.FirstAt), stat)
+	}
+	c.Truncated = c.Truncated || s.Truncated
+}
+
+// finish sorts the series, and drops those without points. A key with only one sensor needs no id in its names.
+func (c *Chart) finish() {
+	var kept []*Series
+	sensors, several := map[string]string{}, map[string]bool{}
+	for _, s := range c.Series {
+		if s.total().Count == 0 {
+			continue
+		}
+		sensor, _ := fields.Cut(s.Field)
+		if other, ok := sensors[s.Key]; ok && other != sensor {
+			several[s.Key] = true
+		}
+		kept, sensors[s.Key] = append(kept, s), sensor
+	}
+	for _, s := range kept {
+		if !several[s.Key] {
+			_, s.Field = fields.Cut(s.Field)
+		}
+	}
+	sort.Slice(kept, func(i, j int) bool {
+		return kept[i].Key < kept[j].Key || kept[i].Key == kept[j].Key && kept[i].Field < kept[j].Field
+	})
+	c.Series = kept
+}
+
+// Bytes returns the memory of the points.
+func (c *Chart) Bytes() int64 {
+	return int64(len(c.Series)) * int64(len(c.starts)) * int64(unsafe.Sizeof(summary.Stat{}))
+}
+
+// Points yields the points of a series that have readings, with their starts. Increase counts from the last reading of
+// the previous point.
+func (c *Chart) Points(s *Series) iter.Seq2[int64, summary.Stat] {
+	return func(yield func(int64, summary.Stat) bool) {
+		previous := s.stats[0]
+		for i, stat := range s.stats[1:] {
+			if stat.Count == 0 {
+				continue
+			}
+			if !yield(c.starts[i], stat.After(previous)) {
+				return
+			}
+			previous = stat
+		}
+	}
+}
+
+func (s *Series) total() (all summary.Stat) {
+	for _, stat := range s.stats[1:] {
+		all.Merge(stat)
+	}
+	return all
+}
+
+// Kind returns "state", "meter" or "". A meter hardly ever falls. Unless its name suggests one, it has to show that for
+// most of a day, because a temperature also rises for hours.
+func (s *Series) Kind() string {
+	all, name := s.total(), strings.ToLower(s.Field)
+	if name == "value" {
+		name = strings.ToLower(s.Key)
+	}
+	named := slices.ContainsFunc([]string{"energy", "total", "kwh", "consumption", "counter"}, func(word string) bool {
+		return strings.Contains(name, word)
+	})
+	switch {
+	case all.State:
+		return "state"
+	case all.Least < 0 || all.Rises < 2:
+		return ""
+	case named && all.Falls <= all.Rises/4, all.Rises >= 6 && all.Falls <= all.Rises/20 && all.LastAt-all.FirstAt >= 18*hour:
+		return "meter"
+	}
+	return ""
+}

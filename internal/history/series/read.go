@@ -1,0 +1,294 @@
+// Package series makes the charts of keys. It takes the hourly summaries up to their checkpoint, and the records of the
+// log from there on. A summary that spans several points is replaced by its records, which its offsets locate. If those
+// are deleted or too many, the chart's points are whole hours.
+package series
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sort"
+	"strings"
+	"time"
+
+	"edged/anywhere"
+	"edged/internal/history/keys"
+	"edged/internal/history/summary"
+	"edged/internal/logs"
+	"edged/record"
+)
+
+const (
+	// maxDetail bounds the offsets that are read in place of summaries, unless the chart is at most shortRange long.
+	maxDetail  = 400_000
+	shortRange = 6 * hour
+	// maxSpans bounds the ranges of offsets that a chart reads.
+	maxSpans = 2048
+	// maxLate bounds the offsets without summaries that are searched for late records, unless Query.Late is set.
+	maxLate = 1_000_000
+	// nearby is the distance in offsets up to which reading on is cheaper than another read.
+	nearby = 1000
+	// lookupTimeout bounds the search for the topic.
+	lookupTimeout = 10 * time.Second
+)
+
+// The reasons for Chart.Incomplete.
+const (
+	unsearched = "the end of the log is unsearched, and may hold late or imported records; add late to search it"
+	deleted    = "some records of this time were deleted or damaged before they were summarised"
+	leftOut    = "the topic had too many new keys to summarise all, so readings of this key may be missing"
+	unreadable = "some records cannot be read"
+)
+
+// These end an attempt, and Read makes another with fewer points.
+var (
+	errTooFine  = errors.New("the chart needs records that are deleted or too many")
+	errTooLarge = errors.New("the chart needs too much memory")
+)
+
+// Query asks for a chart.
+type Query struct {
+	Topic    string
+	Filter   string // a key, with MQTT's wildcards; not empty
+	From, To int64  // ms since 1970; 0 <= From < To
+	Points   int    // above 0
+	MaxBytes int64  // a larger chart gets fewer points
+	// Days, if set, makes each point a calendar day in this zone.
+	Days *time.Location
+	// Late searches all records without summaries.
+	Late bool
+	// Show and Field, if set, select keys and fields.
+	Show  func(key []byte) bool
+	Field func(name string) bool
+}
+
+// reading is one attempt at a chart.
+type reading struct {
+	Query
+	cluster  *anywhere.Cluster
+	walker   *keys.Walker
+	progress func(*Chart) error
+	match    func(key []byte) bool
+	hourly   bool
+	chart    *Chart
+
+	topicID string
+	starts  []record.Offset              // of the log's partitions
+	covered map[int32]summary.Checkpoint // by the shards that the filter concerns
+	spans   []span
+	detail  record.Offset // see maxDetail
+}
+
+// span selects records below the checkpoint.
+type span struct {
+	summary.Range
+	wants func(*record.Record) bool
+}
+
+// Read makes a chart. It calls progress after each step with the unfinished chart, and ends with its error.
+func Read(ctx context.Context, c *anywhere.Cluster, w *keys.Walker, q Query, progress func(*Chart) error) (*Chart, error) {
+	bounded := func(c *Chart) error {
+		if c.Bytes() > q.MaxBytes && q.Days == nil && q.Points > 1 {
+			return errTooLarge
+		}
+		return progress(c)
+	}
+	for hourly := false; ; {
+		r := reading{
+			Query: q, cluster: c, walker: w, progress: bounded, match: keys.Both(keys.Filter(q.Filter), q.Show),
+			hourly: hourly, chart: newChart(q, hourly), covered: map[int32]summary.Checkpoint{},
+		}
+		switch err := r.run(ctx); {
+		case errors.Is(err, errTooFine):
+			hourly = true
+		case errors.Is(err, errTooLarge):
+			q.Points = (len(r.chart.starts) + 1) / 2
+		default:
+			return r.chart, err
+		}
+	}
+}
+
+func (r *reading) run(ctx context.Context) error {
+	lookup, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	id, partitions, err := r.cluster.FindTopic(lookup, r.Topic)
+	if err != nil {
+		return err
+	}
+	r.topicID = id
+	for p := range partitions {
+		k, err := r.walker.Seek(ctx, r.query(p))
+		if err != nil {
+			return err
+		}
+		r.starts = append(r.starts, k.Next)
+	}
+	if err := r.readSummaries(ctx); err != nil {
+		return err
+	}
+	if err := r.readSpans(ctx); err != nil {
+		return err
+	}
+	for p := range partitions {
+		if err := r.readTail(ctx, p); err != nil {
+			return err
+		}
+	}
+	if r.chart.Skipped > 0 {
+		r.chart.Incomplete = unreadable
+	}
+	r.chart.finish()
+	return nil
+}
+
+func (r *reading) query(p int32) keys.Query {
+	return keys.Query{Partition: record.TopicPartition{Topic: r.Topic, Partition: p}, TopicID: r.topicID, Match: r.match}
+}
+
+func (r *reading) readSummaries(ctx context.Context) error {
+	topic := summary.Topic(r.Topic)
+	id, shards, err := r.cluster.LocalTopic(ctx, topic)
+	if logs.IsGone(err) || err == nil && shards < summary.Shards {
+		return nil
+	}
+	for i := int32(0); i < summary.Shards && err == nil; i++ {
+		if i != summary.Shard([]byte(r.Filter)) && !strings.ContainsAny(r.Filter, "+#") {
+			continue
+		}
+		log := summary.Log{Client: r.cluster.Client, TopicPartition: record.TopicPartition{Topic: topic, Partition: i}, TopicID: id}
+		var head summary.Head
+		if head, err = log.Head(ctx, r.topicID); err == nil {
+			r.covered[i] = head.Checkpoint
+			err = log.Between(ctx, head, r.chart.since, r.chart.To, func(b record.Batch) error { return r.take(i, summary.Decode(b, r.match)) })
+		}
+	}
+	return err
+}
+
+// take adds the summaries of a batch to the chart, or notes the records to read in their place.
+func (r *reading) take(shard int32, batch summary.Contents) error {
+	c, present := r.chart, slices.Sorted(maps.Keys(batch.Summaries))
+	c.Skipped += batch.Unreadable
+	for _, key := range present {
+		for _, s := range batch.Summaries[key] {
+			if s.Hour >= c.To || s.Hour+hour <= c.since {
+				continue
+			} else if r.hourly || !c.splits(s) {
+				c.addSummary(key, s)
+				continue
+			}
+			number := s.Hour / hour
+			r.detail += s.Next - s.From
+			if r.detail > maxDetail && c.To-c.From > shortRange ||
+				!r.plan(s.Range, func(rec *record.Record) bool { return rec.Timestamp/hour == number && string(rec.Key) == key }) {
+				return errTooFine
+			}
+		}
+	}
+	for _, g := range batch.Gaps {
+		switch {
+		case g.LastAt < c.From || g.FirstAt >= c.To:
+		case g.Lost:
+			c.Incomplete = deleted
+		case !g.MayHold(r.Filter) || slices.Contains(present, r.Filter):
+		case !r.plan(g.Range, func(rec *record.Record) bool {
+			return summary.Shard(rec.Key) == shard && !slices.Contains(present, string(rec.Key))
+		}):
+			c.Incomplete = leftOut
+		}
+	}
+	return r.progress(c)
+}
+
+// plan notes records to read, and reports whether that is possible.
+func (r *reading) plan(at summary.Range, wants func(*record.Record) bool) bool {
+	ok := len(r.spans) < maxSpans && at.Partition >= 0 && int(at.Partition) < len(r.starts) && at.From >= r.starts[at.Partition]
+	if ok {
+		r.spans = append(r.spans, span{at, wants})
+	}
+	return ok
+}
+
+// readSpans reads spans that overlap in one walk.
+func (r *reading) readSpans(ctx context.Context) error {
+	rest := r.spans
+	sort.Slice(rest, func(i, j int) bool {
+		return rest[i].Partition < rest[j].Partition || rest[i].Partition == rest[j].Partition && rest[i].From < rest[j].From
+	})
+	for len(rest) > 0 {
+		all, n := rest[0].Range, 1
+		for ; n < len(rest) && rest[n].Partition == all.Partition && rest[n].From <= all.Next+nearby; n++ {
+			all.Next = max(all.Next, rest[n].Next)
+		}
+		group, gone := rest[:n], false
+		k := r.walker.Between(r.query(all.Partition), all.From, all.Next)
+		k.OnDeleted = func(_, _ record.Offset) { gone = true }
+		err := r.walk(ctx, k, func(rec *record.Record) bool {
+			for len(group) > 0 && group[0].Next <= rec.Offset {
+				group = group[1:]
+			}
+			for i := 0; i < len(group) && group[i].From <= rec.Offset; i++ {
+				if rec.Offset < group[i].Next && group[i].wants(rec) {
+					return true
+				}
+			}
+			return false
+		})
+		switch {
+		case err != nil:
+			return err
+		case gone && !r.hourly:
+			return errTooFine
+		case gone:
+			r.chart.Incomplete = leftOut
+		}
+		rest = rest[n:]
+	}
+	return nil
+}
+
+// readTail reads the records of a partition that have no summaries yet.
+func (r *reading) readTail(ctx context.Context, p int32) error {
+	q := r.query(p)
+	q.From, q.To = r.chart.since, r.chart.To
+	k, err := r.walker.Seek(ctx, q)
+	if err != nil {
+		return err
+	}
+	if len(r.covered) > 0 {
+		oldest := k.End
+		for _, c := range r.covered {
+			if oldest = min(oldest, c.At(p)); c.At(p) > 0 && c.At(p) < r.starts[p] && c.Time < q.To && k.Next <= r.starts[p] {
+				r.chart.Incomplete = deleted
+			}
+		}
+		k.Next = max(k.Next, oldest)
+	}
+	wants := func(rec *record.Record) bool { return rec.Offset >= r.covered[summary.Shard(rec.Key)].At(p) }
+	if err := r.walk(ctx, k, wants); err != nil { // it ends early after many records that are too new
+		return err
+	}
+	if k.End-k.Next > maxLate && !r.Late {
+		r.chart.Incomplete = unsearched
+		return nil
+	}
+	return r.walk(ctx, r.walker.Between(r.query(p), k.Next, k.End), wants)
+}
+
+func (r *reading) walk(ctx context.Context, k *keys.Walk, wants func(*record.Record) bool) (err error) {
+	for err == nil && !k.Done() {
+		err = k.Step(ctx, func(rec *record.Record) bool {
+			if wants(rec) {
+				r.chart.addRecord(rec)
+			}
+			return true
+		})
+		if err == nil {
+			err = r.progress(r.chart)
+		}
+	}
+	r.chart.Skipped += k.Skipped
+	return err
+}
