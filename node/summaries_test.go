@@ -129,7 +129,8 @@ func TestSummaries_outliveTheirRecordsAndKeepTheRules(t *testing.T) {
 		expect(later, "key=m/gas", "0 points, 0 readings, use 0, complete false")
 
 		r.must(n.ports.router.Admin().DeleteTopic(within(t), "mqtt"))
-		importHours(t, n, 0, "m/gas", createLogTopic(t, n))
+		createLogTopic(t, n)
+		importHours(t, n, 0, "m/gas", from)
 		expect(from, "key=m/+&points=1", "1"+whole)
 		awaitSummaries(t, n, 900)
 		expect(from, "key=m/+&points=1", "1"+whole)
@@ -164,12 +165,13 @@ func TestSummaries_countOnceWithTwoWritersAndANewLeader(t *testing.T) {
 	})
 }
 
-func TestSummaries_anHourOfLiveReadingsIsOneRecord(t *testing.T) {
+func TestSummaries_anHourIsWrittenWholeAfterItsEnd(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
+		<-time.After(time.Until(time.Now().Truncate(time.Hour).Add(time.Hour)))
 		n := startCluster(t, 1)[0]
 		createLogTopic(t, n)
-		for range 14 { // virtual time begins at midnight
+		for range 14 {
 			post(t, n, "/topics/mqtt?key=k", "1")
 			if _, err := n.view.Topic("__hourly.mqtt"); err == nil {
 				t.Fatal("the hour is written early")
