@@ -17,6 +17,7 @@ import (
 	"edged/internal/mqtt/queue"
 	"edged/record"
 	"edged/transport/mqtt"
+	"edged/transport/wire"
 )
 
 const (
@@ -67,7 +68,7 @@ func bridgeMessage(m *mqttmsg.Message, topic string, at record.Offset) bridge.Me
 // Read returns the next messages of a partition that the out rules match; see bridge.Site.
 func (b BridgeEnd) Read(ctx context.Context, src bridge.Source, from record.Offset) (bridge.Piece, error) {
 	s, at := b.Server, mqttmsg.Position{Log: mqttmsg.Log{TopicPartition: src.TopicPartition, TopicID: src.ID}, Offset: from}
-	resp, err := s.fetch(ctx, at, bridgeReadBytes, bridgeReadWait)
+	resp, committed, err := b.fetch(ctx, at)
 	if errors.Is(err, record.ErrOffsetOutOfRange) && from < resp.LogStart {
 		return b.readQueued(ctx, at, resp.LogStart)
 	} else if err != nil {
@@ -75,10 +76,44 @@ func (b BridgeEnd) Read(ctx context.Context, src bridge.Source, from record.Offs
 	}
 	read, err := logs.Decode(src.TopicPartition, resp.Batches, from, s.decodeLimits(src.Topic))
 	piece := bridge.Piece{From: from, Next: read.Next, Messages: b.matching(read.Messages, at.Log)}
+	piece.Unstable = max(0, read.Next-resp.HighWatermark+record.Offset(resp.Unstable))
+	open := logPiece{transactional: transactionalRanges(resp.Batches)}
+	for i := range piece.Messages {
+		m := &piece.Messages[i]
+		m.Unstable = !committed && open.inTransaction(m.Offset)
+		m.Retain = m.Retain && (!committed || !s.hub.retainsLater(m.Topic, at.Log, m.Offset))
+	}
 	if read.Skipped != nil {
 		piece.Unreadable = int64(read.Skipped.Next - read.Skipped.From)
 	}
 	return piece, err
+}
+
+// fetch reads beyond open transactions. If it finds records of one that has ended, it returns only committed records instead.
+func (b BridgeEnd) fetch(ctx context.Context, at mqttmsg.Position) (resp wire.FetchResponse, committed bool, err error) {
+	req := logs.Request{
+		TopicPartition: at.TopicPartition, TopicID: at.TopicID, Offset: at.Offset, MaxBytes: bridgeReadBytes, Wait: bridgeReadWait,
+		FailFast: true, Uncommitted: true,
+	}
+	if bridge.AwaitsStable(ctx) {
+		req.Wait = stableEvery
+	}
+	resp, err = logs.Read(ctx, b.Server.log, req)
+	found := transactionalRanges(resp.Batches)
+	if err != nil || len(found) == 0 || found[0][0] >= resp.HighWatermark-record.Offset(resp.Unstable) {
+		return resp, false, err
+	}
+	resp, err = b.Server.fetch(ctx, at, bridgeReadBytes, stableEvery)
+	return resp, true, err
+}
+
+// retainsLater reports whether the retained value of a topic is from a later record. That may have passed a transaction,
+// whose value must not replace it at the remote broker.
+func (h *hub) retainsLater(topic string, p mqttmsg.Log, at record.Offset) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	latest := h.retained.Latest(topic)
+	return latest != nil && latest.Log == p && latest.Offset > at
 }
 
 // readQueued is Read before the start of the log.

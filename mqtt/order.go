@@ -21,7 +21,8 @@ import (
 // One wait covers all packets that were read before it began.
 
 const (
-	// orderTimeout bounds each of these waits. After it only the order is at stake.
+	// orderTimeout bounds each of these waits. After it only the order is at stake. A message may wait for the round in
+	// progress and then for its own.
 	orderTimeout = 300 * time.Millisecond
 	// A round repeats its question after askAgain, and doubles that pause. From copyLostAfter on, the log has to bring
 	// what a node lacks.

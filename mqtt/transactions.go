@@ -60,16 +60,21 @@ func throughMarker(batches []byte) []byte {
 
 // decodePiece is decode for batches that still show their transactions. It leaves out the aborted ones.
 func (s *Server) decodePiece(batches []byte, aborted []record.Aborted, at mqttmsg.Position) (p logPiece, err error) {
-	for b, err := range record.SplitBatches(batches) {
-		if err == nil && b.InTransaction() {
-			p.transactional = append(p.transactional, mqttmsg.OffsetRange{b.BaseOffset(), b.NextOffset()})
-		}
-	}
+	p.transactional = transactionalRanges(batches)
 	if len(aborted) > 0 {
 		batches = committed.Only(slices.Clone(batches), aborted)
 	}
 	p.records, p.next, err = s.decode(batches, at)
 	return p, err
+}
+
+func transactionalRanges(batches []byte) (all []mqttmsg.OffsetRange) {
+	for b, err := range record.SplitBatches(batches) {
+		if err == nil && b.InTransaction() {
+			all = append(all, mqttmsg.OffsetRange{b.BaseOffset(), b.NextOffset()})
+		}
+	}
+	return all
 }
 
 func (p *logPiece) inTransaction(at record.Offset) bool {

@@ -3,7 +3,8 @@
 // The log is the queue of outgoing messages, and the session at the remote broker is the queue of incoming ones.
 //
 // The type machine decides, without a clock or I/O: machine.go has the connection, outbox.go and inbox.go the directions,
-// refusal.go the messages that are set aside. run.go and local.go carry out its effects.
+// refusal.go the messages that are set aside, backlog.go those that wait in the log.
+// run.go and local.go carry out its effects.
 package bridge
 
 import (
@@ -87,6 +88,11 @@ func Caller(ctx context.Context) *Bridge {
 	b, _ := ctx.Value(runKey{}).(*Bridge)
 	return b
 }
+
+type stableKey struct{}
+
+// AwaitsStable reports whether a Site.Read with ctx has to return soon after the stable offset has moved, even without a record.
+func AwaitsStable(ctx context.Context) bool { return ctx.Value(stableKey{}) == true }
 
 // Awaits reports whether the bridge would send a message of a local topic as soon as the log has it. It does not block.
 func (b *Bridge) Awaits(topic string) bool {

@@ -16,8 +16,6 @@ const (
 	// saveEvery is after how many messages of a source its checkpoint is saved. With the window it bounds the repetitions after
 	// a crash.
 	saveEvery = 50
-	// maxAhead is that bound while one topic waits and others pass it.
-	maxAhead = 1000
 	// saveAfter is how long a checkpoint lags behind a sent message.
 	saveAfter = 10 * time.Second
 	// saveSkippedAfter is how long it lags behind records that are not sent.
@@ -31,6 +29,8 @@ type note struct {
 	Holder string        `json:"holder"`
 	ID     string        `json:"id"`   // of the topic
 	Sent   record.Offset `json:"sent"` // nothing at or after it was sent
+	// Runs says which later offsets are done too; see spans.runs. A release that ignores it repeats those messages.
+	Runs []record.Offset `json:"runs,omitempty"`
 }
 
 // state is the Note of the bridge's own checkpoint.
@@ -75,13 +75,13 @@ func takeOver(stored Checkpoint, spec Spec, holder string, since int64) (s state
 	return s
 }
 
-// Restored returns the note of a bridge's own checkpoint for a cluster that was restored from a backup. That cluster expects
+// Restored returns the note of a bridge's checkpoint for a cluster that was restored from a backup. That cluster expects
 // no session at the remote broker: its default client id is new. A missing session would count as a loss of the broker's
 // data, and the retained values of the backup would replace newer ones there.
 func Restored(note string) string {
 	var s state
 	if json.Unmarshal([]byte(note), &s) != nil || !s.Connected {
-		return note
+		return withoutRuns(note)
 	}
 	s.Connected = false
 	return s.checkpoint().Note
@@ -90,10 +90,12 @@ func Restored(note string) string {
 // source is the state of a Source.
 type source struct {
 	Source
-	next     record.Offset // to read
-	count    int64         // messages that were read
-	sentEnd  record.Offset // behind the last message that this holder has sent
-	doubtEnd record.Offset // an earlier holder may have sent messages before it
+	backlog
+	finished    int64         // messages that are done
+	acceptedEnd record.Offset // behind the last message that the remote broker has accepted
+	count       int64         // messages that were read
+	sentEnd     record.Offset // behind the last message that this holder has sent
+	doubtEnd    record.Offset // an earlier holder may have sent messages before it
 
 	saved   mark
 	sending bool // the checkpoint allows it, and no save that forbids it is under way
@@ -105,7 +107,7 @@ type source struct {
 // mark is a checkpoint of a source.
 type mark struct {
 	offset, sent record.Offset
-	seq          int64 // the number of the first message at or after offset
+	finished     int64
 }
 
 // resume returns a source at its checkpoint, or at first without one. end is the end of its log. recreated reports that the
@@ -115,26 +117,43 @@ func resume(src Source, stored Checkpoint, first, end record.Offset) (s *source,
 	if json.Unmarshal([]byte(stored.Note), &n) != nil { // the operator has set the offset
 		n = note{ID: src.ID}
 	}
-	s = &source{Source: src, next: first}
+	s = &source{Source: src}
+	var runs []record.Offset
 	recreated = stored.Offset >= 0 && (n.ID != src.ID || stored.Offset > end)
 	if stored.Offset >= 0 && !recreated {
-		s.next, s.doubtEnd = stored.Offset, min(n.Sent, end)
+		first, runs, s.doubtEnd = stored.Offset, n.Runs, min(n.Sent, end)
 	}
-	s.saved = mark{offset: s.next, sent: max(s.doubtEnd, s.next)}
+	s.backlog = backlog{unread: spansOf(first, runs), stable: first, topics: map[uint64]bool{}}
+	s.saved = mark{offset: first, sent: max(s.doubtEnd, first)}
 	return s, recreated
 }
 
-func (s *source) checkpoint(holder string, at mark) Checkpoint {
-	text, _ := json.Marshal(note{Holder: holder, ID: s.ID, Sent: at.sent}) // it has only numbers and strings
-	return Checkpoint{Offset: at.offset, Note: string(text)}
+// checkpoint encodes a mark. Runs that do not fit cost only repetitions.
+func (s *source) checkpoint(holder string, at mark, pending spans) Checkpoint {
+	n := note{Holder: holder, ID: s.ID, Sent: at.sent, Runs: pending.runs(at.offset)}
+	for n.Runs = n.Runs[:min(len(n.Runs), MaxNoteBytes/2)]; ; n.Runs = n.Runs[:len(n.Runs)*7/8] {
+		if text, _ := json.Marshal(n); len(text) <= MaxNoteBytes { // it has only numbers and strings
+			return Checkpoint{Offset: at.offset, Note: string(text)}
+		}
+	}
+}
+
+// withoutRuns returns the note of a source whose log has become shorter, so that other messages may get those offsets.
+func withoutRuns(text string) string {
+	var n note
+	if json.Unmarshal([]byte(text), &n) != nil || n.Runs == nil {
+		return text
+	}
+	n.Runs = nil
+	shorter, _ := json.Marshal(n) // it has only numbers and strings
+	return string(shorter)
 }
 
 // covers reports whether the checkpoint allows sending a message. If not, it asks for one that does.
 func (m *machine) covers(it *item) bool {
 	s := it.source
-	_, first := m.position(s)
 	s.wanted = s.wanted || !s.sending
-	return s.gone || s.sending && first-s.saved.seq+int64(len(m.link.flight)) < maxFlight+saveEvery && it.seq < s.saved.seq+maxAhead
+	return s.gone || s.sending && s.finished-s.saved.finished+int64(len(m.link.flight)) < maxFlight+saveEvery
 }
 
 // save is a checkpoint to store.
@@ -165,7 +184,7 @@ func (m *machine) remove(src Source) {
 	if i := slices.IndexFunc(m.sources, func(s *source) bool { return s.Source == src }); i >= 0 {
 		s := m.sources[i]
 		s.gone, m.sources = true, slices.Delete(m.sources, i, i+1)
-		m.warn("the log of %s/%d was deleted; any messages from offset %d on are not sent", s.Topic, s.Partition, s.next)
+		m.warn("the log of %s/%d was deleted; any messages from offset %d on are not sent", s.Topic, s.Partition, s.first())
 	}
 }
 
@@ -178,11 +197,11 @@ func (m *machine) ownChanged(within time.Duration) {
 
 // markOf returns the checkpoint of a source as it would be saved now.
 func (m *machine) markOf(s *source) mark {
-	offset, seq := m.position(s)
+	offset := m.position(s)
 	if m.link != nil && (s.sending || s.wanted) {
-		return mark{offset, anywhere, seq}
+		return mark{offset, anywhere, s.finished}
 	}
-	return mark{offset, max(s.sentEnd, s.doubtEnd, offset), seq}
+	return mark{offset, max(s.sentEnd, s.doubtEnd, offset), s.finished}
 }
 
 func (m *machine) saveIfDue() {
@@ -202,9 +221,9 @@ func (m *machine) saveIfDue() {
 		}
 		wait := saveSkippedAfter
 		switch {
-		case now.sent == anywhere && !s.sending, now.seq-s.saved.seq >= saveEvery:
+		case now.sent == anywhere && !s.sending, now.finished-s.saved.finished >= saveEvery:
 			wait = 0
-		case now.seq != s.saved.seq, now.sent != anywhere && s.sending:
+		case now.finished != s.saved.finished, now.sent != anywhere && s.sending:
 			wait = saveAfter
 		}
 		if at := m.now.Add(wait); s.saveAt.IsZero() || at.Before(s.saveAt) {
@@ -212,7 +231,7 @@ func (m *machine) saveIfDue() {
 		}
 		if m.due(s.saveAt) {
 			s.saveAt, s.sending = time.Time{}, s.sending && now.sent == anywhere
-			m.saving = &save{s, now, s.checkpoint(m.holder, now)}
+			m.saving = &save{s, now, s.checkpoint(m.holder, now, m.pending(s))}
 			m.fx.save = m.saving
 			m.sources = append(slices.Delete(m.sources, i, i+1), s) // the others go first next time
 			return
@@ -225,8 +244,11 @@ func (m *machine) checkSave(what *save) error {
 	if what == nil || what.source == nil {
 		return nil
 	}
+	var n note
+	_ = json.Unmarshal([]byte(what.Note), &n) // then it has no runs
+	pending := spansOf(what.Offset, n.Runs)
 	for _, it := range m.queue {
-		if it.source == what.source && !it.done && it.seq < what.mark.seq {
+		if it.source == what.source && !it.done && !pending.has(it.Offset) {
 			return fmt.Errorf("its checkpoint would pass %s, which is not acknowledged", it.name())
 		}
 	}
@@ -248,7 +270,7 @@ func (m *machine) stop() (fx effects, last []*save) {
 	}
 	for _, s := range m.sources {
 		if now := m.markOf(s); now != s.saved || m.saving != nil && m.saving.source == s {
-			last = append(last, &save{s, now, s.checkpoint(m.holder, now)})
+			last = append(last, &save{s, now, s.checkpoint(m.holder, now, m.pending(s))})
 		}
 	}
 	if !m.saveOwnAt.IsZero() || m.saving != nil && m.saving.source == nil {

@@ -7,14 +7,15 @@ import (
 	"time"
 
 	"edged/internal/progress"
+	"edged/record"
 )
 
 func TestCheckSave_refusesToPassAnUnacknowledgedMessage(t *testing.T) {
 	var m machine
 	s := &source{}
-	m.queue = []*item{{source: &source{}}, {source: s, done: true}, {source: s, seq: 1}}
+	m.queue = []*item{{source: &source{}}, {source: s, done: true}, {source: s, Message: Message{Offset: 1}}}
 	for seq, ok := range []bool{true, true, false} {
-		if err := m.checkSave(&save{source: s, mark: mark{seq: int64(seq)}}); (err == nil) != ok {
+		if err := m.checkSave(&save{source: s, Checkpoint: Checkpoint{Offset: record.Offset(seq)}}); (err == nil) != ok {
 			t.Errorf("before message %d: %v", seq, err)
 		}
 	}

@@ -78,7 +78,7 @@ func (r *runner) startSource(src Source, since int64) (stop func()) {
 	r.wg.Go(func() {
 		defer close(ended)
 		defer cancel()
-		for r.follow(ctx, src, since) {
+		for again := false; r.follow(ctx, src, since, again); again = true {
 			post(ctx, r.results, func() { r.m.remove(src) })
 		}
 	})
@@ -89,39 +89,66 @@ func (r *runner) startSource(src Source, since int64) (stop func()) {
 }
 
 // follow takes over the checkpoint of a source, and reads from there. It reports true if the log has become shorter.
-func (r *runner) follow(ctx context.Context, src Source, since int64) (shrunk bool) {
+func (r *runner) follow(ctx context.Context, src Source, since int64, again bool) (shrunk bool) {
 	task := fmt.Sprintf("reading %s/%d", src.Topic, src.Partition)
 	var s *source
 	var recreated bool
 	if !r.retry(ctx, task, func() (err error) {
-		s, recreated, err = r.load(ctx, src, since)
+		s, recreated, err = r.load(ctx, src, since, again)
 		return err
 	}) {
 		return false
 	}
-	next := s.next
-	post(ctx, r.results, func() { r.m.add(s, recreated) })
-	for {
+	reads := make(chan reading, 1)
+	for ok := post(ctx, r.results, func() { r.m.add(s, recreated); reads <- r.nextRead(ctx, s) }); ok; {
 		var p Piece
-		if !r.retry(ctx, task, func() (err error) {
-			if p, err = r.cfg.Site.Read(ctx, src, next); errors.Is(err, record.ErrOffsetOutOfRange) {
-				if _, end, err := r.cfg.Site.Bounds(ctx, src, 0); err == nil && end < next {
+		next := <-reads
+		got := r.retry(next.ctx, task, func() (err error) {
+			if p, err = r.cfg.Site.Read(next.ctx, src, next.from); errors.Is(err, record.ErrOffsetOutOfRange) {
+				if _, end, err := r.cfg.Site.Bounds(ctx, src, 0); err == nil && end < next.from {
 					shrunk = true
 					return nil
 				}
 			}
 			return err
-		}) || shrunk {
-			return shrunk
-		}
-		if p.Next > next {
-			next = p.Next
-			post(ctx, r.pieces, func() { r.m.read(s, p) })
+		})
+		next.cancel()
+		ok = !shrunk && ctx.Err() == nil && post(ctx, r.pieces, func() {
+			if got {
+				r.m.read(s, next.from, p)
+			}
+			reads <- r.nextRead(ctx, s)
+		})
+	}
+	return shrunk
+}
+
+// reading is one read of a source.
+type reading struct {
+	from   record.Offset
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+// nextRead returns the read that the machine wants. Only the goroutine of Run calls it.
+func (r *runner) nextRead(ctx context.Context, s *source) reading {
+	next := reading{from: s.next()}
+	next.ctx, next.cancel = context.WithCancel(context.WithValue(ctx, stableKey{}, s.stable < next.from || len(s.unstable) > 0))
+	r.reads[s] = next
+	return next
+}
+
+// cancelReads ends the reads of the sources that have gone back: they may be waiting at the end of the log.
+func (r *runner) cancelReads() {
+	for s, read := range r.reads {
+		if s.gone || read.from != s.next() {
+			read.cancel()
+			delete(r.reads, s)
 		}
 	}
 }
 
-func (r *runner) load(ctx context.Context, src Source, since int64) (s *source, recreated bool, err error) {
+func (r *runner) load(ctx context.Context, src Source, since int64, shrunk bool) (s *source, recreated bool, err error) {
 	stored, err := r.store.read(ctx, src.TopicPartition)
 	if err != nil {
 		return nil, false, err
@@ -136,8 +163,12 @@ func (r *runner) load(ctx context.Context, src Source, since int64) (s *source, 
 	if err != nil {
 		return nil, false, err
 	}
-	s, recreated = resume(src, stored, first, end)
-	return s, recreated, r.claim(ctx, src, stored, s.checkpoint(r.store.holder, s.saved))
+	valid := stored
+	if shrunk {
+		valid.Note = withoutRuns(valid.Note)
+	}
+	s, recreated = resume(src, valid, first, end)
+	return s, recreated, r.claim(ctx, src, stored, s.checkpoint(r.store.holder, s.saved, s.unread))
 }
 
 // readRetained hands the retained values of the out rules to the machine.

@@ -115,6 +115,7 @@ func (m *machine) advance() effects {
 		m.pump()
 	}
 	m.settle()
+	m.rewindIfDue()
 	m.storeNext()
 	if m.link != nil {
 		m.leaveIfDue()

@@ -90,7 +90,7 @@ func TestMachine_aFaultOfTheWholeBridgeSetsNothingAside(t *testing.T) {
 		w.denies = false
 		w.run(2 * time.Minute)
 		w.want("set aside", w.aside)
-		w.want("arrived", slices.Sorted(slices.Values(w.payloads())), slices.Sorted(slices.Values(numbers(0, 300)))...)
+		w.want("arrived", w.payloads(), numbers(0, 300)...)
 	}
 }
 
@@ -350,13 +350,17 @@ func TestMachine_aBrokerThatRefusesAllAndClosesGetsFewConnections(t *testing.T) 
 		w.publish("plant/"+n, n)
 	}
 	w.run(time.Hour)
-	if err := w.m.blocked(); err == nil || !strings.Contains(err.Error(), "not authorized") || w.connects > 300+150 { // one for each topic, and the retries
+	if err := w.m.blocked(); err == nil || !strings.Contains(err.Error(), "not authorized") || w.connects > 300+150 { // any topic may be the allowed one, so each costs one
 		t.Errorf("after %d connections the stall is %v", w.connects, err)
+	}
+	w.connects = 0
+	if w.run(time.Hour); w.connects > 150 {
+		t.Errorf("%d connections in the second hour", w.connects)
 	}
 	w.denies = false
 	w.run(2 * time.Minute)
 	w.want("set aside", w.aside)
-	w.want("arrived", slices.Sorted(slices.Values(w.payloads())), slices.Sorted(slices.Values(numbers(0, 300)))...)
+	w.want("arrived", w.payloads(), numbers(0, 300)...)
 }
 
 func TestMachine_retainedValuesAgreeAfterBothSidesChangedInAnOutage(t *testing.T) {

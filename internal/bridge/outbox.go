@@ -13,6 +13,8 @@ import (
 const (
 	// maxQueueBytes is the memory of the messages that are read ahead. One piece may exceed it.
 	maxQueueBytes = 256 << 10
+	// maxAhead is their number.
+	maxAhead = 1000
 	// maxFlight and maxFlightBytes bound the unacknowledged messages, and so the repetitions after a lost connection. One
 	// message may exceed the bytes.
 	maxFlight      = 100
@@ -22,28 +24,34 @@ const (
 // item is a message in the queue, or a marker: the place at which the retained values are sent.
 type item struct {
 	Message
-	source *source // nil for a retained value
-	seq    int64   // counts the messages of the source
-	remote string  // the topic there
-	cost   int
+	source  *source       // nil for a retained value
+	skipped record.Offset // records right before it that are not for this bridge
+	remote  string        // the topic there
+	cost    int
 
 	marker int64 // the retained values before this time, in ms since 1970, are sent here
 	twice  bool  // the remote broker may have lost the first of them meanwhile
+	// postponed has the topics of its evicted values. The next pass reads only those.
+	postponed, only map[uint64]bool
 
 	flying, done bool
 	aside        bool // it waits to be set aside
+	evicted      bool // it leaves the queue, and is read again
+	early        bool // it was accepted before a refused message of its topic, and goes again if that one arrives
 	doubt        bool // it may have arrived already
 	superseded   bool // a later retained message of its topic is read
 	alone        bool // no other is sent while it is in flight
 	tries        int
 	sentAt       time.Time
 
-	refused    bool
+	refused    turn // of its last refusal; 0 without one
 	reason     string
 	losses     int       // connections that ended while it was in flight
 	strikes    int       // those in a row that count against it
+	struck     int       // strikes at its last refusal
 	busy       int       // reason codes that name no lasting cause
-	sentBefore int64     // Stats.Sent at the first of them
+	firstBusy  turn      // of the first of them
+	sentBefore int64     // Stats.Sent then
 	retryAt    time.Time // after the last of them
 }
 
@@ -55,18 +63,19 @@ func (it *item) name() string {
 }
 
 // open reports whether the item has yet to reach the remote broker.
-func (it *item) open() bool { return !it.done && !it.aside }
+func (it *item) open() bool { return !it.done && !it.aside && !it.early && !it.evicted }
 
 // outbox is the state of the outgoing direction.
 type outbox struct {
-	queue      []*item // in the order of sending; the first is not done
-	queueBytes int
-	seeding    *item // the marker whose retained values are being read
-	setting    *item // is being set aside
-	sendAt     time.Time
-	seedAt     time.Time            // a new holder reads its backlog before it repeats retained values
-	latest     map[string]*item     // the last retained message in the queue, by remote topic
-	retainAt   map[string]time.Time // when the remote broker's quota allows the next one
+	queue              []*item // in the order of sending; those of a source ascend
+	queueBytes         int
+	seeding            *item // the marker whose retained values are being read
+	setting            *item // is being set aside
+	sendAt             time.Time
+	evictAt, evictedAt time.Time            // the earliest next eviction, and the last
+	seedAt             time.Time            // a new holder reads its backlog before it repeats retained values
+	latest             map[string]*item     // the last retained message in the queue, by remote topic
+	retainAt           map[string]time.Time // when the remote broker's quota allows the next one
 	refusals
 }
 
@@ -90,18 +99,37 @@ func (m *machine) insert(at int, it *item) {
 	m.queue, m.queueBytes = slices.Insert(m.queue, at, it), m.queueBytes+it.cost
 }
 
-// read reports the next piece of a source.
-func (m *machine) read(s *source, p Piece) {
-	if p.From > s.next {
-		m.stats.Missing += int64(p.From - s.next)
+// enqueue inserts an item of a source before those with a higher offset.
+func (m *machine) enqueue(it *item) {
+	at := len(m.queue)
+	for i := at - 1; i >= 0; i-- {
+		if o := m.queue[i]; o.source == it.source && o.Offset <= it.Offset {
+			break
+		} else if o.source == it.source || o.source == nil && o.marker == 0 && at == i+1 { // a marker keeps its values
+			at = i
+		}
+	}
+	m.insert(at, it)
+}
+
+// read reports the piece of a source at an offset.
+func (m *machine) read(s *source, from record.Offset, p Piece) {
+	if s.moveStable(p.Next - p.Unstable); from != s.next() { // earlier messages go first
+		return
+	}
+	if from != s.pieceEnd {
+		s.messageEnd = from
+	}
+	if p.From > from {
+		m.stats.Missing += int64(p.From - from)
 		m.warn("offsets %d to %d of %s/%d were deleted before they were sent; give the topic more space with retention.bytes",
-			s.next, p.From-1, s.Topic, s.Partition)
+			from, p.From-1, s.Topic, s.Partition)
 		before := m.now.UnixMilli()
 		if len(p.Messages) > 0 {
 			before = max(p.Messages[0].Time, 1)
 		}
 		if m.spec.Retain {
-			m.insert(len(m.queue), &item{Message: Message{Offset: s.next}, source: s, seq: s.count, marker: before, doubt: true})
+			m.enqueue(&item{Message: Message{Offset: from}, source: s, marker: before, doubt: true})
 		}
 	}
 	for _, msg := range p.Messages {
@@ -112,8 +140,11 @@ func (m *machine) read(s *source, p Piece) {
 		if s.count >= maxAhead { // no earlier holder can have come so far
 			s.doubtEnd = min(s.doubtEnd, msg.Offset)
 		}
-		it := &item{Message: msg, source: s, seq: s.count, remote: remote, doubt: msg.Offset < s.doubtEnd}
-		m.insert(len(m.queue), it)
+		it := &item{Message: msg, source: s, remote: remote, doubt: msg.Offset < s.doubtEnd}
+		if !s.admits(it) {
+			continue
+		}
+		m.enqueue(it)
 		s.count++
 		if msg.Retain {
 			if old := m.latest[remote]; old != nil {
@@ -123,13 +154,14 @@ func (m *machine) read(s *source, p Piece) {
 		}
 	}
 	if m.stats.Missing += p.Dropped; p.Dropped > 0 && m.spec.Retain { // a retained value may be among them
-		m.insert(len(m.queue), &item{Message: Message{Offset: p.Next}, source: s, seq: s.count, marker: m.now.UnixMilli(), doubt: true})
+		m.enqueue(&item{Message: Message{Offset: p.Next}, source: s, marker: m.now.UnixMilli(), doubt: true})
 	}
 	if p.Unreadable > 0 {
 		m.stats.Missing += p.Unreadable
 		m.warn("%d records before offset %d of %s/%d cannot be read, and are not sent", p.Unreadable, p.Next, s.Topic, s.Partition)
 	}
-	s.next = max(s.next, p.Next)
+	s.unread.cut(p.Next)
+	s.pieceEnd = p.Next
 	if m.link != nil && !m.hasRoom() {
 		m.link.busy = m.now
 	}
@@ -148,7 +180,7 @@ func (m *machine) seedAgain() {
 		return
 	}
 	if i := slices.IndexFunc(m.queue, func(it *item) bool { return it.marker != 0 && it.source == nil }); i >= 0 {
-		if it := m.queue[i]; it.tries == 1 { // not more often, or a bad link would carry nothing else
+		if it := m.queue[i]; it.tries == 1 || it.postponed != nil || it.only != nil { // not more often, or a bad link would carry nothing else
 			it.twice, it.doubt, it.done = true, true, false
 		}
 		return
@@ -169,7 +201,8 @@ func (m *machine) seed(msg Message) {
 	if m.seeding.source == nil {
 		before = m.own.Seed // the log brings the later ones
 	}
-	if remote, ok := m.spec.Out.ToRemote(msg.Topic); ok && !msg.Bridged && msg.Time < before {
+	remote, ok := m.spec.Out.ToRemote(msg.Topic)
+	if only := m.seeding.only; ok && !msg.Bridged && msg.Time < before && (only == nil || only[digestOf(remote, nil)]) {
 		msg.Retain = true
 		m.insert(slices.Index(m.queue, m.seeding), &item{Message: msg, remote: remote, doubt: m.seeding.doubt})
 	}
@@ -177,8 +210,8 @@ func (m *machine) seed(msg Message) {
 
 // seeded reports that all retained values are read.
 func (m *machine) seeded() {
-	m.seeding.done, m.seeding.twice = !m.seeding.twice, false
-	m.seeding = nil
+	it := m.seeding
+	it.done, m.seeding = !it.twice && it.postponed == nil, nil
 }
 
 // window returns how many messages may be in flight.
@@ -196,14 +229,13 @@ func (m *machine) pump() {
 		return
 	}
 	for len(l.flight) < m.window() {
-		next, retry := m.pipeline()
+		next := m.pipeline()
 		if len(l.flight) > 0 {
 			return
 		}
-		if next == nil && retry != nil {
-			if m.evict(); retry.open() && m.due(m.retryAt) {
-				next = retry
-			}
+		if next == nil {
+			m.evict()
+			next = m.nextRetry()
 		}
 		if next == nil || m.goesAlone(next) && !m.proven(next) || !m.maySend(next) || m.transmit(next) {
 			return
@@ -211,39 +243,42 @@ func (m *machine) pump() {
 	}
 }
 
-// pipeline sends messages in order. One that has to wait holds back only its topic. It returns the first that has to go alone,
-// and the refused one that was tried longest ago.
-func (m *machine) pipeline() (lone, retry *item) {
+// pipeline sends messages in order. One that has to wait holds back only its topic. It returns the first that has to go alone.
+func (m *machine) pipeline() (lone *item) {
 	l, held := m.link, map[string]bool{}
 	pipelined := m.careful == 0 && len(m.accepts) > 0 // else a topic has one message in flight
+	refused := false
 	for _, it := range m.queue {
+		refused = refused || it.open() && it.refused > m.lastAccept
 		switch {
 		case !it.open(), it.flying && pipelined, held[it.remote] && (it != m.overtaker || m.now.After(m.retryAt)):
+			continue
+		case it.postponed != nil && it != m.seeding && refused:
 			continue
 		case it.marker != 0:
 			if m.seeding == nil && (!it.doubt || m.due(m.seedAt)) {
 				m.seeding, m.fx.seed = it, it.marker
+				if it.only, it.postponed = it.postponed, nil; it.twice {
+					it.only, it.twice = nil, false
+				}
 				it.tries++
 			}
-			return lone, retry
+			return lone
 		case it.flying, m.awaitsRetry(it), !m.due(it.retryAt), it.Retain && !it.superseded && !m.due(m.retainAt[it.remote]):
 		case lone != nil && (!m.closes() || it.Time > l.since.UnixMilli()): // each connection first carries the backlog that is safe
-			return lone, retry
+			return lone
 		case !m.maySend(it):
-			return lone, retry
+			return lone
 		case m.goesAlone(it):
 			lone = cmp.Or(lone, it)
 		default:
 			m.transmit(it)
 		}
-		if it.open() && m.awaitsRetry(it) && (retry == nil || it.sentAt.Before(retry.sentAt)) {
-			retry = it
-		}
 		if it.open() && (!it.flying || !pipelined) {
 			held[it.remote] = true
 		}
 	}
-	return lone, retry
+	return lone
 }
 
 // maySend applies the window, the bound of repetitions, and the limit of messages a second.
@@ -339,26 +374,38 @@ func (m *machine) answered(id uint16, p *mqtt.Packet) {
 		return
 	}
 	m.stats.Sent++
-	it.done, m.idleCloses = true, 0
+	m.idleCloses = 0
 	m.paceRetained(it)
 	m.accepted(it)
 	m.works()
 }
 
-// settle sets the next refused message aside, and removes from the queue what is done.
-func (m *machine) settle() {
-	for len(m.queue) > 0 && m.queue[0].done {
-		it := m.queue[0]
-		if it.marker != 0 && it.source == nil {
+// sweep removes from the queue what is done or evicted. A marker stays as long as its retained values.
+func (m *machine) sweep() {
+	values := false
+	m.queue = slices.DeleteFunc(m.queue, func(it *item) bool {
+		if !it.done && !it.evicted || it.marker != 0 && values {
+			values = it.source == nil && it.marker == 0
+			return false
+		}
+		if it.source != nil && it.done {
+			it.source.finished++
+		} else if it.marker != 0 {
 			m.own.Seed, m.replaced = 0, nil
 			m.ownChanged(0)
 		}
 		if m.latest[it.remote] == it {
 			delete(m.latest, it.remote)
 		}
-		m.queue[0] = nil
-		m.queue, m.queueBytes = m.queue[1:], m.queueBytes-it.cost
-	}
+		m.queueBytes -= it.cost
+		return true
+	})
+}
+
+// settle tidies the queue, and sets the next refused message aside.
+func (m *machine) settle() {
+	m.finishEarly()
+	m.sweep()
 	if m.setting != nil || m.condemned == 0 {
 		return
 	}
@@ -375,14 +422,4 @@ func (m *machine) setAside() {
 	it.done, m.setting = true, nil
 	m.condemned--
 	m.stats.SetAside++
-}
-
-// position returns the first record of a source that is not done, and the number of its first message that is not.
-func (m *machine) position(s *source) (record.Offset, int64) {
-	for _, it := range m.queue {
-		if it.source == s && !it.done {
-			return it.Offset, it.seq
-		}
-	}
-	return s.next, s.count
 }

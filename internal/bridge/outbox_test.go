@@ -68,7 +68,7 @@ func TestOutbox_aBrokerThatRefusesAllLeavesALongBacklogInTheLog(t *testing.T) {
 	w.run(10 * time.Minute)
 	w.denies = false
 	w.run(time.Minute)
-	if len(w.aside) > maxEvictedBytes/(4<<10) || len(w.aside)+len(w.arrived) != 2000 {
+	if len(w.aside) > 0 || len(w.arrived) != 2000 {
 		t.Errorf("%d are set aside, and %d have arrived", len(w.aside), len(w.arrived))
 	}
 }

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -9,20 +10,22 @@ import (
 	"edged/transport/mqtt"
 )
 
-// A refused message is set aside if the remote broker accepts others. If it accepts none, a right or a prefix may be wrong for
-// all. Then the message waits, with the rest of its topic, and other topics go on. An accepted message is never sent again.
+// A right or a prefix may be wrong for all messages, at any time. So a refused message waits, with the rest of its topic, and
+// other topics go on. It is set aside only if the remote broker accepts others at the same time; see isSingledOut.
 //
 // MQTT 5 refuses by a reason code. MQTT 3.1.1 can only close the connection, as a bad link does too. So a close counts only
 // if the message was alone in flight, on a connection that had answered, several times in a row.
 const (
-	// strikesNeeded is how many such closes are a refusal, or how many reason codes that name no cause.
+	// strikesNeeded is how many such closes set a message aside, or how many reason codes that name no cause.
 	strikesNeeded = 5
 	// closeWithin is how soon the end of a connection must follow a message to count as the answer.
 	closeWithin = 5 * time.Second
 	// closesFor is how long a remote broker that has refused by closing is expected to do so again.
 	closesFor = 10 * time.Minute
-	// maxEvictedBytes bounds what is set aside while nothing is accepted; see evict. A message counts as 1 KiB at least.
-	maxEvictedBytes = 4 << 20
+	// shortestFault is the least time for which a remote broker is taken to refuse everything.
+	shortestFault = 2 * time.Second
+	// rejectsNeeded is after how many messages that were set aside in a row their kind counts as forbidden.
+	rejectsNeeded = 4
 	// maxKinds bounds a set of kinds.
 	maxKinds = 4096
 	// carefulAfterBusy is for how many messages each topic has only one in flight, after the remote broker was busy. A failure
@@ -32,8 +35,8 @@ const (
 	eventsPerMinute = 20
 )
 
-// kinds is a set of messages, by what rights and limits depend on: the topic, the retain flag and the rough size.
-type kinds map[uint64]bool
+// kinds counts messages, by what rights and limits depend on: the topic, the retain flag and the rough size.
+type kinds map[uint64]int
 
 func (it *item) kind() uint64 {
 	class := byte(bits.Len(uint(len(it.Payload) >> 8)))
@@ -47,22 +50,32 @@ func (k *kinds) add(it *item) {
 	if *k == nil || len(*k) >= maxKinds {
 		*k = kinds{}
 	}
-	(*k)[it.kind()] = true
+	(*k)[it.kind()] = min((*k)[it.kind()]+1, rejectsNeeded)
 }
+
+// turn numbers the acceptances and refusals, from 1.
+type turn int64
 
 // refusals is what the bridge knows of the remote broker's refusals.
 type refusals struct {
 	accepts   kinds     // empty while the remote broker may be refusing everything
+	known     kinds     // that were ever accepted
 	rejects   kinds     // that were set aside, and not accepted since
 	closedAt  time.Time // when it last refused by closing
 	careful   int
 	condemned int // items that wait to be set aside
 
-	// These count while accepts is empty.
-	retryAt   time.Time // of one refused message
-	retries   int
-	evicted   int   // bytes
-	overtaker *item // may pass the refused messages of its topic, until retryAt
+	turn, lastAccept turn
+	changed          turn      // answers up to it say nothing about the present rights
+	firstRefusal     turn      // since then; 0 without one
+	acceptedAt       time.Time // of lastAccept
+	hasEarly         bool      // an item may be early
+
+	// These count since lastAccept.
+	retryAt    time.Time // of the first refused message
+	retries    int
+	retryOther bool  // another topic follows that retry
+	overtaker  *item // may pass the refused messages of its topic, until retryAt
 
 	eventsSince time.Time
 	events      int
@@ -92,7 +105,7 @@ func (m *machine) refusal() error {
 
 // awaitsRetry reports whether a message waits for refusals.retryAt.
 func (m *machine) awaitsRetry(it *item) bool {
-	return it.refused && it.strikes == 0 && len(m.accepts) == 0
+	return it.refused > m.lastAccept && it.strikes == 0
 }
 
 // closes reports whether the remote broker is known to refuse by closing.
@@ -100,7 +113,7 @@ func (m *machine) closes() bool { return m.now.Before(m.closedAt.Add(closesFor))
 
 // goesAlone reports whether a message may cost the connection.
 func (m *machine) goesAlone(it *item) bool {
-	return it.losses >= 2 || m.closes() && !m.accepts[it.kind()]
+	return it.losses >= 2 || m.closes() && m.accepts[it.kind()] == 0
 }
 
 // proven reports whether the connection has answered, so that a close would count against a message. The connection is older
@@ -140,8 +153,14 @@ func (m *machine) strike(why string) {
 	if it == nil || !it.alone {
 		return
 	}
-	if it.strikes++; it.strikes >= strikesNeeded || it.strikes >= 2 && m.closes() {
-		m.closedAt = m.now
+	needed := strikesNeeded - 1 // the last has to follow an accepted message
+	if it.struck == needed && m.acceptedSince(it.refused) {
+		needed = 1
+	} else if m.closes() {
+		needed = 2
+	}
+	if it.strikes++; it.strikes >= needed {
+		m.closedAt, it.struck = m.now, it.strikes
 		m.refuse(it, why)
 	}
 	if m.blamed = true; m.closes() || m.failures == 1 {
@@ -151,7 +170,8 @@ func (m *machine) strike(why string) {
 
 // linkFailed forgets what a failing link may have caused, and what a restart of the remote broker may have changed.
 func (m *machine) linkFailed() {
-	m.accepts, m.overtaker, m.closedAt, m.blamed = nil, nil, time.Time{}, false
+	m.rightsChanged()
+	m.overtaker, m.closedAt, m.blamed = nil, time.Time{}, false
 	for _, it := range m.queue {
 		it.strikes = 0
 	}
@@ -161,17 +181,19 @@ func (m *machine) linkFailed() {
 func (m *machine) declined(it *item, p *mqtt.Packet) {
 	why := "the remote broker answers " + reason(p)
 	if m.link.refusedAt = m.now; it.busy == 0 {
-		it.sentBefore = m.stats.Sent
+		it.sentBefore, it.firstBusy = m.stats.Sent, m.nextTurn()
 	}
 	passed := m.stats.Sent - it.sentBefore
 	switch {
 	case p.Code == mqtt.BadPayload, p.Code == mqtt.TooLarge:
 		m.condemn(it, why)
-	case isLasting(p.Code), m.rejects[it.kind()]:
+	case isLasting(p.Code), m.rejects[it.kind()] > 0:
 		m.refuse(it, why)
-	case it.busy >= strikesNeeded-1 && (p.Code != mqtt.Quota || passed >= maxFlight && m.blocksAlone(it)):
+	case it.busy >= strikesNeeded-1 && (p.Code != mqtt.Quota || passed >= maxAhead && m.limitedAlone(it)):
 		if passed == 0 {
-			m.accepts = nil
+			m.rightsChanged()
+		} else if it.firstBusy > m.changed {
+			m.firstRefusal = cmp.Or(m.firstRefusal, it.firstBusy)
 		}
 		m.refuse(it, why)
 	default:
@@ -181,60 +203,140 @@ func (m *machine) declined(it *item, p *mqtt.Packet) {
 	}
 }
 
-// blocksAlone reports whether the queue is full, and a message's topic is the only one that the remote broker limits.
-func (m *machine) blocksAlone(it *item) bool {
-	return !m.hasRoom() && !slices.ContainsFunc(m.queue, func(o *item) bool { return o.busy > 0 && o.remote != it.remote })
+// limitedAlone reports whether a message's topic is the only one that the remote broker limits.
+func (m *machine) limitedAlone(it *item) bool {
+	return !slices.ContainsFunc(m.queue, func(o *item) bool { return o.busy > 0 && o.remote != it.remote })
+}
+
+func (m *machine) nextTurn() turn {
+	m.turn++
+	return m.turn
+}
+
+func (m *machine) rightsChanged() { m.accepts, m.changed, m.firstRefusal = nil, m.turn, 0 }
+
+// acceptedSince reports whether a message was accepted after a refusal, under the same rights as far as is known.
+func (m *machine) acceptedSince(refusal turn) bool {
+	return m.changed < refusal && refusal < m.lastAccept
+}
+
+// isSingledOut reports whether the refusal of a message is not one of all messages.
+func (m *machine) isSingledOut(it *item) bool {
+	kind := it.kind()
+	switch {
+	case m.acceptedSince(it.refused), len(m.accepts) > 0 && m.rejects[kind] >= rejectsNeeded:
+		return true
+	case m.known[kind] > 0, it.strikes > 0 && m.rejects[kind] > 0: // a close says nothing about the rest of a topic
+		return false
+	}
+	// It was not tried yet, or was evicted, when a later message was accepted between refusals.
+	return m.acceptedSince(m.firstRefusal) && (it.source == nil || it.Offset < it.source.acceptedEnd)
 }
 
 // refuse sets a message aside, or lets it wait.
 func (m *machine) refuse(it *item, why string) {
-	if m.overtaker = nil; m.accepts[it.kind()] { // the rights have changed
-		m.accepts = nil
-	}
-	if len(m.accepts) > 0 {
-		m.rejects.add(it)
-		m.condemn(it, why)
+	if m.overtaker = nil; m.isSingledOut(it) {
+		m.reject(it, why)
 		return
 	}
-	if it.refused { // the cause may be the payload, so the next message of the topic gets its turn
-		m.retries++
-		if i := slices.IndexFunc(m.queue, func(o *item) bool { return o.remote == it.remote && o.open() && !o.refused }); i >= 0 {
+	if m.accepts[it.kind()] > 0 {
+		m.rightsChanged()
+	}
+	if it.refused > 0 { // the cause may be the payload, so the next message of the topic gets its turn
+		untried := func(o *item) bool { return o != it && o.remote == it.remote && o.open() && o.refused <= m.lastAccept }
+		if i := slices.IndexFunc(m.queue, untried); i >= 0 {
 			m.overtaker = m.queue[i]
 		}
+		m.retryOther = !m.retryAt.After(m.now)
 	}
-	if it.refused || m.retryAt.IsZero() {
+	if it.refused > 0 && m.retryOther || m.retryAt.IsZero() {
 		longest := 8 * time.Second
 		if m.closes() { // each try costs a connection
-			longest = 30 * time.Second
+			longest = time.Minute
 		}
-		m.retryAt = m.now.Add(min(time.Second<<min(m.retries, 5), longest))
+		m.retryAt = m.now.Add(min(time.Second<<min(m.retries, 6), longest))
+		m.retries++
 	}
-	it.refused, it.reason, it.strikes = true, why, 0
+	it.refused, it.reason, it.strikes = m.nextTurn(), why, 0
+	m.firstRefusal = cmp.Or(m.firstRefusal, it.refused)
 }
 
-// evict sets the first message aside if it is refused and the queue is full: allowed messages may be next in the log.
-func (m *machine) evict() {
-	full := m.seeding == nil && !m.hasRoom() || m.seeding != nil && !m.wantsSeed()
-	if !full || m.evicted >= maxEvictedBytes {
-		return
+// nextRetry returns the refused message to try now, or nil. The first one follows each pause, so the order is kept when a
+// fault of the whole bridge ends. The topic that was tried longest ago follows it at once.
+func (m *machine) nextRetry() *item {
+	var first, other *item
+	seen := map[string]bool{}
+	for _, it := range m.queue {
+		if !it.open() || it.refused == 0 || seen[it.remote] {
+			continue
+		}
+		switch seen[it.remote] = true; {
+		case !m.awaitsRetry(it) || !m.due(it.retryAt):
+		case first == nil:
+			first = it
+		case m.retryOther && (other == nil || it.refused < other.refused):
+			other = it
+		}
 	}
-	if it := m.queue[0]; it.refused && it.open() {
-		m.evicted += max(it.cost, 1<<10)
-		m.condemn(it, it.reason)
+	if first != nil && m.due(m.retryAt) {
+		return first
 	}
+	return other
 }
 
-// accepted takes the acknowledgement of a message. Earlier ones of its topic that were refused cannot follow it.
+// accepted takes the acknowledgement of a message.
 func (m *machine) accepted(it *item) {
-	for _, earlier := range m.queue[:slices.Index(m.queue, it)] {
-		if earlier.refused && !earlier.flying && earlier.remote == it.remote {
-			m.condemn(earlier, earlier.reason)
+	at := slices.Index(m.queue, it)
+	if it.refused > m.changed {
+		m.rightsChanged()
+	}
+	if it.refused > 0 {
+		for _, o := range m.queue[at:] {
+			if o.early && o.remote == it.remote {
+				o.early, o.doubt, o.refused = false, true, 0
+			}
 		}
+	}
+	brief := m.lastAccept > m.changed && m.now.Sub(m.acceptedAt) < shortestFault
+	for _, o := range m.queue[:at] {
+		switch {
+		case o.refused == 0 || !o.open():
+		case o.remote == it.remote:
+			it.early, m.hasEarly = true, true
+		case brief && o.refused > m.lastAccept && !o.flying:
+			m.reject(o, o.reason)
+		}
+	}
+	if it.done = !it.early; it.source != nil {
+		it.source.acceptedEnd = max(it.source.acceptedEnd, it.Offset+1)
 	}
 	m.accepts.add(it)
+	m.known.add(it)
 	delete(m.rejects, it.kind())
-	m.link.refusedAt, m.retryAt, m.retries, m.evicted, m.overtaker = time.Time{}, time.Time{}, 0, 0, nil
+	m.lastAccept, m.acceptedAt = m.nextTurn(), m.now
+	m.link.refusedAt, m.retryAt, m.retries, m.retryOther, m.overtaker = time.Time{}, time.Time{}, 0, false, nil
 	m.careful = max(m.careful-1, 0)
+}
+
+// finishEarly finishes the early messages that no longer follow an open one of their topic.
+func (m *machine) finishEarly() {
+	if !m.hasEarly {
+		return
+	}
+	m.hasEarly = false
+	waits := map[string]bool{}
+	for _, it := range m.queue {
+		if it.open() {
+			waits[it.remote] = true
+		} else if it.early {
+			it.done, m.hasEarly = !waits[it.remote], true
+		}
+	}
+}
+
+func (m *machine) reject(it *item, why string) {
+	m.rejects.add(it)
+	m.condemn(it, why)
 }
 
 func (m *machine) condemn(it *item, why string) {

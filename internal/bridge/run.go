@@ -38,6 +38,7 @@ type runner struct {
 	results, pieces, seeds, packets chan func()
 
 	m      *machine
+	reads  map[*source]reading
 	conn   *conn
 	output chan []*mqtt.Packet
 }
@@ -46,6 +47,7 @@ type runner struct {
 // 2 seconds to save the checkpoints, and returns nil. It leaves no goroutine, and may be called again after it has returned.
 func (b *Bridge) Run(ctx context.Context) error {
 	r := &runner{Bridge: b, results: make(chan func()), pieces: make(chan func()), seeds: make(chan func()), packets: make(chan func())}
+	r.reads = map[*source]reading{}
 	r.store = &store{
 		site: b.cfg.Site, holder: rand.Text()[:12], lock: make(chan struct{}, 1),
 		seen: map[record.TopicPartition]Checkpoint{}, ids: map[record.TopicPartition]string{},
@@ -158,7 +160,7 @@ func (r *runner) publishStats(problem error) {
 	r.eager.Store(r.m.link != nil && r.m.spec.Every == 0 && r.m.hasRoom())
 	clear(positions)
 	for _, s := range r.m.sources {
-		positions[s.TopicPartition], _ = r.m.position(s)
+		positions[s.TopicPartition] = r.m.position(s)
 	}
 }
 
@@ -200,6 +202,7 @@ func (r *runner) start(task string, do func() error, report func()) {
 
 func (r *runner) carryOut(fx effects) {
 	r.transmit(fx)
+	r.cancelReads()
 	if fx.connect != nil {
 		r.wg.Go(func() { r.connect(*fx.connect) })
 	}

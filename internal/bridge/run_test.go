@@ -36,6 +36,7 @@ type rig struct {
 	events      []string
 
 	connack  func(*mqtt.Connect) *mqtt.Packet // nil closes the connection
+	code     mqtt.Code                        // of each PUBACK
 	offer    []*mqtt.Packet                   // sent after a SUBACK
 	connects []*mqtt.Connect
 	arrived  []*mqtt.Packet
@@ -118,8 +119,10 @@ func (g *rig) answer(p *mqtt.Packet) (answers []*mqtt.Packet, ok bool) {
 		a.Kind = mqtt.CONNACK
 		return []*mqtt.Packet{a}, a.Code == mqtt.Success
 	case mqtt.PUBLISH:
-		g.arrived = append(g.arrived, p)
-		answers = append(answers, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID})
+		if g.code == mqtt.Success {
+			g.arrived = append(g.arrived, p)
+		}
+		answers = append(answers, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID, Code: g.code})
 	case mqtt.PUBACK:
 		g.acked = append(g.acked, p.ID)
 	case mqtt.SUBSCRIBE:

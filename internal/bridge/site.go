@@ -18,6 +18,8 @@ type Message struct {
 	Properties mqtt.Properties
 	// Bridged is set if any bridge of this site has brought the message in. No bridge sends such a message out.
 	Bridged bool
+	// Unstable is set if its transaction may be open or aborted. A read below the stable offset has it only if it is committed.
+	Unstable bool
 }
 
 // size estimates the memory of a message, in bytes.
@@ -40,6 +42,8 @@ type Piece struct {
 	// From is above the offset that was asked for if the log no longer has the records between them.
 	From, Next record.Offset
 	Messages   []Message
+	// Unstable is how far the stable offset lies before Next.
+	Unstable record.Offset
 	// Unreadable is how many records at the end of the piece cannot be decoded.
 	Unreadable int64
 	// Dropped is how many messages before Next did not fit the bridge's queue. The site has reported them.
@@ -76,6 +80,7 @@ type Site interface {
 	// its last record. Without such a record both are the latter. With since 0, first is the start of the log.
 	Bounds(ctx context.Context, src Source, since int64) (first, end record.Offset, err error)
 	// Read waits until the source has a record at or after an offset, and returns about 64 KiB. It may return an empty piece.
+	// It passes open transactions; see AwaitsStable.
 	// An offset above the end of the log is record.ErrOffsetOutOfRange.
 	Read(ctx context.Context, src Source, from record.Offset) (Piece, error)
 	// Retained calls each for the retained values that a filter matches, until it returns false. each may block for long.

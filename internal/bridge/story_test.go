@@ -26,13 +26,15 @@ type world struct {
 	due  []timed
 	spec Spec
 
-	m      *machine
-	source *source
-	asked  record.Offset // the next offset to read
-	wire   *wire
+	m       *machine
+	source  *source
+	wire    *wire
+	seeding *machine // that reads seeds
+	seeds   []Message
 
 	log, retained []Message
 	start         record.Offset
+	open          []record.Offset // the records of a transaction
 	own, stored   Checkpoint
 	aside, events []string
 	diskFull      bool
@@ -114,7 +116,7 @@ func (w *world) boot() {
 	own := takeOver(w.own, w.spec, strconv.Itoa(w.cuts), w.now.UnixMilli())
 	w.own, w.m = own.checkpoint(), newMachine(w.spec, own.Holder, own, Stats{}, w.now)
 	w.source, _ = resume(storySource, w.stored, w.start, record.Offset(len(w.log)))
-	w.stored, w.asked = w.source.checkpoint(own.Holder, w.source.saved), w.source.next
+	w.stored = w.source.checkpoint(own.Holder, w.source.saved, w.source.unread)
 	w.m.add(w.source, false)
 }
 
@@ -138,12 +140,26 @@ func (w *world) run(d time.Duration) {
 func (w *world) step() {
 	for m := w.m; ; {
 		w.carryOut(m.advance())
-		if !m.hasRoom() || w.asked == record.Offset(len(w.log)) {
+		if w.seeding == m && m.wantsSeed() {
+			for ; len(w.seeds) > 0 && m.wantsSeed(); w.seeds = w.seeds[1:] {
+				m.seed(w.seeds[0])
+			}
+			if len(w.seeds) == 0 {
+				w.seeding = nil
+				m.seeded()
+			}
+			continue
+		}
+		asked, end, stable := w.source.next(), record.Offset(len(w.log)), record.Offset(len(w.log))
+		if w.open != nil {
+			stable = w.open[0]
+		}
+		if !m.hasRoom() || asked == end && w.source.stable == stable {
 			break
 		}
-		from := max(w.asked, w.start)
-		w.asked = min(from+50, record.Offset(len(w.log)))
-		m.read(w.source, Piece{From: from, Next: w.asked, Messages: w.log[from:w.asked]})
+		from := max(asked, w.start)
+		next := min(from+50, end)
+		m.read(w.source, asked, Piece{From: from, Next: next, Messages: w.log[from:next], Unstable: max(next-stable, 0)})
 	}
 	if w.m.queueBytes > 2*maxQueueBytes+awsPayloadBytes || w.m.link != nil && len(w.m.link.flight) > maxFlight {
 		w.t.Fatalf("the queue has %d bytes, or too much is in flight", w.m.queueBytes)
@@ -195,10 +211,7 @@ func (w *world) carryOut(fx effects) {
 	}
 	if fx.seed != 0 {
 		w.local(func() {
-			for _, r := range w.retained {
-				m.seed(r)
-			}
-			m.seeded()
+			w.seeds, w.seeding = slices.Clone(w.retained), m
 		})
 	}
 }
@@ -442,7 +455,7 @@ func (w *world) judge(refusals bool, commands []string) {
 	var good, bad []string
 	topics := map[string]string{}
 	for _, msg := range w.log {
-		if p := string(msg.Payload); goesOut(msg) && (strings.HasPrefix(p, "poison") || w.refused[p] > 0 && slices.Contains(w.aside, p)) {
+		if p := string(msg.Payload); goesOut(msg) && strings.HasPrefix(p, "poison") {
 			bad = append(bad, p)
 		} else if goesOut(msg) {
 			good, topics[p] = append(good, p), msg.Topic
@@ -477,7 +490,7 @@ func (w *world) judge(refusals bool, commands []string) {
 	w.want("set aside", aside, bad...)
 	in := slices.DeleteFunc(w.cameIn(), func(p string) bool { return w.echoes && !strings.HasPrefix(p, "command") })
 	w.want("came in", firsts(in), commands...)
-	twice, counted := len(w.arrived)-len(w.got)+len(in)-len(commands), int(w.repeated+w.m.stats.Repeated)
+	twice, counted := len(w.arrived)-len(got)+len(in)-len(commands), int(w.repeated+w.m.stats.Repeated)
 	if twice > counted || len(w.arrived)-len(got) > w.losses*maxFlight+w.cuts*maxAhead {
 		w.t.Errorf("%d repetitions, %d counted, after %d lost connections and %d power cuts", twice, counted, w.losses, w.cuts)
 	}

@@ -180,7 +180,7 @@ func (r *run) writeGroups(w *repair.LogWriter, file backup.File) error {
 func (r *run) commit(group string, o consumergroup.Offset) consumergroup.Commit {
 	c := o.Commit
 	c.Offset = r.committed(group, o)
-	if o.Topic == mqtt.StateTopic && consumergroup.HoldsCheckpoints(group) {
+	if group != consumergroup.UpstreamGroup && consumergroup.HoldsCheckpoints(group) {
 		c.Metadata = bridge.Restored(c.Metadata)
 	}
 	return c

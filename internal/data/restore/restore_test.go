@@ -193,6 +193,10 @@ func TestCommit_aBridgeExpectsNoRemoteSession(t *testing.T) {
 	if got := r.commit("app", old); got != old.Commit {
 		t.Errorf("the commit of a consumer is %v", got)
 	}
+	old.Topic, old.Metadata = "mqtt", `{"holder":"h","runs":[9]}`
+	if got := r.commit(group, old).Metadata; strings.Contains(got, "runs") {
+		t.Errorf("the bridge skips offsets that the backup may lack: %s", got)
+	}
 }
 
 type smallDisk struct{ vfs.FS }

@@ -1,0 +1,145 @@
+package bridge
+
+import (
+	"slices"
+	"time"
+
+	"edged/record"
+)
+
+// A message that has to wait stays in the log, and the bridge reads on. So each message of a source that is not done is in
+// one place: the queue, or the offsets that are unread, unstable or deferred.
+const (
+	// maxDeferred bounds the spans of unstable and of deferred offsets, and the deferred topics. Beyond it all messages wait.
+	maxDeferred = 8192
+	// Deferred messages are read and tried again after rewindAfter. Each topic and each offset adds to that.
+	rewindAfter, rewindPerTopic, rewindPerOffset = 30 * time.Second, time.Second, time.Millisecond
+)
+
+// backlog is the part of a source that is only in the log.
+type backlog struct {
+	unread   spans // the last has no end
+	unstable spans // wait for the end of a transaction
+	deferred spans // wait behind a refused or limited message of their topic
+
+	stable     record.Offset   // no transaction is open before it
+	overflowed bool            // unstable takes all messages, until it is empty
+	topics     map[uint64]bool // of the deferred messages
+
+	pieceEnd, messageEnd record.Offset // behind the last that were read
+}
+
+// next returns the offset to read.
+func (b *backlog) next() record.Offset { return b.unread[0].from }
+
+// first returns the lowest offset. It never passes the stable offset: to resume, that is the end of the log.
+func (b *backlog) first() record.Offset {
+	first := b.stable
+	for _, s := range []spans{b.unread, b.unstable, b.deferred} {
+		if len(s) > 0 {
+			first = min(first, s[0].from)
+		}
+	}
+	return first
+}
+
+func (b *backlog) moveStable(to record.Offset) {
+	b.stable = max(b.stable, to)
+	b.unread.add(b.unstable.cut(to)...)
+	b.overflowed = b.overflowed && len(b.unstable) > 0 || len(b.unstable) >= maxDeferred
+}
+
+func (b *backlog) defersAll() bool { return max(len(b.deferred), len(b.topics)) >= maxDeferred }
+
+// admits reports whether a message that was read goes to the queue. If it has to wait, its offset is noted.
+func (b *backlog) admits(it *item) bool {
+	it.skipped, b.messageEnd = it.Offset-b.messageEnd, it.Offset+1
+	switch {
+	case !b.unread.has(it.Offset):
+	case it.Unstable, b.overflowed && it.Offset >= b.stable:
+		b.unstable.addItem(it)
+	case len(b.deferred) > 0 && (b.defersAll() || b.topics[it.topic()]):
+		b.deferred.addItem(it)
+	default:
+		return true
+	}
+	return false
+}
+
+func (it *item) topic() uint64 { return digestOf(it.remote, nil) }
+
+// evict makes room in a full queue, because messages that can go may be next in the log. The topics that wait keep half of it.
+func (m *machine) evict() {
+	if m.hasRoom() || m.wantsSeed() || !m.due(m.evictAt) {
+		return
+	}
+	waits, count, bytes := map[string]bool{}, 0, 0
+	for i, it := range m.queue {
+		if it.open() && (m.awaitsRetry(it) || it.retryAt.After(m.now)) {
+			waits[it.remote] = true
+		}
+		switch s := it.source; {
+		case !waits[it.remote] || it.done || it.aside:
+		case count < maxAhead/2 && bytes < maxQueueBytes/2:
+			count, bytes = count+1, bytes+it.cost
+		case s == nil:
+			it.evicted = m.queue[i+slices.IndexFunc(m.queue[i:], func(o *item) bool { return o.marker != 0 })].postpone(it)
+		case !s.gone:
+			s.deferred.addItem(it)
+			if s.topics[it.topic()], it.evicted, m.evictedAt = true, true, m.now; it.doubt || it.early {
+				s.doubtEnd, s.count = max(s.doubtEnd, it.Offset+1), 0
+			}
+		}
+	}
+}
+
+// postpone has a marker read one of its retained values again. It reports false if there are too many.
+func (it *item) postpone(value *item) bool {
+	if len(it.postponed) >= maxDeferred {
+		return false
+	} else if it.postponed == nil {
+		it.postponed = map[uint64]bool{}
+	}
+	it.postponed[value.topic()], it.done = true, false
+	return true
+}
+
+// rewindIfDue has the deferred messages read again when the queue has drained. It also does so after a time, because the
+// remote broker may by now accept a topic that is not in the queue.
+func (m *machine) rewindIfDue() {
+	drained := len(m.queue) < maxAhead/4 && m.queueBytes < maxQueueBytes/4
+	for _, s := range m.sources {
+		if len(s.deferred) == 0 {
+			continue
+		}
+		scan := time.Duration(s.deferred.count()) * rewindPerOffset
+		if drained {
+			m.evictAt = m.now.Add(scan / 10) // or a quota for all topics would have the whole backlog read again and again
+		} else if !m.due(m.evictedAt.Add(rewindAfter + scan + time.Duration(len(s.topics))*rewindPerTopic)) {
+			continue
+		}
+		s.unread.add(s.deferred...)
+		s.deferred, s.topics = nil, map[uint64]bool{}
+	}
+}
+
+// pending returns the offsets of a source that are not done.
+func (m *machine) pending(s *source) (all spans) {
+	all.add(slices.Concat(s.deferred, s.unstable, s.unread)...)
+	for _, it := range m.queue {
+		if it.source == s && !it.done {
+			all.addItem(it)
+		}
+	}
+	return all
+}
+
+// position returns the offset of a source before which all is done.
+func (m *machine) position(s *source) record.Offset {
+	for _, it := range m.queue {
+		if it.source == s && !it.done {
+			return min(it.Offset, s.first())
+		}
+	}
+	return s.first()
+}
