@@ -60,9 +60,9 @@ func (h *hub) flushForBridges(m *mqttmsg.Message, own bool) {
 	}
 }
 
-func bridgeMessage(m *mqttmsg.Message, topic string, at record.Offset) bridge.Message {
+func (b BridgeEnd) message(m *mqttmsg.Message, topic string, at record.Offset) bridge.Message {
 	return bridge.Message{Offset: at, Time: m.Time, Topic: topic, Payload: m.Payload, Retain: m.Retain, Properties: m.Properties,
-		Bridged: strings.HasPrefix(m.From, bridgeClient)}
+		Bridged: strings.HasPrefix(m.From, bridgeClient), ByOther: m.From != bridgeClient+b.Name}
 }
 
 // Read returns the next messages of a partition that the out rules match; see bridge.Site.
@@ -141,7 +141,7 @@ func (b BridgeEnd) matching(records []client.Message, p mqttmsg.Log) (all []brid
 		m := mqttmsg.FromRecord(&records[i].Record, p, b.Server.hub.permanent[p.Topic] != nil)
 		for _, rule := range b.Out {
 			if name := m.NameFor(rule.LocalFilter()); name != "" {
-				all = append(all, bridgeMessage(m, name, m.Offset))
+				all = append(all, b.message(m, name, m.Offset))
 				break
 			}
 		}
@@ -168,7 +168,7 @@ func (b BridgeEnd) Retained(ctx context.Context, filter string, each func(bridge
 			return err
 		}
 		for _, v := range step.Values {
-			if at.Pass(step, v); v.IsLoaded() && !each(bridgeMessage(v.Message, v.TopicName, -1)) {
+			if at.Pass(step, v); v.IsLoaded() && !each(b.message(v.Message, v.TopicName, -1)) {
 				return nil
 			}
 		}

@@ -112,7 +112,7 @@ func (a *audience) waitingFor(r *record.Record) (readers []*queue.Reader) {
 	a.filters.MatchRecord(a.Topic, m.RecordKey(), m.TopicName, func(f audienceFilter, _ *mqttstate.Subscription, _ string) {
 		wants := m.QoS > 0 && m.Offset >= f.Since && (!f.NoLocal || m.From != f.ID.Name)
 		if f.ID.Kind == loss.Bridge {
-			wants = !strings.HasPrefix(m.From, bridgeClient)
+			wants = !strings.HasPrefix(m.From, bridgeClient) || f.NoLocal && m.From != bridgeClient+f.ID.Name
 		}
 		if wants && !a.found[f.ID] && f.Next(m.Offset) == m.Offset {
 			readers, a.found[f.ID] = append(readers, f.Reader), true

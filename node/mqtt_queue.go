@@ -105,7 +105,7 @@ func (q *mqttQueues) report(req queue.Request) queueReport {
 	for _, b := range q.n.bridges.Specs() {
 		name := b.Name
 		for _, rule := range b.Out {
-			r.Filters[name] = append(r.Filters[name], queue.Filter{Filter: rule.LocalFilter()})
+			r.Filters[name] = append(r.Filters[name], queue.Filter{Filter: rule.LocalFilter(), NoLocal: b.Relay})
 		}
 		stats, _ := q.n.bridges.Stats(name)
 		r.Positions[name] = stats.Positions[req.Source.TopicPartition]

@@ -155,3 +155,22 @@ func TestRun_goesBackInALogThatDoesNotGrow(t *testing.T) {
 		g.wantArrived(10*time.Second, numbers(0, 1100)...)
 	})
 }
+
+func TestBacklog_beyondItsBoundAllWaitsAndNothingIsLost(t *testing.T) {
+	s, _ := resume(storySource, noCheckpoint, 0, 0)
+	passed := 0
+	for at := range record.Offset(3 * maxDeferred) {
+		if s.moveStable(0); s.admits(&item{Message: Message{Offset: at, Unstable: at%2 == 0}}) {
+			passed++
+		}
+	}
+	s.unread.cut(3 * maxDeferred)
+	if len(s.unstable) != maxDeferred || passed+int(s.unstable.count()) != 3*maxDeferred {
+		t.Fatalf("%d have passed, and %d wait in %d spans", passed, s.unstable.count(), len(s.unstable))
+	}
+	stored := s.checkpoint("holder", mark{}, new(machine).pending(s))
+	again, _ := resume(storySource, stored, 0, 0)
+	if len(stored.Note) > MaxNoteBytes || slices.ContainsFunc(s.unstable, func(r span) bool { return !again.unread.has(r.from) }) {
+		t.Errorf("the checkpoint is %v", stored)
+	}
+}

@@ -133,8 +133,8 @@ func (m *machine) read(s *source, from record.Offset, p Piece) {
 		}
 	}
 	for _, msg := range p.Messages {
-		remote, ok := m.spec.Out.ToRemote(msg.Topic)
-		if !ok || msg.Bridged {
+		remote, ok := m.spec.remoteTopic(&msg)
+		if !ok {
 			continue
 		}
 		if s.count >= maxAhead { // no earlier holder can have come so far
@@ -201,8 +201,8 @@ func (m *machine) seed(msg Message) {
 	if m.seeding.source == nil {
 		before = m.own.Seed // the log brings the later ones
 	}
-	remote, ok := m.spec.Out.ToRemote(msg.Topic)
-	if only := m.seeding.only; ok && !msg.Bridged && msg.Time < before && (only == nil || only[digestOf(remote, nil)]) {
+	remote, ok := m.spec.remoteTopic(&msg)
+	if only := m.seeding.only; ok && msg.Time < before && (only == nil || only[digestOf(remote, nil)]) {
 		msg.Retain = true
 		m.insert(slices.Index(m.queue, m.seeding), &item{Message: msg, remote: remote, doubt: m.seeding.doubt})
 	}

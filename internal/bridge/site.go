@@ -16,8 +16,8 @@ type Message struct {
 	Payload    []byte
 	Retain     bool
 	Properties mqtt.Properties
-	// Bridged is set if any bridge of this site has brought the message in. No bridge sends such a message out.
-	Bridged bool
+	// Bridged is set if any bridge of this site has brought the message in, and ByOther if that is not the one that reads it.
+	Bridged, ByOther bool
 	// Unstable is set if its transaction may be open or aborted. A read below the stable offset has it only if it is committed.
 	Unstable bool
 }

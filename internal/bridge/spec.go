@@ -49,6 +49,8 @@ type Spec struct {
 	Retain bool
 	// SkipOldRetained keeps a new bridge from sending the values that were retained before it existed.
 	SkipOldRetained bool
+	// Relay also sends what other bridges have brought in. Brokers that form a ring then loop.
+	Relay bool
 	// TryPrivate tells a broker of MQTT 3.1.1 that the client is a bridge, as mosquitto does.
 	TryPrivate bool
 	// StateTopic gets a retained "1" on the remote broker at each connection, and "0" as the will. Empty: none.
@@ -59,6 +61,14 @@ type Spec struct {
 	Every  time.Duration // how long messages are collected; 0 sends at once
 	Proxy  string        // URL of an HTTP or SOCKS5 proxy; empty: none
 	Limits string        // empty, or LimitsAWS
+}
+
+// remoteTopic returns the name of a message on the remote broker, and whether the bridge sends it.
+func (s *Spec) remoteTopic(msg *Message) (string, bool) {
+	if msg.Bridged && (!s.Relay || !msg.ByOther) {
+		return "", false
+	}
+	return s.Out.ToRemote(msg.Topic)
 }
 
 // Rule chooses topics and renames them, as a topic line of mosquitto does: Local+Filter here is Remote+Filter there.

@@ -146,12 +146,13 @@ func (s *Spec) takeSession(e Entry) error {
 	if err := mqtt.CheckTopic(s.StateTopic); s.StateTopic != "" && err != nil {
 		return fmt.Errorf("state-topic is %.80q: %w", s.StateTopic, err)
 	}
-	var clean, private, retain, skip error
+	var clean, private, retain, skip, relay error
 	s.CleanSession, clean = e.flag("clean-session", false)
 	s.TryPrivate, private = e.flag("try-private", s.Protocol != mqtt.V5 && s.Limits != LimitsAWS)
 	s.Retain, retain = e.flag("retain", true)
 	s.SkipOldRetained, skip = e.flag("skip-old-retained", false)
-	return cmp.Or(clean, private, retain, skip)
+	s.Relay, relay = e.flag("relay", false)
+	return cmp.Or(clean, private, retain, skip, relay)
 }
 
 func (s *Spec) takeSchedule(e Entry) (err error) {

@@ -140,6 +140,9 @@ func (m *Manager) Use(specs []bridge.Spec) {
 		// Files, proxy and times may differ between nodes.
 		b.setup.Sum = record.CRC32C(0, fmt.Appendf(nil, "%q %q %q %q %q %t %t", spec.Addresses, spec.ClientID, spec.Out, spec.In,
 			b.setup.Topics, spec.Retain, spec.CleanSession))
+		if spec.Relay { // without it the sum is that of older releases
+			b.setup.Sum = record.CRC32C(b.setup.Sum, []byte("relay"))
+		}
 		for _, gap := range b.gaps {
 			m.Events.Warn(board.EventUpstream, "bridge "+spec.Name+": "+gap)
 		}

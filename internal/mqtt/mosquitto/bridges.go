@@ -111,9 +111,7 @@ func (p *planner) bridges() {
 			p.note(b.line, "%v, so this bridge is left out", err)
 			continue
 		}
-		if names = append(names, name); len(names) == 2 {
-			p.note(b.line, "a message that comes in by one bridge does not leave by another")
-		}
+		names = append(names, name)
 		p.set(bridgePrefix+name, entry.String())
 	}
 }
@@ -155,6 +153,9 @@ func (p *planner) bridge(name string, b *connection) (bridge.Entry, error) {
 		}
 	}
 	set("skip-old-retained", "true") // mosquitto has sent them, and the remote broker may have newer ones
+	if len(p.conf.connections()) > 1 {
+		set("relay", "true")
+	}
 	set("state-topic", p.stateTopic(b))
 	for _, l := range b.topics {
 		if err := p.bridgeTopic(l, set); err != nil {

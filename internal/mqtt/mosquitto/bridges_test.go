@@ -75,3 +75,10 @@ func TestChanges_keepsABridgeThatTheAdminHasChanged(t *testing.T) {
 		}
 	}
 }
+
+func TestNewPlan_bridgesPassMessagesToEachOther(t *testing.T) {
+	p, err := planOf(t, "m.conf", map[string]string{"m.conf": "connection a\naddress a\ntopic t in 1\nconnection b\naddress b\ntopic t out 1"})
+	if got := fmt.Sprint(bridgesOf(p)); err != nil || strings.Count(got, "relay=true") != 2 {
+		t.Errorf("%s, %v", got, err)
+	}
+}

@@ -57,7 +57,7 @@ type ID struct {
 type Filter struct {
 	Filter  string
 	Since   record.Offset
-	NoLocal bool
+	NoLocal bool // for a bridge: it skips only what it has brought in itself, and not what other bridges have
 }
 
 // Reader is what a session or a bridge waits for in one Source.
