@@ -350,7 +350,8 @@ func TestMachine_aBrokerThatRefusesAllAndClosesGetsFewConnections(t *testing.T) 
 		w.publish("plant/"+n, n)
 	}
 	w.run(time.Hour)
-	if err := w.m.blocked(); err == nil || !strings.Contains(err.Error(), "not authorized") || w.connects > 300+150 { // any topic may be the allowed one, so each costs one
+	// Any topic may be the allowed one, so each costs a connection once.
+	if err := w.m.blocked(); err == nil || !strings.Contains(err.Error(), "not authorized") || w.connects > 300+150 {
 		t.Errorf("after %d connections the stall is %v", w.connects, err)
 	}
 	w.connects = 0

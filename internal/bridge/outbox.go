@@ -251,6 +251,8 @@ func (m *machine) pipeline() (lone *item) {
 	for _, it := range m.queue {
 		refused = refused || it.open() && it.refused > m.lastAccept
 		switch {
+		case it.early: // it may have to go again
+			held[it.remote] = true
 		case !it.open(), it.flying && pipelined, held[it.remote] && (it != m.overtaker || m.now.After(m.retryAt)):
 			continue
 		case it.postponed != nil && it != m.seeding && refused:

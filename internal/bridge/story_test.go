@@ -426,7 +426,7 @@ func (w *world) trouble(refusals bool, commands *[]string) {
 // aside, repetitions are bounded and counted, and nothing goes back to where it came from.
 func TestStory(t *testing.T) {
 	t.Parallel()
-	for _, seed := range seeds.ShortOr(t, 24, 200) {
+	for _, seed := range append(seeds.ShortOr(t, 24, 200), 392, 560, 592) { // in those, the rights return right after a retry
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newWorld(t, seed, both)
 			if w.byCode = seed%4 == 0; seed%2 == 1 {
