@@ -24,6 +24,9 @@ var parameters = map[string][]string{
 	"GET /debug/pprof/":          {"seconds", "debug", "gc"},
 	"GET /debug/pprof/profile":   {"seconds"},
 	"GET /debug/pprof/trace":     {"seconds"},
+
+	"POST /topics/{topic}/api/query":  {"arrays"},
+	"GET /topics/{topic}/api/suggest": {"type", "q"},
 }
 
 const (

@@ -36,6 +36,10 @@ func (s *Server) routes() []route {
 		{"GET /topics/{topic}/records", rights.Read, s.records},
 		{"GET /topics/{topic}/keys", rights.Read, s.lastValues},
 		{"GET /topics/{topic}/series", rights.Read, s.series},
+		{"POST /topics/{topic}/api/query", rights.Read, s.grafanaQuery},
+		{"GET /topics/{topic}/api/suggest", rights.Read, s.grafanaSuggest},
+		{"GET /topics/{topic}/api/aggregators", rights.Read, grafanaAggregators},
+		{"GET /topics/{topic}/api/config/filters", rights.Read, grafanaFilters},
 	}
 }
 

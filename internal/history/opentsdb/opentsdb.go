@@ -13,8 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"edged/internal/history/fields"
 )
 
 const (
@@ -104,38 +102,4 @@ func (q *Query) downsample(text string) bool {
 	n, err := strconv.ParseUint(strings.TrimSuffix(interval, unit), 10, 20)
 	q.StepMs, q.Aggregator = max(int64(n)*unitMs[unit], 1000), cmp.Or(strings.TrimSuffix(aggregator, "-"), "avg")
 	return err == nil && unitMs[unit] > 0 && slices.Contains(Aggregators, q.Aggregator)
-}
-
-// Metric returns the metric of one field.
-func Metric(key, field string) string { return key + "#" + field }
-
-// Wants reports whether the query selects a field. A name without a sensor selects that field of every sensor.
-func (q Query) Wants(field string) bool {
-	_, short := fields.Cut(field)
-	return q.field == "" || q.field == field || q.field == short
-}
-
-// Series returns one element of the answer. Points are pairs of ms since 1970 and a finite value, in the order of time.
-// With arrays they stay pairs; else they become an object.
-func (q Query) Series(key, field string, points [][2]float64, arrays bool) []byte {
-	head, _ := json.Marshal(map[string]any{ // strings and integers never fail
-		"metric": Metric(key, field), "tags": map[string]string{"key": key, "field": field},
-		"aggregateTags": []string{}, "query": map[string]int{"index": q.index},
-	})
-	brackets, format := "{}", `"%d":%v`
-	if arrays {
-		brackets, format = "[]", "[%d,%v]"
-	}
-	b := append(append(head[:len(head)-1], `,"dps":`...), brackets[0])
-	for i, p := range points {
-		at := int64(p[0])
-		if !q.inMs {
-			at /= 1000
-		}
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = fmt.Appendf(b, format, at, p[1])
-	}
-	return append(b, brackets[1], '}')
 }

@@ -1,12 +1,12 @@
 package opentsdb
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 	"time"
 
 	"edged/internal/dev/leak"
+	"edged/internal/history/series"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }
@@ -47,9 +47,10 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		queries, _ := Parse(body, now)
 		for _, q := range queries {
-			series := q.Series(q.Key, q.field, [][2]float64{{1000, 1e300}, {2000, -0.5}}, q.inMs)
-			if q.From < 0 || q.From >= q.To || q.StepMs < 1000 || !json.Valid(series) {
-				t.Fatalf("%+v: %s", q, series)
+			c := q.Chart("t")
+			if c.From < 0 || c.From > q.From || c.To < q.To || c.Points < 1 || c.Points > series.MaxPoints ||
+				c.Days == nil && (c.To-c.From)%(int64(c.Points)*q.StepMs) != 0 {
+				t.Fatalf("%+v has the chart %+v", q, c)
 			}
 		}
 	})
