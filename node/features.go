@@ -135,11 +135,16 @@ func (n *Node) enableExcept(ctx context.Context, p *metadata.Picture, held recor
 	due := slices.DeleteFunc(n.features(), func(f record.Feature) bool {
 		return !allowed.Has(f) || p.Enabled(f) || lazyFeatures.Has(f) && !inUse(p, f)
 	})
+	var names []string
 	for _, f := range upgrade.Order(n.features(), due) {
 		if err := n.enableFeature(ctx, p, f); err != nil {
 			return enabled, fmt.Errorf("%s: %w", f.Name, err)
 		}
 		enabled |= 1 << f.Bit
+		names = append(names, f.Name)
+	}
+	if len(names) > 0 { // one event for all, so that they do not crowd out the others
+		n.board.Events.Add(board.EventConfig, strings.Join(names, ", ")+" are now supported by all nodes")
 	}
 	return enabled, nil
 }
@@ -196,7 +201,7 @@ func (n *Node) enableFeature(ctx context.Context, p *metadata.Picture, f record.
 		return errImminent(f)
 	}
 	if err == nil {
-		n.infoEvent(board.EventConfig, f.Name+" are now supported by all nodes; versions of edged without them can no longer join")
+		n.log.Info(f.Name + " are now supported by all nodes; versions of edged without them can no longer join")
 	}
 	return err
 }

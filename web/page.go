@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bytes"
 	"embed"
 	"net/http"
 	"path"
@@ -34,5 +35,17 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cache-Control", "no-cache")
-	_, _ = w.Write(body) // a client that has left needs none
+	_, _ = w.Write(withoutComments(body)) // a client that has left needs none
+}
+
+// withoutComments drops indentation and comment lines, and keeps the line numbers. So no string in a script may span lines.
+func withoutComments(file []byte) []byte {
+	out := make([]byte, 0, len(file))
+	for line := range bytes.Lines(file) {
+		if line = bytes.TrimLeft(line, " "); bytes.HasPrefix(line, []byte("//")) {
+			line = []byte("\n")
+		}
+		out = append(out, line...)
+	}
+	return out
 }

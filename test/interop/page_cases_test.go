@@ -103,7 +103,7 @@ func TestPage_cases(t *testing.T) {
 	for screen, b := range map[string]*browser{"wide": openBrowser(t, 1000, 1400, false), "phone": openBrowser(t, 360, 1200, true)} {
 		for name, change := range pageCases {
 			url, _ := pageOf(t, change)
-			b.open(url)
+			b.open(url + "#view=cluster")
 			eventually(t, name, func() error {
 				if got := b.text("#nodes"); !strings.Contains(got, "alive") {
 					return fmt.Errorf("the nodes are %q", got)
@@ -131,7 +131,7 @@ func TestPage_cases(t *testing.T) {
 func TestPage_keyboardAndRest(t *testing.T) {
 	b := openBrowser(t, 1000, 1400, false)
 	url, requests := pageOf(t, pageCases["many"])
-	b.open(url)
+	b.open(url + "#view=cluster")
 	press := func(key string) {
 		t.Helper()
 		if _, err := chromedp.Run(b.ctx, chromedp.KeyEvent(key)); err != nil {
@@ -147,6 +147,7 @@ func TestPage_keyboardAndRest(t *testing.T) {
 		}
 		return nil
 	})
+	b.do(`document.querySelector("#views :last-child").focus()`)
 	for _, want := range []string{"all", "find"} {
 		press("\t")
 		if at := focused(); at != want {

@@ -86,6 +86,12 @@ func (b *browser) press(keys string) {
 
 func (b *browser) do(statements string) { b.t.Helper(); evaluate[bool](b, "{"+statements+"}; true") }
 
+// click waits for an element, and clicks it.
+func (b *browser) click(selector string) {
+	b.t.Helper()
+	b.equals(fmt.Sprintf("(e => (e?.click(), !!e))(document.querySelector(%q))", selector), "true")
+}
+
 // point moves the pointer over the first chart, to a fraction of its width.
 func (b *browser) point(fraction float64) {
 	b.t.Helper()
@@ -104,7 +110,7 @@ func strokes(class string) string {
 	return fmt.Sprintf(`document.querySelector(".plot .%s")?.getAttribute("d").split("M").length - 1`, class)
 }
 
-// The page shows the sensors of a real node without a click, and draws them with their spikes and gaps.
+// The page shows the sensors of a real node, and draws them with their spikes and gaps.
 func TestPage_sensors(t *testing.T) {
 	b := openBrowser(t, 1000, 900, false)
 	c := startNodes(t, 1, func(int, *node) {})
@@ -118,10 +124,11 @@ func TestPage_sensors(t *testing.T) {
 	coldStore := home + "#topic=mqtt&key=zigbee2mqtt/cold+store"
 	overview := func(b *browser, picture string) {
 		b.shows("#tree", "hall/temperature", "ENERGY.Power", "Online", "contact true", "quiet for 7 h")
-		b.shows("#topics", "KB", "2 days", "7 days")
 		b.fitsAndPicture(picture)
 	}
-	b.open(home)
+	b.open(home + "#view=cluster")
+	b.shows("#topics", "KB", "2 days", "7 days")
+	b.open(home + "#view=values")
 	overview(b, "values-wide")
 
 	b.do(`document.getElementById("search").focus()`)
@@ -129,15 +136,14 @@ func TestPage_sensors(t *testing.T) {
 	b.equals("location.href", coldStore)
 	b.shows("#key-note", "mean of each")
 	b.shows("#key-age", "every 1 min")
-	b.equals(`[...document.querySelectorAll("figcaption bdi")].map(e => e.textContent)`, "humidity,temperature,battery,linkquality")
-	b.shows("figure:nth-child(2)", "to 9.")
+	b.equals(`[...document.querySelectorAll("figcaption bdi")].map(e => e.textContent)`, "temperature,humidity,battery,linkquality")
+	b.shows("figure", "to 9.")
 	b.equals(strokes("mean"), "2")
 	b.point(17.0 / 24)
 	b.shows("figure", "no reading")
 	b.point(12.0 / 24)
 	b.shows("figure:nth-child(2)", "mean of 4, from")
-	b.resize(1000, 588)
-	b.fitsAndPicture("sample-chart") // docs/sample-chart.png
+	b.fitsAndPicture("chart-wide")
 	b.resize(390, 844)
 	b.fitsAndPicture("chart-phone-light")
 	b.resize(1000, 900)
@@ -153,7 +159,7 @@ func TestPage_sensors(t *testing.T) {
 	b.equals(strokes("mean"), "1")
 	b.picture("hour-wide")
 	b.open(home + "#topic=mqtt&key=zigbee2mqtt/back+door&range=week")
-	b.equals(strokes("dots"), "1")
+	b.equals(`document.querySelector(".as-curve .dots")?.getAttribute("d").split("M").length - 1`, "1")
 	b.picture("single-wide")
 
 	marked := &kgo.Record{Topic: "mqtt", Key: []byte(markupKey), Value: []byte(markupValue)}
@@ -164,7 +170,8 @@ func TestPage_sensors(t *testing.T) {
 	b.open(home + "#topic=mqtt&find=lab")
 	b.shows("#tree", markupKey, "<i>field</i> 1", "<script>", "clock 5 h ahead")
 	b.do(`document.querySelector("#tree a").click()`)
-	b.shows("#key-name", markupKey)
+	b.shows("#key", markupKey)
+	b.shows("#messages", markupValue)
 	b.shows("#charts", "<i>field</i>")
 	b.equals(`document.querySelectorAll("main img, main i, main script").length`, "0")
 
@@ -179,8 +186,8 @@ func TestPage_sensors(t *testing.T) {
 	overview(phone, "values-phone")
 }
 
-// A user who may only read a topic finds one of 5,000 keys by keyboard. A chart fills in as its answer arrives, and says when
-// that fails. Hiding the page ends the read.
+// A user who may only read a topic finds one of 5,000 keys by keyboard. A chart says when its answer is incomplete or
+// fails. Hiding the page ends the read.
 func TestPage_manyKeysAndSlowAnswers(t *testing.T) {
 	var keys []object
 	for i := range 5000 {
@@ -197,14 +204,10 @@ func TestPage_manyKeysAndSlowAnswers(t *testing.T) {
 	mux.HandleFunc("/topics/meters/series", func(w http.ResponseWriter, r *http.Request) {
 		reading.Add(1)
 		defer reading.Add(-1)
-		for {
-			select {
-			case line := <-lines:
-				_, _ = fmt.Fprintln(w, line)
-				_ = http.NewResponseController(w).Flush()
-			case <-r.Context().Done():
-				return
-			}
+		select {
+		case line := <-lines:
+			_, _ = fmt.Fprintln(w, line)
+		case <-r.Context().Done():
 		}
 	})
 	s := httptest.NewServer(mux)
@@ -224,10 +227,9 @@ func TestPage_manyKeysAndSlowAnswers(t *testing.T) {
 	b.press(kb.Enter)
 	b.shows("#key-name", "floor 4/meter-4321")
 
-	const part = `{"from":0,"to":86400000,"step_ms":240000,"done":false,"fields":{"value":[%s]}}`
-	lines <- fmt.Sprintf(part, "[72000000,1,3,2,2]")
-	b.shows("figure", "1 to 3", "2 readings")
-	lines <- fmt.Sprintf(part, "[72000000,1,7,3,3],[240000,-2,-2,-2,1]")
+	lines <- `{"done":false,"fields":{}}
+		{"from":0,"to":86400000,"step_ms":240000,"done":true,"incomplete":"why","fields":{"value":[[240000,-2,-2,-2,1],[72000000,1,7,3,3]]}}`
+	b.shows("#key-note", "incomplete: why")
 	b.shows("figure", "-2 to 7", "4 readings")
 	b.equals(strokes("dots"), "2")
 	b.do(`document.querySelector(".plot").focus()`)
@@ -239,8 +241,11 @@ func TestPage_manyKeysAndSlowAnswers(t *testing.T) {
 			document.dispatchEvent(new Event("visibilitychange"))`, hidden))
 		b.holds(fmt.Sprint(reads, " reads are under way"), "0", func(string) bool { return reading.Load() == reads })
 	}
+	b.click("#ranges a")
+	b.shows("#key-note", "Reading")
+	hide(false, 1)
 	hide(true, 0)
 	hide(false, 1)
 	lines <- `{"error":"the partition has no leader"}`
-	b.shows("#key-note", "incomplete: the partition has no leader")
+	b.shows("#key-note", "cannot be read: the partition has no leader")
 }

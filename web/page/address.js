@@ -1,4 +1,5 @@
-// The address of a view, and the requests behind it: #topic=mqtt&key=hall/temperature&range=day, or #topic=mqtt&find=hall.
+// The address of a view, and the requests behind it: #topic=mqtt&key=hall/temperature&range=day, #topic=mqtt&find=hall,
+// or #view=cluster.
 export const address = () => Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
 
 const query = parts => String(new URLSearchParams(Object.entries(parts).filter(([, v]) => v !== undefined)));
@@ -6,8 +7,8 @@ export const link = parts => "#" + query(parts).replaceAll("%2F", "/");
 export const path = (topic, what, parts) => "topics/" + encodeURIComponent(topic) + "/" + what + "?" + query(parts);
 
 // get returns an answer of the node, or throws the node's message.
-export async function get(url, signal) {
-  const r = await fetch(url, {signal}).catch(() => { throw new Error("the node does not answer") });
+export async function get(url, signal, method) {
+  const r = await fetch(url, {signal, method}).catch(() => { throw new Error("the node does not answer") });
   if (!r.ok) throw new Error((await r.json().catch(() => ({}))).message || "the node answers " + r.status);
   return r;
 }

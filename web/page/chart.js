@@ -1,8 +1,8 @@
-// The chart of one field, in SVG: the mean as a line, in a band from least to most.
-import {count, make} from "./text.js";
+// The chart of one field, in SVG. A "curve" is the mean in a band from least to most, a "state" has steps, and "use" has bars.
+import {count, make, setText} from "./text.js";
 
 const size = 1000; // of the drawing, in both directions; the browser stretches it
-const minute = 60e3, hour = 60 * minute;
+const minute = 60e3, hour = 60 * minute, day = 24 * hour;
 
 // A gap is a distance of more than gapFactor times the usual one.
 const gapFactor = 2.5;
@@ -21,6 +21,15 @@ function runs(buckets, step, interval) {
   return out;
 }
 
+// isRegular tells a state that is repeated from one that is sent when it changes. Only the first kind has gaps.
+function isRegular(buckets, step) {
+  const distances = buckets.slice(1).map((b, i) => b.start - buckets[i].start).sort((a, b) => a - b), n = distances.length;
+  return n >= 10 && distances[Math.floor(.85 * n)] <= 1.2 * distances[n >> 2] + step;
+}
+
+// The words for the levels 0 and 1 of a state.
+const stateWords = [["off", "on"], ["false", "true"], ["closed", "open"], ["offline", "online"], ["no", "yes"]];
+
 // levels returns round values that enclose least and most, and the distance between them.
 function levels(least, most, whole) {
   if (whole && least >= 0 && most <= 1) return {step: 1, all: [0, 1]}; // a switch
@@ -30,14 +39,19 @@ function levels(least, most, whole) {
   return {step, all: Array.from({length: Math.min(8, Math.ceil(most / step) - first + 1) || 0}, (_, i) => (first + i) * step)};
 }
 
-// times returns [time, label] at round times of the browser's zone.
-function times(from, to) {
-  const days = to - from > 48 * hour, minutes = to - from > 2 * hour ? 360 : 15, out = [], day = new Date(from);
-  for (let i = 0; ; i++) {
-    const t = new Date(day.getFullYear(), day.getMonth(), day.getDate() + (days ? i : 0), 0, days ? 0 : i * minutes);
-    if (!(t <= to)) return out;
-    if (t >= from) out.push([+t, t.toLocaleString([], days ? {weekday: "short"} : {hour: "numeric", minute: "2-digit"})]);
+// times returns [time, label] at round times of the browser's zone. With bars, the label of a day is at its noon.
+function times(from, to, bars) {
+  const days = (to - from) / day, first = new Date(from), y = first.getFullYear(), m = first.getMonth(), d = first.getDate(), out = [];
+  const [at, format] =
+    days > 800 ? [i => new Date(y + i * Math.ceil(days / 2200), 0), {year: "numeric"}] :
+    days > 90 ? [i => new Date(y, i * Math.ceil(days / 185)), {month: "short"}] :
+    days > 2 || bars ? [i => new Date(y, m, d + i * (days < 9 ? 1 : Math.ceil(days / 5)), bars ? 12 : 0),
+      days < 9 ? {weekday: "short"} : {day: "numeric", month: "short"}] :
+    [i => new Date(y, m, d, 0, i * (days > 1.1 ? 720 : days > .1 ? 360 : 15)), {hour: "numeric", minute: "2-digit"}];
+  for (let i = 0, t; (t = at(i)) <= to; i++) {
+    if (t >= from) out.push([+t, t.toLocaleString([], days > 90 && !t.getMonth() ? {year: "numeric"} : format)]);
   }
+  return out;
 }
 
 function figure(v, decimals) {
@@ -53,18 +67,18 @@ function svg(tag, attributes) {
 
 // A Chart calls onPoint with the time under the pointer, the finger or the arrow keys, and with null when they leave.
 export class Chart {
-  constructor(name, onPoint) {
-    this.figure = make("figure"); this.plot = make("div", undefined, "plot"); this.labels = make("div");
+  constructor(kind, onPoint) {
+    this.kind = kind; this.title = make("bdi");
+    this.figure = make("figure", undefined, "as-" + kind); this.plot = make("div", undefined, "plot"); this.labels = make("div");
     this.reading = make("b"); this.detail = make("small"); this.time = null;
     const caption = make("figcaption"), drawing = svg("svg", {viewBox: `0 0 ${size} ${size}`, preserveAspectRatio: "none"});
     this.paths = Object.fromEntries(["grid", "rule", "band", "mean", "dots", "mark"].map(c => [c, svg("path", {class: c})]));
     drawing.append(...Object.values(this.paths));
-    caption.append(make("bdi", name.slice(0, 200)), this.reading, this.detail);
+    caption.append(this.title, this.reading, this.detail);
     this.plot.append(drawing, this.labels);
     this.figure.append(caption, this.plot);
     this.plot.tabIndex = 0;
     this.plot.setAttribute("role", "slider");
-    this.plot.setAttribute("aria-label", name);
     this.plot.onpointerdown = this.plot.onpointermove = e => {
       const box = this.plot.getBoundingClientRect(), {from, to} = this.range;
       const time = from + (to - from) * Math.min(1, Math.max(0, (e.clientX - box.left) / box.width));
@@ -82,6 +96,14 @@ export class Chart {
     };
   }
 
+  // describe takes the field's name, its unit, and the text of its last value.
+  describe(name, unit, text) {
+    setText(this.title, name.slice(0, 200));
+    this.plot.setAttribute("aria-label", name);
+    this.unit = unit ? " " + unit : "";
+    this.words = this.kind === "state" && stateWords.find(pair => pair.includes(text?.toLowerCase())) || [];
+  }
+
   middle(b) { return Math.min(this.range.to, Math.max(this.range.from, b.start + this.range.step / 2)) }
   nearest(time) {
     const away = i => Math.abs(this.middle(this.buckets[i]) - time);
@@ -91,20 +113,31 @@ export class Chart {
   y(value) { return (size * (this.top / 2 - value / 2) / (this.top / 2 - this.bottom / 2) || 0).toFixed(1) }
   at(b, what) { return this.x(this.middle(b)) + " " + this.y(b[what]) }
 
-  // draw takes at least one bucket, in the order of time, and the range {from, to, step} in ms.
-  draw(buckets, range, interval) {
-    Object.assign(this, {buckets, range, runs: runs(buckets, range.step, interval)});
+  // draw takes at least one bucket, in the order of time, and the range {from, to, step} in ms. The mean of a state's bucket
+  // is its last level. entry is the key's last value, if known.
+  draw(buckets, range, entry) {
+    const use = this.kind === "use", held = this.kind === "state" && !isRegular(buckets, range.step);
+    Object.assign(this, {buckets, range, runs: use ? buckets.map(b => [b]) : held ? [buckets] : runs(buckets, range.step, entry?.interval_ms ?? 0)});
+    const heldUntil = held && entry ? entry.timestamp + (entry.quiet ? 0 : entry.age_ms) : 0;
+    this.end = run => Math.min(range.to, Math.max(heldUntil, run.at(-1).start + range.step));
     this.least = Math.min(...buckets.map(b => b.least)); this.most = Math.max(...buckets.map(b => b.most));
     const whole = buckets.every(b => Number.isInteger(b.least) && Number.isInteger(b.most));
-    const {step, all} = levels(this.least, this.most, whole), ticks = times(range.from, range.to);
+    const {step, all} = levels(use ? 0 : this.least, this.most, whole), ticks = times(range.from, range.to, use);
     this.bottom = all[0]; this.top = all.at(-1); this.decimals = -Math.floor(Math.log10(step));
     const line = (run, what) => run.map(b => this.at(b, what)).join("L"), set = (name, d) => this.paths[name].setAttribute("d", d.join(""));
     set("grid", [...all.map(v => `M0 ${this.y(v)}H${size}`), ...ticks.map(([t]) => `M${this.x(t)} ${size}v30`)]);
-    set("band", this.runs.map(run => `M${line(run, "most")}L${line([...run].reverse(), "least")}Z`));
-    set("mean", this.runs.filter(run => run.length > 1).map(run => "M" + line(run, "mean")));
-    set("dots", this.runs.filter(run => run.length < 3 || buckets.length <= 30).flat().map(b => `M${this.at(b, "mean")}h.01`));
+    if (use) {
+      set("band", buckets.map(b => `M${this.x(b.start + .1 * day)} ${size}V${this.y(b.mean)}H${this.x(b.start + .9 * day)}V${size}Z`));
+    } else if (this.kind === "state") {
+      const change = b => `H${this.x(b.start)}V${this.y(b.least)}V${this.y(b.most)}V${this.y(b.mean)}`;
+      set("mean", this.runs.map(run => `M${this.x(run[0].start)} ${this.y(run[0].mean)}${run.map(change).join("")}H${this.x(this.end(run))}`));
+    } else {
+      set("band", this.runs.map(run => `M${line(run, "most")}L${line([...run].reverse(), "least")}Z`));
+      set("mean", this.runs.filter(run => run.length > 1).map(run => "M" + line(run, "mean")));
+      set("dots", this.runs.filter(run => run.length < 3 || buckets.length <= 30).flat().map(b => `M${this.at(b, "mean")}h.01`));
+    }
     const label = (text, cls, side, at) => { const e = make("span", text, cls); e.style[side] = 100 * at / size + "%"; return e };
-    const values = all.map(v => label(figure(v, this.decimals), "y", "top", this.y(v)));
+    const values = all.map(v => label(this.words[v] ?? figure(v, this.decimals), "y", "top", this.y(v)));
     this.labels.replaceChildren(...values,
       ...ticks.filter(([t]) => this.x(t) < .96 * size).map(([t, text]) => label(text, "x", "left", this.x(t))));
     this.plot.style.setProperty("--gutter", Math.max(4, ...values.map(e => e.textContent.length)) * .48 + .3 + "rem");
@@ -114,21 +147,24 @@ export class Chart {
   // point shows the bucket at a time. With null it shows the extremes of the range.
   point(time) {
     this.time = time;
-    const i = time === null ? this.buckets.length - 1 : this.nearest(time), b = this.buckets[i], {step} = this.range;
-    const second = step < minute ? "2-digit" : undefined;
-    const stamp = t => new Date(t).toLocaleString([], {weekday: "short", hour: "numeric", minute: "2-digit", second});
-    const exact = v => figure(v, Math.max(4, this.decimals + 2));
-    const covered = time === null || this.runs.some(run => time >= run[0].start - step / 2 && time <= run.at(-1).start + 1.5 * step);
-    const spread = b.least < b.most ? ` · mean of ${b.count}, from ${exact(b.least)} to ${exact(b.most)}` : "";
-    if (time === null) {
-      this.reading.textContent = exact(this.least) + (this.least < this.most ? " to " + exact(this.most) : "");
-      this.detail.textContent = count(this.buckets.reduce((sum, each) => sum + each.count, 0), "reading");
-    } else {
-      this.reading.textContent = !covered ? "–" : spread ? figure(b.mean, Math.max(1, this.decimals + 2)) : exact(b.least);
-      this.detail.textContent = covered ? stamp(Math.max(b.start, this.range.from)) + spread : stamp(time) + " · no reading";
-    }
-    this.paths.rule.setAttribute("d", time === null ? "" : `M${this.x(covered ? this.middle(b) : time)} 0V${size}`);
-    this.paths.mark.setAttribute("d", time === null || !covered ? "" : `M${this.at(b, "mean")}h.01`);
+    const {buckets, range: {from, step}} = this, use = this.kind === "use", state = this.kind === "state";
+    let i = time === null ? buckets.length - 1 : this.nearest(time);
+    if (state && i && time !== null && buckets[i].start > time) i--;
+    const b = buckets[i], slack = use ? 0 : step / 2, sum = what => buckets.reduce((n, each) => n + each[what], 0);
+    const stamp = t => new Date(t).toLocaleString([], {dateStyle: "medium", timeStyle: use ? undefined : step < minute ? "medium" : "short"});
+    const exact = v => this.words[v] ?? figure(v, Math.max(use ? 0 : 4, this.decimals + 2));
+    const covered = time !== null && this.runs.some(run => time >= run[0].start - slack && time <= this.end(run) + slack);
+    const say = (reading, detail) => { setText(this.reading, reading); setText(this.detail, detail) }, start = stamp(Math.max(b.start, from));
+    const extremes = exact(this.least) + (this.least < this.most ? " to " + exact(this.most) : "");
+    if (time === null) say((use ? exact(sum("mean")) : state ? exact(b.mean) : extremes) + this.unit,
+      use ? "in " + count(buckets.length, "day") : count(sum("count"), "reading"));
+    else if (!covered) say("–", stamp(time) + " · no reading");
+    else if (b.least === b.most) say(exact(b.mean) + this.unit, start + (use && b.start - buckets[i - 1]?.start > 1.5 * day ? " · with the gap before" : ""));
+    else if (state) say(exact(b.mean), `${start} · was ${exact(b.least)} and ${exact(b.most)}`);
+    else say(figure(b.mean, Math.max(1, this.decimals + 2)) + this.unit, `${start} · mean of ${b.count}, from ${exact(b.least)} to ${exact(b.most)}`);
+    const x = this.x(covered && !state ? this.middle(b) : time);
+    this.paths.rule.setAttribute("d", time === null || x < 0 || x > size ? "" : `M${x} 0V${size}`);
+    this.paths.mark.setAttribute("d", covered ? `M${x} ${this.y(b.mean)}h.01` : "");
     this.plot.setAttribute("aria-valuenow", Math.round(100 * (i + 1) / this.buckets.length));
     this.plot.setAttribute("aria-valuetext", this.reading.textContent + ", " + this.detail.textContent);
   }

@@ -6,7 +6,7 @@ const keep = 50, most = 20, mostNodes = 12;
 let last = null, before = null, followed = null, source = null;
 
 // Rows stay while they are there, so that focus, selection and a click that has begun stay too.
-function fill(body, items, empty, cells) {
+function fill(body, items, cells) {
   const old = new Map([...body.rows].filter(r => r !== live).map(r => [r.dataset.name, r]));
   const rows = items.map(item => {
     const r = old.get(item.name) || make("tr"), now = cells(item);
@@ -18,10 +18,6 @@ function fill(body, items, empty, cells) {
     });
     return r;
   });
-  if (!rows.length) {
-    const r = make("tr"), c = make("td", empty, "soft");
-    c.colSpan = 7; r.append(c); rows.push(r);
-  }
   const at = rows.findIndex(r => body === $("topics") && r.dataset.name === followed);
   if (at >= 0) rows.splice(at + 1, 0, live);
   if (rows.length !== body.rows.length || rows.some((r, i) => body.rows[i] !== r)) {
@@ -43,14 +39,14 @@ let allNodes = false;
 $("all").onclick = () => { allNodes = true; show(last) };
 
 function show(c) {
-  $("site").hidden = false;
+  for (const part of ["nodes", "topics", "groups", "events"]) $(part).closest("section").hidden = !c[part].length;
   const wear = c.nodes.some(n => n.disk_wear_days >= 0), ill = n => !n.up || n.problems.length > 0;
   document.querySelector(".wear").hidden = !wear;
   let nodes = [...c.nodes].sort((a, b) => ill(b) - ill(a));
   $("others").hidden = allNodes || nodes.length <= mostNodes;
   $("all").textContent = "Show all " + nodes.length + " nodes";
   if (!$("others").hidden) nodes = nodes.slice(0, Math.max(mostNodes, nodes.filter(ill).length));
-  fill($("nodes"), nodes, "none", n => {
+  fill($("nodes"), nodes, n => {
     const state = make("td"), lasts = make("td", days(n.disk_wear_days), "n");
     state.append(make("span", n.up ? "alive" : "away", n.up ? "state" : "state away"));
     if (n.witness) state.append(make("span", " witness", "soft"));
@@ -59,7 +55,7 @@ function show(c) {
       make("td", disk(n), "n"), lasts, make("td", bytes(n.memory_bytes), "n wide")];
   });
   topics(c);
-  fill($("groups"), c.groups, "none",
+  fill($("groups"), c.groups,
     g => [name(g.name, g.consumer_protocol ? make("span", " KIP-848", "soft") : ""), make("td", g.state),
       make("td", number(g.members), "n wide"), make("td", number(g.lag), "n")]);
   $("events").replaceChildren(...c.events.map(e => {
@@ -78,10 +74,10 @@ function topics(c) {
     list = list.filter(t => busy.has(t) || t.name === followed);
   }
   $("finder").hidden = c.topics.length <= most;
-  $("shown").hidden = list.length === found;
-  $("shown").textContent = "The " + most + " with the most records, of " + found + ". Find others by name.";
+  $("shown").hidden = found > 0 && list.length === found;
+  $("shown").textContent = !found ? "No topic matches." : "The " + most + " with the most records, of " + found + ". Find others by name.";
   const seconds = before ? (c.at - before.at) / 1000 : 0, ends = new Map(before ? before.topics.map(t => [t.name, t.end]) : []);
-  fill($("topics"), list, wanted ? "none has this in its name" : "none yet; create one with: edgectl topic create readings", t => {
+  fill($("topics"), list, t => {
     const b = make("button", t.name), td = make("td", undefined, "name");
     b.type = "button"; b.title = "Newest records"; b.dataset.topic = t.name;
     b.setAttribute("aria-expanded", t.name === followed);
@@ -133,7 +129,7 @@ function follow(topic) {
 }
 export function stop() { if (source) source.close(); source = null }
 export function listen() {
-  if (source || followed === null || document.hidden || $("overview").hidden) return;
+  if (source || followed === null || document.hidden || $("site").hidden) return;
   toValues.href = link({topic: followed});
   records.setAttribute("aria-label", "Newest records of " + followed);
   records.replaceChildren();

@@ -1,56 +1,70 @@
-// The view of one key: its last value, a chart for each numeric field, and the link to the CSV.
-import {$, ageOf, byImportance, count, duration, make, setChildren, setText, valueOf, when} from "./text.js";
+// The view of one key: its last value, the choice of a range for its charts and its CSV, and its latest messages.
+import {$, ageOf, byImportance, count, duration, make, plain, setChildren, setText, valueOf, when} from "./text.js";
 import {Poll, get, link, path, withTimeout} from "./address.js";
 import {valuesLink} from "./values.js";
+import {deviceOf, keyLink} from "./devices.js";
 import {Chart} from "./chart.js";
 
-// pause is the time until a chart is read again, in ms.
-const ranges = new Map([
-  ["hour", {label: "Hour", from: "-1h", pause: 20e3}],
-  ["day", {label: "Day", from: "-24h", pause: 300e3}],
-  ["week", {label: "Week", from: "-168h", pause: 3600e3}],
-]);
-const points = 360, mostFields = 60;
-const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
-let view = null, entry = null, drawn = null;
+const ranges = new Map([["hour", 1], ["day", 24], ["week", 168], ["month", 720], ["year", 8760]]); // in hours
+const points = 360, mostFields = 60, mostMessages = 10, mostSiblings = 20;
+const tz = Intl.DateTimeFormat().resolvedOptions().timeZone;
+let view = null, entry = null, drawn = null, listed = null;
 const charts = new Map();
+
+const date = t => new Date(t - new Date(t).getTimezoneOffset() * 60e3).toISOString().slice(0, 10);
+const selection = () => ({key: view.key, from: view.from ?? "-" + ranges.get(view.range) + "h", to: view.to, tz});
+const during = range => link({topic: view.topic, key: view.key, device: view.device, ...range});
+// A key may hold the characters of a wildcard.
+const filter = () => view.key.replace(/[^/]*[+#][^/]*/g, "+");
 
 // showKey takes the address of a key, or null if another view is shown.
 export function showKey(at) {
   const same = at && view && at.topic === view.topic && at.key === view.key;
-  view = at && {topic: at.topic, key: at.key, range: ranges.has(at.range) ? at.range : "day"};
+  view = at && {...at, range: at.from ? "dates" : ranges.has(at.range) ? at.range : "day"};
   series.restart();
   drawn = null;
   charts.clear();
   $("charts").replaceChildren();
-  if (!same) { newest.restart(); entry = null; showEntry() }
+  if (!same) { newest.restart(); messages.restart(); entry = listed = null; showAge(); $("messages").replaceChildren() }
   if (!view) return;
-  $("back").textContent = "‹ Last values of " + view.topic;
-  $("back").href = valuesLink(view.topic);
-  $("key-name").replaceChildren(make("bdi", view.key));
-  [...ranges.keys()].forEach((range, i) => {
-    $("ranges").children[i].href = link({...view, range});
-    $("ranges").children[i].setAttribute("aria-current", range === view.range);
-  });
-  $("csv").href = path(view.topic, "records", {key: view.key, from: ranges.get(view.range).from, format: "csv", tz: zone});
-  $("csv").download = (view.key + "-" + view.range).replace(/[^\p{L}\p{N}_-]+/gu, "-").slice(-100) + ".csv";
-  $("csv").title = "Every record of this " + view.range + ", with times in " + zone;
-  if (!same) { scrollTo(0, 0); $("key-name").focus({preventScroll: true}) }
+  $("back").textContent = view.device ? "‹ Devices" : "‹ Last values of " + view.topic;
+  $("back").href = view.device ? "#view=devices" : valuesLink(view.topic);
+  const dates = {from: view.from ?? date(Date.now() - ranges.get(view.range) * 3600e3), to: view.to ?? date(Date.now())};
+  setChildren($("ranges"), [...ranges.keys(), "dates"].map(range => {
+    const a = make("a", range);
+    a.href = during(range === "dates" ? dates : {range});
+    a.setAttribute("aria-current", range === view.range);
+    return a;
+  }));
+  $("dates").hidden = !view.from;
+  for (const end in dates) $(end).value = dates[end];
+  $("csv").href = path(view.topic, "records", {...selection(), format: "csv"});
+  $("csv").download = (view.key + "-" + (view.from ?? view.range)).replace(/[^\p{L}\p{N}_-]+/gu, "-").slice(-100) + ".csv";
+  $("csv").title = "The messages of this range that are still stored, with times in " + tz;
   refreshKey();
+  if (!same) { scrollTo(0, 0); $("key-name").focus({preventScroll: true}) }
 }
-$("ranges").append(...[...ranges.values()].map(r => make("a", r.label)));
+$("dates").onsubmit = e => {
+  e.preventDefault();
+  const [from, to] = [$("from").value, $("to").value].sort();
+  location.hash = during({from, to});
+};
 
-export function refreshKey() { newest.tick(view); series.tick(view) }
+export function refreshKey() {
+  newest.tick(view);
+  series.tick(view);
+  messages.tick(entry && entry.offset !== listed);
+  if (view) draw();
+}
 
 const newest = new Poll(async signal => {
   const {topic, key} = view, began = Date.now();
-  const filter = key.replace(/[^/]*[+#][^/]*/g, "+"); // a key may hold the characters of a wildcard
   try {
-    const got = await (await get(path(topic, "keys", {key: filter}), withTimeout(signal))).json();
+    const got = await (await get(path(topic, "keys", {key: filter()}), withTimeout(signal))).json();
     if (signal.aborted) return 0;
     entry = got.keys?.find(k => k.key === key) ?? null;
-    showEntry();
-    if (drawn) draw(drawn);
+    showAge();
+    refreshKey();
     return entry || got.complete ? Math.max(3000, 10 * (Date.now() - began)) : 0;
   } catch (e) {
     if (!signal.aborted) setText($("key-age"), "The last value cannot be read: " + e.message + ".");
@@ -58,8 +72,7 @@ const newest = new Poll(async signal => {
   }
 });
 
-function showEntry() {
-  setChildren($("key-value"), entry ? valueOf(entry.value, mostFields) : []);
+function showAge() {
   if (!entry) return $("key-age").replaceChildren();
   const pace = entry.interval_ms < 1000 ? "several times a second" : "every " + duration(entry.interval_ms);
   const rest = " · last value at " + when(entry.timestamp) +
@@ -67,62 +80,91 @@ function showEntry() {
   setChildren($("key-age"), [ageOf(entry), make("span", rest)]);
 }
 
-// The first answer is drawn as it arrives. A later one replaces the charts when it is whole.
-const series = new Poll(async signal => {
-  const {topic, key, range} = view, {from, pause} = ranges.get(range), began = Date.now(), first = !drawn?.done;
-  const data = {fields: new Map(), done: false};
-  if (first) setText($("key-note"), "Reading …");
+// The messages are read again only when the key has a new one, because a rare key takes a long search.
+const messages = new Poll(async signal => {
+  const {topic, key} = view, {offset} = entry, began = Date.now();
   try {
-    for await (const parts of lines(await get(path(topic, "series", {key, from, points}), signal))) {
-      if (signal.aborted) return 0;
-      parts.forEach(part => merge(data, part));
-      if (data.step && (first || data.done)) draw(data);
-    }
-    if (!data.done) throw new Error("the answer ended early");
+    // One answer holds about 1 MB from the oldest message on, and the newest has to be in it.
+    const last = Math.min(mostMessages, Math.ceil(500e3 / (entry.value_bytes ?? 1)));
+    const got = await (await get(path(topic, "records", {key: filter(), last}), withTimeout(signal))).json();
+    if (signal.aborted) return 0;
+    listed = offset;
+    setChildren($("messages"), got.records.filter(r => r.key === key).reverse().map(r => {
+      const li = make("li");
+      li.append(make("time", when(r.timestamp)), make("bdi", plain(r.value)));
+      return li;
+    }).concat(got.unsearched || got.more ? make("li", "The search ended early, so messages may be missing.") : []));
+  } catch (e) {
+    if (!signal.aborted) setChildren($("messages"), [make("li", "The messages cannot be read: " + e.message + ".")]);
+  }
+  return Math.max(3000, 20 * (Date.now() - began));
+});
+
+// read returns the last line of a series, which has the points.
+async function read(steps, signal) {
+  const text = await (await get(path(view.topic, "series", {...selection(), ...steps}), signal)).text();
+  const data = JSON.parse(text.trim().split("\n").at(-1));
+  if (!data.done || signal.aborted) throw new Error(data.error ?? "the answer ended early");
+  return data;
+}
+
+const series = new Poll(async signal => {
+  const began = Date.now();
+  if (!drawn) setText($("key-note"), "Reading …");
+  try {
+    const data = await read({points}, signal);
+    drawn = {...data, days: drawn?.days};
+    draw();
+    if (view.range !== "hour" && Object.values(data.kinds ?? {}).includes("meter")) drawn.days = await read({step: "day"}, signal);
   } catch (e) {
     const what = charts.size ? "The charts are incomplete: " : "The charts cannot be read: ";
     if (!signal.aborted) setText($("key-note"), what + e.message + ".");
     return Math.max(10000, 5 * (Date.now() - began));
   }
-  setText($("key-note"), (charts.size ? "The line is the mean of each " + duration(data.step) + ". The band goes from least to most." :
-    "This key has no numbers in the last " + range + ".") + (data.truncated ? " The key has more fields than charts." : "") +
-    (data.skipped ? " " + count(data.skipped, "record") + " of the topic cannot be read." : ""));
-  return Math.max(pause, 20 * (Date.now() - began));
+  draw();
+  const incomplete = drawn.incomplete ?? drawn.days?.incomplete;
+  setText($("key-note"), (incomplete ? "The charts are incomplete: " + incomplete + "." :
+    charts.size ? "A curve is the mean of each " + duration(drawn.step_ms) + ", in a band from least to most." : "No readings in this range.") +
+    (drawn.truncated ? " The key has more fields than charts." : "") +
+    (drawn.skipped ? " " + count(drawn.skipped, "record") + " of the topic cannot be read." : ""));
+  return Math.max(20e3, Math.min(drawn.step_ms, 3600e3), 20 * (Date.now() - began));
 });
 
-// lines yields the JSON lines of an answer, those together that arrive together.
-async function* lines(answer) {
-  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
-  for (let rest = "", chunk; !(chunk = await reader.read()).done;) {
-    const whole = (rest + chunk.value).split("\n");
-    rest = whole.pop();
-    if (whole.length) yield whole.filter(Boolean).map(line => JSON.parse(line));
-  }
+function draw() {
+  const device = deviceOf(view), keys = device?.keys ?? [];
+  setChildren($("key-name"), [make("bdi", device?.name ?? view.key)]);
+  setText($("key-dead"), device?.dead ? "This device is dead: " + device.why + "." : "");
+  setChildren($("siblings"), keys.length === 1 && device.name === view.key ? [] :
+    keys.slice(0, mostSiblings).map(key => key === view.key ? make("bdi", key) : keyLink(device, key, key)));
+  const values = device?.values?.filter(v => v.key === view.key) ?? [];
+  // On a key that sensors share, the fields of one begin with its id, and the last message may be that of another.
+  const sensor = values[0]?.field.match(/^\[.*\]\./)?.[0] ?? "";
+  const fields = sensor ? values : [...values, ...(entry?.fields ?? []).filter(f => !values.some(v => v.field === f.name))];
+  setChildren($("key-value"), entry ? valueOf({...entry, fields}, mostFields) : []);
+  $("latest").hidden = !entry;
+  if (drawn) drawCharts(fields, sensor);
 }
 
-function merge(data, part) {
-  if (part.error) throw new Error(part.error);
-  Object.assign(data, {from: part.from, to: part.to, step: part.step_ms, done: part.done, truncated: part.truncated, skipped: part.skipped});
-  for (const [name, buckets] of Object.entries(part.fields ?? {})) {
-    if (!data.fields.has(name)) data.fields.set(name, new Map());
-    for (const [start, least, most, mean, n] of buckets) {
-      data.fields.get(name).set(start, {start, least, most, mean, count: n});
-    }
+// drawCharts takes the names, the units and the order of the charts from fields.
+function drawCharts(fields, sensor) {
+  const place = name => fields.findIndex(f => (f.field ?? f.name) === name) >>> 0, figures = [];
+  const add = (data, name, kind) => {
+    const {name: title = name, unit, text} = fields[place(name)] ?? {}, id = kind + " " + name;
+    const buckets = data.fields[name].map(([start, least, most, mean, count], i) => {
+      if (kind === "use") least = most = mean = data.increase[name][i][1];
+      return {start, least, most, count, mean: kind === "state" ? data.last[name][i][1] : mean};
+    });
+    if (!charts.has(id)) charts.set(id, new Chart(kind, time => charts.forEach(c => c.point(time))));
+    charts.get(id).describe(title + (kind === "use" ? ", use each day" : ""), unit, text);
+    charts.get(id).draw(buckets, {from: data.from, to: data.to, step: data.step_ms}, entry);
+    figures.push(charts.get(id).figure);
+  };
+  const names = Object.keys(drawn.fields).filter(name => name.startsWith(sensor) || name[0] !== "[");
+  for (const name of names.sort((a, b) => byImportance(a, b) || place(a) - place(b))) {
+    if (drawn.kinds?.[name] === "meter" && drawn.days?.fields[name]) add(drawn.days, name, "use");
+    add(drawn, name, drawn.kinds?.[name] === "state" ? "state" : "curve");
   }
-}
-
-function draw(data) {
-  drawn = data;
-  // The charts are in the order of the device's own fields.
-  const text = typeof entry?.value === "string" ? entry.value : "", place = name => text.indexOf('"' + name.split(".").at(-1) + '"') >>> 0;
-  const names = [...data.fields.keys()].filter(name => data.fields.get(name).size)
-    .sort((a, b) => byImportance(a, b) || place(a) - place(b) || a.localeCompare(b));
-  for (const name of charts.keys()) if (!names.includes(name)) charts.delete(name);
-  const figures = names.map(name => {
-    if (!charts.has(name)) charts.set(name, new Chart(name, time => charts.forEach(c => c.point(time))));
-    charts.get(name).draw([...data.fields.get(name).values()].sort((a, b) => a.start - b.start), data, entry?.interval_ms ?? 0);
-    return charts.get(name).figure;
-  });
+  for (const [id, chart] of charts) if (!figures.includes(chart.figure)) charts.delete(id);
   const all = $("charts");
   if (figures.length !== all.children.length || figures.some((f, i) => f !== all.children[i])) all.replaceChildren(...figures);
 }

@@ -4,6 +4,7 @@ import {address} from "./address.js";
 import {listen, showCluster, stop} from "./cluster.js";
 import {offerTopics, refreshValues, showValues} from "./values.js";
 import {refreshKey, showKey} from "./key.js";
+import {devices, hasNoDevices} from "./devices.js";
 
 const every = 2000;
 
@@ -38,41 +39,57 @@ async function ask() {
     return ready.ok ? "This node cannot say how the cluster is: " + c.message : "This node is not ready: " + why;
   }
   c.at = Date.now();
-  say(c.well ? "well" : "unwell", c.sentence, c.more);
+  say(c.well && !c.dead_devices ? "well" : "unwell", c.sentence, c.more);
   $("cluster").textContent = "edged · " + c.cluster;
   $("age").textContent = clock(c.at);
   showCluster(c);
   offerTopics(c.topics);
-  listen();
 }
 
 // The page sends no request while it is hidden, and one for the cluster's state at a time.
 let watching = false;
 async function watch() {
-  if (document.hidden) stop();
-  refreshValues();
-  refreshKey();
+  refresh();
   if (watching) return;
   watching = true;
   while (!document.hidden) {
     const trouble = await ask().catch(e => "This page does not understand the answer of its node: " + e.message);
     if (trouble) say("unwell", trouble, []);
-    refreshValues();
-    refreshKey();
+    refresh();
     await new Promise(done => setTimeout(done, every));
   }
   watching = false;
 }
 
-function route() {
-  const at = address(), one = at.topic !== undefined && at.key !== undefined;
-  $("key").hidden = !one;
-  $("overview").hidden = one;
-  if (one) stop(); else listen();
-  showKey(one ? at : null);
-  showValues(at);
+let view, scrolled = 0;
+
+// refresh shows the parts of the view, and starts their requests that are due. Last values stand in for devices if there are none.
+function refresh() {
+  $("devices").hidden = view !== "devices";
+  $("overview").hidden = view !== "values" && !(view === "devices" && hasNoDevices());
+  $("site").hidden = view !== "cluster";
+  if (view === "cluster" && !document.hidden) listen(); else stop();
+  devices.tick(view === "devices" || view === "key");
+  refreshValues();
+  refreshKey();
 }
 
+function route() {
+  const at = address();
+  if (view === "devices") scrolled = scrollY;
+  view = at.topic !== undefined ? at.key !== undefined ? "key" : "values" : ["values", "cluster"].includes(at.view) ? at.view : "devices";
+  for (const a of $("views").children) a.setAttribute("aria-current", a.hash === "#view=" + view);
+  $("views").hidden = view === "key";
+  $("key").hidden = view !== "key";
+  showKey(view === "key" ? at : null);
+  refresh();
+  showValues(at);
+  if (view === "devices") scrollTo(0, scrolled);
+}
+
+history.scrollRestoration = "manual";
+$("host").textContent = location.hostname;
+window.addEventListener("devices", refresh);
 window.addEventListener("hashchange", route);
 document.addEventListener("visibilitychange", watch);
 route();

@@ -12,9 +12,16 @@ export function make(tag, text, cls) {
 // setText leaves equal text alone, so that a selection stays and a screen reader does not repeat it.
 export function setText(e, text) { if (e.textContent !== text) e.textContent = text }
 
-// setChildren leaves equal children alone, so that a selection and a click that has begun stay.
+// setChildren changes only what differs, so that the focus, a selection and a click that has begun stay.
 export function setChildren(e, children) {
-  if (children.length !== e.childNodes.length || children.some((c, i) => !c.isEqualNode(e.childNodes[i]))) e.replaceChildren(...children);
+  if (children.length !== e.childNodes.length) return e.replaceChildren(...children);
+  children.forEach((c, i) => {
+    const old = e.childNodes[i];
+    if (old.isEqualNode(c)) return;
+    if (!c.tagName || String([c.tagName, c.getAttributeNames()]) !== String([old.tagName, old.getAttributeNames?.()])) return old.replaceWith(c);
+    for (const {name, value} of c.attributes) old.setAttribute(name, value);
+    setChildren(old, [...c.childNodes]);
+  });
 }
 
 export const number = n => n.toLocaleString("en");
@@ -51,31 +58,17 @@ export function ageOf(entry, elapsed = 0) {
 // plain returns a key or a value of a record as text.
 export const plain = v => v === null ? "null" : typeof v === "string" ? v : "base64 " + v.base64;
 
-// byImportance puts the fields that describe a device and its radio after its readings.
-const housekeeping = /^(battery.*|linkquality|voltage|last_seen|update.*|rssi|uptime.*|wifi\..*|Time|.*StartTime|.*Unit)$/;
-export const byImportance = (a, b) => housekeeping.test(a) - housekeeping.test(b);
+// Housekeeping fields describe a device and its radio. byImportance puts them after its readings.
+export const isHousekeeping = name =>
+  /(^|\.)(battery.*|linkquality|voltage|last_seen|update.*|rssi|uptime.*|wifi\..*|time|.*StartTime|.*Unit|id|model|channel|mic)$/i.test(name);
+export const byImportance = (a, b) => isHousekeeping(a) - isHousekeeping(b);
 
-// fields returns the fields of a JSON object as [name, text], nested ones too. Any other value has none.
-function fields(text) {
-  const found = [];
-  const walk = (name, v, depth) => {
-    if (v === null || typeof v !== "object") found.push([name, String(v)]);
-    else if (depth < 8) for (const [k, inner] of Object.entries(v)) walk(depth ? name + "." + k : k, inner, depth + 1);
-  };
-  try {
-    // A number keeps its digits, where the browser gives them.
-    if (/^\s*\{/.test(text)) walk("", JSON.parse(text, (_, v, at) => typeof v === "number" && at ? at.source : v), 0);
-  } catch {
-    return [];
-  }
-  return found.sort((a, b) => byImportance(a[0], b[0]));
-}
-
-// valueOf returns elements for the first fields of a value, or for its text.
-export function valueOf(value, most) {
+// valueOf returns elements for the first fields of a last value, or for its text. The node splits values into fields.
+export function valueOf({value, fields}, most) {
   if (value === null || value === "") return [make("span", value === null ? "deleted" : "empty")];
-  const text = plain(value), all = fields(text);
-  const shown = (all.length ? all.slice(0, most) : [["", text]]).map(([name, v]) => {
+  const all = (fields ?? []).map(f => [f.name === "value" && fields.length === 1 ? "" : f.name, f.text + (f.unit ? " " + f.unit : "")])
+    .sort((a, b) => byImportance(a[0], b[0]));
+  const shown = (all.length ? all.slice(0, most) : [["", plain(value)]]).map(([name, v]) => {
     const e = make("span"), b = make("b");
     b.append(make("bdi", v.length > 300 ? v.slice(0, 300) + " …" : v));
     e.append(make("bdi", name.slice(0, 100)), name ? " " : "", b, " ");

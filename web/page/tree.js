@@ -88,7 +88,7 @@ function drawRow(e, n, isStop) {
   name.append(make("bdi", n.label.length > 200 ? n.label.slice(0, 200) + " …" : n.label || "(empty)"));
   label.append(name);
   if (k) {
-    value.append(...valueOf(k.value, fieldsInRow));
+    value.append(...valueOf(k, fieldsInRow));
     age.append(ageOf(k, sinceAnswer));
   } else age.append(count(n.keys, "key"));
   const quietBelow = n.quiet - (k?.quiet ? 1 : 0);

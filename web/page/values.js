@@ -4,7 +4,7 @@ import {Poll, get, link, path, withTimeout} from "./address.js";
 import {drawTree, focusRow, setKeys} from "./tree.js";
 
 const mostGuesses = 3, guessed = new Set();
-let topic, chosen = false, offered = [], guesses = [], answer = null, failure = "", onlyQuiet = false, opened;
+let topic, chosen = false, offered = null, guesses = [], answer = null, failure = "", onlyQuiet = false, opened;
 
 // A search with a wildcard of MQTT goes to the node, so it also finds keys beyond the node's limit.
 const search = () => $("search").value.trim();
@@ -71,8 +71,8 @@ export function showValues(at) {
 export const valuesLink = name => link({topic: name, find: name === topic && search() || undefined});
 
 export function refreshValues() {
-  const wanted = topic !== undefined && !$("overview").hidden;
-  poll.tick(wanted);
+  const wanted = !$("overview").hidden;
+  poll.tick(wanted && topic !== undefined);
   if (wanted && !document.hidden) draw();
 }
 
@@ -89,8 +89,9 @@ function select() {
 function draw() {
   const keys = answer?.keys ?? [], quiet = keys.filter(k => k.quiet).length;
   $("values").hidden = !chosen && !keys.length && !(failure && topic === "mqtt");
+  $("welcome").hidden = !$("values").hidden || !offered || topic !== undefined && !answer && !failure;
   if ($("values").hidden) return;
-  setChildren($("topic"), [...new Set([...offered, topic])].map(name => make("option", name)));
+  setChildren($("topic"), [...new Set([...offered ?? [], topic])].map(name => make("option", name)));
   if ($("topic").value !== topic) $("topic").value = topic;
   $("quiet").hidden = !quiet;
   setText($("quiet"), number(quiet) + " quiet");
