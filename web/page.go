@@ -38,11 +38,11 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(withoutComments(body)) // a client that has left needs none
 }
 
-// withoutComments drops indentation and comment lines, and keeps the line numbers. So no string in a script may span lines.
+// withoutComments drops indentation and comment lines, and keeps the line numbers. So no string or /* comment may span lines.
 func withoutComments(file []byte) []byte {
 	out := make([]byte, 0, len(file))
 	for line := range bytes.Lines(file) {
-		if line = bytes.TrimLeft(line, " "); bytes.HasPrefix(line, []byte("//")) {
+		if line = bytes.TrimLeft(line, " "); bytes.HasPrefix(line, []byte("//")) || bytes.HasPrefix(line, []byte("/*")) {
 			line = []byte("\n")
 		}
 		out = append(out, line...)

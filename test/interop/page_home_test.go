@@ -4,6 +4,8 @@ package interop
 
 import (
 	"fmt"
+	"os"
+	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -38,8 +40,13 @@ func TestPage_home(t *testing.T) {
 	if _, err := c.adm.CreateTopic(t.Context(), 1, 1, nil, "mqtt"); err != nil {
 		t.Fatal(err)
 	}
+	// The node reads a part of the home sooner. Pictures show all of it.
+	needed := regexp.MustCompile(`cellar|kitchen|garage|freezer|plug3|meter|events`)
 	var records []*kgo.Record
 	for _, m := range simulated.Week(time.Now(), 1) {
+		if !needed.MatchString(m.Key) && os.Getenv("PICTURES") == "" {
+			continue
+		}
 		records = append(records, &kgo.Record{Topic: "mqtt", Key: []byte(m.Key), Value: []byte(m.Value), Timestamp: time.UnixMilli(m.Timestamp)})
 	}
 	for part := range slices.Chunk(records, 5000) {
@@ -74,7 +81,7 @@ func TestPage_home(t *testing.T) {
 
 	b = openBrowser(t, 1000, 844, true)
 	b.open(url)
-	b.shows("#alive", "Kitchen door")
+	b.shows("#alive", "door closed")
 	b.bothWidths("devices-dark")
 	b.open(url + "#topic=mqtt&key=zigbee2mqtt/kitchen_door&range=week")
 	b.shows(".as-state", "Contact", "true", "false")

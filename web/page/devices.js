@@ -12,10 +12,10 @@ export function deviceOf({topic, key, device}) {
 }
 export const hasNoDevices = () => answer ? !answer.devices.length : failure !== "";
 
-// keyLink returns a link to one of a device's keys.
+// keyLink returns a link to one of a device's keys, with a range that reaches back to its last message.
 export function keyLink(d, key, ...children) {
-  const a = make("a");
-  a.href = link({topic: d.topic, key, device: d.id});
+  const a = make("a"), days = (answer.at - d.last_seen_ms) / 864e5;
+  a.href = link({topic: d.topic, key, device: d.id, range: days > 28 ? "year" : days > 6 ? "month" : days > .8 ? "week" : "day"});
   a.append(...children);
   return a;
 }
@@ -50,12 +50,15 @@ function draw() {
 }
 $("find-device").oninput = draw;
 
+// zigbee2mqtt sends contact: true for a closed door.
+const wordFor = ({field, text}) => field !== "contact" ? text : text === "true" ? "closed" : text === "false" ? "open" : text;
+
 function card(d) {
   const li = make("li"), title = make("h3"), values = make("p"), foot = make("small");
   const all = d.values ?? [], main = all.filter((v, i) => !i || !isHousekeeping(v.field));
   title.append(keyLink(d, all[0]?.key ?? d.keys[0], make("bdi", d.name)));
   values.append(...main.slice(0, valuesOnCard).map(v =>
-    keyLink(d, v.key, make("b", v.text), v.unit ? " " + v.unit : "", make("small", v.name.split(".").at(-1).replaceAll("_", " ")))));
+    keyLink(d, v.key, make("b", wordFor(v)), v.unit ? " " + v.unit : "", make("small", v.name.split(".").at(-1).replaceAll("_", " ")))));
   const age = duration(answer.at - d.last_seen_ms) + " ago";
   foot.append((d.dead ? "Last seen " : "") + age + (d.why ? ": " + d.why + ". " : ""));
   if (d.dead) {

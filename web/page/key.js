@@ -6,7 +6,7 @@ import {deviceOf, keyLink} from "./devices.js";
 import {Chart} from "./chart.js";
 
 const ranges = new Map([["hour", 1], ["day", 24], ["week", 168], ["month", 720], ["year", 8760]]); // in hours
-const points = 360, mostFields = 60, mostMessages = 10, mostSiblings = 20;
+const mostFields = 60, mostMessages = 10, mostSiblings = 20;
 const tz = Intl.DateTimeFormat().resolvedOptions().timeZone;
 let view = null, entry = null, drawn = null, listed = null;
 const charts = new Map();
@@ -76,7 +76,7 @@ function showAge() {
   if (!entry) return $("key-age").replaceChildren();
   const pace = entry.interval_ms < 1000 ? "several times a second" : "every " + duration(entry.interval_ms);
   const rest = " · last value at " + when(entry.timestamp) +
-    (entry.interval_ms ? (entry.quiet ? " · reported " : " · reports ") + pace : "");
+    (entry.interval_ms && (entry.quiet || entry.age_ms < 3 * entry.interval_ms + 60e3) ? (entry.quiet ? " · reported " : " · reports ") + pace : "");
   setChildren($("key-age"), [ageOf(entry), make("span", rest)]);
 }
 
@@ -112,7 +112,8 @@ const series = new Poll(async signal => {
   const began = Date.now();
   if (!drawn) setText($("key-note"), "Reading …");
   try {
-    const data = await read({points}, signal);
+    // The node widens a long range to whole hours. Spare points keep its steps at 2 and 24 hours.
+    const data = await read({points: ranges.get(view.range) > 168 ? 366 : 360}, signal);
     drawn = {...data, days: drawn?.days};
     draw();
     if (view.range !== "hour" && Object.values(data.kinds ?? {}).includes("meter")) drawn.days = await read({step: "day"}, signal);
