@@ -259,3 +259,34 @@ func TestMixed_aGroupOfStreamsIsNotConverted(t *testing.T) {
 	_, err := w.beat(&epochReader{id: "a", names: []string{"t"}})
 	w.expect("a consumer", err, record.ErrUnknownGroup)
 }
+
+func TestConversion_waitsForPartitionsThatTheCoordinatorDoesNotKnow(t *testing.T) {
+	for _, change := range []string{"created", "enlarged", "deleted"} {
+		t.Run(change, func(t *testing.T) {
+			s := newMixedStory(t, 1)
+			s.classic = []*classicReader{{cooperative: true}}
+			s.run(20, time.Second)
+			topic := s.topics["t"]
+			if delete(s.topics, "t"); change == "enlarged" {
+				older := topic
+				older.Partitions = 2
+				s.topics["t"] = older
+			}
+			s.addConsumer("")
+			converts := func() bool {
+				s.heartbeat(s.readers[0], s.readers[0].request(), false)
+				s.settle()
+				return s.c.Describe("g").Consumer != nil
+			}
+			if converts() {
+				t.Error("the group was converted without its partitions")
+			}
+			if change != "deleted" {
+				s.topics["t"] = topic
+				s.run(20, time.Second)
+			} else if s.pass(s.timing.Session); !converts() {
+				t.Error("a deleted topic blocks the conversion")
+			}
+		})
+	}
+}
