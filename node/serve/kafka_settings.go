@@ -82,7 +82,7 @@ func topicSettings(given map[string]string, configs metadata.Configs) []kafka.Se
 	return out
 }
 
-// checkHonored refuses the new settings of a topic that would promise what edged does not do. A topic may keep those that
+// checkHonored refuses the new settings of a topic that ask for more safety than edged gives. A topic may keep those that
 // it has, because Kafka's AlterConfigs repeats them.
 func checkHonored(old, set map[string]string, replicas int) error {
 	for name, value := range set {
@@ -92,8 +92,6 @@ func checkHonored(old, set map[string]string, replicas int) error {
 		case old[name] == value:
 		case name == "min.insync.replicas" && min(n, int64(replicas)) > majority:
 			why = fmt.Sprintf("acks=all waits for %d of %d replicas; lower it, or add replicas", majority, replicas)
-		case name == "unclean.leader.election.enable" && value == "true":
-			why = "an election needs a majority; after its loss use `edgectl node recover`"
 		case name == "message.timestamp.difference.max.ms" && n != metadata.NoTimestampLimit:
 			why = "set " + metadata.TimestampBefore + " and " + metadata.TimestampAfter + ", as in Kafka 4"
 		}

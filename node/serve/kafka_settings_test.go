@@ -16,7 +16,7 @@ func TestCheckHonored_refusesOnlyNewFalsePromises(t *testing.T) {
 	}{
 		{"min.insync.replicas", "2", 1, false}, {"min.insync.replicas", "2", 3, false},
 		{"min.insync.replicas", "3", 3, true}, {"min.insync.replicas", "3", 5, false},
-		{"unclean.leader.election.enable", "false", 3, false}, {"unclean.leader.election.enable", "true", 3, true},
+		{"unclean.leader.election.enable", "false", 3, false}, {"unclean.leader.election.enable", "true", 3, false},
 		{"message.timestamp.difference.max.ms", "9223372036854775807", 1, false}, {"message.timestamp.difference.max.ms", "5", 1, true},
 		{"segment.bytes", "52428800", 3, false}, {"compression.type", "lz4", 3, false}, // Streams and Connect set these
 	} {
