@@ -3,6 +3,7 @@ package txn
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"edged/internal/fair"
@@ -25,21 +26,26 @@ func seriesOf(id string) string {
 // makeRoom evicts ids until a new entry fits. It refuses the entry if all ids are in use.
 func (c *Coordinator) makeRoom(by fair.Holder, e *Entry) error {
 	for need, _ := e.size(); c.own.Total()+need > MaxEntriesBytes; {
-		victim, generated := c.victim()
-		if victim == nil {
+		victims, generated := c.victims()
+		if len(victims) == 0 {
 			return c.refuse(by, &c.own, "the transactional ids of a coordinator", MaxEntriesBytes)
 		}
 		if !generated {
-			c.cfg.Limited(by, fmt.Errorf("a full coordinator forgets the idle transactional id %.80q; use fewer ids", victim.id))
+			c.cfg.Limited(by, fmt.Errorf("a full coordinator forgets the idle transactional id %.80q; use fewer ids", victims[0].id))
 		}
-		c.write(victim, victim.owner, nil, nil)
+		for _, s := range victims {
+			c.write(s, s.owner, nil, nil)
+		}
 	}
 	return nil
 }
 
-// victim returns the oldest unused id of the series and client that take the most room, or nil. generated reports whether
-// its series has other ids.
-func (c *Coordinator) victim() (victim *slot, generated bool) {
+// evictOneIn is the share of a series that is evicted together, because the choice reads the whole table.
+const evictOneIn = 64
+
+// victims returns the oldest unused ids of the series and client that take the most room. generated reports whether the
+// series has several ids.
+func (c *Coordinator) victims() (victims []*slot, generated bool) {
 	bytes := map[string]int64{}   // by series
 	current := map[uint64]*slot{} // by open connection: the id that it has named last
 	for _, s := range c.slots {
@@ -49,15 +55,31 @@ func (c *Coordinator) victim() (victim *slot, generated bool) {
 		}
 	}
 	var most float64
+	var victim *slot
+	unused := make(map[int64]*slot, len(c.slots)) // by slot.used, which is unique
 	for _, s := range c.slots {
 		if !c.idle(s) || current[s.conns.last.Conn] == s {
 			continue
 		}
+		unused[s.used] = s
 		if w := c.own.Weight(s.owner) + float64(bytes[s.series]); victim == nil || w > most || w == most && s.used < victim.used {
 			victim, most = s, w
 		}
 	}
-	return victim, victim != nil && bytes[victim.series] > victim.own
+	if victim == nil {
+		return nil, false
+	}
+	var order []int64
+	for used, s := range unused {
+		if s.series == victim.series && s.owner == victim.owner {
+			order = append(order, used)
+		}
+	}
+	slices.Sort(order)
+	for _, used := range order[:1+len(order)/evictOneIn] {
+		victims = append(victims, unused[used])
+	}
+	return victims, bytes[victim.series] > victim.own
 }
 
 // namedAfter reports whether the last request for s came after that for other, which may be nil.

@@ -71,3 +71,16 @@ func TestEviction_refusesANewIDWhileAllProducersAreConnected(t *testing.T) {
 		t.Errorf("%d events for a refusal and an evicted id of no series", w.limited)
 	}
 }
+
+func TestEviction_makesRoomForSeveralIDsAtOnce(t *testing.T) {
+	w := newWorld(t)
+	for i := range fitting + 1 {
+		w.init(numbered(i), NoProducer)
+	}
+	w.settle()
+	for i := range fitting + 1 {
+		if evicted := w.c.slots[numbered(i)] == nil; evicted != (i <= fitting/evictOneIn) {
+			t.Errorf("id %d: evicted is %v", i, evicted)
+		}
+	}
+}
