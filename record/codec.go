@@ -281,6 +281,9 @@ func (r *snappyReader) Read(p []byte) (int, error) {
 		if r.large = newSnappyStream(block, r.limit); r.large != nil {
 			continue
 		}
+		if out, err := xerial.DecodeCapped(p[:0:min(len(p), r.limit)], block); err == nil && len(out) > 0 {
+			return copy(p, out), nil // a block that fits needs no buffer of its own
+		}
 		var err error
 		if r.plain, err = decompressSnappy(block, r.limit); err != nil {
 			return 0, err

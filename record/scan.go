@@ -89,6 +89,7 @@ type scanner struct {
 // run yields records. It reports whether yield stopped it, so that it can go on.
 func (s *scanner) run(o ScanOptions, yield func(Scanned, error) bool) (paused bool) {
 	b := s.batch
+	s.skipTo(o.From)
 	for count := b.Count(); s.index < count; {
 		rec, err := s.next(o)
 		if s.index++; err != nil {
@@ -116,6 +117,35 @@ func (s *scanner) run(o ScanOptions, yield func(Scanned, error) bool) (paused bo
 		yield(Scanned{}, corrupt("it does not end after its %d records", b.Count()))
 	}
 	return false
+}
+
+// skipTo passes over valid records in memory that lie before an offset, without building them. It stops before an invalid
+// one, which run reports.
+func (s *scanner) skipTo(from Offset) {
+	base, last := s.batch.BaseOffset(), s.batch.LastOffsetDelta()
+	for count := s.batch.Count(); s.index < count && base+Offset(s.previous)+1 < from; s.index++ {
+		rest := cursor{b: s.plain}
+		c := cursor{b: rest.take(rest.varint())}
+		c.take(1)   // attributes
+		c.varlong() // timestamp
+		delta := c.varint()
+		c.nullable() // key
+		c.nullable() // value
+		if _, ok := c.skipHeaders(); !ok || delta <= s.previous || delta > last || base+Offset(delta) >= from {
+			return
+		}
+		s.plain, s.previous = rest.b, delta
+	}
+}
+
+// skipHeaders passes over the headers of a record. ok reports whether the record is valid and ends with them.
+func (c *cursor) skipHeaders() (count int32, ok bool) {
+	count = c.varint()
+	for i := int32(0); i < count && !c.bad; i++ {
+		c.take(c.varint())
+		c.nullable()
+	}
+	return count, !c.bad && count >= 0 && len(c.b) == 0
 }
 
 // limitError names the limit that a possibly valid batch exceeds.
@@ -187,12 +217,8 @@ func (s *scanner) parse(raw []byte, o ScanOptions) (Scanned, error) {
 	rec := s.head(&c)
 	rec.Key, rec.Value = c.nullable(), c.nullable()
 	headers := c
-	count := c.varint()
-	for i := int32(0); i < count && !c.bad; i++ {
-		c.take(c.varint())
-		c.nullable()
-	}
-	if c.bad || count < 0 || len(c.b) != 0 {
+	count, ok := c.skipHeaders()
+	if !ok {
 		return Scanned{}, errRecord
 	}
 	needs := int64(count) * headerCost
