@@ -22,6 +22,8 @@ func init() {
 		"a client that claims the append time is refused, not corrected")
 	accept(`^Produce, broken batches, (length huge|codec .|.* that is none): .* is UNKNOWN_SERVER_ERROR in Kafka, (INVALID_RECORD|UNSUPPORTED_COMPRESSION_TYPE) in edged`,
 		"some faults, at which Kafka stumbles, have a code of their own")
+	accept(`^Produce, broken batches, offset deltas from 1 on: .* is NONE in Kafka, INVALID_RECORD in edged`,
+		"records with offsets beyond their batch are refused, not renumbered")
 	accept(`^Produce, times, negative: .* is NONE in Kafka, INVALID_RECORD in edged`,
 		"timestamps before 1970 are refused, but for -1")
 	accept(`^Produce, times, none: .*BaseOffset is 3 in Kafka, 0 in edged`,
