@@ -12,6 +12,8 @@ import (
 	"edged/internal/history/devices"
 	"edged/internal/loss"
 	"edged/internal/mqtt/queue"
+	"edged/internal/mqtt/route"
+	"edged/transport/mqtt"
 )
 
 // AdminHandlers lists the calls that a node answers; see package admin.
@@ -22,6 +24,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		keep.Explain.Handle(b.n.retention.Explain),
 		keep.Preview.Handle(b.n.retention.Preview),
 		queue.Copies.Handle(b.n.ports.mqttQueues.Load().copies),
+		route.Handler(func() (mqtt.Rules, error) { return b.n.Config().MQTTRules() }),
 		certs.List.Handle(b.n.allCertificates),
 		devices.List.Handle(b.n.ports.devices.List),
 		devices.Forget.Handle(b.n.ports.devices.Forget),

@@ -30,6 +30,8 @@ func newApp() *cli.App {
 		Usage:     "manage a cluster of edged nodes, and read and write its records",
 		UsageText: "edgectl [global options] command [options] [arguments]",
 		Description: `Start with "edgectl status". If something is wrong, type "edgectl doctor".
+For MQTT, "edgectl devices" shows your sensors, and "edgectl consume home/door"
+prints the stored messages of a topic.
 
 Options may stand anywhere before a --. Data goes to stdout, everything else
 to stderr. Exit codes: 0 done, 1 failed, 2 wrong usage or an invalid name or
@@ -91,7 +93,7 @@ setting, 3 not found, 4 not reachable or timed out, 5 refused.`,
 			case c.Bool("version"):
 				return printVersion(c)
 			case c.Args().Present():
-				return usage(c, "unknown command %q", c.Args().First())
+				return unknownCommand(c)
 			}
 			return cli.ShowAppHelp(c)
 		},
@@ -128,7 +130,7 @@ func group(name, what string, commands ...*cli.Command) *cli.Command {
 		Name: name, Usage: what, Subcommands: commands, HideHelpCommand: true, OnUsageError: onUsageError,
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
-				return usage(c, "unknown command %q", name+" "+c.Args().First())
+				return unknownCommand(c)
 			}
 			names := make([]string, len(commands))
 			for i, sub := range commands {
@@ -142,6 +144,7 @@ func group(name, what string, commands ...*cli.Command) *cli.Command {
 // leaf returns a command that does something. args are its arguments as the help shows them: NAME is required, [NAME]
 // is optional, [NAME…] is optional and repeatable.
 func leaf(name, args, what string, flags []cli.Flag, run func(c *cli.Context) error) *cli.Command {
+	takesTopic := strings.HasPrefix(strings.TrimLeft(args, "["), "TOPIC")
 	cmd := &cli.Command{
 		Name: name, ArgsUsage: args, Usage: what, Flags: flags, HideHelpCommand: true, OnUsageError: onUsageError,
 		Action: func(c *cli.Context) error {
@@ -152,16 +155,22 @@ func leaf(name, args, what string, flags []cli.Flag, run func(c *cli.Context) er
 				}
 			}
 			if c.NArg() > len(words) && !strings.HasSuffix(args, "…]") {
+				if nearestCommand(c.Command.Subcommands, c.Args().First()) != "" {
+					return unknownCommand(c)
+				}
 				return usage(c, "unexpected argument %q", c.Args().Get(len(words)))
 			}
 			err := run(c)
 			if err != nil && c.Context.Err() != nil { // only a signal ends it
 				return errInterrupted
 			}
+			if takesTopic {
+				return withMQTTHint(c, err)
+			}
 			return err
 		},
 	}
-	if strings.HasPrefix(strings.TrimLeft(args, "["), "TOPIC") {
+	if takesTopic {
 		cmd.BashComplete = func(c *cli.Context) { completeTopics(c, cmd) }
 	}
 	return cmd

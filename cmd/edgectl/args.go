@@ -24,7 +24,7 @@ func arrange(app *cli.App, args []string) []string {
 	}
 	global := app.Flags
 	levels := []level{{}}
-	commands := app.Commands
+	commands, needsCommand := app.Commands, true
 	var before, path, rest []string
 	for i := 1; i < len(args); i++ {
 		arg := args[i]
@@ -41,6 +41,9 @@ func arrange(app *cli.App, args []string) []string {
 					target = &before
 				}
 			}
+			if f == nil && needsCommand && len(rest) > 0 {
+				continue // report the mistyped command, and not its flags
+			}
 			*target = append(*target, arg)
 			if takesValue(f) && !attached && i+1 < len(args) {
 				i++
@@ -54,7 +57,7 @@ func arrange(app *cli.App, args []string) []string {
 			}
 			path = append(path, arg)
 			levels = append(levels, level{flags: cmd.Flags})
-			commands = cmd.Subcommands
+			commands, needsCommand = cmd.Subcommands, len(cmd.Subcommands) > 0 && cmd.ArgsUsage == ""
 		}
 	}
 	out := append([]string{args[0]}, before...)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"edged/client"
 	"edged/record"
@@ -16,7 +17,7 @@ import (
 )
 
 func consumeCommand() *cli.Command {
-	cmd := leaf("consume", "TOPIC", "print records", []cli.Flag{
+	cmd := leaf("consume", "TOPIC", "print stored messages, also those of an MQTT topic", []cli.Flag{
 		&cli.StringFlag{Name: "from", Value: "start", Usage: "begin at `POSITION`: start, end, an offset, or a time (-1d, yesterday, 2026-12-25 18:00)"},
 		&cli.StringFlag{Name: "to", Usage: "end before `TIME`, or at the end of a day", DefaultText: "none"},
 		zoneFlag(),
@@ -32,7 +33,7 @@ func consumeCommand() *cli.Command {
 		&cli.BoolFlag{Name: "csv", Usage: "print CSV: time, key, and a column for each field of the values", DisableDefaultText: true},
 		&cli.BoolFlag{Name: "decimal-comma", Usage: "with --csv, write 21,5 and separate cells by semicolons", DisableDefaultText: true},
 	}, consume)
-	cmd.Description = `Without --follow and --count the command prints the records that the topic
+	cmd.Description = mqttTopicHelp + `Without --follow and --count the command prints the records that the topic
 holds now, and ends. With one of them it waits for more records, until
 --timeout if that is given.
 
@@ -59,7 +60,8 @@ between consumers, use a Kafka client.
 --format knows %t topic, %p partition, %o offset, %e leader epoch, %T
 timestamp in ms, %I timestamp as a date, %k key, %v value, %K and %V their
 lengths (-1 for null), %h headers as name=value with commas between, %%, and
-\n \t \r \0 \\.
+\n \t \r \0 \\. The key of an MQTT message is its topic. If TOPIC has a
+wildcard, the default is %k %v\n.
 
 --csv never waits, and reads the records twice: first for the columns. Times
 are in the zone of --tz. If rows are missing, the last row begins with
@@ -107,7 +109,11 @@ func consume(c *cli.Context) (err error) {
 	if c.IsSet("format") && c.Bool("json") {
 		return usage(c, "--format and --json cannot be used together")
 	}
-	if r.format, err = parseFormat(c.String("format"), c.String("null")); err != nil {
+	layout := c.String("format")
+	if !c.IsSet("format") && strings.ContainsAny(r.mqttFilter, "+#") {
+		layout = `%k %v\n`
+	}
+	if r.format, err = parseFormat(layout, c.String("null")); err != nil {
 		return usage(c, "%v", err)
 	}
 	if c.IsSet("group") {
@@ -124,6 +130,9 @@ func consume(c *cli.Context) (err error) {
 		defer cancel()
 		r.cl, r.ctx = cl, ctx
 		err := r.run()
+		if err == nil && r.mqttFilter != "" && r.consumed == 0 && !c.Bool("csv") {
+			_, _ = fmt.Fprintln(c.App.ErrWriter, noMessage(r.mqttFilter)+"; `edgectl keys '#'` lists the topics")
+		}
 		if flushed := r.out.Flush(); flushed != nil {
 			if errors.Is(err, flushed) { // the writer repeats its first error
 				return err
@@ -134,7 +143,12 @@ func consume(c *cli.Context) (err error) {
 	})
 }
 
-func (r *consumption) run() error {
+func (r *consumption) run() (err error) {
+	if r.mqttFilter != "" {
+		if r.topic, err = logTopicOf(r.c, r.cl.Admin(), r.mqttFilter, "--key "); err != nil {
+			return err
+		}
+	}
 	if r.c.Bool("csv") {
 		return r.writeCSV()
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,12 +16,13 @@ import (
 // selection is the part of a run of consume that selects records by key and time.
 type selection struct {
 	keys.Selection
-	last     int  // 0: all
-	filtered bool // false: the run takes all records from its start on
-	zone     *time.Location
-	topicID  string // the searches fail if another topic takes the name
-	searches []*keys.Search
-	searched bool // they have been read once
+	mqttFilter string // the argument, if it is no log topic
+	last       int    // 0: all
+	filtered   bool   // false: the run takes all records from its start on
+	zone       *time.Location
+	topicID    string // the searches fail if another topic takes the name
+	searches   []*keys.Search
+	searched   bool // they have been read once
 }
 
 // parseSelection reads --from, --to, --tz, --key and --last, and refuses what they cannot be combined with.
@@ -40,12 +42,15 @@ func (r *consumption) parseSelection() error {
 		}
 		r.To = to.End.UnixMilli()
 	}
-	r.Match, r.Late, r.last, r.zone = keys.Filter(c.String("key")), c.Bool("late"), c.Int("last"), now.Location()
-	r.filtered = c.IsSet("key") || c.IsSet("to") || c.IsSet("last")
+	r.mqttFilter = mqttFilter(r.topic)
+	r.Match, r.Late, r.last, r.zone = keys.Filter(cmp.Or(r.mqttFilter, c.String("key"))), c.Bool("late"), c.Int("last"), now.Location()
+	r.filtered = r.Match != nil || c.IsSet("to") || c.IsSet("last")
 	if r.filtered && r.position.kind == fromTime {
 		r.From = r.position.time.UnixMilli()
 	}
 	switch {
+	case c.IsSet("key") && r.mqttFilter != "":
+		return usage(c, "--key cannot be used with an MQTT topic, which is the key already")
 	case c.IsSet("key") && r.Match == nil:
 		return usage(c, "--key is empty; give a key, or a filter such as 'home/+/temperature'")
 	case c.IsSet("last") && (r.last < 1 || r.last > keys.MaxNewest):

@@ -21,8 +21,8 @@ import (
 const maxKeysRounds = 1000
 
 func keysCommand() *cli.Command {
-	cmd := leaf("keys", "TOPIC [FILTER]", "show each key with its last value, its age and how often it reports", nil, keysList)
-	cmd.Description = fmt.Sprintf(`FILTER is a key, with MQTT's wildcards + and #: 'plant/+/temp'.
+	cmd := leaf("keys", "TOPIC [FILTER]", "show each key or MQTT topic with its last value, its age and how often it reports", nil, keysList)
+	cmd.Description = mqttTopicHelp + fmt.Sprintf(`FILTER is a key, with MQTT's wildcards + and #: 'plant/+/temp'.
 A key is quiet when it has missed about three reports, and at least a minute has passed.
 A tombstone removes its key. The list has at most %d keys, and the first %d bytes of each value.`, keys.MaxKeys, keys.MaxValueBytes)
 	return cmd
@@ -30,10 +30,22 @@ A tombstone removes its key. The list has at most %d keys, and the first %d byte
 
 func keysList(c *cli.Context) error {
 	req := wire.KeysRequest{Topic: c.Args().First(), Filter: c.Args().Get(1)}
+	filter := mqttFilter(req.Topic)
+	if filter != "" {
+		if req.Filter != "" {
+			return usage(c, "FILTER cannot follow an MQTT topic, which is the filter already")
+		}
+		req.Filter = filter
+	}
 	if len(req.Filter) > keys.MaxKeyBytes {
 		return usage(c, "FILTER has %d bytes; the limit is %d", len(req.Filter), keys.MaxKeyBytes)
 	}
-	return withClient(c, func(cl *client.Client) error {
+	return withClient(c, func(cl *client.Client) (err error) {
+		if filter != "" {
+			if req.Topic, err = logTopicOf(c, cl.Admin(), filter, ""); err != nil {
+				return err
+			}
+		}
 		all, err := awaitKeys(c, cl.Admin(), req)
 		switch {
 		case errors.Is(err, record.ErrUnsupported):

@@ -24,17 +24,18 @@ import (
 type realNode struct {
 	trustsClock bool
 
-	dir    string
-	expect int    // nodes that form its cluster; 0: it alone
-	mqtt   string // its address for MQTT clients; empty: none
-	addrs  node.Addrs
-	cancel context.CancelFunc
-	ended  chan error
+	dir     string
+	expect  int    // nodes that form its cluster; 0: it alone
+	mqtt    string // its address for MQTT clients; empty: none
+	mqttMap []string
+	addrs   node.Addrs
+	cancel  context.CancelFunc
+	ended   chan error
 }
 
 func (r *realNode) start() (addr string, err error) {
 	cfg := config.Default()
-	cfg.MQTTAddr = cmp.Or(r.mqtt, config.Off)
+	cfg.MQTTAddr, cfg.MQTTMap = cmp.Or(r.mqtt, config.Off), r.mqttMap
 	if r.trustsClock {
 		cfg.ClockTrust = "always"
 	}
@@ -108,6 +109,10 @@ func control(ts *testscript.TestScript, _ bool, args []string) {
 	switch command := strings.Join(args, " "); command {
 	case "stop":
 		ts.Check(r.stop())
+	case "mqtt-map":
+		ts.Check(r.stop())
+		r.mqttMap = []string{"zigbee/#=zigbee"}
+		fallthrough
 	case "start", "wait":
 		if command == "wait" {
 			ts.Check(r.stop())
@@ -118,7 +123,7 @@ func control(ts *testscript.TestScript, _ bool, args []string) {
 		ts.Check(err)
 		ts.Setenv("EDGECTL_NODES", addr)
 	default:
-		ts.Fatalf("usage: node stop|start|wait")
+		ts.Fatalf("usage: node stop|start|wait|mqtt-map")
 	}
 }
 

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"runtime"
@@ -22,24 +20,12 @@ import (
 // installed is the settings file of the package. edged config uses it if no other file is named.
 var installed = "/etc/edged/edged.toml"
 
-func init() {
-	cli.HelpPrinter = func(out io.Writer, template string, data any) {
-		var b bytes.Buffer
-		cli.HelpPrinterCustom(&b, template, data, nil)
-		text := b.String()
-		for _, s := range config.Settings() { // the library needs the kind of value in the text, and shows it beside the flag
-			text = strings.ReplaceAll(text, s.Value+": "+s.Usage, s.Usage)
-		}
-		_, _ = io.WriteString(out, terminal.Fit(text, terminal.Width(out)))
-	}
-}
-
 // newApp returns the command tree. Every command takes every setting, so that a setting may stand before or after the
 // subcommand.
 func newApp() *cli.App {
 	app := &cli.App{
 		Name:  "edged",
-		Usage: "run a node of an edge streaming cluster that speaks Kafka",
+		Usage: "an MQTT broker and Kafka-compatible log that stores and shows what sensors send",
 		UsageText: `edged [settings]
 edged config validate|show [settings]
 edged health [settings]
@@ -51,15 +37,21 @@ settings. To see whether it runs, type "edgectl status".
 
 Each setting may be a flag, a variable (EDGED_DATA_DIR for --data-dir) or a
 line of the settings file (data-dir = "/mnt/edged"). A flag wins over a
-variable, and a variable over the file.`,
+variable, and a variable over the file. --help shows the common settings, and
+--help-all every one.`,
 		HideHelpCommand:      true,
 		EnableBashCompletion: true, // for the scripts of the package
 		HideVersion:          true, // the library's flag would also take -v
-		Flags:                append(settingFlags(), &cli.BoolFlag{Name: "version", Usage: "print the version", DisableDefaultText: true}),
+		Flags: append(settingFlags(),
+			&cli.BoolFlag{Name: "version", Usage: "print the version", DisableDefaultText: true},
+			&cli.BoolFlag{Name: "help-all", Usage: "show help with every setting", DisableDefaultText: true}),
 		Action: func(c *cli.Context) error {
 			switch {
 			case c.Args().Present():
-				return usage(c, "unknown command %q", c.Args().First())
+				return unknownCommand(c)
+			case c.Bool("help-all"):
+				printHelp(c.App.Writer, cli.AppHelpTemplate, c.App)
+				return nil
 			case c.Bool("version"):
 				printVersion(c)
 				return nil
@@ -100,7 +92,7 @@ func configCommand() *cli.Command {
 		HideHelpCommand: true, OnUsageError: onUsageError,
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
-				return usage(c, "unknown command %q", "config "+c.Args().First())
+				return unknownCommand(c)
 			}
 			return usage(c, "config needs one of these commands: validate, show")
 		},

@@ -44,7 +44,7 @@ and bridges are paused. The command verifies the backup before it writes. If
 it is interrupted, run it again.
 
 Where edged is installed, the default data directory is that of the service.
-The command also takes the settings that "edged --help" lists.`,
+The command also takes the settings that "edged --help-all" lists.`,
 	}
 }
 

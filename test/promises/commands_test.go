@@ -40,6 +40,9 @@ func commandsBelow(t *testing.T, program string, path ...string) []string {
 	t.Helper()
 	name := strings.Join(append([]string{filepath.Base(program)}, path...), " ")
 	r := run(t, program, "", append(path, "--help")...)
+	if strings.Contains(r.out, "--help-all  ") {
+		r = run(t, program, "", append(path, "--help-all")...)
+	}
 	if r.code != 0 {
 		t.Fatalf("%s --help: exit code %d: %s", name, r.code, r.err)
 	}
