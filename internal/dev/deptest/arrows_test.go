@@ -97,6 +97,7 @@ var arrows = []arrow{
 	{pkg: "internal/loss", may: []string{"units"}, why: "every package may import it"},
 	{pkg: "internal/data/unread", may: []string{"consumergroup", "node/cluster", "partition", "metadata", "storage", "record"},
 		why: "it compares a deletion with the committed offsets; the node carries its messages"},
+	{pkg: "internal/mqtt/route", may: []string{"transport/mqtt"}, why: "it only reads the setting mqtt-map"},
 	{pkg: "internal/mqtt/queue", may: []string{"internal/progress", "record"}, why: "it knows neither sessions nor nodes"},
 	{pkg: "internal/data/keep", may: []string{"record", "units"}, why: "it decides from numbers, and knows no store"},
 	{pkg: "internal/data/retention", may: []string{"transport/peer", "internal/data/unread", "internal/progress", "node/board", "node/cluster", "node/serve", "mqtt", "partition", "metadata", "storage", "record"},
@@ -139,7 +140,7 @@ var arrows = []arrow{
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/access/ledger", "internal/base/*", "internal/access/certs", "internal/admin", "internal/env", "internal/data/keep", "internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/rpc"}
+var extensions = []string{"internal/access/ledger", "internal/base/*", "internal/access/certs", "internal/admin", "internal/env", "internal/data/keep", "internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/mqtt/route", "internal/rpc"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.
