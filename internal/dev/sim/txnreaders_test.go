@@ -215,9 +215,10 @@ func (r *committedReader) search() {
 
 // follower is a reader that stays at the end of its partitions.
 type follower struct {
-	places []*place
-	poll   func()
-	close  func()
+	places  []*place
+	poll    func()
+	close   func()
+	missing func() string // of a reader that may pass records: one that it still has to get
 }
 
 // follow reads partitions in turn. In the compacted one it begins again whenever it is at the end.
@@ -243,15 +244,13 @@ func (l *ledger) follow(number uint64, who string, fetch fetcher, parts []*part)
 	return f
 }
 
-// unnumbered checks a record from a protocol without offsets. With repeats, one that came before is no fault.
-func (l *ledger) unnumbered(places []*place, value string, repeats bool) {
+// unnumbered checks a record from a protocol without offsets.
+func (l *ledger) unnumbered(places []*place, value string) {
 	sent := l.find(places[0].who, value)
 	if sent == nil {
 		return
 	}
-	if at := places[sent.part.number]; !repeats || !at.got[sent] {
-		l.read(at, []sighting{{sent, -1}}, -1)
-	}
+	l.read(places[sent.part.number], []sighting{{sent, -1}}, -1)
 }
 
 // subscriber is an MQTT client with a persistent session and QoS 1.
@@ -261,11 +260,68 @@ type subscriber struct {
 	conn net.Conn
 	in   *bufio.Reader
 	ping time.Time // when an unanswered one was sent
+	// It must get the transactions from number since on, which began after its first SUBACK.
+	subscribed bool
+	since      int
+}
+
+func (s *subscriber) noteSubscribed() {
+	s.l.mu.Lock()
+	defer s.l.mu.Unlock()
+	if !s.subscribed {
+		s.subscribed, s.since = true, len(s.l.txns)
+	}
+}
+
+// lacks reports whether the subscriber has yet to get a record, if that is committed.
+func (s *subscriber) lacks(at *place, r *write) bool {
+	return s.subscribed && r.txn.number >= s.since && r.offset >= 0 && !r.txn.torn && !at.got[r]
+}
+
+// receive checks a message. It may pass the records of other transactions, but no plain ones and none of its own.
+func (s *subscriber) receive(places []*place, value string) {
+	l := s.l
+	sent := l.find("MQTT", value)
+	if sent == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at := places[sent.part.number]
+	if at.got[sent] {
+		return
+	}
+	l.decide(sent.txn, committed, "MQTT got %v", sent)
+	l.shown[at.who]++
+	if at.got[sent] = true; sent.txn.torn {
+		return
+	}
+	at.next = max(at.next, sent.offset+1)
+	for _, r := range l.byPart[at.part] {
+		if r.offset < sent.offset && (r.txn.plain || r.txn == sent.txn) && s.lacks(at, r) {
+			l.decide(r.txn, aborted, "MQTT got %v without %v", sent, r)
+		}
+	}
+}
+
+// missing names a committed record that the subscriber has passed and not got since, "" if there is none.
+func (s *subscriber) missing(places []*place) string {
+	s.l.mu.Lock()
+	defer s.l.mu.Unlock()
+	for _, at := range places {
+		for _, r := range s.l.byPart[at.part] {
+			if r.offset < at.next && r.txn.verdict == committed && s.lacks(at, r) {
+				return fmt.Sprintf("MQTT lacks %v. ", r)
+			}
+		}
+	}
+	return ""
 }
 
 func (l *ledger) subscribe() *follower {
 	s := &subscriber{committedReader: l.newReader(10), id: fmt.Sprint("subscriber", l.era())}
 	f := &follower{close: s.hangUp}
+	f.missing = func() string { return s.missing(f.places) }
 	for _, p := range l.partsOf(ledgerTopic) {
 		f.places = append(f.places, lateStart(newPlace("MQTT", p)))
 	}
@@ -320,9 +376,11 @@ func (s *subscriber) poll(places []*place) (err error) {
 		case *packets.Suback:
 			if p.Reasons[0] != 1 {
 				err = fmt.Errorf("the subscription is refused: %#x", p.Reasons[0])
+			} else {
+				s.noteSubscribed()
 			}
 		case *packets.Publish:
-			s.l.unnumbered(places, string(p.Payload), true)
+			s.receive(places, string(p.Payload))
 			_, err = (&packets.Puback{PacketID: p.PacketID, Properties: &packets.Properties{}}).WriteTo(s.conn)
 		}
 	}
@@ -356,7 +414,7 @@ func (l *ledger) followUpstream() *follower {
 			got, end := l.sightings(&place{who: at.who, part: at.part, next: next[i]}, resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches, nil)
 			next[i] = max(next[i], end)
 			for _, s := range got {
-				l.unnumbered(f.places, s.value, false)
+				l.unnumbered(f.places, s.value)
 			}
 		}
 	}
@@ -371,6 +429,9 @@ func (f *follower) behind(t *transaction) string {
 				return fmt.Sprintf("%s stands at offset %d, before %v. ", at.who, at.next, r)
 			}
 		}
+	}
+	if f.missing != nil {
+		return f.missing()
 	}
 	return ""
 }
