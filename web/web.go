@@ -14,7 +14,6 @@
 //	records.go   records out, once
 //	csv.go       records out as a spreadsheet
 //	series.go    the chart of a key
-//	buckets.go   readings reduced to points
 //	grafana.go   charts for Grafana
 //	stream.go    records out as they come
 //	follow.go    one read of the log for all that follow it

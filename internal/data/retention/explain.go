@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/resource"
 	"edged/internal/data/keep"
 	"edged/internal/mqtt/queue"
 	"edged/metadata"
@@ -165,7 +166,7 @@ func (m *Manager) HandleSurvey(c keep.Change) (s Survey, err error) {
 // replicas returns this node's replicas of the topics of users, without their age. It reads memory only.
 func (m *Manager) replicas() (all []keep.Replica, parts []*partition.Partition) {
 	for _, t := range m.view.Picture().Topics() {
-		if t.Internal() || queue.IsOwn(t.Name) {
+		if t.Internal() || queue.IsOwn(t.Name) || resource.IsSummaries(t.Name) {
 			continue
 		}
 		policy := policyOf(m.node, t)
