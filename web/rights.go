@@ -35,11 +35,11 @@ func (s *Server) routes() []route {
 		{"POST /topics/{topic}", rights.Write, s.produce},
 		{"GET /topics/{topic}/records", rights.Read, s.records},
 		{"GET /topics/{topic}/keys", rights.Read, s.lastValues},
-		{"GET /topics/{topic}/series", rights.Read, s.series},
-		{"POST /topics/{topic}/api/query", rights.Read, s.grafanaQuery},
-		{"GET /topics/{topic}/api/suggest", rights.Read, s.grafanaSuggest},
-		{"GET /topics/{topic}/api/aggregators", rights.Read, grafanaAggregators},
-		{"GET /topics/{topic}/api/config/filters", rights.Read, grafanaFilters},
+		{"GET /topics/{topic}/series", rights.Read, s.withTopic(s.series)},
+		{"POST /topics/{topic}/api/query", rights.Read, s.withTopic(s.grafanaQuery)},
+		{"GET /topics/{topic}/api/suggest", rights.Read, s.withTopic(s.grafanaSuggest)},
+		{"GET /topics/{topic}/api/aggregators", rights.Read, s.withTopic(grafanaAggregators)},
+		{"GET /topics/{topic}/api/config/filters", rights.Read, s.withTopic(grafanaFilters)},
 	}
 }
 

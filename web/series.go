@@ -21,6 +21,19 @@ const (
 	seriesInterval = time.Second
 )
 
+// withTopic answers that the topic is unknown, or the cluster unreachable, before next looks at the request.
+func (s *Server) withTopic(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		lookup, cancel := context.WithTimeout(r.Context(), clusterTimeout)
+		defer cancel()
+		if _, _, err := s.cfg.Cluster.FindTopic(lookup, r.PathValue("topic")); err != nil {
+			s.fail(w, r.PathValue("topic"), err)
+			return
+		}
+		next(w, r)
+	}
+}
+
 // series answers GET /topics/T/series with lines of JSON. The last one has the points; the others keep the connection alive.
 func (s *Server) series(w http.ResponseWriter, r *http.Request) {
 	q := &query{Values: r.URL.Query()}
