@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -39,7 +40,7 @@ func (a Admin) Groups(ctx context.Context) ([]wire.GroupListing, error) {
 		}
 		all = append(all, groups...)
 	}
-	slices.SortStableFunc(all, func(a, b wire.GroupListing) int { return cmp.Compare(a.Group, b.Group) })
+	sorting.StableBy(all, func(a, b wire.GroupListing) int { return cmp.Compare(a.Group, b.Group) })
 	// One that moved while we asked is there twice.
 	return slices.CompactFunc(all, func(a, b wire.GroupListing) bool { return a.Group == b.Group }), nil
 }
@@ -96,10 +97,10 @@ func (a Admin) commit(ctx context.Context, req *wire.CommitGroupRequest, offsets
 		byTopic[tp.Topic] = append(byTopic[tp.Topic], wire.PartitionOffset{Partition: tp.Partition, Offset: o, Epoch: record.NoEpoch})
 	}
 	for topic, ps := range byTopic {
-		slices.SortFunc(ps, func(a, b wire.PartitionOffset) int { return cmp.Compare(a.Partition, b.Partition) })
+		sorting.By(ps, func(a, b wire.PartitionOffset) int { return cmp.Compare(a.Partition, b.Partition) })
 		req.Offsets = append(req.Offsets, wire.TopicOffsets{Topic: topic, Partitions: ps})
 	}
-	slices.SortFunc(req.Offsets, func(a, b wire.TopicOffsets) int { return strings.Compare(a.Topic, b.Topic) })
+	sorting.By(req.Offsets, func(a, b wire.TopicOffsets) int { return strings.Compare(a.Topic, b.Topic) })
 	_, err := a.change(ctx, req, &wire.Empty{})
 	return err
 }

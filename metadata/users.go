@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/rights"
 )
@@ -127,7 +128,7 @@ func (c *PutQuota) apply(p *Picture) (*Picture, any, error) {
 	quotas := slices.DeleteFunc(slices.Clone(p.policy.Quotas), func(q rights.Quota) bool { return rights.CompareQuotas(q, c.Quota) == 0 })
 	if c.Write > 0 || c.Read > 0 {
 		quotas = append(quotas, c.Quota)
-		slices.SortFunc(quotas, rights.CompareQuotas)
+		sorting.By(quotas, rights.CompareQuotas)
 	}
 	to := *p.policy
 	to.Quotas = quotas

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/storage"
 )
@@ -377,6 +378,6 @@ func (t *producers) describe() []ProducerState {
 		}
 		all = append(all, s)
 	}
-	slices.SortFunc(all, func(a, b ProducerState) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.By(all, func(a, b ProducerState) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }

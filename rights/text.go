@@ -3,6 +3,8 @@ package rights
 import (
 	"slices"
 	"strconv"
+
+	"edged/internal/base/sorting"
 )
 
 // operations and kinds are the words for people.
@@ -42,6 +44,6 @@ func parse[T ~uint8](words map[T]string, text string) (T, bool) {
 // Compact returns a copy of rules in the order of Compare, each once.
 func Compact(rules []Rule) []Rule {
 	out := slices.Clone(rules)
-	slices.SortFunc(out, Compare)
+	sorting.By(out, Compare)
 	return slices.Compact(out)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -231,7 +232,7 @@ func (s *Store) addPatch(p patch, rows []byte) error {
 }
 
 func sortPatches(list []patch) []patch {
-	slices.SortFunc(list, func(a, b patch) int { return cmp.Or(cmp.Compare(a.Last, b.Last), cmp.Compare(a.From, b.From)) })
+	sorting.By(list, func(a, b patch) int { return cmp.Or(cmp.Compare(a.Last, b.Last), cmp.Compare(a.From, b.From)) })
 	return list
 }
 
@@ -333,6 +334,6 @@ func (s *Store) Lost(id record.GroupID) (lost []Damage) {
 			lost = append(lost, p.Damage)
 		}
 	}
-	slices.SortFunc(lost, func(a, b Damage) int { return cmp.Compare(a.From, b.From) })
+	sorting.By(lost, func(a, b Damage) int { return cmp.Compare(a.From, b.From) })
 	return lost
 }

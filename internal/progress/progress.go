@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/sorting"
 	"edged/internal/loss"
 )
 
@@ -168,7 +169,7 @@ func (m *Monitor) Stalls() []Stall {
 }
 
 func sortStalls(stalls []Stall) {
-	slices.SortFunc(stalls, func(a, b Stall) int {
+	sorting.By(stalls, func(a, b Stall) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Since.Compare(b.Since), cmp.Compare(a.Task, b.Task))
 	})
 }

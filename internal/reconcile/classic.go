@@ -3,6 +3,7 @@ package reconcile
 import (
 	"slices"
 
+	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -38,7 +39,7 @@ func (g *Group) resolve(named Named, c Cluster) []Partition {
 			}
 		}
 	}
-	slices.SortFunc(out, Partition.compare)
+	sorting.By(out, Partition.compare)
 	return slices.Compact(out)
 }
 
@@ -57,7 +58,7 @@ func FromClassic(generation int32, members []ClassicMember, c Cluster) *Group {
 		m, assigned := from.Member, g.resolve(from.Assigned, c)
 		m.Epoch = generation
 		all := append(g.resolve(from.Owned, c), assigned...)
-		slices.SortFunc(all, Partition.compare)
+		sorting.By(all, Partition.compare)
 		for _, p := range slices.Compact(all) {
 			keeps := has(assigned, p) && !taken[p]
 			if keeps {

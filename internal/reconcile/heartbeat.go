@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -150,7 +151,7 @@ func (g *Group) retarget(c Cluster, newEpoch bool) {
 	for i, target := range assignors[g.Assignor](g) {
 		m := *g.Members[i]
 		m.Target = target
-		slices.SortFunc(m.Target, Partition.compare)
+		sorting.By(m.Target, Partition.compare)
 		g.put(&m)
 	}
 }
@@ -182,7 +183,7 @@ func (g *Group) approach(m Member, r *Request) *Member {
 		for _, p := range g.free(&m) {
 			m.Held = append(m.Held, Holding{Partition: p, Since: m.Epoch})
 		}
-		slices.SortFunc(m.Held, func(a, b Holding) int { return a.compare(b.Partition) })
+		sorting.By(m.Held, func(a, b Holding) int { return a.compare(b.Partition) })
 	}
 	return &m
 }

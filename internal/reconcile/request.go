@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -85,7 +86,7 @@ func (r *Request) Check() error {
 	r.ClientHost = r.ClientHost[:min(len(r.ClientHost), MaxClientBytes)]
 	slices.Sort(r.Names)
 	r.Names = slices.Compact(r.Names)
-	slices.SortFunc(r.Owned, Partition.compare)
+	sorting.By(r.Owned, Partition.compare)
 	r.Owned = slices.Compact(r.Owned)
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"edged/internal/base/sorting"
 )
 
 // virtualInterfaces has the prefixes of the names of bridges and tunnels to containers on the same machine. Their
@@ -134,7 +136,7 @@ func explicitAddr(a string, nw Network) (Place, error) {
 	}
 	switch {
 	case len(found) > 0:
-		slices.SortStableFunc(found, v4First)
+		sorting.StableBy(found, v4First)
 		return interfaceAddr(found[0], "address of the interface "+a), nil
 	case known:
 		return provisionalAddr("the interface " + a + " has no address that others can reach yet"), nil

@@ -2,11 +2,13 @@ package join
 
 import (
 	"context"
-	"edged/node/config"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
+
+	"edged/internal/base/sorting"
+	"edged/node/config"
 
 	"edged/gossip"
 	"edged/metadata"
@@ -135,7 +137,7 @@ func (j *Joiner) confirmPeers(ctx context.Context) []metadata.Peer {
 		})
 	}
 	wg.Wait()
-	slices.SortFunc(peers, func(a, b metadata.Peer) int { return int(a.Node) - int(b.Node) })
+	sorting.By(peers, func(a, b metadata.Peer) int { return int(a.Node) - int(b.Node) })
 	return peers
 }
 

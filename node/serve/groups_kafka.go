@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"edged/consumergroup"
+	"edged/internal/base/sorting"
 	"edged/internal/fair"
 	"edged/record"
 	"edged/transport/kafka"
@@ -157,7 +157,7 @@ func (s *groupLogs) list(ctx context.Context) ([]consumergroup.Listing, error) {
 		}
 		all = append(all, part...)
 	}
-	slices.SortFunc(all, func(a, b consumergroup.Listing) int { return strings.Compare(a.Group, b.Group) })
+	sorting.By(all, func(a, b consumergroup.Listing) int { return strings.Compare(a.Group, b.Group) })
 	return all, nil
 }
 

@@ -2,13 +2,14 @@ package serve
 
 import (
 	"cmp"
-	"edged/internal/txn"
-	"edged/record"
 	"fmt"
 	"maps"
-	"slices"
 	"strconv"
 	"strings"
+
+	"edged/internal/base/sorting"
+	"edged/internal/txn"
+	"edged/record"
 
 	"edged/consumergroup"
 	"edged/metadata"
@@ -78,7 +79,7 @@ func topicSettings(given map[string]string, configs metadata.Configs) []kafka.Se
 		}
 		out = append(out, kafka.Setting{Name: s.Name, Value: value, Default: s.Default, Explicit: explicit, Type: cmp.Or(settingTypes[s.Name], ignoredSettingTypes[s.Kind]), Doc: "Stored, but has no effect in edged."})
 	}
-	slices.SortFunc(out, func(a, b kafka.Setting) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.By(out, func(a, b kafka.Setting) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 

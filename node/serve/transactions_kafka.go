@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/consumergroup"
+	"edged/internal/base/sorting"
 	"edged/internal/fair"
 	"edged/internal/txn"
 	"edged/metadata"
@@ -250,7 +251,7 @@ func (k kafkaTransactions) List(ctx context.Context) (all []kafka.TransactionDes
 			all = append(all, k.description(d))
 		}
 	}
-	slices.SortFunc(all, func(a, b kafka.TransactionDescription) int { return strings.Compare(a.ID, b.ID) })
+	sorting.By(all, func(a, b kafka.TransactionDescription) int { return strings.Compare(a.ID, b.ID) })
 	return all, nil
 }
 
@@ -268,7 +269,7 @@ func (k kafkaTransactions) description(d txn.Description) kafka.TransactionDescr
 		}
 	}
 	slices.Sort(out.Groups)
-	slices.SortFunc(out.Partitions, func(a, b record.TopicPartition) int {
+	sorting.By(out.Partitions, func(a, b record.TopicPartition) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return out

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/rights"
 )
@@ -190,7 +191,7 @@ func (c *conn) openTransactions(ctx context.Context, r OpenTransactionsRequest) 
 	}
 	open, err := c.s.cfg.Transactions.OpenTransactions(ctx)
 	open = slices.DeleteFunc(open, func(o OpenTransaction) bool { return o.Compare(r.After) <= 0 })
-	slices.SortFunc(open, OpenTransaction.Compare)
+	sorting.By(open, OpenTransaction.Compare)
 	return OpenTransactionsResponse{open[:min(len(open), maxOpenListed)], len(open) > maxOpenListed}, err
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"edged/internal/access/ledger"
 	"edged/internal/base/keyfile"
+	"edged/internal/base/sorting"
 )
 
 // Revocation has the fields of metadata.RevokedCertificate.
@@ -41,6 +42,6 @@ func OfCluster(known []ledger.Certificate, revoked []Revocation) (all []Entry) {
 			all = append(all, e)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
+	sorting.StableBy(all, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"edged/internal/base/sorting"
 	"edged/internal/events"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -88,7 +89,7 @@ func (s *survey) describeAll(moves []metadata.Move, requested bool) (out []wire.
 		m.Requested = requested
 		out = append(out, m)
 	}
-	slices.SortFunc(out, func(a, b wire.Move) int {
+	sorting.By(out, func(a, b wire.Move) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return out

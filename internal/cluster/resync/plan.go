@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"edged/internal/base/sorting"
 	"edged/internal/cluster/lineage"
 	"edged/internal/cluster/split"
 	"edged/metadata"
@@ -170,7 +171,7 @@ func (s *survey) fork() *ForkError {
 		fork.Records, fork.Ranges = fork.Records+count, append(fork.Ranges, r)
 		dropped = dropped || count > 0 && !s.onlyHere(r.Group)
 	}
-	slices.SortFunc(fork.Ranges, func(a, b split.Range) int { return cmp.Compare(a.Group, b.Group) })
+	sorting.By(fork.Ranges, func(a, b split.Range) int { return cmp.Compare(a.Group, b.Group) })
 	if dropped || s.misled() {
 		return fork
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"edged/internal/base/sorting"
 	"edged/units"
 )
 
@@ -47,7 +48,9 @@ func ByTopic(all []Reach) []Reach {
 		}
 		of[r.Topic] = r
 	}
-	return slices.SortedFunc(maps.Values(of), func(a, b Reach) int { return cmp.Compare(a.Topic, b.Topic) })
+	reaches := slices.Collect(maps.Values(of))
+	sorting.By(reaches, func(a, b Reach) int { return cmp.Compare(a.Topic, b.Topic) })
+	return reaches
 }
 
 // Line returns r for people.

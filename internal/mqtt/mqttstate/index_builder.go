@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/base/sorting"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/record"
 )
@@ -142,7 +143,7 @@ func (b *indexBuilder) joinHits(except int) {
 
 // backlogOf returns a backlog that covers ranges of any order. It sorts them.
 func backlogOf(ranges []mqttmsg.OffsetRange) (b mqttmsg.Backlog) {
-	slices.SortFunc(ranges, func(x, y mqttmsg.OffsetRange) int { return slices.Compare(x[:], y[:]) })
+	sorting.By(ranges, func(x, y mqttmsg.OffsetRange) int { return slices.Compare(x[:], y[:]) })
 	for _, r := range ranges {
 		b = b.Add(r[0], r[1])
 	}
