@@ -102,18 +102,24 @@ func TestMemoryOfIdleGroups(t *testing.T) {
 	mustClose(t, s)
 	var n int
 	var entries int64
+	// Pebble frees some memory a moment after Close, which would count as groups. So all stores are closed before the first
+	// sample, and the median counts.
+	stores := make([]*Store, 9)
+	for i := range stores {
+		stores[i] = mustOpen(t, fs, Options{MemTableSize: 256 << 10})
+		entries = stores[i].Metrics().DirectoryEntries
+		mustClose(t, stores[i])
+	}
 	var samples []int64
-	for range 3 { // the median, because memory that earlier tests free late would count as groups
-		s = mustOpen(t, fs, Options{MemTableSize: 256 << 10})
-		entries = s.Metrics().DirectoryEntries
-		mustClose(t, s) // what Pebble frees in the background would count as groups
+	for _, s := range stores {
 		with := settledHeap()
 		n, s.mu.groups = len(s.mu.groups), nil
 		samples = append(samples, with-settledHeap())
-		runtime.KeepAlive(s)
 	}
+	runtime.KeepAlive(stores)
 	slices.Sort(samples)
-	bytes := samples[1]
+	bytes := samples[len(samples)/2]
+	t.Log("samples:", samples)
 	t.Logf("%d groups, %d directory entries: %d bytes, %d a group", n, entries, bytes, bytes/int64(n))
 	if least, limit := entries*16, int64(n)*600+entries*70; bytes < least || bytes > limit {
 		t.Errorf("%d bytes, %d to %d were expected", bytes, least, limit)
