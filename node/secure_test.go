@@ -189,7 +189,7 @@ func TestSecure_comesOneNodeAtATime(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer cl.Close()
+		defer func() { _ = cl.Close() }()
 		if _, err := cl.Admin().Status(within(t)); err != nil {
 			t.Errorf("after the reload: %v", err)
 		}

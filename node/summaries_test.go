@@ -44,7 +44,8 @@ func awaitSummaries(t *testing.T, n *testNode, want int64) {
 		for p := range int32(summary.Shards) {
 			resp, err := n.ports.router.Read(within(t), record.TopicPartition{Topic: "__hourly.mqtt", Partition: p}, 0, 1<<20, 0)
 			noErrors(t, err)
-			for b := range record.SplitBatches(resp.Batches) {
+			for b, err := range record.SplitBatches(resp.Batches) {
+				noErrors(t, err)
 				for _, all := range summary.Decode(b, func([]byte) bool { return true }).Summaries {
 					for _, s := range all {
 						got += s.Fields["value"].Stat(s.Hour).Count

@@ -65,7 +65,10 @@ func TestRound_writesTheDocumentedFormat(t *testing.T) {
 	}
 	b, _ := s.read(0).batch(Shard([]byte("meter")))
 	got := ""
-	for r := range b.Scan(record.ScanOptions{MaxRecord: batchBytes}) {
+	for r, err := range b.Scan(record.ScanOptions{MaxRecord: batchBytes}) {
+		if err != nil {
+			t.Fatal(err)
+		}
 		got += fmt.Sprintf("%d %s %s\n", r.Timestamp, r.Key, r.Value)
 	}
 	if want := `3600000 meter {"hour":3600000,"partition":0,"from":0,"next":3,"fields":{` +
