@@ -12,6 +12,7 @@ import (
 	"edged/internal/base/systopic"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttstate"
+	"edged/rights"
 )
 
 // The topics below $SYS/broker/ describe one node, under mosquitto's names. They are computed for their subscribers and
@@ -96,9 +97,7 @@ func heapBytes() uint64 {
 
 // systemMessages returns the present values. The lock is held.
 func (h *hub) systemMessages(now time.Time) (all []*mqttmsg.Message) {
-	add := func(topic, value string) {
-		all = append(all, &mqttmsg.Message{TopicName: systemPrefix + "broker/" + topic, Payload: []byte(value), Time: now.UnixMilli()})
-	}
+	add := func(topic, value string) { all = append(all, systemMessage(topic, value, now)) }
 	number := func(topic string, n int) { add(topic, strconv.Itoa(n)) }
 	add("version", "edged version "+h.srv.cfg.Version)
 	add("uptime", strconv.Itoa(int(now.Sub(h.system.startedAt).Seconds()))+" seconds")
@@ -137,11 +136,21 @@ func (h *hub) systemMessages(now time.Time) (all []*mqttmsg.Message) {
 			add("load/"+c.loadTopic+"/"+strconv.Itoa(int(minutes))+"min", strconv.FormatFloat(l.averages[i], 'f', 2, 64))
 		}
 	}
-	if h.system.more != nil {
-		h.system.more(add)
-	}
 	h.system.sampledAt = now
 	return all
+}
+
+func systemMessage(topic, value string, now time.Time) *mqttmsg.Message {
+	return &mqttmsg.Message{TopicName: systemPrefix + "broker/" + topic, Payload: []byte(value), Time: now.UnixMilli()}
+}
+
+// sendSystem gives a connection the common values, and those that depend on its rights. Its lock and the hub's are held.
+func (h *hub) sendSystem(c *conn, all []*mqttmsg.Message, begun []*mqttstate.Subscription, now time.Time) {
+	if h.system.more != nil {
+		h.system.more(func(topic string) bool { return c.allows(rights.Read, topic) },
+			func(topic, value string) { all = append(slices.Clip(all), systemMessage(topic, value, now)) })
+	}
+	c.s.OnSystem(all, begun, now.UnixMilli())
 }
 
 // beginSystem gives a connection the present values for its new subscriptions. Its lock and the hub's are held.
@@ -153,7 +162,7 @@ func (h *hub) beginSystem(c *conn, subs []*mqttstate.Subscription) {
 		return
 	}
 	now := time.Now()
-	c.s.OnSystem(h.systemMessages(now), subs, now.UnixMilli())
+	h.sendSystem(c, h.systemMessages(now), subs, now)
 	if !h.system.ticking {
 		h.system.ticking = true
 		time.AfterFunc(systemEvery, h.tickSystem)
@@ -180,7 +189,7 @@ func (h *hub) tickSystem() {
 	all := h.systemMessages(now)
 	for c := range h.system.subscribers {
 		c.lock()
-		c.s.OnSystem(all, nil, now.UnixMilli())
+		h.sendSystem(c, all, nil, now)
 		c.unlock()
 	}
 	time.AfterFunc(systemEvery, h.tickSystem)

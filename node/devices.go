@@ -3,16 +3,14 @@ package node
 import (
 	"slices"
 
+	"edged/internal/admin"
 	"edged/internal/base/systopic"
 	"edged/internal/history/devices"
 	"edged/record"
 )
 
-const (
-	eventDevice = "device" // the kind of event
-	// maxDeviceTables bounds the tables of devices on a large machine.
-	maxDeviceTables = 4 * mib
-)
+// maxDeviceTables bounds the tables of devices on a large machine.
+const maxDeviceTables = 4 * mib
 
 // openDevices opens the watcher of the devices that write to these log topics. The MQTT server must exist.
 func (n *Node) openDevices(topics []string) {
@@ -24,7 +22,7 @@ func (n *Node) openDevices(topics []string) {
 		Node: n.ident.Get().Node, Restarted: n.ident.Get().BootCounter > 1, Client: n.ports.router.Client, Peers: peerHandler{n},
 		Dir: n.dataDir(), MaxBytes: min(n.memory.shared, maxDeviceTables), Wall: n.opts.Wall,
 		Cluster: func() ([]devices.Log, map[record.NodeID]record.BootID, error) { return n.deviceLogs(topics) },
-		Event:   func(text string) { n.board.Events.Add(eventDevice, text) },
+		Event:   func(text string) { n.board.Events.Add(admin.EventDevice, text) },
 	})
 	systopic.Set(n.ports.mqttServer, n.ports.devices.SystemTopics)
 }

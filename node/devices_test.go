@@ -1,12 +1,17 @@
 package node
 
 import (
+	"bufio"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"edged/internal/admin"
 	"edged/internal/history/devices"
+	"edged/record"
 	"edged/transport/mqtt"
+	"edged/transport/wire"
 )
 
 // sayOffline publishes on a device's availability topic, and waits until all nodes have it as their only dead device.
@@ -35,7 +40,7 @@ func deviceEvents(nodes ...*testNode) (count int) {
 	for _, n := range nodes {
 		events, _ := n.board.Events.After(0)
 		for _, e := range events {
-			if e.Kind == eventDevice {
+			if e.Kind == admin.EventDevice {
 				count++
 			}
 		}
@@ -73,7 +78,8 @@ func TestDevices_stayDeadAndKeepTheRules(t *testing.T) {
 		n := startCluster(t, 1)[0]
 		s := sayOffline(t, []*testNode{n}, "pump")
 		awaitBody(t, n, "/api/cluster", `"well":true,"sentence":"1 device`)
-		if _, err := s.nc.Write([]byte("\x82\x1d\x00\x02\x00\x18$SYS/broker/devices/dead\x00")); err != nil {
+		const subscribe = "\x82\x1d\x00\x02\x00\x18$SYS/broker/devices/dead\x00"
+		if _, err := s.nc.Write([]byte(subscribe)); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := s.answer(mqtt.PUBLISH); !strings.HasSuffix(string(got), `{"count":1,"names":["pump"]}`) {
@@ -96,10 +102,30 @@ func TestDevices_stayDeadAndKeepTheRules(t *testing.T) {
 		r.user("eve", "allow describe cluster kafka-cluster")
 		for user, want := range map[string]string{"ann": `"dead":true`, "bob": `"devices":[]`, "eve": `"devices":[]`} {
 			awaitBody(t, n, "/devices", want, basicAuth(user, "secret")...)
+			events, err := r.native(user).Admin().Events(within(t), wire.EventsRequest{Node: record.NoNode})
+			_, _, page := ask(t, n, "GET", "/api/cluster", "", basicAuth(user, "secret")...)
+			for _, text := range []string{fmt.Sprint(events), page} {
+				if err != nil || strings.Contains(text, "pump/status") != (user == "ann") {
+					t.Errorf("%s sees %s, %v", user, text, err)
+				}
+			}
 			l, err := devices.List.Call(within(t), r.native(user).Admin(), devices.Request{})
 			if err != nil || (len(l.Devices) == 1 && len(l.Devices[0].Values) == 1) != (user == "ann") {
 				t.Errorf("%s sees %+v, %v", user, l, err)
 			}
+		}
+		r.user("joe", "allow read mqtt $SYS/#", "allow read mqtt #", "deny read mqtt pump/#")
+		nc, err := dialAt(n.ports.mqtt[0].ln.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer nc.Close()
+		s = &sensor{nc: nc, r: bufio.NewReader(nc)}
+		if _, err := nc.Write([]byte("\x10\x1a\x00\x04MQTT\x04\xc2\x00\x00\x00\x01j\x00\x03joe\x00\x06secret" + subscribe)); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := s.answer(mqtt.PUBLISH); !strings.HasSuffix(string(got), `{"count":1,"names":[]}`) {
+			t.Errorf("joe gets %q, %v", got, err)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"edged/internal/admin"
@@ -50,9 +51,14 @@ func (s *Server) forgetDevice(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, map[string]string{"forgotten": id})
 }
 
-// addDeadDevices puts the dead devices into the headline. Well stays a statement about the cluster.
+// addDeadDevices puts the dead devices into the headline, and applies the client's rights to their events.
+// Well stays a statement about the cluster.
 func (s *Server) addDeadDevices(r *http.Request, c *clusterState) {
 	dead, _ := s.askDevices(r, devices.Request{Reported: true}, time.Second) // the state of the cluster is of use without them
 	c.DeadDevices = len(dead.Devices)
 	c.Sentence, c.More = devices.Headline(dead.Devices, c.Well, c.Sentence, c.More)
+	c.Events = slices.Clone(c.Events) // all clients share the original
+	for i, e := range c.Events {
+		c.Events[i].Text = admin.EventText(s.cfg.Desk.Policy(), callerOf(r), e.Kind, e.Text)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"edged/internal/admin"
 	"edged/internal/base/witness"
 	"edged/rights"
 )
@@ -74,6 +75,9 @@ func (c *conn) describeNode(ctx context.Context, req DescribeNodeRequest) (NodeD
 
 func (c *conn) events(ctx context.Context, req EventsRequest) (EventsResponse, error) {
 	events, err := c.s.cfg.Broker.Events(ctx, req)
+	for i, e := range events {
+		events[i].Text = admin.EventText(c.s.cfg.Desk.Policy(), *c.who.Load(), e.Kind, e.Text)
+	}
 	return EventsResponse{Events: events}, err
 }
 

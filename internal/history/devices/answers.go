@@ -46,13 +46,16 @@ func (w *Watcher) Dead() []Device {
 }
 
 // SystemTopics passes the MQTT topics below $SYS/broker/ to add. It does not wait.
-func (w *Watcher) SystemTopics(add func(topic, value string)) {
-	names := []string{}
-	for _, d := range w.Dead() {
+// The count includes the devices that the subscriber may not read, as the metric does.
+func (w *Watcher) SystemTopics(mayRead func(topic string) bool, add func(topic, value string)) {
+	names, l := []string{}, Listing{Devices: w.Dead()}
+	count := len(l.Devices)
+	l.Restrict(func(_, key string) bool { return mayRead(key) })
+	for _, d := range l.Devices {
 		names = append(names, d.Name)
 	}
 	text, _ := json.Marshal(names) // strings cannot fail
-	add("devices/dead", fmt.Sprintf(`{"count":%d,"names":%s}`, len(names), text))
+	add("devices/dead", fmt.Sprintf(`{"count":%d,"names":%s}`, count, text))
 }
 
 // List answers the request List.

@@ -28,6 +28,7 @@ func words(list string) func(string) bool {
 var (
 	isCommand      = words("set get cmnd cmd command commands request response discovery discover")
 	isAnnouncement = words("announce config info1 info2 info3 debug log logging version birth")
+	isBirth        = words("homeassistant/status hass/status") // whole topics
 	isPresence     = words("availability available avail lwt will lastwill online $online connected alive")
 	isStatus       = words("status state $state connection")
 	isTyre         = words("tpms tyre tyres tire tires schrader schrader-eg53ma4 toyota ford renault citroen hyundai-vdo pmv-107j")
@@ -59,7 +60,7 @@ func roleOfKey(key string) role {
 	switch {
 	case leaf == "config" && len(levels) >= 4:
 		return discovery
-	case slices.ContainsFunc(levels, isCommand), isAnnouncement(leaf), key == "homeassistant/status", strings.HasPrefix(key, "$"),
+	case slices.ContainsFunc(levels, isCommand), isAnnouncement(leaf), isBirth(key), strings.HasPrefix(key, "$"),
 		strings.HasPrefix(leaf, "$") && !isStatus(leaf) && !isPresence(leaf),
 		strings.HasPrefix(key, "zigbee") && strings.Contains(key, "/bridge/") && leaf != "state",
 		leaf == "rpc" && len(levels) == 2,

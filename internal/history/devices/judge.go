@@ -103,8 +103,9 @@ func (t *table) judge(m marks) map[string]*group {
 			g.Dead, g.Why = true, was.Device.Why
 		}
 	}
+	t.judgeSilence(all, m)
 	for id, was := range m { // the node may have joined after retention deleted the messages
-		if d := was.Device; d.Dead && all[id] == nil && !slices.ContainsFunc(d.Keys, func(key string) bool { return t.Streams[key] != nil }) {
+		if d := was.Device; d.Dead && all[id] == nil && id != networkID && !slices.ContainsFunc(d.Keys, func(key string) bool { return t.Streams[key] != nil }) {
 			all[id] = &group{Device: d}
 		}
 	}

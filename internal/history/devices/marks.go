@@ -64,6 +64,11 @@ func (m marks) set(id string, k mark, now int64) bool {
 // with the same deadline, which a reconnect or a running import prevents.
 func (t *table) report(m marks) (events []string) {
 	all, suspects := t.judge(m), map[string]int64{}
+	t.Timeline.Silent = t.Timeline.Silent || all[networkID] != nil
+	if was := m[networkID].Device; was.Dead && all[networkID] == nil {
+		was.Dead = t.Timeline.Newest == was.LastSeen // only a message ends it
+		all[networkID] = &group{Device: was}
+	}
 	for id, was := range m {
 		if was.Device.Dead && all[id] == nil { // its keys belong to another device now
 			m.set(id, mark{Forgotten: was.Forgotten}, t.completeAt)

@@ -23,6 +23,7 @@ type timeline struct {
 	First, Newest int64 // timestamps
 	MeanGap       float64
 	Outages       []outage // by To
+	Silent        bool     // the time since Newest is known to be an outage
 }
 
 // resume notes an outage from the newest record until a time.
@@ -45,9 +46,10 @@ func (l *timeline) heard(at int64) {
 		l.First, l.Newest = at, at
 	}
 	if gap := at - l.Newest; gap > 0 {
-		if gap > reconnectTime && l.MeanGap > 0 && float64(gap) > silenceRatio*l.MeanGap {
+		if l.Silent && gap > minKeepAlive || gap > reconnectTime && l.MeanGap > 0 && float64(gap) > silenceRatio*l.MeanGap {
 			l.resume(at)
 		}
+		l.Silent = false
 		l.MeanGap += (float64(gap) - l.MeanGap) / silenceRatio
 	}
 	l.First, l.Newest = min(l.First, at), max(l.Newest, at)

@@ -3,6 +3,7 @@ package devices
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"edged/internal/history/fields"
@@ -53,6 +54,8 @@ type table struct {
 	Streams   map[string]*stream
 	Timeline  timeline
 	EvictedAt int64
+	// The timestamps of the last "offline", and of Home Assistant's last status.
+	LastWill, LastBirth int64
 
 	bytes, maxBytes int64
 	completeAt      int64 // when the log had no more records than the table; 0 while the table is behind
@@ -66,10 +69,15 @@ func (t *table) add(partition int, r *record.Record, now int64) {
 	if stamp <= 0 || stamp > now+5000*week {
 		stamp = now
 	}
-	if stamp <= now+outageSlack {
+	id, s, is := t.streamOf(r)
+	if is == offline { // the node writes wills itself, also without a network
+		t.LastWill = min(stamp, now)
+	} else if stamp <= now+outageSlack {
 		t.Timeline.heard(stamp)
 	}
-	id, s, is := t.streamOf(r)
+	if is == ignored && isBirth(string(r.Key)) {
+		t.LastBirth = stamp
+	}
 	if s == nil || stamp < min(s.Stamp, now-minute) && s.Stamp <= now { // an import behind newer messages
 		return
 	}
@@ -130,12 +138,19 @@ func (t *table) streamOf(r *record.Record) (id string, s *stream, is role) {
 	return id, s, is
 }
 
-// replays reports whether a reading comes from the cache of a gateway that has just started. The device may be dead.
+// replays reports whether a reading comes from the cache of a gateway, so that the device may be dead. A gateway sends its
+// cache when it starts, and half a minute after Home Assistant starts.
 func (t *table) replays(s *stream, value []byte, stamp int64) bool {
 	if len(value) == 0 || stamp-s.Stamp < minute || !bytes.Equal(value, s.Value) {
 		return false
 	}
 	gateway := t.Streams[gatewayOf(s.Key)+"/state"]
+	if gateway != nil || strings.HasPrefix(s.Key, "zigbee") {
+		presence := t.Streams[s.Key+"/availability"]
+		if presence != nil && presence.Role == offline || stamp >= t.LastBirth && stamp-t.LastBirth < minute {
+			return true
+		}
+	}
 	return gateway != nil && gateway.Role == online && stamp >= gateway.Stamp && stamp-gateway.Stamp < outageSlack
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/admin"
 	"edged/internal/env"
 	"edged/internal/history/keys"
 	"edged/internal/progress"
@@ -201,7 +202,7 @@ func (w *Watcher) report(logs []Log) {
 			events := t.report(m)
 			w.merge(map[string]marks{log.ID: m})
 			for _, text := range events {
-				w.cfg.Event(text)
+				w.cfg.Event(admin.DeviceEvent(log.Topic, text))
 			}
 		}
 	}

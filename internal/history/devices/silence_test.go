@@ -1,0 +1,56 @@
+package devices
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestReport_aLostNetworkIsOneAlarm(t *testing.T) {
+	for _, wills := range [][]string{nil, {"a/status=offline", "b/status=offline", "c/status=offline"}} {
+		for _, span := range []int64{7 * minute, 3 * hour} {
+			s := newSite().run(hour, "early=1").run(hour, "a=1", "b=1", "c=1")
+			expect := func(span int64, want ...string) {
+				t.Helper()
+				var got []string
+				for end := s.now + span; s.now < end; s.now += 5 * second {
+					s.completeAt = s.now
+					got = append(got, s.report(s.marks)...)
+				}
+				if !slices.EqualFunc(got, want, strings.Contains) {
+					t.Fatalf("with %d wills: %q, want %q", len(wills), got, want)
+				}
+			}
+			expect(45*second, `"early" is dead`)
+			s.send(wills...)
+			expect(span, `"the network" is dead`)
+			s.send("a=1")
+			expect(minute, `"the network" is back`)
+			s.run(10*minute, "a=1", "b=1")
+			expect(minute, `"c" is dead`)
+		}
+	}
+}
+
+func TestJudge_aSilenceCanBeForgotten(t *testing.T) {
+	s := newSite()
+	for range 2 {
+		s.run(hour, "a=1", "b=1", "c=1").now += hour
+		before := s.dead()
+		if s.marks.set(networkID, mark{Forgotten: slices.Clone(s.Next)}, s.now); before != networkID || s.dead() != "" {
+			t.Errorf("%q is dead, and then %q", before, s.dead())
+		}
+	}
+}
+
+func TestJudge_aGatewaysCacheRevivesNoDevice(t *testing.T) {
+	for _, cause := range []string{"homeassistant/status=online", "hass/status=online", "zigbee2mqtt/a/availability=offline"} {
+		s := newSite().run(hour, "zigbee2mqtt/a=1").run(hour).send(cause)
+		if s.now += 35 * second; s.send("zigbee2mqtt/a=1").dead() != "zigbee2mqtt/a" {
+			t.Errorf("after %s, the old value revives the device", cause)
+		}
+		if s.send("zigbee2mqtt/a=2").dead() != "" {
+			t.Errorf("after %s, a new value does not revive the device", cause)
+		}
+	}
+}
