@@ -134,7 +134,7 @@ func (t *table) judgePresence(g *group) {
 	}
 	since := min(s.Began, s.Seen)
 	end := t.Timeline.willDeadline(g.LastSeen, since)
-	if g.LastSeen = cmp.Or(g.LastSeen, since); s.Role != offline || g.LastSeen > s.Seen+outageSlack {
+	if g.LastSeen = cmp.Or(g.LastSeen, since); s.Role != offline || g.LastSeen > s.Seen+outageSlack || t.Timeline.resumed(s.Seen, g.LastSeen) {
 		return
 	}
 	if s.Rhythm.Count >= minSleeps {

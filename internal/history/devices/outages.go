@@ -60,6 +60,11 @@ func (l *timeline) interrupted(from, to int64) bool {
 	return to-from > minute && slices.ContainsFunc(l.Outages, func(o outage) bool { return min(o.To, to)-max(o.From, from) > (to-from)*3/5 })
 }
 
+// resumed reports whether an outage ended between two times.
+func (l *timeline) resumed(from, to int64) bool {
+	return slices.ContainsFunc(l.Outages, func(o outage) bool { return from < o.To && o.To <= to })
+}
+
 // deadline returns when a timeout ends that began at a time. An outage suspends it.
 func (l *timeline) deadline(since, timeout int64) int64 {
 	end := since + timeout

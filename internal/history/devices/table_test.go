@@ -133,6 +133,7 @@ func TestJudge_stories(t *testing.T) {
 		"no return after an outage":    {skewed(0).down(day).run(10 * minute), "a"},
 		"dead before an outage":        {skewed(0).run(hour).down(day), "a"},
 		"the will of an outage":        {skewed(0).down(hour).send("a/status=offline").run(minute), ""},
+		"a reading after an outage":    {skewed(0).send("a/status=offline").down(20 * second).send("a=1"), ""},
 		"a gateway dies":               {gateway(), "zigbee2mqtt/bridge"},
 		"a gateway returns":            {gateway().send(bridge + "online").run(minute), ""},
 		"a gateway returns alone":      {gateway().send(bridge + "online").run(hour), "zigbee2mqtt/a"},
