@@ -5,6 +5,7 @@
 //
 //	fields.go  the Splitter, and which format a value has
 //	json.go    JSON, and what resembles it
+//	named.go   lists whose elements name themselves, as in SenML
 //	text.go    lists, key=value, Influx lines and meter telegrams
 //	scalar.go  numbers, units and state words
 //	sensor.go  sensors that share a key
@@ -45,9 +46,9 @@ type Field struct {
 
 // item is a field as a format found it.
 type item struct {
-	name, text, sensor []byte
-	quoted             bool
-	label              bool // it identifies a sensor or a time, and is no reading
+	name, text, unit, sensor []byte
+	quoted                   bool
+	label                    bool // it identifies a sensor or a time, and is no reading
 }
 
 // Splitter splits values, and reuses its memory. The zero value is ready.
@@ -121,7 +122,7 @@ func (s *Splitter) add(name []byte, it item) {
 }
 
 func (s *Splitter) field(it *item) Field {
-	f := Field{Name: it.name, Short: it.name, Text: it.text, label: it.label}
+	f := Field{Name: it.name, Short: it.name, Text: it.text, Unit: it.unit, label: it.label}
 	if len(it.sensor) > 0 {
 		s.name = append(append(append(append(s.name[:0], '['), it.sensor...), "]."...), it.name...)
 		if f.Name = s.name; s.sensor == nil {

@@ -31,6 +31,7 @@ func (s *Splitter) json(text []byte) bool {
 func (s *Splitter) members(depth int) {
 	object, parent := s.rest[0] == '{', len(s.name)
 	s.rest = s.rest[1:]
+	var inherited base
 	for i := int64(0); ; i++ {
 		if s.skip(""); len(s.rest) == 0 {
 			s.damaged = true
@@ -46,8 +47,12 @@ func (s *Splitter) members(depth int) {
 		if !object {
 			s.name = strconv.AppendInt(s.name, i, 10)
 		}
+		first, own := len(s.items), len(s.name)
 		if !object || s.memberName() {
 			s.value(depth+1, object)
+		}
+		if !object {
+			s.nameElement(first, own, parent, &inherited)
 		}
 		s.skip(",;")
 	}

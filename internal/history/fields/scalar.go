@@ -123,8 +123,11 @@ func (s *Splitter) isReading(text []byte) bool {
 	return kind != 0 && kind != unitWord
 }
 
-// isCode reports whether a text is digits whose leading + or 0 matters.
+// isCode reports whether a text is digits whose leading + or 0 matters, or hexadecimal such as 030E97.
 func isCode(b []byte, quoted bool) bool {
+	if n := digits(b); n > 1 && b[0] == '0' && n < len(b) && isOneOf(b[n], "eE") {
+		return digits(b[n+1:]) > 0
+	}
 	return len(b) > 1 && isOneOf(b[0], "+0") && digits(b[1:]) == len(b)-1 && (len(b) > maxPadded || quoted && b[0] == '0')
 }
 

@@ -40,6 +40,12 @@ var shapes = [][2]string{
 	{`"{\"t\":21.5}"`, "t=21.5"},
 	{"{\"t\":1}\n{\"t\":2}", "t=1 t=2"},
 	{`[1,nan,,4]`, "value.0=1 value.3=4"},
+	{`{"rom":"030E12","t":4}`, "t=4"},
+
+	{`[{"bn":"urn:a:","bu":"Cel"},{"n":"air","v":2.5,"t":-30},{"vb":false,"n":"door"}]`, "[urn:a].air=2.5Cel [urn:a].door=0!"},
+	{`[{"bn":"a","bt":1.7e9,"bv":0.1,"v":0.2},{"bn":"b","u":"lat","v":60}]`, "[a].value=0.3 [b].lat=60.1lat"},
+	{`{"all":[{"value_type":"P1","value":"4.5"},{"name":"t","value":2,"unit":"K"}],"x":1}`, "all.P1=4.5 all.t=2K x=1"},
+	{`[{"name":"t","value":1,"room":"a"},{"n":5,"v":2},{"t":3,"v":4}]`, "value.0.value=1 value.1.n=5 value.1.v=2 value.2.t=3 value.2.v=4"},
 
 	{"21.5,48,1013", "value.0=21.5 value.1=48 value.2=1013"},
 	{"52.520,13.405", "value.0=52.52 value.1=13.405"},
