@@ -183,3 +183,38 @@ func TestSummaries_anHourIsWrittenWholeAfterItsEnd(t *testing.T) {
 		expectText(t, "chart", chartOf(t, n, time.Now().UnixMilli()-20*summary.Hour, "key=k&points=1"), "1 points, 14 readings, use 0, complete true")
 	})
 }
+
+func TestSummaries_anIdleDoorACrowdedKeyAndAGlitchAreDrawn(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		const hour = summary.Hour
+		n := startCluster(t, 1)[0]
+		from, b := createLogTopic(t, n), record.NewBuilder(record.None, 1<<20)
+		put := func(at int64, key, value string) { b.Append(at, []byte(key), []byte(value), nil) }
+		put(from-1000*hour, "door", "open")
+		put(from-2000*hour, "door", "closed")
+		put(from-hour, "air", "21")
+		put(1000, "unset", "7")
+		put(from-100*hour, "energy", "900")
+		for i, v := range []string{"0", "0", "905", "906", "907"} {
+			put(from+int64(i-1)*hour, "energy", v)
+		}
+		for i := range 410 {
+			put(from, "rtl", fmt.Sprintf(`{"model":"M","id":%d,"p":1}`, min(i, 400)))
+		}
+		noErrors(t, errorOf(n.ports.router.Write(within(t), record.TopicPartition{Topic: "mqtt"}, b.Build(), waitTimeout)))
+		for range 2 { // from the log, and from summaries
+			_, _, body := ask(t, n, "GET", fmt.Sprintf("/topics/mqtt/series?key=door&from=%d", from), "")
+			if !strings.Contains(body, fmt.Sprintf("[[%d,1,1,1,0]]", from)) || !strings.Contains(body, `"state"`) {
+				t.Errorf("door: %s", body)
+			}
+			if _, _, body = ask(t, n, "GET", "/topics/mqtt/series?key=unset&from=1970-01-01&tz=UTC", ""); !strings.Contains(body, "[[0,7,7,7,1]]") {
+				t.Errorf("unset clock: %s", body)
+			}
+			expectText(t, "air", chartOf(t, n, from, "key=air"), "0 points, 0 readings, use 0, complete true")
+			expectText(t, "rtl", chartOf(t, n, from, "key=rtl"), "64 points, 73 readings, use 0, complete true")
+			expectText(t, "energy", chartOf(t, n, from, "key=energy&step=day&tz=UTC"), "1 points, 4 readings, use 7, complete true")
+			awaitSummaries(t, n, 10)
+		}
+	})
+}

@@ -93,7 +93,7 @@ func (q *query) series(topic string, w window) series.Query {
 	if s.To == 0 {
 		s.To = time.Now().UnixMilli() + 1
 	}
-	if s.From == 0 {
+	if q.Get("from") == "" {
 		s.From = max(s.To-(24*time.Hour).Milliseconds(), 0)
 	}
 	if s.From >= s.To {

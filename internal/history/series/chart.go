@@ -35,6 +35,10 @@ type Chart struct {
 
 	starts   []int64 // of the points
 	since    int64   // readings from here to From only give the first point its increase
+	horizon  int64   // all readings from here on are in the chart; of earlier ones, only some
+	tally    tally
+	chosen   map[seriesID]int64 // see Query
+	crowded  bool               // MaxSeries left out readings of the range
 	byName   map[[2]string]*Series
 	wants    func(field string) bool
 	splitter fields.Splitter
@@ -48,7 +52,7 @@ type Series struct {
 
 // newChart returns an empty chart. With hourly its points are whole hours.
 func newChart(q Query, hourly bool) *Chart {
-	c := &Chart{From: min(q.From, maxTime-1), To: min(q.To, maxTime), byName: map[[2]string]*Series{}, wants: q.Field}
+	c := &Chart{From: min(q.From, maxTime-1), To: min(q.To, maxTime), byName: map[[2]string]*Series{}, wants: q.Field, chosen: q.chosen}
 	if q.Days != nil {
 		c.cutIntoDays(q.Days)
 		return c
@@ -85,7 +89,7 @@ func (c *Chart) cutIntoDays(zone *time.Location) {
 
 // slot returns the index in Series.stats for a time, or -1.
 func (c *Chart) slot(at int64) int {
-	if at < c.since || at >= c.To {
+	if at >= c.To {
 		return -1
 	}
 	i, _ := slices.BinarySearch(c.starts, at+1)
@@ -96,12 +100,16 @@ func (c *Chart) merge(key, field []byte, slot int, stat summary.Stat) {
 	if slot < 0 {
 		return
 	}
-	s := c.byName[[2]string{string(key), string(field)}]
+	s, id := c.byName[[2]string{string(key), string(field)}], idOf(key, field)
+	if s == nil && c.wants != nil && !c.wants(string(field)) {
+		return
+	}
+	if slot > 0 {
+		c.tally.add(id, stat.Count)
+	}
 	if s == nil {
-		if c.wants != nil && !c.wants(string(field)) {
-			return
-		} else if len(c.Series) == MaxSeries {
-			c.Truncated = true
+		if len(c.Series) == MaxSeries || c.chosen != nil && c.chosen[id] == 0 {
+			c.crowded = c.crowded || slot > 0
 			return
 		}
 		s = &Series{string(key), string(field), make([]summary.Stat, len(c.starts)+1)}
@@ -120,14 +128,14 @@ func (c *Chart) addRecord(r *record.Record) {
 			c.merge(r.Key, f.Name, slot, summary.Reading(r.Timestamp, v, f.IsState()))
 		}
 	})
-	c.Truncated = c.Truncated || !whole
+	c.Truncated = c.Truncated || !whole && slot > 0
 }
 
 // splits reports whether the readings of a summary belong to more than one point.
 func (c *Chart) splits(s summary.Summary) bool {
 	for _, row := range s.Fields {
 		stat := row.Stat(s.Hour)
-		if c.slot(stat.FirstAt) != c.slot(stat.LastAt) || stat.FirstAt < c.since && stat.LastAt >= c.To {
+		if c.slot(stat.FirstAt) != c.slot(stat.LastAt) {
 			return true
 		}
 	}
@@ -139,7 +147,36 @@ func (c *Chart) addSummary(key string, s summary.Summary) {
 		stat := s.Fields[name].Stat(s.Hour)
 		c.merge([]byte(key), []byte(name), c.slot(stat.FirstAt), stat)
 	}
-	c.Truncated = c.Truncated || s.Truncated
+	c.Truncated = c.Truncated || s.Truncated && s.Hour+hour > c.From
+}
+
+// better returns the most frequent series if rarer ones have taken their places, and else nil.
+func (c *Chart) better() map[seriesID]int64 {
+	if !c.crowded || c.chosen != nil {
+		return nil
+	}
+	c.tally.keep(MaxSeries)
+	for _, s := range c.Series {
+		if c.tally.readings[idOf([]byte(s.Key), []byte(s.Field))] == 0 {
+			return c.tally.readings
+		}
+	}
+	return nil
+}
+
+// needsEarlier reports whether readings before the horizon may matter: to a state, to a meter whose 0 may be a glitch,
+// or because there are no others.
+func (c *Chart) needsEarlier() bool {
+	empty := true
+	for _, s := range c.Series {
+		before, kind := s.stats[0], s.Kind()
+		known := before.Count > 0 && before.LastAt >= c.horizon
+		if kind == "state" && !known && s.stats[1].Count == 0 || kind == "meter" && known && before.Most == 0 {
+			return true
+		}
+		empty = empty && !known && s.total().Count == 0
+	}
+	return empty
 }
 
 // finish sorts the series, and drops those without points. A key with only one sensor needs no id in its names.
@@ -147,7 +184,15 @@ func (c *Chart) finish() {
 	var kept []*Series
 	sensors, several := map[string]string{}, map[string]bool{}
 	for _, s := range c.Series {
-		if s.total().Count == 0 {
+		before := &s.stats[0]
+		if before.State && before.LastAt >= c.horizon && s.stats[1].Count == 0 && s.Kind() == "state" {
+			s.stats[1] = summary.Reading(c.From, before.Last, true)
+			s.stats[1].Count = 0
+		}
+		if before.LastAt < c.since {
+			before.Count = 0
+		}
+		if s.total().Count == 0 && !s.stats[1].State {
 			continue
 		}
 		sensor, _ := fields.Cut(s.Field)
@@ -164,7 +209,7 @@ func (c *Chart) finish() {
 	sort.Slice(kept, func(i, j int) bool {
 		return kept[i].Key < kept[j].Key || kept[i].Key == kept[j].Key && kept[i].Field < kept[j].Field
 	})
-	c.Series = kept
+	c.Series, c.Truncated = kept, c.Truncated || c.crowded
 }
 
 // Bytes returns the memory of the points.
@@ -173,18 +218,14 @@ func (c *Chart) Bytes() int64 {
 }
 
 // Points yields the points of a series that have readings, with their starts. Increase counts from the last reading of
-// the previous point.
+// the previous point. A state begins with its last value before the range, as a point with Count 0.
 func (c *Chart) Points(s *Series) iter.Seq2[int64, summary.Stat] {
 	return func(yield func(int64, summary.Stat) bool) {
-		previous := s.stats[0]
+		uses := summary.Uses(s.stats)
 		for i, stat := range s.stats[1:] {
-			if stat.Count == 0 {
-				continue
-			}
-			if !yield(c.starts[i], stat.After(previous)) {
+			if stat.Increase = uses[i+1]; (stat.Count > 0 || stat.State) && !yield(c.starts[i], stat) {
 				return
 			}
-			previous = stat
 		}
 	}
 }
@@ -207,9 +248,9 @@ func (s *Series) Kind() string {
 		return strings.Contains(name, word)
 	})
 	switch {
-	case all.State:
+	case all.State, all.Count == 0 && s.stats[0].State:
 		return "state"
-	case all.Least < 0 || all.Rises < 2:
+	case all.First < 0 || all.Rises < 2:
 		return ""
 	case named && all.Falls <= all.Rises/4, all.Rises >= 6 && all.Falls <= all.Rises/20 && all.LastAt-all.FirstAt >= 18*hour:
 		return "meter"

@@ -8,6 +8,7 @@ import (
 	"time"
 	_ "time/tzdata"
 
+	"edged/internal/history/summary"
 	"edged/record"
 )
 
@@ -36,8 +37,9 @@ func TestChart_staysBoundedAndFinite(t *testing.T) {
 	for _, v := range []string{"1.7e308", "1.7e308", "-1.7e308", "1e999"} {
 		c.put(1<<50, "["+strings.Repeat(v+",", MaxSeries)+v+"]")
 	}
+	c.finish()
 	all := c.Series[0].total()
-	if _, err := json.Marshal(all.After(all)); err != nil || len(c.Series) != MaxSeries || !c.Truncated || all.Count != 3 {
+	if _, err := json.Marshal([]any{all, summary.Uses([]summary.Stat{all, all})}); err != nil || len(c.Series) != MaxSeries || !c.Truncated || all.Count != 3 {
 		t.Errorf("%d fields, truncated %v: %+v", len(c.Series), c.Truncated, all)
 	}
 }
@@ -57,5 +59,18 @@ func TestChart_aMeterHasItsUseForEachCalendarDay(t *testing.T) {
 	}
 	if got += c.Series[0].Kind() + c.Series[1].Kind(); got != "24 23 24 meter" {
 		t.Error(got)
+	}
+}
+
+func TestTally_staysBoundedAndKeepsTheFrequent(t *testing.T) {
+	var all tally
+	for i := range seriesID(3 * maxTally) {
+		if all.add(i+1, 1); i > maxTally && i%500 == 0 {
+			all.add(0, 1)
+		}
+	}
+	size := len(all.readings)
+	if all.keep(1); size > maxTally || all.order[0] != 0 {
+		t.Error(size, all.readings)
 	}
 }

@@ -1,5 +1,5 @@
 // Package series makes the charts of keys. It takes the hourly summaries up to their checkpoint, and the records of the
-// log from there on. A summary that spans several points is replaced by its records, which its offsets locate. If those
+// log from there on. A summary that spans several points or lacks fields is replaced by its records, which its offsets locate. If those
 // are deleted or too many, the chart's points are whole hours.
 package series
 
@@ -41,8 +41,9 @@ const (
 	unreadable = "some records cannot be read"
 )
 
-// These end an attempt, and Read makes another with fewer points.
+// These end an attempt, and Read makes another that avoids the cause.
 var (
+	errCrowded  = errors.New("rare series have taken the places of frequent ones")
 	errTooFine  = errors.New("the chart needs records that are deleted or too many")
 	errTooLarge = errors.New("the chart needs too much memory")
 )
@@ -61,6 +62,8 @@ type Query struct {
 	// Show and Field, if set, select keys and fields.
 	Show  func(key []byte) bool
 	Field func(name string) bool
+
+	chosen map[seriesID]int64 // if set, the only series
 }
 
 // reading is one attempt at a chart.
@@ -76,8 +79,16 @@ type reading struct {
 	topicID string
 	starts  []record.Offset              // of the log's partitions
 	covered map[int32]summary.Checkpoint // by the shards that the filter concerns
+	shards  []shard
+	unread  bool // records before the range have no summaries, and are too many to read
 	spans   []span
 	detail  record.Offset // see maxDetail
+}
+
+// shard is a partition of the summaries, as it was when the attempt began.
+type shard struct {
+	summary.Log
+	head summary.Head
 }
 
 // span selects records below the checkpoint.
@@ -104,6 +115,8 @@ func Read(ctx context.Context, c *anywhere.Cluster, w *keys.Walker, q Query, pro
 			hourly = true
 		case errors.Is(err, errTooLarge):
 			q.Points = (len(r.chart.starts) + 1) / 2
+		case errors.Is(err, errCrowded):
+			q.chosen = r.chart.better()
 		default:
 			return r.chart, err
 		}
@@ -136,6 +149,12 @@ func (r *reading) run(ctx context.Context) error {
 			return err
 		}
 	}
+	if r.chart.better() != nil {
+		return errCrowded
+	}
+	if err := r.lookBack(ctx); err != nil {
+		return err
+	}
 	if r.chart.Skipped > 0 {
 		r.chart.Incomplete = unreadable
 	}
@@ -160,11 +179,41 @@ func (r *reading) readSummaries(ctx context.Context) error {
 		log := summary.Log{Client: r.cluster.Client, TopicPartition: record.TopicPartition{Topic: topic, Partition: i}, TopicID: id}
 		var head summary.Head
 		if head, err = log.Head(ctx, r.topicID); err == nil {
-			r.covered[i] = head.Checkpoint
+			r.covered[i], r.shards = head.Checkpoint, append(r.shards, shard{log, head})
 			err = log.Between(ctx, head, r.chart.since, r.chart.To, func(b record.Batch) error { return r.take(i, summary.Decode(b, r.match)) })
 		}
 	}
 	return err
+}
+
+// lookBack adds summaries from ever longer before the range, while the chart needs them.
+func (r *reading) lookBack(ctx context.Context) error {
+	c := r.chart
+	c.horizon = c.since
+	for _, days := range [...]int64{1, 32, 400} {
+		if r.unread || !c.needsEarlier() {
+			break
+		}
+		from, to := max(c.since/hour*hour-days*day, 0), c.horizon/hour*hour
+		visit := func(b record.Batch) error {
+			found := summary.Decode(b, r.match).Summaries
+			for _, key := range slices.Sorted(maps.Keys(found)) {
+				for _, s := range found[key] {
+					if from <= s.Hour && s.Hour < to {
+						c.addSummary(key, s)
+					}
+				}
+			}
+			return r.progress(c)
+		}
+		for _, s := range r.shards {
+			if err := s.Between(ctx, s.head, from, to, visit); err != nil {
+				return err
+			}
+		}
+		c.horizon = from
+	}
+	return nil
 }
 
 // take adds the summaries of a batch to the chart, or notes the records to read in their place.
@@ -175,16 +224,18 @@ func (r *reading) take(shard int32, batch summary.Contents) error {
 		for _, s := range batch.Summaries[key] {
 			if s.Hour >= c.To || s.Hour+hour <= c.since {
 				continue
-			} else if r.hourly || !c.splits(s) {
-				c.addSummary(key, s)
-				continue
 			}
-			number := s.Hour / hour
-			r.detail += s.Next - s.From
-			if r.detail > maxDetail && c.To-c.From > shortRange ||
-				!r.plan(s.Range, func(rec *record.Record) bool { return rec.Timestamp/hour == number && string(rec.Key) == key }) {
-				return errTooFine
+			needed, number := !r.hourly && c.splits(s), s.Hour/hour
+			if needed || s.Truncated {
+				r.detail += s.Next - s.From
+				if (r.detail <= maxDetail || c.To-c.From <= shortRange) &&
+					r.plan(s.Range, func(rec *record.Record) bool { return rec.Timestamp/hour == number && string(rec.Key) == key }) {
+					continue
+				} else if needed {
+					return errTooFine
+				}
 			}
+			c.addSummary(key, s)
 		}
 	}
 	for _, g := range batch.Gaps {
@@ -257,14 +308,19 @@ func (r *reading) readTail(ctx context.Context, p int32) error {
 	if err != nil {
 		return err
 	}
+	oldest := r.starts[p]
 	if len(r.covered) > 0 {
-		oldest := k.End
+		oldest = k.End
 		for _, c := range r.covered {
 			if oldest = min(oldest, c.At(p)); c.At(p) > 0 && c.At(p) < r.starts[p] && c.Time < q.To && k.Next <= r.starts[p] {
 				r.chart.Incomplete = deleted
 			}
 		}
-		k.Next = max(k.Next, oldest)
+	}
+	if oldest = max(oldest, r.starts[p]); k.Next-oldest <= maxDetail {
+		k.Next, k.From = oldest, 0
+	} else {
+		r.unread = true
 	}
 	wants := func(rec *record.Record) bool { return rec.Offset >= r.covered[summary.Shard(rec.Key)].At(p) }
 	if err := r.walk(ctx, k, wants); err != nil { // it ends early after many records that are too new

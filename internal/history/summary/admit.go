@@ -11,6 +11,9 @@ const (
 	maxKnown = 8192
 	// maxRefused is the number of slots for refused keys. A key overwrites the one in its slot.
 	maxRefused = 1 << 15
+	// maxSensors is the size of a generation of sensors. One that is heard for passingMs is no passing car.
+	maxSensors = 4096
+	passingMs  = 5 * 60_000
 )
 
 // admission decides which keys get summaries. A key that returns in a later round is always admitted, and others within
@@ -18,13 +21,15 @@ const (
 //
 // A key that is refused stays refused until nextRound.
 type admission struct {
-	known, older map[uint64]bool
-	refused      []refusal
-	spent        int
-	round        uint32
+	known, older       map[uint64]bool
+	refused            []refusal
+	spent              int
+	round              uint32
+	returned           bool             // a refused key has sent in another hour, so the round is to end
+	heard, heardBefore map[uint64]int64 // when each sensor was first heard
 }
 
-type refusal struct{ fingerprint, round uint32 }
+type refusal struct{ fingerprint, round, hour uint32 }
 
 func hashOf(key []byte) uint64 {
 	h := fnv.New64a()
@@ -39,7 +44,7 @@ func (a *admission) know(key []byte) {
 	a.known[hashOf(key)] = true
 }
 
-func (a *admission) admit(key []byte, size int) bool {
+func (a *admission) admit(key []byte, size int, hour int64) bool {
 	switch h := hashOf(key); {
 	case a.known[h] || a.older[h]:
 	case a.spent < newKeysBurst:
@@ -48,8 +53,9 @@ func (a *admission) admit(key []byte, size int) bool {
 		if a.refused == nil {
 			a.refused = make([]refusal, maxRefused)
 		}
-		slot, now := &a.refused[h%maxRefused], refusal{uint32(h >> 32), a.round}
+		slot, now := &a.refused[h%maxRefused], refusal{uint32(h >> 32), a.round, uint32(hour / Hour)}
 		if slot.fingerprint != now.fingerprint || slot.round == now.round {
+			a.returned = a.returned || slot.fingerprint == now.fingerprint && slot.hour != now.hour
 			*slot = now
 			return false
 		}
@@ -58,7 +64,24 @@ func (a *admission) admit(key []byte, size int) bool {
 	return true
 }
 
+// resident notes that a sensor is heard, and reports whether it was also heard at quite another time.
+func (a *admission) resident(sensor []byte, at int64) bool {
+	h := hashOf(sensor)
+	first, ok := a.heard[h]
+	if !ok {
+		if first, ok = a.heardBefore[h]; !ok {
+			first = at
+		}
+		if a.heard == nil || len(a.heard) >= maxSensors {
+			a.heard, a.heardBefore = map[uint64]int64{}, a.heard
+		}
+		a.heard[h] = first
+	}
+	return max(at-first, first-at) >= passingMs
+}
+
 func (a *admission) nextRound(newHour bool) {
+	a.returned = false
 	if a.round++; newHour {
 		a.spent = max(a.spent-newKeysHourly, 0)
 	}

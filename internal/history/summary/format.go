@@ -56,24 +56,39 @@ type Summary struct {
 }
 
 // Row is a Stat as it is stored. A later release may append numbers.
-type Row [12]float64
+type Row [16]float64
+
+// MarshalJSON leaves out the jumps that a row does not have.
+func (r Row) MarshalJSON() ([]byte, error) {
+	n := len(r)
+	for n > 12 && r[n-2] == 0 && r[n-1] == 0 {
+		n -= 2
+	}
+	return json.Marshal(r[:n])
+}
 
 func rowOf(s *Stat, hour int64) Row {
 	state := 0.0
 	if s.State {
 		state = 1
 	}
+	jumps := s.jumps
+	if s.State || s.Falls > 2+s.Rises/4 { // it is no meter
+		jumps = [2]step{}
+	}
 	mean := min(max(roundTo(s.Mean, s.Most-s.Least, 6), s.Least), s.Most)
 	return Row{s.Least, s.Most, mean, s.Last, float64(s.Count), roundTo(s.Increase, s.Most, 13), s.First,
-		float64(s.FirstAt - hour), float64(s.LastAt - hour), float64(s.Rises), float64(s.Falls), state}
+		float64(s.FirstAt - hour), float64(s.LastAt - hour), float64(s.Rises), float64(s.Falls), state,
+		jumps[0].from, jumps[0].to, jumps[1].from, jumps[1].to}
 }
 
 // Stat returns the Stat of a row of an hour.
 func (r Row) Stat(hour int64) Stat {
 	within := func(v, most float64) int64 { return int64(min(max(v, 0), most)) }
-	return Stat{Least: r[0], Most: r[1], Mean: r[2], Last: r[3], Count: within(r[4], 1<<32), Increase: r[5], First: r[6],
+	return Stat{Least: r[0], Most: r[1], Mean: r[2], Count: within(r[4], 1<<32), State: r[11] == 1,
 		FirstAt: hour + within(r[7], Hour-1), LastAt: hour + within(r[8], Hour-1),
-		Rises: uint32(within(r[9], 1<<31)), Falls: uint32(within(r[10], 1<<31)), State: r[11] == 1}
+		course: course{Last: r[3], Increase: r[5], First: r[6], jumps: [2]step{{r[12], r[13]}, {r[14], r[15]}},
+			Rises: uint32(within(r[9], 1<<31)), Falls: uint32(within(r[10], 1<<31))}}
 }
 
 // note is the value of a record without a key.

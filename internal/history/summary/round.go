@@ -22,10 +22,13 @@ const (
 	// Sizes are upper bounds of the stored bytes before compression, and about twice the memory.
 	cellBytes  = 200 // a summary without key and fields
 	fieldBytes = 200 // a field without its name
+	jumpBytes  = 104 // the jumps of a field
 	gapBytes   = 250
 	// maxCellBytes bounds one summary, and maxWidthBytes one summary of each key of a shard.
 	maxCellBytes  = 64 << 10
 	maxWidthBytes = 512 << 10
+	// maxPassingBytes of a summary are open to sensors that may only be passing by.
+	maxPassingBytes = maxCellBytes / 4 * 3
 	// fullBytes in one shard end a round. The rest of batchBytes is for one more summary and the checkpoint.
 	fullBytes  = 768 << 10
 	batchBytes = 1 << 20
@@ -100,23 +103,23 @@ func (r *round) add(partition int32, rec *record.Record) {
 	if len(rec.Key) > 0 && rec.Timestamp >= 0 && rec.Offset >= s.head.At(partition) {
 		r.addTo(s, partition, rec)
 	}
-	r.full = r.full || s.size >= fullBytes || r.records >= maxRecords
+	r.full = r.full || s.size >= fullBytes || r.records >= maxRecords || r.admission.returned
 }
 
 func (r *round) addTo(s *shard, partition int32, rec *record.Record) {
 	hour := rec.Timestamp - rec.Timestamp%Hour
 	if c := s.cells[cellID{string(rec.Key), hour, partition}]; c != nil {
 		s.size -= c.size
-		c.add(&r.splitter, rec)
+		r.fill(c, rec)
 		s.size += c.size
 		return
 	}
 	c := &cell{cellID: cellID{string(rec.Key), hour, partition}, from: rec.Offset, stats: map[string]*Stat{}, size: cellBytes}
-	if c.add(&r.splitter, rec); len(c.stats) == 0 {
+	if r.fill(c, rec); len(c.stats) == 0 {
 		return
 	}
 	if c.size += len(c.key); !s.keys[c.key] {
-		if len(c.key) > keys.MaxKeyBytes || s.width >= maxWidthBytes || !r.admission.admit(rec.Key, c.size) {
+		if len(c.key) > keys.MaxKeyBytes || s.width >= maxWidthBytes || !r.admission.admit(rec.Key, c.size, hour) {
 			gap := Gap{Range: Range{partition, rec.Offset, rec.Offset + 1}, FirstAt: rec.Timestamp, LastAt: rec.Timestamp}
 			s.leaveOut(gap, c.key[:min(len(c.key), keys.MaxKeyBytes)])
 			return
@@ -126,8 +129,8 @@ func (r *round) addTo(s *shard, partition int32, rec *record.Record) {
 	s.cells[c.cellID], s.order, s.size = c, append(s.order, c), s.size+c.size
 }
 
-func (c *cell) add(splitter *fields.Splitter, rec *record.Record) {
-	whole := splitter.Split(rec.Value, func(f fields.Field) {
+func (r *round) fill(c *cell, rec *record.Record) {
+	whole := r.splitter.Split(rec.Value, func(f fields.Field) {
 		v, ok := f.Level()
 		if !ok {
 			return
@@ -136,14 +139,21 @@ func (c *cell) add(splitter *fields.Splitter, rec *record.Record) {
 		if stat == nil {
 			name := string(f.Name)
 			size := c.size + fieldBytes + len(encode(name))
-			if size > maxCellBytes {
+			sensor := r.splitter.Sensor()
+			if sensor != nil && !r.admission.resident(sensor, rec.Timestamp) && size > maxPassingBytes || size > maxCellBytes {
 				c.truncated = true
 				return
 			}
 			stat = new(Stat)
 			c.stats[name], c.size = stat, size
 		}
+		jumped := stat.jumps[0] != step{}
 		stat.Merge(Reading(rec.Timestamp, v, f.IsState()))
+		if jumps := (stat.jumps[0] != step{}); jumps && !jumped {
+			c.size += jumpBytes
+		} else if jumped && !jumps {
+			c.size -= jumpBytes
+		}
 	})
 	c.next, c.truncated = rec.Offset+1, c.truncated || !whole
 }

@@ -72,7 +72,7 @@ func TestRound_writesTheDocumentedFormat(t *testing.T) {
 		got += fmt.Sprintf("%d %s %s\n", r.Timestamp, r.Key, r.Value)
 	}
 	if want := `3600000 meter {"hour":3600000,"partition":0,"from":0,"next":3,"fields":{` +
-		`"kwh":[0.2,100.4,66.9,0.2,3,0.5,100.1,0,2000,1,1,0],"relay":[1,1,1,1,3,0,1,0,2000,0,0,1]}}
+		`"kwh":[0.2,100.4,66.9,0.2,3,0.5,100.1,0,2000,1,1,0,100.4,0.2],"relay":[1,1,1,1,3,0,1,0,2000,0,0,1]}}
 3600000  {"checkpoint":{"topic_id":"","since":0,"next":[3],"time":3602000}}
 `; got != want {
 		t.Error(got)
@@ -177,10 +177,34 @@ func FuzzDecode(f *testing.F) {
 		for _, s := range c.Summaries["k"] {
 			for _, row := range s.Fields {
 				stat := row.Stat(s.Hour)
-				if stat.Merge(stat); encode(stat.After(stat)) == nil {
+				if stat.Merge(stat); encode([]any{stat, Uses([]Stat{stat, stat})}) == nil {
 					t.Errorf("%+v is not finite", stat)
 				}
 			}
 		}
 	})
+}
+
+func TestRound_anImportAfterEverNewKeysIsSummarised(t *testing.T) {
+	s := store{t: t, counts: map[string]int64{}}
+	s.admission.spent = 2 * newKeysBurst
+	for h := range int64(100) {
+		s.put(h*Hour, "meter", "1")
+	}
+	s.write(s.read(0), Shards)
+	if s.write(s.read(0), Shards); s.counts["meter"] != 98 {
+		t.Errorf("%d hours", s.counts["meter"])
+	}
+}
+
+func TestRound_passingCarsLeaveRoomForASensor(t *testing.T) {
+	s := store{}
+	s.put(0, "rtl", `{"model":"Rain","id":1,"mm":1}`)
+	for i := range 400 {
+		s.put(Hour, "rtl", fmt.Sprintf(`{"model":"Car","id":%d,"p":1}`, i))
+	}
+	s.put(Hour+1, "rtl", `{"model":"Rain","id":1,"mm":2}`)
+	if c := s.read(0).shards[Shard([]byte("rtl"))].order[1]; !c.truncated || c.stats["[Rain 1].mm"] == nil {
+		t.Errorf("%d fields, truncated %v", len(c.stats), c.truncated)
+	}
 }
