@@ -17,6 +17,7 @@ var samples = map[string]string{
 	`{"Time":"18:00","ENERGY":{"Power":[12, -0.5]}}`:                          "Time=18:00|ENERGY.Power.0=12|ENERGY.Power.1=-0.5",
 	"\xef\xbb\xbf{ \"a\\\"\" : \"\\u00e4}\\\\\" , \"b\":{}, \"c\":1 }\r\n":    `a"=ä}\|c=1`,
 	`[[[[[[[[[1,"]"]]]]]]]]]`: `value.0.0.0.0.0.0.0.0=[1,"]"]`,
+	`[{"bn":"a","v":1}]`:      "[a].bn=a|[a].value=1",
 	`[1,{"a":2}]`:             "value.0=1|value.1.a=2",
 	"  21.50\n":               "value=21.50",
 	"21.5\x00":                "value=21.5",

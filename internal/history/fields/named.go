@@ -44,11 +44,16 @@ func (s *Splitter) nameElement(first, own, parent int, inherited *base) {
 			return
 		}
 	}
+	renamed := !bytes.Equal(b.name, inherited.name)
 	if *inherited = b; len(b.name) == 0 && (len(name) == 0 || value.name == nil) || len(b.name) > maxSensor {
 		return
 	}
 	clear(s.items[first:])
-	if s.items, value.sensor = s.items[:first], b.name; value.name == nil {
+	s.items, value.sensor = s.items[:first], b.name
+	if renamed { // a row of CSV needs the sensor's id
+		s.add([]byte("bn"), item{text: b.name, sensor: b.name, quoted: true, label: true})
+	}
+	if value.name == nil {
 		return
 	}
 	if unit == nil {
