@@ -62,6 +62,9 @@ func OpenAges(dir string, ends map[record.GroupID]record.Offset) *Ages {
 func (a *Ages) attach(dir env.Dir) {
 	stored, err := agesFile.Load(dir)
 	if a.dir, a.written = dir, stored.Written; err != nil {
+		if len(a.of) == 0 { // a new node: after a crash without the file, an import would expire at once
+			_ = agesFile.Save(dir, storedAges{}) // Save tries again, and reports the error
+		}
 		return
 	}
 	for g, p := range a.of {

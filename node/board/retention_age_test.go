@@ -101,3 +101,11 @@ func TestAges_areSavedForTheNextRun(t *testing.T) {
 		t.Error("without the file the age is not unknown")
 	}
 }
+
+func TestAges_aCrashBeforeTheFirstSaveMakesNoRecordOld(t *testing.T) {
+	dir := t.TempDir()
+	OpenAges(dir, nil)
+	if got := OpenAges(dir, map[record.GroupID]record.Offset{1: 300}).OldBefore(1, 0, 1000); got != 0 {
+		t.Errorf("the records before %d are old", got)
+	}
+}
