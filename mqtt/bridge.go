@@ -137,8 +137,12 @@ func (b BridgeEnd) readQueued(ctx context.Context, at mqttmsg.Position, start re
 
 // matching returns the messages that the out rules match.
 func (b BridgeEnd) matching(records []client.Message, p mqttmsg.Log) (all []bridge.Message) {
+	mapped := b.Server.hub.permanent[p.Topic] != nil
 	for i := range records {
-		m := mqttmsg.FromRecord(&records[i].Record, p, b.Server.hub.permanent[p.Topic] != nil)
+		m := mqttmsg.FromRecord(&records[i].Record, p, mapped || p.Topic == ImportTopic)
+		if !mapped && m.From != bridge.ImportPrefix+b.Name { // it is queued for a session, or for another bridge
+			m.TopicName = ""
+		}
 		for _, rule := range b.Out {
 			if name := m.NameFor(rule.LocalFilter()); name != "" {
 				all = append(all, b.message(m, name, m.Offset))

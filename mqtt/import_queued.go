@@ -15,15 +15,16 @@ import (
 // ImportTopic is the log topic of the messages that another broker had queued for its sessions.
 //
 // No subscription follows it. Each session has a checkpoint there that skips all but its own messages, and reads them as
-// it reads a log topic that is no longer mapped: before all others. See markUnmapped.
+// it reads a log topic that is no longer mapped: before all others. See markUnmapped. A bridge reads the records that
+// have its name; see bridge.ImportPrefix.
 const ImportTopic = "mqtt-import"
 
 // maxImportQueue bounds the queued messages of one session, in bytes of their packets. They take far fewer batches than
 // maxRanges, so no backlog grows over the messages of another session.
 const maxImportQueue = wire.MaxMQTTImportQueue
 
-// decodeQueue returns the messages of PUBLISH packets.
-func decodeQueue(packets []byte) (all []*mqttmsg.Message, err error) {
+// decodeQueue returns the messages of PUBLISH packets. forBridge is empty for a session, which gets no retain flags.
+func decodeQueue(packets []byte, forBridge string) (all []*mqttmsg.Message, err error) {
 	if len(packets) > maxImportQueue {
 		return nil, fmt.Errorf("its queued messages have over %d KiB", maxImportQueue>>10)
 	}
@@ -32,8 +33,8 @@ func decodeQueue(packets []byte) (all []*mqttmsg.Message, err error) {
 		if p, packets, err = nextPacket(packets, mqtt.PUBLISH, maxImportQueue); err != nil {
 			return nil, err
 		}
-		p.Retain = false
-		all = append(all, &newPublish(p, "").Message)
+		p.Retain = p.Retain && forBridge != ""
+		all = append(all, &newPublish(p, forBridge).Message)
 	}
 	return all, nil
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 
+	"edged/internal/bridge"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttstate"
 	"edged/record"
@@ -39,7 +40,7 @@ func (s *Server) importOwner() mqttstate.Owner { return mqttstate.Owner{Process:
 
 func (s *Server) importSessions(ctx context.Context, all []wire.ImportedSession) ([]wire.ImportResult, error) {
 	h, imports := s.hub, make([]*sessionImport, len(all))
-	var admitted []*sessionImport
+	var admitted, bridges []*sessionImport
 	var pending importLoad
 	h.mu.Lock()
 	var ends []mqttmsg.Position
@@ -51,11 +52,17 @@ func (s *Server) importSessions(ctx context.Context, all []wire.ImportedSession)
 	h.mu.Unlock()
 	for i, in := range all {
 		im := &sessionImport{id: in.Client, claim: mqttstate.Claim{Owner: s.importOwner(), Principal: mqttstate.Principal{User: in.User}}}
-		if imports[i] = im; im.admit(s, in, ends, &pending) {
+		if imports[i] = im; in.Expiry == 0 && strings.HasPrefix(in.Client, bridge.ImportPrefix) {
+			var err error
+			if im.queued, err = decodeQueue(in.Queued, in.Client); err != nil {
+				im.result.Refusal = refusalText(err)
+			}
+			bridges = append(bridges, im)
+		} else if im.admit(s, in, ends, &pending) {
 			admitted = append(admitted, im)
 		}
 	}
-	if err := s.importQueues(ctx, admitted); err != nil {
+	if err := s.importQueues(ctx, append(bridges, admitted...)); err != nil {
 		return nil, err
 	}
 	var writes []func() (mqttstate.StateRecord, bool)
@@ -154,7 +161,7 @@ func (im *sessionImport) decode(in wire.ImportedSession, cfg *Config) (err error
 		}
 		rest = next
 	}
-	im.queued, err = decodeQueue(in.Queued)
+	im.queued, err = decodeQueue(in.Queued, "")
 	return err
 }
 

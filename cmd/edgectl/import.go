@@ -189,6 +189,7 @@ func (m *move) readDatabase(path string) (needs mosquitto.Needs, _ error) {
 	m.report.Database, m.report.DatabaseFile, m.report.Read = &db, path, []string{path}
 	return mosquitto.Needs{
 		Retained: db.Retained, RetainedBytes: db.RetainedBytes, Largest: db.Largest, Sessions: db.Sessions, MostFilters: db.MostFilters,
+		DollarRoots: db.dollarRoots,
 	}, nil
 }
 

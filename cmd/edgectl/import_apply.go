@@ -89,12 +89,16 @@ func (m *move) addDatabase(cl client.Admin) error {
 	if r.Database == nil {
 		return nil
 	}
+	refused := len(r.Refused)
+	if err := withDB(r.DatabaseFile, func(db *mosquitto.DB) error { return m.addBridgeQueues(cl, db) }); err != nil {
+		return err
+	}
 	result, err := importDB(m.c, cl, r.DatabaseFile, m.bridges, m.plan.Verified)
 	if earlier := r.Imported; earlier != nil {
 		result.Retained, result.Sessions = result.Retained.after(earlier.Retained), result.Sessions.after(earlier.Sessions)
 	}
 	r.Imported = &result
-	m.journal.Done[m.database] = err == nil && len(result.Refusals) == 0
+	m.journal.Done[m.database] = err == nil && len(result.Refusals) == 0 && len(r.Refused) == refused
 	return err
 }
 

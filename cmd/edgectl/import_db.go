@@ -35,6 +35,8 @@ type dbPlan struct {
 	MostFilters   int      `json:"most_filters"` // of one session
 	Queued        int      `json:"queued"`
 	Notes         []string `json:"notes"` // what is not imported
+
+	dollarRoots []string
 }
 
 func (p dbPlan) String() string {
@@ -77,11 +79,12 @@ func planDB(path string, bridges map[string]string) (dbPlan, error) {
 				p.Retained, p.RetainedBytes, p.Largest = p.Retained+1, p.RetainedBytes+int64(m.Size), max(p.Largest, m.Size)
 			}
 		}
-		for _, s := range db.Sessions {
-			if name, ok := bridges[s.Client]; ok && len(s.Queued) > 0 {
-				p.Notes = append(p.Notes, fmt.Sprintf("bridge %.80q has not sent %s, and edged will not send them; "+
-					"to keep them, let mosquitto run with its link up before the import", name, units.Count(len(s.Queued), "queued message")))
-			}
+		var err error
+		if p.dollarRoots, err = db.DollarRoots(); err != nil {
+			return err
+		}
+		if err := p.addBridges(db, bridges, now); err != nil {
+			return err
 		}
 		dropBridges(db, bridges)
 		return p.addSessions(db, now)
@@ -91,7 +94,10 @@ func planDB(path string, bridges map[string]string) (dbPlan, error) {
 
 // dropBridges removes the sessions that mosquitto keeps for its own bridges. No client would ever resume them.
 func dropBridges(db *mosquitto.DB, bridges map[string]string) {
-	db.Sessions = slices.DeleteFunc(db.Sessions, func(s *mosquitto.DBSession) bool { return bridges[s.Client] != "" })
+	db.Sessions = slices.DeleteFunc(db.Sessions, func(s *mosquitto.DBSession) bool {
+		_, ok := bridges[s.Client]
+		return ok
+	})
 }
 
 func (p *dbPlan) addSessions(db *mosquitto.DB, now time.Time) error {

@@ -106,18 +106,30 @@ func TestImportDB_largeValues(t *testing.T) {
 	}
 }
 
-func TestPlanDB_namesTheQueueOfABridgeAndLeavesOutItsSession(t *testing.T) {
+func TestPlanDB_namesTheQueueOfABridgeThatIsLeftOut(t *testing.T) {
 	path, bridges := sampleDB(t, time.Now().Add(time.Hour)), map[string]string{}
 	err := withDB(path, func(db *mosquitto.DB) error {
 		i := slices.IndexFunc(db.Sessions, func(s *mosquitto.DBSession) bool { return len(s.Queued) > 0 })
-		bridges[db.Sessions[i].Client] = "cloud"
+		bridges[db.Sessions[i].Client] = ""
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	p, err := planDB(path, bridges)
-	if err != nil || p.Sessions != 3 || len(p.Notes) != 1 || !strings.Contains(p.Notes[0], `"cloud" has not sent`) {
+	if err != nil || p.Sessions != 3 || len(p.Notes) != 1 || !strings.Contains(p.Notes[0], `"old" has not sent`) {
 		t.Errorf("%v, %q, %v", p, p.Notes, err)
+	}
+}
+
+func TestImportMosquitto_importsTheQueueOfABridgeOnce(t *testing.T) {
+	h := newHouse(t)
+	for _, left := range []time.Duration{-time.Hour, -2 * time.Hour} { // mosquitto has written its file again
+		h.write("mosquitto.conf", "persistence true\npersistence_file "+sampleDB(t, time.Now().Add(left))+
+			"\nconnection up\naddress 127.0.0.1:1\nlocal_clientid old\ntopic # out 1")
+		wantExit(t, h.command+" --yes --timeout 1m", 0, "2 sessions with 3 subscriptions and 2 queued messages")
+	}
+	if out, errOut, _ := edgectl(t, "", "consume mqtt-import --timeout 1m"); strings.Count(out, "open") != 1 {
+		t.Errorf("the log has %q, %s", out, errOut)
 	}
 }

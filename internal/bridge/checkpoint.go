@@ -96,6 +96,7 @@ type source struct {
 	count       int64         // messages that were read
 	sentEnd     record.Offset // behind the last message that this holder has sent
 	doubtEnd    record.Offset // an earlier holder may have sent messages before it
+	resumedEnd  record.Offset // of the log, when this holder took over; it does not change
 
 	saved   mark
 	sending bool // the checkpoint allows it, and no save that forbids it is under way
@@ -117,7 +118,7 @@ func resume(src Source, stored Checkpoint, first, end record.Offset) (s *source,
 	if json.Unmarshal([]byte(stored.Note), &n) != nil { // the operator has set the offset
 		n = note{ID: src.ID}
 	}
-	s = &source{Source: src}
+	s = &source{Source: src, resumedEnd: end}
 	var runs []record.Offset
 	recreated = stored.Offset >= 0 && (n.ID != src.ID || stored.Offset > end)
 	if stored.Offset >= 0 && !recreated {
@@ -184,6 +185,9 @@ func (m *machine) remove(src Source) {
 	if i := slices.IndexFunc(m.sources, func(s *source) bool { return s.Source == src }); i >= 0 {
 		s := m.sources[i]
 		s.gone, m.sources = true, slices.Delete(m.sources, i, i+1)
+		if s.Imported && s.first() >= s.resumedEnd {
+			return
+		}
 		m.warn("the log of %s/%d was deleted; any messages from offset %d on are not sent", s.Topic, s.Partition, s.first())
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/record"
+	"sync"
 )
 
 // errChanged is a checkpoint that its previous holder has just written.
@@ -57,9 +58,15 @@ func (r *runner) followSources(since int64) {
 				post(r.ctx, r.results, func() { r.m.remove(src) })
 			}
 		}
+		var imported chan struct{}
 		for _, src := range all {
-			if running[src] == nil {
-				running[src] = r.startSource(src, since)
+			switch {
+			case running[src] != nil:
+			case src.Imported:
+				imported = make(chan struct{})
+				running[src] = r.startSource(src, 0, readOrder{caughtUp: sync.OnceFunc(func() { close(imported) })})
+			default:
+				running[src] = r.startSource(src, since, readOrder{after: imported, caughtUp: func() {}})
 			}
 		}
 		since = 0
@@ -71,14 +78,21 @@ func (r *runner) followSources(since int64) {
 	}
 }
 
+// readOrder keeps newer messages behind the imported ones.
+type readOrder struct {
+	after    <-chan struct{} // the first read waits for it, unless it is nil
+	caughtUp func()          // reports that all is read that the source had at the start, or that it is gone
+}
+
 // startSource reads a source until stop is called.
-func (r *runner) startSource(src Source, since int64) (stop func()) {
+func (r *runner) startSource(src Source, since int64, order readOrder) (stop func()) {
 	ctx, cancel := context.WithCancel(r.ctx)
 	ended := make(chan struct{})
 	r.wg.Go(func() {
 		defer close(ended)
 		defer cancel()
-		for again := false; r.follow(ctx, src, since, again); again = true {
+		defer order.caughtUp()
+		for again := false; r.follow(ctx, src, since, again, order); again = true {
 			post(ctx, r.results, func() { r.m.remove(src) })
 		}
 	})
@@ -89,7 +103,7 @@ func (r *runner) startSource(src Source, since int64) (stop func()) {
 }
 
 // follow takes over the checkpoint of a source, and reads from there. It reports true if the log has become shorter.
-func (r *runner) follow(ctx context.Context, src Source, since int64, again bool) (shrunk bool) {
+func (r *runner) follow(ctx context.Context, src Source, since int64, again bool, order readOrder) (shrunk bool) {
 	task := fmt.Sprintf("reading %s/%d", src.Topic, src.Partition)
 	var s *source
 	var recreated bool
@@ -103,6 +117,15 @@ func (r *runner) follow(ctx context.Context, src Source, since int64, again bool
 	for ok := post(ctx, r.results, func() { r.m.add(s, recreated); reads <- r.nextRead(ctx, s) }); ok; {
 		var p Piece
 		next := <-reads
+		if next.from >= s.resumedEnd {
+			order.caughtUp()
+		}
+		if order.after != nil {
+			select {
+			case <-order.after:
+			case <-ctx.Done():
+			}
+		}
 		got := r.retry(next.ctx, task, func() (err error) {
 			if p, err = r.cfg.Site.Read(next.ctx, src, next.from); errors.Is(err, record.ErrOffsetOutOfRange) {
 				if _, end, err := r.cfg.Site.Bounds(ctx, src, 0); err == nil && end < next.from {

@@ -198,7 +198,7 @@ func (g *rig) wantEvent(text string) {
 }
 
 func (g *rig) Sources(context.Context) (all []Source, err error) {
-	g.do(func() { all = []Source{{storySource.TopicPartition, g.id}} })
+	g.do(func() { all = []Source{{TopicPartition: storySource.TopicPartition, ID: g.id}} })
 	return all, nil
 }
 

@@ -35,7 +35,12 @@ func (m *Message) size() int {
 type Source struct {
 	record.TopicPartition
 	ID string
+	// Imported marks what another broker had queued. It is listed first, and read from its start before the other sources.
+	Imported bool
 }
+
+// ImportPrefix and the name of a bridge are the client id under which its queue is imported, as a session without an expiry.
+const ImportPrefix = "$queued/"
 
 // Piece is the messages of the offsets [From, Next) of a Source.
 type Piece struct {

@@ -15,6 +15,7 @@ import (
 	"edged/internal/mqtt/queue"
 	"edged/internal/rpc"
 	"edged/metadata"
+	"edged/mqtt"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -50,7 +51,11 @@ func (m *Manager) State(ctx context.Context, name string) (out wire.Bridge) {
 	if b == nil {
 		return out
 	}
-	for _, topic := range topicsOf(*b) {
+	topics := topicsOf(*b)
+	if len(topics) > 0 && !slices.Contains(topics, mqtt.ImportTopic) {
+		topics = append(slices.Clip(topics), mqtt.ImportTopic)
+	}
+	for _, topic := range topics {
 		t := p.Topic(topic)
 		for i := 0; t != nil && i < len(t.Partitions); i++ {
 			behind, err := m.behind(ctx, name, record.TopicPartition{Topic: topic, Partition: int32(i)}, stats.Positions)

@@ -11,6 +11,7 @@ import (
 	"edged/node/serve"
 	"edged/record"
 	"edged/transport/wire"
+	"slices"
 )
 
 // groupPrefix begins the name of the group that holds the checkpoints of a bridge; see consumergroup.HoldsCheckpoints.
@@ -29,6 +30,11 @@ type site struct {
 func (s site) Sources(ctx context.Context) (all []bridge.Source, _ error) {
 	if err := s.Open(ctx); err != nil {
 		return nil, err
+	}
+	if id, _, err := s.m.Topic(mqtt.ImportTopic); err != nil && !errors.Is(err, record.ErrUnknownTopic) {
+		return nil, err
+	} else if err == nil && !slices.Contains(s.topics, mqtt.ImportTopic) {
+		all = append(all, bridge.Source{TopicPartition: record.TopicPartition{Topic: mqtt.ImportTopic}, ID: id, Imported: true})
 	}
 	for _, name := range s.topics {
 		id, partitions, err := s.m.Topic(name)

@@ -51,7 +51,7 @@ func UserRules(f File) (rules []wire.Rule, _ []Note, _ error) {
 			rules = append(rules, g.rule(user))
 		}
 	}
-	return rules, notes, err
+	return rules, append(notes, overriddenDenies(entries)...), err
 }
 
 // aclEntry is a topic or pattern line of an ACL file.
@@ -85,7 +85,7 @@ func parseACL(f File) (entries []aclEntry, notes []Note, _ error) {
 		}
 		entries = append(entries, e)
 	}
-	return entries, append(notes, overriddenDenies(entries)...), nil
+	return entries, notes, nil
 }
 
 func parseEntry(l Line, user string) (e aclEntry, why string, _ error) {

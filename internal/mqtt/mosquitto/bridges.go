@@ -83,17 +83,18 @@ func (c *Config) remoteClientID(b *connection) string {
 	return cmp.Or(b.options["remote_clientid"].Value, c.Host+"."+b.line.Value)
 }
 
-// BridgeSessions returns the name of each connection by the id of the session that mosquitto keeps for it.
+// BridgeSessions returns the name that each connection has in edged, by the id of the session that mosquitto keeps for it.
 func (c *Config) BridgeSessions() map[string]string {
-	names := map[string]string{}
-	for _, b := range c.connections() {
-		names[cmp.Or(b.options["local_clientid"].Value, "local."+c.remoteClientID(b))] = b.line.Value
-	}
-	return names
+	p := planner{conf: *c, dir: "/"}
+	return p.bridges()
 }
 
-// bridges plans a table for each connection.
-func (p *planner) bridges() {
+// QueueClient returns the client id under which the queue of a bridge is imported.
+func QueueClient(name string) string { return bridge.ImportPrefix + name }
+
+// bridges plans a table for each connection. It returns their names by session: "" for one that is left out.
+func (p *planner) bridges() map[string]string {
+	sessions := map[string]string{}
 	var names []string
 	for _, b := range p.conf.connections() {
 		name := notInBridgeName.ReplaceAllString(b.line.Value, "-")
@@ -101,6 +102,8 @@ func (p *planner) bridges() {
 		if slices.Contains(names, name) {
 			name += "-" + strconv.Itoa(len(names)+1)
 		}
+		session := cmp.Or(b.options["local_clientid"].Value, "local."+p.conf.remoteClientID(b))
+		sessions[session] = ""
 		copies := len(p.Copies)
 		entry, err := p.bridge(name, b)
 		if err == nil && len(names) == bridge.MaxBridges {
@@ -111,9 +114,10 @@ func (p *planner) bridges() {
 			p.note(b.line, "%v, so this bridge is left out", err)
 			continue
 		}
-		names = append(names, name)
+		names, sessions[session] = append(names, name), name
 		p.set(bridgePrefix+name, entry.String())
 	}
+	return sessions
 }
 
 // bridge plans one connection.
@@ -267,12 +271,7 @@ func (p *planner) stateTopic(b *connection) string {
 
 // bridgeTopic plans a line `topic PATTERN [DIRECTION [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]`.
 func (p *planner) bridgeTopic(l Line, set func(option, value string)) error {
-	words := append(strings.Fields(l.Value), "", "", "", "", "")
-	for i := range words {
-		if words[i] == `""` {
-			words[i] = ""
-		}
-	}
+	words := topicWords(l)
 	direction, local, remote := strings.ToLower(cmp.Or(words[1], "out")), words[3]+words[0], words[4]+words[0]
 	if !slices.Contains([]string{"out", "in", "both"}, direction) {
 		return errors.New("the direction is not out, in or both")
@@ -302,4 +301,15 @@ func (p *planner) bridgeTopic(l Line, set func(option, value string)) error {
 		p.note(l, "the bridge uses QoS 1, so messages wait while the link is down, and are sent later")
 	}
 	return nil
+}
+
+// topicWords returns the words of a topic line. Those that it lacks are empty.
+func topicWords(l Line) []string {
+	words := append(strings.Fields(l.Value), "", "", "", "", "")
+	for i := range words {
+		if words[i] == `""` {
+			words[i] = ""
+		}
+	}
+	return words
 }

@@ -49,7 +49,7 @@ func TestNewPlan_keepsTheIdentityAndThePasswordOfABridge(t *testing.T) {
 	p, err := NewPlan(c, Needs{}, "/tls")
 	want := "my-cloud address=b:1883 protocol=3.1.1 client-id=pi.my.cloud tls=false skip-old-retained=true " +
 		"state-topic=$SYS/broker/connection/pi.my.cloud/state out=a"
-	if err != nil || !slices.Equal(bridgesOf(p), []string{want}) || c.BridgeSessions()["local.pi.my.cloud"] != "my.cloud" {
+	if err != nil || !slices.Equal(bridgesOf(p), []string{want}) || c.BridgeSessions()["local.pi.my.cloud"] != "my-cloud" {
 		t.Errorf("%q, %v, %v", bridgesOf(p), c.BridgeSessions(), err)
 	}
 	p, err = planOf(t, "m.conf", map[string]string{

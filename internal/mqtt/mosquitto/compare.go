@@ -191,6 +191,8 @@ func (a access) topicChanges(name string, who rights.Who, policy *rights.Policy)
 				i := slices.IndexFunc(before, func(g grant) bool { return g.operation == op && filter.Match(g.filter, topic) })
 				was := a.unlimited || i >= 0 && !before[i].deny
 				switch is := policy.May(who, ruleOperations[op], rights.Resource{Kind: rights.Message, Name: topic}); {
+				case was && !is && f == otherDollar && len(a.patterns) > len(everything):
+					changes = append(changes, "may no longer "+op+" topics that begin with $ and that no rule names")
 				case was && !is && f == otherDollar:
 					changes = append(changes, "may no longer "+op+" topics that begin with $ outside $SYS, such as $aws/#")
 				case was && !is:

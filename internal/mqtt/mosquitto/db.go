@@ -42,6 +42,8 @@ type DBMessage struct {
 	Size    int       // of the payload
 	Expires time.Time // zero: never
 
+	id                uint64 // mosquitto keeps it across restarts
+	retain            bool
 	qos               byte
 	at                int64 // where the user name begins; topic, payload and properties follow
 	userLen, topicLen int

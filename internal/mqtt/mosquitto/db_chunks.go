@@ -134,7 +134,8 @@ func (r *dbReader) message(b []byte) error {
 		return fmt.Errorf("its QoS is %d", m.qos)
 	}
 	m.Size, m.propertiesLen = int(size), int(rest)
-	r.messages[binary.LittleEndian.Uint64(b)] = m
+	m.id, m.retain = binary.LittleEndian.Uint64(b), b[31] != 0
+	r.messages[m.id] = m
 	return nil
 }
 

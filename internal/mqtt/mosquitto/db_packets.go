@@ -77,3 +77,34 @@ func (s *DBSession) subscribes(topic string) bool {
 		return sub.QoS > 0 && mqtt.Match(sub.Filter.Filter, topic)
 	})
 }
+
+// BridgeQueue calls each for the queued messages of a bridge, oldest first, in parts of up to limit bytes. The mark of a
+// part is the same in each run, also after some of its messages have expired.
+func (db *DB) BridgeQueue(s *DBSession, now time.Time, limit int, each func(q DBQueue, mark string) error) error {
+	const overhead = 32 // of a packet: its header, lengths and expiry
+	var q DBQueue
+	size, mark := 0, s.Client
+	for _, m := range slices.Compact(slices.Clone(s.Queued)) { // mosquitto queues a copy for each filter that matches
+		cost := m.topicLen + m.Size + m.propertiesLen + overhead
+		if size > 0 && size+cost > limit {
+			if err := each(q, mark); err != nil {
+				return err
+			}
+			q, size, mark = DBQueue{}, 0, s.Client
+		}
+		p, _, err := db.Load(m, now)
+		if err != nil && !errors.Is(err, ErrDBMessage) {
+			return err
+		}
+		size, mark = size+cost, Fingerprint(mark, m.id, p.Topic, string(p.Payload))
+		switch {
+		case m.Expired(now), strings.HasPrefix(p.Topic, "$SYS/"):
+		case err != nil, cost > limit:
+			q.Lost++
+		default:
+			p.Retain = m.retain
+			q.Packets, q.Count = p.Append(q.Packets, mqtt.V5), q.Count+1
+		}
+	}
+	return each(q, mark)
+}

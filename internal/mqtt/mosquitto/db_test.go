@@ -158,3 +158,33 @@ func FuzzReadDB(f *testing.F) {
 		}
 	})
 }
+
+func TestDB_bridgeQueueComesWholeInParts(t *testing.T) {
+	file := realDB(t)
+	db, err := ReadDB(bytes.NewReader(file), int64(len(file)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	err = db.BridgeQueue(db.Sessions[0], dbWrittenAt, 60, func(q DBQueue, _ string) error {
+		p, err := mqtt.Parse(q.Packets[0], q.Packets[2:], mqtt.V5)
+		if err == nil {
+			got = append(got, fmt.Sprintf("%s %t", p.Payload, p.Retain))
+		}
+		return err
+	})
+	if err != nil || !slices.Equal(got, []string{"on true", "open false"}) {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestDB_dollarRoots(t *testing.T) {
+	file := strings.NewReplacer("zero", "$z/o", "on/#", "$n/#").Replace(string(realDB(t)))
+	db, err := ReadDB(strings.NewReader(file), int64(len(file)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := db.DollarRoots(); err != nil || !slices.Equal(got, []string{"$n", "$z"}) {
+		t.Errorf("%q, %v", got, err)
+	}
+}

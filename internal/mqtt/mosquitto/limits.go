@@ -11,7 +11,8 @@ type Needs struct {
 	RetainedBytes int64
 	Largest       int // payload, in bytes
 	Sessions      int
-	MostFilters   int // of one session
+	MostFilters   int      // of one session
+	DollarRoots   []string // see DB.DollarRoots
 }
 
 // The limits of edged that a plan may raise, and the bounds of mqtt-max-packet.

@@ -94,7 +94,7 @@ func NewPlan(c Config, needs Needs, dir string) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	if err := p.usersAndRules(endpoints); err != nil {
+	if err := p.usersAndRules(endpoints, needs.DollarRoots); err != nil {
 		return Plan{}, err
 	}
 	if err := p.limits(needs); err != nil {

@@ -107,9 +107,14 @@ func TestNewPlan(t *testing.T) {
 				"user *\ntopic #\nuser gone\ntopic b\npattern write d/%u\npattern read c/%c"},
 			want: ":1883 tls=off anonymous=yes | ann | * w d/%u, * r c/%c, :anonymous r open/#, :anonymous r c/%c, " +
 				"ann r a/#, ann w a/#, ann no r a/+, ann no w a/+ | acl:4, acl:5, acl:7, acl:9"},
-		"a deny pattern overrides more": {conf: "listener 1883\npassword_file pw\nacl_file acl",
+		"a user overrides a deny pattern": {conf: "listener 1883\npassword_file pw\nacl_file acl",
 			files: map[string]string{"pw": passwd, "acl": "pattern deny s/#\nuser ann\ntopic read #"},
-			want:  ":1883 tls=off anonymous=no | ann | * no r s/#, * no w s/#, ann r # | acl:1"},
+			want:  ":1883 tls=off anonymous=no | ann | * no w s/#, ann r # |"},
+		"a later user gets no pattern without its denial": {conf: "listener 1883\npassword_file pw\nacl_file acl",
+			files: map[string]string{"pw": passwd + "bob:" + secret7, "acl": "pattern read #\npattern deny s/#\nuser ann\ntopic read s/#"},
+			want:  ":1883 tls=off anonymous=no | ann, bob | * no w s/#, ann r s/#, ann r #, bob r #, bob no r s/# |"},
+		"the $ topics of a bridge": {conf: "connection up\naddress b\ntopic $aws/things/# both 1\ntopic # out 1 a/ $far/",
+			want: "127.0.0.1:1883 tls=off anonymous=all | | " + anonymous + ", :anonymous r $aws/#, :anonymous w $aws/# |"},
 		"a client gets what all of its listeners allow": {
 			conf:  "per_listener_settings true\nlistener 1883 localhost\nallow_anonymous true\npassword_file pw\nlistener 1884\npassword_file pw\nacl_file acl",
 			files: map[string]string{"pw": passwd, "acl": "user ann\ntopic read a/+"},

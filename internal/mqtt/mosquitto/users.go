@@ -33,7 +33,7 @@ func (a access) admits(user string) bool {
 }
 
 // usersAndRules plans the users of all listeners, and their rights.
-func (p *planner) usersAndRules(endpoints []endpoint) error {
+func (p *planner) usersAndRules(endpoints []endpoint, dollarRoots []string) error {
 	p.verified = map[string]bool{}
 	var all []access
 	for _, e := range endpoints {
@@ -48,6 +48,7 @@ func (p *planner) usersAndRules(endpoints []endpoint) error {
 	p.certUsersOnly = p.NamesByCertificate && !slices.ContainsFunc(all, func(a access) bool {
 		return a.spec.Anonymous == listener.AnonymousAll
 	})
+	p.allowDollarRoots(all, dollarRoots)
 	p.access = all
 	p.rules(all)
 	p.noteDifferences(all)
@@ -171,7 +172,7 @@ func (p *planner) rules(all []access) {
 	}
 	var shared []grant
 	if needed {
-		shared = common(patterns)
+		shared = p.withoutOverridden(common(patterns))
 	}
 	for _, g := range shared {
 		p.Rules = append(p.Rules, g.rule(rights.Everybody))
@@ -191,7 +192,7 @@ func (p *planner) rules(all []access) {
 // grantsOf returns the grants of a user on each listener that admits it. Equal lists count once.
 func grantsOf(all []access, user string) (lists [][]grant) {
 	for _, a := range all {
-		list := slices.Concat(a.grants[user], a.patterns)
+		list := slices.Concat(a.grants[user], slices.DeleteFunc(slices.Clone(a.patterns), func(g grant) bool { return a.overrides(user, g) }))
 		if a.admits(user) && !slices.ContainsFunc(lists, func(l []grant) bool { return slices.Equal(l, list) }) {
 			lists = append(lists, list)
 		}
