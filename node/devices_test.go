@@ -119,7 +119,7 @@ func TestDevices_stayDeadAndKeepTheRules(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer nc.Close()
+		defer func() { _ = nc.Close() }()
 		s = &sensor{nc: nc, r: bufio.NewReader(nc)}
 		if _, err := nc.Write([]byte("\x10\x1a\x00\x04MQTT\x04\xc2\x00\x00\x00\x01j\x00\x03joe\x00\x06secret" + subscribe)); err != nil {
 			t.Fatal(err)
