@@ -90,20 +90,24 @@ func (w *Watcher) Forget(ctx context.Context, id string) (struct{}, error) {
 	defer w.share(ctx)
 	return struct{}{}, w.withTables(ctx, func([]Log) error {
 		all, found := w.copyMarks(), false
+		refusal := fmt.Errorf("%w: no device has the id %.100q; list them with: edgectl devices", record.ErrInvalidRequest, id)
 		for topic, t := range w.tables {
+			if t.completeAt == 0 {
+				refusal = fmt.Errorf("%w: the node has not read all of topic %s yet; try again", record.ErrNotReady, t.Topic)
+			}
 			m := all[topic]
 			if t.judge(m)[id] == nil && m[id].Forgotten == nil {
 				continue
 			}
 			if t.completeAt == 0 {
-				return fmt.Errorf("%w: the node has not read all of topic %s yet; try again", record.ErrNotReady, t.Topic)
+				return refusal
 			}
 			if found = m.set(id, mark{Forgotten: slices.Clone(t.Next)}, t.completeAt); !found {
 				return fmt.Errorf("%w: %d devices are reported as dead; forget one of those first", record.ErrLimit, maxMarks)
 			}
 		}
 		if !found {
-			return fmt.Errorf("%w: no device has the id %.100q; list them with: edgectl devices", record.ErrInvalidRequest, id)
+			return refusal
 		}
 		w.merge(all)
 		return w.save(false)
