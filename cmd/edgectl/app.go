@@ -40,21 +40,7 @@ setting, 3 not found, 4 not reachable or timed out, 5 refused.`,
 		EnableBashCompletion: true,
 		// A topic setting may hold commas. Func nodes splits the list of nodes.
 		DisableSliceFlagSeparator: true,
-		Flags: []cli.Flag{
-			&cli.StringSliceFlag{
-				Name: "node", Usage: "`HOST` of any node (HOST:PORT if its native port is not 7400), or edged.sock in the data directory of a node on this machine; repeatable",
-				EnvVars: []string{nodesVariable}, DefaultText: defaultNode,
-			},
-			&cli.BoolFlag{Name: "json", Usage: "print data and errors as JSON", DisableDefaultText: true},
-			durationFlag("timeout", 10*time.Second, "`DURATION` after which a request, or a record of produce, times out"),
-			&cli.StringFlag{Name: "tls-ca", Usage: "connect with TLS; `FILE` (PEM) is the cluster's certificate authority", EnvVars: []string{"EDGECTL_TLS_CA"}},
-			&cli.StringFlag{Name: "tls-cert", Usage: "`FILE` (PEM) with your certificate, if the nodes ask for one", EnvVars: []string{"EDGECTL_TLS_CERT"}},
-			&cli.StringFlag{Name: "tls-key", Usage: "`FILE` (PEM) with the key of your certificate", EnvVars: []string{"EDGECTL_TLS_KEY"}},
-			&cli.StringSliceFlag{Name: "tls-node-name", Usage: "accept the certificate with the common name `NAME` as a node's", EnvVars: []string{"EDGECTL_TLS_NODE_NAME"}},
-			&cli.StringFlag{Name: "user", Usage: "sign in as the user `NAME`, in a cluster that has users", EnvVars: []string{"EDGECTL_USER"}},
-			&cli.StringFlag{Name: "password-file", Usage: "read your password from the first line of `FILE`", DefaultText: "ask for it", EnvVars: []string{"EDGECTL_PASSWORD_FILE"}},
-			&cli.BoolFlag{Name: "version", Usage: "print the version", DisableDefaultText: true},
-		},
+		Flags:                     globalFlags(),
 		Commands: []*cli.Command{
 			statusCommand(),
 			topCommand(),
@@ -101,6 +87,24 @@ setting, 3 not found, 4 not reachable or timed out, 5 refused.`,
 		ExitErrHandler: func(*cli.Context, error) {}, // run prints errors, once
 	}
 	return app
+}
+
+func globalFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringSliceFlag{
+			Name: "node", Usage: "`HOST` of any node (HOST:PORT if its native port is not 7400), or edged.sock in the data directory of a node on this machine; repeatable",
+			EnvVars: []string{nodesVariable}, DefaultText: defaultNode,
+		},
+		&cli.BoolFlag{Name: "json", Usage: "print data and errors as JSON", DisableDefaultText: true},
+		durationFlag("timeout", 10*time.Second, "`DURATION` after which a request, or a record of produce, times out"),
+		&cli.StringFlag{Name: "tls-ca", Usage: "connect with TLS; `FILE` (PEM) is the cluster's certificate authority", EnvVars: []string{"EDGECTL_TLS_CA"}},
+		&cli.StringFlag{Name: "tls-cert", Usage: "`FILE` (PEM) with your certificate, if the nodes ask for one", EnvVars: []string{"EDGECTL_TLS_CERT"}},
+		&cli.StringFlag{Name: "tls-key", Usage: "`FILE` (PEM) with the key of your certificate", EnvVars: []string{"EDGECTL_TLS_KEY"}},
+		&cli.StringSliceFlag{Name: "tls-node-name", Usage: "accept the certificate with the common name `NAME` as a node's", EnvVars: []string{"EDGECTL_TLS_NODE_NAME"}},
+		&cli.StringFlag{Name: "user", Usage: "sign in as the user `NAME`, in a cluster that has users", EnvVars: []string{"EDGECTL_USER"}},
+		&cli.StringFlag{Name: "password-file", Usage: "read your password from the first line of `FILE`", DefaultText: "ask for it", EnvVars: []string{"EDGECTL_PASSWORD_FILE"}},
+		&cli.BoolFlag{Name: "version", Usage: "print the version", DisableDefaultText: true},
+	}
 }
 
 func printVersion(c *cli.Context) error {

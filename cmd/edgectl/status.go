@@ -143,16 +143,7 @@ func status(c *cli.Context) error {
 				t.row("disk of "+names.of(d.Node), d.text())
 			}
 		}
-		if st.Leaderless > 0 {
-			t.row("problem", "partitions without a leader cannot be read or written; check the nodes that are away, "+
-				"or after a permanent loss see `edgectl node recover --dry-run`")
-		}
-		if _, text, do := site.TooFewNodes(md); text != "" {
-			t.row("problem", text+"; "+do)
-		}
-		for _, text := range replacedNodes(md.Nodes) {
-			t.row("problem", text)
-		}
+		clusterProblemRows(t, md, st.Leaderless > 0)
 		for _, p := range node.Problems {
 			t.row("problem", names.text(p))
 		}
@@ -162,6 +153,19 @@ func status(c *cli.Context) error {
 		deadDeviceRows(t, dead)
 		return t.print(c.App.Writer)
 	})
+}
+
+func clusterProblemRows(t *table, md wire.Metadata, leaderless bool) {
+	if leaderless {
+		t.row("problem", "partitions without a leader cannot be read or written; check the nodes that are away, "+
+			"or after a permanent loss see `edgectl node recover --dry-run`")
+	}
+	if _, text, do := site.TooFewNodes(md); text != "" {
+		t.row("problem", text+"; "+do)
+	}
+	for _, text := range replacedNodes(md.Nodes) {
+		t.row("problem", text)
+	}
 }
 
 // topicsIfShort returns the topics to ask for: all if a partition lacks replicas, else none.
