@@ -115,19 +115,18 @@ type reach uint8
 
 const (
 	reachNone reach = iota
-	reachSome
+	reachSome       // each message is checked
 	reachAll
 )
 
-// reachOf returns how much of a filter the client gets. A member of a shared subscription needs the right to all of it,
-// or it would swallow messages that are for other members.
+// reachOf returns how much of a filter the client gets. As with mosquitto, it may have any filter of MQTT topics: its right may
+// come later. A member of a shared subscription needs the right to all of it, or it would swallow messages for other members.
 func (c *conn) reachOf(filter string) reach {
 	switch on, keys := resourceOf(filter); {
 	case c.allows(rights.Read, filter):
 		return reachAll
 	case mqttmsg.IsShared(filter):
-	case mqttmsg.HasWildcard(keys) && c.srv.cfg.Desk.Policy().May(c.who(), rights.Read, on),
-		on.Kind == rights.Message && c.srv.cfg.Desk.Policy().MayReadSome(c.who(), filter):
+	case on.Kind == rights.Message, mqttmsg.HasWildcard(keys) && c.srv.cfg.Desk.Policy().May(c.who(), rights.Read, on):
 		return reachSome
 	}
 	return reachNone
@@ -135,10 +134,19 @@ func (c *conn) reachOf(filter string) reach {
 
 // maySubscribe answers a request for a filter.
 func (c *conn) maySubscribe(filter string) error {
-	if c.reachOf(filter) != reachNone {
-		return nil
+	if c.reachOf(filter) == reachNone {
+		return c.may(rights.Read, filter)
 	}
-	return c.may(rights.Read, filter)
+	c.noteUnreadable(filter)
+	return nil
+}
+
+// noteUnreadable records a filter that brings the client nothing, because the client cannot tell.
+func (c *conn) noteUnreadable(filter string) {
+	desk := c.srv.cfg.Desk
+	if on, _ := resourceOf(filter); on.Kind == rights.Message && !c.allows(rights.Read, filter) && !desk.Policy().MayReadSome(c.who(), filter) {
+		desk.Refused(c.identity.Who, "may not read %.80q, so MQTT client %.80q gets nothing from that subscription", filter, c.s.ID)
+	}
 }
 
 // screen reports whether the client may have all of these subscriptions. If one is wider than its rights, the session checks
@@ -228,6 +236,7 @@ func (c *conn) dropForbidden(state *mqttstate.SessionState) (dropped bool) {
 // keeps reports whether the client may go on with a subscription, and records it if not.
 func (c *conn) keeps(filter string) bool {
 	if c.reachOf(filter) != reachNone {
+		c.noteUnreadable(filter)
 		return true
 	}
 	c.srv.cfg.Desk.Refused(c.identity.Who, "may no longer read %.80q, so MQTT client %.80q loses that subscription", filter, c.s.ID)
@@ -235,8 +244,8 @@ func (c *conn) keeps(filter string) bool {
 }
 
 // Recheck applies a change of the users, their rules or the password file to the clients that are connected. A user who
-// can no longer sign in loses its connections and their wills. Others lose only the subscriptions of which they may read
-// nothing. A will is checked when it is due.
+// can no longer sign in loses its connections and their wills. Others lose only the subscriptions that would now be
+// refused. A will is checked when it is due.
 func (s *Server) Recheck() {
 	for _, c := range s.hub.connected() {
 		c.recheck()

@@ -63,9 +63,9 @@ c7: puback id=4 code=135
 > c7 subscribe dev/bob/+ id=5
 c7: suback id=5 codes=[0 0]
 > c7 subscribe dev/ann/x id=6
-c7: suback id=6 codes=[0 135]
+c7: suback id=6 codes=[0 0]
 > c7 subscribe plant/secret id=7
-c7: suback id=7 codes=[0 135]
+c7: suback id=7 codes=[0 0]
 > c7 subscribe plant/a/# id=8
 c7: suback id=8 codes=[0 0]
 > c7 subscribe $share/g/dev/# id=9
@@ -73,7 +73,11 @@ c7: suback id=9 codes=[0 135]
 > c7 subscribe $kafka/mqtt/# id=10
 c7: suback id=10 codes=[0 135]
 > c7 subscribe $SYS/# id=11
-c7: suback id=11 codes=[0 135]
+c7: suback id=11 codes=[0 0]
+> ann publish dev/ann/x hidden
+> ann publish plant/secret hidden
+> ann publish plant/a/b shown
+c7: publish plant/a/b shown qos=0
 `)
 	play(t, nodes, "a filter that is wider than the right gets what is allowed", `
 > ann@0 connect user=ann password=secret

@@ -102,6 +102,7 @@ func TestRights_takenAwayMeanwhile(t *testing.T) {
 	for _, d := range []deed{
 		{mqtt.CONNECT, "will=home/x says=off", "", rights.Write, rights.Resource{Kind: rights.Message, Name: "home/x"}},
 		{mqtt.SUBSCRIBE, "", "subscribe home/#", rights.Read, rights.Resource{Kind: rights.Message, Name: "home/#"}},
+		{mqtt.SUBSCRIBE, "", "subscribe $kafka/log/#", rights.Read, rights.Resource{Kind: rights.Topic, Name: "log"}},
 	} {
 		var once sync.Once
 		g.policy.Store(admins)
@@ -109,7 +110,10 @@ func TestRights_takenAwayMeanwhile(t *testing.T) {
 		g.then = func(q question) {
 			if q == (question{d.op, d.on, true}) {
 				once.Do(func() {
-					g.policy.Store(&rights.Policy{Users: []rights.User{{Name: "ann", Keys: admins.Users[0].Keys}}})
+					g.policy.Store(&rights.Policy{
+						Users: []rights.User{{Name: "ann", Keys: admins.Users[0].Keys}, {Name: "bob", Admin: true, Keys: admins.Users[0].Keys}},
+						Rules: []rights.Rule{{User: "ann", Operation: rights.Read, Kind: rights.Message, Name: "home/open"}},
+					})
 					g.s.Recheck()
 				})
 			}
@@ -121,7 +125,12 @@ func TestRights_takenAwayMeanwhile(t *testing.T) {
 			c.says(t, "ann", words[0], words[1:]...)
 			got = c.next()
 		}
-		if got != "closed" && got != "connack session=0 code=5" {
+		if d.on.Name == "home/#" { // it is granted, and each message is checked
+			bob := joined(t, g.addr, "bob", as("bob")...)
+			bob.send(t, "home/x", "hidden")
+			bob.send(t, "home/open", "shown")
+			c.expect(t, "publish home/open shown qos=0")
+		} else if got != "closed" && got != "connack session=0 code=5" {
 			t.Errorf("%s %s: %s", d.connect, d.packet, got)
 		}
 		_ = c.nc.Close()
@@ -263,6 +272,8 @@ func (g *gate) try(d deed, version string) {
 			strings.HasPrefix(got, "connack session=0 code=") && got != signedIn || strings.Contains(got, "code=135") || strings.HasSuffix(got, "135]") || strings.HasSuffix(got, "128]")
 		// These have no answer that says no. nothingOf checks that they are dropped.
 		dropped := d.kind == mqtt.PUBLISH && (version == "4" || strings.HasSuffix(d.packet, "qos=0")) || strings.Contains(d.connect, "will=")
+		// Such a filter is granted. TestRights checks that it brings nothing.
+		dropped = dropped || d.kind == mqtt.SUBSCRIBE && d.on.Kind == rights.Message && !strings.Contains(d.packet, "$share/")
 		g.mu.Lock()
 		asked := slices.Contains(g.asked, question{d.op, d.on, user == "ann"})
 		if id == "kept" && user == "bob" { // only an admin takes another user's session
