@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/base/watermark"
 	"edged/internal/fair"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
@@ -62,6 +63,7 @@ type hub struct {
 	streams   mqttsession.Streams
 	own       map[ownStreamKey]*ownStream
 	rounds    rounds
+	watermark watermark.Source
 	step      int64 // the last LiveMark.Step
 	releasing bool  // a timer will call releaseHeld
 	probing   bool  // Server.probe runs
@@ -78,6 +80,7 @@ func newHub(srv *Server) *hub {
 	for name, t := range h.permanent {
 		t.refs, h.topics[name] = 1, t
 	}
+	h.watermark = func(string, string, int32) int64 { return 0 }
 	h.own = map[ownStreamKey]*ownStream{}
 	h.system = system{startedAt: time.Now(), sampledAt: time.Now(), loads: map[string]*load{}}
 	h.streams = mqttsession.Streams{
@@ -133,7 +136,7 @@ func (h *hub) take(ctx context.Context, t *topic, tl *tail, from record.Offset, 
 		h.moveStable(tl, p.stable) // the response with the marker may have had an older one
 		h.dispatch(t, tl, p)
 	}
-	tl.next, tl.stuck = p.next, false
+	tl.next, tl.stuck = p.next, tl.stuck && p.next < tl.known
 	h.moveStable(tl, p.stable)
 	h.streams.Release(time.Now())
 	h.broadcast()

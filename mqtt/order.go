@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/base/watermark"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
@@ -63,15 +64,32 @@ func (h *hub) wrote(at mqttmsg.Position) {
 	}
 }
 
-// awaitAcknowledged keeps the order across partitions. In a cluster their leaders differ, and a slow one would delay all.
+func init() {
+	watermark.Set = func(server any, source watermark.Source) {
+		h := server.(*Server).hub
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.watermark = source
+	}
+}
+
+// awaitAcknowledged puts the next messages behind all that this node has acknowledged, by Kafka and HTTP too. Only a single
+// node keeps the order across partitions. In a cluster their leaders differ, and a slow one would delay all.
 func (h *hub) awaitAcknowledged(ctx context.Context) {
 	var behind []mqttmsg.Position
 	h.mu.Lock()
-	if ends := h.ends(); len(ends) > 1 && h.rounds.Alone() {
-		for _, end := range ends {
-			if tl := h.tailOf(end.TopicPartition); tl != nil && tl.next < tl.known && !tl.stuck {
-				behind = append(behind, mqttmsg.Position{Log: tl.Log, Offset: tl.known})
-			}
+	ends := h.ends()
+	across := len(ends) > 1 && h.rounds.Alone()
+	for _, end := range ends {
+		tl := h.tailOf(end.TopicPartition)
+		if tl == nil || !across && !end.Mapped {
+			continue
+		}
+		acknowledged := max(tl.known, record.Offset(h.watermark(tl.Topic, tl.TopicID, tl.Partition)))
+		if across && tl.next < acknowledged && !tl.stuck {
+			behind = append(behind, mqttmsg.Position{Log: tl.Log, Offset: acknowledged})
+		} else {
+			tl.known = acknowledged
 		}
 	}
 	h.mu.Unlock()
@@ -83,8 +101,8 @@ func (h *hub) awaitAcknowledged(ctx context.Context) {
 	for _, at := range behind {
 		if h.reach(ctx, at) != nil {
 			h.mu.Lock()
-			if tl := h.tailOf(at.TopicPartition); tl != nil {
-				tl.stuck = true
+			if tl := h.tailOf(at.TopicPartition); tl != nil && tl.Log == at.Log {
+				tl.stuck, tl.known = true, max(tl.known, at.Offset)
 			}
 			h.mu.Unlock()
 		}

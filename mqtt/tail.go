@@ -57,7 +57,7 @@ type tail struct {
 	// The hub's lock guards these.
 	next       record.Offset // -1 until the end of the partition is known
 	known      record.Offset // the partition has reached it: this node has written that far, or another has reported it
-	stuck      bool          // a wait for known has timed out since the last read
+	stuck      bool          // a wait for known has timed out, and the tail has not caught up since
 	unindexed  int64         // bytes since the last index
 	unretained int64         // bytes since it last asked for a checkpoint of the retainer
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 
+	"edged/internal/base/watermark"
 	"edged/mqtt"
 	"edged/partition"
 	"edged/record"
@@ -37,6 +38,7 @@ func (n *Node) openMQTT() error {
 		Conns:    n.memory.mqttConns, Bytes: n.memory.mqtt, State: n.memory.mqttState, Filters: n.memory.mqttFilters(),
 		Retained: mqtt.RetainedLimits{Count: int64(n.cfg.MQTTMaxRetained), Bytes: n.cfg.MQTTRetainedBytes(), Index: n.memory.mqttTopics},
 	})
+	watermark.Set(n.ports.mqttServer, n.ledWatermark)
 	n.ports.mqttQueues.Store(newMQTTQueues(n))
 	n.openDevices(rules.Topics())
 	if len(n.ports.mqtt) > 0 {
@@ -75,6 +77,18 @@ func (n *Node) runs(id record.NodeID, boot record.BootID) bool {
 func (n *Node) leadsFirst(topic string) bool {
 	_, part, err := n.view.Locate(topic, 0)
 	return err == nil && part != nil && part.View().Role == partition.RoleLeader && part.View().Serving
+}
+
+// ledWatermark is a watermark.Source.
+func (n *Node) ledWatermark(topic, topicID string, number int32) int64 {
+	at, part, err := n.view.Locate(topic, number)
+	if err != nil || part == nil || part.View().Role != partition.RoleLeader || at.Topic.ID.String() != topicID {
+		return 0
+	}
+	if len(part.View().Voters) > 1 { // the others' disks may be quicker, and QoS 0 must not wait for this one
+		return int64(part.Readable())
+	}
+	return int64(part.HighWatermark())
 }
 
 // trimFirst deletes the records of a topic's first partition before an offset.
