@@ -22,7 +22,7 @@ const (
 	// shareBatch is how many messages a node takes at a time.
 	shareBatch = 20
 	// maxUnstableLeases bounds the leases of a node that wait for transactions. Beyond it later messages wait too.
-	maxUnstableLeases = 32
+	maxUnstableLeases = 256
 	// shareYield is how long a node waits at most for another one to take the next messages, if it took the last ones.
 	shareYield = 4 * time.Millisecond
 )
@@ -290,8 +290,9 @@ func (p *sharedSub) give(members []*conn) bool {
 		p.mu.Unlock()
 		given := false
 		for i := 0; i < len(members) && !given; i++ {
-			p.nextMember++
-			c := members[p.nextMember%len(members)]
+			turn := p.nextMember % len(members)
+			c := members[turn]
+			p.nextMember = turn + 1
 			c.lock()
 			given = c.s.OnShared(t, time.Now().UnixMilli())
 			c.unlock()

@@ -59,3 +59,21 @@ func TestMQTT_aCommittedRecordWithCopiedHeadersIsDeliveredAndRetained(t *testing
 		expectText(t, "retained", nextPayloads(t, subscribeTo(t, n, "late", "t"), 1), "293")
 	})
 }
+
+func TestMQTT_aSharedSubscriptionPassesAnOpenTransactionManyTimes(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		const times = 50
+		n := startCluster(t, 1)[0]
+		member, open := subscribeTo(t, n, "member", "$share/g/#"), transactByHand(t, n, "mqtt", 9001)
+		for i := range times {
+			open.write(fmt.Sprint("t=", i))
+			writePlain(t, n, "mqtt", "t=plain")
+			expectText(t, "before the commit", nextPayloads(t, member, 1), "plain")
+		}
+		open.commit()
+		for i := range times {
+			expectText(t, "after it", nextPayloads(t, member, 1), fmt.Sprint(i))
+		}
+	})
+}

@@ -29,7 +29,7 @@ func answerText(first byte, body []byte) string {
 
 // otherAnswers has edged's answers in MQTT 5 where they differ from mosquitto's on purpose.
 var otherAnswers = map[string]string{
-	// The log has the message, and a node does not know the subscribers of other nodes.
+	// The log has the message, and clients of earlier releases take only 0 for success.
 	"no subscriber": "40 000100",
 	// The standard names this code.
 	"alias 0": "e0 94",
@@ -148,6 +148,7 @@ func badLaterPackets(v int) map[string]string {
 		"PUBREL without flags":         rawPacket(0x60, id),
 		"empty filter":                 subscribe("", 0),
 		"invalid filter":               subscribe("#/f", 0),
+		"filter with too many levels":  subscribe(strings.Repeat("/", 201), 0),
 		"filter with QoS 3":            subscribe("f", 3),
 		"retain handling 3":            subscribe("f", 0x30),
 		"reserved options":             subscribe("f", 0x40),

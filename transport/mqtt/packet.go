@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"io"
 	"slices"
+	"strings"
 
 	"edged/internal/base/filter"
 )
@@ -264,7 +265,7 @@ func (r *reader) filters(p *Packet, version byte) {
 	}
 	for len(r.b) > 0 && r.err == nil {
 		f := Filter{Filter: r.text()}
-		if f.Filter == "" || !filter.Valid(f.Filter) { // a filter that is only too long fails in SUBACK
+		if f.Filter == "" || !filter.Valid(f.Filter) || strings.Count(f.Filter, "/") > maxSlashes {
 			r.fail(Malformed, "%v", CheckFilter(f.Filter))
 		}
 		if p.Kind == SUBSCRIBE {

@@ -31,6 +31,9 @@ func CheckTopic(topic string) error {
 	return nil
 }
 
+// maxSlashes is beyond how many a filter is malformed, as for mosquitto. Any other that is too long only fails in SUBACK.
+const maxSlashes = 200
+
 // CheckFilter returns an error for what is no topic filter.
 func CheckFilter(topicFilter string) error {
 	if topicFilter == "" || len(topicFilter) > MaxTopicBytes || strings.Count(topicFilter, "/") >= MaxTopicLevels || !ValidText(topicFilter) {

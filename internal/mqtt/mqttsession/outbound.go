@@ -238,11 +238,13 @@ func (s *Session) deliver(m *mqttmsg.Message, h *mqttstate.Hit, replayed bool, n
 	}
 	p, expired := s.publishPacket(m, h, now)
 	p.QoS, p.Retain = qos, replayed || m.Retain && h.Retain
+	if qos > 0 { // as with mosquitto, a dropped message takes an id too
+		p.ID = s.Out.nextID()
+	}
 	if expired || !s.fits(&p) {
 		return true
 	}
 	if qos > 0 {
-		p.ID = s.Out.nextID()
 		d := &delivery{Inflight: mqttstate.Inflight{Position: m.Position, ID: p.ID, QoS: qos}, changed: true}
 		if replayed {
 			d.Retained = m.TopicName

@@ -15,6 +15,9 @@ const MaxUnstable = 1024
 // stable offset moves, and a checkpoint stores them as backlog.
 //
 // Invariant: the ranges lie before the backlog, and contain no message that was sent. Such messages lie between them.
+//
+// A second position, for the records of transactions, cannot replace the ranges. Compaction and the queues make committed
+// records plain, so a cursor that came back for them would take them for sent.
 type unstable struct {
 	passed  mqttmsg.Backlog
 	extends bool          // nothing behind the last range was sent
