@@ -332,9 +332,9 @@ func (c *Coordinator) book(s *slot, by fair.Holder, e *Entry) {
 
 func (c *Coordinator) idle(s *slot) bool { return !s.busy() && s.phase() != Ongoing }
 
-// refuse reports a bound that is reached. The error is temporary, because transactions end.
-func (c *Coordinator) refuse(by fair.Holder, l *fair.Ledger, what string, limit int64) error {
-	full := l.Full(what, limit, fair.Bytes, "end transactions; `edgectl transaction list` shows them")
+// refuse reports a bound that is reached. The error is temporary, because transactions end and ids expire.
+func (c *Coordinator) refuse(by fair.Holder, l *fair.Ledger, what string, limit int64, advice string) error {
+	full := l.Full(what, limit, fair.Bytes, advice+"; `edgectl transaction list` shows them")
 	c.cfg.Limited(by, full)
 	return fmt.Errorf("%v: %w", full, record.ErrBusy)
 }

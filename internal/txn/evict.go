@@ -2,7 +2,6 @@ package txn
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -10,8 +9,17 @@ import (
 )
 
 // This file chooses the ids that a full table forgets. No request says that a producer has ended, and a running one may
-// have no connection for days. But the programs that fill the table generate their ids: Flink numbers one for each
-// checkpoint, and others take a UUID at each start. So such a series evicts its own oldest ids.
+// have no connection for days. An evicted id cannot be given back, because its producer may have been fenced. So a new id
+// is refused, unless others are disposable in the way of Flink's, which takes one for each checkpoint. Such an id has had
+// at most one transaction, and either its connection has gone on to another id, or it is disconnected and one of a series.
+
+const (
+	// minSeries is how many disposable ids of one client and series are never evicted: Flink repeats its last commits
+	// after a failure.
+	minSeries = 16
+	// evictOneIn is the share of a series that is evicted together, because the choice reads the whole table.
+	evictOneIn = 64
+)
 
 // seriesOf returns an id without its decimal and hexadecimal digits.
 func seriesOf(id string) string {
@@ -23,15 +31,12 @@ func seriesOf(id string) string {
 	}, id)
 }
 
-// makeRoom evicts ids until a new entry fits. It refuses the entry if all ids are in use.
+// makeRoom evicts ids until a new entry fits into its client's share, or refuses the entry.
 func (c *Coordinator) makeRoom(by fair.Holder, e *Entry) error {
-	for need, _ := e.size(); c.own.Total()+need > MaxEntriesBytes; {
-		victims, generated := c.victims()
+	for need, _ := e.size(); !c.own.Allows(by, need, MaxEntriesBytes); {
+		victims := c.victims()
 		if len(victims) == 0 {
-			return c.refuse(by, &c.own, "the transactional ids of a coordinator", MaxEntriesBytes)
-		}
-		if !generated {
-			c.cfg.Limited(by, fmt.Errorf("a full coordinator forgets the idle transactional id %.80q; use fewer ids", victims[0].id))
+			return c.refuse(by, &c.own, "the transactional ids of a coordinator", MaxEntriesBytes, "reuse ids, which expire after 7 idle days")
 		}
 		for _, s := range victims {
 			c.write(s, s.owner, nil, nil)
@@ -40,46 +45,44 @@ func (c *Coordinator) makeRoom(by fair.Holder, e *Entry) error {
 	return nil
 }
 
-// evictOneIn is the share of a series that is evicted together, because the choice reads the whole table.
-const evictOneIn = 64
+// series are disposable ids that evict each other. A client's replaced ids form one, whatever their names.
+type series struct {
+	owner    fair.Holder
+	name     string
+	replaced bool
+}
 
-// victims returns the oldest unused ids of the series and client that take the most room. generated reports whether the
-// series has several ids.
-func (c *Coordinator) victims() (victims []*slot, generated bool) {
-	bytes := map[string]int64{}   // by series
-	current := map[uint64]*slot{} // by open connection: the id that it has named last
+// victims returns the oldest ids of the longest series.
+func (c *Coordinator) victims() (victims []*slot) {
+	current := map[uint64]*slot{} // by connection: the id that it has named last
 	for _, s := range c.slots {
-		bytes[s.series] += s.own
-		if from := s.conns.last; from.connected() && s.namedAfter(current[from.Conn]) {
-			current[from.Conn] = s
+		if conn := s.conns.last.Conn; conn != 0 && s.namedAfter(current[conn]) {
+			current[conn] = s
 		}
 	}
-	var most float64
-	var victim *slot
-	unused := make(map[int64]*slot, len(c.slots)) // by slot.used, which is unique
+	all, byUse := map[series][]int64{}, make(map[int64]*slot, len(c.slots)) // slot.used is unique
 	for _, s := range c.slots {
-		if !c.idle(s) || current[s.conns.last.Conn] == s {
-			continue
+		key := series{owner: s.owner, name: s.series}
+		if last := current[s.conns.last.Conn]; last != nil && last != s {
+			key.name, key.replaced = "", true
 		}
-		unused[s.used] = s
-		if w := c.own.Weight(s.owner) + float64(bytes[s.series]); victim == nil || w > most || w == most && s.used < victim.used {
-			victim, most = s, w
-		}
-	}
-	if victim == nil {
-		return nil, false
-	}
-	var order []int64
-	for used, s := range unused {
-		if s.series == victim.series && s.owner == victim.owner {
-			order = append(order, used)
+		if c.idle(s) && !s.entry.reused() && (key.replaced || !s.conns.last.connected()) {
+			all[key], byUse[s.used] = append(all[key], s.used), s
 		}
 	}
-	slices.Sort(order)
-	for _, used := range order[:1+len(order)/evictOneIn] {
-		victims = append(victims, unused[used])
+	var longest []int64
+	for _, uses := range all {
+		if slices.Sort(uses); len(uses) > len(longest) || len(uses) == len(longest) && uses[0] < longest[0] {
+			longest = uses
+		}
 	}
-	return victims, bytes[victim.series] > victim.own
+	if len(longest) <= minSeries {
+		return nil
+	}
+	for _, used := range longest[:1+len(longest)/evictOneIn] {
+		victims = append(victims, byUse[used])
+	}
+	return victims
 }
 
 // namedAfter reports whether the last request for s came after that for other, which may be nil.

@@ -8,8 +8,8 @@ import (
 	"edged/record"
 )
 
-// fitting is how many ids of long fill a table.
-const fitting = MaxEntriesBytes / (entryCost + MaxIDBytes)
+// fitting is how many ids of long fill the share of one client.
+const fitting = MaxEntriesBytes * 7 / 8 / (entryCost + MaxIDBytes)
 
 func long(id string) string { return id + strings.Repeat("-", MaxIDBytes-len(id)) }
 
@@ -56,20 +56,45 @@ func TestEviction_sparesAConnectedProducerOfTheSameSeries(t *testing.T) {
 	w.want(w.add(numbered(0), p, one), nil)
 }
 
-func TestEviction_refusesANewIDWhileAllProducersAreConnected(t *testing.T) {
-	w, open, leaving := newWorld(t), make(chan struct{}), make(chan struct{})
-	_, err := w.initOn(long("single"), 1, leaving)
-	w.want(err, nil)
+func TestEviction_sparesADisconnectedProducerOfTheSameSeries(t *testing.T) {
+	for transactions := 1; transactions <= 2; transactions++ {
+		w := newWorld(t)
+		p := w.init(numbered(0), NoProducer)
+		for range transactions {
+			w.want(w.add(numbered(0), p, one), nil)
+			w.want(w.end(numbered(0), p, true), nil)
+			w.pass(completeAfter)
+			w.settle()
+			w.lead()
+		}
+		for i := range fitting + 10 {
+			conn := 1
+			if transactions > 1 {
+				conn += i
+			}
+			_, err := w.initOn(numbered(i+1), conn, nil)
+			w.want(err, nil)
+		}
+		w.want(w.add(numbered(0), p, one), nil)
+	}
+}
+
+func TestEviction_refusesANewIDWhileAllProducersMayRun(t *testing.T) {
+	w, open := newWorld(t), make(chan struct{})
+	p := w.init(long("disconnected"), NoProducer)
 	for i := range fitting - 1 {
-		_, err := w.initOn(numbered(i), i+2, open)
+		_, err := w.initOn(numbered(i), i+1, open)
 		w.want(err, nil)
 	}
-	_, err = w.tryInit(w.initRequest(long("new"), NoProducer))
-	w.want(err, record.ErrBusy)
-	close(leaving)
-	if w.init(long("new"), NoProducer); w.limited != 2 {
-		t.Errorf("%d events for a refusal and an evicted id of no series", w.limited)
+	req := w.initRequest(long("new"), NoProducer)
+	_, err := w.tryInit(req)
+	if w.want(err, record.ErrBusy); w.limited != 1 {
+		t.Errorf("%d events for a refusal", w.limited)
 	}
+	req.Client.Host = "another"
+	_, err = w.tryInit(req)
+	w.want(err, nil)
+	w.want(w.add(long("disconnected"), p, one), nil)
 }
 
 func TestEviction_makesRoomForSeveralIDsAtOnce(t *testing.T) {

@@ -157,7 +157,7 @@ func (c *Coordinator) add(req AddRequest, r *request) {
 	}
 	next := *s.entry
 	if next.Phase != Ongoing {
-		next.Serial = max(next.Serial+1, int64(c.cfg.Term)<<32)
+		next.Serial = next.nextSerial(c.cfg.Term)
 		next.Phase, next.Commit, next.Started, next.Targets = Ongoing, false, c.cfg.Wall(), nil
 	}
 	had := len(next.Targets)
@@ -169,7 +169,7 @@ func (c *Coordinator) add(req AddRequest, r *request) {
 	case len(next.Targets) > MaxTargets:
 		c.answer(r, fmt.Errorf("a transaction may have %d partitions and groups: %w", MaxTargets, record.ErrLimit))
 	case !c.targets.Allows(req.Client, size-s.targets, MaxTargetsBytes):
-		c.answer(r, c.refuse(req.Client, &c.targets, "the partitions of a coordinator's open transactions", MaxTargetsBytes))
+		c.answer(r, c.refuse(req.Client, &c.targets, "the partitions of a coordinator's open transactions", MaxTargetsBytes, "end transactions"))
 	default:
 		c.write(s, req.Client, &next, func(err error) {
 			if err != nil {

@@ -15,7 +15,7 @@ const (
 	MaxIDBytes = 512
 	// MaxTargets bounds the partitions and groups of one transaction.
 	MaxTargets = 4000
-	// MaxEntriesBytes bounds all entries without their targets. When it is reached, a new id evicts another; see evict.go.
+	// MaxEntriesBytes bounds all entries without their targets. evict.go says what a new id gets beyond it.
 	MaxEntriesBytes = 160 << 10
 	// MaxTargetsBytes bounds the targets of all transactions.
 	MaxTargetsBytes = 96 << 10
@@ -80,6 +80,14 @@ type Entry struct {
 	Started int64 // ms since 1970; 0 if the clock was not set
 	Targets []Target
 }
+
+// nextSerial returns the serial number of the next transaction. Its lower half is 0 only for an id's first one.
+func (e *Entry) nextSerial(term record.Epoch) int64 {
+	return max(e.Serial+1, int64(term)<<32+min(e.Serial, 1))
+}
+
+// reused reports whether the id has had several transactions.
+func (e *Entry) reused() bool { return uint32(e.Serial) != 0 }
 
 // size returns upper bounds of the entry's bytes in a snapshot. Only the id and the targets change them.
 func (e *Entry) size() (own, targets int64) {
