@@ -54,10 +54,6 @@ type group struct {
 	unsaved      bool  // the group is empty, and the log does not say so yet
 	saveRetryAt  Time  // when that write is retried; 0 while it is in flight
 
-	// A conversion of generation convertOf waits until convertAt for partitions that this node does not know.
-	convertOf int32
-	convertAt Time
-
 	nextDeadline Time // no later than the first of all deadlines
 	heapIndex    int  // in the coordinator's heap; -1 if it is not there
 }

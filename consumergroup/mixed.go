@@ -55,36 +55,7 @@ func (c *Coordinator) fromClassic(g *group) (*reconcile.Group, error) {
 			members = append(members, converted)
 		}
 	}
-	if c.awaitsMetadata(g, members) {
-		return nil, fmt.Errorf("group %.80q reads partitions that this node does not know yet: %w", g.name, record.ErrCoordinatorLoading)
-	}
 	return reconcile.FromClassic(g.generation, members, c.topics()), nil
-}
-
-// awaitsMetadata reports whether a conversion has to wait. The group's leader may have newer metadata than this node, and
-// a partition that the conversion omits would get a second owner. One that stays unknown for a session timeout counts as
-// deleted.
-func (c *Coordinator) awaitsMetadata(g *group, members []reconcile.ClassicMember) bool {
-	for _, m := range members {
-		if c.knowsAll(m.Assigned) && c.knowsAll(m.Owned) {
-			continue
-		}
-		if g.convertAt == 0 || g.convertOf != g.generation {
-			g.convertOf, g.convertAt = g.generation, c.now+c.cfg.Timing.Session
-		}
-		return c.now < g.convertAt
-	}
-	return false
-}
-
-// knowsAll reports whether this node's metadata has all the partitions.
-func (c *Coordinator) knowsAll(partitions reconcile.Named) bool {
-	for name, numbers := range partitions {
-		if t, ok := c.cfg.Topic(name); len(numbers) > 0 && (!ok || slices.Max(numbers) >= t.Partitions) {
-			return false
-		}
-	}
-	return true
 }
 
 // toClassic returns a group of classic members as a classic group. It has no leader, so it begins with a rebalance.

@@ -260,33 +260,30 @@ func TestMixed_aGroupOfStreamsIsNotConverted(t *testing.T) {
 	w.expect("a consumer", err, record.ErrUnknownGroup)
 }
 
-func TestConversion_waitsForPartitionsThatTheCoordinatorDoesNotKnow(t *testing.T) {
-	for _, change := range []string{"created", "enlarged", "deleted"} {
-		t.Run(change, func(t *testing.T) {
-			s := newMixedStory(t, 1)
-			s.classic = []*classicReader{{cooperative: true}}
-			s.run(20, time.Second)
-			topic := s.topics["t"]
-			if delete(s.topics, "t"); change == "enlarged" {
-				older := topic
-				older.Partitions = 2
-				s.topics["t"] = older
-			}
-			s.addConsumer("")
-			converts := func() bool {
-				s.heartbeat(s.readers[0], s.readers[0].request(), false)
-				s.settle()
-				return s.c.Describe("g").Consumer != nil
-			}
-			if converts() {
-				t.Error("the group was converted without its partitions")
-			}
-			if change != "deleted" {
-				s.topics["t"] = topic
-				s.run(20, time.Second)
-			} else if s.pass(s.timing.Session); !converts() {
-				t.Error("a deleted topic blocks the conversion")
-			}
-		})
+func TestConversion_givesNoSecondOwnerToPartitionsThatTheCoordinatorDoesNotKnow(t *testing.T) {
+	for variant := range 8 {
+		s := newMixedStory(t, 1)
+		s.classic = []*classicReader{{cooperative: true}}
+		s.run(20, time.Second)
+		topic := s.topics["t"]
+		if delete(s.topics, "t"); variant%2 == 1 {
+			s.topics["t"] = Topic{First: topic.First, ID: topic.ID, Partitions: 2}
+		}
+		s.addConsumer("")
+		for range 6 { // the metadata stays behind for two session timeouts
+			s.pass(s.timing.Session / 3)
+			s.heartbeat(s.readers[0], s.readers[0].request(), false)
+			s.settle()
+		}
+		if s.c.Describe("g").Consumer == nil {
+			t.Fatal("a deleted topic would block the conversion")
+		}
+		for range variant / 2 { // heartbeat, join, sync
+			s.classic[0].act(s.world, false)
+			s.settle()
+		}
+		s.failOver(0, false)
+		s.topics["t"] = topic
+		s.run(30, time.Second)
 	}
 }

@@ -28,7 +28,12 @@ func (c *Classic) equal(o *Classic) bool {
 // Named is partition numbers by topic name, as the classic protocol lists them.
 type Named = map[string][]int32
 
-// resolve returns those of the partitions that exist, sorted.
+// unresolved stands for the partitions of a classic member that the coordinator's metadata lacks. They were deleted, or
+// the metadata is behind. It is in no target, so the member has to give them up; until then no partition is free. No topic
+// has its id or its number.
+var unresolved = Partition{Number: 1 << 20}
+
+// resolve returns the partitions by id, sorted.
 func (g *Group) resolve(named Named, c Cluster) []Partition {
 	out := []Partition{}
 	for name, numbers := range named {
@@ -36,6 +41,8 @@ func (g *Group) resolve(named Named, c Cluster) []Partition {
 		for _, n := range numbers {
 			if n >= 0 && n < t.Partitions {
 				out = append(out, Partition{t.ID, n})
+			} else {
+				out = append(out, unresolved)
 			}
 		}
 	}
@@ -60,7 +67,7 @@ func FromClassic(generation int32, members []ClassicMember, c Cluster) *Group {
 		all := append(g.resolve(from.Owned, c), assigned...)
 		sorting.By(all, Partition.compare)
 		for _, p := range slices.Compact(all) {
-			keeps := has(assigned, p) && !taken[p]
+			keeps := has(assigned, p) && !taken[p] && p != unresolved
 			if keeps {
 				m.Target, taken[p] = append(m.Target, p), true
 			}
@@ -86,6 +93,10 @@ func (g *Group) Join(from ClassicMember, c Cluster) (*Group, error) {
 			return nil, record.ErrUnknownMember
 		}
 		m.Instance, m.Epoch = old.Instance, old.Epoch
+		if slices.ContainsFunc(r.Owned, func(p Partition) bool { _, held := old.holding(p); return !held }) {
+			r.Owned = append(r.Owned, unresolved) // the metadata may have caught up since the conversion
+			sorting.By(r.Owned, Partition.compare)
+		}
 		m.Held = slices.DeleteFunc(slices.Clone(old.Held), func(h Holding) bool { return !has(r.Owned, h.Partition) })
 	}
 	return g.advance(old, &m, r, c), nil

@@ -196,6 +196,9 @@ func (g *Group) free(m *Member) []Partition {
 			o = m
 		}
 		for _, h := range o.Held {
+			if h.Partition == unresolved {
+				return nil
+			}
 			if has(m.Target, h.Partition) {
 				taken[h.Partition] = true
 			}
