@@ -31,11 +31,19 @@ func (c *Coordinator) Commit(req CommitRequest, done func([]error, error)) {
 
 // CommitFor is Commit within a client's share of the room. A commit that takes no more room is never refused for that.
 func (c *Coordinator) CommitFor(client Client, req CommitRequest, done func([]error, error)) {
+	c.commitRetained(client, req, 0, done)
+}
+
+// commitRetained is CommitFor with a retention in ms; 0 is the coordinator's.
+func (c *Coordinator) commitRetained(client Client, req CommitRequest, retention int64, done func([]error, error)) {
 	if err := c.mayCommit(req.Identity, req.Offsets); err != nil {
 		done(nil, err)
 		return
 	}
-	c.commitAs(client, req, func(cmd *CommitOffsets) Command { return cmd }, done)
+	c.commitAs(client, req, func(cmd *CommitOffsets) Command {
+		cmd.At = packTime(cmd.At, retention)
+		return cmd
+	}, done)
 }
 
 // commitAs checks the offsets of a commit, and proposes the command that as makes of the valid ones.
@@ -267,7 +275,10 @@ func (c *Coordinator) expireOffsets() {
 // expired reports whether the retention has passed, both since the offset was committed and since the group last had
 // members. An offset of a subscribed topic never expires. now is 0 while the clock is not set.
 func (c *Coordinator) expired(s *Group, live *group, o *Offset, now int64) bool {
-	since := max(o.at, s.EmptySince)
+	since, retention := unpackTime(o.at)
+	if retention == 0 { // a commit's own retention counts from the commit alone, as in Kafka
+		since, retention = max(since, s.EmptySince), c.cfg.Timing.Retention.Milliseconds()
+	}
 	if live != nil {
 		reads, known := live.subscribedTopics()
 		if !known || reads[o.Topic] || len(live.members) == 0 {
@@ -277,5 +288,5 @@ func (c *Coordinator) expired(s *Group, live *group, o *Offset, now int64) bool 
 	if since == 0 {
 		since = c.began
 	}
-	return now > 0 && since > 0 && now-since >= c.cfg.Timing.Retention.Milliseconds()
+	return now > 0 && since > 0 && now-since >= retention
 }

@@ -22,7 +22,8 @@ func Restored(snapshot []byte, now int64, move func(group string, o Offset) Comm
 		}
 		for _, t := range g.topics {
 			for i, stored := range t.parts {
-				t.parts[i].Commit, t.parts[i].at = move(name, t.offset(stored)), now
+				_, retention := unpackTime(stored.at)
+				t.parts[i].Commit, t.parts[i].at = move(name, t.offset(stored)), packTime(now, retention)
 			}
 		}
 	}

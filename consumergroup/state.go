@@ -45,7 +45,7 @@ type topicOffsets struct {
 // storedOffset is one committed offset.
 type storedOffset struct {
 	Commit
-	at    int64  // ms since 1970; 0 if the clock was not set
+	at    int64  // see packTime
 	index uint64 // log index of the commit
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"edged/consumergroup"
+	"edged/internal/base/expiry"
 	"edged/internal/base/sorting"
 	"edged/internal/fair"
 	"edged/record"
@@ -93,7 +94,7 @@ func (k kafkaGroups) CommitOffsets(ctx context.Context, req kafka.CommitOffsetsR
 	}
 	commit := commitOf(req)
 	return askGroup(ctx, k.groupLogs, req.Group, func(c *consumergroup.Coordinator, done func([]error, error)) {
-		c.CommitFor(consumergroup.Client(fair.HolderOf(ctx)), commit, done)
+		expiry.Commit(ctx, c, commit, done)
 	})
 }
 

@@ -2,42 +2,33 @@ package kafka
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/base/expiry"
 	"edged/record"
 )
 
 // OffsetCommit, key 8, versions 0 to 9.
 //
-// The time in v1 and the retention time of v2 to v4 have no effect. Commits of v0 are stored like the others.
+// The time in v1 has no effect. Commits of v0 are stored like the others.
 //
 //	v1: members
+//	v2: retention time, up to v4
 //	v6: leader epoch
 //	v7: static members
 //	v8: flexible
 //	v9: the generation may be a member epoch
 func init() { register(0, 9, (*call).offsetCommit, requiresGroups) }
 
-// offsetRetention is how long a coordinator keeps the offsets of a group without members.
-const offsetRetention = 7 * 24 * time.Hour
-
-// warnOfRetention logs, once for a connection, that a client asks for a longer retention than it gets. A refusal would
-// lose its offsets at once.
-func (q *call) warnOfRetention(req *kmsg.OffsetCommitRequest) {
-	if req.RetentionTimeMillis > offsetRetention.Milliseconds() && !q.conn.warnedOfRetention.Swap(true) {
-		q.conn.s.cfg.Logger.Warn("kafka: a client asks for a longer retention of offsets than it gets: run its group at least once a week",
-			"group", fmt.Sprintf("%.80s", req.Group), "retention", offsetRetention, "from", q.conn.nc.RemoteAddr())
-	}
-}
-
 func (q *call) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
 	ctx, cancel := q.context(0)
 	defer cancel()
-	q.warnOfRetention(req)
+	if q.version >= 2 && q.version <= 4 && req.RetentionTimeMillis != -1 {
+		ctx = expiry.With(ctx, max(req.RetentionTimeMillis, 1))
+	}
 	commit := CommitOffsetsRequest{MemberIdentity: MemberIdentity{
 		Group: req.Group, Member: req.MemberID, Instance: deref(req.InstanceID), Generation: req.Generation,
 	}}

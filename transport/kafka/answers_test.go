@@ -163,14 +163,3 @@ func mayAnswer(name string, code int16) bool {
 	}
 	return false
 }
-
-func TestOffsetCommit_warnsOnceOfALongerRetention(t *testing.T) {
-	var log bytes.Buffer
-	c := start(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }).dial()
-	for i := range 3 {
-		ask[*kmsg.OffsetCommitResponse](c, &kmsg.OffsetCommitRequest{Group: "g", RetentionTimeMillis: offsetRetention.Milliseconds() + int64(i)}, 2)
-		if n := strings.Count(log.String(), "longer retention"); n != min(i, 1) {
-			t.Errorf("%d warnings after commit %d", n, i)
-		}
-	}
-}

@@ -72,7 +72,6 @@ type conn struct {
 	reading, writing     *transport.Stopwatch    // run while a chunk is being read or written
 	client               atomic.Pointer[string]  // name and version of the client's software, if it sent them
 	sequences            map[[2]uint64]*sequence // by hash of topic and partition, and producer id; reader only
-	warnedOfRetention    atomic.Bool             // see call.warnOfRetention
 	endTxnDue            time.Time               // zero unless an EndTxn is expected; reader only
 	carry                struct {                // state that one serial request leaves for the next
 		clientID string      // of the last request of any kind; reader only
