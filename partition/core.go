@@ -83,6 +83,8 @@ type Core struct {
 	largeProduceBytes int64  // the part of it in large batches
 	largeSends        uint64 // counts the large messages that were offered
 	sinceCheckpoint   int64  // log since the last checkpoints, over all groups
+	evictions         uint64 // counts the producers that have left their tables
+	loadingEvicted    bool   // see awaitEvicted
 	catchUp           catchUp
 	resumedAt         Time // when this process last resumed from a stall; see advance
 	pause             Time // the longest session.pause
@@ -205,6 +207,8 @@ func (c *Core) Step(now Time, ev Event) {
 		c.segmentArrived(ev)
 	case largeRead:
 		c.entryRead(ev)
+	case evictedLoaded:
+		c.addEvicted(ev)
 	}
 }
 

@@ -101,6 +101,9 @@ func (c *Core) produceBatch(g *group, r *ProduceRequest) {
 	}
 	s := stampOf(r.Batch)
 	if s.id >= 0 && !faultNoSequences {
+		if c.awaitEvicted(g, r, s) {
+			return
+		}
 		base, fresh, err := g.checkProducer(s, r.MayJoin != nil && r.MayJoin())
 		if err != nil {
 			c.refuse(r, g, err)
@@ -129,6 +132,15 @@ func (g *group) checkProducer(s stamp, mayJoin bool) (base record.Offset, fresh 
 		known = nil
 	}
 	base, fresh, err = known.check(s, mayJoin)
+	if s.outlastsEviction() && (p == nil || errors.Is(err, record.ErrOutOfOrder)) {
+		if base, fresh, err := g.state.table.evicted.runs.check(s); !fresh {
+			return base, false, err
+		}
+		// An old Java client answers ErrUnknownProducer with sequence 0 in the same epoch, which would look like a retry.
+		if r, ok := g.state.table.evicted.runs[s.id]; ok && errors.Is(err, record.ErrUnknownProducer) {
+			base, fresh, err = (&producer{epoch: r.epoch, n: 1, batches: [batchWindow]appended{r.newest}, joined: true}).check(s, false)
+		}
+	}
 	if fresh || err != nil && !errors.Is(err, record.ErrFencedProducer) {
 		if refused := p.checkTransaction(s); refused != nil {
 			return 0, false, refused

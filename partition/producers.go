@@ -129,22 +129,24 @@ type producers struct {
 	// These two are derived from table.
 	open      []*producer   // those with an open transaction
 	firstOpen record.Offset // the first offset of any of those transactions, or math.MaxInt64
+
+	evicted *evicted // of this replica only
 }
 
 func newProducers(max int) *producers {
-	return &producers{max: max, table: map[int64]*producer{}, firstOpen: math.MaxInt64}
+	return &producers{max: max, table: map[int64]*producer{}, firstOpen: math.MaxInt64, evicted: &evicted{runs: runs{}}}
 }
 
 // apply adds a committed entry to the table. A full table evicts by the offset of the last batch, so that all replicas
-// evict the same producer.
-func (t *producers) apply(s stamp) {
+// evict the same producer. apply returns that one, or nil.
+func (t *producers) apply(s stamp) (id int64, gone *producer) {
 	if s.id < 0 {
-		return
+		return 0, nil
 	}
 	p := t.table[s.id]
 	if p == nil {
 		if len(t.table) >= t.max {
-			t.forgetOldest()
+			id, gone = t.forgetOldest()
 		}
 		p = newProducer(s)
 		t.table[s.id] = p
@@ -153,6 +155,7 @@ func (t *producers) apply(s stamp) {
 	if p.apply(s); p.txn != before {
 		t.track(p)
 	}
+	return id, gone
 }
 
 // track updates the derived fields after a producer's transaction has changed.
@@ -175,15 +178,9 @@ const keyedShare = 4
 // forgetOldest evicts one producer that has no open transaction. Keyed producers go first while they exceed their share,
 // so that a flood of them cannot evict a long-lived producer. A replica of the first release evicts the oldest of all, and
 // as a leader knows fewer long-lived ones.
-func (t *producers) forgetOldest() {
-	keyed := 0
-	for id := range t.table {
-		if id >= record.FirstKeyedProducer {
-			keyed++
-		}
-	}
+func (t *producers) forgetOldest() (int64, *producer) {
 	least := int64(0)
-	if keyed > t.max/keyedShare {
+	if t.keyed() > t.max/keyedShare {
 		least = record.FirstKeyedProducer
 	}
 	oldest, at := int64(-1), record.Offset(0)
@@ -193,7 +190,18 @@ func (t *producers) forgetOldest() {
 			oldest, at = id, p.lastOffset()
 		}
 	}
+	gone := t.table[oldest]
 	delete(t.table, oldest)
+	return oldest, gone
+}
+
+func (t *producers) keyed() (n int) {
+	for id := range t.table {
+		if id >= record.FirstKeyedProducer {
+			n++
+		}
+	}
+	return n
 }
 
 // check validates a batch's epoch and sequence. ok means that it is to be appended. Otherwise a nil err means a
@@ -316,6 +324,8 @@ func (t *producers) restore(b []byte) error {
 	if r.err != nil || len(r.b) != 0 || version != needs {
 		return errProducers
 	}
+	// Once another producer was evicted, the keyed ones exceed their share by at most one.
+	fresh.evicted.partial = len(fresh.table) >= t.max && fresh.keyed() <= t.max/keyedShare+1
 	*t = *fresh
 	return nil
 }

@@ -505,12 +505,12 @@ func (c *Core) applyEntry(g *group, e *pb.Entry) (result any, err error) {
 			return nil, fmt.Errorf("entry %d of %d bytes opens no transaction", e.GetIndex(), len(e.GetData()))
 		}
 		if fresh {
-			g.state.table.apply(s)
+			c.applyStamp(g, s)
 		}
 	case e.GetData()[0] >= controlMin:
 		return nil, c.applyControl(g, e)
 	case fresh:
-		g.state.table.apply(stampOf(record.Batch(e.GetData())))
+		c.applyStamp(g, stampOf(record.Batch(e.GetData())))
 		if g.raft.role == RoleLeader {
 			g.part.setNewest(e.GetData())
 		}
