@@ -223,12 +223,13 @@ func (c *compactor) due(t *metadata.Topic, g record.GroupID) (job, error) {
 	}
 	segment, now := m.store.Kept(g).Bytes, m.wall().UnixMilli()
 	r := replicaState{
-		log: m.store.Size(g) - segment, segment: segment, minBytes: c.minBytes, dirtyRatio: o.DirtyRatio,
+		log: m.store.Size(g) - segment, segment: segment, minBytes: min(c.minBytes, limitIn(t.Settings, "segment.bytes")), dirtyRatio: o.DirtyRatio,
 		cramped: c.cramped(t, g), urgent: c.urgent(t, g), beingCopied: c.copies.advancing(g),
 		shortFollower: part.View().Role == partition.RoleLeader && m.shortVoter(g) != record.NoNode,
-		mayBeOld:      o.MaxLag <= now && m.board.Clock.MayDelete(),
 		paused:        time.Now().Before(*c.pauseEnd.Load()),
 	}
+	o.MaxLag = min(o.MaxLag, r.rollAfter(t.Settings))
+	r.mayBeOld = o.MaxLag <= now && m.board.Clock.MayDelete()
 	if !r.mayBeDue() {
 		return job{}, storage.ErrNothingToCompact
 	}

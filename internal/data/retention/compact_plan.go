@@ -2,6 +2,8 @@ package retention
 
 import (
 	"errors"
+	"math"
+	"strconv"
 	"time"
 
 	"edged/record"
@@ -25,6 +27,23 @@ type replicaState struct {
 
 func (r replicaState) dirty() bool {
 	return r.log >= r.minBytes && float64(r.log) >= r.dirtyRatio*float64(r.log+r.segment)
+}
+
+// rollAfter returns the age in ms at which a log below minBytes is due. Kafka closes a segment after segment.ms, and then
+// compacts it if the ratio is reached.
+func (r replicaState) rollAfter(settings map[string]string) int64 {
+	if r.minBytes = 0; !r.dirty() {
+		return math.MaxInt64
+	}
+	return limitIn(settings, "segment.ms")
+}
+
+// limitIn returns a topic's setting, or no limit if it is not set.
+func limitIn(settings map[string]string, name string) int64 {
+	if n, err := strconv.ParseInt(settings[name], 10, 64); err == nil {
+		return n
+	}
+	return math.MaxInt64
 }
 
 // worthRewrite reports whether the log is large enough to justify the wear of rewriting the segment.

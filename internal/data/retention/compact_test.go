@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -98,4 +99,15 @@ func TestSegmentCopies_aCopyAdvancesWithinARow(t *testing.T) {
 			t.Error("a copy that starts again advances")
 		}
 	})
+}
+
+func TestRollAfter_needsTheSettingAndTheRatio(t *testing.T) {
+	set := map[string]string{"segment.ms": "100"}
+	r := replicaState{log: 10, segment: 10, minBytes: 1000, dirtyRatio: 0.5}
+	if r.rollAfter(set) != 100 || r.rollAfter(nil) != math.MaxInt64 {
+		t.Errorf("%d with the setting, %d without", r.rollAfter(set), r.rollAfter(nil))
+	}
+	if r.segment++; r.rollAfter(set) != math.MaxInt64 {
+		t.Error("it is due below the ratio")
+	}
 }
