@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"strconv"
 	"strings"
 
@@ -40,6 +41,9 @@ var settingTypes = map[string]kafka.SettingType{
 
 // settingDocs explains the settings that differ from Kafka's documentation.
 var settingDocs = map[string]string{
+	"min.insync.replicas":  "Above 1, one of several replicas never acknowledges acks=all alone.",
+	"segment.bytes":        "Compaction waits for at most so many bytes of new records.",
+	"segment.ms":           "If it is set, compaction waits at most so long for more records.",
 	metadata.DurabilityKey: "fsync: acknowledged records are on disk. relaxed: the kernel has them, and a power cut or failing disk can lose the last second of them.",
 	metadata.UpstreamKey:   "Topic of the upstream cluster to which every record is forwarded. Empty: no forwarding.",
 }
@@ -67,6 +71,8 @@ func topicSettings(given map[string]string, configs metadata.Configs) []kafka.Se
 		}
 		if name != metadata.CleanupPolicy {
 			value = cmp.Or(value, defaults[name])
+		} else if explicit {
+			value = stored // in the client's order
 		}
 		out = append(out, kafka.Setting{
 			Name: name, Value: value, Default: defaults[name], Explicit: explicit, Type: cmp.Or(settingTypes[name], kafka.TypeString), Doc: settingDocs[name],
@@ -77,7 +83,7 @@ func topicSettings(given map[string]string, configs metadata.Configs) []kafka.Se
 		if !explicit {
 			value = s.Default
 		}
-		out = append(out, kafka.Setting{Name: s.Name, Value: value, Default: s.Default, Explicit: explicit, Type: cmp.Or(settingTypes[s.Name], ignoredSettingTypes[s.Kind]), Doc: "Stored, but has no effect in edged."})
+		out = append(out, kafka.Setting{Name: s.Name, Value: value, Default: s.Default, Explicit: explicit, Type: cmp.Or(settingTypes[s.Name], ignoredSettingTypes[s.Kind]), Doc: cmp.Or(settingDocs[s.Name], "Stored, but has no effect in edged.")})
 	}
 	sorting.By(out, func(a, b kafka.Setting) int { return cmp.Compare(a.Name, b.Name) })
 	return out
@@ -93,6 +99,8 @@ func checkHonored(old, set map[string]string, replicas int) error {
 		case old[name] == value:
 		case name == "min.insync.replicas" && min(n, int64(replicas)) > majority:
 			why = fmt.Sprintf("acks=all waits for %d of %d replicas; lower it, or add replicas", majority, replicas)
+		case strings.HasPrefix(name, "flush.") && n != math.MaxInt64 && cmp.Or(set[metadata.DurabilityKey], old[metadata.DurabilityKey]) == "relaxed":
+			why = "set durability=fsync, which flushes every record"
 		case name == "message.timestamp.difference.max.ms" && n != metadata.NoTimestampLimit:
 			why = "set " + metadata.TimestampBefore + " and " + metadata.TimestampAfter + ", as in Kafka 4"
 		}

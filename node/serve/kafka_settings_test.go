@@ -42,3 +42,19 @@ func TestTopicSettings_showAnEmptyCleanupPolicyAsStored(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckHonored_refusesAFlushThatARelaxedTopicWouldIgnore(t *testing.T) {
+	for durability, want := range map[string]error{"fsync": nil, "relaxed": record.ErrInvalidConfig} {
+		if err := checkHonored(map[string]string{"durability": durability}, map[string]string{"flush.messages": "1"}, 1); !errors.Is(err, want) {
+			t.Errorf("%s: %v", durability, err)
+		}
+	}
+}
+
+func TestTopicSettings_keepTheOrderOfTheCleanupPolicy(t *testing.T) {
+	configs := metadata.DefaultConfigs()
+	configs.Cleanup = metadata.CleanupBoth
+	if s := topicSettings(map[string]string{metadata.CleanupPolicy: "delete,compact"}, configs)[0]; s.Value != "delete,compact" {
+		t.Errorf("%+v", s)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"edged/internal/access/permit"
+	"edged/internal/base/committed"
 	"edged/record"
 	"edged/rights"
 )
@@ -35,7 +36,7 @@ import (
 //	v7:  sessions
 //	v9:  leader epoch of the client
 //	v11: rack of the client
-//	v12: flexible
+//	v12: flexible, last fetched epoch
 //	v13: topics by id
 //	v16: the answer names the new leader (KIP-951)
 func init() {
@@ -62,9 +63,10 @@ type fetchOp struct {
 // fetchPart is one partition of it.
 type fetchPart struct {
 	fetchKey
-	from     record.Offset
-	epoch    record.Epoch
-	maxBytes int32 // bytes
+	from      record.Offset
+	epoch     record.Epoch
+	lastEpoch record.Epoch // of the record before from
+	maxBytes  int32        // bytes
 	// bounds is what the session's last response reported, if reported is set.
 	reported bool
 	bounds   [3]record.Offset
@@ -88,6 +90,9 @@ type partRead struct {
 	stable  record.Offset
 	// The aborted transactions of batches, and of the last read.
 	aborted, found []record.Aborted
+	// The client's last epoch is newer than the leader's, or ends before the fetch offset.
+	ahead     bool
+	diverging *kmsg.FetchResponseTopicPartitionDivergingEpoch
 }
 
 // fetch starts a fetch on the connection's reader. fetchwait.go has the rest of its life.
@@ -118,6 +123,7 @@ func partsOf(req *kmsg.FetchRequest) []fetchPart {
 			parts = append(parts, fetchPart{
 				fetchKey: fetchKey{t.Topic, t.TopicID, p.Partition},
 				from:     record.Offset(p.FetchOffset), epoch: max(record.Epoch(p.CurrentLeaderEpoch), record.NoEpoch), maxBytes: p.PartitionMaxBytes,
+				lastEpoch: record.Epoch(p.LastFetchedEpoch),
 			})
 		}
 	}
@@ -144,7 +150,10 @@ func (f *fetchOp) open() {
 		default:
 			p.reader, p.err = open(p.partition, p.epoch)
 		}
-		if r, ok := p.reader.(ProxyReader); ok {
+		if p.err == nil {
+			p.err = f.checkLastEpoch(name, p)
+		}
+		if r, ok := p.reader.(ProxyReader); ok && p.err == nil {
 			queries = append(queries, &endQuery{TopicPartition: record.TopicPartition{Topic: name, Partition: p.partition}, part: p, reader: r})
 		}
 	}
@@ -242,6 +251,10 @@ func (f *fetchOp) readPart(p *fetchPart, inline bool) error {
 	if p.from < s.LogStart && p.next == p.from || beyond {
 		return record.ErrOffsetOutOfRange
 	}
+	if p.diverging != nil {
+		f.mustAnswer = true
+		return nil
+	}
 	var newest record.Batch
 	end, stored := f.visible(p)
 	if p.next < end && f.version >= batchesInFetch {
@@ -333,7 +346,7 @@ func (f *fetchOp) forClient(p *fetchPart, log []byte) []byte {
 		log = record.EmptyPadding(p.withoutMarkers(log))
 	}
 	record.EmptyLost(log)
-	return log
+	return committed.KafkaMarkers(log)
 }
 
 // loadState stores the state of the partition, and reports whether the fetch offset is beyond the log's end.
@@ -343,7 +356,10 @@ func (p *fetchPart) loadState() (beyond bool, err error) {
 	if r, ok := p.reader.(StableReader); ok {
 		p.stable = min(r.Stable(), p.stable)
 	}
-	return err == nil && p.state.Serving && p.from > p.state.HighWatermark && p.from > p.reader.End(), err
+	if err != nil || !p.state.Serving || p.diverging != nil {
+		return false, err
+	}
+	return p.ahead || p.from > p.state.HighWatermark && p.from > p.reader.End(), nil
 }
 
 // reserveAll takes memory for all that the answer may hold, once, before anything is read. It waits
@@ -378,7 +394,7 @@ func (f *fetchOp) fill() {
 	for i := range f.parts {
 		p := &f.parts[i]
 		bounds := [...]record.Offset{p.state.HighWatermark, p.stable, p.state.LogStart}
-		if p.reported && p.err == nil && len(p.batches) == 0 && p.bounds == bounds {
+		if p.reported && p.err == nil && len(p.batches) == 0 && p.bounds == bounds && p.diverging == nil {
 			continue
 		}
 		p.reported, p.bounds = p.err == nil, bounds
@@ -390,6 +406,9 @@ func (f *fetchOp) fill() {
 		}
 		if out.RecordBatches = p.batches; p.err != nil || p.batches == nil {
 			out.RecordBatches = []byte{}
+		}
+		if p.diverging != nil {
+			out.DivergingEpoch = *p.diverging
 		}
 		if f.onlyStable() {
 			out.AbortedTransactions = p.abortedList()

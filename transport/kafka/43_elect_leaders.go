@@ -52,7 +52,7 @@ func (q *call) electLeaders(req *kmsg.ElectLeadersRequest) kmsg.Response {
 			}
 			out.Partitions = append(out.Partitions, kmsg.ElectLeadersResponseTopicPartition{Partition: number, ErrorCode: q.code(err), ErrorMessage: message(err)})
 		}
-		if len(out.Partitions) > 0 {
+		if len(out.Partitions) > 0 || !all {
 			resp.Topics = append(resp.Topics, out)
 		}
 	}

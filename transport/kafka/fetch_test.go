@@ -418,3 +418,21 @@ func TestFetch_refusesAnUnknownIsolationLevelAndANegativeLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestFetch_checksTheLastFetchedEpoch(t *testing.T) {
+	b := start(t)
+	b.broker.topic("t", 1).parts[0].add(batch(record.None, "a", "b"))
+	for _, x := range []struct {
+		epoch          int32 // the leader has 5
+		from, diverges int64
+		code           int16
+		batches        int
+	}{{5, 1, -1, 0, 1}, {4, 1, -1, 0, 1}, {4, 3, 2, 0, 0}, {6, 1, -1, kerr.OffsetOutOfRange.Code, 0}} {
+		req := fetchOf("t", x.from, 0)
+		req.Topics[0].Partitions[0].LastFetchedEpoch = x.epoch
+		p := parts(ask[*kmsg.FetchResponse](b.dial(), req, 12))[0]
+		if p.ErrorCode != x.code || p.DivergingEpoch.EndOffset != x.diverges || len(offsetsOf(t, p)) != x.batches {
+			t.Errorf("%+v: %+v", x, p)
+		}
+	}
+}

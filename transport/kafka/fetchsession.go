@@ -72,7 +72,7 @@ func (s *fetchSession) change(named []fetchPart, forgotten []kmsg.FetchRequestFo
 		fits = fits && len(p.topic) <= maxTopicName
 		if i, ok := slices.BinarySearchFunc(s.cached[:before], p.fetchKey, compareParts); ok {
 			k := &s.cached[i]
-			k.from, k.epoch, k.maxBytes = p.from, p.epoch, p.maxBytes
+			k.from, k.epoch, k.lastEpoch, k.maxBytes = p.from, p.epoch, p.lastEpoch, p.maxBytes
 		} else {
 			s.cached = append(s.cached, p)
 		}

@@ -33,8 +33,6 @@ func init() {
 
 	accept(`^Fetch, .*AbortedTransactions is (none in Kafka, null or none|null or none in Kafka, none) in edged`,
 		"beside an error the list of aborted transactions is null")
-	accept(`^Fetch, epochs, last fetched epoch is newer: .* is OFFSET_OUT_OF_RANGE in Kafka, NONE in edged`,
-		"the last fetched epoch, which only Kafka's own replicas send, is not checked")
 	accept(`^Fetch, (limits, negative bytes|plain, unknown isolation): .* is UNKNOWN_SERVER_ERROR in Kafka, (NONE|INVALID_REQUEST) in edged`,
 		"each partition of such a fetch is refused with INVALID_REQUEST")
 	accept(`^(Fetch, plain, (beyond the end|far beyond|offset -1)|DeleteRecords, plain, fetch below it): .*(HighWatermark|LastStableOffset|LogStartOffset) is -1 in Kafka, . in edged`,
@@ -48,8 +46,6 @@ func init() {
 	accept(`^Metadata, plain, (by |neither)`,
 		"Metadata 10 and 11 take topics by id, as 12 does, and a topic with neither name nor id does not spoil the answer for others")
 
-	accept(`RecordBatches\[[0-9]+\].Headers is 0 in Kafka, 1 in edged`,
-		"the marker of a transaction has a header for the replicas; clients do not look at it")
 	accept(`RecordBatches\[[0-9]+\].Attributes is 16 in Kafka, 16400 in edged`,
 		"a batch of a transaction has a second attribute for the replicas; clients do not look at it")
 	accept(`^WriteTxnMarkers, plain, what is read: .*ProducerEpoch is 1 in Kafka, 2 in edged`,
@@ -110,7 +106,7 @@ func init() {
 		"min.insync.replicas is no setting of the cluster")
 	accept(`^IncrementalAlterConfigs, plain, unknown operation: .* is UNKNOWN_SERVER_ERROR in Kafka, INVALID_REQUEST in edged`,
 		"some faults, at which Kafka stumbles, have a code of their own")
-	accept(`^ElectLeaders, plain, (all|no partition|unknown type): Topics is [0-9]+ of them in Kafka, null or none in edged`,
+	accept(`^ElectLeaders, plain, (all|unknown type): Topics is [0-9]+ of them in Kafka, null or none in edged`,
 		"an election for all partitions is answered with those that have a new leader")
 	accept(`^Produce, where nothing is, internal topic: .* is INVALID_TOPIC_EXCEPTION in Kafka, UNKNOWN_TOPIC_OR_PARTITION in edged`,
 		"what groups have committed is not in a topic named __consumer_offsets")
