@@ -401,7 +401,7 @@ func (f *fetchOp) fill() {
 		out := f.addPartition(i)
 		out.ErrorCode = f.codeIn(part, p.err)
 		out.HighWatermark, out.LastStableOffset, out.LogStartOffset = -1, -1, -1
-		if p.err == nil || errors.Is(p.err, record.ErrOffsetOutOfRange) {
+		if p.err == nil || errors.Is(p.err, record.ErrOffsetOutOfRange) && !p.ahead {
 			out.HighWatermark, out.LastStableOffset, out.LogStartOffset = int64(p.state.HighWatermark), int64(p.stable), int64(p.state.LogStart)
 		}
 		if out.RecordBatches = p.batches; p.err != nil || p.batches == nil {
