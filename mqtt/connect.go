@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -130,9 +131,14 @@ func (c *conn) connect(p *mqtt.Packet) (err error) {
 	var connack *mqtt.Packet
 	c.will = willOf(p.Connect.Will)
 	owner := mqttstate.Owner{Process: c.srv.self, Conn: c.srv.connCount.Add(1)}
+	asked, fixed := p.Connect.ClientID, c.identity.fixedID(p.Connect)
+	p.Connect.ClientID = cmp.Or(fixed, asked)
 	if c.s.Terms, connack, err = negotiate(p, owner, c.srv.LargestPacket(), c.srv.cfg.SessionExpiry); err != nil {
 		c.srv.cfg.Desk.Refused(c.identity.Who, "may not connect by MQTT: %v", err)
 		return err
+	}
+	if asked == "" && fixed != "" {
+		connack.Properties = append(connack.Properties, mqtt.Value{ID: mqtt.AssignedClientID, Text: fixed})
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, mqttmsg.RequestTimeout)
 	defer cancel()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttstate"
@@ -19,18 +20,55 @@ import (
 // have its name; see bridge.ImportPrefix.
 const ImportTopic = "mqtt-import"
 
-// maxImportQueue bounds the queued messages of one session, in bytes of their packets. They take far fewer batches than
-// maxRanges, so no backlog grows over the messages of another session.
-const maxImportQueue = wire.MaxMQTTImportQueue
+// stagedQueue is the parts of a long queue that are in ImportTopic, while its session is still to come. A node has one;
+// see wire.ImportedSession. It is never changed, only replaced.
+//
+// The parts are adjacent unless another writer uses the topic, so no backlog grows over the messages of another session.
+type stagedQueue struct {
+	client string
+	parts  int64
+	queue  mqttmsg.Cursor
+}
+
+// stage writes a part of a queue, and returns where all its parts are. A repeated part is written once, but the first one
+// begins the queue again.
+func (s *Server) stage(ctx context.Context, im *sessionImport, part int64, packets []byte) (_ stagedQueue, err error) {
+	s.hub.mu.Lock()
+	im.result.Exists = im.exists(s.hub)
+	s.hub.mu.Unlock()
+	switch last := s.staged.Load(); {
+	case im.result.Exists:
+		return stagedQueue{}, nil
+	case part == 1:
+	case last != nil && last.client == im.id && last.parts == part:
+		return *last, nil
+	case last != nil && last.client == im.id && last.parts == part-1:
+		im.queue = last.queue
+		im.queue.Backlog = slices.Clone(im.queue.Backlog)
+	default:
+		return stagedQueue{}, fmt.Errorf("%w: this node lacks the earlier queued messages of %.80q", record.ErrRefused, im.id)
+	}
+	if im.queued, err = decodeQueue(packets, "", s.LargestPacket()); err != nil {
+		im.result.Refusal = refusalText(err)
+		return stagedQueue{}, nil
+	}
+	if err := s.importQueues(ctx, []*sessionImport{im}); err != nil {
+		return stagedQueue{}, err
+	}
+	next := stagedQueue{im.id, part, im.queue}
+	s.staged.Store(&next)
+	return next, nil
+}
 
 // decodeQueue returns the messages of PUBLISH packets. forBridge is empty for a session, which gets no retain flags.
-func decodeQueue(packets []byte, forBridge string) (all []*mqttmsg.Message, err error) {
-	if len(packets) > maxImportQueue {
-		return nil, fmt.Errorf("its queued messages have over %d KiB", maxImportQueue>>10)
-	}
-	for len(packets) > 0 {
+// Only a single packet may exceed wire.MaxMQTTImportQueue, up to largest bytes.
+func decodeQueue(packets []byte, forBridge string, largest int) (all []*mqttmsg.Message, err error) {
+	for size := len(packets); len(packets) > 0; {
+		if size > wire.MaxMQTTImportQueue && len(all) > 0 {
+			return nil, fmt.Errorf("its queued messages have over %d KiB", wire.MaxMQTTImportQueue>>10)
+		}
 		var p *mqtt.Packet
-		if p, packets, err = nextPacket(packets, mqtt.PUBLISH, maxImportQueue); err != nil {
+		if p, packets, err = nextPacket(packets, mqtt.PUBLISH, max(largest, wire.MaxMQTTImportQueue)); err != nil {
 			return nil, err
 		}
 		p.Retain = p.Retain && forBridge != ""
@@ -45,6 +83,9 @@ func (s *Server) importQueues(ctx context.Context, all []*sessionImport) error {
 	var owners []*sessionImport // of the records in b
 	b := record.NewBuilder(record.None, mqttstate.StateBatchBytes)
 	flush := func() (err error) {
+		if len(owners) == 0 {
+			return nil
+		}
 		if to.TopicID == "" {
 			if to, err = s.openImportTopic(ctx); err != nil {
 				return err
@@ -55,23 +96,26 @@ func (s *Server) importQueues(ctx context.Context, all []*sessionImport) error {
 			at := base + record.Offset(i)
 			im.queue = mqttmsg.Cursor{Log: to, Backlog: im.queue.Backlog.Add(at, at+1), Next: mqttmsg.EndOfLog}
 		}
-		b, owners = record.NewBuilder(record.None, mqttstate.StateBatchBytes), nil
+		owners = nil
 		return err
 	}
 	for _, im := range all {
 		for _, m := range im.queued {
-			for !b.Append(m.Time, []byte(m.TopicName), m.Payload, m.Headers()) {
-				if len(owners) == 0 {
-					return fmt.Errorf("%w: a queued message of %.80q does not fit a batch", record.ErrInvalidRequest, im.id)
-				} else if err := flush(); err != nil {
+			add := func() bool { return b.Append(m.Time, []byte(m.TopicName), m.Payload, m.Headers()) }
+			if !add() {
+				if err := flush(); err != nil {
 					return err
+				}
+				size := mqttstate.StateBatchBytes
+				if len(m.Payload) > wire.MaxMQTTImportQueue {
+					size += len(m.Payload)
+				}
+				if b = record.NewBuilder(record.None, size); !add() {
+					return fmt.Errorf("%w: a queued message of %.80q does not fit a batch", record.ErrInvalidRequest, im.id)
 				}
 			}
 			owners = append(owners, im)
 		}
-	}
-	if len(owners) == 0 {
-		return nil
 	}
 	return flush()
 }

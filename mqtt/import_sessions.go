@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"edged/internal/bridge"
@@ -42,6 +43,7 @@ func (s *Server) importSessions(ctx context.Context, all []wire.ImportedSession)
 	h, imports := s.hub, make([]*sessionImport, len(all))
 	var admitted, bridges []*sessionImport
 	var pending importLoad
+	var staged stagedQueue
 	h.mu.Lock()
 	var ends []mqttmsg.Position
 	for _, end := range h.ends() {
@@ -52,13 +54,22 @@ func (s *Server) importSessions(ctx context.Context, all []wire.ImportedSession)
 	h.mu.Unlock()
 	for i, in := range all {
 		im := &sessionImport{id: in.Client, claim: mqttstate.Claim{Owner: s.importOwner(), Principal: mqttstate.Principal{User: in.User}}}
-		if imports[i] = im; in.Expiry == 0 && strings.HasPrefix(in.Client, bridge.ImportPrefix) {
-			var err error
-			if im.queued, err = decodeQueue(in.Queued, in.Client); err != nil {
+		var err error
+		switch imports[i] = im; {
+		case in.Expiry < 0:
+			if staged, err = s.stage(ctx, im, -in.Expiry, in.Queued); err != nil {
+				return nil, err
+			}
+		case in.Expiry == 0 && strings.HasPrefix(in.Client, bridge.ImportPrefix):
+			if im.queued, err = decodeQueue(in.Queued, in.Client, s.LargestPacket()); err != nil {
 				im.result.Refusal = refusalText(err)
 			}
 			bridges = append(bridges, im)
-		} else if im.admit(s, in, ends, &pending) {
+		case im.admit(s, in, ends, &pending):
+			if staged.client == im.id {
+				im.queue = staged.queue
+				im.queue.Backlog = slices.Clone(im.queue.Backlog)
+			}
 			admitted = append(admitted, im)
 		}
 	}
@@ -161,7 +172,7 @@ func (im *sessionImport) decode(in wire.ImportedSession, cfg *Config) (err error
 		}
 		rest = next
 	}
-	im.queued, err = decodeQueue(in.Queued, "")
+	im.queued, err = decodeQueue(in.Queued, "", 0)
 	return err
 }
 
@@ -202,7 +213,7 @@ func (im *sessionImport) writes(s *Server, ends []mqttmsg.Position) []func() (mq
 	for _, end := range ends {
 		u.Next = append(u.Next, mqttmsg.Checkpoint{Position: end})
 	}
-	if len(im.queued) > 0 {
+	if len(im.queue.Backlog) > 0 {
 		u.Next = append(u.Next, im.queue.Checkpoint())
 	}
 	u.End, u.Expiry = true, &im.expiry

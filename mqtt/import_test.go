@@ -120,3 +120,18 @@ func TestImport_aSessionOfManyRecords(t *testing.T) {
 	pub.send(t, filters[899], "last")
 	resumed(t, n.Addrs().MQTT, "many").receives(t, "first", "last")
 }
+
+func TestImport_aQueueInPartsHasNoGapAndNoRepeat(t *testing.T) {
+	n := startNodes(t, 1)[0]
+	part := func(number int64) wire.ImportedSession {
+		return wire.ImportedSession{Client: "a", Expiry: -number, Queued: publishPacket("cmd", fmt.Sprint("m", number))}
+	}
+	for _, number := range []int64{1, 2, 1, 2, 2} { // a second run, and a lost answer
+		imports(t, n, nil, part(number))
+	}
+	if _, err := nativeClient(t, n).Admin().ImportMQTT(t.Context(), nil, []wire.ImportedSession{part(4), oldSession("a", "cmd")}); err == nil {
+		t.Fatal("a queue with a gap is stored")
+	}
+	imports(t, n, nil, part(3), oldSession("a", "cmd"))
+	resumed(t, n.Addrs().MQTT, "a").receives(t, "m1", "m2", "m3")
+}

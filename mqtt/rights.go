@@ -26,11 +26,12 @@ var errRights = &mqtt.Error{Code: mqtt.NotAuthorized, Text: "the rights of this 
 // identity is who a client is.
 type identity struct {
 	rights.Who
-	via *Listener // where it has connected
+	via   *Listener // where it has connected
+	scope resource.Scope
 }
 
 func (id identity) principal() mqttstate.Principal {
-	p := mqttstate.Principal{User: id.Name, Host: id.Host, By: id.By, Bound: id.By == rights.Certificate && id.Key != 0}
+	p := mqttstate.Principal{User: id.Name, Host: id.Host, By: id.By, Bound: id.By == rights.Certificate && id.Key != 0, Scope: id.scope}
 	if id.By == rights.Password {
 		p.Password = uint16(id.Key)
 	}
@@ -94,7 +95,7 @@ func (s *Server) may(who rights.Who, op rights.Operation, name string) error {
 
 func (c *conn) who() rights.Who {
 	who := c.identity.Who
-	who.Client = c.s.ID
+	who.Client = c.identity.scope.Client(c.s.ID)
 	return who
 }
 
@@ -179,7 +180,7 @@ func (s *Server) mayPublishWill(id string, of mqttstate.Principal, w *mqttstate.
 	if user := s.cfg.Desk.Policy().User(of.User); user != nil && of.Password != 0 {
 		present = slices.ContainsFunc(user.Keys, func(k rights.Key) bool { return uint16(k.Mark()) == of.Password })
 	}
-	who.Client = id
+	who.Client = of.Scope.Client(id)
 	return present && s.may(who, rights.Write, w.Topic) == nil, nil
 }
 

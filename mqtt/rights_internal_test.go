@@ -18,7 +18,7 @@ func TestRecheck_endsACertificateWhoseUserIsRemoved(t *testing.T) {
 	srv.hub = newHub(srv)
 	near, far := net.Pipe()
 	defer func() { _, _ = near.Close(), far.Close() }()
-	c := &conn{srv: srv, nc: near, identity: identity{rights.Who{Name: "plc", By: rights.Certificate}, defaultListener}}
+	c := &conn{srv: srv, nc: near, identity: identity{Who: rights.Who{Name: "plc", By: rights.Certificate}, via: defaultListener}}
 	c.s.Phase, c.s.HasWill, c.flushed, c.cancel = mqttsession.Online, true, make(chan struct{}), func() {}
 	without := &rights.Policy{Users: []rights.User{{Name: "ann"}}}
 	with := &rights.Policy{Users: []rights.User{{Name: "ann"}, {Name: "plc"}}}

@@ -149,6 +149,7 @@ type Server struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
+	staged   atomic.Pointer[stagedQueue]
 
 	clients  *transport.Clients[*conn]
 	hub      *hub

@@ -1,11 +1,13 @@
 package mqtt
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 
+	"edged/internal/base/resource"
 	"edged/internal/base/witness"
 	"edged/internal/listener"
 	"edged/login"
@@ -20,7 +22,11 @@ type Listener struct {
 	Caller func(net.Conn) login.Caller
 	// Anonymous and ClientCert are the options of mqtt-listener with these names.
 	Anonymous, ClientCert string
+
+	access listener.Access
 }
+
+func init() { listener.SetAccess = func(l any, a listener.Access) { l.(*Listener).access = a } }
 
 // defaultListener is the listener of Handle and Handler.
 var defaultListener = &Listener{}
@@ -46,7 +52,18 @@ func (s *Server) callerOf(nc net.Conn, l *Listener) login.Caller {
 func (s *Server) identityOf(nc net.Conn, l *Listener) identity {
 	who := s.callerOf(nc, l).Who
 	who.Host = login.HostOf(nc.RemoteAddr())
-	return identity{who, l}
+	return identity{Who: who, via: l}
+}
+
+// fixedID returns the client id that the listener imposes, or "".
+func (id identity) fixedID(in *mqtt.Connect) string {
+	switch {
+	case id.via.access.ClientID != listener.ClientIDUser:
+		return ""
+	case id.via.ClientCert == listener.CertUser:
+		return id.Name
+	}
+	return cmp.Or(in.User, id.Name)
 }
 
 // signIn finds out who the client is. A WebSocket to an unknown host name needs a password; see checkOrigin.
@@ -54,6 +71,11 @@ func (c *conn) signIn(ctx context.Context, in *mqtt.Connect) error {
 	if err := c.authenticate(ctx, in); err != nil {
 		return err
 	}
+	alias := ""
+	if c.identity.via.Anonymous == listener.AnonymousNamed {
+		alias = in.User
+	}
+	c.identity.scope = resource.NewScope(c.identity.via.access.Rules, alias)
 	ws, ok := c.nc.(*webSocketConn)
 	if !ok || ws.unknownHost == nil || c.identity.By == rights.Password || c.identity.By == rights.File {
 		return nil
@@ -74,15 +96,18 @@ func (c *conn) authenticate(ctx context.Context, in *mqtt.Connect) error {
 	case l.ClientCert == listener.CertUser && c.identity.By != rights.Certificate:
 		desk.Refused(c.identity.Who, "connected by MQTT with a certificate whose common name is no valid user name")
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: "the common name of the certificate is no valid user name"}
+	case l.access.ClientID != "" && c.identity.fixedID(in) == "", l.Anonymous == listener.AnonymousNamed && len(in.User) > maxClientID:
+		desk.Refused(c.identity.Who, "connected by MQTT without a user name of 1 to %d bytes, which this listener needs", maxClientID)
+		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: "the user name is missing or too long"}
 	case policy != nil && policy.Unknown:
 		return record.ErrNotReady
 	case l.ClientCert == listener.CertUser, c.srv.IsOpen(l):
 		return nil
-	case named && l.Anonymous != listener.AnonymousAll:
+	case named && !listener.AllAnonymous(l.Anonymous):
 		return c.checkPassword(ctx, in)
-	case l.Anonymous != listener.AnonymousAll && policy.Closed() && policy.Knows(c.identity.Who): // by its certificate
+	case !listener.AllAnonymous(l.Anonymous) && policy.Closed() && policy.Knows(c.identity.Who): // by its certificate
 		return nil
-	case l.Anonymous == listener.AnonymousYes || l.Anonymous == listener.AnonymousAll:
+	case l.Anonymous == listener.AnonymousYes || listener.AllAnonymous(l.Anonymous):
 		c.identity.Who = rights.Who{By: rights.Anonymous, Host: c.identity.Host}
 		return nil
 	}

@@ -116,7 +116,7 @@ func (s *Server) hostCheckOf(nc net.Conn, l *Listener) hostCheck {
 	switch {
 	case s.callerOf(nc, l).Private:
 		return checkNever
-	case s.IsOpen(l) || l.Anonymous == listener.AnonymousAll:
+	case s.IsOpen(l) || listener.AllAnonymous(l.Anonymous):
 		return checkAtUpgrade
 	}
 	return checkAtConnect

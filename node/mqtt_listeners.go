@@ -26,7 +26,9 @@ type mqttListener struct {
 
 // signIn returns how clients sign in on the listener.
 func (l mqttListener) signIn() *mqtt.Listener {
-	return &mqtt.Listener{Caller: l.Caller, Anonymous: l.Anonymous, ClientCert: l.ClientCert}
+	out := &mqtt.Listener{Caller: l.Caller, Anonymous: l.Anonymous, ClientCert: l.ClientCert}
+	listener.SetAccess(out, *listener.AccessOf(&l.Spec))
+	return out
 }
 
 // listenMQTT opens the listeners for MQTT clients, that of mqtt-addr first.

@@ -310,3 +310,36 @@ func TestMQTTListeners_validateNamesTheCause(t *testing.T) {
 		}
 	}
 }
+
+func TestMQTTListeners_haveRuleSetsAndFixedClientIDs(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := startListeners(t, func(*Config) {}, "anonymous=yes", "anonymous=yes rules=a client-id=user", "anonymous=named rules=b")
+		if err := errors.Join(addUser(t, n, "root", "secret"), addUser(t, n, "ann", "secret")); err != nil {
+			t.Fatal(err)
+		}
+		allowMQTT(t, n, "ann write all", "ann write #a/id/%c", "* write #b/name/%u", ":anonymous read #")
+		for user, want := range map[string][]string{
+			"ann": {"all", "all id/ann", "name/ann"}, "root": {"all id/ann name/ann", "all id/ann name/ann", ""}, "": {"", "refused", ""},
+		} {
+			for l := range want {
+				if got := (visitor{user: user, password: "secret"}).writable(t, n, l, "all", "id/ann", "name/ann"); got != want[l] {
+					t.Errorf("%q on listener %d: %q, want %q", user, l, got, want[l])
+				}
+			}
+		}
+		reader, err := visitor{}.connect(t, n, 0)
+		dying, err2 := visitor{user: "bob", will: "name/bob"}.connect(t, n, 2)
+		if err := errors.Join(err, err2); err != nil {
+			t.Fatal(err)
+		}
+		_, err = reader.nc.Write([]byte("\x82\x0e\x00\x01\x00\x00\x08name/bob\x00"))
+		_, err2 = reader.answer(mqtt.SUBACK)
+		if err := errors.Join(err, err2, dying.nc.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := reader.answer(mqtt.PUBLISH); err != nil || !strings.HasSuffix(string(got), "gone") {
+			t.Errorf("the will: %q, %v", got, err)
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"edged/internal/base/filter"
+	"edged/internal/base/resource"
 )
 
 // maxName bounds a user's name, in bytes; see metadata.
@@ -64,16 +65,14 @@ func (r Rule) Check() error {
 	switch {
 	case !operation || !kind:
 		return fmt.Errorf("operation %d on a resource of kind %d is not known", r.Operation, r.Kind)
-	case r.Name == "" && !r.Prefix:
+	case r.Name == "" && (!r.Prefix || r.isPattern()):
 		return errors.New("a rule is about something with a name")
-	case r.Kind == Message && r.Prefix:
-		return errors.New("filters of MQTT have wildcards, and are no prefixes")
 	case r.Kind == Message && strings.ContainsFunc(r.Name, unicode.IsControl):
 		return errors.New("a filter has no control characters")
 	case r.Operation != All && !slices.Contains(checked[r.Kind], r.Operation):
 		return fmt.Errorf("no request needs the right to %v a resource of kind %v; use one of %v", r.Operation, r.Kind, checked[r.Kind])
 	case r.Kind == Message:
-		return checkFilter(r.Name)
+		return r.checkFilter()
 	case r.Name == Everybody && !r.Prefix:
 		return nil
 	case r.Kind == Cluster && !r.covers(Who{}, ClusterName):
@@ -105,9 +104,12 @@ var checked = map[Kind][]Operation{
 }
 
 // checkFilter returns an error for a filter that no MQTT topic is ever compared with, or can match.
-func checkFilter(name string) error {
+func (r Rule) checkFilter() error {
+	_, name := resource.CutSet(r.Name)
 	levels := strings.Split(name, "/")
 	switch {
+	case name == resource.AllDollar && r.isPattern() && !r.Deny: // an older node would ignore a denial
+		return nil
 	case !utf8.ValidString(name):
 		return errors.New("a filter has to be valid UTF-8")
 	case len(levels) > 1 && levels[0] == "$kafka":

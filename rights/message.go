@@ -1,18 +1,25 @@
 package rights
 
 import (
+	"cmp"
 	"strings"
 
 	"edged/internal/base/filter"
+	"edged/internal/base/resource"
 )
 
+func (r *Rule) isPattern() bool { return r.Kind == Message && r.Prefix }
+
 // filter returns the levels of a rule's filter for a client. %u and %c are replaced literally: a wildcard in a name
-// matches only itself. A name with a slash would reach into the topics of another name, so it matches only in a deny rule.
+// matches only itself. A name with a slash would reach into the topics of another name, so it matches only in a deny rule
+// or a pattern.
 func (r *Rule) filter(who Who) filter.Levels {
 	levels := filter.Parse(r.Name)
 	if !strings.Contains(r.Name, "%") {
 		return levels
 	}
+	id, _, alias := resource.SplitClient(who.Client)
+	who.Name, who.Client = cmp.Or(who.Name, alias), id
 	out := make(filter.Levels, 0, len(levels))
 	for _, l := range levels {
 		if !strings.Contains(l.Text, "%") {
@@ -22,7 +29,7 @@ func (r *Rule) filter(who Who) filter.Levels {
 		text := strings.NewReplacer("%u", who.Name, "%c", who.Client).Replace(l.Text)
 		// A client without a name must not be taken for one with an empty one.
 		unnamed := strings.Contains(l.Text, "%u") && who.Name == "" || strings.Contains(l.Text, "%c") && who.Client == ""
-		if unnamed || !r.Deny && strings.Contains(text, "/") {
+		if unnamed || !r.Deny && !r.isPattern() && strings.Contains(text, "/") {
 			l.Kind = filter.Never
 		}
 		for text := range strings.SplitSeq(text, "/") {
@@ -39,11 +46,16 @@ func (p *Policy) MayReadSome(who Who, filter string) bool {
 		return false
 	}
 	reads := func(r Rule) bool { return r.Kind == Message && r.Operation.implies(Read) }
-	if p.hasRule(who, func(r Rule) bool { return r.Deny && reads(r) && r.covers(who, filter) }) {
+	denied := func(byPattern bool) bool {
+		return p.hasRule(who, func(r Rule) bool { return r.Deny && r.isPattern() == byPattern && reads(r) && r.covers(who, filter) })
+	}
+	if denied(false) {
 		return false
 	}
-	return who.By == File || p.hasRule(who, func(r Rule) bool {
+	byPattern := denied(true)
+	return who.By == File && !byPattern || p.hasRule(who, func(r Rule) bool {
 		// A wildcard in the first level matches no topic that begins with $.
-		return !r.Deny && reads(r) && strings.HasPrefix(r.Name, "$") == strings.HasPrefix(filter, "$") && r.touches(who, filter)
+		return !r.Deny && reads(r) && (!byPattern || !r.isPattern()) &&
+			strings.HasPrefix(r.Name, "$") == strings.HasPrefix(filter, "$") && r.touches(who, filter)
 	})
 }

@@ -114,7 +114,10 @@ func (k Key) Mark() uint64 {
 }
 
 // Rule allows or denies an operation. The names of resources of kind Message are filters of MQTT; %u in them is the
-// name of the user, %c the id of the client.
+// name of the user, %c the id of the client. A filter #SET/FILTER holds only on the listeners with the option rules=SET.
+//
+// With Prefix, a rule of kind Message is a pattern, as in mosquitto: it decides only the topics that no other rule
+// matches, and its %u and %c may span levels. Older releases apply it as any other rule, which never allows more.
 type Rule struct {
 	User      string
 	Deny      bool
@@ -194,8 +197,8 @@ func (p *Policy) Knows(who Who) bool {
 	return who.By != Nothing
 }
 
-// May reports whether a client may do something. A rule that denies counts more than any that allows, and what no rule
-// allows is denied.
+// May reports whether a client may do something. A rule that denies counts more than any that allows, unless it is a
+// pattern; see Rule. What no rule allows is denied.
 //
 // Four things follow from the rules without one of their own. Groups that no allow rule names are for all who may read
 // a topic, and such transactional ids for all who may write one. The right to write includes idempotent writes.
@@ -224,8 +227,8 @@ func (p *Policy) May(who Who, op Operation, on Resource) bool {
 	own := isOwn(op, on)
 	switch {
 	case on.Kind == resource.Key:
-		return on.Name == "" || !p.denies(who, op, Resource{Message, on.Name})
-	case p.denies(who, op, on), op == Read && holdsCopies(on) && p.denies(who, Read, Resource{Message, resource.AllKeys}):
+		return on.Name == "" || !p.denies(who, op, on)
+	case p.denies(who, op, on), op == Read && holdsCopies(on) && p.denies(who, Read, Resource{resource.Key, resource.AllKeys}):
 		return false
 	case p.hasRule(who, func(r Rule) bool {
 		return r.Kind == on.Kind && !r.Deny && (!own || !r.Prefix && r.Name == on.Name) && r.Operation.implies(op) && r.covers(who, on.Name)
@@ -245,10 +248,20 @@ func (p *Policy) May(who Who, op Operation, on Resource) bool {
 	return false
 }
 
-// denies reports whether a deny rule is about some of what a resource stands for.
+// denies reports whether a deny rule is about some of what a resource stands for. A pattern yields to another rule that
+// allows all of it.
 func (p *Policy) denies(who Who, op Operation, on Resource) bool {
+	// A filter of keys that begins with a wildcard includes those with $, so no rule allows all of it.
+	tooWide := on.Kind == resource.Key && strings.IndexAny(on.Name, "+#") == 0
+	if on.Kind == resource.Key {
+		on.Kind = Message
+	}
+	overrides := func(r Rule) bool {
+		return r.Kind == Message && !r.Deny && !r.isPattern() && r.Operation.implies(op) && r.covers(who, on.Name)
+	}
 	return p.hasRule(who, func(r Rule) bool {
-		return r.Deny && r.Kind == on.Kind && (r.Operation == All || r.Operation == op) && r.touches(who, on.Name)
+		return r.Deny && r.Kind == on.Kind && (r.Operation == All || r.Operation == op) && r.touches(who, on.Name) &&
+			(!r.isPattern() || tooWide || !p.hasRule(who, overrides))
 	})
 }
 
@@ -257,23 +270,32 @@ func (p *Policy) isAdmin(who Who) bool {
 	return user != nil && user.Admin && who.By != File
 }
 
-// rulesFor returns the rules for everybody and those for one user. Everybody does not include anonymous clients.
-func (p *Policy) rulesFor(who Who) [2][]Rule {
-	if who.By == Anonymous {
-		return [2][]Rule{p.rulesOf(AnonymousUser)}
-	}
-	return [2][]Rule{p.rulesOf(Everybody), p.rulesOf(who.Name)}
-}
-
 func (p *Policy) rulesOf(user string) []Rule {
 	rest := p.Rules[sort.Search(len(p.Rules), func(i int) bool { return p.Rules[i].User >= user }):]
 	return rest[:sort.Search(len(rest), func(i int) bool { return rest[i].User > user })]
 }
 
-// hasRule reports whether one of the rules that apply to a user matches.
+// hasRule reports whether one of the rules that apply to a client matches. match gets a filter without its rule set.
+//
+// Everybody does not include anonymous clients. An unchecked name has only the rules in the set of its listener.
 func (p *Policy) hasRule(who Who, match func(Rule) bool) bool {
-	rules := p.rulesFor(who)
-	return slices.ContainsFunc(rules[0], match) || slices.ContainsFunc(rules[1], match)
+	_, set, alias := resource.SplitClient(who.Client)
+	has := func(user string, onlySet bool) bool {
+		return slices.ContainsFunc(p.rulesOf(user), func(r Rule) bool {
+			in := ""
+			if r.Kind == Message {
+				in, r.Name = resource.CutSet(r.Name)
+			}
+			return (in == "" && !onlySet || in != "" && in == set) && match(r)
+		})
+	}
+	switch {
+	case who.By != Anonymous:
+		return has(Everybody, false) || has(who.Name, false)
+	case alias != "":
+		return has(Everybody, true) || has(alias, true)
+	}
+	return has(AnonymousUser, false)
 }
 
 // mayWithSome reports whether a rule allows a client an operation on at least one topic.
@@ -297,6 +319,8 @@ func (o Operation) implies(op Operation) bool {
 // covers reports whether a rule is about all that a name stands for.
 func (r *Rule) covers(who Who, name string) bool {
 	switch {
+	case r.isPattern() && r.Name == resource.AllDollar:
+		return strings.HasPrefix(name, "$")
 	case r.Kind == Message:
 		return r.filter(who).Covers(filter.Parse(name))
 	case r.Prefix:
@@ -307,7 +331,7 @@ func (r *Rule) covers(who Who, name string) bool {
 
 // touches reports whether a rule is about some of what a name stands for.
 func (r *Rule) touches(who Who, name string) bool {
-	if r.Kind == Message {
+	if r.Kind == Message && r.Name != resource.AllDollar {
 		return r.filter(who).OverlapsIgnoringDollar(filter.Parse(name))
 	}
 	return r.covers(who, name)

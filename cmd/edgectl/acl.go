@@ -27,6 +27,10 @@ WHAT is read, write or admin, and WHERE is one of these:
   plant/+/temp       topics of MQTT, as a filter; %u in it is the user's name,
                      %c the client's id
   mqtt:temp          a topic of MQTT without a slash
+  pattern:dev/%c     as mosquitto's pattern: it decides only topics that no
+                     other rule matches, and %u and %c may have slashes.
+                     pattern:$# allows all topics that begin with $
+  #lan/plant/#       plant/#, only on MQTT listeners with rules=lan
   group:app          a consumer group. If no allow rule names a group, all
                      who may read its topics may use it
   transaction:app-*  transactional ids, to write. If no allow rule names an id,
@@ -52,6 +56,8 @@ func ruleOf(c *cli.Context, access string) (r wire.Rule, err error) {
 	switch kind, name, ok := strings.Cut(where, ":"); {
 	case ok && kind == "cluster":
 		r.Kind, r.Name = "cluster", "kafka-cluster"
+	case ok && kind == "pattern":
+		r.Kind, r.Name, r.Prefix = "mqtt", name, true
 	case ok && (kind == "group" || kind == "topic" || kind == "mqtt" || kind == "transaction"):
 		r.Kind, r.Name = kind, name
 	case strings.ContainsAny(where, "/#+%"):
@@ -131,6 +137,9 @@ func operationText(r wire.Rule) string {
 }
 
 func whereText(r wire.Rule) string {
+	if r.Kind == "mqtt" && r.Prefix {
+		return "pattern:" + r.Name
+	}
 	name := r.Name
 	if r.Prefix {
 		name += "*"
@@ -175,7 +184,12 @@ func aclRemove(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		found := slices.DeleteFunc(all.Rules, func(r wire.Rule) bool { r.Access = ""; return r != want })
+		differs := func(r wire.Rule) bool { r.Access = ""; return r != want }
+		found := slices.DeleteFunc(slices.Clone(all.Rules), differs)
+		if len(found) == 0 && want.Kind == "mqtt" { // an imported pattern is also found by its filter alone
+			want.Prefix = true
+			found = slices.DeleteFunc(all.Rules, differs)
+		}
 		if len(found) == 0 {
 			return &record.Error{Code: record.ErrUnknownUser.Code, Message: "there is no such rule; `edgectl acl list` lists all"}
 		}

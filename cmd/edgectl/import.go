@@ -40,7 +40,7 @@ change and each line that it cannot honour, and then asks.
 
 It never changes mosquitto's files. A second run adds what is new, applies changed
 passwords, and keeps what you have changed since the first. The exit code is 5
-if the cluster has refused a part.`))
+if clients lose their access, a right or messages; the rest is imported.`))
 }
 
 // move is one run of import mosquitto: what was read, and what is left to do.
@@ -133,6 +133,7 @@ func (m *move) read(path string) error {
 	}
 	r := &m.report
 	r.DryRun, r.SettingsFile, r.Notes, r.Ignored = m.c.Bool("dry-run"), m.files.path, m.plan.Notes, m.plan.Ignored
+	r.Lost = m.plan.Losses()
 	r.Read = slices.Concat(m.plan.Read, r.Read)
 	r.Settings, r.KeptSettings = m.plan.Changes(m.files.current, m.journal)
 	r.Copies = m.files.newCopies(m.plan.Copies, m.journal)
@@ -189,7 +190,6 @@ func (m *move) readDatabase(path string) (needs mosquitto.Needs, _ error) {
 	m.report.Database, m.report.DatabaseFile, m.report.Read = &db, path, []string{path}
 	return mosquitto.Needs{
 		Retained: db.Retained, RetainedBytes: db.RetainedBytes, Largest: db.Largest, Sessions: db.Sessions, MostFilters: db.MostFilters,
-		DollarRoots: db.dollarRoots,
 	}, nil
 }
 
@@ -270,6 +270,8 @@ func (m *move) selectNew(have wire.Users) {
 	r.Differences = m.plan.Differences(have.Users, slices.Concat(have.Rules, r.Rules))
 	if done[m.database] {
 		r.Database = nil
+	} else if r.Database != nil {
+		r.Lost = append(r.Lost, r.Database.lost...)
 	}
 }
 

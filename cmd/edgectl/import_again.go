@@ -79,6 +79,8 @@ func (m *move) compareWithEarlierRun(have wire.Users) {
 	rules := map[wire.Rule]bool{}
 	for _, rule := range m.plan.Rules {
 		rules[rule] = true
+		rule.Prefix = false // as an older release has imported a pattern
+		rules[rule] = true
 	}
 	for _, u := range have.Users {
 		if gone[u.Name] = m.journal.Done[userMark(u.Name)] && !users[u.Name] && !u.Admin; gone[u.Name] {

@@ -21,7 +21,7 @@ import (
 const (
 	// dbRequestBytes is how much one request of an import carries, unless one entry is larger.
 	dbRequestBytes = 512 << 10
-	// maxDBLines bounds the notes and the refusals that name a client or a topic.
+	// maxDBLines bounds the refusals that name a client or a topic.
 	maxDBLines = 20
 )
 
@@ -36,7 +36,7 @@ type dbPlan struct {
 	Queued        int      `json:"queued"`
 	Notes         []string `json:"notes"` // what is not imported
 
-	dollarRoots []string
+	lost []string // the notes about lost messages
 }
 
 func (p dbPlan) String() string {
@@ -79,15 +79,7 @@ func planDB(path string, bridges map[string]string) (dbPlan, error) {
 				p.Retained, p.RetainedBytes, p.Largest = p.Retained+1, p.RetainedBytes+int64(m.Size), max(p.Largest, m.Size)
 			}
 		}
-		var err error
-		if p.dollarRoots, err = db.DollarRoots(); err != nil {
-			return err
-		}
-		if err := p.addBridges(db, bridges, now); err != nil {
-			return err
-		}
-		dropBridges(db, bridges)
-		return p.addSessions(db, now)
+		return p.addSessions(db, bridges, now)
 	})
 	return p, err
 }
@@ -100,30 +92,34 @@ func dropBridges(db *mosquitto.DB, bridges map[string]string) {
 	})
 }
 
-func (p *dbPlan) addSessions(db *mosquitto.DB, now time.Time) error {
-	var clients, unnamed int // that lose queued messages, and the messages of those that no note names
+// addSessions counts the sessions, and what mosquitto has queued for them and for its bridges.
+func (p *dbPlan) addSessions(db *mosquitto.DB, bridges map[string]string, now time.Time) error {
 	for _, s := range db.Sessions {
-		if s.Lifetime(now) == 0 {
+		name, isBridge := bridges[s.Client]
+		if !isBridge && s.Lifetime(now) == 0 {
 			continue
+		} else if !isBridge {
+			p.Sessions++
+			p.Subscriptions, p.MostFilters = p.Subscriptions+len(s.Subscriptions), max(p.MostFilters, len(s.Subscriptions))
 		}
-		queue, err := db.Queue(s, now, wire.MaxMQTTImportQueue)
-		if err != nil {
+		lost, why := 0, fmt.Sprintf("they are invalid or larger than %d MiB", mosquitto.MaxQueuedPayload>>20)
+		if isBridge && name == "" {
+			name, lost, why = s.Client, len(s.Queued), "the bridge is left out"
+		} else if err := db.Queue(s, isBridge, now, wire.MaxMQTTImportQueue, func(q mosquitto.DBQueue, _ string) error {
+			p.Queued, lost = p.Queued+q.Count, lost+q.Lost
+			return nil
+		}); err != nil {
 			return err
 		}
-		p.Sessions, p.Queued = p.Sessions+1, p.Queued+queue.Count
-		p.Subscriptions, p.MostFilters = p.Subscriptions+len(s.Subscriptions), max(p.MostFilters, len(s.Subscriptions))
-		if queue.Lost == 0 {
-			continue
-		} else if clients++; clients > maxDBLines {
-			unnamed += queue.Lost
-			continue
+		if lost > 0 && isBridge {
+			p.lost = append(p.lost, fmt.Sprintf("bridge %.80q has not sent %s, and edged will not send them: %s; "+
+				"to keep them, let mosquitto run with its link up before the import", name, units.Count(lost, "queued message"), why))
+		} else if lost > 0 {
+			p.lost = append(p.lost, fmt.Sprintf("client %.80q loses %s: %s, or none of its own filters matches them; "+
+				"to keep them, let it connect to mosquitto before the import", s.Client, units.Count(lost, "queued message"), why))
 		}
-		p.Notes = append(p.Notes, fmt.Sprintf("client %.80q loses %s: it keeps the newest %d KiB that its own filters match",
-			s.Client, units.Count(queue.Lost, "queued message"), wire.MaxMQTTImportQueue>>10))
 	}
-	if unnamed > 0 {
-		p.Notes = append(p.Notes, fmt.Sprintf("so do %s, with %s", units.Count(clients-maxDBLines, "more client"), units.Count(unnamed, "message")))
-	}
+	p.Notes = append(p.Notes, shortened(p.lost)...)
 	return nil
 }
 
@@ -161,7 +157,7 @@ func (n dbCounts) text(thing string) string {
 //
 // verified reports whether mosquitto has checked a user name; nil means all. Any other name is dropped, because its client
 // does not sign in here either, and could not resume a session of that user.
-func importDB(c *cli.Context, cl client.Admin, path string, bridges map[string]string, verified func(string) bool) (dbResult, error) {
+func importDB(c *cli.Context, cl client.Admin, path string, bridges map[string]string, verified func(string, uint16) bool) (dbResult, error) {
 	im := &dbImport{c: c, admin: cl, verified: verified}
 	err := withDB(path, func(db *mosquitto.DB) error {
 		dropBridges(db, bridges)
@@ -194,7 +190,7 @@ func importDB(c *cli.Context, cl client.Admin, path string, bridges map[string]s
 type dbImport struct {
 	c        *cli.Context
 	admin    client.Admin
-	verified func(user string) bool
+	verified func(user string, port uint16) bool
 
 	retained []wire.ImportedMessage
 	sessions []wire.ImportedSession
@@ -211,8 +207,8 @@ type dbRefusal struct {
 	count         int
 }
 
-func (im *dbImport) user(name string) string {
-	if len(name) > wire.MaxString || !wiremqtt.ValidText(name) || im.verified != nil && !im.verified(name) {
+func (im *dbImport) user(name string, port uint16) string {
+	if len(name) > wire.MaxString || !wiremqtt.ValidText(name) || im.verified != nil && !im.verified(name, port) {
 		return ""
 	}
 	return name
@@ -232,7 +228,7 @@ func (im *dbImport) addRetained(db *mosquitto.DB, m *mosquitto.DBMessage) error 
 		im.count(&im.result.Retained, name, wire.ImportResult{Refusal: err.Error()})
 		return nil
 	}
-	entry := wire.ImportedMessage{User: im.user(user), Publish: p.Append(nil, wiremqtt.V5)}
+	entry := wire.ImportedMessage{User: im.user(user, 0), Publish: p.Append(nil, wiremqtt.V5)}
 	err = im.makeRoom(name, len(entry.User)+len(entry.Publish))
 	im.retained = append(im.retained, entry)
 	return err
@@ -246,15 +242,48 @@ func (im *dbImport) addSession(db *mosquitto.DB, s *mosquitto.DBSession) error {
 		im.count(&im.result.Sessions, name, wire.ImportResult{Refusal: "the client id is too long"})
 		return nil
 	}
-	queue, err := db.Queue(s, now, wire.MaxMQTTImportQueue)
+	entry := wire.ImportedSession{Client: s.Client, User: im.user(s.User, s.Port), Expiry: int64(s.Lifetime(now)), Subscribe: s.SubscribePackets()}
+	isLong := false
+	err := db.Queue(s, false, now, wire.MaxMQTTImportQueue, func(q mosquitto.DBQueue, _ string) error {
+		if isLong = isLong || len(entry.Queued)+len(q.Packets) > wire.MaxMQTTImportQueue; !isLong {
+			entry.Queued = append(entry.Queued, q.Packets...)
+		}
+		return nil
+	})
 	if err != nil {
 		return err
-	}
-	entry := wire.ImportedSession{
-		Client: s.Client, User: im.user(s.User), Expiry: int64(s.Lifetime(now)), Subscribe: s.SubscribePackets(), Queued: queue.Packets,
+	} else if isLong {
+		entry.Queued = nil
+		return im.sendInParts(db, s, name, entry)
 	}
 	err = im.makeRoom(name, len(entry.Client)+len(entry.User)+len(entry.Subscribe)+len(entry.Queued))
 	im.sessions = append(im.sessions, entry)
+	return err
+}
+
+// sendInParts sends a long queue, and then its session. It stops at a part that is not stored, so no session has a gap.
+func (im *dbImport) sendInParts(db *mosquitto.DB, s *mosquitto.DBSession, name string, entry wire.ImportedSession) error {
+	var result wire.ImportResult
+	part := wire.ImportedSession{Client: s.Client}
+	send := func(packets []byte, then ...wire.ImportedSession) error {
+		if result != (wire.ImportResult{}) {
+			return nil
+		}
+		part.Expiry, part.Queued = part.Expiry-1, packets
+		done, err := sendImport(im.c, im.admin, max(len(packets), len(entry.Subscribe)), nil, append([]wire.ImportedSession{part}, then...))
+		if err != nil {
+			return fmt.Errorf(importStopped, name, err)
+		}
+		result = done.Sessions[len(then)]
+		return nil
+	}
+	err := db.Queue(s, false, time.Now(), wire.MaxMQTTImportQueue, func(q mosquitto.DBQueue, _ string) error { return send(q.Packets) })
+	if err == nil {
+		err = send(nil, entry)
+	}
+	if err == nil {
+		im.count(&im.result.Sessions, name, result)
+	}
 	return err
 }
 
@@ -267,29 +296,40 @@ func (im *dbImport) makeRoom(name string, size int) (err error) {
 	return err
 }
 
-// send sends the gathered entries. A large request has --timeout for each MiB.
+const importStopped = "the import stopped at the %s; run it again, and it adds the rest: %w"
+
+// sendImport sends one request of about size bytes. It has --timeout for each MiB. A lone entry that is too large counts
+// as refused.
+func sendImport(c *cli.Context, cl client.Admin, size int, retained []wire.ImportedMessage, sessions []wire.ImportedSession) (wire.MQTTImported, error) {
+	mib := size >> 20
+	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout")*time.Duration(1+mib))
+	defer cancel()
+	if mib > 0 { // a node admits a large request only if the cluster has its state log, which any import creates
+		_, _ = cl.ImportMQTT(ctx, nil, nil) // the next one has the same error
+	}
+	done, err := cl.ImportMQTT(ctx, retained, sessions)
+	if errors.Is(err, record.ErrTooLarge) && len(retained)+len(sessions) == 1 {
+		refused := []wire.ImportResult{{Refusal: err.Error()}}
+		return wire.MQTTImported{Retained: refused[:len(retained)], Sessions: refused[:len(sessions)]}, nil
+	}
+	return done, err
+}
+
+// send sends the gathered entries.
 func (im *dbImport) send() error {
-	retained, sessions, names, mib := im.retained, im.sessions, im.names, im.bytes>>20
+	retained, sessions, names, size := im.retained, im.sessions, im.names, im.bytes
 	if im.retained, im.sessions, im.names, im.bytes = nil, nil, nil, 0; len(names) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(im.c.Context, im.c.Duration("timeout")*time.Duration(1+mib))
-	defer cancel()
-	if mib > 0 { // a node admits a large request only if the cluster has its state log, which any import creates
-		_, _ = im.admin.ImportMQTT(ctx, nil, nil) // the next one has the same error
-	}
-	done, err := im.admin.ImportMQTT(ctx, retained, sessions)
-	results := slices.Concat(done.Retained, done.Sessions)
-	if errors.Is(err, record.ErrTooLarge) && len(names) == 1 {
-		results = []wire.ImportResult{{Refusal: err.Error()}}
-	} else if err != nil {
-		return fmt.Errorf("the import stopped at the %s; run it again, and it adds the rest: %w", names[0], err)
+	done, err := sendImport(im.c, im.admin, size, retained, sessions)
+	if err != nil {
+		return fmt.Errorf(importStopped, names[0], err)
 	}
 	counts := &im.result.Retained
 	if len(sessions) > 0 {
 		counts = &im.result.Sessions
 	}
-	for i, r := range results {
+	for i, r := range slices.Concat(done.Retained, done.Sessions) {
 		im.count(counts, names[i], r)
 	}
 	return nil

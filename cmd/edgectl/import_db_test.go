@@ -31,7 +31,7 @@ func sampleDB(t *testing.T, expires time.Time) string {
 	return path
 }
 
-func runImportDB(t *testing.T, path string, verified func(string) bool) (result dbResult) {
+func runImportDB(t *testing.T, path string, verified func(string, uint16) bool) (result dbResult) {
 	t.Helper()
 	app := newApp()
 	app.Action = func(c *cli.Context) error {
@@ -63,7 +63,7 @@ func TestImportDB(t *testing.T) {
 		"3 retained messages imported, 4 sessions imported",
 		"0 retained messages imported (3 existed), 0 sessions imported (4 existed)",
 	} {
-		if got := runImportDB(t, path, func(user string) bool { return user == "bob" }); got.String() != want {
+		if got := runImportDB(t, path, func(user string, _ uint16) bool { return user == "bob" }); got.String() != want {
 			t.Errorf("%v, %q", got, got.Refusals)
 		}
 	}

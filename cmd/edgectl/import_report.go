@@ -32,6 +32,7 @@ type moveReport struct {
 	Database      *dbPlan                `json:"database"`
 	Notes         []mosquitto.Note       `json:"not_honoured"`
 	Differences   []mosquitto.Difference `json:"differences"`
+	Lost          []string               `json:"lost"` // the notes and differences that make the import incomplete
 	Ignored       []string               `json:"ignored"`
 	Warnings      []string               `json:"warnings"`
 	MosquittoPID  int                    `json:"mosquitto_pid"` // 0: it does not run
@@ -57,7 +58,7 @@ func (r *moveReport) withEmptyLists() moveReport {
 	out := *r
 	for _, list := range []*[]string{
 		&out.Users, &out.ExistingUsers, &out.Ignored, &out.Warnings, &out.Refused, &out.Next,
-		&out.Passwords, &out.Stale, &out.Obstacles,
+		&out.Passwords, &out.Stale, &out.Obstacles, &out.Lost,
 	} {
 		*list = notNil(*list)
 	}
@@ -117,16 +118,19 @@ func (r *moveReport) printPlan(w io.Writer) {
 	})...)
 	printSection(w, "Not needed", strings.Join(r.Ignored, ", "))
 	printSection(w, "Warnings", r.Warnings...)
+	printSection(w, "Clients lose their access or messages by this, so the import ends with an error", shortened(r.Lost)...)
 	printSection(w, "To do before the import", r.Obstacles...)
 }
 
-// outcome returns an error if a real run cannot begin, or the cluster has refused a part of it.
+// outcome returns an error if a real run cannot begin, or is not complete.
 func (r *moveReport) outcome() error {
 	switch {
 	case len(r.Obstacles) > 0:
 		return &record.Error{Code: record.ErrRefused.Code, Message: "the import cannot begin: " + strings.Join(r.Obstacles, "; ")}
 	case len(r.refusals()) > 0:
 		return &record.Error{Code: record.ErrRefused.Code, Message: "the import is not complete: the cluster has refused a part of it"}
+	case len(r.Lost) > 0 && !r.DryRun:
+		return &record.Error{Code: record.ErrRefused.Code, Message: "the import is not complete, and some clients lose their access or messages: " + r.Lost[0]}
 	}
 	return nil
 }
@@ -143,7 +147,7 @@ func (r *moveReport) printResult(w io.Writer) error {
 	switch {
 	case r.DryRun:
 		result = "this was a dry run; nothing was changed"
-	case len(r.refusals()) > 0:
+	case len(r.refusals())+len(r.Lost) > 0:
 		result = "mosquitto is imported in part"
 	case !r.Changed && len(r.Stale) > 0:
 		result = "nothing was changed"

@@ -277,3 +277,10 @@ func TestUserImport_withoutRulesNamesTheNextStep(t *testing.T) {
 	wantExit(t, "acl allow ann write #", 0, "")
 	connectDevice(t, h.realNode, "ann", "ann").retain("a/b").leave()
 }
+
+func TestImportMosquitto_failsIfAListenerIsLeftOut(t *testing.T) {
+	h := newHouse(t)
+	h.write("mosquitto.conf", "listener 11883\nlistener 11884\nmount_point m/\n")
+	wantExit(t, h.command+" --dry-run --timeout 1m", 0, "the import ends with an error")
+	wantExit(t, h.command+" --yes --timeout 1m", exitRefused, "imported in part")
+}

@@ -141,7 +141,7 @@ func importRules(c *cli.Context, cl client.Admin, rules []wire.Rule, users []wir
 	var denies, allows []wire.Rule
 	for _, r := range rules {
 		op, _ := rights.ParseOperation(r.Operation) // CheckRule refuses one that is not known
-		switch err := policy.CheckRule(rights.Rule{User: r.User, Deny: r.Access == wire.Deny, Operation: op, Kind: rights.Message, Name: r.Name}); {
+		switch err := policy.CheckRule(rights.Rule{User: r.User, Deny: r.Access == wire.Deny, Operation: op, Kind: rights.Message, Name: r.Name, Prefix: r.Prefix}); {
 		case err != nil:
 			out.Skipped = append(out.Skipped, fmt.Sprintf("%s: %v", ruleText(r), err))
 		case r.Access == wire.Deny:

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/resource"
 	"edged/internal/base/witness"
 	"edged/rights"
 )
@@ -32,8 +33,8 @@ func subject(who rights.Who) string {
 	if who.Host != "" {
 		text += " at " + who.Host
 	}
-	if who.Client != "" {
-		text += fmt.Sprintf(" (client id %.64q)", who.Client)
+	if id, _, _ := resource.SplitClient(who.Client); id != "" {
+		text += fmt.Sprintf(" (client id %.64q)", id)
 	}
 	return text
 }
@@ -70,7 +71,9 @@ func Settings(set map[string]string, unset []string) (text string) {
 
 // Rule words a rule. All words but the names come from a fixed list.
 func Rule(access, user, operation, kind, name string, prefix bool) string {
-	if prefix {
+	if prefix && kind == rights.Message.String() {
+		kind += " pattern"
+	} else if prefix {
 		kind += " prefix"
 	}
 	return fmt.Sprintf("%s %s %s %s %s", access, Quote(user), operation, kind, Quote(name))

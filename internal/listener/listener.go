@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"edged/internal/base/resource"
 )
 
 // Max bounds the listeners of a node, beside that of mqtt-addr.
@@ -34,7 +36,27 @@ const (
 	AnonymousNo  = "no"  // clients sign in, even while the cluster has no users
 	AnonymousYes = "yes" // a client without a user name is anonymous
 	AnonymousAll = "all" // every client is anonymous; names and passwords are ignored
+	// AnonymousNamed is AnonymousAll, but a client's unchecked name selects its rules in the listener's rule set.
+	AnonymousNamed = "named"
 )
+
+// ClientIDUser is the Access.ClientID that replaces each client's id with its user name.
+const ClientIDUser = "user"
+
+// Access is the options that are newer than release 98a7dfe8. A public type embeds Spec, so its exported fields are frozen.
+type Access struct {
+	Rules    string // the rule set that holds here, beside the rules for all listeners
+	ClientID string
+}
+
+// AccessOf returns those options of a listener.
+func AccessOf(s *Spec) *Access { return &s.access }
+
+// SetAccess gives them to an *mqtt.Listener, which is frozen too. Package mqtt sets it during initialization.
+var SetAccess func(mqttListener any, a Access)
+
+// AllAnonymous reports whether no client signs in under a value of Spec.Anonymous.
+func AllAnonymous(value string) bool { return value == AnonymousAll || value == AnonymousNamed }
 
 // Spec describes a listener for MQTT clients. Without options it behaves as the listener of mqtt-addr.
 type Spec struct {
@@ -46,13 +68,15 @@ type Spec struct {
 	TLSVersion string // the oldest that clients may use, 1.2 or 1.3; empty: tls-min-version
 	ClientCert string // empty: CertNo
 	Anonymous  string // empty: any client connects until there are users, and then none that has not signed in
+
+	access Access
 }
 
 // option is one NAME=VALUE of a Spec.
 type option struct {
 	name  string
 	value *string
-	words []string // nil for a path
+	words []string // nil for a path or a name
 }
 
 func (s *Spec) options() []option {
@@ -61,7 +85,8 @@ func (s *Spec) options() []option {
 		{"cert", &s.Cert, nil}, {"key", &s.Key, nil}, {"ca", &s.CA, nil}, {"crl", &s.CRL, nil},
 		{"tls-version", &s.TLSVersion, []string{"1.2", "1.3"}},
 		{"client-cert", &s.ClientCert, []string{CertNo, CertRequired, CertUser}},
-		{"anonymous", &s.Anonymous, []string{AnonymousNo, AnonymousYes, AnonymousAll}},
+		{"anonymous", &s.Anonymous, []string{AnonymousNo, AnonymousYes, AnonymousAll, AnonymousNamed}},
+		{"rules", &s.access.Rules, nil}, {"client-id", &s.access.ClientID, []string{ClientIDUser}},
 	}
 }
 
@@ -120,6 +145,8 @@ func (s *Spec) takeOption(text string) (rest string, _ error) {
 	for _, o := range s.options() {
 		switch names = append(names, o.name); {
 		case o.name != name:
+		case value == "" && o.value == &s.access.Rules:
+			return "", errors.New("rules has no value; write rules=NAME")
 		case value == "":
 			return "", fmt.Errorf("%s has no value; write %[1]s=%s", name, cmp.Or(strings.Join(o.words, "|"), "FILE"))
 		case *o.value != "":
@@ -154,6 +181,10 @@ func (s Spec) Check() error {
 		return errors.New("with tls=optional, clients could avoid client-cert; use tls=required")
 	case s.ClientCert == CertUser && s.AllowsAnonymous():
 		return errors.New("with client-cert=user no client is anonymous; leave anonymous out")
+	case s.access.Rules != "" && !resource.ValidSet(s.access.Rules):
+		return fmt.Errorf("rules is %.40q; it must be a short name of small letters, digits and dashes", s.access.Rules)
+	case s.Anonymous == AnonymousNamed && s.access.Rules == "":
+		return errors.New("with anonymous=named a name has only the rules of this listener; add rules=NAME")
 	}
 	return nil
 }
@@ -165,5 +196,5 @@ func (s Spec) NeedsCertificate() bool {
 
 // AllowsAnonymous reports whether clients connect without signing in although there are users.
 func (s Spec) AllowsAnonymous() bool {
-	return s.Anonymous == AnonymousYes || s.Anonymous == AnonymousAll
+	return s.Anonymous == AnonymousYes || AllAnonymous(s.Anonymous)
 }

@@ -35,6 +35,9 @@ type ImportedMessage struct {
 }
 
 // ImportedSession is a persistent session of another broker. It gets the messages that are published after the import.
+//
+// A longer queue than MaxMQTTImportQueue goes ahead to the same node, in entries whose Expiry is -1, -2 and so on. Such a
+// part may be one larger packet. The last one, which may be empty, precedes the session in its request.
 type ImportedSession struct {
 	Client    string
 	User      string // whom it belongs to; may be empty

@@ -1,10 +1,10 @@
 package mosquitto
 
 import (
-	"slices"
 	"strings"
 
 	"edged/internal/base/filter"
+	"edged/internal/base/resource"
 	"edged/rights"
 	"edged/transport/wire"
 )
@@ -14,10 +14,11 @@ type grant struct {
 	deny      bool
 	operation string // read or write
 	filter    string
+	pattern   bool // see rights.Rule
 }
 
 func (g grant) rule(user string) wire.Rule {
-	r := wire.Rule{User: user, Access: wire.Allow, Operation: g.operation, Kind: "mqtt", Name: g.filter}
+	r := wire.Rule{User: user, Access: wire.Allow, Operation: g.operation, Kind: "mqtt", Name: g.filter, Prefix: g.pattern}
 	if g.deny {
 		r.Access = wire.Deny
 	}
@@ -27,7 +28,7 @@ func (g grant) rule(user string) wire.Rule {
 // everything is what a client may do without an ACL file. # does not cover topics that begin with $.
 var everything = []grant{
 	{operation: "read", filter: "#"}, {operation: "write", filter: "#"},
-	{operation: "read", filter: "$SYS/#"}, {operation: "write", filter: bridgeStates},
+	{operation: "read", filter: resource.AllDollar, pattern: true}, {operation: "write", filter: resource.AllDollar, pattern: true},
 }
 
 // bridgeStates are the only topics below $SYS that a client may write.
@@ -51,7 +52,7 @@ func UserRules(f File) (rules []wire.Rule, _ []Note, _ error) {
 			rules = append(rules, g.rule(user))
 		}
 	}
-	return rules, append(notes, overriddenDenies(entries)...), err
+	return rules, notes, err
 }
 
 // aclEntry is a topic or pattern line of an ACL file.
@@ -123,53 +124,11 @@ func parseEntry(l Line, user string) (e aclEntry, why string, _ error) {
 		return e, err.Error(), nil
 	}
 	for _, op := range operations {
-		e.grants = append(e.grants, grant{deny: access == "deny", operation: op, filter: topics})
+		e.grants = append(e.grants, grant{deny: access == "deny", operation: op, filter: topics, pattern: e.isPattern()})
 	}
 	return e, why, nil
 }
 
 func hasPlaceholder(filter string) bool {
 	return strings.Contains(filter, "%u") || strings.Contains(filter, "%c")
-}
-
-// overriddenDenies finds the deny patterns that a user's own line overrides in mosquitto. In edged a deny rule wins.
-func overriddenDenies(entries []aclEntry) (notes []Note) {
-	for _, p := range entries {
-		if !p.isPattern() || len(p.grants) == 0 || !p.grants[0].deny {
-			continue
-		}
-		i := slices.IndexFunc(entries, func(e aclEntry) bool {
-			return !e.isPattern() && len(e.grants) > 0 && !e.grants[0].deny && denyTouches(p.grants[0].filter, e.grants[0].filter)
-		})
-		if i >= 0 {
-			notes = append(notes, noteOf(p.Line, "in edged this also overrides the lines that allow these topics to one user, such as line %d", entries[i].Number))
-		}
-	}
-	return notes
-}
-
-// denyTouches reports whether a deny pattern matches some topics of an allowed filter, for any client.
-func denyTouches(pattern, allowed string) bool {
-	levels := filter.Parse(pattern)
-	for i, level := range levels {
-		if hasPlaceholder(level.Text) {
-			levels[i] = filter.Level{Kind: filter.Single}
-		}
-	}
-	return levels.OverlapsIgnoringDollar(filter.Parse(allowed))
-}
-
-// common returns grants that allow only what each of the lists allows.
-func common(lists [][]grant) (out []grant) {
-	for _, g := range slices.Concat(lists...) {
-		lacksIt := func(list []grant) bool {
-			return !slices.ContainsFunc(list, func(o grant) bool {
-				return o == g || !o.deny && o.operation == g.operation && filter.Covers(o.filter, g.filter)
-			})
-		}
-		if !slices.Contains(out, g) && (g.deny || len(lists) == 1 || !slices.ContainsFunc(lists, lacksIt)) {
-			out = append(out, g)
-		}
-	}
-	return out
 }

@@ -111,7 +111,9 @@ func (p *planner) bridges() map[string]string {
 		}
 		if err != nil {
 			p.Copies = p.Copies[:copies]
-			p.note(b.line, "%v, so this bridge is left out", err)
+			n := noteOf(b.line, "%v, so this bridge is left out", err)
+			n.loss = len(b.addresses) > 0 // otherwise it did not work in mosquitto either
+			p.addNote(n)
 			continue
 		}
 		names, sessions[session] = append(names, name), name
@@ -163,7 +165,7 @@ func (p *planner) bridge(name string, b *connection) (bridge.Entry, error) {
 	set("state-topic", p.stateTopic(b))
 	for _, l := range b.topics {
 		if err := p.bridgeTopic(l, set); err != nil {
-			p.note(l, "%v, so this line is left out", err)
+			p.lose(l, "%v, so this line is left out", err)
 		}
 	}
 	_, err := e.Spec()

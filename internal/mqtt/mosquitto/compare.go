@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"edged/internal/base/filter"
+	"edged/internal/base/resource"
 	"edged/internal/listener"
 	"edged/rights"
 	"edged/transport/wire"
@@ -17,6 +18,15 @@ type Difference struct {
 	Ports   []string `json:"ports"`
 	Clients []string `json:"clients"`
 	Change  string   `json:"change"`
+}
+
+// isLoss reports whether clients lose a topic that can have messages. mosquitto sends none to $share, and to $SYS only below
+// $SYS/broker. A literal %u or %c is a mistake in its ACL file.
+func (d Difference) isLoss() bool {
+	rest, lost := strings.CutPrefix(d.Change, "may no longer ")
+	op, f, _ := strings.Cut(rest, " ")
+	return lost && ruleOperations[op] != 0 && !hasPlaceholder(f) && !strings.HasPrefix(f, "$share/") &&
+		(!strings.HasPrefix(f, "$SYS") || filter.Overlaps(f, "$SYS/broker/#"))
 }
 
 // Samples. Each stands for all values that no rule names.
@@ -85,7 +95,7 @@ func (p *Plan) policy(users []wire.User, rules []wire.Rule) *rights.Policy {
 	for _, r := range rules {
 		if r.Kind == "mqtt" {
 			policy.Rules = append(policy.Rules,
-				rights.Rule{User: r.User, Deny: r.Access == wire.Deny, Operation: ruleOperations[r.Operation], Kind: rights.Message, Name: r.Name})
+				rights.Rule{User: r.User, Deny: r.Access == wire.Deny, Operation: ruleOperations[r.Operation], Kind: rights.Message, Name: r.Name, Prefix: r.Prefix})
 		}
 	}
 	slices.SortFunc(policy.Rules, rights.Compare)
@@ -95,7 +105,7 @@ func (p *Plan) policy(users []wire.User, rules []wire.Rule) *rights.Policy {
 // names returns the user names that either broker tells apart; "" is an anonymous client.
 func (a access) names(policy *rights.Policy) []string {
 	names := slices.AppendSeq([]string{"", otherUser}, maps.Keys(a.grants))
-	if a.spec.Anonymous != listener.AnonymousAll {
+	if a.checksNames() {
 		for _, u := range policy.Users {
 			names = append(names, u.Name)
 		}
@@ -118,7 +128,9 @@ func describe(name string) string {
 func (a access) changes(name string, policy *rights.Policy) []string {
 	who := rights.Who{Name: name, By: rights.Certificate, Client: otherID} // the rules are the same for a password
 	switch {
-	case a.spec.Anonymous == listener.AnonymousAll, name == "" && a.admits(name):
+	case name == "" && a.userIsClientID():
+		return nil
+	case !a.checksNames(), name == "" && a.admits(name):
 		who.Name, who.By = "", rights.Anonymous
 	case a.admits(name):
 	case name != "" && policy.User(name) != nil:
@@ -148,10 +160,7 @@ func (a access) changes(name string, policy *rights.Policy) []string {
 // first. The first grant that matches decides.
 func (a access) before(name, id string) []grant {
 	if a.unlimited {
-		return append(slices.Clone(everything), grant{operation: "read", filter: otherDollar}, grant{operation: "write", filter: otherDollar})
-	}
-	if a.userIsClientID() {
-		id = name
+		return nil
 	}
 	own, patterns := map[bool][]grant{}, map[bool][]grant{} // by grant.deny
 	for _, e := range a.entries {
@@ -173,16 +182,28 @@ func expand(pattern, name, id string) string {
 
 // topicChanges compares the topics that one client may read and write.
 func (a access) topicChanges(name string, who rights.Who, policy *rights.Policy) (changes []string) {
-	before := a.before(name, who.Client)
-	all := slices.Concat(everything, before)
+	id, set, alias := who.Client, listener.AccessOf(&a.spec).Rules, ""
+	if a.userIsClientID() {
+		id = name
+	}
+	if a.trustsNames() {
+		alias = name
+	}
+	who.Client = resource.NewScope(set, alias).Client(id)
+	before := a.before(name, id)
+	all := append([]grant{{filter: "#"}, {filter: "$SYS/#"}, {filter: bridgeStates}, {filter: otherDollar}}, before...)
 	for _, r := range policy.Rules {
-		if r.User == who.Name || r.User == rights.Everybody || r.User == rights.AnonymousUser {
-			all = append(all, grant{deny: r.Deny, filter: expand(r.Name, name, who.Client)})
+		if r.User != name && r.User != rights.Everybody && r.User != rights.AnonymousUser {
+			continue
+		}
+		if in, f := resource.CutSet(r.Name); (in == "" || in == set) && f != resource.AllDollar {
+			all = append(all, grant{deny: r.Deny, filter: expand(f, name, id)})
 		}
 	}
 	filters, depth := regions(all)
 	for _, op := range []string{"read", "write"} {
 		for _, f := range filters {
+			text := op + " " + strings.Replace(f, otherDollar, "topics that begin with $ outside $SYS", 1)
 			for _, topic := range samples(f, depth) {
 				system := strings.HasPrefix(topic, "$SYS")
 				if system && op == "write" && !filter.Match(bridgeStates, topic) { // neither broker takes it
@@ -191,14 +212,10 @@ func (a access) topicChanges(name string, who rights.Who, policy *rights.Policy)
 				i := slices.IndexFunc(before, func(g grant) bool { return g.operation == op && filter.Match(g.filter, topic) })
 				was := a.unlimited || i >= 0 && !before[i].deny
 				switch is := policy.May(who, ruleOperations[op], rights.Resource{Kind: rights.Message, Name: topic}); {
-				case was && !is && f == otherDollar && len(a.patterns) > len(everything):
-					changes = append(changes, "may no longer "+op+" topics that begin with $ and that no rule names")
-				case was && !is && f == otherDollar:
-					changes = append(changes, "may no longer "+op+" topics that begin with $ outside $SYS, such as $aws/#")
 				case was && !is:
-					changes = append(changes, "may no longer "+op+" "+f)
+					changes = append(changes, "may no longer "+text)
 				case is && !was:
-					changes = append(changes, "may now "+op+" "+f)
+					changes = append(changes, "may now "+text)
 				case is && system && op == "read":
 					changes = append(changes, "$SYS has fewer topics, for example no $SYS/broker/log/#; docs/mqtt.md lists them")
 				}

@@ -54,6 +54,7 @@ type DBMessage struct {
 type DBSession struct {
 	Client string
 	User   string // "" if the client had none, or the file does not tell
+	Port   uint16 // of its listener, with the bytes in either order; 0 if the file does not tell
 	// Interval is the Session Expiry Interval in seconds. math.MaxUint32 is no limit.
 	Interval uint32
 	// Expires is zero if the session has no limit, or its client was connected.

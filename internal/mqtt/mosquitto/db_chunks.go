@@ -179,13 +179,13 @@ func (r *dbReader) subscription(b []byte) error {
 // session decodes: expiry 8, interval 4, packet id 2, length of the client id 2. Version 6 adds: port 2, length of the
 // user name 2, and padding. That has 4 bytes on ARM and on 64-bit machines, and none on 32-bit x86.
 func (r *dbReader) session(b []byte) error {
-	clientLen, userLen := be16(b[14:]), 0
+	clientLen, port, userLen := be16(b[14:]), 0, 0
 	if r.version >= 6 {
 		more, err := r.read(4)
 		if err != nil {
 			return err
 		}
-		userLen = be16(more[2:])
+		port, userLen = be16(more), be16(more[2:])
 	}
 	padding := r.left - int64(clientLen+userLen)
 	if padding != 0 && padding != 4 {
@@ -195,7 +195,7 @@ func (r *dbReader) session(b []byte) error {
 	texts = texts[padding:]
 	s := &DBSession{
 		Client: string(texts[:clientLen]), User: r.user(string(texts[clientLen:])),
-		Interval: binary.BigEndian.Uint32(b[8:]), Expires: dbTime(b),
+		Interval: binary.BigEndian.Uint32(b[8:]), Expires: dbTime(b), Port: uint16(port),
 	}
 	if r.textBytes += len(s.Client) + len(s.User); r.sessions[s.Client] == nil {
 		r.sessions[s.Client], r.db.Sessions = s, append(r.db.Sessions, s)

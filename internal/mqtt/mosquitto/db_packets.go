@@ -1,7 +1,6 @@
 package mosquitto
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -33,42 +32,16 @@ func (s *DBSession) SubscribePackets() (out []byte) {
 	return out
 }
 
-// DBQueue is the queued messages of a session that an import takes.
+// MaxQueuedPayload bounds a queued message that an import takes. It is the default of mqtt-max-packet.
+const MaxQueuedPayload = 4 << 20
+
+// DBQueue is a part of the queued messages of a session.
 type DBQueue struct {
 	Packets []byte // PUBLISH packets of MQTT 5, oldest first
 	Count   int
-	// Lost counts the others that have not expired: those beyond the limit, and those that came by a shared or an ended
+	// Lost counts the others that have not expired: invalid or too large ones, and those that came by a shared or an ended
 	// subscription.
 	Lost int
-}
-
-// Queue reads the newest queued messages of a session, up to limit bytes.
-func (db *DB) Queue(s *DBSession, now time.Time, limit int) (q DBQueue, err error) {
-	var packets [][]byte
-	room := limit
-	for i, m := range slices.Backward(s.Queued) {
-		if m.Expired(now) || i > 0 && s.Queued[i-1] == m { // mosquitto queues a copy for each filter that matches
-			continue
-		}
-		if q.Lost++; m.Size > room {
-			continue
-		}
-		p, _, err := db.Load(m, now)
-		switch {
-		case errors.Is(err, ErrDBMessage):
-		case err != nil:
-			return q, err
-		case strings.HasPrefix(p.Topic, "$SYS/"): // it describes the old broker
-			q.Lost--
-		case s.subscribes(p.Topic):
-			if b := p.Append(nil, mqtt.V5); len(b) <= room {
-				packets, room, q.Lost = append(packets, b), room-len(b), q.Lost-1
-			}
-		}
-	}
-	slices.Reverse(packets)
-	q.Packets, q.Count = bytes.Join(packets, nil), len(packets)
-	return q, nil
 }
 
 // subscribes reports whether the session gets a topic while its client is away.
@@ -78,9 +51,9 @@ func (s *DBSession) subscribes(topic string) bool {
 	})
 }
 
-// BridgeQueue calls each for the queued messages of a bridge, oldest first, in parts of up to limit bytes. The mark of a
-// part is the same in each run, also after some of its messages have expired.
-func (db *DB) BridgeQueue(s *DBSession, now time.Time, limit int, each func(q DBQueue, mark string) error) error {
+// Queue calls each for the queued messages of a session or bridge, oldest first. A part has up to limit bytes, or one
+// message. Its mark is the same in each run, also after some of its messages have expired.
+func (db *DB) Queue(s *DBSession, isBridge bool, now time.Time, limit int, each func(q DBQueue, mark string) error) error {
 	const overhead = 32 // of a packet: its header, lengths and expiry
 	var q DBQueue
 	size, mark := 0, s.Client
@@ -99,7 +72,7 @@ func (db *DB) BridgeQueue(s *DBSession, now time.Time, limit int, each func(q DB
 		size, mark = size+cost, Fingerprint(mark, m.id, p.Topic, string(p.Payload))
 		switch {
 		case m.Expired(now), strings.HasPrefix(p.Topic, "$SYS/"):
-		case err != nil, cost > limit:
+		case err != nil, m.Size > MaxQueuedPayload, !isBridge && !s.subscribes(p.Topic):
 			q.Lost++
 		default:
 			p.Retain = m.retain

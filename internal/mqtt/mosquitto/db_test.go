@@ -40,7 +40,7 @@ func describeDB(file []byte, now time.Time) (lines []string, err error) {
 		lines = append(lines, fmt.Sprintf("%s %s qos=%d %q %v", p.Topic, p.Payload, p.QoS, user, p.Properties))
 	}
 	for _, s := range db.Sessions {
-		q, err := db.Queue(s, now, 1<<10)
+		q, err := wholeQueue(db, s, now, 1<<10)
 		if err != nil {
 			return nil, err
 		}
@@ -113,18 +113,18 @@ func TestReadDB_namesTheCause(t *testing.T) {
 	}
 }
 
-func TestDB_queueKeepsTheNewest(t *testing.T) {
+func TestDB_queueKeepsWhatTheSessionSubscribesTo(t *testing.T) {
 	file := realDB(t)
 	db, err := ReadDB(bytes.NewReader(file), int64(len(file)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := db.Sessions[0]
-	if q, err := db.Queue(s, dbWrittenAt, 25); err != nil || q.Count != 1 || q.Lost != 1 || !bytes.HasSuffix(q.Packets, []byte("open")) {
-		t.Errorf("with room for one: %+v, %v", q, err)
+	if q, err := wholeQueue(db, s, dbWrittenAt, 25); err != nil || q.Count != 2 || q.Lost != 0 || !bytes.HasSuffix(q.Packets, []byte("open")) {
+		t.Errorf("in small parts: %+v, %v", q, err)
 	}
 	s.Subscriptions[0].Filter.Filter = "$share/g/home/#"
-	if q, err := db.Queue(s, dbWrittenAt, 1<<10); err != nil || q.Count != 0 || q.Lost != 2 {
+	if q, err := wholeQueue(db, s, dbWrittenAt, 1<<10); err != nil || q.Count != 0 || q.Lost != 2 {
 		t.Errorf("with a shared subscription: %+v, %v", q, err)
 	}
 }
@@ -152,7 +152,7 @@ func FuzzReadDB(f *testing.F) {
 		}
 		for _, s := range db.Sessions {
 			s.SubscribePackets()
-			if _, err := db.Queue(s, dbWrittenAt, math.MaxInt32); err != nil {
+			if _, err := wholeQueue(db, s, dbWrittenAt, math.MaxInt32); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -166,7 +166,7 @@ func TestDB_bridgeQueueComesWholeInParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got []string
-	err = db.BridgeQueue(db.Sessions[0], dbWrittenAt, 60, func(q DBQueue, _ string) error {
+	err = db.Queue(db.Sessions[0], true, dbWrittenAt, 60, func(q DBQueue, _ string) error {
 		p, err := mqtt.Parse(q.Packets[0], q.Packets[2:], mqtt.V5)
 		if err == nil {
 			got = append(got, fmt.Sprintf("%s %t", p.Payload, p.Retain))
@@ -178,13 +178,11 @@ func TestDB_bridgeQueueComesWholeInParts(t *testing.T) {
 	}
 }
 
-func TestDB_dollarRoots(t *testing.T) {
-	file := strings.NewReplacer("zero", "$z/o", "on/#", "$n/#").Replace(string(realDB(t)))
-	db, err := ReadDB(strings.NewReader(file), int64(len(file)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, err := db.DollarRoots(); err != nil || !slices.Equal(got, []string{"$n", "$z"}) {
-		t.Errorf("%q, %v", got, err)
-	}
+// wholeQueue joins the parts of a session's queue.
+func wholeQueue(db *DB, s *DBSession, now time.Time, limit int) (all DBQueue, err error) {
+	err = db.Queue(s, false, now, limit, func(q DBQueue, _ string) error {
+		all = DBQueue{append(all.Packets, q.Packets...), all.Count + q.Count, all.Lost + q.Lost}
+		return nil
+	})
+	return all, err
 }

@@ -70,6 +70,11 @@ func (p *planner) goAuthRules(a *access) (entries []aclEntry, unlimited, ok bool
 		return nil, false, false
 	}
 	p.Notes = append(p.Notes, notes...)
+	for _, e := range entries {
+		for i := range e.grants {
+			e.grants[i].pattern = false // in go-auth any denial wins
+		}
+	}
 	unlimited = len(entries) == 0 && p.isAddOn()
 	return entries, unlimited, unlimited || len(entries) > 0 && !a.options["acl_file"].isSet()
 }

@@ -11,8 +11,7 @@ type Needs struct {
 	RetainedBytes int64
 	Largest       int // payload, in bytes
 	Sessions      int
-	MostFilters   int      // of one session
-	DollarRoots   []string // see DB.DollarRoots
+	MostFilters   int // of one session
 }
 
 // The limits of edged that a plan may raise, and the bounds of mqtt-max-packet.

@@ -33,13 +33,12 @@ func (e endpoint) isOpen() bool {
 func isWildcard(host string) bool { return host == "" || host == "0.0.0.0" || host == "::" }
 
 func (p *planner) leaveOut(port int, l Line, why string) {
-	p.note(l, "%s, so the listener on port %d is left out", why, port)
+	p.lose(l, "%s, so the listener on port %d is left out", why, port)
 	p.leftOut[port] = noteOf(l, why)
 }
 
-// listeners plans mqtt-listener, and returns the listeners that it has.
+// listeners returns the listeners that edged takes over.
 func (p *planner) listeners(sections []*section) (endpoints []endpoint, _ error) {
-	var specs []string
 	isOpen := false
 	for _, s := range sections {
 		port, err := strconv.ParseUint(s.port, 10, 16)
@@ -47,7 +46,7 @@ func (p *planner) listeners(sections []*section) (endpoints []endpoint, _ error)
 			return nil, s.line.errorf("%.40q is not a port", s.port)
 		}
 		p.Ports = append(p.Ports, int(port))
-		if l, why := p.obstacle(s, sections, len(specs)); why != "" {
+		if l, why := p.obstacle(s, len(p.Hosts)); why != "" {
 			p.leaveOut(int(port), l, why)
 			continue
 		}
@@ -64,31 +63,35 @@ func (p *planner) listeners(sections []*section) (endpoints []endpoint, _ error)
 		if e.spec.ClientCert != listener.CertUser {
 			e.spec.Anonymous = p.anonymous(s)
 		}
-		for _, host := range p.hosts(s) {
-			e.spec.Addr = net.JoinHostPort(host, strconv.FormatUint(port, 10))
-			specs, p.Hosts = append(specs, e.spec.String()), append(p.Hosts, host)
-		}
+		s.port, p.Hosts = strconv.FormatUint(port, 10), append(p.Hosts, p.hosts(s)...)
 		if s.userIsClientID() {
-			p.note(s.options["use_username_as_clientid"], "clients keep their own ids, so each needs a different one, "+
-				"and resumes its session only if the id is its user name; %c in a pattern becomes %u")
+			listener.AccessOf(&e.spec).ClientID = listener.ClientIDUser
 		}
 		endpoints, p.served = append(endpoints, e), append(p.served, int(port))
 		isOpen = isOpen || e.isOpen()
 	}
 	p.Restricted = !isOpen
-	p.set("mqtt-addr", "off")
-	p.set("mqtt-listener", specs)
 	return endpoints, nil
 }
 
+// setListeners plans mqtt-listener, once the rule sets are known.
+func (p *planner) setListeners() {
+	var specs []string
+	for _, a := range p.access {
+		for _, host := range p.hosts(a.section) {
+			a.spec.Addr = net.JoinHostPort(host, a.port)
+			specs = append(specs, a.spec.String())
+		}
+	}
+	p.set("mqtt-addr", "off")
+	p.set("mqtt-listener", specs)
+}
+
 // obstacle returns the line that keeps edged from serving a listener, and why. edged has count listeners already.
-func (p *planner) obstacle(s *section, all []*section, count int) (Line, string) {
-	hasUsersWithRights := func(o *section) bool { return o.options["password_file"].isSet() && !p.plugin(o).isSet() }
+func (p *planner) obstacle(s *section, count int) (Line, string) {
 	switch o := s.options; {
 	case s.port == "0":
 		return s.line, "edged serves MQTT on no Unix socket"
-	case p.plugin(s).isSet() && slices.ContainsFunc(all, hasUsersWithRights):
-		return p.plugin(s), "edged runs no plugins, and would admit the users of the other listeners here"
 	case o["mount_point"].isSet():
 		return o["mount_point"], "edged cannot confine a listener to a prefix"
 	case o["psk_hint"].isSet() && !o["certfile"].isSet():
@@ -129,7 +132,7 @@ func (p *planner) anonymous(s *section) string {
 	hasPasswords := s.options["password_file"].isSet()
 	prefixes := p.conf.last("clientid_prefixes")
 	if prefixes.isSet() {
-		p.note(prefixes, "edged does not check client ids, so it admits only clients that sign in")
+		p.lose(prefixes, "edged does not check client ids, so it admits only clients that sign in")
 	}
 	switch {
 	case p.plugin(s).isSet(), prefixes.isSet(), allow.isSet() && !isTrue(allow):

@@ -22,7 +22,7 @@ type User struct {
 // parsePasswords reads a password file. Like mosquitto, it skips the lines that it cannot use, and
 // the last line of a name counts.
 func parsePasswords(f File) (users []User, notes []Note) {
-	last := map[string]Line{}
+	last, hashed := map[string]Line{}, strings.Contains(f.Text, ":$")
 	for i, text := range strings.Split(f.Text, "\n") {
 		if text = strings.TrimSpace(text); text == "" || text[0] == '#' {
 			continue
@@ -38,15 +38,19 @@ func parsePasswords(f File) (users []User, notes []Note) {
 			notes = append(notes, noteOf(earlier, "line %d has this name too, and mosquitto uses the last one", i+1))
 		}
 		last[u.Name] = u.line
+		n := noteOf(u.line, "")
 		if err := rights.CheckName(u.Name); err != nil {
-			notes = append(notes, noteOf(u.line, err.Error()))
+			n.Why = err.Error()
 		} else if u.Key, ok = keyOf(strings.TrimSpace(hash)); !ok {
-			notes = append(notes, noteOf(u.line, "edged reads only the hashes $6$ and $7$ of mosquitto_passwd, not argon2id or plain text; add the user with edgectl user add"))
+			n.Why = "edged reads only the hashes $6$ and $7$; hash plain text with mosquitto_passwd -U, or add the user with edgectl user add"
 		} else if u.Key.Iterations <= maxCheckedIterations && login.Fits(u.Key, nil) {
-			notes = append(notes, noteOf(u.line, "an empty password never signs in, so the user is left out"))
+			n.Why = "an empty password never signs in, so the user is left out"
 		} else {
 			users = append(users, u)
+			continue
 		}
+		n.loss = strings.Contains(hash, "$") || !hashed // a mosquitto that reads hashes takes no plain text
+		notes = append(notes, n)
 	}
 	return slices.DeleteFunc(users, func(u User) bool { return last[u.Name] != u.line }), notes
 }

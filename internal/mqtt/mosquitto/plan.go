@@ -3,7 +3,9 @@ package mosquitto
 import (
 	"cmp"
 	"fmt"
+	"math/bits"
 	"slices"
+	"strconv"
 	"strings"
 
 	"edged/internal/base/secret"
@@ -28,15 +30,38 @@ type Plan struct {
 	Notes   []Note
 	Ignored []string // the options that do not matter to edged
 
-	leftOut       map[int]Note    // by port: why a listener is not served
-	served        []int           // the other ports
-	access        []access        // of the listeners that are served
-	verified      map[string]bool // the users of password files
-	certUsersOnly bool            // every other name comes from a certificate
+	leftOut map[int]Note // by port: why a listener is not served
+	served  []int        // the other ports
+	access  []access     // of the listeners that are served
 }
 
-// Verified reports whether mosquitto checked the clients that have this user name.
-func (p *Plan) Verified(user string) bool { return p.verified[user] || p.certUsersOnly && user != "" }
+// Verified reports whether mosquitto checked a user name that was used on a port; see DBSession.Port. If no listener has
+// that port, the name may have come by any.
+func (p *Plan) Verified(user string, port uint16) bool {
+	by := slices.DeleteFunc(slices.Clone(p.access), func(a access) bool {
+		return a.port != strconv.Itoa(int(port)) && a.port != strconv.Itoa(int(bits.ReverseBytes16(port)))
+	})
+	if len(by) == 0 {
+		by = p.access
+	}
+	return user != "" && slices.ContainsFunc(by, func(a access) bool { return a.admits(user) }) &&
+		!slices.ContainsFunc(by, func(a access) bool { return !a.checksNames() })
+}
+
+// Losses returns what the plan takes from clients: their access, a right, or messages.
+func (p *Plan) Losses() (out []string) {
+	for _, n := range p.Notes {
+		if n.loss {
+			out = append(out, n.String())
+		}
+	}
+	for _, d := range p.Differences(nil, p.Rules) {
+		if d.isLoss() {
+			out = append(out, fmt.Sprintf("port %s, %.200s: %s", strings.Join(d.Ports, " and "), strings.Join(d.Clients, ", "), d.Change))
+		}
+	}
+	return out
+}
 
 // Setting is a line of edged's settings file. The value is a string, an int or a []string.
 type Setting struct {
@@ -57,6 +82,8 @@ type Note struct {
 	Line int    `json:"line"`
 	Text string `json:"text"`
 	Why  string `json:"why"`
+
+	loss bool // clients lose their access or messages by it
 }
 
 func (n Note) String() string {
@@ -94,9 +121,10 @@ func NewPlan(c Config, needs Needs, dir string) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	if err := p.usersAndRules(endpoints, needs.DollarRoots); err != nil {
+	if err := p.usersAndRules(endpoints); err != nil {
 		return Plan{}, err
 	}
+	p.setListeners()
 	if err := p.limits(needs); err != nil {
 		return Plan{}, err
 	}
@@ -110,8 +138,17 @@ func NewPlan(c Config, needs Needs, dir string) (Plan, error) {
 	return p.Plan, nil
 }
 
-func (p *planner) note(l Line, why string, args ...any) {
-	if n := noteOf(l, why, args...); !slices.Contains(p.Notes, n) {
+func (p *planner) note(l Line, why string, args ...any) { p.addNote(noteOf(l, why, args...)) }
+
+// lose is note for a line whose clients lose their access or messages.
+func (p *planner) lose(l Line, why string, args ...any) {
+	n := noteOf(l, why, args...)
+	n.loss = true
+	p.addNote(n)
+}
+
+func (p *planner) addNote(n Note) {
+	if !slices.Contains(p.Notes, n) {
 		p.Notes = append(p.Notes, n)
 	}
 }

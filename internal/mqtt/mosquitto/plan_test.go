@@ -47,14 +47,14 @@ func planOf(t *testing.T, main string, files map[string]string) (Plan, error) {
 	return NewPlan(c, Needs{}, "/tls")
 }
 
-// summary has the listeners, users, rules and positions of notes of a plan.
+// summary has the listeners, users, rules and positions of notes of a plan. ~ marks a pattern.
 func summary(p Plan) string {
 	var users, rules, notes []string
 	for _, u := range p.Users {
 		users = append(users, u.Name)
 	}
 	for _, r := range p.Rules {
-		rules = append(rules, r.User+map[string]string{"allow": " ", "deny": " no "}[r.Access]+r.Operation[:1]+" "+r.Name)
+		rules = append(rules, r.User+map[string]string{"allow": " ", "deny": " no "}[r.Access]+r.Operation[:1]+map[bool]string{false: " ", true: " ~"}[r.Prefix]+r.Name)
 	}
 	for _, n := range p.Notes {
 		notes = append(notes, fmt.Sprint(filepath.Base(n.File), ":", n.Line))
@@ -70,7 +70,7 @@ func summary(p Plan) string {
 }
 
 func allOf(user string) string {
-	return fmt.Sprintf("%[1]s r #, %[1]s w #, %[1]s r $SYS/#, %[1]s w %s", user, bridgeStates)
+	return fmt.Sprintf("%[1]s r #, %[1]s w #, %[1]s r ~$#, %[1]s w ~$#", user)
 }
 
 func TestNewPlan(t *testing.T) {
@@ -78,6 +78,7 @@ func TestNewPlan(t *testing.T) {
 	const goAuth = "listener 1883\nauth_plugin /usr/share/mosquitto/go-auth.so\nauth_opt_files_password_path pw\n"
 	const addOn = goAuth + "auth_opt_backends files,http\nauth_opt_files_acl_path acl\nauth_opt_http_host 127.0.0.1\n" +
 		"auth_opt_http_getuser_uri /authentication\nauth_opt_http_superuser_uri /superuser\nauth_opt_http_aclcheck_uri /acl\n"
+	const annOn1883 = "ann r #1883/#, ann w #1883/#, ann r ~#1883/$#, ann w ~#1883/$#"
 	anonymous := allOf(":anonymous")
 	for name, c := range map[string]struct {
 		conf  string
@@ -105,22 +106,22 @@ func TestNewPlan(t *testing.T) {
 		"rules": {conf: "listener 1883\nallow_anonymous true\npassword_file pw\nacl_file acl",
 			files: map[string]string{"pw": passwd, "acl": "topic read open/#\nuser ann\ntopic a/#\ntopic deny a/*\ntopic read %u\n" +
 				"user *\ntopic #\nuser gone\ntopic b\npattern write d/%u\npattern read c/%c"},
-			want: ":1883 tls=off anonymous=yes | ann | * w d/%u, * r c/%c, :anonymous r open/#, :anonymous r c/%c, " +
+			want: ":1883 tls=off anonymous=yes | ann | :anonymous r open/#, :anonymous r ~c/%c, * w ~d/%u, * r ~c/%c, " +
 				"ann r a/#, ann w a/#, ann no r a/+, ann no w a/+ | acl:4, acl:5, acl:7, acl:9"},
 		"a user overrides a deny pattern": {conf: "listener 1883\npassword_file pw\nacl_file acl",
 			files: map[string]string{"pw": passwd, "acl": "pattern deny s/#\nuser ann\ntopic read #"},
-			want:  ":1883 tls=off anonymous=no | ann | * no w s/#, ann r # |"},
+			want:  ":1883 tls=off anonymous=no | ann | * no r ~s/#, * no w ~s/#, ann r # |"},
 		"a later user gets no pattern without its denial": {conf: "listener 1883\npassword_file pw\nacl_file acl",
 			files: map[string]string{"pw": passwd + "bob:" + secret7, "acl": "pattern read #\npattern deny s/#\nuser ann\ntopic read s/#"},
-			want:  ":1883 tls=off anonymous=no | ann, bob | * no w s/#, ann r s/#, ann r #, bob r #, bob no r s/# |"},
+			want:  ":1883 tls=off anonymous=no | ann, bob | * r ~#, * no r ~s/#, * no w ~s/#, ann r s/# |"},
 		"the $ topics of a bridge": {conf: "connection up\naddress b\ntopic $aws/things/# both 1\ntopic # out 1 a/ $far/",
-			want: "127.0.0.1:1883 tls=off anonymous=all | | " + anonymous + ", :anonymous r $aws/#, :anonymous w $aws/# |"},
-		"a client gets what all of its listeners allow": {
+			want: "127.0.0.1:1883 tls=off anonymous=all | | " + anonymous + " |"},
+		"listeners that disagree have rule sets": {
 			conf:  "per_listener_settings true\nlistener 1883 localhost\nallow_anonymous true\npassword_file pw\nlistener 1884\npassword_file pw\nacl_file acl",
 			files: map[string]string{"pw": passwd, "acl": "user ann\ntopic read a/+"},
-			want:  "127.0.0.1:1883 tls=off anonymous=yes, :1884 tls=off anonymous=no | ann | " + anonymous + ", ann r a/+ | m.conf:5"},
+			want:  "127.0.0.1:1883 tls=off anonymous=yes rules=1883, :1884 tls=off anonymous=no rules=1884 | ann | " + anonymous + ", " + annOn1883 + ", ann r #1884/a/+ |"},
 		"names without passwords": {conf: "listener 1883\nallow_anonymous true\nacl_file acl", files: map[string]string{"acl": "user ann\ntopic #"},
-			want: ":1883 tls=off anonymous=all | | | acl:2"},
+			want: ":1883 tls=off anonymous=named rules=1883 | | ann r #1883/#, ann w #1883/# |"},
 		"dynamic security": {conf: "listener 1883\nallow_anonymous true\npassword_file pw\nplugin /x/dynsec.so\nplugin_opt_config_file /x.json",
 			files: map[string]string{"pw": passwd}, want: ":1883 tls=off anonymous=no | ann | | m.conf:4"},
 		"go-auth": {conf: "protocol mqtt\nauth_plugin /x/go-auth.so\nauth_opt_files_password_path /etc/mosquitto/pw\nlistener 1883\nlistener 1884",
@@ -147,9 +148,9 @@ func TestNewPlan(t *testing.T) {
 		"interfaces": {conf: "allow_anonymous false\nlistener 1883 lo\nlistener 1884 eth1\nlistener 1885\nbind_interface eth1\nlistener 1886 10.0.0.1\nbind_interface eth1",
 			want: "127.0.0.1:1883 tls=off anonymous=no, eth1:1884 tls=off anonymous=no, eth1:1885 tls=off anonymous=no, 10.0.0.1:1886 tls=off anonymous=no | | |"},
 		"the user name is the client id": {conf: "listener 1883\nuse_username_as_clientid true\nallow_anonymous true\npassword_file pw\nacl_file acl",
-			files: map[string]string{"pw": passwd, "acl": "pattern read c/%c"}, want: ":1883 tls=off anonymous=no | ann | * r c/%u | m.conf:2"},
+			files: map[string]string{"pw": passwd, "acl": "pattern read c/%c"}, want: ":1883 tls=off anonymous=no client-id=user | ann | * r ~c/%c |"},
 		"a plugin beside users": {conf: "per_listener_settings true\nlistener 1883 127.0.0.1\npassword_file pw\nlistener 1884\nplugin /x.so",
-			files: map[string]string{"pw": passwd}, want: "127.0.0.1:1883 tls=off anonymous=no | ann | " + allOf("ann") + " | m.conf:5"},
+			files: map[string]string{"pw": passwd}, want: "127.0.0.1:1883 tls=off anonymous=no rules=1883, :1884 tls=off anonymous=no | ann | " + annOn1883 + " | m.conf:5"},
 		"what edged cannot check is closed": {
 			conf: "allow_anonymous true\nlistener 1\nmount_point a/\nlistener 2\npsk_hint h\nlistener 3\nbind_interface wg0\nlistener 0 /m.sock\nlistener 4\ncertfile no\nkeyfile no",
 			want: "| | | m.conf:3, m.conf:5, m.conf:7, m.conf:8, m.conf:9"},

@@ -85,6 +85,8 @@ func (p *planner) other(l Line) {
 			"A client without password and TLS, such as Paho, also needs that setting if it connects to a DNS name")
 	case slices.Contains(ignoredOptions, l.Name), isUnsupported && l.Value == option.harmless:
 		p.Ignored = append(p.Ignored, l.Name)
+	case l.Name == "psk_file", l.Name == "queue_qos0_messages" && isTrue(l):
+		p.lose(l, option.instead)
 	case isUnsupported:
 		p.note(l, option.instead)
 	default:

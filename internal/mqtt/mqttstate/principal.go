@@ -1,6 +1,7 @@
 package mqttstate
 
 import (
+	"edged/internal/base/resource"
 	"edged/internal/fair"
 	"edged/rights"
 )
@@ -16,6 +17,8 @@ type Principal struct {
 	Password uint16 `json:",omitempty"`
 	// Anonymous stands for By = rights.Anonymous. Older nodes would take an unknown By for a user who has signed in.
 	Anonymous bool `json:",omitempty"`
+	// Scope selects the rules for its will. Older nodes ignore it, and the rules of its set too.
+	Scope resource.Scope `json:",omitempty"`
 }
 
 func (p Principal) Holder() fair.Holder { return fair.Holder{User: p.User, Host: p.Host} }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/base/resource"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/record"
 	"edged/rights"
@@ -97,6 +98,7 @@ func (k *Packer) Pack(e *Entry) (packed, bool) {
 	b.number(int64(e.Expiry), int64(e.SawEndAt.Sub(k.Epoch)), e.EndedAt, e.size)
 	b.text(e.User)
 	b.text(e.Host)
+	b.text(string(e.Scope))
 	b.number(int64(e.By), bit(e.Bound), bit(e.Anonymous), int64(e.Password), int64(e.Owner.Node), int64(e.Owner.Boot), int64(e.Owner.Conn),
 		bit(e.Clean), bit(e.Handoff), e.EndedAround-e.EndedAt, int64(e.Claimed), e.Seq, int64(e.LastID),
 		int64(e.ChangedAt.Sub(e.SawEndAt)), int64(len(e.Subs)))
@@ -141,7 +143,7 @@ func (k *Packer) unpack(p packed) *Entry {
 	r, e := packReader(p.data), &Entry{counted: 1}
 	head := r.head()
 	e.Ended, e.Expiry, e.SawEndAt, e.EndedAt = true, head.expiry, k.Epoch.Add(head.endedAt), head.endedAtWall
-	e.size, e.User, e.Host = r.number(), r.text(), r.text()
+	e.size, e.User, e.Host, e.Scope = r.number(), r.text(), r.text(), resource.Scope(r.text())
 	e.By, e.Bound, e.Anonymous, e.Password = rights.Proof(r.number()), r.number() != 0, r.number() != 0, uint16(r.number())
 	e.Owner = Owner{Process{record.NodeID(r.number()), record.BootID(r.number())}, uint64(r.number())}
 	e.Clean, e.Handoff, e.EndedAround = r.number() != 0, r.number() != 0, e.EndedAt+r.number()
