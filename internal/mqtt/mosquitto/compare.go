@@ -70,7 +70,7 @@ func (p *Plan) Differences(users []wire.User, rules []wire.Rule) (out []Differen
 			add(a.port, "what the plugin has allowed or denied cannot be compared", allClients)
 		}
 		if !a.unlimited {
-			add(a.port, "a filter with no readable topic is now refused, and so is a shared one with any unreadable topic", allClients)
+			add(a.port, "a shared subscription with any unreadable topic is now refused", allClients)
 		}
 		if len(a.users) > 0 || a.namesByCertificate() {
 			add(a.port, "may no longer take over the session of another user", allClients)
