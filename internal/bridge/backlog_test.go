@@ -73,8 +73,8 @@ func TestBacklog_refusedRetainedValuesWaitAndHoldBackNothing(t *testing.T) {
 			w.want("arrived", w.payloads(), "alarm")
 		}
 		w.denies = false
-		w.run(time.Minute)
-		if len(w.got)+len(w.aside) != 301 || len(w.arrived) != len(w.got) || prefix == "" && len(w.aside) > 0 || len(w.m.queue) > 0 {
+		later := w.keepPublishing(60)
+		if len(w.got)+len(w.aside) != 301+len(later) || len(w.arrived) != len(w.got) || prefix == "" && len(w.aside) > 0 || len(w.m.queue) > 0 {
 			t.Errorf("%q: %d have arrived %d times, and %d are set aside", prefix, len(w.got), len(w.arrived), len(w.aside))
 		}
 	}

@@ -39,6 +39,7 @@ type state struct {
 	Rules     uint64   `json:"rules"`               // digest of the out rules
 	Since     int64    `json:"since"`               // a source without a checkpoint begins then, in ms since 1970
 	Seed      int64    `json:"seed,omitempty"`      // retained values before this time have yet to be sent
+	SeedFrom  int64    `json:"seed_from,omitempty"` // if not 0, the remote broker has those before this time
 	Connected bool     `json:"connected,omitempty"` // the remote broker should have a session
 	Filters   []string `json:"filters,omitempty"`   // of that session
 	Retained  []uint64 `json:"retained,omitempty"`  // the last retained messages that came in; see valueDigest
@@ -66,7 +67,7 @@ func takeOver(stored Checkpoint, spec Spec, holder string, since int64) (s state
 	}
 	rules, _ := json.Marshal(spec.Out) // it has only strings
 	if digest := digestOf("", rules); digest != s.Rules {
-		s.Rules, s.Since, s.Seed = digest, since, 0
+		s.Rules, s.Since, s.Seed, s.SeedFrom = digest, since, 0, 0
 		if spec.Retain && !spec.SkipOldRetained && len(spec.Out) > 0 && since > 0 {
 			s.Seed = since
 		}

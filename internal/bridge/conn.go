@@ -28,6 +28,8 @@ const (
 // dialError is a remote broker that cannot be reached.
 type dialError struct{ error }
 
+func (e dialError) Unwrap() error { return e.error }
+
 // setupError is a fault of the settings, their files or TLS. It lasts until an operator acts.
 type setupError struct{ error }
 

@@ -276,7 +276,7 @@ func (r *runner) renewLease() error {
 }
 
 func (j *storeJob) setAside(msg Message, why string) error {
-	err := j.cfg.Site.SetAside(j.ctx, Refusal{Message: msg, Reason: why})
+	err := j.cfg.Site.SetAside(j.ctx, Refusal{Messages: []Message{msg}, Reason: why})
 	if err == nil {
 		post(j.ctx, j.results, func() { j.m.stats.SetAside++ })
 	}

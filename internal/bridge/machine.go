@@ -3,6 +3,7 @@ package bridge
 import (
 	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	"edged/transport/mqtt"
@@ -14,6 +15,8 @@ const (
 	// linger is how long a bridge with Every stays connected without work. It also bounds the wait for the last
 	// acknowledgements when its hours end.
 	linger = 2 * time.Second
+	// unsavedFor is how much of its past a remote broker may lose in a crash. mosquitto saves every 30 minutes.
+	unsavedFor = time.Hour
 	// slowestLink is the rate, in bytes a second, that timeouts allow for.
 	slowestLink = 1000
 )
@@ -81,7 +84,8 @@ type machine struct {
 	connecting *attempt
 	connectAt  time.Time
 	triedAt    time.Time // the last attempt
-	endedAt    time.Time // of the last connection
+	endedAt    time.Time // of the last connection, or when the machine was made
+	wasDown    bool      // since then, the remote host has answered without its broker
 	failures   int       // of connections, since one worked
 	idleCloses int       // connections in a row that the remote broker closed soon and for no reason
 	unanswered int       // attempts in a row with the bit for bridges that got no CONNACK
@@ -97,7 +101,7 @@ type machine struct {
 }
 
 func newMachine(spec Spec, holder string, own state, stats Stats, now time.Time) *machine {
-	m := &machine{spec: spec, own: own, stats: stats, now: now}
+	m := &machine{spec: spec, own: own, stats: stats, now: now, endedAt: now}
 	m.holder, m.seedAt, m.latest, m.retainAt = holder, now.Add(time.Second), map[string]*item{}, map[string]time.Time{}
 	if own.Seed != 0 {
 		m.seedFirst(own.Seed)
@@ -204,6 +208,7 @@ func (m *machine) failed(err error) {
 	if isRefusal || errors.As(err, new(setupError)) {
 		m.warnOnce(err)
 	}
+	m.wasDown = m.wasDown || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errNoConnack)
 	m.linkFailed()
 	m.pause(!errors.As(err, new(dialError)))
 }
@@ -239,9 +244,11 @@ func (m *machine) connected(t terms) {
 			m.warn("the remote broker has lost the session of %q, so messages that it had queued for this site are missing; "+
 				"let it keep sessions for longer than the link is down", m.spec.ClientID)
 		}
-		m.seedAgain()
+		m.seedAgain(0)
+	} else if m.wasDown && m.own.Connected {
+		m.seedAgain(max(m.endedAt.Add(-unsavedFor).UnixMilli(), m.own.Since, 1))
 	}
-	if m.blamed = false; !t.session {
+	if m.blamed, m.wasDown = false, false; !t.session {
 		m.own.Filters, m.unacked = nil, nil
 	}
 	m.subscribe()

@@ -45,13 +45,14 @@ type item struct {
 	sentAt       time.Time
 
 	refused    turn // of its last refusal; 0 without one
+	refusedAt  time.Time
+	passed     bool // it was refused before and after an accepted message
 	reason     string
 	losses     int       // connections that ended while it was in flight
 	strikes    int       // those in a row that count against it
 	struck     int       // strikes at its last refusal
 	busy       int       // reason codes that name no lasting cause
-	firstBusy  turn      // of the first of them
-	sentBefore int64     // Stats.Sent then
+	sentBefore int64     // Stats.Sent at the first of them
 	retryAt    time.Time // after the last of them
 }
 
@@ -69,8 +70,8 @@ func (it *item) open() bool { return !it.done && !it.aside && !it.early && !it.e
 type outbox struct {
 	queue              []*item // in the order of sending; those of a source ascend
 	queueBytes         int
-	seeding            *item // the marker whose retained values are being read
-	setting            *item // is being set aside
+	seeding            *item   // the marker whose retained values are being read
+	setting            []*item // are being set aside
 	sendAt             time.Time
 	evictAt, evictedAt time.Time            // the earliest next eviction, and the last
 	seedAt             time.Time            // a new holder reads its backlog before it repeats retained values
@@ -174,20 +175,25 @@ func (m *machine) seedFirst(before int64) {
 	}
 }
 
-// seedAgain sends the retained values to a remote broker that may have lost them together with the session.
-func (m *machine) seedAgain() {
+// seedAgain sends the retained values from a time on to a remote broker that may have lost them.
+func (m *machine) seedAgain(from int64) {
 	if !m.spec.Retain || len(m.spec.Out) == 0 {
 		return
 	}
 	if i := slices.IndexFunc(m.queue, func(it *item) bool { return it.marker != 0 && it.source == nil }); i >= 0 {
-		if it := m.queue[i]; it.tries == 1 || it.postponed != nil || it.only != nil { // not more often, or a bad link would carry nothing else
-			it.twice, it.doubt, it.done = true, true, false
+		wider := from < m.own.SeedFrom
+		if wider {
+			m.own.SeedFrom = from
+			m.ownChanged(0)
+		}
+		if it := m.queue[i]; wider || it.tries == 1 || it.postponed != nil || it.only != nil {
+			it.twice, it.doubt, it.done = true, true, false // not more often, or a bad link would carry nothing else
 		}
 		return
 	}
-	m.own.Seed = m.now.UnixMilli()
+	m.own.Seed, m.own.SeedFrom = m.now.UnixMilli(), from
 	for _, it := range m.queue {
-		if it.source != nil && it.Retain && it.open() {
+		if it.source != nil && (it.Retain || from != 0 && it.marker == 0) && it.open() {
 			m.own.Seed = max(min(m.own.Seed, it.Time), 1)
 		}
 	}
@@ -198,10 +204,12 @@ func (m *machine) seedAgain() {
 // seed reports a retained value.
 func (m *machine) seed(msg Message) {
 	before := m.seeding.marker
-	if m.seeding.source == nil {
-		before = m.own.Seed // the log brings the later ones
-	}
 	remote, ok := m.spec.remoteTopic(&msg)
+	if m.seeding.source == nil {
+		before = m.own.Seed                     // the log brings the later ones
+		_, comesIn := m.spec.In.ToLocal(remote) // then the session may hold a newer value
+		ok = ok && (m.own.SeedFrom == 0 || msg.Time >= m.own.SeedFrom && !comesIn)
+	}
 	if only := m.seeding.only; ok && msg.Time < before && (only == nil || only[digestOf(remote, nil)]) {
 		msg.Retain = true
 		m.insert(slices.Index(m.queue, m.seeding), &item{Message: msg, remote: remote, doubt: m.seeding.doubt})
@@ -393,7 +401,7 @@ func (m *machine) sweep() {
 		if it.source != nil && it.done {
 			it.source.finished++
 		} else if it.marker != 0 {
-			m.own.Seed, m.replaced = 0, nil
+			m.own.Seed, m.own.SeedFrom, m.replaced = 0, 0, nil
 			m.ownChanged(0)
 		}
 		if m.latest[it.remote] == it {
@@ -404,24 +412,35 @@ func (m *machine) sweep() {
 	})
 }
 
-// settle tidies the queue, and sets the next refused message aside.
+// settle tidies the queue, and sets refused messages aside. Those of one source and reason share a write.
 func (m *machine) settle() {
 	m.finishEarly()
 	m.sweep()
 	if m.setting != nil || m.condemned == 0 {
 		return
 	}
-	m.setting = m.queue[slices.IndexFunc(m.queue, func(it *item) bool { return it.aside && !it.done })]
-	m.fx.aside = &Refusal{Message: m.setting.Message, Reason: fmt.Sprintf("%s (topic %.200q)", m.setting.reason, m.setting.Topic)}
-	if s := m.setting.source; s != nil {
-		m.fx.aside.Source = s.Source
+	first := m.queue[slices.IndexFunc(m.queue, func(it *item) bool { return it.aside })]
+	m.fx.aside = &Refusal{}
+	topics := "topic"
+	for _, it := range m.queue {
+		if it.aside && it.source == first.source && it.reason == first.reason {
+			m.setting, m.fx.aside.Messages = append(m.setting, it), append(m.fx.aside.Messages, it.Message)
+			if it.Topic != first.Topic {
+				topics = "topics such as"
+			}
+		}
+	}
+	if m.fx.aside.Reason = fmt.Sprintf("%s (%s %.200q)", first.reason, topics, first.Topic); first.source != nil {
+		m.fx.aside.Source = first.source.Source
 	}
 }
 
-// setAside reports that the refused message is stored.
+// setAside reports that the refused messages are stored.
 func (m *machine) setAside() {
-	it := m.setting
-	it.done, m.setting = true, nil
-	m.condemned--
-	m.stats.SetAside++
+	for _, it := range m.setting {
+		it.done = true
+	}
+	m.condemned -= len(m.setting)
+	m.stats.SetAside += int64(len(m.setting))
+	m.setting = nil
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -33,7 +34,7 @@ func TestOutbox_refusedTopicsHoldBackNoOtherAndRepeatNothing(t *testing.T) {
 		topics, tries int
 		within        time.Duration
 	}{
-		{true, true, 500, 1, time.Second}, {true, false, 500, 2, time.Second}, {true, false, 1200, 3, 15 * time.Second},
+		{true, true, 500, 2, time.Second}, {true, false, 500, 2, time.Second}, {true, false, 1200, 3, 15 * time.Second},
 		{false, true, 200, strikesNeeded + 2, 10 * time.Second},
 	} {
 		w := newWorld(t, 1, nil)
@@ -50,8 +51,9 @@ func TestOutbox_refusedTopicsHoldBackNoOtherAndRepeatNothing(t *testing.T) {
 		w.publish("plant/a", "1", "2")
 		w.run(c.within)
 		w.want(fmt.Sprint(c), w.payloads(), "1", "2")
+		later := w.keepPublishing(300)
 		w.run(time.Hour)
-		w.want("arrived in the end", w.payloads(), "1", "2")
+		w.want("arrived in the end", w.payloads()[2:], later...)
 		if tries := slices.Max(slices.Collect(maps.Values(w.refused))); len(w.aside) != c.topics || tries > c.tries {
 			t.Errorf("%v: %d are set aside, after up to %d tries", c, len(w.aside), tries)
 		}
@@ -108,6 +110,7 @@ func TestOutbox_aTopicWithoutQuotaHoldsBackNoOther(t *testing.T) {
 	w.publish("plant/a", numbers(0, 1200)...)
 	w.run(10 * time.Second)
 	w.want("arrived", w.payloads(), numbers(0, 1200)...)
+	w.keepPublishing(2)
 	w.want("set aside", w.aside, "a", "b")
 }
 
@@ -134,5 +137,66 @@ func TestOutbox_retainedValuesGoAgainWithEveryKindOfSession(t *testing.T) {
 		w.loseSession()
 		w.run(time.Minute)
 		w.want("arrived", w.payloads(), "on", "on")
+	}
+}
+
+func TestOutbox_aRefusalOfAllForAMomentSetsNothingAside(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.byCode = true
+	w.boot()
+	for i, n := range numbers(0, 20) {
+		w.denies = i >= 10 && i < 15
+		w.publish("plant/"+n, n)
+		w.run(100 * time.Millisecond)
+	}
+	w.run(time.Minute)
+	if len(w.aside) > 0 || len(w.got) != 20 || len(w.arrived) != 20 {
+		t.Errorf("%q are set aside, and %q have arrived", w.aside, w.payloads())
+	}
+}
+
+func TestOutbox_settingThousandsAsideDelaysOthersLittle(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.byCode, w.code, w.delay = true, mqtt.BadPayload, time.Millisecond
+	w.boot()
+	w.keepPublishing(1)
+	w.publish("plant/b", slices.Repeat([]string{"poison"}, 3000)...)
+	w.publish("plant/a", "alarm")
+	if w.run(time.Second); w.got["alarm"] != 1 || len(w.aside) != 3000 {
+		t.Errorf("%d are set aside, and %q have arrived", len(w.aside), w.payloads())
+	}
+}
+
+func TestOutbox_recentRetainedValuesGoAgainAfterTheRemoteBrokerRestarted(t *testing.T) {
+	for _, c := range []struct {
+		failure error
+		want    []string
+	}{
+		{nil, []string{"meanwhile"}},
+		{dialError{syscall.ECONNREFUSED}, []string{"recent", "meanwhile"}},
+		{errNoConnack, []string{"recent", "meanwhile"}},
+	} {
+		w := newWorld(t, 1, func(s *Spec) { s.In = Rules{{"shared", "plant/", "site/"}} })
+		set := func(name string, then time.Duration) {
+			w.append(Message{Topic: "plant/" + name, Payload: []byte(name), Retain: true})
+			w.run(then)
+		}
+		w.boot()
+		set("old", 2*time.Hour)
+		set("recent", time.Minute)
+		set("shared", time.Minute)
+		w.down, w.failure, w.arrived = true, c.failure, nil
+		w.reset(w.wire)
+		set("meanwhile", 2*time.Hour)
+		w.down = false
+		w.run(time.Minute)
+		w.want(fmt.Sprint(c.failure), w.payloads(), c.want...)
+		w.arrived = nil
+		w.reset(w.wire)
+		w.run(time.Minute)
+		w.want("after a broken link", w.payloads())
+		w.loseSession()
+		w.run(time.Minute)
+		w.want("after a lost session", w.payloads(), "old", "recent", "shared", "meanwhile")
 	}
 }

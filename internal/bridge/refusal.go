@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"cmp"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -11,7 +10,7 @@ import (
 )
 
 // A right or a prefix may be wrong for all messages, at any time. So a refused message waits, with the rest of its topic, and
-// other topics go on. It is set aside only if the remote broker accepts others at the same time; see isSingledOut.
+// other topics go on. It is set aside when it is refused both before and after another message is accepted.
 //
 // MQTT 5 refuses by a reason code. MQTT 3.1.1 can only close the connection, as a bad link does too. So a close counts only
 // if the message was alone in flight, on a connection that had answered, several times in a row.
@@ -22,8 +21,8 @@ const (
 	closeWithin = 5 * time.Second
 	// closesFor is how long a remote broker that has refused by closing is expected to do so again.
 	closesFor = 10 * time.Minute
-	// shortestFault is the least time for which a remote broker is taken to refuse everything.
-	shortestFault = 2 * time.Second
+	// closesApart is the time after which two refusals by closing may belong to two faults of all messages. A third decides.
+	closesApart = 10 * time.Second
 	// rejectsNeeded is after how many messages that were set aside in a row their kind counts as forbidden.
 	rejectsNeeded = 4
 	// maxKinds bounds a set of kinds.
@@ -66,10 +65,8 @@ type refusals struct {
 	condemned int // items that wait to be set aside
 
 	turn, lastAccept turn
-	changed          turn      // answers up to it say nothing about the present rights
-	firstRefusal     turn      // since then; 0 without one
-	acceptedAt       time.Time // of lastAccept
-	hasEarly         bool      // an item may be early
+	changed          turn // answers up to it say nothing about the present rights
+	hasEarly         bool // an item may be early
 
 	// These count since lastAccept.
 	retryAt    time.Time // of the first refused message
@@ -181,20 +178,16 @@ func (m *machine) linkFailed() {
 func (m *machine) declined(it *item, p *mqtt.Packet) {
 	why := "the remote broker answers " + reason(p)
 	if m.link.refusedAt = m.now; it.busy == 0 {
-		it.sentBefore, it.firstBusy = m.stats.Sent, m.nextTurn()
+		it.sentBefore = m.stats.Sent
 	}
 	passed := m.stats.Sent - it.sentBefore
 	switch {
 	case p.Code == mqtt.BadPayload, p.Code == mqtt.TooLarge:
 		m.condemn(it, why)
-	case isLasting(p.Code), m.rejects[it.kind()] > 0:
-		m.refuse(it, why)
-	case it.busy >= strikesNeeded-1 && (p.Code != mqtt.Quota || passed >= maxAhead && m.limitedAlone(it)):
-		if passed == 0 {
-			m.rightsChanged()
-		} else if it.firstBusy > m.changed {
-			m.firstRefusal = cmp.Or(m.firstRefusal, it.firstBusy)
-		}
+	case isLasting(p.Code) && m.isForbidden(it):
+		m.condemn(it, why)
+	case isLasting(p.Code), m.rejects[it.kind()] > 0,
+		it.busy >= strikesNeeded-1 && (p.Code != mqtt.Quota || passed >= maxAhead && m.limitedAlone(it)):
 		m.refuse(it, why)
 	default:
 		it.reason, it.retryAt = why, m.now.Add(250*time.Millisecond<<min(it.busy, 5))
@@ -213,7 +206,7 @@ func (m *machine) nextTurn() turn {
 	return m.turn
 }
 
-func (m *machine) rightsChanged() { m.accepts, m.changed, m.firstRefusal = nil, m.turn, 0 }
+func (m *machine) rightsChanged() { m.accepts, m.changed = nil, m.turn }
 
 // acceptedSince reports whether a message was accepted after a refusal, under the same rights as far as is known.
 func (m *machine) acceptedSince(refusal turn) bool {
@@ -222,21 +215,21 @@ func (m *machine) acceptedSince(refusal turn) bool {
 
 // isSingledOut reports whether the refusal of a message is not one of all messages.
 func (m *machine) isSingledOut(it *item) bool {
+	stale := it.strikes > 0 && !it.passed && m.now.Sub(it.refusedAt) >= closesApart
+	return m.acceptedSince(it.refused) && !stale || len(m.accepts) > 0 && m.rejects[it.kind()] >= rejectsNeeded
+}
+
+// isForbidden reports whether a message waited behind one that was singled out, in a topic that was never accepted.
+func (m *machine) isForbidden(it *item) bool {
 	kind := it.kind()
-	switch {
-	case m.acceptedSince(it.refused), len(m.accepts) > 0 && m.rejects[kind] >= rejectsNeeded:
-		return true
-	case m.known[kind] > 0, it.strikes > 0 && m.rejects[kind] > 0: // a close says nothing about the rest of a topic
-		return false
-	}
-	// It was not tried yet, or was evicted, when a later message was accepted between refusals.
-	return m.acceptedSince(m.firstRefusal) && (it.source == nil || it.Offset < it.source.acceptedEnd)
+	return len(m.accepts) > 0 && m.rejects[kind] > 0 && m.known[kind] == 0 && it.source != nil && it.Offset < it.source.acceptedEnd
 }
 
 // refuse sets a message aside, or lets it wait.
 func (m *machine) refuse(it *item, why string) {
 	if m.overtaker = nil; m.isSingledOut(it) {
-		m.reject(it, why)
+		m.rejects.add(it)
+		m.condemn(it, why)
 		return
 	}
 	if m.accepts[it.kind()] > 0 {
@@ -257,8 +250,8 @@ func (m *machine) refuse(it *item, why string) {
 		m.retryAt = m.now.Add(min(time.Second<<min(m.retries, 6), longest))
 		m.retries++
 	}
-	it.refused, it.reason, it.strikes = m.nextTurn(), why, 0
-	m.firstRefusal = cmp.Or(m.firstRefusal, it.refused)
+	it.passed = it.passed || m.acceptedSince(it.refused)
+	it.refused, it.refusedAt, it.reason, it.strikes = m.nextTurn(), m.now, why, 0
 }
 
 // nextRetry returns the refused message to try now, or nil. The first one follows each pause, so the order is kept when a
@@ -297,15 +290,8 @@ func (m *machine) accepted(it *item) {
 			}
 		}
 	}
-	brief := m.lastAccept > m.changed && m.now.Sub(m.acceptedAt) < shortestFault
-	for _, o := range m.queue[:at] {
-		switch {
-		case o.refused == 0 || !o.open():
-		case o.remote == it.remote:
-			it.early, m.hasEarly = true, true
-		case brief && o.refused > m.lastAccept && !o.flying:
-			m.reject(o, o.reason)
-		}
+	if slices.ContainsFunc(m.queue[:at], func(o *item) bool { return o.refused > 0 && o.open() && o.remote == it.remote }) {
+		it.early, m.hasEarly = true, true
 	}
 	if it.done = !it.early; it.source != nil {
 		it.source.acceptedEnd = max(it.source.acceptedEnd, it.Offset+1)
@@ -313,7 +299,7 @@ func (m *machine) accepted(it *item) {
 	m.accepts.add(it)
 	m.known.add(it)
 	delete(m.rejects, it.kind())
-	m.lastAccept, m.acceptedAt = m.nextTurn(), m.now
+	m.lastAccept = m.nextTurn()
 	m.link.refusedAt, m.retryAt, m.retries, m.retryOther, m.overtaker = time.Time{}, time.Time{}, 0, false, nil
 	m.careful = max(m.careful-1, 0)
 }
@@ -334,53 +320,9 @@ func (m *machine) finishEarly() {
 	}
 }
 
-func (m *machine) reject(it *item, why string) {
-	m.rejects.add(it)
-	m.condemn(it, why)
-}
-
 func (m *machine) condemn(it *item, why string) {
 	if it.open() {
 		it.aside, it.reason = true, why
 		m.condemned++
 	}
-}
-
-// isLasting reports whether a reason code names a cause in the message.
-func isLasting(code mqtt.Code) bool {
-	return slices.Contains([]mqtt.Code{mqtt.NotAuthorized, mqtt.BadTopic, mqtt.TooLarge, mqtt.BadPayload, mqtt.NoRetain}, code)
-}
-
-// isAboutMessage reports whether a DISCONNECT may be the answer to a PUBLISH.
-func isAboutMessage(code mqtt.Code) bool {
-	return isLasting(code) || slices.Contains([]mqtt.Code{mqtt.Unspecified, mqtt.Malformed, mqtt.ProtocolError, mqtt.Refused}, code)
-}
-
-// noQoS is a reason code that the node's own listener never sends.
-const noQoS mqtt.Code = 0x9B
-
-var codeNames = map[mqtt.Code]string{
-	mqtt.Success: "normal disconnection", mqtt.Unspecified: "unspecified error", mqtt.Malformed: "malformed packet",
-	mqtt.ProtocolError: "protocol error", mqtt.Refused: "implementation specific error", mqtt.BadVersion: "unsupported protocol version",
-	mqtt.BadClientID: "client identifier not valid", mqtt.BadCredentials: "bad user name or password", mqtt.NotAuthorized: "not authorized",
-	mqtt.Unavailable: "server unavailable", mqtt.Busy: "server busy", mqtt.ShuttingDown: "server shutting down",
-	mqtt.KeepAliveTimeout: "keep alive timeout", mqtt.BadFilter: "topic filter invalid", mqtt.BadTopic: "topic name invalid",
-	mqtt.ReceiveMaximum: "receive maximum exceeded", mqtt.TooLarge: "packet too large", mqtt.Quota: "quota exceeded",
-	mqtt.BadPayload: "payload format invalid", mqtt.NoRetain: "retain not supported", mqtt.NoShared: "shared subscriptions not supported",
-	noQoS: "QoS not supported",
-}
-
-func codeName(code mqtt.Code) string {
-	if name := codeNames[code]; name != "" {
-		return fmt.Sprintf("%q", name)
-	}
-	return fmt.Sprintf("reason code 0x%02X", byte(code))
-}
-
-// reason words the reason code of a packet, and its reason string.
-func reason(p *mqtt.Packet) string {
-	if v, ok := p.Properties.Find(mqtt.ReasonString); ok {
-		return fmt.Sprintf("%s (%.200q)", codeName(p.Code), v.Text)
-	}
-	return codeName(p.Code)
 }

@@ -237,7 +237,7 @@ func (g *rig) Publish(_ context.Context, messages []Message) (int, error) {
 }
 
 func (g *rig) SetAside(_ context.Context, r Refusal) error {
-	g.do(func() { g.events = append(g.events, fmt.Sprintf("offset %d: %s", r.Offset, r.Reason)) })
+	g.do(func() { g.events = append(g.events, fmt.Sprintf("offset %d: %s", r.Messages[0].Offset, r.Reason)) })
 	return nil
 }
 

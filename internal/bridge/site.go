@@ -65,11 +65,11 @@ type Checkpoint struct {
 // MaxNoteBytes bounds Checkpoint.Note.
 const MaxNoteBytes = 4000
 
-// Refusal is a message that can never cross the bridge.
+// Refusal has messages that can never cross the bridge.
 type Refusal struct {
-	Message
-	Source Source // zero for a retained value, and for a message that comes in
-	Reason string
+	Messages []Message
+	Source   Source // zero for retained values, and for a message that comes in
+	Reason   string
 }
 
 // ErrRefused marks an error of Site.Publish that a retry cannot resolve.
@@ -93,7 +93,7 @@ type Site interface {
 	// Publish publishes messages in their order with QoS 1, so that Read and Retained return them as Bridged. It returns how
 	// many of the first are durable. An error that wraps ErrRefused is about the next one.
 	Publish(ctx context.Context, messages []Message) (durable int, err error)
-	// SetAside stores a message in the topic for those that cannot be forwarded, and records an event.
+	// SetAside stores messages in the topic for those that cannot be forwarded, and records an event.
 	SetAside(ctx context.Context, r Refusal) error
 	// Swap stores now if was is current, and returns the checkpoint that is current afterwards. If was equals now, it only
 	// reads. The zero TopicPartition names the state of the bridge itself, whose Offset is 0 once it is stored.

@@ -44,6 +44,7 @@ type world struct {
 	// The remote broker.
 	delay            time.Duration
 	down, denies     bool
+	failure          error // while it is down; nil: no route
 	echoes, byCode   bool
 	code             mqtt.Code // of such a refusal; 0: not authorized
 	thenCloses       bool      // after a refusal by code
@@ -194,7 +195,9 @@ func (w *world) carryOut(fx effects) {
 	}
 	if fx.aside != nil {
 		w.local(func() {
-			w.aside = append(w.aside, string(fx.aside.Payload))
+			for _, msg := range fx.aside.Messages {
+				w.aside = append(w.aside, string(msg.Payload))
+			}
 			m.setAside()
 		})
 	}
@@ -246,12 +249,22 @@ func (w *world) publish(topic string, payloads ...string) {
 	}
 }
 
+// keepPublishing sends messages that the remote broker accepts, one a second, and returns their payloads.
+func (w *world) keepPublishing(count int) (sent []string) {
+	for _, n := range numbers(0, count) {
+		sent = append(sent, "later"+n)
+		w.publish("plant/a", "later"+n)
+		w.run(time.Second)
+	}
+	return sent
+}
+
 func (w *world) accept(m *machine) {
 	if w.m != m {
 		return
 	}
 	if w.down {
-		m.failed(dialError{errors.New("no route to host")})
+		m.failed(cmp.Or[error](w.failure, dialError{errors.New("no route to host")}))
 		return
 	}
 	w.connects++
@@ -426,7 +439,8 @@ func (w *world) trouble(refusals bool, commands *[]string) {
 // aside, repetitions are bounded and counted, and nothing goes back to where it came from.
 func TestStory(t *testing.T) {
 	t.Parallel()
-	for _, seed := range append(seeds.ShortOr(t, 24, 200), 392, 560, 592) { // in those, the rights return right after a retry
+	// In the added seeds the rights return right after a retry, or only for seconds.
+	for _, seed := range append(seeds.ShortOr(t, 24, 200), 392, 560, 592, 461, 818, 1745) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newWorld(t, seed, both)
 			if w.byCode = seed%4 == 0; seed%2 == 1 {

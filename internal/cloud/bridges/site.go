@@ -66,7 +66,11 @@ func (s site) SetAside(ctx context.Context, r bridge.Refusal) error {
 	if r.Source.Topic != "" {
 		source = r.Source.TopicPartition.String()
 	}
-	return s.m.Uplink.SetAside(ctx, source, fmt.Sprintf("bridge %s: %s", s.Name, r.Reason), []record.Record{s.Record(r.Message)})
+	records := make([]record.Record, len(r.Messages))
+	for i, msg := range r.Messages {
+		records[i] = s.Record(msg)
+	}
+	return s.m.Uplink.SetAside(ctx, source, fmt.Sprintf("bridge %s: %s", s.Name, r.Reason), records)
 }
 
 // Swap keeps the bridge's own state as the checkpoint of the state log, which no bridge reads.

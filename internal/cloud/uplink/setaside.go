@@ -126,6 +126,9 @@ func (s *setAsideState) event(now time.Time, source, cause string, records []rec
 	what := fmt.Sprintf("the record at offset %d of %s is", records[0].Offset, source)
 	if records[0].Offset < 0 { // an incoming or a retained message of a bridge
 		what = "a message of " + source + " is"
+		if len(records) > 1 {
+			what = fmt.Sprintf("%s of %s are", units.Count(int64(len(records)), "message"), source)
+		}
 	} else if len(records) > 1 {
 		what = fmt.Sprintf("%s at offsets %d to %d of %s are",
 			units.Count(int64(len(records)), "record"), records[0].Offset, records[len(records)-1].Offset, source)
