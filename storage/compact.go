@@ -49,7 +49,7 @@ var ErrNothingToCompact = errors.New("storage: nothing to compact")
 
 // Compact writes a new compacted segment: the newest record of each key in the old segment and in the log up to Limit.
 // Markers and aborted batches are dropped, and committed records become plain: a segment has no transactions.
-// Offsets do not change, and records without a key go. The segment takes effect when the returned base is committed.
+// Offsets do not change, and records without a key stay. The segment takes effect when the returned base is committed.
 // To discard it, pass the base's Index to ForgetKept.
 func (s *Store) Compact(id record.GroupID, o Compaction) (Base, error) {
 	old, last, next, ok := s.Bounds(id)
@@ -423,7 +423,7 @@ func (p *pass) add(r *record.Record) bool {
 // survives reports whether a record goes into the next segment.
 func (p *pass) survives(r *record.Scanned) bool {
 	if r.Key == nil {
-		return r.Offset < p.base.NextOffset // what an older release has compacted stays
+		return true
 	}
 	if newest, ok := p.keys.get(keySum(r)); ok && newest > r.Offset {
 		return false

@@ -376,20 +376,3 @@ func TestKeptCrashPoints(t *testing.T) {
 		})
 	}
 }
-
-func TestCompact_dropsRecordsWithoutAKey(t *testing.T) {
-	s := mustOpen(t, vfs.NewMem(), Options{})
-	defer mustClose(t, s)
-	k := newKeyed(t, s, 1, 1, 10)
-	b := record.NewBuilder(record.None, 1<<10)
-	b.Append(0, nil, []byte("v"), []record.Header{{Key: "h"}})
-	batch := b.Build()
-	batch.SetBase(0, 1)
-	mustCommit(t, s, Update{Group: 1, Entries: []Entry{{Index: 1, Term: 1, Kind: KindBatch, Count: 1, Data: batch}}})
-	k.index, k.next = 1, 1
-	k.write(5)
-	if err := k.compact(Compaction{Limit: 1}); err != nil {
-		t.Fatal(err)
-	}
-	k.check()
-}
