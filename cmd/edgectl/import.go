@@ -40,7 +40,7 @@ change and each line that it cannot honour, and then asks.
 
 It never changes mosquitto's files. A second run adds what is new, applies changed
 passwords, and keeps what you have changed since the first. The exit code is 5
-if clients lose their access, a right or messages; the rest is imported.`))
+if the cluster has refused a part.`))
 }
 
 // move is one run of import mosquitto: what was read, and what is left to do.

@@ -118,19 +118,17 @@ func (r *moveReport) printPlan(w io.Writer) {
 	})...)
 	printSection(w, "Not needed", strings.Join(r.Ignored, ", "))
 	printSection(w, "Warnings", r.Warnings...)
-	printSection(w, "Clients lose their access or messages by this, so the import ends with an error", shortened(r.Lost)...)
+	printSection(w, "Clients lose their access or messages by this", shortened(r.Lost)...)
 	printSection(w, "To do before the import", r.Obstacles...)
 }
 
-// outcome returns an error if a real run cannot begin, or is not complete.
+// outcome returns an error if a real run cannot begin, or the cluster has refused a part of it.
 func (r *moveReport) outcome() error {
 	switch {
 	case len(r.Obstacles) > 0:
 		return &record.Error{Code: record.ErrRefused.Code, Message: "the import cannot begin: " + strings.Join(r.Obstacles, "; ")}
 	case len(r.refusals()) > 0:
 		return &record.Error{Code: record.ErrRefused.Code, Message: "the import is not complete: the cluster has refused a part of it"}
-	case len(r.Lost) > 0 && !r.DryRun:
-		return &record.Error{Code: record.ErrRefused.Code, Message: "the import is not complete, and some clients lose their access or messages: " + r.Lost[0]}
 	}
 	return nil
 }
@@ -147,7 +145,7 @@ func (r *moveReport) printResult(w io.Writer) error {
 	switch {
 	case r.DryRun:
 		result = "this was a dry run; nothing was changed"
-	case len(r.refusals())+len(r.Lost) > 0:
+	case len(r.refusals()) > 0:
 		result = "mosquitto is imported in part"
 	case !r.Changed && len(r.Stale) > 0:
 		result = "nothing was changed"
@@ -156,6 +154,9 @@ func (r *moveReport) printResult(w io.Writer) error {
 	}
 	if r.Imported != nil {
 		result += ": " + r.Imported.String()
+	}
+	if len(r.Lost) > 0 && !r.DryRun {
+		result += "\nsome clients lose their access or messages; the causes are listed above"
 	}
 	if r.Backup != "" {
 		result += "\nthe old settings are in " + r.Backup

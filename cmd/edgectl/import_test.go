@@ -278,9 +278,9 @@ func TestUserImport_withoutRulesNamesTheNextStep(t *testing.T) {
 	connectDevice(t, h.realNode, "ann", "ann").retain("a/b").leave()
 }
 
-func TestImportMosquitto_failsIfAListenerIsLeftOut(t *testing.T) {
+func TestImportMosquitto_warnsIfAListenerIsLeftOut(t *testing.T) {
 	h := newHouse(t)
 	h.write("mosquitto.conf", "listener 11883\nlistener 11884\nmount_point m/\n")
-	wantExit(t, h.command+" --dry-run --timeout 1m", 0, "the import ends with an error")
-	wantExit(t, h.command+" --yes --timeout 1m", exitRefused, "imported in part")
+	wantExit(t, h.command+" --dry-run --timeout 1m", 0, "Clients lose their access")
+	wantExit(t, h.command+" --yes --timeout 1m", 0, "some clients lose their access")
 }
