@@ -672,3 +672,21 @@ func TestUsers_nothingSecretIsShown(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// edgectl reaches other nodes by such a connection, and an import adds the first user in the middle of its work.
+func TestUsers_connectionToAnotherNodeIsAuthenticatedBeforeTheFirst(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 3, withUsers(writeSecret(t, "a")))
+		n := nodes[0]
+		await(t, "the features", func() bool { return len(n.ports.trust.Identity.Get().Features) > 0 })
+		nc, err := n.ports.trust.DialNode(within(t), nodes[1].Addrs().Native)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !n.ports.trust.IsProven(nc) {
+			t.Error("the connection is not authenticated")
+		}
+		noErrors(t, nc.Close())
+	})
+}

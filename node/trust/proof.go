@@ -160,16 +160,16 @@ func (tr *Trust) acceptProof(nc net.Conn) (net.Conn, error) {
 	return tr.newProven(nc, keys[i]), nc.SetDeadline(time.Time{})
 }
 
-// dialPlain connects to another node without TLS. It authenticates if the cluster may have users. Otherwise a node that
-// missed the first user could never connect to learn of it. An older release closes the connection at the proof, so
-// while this node knows no users it dials again without one.
+// dialPlain connects to another node without TLS. It also authenticates before the first user, so that the connection
+// outlasts that change. Release 116c201 has no features, and closes the connection at the proof. So while this node knows
+// no users it dials again without one.
 func (tr *Trust) dialPlain(ctx context.Context, addr string) (net.Conn, error) {
 	nc, err := tr.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 	keys, member := tr.proofKeys(), !tr.View.Picture().ClusterID().IsZero()
-	if len(keys) == 0 || member && !tr.Closed() && !record.SetOf(tr.Identity.Get().Features).Has(record.Users) {
+	if len(keys) == 0 || member && !tr.Closed() && len(tr.Identity.Get().Features) == 0 {
 		return nc, nil
 	}
 	p, err := tr.prove(ctx, nc, keys[0])
