@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/base/feature"
 	"edged/node/config"
 	"edged/record"
 	"edged/rights"
@@ -110,7 +111,10 @@ func awaitEnd(t *testing.T, s *sensor) {
 // allowMQTT adds rules, each "USER OPERATION FILTER".
 func allowMQTT(t *testing.T, n *testNode, rules ...string) {
 	t.Helper()
-	await(t, "the feature", func() bool { return n.view.Picture().Enabled(record.LargeLimits) })
+	await(t, "the feature", func() bool {
+		p := n.view.Picture()
+		return p.Enabled(record.LargeLimits) && p.Enabled(feature.RuleSets)
+	})
 	var req wire.ChangeRulesRequest
 	for _, r := range rules {
 		words := strings.Fields(r)

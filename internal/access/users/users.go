@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/feature"
+	"edged/internal/base/resource"
 	"edged/internal/events"
 	"edged/login"
 	"edged/metadata"
@@ -154,6 +156,11 @@ func (reg *Registry) changeRules(ctx context.Context, c *metadata.ChangeRules) e
 			return fmt.Errorf("rules on transactional ids: %w", err)
 		}
 	}
+	if slices.ContainsFunc(c.Add, isMisreadByOlder) {
+		if err := reg.cfg.RequireFeature(feature.RuleSets); err != nil {
+			return fmt.Errorf("rules for one listener, and patterns that deny: %w", err)
+		}
+	}
 	if len(c.Remove)+len(c.Add) <= rulesPerCommand {
 		return reg.changePolicy(ctx, c)
 	}
@@ -178,6 +185,12 @@ func (reg *Registry) changeRules(ctx context.Context, c *metadata.ChangeRules) e
 		}
 	}
 	return nil
+}
+
+// isMisreadByOlder reports whether release 98a7dfe8 would withhold what a rule allows, and so remove subscriptions.
+func isMisreadByOlder(r rights.Rule) bool {
+	set, _ := resource.CutSet(r.Name)
+	return r.Kind == rights.Message && (set != "" || r.Prefix && r.Deny)
 }
 
 // hasRule reports whether a rule is in a sorted list.

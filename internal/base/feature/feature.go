@@ -19,6 +19,9 @@ var Ledger = record.Features[19]
 // MixedGroups lets a consumer group have members of both protocols, and negative offsets; see package consumergroup.
 var MixedGroups = record.Features[20]
 
+// RuleSets allows MQTT rules for one listener, and patterns that deny. It shares the flag of a feature of the same release.
+var RuleSets = MixedGroups
+
 // OwnSummaries says that all nodes treat the topics of hourly summaries as the cluster's own. It shares the flag of a
 // feature of the same release.
 var OwnSummaries = MixedGroups
