@@ -85,7 +85,7 @@ type machine struct {
 	connectAt  time.Time
 	triedAt    time.Time // the last attempt
 	endedAt    time.Time // of the last connection, or when the machine was made
-	wasDown    bool      // since then, the remote host has answered without its broker
+	wasDown    bool      // the remote broker may have restarted since then
 	failures   int       // of connections, since one worked
 	idleCloses int       // connections in a row that the remote broker closed soon and for no reason
 	unanswered int       // attempts in a row with the bit for bridges that got no CONNACK
@@ -334,6 +334,7 @@ func (m *machine) lost(err error, byPeer bool) {
 	case len(l.flight) > 0:
 		err = errors.New("the remote broker closed the connection")
 	default:
+		m.wasDown = true // it may be back before the next attempt
 		err = fmt.Errorf("the remote broker closes the connection without a reason; check that no other client connects as %q", m.spec.ClientID)
 		if m.idleCloses++; m.now.Sub(l.since) > time.Minute {
 			m.idleCloses = 0

@@ -169,12 +169,14 @@ func TestOutbox_settingThousandsAsideDelaysOthersLittle(t *testing.T) {
 
 func TestOutbox_recentRetainedValuesGoAgainAfterTheRemoteBrokerRestarted(t *testing.T) {
 	for _, c := range []struct {
+		closes  bool
 		failure error
 		want    []string
 	}{
-		{nil, []string{"meanwhile"}},
-		{dialError{syscall.ECONNREFUSED}, []string{"recent", "meanwhile"}},
-		{errNoConnack, []string{"recent", "meanwhile"}},
+		{false, nil, []string{"meanwhile"}},
+		{true, nil, []string{"recent", "meanwhile"}},
+		{false, dialError{syscall.ECONNREFUSED}, []string{"recent", "meanwhile"}},
+		{false, errNoConnack, []string{"recent", "meanwhile"}},
 	} {
 		w := newWorld(t, 1, func(s *Spec) { s.In = Rules{{"shared", "plant/", "site/"}} })
 		set := func(name string, then time.Duration) {
@@ -186,14 +188,17 @@ func TestOutbox_recentRetainedValuesGoAgainAfterTheRemoteBrokerRestarted(t *test
 		set("recent", time.Minute)
 		set("shared", time.Minute)
 		w.down, w.failure, w.arrived = true, c.failure, nil
-		w.reset(w.wire)
+		if w.wire.silent = !c.closes; c.closes {
+			w.reset(w.wire)
+		}
+		w.run(time.Second)
 		set("meanwhile", 2*time.Hour)
 		w.down = false
 		w.run(time.Minute)
 		w.want(fmt.Sprint(c.failure), w.payloads(), c.want...)
 		w.arrived = nil
-		w.reset(w.wire)
-		w.run(time.Minute)
+		w.wire.silent = true
+		w.run(5 * time.Minute)
 		w.want("after a broken link", w.payloads())
 		w.loseSession()
 		w.run(time.Minute)
