@@ -71,6 +71,8 @@ var arrows = []arrow{
 		why: "it knows the files of a backup, and reaches a cluster through one interface"},
 	{pkg: "internal/cluster/split", may: []string{"metadata", "partition", "storage", "record", "units"},
 		why: "it compares stored logs with a history; the node carries its messages"},
+	{pkg: "internal/data/stranded", may: []string{"storage", "record", "units"},
+		why: "it compares logs and keeps their difference, and every package may import it"},
 	{pkg: "internal/cluster/lineage", may: []string{"record"}, why: "it is pure, and every package may import it"},
 	{pkg: "internal/cluster/resync", may: []string{"transport/peer", "internal/progress", "internal/cluster/split", "node/cluster", "metadata", "partition", "storage", "record", "units"},
 		why: "it prepares the store before the Raft groups open; the node carries its messages"},
@@ -140,7 +142,7 @@ var arrows = []arrow{
 }
 
 // extensions hold the names that the frozen public packages cannot gain. Every package may import them.
-var extensions = []string{"internal/access/ledger", "internal/base/*", "internal/access/certs", "internal/admin", "internal/env", "internal/data/keep", "internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/mqtt/route", "internal/rpc"}
+var extensions = []string{"internal/access/ledger", "internal/base/*", "internal/access/certs", "internal/admin", "internal/env", "internal/data/keep", "internal/data/stranded", "internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/mqtt/route", "internal/rpc"}
 
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.

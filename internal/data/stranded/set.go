@@ -1,0 +1,139 @@
+package stranded
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"edged/internal/base/resource"
+	"edged/internal/env"
+	"edged/record"
+)
+
+// Folder is the folder of the data directory that holds the sets. Older releases ignore it.
+const Folder = "stranded"
+
+// A set is two files with the same name. The description is written last and removed first, so a set without a
+// description does not exist.
+const (
+	batchesSuffix     = ".batches" // record batches in Kafka's format, one after the other, without transactions
+	descriptionSuffix = ".json"    // the Set
+
+	maxDescriptionBytes = 4 << 10
+	// maxBatchBytes lies above the largest batch that a topic accepts. A greater length in a file is damage.
+	maxBatchBytes = 128 << 20
+)
+
+// IsOwnersData reports whether the records of a topic can be stranded. The other topics hold what edged computes from
+// the owner's records, or the state of sessions and consumer groups.
+func IsOwnersData(topic string) bool {
+	switch topic {
+	case "__groups", "__mqtt", "__mqtt_queue":
+		return false
+	}
+	return !resource.IsSummaries(topic)
+}
+
+// Set describes the records of one partition that were set aside together.
+type Set struct {
+	Name      string `json:"-"` // Name is the name of the two files, without their suffixes.
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Tally
+}
+
+// folderOf returns the folder of the sets in a data directory.
+func folderOf(dataDir env.Dir) env.Dir {
+	return env.Dir{FS: dataDir.FS, Path: dataDir.FS.PathJoin(dataDir.Path, Folder)}
+}
+
+func descriptionOf(name string) env.File[Set] {
+	return env.File[Set]{Name: name + descriptionSuffix, MaxBytes: maxDescriptionBytes}
+}
+
+// List returns the sets of a data directory, ordered by topic, partition and time. The node may be running. If a
+// description cannot be read, List returns the other sets together with the error.
+func List(dataDir env.Dir) ([]Set, error) {
+	folder := folderOf(dataDir)
+	files, err := folder.FS.List(folder.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var sets []Set
+	for _, file := range files {
+		name, isDescription := strings.CutSuffix(file, descriptionSuffix)
+		if !isDescription {
+			continue
+		}
+		set, loadErr := descriptionOf(name).Load(folder)
+		if loadErr == nil {
+			set.Name = name
+			sets = append(sets, set)
+		} else if !errors.Is(loadErr, fs.ErrNotExist) {
+			err = errors.Join(err, loadErr)
+		}
+	}
+	slices.SortFunc(sets, func(a, b Set) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition),
+			cmp.Compare(a.First, b.First), cmp.Compare(a.Name, b.Name))
+	})
+	return sets, err
+}
+
+// Batches calls use for each batch of the set, in the order of their offsets. A batch is valid only during the call.
+func (s Set) Batches(dataDir env.Dir, use func(record.Batch) error) (err error) {
+	folder := folderOf(dataDir)
+	path := folder.FS.PathJoin(folder.Path, s.Name+batchesSuffix)
+	file, err := folder.FS.Open(path)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+
+	in := bufio.NewReader(file)
+	var batch record.Batch
+	for records := int64(0); records < s.Records; records += int64(batch.Count()) {
+		batch, err = readBatch(in, batch)
+		if err != nil {
+			return fmt.Errorf("%s is damaged after %d of its %d records: %w", path, records, s.Records, err)
+		}
+		if err := use(batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readBatch reads the next batch into the memory of the previous batch.
+func readBatch(in *bufio.Reader, previous record.Batch) (record.Batch, error) {
+	header, err := in.Peek(record.BatchHeaderSize)
+	if err != nil {
+		return nil, err
+	}
+	length := record.Batch(header).Length()
+	if length < record.BatchHeaderSize || length > maxBatchBytes {
+		return nil, fmt.Errorf("a batch claims to have %d bytes", length)
+	}
+	batch := slices.Grow(previous[:0], length)[:length]
+	if _, err := io.ReadFull(in, batch); err != nil {
+		return nil, err
+	}
+	if !batch.CRCFits() {
+		return nil, errors.New("the checksum of a batch is wrong")
+	}
+	return batch, nil
+}
+
+// Remove deletes the set. The caller has made sure that the cluster holds its records.
+func (s Set) Remove(dataDir env.Dir) error {
+	folder := folderOf(dataDir)
+	if err := descriptionOf(s.Name).Remove(folder); err != nil {
+		return err
+	}
+	return folder.FS.Remove(folder.FS.PathJoin(folder.Path, s.Name+batchesSuffix))
+}

@@ -1,0 +1,108 @@
+package stranded
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+
+	"edged/internal/env"
+	"edged/record"
+	"edged/units"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// keepFree is the space that a set must leave on the disk, so that the store can still commit the deletion of the log.
+const keepFree = 4 << 20
+
+// NoRoomError means that the disk cannot take a set. The log has to stay until it can.
+type NoRoomError struct {
+	Set   Set
+	Bytes int64 // Bytes is the free space that the set needs.
+	Dir   string
+}
+
+func (e *NoRoomError) Error() string {
+	const mebibyte = 1 << 20
+	return fmt.Sprintf("the cluster lacks %s of topic %s, and setting them aside needs %d MiB of free space in %s",
+		units.Count(e.Set.Records, "record"), e.Set.Topic, (e.Bytes+mebibyte-1)/mebibyte, e.Dir)
+}
+
+// SetAside durably copies a difference of a log into a set. The log must not change during the call. After a crash, the
+// same difference replaces its own set, so that no record is counted twice.
+func SetAside(dataDir env.Dir, log Log, topic string, partition int32, d Difference) (Set, error) {
+	set := Set{Topic: topic, Partition: partition}
+	var bytes int64
+	content := crc32.NewIEEE()
+	err := eachBatch(log, d, func(b record.Batch) error {
+		set.Tally = set.Plus(tallyOf(b))
+		bytes += int64(len(b))
+		_, err := content.Write(b[:record.BatchHeaderSize]) // The header has the checksum of the records.
+		return err
+	})
+	if err != nil || set.Records == 0 {
+		return set, err
+	}
+	set.Name = fmt.Sprintf("%d-%d-%08x", log.Group, d.Ranges[0].From, content.Sum32())
+
+	folder := folderOf(dataDir)
+	if _, err := descriptionOf(set.Name).Load(folder); err == nil {
+		return set, nil
+	}
+	if log.Store.Tight(bytes + keepFree) {
+		return Set{}, &NoRoomError{Set: set, Bytes: bytes + keepFree, Dir: dataDir.Path}
+	}
+	if err := makeFolder(dataDir); err != nil {
+		return Set{}, err
+	}
+	path := folder.FS.PathJoin(folder.Path, set.Name+batchesSuffix)
+	if err := writeBatches(folder.FS, path, log, d); err != nil {
+		_ = folder.FS.Remove(path) // This only frees space: without its description the file is no set.
+		return Set{}, err
+	}
+	return set, descriptionOf(set.Name).Save(folder, set) // It also syncs the folder, with the name of the batches.
+}
+
+func eachBatch(log Log, d Difference, use func(record.Batch) error) error {
+	for _, r := range d.Ranges {
+		if err := log.Batches(r, use); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// makeFolder durably creates the folder of the sets. Only its owner can enter it, because it holds records.
+func makeFolder(dataDir env.Dir) error {
+	if err := dataDir.FS.MkdirAll(folderOf(dataDir).Path, os.FileMode(0o700)); err != nil {
+		return err
+	}
+	parent, err := dataDir.FS.OpenDir(dataDir.Path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(parent.Sync(), parent.Close())
+}
+
+func writeBatches(fs vfs.FS, path string, log Log, d Difference) (err error) {
+	file, err := fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+
+	out := bufio.NewWriterSize(file, readBytes)
+	err = eachBatch(log, d, func(b record.Batch) error {
+		_, err := out.Write(b)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := out.Flush(); err != nil {
+		return err
+	}
+	return file.Sync()
+}
