@@ -158,8 +158,8 @@ $(apidiff):
 tools: go-ready $(linter) $(apidiff)
 
 .PHONY: apidiff
-apidiff: go-ready $(apidiff) ## check that programs written for the released commits still compile, and that the API gains no name
-	@mk/apidiff $(APIDIFF_VERSION) 98a7dfe8 a0b5215 116c201
+apidiff: go-ready $(apidiff) ## check that programs written for the released commits still compile, and list new public names
+	@mk/apidiff $(APIDIFF_VERSION) 2ff7358f 98a7dfe8 a0b5215 116c201
 
 .PHONY: arrows
 arrows: ## check which package imports which
