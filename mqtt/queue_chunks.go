@@ -17,8 +17,7 @@ import (
 // This file reads and writes queue.Topic.
 
 const (
-	// headerOffset is the last header of a copy. It has the offset of the original.
-	headerOffset = "mqtt.offset"
+	headerOffset = queue.HeaderOffset
 	// A chunk has at most maxChunkBytes, or one record. The next chunk absorbs one below minChunkBytes.
 	minChunkBytes, maxChunkBytes = 16 << 10, 256 << 10
 	// maxNewChunks is about how many chunks one change of the index adds.

@@ -28,6 +28,8 @@ type Restoration struct {
 	Begin   record.Offset
 	Now     time.Time
 	Enabled func(record.Feature) bool
+	// Revise, if not nil, gets the old state before anything is written. It may change the index of the queues.
+	Revise func(*mqttstate.Table) error
 }
 
 // Run writes the new state log. It returns how many sessions and retained messages that has.
@@ -39,6 +41,11 @@ func (r Restoration) Run() (sessions, retained int64, err error) {
 	}
 	if t.Loading >= 0 {
 		t.EndLoading(r.Now)
+	}
+	if r.Revise != nil {
+		if err := r.Revise(t); err != nil {
+			return 0, 0, err
+		}
 	}
 	w := restoredLog{Restoration: r, batch: record.NewBuilder(record.None, record.MaxDecompressed)}
 	w.add(mqttstate.StateRecord{Key: mqttstate.KeyBegin})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"edged/internal/data/restore"
 	"edged/internal/data/unread"
 	"edged/internal/loss"
 	"edged/internal/rpc"
@@ -25,6 +26,9 @@ func (n *Node) openLosses() {
 		Write: func(content []byte) error { return n.dataDir().Replace(lossesFile, content) },
 		Event: unreadDeps{n}.Event,
 	}))
+	if err := restore.ReportLosses(n.dataDir(), n.progress.Losses()); err != nil {
+		n.warnEvent(eventLoss, "what readers have lost by the restore is not recorded: "+err.Error())
+	}
 	n.losses = &unread.Counter{Node: unreadDeps{n}, Peers: peerHandler{n}, View: n.view, Store: n.store, Ledger: n.progress.Losses()}
 }
 

@@ -40,8 +40,9 @@ node first. The result is a new cluster of one node, with the topics, offsets,
 users, rules, groups, MQTT sessions and retained messages of the backup.
 
 Nothing old is sent: MQTT sessions get only new messages, and upstream topics
-and bridges are paused. The command verifies the backup before it writes. If
-it is interrupted, run it again.
+and bridges are paused. The command names each reader that does not get what it
+waited for. It verifies the backup before it writes. If it is interrupted, run
+it again.
 
 Where edged is installed, the default data directory is that of the service.
 The command also takes the settings that "edged --help-all" lists.`,
@@ -95,6 +96,9 @@ func restoreBackup(c *cli.Context) error {
 	}
 	for _, line := range res.Lines {
 		_, _ = fmt.Fprintln(out, line)
+	}
+	for _, lost := range res.Losses {
+		_, _ = fmt.Fprintln(out, lost)
 	}
 	if !cfg.Explicit("tls-cert") {
 		_, _ = fmt.Fprintf(out, "this node has no certificate, so it serves no TLS; if the old nodes were paired, "+

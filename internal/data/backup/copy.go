@@ -158,6 +158,7 @@ func (c *copier) align(ctx context.Context, log wire.FetchResponse) (ok bool, er
 // follow notes that the log begins at start. The copy keeps its older records, and fillers stand for those that it has missed.
 func (c *copier) follow(start record.Offset) error {
 	p, state := c.p, queue.IsOwn(c.tp.Topic) // nodes trim these logs only where nothing needs the records
+	c.missed = c.missed || p.End < start
 	switch {
 	case len(p.Segments) == 0, state && p.End <= start:
 		c.reset(start)

@@ -35,8 +35,10 @@
 //
 // # Order
 //
-// A run copies the metadata, the groups at the cut (cut.go), __mqtt, and then the other topics. So no stored position lies beyond the end of
-// its log. A position may name a topic or partition that was created during the run, which the backup lacks.
+// A run copies the metadata, the groups at the cut (cut.go), the logs, and last __mqtt and its queues (order.go). So no
+// committed offset lies beyond the end of its log, and what retention has moved to a queue meanwhile is in the backup. A
+// position in __mqtt may lie beyond the end of its log, or name a partition that was created during the run. Earlier
+// releases copied __mqtt before the logs.
 //
 // # Later runs
 //

@@ -4,11 +4,12 @@ package backup
 
 import "fmt"
 
-var faultNoCut bool
+// The faults of faults_off.go.
+var faultNoCut, FaultRestoreSkipsQueue bool
 
 // PlantFault switches one fault on or off. It exists only under the build tag edged_faults.
 func PlantFault(name string, on bool) error {
-	f := map[string]*bool{"no-cut": &faultNoCut}[name]
+	f := map[string]*bool{"no-cut": &faultNoCut, "restore-skips-queue": &FaultRestoreSkipsQueue}[name]
 	if f == nil {
 		return fmt.Errorf("no fault named %q", name)
 	}

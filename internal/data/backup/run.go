@@ -77,6 +77,7 @@ type run struct {
 	at       Progress
 	pastCut  string            // a partition that compaction has rewritten beyond its cut in this round
 	outrun   bool              // compaction has spoiled a round
+	missed   bool              // retention has deleted records that this round would have copied
 	paused   *metadata.Picture // its nodes were asked to pause compaction
 	began    time.Time
 
@@ -208,16 +209,8 @@ func (r *run) round(ctx context.Context, round int) error {
 	if err != nil {
 		return err
 	}
-	r.at.Done = 0
-	for _, t := range r.m.Topics {
-		for i := range t.Partitions {
-			r.at.Partition = record.TopicPartition{Topic: t.Name, Partition: int32(i)}
-			c := &copier{run: r, tp: r.at.Partition, id: t.ID, p: &t.Partitions[i], configs: p.Topic(t.Name).Configs}
-			if err := c.copy(ctx); err != nil {
-				return fmt.Errorf("partition %v: %w", c.tp, err)
-			}
-			r.at.Done++
-		}
+	if err := r.copyLogs(ctx, p); err != nil {
+		return err
 	}
 	if p.Enabled(record.Transactions) {
 		return r.checkCompaction(ctx, p)

@@ -43,13 +43,58 @@ func TestRun_addsOnlyWhatIsNew(t *testing.T) {
 	}
 }
 
-func TestRun_copiesMQTTStateBeforeTheRecordsThatItPointsTo(t *testing.T) {
+func TestRun_copiesWhatRetentionLeavesBehindDuringTheRun(t *testing.T) {
 	f := newFake(t)
-	data := f.create("Alarms", nil) // sorts before __mqtt
-	f.create("__mqtt", nil).fill(5)
-	f.once("__mqtt", 3, func() error { data.fill(4); return nil })
+	data, state := f.create("mqtt", nil), f.create("__mqtt", nil)
+	queues, summaries := f.create("__mqtt_queue", nil), f.create("__hourly.mqtt", nil)
+	data.fill(9)
+	f.once("mqtt", 3, func() error {
+		summaries.fill(1)
+		queues.fill(2)
+		state.fill(1)
+		data.trim(8)
+		return nil
+	})
+	f.run("retention deleted the offsets")
+	for _, topic := range []string{"__mqtt", "__mqtt_queue", "__hourly.mqtt"} {
+		f.same(topic)
+	}
+
+	queues.fill(1)
+	f.once("__mqtt_queue", 1, func() error { // a sweep moves the copies after their index was copied
+		queues.fill(1)
+		state.fill(1)
+		queues.trim(3)
+		return nil
+	})
+	f.perFetch = 1
+	queues.trim(1)
 	f.run()
-	f.same("Alarms")
+	f.same("__mqtt")
+	f.same("__mqtt_queue")
+}
+
+func TestRun_copiesAQueueThatIsCreatedDuringTheRun(t *testing.T) {
+	f := newFake(t)
+	data := f.create("mqtt", nil)
+	f.create("__mqtt", nil)
+	data.fill(9)
+	f.once("mqtt", 3, func() error {
+		f.create("__mqtt_queue", nil).fill(2)
+		data.trim(8)
+		return nil
+	})
+	f.run("retention deleted the offsets")
+	f.same("__mqtt_queue")
+}
+
+func TestRun_summariesCountNoRecordThatComesAfterItsLogWasCopied(t *testing.T) {
+	f := newFake(t)
+	data, summaries := f.create("Plant", nil), f.create("__hourly.Plant", nil) // the source sorts first
+	summaries.fill(5)
+	f.once("__hourly.Plant", 3, func() error { data.fill(4); return nil })
+	f.run()
+	f.same("Plant")
 }
 
 func TestRun_followsRetentionSoTheDirectoryStaysSmall(t *testing.T) {

@@ -45,6 +45,7 @@ type salvage struct {
 	use       func(record.Batch) error
 	next      record.Offset
 	lost      int64
+	position  int64 // of the intact batch that use gets, in the file
 }
 
 func (v *salvage) run(path string) error {
@@ -63,6 +64,7 @@ func (v *salvage) run(path string) error {
 		}
 		batch := v.batchAt(f, at, head, searching)
 		if searching = batch == nil; !searching {
+			v.position = at
 			if err := v.pass(batch); err != nil {
 				return err
 			}

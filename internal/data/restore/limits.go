@@ -62,6 +62,16 @@ func shrink(topics []backup.Topic, room int64) (bytes, dropped int64) {
 	}
 }
 
+// queuedBytes bounds the copies that fill the holes among the records that the cluster had deleted.
+func (r *run) queuedBytes() int64 {
+	for _, t := range r.backup.Topics {
+		if t.Name == queue.Topic && len(t.Partitions) > 0 {
+			return size(t.Partitions[0])
+		}
+	}
+	return 0
+}
+
 // fit reduces the backup to what the disk holds. Deleted records never displace those that the cluster still had.
 func (r *run) fit() error {
 	free, total, known := diskBytes(r.Options)
@@ -72,7 +82,7 @@ func (r *run) fit() error {
 	if r.RetentionPercent > 0 {
 		share = min(total/100*r.RetentionPercent, free-total/20-nodeSpare)
 	}
-	bytes, dropped := shrink(r.backup.Topics, min(share, free-free/10-minSpare))
+	bytes, dropped := shrink(r.backup.Topics, min(share, free-free/10-minSpare)-r.queuedBytes())
 	if free < bytes+minSpare {
 		return fmt.Errorf("%w: the restore needs %d MiB in %s, and %d MiB are free; make room, or name a larger disk with --data-dir",
 			record.ErrDiskFull, (bytes+minSpare)>>20, r.DataDir, free>>20)

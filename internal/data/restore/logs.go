@@ -11,6 +11,8 @@ import (
 	"edged/consumergroup"
 	"edged/internal/data/backup"
 	"edged/internal/data/repair"
+	"edged/internal/mqtt/mqttstate"
+	"edged/internal/mqtt/queue"
 	"edged/metadata"
 	"edged/mqtt"
 	"edged/partition"
@@ -23,7 +25,13 @@ func (r *run) write(to *storage.Store, self record.NodeID) error {
 	if r.picture.Enabled(record.DataFiles) {
 		to.UseDataFiles()
 	}
-	for _, t := range r.picture.Topics() {
+	r.queues = &queues{}
+	r.waiting = map[record.TopicPartition]*waiting{}
+	r.unread = map[readerOfTopic]int64{}
+	// The groups and the sessions come first, because they say who waits for the records of the other logs.
+	topics := slices.Clone(r.picture.Topics())
+	slices.SortStableFunc(topics, func(a, b *metadata.Topic) int { return turnOf(a) - turnOf(b) })
+	for _, t := range topics {
 		for i, part := range t.Partitions {
 			w := &repair.LogWriter{To: to, Group: part.Group, Class: t.Class, Sole: partition.Sole{Replica: part.Replicas[0]}}
 			var err error
@@ -33,7 +41,7 @@ func (r *run) write(to *storage.Store, self record.NodeID) error {
 			case t.Name == mqtt.StateTopic && i == 0:
 				err = r.writeSessions(w, r.logs[t.Name][i])
 			default:
-				err = r.writeRecords(w, r.logs[t.Name][i])
+				err = r.writeRecords(w, t, i)
 			}
 			if err != nil {
 				return fmt.Errorf("%s/%d: %w", t.Name, i, err)
@@ -44,6 +52,13 @@ func (r *run) write(to *storage.Store, self record.NodeID) error {
 	w := repair.LogWriter{To: to, Group: record.MetadataGroup,
 		Sole: partition.Sole{Replica: metadata.MetadataReplica(self), Kind: partition.MetadataLog}}
 	return w.Begin(storage.Base{Index: firstIndex}, metadata.TermSkip, r.snapshot)
+}
+
+func turnOf(t *metadata.Topic) int {
+	if t.Internal() || t.Name == mqtt.StateTopic {
+		return 0
+	}
+	return 1
 }
 
 // firstIndex is the base of a new log. It is above that of a new replica, so a replica that is added gets a snapshot.
@@ -93,28 +108,62 @@ func (r *run) outcomes(p backup.Partition) (*committed.Outcomes, error) {
 
 func epochOf(p backup.Partition) uint64 { return uint64(max(p.Epoch, 1)) }
 
-// writeRecords copies the batches of a partition, and appends the gap. The table of producers stays empty, because their
-// sequences have gone on. The new log has no transactions: it shows those that were committed at the backup's cut.
-func (r *run) writeRecords(w *repair.LogWriter, p backup.Partition) error {
+// restoredBatches passes on the batches of a restored log, and counts what its readers lose. The log has no transactions:
+// it shows those that were committed at the backup's cut. Queued copies replace the records that the backup lacks.
+func (r *run) restoredBatches(t *metadata.Topic, number int, use func(record.Batch) error) error {
+	p, src := r.logs[t.Name][number], sourceOf(t, number)
 	outcomes, err := r.outcomes(p)
 	if err != nil {
 		return err
 	}
+	count := newCounter(r.readersOf(t, number, p.Start), src, r.queues, r.now.UnixMilli())
+	count.overflowed()
+	if err := count.beforeLog(p.Start); err != nil {
+		return err
+	}
+	pass := func(b record.Batch) error {
+		count.restored(b, p.Start)
+		return use(b)
+	}
+	compacted := t.Configs.Cleanup != metadata.CleanupDelete // its readers expect fillers
+	passFilled := func(b record.Batch) error {
+		if b.IsLost() || (b.IsFiller() && !compacted) {
+			count.missing(max(b.BaseOffset(), p.Start), b.NextOffset())
+		}
+		return pass(b)
+	}
+	err = r.batches(p, func(b record.Batch) error {
+		if err := r.advance(int64(len(b))); err != nil {
+			return err
+		}
+		lacksRecords := b.IsLost() || p.IsHole(b)
+		if lacksRecords && !backup.FaultRestoreSkipsQueue {
+			return r.queues.fill(src, b, passFilled)
+		}
+		return pass(outcomes.Resolved(b))
+	})
+	for id, n := range count.lost {
+		r.unread[readerOfTopic{id, t.Name}] += n
+	}
+	return err
+}
+
+// writeRecords writes the batches of a partition, and appends the gap. The table of producers stays empty, because their
+// sequences have gone on.
+func (r *run) writeRecords(w *repair.LogWriter, t *metadata.Topic, number int) error {
+	p := r.logs[t.Name][number]
 	begun := false
 	begin := func(first record.Offset) error {
 		begun = true
 		return w.Begin(storage.Base{Index: firstIndex, NextOffset: first, LogStart: p.Start}, r.termAfter(epochOf(p)), nil)
 	}
-	err = r.batches(p, func(b record.Batch) error {
+	err := r.restoredBatches(t, number, func(b record.Batch) error {
 		if !begun {
 			if err := begin(b.BaseOffset()); err != nil {
 				return err
 			}
 		}
-		if err := w.AddBatch(outcomes.Resolved(b), uint64(max(b.Epoch(), 0))); err != nil {
-			return err
-		}
-		return r.advance(int64(len(b)))
+		return w.AddBatch(b, uint64(max(b.Epoch(), 0)))
 	})
 	if err == nil && !begun {
 		err = begin(p.End)
@@ -144,7 +193,7 @@ func (r *run) writeSessions(w *repair.LogWriter, p backup.Partition) (err error)
 	r.sessions, r.retained, err = mqtt.Restoration{
 		Read:  func(use func(record.Batch) error) error { return r.batches(p, use) },
 		Write: func(b record.Batch) error { return w.AddBatch(slices.Clone(b), epochOf(p)) },
-		Start: p.Start, Begin: begin, Ends: r.ends, Now: r.now, Enabled: r.picture.Enabled,
+		Start: p.Start, Begin: begin, Ends: r.ends, Now: r.now, Enabled: r.picture.Enabled, Revise: r.revise,
 	}.Run()
 	if err == nil {
 		err = r.advance(p.Bytes())
@@ -153,6 +202,26 @@ func (r *run) writeSessions(w *repair.LogWriter, p backup.Partition) (err error)
 		return err
 	}
 	return w.End(partition.NewProducerTable(nil).State())
+}
+
+// revise notes what the old state of MQTT waited for, and fits its queues to the restored logs.
+func (r *run) revise(table *mqttstate.Table) (err error) {
+	if r.queues, err = r.openQueues(&table.Queues); err != nil {
+		return err
+	}
+	r.noteSessions(table)
+	if backup.FaultRestoreSkipsQueue {
+		return nil
+	}
+	table.Queues.Queues = map[queue.Source]queue.Queue{}
+	for _, t := range r.picture.Topics() {
+		for i, p := range r.logs[t.Name] {
+			if q := r.queues.below(sourceOf(t, i), p.Start); q.Saved > 0 {
+				table.Queues.Queues[sourceOf(t, i)] = q
+			}
+		}
+	}
+	return nil
 }
 
 func (r *run) ends(topic string) (id string, next []record.Offset) {
@@ -168,7 +237,11 @@ func (r *run) writeGroups(w *repair.LogWriter, file backup.File) error {
 	if err != nil {
 		return err
 	}
-	state, index, epoch, err := consumergroup.Restored(data, r.now.UnixMilli(), r.commit)
+	move := func(group string, o consumergroup.Offset) consumergroup.Commit {
+		r.noteCommit(group, o)
+		return r.commit(group, o)
+	}
+	state, index, epoch, err := consumergroup.Restored(data, r.now.UnixMilli(), move)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,8 @@
 // The old cluster has run on after the backup, and its clients remember that. So the new cluster has another id, higher
 // leader epochs and other producer ids. Each record keeps its offset, and a gap follows the last one: a reader that was
 // further than the backup is in that gap, and continues with the first new record. Nothing old is sent: MQTT sessions
-// continue behind the gap, and upstream topics and bridges are paused.
+// continue behind the gap, and upstream topics and bridges are paused. A reader that does not get what it waited for is
+// named in the ledger of losses.
 package restore
 
 import (
@@ -20,6 +21,7 @@ import (
 	"edged/internal/cluster/split"
 	"edged/internal/data/backup"
 	"edged/internal/env"
+	"edged/internal/loss"
 	"edged/metadata"
 	"edged/record"
 	"edged/storage"
@@ -51,6 +53,8 @@ type Options struct {
 type Result struct {
 	Aside string   // where the former data is, "" if there was none
 	Lines []string // for people
+	// Losses are what readers waited for and do not get. The node reports them at its first start.
+	Losses []loss.Loss
 }
 
 // Run restores the backup at path. It changes nothing before it has verified all of it.
@@ -92,6 +96,10 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 		if err == nil {
 			data, summary := env.Dir{FS: o.FS, Path: o.DataDir}, Summary{Paused: pausedIn(r.picture)}
 			err = errors.Join(split.Restored(data, id.Cluster, r.split), summaryFile.Save(storeIn(data), summary))
+		}
+		res.Losses = lossesOf(r.unread)
+		if err == nil && len(res.Losses) > 0 {
+			err = lossesFile.Save(storeIn(env.Dir{FS: o.FS, Path: o.DataDir}), res.Losses)
 		}
 		res.Lines = r.report()
 		r.begin("checking the new store")
@@ -180,6 +188,10 @@ type run struct {
 	picture  *metadata.Picture
 	logs     map[string][]backup.Partition // by topic
 	split    split.Split                   // from the old cluster
+
+	queues  *queues
+	waiting map[record.TopicPartition]*waiting
+	unread  map[readerOfTopic]int64 // what each reader does not get
 
 	step               string
 	done               int64

@@ -23,6 +23,9 @@ import (
 // Topic holds the copies. Only nodes write and trim it.
 const Topic = "__mqtt_queue"
 
+// HeaderOffset is the last header of a copy. It has the offset of the original.
+const HeaderOffset = "mqtt.offset"
+
 // IsOwn reports whether a topic is Topic or the state log of MQTT.
 func IsOwn(topic string) bool { return topic == Topic || topic == "__mqtt" }
 
