@@ -34,6 +34,11 @@ func (w *world) anyMachine(ok func(m *machine) bool) *machine {
 	return ms[w.rng.IntN(len(ms))]
 }
 
+// allBut returns the machines without some of them.
+func (w *world) allBut(some ...*machine) []*machine {
+	return slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return slices.Contains(some, m) })
+}
+
 // copied reports whether a clone of the machine runs. The machine has to stay as it is then: that the later one
 // is refused rests on the earlier one being there.
 func (m *machine) copied() bool {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/loss"
 	"edged/node/config"
 	"edged/record"
 	"edged/transport/wire"
@@ -18,12 +20,12 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 )
 
-const (
-	lawCrosses     = "an acknowledged message crosses a bridge, or is set aside"
-	lawBridgeOrder = "the messages of a topic first cross a bridge in their order, without a gap"
-)
+const lawBridgeOrder = "the messages of a topic first cross a bridge in their order, without a gap"
 
 const (
+	bridgeName      = "remote"
+	sessionName     = "device"
+	mqttTopic       = "mqtt"
 	remoteHost      = "10.9.0.20"
 	remoteMaxPacket = 4 << 10
 	oversizedTopic  = "up/oversized" // the remote broker takes none of its messages
@@ -34,6 +36,8 @@ const (
 type flow struct {
 	w      *world
 	window int // of its sender
+	// mayLose allows gaps. The books then ask for a report of the loss.
+	mayLose atomic.Bool
 
 	mu       sync.Mutex
 	messages []*flowMessage // by packet id, from 1
@@ -82,7 +86,10 @@ func (f *flow) ack(id uint16) {
 func (f *flow) arrive(topic, payload string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	i := slices.IndexFunc(f.messages, func(m *flowMessage) bool { return m.topic == topic && (m.payload == payload || !m.arrived) })
+	i := slices.IndexFunc(f.messages, func(m *flowMessage) bool {
+		due := !m.arrived && !f.mayLose.Load()
+		return m.topic == topic && (m.payload == payload || due)
+	})
 	switch {
 	case i < 0:
 		f.w.fail(lawInvented, "message %s of %s crossed the bridge", short(payload), topic)
@@ -93,16 +100,35 @@ func (f *flow) arrive(topic, payload string) {
 	}
 }
 
-// missing names the first message that has not arrived, "" if there is none.
-func (f *flow) missing() string {
+// missing describes the messages that have not arrived.
+func (f *flow) missing() (all []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i, m := range f.messages {
 		if !m.arrived {
-			return fmt.Sprintf("message %d of %d is missing (%s, acknowledged: %v). ", i+1, len(f.messages), m.topic, m.acked)
+			all = append(all, fmt.Sprintf("message %d of %d (%s, acknowledged: %v)", i+1, len(f.messages), m.topic, m.acked))
 		}
 	}
-	return ""
+	return all
+}
+
+// awaitAcked waits until the sender has an acknowledgement for each message.
+func (f *flow) awaitAcked() {
+	allAcked := func() bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return !slices.ContainsFunc(f.messages, func(m *flowMessage) bool { return !m.acked })
+	}
+	if !f.w.await(settleWithin, allAcked) {
+		f.w.fail(lawLive, "an MQTT message is not acknowledged: %q", f.w.stalls())
+	}
+}
+
+// startPublisher sends the flow to the cluster, from a device without subscriptions.
+func (f *flow) startPublisher(clientID string) {
+	device := &bridgeEnd{out: f, in: &flow{w: f.w}}
+	device.subscribed.Store(true)
+	device.start(f.w, clientID)
 }
 
 // bridgeEnd is the remote broker, or a device at the cluster. Each has one persistent session.
@@ -110,6 +136,7 @@ type bridgeEnd struct {
 	out, in    *flow
 	subscribed atomic.Bool
 	turn       atomic.Int64 // a new connection raises it, which ends the one before
+	away       atomic.Bool  // it keeps no connection for now
 	closed     atomic.Bool
 }
 
@@ -118,7 +145,9 @@ func (e *bridgeEnd) serve(conn net.Conn, timeout time.Duration) (err error) {
 	defer func() { _ = conn.Close() }()
 	var sent uint16
 	in, heard, open := bufio.NewReader(conn), time.Now(), false
-	for turn := e.turn.Add(1); err == nil && turn == e.turn.Load() && !e.closed.Load() && time.Since(heard) < timeout; {
+	turn := e.turn.Add(1)
+	wanted := func() bool { return turn == e.turn.Load() && !e.away.Load() && !e.closed.Load() }
+	for err == nil && wanted() && time.Since(heard) < timeout {
 		if open {
 			if p := e.out.next(sent); p != nil {
 				sent = p.PacketID
@@ -176,7 +205,7 @@ func (e *bridgeEnd) handle(conn net.Conn, p packets.Packet) (err error) {
 func withBridge(w *world) {
 	w.settings = append(w.settings, func(cfg *config.Config) {
 		cfg.MQTTAddr = config.Default().MQTTAddr
-		cfg.Bridges = []string{"remote address=" + remoteHost + ":1883 keepalive=10s out=up/# in=down/#"}
+		cfg.Bridges = []string{bridgeName + " address=" + remoteHost + ":1883 keepalive=10s out=up/# in=down/#"}
 	})
 }
 
@@ -184,24 +213,18 @@ func withBridge(w *world) {
 func startBridge(w *world) {
 	up, down := &flow{w: w, window: 1}, &flow{w: w, window: 10}
 	device, remote := &bridgeEnd{out: up, in: down}, &bridgeEnd{out: down, in: up}
-	listener, err := w.net.Host(remoteHost).Listen(1883)
-	if err != nil {
-		w.fail(lawRuns, "the remote broker does not start: %v", err)
-		return
+	remote.listen(w)
+	device.start(w, sessionName)
+	w.awaitSubscribed(device, remote)
+	missingRemotely := func() []string {
+		up.readSetAside()
+		return up.missing()
 	}
-	w.wg.Go(func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			w.wg.Go(func() {
-				w.story.tell("bridge", "a connection to the remote broker ends: %v", remote.serve(conn, 15*time.Second))
-			})
-		}
-	})
-	w.clients.Go(func() { device.connect(w) })
-	if !w.await(settleWithin, func() bool { return device.subscribed.Load() && remote.subscribed.Load() }) {
-		w.fail(lawLive, "the device has subscribed: %v, the bridge: %v", device.subscribed.Load(), remote.subscribed.Load())
-	}
+	w.books.readers = append(w.books.readers,
+		waitingReader{loss.Bridge, bridgeName, missingRemotely},
+		waitingReader{loss.Session, sessionName, down.missing})
 	if w.chance(2) {
-		trimMQTT(w)
+		limitMQTT(w, smallLog)
 	}
 	w.clients.Go(func() {
 		for rng := newRouter(w, 7400).rng; w.sleep(time.Duration(rng.IntN(500)) * time.Millisecond); {
@@ -211,35 +234,64 @@ func startBridge(w *world) {
 				up.add(oversizedTopic, remoteMaxPacket)
 			}
 		}
-		if !w.await(settleWithin, func() bool { up.readSetAside(); return up.missing()+down.missing() == "" }) {
-			w.fail(lawCrosses, "%s%sStalls: %q", up.missing(), down.missing(), w.stalls())
-		}
-		w.story.tell("bridge", "%d messages went out, %d came in", len(up.messages), len(down.messages))
-		device.closed.Store(true)
 	})
-	w.cleanups = append(w.cleanups, func() { // a bridge without its broker would report a stall
-		remote.closed.Store(true)
+}
+
+// listen runs the remote broker until the machines are off: a bridge without its broker would report a stall.
+func (e *bridgeEnd) listen(w *world) {
+	listener, err := w.net.Host(remoteHost).Listen(1883)
+	if err != nil {
+		w.fail(lawRuns, "the remote broker does not start: %v", err)
+		return
+	}
+	w.wg.Go(func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			w.wg.Go(func() {
+				w.story.tell("bridge", "a connection to the remote broker ends: %v", e.serve(conn, 15*time.Second))
+			})
+		}
+	})
+	w.cleanups = append(w.cleanups, func() {
+		e.closed.Store(true)
 		_ = listener.Close()
 	})
 }
 
-// trimMQTT lets retention move waiting messages to the queues, which have room for all.
-func trimMQTT(w *world) {
+// start runs a device until the machines are off.
+func (e *bridgeEnd) start(w *world, clientID string) {
+	w.wg.Go(func() { e.connect(w, clientID) })
+	w.cleanups = append(w.cleanups, func() { e.closed.Store(true) })
+}
+
+func (w *world) awaitSubscribed(device, remote *bridgeEnd) {
+	if !w.await(settleWithin, func() bool { return device.subscribed.Load() && remote.subscribed.Load() }) {
+		w.fail(lawLive, "the device has subscribed: %v, the bridge: %v", device.subscribed.Load(), remote.subscribed.Load())
+	}
+}
+
+// smallLog is a limit at which retention moves waiting messages to the queues, which have room for all.
+const smallLog = "16384"
+
+// limitMQTT sets retention.bytes of MQTT's log topic.
+func limitMQTT(w *world, bytes string) {
 	if !w.change(formWithin, func(ctx context.Context, b wire.Broker) error {
-		return b.AlterTopic(ctx, wire.AlterTopicRequest{Name: "mqtt", Set: map[string]string{"retention.bytes": "16384"}})
+		return b.AlterTopic(ctx, wire.AlterTopicRequest{Name: mqttTopic, Set: map[string]string{"retention.bytes": bytes}})
 	}) {
 		w.fail(lawLive, "the log topic of MQTT cannot be altered")
 	}
 }
 
 // connect keeps the device connected to any node.
-func (e *bridgeEnd) connect(w *world) {
-	expiry := uint32(3600)
+func (e *bridgeEnd) connect(w *world, clientID string) {
+	expiry := uint32(math.MaxUint32) // as long as the cluster allows
 	hello := &packets.Connect{
-		ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: "device", Properties: &packets.Properties{SessionExpiryInterval: &expiry},
+		ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: clientID, Properties: &packets.Properties{SessionExpiryInterval: &expiry},
 		UsernameFlag: w.hasUsers(), Username: adminName, PasswordFlag: w.hasUsers(), Password: []byte(adminPassword),
 	}
 	for rng := newRouter(w, 7401).rng; !e.closed.Load(); time.Sleep(300 * time.Millisecond) {
+		if e.away.Load() {
+			continue
+		}
 		if conn, err := w.dial(w.anyAddress(rng, "1883")); err == nil {
 			_, _ = hello.WriteTo(conn) // serve notices a failure
 			w.story.tell("bridge", "a connection of the device ends: %v", e.serve(conn, 5*time.Second))

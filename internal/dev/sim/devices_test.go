@@ -138,6 +138,18 @@ func (d *devices) end(keys []string, offset record.Offset) {
 	}
 }
 
+// entries returns the last state of each device, if that state was acknowledged and is no deletion.
+func (d *devices) entries() (all []entry) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for key, states := range d.states {
+		if last := states[len(states)-1]; last.offset >= 0 && last.text != "" {
+			all = append(all, entry{part: d.part, offset: last.offset, key: key, value: last.text})
+		}
+	}
+	return all
+}
+
 // compact has the nodes compact more often than they would by themselves.
 func (d *devices) compact() {
 	rng := rand.New(rand.NewPCG(d.w.seed, 9800))

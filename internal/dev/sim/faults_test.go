@@ -53,6 +53,7 @@ var faults = []planted{
 	{"keep-offsets", txn.PlantFault, "transactions", 12},
 	{"no-fence", txn.PlantFault, "transactions-late", 18},
 	{"no-cut", backup.PlantFault, "transactions-restore", 12},
+	{"restore-skips-queue", backup.PlantFault, "restore-queues", 12},
 }
 
 func init() {

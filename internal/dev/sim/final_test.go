@@ -370,7 +370,7 @@ func (w *world) undamaged() {
 // checkDisks stops every node and checks what is stored.
 func (w *world) checkDisks() {
 	for _, m := range w.machines {
-		if m.life == nil {
+		if m.life == nil || (w.books.rewound && m.stopped() != nil) {
 			continue
 		}
 		if err := m.shutDown(); err != nil {

@@ -214,6 +214,9 @@ func (h *history) ack(s *sent, r wire.ProduceResponse) {
 	s.outcome, s.ret, s.offset, s.epoch, s.retNo = acked, h.w.since(), r.BaseOffset, r.Epoch, h.order()
 	s.strong = s.acks == wire.AcksAll && !s.part.topic.relaxed
 	p := s.part
+	if h.epochsReused.Load() { // Offsets are reused too.
+		return
+	}
 	if !s.strong {
 		if s.acks == wire.AcksAll {
 			h.given(p, s.String(), r.BaseOffset, s.values...)
@@ -231,6 +234,21 @@ func (h *history) ack(s *sent, r wire.ProduceResponse) {
 		p.acked[o] = v
 	}
 	p.ackedEnd = max(p.ackedEnd, r.BaseOffset+record.Offset(len(s.values)))
+}
+
+// entries returns the durable records of the topics that were not deleted.
+func (h *history) entries() (all []entry) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, s := range h.ops {
+		if !s.strong || s.part.topic.deleted.Load() {
+			continue
+		}
+		for i, v := range s.values {
+			all = append(all, entry{part: s.part, offset: s.offset + record.Offset(i), value: v})
+		}
+	}
+	return all
 }
 
 func (h *history) refuse(s *sent) {

@@ -268,6 +268,23 @@ func (l *ledger) finished() map[*transaction]bool {
 	return done
 }
 
+// entries returns the records of the committed transactions.
+func (l *ledger) entries() (all []entry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.writes {
+		if r.txn.verdict != committed || r.offset < 0 {
+			continue
+		}
+		e := entry{part: r.part, offset: r.offset, value: r.value}
+		if r.part.topic.name == compactedTopic {
+			e.key = r.key
+		}
+		all = append(all, e)
+	}
+	return all
+}
+
 // beginLoss exempts all transactions but the safe ones, and those that begin before endLoss.
 func (l *ledger) beginLoss(safe map[*transaction]bool) {
 	l.mu.Lock()

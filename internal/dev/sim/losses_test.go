@@ -59,13 +59,8 @@ func loseRecords(w *world) {
 			return err == nil && o.LogStart == o.HighWatermark
 		})
 		time.Sleep(6 * time.Second) // the old leader settles its proposal
-		all, err := loss.List.Call(ctx, admin, struct{}{})
-		var sum int64
-		for _, e := range all.Losses {
-			sum += e.Count
-		}
-		if err != nil || sum != int64(round+1) {
-			w.fail(lawLoss, "%d records are deleted, and the nodes report %v, %v", round+1, all, err)
+		if sum := w.reportedLoss(loss.Group, "away"); sum != int64(round+1) {
+			w.fail(lawLoss, "%d records are deleted, and the nodes report %d", round+1, sum)
 		}
 	}
 }

@@ -75,6 +75,7 @@ var profiles = []profile{
 	{name: "images", script: runImages},
 	{name: "pairing", script: runPairing},
 	{name: "returns", script: runReturns},
+	{name: "restore-queues", script: runRestoreQueues},
 	{name: "swarm", script: runSwarm},
 }
 
@@ -138,9 +139,14 @@ func (w *world) run(p profile) {
 	defer w.end()
 	if p.script != nil {
 		p.script(w)
-		return
+	} else {
+		w.play(p)
 	}
-	w.play(p)
+	for _, check := range []func(){w.checkBooks, w.checkDisks} {
+		if !w.over() {
+			check()
+		}
+	}
 }
 
 // play forms the cluster, takes the steps of the profile and checks the laws.
@@ -184,13 +190,14 @@ func (w *world) settle() {
 	}
 	close(w.stop)
 	w.clients.Wait()
+	w.checkReaders()
 	if w.devices != nil && !w.over() {
 		w.devices.check()
 	}
 	if w.txns != nil && !w.over() {
 		w.txns.check()
 	}
-	for _, check := range []func(){w.checkTrimmed, w.checkReplicas, w.checkMetadata, w.checkNoStalls, w.checkDisks} {
+	for _, check := range []func(){w.checkTrimmed, w.checkReplicas, w.checkMetadata, w.checkNoStalls} {
 		if !w.over() {
 			check()
 		}

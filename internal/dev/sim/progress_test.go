@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 
 	"edged/internal/progress"
 	"edged/record"
-	"edged/transport/wire"
 )
 
 // This file checks the law of progress: after the faults every reader catches up, every disk is trimmed, and no task is
@@ -73,11 +71,7 @@ func (w *world) checkTrimmed() { w.awaitTrimmed(w.lives()) }
 // stalls returns the stalled tasks that the nodes report.
 func (w *world) stalls() (all []string) {
 	for _, l := range w.lives() {
-		problems, _ := ask(l, requestTimeout, func(ctx context.Context, b wire.Broker) []string {
-			d, _ := b.DescribeNode(ctx, record.NoNode)
-			return d.Problems
-		})
-		for _, text := range problems {
+		for _, text := range l.problems() {
 			if strings.Contains(text, " is stalled: ") {
 				all = append(all, l.m.name+": "+text)
 			}

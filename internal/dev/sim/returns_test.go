@@ -1,13 +1,8 @@
 package sim
 
 import (
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
-	"edged/internal/cluster/split"
-	"edged/internal/env"
 	"edged/record"
 )
 
@@ -20,26 +15,30 @@ const (
 )
 
 func runReturns(w *world) {
-	r := formForScript(w)
+	r := formScriptOf(w, 2+w.rng.IntN(2))
 	time.Sleep(failOverWithin)
-	r.write(5, liveWithin)
+	r.mustWrite(w.machines, 5, lawLive, "before the recovery")
 	time.Sleep(time.Second)
+	if w.over() {
+		return
+	}
 	left := w.anyMachine(func(m *machine) bool { // one without a majority of its own
 		voters := m.life.n.Host().Partition(record.MetadataGroup).View().Voters
 		return !m.witness && (len(voters) > 1 || voters[0].Node() != m.life.id)
 	})
-	lost := slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return m == left })
+	lost := w.allBut(left)
 	r.switchOff(lost...)
+	w.stepClock()
+	w.books.rewound = true
 	r.recoverThroughPowerCuts(left)
-	kept, stranded := r.ackedOn(left), 0
-	if len(kept) != 5+3 {
-		w.fail(lawAckedKept, "the survivor has %d of 8 records", len(kept))
-	}
+	kept := w.acknowledged()
+	w.stepClock()
 	if w.chance(2) { // they cannot know
 		r.switchOff(left)
 		r.switchOn(lost...)
-		stranded = r.write(4, liveWithin)
+		r.writeAt(lost, 4, liveWithin)
 		time.Sleep(time.Second)
+		w.stepClock()
 		r.switchOn(left)
 	} else {
 		if w.chance(2) {
@@ -47,19 +46,19 @@ func runReturns(w *world) {
 		}
 		r.switchOn(lost...)
 	}
-	if !w.await(settleWithin, func() bool { return !slices.ContainsFunc(lost, func(m *machine) bool { return !ended(m.life) }) }) {
-		w.fail(lawRemoved, "a lost node runs on beside the survivor")
-	}
-	r.checkStranded(left, lost, stranded)
+	r.awaitStopped(lost, lawRemoved)
+	r.checkCounted(left, lost)
 	r.switchOff(w.machines...)
-	if r.switchOn(lost...); r.write(1, 2*failOverWithin) > 0 {
+	r.switchOn(lost...)
+	if r.writeAt(lost, 1, 2*failOverWithin) > 0 {
 		w.fail(lawRemoved, "a removed node has acknowledged a record")
 	}
 	r.switchOff(lost...)
-	if r.switchOn(left); r.write(1, liveWithin) == 0 || len(r.ackedOn(left)) != len(kept)+1 {
-		w.fail(lawAckedKept, "the survivor has %d records, and had %d", len(r.ackedOn(left)), len(kept))
-	}
-	r.checkStranded(left, lost, stranded)
+	w.stepClock()
+	r.switchOn(left)
+	r.mustWrite([]*machine{left}, 1, lawLive, "by the survivor")
+	r.checkServed(kept, lawAckedKept, left)
+	r.checkCounted(left, lost)
 }
 
 func (r *scriptRun) switchOff(ms ...*machine) {
@@ -88,28 +87,24 @@ func (r *scriptRun) recoverThroughPowerCuts(left *machine) {
 		r.switchOff(left)
 		r.switchOn(left)
 	}
-	if r.write(3, liveWithin) < 3 {
-		r.fail(lawLive, "%s takes no records after its recovery", left.name)
-	}
+	r.mustWrite([]*machine{left}, 3, lawLive, "after the recovery")
 }
 
-// checkStranded compares the counts of both halves with the disks.
-func (r *scriptRun) checkStranded(left *machine, lost []*machine, acked int) {
-	shared, said, most := r.valuesOn(left), strings.Join(r.problems(left), "\n"), 0
+// checkCounted checks that each lost node has counted its stranded records, also if it has none. The books then compare
+// the counts with the disks and the status.
+func (r *scriptRun) checkCounted(left *machine, lost []*machine) {
+	var total int64
 	for _, m := range lost {
-		lacking := 0
-		for v := range r.valuesOn(m) {
-			if !shared[v] {
-				lacking++
-			}
+		stop := m.stopped()
+		lacking := m.stored().without([]holding{left.stored()}).size()
+		if stop == nil || stop.Records != lacking {
+			r.fail(lawStranded, "%s has %d such records, and has stored %+v", m.name, lacking, stop)
+			return
 		}
-		most = max(most, lacking)
-		stop, err := split.Stopped(env.Dir{FS: m.mem, Path: dataDir})
-		if err != nil || stop == nil || stop.Records != int64(lacking) || lacking > 0 && !strings.Contains(said, fmt.Sprintf("holds %d record", lacking)) {
-			r.fail(lawStranded, "%s has %d such records, and has stored %+v, %v; the survivor says: %s", m.name, lacking, stop, err, said)
-		}
+		total += stop.Records
 	}
-	if most < acked || most == 0 && strings.Contains(said, "former node") {
-		r.fail(lawStranded, "%d were acknowledged and %d are stored; the survivor says: %s", acked, most, said)
+	if total == 0 && r.says("former node", left) {
+		r.fail(lawStranded, "no record is stranded, and the survivor says: %q", r.problemsOf(left))
 	}
+	r.checkBooks()
 }

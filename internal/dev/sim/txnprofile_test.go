@@ -11,7 +11,7 @@ import (
 
 	"edged/client"
 	"edged/internal/data/backup"
-	"edged/internal/data/restore"
+	"edged/internal/loss"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
@@ -132,6 +132,9 @@ func (x *transactions) start() {
 			w.clients.Go(func() { x.transact(i) })
 		}
 		w.clients.Go(x.writePlain)
+	}
+	if x.upstream != nil {
+		w.books.readers = append(w.books.readers, waitingReader{kind: loss.Upstream, missing: x.missingUpstream})
 	}
 	x.newFollowers()
 	w.clients.Go(func() {
@@ -352,12 +355,12 @@ func recoverOne(w *world) {
 		}
 	}
 	x.withoutReaders(func() {
-		for _, m := range w.machines {
-			if m != left {
-				m.powerCut(0)
-				m.removed, w.past.wiped = true, true
-			}
+		lost := w.allBut(left)
+		w.destroyDisks(lost)
+		for _, m := range lost {
+			m.removed = true
 		}
+		w.past.wiped = true
 		time.Sleep(w.moment(5 * time.Second))
 		w.story.tell(left.name, "RECOVERS")
 		if !w.await(settleWithin, left.life.recover) {
@@ -407,8 +410,20 @@ func (w *world) backUp(dir string, delay time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), settleWithin)
 	defer cancel()
 	w.story.tell("script", "BACKUP")
-	_, err := backup.Run(ctx, backupSource{c.Admin(), c, delay}, dir, backup.Options{Admin: c.Admin(), Now: time.Now()})
+	options := backup.Options{Admin: c.Admin(), Now: w.clock.now(), Keep: backup.KeepAsBefore} // as edgectl has them
+	_, err := backup.Run(ctx, backupSource{c.Admin(), c, delay}, dir, options)
 	return err
+}
+
+// resumeUpstream ends the pause that a restore has begun.
+func (x *transactions) resumeUpstream() {
+	resume := func(ctx context.Context, b wire.Broker) error {
+		running := map[string]string{metadata.UpstreamPaused: "false"}
+		return b.AlterTopic(ctx, wire.AlterTopicRequest{Name: ledgerTopic, Set: running})
+	}
+	if x.upstream != nil && !x.w.change(liveWithin, resume) {
+		x.w.fail(lawLive, "upstream cannot be resumed")
+	}
 }
 
 // restoreAll makes a backup while transactions run, in some runs twice. Later it replaces the cluster by a restored node.
@@ -428,19 +443,15 @@ func restoreAll(w *world) {
 	x.withoutReaders(func() {
 		for _, m := range w.machines {
 			m.powerCut(0)
-			m.removed = true
 		}
 		time.Sleep(time.Second) // answers arrive
 		x.rewind(safe)
-		m := w.addMachine(1, nil)
-		w.story.tell(m.name, "IS RESTORED")
-		if _, err := restore.Run(context.Background(), dir, restore.Options{DataDir: dataDir, FS: m.mem}); err != nil {
-			w.fail(lawRuns, "the restore fails: %v", err)
+		w.stepClock()
+		w.replaceByBackup(dir)
+		if w.over() {
 			return
 		}
-		clear(w.past.states)
-		clear(w.past.clusters)
-		w.boot(m)
+		x.resumeUpstream()
 		x.newFollowers()
 	})
 	time.Sleep(5 * time.Second)

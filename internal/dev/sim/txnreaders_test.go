@@ -421,6 +421,33 @@ func (l *ledger) followUpstream() *follower {
 	return f
 }
 
+// missingUpstream describes the committed records that the other Kafka cluster lacks.
+func (l *ledger) missingUpstream() (missing []string) {
+	r := l.newReader(12)
+	defer r.close()
+	arrived := holding{}
+	for _, p := range l.partsOf(ledgerTopic) {
+		c := newLogCopy(0)
+		arrived[p.String()] = c
+		resp := r.send(upstreamAddr, fetchRequest(ledgerTopic, p.number, 0, wholeUpstreamLog, 0))
+		if errorCode(resp) != 0 {
+			continue
+		}
+		if err := c.addAll(resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches); err != nil {
+			l.w.fail(lawHealthy, "upstream's copy of %s: %v", p, err)
+		}
+	}
+	for _, e := range l.entries() {
+		if e.part.topic.name == ledgerTopic && !arrived.has(e) && !l.w.books.wroteOff(e) {
+			missing = append(missing, e.String())
+		}
+	}
+	return missing
+}
+
+// wholeUpstreamLog is more bytes than a run forwards.
+const wholeUpstreamLog = 32 << 20
+
 // behind names the first partition in which a reader has not passed its record of a transaction, "" if there is none.
 func (f *follower) behind(t *transaction) string {
 	for _, r := range t.writes {

@@ -60,6 +60,7 @@ type world struct {
 	liveWithin time.Duration // of every partition, after the faults
 	secretFile string        // of a cluster with users
 	past       past
+	books      books
 	devices    *devices      // nil where the profile has none
 	txns       *transactions // likewise
 

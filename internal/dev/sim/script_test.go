@@ -1,0 +1,139 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"edged/internal/data/restore"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+// formScriptOf makes a cluster with the script's topic. Two nodes get a witness in half of the runs.
+func formScriptOf(w *world, nodes int) *scriptRun {
+	r := &scriptRun{world: w, client: newRouter(w, 1), acked: map[string]bool{}}
+	w.drawConditions()
+	wrongClock(w)
+	w.clock.ahead.Add(int64(24 * time.Hour)) // No step leads before 1970, which Linux does not allow.
+	w.form(nodes)
+	if nodes == 2 && w.chance(2) {
+		addWitness(w)
+	}
+	w.createTopic(&topic{name: scriptTopic}, 1, 0, map[string]string{"retention.ms": "-1"})
+	r.whole(lawLive)
+	return r
+}
+
+// writeAt sends records to the script's topic through some machines, and returns how many were acknowledged in time.
+func (r *scriptRun) writeAt(machines []*machine, count int, within time.Duration) (done int) {
+	if count == 0 || r.over() {
+		return 0
+	}
+	p := r.hist.topics[scriptTopic].partitions[0]
+	r.await(within, func() bool {
+		l := r.client.pick()
+		if l == nil || ended(l) || !slices.Contains(machines, l.m) {
+			r.client.leader = record.NoNode
+			return false
+		}
+		s := r.hist.begin(p, "script", -1, -1, 1, 0, wire.AcksAll)
+		res := <-r.client.send(l, s, false)
+		r.client.learn(res.Err)
+		if res.Err == nil {
+			r.hist.ack(s, res)
+			done++
+		}
+		return done == count
+	})
+	return done
+}
+
+// mustWrite fails the run unless the machines take the records.
+func (r *scriptRun) mustWrite(machines []*machine, count int, law, when string) {
+	if done := r.writeAt(machines, count, liveWithin); done < count {
+		r.fail(law, "%d of %d records are taken %s: %q", done, count, when, r.problemsOf(machines...))
+	}
+}
+
+// checkServed fails the run unless the machines serve the records. Here a stranded record does not count.
+func (w *world) checkServed(entries []entry, law string, by ...*machine) {
+	w.awaitKept(func() *violation {
+		var served []holding
+		for _, m := range by {
+			if m.life != nil {
+				served = append(served, m.life.served())
+			}
+		}
+		for _, e := range entries {
+			if !anyAccountsFor(served, e) {
+				return &violation{law, fmt.Sprintf("%v is not served: %q", e, w.problemsOf(by...))}
+			}
+		}
+		return nil
+	})
+}
+
+// awaitStopped fails the run unless the nodes of the machines end.
+func (w *world) awaitStopped(machines []*machine, law string) {
+	for _, m := range machines {
+		if !w.await(settleWithin, func() bool { return m.life == nil || ended(m.life) }) {
+			w.fail(law, "%s runs on: %q", m.name, w.problemsOf(m))
+		}
+	}
+}
+
+// stepClock sets the clock of all machines or of one machine, at every second call on average.
+func (w *world) stepClock() {
+	switch w.rng.IntN(4) {
+	case 0:
+		setClock(w)
+	case 1:
+		skewOne(w)
+	}
+}
+
+// says reports whether a problem of one of the machines has the words.
+func (w *world) says(words string, machines ...*machine) bool {
+	return slices.ContainsFunc(w.problemsOf(machines...), func(text string) bool { return strings.Contains(text, words) })
+}
+
+// mustBackUp adds a run to a backup.
+func (w *world) mustBackUp(dir string) {
+	var err error
+	succeeds := func() bool {
+		err = w.checkedBackup(dir)
+		return err == nil
+	}
+	if !w.over() && !w.await(settleWithin, succeeds) {
+		w.fail(lawLive, "no backup succeeds: %v", err)
+	}
+}
+
+// restoreFrom adds a machine with the cluster of a backup. The machine is off.
+func (w *world) restoreFrom(dir string) *machine {
+	m := w.addMachine(1, nil)
+	w.story.tell(m.name, "IS RESTORED")
+	options := restore.Options{DataDir: dataDir, FS: m.mem, Now: w.clock.now()}
+	if _, err := restore.Run(context.Background(), dir, options); err != nil {
+		w.fail(lawRuns, "the restore fails: %v", err)
+	}
+	w.books.rewound = true
+	clear(w.past.states)
+	clear(w.past.clusters)
+	return m
+}
+
+// replaceByBackup destroys the cluster, and starts a new node from a backup.
+func (w *world) replaceByBackup(dir string) {
+	w.destroyDisks(w.machines, w.readBackup(dir))
+	for _, m := range w.machines {
+		m.removed = true
+	}
+	m := w.restoreFrom(dir)
+	if !w.over() {
+		w.boot(m)
+	}
+}
