@@ -70,9 +70,11 @@ func joinErrorText(err error) string {
 		return strings.TrimSpace(reason)
 	}
 	if strings.Contains(text, "crypt") { // memberlist: … encrypted …, … decrypt …
-		return "answers, but not to this node: check that cluster-secret-file holds the same secret there, and that this is its gossip port"
+		return "answers, but not to this node: unless this node was removed, " +
+			"check that cluster-secret-file holds the same secret there, and that this is its gossip port"
 	}
-	return "answers, but not to this node: check that cluster and cluster-secret-file are the same there, and that this is its gossip port"
+	return "answers, but not to this node: unless this node was removed, " +
+		"check that cluster and cluster-secret-file are the same there, and that this is its gossip port"
 }
 
 // resolveErrorText says why a name of the join list led to no address.

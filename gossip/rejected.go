@@ -28,7 +28,8 @@ var (
 	lineCrypt = regexp.MustCompile(`(?:Decrypt packet failed|failed to receive): .*crypt.* from=(\S+)`)
 )
 
-const otherSecretText = "a node with another cluster secret, or none on one side, wants to join; cluster-secret-file has to hold the same on both"
+const otherSecretText = "a node with another cluster secret, or none on one side, wants to join; " +
+	"a removed node must stay out, and `edgectl pair` admits a new one"
 
 // parseRejection parses a line of memberlist's log. The text is empty unless the line reports a misconfigured peer.
 func parseRejection(line string) (host, text string) {

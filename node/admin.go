@@ -20,6 +20,8 @@ import (
 func (b nativeBroker) AdminHandlers() []admin.Handler {
 	return []admin.Handler{
 		split.Dismissal.Handle(b.n.split.Dismiss),
+		split.AskGiveUp.Handle(b.n.planGiveUp),
+		split.GiveUp.Handle(b.n.giveUp),
 		backup.PauseCompaction.Handle(b.n.retention.PauseCompaction),
 		keep.Explain.Handle(b.n.retention.Explain),
 		keep.Preview.Handle(b.n.retention.Preview),

@@ -167,7 +167,7 @@ func (n *Node) peerProblems() []string {
 			time.Since(st.CloneAt).Round(time.Second), st.LastClone))
 	}
 	for _, m := range n.gossip.Strangers() {
-		if m.Alive {
+		if m.Alive && !n.split.IsRival(m.Cluster) {
 			out = append(out, foreignNodeText(m, n.identity().Cluster))
 		}
 	}

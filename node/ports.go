@@ -4,6 +4,7 @@ import (
 	"context"
 	"edged/internal/access/pairing"
 	"edged/internal/cloud/uplink"
+	"edged/internal/cluster/split"
 	"edged/internal/data/sizes"
 	"edged/internal/history/devices"
 	"edged/internal/history/keys"
@@ -62,7 +63,7 @@ type ports struct {
 func (n *Node) openPorts() (err error) {
 	n.ports.trust, err = trust.New(trust.Config{
 		Node: brokerDeps{n}, View: n.view, Identity: n.ident, Clock: n.board.Clock, Settings: n.live.Load,
-		Dial: n.opts.Dial, Dir: n.stateDir(), Logger: n.log, Stop: n.ctx.Done(),
+		Dial: n.dialNode, Dir: n.stateDir(), Logger: n.log, Stop: n.ctx.Done(),
 	})
 	if err != nil {
 		return err
@@ -104,10 +105,12 @@ func (n *Node) openPorts() (err error) {
 	}))
 	n.openPairer()
 	// The native port also carries the Kafka connections that other nodes relay.
-	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log, Secure: n.auditCertificates("native", n.pairer.Secure), Route: func(first [4]byte) transport.Handler {
+	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log, Secure: n.auditCertificates("native", n.secureNative), Route: func(first [4]byte) transport.Handler {
 		switch string(first[:]) {
 		case peer.Magic:
 			return n.ports.trust.AcceptPeer
+		case split.KnockMagic:
+			return n.serveKnock
 		case pairing.Magic:
 			return n.pairer.ServeDevice
 		case pairing.RenewMagic:

@@ -245,11 +245,15 @@ func (r *reconciler) checkRemoved(p *metadata.Picture) {
 		_, _, err := n.askInfo(ctx, addr)
 		n.onRefusal(split.Member{Node: other.ID, Addr: addr}, err)
 	})
+	for _, o := range others {
+		member := split.Member{Node: o.ID, Addr: n.newestAddr(o), Name: o.Name}
+		n.wg.Go(func() { n.askRemoved(member) })
+	}
 }
 
 // logForeignNode logs a node of another cluster with the same name.
 func (n *Node) logForeignNode(m gossip.Member, mine record.ClusterID) {
-	if n.health.foreign.add(foreignNodeText(m, mine)) {
+	if !n.split.IsRival(m.Cluster) && n.health.foreign.add(foreignNodeText(m, mine)) {
 		n.log.Warn("another cluster of the same name is near", "node", m.Node, "addr", nativeAddr(m), "cluster", m.Cluster)
 	}
 }

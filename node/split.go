@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"errors"
+	"net"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"edged/node/config"
 	"edged/record"
 	"edged/transport/peer"
+	"edged/transport/wire"
 )
 
 // callSplit compares two halves. Older software refuses it.
@@ -26,7 +29,7 @@ func (n *Node) stopError(s *split.Stop) error {
 	if s == nil {
 		return nil
 	}
-	err := &config.Error{Faults: []string{s.Text(n.cfg.DataDir)}, Cause: metadata.ErrNodeBanned}
+	err := &config.Error{Faults: []string{s.Text(n.absoluteDataDir())}, Cause: metadata.ErrNodeBanned}
 	if s.Refusal != "" {
 		err.Cause = peer.ErrClone
 	}
@@ -44,12 +47,39 @@ func (n *Node) onRefusal(by split.Member, err error) {
 	}
 }
 
+// planGiveUp answers the first request of `edgectl node give-up`. It needs no Raft group.
+func (n *Node) planGiveUp(ctx context.Context, _ struct{}) (split.GiveUpPlan, error) {
+	return n.split.PlanGiveUp(ctx)
+}
+
+// giveUp carries out what planGiveUp has shown. It needs no Raft group.
+func (n *Node) giveUp(context.Context, struct{}) (split.GiveUpPlan, error) {
+	return n.split.GiveUp()
+}
+
+// absoluteDataDir returns the data directory as a command in any directory can name it.
+func (n *Node) absoluteDataDir() string {
+	dir, err := filepath.Abs(n.cfg.DataDir)
+	if err != nil || n.stateDir() == "" {
+		return n.cfg.DataDir
+	}
+	return dir
+}
+
 // splitDeps implements split.Node.
 type splitDeps struct{ n *Node }
 
 func (d splitDeps) Picture() *metadata.Picture     { return d.n.view.Picture() }
 func (d splitDeps) KeepsOut(id record.NodeID) bool { return d.n.recovery.KeepsOut(id) }
 func (d splitDeps) Event(text string)              { d.n.warnEvent(board.EventMembership, text) }
+
+func (d splitDeps) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return d.n.opts.Dial(ctx, addr)
+}
+
+func (d splitDeps) HasCredentials() bool {
+	return d.n.ports.trust.Keys() != nil || len(d.n.presentSecrets()) > 0
+}
 
 func (d splitDeps) Halt(s *split.Stop) {
 	d.n.fail(d.n.stopError(s))
@@ -60,10 +90,16 @@ func (d splitDeps) Halt(s *split.Stop) {
 func (d splitDeps) Self() split.Party {
 	n, p := d.n, d.Picture()
 	self := split.Party{
-		Member: split.Member{Node: n.view.Self(), Addr: n.reachable(n.ports.native.Addr())}, Name: n.cfg.NodeName,
+		Member:  split.Member{Node: n.view.Self(), Addr: n.reachable(n.ports.native.Addr()), Name: n.cfg.NodeName},
 		Cluster: n.ident.Get().Cluster, Recoveries: p.RecoveryCount(), Serving: n.view.CaughtUp() && n.view.MayElect(record.MetadataGroup),
-		Uptime:  time.Since(n.started),
+		Dir:     n.absoluteDataDir(),
 		Members: slices.DeleteFunc(split.Members(p), func(m split.Member) bool { return n.recovery.KeepsOut(m.Node) }),
+	}
+	self.Socket = filepath.Join(self.Dir, wire.LocalSocket)
+	for i, m := range self.Members {
+		if m.Node == self.Node { // The metadata may not have this run's name and address yet.
+			self.Members[i] = self.Member
+		}
 	}
 	self.Recoveries = max(self.Recoveries, n.recovery.Number())
 	return self

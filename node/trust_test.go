@@ -69,7 +69,8 @@ func (f *fenced) settings(t *testing.T, name string) func(*Config, *Options) {
 	}
 }
 
-func startFenced(t *testing.T, names ...string) *fenced {
+// newFenced makes the files of a cluster, and starts no node.
+func newFenced(t *testing.T) *fenced {
 	t.Helper()
 	f := &fenced{dir: t.TempDir(), first: bytes.Repeat([]byte{1}, 32)}
 	var err error
@@ -77,6 +78,12 @@ func startFenced(t *testing.T, names ...string) *fenced {
 		t.Fatal(err)
 	}
 	f.write(t, "cluster.key", []byte("\ufeff"+base64.StdEncoding.EncodeToString(f.first)+"  \r\n"))
+	return f
+}
+
+func startFenced(t *testing.T, names ...string) *fenced {
+	t.Helper()
+	f := newFenced(t)
 	started := 0
 	f.nodes = startClusterWith(t, len(names), func(c *Config, o *Options) {
 		started++

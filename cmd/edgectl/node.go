@@ -24,6 +24,7 @@ func nodeCommand() *cli.Command {
 		nodeDrainCommand(),
 		nodeRemoveCommand(),
 		nodeRecoverCommand(),
+		nodeGiveUpCommand(),
 	)
 }
 
@@ -39,9 +40,10 @@ func nodeList(c *cli.Context) error {
 		}
 		names := namesOf(md.Nodes)
 		slices.SortStableFunc(md.Nodes, func(a, b wire.Node) int { return strings.Compare(a.Name, b.Name) })
-		t := newTable("NAME", "STATE", "LEADERS", "REPLICAS", "ADDRESS", "KAFKA", "VERSION")
+		t := newTable("NAME", "STATE", "LEADERS", "REPLICAS", "ADDRESS", "KAFKA", "VERSION", "ID")
 		for _, n := range md.Nodes {
-			t.row(names.of(n.ID), stateText(n), n.Leaders, n.Replicas, orDash(n.Native), orDash(portOnly(n.Kafka, n.Native)), orDash(n.Version))
+			t.row(names.of(n.ID), stateText(n), n.Leaders, n.Replicas, orDash(n.Native),
+				orDash(portOnly(n.Kafka, n.Native)), orDash(n.Version), n.ID)
 		}
 		if err := t.print(c.App.Writer); err != nil {
 			return err

@@ -24,6 +24,8 @@ type Peer struct {
 	Member
 	Boot    record.BootID
 	Cluster record.ClusterID
+	// original is true for an address from the backup that this cluster was restored from.
+	original bool
 }
 
 // Wake makes Run look at the nodes that gossip hears. It does not block.
@@ -42,7 +44,7 @@ func (g *Guard) Suspect(addr string) {
 	}
 }
 
-// Run calls the nodes that may be of another half, and passes the history on to members, until ctx ends. Without such
+// Run calls the nodes that may be of another side, and passes the history on to members, until ctx ends. Without such
 // nodes it has no timer.
 func (g *Guard) Run(ctx context.Context) {
 	var c calls
@@ -57,18 +59,21 @@ func (g *Guard) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		self := g.node.Self()
+		self := g.self()
 		if len(self.Members) == 0 { // it has not applied its metadata yet
 			continue
 		}
 		if l := g.ledger.Load(); l != c.ledger {
 			c = calls{l, map[Peer]time.Time{}, map[record.NodeID]record.BootID{}}
 		}
+		g.expireRivals()
+		g.countTaken(ctx)
 		peers = append(peers, g.wanted(self, &c)...)
-		if retry = nil; len(peers) > 0 {
+		retry = nil
+		if len(peers) > 0 || len(g.currentRivals()) > 0 {
 			peers = c.due(peers, time.Now())
 			for i, from := range g.exchangeAll(ctx, peers) {
-				c.done(peers[i], from, self, time.Now())
+				c.done(peers[i], from, self, g.isProvenRival(from), time.Now())
 			}
 			retry = time.After(retryPause)
 		}
@@ -88,33 +93,55 @@ func (c *calls) due(peers []Peer, now time.Time) []Peer {
 	return peers[:min(len(peers), maxContacts)]
 }
 
-func (c *calls) done(p Peer, from, self Party, now time.Time) {
+func (c *calls) done(p Peer, from, self Party, isRival bool, now time.Time) {
 	member := has(self.Members, p.Node)
 	switch {
 	case member && has(from.Members, self.Node): // a node that is still joining has ignored it
 		c.told[p.Node] = p.Boot
-	case member || len(from.Members) == 0:
+	case member || isRival || len(from.Members) == 0:
 		c.next[p] = now.Add(retryPause)
 	default:
 		c.next[p] = now.Add(repeatPause)
 	}
 }
 
+func (g *Guard) isProvenRival(p Party) bool {
+	return slices.ContainsFunc(g.currentRivals(), func(r rival) bool { return r.proven && r.includes(p) })
+}
+
 // wanted returns the nodes to call. Gossip keeps dialling the nodes of a recovery, but has never met those of a backup.
 func (g *Guard) wanted(self Party, c *calls) (peers []Peer) {
+	l := c.ledger
 	for _, p := range g.node.Heard() {
-		untold := len(c.ledger.History) > 0 && has(self.Members, p.Node) && c.told[p.Node] != p.Boot
-		if untold || g.LeftBehind(p.Node) || !p.Cluster.IsZero() && p.Cluster != self.Cluster {
+		untold := len(l.History)+len(l.Surrenders) > 0 && has(self.Members, p.Node) && c.told[p.Node] != p.Boot
+		foreign := !p.Cluster.IsZero() && p.Cluster != self.Cluster
+		if untold || foreign || g.LeftBehind(p.Node) {
 			peers = append(peers, p)
 		}
 	}
-	for _, s := range c.ledger.History {
-		for _, m := range s.Left {
-			reused := slices.ContainsFunc(self.Members, func(o Member) bool { return o.Addr == m.Addr })
-			if s.isRestore() && !reused && c.ledger.find(m.Node) < 0 {
-				peers = append(peers, Peer{Member: m})
+	// add skips the addresses that this side has taken over.
+	taken := append(addrsOf(self.Members), self.Addr, "")
+	add := func(members []Member, as Peer) {
+		for _, m := range members {
+			if !slices.Contains(taken, m.Addr) && !l.hasStopped(m.Node) {
+				as.Member = m
+				peers = append(peers, as)
+				taken = append(taken, m.Addr)
 			}
 		}
+	}
+	for _, r := range g.currentRivals() {
+		if r.proven {
+			add(r.Members, Peer{Cluster: r.Cluster})
+		}
+	}
+	for _, s := range l.History {
+		if s.isRestore() {
+			add(s.Left, Peer{original: true})
+		}
+	}
+	for _, s := range l.Surrenders {
+		add(s.Verdict.Nodes, Peer{})
 	}
 	return peers
 }
@@ -124,7 +151,11 @@ func (g *Guard) exchangeAll(ctx context.Context, peers []Peer) []Party {
 	from := make([]Party, len(peers))
 	var wg sync.WaitGroup
 	for i, p := range peers {
-		wg.Go(func() { from[i] = g.exchange(ctx, p.Addr) })
+		call := g.exchange
+		if p.original {
+			call = g.visitOriginal
+		}
+		wg.Go(func() { from[i] = call(ctx, p.Addr) })
 	}
 	wg.Wait()
 	return from
@@ -132,7 +163,7 @@ func (g *Guard) exchangeAll(ctx context.Context, peers []Peer) []Party {
 
 // exchange drops its errors: most addresses belong to nodes that are gone.
 func (g *Guard) exchange(ctx context.Context, addr string) (from Party) {
-	out := Message{From: g.node.Self()}
+	out := Message{From: g.self()}
 	for range 2 {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		in, err := g.node.Call(call, addr, out)
@@ -166,7 +197,7 @@ func (g *Guard) contacts(first ...string) (addrs []string) {
 }
 
 // Settle returns why the node has stopped permanently, or nil. It first counts the stranded records and tells both
-// halves, unless an earlier run has done that. The store must be open, and nothing may write to it.
+// sides, unless an earlier run has done that. The store must be open, and nothing may write to it.
 func (g *Guard) Settle(ctx context.Context) *Stop {
 	s := g.stop.Load()
 	if s == nil || s.Reported {

@@ -2,5 +2,8 @@
 
 package split
 
-// A fault that tests plant on purpose, as in package partition.
-const faultForgetRemoval = false // a restart forgets that the node was removed
+// Faults that tests plant on purpose, as in package partition.
+const (
+	faultForgetRemoval        = false // A restart forgets that the node was removed.
+	faultRestoreStopsOriginal = false // A restored copy stops its original without a command.
+)

@@ -4,13 +4,17 @@ package split
 
 import "fmt"
 
-var faultForgetRemoval bool
+var faultForgetRemoval, faultRestoreStopsOriginal bool
 
 // PlantFault switches one fault on or off. It exists only under the build tag edged_faults.
 func PlantFault(name string, on bool) error {
-	if name != "forget-removal" {
+	switch name {
+	case "forget-removal":
+		faultForgetRemoval = on
+	case "restore-stops-original":
+		faultRestoreStopsOriginal = on
+	default:
 		return fmt.Errorf("no fault named %q", name)
 	}
-	faultForgetRemoval = on
 	return nil
 }

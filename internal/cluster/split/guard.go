@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"reflect"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"edged/internal/admin"
@@ -26,6 +28,10 @@ type Node interface {
 	Heard() []Peer
 	// Call sends a message to whichever node has a native address.
 	Call(ctx context.Context, addr string, m Message) (Message, error)
+	// Dial connects to a native address without any credentials.
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+	// HasCredentials reports whether the node has a cluster secret or a certificate.
+	HasCredentials() bool
 	// Halt makes the node refuse writes, and end.
 	Halt(*Stop)
 	Event(text string)
@@ -36,14 +42,18 @@ type Guard struct {
 	node  Node
 	dir   env.Dir
 	store *storage.Store
-	self  record.NodeID
+	id    record.NodeID
 
 	// lock serialises changes of the files. It is a channel, because its holder waits for the disk: a mutex would stop the
 	// simulator's clock.
-	lock     chan struct{}
-	ledger   atomic.Pointer[ledger]
-	stop     atomic.Pointer[Stop] // nil while the node may run
-	firstRun bool                 // of this identity
+	lock   chan struct{}
+	ledger atomic.Pointer[ledger]
+	stop   atomic.Pointer[Stop] // nil while the node may run
+
+	// mu guards what is known only while the node runs. Its holder never waits.
+	mu        sync.Mutex
+	rivals    []rival
+	sightings map[string]sighting // by address
 
 	wakeup   chan struct{} // capacity 1
 	suspects chan string   // addresses for Run
@@ -51,7 +61,7 @@ type Guard struct {
 
 // Open reads the files of a node. An error means that the node must not start.
 func Open(node Node, dir env.Dir, store *storage.Store, id storage.Identity) (*Guard, error) {
-	g := &Guard{node: node, dir: dir, store: store, self: id.Node,
+	g := &Guard{node: node, dir: dir, store: store, id: id.Node, sightings: map[string]sighting{},
 		lock: make(chan struct{}, 1), wakeup: make(chan struct{}, 1), suspects: make(chan string, maxContacts)}
 	l, err := splitsFile.Load(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -61,7 +71,6 @@ func Open(node Node, dir env.Dir, store *storage.Store, id storage.Identity) (*G
 		l = ledger{}
 	}
 	g.ledger.Store(&l)
-	g.firstRun = id.BootCounter == 1
 	switch s, err := Stopped(dir); {
 	case err != nil:
 		return nil, fmt.Errorf("this node was removed or refused, and %w; move %s away to join as a new node", err, dir.Path)
@@ -73,12 +82,19 @@ func Open(node Node, dir env.Dir, store *storage.Store, id storage.Identity) (*G
 	return g, nil
 }
 
+// self returns what this node says of itself.
+func (g *Guard) self() Party {
+	self := g.node.Self()
+	self.RestoredFrom = g.ledger.Load().History.restoredFrom()
+	return self
+}
+
 // updateLedger changes the ledger, and writes it if it differs. After an error it is unchanged.
 func (g *Guard) updateLedger(change func(*ledger)) error {
 	g.lock <- struct{}{}
 	defer func() { <-g.lock }()
 	old := g.ledger.Load()
-	l := &ledger{old.Cluster, slices.Clone(old.History), slices.Clone(old.Returns)}
+	l := &ledger{old.Cluster, slices.Clone(old.History), slices.Clone(old.Returns), slices.Clone(old.Surrenders)}
 	if change(l); reflect.DeepEqual(l, old) {
 		return nil
 	}
@@ -95,7 +111,7 @@ func (g *Guard) updateLedger(change func(*ledger)) error {
 func (g *Guard) updateStop(change func(*Stop)) {
 	g.lock <- struct{}{}
 	defer func() { <-g.lock }()
-	old, s := g.stop.Load(), &Stop{Node: g.self, Records: uncounted}
+	old, s := g.stop.Load(), &Stop{Node: g.id, Name: g.node.Self().Name, Records: uncounted}
 	if old != nil {
 		*s = *old
 	}
@@ -124,7 +140,7 @@ func (g *Guard) LeftBehind(id record.NodeID) bool {
 // removed returns LeftBehind, extended by the removals that a starting node has not applied again yet.
 func (g *Guard) removed() func(record.NodeID) bool {
 	p, err := StoredMetadata(g.store)
-	return func(id record.NodeID) bool { return id != g.self && (g.LeftBehind(id) || err == nil && p.Banned(id)) }
+	return func(id record.NodeID) bool { return id != g.id && (g.LeftBehind(id) || err == nil && p.Banned(id)) }
 }
 
 // Refused stops the node permanently. text says why, and what to do.
@@ -161,7 +177,7 @@ func (g *Guard) Removed(by Member) {
 	}
 	g.updateStop(func(s *Stop) {
 		s.Contacts = g.contacts(by.Addr)
-		s.Reported = by.Node == g.self // it has followed the cluster up to its removal
+		s.Reported = by.Node == g.id // it has followed the cluster up to its removal
 	})
 }
 
@@ -174,102 +190,43 @@ func (g *Guard) WhyAway(id record.NodeID) string {
 	return ""
 }
 
-// Problems returns a line for each returned node that needs the owner.
+// Problems returns a line for each rival and each former node that needs the owner.
 func (g *Guard) Problems() (lines []string) {
-	for _, r := range g.ledger.Load().Returns {
-		if r.Forked && !g.LeftBehind(r.Node) {
-			lines = append(lines, r.forkedText())
-		} else if r.isProblem() {
-			lines = append(lines, r.text())
+	self := g.self()
+	l := g.ledger.Load()
+	rivals := g.currentRivals()
+	for _, r := range rivals {
+		if !l.isDismissed(r) {
+			lines = append(lines, r.problem(self))
 		}
 	}
-	return lines
+	for _, r := range l.Returns {
+		runsAgain := slices.ContainsFunc(rivals, func(o rival) bool { return o.Node == r.Node || has(o.Members, r.Node) })
+		if r.Forked && !g.LeftBehind(r.Node) {
+			lines = append(lines, r.forkedText())
+		} else if r.isProblem() && !(r.Running && runsAgain) {
+			lines = append(lines, r.text(self))
+		}
+	}
+	return append(lines, g.sightingProblems()...)
 }
 
 // Dismissal is the request for [Guard.Dismiss]. Each node needs its own.
 var Dismissal = admin.Define[record.NodeID, bool]("dismiss-returned", admin.Alter).Audited("cleared the message about a former node")
 
-// Dismiss ends the problem about a returned node, and reports whether the node is known as one.
+// Dismiss ends the problem about a returned node or its rival side, and reports whether the node is known as one.
 func (g *Guard) Dismiss(_ context.Context, id record.NodeID) (known bool, err error) {
 	err = g.updateLedger(func(l *ledger) {
+		for _, r := range g.currentRivals() {
+			if r.Node == id || has(r.Members, id) {
+				l.note(returned{Member: Member{Node: id}, Running: true, Records: recordsIn(r.theirs)})
+			}
+		}
 		if i := l.find(id); i >= 0 {
 			known, l.Returns[i].Dismissed = true, true
 		}
 	})
 	return known, err
-}
-
-// Receive acts on the message of another node, and returns the next message for that node.
-func (g *Guard) Receive(m Message) (Message, error) {
-	self := g.node.Self()
-	out := Message{From: self}
-	if m.From.Node == self.Node || m.From.Cluster.IsZero() || self.Cluster.IsZero() {
-		return out, nil
-	}
-	if m.Verdict.names(self) || m.Verdict != nil && m.Verdict.Cluster == self.Cluster && g.stop.Load() != nil {
-		if err := g.obey(m); err != nil {
-			return out, err
-		}
-	}
-	if s := g.stop.Load(); s != nil {
-		out.Stopped, out.Forked, out.Records = true, s.Forked, s.Records
-		if s.Verdict.names(m.From) {
-			out.Verdict, out.History = s.Verdict, s.History
-		}
-		return out, nil
-	}
-	history := g.ledger.Load().History
-	v := judge(self, m.From, history, g.LeftBehind)
-	other := returned{Member: m.From.Member, Name: m.From.Name, Running: !m.Stopped, Records: m.Records}
-	switch {
-	case v == nil && m.Stopped && m.From.Cluster == self.Cluster && has(self.Members, m.From.Node):
-		// A member has two disks. The history tells the stopped one what a recovery has cut off.
-		out.Verdict, out.History = &Verdict{By: self, Cluster: self.Cluster}, history
-		if other.Forked = m.Forked; m.Forked {
-			return out, g.note(other)
-		} else if m.Records <= 0 {
-			return out, nil
-		}
-		other.Node ^= 1 // the other disk runs under that id, and the command that clears the message must not remove it
-		return out, g.note(other)
-	case v == nil && m.From.Cluster == self.Cluster && has(self.Members, m.From.Node) && m.Verdict == nil:
-		out.History = history
-		return out, g.Record(m.History...)
-	case v == nil:
-		return out, nil
-	case v.isRestore() && g.firstRun && m.From.Serving && m.From.Uptime > self.Uptime:
-		// The old cluster has worked since before this node's first start. So this restore is a trial, and must never stop it.
-		if err := g.updateLedger(func(l *ledger) { l.History = nil }); err != nil {
-			return out, err
-		}
-		return out, g.note(other)
-	case !v.isRestore():
-		v.Orphans = orphans(g.node.Picture())
-	}
-	out.Verdict, out.History = v, history
-	if m.Stopped {
-		return out, g.note(other)
-	}
-	return out, nil
-}
-
-// obey stops the node for a verdict about it, unless each half has removed the other.
-func (g *Guard) obey(m Message) error {
-	by := m.Verdict.By
-	if g.stop.Load() == nil && m.Verdict.disputed(g.removed()) {
-		return g.note(returned{Member: by.Member, Name: by.Name, Running: true})
-	}
-	g.updateStop(func(s *Stop) {
-		if s.Verdict == nil {
-			s.Contacts = g.contacts(append([]string{by.Addr}, s.Contacts...)...)
-		}
-		if s.Verdict == nil || by.Recoveries > s.Verdict.By.Recoveries {
-			s.Verdict = m.Verdict
-		}
-		s.History = s.History.with(m.History...)
-	})
-	g.count() // afterwards, because it may take long
-	return nil
 }
 
 func (g *Guard) count() {
@@ -286,7 +243,7 @@ func (g *Guard) note(r returned) error {
 	if news && r.Forked {
 		g.node.Event(r.forkedText())
 	} else if news {
-		g.node.Event(r.text())
+		g.node.Event(r.text(g.self()))
 	}
 	return err
 }

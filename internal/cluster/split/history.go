@@ -15,22 +15,30 @@ const (
 	maxEnds   = 6000 // of all splits
 )
 
-// Member is a node and its native address.
+// Member is a node with its native address and its name, as far as those are known.
 type Member struct {
 	Node record.NodeID `json:"node"`
 	Addr string        `json:"addr"`
+	Name string        `json:"name,omitempty"`
 }
 
 // Members returns the nodes of a cluster.
 func Members(p *metadata.Picture) (all []Member) {
 	for _, n := range p.NodesSorted() {
-		all = append(all, Member{n.ID, n.NativeAddr})
+		all = append(all, Member{Node: n.ID, Addr: n.NativeAddr, Name: n.Name})
 	}
 	return all
 }
 
 func has(members []Member, id record.NodeID) bool {
 	return slices.ContainsFunc(members, func(m Member) bool { return m.Node == id })
+}
+
+func addrsOf(members []Member) (addrs []string) {
+	for _, m := range members {
+		addrs = append(addrs, m.Addr)
+	}
+	return addrs
 }
 
 // End is where the cluster's copy of a log ended at a split. The cluster lacks later offsets, and those of later epochs.
@@ -82,6 +90,31 @@ func (h History) with(more ...Split) History {
 	return h
 }
 
+// restoredFrom returns the cluster whose backup was restored, if there is one.
+func (h History) restoredFrom() (originals []record.ClusterID) {
+	for _, s := range h {
+		if s.isRestore() {
+			originals = append(originals, s.Cluster)
+		}
+	}
+	return originals
+}
+
+// parting returns the splits of a node's history that have parted that node from the side of another.
+func (h History) parting(owner, other Party) (parting History) {
+	isOthers := func(m Member) bool { return m.Node == other.Node || has(other.Members, m.Node) }
+	for _, s := range h {
+		parts := slices.ContainsFunc(s.Left, isOthers)
+		if s.isRestore() {
+			parts = owner.Cluster != other.Cluster && slices.Contains(other.ancestry(), s.Cluster)
+		}
+		if parts && s.Complete {
+			parting = append(parting, s)
+		}
+	}
+	return parting
+}
+
 // left reports whether a split has left a node behind.
 func (h History) left(id record.NodeID) bool {
 	return slices.ContainsFunc(h, func(s Split) bool { return has(s.Left, id) })
@@ -95,6 +128,9 @@ func (h History) replaces(c record.ClusterID) bool {
 // missedBy returns the splits in which a node took no part. It knows of seen recoveries. complete is false if one is
 // missing, for example because an older release made it.
 func (h History) missedBy(id record.NodeID, seen int32, v *Verdict) (missed History, complete bool) {
+	if v.isSurrender() { // Its history has only the splits that have parted the two sides.
+		return h, len(h) > 0
+	}
 	for _, s := range h {
 		if s.Complete && s.Cluster == v.Cluster && (s.isRestore() || s.Recovery > seen || has(s.Left, id)) {
 			missed = append(missed, s)

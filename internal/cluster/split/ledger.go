@@ -1,6 +1,7 @@
 package split
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -16,13 +17,15 @@ type ledger struct {
 	Cluster record.ClusterID `json:"cluster"` // a node of another one ignores the file
 	History History          `json:"history"`
 	Returns []returned       `json:"returns"`
+	// Surrenders are those of other sides in favour of this one.
+	Surrenders []Surrender `json:"surrenders,omitempty"`
 }
 
 // returned is a node that was left behind and has been met again.
 type returned struct {
 	Member
-	Name      string `json:"name"`
-	Running   bool   `json:"running"`          // it is not stopped, because the owner has to choose
+	Dir       string `json:"dir,omitempty"`    // its data directory, if it has told
+	Running   bool   `json:"running"`          // it was a rival, and has not stopped permanently
 	Records   int64  `json:"records"`          // stranded, or uncounted
 	Forked    bool   `json:"forked,omitempty"` // it has stopped because of an old image, and was still a member
 	Dismissed bool   `json:"dismissed"`
@@ -30,6 +33,19 @@ type returned struct {
 
 func (l *ledger) find(id record.NodeID) int {
 	return slices.IndexFunc(l.Returns, func(r returned) bool { return r.Node == id })
+}
+
+// hasStopped reports whether a node has said that it has stopped permanently.
+func (l *ledger) hasStopped(id record.NodeID) bool {
+	i := l.find(id)
+	return i >= 0 && !l.Returns[i].Running
+}
+
+// isDismissed reports whether the owner has cleared the problem about a rival.
+func (l *ledger) isDismissed(r rival) bool {
+	return slices.ContainsFunc(l.Returns, func(o returned) bool {
+		return o.Running && o.Dismissed && (o.Node == r.Node || has(r.Members, o.Node))
+	})
 }
 
 // note adds what is known of a node, and reports whether it is news. A dismissed problem returns only with news.
@@ -53,24 +69,38 @@ func removeCommand(id record.NodeID) string { return fmt.Sprintf("`edgectl node 
 func (r returned) forkedText() string {
 	text := fmt.Sprintf("%.64q at %.64s has stopped permanently, because an old image of its disk has run. The records here are intact: keep them. ", r.Name, r.Addr)
 	if r.Records > 0 {
-		text += fmt.Sprintf("It holds %s that this cluster lacks: `edgectl dump --stranded DATA_DIR` prints them there. ", units.Count(r.Records, "record"))
+		text += fmt.Sprintf("It holds %s that this cluster lacks: `edgectl dump --stranded %s` prints them there. ", units.Count(r.Records, "record"), r.dirWord())
 	}
 	return text + "Then write the image again, and start it while this node runs. Or run " + removeCommand(r.Node) +
 		" here, and pair it as a new node"
 }
 
-func (r returned) text() string {
-	who := fmt.Sprintf("the former node %.64q at %.64s", r.Name, r.Addr)
+// defaultDir stands for the data directory of an older release, which does not tell its own.
+const defaultDir = "/var/lib/edged"
+
+func (r returned) dirWord() string { return shellWord(cmp.Or(r.Dir, defaultDir)) }
+
+// putBackCommand returns the command that gives the stranded records of a directory to the cluster at an address.
+func putBackCommand(addr, dirWord string) string {
+	return fmt.Sprintf("`sudo edgectl --node %s put-back %s`", shellWord(addr), dirWord)
+}
+
+// text tells the owner of the cluster of self about the node.
+func (r returned) text(self Party) string {
+	who := "the former node " + r.Member.text()
+	holds := "It may hold records that this cluster lacks. "
+	if r.Records > 0 {
+		holds = fmt.Sprintf("It holds %s that this cluster lacks. ", units.Count(r.Records, "record"))
+	}
 	then := "Then clear this message with " + removeCommand(r.Node)
 	switch {
 	case r.Running:
-		return who + " runs as a separate cluster, and its new records do not reach this one. " +
-			"Stop one of the two clusters; `edgectl dump` reads its records. " + then
+		return who + " ran as a separate cluster, and does not answer now. " + holds +
+			"To get them, start it again and follow the status. Or clear this message with " + removeCommand(r.Node)
 	case r.Records == 0:
 		return who + " has stopped; it holds no records that this cluster lacks"
 	case r.Records < 0:
-		return who + " came back and is stopped. It may hold records that this cluster lacks: `edgectl dump` reads them there. " + then
+		return fmt.Sprintf("%s has stopped. %s`sudo edgectl dump %s` reads them there. %s", who, holds, r.dirWord(), then)
 	}
-	return fmt.Sprintf("%s came back and is stopped. It holds %s that this cluster lacks: "+
-		"`edgectl dump --stranded DATA_DIR` prints them there. %s", who, units.Count(r.Records, "record"), then)
+	return fmt.Sprintf("%s has stopped. %sRun %s there. %s", who, holds, putBackCommand(self.Addr, r.dirWord()), then)
 }

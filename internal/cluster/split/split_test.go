@@ -2,9 +2,9 @@ package split
 
 import (
 	"context"
+	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"edged/internal/env"
 	"edged/metadata"
@@ -31,6 +31,9 @@ func (f *fakeNode) Call(context.Context, string, Message) (Message, error) {
 	return Message{}, record.ErrTimeout
 }
 
+func (f *fakeNode) HasCredentials() bool                           { return false }
+func (f *fakeNode) Dial(context.Context, string) (net.Conn, error) { return nil, record.ErrTimeout }
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -38,9 +41,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// open returns a node in its first run. Cluster 2 is a restore of cluster 1.
+// open returns a node. Clusters 2 and 3 are restores of cluster 1.
 func open(t *testing.T, cluster byte, members ...record.NodeID) *fakeNode {
-	f := &fakeNode{party: Party{Member: Member{Node: members[0]}, Cluster: record.ClusterID{cluster}, Serving: true, Uptime: time.Hour}}
+	f := &fakeNode{party: Party{Member: Member{Node: members[0]}, Cluster: record.ClusterID{cluster}, Serving: true}}
 	for _, id := range members {
 		f.party.Members = append(f.party.Members, Member{Node: id})
 	}
@@ -48,7 +51,7 @@ func open(t *testing.T, cluster byte, members ...record.NodeID) *fakeNode {
 	store, err := storage.Open(dir.Path, dir.FS, storage.Options{})
 	must(t, err)
 	t.Cleanup(func() { must(t, store.Close()) })
-	if cluster == 2 {
+	if cluster == 2 || cluster == 3 {
 		must(t, Restored(dir, f.party.Cluster, Split{Cluster: record.ClusterID{1}, Complete: true}))
 	}
 	f.Guard, err = Open(f, dir, store, storage.Identity{Node: members[0], Cluster: f.party.Cluster, BootCounter: 1})
@@ -57,29 +60,11 @@ func open(t *testing.T, cluster byte, members ...record.NodeID) *fakeNode {
 }
 
 func meet(t *testing.T, caller, callee *fakeNode) {
-	m := Message{From: caller.party}
+	m := Message{From: caller.self()}
 	for _, f := range []*fakeNode{callee, caller, callee, caller} {
 		var err error
 		m, err = f.Receive(m)
 		must(t, err)
-	}
-}
-
-func TestRestore_stopsAnOldNodeThatStartsLater(t *testing.T) {
-	old, restored := open(t, 1, 1), open(t, 2, 9)
-	old.party.Uptime = time.Minute
-	if meet(t, old, restored); !old.halted || restored.halted {
-		t.Errorf("stopped: the old node %v, the restored one %v", old.halted, restored.halted)
-	}
-}
-
-func TestRestore_aTrialNeverStopsAClusterThatWorks(t *testing.T) {
-	site, trial := open(t, 1, 1), open(t, 2, 9)
-	site.party.Uptime = 2 * time.Hour
-	meet(t, trial, site)
-	site.party.Uptime = time.Second // it has restarted since
-	if meet(t, site, trial); site.halted || trial.halted || len(trial.Problems()) != 1 {
-		t.Errorf("stopped: the site %v, the trial %v, which says %q", site.halted, trial.halted, trial.Problems())
 	}
 }
 
@@ -97,8 +82,8 @@ func TestVerdict_halvesThatRemovedEachOtherBothSaySoUntilDismissed(t *testing.T)
 	a.bans, b.bans = map[record.NodeID]bool{2: true}, map[record.NodeID]bool{1: true}
 	meet(t, a, b)
 	for _, f := range []*fakeNode{a, b} {
-		if f.halted || !strings.Contains(strings.Join(f.Problems(), ""), "runs as a separate cluster") {
-			t.Errorf("node %d: stopped %v, says %q", f.self, f.halted, f.Problems())
+		if f.halted || !strings.Contains(strings.Join(f.Problems(), ""), "run as separate clusters") {
+			t.Errorf("node %d: stopped %v, says %q", f.id, f.halted, f.Problems())
 		}
 	}
 	known, err := a.Dismiss(t.Context(), 2)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"edged/internal/base/committed"
+	"edged/internal/data/stranded"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
@@ -13,16 +14,13 @@ import (
 	"edged/units"
 )
 
-const (
-	// mqttStateTopic holds sessions, which are no records of the user.
-	mqttStateTopic = "__mqtt"
-	// readBytes is how much of a log is read at a time.
-	readBytes = 1 << 20
-)
+// readBytes is how much of a log is read at a time.
+const readBytes = 1 << 20
 
 // Stop is why a node takes no part any more. It is stored, so it holds for every later start.
 type Stop struct {
 	Node     record.NodeID `json:"node"`              // a directory with a new identity ignores it
+	Name     string        `json:"name,omitempty"`    // of the node; older releases did not store it
 	Refusal  string        `json:"refusal,omitempty"` // the whole message, if the node was not left behind but refused
 	Forked   bool          `json:"forked,omitempty"`  // its disk has another history than the cluster; see package resync
 	Contacts []string      `json:"contacts"`          // native addresses at which the cluster may answer
@@ -45,7 +43,8 @@ type Range struct {
 func (s *Stop) Text(dir string) string {
 	save := ""
 	if s.Records > 0 {
-		save = fmt.Sprintf("This disk holds %s that the cluster lacks: save them first with `edgectl dump --stranded %s`. ", units.Count(s.Records, "record"), dir)
+		save = fmt.Sprintf("This disk holds %s that the cluster lacks: run %s. ",
+			units.Count(s.Records, "record"), putBackCommand(s.runningAddr(), shellWord(dir)))
 	}
 	if s.Forked {
 		return fmt.Sprintf("node %d has stopped permanently, because an old image of its disk has run and the cluster has another history. %s"+
@@ -54,15 +53,44 @@ func (s *Stop) Text(dir string) string {
 	if s.Refusal != "" {
 		return save + s.Refusal
 	}
-	what := fmt.Sprintf("node %d was permanently removed from its cluster", s.Node)
-	if v := s.Verdict; v != nil && v.isRestore() {
-		what += fmt.Sprintf(", which was restored from a backup and runs on %.64q at %.64s (if that was only a trial, stop it and delete %s/%s)",
-			v.By.Name, v.By.Addr, dir, stoppedFile.Name)
+	switch {
+	case s.Records > 0:
+		return fmt.Sprintf("%s. %sThen move %s away to join as a new node", s.cause(dir), save, dir)
+	case s.Records == 0:
+		return fmt.Sprintf("%s. It has taken no records that the cluster lacks; move %s away to join as a new node",
+			s.cause(dir), dir)
 	}
-	if s.Records > 0 {
-		return fmt.Sprintf("%s. %sThen move %s away to join as a new node", what, save, dir)
+	return fmt.Sprintf("%s; move %s away to join as a new node. Its records are kept there: `edgectl dump` reads them",
+		s.cause(dir), dir)
+}
+
+// cause says why the node has stopped.
+func (s *Stop) cause(dir string) string {
+	who := "this node"
+	if s.Name != "" {
+		who = fmt.Sprintf("node %.64q", s.Name)
 	}
-	return fmt.Sprintf("%s; move %s away to join as a new node. Its records are kept there: `edgectl dump` reads them", what, dir)
+	v := s.Verdict
+	switch {
+	case v.isSurrender():
+		return fmt.Sprintf("%s has stopped permanently, because its side was told to give up; the cluster goes on with %s",
+			who, v.By.text())
+	case v.isUnasked():
+		return fmt.Sprintf("%s was stopped by a restored copy of its cluster, %s (if that was only a trial, delete %s/%s)",
+			who, v.By.text(), dir, stoppedFile.Name)
+	}
+	return who + " was permanently removed from its cluster"
+}
+
+// runningAddr returns the address of a node of the cluster that goes on.
+func (s *Stop) runningAddr() string {
+	if s.Verdict != nil {
+		return s.Verdict.By.Addr
+	}
+	if len(s.Contacts) > 0 {
+		return s.Contacts[0]
+	}
+	return "HOST"
 }
 
 // StoredMetadata returns the metadata with all commands of a store's log. It is empty if the node was never in a cluster.
@@ -86,7 +114,7 @@ func (s *Stop) count(store *storage.Store) error {
 		return err
 	}
 	missed, complete := s.History.missedBy(s.Node, p.RecoveryCount(), s.Verdict)
-	ranges := stranded(store, p, missed, s.Verdict.Orphans)
+	ranges := lacking(store, p, missed, s.Verdict.Orphans)
 	if !complete || s.Records != uncounted && slices.Equal(ranges, s.Stranded) {
 		return nil
 	}
@@ -103,8 +131,8 @@ func (s *Stop) count(store *storage.Store) error {
 	return nil
 }
 
-// stranded returns what the cluster lacks of a store, by topic.
-func stranded(store *storage.Store, p *metadata.Picture, missed History, orphans []record.GroupID) []Range {
+// lacking returns what the cluster lacks of a store, by topic.
+func lacking(store *storage.Store, p *metadata.Picture, missed History, orphans []record.GroupID) []Range {
 	return Beyond(store, p, func(g record.GroupID, next record.Offset) record.Offset {
 		if slices.Contains(orphans, g) {
 			return 0
@@ -116,12 +144,12 @@ func stranded(store *storage.Store, p *metadata.Picture, missed History, orphans
 	})
 }
 
-// Beyond returns the parts of the users' topics that follow an offset. shared returns that offset for a log that ends at next.
+// Beyond returns the parts of the owner's topics that follow an offset. shared returns that offset for a log that ends at next.
 func Beyond(store *storage.Store, p *metadata.Picture, shared func(g record.GroupID, next record.Offset) record.Offset) (ranges []Range) {
 	for _, t := range p.Topics() {
 		for _, part := range t.Partitions {
 			base, _, next, ok := store.Bounds(part.Group)
-			if !ok || t.Internal() || t.Name == mqttStateTopic {
+			if !ok || t.Internal() || !stranded.IsOwnersData(t.Name) {
 				continue
 			}
 			if from := max(base.LogStart, shared(part.Group, next)); from < next {

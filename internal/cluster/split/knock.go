@@ -1,0 +1,283 @@
+package split
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"time"
+
+	"edged/metadata"
+	"edged/record"
+)
+
+// A knock is one question and one answer between nodes that need not accept each other's credentials. Each is a JSON
+// object, and the question follows KnockMagic. A knock changes nothing on the disk of the node that answers.
+//
+// A node that was locked out as stolen knocks to learn that it was removed. It must be able to verify the answer, or
+// anybody could stop it. The cluster still has the SHA-256 of each secret that it has replaced, and the locked-out node
+// can compute that of its own secret. So the answer has an HMAC under that sum, over the node's id, its cluster and a
+// nonce. A node accepts only the sum of its present secret. So a thief cannot stop a node that has the new one.
+//
+// A restored copy knocks to find out whether its original runs, and to introduce itself.
+const KnockMagic = "EDGQ"
+
+const (
+	// maxKnockBytes bounds a question and an answer. The Ends of one restore fit.
+	maxKnockBytes = 512 << 10
+	// maxSightings bounds the problems that knocks can cause.
+	maxSightings = 8
+	// sightingLasts is how long such a problem is shown. A node that goes on running knocks again before that.
+	sightingLasts = time.Minute
+)
+
+// knock is the question.
+type knock struct {
+	Node  record.NodeID `json:"node"`
+	Name  string        `json:"name"`
+	Nonce [16]byte      `json:"nonce"`
+	// Proof shows which secret the node has. It is empty without a secret.
+	Proof []byte `json:"proof,omitempty"`
+	// Copy introduces a restored copy. It is sent only to a node that has shown that it knows the original's id.
+	Copy *Message `json:"copy,omitempty"`
+}
+
+// knockAnswer holds nothing that is of use to a thief.
+type knockAnswer struct {
+	Node record.NodeID `json:"node"`
+	// Clusters has an HMAC under the id of the node's cluster, and then under that of its original.
+	Clusters [][]byte `json:"clusters"`
+	// Open is true if the node exchanges messages without credentials.
+	Open    bool   `json:"open"`
+	Removed bool   `json:"removed"`
+	Notice  []byte `json:"notice,omitempty"` // Notice proves Removed.
+	// Original answers Copy.
+	Original *Message `json:"original,omitempty"`
+}
+
+func newKnock(self Party) knock {
+	k := knock{Node: self.Node, Name: self.Name}
+	_, _ = rand.Read(k.Nonce[:]) // It never fails.
+	return k
+}
+
+// sign returns the HMAC of a statement about this knock.
+func (k knock) sign(key []byte, statement string) []byte {
+	mac := hmac.New(sha256.New, key)
+	_, _ = fmt.Fprintf(mac, "edged knock %x of node %d: %s", k.Nonce, k.Node, statement) // A hash takes every write.
+	return mac.Sum(nil)
+}
+
+func (k knock) proof(secret metadata.SecretSum) []byte { return k.sign(secret[:], "it has the secret") }
+
+func (k knock) clusterProof(c record.ClusterID) []byte { return k.sign(c[:], "this is the cluster") }
+
+func (k knock) notice(secret metadata.SecretSum, c record.ClusterID, by record.NodeID) []byte {
+	return k.sign(secret[:], fmt.Sprintf("node %d says that it was removed from cluster %x", by, c[:]))
+}
+
+// send asks the question, and closes the connection.
+func (k knock) send(nc net.Conn) (a knockAnswer, err error) {
+	defer func() { _ = nc.Close() }() // The answer is complete or has failed by then.
+	question, err := json.Marshal(k)
+	if err := errors.Join(err, nc.SetDeadline(time.Now().Add(callTimeout))); err != nil {
+		return a, err
+	}
+	if _, err := nc.Write(append([]byte(KnockMagic), question...)); err != nil {
+		return a, err
+	}
+	err = json.NewDecoder(io.LimitReader(nc, maxKnockBytes)).Decode(&a)
+	return a, err
+}
+
+// Door is what a node knows about a connection on which somebody knocks.
+type Door struct {
+	Host  string // Host is the address of the other end.
+	Local bool   // Local is true if the other end is on this machine.
+	Open  bool   // Open is true if this node asks other nodes for no credentials.
+	// Secrets are the sums of the cluster's present secrets, and of those that it has replaced.
+	Secrets []metadata.SecretSum
+}
+
+// ServeKnock answers a knock, and closes the connection. The magic has not been read yet.
+func (g *Guard) ServeKnock(nc net.Conn, door Door) error {
+	defer func() { _ = nc.Close() }() // The answer is written or has failed by then.
+	if err := nc.SetDeadline(time.Now().Add(callTimeout)); err != nil {
+		return err
+	}
+	if _, err := io.CopyN(io.Discard, nc, int64(len(KnockMagic))); err != nil {
+		return err
+	}
+	var k knock
+	if err := json.NewDecoder(io.LimitReader(nc, maxKnockBytes)).Decode(&k); err != nil {
+		return err
+	}
+	answer, err := json.Marshal(g.answerKnock(k, door))
+	if err != nil {
+		return err
+	}
+	_, err = nc.Write(answer)
+	return err
+}
+
+func (g *Guard) answerKnock(k knock, door Door) knockAnswer {
+	self := g.self()
+	a := knockAnswer{Node: self.Node, Open: door.Open}
+	if self.Cluster.IsZero() || g.stop.Load() != nil {
+		return a
+	}
+	for _, c := range self.ancestry() {
+		a.Clusters = append(a.Clusters, k.clusterProof(c))
+	}
+	if k.Copy != nil && self.isRelative(k.Copy.From) {
+		a.Original = g.answerCopy(self, *k.Copy, door)
+	}
+	a.Removed = g.node.KeepsOut(k.Node)
+	if !a.Removed {
+		return a
+	}
+	g.SawRemoved(k.Name, door.Host)
+	i := slices.IndexFunc(door.Secrets, func(s metadata.SecretSum) bool { return hmac.Equal(k.Proof, k.proof(s)) })
+	if i >= 0 {
+		a.Notice = k.notice(door.Secrets[i], self.Cluster, self.Node)
+	}
+	return a
+}
+
+// answerCopy notes a copy without credentials. A copy on another machine learns only the name of this node.
+func (g *Guard) answerCopy(self Party, m Message, door Door) *Message {
+	if g.ledger.Load().surrenderOf(m.From) != nil {
+		return nil
+	}
+	m.From.Members = m.From.Members[:min(len(m.From.Members), metadata.MaxNodes)]
+	taken := g.meet(self, Message{From: m.From, History: m.History, Taken: m.Taken}, false)
+	if door.Local {
+		return &Message{From: self, Taken: taken}
+	}
+	named := Party{Member: Member{Node: self.Node, Name: self.Name}, Cluster: self.Cluster, RestoredFrom: self.RestoredFrom}
+	return &Message{From: named}
+}
+
+// AskRemoved asks the node at the other end whether this node was removed, and closes the connection. This node stops if
+// the answer is proven: by its present secret, or by a connection on which the other end has shown a node's certificate.
+func (g *Guard) AskRemoved(nc net.Conn, asked Member, secret *metadata.SecretSum, certified bool) {
+	self := g.self()
+	k := newKnock(self)
+	if secret != nil {
+		k.Proof = k.proof(*secret)
+	}
+	a, err := k.send(nc)
+	ownCluster := len(a.Clusters) > 0 && hmac.Equal(a.Clusters[0], k.clusterProof(self.Cluster))
+	if err != nil || !a.Removed || !ownCluster || a.Node == self.Node {
+		return
+	}
+	signed := secret != nil && hmac.Equal(a.Notice, k.notice(*secret, self.Cluster, a.Node))
+	if signed || certified {
+		g.Removed(Member{Node: a.Node, Addr: asked.Addr})
+		return
+	}
+	g.sight(asked.Addr, fmt.Sprintf("%s says that this node was removed, but cannot prove it, so this node goes on. "+
+		"Switch this node off if `edgectl node list` there does not show it", asked.text()))
+}
+
+// SawRemoved shows for a while that a node runs which the cluster has locked out. Nothing vouches for the name.
+func (g *Guard) SawRemoved(name, host string) {
+	g.sight(host, fmt.Sprintf("a removed node that calls itself %.64q was running at %.64s within the last minute. "+
+		"It is locked out, and records that it takes do not reach this cluster. If this message stays, switch it off",
+		name, host))
+}
+
+// sighting is a problem that a knock has revealed.
+type sighting struct {
+	text string
+	at   time.Time
+}
+
+// sight shows a problem for sightingLasts. Each address has at most one.
+func (g *Guard) sight(addr, text string) {
+	g.mu.Lock()
+	maps.DeleteFunc(g.sightings, func(_ string, s sighting) bool { return time.Since(s.at) > sightingLasts })
+	_, known := g.sightings[addr]
+	isNew := !known && len(g.sightings) < maxSightings
+	if known || isNew {
+		g.sightings[addr] = sighting{text, time.Now()}
+	}
+	g.mu.Unlock()
+	if isNew {
+		g.node.Event(text)
+	}
+}
+
+func (g *Guard) sightingProblems() (lines []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, s := range g.sightings {
+		if time.Since(s.at) <= sightingLasts {
+			lines = append(lines, s.text)
+		}
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+func (g *Guard) knockAt(ctx context.Context, addr string, k knock) (knockAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	nc, err := g.node.Dial(ctx, addr)
+	if err != nil {
+		return knockAnswer{}, err
+	}
+	return k.send(nc)
+}
+
+// visitOriginal calls an address that the original of this restored copy had. It knocks first, because a node shows each
+// call that it refuses as a problem. It returns who has answered a message, or the zero Party.
+func (g *Guard) visitOriginal(ctx context.Context, addr string) Party {
+	self := g.self()
+	k := newKnock(self)
+	a, err := g.knockAt(ctx, addr, k)
+	if err != nil { // An older release does not answer knocks.
+		return g.exchange(ctx, addr)
+	}
+	knows := func(c record.ClusterID) bool {
+		return slices.ContainsFunc(a.Clusters, func(proof []byte) bool { return hmac.Equal(proof, k.clusterProof(c)) })
+	}
+	if knows(self.Cluster) || !slices.ContainsFunc(self.RestoredFrom, knows) {
+		return Party{}
+	}
+	if a.Open || g.node.HasCredentials() {
+		if from := g.exchange(ctx, addr); !from.Cluster.IsZero() {
+			return from
+		}
+	}
+	g.introduce(ctx, addr, self)
+	return Party{}
+}
+
+// introduce tells the original about this copy by a knock.
+func (g *Guard) introduce(ctx context.Context, addr string, self Party) {
+	k := newKnock(self)
+	restores := slices.DeleteFunc(slices.Clone(g.ledger.Load().History), func(s Split) bool { return !s.isRestore() })
+	k.Copy = &Message{From: self, History: restores}
+	for _, r := range g.currentRivals() {
+		if r.Cluster != self.Cluster {
+			k.Copy.Taken = r.ours.result()
+		}
+	}
+	a, err := g.knockAt(ctx, addr, k)
+	if err != nil || a.Original == nil || !self.isRelative(a.Original.From) {
+		return
+	}
+	from := a.Original.From
+	if from.Addr == "" {
+		from.Addr = addr
+	}
+	g.meet(self, Message{From: from, Taken: a.Original.Taken}, false)
+}

@@ -1,0 +1,132 @@
+package split
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"edged/internal/data/stranded"
+)
+
+// maxNamed bounds the nodes of one side that a text names.
+const maxNamed = 5
+
+// side is one of two rivals, as the owner reads about it.
+type side struct {
+	Party
+	role  string          // role is a name such as "the original".
+	taken *stranded.Tally // taken is nil if it is not known.
+}
+
+// sidesOf names two rivals. Both of them arrive at the same names.
+func sidesOf(self, other Party) (ours, theirs side) {
+	role := func(p, beside Party) string {
+		switch {
+		case slices.Contains(beside.RestoredFrom, p.Cluster):
+			return "the original"
+		case slices.Contains(p.RestoredFrom, beside.Cluster):
+			return "the restored copy"
+		case p.Cluster != beside.Cluster:
+			return fmt.Sprintf("the restored copy at %.64s", firstOf(p).Addr)
+		}
+		return fmt.Sprintf("the half of %.64q", firstOf(p).Name)
+	}
+	return side{Party: self, role: role(self, other)}, side{Party: other, role: role(other, self)}
+}
+
+func firstOf(p Party) Member {
+	if len(p.Members) == 0 {
+		return p.Member
+	}
+	return p.Members[0]
+}
+
+// inOrder returns two sides in an order that does not depend on which of them asks.
+func inOrder(a, b side) (first, second side) {
+	if a.role > b.role || (a.role == b.role && a.Node > b.Node) {
+		return b, a
+	}
+	return a, b
+}
+
+// text returns a name and an address, such as `"pi1" at 10.0.0.1:7400`.
+func (m Member) text() string { return fmt.Sprintf("%.64q at %.64s", m.Name, m.Addr) }
+
+// String returns the role of a side with its nodes.
+func (s side) String() string {
+	var nodes []string
+	for _, m := range s.Members[:min(len(s.Members), maxNamed)] {
+		nodes = append(nodes, m.text())
+	}
+	if more := len(s.Members) - maxNamed; more > 0 {
+		nodes = append(nodes, fmt.Sprintf("%d more", more))
+	}
+	if len(nodes) == 0 {
+		nodes = []string{s.Member.text()}
+	}
+	return fmt.Sprintf("%s (%s)", s.role, strings.Join(nodes, ", "))
+}
+
+func (s side) takenText() string {
+	if s.taken == nil {
+		return s.role + " has not told what it has taken"
+	}
+	if len(s.Members) > 1 { // A node counts only its own replicas.
+		return fmt.Sprintf("%s has taken %v on %.64q", s.role, s.taken, s.Name)
+	}
+	return fmt.Sprintf("%s has taken %v", s.role, s.taken)
+}
+
+// giveUpText says how to make a side give up.
+func (s side) giveUpText() string {
+	if s.Socket == "" {
+		return fmt.Sprintf("`edgectl --node %s node give-up`", shellWord(s.Addr))
+	}
+	return fmt.Sprintf("`sudo edgectl --node %s node give-up` on %.64q", shellWord(s.Socket), s.Name)
+}
+
+// meetingText says that two sides run.
+func meetingText(self, other Party) string {
+	first, second := inOrder(sidesOf(self, other))
+	text := fmt.Sprintf("%v and %v run as separate clusters", first, second)
+	if self.Cluster == other.Cluster {
+		text += ", because each has removed the other"
+	}
+	return text
+}
+
+// sides returns this node's side and the rival's, with what each has taken.
+func (r rival) sides(self Party) (ours, theirs side) {
+	ours, theirs = sidesOf(self, r.Party)
+	ours.taken = r.ours.result()
+	theirs.taken = r.theirs
+	return ours, theirs
+}
+
+// problem is what both rivals tell the owner.
+func (r rival) problem(self Party) string {
+	first, second := inOrder(r.sides(self))
+	text := meetingText(self, r.Party) + ". Both go on, and new records of one do not reach the other. "
+	if !r.proven {
+		text += "They share no secret or certificate, so neither can verify what the other says. "
+	}
+	text += fmt.Sprintf("Since they parted, %s, and %s. ", first.takenText(), second.takenText())
+	text += fmt.Sprintf("To keep %s, run %s. ", first.role, second.giveUpText())
+	text += fmt.Sprintf("To keep %s, run %s. ", second.role, first.giveUpText())
+	return text + "The side that gives up stops, and keeps its disk"
+}
+
+// maxWordBytes bounds a path or an address in a command that the owner is told to run.
+const maxWordBytes = 512
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9/._:@+-]+$`)
+
+// shellWord quotes a word for a shell, if it needs that. The word may come from another node.
+func shellWord(word string) string {
+	word = word[:min(len(word), maxWordBytes)]
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}

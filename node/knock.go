@@ -1,0 +1,105 @@
+package node
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"errors"
+	"net"
+	"slices"
+
+	"edged/internal/base/keyfile"
+	"edged/internal/cluster/split"
+	"edged/login"
+	"edged/metadata"
+	"edged/transport/secure"
+)
+
+// This file connects the knocks of package split, by which a locked-out node learns of its removal.
+
+// presentSecrets returns the sums of the cluster secrets that this node uses, the primary one first.
+func (n *Node) presentSecrets() (sums []metadata.SecretSum) {
+	file, err := n.live.Load().ClusterSecrets()
+	if err != nil { // The start and each reload report a file that cannot be read.
+		return nil
+	}
+	for _, key := range n.ports.trust.GossipKeys(file) {
+		sums = append(sums, sha256.Sum256(key))
+	}
+	return sums
+}
+
+// secureNative applies the rules for TLS to the native port. A knock needs no TLS.
+func (n *Node) secureNative(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
+	if string(first[:]) == split.KnockMagic {
+		return nc, nil
+	}
+	secured, err := n.pairer.Secure(ctx, first, nc)
+	refused, ok := errors.AsType[*keyfile.RefusedError](err)
+	if ok && errors.Is(err, secure.ErrRevoked) && n.isOfFormerNode(refused.Cert) { // An older release does not knock.
+		n.split.SawRemoved(refused.Cert.Subject.CommonName, login.HostOf(nc.RemoteAddr()))
+	}
+	return secured, err
+}
+
+// isOfFormerNode reports whether a certificate is a node's, and no member that is away has its name.
+func (n *Node) isOfFormerNode(c *x509.Certificate) bool {
+	up := n.view.Up()
+	awayMember := func(m *metadata.Node) bool { return m.Name == c.Subject.CommonName && !up[m.ID] }
+	serves := slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
+	return serves && !slices.ContainsFunc(n.view.Picture().NodesSorted(), awayMember)
+}
+
+// serveKnock answers a node that has not authenticated.
+func (n *Node) serveKnock(nc net.Conn) {
+	host := login.HostOf(nc.RemoteAddr())
+	door := split.Door{
+		Host:    host,
+		Local:   host == login.HostOf(nc.LocalAddr()),
+		Open:    n.ports.trust.Keys() == nil && !n.ports.trust.Closed(),
+		Secrets: slices.Concat(n.presentSecrets(), n.view.Picture().Revocations().Replaced),
+	}
+	if err := n.split.ServeKnock(nc, door); err != nil {
+		n.log.Debug("a knock of another node failed", "from", nc.RemoteAddr(), "err", err)
+	}
+}
+
+// dialNode opens a connection to another node. A node that can be reached again may refuse this node's credentials, which
+// causes no event. So this wakes reconcile, which knocks at the members that are not connected.
+func (n *Node) dialNode(ctx context.Context, addr string) (net.Conn, error) {
+	nc, err := n.opts.Dial(ctx, addr)
+	if err == nil && len(n.view.Up()) < len(n.view.Picture().NodesSorted()) {
+		n.wake()
+	}
+	return nc, err
+}
+
+// askRemoved knocks at a member that is not connected, to learn whether this node was locked out. It drops its errors,
+// because most such members are just switched off.
+func (n *Node) askRemoved(member split.Member) {
+	secrets := n.presentSecrets()
+	hasCertificates := n.ports.trust.Keys() != nil
+	if len(secrets) == 0 && !hasCertificates { // Nothing locks such a node out, so the handshake tells it.
+		return
+	}
+	ctx, cancel := context.WithTimeout(n.ctx, callTimeout)
+	defer cancel()
+	nc, err := n.opts.Dial(ctx, member.Addr)
+	if err != nil {
+		return
+	}
+	if len(secrets) > 0 {
+		n.split.AskRemoved(nc, member, &secrets[0], false)
+		return
+	}
+	// Without a secret, the member's certificate proves the answer. This node shows none, since its own may be revoked.
+	anonymous, err := secure.Load(secure.Files{CA: n.live.Load().TLSCA}, n.certs().Now)
+	if err != nil {
+		_ = nc.Close() // Nothing was sent.
+		return
+	}
+	encrypted, err := anonymous.Dial(ctx, nc)
+	if err == nil {
+		n.split.AskRemoved(encrypted, member, nil, n.ports.trust.IsProven(encrypted))
+	}
+}
