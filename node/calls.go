@@ -41,6 +41,7 @@ func (n *Node) callTable() rpc.Table {
 		n.heal.Calls(),
 		n.ownCalls(),
 		n.resync.Calls(),
+		n.gate.Calls(),
 		n.retention.Calls(n.placement.SegmentFetched),
 		n.losses.Calls(),
 		queueCalls(n.ports.mqttQueues.Load),

@@ -179,9 +179,8 @@ func (n *Node) diskProblems() (out []string) {
 	if text := board.VolatileText(n.stateDir()); text != "" {
 		out = append(out, text)
 	}
-	if text := n.resync.Waiting(); text != "" {
-		out = append(out, text)
-	}
+	out = append(out, n.resync.Problems()...)
+	out = append(out, n.gate.Problems()...)
 	out = append(out, n.heal.Problems()...)
 	out = append(out, n.retention.Problems()...)
 	if n.board.Wear.Distrusted() {

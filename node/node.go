@@ -24,6 +24,7 @@ import (
 	"edged/internal/base/late"
 	"edged/internal/cloud/bridges"
 	"edged/internal/cloud/uplink"
+	"edged/internal/cluster/discard"
 	"edged/internal/cluster/heal"
 	"edged/internal/cluster/placement"
 	"edged/internal/cluster/recovery"
@@ -130,6 +131,7 @@ type Node struct {
 	placement *placement.Controller
 	recovery  *recovery.Manager
 	resync    *resync.Tracker
+	gate      *discard.Gate
 	progress  *progress.Monitor
 	split     *split.Guard
 	losses    *unread.Counter
@@ -212,6 +214,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	if err := n.openPorts(); err != nil {
 		return nil, err
 	}
+	n.gate = n.newGate()
 	if err := n.ports.trust.ReadSecret(); err != nil {
 		return nil, err
 	}
@@ -470,6 +473,8 @@ func (n *Node) parts() []part {
 		n.ports.devices.Run,
 		n.recovery.Run,
 		n.resync.Run,
+		n.resync.RunDisputes,
+		n.gate.Run,
 		n.split.Run,
 		n.marker.Run,
 		n.progress.Losses().Run,

@@ -341,12 +341,15 @@ func (r *reconciler) onAssigned(g record.GroupID, err error) {
 	}
 }
 
-// deleteTombstoned removes the replicas that a tombstone names, and only those (law 7).
+// deleteTombstoned removes the replicas that a tombstone names, and only those (law 7). Each passes the gate first (law 18).
 func (r *reconciler) deleteTombstoned(p *metadata.Picture) {
 	n, h := r.n, r.n.view.Host()
 	self := n.ident.Get().Node
 	for _, t := range p.Tombstones(self) {
 		if r.removing[t] || len(r.removing) >= metadata.MaxChanged {
+			continue
+		}
+		if !n.gate.MayDelete(p, t) {
 			continue
 		}
 		r.removing[t] = true

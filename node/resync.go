@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/cluster/discard"
 	"edged/internal/cluster/lineage"
 	"edged/internal/cluster/resync"
 	"edged/metadata"
@@ -21,8 +22,15 @@ import (
 const greetTimeout = time.Second
 
 func (n *Node) newResync() *resync.Tracker {
-	return resync.New(resync.Config{Node: resyncDeps{n}, Dir: n.dataDir(), Identity: n.ident, Boot: n.boot, View: n.view,
-		Progress: n.progress, Features: n.opts.Features})
+	return resync.New(resync.Config{Node: resyncDeps{n}, NodeName: n.cfg.NodeName, Dir: n.dataDir(), Identity: n.ident,
+		Boot: n.boot, View: n.view, Progress: n.progress, Features: n.opts.Features})
+}
+
+func (n *Node) newGate() *discard.Gate {
+	return discard.New(discard.Config{
+		NodeName: n.cfg.NodeName, Dir: n.dataDir(), Store: n.store, View: n.view, Network: n.peers, Progress: n.progress,
+		Cuts: n.split.Cuts, Warn: resyncDeps{n}.Event, Cleared: n.wake,
+	})
 }
 
 // greet has a handshake with each node that gossip hears. So an old disk or a clone is found before it votes.
@@ -44,9 +52,6 @@ func (n *Node) settleDisk() error {
 		return join.TwinError(metadata.ErrNodeStale, id.Node, n.cfg.DataDir)
 	}
 	err := n.resync.Settle(n.ctx)
-	if fork := new(resync.ForkError); errors.As(err, &fork) {
-		n.split.Forked(fork.Ranges, fork.Records, fork.Contacts)
-	}
 	if err == nil && n.shutdown.stopping.Load() {
 		return n.failure()
 	}
@@ -77,6 +82,8 @@ type resyncDeps struct{ n *Node }
 
 func (d resyncDeps) Removed(id record.NodeID) bool { return d.n.split.WasRemoved(id) }
 func (d resyncDeps) Event(text string)             { d.n.warnEvent(board.EventDisk, text) }
+
+func (d resyncDeps) Gate() *discard.Gate { return d.n.gate }
 
 func (d resyncDeps) Restart() {
 	d.n.fail(resync.ErrRestart)

@@ -38,7 +38,9 @@ const (
 	ResyncReport    Number = 71
 	Takeover        Number = 72
 	BatchSum        Number = 73
+	LogPage         Number = 74
 	Upgrade         Number = 75
+	ResyncWaits     Number = 76
 	RetentionSurvey Number = 77
 	Commits         Number = 80
 	Tally           Number = 81
@@ -56,6 +58,7 @@ func (n Number) forWitnesses() bool {
 	case Info, Join, Propose, Awaited, Shortage: // it is a member; the handlers limit what it joins as and proposes
 	case Feature, Upgrade, Lagging: // it may lead the metadata
 	case Readmit, ShowHistory, ResyncReport, Takeover, Replicas, Split: // its copy of the metadata may be damaged, old or the newest
+	case ResyncWaits: // its own disk may be old
 	case Describe, Events, Network, Losses, Measure, RetentionSurvey, Bridge, Certificates: // status and doctor
 	default:
 		return false

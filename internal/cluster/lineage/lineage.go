@@ -14,7 +14,8 @@ import (
 	"edged/record"
 )
 
-// Run says that one process has written the sequence numbers from Start up to, but without, End.
+// Run says that one process has written the sequence numbers from Start up to, but without, End. Both are 0 for a process
+// that is known only from the metadata, which registers each start.
 type Run struct {
 	ID    uint32 `json:"id"` // random
 	Start uint64 `json:"start"`
@@ -47,6 +48,11 @@ func (l Lineage) Last() Run {
 // Has reports whether a run is in the list.
 func (l Lineage) Has(id uint32) bool {
 	return slices.ContainsFunc(l.Runs, func(r Run) bool { return r.ID == id })
+}
+
+// Witnessed reports whether a run is in the list because the run itself has shown its writes.
+func (l Lineage) Witnessed(id uint32) bool {
+	return slices.ContainsFunc(l.Runs, func(r Run) bool { return r.ID == id && r.End > 0 })
 }
 
 // Forked reports whether two accounts of one incarnation give a sequence number to different runs.

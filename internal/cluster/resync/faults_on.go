@@ -4,13 +4,17 @@ package resync
 
 import "fmt"
 
-var faultTrustOldDisk bool
+var faultTrustOldDisk, faultTrustUnsharedLog bool
 
 // PlantFault switches one fault on or off. It exists only under the build tag edged_faults.
 func PlantFault(name string, on bool) error {
-	if name != "trust-old-disk" {
+	switch name {
+	case "trust-old-disk":
+		faultTrustOldDisk = on
+	case "trust-unshared-log":
+		faultTrustUnsharedLog = on
+	default:
 		return fmt.Errorf("no fault named %q", name)
 	}
-	faultTrustOldDisk = on
 	return nil
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Each file holds a length u32, a CRC-32C u32 and the content. A flipped bit must not convict a disk.
+// Each file holds a length u32, a CRC-32C u32 and the content. The checksum keeps corruption from being taken for a
+// rollback.
 const (
 	// stateFile has the state as JSON. It is replaced and synced when this node or a peer begins a run.
 	stateFile = "lineage"
@@ -26,19 +27,28 @@ const (
 	maxFileBytes = 64 << 20
 )
 
+var errChecksum = errors.New("its checksum is wrong")
+
+// seal puts the length and the checksum before a content.
 func seal(content []byte) []byte {
 	b := binary.BigEndian.AppendUint32(nil, uint32(len(content)))
 	return append(binary.BigEndian.AppendUint32(b, record.CRC32C(0, content)), content...)
 }
 
 func unseal(b []byte) ([]byte, error) {
-	if len(b) >= headerBytes && int64(binary.BigEndian.Uint32(b)) <= int64(len(b)-headerBytes) {
-		content := b[headerBytes:][:binary.BigEndian.Uint32(b)]
-		if record.CRC32C(0, content) == binary.BigEndian.Uint32(b[4:]) {
-			return content, nil
-		}
+	if len(b) < headerBytes {
+		return nil, errChecksum
 	}
-	return nil, errors.New("its checksum is wrong")
+	length := binary.BigEndian.Uint32(b)
+	checksum := binary.BigEndian.Uint32(b[4:])
+	if int64(length) > int64(len(b)-headerBytes) {
+		return nil, errChecksum
+	}
+	content := b[headerBytes:][:length]
+	if record.CRC32C(0, content) != checksum {
+		return nil, errChecksum
+	}
+	return content, nil
 }
 
 func readSealed(dir env.Dir, name string) ([]byte, error) {
@@ -49,7 +59,7 @@ func readSealed(dir env.Dir, name string) ([]byte, error) {
 	return unseal(b)
 }
 
-// load returns a node's state. After an error it is that of a node without a history.
+// load returns a node's state. After an error the result is the state of a node without a history.
 func load(dir env.Dir, node record.NodeID) (state, error) {
 	s := newState(node)
 	b, err := readSealed(dir, stateFile)
@@ -62,7 +72,7 @@ func load(dir env.Dir, node record.NodeID) (state, error) {
 	case err != nil:
 		return newState(node), fmt.Errorf("%s cannot be read: %w", dir.FS.PathJoin(dir.Path, stateFile), err)
 	}
-	if b, err := readSealed(dir, progressFile); err == nil { // a power cut may tear it
+	if b, err := readSealed(dir, progressFile); err == nil { // A power cut may tear this file.
 		progress, _ := lineage.Decode(b)
 		s.advance(progress)
 	}

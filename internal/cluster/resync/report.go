@@ -13,70 +13,109 @@ import (
 	"edged/storage"
 )
 
-// A report travels as JSON with a checksum, in parts. A part below partBytes is the last.
+// A report travels as JSON with a checksum, in parts. A part with less than partBytes is the last part.
 const (
 	partBytes      = 128 << 10
 	maxReportBytes = 32 << 20
 )
 
-// report is what a node has on its disk.
+// report is what a node has on its disk. The names of its fields are protocol.
 type report struct {
-	Cluster  record.ClusterID
-	History  lineage.Table
-	Old      bool // it waits for its own resync
-	Replicas map[record.GroupID]replica
-	Metadata []byte // a snapshot with all commands of its log
+	Cluster record.ClusterID
+	History lineage.Table
+	// Old is true if the node waits for its own resync. GaveUp is true if the owner has asked for that resync.
+	Old, GaveUp bool
+	Replicas    map[record.GroupID]replica
+	// Metadata is a snapshot of the node's copy of the metadata, with all commands of its log.
+	Metadata []byte
 }
 
-// replica describes one log. That of an old disk ends where the disk left the cluster's history.
+// replica describes one log.
 type replica struct {
-	ID         record.ReplicaID
-	Term       uint64
-	End        lineage.Position
-	Next       record.Offset
-	Voters     []record.ReplicaID // unknown on an old disk
-	Old        bool               // it may lack entries that it has acknowledged
-	Changed    bool               // it has gone on after End
-	Unfinished bool               // it is empty, or was still being copied
+	ID record.ReplicaID
+	// Topic is the topic of the log according to the node's own metadata, or zero if that is not known. An old image
+	// gives the ids of groups out a second time, so the same group may stand for another topic there.
+	Topic record.TopicID
+	// Term is the newest term in which the replica has voted or acknowledged.
+	Term uint64
+	// End and Next say where the log ends in the cluster's history. On a healthy disk that is the end of the log. On an old
+	// disk it is where the disk left that history, or zero if no shared history is known. So the Ends of all replicas
+	// can be compared as in an election.
+	End  lineage.Position
+	Next record.Offset
+	// Stored is where the log really ends. Old images reuse terms and indexes, so it proves nothing about another log.
+	Stored logEnd
+	// Voters is empty on an old disk.
+	Voters []record.ReplicaID
+	// Old is true if the replica may lack entries that it has acknowledged.
+	Old bool
+	// Changed is true if the log has gone on after End.
+	Changed bool
+	// Unfinished is true if the log is empty, or was still being copied.
+	Unfinished bool
 	Damaged    bool
 }
 
-// report returns record.ErrNotReady while a healthy node has not opened its Raft groups.
+// tookRecords reports whether the log has offsets that are not known to be a part of the cluster's history.
+func (r replica) tookRecords() bool { return r.Stored.Next > r.Next }
+
+// report describes this node. It returns record.ErrNotReady while a healthy node has not opened its Raft groups.
 func (t *Tracker) report() (report, error) {
 	r := report{Cluster: t.Identity.Get().Cluster, History: t.table(), Replicas: map[record.GroupID]replica{}}
 	var shared logEnds
 	t.mu.Lock()
-	if r.Old = t.mu.Old != nil; r.Old {
+	if t.mu.Old != nil {
+		r.Old = true
+		r.GaveUp = t.mu.Old.GaveUp
 		shared = t.mu.sharedEnds()
 	}
 	t.mu.Unlock()
 	host := t.View.Host()
-	if r.Old == (host != nil) {
+	if groupsOpen := host != nil; groupsOpen == r.Old {
 		return r, record.ErrNotReady
 	}
+
+	own := metadata.New(t.Features...)
+	stored, exists := t.store.State(record.MetadataGroup)
+	metadataIntact := exists && stored.Err == nil && partition.Replay(t.store, stored, own) == nil
 	for _, s := range t.store.Groups() {
 		rep := describe(s)
 		if r.Old {
 			rep = rep.asOf(shared[s.Group])
 		} else if part := host.Lookup(s.Group); part != nil {
-			v := part.View()
-			rep.Voters, rep.Damaged, rep.Old = v.Voters, v.Role == partition.RoleDamaged, rep.End.Before(t.Floor(s.Group, s.Replica))
+			view := part.View()
+			rep.Voters = view.Voters
+			rep.Damaged = view.Role == partition.RoleDamaged
+			rep.Old = rep.End.Before(t.Floor(s.Group, s.Replica))
 		}
-		if s.Group == record.MetadataGroup {
-			c := metadata.New(t.Features...)
-			if rep.Damaged = rep.Damaged || partition.Replay(t.store, s, c) != nil; !rep.Damaged {
-				r.Metadata = c.Snapshot()
-			}
+		if at, named := own.Picture().Group(s.Group); named {
+			rep.Topic = at.Topic.ID
+		}
+		if s.Group == record.MetadataGroup && !metadataIntact {
+			rep.Damaged = true
 		}
 		r.Replicas[s.Group] = rep
+	}
+	if metadataIntact && !r.Replicas[record.MetadataGroup].Damaged {
+		r.Metadata = own.Snapshot()
 	}
 	return r, nil
 }
 
+// picture returns the node's copy of the metadata.
+func (r report) picture(features []record.Feature) (*metadata.Picture, error) {
+	restored := metadata.New(features...)
+	err := restored.Restore(r.Metadata)
+	return restored.Picture(), err
+}
+
 func describe(s storage.GroupState) replica {
 	stateIndex, _ := partition.SavedState(s.Checkpoint)
-	return replica{ID: s.Replica, Term: s.HardState.Term, End: endOf(s).Position, Next: s.NextOffset,
-		Unfinished: stateIndex > s.LastIndex, Damaged: s.Err != nil}
+	end := endOf(s)
+	return replica{
+		ID: s.Replica, Term: s.HardState.Term, End: end.Position, Next: end.Next, Stored: end,
+		Unfinished: stateIndex > s.LastIndex, Damaged: s.Err != nil,
+	}
 }
 
 // asOf returns the replica of an old disk, given where its log ended in the cluster's history.
@@ -84,13 +123,31 @@ func (r replica) asOf(shared logEnd) replica {
 	if shared.Replica != r.ID {
 		shared = logEnd{}
 	}
-	r.Old, r.Changed = true, r.End != shared.Position
-	if shared.Before(r.End) { // otherwise an interrupted resync may have emptied it
-		r.End, r.Next = shared.Position, shared.Next
+	r.Old = true
+	r.Changed = r.End != shared.Position
+	if shared.Before(r.End) { // Otherwise an interrupted resync may have emptied the log.
+		r.End = shared.Position
+		r.Next = shared.Next
 	}
 	return r
 }
 
+// completeOlder adapts the report of release 2ff7358f, which has no Stored. On an old disk, that release may take the
+// disk's own writes for shared history, so nothing counts as shared.
+func (r report) completeOlder() {
+	for g, rep := range r.Replicas {
+		if rep.Stored.Replica != 0 {
+			continue
+		}
+		rep.Stored = logEnd{Position: rep.End, Replica: rep.ID, Next: rep.Next}
+		if r.Old {
+			rep = rep.asOf(logEnd{})
+		}
+		r.Replicas[g] = rep
+	}
+}
+
+// reportPart answers a call for the part of this node's report that begins at a position.
 func (t *Tracker) reportPart(to record.NodeID, body []byte) ([]byte, error) {
 	if len(body) != 4 {
 		return nil, record.ErrInvalidRequest
@@ -115,18 +172,31 @@ func (t *Tracker) reportPart(to record.NodeID, body []byte) ([]byte, error) {
 	return rest[:min(len(rest), partBytes)], nil
 }
 
-func (t *Tracker) fetchReport(ctx context.Context, addr string) (r report, err error) {
+// fetchReport asks a node of this cluster for its report.
+func (t *Tracker) fetchReport(ctx context.Context, node record.NodeID, addr string) (report, error) {
 	var whole []byte
-	for more := true; more && len(whole) < maxReportBytes; {
-		_, part, err := callReport.SendAddr(ctx, t.Node, addr, binary.BigEndian.AppendUint32(nil, uint32(len(whole))))
+	for len(whole) < maxReportBytes {
+		position := binary.BigEndian.AppendUint32(nil, uint32(len(whole)))
+		_, part, err := callReport.SendAddr(ctx, t.Node, addr, position)
 		if err != nil {
-			return r, err
+			return report{}, err
 		}
-		whole, more = append(whole, part...), len(part) == partBytes
+		whole = append(whole, part...)
+		if len(part) < partBytes {
+			break
+		}
 	}
-	if whole, err = unseal(whole); err != nil {
-		return r, fmt.Errorf("the report of %s: %w", addr, err)
+	content, err := unseal(whole)
+	if err != nil {
+		return report{}, fmt.Errorf("the report of %s: %w", addr, err)
 	}
-	err = json.Unmarshal(whole, &r)
-	return r, err
+	var r report
+	if err := json.Unmarshal(content, &r); err != nil {
+		return report{}, err
+	}
+	if r.History.From != node || r.Cluster != t.Identity.Get().Cluster {
+		return report{}, fmt.Errorf("another node answers at %s", addr)
+	}
+	r.completeOlder()
+	return r, nil
 }

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
-	"edged/internal/cluster/split"
+	"edged/internal/cluster/discard"
+	"edged/internal/data/stranded"
 	"edged/internal/progress"
 	"edged/metadata"
 	"edged/partition"
@@ -20,170 +20,69 @@ import (
 )
 
 const (
-	// retryPause is the pause between two surveys.
+	// retryPause is the least pause between two surveys. A survey that has read whole logs is followed by a longer pause:
+	// the node spends at most 1 part in restRatio of its time on them.
 	retryPause = time.Second
+	restRatio  = 4
+	// longestPause lets the node notice soon that the owner has done what the node waits for.
+	longestPause = time.Minute
 	// rescuesPerCall keeps a Takeover within the size of a call between nodes.
 	rescuesPerCall = 1000
-
-	advice = "check that all other nodes run this release and are reachable. " +
-		"If one is lost, stop this node and run `edgectl node recover` on a healthy one"
 )
 
-var errAlone = errors.New("it waits for the other nodes")
-
-// Settle returns nil when the node may open its Raft groups. An old disk resyncs first. A *ForkError means that it cannot.
+// Settle returns nil when the node may open its Raft groups. An old disk resyncs first, however long that takes.
 func (t *Tracker) Settle(ctx context.Context) error {
-	loop := t.Progress.Loop(progress.Repair, "the resync of this node's old disk", advice)
+	loop := t.Progress.Loop(progress.Repair, "the resync of the old disk of "+t.NodeName, "")
 	defer loop.Progress()
-	addrs := map[record.NodeID]string{}
+	addrs := addresses{}
 	for ctx.Err() == nil {
-		t.mu.Lock()
-		healthy := t.mu.Old == nil
-		t.mu.serving = healthy
-		t.mu.Unlock()
-		if healthy {
+		if t.mayServe() {
 			return nil
 		}
-		err := t.resync(ctx, addrs)
-		if fork := new(ForkError); errors.As(err, &fork) {
-			fork.Contacts = slices.Collect(maps.Values(addrs))
-			return fork
-		}
+		read, err := t.resync(ctx, addrs)
 		if errors.Is(err, record.ErrStorage) {
 			return err
 		}
 		if err != nil {
-			t.mu.Lock()
-			t.mu.waiting = err
-			t.mu.Unlock()
-			loop.Blocked(err)
-			progress.Sleep(ctx, retryPause)
+			loop.Blocked(t.waitFor(ctx, err, addrs))
+			progress.Sleep(ctx, min(max(retryPause, restRatio*read), longestPause))
 		}
 	}
 	return ctx.Err()
 }
 
-// Waiting says why the node takes no part, or is "" if its disk is not old.
-func (t *Tracker) Waiting() string {
+// mayServe reports whether the disk is healthy. From then on, a verdict about the disk restarts the node.
+func (t *Tracker) mayServe() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	const text = "this node's disk is older than its cluster, so it takes no records until it has caught up"
-	switch {
-	case t.mu.Old == nil:
-		return ""
-	case t.mu.waiting == nil:
-		return text
-	}
-	return fmt.Sprintf("%s: %v; %s", text, t.mu.waiting, advice)
+	t.mu.serving = t.mu.Old == nil
+	return t.mu.serving
 }
 
-// resync tries once. addrs collects the addresses of the other nodes.
-func (t *Tracker) resync(ctx context.Context, addrs map[record.NodeID]string) error {
+// resync tries once. It also returns the time that it has spent on comparing logs.
+func (t *Tracker) resync(ctx context.Context, addrs addresses) (read time.Duration, err error) {
 	s, err := t.survey(ctx, addrs)
 	if err != nil {
-		return err
+		return 0, err
+	}
+	began := time.Now()
+	if err := t.compareRivals(ctx, s, addrs); err != nil {
+		return time.Since(began), err
 	}
 	p, err := s.plan()
 	if err == nil {
-		err = t.requestTakeover(ctx, p, addrs[p.coordinator])
+		err = t.requestTakeover(ctx, p, addrs[p.coordinator]) // The healthy nodes must not wait for the steps below.
 	}
 	if err == nil {
-		err = ctx.Err() // a peer may have refused this node during the survey
+		err = t.setAside(ctx, s, &p, addrs)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = ctx.Err() // A peer may have refused this node meanwhile.
 	}
-	if p.fork != nil {
-		return p.fork
+	if err == nil {
+		err = t.carryOut(s, p)
 	}
-	updates, floors := t.updatesOf(p)
-	if err := t.store.Commit(updates, true); err != nil {
-		return err
-	}
-	ends := endsOf(t.store)
-	t.mu.Lock()
-	t.mu.resynced(s.reports, ends, floors)
-	t.mu.Unlock()
-	if err := t.save(); err != nil {
-		return fmt.Errorf("%w: %w", record.ErrStorage, err) // the next start repeats the resync
-	}
-	text := "this node's old disk catches up from the other nodes"
-	if n := len(p.takeover.Partitions); n > 0 {
-		text += fmt.Sprintf(". The offsets of %s jump ahead, because records that only the lost disk held would be missing", units.Count(n, "partition"))
-	}
-	t.Node.Event(text)
-	return nil
-}
-
-// survey asks all nodes that gossip or any copy of the metadata names.
-func (t *Tracker) survey(ctx context.Context, addrs map[record.NodeID]string) (*survey, error) {
-	s := &survey{self: t.View.Self()}
-	stored, unreadable := split.StoredMetadata(t.store)
-	if unreadable == nil && len(addrs) == 0 {
-		addAddrs(addrs, stored)
-	}
-	maps.Copy(addrs, t.Node.Heard())
-	delete(addrs, s.self)
-	s.reports = t.fetchReports(ctx, addrs)
-	own, err := t.report() // last, because each handshake may refine the verdict
-	if err != nil {
-		return nil, err
-	}
-	s.reports[s.self] = own
-	newest := metadata.New(t.Features...)
-	if len(s.reports) == 1 || newest.Restore(s.reports[s.newestMetadata()].Metadata) != nil {
-		return nil, errAlone
-	}
-	s.picture = newest.Picture()
-	addAddrs(addrs, s.picture)
-	maps.DeleteFunc(s.reports, func(id record.NodeID, _ report) bool { return id != s.self && s.picture.Banned(id) })
-	t.mu.Lock()
-	s.unshared = slices.Clone(t.mu.Own.Runs[min(t.mu.firstUnshared(), len(t.mu.Own.Runs)-1):])
-	t.mu.Unlock()
-	if unreadable != nil {
-		stored = s.picture
-	}
-	if s.taken, err = takenSince(t.store, stored, own); err != nil {
-		return nil, err
-	}
-	return s, t.dropCopied(ctx, s, addrs)
-}
-
-func addAddrs(addrs map[record.NodeID]string, p *metadata.Picture) {
-	for _, n := range p.NodesSorted() {
-		addrs[n.ID] = n.NativeAddr
-	}
-}
-
-// fetchReports leaves out the nodes that do not answer.
-func (t *Tracker) fetchReports(ctx context.Context, addrs map[record.NodeID]string) map[record.NodeID]report {
-	reports := map[record.NodeID]report{}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for id, addr := range addrs {
-		wg.Go(func() {
-			if r, err := t.fetchReport(ctx, addr); err == nil && r.History.From == id && r.Cluster == t.Identity.Get().Cluster {
-				mu.Lock()
-				defer mu.Unlock()
-				reports[id] = r
-			}
-		})
-	}
-	wg.Wait()
-	return reports
-}
-
-// takenSince counts the records that an old disk has appended since it left the cluster's history.
-func takenSince(store *storage.Store, p *metadata.Picture, own report) (map[split.Range]int64, error) {
-	taken := map[split.Range]int64{}
-	for _, r := range split.Beyond(store, p, func(g record.GroupID, _ record.Offset) record.Offset { return own.Replicas[g].Next }) {
-		count, err := r.Records(store)
-		if err != nil {
-			return nil, fmt.Errorf("its newest records of %s cannot be read: %w", r.Topic, err)
-		}
-		taken[r] = count
-	}
-	return taken, nil
+	return time.Since(began), err
 }
 
 func (t *Tracker) requestTakeover(ctx context.Context, p plan, addr string) error {
@@ -193,16 +92,89 @@ func (t *Tracker) requestTakeover(ctx context.Context, p plan, addr string) erro
 	if p.coordinator == t.View.Self() {
 		return t.Node.Recover(p.takeover)
 	}
-	for rest := p.takeover.Partitions; ; {
-		n := min(len(rest), rescuesPerCall)
-		body, err := json.Marshal(Takeover{p.takeover.Term, rest[:n]})
-		if err == nil {
-			_, _, err = callTakeover.SendAddr(ctx, t.Node, addr, body)
-		}
-		if rest = rest[n:]; err != nil || len(rest) == 0 {
+	rest := p.takeover.Partitions
+	for {
+		count := min(len(rest), rescuesPerCall)
+		body, err := json.Marshal(Takeover{Term: p.takeover.Term, Partitions: rest[:count]})
+		if err != nil {
 			return err
 		}
+		if _, _, err := callTakeover.SendAddr(ctx, t.Node, addr, body); err != nil {
+			return err
+		}
+		rest = rest[count:]
+		if len(rest) == 0 {
+			return nil
+		}
 	}
+}
+
+// setAside takes each log that does not go on through the gate. A log with records that its successor lacks cannot catch
+// up, so the plan then empties the log.
+func (t *Tracker) setAside(ctx context.Context, s *survey, p *plan, addrs addresses) error {
+	own := s.reports[s.self]
+	ownPicture, _ := own.picture(t.Features) // Without it, the cluster's metadata names the topics.
+	for _, g := range slices.Sorted(maps.Keys(p.successors)) {
+		stored := own.Replicas[g]
+		log := nameLog(g, ownPicture, s.picture)
+		if stored.Damaged || stored.Stored.Next == 0 || !stranded.IsOwnersData(log.Topic) {
+			continue
+		}
+		successor := p.successors[g]
+		comparison := stranded.Comparison{
+			Own: t.logOn(s.self, addrs, g), Other: t.logOn(successor, addrs, g), Range: stranded.Whole, Shared: stored.Next,
+		}
+		lacking, err := stranded.Lacking(ctx, comparison)
+		if errors.Is(err, record.ErrUnsupported) { // An earlier release cannot show its log, so only lineage proves anything.
+			comparison.Other = stranded.NoLog
+			lacking, err = stranded.Lacking(ctx, comparison)
+		}
+		if err != nil {
+			return fmt.Errorf("it compares its records of %s with those of %s: %w", log.Topic, s.name(successor), err)
+		}
+		if err := t.Node.Gate().Save(log, lacking); err != nil {
+			return err
+		}
+		planned := slices.IndexFunc(p.replicas, func(r replicaPlan) bool { return r.group == g })
+		if planned >= 0 && lacking.Records > 0 {
+			p.replicas[planned].empty = true
+		}
+	}
+	return nil
+}
+
+// nameLog finds the topic of a group in the first picture that has the group. A log that no picture names gets the name
+// that `edgectl repair` would give to its topic.
+func nameLog(g record.GroupID, pictures ...*metadata.Picture) discard.Replica {
+	for _, p := range pictures {
+		if at, named := p.Group(g); named {
+			return discard.Replica{Group: g, Topic: at.Topic.Name, Partition: at.Number}
+		}
+	}
+	return discard.Replica{Group: g, Topic: fmt.Sprint("recovered-", uint64(g))}
+}
+
+// carryOut changes the store as planned, and ends the verdict.
+func (t *Tracker) carryOut(s *survey, p plan) error {
+	updates, floors := t.updatesOf(p)
+	if err := t.store.Commit(updates, true); err != nil {
+		return err
+	}
+	ends := endsOf(t.store)
+	t.mu.Lock()
+	t.mu.resynced(s.reports, ends, floors)
+	clear(t.mu.disputes)
+	t.mu.Unlock()
+	if err := t.save(); err != nil {
+		return fmt.Errorf("%w: %w", record.ErrStorage, err) // The next start repeats the resync.
+	}
+	text := fmt.Sprintf("the old disk of %s catches up from the other nodes", t.NodeName)
+	if count := len(p.takeover.Partitions); count > 0 {
+		text += fmt.Sprintf(". The offsets of %s jump ahead, because records that only the lost disk held would be missing",
+			units.Count(count, "partition"))
+	}
+	t.Node.Event(text)
+	return nil
 }
 
 func (t *Tracker) updatesOf(p plan) (updates []storage.Update, floors logEnds) {
@@ -212,15 +184,18 @@ func (t *Tracker) updatesOf(p plan) (updates []storage.Update, floors logEnds) {
 	floors = logEnds{}
 	for _, r := range p.replicas {
 		// The vote of the new term is spent: the lost disk may have given it to a node that has not answered.
-		u := storage.Update{Group: r.group, Replica: r.replica, Class: r.class, HardState: &storage.HardState{Term: r.term, Vote: r.replica}}
+		spent := &storage.HardState{Term: r.term, Vote: r.replica}
+		u := storage.Update{Group: r.group, Replica: r.replica, Class: r.class, HardState: spent}
 		if r.empty {
-			if s, ok := t.store.State(r.group); ok && s.Replica != r.replica {
+			if s, exists := t.store.State(r.group); exists && s.Replica != r.replica {
 				updates = append(updates, storage.Update{Group: r.group, Remove: true})
 			}
-			u.Reset, u.Checkpoint = &storage.Base{}, partition.Sole{Kind: r.kind}.Checkpoint(0, 0, nil)
-			u.Checkpoint.Confs = []storage.ConfAt{{}} // the leader's snapshot names the members
+			u.Reset = &storage.Base{}
+			u.Checkpoint = partition.Sole{Kind: r.kind}.Checkpoint(0, 0, nil)
+			u.Checkpoint.Confs = []storage.ConfAt{{}} // The leader's snapshot names the members.
 		}
-		updates, floors[r.group] = append(updates, u), logEnd{Position: r.floor, Replica: r.replica}
+		updates = append(updates, u)
+		floors[r.group] = logEnd{Position: r.floor, Replica: r.replica}
 	}
 	return updates, floors
 }

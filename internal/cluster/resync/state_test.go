@@ -112,7 +112,7 @@ func TestConvict_followsThePeerThatSharesTheMost(t *testing.T) {
 		shared, since uint32
 		changed       bool
 	}{{99, 1, true}, {2, 3, true}, {2, 3, false}, {1, 3, false}, {3, 0, true}} {
-		if changed := s.convict(2, oneRun(step.shared, 0)); changed != step.changed || s.Old.Since != step.since {
+		if changed := s.convict(2, oneRun(step.shared, 1)); changed != step.changed || s.Old.Since != step.since {
 			t.Errorf("%+v: changed %v, since run %d", step, changed, s.Old.Since)
 		}
 	}
@@ -164,5 +164,55 @@ func TestResynced_takesTheAccountsOfHealthyNodes(t *testing.T) {
 	s.resynced(map[record.NodeID]report{1: account(true, 900, 900), 2: account(false, 150, 100), 4: account(true, 120, 500)}, nil, logEnds{1: {}})
 	if s.Old != nil || len(s.Floors) != 1 || s.Own.Incarnation != 1 || s.Own.ReachedIn(0) != 150 || s.Seen[3].Last().End != 100 {
 		t.Errorf("%+v", s)
+	}
+}
+
+func TestConvict_sharesNothingWithAPeerThatKnowsNoRunOfThisDisk(t *testing.T) {
+	s := newState(1)
+	s.start(1, 100)
+	s.start(2, 200)
+	onlyRegistered := lineage.Lineage{Runs: []lineage.Run{{ID: 1}}}
+	for _, seen := range []lineage.Lineage{{}, oneRun(7, 500), onlyRegistered} {
+		s.convict(2, seen)
+		if ends := s.sharedEnds(); ends != nil {
+			t.Errorf("after %+v the logs are shared up to %+v", seen, ends)
+		}
+	}
+	if !s.convict(3, oneRun(1, 50)) || s.sharedEnds()[1].Index != 200 {
+		t.Errorf("after a peer that knows the first run, the logs are shared up to %+v", s.sharedEnds())
+	}
+}
+
+func TestGiveUp_ofAHealthyDiskSharesNothingWhateverPeersSay(t *testing.T) {
+	s := newState(1)
+	s.start(1, 100)
+	s.giveUp()
+	s.start(2, 200)
+	if s.convict(2, oneRun(1, 200)) || !s.Old.GaveUp || s.sharedEnds() != nil {
+		t.Errorf("verdict %+v, shared up to %+v", s.Old, s.sharedEnds())
+	}
+}
+
+func TestLacksRun(t *testing.T) {
+	own := oneRun(11, 900)
+	known := starts{runs: map[uint32]bool{3: true, 5: true}, counters: map[uint64]bool{1: true, 2: true}}
+	registered := func(run uint32, counter uint64) lineage.Lineage {
+		return lineage.Lineage{Runs: []lineage.Run{{ID: run}}, Starts: counter}
+	}
+	for name, c := range map[string]struct {
+		seen  lineage.Lineage
+		lacks bool
+	}{
+		"the peer knows nothing":                         {lineage.Lineage{}, false},
+		"a run of this disk":                             {oneRun(11, 50), false},
+		"a run that only the lost file of lineage named": {oneRun(5, 50), false},
+		"a run of another disk with fewer writes":        {oneRun(7, 50), true},
+		"a start of this disk before lineage":            {registered(5, 2), false},
+		"another start with the same counter":            {registered(7, 2), true},
+		"a start that has not reached this copy":         {registered(7, 3), false},
+	} {
+		if got := known.lacksRun(own, c.seen); got != c.lacks {
+			t.Errorf("%s: lacksRun is %v", name, got)
+		}
 	}
 }

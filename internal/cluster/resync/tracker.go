@@ -9,15 +9,14 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"edged/internal/base/parts"
+	"edged/internal/cluster/discard"
 	"edged/internal/cluster/lineage"
 	"edged/internal/env"
 	"edged/internal/progress"
 	"edged/internal/rpc"
 	"edged/node/cluster"
-	"edged/partition"
 	"edged/record"
 	"edged/storage"
 	"edged/transport/peer"
@@ -25,15 +24,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Calls between nodes. Older software refuses them.
+// These are the calls between nodes. Releases before lineage refuse them.
 const (
-	callShow     = rpc.Call[rpc.Raw, rpc.Raw](rpc.ShowHistory)  // an encoded lineage.Table of the sender alone -> nothing
-	callReport   = rpc.Call[rpc.Raw, rpc.Raw](rpc.ResyncReport) // the position in the report, u32 -> a part of it; see report.go
-	callTakeover = rpc.Call[rpc.Raw, rpc.Raw](rpc.Takeover)     // Takeover as JSON -> nothing
+	// callShow carries an encoded lineage.Table that has only the sender. The answer is empty.
+	callShow = rpc.Call[rpc.Raw, rpc.Raw](rpc.ShowHistory)
+	// callReport carries a position in the report as a u32. The answer is the part of the report from there on.
+	callReport = rpc.Call[rpc.Raw, rpc.Raw](rpc.ResyncReport)
+	// callTakeover carries a Takeover as JSON. The answer is empty.
+	callTakeover = rpc.Call[rpc.Raw, rpc.Raw](rpc.Takeover)
 )
-
-// showEvery is the least pause between two updates of the peers, for each four nodes. An idle node sends none.
-const showEvery = 500 * time.Millisecond
 
 // ErrRestart ends a node that has to restart before it can resync.
 var ErrRestart = errors.New("this node's disk lacks writes that other nodes have seen; the node restarts to catch up")
@@ -46,48 +45,74 @@ type Node interface {
 	Heard() map[record.NodeID]string
 	// Removed reports whether the cluster has removed a node.
 	Removed(record.NodeID) bool
+	// Gate returns the gate that a log passes before it is emptied.
+	Gate() *discard.Gate
 	// Recover begins a recovery durably.
 	Recover(Takeover) error
 	// Restart ends the node with ErrRestart.
 	Restart()
+	// Event records a warning.
 	Event(text string)
 }
 
 // Config is what a Tracker works with.
 type Config struct {
 	Node     Node
+	NodeName string
 	Dir      env.Dir
 	Identity *storage.IdentityFile
 	Boot     record.BootID
 	View     *cluster.View
 	Progress *progress.Monitor
-	Features []record.Feature // known beside those of this release
+	Features []record.Feature // Features are known beside those of this release.
 }
 
 // Tracker owns the history of a node's disk, and what the node has seen of the others. It is safe for concurrent use.
 type Tracker struct {
 	Config
-	store   *storage.Store
-	starts  uint64        // the boot counter of this run
-	synced  atomic.Uint64 // the store's durable sequence number
-	wrote   chan struct{} // capacity 1: synced has risen
-	changed chan struct{} // capacity 1: a peer has connected or shown its progress
-	saving  storage.Turn  // serialises the writes of stateFile; taken before mu
+	store *storage.Store
+	// bootCounter is the number of this start of the node.
+	bootCounter uint64
+	// registered has the earlier starts that this disk knows from its metadata. It does not change after Begin.
+	registered starts
+	// synced is the sequence number after the store's last durable write.
+	synced atomic.Uint64
+
+	// These channels have a capacity of 1, and no sender waits for them.
+	wrote    chan struct{}      // wrote tells Run that synced has risen.
+	changed  chan struct{}      // changed tells Run that a peer has connected, or has shown its progress.
+	disputed chan record.NodeID // disputed names a node with another history to RunDisputes.
+
+	// saving serialises the writes of stateFile. It is taken before mu.
+	saving  storage.Turn
 	reports parts.Cache[record.NodeID, []byte]
 
 	mu struct {
 		sync.Mutex
 		state
-		unsaved, unshown, advanced bool  // work for Run
-		serving                    bool  // the Raft groups are open, or about to be
-		waiting                    error // why the resync has not finished
+		todo chores
+		// serving is true once the Raft groups are open, or are about to be opened.
+		serving bool
+		// waiting is why the resync of an old disk has not finished.
+		waiting  error
+		disputes map[pair]dispute
+		notices  map[record.NodeID]notice
 	}
 }
 
 // New returns a Tracker. Open the store with its FS, and then call Begin.
 func New(c Config) *Tracker {
-	return &Tracker{Config: c, starts: c.Identity.Get().BootCounter, saving: storage.NewTurn(),
-		wrote: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+	t := &Tracker{
+		Config:      c,
+		bootCounter: c.Identity.Get().BootCounter,
+		wrote:       make(chan struct{}, 1),
+		changed:     make(chan struct{}, 1),
+		disputed:    make(chan record.NodeID, 1),
+		saving:      storage.NewTurn(),
+	}
+	t.mu.disputes = map[pair]dispute{}
+	t.mu.notices = map[record.NodeID]notice{}
+	return t
 }
 
 // FS returns a file system through which the store reports its sequence number.
@@ -121,8 +146,10 @@ func (t *Tracker) Begin(store *storage.Store) error {
 	if err != nil {
 		t.Node.Event(err.Error() + "; it is written again")
 	}
-	s.begin(uint32(t.Boot)|1, t.synced.Load(), endsOf(store))
-	t.store, t.mu.state = store, s
+	s.begin(runID(t.Boot), t.synced.Load(), endsOf(store))
+	t.store = store
+	t.mu.state = s
+	t.registered = registeredStarts(store, s.Node)
 	return t.save()
 }
 
@@ -147,7 +174,7 @@ func (t *Tracker) save() error {
 	defer t.saving.Unlock()
 	t.mu.Lock()
 	b, err := json.Marshal(t.mu.state)
-	t.mu.unsaved = false
+	t.mu.todo.saveState = false
 	t.mu.Unlock()
 	if err == nil {
 		err = t.Dir.Replace(stateFile, seal(b))
@@ -155,13 +182,13 @@ func (t *Tracker) save() error {
 	if err != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.mu.unsaved = true
+		t.mu.todo.saveState = true
 		return fmt.Errorf("the history of this node cannot be saved in %s: %w", t.Dir.Path, err)
 	}
 	return nil
 }
 
-// table returns what this node knows now.
+// table returns what this node knows now of all disks.
 func (t *Tracker) table() lineage.Table {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -169,74 +196,17 @@ func (t *Tracker) table() lineage.Table {
 	for _, n := range t.View.Picture().NodesSorted() {
 		l := table.Nodes[n.ID]
 		l.Starts = max(l.Starts, n.BootCounter)
+		if len(l.Runs) == 0 { // The node has run an earlier release whenever the two were connected.
+			l.Runs = []lineage.Run{{ID: runID(n.Boot)}}
+		}
 		table.Nodes[n.ID] = l
 	}
 	own := t.mu.Own
-	own.Runs, own.Starts = slices.Clone(own.Runs), t.starts
+	own.Starts = t.bootCounter
+	own.Runs = slices.Clone(own.Runs)
 	own.Runs[len(own.Runs)-1].End = t.synced.Load()
 	table.Nodes[table.From] = own
 	return table
-}
-
-// History implements lineage.Checker.
-func (t *Tracker) History() []byte { return t.table().Encode(lineage.ShownRuns) }
-
-// CheckHistory implements lineage.Checker. If this disk lacks writes, it stores that before it returns.
-func (t *Tracker) CheckHistory(b []byte) error {
-	other, err := lineage.Decode(b)
-	if err != nil || other.From == t.View.Self() || faultTrustOldDisk {
-		return err
-	}
-	self := t.View.Self()
-	// A start that this disk does not know is evidence too, and the only one for runs of older software. A member's peers
-	// learn of its current start only once it has opened its Raft groups.
-	known := t.starts
-	if !t.Identity.Get().Cluster.IsZero() && t.View.Host() == nil {
-		known--
-	}
-	switch old := t.table().Disputed(other); {
-	case old == self || other.Nodes[self].Starts > known:
-		if !t.Node.Removed(other.From) {
-			t.Convict(other.From, other.Nodes[self])
-		}
-		return fmt.Errorf("%w: the disk of %s lacks writes that the other has seen", lineage.ErrDisputed, t.View.NodeText(self))
-	case old == other.From:
-		return fmt.Errorf("%w: the disk of %s lacks writes that the other has seen", lineage.ErrDisputed, t.View.NodeText(old))
-	case old != record.NoNode:
-		return fmt.Errorf("%w: one of the two has worked with an old image of %s. Each keeps its records. If this lasts, "+
-			"stop all nodes but those whose history you want to keep, and run `edgectl node recover` there", lineage.ErrDisputed, t.View.NodeText(old))
-	}
-	return nil
-}
-
-// Convict stores that a peer knows a later state of this node than its disk has. seen is what the peer has shown of it.
-// The node restarts if its Raft groups are open, or if it needs a higher boot counter.
-func (t *Tracker) Convict(peer record.NodeID, seen lineage.Lineage) {
-	if faultTrustOldDisk {
-		t.Node.Restart()
-		return
-	}
-	t.mu.Lock()
-	first := t.mu.Old == nil
-	changed, serving := t.mu.convict(peer, seen), t.mu.serving
-	t.mu.Unlock()
-	if serving || seen.Starts >= t.starts {
-		defer t.Node.Restart()
-	}
-	if first {
-		t.Node.Event("this node's disk lacks writes that other nodes have seen. It is an old image; if you have restored none, " +
-			partition.ErrLostWrites.Error() + ", so replace it")
-	}
-	var err error
-	if changed {
-		err = t.save()
-	}
-	if err == nil && seen.Starts > t.Identity.Get().BootCounter { // afterwards, because older software knows only this evidence
-		err = t.Identity.Update(func(id *storage.Identity) { id.BootCounter = max(id.BootCounter, seen.Starts) })
-	}
-	if err != nil {
-		t.Node.Event(err.Error())
-	}
 }
 
 // Floor implements lineage.Floors.
@@ -249,14 +219,6 @@ func (t *Tracker) Floor(g record.GroupID, r record.ReplicaID) lineage.Position {
 	return lineage.Position{}
 }
 
-// Connected makes Run show this node's history to its peers. It does not block.
-func (t *Tracker) Connected() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.mu.unshown = true
-	signal(t.changed)
-}
-
 // Calls answers the Trackers of other nodes.
 func (t *Tracker) Calls() []rpc.Handler {
 	return []rpc.Handler{
@@ -266,6 +228,7 @@ func (t *Tracker) Calls() []rpc.Handler {
 		}),
 		callBatchSum.Report(t.sumOf),
 		callTakeover.Handle(t.handleTakeover),
+		callWaits.HandleFrom(t.handleWaits),
 	}
 }
 
@@ -275,64 +238,4 @@ func (t *Tracker) handleTakeover(_ context.Context, body rpc.Raw) (rpc.Raw, erro
 		return nil, fmt.Errorf("%w: %w", record.ErrInvalidRequest, err)
 	}
 	return nil, t.Node.Recover(takeover)
-}
-
-func (t *Tracker) handleShow(_ context.Context, from peer.Identity, body rpc.Raw) (rpc.Raw, error) {
-	shown, err := lineage.Decode(body)
-	if err != nil {
-		return nil, err
-	}
-	p := t.View.Picture()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	newRun := t.mu.see(from.Node, shown.Nodes[from.Node], func(id record.NodeID) bool { return !p.Banned(id) })
-	t.mu.unsaved, t.mu.advanced = t.mu.unsaved || newRun, true
-	signal(t.changed)
-	return nil, nil
-}
-
-// Run shows this node's progress to its peers and stores theirs, until ctx ends.
-func (t *Tracker) Run(ctx context.Context) {
-	var calls sync.WaitGroup
-	defer calls.Wait()
-	var wrote <-chan struct{} // nil during a pause, and without peers
-	var pause <-chan time.Time
-	for ctx.Err() == nil {
-		show := false
-		select {
-		case <-wrote:
-			show = true
-		case <-pause:
-			wrote = t.wrote
-		case <-t.changed:
-		case <-ctx.Done():
-		}
-		t.mu.Lock()
-		unsaved, advanced := t.mu.unsaved, t.mu.advanced
-		show, t.mu.unshown, t.mu.advanced = show || t.mu.unshown, false, false
-		t.mu.Unlock()
-		if show {
-			wrote, pause = nil, t.show(ctx, &calls)
-		}
-		// After an error the evidence stays in memory, and the next update tries again. The store reports a bad disk.
-		if unsaved {
-			_ = t.save()
-		} else if advanced {
-			_ = writeProgress(t.Dir, t.table().Encode(1))
-		}
-	}
-}
-
-// show sends this node's own history to its peers. It returns the end of the next pause, or nil without peers.
-func (t *Tracker) show(ctx context.Context, calls *sync.WaitGroup) <-chan time.Time {
-	own, up := t.table(), t.View.Up()
-	if delete(up, own.From); len(up) == 0 {
-		return nil
-	}
-	own.Nodes = map[record.NodeID]lineage.Lineage{own.From: own.Nodes[own.From]}
-	request := own.Encode(lineage.ShownRuns)
-	for id := range up {
-		calls.Go(func() { _, _ = callShow.Send(ctx, t.Node, id, request) }) // a new connection repeats it
-	}
-	return time.After(showEvery * time.Duration(1+len(up)/4))
 }

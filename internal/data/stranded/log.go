@@ -16,6 +16,8 @@ const readBytes = 256 << 10
 type Log struct {
 	Store *storage.Store
 	Group record.GroupID
+	// End, if not 0, hides the log from this offset on, and with it the markers of transactions there.
+	End record.Offset
 }
 
 // bounds returns where the log begins and ends.
@@ -23,6 +25,9 @@ func (l Log) bounds() (base storage.Base, end record.Offset, err error) {
 	base, _, end, ok := l.Store.Bounds(l.Group)
 	if !ok {
 		return base, 0, fmt.Errorf("the replica is missing or damaged: %w", record.ErrNotReady)
+	}
+	if l.End > 0 {
+		end = min(end, l.End)
 	}
 	return base, end, nil
 }

@@ -3,7 +3,6 @@ package stranded
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"math"
 
 	"edged/record"
@@ -73,6 +72,9 @@ func NoLog(context.Context, record.Offset) (Page, error) {
 	return Page{Verbatim: ToTheEnd, End: ToTheEnd, Next: ToTheEnd}, nil
 }
 
+// Whole is the Range of a whole log.
+var Whole = Range{Next: ToTheEnd}
+
 // Range is the offsets of a log from From up to, but without, Next.
 type Range struct {
 	From, Next record.Offset
@@ -82,62 +84,67 @@ type Range struct {
 type Difference struct {
 	Ranges []Range
 	Tally
+	// OtherDamaged is true if the other log may hold some of these records, but could not be read.
+	OtherDamaged bool
 }
 
 // Comparison says which logs to compare.
 type Comparison struct {
 	// Own is the log that is about to go, and Other is the log that goes on.
 	Own, Other Source
-	// Limit ends the part of Own that is compared.
-	Limit record.Offset
-	// Shared is the offset up to which the two logs are known to have one history, or 0.
-	//
-	// Content decides wherever both logs still have their batches as they were written. Shared matters only for batches
-	// that retention or compaction has since removed from one log. Below Shared the cluster had such a batch, and has
-	// removed the batch on purpose. From Shared on nothing proves that, and the batch is stranded.
+	// Range is the part of Own that is compared.
+	Range Range
+	// Shared is the offset up to which the two logs are known to have one history, or 0. It matters only for batches
+	// whose content can no longer be compared; see Lacking.
 	Shared record.Offset
 }
 
-// ErrOtherDamaged means that a comparison has to wait until the other log is repaired.
-var ErrOtherDamaged = errors.New("the replica that should hold these records is damaged")
-
 // Lacking returns the committed records of one log that the other log does not provably hold.
+//
+// Content decides wherever both logs still have their batches as they were written. An earlier batch, which retention
+// or compaction has removed from one of the logs, counts as held only if it was a part of the other log's history. Two
+// things prove that: the batch lies below Comparison.Shared, or a later batch is in both logs. Logs that have parted
+// never get the same bytes at the same offset again.
 func Lacking(ctx context.Context, c Comparison) (Difference, error) {
-	var lacking Difference
+	var removed, different Difference // The first has the batches whose content cannot be compared.
 	other := cursor{source: c.Other}
-	previousHeld := true
-	for from, end := record.Offset(0), c.Limit; from < end; {
+	previousHeld := false
+	for from, end := c.Range.From, c.Range.Next; from < end; {
 		page, err := c.Own(ctx, from)
 		if err != nil {
 			return Difference{}, err
 		}
 		for _, batch := range page.Digests {
-			if batch.From >= c.Limit {
+			if batch.From >= c.Range.Next {
 				break
 			}
 			held, err := other.holds(ctx, batch)
 			if err != nil {
 				return Difference{}, err
 			}
-			removedOnPurpose := batch.Next <= c.Shared && batch.From < max(page.Verbatim, other.page.Verbatim)
-			held = held || removedOnPurpose
-			if !held && other.page.Damaged {
-				return Difference{}, ErrOtherDamaged
-			}
-			if !held {
-				lacking.add(batch, previousHeld)
+			verbatim := batch.From >= max(page.Verbatim, other.page.Verbatim)
+			switch {
+			case held:
+				removed = Difference{}
+			case verbatim:
+				different.add(batch, previousHeld)
+				different.OtherDamaged = different.OtherDamaged || other.page.Damaged
+			case batch.Next > c.Shared:
+				removed.add(batch, previousHeld)
 			}
 			previousHeld = held
 		}
 		from = page.Next
-		end = min(c.Limit, page.End)
+		end = min(c.Range.Next, page.End)
 	}
-	return lacking, nil
+	different.Ranges = append(removed.Ranges, different.Ranges...)
+	different.Tally = different.Plus(removed.Tally)
+	return different, nil
 }
 
 // add appends a batch. The batch extends the last range, unless a batch that the other log holds lies between them.
 func (d *Difference) add(batch Digest, afterHeld bool) {
-	if afterHeld {
+	if afterHeld || len(d.Ranges) == 0 {
 		d.Ranges = append(d.Ranges, Range{From: batch.From})
 	}
 	d.Ranges[len(d.Ranges)-1].Next = batch.Next

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
+	"syscall"
 
 	"edged/internal/env"
 	"edged/record"
@@ -47,22 +48,32 @@ func SetAside(dataDir env.Dir, log Log, topic string, partition int32, d Differe
 	}
 	set.Name = fmt.Sprintf("%d-%d-%08x", log.Group, d.Ranges[0].From, content.Sum32())
 
-	folder := folderOf(dataDir)
-	if _, err := descriptionOf(set.Name).Load(folder); err == nil {
+	if _, err := descriptionOf(set.Name).Load(folderOf(dataDir)); err == nil {
 		return set, nil
 	}
-	if log.Store.Tight(bytes + keepFree) {
-		return Set{}, &NoRoomError{Set: set, Bytes: bytes + keepFree, Dir: dataDir.Path}
+	noRoom := &NoRoomError{Set: set, Bytes: bytes + keepFree, Dir: dataDir.Path}
+	if log.Store.Tight(noRoom.Bytes) {
+		return Set{}, noRoom
 	}
+	err = set.write(dataDir, log, d)
+	if errors.Is(err, syscall.ENOSPC) {
+		return Set{}, noRoom
+	}
+	return set, err
+}
+
+// write stores the two files of a set.
+func (s Set) write(dataDir env.Dir, log Log, d Difference) error {
 	if err := makeFolder(dataDir); err != nil {
-		return Set{}, err
+		return err
 	}
-	path := folder.FS.PathJoin(folder.Path, set.Name+batchesSuffix)
+	folder := folderOf(dataDir)
+	path := folder.FS.PathJoin(folder.Path, s.Name+batchesSuffix)
 	if err := writeBatches(folder.FS, path, log, d); err != nil {
 		_ = folder.FS.Remove(path) // This only frees space: without its description the file is no set.
-		return Set{}, err
+		return err
 	}
-	return set, descriptionOf(set.Name).Save(folder, set) // It also syncs the folder, with the name of the batches.
+	return descriptionOf(s.Name).Save(folder, s) // This also syncs the folder, with the name of the batches.
 }
 
 func eachBatch(log Log, d Difference, use func(record.Batch) error) error {

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/data/stranded"
+	"edged/internal/env"
 	"edged/node"
 	"edged/record"
 	"edged/storage"
@@ -24,7 +26,7 @@ import (
 
 const (
 	lawOldDisk = "an old disk takes nothing from a healthy one (law 15)"
-	lawResync  = "an old disk that has taken no records catches up by itself"
+	lawResync  = "an old disk catches up by itself"
 	lawSplit   = "nodes with different histories say so"
 
 	scriptTopic = "t"
@@ -83,17 +85,9 @@ func (r *scriptRun) restoreSome() bool {
 	}
 	r.restore(old, images)
 	r.startInAnyOrder()
-	mayPart := unaware || len(r.acked) > 0
 	whole := r.await(settleWithin, r.isWhole)
-	if r.check(kept, whole, mayPart); whole || unaware || r.over() {
-		return whole
-	}
-	if !slices.ContainsFunc(healthy, func(m *machine) bool { return m.witness }) && r.write(1, liveWithin) == 0 {
-		r.fail(lawLive, "the healthy nodes do not go on without the image")
-	}
-	r.restore(old, images) // as the status advises
-	r.check(kept, r.await(settleWithin, r.isWhole), false)
-	return false
+	r.check(kept, whole, unaware)
+	return whole
 }
 
 func (r *scriptRun) restore(old []*machine, images []*vfs.MemFS) {
@@ -229,7 +223,7 @@ func (r *scriptRun) isWhole() bool {
 	return !slices.ContainsFunc(r.hist.parts(), func(p *part) bool {
 		_, rs := r.replicas(p)
 		return len(rs) != holders || len(rs[0].v.Voters) != holders || !r.led(p) || !r.settled(p)
-	}) && len(r.problems(r.machines...)) == 0
+	}) && !slices.ContainsFunc(r.problems(r.machines...), func(p string) bool { return !strings.Contains(p, "stranded") })
 }
 
 func (r *scriptRun) whole(law string) {
@@ -273,6 +267,25 @@ func (r *scriptRun) valuesOn(m *machine) map[string]bool {
 	return values
 }
 
+// strandedOn reads the records that a machine has set aside.
+func (r *scriptRun) strandedOn(m *machine) map[string]bool {
+	values := map[string]bool{}
+	dir := env.Dir{FS: m.mem, Path: dataDir}
+	sets, err := stranded.List(dir)
+	for _, set := range sets {
+		err = errors.Join(err, set.Batches(dir, func(b record.Batch) error {
+			for rec, err := range b.Records() {
+				values[string(rec.Value)] = err == nil
+			}
+			return nil
+		}))
+	}
+	if err != nil {
+		r.fail(lawHealthy, "%s: %v", m.name, err)
+	}
+	return values
+}
+
 func (r *scriptRun) ackedOn(m *machine) map[string]bool {
 	values := r.valuesOn(m)
 	maps.DeleteFunc(values, func(v string, _ bool) bool { return !r.acked[v] })
@@ -282,12 +295,18 @@ func (r *scriptRun) ackedOn(m *machine) map[string]bool {
 // check compares the disks with what the healthy ones had kept, and with what was acknowledged since.
 func (r *scriptRun) check(kept map[*machine]map[string]bool, whole, mayPart bool) {
 	anywhere := map[string]bool{}
+	setAside := map[string]bool{}
+	for _, m := range r.machines {
+		maps.Copy(setAside, r.strandedOn(m))
+	}
+	maps.Copy(anywhere, setAside)
 	for _, m := range r.machines {
 		values := r.valuesOn(m)
 		maps.Copy(anywhere, values)
 		want := maps.Clone(kept[m])
 		if whole && !m.witness {
 			want = maps.Clone(r.acked)
+			maps.DeleteFunc(want, func(v string, _ bool) bool { return setAside[v] })
 			for _, k := range kept {
 				maps.Copy(want, k)
 			}
@@ -311,7 +330,7 @@ func (r *scriptRun) check(kept map[*machine]map[string]bool, whole, mayPart bool
 		}
 	case !mayPart:
 		r.whole(lawResync)
-	case !strings.Contains(strings.Join(said, " "), "old image"):
+	case !strings.Contains(strings.Join(said, " "), "different histories"):
 		r.fail(lawSplit, "the healthy nodes say: %v", said)
 	}
 }

@@ -1,0 +1,114 @@
+package discard
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"edged/internal/cluster/split"
+	"edged/internal/data/stranded"
+	"edged/internal/env"
+	"edged/internal/progress"
+	"edged/metadata"
+	"edged/node/cluster"
+	"edged/record"
+	"edged/storage"
+)
+
+// mostTopicsNamed bounds the topics that the problem about stranded records lists.
+const mostTopicsNamed = 5
+
+// Config is what a Gate works with.
+type Config struct {
+	NodeName string
+	Dir      env.Dir // Dir is the data directory. Messages show its path.
+	Store    *storage.Store
+	View     *cluster.View
+	Network  Network
+	Progress *progress.Monitor
+	// Cuts returns where the recoveries of the cluster have cut the log of a partition.
+	Cuts func(record.GroupID) []split.End
+	// Warn records an event.
+	Warn func(text string)
+	// Cleared is called when MayDelete has become true for a tombstone. It must not block.
+	Cleared func()
+}
+
+// Gate owns the stranded records of one node. It is safe for concurrent use.
+type Gate struct {
+	Config
+	// mayHaveSets is false while the data directory is known to have no set. A healthy node then reads no file for its
+	// status.
+	mayHaveSets atomic.Bool
+	tombstones  tombstones
+}
+
+// New returns a Gate. Its Run must be started before a tombstone can be cleared.
+func New(c Config) *Gate {
+	g := &Gate{Config: c}
+	g.tombstones.cleared = map[metadata.Tombstone]bool{}
+	g.tombstones.added = make(chan struct{}, 1)
+	sets, err := stranded.List(c.Dir)
+	g.mayHaveSets.Store(len(sets) > 0 || err != nil)
+	return g
+}
+
+// Replica is a log on this node's disk that is about to go.
+type Replica struct {
+	Group     record.GroupID
+	Topic     string
+	Partition int32
+}
+
+// Local returns the Source of a log on this node's disk.
+func (g *Gate) Local(group record.GroupID) stranded.Source {
+	return stranded.Log{Store: g.Store, Group: group}.Page
+}
+
+// Save sets a difference of a replica's log aside. If Save returns nil, the log may go. Without room it returns a
+// *stranded.NoRoomError.
+func (g *Gate) Save(r Replica, lacking stranded.Difference) error {
+	if lacking.Records == 0 {
+		return nil
+	}
+	log := stranded.Log{Store: g.Store, Group: r.Group}
+	set, err := stranded.SetAside(g.Dir, log, r.Topic, r.Partition, lacking)
+	if err != nil {
+		return err
+	}
+	g.mayHaveSets.Store(true)
+	g.Warn(fmt.Sprintf("%s has set aside %v of %s/%d, which the cluster lacks", g.NodeName, set.Tally, r.Topic, r.Partition))
+	return nil
+}
+
+// Problems returns a line about the stranded records of this node, if it has any.
+func (g *Gate) Problems() (lines []string) {
+	if !g.mayHaveSets.Load() {
+		return nil
+	}
+	sets, err := stranded.List(g.Dir)
+	if err != nil {
+		lines = append(lines, fmt.Sprintf("%s cannot count all of its stranded records: %v", g.NodeName, err))
+	}
+	if len(sets) > 0 {
+		lines = append(lines, strandedText(g.NodeName, g.Dir.Path, sets))
+	}
+	return lines
+}
+
+func strandedText(node, dir string, sets []stranded.Set) string {
+	var total stranded.Tally
+	var topics []string
+	for _, set := range sets {
+		total = total.Plus(set.Tally)
+		topics = append(topics, set.Topic)
+	}
+	topics = slices.Compact(topics)
+	if more := len(topics) - mostTopicsNamed; more > 0 {
+		topics = append(topics[:mostTopicsNamed], fmt.Sprintf("%d more", more))
+	}
+	return fmt.Sprintf("%s holds %v that the cluster lacks, stranded from %s. "+
+		"To bring them into the cluster, run `sudo edgectl put-back %s` on %s",
+		node, total, strings.Join(topics, ", "), dir, node)
+}
