@@ -1,11 +1,12 @@
-// Package promises tests what edged promises to those who use it. Commits 116c201, a0b5215 and 98a7dfe8 count as released,
-// and each has a directory in testdata.
+// Package promises tests what edged promises to those who use it. Commits 116c201, a0b5215, 98a7dfe8 and 2ff7358f
+// count as released, and each has a directory in testdata.
 //
 //   - Programs keep working. testdata/COMMIT/names lists what a program could use at that commit: Go names, commands and
 //     flags, settings, fields of --json, exit codes, HTTP routes, metrics, and the requests of both protocols. Each of
 //     them is still there. The Go names of 116c201 are those of package client; later ones add all packages outside internal.
 //   - Stored data opens whole. testdata/COMMIT/stored holds data directories that the commit wrote, and a cluster of
-//     each commit is upgraded node by node. testdata/COMMIT/backup holds a backup.
+//     each commit is upgraded node by node. testdata/COMMIT/backup holds a backup. testdata/2ff7358f/additions holds a
+//     data directory and a backup with a queue, summaries and a retired authority.
 //   - An upgrade can be undone. Each commit starts again on the data, until the upgrade is finished.
 //
 // The released commits themselves have written all of testdata: go test ./test/promises -update lets them do so again,

@@ -12,10 +12,12 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
-	then, now := then.programs(t), programs(t)
+	first, last, now := then.programs(t), fourth.programs(t), programs(t)
 	for name, c := range map[string]struct{ edgectl, edged string }{
-		"released edgectl": {then, now},
-		"released edged":   {now, then},
+		"edgectl of 116c201":  {first, now},
+		"edged of 116c201":    {now, first},
+		"edgectl of 2ff7358f": {last, now},
+		"edged of 2ff7358f":   {now, last},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, c.edged, "pi")

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	// This is leak.Probe, which the released commits lack: these tests also run in their trees.
 	probe := goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")
 	goleak.VerifyTestMain(m, probe, goleak.Cleanup(func(code int) {
-		for _, dir := range []string{today.dir, then.dir, second.dir, third.dir, guarded.dir} {
+		for _, dir := range []string{today.dir, then.dir, second.dir, third.dir, fourth.dir, guarded.dir} {
 			if dir != "" {
 				_ = os.RemoveAll(dir) // a leftover in the temporary directory does no harm
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 // releases are the commits whose users and data the promises are about. Each has a directory in testdata.
-var releases = []*past{then, second, third}
+var releases = []*past{then, second, third, fourth}
 
 // compare checks lines against the list NAME.txt of each release. Every line of a list has to be among them; new lines
 // are fine.
@@ -124,9 +124,14 @@ var (
 	second = &past{commit: "a0b5215"}
 	// third is the third release, and the first with transactions and backups.
 	third = &past{commit: "98a7dfe8"}
+	// fourth is the fourth release, and the first with lineage, queues, summaries and the ledger of authorities.
+	fourth = &past{commit: "2ff7358f"}
 	// guarded is the first commit with users, rights and quotas.
 	guarded = &past{commit: "4a8e001"}
 )
+
+// hasTransactions reports whether Kafka clients of the release can use transactions.
+func (p *past) hasTransactions() bool { return p == third || p == fourth }
 
 // tree returns a directory with the sources of the commit.
 func (p *past) tree(t testing.TB) string {

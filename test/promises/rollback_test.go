@@ -43,7 +43,7 @@ func rollBack(t *testing.T, release *past, size int) {
 	switchTo := func(programs string, end func(*node)) {
 		t.Helper()
 		s.produce("plain", record.None, client.Record{Value: []byte(strings.Repeat("large enough for a data file ", 3000))})
-		if release == third {
+		if release.hasTransactions() {
 			s.transact()
 		}
 		// An older release does not list the topic settings that it lacks.
@@ -60,7 +60,10 @@ func rollBack(t *testing.T, release *past, size int) {
 		holds(t, s, want)
 	}
 	switchTo(now, (*node).stop)
-	mustBeUnfinished(t, nodes[0])
+	hasNewFeatures := hasUpgradeToFinish(t, release, nodes[0])
+	if hasNewFeatures {
+		mustBeUnfinished(t, nodes[0])
+	}
 	producer := beginProducer(s)
 	hasMQTT := release != then && size == 1 // TestUpgrade_mqttClientsMoveBetweenReleases has clusters
 	if hasMQTT {
@@ -72,6 +75,9 @@ func rollBack(t *testing.T, release *past, size int) {
 		checkMQTT(t, nodes[0], plainCases)
 	}
 	switchTo(now, (*node).kill)
+	if !hasNewFeatures {
+		return
+	}
 	mustBeUnfinished(t, nodes[0])
 	for _, n := range nodes { // a node answers once it has applied the finish
 		finishUpgrade(t, n)
@@ -117,6 +123,16 @@ func TestRollback_afterAFreshNodeHasJoined(t *testing.T) {
 		t.Errorf("a finish beside an older node: %+v", got)
 	}
 	mustBeUnfinished(t, first)
+}
+
+// hasUpgradeToFinish reports whether today's programs have a feature flag that a release lacks. The node runs them on
+// data of that release. Only the last release can have all flags, and then the way back to it never closes.
+func hasUpgradeToFinish(t *testing.T, release *past, n *node) bool {
+	t.Helper()
+	if release != releases[len(releases)-1] {
+		return true
+	}
+	return strings.Contains(mustManage(t, n, "--json", "upgrade", "status"), `"finished":false`)
 }
 
 func mustBeUnfinished(t *testing.T, n *node) {

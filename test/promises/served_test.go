@@ -38,6 +38,10 @@ func TestReleased_served(t *testing.T) {
 		script = append(script, answersOfSecondRelease(t, n)...)
 		pages = append(pages, apiRoutes(t, n)...)
 	}
+	hasFourth := !writing || writer == fourth.commit
+	if hasFourth {
+		script = append(script, answersOf(n, ofFourthRelease)...)
+	}
 
 	compare(t, "kafka", kafkaVersions(t, member))
 	compare(t, "native-requests", nativeVersions(t, n))
@@ -105,6 +109,17 @@ var after = []try{
 	{args: "cert pi"},
 	{args: "nonsense"},
 	{args: "status --nonsense"},
+}
+
+// ofFourthRelease are further commands of the fourth release, whose fields do not depend on timing.
+var ofFourthRelease = []try{
+	{args: "upgrade status"},
+	{args: "upgrade finish"},
+	{args: "losses"},
+	{args: "losses --clear"},
+	{args: "cert list"},
+	{args: "transaction list"},
+	{args: "partition moves"},
 }
 
 var atTheEnd = []try{

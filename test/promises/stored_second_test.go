@@ -46,7 +46,7 @@ func opensWhole(t *testing.T, release *past) {
 			files := filepath.Join("testdata", release.commit, "stored", name)
 			if writing {
 				makeCertificates(t, certs)
-				pack(t, []*node{n}, files, writeSecondRelease(t, n, cases, killed), filepath.Base(certs))
+				pack(t, []*node{n}, files, writeSecondRelease(t, release, n, cases, killed), filepath.Base(certs))
 				return
 			}
 			unpack(t, files+"-"+n.name+".tar.gz", filepath.Dir(n.data))
@@ -57,7 +57,7 @@ func opensWhole(t *testing.T, release *past) {
 			awaitTopics(s, want)
 			holds(t, s, want)
 			continueProducer(s, want)
-			if release == third {
+			if release.hasTransactions() {
 				s.transact()
 			}
 			if good, lost := connectsWith(t, n, certs, "good"), connectsWith(t, n, certs, "lost"); good != nil || lost == nil {
@@ -108,11 +108,11 @@ func awaitTopics(s *session, want []string) {
 }
 
 // writeSecondRelease fills a node, ends it, and returns the lines that describe its data.
-func writeSecondRelease(t *testing.T, n *node, cases []mqttCase, killed bool) []string {
+func writeSecondRelease(t *testing.T, release *past, n *node, cases []mqttCase, killed bool) []string {
 	start(n)
 	s := newSession(t, n)
 	s.fill()
-	if writer == third.commit {
+	if release.hasTransactions() {
 		s.transact()
 	}
 	useFeatures(s, n)

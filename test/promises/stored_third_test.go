@@ -25,9 +25,13 @@ func TestStored_backupOfTheThirdReleaseRestores(t *testing.T) {
 	if *update {
 		third.write(t, "^TestStored_backupOfTheThirdReleaseRestores$", "backup")
 	}
+	backupRestores(t, third)
+}
+
+func backupRestores(t *testing.T, release *past) {
 	n := newNode(t, programs(t), "n1")
 	backup := &node{name: "backup", data: filepath.Join(t.TempDir(), "backup")}
-	files := filepath.Join("testdata", third.commit, "backup", "full")
+	files := filepath.Join("testdata", release.commit, "backup", "full")
 	if writing {
 		start(n)
 		s := newSession(t, n)
@@ -45,7 +49,9 @@ func TestStored_backupOfTheThirdReleaseRestores(t *testing.T) {
 	unpack(t, files+"-backup.tar.gz", filepath.Dir(backup.data))
 	restore(t, n, backup.data)
 	holds(t, newSession(t, n), readLines(t, files+".txt"))
-	mustBeUnfinished(t, n)
+	if hasUpgradeToFinish(t, release, n) {
+		mustBeUnfinished(t, n)
+	}
 }
 
 func restore(t *testing.T, n *node, backup string) {

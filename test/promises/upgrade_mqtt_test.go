@@ -11,17 +11,24 @@ import (
 	"testing"
 )
 
-// A cluster of the second release is upgraded node by node. At each step MQTT clients move between all nodes in both
-// directions, with messages in flight. They miss no acknowledged message, QoS 2 arrives once, each lost connection has
-// one will in its place, and every node has the right retained messages. One node goes back on the way.
+// A cluster of the second or fourth release is upgraded node by node. At each step MQTT clients move between all nodes in
+// both directions, with messages in flight. They miss no acknowledged message, QoS 2 arrives once, each lost connection
+// has one will in its place, and every node has the right retained messages. One node goes back on the way.
 func TestUpgrade_mqttClientsMoveBetweenReleases(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
-	old, now := second.programs(t), programs(t)
-	for name, end := range map[string]func(*node){"stopped": (*node).stop, "killed": (*node).kill} {
+	for name, c := range map[string]struct {
+		release *past
+		end     func(*node)
+	}{
+		"a0b5215/stopped":  {second, (*node).stop},
+		"a0b5215/killed":   {second, (*node).kill},
+		"2ff7358f/stopped": {fourth, (*node).stop},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			old, now := c.release.programs(t), programs(t)
 			nodes := withMQTT(newCluster(t, old, 3))
 			start(nodes...)
 			s := newSession(t, nodes...)
@@ -36,7 +43,7 @@ func TestUpgrade_mqttClientsMoveBetweenReleases(t *testing.T) {
 				n := nodes[step.node]
 				t.Logf("%s restarts with today's programs: %t", n.name, step.programs == now)
 				f.duringRestartOf(step.node, func() {
-					end(n)
+					c.end(n)
 					n.programs = step.programs
 					start(n)
 					awaitWhole(s)
@@ -53,7 +60,7 @@ func TestUpgrade_mqttClientsMoveBetweenReleases(t *testing.T) {
 			t.Log("all nodes restart")
 			f.duringRestartOfAll(func() {
 				for _, n := range nodes {
-					end(n)
+					c.end(n)
 				}
 				start(nodes...)
 				awaitWhole(s)

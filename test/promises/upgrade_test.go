@@ -26,10 +26,17 @@ func TestUpgrade_nodeByNodeUnderLoad(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
-	then, now := then.programs(t), programs(t)
-	for name, end := range map[string]func(*node){"stopped": (*node).stop, "killed": (*node).kill} {
+	for name, c := range map[string]struct {
+		release *past
+		end     func(*node)
+	}{
+		"116c201/stopped": {then, (*node).stop},
+		"116c201/killed":  {then, (*node).kill},
+		"2ff7358f/killed": {fourth, (*node).kill},
+	} {
 		t.Run(name, func(t *testing.T) {
-			nodes := newCluster(t, then, 3)
+			old, now := c.release.programs(t), programs(t)
+			nodes := newCluster(t, old, 3)
 			start(nodes...)
 			// A leader that stops hands over to the first voter that is up, so the node that is to lead is the first.
 			slices.SortFunc(nodes, func(a, b *node) int { return cmp.Compare(a.addr.NodeID, b.addr.NodeID) })
@@ -43,12 +50,12 @@ func TestUpgrade_nodeByNodeUnderLoad(t *testing.T) {
 			for i, step := range []struct {
 				node     int
 				programs string
-			}{{0, now}, {1, now}, {1, then}, {1, now}, {2, now}} {
+			}{{0, now}, {1, now}, {1, old}, {1, now}, {2, now}} {
 				for _, st := range streams {
 					st.awaitProgress()
 				}
 				n := nodes[step.node]
-				end(n)
+				c.end(n)
 				n.programs = step.programs
 				start(n)
 				awaitWhole(s)
