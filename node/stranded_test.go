@@ -1,0 +1,121 @@
+package node
+
+import (
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"edged/internal/data/stranded"
+	"edged/internal/progress"
+	"edged/metadata"
+	"edged/partition"
+	"edged/record"
+	"edged/transport/wire"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// singleReplica creates the topic "one" with one replica and five records. It returns the node that holds the replica, and
+// another node.
+func singleReplica(t *testing.T, nodes []*testNode) (group record.GroupID, holder, other *testNode) {
+	t.Helper()
+	topic := wire.CreateTopicRequest{Name: "one", Partitions: 1, Replication: 1}
+	noErrors(t, errorOf(nodes[0].Broker().CreateTopic(within(t), topic)))
+	awaitSettled(t, nodes)
+	producer := kafkaClient(t, nodes)
+	for range 5 {
+		noErrors(t, producer.ProduceSync(within(t), &kgo.Record{Topic: "one", Value: []byte("v")}).FirstErr())
+	}
+	part := nodes[0].view.Picture().Topic("one").Partitions[0]
+	i := slices.IndexFunc(nodes, func(n *testNode) bool { return n.view.Self() == part.Replicas[0].Node() })
+	return part.Group, nodes[i], nodes[(i+1)%len(nodes)]
+}
+
+func hasProblemWith(n *testNode, parts ...string) bool {
+	return slices.ContainsFunc(n.describeSelf().Problems, func(problem string) bool {
+		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(problem, part) })
+	})
+}
+
+func hasReplica(n *testNode, group record.GroupID) bool {
+	_, exists := n.store.State(group)
+	return exists
+}
+
+// fullForRecords is a disk that is too full for a set of stranded records while full is set.
+type fullForRecords struct {
+	vfs.FS
+	full *atomic.Bool
+}
+
+func (f fullForRecords) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if f.full.Load() && strings.Contains(name, stranded.Folder+"/") {
+		return nil, syscall.ENOSPC
+	}
+	return f.FS.Create(name, category)
+}
+
+// While the only replica is away, a recovery continues the partition on a node that has none of its records.
+func TestTombstone_afterAWrongRecoveryWaitsUntilTheRecordsAreSetAside(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		var full atomic.Bool
+		full.Store(true)
+		nodes := startClusterWith(t, 3, func(_ *Config, o *Options) { o.FS = fullForRecords{vfs.NewMem(), &full} })
+		group, holder, other := singleReplica(t, nodes)
+		var ids []record.NodeID
+		for _, n := range nodes {
+			ids = append(ids, n.view.Self())
+		}
+		slices.Sort(ids)
+		noErrors(t, errorOf(other.propose(within(t), &metadata.EnableFeature{Feature: record.Recoveries, Nodes: ids})))
+		holder.stop()
+		order := metadata.RecoverPartition{
+			Group: group, Node: other.view.Self(), Term: 2 * metadata.TermSkip, Resume: partition.RecoveryGap,
+		}
+		await(t, "the order", func() bool { return errorOf(other.propose(within(t), &order)) == nil })
+		await(t, "the tombstone", func() bool { return len(other.view.Picture().Tombstones(holder.view.Self())) > 0 })
+		sameDisk := func(_ *Config, o *Options) { o.FS = holder.opts.FS }
+		holder = startNodeWith(t, holder.cfg.DataDir, sameDisk, len(nodes), other.Addrs().Gossip)
+
+		time.Sleep(progress.StallAfter)
+		await(t, "the stall", func() bool { return hasProblemWith(holder, "keeps its replica of one/0", "MiB of free space") })
+		if !hasReplica(holder, group) {
+			t.Fatal("the replica is gone, although its records are nowhere else")
+		}
+
+		full.Store(false)
+		await(t, "the deletion", func() bool { return !hasReplica(holder, group) })
+		if !hasProblemWith(holder, "holds 5 records", "stranded from one", "put-back "+holder.cfg.DataDir) {
+			t.Errorf("the status says: %q", holder.describeSelf().Problems)
+		}
+		sets, err := stranded.List(holder.dataDir())
+		if err != nil || len(sets) != 1 {
+			t.Fatalf("the sets are %+v, %v", sets, err)
+		}
+		noErrors(t, sets[0].Remove(holder.dataDir()))
+		if hasProblemWith(holder, "stranded") {
+			t.Error("the problem outlasts the records")
+		}
+	})
+}
+
+func TestTombstone_afterAnOrdinaryMoveStrandsNothing(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		group, holder, other := singleReplica(t, nodes)
+		was := holder.view.Picture().Topic("one").Partitions[0].Replicas
+		move := metadata.SetReplicas{Group: group, Nodes: []record.NodeID{other.view.Self()}, Was: was}
+		noErrors(t, errorOf(other.propose(within(t), &move)))
+
+		await(t, "the deletion", func() bool { return !hasReplica(holder, group) })
+		if sets, err := stranded.List(holder.dataDir()); err != nil || len(sets) > 0 {
+			t.Errorf("the sets are %+v, %v", sets, err)
+		}
+	})
+}
