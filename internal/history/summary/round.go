@@ -45,6 +45,8 @@ type round struct {
 	splitter  fields.Splitter
 	records   int
 	full      bool
+	// passedCounted makes the round due, because a chart reads all records that follow the checkpoint.
+	passedCounted bool
 }
 
 type shard struct {
@@ -100,7 +102,9 @@ func (r *round) waitsAt(timestamp, now int64) bool { return r.closes <= timestam
 func (r *round) add(partition int32, rec *record.Record) {
 	s := &r.shards[Shard(rec.Key)]
 	r.records, r.time = r.records+1, max(rec.Timestamp, 0)
-	if len(rec.Key) > 0 && rec.Timestamp >= 0 && rec.Offset >= s.head.At(partition) {
+	if IsCounted(rec) {
+		r.passedCounted = true
+	} else if len(rec.Key) > 0 && rec.Timestamp >= 0 && rec.Offset >= s.head.At(partition) {
 		r.addTo(s, partition, rec)
 	}
 	r.full = r.full || s.size >= fullBytes || r.records >= maxRecords || r.admission.returned
@@ -194,7 +198,7 @@ func (r *round) hasSummaries() bool {
 // due reports whether a round that has read all it may is to be written: its hour is over, or it is mostly a backlog.
 // One device with a wrong clock is no backlog. After a start, or after a full round, a single past hour is.
 func (r *round) due(now int64, catchingUp bool) bool {
-	if r.full || closing(now) != r.closes {
+	if r.full || r.passedCounted || closing(now) != r.closes {
 		return true
 	}
 	all, past, hours := 0, 0, map[int64]bool{}

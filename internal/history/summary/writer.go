@@ -165,6 +165,7 @@ func (j *job) read(ctx context.Context, p int32) error {
 	if err != nil {
 		return err
 	}
+	k.Headers = true // for IsCounted
 	if r.next[p] > 0 {
 		k.Next = r.next[p]
 	}
