@@ -89,6 +89,7 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "cert new-authority"},                         // as cert allow
 	{command: "dump"},                                       // needs a store: its own test
 	{command: "repair"},                                     // as dump
+	{command: "put-back"},                                   // needs a real node: put_back_test.go
 	{command: "backup"},                                     // needs a real node: its own test
 }
 
@@ -182,7 +183,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 				if strings.HasPrefix(c.command, "group") || c.command == "upstream reset" || c.command == "dump" || c.command == "repair" || c.command == "cert" {
 					continue
 				}
-				if c.command == "cert allow" || c.command == "cert new-authority" {
+				if c.command == "cert allow" || c.command == "cert new-authority" || c.command == "put-back" {
 					continue
 				}
 				out, errOut, code := edgectl(t, c.stdin, line)
@@ -209,6 +210,10 @@ func TestContract_ofEveryCommand(t *testing.T) {
 			fails("join MISTYPED", exitUsage)
 		case c.command == "backup":
 			fails("backup --timeout 50ms "+t.TempDir(), exitUnreachable)
+		case c.command == "put-back":
+			dir := t.TempDir()
+			writeSet(t, dir, "a", "t", 0, reading{"k", "v", 1})
+			fails("put-back --timeout 50ms "+dir, exitUnreachable)
 		case c.command == "import mosquitto": // a dry run needs no node
 		case c.command == "produce": // its error comes after what became of each record
 		default:

@@ -23,7 +23,7 @@ import (
 func dumpCommand() *cli.Command {
 	cmd := leaf("dump", "DATA_DIR", "check the stored data of a stopped node, or print its records", []cli.Flag{
 		&cli.StringFlag{Name: "topic", Usage: "print the records of topic `NAME`, as consume does", DefaultText: "none"},
-		&cli.BoolFlag{Name: "stranded", Usage: "print the records of a removed node that its cluster lacks", DisableDefaultText: true},
+		&cli.BoolFlag{Name: "stranded", Usage: "print the records that the cluster lacks", DisableDefaultText: true},
 		&cli.Uint64Flag{Name: "group", Usage: "list the log entries of Raft group `N`; 0 is the cluster's metadata", DefaultText: "none"},
 		&cli.Uint64Flag{Name: "from", Usage: "with --group, begin with entry `INDEX`", DefaultText: "the oldest"},
 		&cli.Uint64Flag{Name: "count", Usage: "with --group, list at most `N` entries", DefaultText: "all"},
@@ -34,7 +34,13 @@ func dumpCommand() *cli.Command {
 another cluster can read them: edgectl dump DATA_DIR --topic T --json |
 edgectl produce T --from-json
 
---stranded prints all topics as JSON, unless --topic names one.
+Records that the node has set aside follow those of the log. In JSON they have
+"set_aside": true.
+
+--stranded prints only the records that the cluster lacks: those set aside, also
+while the node runs, and those of a node that has stopped permanently. It prints
+all topics as JSON, unless --topic names one. edgectl put-back gives such
+records to the cluster.
 
 The newest records may include some that were never acknowledged. If the node
 was behind, some acknowledged records may be missing.
@@ -62,7 +68,7 @@ func dump(c *cli.Context) error {
 		return dumpStranded(c, dir)
 	}
 	if c.IsSet("topic") {
-		return dumpRecords(c, dir, c.String("topic"), nil)
+		return dumpTopic(c, dir, c.String("topic"))
 	}
 	if c.IsSet("group") {
 		return dumpEntries(c, dir)

@@ -51,7 +51,10 @@ on stderr counts the records that were acknowledged.
 With --from-json, a file keeps its partitions if the highest one in it is the
 topic's last. Otherwise, and for a pipe, the key decides. MQTT messages that
 were stored before the command began get the header mqtt.old: they are stored,
-but not retained and not sent to MQTT subscribers.`
+but not retained and not sent to MQTT subscribers.
+
+All lines go to TOPIC. If they come from several topics, the command warns;
+edgectl put-back writes stranded records to their own topics.`
 	return cmd
 }
 
@@ -82,6 +85,7 @@ type production struct {
 	keep      bool      // each record goes to the partition of its line
 	byKey     bool      // a line has named a partition, and no option says whether to keep it
 	old       int64     // records that were marked as old MQTT messages
+	origins   originTopics
 
 	partitions int32 // of the topic
 	start      time.Time
@@ -266,6 +270,9 @@ func (r *production) sendOne(in inputRecord) error {
 	}
 	ctx, cancel := context.WithTimeout(r.c.Context, r.c.Duration("timeout"))
 	defer cancel()
+	if warning := r.origins.note(in.origin, in.line, r.topic); warning != "" {
+		prompt(r.c).Warn(warning)
+	}
 	rec := in.Record
 	rec.Topic = r.topic
 	if r.c.Bool("deliver") {

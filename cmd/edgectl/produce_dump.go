@@ -2,7 +2,9 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -27,6 +29,24 @@ func originOf(line []byte) (o origin) {
 		return origin{}
 	}
 	return o
+}
+
+// originTopics notices that the lines of an input come from several topics.
+type originTopics struct {
+	first  string
+	warned bool
+}
+
+// note takes the origin of a line, and returns a warning for the first line of a second topic. Scripts merge topics on
+// purpose, so the lines are not refused.
+func (t *originTopics) note(from origin, line int64, target string) (warning string) {
+	t.first = cmp.Or(t.first, from.Topic)
+	if t.warned || from.Topic == "" || from.Topic == t.first {
+		return ""
+	}
+	t.warned = true
+	return fmt.Sprintf("line %d is of topic %.249q and earlier lines are of %.249q, but all go to topic %s; "+
+		"`edgectl put-back` writes stranded records to their own topics", line, from.Topic, t.first, target)
 }
 
 // fitsPartitions reports whether the input is a file whose lines all name a partition, and whose highest one is the last of

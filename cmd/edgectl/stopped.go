@@ -44,15 +44,28 @@ func stoppedHere(c *cli.Context) string {
 	return stoppedText(filepath.Dir(socket))
 }
 
-// dumpStranded prints the records that the node's former cluster lacks.
+// dumpStranded prints the records that the cluster lacks: those in the logs of a stopped node, and then the sets.
 func dumpStranded(c *cli.Context, dir string) error {
-	s, err := split.Stopped(env.OnDisk(dir))
+	stop, err := split.Stopped(env.OnDisk(dir))
 	if err != nil {
 		return err
 	}
-	if s == nil || s.Records < 0 && len(s.Stranded) == 0 {
-		return &notFoundError{dir + " has not been compared with a cluster that has removed its node; --topic without --stranded prints all records"}
+	sets, err := setsOf(dir, c.String("topic"))
+	compared := stop != nil && (stop.Records >= 0 || len(stop.Stranded) > 0)
+	if compared {
+		err = errors.Join(err, dumpStrandedLogs(c, dir, stop))
+	} else if stop == nil && len(sets) == 0 && err == nil {
+		return &notFoundError{dir + " has set no such records aside, and has not been compared with a cluster " +
+			"that has removed its node; --topic without --stranded prints all records"}
+	} else if stop != nil {
+		err = errors.Join(err, &notFoundError{dir + " has not been compared with a cluster that has removed " +
+			"its node; --topic without --stranded prints all records"})
 	}
+	return errors.Join(err, dumpSets(c, dir, sets))
+}
+
+// dumpStrandedLogs prints the parts of a stopped node's logs that its former cluster lacks.
+func dumpStrandedLogs(c *cli.Context, dir string, s *split.Stop) (err error) {
 	from := map[record.GroupID]record.Offset{}
 	var topics []string
 	for _, r := range s.Stranded {

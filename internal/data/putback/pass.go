@@ -1,0 +1,210 @@
+package putback
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"edged/client"
+	"edged/internal/history/summary"
+	"edged/metadata"
+	"edged/record"
+	"edged/transport/mqtt"
+)
+
+const (
+	// batchBytes is the size of the batches that are written, unless the topic takes only smaller ones.
+	batchBytes = 256 << 10
+	// markBytes is about what the marks add to a record.
+	markBytes = 12
+)
+
+// pass reads a source once, and compares it with the topic.
+type pass struct {
+	*job
+	producer *client.Producer // producer is nil in the pass that only counts.
+	targets  []*target
+
+	counts Counts
+	added  []int64 // added has the bytes that each partition of the topic gets.
+	damage error
+}
+
+func (j *job) newPass(producer *client.Producer) *pass {
+	p := &pass{job: j, producer: producer, added: make([]int64, j.topic.partitions)}
+	for number := range j.topic.partitions {
+		p.targets = append(p.targets, &target{
+			TopicPartition: record.TopicPartition{Topic: j.source.Topic, Partition: number},
+			topicID:        j.topic.id, client: j.Client, timeout: j.Timeout, claimed: offsetSet{},
+		})
+	}
+	return p
+}
+
+// run returns an error of the cluster. Damage of the source does not end the pass.
+func (p *pass) run(ctx context.Context) error {
+	for _, l := range p.source.logs {
+		if err := p.readLog(ctx, l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *pass) readLog(ctx context.Context, l log) error {
+	compacted := p.topic.configs.Cleanup != metadata.CleanupDelete
+	w := newWindow(compacted)
+	var failure error
+	damage := l.batches(func(b record.Batch) error {
+		for r, err := range b.ScanAlone(scanOptions) {
+			if err == nil && r.Omitted {
+				err = record.ErrTooLarge
+			}
+			if err != nil {
+				p.noteDamage(l, fmt.Errorf("the batch at offset %d cannot be decoded: %w", b.BaseOffset(), err))
+				continue
+			}
+			selected := p.source.Match == nil || p.source.Match(r.Key)
+			if !selected || r.Offset < l.from {
+				continue
+			}
+			w.add(entry{Record: r.Record, codec: b.Codec(), storedBytes: int64(len(b)) / int64(max(b.Count(), 1))})
+			if w.full() {
+				failure = p.finish(ctx, l.partition, w)
+				w = newWindow(compacted)
+			}
+			if failure != nil {
+				return failure
+			}
+		}
+		return ctx.Err()
+	})
+	if err := errors.Join(failure, ctx.Err()); err != nil {
+		return err
+	}
+	if damage != nil {
+		p.noteDamage(l, damage)
+	}
+	return p.finish(ctx, l.partition, w)
+}
+
+// noteDamage keeps the first damage.
+func (p *pass) noteDamage(l log, err error) {
+	if p.damage == nil {
+		p.damage = fmt.Errorf("%s/%d: %w", p.source.Topic, l.partition, err)
+	}
+}
+
+// keepsPartitions reports whether each record goes to the partition that it had. In a topic with another number of
+// partitions, a key belongs elsewhere.
+func (p *pass) keepsPartitions() bool {
+	if p.source.Set != nil {
+		return p.source.Partitions <= p.topic.partitions
+	}
+	return p.source.Partitions == p.topic.partitions
+}
+
+func (p *pass) destination(own int32, key []byte) int32 {
+	if key == nil || p.keepsPartitions() {
+		return own % p.topic.partitions
+	}
+	return client.PartitionForKey(key, p.topic.partitions)
+}
+
+// compare settles the verdicts of a window of a partition.
+func (p *pass) compare(ctx context.Context, partition int32, w *window) error {
+	for _, t := range p.targets {
+		mayHold := t.Partition == partition || !p.keepsPartitions()
+		if !mayHold || !p.topic.exists() {
+			continue
+		}
+		if err := t.offerTo(ctx, w); err != nil {
+			return err
+		}
+	}
+	w.settle()
+	return nil
+}
+
+// finish counts the records of a window, and writes those that the topic lacks and can keep.
+func (p *pass) finish(ctx context.Context, partition int32, w *window) error {
+	if len(w.entries) == 0 {
+		return nil
+	}
+	if err := p.compare(ctx, partition, w); err != nil {
+		return err
+	}
+	wanted := make([][]*entry, p.topic.partitions)
+	for i := range w.entries {
+		e := &w.entries[i]
+		p.counts.Records++
+		switch {
+		case e.verdict == held:
+			p.counts.Held++
+		case e.verdict == superseded:
+			p.counts.Superseded++
+		case isExpired(p.topic.configs, e.Timestamp, p.Now):
+			p.counts.Expired++
+		default:
+			p.mark(partition, e)
+			to := p.destination(partition, e.Key)
+			wanted[to] = append(wanted[to], e)
+		}
+	}
+	for to, entries := range wanted {
+		if err := p.write(ctx, p.targets[to], entries); err != nil {
+			return err
+		}
+	}
+	p.Progress(p.counts)
+	return nil
+}
+
+// mark adds the headers that keep a record from MQTT subscribers, and from being summarised a second time.
+func (p *pass) mark(partition int32, e *entry) {
+	e.Headers = append(e.Headers, record.Header{Key: mqtt.OldHeader, Value: []byte("1")})
+	if e.Offset < p.summarised[summary.Shard(e.Key)].At(partition) {
+		e.Headers = append(e.Headers, record.Header{Key: summary.CountedHeader, Value: []byte("1")})
+	}
+}
+
+// write appends records to a partition, one batch at a time.
+func (p *pass) write(ctx context.Context, t *target, entries []*entry) error {
+	limit := int(p.topic.configs.MaxMessageBytes)
+	for len(entries) > 0 {
+		builder, taken := fill(entries, min(limit, batchBytes))
+		if taken == 0 { // A large record gets a batch of its own, and may fit when it is compressed.
+			builder, taken = fill(entries[:1], record.MaxDecompressed)
+			if taken == 0 || len(builder.Build()) > limit {
+				p.counts.TooLarge++
+				entries = entries[1:]
+				continue
+			}
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if p.producer != nil {
+			if err := t.write(p.producer, builder.Build()); err != nil {
+				return err
+			}
+		}
+		for _, e := range entries[:taken] {
+			p.added[t.Partition] += e.storedBytes + markBytes
+		}
+		p.counts.Written += int64(taken)
+		entries = entries[taken:]
+	}
+	return nil
+}
+
+// fill puts the first entries into a batch that is compressed as the first entry was, and returns their number.
+func fill(entries []*entry, maxBytes int) (*record.Builder, int) {
+	builder := record.NewBuilder(entries[0].codec, maxBytes)
+	for _, e := range entries {
+		if !builder.Append(e.Timestamp, e.Key, e.Value, e.Headers) {
+			break
+		}
+	}
+	return builder, int(builder.Count())
+}

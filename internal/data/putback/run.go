@@ -1,0 +1,207 @@
+package putback
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"edged/client"
+	"edged/internal/history/summary"
+	"edged/internal/progress"
+	"edged/metadata"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+// relaxedSync is how long Run waits for the disks of a relaxed topic. Their nodes begin a sync within a second.
+const relaxedSync = 3 * time.Second
+
+// Options say where and how records are put back.
+type Options struct {
+	Client  *client.Client
+	Timeout time.Duration // Timeout bounds each request.
+	Now     time.Time
+	// DryRun changes nothing. The counts say what a run would do.
+	DryRun bool
+	// Confirm gets what a run would leave out or push out, before anything is written. Its error ends the run.
+	Confirm func(warnings []string) error
+	// Progress gets the counts of the current pass.
+	Progress func(Counts)
+}
+
+// Counts say what became of the records of a source. Records is the sum of the other fields, unless a run has failed.
+type Counts struct {
+	Records int64 `json:"records"`
+	Written int64 `json:"written"`
+	// Held counts the records that the topic had already.
+	Held int64 `json:"held"`
+	// Superseded counts the records of a compacted topic whose key has a newer value.
+	Superseded int64 `json:"superseded"`
+	// Expired and TooLarge count the records that the settings of the topic keep out; see LeftOut.
+	Expired  int64 `json:"expired"`
+	TooLarge int64 `json:"too_large"`
+}
+
+// Add adds the counts of another source.
+func (c *Counts) Add(other Counts) {
+	c.Records += other.Records
+	c.Written += other.Written
+	c.Held += other.Held
+	c.Superseded += other.Superseded
+	c.Expired += other.Expired
+	c.TooLarge += other.TooLarge
+}
+
+// Complete reports whether the cluster has all records that were counted.
+func (c Counts) Complete() bool { return c.Written+c.Held == c.Records }
+
+// Result is what a run has done.
+type Result struct {
+	Counts
+	// Created is true if the topic was missing. Notes then say which former settings the new topic lacks.
+	Created bool
+	Notes   []string
+}
+
+// topic is the topic that gets the records.
+type topic struct {
+	id         string // id is empty if a dry run has not created the topic.
+	partitions int32
+	configs    metadata.Configs
+}
+
+func (t topic) exists() bool { return t.id != "" }
+
+// job is one call of Run.
+type job struct {
+	Options
+	source Source
+	topic  topic
+	// summarised says for each shard of the hourly summaries which offsets of the source they include.
+	summarised [summary.Shards]summary.Checkpoint
+}
+
+// Run writes the records of a source that its topic lacks, and creates the topic if it is missing. If the source is
+// damaged, Run writes the intact records and returns an error. The result is valid with an error too.
+func Run(ctx context.Context, source Source, o Options) (Result, error) {
+	j := &job{Options: o, source: source}
+	result, err := j.openTopic(ctx)
+	if err != nil {
+		return result, err
+	}
+	if err := j.findSummarised(ctx); err != nil {
+		return result, err
+	}
+	plan := j.newPass(nil)
+	if err := plan.run(ctx); err != nil {
+		return result, err
+	}
+	if plan.counts.Written > 0 {
+		if err := j.approve(ctx, plan); err != nil {
+			return result, err
+		}
+	}
+	if plan.counts.Written == 0 || o.DryRun {
+		result.Counts = plan.counts
+		return result, plan.damage
+	}
+
+	producer := o.Client.NewProducer(client.ProducerConfig{DeliveryTimeout: o.Timeout})
+	writing := j.newPass(producer)
+	err = errors.Join(writing.run(ctx), producer.Close())
+	result.Counts = writing.counts
+	if err == nil && j.topic.configs.Durability == metadata.Relaxed && !progress.Sleep(ctx, relaxedSync) {
+		err = ctx.Err()
+	}
+	return result, errors.Join(err, writing.damage)
+}
+
+// openTopic finds or creates the topic.
+func (j *job) openTopic(ctx context.Context) (result Result, err error) {
+	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
+	defer cancel()
+	found, err := j.Client.Admin().Topic(ctx, j.source.Topic)
+	if errors.Is(err, record.ErrUnknownTopic) {
+		settings, notes := settingsForOldRecords(j.source.Topic, j.source.Settings)
+		found, err = j.createTopic(ctx, settings)
+		if err == nil {
+			result = Result{Created: true, Notes: notes}
+		}
+	}
+	if err != nil {
+		return result, err
+	}
+	known := map[string]string{} // A newer node may have further settings.
+	for name, value := range found.Configs {
+		if metadata.IsSetting(name) {
+			known[name] = value
+		}
+	}
+	configs, err := metadata.ParseConfigs(known)
+	j.topic = topic{id: found.ID, partitions: int32(len(found.Partitions)), configs: configs}
+	return result, err
+}
+
+// createTopic returns the new topic. In a dry run the topic has no id.
+func (j *job) createTopic(ctx context.Context, settings map[string]string) (wire.Topic, error) {
+	if j.DryRun {
+		return wire.Topic{Configs: settings, Partitions: make([]wire.Partition, j.source.Partitions)}, nil
+	}
+	request := wire.CreateTopicRequest{Name: j.source.Topic, Partitions: j.source.Partitions, Configs: settings}
+	_, err := j.Client.Admin().CreateTopic(ctx, request)
+	if errors.Is(err, record.ErrNoNodes) { // The cluster is smaller than it was, and chooses the replication.
+		delete(settings, metadata.ReplicationKey)
+		_, err = j.Client.Admin().CreateTopic(ctx, request)
+	}
+	if err != nil && !errors.Is(err, record.ErrTopicExists) {
+		return wire.Topic{}, err
+	}
+	for { // The node that answers may learn of the topic a moment later.
+		created, err := j.Client.Admin().Topic(ctx, j.source.Topic)
+		if !errors.Is(err, record.ErrUnknownTopic) || !progress.Sleep(ctx, lookupPause) {
+			return created, err
+		}
+	}
+}
+
+// lookupPause is the time between two requests for a topic that has just been created.
+const lookupPause = 50 * time.Millisecond
+
+// findSummarised asks the hourly summaries how far they have read the source while the cluster served it.
+func (j *job) findSummarised(ctx context.Context) (err error) {
+	if j.source.servedAs == "" {
+		return nil
+	}
+	lookup, cancel := context.WithTimeout(ctx, j.Timeout)
+	defer cancel()
+	summaries, err := j.Client.Admin().Topic(lookup, summary.Topic(j.source.Topic))
+	if errors.Is(err, record.ErrUnknownTopic) {
+		return nil
+	}
+	for shard := 0; err == nil && shard < min(len(summaries.Partitions), summary.Shards); shard++ {
+		at := record.TopicPartition{Topic: summaries.Name, Partition: int32(shard)}
+		shardLog := summary.Log{Client: j.Client, TopicPartition: at, TopicID: summaries.ID}
+		j.summarised[shard], err = shardLog.Counted(ctx, j.source.servedAs)
+	}
+	if err != nil {
+		return fmt.Errorf("the hourly summaries of topic %s cannot be read: %w", j.source.Topic, err)
+	}
+	return nil
+}
+
+// approve returns an error if the records of a plan must not be written.
+func (j *job) approve(ctx context.Context, plan *pass) error {
+	name := j.source.Topic
+	if err := refusal(name, j.topic.configs, plan.added); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
+	defer cancel()
+	warnings := plan.counts.LeftOut(name)
+	sizes, _ := j.Client.Admin().TopicSizes(ctx, []string{name}) // The size serves only a warning.
+	for _, size := range sizes {
+		warnings = append(warnings, crowding(name, j.topic.configs, size.Bytes, plan.added)...)
+	}
+	return j.Confirm(warnings)
+}

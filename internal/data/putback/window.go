@@ -1,0 +1,184 @@
+package putback
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"math"
+	"strings"
+
+	"edged/internal/history/summary"
+	"edged/record"
+	"edged/transport/mqtt"
+)
+
+// A window is full at either of these bounds.
+const (
+	maxWindowRecords = 1 << 16
+	maxWindowBytes   = 16 << 20
+	// headerBytes is the memory of a header without its key and value.
+	headerBytes = 40
+)
+
+// digest stands for the time, key, value and headers of a record.
+type digest [16]byte
+
+// isMark reports whether a header is one that put-back adds. Such headers are no part of a record's content.
+func isMark(h record.Header) bool { return h.Key == mqtt.OldHeader || h.Key == summary.CountedHeader }
+
+func digestOf(r *record.Record) digest {
+	hash := sha256.New()
+	var number [8]byte
+	writeNumber := func(n int64) {
+		binary.BigEndian.PutUint64(number[:], uint64(n))
+		hash.Write(number[:])
+	}
+	writeBytes := func(b []byte) {
+		if b == nil {
+			writeNumber(-1)
+			return
+		}
+		writeNumber(int64(len(b)))
+		hash.Write(b)
+	}
+	writeNumber(max(r.Timestamp, record.NoTimestamp))
+	writeBytes(r.Key)
+	writeBytes(r.Value)
+	for _, h := range r.Headers {
+		if !isMark(h) {
+			writeBytes([]byte(h.Key))
+			writeBytes(h.Value)
+		}
+	}
+	return digest(hash.Sum(nil))
+}
+
+// verdict says whether the topic needs a record.
+type verdict int
+
+const (
+	lacking verdict = iota
+	held
+	// superseded means that the topic is compacted, and has a value of the key that is at least as new.
+	superseded
+)
+
+// entry is a record of the source, without marks.
+type entry struct {
+	record.Record
+	codec record.Codec
+	// storedBytes is the record's share of its batch.
+	storedBytes int64
+	verdict     verdict
+}
+
+// times is a range of timestamps that includes both ends.
+type times struct{ first, last int64 }
+
+var (
+	noTimes  = times{math.MaxInt64, math.MinInt64}
+	allTimes = times{math.MinInt64, math.MaxInt64}
+)
+
+func (t times) with(timestamp int64) times {
+	return times{min(t.first, timestamp), max(t.last, timestamp)}
+}
+
+func (t times) overlaps(other times) bool { return t.first <= other.last && other.first <= t.last }
+
+// window decides which of some consecutive records of a source the topic lacks. It is pure. The caller adds the records
+// of the source, offers those of the topic, and then calls settle.
+type window struct {
+	entries []entry
+	bytes   int64
+	times   times
+	// unmatched has the indexes of the entries that no record of the topic has matched yet.
+	unmatched map[digest][]int
+	// keys is nil unless the topic is compacted.
+	keys map[string]*keyState
+}
+
+// keyState is what a window knows of one key of a compacted topic.
+type keyState struct {
+	lastEntry int
+	// newestOther is the latest timestamp among the topic's records of the key that match no entry.
+	newestOther int64
+}
+
+func newWindow(compacted bool) *window {
+	w := &window{times: noTimes, unmatched: map[digest][]int{}}
+	if compacted {
+		w.keys = map[string]*keyState{}
+	}
+	return w
+}
+
+// add copies a record of the source into the window.
+func (w *window) add(e entry) {
+	e.Timestamp = max(e.Timestamp, record.NoTimestamp)
+	e.Key = bytes.Clone(e.Key)
+	e.Value = bytes.Clone(e.Value)
+	w.bytes += int64(len(e.Key) + len(e.Value))
+	var headers []record.Header
+	for _, h := range e.Headers {
+		if !isMark(h) {
+			headers = append(headers, record.Header{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
+			w.bytes += int64(headerBytes + len(h.Key) + len(h.Value))
+		}
+	}
+	e.Headers = headers
+
+	sum := digestOf(&e.Record)
+	w.unmatched[sum] = append(w.unmatched[sum], len(w.entries))
+	if w.keys != nil && e.Key != nil {
+		w.keys[string(e.Key)] = &keyState{lastEntry: len(w.entries), newestOther: math.MinInt64}
+	}
+	w.times = w.times.with(e.Timestamp)
+	w.entries = append(w.entries, e)
+}
+
+func (w *window) full() bool { return len(w.entries) >= maxWindowRecords || w.bytes >= maxWindowBytes }
+
+// concerns returns the timestamps of the topic's records that can change a verdict.
+func (w *window) concerns() times {
+	if w.keys != nil {
+		return w.times.with(math.MaxInt64)
+	}
+	return w.times
+}
+
+// offer takes a record of the topic, and reports whether the record stands for an entry from now on.
+func (w *window) offer(r *record.Record) bool {
+	timestamp := max(r.Timestamp, record.NoTimestamp)
+	if w.times.overlaps(times{timestamp, timestamp}) {
+		sum := digestOf(r)
+		if waiting := w.unmatched[sum]; len(waiting) > 0 {
+			w.entries[waiting[0]].verdict = held
+			w.unmatched[sum] = waiting[1:]
+			return true
+		}
+	}
+	if key := w.keys[string(r.Key)]; key != nil && r.Key != nil {
+		key.newestOther = max(key.newestOther, timestamp)
+	}
+	return false
+}
+
+// settle completes the verdicts for a compacted topic. There the last record of a key wins, whatever its time. So no
+// record of a key may be written unless the key's last entry follows it.
+func (w *window) settle() {
+	for i := range w.entries {
+		e := &w.entries[i]
+		key := w.keys[string(e.Key)]
+		if key == nil || e.Key == nil || e.verdict == held {
+			continue
+		}
+		last := &w.entries[key.lastEntry]
+		switch {
+		case last.verdict == held: // Compaction has removed the earlier record.
+			e.verdict = held
+		case min(e.Timestamp, last.Timestamp) <= key.newestOther:
+			e.verdict = superseded
+		}
+	}
+}
