@@ -65,6 +65,10 @@ func TestRestore_bringsTheSiteBackAndSendsNothingOld(t *testing.T) {
 	n.start()
 	n.awaitReadyz()
 
+	mustName(t, n.onSocket("", "losses"), "lost up to 1 message of topic mqtt")
+	mustName(t, n.onSocket("", "events"), "lost up to 1 message of topic mqtt")
+	n.onSocket("", "losses", "--clear")
+
 	n.onSocket("d\n", "produce", "t", "--partition", "1")
 	const format = `%p %o %v\n`
 	var resumed int64

@@ -91,7 +91,7 @@ var arrows = []arrow{
 		why: "it carries out the metadata's plans, and does not know the node"},
 	{pkg: "internal/cluster/recovery", may: []string{"internal/events", "internal/progress", "internal/cluster/resync", "internal/rpc", "internal/cluster/split", "node/board", "node/cluster", "consumergroup", "metadata", "partition", "storage", "transport/wire", "record", "units"},
 		why: "it plans from what the survivors report, and does not know the node"},
-	{pkg: "internal/data/restore", may: []string{"internal/cluster/split", "internal/data/backup", "internal/bridge", "internal/data/repair", "internal/mqtt/mqttmsg", "internal/mqtt/mqttstate", "consumergroup", "mqtt", "storage", "partition", "metadata", "record", "units"},
+	{pkg: "internal/data/restore", may: []string{"internal/cluster/split", "internal/data/backup", "internal/bridge", "internal/data/repair", "internal/mqtt/mqttmsg", "internal/mqtt/mqttstate", "transport/mqtt", "consumergroup", "mqtt", "storage", "partition", "metadata", "record", "units"},
 		tests: []string{"node/board", "rights"}, why: "it writes the directory of a stopped node; each state machine converts its own state"},
 	{pkg: "internal/history/keys", may: []string{"internal/history/fields", "internal/logs", "anywhere", "client", "recordjson", "transport/mqtt", "transport/wire", "record"},
 		tests: []string{"node", "node/config"}, why: "it reads logs as any client does, for the node and for edgectl"},
