@@ -130,11 +130,24 @@ func TestSummaries_outliveTheirRecordsAndKeepTheRules(t *testing.T) {
 		expect(later, "key=m/gas", "0 points, 0 readings, use 0, complete false")
 
 		r.must(n.ports.router.Admin().DeleteTopic(within(t), "mqtt"))
+		const besideGap = " points, 180 readings, use 179, complete false" // the last trim may have hit that time too
+		expect(from, "key=m/gas", "30"+besideGap)
+		expect(from, "key=m/safe/%23", "0 points, 0 readings, use 0, complete false") // the deny rule holds
+		r.user("eve", "allow read topic other")
+		if status, _, body := r.get("eve:secret", "/topics/mqtt/series?key=m/gas"); status == 200 {
+			t.Errorf("the charts of a deleted topic need no right: %.200s", body)
+		}
 		createLogTopic(t, n)
-		importHours(t, n, 0, "m/gas", from)
-		expect(from, "key=m/+&points=1", "1"+whole)
-		awaitSummaries(t, n, 900)
-		expect(from, "key=m/+&points=1", "1"+whole)
+		importHours(t, n, 0, "m/gas", from) // the same readings again
+		importHours(t, n, 0, "m/gas", later)
+		for _, summarised := range []bool{false, true} {
+			if summarised {
+				awaitSummaries(t, n, 1080)
+			}
+			expect(from, "key=m/gas&points=1", "1"+besideGap)
+			expect(future, "key=m/gas", "30"+whole)
+			expect(later, "key=m/gas", "180"+besideGap)
+		}
 	})
 }
 
@@ -181,6 +194,34 @@ func TestSummaries_anHourIsWrittenWholeAfterItsEnd(t *testing.T) {
 		}
 		awaitSummaries(t, n, 12)
 		expectText(t, "chart", chartOf(t, n, time.Now().UnixMilli()-20*summary.Hour, "key=k&points=1"), "1 points, 14 readings, use 0, complete true")
+	})
+}
+
+func TestSummaries_theLastHourOfADeletedTopicIsWritten(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		importHours(t, n, 0, "old", createLogTopic(t, n))
+		awaitSummaries(t, n, 180)
+		post(t, n, "/topics/mqtt?key=k", "1")
+		<-time.After(90 * time.Second)
+		noErrors(t, n.ports.router.Admin().DeleteTopic(within(t), "mqtt"))
+		awaitSummaries(t, n, 181)
+	})
+}
+
+func TestSummaries_standInForRecordsThatAreMissingWithinTheLog(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		from := createLogTopic(t, n)
+		importHours(t, n, 0, "m/gas", from)
+		awaitSummaries(t, n, 180)
+		compact := map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1000"}
+		noErrors(t, n.ports.router.Admin().AlterTopic(within(t), wire.AlterTopicRequest{Name: "mqtt", Set: compact}))
+		post(t, n, "/topics/mqtt?key=m/gas", "1") // compaction spares the last batch
+		<-time.After(10 * time.Minute)
+		expectText(t, "chart", chartOf(t, n, from, "key=m/gas"), "30 points, 180 readings, use 179, complete true")
 	})
 }
 

@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"strconv"
 	"strings"
@@ -21,13 +22,17 @@ const (
 	seriesInterval = time.Second
 )
 
-// withTopic answers that the topic is unknown, or the cluster unreachable, before next looks at the request.
+// withTopic answers that the topic is unknown, or the cluster unreachable, before next looks at the request. The
+// charts of a deleted topic are still served.
 func (s *Server) withTopic(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		lookup, cancel := context.WithTimeout(r.Context(), clusterTimeout)
 		defer cancel()
-		if _, _, err := s.cfg.Cluster.FindTopic(lookup, r.PathValue("topic")); err != nil {
-			s.fail(w, r.PathValue("topic"), err)
+		topic := r.PathValue("topic")
+		_, _, err := s.cfg.Cluster.FindTopic(lookup, topic)
+		hasOldCharts := errors.Is(err, record.ErrUnknownTopic) && series.Outlives(lookup, s.cfg.Cluster, topic)
+		if err != nil && !hasOldCharts {
+			s.fail(w, topic, err)
 			return
 		}
 		next(w, r)

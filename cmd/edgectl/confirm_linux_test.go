@@ -1,9 +1,11 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestDeletingCommandsWarnAndAsk(t *testing.T) {
@@ -40,4 +42,20 @@ func TestDeletingCommandsWarnAndAsk(t *testing.T) {
 	if code != 0 || out != "{\"ok\":true}\n" || !strings.HasPrefix(errOut, `{"warning":"this deletes 3 records`) {
 		t.Errorf("without a terminal: exit code %d, %q, %q", code, out, errOut)
 	}
+}
+
+func TestDeletingSummariesNamesTheCharts(t *testing.T) {
+	startMQTTNode(t)
+	wantExit(t, "topic create plant", 0, "")
+	wantExit(t, "topic create __hourly.plant --config retention.ms=-1", 0, "")
+	hour := time.Date(2025, 3, 4, 12, 0, 0, 0, time.Local).UnixMilli()
+	summary := fmt.Sprintf(`{"key":"k","value":"{}","timestamp":%d}`, hour)
+	if _, errOut, code := edgectl(t, summary+"\n", "produce __hourly.plant --from-json"); code != 0 {
+		t.Fatal(errOut)
+	}
+	wantExit(t, "topic delete plant", 0, "to delete those too, type: edgectl topic delete __hourly.plant")
+	const lose = "the charts of topic plant, which reach from 2025-03-04 until now"
+	wantExit(t, "topic alter __hourly.plant --config retention.bytes=1GB", 0, lose)
+	wantExit(t, "topic alter __hourly.plant --config cleanup.policy=compact", 0, lose)
+	wantExit(t, "topic delete __hourly.plant", 0, lose)
 }

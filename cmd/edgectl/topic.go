@@ -219,7 +219,7 @@ func topicDelete(c *cli.Context) error {
 	return withClient(c, func(cl *client.Client) error {
 		warnings, err := topicWarnings(c, cl, name, func(t wire.Topic) []string {
 			return slices.Concat(rangeWarning(c, cl, wholeTopic(t), "this deletes", "of topic "+name),
-				queueWarning(c, cl, wholeTopic(t), "this deletes"), backlogWarning(c, cl, t))
+				queueWarning(c, cl, wholeTopic(t), "this deletes"), backlogWarning(c, cl, t), derivedWarnings(c, cl, t))
 		})
 		if err != nil {
 			return err
@@ -232,6 +232,7 @@ func topicDelete(c *cli.Context) error {
 		if err := cl.Admin().DeleteTopic(ctx, name); err != nil {
 			return about("topic", name, err)
 		}
+		noteRemainingCharts(c, cl.Admin(), name)
 		return done(c, "topic %s is deleted", name)
 	})
 }

@@ -70,13 +70,17 @@ func retentionWarnings(c *cli.Context, cl *client.Client, t wire.Topic, req wire
 		warnings = append(warnings, fmt.Sprintf("within a minute, this deletes %d of %s of topic %s", effect.Records+effect.Soon,
 			units.Count(effect.Stored, "record"), t.Name))
 	}
+	var mayDeleteAny string
 	switch {
 	case effect.Compacts:
-		return append(warnings, rangeWarning(c, cl, wholeTopic(t), "compaction deletes all but the newest of each key among", "of topic "+t.Name)...)
+		mayDeleteAny = "compaction deletes all but the newest of each key among"
 	case (err != nil || effect.Unknown > 0) && tightens(t.Configs, req): // an older node, a missing right or no leader
-		return append(warnings, rangeWarning(c, cl, wholeTopic(t), "the cluster gives no full preview; this may delete any of", "of topic "+t.Name)...)
+		mayDeleteAny = "the cluster gives no full preview; this may delete any of"
+	default:
+		return warnings
 	}
-	return warnings
+	warnings = append(warnings, rangeWarning(c, cl, wholeTopic(t), mayDeleteAny, "of topic "+t.Name)...)
+	return append(warnings, derivedWarnings(c, cl, t)...)
 }
 
 // tightens reports whether a change lowers a limit or changes the cleanup policy.

@@ -1,6 +1,7 @@
 // Package series makes the charts of keys. It takes the hourly summaries up to their checkpoint, and the records of the
 // log from there on. A summary that spans several points or lacks fields is replaced by its records, which its offsets locate. If those
-// are deleted or too many, the chart's points are whole hours.
+// are deleted or too many, the chart's points are whole hours. The summaries of deleted topics with the same name
+// count too (earlier.go).
 package series
 
 import (
@@ -45,6 +46,7 @@ const (
 var (
 	errCrowded  = errors.New("rare series have taken the places of frequent ones")
 	errTooFine  = errors.New("the chart needs records that are deleted or too many")
+	errNoDetail = errors.New("the log lacks records that a summary counts")
 	errTooLarge = errors.New("the chart needs too much memory")
 )
 
@@ -74,6 +76,8 @@ type reading struct {
 	progress func(*Chart) error
 	match    func(key []byte) bool
 	hourly   bool
+	noDetail bool // no summary is replaced by its records
+	earlier  earlier
 	chart    *Chart
 
 	topicID string
@@ -95,6 +99,8 @@ type shard struct {
 type span struct {
 	summary.Range
 	wants func(*record.Record) bool
+	// lacking counts down from the number of records that the span is known to have had.
+	lacking int64
 }
 
 // Read makes a chart. It calls progress after each step with the unfinished chart, and ends with its error.
@@ -105,14 +111,17 @@ func Read(ctx context.Context, c *anywhere.Cluster, w *keys.Walker, q Query, pro
 		}
 		return progress(c)
 	}
-	for hourly := false; ; {
+	hourly, noDetail := false, false
+	for {
 		r := reading{
 			Query: q, cluster: c, walker: w, progress: bounded, match: keys.Both(keys.Filter(q.Filter), q.Show),
-			hourly: hourly, chart: newChart(q, hourly), covered: map[int32]summary.Checkpoint{},
+			hourly: hourly, noDetail: noDetail, chart: newChart(q, hourly), covered: map[int32]summary.Checkpoint{},
 		}
 		switch err := r.run(ctx); {
 		case errors.Is(err, errTooFine):
 			hourly = true
+		case errors.Is(err, errNoDetail):
+			noDetail = true
 		case errors.Is(err, errTooLarge):
 			q.Points = (len(r.chart.starts) + 1) / 2
 		case errors.Is(err, errCrowded):
@@ -123,10 +132,19 @@ func Read(ctx context.Context, c *anywhere.Cluster, w *keys.Walker, q Query, pro
 	}
 }
 
+// Outlives reports whether a topic has charts even if it is deleted.
+func Outlives(ctx context.Context, c *anywhere.Cluster, topic string) bool {
+	_, _, err := c.LocalTopic(ctx, summary.Topic(topic))
+	return err == nil && summary.NamesSource(topic)
+}
+
 func (r *reading) run(ctx context.Context) error {
 	lookup, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	id, partitions, err := r.cluster.FindTopic(lookup, r.Topic)
+	if errors.Is(err, record.ErrUnknownTopic) && Outlives(lookup, r.cluster, r.Topic) {
+		id, partitions, err = "", 0, nil
+	}
 	if err != nil {
 		return err
 	}
@@ -179,11 +197,43 @@ func (r *reading) readSummaries(ctx context.Context) error {
 		log := summary.Log{Client: r.cluster.Client, TopicPartition: record.TopicPartition{Topic: topic, Partition: i}, TopicID: id}
 		var head summary.Head
 		if head, err = log.Head(ctx, r.topicID); err == nil {
-			r.covered[i], r.shards = head.Checkpoint, append(r.shards, shard{log, head})
-			err = log.Between(ctx, head, r.chart.since, r.chart.To, func(b record.Batch) error { return r.take(i, summary.Decode(b, r.match)) })
+			s := shard{log, head}
+			r.covered[i] = head.Checkpoint
+			r.shards = append(r.shards, s)
+			err = r.between(ctx, s, r.chart.since, r.chart.To, func(batch summary.Contents, g generation) error {
+				return r.take(i, batch, g)
+			})
 		}
 	}
 	return err
+}
+
+// between visits the batches of a shard that may concern the times [from, to), with the generation of their source.
+func (r *reading) between(ctx context.Context, s shard, from, to int64, visit func(summary.Contents, generation) error) error {
+	return s.Between(ctx, s.head, from, to, func(b record.Batch) error {
+		if b.BaseOffset() >= s.head.Since {
+			return visit(summary.Decode(b, r.match), present)
+		}
+		if !summary.NamesSource(r.Topic) { // the summaries may be those of another topic, with other readers
+			return nil
+		}
+		batch := summary.Decode(b, r.match)
+		var g generation
+		if batch.Checkpoint != nil {
+			g = generation(batch.Checkpoint.Since)
+		}
+		return visit(batch, g)
+	})
+}
+
+// repeats reports whether the chart has all or some of a summary's readings from a deleted topic. It notes those of such a topic.
+func (r *reading) repeats(key string, s summary.Summary, g generation) (all, some bool) {
+	p := periodOf(s, g)
+	all, some = r.earlier.covers(key, p)
+	if !all && g != present {
+		r.earlier.add(key, p)
+	}
+	return all, some
 }
 
 // lookBack adds summaries from ever longer before the range, while the chart needs them.
@@ -195,11 +245,13 @@ func (r *reading) lookBack(ctx context.Context) error {
 			break
 		}
 		from, to := max(c.since/hour*hour-days*day, 0), c.horizon/hour*hour
-		visit := func(b record.Batch) error {
-			found := summary.Decode(b, r.match).Summaries
-			for _, key := range slices.Sorted(maps.Keys(found)) {
-				for _, s := range found[key] {
-					if from <= s.Hour && s.Hour < to {
+		visit := func(batch summary.Contents, g generation) error {
+			for _, key := range slices.Sorted(maps.Keys(batch.Summaries)) {
+				for _, s := range batch.Summaries[key] {
+					if s.Hour < from || s.Hour >= to {
+						continue
+					}
+					if repeated, _ := r.repeats(key, s, g); !repeated {
 						c.addSummary(key, s)
 					}
 				}
@@ -207,7 +259,7 @@ func (r *reading) lookBack(ctx context.Context) error {
 			return r.progress(c)
 		}
 		for _, s := range r.shards {
-			if err := s.Between(ctx, s.head, from, to, visit); err != nil {
+			if err := r.between(ctx, s, from, to, visit); err != nil {
 				return err
 			}
 		}
@@ -217,47 +269,65 @@ func (r *reading) lookBack(ctx context.Context) error {
 }
 
 // take adds the summaries of a batch to the chart, or notes the records to read in their place.
-func (r *reading) take(shard int32, batch summary.Contents) error {
-	c, present := r.chart, slices.Sorted(maps.Keys(batch.Summaries))
+func (r *reading) take(shard int32, batch summary.Contents, g generation) error {
+	c, summarised := r.chart, slices.Sorted(maps.Keys(batch.Summaries))
 	c.Skipped += batch.Unreadable
-	for _, key := range present {
+	for _, key := range summarised {
 		for _, s := range batch.Summaries[key] {
 			if s.Hour >= c.To || s.Hour+hour <= c.since {
 				continue
 			}
-			needed, number := !r.hourly && c.splits(s), s.Hour/hour
-			if needed || s.Truncated {
-				r.detail += s.Next - s.From
-				if (r.detail <= maxDetail || c.To-c.From <= shortRange) &&
-					r.plan(s.Range, func(rec *record.Record) bool { return rec.Timestamp/hour == number && string(rec.Key) == key }) {
-					continue
-				} else if needed {
-					return errTooFine
-				}
+			repeated, overlaps := r.repeats(key, s, g)
+			if repeated {
+				continue
 			}
-			c.addSummary(key, s)
+			needed := !r.hourly && c.splits(s)
+			wanted := needed || s.Truncated || overlaps
+			switch {
+			case wanted && g == present && r.planDetail(key, s):
+			case needed:
+				return errTooFine
+			default:
+				c.addSummary(key, s)
+			}
 		}
 	}
-	for _, g := range batch.Gaps {
+	leftOutKey := func(rec *record.Record) bool {
+		return summary.Shard(rec.Key) == shard && !slices.Contains(summarised, string(rec.Key))
+	}
+	for _, gap := range batch.Gaps {
 		switch {
-		case g.LastAt < c.From || g.FirstAt >= c.To:
-		case g.Lost:
+		case gap.LastAt < c.From || gap.FirstAt >= c.To:
+		case gap.Lost:
 			c.Incomplete = deleted
-		case !g.MayHold(r.Filter) || slices.Contains(present, r.Filter):
-		case !r.plan(g.Range, func(rec *record.Record) bool {
-			return summary.Shard(rec.Key) == shard && !slices.Contains(present, string(rec.Key))
-		}):
+		case !gap.MayHold(r.Filter) || slices.Contains(summarised, r.Filter):
+		case g != present || !r.plan(span{Range: gap.Range, wants: leftOutKey}):
 			c.Incomplete = leftOut
 		}
 	}
 	return r.progress(c)
 }
 
+// planDetail notes the records to read in place of a summary, and reports whether that is possible.
+func (r *reading) planDetail(key string, s summary.Summary) bool {
+	r.detail += s.Next - s.From
+	tooMany := r.detail > maxDetail && r.chart.To-r.chart.From > shortRange
+	if tooMany || r.noDetail {
+		return false
+	}
+	records := span{Range: s.Range}
+	records.wants = func(rec *record.Record) bool { return rec.Timestamp/hour == s.Hour/hour && string(rec.Key) == key }
+	for _, row := range s.Fields {
+		records.lacking = max(records.lacking, row.Stat(s.Hour).Count)
+	}
+	return r.plan(records)
+}
+
 // plan notes records to read, and reports whether that is possible.
-func (r *reading) plan(at summary.Range, wants func(*record.Record) bool) bool {
-	ok := len(r.spans) < maxSpans && at.Partition >= 0 && int(at.Partition) < len(r.starts) && at.From >= r.starts[at.Partition]
+func (r *reading) plan(s span) bool {
+	ok := len(r.spans) < maxSpans && s.Partition >= 0 && int(s.Partition) < len(r.starts) && s.From >= r.starts[s.Partition]
 	if ok {
-		r.spans = append(r.spans, span{at, wants})
+		r.spans = append(r.spans, s)
 	}
 	return ok
 }
@@ -282,16 +352,21 @@ func (r *reading) readSpans(ctx context.Context) error {
 			}
 			for i := 0; i < len(group) && group[i].From <= rec.Offset; i++ {
 				if rec.Offset < group[i].Next && group[i].wants(rec) {
+					group[i].lacking--
 					return true
 				}
 			}
 			return false
 		})
+		// Records may also be missing above the start of the log: after compaction, or in a restored backup.
+		incomplete := slices.ContainsFunc(rest[:n], func(s span) bool { return s.lacking > 0 })
 		switch {
 		case err != nil:
 			return err
-		case gone && !r.hourly:
+		case (gone || incomplete) && !r.hourly:
 			return errTooFine
+		case incomplete:
+			return errNoDetail
 		case gone:
 			r.chart.Incomplete = leftOut
 		}
@@ -336,7 +411,7 @@ func (r *reading) readTail(ctx context.Context, p int32) error {
 func (r *reading) walk(ctx context.Context, k *keys.Walk, wants func(*record.Record) bool) (err error) {
 	for err == nil && !k.Done() {
 		err = k.Step(ctx, func(rec *record.Record) bool {
-			if wants(rec) {
+			if wants(rec) && !r.earlier.has(rec) {
 				r.chart.addRecord(rec)
 			}
 			return true

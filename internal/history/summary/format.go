@@ -37,6 +37,9 @@ func Topic(source string) string {
 	return name
 }
 
+// NamesSource reports whether Topic has the whole name of a source. Two sources may share a shortened name.
+func NamesSource(source string) bool { return len(resource.SummaryPrefix)+len(source) < maxTopicBytes }
+
 // Shard returns the partition with the summaries of a key.
 func Shard(key []byte) int32 { return int32(crc32.ChecksumIEEE(key) % Shards) }
 

@@ -56,14 +56,15 @@ func (l Log) Head(ctx context.Context, sourceID string) (Head, error) {
 	return Head{*last, o.HighWatermark}, err
 }
 
-// Between visits the batches before a head that may concern the times [from, to).
+// Between visits the batches before a head that may concern the times [from, to). Those before Head.Since are of
+// deleted topics that had the name of the source.
 func (l Log) Between(ctx context.Context, h Head, from, to int64, visit func(record.Batch) error) error {
 	from -= from % Hour
 	o, err := l.offsets(ctx, from)
 	if err != nil {
 		return err
 	}
-	return l.each(ctx, max(o.Offset, h.Since), h.End, func(b record.Batch) error {
+	return l.each(ctx, o.Offset, h.End, func(b record.Batch) error {
 		if !b.IsLost() && (b.MaxTimestamp() < from || b.BaseTimestamp() >= to) {
 			return nil
 		}

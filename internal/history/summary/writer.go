@@ -85,6 +85,7 @@ func (w *Writer) Run(ctx context.Context) {
 
 // turn reads what is new, and writes at most one round. It reports whether more records wait.
 func (w *Writer) turn(ctx context.Context, j *job, source string) (more bool, err error) {
+	j.finishDeleted(ctx)
 	if !w.Leads(source) {
 		*j = job{}
 		return false, nil
@@ -129,6 +130,19 @@ func (w *Writer) turn(ctx context.Context, j *job, source string) (more bool, er
 	}
 	j.round, j.sealed, j.closes, j.caughtUp = nil, false, r.closes, !r.full
 	return true, nil
+}
+
+// finishDeleted writes the open round of a source that was deleted, because nobody can read those records again.
+func (j *job) finishDeleted(ctx context.Context) {
+	if j.round == nil || j.topicID == "" {
+		return
+	}
+	id, _, err := j.Cluster.LocalTopic(ctx, j.source)
+	deleted := logs.IsGone(err) || (err == nil && id != j.sourceID)
+	if deleted {
+		_ = j.write(ctx) // after an error, the charts lack the last hour of the deleted records
+		*j = job{}
+	}
 }
 
 func (j *job) log(shard int32) Log {
