@@ -65,6 +65,7 @@ func noteRemainingCharts(c *cli.Context, cl client.Admin, name string) {
 	if _, err := describeTopics(ctx, cl, []string{summaries}); err != nil || c.Bool("json") {
 		return
 	}
-	_, _ = fmt.Fprintf(c.App.ErrWriter, "%s keep their hourly summaries; to delete those too, type: edgectl topic delete %s\n",
+	_, _ = fmt.Fprintf(c.App.ErrWriter,
+		"%s keep their hourly summaries; to delete those too, type: edgectl topic delete %s\n",
 		chartsOf(summaries), summaries)
 }

@@ -42,7 +42,8 @@ func lossesOf(counts map[readerOfTopic]int64) (all []loss.Loss) {
 		var some []loss.Loss
 		for r, n := range counts {
 			if r.Kind == kind && n > 0 {
-				some = append(some, loss.Loss{Kind: kind, Reader: r.Name, Topic: r.topic, Count: n, AtMost: true, Cause: cause})
+				l := loss.Loss{Kind: kind, Reader: r.Name, Topic: r.topic, Count: n, AtMost: true, Cause: cause}
+				some = append(some, l)
 			}
 		}
 		slices.SortFunc(some, func(a, b loss.Loss) int {

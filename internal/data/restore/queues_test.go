@@ -51,7 +51,8 @@ func messages(from, until record.Offset) record.Batch {
 func chunkOf(at record.Offset, offsets ...record.Offset) record.Batch {
 	b := record.NewBuilder(record.None, 1<<10)
 	for _, o := range offsets {
-		b.Append(1, keyAt(o), fmt.Append(nil, o), []record.Header{{Key: queue.HeaderOffset, Value: mqttstate.FormatOffset(o)}})
+		original := record.Header{Key: queue.HeaderOffset, Value: mqttstate.FormatOffset(o)}
+		b.Append(1, keyAt(o), fmt.Append(nil, o), []record.Header{original})
 	}
 	batch := b.Build()
 	batch.SetBase(at, 1)
@@ -61,8 +62,8 @@ func chunkOf(at record.Offset, offsets ...record.Offset) record.Batch {
 func siteMetadata(t *testing.T) *metadata.Cluster {
 	c, nodes := metadata.New(), []record.NodeID{7}
 	topic := func(name string, configs map[string]string) metadata.Command {
-		return &metadata.CreateTopic{Name: name, ID: record.NewTopicID(), Partitions: 1, Replication: metadata.AutoReplication,
-			Configs: configs, Assignments: [][]record.NodeID{nodes}}
+		return &metadata.CreateTopic{Name: name, ID: record.NewTopicID(), Partitions: 1,
+			Replication: metadata.AutoReplication, Configs: configs, Assignments: [][]record.NodeID{nodes}}
 	}
 	for _, cmd := range []metadata.Command{
 		&metadata.InitCluster{Cluster: record.NewClusterID(), Name: "site"},
@@ -86,7 +87,9 @@ func (s *site) groups() []byte {
 	first := s.picture.Topic("mqtt").Partitions[0].Group
 	commands := []consumergroup.Command{&consumergroup.Begin{}}
 	upstream := consumergroup.UpstreamGroup
-	for group, at := range map[string]record.Offset{"app": 2, "done": 12, upstream: 2, upstream + ".cloud": 2, upstream + ".removed": 2} {
+	for group, at := range map[string]record.Offset{
+		"app": 2, "done": 12, upstream: 2, upstream + ".cloud": 2, upstream + ".removed": 2,
+	} {
 		commit := consumergroup.TopicCommit{Name: "mqtt", First: first, Parts: []consumergroup.Commit{{Offset: at}}}
 		commands = append(commands, &consumergroup.CommitOffsets{Group: group, Topics: []consumergroup.TopicCommit{commit}})
 	}
@@ -111,7 +114,8 @@ func (s *site) sessions(q queue.Queue) record.Batch {
 	} {
 		add(mqttstate.KeyClaim+id, mqttstate.EncodeJSON(mqttstate.Claim{Owner: owner, Expiry: 60}))
 		add(mqttstate.KeyUpdate+id, mqttstate.EncodeJSON(mqttstate.Update{
-			Owner: owner, Seq: 1, Subs: []*mqttstate.Subscription{{Filter: filter}}, Next: []mqttmsg.Checkpoint{{Position: at}},
+			Owner: owner, Seq: 1, Subs: []*mqttstate.Subscription{{Filter: filter}},
+			Next: []mqttmsg.Checkpoint{{Position: at}},
 		}))
 	}
 	share := mqttstate.ShareRecord("g/cmd", mqttstate.ShareCommand{Join: true, Start: []mqttmsg.Position{at}})
@@ -129,7 +133,8 @@ func siteQueue() queue.Queue {
 
 func newSite(t *testing.T, q queue.Queue) *site {
 	c := siteMetadata(t)
-	s := &site{t: t, dir: filepath.Join(t.TempDir(), "backup"), picture: c.Picture(), manifest: &backup.Manifest{Time: backupTime}}
+	s := &site{t: t, dir: filepath.Join(t.TempDir(), "backup"), picture: c.Picture()}
+	s.manifest = &backup.Manifest{Time: backupTime}
 	w, err := backup.NewWriter(s.dir)
 	check(t, err)
 	for name, batches := range map[string][]record.Batch{
@@ -213,8 +218,9 @@ func TestRun_eachReaderGetsWhatItWaitedForOrIsNamed(t *testing.T) {
 		log, losses, queued string
 	}{
 		"a hole between two runs": {queue: siteQueue(), log: whole, losses: sessions + holes},
-		"keep-all":                {queue: siteQueue(), options: Options{KeepAll: true}, log: whole, losses: sessions + holes},
-		"a queue that was full":   {queue: overflowed, log: whole, losses: sessions + holes + ", bridge cloud 3"},
+		"keep-all": {queue: siteQueue(), options: Options{KeepAll: true},
+			log: whole, losses: sessions + holes},
+		"a queue that was full": {queue: overflowed, log: whole, losses: sessions + holes + ", bridge cloud 3"},
 		"an index that is older than the log": {queue: outdated, log: "0 1 2 3 4 10 11",
 			losses: "session $share/g/cmd 8, session pump 8, group app 5, upstream  5, bridge cloud 5"},
 		"a disk that is too small": {queue: siteQueue(), options: Options{FS: nearlyFull{vfs.NewMem()}}, log: "10 11",
@@ -282,7 +288,9 @@ func TestReportLosses_reachesTheLedgerOnce(t *testing.T) {
 	res, err := Run(t.Context(), newSite(t, siteQueue()).dir, Options{DataDir: "data", FS: fs})
 	check(t, err)
 	events := 0
-	ledger := loss.Open(loss.Config{Write: func([]byte) error { return nil }, Event: func(string) { events++ }, Clock: time.Now})
+	ledger := loss.Open(loss.Config{
+		Write: func([]byte) error { return nil }, Event: func(string) { events++ }, Clock: time.Now,
+	})
 	for range 2 {
 		check(t, ReportLosses(env.Dir{FS: fs, Path: "data"}, ledger))
 	}

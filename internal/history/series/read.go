@@ -209,7 +209,9 @@ func (r *reading) readSummaries(ctx context.Context) error {
 }
 
 // between visits the batches of a shard that may concern the times [from, to), with the generation of their source.
-func (r *reading) between(ctx context.Context, s shard, from, to int64, visit func(summary.Contents, generation) error) error {
+func (r *reading) between(
+	ctx context.Context, s shard, from, to int64, visit func(summary.Contents, generation) error,
+) error {
 	return s.Between(ctx, s.head, from, to, func(b record.Batch) error {
 		if b.BaseOffset() >= s.head.Since {
 			return visit(summary.Decode(b, r.match), present)
