@@ -210,6 +210,20 @@ func TestSummaries_theLastHourOfADeletedTopicIsWritten(t *testing.T) {
 	})
 }
 
+func TestSummaries_aChartCountsARecordThatWasPutBackOnce(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		from, b := createLogTopic(t, n), record.NewBuilder(record.None, 1<<10)
+		importHours(t, n, 0, "m/gas", from)
+		awaitSummaries(t, n, 180)
+		b.Append(from, []byte("m/gas"), []byte("1"), []record.Header{{Key: summary.CountedHeader}})
+		log := record.TopicPartition{Topic: "mqtt"}
+		noErrors(t, errorOf(n.ports.router.Write(within(t), log, b.Build(), waitTimeout)))
+		expectText(t, "chart", chartOf(t, n, from, "key=m/gas"), "180 points, 180 readings, use 179, complete true")
+	})
+}
+
 func TestSummaries_standInForRecordsThatAreMissingWithinTheLog(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
