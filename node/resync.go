@@ -9,6 +9,7 @@ import (
 	"edged/internal/cluster/discard"
 	"edged/internal/cluster/lineage"
 	"edged/internal/cluster/resync"
+	"edged/internal/cluster/split"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/join"
@@ -31,6 +32,16 @@ func (n *Node) newGate() *discard.Gate {
 		NodeName: n.cfg.NodeName, Dir: n.dataDir(), Store: n.store, View: n.view, Network: n.peers, Progress: n.progress,
 		Cuts: n.split.Cuts, Warn: resyncDeps{n}.Event, Cleared: n.wake,
 	})
+}
+
+// planToGiveUpHistory words `edgectl node give-up` for a node that has another history than a node of its own cluster.
+func (n *Node) planToGiveUpHistory(dispute string) split.GiveUpPlan {
+	name := n.cfg.NodeName
+	return split.GiveUpPlan{
+		Lines:    []string{dispute + ".", "The topics, users and groups that only " + name + " has are dropped."},
+		Question: "Give up the history of " + name + "?",
+		Outcome:  name + " has given up, and catches up; `edgectl status` then shows any records to put back",
+	}
 }
 
 // greet has a handshake with each node that gossip hears. So an old disk or a clone is found before it votes.

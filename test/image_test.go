@@ -72,3 +72,43 @@ func TestImage_catchesUpAndTheOriginalHandsOutWhatOnlyItHolds(t *testing.T) {
 		return nil
 	})
 }
+
+// One node was off since the image was made, so it forms a majority with the image. Both sides take records.
+func TestImage_twoHistoriesWaitForTheOwnerAndLoseNothing(t *testing.T) {
+	notInShort(t)
+	t.Parallel()
+	c := startCluster(t, 3)
+	imaged, unaware, informed := c.nodes[0], c.nodes[1], c.nodes[2]
+	ctl{nodes: c.nodes}.must(t, "topic", "create", "t", "--partitions", "1")
+	ctl{nodes: c.nodes, stdin: "early\n"}.must(t, "produce", "t")
+	unaware.stop()
+	imaged.stop()
+	image := filepath.Join(t.TempDir(), "image")
+	if err := os.CopyFS(image, os.DirFS(imaged.data)); err != nil {
+		t.Fatal(err)
+	}
+	imaged.launch()
+	ctl{nodes: c.others(unaware), stdin: "held1\nheld2\nheld3\n"}.must(t, "--timeout", "1m", "produce", "t")
+	imaged.stop()
+	informed.stop()
+
+	if err := errors.Join(os.RemoveAll(imaged.data), os.Rename(image, imaged.data)); err != nil {
+		t.Fatal(err)
+	}
+	imaged.launch()
+	unaware.launch()
+	ctl{nodes: c.others(informed), stdin: "taken1\ntaken2\n"}.must(t, "--timeout", "1m", "produce", "t")
+	informed.launch()
+
+	for _, n := range c.others(imaged) {
+		n.awaitProblem("different histories", "holds 3 records", "holds 2 records", "edgectl node give-up")
+	}
+	unaware.onSocket("", "node", "give-up", "--yes")
+	eventually(t, "the chosen history is served", func() error {
+		if out, stderr, code := (ctl{nodes: c.nodes}).run(t, "consume", "t"); out != "early\nheld1\nheld2\nheld3\n" {
+			return fmt.Errorf("%d: %s%s", code, out, stderr)
+		}
+		return nil
+	})
+	unaware.awaitProblem("holds 2 records", "stranded from t", "put-back "+unaware.data)
+}

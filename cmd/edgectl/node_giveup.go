@@ -25,6 +25,10 @@ then stop permanently; a node that is away stops at its first contact with the
 other side. They keep their disks, and count the records that the other side
 lacks.
 
+After an old image has run, two nodes of one cluster may have different
+histories. The node that gives up then does not stop: it sets aside the records
+that the other node lacks, and catches up.
+
 The command is refused (exit code 5) unless the other side is running.`
 	return cmd
 }

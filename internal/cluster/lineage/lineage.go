@@ -55,11 +55,28 @@ func (l Lineage) Witnessed(id uint32) bool {
 	return slices.ContainsFunc(l.Runs, func(r Run) bool { return r.ID == id && r.End > 0 })
 }
 
-// Forked reports whether two accounts of one incarnation give a sequence number to different runs.
+// Forked reports whether two accounts of one incarnation cannot both be of one disk.
 func Forked(a, b Lineage) bool {
-	return a.Incarnation == b.Incarnation && slices.ContainsFunc(a.Runs, func(x Run) bool {
-		return slices.ContainsFunc(b.Runs, func(y Run) bool { return x.ID != y.ID && max(x.Start, y.Start) < min(x.End, y.End) })
-	})
+	return a.Incarnation == b.Incarnation && (overlap(a, b) || branch(a, b))
+}
+
+// overlap reports whether two accounts give a sequence number to different runs.
+func overlap(a, b Lineage) bool {
+	for _, x := range a.Runs {
+		for _, y := range b.Runs {
+			if x.ID != y.ID && max(x.Start, y.Start) < min(x.End, y.End) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// branch reports whether two accounts go on from a common run with different runs. That also exposes a run that has
+// ended before it could show any write.
+func branch(a, b Lineage) bool {
+	commonRun := slices.ContainsFunc(a.Runs, func(r Run) bool { return b.Has(r.ID) })
+	return commonRun && !a.Has(b.Last().ID) && !b.Has(a.Last().ID)
 }
 
 // Lacks reports whether a running node, whose own account is l, lacks writes that another node has seen of it.

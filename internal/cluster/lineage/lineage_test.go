@@ -138,3 +138,17 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestForked_seesDifferentSuccessorsOfOneRunWithoutTheirWrites(t *testing.T) {
+	first := Run{ID: 1, End: 100}
+	idle := Run{ID: 2, Start: 100, End: 100}
+	busy := Run{ID: 3, Start: 100, End: 150}
+	if !Forked(Lineage{Runs: []Run{first, idle}}, Lineage{Runs: []Run{first, busy}}) {
+		t.Error("two different second runs pass for one disk")
+	}
+	for _, later := range [][]Run{{first, idle, busy}, {idle, busy}, {busy}} {
+		if Forked(Lineage{Runs: []Run{first, idle}}, Lineage{Runs: later}) {
+			t.Errorf("%v passes for another disk", later)
+		}
+	}
+}
