@@ -49,15 +49,15 @@ func (n *Node) onRefusal(by split.Member, err error) {
 
 // planGiveUp answers the first request of `edgectl node give-up`. It needs no Raft group.
 func (n *Node) planGiveUp(ctx context.Context, _ struct{}) (split.GiveUpPlan, error) {
-	if dispute := n.resync.Dispute(); dispute != "" {
+	if dispute := n.resync.Dispute(ctx); dispute != "" {
 		return n.planToGiveUpHistory(dispute), nil
 	}
 	return n.split.PlanGiveUp(ctx)
 }
 
 // giveUp carries out what planGiveUp has shown. It needs no Raft group.
-func (n *Node) giveUp(context.Context, struct{}) (split.GiveUpPlan, error) {
-	if dispute := n.resync.Dispute(); dispute != "" {
+func (n *Node) giveUp(ctx context.Context, _ struct{}) (split.GiveUpPlan, error) {
+	if dispute := n.resync.Dispute(ctx); dispute != "" {
 		return n.planToGiveUpHistory(dispute), n.resync.GiveUp()
 	}
 	return n.split.GiveUp()

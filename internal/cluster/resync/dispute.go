@@ -68,14 +68,18 @@ func (t *Tracker) RunDisputes(ctx context.Context) {
 	for {
 		select {
 		case other := <-t.disputed:
-			addrs := addresses{}
-			addrs.addMembers(t.View.Picture())
-			maps.Copy(addrs, t.Node.Heard())
-			t.describeDispute(ctx, pairOf(t.View.Self(), other), addrs)
+			t.describeDispute(ctx, pairOf(t.View.Self(), other), t.knownAddresses())
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+func (t *Tracker) knownAddresses() addresses {
+	addrs := addresses{}
+	addrs.addMembers(t.View.Picture())
+	maps.Copy(addrs, t.Node.Heard())
+	return addrs
 }
 
 // describeDispute returns the problem about a dispute. It counts the records of both sides if that is due.
@@ -94,7 +98,10 @@ func (t *Tracker) describeDispute(ctx context.Context, nodes pair, addrs address
 	defer t.mu.Unlock()
 	if d, known := t.mu.disputes[nodes]; known {
 		d.text = text
-		d.recount = time.Now().Add(max(recountAfter, restRatio*time.Since(began)))
+		d.recount = time.Now().Add(restRatio * time.Since(began))
+		if err == nil {
+			d.recount = d.recount.Add(recountAfter)
+		}
 		t.mu.disputes[nodes] = d
 	}
 	if err != nil {
@@ -178,13 +185,21 @@ func (t *Tracker) onlyOn(ctx context.Context, own, other side, addrs addresses) 
 	return total, nil
 }
 
-// Dispute returns the problem about a dispute in which this node can give up, or "".
-func (t *Tracker) Dispute() string {
+// Dispute returns the problem about a dispute in which this node can give up, or "". Another node may already advise the
+// owner to give up here, so Dispute counts the records itself if RunDisputes has not yet done so.
+func (t *Tracker) Dispute(ctx context.Context) string {
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	for nodes, d := range t.mu.disputes {
-		if nodes.has(t.mu.Node) && d.isOpen() {
+	disputes := maps.Clone(t.mu.disputes)
+	t.mu.Unlock()
+	for nodes, d := range disputes {
+		if !nodes.has(t.View.Self()) || time.Since(d.noticed) >= disputeLasts {
+			continue
+		}
+		if d.text != "" {
 			return d.text
+		}
+		if text, err := t.countDispute(ctx, nodes, t.knownAddresses()); err == nil {
+			return text
 		}
 	}
 	return ""
