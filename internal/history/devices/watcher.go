@@ -184,7 +184,12 @@ func (w *Watcher) read(ctx context.Context, log Log, t *table, now int64, most t
 		}
 		k := w.walker.Between(keys.Query{Partition: tp, TopicID: log.ID}, max(t.Next[i], o.LogStart), o.HighWatermark)
 		for more := true; more && !k.Done(); more = time.Now().Before(until) {
-			err := k.Step(ctx, func(r *record.Record) bool { t.add(i, r, now); return true })
+			err := k.Step(ctx, func(r *record.Record) bool {
+				if !k.IsOld(r) { // A record that was put back says nothing about how a device is now.
+					t.add(i, r, now)
+				}
+				return true
+			})
 			if t.Next[i], w.unsaved = k.Next, true; err != nil {
 				return false, err
 			}

@@ -9,7 +9,7 @@ import (
 )
 
 // checkpointVersion is the first byte of a checkpoint. A checkpoint is a cache, so a release drops other versions.
-const checkpointVersion = 1
+const checkpointVersion = 2
 
 var errCheckpoint = errors.New("the checkpoint of last values is damaged, or of another release")
 
@@ -39,13 +39,15 @@ func (c *checkpoint) encode() []byte {
 		for _, s := range p.unread {
 			put(int64(s.from), int64(s.end))
 		}
-		put(int64(len(p.entries)))
-		for key, e := range p.entries {
-			text(key)
-			text(string(e.value))
-			put(int64(e.size), int64(e.reports.n))
-			for _, r := range e.reports.all[:e.reports.n] {
-				put(int64(r.offset), r.time)
+		for _, entries := range []map[string]*entry{p.entries, p.old} {
+			put(int64(len(entries)))
+			for key, e := range entries {
+				text(key)
+				text(string(e.value))
+				put(int64(e.size), int64(e.reports.n))
+				for _, r := range e.reports.all[:e.reports.n] {
+					put(int64(r.offset), r.time)
+				}
 			}
 		}
 	}
@@ -65,19 +67,21 @@ func decodeCheckpoint(b []byte, maxBytes int64) (c checkpoint, err error) {
 	for n := d.count(len(b)); n > 0 && !d.failed; n-- {
 		p := &part{
 			start: d.offset(), end: d.offset(), firstEnd: d.offset(), floor: d.offset(), omitted: d.offset(),
-			entries: map[string]*entry{}, chunk: minChunk,
+			entries: map[string]*entry{}, old: map[string]*entry{}, chunk: minChunk,
 		}
 		for range d.count(maxSpans) {
 			p.unread = append(p.unread, span{d.offset(), d.offset()})
 		}
-		for n := d.count(MaxKeys - t.keys); n > 0 && !d.failed; n-- {
-			key, e := string(d.bytes()), &entry{value: slices.Clone(d.bytes()), size: int32(d.number())}
-			e.reports.n = d.count(maxReports)
-			for i := range e.reports.n {
-				e.reports.all[i] = report{d.offset(), d.number()}
+		for _, entries := range []map[string]*entry{p.entries, p.old} {
+			for n := d.count(MaxKeys - t.keys); n > 0 && !d.failed; n-- {
+				key, e := string(d.bytes()), &entry{value: slices.Clone(d.bytes()), size: int32(d.number())}
+				e.reports.n = d.count(maxReports)
+				for i := range e.reports.n {
+					e.reports.all[i] = report{d.offset(), d.number()}
+				}
+				entries[key], t.keys, t.bytes = e, t.keys+1, t.bytes+e.cost(len(key))
+				d.failed = d.failed || t.bytes > maxBytes
 			}
-			p.entries[key], t.keys, t.bytes = e, t.keys+1, t.bytes+e.cost(len(key))
-			d.failed = d.failed || t.bytes > maxBytes
 		}
 		t.parts = append(t.parts, p)
 	}

@@ -177,7 +177,7 @@ func (l *Last) readChunk(ctx context.Context, t *table, p *part, q Query, match 
 	for ; err == nil && !k.Done() && (steps == 0 || time.Now().Before(until)); steps++ {
 		err = k.Step(ctx, func(r *record.Record) bool {
 			if records++; r.Key != nil && (match == nil || match(r.Key)) {
-				t.add(p, r)
+				t.add(p, r, k.IsOld(r))
 			}
 			return true
 		})

@@ -11,23 +11,41 @@ import (
 // maxUnpacked is the largest record that a walk takes from a compressed batch, in bytes.
 const maxUnpacked = 4 << 20
 
-// parse takes one record off the body of an uncompressed batch. Unlike record.Batch.Scan it does not look at the headers,
+// parse takes one record off the body of an uncompressed batch. Unlike record.Batch.Scan it does not decode the headers,
 // which every MQTT message has, and so allocates nothing.
-func parse(b record.Batch, src []byte, r *record.Record) (rest []byte, ok bool) {
+func parse(b record.Batch, src []byte, r *record.Record) (headers rawHeaders, rest []byte, ok bool) {
 	raw, rest, ok := field(src)
 	if !ok || len(raw) == 0 {
-		return nil, false
+		return nil, nil, false
 	}
 	timestamp, raw, ok1 := varint(raw[1:]) // after the attributes
 	delta, raw, ok2 := varint(raw)
 	key, raw, ok3 := field(raw)
-	value, _, ok4 := field(raw)
+	value, headers, ok4 := field(raw)
 	r.Offset, r.Timestamp = b.BaseOffset()+record.Offset(delta), b.BaseTimestamp()+timestamp
 	r.Key, r.Value, r.Headers = key, value, nil
 	if b.LogAppendTime() {
 		r.Timestamp = b.MaxTimestamp()
 	}
-	return rest, ok1 && ok2 && ok3 && ok4 && delta >= 0 && delta <= int64(b.LastOffsetDelta())
+	return headers, rest, ok1 && ok2 && ok3 && ok4 && delta >= 0 && delta <= int64(b.LastOffsetDelta())
+}
+
+// rawHeaders are the headers of a record as a batch holds them: their number, and then each key and value.
+type rawHeaders []byte
+
+func (h rawHeaders) has(key string) bool {
+	_, rest, ok := varint(h)
+	for ok && len(rest) > len(key) {
+		var name []byte
+		name, rest, ok = field(rest)
+		if string(name) == key {
+			return true
+		}
+		if ok {
+			_, rest, ok = field(rest)
+		}
+	}
+	return false
 }
 
 func varint(src []byte) (v int64, rest []byte, ok bool) {

@@ -34,12 +34,17 @@ type table struct {
 // part is what a table knows of one partition.
 type part struct {
 	entries    map[string]*entry
-	unread     []span        // ascending
-	start, end record.Offset // of the log
-	firstEnd   record.Offset // end, when the entries were empty
-	floor      record.Offset // the limits have dropped the keys before it
-	omitted    record.Offset // follows the newest record whose key is too long, or that cannot be read
-	chunk      record.Offset // how many offsets to read next
+	old        map[string]*entry // of the records that were put back; see old.go
+	unread     []span            // ascending
+	start, end record.Offset     // of the log
+	firstEnd   record.Offset     // end, when the entries were empty
+	floor      record.Offset     // the limits have dropped the keys before it
+	omitted    record.Offset     // follows the newest record whose key is too long, that cannot be read, or that is old and dropped
+	chunk      record.Offset     // how many offsets to read next
+}
+
+func newPart() *part {
+	return &part{entries: map[string]*entry{}, old: map[string]*entry{}, firstEnd: -1, chunk: minChunk}
 }
 
 // span is the offsets [from, end).
@@ -56,7 +61,7 @@ func (e *entry) cost(keyBytes int) int64 { return int64(entryCost + keyBytes + c
 // bound tells the table the present bounds of a partition's log.
 func (t *table) bound(partition int, log span) {
 	for len(t.parts) <= partition {
-		t.parts = append(t.parts, &part{entries: map[string]*entry{}, firstEnd: -1, chunk: minChunk})
+		t.parts = append(t.parts, newPart())
 	}
 	p := t.parts[partition]
 	if p.firstEnd < 0 {
@@ -107,17 +112,26 @@ func (t *table) forget(p *part) {
 }
 
 func (t *table) dropBefore(p *part, o record.Offset) {
-	for key, e := range p.entries {
+	t.dropEntries(p.entries, o)
+	t.dropEntries(p.old, o)
+}
+
+func (t *table) dropEntries(entries map[string]*entry, o record.Offset) {
+	for key, e := range entries {
 		if e.reports.newest().offset < o {
 			t.keys, t.bytes = t.keys-1, t.bytes-e.cost(len(key))
-			delete(p.entries, key)
+			delete(entries, key)
 		}
 	}
 }
 
-// add takes a record with a key.
-func (t *table) add(p *part, r *record.Record) {
-	e := p.entries[string(r.Key)]
+// add takes a record with a key. old says that the record was put back.
+func (t *table) add(p *part, r *record.Record, old bool) {
+	entries := p.entries
+	if old {
+		entries = p.old
+	}
+	e := entries[string(r.Key)]
 	switch {
 	case e != nil:
 	case len(r.Key) > MaxKeyBytes:
@@ -127,10 +141,16 @@ func (t *table) add(p *part, r *record.Record) {
 		return
 	default:
 		e = new(entry)
-		p.entries[string(r.Key)] = e
+		entries[string(r.Key)] = e
 		t.keys, t.bytes = t.keys+1, t.bytes+e.cost(len(r.Key))
 	}
-	if !e.reports.add(report{r.Offset, r.Timestamp}) {
+	var isLast bool
+	if old {
+		isLast = e.reports.keepLatest(report{r.Offset, r.Timestamp})
+	} else {
+		isLast = e.reports.add(report{r.Offset, r.Timestamp})
+	}
+	if !isLast {
 		return
 	}
 	t.bytes -= int64(cap(e.value))
@@ -140,7 +160,9 @@ func (t *table) add(p *part, r *record.Record) {
 		e.size = -1
 	}
 	for t.keys > MaxKeys || t.bytes > t.maxBytes && t.keys > 0 {
-		t.evict()
+		if !t.evictOld() {
+			t.evict()
+		}
 	}
 }
 
@@ -172,7 +194,7 @@ func (t *table) page(after []byte, match func([]byte) bool, now int64) wire.Keys
 	}
 	newest := make(map[string]found)
 	for i, p := range t.parts {
-		for key, e := range p.entries {
+		for key, e := range p.lastValues() {
 			if len(after) > 0 && key <= string(after) || match != nil && !match([]byte(key)) {
 				continue
 			}
@@ -196,7 +218,7 @@ func (t *table) page(after []byte, match func([]byte) bool, now int64) wire.Keys
 			Timestamp: last.time, AgeMs: age(now, last.time), Partition: int32(e.partition), Offset: last.offset,
 		}
 		var quietAfter int64
-		v.IntervalMs, quietAfter = e.reports.rhythm()
+		v.IntervalMs, quietAfter = t.parts[e.partition].rhythm(key)
 		v.Quiet = v.AgeMs > quietAfter && !t.parts[e.partition].unreadAfter(last.offset)
 		resp.Keys, size = append(resp.Keys, v), size+int(e.cost(len(key)))
 	}

@@ -38,7 +38,7 @@ func TestTable_equalsTheLogWhenComplete(t *testing.T) {
 			for p.chunk = record.Offset(1 + rnd.IntN(20)); !tab.complete() && round%100 > 50 && rnd.IntN(9) > 0; {
 				s, _ := p.newestUnread()
 				for ; s.from < s.end && rnd.IntN(20) > 0; s.from++ {
-					tab.add(p, &log[s.from])
+					tab.add(p, &log[s.from], false)
 				}
 				p.putBack(s)
 			}
@@ -68,7 +68,7 @@ func TestTable_keepsTheNewestKeysWithinItsBytes(t *testing.T) {
 	tab := &table{maxBytes: 64 << 10}
 	tab.bound(0, span{0, 1000})
 	for o := range record.Offset(1000) {
-		tab.add(tab.parts[0], &record.Record{Offset: o, Key: fmt.Appendf(nil, "%03d", o), Value: make([]byte, 2*MaxValueBytes)})
+		tab.add(tab.parts[0], &record.Record{Offset: o, Key: fmt.Appendf(nil, "%03d", o), Value: make([]byte, 2*MaxValueBytes)}, false)
 		if tab.bytes > tab.maxBytes {
 			t.Fatalf("%d bytes", tab.bytes)
 		}
@@ -105,7 +105,7 @@ func TestRhythm_ignoresBurstsAndOneOutage(t *testing.T) {
 func FuzzCheckpoint(f *testing.F) {
 	tab := table{maxBytes: 4 << 10}
 	tab.bound(0, span{0, 9})
-	tab.add(tab.parts[0], &record.Record{Offset: 3, Key: []byte("door"), Value: []byte("open")})
+	tab.add(tab.parts[0], &record.Record{Offset: 3, Key: []byte("door"), Value: []byte("open")}, false)
 	whole := (&checkpoint{topic: "t", table: tab}).encode()
 	f.Add(whole[:len(whole)-4])
 	f.Fuzz(func(t *testing.T, b []byte) {

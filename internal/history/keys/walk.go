@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
 	"edged/client"
 	"edged/internal/logs"
 	"edged/record"
+	"edged/transport/mqtt"
 	"edged/transport/wire"
 )
 
@@ -75,6 +77,8 @@ type Walk struct {
 	walker *Walker
 	bytes  int64 // read so far
 	late   int   // records in a row at or after To
+	// headers are those of the record that is being visited, unless the record has them decoded.
+	headers rawHeaders
 }
 
 // Seek returns a walk from the first record at or after q.From to the present end of the partition.
@@ -99,6 +103,16 @@ func (w *Walker) Between(q Query, from, end record.Offset) *Walk {
 
 // Done reports whether the walk has ended.
 func (k *Walk) Done() bool { return k.Next >= k.End || k.late >= lateRecords }
+
+// HasHeader reports whether the record that is being visited has a header. It needs no Query.Headers, and allocates
+// nothing.
+func (k *Walk) HasHeader(r *record.Record, key string) bool {
+	return k.headers.has(key) || slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == key })
+}
+
+// IsOld reports whether the record that is being visited was put back or imported. The offset of such a record says
+// nothing about its age.
+func (k *Walk) IsOld(r *record.Record) bool { return k.HasHeader(r, mqtt.OldHeader) }
 
 // Step reads once, and calls visit for each selected record in the order of the log. visit must not block, and must copy
 // what it keeps. If it returns false, the step ends after that record. Step passes over what retention has deleted.
@@ -178,7 +192,7 @@ func (k *Walk) batch(b record.Batch, r *record.Record, visit func(*record.Record
 	if b.Codec() == record.None && !b.IsLost() {
 		for rest := []byte(b[record.BatchHeaderSize:]); len(rest) > 0; {
 			var ok bool
-			if rest, ok = parse(b, rest, r); !ok || k.Headers && r.Offset >= k.Next && k.selects(r) {
+			if k.headers, rest, ok = parse(b, rest, r); !ok || k.Headers && r.Offset >= k.Next && k.selects(r) {
 				return k.scan(b, r, visit)
 			}
 			if !k.take(r, visit) {
@@ -192,6 +206,7 @@ func (k *Walk) batch(b record.Batch, r *record.Record, visit func(*record.Record
 
 // scan is batch for any batch, from k.Next on. It is slower.
 func (k *Walk) scan(b record.Batch, r *record.Record, visit func(*record.Record) bool) bool {
+	k.headers = nil
 	for s, err := range b.Scan(record.ScanOptions{From: k.Next, MaxRecord: max(maxUnpacked, len(b))}) {
 		switch {
 		case err != nil:

@@ -44,7 +44,7 @@ func TestWalk_allocatesNothingForARecord(t *testing.T) {
 	batch, match := hallAndYard(record.None, make([]int64, 1000)...), Filter("+/temp")
 	allocs := testing.AllocsPerRun(5, func() {
 		k := &Walk{Query: Query{Match: match}, End: 1000}
-		if err := k.batches(batch, func(*record.Record) bool { return true }); err != nil || !k.Done() {
+		if err := k.batches(batch, func(r *record.Record) bool { return !k.IsOld(r) }); err != nil || !k.Done() {
 			t.Fatal(k.Next, err)
 		}
 	})
@@ -64,7 +64,7 @@ func FuzzParse(f *testing.F) {
 		var got record.Record
 		rest, ok := []byte(b[record.BatchHeaderSize:]), false
 		for want, err := range b.Records() {
-			rest, ok = parse(b, rest, &got)
+			_, rest, ok = parse(b, rest, &got)
 			if want.Headers = nil; err == nil && (!ok || !reflect.DeepEqual(got, want)) {
 				t.Fatalf("got %+v, want %+v", got, want)
 			}
