@@ -189,6 +189,11 @@ func (r *production) run() error {
 	if r.partitions = n; r.in.json && r.partition < 0 && !r.c.IsSet("keep-partitions") {
 		r.keep = fitsPartitions(r.source, n)
 	}
+	if r.in.json {
+		if warning := r.origins.noteFile(r.source, r.topic); warning != "" {
+			prompt(r.c).Warn(warning)
+		}
+	}
 	err = r.send()
 	// Each record fails when its own time is over, so this needs no deadline.
 	if flushErr := r.p.Flush(context.Background()); err == nil {

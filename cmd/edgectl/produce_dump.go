@@ -46,21 +46,43 @@ func (t *originTopics) note(from origin, line int64, target string) (warning str
 	}
 	t.warned = true
 	return fmt.Sprintf("line %d is of topic %.249q and earlier lines are of %.249q, but all go to topic %s; "+
-		"`edgectl put-back` writes stranded records to their own topics", line, from.Topic, t.first, target)
+		"to keep the topics apart, give each its own file, or run `edgectl put-back DIR` on the backup or data "+
+		"directory that has the records", line, from.Topic, t.first, target)
+}
+
+// noteFile is note for all lines of an input that is a file. So the warning comes before the first record is written.
+func (t *originTopics) noteFile(in io.Reader, target string) (warning string) {
+	l, isFile := linesOfFile(in)
+	for isFile && warning == "" {
+		line, err := l.jsonLine()
+		if err != nil { // Sending the lines reports the error.
+			break
+		}
+		warning = t.note(originOf(line), l.n, target)
+	}
+	return warning
+}
+
+// linesOfFile reads an input that is a regular file from its beginning. It does not move the file's position.
+func linesOfFile(in io.Reader) (l *lines, isFile bool) {
+	f, ok := in.(*os.File)
+	if !ok {
+		return nil, false
+	}
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return nil, false
+	}
+	return &lines{in: bufio.NewReaderSize(charset.NewReader(io.NewSectionReader(f, 0, info.Size())), 64<<10)}, true
 }
 
 // fitsPartitions reports whether the input is a file whose lines all name a partition, and whose highest one is the last of
 // n. Such a file most likely comes from a topic of n partitions. It does not move the file's position.
 func fitsPartitions(in io.Reader, n int32) bool {
-	f, ok := in.(*os.File)
-	if !ok || n == 1 {
+	l, isFile := linesOfFile(in)
+	if !isFile || n == 1 {
 		return false
 	}
-	info, err := f.Stat()
-	if err != nil || !info.Mode().IsRegular() {
-		return false
-	}
-	l := lines{in: bufio.NewReaderSize(charset.NewReader(io.NewSectionReader(f, 0, info.Size())), 64<<10)}
 	for highest := int32(-1); ; {
 		line, err := l.jsonLine()
 		if err != nil {
