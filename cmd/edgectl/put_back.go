@@ -62,6 +62,15 @@ func putBack(c *cli.Context) (err error) {
 	if c.IsSet("topic") && c.String("topic") == "" {
 		return usage(c, "--topic is empty")
 	}
+	if !c.Bool("dry-run") {
+		lock, err := putback.Lock(c.Args().First())
+		if errors.Is(err, record.ErrRefused) {
+			return err
+		}
+		if err == nil { // Reading DIR explains why it cannot be opened.
+			defer func() { _ = lock.Close() }() // Nothing was written to the file.
+		}
+	}
 	if c.Bool("discard") {
 		return discardSets(c, c.Args().First())
 	}

@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
+	"edged/client"
 	"edged/internal/cluster/split"
+	"edged/internal/data/backup"
 	"edged/internal/data/putback"
 	"edged/internal/data/stranded"
 	"edged/internal/env"
@@ -160,6 +163,59 @@ func TestPutBack_sets(t *testing.T) {
 		wantSets(t, dir, 1)
 	})
 
+	t.Run("a set without a readable description holds up no other set", func(t *testing.T) {
+		dir := t.TempDir()
+		writeSet(t, dir, "a", "beside", 0, reading{"k", "unknown", 5})
+		writeSet(t, dir, "b", "beside", 0, reading{"k", "intact", 5})
+		if err := os.Truncate(filepath.Join(dir, stranded.Folder, "a.json"), 10); err != nil {
+			t.Fatal(err)
+		}
+		wantExit(t, "put-back "+dir, exitFailed, "a.json")
+		wantOutput(t, "consume beside", "intact\n")
+		if _, err := os.Stat(filepath.Join(dir, stranded.Folder, "a.batches")); err != nil {
+			t.Error(err)
+		}
+	})
+
+	t.Run("a second command is refused while the first runs", func(t *testing.T) {
+		if runtime.GOOS == "windows" {
+			t.Skip("Windows cannot lock a directory")
+		}
+		dir := t.TempDir()
+		writeSet(t, dir, "a", "locked", 0, reading{"k", "once", 5})
+		lock, err := putback.Lock(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantExit(t, "put-back "+dir, exitRefused, "another `edgectl put-back` is using "+dir)
+		wantExit(t, "put-back --discard "+dir, exitRefused, "another")
+		wantExit(t, "put-back --dry-run "+dir, 0, "1 record would be put back")
+		if err := lock.Close(); err != nil {
+			t.Fatal(err)
+		}
+		wantPutBack(t, dir, putback.Counts{Records: 1, Written: 1})
+	})
+
+	t.Run("an old value is the last only if its key has nothing newer", func(t *testing.T) {
+		dir := t.TempDir()
+		mustRun(t, "", "topic create plain --partitions 1")
+		produceReadings(t, "plain", reading{"a", "25", 1})
+		writeSet(t, dir, "a", "plain", 0, reading{"a", "20", 5}, reading{"b", "7", 5})
+		wantPutBack(t, dir, putback.Counts{Records: 2, Written: 2})
+		wantExit(t, "--json keys plain a", 0, `"value":"25"`)
+		wantExit(t, "--json keys plain b", 0, `"value":"7"`)
+	})
+
+	t.Run("an old message revives no device", func(t *testing.T) {
+		dir := t.TempDir()
+		mustRun(t, "pump/status=offline\nhall/temp=25\n", "produce mqtt --key-separator =")
+		justNow := -time.Since(readingsNow).Milliseconds() / 60_000
+		writeSet(t, dir, "a", "mqtt", 0, reading{"pump/status", "online", justNow}, reading{"hall/temp", "20", justNow})
+		wantPutBack(t, dir, putback.Counts{Records: 2, Written: 2})
+		wantExit(t, "--json devices", 0, `"text":"25"`)
+		wantExit(t, "--json devices", 0, `"text":"offline"`)
+	})
+
 	t.Run("a user who may not write keeps the set", func(t *testing.T) {
 		dir := t.TempDir()
 		mustRun(t, "secret", "user add --yes --password-file - reader")
@@ -211,6 +267,73 @@ func TestPutBack_backup(t *testing.T) {
 	wantOutput(t, "consume mqtt", "21\n")
 }
 
+func TestPutBack_otherPartitionsAndDamagedBackup(t *testing.T) {
+	startMQTTNode(t)
+	dir := filepath.Join(t.TempDir(), "backup")
+	const keyCount = 12
+	mustRun(t, "", "topic create t --partitions 2")
+	var readings []reading
+	for i := range keyCount {
+		readings = append(readings, reading{fmt.Sprint("k", i), fmt.Sprint("k", i), 5})
+	}
+	produceReadings(t, "t", readings...)
+	mustRun(t, "", "topic create hit --partitions 1")
+	for _, value := range []string{"first", "damaged", "third"} { // Each record gets its own batch.
+		produceReadings(t, "hit", reading{"k", value, 5})
+	}
+	mustRun(t, "", "backup "+dir)
+
+	for _, partitions := range []int32{3, 1} {
+		mustRun(t, "", "topic delete t")
+		mustRun(t, "", fmt.Sprint("topic create t --partitions ", partitions))
+		wantPutBack(t, "--topic t "+dir, putback.Counts{Records: keyCount, Written: keyCount})
+		wantPutBack(t, "--topic t "+dir, putback.Counts{Records: keyCount, Held: keyCount})
+		found := 0
+		for partition := range partitions {
+			out, _, _ := edgectl(t, "", fmt.Sprint("consume t --partition ", partition))
+			for key := range strings.FieldsSeq(out) {
+				found++
+				if client.PartitionForKey([]byte(key), partitions) != partition {
+					t.Errorf("key %s is in partition %d of %d", key, partition, partitions)
+				}
+			}
+		}
+		if found != keyCount {
+			t.Errorf("%d partitions have %d records", partitions, found)
+		}
+	}
+
+	damageMiddle(t, dir, "hit")
+	mustRun(t, "", "topic delete hit")
+	for range 2 {
+		wantExit(t, "put-back --topic hit "+dir, exitFailed, "the backup is damaged, and up to 1 record")
+		wantOutput(t, "consume hit", "first\nthird\n")
+	}
+}
+
+// damageMiddle changes the byte in the middle of a topic's first file in a backup.
+func damageMiddle(t *testing.T, dir, topic string) {
+	t.Helper()
+	b, err := backup.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, copied := range b.Topics {
+		if copied.Name != topic {
+			continue
+		}
+		path := filepath.Join(dir, copied.Partitions[0].Segments[0].Name)
+		data, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		data[len(data)/2] ^= 0xff
+		if err := os.WriteFile(path, data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestPutBack_marksWhatTheSummariesInclude(t *testing.T) {
 	startMQTTNode(t)
 	dir := filepath.Join(t.TempDir(), "backup")
@@ -236,6 +359,11 @@ func TestPutBack_stoppedNode(t *testing.T) {
 	former := startMQTTNode(t)
 	mustRun(t, "", "topic create t --partitions 1")
 	produceReadings(t, "t", reading{"k", "expired", 9}, reading{"k", "shared", 8}, reading{"k", "stranded", 7})
+	mustRun(t, "", "topic create u --partitions 2")
+	mustRun(t, "elsewhere\n", "produce u --partition 0")
+	for _, batch := range []string{"a\nb\n", "c\n", "d\ne\n"} {
+		mustRun(t, batch, "produce u --partition 1")
+	}
 	if err := former.stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -245,18 +373,24 @@ func TestPutBack_stoppedNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var group record.GroupID
+	groups := map[string]record.GroupID{}
 	for _, g := range edgectlJSON[struct{ Groups []groupJSON }](t, "dump "+former.dir).Groups {
-		if g.Holds == "t/0" {
-			group = g.Group
-		}
+		groups[g.Holds] = g.Group
 	}
 
 	startMQTTNode(t)
 	mustRun(t, "", "topic create t --partitions 1")
 	produceReadings(t, "t", reading{"k", "shared", 8})
-	stopWith(split.Stop{Records: 1, Stranded: []split.Range{{Topic: "t", Group: group, From: 2, Next: 3}}})
+	stopWith(split.Stop{Records: 1, Stranded: []split.Range{{Topic: "t", Group: groups["t/0"], From: 2, Next: 3}}})
 	wantPutBack(t, former.dir, putback.Counts{Records: 1, Written: 1})
+
+	stopWith(split.Stop{Records: 3, Stranded: []split.Range{
+		{Topic: "u", Group: groups["u/1"], From: 1, Next: 2}, {Topic: "u", Group: groups["u/1"], From: 3, Next: 5},
+	}})
+	wantPutBack(t, former.dir, putback.Counts{Records: 3, Written: 3})
+	wantPutBack(t, former.dir, putback.Counts{Records: 3, Held: 3})
+	wantOutput(t, "consume u --partition 0", "")
+	wantOutput(t, "consume u --partition 1", "b\nd\ne\n")
 
 	stopWith(split.Stop{Records: -1}) // The node has never counted its records.
 	wantPutBack(t, "--topic t "+former.dir, putback.Counts{Records: 3, Written: 1, Held: 2})
@@ -272,5 +406,15 @@ func TestProduce_warnsOnceOfSeveralTopics(t *testing.T) {
 		if code != 0 || strings.Count(errOut, "warning: ") != warnings {
 			t.Errorf("%q: exit code %d: %s", input, code, errOut)
 		}
+	}
+
+	// The second line ends the command. So only a look at the whole file, before the first write, finds topic b.
+	file := filepath.Join(t.TempDir(), "lines.json")
+	if err := os.WriteFile(file, []byte(line("a")+"no record\n"+line("b")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, errOut, _ := edgectl(t, "", "produce all --from-json --file "+file)
+	if !strings.HasPrefix(errOut, "warning: line 3 is of topic") || !strings.Contains(errOut, "edgectl put-back DIR") {
+		t.Errorf("the command says: %s", errOut)
 	}
 }
