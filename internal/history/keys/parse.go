@@ -11,8 +11,8 @@ import (
 // maxUnpacked is the largest record that a walk takes from a compressed batch, in bytes.
 const maxUnpacked = 4 << 20
 
-// parse takes one record off the body of an uncompressed batch. Unlike record.Batch.Scan it does not decode the headers,
-// which every MQTT message has, and so allocates nothing.
+// parse takes one record off the body of an uncompressed batch. Unlike record.Batch.Scan it does not decode the
+// headers, which every MQTT message has, and so allocates nothing.
 func parse(b record.Batch, src []byte, r *record.Record) (headers rawHeaders, rest []byte, ok bool) {
 	raw, rest, ok := field(src)
 	if !ok || len(raw) == 0 {

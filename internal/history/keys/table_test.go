@@ -68,7 +68,8 @@ func TestTable_keepsTheNewestKeysWithinItsBytes(t *testing.T) {
 	tab := &table{maxBytes: 64 << 10}
 	tab.bound(0, span{0, 1000})
 	for o := range record.Offset(1000) {
-		tab.add(tab.parts[0], &record.Record{Offset: o, Key: fmt.Appendf(nil, "%03d", o), Value: make([]byte, 2*MaxValueBytes)}, false)
+		r := record.Record{Offset: o, Key: fmt.Appendf(nil, "%03d", o), Value: make([]byte, 2*MaxValueBytes)}
+		tab.add(tab.parts[0], &r, false)
 		if tab.bytes > tab.maxBytes {
 			t.Fatalf("%d bytes", tab.bytes)
 		}
