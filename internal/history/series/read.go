@@ -411,10 +411,11 @@ func (r *reading) readTail(ctx context.Context, p int32) error {
 }
 
 func (r *reading) walk(ctx context.Context, k *keys.Walk, wants func(*record.Record) bool) (err error) {
-	k.Headers = len(r.shards) > 0 // for IsCounted; without summaries, the chart needs those records too
+	hasSummaries := len(r.shards) > 0
 	for err == nil && !k.Done() {
 		err = k.Step(ctx, func(rec *record.Record) bool {
-			if !summary.IsCounted(rec) && wants(rec) && !r.earlier.has(rec) {
+			counted := hasSummaries && k.HasHeader(rec, summary.CountedHeader)
+			if !counted && wants(rec) && !r.earlier.has(rec) {
 				r.chart.addRecord(rec)
 			}
 			return true
