@@ -33,8 +33,8 @@ func IsTwin(err error) bool {
 
 // RemovedError returns the error of a node that was removed from its cluster.
 func RemovedError(self record.NodeID, dir string) error {
-	text := fmt.Sprintf("node %d was permanently removed from its cluster; move %s away to join as a new node. "+
-		"Its records are kept there: `edgectl dump` reads them", self, dir)
+	text := fmt.Sprintf("this node was permanently removed from its cluster; move %s away to join as a new node. "+
+		"Its records are kept there: `edgectl dump` reads them", dir)
 	return &config.Error{Faults: []string{text}, Cause: metadata.ErrNodeBanned}
 }
 
