@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -103,7 +102,7 @@ func (n *Node) describeSelf() wire.NodeDescription {
 	for _, s := range n.peers.Peers() {
 		ps := wire.PeerStatus{ID: s.Node, Addr: s.Addr, Up: s.Up}
 		if !s.Up {
-			ps.Problem = cmp.Or(n.split.WhyAway(s.Node), s.LastError)
+			ps.Problem = s.LastError
 		} else {
 			ps.PauseMs = n.health.pausing.of(s.Node).Milliseconds()
 		}

@@ -52,7 +52,6 @@ func (h peerHandler) PeerUp(id peer.Identity) {
 	h.n.health.refusals.forget(id.Node)
 	h.n.view.NodeConnected(id.Node)
 	h.n.resync.Connected(id.Node)
-	_ = h.n.split.Rejoined(id.Node) // after an error the problem stays until the next connection
 	h.n.ports.trust.NoteCertificate(id.Node)
 	h.n.pairer.Wake()
 	h.n.wake()

@@ -24,6 +24,7 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "node describe"},
 	{command: "node remove", args: "--cancel 8"},
 	{command: "node recover"}, // needs a real node: its own test
+	{command: "node give-up"}, // needs two real clusters: test/giveup_test.go
 	{command: "pair"},         // needs the socket of a real node: test/pairing_test.go
 	{command: "join"},         // as pair
 	{command: "topic create", args: "t --partitions 2"},
@@ -183,7 +184,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 				if strings.HasPrefix(c.command, "group") || c.command == "upstream reset" || c.command == "dump" || c.command == "repair" || c.command == "cert" {
 					continue
 				}
-				if c.command == "cert allow" || c.command == "cert new-authority" || c.command == "put-back" {
+				if c.command == "cert allow" || c.command == "cert new-authority" || c.command == "put-back" || c.command == "node give-up" {
 					continue
 				}
 				out, errOut, code := edgectl(t, c.stdin, line)

@@ -60,7 +60,7 @@ func (g *Guard) PlanGiveUp(ctx context.Context) (GiveUpPlan, error) {
 	if err != nil {
 		return GiveUpPlan{}, err
 	}
-	return r.plan(g.node.Self()), nil
+	return r.plan(g.self()), nil
 }
 
 func (r rival) plan(self Party) GiveUpPlan {
@@ -87,7 +87,7 @@ func (g *Guard) GiveUp() (GiveUpPlan, error) {
 	if err != nil {
 		return GiveUpPlan{}, err
 	}
-	self := g.node.Self()
+	self := g.self()
 	verdict := &Verdict{By: r.Party, Cluster: self.Cluster, Nodes: self.Members, Orphans: r.orphans, GivenUpOn: self.Node}
 	var winners []string
 	if r.proven { // Any other rival would refuse the call.

@@ -70,11 +70,12 @@ func Open(node Node, dir env.Dir, store *storage.Store, id storage.Identity) (*G
 	if l.Cluster != id.Cluster {
 		l = ledger{}
 	}
+	l.Returns = slices.DeleteFunc(l.Returns, func(r returned) bool { return r.Forked })
 	g.ledger.Store(&l)
 	switch s, err := Stopped(dir); {
 	case err != nil:
 		return nil, fmt.Errorf("this node was removed or refused, and %w; move %s away to join as a new node", err, dir.Path)
-	case s != nil && s.Node != id.Node:
+	case s != nil && (s.Node != id.Node || s.Forked):
 		return g, stoppedFile.Remove(dir)
 	case !faultForgetRemoval:
 		g.stop.Store(s)
@@ -150,23 +151,6 @@ func (g *Guard) Refused(text string) {
 	}
 }
 
-// Forked stops a node permanently whose disk has another history than its cluster. Settle tells the contacts.
-func (g *Guard) Forked(stranded []Range, records int64, contacts []string) {
-	g.updateStop(func(s *Stop) {
-		s.Forked, s.Stranded, s.Records, s.Contacts = true, stranded, records, g.contacts(contacts...)
-	})
-}
-
-// Rejoined ends the problem about a forked node that is connected again, with another disk.
-func (g *Guard) Rejoined(id record.NodeID) error {
-	if g.ledger.Load().find(id) < 0 {
-		return nil
-	}
-	return g.updateLedger(func(l *ledger) {
-		l.Returns = slices.DeleteFunc(l.Returns, func(r returned) bool { return r.Node == id && r.Forked })
-	})
-}
-
 // WasRemoved is LeftBehind for a node that may not have applied its metadata yet. It reads the disk.
 func (g *Guard) WasRemoved(id record.NodeID) bool { return g.removed()(id) }
 
@@ -181,15 +165,6 @@ func (g *Guard) Removed(by Member) {
 	})
 }
 
-// WhyAway returns the problem about a member that has stopped permanently, or "".
-func (g *Guard) WhyAway(id record.NodeID) string {
-	l := g.ledger.Load()
-	if i := l.find(id); i >= 0 && l.Returns[i].Forked {
-		return l.Returns[i].forkedText()
-	}
-	return ""
-}
-
 // Problems returns a line for each rival and each former node that needs the owner.
 func (g *Guard) Problems() (lines []string) {
 	self := g.self()
@@ -202,9 +177,7 @@ func (g *Guard) Problems() (lines []string) {
 	}
 	for _, r := range l.Returns {
 		runsAgain := slices.ContainsFunc(rivals, func(o rival) bool { return o.Node == r.Node || has(o.Members, r.Node) })
-		if r.Forked && !g.LeftBehind(r.Node) {
-			lines = append(lines, r.forkedText())
-		} else if r.isProblem() && !(r.Running && runsAgain) {
+		if r.isProblem() && !(r.Running && runsAgain) {
 			lines = append(lines, r.text(self))
 		}
 	}
@@ -240,9 +213,7 @@ func (g *Guard) count() {
 func (g *Guard) note(r returned) error {
 	news := false
 	err := g.updateLedger(func(l *ledger) { news = l.note(r) })
-	if news && r.Forked {
-		g.node.Event(r.forkedText())
-	} else if news {
+	if news {
 		g.node.Event(r.text(g.self()))
 	}
 	return err

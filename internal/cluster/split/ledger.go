@@ -27,7 +27,7 @@ type returned struct {
 	Dir       string `json:"dir,omitempty"`    // its data directory, if it has told
 	Running   bool   `json:"running"`          // it was a rival, and has not stopped permanently
 	Records   int64  `json:"records"`          // stranded, or uncounted
-	Forked    bool   `json:"forked,omitempty"` // it has stopped because of an old image, and was still a member
+	Forked    bool   `json:"forked,omitempty"` // an older release has noted a member with an old disk; Open drops it
 	Dismissed bool   `json:"dismissed"`
 }
 
@@ -64,16 +64,6 @@ func (r returned) isProblem() bool { return !r.Dismissed && (r.Running || r.Reco
 
 // removeCommand returns the command that ends the problem about a node.
 func removeCommand(id record.NodeID) string { return fmt.Sprintf("`edgectl node remove %d`", id) }
-
-// forkedText is the problem about a forked node until it is removed.
-func (r returned) forkedText() string {
-	text := fmt.Sprintf("%.64q at %.64s has stopped permanently, because an old image of its disk has run. The records here are intact: keep them. ", r.Name, r.Addr)
-	if r.Records > 0 {
-		text += fmt.Sprintf("It holds %s that this cluster lacks: `edgectl dump --stranded %s` prints them there. ", units.Count(r.Records, "record"), r.dirWord())
-	}
-	return text + "Then write the image again, and start it while this node runs. Or run " + removeCommand(r.Node) +
-		" here, and pair it as a new node"
-}
 
 // defaultDir stands for the data directory of an older release, which does not tell its own.
 const defaultDir = "/var/lib/edged"

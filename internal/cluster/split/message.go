@@ -66,7 +66,7 @@ type Message struct {
 	Verdict *Verdict // about the receiver
 	History History  // with a verdict, for a rival, and for a member of the sender's cluster
 	Stopped bool     // the sender has stopped permanently
-	Forked  bool     // because of an old image
+	Forked  bool     // because of an old image; only older releases send it
 	Records int64    // that are stranded on it, or uncounted
 	// Rival is true if the sender takes the receiver for a rival. Taken then counts the sender's records since the parting.
 	Rival bool

@@ -32,7 +32,7 @@ func (g *Guard) Receive(m Message) (Message, error) {
 
 // message is what a node that has stopped says to another node.
 func (s *Stop) message(self, to Party) Message {
-	out := Message{From: self, Stopped: true, Forked: s.Forked, Records: s.Records}
+	out := Message{From: self, Stopped: true, Records: s.Records}
 	if s.Verdict.names(to) && !s.Verdict.isUnasked() {
 		out.Verdict = s.Verdict
 		out.History = s.History
@@ -54,14 +54,10 @@ func (g *Guard) answerMember(self Party, m Message) (Message, error) {
 	}
 	// The member has two disks. The history tells the stopped one what a recovery has cut off.
 	out.Verdict = &Verdict{By: self, Cluster: self.Cluster}
-	other := returnedOf(m)
-	if m.Forked {
-		other.Forked = true
-		return out, g.note(other)
-	}
-	if m.Records <= 0 {
+	if m.Forked || m.Records <= 0 { // A member with an old image catches up once it is upgraded.
 		return out, nil
 	}
+	other := returnedOf(m)
 	other.Node ^= 1 // The other disk runs under that id, and the command that clears the message must not remove it.
 	return out, g.note(other)
 }

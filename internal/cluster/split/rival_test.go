@@ -91,6 +91,15 @@ func TestRival_thatIsSwitchedOffStaysAProblemOnlyWithRecords(t *testing.T) {
 	}
 }
 
+func TestGiveUp_tellsACopyWhichSideItIs(t *testing.T) {
+	original, restored := open(t, 1, 1), open(t, 2, 9)
+	meet(t, restored, original)
+	plan, err := restored.PlanGiveUp(t.Context())
+	if err != nil || plan.Question != "Stop the restored copy permanently?" || restored.halted {
+		t.Errorf("stopped: %v; the plan is %+v, %v", restored.halted, plan, err)
+	}
+}
+
 func TestGiveUp_isRefusedBesideAnUnrelatedCluster(t *testing.T) {
 	a, b := open(t, 1, 1), open(t, 7, 2)
 	meet(t, a, b)

@@ -17,6 +17,8 @@ type side struct {
 	Party
 	role  string          // role is a name such as "the original".
 	taken *stranded.Tally // taken is nil if it is not known.
+	// older is true for a release that lacks the command to give up.
+	older bool
 }
 
 // sidesOf names two rivals. Both of them arrive at the same names.
@@ -30,7 +32,7 @@ func sidesOf(self, other Party) (ours, theirs side) {
 		case p.Cluster != beside.Cluster:
 			return fmt.Sprintf("the restored copy at %.64s", firstOf(p).Addr)
 		}
-		return fmt.Sprintf("the half of %.64q", firstOf(p).Name)
+		return fmt.Sprintf("the half at %.64s", firstOf(p).Addr)
 	}
 	return side{Party: self, role: role(self, other)}, side{Party: other, role: role(other, self)}
 }
@@ -51,12 +53,20 @@ func inOrder(a, b side) (first, second side) {
 }
 
 // text returns a name and an address, such as `"pi1" at 10.0.0.1:7400`.
-func (m Member) text() string { return fmt.Sprintf("%.64q at %.64s", m.Name, m.Addr) }
+func (m Member) text() string {
+	if m.Name == "" { // An older release names only itself.
+		return fmt.Sprintf("the node at %.64s", m.Addr)
+	}
+	return fmt.Sprintf("%.64q at %.64s", m.Name, m.Addr)
+}
 
 // String returns the role of a side with its nodes.
 func (s side) String() string {
 	var nodes []string
 	for _, m := range s.Members[:min(len(s.Members), maxNamed)] {
+		if m.Node == s.Node {
+			m = s.Member
+		}
 		nodes = append(nodes, m.text())
 	}
 	if more := len(s.Members) - maxNamed; more > 0 {
@@ -80,6 +90,9 @@ func (s side) takenText() string {
 
 // giveUpText says how to make a side give up.
 func (s side) giveUpText() string {
+	if s.older {
+		return fmt.Sprintf("`sudo edgectl node give-up` on %.64q, after upgrading that side", s.Name)
+	}
 	if s.Socket == "" {
 		return fmt.Sprintf("`edgectl --node %s node give-up`", shellWord(s.Addr))
 	}
@@ -101,6 +114,7 @@ func (r rival) sides(self Party) (ours, theirs side) {
 	ours, theirs = sidesOf(self, r.Party)
 	ours.taken = r.ours.result()
 	theirs.taken = r.theirs
+	theirs.older = r.proven && r.Socket == ""
 	return ours, theirs
 }
 

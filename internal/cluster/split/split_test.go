@@ -44,6 +44,7 @@ func must(t *testing.T, err error) {
 // open returns a node. Clusters 2 and 3 are restores of cluster 1.
 func open(t *testing.T, cluster byte, members ...record.NodeID) *fakeNode {
 	f := &fakeNode{party: Party{Member: Member{Node: members[0]}, Cluster: record.ClusterID{cluster}, Serving: true}}
+	f.party.Socket = "edged.sock"
 	for _, id := range members {
 		f.party.Members = append(f.party.Members, Member{Node: id})
 	}
@@ -89,5 +90,21 @@ func TestVerdict_halvesThatRemovedEachOtherBothSaySoUntilDismissed(t *testing.T)
 	known, err := a.Dismiss(t.Context(), 2)
 	if meet(t, a, b); !known || err != nil || len(a.Problems()) > 0 {
 		t.Errorf("after the dismissal (%v, %v): %q", known, err, a.Problems())
+	}
+}
+
+func TestOpen_dropsWhatAnOlderReleaseStoredAboutAnOldImage(t *testing.T) {
+	f := open(t, 1, 1, 2)
+	must(t, stoppedFile.Save(f.dir, &Stop{Node: 1, Forked: true, Records: 20}))
+	forked := returned{Member: Member{Node: 2}, Forked: true, Records: 20}
+	must(t, splitsFile.Save(f.dir, ledger{Cluster: f.party.Cluster, Returns: []returned{forked}}))
+
+	g, err := Open(f, f.dir, f.store, storage.Identity{Node: 1, Cluster: f.party.Cluster})
+	must(t, err)
+	_, err = g.Receive(Message{From: open(t, 1, 2, 1).party, Stopped: true, Forked: true, Records: 20})
+	must(t, err)
+	stored, err := Stopped(f.dir)
+	if g.Settle(t.Context()) != nil || stored != nil || err != nil || len(g.Problems()) > 0 {
+		t.Errorf("it has stored %+v, %v, and says %q", stored, err, g.Problems())
 	}
 }

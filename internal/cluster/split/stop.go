@@ -22,7 +22,7 @@ type Stop struct {
 	Node     record.NodeID `json:"node"`              // a directory with a new identity ignores it
 	Name     string        `json:"name,omitempty"`    // of the node; older releases did not store it
 	Refusal  string        `json:"refusal,omitempty"` // the whole message, if the node was not left behind but refused
-	Forked   bool          `json:"forked,omitempty"`  // its disk has another history than the cluster; see package resync
+	Forked   bool          `json:"forked,omitempty"`  // an older release has stopped for an old disk; Open drops the file
 	Contacts []string      `json:"contacts"`          // native addresses at which the cluster may answer
 	Verdict  *Verdict      `json:"verdict"`           // nil until the cluster has answered
 	History  History       `json:"history"`           // of the cluster
@@ -41,14 +41,13 @@ type Range struct {
 
 // Text tells the owner what has happened, and what to do with the data directory.
 func (s *Stop) Text(dir string) string {
+	if s.Forked {
+		return "an older release has stopped this node because of an old image of its disk; start edged again, and it catches up"
+	}
 	save := ""
 	if s.Records > 0 {
 		save = fmt.Sprintf("This disk holds %s that the cluster lacks: run %s. ",
 			units.Count(s.Records, "record"), putBackCommand(s.runningAddr(), shellWord(dir)))
-	}
-	if s.Forked {
-		return fmt.Sprintf("node %d has stopped permanently, because an old image of its disk has run and the cluster has another history. %s"+
-			"Write the image again, and start it while the other nodes run. Or move %s away to join as a new node", s.Node, save, dir)
 	}
 	if s.Refusal != "" {
 		return save + s.Refusal
@@ -106,7 +105,7 @@ func StoredMetadata(s *storage.Store) (*metadata.Picture, error) {
 
 // count sets Stranded and Records, as far as the cluster's history is known.
 func (s *Stop) count(store *storage.Store) error {
-	if s.Verdict == nil || s.Forked && s.Records > 0 {
+	if s.Verdict == nil {
 		return nil
 	}
 	p, err := StoredMetadata(store)
