@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"bytes"
 	"encoding/binary"
 	"unsafe"
 
@@ -34,6 +35,9 @@ func parse(b record.Batch, src []byte, r *record.Record) (headers rawHeaders, re
 type rawHeaders []byte
 
 func (h rawHeaders) has(key string) bool {
+	if !bytes.Contains(h, []byte(key)) { // This is quicker than the loop, and settles nearly all records.
+		return false
+	}
 	_, rest, ok := varint(h)
 	for ok && len(rest) > len(key) {
 		var name []byte
