@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/base/witness"
 	"edged/internal/data/stranded"
 	"edged/metadata"
 	"edged/record"
@@ -133,18 +134,27 @@ func (t *Tracker) countDispute(ctx context.Context, nodes pair, addrs addresses)
 	if first.Old != second.Old || first.GaveUp || second.GaveUp {
 		return "", errSettling
 	}
-	onlyFirst, err := t.onlyOn(ctx, first, second, addrs)
+	onlyFirst, err := describeTally(t.onlyOn(ctx, first, second, addrs))
 	if err != nil {
 		return "", err
 	}
-	onlySecond, err := t.onlyOn(ctx, second, first, addrs)
+	onlySecond, err := describeTally(t.onlyOn(ctx, second, first, addrs))
 	if err != nil {
 		return "", err
 	}
 	return disputeText(nameIn(first.picture, first.id), nameIn(second.picture, second.id), onlyFirst, onlySecond), nil
 }
 
-func disputeText(first, second string, onlyFirst, onlySecond stranded.Tally) string {
+// describeTally words a count. A witness may not read logs, and an earlier release cannot show them. The owner must be
+// able to choose all the same.
+func describeTally(tally stranded.Tally, err error) (string, error) {
+	if errors.Is(err, witness.ErrOnlyVotes) || errors.Is(err, record.ErrUnsupported) {
+		return "an uncounted number of records", nil
+	}
+	return tally.String(), err
+}
+
+func disputeText(first, second, onlyFirst, onlySecond string) string {
 	return fmt.Sprintf("%[1]s and %[2]s have different histories, because an old image has run. Both keep their data until you choose. "+
 		"%[1]s holds %[3]v that %[2]s lacks, and %[2]s holds %[4]v that %[1]s lacks. "+
 		"To go on with %[1]s, run `sudo edgectl node give-up` on %[2]s. To go on with %[2]s, run that command on %[1]s. "+
