@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -102,7 +103,7 @@ func (n *Node) describeSelf() wire.NodeDescription {
 	for _, s := range n.peers.Peers() {
 		ps := wire.PeerStatus{ID: s.Node, Addr: s.Addr, Up: s.Up}
 		if !s.Up {
-			ps.Problem = s.LastError
+			ps.Problem = cmp.Or(n.resync.WhyAway(s.Node), s.LastError)
 		} else {
 			ps.PauseMs = n.health.pausing.of(s.Node).Milliseconds()
 		}

@@ -13,13 +13,20 @@ import (
 
 // What a node says that is refused for an earlier run names both causes, and what to do for each.
 func TestTwinError_saysWhatToDo(t *testing.T) {
-	for _, err := range []error{peer.ErrClone, peer.ErrOldLife, metadata.ErrNodeStale} {
+	for _, err := range []error{peer.ErrOldLife, metadata.ErrNodeStale} {
 		text := TwinError(err, 42, "/var/lib/edged").Error()
 		for _, part := range []string{"copied", "backup", "power is cut", "forgotten votes", "move /var/lib/edged away", "edgectl node remove 42", "without bootstrap-expect", "replace the card"} {
 			if !strings.Contains(text, part) {
 				t.Errorf("%v does not say %q:\n%s", err, part, text)
 			}
 		}
+	}
+}
+
+func TestTwinError_givesARunningCloneOneStep(t *testing.T) {
+	text := TwinError(peer.ErrClone, 42, "/var/lib/edged").Error()
+	if !strings.Contains(text, "move /var/lib/edged away") || strings.Contains(text, "node remove") {
+		t.Error(text)
 	}
 }
 

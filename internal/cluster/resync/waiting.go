@@ -112,3 +112,21 @@ func (t *Tracker) Problems() (lines []string) {
 	slices.Sort(lines)
 	return lines
 }
+
+// WhyAway returns the line of Problems that explains why another node is not connected, or "". Starting that node would
+// not help, so the status must not advise it.
+func (t *Tracker) WhyAway(id record.NodeID) string {
+	lines := t.Problems()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	reason := t.mu.notices[id].text
+	if d := t.mu.disputes[pairOf(t.mu.Node, id)]; reason == "" && d.isOpen() {
+		reason = d.text
+	}
+	for _, line := range lines {
+		if reason != "" && strings.HasSuffix(line, reason) {
+			return line
+		}
+	}
+	return ""
+}

@@ -89,8 +89,6 @@ func (r returned) text(self Party) string {
 			"To get them, start it again and follow the status. Or clear this message with " + removeCommand(r.Node)
 	case r.Records == 0:
 		return who + " has stopped; it holds no records that this cluster lacks"
-	case r.Records < 0:
-		return fmt.Sprintf("%s has stopped. %s`sudo edgectl dump %s` reads them there. %s", who, holds, r.dirWord(), then)
 	}
 	return fmt.Sprintf("%s has stopped. %sRun %s there. %s", who, holds, putBackCommand(self.Addr, r.dirWord()), then)
 }

@@ -59,8 +59,9 @@ func (s *Stop) Text(dir string) string {
 		return fmt.Sprintf("%s. It has taken no records that the cluster lacks; move %s away to join as a new node",
 			s.cause(dir), dir)
 	}
-	return fmt.Sprintf("%s; move %s away to join as a new node. Its records are kept there: `edgectl dump` reads them",
-		s.cause(dir), dir)
+	return fmt.Sprintf("%s. Its records are kept, and `edgectl dump` reads them. To give the cluster those that it lacks, "+
+		"run %s. Then move %s away to join as a new node",
+		s.cause(dir), putBackCommand(s.runningAddr(), shellWord(dir)), dir)
 }
 
 // cause says why the node has stopped.
