@@ -8,6 +8,7 @@
 //     each commit is upgraded node by node. testdata/COMMIT/backup holds a backup. testdata/2ff7358f/additions holds a
 //     data directory and a backup with a queue, summaries and a retired authority.
 //   - An upgrade can be undone. Each commit starts again on the data, until the upgrade is finished.
+//   - An old image costs no message. Images of the two last commits run apart, are upgraded, and meet their partner.
 //
 // The released commits themselves have written all of testdata: go test ./test/promises -update lets them do so again,
 // which is needed only when a test asks for more. Nothing there changes by hand, and what is new needs no line before it
