@@ -43,6 +43,8 @@ var faults = []planted{
 	{"stale-may-win", metadata.PlantFault, "witness", 30},
 	{"rejoin-early", partition.PlantFault, "two", 30},
 	{"trust-old-disk", resync.PlantFault, "images", 12},
+	{"trust-unshared-log", resync.PlantFault, "no-lineage", 24},
+	{"restore-stops-original", split.PlantFault, "restore-beside", 12},
 	{"forget-removal", split.PlantFault, "returns", 6},
 	{"no-stable", partition.PlantFault, "transactions", 12},
 	{"lose-open", partition.PlantFault, "transactions", 12},

@@ -75,6 +75,8 @@ var profiles = []profile{
 	{name: "images", script: runImages},
 	{name: "pairing", script: runPairing},
 	{name: "returns", script: runReturns},
+	{name: "no-lineage", script: runNoLineage},
+	{name: "restore-beside", script: runRestoreBeside},
 	{name: "restore-queues", script: runRestoreQueues},
 	{name: "swarm", script: runSwarm},
 }

@@ -72,7 +72,7 @@ func formWithQueues(w *world) *queueRun {
 		cfg.MQTTSessionExpiry = config.Never // A step of the clock may pass the usual week.
 	})
 	q := &queueRun{
-		scriptRun: formScriptOf(w, 1+2*w.rng.IntN(2)),
+		scriptRun: formForScript(w, 1+2*w.rng.IntN(2)),
 		up:        &flow{w: w, window: 1},
 		down:      &flow{w: w, window: 1},
 		pictures:  &flow{w: w, window: 1},

@@ -15,7 +15,7 @@ const (
 )
 
 func runReturns(w *world) {
-	r := formScriptOf(w, 2+w.rng.IntN(2))
+	r := formForScript(w, 2+w.rng.IntN(2))
 	time.Sleep(failOverWithin)
 	r.mustWrite(w.machines, 5, lawLive, "before the recovery")
 	time.Sleep(time.Second)
@@ -36,7 +36,7 @@ func runReturns(w *world) {
 	if w.chance(2) { // they cannot know
 		r.switchOff(left)
 		r.switchOn(lost...)
-		r.writeAt(lost, 4, liveWithin)
+		r.write(lost, 4, liveWithin)
 		time.Sleep(time.Second)
 		w.stepClock()
 		r.switchOn(left)
@@ -50,7 +50,7 @@ func runReturns(w *world) {
 	r.checkCounted(left, lost)
 	r.switchOff(w.machines...)
 	r.switchOn(lost...)
-	if r.writeAt(lost, 1, 2*failOverWithin) > 0 {
+	if r.write(lost, 1, 2*failOverWithin) > 0 {
 		w.fail(lawRemoved, "a removed node has acknowledged a record")
 	}
 	r.switchOff(lost...)

@@ -2,19 +2,36 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"edged/internal/cluster/split"
 	"edged/internal/data/restore"
+	"edged/node"
 	"edged/record"
 	"edged/transport/wire"
 )
 
-// formScriptOf makes a cluster with the script's topic. Two nodes get a witness in half of the runs.
-func formScriptOf(w *world, nodes int) *scriptRun {
-	r := &scriptRun{world: w, client: newRouter(w, 1), acked: map[string]bool{}}
+// This file has the steps that the scripts for old disks, recoveries and restores share.
+
+const (
+	scriptTopic = "t"
+	// giveUpCommand is the advice of both sides of a cluster that runs twice.
+	giveUpCommand = "node give-up"
+)
+
+// scriptRun is a run with one client, which the script drives.
+type scriptRun struct {
+	*world
+	client *router
+}
+
+// formForScript makes a cluster with the script's topic. Two nodes get a witness in half of the runs.
+func formForScript(w *world, nodes int) *scriptRun {
+	r := &scriptRun{world: w, client: newRouter(w, 1)}
 	w.drawConditions()
 	wrongClock(w)
 	w.clock.ahead.Add(int64(24 * time.Hour)) // No step leads before 1970, which Linux does not allow.
@@ -27,8 +44,69 @@ func formScriptOf(w *world, nodes int) *scriptRun {
 	return r
 }
 
-// writeAt sends records to the script's topic through some machines, and returns how many were acknowledged in time.
-func (r *scriptRun) writeAt(machines []*machine, count int, within time.Duration) (done int) {
+// revive does what the program and its supervisor do: it starts a machine that is off, or whose node asks for a restart.
+// A node that has stopped permanently stays off.
+func (w *world) revive(m *machine) {
+	if l := m.life; l != nil && ended(l) && errors.As(l.err, new(*node.ReopenError)) {
+		m.kill()
+	}
+	if m.life == nil && !m.refused {
+		m.powerOn()
+		m.refused = m.start() != nil
+	}
+}
+
+// isWhole reports whether all nodes run, and those with records are voters with equal logs. The only problem that a
+// status may have is stranded records.
+func (r *scriptRun) isWhole() bool {
+	holders := 0
+	for _, m := range r.machines {
+		r.revive(m)
+		if !m.witness {
+			holders++
+		}
+	}
+	if slices.ContainsFunc(r.machines, func(m *machine) bool {
+		return m.life == nil || ended(m.life) || !m.life.registered() || m.life.n.Picture().Behind(m.life.id) > 0
+	}) {
+		return false
+	}
+	unsettled := func(p *part) bool {
+		_, rs := r.replicas(p)
+		return len(rs) != holders || len(rs[0].v.Voters) != holders || !r.led(p) || !r.settled(p)
+	}
+	if slices.ContainsFunc(r.hist.parts(), unsettled) {
+		return false
+	}
+	isTrouble := func(problem string) bool { return !strings.Contains(problem, "stranded") }
+	return !slices.ContainsFunc(r.problemsOf(r.machines...), isTrouble)
+}
+
+func (r *scriptRun) whole(law string) {
+	if !r.await(settleWithin, r.isWhole) {
+		r.fail(law, "the cluster is not whole after %v: %q", settleWithin, r.problemsOf(r.machines...))
+	}
+}
+
+// giveUp does what `edgectl node give-up --yes` does at a machine.
+func (w *world) giveUp(m *machine) {
+	c := (&realClient{w: w, name: "operator"}).connect()
+	defer func() { _ = c.Close() }()
+	ctx, cancel := context.WithTimeout(context.Background(), liveWithin)
+	defer cancel()
+	w.story.tell(m.name, "IS TOLD TO GIVE UP")
+	addr := fmt.Sprintf("%s:%d", m.addr(), nativePort)
+	_, err := split.AskGiveUp.CallAt(ctx, c.Admin(), addr, struct{}{})
+	if err == nil {
+		_, err = split.GiveUp.CallAt(ctx, c.Admin(), addr, struct{}{})
+	}
+	if err != nil {
+		w.fail(lawGivesUp, "%s answers: %v", m.name, err)
+	}
+}
+
+// write sends records to the script's topic through some machines, and returns how many were acknowledged in time.
+func (r *scriptRun) write(machines []*machine, count int, within time.Duration) (done int) {
 	if count == 0 || r.over() {
 		return 0
 	}
@@ -53,7 +131,7 @@ func (r *scriptRun) writeAt(machines []*machine, count int, within time.Duration
 
 // mustWrite fails the run unless the machines take the records.
 func (r *scriptRun) mustWrite(machines []*machine, count int, law, when string) {
-	if done := r.writeAt(machines, count, liveWithin); done < count {
+	if done := r.write(machines, count, liveWithin); done < count {
 		r.fail(law, "%d of %d records are taken %s: %q", done, count, when, r.problemsOf(machines...))
 	}
 }
