@@ -52,6 +52,9 @@ func (v *View) Self() record.NodeID { return v.self }
 // Up returns the nodes that are connected now, this one included.
 func (v *View) Up() map[record.NodeID]bool {
 	up := map[record.NodeID]bool{v.self: true}
+	if v.peers == nil { // A node that has stopped permanently calls others, but never gets to Connect.
+		return up
+	}
 	for _, s := range v.peers.Peers() {
 		if s.Up {
 			up[s.Node] = true
