@@ -59,7 +59,12 @@ func runRestoreBeside(w *world) {
 		goesOn, givesUp = copied, original
 	}
 	w.stepClock()
-	r.giveUp(givesUp[w.rng.IntN(len(givesUp))])
+	told := givesUp[w.rng.IntN(len(givesUp))]
+	r.giveUp(told)
+	if w.chance(2) { // The node has not told the others yet.
+		r.switchOff(told)
+		r.switchOn(told)
+	}
 	w.awaitStopped(givesUp, lawGivesUp)
 	r.mustWrite(goesOn, 1, lawGivesUp, "by the side that goes on")
 	w.checkServed(inBackup, lawGivesUp, goesOn...)
