@@ -163,7 +163,7 @@ func (b *books) imbalance(entries []entry, a account) *violation {
 		case s.count != s.records.size():
 			return &violation{lawCounted, fmt.Sprintf("%s counts %d and has %d", s.machine, s.count, s.records.size())}
 		case !slices.ContainsFunc(s.status, namesCount):
-			return &violation{lawCounted, fmt.Sprintf("%s has %d, and the status says: %q", s.machine, s.count, s.status)}
+			return &violation{lawCounted, fmt.Sprintf("%s has %d, but the status is %q", s.machine, s.count, s.status)}
 		}
 	}
 	var missing []entry
@@ -174,7 +174,8 @@ func (b *books) imbalance(entries []entry, a account) *violation {
 		}
 	}
 	if len(missing) > 0 {
-		return &violation{lawBooks, fmt.Sprintf("%d of %d are missing, the first is %v", len(missing), len(entries), missing[0])}
+		text := fmt.Sprintf("%d of %d are missing, the first is %v", len(missing), len(entries), missing[0])
+		return &violation{lawBooks, text}
 	}
 	return nil
 }

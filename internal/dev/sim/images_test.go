@@ -209,6 +209,9 @@ func (r *scriptRun) resolve(kept []entry, other, keeping []*machine) {
 		other = keeping
 		kept = nil
 	}
+	for name, t := range r.hist.topics { // Giving up drops the empty topics that only one side has.
+		t.deleted.Store(name != scriptTopic)
+	}
 	for _, m := range other {
 		if r.says(differentHistories, m) {
 			r.giveUp(m)

@@ -54,7 +54,8 @@ func runRestoreQueues(w *world) {
 	w.replaceByBackup(dir)
 	q.mustWrite(w.machines, 3, lawLive, "after the restore")
 	resume := func(ctx context.Context, b wire.Broker) error {
-		return b.(wire.BridgeAdmin).ChangeBridge(ctx, wire.ChangeBridgeRequest{Name: bridgeName, Action: wire.BridgeResume})
+		req := wire.ChangeBridgeRequest{Name: bridgeName, Action: wire.BridgeResume}
+		return b.(wire.BridgeAdmin).ChangeBridge(ctx, req)
 	}
 	if !w.change(liveWithin, resume) {
 		w.fail(lawLive, "the bridge cannot be resumed")

@@ -175,7 +175,8 @@ func (w *world) stepClock() {
 
 // says reports whether a problem of one of the machines has the words.
 func (w *world) says(words string, machines ...*machine) bool {
-	return slices.ContainsFunc(w.problemsOf(machines...), func(text string) bool { return strings.Contains(text, words) })
+	hasWords := func(problem string) bool { return strings.Contains(problem, words) }
+	return slices.ContainsFunc(w.problemsOf(machines...), hasWords)
 }
 
 // mustBackUp adds a run to a backup.
