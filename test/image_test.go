@@ -73,12 +73,13 @@ func TestImage_catchesUpAndTheOriginalHandsOutWhatOnlyItHolds(t *testing.T) {
 	})
 }
 
-// One node was off since the image was made, so it forms a majority with the image. Both sides take records.
-func TestImage_twoHistoriesWaitForTheOwnerAndLoseNothing(t *testing.T) {
-	notInShort(t)
-	t.Parallel()
+// twoHistories lets an image form a majority with a node that was off since the image was made. The lost disk and the
+// informed node have taken three records, and the other side takes two before the informed node returns.
+func twoHistories(t *testing.T) (unaware, informed *node) {
 	c := startCluster(t, 3)
-	imaged, unaware, informed := c.nodes[0], c.nodes[1], c.nodes[2]
+	imaged := c.nodes[0]
+	unaware = c.nodes[1]
+	informed = c.nodes[2]
 	ctl{nodes: c.nodes}.must(t, "topic", "create", "t", "--partitions", "1")
 	ctl{nodes: c.nodes, stdin: "early\n"}.must(t, "produce", "t")
 	unaware.stop()
@@ -88,7 +89,7 @@ func TestImage_twoHistoriesWaitForTheOwnerAndLoseNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	imaged.launch()
-	ctl{nodes: c.others(unaware), stdin: "held1\nheld2\nheld3\n"}.must(t, "--timeout", "1m", "produce", "t")
+	produceThrough(t, c.others(unaware), "held1\nheld2\nheld3\n")
 	imaged.stop()
 	informed.stop()
 
@@ -97,18 +98,45 @@ func TestImage_twoHistoriesWaitForTheOwnerAndLoseNothing(t *testing.T) {
 	}
 	imaged.launch()
 	unaware.launch()
-	ctl{nodes: c.others(informed), stdin: "taken1\ntaken2\n"}.must(t, "--timeout", "1m", "produce", "t")
+	produceThrough(t, c.others(informed), "taken1\ntaken2\n")
 	informed.launch()
-
 	for _, n := range c.others(imaged) {
 		n.awaitProblem("different histories", "holds 3 records", "holds 2 records", "edgectl node give-up")
 	}
-	unaware.onSocket("", "node", "give-up", "--yes")
+	produceThrough(t, c.others(informed), "later\n") // The side that was serving goes on.
+	return unaware, informed
+}
+
+func produceThrough(t *testing.T, nodes []*node, lines string) {
+	t.Helper()
+	ctl{nodes: nodes, stdin: lines}.must(t, "--timeout", "1m", "produce", "t")
+}
+
+func awaitServed(t *testing.T, n *node, want string) {
+	t.Helper()
 	eventually(t, "the chosen history is served", func() error {
-		if out, stderr, code := (ctl{nodes: c.nodes}).run(t, "consume", "t"); out != "early\nheld1\nheld2\nheld3\n" {
+		if out, stderr, code := (ctl{nodes: []*node{n}}).run(t, "consume", "t"); out != want {
 			return fmt.Errorf("%d: %s%s", code, out, stderr)
 		}
 		return nil
 	})
-	unaware.awaitProblem("holds 2 records", "stranded from t", "put-back "+unaware.data)
+}
+
+func TestImage_theServingSideGoesOnUntilTheOwnerGivesItUp(t *testing.T) {
+	notInShort(t)
+	t.Parallel()
+	unaware, informed := twoHistories(t)
+	unaware.onSocket("", "node", "give-up", "--yes")
+	awaitServed(t, informed, "early\nheld1\nheld2\nheld3\n")
+	awaitServed(t, unaware, "early\nheld1\nheld2\nheld3\n")
+	unaware.awaitProblem("holds 3 records", "stranded from t", "put-back "+unaware.data)
+}
+
+func TestImage_aReturnedNodeThatGivesUpKeepsItsRecordsAside(t *testing.T) {
+	notInShort(t)
+	t.Parallel()
+	_, informed := twoHistories(t)
+	informed.onSocket("", "node", "give-up", "--yes")
+	awaitServed(t, informed, "early\ntaken1\ntaken2\nlater\n")
+	informed.awaitProblem("holds 3 records", "stranded from t", "put-back "+informed.data)
 }

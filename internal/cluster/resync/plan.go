@@ -89,12 +89,12 @@ func (s *survey) plan() (plan, error) {
 	return p, nil
 }
 
-// checkOldPeers makes sure that each other old disk reports as old.
+// checkOldPeers makes sure that each other old disk reports as old. A history that the owner has given up convicts nobody.
 func (s *survey) checkOldPeers() error {
 	for _, id := range s.healthyNodes() {
 		own := s.reports[id].History.Nodes[id]
 		for _, other := range s.reports {
-			if own.Lacks(other.History.Nodes[id]) {
+			if !other.GaveUp && own.Lacks(other.History.Nodes[id]) {
 				return fmt.Errorf("%s has an old disk too, and has not noticed yet", s.name(id))
 			}
 		}

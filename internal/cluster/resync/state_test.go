@@ -216,3 +216,30 @@ func TestLacksRun(t *testing.T) {
 		}
 	}
 }
+
+func TestHasHealthyMajority(t *testing.T) {
+	before := lineage.Run{ID: 5, End: 100}
+	current := lineage.Lineage{Runs: []lineage.Run{before, {ID: 7, Start: 100, End: 200}}}
+	lost := lineage.Lineage{Runs: []lineage.Run{before, {ID: 9, Start: 100, End: 300}}}
+	unaware := lineage.Lineage{Runs: []lineage.Run{before}}
+	own := lineage.Table{From: 1, Nodes: map[record.NodeID]lineage.Lineage{2: current}}
+	three := []record.NodeID{1, 2, 3}
+	for name, c := range map[string]struct {
+		known     lineage.Lineage
+		connected bool
+		voters    []record.NodeID
+		want      bool
+	}{
+		"the companion was off since the image":   {unaware, true, three, true},
+		"the companion is not connected":          {unaware, false, three, false},
+		"the companion is an old image too":       {lost, true, three, false},
+		"the companion has met the returned node": {current, true, three, false},
+		"two of five":                 {unaware, true, []record.NodeID{1, 2, 3, 4, 5}, false},
+		"the image is the only voter": {unaware, true, []record.NodeID{1}, false},
+	} {
+		returned := lineage.Table{From: 3, Nodes: map[record.NodeID]lineage.Lineage{2: c.known}}
+		if got := hasHealthyMajority(own, returned, map[record.NodeID]bool{2: c.connected}, c.voters); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}

@@ -97,6 +97,7 @@ type Tracker struct {
 		waiting  error
 		disputes map[pair]dispute
 		notices  map[record.NodeID]notice
+		refusals map[record.NodeID]refusal
 	}
 }
 
@@ -112,6 +113,7 @@ func New(c Config) *Tracker {
 	}
 	t.mu.disputes = map[pair]dispute{}
 	t.mu.notices = map[record.NodeID]notice{}
+	t.mu.refusals = map[record.NodeID]refusal{}
 	return t
 }
 

@@ -120,8 +120,12 @@ func (t *Tracker) WhyAway(id record.NodeID) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	reason := t.mu.notices[id].text
-	if d := t.mu.disputes[pairOf(t.mu.Node, id)]; reason == "" && d.isOpen() {
-		reason = d.text
+	if _, otherHistory := t.mu.refusals[id]; otherHistory && reason == "" {
+		for _, d := range t.mu.disputes {
+			if d.isOpen() {
+				reason = max(reason, d.text) // Any dispute will do, but the choice must not vary.
+			}
+		}
 	}
 	for _, line := range lines {
 		if reason != "" && strings.HasSuffix(line, reason) {
