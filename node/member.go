@@ -117,7 +117,7 @@ func (n *Node) startHost(cluster record.ClusterID) error {
 		return err
 	}
 	h := partition.NewHost(partition.HostConfig{
-		Node: id.Node, Boot: n.boot, Cluster: cluster, Unclean: unclean, Store: flooredStore{n.store, n.resync},
+		Node: id.Node, Boot: n.boot, Cluster: cluster, Unclean: unclean, Store: n.newCoreStore(),
 		Outbox: outbox{n.peers, n.cfg.IsWitness()}, Rand: n.opts.Rand,
 		Timing: n.opts.Timing, Limits: n.memory.core, Logger: n.view.WithNames(n.log),
 		Machine: n.machineOf, OnLeader: n.onLeader, OnConfigured: n.onConfigured, OnDamaged: n.onDamaged,

@@ -82,10 +82,24 @@ func (n *Node) onTwin(by record.NodeID, err error) {
 func (h peerHandler) History() []byte                 { return h.n.resync.History() }
 func (h peerHandler) CheckHistory(table []byte) error { return h.n.resync.CheckHistory(table) }
 
-// flooredStore is the store as the Core sees it.
-type flooredStore struct {
+// coreStore is the store as the Core sees it.
+type coreStore struct {
 	*storage.Store
 	lineage.Floors
+	gate      *discard.Gate
+	inherited map[record.GroupID]discard.Inherited
+}
+
+func (n *Node) newCoreStore() coreStore {
+	return coreStore{Store: n.store, Floors: n.resync, gate: n.gate, inherited: n.resync.Inherited()}
+}
+
+// Commit takes the records that a leader cuts from a log through the gate, where Raft's guarantee may not hold.
+func (s coreStore) Commit(updates []storage.Update, sync bool) error {
+	if err := s.gate.SaveCutEntries(updates, s.inherited); err != nil {
+		return err
+	}
+	return s.Store.Commit(updates, sync)
 }
 
 // resyncDeps implements resync.Node.

@@ -23,6 +23,9 @@ func runID(boot record.BootID) uint32 { return uint32(boot) | 1 }
 type starts struct {
 	runs     map[uint32]bool
 	counters map[uint64]bool
+	// members has the last registered start of each node. A node without a leader has not applied the end of its log, so its
+	// live copy of the metadata may know less.
+	members []*metadata.Node
 }
 
 func (s starts) add(node metadata.NodeInfo) {
@@ -33,8 +36,11 @@ func (s starts) add(node metadata.NodeInfo) {
 // registeredStarts reads the starts of a node from its store. Damage shortens the result, which then proves less.
 func registeredStarts(store *storage.Store, self record.NodeID) starts {
 	found := starts{runs: map[uint32]bool{}, counters: map[uint64]bool{}}
-	if p, err := split.StoredMetadata(store); err == nil && p.Node(self) != nil {
-		found.add(p.Node(self).NodeInfo)
+	if p, err := split.StoredMetadata(store); err == nil {
+		found.members = p.NodesSorted()
+		if own := p.Node(self); own != nil {
+			found.add(own.NodeInfo)
+		}
 	}
 	base, last, _, ok := store.Bounds(record.MetadataGroup)
 	for index := base.Index + 1; ok && index <= last; {

@@ -16,6 +16,7 @@ import (
 	"edged/internal/env"
 	"edged/internal/progress"
 	"edged/internal/rpc"
+	"edged/metadata"
 	"edged/node/cluster"
 	"edged/record"
 	"edged/storage"
@@ -190,17 +191,43 @@ func (t *Tracker) save() error {
 	return nil
 }
 
+// storedMembers returns the nodes as the disk knew them at this start. That copy of the metadata is evidence only while
+// it is the node's own: a resync or a new incarnation replaces it. The caller holds mu.
+func (t *Tracker) storedMembers() []*metadata.Node {
+	if t.mu.Old != nil || t.mu.Own.Incarnation > 0 {
+		return nil
+	}
+	return t.registered.members
+}
+
+// Inherited returns where the logs ended when this disk first ran a release with lineage. After a resync all logs have
+// been compared, and none is inherited any more.
+func (t *Tracker) Inherited() map[record.GroupID]discard.Inherited {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	inherited := map[record.GroupID]discard.Inherited{}
+	if t.mu.Own.Incarnation > 0 {
+		return inherited
+	}
+	for g, end := range t.mu.Ends[t.mu.Own.Runs[0].ID] {
+		if end.Next > 0 {
+			inherited[g] = discard.Inherited{Position: end.Position, Next: end.Next}
+		}
+	}
+	return inherited
+}
+
 // table returns what this node knows now of all disks.
 func (t *Tracker) table() lineage.Table {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	table := lineage.Table{From: t.mu.Node, Nodes: maps.Clone(t.mu.Seen)}
-	for _, n := range t.View.Picture().NodesSorted() {
+	for _, n := range slices.Concat(t.storedMembers(), t.View.Picture().NodesSorted()) {
 		l := table.Nodes[n.ID]
-		l.Starts = max(l.Starts, n.BootCounter)
-		if len(l.Runs) == 0 { // The node has run an earlier release whenever the two were connected.
+		if neverMet := len(t.mu.Seen[n.ID].Runs) == 0; neverMet && n.BootCounter >= l.Starts {
 			l.Runs = []lineage.Run{{ID: runID(n.Boot)}}
 		}
+		l.Starts = max(l.Starts, n.BootCounter)
 		table.Nodes[n.ID] = l
 	}
 	own := t.mu.Own

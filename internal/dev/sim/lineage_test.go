@@ -3,10 +3,14 @@ package sim
 import (
 	"errors"
 	"io/fs"
+	"math/rand/v2"
 	"slices"
+	"testing"
 	"time"
 
 	"edged/record"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // In the profile "no-lineage" some disks go back to images of a release that kept no lineage. They start apart from the
@@ -22,7 +26,14 @@ func runNoLineage(w *world) {
 	old := r.drawOldDisks()
 	healthy := w.allBut(old...)
 	images := r.takeImages(old)
-	r.upgrade(w.machines)
+	upgradedLate := old
+	if w.chance(3) { // No disk has lineage until the two sides meet.
+		upgradedLate = w.machines
+		r.switchOff(w.machines...)
+		r.switchOn(w.machines...)
+	} else {
+		r.upgrade(w.machines)
+	}
 	r.goOn(w.machines)
 	r.mustWrite(w.machines, 1, lawLive, "after the images were made")
 	r.whole(lawLive)
@@ -36,11 +47,37 @@ func runNoLineage(w *world) {
 	r.forgetLineage(old)
 	r.switchOn(old...)
 	r.goOn(old)
-	r.upgrade(old)
+	r.upgrade(upgradedLate)
 	time.Sleep(w.moment(10 * time.Second))
 	w.stepClock()
 	healNetwork(w)
 	r.checkReturn(kept, old)
+}
+
+// The lost disks have never restarted since their images were made, and no disk has lineage. So nothing shows that the
+// images are old, and their leader cuts the log of the healthy node, which has forgotten its commit index.
+func TestNoLineage_recordsThatAnUnnoticedImageCutsAreSetAside(t *testing.T) {
+	runCase(t, 2, profile{script: func(w *world) {
+		r := formForScript(w, 3)
+		time.Sleep(failOverWithin)
+		old := w.machines[:2]
+		healthy := w.machines[2:]
+		var images []*vfs.MemFS
+		for _, m := range old {
+			images = append(images, m.image(100, rand.New(rand.NewPCG(1, 1))))
+		}
+		r.mustWrite(w.machines, 5, lawLive, "after the images were made")
+		r.whole(lawLive)
+		r.switchOff(healthy...)
+
+		r.putBack(old, images)
+		r.upgrade(old)
+		r.mustWrite(old, 8, lawLive, "from the images")
+		r.upgrade(healthy)
+		if !r.await(settleWithin, func() bool { return r.says("holds 5 records", healthy...) }) {
+			r.fail(lawOldDisk, "the healthy node says: %q", r.problemsOf(healthy...))
+		}
+	}})
 }
 
 // drawOldDisks returns any one machine, or machines that can take records without the others.
