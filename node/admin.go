@@ -9,6 +9,7 @@ import (
 	"edged/internal/data/backup"
 	"edged/internal/data/keep"
 	"edged/internal/data/lastbackup"
+	"edged/internal/data/stranded"
 	"edged/internal/history/devices"
 	"edged/internal/loss"
 	"edged/internal/mqtt/queue"
@@ -20,6 +21,7 @@ import (
 func (b nativeBroker) AdminHandlers() []admin.Handler {
 	return []admin.Handler{
 		split.Dismissal.Handle(b.n.split.Dismiss),
+		stranded.Ask.Handle(b.n.gate.Describe),
 		split.AskGiveUp.Handle(b.n.planGiveUp),
 		split.GiveUp.Handle(b.n.giveUp),
 		backup.PauseCompaction.Handle(b.n.retention.PauseCompaction),

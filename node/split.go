@@ -29,7 +29,9 @@ func (n *Node) stopError(s *split.Stop) error {
 	if s == nil {
 		return nil
 	}
-	err := &config.Error{Faults: []string{s.Text(n.absoluteDataDir())}, Cause: metadata.ErrNodeBanned}
+	dir := n.dataDir()
+	dir.Path = n.absoluteDataDir()
+	err := &config.Error{Faults: []string{s.Text(dir)}, Cause: metadata.ErrNodeBanned}
 	if s.Refusal != "" {
 		err.Cause = peer.ErrClone
 	}
@@ -101,6 +103,7 @@ func (d splitDeps) Self() split.Party {
 		Dir:     n.absoluteDataDir(),
 		Members: slices.DeleteFunc(split.Members(p), func(m split.Member) bool { return n.recovery.KeepsOut(m.Node) }),
 	}
+	self.Admin = split.AdminOf(p)
 	self.Socket = filepath.Join(self.Dir, wire.LocalSocket)
 	for i, m := range self.Members {
 		if m.Node == self.Node { // The metadata may not have this run's name and address yet.

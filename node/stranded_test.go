@@ -1,6 +1,7 @@
 package node
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -96,6 +97,10 @@ func TestTombstone_afterAWrongRecoveryWaitsUntilTheRecordsAreSetAside(t *testing
 		sets, err := stranded.List(holder.dataDir())
 		if err != nil || len(sets) != 1 {
 			t.Fatalf("the sets are %+v, %v", sets, err)
+		}
+		topic := other.view.Picture().Topic("one")
+		if int(sets[0].Partitions) != len(topic.Partitions) || !maps.Equal(sets[0].Settings, topic.Settings) {
+			t.Errorf("the set %+v lacks the partitions or the settings %v", sets[0], topic.Settings)
 		}
 		noErrors(t, sets[0].Remove(holder.dataDir()))
 		if hasProblemWith(holder, "stranded") {

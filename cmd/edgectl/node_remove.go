@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"edged/client"
+	"edged/internal/data/stranded"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -85,6 +86,9 @@ func nodeRemove(c *cli.Context) error {
 			}
 		}
 		warnings := rangeWarning(c, conn, cost.onlyCopies, "this gives up", "that only "+name+" has")
+		if n.Alive && !c.Bool("cancel") {
+			warnings = append(warnings, strandedWarnings(c, cl, n, name)...)
+		}
 		if !c.Bool("cancel") && !confirmed(c, fmt.Sprintf("Remove %s (%s) permanently?", name, stateText(n)), warnings...) {
 			return fmt.Errorf("%s was not removed", name)
 		}
@@ -118,6 +122,21 @@ func nodeRemove(c *cli.Context) error {
 		}
 		return done(c, "%s is removed", name)
 	})
+}
+
+// strandedWarnings asks a live node for the records that it has set aside. A node that is away reports them to the
+// cluster when it returns.
+func strandedWarnings(c *cli.Context, cl client.Admin, n wire.Node, name string) []string {
+	ctx, cancel := countContext(c)
+	defer cancel()
+	lines, err := stranded.Ask.CallAt(ctx, cl, n.Native, struct{}{})
+	if err != nil && !errors.Is(err, record.ErrUnsupported) { // An earlier release sets nothing aside.
+		return []string{fmt.Sprintf("%s has not told whether it holds stranded records: %v", name, err)}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return append(lines, "the removal does not copy stranded records, so put them back first")
 }
 
 // askNodes returns the nodes as they are now, or none without an answer.

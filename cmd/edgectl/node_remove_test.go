@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -16,5 +17,30 @@ func TestNodeRemove_namesWhatItWaitsFor(t *testing.T) {
 		if got := removalWaitsFor(nodes, 3, 1); !strings.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)
 		}
+	}
+}
+
+func TestNodeRemove_warnsOfStrandedRecords(t *testing.T) {
+	n := &realNode{dir: t.TempDir()}
+	if _, err := n.start(); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.stop(); err != nil {
+		t.Fatal(err)
+	}
+	writeSet(t, n.dir, "a", "t", 0, reading{"k", "aside", 5})
+	if _, err := n.start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := n.stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Setenv(nodesVariable, n.dir+"/"+wire.LocalSocket)
+	id := edgectlJSON[[]wire.Node](t, "node list")[0].ID
+	_, said, _ := edgectl(t, "", fmt.Sprint("node remove ", id))
+	if !strings.Contains(said, "holds 1 record") || !strings.Contains(said, "put them back first") {
+		t.Errorf("the command says: %s", said)
 	}
 }

@@ -21,8 +21,8 @@ import (
 
 func putBackCommand() *cli.Command {
 	cmd := leaf("put-back", "DIR", "write stranded records or a backup's topic into the running cluster", []cli.Flag{
-		&cli.StringFlag{Name: "topic", Usage: "only the topic `NAME`, or an MQTT topic or filter such as home/door",
-			DefaultText: "all stranded records"},
+		&cli.GenericFlag{Name: "topic", Usage: "only the topic `NAME`, or an MQTT topic or filter such as home/door",
+			DefaultText: "all stranded records", Value: &singleValue{}},
 		&cli.BoolFlag{Name: "dry-run", Usage: "count the records, and change nothing", DisableDefaultText: true},
 		&cli.BoolFlag{Name: "discard", Usage: "delete the records that a node has set aside", DisableDefaultText: true},
 		yesFlag(),
@@ -34,8 +34,8 @@ the topic, also a deleted one; without --topic the command lists the topics.
 Each record goes to the end of its own topic, with its time, key and headers.
 It gets the header mqtt.old, so MQTT subscribers and bridges do not get it. A
 missing topic is created. Records that the topic already has are skipped, so
-the command may be interrupted and repeated. In a compacted topic, no record
-replaces a newer value of its key.
+the command may be interrupted and repeated. In a compacted topic, a key
+that has another value keeps that value.
 
 Records that a node has set aside are deleted from DIR once the cluster has
 them. If a setting of the topic keeps records out, the command names the
@@ -187,7 +187,7 @@ func printPutBack(c *cli.Context, dir string, out putBackJSON) error {
 		lines = append(lines, topic.text(out.DryRun))
 		lines = append(lines, topic.Notes...)
 		if topic.Superseded > 0 && topic.SetsKept > 0 && !out.DryRun {
-			lines = append(lines, fmt.Sprintf("the older values stay set aside: `edgectl dump --stranded %s` "+
+			lines = append(lines, fmt.Sprintf("the skipped values stay set aside: `edgectl dump --stranded %s` "+
 				"prints them, and `edgectl put-back %s --topic %s --discard` deletes them", dir, dir, topic.Topic))
 		}
 	}
@@ -210,7 +210,7 @@ func (t *putBackTopic) text(dryRun bool) string {
 		parts = append(parts, fmt.Sprintf("%d already there", t.Held))
 	}
 	if t.Superseded > 0 {
-		parts = append(parts, fmt.Sprintf("%d skipped for a newer value of the key", t.Superseded))
+		parts = append(parts, fmt.Sprintf("%d skipped because the key has another value", t.Superseded))
 	}
 	if leftOut := t.Expired + t.TooLarge; leftOut > 0 {
 		parts = append(parts, fmt.Sprintf("%d left out", leftOut))

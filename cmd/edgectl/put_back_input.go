@@ -99,6 +99,10 @@ func (in *putBackInput) selected(c *cli.Context, cl client.Admin) ([]putback.Sou
 	if !c.IsSet("topic") {
 		return in.sources, nil
 	}
+	if !stranded.IsOwnersData(c.String("topic")) {
+		return nil, &notFoundError{fmt.Sprintf("edged writes topic %s itself, so put-back leaves it out; "+
+			"a backup's copy of it comes back only with `edged restore`", c.String("topic"))}
+	}
 	wanted := []string{c.String("topic")}
 	filter := mqttFilter(c.String("topic"))
 	if filter != "" {
@@ -110,8 +114,8 @@ func (in *putBackInput) selected(c *cli.Context, cl client.Admin) ([]putback.Sou
 	var sources []putback.Source
 	var others []string
 	for _, source := range in.sources {
-		if slices.Contains(wanted, source.Topic) {
-			source.Match = keys.Filter(filter)
+		source.Match = keys.Filter(filter)
+		if slices.Contains(wanted, source.Topic) && !source.MatchesNothing() {
 			sources = append(sources, source)
 		} else {
 			others = append(others, source.Topic)

@@ -106,6 +106,22 @@ func TestPutBack_sets(t *testing.T) {
 		wantExit(t, "put-back "+dir, 0, "holds no stranded records")
 	})
 
+	t.Run("a missing topic gets its former partitions and settings", func(t *testing.T) {
+		dir := t.TempDir()
+		writeSet(t, dir, "a", "yearly", 0, reading{"k", "kept", 5})
+		set := stranded.Set{Topic: "yearly", Partitions: 3, Settings: map[string]string{"retention.ms": "31536000000"}}
+		set.Records = 1
+		description := env.File[stranded.Set]{Name: "a.json", MaxBytes: 1 << 10}
+		if err := description.Save(env.OnDisk(filepath.Join(dir, stranded.Folder)), set); err != nil {
+			t.Fatal(err)
+		}
+		wantPutBack(t, dir, putback.Counts{Records: 1, Written: 1})
+		topic := edgectlJSON[wire.Topic](t, "topic describe yearly")
+		if len(topic.Partitions) != 3 || topic.Configs["retention.ms"] != "31536000000" {
+			t.Errorf("the topic is %+v", topic)
+		}
+	})
+
 	t.Run("subscribers and retained values are left alone", func(t *testing.T) {
 		dir := t.TempDir()
 		subscriber := connectDevice(t, n, "subscriber", "ann").subscribe("home/#")
@@ -120,17 +136,18 @@ func TestPutBack_sets(t *testing.T) {
 		})
 	})
 
-	t.Run("an old value replaces no newer value in a compacted topic", func(t *testing.T) {
+	t.Run("an old value replaces no value in a compacted topic", func(t *testing.T) {
 		dir := t.TempDir()
 		mustRun(t, "", "topic create state --partitions 1 --config cleanup.policy=compact")
 		produceReadings(t, "state", reading{"b", "b-older", 9}, reading{"a", "a-newer", 1})
-		writeSet(t, dir, "a", "state", 0, reading{"a", "a-stranded", 5}, reading{"b", "b-stranded", 5})
-		wantPutBack(t, dir, putback.Counts{Records: 2, Written: 1, Superseded: 1})
-		wantOutput(t, "consume state", "b-older\na-newer\nb-stranded\n")
-		wantExit(t, "put-back --discard --dry-run "+dir, 0, "2 stranded records would be discarded")
+		writeSet(t, dir, "a", "state", 0, reading{"a", "a-stranded", 5}, reading{"b", "b-future", -500},
+			reading{"c", "c-stranded", 5})
+		wantPutBack(t, dir, putback.Counts{Records: 3, Written: 1, Superseded: 2})
+		wantOutput(t, "consume state", "b-older\na-newer\nc-stranded\n")
+		wantExit(t, "put-back --discard --dry-run "+dir, 0, "3 stranded records would be discarded")
 		wantExit(t, "put-back --discard --topic other "+dir, exitNotFound, "")
 		wantSets(t, dir, 1)
-		wantExit(t, "put-back --discard "+dir, 0, "this deletes 2 records")
+		wantExit(t, "put-back --discard "+dir, 0, "this deletes 3 records")
 		wantSets(t, dir, 0)
 	})
 
@@ -263,6 +280,10 @@ func TestPutBack_backup(t *testing.T) {
 	wantOutput(t, "consume t --partition 1", strings.Repeat("x\n", many))
 	wantExit(t, "--json topic describe t", 0, `"max.message.bytes":"500000"`)
 
+	wantExit(t, "put-back --topic home/dor "+dir, exitNotFound, "no records of topic home/dor")
+	wantExit(t, "topic describe mqtt", exitNotFound, "")
+	wantExit(t, "put-back --topic t --topic mqtt "+dir, exitUsage, "given twice")
+	wantExit(t, "put-back --topic __hourly.mqtt "+dir, exitNotFound, "edged writes topic __hourly.mqtt itself")
 	wantPutBack(t, "--topic home/t "+dir, putback.Counts{Records: 1, Written: 1})
 	wantOutput(t, "consume mqtt", "21\n")
 }
@@ -395,6 +416,12 @@ func TestPutBack_stoppedNode(t *testing.T) {
 	stopWith(split.Stop{Records: -1}) // The node has never counted its records.
 	wantPutBack(t, "--topic t "+former.dir, putback.Counts{Records: 3, Written: 1, Held: 2})
 	wantOutput(t, "consume t", "shared\nstranded\nexpired\n")
+
+	for _, unproven := range []split.Stop{{Refusal: "a copied card", Parted: true}, {}} {
+		stopWith(unproven)
+		wantPutBack(t, "--topic t "+former.dir, putback.Counts{Records: 3, Held: 3})
+		wantOutput(t, "dump --stranded --topic t "+former.dir, "expired\nshared\nstranded\n")
+	}
 }
 
 func TestProduce_warnsOnceOfSeveralTopics(t *testing.T) {

@@ -26,7 +26,7 @@ func stoppedText(dir string) string {
 	if s == nil {
 		return ""
 	}
-	return s.Text(dir)
+	return s.Text(env.OnDisk(dir))
 }
 
 // stoppedHere is stoppedText for the node that a command asks, if that is on this machine.
@@ -51,17 +51,31 @@ func dumpStranded(c *cli.Context, dir string) error {
 		return err
 	}
 	sets, err := setsOf(dir, c.String("topic"))
-	compared := stop != nil && (stop.Records >= 0 || len(stop.Stranded) > 0)
-	if compared {
+	switch {
+	case stop != nil && stop.IsCounted():
 		err = errors.Join(err, dumpStrandedLogs(c, dir, stop))
-	} else if stop == nil && len(sets) == 0 && err == nil {
+	case stop != nil:
+		err = errors.Join(err, dumpUncountedLogs(c, dir))
+	case len(sets) == 0 && err == nil:
 		return &notFoundError{dir + " has set no such records aside, and has not been compared with a cluster " +
 			"that has removed its node; --topic without --stranded prints all records"}
-	} else if stop != nil {
-		err = errors.Join(err, &notFoundError{dir + " has not been compared with a cluster that has removed " +
-			"its node; --topic without --stranded prints all records"})
 	}
 	return errors.Join(err, dumpSets(c, dir, sets))
+}
+
+// dumpUncountedLogs prints all of the owner's records in a stopped node's logs, because the cluster may lack any of them.
+func dumpUncountedLogs(c *cli.Context, dir string) error {
+	prompt(c).Warn("it is not known which records of " + dir + " the cluster lacks, so all are printed; " +
+		"`edgectl put-back` skips those that the cluster has")
+	in := &putBackInput{dir: dir}
+	err := in.openStore()
+	err = errors.Join(err, in.close())
+	for _, source := range in.sources {
+		if !c.IsSet("topic") || source.Topic == c.String("topic") {
+			err = errors.Join(err, dumpRecords(c, dir, source.Topic, nil))
+		}
+	}
+	return err
 }
 
 // dumpStrandedLogs prints the parts of a stopped node's logs that its former cluster lacks.

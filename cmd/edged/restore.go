@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"edged/internal/data/restore"
+	"edged/internal/data/stranded"
+	"edged/internal/env"
 	"edged/node/config"
 	"edged/terminal"
 
@@ -90,6 +92,10 @@ func restoreBackup(c *cli.Context) error {
 	res, err := restore.Run(ctx, c.Args().First(), o)
 	if res.Aside != "" {
 		_, _ = fmt.Fprintf(out, "the former data is in %s; delete it when you no longer need it\n", res.Aside)
+		if sets, _ := stranded.Count(env.OnDisk(res.Aside)); sets.Records > 0 { // put-back names unreadable sets.
+			_, _ = fmt.Fprintf(out, "it includes %v that were stranded, and that no backup has; "+
+				"after the start, run `sudo edgectl put-back %s`\n", sets, res.Aside)
+		}
 	}
 	if err != nil {
 		return err

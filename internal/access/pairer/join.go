@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"edged/internal/access/pairing"
+	"edged/internal/data/stranded"
 	"edged/node/board"
 	"edged/node/config"
 	"edged/record"
@@ -101,6 +102,9 @@ func (s *Service) holdings() string {
 		return g.Group != record.MetadataGroup && (g.NextOffset > 0 || g.Err != nil)
 	}) {
 		all = append(all, "records")
+	}
+	if sets, err := stranded.Count(s.Data); sets.Records > 0 || err != nil {
+		all = append(all, "stranded records (see `edgectl put-back`)")
 	}
 	if s.Trust.Closed() {
 		all = append(all, "users")

@@ -1,6 +1,7 @@
 package discard
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,6 +60,17 @@ type Replica struct {
 	Group     record.GroupID
 	Topic     string
 	Partition int32
+	// Partitions and Settings are those of the topic. They are zero if no metadata names the log.
+	Partitions int32
+	Settings   map[string]string
+}
+
+// ReplicaAt returns the Replica of a group that the metadata names.
+func ReplicaAt(group record.GroupID, at metadata.Location) Replica {
+	return Replica{
+		Group: group, Topic: at.Topic.Name, Partition: at.Number,
+		Partitions: int32(len(at.Topic.Partitions)), Settings: at.Topic.Settings,
+	}
 }
 
 // Local returns the Source of a log on this node's disk.
@@ -73,7 +85,8 @@ func (g *Gate) Save(r Replica, lacking stranded.Difference) error {
 		return nil
 	}
 	log := stranded.Log{Store: g.Store, Group: r.Group}
-	set, err := stranded.SetAside(g.Dir, log, r.Topic, r.Partition, lacking)
+	set := stranded.Set{Topic: r.Topic, Partition: r.Partition, Partitions: r.Partitions, Settings: r.Settings}
+	set, err := stranded.SetAside(g.Dir, log, set, lacking)
 	if err != nil {
 		return err
 	}
@@ -96,6 +109,9 @@ func (g *Gate) Problems() (lines []string) {
 	}
 	return lines
 }
+
+// Describe answers stranded.Ask.
+func (g *Gate) Describe(context.Context, struct{}) ([]string, error) { return g.Problems(), nil }
 
 func strandedText(node, dir string, sets []stranded.Set) string {
 	var total stranded.Tally

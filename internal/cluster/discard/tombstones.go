@@ -165,7 +165,7 @@ func (g *Gate) clear(ctx context.Context, t metadata.Tombstone) error {
 	if lacking.OtherDamaged {
 		return errors.New("the leader's replica is damaged, and has to be repaired first")
 	}
-	return g.Save(Replica{Group: t.Group, Topic: at.Topic.Name, Partition: at.Number}, lacking)
+	return g.Save(ReplicaAt(t.Group, at), lacking)
 }
 
 // formerReplica is what decides how much of a log with a tombstone has to be compared.

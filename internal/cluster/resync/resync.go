@@ -148,7 +148,7 @@ func (t *Tracker) setAside(ctx context.Context, s *survey, p *plan, addrs addres
 func nameLog(g record.GroupID, pictures ...*metadata.Picture) discard.Replica {
 	for _, p := range pictures {
 		if at, named := p.Group(g); named {
-			return discard.Replica{Group: g, Topic: at.Topic.Name, Partition: at.Number}
+			return discard.ReplicaAt(g, at)
 		}
 	}
 	return discard.Replica{Group: g, Topic: fmt.Sprint("recovered-", uint64(g))}

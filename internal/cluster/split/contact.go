@@ -208,9 +208,9 @@ func (g *Guard) Settle(ctx context.Context) *Stop {
 	for _, addr := range s.Contacts {
 		peers = append(peers, Peer{Member: Member{Addr: addr}})
 	}
-	records := g.stop.Load().Records
+	records := g.stop.Load().Total()
 	answered := g.exchangeAll(ctx, peers)
-	if g.stop.Load().Records != records { // some calls may have ended before the verdict came
+	if g.stop.Load().Total() != records { // some calls may have ended before the verdict came
 		var again []Peer
 		for i, from := range answered {
 			if !from.Cluster.IsZero() {

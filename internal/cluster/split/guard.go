@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"edged/internal/admin"
+	"edged/internal/data/stranded"
 	"edged/internal/env"
 	"edged/metadata"
 	"edged/record"
@@ -74,7 +75,8 @@ func Open(node Node, dir env.Dir, store *storage.Store, id storage.Identity) (*G
 	g.ledger.Store(&l)
 	switch s, err := Stopped(dir); {
 	case err != nil:
-		return nil, fmt.Errorf("this node was removed or refused, and %w; move %s away to join as a new node", err, dir.Path)
+		return nil, fmt.Errorf("this node was removed or refused, and %w; move %s away to join as a new node, "+
+			"and keep it: it may hold records that the cluster lacks", err, dir.Path)
 	case s != nil && (s.Node != id.Node || s.Forked):
 		return g, stoppedFile.Remove(dir)
 	case !faultForgetRemoval:
@@ -159,9 +161,12 @@ func (g *Guard) Removed(by Member) {
 	if g.stop.Load() != nil || g.removed()(by.Node) {
 		return
 	}
+	sets, err := stranded.Count(g.dir)
+	hasSets := sets.Records > 0 || err != nil
+	followedToTheEnd := by.Node == g.id
 	g.updateStop(func(s *Stop) {
 		s.Contacts = g.contacts(by.Addr)
-		s.Reported = by.Node == g.id // it has followed the cluster up to its removal
+		s.Reported = followedToTheEnd && !hasSets
 	})
 }
 
@@ -204,7 +209,9 @@ func (g *Guard) Dismiss(_ context.Context, id record.NodeID) (known bool, err er
 
 func (g *Guard) count() {
 	g.updateStop(func(s *Stop) {
-		if err := s.count(g.store); err != nil {
+		sets, err := stranded.Count(g.dir)
+		s.SetAside = sets.Records
+		if err := errors.Join(err, s.count(g.store)); err != nil {
 			g.node.Event("the records that the cluster lacks cannot be counted: " + err.Error())
 		}
 	})

@@ -159,7 +159,7 @@ func (g *Guard) answerCopy(self Party, m Message, door Door) *Message {
 	m.From.Members = m.From.Members[:min(len(m.From.Members), metadata.MaxNodes)]
 	taken := g.meet(self, Message{From: m.From, History: m.History, Taken: m.Taken}, false)
 	if door.Local {
-		return &Message{From: self, Taken: taken}
+		return &Message{From: self.withoutAdmin(), Taken: taken}
 	}
 	named := Party{Member: Member{Node: self.Node, Name: self.Name}, Cluster: self.Cluster, RestoredFrom: self.RestoredFrom}
 	return &Message{From: named}
@@ -265,7 +265,7 @@ func (g *Guard) visitOriginal(ctx context.Context, addr string) Party {
 func (g *Guard) introduce(ctx context.Context, addr string, self Party) {
 	k := newKnock(self)
 	restores := slices.DeleteFunc(slices.Clone(g.ledger.Load().History), func(s Split) bool { return !s.isRestore() })
-	k.Copy = &Message{From: self, History: restores}
+	k.Copy = &Message{From: self.withoutAdmin(), History: restores}
 	for _, r := range g.currentRivals() {
 		if r.Cluster != self.Cluster {
 			k.Copy.Taken = r.ours.result()

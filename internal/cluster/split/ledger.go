@@ -71,8 +71,13 @@ const defaultDir = "/var/lib/edged"
 func (r returned) dirWord() string { return shellWord(cmp.Or(r.Dir, defaultDir)) }
 
 // putBackCommand returns the command that gives the stranded records of a directory to the cluster at an address.
-func putBackCommand(addr, dirWord string) string {
-	return fmt.Sprintf("`sudo edgectl --node %s put-back %s`", shellWord(addr), dirWord)
+// user is empty if that cluster has no users.
+func putBackCommand(addr, user, dirWord string) string {
+	flags := "--node " + shellWord(addr)
+	if user != "" {
+		flags += " --user " + shellWord(user)
+	}
+	return fmt.Sprintf("`sudo edgectl %s put-back %s`", flags, dirWord)
 }
 
 // text tells the owner of the cluster of self about the node.
@@ -88,7 +93,8 @@ func (r returned) text(self Party) string {
 		return who + " ran as a separate cluster, and does not answer now. " + holds +
 			"To get them, start it again and follow the status. Or clear this message with " + removeCommand(r.Node)
 	case r.Records == 0:
-		return who + " has stopped; it holds no records that this cluster lacks"
+		return who + " has stopped; no records are known that only its disk holds"
 	}
-	return fmt.Sprintf("%s has stopped. %sRun %s there. %s", who, holds, putBackCommand(self.Addr, r.dirWord()), then)
+	command := putBackCommand(self.Addr, self.Admin, r.dirWord())
+	return fmt.Sprintf("%s has stopped. %sRun %s there. %s", who, holds, command, then)
 }

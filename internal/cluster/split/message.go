@@ -20,6 +20,28 @@ type Party struct {
 	// Dir and Socket are the absolute paths of the data directory and the local socket. Older releases send neither.
 	Dir    string `json:"dir,omitempty"`
 	Socket string `json:"socket,omitempty"`
+	// Admin is the user that advice names for signing in. It is empty in a cluster without users, and in a knock.
+	Admin string `json:"admin,omitempty"`
+}
+
+// AdminOf returns the first admin of a cluster, or else its first user. It returns "" for a cluster without users.
+func AdminOf(p *metadata.Picture) string {
+	policy := p.Policy()
+	if policy == nil || len(policy.Users) == 0 {
+		return ""
+	}
+	for _, user := range policy.Users {
+		if user.Admin {
+			return user.Name
+		}
+	}
+	return policy.Users[0].Name
+}
+
+// withoutAdmin returns what a node says of itself to a node that has shown no credentials.
+func (p Party) withoutAdmin() Party {
+	p.Admin = ""
+	return p
 }
 
 // ancestry returns the id of the node's cluster, and then that of its original.

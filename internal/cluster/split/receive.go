@@ -32,7 +32,7 @@ func (g *Guard) Receive(m Message) (Message, error) {
 
 // message is what a node that has stopped says to another node.
 func (s *Stop) message(self, to Party) Message {
-	out := Message{From: self, Stopped: true, Records: s.Records}
+	out := Message{From: self, Stopped: true, Records: s.Total()}
 	if s.Verdict.names(to) && !s.Verdict.isUnasked() {
 		out.Verdict = s.Verdict
 		out.History = s.History

@@ -7,6 +7,7 @@ import (
 
 	"edged/internal/base/committed"
 	"edged/internal/data/stranded"
+	"edged/internal/env"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
@@ -29,6 +30,12 @@ type Stop struct {
 	Stranded []Range       `json:"stranded"`
 	Records  int64         `json:"records"`  // in Stranded, or uncounted
 	Reported bool          `json:"reported"` // the cluster has the final count
+	// Parted is true if the cluster's history has a split that this node has missed.
+	Parted bool `json:"parted,omitempty"`
+	// SetAside counts the records in the sets of the data directory when the node stopped. Records excludes them.
+	SetAside int64 `json:"set_aside,omitempty"`
+	// Admin is an admin user in this node's own metadata. It serves if the verdict names none.
+	Admin string `json:"admin,omitempty"`
 }
 
 // Range is the part of a partition that the cluster lacks.
@@ -39,29 +46,56 @@ type Range struct {
 	Next  record.Offset  `json:"next"`
 }
 
+// IsCounted reports whether Stranded has all records of the logs that the cluster lacks. The history knows only of
+// splits. So it proves nothing about a copied card, which may have run alone, and finds nothing without a split.
+func (s *Stop) IsCounted() bool {
+	if s.Refusal != "" || s.Records == uncounted {
+		return false
+	}
+	return s.Parted || s.Records > 0
+}
+
+// Total returns the stranded records that are known in the logs and the sets, or -1 before the logs are counted.
+func (s *Stop) Total() int64 {
+	if s.Records == uncounted {
+		return uncounted
+	}
+	return s.Records + s.SetAside
+}
+
 // Text tells the owner what has happened, and what to do with the data directory.
-func (s *Stop) Text(dir string) string {
+func (s *Stop) Text(dataDir env.Dir) string {
 	if s.Forked {
 		return "an older release has stopped this node because of an old image of its disk; start edged again, and it catches up"
 	}
-	save := ""
-	if s.Records > 0 {
-		save = fmt.Sprintf("This disk holds %s that the cluster lacks: run %s. ",
-			units.Count(s.Records, "record"), putBackCommand(s.runningAddr(), shellWord(dir)))
-	}
-	if s.Refusal != "" {
-		return save + s.Refusal
-	}
-	switch {
-	case s.Records > 0:
-		return fmt.Sprintf("%s. %sThen move %s away to join as a new node", s.cause(dir), save, dir)
-	case s.Records == 0:
+	dir := dataDir.Path
+	sets, err := stranded.Count(dataDir)
+	counted := s.IsCounted() && err == nil
+	known := max(s.Records, 0) + sets.Records
+	if counted && known == 0 {
 		return fmt.Sprintf("%s. It has taken no records that the cluster lacks; move %s away to join as a new node",
 			s.cause(dir), dir)
 	}
-	return fmt.Sprintf("%s. Its records are kept, and `edgectl dump` reads them. To give the cluster those that it lacks, "+
-		"run %s. Then move %s away to join as a new node",
-		s.cause(dir), putBackCommand(s.runningAddr(), shellWord(dir)), dir)
+	holds := "may hold records"
+	if counted {
+		holds = "holds " + units.Count(known, "record")
+	} else if known > 0 {
+		holds = "holds at least " + units.Count(known, "record")
+	}
+	command := putBackCommand(s.runningAddr(), s.runningAdmin(), shellWord(dir))
+	if s.Refusal != "" {
+		return fmt.Sprintf("This disk %s that the cluster lacks: first run %s. %s", holds, command, s.Refusal)
+	}
+	return fmt.Sprintf("%s. This disk %s that the cluster lacks: run %s. Then move %s away to join as a new node",
+		s.cause(dir), holds, command, dir)
+}
+
+// runningAdmin returns a user who can put records back into the cluster that goes on, or "" if it has no users.
+func (s *Stop) runningAdmin() string {
+	if s.Verdict != nil && s.Verdict.By.Admin != "" {
+		return s.Verdict.By.Admin
+	}
+	return s.Admin
 }
 
 // cause says why the node has stopped.
@@ -106,14 +140,16 @@ func StoredMetadata(s *storage.Store) (*metadata.Picture, error) {
 
 // count sets Stranded and Records, as far as the cluster's history is known.
 func (s *Stop) count(store *storage.Store) error {
-	if s.Verdict == nil {
-		return nil
-	}
 	p, err := StoredMetadata(store)
 	if err != nil {
 		return err
 	}
+	s.Admin = AdminOf(p)
+	if s.Verdict == nil {
+		return nil
+	}
 	missed, complete := s.History.missedBy(s.Node, p.RecoveryCount(), s.Verdict)
+	s.Parted = complete && len(missed) > 0
 	ranges := lacking(store, p, missed, s.Verdict.Orphans)
 	if !complete || s.Records != uncounted && slices.Equal(ranges, s.Stranded) {
 		return nil

@@ -23,16 +23,17 @@ func TestWindow_verdicts(t *testing.T) {
 		source, topic records
 		want          []verdict
 	}{
-		"equal records count":      {false, records{a, a, a}, records{a}, []verdict{held, lacking, lacking}},
-		"a mark is no content":     {false, records{a}, records{marked}, []verdict{held}},
-		"time is content":          {false, records{a, older}, records{value("a", 4)}, []verdict{lacking, lacking}},
-		"null is not empty":        {false, records{null}, records{empty}, []verdict{lacking}},
-		"a second run goes on":     {true, records{a, b}, records{a}, []verdict{held, lacking}},
-		"compaction is not undone": {true, records{a, b}, records{b}, []verdict{held, held}},
-		"an equal time stays":      {true, records{a}, records{b}, []verdict{superseded}},
-		"a newer value wins":       {true, records{a}, records{older}, []verdict{lacking}},
-		"only the last may win":    {true, records{value("x", 9), older}, records{a}, []verdict{superseded, superseded}},
-		"an old value never shows": {true, records{older, value("x", 9)}, records{a}, []verdict{superseded, lacking}},
+		"equal records count":         {false, records{a, a, a}, records{a}, []verdict{held, lacking, lacking}},
+		"a mark is no content":        {false, records{a}, records{marked}, []verdict{held}},
+		"time is content":             {false, records{a, older}, records{value("a", 4)}, []verdict{lacking, lacking}},
+		"null is not empty":           {false, records{null}, records{empty}, []verdict{lacking}},
+		"a second run goes on":        {true, records{a, b}, records{a}, []verdict{held, lacking}},
+		"compaction is not undone":    {true, records{a, b}, records{b}, []verdict{held, held}},
+		"an equal time stays":         {true, records{a}, records{b}, []verdict{superseded}},
+		"a later time proves nothing": {true, records{a}, records{older}, []verdict{superseded}},
+		"a successor is written":      {true, records{a, b}, records{older, a}, []verdict{held, lacking}},
+		"only the last may win":       {true, records{value("x", 9), older}, records{a}, []verdict{superseded, superseded}},
+		"a change since then stays":   {true, records{a, b}, records{a, older}, []verdict{held, superseded}},
 	} {
 		w := newWindow(c.compacted)
 		for _, r := range c.source {

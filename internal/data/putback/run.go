@@ -36,7 +36,7 @@ type Counts struct {
 	Written int64 `json:"written"`
 	// Held counts the records that the topic had already.
 	Held int64 `json:"held"`
-	// Superseded counts the records of a compacted topic whose key has a newer value.
+	// Superseded counts the records of a compacted topic whose key has another value there.
 	Superseded int64 `json:"superseded"`
 	// Expired and TooLarge count the records that the settings of the topic keep out; see LeftOut.
 	Expired  int64 `json:"expired"`

@@ -20,8 +20,8 @@ import (
 // Source is records of one topic that lie outside the cluster.
 type Source struct {
 	Topic string
-	// Partitions and Settings are those of the topic when it had the records. A set does not know them: it has no
-	// settings, and the least number of partitions that the topic can have had.
+	// Partitions and Settings are those of the topic when it had the records. A set that does not know them
+	// has no settings, and the least number of partitions that the topic can have had.
 	Partitions int32
 	Settings   map[string]string
 	// Match selects keys. If it is nil, all records are selected.
@@ -45,19 +45,43 @@ type log struct {
 	batches func(use func(record.Batch) error) error
 }
 
+// errMatched ends a search for a selected record.
+var errMatched = errors.New("a record is selected")
+
+// MatchesNothing reports whether Match provably selects no record. A damaged source may have such records.
+func (s Source) MatchesNothing() bool {
+	if s.Match == nil {
+		return false
+	}
+	for _, l := range s.logs {
+		err := l.batches(func(b record.Batch) error {
+			for r, err := range b.ScanAlone(scanOptions) {
+				if err != nil || r.Omitted || (r.Offset >= l.from && s.Match(r.Key)) {
+					return errMatched
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return false
+		}
+	}
+	return true
+}
+
 // Sets returns a source for each set of a data directory. If a set cannot be read, Sets returns the other sets together
 // with the error.
 func Sets(dataDir env.Dir) ([]Source, error) {
 	sets, err := stranded.List(dataDir)
 	partitions := map[string]int32{}
 	for _, set := range sets {
-		partitions[set.Topic] = max(partitions[set.Topic], set.Partition+1)
+		partitions[set.Topic] = max(partitions[set.Topic], set.Partition+1, set.Partitions)
 	}
 	var sources []Source
 	for _, set := range sets {
 		batches := func(use func(record.Batch) error) error { return set.Batches(dataDir, use) }
 		sources = append(sources, Source{
-			Topic: set.Topic, Partitions: partitions[set.Topic], Set: &set,
+			Topic: set.Topic, Partitions: partitions[set.Topic], Settings: set.Settings, Set: &set,
 			logs: []log{{partition: set.Partition, batches: batches}},
 		})
 	}
@@ -90,8 +114,7 @@ func Stopped(store *storage.Store, stop *split.Stop) ([]Source, error) {
 
 // strandedRanges returns the parts of a log that the cluster may lack.
 func strandedRanges(store *storage.Store, stop *split.Stop, group record.GroupID) []split.Range {
-	counted := stop.Records >= 0
-	if counted {
+	if stop.IsCounted() {
 		return slices.DeleteFunc(slices.Clone(stop.Stranded), func(r split.Range) bool { return r.Group != group })
 	}
 	state, here := store.State(group)

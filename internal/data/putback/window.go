@@ -59,7 +59,8 @@ type verdict int
 const (
 	lacking verdict = iota
 	held
-	// superseded means that the topic is compacted, and has a value of the key that is at least as new.
+	// superseded means that the topic is compacted, and its value of the key is not from the source. Timestamps
+	// cannot tell which value is newer, because a clock may have been wrong.
 	superseded
 )
 
@@ -101,8 +102,8 @@ type window struct {
 // keyState is what a window knows of one key of a compacted topic.
 type keyState struct {
 	lastEntry int
-	// newestOther is the latest timestamp among the topic's records of the key that match no entry.
-	newestOther int64
+	// hasOtherValue is true if the topic's last record of the key matches no entry.
+	hasOtherValue bool
 }
 
 func newWindow(compacted bool) *window {
@@ -131,7 +132,7 @@ func (w *window) add(e entry) {
 	sum := digestOf(&e.Record)
 	w.unmatched[sum] = append(w.unmatched[sum], len(w.entries))
 	if w.keys != nil && e.Key != nil {
-		w.keys[string(e.Key)] = &keyState{lastEntry: len(w.entries), newestOther: math.MinInt64}
+		w.keys[string(e.Key)] = &keyState{lastEntry: len(w.entries)}
 	}
 	w.times = w.times.with(e.Timestamp)
 	w.entries = append(w.entries, e)
@@ -142,13 +143,23 @@ func (w *window) full() bool { return len(w.entries) >= maxWindowRecords || w.by
 // concerns returns the timestamps of the topic's records that can change a verdict.
 func (w *window) concerns() times {
 	if w.keys != nil {
-		return w.times.with(math.MaxInt64)
+		return allTimes
 	}
 	return w.times
 }
 
 // offer takes a record of the topic, and reports whether the record stands for an entry from now on.
+// The records of a partition must come in the order of their offsets.
 func (w *window) offer(r *record.Record) bool {
+	matched := w.match(r)
+	if key := w.keys[string(r.Key)]; key != nil && r.Key != nil {
+		key.hasOtherValue = !matched
+	}
+	return matched
+}
+
+// match marks the first unmatched entry that equals a record as held, and reports whether there is such an entry.
+func (w *window) match(r *record.Record) bool {
 	timestamp := max(r.Timestamp, record.NoTimestamp)
 	if w.times.overlaps(times{timestamp, timestamp}) {
 		sum := digestOf(r)
@@ -157,9 +168,6 @@ func (w *window) offer(r *record.Record) bool {
 			w.unmatched[sum] = waiting[1:]
 			return true
 		}
-	}
-	if key := w.keys[string(r.Key)]; key != nil && r.Key != nil {
-		key.newestOther = max(key.newestOther, timestamp)
 	}
 	return false
 }
@@ -177,7 +185,7 @@ func (w *window) settle() {
 		switch {
 		case last.verdict == held: // Compaction has removed the earlier record.
 			e.verdict = held
-		case min(e.Timestamp, last.Timestamp) <= key.newestOther:
+		case key.hasOtherValue:
 			e.verdict = superseded
 		}
 	}

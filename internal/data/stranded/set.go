@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/admin"
 	"edged/internal/base/resource"
 	"edged/internal/env"
 	"edged/record"
@@ -24,7 +25,7 @@ const (
 	batchesSuffix     = ".batches" // record batches in Kafka's format, one after the other, without transactions
 	descriptionSuffix = ".json"    // the Set
 
-	maxDescriptionBytes = 4 << 10
+	maxDescriptionBytes = 256 << 10
 	// maxBatchBytes lies above the largest batch that a topic accepts. A greater length in a file is damage.
 	maxBatchBytes = 128 << 20
 )
@@ -44,6 +45,9 @@ type Set struct {
 	Name      string `json:"-"` // Name is the name of the two files, without their suffixes.
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
+	// Partitions and Settings are those of the topic, which the cluster may lack. They are zero if they were not known.
+	Partitions int32             `json:"partitions,omitempty"`
+	Settings   map[string]string `json:"settings,omitempty"`
 	Tally
 }
 
@@ -84,6 +88,18 @@ func List(dataDir env.Dir) ([]Set, error) {
 	})
 	return sets, err
 }
+
+// Count returns the tally of the sets of a data directory. With an error, it is the tally of the readable sets.
+func Count(dataDir env.Dir) (total Tally, err error) {
+	sets, err := List(dataDir)
+	for _, set := range sets {
+		total = total.Plus(set.Tally)
+	}
+	return total, err
+}
+
+// Ask returns the sentences in which a node reports its sets, or none if it has no set.
+var Ask = admin.Define[struct{}, []string]("stranded", admin.Describe)
 
 // Batches calls use for each batch of the set, in the order of their offsets. A batch is valid only during the call.
 func (s Set) Batches(dataDir env.Dir, use func(record.Batch) error) (err error) {

@@ -32,9 +32,9 @@ func (e *NoRoomError) Error() string {
 }
 
 // SetAside durably copies a difference of a log into a set. The log must not change during the call. After a crash, the
-// same difference replaces its own set, so that no record is counted twice.
-func SetAside(dataDir env.Dir, log Log, topic string, partition int32, d Difference) (Set, error) {
-	set := Set{Topic: topic, Partition: partition}
+// same difference replaces its own set, so that no record is counted twice. The caller describes the topic and the
+// partition in set, and SetAside adds the name and the tally.
+func SetAside(dataDir env.Dir, log Log, set Set, d Difference) (Set, error) {
 	var bytes int64
 	content := crc32.NewIEEE()
 	err := eachBatch(log, d, func(b record.Batch) error {

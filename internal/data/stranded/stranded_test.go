@@ -164,7 +164,7 @@ func TestSetAside_keepsExactlyWhatTheOtherLogDoesNotProvablyHold(t *testing.T) {
 			other.trim(c.otherStart)
 		}
 		lacking := own.lacking(other.Page, c.shared)
-		if _, err := SetAside(own.dir(), own.Log, "t", 0, lacking); err != nil {
+		if _, err := SetAside(own.dir(), own.Log, Set{Topic: "t"}, lacking); err != nil {
 			t.Fatal(err)
 		}
 		want := strings.Fields(c.want)
@@ -195,12 +195,12 @@ func TestSetAside_waitsForRoomSurvivesAPowerCutAndCountsOnce(t *testing.T) {
 	lacking := own.lacking(NoLog, 0)
 
 	*own.disk.free = 1 << 10
-	if _, err := SetAside(own.dir(), own.Log, "t", 0, lacking); !errors.As(err, new(*NoRoomError)) {
+	if _, err := SetAside(own.dir(), own.Log, Set{Topic: "t"}, lacking); !errors.As(err, new(*NoRoomError)) {
 		t.Errorf("without room: %v", err)
 	}
 	*own.disk.free = 1 << 29
 	for range 2 {
-		if _, err := SetAside(own.dir(), own.Log, "t", 0, lacking); err != nil {
+		if _, err := SetAside(own.dir(), own.Log, Set{Topic: "t"}, lacking); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -212,7 +212,7 @@ func TestSetAside_waitsForRoomSurvivesAPowerCutAndCountsOnce(t *testing.T) {
 
 func TestBatches_namesAFileThatIsCutShort(t *testing.T) {
 	own := newLog(t, "a", "b")
-	set, err := SetAside(own.dir(), own.Log, "t", 0, own.lacking(NoLog, 0))
+	set, err := SetAside(own.dir(), own.Log, Set{Topic: "t"}, own.lacking(NoLog, 0))
 	if err != nil {
 		t.Fatal(err)
 	}

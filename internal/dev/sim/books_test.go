@@ -143,9 +143,9 @@ func (w *world) takeAccount() (a account) {
 		sets, count := m.setAside()
 		// A node that has stopped has no status, so another node must name its count.
 		switch {
-		case stop != nil && stop.Records > 0:
+		case stop != nil && stop.Total() > 0:
 			records := m.stored().without(a.served)
-			a.aside = append(a.aside, strandedOn{m.name, records.plus(sets), stop.Records, w.problemsOf(w.machines...)})
+			a.aside = append(a.aside, strandedOn{m.name, records.plus(sets), stop.Total(), w.problemsOf(w.machines...)})
 		case count > 0:
 			a.aside = append(a.aside, strandedOn{m.name, sets, count, w.problemsOf(m)})
 		}
