@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -40,7 +39,7 @@ func (a Admin) Groups(ctx context.Context) ([]wire.GroupListing, error) {
 		}
 		all = append(all, groups...)
 	}
-	sorting.StableBy(all, func(a, b wire.GroupListing) int { return cmp.Compare(a.Group, b.Group) })
+	slices.SortStableFunc(all, func(a, b wire.GroupListing) int { return cmp.Compare(a.Group, b.Group) })
 	// One that moved while we asked is there twice.
 	return slices.CompactFunc(all, func(a, b wire.GroupListing) bool { return a.Group == b.Group }), nil
 }
@@ -97,10 +96,10 @@ func (a Admin) commit(ctx context.Context, req *wire.CommitGroupRequest, offsets
 		byTopic[tp.Topic] = append(byTopic[tp.Topic], wire.PartitionOffset{Partition: tp.Partition, Offset: o, Epoch: record.NoEpoch})
 	}
 	for topic, ps := range byTopic {
-		sorting.By(ps, func(a, b wire.PartitionOffset) int { return cmp.Compare(a.Partition, b.Partition) })
+		slices.SortFunc(ps, func(a, b wire.PartitionOffset) int { return cmp.Compare(a.Partition, b.Partition) })
 		req.Offsets = append(req.Offsets, wire.TopicOffsets{Topic: topic, Partitions: ps})
 	}
-	sorting.By(req.Offsets, func(a, b wire.TopicOffsets) int { return strings.Compare(a.Topic, b.Topic) })
+	slices.SortFunc(req.Offsets, func(a, b wire.TopicOffsets) int { return strings.Compare(a.Topic, b.Topic) })
 	_, err := a.change(ctx, req, &wire.Empty{})
 	return err
 }

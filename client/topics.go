@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -295,7 +295,7 @@ func (t *topic) learn(mt wire.Topic, addrs map[record.NodeID]string) {
 	}
 	t.fetched = time.Now()
 	t.maxBatch, _ = strconv.Atoi(mt.Configs["max.message.bytes"])
-	sorting.By(mt.Partitions, func(a, b wire.Partition) int { return cmp.Compare(a.Partition, b.Partition) })
+	slices.SortFunc(mt.Partitions, func(a, b wire.Partition) int { return cmp.Compare(a.Partition, b.Partition) })
 	for _, mp := range mt.Partitions {
 		if mp.Partition < 0 || int(mp.Partition) > len(t.partitions) {
 			return // partitions are numbered from 0 without gaps; ignore the rest

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"edged/internal/base/sorting"
 	"edged/transport/wire"
 )
 
@@ -25,7 +24,7 @@ func (a Admin) Transactions(ctx context.Context) ([]wire.Transaction, error) {
 	}
 	wg.Wait()
 	all := slices.Concat(lists...)
-	sorting.By(all, func(a, b wire.Transaction) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b wire.Transaction) int { return cmp.Compare(a.ID, b.ID) })
 	return all, cmp.Or(errs...)
 }
 
@@ -81,7 +80,7 @@ func (a Admin) OpenTransactions(ctx context.Context) ([]wire.OpenTransaction, er
 			}
 		}
 	}
-	sorting.By(all, wire.OpenTransaction.Compare)
+	slices.SortFunc(all, wire.OpenTransaction.Compare)
 	return slices.Compact(all), nil // a partition that changed its leader meanwhile is there twice
 }
 

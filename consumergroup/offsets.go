@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"edged/internal/base/sorting"
 	"edged/internal/fair"
 	"edged/record"
 )
@@ -93,7 +92,7 @@ func (c *Coordinator) commitAs(client Client, req CommitRequest, as func(*Commit
 		done(errs, nil)
 		return
 	}
-	sorting.By(cmd.Topics, func(a, b TopicCommit) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(cmd.Topics, func(a, b TopicCommit) int { return strings.Compare(a.Name, b.Name) })
 	growth := c.cfg.State.growthByCommit(cmd)
 	if err := c.admit(fair.Holder(client), req.Group, growth); err != nil {
 		done(nil, err)

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -241,7 +241,7 @@ func (ms *members) newest(mixes bool) []Member {
 	for _, l := range newest {
 		out = append(out, l.Member)
 	}
-	sorting.By(out, func(a, b Member) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(out, func(a, b Member) int { return cmp.Compare(a.Node, b.Node) })
 	return out
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -104,7 +103,7 @@ func (c *SetBridges) apply(p *Picture) (*Picture, any, error) {
 			return nil, nil, fmt.Errorf("bridge %s is named twice, or for another node: %w", s.Name, record.ErrInvalidRequest)
 		}
 		all[i].Setups = append(all[i].Setups, s)
-		sorting.By(all[i].Setups, func(a, b BridgeSetup) int { return int(a.Node - b.Node) })
+		slices.SortFunc(all[i].Setups, func(a, b BridgeSetup) int { return int(a.Node - b.Node) })
 	}
 	all = slices.DeleteFunc(all, func(b Bridge) bool { return len(b.Setups) == 0 })
 	size := 0

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"math"
+	"slices"
 	"unicode"
 	"unicode/utf8"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 
 	"github.com/vmihailenco/msgpack/v5"
@@ -236,7 +236,7 @@ func (x *codec) settings(what string, v *map[string]string) {
 	for k, val := range *v {
 		s = append(s, setting{k, val})
 	}
-	sorting.By(s, func(a, b setting) int { return bytes.Compare([]byte(a.key), []byte(b.key)) })
+	slices.SortFunc(s, func(a, b setting) int { return bytes.Compare([]byte(a.key), []byte(b.key)) })
 	list(x, what, &s, maxSettings, func(e *setting) {
 		x.str(what, &e.key, 1, maxSettingBytes)
 		x.str(what, &e.value, 0, maxSettingBytes)

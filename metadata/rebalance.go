@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -102,7 +101,7 @@ func (l *layout) movable(from, to record.NodeID, internal bool) (out []*placed) 
 			out = append(out, s)
 		}
 	}
-	sorting.StableBy(out, func(a, b *placed) int { return cmp.Compare(a.size, b.size) })
+	slices.SortStableFunc(out, func(a, b *placed) int { return cmp.Compare(a.size, b.size) })
 	return out
 }
 
@@ -132,7 +131,7 @@ func (l *layout) counts(internal bool) map[record.NodeID]int64 {
 // anyPair calls try for pairs of nodes, the most uneven first, until it returns true.
 func (l *layout) anyPair(load map[record.NodeID]int64, try func(from, to record.NodeID) bool) bool {
 	nodes := slices.Clone(l.nodes)
-	sorting.StableBy(nodes, func(a, b record.NodeID) int {
+	slices.SortStableFunc(nodes, func(a, b record.NodeID) int {
 		return cmp.Or(cmp.Compare(load[a], load[b]), cmp.Compare(l.bytes[a], l.bytes[b]))
 	})
 	for i, to := range nodes {
@@ -212,7 +211,7 @@ func Drain(p *Picture, node record.NodeID, u Usage) ([]Move, error) {
 	}
 	pl, room := newPlanner(p, up, up), maps.Clone(u.Room)
 	held := slices.DeleteFunc(p.ReplicasOn(node), func(h Held) bool { return h.Removing })
-	sorting.StableBy(held, func(a, b Held) int { return cmp.Compare(u.Size[b.Partition.Group], u.Size[a.Partition.Group]) })
+	slices.SortStableFunc(held, func(a, b Held) int { return cmp.Compare(u.Size[b.Partition.Group], u.Size[a.Partition.Group]) })
 	var moves []Move
 	var misfits []string
 	for _, h := range held {

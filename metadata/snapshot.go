@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"edged/internal/base/feature"
-	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -193,7 +192,7 @@ func (p *Partition) fields(x *codec) {
 // derive fills in what the snapshot does not hold because it follows from the rest.
 func (p *Picture) derive() error {
 	p.byID = slices.Clone(p.byName)
-	sorting.By(p.byID, func(a, b *Topic) int { return slices.Compare(a.ID[:], b.ID[:]) })
+	slices.SortFunc(p.byID, func(a, b *Topic) int { return slices.Compare(a.ID[:], b.ID[:]) })
 	for _, t := range p.byName {
 		var err error
 		if t.Configs, err = ParseConfigs(t.Settings); err != nil {
@@ -208,7 +207,7 @@ func (p *Picture) derive() error {
 			}
 		}
 	}
-	sorting.By(p.spans, func(a, b span) int { return cmp.Compare(a.first, b.first) })
+	slices.SortFunc(p.spans, func(a, b span) int { return cmp.Compare(a.first, b.first) })
 	for _, t := range p.tombstonesByNode {
 		p.tombstoneCount += len(t.list)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -69,7 +68,7 @@ func (p *Picture) withTombstones(dead []Tombstone) (*Picture, error) {
 		if ok {
 			list = slices.Concat(next.tombstonesByNode[i].list, list)
 		}
-		sorting.By(list, func(a, b Tombstone) int { return cmp.Compare(a.Group, b.Group) })
+		slices.SortFunc(list, func(a, b Tombstone) int { return cmp.Compare(a.Group, b.Group) })
 		if ok {
 			next.tombstonesByNode[i].list = list
 		} else {

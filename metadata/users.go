@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/rights"
 )
@@ -128,7 +127,7 @@ func (c *PutQuota) apply(p *Picture) (*Picture, any, error) {
 	quotas := slices.DeleteFunc(slices.Clone(p.policy.Quotas), func(q rights.Quota) bool { return rights.CompareQuotas(q, c.Quota) == 0 })
 	if c.Write > 0 || c.Read > 0 {
 		quotas = append(quotas, c.Quota)
-		sorting.By(quotas, rights.CompareQuotas)
+		slices.SortFunc(quotas, rights.CompareQuotas)
 	}
 	to := *p.policy
 	to.Quotas = quotas

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/base/sorting"
 	"edged/internal/logs"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttstate"
@@ -90,7 +89,7 @@ func look(ctx context.Context, cl *client.Client, cacheLimit int64, timeout time
 			out.Retained = append(out.Retained, Retained{v.TopicName, v.Payload, v.QoS, v.From, time.UnixMilli(v.Time), v.By.User, int(v.Length)})
 		}
 	}
-	sorting.By(out.Sessions, func(a, b Session) int { return strings.Compare(a.Client, b.Client) })
+	slices.SortFunc(out.Sessions, func(a, b Session) int { return strings.Compare(a.Client, b.Client) })
 	return out, nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/storage"
 )
@@ -378,6 +377,6 @@ func (t *producers) describe() []ProducerState {
 		}
 		all = append(all, s)
 	}
-	sorting.By(all, func(a, b ProducerState) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b ProducerState) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }

@@ -3,8 +3,6 @@ package rights
 import (
 	"slices"
 	"strconv"
-
-	"edged/internal/base/sorting"
 )
 
 // operations and kinds are the words for people.
@@ -44,6 +42,6 @@ func parse[T ~uint8](words map[T]string, text string) (T, bool) {
 // Compact returns a copy of rules in the order of Compare, each once.
 func Compact(rules []Rule) []Rule {
 	out := slices.Clone(rules)
-	sorting.By(out, Compare)
+	slices.SortFunc(out, Compare)
 	return slices.Compact(out)
 }

@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"edged/client"
-	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -112,7 +111,7 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 		asked.Go(func() error { s.Nodes[i], described[i] = describe(ctx, a, n, names); return nil })
 	}
 	_ = asked.Wait() // the goroutines return no errors
-	sorting.By(s.Nodes, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(s.Nodes, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
 	ends := map[record.TopicPartition]record.Offset{}
 	for i, t := range md.Topics {
 		topic := Topic{Name: t.Name, Partitions: len(t.Partitions), SizeLimit: sizeLimit(t), Stored: held[i]}
@@ -127,7 +126,7 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 		topic.Records = countRecords(ctx, a, stored)
 		s.Topics = append(s.Topics, topic)
 	}
-	sorting.By(s.Topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(s.Topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
 	s.groups(ctx, a, ends)
 	if events, err := allEvents(ctx, a); err == nil {
 		slices.Reverse(events)

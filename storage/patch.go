@@ -12,7 +12,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -232,7 +231,7 @@ func (s *Store) addPatch(p patch, rows []byte) error {
 }
 
 func sortPatches(list []patch) []patch {
-	sorting.By(list, func(a, b patch) int { return cmp.Or(cmp.Compare(a.Last, b.Last), cmp.Compare(a.From, b.From)) })
+	slices.SortFunc(list, func(a, b patch) int { return cmp.Or(cmp.Compare(a.Last, b.Last), cmp.Compare(a.From, b.From)) })
 	return list
 }
 
@@ -334,6 +333,6 @@ func (s *Store) Lost(id record.GroupID) (lost []Damage) {
 			lost = append(lost, p.Damage)
 		}
 	}
-	sorting.By(lost, func(a, b Damage) int { return cmp.Compare(a.From, b.From) })
+	slices.SortFunc(lost, func(a, b Damage) int { return cmp.Compare(a.From, b.From) })
 	return lost
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/internal/fair"
 )
 
@@ -65,7 +64,7 @@ func (p *Pool) planEvictionsLocked(pins []pin, now time.Time) (limited Member, v
 		pinned.Add(s.standing.Holder, pins[i].bytes)
 	}
 	claims := slices.Clone(p.mu.waiting)
-	sorting.StableBy(claims, func(a, b *claim) int { return cmp.Compare(a.rest, b.rest) })
+	slices.SortStableFunc(claims, func(a, b *claim) int { return cmp.Compare(a.rest, b.rest) })
 	tried := map[fair.Holder]bool{}
 	for _, c := range claims {
 		s, waited := c.share, now.Sub(c.since)
@@ -96,7 +95,7 @@ func (p *Pool) victimsLocked(c *claim, pins []pin, pinned *fair.Ledger) (victims
 		more := l.Held(s.Holder) > l.Held(h)+need || l.Weight(s.Holder) > l.Weight(h)+float64(need)
 		return v.bytes == 0 || v.share.member == nil || s.Node || !more && !s.Stranger
 	})
-	sorting.By(larger, func(a, b pin) int {
+	slices.SortFunc(larger, func(a, b pin) int {
 		return cmp.Or(cmp.Compare(l.Weight(b.share.standing.Holder), l.Weight(a.share.standing.Holder)), cmp.Compare(b.bytes, a.bytes))
 	})
 	fits := false

@@ -13,8 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
-
-	"edged/internal/base/sorting"
 )
 
 const (
@@ -44,7 +42,7 @@ func (f *Forwarder) Check(ctx context.Context, targets map[Target]int) []Found {
 	c := &checker{link: &link{client: client{cfg: &f.cfg}, turn: make(chan struct{}, 1)}, leaders: map[string]func() error{}}
 	defer c.link.closeIdle()
 	topics := slices.Collect(maps.Keys(targets))
-	sorting.By(topics, func(a, b Target) int { return cmp.Compare(a.Topic, b.Topic) })
+	slices.SortFunc(topics, func(a, b Target) int { return cmp.Compare(a.Topic, b.Topic) })
 	all := make([]Found, len(f.cfg.Brokers)+len(topics))
 	var tries errgroup.Group
 	tries.SetLimit(parallelChecks)

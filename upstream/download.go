@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/internal/progress"
 	"edged/record"
 
@@ -257,7 +256,7 @@ func (w *worker) growLocal(ctx context.Context, partitions int32) {
 func committed(got fetched, from record.Offset) Log {
 	log := Log{Start: record.Offset(got.LogStartOffset), End: record.Offset(got.HighWatermark), next: from}
 	aborted := got.AbortedTransactions
-	sorting.By(aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+	slices.SortFunc(aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
 	for batch, err := range record.SplitBatches(got.RecordBatches) {

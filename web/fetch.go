@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/base/sorting"
 	"edged/internal/logs"
 	"edged/record"
 )
@@ -147,7 +146,7 @@ func byTime(messages []client.Message) {
 		latest[m.Partition] = max(latest[m.Partition], m.Timestamp)
 		all[i] = timed{m, latest[m.Partition]}
 	}
-	sorting.StableBy(all, func(a, b timed) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.Partition, b.Partition)) })
+	slices.SortStableFunc(all, func(a, b timed) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.Partition, b.Partition)) })
 	for i := range all {
 		messages[i] = all[i].Message
 	}

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/internal/fair"
 	"edged/record"
 )
@@ -184,9 +183,9 @@ func (p *pool) grant() {
 	order := slices.Clone(p.waiters)
 	if time.Since(p.evictedAt) < 2*stallTimeout {
 		// By request, not by wait: a request waits again at each step of its growth.
-		sorting.By(order, func(a, b *waiter) int { return cmp.Compare(b.lease.number, a.lease.number) })
+		slices.SortFunc(order, func(a, b *waiter) int { return cmp.Compare(b.lease.number, a.lease.number) })
 	}
-	sorting.StableBy(order, func(a, b *waiter) int { return cmp.Compare(p.held(a.lease.holder), p.held(b.lease.holder)) })
+	slices.SortStableFunc(order, func(a, b *waiter) int { return cmp.Compare(p.held(a.lease.holder), p.held(b.lease.holder)) })
 	for _, w := range order {
 		if p.take(w.lease, w.amount, true) {
 			p.waiters = slices.DeleteFunc(p.waiters, func(o *waiter) bool { return o == w })

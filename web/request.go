@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/internal/history/keys"
 
 	"edged/record"
@@ -222,7 +222,7 @@ func (rd *readRequest) fromNewest(ctx context.Context, last int) error {
 			rd.at.next[p] = from // so the answer names the offsets that cannot be read
 		}
 	}
-	sorting.StableBy(newest, func(a, b candidate) int { return cmp.Compare(b.time, a.time) })
+	slices.SortStableFunc(newest, func(a, b candidate) int { return cmp.Compare(b.time, a.time) })
 	for _, n := range newest[:min(last, len(newest))] {
 		rd.at.next[n.partition] = min(rd.at.next[n.partition], n.offset)
 	}

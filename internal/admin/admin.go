@@ -34,8 +34,6 @@ func Define[Q, A any](name string, right rights.Operation) Op[Q, A] {
 }
 
 // Audited adds an audit line, such as "finished the upgrade".
-//
-//go:noinline
 func (o Op[Q, A]) Audited(line string) Op[Q, A] {
 	o.row = o.row.Audited(func([]byte) string { return line })
 	return o
@@ -60,8 +58,6 @@ func (o Op[Q, A]) CallAt(ctx context.Context, client any, addr string, req Q) (r
 }
 
 // Handle returns the handler that answers the request with serve.
-//
-//go:noinline
 func (o Op[Q, A]) Handle(serve func(context.Context, Q) (A, error)) Handler {
 	return Handler{o.name, o.row, func(_ Caller, ctx context.Context, body []byte) ([]byte, error) {
 		if len(body) > MaxRequestBytes {

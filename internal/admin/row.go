@@ -33,8 +33,6 @@ func NewRow[C Caller, Q, A any](right Right[C, Q]) Row[C, Q, A] {
 }
 
 // Audited adds an audit line, such as "finished the upgrade". An empty line is not written.
-//
-//go:noinline
 func (r Row[C, Q, A]) Audited(line func(Q) string) Row[C, Q, A] {
 	return r.AuditedBy(func(c C, req Q) func(A, error) {
 		text := line(req)
@@ -54,8 +52,6 @@ func (r Row[C, Q, A]) AuditedBy(begin func(C, Q) func(A, error)) Row[C, Q, A] {
 }
 
 // Serve checks the right, runs the handler and writes the audit line.
-//
-//go:noinline
 func (r Row[C, Q, A]) Serve(ctx context.Context, c C, req Q, handler func(C, context.Context, Q) (A, error)) (resp A, err error) {
 	if err := r.right(c, ctx, req); err != nil {
 		return resp, err

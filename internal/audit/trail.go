@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/internal/fair"
 	"edged/rights"
 )
@@ -207,7 +206,7 @@ func (t *Trail) Problems() []string {
 	t.mu.Lock()
 	recent := slices.DeleteFunc(slices.Clone(t.problems), func(p problem) bool { return time.Since(p.at) > problemFor })
 	t.mu.Unlock()
-	sorting.By(recent, func(a, b problem) int { return cmp.Compare(a.limit, b.limit) }) // the status sentence stays still
+	slices.SortFunc(recent, func(a, b problem) int { return cmp.Compare(a.limit, b.limit) }) // the status sentence stays still
 	var lines []string
 	for _, p := range recent {
 		lines = append(lines, p.err.Error())

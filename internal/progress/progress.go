@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/internal/loss"
 )
 
@@ -169,7 +168,7 @@ func (m *Monitor) Stalls() []Stall {
 }
 
 func sortStalls(stalls []Stall) {
-	sorting.By(stalls, func(a, b Stall) int {
+	slices.SortFunc(stalls, func(a, b Stall) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Since.Compare(b.Since), cmp.Compare(a.Task, b.Task))
 	})
 }

@@ -3,7 +3,6 @@ package reconcile
 import (
 	"slices"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -46,7 +45,7 @@ func (g *Group) resolve(named Named, c Cluster) []Partition {
 			}
 		}
 	}
-	sorting.By(out, Partition.compare)
+	slices.SortFunc(out, Partition.compare)
 	return slices.Compact(out)
 }
 
@@ -65,7 +64,7 @@ func FromClassic(generation int32, members []ClassicMember, c Cluster) *Group {
 		m, assigned := from.Member, g.resolve(from.Assigned, c)
 		m.Epoch = generation
 		all := append(g.resolve(from.Owned, c), assigned...)
-		sorting.By(all, Partition.compare)
+		slices.SortFunc(all, Partition.compare)
 		for _, p := range slices.Compact(all) {
 			keeps := has(assigned, p) && !taken[p] && p != unresolved
 			if keeps {
@@ -95,7 +94,7 @@ func (g *Group) Join(from ClassicMember, c Cluster) (*Group, error) {
 		m.Instance, m.Epoch = old.Instance, old.Epoch
 		if slices.ContainsFunc(r.Owned, func(p Partition) bool { _, held := old.holding(p); return !held }) {
 			r.Owned = append(r.Owned, unresolved) // the metadata may have caught up since the conversion
-			sorting.By(r.Owned, Partition.compare)
+			slices.SortFunc(r.Owned, Partition.compare)
 		}
 		m.Held = slices.DeleteFunc(slices.Clone(old.Held), func(h Holding) bool { return !has(r.Owned, h.Partition) })
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -151,7 +150,7 @@ func (g *Group) retarget(c Cluster, newEpoch bool) {
 	for i, target := range assignors[g.Assignor](g) {
 		m := *g.Members[i]
 		m.Target = target
-		sorting.By(m.Target, Partition.compare)
+		slices.SortFunc(m.Target, Partition.compare)
 		g.put(&m)
 	}
 }
@@ -183,7 +182,7 @@ func (g *Group) approach(m Member, r *Request) *Member {
 		for _, p := range g.free(&m) {
 			m.Held = append(m.Held, Holding{Partition: p, Since: m.Epoch})
 		}
-		sorting.By(m.Held, func(a, b Holding) int { return a.compare(b.Partition) })
+		slices.SortFunc(m.Held, func(a, b Holding) int { return a.compare(b.Partition) })
 	}
 	return &m
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -86,7 +85,7 @@ func (r *Request) Check() error {
 	r.ClientHost = r.ClientHost[:min(len(r.ClientHost), MaxClientBytes)]
 	slices.Sort(r.Names)
 	r.Names = slices.Compact(r.Names)
-	sorting.By(r.Owned, Partition.compare)
+	slices.SortFunc(r.Owned, Partition.compare)
 	r.Owned = slices.Compact(r.Owned)
 	return nil
 }

@@ -44,68 +44,54 @@ type Dialer interface {
 
 // Send calls a connected node.
 func (c Call[Q, A]) Send(ctx context.Context, peers Peers, to record.NodeID, req Q) (resp A, err error) {
-	err = Number(c).send(ctx, peers, to, req, &resp)
+	payload, err := c.payload(req)
+	if err != nil {
+		return resp, err
+	}
+	answer, err := peers.Call(ctx, to, payload)
+	if err != nil {
+		return resp, err
+	}
+	err = Decode(answer, &resp)
 	return resp, err
 }
 
 // SendAddr calls the node at a native address, and also returns its identity.
 func (c Call[Q, A]) SendAddr(ctx context.Context, d Dialer, addr string, req Q) (id peer.Identity, resp A, err error) {
-	id, err = Number(c).sendAddr(ctx, d, addr, req, &resp)
+	payload, err := c.payload(req)
+	if err != nil {
+		return id, resp, err
+	}
+	id, answer, err := d.CallAddr(ctx, addr, payload)
+	if err != nil {
+		return id, resp, err
+	}
+	err = Decode(answer, &resp)
 	return id, resp, err
 }
 
-// send and sendAddr are not generic, so the program holds one copy of each.
-func (n Number) send(ctx context.Context, peers Peers, to record.NodeID, req, resp any) error {
-	b, err := n.payload(req)
-	if err == nil {
-		b, err = peers.Call(ctx, to, b)
-	}
-	if err == nil {
-		err = Decode(b, resp)
-	}
-	return err
-}
-
-func (n Number) sendAddr(ctx context.Context, d Dialer, addr string, req, resp any) (id peer.Identity, err error) {
-	b, err := n.payload(req)
-	if err == nil {
-		id, b, err = d.CallAddr(ctx, addr, b)
-	}
-	if err == nil {
-		err = Decode(b, resp)
-	}
-	return id, err
-}
-
-func (n Number) payload(req any) ([]byte, error) {
+func (c Call[Q, A]) payload(req Q) ([]byte, error) {
 	body, err := Encode(req)
-	return append([]byte{byte(n)}, body...), err
+	return append([]byte{byte(c)}, body...), err
 }
 
-// Handler is the answering side of a Call. Its constructors are not inlined, because the compiler would copy their
-// closures up to nine times for each call.
+// Handler is the answering side of a Call.
 type Handler struct {
 	number Number
 	serve  func(ctx context.Context, from peer.Identity, body []byte) ([]byte, error)
 }
 
 // Handle returns the handler that answers the call with serve.
-//
-//go:noinline
 func (c Call[Q, A]) Handle(serve func(context.Context, Q) (A, error)) Handler {
 	return c.HandleFrom(func(ctx context.Context, _ peer.Identity, req Q) (A, error) { return serve(ctx, req) })
 }
 
 // Report is Handle for an answer that neither waits nor fails.
-//
-//go:noinline
 func (c Call[Q, A]) Report(answer func(Q) A) Handler {
 	return c.Handle(func(_ context.Context, req Q) (A, error) { return answer(req), nil })
 }
 
 // HandleFrom is Handle for an answer that depends on the caller.
-//
-//go:noinline
 func (c Call[Q, A]) HandleFrom(serve func(ctx context.Context, from peer.Identity, req Q) (A, error)) Handler {
 	return Handler{Number(c), func(ctx context.Context, from peer.Identity, body []byte) ([]byte, error) {
 		var req Q

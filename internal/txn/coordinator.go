@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/internal/fair"
 	"edged/record"
 )
@@ -126,7 +125,7 @@ func New(cfg Config, entries []Entry, now Time) *Coordinator {
 		cfg: cfg, now: now, nextExpiry: now + expireEvery,
 		slots: map[string]*slot{}, timed: map[string]*slot{}, requests: map[*request]struct{}{},
 	}
-	sorting.StableBy(entries, func(a, b Entry) int { return cmp.Compare(a.Changed, b.Changed) })
+	slices.SortStableFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Changed, b.Changed) })
 	for _, e := range entries {
 		c.uses++
 		s := &slot{id: e.ID, series: seriesOf(e.ID), used: c.uses, conns: fence{newest: cfg.Began}}

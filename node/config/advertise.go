@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"edged/internal/base/sorting"
 )
 
 // virtualInterfaces has the prefixes of the names of bridges and tunnels to containers on the same machine. Their
@@ -136,7 +134,7 @@ func explicitAddr(a string, nw Network) (Place, error) {
 	}
 	switch {
 	case len(found) > 0:
-		sorting.StableBy(found, v4First)
+		slices.SortStableFunc(found, v4First)
 		return interfaceAddr(found[0], "address of the interface "+a), nil
 	case known:
 		return provisionalAddr("the interface " + a + " has no address that others can reach yet"), nil

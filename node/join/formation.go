@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"edged/internal/base/sorting"
 	"edged/node/config"
 
 	"edged/gossip"
@@ -137,7 +136,7 @@ func (j *Joiner) confirmPeers(ctx context.Context) []metadata.Peer {
 		})
 	}
 	wg.Wait()
-	sorting.By(peers, func(a, b metadata.Peer) int { return int(a.Node) - int(b.Node) })
+	slices.SortFunc(peers, func(a, b metadata.Peer) int { return int(a.Node) - int(b.Node) })
 	return peers
 }
 

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"edged/consumergroup"
 	"edged/internal/base/expiry"
-	"edged/internal/base/sorting"
 	"edged/internal/fair"
 	"edged/record"
 	"edged/transport/kafka"
@@ -158,7 +158,7 @@ func (s *groupLogs) list(ctx context.Context) ([]consumergroup.Listing, error) {
 		}
 		all = append(all, part...)
 	}
-	sorting.By(all, func(a, b consumergroup.Listing) int { return strings.Compare(a.Group, b.Group) })
+	slices.SortFunc(all, func(a, b consumergroup.Listing) int { return strings.Compare(a.Group, b.Group) })
 	return all, nil
 }
 

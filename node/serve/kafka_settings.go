@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
-	"edged/internal/base/sorting"
 	"edged/internal/txn"
 	"edged/record"
 
@@ -85,7 +85,7 @@ func topicSettings(given map[string]string, configs metadata.Configs) []kafka.Se
 		}
 		out = append(out, kafka.Setting{Name: s.Name, Value: value, Default: s.Default, Explicit: explicit, Type: cmp.Or(settingTypes[s.Name], ignoredSettingTypes[s.Kind]), Doc: cmp.Or(settingDocs[s.Name], "Stored, but has no effect in edged.")})
 	}
-	sorting.By(out, func(a, b kafka.Setting) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b kafka.Setting) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 

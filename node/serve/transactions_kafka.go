@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"edged/consumergroup"
-	"edged/internal/base/sorting"
 	"edged/internal/fair"
 	"edged/internal/txn"
 	"edged/metadata"
@@ -251,7 +250,7 @@ func (k kafkaTransactions) List(ctx context.Context) (all []kafka.TransactionDes
 			all = append(all, k.description(d))
 		}
 	}
-	sorting.By(all, func(a, b kafka.TransactionDescription) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b kafka.TransactionDescription) int { return strings.Compare(a.ID, b.ID) })
 	return all, nil
 }
 
@@ -269,7 +268,7 @@ func (k kafkaTransactions) description(d txn.Description) kafka.TransactionDescr
 		}
 	}
 	slices.Sort(out.Groups)
-	sorting.By(out.Partitions, func(a, b record.TopicPartition) int {
+	slices.SortFunc(out.Partitions, func(a, b record.TopicPartition) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return out

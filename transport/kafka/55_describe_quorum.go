@@ -3,13 +3,13 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/rights"
 )
@@ -97,7 +97,7 @@ func (q *call) quorumPartition(req *kmsg.DescribeQuorumRequest) (out kmsg.Descri
 			}
 			all = append(all, r)
 		}
-		sorting.By(all, func(a, b quorumReplica) int { return cmp.Compare(a.ReplicaID, b.ReplicaID) })
+		slices.SortFunc(all, func(a, b quorumReplica) int { return cmp.Compare(a.ReplicaID, b.ReplicaID) })
 		return all
 	}
 	out.LeaderID, out.LeaderEpoch = int32(quorum.Leader), int32(quorum.Epoch)

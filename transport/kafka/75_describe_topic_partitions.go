@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/rights"
 )
@@ -84,7 +83,7 @@ func (q *call) topicsFrom(ctx context.Context, req *kmsg.DescribeTopicPartitions
 			topics = append(topics, q.topicByName(name))
 		}
 	}
-	sorting.By(topics, func(a, b askedTopic) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(topics, func(a, b askedTopic) int { return strings.Compare(a.Name, b.Name) })
 	return slices.DeleteFunc(topics, func(t askedTopic) bool { return t.Name < from.Topic })
 }
 

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"edged/internal/base/feature"
-	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -87,7 +87,7 @@ func (p *produceOp) addPartitions(all []record.TopicPartition) {
 	added := &p.conn.txn.added
 	by := added.producer
 	req := &kmsg.AddPartitionsToTxnRequest{Version: 3, TransactionalID: by.ID, ProducerID: by.Producer, ProducerEpoch: by.Epoch}
-	sorting.By(all, func(a, b record.TopicPartition) int { return strings.Compare(a.Topic, b.Topic) })
+	slices.SortFunc(all, func(a, b record.TopicPartition) int { return strings.Compare(a.Topic, b.Topic) })
 	for i, tp := range all {
 		if i == 0 || tp.Topic != all[i-1].Topic {
 			req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: tp.Topic})

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 )
 
@@ -325,7 +325,7 @@ func (t *Transport) Peers() []Status {
 		}
 		out = append(out, st)
 	}
-	sorting.By(out, func(a, b Status) int { return int(a.Node) - int(b.Node) })
+	slices.SortFunc(out, func(a, b Status) int { return int(a.Node) - int(b.Node) })
 	return out
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"edged/internal/base/sorting"
 	"edged/record"
 	"edged/rights"
 )
@@ -191,7 +190,7 @@ func (c *conn) openTransactions(ctx context.Context, r OpenTransactionsRequest) 
 	}
 	open, err := c.s.cfg.Transactions.OpenTransactions(ctx)
 	open = slices.DeleteFunc(open, func(o OpenTransaction) bool { return o.Compare(r.After) <= 0 })
-	sorting.By(open, OpenTransaction.Compare)
+	slices.SortFunc(open, OpenTransaction.Compare)
 	return OpenTransactionsResponse{open[:min(len(open), maxOpenListed)], len(open) > maxOpenListed}, err
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"edged/internal/access/ledger"
 	"edged/internal/base/keyfile"
-	"edged/internal/base/sorting"
 )
 
 // Revocation has the fields of metadata.RevokedCertificate.
@@ -42,6 +41,6 @@ func OfCluster(known []ledger.Certificate, revoked []Revocation) (all []Entry) {
 			all = append(all, e)
 		}
 	}
-	sorting.StableBy(all, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(all, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }

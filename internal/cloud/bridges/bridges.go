@@ -21,7 +21,6 @@ import (
 	"edged/anywhere"
 	"edged/internal/access/certs"
 	"edged/internal/base/proxy"
-	"edged/internal/base/sorting"
 	"edged/internal/bridge"
 	"edged/internal/cloud/uplink"
 	"edged/internal/events"
@@ -155,7 +154,7 @@ func (m *Manager) Use(specs []bridge.Spec) {
 			b.halt()
 		}
 	}
-	sorting.By(all, func(a, b *localBridge) int { return strings.Compare(a.spec.Name, b.spec.Name) })
+	slices.SortFunc(all, func(a, b *localBridge) int { return strings.Compare(a.spec.Name, b.spec.Name) })
 	m.all = all
 }
 
@@ -282,7 +281,7 @@ func (m *Manager) declare(ctx context.Context, p *metadata.Picture) error {
 			now = append(now, s)
 		}
 	}
-	sorting.By(now, func(a, b metadata.BridgeSetup) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(now, func(a, b metadata.BridgeSetup) int { return strings.Compare(a.Name, b.Name) })
 	if slices.EqualFunc(was, now, func(a, b metadata.BridgeSetup) bool { return a.Name == b.Name && a.Sum == b.Sum }) {
 		return nil
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"edged/internal/base/sorting"
 	"edged/internal/events"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -89,7 +88,7 @@ func (s *survey) describeAll(moves []metadata.Move, requested bool) (out []wire.
 		m.Requested = requested
 		out = append(out, m)
 	}
-	sorting.By(out, func(a, b wire.Move) int {
+	slices.SortFunc(out, func(a, b wire.Move) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return out

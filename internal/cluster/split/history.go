@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"edged/internal/base/sorting"
 	"edged/metadata"
 	"edged/record"
 )
@@ -73,14 +72,14 @@ func (h History) with(more ...Split) History {
 		}
 		s.NextGroup, s.Complete = min(s.NextGroup, h[i].NextGroup), s.Complete || h[i].Complete
 		s.Left, s.Ends = slices.Concat(h[i].Left, s.Left), slices.Concat(h[i].Ends, s.Ends)
-		sorting.StableBy(s.Left, func(a, b Member) int { return cmp.Compare(a.Node, b.Node) })
-		sorting.StableBy(s.Ends, func(a, b End) int { return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Next, b.Next)) })
+		slices.SortStableFunc(s.Left, func(a, b Member) int { return cmp.Compare(a.Node, b.Node) })
+		slices.SortStableFunc(s.Ends, func(a, b End) int { return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Next, b.Next)) })
 		s.Left = slices.CompactFunc(s.Left, func(a, b Member) bool { return a.Node == b.Node })
 		s.Left = s.Left[:min(len(s.Left), metadata.MaxNodes)]
 		s.Ends = slices.CompactFunc(s.Ends, func(a, b End) bool { return a.Group == b.Group })
 		h[i] = s
 	}
-	sorting.StableBy(h, func(a, b Split) int { return cmp.Compare(a.Recovery, b.Recovery) })
+	slices.SortStableFunc(h, func(a, b Split) int { return cmp.Compare(a.Recovery, b.Recovery) })
 	ends := 0
 	for i, s := range slices.Backward(h) {
 		if ends += len(s.Ends); ends > maxEnds || len(h)-i > maxSplits {

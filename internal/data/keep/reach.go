@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"edged/internal/base/sorting"
 	"edged/units"
 )
 
@@ -49,7 +48,7 @@ func ByTopic(all []Reach) []Reach {
 		of[r.Topic] = r
 	}
 	reaches := slices.Collect(maps.Values(of))
-	sorting.By(reaches, func(a, b Reach) int { return cmp.Compare(a.Topic, b.Topic) })
+	slices.SortFunc(reaches, func(a, b Reach) int { return cmp.Compare(a.Topic, b.Topic) })
 	return reaches
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"edged/internal/base/sorting"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/record"
 )
@@ -143,7 +142,7 @@ func (b *indexBuilder) joinHits(except int) {
 
 // backlogOf returns a backlog that covers ranges of any order. It sorts them.
 func backlogOf(ranges []mqttmsg.OffsetRange) (b mqttmsg.Backlog) {
-	sorting.By(ranges, func(x, y mqttmsg.OffsetRange) int { return slices.Compare(x[:], y[:]) })
+	slices.SortFunc(ranges, func(x, y mqttmsg.OffsetRange) int { return slices.Compare(x[:], y[:]) })
 	for _, r := range ranges {
 		b = b.Add(r[0], r[1])
 	}

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"sort"
 	"strings"
-
-	"edged/internal/base/sorting"
 )
 
 // A client may have tens of thousands of filters. Its lists of subscriptions are sorted by filter, so that a change or a
@@ -131,7 +129,7 @@ func (s *SessionState) MergeSubs(remove []string, put []*Subscription) {
 // sortSubs prepares subscriptions that are decoded from a whole session.
 func (s *SessionState) sortSubs() {
 	all := s.Subs
-	sorting.StableBy(all, compareSubs)
+	slices.SortStableFunc(all, compareSubs)
 	s.Subs, s.subBytes = nil, 0
 	s.MergeSubs(nil, all)
 }
