@@ -103,5 +103,5 @@ bench-charts: ## measure one key's day, month and year at a site with DEVICES=20
 
 EMBED_CGO ?= 0 1
 .PHONY: try-embed
-try-embed: ## build and run the example of docs/embed.md as another module, without and with cgo
+try-embed: ## build and run the example of docs/reference/embed.md as another module, without and with cgo
 	mk/try-embed $(EMBED_CGO)

@@ -52,7 +52,7 @@ const readyPoll = 5 * time.Millisecond
 // The caller must call Close.
 //
 // The node reads no settings from files or variables, looks for no other node, and leaves the signals, the default logger
-// and the memory limit of the process alone. Several may run at once. docs/embed.md has an example.
+// and the memory limit of the process alone. Several may run at once. docs/reference/embed.md has an example.
 func Embed(ctx context.Context, opts EmbedOptions) (_ *Embedded, err error) {
 	e := &Embedded{}
 	defer func() {

@@ -25,7 +25,7 @@ const (
 )
 
 // memoryBounds divides the memory budget. Every cache, queue and buffer that is filled from outside or by the size of the
-// data is here; docs/board.md has the table.
+// data is here; docs/reference/board.md has the table.
 type memoryBounds struct {
 	memTable, cache int64 // of storage, which has up to three memtables at a time
 	core            partition.Limits

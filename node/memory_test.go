@@ -33,9 +33,9 @@ func TestBudget_allBoundsTogetherFit(t *testing.T) {
 	}
 }
 
-// The table of docs/board.md has what clients can reach with the least budget, with any, and with 64 MiB.
+// The table of docs/reference/board.md has what clients can reach with the least budget, with any, and with 64 MiB.
 func TestBudget_isAsTheManualSays(t *testing.T) {
-	text := manual(t, "../docs/board.md")
+	text := manual(t, "../docs/reference/board.md")
 	limits := []func(m memoryBounds) string{
 		func(m memoryBounds) string { return sizeText(m.shared) },
 		func(m memoryBounds) string { return sizeText(m.perConn) },

@@ -9,9 +9,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// docs/metrics.md says what each metric and each kind of event means, and reports none that is gone.
+// docs/reference/metrics.md says what each metric and each kind of event means, and reports none that is gone.
 func TestMetricsPage_explainsEveryMetricAndEvent(t *testing.T) {
-	text, err := os.ReadFile("../docs/metrics.md")
+	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,8 @@ func TestMetricsPage_explainsEveryMetricAndEvent(t *testing.T) {
 	// Who watches for a value has to know that it is absent at first.
 	for _, m := range regexp.MustCompile("(?m)^\\| `(edged_[a-z_]+)` \\| (.*)$").FindAllStringSubmatch(string(text), -1) {
 		if said := strings.Contains(m[2], "absent until"); said == there[m[1]] {
-			t.Errorf("%s: a fresh node has it: %v; docs/metrics.md says that it may be absent: %v", m[1], there[m[1]], said)
+			t.Errorf("%s: a fresh node has it: %v; docs/reference/metrics.md says that it may be absent: %v",
+				m[1], there[m[1]], said)
 		}
 	}
 	descs := make(chan *prometheus.Desc)
@@ -55,12 +56,12 @@ func TestMetricsPage_explainsEveryMetricAndEvent(t *testing.T) {
 	}
 	for name := range has {
 		if !explained[name] {
-			t.Errorf("docs/metrics.md does not explain %s", name)
+			t.Errorf("docs/reference/metrics.md does not explain %s", name)
 		}
 	}
 	for name := range explained {
 		if strings.HasPrefix(name, "edged_") && !has[name] {
-			t.Errorf("docs/metrics.md explains %s, which no node has", name)
+			t.Errorf("docs/reference/metrics.md explains %s, which no node has", name)
 		}
 	}
 	for _, file := range []string{"../deploy/prometheus/edged.rules.yml", "../deploy/grafana/edged.json"} {

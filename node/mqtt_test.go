@@ -430,7 +430,7 @@ func TestMQTT_willOutlivesItsNode(t *testing.T) {
 	})
 }
 
-// The first example of docs/mqtt.md works as it stands there.
+// The first example of docs/reference/mqtt.md works as it stands there.
 func TestMQTT_example(t *testing.T) {
 	t.Parallel()
 	for _, tool := range []string{"mosquitto_pub", "kcat"} {
@@ -438,7 +438,7 @@ func TestMQTT_example(t *testing.T) {
 			t.Skip(tool, "is not installed")
 		}
 	}
-	text, err := os.ReadFile("../docs/mqtt.md")
+	text, err := os.ReadFile("../docs/reference/mqtt.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -241,13 +241,13 @@ func TestWeb_refuses(t *testing.T) {
 	})
 }
 
-// The examples of docs/http.md work as they stand there.
+// The examples of docs/reference/http.md work as they stand there.
 func TestWeb_examples(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("curl is not installed")
 	}
-	text, err := os.ReadFile("../docs/http.md")
+	text, err := os.ReadFile("../docs/reference/http.md")
 	if err != nil {
 		t.Fatal(err)
 	}

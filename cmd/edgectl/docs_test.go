@@ -85,12 +85,12 @@ func TestDocuments_nameWhatExists(t *testing.T) {
 	}
 }
 
-// The figures of the README are those of docs/performance.md, which says how to repeat them.
+// The figures of the README are those of docs/reference/performance.md, which says how to repeat them.
 func TestDocuments_haveTheSameFigures(t *testing.T) {
 	d := readDocuments(t, filepath.Join("..", ".."))
 	figures := regexp.MustCompile(`[0-9]+,[0-9]{3}`).FindAllString(d.texts["../../README.md"], -1)
 	for _, f := range figures {
-		if !strings.Contains(d.texts["../../docs/performance.md"], " "+f+" ") {
+		if !strings.Contains(d.texts["../../docs/reference/performance.md"], " "+f+" ") {
 			t.Errorf("%s is in the README only", f)
 		}
 	}

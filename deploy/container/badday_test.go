@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// single is the node of docs/container.md. Each container of it has a new host name.
+// single is the node of docs/reference/container.md. Each container of it has a new host name.
 func single(name, volume string, options ...string) service {
 	return service{name: name, options: append([]string{"--memory", "256m", "--volume", volume + ":/var/lib/edged"}, options...)}
 }

@@ -1,4 +1,4 @@
-# Three nodes on one machine, to try a cluster. Load the image first: docs/container.md.
+# Three nodes on one machine, to try a cluster. Load the image first: docs/reference/container.md.
 #
 # Kafka clients on other machines need this machine's name or address:
 #   HOST_ADDRESS=pi1.local docker compose -f compose-three.yaml up -d

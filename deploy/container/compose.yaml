@@ -1,4 +1,4 @@
-# One node. Load the image first: docs/container.md.
+# One node. Load the image first: docs/reference/container.md.
 #
 # Kafka clients on other machines need this machine's name or address:
 #   HOST_ADDRESS=pi1.local docker compose up -d

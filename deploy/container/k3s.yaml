@@ -1,4 +1,4 @@
-# Three nodes on k3s. Import the image on each machine first: docs/container.md.
+# Three nodes on k3s. Import the image on each machine first: docs/reference/container.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -1,5 +1,5 @@
-# Alerts for Prometheus. The job that scrapes the nodes must be called edged: see docs/recipes.md.
-# docs/metrics.md explains each metric, and what to do. Severity info is for what can wait.
+# Alerts for Prometheus. The job that scrapes the nodes must be called edged: see docs/reference/recipes.md.
+# docs/reference/metrics.md explains each metric, and what to do. Severity info is for what can wait.
 groups:
   - name: edged
     rules:

@@ -41,24 +41,29 @@ func rules(t *testing.T) map[string]string {
 
 func TestRules_areThoseOfTheManual(t *testing.T) {
 	hasRule, inTable := map[string]bool{}, map[string]bool{}
-	for _, m := range row.FindAllStringSubmatch(read(t, "../../docs/metrics.md"), -1) {
+	for _, m := range row.FindAllStringSubmatch(read(t, "../../docs/reference/metrics.md"), -1) {
 		inTable[m[1]] = strings.TrimSpace(m[2]) != ""
 	}
 	for alert, name := range rules(t) {
 		hasRule[name] = true
 		if !inTable[name] && alert != "EdgedDown" {
-			t.Errorf("docs/metrics.md does not say when %s fires for %q", alert, name)
+			t.Errorf("docs/reference/metrics.md does not say when %s fires for %q", alert, name)
 		}
 	}
 	for name, alerts := range inTable {
 		if alerts && !hasRule[name] {
-			t.Errorf("docs/metrics.md promises an alert for %s, and there is no rule", name)
+			t.Errorf("docs/reference/metrics.md promises an alert for %s, and there is no rule", name)
 		}
 	}
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	guidesAndReference, err := filepath.Glob("../../docs/*/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages = append(pages, guidesAndReference...)
 	for _, page := range append(pages, "../../README.md", "../systemd/edged.toml") {
 		for line := range strings.Lines(read(t, page)) {
 			if row.MatchString(line) || !alarming.MatchString(line) {

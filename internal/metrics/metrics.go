@@ -1,4 +1,4 @@
-// Package metrics defines the Prometheus metrics of a node; docs/metrics.md explains each.
+// Package metrics defines the Prometheus metrics of a node; docs/reference/metrics.md explains each.
 //
 // A metric reads its source when it is scraped, so an idle node pays nothing for it. Only changes of leader are
 // counted here.

@@ -191,7 +191,7 @@ type Config struct {
 	Bridges []string `toml:"bridge" reload:"yes" value:"'NAME OPTION...'" usage:"a bridge to another MQTT broker, such as 'cloud address=HOST:PORT out=plant/# in=commands/#'; edged.toml(5) lists the options; may be repeated"`
 
 	// MemoryLimit is the most memory that the process should take, such as 64MiB. If it is empty, the limit is a part
-	// of what the control group or the machine has. Every cache and queue is sized by it; see docs/board.md.
+	// of what the control group or the machine has. Every cache and queue is sized by it; see docs/reference/board.md.
 	MemoryLimit string `toml:"memory-limit" value:"SIZE" usage:"memory that edged may use, such as 96MiB; if not set, 3/4 of the control group's limit, or else 1/4 of the machine's memory"`
 
 	// RetentionPercent is how much of the disk, in percent, the records of all topics may take on this node. Above it

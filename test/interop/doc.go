@@ -1,7 +1,8 @@
 // Package interop lets the clients that people use test edged: each produces, consumes, shares
 // topics in groups, and loses a leader under load, against three real edged processes on loopback.
 // MQTT clients play what the software of homes and plants relies on, and Home Assistant itself runs a large house.
-// Programs that run beside Kafka keep their state here. The recipes of docs/recipes.md run as that page has them.
+// Programs that run beside Kafka keep their state here.
+// The recipes of docs/reference/recipes.md run as that page has them.
 //
 //	make interop                        all clients, all that is tried
 //	make interop JUDGES="kcat kgo"      some of them

@@ -15,7 +15,7 @@ import (
 var conformanceClient = &testedClient{name: "conformance"}
 
 // TestMQTTConformance runs Eclipse Paho's interoperability tests, if they are beside the checkout. Three of them demand
-// what the standard leaves to the server; docs/mqtt.md has the clauses.
+// what the standard leaves to the server; docs/reference/mqtt.md has the clauses.
 func TestMQTTConformance(t *testing.T) {
 	const runner = "../../../shared/mqtt-conformance/run.py"
 	if !chosen(conformanceClient.name) {

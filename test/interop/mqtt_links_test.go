@@ -28,7 +28,7 @@ type linksPlan struct {
 }
 
 const (
-	// willDeadline is how long docs/mqtt.md gives the wills of a dead node's clients.
+	// willDeadline is how long docs/reference/mqtt.md gives the wills of a dead node's clients.
 	willDeadline = 10 * time.Second
 	// lostBefore is how long before the end of the faults each seventh client loses its link altogether.
 	lostBefore = 3 * time.Second

@@ -37,7 +37,7 @@ type rate struct {
 }
 
 // TestPorts measures the same records through both ports of the same nodes, in turns, and prints a table. It checks
-// nothing: what it finds is for docs/performance.md.
+// nothing: what it finds is for docs/reference/performance.md.
 func TestPorts(t *testing.T) {
 	if os.Getenv("PORTS") == "" {
 		t.Skip("PORTS is not set")

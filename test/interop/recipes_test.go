@@ -23,7 +23,7 @@ import (
 // recipeTimeout is how long a program may take to start or to reconnect on a busy machine.
 const recipeTimeout = 5 * time.Minute
 
-// recipe is a program, and the section of docs/recipes.md that connects it to a node.
+// recipe is a program, and the section of docs/reference/recipes.md that connects it to a node.
 type recipe struct {
 	*testedClient
 	section string
@@ -84,13 +84,13 @@ type recipeRun struct {
 const recipePassword = "correct-horse-7"
 
 func startRecipe(t *testing.T, j *testedClient, heading string) *recipeRun {
-	page, err := os.ReadFile("../../docs/recipes.md")
+	page, err := os.ReadFile("../../docs/reference/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, found := strings.Cut(string(page), "\n## "+heading+"\n")
 	if !found {
-		t.Fatalf("docs/recipes.md has no section %q", heading)
+		t.Fatalf("docs/reference/recipes.md has no section %q", heading)
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	r := &recipeRun{t: t, j: j, section: section, n: startNodes(t, 1, withMQTT(t)).nodes[0]}

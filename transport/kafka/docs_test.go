@@ -13,7 +13,7 @@ import (
 
 // The table that users read is the one that clients get.
 func TestDocument_namesWhatIsAdvertised(t *testing.T) {
-	text, err := os.ReadFile("../../docs/kafka.md")
+	text, err := os.ReadFile("../../docs/reference/kafka.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,10 +34,10 @@ func TestDocument_namesWhatIsAdvertised(t *testing.T) {
 			want = fmt.Sprint(v[0])
 		}
 		if got := rows[strings.ToLower(kmsg.NameForKey(key))]; got != want {
-			t.Errorf("docs/kafka.md has %s %q, advertised is %s", kmsg.NameForKey(key), got, want)
+			t.Errorf("docs/reference/kafka.md has %s %q, advertised is %s", kmsg.NameForKey(key), got, want)
 		}
 	}
 	if len(rows) != len(all) {
-		t.Errorf("docs/kafka.md has %d rows, %d requests are advertised", len(rows), len(all))
+		t.Errorf("docs/reference/kafka.md has %d rows, %d requests are advertised", len(rows), len(all))
 	}
 }

@@ -1,4 +1,5 @@
-// Package summary keeps hourly summaries of a log topic in an ordinary topic. docs/summaries.md has the format.
+// Package summary keeps hourly summaries of a log topic in an ordinary topic.
+// docs/reference/summaries.md has the format.
 //
 // The Writer reads the source in the order of offsets, in rounds. A round ends with one batch for each partition of the
 // summary topic, called a shard here. So late and imported records only add summaries, which readers merge.

@@ -217,7 +217,8 @@ func (a access) topicChanges(name string, who rights.Who, policy *rights.Policy)
 				case is && !was:
 					changes = append(changes, "may now "+text)
 				case is && system && op == "read":
-					changes = append(changes, "$SYS has fewer topics, for example no $SYS/broker/log/#; docs/mqtt.md lists them")
+					changes = append(changes,
+						"$SYS has fewer topics, for example no $SYS/broker/log/#; docs/reference/mqtt.md lists them")
 				}
 			}
 		}

@@ -1,6 +1,6 @@
 package kafka
 
-// The list of differences from Apache Kafka that stay, each with its reason. docs/kafka.md links here.
+// The list of differences from Apache Kafka that stay, each with its reason. docs/reference/kafka.md links here.
 func init() {
 	accept(`ErrorMessage is null in Kafka, some text in edged`,
 		"edged says what is wrong where Kafka has only the code")
