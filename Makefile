@@ -135,19 +135,30 @@ staticcheck:
 # The linter is installed by version, so that its libraries stay out of go.mod.
 LINT_VERSION := v2.15.0
 LINT_SINCE   ?= a0b5215
+PLAIN_SINCE  ?= 2ff7358f
 linter       := bin/tools/golangci-lint-$(LINT_VERSION)/golangci-lint
 $(linter):
 	GOBIN="$(CURDIR)/$(@D)" go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
 
-.PHONY: lint
-lint: go-ready $(linter) ## run golangci-lint on what is new or changed since commit a0b5215, in all modules
-	@if ! git cat-file -e '$(LINT_SINCE)^{commit}' 2>/dev/null; then \
-		echo "lint: NOT checked, because this clone has no commit $(LINT_SINCE) (run: git fetch --unshallow)"; exit 0; \
+# lint_since runs the linter with the settings $(2) on what is new since commit $(1), in each module that has such code.
+define lint_since
+	@if ! git cat-file -e '$(1)^{commit}' 2>/dev/null; then \
+		echo "lint: NOT checked, because this clone has no commit $(1) (run: git fetch --unshallow)"; exit 0; \
 	fi; \
 	code=0; for file in $$(git ls-files --cached --others --exclude-standard go.mod '*/go.mod'); do \
-		echo "lint: $$file"; \
-		(cd "$$(dirname "$$file")" && "$(CURDIR)/$(linter)" run --new-from-rev '$(LINT_SINCE)' ./...) || code=1; \
+		dir=$$(dirname "$$file"); \
+		[ -n "$$(git diff --name-only '$(1)' -- "$$dir/*.go"; git ls-files --others --exclude-standard "$$dir/*.go")" ] || continue; \
+		echo "lint: $$file, with $(2)"; \
+		(cd "$$dir" && "$(CURDIR)/$(linter)" run -c "$(CURDIR)/$(2)" --new-from-rev '$(1)' ./...) || code=1; \
 	done; exit $$code
+endef
+
+.PHONY: lint lint-faults lint-plain
+lint: lint-faults lint-plain ## run golangci-lint on new code: for faults since commit a0b5215, for plain code since 2ff7358f
+lint-faults: go-ready $(linter)
+	$(call lint_since,$(LINT_SINCE),.golangci.yml)
+lint-plain: go-ready $(linter)
+	$(call lint_since,$(PLAIN_SINCE),.golangci-plain.yml)
 
 APIDIFF_VERSION := v0.0.0-20261211212107-2c960c75c82f
 apidiff         := bin/tools/apidiff-$(APIDIFF_VERSION)/apidiff

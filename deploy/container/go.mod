@@ -4,6 +4,7 @@ go 1.26.4
 
 require (
 	github.com/compose-spec/compose-go/v2 v2.9.1
+	github.com/quasilyte/go-ruleguard/dsl v0.3.23
 	k8s.io/api v0.35.0
 	sigs.k8s.io/yaml v1.6.0
 )
