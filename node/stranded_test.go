@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -121,6 +122,19 @@ func TestTombstone_afterAnOrdinaryMoveStrandsNothing(t *testing.T) {
 		await(t, "the deletion", func() bool { return !hasReplica(holder, group) })
 		if sets, err := stranded.List(holder.dataDir()); err != nil || len(sets) > 0 {
 			t.Errorf("the sets are %+v, %v", sets, err)
+		}
+	})
+}
+
+// An old disk may wait for long. Producers of the serving nodes ask it too, and must not wait with it.
+func TestProducerID_isRefusedAtOnceByANodeWithoutRaftGroups(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		waiting := startNode(t, 3)
+		began := time.Now()
+		_, _, err := waiting.Broker().ProducerID(within(t))
+		if !errors.Is(err, record.ErrNotReady) || time.Since(began) > 0 {
+			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})
 }
