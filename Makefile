@@ -10,9 +10,8 @@ PKGS     ?= ./...
 RACE     ?= $(if $(shell command -v "$$(CGO_ENABLED=1 go env CC)"),-race)
 TIMEOUT  ?= 15m
 
-# Before the first release it counts the commits, so that a later build is a later version. A node takes 32 bytes.
-VERSION ?= $(shell git describe --tags --dirty 2>/dev/null || \
-	{ n=$$(git rev-list --count HEAD) && echo "0.0.0-$$n-g$$(git describe --always --abbrev=7 --dirty)"; } 2>/dev/null || echo devel)
+# The number in the file VERSION. A commit after the release adds its distance and its hash.
+VERSION ?= $(shell mk/version)
 COMMIT  ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
 # When the commit was made, not when it was built: the same sources give the same bytes.
 DATE    ?= $(shell TZ=UTC git show -s --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd HEAD 2>/dev/null || echo unknown)

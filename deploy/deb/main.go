@@ -37,7 +37,7 @@ type packing struct {
 }
 
 func main() {
-	version := flag.String("version", "devel", "version of edged, as git describes it")
+	version := flag.String("version", "devel", "version of edged, as mk/version prints it")
 	date := flag.String("date", "", "when the commit was made")
 	root := flag.String("root", "../..", "where the sources are")
 	maintainer := flag.String("maintainer", "The edged authors <edged@localhost.localdomain>", "who answers for the packages")
@@ -100,8 +100,8 @@ func run(root, version, date, maintainer, out string, arches []string) error {
 	return nil
 }
 
-// debianVersion makes a version that sorts rightly: what git describes after a tag is later than the tag,
-// and what has no tag is earlier than any.
+// debianVersion makes a version that sorts rightly: a build after a release is later than the release,
+// and a build without a number is earlier than any.
 func debianVersion(v string) string {
 	v = strings.TrimPrefix(v, "v")
 	if v == "" || v[0] < '0' || v[0] > '9' {
