@@ -1,0 +1,110 @@
+package deptest
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// releasesPage has the only table that maps the numbers of releases to commits.
+const releasesPage = "docs/reference/upgrade.md"
+
+var (
+	// A commit is a word of hexadecimal digits. In a version, git puts a g before it.
+	hexWord    = regexp.MustCompile(`\bg?([0-9a-f]{7,40})\b`)
+	releaseRow = regexp.MustCompile(`(?m)^\| ([0-9]+\.[0-9]+) \|.*$`)
+	goString   = regexp.MustCompile("(?m)//.*$|'(?:\\\\.|[^'\\\\])'|\"(?:\\\\.|[^\"\\\\\n])*\"|`[^`]*`")
+)
+
+// commitsIn returns the words of a text that look like commits: they have both digits and letters.
+func commitsIn(text string) []string {
+	var commits []string
+	for _, m := range hexWord.FindAllStringSubmatch(text, -1) {
+		if strings.ContainsAny(m[1], "0123456789") && strings.ContainsAny(m[1], "abcdef") {
+			commits = append(commits, m[1])
+		}
+	}
+	return commits
+}
+
+func readFromRoot(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func TestReleases_theTableHasThisRelease(t *testing.T) {
+	version := strings.TrimSpace(readFromRoot(t, "VERSION"))
+	number := regexp.MustCompile(`^([0-9]+\.[0-9]+)\.[0-9]+$`).FindStringSubmatch(version)
+	if number == nil {
+		t.Fatalf("the file VERSION has %q, and not three numbers", version)
+	}
+	if !strings.Contains(readFromRoot(t, releasesPage), "\n| "+number[1]+" |") {
+		t.Errorf("%s has no row for release %s", releasesPage, number[1])
+	}
+}
+
+func TestReleases_noOtherPageOrMessageNamesACommit(t *testing.T) {
+	table := releaseRow.FindAllString(readFromRoot(t, releasesPage), -1)
+	released := commitsIn(strings.Join(table, "\n"))
+	if len(released) < 4 {
+		t.Fatalf("the table of releases has the commits %q", released)
+	}
+	namesRelease := func(text string) bool {
+		return slices.ContainsFunc(released, func(commit string) bool { return strings.Contains(text, commit[:7]) })
+	}
+	tree := os.DirFS(filepath.Join("..", "..", ".."))
+	err := fs.WalkDir(tree, ".", func(file string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && isForDevelopers(file):
+			return fs.SkipDir
+		case d.IsDir():
+		case isPageForUsers(file):
+			text := readFromRoot(t, file)
+			if file == releasesPage {
+				text = releaseRow.ReplaceAllString(text, "")
+			}
+			for _, commit := range commitsIn(text) {
+				t.Errorf("%s names the commit %s; name the number of its release", file, commit)
+			}
+		case strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go"):
+			text := readFromRoot(t, file)
+			if !namesRelease(text) {
+				break
+			}
+			for _, token := range goString.FindAllString(text, -1) {
+				if !strings.HasPrefix(token, "//") && namesRelease(token) {
+					t.Errorf("%s: the text %s names a commit; name the number of its release", file, token)
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// isForDevelopers reports whether nothing in a directory is shown to users.
+func isForDevelopers(dir string) bool {
+	name := filepath.Base(dir)
+	hidden := dir != "." && strings.HasPrefix(name, ".")
+	return hidden || name == "testdata" || slices.Contains([]string{"bin", "dist", "test", "internal/dev"}, dir)
+}
+
+// isPageForUsers reports whether a file is part of the manual. The manual pages hold the help of the programs.
+func isPageForUsers(file string) bool {
+	if strings.HasPrefix(file, "docs/") || strings.HasPrefix(file, "deploy/") {
+		return strings.HasSuffix(file, ".md") || strings.HasPrefix(file, "deploy/man/")
+	}
+	return file == "README.md"
+}
