@@ -115,7 +115,7 @@ var formats = map[kind]format{
 
 	kindRevoke:       {func() Command { return &Revoke{} }, &record.Revocations},
 	kindChangeSecret: {func() Command { return &ChangeSecret{} }, &record.Revocations},
-	kindChangeLedger: {func() Command { return &changeLedger{} }, &feature.Ledger},
+	kindChangeLedger: {func() Command { return &ChangeLedger{} }, &feature.Ledger},
 
 	kindSetMoves: {func() Command { return &SetMoves{} }, &record.Moves},
 

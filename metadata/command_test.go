@@ -44,8 +44,11 @@ func samples() []Command {
 		&RecoverPartition{4, 7, TermSkip, 1 << 40},
 		&MarkStale{[]GroupMark{{4, Mark{1<<32 | 2, 2<<32 | 3, 1}}}},
 		&ClearStale{[]GroupMark{{4, Mark{1<<32 | 2, 2<<32 | 3, 7}}}},
-		&changeLedger{Generation: 2, Back: 3, Retire: ledger.Authority{Cert: []byte{1}, Exposed: true, Stolen: 4}, Finish: true,
-			Add: []ledger.Certificate{{Sum: bySum.Sum, Name: "plc7", Node: 1, Card: 2, Allowed: true, Absent: nodes{5}}}},
+		&ChangeLedger{Generation: 2, Back: 3, Finish: true,
+			Retire: ledger.Authority{Cert: []byte{1}, Exposed: true, Stolen: 4},
+			Add: []ledger.Certificate{
+				{Sum: bySum.Sum, Name: "plc7", Node: 1, Card: 2, Allowed: true, Absent: nodes{5}},
+			}},
 		&PutUser{ann},
 		&ChangeUser{ann, true, 7},
 		&Revoke{[]RevokedCertificate{byName, bySum}},

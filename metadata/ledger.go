@@ -7,17 +7,17 @@ import (
 	"edged/record"
 )
 
-func init() {
-	ledger.Of = func(p any) *ledger.Ledger { return p.(*Picture).ledger }
-	ledger.Command = func(c ledger.Change) any { return (*changeLedger)(&c) }
-}
+// Ledger returns the cluster's certificate authorities and the certificates in use. The result is never nil, and must
+// not be modified.
+func (p *Picture) Ledger() *ledger.Ledger { return p.ledger }
 
-// changeLedger records certificates or replaces the authority; see package ledger. The result is nil.
-type changeLedger ledger.Change
+// ChangeLedger records certificates, or replaces the certificate authority. It has no effect unless its Generation is
+// that of Picture.Ledger, so it is safe to repeat. The result is nil.
+type ChangeLedger ledger.Change
 
-func (*changeLedger) kind() kind { return kindChangeLedger }
+func (*ChangeLedger) kind() kind { return kindChangeLedger }
 
-func (c *changeLedger) fields(x *codec) {
+func (c *ChangeLedger) fields(x *codec) {
 	unsigned(x, "generation", &c.Generation)
 	list(x, "certificates", &c.Add, ledger.MaxKnown, x.knownCertificate)
 	x.optionalNode(&c.Back)
@@ -26,13 +26,14 @@ func (c *changeLedger) fields(x *codec) {
 	x.bool("finish", &c.Finish)
 }
 
-func (c *changeLedger) apply(p *Picture) (*Picture, any, error) {
+func (c *ChangeLedger) apply(p *Picture) (*Picture, any, error) {
 	l, err := p.ledger.Apply(ledger.Change(*c), func(id record.NodeID) bool { return p.Node(id) != nil })
 	if err != nil {
 		return nil, nil, err
 	}
 	next := *p
-	if next.ledger = l; l.Generation != p.ledger.Generation {
+	next.ledger = l
+	if l.Generation != p.ledger.Generation {
 		next.revocations = new(*p.revocations) // a new pointer makes the nodes check their open connections
 	}
 	return &next, nil, nil
@@ -57,7 +58,8 @@ func (x *codec) authority(a *ledger.Authority) {
 
 func (x *codec) authorityCertificate(der *[]byte) {
 	v := append([]byte{}, *der...) // nil has no length
-	if x.raw("authority", &v, 0, ledger.MaxAuthorityBytes); x.dec != nil && len(v) > 0 {
+	x.raw("authority", &v, 0, ledger.MaxAuthorityBytes)
+	if x.dec != nil && len(v) > 0 {
 		*der = v
 	}
 }

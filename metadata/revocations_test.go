@@ -108,7 +108,9 @@ func TestChangeSecret(t *testing.T) {
 func TestLedger_survivesASnapshotAndARestore(t *testing.T) {
 	c := revoking(t)
 	must[any](t, c, &EnableFeature{feature.Ledger, nodes{1}})
-	must[any](t, c, &changeLedger{Add: []ledger.Certificate{{Name: "plc7"}}, Retire: ledger.Authority{Cert: []byte{1}}, Next: []byte{2}})
+	must[any](t, c, &ChangeLedger{
+		Add: []ledger.Certificate{{Name: "plc7"}}, Retire: ledger.Authority{Cert: []byte{1}}, Next: []byte{2},
+	})
 	restored, err := c.Picture().Restored(record.ClusterID{7}, info(2))
 	for _, data := range [][]byte{c.Snapshot(), restored} {
 		again := New()

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"edged/internal/access/permit"
-	"edged/internal/base/resource"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
@@ -27,7 +26,7 @@ var errRights = &mqtt.Error{Code: mqtt.NotAuthorized, Text: "the rights of this 
 type identity struct {
 	rights.Who
 	via   *Listener // where it has connected
-	scope resource.Scope
+	scope mqttstate.Scope
 }
 
 func (id identity) principal() mqttstate.Principal {
@@ -95,7 +94,8 @@ func (s *Server) may(who rights.Who, op rights.Operation, name string) error {
 
 func (c *conn) who() rights.Who {
 	who := c.identity.Who
-	who.Client = c.identity.scope.Client(c.s.ID)
+	who.Client = c.s.ID
+	who.RuleSet, who.Alias = c.identity.scope.Split()
 	return who
 }
 
@@ -108,7 +108,10 @@ func (c *conn) may(op rights.Operation, name string) error {
 func (c *conn) allows(op rights.Operation, name string) bool {
 	on, keys := resourceOf(name)
 	desk := c.srv.cfg.Desk
-	return desk.Allows(c.who(), op, on) && (keys == "" || desk.Policy().May(c.who(), op, rights.Resource{Kind: resource.Key, Name: keys}))
+	if !desk.Allows(c.who(), op, on) {
+		return false
+	}
+	return keys == "" || desk.Policy().May(c.who(), op, rights.Resource{Kind: rights.RecordKey, Name: keys})
 }
 
 // reach is how much of a filter a client may read.
@@ -180,7 +183,8 @@ func (s *Server) mayPublishWill(id string, of mqttstate.Principal, w *mqttstate.
 	if user := s.cfg.Desk.Policy().User(of.User); user != nil && of.Password != 0 {
 		present = slices.ContainsFunc(user.Keys, func(k rights.Key) bool { return uint16(k.Mark()) == of.Password })
 	}
-	who.Client = of.Scope.Client(id)
+	who.Client = id
+	who.RuleSet, who.Alias = of.Scope.Split()
 	return present && s.may(who, rights.Write, w.Topic) == nil, nil
 }
 

@@ -7,9 +7,8 @@ import (
 	"fmt"
 	"net"
 
-	"edged/internal/base/resource"
-	"edged/internal/base/witness"
 	"edged/internal/listener"
+	"edged/internal/mqtt/mqttstate"
 	"edged/login"
 	"edged/record"
 	"edged/rights"
@@ -22,11 +21,12 @@ type Listener struct {
 	Caller func(net.Conn) login.Caller
 	// Anonymous and ClientCert are the options of mqtt-listener with these names.
 	Anonymous, ClientCert string
-
-	access listener.Access
+	// Rules is the option rules: the name of the rule set that holds on this listener, beside the rules for all
+	// listeners. It is empty for none.
+	Rules string
+	// ClientID is the option client-id. With "user", each client's id is replaced by its user name.
+	ClientID string
 }
-
-func init() { listener.SetAccess = func(l any, a listener.Access) { l.(*Listener).access = a } }
 
 // defaultListener is the listener of Handle and Handler.
 var defaultListener = &Listener{}
@@ -58,7 +58,7 @@ func (s *Server) identityOf(nc net.Conn, l *Listener) identity {
 // fixedID returns the client id that the listener imposes, or "".
 func (id identity) fixedID(in *mqtt.Connect) string {
 	switch {
-	case id.via.access.ClientID != listener.ClientIDUser:
+	case id.via.ClientID != listener.ClientIDUser:
 		return ""
 	case id.via.ClientCert == listener.CertUser:
 		return id.Name
@@ -75,7 +75,7 @@ func (c *conn) signIn(ctx context.Context, in *mqtt.Connect) error {
 	if c.identity.via.Anonymous == listener.AnonymousNamed {
 		alias = in.User
 	}
-	c.identity.scope = resource.NewScope(c.identity.via.access.Rules, alias)
+	c.identity.scope = mqttstate.NewScope(c.identity.via.Rules, alias)
 	ws, ok := c.nc.(*webSocketConn)
 	if !ok || ws.unknownHost == nil || c.identity.By == rights.Password || c.identity.By == rights.File {
 		return nil
@@ -90,13 +90,14 @@ func (c *conn) authenticate(ctx context.Context, in *mqtt.Connect) error {
 	named := in.HasUser && (in.User != "" || l.Anonymous != listener.AnonymousYes) // some devices always send the field
 	policy := desk.Policy()
 	switch {
-	case c.identity.By == witness.Proof:
+	case c.identity.By == rights.Witness:
 		desk.Refused(c.identity.Who, "may not use MQTT")
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: "this is the certificate of a witness, which only votes"}
 	case l.ClientCert == listener.CertUser && c.identity.By != rights.Certificate:
 		desk.Refused(c.identity.Who, "connected by MQTT with a certificate whose common name is no valid user name")
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: "the common name of the certificate is no valid user name"}
-	case l.access.ClientID != "" && c.identity.fixedID(in) == "", l.Anonymous == listener.AnonymousNamed && len(in.User) > maxClientID:
+	case l.ClientID != "" && c.identity.fixedID(in) == "",
+		l.Anonymous == listener.AnonymousNamed && len(in.User) > maxClientID:
 		desk.Refused(c.identity.Who, "connected by MQTT without a user name of 1 to %d bytes, which this listener needs", maxClientID)
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: "the user name is missing or too long"}
 	case policy != nil && policy.Unknown:

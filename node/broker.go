@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"crypto/x509"
 	"time"
 
 	"edged/internal/access/users"
@@ -63,8 +62,6 @@ func (s brokerDeps) Outdated() bool          { return s.n.health.outdated.text()
 func (s brokerDeps) KafkaAddr() string       { return s.n.kafkaAddr() }
 func (s brokerDeps) AddProblem(text string)  { s.n.health.problems.add(text) }
 func (s brokerDeps) Note(kind, text string)  { s.n.warnEvent(kind, text) }
-
-func (s brokerDeps) SawCertificate(c *x509.Certificate) { s.n.pairer.Saw(c) }
 
 func (s brokerDeps) Propose(ctx context.Context, cmd metadata.Command) (metadata.ProducerIDBlock, error) {
 	return s.n.propose(ctx, cmd)

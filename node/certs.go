@@ -6,7 +6,6 @@ import (
 	"net"
 
 	"edged/internal/access/certs"
-	"edged/internal/access/ledger"
 	"edged/internal/base/keyfile"
 	"edged/internal/rpc"
 	"edged/login"
@@ -15,7 +14,7 @@ import (
 
 const callCertificates = rpc.Call[rpc.Nothing, []certs.Entry](rpc.Certificates)
 
-func (n *Node) certs() *certs.Inventory { return certs.Of(n.ports.trust) }
+func (n *Node) certs() *certs.Inventory { return n.ports.trust.Certificates() }
 
 func (n *Node) ownCertificates(rpc.Nothing) []certs.Entry {
 	n.certs().Refresh()
@@ -48,7 +47,7 @@ func (n *Node) allCertificates(ctx context.Context, _ struct{}) (certs.Listing, 
 	for _, r := range n.view.Picture().Revocations().Certificates {
 		revoked = append(revoked, certs.Revocation(r))
 	}
-	add("", certs.OfCluster(ledger.Of(n.view.Picture()).Known, revoked))
+	add("", certs.OfCluster(n.view.Picture().Ledger().Known, revoked))
 	return all, nil
 }
 

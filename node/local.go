@@ -14,7 +14,6 @@ import (
 
 	"edged/internal/access/pairing"
 	"edged/internal/base/reload"
-	"edged/internal/base/witness"
 	"edged/metadata"
 	"edged/rights"
 	"edged/transport"
@@ -88,7 +87,7 @@ func (n *Node) serveLocal(nc net.Conn) {
 	addr, err := wire.ReadLocal(nc)
 	who := rights.Who{Name: "root", By: rights.Node}
 	if (n.cfg.IsWitness() || n.view.Picture().IsWitness(n.view.Self())) && n.restrictsWitnesses() {
-		who.By = witness.Proof
+		who.By = rights.Witness
 		addr = "" // the cluster secret or a shared certificate would have every right at another node
 	}
 	var far net.Conn

@@ -26,9 +26,9 @@ type mqttListener struct {
 
 // signIn returns how clients sign in on the listener.
 func (l mqttListener) signIn() *mqtt.Listener {
-	out := &mqtt.Listener{Caller: l.Caller, Anonymous: l.Anonymous, ClientCert: l.ClientCert}
-	listener.SetAccess(out, *listener.AccessOf(&l.Spec))
-	return out
+	return &mqtt.Listener{
+		Caller: l.Caller, Anonymous: l.Anonymous, ClientCert: l.ClientCert, Rules: l.Rules, ClientID: l.ClientID,
+	}
 }
 
 // listenMQTT opens the listeners for MQTT clients, that of mqtt-addr first.

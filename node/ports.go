@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/x509"
 	"edged/internal/access/pairing"
 	"edged/internal/cloud/uplink"
 	"edged/internal/cluster/split"
@@ -64,6 +65,7 @@ func (n *Node) openPorts() (err error) {
 	n.ports.trust, err = trust.New(trust.Config{
 		Node: brokerDeps{n}, View: n.view, Identity: n.ident, Clock: n.board.Clock, Settings: n.live.Load,
 		Dial: n.dialNode, Dir: n.stateDir(), Logger: n.log, Stop: n.ctx.Done(),
+		SawCertificate: func(c *x509.Certificate) { n.pairer.Saw(c) }, // the pairer is made later
 	})
 	if err != nil {
 		return err

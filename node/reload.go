@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 
-	"edged/internal/access/certs"
 	"edged/internal/base/reload"
 	"edged/internal/bridge"
 	"edged/node/board"
@@ -28,7 +27,7 @@ func (n *Node) Reload(cfg Config, err error) error {
 	}
 	var useCerts func()
 	if err == nil {
-		useCerts, err = certs.Reload(n.ports.trust, cfg)
+		useCerts, err = n.ports.trust.PrepareCertificates(cfg)
 	}
 	var users mqtt.Users
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 	"edged/metadata"
 	"edged/node/config"
 	"edged/record"
+	"edged/rights"
 	"edged/transport/peer"
 )
 
@@ -57,7 +58,7 @@ func (n *Node) restrictsWitnesses() bool {
 // Screen tells the peer transport whether a connection is that of a witness, by its certificate or its registration.
 func (h peerHandler) Screen(nc net.Conn, id peer.Identity) (isWitness func() bool, err error) {
 	n := h.n
-	certified := n.ports.trust.Caller(nc).Who.By == witness.Proof
+	certified := n.ports.trust.Caller(nc).Who.By == rights.Witness
 	if known := n.view.Picture().Node(id.Node); certified && known != nil && !known.Witness {
 		return nil, fmt.Errorf("%w (%s is no witness, and shows the certificate of one)", peer.ErrUnproven, known.Name)
 	}

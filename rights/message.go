@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"edged/internal/base/filter"
-	"edged/internal/base/resource"
 )
 
 func (r *Rule) isPattern() bool { return r.Kind == Message && r.Prefix }
@@ -18,8 +17,7 @@ func (r *Rule) filter(who Who) filter.Levels {
 	if !strings.Contains(r.Name, "%") {
 		return levels
 	}
-	id, _, alias := resource.SplitClient(who.Client)
-	who.Name, who.Client = cmp.Or(who.Name, alias), id
+	who.Name = cmp.Or(who.Name, who.Alias)
 	out := make(filter.Levels, 0, len(levels))
 	for _, l := range levels {
 		if !strings.Contains(l.Text, "%") {

@@ -1,10 +1,6 @@
 package rights
 
-import (
-	"testing"
-
-	"edged/internal/base/resource"
-)
+import "testing"
 
 func TestPatternsAndRuleSets(t *testing.T) {
 	rules := []Rule{
@@ -21,9 +17,9 @@ func TestPatternsAndRuleSets(t *testing.T) {
 	}
 	p := &Policy{Users: []User{{Name: "root", Admin: true}}, Rules: Compact(rules)}
 	user := func(name, set string) Who {
-		return Who{Name: name, By: Certificate, Client: resource.NewScope(set, "").Client("a/b")}
+		return Who{Name: name, By: Certificate, Client: "a/b", RuleSet: set}
 	}
-	alias := func(name string) Who { return Who{By: Anonymous, Client: resource.NewScope("lan", name).Client("c")} }
+	alias := func(name string) Who { return Who{By: Anonymous, Client: "c", RuleSet: "lan", Alias: name} }
 	ann, bob, lan := user("ann", ""), user("bob", ""), user("ann", "lan")
 	for _, c := range []struct {
 		who       Who

@@ -13,7 +13,6 @@ import (
 
 	"edged/internal/base/filter"
 	"edged/internal/base/resource"
-	"edged/internal/base/witness"
 )
 
 // Operation is what a client wants to do. The numbers are Kafka's.
@@ -33,7 +32,7 @@ const (
 	IdempotentWrite Operation = 12
 )
 
-// Kind is what a resource is. The numbers are Kafka's, but for Message.
+// Kind is what a resource is. The numbers are Kafka's, but for Message and RecordKey.
 type Kind uint8
 
 const (
@@ -44,6 +43,9 @@ const (
 	Transaction Kind = 5
 	// Message is a topic of MQTT, or a filter of such topics.
 	Message Kind = 64
+	// RecordKey is the key of a record, or an MQTT filter of keys. No rule has this kind: Policy.May allows a key unless
+	// a deny rule of kind Message matches it. The right on the record's topic is a separate question.
+	RecordKey Kind = 65
 )
 
 // ClusterName is the name of the only resource of kind Cluster.
@@ -71,6 +73,9 @@ const (
 	File                     // a password in the file of mqtt-users
 	Node                     // as a node of the cluster, or root on one
 	Anonymous                // not at all, on an MQTT listener that allows this; only the rules of AnonymousUser apply
+
+	// Witness is the proof of a witness node, or of root on a witness. It may describe, and do nothing else.
+	Witness Proof = 64
 )
 
 // Who is the principal of a request. The zero value has not signed in.
@@ -80,6 +85,13 @@ type Who struct {
 	Client string // id of an MQTT client
 	Key    uint64 // Mark of the key that its password fitted; for a certificate see Policy.Bind
 	Host   string // the address that it connects from, without the port; empty if that is not known
+
+	// RuleSet is the option rules of an MQTT client's listener, or empty. The rules with a filter #SET/FILTER apply
+	// only where SET is this name.
+	RuleSet string
+	// Alias is the unchecked user name that an anonymous MQTT client gave on a listener with anonymous=named, or empty.
+	// A client with an alias has only the rules in RuleSet, for that name and for Everybody.
+	Alias string
 }
 
 // User may sign in with a password.
@@ -184,7 +196,7 @@ func (p *Policy) Bind(who Who) Who {
 // changed.
 func (p *Policy) Knows(who Who) bool {
 	switch {
-	case !p.Closed(), who.By == Node, who.By == witness.Proof:
+	case !p.Closed(), who.By == Node, who.By == Witness:
 		return true
 	case p.Unknown:
 		return false
@@ -209,7 +221,7 @@ func (p *Policy) Knows(who Who) bool {
 // A deny rule for MQTT topics also denies the records with such keys. One for reading closes the topics that hold copies
 // of records under other keys.
 func (p *Policy) May(who Who, op Operation, on Resource) bool {
-	if who.By == witness.Proof {
+	if who.By == Witness {
 		return op == Describe || op == DescribeConfigs
 	}
 	if p == nil {
@@ -226,9 +238,10 @@ func (p *Policy) May(who Who, op Operation, on Resource) bool {
 	}
 	own := isOwn(op, on)
 	switch {
-	case on.Kind == resource.Key:
+	case on.Kind == RecordKey:
 		return on.Name == "" || !p.denies(who, op, on)
-	case p.denies(who, op, on), op == Read && holdsCopies(on) && p.denies(who, Read, Resource{resource.Key, resource.AllKeys}):
+	case p.denies(who, op, on),
+		op == Read && holdsCopies(on) && p.denies(who, Read, Resource{RecordKey, resource.AllKeys}):
 		return false
 	case p.hasRule(who, func(r Rule) bool {
 		return r.Kind == on.Kind && !r.Deny && (!own || !r.Prefix && r.Name == on.Name) && r.Operation.implies(op) && r.covers(who, on.Name)
@@ -252,8 +265,8 @@ func (p *Policy) May(who Who, op Operation, on Resource) bool {
 // allows all of it.
 func (p *Policy) denies(who Who, op Operation, on Resource) bool {
 	// A filter of keys that begins with a wildcard includes those with $, so no rule allows all of it.
-	tooWide := on.Kind == resource.Key && strings.IndexAny(on.Name, "+#") == 0
-	if on.Kind == resource.Key {
+	tooWide := on.Kind == RecordKey && strings.IndexAny(on.Name, "+#") == 0
+	if on.Kind == RecordKey {
 		on.Kind = Message
 	}
 	overrides := func(r Rule) bool {
@@ -279,21 +292,23 @@ func (p *Policy) rulesOf(user string) []Rule {
 //
 // Everybody does not include anonymous clients. An unchecked name has only the rules in the set of its listener.
 func (p *Policy) hasRule(who Who, match func(Rule) bool) bool {
-	_, set, alias := resource.SplitClient(who.Client)
 	has := func(user string, onlySet bool) bool {
 		return slices.ContainsFunc(p.rulesOf(user), func(r Rule) bool {
 			in := ""
 			if r.Kind == Message {
 				in, r.Name = resource.CutSet(r.Name)
 			}
-			return (in == "" && !onlySet || in != "" && in == set) && match(r)
+			if in == "" {
+				return !onlySet && match(r)
+			}
+			return in == who.RuleSet && match(r)
 		})
 	}
 	switch {
 	case who.By != Anonymous:
 		return has(Everybody, false) || has(who.Name, false)
-	case alias != "":
-		return has(Everybody, true) || has(alias, true)
+	case who.Alias != "":
+		return has(Everybody, true) || has(who.Alias, true)
 	}
 	return has(AnonymousUser, false)
 }

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"edged/internal/base/resource"
-	"edged/internal/base/witness"
 	"edged/rights"
 )
 
@@ -21,7 +19,7 @@ func subject(who rights.Who) string {
 		return "this node"
 	case who.By == rights.Node:
 		text = "a client with the rights of a node"
-	case who.By == witness.Proof:
+	case who.By == rights.Witness:
 		text = "a witness"
 	case who.By == rights.Anonymous:
 		text = "an anonymous client"
@@ -33,8 +31,8 @@ func subject(who rights.Who) string {
 	if who.Host != "" {
 		text += " at " + who.Host
 	}
-	if id, _, _ := resource.SplitClient(who.Client); id != "" {
-		text += fmt.Sprintf(" (client id %.64q)", id)
+	if who.Client != "" {
+		text += fmt.Sprintf(" (client id %.64q)", who.Client)
 	}
 	return text
 }

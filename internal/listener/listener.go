@@ -40,20 +40,8 @@ const (
 	AnonymousNamed = "named"
 )
 
-// ClientIDUser is the Access.ClientID that replaces each client's id with its user name.
+// ClientIDUser is the Spec.ClientID that replaces each client's id with its user name.
 const ClientIDUser = "user"
-
-// Access is the options that are newer than release 98a7dfe8. A public type embeds Spec, so its exported fields are frozen.
-type Access struct {
-	Rules    string // the rule set that holds here, beside the rules for all listeners
-	ClientID string
-}
-
-// AccessOf returns those options of a listener.
-func AccessOf(s *Spec) *Access { return &s.access }
-
-// SetAccess gives them to an *mqtt.Listener, which is frozen too. Package mqtt sets it during initialization.
-var SetAccess func(mqttListener any, a Access)
 
 // AllAnonymous reports whether no client signs in under a value of Spec.Anonymous.
 func AllAnonymous(value string) bool { return value == AnonymousAll || value == AnonymousNamed }
@@ -68,8 +56,8 @@ type Spec struct {
 	TLSVersion string // the oldest that clients may use, 1.2 or 1.3; empty: tls-min-version
 	ClientCert string // empty: CertNo
 	Anonymous  string // empty: any client connects until there are users, and then none that has not signed in
-
-	access Access
+	Rules      string // the rule set that holds here, beside the rules for all listeners; empty: none
+	ClientID   string // ClientIDUser; empty: each client chooses its id
 }
 
 // option is one NAME=VALUE of a Spec.
@@ -86,7 +74,7 @@ func (s *Spec) options() []option {
 		{"tls-version", &s.TLSVersion, []string{"1.2", "1.3"}},
 		{"client-cert", &s.ClientCert, []string{CertNo, CertRequired, CertUser}},
 		{"anonymous", &s.Anonymous, []string{AnonymousNo, AnonymousYes, AnonymousAll, AnonymousNamed}},
-		{"rules", &s.access.Rules, nil}, {"client-id", &s.access.ClientID, []string{ClientIDUser}},
+		{"rules", &s.Rules, nil}, {"client-id", &s.ClientID, []string{ClientIDUser}},
 	}
 }
 
@@ -145,7 +133,7 @@ func (s *Spec) takeOption(text string) (rest string, _ error) {
 	for _, o := range s.options() {
 		switch names = append(names, o.name); {
 		case o.name != name:
-		case value == "" && o.value == &s.access.Rules:
+		case value == "" && o.value == &s.Rules:
 			return "", errors.New("rules has no value; write rules=NAME")
 		case value == "":
 			return "", fmt.Errorf("%s has no value; write %[1]s=%s", name, cmp.Or(strings.Join(o.words, "|"), "FILE"))
@@ -181,9 +169,9 @@ func (s Spec) Check() error {
 		return errors.New("with tls=optional, clients could avoid client-cert; use tls=required")
 	case s.ClientCert == CertUser && s.AllowsAnonymous():
 		return errors.New("with client-cert=user no client is anonymous; leave anonymous out")
-	case s.access.Rules != "" && !resource.ValidSet(s.access.Rules):
-		return fmt.Errorf("rules is %.40q; it must be a short name of small letters, digits and dashes", s.access.Rules)
-	case s.Anonymous == AnonymousNamed && s.access.Rules == "":
+	case s.Rules != "" && !resource.ValidSet(s.Rules):
+		return fmt.Errorf("rules is %.40q; it must be a short name of small letters, digits and dashes", s.Rules)
+	case s.Anonymous == AnonymousNamed && s.Rules == "":
 		return errors.New("with anonymous=named a name has only the rules of this listener; add rules=NAME")
 	}
 	return nil

@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"edged/internal/access/certs"
 	"edged/internal/audit"
 	"edged/internal/progress"
 	"edged/partition"
@@ -63,7 +62,7 @@ func (m *Metrics) registerTrust() {
 	m.flag("edged_clock_trusted", "1 if the clock is believed: see clock-trust.", m.src.Board.Clock.Trusted)
 	m.counter("edged_clock_steps_total", "Jumps of the clock of two seconds and more.",
 		func() float64 { return float64(m.src.Board.Clock.Steps()) })
-	m.Registry.MustRegister(certCollector{certs.Of(m.src.Trust)})
+	m.Registry.MustRegister(certCollector{m.src.Trust.Certificates()})
 }
 
 // registerAudit registers the counters of the audit trail.

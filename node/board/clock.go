@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/access/certs"
 	"edged/internal/env"
 	"edged/units"
 )
@@ -151,13 +150,10 @@ const (
 	maxLeadOverSet    = 366 * 24 * time.Hour // not synchronised, but later than the build
 )
 
-func init() {
-	certs.Passed = func(c any, issued time.Time) time.Time { return c.(*Clock).passed(issued) }
-}
-
-// passed returns the latest time that is known to have passed. An untrusted clock counts only up to issued, which
-// another clock has shown too.
-func (c *Clock) passed(issued time.Time) time.Time {
+// Passed returns the latest time that is known to have passed. The expiry of certificates is checked against that time.
+// issued is a time that another clock has shown, such as the start of the newest certificate. A wall clock that is
+// neither trusted nor synchronised counts only up to issued.
+func (c *Clock) Passed(issued time.Time) time.Time {
 	now := c.wall().UTC()
 	c.mu.Lock()
 	defer c.mu.Unlock()

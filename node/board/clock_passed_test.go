@@ -24,7 +24,7 @@ func TestClock_latestTimeKnownToHavePassed(t *testing.T) {
 		clock := NewClock(func() time.Time { return day(c.wall) }, func() (bool, string) { return c.synced, "" }, false, day(0), "")
 		clock.last = day(c.saved)
 		clock.Look(uptime)
-		if got := clock.passed(day(c.issued)); !got.Equal(day(c.want)) {
+		if got := clock.Passed(day(c.issued)); !got.Equal(day(c.want)) {
 			t.Errorf("%s: %v, want %v", name, got, day(c.want))
 		}
 	}
@@ -34,7 +34,7 @@ func TestClock_latestTimeKnownToHavePassed(t *testing.T) {
 	clock.Look(uptime)
 	wall = day(never)
 	clock.Look(3 * uptime)
-	if got := clock.passed(time.Time{}); !got.Equal(day(52)) {
+	if got := clock.Passed(time.Time{}); !got.Equal(day(52)) {
 		t.Errorf("two days after it was last trusted: %v", got)
 	}
 }

@@ -15,8 +15,11 @@ import (
 // sourcePairing is the Source of the settings that edgectl pair and edgectl join have stored in the data directory.
 const sourcePairing = "pairing"
 
-func init() {
-	pairing.Attach = func(c any, data env.Dir) { c.(*Config).simulated = &data }
+// WithSimulatedDataDir returns settings that read the result of pairing from a data directory that is not on the real
+// disk. A node that runs on a simulated disk calls it before WithPairing.
+func (c Config) WithSimulatedDataDir(data env.Dir) Config {
+	c.simulated = &data
+	return c
 }
 
 // data returns the data directory.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"edged/internal/access/pairing"
-	"edged/internal/base/keyfile"
 	"edged/transport/secure"
 )
 
@@ -44,7 +43,7 @@ func (c Config) Keys(now func() time.Time) (*secure.Keys, error) {
 	if c.TLSMinVersion == tls13 {
 		o.MinVersion = tls.VersionTLS13
 	}
-	keyfile.Use(&o, pairing.Opener(c.data()))
+	o.Open = pairing.Opener(c.data())
 	return secure.LoadWith(secure.Files{Cert: c.TLSCert, Key: c.TLSKey, CA: c.TLSCA}, o, now)
 }
 

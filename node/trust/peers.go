@@ -23,7 +23,7 @@ var (
 	errWitnessRelay  = errors.New("a witness may not forward clients; connect them to another node")
 )
 
-// identify decides who is a node, for every port and protocol. It returns rights.Node, witness.Proof, or why the other
+// identify decides who is a node, for every port and protocol. It returns rights.Node, rights.Witness, or why the other
 // end is neither. rights.Nothing without an error means that the cluster asks nodes for no credential.
 func (tr *Trust) identify(nc net.Conn) (rights.Proof, error) {
 	if c, ok := nc.(*transport.Conn); ok {
@@ -37,7 +37,7 @@ func (tr *Trust) identify(nc net.Conn) (rights.Proof, error) {
 			return rights.Nothing, err
 		}
 		if isWitness(t.ConnectionState().PeerCertificates[0], keys.Own(), tr.View.Picture().NodesSorted()) {
-			return witness.Proof, nil
+			return rights.Witness, nil
 		}
 		return rights.Node, nil
 	case tr.needsCertificates():
@@ -108,7 +108,7 @@ func (tr *Trust) AcceptPeer(nc net.Conn) {
 func (tr *Trust) ForNodes(handle transport.Handler) transport.Handler {
 	return func(nc net.Conn) {
 		by, err := tr.identify(nc)
-		if by == witness.Proof {
+		if by == rights.Witness {
 			err = errWitnessRelay
 		}
 		if err != nil {

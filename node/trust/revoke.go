@@ -30,10 +30,10 @@ func certificateOf(c *x509.Certificate) metadata.RevokedCertificate {
 // revoked reports whether the cluster has revoked a certificate, as far as this node knows.
 func (tr *Trust) revoked(c *x509.Certificate) bool {
 	p, cert := tr.View.Picture(), certificateOf(c)
-	if ledger.Of(p).Allows(c) {
+	if p.Ledger().Allows(c) {
 		cert.Name = "" // only its fingerprint can revoke it
 	}
-	return p.Revocations().Revokes(cert.Name, cert.Until, cert.Sum) || ledger.Of(p).Refuses(c)
+	return p.Revocations().Revokes(cert.Name, cert.Until, cert.Sum) || p.Ledger().Refuses(c)
 }
 
 // refuses is revoked for the verified certificate of a connection. It passes one that is not revoked on to the ledger.
@@ -41,8 +41,8 @@ func (tr *Trust) refuses(c *x509.Certificate) bool {
 	if tr.revoked(c) {
 		return true
 	}
-	if n, ok := tr.Node.(interface{ SawCertificate(*x509.Certificate) }); ok { // Node can gain no method
-		n.SawCertificate(c)
+	if tr.SawCertificate != nil {
+		tr.SawCertificate(c)
 	}
 	return false
 }
@@ -92,9 +92,9 @@ func namesOf(all []*x509.Certificate) string {
 }
 
 func (tr *Trust) endRevoked() []*x509.Certificate {
-	ended := keyfile.EndRevoked(&tr.guard)
+	ended := tr.guard.EndRevoked()
 	for _, l := range tr.listeners {
-		ended = append(ended, keyfile.EndRevoked(&l.guard)...)
+		ended = append(ended, l.guard.EndRevoked()...)
 	}
 	return ended
 }
@@ -198,7 +198,8 @@ func (tr *Trust) Revoke(ctx context.Context, req wire.RevokeRequest) (resp wire.
 
 func (tr *Trust) revokeCertificate(ctx context.Context, req wire.RevokeRequest, resp *wire.RevokeResponse) error {
 	ownKeys := func(l *Listener) bool { return l.keys.Load() != nil }
-	if tr.keys.Load() == nil && !slices.ContainsFunc(tr.listeners, ownKeys) && len(ledger.Of(tr.View.Picture()).Known) == 0 {
+	usesTLS := tr.keys.Load() != nil || slices.ContainsFunc(tr.listeners, ownKeys)
+	if !usesTLS && len(tr.View.Picture().Ledger().Known) == 0 {
 		return refuse("this cluster has no certificates; see \"Encrypt with TLS\" in the manual")
 	}
 	cert, one, err := tr.certificateToRevoke(req)
@@ -228,7 +229,8 @@ func (tr *Trust) revokeCertificate(ctx context.Context, req wire.RevokeRequest, 
 	resp.Open = tr.Settings().TLSRequire != config.RequireCert && !tr.View.Picture().Policy().Closed()
 	return tr.View.Await(ctx, func(p *metadata.Picture) bool {
 		allowed := func(k ledger.Certificate) bool { return k.Allowed && k.Name == cert.Name }
-		return p.Revocations().Revokes(cert.Name, cert.Until, cert.Sum) && !slices.ContainsFunc(ledger.Of(p).Known, allowed)
+		return p.Revocations().Revokes(cert.Name, cert.Until, cert.Sum) &&
+			!slices.ContainsFunc(p.Ledger().Known, allowed)
 	})
 }
 
@@ -260,7 +262,7 @@ func (tr *Trust) certificateToRevoke(req wire.RevokeRequest) (c, one metadata.Re
 		return c, one, nil
 	}
 	p := tr.View.Picture()
-	node, known := p.Node(req.Node), ledger.Of(p).Known
+	node, known := p.Node(req.Node), p.Ledger().Known
 	tr.mu.Lock()
 	shown, presented := tr.presented[req.Node]
 	tr.mu.Unlock()

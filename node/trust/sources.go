@@ -3,35 +3,32 @@ package trust
 import (
 	"crypto/x509"
 	"fmt"
-	"time"
 
 	"edged/internal/access/certs"
-	"edged/internal/access/ledger"
 	"edged/internal/base/keyfile"
 	"edged/node/board"
 	"edged/node/config"
 )
 
-func init() {
-	certs.Of = func(tr any) *certs.Inventory { return &tr.(*Trust).certs }
-	certs.Reload = func(tr, cfg any) (func(), error) { return tr.(*Trust).prepare(cfg.(config.Config)) }
-}
+// Certificates returns the inventory of the certificates and authorities that the settings in force name.
+func (tr *Trust) Certificates() *certs.Inventory { return &tr.certs }
 
 // openInventory reads the certificates of the first settings.
 func (tr *Trust) openInventory() error {
-	tr.certs.Passed = func(issued time.Time) time.Time { return certs.Passed(tr.Clock, issued) }
+	tr.certs.Passed = tr.Clock.Passed
 	tr.certs.Revoked = tr.revoked
-	tr.certs.Retired = func(ca *x509.Certificate) bool { return ledger.Of(tr.View.Picture()).Retired(ca) }
+	tr.certs.Retired = func(ca *x509.Certificate) bool { return tr.View.Picture().Ledger().Retired(ca) }
 	tr.certs.Event = func(text string) { tr.Node.Note(board.EventConfig, text) }
-	commit, err := tr.prepare(*tr.Settings())
+	commit, err := tr.PrepareCertificates(*tr.Settings())
 	if err == nil {
 		commit()
 	}
 	return err
 }
 
-// prepare reads the files of every setting that names a certificate. Those of pairing are tls-* settings.
-func (tr *Trust) prepare(cfg config.Config) (commit func(), _ error) {
+// PrepareCertificates reads the files of every setting that names a certificate; those of pairing are tls-* settings.
+// Nothing changes until commit puts the files in force, so a reload can still fail for another reason.
+func (tr *Trust) PrepareCertificates(cfg config.Config) (commit func(), _ error) {
 	all := []certs.Source{tr.nodeSource(cfg)}
 	for _, l := range tr.listeners {
 		if l.Cert != "" {
@@ -61,7 +58,7 @@ func (tr *Trust) nodeSource(cfg config.Config) certs.Source {
 		if keys == nil {
 			return l, err
 		}
-		l.Certs = keyfile.Certs(keys)
+		l.Certs = keys.Certificates()
 		if err := keys.CheckNode(); err == nil {
 			l.Node = keys.Own()
 		} else if tr.hasPeers() && tr.notNodeText() == "" {
@@ -77,6 +74,6 @@ func (l *Listener) source(cfg config.Config) certs.Source {
 		if err != nil {
 			return certs.Loaded{}, err
 		}
-		return certs.Loaded{Certs: keyfile.Certs(keys.Keys), Use: func() { l.use(keys) }}, nil
+		return certs.Loaded{Certs: keys.Keys.Certificates(), Use: func() { l.use(keys) }}, nil
 	}}
 }

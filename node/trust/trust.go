@@ -6,6 +6,7 @@ package trust
 
 import (
 	"context"
+	"crypto/x509"
 	"log/slog"
 	"net"
 	"sync"
@@ -45,6 +46,10 @@ type Config struct {
 	Dir      string // directory of the saved cluster secret; empty: it is not saved
 	Logger   *slog.Logger
 	Stop     <-chan struct{} // closed when the node stops
+
+	// SawCertificate, if not nil, is called with each certificate of a peer or client that is valid and not revoked.
+	// It may be called many times for one connection, and must not block.
+	SawCertificate func(*x509.Certificate)
 }
 
 // Trust holds a node's credentials and verifies those of its peers.

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-
-	"edged/internal/base/keyfile"
 )
 
 // ErrRevoked is for a certificate that is valid but revoked.
@@ -23,13 +21,10 @@ type Guard struct {
 }
 
 // Look closes the connections whose certificate is revoked now, and returns their number.
-func (g *Guard) Look() (ended int) { return len(g.endRevoked()) }
+func (g *Guard) Look() (ended int) { return len(g.EndRevoked()) }
 
-func init() {
-	keyfile.EndRevoked = func(g any) []*x509.Certificate { return g.(*Guard).endRevoked() }
-}
-
-func (g *Guard) endRevoked() (ended []*x509.Certificate) {
+// EndRevoked closes the connections whose certificate is revoked now, and returns the certificate of each.
+func (g *Guard) EndRevoked() (ended []*x509.Certificate) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for c, cert := range g.open {

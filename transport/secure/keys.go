@@ -6,6 +6,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -34,13 +35,8 @@ type Options struct {
 	MinVersion uint16
 	// NodeNames are the common names of certificates of Files.CA that are nodes' although they do not say so.
 	NodeNames []string
-
-	open keyfile.Opener // nil for the real disk
-}
-
-func init() {
-	keyfile.Use = func(o any, open keyfile.Opener) { o.(*Options).open = open }
-	keyfile.Certs = func(k any) []keyfile.Cert { return k.(*Keys).certs }
+	// Open, if not nil, opens the files in place of os.Open. A directory in ClientCA is still listed on the real disk.
+	Open func(path string) (io.ReadCloser, error)
 }
 
 // FileError is a file that Load can do nothing with.
@@ -77,8 +73,8 @@ func LoadWith(f Files, o Options, now func() time.Time) (_ *Keys, err error) {
 	if now == nil {
 		now = time.Now
 	}
-	if o.open == nil {
-		o.open = keyfile.Open
+	if o.Open == nil {
+		o.Open = keyfile.Open
 	}
 	k := &Keys{now: now, opts: o, roots: x509.NewCertPool(), clientRoots: x509.NewCertPool()}
 	if k.served, err = k.readPair("server-", o.ServerCert, o.ServerKey); err != nil {
@@ -175,7 +171,7 @@ func (k *Keys) read(which, path string) ([]byte, error) {
 	if path == "" {
 		return nil, &FileError{which, errors.New("is not set; a certificate, its key and the authority belong together")}
 	}
-	f, err := k.opts.open(path)
+	f, err := k.opts.Open(path)
 	if err != nil {
 		return nil, &FileError{which, err}
 	}
@@ -224,6 +220,10 @@ func authorities(b []byte) (all []*x509.Certificate, _ error) {
 
 // Under lets a guard refuse and end connections. It is called before the first one.
 func (k *Keys) Under(g *Guard) { k.guard = g }
+
+// Certificates returns every certificate and authority that was read, each with its file. The caller must not modify
+// the result.
+func (k *Keys) Certificates() []keyfile.Cert { return k.certs }
 
 // Own is the own certificate; nil without one.
 func (k *Keys) Own() *x509.Certificate {

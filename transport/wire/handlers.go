@@ -46,7 +46,7 @@ func (c *conn) metadata(ctx context.Context, req MetadataRequest) (Metadata, err
 }
 
 func (c *conn) offsets(ctx context.Context, req OffsetsRequest) (OffsetsResponse, error) {
-	if c.who.Load().By == witness.Proof { // its local socket does not follow a redirect to the leader
+	if c.who.Load().By == rights.Witness { // its local socket does not follow a redirect to the leader
 		return OffsetsResponse{}, witness.ErrOnlyVotes
 	}
 	if flush := c.s.cfg.Flush; flush != nil && !c.saysNode.Load() {

@@ -53,7 +53,7 @@ func (c *conn) OnCluster(op rights.Operation) error {
 
 // explain words the refusal of a witness, for which no rule can be added.
 func (c *conn) explain(err error) error {
-	if err != nil && c.who.Load().By == witness.Proof {
+	if err != nil && c.who.Load().By == rights.Witness {
 		return witness.ErrOnlyVotes
 	}
 	return err
@@ -147,7 +147,7 @@ func mayPutUser(c *conn, _ context.Context, req PutUserRequest) error {
 
 func mayRecover(c *conn, _ context.Context, _ RecoverRequest) error {
 	local := c.nc.LocalAddr().Network() == "unix"
-	if local && c.who.Load().By == witness.Proof { // it may have the newest metadata
+	if local && c.who.Load().By == rights.Witness { // it may have the newest metadata
 		return nil
 	}
 	if err := c.OnCluster(rights.Alter); err != nil {

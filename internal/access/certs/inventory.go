@@ -69,17 +69,6 @@ type Inventory struct {
 	slots atomic.Pointer[[]slot] // replaced as a whole
 }
 
-// These functions take a *trust.Trust. That package can gain no name. It sets them during its initialization.
-var (
-	// Of returns its inventory.
-	Of func(trust any) *Inventory
-	// Reload is Inventory.Prepare with the sources of a config.Config.
-	Reload func(trust, settings any) (commit func(), _ error)
-)
-
-// Passed is Inventory.Passed for a *board.Clock. Package board sets it, for the same reason.
-var Passed func(clock any, issued time.Time) time.Time
-
 // slot is a Source with its last good content.
 type slot struct {
 	Source

@@ -1,12 +1,8 @@
 package ledger
 
 import (
-	"bytes"
-	"crypto/ecdsa"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
-	"encoding/base64"
 	"net/url"
 	"slices"
 	"strings"
@@ -16,48 +12,38 @@ import (
 	"edged/record"
 )
 
-// A countersignature is the alternative name edged://countersigned/SIGNATURE, which clients ignore. A chain cannot take
-// its place, because the authorities that devices have permit no intermediate.
-const scheme, countersignedHost = "edged", "countersigned"
+// uriScheme is the scheme of the subject alternative names that only the certificates of nodes have, such as
+// edged://node.
+const uriScheme = "edged"
 
-// Entry returns what the Ledger records of a node's certificate, or of a client's if node is 0.
-func Entry(c *x509.Certificate, node record.NodeID) Certificate {
-	k := Certificate{Sum: sha256.Sum256(c.Raw), Node: node}
-	if node != 0 {
-		k.Sum = sha256.Sum256(c.RawSubjectPublicKeyInfo)
+// Entry returns the ledger's entry for the certificate of a node, or of a client if node is 0.
+//
+// The entry has no name if the metadata could not store the common name. The certificate is recorded all the same.
+func Entry(cert *x509.Certificate, node record.NodeID) Certificate {
+	entry := Certificate{Node: node}
+	if entry.isClient() {
+		entry.Sum = certificateSum(cert)
+	} else {
+		entry.Sum = publicKeySum(cert)
 	}
-	if name := c.Subject.CommonName; len(name) <= MaxNameBytes && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl) {
-		k.Name = name
+	if name := cert.Subject.CommonName; isStorableName(name) {
+		entry.Name = name
 	}
-	return k
+	return entry
 }
 
-// IsNodes reports whether a certificate is marked as a node's.
-func IsNodes(c *x509.Certificate) bool {
-	return slices.ContainsFunc(c.URIs, func(u *url.URL) bool { return u.Scheme == scheme })
+// certificateSum returns the Sum by which a client's certificate is known.
+func certificateSum(cert *x509.Certificate) Sum { return sha256.Sum256(cert.Raw) }
+
+// publicKeySum returns the Sum by which a node is known. A renewal of the node's certificate keeps this Sum.
+func publicKeySum(cert *x509.Certificate) Sum { return sha256.Sum256(cert.RawSubjectPublicKeyInfo) }
+
+// isStorableName reports whether the encoder of package metadata accepts a common name.
+func isStorableName(name string) bool {
+	return len(name) <= MaxNameBytes && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
 }
 
-func countersignedText(publicKey []byte) []byte {
-	return append([]byte("the key of an edged node\x00"), publicKey...)
-}
-
-// Countersign returns the alternative name by which an authority confirms a node's public key, which is in PKIX form.
-func Countersign(authority *ecdsa.PrivateKey, publicKey []byte) (*url.URL, error) {
-	sum := sha256.Sum256(countersignedText(publicKey))
-	signature, err := ecdsa.SignASN1(rand.Reader, authority, sum[:])
-	return &url.URL{Scheme: scheme, Host: countersignedHost, Path: "/" + base64.RawURLEncoding.EncodeToString(signature)}, err
-}
-
-func (a Authority) countersigned(c *x509.Certificate) bool {
-	ca, err := x509.ParseCertificate(a.Cert)
-	return err == nil && slices.ContainsFunc(c.URIs[:min(len(c.URIs), MaxAuthorities+2)], func(u *url.URL) bool {
-		signature, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(u.Path, "/"))
-		return err == nil && u.Host == countersignedHost &&
-			ca.CheckSignature(x509.ECDSAWithSHA256, countersignedText(c.RawSubjectPublicKeyInfo), signature) == nil
-	})
-}
-
-func (a Authority) signed(c *x509.Certificate) bool {
-	ca, err := x509.ParseCertificate(a.Cert)
-	return err == nil && bytes.Equal(c.RawIssuer, ca.RawSubject) && c.CheckSignatureFrom(ca) == nil
+// IsNodeCertificate reports whether a certificate is marked as a node's. It does not verify the certificate.
+func IsNodeCertificate(cert *x509.Certificate) bool {
+	return slices.ContainsFunc(cert.URIs, func(uri *url.URL) bool { return uri.Scheme == uriScheme })
 }

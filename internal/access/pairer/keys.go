@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"edged/internal/access/certs"
 	"edged/internal/access/ledger"
 	"edged/internal/access/pairing"
 	"edged/internal/base/feature"
@@ -45,7 +44,7 @@ func (s *Service) keyring(more secure.Pair) (*pairing.Keyring, error) {
 		return nil, err
 	}
 	files := secure.Pair{Cert: fmt.Appendf(nil, "%s\n%s", more.Cert, ca), Key: fmt.Appendf(nil, "%s\n%s", key, more.Key)}
-	return pairing.OpenKeyring(s.ledger(), files, certs.Of(s.Trust).Now())
+	return pairing.OpenKeyring(s.ledger(), files, s.Trust.Certificates().Now())
 }
 
 // store adds keys to ca.key, and makes the authority's files follow the ledger. The next call repairs what a power cut
@@ -108,7 +107,7 @@ func (s *Service) Calls() []rpc.Handler { return []rpc.Handler{callShare.Handle(
 
 func (s *Service) receive(ctx context.Context, call shareCall) (a shareAnswer, err error) {
 	if err := s.View.Await(ctx, func(p *metadata.Picture) bool {
-		l := ledger.Of(p)
+		l := p.Ledger()
 		return s.View.CaughtUp() && l.Generation >= call.Generation && l.Serving >= call.Serving && (!call.Recording || s.mayRecord())
 	}); err != nil {
 		return a, err

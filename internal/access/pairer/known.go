@@ -39,7 +39,7 @@ type known struct {
 	saved     *ledger.Ledger
 }
 
-func (s *Service) ledger() *ledger.Ledger { return ledger.Of(s.View.Picture()) }
+func (s *Service) ledger() *ledger.Ledger { return s.View.Picture().Ledger() }
 
 func (s *Service) member(id record.NodeID) bool { return s.View.Picture().Node(id) != nil }
 
@@ -52,7 +52,7 @@ func (s *Service) pending() *ledger.Ledger {
 // Saw notes a valid certificate that the other side of a connection has shown. It does not block.
 func (s *Service) Saw(c *x509.Certificate) {
 	sum := ledger.Entry(c, 0).Sum
-	if _, ok := s.ledger().Find(sum); ok || ledger.IsNodes(c) || s.Initial.IsWitness() {
+	if _, ok := s.ledger().Find(sum); ok || ledger.IsNodeCertificate(c) || s.Initial.IsWitness() {
 		return
 	}
 	s.known.mu.Lock()
@@ -169,7 +169,8 @@ func (s *Service) recall() {
 			continue
 		}
 		text, _ := s.dir().Read(name, maxCABytes) // an unreadable one becomes known when it connects
-		if all := pairing.Certificates(text); len(all) > 0 && !all[0].IsCA && !ledger.IsNodes(all[0]) && !l.Refuses(all[0]) {
+		all := pairing.Certificates(text)
+		if len(all) > 0 && !all[0].IsCA && !ledger.IsNodeCertificate(all[0]) && !l.Refuses(all[0]) {
 			k := ledger.Entry(all[0], 0)
 			if slices.Contains(names, stem+".key") {
 				k.Card = s.View.Self()
@@ -228,11 +229,11 @@ func (s *Service) record(ctx context.Context) error {
 
 // change proposes a change of the ledger, and waits until this node has what it adds.
 func (s *Service) change(ctx context.Context, c ledger.Change) error {
-	if _, err := s.Propose(ctx, ledger.Command(c).(metadata.Command)); err != nil {
+	if _, err := s.Propose(ctx, (*metadata.ChangeLedger)(&c)); err != nil {
 		return err
 	}
 	return s.View.Await(ctx, func(p *metadata.Picture) bool {
-		l := ledger.Of(p)
+		l := p.Ledger()
 		return l.Generation != c.Generation || c.Next == nil && (!c.Finish || int(l.Serving)+1 >= len(l.Authorities)) &&
 			!slices.ContainsFunc(c.Add, func(add ledger.Certificate) bool {
 				k, _ := l.Find(add.Sum)
@@ -269,7 +270,8 @@ func (s *Service) allow(ctx context.Context, req pairing.AllowRequest, card reco
 		if err != nil {
 			return fmt.Errorf("%w: %v", record.ErrInvalidRequest, err)
 		}
-		if k = ledger.Entry(c, 0); l.Refuses(c) && (req.New || ledger.IsNodes(c)) {
+		k = ledger.Entry(c, 0)
+		if l.Refuses(c) && (req.New || ledger.IsNodeCertificate(c)) {
 			return refuse("the certificate is of a retired authority; make one with --dir %s on a node", s.dir().Path)
 		}
 	}

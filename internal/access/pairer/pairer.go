@@ -103,7 +103,7 @@ func Apply(cfg config.Config, data env.Dir, log *slog.Logger) (config.Config, er
 		return cfg, err
 	}
 	if data != env.OnDisk(data.Path) {
-		pairing.Attach(&cfg, data)
+		cfg = cfg.WithSimulatedDataDir(data)
 	}
 	cfg, conflicts, err := cfg.WithPairing()
 	for _, text := range conflicts {

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/access/certs"
 	"edged/internal/access/ledger"
 	"edged/internal/access/pairing"
 	"edged/metadata"
@@ -30,7 +29,7 @@ func (s *Service) Generation(context.Context, struct{}) (uint32, error) {
 // Replace answers the request of that name.
 func (s *Service) Replace(ctx context.Context, req pairing.ReplaceRequest) (r pairing.Replaced, err error) {
 	p := s.View.Picture()
-	before, stolen := ledger.Of(p), p.Node(req.Stolen)
+	before, stolen := p.Ledger(), p.Node(req.Stolen)
 	switch {
 	case !s.View.CaughtUp():
 		return r, record.ErrNotReady
@@ -49,7 +48,8 @@ func (s *Service) Replace(ctx context.Context, req pairing.ReplaceRequest) (r pa
 	if req.Stolen != 0 {
 		done = retiredFor(before, req.Stolen)
 		exposed := ring.OnCards() && (stolen == nil || !stolen.Witness)
-		if expires := s.paired() && ring.Newest().NotAfter.Sub(certs.Of(s.Trust).Now()) < expiresSoon; !done && !exposed && !expires {
+		expires := s.paired() && ring.Newest().NotAfter.Sub(s.Trust.Certificates().Now()) < expiresSoon
+		if !done && !exposed && !expires {
 			return r, nil
 		}
 	}
@@ -144,7 +144,7 @@ func (s *Service) outcome(ctx context.Context, before *ledger.Ledger, stolen rec
 		return r, err
 	}
 	answers, p := s.shareWithAll(ctx, ring, stolen), s.View.Picture()
-	l := ledger.Of(p)
+	l := p.Ledger()
 	r = pairing.Replaced{Replaced: true, Exposed: l.Authorities[len(l.Authorities)-2].Exposed, Full: before.Full(), Dir: s.dir().Path}
 	for _, n := range p.NodesSorted() {
 		if n.ID == stolen {

@@ -12,7 +12,7 @@ import (
 // removed returns the keys of the removed nodes whose cards still have a valid authority.
 func (s *Service) removed() (keys []ledger.Certificate) {
 	p := s.View.Picture()
-	for _, l := range []*ledger.Ledger{ledger.Of(p), s.pending()} {
+	for _, l := range []*ledger.Ledger{p.Ledger(), s.pending()} {
 		for _, k := range l.Known {
 			if k.Node != 0 && p.Banned(k.Node) && !slices.ContainsFunc(keys, func(o ledger.Certificate) bool { return o.Node == k.Node }) {
 				keys = append(keys, k)
@@ -51,7 +51,7 @@ func (s *Service) Problems() (out []string) {
 	p, up := s.View.Picture(), s.View.Up()
 	for _, n := range p.NodesSorted() {
 		revoked := func(k ledger.Certificate) bool { return k.Node == n.ID && p.Revocations().Revokes(k.Name, 0, k.Sum) }
-		if l := ledger.Of(p); !up[n.ID] && (retiredFor(l, n.ID) || slices.ContainsFunc(l.Known, revoked)) {
+		if l := p.Ledger(); !up[n.ID] && (retiredFor(l, n.ID) || slices.ContainsFunc(l.Known, revoked)) {
 			out = append(out, fmt.Sprintf("the certificate of %s is revoked, but its card has other keys that still work; "+
 				"run `edgectl node remove --stolen` for it", s.View.NodeText(n.ID)))
 		}

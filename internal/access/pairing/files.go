@@ -42,10 +42,6 @@ func In(data env.Dir, name string) env.Dir {
 	return env.Dir{FS: data.FS, Path: filepath.Join(data.Path, name)}
 }
 
-// Attach makes a *config.Config read the result of pairing from a simulated data directory. That package can gain no name.
-// It sets Attach during its initialization.
-var Attach func(config any, data env.Dir)
-
 // Opener opens the files of pairing on the file system of the data directory, and all others on the real disk.
 func Opener(data env.Dir) keyfile.Opener {
 	return func(path string) (io.ReadCloser, error) {

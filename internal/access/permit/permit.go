@@ -16,12 +16,12 @@ const maxRecordBytes = 4 << 20
 
 // AllKeys reports whether no MQTT deny rule binds a user. Then no record has to be decoded.
 func AllKeys(d *login.Desk, who rights.Who, op rights.Operation) bool {
-	return d.Policy().May(who, op, rights.Resource{Kind: resource.Key, Name: resource.AllKeys})
+	return d.Policy().May(who, op, rights.Resource{Kind: rights.RecordKey, Name: resource.AllKeys})
 }
 
 // Key returns why a user who has the right on a topic may not read or write a key of it.
 func Key(d *login.Desk, who rights.Who, op rights.Operation, topic string, key []byte) error {
-	if d.Policy().May(who, op, rights.Resource{Kind: resource.Key, Name: string(key)}) {
+	if d.Policy().May(who, op, rights.Resource{Kind: rights.RecordKey, Name: string(key)}) {
 		return nil
 	}
 	if op == rights.Read { // the key is hidden too

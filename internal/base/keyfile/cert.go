@@ -50,9 +50,6 @@ type Cert struct {
 	File   string
 }
 
-// Certs returns all that a *secure.Keys has read. That package sets it, like Use.
-var Certs func(keys any) []Cert
-
 // Parse returns the certificates in a file's text, and skips other blocks. kind is Leaf for a chain, or Authority.
 func Parse(text []byte, kind, option, file string) (all []Cert) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
@@ -78,10 +75,6 @@ func Subject(c *x509.Certificate) string {
 func Name(c *x509.Certificate) string {
 	return fmt.Sprintf("%.64q (issuer %.64q, SHA-256 %.8x)", Subject(c), c.Issuer.CommonName, sha256.Sum256(c.Raw))
 }
-
-// EndRevoked is Look of a *secure.Guard, and returns the certificate of each closed connection. Package secure can gain no
-// exported name, and sets this during its initialization.
-var EndRevoked func(guard any) []*x509.Certificate
 
 // RefusedError says why the certificate of a peer is refused.
 type RefusedError struct {

@@ -12,9 +12,6 @@ type Opener func(path string) (io.ReadCloser, error)
 // Open is the Opener of the real disk.
 func Open(path string) (io.ReadCloser, error) { return os.Open(path) }
 
-// Use sets the Opener of a *secure.Options. That package can gain no name. It sets Use during its initialization.
-var Use func(options any, open Opener)
-
 // Exposed reports whether every user of the machine has access to a file. A simulated disk has no users.
 func Exposed(f io.Reader) (bool, error) {
 	file, ok := f.(*os.File)

@@ -1,13 +1,10 @@
-// Package resource names the resources of rights.Policy.May that are not part of the public API.
+// Package resource has the special names that access rules share with other packages: those of all keys, of the topics
+// of summaries, and of rule sets.
 package resource
 
 import "strings"
 
-// Key is the rights.Kind of a record's key, or of an MQTT filter of keys. No rule has this kind: a key is allowed unless
-// an MQTT deny rule matches it. The right on the record's topic is a separate question.
-const Key = 65
-
-// AllKeys is allowed only for a user whom no MQTT deny rule binds.
+// AllKeys is the filter of all record keys. It is allowed only for a user whom no MQTT deny rule binds.
 const AllKeys = "#"
 
 // SummaryPrefix begins the name of each topic of hourly summaries.

@@ -1,4 +1,4 @@
-// Package witness has the marks by which a certificate, a client and a call are known as those of a witness.
+// Package witness has the marks by which a certificate and a call are known as those of a witness.
 package witness
 
 import (
@@ -13,9 +13,6 @@ import (
 // URI is a subject alternative name in the certificate of a witness. The certificate also has the mark of a node, which
 // older releases require.
 const URI = "edged://witness"
-
-// Proof is the rights.Proof of a witness, and of root on one. It may describe, and nothing else.
-const Proof = 64
 
 // ErrOnlyVotes refuses the request of a witness.
 var ErrOnlyVotes = &record.Error{Code: record.ErrForbidden.Code, Message: "a witness only votes; use a node that holds records"}

@@ -8,7 +8,6 @@ import (
 
 	"edged/internal/base/filter"
 	"edged/internal/base/resource"
-	"edged/internal/listener"
 	"edged/rights"
 	"edged/transport/wire"
 )
@@ -182,22 +181,21 @@ func expand(pattern, name, id string) string {
 
 // topicChanges compares the topics that one client may read and write.
 func (a access) topicChanges(name string, who rights.Who, policy *rights.Policy) (changes []string) {
-	id, set, alias := who.Client, listener.AccessOf(&a.spec).Rules, ""
+	who.RuleSet = a.spec.Rules
 	if a.userIsClientID() {
-		id = name
+		who.Client = name
 	}
-	if a.trustsNames() {
-		alias = name
+	if a.trustsNames() && who.RuleSet != "" {
+		who.Alias = name
 	}
-	who.Client = resource.NewScope(set, alias).Client(id)
-	before := a.before(name, id)
+	before := a.before(name, who.Client)
 	all := append([]grant{{filter: "#"}, {filter: "$SYS/#"}, {filter: bridgeStates}, {filter: otherDollar}}, before...)
 	for _, r := range policy.Rules {
 		if r.User != name && r.User != rights.Everybody && r.User != rights.AnonymousUser {
 			continue
 		}
-		if in, f := resource.CutSet(r.Name); (in == "" || in == set) && f != resource.AllDollar {
-			all = append(all, grant{deny: r.Deny, filter: expand(f, name, id)})
+		if in, f := resource.CutSet(r.Name); (in == "" || in == who.RuleSet) && f != resource.AllDollar {
+			all = append(all, grant{deny: r.Deny, filter: expand(f, name, who.Client)})
 		}
 	}
 	filters, depth := regions(all)

@@ -65,7 +65,7 @@ func (p *planner) listeners(sections []*section) (endpoints []endpoint, _ error)
 		}
 		s.port, p.Hosts = strconv.FormatUint(port, 10), append(p.Hosts, p.hosts(s)...)
 		if s.userIsClientID() {
-			listener.AccessOf(&e.spec).ClientID = listener.ClientIDUser
+			e.spec.ClientID = listener.ClientIDUser
 		}
 		endpoints, p.served = append(endpoints, e), append(p.served, int(port))
 		isOpen = isOpen || e.isOpen()

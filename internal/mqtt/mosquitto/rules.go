@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"edged/internal/base/resource"
-	"edged/internal/listener"
 	"edged/rights"
 	"edged/transport/wire"
 )
@@ -32,13 +31,13 @@ func (p *planner) rules(all []access) {
 		} else {
 			own = append(own, rules...)
 		}
-		options := listener.AccessOf(&all[i].spec)
+		spec := &all[i].spec
 		if len(own) > 0 || a.trustsNames() {
-			options.Rules = addSet(sets, a.port, own)
+			spec.Rules = addSet(sets, a.port, own)
 		}
 		for j, r := range slices.Concat(shared, own) {
 			if j >= len(shared) {
-				r.Name = resource.InSet(options.Rules, r.Name)
+				r.Name = resource.InSet(spec.Rules, r.Name)
 			}
 			if !planned[r] {
 				planned[r], p.Rules = true, append(p.Rules, r)

@@ -1,7 +1,8 @@
 package mqttstate
 
 import (
-	"edged/internal/base/resource"
+	"strings"
+
 	"edged/internal/fair"
 	"edged/rights"
 )
@@ -18,7 +19,25 @@ type Principal struct {
 	// Anonymous stands for By = rights.Anonymous. Older nodes would take an unknown By for a user who has signed in.
 	Anonymous bool `json:",omitempty"`
 	// Scope selects the rules for its will. Older nodes ignore it, and the rules of its set too.
-	Scope resource.Scope `json:",omitempty"`
+	Scope Scope `json:",omitempty"`
 }
 
 func (p Principal) Holder() fair.Holder { return fair.Holder{User: p.User, Host: p.Host} }
+
+// Scope is the stored form of rights.Who.RuleSet and rights.Who.Alias: the two joined by a slash, which the name of a
+// rule set never has. It is empty without a rule set.
+type Scope string
+
+// NewScope encodes a rule set and an alias. An alias means nothing without a rule set, and is dropped then.
+func NewScope(ruleSet, alias string) Scope {
+	if ruleSet == "" {
+		return ""
+	}
+	return Scope(ruleSet + "/" + alias)
+}
+
+// Split reverses NewScope.
+func (s Scope) Split() (ruleSet, alias string) {
+	ruleSet, alias, _ = strings.Cut(string(s), "/")
+	return ruleSet, alias
+}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"edged/internal/base/resource"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/record"
 	"edged/rights"
@@ -143,7 +142,7 @@ func (k *Packer) unpack(p packed) *Entry {
 	r, e := packReader(p.data), &Entry{counted: 1}
 	head := r.head()
 	e.Ended, e.Expiry, e.SawEndAt, e.EndedAt = true, head.expiry, k.Epoch.Add(head.endedAt), head.endedAtWall
-	e.size, e.User, e.Host, e.Scope = r.number(), r.text(), r.text(), resource.Scope(r.text())
+	e.size, e.User, e.Host, e.Scope = r.number(), r.text(), r.text(), Scope(r.text())
 	e.By, e.Bound, e.Anonymous, e.Password = rights.Proof(r.number()), r.number() != 0, r.number() != 0, uint16(r.number())
 	e.Owner = Owner{Process{record.NodeID(r.number()), record.BootID(r.number())}, uint64(r.number())}
 	e.Clean, e.Handoff, e.EndedAround = r.number() != 0, r.number() != 0, e.EndedAt+r.number()

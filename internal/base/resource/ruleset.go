@@ -28,31 +28,3 @@ func CutSet(name string) (set, filter string) {
 	}
 	return "", name
 }
-
-// Scope is the rule set of a client's listener, and the unchecked user name of an anonymous client there. It is empty
-// without a rule set.
-type Scope string
-
-// NewScope returns the scope of a client. alias is its unchecked name, or empty.
-func NewScope(set, alias string) Scope {
-	if set == "" {
-		return ""
-	}
-	return Scope(set + "/" + alias)
-}
-
-// Client returns the value for rights.Who.Client, which also carries the scope because the fields of Who are frozen.
-// MQTT allows no NUL in a client id.
-func (s Scope) Client(id string) string {
-	if s == "" {
-		return id
-	}
-	return id + "\x00" + string(s)
-}
-
-// SplitClient reverses Scope.Client and NewScope.
-func SplitClient(client string) (id, set, alias string) {
-	id, scope, _ := strings.Cut(client, "\x00")
-	set, alias, _ = strings.Cut(scope, "/")
-	return id, set, alias
-}
