@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"edged/internal/progress"
+	"edged/internal/base/finding"
 	"edged/node/board"
 	"edged/partition"
 	"edged/record"
@@ -71,34 +71,15 @@ func (n *Node) describeSelf() wire.NodeDescription {
 	d := wire.NodeDescription{
 		Instance: id.Instance.String(), State: n.stateName(), Zone: n.cfg.Zone, BootCounter: id.BootCounter,
 		UptimeMs: time.Since(n.started).Milliseconds(), DataBytes: n.store.Metrics().DiskBytes, DiskFree: -1,
-		Problems: append(n.health.problems.all(), n.bridges.Problems(n.view.Picture())...),
-		MQTT:     n.mqttAccess(), Ports: n.describePorts(), Warnings: n.warnings(),
+		MQTT: n.mqttAccess(), Ports: n.describePorts(), Warnings: n.warnings(), Findings: n.findings(),
 	}
+	d.Problems = finding.Lines(d.Findings)
 	info := n.info()
 	d.Node = wire.Node{ID: info.ID, Name: info.Name, Native: info.NativeAddr, Kafka: info.KafkaAddr,
 		HTTP: info.HTTPAddr, Version: info.Version, Alive: true, Witness: info.Witness}
 	if free, _, err := n.store.FreeSpace(); err == nil {
 		d.DiskFree = free
 	}
-	if f := n.failure(); f != nil {
-		d.Problems = append(d.Problems, "storage failed: "+f.Error())
-	}
-	if p := n.advertised.Load(); p.Provisional {
-		d.Problems = append(d.Problems, p.Why)
-	}
-	if text := n.health.outdated.text(); text != "" {
-		d.Problems = append(d.Problems, text)
-	}
-	if text := n.member.Alone(); text != "" {
-		d.Problems = append(d.Problems, text)
-	}
-	d.Problems = append(d.Problems, progress.Summarize(n.progress.Stalls())...)
-	d.Problems = append(d.Problems, n.peerProblems()...)
-	d.Problems = append(d.Problems, n.diskProblems()...)
-	d.Problems = append(d.Problems, n.ports.trust.Problems(n.kafkaAt(n.ports.kafka[0]))...)
-	d.Problems = append(d.Problems, n.pairer.Problems()...)
-	d.Problems = append(d.Problems, n.health.audit.Problems()...)
-	d.Problems = append(d.Problems, n.progress.Losses().Problems()...)
 	d.Device = n.describeDevice()
 	for _, s := range n.peers.Peers() {
 		ps := wire.PeerStatus{ID: s.Node, Addr: s.Addr, Up: s.Up}
@@ -115,11 +96,8 @@ func (n *Node) describeSelf() wire.NodeDescription {
 	return d
 }
 
-// describeReplicas adds the replicas of this node, and their damage.
+// describeReplicas adds the replicas of this node.
 func (n *Node) describeReplicas(d *wire.NodeDescription, h *partition.Host) {
-	if text := n.heal.MetadataProblem(h.Partition(record.MetadataGroup).View()); text != "" {
-		d.Problems = append(d.Problems, text)
-	}
 	for _, held := range n.view.Picture().ReplicasOn(d.ID) {
 		part := h.Lookup(held.Partition.Group)
 		if part == nil {
@@ -139,9 +117,6 @@ func (n *Node) describeReplicas(d *wire.NodeDescription, h *partition.Host) {
 		case slices.Contains(v.Learners, held.Replica):
 			np.Role = "learner"
 		}
-		if text := n.heal.ReplicaProblem(held); text != "" {
-			d.Problems = append(d.Problems, text)
-		}
 		if held.Topic.Internal() {
 			d.Internal++
 		} else {
@@ -149,50 +124,6 @@ func (n *Node) describeReplicas(d *wire.NodeDescription, h *partition.Host) {
 		}
 		d.Partitions = append(d.Partitions, np)
 	}
-}
-
-// recentFault is how long a fault of other nodes stays a problem here. They repeat it while it lasts.
-const recentFault = 5 * time.Minute
-
-// peerProblems returns what is wrong now between this node and others. What is over is in the events.
-func (n *Node) peerProblems() []string {
-	out := append(n.split.Problems(), n.health.refusals.all()...)
-	st := n.gossip.Stats()
-	if time.Since(st.RefusedAt) < recentFault {
-		out = append(out, fmt.Sprintf("gossip found fault with a member %v ago: %s",
-			time.Since(st.RefusedAt).Round(time.Second), st.LastRefused))
-	}
-	if time.Since(st.CloneAt) < recentFault {
-		out = append(out, fmt.Sprintf("another process ran under the identity of this node %v ago: %s",
-			time.Since(st.CloneAt).Round(time.Second), st.LastClone))
-	}
-	for _, m := range n.gossip.Strangers() {
-		if m.Alive && !n.split.IsRival(m.Cluster) {
-			out = append(out, foreignNodeText(m, n.identity().Cluster))
-		}
-	}
-	return out
-}
-
-// diskProblems returns what is wrong with the disk of the data directory.
-func (n *Node) diskProblems() (out []string) {
-	if text := board.VolatileText(n.stateDir()); text != "" {
-		out = append(out, text)
-	}
-	out = append(out, n.resync.Problems()...)
-	out = append(out, n.gate.Problems()...)
-	out = append(out, n.heal.Problems()...)
-	out = append(out, n.retention.Problems()...)
-	if n.board.Wear.Distrusted() {
-		out = append(out, partition.ErrLostWrites.Error()+": after a power cut it had less than before; replace it")
-	}
-	if h := n.view.Host(); h != nil && h.DiskFull() {
-		out = append(out, n.retention.FullText())
-	}
-	if wait := n.board.Disk.Stalled(); wait > stalledAfter {
-		out = append(out, fmt.Sprintf("the disk has not answered for %v", wait.Round(time.Second)))
-	}
-	return out
 }
 
 // describeDevice describes the machine.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/metadata"
 	"edged/node/config"
 	"edged/transport/wire"
@@ -43,7 +44,10 @@ func TestStolen_aNodeThatReturnsStopsAndTheClusterSaysSo(t *testing.T) {
 			if !errors.Is(err, metadata.ErrNodeBanned) || !strings.Contains(err.Error(), `node "pi3" was permanently removed`) {
 				t.Errorf("it ends with: %v", err)
 			}
-			said := strings.Join(append(nodes[0].peerProblems(), nodes[1].peerProblems()...), "\n")
+			var found findingList
+			nodes[0].addPeerFindings(&found)
+			nodes[1].addPeerFindings(&found)
+			said := strings.Join(finding.Lines(found.all), "\n")
 			if !strings.Contains(said, `a removed node that calls itself "pi3"`) || strings.Contains(said, "secret") {
 				t.Errorf("the cluster says: %s", said)
 			}

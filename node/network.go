@@ -69,6 +69,7 @@ func (n *Node) probeNetwork(ctx context.Context) []wire.Reach {
 			}
 			if r.Up = err == nil; err != nil {
 				r.Problem = inLine(err)
+				r.Cause = probeCause(err)
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -4,9 +4,22 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/cluster/judge"
 	"edged/record"
 	"edged/transport/wire"
 )
+
+// summaryOf returns the report of a cluster whose first nodes have described themselves.
+func summaryOf(st wire.Status, md wire.Metadata, described ...wire.NodeDescription) *Site {
+	facts := judge.Facts{Status: st, Metadata: md, Answers: map[record.NodeID]judge.Answer{}}
+	for i, d := range described {
+		d.Node = md.Nodes[i]
+		facts.Answers[d.ID] = judge.Answer{Description: d}
+	}
+	s := &Site{}
+	s.summarize(facts)
+	return s
+}
 
 func TestJudge_saysAllIsWellOnlyIfNothingWaits(t *testing.T) {
 	stall := "retention of t/0 is stalled: no room"
@@ -25,11 +38,13 @@ func TestJudge_saysAllIsWellOnlyIfNothingWaits(t *testing.T) {
 		{name: "no metadata leader", replication: "2", status: wire.Status{MetadataLeader: record.NoNode}, want: "metadata has no leader", not: "All is well"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := Site{Nodes: []Node{{Name: "n1", Up: true, Problems: c.problems}, {Name: "n2", Up: true}}}
-			s.summarize(c.status, wire.Metadata{
-				Nodes:  []wire.Node{{Alive: true}, {Alive: true}},
-				Topics: []wire.Topic{{Name: "t", Configs: map[string]string{replicationKey: c.replication}, Partitions: make([]wire.Partition, 1)}},
-			}, nil)
+			topic := wire.Topic{
+				Name: "t", Configs: map[string]string{"replication": c.replication},
+				Partitions: make([]wire.Partition, 1),
+			}
+			nodes := []wire.Node{{ID: 1, Name: "n1", Alive: true}, {ID: 2, Name: "n2", Alive: true}}
+			s := summaryOf(c.status, wire.Metadata{Nodes: nodes, Topics: []wire.Topic{topic}},
+				wire.NodeDescription{Problems: c.problems})
 			said := strings.Join(append(s.More, s.Sentence), "\n")
 			if !strings.Contains(said, c.want) || c.not != "" && strings.Contains(said, c.not) || s.Well != (c.name == "well") {
 				t.Errorf("well is %v, and it says:\n%s", s.Well, said)
@@ -40,10 +55,11 @@ func TestJudge_saysAllIsWellOnlyIfNothingWaits(t *testing.T) {
 
 func TestJudge_tellsABrokenLinkFromADeadNode(t *testing.T) {
 	for up, want := range map[bool]string{true: "n3 runs, but has no connection", false: "Check that n3 is running and reachable"} {
-		s := Site{Nodes: []Node{{Name: "n1", ID: 1, Up: true}, {Name: "n2", ID: 2, Up: true}, {Name: "n3", ID: 3}}}
-		s.summarize(wire.Status{Leaderless: 1}, wire.Metadata{Nodes: []wire.Node{{Alive: true}, {Alive: true}, {}}},
-			[]wire.NodeDescription{{Peers: []wire.PeerStatus{{ID: 3}}}, {Peers: []wire.PeerStatus{{ID: 3, Up: up}}}})
-		if !strings.Contains(s.Sentence, want) || strings.Contains(strings.Join(s.More, " "), "nobody can write") {
+		nodes := []wire.Node{{ID: 1, Name: "n1", Alive: true}, {ID: 2, Name: "n2", Alive: true}, {ID: 3, Name: "n3"}}
+		s := summaryOf(wire.Status{Partitions: 1, Leaderless: 1}, wire.Metadata{Nodes: nodes},
+			wire.NodeDescription{Peers: []wire.PeerStatus{{ID: 3}}},
+			wire.NodeDescription{Peers: []wire.PeerStatus{{ID: 3, Up: up}}})
+		if !strings.Contains(s.Sentence, want) || strings.Contains(strings.Join(s.More, " "), "cannot be read") {
 			t.Errorf("n2 reaches n3: %v; it says %q and %q", up, s.Sentence, s.More)
 		}
 	}

@@ -17,8 +17,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"edged/client"
+	"edged/internal/base/finding"
+	"edged/internal/cluster/judge"
 	"edged/record"
 	"edged/transport/wire"
+	"edged/units"
 )
 
 // Limits of a Site. The page shows no more, and each group costs a request.
@@ -42,6 +45,8 @@ type Site struct {
 	Groups   []Group   `json:"groups"`
 	Events   []Event   `json:"events"`        // of the node that answers, newest first
 	Pair     wire.Pair `json:"pair,omitzero"` // of a cluster in which two nodes hold the records
+	// Findings has the troubles of Sentence and More in a form for programs.
+	Findings []wire.Finding `json:"findings"`
 }
 
 // Node is one machine.
@@ -100,18 +105,22 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 		return nil, err
 	}
 	s := &Site{Cluster: st.Cluster, More: []string{}, Topics: []Topic{}, Groups: []Group{}, Events: []Event{}}
-	names := nodeNameReplacer(md.Nodes)
-	s.Nodes = make([]Node, len(md.Nodes))
-	described := make([]wire.NodeDescription, len(md.Nodes))
+	names := judge.NamesOf(md.Nodes)
+	answers := make([]*judge.Answer, len(md.Nodes))
 	var asked errgroup.Group
 	asked.SetLimit(maxConcurrentRequests)
 	var held []Stored
 	asked.Go(func() error { held = Measure(ctx, a, md.Topics); return nil })
 	for i, n := range md.Nodes {
-		asked.Go(func() error { s.Nodes[i], described[i] = describe(ctx, a, n, names); return nil })
+		asked.Go(func() error { answers[i] = ask(ctx, a, n); return nil })
 	}
 	_ = asked.Wait() // the goroutines return no errors
-	slices.SortFunc(s.Nodes, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
+	facts := judge.Facts{Status: st, Metadata: md, Answers: map[record.NodeID]judge.Answer{}}
+	for i, n := range md.Nodes {
+		if answers[i] != nil {
+			facts.Answers[n.ID] = *answers[i]
+		}
+	}
 	ends := map[record.TopicPartition]record.Offset{}
 	for i, t := range md.Topics {
 		topic := Topic{Name: t.Name, Partitions: len(t.Partitions), SizeLimit: sizeLimit(t), Stored: held[i]}
@@ -134,9 +143,7 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 			s.Events = append(s.Events, Event{e.At, e.Kind, names.Replace(e.Text)})
 		}
 	}
-	st.Pair = CheckPair(st.Pair, md.Nodes, described)
-	s.Pair = st.Pair
-	s.summarize(st, md, described)
+	s.summarize(facts)
 	return s, nil
 }
 
@@ -183,52 +190,18 @@ func allEvents(ctx context.Context, a client.Admin) ([]wire.NodeEvent, error) {
 	}
 }
 
-// nodeNameReplacer returns a replacer from node ids in texts to node names, for the names that are unique.
-func nodeNameReplacer(nodes []wire.Node) *strings.Replacer {
-	times := map[string]int{}
-	for _, n := range nodes {
-		times[n.Name]++
-	}
-	var pairs []string
-	for _, n := range nodes {
-		if times[n.Name] == 1 && n.Name != "" {
-			number := "node " + n.ID.String()
-			pairs = append(pairs, fmt.Sprintf("%s (%s)", number, n.Name), n.Name, number, n.Name)
-		}
-	}
-	return strings.NewReplacer(pairs...)
-}
-
-// describe asks a node for its state.
-func describe(ctx context.Context, a client.Admin, n wire.Node, names *strings.Replacer) (Node, wire.NodeDescription) {
-	out := Node{
-		Name: cmp.Or(n.Name, n.ID.String()), ID: int32(n.ID), Up: n.Alive, Away: n.AwayMs / 1000, Leads: n.Leaders, Version: n.Version,
-		DiskFree: -1, DiskTotal: -1, DiskDays: -1, Memory: -1, Clock: true, Problems: []string{}, Witness: n.Witness,
-	}
+// ask asks a node for its state. It returns nil if the node is away, or if the client may not ask.
+func ask(ctx context.Context, a client.Admin, n wire.Node) *judge.Answer {
 	if !n.Alive {
-		return out, wire.NodeDescription{}
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	d, err := a.DescribeNode(ctx, n.ID)
-	if err != nil {
-		if !errors.Is(err, record.ErrForbidden) {
-			out.Problems = append(out.Problems, "it did not report its state in time; if that lasts, run: edgectl doctor")
-		}
-		return out, wire.NodeDescription{}
+	if errors.Is(err, record.ErrForbidden) {
+		return nil
 	}
-	out.DiskFree, out.DiskTotal, out.DiskDays = d.DiskFree, d.Device.DiskTotal, d.Device.WearDays
-	out.Memory, out.Clock = d.Device.MemoryUsed, d.Device.ClockTrusted
-	if d.Device.DiskLow {
-		out.Problems = append(out.Problems, "its disk is full, and it accepts no records")
-	}
-	if d.Device.DiskStalledMs > 0 {
-		out.Problems = append(out.Problems, fmt.Sprintf("its disk has not answered for %v", shortDuration(time.Duration(d.Device.DiskStalledMs)*time.Millisecond)))
-	}
-	for _, p := range d.Problems {
-		out.Problems = append(out.Problems, names.Replace(p))
-	}
-	return out, d
+	return &judge.Answer{Description: d, Err: err}
 }
 
 func (s *Site) groups(ctx context.Context, a client.Admin, ends map[record.TopicPartition]record.Offset) {
@@ -259,118 +232,51 @@ func (s *Site) groups(ctx context.Context, a client.Admin, ends map[record.Topic
 	}
 }
 
-// summarize sets the summary sentence. Problems that lose records or block writers come first.
-func (s *Site) summarize(st wire.Status, md wire.Metadata, described []wire.NodeDescription) {
-	var all []string
-	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	if st.Pair.Text != "" && !st.Pair.Well {
-		say("%s", st.Pair.Text)
+// summarize sets the findings, the nodes and the summary sentence.
+func (s *Site) summarize(facts judge.Facts) {
+	// The report leaves out a broken link: if the link costs a leader or a replica, that has a finding of its own.
+	isBrokenLink := func(f finding.Finding) bool { return f.Code == finding.BrokenLink }
+	s.Findings = slices.DeleteFunc(judge.Troubles(judge.Cluster(facts)), isBrokenLink)
+	s.Pair = facts.CheckedPair()
+	s.Nodes = make([]Node, len(facts.Metadata.Nodes))
+	for i, n := range facts.Metadata.Nodes {
+		s.Nodes[i] = s.node(n, facts)
 	}
-	before := len(all)
-	var away []Node
-	for _, n := range s.Nodes {
-		switch {
-		case n.Up:
-		case explained(described, record.NodeID(n.ID)): // starting it would not help
-		case connectedWith(described, record.NodeID(n.ID)):
-			say("%s runs, but has no connection with the node that answers. Check the network between the two.", n.Name)
-		default:
-			away = append(away, n)
+	slices.SortFunc(s.Nodes, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
+
+	s.Well = len(s.Findings) == 0
+	if s.Well {
+		nodes := units.Count(len(s.Nodes), "node")
+		topics := units.Count(len(withoutInternal(s.Topics)), "topic")
+		s.Sentence = strings.TrimSpace(fmt.Sprintf("All is well: %s, %s. %s", nodes, topics, s.Pair.Text))
+		return
+	}
+	names := judge.NamesOf(facts.Metadata.Nodes)
+	s.Sentence = names.Sentence(s.Findings[0])
+	for _, f := range s.Findings[1:] {
+		s.More = append(s.More, names.Sentence(f))
+	}
+}
+
+// node returns the row of one node. A node that has not answered is described from the metadata.
+func (s *Site) node(n wire.Node, facts judge.Facts) Node {
+	out := Node{
+		Name: cmp.Or(n.Name, n.ID.String()), ID: int32(n.ID), Up: n.Alive, Away: n.AwayMs / 1000, Leads: n.Leaders,
+		Version: n.Version, DiskFree: -1, DiskTotal: -1, DiskDays: -1, Memory: -1, Clock: true, Problems: []string{},
+		Witness: n.Witness,
+	}
+	for _, f := range s.Findings {
+		if n.Alive && f.Node == n.ID {
+			out.Problems = append(out.Problems, f.Line())
 		}
 	}
-	if st.Leaderless > 0 && len(all) > before && len(away) == 0 {
-		say("%s no leader that the answering node reaches.", count(int(st.Leaderless), "partition has", "partitions have"))
-	} else if st.Leaderless > 0 {
-		say("%s without a leader: nobody can write to %s. %s", count(int(st.Leaderless), "partition is", "partitions are"),
-			pronoun(int(st.Leaderless)), leaderlessAdvice(away))
+	if answer, asked := facts.Answers[n.ID]; asked && answer.Err == nil {
+		d := answer.Description
+		out.DiskFree = d.DiskFree
+		out.DiskTotal = d.Device.DiskTotal
+		out.DiskDays = d.Device.WearDays
+		out.Memory = d.Device.MemoryUsed
+		out.Clock = d.Device.ClockTrusted
 	}
-	for _, n := range away {
-		if st.Leaderless > 0 || st.Pair.Text != "" && st.MetadataLeader == record.NoNode {
-			say("%s has been away%s.", n.Name, sinceText(n.Away))
-			continue
-		}
-		say("%s has been away%s. Nothing is lost. Check that it is running and reachable; "+
-			"if it is permanently lost, run: edgectl node remove %s", n.Name, sinceText(n.Away), n.Name)
-	}
-	for _, n := range s.Nodes {
-		for _, p := range n.Problems {
-			say("%s: %s", n.Name, p)
-		}
-	}
-	all = append(all, replicaFindings(st, md, len(all) > before)...)
-	if text, do := OpenPorts(described); text != "" {
-		say("Warning: %s; %s", text, do)
-	}
-	if len(all) == 0 {
-		s.Well = true
-		topics := count(len(withoutInternal(s.Topics)), "topic", "topics")
-		all = []string{fmt.Sprintf("All is well: %s, %s.", count(len(s.Nodes), "node", "nodes"), topics)}
-		all[0] = strings.TrimSpace(all[0] + " " + st.Pair.Text)
-	}
-	s.Sentence, s.More = all[0], append(s.More, all[1:]...)
-}
-
-// explained reports whether a node lists the reason for another's absence among its problems.
-func explained(nodes []wire.NodeDescription, id record.NodeID) bool {
-	return slices.ContainsFunc(nodes, func(d wire.NodeDescription) bool {
-		return slices.ContainsFunc(d.Peers, func(p wire.PeerStatus) bool { return p.ID == id && slices.Contains(d.Problems, p.Problem) })
-	})
-}
-
-// connectedWith reports whether one of the nodes has a connection with a node.
-func connectedWith(nodes []wire.NodeDescription, id record.NodeID) bool {
-	return slices.ContainsFunc(nodes, func(d wire.NodeDescription) bool {
-		return slices.ContainsFunc(d.Peers, func(p wire.PeerStatus) bool { return p.ID == id && p.Up })
-	})
-}
-
-// leaderlessAdvice returns the advice for partitions without a leader. A node that is away may run behind a broken link.
-func leaderlessAdvice(away []Node) string {
-	if len(away) == 0 {
-		return "Wait a moment; if it stays so, run: edgectl doctor"
-	}
-	var names []string
-	for _, n := range away {
-		names = append(names, n.Name)
-	}
-	return "Check that " + strings.Join(names, " or ") + " is running and reachable."
-}
-
-func pronoun(n int) string {
-	if n == 1 {
-		return "it"
-	}
-	return "them"
-}
-
-func count(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprint(n, " ", many)
-}
-
-// sinceText formats a duration for the summary, if it is known. It omits seconds, because screen readers announce each
-// change.
-func sinceText(seconds int64) string {
-	switch {
-	case seconds < 0:
-		return ""
-	case seconds < 60:
-		return " for less than a minute"
-	}
-	return " for " + shortDuration(time.Duration(seconds)*time.Second)
-}
-
-// shortDuration formats a duration in its largest unit.
-func shortDuration(d time.Duration) string {
-	switch {
-	case d >= 48*time.Hour:
-		return count(int(d/(24*time.Hour)), "day", "days")
-	case d >= 2*time.Hour:
-		return count(int(d/time.Hour), "hour", "hours")
-	case d >= time.Minute:
-		return count(int(d/time.Minute), "minute", "minutes")
-	}
-	return count(int(d/time.Second), "second", "seconds")
+	return out
 }

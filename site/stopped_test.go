@@ -8,9 +8,10 @@ import (
 
 func TestSummarize_advisesNoStartOfANodeThatHasStoppedPermanently(t *testing.T) {
 	const why = "b has stopped permanently"
-	s := &Site{Nodes: []Node{{ID: 1, Name: "a", Up: true, Problems: []string{why}}, {ID: 2, Name: "b"}}}
-	s.summarize(wire.Status{}, wire.Metadata{}, []wire.NodeDescription{{Problems: []string{why}, Peers: []wire.PeerStatus{{ID: 2, Problem: why}}}})
-	if s.Sentence != "a: "+why {
+	nodes := []wire.Node{{ID: 1, Name: "a", Alive: true}, {ID: 2, Name: "b"}}
+	s := summaryOf(wire.Status{}, wire.Metadata{Nodes: nodes},
+		wire.NodeDescription{Problems: []string{why}, Peers: []wire.PeerStatus{{ID: 2, Problem: why}}})
+	if s.Sentence != "a: "+why || len(s.More) > 0 {
 		t.Errorf("the headline is %q", s.Sentence)
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/base/finding"
+	"edged/internal/cluster/judge"
 	"edged/record"
 	"edged/site"
 	"edged/transport/wire"
@@ -26,31 +28,85 @@ import (
 
 // Verdicts of a check, from good to bad.
 const (
-	verdictOK      = "ok"
-	verdictWarning = "warning"
-	verdictFailure = "failure"
+	verdictOK      = finding.OK
+	verdictWarning = finding.Warning
+	verdictFailure = finding.Failure
 )
 
-// finding is what one check found.
-type finding struct {
-	Check   string `json:"check"`
-	Where   string `json:"where"` // a node, or the machine that edgectl runs on
-	Verdict string `json:"verdict"`
-	Text    string `json:"text"`
-	Do      string `json:"do"` // what to do, if it is not ok
+// placedFinding is a finding with its place: a node, the cluster, or the machine that edgectl runs on.
+type placedFinding struct {
+	finding.Finding
+	where string
 }
 
-// findings collects them in order. names has the name of a node for each Where that is one.
+// findings collects them in order. names has the name of a node for each place that is one.
 type findings struct {
-	all   []finding
+	all   []placedFinding
 	names map[string]string
 }
 
-func (f *findings) add(check, where, verdict, text, do string) {
+// add adds the result of a check that only doctor makes. The name of the check is its code.
+func (f *findings) add(check finding.Code, where string, verdict finding.Severity, what, do string) {
 	if verdict == verdictOK {
 		do = ""
 	}
-	f.all = append(f.all, finding{check, where, verdict, text, do})
+	found := finding.Finding{Code: check, Node: record.NoNode, Severity: verdict, What: what, Do: do}
+	f.all = append(f.all, placedFinding{found, where})
+}
+
+// addJudged adds the judge's findings about one node, or with record.NoNode those about the cluster. A trouble without
+// a next step of its own points to the events.
+func (f *findings) addJudged(judged []finding.Finding, node record.NodeID, where string, names nodeNames) {
+	seeEvents := "type: edgectl events"
+	if node != record.NoNode {
+		seeEvents += " " + names.argument(node)
+	}
+	for _, x := range judged {
+		if x.Node != node {
+			continue
+		}
+		if x.Severity != verdictOK && x.Do == "" {
+			x.Do = seeEvents
+		}
+		f.all = append(f.all, placedFinding{x, where})
+	}
+}
+
+// checkNames has the check under which doctor lists a code of the judge. Other findings about a node are under "node".
+var checkNames = map[finding.Code]string{
+	finding.BrokenLink:       "network",
+	finding.ClockSkew:        "skew",
+	finding.DiskFull:         "disk",
+	finding.DiskStalled:      "disk",
+	finding.InternalUnwell:   "partitions",
+	finding.Leaderless:       "partitions",
+	finding.Network:          "network",
+	finding.NoMetadataLeader: "quorum",
+	finding.OpenPorts:        "ports",
+	finding.Pair:             "quorum",
+	finding.TooFewNodes:      "replicas",
+	finding.UnderReplicated:  "partitions",
+}
+
+// check returns the name of the check under which a finding is listed.
+func (x placedFinding) check() string {
+	if name, ok := checkNames[x.Code]; ok {
+		return name
+	}
+	if x.Node != record.NoNode {
+		return "node"
+	}
+	return string(x.Code)
+}
+
+// checkReport is the shape of one check in doctor --json.
+type checkReport struct {
+	Check   string           `json:"check"`
+	Where   string           `json:"where"`
+	Verdict finding.Severity `json:"verdict"`
+	Text    string           `json:"text"`
+	Do      string           `json:"do"` // what to do, if it is not ok
+	Code    finding.Code     `json:"code"`
 }
 
 // errChecksFailed is the error of a doctor that has printed a failure.
@@ -102,7 +158,7 @@ func runDoctor(c *cli.Context) error {
 	if err := f.print(c.App.Writer, c.Bool("json")); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(f.all, func(x finding) bool { return x.Verdict == verdictFailure }) {
+	if slices.ContainsFunc(f.all, func(x placedFinding) bool { return x.Severity == verdictFailure }) {
 		return errChecksFailed
 	}
 	return nil
@@ -110,13 +166,17 @@ func runDoctor(c *cli.Context) error {
 
 func (f *findings) print(w io.Writer, asJSON bool) error {
 	if asJSON {
+		var checks []checkReport
+		for _, x := range f.all {
+			checks = append(checks, checkReport{x.check(), x.where, x.Severity, x.What, x.Do, x.Code})
+		}
 		return printJSON(w, struct {
-			Checks []finding `json:"checks"`
-		}{f.all})
+			Checks []checkReport `json:"checks"`
+		}{checks})
 	}
 	t := newTable("VERDICT", "CHECK", "WHERE", "FOUND")
 	for _, x := range f.all {
-		t.row(x.Verdict, x.Check, cmp.Or(f.names[x.Where], x.Where), x.Text)
+		t.row(string(x.Severity), x.check(), cmp.Or(f.names[x.where], x.where), x.What)
 		if x.Do != "" {
 			t.row("", "", "", "→ "+x.Do)
 		}
@@ -197,7 +257,6 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
 	md, err := cl.Metadata(ctx, []string{})
-	asked := time.Now()
 	if err != nil {
 		if stoppedHere(c) != "" {
 			return nil // checkHere has reported it
@@ -217,9 +276,9 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	st, err := cl.Status(ctx)
 	if err != nil { // first, because a node that hangs uses up the time
 		f.add("partitions", "cluster", verdictWarning, "not checked: "+oneLine(err), "type: edgectl doctor --timeout 60s")
+		st = wire.Status{MetadataLeader: md.MetadataLeader}
 	} else {
-		checkPartitions(f, st)
-		checkNodeCount(ctx, f, cl, st)
+		md.Topics = topicsIfUnderReplicated(ctx, f, cl, st)
 		checkSingleReplicas(ctx, f, cl, st)
 	}
 	checkAccess(ctx, f, cl)
@@ -235,21 +294,31 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 		})
 	}
 	wg.Wait()
-	for i := range seen {
-		if n := &seen[i].node; n.AwayMs > 0 { // add the time that has passed since it was reported
-			n.AwayMs += time.Since(asked).Milliseconds()
-		}
-	}
-	down := downNodes(seen)
-	for i := range seen {
-		seen[i].check(f, names, down)
-	}
+	checkNodes(f, judge.Cluster(doctorFacts(st, md, seen)), seen, names)
 	checkGrowth(ctx, f, cl, seen)
 	checkRetention(ctx, f, cl)
-	checkPorts(f, seen)
 	checkIdentities(f, md.Nodes, names)
-	checkVersionsAndLeader(f, md, site.CheckPair(st.Pair, md.Nodes, descriptions(seen)), seen, names)
+	checkVersions(f, seen)
+	checkQuorum(f, st, md.Nodes, names)
 	return nil
+}
+
+// checkNodes lists the judge's findings about the cluster, and then all findings about each node.
+func checkNodes(f *findings, judged []finding.Finding, seen []nodeView, names nodeNames) {
+	f.addJudged(judged, record.NoNode, "cluster", names)
+	for _, v := range seen {
+		f.addJudged(judged, v.node.ID, nodeName(v.node), names)
+		v.check(f, names)
+	}
+}
+
+// doctorFacts returns the facts for the judge.
+func doctorFacts(st wire.Status, md wire.Metadata, seen []nodeView) judge.Facts {
+	facts := judge.Facts{Status: st, Metadata: md, Answers: map[record.NodeID]judge.Answer{}}
+	for _, v := range seen {
+		facts.Answers[v.node.ID] = judge.Answer{Description: v.desc, Probes: v.reach, Err: v.err}
+	}
+	return facts
 }
 
 // checkAccess reports whether the cluster requires a sign-in.
@@ -277,46 +346,16 @@ func checkAccess(ctx context.Context, f *findings, cl client.Admin) {
 	}
 }
 
-// checkPorts warns if one port is closed and another reaches the same records openly.
-func checkPorts(f *findings, seen []nodeView) {
-	if text, do := site.OpenPorts(descriptions(seen)); text != "" {
-		f.add("ports", "cluster", verdictWarning, text, do)
-	}
-}
-
-// descriptions returns what the nodes say of themselves.
-func descriptions(seen []nodeView) (described []wire.NodeDescription) {
-	for _, v := range seen {
-		described = append(described, v.desc)
-	}
-	return described
-}
-
-// checkPartitions checks that all partitions have a leader, and all their replicas in sync.
-func checkPartitions(f *findings, st wire.Status) {
-	switch all := units.Count(int(st.Partitions), "partition"); {
-	case st.Leaderless > 0:
-		f.add("partitions", "cluster", verdictFailure, fmt.Sprintf("%d of %s have no leader and cannot be read or written", st.Leaderless, all),
-			"check the nodes that `edgectl node list` shows as away")
-	case st.UnderReplicated > 0:
-		f.add("partitions", "cluster", verdictWarning, fmt.Sprintf("%d of %s have too few replicas in sync", st.UnderReplicated, all),
-			"check the nodes that `edgectl node list` shows as away, or wait for the copying to end; to see which partitions, type: edgectl partition list")
-	case st.Partitions > 0:
-		f.add("partitions", "cluster", verdictOK, all+", each with a leader and all replicas in sync", "")
-	}
-}
-
-// checkNodeCount warns if topics ask for more replicas than the cluster has nodes.
-func checkNodeCount(ctx context.Context, f *findings, cl client.Admin, st wire.Status) {
+// topicsIfUnderReplicated returns all topics if a partition lacks replicas, because their settings may be the cause.
+func topicsIfUnderReplicated(ctx context.Context, f *findings, cl client.Admin, st wire.Status) []wire.Topic {
 	if st.UnderReplicated == 0 {
-		return
+		return nil
 	}
 	md, err := cl.Metadata(ctx, nil)
 	if err != nil {
 		f.add("replicas", "cluster", verdictWarning, "not checked: "+oneLine(err), "type: edgectl doctor --timeout 60s")
-	} else if _, text, do := site.TooFewNodes(md); text != "" {
-		f.add("replicas", "cluster", verdictWarning, text, do)
 	}
+	return md.Topics
 }
 
 // nodeView is what a node reports about itself and the others, or the error of asking it.
@@ -330,63 +369,12 @@ type nodeView struct {
 // nodeName returns the id and the name of a node, as doctor --json shows it.
 func nodeName(n wire.Node) string { return strings.TrimSpace(fmt.Sprintf("%d %s", n.ID, n.Name)) }
 
-// downNodes returns the nodes whose edged answers neither edgectl nor any other node, each with the connections that
-// were tried. A node that answers on one port and not on another is not down.
-func downNodes(seen []nodeView) map[record.NodeID][]wire.Reach {
-	ways := map[record.NodeID][]wire.Reach{}
-	for _, v := range seen {
-		for _, r := range v.reach {
-			ways[r.Node] = append(ways[r.Node], r)
-		}
-	}
-	down := map[record.NodeID][]wire.Reach{}
-	for _, v := range seen {
-		if v.err != nil && !v.node.Alive && !slices.ContainsFunc(ways[v.node.ID], answered) {
-			down[v.node.ID] = ways[v.node.ID]
-		}
-	}
-	return down
-}
-
-// answered reports whether edged itself responded. On the other ports the test only connects, and the kernel accepts
-// connections even for a hung process.
-func answered(r wire.Reach) bool { return r.Up && (r.Protocol == "native" || r.Protocol == "gossip") }
-
-// downText returns since when a node is down, and what to do.
-func downText(n wire.Node, names nodeNames, ways []wire.Reach, now time.Time) (text, do string) {
-	text = "down"
-	if n.AwayMs > 0 {
-		away := time.Duration(n.AwayMs) * time.Millisecond
-		text += " since " + now.Add(-away).Format(time.DateTime) + " (" + ageText(away) + ")"
-	}
-	switch {
-	case slices.ContainsFunc(ways, func(r wire.Reach) bool { return r.Up }):
-		text += ": the machine accepts connections, but edged does not answer"
-		do = "type there: sudo systemctl restart edged. The log says more: journalctl -u edged"
-	case slices.ContainsFunc(ways, func(r wire.Reach) bool { return strings.Contains(r.Problem, "connection refused") }):
-		text += ": the machine runs, but edged does not"
-		do = "type there: sudo systemctl start edged. The log says why it ended: journalctl -u edged"
-	default:
-		text += ": no other node can reach it"
-		do = "check the machine's power and network"
-	}
-	return text, do + ". If the machine is permanently lost, type: edgectl node remove " + names.argument(n.ID)
-}
-
-func (v *nodeView) check(f *findings, names nodeNames, down map[record.NodeID][]wire.Reach) {
-	where := nodeName(v.node)
-	if ways, is := down[v.node.ID]; is {
-		text, do := downText(v.node, names, ways, time.Now())
-		f.add("node", where, verdictFailure, text, do)
-		return
-	}
+// check makes the checks of a node that only doctor makes.
+func (v *nodeView) check(f *findings, names nodeNames) {
 	if v.err != nil {
-		f.add("node", where, verdictFailure, "no answer: "+names.text(v.err.Error()), "see the log there: journalctl -u edged")
-		return
+		return // The judge has a finding about the missing answer.
 	}
-	for _, p := range v.desc.Problems {
-		f.add("node", where, verdictFailure, names.text(p), "type: edgectl events "+names.argument(v.node.ID))
-	}
+	where := nodeName(v.node)
 	for _, w := range v.desc.Warnings {
 		f.add("security", where, verdictWarning, w, "change that on the node; new settings need: sudo systemctl reload edged")
 	}
@@ -394,44 +382,10 @@ func (v *nodeView) check(f *findings, names nodeNames, down map[record.NodeID][]
 	for _, p := range v.desc.Peers {
 		if pause := time.Duration(p.PauseMs) * time.Millisecond; pause > 0 {
 			f.add("network", where, verdictWarning, fmt.Sprintf("the connection from %s pauses again and again, for up to %v", names.of(p.ID), pause),
-				"on Wi-Fi, type on both nodes: "+powerSaveOff)
+				judge.PowerSaveOff)
 		}
-	}
-	bad, ways := 0, 0
-	for _, r := range v.reach {
-		if _, is := down[r.Node]; is {
-			continue // that node has a finding of its own
-		}
-		ways++
-		to := names.of(r.Node)
-		switch skew := time.Duration(r.SkewMs) * time.Millisecond; {
-		case !r.Up:
-			bad++
-			do := "open the port in the firewall, or correct advertise or kafka-advertise in the settings of " + to
-			if strings.Contains(r.Problem, "tls-node-name") {
-				do = "list the certificates of all nodes in tls-node-name on each node, then type there: sudo systemctl reload edged"
-			} else if strings.Contains(r.Problem, "tls: ") || strings.Contains(r.Problem, "x509: ") {
-				do = "give both nodes valid certificates of the same authority (tls-cert, tls-key, tls-ca), then type there: sudo systemctl reload edged"
-			}
-			f.add("network", where, verdictFailure, fmt.Sprintf("cannot reach %s at %s (%s): %s", to, r.Addr, r.Protocol, r.Problem), do)
-		case r.RTTMicros > time.Second.Microseconds():
-			f.add("network", where, verdictWarning, fmt.Sprintf("%s takes %v to answer (%s)", to, time.Duration(r.RTTMicros)*time.Microsecond, r.Protocol),
-				"on Wi-Fi, type on both nodes: "+powerSaveOff)
-		case r.Protocol == "native" && skew.Abs() > time.Second:
-			verdict := verdictWarning
-			if skew.Abs() > time.Minute {
-				verdict = verdictFailure
-			}
-			f.add("skew", where, verdict, fmt.Sprintf("the clock of %s differs by %v", to, skew), "connect both nodes to a time server; without one, let a node serve the time with chrony")
-		}
-	}
-	if bad == 0 && ways > 0 {
-		f.add("network", where, verdictOK, "reaches every live node on every port, "+units.Count(ways, "connection"), "")
 	}
 }
-
-// powerSaveOff is the command that keeps Wi-Fi awake.
-const powerSaveOff = "sudo iw dev wlan0 set power_save off"
 
 // checkDevice checks a node's report of its memory, disk and clock.
 func (v *nodeView) checkDevice(f *findings, where string) {
@@ -446,10 +400,7 @@ func (v *nodeView) checkDevice(f *findings, where string) {
 	}
 	f.add("memory", where, verdict, fmt.Sprintf("%s of %s used (%s)", bytesText(d.MemoryUsed), bytesText(d.MemoryBudget), d.MemoryFrom), "raise memory-limit in the settings, or keep fewer partitions on the node")
 	switch low := d.DiskTotal > 0 && v.desc.DiskFree < d.DiskTotal/10; {
-	case d.DiskLow:
-		f.add("disk", where, verdictFailure, "full, no records are accepted: "+bytesText(v.desc.DiskFree)+" free", freeSpace)
-	case d.DiskStalledMs > 0:
-		f.add("disk", where, verdictFailure, fmt.Sprintf("stuck, no answer for %v", time.Duration(d.DiskStalledMs)*time.Millisecond), "if this happens again, replace the card")
+	case d.DiskLow, d.DiskStalledMs > 0: // The judge has a finding about the disk.
 	case low:
 		f.add("disk", where, verdictWarning, bytesText(v.desc.DiskFree)+" of "+bytesText(d.DiskTotal)+" free", freeSpace)
 	default:
@@ -501,8 +452,8 @@ func checkIdentities(f *findings, all []wire.Node, names nodeNames) {
 	}
 }
 
-// checkVersionsAndLeader checks the versions of the nodes and the leader of the metadata.
-func checkVersionsAndLeader(f *findings, md wire.Metadata, pair wire.Pair, seen []nodeView, names nodeNames) {
+// checkVersions checks that the nodes run the same version.
+func checkVersions(f *findings, seen []nodeView) {
 	versions := map[string]bool{}
 	for i := range seen {
 		if seen[i].err == nil {
@@ -512,12 +463,13 @@ func checkVersionsAndLeader(f *findings, md wire.Metadata, pair wire.Pair, seen 
 	if len(versions) > 1 {
 		f.add("version", "cluster", verdictWarning, fmt.Sprintf("the nodes run %d versions of edged", len(versions)), "install the same version on all nodes; to see which, type: edgectl node list")
 	}
-	holders := len(slices.DeleteFunc(slices.Clone(md.Nodes), func(n wire.Node) bool { return n.Witness }))
-	switch n := len(md.Nodes); {
-	case pair.Text != "":
-		checkPair(f, md, pair)
-	case md.MetadataLeader == record.NoNode:
-		f.add("quorum", "cluster", verdictFailure, "the cluster's metadata has no leader: topics cannot be created or changed", "check the nodes that `edgectl node list` shows as away, until most are alive")
+}
+
+// checkQuorum says how many failures the nodes can bear.
+func checkQuorum(f *findings, st wire.Status, nodes []wire.Node, names nodeNames) {
+	holders := len(slices.DeleteFunc(slices.Clone(nodes), func(n wire.Node) bool { return n.Witness }))
+	switch n := len(nodes); {
+	case st.Pair.Text != "", st.MetadataLeader == record.NoNode: // The judge has a finding about the quorum.
 	case holders == 1 && n > 1:
 		f.add("quorum", "cluster", verdictWarning, "only one node holds records, so the witness has no vote", "add a second node for records")
 	case n == 1:
@@ -525,18 +477,7 @@ func checkVersionsAndLeader(f *findings, md wire.Metadata, pair wire.Pair, seen 
 	case n == 2:
 		f.add("quorum", "cluster", verdictWarning, "only two nodes: if one fails, nothing can be written", "install this version of edged on both nodes, or add a third node")
 	default:
-		f.add("quorum", "cluster", verdictOK, fmt.Sprintf("%s leads the metadata of %d nodes", names.of(md.MetadataLeader), n), "")
-	}
-}
-
-// checkPair says which of two nodes with records may fail.
-func checkPair(f *findings, md wire.Metadata, pair wire.Pair) {
-	switch {
-	case md.MetadataLeader == record.NoNode:
-		f.add("quorum", "cluster", verdictFailure, pair.Text, "check the nodes that `edgectl node list` shows as away")
-	case !pair.Well:
-		f.add("quorum", "cluster", verdictWarning, pair.Text, "stop no node until `edgectl status` shows all nodes alive and in sync")
-	default:
-		f.add("quorum", "cluster", verdictOK, pair.Text, "")
+		what := fmt.Sprintf("%s leads the metadata of %d nodes", names.of(st.MetadataLeader), n)
+		f.add("quorum", "cluster", verdictOK, what, "")
 	}
 }

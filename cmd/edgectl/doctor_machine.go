@@ -11,6 +11,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"edged/internal/base/finding"
+	"edged/internal/cluster/judge"
 )
 
 // here is the machine that edgectl runs on.
@@ -95,7 +98,7 @@ func (m machine) checkClock(f *findings) {
 // What to do about a clock that no time server sets, and about a disk that is nearly full.
 const (
 	syncClock = `set it: sudo timedatectl set-ntp true; if a battery keeps the time, put clock-trust = "always" into the settings`
-	freeSpace = "delete files, lower retention.ms or retention.bytes of topics, or set retention-percent in the settings"
+	freeSpace = judge.FreeSpace
 )
 
 // checkPower checks the power supply and the temperature of a Raspberry Pi.
@@ -144,7 +147,7 @@ func within(point, dir string) bool {
 }
 
 // checkMount checks whether data is safe on a mount.
-func checkMount(mt mount) (verdict, text, do string) {
+func checkMount(mt mount) (verdict finding.Severity, text, do string) {
 	text = mt.fstype + " at " + mt.point
 	has := func(o string) bool { return slices.Contains(mt.options, o) }
 	commit := 0
@@ -248,7 +251,7 @@ func (m machine) card(device string) string {
 }
 
 // checkCard checks the wear that eMMC reports. SD cards report none.
-func (m machine) checkCard(device string) (verdict, do string) {
+func (m machine) checkCard(device string) (verdict finding.Severity, do string) {
 	dir := m.block(device)
 	for _, v := range strings.Fields(m.text(filepath.Join(dir, "device/life_time"))) {
 		if n, err := strconv.ParseInt(strings.TrimPrefix(v, "0x"), 16, 64); err == nil && n >= 9 {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/base/finding"
+	"edged/internal/cluster/judge"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -27,10 +29,21 @@ func tree(t *testing.T, files map[string]string) machine {
 	return machine{root}
 }
 
-func verdictOf(f *findings, check string) (verdict, text string) {
+// judged returns what doctor lists for a status and for what the nodes have answered.
+func judged(st wire.Status, seen ...nodeView) *findings {
+	var md wire.Metadata
+	for _, v := range seen {
+		md.Nodes = append(md.Nodes, v.node)
+	}
+	f := &findings{}
+	checkNodes(f, judge.Cluster(doctorFacts(st, md, seen)), seen, namesOf(md.Nodes))
+	return f
+}
+
+func verdictOf(f *findings, check string) (verdict finding.Severity, text string) {
 	for _, x := range f.all {
-		if x.Check == check {
-			return x.Verdict, x.Text
+		if x.check() == check {
+			return x.Severity, x.What
 		}
 	}
 	return "", ""
@@ -44,7 +57,11 @@ func TestDoctor_mounts(t *testing.T) {
 26 22 179:1 / /boot rw - vfat /dev/mmcblk0p1 rw
 27 22 0:30 / /overlay rw - overlay overlay rw,lowerdir=/lower
 `
-	for _, tt := range []struct{ dir, options, want, text string }{
+	for _, tt := range []struct {
+		dir, options string
+		want         finding.Severity
+		text         string
+	}{
 		{"/home/pi", "", verdictOK, "ext4 at /"},
 		{"/var/lib/edged", "errors=remount-ro", verdictOK, "ext4 at /var/lib/edged"},
 		{"/var/lib/edgedother", "data=writeback", verdictOK, "ext4 at /"},
@@ -96,7 +113,10 @@ func TestDoctor_memoryPowerAndHeat(t *testing.T) {
 	})
 	f := &findings{}
 	m.check(f)
-	for check, want := range map[string]struct{ verdict, text string }{
+	for check, want := range map[string]struct {
+		verdict finding.Severity
+		text    string
+	}{
 		"memory": {verdictWarning, "compressed swap, no memory control groups"}, "power": {verdictFailure, "4.63 V"}, "heat": {verdictWarning, "82 °C"},
 	} {
 		if verdict, text := verdictOf(f, check); verdict != want.verdict || !strings.Contains(text, want.text) {
@@ -128,7 +148,7 @@ func TestDoctor_whatThisUserMayNotReadIsNoFault(t *testing.T) {
 	for _, tt := range []struct {
 		lines   []string
 		err     error
-		verdict string
+		verdict finding.Severity
 	}{
 		{[]string{"the configuration is valid"}, nil, verdictOK},
 		{[]string{shut}, errors.New("exit status 78"), verdictWarning},
@@ -145,21 +165,22 @@ func TestDoctor_whatThisUserMayNotReadIsNoFault(t *testing.T) {
 // Partitions that nobody can read, or that have too few copies, are no good state.
 func TestDoctor_partitions(t *testing.T) {
 	for _, tt := range []struct {
-		st            wire.Status
-		verdict, text string
+		st      wire.Status
+		verdict finding.Severity
+		text    string
 	}{
 		{wire.Status{Partitions: 6, Leaderless: 2, UnderReplicated: 3}, verdictFailure, "2 of 6 partitions have no leader"},
-		{wire.Status{Partitions: 6, UnderReplicated: 3}, verdictWarning, "3 of 6 partitions have too few replicas in sync"},
+		{wire.Status{Partitions: 6, UnderReplicated: 3}, verdictWarning, "3 of 6 partitions are still being copied"},
 		{wire.Status{Partitions: 1}, verdictOK, "1 partition, each with a leader"},
 	} {
-		f := &findings{}
-		checkPartitions(f, tt.st)
-		if len(f.all) != 1 || f.all[0].Verdict != tt.verdict || !strings.Contains(f.all[0].Text, tt.text) || (tt.verdict == verdictOK) != (f.all[0].Do == "") {
+		f := judged(tt.st)
+		verdict, text := verdictOf(f, "partitions")
+		isListed := len(f.all) == 1 && verdict == tt.verdict && strings.Contains(text, tt.text)
+		if !isListed || (tt.verdict == verdictOK) != (f.all[0].Do == "") {
 			t.Errorf("%+v: %+v", tt.st, f.all)
 		}
 	}
-	f := &findings{}
-	if checkPartitions(f, wire.Status{}); len(f.all) != 0 {
+	if f := judged(wire.Status{}); len(f.all) != 0 {
 		t.Errorf("of none: %+v", f.all)
 	}
 }
@@ -168,6 +189,8 @@ func TestDoctor_partitions(t *testing.T) {
 // the same node answers.
 func TestDoctor_aNodeThatIsDown(t *testing.T) {
 	all := []wire.Node{{ID: 1, Name: "pi1", Alive: true}, {ID: 2, Name: "pi2", Alive: true}, {ID: 3, Name: "pi3", AwayMs: 90_000}}
+	const away = "has been away"
+	lost := errors.New("no connection")
 	way := func(to record.NodeID, protocol, problem string) wire.Reach {
 		return wire.Reach{Node: to, Protocol: protocol, Addr: "h:1", Up: problem == "", Problem: problem}
 	}
@@ -179,13 +202,23 @@ func TestDoctor_aNodeThatIsDown(t *testing.T) {
 		wants     []string
 		wantsNone []string
 	}{
-		"killed":       {errors.New("no connection"), "dial tcp h:1: connect: connection refused", "no answer", "connection refused", []string{"node 3 pi3: down since 20", "(1m)", "systemctl start edged", "edgectl node remove pi3"}, []string{"open the port", "advertise", "cannot reach"}},
-		"switched off": {errors.New("no connection"), "i/o timeout", "no answer", "i/o timeout", []string{"down since", "check the machine's power and network", "edgectl node remove pi3"}, []string{"open the port", "advertise", "systemctl"}},
-		"hung":         {errors.New("no answer"), "i/o timeout", "no answer", "", []string{"down since", "the machine accepts connections, but edged does not answer", "systemctl restart edged"}, []string{"open the port", "advertise", "cannot reach", "no other node"}},
-		"a shut port":  {nil, "i/o timeout", "", "", []string{"cannot reach pi3 at h:1 (native)", "open the port"}, []string{"down since"}},
-		"another CA":   {errors.New("no connection"), "x509: certificate signed by unknown authority", "", "", []string{"certificates of the same authority"}, []string{"down since", "open the port"}},
-		"gossip alone": {errors.New("no connection"), "i/o timeout", "", "i/o timeout", []string{"no answer", "open the port"}, []string{"down since"}},
-		"all is well":  {nil, "", "", "", []string{"reaches every live node on every port, 6 connections"}, []string{"down since", "cannot reach"}},
+		"killed": {lost, "dial tcp h:1: connect: connection refused", "no answer", "connection refused",
+			[]string{"node 3 pi3: pi3 has been away for 1 minute", "systemctl start edged", "edgectl node remove pi3"},
+			[]string{"open the port", "advertise", "cannot reach"}},
+		"switched off": {lost, "i/o timeout", "no answer", "i/o timeout",
+			[]string{away, "Check the machine's power and network", "edgectl node remove pi3"},
+			[]string{"open the port", "advertise", "systemctl"}},
+		"hung": {errors.New("no answer"), "i/o timeout", "no answer", "",
+			[]string{away, "The machine accepts connections, but edged does not answer", "systemctl restart edged"},
+			[]string{"open the port", "advertise", "cannot reach", "No other node"}},
+		"a shut port": {nil, "i/o timeout", "", "",
+			[]string{"cannot reach pi3 at h:1 (native)", "open the port"}, []string{away}},
+		"another CA": {lost, "x509: certificate signed by unknown authority", "", "",
+			[]string{"certificates of the same authority"}, []string{away, "open the port"}},
+		"gossip alone": {lost, "i/o timeout", "", "i/o timeout",
+			[]string{"did not report its state: no connection", "open the port"}, []string{away}},
+		"all is well": {nil, "", "", "",
+			[]string{"reaches every live node on every port, 6 connections"}, []string{away, "cannot reach"}},
 	} {
 		seen := make([]nodeView, len(all))
 		for i, n := range all {
@@ -203,13 +236,10 @@ func TestDoctor_aNodeThatIsDown(t *testing.T) {
 		if seen[2].err = tt.third; tt.third != nil {
 			seen[2].reach = nil
 		}
-		f := &findings{}
-		for i := range seen {
-			seen[i].check(f, namesOf(all), downNodes(seen))
-		}
+		f := judged(wire.Status{}, seen...)
 		text := ""
 		for _, x := range f.all {
-			text += x.Check + " " + x.Where + ": " + x.Text + " → " + x.Do + "\n"
+			text += x.check() + " " + x.where + ": " + x.What + " → " + x.Do + "\n"
 		}
 		for _, want := range tt.wants {
 			if !strings.Contains(text, want) {
@@ -221,7 +251,7 @@ func TestDoctor_aNodeThatIsDown(t *testing.T) {
 				t.Errorf("%s: %q is said:\n%s", name, not, text)
 			}
 		}
-		if strings.Count(text, "down since") > 1 {
+		if strings.Count(text, away) > 1 {
 			t.Errorf("%s: said more than once:\n%s", name, text)
 		}
 	}

@@ -55,17 +55,6 @@ func nodeList(c *cli.Context) error {
 	})
 }
 
-// replacedNodes says what to do about each node that is away while a live node has its name, as after a new card.
-func replacedNodes(nodes []wire.Node) (texts []string) {
-	for _, n := range nodes {
-		if !n.Alive && slices.ContainsFunc(nodes, func(o wire.Node) bool { return o.Name == n.Name && o.Alive }) {
-			texts = append(texts, fmt.Sprintf(
-				"Node %d is away, and a live node has the same name, %s. If that one replaces it, type: edgectl node remove %[1]d", n.ID, n.Name))
-		}
-	}
-	return texts
-}
-
 // portOnly returns :PORT for an address on the same host as another one.
 func portOnly(addr, other string) string {
 	host, port, err := net.SplitHostPort(addr)

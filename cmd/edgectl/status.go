@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/base/finding"
+	"edged/internal/cluster/judge"
 	"edged/internal/cluster/upgrade"
 	"edged/internal/data/keep"
 	"edged/internal/data/lastbackup"
 	"edged/internal/history/devices"
 	"edged/record"
-	"edged/site"
 	"edged/transport/wire"
 	"edged/units"
 
@@ -37,6 +38,8 @@ type statusReport struct {
 	Disks     []diskProblem     `json:"disk_troubles"`  // of all nodes that answer
 	Problems  []string          `json:"problems"`       // of the node that answered
 	Others    []nodeProblem     `json:"other_problems"` // of the other nodes that answer
+	// Findings has the troubles of the whole cluster, as the page, top and doctor word them.
+	Findings []finding.Finding `json:"findings"`
 	// Upgrade is there while an upgrade is not finished.
 	Upgrade *upgrade.State `json:"upgrade,omitempty"`
 	// Backup is missing if the nodes run an older release.
@@ -52,14 +55,32 @@ type nodeProblem struct {
 	Text string        `json:"text"`
 }
 
-// otherProblems returns the problems of all nodes but one. A live node that is not among the described has one too.
-func otherProblems(nodes []wire.Node, described []wire.NodeDescription, except record.NodeID) []nodeProblem {
-	problems := []nodeProblem{}
-	for _, n := range nodes {
-		if n.Alive && n.ID != except && !slices.ContainsFunc(described, func(d wire.NodeDescription) bool { return d.ID == n.ID }) {
-			problems = append(problems, nodeProblem{n.ID, "it did not report its state in time; run: edgectl doctor"})
+// statusFacts returns the facts for the judge. A live node that is not among the described has not answered in time.
+func statusFacts(st wire.Status, md wire.Metadata, described []wire.NodeDescription) judge.Facts {
+	facts := judge.Facts{Status: st, Metadata: md, Answers: map[record.NodeID]judge.Answer{}}
+	for _, n := range md.Nodes {
+		if n.Alive {
+			facts.Answers[n.ID] = judge.Answer{Err: context.DeadlineExceeded}
 		}
 	}
+	for _, d := range described {
+		facts.Answers[d.ID] = judge.Answer{Description: d}
+	}
+	return facts
+}
+
+// otherProblems returns other_problems of status --json: the nodes that have not answered, the texts of all nodes but
+// one as they sent them, and the broken links.
+func otherProblems(found []finding.Finding, described []wire.NodeDescription, except record.NodeID) []nodeProblem {
+	problems := []nodeProblem{}
+	addFound := func(code finding.Code) {
+		for _, f := range found {
+			if f.Code == code {
+				problems = append(problems, nodeProblem{f.Node, f.Line()})
+			}
+		}
+	}
+	addFound(finding.NodeSilent)
 	for _, d := range described {
 		for _, text := range d.Problems {
 			if d.ID != except {
@@ -67,22 +88,7 @@ func otherProblems(nodes []wire.Node, described []wire.NodeDescription, except r
 			}
 		}
 	}
-	return append(problems, brokenLinks(described)...)
-}
-
-// brokenLinks returns a problem for each pair of nodes that both answer, and have no connection with each other.
-func brokenLinks(described []wire.NodeDescription) (problems []nodeProblem) {
-	lacks := func(d wire.NodeDescription, id record.NodeID) bool {
-		return slices.ContainsFunc(d.Peers, func(p wire.PeerStatus) bool { return p.ID == id && !p.Up })
-	}
-	for i, a := range described {
-		for _, b := range described[i+1:] {
-			if lacks(a, b.ID) && lacks(b, a.ID) {
-				problems = append(problems, nodeProblem{a.ID, fmt.Sprintf(
-					"it has no connection with node %d, although both run; check the network and the firewalls between the two", b.ID)})
-			}
-		}
-	}
+	addFound(finding.BrokenLink)
 	return problems
 }
 
@@ -101,13 +107,17 @@ func status(c *cli.Context) error {
 			return err
 		}
 		described := describeAll(ctx, cl, md.Nodes)
-		st.Pair = site.CheckPair(st.Pair, md.Nodes, described)
-		disks, others := diskProblems(described), otherProblems(md.Nodes, described, node.ID)
+		facts := statusFacts(st, md, described)
+		facts.Answers[node.ID] = judge.Answer{Description: node}
+		st.Pair = facts.CheckedPair()
+		found := judge.Troubles(judge.Cluster(facts))
+		disks := diskProblems(described)
 		unfinished, backedUp := unfinishedUpgrade(ctx, cl), lastBackup(ctx, cl, md.Nodes)
 		reaches, dead := keep.Lines(ctx, cl), deadDevices(ctx, cl)
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, statusReport{st, node.ID, node.DataBytes, node.DiskFree, node.Device,
-				disks, append([]string{}, node.Problems...), others, unfinished, backedUp, reaches, dead.Devices})
+				disks, append([]string{}, node.Problems...), otherProblems(found, described, node.ID), found,
+				unfinished, backedUp, reaches, dead.Devices})
 		}
 		names := namesOf(md.Nodes)
 		t := newTable("cluster", fmt.Sprintf("%s (%s)", orDash(st.Cluster), orDash(st.ClusterID)))
@@ -143,29 +153,44 @@ func status(c *cli.Context) error {
 				t.row("disk of "+names.of(d.Node), d.text())
 			}
 		}
-		clusterProblemRows(t, md, st.Leaderless > 0)
-		for _, p := range node.Problems {
-			t.row("problem", names.text(p))
-		}
-		for _, p := range others {
-			t.row("problem of "+names.of(p.Node), names.text(p.Text))
-		}
+		problemRows(t, found, names, node.ID)
 		deadDeviceRows(t, dead)
 		return t.print(c.App.Writer)
 	})
 }
 
-func clusterProblemRows(t *table, md wire.Metadata, leaderless bool) {
-	if leaderless {
-		t.row("problem", "partitions without a leader cannot be read or written; check the nodes that are away, "+
-			"or after a permanent loss see `edgectl node recover --dry-run`")
+// noProblemRow lists the findings that get no line beginning with "problem", which scripts look for. Other rows of
+// status show their facts, except for the open ports, which are a choice of the owner.
+var noProblemRow = []finding.Code{
+	finding.NodeAway, finding.NodeCutOff, finding.Pair, finding.NoMetadataLeader, finding.UnderReplicated,
+	finding.InternalUnwell, finding.OpenPorts,
+}
+
+// problemRows adds the troubles of the cluster and of the node that answers, and then those of the other nodes.
+func problemRows(t *table, found []finding.Finding, names nodeNames, answering record.NodeID) {
+	var ofOthers []finding.Finding
+	for _, f := range found {
+		switch {
+		case slices.Contains(noProblemRow, f.Code):
+		case f.Node == record.NoNode, f.Node == answering, f.Code == finding.NodeReplaced:
+			t.row("problem", f.Line())
+		default:
+			ofOthers = append(ofOthers, f)
+		}
 	}
-	if _, text, do := site.TooFewNodes(md); text != "" {
-		t.row("problem", text+"; "+do)
+	for _, f := range ofOthers {
+		t.row("problem of "+names.of(f.Node), f.Line())
 	}
-	for _, text := range replacedNodes(md.Nodes) {
-		t.row("problem", text)
+}
+
+// replacedNodes says what to do about each node that is away while a live node has its name, as after a new card.
+func replacedNodes(nodes []wire.Node) (texts []string) {
+	for _, n := range nodes {
+		if f, isReplaced := judge.Replaced(n, nodes); isReplaced {
+			texts = append(texts, f.Line())
+		}
 	}
+	return texts
 }
 
 // topicsIfShort returns the topics to ask for: all if a partition lacks replicas, else none.

@@ -267,6 +267,19 @@ func (m *NodeDescription) walk(w *walker) {
 	w.str(&m.MQTT)
 	list(w, &m.Ports, func(p *Port) { w.message(p) })
 	list(w, &m.Warnings, w.str)
+	list(w, &m.Findings, func(f *Finding) { w.message((*findingMessage)(f)) })
+}
+
+// findingMessage makes a Message of Finding, which another package defines.
+type findingMessage Finding
+
+func (m *findingMessage) walk(w *walker) {
+	w.str((*string)(&m.Code))
+	num(w, &m.Node)
+	w.str((*string)(&m.Severity))
+	w.str(&m.What)
+	w.str(&m.Do)
+	list(w, &m.Explains, func(n *record.NodeID) { num(w, n) })
 }
 
 func (m *Port) walk(w *walker) {
@@ -316,6 +329,7 @@ func (m *Reach) walk(w *walker) {
 	num(w, &m.RTTMicros)
 	num(w, &m.SkewMs)
 	w.str(&m.Problem)
+	w.str((*string)(&m.Cause))
 }
 
 func (m *DeviceStatus) walk(w *walker) {

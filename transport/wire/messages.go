@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/record"
 )
 
@@ -403,7 +404,13 @@ type NodeDescription struct {
 	MQTT        string          `json:"mqtt,omitempty"`     // whom the port for MQTT lets in: "open", "users", or "off"; empty: an older node
 	Ports       []Port          `json:"ports,omitempty"`    // those that reach records; empty: an older node
 	Warnings    []string        `json:"warnings,omitempty"` // one line each: what to change, although the node works
+	// Findings has the same troubles as Problems, with codes. An older node sends only Problems.
+	Findings []Finding `json:"findings,omitempty"`
 }
+
+// Finding is a trouble in a form for programs. Its fields are Code, Node, Severity ("ok", "warning" or "failure"), What
+// (happened), Do (the next step, or empty) and Explains (the nodes that the trouble keeps from connecting).
+type Finding = finding.Finding
 
 // Port is a listener of a node, and what it demands of a client.
 type Port struct {
@@ -464,6 +471,8 @@ type Reach struct {
 	RTTMicros int64         `json:"rtt_us"`
 	SkewMs    int64         `json:"skew_ms"` // its clock less that of the node that was asked; native only
 	Problem   string        `json:"problem"`
+	// Cause classifies Problem between nodes: "refused", "unlisted" or "tls". It is empty if it is not known.
+	Cause finding.Cause `json:"cause,omitempty"`
 }
 
 // DeviceStatus is how the machine under a node is doing, as far as the node knows.

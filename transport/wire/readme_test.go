@@ -198,6 +198,7 @@ func TestReadme_listsEveryField(t *testing.T) {
 		"forwarded": &UpstreamPartition{}, "move": &Move{}, "recovered": &RecoveredPartition{}, "pair": &Pair{},
 		"last_value": &LastValue{}, "size": &TopicSize{}, "transaction": &Transaction{}, "open": &OpenTransaction{},
 	}
+	inner["finding"] = &findingMessage{}
 	for name, m := range inner {
 		row := regexp.MustCompile(`(?m)^\| ` + name + ` \| (\[.*\]) \|$`).FindStringSubmatch(text)
 		if row == nil {
@@ -210,7 +211,8 @@ func TestReadme_listsEveryField(t *testing.T) {
 
 func checkFields(t *testing.T, name, list string, m Message) {
 	t.Helper()
-	if want, got := int(body(t, m)[0]&maxFields), fields(list); want != got {
+	want := newReader(body(t, m), maxResponseElements).arrayLength()
+	if got := fields(list); want != got {
 		t.Errorf("%s: %d fields in README.md, %d in the code", name, got, want)
 	}
 }

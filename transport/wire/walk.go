@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"maps"
@@ -27,8 +28,8 @@ const (
 	maxErrorFields = 32
 	// inlineBlob is the size in bytes from which a blob is passed on without a copy.
 	inlineBlob = 1024
-	// maxFields is what the one byte in front of a message can count.
-	maxFields = 15
+	// maxShortFields is what one byte in front of a message can count.
+	maxShortFields = 15
 )
 
 // Message is a request or an answer: an array of fields in a fixed order.
@@ -111,16 +112,33 @@ func (w *walker) message(m Message) {
 		w.out.WriteByte(msgpcode.FixedArrayLow)
 		w.fields = 0
 		m.walk(w)
-		if w.fields > maxFields {
-			w.fail(fmt.Errorf("%T has %d fields, more than %d", m, w.fields, maxFields))
+		if w.fields <= maxShortFields {
+			w.out.Bytes()[at] |= byte(w.fields)
+		} else {
+			w.widenHeader(at)
 		}
-		w.out.Bytes()[at] |= byte(w.fields)
 	} else {
 		w.fields = w.arrayLength()
 		m.walk(w)
 		w.skip(w.fields, maxSkipDepth)
 	}
 	w.fields = outer
+}
+
+// widenHeader replaces the header byte of the message just written, at an offset of the output, with the header of an
+// array with a 16-bit length.
+func (w *walker) widenHeader(at int) {
+	var length [2]byte
+	w.out.Write(length[:])
+	message := w.out.Bytes()[at:]
+	copy(message[1+len(length):], message[1:])
+	message[0] = msgpcode.Array16
+	binary.BigEndian.PutUint16(message[1:], uint16(w.fields))
+	for i := range w.blobs {
+		if w.blobs[i].at > at {
+			w.blobs[i].at += len(length)
+		}
+	}
 }
 
 // nested is a message that is a field of another.

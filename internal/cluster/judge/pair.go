@@ -1,4 +1,4 @@
-package site
+package judge
 
 import (
 	"fmt"
@@ -16,7 +16,7 @@ func CheckPair(pair wire.Pair, nodes []wire.Node, described []wire.NodeDescripti
 	}
 	lacks := func(from, to record.NodeID) bool {
 		return slices.ContainsFunc(described, func(d wire.NodeDescription) bool {
-			return d.ID == from && slices.ContainsFunc(d.Peers, func(p wire.PeerStatus) bool { return p.ID == to && !p.Up })
+			return d.ID == from && lacksConnection(d, to)
 		})
 	}
 	names := map[record.NodeID]string{}
@@ -35,7 +35,8 @@ func CheckPair(pair wire.Pair, nodes []wire.Node, described []wire.NodeDescripti
 			pair.Well = false
 			pair.FirstMayFail = pair.FirstMayFail && other != pair.First
 			pair.SecondMayFail = pair.SecondMayFail && other != pair.Second
-			pair.Text = fmt.Sprintf("%s has no connection with the witness %s. Check the network between them. Do not stop %s.",
+			pair.Text = fmt.Sprintf(
+				"%s has no connection with the witness %s. Check the network between them. Do not stop %s.",
 				names[cut], w.Name, names[other])
 		}
 	}

@@ -1,0 +1,64 @@
+package finding
+
+// Code names a kind of trouble. Nodes send codes and scripts read them, so a released code keeps its meaning. A reader
+// shows a finding whether or not it knows the code.
+type Code string
+
+// A node reports these troubles of itself.
+const (
+	// General is a problem without a more exact code. Each problem of an older node has this code.
+	General Code = "general"
+
+	Address         Code = "address"          // The advertised address is provisional.
+	Alone           Code = "alone"            // The node misses the nodes that it expects.
+	BridgeSettings  Code = "bridge_settings"  // The settings of a bridge differ between nodes.
+	Certificate     Code = "certificate"      // A certificate or a secret cannot be used, now or soon.
+	ClientLimit     Code = "client_limit"     // A client has met a limit.
+	Clone           Code = "clone"            // Another process has run under the identity of the node.
+	Damage          Code = "damage"           // The store or a replica is damaged, or has been repaired.
+	DiskFull        Code = "disk_full"        // The disk has no room for records.
+	DiskLostWrites  Code = "disk_lost_writes" // The disk has lost synced writes in a power cut.
+	DiskStalled     Code = "disk_stalled"     // A sync does not return.
+	DiskVolatile    Code = "disk_volatile"    // The data directory does not outlast a boot.
+	ForeignCluster  Code = "foreign_cluster"  // A node of another cluster has the same cluster name.
+	Gossip          Code = "gossip"           // Gossip has refused a member.
+	History         Code = "history"          // An old disk waits, or two nodes have different histories.
+	Lockout         Code = "lockout"          // The removal of a stolen node is not finished.
+	Loss            Code = "loss"             // Records were deleted before their reader had them.
+	Outdated        Code = "outdated"         // The cluster needs a newer release than the node runs.
+	PeerRefused     Code = "peer_refused"     // A connection with another node is refused for a lasting reason.
+	RetentionEarly  Code = "retention_early"  // A limit that the owner never set deletes records.
+	Split           Code = "split"            // A former node or a rival side of the cluster has appeared.
+	Stalled         Code = "stalled"          // A background task keeps failing.
+	StorageFailed   Code = "storage_failed"   // The store takes no more writes.
+	StrandedRecords Code = "stranded_records" // The node holds records that the cluster lacks.
+)
+
+// Package judge finds these troubles in the answers of all nodes.
+const (
+	BrokenLink       Code = "broken_link"        // Two nodes run, and have no connection with each other.
+	ClockSkew        Code = "clock_skew"         // The clocks of two nodes differ.
+	InternalUnwell   Code = "internal_unwell"    // An internal partition lacks its leader or replicas.
+	Leaderless       Code = "leaderless"         // Partitions have no leader.
+	Network          Code = "network"            // A probe from one node to another fails or is slow.
+	NoMetadataLeader Code = "no_metadata_leader" // The metadata has no leader.
+	NodeAway         Code = "node_away"          // No node reaches the node.
+	NodeCutOff       Code = "node_cut_off"       // The node runs, but the answering node does not reach it.
+	NodeReplaced     Code = "node_replaced"      // The node is away, and a live node has its name.
+	NodeSilent       Code = "node_silent"        // The node runs, but has not described itself.
+	OpenPorts        Code = "open_ports"         // An open port reaches the records that another port guards.
+	Pair             Code = "pair"               // The finding says which of two nodes with records may fail.
+	TooFewNodes      Code = "too_few_nodes"      // Topics ask for more replicas than there are nodes.
+	UnderReplicated  Code = "under_replicated"   // Partitions have too few replicas in sync.
+)
+
+// Cause says why a probe from one node to another has failed. It is empty if the node is older, or if the type of
+// the error does not tell.
+type Cause string
+
+// The causes of a failed probe.
+const (
+	CauseRefused  Cause = "refused"  // The machine runs, and nothing listens on the port.
+	CauseUnlisted Cause = "unlisted" // The certificate is valid, but not known as a node's.
+	CauseTLS      Cause = "tls"      // The TLS handshake has failed for another reason.
+)

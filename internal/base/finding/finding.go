@@ -1,0 +1,56 @@
+// Package finding defines the one form in which nodes, the status page and edgectl report a trouble.
+//
+// To add a finding, give it a code in codes.go. If one node can see the trouble, add a line to node/findings.go. If it
+// takes the view of several nodes, add it to package judge. The page, status, top and doctor then show it.
+package finding
+
+import (
+	"strings"
+
+	"edged/record"
+)
+
+// Severity says how bad a finding is.
+type Severity string
+
+// The severities, from good to bad. A failure makes edgectl doctor exit with code 1.
+const (
+	OK      Severity = "ok"
+	Warning Severity = "warning"
+	Failure Severity = "failure"
+)
+
+// Finding is the result of one check.
+type Finding struct {
+	Code Code `json:"code"`
+	// Node is the node that the finding is about, or record.NoNode if it is about no single node.
+	Node     record.NodeID `json:"node"`
+	Severity Severity      `json:"severity"`
+	// What says what happened.
+	What string `json:"what"`
+	// Do is the next step. It is empty if there is none, or if What includes the step.
+	Do string `json:"do"`
+	// Explains lists the nodes that this trouble keeps from connecting. Neither starting them nor checking the network
+	// would help, so their absence gets no advice of its own.
+	Explains []record.NodeID `json:"explains,omitempty"`
+}
+
+// Line returns what happened and what to do, as one line.
+func (f Finding) Line() string {
+	switch {
+	case f.Do == "":
+		return f.What
+	case strings.HasSuffix(f.What, "."):
+		return f.What + " " + f.Do
+	}
+	return f.What + "; " + f.Do
+}
+
+// Lines returns the line of each finding. The result is never nil.
+func Lines(all []Finding) []string {
+	lines := make([]string, len(all))
+	for i, f := range all {
+		lines[i] = f.Line()
+	}
+	return lines
+}

@@ -1,0 +1,133 @@
+package judge
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"edged/internal/base/finding"
+	"edged/record"
+	"edged/transport/wire"
+	"edged/units"
+)
+
+// PowerSaveOff is the advice for a connection that is slow or pauses.
+const PowerSaveOff = "on Wi-Fi, type on both nodes: sudo iw dev wlan0 set power_save off"
+
+const (
+	// slowProbe is the round-trip time above which a probe is a warning.
+	slowProbe = time.Second
+	// A difference between two clocks above skewWarning is a warning, and above skewFailure a failure.
+	skewWarning = time.Second
+	skewFailure = time.Minute
+)
+
+// brokenLinks returns a finding for each two nodes that both answer, and have no connection with each other.
+func (c *cluster) brokenLinks() (all []finding.Finding) {
+	for i, a := range c.described {
+		for _, b := range c.described[i+1:] {
+			isBroken := lacksConnection(a, b.ID) && lacksConnection(b, a.ID)
+			if !isBroken || c.knowsWhy(a, b.ID) || c.knowsWhy(b, a.ID) {
+				continue
+			}
+			what := "it has no connection with " + c.names.Of(b.ID) + ", although both run"
+			do := "check the network and the firewalls between the two"
+			all = append(all, one(finding.BrokenLink, a.ID, finding.Warning, what, do)...)
+		}
+	}
+	return all
+}
+
+func lacksConnection(d wire.NodeDescription, to record.NodeID) bool {
+	return slices.ContainsFunc(d.Peers, func(p wire.PeerStatus) bool { return p.ID == to && !p.Up })
+}
+
+// knowsWhy reports whether a finding or a failed probe of one node says why it has no connection with another.
+func (c *cluster) knowsWhy(from wire.NodeDescription, to record.NodeID) bool {
+	hasFailed := func(r wire.Reach) bool { return r.Node == to && !r.Up }
+	return explains(from, to) || slices.ContainsFunc(c.Answers[from.ID].Probes, hasFailed)
+}
+
+// explains reports whether a finding of one node explains why another is not connected.
+func explains(d wire.NodeDescription, id record.NodeID) bool {
+	return slices.ContainsFunc(ownFindings(d), func(f finding.Finding) bool { return slices.Contains(f.Explains, id) })
+}
+
+// probesTo returns the probes of all nodes to one node.
+func (c *cluster) probesTo(id record.NodeID) (probes []wire.Reach) {
+	for _, n := range c.nodes {
+		for _, r := range c.Answers[n.ID].Probes {
+			if r.Node == id {
+				probes = append(probes, r)
+			}
+		}
+	}
+	return probes
+}
+
+// edgedAnswered reports whether edged itself responded. On the other ports a probe only connects, and the kernel
+// accepts connections even for a hung process.
+func edgedAnswered(r wire.Reach) bool {
+	return r.Up && (r.Protocol == "native" || r.Protocol == "gossip")
+}
+
+// probes returns what the probes of each node have found. It leaves out the probes to nodes whose absence has a finding
+// of its own.
+func (c *cluster) probes() (all []finding.Finding) {
+	absent := map[record.NodeID]bool{}
+	for _, n := range slices.Concat(c.nodesThatAre(away), c.nodesThatAre(explained)) {
+		absent[n.ID] = true
+	}
+	for _, n := range c.nodes {
+		answer := c.Answers[n.ID]
+		tried := 0
+		allUp := true
+		for _, r := range answer.Probes {
+			if absent[r.Node] || explains(answer.Description, r.Node) {
+				continue
+			}
+			tried++
+			allUp = allUp && r.Up
+			all = append(all, c.probe(n.ID, r)...)
+		}
+		if tried > 0 && allUp {
+			what := "reaches every live node on every port, " + units.Count(tried, "connection")
+			all = append(all, one(finding.Network, n.ID, finding.OK, what, "")...)
+		}
+	}
+	return all
+}
+
+// probe returns the trouble that one probe has found, if any.
+func (c *cluster) probe(from record.NodeID, r wire.Reach) []finding.Finding {
+	to := c.names.Of(r.Node)
+	roundTrip := time.Duration(r.RTTMicros) * time.Microsecond
+	skew := time.Duration(r.SkewMs) * time.Millisecond
+	switch {
+	case !r.Up:
+		what := fmt.Sprintf("cannot reach %s at %s (%s): %s", to, r.Addr, r.Protocol, r.Problem)
+		return one(finding.Network, from, finding.Failure, what, probeAdvice(causeOf(r), to))
+	case roundTrip > slowProbe:
+		what := fmt.Sprintf("%s takes %v to answer (%s)", to, roundTrip, r.Protocol)
+		return one(finding.Network, from, finding.Warning, what, PowerSaveOff)
+	case r.Protocol == "native" && skew.Abs() > skewWarning:
+		severity := finding.Warning
+		if skew.Abs() > skewFailure {
+			severity = finding.Failure
+		}
+		return one(finding.ClockSkew, from, severity, fmt.Sprintf("the clock of %s differs by %v", to, skew),
+			"connect both nodes to a time server; without one, let a node serve the time with chrony")
+	}
+	return nil
+}
+
+func probeAdvice(cause finding.Cause, to string) string {
+	const reload = ", then type there: sudo systemctl reload edged"
+	switch cause {
+	case finding.CauseUnlisted:
+		return "list the certificates of all nodes in tls-node-name on each node" + reload
+	case finding.CauseTLS:
+		return "give both nodes valid certificates of the same authority (tls-cert, tls-key, tls-ca)" + reload
+	}
+	return "open the port in the firewall, or correct advertise or kafka-advertise in the settings of " + to
+}
