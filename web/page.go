@@ -2,9 +2,15 @@ package web
 
 import (
 	"bytes"
+	"compress/gzip"
 	"embed"
+	"errors"
+	"io/fs"
 	"net/http"
 	"path"
+	"strconv"
+	"strings"
+	"sync"
 )
 
 // pageFiles are the status page, its style and its scripts. The first line of a script says what it does.
@@ -35,17 +41,52 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cache-Control", "no-cache")
-	_, _ = w.Write(withoutComments(body)) // a client that has left needs none
+	h.Add("Vary", "Accept-Encoding")
+	if acceptsGzip(r.Header) {
+		if packed, err := gzippedPage(); err == nil {
+			h.Set("Content-Encoding", "gzip")
+			body = packed[name]
+		}
+	}
+	_, _ = w.Write(body) // a client that has left needs none
 }
 
-// withoutComments drops indentation and comment lines, and keeps the line numbers. So no string or /* comment may span lines.
-func withoutComments(file []byte) []byte {
-	out := make([]byte, 0, len(file))
-	for line := range bytes.Lines(file) {
-		if line = bytes.TrimLeft(line, " "); bytes.HasPrefix(line, []byte("//")) || bytes.HasPrefix(line, []byte("/*")) {
-			line = []byte("\n")
+// acceptsGzip reports whether the Accept-Encoding of a request names gzip, with a weight above 0.
+func acceptsGzip(h http.Header) bool {
+	for item := range strings.SplitSeq(strings.ToLower(strings.Join(h.Values("Accept-Encoding"), ",")), ",") {
+		coding, parameter, _ := strings.Cut(item, ";")
+		if strings.TrimSpace(coding) != "gzip" {
+			continue
 		}
-		out = append(out, line...)
+		text, weighted := strings.CutPrefix(strings.TrimSpace(parameter), "q=")
+		if !weighted {
+			return true
+		}
+		weight, err := strconv.ParseFloat(text, 64)
+		return err == nil && weight > 0
 	}
-	return out
+	return false
 }
+
+// gzippedPage returns the compressed files of the page by name. The first call compresses all of them with one
+// compressor, so a node keeps only the results, and a node whose page nobody opens keeps nothing.
+var gzippedPage = sync.OnceValues(func() (map[string][]byte, error) {
+	files := map[string][]byte{}
+	z := gzip.NewWriter(nil)
+	err := fs.WalkDir(pageFiles, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		body, err := pageFiles.ReadFile(name)
+		if err != nil {
+			return err
+		}
+		var packed bytes.Buffer
+		z.Reset(&packed)
+		_, err = z.Write(body)
+		err = errors.Join(err, z.Close())
+		files[name] = packed.Bytes()
+		return err
+	})
+	return files, err
+})
