@@ -78,6 +78,10 @@ func TestCluster_blamesNoFirewallForDifferentHistories(t *testing.T) {
 		"pi2: it has no connection with pi3, although both run; check the network and the firewalls between the two")
 	third.Findings = failure(finding.History, "the histories differ", 2)
 	wantSentences(t, threeNodes(wire.Status{}, wire.NodeDescription{}, second, third), "pi3: the histories differ")
+
+	facts := threeNodes(wire.Status{}, wire.NodeDescription{}, second, third)
+	facts.Answers[1] = Answer{Probes: []wire.Reach{{Node: 2, Protocol: "native", Problem: "a copied card"}}}
+	wantSentences(t, facts, "pi3: the histories differ")
 }
 
 func TestCluster_namesEachNodeOnceAndByName(t *testing.T) {

@@ -27,7 +27,8 @@ func (c *cluster) brokenLinks() (all []finding.Finding) {
 	for i, a := range c.described {
 		for _, b := range c.described[i+1:] {
 			isBroken := lacksConnection(a, b.ID) && lacksConnection(b, a.ID)
-			if !isBroken || c.knowsWhy(a, b.ID) || c.knowsWhy(b, a.ID) {
+			isProbed := c.probeHasFailed(a.ID, b.ID) || c.probeHasFailed(b.ID, a.ID)
+			if !isBroken || isProbed || c.isExplained(a.ID, b.ID) {
 				continue
 			}
 			what := "it has no connection with " + c.names.Of(b.ID) + ", although both run"
@@ -42,15 +43,12 @@ func lacksConnection(d wire.NodeDescription, to record.NodeID) bool {
 	return slices.ContainsFunc(d.Peers, func(p wire.PeerStatus) bool { return p.ID == to && !p.Up })
 }
 
-// knowsWhy reports whether a finding or a failed probe of one node says why it has no connection with another.
-func (c *cluster) knowsWhy(from wire.NodeDescription, to record.NodeID) bool {
-	hasFailed := func(r wire.Reach) bool { return r.Node == to && !r.Up }
-	return explains(from, to) || slices.ContainsFunc(c.Answers[from.ID].Probes, hasFailed)
-}
+// isExplained reports whether a finding explains why one of two nodes does not connect.
+func (c *cluster) isExplained(a, b record.NodeID) bool { return c.explained[a] || c.explained[b] }
 
-// explains reports whether a finding of one node explains why another is not connected.
-func explains(d wire.NodeDescription, id record.NodeID) bool {
-	return slices.ContainsFunc(ownFindings(d), func(f finding.Finding) bool { return slices.Contains(f.Explains, id) })
+// probeHasFailed reports whether a probe from one node to another has failed. Its finding says more than a broken link.
+func (c *cluster) probeHasFailed(from, to record.NodeID) bool {
+	return slices.ContainsFunc(c.Answers[from].Probes, func(r wire.Reach) bool { return r.Node == to && !r.Up })
 }
 
 // probesTo returns the probes of all nodes to one node.
@@ -72,23 +70,24 @@ func edgedAnswered(r wire.Reach) bool {
 }
 
 // probes returns what the probes of each node have found. It leaves out the probes to nodes whose absence has a finding
-// of its own.
+// of its own, and the failures that a finding explains.
 func (c *cluster) probes() (all []finding.Finding) {
 	absent := map[record.NodeID]bool{}
 	for _, n := range slices.Concat(c.nodesThatAre(away), c.nodesThatAre(explained)) {
 		absent[n.ID] = true
 	}
 	for _, n := range c.nodes {
-		answer := c.Answers[n.ID]
 		tried := 0
 		allUp := true
-		for _, r := range answer.Probes {
-			if absent[r.Node] || explains(answer.Description, r.Node) {
+		for _, r := range c.Answers[n.ID].Probes {
+			if absent[r.Node] {
 				continue
 			}
 			tried++
 			allUp = allUp && r.Up
-			all = append(all, c.probe(n.ID, r)...)
+			if r.Up || !c.isExplained(n.ID, r.Node) {
+				all = append(all, c.probe(n.ID, r)...)
+			}
 		}
 		if tried > 0 && allUp {
 			what := "reaches every live node on every port, " + units.Count(tried, "connection")
