@@ -4,40 +4,34 @@ import (
 	"context"
 	"time"
 
-	"edged/internal/admin"
 	"edged/transport/wire"
 )
 
-func init() {
-	admin.Send = func(ctx context.Context, client any, addr string, req admin.Request) ([]byte, error) {
-		return client.(Admin).call(ctx, addr, req)
-	}
-}
-
-// call sends a request of package admin to the node at addr, or to any node if addr is empty.
-func (a Admin) call(ctx context.Context, addr string, req admin.Request) ([]byte, error) {
+// Call sends an administrative request by name, with a JSON body, and returns the JSON body of the response. It asks
+// the node with the native address addr, or any node if addr is empty. A node that does not know the name answers
+// record.ErrUnsupported. Call retries, so the node may serve the request more than once.
+func (a Admin) Call(ctx context.Context, addr, name string, body []byte) ([]byte, error) {
 	var r route = &anyNodeRoute{c: a.c}
 	if addr != "" {
 		r = fixedRoute(addr)
 	}
-	var resp admin.Response
-	in, out := admin.Messages(&req, &resp)
-	err := a.c.ask(ctx, r, in.(wire.Message), out.(wire.Message))
+	var resp wire.CallResponse
+	err := a.c.ask(ctx, r, &wire.CallRequest{Name: name, Body: body}, &resp)
 	return resp.Body, err
 }
 
 // ask sends a request as its row in package wire says. A request without a timeout gets the time until ctx's deadline.
 func (c *Client) ask(ctx context.Context, r route, req, resp wire.Message) error {
-	row := admin.SendingOf(req)
-	if ms := row.TimeoutMs; ms != nil && *ms <= 0 {
+	info := wire.InfoOf(req)
+	if ms := info.TimeoutMs; ms != nil && *ms <= 0 {
 		*ms = timeoutMs(ctx)
 		defer func() { *ms = 0 }() // the request for the next page has less time
 	}
 	var attempt time.Duration
-	if row.Quick {
+	if info.Quick {
 		attempt = c.attemptTimeout()
 	}
-	return c.do(ctx, r, attempt, wire.API(row.API), req, resp)
+	return c.do(ctx, r, attempt, info.API, req, resp)
 }
 
 // timeoutMs returns the time until ctx's deadline.

@@ -1,24 +1,15 @@
 package client
 
-import (
-	"context"
-
-	"edged/internal/base/inline"
-)
+import "context"
 
 // This file decides which goroutine runs a sender's loop. That goroutine is its driver.
 //
 // A sender has at most one driver, and has one whenever it holds a batch. Each driver counts in Producer.running.
 
-func init() {
-	inline.Forward = func(ctx context.Context, producer, forward any) {
-		producer.(*Producer).forwardInline(ctx, forward.(Forward))
-	}
-}
-
-// forwardInline is Forward for a caller that waits for the result anyway. If the sender has no driver, the caller drives it
-// until the batch is done or ctx ends. That saves a goroutine hand-off in each direction.
-func (p *Producer) forwardInline(ctx context.Context, f Forward) {
+// ForwardInline is Forward for a caller that waits for the result anyway. If no goroutine is sending to the partition,
+// the caller's goroutine does so until the batch is done or ctx ends, which saves a hand-off in each direction.
+// Otherwise ForwardInline returns at once. In both cases f.Done gets the result, also after ctx has ended.
+func (p *Producer) ForwardInline(ctx context.Context, f Forward) {
 	driving, stop := context.WithCancel(p.ctx)
 	defer stop()
 	defer context.AfterFunc(ctx, stop)()

@@ -15,7 +15,8 @@ import (
 
 func writeInline(ctx context.Context, p *Producer, value string) chan Forwarded {
 	done := make(chan Forwarded, 1)
-	p.forwardInline(ctx, Forward{Topic: "t", Batch: batchOf(value, record.NoProducerID, record.NoSequence), Timeout: time.Minute,
+	batch := batchOf(value, record.NoProducerID, record.NoSequence)
+	p.ForwardInline(ctx, Forward{Topic: "t", Batch: batch, Timeout: time.Minute,
 		Done: func(f Forwarded) { done <- f }})
 	return done
 }

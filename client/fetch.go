@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/base/committed"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -49,11 +48,14 @@ func fetchRequest(tp record.TopicPartition, id string, from record.Offset, maxBy
 func (c *Client) FetchOrFail(
 	ctx context.Context, tp record.TopicPartition, id string, from record.Offset, maxBytes int32, wait, retryFor time.Duration,
 ) (wire.FetchResponse, error) {
-	req := fetchRequest(tp, id, from, maxBytes, wait)
-	if committed.IsBeyond(ctx) {
-		req.Isolation = wire.ReadUncommitted
-	}
-	return c.fetch(ctx, req, max(retryFor, 1))
+	return c.FetchWithOrFail(ctx, *fetchRequest(tp, id, from, maxBytes, wait), retryFor)
+}
+
+// FetchWithOrFail is FetchOrFail for a request that may have another Isolation. It ignores Epoch and MinBytes.
+func (c *Client) FetchWithOrFail(
+	ctx context.Context, req wire.FetchRequest, retryFor time.Duration,
+) (wire.FetchResponse, error) {
+	return c.fetch(ctx, &req, max(retryFor, 1))
 }
 
 // boundedRoute gives up a fetch whose attempts have failed for retryFor.

@@ -15,7 +15,7 @@ type codec struct {
 	in       []byte
 	decode   bool
 	err      error
-	extended bool // the layout is that of feature.MixedGroups
+	extended bool // the layout is that of record.MixedGroups
 }
 
 func encoder() *codec         { return &codec{} }

@@ -4,12 +4,11 @@ import (
 	"fmt"
 	"math"
 
-	"edged/internal/base/feature"
 	"edged/internal/reconcile"
 	"edged/record"
 )
 
-// The commands of feature.MixedGroups.
+// The commands of record.MixedGroups.
 const (
 	kindExtended kind = 1<<8 + 7 + iota
 	kindMakeClassic
@@ -21,8 +20,14 @@ type extended struct{ Command }
 
 func (*extended) kind() kind { return kindExtended }
 
-// Feature lets Config.Propose refuse the command, with record.ErrUnsupported, until the cluster has enabled it.
-func (*extended) Feature() record.Feature { return feature.MixedGroups }
+// RequiredFeature returns the feature without which a command must not be written, if the coordinator does not check
+// that itself. Config.Propose refuses such a command with record.ErrUnsupported until the cluster has the feature.
+func RequiredFeature(cmd Command) (f record.Feature, required bool) {
+	if _, ok := cmd.(*extended); ok {
+		return record.MixedGroups, true
+	}
+	return record.Feature{}, false
+}
 
 func (c *extended) fields(x *codec) {
 	var inner int32

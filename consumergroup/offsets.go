@@ -30,17 +30,20 @@ func (c *Coordinator) Commit(req CommitRequest, done func([]error, error)) {
 
 // CommitFor is Commit within a client's share of the room. A commit that takes no more room is never refused for that.
 func (c *Coordinator) CommitFor(client Client, req CommitRequest, done func([]error, error)) {
-	c.commitRetained(client, req, 0, done)
+	c.CommitWithRetention(client, req, 0, done)
 }
 
-// commitRetained is CommitFor with a retention in ms; 0 is the coordinator's.
-func (c *Coordinator) commitRetained(client Client, req CommitRequest, retention int64, done func([]error, error)) {
+// CommitWithRetention is CommitFor for offsets that expire after retentionMs. With 0 they have the coordinator's own
+// retention.
+func (c *Coordinator) CommitWithRetention(
+	client Client, req CommitRequest, retentionMs int64, done func([]error, error),
+) {
 	if err := c.mayCommit(req.Identity, req.Offsets); err != nil {
 		done(nil, err)
 		return
 	}
 	c.commitAs(client, req, func(cmd *CommitOffsets) Command {
-		cmd.At = packTime(cmd.At, retention)
+		cmd.At = packTime(cmd.At, retentionMs)
 		return cmd
 	}, done)
 }

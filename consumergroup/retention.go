@@ -1,12 +1,5 @@
 package consumergroup
 
-import (
-	"context"
-
-	"edged/internal/base/expiry"
-	"edged/internal/fair"
-)
-
 // A commit with a retention of its own stores it in its time: ownRetention, then the retention, then timeBits of the time,
 // both in seconds. Release 98a7dfe8 reads that as the far future, and keeps the offset.
 const (
@@ -15,12 +8,6 @@ const (
 	maxSeconds   = 1<<timeBits - 1
 	maxRetention = ownRetention>>timeBits - 1 // 17 years
 )
-
-func init() {
-	expiry.Commit = func(ctx context.Context, c, req any, done func([]error, error)) {
-		c.(*Coordinator).commitRetained(Client(fair.HolderOf(ctx)), req.(CommitRequest), expiry.Of(ctx), done)
-	}
-}
 
 // packTime returns the stored time of a commit. Both arguments are in ms, and a retention of 0 is the coordinator's.
 func packTime(at, retention int64) int64 {

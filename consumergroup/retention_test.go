@@ -4,15 +4,13 @@ import (
 	"math"
 	"testing"
 	"time"
-
-	"edged/internal/base/expiry"
 )
 
 func TestCommit_expiresAfterItsOwnRetention(t *testing.T) {
 	for _, retention := range []time.Duration{time.Hour, 30 * 24 * time.Hour} {
 		w := newWorld(t)
 		req := CommitRequest{Identity{Group: "g", Generation: NoGeneration}, []PartitionCommit{{"t", Commit{1, 5, -1, ""}}}}
-		expiry.Commit(expiry.With(t.Context(), retention.Milliseconds()), w.c, req, func([]error, error) {})
+		w.c.CommitWithRetention(Client{}, req, retention.Milliseconds(), func([]error, error) {})
 		w.settle()
 		w.failOver(0, false)
 		if w.advance(retention - time.Minute); len(w.state.Offsets("g")) != 1 {

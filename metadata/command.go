@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"edged/internal/base/feature"
 	"edged/record"
 )
 
@@ -115,7 +114,7 @@ var formats = map[kind]format{
 
 	kindRevoke:       {func() Command { return &Revoke{} }, &record.Revocations},
 	kindChangeSecret: {func() Command { return &ChangeSecret{} }, &record.Revocations},
-	kindChangeLedger: {func() Command { return &ChangeLedger{} }, &feature.Ledger},
+	kindChangeLedger: {func() Command { return &ChangeLedger{} }, &record.TrustChanges},
 
 	kindSetMoves: {func() Command { return &SetMoves{} }, &record.Moves},
 

@@ -3,21 +3,23 @@ package metadata
 import (
 	"slices"
 
-	"edged/internal/base/feature"
 	"edged/record"
 )
 
-func init() {
-	feature.SnapshotWithout = func(picture any, off record.FeatureSet) []byte {
-		p := *picture.(*Picture)
-		if p.ledger.Generation > 0 { // a restore would trust a stolen authority again
-			off &^= 1 << feature.Ledger.Bit
-		}
-		p.features = slices.DeleteFunc(slices.Clone(p.features), off.Has)
-		r := *p.revocations
-		r.Secret, p.revocations = nil, &r
-		return p.snapshot()
+// BackupSnapshot returns the snapshot that a backup stores. It lacks the cluster secret, and the features in off are
+// not enabled in it. record.TrustChanges stays enabled once an authority has been retired, because a restore would
+// otherwise trust that authority again.
+func (p *Picture) BackupSnapshot(off record.FeatureSet) []byte {
+	if p.ledger.Generation > 0 {
+		off &^= 1 << record.TrustChanges.Bit
 	}
+	revocations := *p.revocations
+	revocations.Secret = nil
+
+	backup := *p
+	backup.features = slices.DeleteFunc(slices.Clone(p.features), off.Has)
+	backup.revocations = &revocations
+	return backup.snapshot()
 }
 
 // Snapshot returns the picture as Cluster.Snapshot does.

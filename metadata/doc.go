@@ -39,10 +39,10 @@
 // the first release wrote is in testdata/released.hex and never changes. Everything else belongs to a [record.Feature]:
 // a command, a field, a setting that an older release refuses, a format on disk, a request between nodes, a Kafka API.
 //
-//   - Feature: append it to record.Features with the next free bit, and name it in internal/base/feature. Its Since is a level
-//     that no released commit has. It is enabled permanently when the upgrade is finished, and at once in a new cluster;
-//     see internal/cluster/upgrade. Ask Node.requireFeature first: it returns nil, or what the feature waits for. Until then
-//     behave as the older release, which must still start on the data.
+//   - Feature: name it in package record with the next free bit, and append it to record.Features. Its Since is a
+//     level that no released commit has. It is enabled permanently when the upgrade is finished, and at once in a new
+//     cluster; see internal/cluster/upgrade. Ask Node.requireFeature first: it returns nil, or what the feature waits
+//     for. Until then behave as the older release, which must still start on the data.
 //   - Command: give it a number and a row in formats that names the feature.
 //   - Field or value: add a kind with the same number and the next version, and its row. The command's kind method
 //     returns it only when the field is used; fields asks codec.kind.

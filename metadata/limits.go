@@ -34,7 +34,7 @@ const (
 	manyUsers         = 15_000
 	manyRules         = 30_000
 	manyPolicyBytes   = 5 << 20  // a user with a password and one rule takes about 300 bytes beside the names
-	manySnapshotBytes = 14 << 20 // 2 MiB of it are for feature.Ledger
+	manySnapshotBytes = 14 << 20 // 2 MiB of it are for record.TrustChanges
 )
 
 // Sizes of single values, in bytes.

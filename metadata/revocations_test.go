@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"edged/internal/access/ledger"
-	"edged/internal/base/feature"
 	"edged/record"
 )
 
@@ -107,7 +106,7 @@ func TestChangeSecret(t *testing.T) {
 
 func TestLedger_survivesASnapshotAndARestore(t *testing.T) {
 	c := revoking(t)
-	must[any](t, c, &EnableFeature{feature.Ledger, nodes{1}})
+	must[any](t, c, &EnableFeature{record.TrustChanges, nodes{1}})
 	must[any](t, c, &ChangeLedger{
 		Add: []ledger.Certificate{{Name: "plc7"}}, Retire: ledger.Authority{Cert: []byte{1}}, Next: []byte{2},
 	})

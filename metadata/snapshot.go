@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 
-	"edged/internal/base/feature"
 	"edged/record"
 )
 
@@ -133,7 +132,7 @@ func (p *Picture) fields(x *codec) {
 	if p.Enabled(record.Moves) {
 		list(x, "moves", &p.moves, MaxMoves, x.move)
 	}
-	if p.Enabled(feature.Ledger) {
+	if p.Enabled(record.TrustChanges) {
 		x.ledger(&p.ledger)
 	}
 }

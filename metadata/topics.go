@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"edged/internal/base/feature"
 	"edged/record"
 )
 
@@ -124,7 +123,7 @@ func (p *Picture) checkSettings(old, given map[string]string) error {
 		return fmt.Errorf("%w: %s=0 needs this version of edged on every node, and `edgectl upgrade finish`; until then use 1",
 			record.ErrInvalidConfig, RetentionMs)
 	}
-	if policy, set := given[CleanupPolicy]; set && policy == "" && !p.Enabled(feature.EmptyCleanup) {
+	if policy, set := given[CleanupPolicy]; set && policy == "" && !p.Enabled(record.EmptyCleanup) {
 		return fmt.Errorf("%w: an empty %s needs this version of edged on every node, and `edgectl upgrade finish`; until then use %s=-1",
 			record.ErrInvalidConfig, CleanupPolicy, RetentionMs)
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"testing"
 
-	"edged/internal/base/feature"
 	"edged/record"
 )
 
@@ -27,7 +26,7 @@ func TestApply_emptyCleanupPolicyWaitsForAllNodesAndLiftsTheLimits(t *testing.T)
 	if _, _, err := cmd.apply(new(Picture).withTopic(topic)); !errors.Is(err, record.ErrInvalidConfig) {
 		t.Errorf("without the feature: %v", err)
 	}
-	p, _, err := cmd.apply((&Picture{features: []record.Feature{feature.EmptyCleanup}}).withTopic(topic))
+	p, _, err := cmd.apply((&Picture{features: []record.Feature{record.EmptyCleanup}}).withTopic(topic))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,19 +36,23 @@ type BridgeEnd struct {
 
 // Open waits until the state log and the mapped topics exist, and this node follows them.
 func (b BridgeEnd) Open(ctx context.Context) error {
-	if caller := bridge.Caller(ctx); caller != nil {
-		b.Server.hub.bridges.Store(b.Name, caller)
-	}
 	ctx, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 	defer cancel()
 	return b.Server.ready(ctx)
 }
 
+// SetBridge tells the server how to ask a bridge of this node whether it would send a message of a topic as soon as the
+// log has it. Such a message does not wait for Config.Flush. A later call with the same name replaces awaits, which
+// must not block.
+func (s *Server) SetBridge(name string, awaits func(topic string) bool) {
+	s.hub.bridges.Store(name, awaits)
+}
+
 // flushForBridges has the node of a live message write it now, if a bridge of this node would send it. Bridges read only the log.
 func (h *hub) flushForBridges(m *mqttmsg.Message, own bool) {
 	awaited := false
-	h.bridges.Range(func(_, b any) bool {
-		awaited = b.(*bridge.Bridge).Awaits(m.TopicName)
+	h.bridges.Range(func(_, awaits any) bool {
+		awaited = awaits.(func(topic string) bool)(m.TopicName)
 		return !awaited
 	})
 	switch s := h.srv; {
@@ -67,8 +71,20 @@ func (b BridgeEnd) message(m *mqttmsg.Message, topic string, at record.Offset) b
 
 // Read returns the next messages of a partition that the out rules match; see bridge.Site.
 func (b BridgeEnd) Read(ctx context.Context, src bridge.Source, from record.Offset) (bridge.Piece, error) {
-	s, at := b.Server, mqttmsg.Position{Log: mqttmsg.Log{TopicPartition: src.TopicPartition, TopicID: src.ID}, Offset: from}
-	resp, committed, err := b.fetch(ctx, at)
+	return b.read(ctx, src, from, bridgeReadWait)
+}
+
+// Poll is Read with a short wait, so that the caller soon sees the end of an open transaction; see bridge.Site.
+func (b BridgeEnd) Poll(ctx context.Context, src bridge.Source, from record.Offset) (bridge.Piece, error) {
+	return b.read(ctx, src, from, stableEvery)
+}
+
+func (b BridgeEnd) read(
+	ctx context.Context, src bridge.Source, from record.Offset, wait time.Duration,
+) (bridge.Piece, error) {
+	s := b.Server
+	at := mqttmsg.Position{Log: mqttmsg.Log{TopicPartition: src.TopicPartition, TopicID: src.ID}, Offset: from}
+	resp, committed, err := b.fetch(ctx, at, wait)
 	if errors.Is(err, record.ErrOffsetOutOfRange) && from < resp.LogStart {
 		return b.readQueued(ctx, at, resp.LogStart)
 	} else if err != nil {
@@ -90,13 +106,12 @@ func (b BridgeEnd) Read(ctx context.Context, src bridge.Source, from record.Offs
 }
 
 // fetch reads beyond open transactions. If it finds records of one that has ended, it returns only committed records instead.
-func (b BridgeEnd) fetch(ctx context.Context, at mqttmsg.Position) (resp wire.FetchResponse, committed bool, err error) {
+func (b BridgeEnd) fetch(
+	ctx context.Context, at mqttmsg.Position, wait time.Duration,
+) (resp wire.FetchResponse, committed bool, err error) {
 	req := logs.Request{
-		TopicPartition: at.TopicPartition, TopicID: at.TopicID, Offset: at.Offset, MaxBytes: bridgeReadBytes, Wait: bridgeReadWait,
-		FailFast: true, Uncommitted: true,
-	}
-	if bridge.AwaitsStable(ctx) {
-		req.Wait = stableEvery
+		TopicPartition: at.TopicPartition, TopicID: at.TopicID, Offset: at.Offset, MaxBytes: bridgeReadBytes,
+		Wait: wait, FailFast: true, Uncommitted: true,
 	}
 	resp, err = logs.Read(ctx, b.Server.log, req)
 	found := transactionalRanges(resp.Batches)

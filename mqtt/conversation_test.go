@@ -20,7 +20,6 @@ import (
 	"golang.org/x/net/websocket"
 
 	"edged/client"
-	"edged/internal/base/feature"
 	"edged/internal/dev/leak"
 	"edged/internal/dev/steady"
 	serving "edged/mqtt"
@@ -309,7 +308,8 @@ func startNodesWith(t *testing.T, opts node.Options, count int, change ...func(*
 	for _, n := range out { // a client would otherwise meet a cluster that forms, or that changes its way of delivery
 		eventually(t, "a cluster with MQTT's features", func() bool {
 			p := n.Picture()
-			all := p.Enabled(record.LiveMessages) && p.Enabled(record.SessionUpdates) && p.Enabled(record.LargeLimits) && p.Enabled(feature.MQTTQueues)
+			all := p.Enabled(record.LiveMessages) && p.Enabled(record.SessionUpdates) &&
+				p.Enabled(record.LargeLimits) && p.Enabled(record.MQTTQueues)
 			return all && len(p.NodesSorted()) >= count && p.Node(n.Identity().Node) != nil
 		})
 	}

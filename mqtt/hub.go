@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/base/watermark"
 	"edged/internal/fair"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
@@ -39,7 +38,7 @@ type hub struct {
 	permanent  map[string]*topic // the state log and the mapped topics; the map never changes
 	refreshing chan struct{}     // a lock, held by refresh, so that lookups are applied in their order
 	reserved   reservations
-	bridges    sync.Map      // name -> *bridge.Bridge, of those that have run here
+	bridges    sync.Map      // holds the function of SetBridge for the name of each bridge that has run here
 	applied    chan struct{} // for the janitor: the table has taken records
 
 	// mu is taken before the lock of a conn, never after it.
@@ -63,7 +62,6 @@ type hub struct {
 	streams   mqttsession.Streams
 	own       map[ownStreamKey]*ownStream
 	rounds    rounds
-	watermark watermark.Source
 	step      int64 // the last LiveMark.Step
 	releasing bool  // a timer will call releaseHeld
 	probing   bool  // Server.probe runs
@@ -80,7 +78,6 @@ func newHub(srv *Server) *hub {
 	for name, t := range h.permanent {
 		t.refs, h.topics[name] = 1, t
 	}
-	h.watermark = func(string, string, int32) int64 { return 0 }
 	h.own = map[ownStreamKey]*ownStream{}
 	h.system = system{startedAt: time.Now(), sampledAt: time.Now(), loads: map[string]*load{}}
 	h.streams = mqttsession.Streams{

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"edged/internal/base/watermark"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
@@ -64,15 +63,6 @@ func (h *hub) wrote(at mqttmsg.Position) {
 	}
 }
 
-func init() {
-	watermark.Set = func(server any, source watermark.Source) {
-		h := server.(*Server).hub
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.watermark = source
-	}
-}
-
 // awaitAcknowledged puts the next messages behind all that this node has acknowledged, by Kafka and HTTP too. Only a single
 // node keeps the order across partitions. In a cluster their leaders differ, and a slow one would delay all.
 func (h *hub) awaitAcknowledged(ctx context.Context) {
@@ -85,7 +75,10 @@ func (h *hub) awaitAcknowledged(ctx context.Context) {
 		if tl == nil || !across && !end.Mapped {
 			continue
 		}
-		acknowledged := max(tl.known, record.Offset(h.watermark(tl.Topic, tl.TopicID, tl.Partition)))
+		acknowledged := tl.known
+		if watermark := h.srv.cfg.Watermark; watermark != nil {
+			acknowledged = max(acknowledged, watermark(tl.Topic, tl.TopicID, tl.Partition))
+		}
 		if across && tl.next < acknowledged && !tl.stuck {
 			behind = append(behind, mqttmsg.Position{Log: tl.Log, Offset: acknowledged})
 		} else {

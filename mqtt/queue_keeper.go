@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/base/feature"
 	"edged/internal/logs"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttstate"
@@ -29,13 +28,12 @@ const (
 	queueSlack = 1 << 20
 )
 
-func init() {
-	queue.Start = func(server any, survey queue.Surveyor) queue.Keeper {
-		s := server.(*Server)
-		k := &keeper{srv: s, survey: survey, jobs: make(chan func()), reported: map[mqttmsg.Log]record.Offset{}}
-		s.running.Go(func() { k.run(s.ctx) })
-		return k
-	}
+// StartQueues starts the part of the server that keeps waiting messages beyond the retention of their log. Call it once.
+// It ends with Close. survey asks all running nodes what their clients and bridges wait for.
+func (s *Server) StartQueues(survey queue.Surveyor) queue.Keeper {
+	k := &keeper{srv: s, survey: survey, jobs: make(chan func()), reported: map[mqttmsg.Log]record.Offset{}}
+	s.running.Go(func() { k.run(s.ctx) })
+	return k
 }
 
 // keeper writes the queues while this node leads the state log; see package queue.
@@ -81,7 +79,7 @@ func (k *keeper) run(ctx context.Context) {
 
 // Save implements queue.Keeper.
 func (k *keeper) Save(ctx context.Context, req queue.Request) (record.Offset, error) {
-	if !k.srv.cfg.Leads(StateTopic) || !k.srv.cfg.Enabled(feature.MQTTQueues) {
+	if !k.srv.cfg.Leads(StateTopic) || !k.srv.cfg.Enabled(record.MQTTQueues) {
 		return 0, record.ErrNotReady
 	} else if err := k.srv.ready(ctx); err != nil {
 		return 0, err

@@ -103,6 +103,13 @@ type Config struct {
 	// ReplicatesLarge, if set, reports whether writes to a partition wait for a large record that is being replicated. It
 	// must not block.
 	ReplicatesLarge func(record.TopicPartition) bool
+	// Watermark, if set, returns the offset up to which a partition that this node leads is committed and on its disk,
+	// and 0 for any other partition. It keeps MQTT messages behind the records that other ports have acknowledged. It
+	// must not block.
+	Watermark func(topic, topicID string, partition int32) record.Offset
+	// SystemTopics, if set, calls add for further topics below $SYS/broker/, with their present values for one
+	// subscriber. mayRead reports whether that subscriber may read an MQTT topic. SystemTopics must not block.
+	SystemTopics func(mayRead func(topic string) bool, add func(topic, value string))
 	// Desk signs clients in and decides what they may do. Caller returns who is at the other end of a new connection, as far
 	// as it shows.
 	Desk   *login.Desk

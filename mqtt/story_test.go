@@ -136,7 +136,7 @@ func (w *fakeWorld) start(i int) {
 		Conns:  1000, Bytes: 8 << 20, State: 4 << 20, Retained: w.retained, Packet: 2 << 20,
 	})
 	n.log, n.server, n.host = log, server, n.host.Replace()
-	keeper := queue.Start(server, w.survey)
+	keeper := server.StartQueues(w.survey)
 	w.change(func() { log.topicsChanged, w.servers[log], w.keepers[log] = server.TopicsChanged, server, keeper })
 	listener, err := n.host.Listen(1883)
 	if err != nil {

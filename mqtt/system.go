@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"edged/internal/base/systopic"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttstate"
 	"edged/rights"
@@ -62,16 +61,6 @@ type system struct {
 	loads                map[string]*load // by systemCounter.loadTopic
 	maxClients           int
 	ticking              bool // a timer will call tickSystem
-	more                 systopic.Source
-}
-
-func init() {
-	systopic.Set = func(server any, source systopic.Source) {
-		h := server.(*Server).hub
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.system.more = source
-	}
 }
 
 func (s *Server) systemCounters() []systemCounter {
@@ -146,8 +135,8 @@ func systemMessage(topic, value string, now time.Time) *mqttmsg.Message {
 
 // sendSystem gives a connection the common values, and those that depend on its rights. Its lock and the hub's are held.
 func (h *hub) sendSystem(c *conn, all []*mqttmsg.Message, begun []*mqttstate.Subscription, now time.Time) {
-	if h.system.more != nil {
-		h.system.more(func(topic string) bool { return c.allows(rights.Read, topic) },
+	if h.srv.cfg.SystemTopics != nil {
+		h.srv.cfg.SystemTopics(func(topic string) bool { return c.allows(rights.Read, topic) },
 			func(topic, value string) { all = append(slices.Clip(all), systemMessage(topic, value, now)) })
 	}
 	c.s.OnSystem(all, begun, now.UnixMilli())

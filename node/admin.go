@@ -30,7 +30,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		queue.Copies.Handle(b.n.ports.mqttQueues.Load().copies),
 		route.Handler(func() (mqtt.Rules, error) { return b.n.Config().MQTTRules() }),
 		certs.List.Handle(b.n.allCertificates),
-		devices.List.Handle(b.n.ports.devices.List),
+		devices.List.HandleFrom(b.n.ports.devices.List),
 		devices.Forget.Handle(b.n.ports.devices.Forget),
 		loss.List.Handle(b.n.allLosses(false)),
 		loss.Clear.Handle(b.n.allLosses(true)),

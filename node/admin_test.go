@@ -21,6 +21,8 @@ func (h rightHolder) OnCluster(op rights.Operation) error {
 
 func (rightHolder) Attempted(error, string) {}
 
+func (rightHolder) ReadCheck() admin.ReadCheck { return func(string, string) bool { return false } }
+
 func TestAdminHandlers_keepTheirRights(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		handlers := startCluster(t, 1)[0].Broker().(admin.Server).AdminHandlers()

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/base/feature"
 	"edged/internal/progress"
 	"edged/metadata"
 	"edged/node/config"
@@ -57,7 +56,7 @@ func TestCredentials_aBackupHasNoSecret(t *testing.T) {
 	if _, err := n.ports.trust.Revoke(within(t), wire.RevokeRequest{Secret: true}); err != nil {
 		t.Fatal(err)
 	}
-	for _, hold := range []int32{0, feature.WholeSnapshot} { // an older edgectl, and this one
+	for _, hold := range []int32{0, wire.WholeSnapshot} { // an older edgectl, and this one
 		got, err := n.serve.Native().Snapshot(within(t), wire.SnapshotRequest{Log: wire.MetadataLog, HoldMs: hold})
 		if err = errors.Join(err, metadata.New().Restore(got.Part)); err != nil {
 			t.Fatal(err)
@@ -124,7 +123,7 @@ func TestCredentials_aWitnessOnlyVotes(t *testing.T) {
 		if a.ports.auth.Allows(a.ports.trust.Caller(nc).Who, rights.Read, rights.Resource{Kind: rights.Topic, Name: "t"}) {
 			t.Error("it may read")
 		}
-		if _, err := (peerHandler{a.Node}).Screen(nc, a.identity()); !errors.Is(err, peer.ErrUnproven) {
+		if _, err := a.screenPeer(nc, a.identity()); !errors.Is(err, peer.ErrUnproven) {
 			t.Errorf("its certificate with the identity of a full node: %v", err)
 		}
 		a.peers.Broadcast(record.LiveMessages, func() []byte { t.Error("it gets live messages"); return nil })

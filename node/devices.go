@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"edged/internal/admin"
-	"edged/internal/base/systopic"
 	"edged/internal/history/devices"
 	"edged/record"
 )
@@ -12,7 +11,7 @@ import (
 // maxDeviceTables bounds the tables of devices on a large machine.
 const maxDeviceTables = 4 * mib
 
-// openDevices opens the watcher of the devices that write to these log topics. The MQTT server must exist.
+// openDevices opens the watcher of the devices that write to these log topics.
 func (n *Node) openDevices(topics []string) {
 	slices.Sort(topics)
 	if topics = slices.Compact(topics); n.cfg.IsWitness() {
@@ -24,7 +23,11 @@ func (n *Node) openDevices(topics []string) {
 		Cluster: func() ([]devices.Log, map[record.NodeID]record.BootID, error) { return n.deviceLogs(topics) },
 		Event:   func(text string) { n.board.Events.Add(admin.EventDevice, text) },
 	})
-	systopic.Set(n.ports.mqttServer, n.ports.devices.SystemTopics)
+}
+
+// systemTopics is mqtt.Config.SystemTopics. MQTT clients are accepted only after openDevices.
+func (n *Node) systemTopics(mayRead func(topic string) bool, add func(topic, value string)) {
+	n.ports.devices.SystemTopics(mayRead, add)
 }
 
 // deviceLogs is devices.Config.Cluster.

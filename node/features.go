@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 
-	"edged/internal/base/feature"
 	"edged/internal/cluster/upgrade"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -152,7 +151,8 @@ func (n *Node) enableExcept(ctx context.Context, p *metadata.Picture, held recor
 // lazyFeatures are enabled only when needed: by the first command that uses them, or by inUse. Each release needs one
 // feature that is not lazy, which marks its level; see package upgrade.
 var lazyFeatures = record.SetOf([]record.Feature{record.UpstreamTopics, record.Users, record.CompactedTopics,
-	record.Revocations, record.ManyUsers, record.MQTTBridges, record.SpreadKeys, record.Witnesses, record.Recoveries, feature.Ledger})
+	record.Revocations, record.ManyUsers, record.MQTTBridges, record.SpreadKeys, record.Witnesses, record.Recoveries,
+	record.TrustChanges})
 
 // inUse reports whether the cluster has topics that wait for a feature. Older releases took cleanup.policy=compact, and
 // deleted nothing.
@@ -162,7 +162,7 @@ func inUse(p *metadata.Picture, f record.Feature) bool {
 
 // urgentFeatures do not wait for a node that is away, because it may be stolen or lost. If its software is too old, the
 // others refuse it until it is updated.
-var urgentFeatures = record.SetOf([]record.Feature{record.Revocations, record.Recoveries, feature.Ledger})
+var urgentFeatures = record.SetOf([]record.Feature{record.Revocations, record.Recoveries, record.TrustChanges})
 
 // enableOnUse makes sure that the cluster has enabled a feature, or returns what it waits for.
 func (n *Node) enableOnUse(ctx context.Context, f record.Feature) error {

@@ -38,12 +38,14 @@ type unreadDeps struct{ n *Node }
 func (d unreadDeps) Groups() unread.Groups { return d.n.serve.KafkaGroups().(unread.Groups) }
 func (d unreadDeps) Event(text string)     { d.n.warnEvent(eventLoss, text) }
 
-func (d brokerDeps) MoveLogStart(ctx context.Context, r *partition.LogStartRequest, cause string) {
-	d.n.losses.MoveLogStart(ctx, r, cause)
+// moveLogStart is serve.Config.MoveLogStart.
+func (n *Node) moveLogStart(ctx context.Context, r *partition.LogStartRequest, cause string) {
+	n.losses.MoveLogStart(ctx, r, cause)
 }
 
-func (d brokerDeps) DeleteTopic(ctx context.Context, t *metadata.Topic, remove func() error) error {
-	return d.n.losses.DeleteTopic(ctx, t, func() error { return d.n.ports.mqttQueues.Load().deleteTopic(ctx, t, remove) })
+// deleteTopic is serve.Config.DeleteTopic.
+func (n *Node) deleteTopic(ctx context.Context, t *metadata.Topic, remove func() error) error {
+	return n.losses.DeleteTopic(ctx, t, func() error { return n.ports.mqttQueues.Load().deleteTopic(ctx, t, remove) })
 }
 
 // callLosses lists a node's losses, and clears them if the request is true.

@@ -118,7 +118,7 @@ func (n *Node) startHost(cluster record.ClusterID) error {
 	}
 	h := partition.NewHost(partition.HostConfig{
 		Node: id.Node, Boot: n.boot, Cluster: cluster, Unclean: unclean, Store: n.newCoreStore(),
-		Outbox: outbox{n.peers, n.cfg.IsWitness()}, Rand: n.opts.Rand,
+		Outbox: outbox{n.peers}, Witness: n.cfg.IsWitness(), Floor: n.floorOf, Rand: n.opts.Rand,
 		Timing: n.opts.Timing, Limits: n.memory.core, Logger: n.view.WithNames(n.log),
 		Machine: n.machineOf, OnLeader: n.onLeader, OnConfigured: n.onConfigured, OnDamaged: n.onDamaged,
 		OnOutdated: n.onOutdated, OnPause: n.onPause, OnPeer: n.onPeer, OnUnfit: n.marker.Wake,
@@ -160,13 +160,7 @@ func (n *Node) machineOf(g record.GroupID, kind partition.MachineKind) partition
 }
 
 // outbox sends the frames of the Core over the connections to other nodes.
-type outbox struct {
-	t       *peer.Transport
-	witness bool
-}
-
-// IsWitness keeps the heartbeats of a witness from attracting leadership; see partition/reach.go.
-func (o outbox) IsWitness() bool { return o.witness }
+type outbox struct{ t *peer.Transport }
 
 func (o outbox) Send(to record.NodeID, class partition.Class, payload [][]byte) bool {
 	c := peer.Control

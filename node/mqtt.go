@@ -3,7 +3,6 @@ package node
 import (
 	"fmt"
 
-	"edged/internal/base/watermark"
 	"edged/mqtt"
 	"edged/partition"
 	"edged/record"
@@ -32,13 +31,13 @@ func (n *Node) openMQTT() error {
 		Users: n.mqttLogins, Desk: n.ports.auth, Caller: n.ports.trust.Caller, Origins: n.cfg.HTTPOrigins,
 		Hosts: n.hostNames, Logger: n.log, Flush: n.cfg.MQTTFlushInterval(), Broadcast: n.broadcastMQTT, Outage: n.outage,
 		ReplicatesLarge: n.replicatesLarge, OnDemand: n.cfg.IsWitness(),
+		Watermark: n.ledWatermark, SystemTopics: n.systemTopics,
 		Packet: n.mqttPacket(), LargestBatch: n.largestBatch, RaiseLimit: n.raiseForMQTT,
 		SessionExpiry: n.cfg.MQTTSessionSeconds(), MaxSessions: n.cfg.MQTTMaxSessions, MaxFilters: n.cfg.MQTTMaxFilters,
 		Sessions: n.memory.mqttSessions,
 		Conns:    n.memory.mqttConns, Bytes: n.memory.mqtt, State: n.memory.mqttState, Filters: n.memory.mqttFilters(),
 		Retained: mqtt.RetainedLimits{Count: int64(n.cfg.MQTTMaxRetained), Bytes: n.cfg.MQTTRetainedBytes(), Index: n.memory.mqttTopics},
 	})
-	watermark.Set(n.ports.mqttServer, n.ledWatermark)
 	n.ports.mqttQueues.Store(newMQTTQueues(n))
 	n.openDevices(rules.Topics())
 	if len(n.ports.mqtt) > 0 {
@@ -79,16 +78,16 @@ func (n *Node) leadsFirst(topic string) bool {
 	return err == nil && part != nil && part.View().Role == partition.RoleLeader && part.View().Serving
 }
 
-// ledWatermark is a watermark.Source.
-func (n *Node) ledWatermark(topic, topicID string, number int32) int64 {
+// ledWatermark is mqtt.Config.Watermark.
+func (n *Node) ledWatermark(topic, topicID string, number int32) record.Offset {
 	at, part, err := n.view.Locate(topic, number)
 	if err != nil || part == nil || part.View().Role != partition.RoleLeader || at.Topic.ID.String() != topicID {
 		return 0
 	}
 	if len(part.View().Voters) > 1 { // the others' disks may be quicker, and QoS 0 must not wait for this one
-		return int64(part.Readable())
+		return part.Readable()
 	}
-	return int64(part.HighWatermark())
+	return part.HighWatermark()
 }
 
 // trimFirst deletes the records of a topic's first partition before an offset.

@@ -19,7 +19,6 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/base/feature"
 	"edged/node/config"
 	"edged/record"
 	"edged/rights"
@@ -113,7 +112,7 @@ func allowMQTT(t *testing.T, n *testNode, rules ...string) {
 	t.Helper()
 	await(t, "the feature", func() bool {
 		p := n.view.Picture()
-		return p.Enabled(record.LargeLimits) && p.Enabled(feature.RuleSets)
+		return p.Enabled(record.LargeLimits) && p.Enabled(record.MQTTRuleSets)
 	})
 	var req wire.ChangeRulesRequest
 	for _, r := range rules {

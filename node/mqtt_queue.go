@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 
-	"edged/internal/base/feature"
 	"edged/internal/loss"
 	"edged/internal/mqtt/queue"
 	"edged/internal/rpc"
@@ -40,7 +39,7 @@ type queueReport struct {
 func newMQTTQueues(n *Node) *mqttQueues {
 	q := &mqttQueues{n: n}
 	q.gate = queue.Gate{Save: q.save, Wake: n.janitor.wake, Go: n.wg.Go, Progress: n.progress}
-	q.keeper = queue.Start(n.ports.mqttServer, q.survey)
+	q.keeper = n.ports.mqttServer.StartQueues(q.survey)
 	return q
 }
 
@@ -56,7 +55,7 @@ func (q *mqttQueues) source(t *metadata.Topic, number int) (src queue.Source, re
 func (d retentionDeps) Queued(t *metadata.Topic, number int, start, want record.Offset) (record.Offset, bool) {
 	q := d.n.ports.mqttQueues.Load()
 	src, read := q.source(t, number)
-	if !read || !d.n.view.Picture().Enabled(feature.MQTTQueues) {
+	if !read || !d.n.view.Picture().Enabled(record.MQTTQueues) {
 		return 0, false
 	}
 	return q.gate.Saved(d.n.ctx, queue.Request{Source: src, Until: want}, start), true

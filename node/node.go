@@ -77,8 +77,9 @@ type Options struct {
 	Reopen bool
 	// Reload, if set, serves edged reload: it loads the settings and returns the result of Node.Reload.
 	Reload func() error
-	// loadConfig, if set, returns the Config that Reload would apply; see reload.SetLoader.
-	loadConfig func() (any, error)
+	// LoadConfig, if set, returns the settings that Reload would apply, and applies nothing. With it, edged reload can
+	// warn of a change that costs records.
+	LoadConfig func() (Config, error)
 
 	// The rest lets a simulator replace the machine.
 	FS     vfs.FS
@@ -337,8 +338,9 @@ func (n *Node) openData() (err error) {
 	n.view = cluster.NewView(n.ident.Get().Node, n.boot, n.ctx.Done(), n.opts.Features...)
 	n.board.Clock = board.NewClock(n.opts.Wall, n.opts.ClockSynced, n.cfg.ClockAlwaysTrusted(), n.opts.Built, "")
 	n.board.Events = board.OpenEventLog("", n.opts.Wall)
-	env.Attach(n.board.Clock, n.dataDir())
-	env.Attach(n.board.Events, n.dataDir())
+	dir := n.dataDir()
+	n.board.Clock.Attach(dir.FS, dir.Path)
+	n.board.Events.Attach(dir.FS, dir.Path)
 	n.health.audit = audit.New(n.auditEvent)
 	if err := n.ident.Damage(); err != nil {
 		n.warnEvent(board.EventDisk, "one of the two copies of the node's identity was damaged and is rewritten from the other: "+inLine(err))
@@ -348,9 +350,9 @@ func (n *Node) openData() (err error) {
 		reserve = retention.ReserveSize(int64(u.TotalBytes))
 	}
 	n.resync = n.newResync()
-	n.store, err = storage.Open(n.cfg.DataDir, n.resync.FS(n.storeFS()), storage.Options{
+	n.store, err = storage.Open(n.cfg.DataDir, n.storeFS(), storage.Options{
 		MemTableSize: n.memory.memTable, CacheSize: n.memory.cache, Logger: n.log, Unclean: n.ident.Get().State != stateClean,
-		Reserve: reserve, OnEvent: n.onStorage,
+		Reserve: reserve, OnEvent: n.onStorage, OnSynced: n.resync.Synced,
 	})
 	if err == nil {
 		err = n.resync.Begin(n.store)
@@ -362,7 +364,7 @@ func (n *Node) openData() (err error) {
 		m := n.store.Metrics()
 		return m.WALBytesWritten + m.DataBytesWritten + m.FlushBytesWritten + m.CompactBytesWritten, m.PayloadBytes
 	})
-	env.Attach(n.board.Wear, n.dataDir())
+	n.board.Wear.Attach(dir.FS, dir.Path)
 	n.openLosses()
 	n.openRetention()
 	n.openHeal()

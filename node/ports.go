@@ -77,11 +77,14 @@ func (n *Node) openPorts() (err error) {
 		return err
 	}
 	n.peers = peer.New(peer.Config{Identity: n.identity, Handler: peerHandler{n}, Admit: n.admit,
+		Screen: n.screenPeer, History: n.resync.History, CheckHistory: n.resync.CheckHistory,
 		Dial: n.ports.trust.DialNode, Logger: n.view.WithNames(n.log), Limits: n.memory.peers})
 	n.serve = serve.New(serve.Config{
 		Node: brokerDeps{n}, View: n.view, Store: n.store, Clock: n.board.Clock, Wall: n.opts.Wall, Settings: n.cfg,
 		Version: n.opts.Version, FetchBytes: n.memory.fetch, Logger: n.log, Stop: n.ctx.Done(), Progress: n.progress,
 		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep, CallCoordinator: n.callCoordinator,
+		MoveLogStart:       n.moveLogStart,
+		DeleteTopic:        n.deleteTopic,
 		Limited:            func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
 		CheckpointsReset:   func(ctx context.Context, reset []record.TopicPartition) { n.uplink.AnnounceReset(ctx, reset) },
 		CheckpointsRefused: uplink.CheckpointRefusals(n.eventLog()),

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/base/feature"
 	"edged/internal/base/late"
 	"edged/internal/base/witness"
 	"edged/internal/rpc"
@@ -41,7 +40,7 @@ func (n *Node) propose(ctx context.Context, cmd metadata.Command) (ids metadata.
 		}
 	}
 	if emptiesCleanup(cmd) {
-		if err := n.awaitImminent(ctx, feature.EmptyCleanup); err != nil {
+		if err := n.awaitImminent(ctx, record.EmptyCleanup); err != nil {
 			return ids, err
 		}
 	}

@@ -13,16 +13,12 @@ import (
 	"edged/units"
 )
 
-func init() {
-	reload.SetLoader = func(options any, load func() (any, error)) { options.(*Options).loadConfig = load }
-}
-
 // serveReloadPreview tells edged reload what the new settings would cost. Settings that the node will refuse cost nothing.
 func (n *Node) serveReloadPreview(nc net.Conn) {
 	var effect reload.Effect
-	if n.opts.loadConfig != nil && n.notMember() == nil {
-		loaded, err := n.opts.loadConfig()
-		if next, ok := loaded.(Config); ok && err == nil && n.Config().CheckReload(next) == nil {
+	if n.opts.LoadConfig != nil && n.notMember() == nil {
+		next, err := n.opts.LoadConfig()
+		if err == nil && n.Config().CheckReload(next) == nil {
 			effect.Losses = append(n.percentWarning(next.RetentionPercent), n.bridgeWarnings(next)...)
 		}
 	}

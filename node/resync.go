@@ -79,19 +79,21 @@ func (n *Node) onTwin(by record.NodeID, err error) {
 	}
 }
 
-func (h peerHandler) History() []byte                 { return h.n.resync.History() }
-func (h peerHandler) CheckHistory(table []byte) error { return h.n.resync.CheckHistory(table) }
+// floorOf is partition.Config.Floor.
+func (n *Node) floorOf(g record.GroupID, r record.ReplicaID) (term, index uint64) {
+	floor := n.resync.Floor(g, r)
+	return floor.Term, floor.Index
+}
 
 // coreStore is the store as the Core sees it.
 type coreStore struct {
 	*storage.Store
-	lineage.Floors
 	gate      *discard.Gate
 	inherited map[record.GroupID]discard.Inherited
 }
 
 func (n *Node) newCoreStore() coreStore {
-	return coreStore{Store: n.store, Floors: n.resync, gate: n.gate, inherited: n.resync.Inherited()}
+	return coreStore{Store: n.store, gate: n.gate, inherited: n.resync.Inherited()}
 }
 
 // Commit takes the records that a leader cuts from a log through the gate, where Raft's guarantee may not hold.

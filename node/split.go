@@ -133,7 +133,8 @@ func (d splitDeps) Heard() (peers []split.Peer) {
 func (d splitDeps) Call(ctx context.Context, addr string, m split.Message) (answer split.Message, err error) {
 	n := d.n
 	id := peer.Identity{ClusterName: n.cfg.Cluster, Node: record.NewNodeID(), Boot: n.boot, Features: ^record.FeatureSet(0)}
-	t := peer.New(peer.Config{Identity: func() peer.Identity { return id }, Handler: struct{ peer.Handler }{peerHandler{n}}, // without a history
+	// This transport shows no history.
+	t := peer.New(peer.Config{Identity: func() peer.Identity { return id }, Handler: peerHandler{n},
 		Dial: n.ports.trust.DialNode, Logger: n.log})
 	_, answer, err = callSplit.SendAddr(ctx, t, addr, m)
 	return answer, errors.Join(err, t.Close())

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"edged/internal/base/feature"
 	"edged/internal/history/summary"
+	"edged/record"
 	"edged/rights"
 )
 
@@ -27,6 +27,6 @@ func (n *Node) runSummaries(ctx context.Context) {
 // the rule for all topics cover them.
 func (n *Node) guardsSummaries() bool {
 	p := n.view.Picture()
-	return p.Enabled(feature.OwnSummaries) ||
+	return p.Enabled(record.SummaryTopics) ||
 		!slices.ContainsFunc(p.Policy().Rules, func(r rights.Rule) bool { return r.Deny && r.Kind == rights.Topic })
 }

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/base/setting"
 	"edged/internal/cluster/upgrade"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -41,8 +40,7 @@ func (u upgradeDeps) Features() (enabled, saved record.FeatureSet) {
 }
 
 func (u upgradeDeps) Delay() time.Duration {
-	d, _ := setting.Of(u.n.live.Load()).UpgradeDelay() // Validate has checked it
-	return d
+	return u.n.live.Load().UpgradeDelay()
 }
 
 func (u upgradeDeps) Enable(ctx context.Context) error {

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"edged/internal/base/setting"
 	"edged/record"
 )
 
@@ -37,7 +36,8 @@ func TestUpgrade_finishesByRunningTimeAndNotByTheClock(t *testing.T) {
 		restart := func(after string) {
 			n.stop()
 			n = startNodeWith(t, dirOf(n), func(c *Config, o *Options) {
-				setting.Of(c).UpgradeFinishAfter, o.Features = after, []record.Feature{future}
+				c.UpgradeFinishAfter = after
+				o.Features = []record.Feature{future}
 				o.Wall = func() time.Time { return time.Now().AddDate(int(years.Load()), 0, 0) }
 			}, 1)
 			await(t, "the start", func() bool { return n.stillStarting() == nil })

@@ -55,9 +55,8 @@ func (n *Node) restrictsWitnesses() bool {
 	return n.ports.trust.Closed() || n.live.Load().TLSCert != ""
 }
 
-// Screen tells the peer transport whether a connection is that of a witness, by its certificate or its registration.
-func (h peerHandler) Screen(nc net.Conn, id peer.Identity) (isWitness func() bool, err error) {
-	n := h.n
+// screenPeer tells the peer transport whether a connection is that of a witness, by its certificate or its registration.
+func (n *Node) screenPeer(nc net.Conn, id peer.Identity) (isWitness func() bool, err error) {
 	certified := n.ports.trust.Caller(nc).Who.By == rights.Witness
 	if known := n.view.Picture().Node(id.Node); certified && known != nil && !known.Witness {
 		return nil, fmt.Errorf("%w (%s is no witness, and shows the certificate of one)", peer.ErrUnproven, known.Name)

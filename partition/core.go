@@ -33,6 +33,12 @@ type Config struct {
 	Machine func(record.GroupID, MachineKind) StateMachine
 	// Unclean means that the last process did not shut down cleanly, so unsynced writes may be lost.
 	Unclean bool
+	// Witness is true on a node that only votes. Its heartbeats do not attract leadership.
+	Witness bool
+	// Floor, if set, is called when a replica is opened. If the replica has forgotten entries that it acknowledged, as on
+	// an old copy of a disk, Floor returns the last term and index of a log that has them all, and otherwise zeros. The
+	// replica helps to elect no log that ends before its floor.
+	Floor func(record.GroupID, record.ReplicaID) (term, index uint64)
 	// Publish returns the view through which others see a group.
 	Publish func(record.GroupID) *Partition
 	// OnLeader is called for every change of leader or epoch, OnConfigured when a led group has reached its assignment,

@@ -12,10 +12,10 @@ import (
 //   - It votes only for a candidate whose log reaches the floor.
 //   - It neither campaigns nor continues alone before its own log does.
 
-// loadFloor asks the store for the floor of a replica that is being opened.
+// loadFloor asks for the floor of a replica that is being opened.
 func (c *Core) loadFloor(g *group) {
-	if floors, ok := c.cfg.Store.(lineage.Floors); ok {
-		g.floor = floors.Floor(g.id, g.replica)
+	if c.cfg.Floor != nil {
+		g.floor.Term, g.floor.Index = c.cfg.Floor(g.id, g.replica)
 	}
 }
 

@@ -71,6 +71,9 @@ type HostConfig struct {
 	Limits  Limits
 	Logger  *slog.Logger
 	Machine func(record.GroupID, MachineKind) StateMachine
+	// Witness and Floor are those of Config.
+	Witness bool
+	Floor   func(record.GroupID, record.ReplicaID) (term, index uint64)
 	// The callbacks are those of Config, except OnFailed. That is called once, when the store can no longer write.
 	OnLeader     func(LeaderChange)
 	OnConfigured func(g record.GroupID, voters, learners []record.ReplicaID)
@@ -158,7 +161,7 @@ func NewHost(cfg HostConfig) *Host {
 	h.parts.m = map[record.GroupID]*Partition{}
 	h.core = NewCore(Config{
 		Node: cfg.Node, Boot: cfg.Boot, Cluster: cfg.Cluster, Unclean: cfg.Unclean, Rand: cfg.Rand, Timing: cfg.Timing,
-		Limits: cfg.Limits,
+		Limits: cfg.Limits, Witness: cfg.Witness, Floor: cfg.Floor,
 		Logger: cfg.Logger, Store: cfg.Store, Outbox: cfg.Outbox, Machine: cfg.Machine, Publish: h.Partition,
 		OnLeader: cfg.OnLeader, OnConfigured: cfg.OnConfigured, OnDamaged: cfg.OnDamaged, OnOutdated: cfg.OnOutdated,
 		OnPause: cfg.OnPause, OnPeer: cfg.OnPeer, OnUnfit: cfg.OnUnfit, FetchKept: cfg.FetchKept,

@@ -36,8 +36,7 @@ func (c *Core) reach() (count byte) {
 
 // announcedReach is 0 on a node that would give leadership away again.
 func (c *Core) announcedReach() byte {
-	role, ok := c.cfg.Outbox.(interface{ IsWitness() bool })
-	if ok && role.IsWitness() || c.resigning || c.disk.full {
+	if c.cfg.Witness || c.resigning || c.disk.full {
 		return 0
 	}
 	return c.reach()

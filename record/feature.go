@@ -64,15 +64,33 @@ var ConsumerProtocol = Feature{Bit: 15, Name: "groups with the consumer protocol
 // Transactions are Kafka's transactions: their state in the groups' log, and their entries and markers in partitions.
 var Transactions = Feature{Bit: 16, Name: "transactions", Since: SessionUpdates.Since}
 
+// TransactionsV2 is transaction version 2 of KIP-890: each transaction has a producer epoch of its own.
+var TransactionsV2 = Feature{Bit: 17, Name: "transactions of version 2", Since: "0.4"}
+
+// MQTTQueues keep the waiting messages of MQTT sessions and bridges after retention has deleted them from their log.
+var MQTTQueues = Feature{Bit: 18, Name: "MQTT queues", Since: TransactionsV2.Since}
+
+// TrustChanges are the commands that record the certificates in use and the retired authorities in the metadata.
+var TrustChanges = Feature{Bit: 19, Name: "changes of trusted certificates", Since: TransactionsV2.Since}
+
+// MixedGroups are consumer groups with members of both protocols, and negative committed offsets.
+var MixedGroups = Feature{Bit: 20, Name: "mixed groups and negative offsets", Since: TransactionsV2.Since}
+
+// These features have no bit of their own. Each shares the bit of a feature that the same release introduced.
+var (
+	// EmptyCleanup lets a topic have an empty cleanup.policy.
+	EmptyCleanup = TransactionsV2
+	// MQTTRuleSets are MQTT rules for one listener, and patterns that deny.
+	MQTTRuleSets = MixedGroups
+	// SummaryTopics means that all nodes treat the topics of hourly summaries as the cluster's own.
+	SummaryTopics = MixedGroups
+)
+
 // Features are those that this release knows, by bit.
 var Features = []Feature{
 	UpstreamTopics, Users, CompactedTopics, Revocations, DataFiles, SessionUpdates, ManyUsers, LiveMessages, LargeLimits,
 	MQTTBridges, SpreadKeys, StaleMarks, Witnesses, Recoveries, Moves, ConsumerProtocol, Transactions,
-	// Package internal/base/feature names the rest.
-	{Bit: 17, Name: "transactions of version 2", Since: "0.4"},
-	{Bit: 18, Name: "MQTT queues", Since: "0.4"},
-	{Bit: 19, Name: "changes of trusted certificates", Since: "0.4"},
-	{Bit: 20, Name: "mixed groups and negative offsets", Since: "0.4"},
+	TransactionsV2, MQTTQueues, TrustChanges, MixedGroups,
 }
 
 // FeatureSet is a set of features, by their bits.

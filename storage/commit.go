@@ -124,7 +124,7 @@ func (s *Store) Sync() error {
 		return fmt.Errorf("%w: %w", record.ErrStorage, err)
 	}
 	s.counts.syncs.Add(1)
-	s.onSynced(sequence)
+	s.reportSynced(sequence)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, sl := range drops {
@@ -414,7 +414,7 @@ func (w *writer) apply(to durability) error {
 	w.dropped = w.dropped[:0]
 	if sync {
 		s.counts.syncs.Add(1)
-		s.onSynced(s.sequence.Load())
+		s.reportSynced(s.sequence.Load())
 		w.releaseDrops()
 	}
 	return nil

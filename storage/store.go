@@ -32,8 +32,7 @@ const (
 // Goroutines: Pebble's own, one for each closed bucket until it is flushed and maintained, one for a merge of meta
 // keys, one for an early sync of the data files, and one that frees removed files. Close waits for all.
 type Store struct {
-	onSynced func(sequence uint64) // see sequence.go
-	sequence atomic.Uint64         // after the last applied batch
+	sequence atomic.Uint64 // after the last applied batch
 
 	dir  string // Pebble's directory
 	opts Options
@@ -107,7 +106,6 @@ func Open(dir string, fs vfs.FS, o Options) (*Store, error) {
 	}
 	s := &Store{dir: fs.PathJoin(dir, storeDirName), opts: o, commitMu: NewTurn(), engineMu: NewTurn(), swapMu: NewTurn()}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.onSynced, fs = observerOf(fs)
 	s.disk = newDisk(fs, s.event)
 	s.data = newDataFiles(s.disk, s.dir, o.MemTableSize)
 	s.disk.data, s.disk.freer.dir = s.data, s.dir

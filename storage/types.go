@@ -156,6 +156,10 @@ type Options struct {
 	// OnEvent is called for trouble. It is called from any goroutine and must neither block
 	// nor call the store.
 	OnEvent func(Event)
+	// OnSynced, if set, gets the sequence number after the store's last durable write. Open calls it, and so does each
+	// fsync, in any order. The numbers continue after a restart, so a lower number at Open than one that was reported
+	// before shows that the disk has gone back in time. OnSynced must not block.
+	OnSynced func(sequence uint64)
 }
 
 // DefaultMemTableSize and DefaultCacheSize suit a node with 1 GB of memory.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/base/feature"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"
@@ -37,12 +36,13 @@ func TestBackup_anOlderEdgectlGetsOnlyFeaturesThatItKnows(t *testing.T) {
 		}
 		return cluster.Picture()
 	}
-	for began := time.Now(); !picture(feature.WholeSnapshot).Enabled(feature.MQTTQueues); time.Sleep(50 * time.Millisecond) {
+	hasQueues := func() bool { return picture(wire.WholeSnapshot).Enabled(record.MQTTQueues) }
+	for began := time.Now(); !hasQueues(); time.Sleep(50 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
 			t.Fatal("the whole snapshot lacks the newer features")
 		}
 	}
-	released := record.SetOf(record.Features[:17]) // by 98a7dfe8
+	released := record.SetOf(record.Features[:record.TransactionsV2.Bit]) // by 98a7dfe8
 	if err := released.Check(picture(0).Features()); err != nil {
 		t.Error(err)
 	}

@@ -20,7 +20,6 @@ import (
 	"syscall"
 	"time"
 
-	"edged/internal/base/reload"
 	"edged/internal/base/secret"
 	"edged/internal/progress"
 	"edged/mdns"
@@ -128,9 +127,8 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 		err := waitForDiskSpace(ctx, log, sd.status, func() (err error) {
 			opts := node.Options{
 				Logger: log, Version: version, Built: built(), Status: status, Quiet: debug.FreeOSMemory, Reopen: true,
-				Reload: settings.onRequest,
+				Reload: settings.onRequest, LoadConfig: loadConfig,
 			}
-			reload.SetLoader(&opts, func() (any, error) { return loadConfig() })
 			n, err = node.New(cfg, opts)
 			return err
 		})

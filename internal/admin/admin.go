@@ -39,17 +39,23 @@ func (o Op[Q, A]) Audited(line string) Op[Q, A] {
 	return o
 }
 
-// Call sends the request to any node through client, which is a client.Admin. It follows a record.NotLeaderError. A node
-// that does not know the request answers record.ErrUnsupported.
-func (o Op[Q, A]) Call(ctx context.Context, client any, req Q) (A, error) {
+// Client sends calls to a cluster. client.Admin implements it.
+type Client interface {
+	// Call sends a request to the node with the native address addr, or to any node if addr is empty.
+	Call(ctx context.Context, addr, name string, body []byte) ([]byte, error)
+}
+
+// Call sends the request to any node. It follows a record.NotLeaderError. A node that does not know the request answers
+// record.ErrUnsupported.
+func (o Op[Q, A]) Call(ctx context.Context, client Client, req Q) (A, error) {
 	return o.CallAt(ctx, client, "", req)
 }
 
 // CallAt is Call for the node with this native address, and no other.
-func (o Op[Q, A]) CallAt(ctx context.Context, client any, addr string, req Q) (resp A, err error) {
+func (o Op[Q, A]) CallAt(ctx context.Context, client Client, addr string, req Q) (resp A, err error) {
 	body, err := json.Marshal(req)
 	if err == nil {
-		body, err = Send(ctx, client, addr, Request{Name: o.name, Body: body})
+		body, err = client.Call(ctx, addr, o.name, body)
 	}
 	if err == nil {
 		err = json.Unmarshal(body, &resp)
@@ -59,7 +65,12 @@ func (o Op[Q, A]) CallAt(ctx context.Context, client any, addr string, req Q) (r
 
 // Handle returns the handler that answers the request with serve.
 func (o Op[Q, A]) Handle(serve func(context.Context, Q) (A, error)) Handler {
-	return Handler{o.name, o.row, func(_ Caller, ctx context.Context, body []byte) ([]byte, error) {
+	return o.HandleFrom(func(ctx context.Context, _ Caller, req Q) (A, error) { return serve(ctx, req) })
+}
+
+// HandleFrom is Handle for a response that depends on the caller.
+func (o Op[Q, A]) HandleFrom(serve func(context.Context, Caller, Q) (A, error)) Handler {
+	return Handler{o.name, o.row, func(c Caller, ctx context.Context, body []byte) ([]byte, error) {
 		if len(body) > MaxRequestBytes {
 			return nil, fmt.Errorf("%w: %s has %d bytes, the most is %d", record.ErrInvalidRequest, o.name, len(body), MaxRequestBytes)
 		}
@@ -67,7 +78,7 @@ func (o Op[Q, A]) Handle(serve func(context.Context, Q) (A, error)) Handler {
 		if err := json.Unmarshal(body, &req); err != nil {
 			return nil, fmt.Errorf("%w: %s: %w", record.ErrInvalidRequest, o.name, err)
 		}
-		resp, err := serve(ctx, req)
+		resp, err := serve(ctx, c, req)
 		if err != nil {
 			return nil, err
 		}
@@ -98,31 +109,8 @@ func Answer(ctx context.Context, handlers []Handler, c Caller, req Request) ([]b
 // Server is a wire.Broker that also answers calls.
 type Server interface{ AdminHandlers() []Handler }
 
-// Request is a call on the wire.
+// Request is a call as a node receives it.
 type Request struct {
-	Name      string
-	Body      []byte
-	TimeoutMs int32
+	Name string
+	Body []byte // JSON
 }
-
-// Response answers a Request.
-type Response struct{ Body []byte }
-
-// Sending is what the row of a request tells a client.
-type Sending struct {
-	API uint16
-	// Quick says that a working node answers at once, so an attempt needs only a short timeout.
-	Quick bool
-	// TimeoutMs points to the request's field, if it has one.
-	TimeoutMs *int32
-}
-
-// These functions give access to unexported code. Their packages set them during initialization.
-var (
-	// Messages returns both as a wire.Message. Package wire sets it.
-	Messages func(*Request, *Response) (req, resp any)
-	// SendingOf looks up the row of a wire.Message. Package wire sets it.
-	SendingOf func(req any) Sending
-	// Send sends a request through a client.Admin, to any node if addr is empty. Package client sets it.
-	Send func(ctx context.Context, client any, addr string, req Request) ([]byte, error)
-)

@@ -12,13 +12,14 @@ type Caller interface {
 	OnCluster(op rights.Operation) error
 	// Attempted writes an audit line, unless err proves that nothing has changed.
 	Attempted(err error, line string)
+	// ReadCheck returns the client's right to read keys, for a response that holds parts of records.
+	ReadCheck() ReadCheck
 }
 
 // Right returns why a client may not make a request.
 type Right[C Caller, Q any] func(c C, ctx context.Context, req Q) error
 
 // Row holds the rules of a request of type Q with a response of type A, whatever its encoding. Only NewRow makes one.
-// Inlining would copy its methods several times for each row.
 type Row[C Caller, Q, A any] struct {
 	right Right[C, Q]
 	audit func(C, Q) func(A, error)

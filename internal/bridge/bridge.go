@@ -81,19 +81,6 @@ func (b *Bridge) TopicsChanged() {
 	}
 }
 
-type runKey struct{}
-
-// Caller returns the bridge that calls a Site with ctx, or nil.
-func Caller(ctx context.Context) *Bridge {
-	b, _ := ctx.Value(runKey{}).(*Bridge)
-	return b
-}
-
-type stableKey struct{}
-
-// AwaitsStable reports whether a Site.Read with ctx has to return soon after the stable offset has moved, even without a record.
-func AwaitsStable(ctx context.Context) bool { return ctx.Value(stableKey{}) == true }
-
 // Awaits reports whether the bridge would send a message of a local topic as soon as the log has it. It does not block.
 func (b *Bridge) Awaits(topic string) bool {
 	if !b.eager.Load() {

@@ -126,8 +126,13 @@ func (r *runner) follow(ctx context.Context, src Source, since int64, again bool
 			case <-ctx.Done():
 			}
 		}
+		read := r.cfg.Site.Read
+		if next.awaitsStable {
+			read = r.cfg.Site.Poll
+		}
 		got := r.retry(next.ctx, task, func() (err error) {
-			if p, err = r.cfg.Site.Read(next.ctx, src, next.from); errors.Is(err, record.ErrOffsetOutOfRange) {
+			p, err = read(next.ctx, src, next.from)
+			if errors.Is(err, record.ErrOffsetOutOfRange) {
 				if _, end, err := r.cfg.Site.Bounds(ctx, src, 0); err == nil && end < next.from {
 					shrunk = true
 					return nil
@@ -148,15 +153,18 @@ func (r *runner) follow(ctx context.Context, src Source, since int64, again bool
 
 // reading is one read of a source.
 type reading struct {
-	from   record.Offset
-	ctx    context.Context
-	cancel context.CancelFunc
+	from record.Offset
+	// awaitsStable is true if the machine also waits for the stable offset to move, which needs Site.Poll.
+	awaitsStable bool
+	ctx          context.Context
+	cancel       context.CancelFunc
 }
 
 // nextRead returns the read that the machine wants. Only the goroutine of Run calls it.
 func (r *runner) nextRead(ctx context.Context, s *source) reading {
 	next := reading{from: s.next()}
-	next.ctx, next.cancel = context.WithCancel(context.WithValue(ctx, stableKey{}, s.stable < next.from || len(s.unstable) > 0))
+	next.awaitsStable = s.stable < next.from || len(s.unstable) > 0
+	next.ctx, next.cancel = context.WithCancel(ctx)
 	r.reads[s] = next
 	return next
 }

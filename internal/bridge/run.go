@@ -52,7 +52,7 @@ func (b *Bridge) Run(ctx context.Context) error {
 		site: b.cfg.Site, holder: rand.Text()[:12], lock: make(chan struct{}, 1),
 		seen: map[record.TopicPartition]Checkpoint{}, ids: map[record.TopicPartition]string{},
 	}
-	r.ctx, r.cancel = context.WithCancelCause(context.WithValue(ctx, runKey{}, b))
+	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	defer r.cancel(nil)
 	own, ok := r.takeOver()
 	if !ok {

@@ -207,6 +207,10 @@ func (g *rig) Bounds(context.Context, Source, int64) (first, end record.Offset, 
 	return 0, end, nil
 }
 
+func (g *rig) Poll(ctx context.Context, src Source, from record.Offset) (Piece, error) {
+	return g.Read(ctx, src, from)
+}
+
 func (g *rig) Read(ctx context.Context, src Source, from record.Offset) (Piece, error) {
 	g.mu.Lock()
 	id, log, grown := g.id, g.log, g.grown

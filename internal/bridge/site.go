@@ -85,9 +85,11 @@ type Site interface {
 	// its last record. Without such a record both are the latter. With since 0, first is the start of the log.
 	Bounds(ctx context.Context, src Source, since int64) (first, end record.Offset, err error)
 	// Read waits until the source has a record at or after an offset, and returns about 64 KiB. It may return an empty piece.
-	// It passes open transactions; see AwaitsStable.
+	// It passes open transactions.
 	// An offset above the end of the log is record.ErrOffsetOutOfRange.
 	Read(ctx context.Context, src Source, from record.Offset) (Piece, error)
+	// Poll is Read that also returns soon after the stable offset has moved, even without a record.
+	Poll(ctx context.Context, src Source, from record.Offset) (Piece, error)
 	// Retained calls each for the retained values that a filter matches, until it returns false. each may block for long.
 	Retained(ctx context.Context, filter string, each func(Message) bool) error
 	// Publish publishes messages in their order with QoS 1, so that Read and Retained return them as Bridged. It returns how

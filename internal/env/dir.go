@@ -27,10 +27,6 @@ func OnDisk(path string) Dir {
 	return Dir{vfs.Default, path}
 }
 
-// Attach loads a part of package board from a directory, where it then saves too. That package takes only paths, and can
-// gain no name. It sets Attach during its initialization.
-var Attach func(part any, dir Dir)
-
 // Read returns a whole file of at most so many bytes. The error of a missing one is fs.ErrNotExist.
 func (d Dir) Read(name string, most int64) ([]byte, error) {
 	if d.FS == nil {

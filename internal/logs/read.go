@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/base/committed"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -59,21 +58,20 @@ func Via(c *client.Client) Source { return clientSource{c} }
 type clientSource struct{ client *client.Client }
 
 func (s clientSource) Fetch(ctx context.Context, r Request) (wire.FetchResponse, error) {
-	if r.FailFast {
-		if r.Uncommitted {
-			ctx = committed.Beyond(ctx)
-		}
-		return s.client.FetchOrFail(ctx, r.TopicPartition, r.TopicID, r.Offset, r.MaxBytes, r.Wait, RetryFor)
-	}
 	req := wire.FetchRequest{
 		Topic: r.Topic, TopicID: r.TopicID, Partition: r.Partition, Offset: r.Offset,
-		MaxBytes: r.MaxBytes, MaxWaitMs: int32(r.Wait.Milliseconds()), Into: r.Into,
+		MaxBytes: r.MaxBytes, MaxWaitMs: int32(r.Wait.Milliseconds()),
 	}
 	if r.Uncommitted {
 		req.Isolation = wire.ReadUncommitted
-	} else if r.Stable {
+	}
+	if r.FailFast {
+		return s.client.FetchWithOrFail(ctx, req, RetryFor)
+	}
+	if r.Stable && !r.Uncommitted {
 		req.Isolation = wire.ReadStable
 	}
+	req.Into = r.Into
 	return s.client.FetchWith(ctx, req)
 }
 

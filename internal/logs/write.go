@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"edged/client"
-	"edged/internal/base/inline"
 	"edged/internal/progress"
 	"edged/record"
 )
@@ -36,7 +35,7 @@ func (w *Writer) Append(f client.Forward) { w.producer.Forward(w.watched(f)) }
 func (w *Writer) Write(ctx context.Context, f client.Forward) (record.Offset, error) {
 	done := make(chan client.Forwarded, 1)
 	f.Done = func(r client.Forwarded) { done <- r }
-	inline.Forward(ctx, w.producer, w.watched(f))
+	w.producer.ForwardInline(ctx, w.watched(f))
 	select {
 	case r := <-done:
 		return r.BaseOffset, r.Err

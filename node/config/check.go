@@ -60,7 +60,7 @@ func (c Config) check() *validator {
 	if _, err := units.Duration(c.ScrubEvery); err != nil {
 		v.fault("scrub-every", "%v, or 0 for no scrub", err)
 	}
-	if _, err := c.more.UpgradeDelay(); err != nil {
+	if _, err := c.parseUpgradeDelay(); err != nil {
 		v.fault("upgrade-finish-after", "%v, or never", err)
 	}
 	if _, err := c.ClusterSecrets(); err != nil {

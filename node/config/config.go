@@ -17,7 +17,6 @@ import (
 	"edged/charset"
 	"edged/internal/access/pairing"
 	"edged/internal/base/keyfile"
-	"edged/internal/base/setting"
 	"edged/internal/env"
 	"edged/transport/mqtt"
 	"edged/units"
@@ -212,15 +211,14 @@ type Config struct {
 	// LogFormat is text or json.
 	LogFormat string `toml:"log-format" value:"FORMAT" usage:"format of the log: text or json"`
 
-	// more holds the settings that have no exported field.
-	more setting.Values
+	// UpgradeFinishAfter is the running time after which an upgrade finishes by itself: a duration, or "never".
+	UpgradeFinishAfter string `toml:"upgrade-finish-after" reload:"yes" value:"DURATION" usage:"finish an upgrade when every node has run the new release this long, or never; until then the previous release still starts on the data"` //nolint:lll // a tag cannot be wrapped
+
 	// sources holds where each setting, by name, was set last; nil outside Load.
 	sources map[string]string
 	// simulated is the data directory if it is not on the real disk; see pairing.Attach.
 	simulated *env.Dir
 }
-
-func init() { setting.Of = func(c any) *setting.Values { return &c.(*Config).more } }
 
 // nodeName returns a valid node name for a host name, which is "(none)" on a machine without one.
 func nodeName(host string) string {
@@ -275,7 +273,7 @@ func Default() Config {
 		ClockTrust:           clockAuto,
 		LogLevel:             "info",
 		LogFormat:            "text",
-		more:                 setting.Default(),
+		UpgradeFinishAfter:   "7d",
 	}
 }
 
@@ -344,11 +342,9 @@ func (c *Config) field(name string) reflect.Value {
 // fields yields the addressable field of each setting.
 func (c *Config) fields() iter.Seq2[reflect.StructField, reflect.Value] {
 	return func(yield func(reflect.StructField, reflect.Value) bool) {
-		for _, part := range []any{c, &c.more} {
-			for f, v := range reflect.ValueOf(part).Elem().Fields() {
-				if f.IsExported() && !yield(f, v) {
-					return
-				}
+		for f, v := range reflect.ValueOf(c).Elem().Fields() {
+			if f.IsExported() && !yield(f, v) {
+				return
 			}
 		}
 	}
@@ -381,6 +377,19 @@ func (c Config) ReplaceDelay() time.Duration {
 func (c Config) ScrubPeriod() time.Duration {
 	d, _ := units.Duration(c.ScrubEvery) // Validate has checked it; empty is never
 	return d
+}
+
+// UpgradeDelay returns UpgradeFinishAfter as a duration; 0 is never.
+func (c Config) UpgradeDelay() time.Duration {
+	d, _ := c.parseUpgradeDelay() // Validate has checked it
+	return d
+}
+
+func (c Config) parseUpgradeDelay() (time.Duration, error) {
+	if c.UpgradeFinishAfter == "never" || c.UpgradeFinishAfter == "" {
+		return 0, nil
+	}
+	return units.Duration(c.UpgradeFinishAfter)
 }
 
 // MQTTRules returns the rules of MQTTMap.

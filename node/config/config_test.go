@@ -52,7 +52,7 @@ func TestDefault_isValidAndWhole(t *testing.T) {
 	if err := c.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	if len(Settings()) != reflect.TypeFor[Config]().NumField()-3+reflect.TypeOf(Config{}.more).NumField() {
+	if len(Settings()) != reflect.TypeFor[Config]().NumField()-2 {
 		t.Error("a field of Config has no toml tag")
 	}
 	for _, s := range Settings() {

@@ -9,15 +9,9 @@ import (
 	"edged/record"
 )
 
-// dropper is a Node that reports what a deletion costs the readers; see package unread.
-type dropper interface {
-	MoveLogStart(ctx context.Context, r *partition.LogStartRequest, cause string)
-	DeleteTopic(ctx context.Context, t *metadata.Topic, remove func() error) error
-}
-
 func (srv *Server) moveLogStart(ctx context.Context, r *partition.LogStartRequest) {
-	if d, ok := srv.Node.(dropper); ok {
-		d.MoveLogStart(ctx, r, "a client deleted them")
+	if srv.MoveLogStart != nil {
+		srv.MoveLogStart(ctx, r, "a client deleted them")
 	} else {
 		srv.View.Host().MoveLogStart(r)
 	}
@@ -28,8 +22,8 @@ func (srv *Server) deleteTopic(ctx context.Context, t *metadata.Topic) error {
 		_, err := srv.Node.Propose(ctx, &metadata.DeleteTopic{Name: t.Name, ID: t.ID})
 		return err
 	}
-	if d, ok := srv.Node.(dropper); ok {
-		return d.DeleteTopic(ctx, t, remove)
+	if srv.DeleteTopic != nil {
+		return srv.DeleteTopic(ctx, t, remove)
 	}
 	return remove()
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"edged/consumergroup"
-	"edged/internal/base/expiry"
 	"edged/internal/fair"
 	"edged/record"
 	"edged/transport/kafka"
@@ -94,7 +93,7 @@ func (k kafkaGroups) CommitOffsets(ctx context.Context, req kafka.CommitOffsetsR
 	}
 	commit := commitOf(req)
 	return askGroup(ctx, k.groupLogs, req.Group, func(c *consumergroup.Coordinator, done func([]error, error)) {
-		expiry.Commit(ctx, c, commit, done)
+		c.CommitWithRetention(consumergroup.Client(fair.HolderOf(ctx)), commit, req.RetentionMs, done)
 	})
 }
 

@@ -78,6 +78,11 @@ type Config struct {
 	Progress *progress.Monitor
 	// RoomForValues, if set, returns why a partition of a compacted topic takes only tombstones. It must not block.
 	RoomForValues func(*metadata.Topic, *partition.Partition) error
+	// MoveLogStart, if set, is called in place of partition.Host.MoveLogStart, so that the node can report which unread
+	// records a client deletes. cause is the reason for that report.
+	MoveLogStart func(ctx context.Context, r *partition.LogStartRequest, cause string)
+	// DeleteTopic, if set, calls remove to delete a topic, and reports which unread records that costs.
+	DeleteTopic func(ctx context.Context, t *metadata.Topic, remove func() error) error
 	// SendStep calls TransactHere on another node.
 	SendStep func(context.Context, record.NodeID, PartitionStep) error
 	// CallCoordinator calls CoordinateHere on another node.

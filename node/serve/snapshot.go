@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/base/feature"
 	"edged/internal/base/parts"
 	"edged/metadata"
 	"edged/record"
@@ -77,6 +76,12 @@ func (srv *Server) confirmedLog(ctx context.Context, log int32) (ledPartition, e
 	return l, l.confirm(ctx)
 }
 
+// optionalFeatures are those without which a backup can be copied and restored. The edgectl of release 98a7dfe8 refuses
+// to back up metadata that names them, so a snapshot has them only if the request says wire.WholeSnapshot.
+var optionalFeatures = record.SetOf([]record.Feature{
+	record.TransactionsV2, record.MQTTQueues, record.TrustChanges, record.MixedGroups,
+})
+
 // snapshot returns the state of a log that this node leads, with every change that was acknowledged before the call.
 func (srv *Server) snapshot(ctx context.Context, req wire.SnapshotRequest) ([]byte, error) {
 	l, err := srv.confirmedLog(ctx, req.Log)
@@ -84,10 +89,10 @@ func (srv *Server) snapshot(ctx context.Context, req wire.SnapshotRequest) ([]by
 		return nil, err
 	}
 	if req.Log == wire.MetadataLog {
-		if req.HoldMs != feature.WholeSnapshot {
-			return feature.SnapshotWithout(srv.View.Picture(), feature.Optional), nil
+		if req.HoldMs != wire.WholeSnapshot {
+			return srv.View.Picture().BackupSnapshot(optionalFeatures), nil
 		}
-		return feature.SnapshotWithout(srv.View.Picture(), 0), nil
+		return srv.View.Picture().BackupSnapshot(0), nil
 	}
 	g := l.part.Group
 	state := srv.groups.state(g)

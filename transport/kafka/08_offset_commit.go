@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"edged/internal/base/expiry"
 	"edged/record"
 )
 
@@ -26,12 +25,12 @@ func (q *call) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
 	ctx, cancel := q.context(0)
 	defer cancel()
-	if q.version >= 2 && q.version <= 4 && req.RetentionTimeMillis != -1 {
-		ctx = expiry.With(ctx, max(req.RetentionTimeMillis, 1))
-	}
 	commit := CommitOffsetsRequest{MemberIdentity: MemberIdentity{
 		Group: req.Group, Member: req.MemberID, Instance: deref(req.InstanceID), Generation: req.Generation,
 	}}
+	if q.version >= 2 && q.version <= 4 && req.RetentionTimeMillis != -1 {
+		commit.RetentionMs = max(req.RetentionTimeMillis, 1)
+	}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			epoch := record.NoEpoch

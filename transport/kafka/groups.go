@@ -143,6 +143,8 @@ type LeavingMember struct {
 type CommitOffsetsRequest struct {
 	MemberIdentity
 	Offsets []CommittedOffset
+	// RetentionMs is the time after which the offsets expire. With 0 they have the coordinator's own retention.
+	RetentionMs int64
 }
 
 // CommittedOffset is where a group has read a partition up to.

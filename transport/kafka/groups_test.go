@@ -233,7 +233,8 @@ func TestOffsetCommit_everyVersion(t *testing.T) {
 		if got.Topic != "t" || got.Partitions[0].ErrorCode != 0 || got.Partitions[1].ErrorCode != kerr.UnknownTopicOrPartition.Code || got.Partitions[1].Partition != 2 {
 			t.Errorf("v%d: %+v", version, got)
 		}
-		want := CommitOffsetsRequest{MemberIdentity{Group: "g", Generation: -1}, []CommittedOffset{
+		member := MemberIdentity{Group: "g", Generation: -1}
+		want := CommitOffsetsRequest{MemberIdentity: member, Offsets: []CommittedOffset{
 			{record.TopicPartition{Topic: "t", Partition: 1}, 40, record.NoEpoch, "text"}, {record.TopicPartition{Topic: "t", Partition: 2}, 50, record.NoEpoch, ""},
 		}}
 		if version >= 6 {

@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"edged/internal/base/expiry"
 )
 
 // retentionGroups reports the retention of each commit.
@@ -15,8 +13,8 @@ type retentionGroups struct {
 	got chan int64
 }
 
-func (g retentionGroups) CommitOffsets(ctx context.Context, req CommitOffsetsRequest) ([]error, error) {
-	g.got <- expiry.Of(ctx)
+func (g retentionGroups) CommitOffsets(_ context.Context, req CommitOffsetsRequest) ([]error, error) {
+	g.got <- req.RetentionMs
 	return make([]error, len(req.Offsets)), nil
 }
 

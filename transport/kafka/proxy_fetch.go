@@ -41,6 +41,11 @@ type ProxyReader interface {
 	Moved() bool
 }
 
+// stableProxyReader is a ProxyReader that also serves clients that read committed; see ProxyReader.Begin.
+type stableProxyReader interface {
+	OnlyStable()
+}
+
 // endQuery asks where the partition of a part ends.
 type endQuery struct {
 	record.TopicPartition
@@ -75,7 +80,7 @@ func (f *fetchOp) findEnds(queries []*endQuery) {
 	ctx, cancel := context.WithTimeout(f.conn.ctx, leaderTimeout)
 	defer cancel()
 	for _, q := range queries {
-		if r, ok := q.reader.(interface{ OnlyStable() }); ok && f.onlyStable() {
+		if r, ok := q.reader.(stableProxyReader); ok && f.onlyStable() {
 			r.OnlyStable()
 		}
 	}

@@ -26,7 +26,7 @@ type conn struct {
 	in      timeoutReader
 	r       *bufio.Reader
 	remote  Identity    // set by the handshake
-	witness func() bool // likewise; nil without a screener
+	witness func() bool // likewise; nil without Config.Screen
 
 	once  sync.Once
 	ended chan struct{} // closed by close

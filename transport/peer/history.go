@@ -8,18 +8,18 @@ import (
 	"edged/record"
 )
 
-// This file carries the histories of the nodes' disks through the handshake, for a Handler that is a lineage.Checker.
+// This file carries the histories of the nodes' disks through the handshake; see Config.History.
 
 func (t *Transport) history() string {
-	if c, ok := t.handler.(lineage.Checker); ok {
-		return string(c.History())
+	if t.cfg.History != nil {
+		return string(t.cfg.History())
 	}
 	return ""
 }
 
 func (t *Transport) checkHistory(history string) error {
-	if c, ok := t.handler.(lineage.Checker); ok && history != "" {
-		return c.CheckHistory([]byte(history))
+	if t.cfg.CheckHistory != nil && history != "" {
+		return t.cfg.CheckHistory([]byte(history))
 	}
 	return nil
 }

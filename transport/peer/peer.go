@@ -116,6 +116,14 @@ type Config struct {
 	// passed every other check: the registry knows bans and boot counters from before our start.
 	// It must not block.
 	Admit func(Identity) error
+	// Screen, if set, returns an error if the credential of a connection does not fit the identity that it claims.
+	// isWitness is asked at each use of the connection, and must not block. A witness neither sends nor gets broadcasts.
+	Screen func(nc net.Conn, id Identity) (isWitness func() bool, err error)
+	// History, if set, returns what this node knows of the histories of the nodes' disks, in less than 64 KiB. Each
+	// handshake carries it to CheckHistory of the other node.
+	History func() []byte
+	// CheckHistory, if set, gets the History of another node. After an error the two nodes exchange no Raft messages.
+	CheckHistory func(history []byte) error
 	// Dial opens a connection; TCP if nil.
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	Logger *slog.Logger // slog.Default if nil

@@ -6,32 +6,37 @@ import (
 	"edged/internal/admin"
 )
 
-// apiCall carries the requests of package admin.
-const apiCall API = 101
+// APICall carries an administrative request by name, with JSON bodies.
+const APICall API = 101
 
-type (
-	callRequest  admin.Request
-	callResponse admin.Response
-)
-
-func init() {
-	admin.Messages = func(q *admin.Request, a *admin.Response) (any, any) { return (*callRequest)(q), (*callResponse)(a) }
+// CallRequest is an administrative request that has a name in place of an API of its own.
+type CallRequest struct {
+	Name      string
+	Body      []byte // JSON
+	TimeoutMs int32
 }
 
-func (m *callRequest) walk(w *walker) {
+// CallResponse answers a CallRequest.
+type CallResponse struct {
+	Body []byte // JSON
+}
+
+func (m *CallRequest) walk(w *walker) {
 	w.str(&m.Name)
 	w.blob(&m.Body)
 	num(w, &m.TimeoutMs)
 }
 
-func (m *callResponse) walk(w *walker) { w.blob(&m.Body) }
+func (m *CallResponse) walk(w *walker) { w.blob(&m.Body) }
 
-func (c *conn) adminCall(ctx context.Context, req callRequest) (callResponse, error) {
+func (c *conn) adminCall(ctx context.Context, req CallRequest) (CallResponse, error) {
 	var handlers []admin.Handler
 	if s, ok := c.s.cfg.Broker.(admin.Server); ok {
 		handlers = s.AdminHandlers()
 	}
-	ctx = admin.WithReader(ctx, admin.Reader(c.s.cfg.Desk.Policy(), *c.who.Load()))
-	body, err := admin.Answer(ctx, handlers, c, admin.Request(req))
-	return callResponse{Body: body}, err
+	body, err := admin.Answer(ctx, handlers, c, admin.Request{Name: req.Name, Body: req.Body})
+	return CallResponse{Body: body}, err
 }
+
+// ReadCheck implements admin.Caller.
+func (c *conn) ReadCheck() admin.ReadCheck { return admin.Reader(c.s.cfg.Desk.Policy(), *c.who.Load()) }

@@ -31,7 +31,7 @@ func messages() []Message {
 		&GroupDescription{}, &DeleteGroupRequest{}, &CommitGroupRequest{}, &Empty{},
 		&DeleteMQTTSessionsRequest{}, &DeleteMQTTRetainedRequest{}, &MQTTDeleted{}, &ImportMQTTRequest{}, &MQTTImported{},
 		&UpstreamStatusRequest{}, &UpstreamStatusResponse{}, &UpstreamOffsetsRequest{}, &UpstreamOffsetsResponse{},
-		&RecoverRequest{}, &RecoverPlan{}, &callRequest{}, &callResponse{},
+		&RecoverRequest{}, &RecoverPlan{}, &CallRequest{}, &CallResponse{},
 		&BridgesRequest{}, &BridgesResponse{}, &ChangeBridgeRequest{},
 	}
 }

@@ -172,7 +172,7 @@ func TestReadme_listsEveryField(t *testing.T) {
 		APIRecover: {&RecoverRequest{}, &RecoverPlan{}},
 
 		APISnapshot: {&SnapshotRequest{}, &SnapshotResponse{}},
-		apiCall:     {&callRequest{}, &callResponse{}},
+		APICall:     {&CallRequest{}, &CallResponse{}},
 		APIKeys:     {&KeysRequest{}, &KeysResponse{}},
 	}
 	rows := regexp.MustCompile(`(?m)^\| (\d+) \| (\w+) \| (\[.*\]) \| (\[.*\]) \|$`).FindAllStringSubmatch(text, -1)

@@ -91,7 +91,7 @@ func writeIdempotently[Q any](c *conn, _ context.Context, _ Q) error {
 func listing[Q any](*conn, context.Context, Q) error { return nil }
 
 // rightOfOp leaves the check to the row of the admin.Op that the call names.
-func rightOfOp(*conn, context.Context, callRequest) error { return nil }
+func rightOfOp(*conn, context.Context, CallRequest) error { return nil }
 
 func mayProduce(c *conn, _ context.Context, req ProduceRequest) error {
 	if err := c.checkWrite(req.Topic); err != nil {

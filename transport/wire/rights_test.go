@@ -88,7 +88,7 @@ func requests() map[API]Message {
 		APIAbortTransaction: &AbortTransactionRequest{ID: "x"}, APIOpenTransactions: &OpenTransactionsRequest{},
 
 		APIUpstreamStatus: &UpstreamStatusRequest{}, APIUpstreamOffsets: &UpstreamOffsetsRequest{Topic: "t"},
-		apiCall: &callRequest{}, APIRecover: &RecoverRequest{}, APIKeys: &KeysRequest{Topic: "t"},
+		APICall: &CallRequest{}, APIRecover: &RecoverRequest{}, APIKeys: &KeysRequest{Topic: "t"},
 		APIMoves: &MovesRequest{}, APIMovePartitions: &MovePartitionsRequest{}, APIRebalance: &RebalanceRequest{}, APIDrainNode: &DrainNodeRequest{},
 		APIBridges: &BridgesRequest{}, APIChangeBridge: &ChangeBridgeRequest{}, APISnapshot: &SnapshotRequest{},
 	}

@@ -26,29 +26,47 @@ type anyRow interface{ untyped() *row }
 
 func (r *row) untyped() *row { return r }
 
-// rowOf indexes the table. It does not change after initialization.
-var rowOf = map[API]*row{}
+// These maps index the table. They do not change after initialization.
+var (
+	rowOf        = map[API]*row{}
+	rowOfMessage = map[reflect.Type]*row{}
+)
 
+// The handlers in the table refer to rowOf, so its declaration cannot fill it.
 func init() {
-	byMessage := map[reflect.Type]*row{}
 	for _, typed := range table() {
 		r := typed.untyped()
-		if rowOf[r.api] != nil || byMessage[r.message] != nil {
+		if rowOf[r.api] != nil || rowOfMessage[r.message] != nil {
 			panic("wire: " + r.name + " has the number or the message of another request")
 		}
 		rowOf[r.api] = r
 		if r.message != nil {
-			byMessage[r.message] = r
+			rowOfMessage[r.message] = r
 		}
-	}
-	admin.SendingOf = func(req any) admin.Sending {
-		r := byMessage[reflect.TypeOf(req)]
-		return admin.Sending{API: uint16(r.api), Quick: r.isQuick, TimeoutMs: r.timeoutOf(req)}
 	}
 }
 
+// RequestInfo tells a client how to send a request.
+type RequestInfo struct {
+	API API
+	// Quick is true if a working node answers at once, so that an attempt needs only a short timeout.
+	Quick bool
+	// TimeoutMs points to the request's field of that name. It is nil if the request has none.
+	TimeoutMs *int32
+}
+
+// InfoOf describes an administrative request, such as a *StatusRequest. It returns the zero RequestInfo for any other
+// message: a response, a request that carries records, or a step of signing in.
+func InfoOf(req Message) RequestInfo {
+	r := rowOfMessage[reflect.TypeOf(req)]
+	if r == nil {
+		return RequestInfo{}
+	}
+	return RequestInfo{API: r.api, Quick: r.isQuick, TimeoutMs: r.timeoutOf(req)}
+}
+
 // timeoutOf returns the field TimeoutMs of a request, or nil if it has none.
-func (r *row) timeoutOf(req any) *int32 {
+func (r *row) timeoutOf(req Message) *int32 {
 	if r.timeoutField == nil {
 		return nil
 	}

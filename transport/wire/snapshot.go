@@ -28,6 +28,11 @@ type SnapshotRequest struct {
 	HoldMs int32
 }
 
+// WholeSnapshot, as the HoldMs of a SnapshotRequest without Hold, asks for metadata that names every enabled feature.
+// Otherwise a node leaves out the features that older clients refuse and that a restore does not need. Older nodes
+// ignore it.
+const WholeSnapshot = -1
+
 // Values of SnapshotResponse.Commits.
 const (
 	CommitsUnsettled int64 = -1 // an earlier commit has not reached all its partitions

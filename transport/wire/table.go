@@ -63,6 +63,6 @@ func table() []anyRow {
 		unary(APIUpstreamStatus, "upstream_status", mayDescribeUpstream, (*conn).upstreamStatus).quick(),
 		unary(APIUpstreamOffsets, "upstream_offsets", mayReadUpstream, (*conn).upstreamOffsets),
 
-		unary(apiCall, "call", rightOfOp, (*conn).adminCall),
+		unary(APICall, "call", rightOfOp, (*conn).adminCall),
 	}
 }

@@ -40,8 +40,9 @@ func variants() map[API][]Message {
 		APIAbortTransaction:   {&AbortTransactionRequest{Open: OpenTransaction{Topic: "t"}}},
 		APIDeleteMQTTSessions: {&DeleteMQTTSessionsRequest{Clients: []string{"a", "b"}}},
 		APIDeleteMQTTRetained: {&DeleteMQTTRetainedRequest{Messages: []RetainedMessage{{Topic: "a"}}}},
-		apiCall: {
-			&callRequest{Name: "look", Body: []byte("1")}, &callRequest{Name: "change", Body: []byte("1")}, &callRequest{Name: "change"},
+		APICall: {
+			&CallRequest{Name: "look", Body: []byte("1")}, &CallRequest{Name: "change", Body: []byte("1")},
+			&CallRequest{Name: "change"},
 		},
 	}
 }

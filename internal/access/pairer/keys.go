@@ -12,7 +12,6 @@ import (
 
 	"edged/internal/access/ledger"
 	"edged/internal/access/pairing"
-	"edged/internal/base/feature"
 	"edged/internal/env"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -169,7 +168,7 @@ func (s *Service) spread(ctx context.Context, ring *pairing.Keyring, sent map[re
 	peers := s.Peers.Peers()
 	for _, n := range s.View.Picture().NodesSorted() {
 		if n.Witness || !slices.ContainsFunc(peers, func(p peer.Status) bool {
-			return p.Node == n.ID && p.Up && p.Identity.Features.Has(feature.Ledger)
+			return p.Node == n.ID && p.Up && p.Identity.Features.Has(record.TrustChanges)
 		}) {
 			continue
 		}

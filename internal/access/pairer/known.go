@@ -13,7 +13,6 @@ import (
 
 	"edged/internal/access/ledger"
 	"edged/internal/access/pairing"
-	"edged/internal/base/feature"
 	"edged/internal/env"
 	"edged/metadata"
 	"edged/record"
@@ -183,7 +182,9 @@ func (s *Service) recall() {
 
 // mayRecord reports whether a change of the ledger would not finish an upgrade: a feature of its level is enabled.
 func (s *Service) mayRecord() bool {
-	return slices.ContainsFunc(s.View.Picture().Features(), func(f record.Feature) bool { return f.Since == feature.Ledger.Since })
+	return slices.ContainsFunc(s.View.Picture().Features(), func(f record.Feature) bool {
+		return f.Since == record.TrustChanges.Since
+	})
 }
 
 // record writes what this node has seen to the ledger, or during an upgrade to pendingFile.

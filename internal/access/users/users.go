@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"edged/internal/base/feature"
 	"edged/internal/base/resource"
 	"edged/internal/events"
 	"edged/login"
@@ -157,7 +156,7 @@ func (reg *Registry) changeRules(ctx context.Context, c *metadata.ChangeRules) e
 		}
 	}
 	if slices.ContainsFunc(c.Add, isMisreadByOlder) {
-		if err := reg.cfg.RequireFeature(feature.RuleSets); err != nil {
+		if err := reg.cfg.RequireFeature(record.MQTTRuleSets); err != nil {
 			return fmt.Errorf("rules for one listener, and patterns that deny: %w", err)
 		}
 	}

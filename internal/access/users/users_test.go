@@ -4,7 +4,6 @@ import (
 	"errors"
 	"testing"
 
-	"edged/internal/base/feature"
 	"edged/internal/dev/leak"
 	"edged/metadata"
 	"edged/node/cluster"
@@ -16,7 +15,7 @@ func TestMain(m *testing.M) { leak.Main(m) }
 
 func TestChangeRules_thatAnOlderNodeMisreadsWaitForTheUpgrade(t *testing.T) {
 	reg := New(Config{View: cluster.NewView(1, 1, nil), RequireFeature: func(f record.Feature) error {
-		if f == feature.RuleSets {
+		if f == record.MQTTRuleSets {
 			return record.ErrRefused
 		}
 		return nil

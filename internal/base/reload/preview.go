@@ -15,9 +15,6 @@ type Effect struct {
 	Losses []string `json:"losses,omitempty"` // a sentence for each change that costs records
 }
 
-// SetLoader tells a *node.Options how to load the config.Config of the next reload. Package node sets it.
-var SetLoader func(options any, load func() (config any, _ error))
-
 // Preview asks what a reload would do. Its errors are those of Request.
 func Preview(ctx context.Context, socket string) (e Effect, _ error) {
 	err := exchange(ctx, socket, PreviewMagic, func(r io.Reader) error {

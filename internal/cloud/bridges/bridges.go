@@ -375,6 +375,7 @@ func (m *Manager) hold(ctx context.Context, p *metadata.Picture, successors map[
 func (m *Manager) start(ctx context.Context, b *localBridge, epoch int64) {
 	if b.engine == nil {
 		b.engine = bridge.New(m.engineConfig(b))
+		m.MQTT().SetBridge(b.spec.Name, b.engine.Awaits)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	engine, name, before, ended := b.engine, b.spec.Name, m.ended[b.spec.Name], make(chan struct{})

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/base/feature"
 	"edged/internal/data/keep"
 	"edged/internal/data/retention"
 	"edged/internal/rpc"
@@ -130,7 +129,7 @@ func (m *Manager) readSentOffsets(ctx context.Context) {
 // Keeps reports whether a size limit waits for the bridges too. Nodes give a mapped topic its limit on their own,
 // so until bridges have queues that limit costs no unsent message, unless the operator has set upstream.full.
 func (m *Manager) Keeps(t *metadata.Topic) bool {
-	if t.Settings[metadata.UpstreamFull] != "" || m.View.Picture().Enabled(feature.MQTTQueues) {
+	if t.Settings[metadata.UpstreamFull] != "" || m.View.Picture().Enabled(record.MQTTQueues) {
 		return t.Configs.UpstreamKeeps
 	}
 	return (t.Configs.RetentionBytes != metadata.Unlimited || keep.Automatic(t.Settings) > 0) && m.Mapped(t.Name)

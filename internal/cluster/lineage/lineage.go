@@ -10,8 +10,6 @@ package lineage
 import (
 	"math"
 	"slices"
-
-	"edged/record"
 )
 
 // Run says that one process has written the sequence numbers from Start up to, but without, End. Both are 0 for a process
@@ -128,24 +126,3 @@ type Position struct {
 func (p Position) Before(o Position) bool {
 	return p.Term < o.Term || p.Term == o.Term && p.Index < o.Index
 }
-
-// The public packages cannot gain names, so they look for these interfaces in values that they already take.
-type (
-	// Observer is a file system for storage.Open that wants the sequence number after the store's last durable write.
-	// Synced is called by Open and after each fsync, in any order. It must not block.
-	Observer interface{ Synced(sequence uint64) }
-
-	// Floors is a partition.Store whose replicas may have forgotten entries that they had acknowledged. A log that
-	// reaches a replica's floor has them all. The zero Position is no floor.
-	Floors interface {
-		Floor(record.GroupID, record.ReplicaID) Position
-	}
-
-	// Checker is a peer.Handler that compares histories in each handshake.
-	Checker interface {
-		// History returns this node's encoded Table.
-		History() []byte
-		// CheckHistory takes the other node's. An error means that the two must exchange no Raft messages.
-		CheckHistory(table []byte) error
-	}
-)

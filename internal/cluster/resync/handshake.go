@@ -11,10 +11,10 @@ import (
 	"edged/storage"
 )
 
-// History implements lineage.Checker.
+// History serves peer.Config.History.
 func (t *Tracker) History() []byte { return t.table().Encode(lineage.ShownRuns) }
 
-// CheckHistory implements lineage.Checker. If this disk lacks writes, CheckHistory stores that before it returns.
+// CheckHistory serves peer.Config.CheckHistory. If this disk lacks writes, it stores that fact before it returns.
 func (t *Tracker) CheckHistory(encoded []byte) error {
 	self := t.View.Self()
 	other, err := lineage.Decode(encoded)

@@ -21,8 +21,6 @@ import (
 	"edged/record"
 	"edged/storage"
 	"edged/transport/peer"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // These are the calls between nodes. Releases before lineage refuse them.
@@ -118,20 +116,11 @@ func New(c Config) *Tracker {
 	return t
 }
 
-// FS returns a file system through which the store reports its sequence number.
-func (t *Tracker) FS(fs vfs.FS) vfs.FS { return observedFS{fs, t} }
-
-type observedFS struct {
-	vfs.FS
-	t *Tracker
-}
-
-func (o observedFS) Unwrap() vfs.FS { return o.FS }
-
-func (o observedFS) Synced(sequence uint64) {
-	for old := o.t.synced.Load(); old < sequence; old = o.t.synced.Load() {
-		if o.t.synced.CompareAndSwap(old, sequence) {
-			signal(o.t.wrote)
+// Synced is storage.Options.OnSynced. It keeps the highest sequence number that the store has reported.
+func (t *Tracker) Synced(sequence uint64) {
+	for old := t.synced.Load(); old < sequence; old = t.synced.Load() {
+		if t.synced.CompareAndSwap(old, sequence) {
+			signal(t.wrote)
 		}
 	}
 }
@@ -238,7 +227,8 @@ func (t *Tracker) table() lineage.Table {
 	return table
 }
 
-// Floor implements lineage.Floors.
+// Floor returns the end of a log that has all entries that a replica has acknowledged and then forgotten. It returns the
+// zero Position for a replica that has forgotten none.
 func (t *Tracker) Floor(g record.GroupID, r record.ReplicaID) lineage.Position {
 	t.mu.Lock()
 	defer t.mu.Unlock()

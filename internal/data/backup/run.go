@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"edged/internal/base/feature"
+	"edged/internal/admin"
 	"edged/internal/progress"
 	"edged/metadata"
 	"edged/record"
@@ -46,7 +46,7 @@ type Options struct {
 	Confirm func(losses []string) error
 	// Room, if not nil, is asked before data is written. An error ends the run.
 	Room  func(bytes int64) error
-	Admin any // a client.Admin, for PauseCompaction; may be nil
+	Admin admin.Client // for PauseCompaction; may be nil
 }
 
 // Progress says where a run is.
@@ -324,7 +324,7 @@ func (r *run) store(old File, data []byte) (File, error) {
 
 // snapshot reads the state of a log in parts.
 func (r *run) snapshot(ctx context.Context, log int32) (data []byte, err error) {
-	req := wire.SnapshotRequest{Log: log, HoldMs: feature.WholeSnapshot}
+	req := wire.SnapshotRequest{Log: log, HoldMs: wire.WholeSnapshot}
 	for tries := 0; tries < maxSnapshotTries; {
 		resp, err := r.src.SnapshotPart(ctx, req)
 		if errors.Is(err, record.ErrUnsupported) {

@@ -62,7 +62,7 @@ const linesTimeout = 2 * time.Second
 
 // Lines calls Explain through a client.Admin. The lines add to a report, so a node that is older, slow or refuses gives
 // none.
-func Lines(ctx context.Context, client any) []Line {
+func Lines(ctx context.Context, client admin.Client) []Line {
 	ctx, cancel := context.WithTimeout(ctx, linesTimeout)
 	defer cancel()
 	lines, _ := Explain.Call(ctx, client, struct{}{})

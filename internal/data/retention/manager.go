@@ -122,7 +122,7 @@ func New(ctx context.Context, cfg Config) *Manager {
 		ends[g.Group] = g.NextOffset
 	}
 	ages := board.OpenAges("", ends)
-	env.Attach(ages, cfg.Dir)
+	ages.Attach(cfg.Dir.FS, cfg.Dir.Path)
 	m := &Manager{
 		losses: cfg.Losses, progress: cfg.Progress,
 		ctx: ctx, node: cfg.Node, peers: cfg.Peers, view: cfg.View, store: cfg.Store, board: cfg.Board, log: cfg.Logger,

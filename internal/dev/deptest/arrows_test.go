@@ -203,8 +203,8 @@ var arrows = []arrow{
 	{pkg: "internal/dev/...", may: []string{"..."}, why: "tests and tools may use everything"},
 }
 
-// extensions hold the names that many packages share. Every package may import them.
-var extensions = []string{
+// shared lists the small internal packages that every package may import.
+var shared = []string{
 	"internal/base/*", "internal/admin", "internal/env", "internal/data/keep", "internal/data/stranded",
 	"internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/mqtt/route", "internal/rpc",
 }
@@ -212,7 +212,8 @@ var extensions = []string{
 // libraries says which packages may import a library, and why no others. Tests may use
 // any. The first row that fits decides; libraries that no row names are free.
 var libraries = []library{
-	{path: "github.com/cockroachdb/pebble/v2/vfs", may: []string{"storage", "node", "partition", "cmd/edgectl"},
+	{path: "github.com/cockroachdb/pebble/v2/vfs",
+		may: []string{"storage", "node", "node/board", "partition", "cmd/edgectl"},
 		why: "it is the file system that storage.Open takes"},
 	{path: "github.com/cockroachdb/pebble/...", may: []string{"storage"},
 		why: "plain segment files shall be able to replace it without a change elsewhere"},
@@ -295,7 +296,7 @@ func judgeOurs(u use) string {
 		return fmt.Sprintf("%s: imports %s, but no row of arrows in internal/dev/deptest says what package %s may import: add one", u.file, u.imports, u.pkg)
 	}
 	a := arrows[i]
-	if matchesAny(extensions, u.imports) {
+	if matchesAny(shared, u.imports) {
 		return ""
 	}
 	allowed := a.may

@@ -59,13 +59,15 @@ func (w *Watcher) SystemTopics(mayRead func(topic string) bool, add func(topic, 
 }
 
 // List answers the request List.
-func (w *Watcher) List(ctx context.Context, req Request) (l Listing, err error) {
+func (w *Watcher) List(ctx context.Context, caller admin.Caller, req Request) (l Listing, err error) {
+	mayRead := caller.ReadCheck()
 	if req.Reported {
 		l = Listing{Complete: !w.behind.Load(), Devices: w.Dead()}
 	} else {
 		err = w.withTables(ctx, func([]Log) error { l = w.listing(); return nil })
 	}
-	if l.Restrict(admin.MayRead(ctx)); len(l.Devices) > maxListed {
+	l.Restrict(mayRead)
+	if len(l.Devices) > maxListed {
 		l.Devices, l.Truncated = l.Devices[:maxListed], true
 	}
 	return l, err

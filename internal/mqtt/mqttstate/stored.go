@@ -19,7 +19,7 @@ import (
 // Older nodes ignore keys and fields that they do not know. So a field that only helps may be written at any time.
 // What older nodes would have to obey belongs to record.SessionUpdates: KeyUpdate, KeyIndex and Claim.Seen.
 // A ticket belongs to record.LiveMessages. keyFilters and Update.KeepSubs belong to record.LargeLimits.
-// KeyQueue belongs to feature.MQTTQueues.
+// KeyQueue belongs to record.MQTTQueues.
 const (
 	KeyClaim    = "claim/"    // a connection becomes the owner of a session: claim
 	KeySession  = "session/"  // a whole session: StoredSession

@@ -123,6 +123,3 @@ type Keeper interface {
 	// Count returns what readers would lose if the topic were deleted. The losses have no cause.
 	Count(context.Context, Source) ([]loss.Loss, error)
 }
-
-// Start starts the Keeper of an *mqtt.Server, whose exported methods are frozen. Package mqtt sets it during initialization.
-var Start func(server any, survey Surveyor) Keeper
