@@ -15,7 +15,8 @@ import (
 func TestStolen_aNodeThatReturnsStopsAndTheClusterSaysSo(t *testing.T) {
 	t.Parallel()
 	for _, hasSecret := range []bool{true, false} {
-		t.Run(map[bool]string{true: "with a new secret", false: "with certificates alone"}[hasSecret], func(t *testing.T) {
+		name := map[bool]string{true: "with a new secret", false: "with certificates alone"}[hasSecret]
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newFenced(t)
 			names := []string{"pi1", "pi2", "pi3"}
@@ -41,7 +42,8 @@ func TestStolen_aNodeThatReturnsStopsAndTheClusterSaysSo(t *testing.T) {
 
 			back := startNodeWith(t, stolen.cfg.DataDir, func(c *Config, _ *Options) { *c = stolen.cfg }, 0)
 			err := back.ended(t)
-			if !errors.Is(err, metadata.ErrNodeBanned) || !strings.Contains(err.Error(), `node "pi3" was permanently removed`) {
+			if !errors.Is(err, metadata.ErrNodeBanned) ||
+				!strings.Contains(err.Error(), `node "pi3" was permanently removed`) {
 				t.Errorf("it ends with: %v", err)
 			}
 			var found findingList

@@ -85,7 +85,9 @@ func TestTombstone_afterAWrongRecoveryWaitsUntilTheRecordsAreSetAside(t *testing
 		holder = startNodeWith(t, holder.cfg.DataDir, sameDisk, len(nodes), other.Addrs().Gossip)
 
 		time.Sleep(progress.StallAfter)
-		await(t, "the stall", func() bool { return hasProblemWith(holder, "keeps its replica of one/0", "MiB of free space") })
+		await(t, "the stall", func() bool {
+			return hasProblemWith(holder, "keeps its replica of one/0", "MiB of free space")
+		})
 		if !hasReplica(holder, group) {
 			t.Fatal("the replica is gone, although its records are nowhere else")
 		}

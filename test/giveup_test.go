@@ -59,7 +59,8 @@ func TestGiveUp_theOriginalGoesOnBesideItsCopyUntilItIsTold(t *testing.T) {
 	}
 	restored := restoreBeside(t, original)
 	for _, n := range []*node{original, restored} {
-		n.awaitProblem("the original has taken 3 records", "the restored copy has taken 2 records", restored.data+"/edged.sock node give-up")
+		n.awaitProblem("the original has taken 3 records", "the restored copy has taken 2 records",
+			restored.data+"/edged.sock node give-up")
 	}
 	if _, said, code := (ctl{nodes: c.nodes[:1]}).run(t, "node", "give-up"); code != 2 {
 		t.Errorf("without --yes, exit code %d: %s", code, said)

@@ -184,7 +184,8 @@ func TestContract_ofEveryCommand(t *testing.T) {
 				if strings.HasPrefix(c.command, "group") || c.command == "upstream reset" || c.command == "dump" || c.command == "repair" || c.command == "cert" {
 					continue
 				}
-				if c.command == "cert allow" || c.command == "cert new-authority" || c.command == "put-back" || c.command == "node give-up" {
+				if c.command == "cert allow" || c.command == "cert new-authority" || c.command == "put-back" ||
+					c.command == "node give-up" {
 					continue
 				}
 				out, errOut, code := edgectl(t, c.stdin, line)

@@ -13,7 +13,8 @@ import (
 func nodeGiveUpCommand() *cli.Command {
 	cmd := leaf("give-up", "", "end this side of a cluster that runs twice, so that the other side goes on", []cli.Flag{
 		&cli.BoolFlag{Name: "dry-run", Usage: "only show what each side holds", DisableDefaultText: true},
-		&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation; needed without a terminal", DisableDefaultText: true},
+		&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation; needed without a terminal",
+			DisableDefaultText: true},
 	}, nodeGiveUp)
 	cmd.Description = `A restored copy may run beside its original, and two halves of a cluster may
 have removed each other. Both sides then go on, and edgectl status names them.
@@ -57,7 +58,8 @@ func nodeGiveUp(c *cli.Context) error {
 		}
 		switch {
 		case c.Bool("dry-run"):
-			return giveUpResult(c, giveUpJSON{Plan: plan.Lines}, "nothing was changed; run the command without --dry-run to give up")
+			return giveUpResult(c, giveUpJSON{Plan: plan.Lines},
+				"nothing was changed; run the command without --dry-run to give up")
 		case c.Bool("yes"):
 		case !atTerminal(c):
 			return usage(c, "nothing was changed; there is no terminal to ask, so confirm with --yes")

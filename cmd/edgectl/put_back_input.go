@@ -107,7 +107,8 @@ func (in *putBackInput) selected(c *cli.Context, cl client.Admin) ([]putback.Sou
 	filter := mqttFilter(c.String("topic"))
 	if filter != "" {
 		var err error
-		if wanted, err = logTopicsOfFilter(c, cl, filter); err != nil {
+		wanted, err = logTopicsOfFilter(c, cl, filter)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -153,7 +153,8 @@ func TestCommands_areThoseOfTheContract(t *testing.T) {
 		"upstream status", "upstream test", "upstream reset [TOPIC]", "upstream pause [TOPIC…]", "upstream resume [TOPIC…]",
 		"mqtt clients", "mqtt sessions", "mqtt sessions delete [CLIENT…]", "mqtt retained", "mqtt retained delete [MQTT_TOPIC…]",
 		"leader history [TOPIC] [PARTITION]",
-		"bench produce TOPIC", "bench consume TOPIC", "upgrade status", "upgrade finish", "backup DIR", "put-back DIR", "dump DATA_DIR", "repair DATA_DIR",
+		"bench produce TOPIC", "bench consume TOPIC", "upgrade status", "upgrade finish", "backup DIR", "put-back DIR",
+		"dump DATA_DIR", "repair DATA_DIR",
 		"import mosquitto [FILE]", "user add NAME", "user passwd NAME", "user list", "user import", "user remove NAME",
 		"acl allow USER WHAT WHERE", "acl deny USER WHAT WHERE", "acl list [USER]", "acl remove USER WHAT WHERE", "quota set WHO", "quota list", "cert NAME [HOST…]", "cert list", "cert revoke CERTIFICATE", "cert allow CERTIFICATE", "cert secret", "cert new-authority", "completion SHELL", "version",
 	}

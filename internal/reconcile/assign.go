@@ -37,7 +37,9 @@ func assignRange(g *Group) [][]Partition {
 	for _, t := range g.Topics {
 		readers := subscribers[t.ID]
 		// A static member keeps its place when it returns with another id.
-		slices.SortStableFunc(readers, func(a, b int) int { return cmp.Compare(g.Members[a].Instance, g.Members[b].Instance) })
+		slices.SortStableFunc(readers, func(a, b int) int {
+			return cmp.Compare(g.Members[a].Instance, g.Members[b].Instance)
+		})
 		next := int32(0)
 		for rank, i := range readers {
 			left := int32(len(readers) - rank)
@@ -62,7 +64,9 @@ func assignUniform(g *Group) [][]Partition {
 	u := uniform{g.subscribers(), make([][]Partition, len(g.Members))}
 	kept := u.keep(g)
 	topics := slices.Clone(g.Topics) // those with the least choice first
-	slices.SortStableFunc(topics, func(a, b Topic) int { return cmp.Compare(len(u.subscribers[a.ID]), len(u.subscribers[b.ID])) })
+	slices.SortStableFunc(topics, func(a, b Topic) int {
+		return cmp.Compare(len(u.subscribers[a.ID]), len(u.subscribers[b.ID]))
+	})
 	for _, t := range topics {
 		for n := range t.Partitions {
 			if p := (Partition{t.ID, n}); !kept[p] {

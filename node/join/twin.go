@@ -17,8 +17,9 @@ import (
 func TwinError(err error, self record.NodeID, dir string) error {
 	switch {
 	case errors.Is(err, peer.ErrClone):
-		return config.BeyondRestart(fmt.Errorf("%w. Another machine runs as this node, so this card is a copy or has been copied: "+
-			"move %s away and start edged again; this machine then gets an identity of its own", err, dir))
+		return config.BeyondRestart(fmt.Errorf("%w. Another machine runs as this node, "+
+			"so this card is a copy or has been copied: move %s away and start edged again; "+
+			"this machine then gets an identity of its own", err, dir))
 	case IsTwin(err):
 		return config.BeyondRestart(fmt.Errorf("%w. If this card was copied, or a backup was put back, while the original node %d runs elsewhere: move %s away and start edged again; this one then gets an identity of its own. "+
 			"If there is no other node %d, its card lost what it had confirmed, as some do when the power is cut; it may have forgotten votes and records, so it must not keep its identity: "+

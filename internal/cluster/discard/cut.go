@@ -12,8 +12,9 @@ import (
 )
 
 // A leader may replace the entries of a follower that the follower does not know to be committed. Raft guarantees that
-// they were not, unless the leader runs from an old image. Lineage exposes such a leader before it can send an entry, but
-// not if all disks have last run a release without lineage. So entries from that time pass the gate when they are cut.
+// they were not, unless the leader runs from an old image. Lineage exposes such a leader before it can send an entry,
+// but not if all disks have last run a release without lineage. So entries from that time pass the gate when they are
+// cut.
 
 // Inherited is where a log ended when its disk first ran a release with lineage.
 type Inherited struct {

@@ -8,7 +8,7 @@
 //   - A tombstone deletes a replica after a move, a repair or a recovery ([Gate.MayDelete]).
 //   - A leader cuts entries that a release without lineage has written ([Gate.SaveCutEntries]).
 //
-// For example, pi3 is switched off while pi1 and pi2 recover a partition from a log that ends at offset 100. The replica
-// on pi3 has records up to offset 105, and gets a tombstone. When pi3 returns, it finds that the leader has other
-// content from offset 100 on. It sets 5 records aside, deletes the replica, and shows the count in its status.
+// For example, pi3 is switched off while pi1 and pi2 recover a partition from a log that ends at offset 100. The
+// replica on pi3 has records up to offset 105, and gets a tombstone. When pi3 returns, it finds that the leader has
+// other content from offset 100 on. It sets 5 records aside, deletes the replica, and shows the count in its status.
 package discard

@@ -91,7 +91,8 @@ func (g *Gate) Save(r Replica, lacking stranded.Difference) error {
 		return err
 	}
 	g.mayHaveSets.Store(true)
-	g.Warn(fmt.Sprintf("%s has set aside %v of %s/%d, which the cluster lacks", g.NodeName, set.Tally, r.Topic, r.Partition))
+	g.Warn(fmt.Sprintf("%s has set aside %v of %s/%d, which the cluster lacks",
+		g.NodeName, set.Tally, r.Topic, r.Partition))
 	return nil
 }
 

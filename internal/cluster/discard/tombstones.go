@@ -59,8 +59,8 @@ func (g *Gate) MayDelete(p *metadata.Picture, t metadata.Tombstone) bool {
 	return false
 }
 
-// needsComparison reports whether a tombstone would delete records of a topic that lives on. It is false for a topic that
-// the owner has deleted, and for a replica that is too damaged to be read.
+// needsComparison reports whether a tombstone would delete records of a topic that lives on. It is false for a topic
+// that the owner has deleted, and for a replica that is too damaged to be read.
 func (g *Gate) needsComparison(p *metadata.Picture, t metadata.Tombstone) (metadata.Location, bool) {
 	at, exists := p.Group(t.Group)
 	if !exists || !stranded.IsOwnersData(at.Topic.Name) {
@@ -172,7 +172,8 @@ func (g *Gate) clear(ctx context.Context, t metadata.Tombstone) error {
 type formerReplica struct {
 	// lastEpoch is the term of the log's last entry.
 	lastEpoch record.Epoch
-	// committed is the high watermark. After an ordinary move, later records were never acknowledged or are on the leader.
+	// committed is the high watermark. After an ordinary move, later records were never acknowledged or are on the
+	// leader.
 	committed record.Offset
 	// diverged is true if the replica has refused to follow a leader with another log (law 15).
 	diverged bool
@@ -236,7 +237,8 @@ func (g *Gate) findLeader(
 			return node, answer.Epoch, nil
 		}
 		if errors.Is(err, record.ErrUnsupported) {
-			failure = fmt.Errorf("%s has to be upgraded to compare it: %w", g.View.NodeText(node), record.ErrUnsupported)
+			failure = fmt.Errorf("%s has to be upgraded to compare it: %w",
+				g.View.NodeText(node), record.ErrUnsupported)
 		}
 	}
 	return record.NoNode, record.NoEpoch, failure

@@ -11,7 +11,8 @@ import (
 	"edged/record"
 )
 
-// This file chooses among the logs of a survey. It is pure, and every node that has the same reports makes the same choice.
+// This file chooses among the logs of a survey. It is pure, and every node that has the same reports makes the same
+// choice.
 
 // survey is all that a resync is planned from.
 type survey struct {
@@ -148,7 +149,9 @@ func (s *survey) countHealthy(g record.GroupID, ids ...record.ReplicaID) (count 
 
 // healthyNodes returns the nodes that have answered and whose disks are not old, ordered by id.
 func (s *survey) healthyNodes() []record.NodeID {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.reports)), func(id record.NodeID) bool { return s.reports[id].Old })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.reports)), func(id record.NodeID) bool {
+		return s.reports[id].Old
+	})
 }
 
 // isOfTopic reports whether a log belongs to the topic that its group stands for in the cluster.

@@ -14,11 +14,12 @@ import (
 	"edged/record"
 )
 
-// A dispute is between two nodes of one cluster whose records differ, when neither is known to have the cluster's history.
-// Only the owner can end it. This file finds out what each side holds, so that the owner can choose.
+// A dispute is between two nodes of one cluster whose records differ, when neither is known to have the cluster's
+// history. Only the owner can end it. This file finds out what each side holds, so that the owner can choose.
 
 const (
-	// disputeLasts is how long a dispute counts as open after its last sign. Refused handshakes and surveys repeat sooner.
+	// disputeLasts is how long a dispute counts as open after its last sign. Refused handshakes and surveys repeat
+	// sooner.
 	disputeLasts = 2 * longestPause
 	// recountAfter is the least pause before the records of a dispute are counted again.
 	recountAfter = 10 * time.Second
@@ -155,9 +156,11 @@ func describeTally(tally stranded.Tally, err error) (string, error) {
 }
 
 func disputeText(first, second, onlyFirst, onlySecond string) string {
-	return fmt.Sprintf("%[1]s and %[2]s have different histories, because an old image has run. Both keep their data until you choose. "+
+	return fmt.Sprintf("%[1]s and %[2]s have different histories, because an old image has run. "+
+		"Both keep their data until you choose. "+
 		"%[1]s holds %[3]v that %[2]s lacks, and %[2]s holds %[4]v that %[1]s lacks. "+
-		"To go on with %[1]s, run `sudo edgectl node give-up` on %[2]s. To go on with %[2]s, run that command on %[1]s. "+
+		"To go on with %[1]s, run `sudo edgectl node give-up` on %[2]s. "+
+		"To go on with %[2]s, run that command on %[1]s. "+
 		"The node that gives up sets its own records aside, and catches up", first, second, onlyFirst, onlySecond)
 }
 
@@ -195,8 +198,8 @@ func (t *Tracker) onlyOn(ctx context.Context, own, other side, addrs addresses) 
 	return total, nil
 }
 
-// Dispute returns the problem about a dispute in which this node can give up, or "". Another node may already advise the
-// owner to give up here, so Dispute counts the records itself if RunDisputes has not yet done so.
+// Dispute returns the problem about a dispute in which this node can give up, or "". Another node may already advise
+// the owner to give up here, so Dispute counts the records itself if RunDisputes has not yet done so.
 func (t *Tracker) Dispute(ctx context.Context) string {
 	t.mu.Lock()
 	disputes := maps.Clone(t.mu.disputes)

@@ -19,8 +19,8 @@ import (
 const (
 	// stateFile has the state as JSON. It is replaced and synced when this node or a peer begins a run.
 	stateFile = "lineage"
-	// progressFile has a lineage.Table with each peer's last run. It is overwritten without an fsync, so it costs the card
-	// one page at each of the kernel's writebacks. A power cut takes back up to 30 s of it.
+	// progressFile has a lineage.Table with each peer's last run. It is overwritten without an fsync, so it costs the
+	// card one page at each of the kernel's writebacks. A power cut takes back up to 30 s of it.
 	progressFile = "lineage.progress"
 
 	headerBytes  = 8

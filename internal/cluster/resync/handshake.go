@@ -23,7 +23,8 @@ func (t *Tracker) CheckHistory(encoded []byte) error {
 	}
 	own := t.table()
 	old := own.Disputed(other)
-	// The companions of this node see a conflict of lineage too, and keep the other node out. They cannot see a missing start.
+	// The companions of this node see a conflict of lineage too, and keep the other node out. They cannot see a missing
+	// start.
 	overruled := old == self && t.isServingWithout(own, other)
 	if t.lacksStart(own.Nodes[self], other.Nodes[self]) {
 		old = self
@@ -94,8 +95,8 @@ func hasHealthyMajority(own, returned lineage.Table, connected map[record.NodeID
 	return companions > 0 && 2*votes > len(voters)
 }
 
-// lacksStart reports whether a peer knows a start of this node that this disk never had. That is the only evidence about
-// the runs of releases before lineage.
+// lacksStart reports whether a peer knows a start of this node that this disk never had. That is the only evidence
+// about the runs of releases before lineage.
 func (t *Tracker) lacksStart(own, seen lineage.Lineage) bool {
 	highest := t.bootCounter
 	if isMember := !t.Identity.Get().Cluster.IsZero(); isMember && t.View.Host() == nil {
@@ -104,8 +105,8 @@ func (t *Tracker) lacksStart(own, seen lineage.Lineage) bool {
 	return seen.Starts > highest || t.registered.lacksRun(own, seen)
 }
 
-// disputeWith records that a handshake has shown another history of a third node. An old disk learns of its disputes from
-// its plan instead.
+// disputeWith records that a handshake has shown another history of a third node. An old disk learns of its disputes
+// from its plan instead.
 func (t *Tracker) disputeWith(other record.NodeID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -121,9 +122,9 @@ func (t *Tracker) disputeWith(other record.NodeID) {
 	}
 }
 
-// Convict stores that a peer knows a later state of this node than its disk has. seen is the peer's account of this node.
-// The node restarts if its Raft groups are open, or if it needs a higher boot counter. Convict does nothing while a
-// majority serves with this disk; see hasHealthyMajority.
+// Convict stores that a peer knows a later state of this node than its disk has. seen is the peer's account of this
+// node. The node restarts if its Raft groups are open, or if it needs a higher boot counter. Convict does nothing while
+// a majority serves with this disk; see hasHealthyMajority.
 func (t *Tracker) Convict(peer record.NodeID, seen lineage.Lineage) {
 	if faultTrustOldDisk {
 		t.Node.Restart()

@@ -11,8 +11,8 @@ import (
 	"edged/record"
 )
 
-// This file decides how an old disk rejoins its cluster. It is pure: survey.go collects the facts, and resync.go carries
-// the plan out.
+// This file decides how an old disk rejoins its cluster. It is pure: survey.go collects the facts, and resync.go
+// carries the plan out.
 
 // Takeover asks a node to recover the groups in which old disks may have committed entries without the other nodes.
 type Takeover struct {
@@ -41,7 +41,8 @@ type plan struct {
 	// remove has the replicas that the metadata no longer knows. The lost disk has carried out their tombstones.
 	remove []record.GroupID
 	// successors has an entry for each log of this disk that does not go on itself. The entry names the node whose log
-	// goes on instead, or is record.NoNode. The log must pass the gate of package discard before the plan is carried out.
+	// goes on instead, or is record.NoNode. The log must pass the gate of package discard before the plan is carried
+	// out.
 	successors map[record.GroupID]record.NodeID
 
 	takeover Takeover
@@ -89,7 +90,8 @@ func (s *survey) plan() (plan, error) {
 	return p, nil
 }
 
-// checkOldPeers makes sure that each other old disk reports as old. A history that the owner has given up convicts nobody.
+// checkOldPeers makes sure that each other old disk reports as old. A history that the owner has given up convicts
+// nobody.
 func (s *survey) checkOldPeers() error {
 	for _, id := range s.healthyNodes() {
 		own := s.reports[id].History.Nodes[id]
@@ -105,8 +107,8 @@ func (s *survey) checkOldPeers() error {
 // checkHealthyPeers makes sure that the healthy nodes have one history.
 //
 // A node that was off since the image was taken cannot know that the image is old. Together the two may have formed a
-// majority, and have changed logs. That node is then as healthy as the nodes that know the lost disk, and its logs differ
-// from theirs. No rule can tell which side the owner wants.
+// majority, and have changed logs. That node is then as healthy as the nodes that know the lost disk, and its logs
+// differ from theirs. No rule can tell which side the owner wants.
 func (s *survey) checkHealthyPeers() error {
 	if !s.changedAnyLog() {
 		return nil
@@ -134,7 +136,8 @@ func (s *survey) changedAnyLog() bool {
 	return false
 }
 
-// workedWithThisDisk reports whether a node has taken this disk for current after the disk had left the cluster's history.
+// workedWithThisDisk reports whether a node has taken this disk for current after the disk had left the cluster's
+// history.
 func (s *survey) workedWithThisDisk(id record.NodeID) bool {
 	seen := s.reports[id].History.Nodes[s.self]
 	return slices.ContainsFunc(s.unshared, func(run lineage.Run) bool { return seen.Has(run.ID) })
@@ -145,14 +148,15 @@ func afterRecovery(r replica) lineage.Position {
 	return lineage.Position{Term: max(r.End.Term, r.Stored.Term) + metadata.TermSkip/2}
 }
 
-// planMetadata empties this node's copy unless it is the newest copy. The users, marks and assignments of an old copy must
-// not come back.
+// planMetadata empties this node's copy unless it is the newest copy. The users, marks and assignments of an old copy
+// must not come back.
 func (s *survey) planMetadata(p *plan) error {
 	const g = record.MetadataGroup
 	best := s.newest(g, func(r replica) bool { return !r.Old })
 	term := s.highestTerm(g)
 	own := replicaPlan{
-		group: g, replica: metadata.MetadataReplica(s.self), kind: partition.MetadataLog, term: term + 1, floor: best.End,
+		group: g, replica: metadata.MetadataReplica(s.self), kind: partition.MetadataLog,
+		term: term + 1, floor: best.End,
 	}
 	if healthyMajority := 2*s.countHealthy(g, best.Voters...) > len(best.Voters); !healthyMajority {
 		if err := s.checkAllAnswered(g); err != nil {
@@ -239,8 +243,8 @@ func (s *survey) planRescue(p *plan, held metadata.Held) (replica, error) {
 	}
 	if chosen.ID == 0 {
 		if s.reports[s.self].Replicas[g].Damaged {
-			return replica{}, fmt.Errorf("the only replica of %s/%d is damaged; save it with `edgectl dump`, and delete the topic",
-				held.Topic.Name, held.Number)
+			return replica{}, fmt.Errorf("the only replica of %s/%d is damaged; "+
+				"save it with `edgectl dump`, and delete the topic", held.Topic.Name, held.Number)
 		}
 		rescue.Node = s.self
 	}
@@ -262,7 +266,8 @@ func (s *survey) planFormer(p *plan, g record.GroupID) {
 	}
 	// The replica stays until the node carries out the tombstone. Its records go now, while their history is known.
 	p.replicas = append(p.replicas, replicaPlan{
-		group: g, replica: stored.ID, empty: stored.Stored.Next > 0, term: stored.Term + 1, floor: afterRecovery(stored),
+		group: g, replica: stored.ID, empty: stored.Stored.Next > 0,
+		term: stored.Term + 1, floor: afterRecovery(stored),
 	})
 }
 
@@ -276,8 +281,8 @@ func (s *survey) successor(g record.GroupID, goesOn record.ReplicaID) record.Nod
 	return node
 }
 
-// intact reports whether a healthy replica was part of every majority of a partition. One of two replicas is enough only
-// if the metadata has every mark, because the other replica may have continued alone.
+// intact reports whether a healthy replica was part of every majority of a partition. One of two replicas is enough
+// only if the metadata has every mark, because the other replica may have continued alone.
 func (s *survey) intact(part *metadata.Partition, best replica, marksKnown bool) bool {
 	inEveryMajority := func(voters []record.ReplicaID) bool {
 		healthy := s.countHealthy(part.Group, voters...)

@@ -32,8 +32,9 @@ func newSite(t *testing.T, count record.NodeID, voters, holders nodes) site {
 			t.Fatal(err)
 		}
 	}
-	s := site{&survey{self: 1, picture: c.Picture(), reports: map[record.NodeID]report{}, unshared: []lineage.Run{{ID: 9, Start: 100}},
-		covered: map[contest]bool{}},
+	s := site{&survey{self: 1, picture: c.Picture(), reports: map[record.NodeID]report{},
+		unshared: []lineage.Run{{ID: 9, Start: 100}},
+		covered:  map[contest]bool{}},
 		c.Picture().Topic("t").Partitions[0]}
 	log := logOf(3, 30)
 	for _, id := range voters {
@@ -41,7 +42,8 @@ func newSite(t *testing.T, count record.NodeID, voters, holders nodes) site {
 	}
 	for id := record.NodeID(1); id <= count; id++ {
 		log.ID = metadata.MetadataReplica(id)
-		s.reports[id] = report{Replicas: map[record.GroupID]replica{record.MetadataGroup: log}, History: lineage.Table{From: id, Nodes: map[record.NodeID]lineage.Lineage{}}}
+		s.reports[id] = report{Replicas: map[record.GroupID]replica{record.MetadataGroup: log},
+			History: lineage.Table{From: id, Nodes: map[record.NodeID]lineage.Lineage{}}}
 	}
 	for _, log.ID = range s.part.Replicas {
 		log.Voters = s.part.Replicas
@@ -111,7 +113,8 @@ func (s site) outcome() string {
 		return err.Error()
 	}
 	own := p.replicas[1]
-	text := fmt.Sprintf("%s, term %d, floor %v", map[bool]string{false: "keeps", true: "empties"}[own.empty], own.term, own.floor)
+	text := fmt.Sprintf("%s, term %d, floor %v", map[bool]string{false: "keeps", true: "empties"}[own.empty], own.term,
+		own.floor)
 	if successor, compared := p.successors[s.part.Group]; compared {
 		text += fmt.Sprintf(", compares with %d", successor)
 	}
@@ -165,7 +168,9 @@ func TestPlan(t *testing.T) {
 			s.withoutLineage(1, 2, 20)
 			s.change(1, func(r *replica) { r.Topic = record.TopicID{2} })
 		}, "empties, term 3, floor {50000 0}, compares with -1, partition to 1"},
-		{"a replica from after the image", 3, three, three, func(s site) { delete(s.reports[1].Replicas, s.part.Group) },
+		{"a replica from after the image", 3, three, three, func(s site) {
+			delete(s.reports[1].Replicas, s.part.Group)
+		},
 			"empties, term 4, floor {3 30}"},
 		{"went on without records", 3, three, three, func(s site) { s.wentOn(1, 0) }, beginsAgain},
 		{"went on with records", 3, three, three, func(s site) { s.wentOn(1, 5) }, beginsAgain},
@@ -197,7 +202,9 @@ func TestPlan(t *testing.T) {
 		{"the partner is damaged", 3, three, two, func(s site) { s.change(2, func(r *replica) { r.Damaged = true }) },
 			"pi2 has a damaged replica, which may have newer records"},
 		{"half of the voters are healthy", 2, two, two, nothing, handsOver},
-		{"its own log is the longest", 3, three, three, func(s site) { s.change(1, func(r *replica) { r.End.Term = 4 }) },
+		{"its own log is the longest", 3, three, three, func(s site) {
+			s.change(1, func(r *replica) { r.End.Term = 4 })
+		},
 			catchesUp},
 		{"a removed replica has the longest log", 3, nodes{1}, two, func(s site) {
 			removed := logOf(3, 99)
@@ -222,7 +229,8 @@ func TestPlan(t *testing.T) {
 func TestPlan_discardsOldMetadataAndUnknownReplicas(t *testing.T) {
 	s := newSite(t, 2, nodes{2}, nodes{1, 2})
 	s.reports[1].Replicas[999] = replica{ID: record.MakeReplicaID(1, 1)}
-	if p, err := s.plan(); err != nil || !p.replicas[0].empty || len(p.remove) != 1 || p.remove[0] != 999 || p.successors[999] != record.NoNode {
+	if p, err := s.plan(); err != nil || !p.replicas[0].empty || len(p.remove) != 1 || p.remove[0] != 999 ||
+		p.successors[999] != record.NoNode {
 		t.Errorf("%+v, %v", p, err)
 	}
 }

@@ -38,9 +38,9 @@ type replica struct {
 	Topic record.TopicID
 	// Term is the newest term in which the replica has voted or acknowledged.
 	Term uint64
-	// End and Next say where the log ends in the cluster's history. On a healthy disk that is the end of the log. On an old
-	// disk it is where the disk left that history, or zero if no shared history is known. So the Ends of all replicas
-	// can be compared as in an election.
+	// End and Next say where the log ends in the cluster's history. On a healthy disk that is the end of the log. On an
+	// old disk it is where the disk left that history, or zero if no shared history is known. So the Ends of all
+	// replicas can be compared as in an election.
 	End  lineage.Position
 	Next record.Offset
 	// Stored is where the log really ends. Old images reuse terms and indexes, so it proves nothing about another log.

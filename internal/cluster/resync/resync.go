@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// retryPause is the least pause between two surveys. A survey that has read whole logs is followed by a longer pause:
-	// the node spends at most 1 part in restRatio of its time on them.
+	// retryPause is the least pause between two surveys. A survey that has read whole logs is followed by a longer
+	// pause: the node spends at most 1 part in restRatio of its time on them.
 	retryPause = time.Second
 	restRatio  = 4
 	// longestPause lets the node notice soon that the owner has done what the node waits for.
@@ -109,8 +109,8 @@ func (t *Tracker) requestTakeover(ctx context.Context, p plan, addr string) erro
 	}
 }
 
-// setAside takes each log that does not go on through the gate. A log with records that its successor lacks cannot catch
-// up, so the plan then empties the log.
+// setAside takes each log that does not go on through the gate. A log with records that its successor lacks cannot
+// catch up, so the plan then empties the log.
 func (t *Tracker) setAside(ctx context.Context, s *survey, p *plan, addrs addresses) error {
 	own := s.reports[s.self]
 	ownPicture, _ := own.picture(t.Features) // Without it, the cluster's metadata names the topics.
@@ -122,10 +122,14 @@ func (t *Tracker) setAside(ctx context.Context, s *survey, p *plan, addrs addres
 		}
 		successor := p.successors[g]
 		comparison := stranded.Comparison{
-			Own: t.logOn(s.self, addrs, g), Other: t.logOn(successor, addrs, g), Range: stranded.Whole, Shared: stored.Next,
+			Own:    t.logOn(s.self, addrs, g),
+			Other:  t.logOn(successor, addrs, g),
+			Range:  stranded.Whole,
+			Shared: stored.Next,
 		}
 		lacking, err := stranded.Lacking(ctx, comparison)
-		if errors.Is(err, record.ErrUnsupported) { // An earlier release cannot show its log, so only lineage proves anything.
+		if errors.Is(err, record.ErrUnsupported) {
+			// An earlier release cannot show its log, so only lineage proves anything.
 			comparison.Other = stranded.NoLog
 			lacking, err = stranded.Lacking(ctx, comparison)
 		}
@@ -170,8 +174,8 @@ func (t *Tracker) carryOut(s *survey, p plan) error {
 	}
 	text := fmt.Sprintf("the old disk of %s catches up from the other nodes", t.NodeName)
 	if count := len(p.takeover.Partitions); count > 0 {
-		text += fmt.Sprintf(". The offsets of %s jump ahead, because records that only the lost disk held would be missing",
-			units.Count(count, "partition"))
+		text += fmt.Sprintf(". The offsets of %s jump ahead, "+
+			"because records that only the lost disk held would be missing", units.Count(count, "partition"))
 	}
 	t.Node.Event(text)
 	return nil

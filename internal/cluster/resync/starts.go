@@ -23,8 +23,8 @@ func runID(boot record.BootID) uint32 { return uint32(boot) | 1 }
 type starts struct {
 	runs     map[uint32]bool
 	counters map[uint64]bool
-	// members has the last registered start of each node. A node without a leader has not applied the end of its log, so its
-	// live copy of the metadata may know less.
+	// members has the last registered start of each node. A node without a leader has not applied the end of its log,
+	// so its live copy of the metadata may know less.
 	members []*metadata.Node
 }
 

@@ -15,8 +15,8 @@ const (
 	maxRuns = 1024
 	// recentStarts is the number of last runs for which the ends of the logs are kept, beside those that pinned lists.
 	recentStarts = 4
-	// maxSeen bounds the other nodes that are remembered. Removed nodes stay while there is room, because two members may
-	// still disagree about them.
+	// maxSeen bounds the other nodes that are remembered. Removed nodes stay while there is room, because two members
+	// may still disagree about them.
 	maxSeen = metadata.MaxNodes
 )
 
@@ -53,9 +53,10 @@ type verdict struct {
 	Since uint32 `json:"since"`
 	// Shared is true if a peer has known one of the runs of this disk.
 	//
-	// Only then are the logs known to have been the cluster's at the start of run Since. Without such a run, the lineage
-	// says nothing about the logs: it began on a disk that already had them, and an earlier release may have written them
-	// after the disk had left the cluster. Such a disk shares no history, however its terms and indexes look.
+	// Only then are the logs known to have been the cluster's at the start of run Since. Without such a run, the
+	// lineage says nothing about the logs: it began on a disk that already had them, and an earlier release may have
+	// written them after the disk had left the cluster. Such a disk shares no history, however its terms and indexes
+	// look.
 	Shared bool `json:"shared,omitempty"`
 	// GaveUp is true if the owner has chosen the history of another node over that of this disk.
 	GaveUp bool `json:"gave_up,omitempty"`
@@ -129,8 +130,8 @@ func (s *state) convict(peer record.NodeID, seen lineage.Lineage) bool {
 	}
 	found := verdict{Shared: sharedRuns > 0 || faultTrustUnsharedLog}
 	if sharedRuns > 0 {
-		// An image may have been taken during the last shared run, and have taken this disk's place. The rest of that run
-		// is then not shared.
+		// An image may have been taken during the last shared run, and have taken this disk's place. The rest of that
+		// run is then not shared.
 		lastShared := lineage.Lineage{Incarnation: s.Own.Incarnation, Runs: runs[sharedRuns-1 : sharedRuns]}
 		if lineage.Forked(lastShared, seen) {
 			sharedRuns--

@@ -88,7 +88,8 @@ func (t *Tracker) compareRivals(ctx context.Context, s *survey, addrs addresses)
 			Shared: min(longer.Next, rival.Next),
 		})
 		if err != nil {
-			return fmt.Errorf("it compares the records of %s with those of %s: %w", s.name(c.rival), s.name(c.longer), err)
+			return fmt.Errorf("it compares the records of %s with those of %s: %w",
+				s.name(c.rival), s.name(c.longer), err)
 		}
 		s.covered[c] = lacking.Records == 0
 	}

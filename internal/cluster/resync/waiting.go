@@ -44,8 +44,8 @@ func (t *Tracker) waitFor(ctx context.Context, cause error, addrs addresses) err
 	case errors.As(cause, new(*stranded.NoRoomError)):
 		cause = fmt.Errorf("%w. Free that space on %s", cause, t.NodeName)
 	default:
-		cause = fmt.Errorf("%w. Start all other nodes. If a node is lost, switch %s off and run `edgectl node recover` on another node",
-			cause, t.NodeName)
+		cause = fmt.Errorf("%w. Start all other nodes. "+
+			"If a node is lost, switch %s off and run `edgectl node recover` on another node", cause, t.NodeName)
 	}
 	t.mu.Lock()
 	t.mu.waiting = cause
@@ -69,7 +69,8 @@ func (t *Tracker) Waiting() string {
 	if t.mu.Old == nil {
 		return ""
 	}
-	text := fmt.Sprintf("the disk of %s is older than its cluster, as an old image is, so %[1]s takes no records yet", t.NodeName)
+	text := fmt.Sprintf("the disk of %s is older than its cluster, as an old image is, so %[1]s takes no records yet",
+		t.NodeName)
 	if t.mu.Old.GaveUp {
 		text = fmt.Sprintf("%s has given up its history, and takes no records yet", t.NodeName)
 	}

@@ -32,8 +32,9 @@ func TestWindow_verdicts(t *testing.T) {
 		"an equal time stays":         {true, records{a}, records{b}, []verdict{superseded}},
 		"a later time proves nothing": {true, records{a}, records{older}, []verdict{superseded}},
 		"a successor is written":      {true, records{a, b}, records{older, a}, []verdict{held, lacking}},
-		"only the last may win":       {true, records{value("x", 9), older}, records{a}, []verdict{superseded, superseded}},
-		"a change since then stays":   {true, records{a, b}, records{a, older}, []verdict{held, superseded}},
+		"only the last may win": {true, records{value("x", 9), older}, records{a},
+			[]verdict{superseded, superseded}},
+		"a change since then stays": {true, records{a, b}, records{a, older}, []verdict{held, superseded}},
 	} {
 		w := newWindow(c.compacted)
 		for _, r := range c.source {

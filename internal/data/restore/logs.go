@@ -206,7 +206,8 @@ func (r *run) writeSessions(w *repair.LogWriter, p backup.Partition) (err error)
 
 // revise notes what the old state of MQTT waited for, and fits its queues to the restored logs.
 func (r *run) revise(table *mqttstate.Table) (err error) {
-	if r.queues, err = r.openQueues(&table.Queues); err != nil {
+	r.queues, err = r.openQueues(&table.Queues)
+	if err != nil {
 		return err
 	}
 	r.noteSessions(table)

@@ -145,7 +145,8 @@ func (q *queues) fill(src queue.Source, hole record.Batch, use func(record.Batch
 		}
 		for len(records) > 0 {
 			var batch record.Batch
-			if batch, records, err = batchOf(records); err != nil {
+			batch, records, err = batchOf(records)
+			if err != nil {
 				return err
 			}
 			if err := leaveOut(batch.BaseOffset()); err != nil {

@@ -91,7 +91,8 @@ func (s *site) groups() []byte {
 		"app": 2, "done": 12, upstream: 2, upstream + ".cloud": 2, upstream + ".removed": 2,
 	} {
 		commit := consumergroup.TopicCommit{Name: "mqtt", First: first, Parts: []consumergroup.Commit{{Offset: at}}}
-		commands = append(commands, &consumergroup.CommitOffsets{Group: group, Topics: []consumergroup.TopicCommit{commit}})
+		commands = append(commands,
+			&consumergroup.CommitOffsets{Group: group, Topics: []consumergroup.TopicCommit{commit}})
 	}
 	for i, cmd := range commands {
 		data, err := consumergroup.Encode(1, cmd)
@@ -225,7 +226,8 @@ func TestRun_eachReaderGetsWhatItWaitedForOrIsNamed(t *testing.T) {
 			losses: "session $share/g/cmd 8, session pump 8, group app 5, upstream  5, bridge cloud 5"},
 		"a disk that is too small": {queue: siteQueue(), options: Options{FS: nearlyFull{vfs.NewMem()}}, log: "10 11",
 			losses: sessions + "group app 8, upstream  8", queued: "before 10 in 2 chunks"},
-		"a damaged log": {queue: siteQueue(), damaged: "mqtt", position: record.BatchHeaderSize + 1, log: "2 4 6 8 10 11",
+		"a damaged log": {queue: siteQueue(), damaged: "mqtt", position: record.BatchHeaderSize + 1,
+			log:    "2 4 6 8 10 11",
 			losses: sessions + "group app 4, upstream  4"},
 		"a damaged end of the log": {queue: siteQueue(), damaged: "mqtt", position: -1, log: "0 1 2 3 4 6 8",
 			losses: "session $share/g/cmd 6, session pump 6, group app 5, upstream  5, bridge cloud 2"},

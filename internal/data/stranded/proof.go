@@ -28,8 +28,8 @@ type Digest struct {
 
 // Page describes a part of a log.
 type Page struct {
-	// Verbatim is the offset from which the log holds its batches as they were written. Retention has deleted the earlier
-	// batches, or compaction has rewritten them.
+	// Verbatim is the offset from which the log holds its batches as they were written. Retention has deleted the
+	// earlier batches, or compaction has rewritten them.
 	Verbatim record.Offset
 	End      record.Offset // End is the offset after the whole log.
 	Digests  []Digest

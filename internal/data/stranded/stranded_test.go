@@ -49,7 +49,8 @@ func newLog(t *testing.T, values ...string) testLog {
 		}
 	})
 	l := testLog{Log{Store: store, Group: group}, t, d}
-	l.commit(storage.Update{Reset: &storage.Base{}, HardState: &storage.HardState{Term: 1}, Checkpoint: checkpointAt(0)})
+	l.commit(storage.Update{Reset: &storage.Base{}, HardState: &storage.HardState{Term: 1},
+		Checkpoint: checkpointAt(0)})
 	l.add(values...)
 	return l
 }
@@ -69,7 +70,8 @@ func (l testLog) commit(u storage.Update) {
 	}
 }
 
-// add appends one batch for each value. The value "txn" is in a transaction, which the next value "commit" or "abort" ends.
+// add appends one batch for each value. The value "txn" is in a transaction, which the next value "commit" or "abort"
+// ends.
 func (l testLog) add(values ...string) {
 	l.t.Helper()
 	_, last, next, _ := l.Store.Bounds(group)
@@ -151,9 +153,11 @@ func TestSetAside_keepsExactlyWhatTheOtherLogDoesNotProvablyHold(t *testing.T) {
 		{name: "a longer log", own: "a b c", other: "a", want: "b c"},
 		{name: "the same offsets and terms with other content", own: "a b c", other: "a x y z", want: "b c"},
 		{name: "content outweighs a history that is said to be shared", own: "a b", other: "a x", shared: 2, want: "b"},
-		{name: "a later match proves what retention has deleted", own: "a b c d", other: "a b c x", otherStart: 2, want: "d"},
+		{name: "a later match proves what retention has deleted", own: "a b c d", other: "a b c x", otherStart: 2,
+			want: "d"},
 		{name: "deleted without any proof", own: "a b", other: "a b c", otherStart: 3, want: "a b"},
-		{name: "deleted within the shared history", own: "a b x", other: "a b c d", otherStart: 4, shared: 2, want: "x"},
+		{name: "deleted within the shared history", own: "a b x", other: "a b c d", otherStart: 4, shared: 2,
+			want: "x"},
 		{name: "aborted and open transactions", own: "a txn abort b txn", other: "a", want: "b"},
 		{name: "a transaction that the other log aborts", own: "txn commit", other: "txn abort", want: "txn"},
 		{name: "a transaction that both commit", own: "txn commit", other: "txn commit"},

@@ -60,7 +60,8 @@ func (l *ledger) checkBackup(backup holding, finished map[*transaction]bool) {
 			l.decide(t, committed, "a backup has it")
 		}
 		for _, r := range t.writes {
-			if (some || finished[t] && t.verdict == committed) && r.part.topic.name == ledgerTopic && r.offset >= 0 && !held(r) {
+			expected := some || (finished[t] && t.verdict == committed)
+			if expected && r.part.topic.name == ledgerTopic && r.offset >= 0 && !held(r) {
 				l.w.fail(lawBackup, "it lacks %v of %v", r, t)
 			}
 		}

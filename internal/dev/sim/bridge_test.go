@@ -106,7 +106,8 @@ func (f *flow) missing() (all []string) {
 	defer f.mu.Unlock()
 	for i, m := range f.messages {
 		if !m.arrived {
-			all = append(all, fmt.Sprintf("message %d of %d (%s, acknowledged: %v)", i+1, len(f.messages), m.topic, m.acked))
+			all = append(all, fmt.Sprintf("message %d of %d (%s, acknowledged: %v)", i+1, len(f.messages), m.topic,
+				m.acked))
 		}
 	}
 	return all
@@ -265,7 +266,8 @@ func (e *bridgeEnd) start(w *world, clientID string) {
 
 func (w *world) awaitSubscribed(device, remote *bridgeEnd) {
 	if !w.await(settleWithin, func() bool { return device.subscribed.Load() && remote.subscribed.Load() }) {
-		w.fail(lawLive, "the device has subscribed: %v, the bridge: %v", device.subscribed.Load(), remote.subscribed.Load())
+		w.fail(lawLive, "the device has subscribed: %v, the bridge: %v", device.subscribed.Load(),
+			remote.subscribed.Load())
 	}
 }
 
@@ -275,7 +277,8 @@ const smallLog = "16384"
 // limitMQTT sets retention.bytes of MQTT's log topic.
 func limitMQTT(w *world, bytes string) {
 	if !w.change(formWithin, func(ctx context.Context, b wire.Broker) error {
-		return b.AlterTopic(ctx, wire.AlterTopicRequest{Name: mqttTopic, Set: map[string]string{"retention.bytes": bytes}})
+		return b.AlterTopic(ctx,
+			wire.AlterTopicRequest{Name: mqttTopic, Set: map[string]string{"retention.bytes": bytes}})
 	}) {
 		w.fail(lawLive, "the log topic of MQTT cannot be altered")
 	}
@@ -285,7 +288,8 @@ func limitMQTT(w *world, bytes string) {
 func (e *bridgeEnd) connect(w *world, clientID string) {
 	expiry := uint32(math.MaxUint32) // as long as the cluster allows
 	hello := &packets.Connect{
-		ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: clientID, Properties: &packets.Properties{SessionExpiryInterval: &expiry},
+		ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: clientID,
+		Properties:   &packets.Properties{SessionExpiryInterval: &expiry},
 		UsernameFlag: w.hasUsers(), Username: adminName, PasswordFlag: w.hasUsers(), Password: []byte(adminPassword),
 	}
 	for rng := newRouter(w, 7401).rng; !e.closed.Load(); time.Sleep(300 * time.Millisecond) {

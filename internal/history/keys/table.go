@@ -39,7 +39,7 @@ type part struct {
 	start, end record.Offset     // of the log
 	firstEnd   record.Offset     // end, when the entries were empty
 	floor      record.Offset     // the limits have dropped the keys before it
-	omitted    record.Offset     // follows the newest record that has too long a key, is unreadable or was evicted as old
+	omitted    record.Offset     // follows the newest record that is unreadable, or was left out
 	chunk      record.Offset     // how many offsets to read next
 }
 

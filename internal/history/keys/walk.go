@@ -192,7 +192,8 @@ func (k *Walk) batch(b record.Batch, r *record.Record, visit func(*record.Record
 	if b.Codec() == record.None && !b.IsLost() {
 		for rest := []byte(b[record.BatchHeaderSize:]); len(rest) > 0; {
 			var ok bool
-			if k.headers, rest, ok = parse(b, rest, r); !ok || k.Headers && r.Offset >= k.Next && k.selects(r) {
+			k.headers, rest, ok = parse(b, rest, r)
+			if !ok || (k.Headers && r.Offset >= k.Next && k.selects(r)) {
 				return k.scan(b, r, visit)
 			}
 			if !k.take(r, visit) {

@@ -327,7 +327,8 @@ func (r *reading) planDetail(key string, s summary.Summary) bool {
 
 // plan notes records to read, and reports whether that is possible.
 func (r *reading) plan(s span) bool {
-	ok := len(r.spans) < maxSpans && s.Partition >= 0 && int(s.Partition) < len(r.starts) && s.From >= r.starts[s.Partition]
+	ok := len(r.spans) < maxSpans && s.Partition >= 0 && int(s.Partition) < len(r.starts) &&
+		s.From >= r.starts[s.Partition]
 	if ok {
 		r.spans = append(r.spans, s)
 	}
