@@ -1,23 +1,42 @@
 package keep
 
 import (
-	"maps"
 	"slices"
 	"strconv"
 )
 
-// This file concerns mapped MQTT topics only: nodes give no other topic a size limit.
+// A node gives a mapped MQTT topic a size limit on its own, so that messages cannot fill the disk. No other topic gets
+// such an automatic limit. The state of the limit is stored in two settings of the topic:
+//
+//	state       sizeKey        originKey
+//	in force    the limit      the limit
+//	lifted      not set        the limit
+//	replaced    the owner's    chosenByOwner
+//	removed     not set        not set
+//
+// Only the owner's changes move the state (see Change.ByOwner):
+//
+//	in force ------------ sets a time ------> lifted
+//	in force or lifted -- unsets the size --> removed
+//	any state ----------- sets a size ------> replaced
 
 const (
-	timeKey, sizeKey = string(ByTime), string(BySize)
-	// originKey records who chose retention.bytes: it holds the size that a node chose, or byOwner. It is a setting of
-	// Kafka that every release stores and ignores, so it needs no feature flag.
+	timeKey = string(ByTime)
+	sizeKey = string(BySize)
+	// originKey records who chose the size limit. It is a setting of Kafka that every release stores and ignores, so it
+	// needs no feature flag.
 	originKey = "local.retention.bytes"
-	byOwner   = "-2" // Kafka's default
+	// chosenByOwner is the value of originKey for a size that the owner has set. It is Kafka's default for that key.
+	chosenByOwner = "-2"
 )
 
-// MinAutomatic is the smallest automatic limit. It holds a few messages of the largest size.
-const MinAutomatic = 4 << 20
+const (
+	mebibyte = 1 << 20
+	gibibyte = 1 << 30
+)
+
+// MinAutomatic is the smallest automatic limit, in bytes. It holds a few messages of the largest size.
+const MinAutomatic = 4 * mebibyte
 
 // AutomaticSettings returns the settings for a size limit that a node has chosen.
 func AutomaticSettings(limit int64) map[string]string {
@@ -25,64 +44,66 @@ func AutomaticSettings(limit int64) map[string]string {
 	return map[string]string{sizeKey: text, originKey: text}
 }
 
-// Automatic returns the size limit that a node chose for a topic, also after a time has lifted it. It returns 0 if the
-// owner has decided on the size.
-//
-// Older releases did not record who chose. They chose whole MiB, so such a limit counts as automatic, unless it is
-// whole GiB.
+// Automatic returns the size limit that a node chose for a topic, whether the limit is in force or lifted. It returns 0
+// if the owner has decided on the size.
 func Automatic(settings map[string]string) int64 {
-	size, origin := settings[sizeKey], settings[originKey]
+	size := settings[sizeKey]
+	origin := settings[originKey]
 	if origin == "" {
-		if n, err := strconv.ParseInt(size, 10, 64); err == nil && n >= MinAutomatic && n%(1<<20) == 0 && n%(1<<30) != 0 {
-			return n
-		}
-	} else if n, err := strconv.ParseInt(origin, 10, 64); err == nil && n >= MinAutomatic && (size == "" || size == origin) {
-		return n
+		return automaticOfOlderRelease(size)
 	}
-	return 0
+	limit, err := strconv.ParseInt(origin, 10, 64)
+	if err != nil || limit < MinAutomatic {
+		return 0
+	}
+	inForce := size == origin
+	lifted := size == ""
+	if !inForce && !lifted {
+		// The owner has changed the size through a node of an older release, which leaves originKey as it is.
+		return 0
+	}
+	return limit
 }
 
-// Created returns the settings to store for a new topic.
+// automaticOfOlderRelease is Automatic for a topic without originKey. Older releases did not record who chose the size.
+// They chose whole MiB, so such a size counts as automatic. A size of whole GiB counts as the owner's.
+func automaticOfOlderRelease(size string) int64 {
+	limit, err := strconv.ParseInt(size, 10, 64)
+	if err != nil || limit < MinAutomatic {
+		return 0
+	}
+	wholeMiB := limit%mebibyte == 0
+	wholeGiB := limit%gibibyte == 0
+	if !wholeMiB || wholeGiB {
+		return 0
+	}
+	return limit
+}
+
+// Created returns the settings to store for a new topic. If the owner's size could be taken for the automatic limit of
+// an older release, the result records that the owner chose it.
 func Created(settings map[string]string) map[string]string {
-	if settings[originKey] != "" || Automatic(settings) == 0 {
+	ambiguous := settings[originKey] == "" && Automatic(settings) != 0
+	if !ambiguous {
 		return settings
 	}
-	return Change{Set: settings}.with(originKey, byOwner).Set
+	return Change{Set: settings}.setting(originKey, chosenByOwner).Set
 }
 
-// ByOwner completes the owner's change of a topic with these settings. A time lifts the automatic limit, and a size
-// replaces it.
+// ByOwner completes the owner's change of a topic that has these settings. A new size replaces the automatic limit, a
+// new time lifts the limit, and unsetting the size removes the limit.
 func (c Change) ByOwner(settings map[string]string) Change {
-	switch automatic := Automatic(settings); {
-	case c.Set[sizeKey] != "":
-		return c.with(originKey, byOwner)
-	case automatic > 0 && c.Set[timeKey] != "":
-		return c.with(sizeKey, "").with(originKey, strconv.FormatInt(automatic, 10))
+	automatic := Automatic(settings)
+	setsSize := c.Set[sizeKey] != ""
+	setsTime := c.Set[timeKey] != ""
+	switch {
+	case setsSize:
+		return c.setting(originKey, chosenByOwner)
+	case automatic > 0 && setsTime:
+		// The origin is written again, because a topic of an older release lacks it, and a Kafka client may unset it.
+		return c.unsetting(sizeKey).setting(originKey, strconv.FormatInt(automatic, 10))
 	case automatic > 0 && slices.Contains(c.Unset, sizeKey):
-		return c.with(originKey, "")
+		return c.unsetting(originKey)
 	}
 	return c
-}
-
-// with returns a copy that sets a key, or unsets it if value is empty.
-func (c Change) with(key, value string) Change {
-	c.Set = Change{Unset: []string{key}}.Apply(c.Set)
-	c.Unset = slices.DeleteFunc(slices.Clone(c.Unset), func(k string) bool { return k == key })
-	if value == "" {
-		c.Unset = append(c.Unset, key)
-	} else {
-		c.Set[key] = value
-	}
-	return c
-}
-
-// Apply returns a changed copy of settings.
-func (c Change) Apply(settings map[string]string) map[string]string {
-	out := map[string]string{}
-	maps.Copy(out, settings)
-	for _, key := range c.Unset {
-		delete(out, key)
-	}
-	maps.Copy(out, c.Set)
-	return out
 }

@@ -6,106 +6,106 @@ import (
 	"edged/record"
 )
 
-// Unlimited is a time or a size that deletes nothing.
-const Unlimited = -1
-
 // Limit is a reason to delete records. The values are protocol.
 type Limit string
 
-// The limits.
 const (
-	NoLimit   Limit = ""
-	ByTime    Limit = "retention.ms"
-	BySize    Limit = "retention.bytes"
-	ByDisk    Limit = "disk space"
+	// NoLimit means that nothing deletes records.
+	NoLimit Limit = ""
+	// ByTime deletes the records that are older than Policy.Ms.
+	ByTime Limit = "retention.ms"
+	// BySize deletes the oldest records of a partition that is larger than Policy.Bytes.
+	BySize Limit = "retention.bytes"
+	// ByDisk deletes the records whose space the disk of a replica needs.
+	ByDisk Limit = "disk space"
+	// ByRequest deletes the records that their writer has replaced by newer records.
 	ByRequest Limit = "newer records"
 )
 
-// Policy is what the settings of a topic say.
-type Policy struct {
-	Ms, Bytes   int64 // or Unlimited; Bytes is for each partition
-	OwnTime     bool  // the owner has set Ms
-	Automatic   int64 // see the function Automatic
-	Compacts    bool
-	CompactOnly bool // neither time, size nor the disk deletes
-	Forwards    bool // the topic has an upstream
-	// Time always waits for the upstream and for readers. These make the other limits wait too.
-	WaitsForUpstream, WaitsForReaders bool
-}
-
-// Lifted reports whether the owner's time has lifted the automatic size limit. Then a nearly full disk deletes the
-// oldest records, but leaves as much as that limit did.
-func (p Policy) Lifted() bool { return p.Automatic > 0 && p.Bytes == Unlimited && !p.CompactOnly }
-
-// Stricter returns p with only those limits that can delete records which before keeps.
-func (p Policy) Stricter(before Policy) Policy {
-	if before.CompactOnly || before.Forwards && !p.Forwards {
-		return p
-	}
-	if before.Ms != Unlimited && p.Ms >= before.Ms {
-		p.Ms = Unlimited
-	}
-	released := before.WaitsForUpstream && !p.WaitsForUpstream || before.WaitsForReaders && !p.WaitsForReaders
-	if before.Bytes != Unlimited && p.Bytes >= before.Bytes && !released {
-		p.Bytes = Unlimited
-	}
-	return p
-}
-
-// Log is what is known of a partition. Each offset after End says something of the records before it, so 0 says nothing.
+// Log is what the caller has measured of a partition. Each offset after End is an exclusive upper bound: its comment
+// describes the records before that offset, and 0 means that there are none.
 type Log struct {
-	Start, End record.Offset // of the committed records
+	// Start is the offset of the first record, and End is the offset after the last committed record.
+	Start, End record.Offset
 
-	Expired    record.Offset // their timestamps are older than Policy.Ms
-	Unstamped  record.Offset // their timestamps are of a clock that was never set
-	Settled    record.Offset // they arrived at least Policy.Ms ago, by the monotonic clock
-	Oversize   record.Offset // they exceed Policy.Bytes
-	Crowded    record.Offset // a disk needs their space
-	Superseded record.Offset // newer records replace them
+	// Expired bounds the records whose timestamps are older than Policy.Ms.
+	Expired record.Offset
+	// Unstamped bounds the records at the log start whose timestamps come from a clock that was never set. Such records
+	// look decades old. Their real age is known only through a later record that has a real timestamp, so the time
+	// limit deletes nothing until Expired has passed Unstamped.
+	Unstamped record.Offset
+	// Settled bounds the records that arrived at least Policy.Ms ago by the monotonic clock, or whose arrival is not
+	// known. The time limit deletes only records that are both expired and settled. So a producer with a wrong clock
+	// does not lose its records as they arrive.
+	Settled record.Offset
+	// Oversize bounds the records that exceed Policy.Bytes.
+	Oversize record.Offset
+	// Crowded bounds the records whose space a disk needs.
+	Crowded record.Offset
+	// Superseded bounds the records that newer records have replaced.
+	Superseded record.Offset
 
-	ClockTrusted bool // and it has not just stepped
+	// ClockTrusted is true if the node's wall clock is trusted and has not stepped lately.
+	ClockTrusted bool
 }
 
-// Holds are the first offsets that others still need.
+// Holds are the first offsets of a partition that others still need.
 type Holds struct {
+	// Upstream is the first offset that has not arrived upstream.
 	Upstream record.Offset
-	Readers  record.Offset // bridges and sessions
+	// Readers is the first offset that an MQTT bridge or session still needs from the log.
+	Readers record.Offset
 }
 
 // NoHolds returns the Holds of a partition for which nobody waits.
-func NoHolds() Holds { return Holds{math.MaxInt64, math.MaxInt64} }
-
-// Decision is the log start that a partition shall have. With NoLimit it is the present one.
-type Decision struct {
-	Start record.Offset
-	By    Limit
+func NoHolds() Holds {
+	return Holds{Upstream: math.MaxInt64, Readers: math.MaxInt64}
 }
 
-// Decide returns how far a log is deleted, and why. Of limits that reach equally far it names the first in its list.
+// Decision is the log start that a partition shall have.
+type Decision struct {
+	// Start is the first offset to keep.
+	Start record.Offset
+	// By is the limit that deletes the records before Start. With NoLimit, Start is the present log start.
+	By Limit
+}
+
+// Decide returns how far a log is deleted, and why. The limit that reaches furthest wins. Among limits that reach
+// equally far, time comes first, so records that have expired anyway are not reported as deleted early.
+//
+// The new log start is never below l.Start, and deletes nothing from l.End on.
 func Decide(p Policy, l Log, h Holds) Decision {
-	free := l.End
-	if p.WaitsForUpstream {
-		free = min(free, h.Upstream)
-	}
-	if p.WaitsForReaders {
-		free = min(free, h.Readers)
-	}
-	// A record without a real timestamp is not old before a later record is.
-	dated := l.ClockTrusted && l.Expired > l.Unstamped
-	d := Decision{l.Start, NoLimit}
-	for _, limit := range []struct {
-		by      Limit
-		applies bool
-		upTo    record.Offset
-	}{
-		{ByTime, !p.CompactOnly && p.Ms != Unlimited && dated, min(l.Expired, l.Settled, h.Upstream, h.Readers)},
-		{BySize, !p.CompactOnly && p.Bytes != Unlimited, l.Oversize},
-		{ByDisk, !p.CompactOnly, l.Crowded},
-		{ByRequest, true, l.Superseded},
-	} {
-		if upTo := min(limit.upTo, free); limit.applies && upTo > d.Start {
-			d = Decision{upTo, limit.by}
+	deletable := deletableBefore(p, l, h)
+	decision := Decision{Start: l.Start, By: NoLimit}
+	consider := func(limit Limit, start record.Offset) {
+		start = min(start, deletable)
+		if start > decision.Start {
+			decision = Decision{Start: start, By: limit}
 		}
 	}
-	return d
+
+	if !p.CompactOnly {
+		ageIsKnown := l.ClockTrusted && l.Expired > l.Unstamped
+		if p.Ms != Unlimited && ageIsKnown {
+			consider(ByTime, min(l.Expired, l.Settled, h.Upstream, h.Readers))
+		}
+		if p.Bytes != Unlimited {
+			consider(BySize, l.Oversize)
+		}
+		consider(ByDisk, l.Crowded)
+	}
+	consider(ByRequest, l.Superseded)
+	return decision
+}
+
+// deletableBefore returns the offset that no limit may pass: the end of the log, or a hold that the policy waits for.
+func deletableBefore(p Policy, l Log, h Holds) record.Offset {
+	end := l.End
+	if p.WaitsForUpstream {
+		end = min(end, h.Upstream)
+	}
+	if p.WaitsForReaders {
+		end = min(end, h.Readers)
+	}
+	return end
 }
