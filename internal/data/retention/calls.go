@@ -9,6 +9,7 @@ import (
 	"edged/transport/peer"
 )
 
+// These are the calls between the Managers of two nodes. The field names of their types are protocol.
 const (
 	callTrim     = rpc.Call[TrimRequest, rpc.Nothing](rpc.Trim)
 	callShortage = rpc.Call[Shortage, Relief](rpc.Shortage)
@@ -17,10 +18,13 @@ const (
 	callProgress = rpc.Call[record.GroupID, CompactionProgress](rpc.Compacted)
 )
 
-// Calls answers the Managers of other nodes. fetched hears of each node that has got a part of a segment.
+// Calls returns the handlers that answer the Managers of other nodes. It calls fetched with each node that has got a
+// part of a compacted segment.
 func (m *Manager) Calls(fetched func(record.NodeID)) []rpc.Handler {
 	return []rpc.Handler{
-		callTrim.Handle(func(_ context.Context, req TrimRequest) (rpc.Nothing, error) { return rpc.Nothing{}, m.HandleTrim(req) }),
+		callTrim.Handle(func(_ context.Context, req TrimRequest) (rpc.Nothing, error) {
+			return rpc.Nothing{}, m.HandleTrim(req)
+		}),
 		callShortage.HandleFrom(func(_ context.Context, from peer.Identity, report Shortage) (Relief, error) {
 			return m.HandleShortage(from.Node, report)
 		}),
@@ -31,7 +35,11 @@ func (m *Manager) Calls(fetched func(record.NodeID)) []rpc.Handler {
 			}
 			return part, err
 		}),
-		callSurvey.Handle(func(_ context.Context, c keep.Change) (Survey, error) { return m.HandleSurvey(c) }),
-		callProgress.Handle(func(_ context.Context, g record.GroupID) (CompactionProgress, error) { return m.HandleProgress(g) }),
+		callSurvey.Handle(func(_ context.Context, c keep.Change) (Survey, error) {
+			return m.HandleSurvey(c)
+		}),
+		callProgress.Handle(func(_ context.Context, g record.GroupID) (CompactionProgress, error) {
+			return m.HandleProgress(g)
+		}),
 	}
 }

@@ -7,35 +7,38 @@ import (
 	"time"
 
 	"edged/internal/data/keep"
+	"edged/metadata"
 	"edged/node/board"
 )
 
-// A warning lasts for warningTTL after it was last true, because deletion frees space in steps.
+// warningTTL is how long a warning lasts after it was last true. Deletion frees space in steps, so without this time a
+// warning would come and go with each step.
 const warningTTL = time.Hour
 
-// warnings holds the topics whose records go before the owner's time, now or soon.
+// warnings holds, by name, the topics whose records go before the owner's time, now or soon.
 type warnings struct {
 	mu sync.Mutex
 	of map[string]warning
 }
 
+// warning is the reach of a topic, and the time at which the topic was last found to lose records early.
 type warning struct {
 	keep.Reach
 	at time.Time
 }
 
-// watchReach warns of the topics that near a limit. It reads the disk only while there is one.
+// watchReach warns of the topics that near a limit which is too small for the owner's time. A forecast reads the disk,
+// so watchReach makes one only while some replica is near a limit.
 func (m *Manager) watchReach() {
-	picture, w := m.view.Picture(), &m.warnings
-	w.mu.Lock()
-	maps.DeleteFunc(w.of, func(name string, old warning) bool {
-		t := picture.Topic(name)
-		return t == nil || policyOf(m.node, t) != old.Policy || time.Since(old.at) > warningTTL
-	})
-	w.mu.Unlock()
-	replicas, parts := m.replicas()
-	disk, err := m.disk() // TrimOldest reports the error
-	if err != nil || !slices.ContainsFunc(replicas, func(r keep.Replica) bool { return r.Policy.AsksForTime() && r.Near(disk) }) {
+	m.dropOutdatedWarnings()
+	replicas, parts := m.userReplicas()
+	disk, err := m.measureDisk()
+	if err != nil {
+		// TrimOldest reports the error if any limit depends on the free space.
+		return
+	}
+	mayLoseEarly := func(r keep.Replica) bool { return r.Policy.AsksForTime() && r.Near(disk) }
+	if !slices.ContainsFunc(replicas, mayLoseEarly) {
 		return
 	}
 	for _, r := range m.forecast(disk, replicas, parts) {
@@ -45,15 +48,44 @@ func (m *Manager) watchReach() {
 	}
 }
 
-// warn begins a warning with an event, or renews it.
+// dropOutdatedWarnings ends a warning if its topic is deleted, the topic's policy has changed, or it has expired.
+func (m *Manager) dropOutdatedWarnings() {
+	picture := m.view.Picture()
+	m.warnings.mu.Lock()
+	defer m.warnings.mu.Unlock()
+	maps.DeleteFunc(m.warnings.of, func(name string, w warning) bool {
+		t := picture.Topic(name)
+		return t == nil || policyOf(m.node, t) != w.Policy || time.Since(w.at) > warningTTL
+	})
+}
+
+// warnIfEarly warns if a limit is about to delete records before the owner's time. watchReach usually warns sooner, but
+// a burst of records can reach the limit between two of its runs.
+func (m *Manager) warnIfEarly(t *metadata.Topic, p keep.Policy, limit keep.Limit) {
+	forSpace := limit == keep.BySize || limit == keep.ByDisk
+	if !p.AsksForTime() || !forSpace {
+		return
+	}
+	m.warn(keep.Reach{
+		Topic:  t.Name,
+		Policy: p,
+		FitsMs: keep.Unlimited,
+		Binds:  limit,
+		Trims:  m.node.RetentionPercent() > 0,
+		Early:  true,
+	})
+}
+
+// warn begins or renews the warning of a topic. Only a new warning makes an event and a line in the node's log.
 func (m *Manager) warn(r keep.Reach) {
 	w := &m.warnings
 	w.mu.Lock()
 	old, known := w.of[r.Topic]
 	if known && r.FitsMs == keep.Unlimited {
-		r = old.Reach // it has the figures
+		// The new reach has no forecast, so the figures of the old reach stay.
+		r = old.Reach
 	}
-	w.of[r.Topic] = warning{r, time.Now()}
+	w.of[r.Topic] = warning{Reach: r, at: time.Now()}
 	w.mu.Unlock()
 	if !known {
 		m.board.Events.Add(board.EventDisk, r.Warning())
@@ -61,7 +93,7 @@ func (m *Manager) warn(r keep.Reach) {
 	}
 }
 
-// Problems returns the warnings of limits that the owner never set.
+// Problems returns, in sorted order, the warnings about limits that the owner never set.
 func (m *Manager) Problems() (texts []string) {
 	m.warnings.mu.Lock()
 	defer m.warnings.mu.Unlock()

@@ -5,64 +5,95 @@ import (
 	"sync"
 	"time"
 
+	"edged/partition"
 	"edged/record"
 )
 
-// Growth is measured over at least minGrowthWindow, and at most twice growthWindow.
 const (
+	// minGrowthWindow is the shortest time from which a rate is computed.
 	minGrowthWindow = time.Minute
-	growthWindow    = 30 * time.Minute
+	// growthWindow is the time between two stored samples. So a rate describes the last 30 to 60 minutes.
+	growthWindow = 30 * time.Minute
+
+	hoursPerDay = 24
 )
 
-// sizeSample is the size of a replica at an uptime of the process.
-type sizeSample struct {
+// sample is the size or the high watermark of a replica at an uptime of the process.
+type sample struct {
 	at    time.Duration
-	bytes int64
+	value int64
 }
 
-// growth has two past sizes of each replica, the older one first. It is in memory only.
+// samplePair holds two past samples of a replica. A rate is measured from older to now. When newer is growthWindow old,
+// it replaces older, so the measured time never starts again from zero. At first both are the same sample.
+type samplePair struct {
+	older, newer sample
+}
+
+// growth measures how fast one figure of each replica rises. It is in memory only, and safe for concurrent use.
 type growth struct {
 	mu sync.Mutex
-	of map[record.GroupID][2]sizeSample
+	of map[record.GroupID]samplePair
 }
 
-func (g *growth) note(id record.GroupID, now sizeSample) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	switch past, known := g.of[id]; {
-	case !known:
-		g.of[id] = [2]sizeSample{now, now}
-	case now.at-past[1].at >= growthWindow:
-		g.of[id] = [2]sizeSample{past[1], now}
-	}
-}
-
-// retain drops the replicas for which keep returns false.
-func (g *growth) retain(keep func(record.GroupID) bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	maps.DeleteFunc(g.of, func(id record.GroupID, _ [2]sizeSample) bool { return !keep(id) })
-}
-
-// perDay returns by how many bytes a replica grows in a day; 0 if it does not grow, or that is not known yet.
-func (g *growth) perDay(id record.GroupID, now sizeSample) int64 {
+// note takes the present sample of a replica, and stores it if a new sample is due.
+func (g *growth) note(id record.GroupID, now sample) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	past, known := g.of[id]
-	window := now.at - past[0].at
+	switch {
+	case !known:
+		g.of[id] = samplePair{older: now, newer: now}
+	case now.at-past.newer.at >= growthWindow:
+		g.of[id] = samplePair{older: past.newer, newer: now}
+	}
+}
+
+// retain drops the replicas for which exists returns false.
+func (g *growth) retain(exists func(record.GroupID) bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.of, func(id record.GroupID, _ samplePair) bool { return !exists(id) })
+}
+
+// perDay returns by how much the figure of a replica rises in a day. It returns 0 if the figure does not rise, or if
+// the rate is not known yet.
+func (g *growth) perDay(id record.GroupID, now sample) int64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	past, known := g.of[id]
+	window := now.at - past.older.at
 	if !known || window < minGrowthWindow {
 		return 0
 	}
-	return int64(float64(max(now.bytes-past[0].bytes, 0)) * 24 / window.Hours())
+	rise := max(now.value-past.older.value, 0)
+	return int64(float64(rise) * hoursPerDay / window.Hours())
 }
 
-// Size returns the bytes of a replica, and by how many it has lately grown in a day. Topics that only compaction
+// Size returns the bytes of a replica, and by how many bytes it has lately grown in a day. Topics that only compaction
 // deletes from report no growth.
 func (m *Manager) Size(id record.GroupID) (bytes, perDay int64) {
 	now := m.sampleSize(id)
-	return now.bytes, m.growth.perDay(id, now)
+	return now.value, m.sizeGrowth.perDay(id, now)
 }
 
-func (m *Manager) sampleSize(id record.GroupID) sizeSample {
-	return sizeSample{time.Since(m.started), m.store.Size(id)}
+// arrivingPerDay returns how many bytes arrive in a day at a replica that stores so many bytes and records.
+//
+// It takes the larger of two estimates, because each can be too low. A replica at its limit does not grow, so only its
+// offsets tell. After a restore the offsets have a gap, which makes records look small, so only the size tells.
+func (m *Manager) arrivingPerDay(part *partition.Partition, bytes, records int64) int64 {
+	_, bySize := m.Size(part.Group)
+	recordsPerDay := m.offsetGrowth.perDay(part.Group, m.sampleEnd(part))
+	byOffsets := float64(recordsPerDay) * float64(bytes) / float64(records)
+	return max(bySize, int64(byOffsets))
+}
+
+// sampleSize returns the present sample for sizeGrowth.
+func (m *Manager) sampleSize(id record.GroupID) sample {
+	return sample{at: m.uptime(), value: m.store.Size(id)}
+}
+
+// sampleEnd returns the present sample for offsetGrowth.
+func (m *Manager) sampleEnd(part *partition.Partition) sample {
+	return sample{at: m.uptime(), value: int64(part.HighWatermark())}
 }

@@ -8,10 +8,10 @@ import (
 )
 
 func TestGrowth_followsTheLastHour(t *testing.T) {
-	g := growth{of: map[record.GroupID][2]sizeSample{}}
-	var now sizeSample
+	g := growth{of: map[record.GroupID]samplePair{}}
+	var now sample
 	grow := func(d time.Duration, perSecond int64) int64 {
-		for end := now.at + d; now.at < end; now = (sizeSample{now.at + time.Second, now.bytes + perSecond}) {
+		for end := now.at + d; now.at < end; now = (sample{now.at + time.Second, now.value + perSecond}) {
 			g.note(7, now)
 		}
 		return g.perDay(7, now) / 86400

@@ -1,20 +1,3 @@
-// Package retention deletes the records that package keep gives up, and keeps room on the disk of a node.
-//
-//	retention.go      retention.ms and retention.bytes of a topic
-//	measure.go        the inputs of keep.Decide
-//	explain.go        previews, and how far back topics reach
-//	early.go          warnings that records go before the owner's time
-//	trim.go           deletion for disk space
-//	disk.go           the free space that the node keeps, and giving space back
-//	pace.go           runs retention early while the disk fills fast
-//	growth.go         how fast each replica grows
-//	shortage.go       reports of missing space between nodes
-//	compact.go        the compactor; compact_plan.go decides on a pass, compact_room.go has its disk space
-//	tombstones.go     when tombstones may go
-//	segment_copy.go   copies a compacted segment (storage.Kept) from another node
-//
-// The node's janitor goroutine calls Apply, TrimOldest, Reclaim and StartSharing. The compactor has one goroutine,
-// RunCompactor. One more runs while the node is short of space, and one for each copy of a segment.
 package retention
 
 import (
@@ -29,6 +12,7 @@ import (
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/cluster"
+	"edged/partition"
 	"edged/record"
 	"edged/storage"
 )
@@ -49,12 +33,13 @@ const (
 
 // Node is what a Manager needs of its node.
 type Node interface {
-	// Failure returns why the node can no longer write, nil if it can.
+	// Failure returns why the node can no longer write, or nil if it can.
 	Failure() error
-	// ArrivedUpstream returns the offset before which a partition is forwarded; math.MaxInt64 without an upstream topic.
+	// ArrivedUpstream returns the offset before which a partition is forwarded. It returns math.MaxInt64 if the
+	// topic has no upstream.
 	ArrivedUpstream(t *metadata.Topic, number int) record.Offset
-	// SentByBridges returns the offset before which all MQTT bridges are known to be done with a partition; math.MaxInt64 if
-	// none reads it. A call may start a request, whose answer a later call has.
+	// SentByBridges returns the offset before which all MQTT bridges are known to be done with a partition. It returns
+	// math.MaxInt64 if no bridge reads the partition. A call may start a request, whose answer a later call returns.
 	SentByBridges(t *metadata.Topic, number int) record.Offset
 	// KeepsForBridges reports whether the size limits of a topic wait for its bridges.
 	KeepsForBridges(t *metadata.Topic) bool
@@ -62,8 +47,9 @@ type Node interface {
 	Mapped(topic string) bool
 	// RetentionPercent returns the setting retention-percent.
 	RetentionPercent() int64
-	// Queued returns the offset before which the waiting messages of MQTT sessions and bridges are in their queues. It has
-	// those before want copied, and then wakes the janitor. ok is false if the partition has no queues.
+	// Queued returns the offset before which the waiting messages of MQTT sessions and bridges are in their queues.
+	// It starts to copy the messages before want to the queues, and wakes the janitor when that is done. ok is false if
+	// the partition has no queues.
 	Queued(t *metadata.Topic, number int, start, want record.Offset) (saved record.Offset, ok bool)
 	// WakeJanitor asks for a run of the janitor now. It must not block.
 	WakeJanitor()
@@ -73,46 +59,60 @@ type Node interface {
 
 // Config holds what a Manager works with.
 type Config struct {
-	Node     Node
-	Peers    rpc.Peers
-	View     *cluster.View
-	Store    *storage.Store
-	Board    *board.Board // its Clock and Events must be set
-	Losses   *unread.Counter
-	Logger   *slog.Logger
+	Node  Node
+	Peers rpc.Peers
+	View  *cluster.View
+	Store *storage.Store
+	// Board must have its Clock and Events set.
+	Board *board.Board
+	// Losses reports the readers that lose records when a log start moves.
+	Losses *unread.Counter
+	Logger *slog.Logger
+	// Progress stops the retention of a partition after a broken invariant.
 	Progress *progress.Monitor
 	// Dir holds the arrival times of records and the age of tombstones.
 	Dir env.Dir
-	// Started is when the process started, and Wall is the wall clock.
+	// Started is when the process started.
 	Started time.Time
-	Wall    func() time.Time
-	// MemTable is the size of the store's memtable. KeyMemory bounds the key map of a compaction pass. Both are bytes.
-	MemTable, KeyMemory int64
+	// Wall is the wall clock.
+	Wall func() time.Time
+	// MemTable is the size of the store's memtable, in bytes.
+	MemTable int64
+	// KeyMemory bounds the key map of a compaction pass, in bytes.
+	KeyMemory int64
 }
 
-// Manager owns the state of retention, disk room and compaction of one node. It is safe for concurrent use.
+// Manager owns the state of retention, disk room and compaction of one node. It is safe for concurrent use: its own
+// fields never change after New, and each part that has state synchronises itself.
 type Manager struct {
-	ctx     context.Context // ends when the node stops
-	node    Node
-	peers   rpc.Peers
-	view    *cluster.View
-	store   *storage.Store
-	board   *board.Board
-	losses  *unread.Counter
-	log     *slog.Logger
-	started time.Time
-	wall    func() time.Time
+	// ctx ends when the node stops.
+	ctx context.Context
 
-	progress    *progress.Monitor
-	ages        *board.Ages
-	failedMoves failures // of log starts
-	reclaiming  reclaiming
-	pace        pace
-	growth      growth
-	appends     growth // of the end offsets
-	warnings    warnings
-	shortages   shortages
-	compactor   *compactor
+	// These fields come from Config.
+	node     Node
+	peers    rpc.Peers
+	view     *cluster.View
+	store    *storage.Store
+	board    *board.Board
+	losses   *unread.Counter
+	log      *slog.Logger
+	progress *progress.Monitor
+	started  time.Time
+	wall     func() time.Time
+
+	// ages knows when records arrived, by the monotonic clock. It is the source of keep.Log.Settled.
+	ages *board.Ages
+	// failedMoves holds the partitions whose log start could not be moved.
+	failedMoves failures
+	// sizeGrowth samples the bytes of each replica, and offsetGrowth samples its high watermark.
+	sizeGrowth   growth
+	offsetGrowth growth
+
+	reclaiming reclaiming
+	pace       pace
+	warnings   warnings
+	shortages  shortages
+	compactor  *compactor
 }
 
 // New returns a Manager with the state that the previous run has saved. Its work ends with ctx.
@@ -124,23 +124,43 @@ func New(ctx context.Context, cfg Config) *Manager {
 	ages := board.OpenAges("", ends)
 	ages.Attach(cfg.Dir.FS, cfg.Dir.Path)
 	m := &Manager{
-		losses: cfg.Losses, progress: cfg.Progress,
-		ctx: ctx, node: cfg.Node, peers: cfg.Peers, view: cfg.View, store: cfg.Store, board: cfg.Board, log: cfg.Logger,
-		started: cfg.Started, wall: cfg.Wall, ages: ages,
-		growth: growth{of: map[record.GroupID][2]sizeSample{}}, appends: growth{of: map[record.GroupID][2]sizeSample{}},
-		warnings: warnings{of: map[string]warning{}},
+		ctx:          ctx,
+		node:         cfg.Node,
+		peers:        cfg.Peers,
+		view:         cfg.View,
+		store:        cfg.Store,
+		board:        cfg.Board,
+		losses:       cfg.Losses,
+		log:          cfg.Logger,
+		progress:     cfg.Progress,
+		started:      cfg.Started,
+		wall:         cfg.Wall,
+		ages:         ages,
+		sizeGrowth:   growth{of: map[record.GroupID]samplePair{}},
+		offsetGrowth: growth{of: map[record.GroupID]samplePair{}},
+		warnings:     warnings{of: map[string]warning{}},
 	}
 	m.compactor = newCompactor(m, cfg)
 	return m
 }
 
-// SaveArrivals saves the arrival times of records if that is due, or forced.
+// SaveArrivals saves the arrival times of records if a save is due or forced.
 func (m *Manager) SaveArrivals(force bool) error {
-	return m.ages.Save(time.Since(m.started), m.board.Clock.Time(), force)
+	return m.ages.Save(m.uptime(), m.board.Clock.Time(), force)
+}
+
+// uptime returns for how long the process has run. A step of the wall clock does not change it.
+func (m *Manager) uptime() time.Duration {
+	return time.Since(m.started)
 }
 
 // sleep waits for d. An error means that the node stops.
 func (m *Manager) sleep(d time.Duration) error {
 	progress.Sleep(m.ctx, d)
 	return m.ctx.Err()
+}
+
+// leads reports whether this node's replica is the leader of its partition.
+func leads(part *partition.Partition) bool {
+	return part.View().Role == partition.RoleLeader
 }

@@ -2,21 +2,28 @@ package retention
 
 import "sync/atomic"
 
-// Retention runs early when 1/paceShare of the disk's room has gone, but for no less than minPaceStep bytes.
 const (
-	paceShare   = 8
-	minPaceStep = 1 << 20
+	// Retention runs early when 1/paceShare of the disk's room has gone. So it runs many times before the disk is full.
+	paceShare = 8
+	// minPaceStep is the fewest bytes between two such runs. It keeps a nearly full disk from causing constant runs.
+	minPaceStep = 1 * mebibyte
+
+	// Retention also runs when 1/limitShare of the smallest size limit has been written. A follower may have a much
+	// smaller disk than the leader, which decides what is deleted.
+	limitShare = 2
+	// minLimitStep is the fewest bytes between two runs for a size limit, however small that limit is.
+	minLimitStep = 16 * mebibyte
 )
 
-// It also runs when half of the smallest size limit has gone, but for no less than minLimitStep bytes. A follower may
-// have a much smaller disk than the leader, which decides what is deleted.
-const minLimitStep = 16 << 20
-
-// pace makes retention follow a writer that could fill the disk within a few of its intervals. The runs come closer as
-// the room shrinks. Only writes drive it, so it wakes no idle node.
+// pace makes retention follow a writer that could fill the disk within a few Intervals. The runs come closer as the
+// room shrinks. Only used space makes a run due, so pace wakes no idle node.
 type pace struct {
-	peak  atomic.Int64 // the most room since due last returned true; a lost update only shifts one run
-	limit atomic.Int64 // the smallest retention.bytes of a replica here; 0 or math.MaxInt64: none
+	// peak is the most room that the disk has had since due last returned true. Concurrent calls of due may lose an
+	// update, which only shifts one run.
+	peak atomic.Int64
+	// limit is the smallest retention.bytes of a replica on this node. It is 0 before the first Apply, and
+	// math.MaxInt64 if no replica has a size limit.
+	limit atomic.Int64
 }
 
 // due takes the bytes that records may still use, and reports whether retention should run now.
@@ -24,9 +31,10 @@ func (p *pace) due(room int64) bool {
 	peak := p.peak.Load()
 	step := max(peak/paceShare, minPaceStep)
 	if limit := p.limit.Load(); limit > 0 {
-		step = min(step, max(limit/2, minLimitStep))
+		step = min(step, max(limit/limitShare, minLimitStep))
 	}
-	due := peak-room >= step
+	used := peak - room
+	due := used >= step
 	if due || room > peak {
 		p.peak.Store(room)
 	}

@@ -1,51 +1,68 @@
 package retention
 
 import (
-	"context"
 	"maps"
-	"slices"
 	"time"
 
 	"edged/internal/env"
 	"edged/metadata"
-	"edged/partition"
 	"edged/record"
 )
 
 // tombstoneAge tracks the tombstones of one group. A tombstone may go delete.retention.ms after the last replica has
-// dropped the older values of its key. Only the node's uptime counts, summed over restarts, so a clock step cannot
-// expire a tombstone early. The field names are stored in tombstonesFile.
+// dropped the older values of its key. If it went sooner, a replica that still has such a value could bring the key
+// back.
+//
+// One range of tombstones ages at a time, and later tombstones wait for the next round:
+//
+//	                     all replicas answer: Clean and Since are set
+//	waiting (Clean == 0) -------------------------------------------> aging (Clean > 0)
+//	                     <-------------------------------------------
+//	                     delete.retention.ms has passed: Gone = Clean
+//
+// Only the node's uptime counts, summed over restarts, so a clock step cannot expire a tombstone early. The field names
+// are stored in tombstonesFile.
 type tombstoneAge struct {
-	Clean record.Offset // every replica has compacted up to it; 0 if no tombstones are aging
-	Since time.Duration // the uptime at which Clean was seen; negative if that was in an earlier run
-	Gone  record.Offset // tombstones up to it may go
+	// Clean is an offset up to which every replica has compacted. It is 0 while no tombstones are aging.
+	Clean record.Offset
+	// Since is the uptime at which Clean was seen. It is negative if that was in an earlier run of the process.
+	Since time.Duration
+	// Gone is the offset up to which tombstones may go.
+	Gone record.Offset
 }
 
-// advance returns the state at an uptime. It calls compacted for a new Clean when no tombstones are aging.
+// advance returns the state at an uptime. Whenever no tombstones are aging, it calls compacted for a new Clean. So one
+// call can end a round and begin the next round.
 func (a tombstoneAge) advance(uptime time.Duration, retentionMs int64, compacted func() record.Offset) tombstoneAge {
-	if a.Clean > 0 && (uptime-a.Since).Milliseconds() >= retentionMs {
-		a.Gone, a.Clean = a.Clean, 0
+	ageMs := (uptime - a.Since).Milliseconds()
+	if a.Clean > 0 && ageMs >= retentionMs {
+		a.Gone = a.Clean
+		a.Clean = 0
 	}
 	if a.Clean == 0 {
-		a.Clean, a.Since = compacted(), uptime
+		a.Clean = compacted()
+		a.Since = uptime
 	}
 	return a
 }
 
-var tombstonesFile = env.File[map[record.GroupID]tombstoneAge]{Name: "deletions.json", MaxBytes: 4 << 20}
+// tombstonesFile holds the ages between two runs of the node.
+var tombstonesFile = env.File[map[record.GroupID]tombstoneAge]{Name: "deletions.json", MaxBytes: 4 * mebibyte}
 
-// firstSave is the pause before the first save. Each later pause is twice as long, so an idle node hardly writes,
-// and a power cut loses half of a run's uptime at most.
+// firstSave is the pause before the first save. Each later pause is twice as long, so an idle node hardly writes, and a
+// power cut loses about half of a run's uptime at most.
 const firstSave = time.Minute
 
-// tombstones holds the ages of all groups, and saves them.
+// tombstones holds the ages of all groups, and saves them. The compactor's lock guards it.
 type tombstones struct {
-	of    map[record.GroupID]tombstoneAge
-	dir   env.Dir
-	saved time.Duration // the uptime at the last save
+	of  map[record.GroupID]tombstoneAge
+	dir env.Dir
+	// saved is the uptime at the last attempt to save.
+	saved time.Duration
 }
 
-// openTombstones reads what the previous run has saved in dir. Without a valid file, aging starts again.
+// openTombstones reads what the previous run has saved in dir. Without a valid file, aging starts again, which only
+// keeps tombstones longer.
 func openTombstones(dir env.Dir) *tombstones {
 	t := &tombstones{of: map[record.GroupID]tombstoneAge{}, dir: dir}
 	saved, _ := tombstonesFile.Load(dir)
@@ -53,9 +70,11 @@ func openTombstones(dir env.Dir) *tombstones {
 	return t
 }
 
-// save writes the ages of the groups that have tombstones, if that is due or forced. Without any it removes the file.
+// save writes the ages of the groups that have tombstones, if a save is due or forced. If no group has tombstones, it
+// removes the file.
 func (t *tombstones) save(uptime time.Duration, force bool, hasTombstones func(record.GroupID) bool) error {
-	if !force && uptime < 2*t.saved+firstSave {
+	nextSave := 2*t.saved + firstSave
+	if !force && uptime < nextSave {
 		return nil
 	}
 	t.saved = uptime
@@ -63,10 +82,11 @@ func (t *tombstones) save(uptime time.Duration, force bool, hasTombstones func(r
 	if len(t.of) == 0 {
 		return tombstonesFile.Remove(t.dir)
 	}
+	// The uptime of the next run begins at 0, so the file counts from the present moment.
 	ages := maps.Clone(t.of)
-	for g, a := range ages {
-		a.Since -= uptime
-		ages[g] = a
+	for g, age := range ages {
+		age.Since -= uptime
+		ages[g] = age
 	}
 	return tombstonesFile.Save(t.dir, ages)
 }
@@ -79,82 +99,24 @@ func (m *Manager) SaveTombstones() error {
 	return c.saveTombstones(true)
 }
 
+// saveTombstones saves the ages if a save is due or forced. The caller holds lock.
 func (c *compactor) saveTombstones(force bool) error {
-	return c.tombstones.save(time.Since(c.m.started), force, c.hasTombstones)
+	return c.tombstones.save(c.m.uptime(), force, c.hasTombstones)
 }
 
-func (c *compactor) hasTombstones(g record.GroupID) bool { return c.m.store.Kept(g).Tombstones != 0 }
+// hasTombstones reports whether the compacted segment of a group holds tombstones.
+func (c *compactor) hasTombstones(g record.GroupID) bool {
+	return c.m.store.Kept(g).Tombstones != 0
+}
 
-// expiredTombstones returns the offset up to which tombstones may go. It may call the other replicas.
+// expiredTombstones advances the age of a group's tombstones, and returns the offset up to which they may go. It may
+// call the other replicas. The caller holds lock.
 func (c *compactor) expiredTombstones(t *metadata.Topic, g record.GroupID) record.Offset {
 	if !c.hasTombstones(g) {
 		return 0
 	}
 	compacted := func() record.Offset { return c.compactedEverywhere(g) }
-	age := c.tombstones.of[g].advance(time.Since(c.m.started), t.Configs.Compaction.DeleteRetention, compacted)
+	age := c.tombstones.of[g].advance(c.m.uptime(), t.Configs.Compaction.DeleteRetention, compacted)
 	c.tombstones.of[g] = age
 	return age.Gone
-}
-
-// CompactionProgress is how far a replica has compacted, on its disk, and which replicas it knows of.
-type CompactionProgress struct {
-	To       record.Offset
-	Leads    bool // a leader has also forwarded the records up to To, if the topic has an upstream
-	Replicas []record.ReplicaID
-}
-
-// compactedEverywhere returns the offset up to which all replicas of a group have compacted. Below it no replica holds an
-// outdated value. It returns 0 unless all replicas answer, one leads, and all list the same replicas: a difference
-// means that a replica may be joining.
-func (c *compactor) compactedEverywhere(g record.GroupID) record.Offset {
-	own, err := c.m.HandleProgress(g)
-	if err != nil {
-		return 0
-	}
-	ctx, cancel := context.WithTimeout(c.m.ctx, callTimeout) // a replica that hangs delays the tombstones, not the pass
-	defer cancel()
-	var others []CompactionProgress
-	for _, r := range own.Replicas {
-		if r.Node() == c.m.view.Self() {
-			continue
-		}
-		other, err := callProgress.Send(ctx, c.m.peers, r.Node(), g)
-		if err != nil {
-			return 0
-		}
-		others = append(others, other)
-	}
-	return leastProgress(own, others)
-}
-
-// leastProgress decides for compactedEverywhere, from the answers of all replicas.
-func leastProgress(own CompactionProgress, others []CompactionProgress) record.Offset {
-	to, led := own.To, own.Leads
-	for _, other := range others {
-		if !slices.Equal(other.Replicas, own.Replicas) {
-			return 0
-		}
-		to, led = min(to, other.To), led || other.Leads
-	}
-	if !led {
-		return 0
-	}
-	return to
-}
-
-// HandleProgress returns how far the local replica of a group has durably compacted.
-func (m *Manager) HandleProgress(g record.GroupID) (CompactionProgress, error) {
-	h := m.view.Host()
-	base, _, _, ok := m.store.Bounds(g)
-	if h == nil || !ok {
-		return CompactionProgress{}, record.ErrUnknownPartition
-	}
-	v := h.Partition(g).View()
-	replicas := slices.Concat(v.Voters, v.Learners)
-	slices.Sort(replicas)
-	c := CompactionProgress{base.NextOffset, v.Role == partition.RoleLeader && v.Serving, replicas}
-	if at, ok := m.view.Picture().Group(g); ok && c.Leads {
-		c.To = min(c.To, m.node.ArrivedUpstream(at.Topic, int(at.Number)), m.node.SentByBridges(at.Topic, int(at.Number)))
-	}
-	return c, m.store.Sync() // a power cut must not take it back
 }

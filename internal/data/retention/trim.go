@@ -5,93 +5,46 @@ import (
 	"errors"
 	"fmt"
 
-	"edged/internal/base/resource"
 	"edged/internal/data/keep"
-	"edged/internal/mqtt/queue"
 	"edged/internal/progress"
 	"edged/metadata"
-	"edged/partition"
 	"edged/record"
 )
 
-// excessBytes returns how many bytes of records to delete for retention-percent. Records above that share of the disk
-// go. More go when little space is free, well before the node would refuse records. These go in steps, because space
-// comes back late. A quarter of the share always stays, so another program that fills the disk cannot cost all records.
-func excessBytes(live, free, total, percent, reserved int64) int64 {
-	share := total / 100 * percent
-	return max(live-share, min(leastFree(total, reserved)-free, total/50, live-share/4))
-}
-
-// leastFree returns the free space below which the disk counts as nearly full.
-func leastFree(total, reserved int64) int64 { return total/20 + reserved + ReserveSize(total) }
-
-// spareBytes returns by how much the records may grow until the disk is nearly full, or retention-percent is reached.
-func spareBytes(live, free, total, percent, reserved int64) int64 {
-	spare := free - leastFree(total, reserved)
-	if percent > 0 {
-		return min(spare, total/100*percent-live)
-	}
-	return spare
-}
-
-// crowded returns the offsets before which the disk needs the space of records. With retention-percent all topics give
-// space. Without it only those do whose automatic limit is lifted, down to that limit.
-func (m *Manager) crowded(percent int64) (map[record.GroupID]record.Offset, error) {
-	picture, floors := m.view.Picture(), map[record.GroupID]int64{}
-	for _, t := range picture.Topics() {
-		if p := policyOf(m.node, t); percent == 0 && p.Lifted() {
-			for _, part := range t.Partitions {
-				if m.store.Size(part.Group) > p.Automatic+p.Automatic/8 { // one at its floor must not stand in for the others
-					floors[part.Group] = p.Automatic
-				}
-			}
-		}
-	}
-	if percent == 0 && len(floors) == 0 {
-		return nil, nil
-	}
-	free, total, err := m.store.FreeSpace()
-	reserved := MinFree + m.compactor.room()
-	over := min(leastFree(total, reserved)-free, max(total/50, MinFree))
-	if percent > 0 {
-		over = excessBytes(m.store.LiveBytes(), free, total, percent, reserved)
-	}
-	if err != nil || over <= 0 {
-		return nil, err
-	}
-	oldest := m.store.Oldest(over, func(g record.GroupID) bool { return floors[g] > 0 || percent > 0 && mayTrim(picture, g) })
-	for g, floor := range floors {
-		var failed error
-		oldest[g], _, failed = m.store.FindRetentionPoint(g, 0, floor, oldest[g])
-		err = errors.Join(err, failed)
-	}
-	return oldest, err
+// TrimRequest asks the leader of a partition to move its log start, because the disk of a follower needs the space.
+type TrimRequest struct {
+	Group record.GroupID
+	// Keep is the first offset that the follower has room for.
+	Keep record.Offset
 }
 
 // TrimOldest deletes the records whose space the disk of this node needs. It deletes the oldest first, over all topics,
-// in steps of about a memtable.
+// in steps of about a memtable. percent is the setting retention-percent.
+//
+// Only a leader moves a log start. So for a partition that another node leads, TrimOldest asks that node.
 func (m *Manager) TrimOldest(percent int64) {
-	oldest, err := m.crowded(percent)
-	if err != nil { // the limit concerns no group, so it is filed under one that has no retention
-		m.failedMoves.add(record.MetadataGroup, progress.Blocked{Task: "retention by disk space", Err: err, Advice: checkDisk})
+	starts, err := m.crowded(percent)
+	if err != nil {
+		m.failedMoves.add(wholeNode, progress.Blocked{Task: "retention by disk space", Err: err, Advice: checkDisk})
 	}
-	unreachable := map[record.NodeID]error{} // each leader costs one timeout at most
-	for g, start := range oldest {
+	// A leader that has timed out is not asked again in this run, so each leader costs one timeout at most.
+	timedOut := map[record.NodeID]error{}
+	for g, start := range starts {
 		part := m.view.Host().Lookup(g)
 		if part == nil || part.LogStart() >= start {
 			continue
 		}
 		leader, _ := m.view.Leader(g)
 		if leader == m.view.Self() {
-			m.trim(g, keep.Log{Crowded: start})
+			m.trimAsLeader(g, keep.Log{Crowded: start})
 			continue
 		}
-		err := unreachable[leader]
+		err := timedOut[leader]
 		if err == nil {
 			err = m.askToTrim(leader, g, start)
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
-			unreachable[leader] = err
+			timedOut[leader] = err
 		}
 		if err != nil {
 			m.reportBlocked(g, fmt.Errorf("its leader was asked to free disk space: %w", err), checkReplicas)
@@ -99,49 +52,102 @@ func (m *Manager) TrimOldest(percent int64) {
 	}
 }
 
+// crowded returns, for each group that has to give space, the offset before which the disk needs that space. With
+// retention-percent all topics that mayTrim accepts give space. Without it only the topics with a lifted automatic
+// limit do, down to that limit. After an error the result may still hold the offsets of some groups.
+func (m *Manager) crowded(percent int64) (map[record.GroupID]record.Offset, error) {
+	picture := m.view.Picture()
+	floors := m.liftedFloors(picture, percent)
+	if percent == 0 && len(floors) == 0 {
+		return nil, nil
+	}
+
+	free, total, err := m.store.FreeSpace()
+	reserved := m.reservedBytes()
+	var excess int64
+	if percent > 0 {
+		excess = excessBytes(m.store.LiveBytes(), free, total, percent, reserved)
+	} else {
+		excess = liftedExcessBytes(free, total, reserved)
+	}
+	if err != nil || excess <= 0 {
+		return nil, err
+	}
+
+	givesSpace := func(g record.GroupID) bool {
+		return floors[g] > 0 || (percent > 0 && mayTrim(picture, g))
+	}
+	starts := m.store.Oldest(excess, givesSpace)
+	for g, floor := range floors {
+		// The new log start moves back as far as is needed to leave floor bytes.
+		start, _, readErr := m.store.FindRetentionPoint(g, noAgeLimit, floor, starts[g])
+		starts[g] = start
+		err = errors.Join(err, readErr)
+	}
+	return starts, err
+}
+
+// liftedFloors returns the replicas that have outgrown a lifted automatic limit, each with that limit in bytes. The
+// result is empty if retention-percent is set, because then a lifted limit protects no records.
+func (m *Manager) liftedFloors(picture *metadata.Picture, percent int64) map[record.GroupID]int64 {
+	floors := map[record.GroupID]int64{}
+	for _, t := range picture.Topics() {
+		policy := policyOf(m.node, t)
+		if percent != 0 || !policy.Lifted() {
+			continue
+		}
+		floor := policy.Automatic
+		for _, p := range t.Partitions {
+			if m.store.Size(p.Group) > floor+floor/liftedSlackShare {
+				floors[p.Group] = floor
+			}
+		}
+	}
+	return floors
+}
+
+// mayTrim reports whether a node's lack of space may delete records of a group. Topics that only compaction deletes
+// from are spared, and so is the cluster's own state, such as the sessions of MQTT clients. Summaries are spared
+// because they are always the oldest records, and have a limit of their own.
+func mayTrim(p *metadata.Picture, g record.GroupID) bool {
+	at, ok := p.Group(g)
+	return ok && isUserTopic(at.Topic) && at.Topic.Configs.Cleanup != metadata.CleanupCompact
+}
+
+// askToTrim sends a TrimRequest to the leader of a group.
 func (m *Manager) askToTrim(leader record.NodeID, g record.GroupID, start record.Offset) error {
 	if leader == record.NoNode {
 		return record.ErrNoLeader
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, callTimeout)
 	defer cancel()
-	_, err := callTrim.Send(ctx, m.peers, leader, TrimRequest{g, start})
+	_, err := callTrim.Send(ctx, m.peers, leader, TrimRequest{Group: g, Keep: start})
 	return err
 }
 
-// mayTrim reports whether a limit of the node may delete records of a group: not those of compacted topics, nor of the
-// cluster's own, such as the sessions of MQTT clients. Summaries are always the oldest, and have a limit of their own.
-func mayTrim(p *metadata.Picture, g record.GroupID) bool {
-	at, ok := p.Group(g)
-	return ok && !at.Topic.Internal() && !queue.IsOwn(at.Topic.Name) && !resource.IsSummaries(at.Topic.Name) &&
-		at.Topic.Configs.Cleanup != metadata.CleanupCompact
-}
-
-// Trim moves the log start of a partition that this node leads, at most to the end of what is readable.
-// Newer records must have replaced those before start.
-func (m *Manager) Trim(g record.GroupID, start record.Offset) { m.trim(g, keep.Log{Superseded: start}) }
-
-func (m *Manager) trim(g record.GroupID, l keep.Log) {
-	at, ok := m.view.Picture().Group(g)
-	part := m.view.Host().Lookup(g)
-	if !ok || part == nil || part.View().Role != partition.RoleLeader {
-		return
-	}
-	l.Start, l.End = part.LogStart(), part.Readable()
-	m.enforce(at.Topic, int(at.Number), policyOf(m.node, at.Topic), l)
-}
-
-// TrimRequest asks the leader of a partition to move its log start: a node with a small disk needs the room.
-type TrimRequest struct {
-	Group record.GroupID
-	Keep  record.Offset
-}
-
-// HandleTrim serves the TrimRequest of another node.
+// HandleTrim serves the TrimRequest of another node. A nil result does not promise that the log start moves.
 func (m *Manager) HandleTrim(req TrimRequest) error {
 	if m.view.Host() == nil || !mayTrim(m.view.Picture(), req.Group) {
 		return fmt.Errorf("%s is not trimmed: %w", m.view.GroupText(req.Group), record.ErrRefused)
 	}
-	m.trim(req.Group, keep.Log{Crowded: req.Keep})
+	m.trimAsLeader(req.Group, keep.Log{Crowded: req.Keep})
 	return nil
+}
+
+// Trim moves the log start of a partition that this node leads, at most to the end of what is readable. Newer records
+// must have replaced the records before start.
+func (m *Manager) Trim(g record.GroupID, start record.Offset) {
+	m.trimAsLeader(g, keep.Log{Superseded: start})
+}
+
+// trimAsLeader enforces the one bound that the caller has set in l. It does nothing unless this node leads the group.
+func (m *Manager) trimAsLeader(g record.GroupID, l keep.Log) {
+	at, known := m.view.Picture().Group(g)
+	part := m.view.Host().Lookup(g)
+	if !known || part == nil || !leads(part) {
+		return
+	}
+	l.Start = part.LogStart()
+	l.End = part.Readable()
+	m.enforce(at.Topic, int(at.Number), policyOf(m.node, at.Topic), l)
 }

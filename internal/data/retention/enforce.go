@@ -1,0 +1,148 @@
+package retention
+
+import (
+	"fmt"
+
+	"edged/internal/data/keep"
+	"edged/internal/progress"
+	"edged/metadata"
+	"edged/partition"
+	"edged/record"
+)
+
+// outcome is the result of enforce. Nothing is carried over from one call to the next.
+//
+//	a limit wants records to go? -- no --> nothingToDelete
+//	  | yes
+//	the holds let some of them go? -- no --> held
+//	  | yes
+//	the invariants hold? -- no --> halted
+//	  | yes
+//	deleting
+type outcome int
+
+const (
+	// nothingToDelete means that the log is within all its limits.
+	nothingToDelete outcome = iota
+	// held means that the upstream or a reader still needs the first record that a limit wants to delete.
+	held
+	// halted means that this decision or an earlier one broke an invariant. The progress monitor reports the stall.
+	halted
+	// deleting means that moveLogStart was called. The new log start may yet fail to commit.
+	deleting
+)
+
+// enforce does what keep.Decide says for a partition that this node leads. Every limit deletes through this function.
+func (m *Manager) enforce(t *metadata.Topic, number int, p keep.Policy, l keep.Log) outcome {
+	// Asking for the holds may cost requests, so a first decision is made without them.
+	if keep.Decide(p, l, keep.NoHolds()).By == keep.NoLimit {
+		return nothingToDelete
+	}
+	g := t.Partitions[number].Group
+	holds := holdsOn(m.node, t, number)
+
+	// MQTT sessions and bridges need no record that is in their queues. So the queues are asked to copy all that would
+	// go if no reader waited, and every limit then waits for those copies instead of the readers.
+	withoutReaders := keep.Decide(p, l, keep.Holds{Upstream: holds.Upstream, Readers: l.End})
+	if withoutReaders.By != keep.NoLimit {
+		queuedBefore, hasQueues := m.node.Queued(t, number, l.Start, withoutReaders.Start)
+		if hasQueues && m.roomForQueues(g) {
+			holds.Readers = queuedBefore
+			p.WaitsForReaders = true
+		}
+	}
+
+	decision := keep.Decide(p, l, holds)
+	if decision.By == keep.NoLimit {
+		return held
+	}
+	if err := m.progress.Assert(progress.Retention, m.taskOf(g), checkDecision(decision, p, l, holds)); err != nil {
+		return halted
+	}
+	m.warnIfEarly(t, p, decision.By)
+	m.moveLogStart(g, decision, p.Bytes)
+	return deleting
+}
+
+// checkDecision returns the invariant that a deletion would break, or nil. It repeats the rules of keep.Decide on
+// purpose, because a deletion cannot be undone.
+func checkDecision(d keep.Decision, p keep.Policy, l keep.Log, h keep.Holds) error {
+	waitsForUpstream := d.By == keep.ByTime || p.WaitsForUpstream
+	waitsForReaders := d.By == keep.ByTime || p.WaitsForReaders
+	switch {
+	case d.Start < l.Start || d.Start > l.End:
+		return fmt.Errorf("the new log start %d is outside the log, %d to %d", d.Start, l.Start, l.End)
+	case waitsForUpstream && d.Start > h.Upstream:
+		return fmt.Errorf("the new log start %d is past offset %d, which upstream holds", d.Start, h.Upstream)
+	case waitsForReaders && d.Start > h.Readers:
+		return fmt.Errorf("the new log start %d is past offset %d, which a reader holds", d.Start, h.Readers)
+	}
+	return nil
+}
+
+// roomForQueues reports whether retention can wait until the queues have their copies. Full disks take no copies, and
+// only retention frees those disks, so waiting would never end.
+func (m *Manager) roomForQueues(g record.GroupID) bool {
+	if _, majority := m.votersWithRoom(g); majority {
+		return true
+	}
+	// A majority may be missing for another reason than space, such as a voter that is away.
+	return !m.board.Disk.Full() && !m.hasShortVoter(g)
+}
+
+// maxOversize is the multiple of its size limit up to which a partition waits for followers. It bounds the space that
+// a slow follower can take from the leader.
+const maxOversize = 2
+
+// lossCauses words each limit for the owner of a reader that has lost records by that limit.
+var lossCauses = map[keep.Limit]string{
+	keep.ByTime: "they were older than retention.ms; raise it, or read sooner",
+	keep.BySize: "the topic exceeded retention.bytes; raise it, or read sooner",
+	keep.ByDisk: "a disk needed their space; free some, or raise retention-percent",
+}
+
+// moveLogStart proposes a new log start, and has the losses of readers reported. The proposal waits for followers that
+// are in sync and still need the records, unless the partition is far over its size limit or this disk is full.
+func (m *Manager) moveLogStart(g record.GroupID, d keep.Decision, sizeLimit int64) {
+	base, err := m.store.BaseAt(g, d.Start)
+	if err != nil {
+		m.reportBlocked(g, err, checkDisk)
+		return
+	}
+	farOverLimit := sizeLimit > 0 && m.store.Size(g)/maxOversize > sizeLimit
+	request := &partition.LogStartRequest{
+		Group:  g,
+		Index:  base.Index + 1,
+		Base:   base.NextOffset,
+		Offset: d.Start,
+		Force:  farOverLimit || m.board.Disk.Full(),
+		Done: func(err error) {
+			if err != nil {
+				m.reportBlocked(g, err, checkReplicas)
+			} else {
+				m.failedMoves.clear(g)
+			}
+		},
+	}
+	if d.By == keep.ByRequest {
+		// Newer records replace the deleted records, so no reader loses anything.
+		m.view.Host().MoveLogStart(request)
+		return
+	}
+	m.losses.MoveLogStart(m.ctx, request, lossCauses[d.By])
+}
+
+// taskOf names the retention of a group for package progress.
+func (m *Manager) taskOf(g record.GroupID) string {
+	return "retention of " + m.view.GroupText(g)
+}
+
+// reportBlocked records why the log start of a group could not be moved.
+func (m *Manager) reportBlocked(g record.GroupID, err error, advice string) {
+	m.failedMoves.add(g, progress.Blocked{Task: m.taskOf(g), Err: err, Advice: advice})
+}
+
+// RetentionBlocked returns the partitions whose log start could not be moved lately.
+func (m *Manager) RetentionBlocked() []progress.Blocked {
+	return m.failedMoves.blocked()
+}
