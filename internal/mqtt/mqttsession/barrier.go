@@ -1,68 +1,32 @@
 package mqttsession
 
 import (
-	"encoding/binary"
 	"maps"
-	"time"
 
 	"edged/internal/mqtt/mqttstate"
 	"edged/record"
 )
 
-// The kinds of a Counter.
-const (
-	CountStep     byte = iota + 1 // the node's highest LiveMark.Step
-	CountEnd                      // by Log.Hash: the offset that a partition is known to have reached
-	CountOffered                  // by stream: the last seq that the node has offered
-	CountRetained                 // by stream: the last retained one of those, if it is recent
-)
-
-// Counter names a number that only grows.
-type Counter struct {
-	Kind byte
-	ID   uint64
-}
-
-// Report says how far a node has come. Each entry is sent as kind u8, id u64, value u64.
-type Report map[Counter]int64
-
-func (r Report) Append(b []byte) []byte {
-	for c, n := range r {
-		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(b, c.Kind), c.ID), uint64(n))
-	}
-	return b
-}
-
-func ParseReport(b []byte) Report {
-	r := Report{}
-	for ; len(b) >= 17; b = b[17:] {
-		r[Counter{b[0], binary.BigEndian.Uint64(b[1:])}] = int64(binary.BigEndian.Uint64(b[9:]))
-	}
-	return r
-}
-
-// Report returns the counters of the streams. No node holds a copy for longer than HoldTimeout without the log's help, so an
-// older retained message is not waited for.
-func (ss *Streams) Report(now time.Time) Report {
-	r := Report{}
-	for id, s := range ss.All {
-		if r[Counter{CountOffered, uint64(id)}] = s.offered; now.Sub(s.retainedAt) < HoldTimeout {
-			r[Counter{CountRetained, uint64(id)}] = s.retained
-		}
-	}
-	return r
-}
-
-// Barrier decides when every node has offered the live retained messages that any node had offered at the begin of a round.
-// It waits only for nodes that it has heard from, so never for one of an older release.
+// Barrier keeps a new retained message behind the earlier retained live messages on all nodes. It works in rounds. In a
+// round, this node asks the other nodes for their reports again and again. The round is passed when every node has
+// offered the retained live messages that any node had offered at the start of the round.
+//
+// For example, pi2 reports that it has offered the retained message 41 of a stream, and pi3 reports that it has come
+// to message 40. The round goes on until pi3 and this node have offered message 41 too.
+//
+// The barrier waits only for nodes that it has heard from, and so never for a node of an older release.
 type Barrier struct {
-	Round   uint64
-	peers   map[record.NodeID]record.BootID
+	// Round is the number of the current round. The first round has the number 1.
+	Round uint64
+	// peers holds the nodes that a round waits for, each with the run that was last heard from.
+	peers map[record.NodeID]record.BootID
+	// answers holds the newest report of each node in this round. It is nil before the first round.
 	answers map[record.NodeID]Report
-	wanted  Report
+	// wanted holds the values of CountOffered that every node has to reach in this round.
+	wanted Report
 }
 
-// Heard adds a node.
+// Heard adds a node to the nodes that a round waits for.
 func (b *Barrier) Heard(p mqttstate.Process) {
 	if b.peers == nil {
 		b.peers = map[record.NodeID]record.BootID{}
@@ -73,21 +37,25 @@ func (b *Barrier) Heard(p mqttstate.Process) {
 // Alone reports whether there is no node to wait for.
 func (b *Barrier) Alone() bool { return len(b.peers) == 0 }
 
-// Begin starts a round.
+// Begin starts a round. It forgets the nodes that are no longer alive.
 func (b *Barrier) Begin(alive func(record.NodeID, record.BootID) bool) {
-	maps.DeleteFunc(b.peers, func(n record.NodeID, boot record.BootID) bool { return !alive(n, boot) })
-	b.Round, b.answers, b.wanted = b.Round+1, map[record.NodeID]Report{}, Report{}
+	maps.DeleteFunc(b.peers, func(node record.NodeID, boot record.BootID) bool { return !alive(node, boot) })
+	b.Round++
+	b.answers = map[record.NodeID]Report{}
+	b.wanted = Report{}
 }
 
-// OnAnswer takes a node's report. Only its first adds to what is waited for, so a round ends also under load.
+// OnAnswer takes a node's report. Only the node's first report in a round adds to what the round waits for, so a round
+// ends even while new retained messages keep coming.
 func (b *Barrier) OnAnswer(from record.NodeID, round uint64, r Report) {
 	if round != b.Round || b.answers == nil {
 		return
 	}
-	for c, seq := range r {
-		if c.Kind == CountRetained && b.answers[from] == nil {
-			c.Kind = CountOffered
-			b.wanted[c] = max(b.wanted[c], seq)
+	isFirstAnswer := b.answers[from] == nil
+	for counter, seq := range r {
+		if isFirstAnswer && counter.Kind == CountRetained {
+			offered := Counter{Kind: CountOffered, ID: counter.ID}
+			b.wanted[offered] = max(b.wanted[offered], seq)
 		}
 	}
 	b.answers[from] = r
@@ -95,34 +63,36 @@ func (b *Barrier) OnAnswer(from record.NodeID, round uint64, r Report) {
 
 // Passed reports whether the round is complete. own is the report of this node.
 func (b *Barrier) Passed(own Report) bool {
-	for n := range b.peers {
-		if !b.coveredBy(b.answers[n]) {
+	for node := range b.peers {
+		if !b.isReachedBy(b.answers[node]) {
 			return false
 		}
 	}
-	return b.coveredBy(own)
+	return b.isReachedBy(own)
 }
 
-func (b *Barrier) coveredBy(r Report) bool {
-	for c, seq := range b.wanted {
-		if r[c] < seq {
+// isReachedBy reports whether a report has all that the round waits for. A nil report stands for a node that has not
+// answered, and is never enough.
+func (b *Barrier) isReachedBy(r Report) bool {
+	for counter, seq := range b.wanted {
+		if r[counter] < seq {
 			return false
 		}
 	}
 	return r != nil
 }
 
-// Lags reports whether a node is known to lack a message.
+// Lags reports whether a node is known to lack a message. Unlike Passed, it ignores the nodes that have not answered.
 func (b *Barrier) Lags(own Report) bool {
 	for _, r := range b.answers {
-		if !b.coveredBy(r) {
+		if !b.isReachedBy(r) {
 			return true
 		}
 	}
-	return !b.coveredBy(own)
+	return !b.isReachedBy(own)
 }
 
-// OnTimeout forgets the nodes that have not answered, so a frozen one delays only one round.
+// OnTimeout forgets the nodes that have not answered, so a frozen node delays only one round.
 func (b *Barrier) OnTimeout() {
-	maps.DeleteFunc(b.peers, func(n record.NodeID, _ record.BootID) bool { return b.answers[n] == nil })
+	maps.DeleteFunc(b.peers, func(node record.NodeID, _ record.BootID) bool { return b.answers[node] == nil })
 }

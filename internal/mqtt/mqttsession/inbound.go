@@ -3,11 +3,8 @@ package mqttsession
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttstate"
@@ -15,311 +12,166 @@ import (
 	"edged/transport/mqtt"
 )
 
-// Publish is a message of the client on its way into the log.
-type Publish struct {
-	mqttmsg.Message        // Offset is known once it is written
-	PacketID        uint16 // 0 with QoS 0
-	Partitions      int32  // of its log topic, when its partition was chosen
-	// Refusable means that the client can get a reason code, and stays connected.
-	Refusable bool
-
-	// Identity is the producer id of a message that is written only once; else 0. The conn draws it for each QoS 2
-	// message.
-	Identity     int64
-	maybeWritten bool // an earlier connection may have written it, so the log is searched first
-	Found        bool // it has, at the message's position
-	Dup          bool // the client says that it has sent it before
-	Ticketed     bool // it may use a ticket: all nodes know those, and the connection had the session when it came
-
-	Writer     *Publisher
-	After      *Publisher     // its gathered messages are written first; only with an identity
-	GatheredAt time.Time      // of a live message
-	Charged    int64          // bytes of the server's write buffer
-	Room       mqttstate.Room // reserved for its retained value
-	Unretained bool           // there is no room, so it clears the value of its topic
-
-	afterSave int64       // the update that has its identity
-	done      bool        // written, refused or a duplicate
-	Refusal   *mqtt.Error // nil if it is taken
-	released  bool        // PUBREL came before PUBREC left
-}
-
-// Publisher is the source of publishes, as the appender knows it.
-type Publisher struct {
-	IsWill bool // it writes one will
-	Rank   int64
-	By     mqttstate.Principal
-	// Aborted is set when one of its messages has failed, before done returns. The later ones are then not written: the
-	// client sends all again, in order.
-	Aborted  atomic.Bool
-	Done     func(*Publish, error) // not called for live messages
-	Gathered atomic.Int32          // live messages that are neither written nor given up
-	// MayFreeRoom means that its messages under way may give back room for retained ones. Only the reader uses it.
-	MayFreeRoom bool
-}
-
-// Inbound is the client's publishes. They are written and acknowledged in the order in which they came.
+// Inbound holds the client's publishes. They are written and acknowledged in the order in which they came.
 //
-// Ordinary messages share the batches of their partition's queue, which keeps their order. A QoS 2 message of a
-// persistent session is a batch of its own, so nothing else of the client is under way beside it. When a topic
-// gets more partitions its keys move, so the first message after that waits for those before it.
+// Ordinary messages share the batches of their partition's queue in the appender, which keeps their order. So many of
+// them may be written at a time. Two kinds of message wait until all earlier writes have their results:
+//
+//   - A message with an identity is a batch of its own. No other write of the client is under way beside it.
+//   - When a topic gets more partitions, its keys move. The first message after the change could otherwise overtake
+//     the messages in the old partition of its key.
 type Inbound struct {
-	queue      []*Publish // not acknowledged yet
-	started    int        // queue[:started] are handed to the appender, or done
-	writing    int        // of those, how many have no result yet
-	exclusive  bool       // the one that is being written has an identity
-	Unacked    int        // in queue, with QoS 1 or 2
-	Aborted    bool
-	searching  bool             // an effects.Search is under way
-	partitions map[string]int32 // of the log topics that had several at the last write
+	// queue holds the publishes that are not acknowledged yet, oldest first. It has two parts:
+	//
+	//	queue[:started]   Each publish is with the appender, is done, or has failed.
+	//	queue[started:]   The first publish waits for an update, a search or a write. The others wait behind it.
+	//
+	// Only a publish that is done leaves the front of the queue. A failed publish stays there, so no publish behind it
+	// is ever acknowledged.
+	queue   []*Publish
+	started int
+	// writing counts the publishes in queue[:started] that have no result yet.
+	writing int
+	// exclusive is true if the last write that started has an identity. It only matters while writing is above 0.
+	exclusive bool
+	// Unacked counts the publishes with QoS 1 or 2 that were queued and not acknowledged.
+	Unacked int
+	// Aborted is true once the session has given up its waiting publishes. The conn copies it to Publisher.Aborted.
+	Aborted bool
+	// searching is true from an effects.Search until OnSearched.
+	searching bool
+	// partitions holds how many partitions each log topic had at the client's last write. No entry means one partition.
+	partitions map[string]int32
 
-	written []mqttmsg.Position // behind its last record in each partition
+	// written holds the position behind the client's last record, for each mapped partition that it has written to.
+	written []mqttmsg.Position
 
-	Gathered            bool // some of its live messages are not written; the conn sets it
-	drainAsked, drained bool // see effects.Drain
+	// Gathered is true while some of the client's live messages are not written. The conn sets it before each event.
+	Gathered bool
+	// drain is how far the end of the connection has come with those live messages.
+	drain drainState
 
-	open int // QoS 2 publishes that this connection has begun, and that are not released
+	// The remaining fields are for QoS 2; see Session.receiveOnce.
 
-	attempts   map[uint16]mqttstate.Received // QoS 2 publishes that may be in the log
-	unreleased mqttstate.IDSet               // those that are, or that cannot come again by another connection
-	Tickets    tickets
+	// open counts the QoS 2 publishes that this connection has begun and the client has not released.
+	open int
+	// attempts holds the publishes that may or may not be in the log, by packet id. Each has its identity, and the
+	// position from which a search has to begin.
+	attempts map[uint16]mqttstate.Received
+	// unreleased holds the packet ids for which another PUBLISH is a duplicate. Their messages are in the log, or
+	// cannot come again through another connection because the session is not persistent.
+	unreleased mqttstate.IDSet
+	// Tickets provides identities that are stored ahead of their publishes.
+	Tickets tickets
 }
 
-func (in *Inbound) load(state *mqttstate.SessionState) {
-	in.unreleased = state.Unreleased
-	for _, r := range state.Received {
-		in.attempt(r)
-	}
-}
-
-func (in *Inbound) attempt(r mqttstate.Received) {
-	if in.attempts == nil {
-		in.attempts = map[uint16]mqttstate.Received{}
-	}
-	in.attempts[r.ID] = r
-}
-
-func (in *Inbound) snapshot(u *mqttstate.Update, changed mqttstate.IDSet) {
-	if u.Reset {
-		changed = maps.Clone(in.unreleased)
-		for id := range in.attempts {
-			changed.Add(id)
-		}
-	}
-	for id := range changed.All() {
-		if r, ok := in.attempts[id]; ok {
-			u.Received = append(u.Received, r)
-		} else if in.unreleased.Has(id) {
-			u.Received = append(u.Received, mqttstate.Received{ID: id})
-		} else {
-			u.Released = append(u.Released, id)
-		}
-	}
-}
-
-// awaitsSave reports whether a publish waits for an update behind the confirmed one.
-func (in *Inbound) awaitsSave(confirmed int64) bool {
-	return slices.ContainsFunc(in.queue[in.started:], func(p *Publish) bool { return p.afterSave > confirmed })
-}
-
-// wrote notes the position of a record of the client.
-func (in *Inbound) wrote(at mqttmsg.Position) {
-	in.written = slices.DeleteFunc(in.written, func(old mqttmsg.Position) bool { return old.TopicPartition == at.TopicPartition })
-	in.written = append(in.written, mqttmsg.Position{Log: at.Log, Offset: at.Offset + 1})
-}
-
-// WrittenTo returns the offset behind the client's last record in a partition, 0 if it has none.
-func (in *Inbound) WrittenTo(p mqttmsg.Log) record.Offset {
-	end, _ := mqttmsg.OffsetIn(in.written, p)
-	return end
-}
-
-// queued returns the QoS 2 publish with a packet id that is not acknowledged yet, nil if there is none.
-func (in *Inbound) queued(id uint16) *Publish {
-	for _, p := range slices.Backward(in.queue) {
-		if p.QoS == 2 && p.PacketID == id {
-			return p
-		}
-	}
-	return nil
-}
-
-// TakesPublish reports whether another publish with QoS 1 or 2 may be handed in. A client that sends more is slowed down.
+// TakesPublish reports whether the session takes another publish with QoS 1 or 2. Until it does, the conn stops
+// reading, which slows the client down.
 func (s *Session) TakesPublish() bool { return s.In.Unacked < Window }
 
-// Settled reports whether all publishes of the client have their result.
+// Settled reports whether all publishes of the client have their results.
 func (s *Session) Settled() bool { return s.In.writing == 0 && s.In.started == len(s.In.queue) }
 
-// OnPublish takes a PUBLISH. p.position is its partition and the end of that partition.
+// OnPublish takes a PUBLISH. The conn has chosen the message's partition, and may have refused the message already.
 func (s *Session) OnPublish(p *Publish) {
-	if p.QoS == 2 && p.Refusal == nil && !s.In.unreleased.Has(p.PacketID) && s.In.queued(p.PacketID) == nil {
-		if s.In.open++; s.In.open > ReceiveMaximum && s.Version == mqtt.V5 {
-			s.OnClose(&mqtt.Error{Code: mqtt.ReceiveMaximum, Text: fmt.Sprintf(
-				"over %d publishes with QoS 2 are not released", ReceiveMaximum)})
-		}
+	if s.In.beginsExchange(p) {
+		s.countExchange()
 	}
 	if s.Phase != Online {
-		s.fx.Finished = append(s.fx.Finished, p)
+		s.finish(p)
 		return
 	}
-	identity := p.Identity
-	p.Identity, p.done = 0, p.Refusal != nil
+
+	drawnIdentity := p.Identity
+	p.Identity = 0
+	p.done = p.Refusal != nil
 	if p.QoS == 2 {
-		s.receiveOnce(p, identity)
+		s.receiveOnce(p, drawnIdentity)
 	}
 	if p.done {
-		s.fx.Finished = append(s.fx.Finished, p)
+		// The message needs no write, but its acknowledgement still waits for its turn in the queue.
+		s.finish(p)
 	}
-	if s.In.queue = append(s.In.queue, p); p.QoS > 0 {
+	s.In.queue = append(s.In.queue, p)
+	if p.QoS > 0 {
 		s.In.Unacked++
 	}
-	s.advance()
+	s.advanceInbound()
 }
 
-// receiveOnce decides how a QoS 2 publish is written. The state log has its identity before the first attempt, as
-// such or in a ticket. So any later connection repeats the write under the same one.
-func (s *Session) receiveOnce(p *Publish, identity int64) {
-	earlier, attempted := s.In.attempts[p.PacketID]
-	if t := &s.In.Tickets; !attempted && !p.done && !s.In.unreleased.Has(p.PacketID) && t.inheritedCovers(p) {
-		earlier, attempted = mqttstate.Received{ID: p.PacketID, Identity: t.inherited.Identity(p.PacketID), From: t.inherited.From}, true
-		s.In.attempt(earlier)
-		s.Saves.received.Add(p.PacketID)
-	}
-	s.In.Tickets.note(p, identity)
-	switch {
-	case s.In.unreleased.Has(p.PacketID), attempted && s.In.queued(p.PacketID) != nil:
-		p.done, p.Refusal = true, nil
-	case p.done:
-		s.forgetReceived(p.PacketID)
-	case attempted:
-		p.Identity, p.maybeWritten = earlier.Identity, true
-		if earlier.From.Topic == p.Topic && earlier.From.TopicID == p.TopicID {
-			p.Partition = earlier.From.Partition // the topic may have grown, and only this partition knows the identity
-		}
-	case !s.Persistent() || mqttmsg.FaultQoS2Unsaved:
-		s.In.unreleased.Add(p.PacketID)
-	case s.ownCovers(p):
-		p.Identity, p.afterSave = s.In.Tickets.own.Identity(p.PacketID), s.Saves.seq
-		s.In.attempt(mqttstate.Received{ID: p.PacketID, Identity: p.Identity, From: p.Position})
-		s.Saves.received.Add(p.PacketID)
-	default:
-		s.In.attempt(mqttstate.Received{ID: p.PacketID, Identity: identity, From: p.Position})
-		s.Saves.received.Add(p.PacketID)
-		p.Identity, p.afterSave = identity, s.requestSave()
+// finish lets the conn release the memory of a publish.
+func (s *Session) finish(p *Publish) { s.fx.Finished = append(s.fx.Finished, p) }
+
+// advanceInbound starts the writes that may start, and sends the acknowledgements that are due. Each event that can end
+// the wait of a publish calls it.
+func (s *Session) advanceInbound() {
+	s.startWrites()
+	s.acknowledgeDone()
+	if s.Phase == draining && (s.Settled() || mqttmsg.FaultWillOvertakes) {
+		s.finishDraining()
 	}
 }
 
-func (s *Session) forgetReceived(id uint16) {
-	delete(s.In.attempts, id)
-	if t := s.In.Tickets.inherited; t != nil {
-		t.Spent.Add(id)
-	}
-	if s.In.unreleased.Remove(id); s.Persistent() {
-		s.Saves.received.Add(id)
-		s.Saves.dirty = true
-	}
-}
-
-// advance starts the writes that may start, and sends the acknowledgements that are due.
-func (s *Session) advance() {
+// startWrites hands publishes to the appender, up to the first publish that has to wait.
+func (s *Session) startWrites() {
 	in := &s.In
 	for ; in.started < len(in.queue); in.started++ {
 		p := in.queue[in.started]
 		if p.done {
 			continue
 		}
-		moved := max(p.Partitions, 1) != max(in.partitions[p.Topic], 1)
-		if p.afterSave > s.Saves.confirmed || in.writing > 0 && (in.exclusive || p.Identity != 0 || moved) {
-			break
+		identityUnsaved := p.afterSave > s.Saves.confirmed
+		if identityUnsaved {
+			return
 		}
-		if p.maybeWritten && s.startSearch(p) {
-			break
+		keysMoved := max(p.Partitions, 1) != max(in.partitions[p.Topic], 1)
+		mustNotOverlap := in.exclusive || p.Identity != 0 || keysMoved
+		if in.writing > 0 && mustNotOverlap {
+			return
 		}
-		if moved {
-			if in.partitions == nil {
-				in.partitions = map[string]int32{}
-			}
-			in.partitions[p.Topic] = p.Partitions
+		if p.maybeWritten && in.canSearchFor(p) {
+			s.startSearch(p)
+			return
 		}
-		in.writing, in.exclusive = in.writing+1, p.Identity != 0
+
+		if keysMoved {
+			in.notePartitions(p)
+		}
+		in.writing++
+		in.exclusive = p.Identity != 0
 		s.fx.Write = append(s.fx.Write, p)
 	}
-	for in.started > 0 && in.queue[0].done {
-		p := in.queue[0]
-		in.queue[0], in.started = nil, in.started-1
-		if in.queue = in.queue[1:]; len(in.queue) == 0 {
-			in.queue = nil
-		}
-		s.acknowledge(p)
-	}
-	if s.Phase == draining && (s.Settled() || mqttmsg.FaultWillOvertakes) {
-		s.release()
-	}
 }
 
-// Search asks where some attempts of earlier connections are in the log. A partition remembers only some hundred
-// identities, so it may not recognise them.
-type Search struct {
-	mqttmsg.Position                   // where to begin; the result has how far it has come
-	Wanted           []int64           // identities, the next one to be written first
-	Ticket           *mqttstate.Ticket // instead of wanted: all identities of this ticket
-	Found            map[int64]record.Offset
-	// Skipped means that the search ended early, and that position is the end of the log.
-	Skipped bool
+// notePartitions remembers how many partitions the log topic of a publish has.
+func (in *Inbound) notePartitions(p *Publish) {
+	if in.partitions == nil {
+		in.partitions = map[string]int32{}
+	}
+	in.partitions[p.Topic] = p.Partitions
 }
 
-// startSearch looks for a publish, and in the same pass for the attempts behind it. It reports whether the publish has to
-// wait for that.
-func (s *Session) startSearch(p *Publish) bool {
-	own := s.In.attempts[p.PacketID]
-	if own.Identity != p.Identity || own.From.Offset < 0 || own.From.TopicID == mqttmsg.NoTopic {
-		return false
-	}
-	if !s.In.searching {
-		s.In.searching, s.fx.Search = true, &Search{Position: own.From, Wanted: []int64{p.Identity}}
-		for _, r := range s.In.attempts {
-			if r.ID != own.ID && r.From.Log == own.From.Log && r.From.Offset >= own.From.Offset {
-				s.fx.Search.Wanted = append(s.fx.Search.Wanted, r.Identity)
-			}
-		}
-	}
-	return true
-}
-
-// OnSearched takes the result of an effects.Search. Also after an error the attempts keep how far it has come, so no part
-// of the log is read twice for them.
-func (s *Session) OnSearched(result *Search, err error) {
+// acknowledgeDone acknowledges the publishes at the front of the queue that are done.
+func (s *Session) acknowledgeDone() {
 	in := &s.In
-	if in.searching = false; result.Ticket != nil {
-		s.onInheritedSearched(result, err)
-		return
+	for in.started > 0 && in.queue[0].done {
+		s.acknowledge(in.dequeue())
 	}
-	for id, r := range in.attempts {
-		if at, found := result.Found[r.Identity]; found {
-			r.From.Offset = at
-		} else if slices.Contains(result.Wanted, r.Identity) {
-			r.From.Offset = max(r.From.Offset, result.Offset)
-		}
-		if r != in.attempts[id] {
-			in.attempts[id], s.Saves.dirty = r, true
-			s.Saves.received.Add(id)
-		}
-	}
-	if err != nil {
-		s.abortWrites()
-		s.OnClose(fmt.Errorf("looking for an earlier attempt of a message: %w", err))
-	} else if in.started < len(in.queue) {
-		p := in.queue[in.started]
-		at, found := result.Found[p.Identity]
-		if p.maybeWritten, p.Found = false, found; found {
-			p.Position = mqttmsg.Position{Log: result.Log, Offset: at}
-		} else if result.Skipped { // or the next search would end early again, before this attempt
-			p.afterSave = s.requestSave()
-		}
-	}
-	s.advance()
 }
 
+// dequeue removes the first publish from the queue, and returns it. An empty queue keeps no memory.
+func (in *Inbound) dequeue() *Publish {
+	p := in.queue[0]
+	in.queue[0] = nil
+	in.queue = in.queue[1:]
+	in.started--
+	if len(in.queue) == 0 {
+		in.queue = nil
+	}
+	return p
+}
+
+// acknowledge sends PUBACK or PUBREC for a publish that has left the queue.
 func (s *Session) acknowledge(p *Publish) {
 	if p.QoS == 0 {
 		return
@@ -330,77 +182,88 @@ func (s *Session) acknowledge(p *Publish) {
 		ack.Kind = mqtt.PUBREC
 	}
 	if p.Refusal != nil {
-		if ack.Code = p.Refusal.Code; !s.NoReasons {
+		ack.Code = p.Refusal.Code
+		if !s.NoReasons {
 			ack.Properties = mqtt.Properties{{ID: mqtt.ReasonString, Text: p.Refusal.Text}}
 		}
 	}
-	if s.send(ack); p.released {
+	s.send(ack)
+	if p.releasedEarly {
 		s.OnRelease(p.PacketID)
 	}
 }
 
-// OnWritten takes the result of a write. A message with an error other than a refusal may be in the log or not. It gets
-// no acknowledgement: the connection ends, and the client sends it again.
+// OnWritten takes the result of a write. After an error other than a refusal, the message may be in the log or not.
+// Such a message gets no acknowledgement: the connection ends, and the client sends the message again.
 func (s *Session) OnWritten(p *Publish, err error) {
 	s.In.writing--
-	s.fx.Finished = append(s.fx.Finished, p)
+	s.finish(p)
 	switch {
 	case err == nil:
-		if p.TopicName != "" && !strings.HasPrefix(p.TopicName, mqttmsg.KafkaPrefix) { // so the list is bounded by the mapped partitions
-			s.In.wrote(p.Position)
-		}
-		if p.done = true; p.Identity != 0 && s.In.attempts[p.PacketID].Identity == p.Identity {
-			s.forgetReceived(p.PacketID)
-			s.In.unreleased.Add(p.PacketID)
-		}
+		s.onAppended(p)
 	case p.Refusable && errors.As(err, &p.Refusal):
-		if p.done = true; p.QoS == 2 {
-			s.In.open--
-			s.forgetReceived(p.PacketID)
-		}
+		s.onRefused(p)
 	default:
 		s.abortWrites()
 		s.OnClose(fmt.Errorf("a message to %.80q was not written: %w", p.Key, err))
 	}
-	s.advance()
+	s.advanceInbound()
 }
 
-// abortWrites gives up the publishes that are not handed to the appender yet.
+// onAppended notes that a publish is in the log.
+func (s *Session) onAppended(p *Publish) {
+	// A topic below KafkaPrefix can name any partition. Leaving those out bounds Inbound.written.
+	isMapped := p.TopicName != "" && !strings.HasPrefix(p.TopicName, mqttmsg.KafkaPrefix)
+	if isMapped {
+		s.In.noteWritten(p.Position)
+	}
+	p.done = true
+
+	endsAttempt := p.Identity != 0 && s.In.attempts[p.PacketID].Identity == p.Identity
+	if endsAttempt {
+		s.forgetReceived(p.PacketID)
+		s.In.unreleased.Add(p.PacketID)
+	}
+}
+
+// onRefused notes that the log has refused a publish. A refusal ends a QoS 2 exchange, so no PUBREL will come.
+func (s *Session) onRefused(p *Publish) {
+	p.done = true
+	if p.QoS == 2 {
+		s.In.open--
+		s.forgetReceived(p.PacketID)
+	}
+}
+
+// abortWrites gives up the publishes that are not with the appender yet.
 func (s *Session) abortWrites() {
 	in := &s.In
 	for _, p := range in.queue[in.started:] {
+		// OnPublish has already finished a waiting publish that is done.
 		if !p.done {
-			s.fx.Finished = append(s.fx.Finished, p)
+			s.finish(p)
 		}
 	}
-	in.queue, in.Aborted = in.queue[:in.started], true
+	in.queue = in.queue[:in.started]
+	in.Aborted = true
 }
 
-// OnRelease takes PUBREL. After PUBCOMP the client may use the packet id for another message.
-func (s *Session) OnRelease(id uint16) {
-	if p := s.In.queued(id); p != nil {
-		p.released = true
-		return
-	}
-	s.In.open = max(s.In.open-1, 0)
-	// An unknown id gets success, as from mosquitto: its PUBCOMP was lost, and MQTT.js fails the publish for any other code.
-	s.forgetReceived(id)
-	s.sendAfterSave(&mqtt.Packet{Kind: mqtt.PUBCOMP, ID: id})
+// awaitsSave reports whether a publish waits for an update that is newer than the confirmed update.
+func (in *Inbound) awaitsSave(confirmed int64) bool {
+	return slices.ContainsFunc(in.queue[in.started:], func(p *Publish) bool { return p.afterSave > confirmed })
 }
 
-// Batch returns a batch of this message alone.
-func (p *Publish) Batch(producer int64) record.Batch {
-	b := record.NewBuilder(record.None, record.MaxDecompressed)
-	if producer != record.NoProducerID {
-		b.SetProducer(producer, 0, 0)
-	}
-	b.Append(p.Time, p.Key, p.Payload, p.Headers()) // a packet is smaller than that
-	return b.Build()
+// noteWritten remembers the position of the client's newest record in a partition.
+func (in *Inbound) noteWritten(at mqttmsg.Position) {
+	in.written = slices.DeleteFunc(in.written, func(old mqttmsg.Position) bool {
+		return old.TopicPartition == at.TopicPartition
+	})
+	in.written = append(in.written, mqttmsg.Position{Log: at.Log, Offset: at.Offset + 1})
 }
 
-func (q *Search) FoundFirst() (found bool) {
-	if len(q.Wanted) > 0 {
-		_, found = q.Found[q.Wanted[0]]
-	}
-	return found
+// WrittenTo returns the offset behind the client's last record in a partition, or 0 if the client has none there. The
+// client's next live message must not be delivered before the records up to that offset.
+func (in *Inbound) WrittenTo(log mqttmsg.Log) record.Offset {
+	end, _ := mqttmsg.OffsetIn(in.written, log)
+	return end
 }

@@ -3,19 +3,24 @@ package mqttsession
 import "edged/internal/mqtt/mqttmsg"
 
 const (
-	// Window is how many messages with QoS 1 and 2 may be under way to a client, and how many of its own are written at a
-	// time.
+	// Window bounds the unacknowledged messages with QoS 1 and 2 in each direction: those that are in flight to a
+	// client, and those of the client that wait for their write.
 	Window = 100
-	// ReceiveMaximum is the Receive Maximum for clients of MQTT 5. It is far above Window, because some do not count: their bursts
-	// are slowed down. Only QoS 2 can exceed it, since the PUBRELs of a burst come behind all of it.
+
+	// ReceiveMaximum is the Receive Maximum that clients of MQTT 5 are told. It is far above Window, because some
+	// clients do not count their messages, and their bursts are slowed down instead of refused. Only QoS 2 can exceed
+	// the limit, since the PUBRELs of a burst come behind all of its publishes.
 	ReceiveMaximum = 5000
-	// largeMessage is the size of a payload that needs room in the output of all clients. A smaller one is always sent to
-	// a client that has taken all before it.
+
+	// largeMessage is the payload size in bytes above which a message needs room in the output of all clients together.
+	// A smaller message is always sent to a client that has taken all of its earlier output.
 	largeMessage = 4 << 10
-	// UsualPacket is the size of the largest packet that a topic with the default max.message.bytes takes.
+
+	// UsualPacket is the size in bytes of the largest packet that a topic with the default max.message.bytes takes.
 	UsualPacket = 1<<20 - 4<<10
-	// A message is written soon after its position was stored, or never. So the search for it ends early when it has read
-	// both SearchLimit bytes and the records of SearchPeriod.
+
+	// SearchLimit and SearchPeriod bound a Search. A message is written soon after its position was stored, or never.
+	// So the search ends early when it has read both SearchLimit bytes and the records of SearchPeriod.
 	SearchLimit  = 16 << 20
 	SearchPeriod = 10 * mqttmsg.AppendTimeout
 )

@@ -1,141 +1,137 @@
 package mqttsession
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
-	"edged/record"
 	"edged/transport/mqtt"
 )
 
-// MaxOutput is how many bytes of messages wait for one client. It reads the others from the log later.
+// MaxOutput is how many bytes of output may wait for a client before it gets no further message. The session reads the
+// further messages from the log later.
 const MaxOutput = 256 << 10
 
-// Output is the encoded packets for the client. Packets that wait for an update are held, and deliveries behind them
-// wait too, so their order does not depend on their QoS.
+// Output holds the encoded packets for the client. A packet that depends on an update passes through three buffers:
+//
+//	              Snapshot               OnSaved       Take
+//	afterNextSave -------> afterThisSave ------> Ready ---> the connection
+//
+// Deliveries queue behind such a packet even if they need no update, so their order does not depend on their QoS.
 type Output struct {
-	Ready    []byte
-	heldNow  []byte // for the update that is under way
-	heldNext []byte // for the next one
-	// The conn sets these: congested while all clients together have too much output, tight while large messages have to
-	// wait, and throttled while the client's quota is used up.
-	Congested, Tight, Throttled bool
-	LargeWaits                  bool              // a packet above UsualPacket has to wait; the conn sets it too
-	starved                     bool              // a large message waits for OnRoom
-	aliasOf                     map[string]uint16 // topic aliases
+	// Ready holds the packets that may be written now.
+	Ready []byte
+	// afterThisSave holds the packets that wait for the update that is under way.
+	afterThisSave []byte
+	// afterNextSave holds the packets that wait for the next update.
+	afterNextSave []byte
+
+	// The conn sets the next four fields. They are independent reasons to hold messages back.
+
+	// Congested is true while all clients together have too much output. Only an empty output then takes a message.
+	Congested bool
+	// Tight is true while a payload above largeMessage has to wait.
+	Tight bool
+	// Throttled is true while the client's quota is used up.
+	Throttled bool
+	// LargeWaits is true while a payload above UsualPacket has to wait.
+	LargeWaits bool
+
+	// starved is true while a large message waits for OnRoom. No other message may overtake it.
+	starved bool
+	// aliasOf holds the topic aliases that the client has been told, by topic.
+	aliasOf map[string]uint16
 }
 
-func (o *Output) Size() int { return len(o.Ready) + len(o.heldNow) + len(o.heldNext) }
+// Size returns how many bytes wait for the client, in all three buffers.
+func (o *Output) Size() int { return len(o.Ready) + len(o.afterThisSave) + len(o.afterNextSave) }
 
+// hasRoom reports whether the output takes another message.
 func (o *Output) hasRoom() bool {
-	return !o.starved && !o.Throttled && (o.Size() == 0 || o.Size() < MaxOutput && !o.Congested)
+	if o.starved || o.Throttled {
+		return false
+	}
+	size := o.Size()
+	if o.Congested {
+		return size == 0
+	}
+	return size < MaxOutput
 }
 
-func (o *Output) holds() bool { return len(o.heldNow)+len(o.heldNext) > 0 }
+// awaitsSave reports whether a packet waits for an update.
+func (o *Output) awaitsSave() bool { return len(o.afterThisSave) > 0 || len(o.afterNextSave) > 0 }
 
-func (o *Output) dropHeld() { o.heldNow, o.heldNext = nil, nil }
-
-// saving is called with each snapshot, and saved when its update has taken effect.
-func (o *Output) saving() { o.heldNow, o.heldNext = append(o.heldNow, o.heldNext...), nil }
-func (o *Output) saved()  { o.Ready, o.heldNow = append(o.Ready, o.heldNow...), nil }
-
-// Take returns the bytes that may be written.
-func (o *Output) Take() (b []byte) {
-	b, o.Ready = o.Ready, nil
-	return b
+// dropUnsaved drops the packets that wait for an update.
+func (o *Output) dropUnsaved() {
+	o.afterThisSave = nil
+	o.afterNextSave = nil
 }
 
-// send queues a packet ahead of the held ones.
+// beginSave says that a snapshot has all that the waiting packets stand for.
+func (o *Output) beginSave() {
+	o.afterThisSave = append(o.afterThisSave, o.afterNextSave...)
+	o.afterNextSave = nil
+}
+
+// finishSave says that the update of the last snapshot has taken effect.
+func (o *Output) finishSave() {
+	o.Ready = append(o.Ready, o.afterThisSave...)
+	o.afterThisSave = nil
+}
+
+// Take removes the bytes that may be written, and returns them. The caller may pass them to Recycle after the write.
+func (o *Output) Take() []byte {
+	ready := o.Ready
+	o.Ready = nil
+	return ready
+}
+
+// send queues a packet ahead of the packets that wait for an update.
 func (s *Session) send(p *mqtt.Packet) { s.encode(&s.Output.Ready, p) }
 
-// sendInOrder queues a packet behind all others.
+// sendInOrder queues a packet behind all other packets.
 func (s *Session) sendInOrder(p *mqtt.Packet) {
-	switch o := &s.Output; {
-	case len(o.heldNext) > 0:
-		s.encode(&o.heldNext, p)
-	case len(o.heldNow) > 0:
-		s.encode(&o.heldNow, p)
+	o := &s.Output
+	switch {
+	case len(o.afterNextSave) > 0:
+		s.encode(&o.afterNextSave, p)
+	case len(o.afterThisSave) > 0:
+		s.encode(&o.afterThisSave, p)
 	default:
 		s.encode(&o.Ready, p)
 	}
 }
 
-// sendAfterSave queues a packet that leaves once the state log has the session as it is now.
+// sendAfterSave queues a packet that leaves once the state log has the session as it is now. A session that is not
+// persistent has no later connection, and so needs no update.
 func (s *Session) sendAfterSave(p *mqtt.Packet) {
 	if !s.Persistent() {
 		s.sendInOrder(p)
-	} else if s.Phase == Online {
+		return
+	}
+	if s.Phase == Online {
 		s.requestSave()
-		s.encode(&s.Output.heldNext, p)
+		s.encode(&s.Output.afterNextSave, p)
 	}
 }
 
-// sendReason tells the client why its connection ends, where its protocol has a way to.
-func (s *Session) sendReason(reason error) {
-	p := &mqtt.Packet{Kind: mqtt.DISCONNECT, Code: CodeOf(reason)}
-	switch {
-	case errors.Is(reason, errUnexpected):
-		return
-	case s.Phase == Claiming:
-		if p.Kind = mqtt.CONNACK; p.Code == mqtt.TakenOver || p.Code == mqtt.ShuttingDown { // CONNACK has neither
-			p.Code = mqtt.Unavailable
-		}
-		if s.Version == mqtt.V5 && errors.Is(reason, record.ErrLimit) && mqtt.ValidText(reason.Error()) {
-			p.Properties = mqtt.Properties{{ID: mqtt.ReasonString, Text: reason.Error()}}
-		}
-	case s.Version != mqtt.V5:
-		return
-	case !IsViolation(reason) && mqtt.ValidText(reason.Error()):
-		p.Properties = mqtt.Properties{{ID: mqtt.ReasonString, Text: reason.Error()}}
-	}
-	if p = s.trimmed(p); s.fits(p) {
-		s.Output.Ready = p.Append(s.Output.Ready, s.Version)
-	}
-}
-
-var errUnexpected = &mqtt.Error{Code: mqtt.ProtocolError, Text: "is not expected here"}
-
-// Unexpected returns the error for a packet that is out of place. As with mosquitto, the connection ends without an answer.
-func Unexpected(k mqtt.Kind) error { return fmt.Errorf("a packet of type %d %w", k, errUnexpected) }
-
-// IsViolation reports whether the client has broken the protocol. As with mosquitto, it gets no Reason String. The node
-// logs the cause.
-func IsViolation(err error) bool {
-	code := CodeOf(err)
-	return code == mqtt.Malformed || code == mqtt.ProtocolError || code == mqtt.BadAlias
-}
-
-// CodeOf returns the reason code for an error.
-func CodeOf(err error) mqtt.Code {
-	var e *mqtt.Error
-	switch {
-	case errors.As(err, &e):
-		return e.Code
-	case errors.Is(err, record.ErrLimit):
-		return mqtt.Quota
-	case errors.Is(err, record.ErrShuttingDown):
-		return mqtt.ShuttingDown
-	}
-	return mqtt.Busy
-}
-
-func (s *Session) encode(to *[]byte, p *mqtt.Packet) {
+// encode appends a packet to a buffer of the output, and counts the packet. Outside the phase Online it does nothing.
+func (s *Session) encode(buffer *[]byte, p *mqtt.Packet) {
 	if s.Phase != Online {
 		return
 	}
-	if s.fx.Packets++; p.Kind == mqtt.PUBLISH {
+	s.fx.Packets++
+	if p.Kind == mqtt.PUBLISH {
 		s.fx.Sent++
 		s.fx.Payload += int64(len(p.Payload))
-		p = s.aliased(p)
+		p = s.withAlias(p)
 	} else {
-		p = s.trimmed(p)
+		p = s.trimReason(p)
 	}
-	if len(*to) > chunkBytes/8 && cap(*to) < chunkBytes {
-		*to = append(chunks.Get().(*chunk)[:0], *to...)
+	if len(*buffer) > chunkThreshold && cap(*buffer) < chunkBytes {
+		pooled := chunks.Get().(*chunk)
+		*buffer = append(pooled[:0], *buffer...)
 	}
-	*to = p.Append(*to, s.Version)
+	*buffer = p.Append(*buffer, s.Version)
 }
 
 // fits reports whether a packet is within the client's Maximum Packet Size.
@@ -143,47 +139,58 @@ func (s *Session) fits(p *mqtt.Packet) bool {
 	return s.MaxPacket == 0 || len(p.Append(nil, s.Version)) <= s.MaxPacket
 }
 
-// trimmed leaves out a reason string that makes a packet too large for the client.
-func (s *Session) trimmed(p *mqtt.Packet) *mqtt.Packet {
+// trimReason returns a copy of a packet without its Reason String, if the packet is too large for the client. Otherwise
+// it returns the packet itself.
+func (s *Session) trimReason(p *mqtt.Packet) *mqtt.Packet {
 	if s.fits(p) {
 		return p
 	}
-	short := *p
-	short.Properties = p.Properties.Without(mqtt.ReasonString)
-	return &short
+	trimmed := *p
+	trimmed.Properties = p.Properties.Without(mqtt.ReasonString)
+	return &trimmed
 }
 
-// aliased puts a topic alias in place of the topic. Each of the first topics gets one.
-func (s *Session) aliased(p *mqtt.Packet) *mqtt.Packet {
-	alias, known := s.Output.aliasOf[p.Topic]
-	if !known && len(s.Output.aliasOf) >= s.Aliases {
+// withAlias returns a copy of a PUBLISH that uses a topic alias, or the packet itself if the topic gets no alias. The
+// first topics that the client gets keep their aliases for the whole connection.
+func (s *Session) withAlias(p *mqtt.Packet) *mqtt.Packet {
+	o := &s.Output
+	alias, known := o.aliasOf[p.Topic]
+	if !known && len(o.aliasOf) >= s.Aliases {
 		return p
 	}
-	short := *p
+	aliased := *p
 	if known {
-		short.Topic = ""
+		aliased.Topic = ""
 	} else {
-		alias = uint16(len(s.Output.aliasOf) + 1)
+		// A packet with both a topic and an alias defines the alias. Aliases count from 1.
+		alias = uint16(len(o.aliasOf) + 1)
 	}
-	short.Properties = append(slices.Clip(p.Properties), mqtt.Value{ID: mqtt.TopicAlias, Number: uint32(alias)})
-	if !s.fits(&short) {
+	aliased.Properties = append(slices.Clip(p.Properties), mqtt.Value{ID: mqtt.TopicAlias, Number: uint32(alias)})
+	if !s.fits(&aliased) {
 		return p
 	}
-	if s.Output.aliasOf == nil {
-		s.Output.aliasOf = map[string]uint16{}
+	if o.aliasOf == nil {
+		o.aliasOf = map[string]uint16{}
 	}
-	s.Output.aliasOf[p.Topic] = alias
-	return &short
+	o.aliasOf[p.Topic] = alias
+	return &aliased
 }
+
+const (
+	// chunkBytes is the size of a pooled buffer.
+	chunkBytes = 8 << 10
+	// chunkThreshold is the length above which a growing buffer moves into a chunk. A client with a few small packets
+	// needs no chunk, and a client with a burst is spared the further allocations of append.
+	chunkThreshold = chunkBytes / 8
+)
 
 // chunk is a pooled buffer for a client that has several packets waiting.
 type chunk [chunkBytes]byte
 
-const chunkBytes = 8 << 10
-
+// chunks is the pool that all sessions share.
 var chunks = sync.Pool{New: func() any { return new(chunk) }}
 
-// Recycle takes output that is written.
+// Recycle takes the result of Output.Take after it is written. The caller must not use the bytes again.
 func Recycle(b []byte) {
 	if cap(b) == chunkBytes {
 		chunks.Put((*chunk)(b[:chunkBytes]))
