@@ -1,13 +1,3 @@
-// Package summary keeps hourly summaries of a log topic in an ordinary topic.
-// docs/reference/summaries.md has the format.
-//
-// The Writer reads the source in the order of offsets, in rounds. A round ends with one batch for each partition of the
-// summary topic, called a shard here. So late and imported records only add summaries, which readers merge.
-//
-//   - A batch ends with its Checkpoint, so both are stored or neither is.
-//   - A batch's producer id names the offset that it is meant for. Of two writers with one checkpoint, one is refused.
-//   - A key is in a round with all of its records, or with none and a Gap.
-//   - The first record of a batch has its least timestamp, so a reader skips batches by their headers.
 package summary
 
 import (
@@ -23,17 +13,19 @@ import (
 const (
 	// Hour is the length of an hour in ms.
 	Hour = 3_600_000
-	// Shards is the number of partitions of a summary topic. The chart of a key reads one.
+	// Shards is the number of partitions of a summary topic. The chart of a single key reads only one shard.
 	Shards = 8
 	// maxTopicBytes is Kafka's limit for a topic's name.
 	maxTopicBytes = 249
+	// checksumDigits is the length of the checksum that ends a shortened name.
+	checksumDigits = 8
 )
 
 // Topic returns the name of the topic with the summaries of a source.
 func Topic(source string) string {
 	name := resource.SummaryPrefix + source
 	if len(name) > maxTopicBytes {
-		name = fmt.Sprintf("%s%08x", name[:maxTopicBytes-8], crc32.ChecksumIEEE([]byte(source)))
+		name = fmt.Sprintf("%s%08x", name[:maxTopicBytes-checksumDigits], crc32.ChecksumIEEE([]byte(source)))
 	}
 	return name
 }
@@ -53,49 +45,17 @@ type Range struct {
 
 // Summary is the value of a record with a key. It covers all records of that key and hour in its Range.
 type Summary struct {
-	Hour int64 `json:"hour"` // its start, in ms since 1970
+	// Hour is the start of the hour, in ms since 1970.
+	Hour int64 `json:"hour"`
 	Range
-	Fields    map[string]Row `json:"fields"`
-	Truncated bool           `json:"truncated,omitempty"` // a bound left fields out
+	// Fields has the numbers of each field, by the field's name.
+	Fields map[string]Row `json:"fields"`
+	// Truncated is true if a bound has left fields out.
+	Truncated bool `json:"truncated,omitempty"`
 }
 
-// Row is a Stat as it is stored. A later release may append numbers.
-type Row [16]float64
-
-// MarshalJSON leaves out the jumps that a row does not have.
-func (r Row) MarshalJSON() ([]byte, error) {
-	n := len(r)
-	for n > 12 && r[n-2] == 0 && r[n-1] == 0 {
-		n -= 2
-	}
-	return json.Marshal(r[:n])
-}
-
-func rowOf(s *Stat, hour int64) Row {
-	state := 0.0
-	if s.State {
-		state = 1
-	}
-	jumps := s.jumps
-	if s.State || s.Falls > 2+s.Rises/4 { // it is no meter
-		jumps = [2]step{}
-	}
-	mean := min(max(roundTo(s.Mean, s.Most-s.Least, 6), s.Least), s.Most)
-	return Row{s.Least, s.Most, mean, s.Last, float64(s.Count), roundTo(s.Increase, s.Most, 13), s.First,
-		float64(s.FirstAt - hour), float64(s.LastAt - hour), float64(s.Rises), float64(s.Falls), state,
-		jumps[0].from, jumps[0].to, jumps[1].from, jumps[1].to}
-}
-
-// Stat returns the Stat of a row of an hour.
-func (r Row) Stat(hour int64) Stat {
-	within := func(v, most float64) int64 { return int64(min(max(v, 0), most)) }
-	return Stat{Least: r[0], Most: r[1], Mean: r[2], Count: within(r[4], 1<<32), State: r[11] == 1,
-		FirstAt: hour + within(r[7], Hour-1), LastAt: hour + within(r[8], Hour-1),
-		course: course{Last: r[3], Increase: r[5], First: r[6], jumps: [2]step{{r[12], r[13]}, {r[14], r[15]}},
-			Rises: uint32(within(r[9], 1<<31)), Falls: uint32(within(r[10], 1<<31))}}
-}
-
-// note is the value of a record without a key.
+// note is the value of a record without a key. A batch may begin with a note of its gaps, and ends with a note of its
+// checkpoint.
 type note struct {
 	Gaps       []Gap       `json:"gaps,omitempty"`
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
@@ -112,7 +72,7 @@ type Checkpoint struct {
 	Time int64 `json:"time"`
 }
 
-// At returns Next of a partition, and 0 for one that is newer than the checkpoint.
+// At returns Next of a partition, and 0 for a partition that is newer than the checkpoint.
 func (c Checkpoint) At(partition int32) record.Offset {
 	if int(partition) < len(c.Next) {
 		return c.Next[partition]
@@ -120,14 +80,17 @@ func (c Checkpoint) At(partition int32) record.Offset {
 	return 0
 }
 
-// Gap is records that a batch leaves out.
+// Gap describes records that a batch leaves out. Its Range may also hold records that have summaries.
 type Gap struct {
 	Range
+	// FirstAt and LastAt span the timestamps of those records, in ms since 1970.
 	FirstAt int64 `json:"first_ms"`
 	LastAt  int64 `json:"last_ms"`
-	// Lost is set if the records could not be read; the times are then estimates. Otherwise their keys were not admitted.
+	// Lost is set if the records could not be read; the times are then estimates. Otherwise their keys were not
+	// admitted.
 	Lost bool `json:"lost,omitempty"`
-	// The keys share a prefix. Only its length and checksum are stored, because a deny rule may hide it.
+	// PrefixBytes and PrefixCRC are the length and the checksum of the prefix that the keys share. The prefix itself is
+	// not stored, because a deny rule may hide it from a reader.
 	PrefixBytes uint16 `json:"prefix_bytes"`
 	PrefixCRC   uint32 `json:"prefix_crc"`
 }
@@ -135,7 +98,9 @@ type Gap struct {
 // MayHold reports whether a key or a filter may match keys of the gap.
 func (g Gap) MayHold(filter string) bool {
 	n := int(g.PrefixBytes)
-	if wildcard := strings.IndexAny(filter, "+#"); wildcard >= 0 && wildcard < n {
+	wildcard := strings.IndexAny(filter, "+#")
+	wildcardInPrefix := wildcard >= 0 && wildcard < n
+	if wildcardInPrefix { // A checksum cannot be compared with a pattern.
 		return true
 	}
 	return len(filter) >= n && crc32.ChecksumIEEE([]byte(filter[:n])) == g.PrefixCRC
@@ -143,9 +108,11 @@ func (g Gap) MayHold(filter string) bool {
 
 // Contents is what Decode finds in a batch.
 type Contents struct {
-	Summaries map[string][]Summary // by key
+	// Summaries has the summaries of each key, in the order of the batch.
+	Summaries map[string][]Summary
 	note
-	Unreadable int64 // records
+	// Unreadable counts the records that could not be decoded.
+	Unreadable int64
 }
 
 // Decode returns the notes of a batch, and the summaries of the keys that match.
@@ -157,10 +124,7 @@ func Decode(b record.Batch, match func(key []byte) bool) Contents {
 		case r.Key == nil:
 			err = json.Unmarshal(r.Value, &c.note)
 		case match(r.Key):
-			var s Summary
-			if err = json.Unmarshal(r.Value, &s); err == nil {
-				c.Summaries[string(r.Key)] = append(c.Summaries[string(r.Key)], s)
-			}
+			err = c.addSummary(r.Key, r.Value)
 		}
 		if err != nil {
 			c.Unreadable++
@@ -169,7 +133,21 @@ func Decode(b record.Batch, match func(key []byte) bool) Contents {
 	return c
 }
 
+// addSummary decodes the value of a record with a key.
+func (c *Contents) addSummary(key, value []byte) error {
+	var s Summary
+	if err := json.Unmarshal(value, &s); err != nil {
+		return err
+	}
+	c.Summaries[string(key)] = append(c.Summaries[string(key)], s)
+	return nil
+}
+
+// noKey makes Decode return only the notes.
+func noKey([]byte) bool { return false }
+
+// encode returns a value as JSON.
 func encode(v any) []byte {
-	text, _ := json.Marshal(v) // strings and finite numbers never fail
+	text, _ := json.Marshal(v) // Strings and finite numbers never fail.
 	return text
 }

@@ -2,9 +2,6 @@ package summary
 
 import (
 	"fmt"
-	"hash/crc32"
-	"math"
-	"sort"
 
 	"edged/internal/history/fields"
 	"edged/internal/history/keys"
@@ -12,78 +9,49 @@ import (
 )
 
 const (
-	// grace is how long after its end an hour is written, in ms.
+	// grace is how long after its end an hour is written, in ms. Records that are a little late still join its summary.
 	grace = 10 * 60_000
 	// maxRecords ends a round. It bounds the records without summaries that a chart has to read.
 	maxRecords = 1_000_000
 	// backlogHours is the number of past hours that count as an import, which is written at once.
 	backlogHours = 24
-
-	// Sizes are upper bounds of the stored bytes before compression, and about twice the memory.
-	cellBytes  = 200 // a summary without key and fields
-	fieldBytes = 200 // a field without its name
-	jumpBytes  = 104 // the jumps of a field
-	gapBytes   = 250
-	// maxCellBytes bounds one summary, and maxWidthBytes one summary of each key of a shard.
-	maxCellBytes  = 64 << 10
-	maxWidthBytes = 512 << 10
-	// maxPassingBytes of a summary are open to sensors that may only be passing by.
-	maxPassingBytes = maxCellBytes / 4 * 3
-	// fullBytes in one shard end a round. The rest of batchBytes is for one more summary and the checkpoint.
-	fullBytes  = 768 << 10
-	batchBytes = 1 << 20
 )
 
-// round sums up the records that follow the heads of the shards. It is pure.
+// round sums up the records that follow the heads of the shards. It is pure: its callers read and write the logs, and
+// pass in the time. All times are in ms since 1970.
 type round struct {
 	shards [Shards]shard
-	next   []record.Offset // of each partition of the source
-	time   int64           // see Checkpoint
-	closes int64           // the end of the hour that the round waits for
+	// next is the first unread offset of each partition of the source. The caller of add advances it.
+	next []record.Offset
+	// time is the timestamp of the last record that was read. It becomes Checkpoint.Time.
+	time int64
+	// hourEnd is the end of the hour that the round waits for. The round is due when grace has passed since then.
+	hourEnd int64
 
 	admission *admission
 	splitter  fields.Splitter
-	records   int
-	full      bool
-	// passedCounted makes the round due, because a chart reads all records that follow the checkpoint.
+	// records counts the records that were read, with or without readings.
+	records int
+	// full is true once the round must take no further record. A full round is due at once.
+	full bool
+	// passedCounted is true if the round has skipped a record with CountedHeader. That makes the round due, because a
+	// chart reads all records that follow the checkpoint.
 	passedCounted bool
 }
 
-type shard struct {
-	head        Head
-	cells       map[cellID]*cell
-	order       []*cell
-	keys        map[string]bool
-	gaps        []openGap
-	size, width int
-}
+func startOfHour(timestamp int64) int64 { return timestamp - timestamp%Hour }
 
-type cellID struct {
-	key       string
-	hour      int64
-	partition int32
-}
+// openHourEnd returns the end of the oldest hour that is not yet due. It is 02:00 from 01:10 until 02:10.
+func openHourEnd(now int64) int64 { return startOfHour(now-grace) + Hour }
 
-// cell is a Summary that is being made.
-type cell struct {
-	cellID
-	from, next record.Offset
-	stats      map[string]*Stat
-	size       int
-	truncated  bool
-}
-
-type openGap struct {
-	Gap
-	prefix string
-}
-
-// closing returns the end of the oldest hour that is not yet due.
-func closing(now int64) int64 { return (now-grace)/Hour*Hour + Hour }
-
-// newRound begins at the oldest head. They differ if a writer has stopped between two batches.
+// newRound begins at the oldest head. The heads differ if a writer has stopped between the batches of two shards.
 func newRound(heads [Shards]Head, partitions int32, a *admission, now int64) *round {
-	r := &round{next: make([]record.Offset, partitions), closes: closing(now), admission: a, time: heads[0].Time}
+	r := &round{
+		next:      make([]record.Offset, partitions),
+		time:      heads[0].Time,
+		hourEnd:   openHourEnd(now),
+		admission: a,
+	}
 	for i, h := range heads {
 		r.shards[i] = shard{head: h, cells: map[cellID]*cell{}, keys: map[string]bool{}}
 		for p := range partitions {
@@ -95,93 +63,83 @@ func newRound(heads [Shards]Head, partitions int32, a *admission, now int64) *ro
 	return r
 }
 
-// waitsAt reports whether a timestamp is of the hour after the round's. Reading pauses there, so that an hour usually
-// has one summary. A timestamp in the future holds nothing up.
-func (r *round) waitsAt(timestamp, now int64) bool { return r.closes <= timestamp && timestamp <= now }
+// waitsAt reports whether a timestamp is later than the round's hour. Reading pauses there, so that an hour usually has
+// one summary. A timestamp in the future holds nothing up.
+func (r *round) waitsAt(timestamp, now int64) bool { return r.hourEnd <= timestamp && timestamp <= now }
 
+// add takes the next record of a partition of the source.
 func (r *round) add(partition int32, rec *record.Record) {
 	s := &r.shards[Shard(rec.Key)]
-	r.records, r.time = r.records+1, max(rec.Timestamp, 0)
+	r.records++
+	r.time = max(rec.Timestamp, 0)
+
+	hasKeyAndTime := len(rec.Key) > 0 && rec.Timestamp >= 0
+	newToShard := rec.Offset >= s.head.At(partition)
 	if IsCounted(rec) {
 		r.passedCounted = true
-	} else if len(rec.Key) > 0 && rec.Timestamp >= 0 && rec.Offset >= s.head.At(partition) {
-		r.addTo(s, partition, rec)
+	} else if hasKeyAndTime && newToShard {
+		r.summarise(s, partition, rec)
 	}
-	r.full = r.full || s.size >= fullBytes || r.records >= maxRecords || r.admission.returned
+	if s.size >= fullBytes || r.records >= maxRecords || r.admission.refusedKeyReturned {
+		r.full = true
+	}
 }
 
-func (r *round) addTo(s *shard, partition int32, rec *record.Record) {
-	hour := rec.Timestamp - rec.Timestamp%Hour
+// summarise adds a record to the cell of its key and hour, or to a gap if the key is refused.
+func (r *round) summarise(s *shard, partition int32, rec *record.Record) {
+	hour := startOfHour(rec.Timestamp)
+	// The id is built within the index expression, where the conversion of the key does not allocate.
 	if c := s.cells[cellID{string(rec.Key), hour, partition}]; c != nil {
-		s.size -= c.size
+		before := c.size
 		r.fill(c, rec)
-		s.size += c.size
+		s.size += c.size - before
 		return
 	}
-	c := &cell{cellID: cellID{string(rec.Key), hour, partition}, from: rec.Offset, stats: map[string]*Stat{}, size: cellBytes}
-	if r.fill(c, rec); len(c.stats) == 0 {
+	c := &cell{
+		cellID: cellID{string(rec.Key), hour, partition},
+		from:   rec.Offset,
+		stats:  map[string]*Stat{},
+		size:   cellBytes,
+	}
+	r.fill(c, rec)
+	if len(c.stats) == 0 { // A record without readings needs neither a summary nor a gap.
 		return
 	}
-	if c.size += len(c.key); !s.keys[c.key] {
-		if len(c.key) > keys.MaxKeyBytes || s.width >= maxWidthBytes || !r.admission.admit(rec.Key, c.size, hour) {
-			gap := Gap{Range: Range{partition, rec.Offset, rec.Offset + 1}, FirstAt: rec.Timestamp, LastAt: rec.Timestamp}
-			s.leaveOut(gap, c.key[:min(len(c.key), keys.MaxKeyBytes)])
-			return
+	c.size += len(c.key)
+	if !r.admitKey(s, rec.Key, c) {
+		gap := Gap{
+			Range:   Range{Partition: partition, From: rec.Offset, Next: rec.Offset + 1},
+			FirstAt: rec.Timestamp,
+			LastAt:  rec.Timestamp,
 		}
-		s.keys[c.key], s.width = true, s.width+c.size
+		s.leaveOut(gap, c.key[:min(len(c.key), keys.MaxKeyBytes)])
+		return
 	}
-	s.cells[c.cellID], s.order, s.size = c, append(s.order, c), s.size+c.size
+	s.addCell(c)
 }
 
-func (r *round) fill(c *cell, rec *record.Record) {
-	whole := r.splitter.Split(rec.Value, func(f fields.Field) {
-		v, ok := f.Level()
-		if !ok {
-			return
-		}
-		stat := c.stats[string(f.Name)]
-		if stat == nil {
-			name := string(f.Name)
-			size := c.size + fieldBytes + len(encode(name))
-			sensor := r.splitter.Sensor()
-			if sensor != nil && !r.admission.resident(sensor, rec.Timestamp) && size > maxPassingBytes || size > maxCellBytes {
-				c.truncated = true
-				return
-			}
-			stat = new(Stat)
-			c.stats[name], c.size = stat, size
-		}
-		jumped := stat.jumps[0] != step{}
-		stat.Merge(Reading(rec.Timestamp, v, f.IsState()))
-		if jumps := (stat.jumps[0] != step{}); jumps && !jumped {
-			c.size += jumpBytes
-		} else if jumped && !jumps {
-			c.size -= jumpBytes
-		}
-	})
-	c.next, c.truncated = rec.Offset+1, c.truncated || !whole
-}
-
-// leaveOut widens the shard's gap of the same partition and kind, or adds it.
-func (s *shard) leaveOut(g Gap, prefix string) {
-	for i := range s.gaps {
-		if o := &s.gaps[i]; o.Partition == g.Partition && o.Lost == g.Lost {
-			n := 0
-			for n < min(len(prefix), len(o.prefix)) && prefix[n] == o.prefix[n] {
-				n++
-			}
-			o.Next, o.FirstAt, o.LastAt, o.prefix = g.Next, min(o.FirstAt, g.FirstAt), max(o.LastAt, g.LastAt), prefix[:n]
-			return
-		}
+// admitKey reports whether the key of a new cell gets summaries in this round.
+func (r *round) admitKey(s *shard, key []byte, c *cell) bool {
+	if s.keys[c.key] {
+		return true
 	}
-	s.gaps, s.size = append(s.gaps, openGap{g, prefix}), s.size+gapBytes
+	hasRoom := len(key) <= keys.MaxKeyBytes && s.width < maxWidthBytes
+	if !hasRoom || !r.admission.admit(key, c.size, c.hour) {
+		return false
+	}
+	s.keys[c.key] = true
+	s.width += c.size
+	return true
 }
 
-// lose notes records that cannot be read.
+// lose notes records that cannot be read. Their keys are unknown, so each shard that lacks them gets a gap. Their times
+// are estimated to lie between the last record that was read and now.
 func (r *round) lose(lost Range, now int64) {
+	gap := Gap{Range: lost, FirstAt: min(r.time, now), LastAt: now, Lost: true}
 	for i := range r.shards {
-		if s := &r.shards[i]; lost.Next > s.head.At(lost.Partition) {
-			s.leaveOut(Gap{Range: lost, FirstAt: min(r.time, now), LastAt: now, Lost: true}, "")
+		s := &r.shards[i]
+		if lost.Next > s.head.At(lost.Partition) {
+			s.leaveOut(gap, "")
 		}
 	}
 }
@@ -195,56 +153,51 @@ func (r *round) hasSummaries() bool {
 	return false
 }
 
-// due reports whether a round that has read all it may is to be written: its hour is over, or it is mostly a backlog.
-// One device with a wrong clock is no backlog. After a start, or after a full round, a single past hour is.
+// due reports whether a round that has read all it may is to be written. catchingUp is true after a start, and after a
+// full round.
 func (r *round) due(now int64, catchingUp bool) bool {
-	if r.full || r.passedCounted || closing(now) != r.closes {
-		return true
-	}
-	all, past, hours := 0, 0, map[int64]bool{}
+	hourIsOver := openHourEnd(now) != r.hourEnd // This also holds after the clock was set back.
+	return r.full || r.passedCounted || hourIsOver || r.isBacklog(catchingUp)
+}
+
+// isBacklog reports whether most cells are of past hours. While the writer catches up, a single past hour is enough.
+// Otherwise it takes backlogHours, so that one device with a wrong clock does not end every round.
+func (r *round) isBacklog(catchingUp bool) bool {
+	var cells, pastCells int
+	pastHours := map[int64]bool{}
+	hourStart := r.hourEnd - Hour
 	for i := range r.shards {
 		for _, c := range r.shards[i].order {
-			if all++; c.hour < r.closes-Hour {
-				past, hours[c.hour] = past+1, true
+			cells++
+			if c.hour < hourStart {
+				pastCells++
+				pastHours[c.hour] = true
 			}
 		}
 	}
-	return past*2 > all && (catchingUp || len(hours) >= backlogHours)
+	mostlyPast := pastCells*2 > cells
+	return mostlyPast && (catchingUp || len(pastHours) >= backlogHours)
 }
 
-// batch returns the batch of a shard, or nil if its checkpoint has not moved.
+// extend lets a due round go on without being written. The source may have gained partitions since the round began.
+func (r *round) extend(partitions int32, now int64) {
+	added := int(partitions) - len(r.next)
+	r.next = append(r.next, make([]record.Offset, added)...)
+	r.full = false
+	r.records = 0
+	r.hourEnd = openHourEnd(now)
+}
+
+// batch returns the batch of a shard, or nil if its checkpoint has not moved. So an idle source causes no writes.
 func (r *round) batch(number int32) (record.Batch, error) {
-	s, moved := &r.shards[number], false
-	checkpoint := Checkpoint{TopicID: s.head.TopicID, Since: s.head.Since, Time: r.time}
-	for p := range int32(max(len(r.next), len(s.head.Next))) {
-		next := max(Checkpoint{Next: r.next}.At(p), s.head.At(p))
-		checkpoint.Next, moved = append(checkpoint.Next, next), moved || next > s.head.At(p)
-	}
+	s := &r.shards[number]
+	checkpoint, moved := s.checkpointAfter(Checkpoint{Next: r.next, Time: r.time})
 	if !moved {
 		return nil, nil
 	}
-	sort.SliceStable(s.order, func(i, j int) bool { return s.order[i].hour < s.order[j].hour })
-	least, most := int64(math.MaxInt64), min(r.time, r.closes)
-	if n := len(s.order); n > 0 {
-		least, most = s.order[0].hour, s.order[n-1].hour
-	}
-	var gaps []Gap
-	for _, g := range s.gaps {
-		g.PrefixBytes, g.PrefixCRC = uint16(len(g.prefix)), crc32.ChecksumIEEE([]byte(g.prefix))
-		gaps, least, most = append(gaps, g.Gap), min(least, g.FirstAt), max(most, g.LastAt)
-	}
-	b := record.NewBuilder(record.Zstd, batchBytes)
-	b.SetProducer(record.FirstKeyedProducer|int64(s.head.End), 0, 0)
-	fits := gaps == nil || b.Append(least, nil, encode(note{Gaps: gaps}), nil)
-	for _, c := range s.order {
-		sum := Summary{Hour: c.hour, Range: Range{c.partition, c.from, c.next}, Fields: map[string]Row{}, Truncated: c.truncated}
-		for name, stat := range c.stats {
-			sum.Fields[name] = rowOf(stat, c.hour)
-		}
-		fits = fits && b.Append(c.hour, []byte(c.key), encode(sum), nil)
-	}
-	if !fits || !b.Append(most, nil, encode(note{Checkpoint: &checkpoint}), nil) {
+	b, fits := s.build(checkpoint, min(r.time, r.hourEnd))
+	if !fits {
 		return nil, fmt.Errorf("%w: the checkpoint of %d partitions does not fit a batch", record.ErrLimit, len(r.next))
 	}
-	return b.Build(), nil
+	return b, nil
 }

@@ -6,8 +6,10 @@ import "math"
 type Stat struct {
 	Least, Most, Mean float64
 	course
-	FirstAt, LastAt int64 // ms since 1970
-	Count           int64
+	// FirstAt and LastAt are the timestamps of the first and the last reading, in ms since 1970.
+	FirstAt, LastAt int64
+	// Count is the number of readings.
+	Count int64
 	// State is set if all readings are booleans or state words.
 	State bool
 }
@@ -18,44 +20,92 @@ func Reading(at int64, v float64, state bool) Stat {
 }
 
 // Merge adds other readings, in any order. If the two interleave in time around a reset, Increase may be too low.
-func (s *Stat) Merge(b Stat) {
+func (s *Stat) Merge(other Stat) {
+	if other.Count == 0 {
+		return
+	}
+	if s.Count == 0 {
+		*s = other
+		return
+	}
+	// The readings of a begin no later than those of b.
 	a := *s
-	if b.Count == 0 {
-		return
-	} else if a.Count == 0 {
-		*s = b
-		return
+	b := other
+	if other.FirstAt < s.FirstAt {
+		a = other
+		b = *s
 	}
-	if b.FirstAt < a.FirstAt {
-		a, b = b, a
-	}
-	*s = a
-	s.Least, s.Most, s.Count = min(a.Least, b.Least), max(a.Most, b.Most), a.Count+b.Count
-	s.LastAt, s.State = max(a.LastAt, b.LastAt), a.State && b.State
+	s.Least = min(a.Least, b.Least)
+	s.Most = max(a.Most, b.Most)
+	s.Count = a.Count + b.Count
+	s.FirstAt = a.FirstAt
+	s.LastAt = max(a.LastAt, b.LastAt)
+	s.State = a.State && b.State
+
+	// The mean moves by b's share of the readings, because a sum of all readings could overflow.
 	share := float64(b.Count) / float64(s.Count)
-	s.Mean = min(max(a.Mean+(b.Mean*share-a.Mean*share), s.Least), s.Most) // a sum could overflow
+	s.Mean = clamp(a.Mean+(b.Mean*share-a.Mean*share), s.Least, s.Most)
+
 	if b.FirstAt >= a.LastAt {
 		s.course = a.then(b.course)
-		return
-	}
-	// Each is extended to both ends. The one that counts more has seen more resets.
-	other := flat(a.First).then(b.course)
-	if b.LastAt >= a.LastAt {
-		s.course = a.then(flat(b.Last))
 	} else {
-		other = other.then(flat(a.Last))
+		s.course = interleave(&a, &b)
 	}
-	if other.Increase > s.Increase {
-		s.course = other
-	}
-	s.Rises, s.Falls = a.Rises+b.Rises, a.Falls+b.Falls
 }
 
-// roundTo rounds v at the given significant digit of scale.
+// interleave returns the course of two sets of readings that overlap in time. The readings of a begin first.
+//
+// The true order of the readings is no longer known. So each course is extended to the first and the last of all
+// readings. The course with the greater increase has seen more resets, and stands for both.
+func interleave(a, b *Stat) course {
+	alongA := a.course
+	alongB := flat(a.First).then(b.course)
+	if b.LastAt >= a.LastAt {
+		alongA = alongA.then(flat(b.Last))
+	} else {
+		alongB = alongB.then(flat(a.Last))
+	}
+	merged := alongA
+	if alongB.Increase > alongA.Increase {
+		merged = alongB
+	}
+	merged.Rises = a.Rises + b.Rises
+	merged.Falls = a.Falls + b.Falls
+	return merged
+}
+
+// A meter falls only by a reset or by jitter. So it has at most freeFalls falls, and one more for each risesPerFall
+// rises.
+const (
+	freeFalls    = 2
+	risesPerFall = 4
+)
+
+// mayBeMeter reports whether the readings look like those of a meter.
+func (s *Stat) mayBeMeter() bool {
+	return !s.State && s.Falls <= freeFalls+s.Rises/risesPerFall
+}
+
+// roundTo leaves numbers outside these magnitudes alone, because scaling them could overflow or add errors.
+const (
+	leastRounded = 1e-9
+	mostRounded  = 1e15
+)
+
+// roundTo rounds v at the given significant digit of scale, but never before the decimal point.
 func roundTo(v, scale float64, digits int) float64 {
-	if scale = math.Abs(scale); scale < 1e-9 || scale > 1e15 || math.Abs(v) > 1e15 {
+	scale = math.Abs(scale)
+	extreme := scale < leastRounded || scale > mostRounded || math.Abs(v) > mostRounded
+	if extreme {
 		return v
 	}
-	unit := math.Pow10(max(digits-1-int(math.Floor(math.Log10(scale))), 0))
-	return math.Round(v*unit) / unit
+	exponent := int(math.Floor(math.Log10(scale)))
+	decimals := max(digits-1-exponent, 0)
+	factor := math.Pow10(decimals)
+	return math.Round(v*factor) / factor
 }
+
+func clamp(v, least, most float64) float64 { return min(max(v, least), most) }
+
+// finite replaces an infinity by the nearest number, because JSON has no infinity.
+func finite(v float64) float64 { return clamp(v, -math.MaxFloat64, math.MaxFloat64) }
