@@ -15,11 +15,15 @@ const (
 	maxContacts = 32
 	// callTimeout bounds one call.
 	callTimeout = 2 * time.Second
-	// The pauses before a node is called again: if it has not answered, and if it has.
-	retryPause, repeatPause = 5 * time.Second, 30 * time.Second
+	// retryPause is the pause before the next call to a node that has not answered, or whose answer may soon change.
+	retryPause = 5 * time.Second
+	// repeatPause is the pause before the next call to any other node that has answered.
+	repeatPause = 30 * time.Second
+	// callsPerExchange is the number of round trips after which both nodes know the outcome, whichever has called.
+	callsPerExchange = 2
 )
 
-// Peer is one run of another node.
+// Peer is one run of another node. A field is zero if its value is not known.
 type Peer struct {
 	Member
 	Boot    record.BootID
@@ -27,6 +31,9 @@ type Peer struct {
 	// original is true for an address from the backup that this cluster was restored from.
 	original bool
 }
+
+// peerAt returns a peer of which only the native address is known.
+func peerAt(addr string) Peer { return Peer{Member: Member{Addr: addr}} }
 
 // Wake makes Run look at the nodes that gossip hears. It does not block.
 func (g *Guard) Wake() {
@@ -40,14 +47,14 @@ func (g *Guard) Wake() {
 func (g *Guard) Suspect(addr string) {
 	select {
 	case g.suspects <- addr:
-	default: // the refusal repeats
+	default: // The other cluster will refuse this node again, and the address is then reported again.
 	}
 }
 
 // Run calls the nodes that may be of another side, and passes the history on to members, until ctx ends. Without such
 // nodes it has no timer.
 func (g *Guard) Run(ctx context.Context) {
-	var c calls
+	var calls schedule
 	var retry <-chan time.Time
 	for {
 		var peers []Peer
@@ -55,79 +62,112 @@ func (g *Guard) Run(ctx context.Context) {
 		case <-g.wakeup:
 		case <-retry:
 		case addr := <-g.suspects:
-			peers = []Peer{{Member: Member{Addr: addr}}}
+			peers = []Peer{peerAt(addr)}
 		case <-ctx.Done():
 			return
 		}
 		self := g.self()
-		if len(self.Members) == 0 { // it has not applied its metadata yet
+		if len(self.Members) == 0 { // The node has not applied its metadata yet.
 			continue
 		}
-		if l := g.ledger.Load(); l != c.ledger {
-			c = calls{l, map[Peer]time.Time{}, map[record.NodeID]record.BootID{}}
+		if l := g.ledger.Load(); l != calls.ledger {
+			calls = newSchedule(l)
 		}
 		g.expireRivals()
 		g.countTaken(ctx)
-		peers = append(peers, g.wanted(self, &c)...)
+		peers = append(peers, g.peersToCall(self, &calls)...)
 		retry = nil
 		if len(peers) > 0 || len(g.currentRivals()) > 0 {
-			peers = c.due(peers, time.Now())
-			for i, from := range g.exchangeAll(ctx, peers) {
-				c.done(peers[i], from, self, g.isProvenRival(from), time.Now())
-			}
+			g.callDue(ctx, self, &calls, peers)
 			retry = time.After(retryPause)
 		}
 	}
 }
 
-// calls holds the calls of Run since the last change of the ledger.
-type calls struct {
-	ledger *ledger
-	next   map[Peer]time.Time              // no call before; entries expire
-	told   map[record.NodeID]record.BootID // the members that have the history
-}
-
-func (c *calls) due(peers []Peer, now time.Time) []Peer {
-	maps.DeleteFunc(c.next, func(_ Peer, at time.Time) bool { return !at.After(now) })
-	peers = slices.DeleteFunc(peers, func(p Peer) bool { return !c.next[p].IsZero() })
-	return peers[:min(len(peers), maxContacts)]
-}
-
-func (c *calls) done(p Peer, from, self Party, isRival bool, now time.Time) {
-	member := has(self.Members, p.Node)
-	switch {
-	case member && has(from.Members, self.Node): // a node that is still joining has ignored it
-		c.told[p.Node] = p.Boot
-	case member || isRival || len(from.Members) == 0:
-		c.next[p] = now.Add(retryPause)
-	default:
-		c.next[p] = now.Add(repeatPause)
+// callDue exchanges messages with the peers whose pause is over, and schedules their next calls.
+func (g *Guard) callDue(ctx context.Context, self Party, calls *schedule, peers []Peer) {
+	due := calls.due(peers, time.Now())
+	for i, answer := range g.exchangeAll(ctx, due) {
+		calls.done(due[i], answer, self, g.isProvenRival(answer), time.Now())
 	}
 }
 
+// schedule says which peers Run need not call now. The goroutine of Run owns it.
+type schedule struct {
+	// ledger is the version of the ledger that the calls have passed on. A new version is news to every peer, so Run
+	// then begins with an empty schedule.
+	ledger *ledger
+	// notBefore has the end of each peer's pause. An entry is deleted when its time has come.
+	notBefore map[Peer]time.Time
+	// told has the members that have received the ledger's history, each with the run that has received it.
+	told map[record.NodeID]record.BootID
+}
+
+func newSchedule(l *ledger) schedule {
+	return schedule{ledger: l, notBefore: map[Peer]time.Time{}, told: map[record.NodeID]record.BootID{}}
+}
+
+// due returns at most maxContacts of the peers whose pause is over. It reuses the slice.
+func (s *schedule) due(peers []Peer, now time.Time) []Peer {
+	maps.DeleteFunc(s.notBefore, func(_ Peer, at time.Time) bool { return !at.After(now) })
+	peers = slices.DeleteFunc(peers, func(p Peer) bool { return !s.notBefore[p].IsZero() })
+	return peers[:min(len(peers), maxContacts)]
+}
+
+// done notes the outcome of a call. answer is what the peer has said of itself, or the zero Party after an error.
+func (s *schedule) done(p Peer, answer, self Party, isRival bool, now time.Time) {
+	isMember := has(self.Members, p.Node)
+	// A member that is still joining does not know this node yet, and has ignored the history.
+	knowsThisNode := has(answer.Members, self.Node)
+	silentOrStarting := len(answer.Members) == 0
+	switch {
+	case isMember && knowsThisNode:
+		s.told[p.Node] = p.Boot
+	case isMember || isRival || silentOrStarting:
+		s.notBefore[p] = now.Add(retryPause)
+	default:
+		s.notBefore[p] = now.Add(repeatPause)
+	}
+}
+
+// isProvenRival reports whether a node is of a rival side that has shown credentials.
 func (g *Guard) isProvenRival(p Party) bool {
 	return slices.ContainsFunc(g.currentRivals(), func(r rival) bool { return r.proven && r.includes(p) })
 }
 
-// wanted returns the nodes to call. Gossip keeps dialling the nodes of a recovery, but has never met those of a backup.
-func (g *Guard) wanted(self Party, c *calls) (peers []Peer) {
-	l := c.ledger
+// peersToCall returns the nodes that Run should be in contact with, whether or not their pause is over.
+func (g *Guard) peersToCall(self Party, calls *schedule) []Peer {
+	heard := g.heardPeers(self, calls)
+	return append(heard, g.rememberedPeers(self, calls.ledger)...)
+}
+
+// heardPeers returns the nodes that gossip hears and that need a call. Gossip keeps dialling the nodes that a recovery
+// has removed, so it hears such a node when the node returns.
+func (g *Guard) heardPeers(self Party, calls *schedule) (peers []Peer) {
+	hasNews := len(calls.ledger.History) > 0 || len(calls.ledger.Surrenders) > 0
 	for _, p := range g.node.Heard() {
-		untold := len(l.History)+len(l.Surrenders) > 0 && has(self.Members, p.Node) && c.told[p.Node] != p.Boot
-		foreign := !p.Cluster.IsZero() && p.Cluster != self.Cluster
-		if untold || foreign || g.LeftBehind(p.Node) {
+		untoldMember := hasNews && has(self.Members, p.Node) && calls.told[p.Node] != p.Boot
+		ofOtherCluster := !p.Cluster.IsZero() && p.Cluster != self.Cluster
+		if untoldMember || ofOtherCluster || g.LeftBehind(p.Node) {
 			peers = append(peers, p)
 		}
 	}
-	// add skips the addresses that this side has taken over.
-	taken := append(addrsOf(self.Members), self.Addr, "")
-	add := func(members []Member, as Peer) {
+	return peers
+}
+
+// rememberedPeers returns the nodes of rivals, of the original of a restore, and of sides that have given up. Gossip
+// may never have met them. It leaves out the nodes that have stopped, and the addresses that this side has taken over.
+func (g *Guard) rememberedPeers(self Party, l *ledger) (peers []Peer) {
+	skipped := append(addrsOf(self.Members), self.Addr, "")
+	add := func(members []Member, template Peer) {
 		for _, m := range members {
-			if !slices.Contains(taken, m.Addr) && !l.hasStopped(m.Node) {
-				as.Member = m
-				peers = append(peers, as)
-				taken = append(taken, m.Addr)
+			if slices.Contains(skipped, m.Addr) || l.hasStopped(m.Node) {
+				continue
 			}
+			peer := template
+			peer.Member = m
+			peers = append(peers, peer)
+			skipped = append(skipped, m.Addr)
 		}
 	}
 	for _, r := range g.currentRivals() {
@@ -146,82 +186,55 @@ func (g *Guard) wanted(self Party, c *calls) (peers []Peer) {
 	return peers
 }
 
-// exchangeAll returns who has answered at each address; the zero Party after an error.
+// exchangeAll calls all peers at once. It returns who has answered at each address, or the zero Party after an error.
 func (g *Guard) exchangeAll(ctx context.Context, peers []Peer) []Party {
-	from := make([]Party, len(peers))
+	answers := make([]Party, len(peers))
 	var wg sync.WaitGroup
 	for i, p := range peers {
 		call := g.exchange
 		if p.original {
 			call = g.visitOriginal
 		}
-		wg.Go(func() { from[i] = call(ctx, p.Addr) })
+		wg.Go(func() { answers[i] = call(ctx, p.Addr) })
 	}
 	wg.Wait()
-	return from
+	return answers
 }
 
-// exchange drops its errors: most addresses belong to nodes that are gone.
-func (g *Guard) exchange(ctx context.Context, addr string) (from Party) {
-	out := Message{From: g.self()}
-	for range 2 {
+// exchange trades messages with the node at an address, and returns what that node says of itself. After an error it
+// returns the zero Party. The error is dropped, because most addresses belong to nodes that are gone.
+func (g *Guard) exchange(ctx context.Context, addr string) (other Party) {
+	request := Message{From: g.self()}
+	for range callsPerExchange {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
-		in, err := g.node.Call(call, addr, out)
+		response, err := g.node.Call(call, addr, request)
 		cancel()
-		if err == nil {
-			out, err = g.Receive(in)
-		}
 		if err != nil {
 			return Party{}
 		}
-		from = in.From
+		request, err = g.Receive(response)
+		if err != nil {
+			return Party{}
+		}
+		other = response.From
 	}
-	return from
+	return other
 }
 
-// contacts returns the given addresses, and then those of all nodes that this one knows.
+// contacts returns the given addresses, and then those of all nodes that this node knows. The result has at most
+// maxContacts addresses, each once, and not the node's own.
 func (g *Guard) contacts(first ...string) (addrs []string) {
 	self := g.node.Self()
+	candidates := first
 	for _, p := range g.node.Heard() {
-		first = append(first, p.Addr)
+		candidates = append(candidates, p.Addr)
 	}
-	for _, m := range self.Members {
-		first = append(first, m.Addr)
-	}
-	for _, addr := range first {
-		if addr != "" && addr != self.Addr && len(addrs) < maxContacts && !slices.Contains(addrs, addr) {
+	candidates = append(candidates, addrsOf(self.Members)...)
+	for _, addr := range candidates {
+		ofOtherNode := addr != "" && addr != self.Addr
+		if ofOtherNode && len(addrs) < maxContacts && !slices.Contains(addrs, addr) {
 			addrs = append(addrs, addr)
 		}
 	}
 	return addrs
-}
-
-// Settle returns why the node has stopped permanently, or nil. It first counts the stranded records and tells both
-// sides, unless an earlier run has done that. The store must be open, and nothing may write to it.
-func (g *Guard) Settle(ctx context.Context) *Stop {
-	s := g.stop.Load()
-	if s == nil || s.Reported {
-		return s
-	}
-	g.count()
-	var peers []Peer
-	for _, addr := range s.Contacts {
-		peers = append(peers, Peer{Member: Member{Addr: addr}})
-	}
-	records := g.stop.Load().Total()
-	answered := g.exchangeAll(ctx, peers)
-	if g.stop.Load().Total() != records { // some calls may have ended before the verdict came
-		var again []Peer
-		for i, from := range answered {
-			if !from.Cluster.IsZero() {
-				again = append(again, peers[i])
-			}
-		}
-		answered = g.exchangeAll(ctx, again)
-	}
-	g.updateStop(func(s *Stop) {
-		s.Reported = s.Verdict != nil && s.Records != uncounted &&
-			slices.ContainsFunc(answered, func(p Party) bool { return p.Node == s.Verdict.By.Node })
-	})
-	return g.stop.Load()
 }

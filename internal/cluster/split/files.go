@@ -12,11 +12,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
+// maxFileBytes bounds each of the two files.
 const maxFileBytes = 4 << 20
 
 var (
+	// stoppedFile exists only on a node that has stopped permanently.
 	stoppedFile = env.File[*Stop]{Name: "stopped.json", MaxBytes: maxFileBytes}
-	splitsFile  = env.File[ledger]{Name: "splits.json", MaxBytes: maxFileBytes}
+	// splitsFile exists once the node has something to note in its ledger.
+	splitsFile = env.File[ledger]{Name: "splits.json", MaxBytes: maxFileBytes}
 )
 
 // Stopped returns why the node of a data directory has stopped permanently, or nil if it has not.
@@ -30,18 +33,20 @@ func Stopped(d env.Dir) (*Stop, error) {
 
 // Restored stores the history of a cluster that a restore has made.
 func Restored(d env.Dir, cluster record.ClusterID, s Split) error {
-	if err := splitsFile.Save(d, ledger{Cluster: cluster, History: History{}.with(s)}); err != nil {
+	l := ledger{Cluster: cluster, History: History{}.with(s)}
+	if err := splitsFile.Save(d, l); err != nil {
 		return err
 	}
-	if d.FS == vfs.Default { // root restores, and the node reads
-		_ = os.Chmod(d.FS.PathJoin(d.Path, splitsFile.Name), 0o644) // not every file system has modes
+	if d.FS == vfs.Default { // A restore often runs as root, and the node's user must be able to read the file.
+		const readableByAll = 0o644
+		_ = os.Chmod(d.FS.PathJoin(d.Path, splitsFile.Name), readableByAll) // Not every file system has modes.
 	}
 	return nil
 }
 
-// save uses the room of the store's reserve on a full disk.
+// save writes a file. If that fails, the disk may be full, so save frees the store's reserve and tries once more.
 func save[T any](d env.Dir, f env.File[T], value T) error {
-	if f.Save(d, value) == nil {
+	if err := f.Save(d, value); err == nil {
 		return nil
 	}
 	storage.GiveUpReserve(d.Path, d.FS, maxFileBytes)

@@ -15,7 +15,8 @@ var (
 	// AskGiveUp changes nothing. It returns what the owner has to confirm.
 	AskGiveUp = admin.Define[struct{}, GiveUpPlan]("give-up.plan", admin.Alter)
 	// GiveUp carries the plan out.
-	GiveUp = admin.Define[struct{}, GiveUpPlan]("give-up", admin.Alter).Audited("told this side of the cluster to give up")
+	GiveUp = admin.Define[struct{}, GiveUpPlan]("give-up", admin.Alter).
+		Audited("told this side of the cluster to give up")
 )
 
 // GiveUpPlan is what a node says about giving up. edgectl prints the texts as they are.
@@ -63,6 +64,7 @@ func (g *Guard) PlanGiveUp(ctx context.Context) (GiveUpPlan, error) {
 	return r.plan(g.self()), nil
 }
 
+// plan words what giving up in favour of the rival does.
 func (r rival) plan(self Party) GiveUpPlan {
 	ours, theirs := r.sides(self)
 	return GiveUpPlan{
@@ -88,7 +90,13 @@ func (g *Guard) GiveUp() (GiveUpPlan, error) {
 		return GiveUpPlan{}, err
 	}
 	self := g.self()
-	verdict := &Verdict{By: r.Party, Cluster: self.Cluster, Nodes: self.Members, Orphans: r.orphans, GivenUpOn: self.Node}
+	verdict := &Verdict{
+		By:        r.Party,
+		Cluster:   self.Cluster,
+		Nodes:     self.Members,
+		Orphans:   r.orphans,
+		GivenUpOn: self.Node,
+	}
 	var winners []string
 	if r.proven { // Any other rival would refuse the call.
 		winners = append([]string{r.Addr}, addrsOf(r.Members)...)
@@ -101,16 +109,19 @@ func (g *Guard) GiveUp() (GiveUpPlan, error) {
 	return r.plan(self), nil
 }
 
-// keepSurrenders stores the surrenders that were made in favour of this side, for the nodes that have not heard of them.
+// keepSurrenders stores the surrenders that were made in favour of this side, for the nodes that have not heard of
+// them.
 func (g *Guard) keepSurrenders(self Party, all []Surrender) error {
 	for _, s := range all {
 		v := s.Verdict
-		if !v.isSurrender() || v.By.Cluster != self.Cluster || v.names(self) {
+		favoursThisSide := v.isSurrender() && v.By.Cluster == self.Cluster && !v.names(self)
+		if !favoursThisSide {
 			continue
 		}
+		isSame := func(kept Surrender) bool { return kept.Verdict.GivenUpOn == v.GivenUpOn }
 		err := g.updateLedger(func(l *ledger) {
-			if !slices.ContainsFunc(l.Surrenders, func(o Surrender) bool { return o.Verdict.GivenUpOn == v.GivenUpOn }) {
-				l.Surrenders = append(l.Surrenders[max(len(l.Surrenders)+1-maxSurrenders, 0):], s)
+			if !slices.ContainsFunc(l.Surrenders, isSame) {
+				l.Surrenders = appendBounded(l.Surrenders, s, maxSurrenders)
 			}
 		})
 		if err != nil {

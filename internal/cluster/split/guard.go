@@ -11,8 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"edged/internal/admin"
-	"edged/internal/data/stranded"
 	"edged/internal/env"
 	"edged/metadata"
 	"edged/record"
@@ -21,7 +19,9 @@ import (
 
 // Node is what a Guard needs of the node that runs it.
 type Node interface {
+	// Self returns what the node says of itself. The Guard adds RestoredFrom.
 	Self() Party
+	// Picture returns the metadata that the node has applied.
 	Picture() *metadata.Picture
 	// KeepsOut reports whether the cluster has removed a node.
 	KeepsOut(record.NodeID) bool
@@ -35,54 +35,84 @@ type Node interface {
 	HasCredentials() bool
 	// Halt makes the node refuse writes, and end.
 	Halt(*Stop)
+	// Event records a warning for the owner.
 	Event(text string)
 }
 
-// Guard owns the files of one node. Its methods are safe for concurrent use.
+// Guard keeps a node and the other sides of its cluster from running beside each other unnoticed. It tells former
+// nodes that they were left behind, stops its own node for such a verdict, and reports rivals. It is unrelated to the
+// Guard of package transport/secure, which ends the connections of revoked certificates.
+//
+// A Guard owns the two files of this package in one data directory. Its methods are safe for concurrent use.
 type Guard struct {
 	node  Node
 	dir   env.Dir
 	store *storage.Store
 	id    record.NodeID
 
-	// lock serialises changes of the files. It is a channel, because its holder waits for the disk: a mutex would stop the
-	// simulator's clock.
-	lock   chan struct{}
+	// fileLock serialises changes of the files. It is a channel, because its holder waits for the disk: a mutex would
+	// stop the simulator's clock.
+	fileLock chan struct{}
+	// ledger is the content of splitsFile, and is never nil. A ledger is not changed once it is stored here, so readers
+	// need no lock, and a new pointer means new content. Only Open and updateLedger store it.
 	ledger atomic.Pointer[ledger]
-	stop   atomic.Pointer[Stop] // nil while the node may run
+	// stop is the content of stoppedFile. It is nil while the node may run, and never becomes nil again. A Stop is not
+	// changed once it is stored here. Only Open and updateStop store it.
+	stop atomic.Pointer[Stop]
 
-	// mu guards what is known only while the node runs. Its holder never waits.
-	mu        sync.Mutex
-	rivals    []rival
-	sightings map[string]sighting // by address
+	// mu guards rivals and sightings, which are known only while the node runs. Its holder never waits. The holder of
+	// fileLock may take mu, but not the other way round.
+	mu     sync.Mutex
+	rivals []rival
+	// sightings has the problems that knocks have revealed, by address.
+	sightings map[string]sighting
 
-	wakeup   chan struct{} // capacity 1
-	suspects chan string   // addresses for Run
+	// wakeup has the capacity 1, so that a Wake during a round of Run causes one more round.
+	wakeup chan struct{}
+	// suspects carries addresses from Suspect to Run.
+	suspects chan string
 }
 
 // Open reads the files of a node. An error means that the node must not start.
 func Open(node Node, dir env.Dir, store *storage.Store, id storage.Identity) (*Guard, error) {
-	g := &Guard{node: node, dir: dir, store: store, id: id.Node, sightings: map[string]sighting{},
-		lock: make(chan struct{}, 1), wakeup: make(chan struct{}, 1), suspects: make(chan string, maxContacts)}
-	l, err := splitsFile.Load(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		node.Event(err.Error() + "; the records of a former node that returns may not be counted")
+	g := &Guard{
+		node:      node,
+		dir:       dir,
+		store:     store,
+		id:        id.Node,
+		fileLock:  make(chan struct{}, 1),
+		sightings: map[string]sighting{},
+		wakeup:    make(chan struct{}, 1),
+		suspects:  make(chan string, maxContacts),
 	}
-	if l.Cluster != id.Cluster {
+	g.ledger.Store(g.loadLedger(id.Cluster))
+
+	stop, err := Stopped(dir)
+	if err != nil {
+		return nil, fmt.Errorf("this node was removed or refused, and %w; move %s away to join as a new node, "+
+			"and keep it: it may hold records that the cluster lacks", err, dir.Path)
+	}
+	obsolete := stop != nil && (stop.Node != id.Node || stop.Forked)
+	if obsolete {
+		return g, stoppedFile.Remove(dir)
+	}
+	if !faultForgetRemoval {
+		g.stop.Store(stop)
+	}
+	return g, nil
+}
+
+// loadLedger reads the ledger of a cluster. A file that cannot be read does not keep the node from starting.
+func (g *Guard) loadLedger(cluster record.ClusterID) *ledger {
+	l, err := splitsFile.Load(g.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		g.node.Event(err.Error() + "; the records of a former node that returns may not be counted")
+	}
+	if l.Cluster != cluster {
 		l = ledger{}
 	}
 	l.Returns = slices.DeleteFunc(l.Returns, func(r returned) bool { return r.Forked })
-	g.ledger.Store(&l)
-	switch s, err := Stopped(dir); {
-	case err != nil:
-		return nil, fmt.Errorf("this node was removed or refused, and %w; move %s away to join as a new node, "+
-			"and keep it: it may hold records that the cluster lacks", err, dir.Path)
-	case s != nil && (s.Node != id.Node || s.Forked):
-		return g, stoppedFile.Remove(dir)
-	case !faultForgetRemoval:
-		g.stop.Store(s)
-	}
-	return g, nil
+	return &l
 }
 
 // self returns what this node says of itself.
@@ -92,45 +122,51 @@ func (g *Guard) self() Party {
 	return self
 }
 
-// updateLedger changes the ledger, and writes it if it differs. After an error it is unchanged.
+// updateLedger applies a change to a copy of the ledger. If the copy differs, it is saved and replaces the ledger.
+// After an error the ledger is unchanged.
 func (g *Guard) updateLedger(change func(*ledger)) error {
-	g.lock <- struct{}{}
-	defer func() { <-g.lock }()
+	g.fileLock <- struct{}{}
+	defer func() { <-g.fileLock }()
 	old := g.ledger.Load()
-	l := &ledger{old.Cluster, slices.Clone(old.History), slices.Clone(old.Returns), slices.Clone(old.Surrenders)}
-	if change(l); reflect.DeepEqual(l, old) {
+	next := old.clone()
+	change(next)
+	if reflect.DeepEqual(next, old) {
 		return nil
 	}
-	l.Cluster = g.node.Self().Cluster
-	if err := save(g.dir, splitsFile, *l); err != nil {
+	next.Cluster = g.node.Self().Cluster
+	if err := save(g.dir, splitsFile, *next); err != nil {
 		return err
 	}
-	g.ledger.Store(l)
-	g.Wake()
+	g.ledger.Store(next)
+	g.Wake() // Run passes the change on to the members.
 	return nil
 }
 
-// updateStop stops the node, also if the disk fails.
+// updateStop applies a change to a copy of the Stop, or to a new Stop, and saves the result. The first call halts the
+// node, even if the disk fails. The copy is shallow, so change must replace slices and not write to them.
 func (g *Guard) updateStop(change func(*Stop)) {
-	g.lock <- struct{}{}
-	defer func() { <-g.lock }()
-	old, s := g.stop.Load(), &Stop{Node: g.id, Name: g.node.Self().Name, Records: uncounted}
+	g.fileLock <- struct{}{}
+	defer func() { <-g.fileLock }()
+	old := g.stop.Load()
+	next := &Stop{Node: g.id, Name: g.node.Self().Name, Records: uncounted}
 	if old != nil {
-		*s = *old
+		*next = *old
 	}
-	if change(s); reflect.DeepEqual(s, old) {
+	change(next)
+	if reflect.DeepEqual(next, old) {
 		return
 	}
-	if err := save(g.dir, stoppedFile, s); err != nil {
-		g.node.Event("this node cannot store that it has stopped permanently, so do not start it again: " + err.Error())
+	if err := save(g.dir, stoppedFile, next); err != nil {
+		const warning = "this node cannot store that it has stopped permanently, so do not start it again: "
+		g.node.Event(warning + err.Error())
 	}
-	g.stop.Store(s)
+	g.stop.Store(next)
 	if old == nil {
-		g.node.Halt(s)
+		g.node.Halt(next)
 	}
 }
 
-// Record adds to the history durably. Run passes it on to the other members.
+// Record adds splits to the history durably. Run passes the history on to the other members.
 func (g *Guard) Record(splits ...Split) error {
 	return g.updateLedger(func(l *ledger) { l.History = l.History.with(splits...) })
 }
@@ -140,88 +176,21 @@ func (g *Guard) LeftBehind(id record.NodeID) bool {
 	return g.node.KeepsOut(id) || g.ledger.Load().History.left(id)
 }
 
-// removed returns LeftBehind, extended by the removals that a starting node has not applied again yet.
-func (g *Guard) removed() func(record.NodeID) bool {
-	p, err := StoredMetadata(g.store)
-	return func(id record.NodeID) bool { return id != g.id && (g.LeftBehind(id) || err == nil && p.Banned(id)) }
-}
-
-// Refused stops the node permanently. text says why, and what to do.
-func (g *Guard) Refused(text string) {
-	if g.stop.Load() == nil {
-		g.updateStop(func(s *Stop) { s.Refusal, s.Contacts = text, g.contacts() })
-	}
-}
-
 // WasRemoved is LeftBehind for a node that may not have applied its metadata yet. It reads the disk.
-func (g *Guard) WasRemoved(id record.NodeID) bool { return g.removed()(id) }
-
-// Removed stops the node permanently, because a node says that it was removed. It ignores a node that was removed itself.
-func (g *Guard) Removed(by Member) {
-	if g.stop.Load() != nil || g.removed()(by.Node) {
-		return
-	}
-	sets, err := stranded.Count(g.dir)
-	hasSets := sets.Records > 0 || err != nil
-	followedToTheEnd := by.Node == g.id
-	g.updateStop(func(s *Stop) {
-		s.Contacts = g.contacts(by.Addr)
-		s.Reported = followedToTheEnd && !hasSets
-	})
+func (g *Guard) WasRemoved(id record.NodeID) bool {
+	isRemoved := g.loadRemovals()
+	return isRemoved(id)
 }
 
-// Problems returns a line for each rival and each former node that needs the owner.
-func (g *Guard) Problems() (lines []string) {
-	self := g.self()
-	l := g.ledger.Load()
-	rivals := g.currentRivals()
-	for _, r := range rivals {
-		if !l.isDismissed(r) {
-			lines = append(lines, r.problem(self))
+// loadRemovals reads the stored metadata once, and returns a test for other nodes. The test is LeftBehind, extended by
+// the removals that a starting node has not applied again yet. It is false for this node itself.
+func (g *Guard) loadRemovals() func(record.NodeID) bool {
+	stored, err := StoredMetadata(g.store)
+	readable := err == nil
+	return func(id record.NodeID) bool {
+		if id == g.id {
+			return false
 		}
+		return g.LeftBehind(id) || (readable && stored.Banned(id))
 	}
-	for _, r := range l.Returns {
-		runsAgain := slices.ContainsFunc(rivals, func(o rival) bool { return o.Node == r.Node || has(o.Members, r.Node) })
-		if r.isProblem() && !(r.Running && runsAgain) {
-			lines = append(lines, r.text(self))
-		}
-	}
-	return append(lines, g.sightingProblems()...)
-}
-
-// Dismissal is the request for [Guard.Dismiss]. Each node needs its own.
-var Dismissal = admin.Define[record.NodeID, bool]("dismiss-returned", admin.Alter).Audited("cleared the message about a former node")
-
-// Dismiss ends the problem about a returned node or its rival side, and reports whether the node is known as one.
-func (g *Guard) Dismiss(_ context.Context, id record.NodeID) (known bool, err error) {
-	err = g.updateLedger(func(l *ledger) {
-		for _, r := range g.currentRivals() {
-			if r.Node == id || has(r.Members, id) {
-				l.note(returned{Member: Member{Node: id}, Running: true, Records: recordsIn(r.theirs)})
-			}
-		}
-		if i := l.find(id); i >= 0 {
-			known, l.Returns[i].Dismissed = true, true
-		}
-	})
-	return known, err
-}
-
-func (g *Guard) count() {
-	g.updateStop(func(s *Stop) {
-		sets, err := stranded.Count(g.dir)
-		s.SetAside = sets.Records
-		if err := errors.Join(err, s.count(g.store)); err != nil {
-			g.node.Event("the records that the cluster lacks cannot be counted: " + err.Error())
-		}
-	})
-}
-
-func (g *Guard) note(r returned) error {
-	news := false
-	err := g.updateLedger(func(l *ledger) { news = l.note(r) })
-	if news {
-		g.node.Event(r.text(g.self()))
-	}
-	return err
 }

@@ -24,7 +24,7 @@ import (
 // A node that was locked out as stolen knocks to learn that it was removed. It must be able to verify the answer, or
 // anybody could stop it. The cluster still has the SHA-256 of each secret that it has replaced, and the locked-out node
 // can compute that of its own secret. So the answer has an HMAC under that sum, over the node's id, its cluster and a
-// nonce. A node accepts only the sum of its present secret. So a thief cannot stop a node that has the new one.
+// nonce. A node accepts only the sum of its present secret. So a thief cannot stop a node that has the new secret.
 //
 // A restored copy knocks to find out whether its original runs, and to introduce itself.
 const KnockMagic = "EDGQ"
@@ -127,6 +127,7 @@ func (g *Guard) ServeKnock(nc net.Conn, door Door) error {
 	return err
 }
 
+// answerKnock decides the answer to a knock. A node that has no cluster or has stopped says only who it is.
 func (g *Guard) answerKnock(k knock, door Door) knockAnswer {
 	self := g.self()
 	a := knockAnswer{Node: self.Node, Open: door.Open}
@@ -161,12 +162,17 @@ func (g *Guard) answerCopy(self Party, m Message, door Door) *Message {
 	if door.Local {
 		return &Message{From: self.withoutAdmin(), Taken: taken}
 	}
-	named := Party{Member: Member{Node: self.Node, Name: self.Name}, Cluster: self.Cluster, RestoredFrom: self.RestoredFrom}
+	named := Party{
+		Member:       Member{Node: self.Node, Name: self.Name},
+		Cluster:      self.Cluster,
+		RestoredFrom: self.RestoredFrom,
+	}
 	return &Message{From: named}
 }
 
-// AskRemoved asks the node at the other end whether this node was removed, and closes the connection. This node stops if
-// the answer is proven: by its present secret, or by a connection on which the other end has shown a node's certificate.
+// AskRemoved asks the node at the other end whether this node was removed, and closes the connection. This node stops
+// if the answer is proven: by its present secret, or by a connection on which the other end has shown a node's
+// certificate.
 func (g *Guard) AskRemoved(nc net.Conn, asked Member, secret *metadata.SecretSum, certified bool) {
 	self := g.self()
 	k := newKnock(self)
@@ -200,7 +206,7 @@ type sighting struct {
 	at   time.Time
 }
 
-// sight shows a problem for sightingLasts. Each address has at most one.
+// sight shows a problem for sightingLasts. Each address has at most one problem.
 func (g *Guard) sight(addr, text string) {
 	g.mu.Lock()
 	maps.DeleteFunc(g.sightings, func(_ string, s sighting) bool { return time.Since(s.at) > sightingLasts })
@@ -215,6 +221,7 @@ func (g *Guard) sight(addr, text string) {
 	}
 }
 
+// sightingProblems returns the sightings that have not expired, sorted by their text.
 func (g *Guard) sightingProblems() (lines []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -227,6 +234,7 @@ func (g *Guard) sightingProblems() (lines []string) {
 	return lines
 }
 
+// knockAt connects to an address without credentials, and knocks.
 func (g *Guard) knockAt(ctx context.Context, addr string, k knock) (knockAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -237,8 +245,8 @@ func (g *Guard) knockAt(ctx context.Context, addr string, k knock) (knockAnswer,
 	return k.send(nc)
 }
 
-// visitOriginal calls an address that the original of this restored copy had. It knocks first, because a node shows each
-// call that it refuses as a problem. It returns who has answered a message, or the zero Party.
+// visitOriginal calls an address that the original of this restored copy had. It knocks first, because a node shows
+// each call that it refuses as a problem. It returns who has answered a message, or the zero Party.
 func (g *Guard) visitOriginal(ctx context.Context, addr string) Party {
 	self := g.self()
 	k := newKnock(self)
@@ -249,7 +257,8 @@ func (g *Guard) visitOriginal(ctx context.Context, addr string) Party {
 	knows := func(c record.ClusterID) bool {
 		return slices.ContainsFunc(a.Clusters, func(proof []byte) bool { return hmac.Equal(proof, k.clusterProof(c)) })
 	}
-	if knows(self.Cluster) || !slices.ContainsFunc(self.RestoredFrom, knows) {
+	isRelative := !knows(self.Cluster) && slices.ContainsFunc(self.RestoredFrom, knows)
+	if !isRelative {
 		return Party{}
 	}
 	if a.Open || g.node.HasCredentials() {

@@ -12,25 +12,48 @@ import (
 // maxReturns bounds the returned nodes that a ledger holds. The oldest are forgotten.
 const maxReturns = 32
 
-// ledger is what a node stores about the nodes that its cluster has left behind.
+// ledger is the content of splits.json: what a node knows about the nodes that its cluster has left behind. It is
+// unrelated to the ledger of certificates (internal/access/ledger), and to the Ledgers of the packages loss and fair.
+//
+// The ledger is no part of the metadata. Members pass History and Surrenders on to each other, and each node keeps its
+// own Returns.
 type ledger struct {
-	Cluster record.ClusterID `json:"cluster"` // a node of another one ignores the file
+	// Cluster is the cluster of the node that has written the file. A node of another cluster ignores the file.
+	Cluster record.ClusterID `json:"cluster"`
 	History History          `json:"history"`
-	Returns []returned       `json:"returns"`
-	// Surrenders are those of other sides in favour of this one.
+	// Returns has one entry for each former node that this node has met again, with the latest news last.
+	Returns []returned `json:"returns"`
+	// Surrenders are those of other sides in favour of this side.
 	Surrenders []Surrender `json:"surrenders,omitempty"`
 }
 
 // returned is a node that was left behind and has been met again.
 type returned struct {
 	Member
-	Dir       string `json:"dir,omitempty"`    // its data directory, if it has told
-	Running   bool   `json:"running"`          // it was a rival, and has not stopped permanently
-	Records   int64  `json:"records"`          // stranded, or uncounted
-	Forked    bool   `json:"forked,omitempty"` // an older release has noted a member with an old disk; Open drops it
-	Dismissed bool   `json:"dismissed"`
+	// Dir is the node's data directory, if the node has named it.
+	Dir string `json:"dir,omitempty"`
+	// Running is true if the node was a rival, and has not stopped permanently. It may be switched off.
+	Running bool `json:"running"`
+	// Records counts the node's stranded records, or is uncounted.
+	Records int64 `json:"records"`
+	// Forked is true if an older release has noted a member with an old disk. Open drops such an entry.
+	Forked bool `json:"forked,omitempty"`
+	// Dismissed is true once the owner has cleared the problem. The entry stays, so that the same report does not raise
+	// the problem again.
+	Dismissed bool `json:"dismissed"`
 }
 
+// clone returns a copy whose three lists may be changed. What their elements refer to stays shared.
+func (l *ledger) clone() *ledger {
+	return &ledger{
+		Cluster:    l.Cluster,
+		History:    slices.Clone(l.History),
+		Returns:    slices.Clone(l.Returns),
+		Surrenders: slices.Clone(l.Surrenders),
+	}
+}
+
+// find returns the index of a node in Returns, or -1.
 func (l *ledger) find(id record.NodeID) int {
 	return slices.IndexFunc(l.Returns, func(r returned) bool { return r.Node == id })
 }
@@ -41,44 +64,39 @@ func (l *ledger) hasStopped(id record.NodeID) bool {
 	return i >= 0 && !l.Returns[i].Running
 }
 
-// isDismissed reports whether the owner has cleared the problem about a rival.
+// isDismissed reports whether the owner has cleared the problem about a rival, by naming any of its nodes.
 func (l *ledger) isDismissed(r rival) bool {
-	return slices.ContainsFunc(l.Returns, func(o returned) bool {
-		return o.Running && o.Dismissed && (o.Node == r.Node || has(r.Members, o.Node))
+	return slices.ContainsFunc(l.Returns, func(former returned) bool {
+		return former.Running && former.Dismissed && r.hasNode(former.Node)
 	})
 }
 
-// note adds what is known of a node, and reports whether it is news. A dismissed problem returns only with news.
+// note adds what is known of a node, and reports whether that is news. News replaces the node's entry, so a dismissed
+// problem returns only with news.
 func (l *ledger) note(r returned) bool {
 	if i := l.find(r.Node); i >= 0 {
-		if old := l.Returns[i]; old.Running == r.Running && old.Records >= r.Records {
+		old := l.Returns[i]
+		isNews := r.Running != old.Running || r.Records > old.Records
+		if !isNews {
 			return false
 		}
 		l.Returns = slices.Delete(l.Returns, i, i+1)
 	}
-	l.Returns = append(l.Returns[max(len(l.Returns)+1-maxReturns, 0):], r)
+	l.Returns = appendBounded(l.Returns, r, maxReturns)
 	return true
 }
 
+// appendBounded appends an element, and drops the oldest elements beyond a limit.
+func appendBounded[T any](list []T, newest T, limit int) []T {
+	excess := max(len(list)+1-limit, 0)
+	return append(list[excess:], newest)
+}
+
+// isProblem reports whether the node needs the owner: it may run again, or it may hold stranded records.
 func (r returned) isProblem() bool { return !r.Dismissed && (r.Running || r.Records != 0) }
 
-// removeCommand returns the command that ends the problem about a node.
-func removeCommand(id record.NodeID) string { return fmt.Sprintf("`edgectl node remove %d`", id) }
-
-// defaultDir stands for the data directory of an older release, which does not tell its own.
+// defaultDir stands for the data directory of an older release, which does not name its own.
 const defaultDir = "/var/lib/edged"
-
-func (r returned) dirWord() string { return shellWord(cmp.Or(r.Dir, defaultDir)) }
-
-// putBackCommand returns the command that gives the stranded records of a directory to the cluster at an address.
-// user is empty if that cluster has no users.
-func putBackCommand(addr, user, dirWord string) string {
-	flags := "--node " + shellWord(addr)
-	if user != "" {
-		flags += " --user " + shellWord(user)
-	}
-	return fmt.Sprintf("`sudo edgectl %s put-back %s`", flags, dirWord)
-}
 
 // text tells the owner of the cluster of self about the node.
 func (r returned) text(self Party) string {
@@ -87,7 +105,6 @@ func (r returned) text(self Party) string {
 	if r.Records > 0 {
 		holds = fmt.Sprintf("It holds %s that this cluster lacks. ", units.Count(r.Records, "record"))
 	}
-	then := "Then clear this message with " + removeCommand(r.Node)
 	switch {
 	case r.Running:
 		return who + " ran as a separate cluster, and does not answer now. " + holds +
@@ -95,6 +112,20 @@ func (r returned) text(self Party) string {
 	case r.Records == 0:
 		return who + " has stopped; no records are known that only its disk holds"
 	}
-	command := putBackCommand(self.Addr, self.Admin, r.dirWord())
-	return fmt.Sprintf("%s has stopped. %sRun %s there. %s", who, holds, command, then)
+	putBack := putBackCommand(self.Addr, self.Admin, cmp.Or(r.Dir, defaultDir))
+	return fmt.Sprintf("%s has stopped. %sRun %s there. Then clear this message with %s",
+		who, holds, putBack, removeCommand(r.Node))
+}
+
+// removeCommand returns the command that ends the problem about a node.
+func removeCommand(id record.NodeID) string { return fmt.Sprintf("`edgectl node remove %d`", id) }
+
+// putBackCommand returns the command that gives the stranded records of a directory to the cluster at an address.
+// user is empty if that cluster has no users.
+func putBackCommand(addr, user, dir string) string {
+	flags := "--node " + shellWord(addr)
+	if user != "" {
+		flags += " --user " + shellWord(user)
+	}
+	return fmt.Sprintf("`sudo edgectl %s put-back %s`", flags, shellWord(dir))
 }

@@ -13,7 +13,7 @@ func (g *Guard) Receive(m Message) (Message, error) {
 	}
 	accused := m.Verdict.names(self) && !m.Verdict.isUnasked()
 	stopped := g.stop.Load() != nil
-	disputed := accused && !stopped && m.Verdict.disputed(g.removed())
+	disputed := accused && !stopped && m.Verdict.disputed(g.loadRemovals())
 	tellsHistory := stopped && m.Verdict != nil && m.Verdict.Cluster == self.Cluster && !m.Verdict.isUnasked()
 	if (accused && !disputed) || tellsHistory {
 		g.obey(m)
@@ -24,7 +24,8 @@ func (g *Guard) Receive(m Message) (Message, error) {
 	if err := g.keepSurrenders(self, m.Surrenders); err != nil {
 		return Message{From: self}, err
 	}
-	if m.From.Cluster == self.Cluster && has(self.Members, m.From.Node) && !g.LeftBehind(m.From.Node) {
+	fromMember := m.From.Cluster == self.Cluster && has(self.Members, m.From.Node) && !g.LeftBehind(m.From.Node)
+	if fromMember {
 		return g.answerMember(self, m)
 	}
 	return g.answerOtherSide(self, m, disputed)
@@ -52,17 +53,20 @@ func (g *Guard) answerMember(self Party, m Message) (Message, error) {
 		}
 		return out, g.Record(m.History...)
 	}
-	// The member has two disks. The history tells the stopped one what a recovery has cut off.
+	// The member has two disks. The history tells the stopped disk what a recovery has cut off.
 	out.Verdict = &Verdict{By: self, Cluster: self.Cluster}
 	if m.Forked || m.Records <= 0 { // A member with an old image catches up once it is upgraded.
 		return out, nil
 	}
 	other := returnedOf(m)
-	other.Node ^= 1 // The other disk runs under that id, and the command that clears the message must not remove it.
-	return out, g.note(other)
+	// The entry gets another id. The member's other disk runs under the true id, and the command that clears the
+	// message must not remove that member.
+	other.Node ^= 1
+	return out, g.noteReturned(other)
 }
 
-// answerOtherSide answers a node that is no member. disputed is true if it has sent a verdict that does not count here.
+// answerOtherSide answers a node that is no member. disputed is true if that node has sent a verdict that does not
+// count here.
 func (g *Guard) answerOtherSide(self Party, m Message, disputed bool) (Message, error) {
 	l := g.ledger.Load()
 	out := Message{From: self}
@@ -70,7 +74,7 @@ func (g *Guard) answerOtherSide(self Party, m Message, disputed bool) (Message, 
 	if surrender != nil {
 		out.Verdict = &surrender.Verdict
 		out.History = surrender.History
-	} else if v := judge(self, m.From, l.History, g.LeftBehind); v != nil {
+	} else if v := verdictAbout(self, m.From, l.History, g.LeftBehind); v != nil {
 		v.Orphans = orphans(g.node.Picture())
 		out.Verdict = v
 		out.History = l.History
@@ -79,8 +83,8 @@ func (g *Guard) answerOtherSide(self Party, m Message, disputed bool) (Message, 
 	switch {
 	case m.Stopped && (out.Verdict != nil || relative):
 		g.dropRivals(func(r rival) bool { return r.Node == m.From.Node })
-		return out, g.note(returnedOf(m))
-	case m.Stopped || surrender != nil:
+		return out, g.noteReturned(returnedOf(m))
+	case m.Stopped || surrender != nil: // A node that has stopped, or whose side has given up, is no rival.
 	case relative || disputed || (m.Rival && out.Verdict != nil):
 		out.Rival = true
 		out.History = l.History
@@ -89,6 +93,7 @@ func (g *Guard) answerOtherSide(self Party, m Message, disputed bool) (Message, 
 	return out, nil
 }
 
+// returnedOf returns the ledger's entry for the sender of a message, which has stopped.
 func returnedOf(m Message) returned {
 	return returned{Member: m.From.Member, Dir: m.From.Dir, Records: m.Records}
 }
@@ -107,5 +112,5 @@ func (g *Guard) obey(m Message) {
 		}
 		s.History = s.History.with(m.History...)
 	})
-	g.count() // This comes afterwards, because it may take long.
+	g.countStranded() // The node halts first, because counting may take long.
 }

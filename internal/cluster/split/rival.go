@@ -20,17 +20,19 @@ const (
 	countTimeout = 2 * time.Second
 )
 
-// rival is another side that runs beside this one. It is known only for as long as it answers.
+// rival is another side that runs beside this side. It is known only for as long as it answers.
 type rival struct {
 	// Party is the node of that side that has taken the most records.
 	Party
 	// proven is false if that side has only knocked, so that nothing vouches for its words.
 	proven bool
-	seen   time.Time
+	// seen is when that side was last heard.
+	seen time.Time
 	parting
 	// theirs counts what Party has taken since the parting. It is nil until Party has told.
 	theirs *stranded.Tally
-	ours   tallying
+	// ours counts what this node has taken since the parting.
+	ours tallying
 }
 
 // parting says up to where the logs of two sides are the same.
@@ -56,6 +58,7 @@ func (t tallying) result() *stranded.Tally {
 	return &t.Tally
 }
 
+// recordsIn returns the records of a tally, or uncounted for nil.
 func recordsIn(t *stranded.Tally) int64 {
 	if t == nil {
 		return uncounted
@@ -65,7 +68,7 @@ func recordsIn(t *stranded.Tally) int64 {
 
 // includes reports whether a node is of the rival's side.
 func (r rival) includes(p Party) bool {
-	return r.Cluster == p.Cluster && (r.Node == p.Node || has(r.Members, p.Node) || has(p.Members, r.Node))
+	return r.Cluster == p.Cluster && (r.hasNode(p.Node) || has(p.Members, r.Node))
 }
 
 // heardAgain returns the rival after a further message from its side.
@@ -77,7 +80,9 @@ func (r rival) heardAgain(news rival) rival {
 		return news
 	}
 	sameNode := news.Node == r.Node
-	if sameNode || recordsIn(news.theirs) > recordsIn(r.theirs) || !has(news.Members, r.Node) {
+	tookMore := recordsIn(news.theirs) > recordsIn(r.theirs)
+	knownNodeLeft := !has(news.Members, r.Node)
+	if sameNode || tookMore || knownNodeLeft {
 		r.Party = news.Party
 		if news.theirs != nil || !sameNode {
 			r.theirs = news.theirs
@@ -145,14 +150,15 @@ func (g *Guard) dropRivals(match func(rival) bool) (dropped []rival) {
 	return dropped
 }
 
-// expireRivals forgets the rivals that have been switched off. A problem stays only if one has taken records.
+// expireRivals forgets the rivals that have been switched off. A problem stays only for a rival that has taken
+// records.
 func (g *Guard) expireRivals() {
 	for _, r := range g.dropRivals(func(r rival) bool { return time.Since(r.seen) > rivalTimeout }) {
 		if !r.proven || recordsIn(r.theirs) <= 0 {
 			continue
 		}
 		gone := returned{Member: r.Member, Dir: r.Dir, Running: true, Records: r.theirs.Records}
-		if err := g.note(gone); err != nil {
+		if err := g.noteReturned(gone); err != nil {
 			g.node.Event(gone.text(g.node.Self()))
 		}
 	}

@@ -37,6 +37,7 @@ func sidesOf(self, other Party) (ours, theirs side) {
 	return side{Party: self, role: role(self, other)}, side{Party: other, role: role(other, self)}
 }
 
+// firstOf returns the member by which every node of a side names that side.
 func firstOf(p Party) Member {
 	if len(p.Members) == 0 {
 		return p.Member

@@ -1,49 +1,47 @@
 package split
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 
-	"edged/internal/base/committed"
 	"edged/internal/data/stranded"
 	"edged/internal/env"
-	"edged/metadata"
-	"edged/partition"
 	"edged/record"
-	"edged/storage"
 	"edged/units"
 )
 
-// readBytes is how much of a log is read at a time.
-const readBytes = 1 << 20
-
-// Stop is why a node takes no part any more. It is stored, so it holds for every later start.
+// Stop is why a node takes no part any more. It is the content of stopped.json, so it holds for every later start.
+//
+// A node halts as soon as it has a Stop, and the Stop is completed afterwards. The Stop of a removed node goes through
+// these stages, which may take several starts:
+//
+//	halted --the cluster answers--> has Verdict --the logs are read--> has Records --the cluster is told--> Reported
 type Stop struct {
-	Node     record.NodeID `json:"node"`              // a directory with a new identity ignores it
-	Name     string        `json:"name,omitempty"`    // of the node; older releases did not store it
-	Refusal  string        `json:"refusal,omitempty"` // the whole message, if the node was not left behind but refused
-	Forked   bool          `json:"forked,omitempty"`  // an older release has stopped for an old disk; Open drops the file
-	Contacts []string      `json:"contacts"`          // native addresses at which the cluster may answer
-	Verdict  *Verdict      `json:"verdict"`           // nil until the cluster has answered
-	History  History       `json:"history"`           // of the cluster
-	Stranded []Range       `json:"stranded"`
-	Records  int64         `json:"records"`  // in Stranded, or uncounted
-	Reported bool          `json:"reported"` // the cluster has the final count
+	// Node is the node that has stopped. A directory with a new identity ignores the Stop.
+	Node record.NodeID `json:"node"`
+	// Name is the node's name. Older releases did not store it.
+	Name string `json:"name,omitempty"`
+	// Refusal is the whole message for the owner, if the node was not left behind but refused.
+	Refusal string `json:"refusal,omitempty"`
+	// Forked is true if an older release has stopped because of an old disk. Open removes such a file.
+	Forked bool `json:"forked,omitempty"`
+	// Contacts are the native addresses at which the cluster may answer.
+	Contacts []string `json:"contacts"`
+	// Verdict is nil until the cluster has answered.
+	Verdict *Verdict `json:"verdict"`
+	// History is the history of the cluster that goes on. It comes with the verdict.
+	History History `json:"history"`
+	// Stranded has the parts of the node's logs that the cluster lacks.
+	Stranded []Range `json:"stranded"`
+	// Records counts the records in Stranded, or is uncounted.
+	Records int64 `json:"records"`
+	// Reported is true once the cluster has the final count, or needs none. Settle then calls nobody.
+	Reported bool `json:"reported"`
 	// Parted is true if the cluster's history has a split that this node has missed.
 	Parted bool `json:"parted,omitempty"`
 	// SetAside counts the records in the sets of the data directory when the node stopped. Records excludes them.
 	SetAside int64 `json:"set_aside,omitempty"`
-	// Admin is an admin user in this node's own metadata. It serves if the verdict names none.
+	// Admin is an admin user in this node's own metadata. Advice names that user if the verdict names no user.
 	Admin string `json:"admin,omitempty"`
-}
-
-// Range is the part of a partition that the cluster lacks.
-type Range struct {
-	Topic string         `json:"topic"`
-	Group record.GroupID `json:"group"`
-	From  record.Offset  `json:"from"`
-	Next  record.Offset  `json:"next"`
 }
 
 // IsCounted reports whether Stranded has all records of the logs that the cluster lacks. The history knows only of
@@ -63,39 +61,39 @@ func (s *Stop) Total() int64 {
 	return s.Records + s.SetAside
 }
 
-// Text tells the owner what has happened, and what to do with the data directory.
+// Text tells the owner what has happened, and what to do with the data directory. It counts the sets again, because
+// they may have changed since the node stopped.
 func (s *Stop) Text(dataDir env.Dir) string {
 	if s.Forked {
-		return "an older release has stopped this node because of an old image of its disk; start edged again, and it catches up"
+		return "an older release has stopped this node because of an old image of its disk; " +
+			"start edged again, and it catches up"
 	}
 	dir := dataDir.Path
 	sets, err := stranded.Count(dataDir)
-	counted := s.IsCounted() && err == nil
+	exact := s.IsCounted() && err == nil
 	known := max(s.Records, 0) + sets.Records
-	if counted && known == 0 {
+	if exact && known == 0 {
 		return fmt.Sprintf("%s. It has taken no records that the cluster lacks; move %s away to join as a new node",
 			s.cause(dir), dir)
 	}
-	holds := "may hold records"
-	if counted {
-		holds = "holds " + units.Count(known, "record")
-	} else if known > 0 {
-		holds = "holds at least " + units.Count(known, "record")
-	}
-	command := putBackCommand(s.runningAddr(), s.runningAdmin(), shellWord(dir))
+	holds := holdsText(known, exact)
+	putBack := putBackCommand(s.runningAddr(), s.runningAdmin(), dir)
 	if s.Refusal != "" {
-		return fmt.Sprintf("This disk %s that the cluster lacks: first run %s. %s", holds, command, s.Refusal)
+		return fmt.Sprintf("This disk %s that the cluster lacks: first run %s. %s", holds, putBack, s.Refusal)
 	}
 	return fmt.Sprintf("%s. This disk %s that the cluster lacks: run %s. Then move %s away to join as a new node",
-		s.cause(dir), holds, command, dir)
+		s.cause(dir), holds, putBack, dir)
 }
 
-// runningAdmin returns a user who can put records back into the cluster that goes on, or "" if it has no users.
-func (s *Stop) runningAdmin() string {
-	if s.Verdict != nil && s.Verdict.By.Admin != "" {
-		return s.Verdict.By.Admin
+// holdsText words a number of records. Unless the number is exact, the disk may hold more.
+func holdsText(known int64, exact bool) string {
+	switch {
+	case exact:
+		return "holds " + units.Count(known, "record")
+	case known > 0:
+		return "holds at least " + units.Count(known, "record")
 	}
-	return s.Admin
+	return "may hold records"
 }
 
 // cause says why the node has stopped.
@@ -104,19 +102,18 @@ func (s *Stop) cause(dir string) string {
 	if s.Name != "" {
 		who = fmt.Sprintf("node %.64q", s.Name)
 	}
-	v := s.Verdict
 	switch {
-	case v.isSurrender():
-		return fmt.Sprintf("%s has stopped permanently, because its side was told to give up; the cluster goes on with %s",
-			who, v.By.text())
-	case v.isUnasked():
-		return fmt.Sprintf("%s was stopped by a restored copy of its cluster, %s (if that was only a trial, delete %s/%s)",
-			who, v.By.text(), dir, stoppedFile.Name)
+	case s.Verdict.isSurrender():
+		return fmt.Sprintf("%s has stopped permanently, because its side was told to give up; "+
+			"the cluster goes on with %s", who, s.Verdict.By.text())
+	case s.Verdict.isUnasked(): // Only an older release has obeyed such a verdict.
+		return fmt.Sprintf("%s was stopped by a restored copy of its cluster, %s "+
+			"(if that was only a trial, delete %s/%s)", who, s.Verdict.By.text(), dir, stoppedFile.Name)
 	}
 	return who + " was permanently removed from its cluster"
 }
 
-// runningAddr returns the address of a node of the cluster that goes on.
+// runningAddr returns the address of a node of the cluster that goes on, or a placeholder for the owner to fill in.
 func (s *Stop) runningAddr() string {
 	if s.Verdict != nil {
 		return s.Verdict.By.Addr
@@ -127,113 +124,10 @@ func (s *Stop) runningAddr() string {
 	return "HOST"
 }
 
-// StoredMetadata returns the metadata with all commands of a store's log. It is empty if the node was never in a cluster.
-func StoredMetadata(s *storage.Store) (*metadata.Picture, error) {
-	cluster := metadata.New()
-	if g, ok := s.State(record.MetadataGroup); ok {
-		if err := errors.Join(g.Err, partition.Replay(s, g, cluster)); err != nil {
-			return nil, err
-		}
+// runningAdmin returns a user who can put records back into the cluster that goes on, or "" if it has no users.
+func (s *Stop) runningAdmin() string {
+	if s.Verdict != nil && s.Verdict.By.Admin != "" {
+		return s.Verdict.By.Admin
 	}
-	return cluster.Picture(), nil
-}
-
-// count sets Stranded and Records, as far as the cluster's history is known.
-func (s *Stop) count(store *storage.Store) error {
-	p, err := StoredMetadata(store)
-	if err != nil {
-		return err
-	}
-	s.Admin = AdminOf(p)
-	if s.Verdict == nil {
-		return nil
-	}
-	missed, complete := s.History.missedBy(s.Node, p.RecoveryCount(), s.Verdict)
-	s.Parted = complete && len(missed) > 0
-	ranges := lacking(store, p, missed, s.Verdict.Orphans)
-	if !complete || s.Records != uncounted && slices.Equal(ranges, s.Stranded) {
-		return nil
-	}
-	s.Stranded, s.Records = ranges, uncounted
-	var total int64
-	for _, r := range ranges {
-		n, err := r.Records(store)
-		if err != nil {
-			return fmt.Errorf("topic %s: %w", r.Topic, err)
-		}
-		total += n
-	}
-	s.Records = total
-	return nil
-}
-
-// lacking returns what the cluster lacks of a store, by topic.
-func lacking(store *storage.Store, p *metadata.Picture, missed History, orphans []record.GroupID) []Range {
-	return Beyond(store, p, func(g record.GroupID, next record.Offset) record.Offset {
-		if slices.Contains(orphans, g) {
-			return 0
-		}
-		return missed.sharedEnd(g, next, func(e record.Epoch) record.Offset {
-			_, end := store.EpochEnd(g, e, next)
-			return end
-		})
-	})
-}
-
-// Beyond returns the parts of the owner's topics that follow an offset. shared returns that offset for a log that ends at next.
-func Beyond(store *storage.Store, p *metadata.Picture, shared func(g record.GroupID, next record.Offset) record.Offset) (ranges []Range) {
-	for _, t := range p.Topics() {
-		for _, part := range t.Partitions {
-			base, _, next, ok := store.Bounds(part.Group)
-			if !ok || t.Internal() || !stranded.IsOwnersData(t.Name) {
-				continue
-			}
-			if from := max(base.LogStart, shared(part.Group, next)); from < next {
-				ranges = append(ranges, Range{t.Name, part.Group, from, next})
-			}
-		}
-	}
-	return ranges
-}
-
-// Records counts the records that a committed reader gets.
-func (r Range) Records(store *storage.Store) (n int64, err error) {
-	var outcomes committed.Outcomes
-	transactions := false
-	add := func(b record.Batch) { n += min(int64(b.Count()), int64(b.NextOffset()-r.From)) }
-	err = r.Batches(store, func(b record.Batch) error {
-		if outcomes.Note(b); b.InTransaction() {
-			transactions = true
-		} else if !b.IsControl() && !b.IsLost() {
-			add(b)
-		}
-		return nil
-	})
-	if err == nil && transactions {
-		err = r.Batches(store, func(b record.Batch) error {
-			if b.InTransaction() && outcomes.Shows(b) {
-				add(b)
-			}
-			return nil
-		})
-	}
-	return n, err
-}
-
-// Batches calls use for each stored batch of the range.
-func (r Range) Batches(store *storage.Store, use func(record.Batch) error) (err error) {
-	for from, buf := r.From, []byte(nil); from < r.Next; {
-		if buf, from, err = store.ReadFrom(r.Group, from, r.Next, readBytes, buf[:0]); err != nil {
-			return err
-		}
-		for batch, err := range record.SplitBatches(buf) {
-			if err == nil {
-				err = use(batch)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return s.Admin
 }
