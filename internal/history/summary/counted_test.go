@@ -21,3 +21,15 @@ func TestRound_doesNotCountAMarkedRecordAgain(t *testing.T) {
 		t.Errorf("%d readings are counted", s.counts["k"])
 	}
 }
+
+func TestRound_thatGoesOnPastAMarkedRecordIsNotDueAgain(t *testing.T) {
+	s := store{t: t, counts: map[string]int64{}}
+	s.put(Hour, "k", "1")
+	s.log[0].Headers = []record.Header{{Key: CountedHeader}}
+	now := int64(Hour + 2*grace)
+	r := s.read(now)
+	r.extend(int32(len(r.next)), now)
+	if r.due(now, false) {
+		t.Error("the writer would never pause")
+	}
+}

@@ -184,6 +184,7 @@ func (r *round) extend(partitions int32, now int64) {
 	added := int(partitions) - len(r.next)
 	r.next = append(r.next, make([]record.Offset, added)...)
 	r.full = false
+	r.passedCounted = false
 	r.records = 0
 	r.hourEnd = openHourEnd(now)
 }
