@@ -54,6 +54,9 @@ func dumpStranded(c *cli.Context, dir string) error {
 	switch {
 	case stop != nil && stop.IsCounted():
 		err = errors.Join(err, dumpStrandedLogs(c, dir, stop))
+	case stop != nil && stop.Records > 0:
+		prompt(c).Warn("the cluster may lack further records of " + dir + "; `edgectl put-back` compares all of them")
+		err = errors.Join(err, dumpStrandedLogs(c, dir, stop))
 	case stop != nil:
 		err = errors.Join(err, dumpUncountedLogs(c, dir))
 	case len(sets) == 0 && err == nil:
