@@ -13,6 +13,10 @@ import (
 // ledger checks the law of transactions. Each transaction gets one verdict from the first evidence: an answer to its
 // producer, a record that a reader got, or one that a reader passed. All later evidence must agree.
 type ledger struct {
+	// trimmedAtBackup has the log starts of the cluster when the restored backup was made. A restore brings back only
+	// those of the earlier records that a run of the backup has seen, so readers may pass the others.
+	trimmedAtBackup map[*part]record.Offset
+
 	w     *world
 	parts []*part // of the topics below
 
@@ -208,7 +212,7 @@ func (l *ledger) read(at *place, got []sighting, end record.Offset) {
 		return
 	}
 	for _, r := range l.byPart[at.part] {
-		if r.offset >= from && r.offset < at.next && !at.got[r] {
+		if r.offset >= max(from, l.trimmedAtBackup[at.part]) && r.offset < at.next && !at.got[r] {
 			l.decide(r.txn, aborted, "%s passed %v without getting it", at.who, r)
 		}
 	}

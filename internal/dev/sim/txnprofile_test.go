@@ -426,6 +426,26 @@ func (x *transactions) resumeUpstream() {
 	}
 }
 
+// noteTrims reads from a backup what the cluster had already deleted.
+func (l *ledger) noteTrims(dir string) {
+	b, err := backup.Open(dir)
+	if err != nil {
+		l.w.fail(lawBackup, "it does not open: %v", err)
+		return
+	}
+	trimmed := map[*part]record.Offset{}
+	for _, t := range b.Topics {
+		for _, p := range l.w.hist.parts() {
+			if p.topic.name == t.Name {
+				trimmed[p] = t.Partitions[p.number].LogStart()
+			}
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.trimmedAtBackup = trimmed
+}
+
 // restoreAll makes a backup while transactions run, in some runs twice. Later it replaces the cluster by a restored node.
 func restoreAll(w *world) {
 	x, dir := w.txns, w.t.TempDir()
@@ -446,6 +466,7 @@ func restoreAll(w *world) {
 		}
 		time.Sleep(time.Second) // answers arrive
 		x.rewind(safe)
+		x.noteTrims(dir)
 		w.stepClock()
 		w.replaceByBackup(dir)
 		if w.over() {
