@@ -211,7 +211,9 @@ func Drain(p *Picture, node record.NodeID, u Usage) ([]Move, error) {
 	}
 	pl, room := newPlanner(p, up, up), maps.Clone(u.Room)
 	held := slices.DeleteFunc(p.ReplicasOn(node), func(h Held) bool { return h.Removing })
-	slices.SortStableFunc(held, func(a, b Held) int { return cmp.Compare(u.Size[b.Partition.Group], u.Size[a.Partition.Group]) })
+	slices.SortStableFunc(held, func(a, b Held) int {
+		return cmp.Compare(u.Size[b.Partition.Group], u.Size[a.Partition.Group])
+	})
 	var moves []Move
 	var misfits []string
 	for _, h := range held {

@@ -110,21 +110,9 @@ func (n *Node) openPorts() (err error) {
 	}))
 	n.openPairer()
 	// The native port also carries the Kafka connections that other nodes relay.
-	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log, Secure: n.auditCertificates("native", n.secureNative), Route: func(first [4]byte) transport.Handler {
-		switch string(first[:]) {
-		case peer.Magic:
-			return n.ports.trust.AcceptPeer
-		case split.KnockMagic:
-			return n.serveKnock
-		case pairing.Magic:
-			return n.pairer.ServeDevice
-		case pairing.RenewMagic:
-			return n.pairer.ServeRenewal
-		case kafka.RelayMagic:
-			return n.ports.trust.ForNodes(n.ports.kafkaServer.RelayHandler())
-		}
-		return n.ports.wire.Handle
-	}})
+	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true,
+		Limited: n.limitedAt, Logger: n.log, Secure: n.auditCertificates("native", n.secureNative),
+		Route: n.routeNative})
 	n.openLocal()
 	if err := n.openKafka(); err != nil {
 		return err
@@ -258,4 +246,21 @@ func (n *Node) closeKafka() {
 	if n.ports.kafkaServer != nil {
 		_ = n.ports.kafkaServer.Close()
 	}
+}
+
+// routeNative returns the handler of a connection to the native port, which its first bytes name.
+func (n *Node) routeNative(first [4]byte) transport.Handler {
+	switch string(first[:]) {
+	case peer.Magic:
+		return n.ports.trust.AcceptPeer
+	case split.KnockMagic:
+		return n.serveKnock
+	case pairing.Magic:
+		return n.pairer.ServeDevice
+	case pairing.RenewMagic:
+		return n.pairer.ServeRenewal
+	case kafka.RelayMagic:
+		return n.ports.trust.ForNodes(n.ports.kafkaServer.RelayHandler())
+	}
+	return n.ports.wire.Handle
 }

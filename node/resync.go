@@ -29,8 +29,8 @@ func (n *Node) newResync() *resync.Tracker {
 
 func (n *Node) newGate() *discard.Gate {
 	return discard.New(discard.Config{
-		NodeName: n.cfg.NodeName, Dir: n.dataDir(), Store: n.store, View: n.view, Network: n.peers, Progress: n.progress,
-		Cuts: n.split.Cuts, Warn: resyncDeps{n}.Event, Cleared: n.wake,
+		NodeName: n.cfg.NodeName, Dir: n.dataDir(), Store: n.store, View: n.view, Network: n.peers,
+		Progress: n.progress, Cuts: n.split.Cuts, Warn: resyncDeps{n}.Event, Cleared: n.wake,
 	})
 }
 

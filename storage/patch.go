@@ -231,7 +231,9 @@ func (s *Store) addPatch(p patch, rows []byte) error {
 }
 
 func sortPatches(list []patch) []patch {
-	slices.SortFunc(list, func(a, b patch) int { return cmp.Or(cmp.Compare(a.Last, b.Last), cmp.Compare(a.From, b.From)) })
+	slices.SortFunc(list, func(a, b patch) int {
+		return cmp.Or(cmp.Compare(a.Last, b.Last), cmp.Compare(a.From, b.From))
+	})
 	return list
 }
 

@@ -146,7 +146,9 @@ func byTime(messages []client.Message) {
 		latest[m.Partition] = max(latest[m.Partition], m.Timestamp)
 		all[i] = timed{m, latest[m.Partition]}
 	}
-	slices.SortStableFunc(all, func(a, b timed) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.Partition, b.Partition)) })
+	slices.SortStableFunc(all, func(a, b timed) int {
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.Partition, b.Partition))
+	})
 	for i := range all {
 		messages[i] = all[i].Message
 	}

@@ -185,7 +185,9 @@ func (p *pool) grant() {
 		// By request, not by wait: a request waits again at each step of its growth.
 		slices.SortFunc(order, func(a, b *waiter) int { return cmp.Compare(b.lease.number, a.lease.number) })
 	}
-	slices.SortStableFunc(order, func(a, b *waiter) int { return cmp.Compare(p.held(a.lease.holder), p.held(b.lease.holder)) })
+	slices.SortStableFunc(order, func(a, b *waiter) int {
+		return cmp.Compare(p.held(a.lease.holder), p.held(b.lease.holder))
+	})
 	for _, w := range order {
 		if p.take(w.lease, w.amount, true) {
 			p.waiters = slices.DeleteFunc(p.waiters, func(o *waiter) bool { return o == w })

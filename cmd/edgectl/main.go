@@ -162,7 +162,8 @@ func nextStep(err error) string {
 	case is(record.ErrUnknownTransaction):
 		return "; `edgectl transaction list` lists all"
 	case is(record.ErrNotSignedIn) && strings.Contains(err.Error(), record.ErrNotSignedIn.Message):
-		return " with --user and --password-file, or run edgectl as root on a node and without --node (if edged is no service there: with --node DATA_DIR/edged.sock)"
+		return " with --user and --password-file, or run edgectl as root on a node and without --node " +
+			"(if edged is no service there: with --node DATA_DIR/edged.sock)"
 	case is(record.ErrNotSignedIn):
 		return "; check --user and its password"
 	case is(record.ErrForbidden) && !strings.Contains(err.Error(), witness.ErrOnlyVotes.Message) && !strings.Contains(err.Error(), "deny rule"):

@@ -206,7 +206,8 @@ func (t *Trail) Problems() []string {
 	t.mu.Lock()
 	recent := slices.DeleteFunc(slices.Clone(t.problems), func(p problem) bool { return time.Since(p.at) > problemFor })
 	t.mu.Unlock()
-	slices.SortFunc(recent, func(a, b problem) int { return cmp.Compare(a.limit, b.limit) }) // the status sentence stays still
+	// The order keeps the sentence in the status from changing.
+	slices.SortFunc(recent, func(a, b problem) int { return cmp.Compare(a.limit, b.limit) })
 	var lines []string
 	for _, p := range recent {
 		lines = append(lines, p.err.Error())

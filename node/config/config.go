@@ -216,7 +216,7 @@ type Config struct {
 
 	// sources holds where each setting, by name, was set last; nil outside Load.
 	sources map[string]string
-	// simulated is the data directory if it is not on the real disk; see pairing.Attach.
+	// simulated is the data directory if it is not on the real disk; see WithSimulatedDataDir.
 	simulated *env.Dir
 }
 

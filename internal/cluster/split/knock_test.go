@@ -51,7 +51,8 @@ func TestKnock_stopsANodeOnlyWithProofOfItsPresentSecret(t *testing.T) {
 func TestKnock_aNoticeFitsOnlyItsOwnQuestion(t *testing.T) {
 	self := open(t, 1, 2).party
 	first, second := newKnock(self), newKnock(self)
-	if string(first.notice(metadata.SecretSum{1}, self.Cluster, 1)) == string(second.notice(metadata.SecretSum{1}, self.Cluster, 1)) {
+	secret := metadata.SecretSum{1}
+	if string(first.notice(secret, self.Cluster, 1)) == string(second.notice(secret, self.Cluster, 1)) {
 		t.Error("an answer can be replayed")
 	}
 }
@@ -75,7 +76,8 @@ func TestKnock_aCopyWithoutCredentialsLearnsOnlyANameAndStopsNobody(t *testing.T
 }
 
 func FuzzKnock(f *testing.F) {
-	f.Add([]byte(`{"node":2,"name":"pi2","copy":{"From":{"node":9,"restored_from":["01000000000000000000000000000000"]}}}`))
+	f.Add([]byte(`{"node":2,"name":"pi2","copy":` +
+		`{"From":{"node":9,"restored_from":["01000000000000000000000000000000"]}}}`))
 	f.Fuzz(func(t *testing.T, question []byte) {
 		var k knock
 		if json.Unmarshal(question, &k) != nil {

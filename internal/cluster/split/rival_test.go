@@ -118,8 +118,12 @@ func TestGiveUp_stopsTheWholeSideAlsoNodesThatWereAway(t *testing.T) {
 	}
 	for name, clusters := range map[string][2]byte{"the original": {1, 2}, "the copy": {2, 1}, "a half": {1, 1}} {
 		t.Run(name, func(t *testing.T) {
-			loser := func(members ...record.NodeID) *fakeNode { return removing(open(t, clusters[0], members...), 8, 9) }
-			winner := func(members ...record.NodeID) *fakeNode { return removing(open(t, clusters[1], members...), 1, 2, 3) }
+			loser := func(members ...record.NodeID) *fakeNode {
+				return removing(open(t, clusters[0], members...), 8, 9)
+			}
+			winner := func(members ...record.NodeID) *fakeNode {
+				return removing(open(t, clusters[1], members...), 1, 2, 3)
+			}
 			told, fellow, away := loser(1, 2, 3), loser(2, 1, 3), loser(3, 1, 2)
 			first, second := winner(8, 9), winner(9, 8)
 			meet(t, told, first)

@@ -26,7 +26,8 @@ func TestStop_claimsNoRecordsOnlyWithProof(t *testing.T) {
 	}{
 		"after a split":   {Stop{Parted: true}, "has taken no records"},
 		"without a split": {Stop{}, "may hold records that the cluster lacks: run `sudo edgectl --node HOST put-back"},
-		"a clone":         {Stop{Parted: true, Refusal: "a copy"}, "may hold records that the cluster lacks: first run"},
+		"a clone": {Stop{Parted: true, Refusal: "a copy"},
+			"may hold records that the cluster lacks: first run"},
 		"a clone's count": {Stop{Records: 3, Refusal: "a copy"}, "at least 3 records"},
 		"its own users":   {Stop{Admin: "ann"}, "--user ann put-back"},
 	} {
