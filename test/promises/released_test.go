@@ -55,8 +55,8 @@ func readLines(t *testing.T, file string) []string {
 
 // The lists are what the released commits have, and not edited by hand.
 func TestLists_areOfTheReleasedCommit(t *testing.T) {
-	if testing.Short() && !*update {
-		t.Skip("it builds the released commits")
+	if os.Getenv("EDGED_TEST_LONG") == "" && !*update {
+		t.Skip("it builds the tests in a tree of each released commit; make test-long runs it")
 	}
 	for _, release := range releases {
 		t.Run(release.commit, func(t *testing.T) {
