@@ -88,7 +88,7 @@ func (n *Node) addPeerFindings(l *findingList) {
 func (n *Node) addDiskFindings(l *findingList) {
 	l.add(finding.DiskVolatile, board.VolatileText(n.stateDir()))
 	n.addHistoryFindings(l)
-	l.add(finding.StrandedRecords, n.gate.Problems()...)
+	l.all = append(l.all, n.gate.Findings()...)
 	l.add(finding.Damage, n.heal.Problems()...)
 	l.add(finding.RetentionEarly, n.retention.Problems()...)
 	if n.board.Wear.Distrusted() {

@@ -64,3 +64,13 @@ func TestJudge_tellsABrokenLinkFromADeadNode(t *testing.T) {
 		}
 	}
 }
+
+func TestSummary_isNotWellWhileTwoNodesLackTheirLink(t *testing.T) {
+	nodes := []wire.Node{{ID: 1, Name: "n1", Alive: true}, {ID: 2, Name: "n2", Alive: true}}
+	s := summaryOf(wire.Status{}, wire.Metadata{Nodes: nodes},
+		wire.NodeDescription{Peers: []wire.PeerStatus{{ID: 2}}},
+		wire.NodeDescription{Peers: []wire.PeerStatus{{ID: 1}}})
+	if s.Well || !strings.Contains(s.Sentence, "no connection with n2") {
+		t.Errorf("it says %q", s.Sentence)
+	}
+}

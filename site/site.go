@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"edged/client"
-	"edged/internal/base/finding"
 	"edged/internal/cluster/judge"
 	"edged/record"
 	"edged/transport/wire"
@@ -234,9 +233,7 @@ func (s *Site) groups(ctx context.Context, a client.Admin, ends map[record.Topic
 
 // summarize sets the findings, the nodes and the summary sentence.
 func (s *Site) summarize(facts judge.Facts) {
-	// The report leaves out a broken link: if the link costs a leader or a replica, that has a finding of its own.
-	isBrokenLink := func(f finding.Finding) bool { return f.Code == finding.BrokenLink }
-	s.Findings = slices.DeleteFunc(judge.Troubles(judge.Cluster(facts)), isBrokenLink)
+	s.Findings = judge.Troubles(judge.Cluster(facts))
 	s.Pair = facts.CheckedPair()
 	s.Nodes = make([]Node, len(facts.Metadata.Nodes))
 	for i, n := range facts.Metadata.Nodes {

@@ -162,15 +162,17 @@ func status(c *cli.Context) error {
 // noProblemRow lists the findings that get no line beginning with "problem", which scripts look for. Other rows of
 // status show their facts, except for the open ports, which are a choice of the owner.
 var noProblemRow = []finding.Code{
-	finding.NodeAway, finding.NodeCutOff, finding.Pair, finding.NoMetadataLeader, finding.UnderReplicated,
-	finding.InternalUnwell, finding.OpenPorts,
+	finding.Pair, finding.NoMetadataLeader, finding.UnderReplicated, finding.InternalUnwell, finding.OpenPorts,
 }
 
-// problemRows adds the troubles of the cluster and of the node that answers, and then those of the other nodes.
+// problemRows adds the troubles of the cluster and of the node that answers, and then those of the other nodes. An
+// absent node has its row "away", and gets a row "advice" here.
 func problemRows(t *table, found []finding.Finding, names nodeNames, answering record.NodeID) {
 	var ofOthers []finding.Finding
 	for _, f := range found {
 		switch {
+		case f.Code == finding.NodeAway, f.Code == finding.NodeCutOff:
+			t.row("advice", f.Line())
 		case slices.Contains(noProblemRow, f.Code):
 		case f.Node == record.NoNode, f.Node == answering, f.Code == finding.NodeReplaced:
 			t.row("problem", f.Line())

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"edged/internal/base/finding"
 	"edged/internal/cluster/split"
 	"edged/internal/data/stranded"
 	"edged/internal/env"
@@ -96,25 +97,33 @@ func (g *Gate) Save(r Replica, lacking stranded.Difference) error {
 	return nil
 }
 
-// Problems returns a line about the stranded records of this node, if it has any.
-func (g *Gate) Problems() (lines []string) {
+// Findings reports the stranded records of this node, if it has any.
+func (g *Gate) Findings() (all []finding.Finding) {
 	if !g.mayHaveSets.Load() {
 		return nil
 	}
+	add := func(what, do string) {
+		all = append(all, finding.Finding{
+			Code: finding.StrandedRecords, Node: g.View.Self(), Severity: finding.Failure, What: what, Do: do,
+		})
+	}
 	sets, err := stranded.List(g.Dir)
 	if err != nil {
-		lines = append(lines, fmt.Sprintf("%s cannot count all of its stranded records: %v", g.NodeName, err))
+		add(fmt.Sprintf("%s cannot count all of its stranded records: %v", g.NodeName, err), "")
 	}
 	if len(sets) > 0 {
-		lines = append(lines, strandedText(g.NodeName, g.Dir.Path, sets))
+		add(strandedText(g.NodeName, sets),
+			fmt.Sprintf("To bring them into the cluster, run `sudo edgectl put-back %s` on %s", g.Dir.Path, g.NodeName))
 	}
-	return lines
+	return all
 }
 
 // Describe answers stranded.Ask.
-func (g *Gate) Describe(context.Context, struct{}) ([]string, error) { return g.Problems(), nil }
+func (g *Gate) Describe(context.Context, struct{}) ([]string, error) {
+	return finding.Lines(g.Findings()), nil
+}
 
-func strandedText(node, dir string, sets []stranded.Set) string {
+func strandedText(node string, sets []stranded.Set) string {
 	var total stranded.Tally
 	var topics []string
 	for _, set := range sets {
@@ -125,7 +134,6 @@ func strandedText(node, dir string, sets []stranded.Set) string {
 	if more := len(topics) - mostTopicsNamed; more > 0 {
 		topics = append(topics[:mostTopicsNamed], fmt.Sprintf("%d more", more))
 	}
-	return fmt.Sprintf("%s holds %v that the cluster lacks, stranded from %s. "+
-		"To bring them into the cluster, run `sudo edgectl put-back %s` on %s",
-		node, total, strings.Join(topics, ", "), dir, node)
+	from := strings.Join(topics, ", ")
+	return fmt.Sprintf("%s holds %v that the cluster lacks, stranded from %s.", node, total, from)
 }

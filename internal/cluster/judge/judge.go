@@ -54,10 +54,11 @@ func Cluster(facts Facts) []finding.Finding {
 	c := newCluster(facts)
 	absent := slices.Concat(c.cutOffNodes(), c.leaderless(), c.awayNodes())
 	reported := c.runningNodes()
-	nodesAreWell := len(absent) == 0 && len(Troubles(reported)) == 0
+	network := slices.Concat(c.brokenLinks(), c.probes())
+	nodesAreWell := len(absent) == 0 && len(Troubles(reported)) == 0 && !slices.ContainsFunc(network, isCut)
 	return slices.Concat(
 		c.pair(), absent, reported, c.tooFewNodes(), c.metadataLeader(), c.replication(nodesAreWell),
-		c.brokenLinks(), c.probes(), c.openPorts(),
+		network, c.openPorts(),
 	)
 }
 

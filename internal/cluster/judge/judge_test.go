@@ -108,3 +108,20 @@ func TestCluster_advisesByTheCauseOfAProbeAndNotByItsText(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestCluster_advisesNoWaitingForCopiesAcrossACutLink(t *testing.T) {
+	second := wire.NodeDescription{Peers: []wire.PeerStatus{{ID: 3}}}
+	third := wire.NodeDescription{Peers: []wire.PeerStatus{{ID: 2}}}
+	facts := threeNodes(wire.Status{Partitions: 1, UnderReplicated: 1}, wire.NodeDescription{}, second, third)
+	if got := sentences(facts); len(got) != 2 || !strings.Contains(got[0], "too few replicas in sync") {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestCluster_blamesNoFirewallForAProcessThatHangs(t *testing.T) {
+	facts := threeNodes(wire.Status{}, wire.NodeDescription{}, wire.NodeDescription{}, wire.NodeDescription{})
+	facts.Answers[1] = Answer{Probes: []wire.Reach{{Node: 3, Protocol: "native", Problem: "timeout"}}}
+	facts.Answers[3] = Answer{Err: context.DeadlineExceeded}
+	wantSentences(t, facts,
+		"pi3: it did not report its state in time; if that lasts, see the log there: journalctl -u edged")
+}

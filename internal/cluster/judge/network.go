@@ -39,6 +39,11 @@ func (c *cluster) brokenLinks() (all []finding.Finding) {
 	return all
 }
 
+// isCut reports whether a finding is about a connection that does not work at all.
+func isCut(f finding.Finding) bool {
+	return f.Code == finding.BrokenLink || (f.Code == finding.Network && f.Severity == finding.Failure)
+}
+
 func lacksConnection(d wire.NodeDescription, to record.NodeID) bool {
 	return slices.ContainsFunc(d.Peers, func(p wire.PeerStatus) bool { return p.ID == to && !p.Up })
 }
@@ -75,6 +80,10 @@ func (c *cluster) probes() (all []finding.Finding) {
 	absent := map[record.NodeID]bool{}
 	for _, n := range slices.Concat(c.nodesThatAre(away), c.nodesThatAre(explained)) {
 		absent[n.ID] = true
+	}
+	// If a silent node answers no other node either, its process hangs, and no firewall is to blame.
+	for _, n := range c.nodesThatAre(silent) {
+		absent[n.ID] = !slices.ContainsFunc(c.probesTo(n.ID), edgedAnswered)
 	}
 	for _, n := range c.nodes {
 		tried := 0
