@@ -267,7 +267,8 @@ func TestRecover_aSurvivorThatWasBehindGivesNothingTwiceAndKeepsTheLostOut(t *te
 		last.stop()
 		last = startNodeIn(t, dirOf(last), 3, first.Addrs().Gossip)
 		for _, lost := range []*testNode{first, second} {
-			if err := lost.ended(t); !errors.Is(err, metadata.ErrNodeBanned) || !strings.Contains(err.Error(), "edgectl dump") {
+			err := lost.ended(t)
+			if !errors.Is(err, metadata.ErrNodeBanned) || !strings.Contains(err.Error(), "put-back") {
 				t.Errorf("a lost node ended with %v", err)
 			}
 		}

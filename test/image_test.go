@@ -48,7 +48,7 @@ func TestImage_catchesUpAndTheOriginalHandsOutWhatOnlyItHolds(t *testing.T) {
 			return nil
 		})
 	}
-	const count = "holds 2 records"
+	const count = " 2 records that"
 	if _, stderr, _ := (ctl{}).run(t, "--timeout", "1s", "--node", filepath.Join(original.data, "edged.sock"), "status"); !strings.Contains(stderr, count) {
 		t.Errorf("the status of the original: %s", stderr)
 	}
