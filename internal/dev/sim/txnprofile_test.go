@@ -435,10 +435,8 @@ func (l *ledger) noteTrims(dir string) {
 	}
 	trimmed := map[*part]record.Offset{}
 	for _, t := range b.Topics {
-		for _, p := range l.w.hist.parts() {
-			if p.topic.name == t.Name {
-				trimmed[p] = t.Partitions[p.number].LogStart()
-			}
+		for _, p := range l.partsOf(t.Name) {
+			trimmed[p] = t.Partitions[p.number].LogStart()
 		}
 	}
 	l.mu.Lock()
