@@ -1,3 +1,5 @@
+//go:build linux
+
 package test
 
 import (
@@ -7,6 +9,13 @@ import (
 	"strings"
 	"testing"
 )
+
+// onSocket runs edgectl on the node's socket, which needs no password.
+func (n *node) onSocket(stdin string, args ...string) string {
+	n.t.Helper()
+	socket := filepath.Join(n.data, "edged.sock")
+	return ctl{stdin: stdin}.must(n.t, append([]string{"--node", socket}, args...)...)
+}
 
 // awaitProblem waits until the description of a node has all parts.
 func (n *node) awaitProblem(parts ...string) {

@@ -13,12 +13,6 @@ import (
 	"edged/transport/mqtt"
 )
 
-// onSocket runs edgectl on the node's socket, which needs no password.
-func (n *node) onSocket(stdin string, args ...string) string {
-	n.t.Helper()
-	return ctl{stdin: stdin}.must(n.t, append([]string{"--node", filepath.Join(n.data, "edged.sock")}, args...)...)
-}
-
 func (c *mqttClient) publish(topic, payload string, retain bool) {
 	c.t.Helper()
 	c.write((&mqtt.Packet{Kind: mqtt.PUBLISH, Topic: topic, Payload: []byte(payload), QoS: 1, ID: 1, Retain: retain}).Append(nil, mqtt.V3))
