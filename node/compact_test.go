@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"edged/record"
 	"edged/transport/wire"
@@ -269,6 +270,7 @@ func TestCompact_settingsSayWhen(t *testing.T) {
 		if look(map[string]string{"min.cleanable.dirty.ratio": "0.1"}) {
 			t.Error("records younger than min.compaction.lag.ms were compacted")
 		}
+		time.Sleep(10 * time.Millisecond) // Computing takes no virtual time, so the records may still have no age.
 		if !look(map[string]string{"min.compaction.lag.ms": "1"}) {
 			t.Error("old records were not compacted")
 		}
@@ -276,6 +278,7 @@ func TestCompact_settingsSayWhen(t *testing.T) {
 		if look(map[string]string{"min.cleanable.dirty.ratio": "0.9"}) {
 			t.Error("a few new records were compacted")
 		}
+		time.Sleep(10 * time.Millisecond)
 		if !look(map[string]string{"max.compaction.lag.ms": "2"}) {
 			t.Error("records older than max.compaction.lag.ms wait on")
 		}
