@@ -2,5 +2,5 @@
 
 package main
 
-// The linter reads mk/rules/rules.go from within this module, and needs the import of that file here.
+// The linter reads internal/dev/rules from within this module, and needs the import of that package here.
 import _ "github.com/quasilyte/go-ruleguard/dsl"
