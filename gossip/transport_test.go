@@ -93,13 +93,16 @@ func TestShutdownEndsEverything(t *testing.T) {
 		}
 		synctest.Wait()
 		began := time.Now()
-		if err := errors.Join(a.Shutdown(), b.Shutdown()); err != nil {
+		if err := a.Shutdown(); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
 			if err := <-ended; !errors.Is(err, context.Canceled) && !errors.Is(err, net.ErrClosed) {
 				t.Fatalf("ended with %v", err)
 			}
+		}
+		if err := b.Shutdown(); err != nil { // Any earlier, this could end the read with EOF.
+			t.Fatal(err)
 		}
 		if time.Since(began) != 0 {
 			t.Fatalf("took %v", time.Since(began))

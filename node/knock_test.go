@@ -49,9 +49,14 @@ func TestStolen_aNodeThatReturnsStopsAndTheClusterSaysSo(t *testing.T) {
 			var found findingList
 			nodes[0].addPeerFindings(&found)
 			nodes[1].addPeerFindings(&found)
-			said := strings.Join(finding.Lines(found.all), "\n")
-			if !strings.Contains(said, `a removed node that calls itself "pi3"`) || strings.Contains(said, "secret") {
-				t.Errorf("the cluster says: %s", said)
+			lines := finding.Lines(found.all)
+			if !strings.Contains(strings.Join(lines, "\n"), `a removed node that calls itself "pi3"`) {
+				t.Errorf("the cluster says: %q", lines)
+			}
+			for _, line := range lines { // The node may have gossiped before it stopped.
+				if strings.Contains(line, "secret") && !strings.Contains(line, "a removed node must stay out") {
+					t.Errorf("the cluster advises: %s", line)
+				}
 			}
 		})
 	}

@@ -28,6 +28,10 @@ import (
 // virtualEnv names the test for which a process was started.
 const virtualEnv = "EDGED_TEST_VIRTUAL"
 
+// virtualMinute is how long after a full hour each virtual test begins. Summaries follow the hours of the clock, and a
+// test must not depend on the minute at which somebody runs it.
+const virtualMinute = 20 * time.Minute
+
 // The machine of a virtual test. Both are nil in real time.
 var (
 	virtualHost *memnet.Host
@@ -44,7 +48,7 @@ func virtual(t *testing.T, body func(*testing.T)) {
 		runInOwnProcess(t)
 		return
 	}
-	today := time.Now().Truncate(time.Second)
+	today := time.Now().Truncate(time.Hour).Add(time.Hour + virtualMinute)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(today)) // a bubble starts in the year 2000
 		virtualHost, virtualDisk, waitTimeout = memnet.New().Host("127.0.0.1"), vfs.NewMem(), 20*time.Second
