@@ -112,8 +112,11 @@ func debianVersion(v string) string {
 	return regexp.MustCompile(`[^A-Za-z0-9.+~]`).ReplaceAllString(v, "")
 }
 
-// makeFiles writes what is not in the sources: compressed pages, changelog, licences.
+// makeFiles writes what is not in the sources: settings, compressed pages, changelog, licences.
 func (p *packing) makeFiles(arch string) error {
+	if err := p.makeSettings(); err != nil {
+		return err
+	}
 	for _, page := range []string{"edged.8", "edgectl.1", "edged.toml.5"} {
 		text, err := os.ReadFile(filepath.Join(p.root, "deploy", "man", page))
 		if err != nil {
@@ -217,7 +220,13 @@ func (p *packing) contents(arch string) files.Contents {
 	add("", 0o755, "/usr/bin/edgectl", filepath.Join(bin, "edgectl"))
 	add("", 0o644, "/usr/lib/systemd/system/edged.service", filepath.Join(systemd, "edged.service"))
 	add("", 0o644, "/usr/lib/sysusers.d/edged.conf", filepath.Join(systemd, "edged.sysusers.conf"))
-	add(files.TypeConfigNoReplace, 0o644, "/etc/edged/edged.toml", filepath.Join(systemd, "edged.toml"))
+	for _, unit := range []string{"edged-backup.service", "edged-backup.timer"} {
+		add("", 0o644, "/usr/lib/systemd/system/"+unit, filepath.Join(systemd, unit))
+	}
+	// The settings are no conffile. Their comments change with each release, so dpkg would ask about edited settings at
+	// each upgrade. The script postinst copies them to /etc/edged once.
+	add(files.TypeDir, 0o755, "/etc/edged", "")
+	add("", 0o644, "/usr/share/edged/edged.toml", filepath.Join(p.made, "edged.toml"))
 	add("", 0o644, "/usr/share/man/man8/edged.8.gz", filepath.Join(p.made, "edged.8.gz"))
 	add("", 0o644, "/usr/share/man/man1/edgectl.1.gz", filepath.Join(p.made, "edgectl.1.gz"))
 	add("", 0o644, "/usr/share/man/man5/edged.toml.5.gz", filepath.Join(p.made, "edged.toml.5.gz"))

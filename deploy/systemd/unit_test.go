@@ -11,6 +11,8 @@ import (
 	"testing"
 )
 
+var backupUnits = []string{"edged-backup.service", "edged-backup.timer"}
+
 // systemd runs systemd-analyze on a tree in which edged is installed, with nothing else in it.
 func systemd(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
@@ -33,7 +35,15 @@ func systemd(t *testing.T, args ...string) (stdout, stderr string, err error) {
 		t.Fatal(err)
 	}
 	put("usr/lib/systemd/system/edged.service", unit, 0o644)
+	for _, name := range backupUnits {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		put("usr/lib/systemd/system/"+name, text, 0o644)
+	}
 	put("usr/bin/edged", nil, 0o755)
+	put("usr/bin/edgectl", nil, 0o755)
 	put("bin/sh", nil, 0o755)
 	for _, other := range []string{"network.target", "multi-user.target", "sysinit.target", "basic.target", "shutdown.target", "-.mount", "system.slice", "-.slice"} {
 		if text, err := os.ReadFile("/usr/lib/systemd/system/" + other); err == nil {
@@ -49,7 +59,7 @@ func systemd(t *testing.T, args ...string) (stdout, stderr string, err error) {
 
 // An unknown key or a wrong value gives a warning and exit code 0, so the test checks stderr.
 func TestUnit_systemdHasNothingToSay(t *testing.T) {
-	out, errOut, err := systemd(t, "verify", "--man=no")
+	out, errOut, err := systemd(t, append([]string{"verify", "--man=no"}, backupUnits...)...)
 	if err != nil || out != "" || errOut != "" {
 		t.Errorf("%v\n%s%s", err, out, errOut)
 	}
