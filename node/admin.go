@@ -4,6 +4,7 @@ import (
 	"edged/internal/access/certs"
 	"edged/internal/access/pairing"
 	"edged/internal/admin"
+	"edged/internal/base/nearest"
 	"edged/internal/cluster/split"
 	"edged/internal/cluster/upgrade"
 	"edged/internal/data/backup"
@@ -29,6 +30,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		keep.Preview.Handle(b.n.retention.Preview),
 		queue.Copies.Handle(b.n.ports.mqttQueues.Load().copies),
 		route.Handler(func() (mqtt.Rules, error) { return b.n.Config().MQTTRules() }),
+		nearest.List.Handle(b.n.listOffers),
 		certs.List.Handle(b.n.allCertificates),
 		devices.List.HandleFrom(b.n.ports.devices.List),
 		devices.Forget.Handle(b.n.ports.devices.Forget),

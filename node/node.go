@@ -152,6 +152,8 @@ type Node struct {
 	health     health
 	shutdown   shutdownState
 
+	clientAddrs clientAddrs
+
 	ctx    context.Context // ends when Run begins to stop
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -190,6 +192,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.progress = progress.New(n.stallEvent)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.signals.changed = make(chan struct{}, 1)
+	n.clientAddrs.wakeup = make(chan struct{}, 1)
 	n.signals.reports.wakeup = make(chan struct{}, 1)
 	n.janitor.wakeup, n.janitor.quiet = make(chan struct{}, 1), justStarted
 	defer func() {
@@ -232,6 +235,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	}
 	n.placement = n.newPlacement()
 	n.calls = n.callTable()
+	_ = n.updateOffer() // The first client needs the offer. After an error runOffers tries again, and reports it.
 	n.view.Connect(n.peers, n.gossip)
 	n.ports.trust.Connect(n.peers, n.gossip)
 	if opts.FS == nil {
@@ -480,6 +484,7 @@ func (n *Node) parts() []part {
 		n.split.Run,
 		n.marker.Run,
 		n.progress.Losses().Run,
+		n.runOffers,
 		bound(n.retention.RunCompactor),
 		n.followAddr,
 	}

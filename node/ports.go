@@ -64,7 +64,7 @@ type ports struct {
 func (n *Node) openPorts() (err error) {
 	n.ports.trust, err = trust.New(trust.Config{
 		Node: brokerDeps{n}, View: n.view, Identity: n.ident, Clock: n.board.Clock, Settings: n.live.Load,
-		Dial: n.dialNode, Dir: n.stateDir(), Logger: n.log, Stop: n.ctx.Done(),
+		Dial: n.dialNode, Dir: n.stateDir(), Logger: n.log, Stop: n.ctx.Done(), KeysChanged: n.clientAddrs.wake,
 		SawCertificate: func(c *x509.Certificate) { n.pairer.Saw(c) }, // the pairer is made later
 	})
 	if err != nil {
@@ -85,6 +85,7 @@ func (n *Node) openPorts() (err error) {
 		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep, CallCoordinator: n.callCoordinator,
 		MoveLogStart:       n.moveLogStart,
 		DeleteTopic:        n.deleteTopic,
+		Readdress:          n.readdressKafka,
 		Limited:            func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
 		CheckpointsReset:   func(ctx context.Context, reset []record.TopicPartition) { n.uplink.AnnounceReset(ctx, reset) },
 		CheckpointsRefused: uplink.CheckpointRefusals(n.eventLog()),
@@ -106,7 +107,7 @@ func (n *Node) openPorts() (err error) {
 		Broker: n.Broker(), Groups: n.serve.NativeGroups(), Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),
 		MQTT: mqttAdmin{n}, CheckClientWrite: serve.CheckClientWrite, LargestBatch: n.largestBatch, Flush: n.flushMQTT,
-		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS },
+		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS }, Readdress: n.readdressNative,
 	}))
 	n.openPairer()
 	// The native port also carries the Kafka connections that other nodes relay.

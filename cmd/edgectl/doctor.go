@@ -210,7 +210,8 @@ func reportConfig(f *findings, file string, lines []string, err error) {
 	faulty := slices.ContainsFunc(lines, func(line string) bool { return !strings.HasSuffix(line, "permission denied") })
 	switch {
 	case err == nil:
-		f.add("config", here, verdictOK, text, "")
+		valid, _, _ := strings.Cut(text, "; advertising ") // The check "address" asks the running node instead.
+		f.add("config", here, verdictOK, valid, "")
 	case !faulty:
 		f.add("config", here, verdictWarning, "not checked: "+text, "type: sudo edgectl doctor")
 	default:
@@ -295,6 +296,7 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	}
 	wg.Wait()
 	checkNodes(f, judge.Cluster(doctorFacts(st, md, seen)), seen, names)
+	checkAddresses(ctx, f, cl, seen)
 	checkGrowth(ctx, f, cl, seen)
 	checkRetention(ctx, f, cl)
 	checkIdentities(f, md.Nodes, names)

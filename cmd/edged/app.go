@@ -117,7 +117,11 @@ func validateConfig(c *cli.Context, cfg config.Config, err error) error {
 	if err != nil {
 		return &config.Error{Faults: []string{"advertise: " + err.Error()}}
 	}
-	_, _ = fmt.Fprintf(c.App.Writer, "the configuration is valid; advertising %s (%s)\n", place.Host, place.Why)
+	text := fmt.Sprintf("the configuration is valid; advertising %s (%s)", place.Host, place.Why)
+	if place.MayChange {
+		text += " to other nodes if started now; edgectl doctor shows the addresses of the running node"
+	}
+	_, _ = fmt.Fprintln(c.App.Writer, text)
 	return nil
 }
 

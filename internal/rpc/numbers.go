@@ -50,6 +50,7 @@ const (
 	Authority       Number = 94
 	Certificates    Number = 97
 	DeviceMarks     Number = 100
+	Offer           Number = 104
 )
 
 // forWitnesses reports whether a witness may send a call. Every call that is not listed is closed to it.
@@ -58,6 +59,7 @@ func (n Number) forWitnesses() bool {
 	case Info, Join, Propose, Awaited, Shortage: // it is a member; the handlers limit what it joins as and proposes
 	case Feature, Upgrade, Lagging: // it may lead the metadata
 	case Readmit, ShowHistory, ResyncReport, Takeover, Replicas, Split: // its copy of the metadata may be damaged, old or the newest
+	case Offer: // edgectl asks it for its state
 	case ResyncWaits: // its own disk may be old
 	case Describe, Events, Network, Losses, Measure, RetentionSurvey, Bridge, Certificates: // status and doctor
 	default:

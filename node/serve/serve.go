@@ -19,6 +19,7 @@ import (
 	"edged/record"
 	"edged/rights"
 	"edged/storage"
+	"edged/transport/kafka"
 	"edged/transport/peer"
 )
 
@@ -83,6 +84,9 @@ type Config struct {
 	MoveLogStart func(ctx context.Context, r *partition.LogStartRequest, cause string)
 	// DeleteTopic, if set, calls remove to delete a topic, and reports which unread records that costs.
 	DeleteTopic func(ctx context.Context, t *metadata.Topic, remove func() error) error
+	// Readdress, if set, returns the Kafka listeners of a node with the addresses at which a client reaches them. Both
+	// lists are in the form of Node.KafkaAddr. It must not block.
+	Readdress func(at kafka.Listener, node record.NodeID, listeners string) string
 	// SendStep calls TransactHere on another node.
 	SendStep func(context.Context, record.NodeID, PartitionStep) error
 	// CallCoordinator calls CoordinateHere on another node.

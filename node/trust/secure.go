@@ -29,6 +29,9 @@ func (tr *Trust) LoadKeys(cfg config.Config) (*secure.Keys, error) {
 // would otherwise never be upgraded.
 func (tr *Trust) UseKeys(keys *secure.Keys) {
 	tr.keys.Store(keys)
+	if tr.KeysChanged != nil {
+		tr.KeysChanged()
+	}
 	tr.logCertificate()
 	if tr.nodeKeys() != nil && tr.peers != nil {
 		for _, s := range tr.peers.Peers() {

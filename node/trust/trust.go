@@ -50,6 +50,8 @@ type Config struct {
 	// SawCertificate, if not nil, is called with each certificate of a peer or client that is valid and not revoked.
 	// It may be called many times for one connection, and must not block.
 	SawCertificate func(*x509.Certificate)
+	// KeysChanged, if set, is called when other certificates are in use. It must not block.
+	KeysChanged func()
 }
 
 // Trust holds a node's credentials and verifies those of its peers.

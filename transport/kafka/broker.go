@@ -74,6 +74,7 @@ type Broker interface {
 type Listener struct {
 	Name          string
 	Local, Remote string
+	Encrypted     bool // Encrypted is true if the client uses TLS.
 }
 
 // Cluster is the cluster as one client sees it.

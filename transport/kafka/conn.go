@@ -126,6 +126,7 @@ func newConn(s *Server, nc net.Conn, listener string) *conn {
 	c.out.flush, c.serving.timer.alarm.Ring = c.writeIfIdle, c.serving.timer.onAlarm
 	c.access = access{Caller: s.cfg.Caller(nc), broker: guard{s.cfg.Broker, c}, groups: groupGuard{s.cfg.Groups, c}}
 	c.at = Listener{Name: listener, Local: nc.LocalAddr().String(), Remote: nc.RemoteAddr().String()}
+	c.at.Encrypted = c.Private
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.requestMem = s.clients.Requests.ShareOf(c, s.cfg.ConnBytes)
 	c.fetchMem = s.clients.Answers.ShareOf(c, s.cfg.ConnBytes)

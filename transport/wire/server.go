@@ -65,6 +65,9 @@ type Config struct {
 	Flush func(ctx context.Context, topic string)
 	// NodesHaveCertificates reports whether every node shows a certificate when it connects. nil: they do not.
 	NodesHaveCertificates func() bool
+	// Readdress, if set, returns a node with the addresses at which the client of a connection reaches it. It is called
+	// for metadata and redirects, unless the client is a node. An empty address stays empty. It must not block.
+	Readdress func(net.Conn, Node) Node
 	// MaxFrame bounds a frame in bytes, both ways. Taken as 2*FrameSlack or MaxFrameLimit if it is outside of those.
 	MaxFrame int32
 	// LargestBatch, if set, returns the max.message.bytes of a topic. A frame with one batch may then exceed MaxFrame: a

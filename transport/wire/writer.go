@@ -132,6 +132,7 @@ func (c *conn) encode(a answer) Frame {
 	if a.err != nil {
 		c.s.metrics.failed(record.Code(a.err))
 	}
+	a = c.readdress(a)
 	f, err := encodeResponse(a.correlation, a.err, a.body)
 	if err == nil && f.Size-lengthSize > int64(c.s.cfg.largestFrame()) {
 		err = fmt.Errorf("%w: the answer takes %d bytes, a frame of this node at most %d; ask for less at once", record.ErrTooLarge, f.Size, c.s.cfg.largestFrame())

@@ -61,6 +61,8 @@ type Config struct {
 	// Place, NativeAddr and KafkaAddr return what the node advertises.
 	Place                 func() *config.Place
 	NativeAddr, KafkaAddr func() string
+	// ClientHosts returns the addresses that clients on the node's networks are sent to.
+	ClientHosts func() []string
 	// CheckAddr makes the node announce what Advertised returns now.
 	CheckAddr func() error
 	// Membership describes how far the node is with joining its cluster.
