@@ -75,9 +75,13 @@ func TestAddress_aLonelyNodeFollowsItsNetwork(t *testing.T) {
 		if out := (ctl{nodes: []*node{n}, stdin: "a\n"}).must(t, "--json", "produce", "t"); !strings.Contains(out, `"acked":1`) {
 			t.Errorf("%s", out)
 		}
-		if events := (ctl{nodes: []*node{n}}).must(t, "events"); !strings.Contains(events, "others find this node at "+ip+" now") {
-			t.Errorf("no event tells of it:\n%s", events)
-		}
+		eventually(t, "an event tells of "+ip, func() error { // Clients get the address before other nodes do.
+			events := ctl{nodes: []*node{n}}.must(t, "events")
+			if !strings.Contains(events, "others find this node at "+ip+" now") {
+				return fmt.Errorf("the events are:\n%s", events)
+			}
+			return nil
+		})
 	}
 }
 

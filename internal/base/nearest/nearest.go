@@ -209,7 +209,8 @@ func Offered(all []Address) (offered []Address) {
 		}
 	}
 	// IPv4 comes first, because one interface may have many IPv6 addresses.
-	slices.SortStableFunc(offered, func(a, b Address) int { return a.Prefix.Addr().BitLen() - b.Prefix.Addr().BitLen() })
+	byVersion := func(a, b Address) int { return a.Prefix.Addr().BitLen() - b.Prefix.Addr().BitLen() }
+	slices.SortStableFunc(offered, byVersion)
 	return offered[:min(len(offered), MaxAddresses)]
 }
 
@@ -217,7 +218,8 @@ func Offered(all []Address) (offered []Address) {
 func isAlias(all []Address, i int) bool {
 	a := all[i]
 	for j, primary := range all {
-		if primary.Interface != a.Interface || primary.Prefix.IsSingleIP() || !primary.Prefix.Contains(a.Prefix.Addr()) {
+		around := !primary.Prefix.IsSingleIP() && primary.Prefix.Contains(a.Prefix.Addr())
+		if primary.Interface != a.Interface || !around {
 			continue
 		}
 		secondary := a.Prefix.Addr().Is4() && j < i
