@@ -15,13 +15,15 @@ import (
 // checkAddresses shows where the running nodes send clients.
 func checkAddresses(ctx context.Context, f *findings, cl client.Admin, seen []nodeView) {
 	offers, err := nearest.List.Call(ctx, cl, struct{}{})
-	if err != nil {
-		offers = nil // A node of an older release hands out the registered addresses only.
-	}
 	for _, v := range seen {
-		if v.err == nil {
-			f.add(finding.Address, nodeName(v.node), verdictOK, addressesText(v.desc.Node, offers[v.node.ID]), "")
+		if v.err != nil {
+			continue
 		}
+		text := addressesText(v.desc.Node, offers[v.node.ID])
+		if err != nil { // A node of an older release may have answered, which does not know the offers of the others.
+			text = "nodes connect to " + v.desc.Native + "; the addresses for clients were not checked: " + oneLine(err)
+		}
+		f.add(finding.Address, nodeName(v.node), verdictOK, text, "")
 	}
 }
 
