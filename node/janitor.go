@@ -27,7 +27,7 @@ type janitor struct {
 	wakeup    chan struct{} // capacity 1: run now
 	committed int64         // commits of the store at the last run
 	quiet     idleRuns
-	status    serviceStatus
+	status    statusReporter
 	saves     progress.Saves
 }
 

@@ -69,6 +69,11 @@ type Options struct {
 	// Status, if set, gets one line about what the node is doing, for each change and each step while it starts and
 	// stops. It must not block.
 	Status func(line string)
+	// DataOpen, if set, is called by New when the data is open, and before any port is.
+	DataOpen func()
+	// Ready, if set, is called once during Run: when the node accepts records, or when the start is over and Status has
+	// said why the node does not. A full disk ends the start at once, and other nodes get some seconds.
+	Ready func()
 	// Quiet, if set, is called soon after the start, and now and then while nothing is stored, so that the process can
 	// return memory to the system.
 	Quiet func()
@@ -207,6 +212,9 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.advertised.Store(&p)
 	if err := n.openData(); err != nil {
 		return nil, oneLine(err)
+	}
+	if opts.DataOpen != nil {
+		opts.DataOpen()
 	}
 	if n.split, err = split.Open(splitDeps{n}, n.dataDir(), n.store, n.ident.Get()); err != nil {
 		return nil, config.BeyondRestart(err)
@@ -487,6 +495,9 @@ func (n *Node) parts() []part {
 		n.runOffers,
 		bound(n.retention.RunCompactor),
 		n.followAddr,
+	}
+	if n.opts.Ready != nil {
+		parts = append(parts, n.reportReady)
 	}
 	if n.opts.Reopen {
 		parts = append(parts, n.runReopen)

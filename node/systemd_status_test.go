@@ -41,6 +41,6 @@ func TestStanding_theLineSaysWhatANodeLeadsAndWhatIsWrong(t *testing.T) {
 		unset.Store(true)
 		says("leads [1-6] of 6 partitions, [1-7] under-replicated, clock not trusted")
 		low.Store(true)
-		says("leads [0-6] of 6 partitions.*, disk low, clock not trusted")
+		says("leads [0-6] of 6 partitions.*, disk low, clock not trusted; .*records are refused here.*")
 	})
 }

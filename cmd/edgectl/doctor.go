@@ -262,6 +262,10 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 		if stoppedHere(c) != "" {
 			return nil // checkHere has reported it
 		}
+		if what, do := waitsForDisk(c, err); what != "" {
+			f.add("disk", strings.Join(nodes(c), ","), verdictFailure, what, do)
+			return nil
+		}
 		do := "start edged there, or name a running node with --node"
 		if errors.Is(err, record.ErrNotReady) {
 			do = "check that the other nodes are running and reachable; each needs the same bootstrap-expect, and join with the address of another one"

@@ -153,6 +153,8 @@ func nextStep(err error) string {
 	var lookup *net.DNSError
 	var plain tls.RecordHeaderError
 	switch is := func(target error) bool { return errors.Is(err, target) }; {
+	case errors.As(err, new(*explainedError)):
+		return ""
 	case is(record.ErrUnknownTopic):
 		return "; `edgectl topic list` lists the topics that you may use"
 	case is(record.ErrUnknownNode):

@@ -76,6 +76,8 @@ func withConfig(c *cli.Context, fn func(*client.Client, client.Config) error) er
 	if err != nil {
 		if text := stoppedHere(c); text != "" {
 			err = &namedError{text, err}
+		} else if what, do := waitsForDisk(c, err); what != "" {
+			err = &explainedError{what + "; " + do, err}
 		}
 	}
 	return errors.Join(err, cl.Close())

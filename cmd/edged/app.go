@@ -10,6 +10,7 @@ import (
 
 	"edged/internal/access/pairer"
 	"edged/internal/base/when"
+	"edged/internal/data/place"
 	"edged/internal/env"
 	"edged/node/config"
 	"edged/terminal"
@@ -58,7 +59,7 @@ variable, and a variable over the file. --help shows the common settings, and
 			}
 			cfg, err := load(c, "")
 			if err != nil {
-				return err
+				return withMissingDisk(cfg, err)
 			}
 			return serve(cfg, func() (config.Config, error) { return load(c, "") })
 		},
@@ -68,6 +69,16 @@ variable, and a variable over the file. --help shows the common settings, and
 		OnUsageError:   onUsageError,
 	}
 	return app
+}
+
+// withMissingDisk returns the faults of the settings. A disk that is not mounted may be their cause, as the settings
+// may name files on it. The error is then no *config.Error, so that the service tries again.
+func withMissingDisk(cfg config.Config, faults error) error {
+	var refusal *place.Refusal
+	if errors.As(serviceOf(cfg).Check(), &refusal) && refusal.AwaitsDisk {
+		return fmt.Errorf("%s\n%w", faults.Error(), refusal)
+	}
+	return faults
 }
 
 func onUsageError(c *cli.Context, err error, _ bool) error {

@@ -11,16 +11,15 @@ import (
 	"net"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"runtime"
 	"runtime/debug"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"edged/internal/base/secret"
+	"edged/internal/data/place"
 	"edged/internal/progress"
 	"edged/mdns"
 	"edged/node"
@@ -111,39 +110,70 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 		}
 	}()
 
-	// Ready means that the listeners and the data are open. A node must not wait for a majority here, or systemd would
-	// give up on a machine that boots before the others.
-	watch := sync.OnceFunc(func() {
-		go sd.watch(ctx, watchdogEvery(os.Getenv("WATCHDOG_USEC"), os.Getenv("WATCHDOG_PID")), livenessCheck(func() alive {
-			if n := running.Load(); n != nil {
-				return n.Alive
-			}
-			return nil
-		}))
+	disk := &diskWait{log: log, status: greeting(&running, sd.status)}
+	defer disk.end()
+	check := livenessCheck(func() alive {
+		if n := running.Load(); n != nil {
+			return n.Alive
+		}
+		return disk.liveness()
 	})
-	status := greeting(&running, sd.status)
-	return runWithReopen(ctx, &running, sd.status, func(ctx context.Context) error {
-		var n *node.Node
-		err := waitForDiskSpace(ctx, log, sd.status, func() (err error) {
-			opts := node.Options{
-				Logger: log, Version: version, Built: built(), Status: status, Quiet: debug.FreeOSMemory, Reopen: true,
-				Reload: settings.onRequest, LoadConfig: loadConfig,
-			}
-			n, err = node.New(cfg, opts)
+	watch := sync.OnceFunc(func() {
+		go sd.watch(ctx, watchdogEvery(os.Getenv("WATCHDOG_USEC"), os.Getenv("WATCHDOG_PID")), check)
+	})
+	// Ready means that a publish is accepted, or that the status says what the node waits for. A boot must not wait for
+	// free space or for other machines.
+	disk.ready = func() {
+		if ctx.Err() == nil {
+			sd.ready()
+			watch()
+		}
+	}
+	runNode := func(ctx context.Context) error {
+		service := serviceOf(cfg)
+		if err := checkPlace(service); err != nil {
+			sd.status(err.Error())
 			return err
+		}
+		n, err := node.New(cfg, node.Options{
+			Logger: log, Version: version, Built: built(), Status: disk.nodeStatus, Quiet: debug.FreeOSMemory,
+			Reopen: true, Reload: settings.onRequest, LoadConfig: loadConfig, Ready: disk.ready,
+			DataOpen: func() {
+				disk.end()
+				if err := service.Note(); err != nil {
+					log.Warn("edged will not notice if the disk of data-dir is missing at its next start", "err", err)
+				}
+			},
 		})
 		if err != nil {
-			return unitError(err, cfg.DataDir, os.Getenv("STATE_DIRECTORY"))
+			return err
 		}
 		running.Store(n)
-		sd.ready()
-		watch()
+		defer running.Store(nil)
 		if err = n.Run(ctx); err == nil {
 			log.Info("stopped")
 		}
 		cfg = n.Config() // a reload may have changed it
 		return err
+	}
+	return runWithReopen(ctx, &running, sd.status, func(ctx context.Context) error {
+		return disk.retry(ctx, cfg, runNode)
 	})
+}
+
+func serviceOf(cfg config.Config) place.Service {
+	return place.Of(os.Getenv("STATE_DIRECTORY"), cfg.DataDir)
+}
+
+// checkPlace returns an error if a service lacks its data. While a disk is missing, the process ends with exitFailed
+// and its supervisor starts it again, because systemd makes a new mount writable only for a new process.
+func checkPlace(service place.Service) error {
+	err := service.Check()
+	var refusal *place.Refusal
+	if errors.As(err, &refusal) && !refusal.AwaitsDisk {
+		return config.BeyondRestart(err)
+	}
+	return err
 }
 
 // addSpareProc sets GOMAXPROCS to one more than the number of cores, unless the environment sets it. The log writer
@@ -153,23 +183,6 @@ func addSpareProc() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
 	}
-}
-
-// unitError says what to do if the data directory is read-only because the systemd unit allows only its state
-// directories. A restart cannot help then. If the disk of a state directory is read-only, a restart may help.
-func unitError(err error, dir, state string) error {
-	if abs, e := filepath.Abs(dir); e == nil {
-		dir = abs
-	}
-	writable := func(s string) bool {
-		rel, e := filepath.Rel(s, dir)
-		return e == nil && filepath.IsLocal(rel)
-	}
-	if state == "" || !errors.Is(err, syscall.EROFS) || slices.ContainsFunc(filepath.SplitList(state), writable) {
-		return err
-	}
-	return &config.Error{Faults: []string{fmt.Sprintf("data-dir is %s, but the systemd unit does not allow edged to write there; "+
-		"type `sudo systemctl edit edged`, add the lines [Service] and ReadWritePaths=%s, and start edged again", dir, dir)}}
 }
 
 // After a disk failure the next node starts after reopenPause. The pause doubles each time, up to reopenPauseMax, and

@@ -56,6 +56,12 @@ func (n *notifier) ready() {
 	n.sendLocked("READY=1")
 }
 
+func (n *notifier) isRunning() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.running
+}
+
 // reloading says that the settings are being reloaded, until ready is called. systemd compares the time with that of
 // its own request, so that an older READY is not taken for the answer.
 func (n *notifier) reloading() {

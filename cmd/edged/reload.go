@@ -135,8 +135,10 @@ type reloader struct {
 
 // onSignal reloads, and lets systemd know. For edged reload systemd waits for the command instead.
 func (r *reloader) onSignal(sd *notifier) {
-	sd.reloading()
-	defer sd.ready()
+	if sd.isRunning() { // During the start, READY would come too early.
+		sd.reloading()
+		defer sd.ready()
+	}
 	_ = r.apply(r.load) // it is logged
 }
 

@@ -3,17 +3,12 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
-	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"edged/node"
-	"edged/node/config"
 )
 
 // A node whose disk failed and takes writes again is made again, with pauses that grow while that does not last. Any
@@ -62,29 +57,6 @@ func TestRestarted(t *testing.T) {
 			t.Errorf("a node that was told to stop had %d lives: %v", lives, err)
 		}
 	})
-}
-
-// What the unit forbids is a wrong configuration, with what to do; a disk that is read-only for everybody is none.
-func TestUnitError_namesTheDropIn(t *testing.T) {
-	readOnly := fmt.Errorf("storage: %w", &fs.PathError{Op: "mkdir", Path: "x", Err: syscall.EROFS})
-	for _, c := range []struct {
-		err        error
-		dir, state string
-		units      bool
-	}{
-		{readOnly, "/mnt/ssd/edged", "/var/lib/edged", true},
-		{readOnly, "/var/lib/edged2", "/var/lib/other:/var/lib/edged", true},
-		{readOnly, "/var/lib/edged/a", "/var/lib/other:/var/lib/edged", false},
-		{readOnly, "/var/lib/edged", "/var/lib/edged", false},
-		{readOnly, "/mnt/ssd/edged", "", false},
-		{fs.ErrPermission, "/mnt/ssd/edged", "/var/lib/edged", false},
-	} {
-		err := unitError(c.err, c.dir, c.state)
-		var ce *config.Error
-		if errors.As(err, &ce) != c.units || c.units && !strings.Contains(err.Error(), "ReadWritePaths="+c.dir) {
-			t.Errorf("%s under %q: %v", c.dir, c.state, err)
-		}
-	}
 }
 
 // The watchdog spares a process that waits for its disk, but not for ever.
