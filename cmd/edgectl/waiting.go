@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/standby"
 	"edged/record"
 )
 
@@ -54,6 +55,9 @@ func (w *waiting) giveUp(err error) bool {
 	}
 	steady := time.Since(w.since) >= steadyTime
 	w.mu.Unlock()
+	if strings.Contains(err.Error(), standby.Prefix) {
+		return steady // There is no node that justStarted could ask.
+	}
 	return steady && (w.atOnce || !w.justStarted())
 }
 
