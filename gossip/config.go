@@ -21,7 +21,7 @@ type Config struct {
 	Meta        Meta
 	ClusterName string   // nodes with another one are ignored; 1 to 64 bytes
 	Keys        [][]byte // each of 16, 24 or 32 bytes; the first encrypts, all are understood; none: no encryption
-	BindAddr    string   // host:port for TCP and UDP; not used if Transport is set
+	BindAddr    string   // host:port for TCP and UDP, bound when the host is there; not used if Transport is set
 	// AdvertiseHost is the address or name under which others reach us, resolved once; Move changes it.
 	// Empty: the host of BindAddr, which must then be one address.
 	AdvertiseHost string

@@ -228,11 +228,13 @@ type Stats struct {
 	Garbled     uint64    // messages about leaders that could not be read
 	Dropped     uint64    // leaders that found no room
 	Leaders     int       // in the table
+	// Unbound says why nothing listens at Config.BindAddr yet. It is empty once the address is bound.
+	Unbound string
 }
 
 // Stats returns what went wrong. Clones above 0 is a reason for alarm.
 func (g *Gossip) Stats() Stats {
-	var s Stats
+	s := Stats{Unbound: g.unbound()}
 	g.members.mu.Lock()
 	s.Refused, s.LastRefused, s.RefusedAt = g.members.mu.refused, g.members.mu.lastWhy, g.members.mu.refusedAt
 	s.Clones, s.LastClone, s.CloneAt = g.members.mu.clones, g.members.mu.lastTwin, g.members.mu.twinAt

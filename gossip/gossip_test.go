@@ -458,7 +458,6 @@ func TestBadSettingsAreRefused(t *testing.T) {
 		"no port":             func(c *Config) { c.BindAddr = "127.0.0.1" },
 		"no address to tell":  func(c *Config) { c.BindAddr = "0.0.0.0:0" },
 		"an unknown name":     func(c *Config) { c.AdvertiseHost = "nowhere.invalid" },
-		"a foreign address":   func(c *Config) { c.BindAddr = "192.0.2.1:0" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := Config{Meta: meta(1, 1), ClusterName: "edge", BindAddr: "127.0.0.1:0", Logger: quiet}

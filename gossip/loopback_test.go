@@ -116,7 +116,8 @@ func TestPortZeroBindsBoth(t *testing.T) {
 				t.Error(err)
 			}
 		}()
-		if tcp, udp := tr.ln.Addr().String(), tr.pc.LocalAddr().String(); tcp != udp || slices.Contains(addrs, tcp) {
+		udp := tr.pc.(net.PacketConn).LocalAddr().String()
+		if tcp := tr.ln.Addr().String(); tcp != udp || slices.Contains(addrs, tcp) {
 			t.Fatalf("TCP on %s, UDP on %s", tcp, udp)
 		}
 		addrs = append(addrs, tr.ln.Addr().String())

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -18,7 +17,6 @@ const (
 	maxDatagram = 64 << 10               // bytes; the longest that UDP has
 	maxStreams  = 64                     // connections accepted and not yet closed; more are closed at once
 	acceptPause = 100 * time.Millisecond // after an accept that failed
-	bindTries   = 20                     // for a free port that is free for both protocols
 )
 
 // Transport carries memberlist's packets and streams over any listener and packet socket. It replaces memberlist's own
@@ -26,7 +24,7 @@ const (
 // tests can run it on an in-memory network.
 type Transport struct {
 	ln   net.Listener
-	pc   net.PacketConn
+	pc   packetSocket
 	dial func(ctx context.Context, addr string) (net.Conn, error)
 
 	other atomic.Pointer[func([]byte, uint16) ([]byte, bool)] // Config.Other
@@ -39,10 +37,21 @@ type Transport struct {
 	wg      sync.WaitGroup
 }
 
+// packetSocket is the part of a net.PacketConn that a Transport uses.
+type packetSocket interface {
+	ReadFrom(b []byte) (int, net.Addr, error)
+	WriteTo(b []byte, to net.Addr) (int, error)
+	Close() error
+}
+
 var _ memberlist.Transport = (*Transport)(nil)
 
 // NewTransport takes both sockets over and starts to read them. They must have the same port.
 func NewTransport(ln net.Listener, pc net.PacketConn, dial func(ctx context.Context, addr string) (net.Conn, error)) *Transport {
+	return newTransport(ln, pc, dial)
+}
+
+func newTransport(ln net.Listener, pc packetSocket, dial func(context.Context, string) (net.Conn, error)) *Transport {
 	t := &Transport{
 		ln: ln, pc: pc, dial: dial,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), slots: make(chan struct{}, maxStreams),
@@ -51,34 +60,6 @@ func NewTransport(ln net.Listener, pc net.PacketConn, dial func(ctx context.Cont
 	t.wg.Go(t.accept)
 	t.wg.Go(t.receive)
 	return t
-}
-
-// listen opens a TCP and a UDP socket on one port of addr (host:port, an empty host is every
-// IPv4 address, port 0 is any that is free for both).
-func listen(addr string) (*Transport, error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return nil, fmt.Errorf("the gossip address %q is not host:port: %w", addr, err)
-	}
-	if host == "" {
-		host = "0.0.0.0"
-	}
-	for try := 1; ; try++ {
-		ln, err := net.Listen("tcp", net.JoinHostPort(host, port))
-		if err != nil {
-			return nil, fmt.Errorf("gossip cannot listen: %w", err)
-		}
-		pc, err := net.ListenPacket("udp", ln.Addr().String())
-		if err == nil {
-			var d net.Dialer
-			dial := func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
-			return NewTransport(ln, pc, dial), nil
-		}
-		_ = ln.Close()
-		if !errors.Is(err, syscall.EADDRINUSE) || port != "0" || try == bindTries {
-			return nil, fmt.Errorf("gossip cannot listen: %w", err)
-		}
-	}
 }
 
 // Addr is where both sockets listen.
@@ -142,7 +123,10 @@ func (t *Transport) answerOther(packet []byte, from net.Addr) bool {
 	if other == nil {
 		return false
 	}
-	at, _ := t.ln.Addr().(*net.TCPAddr) // listen has made it
+	at, _ := t.ln.Addr().(*net.TCPAddr)
+	if at == nil { // The socket is just being bound, and the sender asks again.
+		return true
+	}
 	answer, mine := (*other)(packet, at.AddrPort().Port())
 	if answer != nil {
 		_, _ = t.pc.WriteTo(answer, from) // the sender asks again

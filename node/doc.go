@@ -18,6 +18,7 @@
 //	a lost majority     recovery.go (wires internal/cluster/recovery)
 //	upgrades            features.go (what every node knows), outdated.go (what this one does not)
 //	every few seconds   janitor.go, retention.go
+//	listeners           listen.go (binds them, also when their address comes late)
 //	clients' addresses  client_addrs.go (where the clients of each network are sent)
 //	other nodes         rpc.go, advertise.go (this node's address), network.go (probes), pauses.go (Wi-Fi)
 //	other protocols     web.go (HTTP), mqtt.go, links.go (upstream, MQTT bridges, pairing)

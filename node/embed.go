@@ -9,11 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"edged/client"
+	"edged/internal/access/pairer"
 	"edged/internal/access/pairing"
 	"edged/internal/env"
 	"edged/node/config"
@@ -110,9 +110,9 @@ func embeddedConfig(dir string) Config {
 
 // checkAlone refuses the data of a cluster's member, which would dial the others, unless the settings ask for that.
 func checkAlone(cfg Config) error {
-	members, _ := env.OnDisk(cfg.DataDir).Read(membersFile, maxMembersFile) // New reports a directory that cannot be read
+	members, _ := pairer.ReadMembers(env.OnDisk(cfg.DataDir)) // New reports a directory that cannot be read
 	paired, _, _ := pairing.Read(env.OnDisk(cfg.DataDir))
-	others := slices.Concat(strings.Fields(string(members)), paired.Settings["join"])
+	others := slices.Concat(members, paired.Settings["join"])
 	if len(others) == 0 || cfg.ExpectsPeers() {
 		return nil
 	}

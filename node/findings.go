@@ -51,6 +51,7 @@ func (n *Node) findings() []finding.Finding {
 	if address := n.advertised.Load(); address.Provisional {
 		l.add(finding.Address, address.Why)
 	}
+	n.addListenerFindings(l)
 	l.add(finding.Outdated, n.health.outdated.text())
 	l.add(finding.Alone, n.member.Alone())
 	l.add(finding.Stalled, progress.Summarize(n.progress.Stalls())...)

@@ -1,11 +1,10 @@
 package node
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"strings"
 
+	"edged/internal/access/pairer"
 	"edged/node/board"
 	"edged/node/join"
 	"edged/partition"
@@ -32,22 +31,12 @@ func (n *Node) repairBootCounter(known uint64) {
 	n.cancel()
 }
 
-// membersFile keeps the gossip addresses that were seen last, for a start without join addresses. Errors with it do not
-// stop the node. It is synced all the same: a node that comes back from a power cut with a new address has to find the
-// others, because they cannot find it.
-const (
-	membersFile    = "members"
-	maxMembersFile = 64 << 10
-)
+func (n *Node) savedMembers() ([]string, error) { return pairer.ReadMembers(n.dataDir()) }
 
-func (n *Node) savedMembers() ([]string, error) {
-	b, err := n.dataDir().Read(membersFile, maxMembersFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return strings.Fields(string(b)), err
-}
-
+// saveMembers stores the gossip addresses that were seen last. Errors with the file do not stop the node. It is synced
+// all the same: a node that comes back from a power cut with a new address has to find the others, because they cannot
+// find it.
 func (n *Node) saveMembers(addrs []string) error {
-	return n.dataDir().Replace(membersFile, []byte(strings.Join(addrs, "\n")+"\n"))
+	defer n.advertised.wake() // The members show on which network this node belongs.
+	return n.dataDir().Replace(pairer.MembersFile, []byte(strings.Join(addrs, "\n")+"\n"))
 }

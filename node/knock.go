@@ -67,7 +67,7 @@ func (n *Node) serveKnock(nc net.Conn) {
 // dialNode opens a connection to another node. A node that can be reached again may refuse this node's credentials, which
 // causes no event. So this wakes reconcile, which knocks at the members that are not connected.
 func (n *Node) dialNode(ctx context.Context, addr string) (net.Conn, error) {
-	nc, err := n.opts.Dial(ctx, addr)
+	nc, err := n.dialOther(ctx, addr)
 	if err == nil && len(n.view.Up()) < len(n.view.Picture().NodesSorted()) {
 		n.wake()
 	}
@@ -84,7 +84,7 @@ func (n *Node) askRemoved(member split.Member) {
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, callTimeout)
 	defer cancel()
-	nc, err := n.opts.Dial(ctx, member.Addr)
+	nc, err := n.dialOther(ctx, member.Addr)
 	if err != nil {
 		return
 	}

@@ -91,7 +91,7 @@ func (n *Node) serveLocal(nc net.Conn) {
 		addr = "" // the cluster secret or a shared certificate would have every right at another node
 	}
 	var far net.Conn
-	if err == nil && addr != "" && addr != n.reachable(n.ports.native.Addr()) {
+	if err == nil && addr != "" && !n.isOwnAddr(addr) {
 		far, err = n.dialMember(addr)
 	}
 	if e := wire.AnswerLocal(nc, err); err != nil || e != nil {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"syscall"
 
-	"edged/internal/listener"
 	"edged/login"
 	"edged/mqtt"
 	"edged/node/config"
@@ -41,17 +40,11 @@ func (n *Node) listenMQTT() error {
 		return err
 	}
 	for _, l := range n.ports.trust.Listeners() {
-		addrs, err := listener.Resolve(l.Addr)
+		ln, err := n.listen("mqtt-listener", l.Addr)
 		if err != nil {
-			return listenError("mqtt-listener", l.Addr, err)
+			return err
 		}
-		for _, addr := range addrs {
-			ln, err := n.listen("mqtt-listener", addr)
-			if err != nil {
-				return err
-			}
-			n.ports.mqtt = append(n.ports.mqtt, mqttListener{l, ln})
-		}
+		n.ports.mqtt = append(n.ports.mqtt, mqttListener{l, ln})
 	}
 	return nil
 }

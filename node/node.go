@@ -205,11 +205,9 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 			n.closeOpened()
 		}
 	}()
-	p, err := pairer.Advertised(n.cfg, n.dataDir(), n.opts.network, nil)
-	if err != nil {
+	if err := n.findAddr(); err != nil {
 		return nil, err
 	}
-	n.advertised.Store(&p)
 	if err := n.openData(); err != nil {
 		return nil, oneLine(err)
 	}
@@ -273,9 +271,6 @@ func (n *Node) defaults() {
 		n.opts.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		}
-	}
-	if n.opts.Listen == nil {
-		n.opts.Listen = func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
 	}
 	if n.opts.ClockSynced == nil {
 		n.opts.ClockSynced = board.KernelClock
@@ -525,6 +520,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	logMemory(n.log, n.cfg.Budget())
 	n.checkClock()
+	n.warnOfUnboundListeners()
 	n.log.Info("listening", "node", n.ident.Get().Node, "native", n.ports.native.Addr().String(),
 		"gossip", n.gossip.Addr(), "kafka", n.kafkaAddr(), "http", n.ports.http.Addr().String(),
 		"mqtt", n.mqttAddrs(), "advertise", n.advertised.Load().Host, "why", n.advertised.Load().Why)

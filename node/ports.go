@@ -10,10 +10,8 @@ import (
 	"edged/internal/history/devices"
 	"edged/internal/history/keys"
 	"edged/node/board"
-	"errors"
 	"fmt"
 	"net"
-	"os"
 	"sync/atomic"
 	"time"
 
@@ -130,30 +128,6 @@ func (n *Node) openPorts() (err error) {
 
 // limitedAt records that a connection from an address met the limit of a port.
 func (n *Node) limitedAt(host string, err error) { n.ports.auth.Limited(rights.Who{Host: host}, err) }
-
-func (n *Node) listen(setting, addr string) (net.Listener, error) {
-	ln, err := n.opts.Listen(addr)
-	if err != nil {
-		return nil, listenError(setting, addr, err)
-	}
-	w := &watchedListener{Listener: ln, setting: setting, epoch: n.started}
-	n.ports.watched = append(n.ports.watched, w)
-	return w, nil
-}
-
-// listenError returns an error that names the setting to change, and the address once.
-func listenError(setting, addr string, err error) error {
-	cause := err
-	var op *net.OpError
-	if errors.As(err, &op) {
-		cause = op.Err
-	}
-	var call *os.SyscallError
-	if errors.As(cause, &call) {
-		cause = call.Err
-	}
-	return &lineError{fmt.Sprintf("cannot listen at %s (%s): %v; choose another with --%s or %s=HOST:PORT, port 0 takes a free one", addr, setting, cause, setting, config.Variable(setting)), err}
-}
 
 // kafkaAddr returns the addresses of this node's listeners for Kafka clients as the metadata has them. A witness
 // has none there, so no node names it as a broker.

@@ -13,15 +13,29 @@ import (
 // through it, whichever node leads. It calls this node directly, and the others by the native protocol.
 func (n *Node) openRouter() (err error) {
 	local := n.serve.Native()
+	// The router keeps the address of the start as its name for this node. The node may get other addresses and lose
+	// them, so no request to itself goes over the network.
+	self := n.reachable(n.ports.native.Addr())
+	serve := func(nc net.Conn) { n.ports.wire.HandleFor(rights.Who{By: rights.Node}, nc) }
 	n.ports.router, err = anywhere.New(anywhere.Config{
-		Self:   n.reachable(n.ports.native.Addr()),
-		Serve:  func(nc net.Conn) { n.ports.wire.HandleFor(rights.Who{By: rights.Node}, nc) },
+		Self: self, Serve: serve,
 		Append: local.Produce, Fetch: local.Fetch, Topic: n.localTopic,
 		// The router and the forwarder need each other. anywhere.New makes no call, so both exist before the first one.
 		Leader: func(ctx context.Context, tp record.TopicPartition) (record.NodeID, string, record.Epoch) {
-			return n.ports.forwarder.Leader(ctx, tp)
+			leader, addr, epoch := n.ports.forwarder.Leader(ctx, tp)
+			if leader == n.view.Self() {
+				addr = self
+			}
+			return leader, addr, epoch
 		},
-		Dial:  func(ctx context.Context, addr string) (net.Conn, error) { return n.ports.forwarder.Dial(ctx, addr) },
+		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			if !n.isOwnAddr(addr) {
+				return n.ports.forwarder.Dial(ctx, addr)
+			}
+			clientEnd, serverEnd := net.Pipe()
+			go serve(serverEnd) // It ends with the connection, which the router closes.
+			return clientEnd, nil
+		},
 		Reads: n.memory.conns / 16, Logger: n.log, Progress: n.progress,
 	})
 	if err != nil {

@@ -82,7 +82,7 @@ func (d splitDeps) KeepsOut(id record.NodeID) bool { return d.n.recovery.KeepsOu
 func (d splitDeps) Event(text string)              { d.n.warnEvent(board.EventMembership, text) }
 
 func (d splitDeps) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return d.n.opts.Dial(ctx, addr)
+	return d.n.dialOther(ctx, addr)
 }
 
 func (d splitDeps) HasCredentials() bool {
@@ -98,7 +98,7 @@ func (d splitDeps) Halt(s *split.Stop) {
 func (d splitDeps) Self() split.Party {
 	n, p := d.n, d.Picture()
 	self := split.Party{
-		Member:  split.Member{Node: n.view.Self(), Addr: n.reachable(n.ports.native.Addr()), Name: n.cfg.NodeName},
+		Member:  split.Member{Node: n.view.Self(), Addr: n.addrForAdvice(), Name: n.cfg.NodeName},
 		Cluster: n.ident.Get().Cluster, Recoveries: p.RecoveryCount(), Serving: n.view.CaughtUp() && n.view.MayElect(record.MetadataGroup),
 		Dir:     n.absoluteDataDir(),
 		Members: slices.DeleteFunc(split.Members(p), func(m split.Member) bool { return n.recovery.KeepsOut(m.Node) }),

@@ -50,6 +50,7 @@ func (n *Node) Alive(ctx context.Context) error {
 type watchedListener struct {
 	net.Listener
 	setting  string
+	addr     string       // as the setting has it
 	returned atomic.Int64 // when the last Accept returned, since epoch in nanoseconds; 0 while one waits
 	epoch    time.Time
 }

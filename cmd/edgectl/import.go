@@ -151,7 +151,7 @@ func (m *move) read(path string) error {
 	return err
 }
 
-// canBind returns an error for an address that this machine does not have. A node would not start with it.
+// canBind returns an error for an address that this machine does not have. A node would wait for it.
 func canBind(hosts []string) error {
 	for _, host := range hosts {
 		var ln net.Listener

@@ -1,10 +1,12 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +16,16 @@ import (
 // addresses are the same on many machines, and no other machine reaches them.
 var virtualInterfaces = []string{"docker", "br-", "veth", "virbr", "cni", "flannel", "cali", "lxc", "podman"}
 
+// tunnelInterfaces has the prefixes of the names of VPNs and mobile links. Nodes of one site rarely meet on those.
+var tunnelInterfaces = []string{"wg", "tun", "tap", "utun", "tailscale", "zt", "ppp", "ww"}
+
+// wirelessInterfaces has the prefixes of the names of Wi-Fi interfaces. A gateway's hotspot is one of them.
+var wirelessInterfaces = []string{"wl", "ap", "uap"}
+
+// interfaceName matches the names that Linux and VPNs give to interfaces.
+var interfaceName = regexp.MustCompile(`^((eth|en[dops]|wl[op]|wlan|wwan|wg|tun|tap|tailscale|ppp|usb|` +
+	`br|bond|vlan|u?ap)[0-9][0-9a-z]*|(enx|wlx)[0-9a-f]{12})(\.[0-9]+)?$`)
+
 // Network is the part of the operating system that the search for the advertised address uses.
 type Network struct {
 	// Source returns the address that packets to other networks leave from, by the default route.
@@ -22,6 +34,9 @@ type Network struct {
 	Addrs func() ([]IfaceAddr, error)
 	// Resolve returns an address of a host name.
 	Resolve func(name string) (netip.Addr, bool)
+	// Toward returns the address of this machine on the network of a peer. It is false if only the default route leads
+	// there, or no route. It may be nil.
+	Toward func(peer netip.Addr) (netip.Addr, bool)
 }
 
 // IfaceAddr is an address of a network interface.
@@ -49,31 +64,22 @@ func (c Config) AdvertiseHost() (host, why string, err error) {
 	return p.Host, p.Why, err
 }
 
-// NextPlace repeats the search for a node that advertises now. It returns now while that address is still valid.
-//
-// An address that is still on an interface with a link stays, even if the default route uses another one: each change
-// costs the other nodes a connection. If the search finds only loopback, the last good address stays too.
+// NextPlace repeats the search for a node that advertises now. The result does not depend on the order in which the
+// addresses have appeared. But if the search finds only loopback, the last good address stays.
 func (c Config) NextPlace(now Place, nw Network) (Place, error) {
 	next, err := c.Place(nw)
-	if err != nil || next.Provisional || now.Host == next.Host && now.IP == next.IP {
+	unchanged := now.Host == next.Host && now.IP == next.IP && !now.Provisional
+	if err != nil || next.Provisional || unchanged {
 		return now, err
-	}
-	if now.Provisional || now.Host != now.IP || c.Advertise != "" {
-		return next, nil
-	}
-	addrs, err := nw.Addrs()
-	ip, _ := netip.ParseAddr(now.IP)
-	if err != nil || slices.ContainsFunc(addrs, func(a IfaceAddr) bool { return a.Addr == ip }) {
-		return now, nil
 	}
 	return next, nil
 }
 
 // Place returns the advertised address. It is Advertise if that is set, or else the one address that the listeners are
-// bound to. With wildcard listeners it is the source address of the default route, or else the machine's only address.
-// Several equally good addresses are an error. Without a network it is loopback, provisionally.
+// bound to. With wildcard listeners it is the source address of the default route, or else the first of the machine's
+// addresses in a fixed order. Without a network it is loopback, provisionally.
 //
-// The error may go away by itself while a machine boots, so it is no *Error.
+// It returns an error if the listeners are bound to different addresses, or if the interfaces cannot be read.
 func (c Config) Place(nw Network) (Place, error) {
 	if c.Advertise != "" {
 		return explicitAddr(c.Advertise, nw)
@@ -105,7 +111,8 @@ func configuredAddr(host, why string, nw Network) Place {
 	if ip, ok := nw.Resolve(host); ok {
 		return Place{Host: host, IP: ip.String(), Why: why, MayChange: true}
 	}
-	return Place{Host: host, IP: loopback, Why: why + "; it does not resolve yet, so other nodes cannot find this one", Provisional: true, MayChange: true}
+	why = "the name " + host + " does not resolve yet, so other nodes cannot find this node"
+	return Place{Host: host, IP: loopback, Why: why, Provisional: true, MayChange: true}
 }
 
 // provisionalAddr returns the provisional loopback Place of a machine that has no address yet.
@@ -139,7 +146,11 @@ func explicitAddr(a string, nw Network) (Place, error) {
 	case known:
 		return provisionalAddr("the interface " + a + " has no address that others can reach yet"), nil
 	}
-	return configuredAddr(a, "set", nw), nil // a host name
+	named := configuredAddr(a, "set", nw)
+	if named.Provisional && interfaceName.MatchString(a) { // Clients could do nothing with that name.
+		return provisionalAddr("the interface " + a + " has no address that others can reach yet"), nil
+	}
+	return named, nil
 }
 
 // interfaceAddr returns the Place for an address that was found on an interface, and may go away.
@@ -159,49 +170,57 @@ func guessedAddr(nw Network) (Place, error) {
 	}
 	var found []IfaceAddr
 	for _, ia := range addrs {
-		virtual := slices.ContainsFunc(virtualInterfaces, func(p string) bool { return strings.HasPrefix(ia.Iface, p) })
-		if reachable(ia.Addr) && !virtual {
+		if reachable(ia.Addr) && !ia.isAmong(virtualInterfaces) {
 			found = append(found, ia)
 		}
 	}
-	// A machine commonly has an IPv4 and IPv6 addresses on one interface: IPv4 first,
-	// as long as there is only one of it.
-	if v4 := slices.DeleteFunc(slices.Clone(found), func(ia IfaceAddr) bool { return !ia.Addr.Is4() }); len(v4) > 0 {
-		found = v4
-	} else if len(found) > 1 && !slices.ContainsFunc(found, func(ia IfaceAddr) bool { return ia.Iface != found[0].Iface }) {
-		// Several IPv6 addresses on one interface are usual. A unique local one outlasts the provider's prefix.
-		i := max(0, slices.IndexFunc(found, func(ia IfaceAddr) bool { return ia.Addr.IsPrivate() }))
-		return interfaceAddr(found[i].Addr, "address of the only network, on "+found[i].Iface), nil
-	}
-	switch len(found) {
-	case 0:
+	if len(found) == 0 {
 		return provisionalAddr("this machine has no network address yet"), nil
-	case 1:
-		return interfaceAddr(found[0].Addr, "the only address of this machine, on "+found[0].Iface), nil
 	}
-	var list []string
-	for _, ia := range found {
-		list = append(list, ia.Iface+" "+ia.Addr.String())
+	best := slices.MinFunc(found, likelierLAN)
+	if len(found) == 1 {
+		return interfaceAddr(best.Addr, "the only address of this machine, on "+best.Iface), nil
 	}
-	return Place{}, fmt.Errorf("this machine has several addresses (%s) and no default route says which one others reach; set --advertise to an address or an interface", strings.Join(list, ", "))
+	return interfaceAddr(best.Addr, "address of "+best.Iface+", since there is no default route"), nil
 }
 
-// reachable reports whether another machine may be able to connect to a.
-func reachable(a netip.Addr) bool { return a.IsGlobalUnicast() }
+// isAmong reports whether the name of the interface has one of the prefixes.
+func (ia IfaceAddr) isAmong(prefixes []string) bool {
+	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(ia.Iface, p) })
+}
 
-func v4First(a, b netip.Addr) int {
+// likelierLAN orders addresses so that the first is most likely that of the site's LAN. The order is total, so the
+// order in which the kernel lists the addresses does not matter.
+func likelierLAN(a, b IfaceAddr) int {
+	return cmp.Or(
+		falseFirst(a.isAmong(tunnelInterfaces), b.isAmong(tunnelInterfaces)),
+		v4First(a.Addr, b.Addr),
+		falseFirst(a.isAmong(wirelessInterfaces), b.isAmong(wirelessInterfaces)),
+		// A private address is no uplink's, and a unique local one outlasts the provider's prefix.
+		falseFirst(!a.Addr.IsPrivate(), !b.Addr.IsPrivate()),
+		strings.Compare(a.Iface, b.Iface),
+		a.Addr.Compare(b.Addr),
+	)
+}
+
+func falseFirst(a, b bool) int {
 	switch {
-	case a.Is4() == b.Is4():
+	case a == b:
 		return 0
-	case a.Is4():
+	case b:
 		return -1
 	}
 	return 1
 }
 
+// reachable reports whether another machine may be able to connect to a.
+func reachable(a netip.Addr) bool { return a.IsGlobalUnicast() }
+
+func v4First(a, b netip.Addr) int { return falseFirst(!a.Is4(), !b.Is4()) }
+
 // SystemNetwork returns the network of this machine.
 func SystemNetwork() Network {
-	return Network{Source: routeSource, Addrs: interfaceAddrs, Resolve: resolveHost}
+	return Network{Source: routeSource, Addrs: interfaceAddrs, Resolve: resolveHost, Toward: sourceToward}
 }
 
 // resolveTimeout is how long a name may take to resolve.
@@ -225,6 +244,32 @@ func routeSource(family string) (netip.Addr, bool) {
 	if family == "udp6" {
 		target = "[2001:db8::1]:9"
 	}
+	return sourceFor(family, target)
+}
+
+// sourceToward is Network.Toward.
+func sourceToward(peer netip.Addr) (netip.Addr, bool) {
+	family := "udp6"
+	if peer.Is4() {
+		family = "udp4"
+	}
+	const discardPort = 9
+	source, ok := sourceFor(family, netip.AddrPortFrom(peer, discardPort).String())
+	if !ok {
+		return netip.Addr{}, false
+	}
+	if byDefault, _ := routeSource(family); source != byDefault {
+		return source, true
+	}
+	addrs, _ := net.InterfaceAddrs() // After an error the peer is not known to be near.
+	return source, slices.ContainsFunc(addrs, func(a net.Addr) bool {
+		network, err := netip.ParsePrefix(a.String())
+		return err == nil && network.Addr() == source && network.Contains(peer)
+	})
+}
+
+// sourceFor returns the address from which packets to a target would leave.
+func sourceFor(family, target string) (netip.Addr, bool) {
 	conn, err := net.Dial(family, target)
 	if err != nil {
 		return netip.Addr{}, false

@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// An address that is still on an interface is kept although the default route leaves from another one: a cable that is
-// plugged in and out must not make the node move each time.
-func TestNextPlace_keepsAnAddressThatIsStillThere(t *testing.T) {
+// The default route counts whichever address came first. Without any network the last good address stays.
+func TestNextPlace_doesNotDependOnTheOrderOfAddresses(t *testing.T) {
 	a := func(pairs ...string) (all []IfaceAddr) {
 		for i := 0; i < len(pairs); i += 2 {
 			all = append(all, IfaceAddr{pairs[i], netip.MustParseAddr(pairs[i+1])})
@@ -22,7 +21,8 @@ func TestNextPlace_keepsAnAddressThatIsStillThere(t *testing.T) {
 		want string
 	}{
 		"the same":                {first, "192.0.2.7", nil, "192.0.2.7"},
-		"another and still there": {first, "10.0.0.1", a("wlan0", "192.0.2.7", "eth0", "10.0.0.1"), "192.0.2.7"},
+		"another and still there": {first, "10.0.0.1", a("wlan0", "192.0.2.7", "eth0", "10.0.0.1"), "10.0.0.1"},
+		"another and no route":    {first, "", a("wlan0", "192.0.2.7", "eth0", "10.0.0.1"), "10.0.0.1"},
 		"another and gone":        {first, "10.0.0.1", a("eth0", "10.0.0.1"), "10.0.0.1"},
 		"no network":              {first, "", nil, "192.0.2.7"},
 		"the first":               {provisionalAddr(""), "10.0.0.1", a("lo", "127.0.0.1", "eth0", "10.0.0.1"), "10.0.0.1"},

@@ -10,30 +10,58 @@ import (
 	"edged/node/config"
 )
 
-// Advertised returns the address that a node advertises. now is its present one, or nil at the start. The interface of
-// pairing takes the place of the default route, which on a gateway leads to LTE or a VPN. Settings override both.
+// Advertised returns the address that a node advertises. now is its present one, or nil at the start.
+//
+// The default route of a gateway leads to LTE or a VPN, and comes and goes. So the interface of pairing counts first,
+// and then the network on which the other nodes are. Settings override all three.
 func Advertised(cfg config.Config, data env.Dir, nw config.Network, now *config.Place) (p config.Place, err error) {
-	var paired []config.IfaceAddr
-	if via := pairing.ReadVia(data); via.Interface != "" && cfg.Advertise == "" {
-		all, err := nw.Addrs()
+	why := ""
+	if cfg.Advertise == "" {
+		nw, why, err = narrow(cfg, data, nw)
 		if err != nil {
 			return p, err
 		}
-		paired = candidates(via, all)
-	}
-	if len(paired) > 0 {
-		nw.Source = func(string) (netip.Addr, bool) { return paired[0].Addr, true }
-		nw.Addrs = func() ([]config.IfaceAddr, error) { return paired, nil }
 	}
 	if now == nil {
 		p, err = cfg.Place(nw)
 	} else if p, err = cfg.NextPlace(*now, nw); p == *now {
 		return p, err
 	}
-	if len(paired) > 0 && p.MayChange && p.Host == p.IP {
-		p.Why = "this node was paired over " + paired[0].Iface
+	if why != "" && p.MayChange && p.Host == p.IP {
+		p.Why = why
 	}
 	return p, err
+}
+
+// narrow returns a network with only the addresses at which other nodes are known to reach this node, and the reason.
+// Without such knowledge it returns nw and no reason.
+func narrow(cfg config.Config, data env.Dir, nw config.Network) (_ config.Network, why string, _ error) {
+	// Without any address, only a node that has to choose one falls back to loopback.
+	if p, err := cfg.Place(only(nil)); err != nil || !p.Provisional || p.Host != p.IP {
+		return nw, "", err
+	}
+	all, err := nw.Addrs()
+	if err != nil {
+		return nw, "", err
+	}
+	if via := pairing.ReadVia(data); via.Interface != "" {
+		if paired := candidates(via, all); len(paired) > 0 {
+			nw = only(paired)
+			nw.Source = func(string) (netip.Addr, bool) { return paired[0].Addr, true }
+			return nw, "this node was paired over " + paired[0].Iface, nil
+		}
+	}
+	beside := only(besideCluster(cfg.Join, data, nw, all))
+	if p, err := cfg.Place(beside); err != nil || p.Provisional { // No evidence, or only of a container's network.
+		return nw, "", err
+	}
+	return beside, "other nodes are on its network", nil
+}
+
+// only returns a network that has just the given addresses, with no default route and no names.
+func only(addrs []config.IfaceAddr) config.Network {
+	none := func(string) (netip.Addr, bool) { return netip.Addr{}, false }
+	return config.Network{Source: none, Resolve: none, Addrs: func() ([]config.IfaceAddr, error) { return addrs, nil }}
 }
 
 // candidates returns the address of pairing while the machine has it. Otherwise it returns those of its interface, if
@@ -80,14 +108,8 @@ func (s *Service) otherHosts() []string {
 // hostsBeside returns what the node would advertise on each interface if it had no other, except for its own address.
 func hostsBeside(cfg config.Config, own string, all []config.IfaceAddr) (hosts []string) {
 	for _, a := range all {
-		nw := config.Network{
-			Source:  func(string) (netip.Addr, bool) { return netip.Addr{}, false },
-			Resolve: func(string) (netip.Addr, bool) { return netip.Addr{}, false },
-			Addrs: func() ([]config.IfaceAddr, error) {
-				return slices.DeleteFunc(slices.Clone(all), func(o config.IfaceAddr) bool { return o.Iface != a.Iface }), nil
-			},
-		}
-		p, err := cfg.Place(nw)
+		ofInterface := slices.DeleteFunc(slices.Clone(all), func(o config.IfaceAddr) bool { return o.Iface != a.Iface })
+		p, err := cfg.Place(only(ofInterface))
 		if err == nil && !p.Provisional && p.IP != own && !slices.Contains(hosts, p.IP) && len(hosts) < maxOtherHosts {
 			hosts = append(hosts, p.IP)
 		}

@@ -9,7 +9,7 @@ const (
 	// General is a problem without a more exact code. Each problem of an older node has this code.
 	General Code = "general"
 
-	Address         Code = "address"          // The advertised address is provisional.
+	Address         Code = "address"          // The advertised address or a listener's is not there yet.
 	Alone           Code = "alone"            // The node misses the nodes that it expects.
 	BridgeSettings  Code = "bridge_settings"  // The settings of a bridge differ between nodes.
 	Certificate     Code = "certificate"      // A certificate or a secret cannot be used, now or soon.

@@ -1,0 +1,113 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+
+	"edged/internal/base/bind"
+	"edged/internal/base/finding"
+	"edged/internal/listener"
+	"edged/node/config"
+	"edged/transport/peer"
+)
+
+// listen opens the listener of a setting. An address that is not there yet is no error: see package bind.
+func (n *Node) listen(setting, addr string) (net.Listener, error) {
+	cfg := bind.Config{Addr: addr, Listen: n.bindSocket}
+	cfg.Bound = func(ln net.Listener) {
+		n.log.Info("an address is bound", "setting", setting, "addr", ln.Addr().String())
+	}
+	if setting == "mqtt-listener" { // Only this setting takes the name of an interface.
+		cfg.Expand = listener.Resolve
+		cfg.Changes = networkChanges
+	}
+	ln, err := bind.Open(cfg)
+	if err != nil {
+		return nil, listenError(setting, addr, err)
+	}
+	w := &watchedListener{Listener: ln, setting: setting, addr: addr, epoch: n.started}
+	n.ports.watched = append(n.ports.watched, w)
+	return w, nil
+}
+
+// bindSocket binds one address, on the machine or in a simulator.
+func (n *Node) bindSocket(ctx context.Context, addr string) (net.Listener, error) {
+	if n.opts.Listen != nil {
+		return n.opts.Listen(addr)
+	}
+	return new(net.ListenConfig).Listen(ctx, "tcp", addr)
+}
+
+// listenError returns an error that names the setting to change, and the address once.
+func listenError(setting, addr string, err error) error {
+	cause := err
+	var op *net.OpError
+	if errors.As(err, &op) {
+		cause = op.Err
+	}
+	var call *os.SyscallError
+	if errors.As(cause, &call) {
+		cause = call.Err
+	}
+	const format = "cannot listen at %s (%s): %v; choose another with --%s or %s=HOST:PORT, port 0 takes a free one"
+	return &lineError{fmt.Sprintf(format, addr, setting, cause, setting, config.Variable(setting)), err}
+}
+
+// addListenerFindings adds the listeners that wait for their address.
+func (n *Node) addListenerFindings(l *findingList) {
+	add := func(setting, addr, cause string) {
+		if cause != "" {
+			what := fmt.Sprintf("nothing listens at %s (%s) yet: %s", addr, setting, cause)
+			l.addAdvised(finding.Address, what, "bring that network up, or correct "+setting+" and restart the node")
+		}
+	}
+	for _, w := range n.ports.watched {
+		add(w.setting, w.addr, bind.Missing(w.Listener))
+	}
+	add("gossip-addr", n.cfg.GossipAddr, n.gossip.Stats().Unbound)
+}
+
+// warnOfUnboundListeners logs the listeners that wait for their address.
+func (n *Node) warnOfUnboundListeners() {
+	var l findingList
+	n.addListenerFindings(&l)
+	for _, f := range l.all {
+		n.log.Warn(f.What)
+	}
+}
+
+// dialOther connects to the native port of another node. It returns peer.ErrSelf if the address leads to this node, as
+// a former node's address may after a restore or a change by DHCP. The handshake would find that out too late: the
+// node would first refuse its own credentials, and report a stranger.
+func (n *Node) dialOther(ctx context.Context, addr string) (net.Conn, error) {
+	nc, err := n.opts.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	if leadsTo(n.ports.native.Addr(), nc.LocalAddr(), nc.RemoteAddr()) {
+		_ = nc.Close() // Nothing was sent.
+		return nil, peer.ErrSelf
+	}
+	return nc, nil
+}
+
+// leadsTo reports whether an outgoing connection with the given ends has reached a listener of the same machine.
+func leadsTo(listener, local, remote net.Addr) bool {
+	bound := addrPortOf(listener)
+	to := addrPortOf(remote)
+	if !to.IsValid() || to.Port() != bound.Port() {
+		return false
+	}
+	staysOnMachine := to.Addr().IsLoopback() || to.Addr() == addrPortOf(local).Addr()
+	return staysOnMachine && (to == bound || bound.Addr().IsUnspecified())
+}
+
+// addrPortOf returns the zero value for an address that is not IP:PORT.
+func addrPortOf(a net.Addr) netip.AddrPort {
+	parsed, _ := netip.ParseAddrPort(a.String())
+	return parsed
+}
