@@ -60,6 +60,8 @@ type ConsumerConfig struct {
 	MaxWait time.Duration
 	// Markers lets Poll return a Message for offsets that hold no record. A reader that stops at an offset needs them.
 	Markers bool
+	// TrueTime corrects the timestamps that a node gave before its clock was set. Otherwise they are as stored.
+	TrueTime bool
 }
 
 func (c ConsumerConfig) withDefaults() ConsumerConfig {
@@ -214,6 +216,7 @@ func (r *reader) fetchOnce() error {
 	req := &wire.FetchRequest{
 		Topic: r.tp.Topic, Partition: r.tp.Partition, Epoch: record.NoEpoch, Offset: r.next,
 		MaxBytes: r.co.cfg.FetchBytes, MinBytes: 1, MaxWaitMs: int32(r.co.cfg.MaxWait.Milliseconds()),
+		TrueTime: r.co.cfg.TrueTime,
 	}
 	var resp wire.FetchResponse
 	c, began := r.co.c, time.Now()

@@ -71,7 +71,8 @@ func (s *Server) DeleteRetained(ctx context.Context, messages []Retained) (delet
 		if m == nil || m.Time != messages[i].Time.UnixMilli() {
 			return false, nil
 		}
-		err := s.publishNow(ctx, newPublish(&mqtt.Packet{Topic: m.TopicName, QoS: m.QoS, Retain: true}, ""), 0, mqttstate.Principal{})
+		empty := s.stamped(&mqtt.Packet{Topic: m.TopicName, QoS: m.QoS, Retain: true}, "")
+		err := s.publishNow(ctx, empty, 0, mqttstate.Principal{})
 		return err == nil, err
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/history/truetime"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/progress"
@@ -149,6 +150,9 @@ func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 		}
 		to := batch[len(batch)-1].Log
 		base, err := a.srv.appendLocated(a.srv.ctx, &to, data)
+		if err == nil {
+			a.noteStamps(mqttmsg.Position{Log: to, Offset: base}, batch)
+		}
 		if err == nil || slices.ContainsFunc(batch, func(p *mqttsession.Publish) bool { return p.IsLive() }) {
 			stall.result(err)
 		}
@@ -201,6 +205,8 @@ func (a *appender) fill(waiting []*mqttsession.Publish) (batch []*mqttsession.Pu
 		switch {
 		case p.Writer.Aborted.Load():
 			a.finish(p, errAborted)
+		case len(batch) > 0 && eraOf(p) != eraOf(batch[0]): // A correction applies to whole batches.
+			return batch, b.Build(), waiting
 		case b.Append(p.Time, p.Key, p.Payload, p.Headers()):
 			batch = append(batch, p)
 		case len(batch) == 0:
@@ -210,6 +216,21 @@ func (a *appender) fill(waiting []*mqttsession.Publish) (batch []*mqttsession.Pu
 		}
 	}
 	return batch, b.Build(), nil
+}
+
+// noteStamps notes a stored batch if its timestamps are from a clock that was not set.
+func (a *appender) noteStamps(at mqttmsg.Position, batch []*mqttsession.Publish) {
+	era := eraOf(batch[0])
+	if !era.Unset {
+		return
+	}
+	span := truetime.Span{From: at.Offset, Next: at.Offset + record.Offset(len(batch)), First: batch[0].Time}
+	for _, p := range batch {
+		span.First = min(span.First, p.Time)
+		span.Last = max(span.Last, p.Time)
+	}
+	log := truetime.Log{TopicID: at.TopicID, Partition: at.Partition}
+	a.srv.cfg.Stamps.Note(truetime.Written{Log: log, Era: era, Span: span})
 }
 
 // finish takes the result of a message's append.
@@ -239,6 +260,7 @@ func (a *appender) appendOnce(ctx context.Context, p *mqttsession.Publish, timeo
 	default:
 		if p.Offset, err = a.srv.append(ctx, &p.Log, p.Batch(p.Identity), timeout); err == nil {
 			a.srv.hub.wrote(p.Position)
+			a.noteStamps(p.Position, []*mqttsession.Publish{p})
 		}
 	}
 	return err

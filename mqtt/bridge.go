@@ -220,8 +220,8 @@ func (b BridgeEnd) Publish(ctx context.Context, messages []bridge.Message) (dura
 // nextRun returns the first messages that go to one partition. An error is about the very first.
 func (b BridgeEnd) nextRun(ctx context.Context, messages []bridge.Message) (run []*mqttsession.Publish, _ error) {
 	for _, m := range messages {
-		p := newPublish(&mqtt.Packet{Topic: m.Topic, Payload: m.Payload, QoS: 1, Retain: m.Retain, Properties: m.Properties},
-			bridgeClient+b.Name)
+		packet := &mqtt.Packet{Topic: m.Topic, Payload: m.Payload, QoS: 1, Retain: m.Retain, Properties: m.Properties}
+		p := b.Server.stamped(packet, bridgeClient+b.Name)
 		err := mqtt.CheckTopic(p.TopicName)
 		if err == nil {
 			err = b.Server.locate(ctx, p)

@@ -351,7 +351,8 @@ func (s *Server) publishWill(ctx context.Context, id string, c *cleanup) error {
 	if may, err := s.mayPublishWill(id, c.by, w); !may {
 		return err
 	}
-	p := newPublish(&mqtt.Packet{Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain, Properties: w.Properties}, id)
+	packet := &mqtt.Packet{Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain, Properties: w.Properties}
+	p := s.stamped(packet, id)
 	p.Partitions = w.Partitions
 	hash := fnv.New64a()
 	_, _ = fmt.Fprint(hash, c.Owner.Node, c.Owner.Boot, c.Owner.Conn) // a hash never fails

@@ -195,7 +195,8 @@ func (c *conn) publishWillLive() {
 	if may, _ := srv.mayPublishWill(c.s.ID, c.publisher.By, w); !may { // without the users there is no later attempt either
 		return
 	}
-	p := newPublish(&mqtt.Packet{Topic: w.Topic, Payload: w.Payload, Retain: w.Retain, Properties: w.Properties}, c.s.ID)
+	packet := &mqtt.Packet{Topic: w.Topic, Payload: w.Payload, Retain: w.Retain, Properties: w.Properties}
+	p := c.srv.stamped(packet, c.s.ID)
 	if err := srv.locateLive(srv.ctx, p); err != nil {
 		srv.noteDroppedWill(c.s.ID, c.publisher.By, w, err)
 		return

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/history/truetime"
 	"edged/internal/logs"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
@@ -26,6 +27,20 @@ func newPublish(p *mqtt.Packet, from string) *mqttsession.Publish {
 	}}
 }
 
+// stamped is newPublish for a message that gets its timestamp from the node's clock.
+func (s *Server) stamped(packet *mqtt.Packet, from string) *mqttsession.Publish {
+	p := newPublish(packet, from)
+	now := s.cfg.Stamps.Now()
+	p.Time = now.Ms
+	p.ClockUnset = now.Unset
+	p.BootedAt = now.BootedAt
+	return p
+}
+
+func eraOf(p *mqttsession.Publish) truetime.Era {
+	return truetime.Era{Unset: p.ClockUnset, BootedAt: p.BootedAt}
+}
+
 // locate sets the partition and the key of a message. The first rule that matches decides.
 func (s *Server) locate(ctx context.Context, p *mqttsession.Publish) error {
 	name, key := s.cfg.Map.Topic(p.TopicName), p.TopicName
@@ -34,7 +49,7 @@ func (s *Server) locate(ctx context.Context, p *mqttsession.Publish) error {
 			return &mqtt.Error{Code: mqtt.BadTopic, Text: "a topic that begins with $kafka/ goes on with a log topic, a slash and a key"}
 		}
 	}
-	if queue.IsOwn(name) || mqttmsg.IsReserved(p.TopicName) {
+	if queue.IsOwn(name) || name == truetime.Topic || mqttmsg.IsReserved(p.TopicName) {
 		return &mqtt.Error{Code: mqtt.BadTopic, Text: fmt.Sprintf("clients do not publish to %.80q", p.TopicName)}
 	}
 	var info *topicInfo
@@ -73,7 +88,7 @@ func (c *conn) publish(packet *mqtt.Packet) error {
 			return err
 		}
 	}
-	p := newPublish(packet, c.s.ID)
+	p := srv.stamped(packet, c.s.ID)
 	p.Writer, p.Refusable = &c.publisher, c.s.Version == mqtt.V5 && p.QoS > 0
 	done, err := c.prepare(p)
 	if done {

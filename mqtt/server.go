@@ -55,6 +55,7 @@ import (
 
 	"edged/anywhere"
 	"edged/internal/fair"
+	"edged/internal/history/truetime"
 	"edged/internal/logs"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
@@ -90,6 +91,8 @@ type Config struct {
 	// Clock returns the time, the zero time if the clock may be wrong.
 	Clock func() time.Time
 	Map   mqtt.Rules
+	// Stamps gives messages their timestamps, and notes those of a clock that is not set. nil: time.Now gives them.
+	Stamps *truetime.Journal
 	// OnDemand is for a node that never has clients and never leads the state log. It loads no sessions until a command
 	// needs them.
 	OnDemand bool

@@ -19,7 +19,7 @@ func (n *Node) openDevices(topics []string) {
 	}
 	n.ports.devices = devices.Open(devices.Config{
 		Node: n.ident.Get().Node, Restarted: n.ident.Get().BootCounter > 1, Client: n.ports.router.Client, Peers: peerHandler{n},
-		Dir: n.dataDir(), MaxBytes: min(n.memory.shared, maxDeviceTables), Wall: n.opts.Wall,
+		Dir: n.dataDir(), MaxBytes: min(n.memory.shared, maxDeviceTables), Wall: n.opts.Wall, Times: &n.times,
 		Cluster: func() ([]devices.Log, map[record.NodeID]record.BootID, error) { return n.deviceLogs(topics) },
 		Event:   func(text string) { n.board.Events.Add(admin.EventDevice, text) },
 	})

@@ -171,6 +171,7 @@ func (n *Node) saveStateFiles(stored bool) {
 	saves := &n.janitor.saves
 	n.board.Wear.Sample(time.Since(n.started))
 	saves.Save("the last trusted time", stored, n.board.Clock.Save)
+	saves.Save("the timestamps of a clock that is not set", stored, n.stamps.Save)
 	saves.Save("the arrival times of records", stored, n.retention.SaveArrivals)
 	saves.Save("the wear of the card", true, n.board.Wear.Save)
 	saves.Save("the losses of readers", true, n.progress.Losses().Save)

@@ -31,7 +31,7 @@ func (n *Node) openMQTT() error {
 		Users: n.mqttLogins, Desk: n.ports.auth, Caller: n.ports.trust.Caller, Origins: n.cfg.HTTPOrigins,
 		Hosts: n.hostNames, Logger: n.log, Flush: n.cfg.MQTTFlushInterval(), Broadcast: n.broadcastMQTT, Outage: n.outage,
 		ReplicatesLarge: n.replicatesLarge, OnDemand: n.cfg.IsWitness(),
-		Watermark: n.ledWatermark, SystemTopics: n.systemTopics,
+		Watermark: n.ledWatermark, SystemTopics: n.systemTopics, Stamps: n.stamps,
 		Packet: n.mqttPacket(), LargestBatch: n.largestBatch, RaiseLimit: n.raiseForMQTT,
 		SessionExpiry: n.cfg.MQTTSessionSeconds(), MaxSessions: n.cfg.MQTTMaxSessions, MaxFilters: n.cfg.MQTTMaxFilters,
 		Sessions: n.memory.mqttSessions,

@@ -37,6 +37,7 @@ import (
 	"edged/internal/data/sizes"
 	"edged/internal/data/unread"
 	"edged/internal/env"
+	"edged/internal/history/truetime"
 	"edged/internal/metrics"
 	"edged/internal/progress"
 	"edged/internal/rpc"
@@ -105,6 +106,8 @@ type Options struct {
 	Features []record.Feature
 	// network replaces the network of the machine in tests.
 	network config.Network
+	// boot replaces the boot of the machine in tests.
+	boot machineBoot
 }
 
 // shutdownTimeout bounds each step of a graceful stop.
@@ -119,6 +122,10 @@ type Node struct {
 	memory  memoryBounds
 	started time.Time
 	boot    record.BootID
+
+	stamps   *truetime.Journal // what this node has stamped before its clock was set
+	times    truetime.Table    // the corrections of all nodes
+	timesDue chan struct{}     // capacity 1: the topic of the corrections may exist now
 
 	ident   *storage.IdentityFile
 	store   *storage.Store
@@ -272,6 +279,9 @@ func (n *Node) defaults() {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		}
 	}
+	if n.opts.ClockSynced == nil && n.opts.Wall == nil {
+		n.opts.boot.id, n.opts.boot.uptime = board.KernelBoot()
+	}
 	if n.opts.ClockSynced == nil {
 		n.opts.ClockSynced = board.KernelClock
 		if n.opts.Wall != nil {
@@ -348,6 +358,7 @@ func (n *Node) openData() (err error) {
 	dir := n.dataDir()
 	n.board.Clock.Attach(dir.FS, dir.Path)
 	n.board.Events.Attach(dir.FS, dir.Path)
+	n.openStamps()
 	n.health.audit = audit.New(n.auditEvent)
 	if err := n.ident.Damage(); err != nil {
 		n.warnEvent(board.EventDisk, "one of the two copies of the node's identity was damaged and is rewritten from the other: "+inLine(err))
@@ -478,6 +489,8 @@ func (n *Node) parts() []part {
 		n.runLastValues,
 		n.bridges.Run,
 		n.runSummaries,
+		n.publishCorrections,
+		n.followCorrections,
 		n.pairer.Run,
 		n.ports.devices.Run,
 		n.recovery.Run,
@@ -572,7 +585,7 @@ func (n *Node) stop() error {
 	n.board.Events.Add(board.EventStop, "stopped")
 	// An error here costs no records, and a node that stops cannot retry.
 	_ = errors.Join(n.retention.SaveArrivals(true), n.board.Clock.Save(true), n.retention.SaveTombstones(),
-		n.board.Wear.Save(true), n.progress.Losses().Save(true), n.board.Events.Save(true))
+		n.board.Wear.Save(true), n.progress.Losses().Save(true), n.board.Events.Save(true), n.stamps.Close())
 	err := n.store.Close()
 	if n.pairer.Joining() {
 		return &ReopenError{errors.Join(pairer.ErrJoining, err)}

@@ -81,6 +81,7 @@ func (n *Node) openPorts() (err error) {
 		Node: brokerDeps{n}, View: n.view, Store: n.store, Clock: n.board.Clock, Wall: n.opts.Wall, Settings: n.cfg,
 		Version: n.opts.Version, FetchBytes: n.memory.fetch, Logger: n.log, Stop: n.ctx.Done(), Progress: n.progress,
 		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep, CallCoordinator: n.callCoordinator,
+		Stamps: n.stamps, Times: &n.times,
 		MoveLogStart:       n.moveLogStart,
 		DeleteTopic:        n.deleteTopic,
 		Readdress:          n.readdressKafka,

@@ -148,6 +148,7 @@ func (r *reconciler) reconcile() (more bool) {
 	n.followPolicy(p.Policy())
 	n.ports.mqttServer.TopicsChanged()
 	n.ports.router.TopicsChanged()
+	notify(n.timesDue)
 	r.deleteTombstoned(p)
 	more = n.heal.Round(n.ctx, p) || more
 	if err := n.saveFeatures(p.Features()...); err != nil { // a node that joined after they were enabled

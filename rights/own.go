@@ -13,7 +13,11 @@ const (
 
 // IsOwnTopic reports whether a topic is the cluster's own. Only a rule with its exact name allows its records.
 func IsOwnTopic(name string) bool {
-	return name == mqttTopic || name == queueTopic || name == groupsTopic || name == setAsideTopic || resource.IsSummaries(name)
+	switch name {
+	case mqttTopic, queueTopic, groupsTopic, setAsideTopic, resource.ClockTopic:
+		return true
+	}
+	return resource.IsSummaries(name)
 }
 
 // holdsCopies reports whether a resource is a topic with copies of other topics' records. Summaries have the keys of

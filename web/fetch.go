@@ -115,6 +115,7 @@ func (rd *readRequest) piece(
 	defer cancel()
 	resp, err := logs.Read(fetch, logs.Via(s.cfg.Cluster.Client), logs.Request{
 		TopicPartition: tp, TopicID: rd.at.topic, Offset: from, MaxBytes: int32(min(size, answerBytes/4)),
+		TrueTime: true,
 	})
 	if logs.IsNotOnDisk(err) { // the client gets the other partitions, and asks again
 		err = nil

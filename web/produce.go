@@ -21,6 +21,7 @@ import (
 
 	"edged/client"
 	"edged/internal/access/permit"
+	"edged/internal/history/truetime"
 	"edged/internal/logs"
 	"edged/record"
 	"edged/rights"
@@ -330,7 +331,8 @@ func (s *Server) write(ctx context.Context, to target, records []outgoing, key s
 	}
 	var all []*partitionBatch
 	open := map[int32]*partitionBatch{}
-	now := time.Now().UnixMilli()
+	stamp := s.cfg.Stamps.Now()
+	now := stamp.Ms
 	for i, r := range records {
 		p := r.partition
 		switch {
@@ -356,11 +358,13 @@ func (s *Server) write(ctx context.Context, to target, records []outgoing, key s
 		}
 		open[p], all = b, append(all, b)
 	}
-	return s.send(ctx, to, all, producer, len(records)), nil
+	return s.send(ctx, to, all, producer, len(records), stamp), nil
 }
 
 // send hands the batches to the cluster and waits for all of them.
-func (s *Server) send(ctx context.Context, to target, all []*partitionBatch, producer int64, records int) []written {
+func (s *Server) send(
+	ctx context.Context, to target, all []*partitionBatch, producer int64, records int, stamp truetime.Stamp,
+) []written {
 	out := make([]written, records)
 	done := make(chan struct{}, len(all))
 	deadline, _ := ctx.Deadline()
@@ -377,6 +381,13 @@ func (s *Server) send(ctx context.Context, to target, all []*partitionBatch, pro
 					if f.Err != nil {
 						out[index] = failedWrite(b.partition, f.Err)
 					}
+				}
+				if f.Err == nil {
+					next := f.BaseOffset + record.Offset(len(b.indexes))
+					s.cfg.Stamps.Note(truetime.Written{
+						Log: truetime.Log{TopicID: to.id, Partition: b.partition}, Era: stamp.Era,
+						Span: truetime.Span{From: f.BaseOffset, Next: next, First: stamp.Ms, Last: stamp.Ms},
+					})
 				}
 				done <- struct{}{}
 			},

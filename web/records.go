@@ -179,6 +179,9 @@ func writeJSON(x *exchange, h *readResult) {
 	if left := x.Header().Values("Unsearched"); len(left) > 0 {
 		x.printf(`,"unsearched":%s`, asJSON(left))
 	}
+	if why := x.Header().Get("Uncertain"); why != "" {
+		x.printf(`,"uncertain":%s`, marshal(why))
+	}
 	if len(h.skipped) > 0 {
 		x.printf(`,"skipped":%s`, asJSON(h.skipped))
 	}

@@ -158,6 +158,9 @@ func (rd *readRequest) fromParameter(ctx context.Context, q *query, from string,
 			return err
 		}
 		rd.at.next[p] = max(o.Offset, o.LogStart)
+		if at != wire.AtEnd && keys.IsUncertain(o, rd.To) {
+			rd.Header().Set("Uncertain", keys.UncertainTimes)
+		}
 	}
 	return nil
 }

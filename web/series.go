@@ -122,6 +122,7 @@ func (x *exchange) chart(q series.Query, alive func(*series.Chart)) (*series.Cha
 		x.s.cfg.Flush(flush, q.Topic)
 	}
 	q.Show, q.MaxBytes = x.s.cfg.Desk.Policy().KeyCheck(x.who), x.s.cfg.Bytes/4*3
+	q.Times = x.s.cfg.Times
 	c, err := series.Read(ctx, x.s.cfg.Cluster, x.s.walker, q, func(c *series.Chart) error {
 		if time.Since(checked) >= seriesInterval {
 			if err := x.mayChart(q, c.Series); err != nil {

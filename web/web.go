@@ -40,6 +40,7 @@ import (
 	"edged/anywhere"
 	"edged/client"
 	"edged/internal/base/origin"
+	"edged/internal/history/truetime"
 	"edged/login"
 	"edged/record"
 	"edged/rights"
@@ -60,6 +61,10 @@ type Config struct {
 	Flush func(ctx context.Context, topic string)
 	// LargestBatch, if set, returns the max.message.bytes of a topic. A body for that topic may be as large.
 	LargestBatch func(topic string) int32
+	// Stamps gives records their timestamps, and notes those of a clock that is not set. nil: time.Now gives them.
+	Stamps *truetime.Journal
+	// Times, if set, tells which charts were summarised before their timestamps were corrected.
+	Times *truetime.Table
 	// Origins are other web sites whose pages may use this node, such as https://panel.example. A proxy may bring requests
 	// for their host names.
 	Origins []string

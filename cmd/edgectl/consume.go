@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"edged/client"
+	"edged/internal/history/keys"
 	"edged/record"
 	"edged/recordjson"
 	"edged/transport/wire"
@@ -91,6 +92,7 @@ type consumption struct {
 	ends      map[int32]record.Offset // of the partitions that are still read; unused with waits
 	consumed  int64
 	skipped   int64 // records that cannot be read
+	uncertain bool  // stderr has said that times are uncertain
 	lineSpace []byte
 }
 
@@ -164,7 +166,7 @@ func (r *consumption) run() (err error) {
 			return r.unread()
 		}
 	}
-	co, err := r.cl.NewConsumer(client.ConsumerConfig{Partitions: starts, Markers: true})
+	co, err := r.cl.NewConsumer(client.ConsumerConfig{Partitions: starts, Markers: true, TrueTime: true})
 	if err != nil {
 		return err
 	}
@@ -240,6 +242,10 @@ func (r *consumption) bounds(ctx context.Context, partition int32) (from, end re
 	}
 	if o.Unstable > 0 && r.position.kind != fromEnd {
 		_, _ = fmt.Fprintln(r.c.App.ErrWriter, heldText(r.topic, partition, o)) // only a hint
+	}
+	if r.position.kind != fromEnd && !r.uncertain && keys.IsUncertain(o, r.To) {
+		r.uncertain = true
+		_, _ = fmt.Fprintln(r.c.App.ErrWriter, keys.UncertainTimes) // only a hint
 	}
 	if committed, ok := r.group.at(r.topic, partition); ok {
 		from = min(max(committed, o.LogStart), logEnd(o))

@@ -23,6 +23,7 @@ import (
 // realNode is a node of one in this process, on free ports of loopback.
 type realNode struct {
 	trustsClock bool
+	options     node.Options
 
 	dir     string
 	expect  int    // nodes that form its cluster; 0: it alone
@@ -41,7 +42,8 @@ func (r *realNode) start() (addr string, err error) {
 	}
 	cfg.DataDir, cfg.NodeName, cfg.BootstrapExpect = r.dir, "pi1", r.expect
 	cfg.NativeAddr, cfg.GossipAddr, cfg.KafkaAddr, cfg.HTTPAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	n, err := node.New(cfg, node.Options{Version: "test"})
+	r.options.Version = "test"
+	n, err := node.New(cfg, r.options)
 	if err != nil {
 		return "", err
 	}

@@ -40,6 +40,8 @@ type Request struct {
 	Uncommitted bool
 	// Stable, without Uncommitted, leaves the transactions in the batches, and lists the aborted ones.
 	Stable bool
+	// TrueTime corrects the timestamps that a node gave before its clock was set.
+	TrueTime bool
 	// Into, if set, is memory that a local leader may use for the batches.
 	Into []byte
 	// FailFast ends the retries after RetryFor, so that a loop without a deadline can report the error. Such a request
@@ -60,7 +62,7 @@ type clientSource struct{ client *client.Client }
 func (s clientSource) Fetch(ctx context.Context, r Request) (wire.FetchResponse, error) {
 	req := wire.FetchRequest{
 		Topic: r.Topic, TopicID: r.TopicID, Partition: r.Partition, Offset: r.Offset,
-		MaxBytes: r.MaxBytes, MaxWaitMs: int32(r.Wait.Milliseconds()),
+		MaxBytes: r.MaxBytes, MaxWaitMs: int32(r.Wait.Milliseconds()), TrueTime: r.TrueTime,
 	}
 	if r.Uncommitted {
 		req.Isolation = wire.ReadUncommitted

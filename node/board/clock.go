@@ -170,6 +170,13 @@ func (c *Clock) Passed(issued time.Time) time.Time {
 	return slices.MaxFunc([]time.Time{c.floor.Add(c.uptime), remembered, issued}, time.Time.Compare)
 }
 
+// LastTrusted returns the last trusted time of earlier runs, or the zero time if there is none.
+func (c *Clock) LastTrusted() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.last
+}
+
 // TrustAlways sets whether the clock is trusted unconditionally. It takes effect with the next Look.
 func (c *Clock) TrustAlways(always bool) {
 	c.mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"edged/internal/history/truetime"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
@@ -53,7 +54,7 @@ func (srv *Server) append(req appendRequest, done func(appendResult)) {
 		refuse(srv.View.Redirect(&record.NotLeaderError{Leader: record.NoNode, Epoch: record.NoEpoch}, g))
 		return
 	}
-	stamped, err := srv.stamp(at.Topic, req.batch)
+	stamped, era, err := srv.stamp(at.Topic, req.batch)
 	if err == nil {
 		err = req.batch.CheckWindow()
 	}
@@ -68,6 +69,12 @@ func (srv *Server) append(req appendRequest, done func(appendResult)) {
 		return
 	}
 	p := &pendingAppend{srv: srv, part: part, topic: at.Topic, stamped: stamped, done: done}
+	if era.Unset {
+		p.unset = &truetime.Written{
+			Log: truetime.Log{TopicID: at.Topic.ID.String(), Partition: req.partition}, Era: era,
+			Span: truetime.Span{Next: record.Offset(req.batch.Count()), First: stamped, Last: stamped, Appended: true},
+		}
+	}
 	p.request = partition.ProduceRequest{
 		Group: g, Batch: req.batch, Acks: partition.Acks(req.acks), Epoch: req.epoch, MayJoin: req.mayJoin, Alone: req.runInline, Given: req.ownsBatch, Done: p.produced,
 		TwoVoters: srv.View.Picture().NeedsTwoDisks(at),
@@ -85,6 +92,8 @@ type pendingAppend struct {
 	part    *partition.Partition
 	topic   *metadata.Topic
 	stamped int64
+	// unset is set if stamped is from a clock that was not set. Its offsets count from the start of the batch.
+	unset *truetime.Written
 
 	// Server.timeouts.mu guards these fields.
 	done      func(appendResult) // nil once it was called
@@ -104,6 +113,11 @@ func (p *pendingAppend) produced(r partition.ProduceResult) {
 	case r.Duplicate && p.stamped != record.NoTimestamp:
 		go func() { p.finish(r, p.srv.stampOf(p.part.Group, r.BaseOffset)) }() // it reads from disk
 	default:
+		if p.unset != nil {
+			p.unset.From += r.BaseOffset
+			p.unset.Next += r.BaseOffset
+			p.srv.Stamps.Note(*p.unset)
+		}
 		p.finish(r, p.stamped)
 	}
 }
@@ -126,32 +140,41 @@ var checkedRecords = record.ScanOptions{MaxExpanded: record.MaxDecompressed}
 
 // stamp applies the timestamp settings of a topic to a verified batch. appendTime is NoTimestamp if the records keep
 // their own.
-func (srv *Server) stamp(t *metadata.Topic, b record.Batch) (appendTime int64, err error) {
-	c := &t.Configs
-	if c.LogAppendTime {
-		now := srv.Wall()
-		b.SetLogAppendTime(now.UnixMilli())
-		srv.Clock.Stamped(now)
-		return now.UnixMilli(), nil
+func (srv *Server) stamp(t *metadata.Topic, b record.Batch) (appendTime int64, era truetime.Era, err error) {
+	if !t.Configs.LogAppendTime {
+		return record.NoTimestamp, era, srv.checkTimestamps(t, b)
 	}
+	now := truetime.Stamp{Ms: srv.Wall().UnixMilli()}
+	if srv.Stamps != nil {
+		now = srv.Stamps.Now()
+	}
+	b.SetLogAppendTime(now.Ms)
+	srv.Clock.Stamped(time.UnixMilli(now.Ms))
+	return now.Ms, now.Era, nil
+}
+
+// checkTimestamps refuses a batch whose own timestamps are outside the limits of its topic.
+func (srv *Server) checkTimestamps(t *metadata.Topic, b record.Batch) error {
+	c := &t.Configs
 	if c.TimestampBefore == metadata.NoTimestampLimit && c.TimestampAfter == metadata.NoTimestampLimit || !srv.Clock.Trusted() {
-		return record.NoTimestamp, nil // timestamps are not validated against an untrusted clock
+		return nil // timestamps are not validated against an untrusted clock
 	}
 	ms := srv.Wall().UnixMilli()
 	for r, err := range b.Scan(checkedRecords) {
 		if err != nil {
-			return record.NoTimestamp, record.TooLargeToRead(err)
+			return record.TooLargeToRead(err)
 		}
 		if r.Timestamp == record.NoTimestamp {
 			continue
 		}
 		// A client may send any timestamp. The differences are taken so that they cannot overflow.
 		if r.Timestamp > ms && r.Timestamp-ms > c.TimestampAfter || r.Timestamp < ms && ms-max(r.Timestamp, 0) > c.TimestampBefore {
-			return record.NoTimestamp, fmt.Errorf("the record's timestamp is %d ms and the clock says %d; topic %q accepts up to %d ms earlier and %d ms later: %w",
+			return fmt.Errorf("the record's timestamp is %d ms and the clock says %d; "+
+				"topic %q accepts up to %d ms earlier and %d ms later: %w",
 				r.Timestamp, ms, t.Name, c.TimestampBefore, c.TimestampAfter, record.ErrInvalidTimestamp)
 		}
 	}
-	return record.NoTimestamp, nil
+	return nil
 }
 
 // stampOf returns the append time of a batch in the log, NoTimestamp if its records have their own.

@@ -136,7 +136,7 @@ func (b kafkaBroker) Offset(ctx context.Context, req kafka.OffsetRequest) (kafka
 	case kafka.AtMaxTimestamp:
 		at, err = l.findLatest(ctx, req.OnlyStable)
 	default:
-		at, err = l.findTime(ctx, req.At, req.OnlyStable)
+		at, err = l.findTrueTime(ctx, req.Partition, req.At, req.OnlyStable)
 	}
 	if err != nil || at.offset < 0 {
 		return none, err

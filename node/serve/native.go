@@ -162,6 +162,9 @@ func (b Native) read(ctx context.Context, l ledPartition, req wire.FetchRequest,
 		}
 	})
 	res.Batches, err = record.FillGaps(out, req.Offset, next, int(want))
+	if req.TrueTime {
+		res.Batches = b.srv.Times.Of(l.timesLog(req.Partition)).Apply(res.Batches)
+	}
 	return err
 }
 
@@ -180,11 +183,15 @@ func (b Native) Offsets(ctx context.Context, req wire.OffsetsRequest) (wire.Offs
 	if res.Records, err = b.srv.Store.Records(l.part.Group, max(req.From, log.start), log.stable); err != nil {
 		return res, err
 	}
+	if doubt, found := b.srv.Times.Uncertain(l.timesLog(req.Partition), log.start, max(req.At, 0)); found {
+		res.Uncertain = true
+		res.UncertainAfter = doubt.After
+	}
 	switch {
 	case req.At == wire.AtStart:
 		res.Offset = log.start
 	case req.At >= 0:
-		at, err := l.findTime(ctx, req.At, true)
+		at, err := l.findTrueTime(ctx, req.Partition, req.At, true)
 		if at.offset >= 0 {
 			res.Offset, res.Timestamp = at.offset, at.timestamp
 		}

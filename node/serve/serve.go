@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"time"
 
+	"edged/internal/history/truetime"
 	"edged/internal/progress"
 	"edged/metadata"
 	"edged/node/board"
@@ -65,6 +66,9 @@ type Config struct {
 	FetchBytes int64  // most bytes that one fetch reads, beyond its first batch
 	Logger     *slog.Logger
 	Stop       <-chan struct{} // closed when the node stops
+	// Stamps notes the times of append that a clock gives before it is set, and Times corrects them. Both may be nil.
+	Stamps *truetime.Journal
+	Times  *truetime.Table
 	// Full, if set, reports whether the disk of a node is known to be full.
 	Full func(record.NodeID) bool
 	// Limited, if set, records that a client met a limit. It must not block.

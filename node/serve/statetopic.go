@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"edged/internal/history/truetime"
 	"edged/internal/mqtt/queue"
 	"edged/metadata"
 	"edged/record"
@@ -31,6 +32,10 @@ func stateTopicError(topic, action string) error {
 func CheckClientWrite(topic string) error {
 	if queue.IsOwn(topic) {
 		return stateTopicError(topic, "write to it")
+	}
+	if topic == truetime.Topic {
+		text := "topic " + topic + " holds the corrections of timestamps, so clients cannot write to it"
+		return &record.Error{Code: record.ErrInvalidTopic.Code, Message: text}
 	}
 	return nil
 }

@@ -101,6 +101,7 @@ func (m *FetchRequest) walk(w *walker) {
 	num(w, &m.MaxWaitMs)
 	w.str(&m.TopicID)
 	num(w, &m.Isolation)
+	w.boolean(&m.TrueTime)
 }
 
 func (m *FetchResponse) walk(w *walker) {
@@ -129,6 +130,8 @@ func (m *OffsetsResponse) walk(w *walker) {
 	num(w, &m.Records)
 	w.boolean(&m.Counted)
 	num(w, &m.Unstable)
+	w.boolean(&m.Uncertain)
+	num(w, &m.UncertainAfter)
 }
 
 func (m *ProducerIDRequest) walk(*walker) {}

@@ -197,6 +197,8 @@ type FetchRequest struct {
 	MaxWaitMs int32
 	TopicID   string // as in ProduceRequest
 	Isolation Isolation
+	// TrueTime corrects the timestamps that a node gave before its clock was set. An older node ignores it.
+	TrueTime bool
 
 	// Reserve is filled in by the server and is not on the wire. The broker calls it when
 	// there is something to read and before it allocates, with the bytes that it will read
@@ -240,6 +242,10 @@ type OffsetsResponse struct {
 	Records       int64 // about how many there are from OffsetsRequest.From on: compaction leaves offsets without one
 	Counted       bool  // Records is set, even if it is 0; an older node does not say
 	Unstable      int64 // how many offsets follow HighWatermark, which an open transaction hides
+	// Uncertain is true if records of the time that was asked for, or of a later time, may have wrong timestamps,
+	// because a node's clock was not set. Times before UncertainAfter, in ms since 1970, are not affected.
+	Uncertain      bool
+	UncertainAfter int64
 }
 
 // ProducerIDRequest asks for the identity of an idempotent producer.

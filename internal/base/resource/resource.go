@@ -12,3 +12,6 @@ const SummaryPrefix = "__hourly."
 
 // IsSummaries reports whether a topic holds the hourly summaries of another.
 func IsSummaries(topic string) bool { return strings.HasPrefix(topic, SummaryPrefix) }
+
+// ClockTopic holds the corrections of the timestamps that nodes gave before their clocks were set.
+const ClockTopic = "__clock"

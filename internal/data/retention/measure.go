@@ -28,9 +28,9 @@ const (
 )
 
 // isUserTopic reports whether a topic holds the records of users. The other topics hold the cluster's own state, the
-// queues of MQTT sessions, or summaries.
+// queues of MQTT sessions, summaries, or the corrections of timestamps.
 func isUserTopic(t *metadata.Topic) bool {
-	return !t.Internal() && !queue.IsOwn(t.Name) && !resource.IsSummaries(t.Name)
+	return !t.Internal() && !queue.IsOwn(t.Name) && !resource.IsSummaries(t.Name) && t.Name != resource.ClockTopic
 }
 
 // policyOf returns what the settings of a topic say about deletion.

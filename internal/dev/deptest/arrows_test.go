@@ -202,6 +202,9 @@ var arrows = []arrow{
 		why: "it is pure: the same records must give the same table on every node; client has the type of a record"},
 	{pkg: "internal/mqtt/mqttsession", may: []string{"internal/mqtt/mqttmsg", "internal/mqtt/mqttstate", "client", "transport/mqtt", "record"},
 		why: "it is pure: package mqtt carries out its effects; client has the partitioner"},
+	{pkg: "internal/history/truetime",
+		may: []string{"internal/logs", "internal/progress", "anywhere", "transport/wire", "record"},
+		why: "it keeps its facts in a topic, as any client could; the node gives it the clock"},
 	{pkg: "internal/history/fields", may: []string{"charset"}, why: "it splits any value"},
 	{pkg: "internal/history/opentsdb", may: []string{"internal/history/fields", "internal/history/series"}, why: "it translates between Grafana and charts"},
 	{pkg: "internal/history/sheet", may: []string{"internal/history/fields"}, why: "it writes the same CSV for edgectl and HTTP"},
@@ -218,6 +221,7 @@ var arrows = []arrow{
 var shared = []string{
 	"internal/base/*", "internal/admin", "internal/env", "internal/data/keep", "internal/data/stranded",
 	"internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/mqtt/route", "internal/rpc",
+	"internal/history/truetime",
 }
 
 // libraries says which packages may import a library, and why no others. Tests may use

@@ -54,6 +54,8 @@ type table struct {
 	Streams   map[string]*stream
 	Timeline  timeline
 	EvictedAt int64
+	// Revision is that of the corrections of timestamps with which the records were read.
+	Revision int64 `json:",omitempty"`
 	// The timestamps of the last "offline", and of Home Assistant's last status.
 	LastWill, LastBirth int64
 

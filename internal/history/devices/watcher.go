@@ -11,6 +11,7 @@ import (
 	"edged/internal/admin"
 	"edged/internal/env"
 	"edged/internal/history/keys"
+	"edged/internal/history/truetime"
 	"edged/internal/progress"
 	"edged/internal/rpc"
 	"edged/record"
@@ -47,6 +48,8 @@ type Config struct {
 	MaxBytes int64 // of all tables
 	Wall     func() time.Time
 	Event    func(text string)
+	// Times, if set, has the corrections of timestamps.
+	Times *truetime.Table
 }
 
 // checkpoint spares reading the logs again, and keeps the devices whose messages retention has deleted.
@@ -69,6 +72,8 @@ type Watcher struct {
 	turn      chan struct{}     // the lock of this block; it is held during I/O
 	tables    map[string]*table // by topic id
 	started   int64
+	opened    time.Time        // started by the monotonic clock
+	unsettled bool             // the tables may have timestamps that will be corrected
 	listened  map[string]int64 // when each log last took records
 	lastRound int64
 	peers     int
@@ -89,17 +94,25 @@ func Open(cfg Config) *Watcher {
 		cfg: cfg, walker: keys.NewWalker(cfg.Client), turn: make(chan struct{}, 1), started: cfg.Wall().UnixMilli(),
 		tables: map[string]*table{}, listened: map[string]int64{}, marks: map[string]marks{}, shared: map[record.NodeID]sharing{},
 	}
-	if saved, err := tablesFile.Load(cfg.Dir); err == nil && saved.Node == cfg.Node {
-		maps.Copy(w.tables, saved.Tables)
+	w.opened = time.Now()
+	maps.Copy(w.tables, w.savedTables())
+	saved, _ := marksFile.Load(cfg.Dir)
+	maps.Copy(w.marks, saved)
+	return w
+}
+
+// savedTables returns the tables of the checkpoint, if there is one.
+func (w *Watcher) savedTables() map[string]*table {
+	saved, err := tablesFile.Load(w.cfg.Dir)
+	if err != nil || saved.Node != w.cfg.Node {
+		return nil
 	}
-	for _, t := range w.tables {
+	for _, t := range saved.Tables {
 		for _, s := range t.Streams {
 			t.bytes += s.cost()
 		}
 	}
-	saved, _ := marksFile.Load(cfg.Dir)
-	maps.Copy(w.marks, saved)
-	return w
+	return saved.Tables
 }
 
 // Run reads the logs and reports changes until ctx ends.
@@ -133,8 +146,9 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	tables, listened, behind := map[string]*table{}, map[string]int64{}, false
+	w.unsettled = false
 	for _, log := range logs {
-		t, now := w.tableOf(log), w.cfg.Wall().UnixMilli()
+		t, now := w.correctedTableOf(log), w.cfg.Wall().UnixMilli()
 		tables[log.ID], listened[log.ID] = t, w.listened[log.ID]
 		if t.maxBytes, t.completeAt = w.cfg.MaxBytes/int64(len(logs)), 0; log.Outage {
 			continue
@@ -155,6 +169,34 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 	w.behind.Store(behind)
 	w.lastRound = w.cfg.Wall().UnixMilli()
 	return use(logs)
+}
+
+// correctedTableOf is tableOf, but takes back what the table has learnt from timestamps that were corrected since.
+// The table goes back to the checkpoint, or else to the start of the log, and reads the records again.
+func (w *Watcher) correctedTableOf(log Log) *table {
+	t := w.tableOf(log)
+	if w.cfg.Times == nil {
+		return t
+	}
+	times := w.cfg.Times.State(log.ID)
+	w.unsettled = w.unsettled || times.Changing || len(times.Pending) > 0
+	if times.Changing || times.Revision == t.Revision {
+		return t
+	}
+	isStale := func(t *table) bool { return w.cfg.Times.CorrectedSince(log.ID, t.Revision, t.Next) }
+	if isStale(t) {
+		delete(w.tables, log.ID)
+		delete(w.listened, log.ID)
+		if saved := w.savedTables()[log.ID]; saved != nil && !isStale(saved) {
+			w.tables[log.ID] = saved
+		}
+		now := w.cfg.Wall()
+		w.started = now.Add(-time.Since(w.opened)).UnixMilli()
+		t = w.tableOf(log)
+		t.Timeline.resume(now.UnixMilli()) // The corrections of other nodes may still be on their way.
+	}
+	t.Revision = times.Revision
+	return t
 }
 
 // tableOf returns the table of a log. Its first use notes the time before the node's start as an outage.
@@ -223,6 +265,9 @@ func (w *Watcher) save(due bool) error {
 			return err
 		}
 		w.stored = generation
+	}
+	if w.unsettled { // correctedTableOf needs a checkpoint from before those timestamps.
+		return nil
 	}
 	if due = due || generation != w.savedWith && time.Since(w.savedAt) >= saveDeathAfter; !due || !w.unsaved {
 		return nil

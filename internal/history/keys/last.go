@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"edged/anywhere"
+	"edged/internal/history/truetime"
 	"edged/internal/logs"
 	"edged/record"
 	"edged/transport/wire"
@@ -39,6 +40,8 @@ type LastConfig struct {
 	Dir      string
 	Node     record.NodeID
 	DiskFull func() bool
+	// Times, if set, corrects the timestamps of answers. The tables hold the stored timestamps, which never change.
+	Times *truetime.Table
 }
 
 // Last finds the last value of each key. It reads during a request or a Refresh, from the newest record backwards, and
@@ -150,6 +153,9 @@ func (l *Last) answer(ctx context.Context, id tableID, a asking) (wire.KeysRespo
 	if a.refresh {
 		return wire.KeysResponse{Complete: t.complete()}, nil
 	}
+	for i, p := range t.parts {
+		p.corrections = l.cfg.Times.Of(truetime.Log{TopicID: id.topicID, Partition: int32(i)})
+	}
 	return t.page(a.req.After, a.match, time.Now().UnixMilli()), nil
 }
 
@@ -158,6 +164,7 @@ func (l *Last) read(ctx context.Context, t *table, id tableID, a asking) error {
 	for {
 		for i, p := range t.parts {
 			q := Query{Partition: record.TopicPartition{Topic: a.req.Topic, Partition: int32(i)}, TopicID: id.topicID}
+			q.StoredTime = true
 			if err := l.readChunk(ctx, t, p, q, Filter(id.filter), a.until); err != nil {
 				return err
 			}

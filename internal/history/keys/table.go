@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"edged/internal/history/truetime"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -33,6 +34,9 @@ type table struct {
 
 // part is what a table knows of one partition.
 type part struct {
+	// corrections are those of the partition at the time of the answer.
+	corrections truetime.Corrections
+
 	entries    map[string]*entry
 	old        map[string]*entry // of the records that were put back; see old.go
 	unread     []span            // ascending
@@ -213,6 +217,7 @@ func (t *table) page(after []byte, match func([]byte) bool, now int64) wire.Keys
 			break
 		}
 		last := e.reports.newest()
+		last.time = t.parts[e.partition].corrections.Time(last.offset, last.time)
 		v := wire.LastValue{
 			Key: []byte(key), Value: bytes.Clone(e.value), ValueBytes: e.size,
 			Timestamp: last.time, AgeMs: age(now, last.time), Partition: int32(e.partition), Offset: last.offset,

@@ -55,6 +55,17 @@ type Query struct {
 	Match func(key []byte) bool
 	// Headers asks for the headers of the records, which costs allocations.
 	Headers bool
+	// StoredTime leaves the timestamps as they are stored. Otherwise those of a clock that was not set are corrected.
+	StoredTime bool
+}
+
+// UncertainTimes is what an answer says if IsUncertain is true.
+const UncertainTimes = "some records arrived while a node's clock was not set, so their time is uncertain"
+
+// IsUncertain reports whether records with uncertain times may lie between the start that a leader was asked for and
+// the time to. If to is 0, the range has no end.
+func IsUncertain(start wire.OffsetsResponse, to int64) bool {
+	return start.Uncertain && (to == 0 || start.UncertainAfter < to)
 }
 
 func (q *Query) selects(r *record.Record) bool {
@@ -165,6 +176,7 @@ func (k *Walk) fetch(ctx context.Context, into []byte) (wire.FetchResponse, erro
 	defer cancel()
 	return logs.Read(ctx, logs.Via(k.walker.client), logs.Request{
 		TopicPartition: k.Partition, TopicID: k.TopicID, Offset: k.Next, MaxBytes: stepBytes, Into: into, Wait: time.Second,
+		TrueTime: !k.StoredTime,
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"edged/anywhere"
 	"edged/internal/history/keys"
 	"edged/internal/history/summary"
+	"edged/internal/history/truetime"
 	"edged/internal/logs"
 	"edged/record"
 )
@@ -40,6 +41,7 @@ const (
 	deleted    = "some records of this time were deleted or damaged before they were summarised"
 	leftOut    = "the topic had too many new keys to summarise all, so readings of this key may be missing"
 	unreadable = "some records cannot be read"
+	early      = "some readings were summarised before the node's clock was set, so their time is uncertain"
 )
 
 // These end an attempt, and Read makes another that avoids the cause.
@@ -64,6 +66,8 @@ type Query struct {
 	// Show and Field, if set, select keys and fields.
 	Show  func(key []byte) bool
 	Field func(name string) bool
+	// Times, if set, tells which summaries were written before their timestamps were corrected.
+	Times *truetime.Table
 
 	chosen map[seriesID]int64 // if set, the only series
 }
@@ -155,6 +159,13 @@ func (r *reading) run(ctx context.Context) error {
 			return err
 		}
 		r.starts = append(r.starts, k.Next)
+		doubt, found := r.Times.Uncertain(truetime.Log{TopicID: id, Partition: p}, k.Next, r.From)
+		if found && doubt.After < r.To {
+			r.chart.Incomplete = keys.UncertainTimes
+		}
+	}
+	if r.Times.SummarisedEarly(id, r.From, r.To) {
+		r.chart.Incomplete = early
 	}
 	if err := r.readSummaries(ctx); err != nil {
 		return err

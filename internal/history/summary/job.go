@@ -9,6 +9,7 @@ import (
 
 	"edged/client"
 	"edged/internal/history/keys"
+	"edged/internal/history/truetime"
 	"edged/internal/logs"
 	"edged/record"
 	"edged/transport/wire"
@@ -28,7 +29,7 @@ const (
 //	idle --begin--> collecting --the round is due--> writing --every shard is written--> idle
 //
 // After an error a job stays in its phase, and repeats the step. A job in any phase is replaced by an idle job when the
-// node loses the lead, or when the id of either topic changes.
+// node loses the lead, or when the id of either topic changes, or when timestamps of the source are corrected.
 type phase uint8
 
 const (
@@ -48,6 +49,8 @@ type job struct {
 	source, sourceID string
 	// topicID is the id of the summary topic. It is empty while that topic does not exist.
 	topicID string
+	// times is the state of the source's corrections when the present step began.
+	times truetime.State
 
 	phase phase
 	// round is nil exactly while the job is idle.
@@ -186,6 +189,9 @@ func (j *job) read(ctx context.Context, partition int32) error {
 	walk.Headers = true        // IsCounted needs the headers.
 	if r.next[partition] > 0 { // Otherwise the walk begins at the log start, and earlier offsets are no gap.
 		walk.Next = r.next[partition]
+	}
+	if pending, ok := j.times.Pending[partition]; ok { // A summary cannot be moved to another hour later.
+		walk.End = min(walk.End, pending)
 	}
 	now := j.Wall().UnixMilli() // This follows Seek, so that no record with this clock's time is in the future.
 	walk.OnDeleted = func(from, next record.Offset) { r.lose(Range{Partition: partition, From: from, Next: next}, now) }

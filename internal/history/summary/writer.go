@@ -7,6 +7,7 @@ import (
 
 	"edged/anywhere"
 	"edged/internal/history/keys"
+	"edged/internal/history/truetime"
 	"edged/internal/logs"
 	"edged/internal/progress"
 )
@@ -38,6 +39,8 @@ type Writer struct {
 	DiskBytes func() int64
 	// Wall returns the time of day, which decides when an hour is over.
 	Wall func() time.Time
+	// Times, if set, returns the state of the corrections of a source's timestamps.
+	Times func(sourceID string) truetime.State
 
 	walker *keys.Walker
 	// worked is the time spent on reading and encoding since Run last paused for readEvery.
@@ -91,9 +94,17 @@ func (w *Writer) advance(ctx context.Context, j *job, source string) (more bool,
 		return false, err
 	}
 	sameTopics := j.sourceID == sourceID && j.topicID == topicID
-	if !sameTopics {
+	var times truetime.State
+	if w.Times != nil {
+		times = w.Times(sourceID)
+	}
+	if times.Changing {
+		return false, nil
+	}
+	if !sameTopics || times.Revision != j.times.Revision {
 		*j = job{Writer: w, source: source, sourceID: sourceID, topicID: topicID}
 	}
+	j.times = times
 	return j.proceed(ctx, partitions)
 }
 

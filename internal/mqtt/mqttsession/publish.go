@@ -57,6 +57,9 @@ type Publish struct {
 	done bool
 	// Refusal is why the message is refused, or nil if it is accepted.
 	Refusal *mqtt.Error
+	// ClockUnset is true if Time is from a clock that was not set. By that clock the machine booted at BootedAt.
+	ClockUnset bool
+	BootedAt   int64
 	// releasedEarly is true if the client's PUBREL came before the PUBREC was sent.
 	releasedEarly bool
 }

@@ -1,0 +1,196 @@
+package truetime
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strconv"
+	"time"
+
+	"edged/anywhere"
+	"edged/internal/base/resource"
+	"edged/internal/logs"
+	"edged/internal/progress"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+// Topic holds the facts. It is created with the first fact, and older releases take it for any topic.
+const Topic = resource.ClockTopic
+
+const (
+	// topicBytes bounds the topic, whose batches are compressed.
+	topicBytes = 1 << 20
+	// lookEvery is the pause between two looks at a clock that is not set.
+	lookEvery = 5 * time.Second
+	// requestTimeout bounds the creation of the topic, and each write.
+	requestTimeout = 10 * time.Second
+	// readBytes is what one read takes beyond its first batch, and readWait is how long the read waits for a fact.
+	readBytes = 64 << 10
+	readWait  = 30 * time.Second
+)
+
+var onlyPartition = record.TopicPartition{Topic: Topic}
+
+// Publish writes the facts of the journal to the topic until ctx ends.
+func (j *Journal) Publish(ctx context.Context, cluster *anywhere.Cluster) {
+	loop := cluster.Progress.Loop(progress.Writer, "storing the corrections of timestamps", logs.Advice(Topic))
+	defer loop.Progress()
+	p := publisher{journal: j, cluster: cluster, told: map[factID]bool{}}
+	for {
+		if err := p.publish(ctx); err != nil {
+			loop.Blocked(err)
+		} else {
+			loop.Progress()
+		}
+		var again <-chan time.Time
+		if j.hasNotes() {
+			again = time.After(lookEvery)
+		}
+		select {
+		case <-again:
+		case <-j.wake:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (j *Journal) hasNotes() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return len(j.notes.Logs) > 0 || len(j.notes.Unknown) > 0
+}
+
+type factID struct {
+	id  string
+	log Log
+}
+
+// publisher is the state of Publish.
+type publisher struct {
+	journal *Journal
+	cluster *anywhere.Cluster
+	// told has the facts that were written while the clock was not set. The value is true if the fact had a doubt.
+	told map[factID]bool
+}
+
+// publish writes the facts that the cluster does not have yet.
+func (p *publisher) publish(ctx context.Context) error {
+	j := p.journal
+	if !j.hasNotes() {
+		return nil
+	}
+	j.machine.Check()
+	mark := j.mark()
+	facts, final := j.facts()
+	for _, f := range facts {
+		id := factID{f.ID, f.Log}
+		hasDoubt := f.Doubt != nil
+		if hadDoubt, told := p.told[id]; told && hadDoubt == hasDoubt && !final {
+			continue
+		}
+		if !final {
+			// The next boot must know of a pending doubt to end it. The node reports a disk that takes no writes.
+			_ = j.Save(true)
+		}
+		if err := p.write(ctx, f); err != nil {
+			return err
+		}
+		p.told[id] = hasDoubt
+	}
+	if !final {
+		return nil
+	}
+	j.forget(mark)
+	return j.Save(true)
+}
+
+func (p *publisher) write(ctx context.Context, f Fact) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_, _, err := p.cluster.LocalTopic(ctx, Topic)
+	if logs.IsGone(err) {
+		_, err = p.cluster.Admin().CreateTopic(ctx, wire.CreateTopicRequest{
+			Name: Topic, Partitions: 1,
+			Configs: map[string]string{"retention.ms": "-1", "retention.bytes": strconv.Itoa(topicBytes)},
+		})
+	}
+	if err != nil && !errors.Is(err, record.ErrTopicExists) {
+		return err
+	}
+	value, err := json.Marshal(f)
+	if err != nil {
+		return err
+	}
+	b := record.NewBuilder(record.Gzip, record.MaxDecompressed)
+	b.Append(p.journal.machine.Wall().UnixMilli(), []byte(f.ID), value, nil) // maxJournalSpans makes the fact fit.
+	_, err = p.cluster.Write(ctx, onlyPartition, b.Build(), requestTimeout)
+	return err
+}
+
+// Follow reads the topic into the table until ctx ends. topicsChanged gets a signal when the
+// topics of the cluster may have changed.
+func (t *Table) Follow(ctx context.Context, cluster *anywhere.Cluster, topicsChanged <-chan struct{}) {
+	loop := cluster.Progress.Loop(progress.Reader, "reading the corrections of timestamps", logs.Advice(Topic))
+	defer loop.Progress()
+	req := logs.Request{TopicPartition: onlyPartition, MaxBytes: readBytes, FailFast: true}
+	for ctx.Err() == nil {
+		id, _, err := cluster.LocalTopic(ctx, Topic)
+		if err != nil && !logs.IsGone(err) { // The node does not know its cluster yet, and says so itself.
+			progress.Sleep(ctx, time.Second)
+			continue
+		}
+		if id != req.TopicID {
+			t.setLoaded(false)
+			t.clear()
+			req.TopicID = id
+			req.Offset = 0
+			req.Wait = 0
+		}
+		if id == "" {
+			t.setLoaded(true)
+			loop.Progress()
+			select {
+			case <-topicsChanged:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		if err := t.read(ctx, logs.Via(cluster.Client), &req); err != nil {
+			req.Wait = 0
+			loop.Retry(ctx, err)
+		} else {
+			loop.Progress()
+		}
+	}
+}
+
+// read reads once, and moves the request on.
+func (t *Table) read(ctx context.Context, source logs.Source, req *logs.Request) error {
+	resp, err := logs.Read(ctx, source, *req)
+	if errors.Is(err, record.ErrOffsetOutOfRange) {
+		req.Offset = resp.LogStart
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	limits := logs.Limits{Bytes: topicBytes, Record: 2 * topicBytes}
+	piece, err := logs.Decode(onlyPartition, resp.Batches, req.Offset, limits)
+	if err != nil {
+		return err
+	}
+	for _, m := range piece.Messages {
+		var f Fact
+		if json.Unmarshal(m.Value, &f) == nil && len(f.Spans) <= maxJournalSpans {
+			t.add(f, m.Offset)
+		}
+	}
+	req.Offset = piece.Next
+	if req.Offset >= resp.HighWatermark {
+		t.setLoaded(true)
+		req.Wait = readWait
+	}
+	return nil
+}
