@@ -104,33 +104,42 @@ try-install: build ## try run, install, deb and package client in a fresh clone
 .PHONY: check-deb
 check-deb: ## check the packages in dist/ (needs lintian shellcheck mandoc zsh fish)
 	lintian --allow-root --fail-on error,warning dist/*.deb
-	shellcheck deploy/deb/scripts/* deploy/deb/try
+	shellcheck deploy/deb/scripts/* deploy/device/{try,card,checks,kernels,*.sh}
 	mandoc -T lint -W error deploy/man/*
 	d=$$(mktemp -d); trap 'rm -rf $$d' EXIT; dpkg-deb -x "$$(ls -t dist/*.deb | head -n 1)" $$d; \
 	bash -n $$d/usr/share/bash-completion/completions/*; \
 	zsh -n $$d/usr/share/zsh/vendor-completions/*; \
 	fish --no-execute $$d/usr/share/fish/vendor_completions.d/*
 
-TRY_ARCHES ?= amd64 armhf
+# The release that try-device upgrades from, and the steps that it runs; deploy/device/README.md lists them.
+LAST_RELEASE ?= 2ff7358f
+STEPS        ?=
+last_deb = bin/device/edged-$(LAST_RELEASE).deb
+.PHONY: try-device
+try-device: build-linux-armv6 build completions $(last_deb) ## try the package on an emulated ARM board: install, upgrade, boot, cut the power (root; needs mmdebstrap qemu-system-arm; STEPS="start ssd")
+	@rm -rf bin/device/new
+	@$(PACK) run . -version '$(VERSION)' -date '$(DATE)' -arch armhf -out '$(CURDIR)/bin/device/new'
+	@deploy/device/try bin/device/new/*.deb $(last_deb) $(STEPS)
+
+bin/device/edged-%.deb:
+	@d=$$(mktemp -d); trap 'rm -rf $$d' EXIT; mkdir -p bin/device; \
+	git clone -q --no-checkout . $$d; git -C $$d checkout -q $*; \
+	env -u MAKEFLAGS -u GOFLAGS -u VERSION make -C $$d deb DEB_ARCHES=armhf; \
+	mv $$d/dist/*.deb $@
+
 .PHONY: try-deb
-try-deb: $(call built_for,$(TRY_ARCHES)) build completions ## install, upgrade and purge the packages in Debian trees (root; needs mmdebstrap arch-test qemu-user-static)
-	@later=$$(mktemp -d); trap 'rm -rf $$later' EXIT; \
-	for arch in $(TRY_ARCHES); do \
-		$(PACK) run . -version '$(VERSION)' -date '$(DATE)' -arch $$arch; \
-		$(PACK) run . -version '$(VERSION).1' -date '$(DATE)' -arch $$arch -out $$later; \
-		deploy/deb/try $$arch "$$(ls -t dist/*_$$arch.deb | head -n 1)" $$later/*_$$arch.deb; \
-	done
+try-deb: ## run only the steps of try-device that install, upgrade and purge
+	@$(MAKE) --no-print-directory try-device STEPS="upgrade package purge"
 
 # Debian 12 has systemd 252, Debian 13 has 257.
 TRY_SYSTEMD ?= bookworm trixie
 .PHONY: try-systemd
-try-systemd: $(TRY_SYSTEMD:%=bin/trees/systemd-%.tar) ## try the packaged service under real systemds, after make deb (root; needs user-mode-linux mmdebstrap)
-	for suite in $(TRY_SYSTEMD); do deploy/systemd/try bin/trees/systemd-$$suite.tar "$$(ls -t dist/*_amd64.deb | head -n 1)"; done
+try-systemd: ## run only the steps of try-device that try the unit, with Debian 12 and 13
+	@for suite in $(TRY_SYSTEMD); do SUITE=$$suite $(MAKE) --no-print-directory try-device STEPS="service cluster"; done
 
-bin/trees/systemd-%.tar:
-	mkdir -p bin/trees
-	mmdebstrap --mode=root --variant=minbase --include=systemd,init-system-helpers $* $@.new.tar
-	mv $@.new.tar $@
+.PHONY: try-kernels
+try-kernels: build-linux-armv6 build-linux-armv7 build-linux-arm64 ## kill a node on an emulated Pi Zero, ARMv7 and arm64 with 16 KiB pages (needs the same as try-device)
+	@deploy/device/kernels bin
 
 .PHONY: try-openrc
 try-openrc: build ## try the OpenRC service in a tree of BusyBox (root; downloads Debian's openrc)
