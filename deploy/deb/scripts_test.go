@@ -118,7 +118,7 @@ func TestUpgrade_doesNotReplaceDeletedSettings(t *testing.T) {
 	}
 }
 
-func TestPurge_leavesNothingOfAnImport(t *testing.T) {
+func TestPurge_leavesNothingThatMisleads(t *testing.T) {
 	m := unpacked(t)
 	m.run("postinst", "configure", "")
 	for _, suffix := range []string{".imported", ".before-mosquitto", ".before-mosquitto.2"} {
@@ -126,10 +126,11 @@ func TestPurge_leavesNothingOfAnImport(t *testing.T) {
 	}
 	m.write("etc/edged/imported-tls/server.key", "")
 	m.write("var/lib/edged/stranded/set", "")
+	m.write("var/lib/edged-disk/.data-dir", "")
 	if said := m.purge(); said != "" {
 		t.Errorf("the purge says: %s", said)
 	}
-	for _, name := range []string{"etc/edged", "var/lib/edged", "var/lib/misc/edged.data-dir"} {
+	for _, name := range []string{"etc/edged", "var/lib/edged", "var/lib/edged-disk", "var/lib/misc/edged.data-dir"} {
 		if m.has(name) {
 			t.Errorf("the purge has left %s", name)
 		}

@@ -105,7 +105,8 @@ stops() {
 cluster() {
 	local i bench
 	systemctl stop edged
-	mv /var/lib/edged /var/lib/alone
+	mkdir /var/lib/alone
+	mv /var/lib/edged* /var/lib/alone/
 	cp "$settings" /run/alone.toml
 	printf '%s\n' 'advertise = "127.0.0.1"' 'bootstrap-expect = 3' 'join = ["127.0.0.1:7946", "127.0.0.1:7947"]' >"$settings"
 	for i in 1 2; do
@@ -130,8 +131,9 @@ cluster() {
 	expect "all leadership was handed over" "$(log_lines 'not all leadership')" 0
 
 	systemctl stop edged other1 other2
-	rm -r /var/lib/edged /var/tmp/other[12]
-	mv /var/lib/alone /var/lib/edged
+	rm -r /var/lib/edged* /var/tmp/other[12]
+	mv /var/lib/alone/* /var/lib/
+	rmdir /var/lib/alone
 	cp /run/alone.toml "$settings"
 	systemctl start edged
 }
