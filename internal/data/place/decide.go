@@ -20,6 +20,8 @@ type facts struct {
 	note         *note // It is nil if there is no note.
 	notePath     string
 	ownDisk      bool // It is what note.OwnDisk would be now.
+	// unreadableNote is the path of a note that exists but cannot be read. Such a note still proves that a node has run.
+	unreadableNote string
 }
 
 // decide returns nil if a node may start.
@@ -41,6 +43,14 @@ func decide(f facts) *Refusal {
 	case noteCounts:
 		what := fmt.Sprintf("data-dir %s holds no data, but %s", f.data, f.whereItWas()) + noNewCluster
 		return f.refusal(what, "For a new cluster")
+	case f.unreadableNote != "":
+		return &Refusal{
+			What: fmt.Sprintf("data-dir %s holds no data, but a node has run on this machine, "+
+				"and the note of where its data is cannot be read", f.data) + noNewCluster,
+			Do: "mount the disk with the data, or correct data-dir. " +
+				fmt.Sprintf("For a new cluster, delete %s and start edged", f.unreadableNote),
+			AwaitsDisk: true,
+		}
 	}
 	return nil
 }

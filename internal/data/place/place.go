@@ -72,12 +72,17 @@ func (s Service) Check() error {
 func (s Service) gather() facts {
 	f := facts{Service: s, found: look(s.data), stateHasNode: look(s.state).occupied}
 	for _, home := range []string{s.state, s.beside()} {
+		path := filepath.Join(home, noteFile.Name)
+		if _, err := os.Lstat(path); err != nil {
+			continue
+		}
 		noted, err := noteFile.Load(env.OnDisk(home))
-		if err != nil {
-			continue // A note that cannot be read proves nothing, and the next start replaces it.
+		if err != nil || noted.Dir == "" {
+			f.unreadableNote = path
+			continue
 		}
 		f.note = &noted
-		f.notePath = filepath.Join(home, noteFile.Name)
+		f.notePath = path
 		f.ownDisk = onOtherDisk(noted.Dir, home)
 		break
 	}

@@ -85,6 +85,20 @@ func TestCheck_awaitsTheDiskUntilTheNoteIsDeleted(t *testing.T) {
 	m.starts(m.ssd)
 }
 
+func TestCheck_awaitsTheDiskAlthoughTheNoteIsDamaged(t *testing.T) {
+	for _, damaged := range []string{"", "\x00\x00\x00\x00", `{"dir":"/mn`, "{}"} {
+		m := newMachine(t)
+		m.starts(m.ssd)
+		m.must(os.WriteFile(m.notePath(), []byte(damaged), 0o600))
+		m.must(os.Rename(m.ssd, m.ssd+".away"))
+		m.refuses(m.ssd, true, "cannot be read", "For a new cluster, delete "+m.notePath())
+		m.refuses(m.state, true, "cannot be read")
+		m.must(os.Rename(m.ssd+".away", m.ssd))
+		m.starts(m.ssd) // This start replaces the note.
+		m.refuses(m.state, false, "set data-dir to "+m.ssd)
+	}
+}
+
 func TestCheck_refusesTheOldCopyButNotAMoveBack(t *testing.T) {
 	m := newMachine(t)
 	m.starts(m.state)
