@@ -15,13 +15,16 @@ import (
 	"edged/transport/peer"
 )
 
+// interfaceSetting is the only setting of a listener that takes the name of an interface.
+const interfaceSetting = "mqtt-listener"
+
 // listen opens the listener of a setting. An address that is not there yet is no error: see package bind.
 func (n *Node) listen(setting, addr string) (net.Listener, error) {
 	cfg := bind.Config{Addr: addr, Listen: n.bindSocket}
 	cfg.Bound = func(ln net.Listener) {
 		n.log.Info("an address is bound", "setting", setting, "addr", ln.Addr().String())
 	}
-	if setting == "mqtt-listener" { // Only this setting takes the name of an interface.
+	if setting == interfaceSetting {
 		cfg.Expand = listener.Resolve
 		cfg.Changes = networkChanges
 	}
@@ -62,13 +65,23 @@ func (n *Node) addListenerFindings(l *findingList) {
 	add := func(setting, addr, cause string) {
 		if cause != "" {
 			what := fmt.Sprintf("nothing listens at %s (%s) yet: %s", addr, setting, cause)
-			l.addAdvised(finding.Address, what, "bring that network up, or correct "+setting+" and restart the node")
+			l.addAdvised(finding.Address, what, adviceForUnbound(setting, addr))
 		}
 	}
 	for _, w := range n.ports.watched {
 		add(w.setting, w.addr, bind.Missing(w.Listener))
 	}
 	add("gossip-addr", n.cfg.GossipAddr, n.gossip.Stats().Unbound)
+}
+
+// adviceForUnbound says what to do about a listener that waits for its address.
+func adviceForUnbound(setting, addr string) string {
+	host, _, _ := net.SplitHostPort(addr) // The settings are checked.
+	if _, err := net.InterfaceByName(host); err == nil && setting != interfaceSetting {
+		const format = "%s is an interface, which only %s takes; write an address into %s and restart the node"
+		return fmt.Sprintf(format, host, interfaceSetting, setting)
+	}
+	return "bring that network up, or correct " + setting + " and restart the node"
 }
 
 // warnOfUnboundListeners logs the listeners that wait for their address.

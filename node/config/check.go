@@ -247,10 +247,16 @@ func splitAddr(addr string) (host string, port uint16, err error) {
 	return host, uint16(n), nil
 }
 
-// misspelt reports whether host has only digits and dots and is no address. (eth0.100 is an interface.)
+// strayCharacters come from a slip of the finger, a pattern, or a placeholder that nobody has filled in.
+const strayCharacters = `,;*?$<>{}()"'\`
+
+// misspelt reports whether host can never be an address or a name, so that a node would wait for it in vain. Such a
+// host has a stray character, or only digits and dots. (eth0.100 is an interface.)
 func misspelt(host string) bool {
-	_, err := netip.ParseAddr(host)
-	return err != nil && host != "" && strings.Trim(host, "0123456789.") == ""
+	if _, err := netip.ParseAddr(host); err == nil || host == "" {
+		return false
+	}
+	return strings.ContainsAny(host, strayCharacters) || strings.Trim(host, "0123456789.") == ""
 }
 
 // wildcard reports whether a listener on host takes connections on every address.

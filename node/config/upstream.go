@@ -37,7 +37,10 @@ const kafkaPort = 9092
 // UpstreamBrokers returns the brokers of Upstream, each as HOST:PORT.
 func (c Config) UpstreamBrokers() (brokers []string) {
 	for _, b := range strings.FieldsFunc(c.Upstream, func(r rune) bool { return r == ',' || r == ' ' }) {
-		brokers = append(brokers, WithPort(b, kafkaPort))
+		if _, _, err := splitAdvertised(b); err == nil { // Validate quotes a malformed address as it was written.
+			b = WithPort(b, kafkaPort)
+		}
+		brokers = append(brokers, b)
 	}
 	return brokers
 }
