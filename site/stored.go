@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/base/resource"
 	"edged/internal/mqtt/queue"
 	"edged/transport/wire"
 )
@@ -47,7 +48,7 @@ func storedIn(topics []wire.Topic, sizes []wire.TopicSize) []Stored {
 		policy := t.Configs["cleanup.policy"]
 		out[i] = Stored{
 			Bytes: -1, Oldest: -1, RetentionMs: -1,
-			Compacted: policy != "" && policy != "delete", Internal: queue.IsOwn(t.Name) || t.Name == "__groups",
+			Compacted: policy != "" && policy != "delete", Internal: isInternal(t.Name),
 		}
 		if s, ok := byID[t.ID]; ok {
 			out[i].Bytes, out[i].Oldest = s.Bytes, s.Oldest
@@ -57,6 +58,11 @@ func storedIn(topics []wire.Topic, sizes []wire.TopicSize) []Stored {
 		}
 	}
 	return out
+}
+
+// isInternal reports whether a topic holds the cluster's own state.
+func isInternal(topic string) bool {
+	return queue.IsOwn(topic) || topic == "__groups" || topic == resource.ClockTopic
 }
 
 // withoutInternal returns a new slice with the topics of users.

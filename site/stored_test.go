@@ -18,3 +18,10 @@ func TestStored_followsThePolicyAndIgnoresAnEarlierTopicOfTheName(t *testing.T) 
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
+
+func TestStoredIn_marksTheCorrectionsOfTimestampsAsInternal(t *testing.T) {
+	got := storedIn([]wire.Topic{{Name: "__clock"}, {Name: "clock"}}, nil)
+	if !got[0].Internal || got[1].Internal {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/base/resource"
 	"edged/internal/base/when"
 	"edged/internal/data/backup"
 	"edged/internal/data/lastbackup"
@@ -57,7 +58,7 @@ func describeBackup(dir string, m *backup.Manifest) backupJSON {
 	out := backupJSON{Dir: dir, Cluster: m.Cluster, ClusterID: m.ClusterID, Time: m.Time, Bytes: m.Bytes()}
 	out.Warnings, out.Kept = []string{}, []backup.Kept{}
 	for _, t := range m.Topics {
-		if !queue.IsOwn(t.Name) {
+		if !queue.IsOwn(t.Name) && t.Name != resource.ClockTopic {
 			out.Topics, out.Partitions = out.Topics+1, out.Partitions+len(t.Partitions)
 		}
 	}

@@ -31,10 +31,10 @@ const (
 )
 
 // IsOwnersData reports whether the records of a topic can be stranded. The other topics hold what edged computes from
-// the owner's records, or the state of sessions and consumer groups.
+// the owner's records, the state of sessions and consumer groups, or corrections of timestamps, which name offsets.
 func IsOwnersData(topic string) bool {
 	switch topic {
-	case "__groups", "__mqtt", "__mqtt_queue":
+	case "__groups", "__mqtt", "__mqtt_queue", resource.ClockTopic:
 		return false
 	}
 	return !resource.IsSummaries(topic)

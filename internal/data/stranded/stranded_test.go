@@ -235,3 +235,10 @@ func TestBatches_namesAFileThatIsCutShort(t *testing.T) {
 		}
 	}
 }
+
+// No client can write a correction, so an owner could never put such records back.
+func TestIsOwnersData_leavesOutTheCorrectionsOfTimestamps(t *testing.T) {
+	if IsOwnersData("__clock") {
+		t.Error("the corrections of timestamps count as the owner's records")
+	}
+}
