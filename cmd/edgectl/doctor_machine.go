@@ -191,7 +191,9 @@ func checkDisk(f *findings, m machine, dir string, asked bool) {
 	}
 	if err != nil {
 		if asked {
-			f.add("disk", here, verdictFailure, err.Error(), "start edged, which creates the directory, or name another one with --data-dir")
+			do := "if the data is on another disk, mount that disk. A new node creates the directory at its " +
+				"first start; --data-dir names another directory"
+			f.add("disk", here, verdictFailure, err.Error(), do)
 		}
 		return
 	}

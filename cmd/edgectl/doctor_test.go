@@ -140,6 +140,9 @@ func TestDoctor_syncsAndLeavesNothingBehind(t *testing.T) {
 	if verdict, _ := verdictOf(f, "disk"); verdict != verdictFailure {
 		t.Errorf("a directory that is not there: %+v", f.all)
 	}
+	if do := f.all[0].Do; !strings.Contains(do, "mount that disk") {
+		t.Errorf("the advice overlooks a disk that is not mounted: %q", do)
+	}
 }
 
 // A cluster's key that only edged may read is as it should be.
