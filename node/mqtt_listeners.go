@@ -67,7 +67,8 @@ func (n *Node) listenMQTTAddr() error {
 	if len(n.cfg.MQTTListeners) > 0 {
 		serves = "MQTT only at mqtt-listener"
 	}
-	text := fmt.Sprintf("another program has the port %s, so this node serves %s; stop that program, or choose another port with --mqtt-addr", n.cfg.MQTTAddr, serves)
+	text := fmt.Sprintf("another program has the port %s, so this node serves %s; "+
+		"stop that program and restart this node, or choose another port with --mqtt-addr", n.cfg.MQTTAddr, serves)
 	n.log.Warn(text)
 	n.health.problems.add(text)
 	return nil

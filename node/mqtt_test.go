@@ -331,6 +331,9 @@ func TestMQTT_defaultPortTaken(t *testing.T) {
 		if all := strings.Join(n.describeSelf().Problems, "\n"); !strings.Contains(all, "serves no MQTT") || n.describeSelf().MQTT != "off" {
 			t.Errorf("%q, %q", all, n.describeSelf().MQTT)
 		}
+		if all := strings.Join(n.describeSelf().Problems, "\n"); !strings.Contains(all, "restart this node") {
+			t.Errorf("the advice lacks the restart, without which the node does not take the port: %q", all)
+		}
 	})
 }
 
