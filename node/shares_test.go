@@ -205,7 +205,10 @@ func (s *siege) goOn() {
 	if _ = l.Close(); err != nil {
 		s.Errorf("after %v: %v", time.Since(began), err)
 	}
-	nc, err := s.node.ports.trust.DialNode(within(s.T), s.node.Addrs().Native)
+	nc, err := dialAt(s.node.Addrs().Native)
+	if err == nil { // The node's own certificate stands in for that of another node.
+		nc, err = s.node.ports.trust.Keys().DialNode(within(s.T), nc)
+	}
 	if err == nil {
 		err = nativeAsk(&link{Conn: nc, in: bufio.NewReader(nc)}, portProtocols["native"].hello, &wire.HelloInfo{})
 		_ = nc.Close()
