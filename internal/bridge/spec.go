@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"edged/charset"
+	"edged/internal/base/filter"
 	"edged/internal/base/keyfile"
 	"edged/transport/mqtt"
 	"edged/units"
@@ -45,6 +47,8 @@ type Spec struct {
 	// CleanSession makes the remote broker forget the subscriptions, and queue nothing, while the bridge is away.
 	CleanSession bool
 	Out, In      Rules
+	// AtMostOnce has the indexes of the rules of In that have QoS 0. The other rules have QoS 1. See SubscriptionQoS.
+	AtMostOnce []int
 	// Retain keeps the retain flag of outgoing messages. Without it they leave as plain messages.
 	Retain bool
 	// SkipOldRetained keeps a new bridge from sending the values that were retained before it existed.
@@ -69,6 +73,18 @@ func (s *Spec) remoteTopic(msg *Message) (string, bool) {
 		return "", false
 	}
 	return s.Out.ToRemote(msg.Topic)
+}
+
+// SubscriptionQoS returns the QoS with which the bridge subscribes to a filter of the remote broker. One subscription
+// serves all the in rules that its filter includes, so it has the highest QoS of those rules.
+func (s *Spec) SubscriptionQoS(remoteFilter string) byte {
+	for i, r := range s.In {
+		served := r.RemoteFilter() == remoteFilter || filter.Covers(remoteFilter, r.RemoteFilter())
+		if served && !slices.Contains(s.AtMostOnce, i) {
+			return 1
+		}
+	}
+	return 0
 }
 
 // Rule chooses topics and renames them, as a topic line of mosquitto does: Local+Filter here is Remote+Filter there.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -186,17 +187,39 @@ func (s *Spec) takeRules(e Entry) error {
 			return fmt.Errorf("%s has %d rules; at most %d are allowed, so join some with wildcards", direction, n, MaxRules)
 		}
 		for _, text := range e.Options[direction] {
-			r, err := ParseRule(text, direction == "out")
-			if err != nil {
+			if err := s.addRule(text, direction == "out"); err != nil {
 				return fmt.Errorf("%s is %.80q: %w", direction, text, err)
-			}
-			if direction == "out" {
-				s.Out = append(s.Out, r)
-			} else {
-				s.In = append(s.In, r)
 			}
 		}
 	}
+	return nil
+}
+
+// qosSuffix matches the end of a rule such as "commands/# qos 0".
+var qosSuffix = regexp.MustCompile(`(?i)\s+qos\s*=?\s*(\d)\s*$`)
+
+// addRule reads a rule that may end with its QoS.
+func (s *Spec) addRule(text string, out bool) error {
+	qos := "1"
+	if suffix := qosSuffix.FindStringSubmatch(text); suffix != nil {
+		text = strings.TrimSuffix(text, suffix[0])
+		qos = suffix[1]
+	}
+	r, err := ParseRule(text, out)
+	switch {
+	case err != nil:
+		return err
+	case out && qos != "1":
+		return errors.New("a bridge always sends with QoS 1; only an in rule can have qos 0")
+	case out:
+		s.Out = append(s.Out, r)
+		return nil
+	case qos == "0":
+		s.AtMostOnce = append(s.AtMostOnce, len(s.In))
+	case qos != "1":
+		return errors.New("an in rule has qos 0 or qos 1")
+	}
+	s.In = append(s.In, r)
 	return nil
 }
 

@@ -43,6 +43,8 @@ func TestParse_namesTheCauseAndNoSecret(t *testing.T) {
 		"address=a out=a/#/b":                              "write one filter",
 		"address=a out=a/+->b/#":                           "from the first wildcard",
 		"address=a out=$SYS/#":                             "not stored",
+		`address=a out="a qos 0"`:                          "only an in rule",
+		`address=a in="a qos 2"`:                           "qos 0 or qos 1",
 		"address=a in=$share/g/a":                          "$share/sites",
 		"address=a in=a/b/c/d/e/f/g/h/i limits=aws":        "7 slashes",
 		"address=a" + strings.Repeat(" out=a", MaxRules+1): "at most 64",
@@ -72,6 +74,23 @@ func TestRules_renameBothWays(t *testing.T) {
 	shared, err := ParseRule("$share/g/jobs/# -> j/#", false)
 	if to, _ := (Rules{shared}).ToLocal("jobs/1"); err != nil || to != "j/1" {
 		t.Errorf("%q, %v", to, err)
+	}
+}
+
+func TestSubscriptionQoS_isTheHighestOfTheRulesThatAFilterServes(t *testing.T) {
+	s, err := Parse(`c address=a in="a/# -> b/# qos 0" in="c QoS=0" in=d in="e qos 1" in="f/# qos 0" in=f/g
+		in="$share/g/h -> h qos 0" in="$share/g/j -> j" in="i qos 0 qos 1"`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wanted := map[string]byte{"a/#": 0, "c": 0, "d": 1, "e": 1, "f/#": 1, "$share/g/h": 0, "$share/g/j": 1, "i qos 0": 1}
+	for filter, want := range wanted {
+		if got := s.SubscriptionQoS(filter); got != want {
+			t.Errorf("%s has QoS %d, want %d", filter, got, want)
+		}
+	}
+	if local, _ := s.In.ToLocal("a/x"); local != "b/x" {
+		t.Errorf("a/x comes in as %q", local)
 	}
 }
 

@@ -144,6 +144,9 @@ func (m *Manager) Use(specs []bridge.Spec) {
 		if spec.Relay { // without it the sum is that of older releases
 			b.setup.Sum = record.CRC32C(b.setup.Sum, []byte("relay"))
 		}
+		if len(spec.AtMostOnce) > 0 { // The same holds for rules with QoS 0.
+			b.setup.Sum = record.CRC32C(b.setup.Sum, fmt.Append(nil, spec.AtMostOnce))
+		}
 		for _, gap := range b.gaps {
 			m.Events.Warn(board.EventUpstream, "bridge "+spec.Name+": "+gap)
 		}
