@@ -146,7 +146,7 @@ func connect(ctx context.Context, cfg Config, addr string, try attempt) (*conn, 
 	stop := context.AfterFunc(ctx, c.close)
 	var stream net.Conn = c.paced
 	if keys != nil {
-		keys.ServerName, _, _ = net.SplitHostPort(addr) // the settings are checked
+		expectServer(keys, addr)
 		secure := tls.Client(stream, keys)
 		stream, err = secure, tlsError(addr, secure.Handshake())
 	}
