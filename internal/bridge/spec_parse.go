@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"edged/internal/base/proxy"
+	"edged/internal/base/typo"
 	"edged/transport/mqtt"
 	"edged/units"
 )
@@ -96,6 +97,9 @@ func (s *Spec) takeAddresses(e Entry) (err error) {
 		if !ok {
 			return fmt.Errorf("address is %.80q; write HOST:PORT, such as mqtt.example.com:8883", a)
 		}
+		if host, _, _ := net.SplitHostPort(addr); typo.InHost(host) {
+			return fmt.Errorf("address is %.80q; the host must be an address or a name", a)
+		}
 		s.Addresses = append(s.Addresses, addr)
 	}
 	switch {
@@ -106,8 +110,12 @@ func (s *Spec) takeAddresses(e Entry) (err error) {
 	case len(s.ALPN) > math.MaxUint8:
 		return errors.New("alpn is longer than 255 bytes")
 	}
-	if _, err := proxy.Parse(s.Proxy); err != nil {
+	via, err := proxy.Parse(s.Proxy)
+	if err != nil {
 		return fmt.Errorf("proxy %w", err)
+	}
+	if via != nil && typo.InHost(via.Hostname()) {
+		return errors.New("the host of proxy must be an address or a name")
 	}
 	return nil
 }

@@ -30,6 +30,9 @@ func TestParse_namesTheCauseAndNoSecret(t *testing.T) {
 		"out=#":                                            "address is missing",
 		"address=a":                                        "out and in are missing",
 		"address=ws://a out=#":                             "by TCP or TLS",
+		"address=a,192.168.1.300 out=#":                    `"192.168.1.300"; the host must be`,
+		"address=${HUB}:1883 out=#":                        "the host must be",
+		"address=a out=# proxy=http://10.0.1":              "the host of proxy",
 		"address=a:http out=#":                             "write HOST:PORT",
 		"address=mqtt://u:hidden@a out=#":                  "user and password-file",
 		"address=a out=# password=hidden":                  "password-file",
@@ -83,7 +86,9 @@ func TestSubscriptionQoS_isTheHighestOfTheRulesThatAFilterServes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wanted := map[string]byte{"a/#": 0, "c": 0, "d": 1, "e": 1, "f/#": 1, "$share/g/h": 0, "$share/g/j": 1, "i qos 0": 1}
+	wanted := map[string]byte{
+		"a/#": 0, "c": 0, "d": 1, "e": 1, "f/#": 1, "$share/g/h": 0, "$share/g/j": 1, "i qos 0": 1,
+	}
 	for filter, want := range wanted {
 		if got := s.SubscriptionQoS(filter); got != want {
 			t.Errorf("%s has QoS %d, want %d", filter, got, want)

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"edged/internal/base/secret"
+	"edged/internal/base/typo"
 	"edged/node/board"
 	"edged/units"
 )
@@ -221,7 +222,7 @@ func (v *validator) advertise() {
 	case a == "":
 	case err == nil && (ip.IsUnspecified() || ip.IsMulticast()):
 		v.fault("advertise", "is %s, which nobody can connect to; name an address of this machine", a)
-	case misspelt(a):
+	case typo.InHost(a):
 		v.fault("advertise", "is %q, which is not an address; write four numbers from 0 to 255, such as 192.168.1.5", a)
 	case err != nil && strings.ContainsAny(a, ":/ "):
 		v.fault("advertise", "is %q; write a host without a port, such as 192.168.1.5", a)
@@ -241,22 +242,10 @@ func splitAddr(addr string) (host string, port uint16, err error) {
 	if err != nil {
 		return "", 0, fmt.Errorf("is %q; the port must be a number from 0 to 65535", addr)
 	}
-	if strings.ContainsAny(host, " /") || misspelt(host) {
+	if strings.ContainsAny(host, " /") || typo.InHost(host) {
 		return "", 0, fmt.Errorf("is %q; the host must be an address or a name", addr)
 	}
 	return host, uint16(n), nil
-}
-
-// strayCharacters come from a slip of the finger, a pattern, or a placeholder that nobody has filled in.
-const strayCharacters = `,;*?$<>{}()"'\`
-
-// misspelt reports whether host can never be an address or a name, so that a node would wait for it in vain. Such a
-// host has a stray character, or only digits and dots. (eth0.100 is an interface.)
-func misspelt(host string) bool {
-	if _, err := netip.ParseAddr(host); err == nil || host == "" {
-		return false
-	}
-	return strings.ContainsAny(host, strayCharacters) || strings.Trim(host, "0123456789.") == ""
 }
 
 // wildcard reports whether a listener on host takes connections on every address.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/typo"
 	"edged/metadata"
 )
 
@@ -90,7 +91,7 @@ func checkAdvertised(a string) error {
 		return fmt.Errorf("advertises %q, which names no host; name one that clients can reach", a)
 	case ipErr == nil && (ip.IsUnspecified() || ip.IsMulticast()):
 		return fmt.Errorf("advertises %s, which nobody can connect to; name an address that clients can reach", host)
-	case strings.ContainsAny(host, ",=/ "), misspelt(host):
+	case strings.ContainsAny(host, ",=/ "), typo.InHost(host):
 		return fmt.Errorf("advertises %q; the host must be an address or a name", a)
 	case len(host) > maxKafkaHostBytes:
 		return fmt.Errorf("advertises a host of %d characters; at most %d", len(host), maxKafkaHostBytes)

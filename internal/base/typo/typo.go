@@ -1,4 +1,4 @@
-// Package typo finds the word that a person meant to type.
+// Package typo notices slips of the finger, and finds the word that a person meant to type.
 package typo
 
 import (
