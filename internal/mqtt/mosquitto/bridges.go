@@ -17,12 +17,20 @@ import (
 // bridgePrefix begins the name of the Setting for a bridge. Its value is the line of a bridge.Entry.
 const bridgePrefix = "bridge."
 
+// leastKeepaliveSeconds is what mosquitto makes of a lower keepalive_interval.
+const leastKeepaliveSeconds = 5
+
 // connection is a bridge of mosquitto.
 type connection struct {
 	line      Line
 	addresses []string
 	topics    []Line
 	options   map[string]Line // the other lines, by their present names
+}
+
+// sends reports whether a topic line of the bridge is outgoing.
+func (b *connection) sends() bool {
+	return slices.ContainsFunc(b.topics, func(l Line) bool { return !strings.EqualFold(topicWords(l)[1], "in") })
 }
 
 // formerBridgeOptions has the present name for each name of mosquitto 1.3.
@@ -149,8 +157,11 @@ func (p *planner) bridge(name string, b *connection) (bridge.Entry, error) {
 	}
 	set("client-id", p.conf.remoteClientID(b))
 	set("user", o["remote_username"].Value)
-	if l := o["keepalive_interval"]; l.isSet() {
-		set("keepalive", l.Value+"s")
+	if seconds, err := strconv.Atoi(o["keepalive_interval"].Value); err == nil {
+		set("keepalive", strconv.Itoa(max(seconds, leastKeepaliveSeconds))+"s")
+	}
+	if l := cmp.Or(o["local_cleansession"], o["cleansession"]); isTrue(l) && b.sends() {
+		p.note(l, "outgoing messages wait while the link is down, and are sent later")
 	}
 	switches := map[string]string{"clean-session": "cleansession", "try-private": "try_private", "retain": "bridge_outgoing_retain"}
 	for option, from := range switches {
@@ -191,6 +202,8 @@ func (p *planner) unsupportedBridgeOptions(b *connection) error {
 		case slices.Contains(bridgeOptionsTaken, name), known && l.Value == option.harmless:
 		case option.fatal:
 			return errors.New(option.instead)
+		case name == "bridge_insecure": // The option is set where the name differs, and then the bridge cannot connect.
+			p.lose(l, option.instead)
 		case known:
 			p.note(l, option.instead)
 		default:
@@ -262,9 +275,8 @@ func (p *planner) stateTopic(b *connection) string {
 	if o["notifications"].isSet() && !isTrue(o["notifications"]) {
 		return ""
 	}
-	if l := cmp.Or(o["notification_topic"], o["notifications"], o["notifications_local_only"]); l.isSet() {
-		p.note(l, "local clients get no message about the state of the bridge; edgectl and the metrics show it")
-	}
+	l := cmp.Or(o["notification_topic"], o["notifications"], o["notifications_local_only"], b.line)
+	p.note(l, "local clients get no message about the state of the bridge; edgectl and the metrics show it")
 	if isTrue(o["notifications_local_only"]) {
 		return ""
 	}
@@ -292,15 +304,18 @@ func (p *planner) bridgeTopic(l Line, set func(option, value string)) error {
 			return err
 		}
 	}
+	qos := cmp.Or(words[2], "0")
+	if qos == "0" && rules["in"] != "" {
+		rules["in"] += " qos 0"
+	}
 	for option, rule := range rules {
 		set(option, rule)
 	}
-	switch words[2] {
-	case "1":
-	case "2":
+	switch {
+	case qos == "2":
 		p.note(l, "the bridge uses QoS 1, so a message can arrive twice")
-	default:
-		p.note(l, "the bridge uses QoS 1, so messages wait while the link is down, and are sent later")
+	case qos == "0" && rules["out"] != "":
+		p.note(l, "the bridge sends with QoS 1, so outgoing messages wait while the link is down, and are sent later")
 	}
 	return nil
 }

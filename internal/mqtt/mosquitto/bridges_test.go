@@ -22,13 +22,18 @@ func TestNewPlan_takesOverBridges(t *testing.T) {
 	const begin = "connection up\nremote_clientid id\nnotifications false\naddress b\n"
 	const plain = "up address=b:1883 protocol=3.1.1 client-id=id tls=false skip-old-retained=true "
 	for conf, c := range map[string]struct{ want, note string }{
-		"topic # both 1 # all":                                             {plain + "out=# in=#", ""},
-		"topic t/# out 1 \"\" s/\ntopic # in 1 l/ r/":                      {plain + `out="t/# -> s/t/#" in="r/# -> l/#"`, ""},
-		"topic \"\" both 1 here there":                                     {plain + `out="here -> there" in="there -> here"`, ""},
-		"topic a":                                                          {plain + "out=a", "QoS 1"},
-		"topic a in 1\ntopic $SYS/# out 1":                                 {plain + "in=a", "this line is left out"},
-		"topic a in 1\nround_robin true":                                   {plain + "in=a", "first address"},
-		"topic a in 1\nbridge_psk hidden":                                  {"", "pre-shared keys, so this bridge is left out"},
+		"topic # both 1 # all":                        {plain + "out=# in=#", ""},
+		"topic t/# out 1 \"\" s/\ntopic # in 1 l/ r/": {plain + `out="t/# -> s/t/#" in="r/# -> l/#"`, ""},
+		"topic \"\" both 1 here there":                {plain + `out="here -> there" in="there -> here"`, ""},
+		"topic a":                                     {plain + "out=a", "QoS 1"},
+		"topic a in":                                  {plain + `in="a qos 0"`, ""},
+		"topic # both 0 l/ r/":                        {plain + `out="l/# -> r/#" in="r/# -> l/# qos 0"`, "sends with QoS 1"},
+		"topic a in 2":                                {plain + "in=a", "twice"},
+		"topic a out 1\nlocal_cleansession true":      {plain + "out=a", "are sent later"},
+		"topic a in 1\nkeepalive_interval 0":          {strings.Replace(plain, "skip", "keepalive=5s skip", 1) + "in=a", ""},
+		"topic a in 1\ntopic $SYS/# out 1":            {plain + "in=a", "this line is left out"},
+		"topic a in 1\nround_robin true":              {plain + "in=a", "first address"},
+		"topic a in 1\nbridge_psk hidden":             {"", "pre-shared keys, so this bridge is left out"},
 		"topic a in 1\nusername u\npassword hidden\nbridge_cafile nowhere": {"", "nowhere"},
 		"topic a in 1\naddresses x.iot.eu-west-1.amazonaws.com:443 ::1:1\nbridge_capath /etc/ssl/certs/\nbridge_alpn x\ncleansession true\n" +
 			"bridge_protocol_version mqttv50\ntry_private false\nbridge_outgoing_retain false\nkeepalive_interval 30": {
@@ -51,6 +56,9 @@ func TestNewPlan_keepsTheIdentityAndThePasswordOfABridge(t *testing.T) {
 		"state-topic=$SYS/broker/connection/pi.my.cloud/state out=a"
 	if err != nil || !slices.Equal(bridgesOf(p), []string{want}) || c.BridgeSessions()["local.pi.my.cloud"] != "my-cloud" {
 		t.Errorf("%q, %v, %v", bridgesOf(p), c.BridgeSessions(), err)
+	}
+	if notes := fmt.Sprint(p.Notes); !strings.Contains(notes, "no message about the state of the bridge") {
+		t.Errorf("nothing tells that mosquitto's default notifications end: %s", notes)
 	}
 	p, err = planOf(t, "m.conf", map[string]string{
 		"m.conf": "connection c\naddress b\ntopic a\nremote_username u\nremote_password #hidden #x",

@@ -115,7 +115,7 @@ func TestNewPlan(t *testing.T) {
 			files: map[string]string{"pw": passwd + "bob:" + secret7, "acl": "pattern read #\npattern deny s/#\nuser ann\ntopic read s/#"},
 			want:  ":1883 tls=off anonymous=no | ann, bob | * r ~#, * no r ~s/#, * no w ~s/#, ann r s/# |"},
 		"the $ topics of a bridge": {conf: "connection up\naddress b\ntopic $aws/things/# both 1\ntopic # out 1 a/ $far/",
-			want: "127.0.0.1:1883 tls=off anonymous=all | | " + anonymous + " |"},
+			want: "127.0.0.1:1883 tls=off anonymous=all | | " + anonymous + " | m.conf:1"},
 		"listeners that disagree have rule sets": {
 			conf:  "per_listener_settings true\nlistener 1883 localhost\nallow_anonymous true\npassword_file pw\nlistener 1884\npassword_file pw\nacl_file acl",
 			files: map[string]string{"pw": passwd, "acl": "user ann\ntopic read a/+"},
@@ -156,7 +156,7 @@ func TestNewPlan(t *testing.T) {
 			want: "| | | m.conf:3, m.conf:5, m.conf:7, m.conf:8, m.conf:9"},
 		"prefixes of ids": {conf: "listener 1883\nallow_anonymous true\nclientid_prefixes x-", want: ":1883 tls=off anonymous=no | | | m.conf:3"},
 		"the notes about a bridge show no password": {conf: "connection up\naddress b:1883\ntopic # both 0\nremote_password hidden\nbridge_insecure true\nnovelty hidden",
-			want: "127.0.0.1:1883 tls=off anonymous=all | | " + anonymous + " | m.conf:3, m.conf:5, m.conf:6"},
+			want: "127.0.0.1:1883 tls=off anonymous=all | | " + anonymous + " | m.conf:1, m.conf:3, m.conf:5, m.conf:6"},
 		"unusable passwords": {conf: "listener 1883\npassword_file pw", files: map[string]string{"pw": "bob:hidden\nhidden\n*:" + secret7},
 			want: ":1883 tls=off anonymous=no | | | pw:1, pw:2, pw:3"},
 	} {
