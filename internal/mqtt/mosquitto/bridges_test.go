@@ -22,23 +22,24 @@ func TestNewPlan_takesOverBridges(t *testing.T) {
 	const begin = "connection up\nremote_clientid id\nnotifications false\naddress b\n"
 	const plain = "up address=b:1883 protocol=3.1.1 client-id=id tls=false skip-old-retained=true "
 	for conf, c := range map[string]struct{ want, note string }{
-		"topic # both 1 # all":                        {plain + "out=# in=#", ""},
-		"topic t/# out 1 \"\" s/\ntopic # in 1 l/ r/": {plain + `out="t/# -> s/t/#" in="r/# -> l/#"`, ""},
-		"topic \"\" both 1 here there":                {plain + `out="here -> there" in="there -> here"`, ""},
-		"topic a":                                     {plain + "out=a", "QoS 1"},
-		"topic a in":                                  {plain + `in="a qos 0"`, ""},
-		"topic # both 0 l/ r/":                        {plain + `out="l/# -> r/#" in="r/# -> l/# qos 0"`, "sends with QoS 1"},
-		"topic a in 2":                                {plain + "in=a", "twice"},
-		"topic a out 1\nlocal_cleansession true":      {plain + "out=a", "are sent later"},
-		"topic a in 1\nkeepalive_interval 0":          {strings.Replace(plain, "skip", "keepalive=5s skip", 1) + "in=a", ""},
-		"topic a in 1\ntopic $SYS/# out 1":            {plain + "in=a", "this line is left out"},
-		"topic a in 1\nround_robin true":              {plain + "in=a", "first address"},
-		"topic a in 1\nbridge_psk hidden":             {"", "pre-shared keys, so this bridge is left out"},
+		"topic # both 1 # all":                                             {plain + "out=# in=#", ""},
+		"topic t/# out 1 \"\" s/\ntopic # in 1 l/ r/":                      {plain + `out="t/# -> s/t/#" in="r/# -> l/#"`, ""},
+		"topic \"\" both 1 here there":                                     {plain + `out="here -> there" in="there -> here"`, ""},
+		"topic a":                                                          {plain + "out=a", "QoS 1"},
+		"topic a in 1\ntopic $SYS/# out 1":                                 {plain + "in=a", "this line is left out"},
+		"topic a in 1\nround_robin true":                                   {plain + "in=a", "first address"},
+		"topic a in 1\nbridge_psk hidden":                                  {"", "pre-shared keys, so this bridge is left out"},
 		"topic a in 1\nusername u\npassword hidden\nbridge_cafile nowhere": {"", "nowhere"},
 		"topic a in 1\naddresses x.iot.eu-west-1.amazonaws.com:443 ::1:1\nbridge_capath /etc/ssl/certs/\nbridge_alpn x\ncleansession true\n" +
 			"bridge_protocol_version mqttv50\ntry_private false\nbridge_outgoing_retain false\nkeepalive_interval 30": {
 			"up address=x.iot.eu-west-1.amazonaws.com:443 address=[::1]:1 protocol=5 client-id=id tls=true alpn=x keepalive=30s " +
 				"clean-session=true try-private=false retain=false skip-old-retained=true limits=aws in=a", ""},
+
+		"topic a in":                             {plain + `in="a qos 0"`, ""},
+		"topic # both 0 l/ r/":                   {plain + `out="l/# -> r/#" in="r/# -> l/# qos 0"`, "sends with QoS 1"},
+		"topic a in 2":                           {plain + "in=a", "twice"},
+		"topic a out 1\nlocal_cleansession true": {plain + "out=a", "are sent later"},
+		"topic a in 1\nkeepalive_interval 0":     {strings.Replace(plain, "skip", "keepalive=5s skip", 1) + "in=a", ""},
 	} {
 		p, err := planOf(t, "m.conf", map[string]string{"m.conf": begin + conf})
 		got, notes := strings.Join(bridgesOf(p), ""), fmt.Sprint(p.Notes)

@@ -156,7 +156,8 @@ func TestNewPlan(t *testing.T) {
 			want: "| | | m.conf:3, m.conf:5, m.conf:7, m.conf:8, m.conf:9"},
 		"prefixes of ids": {conf: "listener 1883\nallow_anonymous true\nclientid_prefixes x-", want: ":1883 tls=off anonymous=no | | | m.conf:3"},
 		"the notes about a bridge show no password": {conf: "connection up\naddress b:1883\ntopic # both 0\nremote_password hidden\nbridge_insecure true\nnovelty hidden",
-			want: "127.0.0.1:1883 tls=off anonymous=all | | " + anonymous + " | m.conf:1, m.conf:3, m.conf:5, m.conf:6"},
+			want: "127.0.0.1:1883 tls=off anonymous=all | | " + anonymous +
+				" | m.conf:1, m.conf:3, m.conf:5, m.conf:6"},
 		"unusable passwords": {conf: "listener 1883\npassword_file pw", files: map[string]string{"pw": "bob:hidden\nhidden\n*:" + secret7},
 			want: ":1883 tls=off anonymous=no | | | pw:1, pw:2, pw:3"},
 	} {
