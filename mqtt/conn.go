@@ -241,6 +241,13 @@ func (c *conn) close(reason error) {
 	c.s.OnClose(reason)
 }
 
+// stop ends the connection once the publishes that it has taken are acknowledged.
+func (c *conn) stop() {
+	c.lock()
+	defer c.unlock()
+	c.s.OnStop(errStopping)
+}
+
 // fence ends a connection that no longer has its session.
 func (c *conn) fence(reason error) {
 	c.lock()

@@ -70,6 +70,12 @@ import (
 const (
 	// closeTimeout bounds how long Close waits for the cluster.
 	closeTimeout = 3 * time.Second
+	// lastAckTimeout is the part of closeTimeout in which connections stay open for their acknowledgements.
+	lastAckTimeout = 2 * time.Second
+	// hangUpTimeout is the part of closeTimeout in which clients may read their last packets. Close looks for their
+	// end every hangUpPoll.
+	hangUpTimeout = 500 * time.Millisecond
+	hangUpPoll    = 5 * time.Millisecond
 	// MaxPacket is the size of the largest packet that a topic with the default max.message.bytes takes; see Config.Packet.
 	MaxPacket = mqttsession.UsualPacket
 )
@@ -402,22 +408,43 @@ func (s *Server) admit(nc net.Conn, who identity) *conn {
 	return c
 }
 
-// Close ends all connections. It waits up to closeTimeout until their sessions and messages are stored and their wills published. The
-// other nodes do the rest, or this one after its next start.
+// awaitHangUps waits until the clients have closed their connections. A client that still sends would otherwise get a
+// reset, and drop the acknowledgements that it has not read.
+func (s *Server) awaitHangUps(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, hangUpTimeout)
+	defer cancel()
+	for s.clients.Len() > 0 {
+		if !progress.Sleep(ctx, hangUpPoll) {
+			return
+		}
+	}
+}
+
+// Close ends all connections, each after the acknowledgements that it owes. It waits up to closeTimeout until their
+// sessions and messages are stored and their wills published. The other nodes do the rest, or this one after its next
+// start.
 func (s *Server) Close() {
 	h := s.hub
 	h.mu.Lock()
 	h.closing = true
 	h.mu.Unlock()
-	for _, c := range h.connected() {
-		c.close(errStopping)
+	conns := h.connected()
+	for _, c := range conns {
+		c.stop()
 	}
+	overdue := time.AfterFunc(lastAckTimeout, func() {
+		for _, c := range conns {
+			c.close(errStopping)
+		}
+	})
+	defer overdue.Stop()
 	ctx, cancel := context.WithTimeout(s.ctx, closeTimeout)
 	defer cancel()
 	s.flushOwn(StateTopic)
 	_ = h.waitUntil(ctx, func() bool { return len(h.conns)+len(h.sharedSubs) == 0 && s.janitor.idleLocked() })
 	s.appender.drain(ctx, nil)
 	s.retainer.drain(ctx)
+	s.awaitHangUps(ctx)
 	s.cancel()
 	s.appender.close()
 	s.clients.Close()

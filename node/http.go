@@ -16,7 +16,7 @@ import (
 	"edged/web"
 )
 
-// serveHTTP serves health, metrics, profiles, records and the page for people until the node stops.
+// serveHTTP starts to serve health, metrics, profiles, records and the page for people, until the node stops.
 func (n *Node) serveHTTP() {
 	mux := http.NewServeMux()
 	sites := origin.Policy{Hosts: n.hostNames, Origins: n.cfg.HTTPOrigins}
@@ -40,17 +40,21 @@ func (n *Node) serveHTTP() {
 			return web.WithCaller(ctx, n.ports.trust.Caller(nc).Who)
 		},
 	}
-	ln := chanListener{n.ports.http, make(chan net.Conn), n.ctx.Done()}
+	n.ports.httpServer = s
+	accepting, stopAccepting := context.WithCancel(n.ctx)
+	ln := chanListener{n.ports.http, make(chan net.Conn), accepting.Done(), stopAccepting}
 	accept := transport.New(transport.Config{
 		MaxConns: n.memory.conns, Limited: n.limitedAt, Logger: n.log, Secure: n.auditCertificates("HTTP", n.secureHTTP),
 		Route: func([4]byte) transport.Handler { return ln.deliver },
 	})
 	n.wg.Go(func() { _ = accept.Serve(n.ports.http) })
-	defer accept.Close()
 	context.AfterFunc(n.ctx, func() { n.ports.web.Close(); _ = s.Close() }) // never stopped: Serve may see the end first
-	if err := s.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
-		n.log.Error("http", "err", err)
-	}
+	n.wg.Go(func() {
+		defer accept.Close()
+		if err := s.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
+			n.log.Error("http", "err", err)
+		}
+	})
 }
 
 // secureHTTP runs the TLS handshake for clients that start one. It demands no certificate: requireCertificate does that
@@ -67,6 +71,13 @@ type chanListener struct {
 	net.Listener
 	conns chan net.Conn
 	done  <-chan struct{}
+	end   func() // closes done
+}
+
+// Close ends Accept too, because http.Server.Shutdown waits for that.
+func (h chanListener) Close() error {
+	h.end()
+	return h.Listener.Close()
 }
 
 func (h chanListener) Accept() (net.Conn, error) {

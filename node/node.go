@@ -522,7 +522,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.serveKafka()
 	n.serveMQTT()
-	n.wg.Go(func() { n.serveHTTP() })
+	n.serveHTTP()
 	for _, run := range n.parts() {
 		n.wg.Go(func() { run(n.ctx) })
 	}
@@ -544,7 +544,7 @@ func (n *Node) Run(ctx context.Context) error {
 	return n.stop()
 }
 
-// stop undoes the start in the opposite order: hand over, leave, stop accepting, close.
+// stop undoes the start in the opposite order: hand over, leave, answer the requests in hand, close.
 func (n *Node) stop() error {
 	n.opts.Status("handing leadership over")
 	n.placement.AwaitPartner(n.ctx)
@@ -561,6 +561,9 @@ func (n *Node) stop() error {
 	n.opts.Status("leaving")
 	n.gossip.Leave(time.Second)
 	n.opts.Status("stopping")
+	if n.failure() == nil { // A failed node has closed its links, so no answer would come.
+		n.drainClients()
+	}
 	n.cancel()
 	failed := n.failure()
 	n.uplink.Close()

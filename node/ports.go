@@ -12,6 +12,7 @@ import (
 	"edged/node/board"
 	"fmt"
 	"net"
+	"net/http"
 	"sync/atomic"
 	"time"
 
@@ -42,6 +43,7 @@ type ports struct {
 	wire        *wire.Server
 	kafkaServer *kafka.Server
 	web         *web.Server
+	httpServer  *http.Server      // nil before Run
 	mqtt        []mqttListener    // that of mqtt-addr first
 	mqttAccept  *transport.Server // of all of them; nil if there is none
 	mqttServer  *mqtt.Server

@@ -32,10 +32,11 @@ const virtualEnv = "EDGED_TEST_VIRTUAL"
 // test must not depend on the minute at which somebody runs it.
 const virtualMinute = 20 * time.Minute
 
-// The machine of a virtual test. Both are nil in real time.
+// The machine of a virtual test. All are nil in real time.
 var (
-	virtualHost *memnet.Host
-	virtualDisk vfs.FS
+	virtualNetwork *memnet.Network
+	virtualHost    *memnet.Host
+	virtualDisk    vfs.FS
 )
 
 // virtual runs the body of a test in a synctest bubble. Its nodes and clients use a network and a disk in memory.
@@ -51,7 +52,8 @@ func virtual(t *testing.T, body func(*testing.T)) {
 	today := time.Now().Truncate(time.Hour).Add(time.Hour + virtualMinute)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(today)) // a bubble starts in the year 2000
-		virtualHost, virtualDisk, waitTimeout = memnet.New().Host("127.0.0.1"), vfs.NewMem(), 20*time.Second
+		virtualNetwork = memnet.New()
+		virtualHost, virtualDisk, waitTimeout = virtualNetwork.Host("127.0.0.1"), vfs.NewMem(), 20*time.Second
 		http.DefaultTransport = &http.Transport{DialContext: dialContext}
 		t.Cleanup(func() {
 			virtualHost.Kill()

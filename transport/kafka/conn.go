@@ -104,6 +104,11 @@ type conn struct {
 		producing  int64   // bytes of produces without an answer
 		inline     bool    // the reader runs the only request inline, and will check for its response
 		closed     bool    // the writer is gone: answers are dropped
+
+		// lastAnswer is when the last owed answer was made, and acknowledged is true once a produce has had an answer.
+		// See drain.go.
+		lastAnswer   time.Time
+		acknowledged bool
 	}
 }
 
@@ -149,6 +154,9 @@ func (c *conn) Stranger() bool { return c.Standing().Stranger }
 func (c *conn) run() {
 	go c.writeLoop()
 	err := c.readLoop()
+	if errors.Is(err, errDraining) && c.needsDrain() {
+		c.discardRequests()
+	}
 	var b *protocolError
 	if errors.As(err, &b) {
 		c.fail(b.reason, b.err)
@@ -346,6 +354,10 @@ func (c *conn) awaitBody(r *bufio.Reader, size int32) error {
 func (c *conn) await(q *call) error {
 	for {
 		c.mu.Lock()
+		if c.s.draining.Load() { // Under mu, so that Drain sees each request that has passed.
+			c.mu.Unlock()
+			return errDraining
+		}
 		ok := c.mu.unanswered == 0
 		if q.isProduce() {
 			ok = ok || !c.mu.serial && c.mu.producing+int64(q.size) <= produceWindow
@@ -394,6 +406,7 @@ func (c *conn) complete(q *call) {
 func (c *conn) markDone(q *call) (inline bool) {
 	c.mu.Lock()
 	q.done = true
+	c.noteAnswerLocked(q)
 	c.mu.unanswered--
 	if q.isProduce() {
 		c.mu.producing -= int64(q.size)

@@ -168,6 +168,7 @@ type Server struct {
 	// sessionParts counts the partitions of all fetch sessions.
 	sessionParts atomic.Int32
 	producing    atomic.Int32 // requests without an answer
+	draining     atomic.Bool  // set by Drain
 }
 
 // NewServer makes a server. It starts nothing.
@@ -221,7 +222,7 @@ func (s *Server) serve(c *conn) {
 }
 
 // Close ends all connections and waits until they are gone. Produces that the broker has not
-// answered yet go on; their answers are dropped. It may be called again.
+// answered yet go on; their answers are dropped, unless Drain came first. It may be called again.
 func (s *Server) Close() error {
 	s.clients.Close()
 	return nil

@@ -73,6 +73,22 @@ func (s *Session) OnClose(reason error) {
 	s.advanceInbound()
 }
 
+// OnStop says that the node stops. The session takes no further publish with QoS 1 or 2, and ends the connection once it
+// has acknowledged the earlier publishes. Otherwise the client would send stored messages again.
+func (s *Session) OnStop(reason *mqtt.Error) {
+	if s.Phase != Online {
+		s.OnClose(reason)
+		return
+	}
+	s.In.stopReason = reason
+	s.advanceInbound()
+}
+
+// readyToStop reports whether OnStop has nothing more to wait for.
+func (s *Session) readyToStop() bool {
+	return s.Phase == Online && s.In.stopReason != nil && s.In.Unacked == 0
+}
+
 // OnSuperseded says that the client's next connection waits for this connection to end. If unfinished writes delay the
 // end, an update tells the next connection to go on waiting.
 func (s *Session) OnSuperseded() {

@@ -38,6 +38,8 @@ type Inbound struct {
 	Unacked int
 	// Aborted is true once the session has given up its waiting publishes. The conn copies it to Publisher.Aborted.
 	Aborted bool
+	// stopReason is set by OnStop. The connection ends with it once Unacked is 0.
+	stopReason *mqtt.Error
 	// searching is true from an effects.Search until OnSearched.
 	searching bool
 	// partitions holds how many partitions each log topic had at the client's last write. No entry means one partition.
@@ -67,7 +69,7 @@ type Inbound struct {
 
 // TakesPublish reports whether the session takes another publish with QoS 1 or 2. Until it does, the conn stops
 // reading, which slows the client down.
-func (s *Session) TakesPublish() bool { return s.In.Unacked < Window }
+func (s *Session) TakesPublish() bool { return s.In.Unacked < Window && s.In.stopReason == nil }
 
 // Settled reports whether all publishes of the client have their results.
 func (s *Session) Settled() bool { return s.In.writing == 0 && s.In.started == len(s.In.queue) }
@@ -107,6 +109,10 @@ func (s *Session) finish(p *Publish) { s.fx.Finished = append(s.fx.Finished, p) 
 func (s *Session) advanceInbound() {
 	s.startWrites()
 	s.acknowledgeDone()
+	if s.readyToStop() {
+		s.OnClose(s.In.stopReason) // OnClose leads here again.
+		return
+	}
 	if s.Phase == draining && (s.Settled() || mqttmsg.FaultWillOvertakes) {
 		s.finishDraining()
 	}
