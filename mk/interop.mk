@@ -49,6 +49,10 @@ interop-mqtt-cuts: ## let leaders die, freeze and lose their cable under 100 MQT
 interop-mqtt-links: ## drop the links of 200 real MQTT clients at random while nodes are killed (FOR=10m)
 	cd test/interop && FOR=$(or $(FOR),10m) go test -count=1 -timeout 0 -run 'TestMQTTLinks$$' -v .
 
+.PHONY: interop-bridge
+interop-bridge: ## tell stories of faults to edged's bridge and to mosquitto's, and compare the outcomes (STORIES=40)
+	cd test/interop && STORIES=$(or $(STORIES),40) go test -count=1 -timeout 0 -run 'TestBridgeStories$$' .
+
 .PHONY: bench-mqtt
 bench-mqtt: ## serve the same MQTT clients by edged, mosquitto and NATS, and print a table
 	cd test/interop && PEERS=1 go test -count=1 -timeout $(TIMEOUT) -run 'TestMQTTPeers$$' -v .

@@ -13,6 +13,7 @@
 //	make interop-ports                  both ports of a node beside each other
 //	make interop-mqtt-cuts              100 MQTT clients while leaders vanish
 //	make interop-mqtt-links FOR=10m     200 real MQTT clients whose links drop while nodes are killed
+//	make interop-bridge STORIES=40      edged's bridge beside mosquitto's, in seeded stories of faults
 //	make bench-mqtt                     MQTT beside mosquitto and NATS
 //
 // It is a module of its own, so that the clients stay out of edged's. Each has a folder with a
