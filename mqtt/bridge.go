@@ -41,32 +41,22 @@ func (b BridgeEnd) Open(ctx context.Context) error {
 	return b.Server.ready(ctx)
 }
 
-// SetBridge tells the server how to ask a bridge of this node whether it would send a message of a topic as soon as the
-// log has it. Such a message does not wait for Config.Flush. A later call with the same name replaces awaits, which
-// must not block.
-func (s *Server) SetBridge(name string, awaits func(topic string) bool) {
-	s.hub.bridges.Store(name, awaits)
-}
-
-// flushForBridges has the node of a live message write it now, if a bridge of this node would send it. Bridges read only the log.
-func (h *hub) flushForBridges(m *mqttmsg.Message, own bool) {
-	awaited := false
-	h.bridges.Range(func(_, awaits any) bool {
-		awaited = awaits.(func(topic string) bool)(m.TopicName)
-		return !awaited
-	})
-	switch s := h.srv; {
-	case !awaited, m.Live.Unstored:
-	case own:
-		s.flushOwn(m.Topic)
-	case s.cfg.Broadcast != nil:
-		s.cfg.Broadcast(func() []byte { return append([]byte{frameFlush}, m.Topic...) })
-	}
-}
+// SetBridge does nothing.
+//
+// Deprecated: A bridge sends a message with QoS 0 when the log has it, after Config.Flush.
+func (s *Server) SetBridge(name string, awaits func(topic string) bool) {}
 
 func (b BridgeEnd) message(m *mqttmsg.Message, topic string, at record.Offset) bridge.Message {
 	return bridge.Message{Offset: at, Time: m.Time, Topic: topic, Payload: m.Payload, Retain: m.Retain, Properties: m.Properties,
-		Bridged: strings.HasPrefix(m.From, bridgeClient), ByOther: m.From != bridgeClient+b.Name}
+		Bridged: strings.HasPrefix(m.From, bridgeClient), ByOther: m.From != bridgeClient+b.Name,
+		AtMostOnce: m.QoS == 0}
+}
+
+// value returns a retained value, with the place of its record.
+func (b BridgeEnd) value(m *mqttmsg.Message) bridge.Message {
+	value := b.message(m, m.TopicName, -1)
+	value.Origin = bridge.Origin{TopicPartition: m.TopicPartition, Offset: m.Offset}
+	return value
 }
 
 // Read returns the next messages of a partition that the out rules match; see bridge.Site.
@@ -187,7 +177,8 @@ func (b BridgeEnd) Retained(ctx context.Context, filter string, each func(bridge
 			return err
 		}
 		for _, v := range step.Values {
-			if at.Pass(step, v); v.IsLoaded() && !each(b.message(v.Message, v.TopicName, -1)) {
+			at.Pass(step, v)
+			if v.IsLoaded() && !each(b.value(v.Message)) {
 				return nil
 			}
 		}

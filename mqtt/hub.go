@@ -38,7 +38,6 @@ type hub struct {
 	permanent  map[string]*topic // the state log and the mapped topics; the map never changes
 	refreshing chan struct{}     // a lock, held by refresh, so that lookups are applied in their order
 	reserved   reservations
-	bridges    sync.Map      // holds the function of SetBridge for the name of each bridge that has run here
 	applied    chan struct{} // for the janitor: the table has taken records
 
 	// mu is taken before the lock of a conn, never after it.

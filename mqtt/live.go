@@ -216,7 +216,6 @@ func (h *hub) endOf(p mqttmsg.Log) record.Offset {
 
 // takeCopy takes a live message that did not come from the log. The lock is held.
 func (h *hub) takeCopy(m *mqttmsg.Message, own bool) {
-	h.flushForBridges(m, own)
 	h.streams.OnCopy(m, own, time.Now())
 	if h.streams.HeldBytes > 0 && !h.releasing {
 		h.releasing = true

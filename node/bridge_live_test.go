@@ -1,16 +1,22 @@
 package node
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	"edged/internal/bridge"
+	"edged/internal/loss"
+	"edged/transport/wire"
 )
 
-func TestBridge_sendsQoS0OfEveryNodeAtOnce(t *testing.T) {
+func TestBridge_sendsQoS0OfEveryNodeAfterItsFlush(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		b := &bridged{t: t, far: startCluster(t, 1)[0]}
 		near := startClusterWith(t, 3, func(c *Config, _ *Options) {
-			c.MQTTFlush, c.Bridges = "1m", []string{b.line("out=" + lampTopic)}
+			c.MQTTFlush, c.Bridges = "2s", []string{b.line("out=" + lampTopic)}
 		})
 		await(t, "a connected bridge", func() bool { return b.state(near[0]).Connected })
 		awaitSettled(t, near)
@@ -20,9 +26,40 @@ func TestBridge_sendsQoS0OfEveryNodeAtOnce(t *testing.T) {
 			switchLamp(button, lamp, "the first is never gathered")
 			began := time.Now()
 			switchLamp(button, lamp, "on", "off", "on")
-			if took := time.Since(began); took > time.Second {
+			if took := time.Since(began); took < time.Second || took > 7*time.Second {
 				t.Errorf("three messages of node %d took %v", i, took)
 			}
+		}
+	})
+}
+
+func TestBridge_skipsAParkedTopicFromAnotherNodeAndReportsTheLoss(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		b := startBridged(t, 3, 1)
+		holder := b.near[0]
+		b.near = b.near[1:]
+		reloadBridges(t, holder, b.line(`out="plant/# -> $kafka/nowhere/#"`))
+		await(t, "a parked topic", func() bool {
+			publishNumbers(t, holder, "plant/door", false, 0, 1)
+			return strings.Contains(b.state(b.near[0]).Problem, `"plant/door" is parked`)
+		})
+		b.change(bridge.SkipAction, wire.TopicOffsets{Topic: "plant/door"})
+		await(t, "the loss", func() bool { return holder.progress.Losses().Total(loss.Bridge) > 0 })
+	})
+}
+
+func TestBridge_thatHasNeverConnectedSaysSoSoon(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		b := &bridged{t: t, far: startCluster(t, 1)[0], down: true}
+		n := startClusterWith(t, 1, b.configure)[0]
+		began := time.Now()
+		await(t, "a finding", func() bool {
+			return strings.Contains(fmt.Sprint(n.findings()), "bridge cloud has not connected yet")
+		})
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("the finding took %v", took)
 		}
 	})
 }

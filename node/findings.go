@@ -55,6 +55,7 @@ func (n *Node) findings() []finding.Finding {
 	l.add(finding.Outdated, n.health.outdated.text())
 	l.add(finding.Alone, n.member.Alone())
 	l.add(finding.Stalled, progress.Summarize(n.progress.Stalls())...)
+	l.add(finding.Stalled, n.bridges.Unreached()...)
 	n.addPeerFindings(l)
 	n.addDiskFindings(l)
 	l.add(finding.Certificate, n.ports.trust.Problems(n.kafkaAt(n.ports.kafka[0]))...)

@@ -43,6 +43,8 @@ func upstreamCommand() *cli.Command {
 			[]cli.Flag{bridgeFlag()}, func(c *cli.Context) error { return pauseUpstream(c, true) }),
 		leaf("resume", "[TOPIC…]", "continue forwarding where it was paused",
 			[]cli.Flag{bridgeFlag()}, func(c *cli.Context) error { return pauseUpstream(c, false) }),
+		leaf("skip", "TOPIC", "set aside the waiting messages of an MQTT topic that a bridge has parked",
+			[]cli.Flag{bridgeFlag(), yesFlag()}, skipParked),
 	)
 	cmd.Action = status.Action
 	return cmd

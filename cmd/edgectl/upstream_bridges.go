@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"edged/client"
+	"edged/internal/bridge"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -155,6 +156,43 @@ func resetBridge(c *cli.Context) error {
 			to.Partitions = append(to.Partitions, wire.PartitionOffset{Partition: tp.Partition, Offset: at, Epoch: record.NoEpoch})
 		}
 		return cl.ChangeBridge(ctx, wire.ChangeBridgeRequest{Name: b.Name, Action: wire.BridgeReset, Offsets: []wire.TopicOffsets{to}})
+	})
+}
+
+// skipParked gives up the waiting messages of a parked topic. --bridge may be left out if there is only one bridge.
+func skipParked(c *cli.Context) error {
+	name := c.String("bridge")
+	err := withAdmin(c, func(ctx context.Context, cl client.Admin) error {
+		if c.IsSet("bridge") {
+			_, err := findBridge(ctx, c, cl)
+			return err
+		}
+		all, err := cl.Bridges(ctx)
+		if err != nil {
+			return err
+		}
+		if len(all) != 1 {
+			return usage(c, "name the bridge with --bridge; `edgectl upstream` lists the bridges")
+		}
+		name = all[0].Name
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	topic := c.Args().First()
+	warning := fmt.Sprintf("Bridge %s will not send the waiting messages of %q. They move to the topic __set_aside.",
+		name, topic)
+	if err := confirmLoss(c, "Skip them?", warning); err != nil {
+		return err
+	}
+	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
+		topics := []wire.TopicOffsets{{Topic: topic}}
+		req := wire.ChangeBridgeRequest{Name: name, Action: bridge.SkipAction, Offsets: topics}
+		if err := cl.ChangeBridge(ctx, req); err != nil {
+			return err
+		}
+		return done(c, "bridge %s sets the waiting messages of %q aside; `edgectl losses` counts them", name, topic)
 	})
 }
 

@@ -27,6 +27,17 @@ type backlog struct {
 	topics     map[uint64]bool // of the deferred messages
 
 	pieceEnd, messageEnd record.Offset // behind the last that were read
+	readEnd              record.Offset // behind the highest offset that was ever read
+
+	rewindSoon bool               // a deferred topic flows again
+	missed     spans              // were deleted before they were sent, and may have had retained values
+	skips      map[string]skipped // by remote topic
+}
+
+// skipped says which messages of a topic the owner has given up.
+type skipped struct {
+	before record.Offset
+	reason string
 }
 
 // next returns the offset to read.
@@ -68,40 +79,31 @@ func (b *backlog) admits(it *item) bool {
 
 func (it *item) topic() uint64 { return digestOf(it.remote, nil) }
 
-// evict makes room in a full queue, because messages that can go may be next in the log. The topics that wait keep half of it.
+// evict makes room in a full queue, because messages that can go may be next in the log. Parked topics keep half of
+// the queue. No message is in flight.
 func (m *machine) evict() {
-	if m.hasRoom() || m.wantsSeed() || !m.due(m.evictAt) {
+	if m.hasRoom() || !m.due(m.evictAt) {
 		return
 	}
-	waits, count, bytes := map[string]bool{}, 0, 0
-	for i, it := range m.queue {
-		if it.open() && (m.awaitsRetry(it) || it.retryAt.After(m.now)) {
-			waits[it.remote] = true
+	var count, bytes int
+	for _, it := range m.queue {
+		if it.isValue() || it.state != queued || !m.awaitsRetry(it.remote) {
+			continue
 		}
-		switch s := it.source; {
-		case !waits[it.remote] || it.done || it.aside:
-		case count < maxAhead/2 && bytes < maxQueueBytes/2:
-			count, bytes = count+1, bytes+it.cost
-		case s == nil:
-			it.evicted = m.queue[i+slices.IndexFunc(m.queue[i:], func(o *item) bool { return o.marker != 0 })].postpone(it)
-		case !s.gone:
-			s.deferred.addItem(it)
-			if s.topics[it.topic()], it.evicted, m.evictedAt = true, true, m.now; it.doubt || it.early {
-				s.doubtEnd, s.count = max(s.doubtEnd, it.Offset+1), 0
-			}
+		s := it.source
+		if s.gone || (count < maxAhead/2 && bytes < maxQueueBytes/2) {
+			count++
+			bytes += it.cost
+			continue
+		}
+		it.state = evicted
+		s.deferred.addItem(it)
+		s.topics[it.topic()] = true
+		m.evictedAt = m.now
+		if it.doubt {
+			s.doubtEnd = max(s.doubtEnd, it.Offset+1)
 		}
 	}
-}
-
-// postpone has a marker read one of its retained values again. It reports false if there are too many.
-func (it *item) postpone(value *item) bool {
-	if len(it.postponed) >= maxDeferred {
-		return false
-	} else if it.postponed == nil {
-		it.postponed = map[uint64]bool{}
-	}
-	it.postponed[value.topic()], it.done = true, false
-	return true
 }
 
 // rewindIfDue has the deferred messages read again when the queue has drained. It also does so after a time, because the
@@ -113,11 +115,16 @@ func (m *machine) rewindIfDue() {
 			continue
 		}
 		scan := time.Duration(s.deferred.count()) * rewindPerOffset
+		pause := rewindAfter + time.Duration(len(s.topics))*rewindPerTopic
+		if s.rewindSoon {
+			pause = 0
+		}
 		if drained {
 			m.evictAt = m.now.Add(scan / 10) // or a quota for all topics would have the whole backlog read again and again
-		} else if !m.due(m.evictedAt.Add(rewindAfter + scan + time.Duration(len(s.topics))*rewindPerTopic)) {
+		} else if !m.due(m.evictedAt.Add(pause + scan)) {
 			continue
 		}
+		s.rewindSoon = false
 		s.unread.add(s.deferred...)
 		s.deferred, s.topics = nil, map[uint64]bool{}
 	}
@@ -127,7 +134,7 @@ func (m *machine) rewindIfDue() {
 func (m *machine) pending(s *source) (all spans) {
 	all.add(slices.Concat(s.deferred, s.unstable, s.unread)...)
 	for _, it := range m.queue {
-		if it.source == s && !it.done {
+		if it.source == s && it.state != done {
 			all.addItem(it)
 		}
 	}
@@ -137,7 +144,7 @@ func (m *machine) pending(s *source) (all spans) {
 // position returns the offset of a source before which all is done.
 func (m *machine) position(s *source) record.Offset {
 	for _, it := range m.queue {
-		if it.source == s && !it.done {
+		if it.source == s && it.state != done {
 			return min(it.Offset, s.first())
 		}
 	}

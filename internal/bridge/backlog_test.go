@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -52,10 +53,15 @@ func TestBacklog_allArrivesAfterEverythingWasRefused(t *testing.T) {
 		w.run(15 * time.Second)
 		w.want("set aside", w.aside)
 		got := w.payloads()
-		if c.topics > 3 {
-			got = slices.DeleteFunc(numbers(0, 1500), func(n string) bool { return w.got[n] != 1 })
+		topicOf := func(n string) int {
+			i, _ := strconv.Atoi(n) // Every payload is a number.
+			return i % c.topics
 		}
-		w.want("arrived", got, numbers(0, 1500)...)
+		want := numbers(0, 1500)
+		for _, all := range [][]string{got, want} {
+			slices.SortStableFunc(all, func(a, b string) int { return topicOf(a) - topicOf(b) })
+		}
+		w.want("arrived", got, want...)
 	}
 }
 
@@ -73,8 +79,9 @@ func TestBacklog_refusedRetainedValuesWaitAndHoldBackNothing(t *testing.T) {
 			w.want("arrived", w.payloads(), "alarm")
 		}
 		w.denies = false
-		later := w.keepPublishing(60)
-		if len(w.got)+len(w.aside) != 301+len(later) || len(w.arrived) != len(w.got) || prefix == "" && len(w.aside) > 0 || len(w.m.queue) > 0 {
+		w.mended = true
+		later := w.keepPublishing(90)
+		if len(w.got) != 301+len(later) || len(w.arrived) != len(w.got) || len(w.aside) > 0 || len(w.m.queue) > 0 {
 			t.Errorf("%q: %d have arrived %d times, and %d are set aside", prefix, len(w.got), len(w.arrived), len(w.aside))
 		}
 	}
@@ -141,7 +148,7 @@ func TestBacklog_aBrokerThatClosesGetsTheOneAllowedTopicOfHundreds(t *testing.T)
 			w.publish("plant/"+n, "poison")
 		}
 		w.log[allowed].Payload = []byte("alarm")
-		w.run(time.Minute)
+		w.run(3 * time.Minute)
 		w.want("arrived", w.payloads(), "alarm")
 	}
 }

@@ -1,10 +1,3 @@
-// Package bridge connects the MQTT topics of a cluster with those of another broker, with QoS 1 in both directions.
-//
-// The log is the queue of outgoing messages, and the session at the remote broker is the queue of incoming ones.
-//
-// The type machine decides, without a clock or I/O: machine.go has the connection, outbox.go and inbox.go the directions,
-// refusal.go the messages that are set aside, backlog.go those that wait in the log.
-// run.go and local.go carry out its effects.
 package bridge
 
 import (
@@ -13,7 +6,6 @@ import (
 	"maps"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"crypto/tls"
@@ -44,7 +36,9 @@ type Config struct {
 type Stats struct {
 	Connected bool
 	Problem   string // why the bridge makes no progress; empty if it does
-	Refused   bool   // the remote broker does not take the first message
+	Refused   bool   // a topic is parked
+	Unreached bool   // the bridge has a problem, and has not been connected since it started on this node
+	Values    int64  // retained values that wait to be sent, apart from the log
 	Sent      int64  // that the remote broker has acknowledged
 	Received  int64  // that are stored here
 	Repeated  int64  // that may have arrived twice, in either direction
@@ -62,7 +56,7 @@ var ErrDeposed = errors.New("another node holds the bridge now")
 type Bridge struct {
 	cfg     Config
 	changed chan struct{}
-	eager   atomic.Bool // it would send a new message at once
+	skips   chan skipRequest
 
 	mu    sync.Mutex
 	stats Stats
@@ -70,7 +64,10 @@ type Bridge struct {
 
 // New makes a Bridge, which does nothing before Run.
 func New(cfg Config) *Bridge {
-	return &Bridge{cfg: cfg, changed: make(chan struct{}, 1), stats: Stats{Positions: map[record.TopicPartition]record.Offset{}}}
+	return &Bridge{
+		cfg: cfg, changed: make(chan struct{}, 1), skips: make(chan skipRequest),
+		stats: Stats{Positions: map[record.TopicPartition]record.Offset{}},
+	}
 }
 
 // TopicsChanged makes the bridge call Site.Sources again. It does not block.
@@ -81,13 +78,23 @@ func (b *Bridge) TopicsChanged() {
 	}
 }
 
-// Awaits reports whether the bridge would send a message of a local topic as soon as the log has it. It does not block.
-func (b *Bridge) Awaits(topic string) bool {
-	if !b.eager.Load() {
-		return false
+// SkipAction is the action of a wire.ChangeBridgeRequest that calls Skip. The request's only topic is the MQTT topic.
+const SkipAction = "skip"
+
+// Skip sets aside the waiting messages of a parked topic, or returns ErrNotParked. It needs Run.
+func (b *Bridge) Skip(ctx context.Context, topic string) error {
+	request := skipRequest{topic: topic, result: make(chan error, 1)}
+	select {
+	case b.skips <- request:
+		return <-request.result
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	_, ok := b.cfg.Spec.Out.ToRemote(topic)
-	return ok
+}
+
+type skipRequest struct {
+	topic  string
+	result chan error
 }
 
 // Stats may be called at any time.

@@ -16,6 +16,8 @@ const (
 	// saveEvery is after how many messages of a source its checkpoint is saved. With the window it bounds the repetitions after
 	// a crash.
 	saveEvery = 50
+	// fullWeight is how many messages with QoS 0 count as one message there. Their publishers expect no flush for them.
+	fullWeight = 20
 	// saveAfter is how long a checkpoint lags behind a sent message.
 	saveAfter = 10 * time.Second
 	// saveSkippedAfter is how long it lags behind records that are not sent.
@@ -38,11 +40,17 @@ type state struct {
 	Holder    string   `json:"holder"`
 	Rules     uint64   `json:"rules"`               // digest of the out rules
 	Since     int64    `json:"since"`               // a source without a checkpoint begins then, in ms since 1970
-	Seed      int64    `json:"seed,omitempty"`      // retained values before this time have yet to be sent
-	SeedFrom  int64    `json:"seed_from,omitempty"` // if not 0, the remote broker has those before this time
+	Seed      int64    `json:"seed,omitempty"`      // not 0 until the retained values have been sent once
+	SeedFrom  int64    `json:"seed_from,omitempty"` // only older releases use it
 	Connected bool     `json:"connected,omitempty"` // the remote broker should have a session
-	Filters   []string `json:"filters,omitempty"`   // of that session
+	Filters   []string `json:"filters,omitempty"`   // to cancel there when their rules are gone
 	Retained  []uint64 `json:"retained,omitempty"`  // the last retained messages that came in; see valueDigest
+
+	// Older releases ignore the following fields.
+
+	Skipped    []uint64 `json:"skipped,omitempty"`     // the last retained values that were set aside; see valueDigest
+	ValuesFrom int64    `json:"values_from,omitempty"` // retained values before this time come from a backup
+	Restored   bool     `json:"restored,omitempty"`    // the next holder sets ValuesFrom
 }
 
 // checkpoint encodes the state. What does not fit costs only repetitions.
@@ -67,24 +75,30 @@ func takeOver(stored Checkpoint, spec Spec, holder string, since int64) (s state
 	}
 	rules, _ := json.Marshal(spec.Out) // it has only strings
 	if digest := digestOf("", rules); digest != s.Rules {
+		s.ValuesFrom = 0
 		s.Rules, s.Since, s.Seed, s.SeedFrom = digest, since, 0, 0
 		if spec.Retain && !spec.SkipOldRetained && len(spec.Out) > 0 && since > 0 {
 			s.Seed = since
 		}
 	}
+	if s.Restored && s.Seed == 0 {
+		s.ValuesFrom = since
+	}
+	s.Restored = false
 	s.Holder = holder
 	return s
 }
 
 // Restored returns the note of a bridge's checkpoint for a cluster that was restored from a backup. That cluster expects
-// no session at the remote broker: its default client id is new. A missing session would count as a loss of the broker's
-// data, and the retained values of the backup would replace newer ones there.
+// no session at the remote broker: its default client id is new. It does not offer the retained values of
+// the backup, which could replace newer values there.
 func Restored(note string) string {
 	var s state
 	if json.Unmarshal([]byte(note), &s) != nil || !s.Connected {
 		return withoutRuns(note)
 	}
 	s.Connected = false
+	s.Restored = true
 	return s.checkpoint().Note
 }
 
@@ -92,12 +106,11 @@ func Restored(note string) string {
 type source struct {
 	Source
 	backlog
-	finished    int64         // messages that are done
-	acceptedEnd record.Offset // behind the last message that the remote broker has accepted
-	count       int64         // messages that were read
-	sentEnd     record.Offset // behind the last message that this holder has sent
-	doubtEnd    record.Offset // an earlier holder may have sent messages before it
-	resumedEnd  record.Offset // of the log, when this holder took over; it does not change
+	finished   int64         // the weight of the messages that are done
+	resumedAt  record.Offset // the checkpoint, when this holder took over
+	sentEnd    record.Offset // behind the last message that this holder has sent
+	doubtEnd   record.Offset // an earlier holder may have sent messages before it
+	resumedEnd record.Offset // of the log, when this holder took over; it does not change
 
 	saved   mark
 	sending bool // the checkpoint allows it, and no save that forbids it is under way
@@ -126,6 +139,8 @@ func resume(src Source, stored Checkpoint, first, end record.Offset) (s *source,
 		first, runs, s.doubtEnd = stored.Offset, n.Runs, min(n.Sent, end)
 	}
 	s.backlog = backlog{unread: spansOf(first, runs), stable: first, topics: map[uint64]bool{}}
+	s.skips = map[string]skipped{}
+	s.resumedAt = first
 	s.saved = mark{offset: first, sent: max(s.doubtEnd, first)}
 	return s, recreated
 }
@@ -155,7 +170,16 @@ func withoutRuns(text string) string {
 func (m *machine) covers(it *item) bool {
 	s := it.source
 	s.wanted = s.wanted || !s.sending
-	return s.gone || s.sending && s.finished-s.saved.finished+int64(len(m.link.flight)) < maxFlight+saveEvery
+	unsaved := (s.finished-s.saved.finished)/fullWeight + int64(len(m.link.flight))
+	return s.gone || (s.sending && unsaved < maxFlight+saveEvery)
+}
+
+// weight returns what a message counts towards the next checkpoint.
+func (it *item) weight() int64 {
+	if it.AtMostOnce {
+		return 1
+	}
+	return fullWeight
 }
 
 // save is a checkpoint to store.
@@ -169,6 +193,7 @@ type save struct {
 type checkpoints struct {
 	holder    string
 	sources   []*source
+	listed    int // how many sources there are, including those that are not loaded yet
 	saving    *save
 	saveOwnAt time.Time // zero if the state is saved
 }
@@ -176,6 +201,7 @@ type checkpoints struct {
 // add reports a source whose checkpoint this holder has taken over.
 func (m *machine) add(s *source, recreated bool) {
 	m.sources = append(m.sources, s)
+	m.unsent = nil
 	if recreated {
 		m.warn("the log of %s/%d was created again, and is sent from its start", s.Topic, s.Partition)
 	}
@@ -226,7 +252,7 @@ func (m *machine) saveIfDue() {
 		}
 		wait := saveSkippedAfter
 		switch {
-		case now.sent == anywhere && !s.sending, now.finished-s.saved.finished >= saveEvery:
+		case now.sent == anywhere && !s.sending, now.finished-s.saved.finished >= saveEvery*fullWeight:
 			wait = 0
 		case now.finished != s.saved.finished, now.sent != anywhere && s.sending:
 			wait = saveAfter
@@ -253,7 +279,7 @@ func (m *machine) checkSave(what *save) error {
 	_ = json.Unmarshal([]byte(what.Note), &n) // then it has no runs
 	pending := spansOf(what.Offset, n.Runs)
 	for _, it := range m.queue {
-		if it.source == what.source && !it.done && !pending.has(it.Offset) {
+		if it.source == what.source && it.state != done && !pending.has(it.Offset) {
 			return fmt.Errorf("its checkpoint would pass %s, which is not acknowledged", it.name())
 		}
 	}

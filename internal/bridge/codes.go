@@ -7,14 +7,10 @@ import (
 	"edged/transport/mqtt"
 )
 
-// isLasting reports whether a reason code names a cause in the message.
-func isLasting(code mqtt.Code) bool {
-	return slices.Contains([]mqtt.Code{mqtt.NotAuthorized, mqtt.BadTopic, mqtt.TooLarge, mqtt.BadPayload, mqtt.NoRetain}, code)
-}
-
 // isAboutMessage reports whether a DISCONNECT may be the answer to a PUBLISH.
 func isAboutMessage(code mqtt.Code) bool {
-	return isLasting(code) || slices.Contains([]mqtt.Code{mqtt.Unspecified, mqtt.Malformed, mqtt.ProtocolError, mqtt.Refused}, code)
+	aboutConnection := []mqtt.Code{mqtt.TakenOver, mqtt.ShuttingDown, mqtt.KeepAliveTimeout, mqtt.Busy}
+	return !slices.Contains(aboutConnection, code)
 }
 
 // noQoS is a reason code that the node's own listener never sends.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"edged/internal/base/filter"
@@ -16,12 +15,23 @@ const (
 	maxArrivedBytes = 512 << 10
 	// storeTimeout is how long the connection is not read while those wait.
 	storeTimeout = 5 * time.Second
-	// replayQuiet ends the time after a SUBACK in which a retained message may be an old one.
+	// gatherFor is how long messages with QoS 0 are gathered after a write, to spare the card.
+	gatherFor = time.Second
+	// replayQuiet is how long a retained message may still belong to a replay. Some brokers answer a PINGREQ first.
 	replayQuiet = 3 * time.Second
-	// maxRemembered bounds state.Retained. maxReplayed bounds the topics that are tracked after a SUBACK.
+	// maxRemembered bounds state.Retained.
 	maxRemembered = 128
-	maxReplayed   = 16 << 10
 )
+
+// A replay is what the remote broker sends because the bridge has subscribed. No packet marks a replayed message: it is
+// the first retained message of its topic after the SUBSCRIBE.
+type replay struct {
+	filters   []mqtt.Filter // of the SUBSCRIBE
+	topics    topicSet      // that have had their message; nil before the SUBSCRIBE and after the replay
+	until     time.Time     // replayQuiet after the SUBACK or the last replayed message
+	queued    int           // replayed messages with a QoS above 0
+	refetched bool          // this is the second replay, with QoS 0
+}
 
 // incoming is a message that came in.
 type incoming struct {
@@ -30,19 +40,37 @@ type incoming struct {
 	id     uint16
 	qos    byte
 	digest uint64
-	value  uint64 // the valueDigest of a retained message that is new
+	value  uint64 // the valueDigest of a retained message
 	skip   bool   // it is only acknowledged
 	// reserved is set if its local topic begins with a $ that the rule does not name. It is set aside.
 	reserved bool
 	// replay is set for a retained message that the remote broker may have sent only because the bridge subscribed.
 	replay bool
-	// waiting is the time of the oldest message that waited to go out, in ms since 1970; 0 if none did.
-	waiting int64
+	// seen is true if the same retained message is the last that came in on its topic.
+	seen bool
+	// inBurst is true if the fence of its connection waits for the message.
+	inBurst bool
+	// unsent has the offsets that had yet to go out when a retained message of a two-way topic came; else it is nil.
+	unsent offsets
 }
 
-// isStale reports whether a replay must not replace the local retained value: it is the same, or the local one is on its way.
-func (in *incoming) isStale(local Message) bool {
-	return bytes.Equal(local.Payload, in.Payload) || !local.Bridged && in.waiting != 0 && local.Time >= in.waiting
+// needsLocal reports whether resolve needs the local retained value.
+func (in *incoming) needsLocal() bool { return in.replay || in.unsent != nil }
+
+// resolve returns the message to store, given the local retained value of its topic, which is nil if there is none.
+// A local value that is on its way out will be the last value at the remote broker, so it stays the value here too.
+func (in *incoming) resolve(local *Message) (msg Message, store bool) {
+	msg = in.Message
+	switch {
+	case local == nil: // A device may have cleared a command that it has carried out.
+		return msg, !in.replay || !in.seen || in.unsent != nil
+	case in.replay && bytes.Equal(local.Payload, in.Payload):
+		return msg, false
+	case !local.Bridged && in.unsent.has(*local):
+		msg.Retain = false
+		return msg, !in.replay
+	}
+	return msg, true
 }
 
 // inbox is the state of the incoming direction.
@@ -56,14 +84,12 @@ type inbox struct {
 	// unacked has the digests of the messages whose connection ended before their acknowledgement, by packet id.
 	unacked map[uint16]uint64
 
-	replayUntil   time.Time
-	replayed      map[uint64]bool // topics that had a retained message since the SUBSCRIBE
-	replaced      map[uint64]bool // topics whose remote retained value an old local one must not replace
-	waiting       int64           // see incoming
-	refusedFilter error
-	subscribedAt  time.Time
-	tookAt        time.Time
-	echoes        echoes
+	// replayWasCut is true from a SUBSCRIBE to the end of its replay. The session may hold the rest of the replay.
+	replayWasCut bool
+	unsent       offsets // the cache of unsentOffsets
+	filterErr    error   // why a subscription is refused
+	tookAt       time.Time
+	echoes       echoes
 }
 
 // filters returns the remote filters of the in rules, except those that another one includes: a broker may send a message
@@ -75,85 +101,6 @@ func (rs Rules) filters() (out []string) {
 		}
 	}
 	return out
-}
-
-// subscribe makes the session have the filters of the rules. It repeats none, because that would bring the retained
-// messages again.
-func (m *machine) subscribe() {
-	l := m.link
-	m.subscribedAt = m.now
-	wanted := m.spec.In.filters()
-	var add, remove []mqtt.Filter
-	for _, f := range wanted {
-		if !slices.Contains(m.own.Filters, f) {
-			add = append(add, mqtt.Filter{Filter: f, QoS: 1, NoLocal: !strings.HasPrefix(f, "$share/"), RetainAsPublished: true})
-		}
-	}
-	for _, f := range m.own.Filters {
-		if !slices.Contains(wanted, f) {
-			remove = append(remove, mqtt.Filter{Filter: f})
-		}
-	}
-	request := func(kind mqtt.Kind, all []mqtt.Filter) {
-		for filters := range slices.Chunk(all, filtersPerPacket) {
-			p := &mqtt.Packet{Kind: kind, ID: l.newID(), Filters: filters}
-			l.requests[p.ID] = p
-			m.send(p)
-		}
-	}
-	request(mqtt.SUBSCRIBE, add)
-	request(mqtt.UNSUBSCRIBE, remove)
-	switch {
-	case len(add) > 0 && (m.refusedFilter == nil || m.now.Equal(l.since)):
-		m.replayed, m.replaced, m.waiting = map[uint64]bool{}, map[uint64]bool{}, 0
-		if i := slices.IndexFunc(m.queue, func(it *item) bool { return it.source != nil && it.marker == 0 }); i >= 0 {
-			m.waiting = m.queue[i].Time
-		}
-		fallthrough
-	case m.replayed != nil: // the last connection may have ended in the middle of them
-		m.replayUntil = m.now.Add(replayQuiet)
-	}
-}
-
-// subscribed takes a SUBACK or an UNSUBACK.
-func (m *machine) subscribed(p *mqtt.Packet) {
-	request := m.link.requests[p.ID]
-	if request == nil {
-		return
-	}
-	delete(m.link.requests, p.ID)
-	var refusal error
-	had := len(m.own.Filters)
-	for i, f := range request.Filters {
-		switch {
-		case request.Kind == mqtt.UNSUBSCRIBE:
-			m.own.Filters = slices.DeleteFunc(m.own.Filters, func(old string) bool { return old == f.Filter })
-		case i < len(p.Codes) && p.Codes[i] < mqtt.Unspecified:
-			m.own.Filters = append(m.own.Filters, f.Filter)
-			if p.Codes[i] == 0 && !m.spec.CleanSession {
-				m.warnOften("the remote broker grants only QoS 0 for %q, so it queues nothing while the link is down", f.Filter)
-			}
-		case i < len(p.Codes) && refusal == nil:
-			refusal = fmt.Errorf("the remote broker refuses the subscription to %q with %s; allow it there", f.Filter, codeName(p.Codes[i]))
-		}
-	}
-	if refusal != nil && (m.refusedFilter == nil || m.refusedFilter.Error() != refusal.Error()) {
-		m.refusedFilter = refusal
-		m.warn("%v", refusal)
-	}
-	if !slices.ContainsFunc(m.spec.In.filters(), func(f string) bool { return !slices.Contains(m.own.Filters, f) }) {
-		m.refusedFilter = nil
-	}
-	changed := len(m.own.Filters) != had
-	if request.Kind == mqtt.SUBSCRIBE && changed {
-		if m.replayUntil = m.now.Add(replayQuiet); m.replayed == nil {
-			m.replayed = map[uint64]bool{}
-		}
-	}
-	m.link.busy = m.now
-	if !m.spec.CleanSession && changed {
-		m.ownChanged(0)
-	}
 }
 
 // holdsBack reports whether the connection is not read, because too much waits to be stored. If storing takes long, the
@@ -172,19 +119,36 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 	}
 	local, ok := m.spec.In.ToLocal(p.Topic)
 	in := &incoming{link: m.link, id: p.ID, qos: p.QoS, digest: digestOf(p.Topic, p.Payload), skip: true}
+	l := m.link
+	if p.Retain {
+		in.replay = m.isReplay(p)
+		if m.sendsValues() {
+			l.hasValue.add(p.Topic)
+		}
+	}
+	fromSession := l.phase < replaying && p.QoS > 0
+	in.inBurst = fromSession || (in.replay && !l.replay.topics.isFull())
+	if in.inBurst {
+		l.fence.unstored++
+		l.fence.crossed = true
+	}
 	had, wasStored := m.unacked[p.ID]
 	delete(m.unacked, p.ID)
 	switch {
 	case !ok, p.Dup && wasStored && had == in.digest:
 	case oversize > 0:
 		m.stats.Missing++
-		m.warnOften("a message of %d bytes on the remote topic %.200q is dropped; raise mqtt-max-packet", oversize, p.Topic)
+		m.warnOften(fmt.Sprintf("a message of %d bytes on the remote topic %.200q is dropped; raise mqtt-max-packet",
+			oversize, p.Topic))
 	case m.echoes.take(in.digest, m.now):
 	default:
 		in.Message = Message{Offset: -1, Time: m.now.UnixMilli(), Topic: local, Payload: p.Payload, Retain: p.Retain, Bridged: true,
 			Properties: p.Properties}
-		in.skip, in.reserved = p.Retain && m.isOld(p, in), !m.spec.In.namesLocal(p.Topic)
-		in.Retain = p.Retain && !m.willReplace(local, p.Topic)
+		in.skip = false
+		in.reserved = !m.spec.In.namesLocal(p.Topic)
+		if p.Retain {
+			m.takeRetained(in, p.Topic)
+		}
 		if p.Dup && !in.skip {
 			m.stats.Repeated++
 		}
@@ -196,19 +160,26 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 	m.arrived, m.arrivedBytes = append(m.arrived, in), m.arrivedBytes+in.size()
 }
 
-// willReplace reports whether a local retained message is on its way to a remote topic. It will be the last value there, so it
-// must stay the value here. Otherwise the two brokers would swap their values.
-func (m *machine) willReplace(local, remote string) bool {
-	if to, _ := m.spec.Out.ToRemote(local); to != remote || !m.spec.Retain || !m.mayRetain(remote) {
-		return false
+// takeRetained notes what incoming.resolve needs to know of a retained message.
+func (m *machine) takeRetained(in *incoming, remote string) {
+	in.value = valueDigest(remote, in.Payload)
+	in.seen = slices.Contains(m.own.Retained, in.value)
+	if in.reserved && in.replay && in.seen { // The message has been set aside before.
+		in.skip = true
 	}
-	return slices.ContainsFunc(m.queue, func(it *item) bool {
-		if it.source == nil || !it.Retain || !it.open() || it.Topic != local {
-			return false
-		}
-		_, expired := m.packetOf(it)
-		return !expired
-	})
+	to, _ := m.spec.Out.ToRemote(in.Topic)
+	if to != remote || !m.spec.Retain || !m.mayRetain(remote) {
+		return
+	}
+	in.unsent = m.unsentOffsets()
+	outgoing := m.latest[remote] // This also finds a deletion, which leaves no local value to compare.
+	if outgoing == nil || !outgoing.isOpen() {
+		return
+	}
+	if _, expired := m.packetOf(outgoing); !expired {
+		in.Retain = false
+		in.skip = in.replay
+	}
 }
 
 // valueDigest identifies a retained message. Its upper half identifies the topic.
@@ -216,38 +187,59 @@ func valueDigest(topic string, payload []byte) uint64 {
 	return digestOf(topic, nil)<<32 | digestOf(topic, payload)>>32
 }
 
-// isOld reports whether a retained message is known to have come before, and has come again only because the bridge
-// subscribed. No packet says so: it is the first of its topic after a SUBSCRIBE.
-func (m *machine) isOld(p *mqtt.Packet, in *incoming) bool {
-	topic, value := digestOf(p.Topic, nil), valueDigest(p.Topic, p.Payload)
-	if m.replayed != nil && !m.replayed[topic] && (m.now.Before(m.replayUntil) || len(m.link.requests) > 0) {
-		in.replay, m.replayUntil = true, m.now.Add(replayQuiet)
-		if _, goesOut := m.spec.Out.ToRemote(in.Topic); goesOut && m.spec.Retain {
-			in.waiting = m.waiting
+// replayIsOver reports whether the remote broker has shown all its retained values on this connection.
+func (m *machine) replayIsOver() bool {
+	l := m.link
+	return l.phase == live && m.due(l.replay.until)
+}
+
+// isReplay reports whether a retained message may have come only because the bridge subscribed.
+func (m *machine) isReplay(p *mqtt.Packet) bool {
+	l := m.link
+	r := &l.replay
+	switch {
+	case l.phase < replaying:
+		return m.replayWasCut || p.Dup
+	case r.topics == nil, r.topics.has(p.Topic):
+		return false
+	case !slices.ContainsFunc(r.filters, func(f mqtt.Filter) bool { return mqtt.Match(f.Filter, p.Topic) }):
+		return false
+	case r.until.IsZero(): // The first SUBACK has not come, so the replay of this topic may still follow.
+		return true
+	}
+	r.topics.add(p.Topic)
+	if !r.topics.isFull() {
+		r.until = m.now.Add(replayQuiet)
+	}
+	if p.QoS > 0 {
+		r.queued++
+	}
+	return true
+}
+
+// unsentOffsets returns the offsets whose messages have yet to reach the remote broker.
+func (m *machine) unsentOffsets() offsets {
+	if m.unsent == nil {
+		m.unsent = offsets{}
+		for _, s := range m.sources {
+			all := m.pending(s)
+			all.add(s.missed...)
+			m.unsent[s.TopicPartition] = all
 		}
-		if len(m.replayed) < maxReplayed {
-			m.replayed[topic] = true
-		}
 	}
-	if m.own.Seed != 0 && m.replaced != nil && len(m.replaced) < maxReplayed {
-		m.replaced[topic] = true
-	}
-	if slices.Contains(m.own.Retained, value) {
-		return in.replay
-	}
-	in.value = value
-	return false
+	return m.unsent
 }
 
 // storeNext acknowledges what needs no storing, and has the rest stored.
 func (m *machine) storeNext() {
-	if m.link != nil && m.holdsBack() && m.replayed != nil {
-		m.replayUntil = m.now.Add(replayQuiet)
+	if l := m.link; l != nil && l.replay.topics != nil {
+		if m.holdsBack() {
+			l.replay.until = m.now.Add(replayQuiet)
+		} else if m.replayIsOver() {
+			l.replay.topics = nil
+		}
 	}
-	if m.link != nil && m.replayed != nil && len(m.link.requests) == 0 && m.due(m.replayUntil) {
-		m.replayed = nil
-	}
-	if m.storing > 0 || len(m.arrived) == 0 {
+	if m.storing > 0 || len(m.arrived) == 0 || m.gathers() {
 		return
 	}
 	m.storing, m.storingSince = len(m.arrived), m.now
@@ -257,13 +249,25 @@ func (m *machine) storeNext() {
 	}
 }
 
+// gathers reports whether the arrived messages wait for more, because nobody waits for their acknowledgements.
+func (m *machine) gathers() bool {
+	isAwaited := func(in *incoming) bool { return in.qos > 0 || in.inBurst }
+	if m.arrivedBytes >= maxArrivedBytes/2 || slices.ContainsFunc(m.arrived, isAwaited) {
+		return false
+	}
+	return !m.due(m.storingSince.Add(gatherFor))
+}
+
 // stored reports that the messages of effects.store are done. published of them are in the log, the others were stale or are
 // set aside.
 func (m *machine) stored(published int) {
 	m.stats.Received += int64(published)
 	for _, in := range m.arrived[:m.storing] {
 		m.arrivedBytes -= in.size()
-		if in.value != 0 {
+		if in.inBurst {
+			in.link.fence.unstored--
+		}
+		if in.value != 0 && !in.seen && (published > 0 || in.reserved) {
 			known := slices.DeleteFunc(m.own.Retained, func(v uint64) bool { return v>>32 == in.value>>32 })
 			m.own.Retained = append(known[max(len(known)+1-maxRemembered, 0):], in.value)
 			m.ownChanged(time.Minute)
@@ -277,7 +281,7 @@ func (m *machine) stored(published int) {
 		}
 	}
 	m.arrived, m.storing = slices.Delete(m.arrived, 0, m.storing), 0
-	if m.link != nil && published > 0 && m.refusal() == nil {
+	if m.link != nil && published > 0 {
 		m.works()
 	}
 }

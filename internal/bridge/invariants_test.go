@@ -13,7 +13,7 @@ import (
 func TestCheckSave_refusesToPassAnUnacknowledgedMessage(t *testing.T) {
 	var m machine
 	s := &source{}
-	m.queue = []*item{{source: &source{}}, {source: s, done: true}, {source: s, Message: Message{Offset: 1}}}
+	m.queue = []*item{{source: &source{}}, {source: s, state: done}, {source: s, Message: Message{Offset: 1}}}
 	for seq, ok := range []bool{true, true, false} {
 		if err := m.checkSave(&save{source: s, Checkpoint: Checkpoint{Offset: record.Offset(seq)}}); (err == nil) != ok {
 			t.Errorf("before message %d: %v", seq, err)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,8 +26,8 @@ const (
 	filtersPerPacket = 8
 )
 
-// breach returns which limit of the remote broker a PUBLISH exceeds, and whether that is its size.
-func (m *machine) breach(p *mqtt.Packet) (why string, bySize bool) {
+// breach returns which limit of the remote broker a PUBLISH exceeds, or "".
+func (m *machine) breach(p *mqtt.Packet) string {
 	aws := m.spec.Limits == LimitsAWS
 	counted := p.Topic
 	if rule, ok := strings.CutPrefix(counted, "$aws/rules/"); ok { // the prefix of Basic Ingest does not count
@@ -34,15 +35,24 @@ func (m *machine) breach(p *mqtt.Packet) (why string, bySize bool) {
 	}
 	switch size := publishSize(p); {
 	case aws && len(p.Payload) > awsPayloadBytes:
-		return fmt.Sprintf("its payload has %d bytes, and AWS IoT Core takes %d", len(p.Payload), awsPayloadBytes), true
+		return fmt.Sprintf("its payload has %d bytes, and AWS IoT Core takes %d", len(p.Payload), awsPayloadBytes)
 	case m.link.maxPacket > 0 && size > m.link.maxPacket:
-		return fmt.Sprintf("its packet has %d bytes, and the remote broker takes %d", size, m.link.maxPacket), true
+		return fmt.Sprintf("its packet has %d bytes, and the remote broker takes %d", size, m.link.maxPacket)
 	case len(p.Topic) > math.MaxUint16 || aws && len(counted) > awsTopicBytes:
-		return fmt.Sprintf("its remote topic has %d bytes, which is too long", len(p.Topic)), false
+		return fmt.Sprintf("its remote topic has %d bytes, which is too long", len(p.Topic))
 	case aws && strings.Count(counted, "/") > awsSlashes:
-		return fmt.Sprintf("its remote topic %q has more than the %d slashes that AWS IoT Core takes", p.Topic, awsSlashes), false
+		return fmt.Sprintf("its remote topic %q has more than the %d slashes that AWS IoT Core takes", p.Topic, awsSlashes)
 	}
-	return "", false
+	return ""
+}
+
+// prefixBreaches reports whether the prefix of a topic's rule exceeds a limit by itself. The rule is then wrong for all
+// its messages, so they wait for its correction.
+func (m *machine) prefixBreaches(remote string) bool {
+	return slices.ContainsFunc(m.spec.Out, func(r Rule) bool {
+		isPrefix := r.Filter != "" && strings.HasPrefix(remote, r.Remote)
+		return isPrefix && m.breach(&mqtt.Packet{Topic: r.Remote}) != ""
+	})
 }
 
 // paceRetained delays the next retained message of a topic. It is called at the acknowledgement too, because the link may have

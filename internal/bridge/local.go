@@ -58,6 +58,7 @@ func (r *runner) followSources(since int64) {
 				post(r.ctx, r.results, func() { r.m.remove(src) })
 			}
 		}
+		post(r.ctx, r.results, func() { r.m.listed = len(all) })
 		var imported chan struct{}
 		for _, src := range all {
 			switch {
@@ -208,7 +209,7 @@ func (r *runner) readRetained() error {
 	for i, rule := range rules {
 		if err := r.cfg.Site.Retained(r.ctx, rule.LocalFilter(), func(msg Message) bool {
 			_, earlier := rules[:i].ToRemote(msg.Topic)
-			return earlier || post(r.ctx, r.seeds, func() { r.m.seed(msg) })
+			return earlier || post(r.ctx, r.seeds, func() { r.m.value(msg) })
 		}); err != nil {
 			return err
 		}
@@ -227,7 +228,7 @@ type storeJob struct {
 func (j *storeJob) do() error {
 	site := j.cfg.Site
 	for ; len(j.unchecked) > 0; j.unchecked = j.unchecked[1:] {
-		in, stale := j.unchecked[0], false
+		in := j.unchecked[0]
 		if in.reserved {
 			why := fmt.Sprintf("its local topic %.200q begins with $, which the in rule does not name", in.Topic)
 			if err := j.setAside(in.Message, why); err != nil {
@@ -235,16 +236,12 @@ func (j *storeJob) do() error {
 			}
 			continue
 		}
-		if in.replay {
-			if err := site.Retained(j.ctx, in.Topic, func(local Message) bool {
-				stale = local.Topic == in.Topic && in.isStale(local)
-				return false
-			}); err != nil {
-				return err
-			}
+		local, err := j.localValue(in)
+		if err != nil {
+			return err
 		}
-		if !stale {
-			j.pending = append(j.pending, in.Message)
+		if msg, store := in.resolve(local); store {
+			j.pending = append(j.pending, msg)
 		}
 	}
 	for len(j.pending) > 0 {
@@ -263,6 +260,25 @@ func (j *storeJob) do() error {
 		}
 	}
 	return nil
+}
+
+// localValue returns the retained value that a message will find, if that matters. It is nil if there is none.
+func (j *storeJob) localValue(in *incoming) (local *Message, err error) {
+	if !in.needsLocal() {
+		return nil, nil
+	}
+	for _, earlier := range slices.Backward(j.pending) {
+		if earlier.Retain && earlier.Topic == in.Topic {
+			return &earlier, nil
+		}
+	}
+	err = j.cfg.Site.Retained(j.ctx, in.Topic, func(value Message) bool {
+		if value.Topic == in.Topic {
+			local = &value
+		}
+		return false
+	})
+	return local, err
 }
 
 // holderLease is how long a holder stores incoming messages before it verifies its checkpoint again. It is shorter than

@@ -3,7 +3,7 @@ package bridge
 import (
 	"errors"
 	"fmt"
-	"syscall"
+	"slices"
 	"time"
 
 	"edged/transport/mqtt"
@@ -15,8 +15,13 @@ const (
 	// linger is how long a bridge with Every stays connected without work. It also bounds the wait for the last
 	// acknowledgements when its hours end.
 	linger = 2 * time.Second
-	// unsavedFor is how much of its past a remote broker may lose in a crash. mosquitto saves every 30 minutes.
-	unsavedFor = time.Hour
+	// The pause after a connection that has carried nothing doubles from firstPause to longestPause.
+	firstPause   = 250 * time.Millisecond
+	longestPause = 10 * time.Second
+	// unreachedAfter is how long a bridge may try before it says that it has never connected.
+	unreachedAfter = 5 * time.Second
+	// eventsPerMinute bounds the events about single messages.
+	eventsPerMinute = 20
 	// slowestLink is the rate, in bytes a second, that timeouts allow for.
 	slowestLink = 1000
 )
@@ -29,8 +34,9 @@ type effects struct {
 	save    *save    // saved
 	aside   *Refusal // setAside
 	store   []*incoming
-	seed    int64 // if not 0, read the retained values that are older: seed for each, then seeded
-	events  []event
+	// readValues asks for the retained values of the out rules: value for each, then valuesRead.
+	readValues bool
+	events     []event
 }
 
 type event struct {
@@ -68,7 +74,19 @@ type link struct {
 	requests    map[uint16]*mqtt.Packet // unanswered SUBSCRIBE and UNSUBSCRIBE
 	busy        time.Time               // when it last had a backlog in either direction
 	closing     time.Time               // when its hours ended
-	refusedAt   time.Time               // of a PUBACK with an error; zero after any other answer
+	answers     int                     // PUBACKs, up to maxFlight
+	pongs       int                     // PINGRESPs
+	declined    *item                   // the message that the last answer has refused, or nil
+
+	phase       phase
+	phaseSince  time.Time
+	fence       fence
+	replay      replay
+	refused     []mqtt.Filter // subscriptions that the remote broker has refused
+	hasValue    topicSet      // topics of which the remote broker has shown or accepted a retained value
+	valuesFirst bool          // the retained values go before the backlog
+	twoWayOwed  bool          // the values of two-way topics have yet to be offered
+	caughtUp    bool          // the connection has once been live with nothing to send
 }
 
 // machine decides everything that a bridge does. It has no clock and no I/O. The runner sets now, reports one event by its
@@ -77,35 +95,45 @@ type machine struct {
 	spec  Spec
 	now   time.Time
 	wake  time.Time // when advance has something to do without an event; zero if never
+	again bool      // advance has changed something that may allow another step
 	fx    effects
 	stats Stats
 
-	link       *link // nil without a connection
-	connecting *attempt
-	connectAt  time.Time
-	triedAt    time.Time // the last attempt
-	endedAt    time.Time // of the last connection, or when the machine was made
-	wasDown    bool      // the remote broker may have restarted since then
-	failures   int       // of connections, since one worked
-	idleCloses int       // connections in a row that the remote broker closed soon and for no reason
-	unanswered int       // attempts in a row with the bit for bridges that got no CONNACK
-	plainWill  bool      // the last attempt was refused for the retain flag of its will
-	linkErr    error     // why the last connection failed, until one works
-	blamed     bool      // the last close counts against a message, and no attempt has failed since
-	reported   string
+	link         *link // nil without a connection
+	connecting   *attempt
+	connectAt    time.Time
+	triedAt      time.Time // the last attempt
+	endedAt      time.Time // of the last connection, or when the machine was made
+	firstTry     time.Time // the first attempt
+	wasConnected bool
+	// fellBehind is true if the last connection ended before it had caught up. The next connection then subscribes and
+	// sends the backlog before it offers values, or a link that keeps breaking would carry nothing else.
+	fellBehind  bool
+	closes      int   // connections that have ended, since one worked
+	failures    int   // of attempts, since a connection worked
+	idleCloses  int   // connections in a row that the remote broker closed soon and for no reason
+	unanswered  int   // attempts in a row with the bit for bridges that got no CONNACK
+	plainWill   bool  // the last attempt was refused for the retain flag of its will
+	linkErr     error // why the last connection failed, until one works
+	reported    string
+	eventsSince time.Time
+	events      int // about single messages, since eventsSince
 
 	own state
 	outbox
+	parkedTopics
+	values
 	inbox
 	checkpoints
 }
 
 func newMachine(spec Spec, holder string, own state, stats Stats, now time.Time) *machine {
 	m := &machine{spec: spec, own: own, stats: stats, now: now, endedAt: now}
-	m.holder, m.seedAt, m.latest, m.retainAt = holder, now.Add(time.Second), map[string]*item{}, map[string]time.Time{}
-	if own.Seed != 0 {
-		m.seedFirst(own.Seed)
-	}
+	m.holder = holder
+	m.latest = map[string]*item{}
+	m.retainAt = map[string]time.Time{}
+	m.parked = map[string]*parking{}
+	m.probation = map[string]int{}
 	return m
 }
 
@@ -115,12 +143,19 @@ func (m *machine) advance() effects {
 	if m.link != nil {
 		m.watch()
 	}
-	if m.settle(); m.link != nil {
-		m.pump()
-	}
-	m.settle()
-	m.rewindIfDue()
 	m.storeNext()
+	for m.again = true; m.again; {
+		m.sweep()
+		m.again = false
+		if m.link != nil {
+			m.advancePass()
+			m.nextPhase()
+			m.pump()
+		}
+		m.sweep()
+	}
+	m.storeAside()
+	m.rewindIfDue()
 	if m.link != nil {
 		m.leaveIfDue()
 	}
@@ -156,9 +191,25 @@ func (m *machine) warnOnce(err error) {
 	}
 }
 
+// warnOften reports a single message, unless there are too many.
+func (m *machine) warnOften(text string) {
+	if m.now.Sub(m.eventsSince) >= time.Minute {
+		m.eventsSince = m.now
+		m.events = 0
+	}
+	m.events++
+	if m.events <= eventsPerMinute {
+		m.warn("%s", text)
+	} else if m.events == eventsPerMinute+1 {
+		m.warn("more messages are dropped; for the rest of this minute they are only counted")
+	}
+}
+
 // works notes that the link does its job.
 func (m *machine) works() {
-	m.failures, m.linkErr = 0, nil
+	m.failures = 0
+	m.closes = 0
+	m.linkErr = nil
 	if m.reported != "" && m.now.Sub(m.link.since) >= stableAfter {
 		m.reported = ""
 		m.fx.events = append(m.fx.events, event{"bridge " + m.spec.Name + " is connected again", true})
@@ -175,12 +226,16 @@ func (m *machine) outsideHours() bool {
 }
 
 func (m *machine) connectIfDue() {
-	if m.outsideHours() || m.spec.Every > 0 && len(m.spec.In) == 0 && len(m.queue) == 0 {
+	hasNoWork := m.spec.Every > 0 && len(m.spec.In) == 0 && len(m.queue) == 0 && m.own.Seed == 0
+	if m.outsideHours() || hasNoWork {
 		m.linkErr = nil
 		return
 	}
 	if m.due(m.connectAt) && (m.spec.Limits != LimitsAWS || m.due(m.triedAt.Add(awsConnectInterval))) {
 		m.triedAt = m.now
+		if m.firstTry.IsZero() {
+			m.firstTry = m.now
+		}
 		m.connecting = &attempt{private: m.spec.Protocol != mqtt.V5 && m.spec.TryPrivate && m.spec.Limits != LimitsAWS && m.unanswered < 2}
 		m.connecting.plainWill, m.plainWill = m.plainWill, false
 		m.fx.connect = m.connecting
@@ -208,8 +263,6 @@ func (m *machine) failed(err error) {
 	if isRefusal || errors.As(err, new(setupError)) {
 		m.warnOnce(err)
 	}
-	m.wasDown = m.wasDown || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errNoConnack)
-	m.linkFailed()
 	m.pause(!errors.As(err, new(dialError)))
 }
 
@@ -238,20 +291,20 @@ func (m *machine) connected(t terms) {
 		terms: t, since: m.now, sent: m.now, heard: m.now, busy: m.now, flight: map[uint16]*item{}, requests: map[uint16]*mqtt.Packet{},
 	}
 	m.echoes.renew(m.endedAt, m.now)
+	m.wasConnected = true
 	m.announce("1")
-	if !t.session && m.own.Connected && (!m.spec.CleanSession || !m.blamed) { // a clean session hides whether it has lost data
-		if len(m.spec.In) > 0 && !m.spec.CleanSession {
-			m.warn("the remote broker has lost the session of %q, so messages that it had queued for this site are missing; "+
-				"let it keep sessions for longer than the link is down", m.spec.ClientID)
-		}
-		m.seedAgain(0)
-	} else if m.wasDown && m.own.Connected {
-		m.seedAgain(max(m.endedAt.Add(-unsavedFor).UnixMilli(), m.own.Since, 1))
+	m.link.hasValue = topicSet{}
+	m.link.valuesFirst = !m.fellBehind
+	m.link.twoWayOwed = m.sendsValues() && len(m.spec.In) > 0
+	m.passOwed = m.sendsValues()
+	if !t.session {
+		m.unacked = nil
 	}
-	if m.blamed, m.wasDown = false, false; !t.session {
-		m.own.Filters, m.unacked = nil, nil
+	expectsSession := m.own.Connected && len(m.spec.In) > 0 && !m.spec.CleanSession
+	if expectsSession && !t.session {
+		m.warn("the remote broker has lost the session of %q, so messages that it had queued for this site are "+
+			"missing; let it keep sessions for longer than the link is down", m.spec.ClientID)
 	}
-	m.subscribe()
 	if !m.own.Connected {
 		m.own.Connected = true
 		m.ownChanged(0)
@@ -290,7 +343,7 @@ func (m *machine) received(p *mqtt.Packet, oversize int) {
 	l.heard = m.now
 	switch p.Kind {
 	case mqtt.PUBACK:
-		m.answered(p.ID, p)
+		m.answered(p)
 	case mqtt.PUBLISH:
 		m.take(p, oversize)
 	case mqtt.PUBREL: // a session that another program began may have subscriptions with QoS 2
@@ -298,8 +351,9 @@ func (m *machine) received(p *mqtt.Packet, oversize int) {
 	case mqtt.SUBACK, mqtt.UNSUBACK:
 		m.subscribed(p)
 	case mqtt.PINGRESP:
-		l.refusedAt = time.Time{}
+		l.declined = nil
 		if len(l.pings) > 0 {
+			l.pongs++
 			l.confirmed, l.pings = l.pings[0], l.pings[1:]
 		}
 	case mqtt.DISCONNECT:
@@ -308,16 +362,7 @@ func (m *machine) received(p *mqtt.Packet, oversize int) {
 			err = fmt.Errorf("another client has connected to the remote broker as %q; give each bridge its own client-id", m.spec.ClientID)
 			m.warnOnce(err)
 		}
-		if isLasting(p.Code) && !m.justRefused() && len(l.flight) == 1 {
-			for id := range l.flight {
-				m.answered(id, p)
-			}
-		}
-		if isAboutMessage(p.Code) && m.justRefused() {
-			m.closedWithRefusal()
-		} else {
-			m.drop(err, isAboutMessage(p.Code))
-		}
+		m.drop(err, isAboutMessage(p.Code))
 	}
 }
 
@@ -326,15 +371,11 @@ func (m *machine) lost(err error, byPeer bool) {
 	switch l := m.link; {
 	case !byPeer:
 		err = fmt.Errorf("the connection to the remote broker failed: %w", err)
-	case m.justRefused():
-		m.closedWithRefusal()
-		return
 	case len(l.requests) > 0:
 		err = errors.New("the remote broker closed the connection after SUBSCRIBE; allow the filters of the in rules there")
-	case len(l.flight) > 0:
+	case len(l.flight) > 0, l.declined != nil:
 		err = errors.New("the remote broker closed the connection")
 	default:
-		m.wasDown = true // it may be back before the next attempt
 		err = fmt.Errorf("the remote broker closes the connection without a reason; check that no other client connects as %q", m.spec.ClientID)
 		if m.idleCloses++; m.now.Sub(l.since) > time.Minute {
 			m.idleCloses = 0
@@ -342,25 +383,30 @@ func (m *machine) lost(err error, byPeer bool) {
 			m.warnOnce(err)
 		}
 	}
-	m.drop(err, byPeer && m.closedPromptly())
+	m.drop(err, byPeer)
 }
 
-// drop ends the connection after a fault. blame is set if the message in flight may be its cause.
-func (m *machine) drop(err error, blame bool) {
+// drop ends the connection after a fault. byPeer is true if the remote broker may have ended it because of a message.
+func (m *machine) drop(err error, byPeer bool) {
 	m.linkErr = err
-	m.pause(true)
-	if blame {
-		m.strike(err.Error())
-	} else {
-		m.linkFailed()
+	if byPeer && m.closedAt(err.Error()) { // The parked topic has its own pauses, and the others need not wait.
+		m.linkErr = nil
+		m.closes = 0
 	}
+	m.connectAt = m.now.Add(doubled(firstPause, m.closes, longestPause))
+	m.closes++
 	m.hangUp()
 }
 
 func (m *machine) hangUp() {
 	for _, it := range m.link.flight {
-		it.flying, it.doubt = false, true
-		it.losses++
+		it.state = queued
+		it.doubt = true
+	}
+	m.fellBehind = !m.link.caughtUp
+	if m.pass != nil && !m.pass.cut && m.valueBytes > 0 {
+		m.pass.cut = true
+		m.charge(cutPassBytes)
 	}
 	m.link, m.fx.hangUp, m.endedAt = nil, true, m.now
 	m.forgetLink()
@@ -382,7 +428,7 @@ func (m *machine) leaveIfDue() {
 		}
 	case m.overflowed && len(m.arrived) == 0 && len(l.flight) == 0: // only a new connection brings the dropped messages again
 		m.leave()
-	case m.spec.Every > 0 && len(m.queue) == 0 && len(m.arrived) == 0 && len(l.requests) == 0 && m.due(l.busy.Add(linger)):
+	case m.spec.Every > 0 && m.isIdle() && m.due(l.busy.Add(linger)):
 		if !l.confirmed.Before(l.busy) && len(l.pings) == 0 { // no message is on its way here
 			m.works()
 			m.leave()
@@ -391,6 +437,14 @@ func (m *machine) leaveIfDue() {
 			m.ping()
 		}
 	}
+}
+
+// isIdle reports whether only parked topics have anything left to send, and nothing waits to be stored.
+func (m *machine) isIdle() bool {
+	l := m.link
+	flows := func(it *item) bool { return m.parked[it.remote] == nil || it.state == flying }
+	offers := m.pass != nil || (l.twoWayOwed && !m.replayIsOver())
+	return l.phase == live && !offers && len(m.arrived) == 0 && !slices.ContainsFunc(m.queue, flows)
 }
 
 // transfer returns how long the bytes in flight may take.
@@ -408,7 +462,7 @@ func (m *machine) watch() {
 	if m.outsideHours() && l.closing.IsZero() {
 		l.closing = m.now
 	}
-	if (m.linkErr != nil || m.reported != "") && m.refusal() == nil && len(l.requests) == 0 && m.due(l.since.Add(stableAfter)) {
+	if (m.linkErr != nil || m.reported != "") && len(l.requests) == 0 && m.due(l.since.Add(stableAfter)) {
 		m.works()
 	}
 	if m.holdsBack() { // nothing is read meanwhile
@@ -419,10 +473,7 @@ func (m *machine) watch() {
 		m.drop(fmt.Errorf("the remote broker has not answered for %v", timeout), false)
 		return
 	}
-	if m.refusedFilter != nil && len(l.requests) == 0 && m.due(later(m.subscribedAt, l.since).Add(time.Minute)) {
-		m.subscribe()
-	}
-	if len(l.requests) > 0 && l.confirmed.After(m.subscribedAt) && m.due(m.subscribedAt.Add(timeout)) {
+	if len(l.requests) > 0 && l.confirmed.After(l.phaseSince) && m.due(later(l.phaseSince, l.replay.until).Add(timeout)) {
 		m.drop(errors.New("the remote broker does not answer SUBSCRIBE"), false)
 		return
 	}
@@ -449,17 +500,25 @@ func later(a, b time.Time) time.Time {
 
 // blocked returns why messages do not cross the link, nil if they do or none wait.
 func (m *machine) blocked() error {
-	if err := m.refusal(); err != nil && (m.link != nil || m.blamed) {
-		return err
-	}
 	if m.storing > 0 && m.due(m.storingSince.Add(stableAfter)) {
 		return errors.New("incoming messages cannot be stored, and wait at the remote broker; see edgectl status")
 	}
-	if m.linkErr != nil || m.link == nil {
+	if m.linkErr != nil {
 		return m.linkErr
 	}
-	if it := m.oldestInFlight(); it != nil && m.due(later(it.sentAt, m.link.acked).Add(stableAfter)) {
-		return fmt.Errorf("the remote broker has not acknowledged %s yet", it.name())
+	if m.connecting != nil && m.isUnreached() {
+		return errors.New("the remote broker has not answered yet; check address, the name server and the route")
 	}
-	return m.refusedFilter
+	if err := m.parkedErr(); err != nil || m.link == nil {
+		return err
+	}
+	if it := m.oldestInFlight(); it != nil && m.due(later(it.sentAt, m.link.acked).Add(stableAfter)) {
+		return fmt.Errorf("the remote broker has not acknowledged %s (%.200q) yet", it.name(), it.Topic)
+	}
+	return m.filterErr
+}
+
+// isUnreached reports whether the bridge has tried for a while, and has never been connected on this node.
+func (m *machine) isUnreached() bool {
+	return !m.wasConnected && !m.firstTry.IsZero() && m.due(m.firstTry.Add(unreachedAfter))
 }

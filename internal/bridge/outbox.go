@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -15,107 +14,101 @@ const (
 	maxQueueBytes = 256 << 10
 	// maxAhead is their number.
 	maxAhead = 1000
-	// maxFlight and maxFlightBytes bound the unacknowledged messages, and so the repetitions after a lost connection. One
-	// message may exceed the bytes.
+	// maxFlight and maxFlightBytes bound the unacknowledged messages, and so the repetitions after a lost connection.
+	// One message may exceed the bytes.
 	maxFlight      = 100
 	maxFlightBytes = 64 << 10
 )
 
-// item is a message in the queue, or a marker: the place at which the retained values are sent.
+// An itemState says where a message of the queue is.
+//
+//	evicted <-- queued <--> flying --> done
+//	               |          |         ^
+//	               +------> aside ------+
+type itemState int
+
+const (
+	queued  itemState = iota
+	flying            // The message is sent, and not answered.
+	aside             // The message waits to be stored in the topic for those that cannot cross.
+	done              // The message has arrived, has expired, or is stored there.
+	evicted           // The message leaves the queue, and is read again later.
+)
+
+// item is a message in the queue.
 type item struct {
 	Message
 	source  *source       // nil for a retained value
 	skipped record.Offset // records right before it that are not for this bridge
 	remote  string        // the topic there
-	cost    int
+	cost    int           // its memory, in bytes
 
-	marker int64 // the retained values before this time, in ms since 1970, are sent here
-	twice  bool  // the remote broker may have lost the first of them meanwhile
-	// postponed has the topics of its evicted values. The next pass reads only those.
-	postponed, only map[uint64]bool
+	state  itemState
+	sentAt time.Time // zero before the first try
+	reason string    // why the message is set aside
+	closes int       // connections that ended while it was the oldest in flight
 
-	flying, done bool
-	aside        bool // it waits to be set aside
-	evicted      bool // it leaves the queue, and is read again
-	early        bool // it was accepted before a refused message of its topic, and goes again if that one arrives
-	doubt        bool // it may have arrived already
-	superseded   bool // a later retained message of its topic is read
-	alone        bool // no other is sent while it is in flight
-	tries        int
-	sentAt       time.Time
-
-	refused    turn // of its last refusal; 0 without one
-	refusedAt  time.Time
-	passed     bool // it was refused before and after an accepted message
-	reason     string
-	losses     int       // connections that ended while it was in flight
-	strikes    int       // those in a row that count against it
-	struck     int       // strikes at its last refusal
-	busy       int       // reason codes that name no lasting cause
-	sentBefore int64     // Stats.Sent at the first of them
-	retryAt    time.Time // after the last of them
+	doubt      bool // it may have arrived already
+	isRetry    bool // its topic was parked when it was last sent
+	superseded bool // a later retained message of its topic is read
+	yields     bool // it is the value of a two-way topic, and must not replace a value of the remote broker
 }
+
+func (it *item) isValue() bool { return it.source == nil }
+
+// isOpen reports whether the message has yet to reach the remote broker.
+func (it *item) isOpen() bool { return it.state == queued || it.state == flying }
 
 func (it *item) name() string {
-	if it.source == nil {
-		return fmt.Sprintf("the retained message of %.200q", it.Topic)
+	if it.isValue() {
+		return "a retained value"
 	}
-	return fmt.Sprintf("the message at offset %d of %s/%d (%.200q)", it.Offset, it.source.Topic, it.source.Partition, it.Topic)
+	return fmt.Sprintf("the message at offset %d of %s/%d", it.Offset, it.source.Topic, it.source.Partition)
 }
-
-// open reports whether the item has yet to reach the remote broker.
-func (it *item) open() bool { return !it.done && !it.aside && !it.early && !it.evicted }
 
 // outbox is the state of the outgoing direction.
 type outbox struct {
-	queue              []*item // in the order of sending; those of a source ascend
-	queueBytes         int
-	seeding            *item   // the marker whose retained values are being read
-	setting            []*item // are being set aside
-	sendAt             time.Time
-	evictAt, evictedAt time.Time            // the earliest next eviction, and the last
-	seedAt             time.Time            // a new holder reads its backlog before it repeats retained values
-	latest             map[string]*item     // the last retained message in the queue, by remote topic
-	retainAt           map[string]time.Time // when the remote broker's quota allows the next one
-	refusals
+	queue      []*item // in the order of sending; those of a source ascend
+	queueBytes int
+	setting    []*item              // are being set aside
+	sendAt     time.Time            // when the remote broker's rate allows the next message
+	evictAt    time.Time            // the earliest next eviction
+	evictedAt  time.Time            // the last eviction
+	latest     map[string]*item     // the last retained message of the log in the queue, by remote topic
+	retainAt   map[string]time.Time // when the remote broker's quota allows the next retained message of a topic
 }
 
 // hasRoom reports whether the machine takes another piece.
 func (m *machine) hasRoom() bool { return m.queueBytes < maxQueueBytes && len(m.queue) < maxAhead }
 
-// wantsSeed reports whether the machine takes another retained value.
-func (m *machine) wantsSeed() bool {
-	if m.seeding == nil {
-		return false
-	}
-	bytes := 0
-	for _, it := range m.queue[:slices.Index(m.queue, m.seeding)] {
-		bytes += it.cost
-	}
-	return bytes < maxQueueBytes
-}
-
 func (m *machine) insert(at int, it *item) {
 	it.cost = it.size()
-	m.queue, m.queueBytes = slices.Insert(m.queue, at, it), m.queueBytes+it.cost
+	m.queue = slices.Insert(m.queue, at, it)
+	m.queueBytes += it.cost
+	if it.isValue() {
+		m.valueBytes += it.cost
+	}
 }
 
-// enqueue inserts an item of a source before those with a higher offset.
+// enqueue inserts a message of a source before those with a higher offset.
 func (m *machine) enqueue(it *item) {
 	at := len(m.queue)
-	for i := at - 1; i >= 0; i-- {
-		if o := m.queue[i]; o.source == it.source && o.Offset <= it.Offset {
-			break
-		} else if o.source == it.source || o.source == nil && o.marker == 0 && at == i+1 { // a marker keeps its values
-			at = i
+	for i, other := range slices.Backward(m.queue) {
+		if other.source != it.source {
+			continue
 		}
+		if other.Offset <= it.Offset {
+			break
+		}
+		at = i
 	}
 	m.insert(at, it)
 }
 
 // read reports the piece of a source at an offset.
 func (m *machine) read(s *source, from record.Offset, p Piece) {
-	if s.moveStable(p.Next - p.Unstable); from != s.next() { // earlier messages go first
+	s.moveStable(p.Next - p.Unstable)
+	if from != s.next() { // Earlier messages go first.
 		return
 	}
 	if from != s.pieceEnd {
@@ -123,229 +116,197 @@ func (m *machine) read(s *source, from record.Offset, p Piece) {
 	}
 	if p.From > from {
 		m.stats.Missing += int64(p.From - from)
-		m.warn("offsets %d to %d of %s/%d were deleted before they were sent; give the topic more space with retention.bytes",
-			from, p.From-1, s.Topic, s.Partition)
-		before := m.now.UnixMilli()
-		if len(p.Messages) > 0 {
-			before = max(p.Messages[0].Time, 1)
-		}
-		if m.spec.Retain {
-			m.enqueue(&item{Message: Message{Offset: from}, source: s, marker: before, doubt: true})
-		}
+		m.warn("offsets %d to %d of %s/%d were deleted before they were sent; "+
+			"give the topic more space with retention.bytes", from, p.From-1, s.Topic, s.Partition)
+		m.missed(s, span{from, p.From})
 	}
 	for _, msg := range p.Messages {
-		remote, ok := m.spec.remoteTopic(&msg)
-		if !ok {
-			continue
-		}
-		if s.count >= maxAhead { // no earlier holder can have come so far
-			s.doubtEnd = min(s.doubtEnd, msg.Offset)
-		}
-		it := &item{Message: msg, source: s, remote: remote, doubt: msg.Offset < s.doubtEnd}
-		if !s.admits(it) {
-			continue
-		}
-		m.enqueue(it)
-		s.count++
-		if msg.Retain {
-			if old := m.latest[remote]; old != nil {
-				old.superseded = true
-			}
-			m.latest[remote], m.own.Seed = it, min(m.own.Seed, max(msg.Time, 1))
-		}
+		m.readMessage(s, msg)
 	}
-	if m.stats.Missing += p.Dropped; p.Dropped > 0 && m.spec.Retain { // a retained value may be among them
-		m.enqueue(&item{Message: Message{Offset: p.Next}, source: s, marker: m.now.UnixMilli(), doubt: true})
+	if p.Dropped > 0 {
+		m.stats.Missing += p.Dropped
+		m.missed(s, span{min(s.resumedAt, from), p.Next})
 	}
 	if p.Unreadable > 0 {
 		m.stats.Missing += p.Unreadable
-		m.warn("%d records before offset %d of %s/%d cannot be read, and are not sent", p.Unreadable, p.Next, s.Topic, s.Partition)
+		m.warn("%d records before offset %d of %s/%d cannot be read, and are not sent",
+			p.Unreadable, p.Next, s.Topic, s.Partition)
 	}
 	s.unread.cut(p.Next)
 	s.pieceEnd = p.Next
+	s.readEnd = max(s.readEnd, p.Next)
 	if m.link != nil && !m.hasRoom() {
 		m.link.busy = m.now
 	}
 }
 
-// seedFirst puts the retained values that are older than a time before all that waits.
-func (m *machine) seedFirst(before int64) {
-	if m.spec.Retain && len(m.spec.Out) > 0 {
-		m.insert(0, &item{marker: before, doubt: m.own.Connected})
-	}
-}
-
-// seedAgain sends the retained values from a time on to a remote broker that may have lost them.
-func (m *machine) seedAgain(from int64) {
-	if !m.spec.Retain || len(m.spec.Out) == 0 {
-		return
-	}
-	if i := slices.IndexFunc(m.queue, func(it *item) bool { return it.marker != 0 && it.source == nil }); i >= 0 {
-		wider := from < m.own.SeedFrom
-		if wider {
-			m.own.SeedFrom = from
-			m.ownChanged(0)
-		}
-		if it := m.queue[i]; wider || it.tries == 1 || it.postponed != nil || it.only != nil {
-			it.twice, it.doubt, it.done = true, true, false // not more often, or a bad link would carry nothing else
-		}
-		return
-	}
-	m.own.Seed, m.own.SeedFrom = m.now.UnixMilli(), from
-	for _, it := range m.queue {
-		if it.source != nil && (it.Retain || from != 0 && it.marker == 0) && it.open() {
-			m.own.Seed = max(min(m.own.Seed, it.Time), 1)
-		}
-	}
-	m.seedFirst(m.own.Seed)
-	m.ownChanged(0)
-}
-
-// seed reports a retained value.
-func (m *machine) seed(msg Message) {
-	before := m.seeding.marker
+func (m *machine) readMessage(s *source, msg Message) {
 	remote, ok := m.spec.remoteTopic(&msg)
-	if m.seeding.source == nil {
-		before = m.own.Seed                     // the log brings the later ones
-		_, comesIn := m.spec.In.ToLocal(remote) // then the session may hold a newer value
-		ok = ok && (m.own.SeedFrom == 0 || msg.Time >= m.own.SeedFrom && !comesIn)
+	if !ok {
+		return
 	}
-	if only := m.seeding.only; ok && msg.Time < before && (only == nil || only[digestOf(remote, nil)]) {
-		msg.Retain = true
-		m.insert(slices.Index(m.queue, m.seeding), &item{Message: msg, remote: remote, doubt: m.seeding.doubt})
+	it := &item{Message: msg, source: s, remote: remote, doubt: msg.Offset < s.doubtEnd}
+	if !s.admits(it) {
+		return
 	}
-}
-
-// seeded reports that all retained values are read.
-func (m *machine) seeded() {
-	it := m.seeding
-	it.done, m.seeding = !it.twice && it.postponed == nil, nil
-}
-
-// window returns how many messages may be in flight.
-func (m *machine) window() int {
-	if m.link.acked.IsZero() { // a broker that closes at every message gets no pipeline
-		return 1
+	m.enqueue(it)
+	if skip := s.skips[remote]; msg.Offset < skip.before {
+		it.state = aside
+		it.reason = skip.reason
 	}
-	return min(m.link.window, maxFlight)
+	if !msg.Retain {
+		return
+	}
+	if old := m.latest[remote]; old != nil {
+		old.superseded = true
+	}
+	m.latest[remote] = it
+	if m.pass != nil && !m.pass.missed[s.TopicPartition].endsAfter(msg.Offset) {
+		m.pass.queued.add(remote)
+	}
 }
 
 // pump sends what may be sent.
 func (m *machine) pump() {
 	l := m.link
-	if len(l.requests) > 0 || !l.closing.IsZero() || m.overflowed && len(m.arrived) == 0 || len(l.flight) == 1 && m.oldestInFlight().alone {
+	leaving := !l.closing.IsZero() || (m.overflowed && len(m.arrived) == 0)
+	aboutToSubscribe := l.phase == draining && l.pongs == 0 && !m.due(l.phaseSince.Add(linger))
+	if leaving || aboutToSubscribe {
 		return
 	}
-	for len(l.flight) < m.window() {
-		next := m.pipeline()
-		if len(l.flight) > 0 {
-			return
+	if len(l.flight) == 1 && m.goesAlone(m.oldestInFlight()) {
+		return
+	}
+	if m.nextCloseRetry() == nil {
+		m.sendInOrder()
+	}
+	for len(l.flight) == 0 {
+		it := m.nextCloseRetry()
+		if it == nil || !m.maySend(it) {
+			break
 		}
-		if next == nil {
-			m.evict()
-			next = m.nextRetry()
-		}
-		if next == nil || m.goesAlone(next) && !m.proven(next) || !m.maySend(next) || m.transmit(next) {
-			return
-		}
+		m.transmit(it)
+		m.again = it.state != flying
+	}
+	if len(l.flight) == 0 {
+		m.shedValues()
+		m.evict()
 	}
 }
 
-// pipeline sends messages in order. One that has to wait holds back only its topic. It returns the first that has to go alone.
-func (m *machine) pipeline() (lone *item) {
-	l, held := m.link, map[string]bool{}
-	pipelined := m.careful == 0 && len(m.accepts) > 0 // else a topic has one message in flight
-	refused := false
+// sendInOrder sends the queue from its start. A message that has to wait holds back only its topic.
+func (m *machine) sendInOrder() {
+	l := m.link
+	held := map[string]bool{}
 	for _, it := range m.queue {
-		refused = refused || it.open() && it.refused > m.lastAccept
-		switch {
-		case it.early: // it may have to go again
-			held[it.remote] = true
-		case !it.open(), it.flying && pipelined, held[it.remote] && (it != m.overtaker || m.now.After(m.retryAt)):
+		if !it.isOpen() || held[it.remote] {
 			continue
-		case it.postponed != nil && it != m.seeding && refused:
-			continue
-		case it.marker != 0:
-			if m.seeding == nil && (!it.doubt || m.due(m.seedAt)) {
-				m.seeding, m.fx.seed = it, it.marker
-				if it.only, it.postponed = it.postponed, nil; it.twice {
-					it.only, it.twice = nil, false
-				}
-				it.tries++
-			}
-			return lone
-		case it.flying, m.awaitsRetry(it), !m.due(it.retryAt), it.Retain && !it.superseded && !m.due(m.retainAt[it.remote]):
-		case lone != nil && (!m.closes() || it.Time > l.since.UnixMilli()): // each connection first carries the backlog that is safe
-			return lone
-		case !m.maySend(it):
-			return lone
-		case m.goesAlone(it):
-			lone = cmp.Or(lone, it)
-		default:
-			m.transmit(it)
 		}
-		if it.open() && (!it.flying || !pipelined) {
+		if it.state == queued && !m.mustWait(it) {
+			if !m.maySend(it) {
+				return
+			}
+			m.transmit(it)
+			if it.state == flying && m.goesAlone(it) {
+				return
+			}
+		}
+		if it.state == queued || (it.state == flying && m.goesSingly(it.remote)) {
 			held[it.remote] = true
 		}
 	}
-	return lone
+	if l.phase == live && !l.caughtUp && (len(l.flight) == 0 || m.due(l.since.Add(stableAfter))) {
+		l.caughtUp = true
+		m.again = true
+	}
 }
 
-// maySend applies the window, the bound of repetitions, and the limit of messages a second.
+// mustWait reports whether something keeps a message back that does not concern other topics.
+func (m *machine) mustWait(it *item) bool {
+	l := m.link
+	switch {
+	case m.awaitsRetry(it.remote):
+		return true
+	case it.yields:
+		return !m.replayIsOver()
+	case l.phase == offering && !it.isValue():
+		return true
+	case l.phase == replaying && it.Retain && m.isTwoWay(it.remote): // The replay may still bring the value before it.
+		return true
+	}
+	return it.Retain && !it.superseded && !m.due(m.retainAt[it.remote])
+}
+
+// goesAlone reports whether no other message may be in flight with a message.
+func (m *machine) goesAlone(it *item) bool {
+	p := m.parked[it.remote]
+	return it.closes > 0 || (p != nil && p.closes)
+}
+
+// maySend applies the window, the bound of repetitions, and the limit of messages a second. The window begins at one
+// message, and grows by one with each answer.
 func (m *machine) maySend(it *item) bool {
-	if l := m.link; len(l.flight) >= m.window() || len(l.flight) > 0 && l.flightBytes+it.cost > maxFlightBytes {
+	l := m.link
+	if len(l.flight) >= min(1+l.answers, l.window, maxFlight) {
 		return false
 	}
-	if it.source != nil && !m.covers(it) {
+	if len(l.flight) > 0 && (l.flightBytes+it.cost > maxFlightBytes || m.goesAlone(it)) {
 		return false
 	}
-	if _, comesIn := m.spec.In.ToLocal(it.remote); it.source == nil && comesIn && !m.due(m.replayUntil) {
-		return false // the remote broker may be about to send a newer value
+	if !it.isValue() && !m.covers(it) {
+		return false
 	}
 	return m.due(m.sendAt)
 }
 
 // transmit sends a message, unless it has expired or does not fit the limits of the remote broker.
-func (m *machine) transmit(it *item) bool {
+func (m *machine) transmit(it *item) {
 	l := m.link
+	it.isRetry = m.parked[it.remote] != nil
 	p, expired := m.packetOf(it)
-	if expired || it.source == nil && m.own.Seed != 0 && m.replaced[digestOf(it.remote, nil)] {
-		if expired {
-			m.stats.Expired++
-		}
-		it.done = true
-		return false
+	why := m.breach(p)
+	repeatsValue := it.isValue() && it.doubt
+	if expired {
+		m.stats.Expired++
 	}
-	it.sentAt = m.now
-	if why, bySize := m.breach(p); bySize {
-		m.condemn(it, why)
-		return false
-	} else if why != "" { // the prefix may be wrong for all
-		m.refuse(it, why)
-		return false
+	switch {
+	case expired, m.mustYield(it), repeatsValue && (why != "" || !p.Retain):
+		it.state = done
+		m.unpark(it.remote)
+		return
+	case why != "" && m.prefixBreaches(it.remote):
+		m.park(it, why, false)
+		m.again = true
+		return
+	case why != "":
+		m.putAside(it, why)
+		return
 	}
-	if it.superseded && (it.busy > 0 || m.careful > 0 || m.retainAt[it.remote].After(m.now)) { // so it needs no quota of retained messages
-		it.Retain, p.Retain = false, false
+	if it.superseded && (m.goesSingly(it.remote) || m.retainAt[it.remote].After(m.now)) {
+		it.Retain = false // So the message needs no quota of retained messages.
+		p.Retain = false
 	}
 	m.paceRetained(it)
 	if it.doubt {
 		m.stats.Repeated++
 	}
-	if it.tries == 0 {
+	if it.sentAt.IsZero() {
 		m.expectEcho(p.Topic, p.Payload)
 	}
-	if s := it.source; s != nil {
-		s.sentEnd = max(s.sentEnd, it.Offset+1)
+	if it.isValue() {
+		m.charge(publishSize(p))
+	} else {
+		it.source.sentEnd = max(it.source.sentEnd, it.Offset+1)
 	}
 	if m.spec.Limits == LimitsAWS {
 		m.sendAt = m.now.Add(max(awsInterval, time.Duration(it.cost)*time.Second/awsBytesPerSecond))
 	}
 	p.ID = l.newID()
-	it.flying, it.alone = true, m.goesAlone(it)
-	it.tries++
-	l.flight[p.ID], l.flightBytes = it, l.flightBytes+it.cost
+	it.state = flying
+	it.sentAt = m.now
+	l.flight[p.ID] = it
+	l.flightBytes += it.cost
 	m.send(p)
-	return true
 }
 
 // packetOf returns the PUBLISH of a message, with what is left of its expiry. An interval of 0 is no limit.
@@ -363,22 +324,32 @@ func (m *machine) packetOf(it *item) (p *mqtt.Packet, expired bool) {
 	return p, limit > 0 && left <= 0
 }
 
-func (m *machine) oldestInFlight() *item {
-	if i := slices.IndexFunc(m.queue, func(it *item) bool { return it.flying }); i >= 0 {
-		return m.queue[i]
+// oldestInFlight returns the unanswered message that was sent first, or nil.
+func (m *machine) oldestInFlight() (oldest *item) {
+	if len(m.link.flight) == 0 {
+		return nil
 	}
-	return nil
+	for _, it := range m.queue {
+		if it.state == flying && (oldest == nil || it.sentAt.Before(oldest.sentAt)) {
+			oldest = it
+		}
+	}
+	return oldest
 }
 
-// answered takes the answer to the message with a packet id.
-func (m *machine) answered(id uint16, p *mqtt.Packet) {
+// answered takes a PUBACK.
+func (m *machine) answered(p *mqtt.Packet) {
 	l := m.link
-	it := l.flight[id]
+	it := l.flight[p.ID]
 	if it == nil {
 		return
 	}
-	delete(l.flight, id)
-	it.flying, l.flightBytes, l.acked = false, l.flightBytes-it.cost, m.now
+	delete(l.flight, p.ID)
+	l.flightBytes -= it.cost
+	l.acked = m.now
+	l.answers = min(l.answers+1, maxFlight)
+	l.declined = nil
+	it.state = queued
 	if p.Code >= mqtt.Unspecified {
 		m.declined(it, p)
 		return
@@ -386,61 +357,100 @@ func (m *machine) answered(id uint16, p *mqtt.Packet) {
 	m.stats.Sent++
 	m.idleCloses = 0
 	m.paceRetained(it)
-	m.accepted(it)
 	m.works()
+	if m.hasOvertaken(it) { // The message goes again in its turn, so that its topic ends in order.
+		it.doubt = true
+		return
+	}
+	it.state = done
+	m.passed(it)
+	if it.Retain {
+		l.hasValue.add(it.remote)
+	}
 }
 
-// sweep removes from the queue what is done or evicted. A marker stays as long as its retained values.
+// hasOvertaken reports whether a message was in flight when an earlier message of its topic was refused.
+func (m *machine) hasOvertaken(it *item) bool {
+	if m.parked[it.remote] == nil {
+		return false
+	}
+	earlier := m.queue[:slices.Index(m.queue, it)]
+	return slices.ContainsFunc(earlier, func(other *item) bool { return other.isOpen() && other.remote == it.remote })
+}
+
+// putAside gives a message up. Only a known limit and the owner do that.
+func (m *machine) putAside(it *item, why string) {
+	for id, sent := range m.flight() {
+		if sent == it {
+			delete(m.link.flight, id)
+			m.link.flightBytes -= it.cost
+		}
+	}
+	it.state = aside
+	it.reason = why
+	m.unpark(it.remote)
+}
+
+func (m *machine) flight() map[uint16]*item {
+	if m.link == nil {
+		return nil
+	}
+	return m.link.flight
+}
+
+// sweep removes from the queue what is done or evicted.
 func (m *machine) sweep() {
-	values := false
 	m.queue = slices.DeleteFunc(m.queue, func(it *item) bool {
-		if !it.done && !it.evicted || it.marker != 0 && values {
-			values = it.source == nil && it.marker == 0
+		if it.state != done && it.state != evicted {
 			return false
 		}
-		if it.source != nil && it.done {
-			it.source.finished++
-		} else if it.marker != 0 {
-			m.own.Seed, m.own.SeedFrom, m.replaced = 0, 0, nil
-			m.ownChanged(0)
+		m.queueBytes -= it.cost
+		m.unsent = nil
+		m.again = true
+		if it.isValue() {
+			m.valueBytes -= it.cost
+		} else if it.state == done {
+			it.source.finished += it.weight()
 		}
 		if m.latest[it.remote] == it {
 			delete(m.latest, it.remote)
 		}
-		m.queueBytes -= it.cost
 		return true
 	})
 }
 
-// settle tidies the queue, and sets refused messages aside. Those of one source and reason share a write.
-func (m *machine) settle() {
-	m.finishEarly()
-	m.sweep()
-	if m.setting != nil || m.condemned == 0 {
+// storeAside has the messages stored that were given up. Those of one source and reason share a write.
+func (m *machine) storeAside() {
+	i := slices.IndexFunc(m.queue, func(it *item) bool { return it.state == aside })
+	if m.setting != nil || i < 0 {
 		return
 	}
-	first := m.queue[slices.IndexFunc(m.queue, func(it *item) bool { return it.aside })]
-	m.fx.aside = &Refusal{}
+	first := m.queue[i]
+	refusal := &Refusal{}
 	topics := "topic"
-	for _, it := range m.queue {
-		if it.aside && it.source == first.source && it.reason == first.reason {
-			m.setting, m.fx.aside.Messages = append(m.setting, it), append(m.fx.aside.Messages, it.Message)
-			if it.Topic != first.Topic {
-				topics = "topics such as"
-			}
+	for _, it := range m.queue[i:] {
+		if it.state != aside || it.source != first.source || it.reason != first.reason {
+			continue
+		}
+		m.setting = append(m.setting, it)
+		refusal.Messages = append(refusal.Messages, it.Message)
+		if it.Topic != first.Topic {
+			topics = "topics such as"
 		}
 	}
-	if m.fx.aside.Reason = fmt.Sprintf("%s (%s %.200q)", first.reason, topics, first.Topic); first.source != nil {
-		m.fx.aside.Source = first.source.Source
+	refusal.Reason = fmt.Sprintf("%s (%s %.200q)", first.reason, topics, first.Topic)
+	if !first.isValue() {
+		refusal.Source = first.source.Source
 	}
+	m.fx.aside = refusal
 }
 
-// setAside reports that the refused messages are stored.
+// setAside reports that the messages of effects.aside are stored.
 func (m *machine) setAside() {
 	for _, it := range m.setting {
-		it.done = true
+		it.state = done
+		m.noteSkipped(it)
 	}
-	m.condemned -= len(m.setting)
 	m.stats.SetAside += int64(len(m.setting))
 	m.setting = nil
 }

@@ -1,11 +1,8 @@
 package bridge
 
 import (
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -25,38 +22,6 @@ func TestOutbox_everyFailureCodeKeepsTheMessage(t *testing.T) {
 		w.denies = false
 		w.run(5 * time.Minute)
 		w.want("arrived", w.payloads(), "1", "2")
-	}
-}
-
-func TestOutbox_refusedTopicsHoldBackNoOtherAndRepeatNothing(t *testing.T) {
-	for _, c := range []struct {
-		byCode, warm  bool
-		topics, tries int
-		within        time.Duration
-	}{
-		{true, true, 500, 2, time.Second}, {true, false, 500, 2, time.Second}, {true, false, 1200, 3, 15 * time.Second},
-		{false, true, 200, strikesNeeded + 2, 10 * time.Second},
-	} {
-		w := newWorld(t, 1, nil)
-		w.byCode = c.byCode
-		w.boot()
-		if c.warm {
-			w.publish("plant/a", "command")
-		}
-		w.run(time.Second)
-		w.arrived = nil
-		for _, n := range numbers(0, c.topics) {
-			w.publish("plant/config/"+n, "poison"+n)
-		}
-		w.publish("plant/a", "1", "2")
-		w.run(c.within)
-		w.want(fmt.Sprint(c), w.payloads(), "1", "2")
-		later := w.keepPublishing(300)
-		w.run(time.Hour)
-		w.want("arrived in the end", w.payloads()[2:], later...)
-		if tries := slices.Max(slices.Collect(maps.Values(w.refused))); len(w.aside) != c.topics || tries > c.tries {
-			t.Errorf("%v: %d are set aside, after up to %d tries", c, len(w.aside), tries)
-		}
 	}
 }
 
@@ -111,7 +76,7 @@ func TestOutbox_aTopicWithoutQuotaHoldsBackNoOther(t *testing.T) {
 	w.run(10 * time.Second)
 	w.want("arrived", w.payloads(), numbers(0, 1200)...)
 	w.keepPublishing(2)
-	w.want("set aside", w.aside, "a", "b")
+	w.want("set aside", w.aside)
 }
 
 func TestOutbox_aPowerCutRepeatsLittleMoreThanTheWindow(t *testing.T) {
@@ -157,51 +122,12 @@ func TestOutbox_aRefusalOfAllForAMomentSetsNothingAside(t *testing.T) {
 
 func TestOutbox_settingThousandsAsideDelaysOthersLittle(t *testing.T) {
 	w := newWorld(t, 1, nil)
-	w.byCode, w.code, w.delay = true, mqtt.BadPayload, time.Millisecond
+	w.byCode, w.code, w.delay = true, mqtt.TooLarge, time.Millisecond
 	w.boot()
 	w.keepPublishing(1)
 	w.publish("plant/b", slices.Repeat([]string{"poison"}, 3000)...)
 	w.publish("plant/a", "alarm")
 	if w.run(time.Second); w.got["alarm"] != 1 || len(w.aside) != 3000 {
 		t.Errorf("%d are set aside, and %q have arrived", len(w.aside), w.payloads())
-	}
-}
-
-func TestOutbox_recentRetainedValuesGoAgainAfterTheRemoteBrokerRestarted(t *testing.T) {
-	for _, c := range []struct {
-		closes  bool
-		failure error
-		want    []string
-	}{
-		{false, nil, []string{"meanwhile"}},
-		{true, nil, []string{"recent", "meanwhile"}},
-		{false, dialError{syscall.ECONNREFUSED}, []string{"recent", "meanwhile"}},
-		{false, errNoConnack, []string{"recent", "meanwhile"}},
-	} {
-		w := newWorld(t, 1, func(s *Spec) { s.In = Rules{{"shared", "plant/", "site/"}} })
-		set := func(name string, then time.Duration) {
-			w.append(Message{Topic: "plant/" + name, Payload: []byte(name), Retain: true})
-			w.run(then)
-		}
-		w.boot()
-		set("old", 2*time.Hour)
-		set("recent", time.Minute)
-		set("shared", time.Minute)
-		w.down, w.failure, w.arrived = true, c.failure, nil
-		if w.wire.silent = !c.closes; c.closes {
-			w.reset(w.wire)
-		}
-		w.run(time.Second)
-		set("meanwhile", 2*time.Hour)
-		w.down = false
-		w.run(time.Minute)
-		w.want(fmt.Sprint(c.failure), w.payloads(), c.want...)
-		w.arrived = nil
-		w.wire.silent = true
-		w.run(5 * time.Minute)
-		w.want("after a broken link", w.payloads())
-		w.loseSession()
-		w.run(time.Minute)
-		w.want("after a lost session", w.payloads(), "old", "recent", "shared", "meanwhile")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"math"
 	"sync"
 	"time"
 
@@ -60,6 +61,7 @@ func (b *Bridge) Run(ctx context.Context) error {
 	}
 	r.m = newMachine(b.cfg.Spec, r.store.holder, own, b.Stats(), time.Now())
 	if len(b.cfg.Spec.Out) > 0 {
+		r.m.listed = math.MaxInt // No pass begins before the sources are known.
 		r.wg.Go(func() { r.followSources(own.Since) })
 	}
 	broken := r.loop()
@@ -126,7 +128,7 @@ func (r *runner) loop() error {
 		} else {
 			stalls.Progress()
 		}
-		pieces, seeds, packets := when(m.hasRoom(), r.pieces), when(m.wantsSeed(), r.seeds), when(!m.holdsBack(), r.packets)
+		pieces, seeds, packets := when(m.hasRoom(), r.pieces), when(m.wantsValue(), r.seeds), when(!m.holdsBack(), r.packets)
 		if timer.Stop(); !m.wake.IsZero() {
 			timer.Reset(time.Until(m.wake))
 		}
@@ -136,6 +138,8 @@ func (r *runner) loop() error {
 		case report = <-pieces:
 		case report = <-seeds:
 		case report = <-packets:
+		case skip := <-r.skips:
+			report = func() { skip.result <- m.skip(skip.topic) }
 		case <-timer.C:
 		case <-r.ctx.Done():
 		}
@@ -152,12 +156,20 @@ func (r *runner) publishStats(problem error) {
 	defer r.mu.Unlock()
 	positions := r.stats.Positions
 	r.stats = r.m.stats
-	r.stats.Connected, r.stats.Problem, r.stats.Positions = r.m.link != nil, "", positions
+	r.stats.Values = 0
+	r.stats.Connected = r.m.link != nil && r.m.link.phase >= replaying // Both directions work from then on.
+	r.stats.Problem = ""
+	r.stats.Positions = positions
 	if problem != nil {
 		r.stats.Problem = problem.Error()
 	}
-	r.stats.Refused = problem != nil && r.m.refusal() != nil
-	r.eager.Store(r.m.link != nil && r.m.spec.Every == 0 && r.m.hasRoom())
+	r.stats.Refused = problem != nil && r.m.parkedErr() != nil
+	r.stats.Unreached = problem != nil && r.m.isUnreached()
+	for _, it := range r.m.queue {
+		if it.isValue() {
+			r.stats.Values++
+		}
+	}
 	clear(positions)
 	for _, s := range r.m.sources {
 		positions[s.TopicPartition] = r.m.position(s)
@@ -216,8 +228,8 @@ func (r *runner) carryOut(fx effects) {
 		job := &storeJob{runner: r, unchecked: fx.store}
 		r.start("storing the incoming messages", job.do, func() { r.m.stored(job.published) })
 	}
-	if fx.seed != 0 {
-		r.start("reading the retained messages", r.readRetained, r.m.seeded)
+	if fx.readValues {
+		r.start("reading the retained messages", r.readRetained, r.m.valuesRead)
 	}
 }
 

@@ -20,6 +20,16 @@ type Message struct {
 	Bridged, ByOther bool
 	// Unstable is set if its transaction may be open or aborted. A read below the stable offset has it only if it is committed.
 	Unstable bool
+	// AtMostOnce is set if the message was published with QoS 0.
+	AtMostOnce bool
+	// Origin is the record of a retained value. It is zero if no log has had the value.
+	Origin Origin
+}
+
+// Origin names a record of a log.
+type Origin struct {
+	record.TopicPartition
+	Offset record.Offset
 }
 
 // size estimates the memory of a message, in bytes.

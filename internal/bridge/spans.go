@@ -23,6 +23,17 @@ func (s spans) has(at record.Offset) bool {
 	return i < len(s) && s[i].from <= at
 }
 
+// first returns the lowest offset, or anywhere if the set is empty.
+func (s spans) first() record.Offset {
+	if len(s) == 0 {
+		return anywhere
+	}
+	return s[0].from
+}
+
+// endsAfter reports whether the set has an offset above at.
+func (s spans) endsAfter(at record.Offset) bool { return len(s) > 0 && s[len(s)-1].end > at+1 }
+
 func (s spans) count() (n int64) {
 	for _, r := range s {
 		n += int64(r.end - r.from)

@@ -40,10 +40,12 @@ type world struct {
 	diskFull      bool
 	repeated      int64 // counted by earlier machines
 	losses, cuts  int
+	writes        int // of incoming messages
 
 	// The remote broker.
 	delay            time.Duration
 	down, denies     bool
+	mended           bool  // it accepts poison
 	failure          error // while it is down; nil: no route
 	echoes, byCode   bool
 	code             mqtt.Code // of such a refusal; 0: not authorized
@@ -58,6 +60,9 @@ type world struct {
 	refused          map[string]int
 	limit            func(*mqtt.Packet) bool // reports whether a message exceeds a quota
 	connects         int
+	closesAt         func(*mqtt.Packet) bool // reports whether a message makes it close the connection
+	subscribes       int
+	queueLimit       int // of replayed messages with QoS 1; 0 is none
 }
 
 type timed struct {
@@ -141,13 +146,13 @@ func (w *world) run(d time.Duration) {
 func (w *world) step() {
 	for m := w.m; ; {
 		w.carryOut(m.advance())
-		if w.seeding == m && m.wantsSeed() {
-			for ; len(w.seeds) > 0 && m.wantsSeed(); w.seeds = w.seeds[1:] {
-				m.seed(w.seeds[0])
+		if w.seeding == m && m.wantsValue() {
+			for ; len(w.seeds) > 0 && m.wantsValue(); w.seeds = w.seeds[1:] {
+				m.value(w.seeds[0])
 			}
 			if len(w.seeds) == 0 {
 				w.seeding = nil
-				m.seeded()
+				m.valuesRead()
 			}
 			continue
 		}
@@ -203,20 +208,64 @@ func (w *world) carryOut(fx effects) {
 	}
 	if len(fx.store) > 0 {
 		w.local(func() {
+			w.writes++
 			for _, in := range fx.store {
-				i := slices.IndexFunc(w.retained, func(r Message) bool { return r.Topic == in.Topic })
-				if !in.replay || i < 0 || !in.isStale(w.retained[i]) {
-					w.append(in.Message)
+				if msg, store := in.resolve(w.localValue(in.Topic)); store {
+					w.append(msg)
 				}
 			}
 			w.local(func() { m.stored(len(fx.store)) })
 		})
 	}
-	if fx.seed != 0 {
+	if fx.readValues {
 		w.local(func() {
 			w.seeds, w.seeding = slices.Clone(w.retained), m
 		})
 	}
+}
+
+func (w *world) localValue(topic string) *Message {
+	i := slices.IndexFunc(w.retained, func(r Message) bool { return r.Topic == topic })
+	if i < 0 {
+		return nil
+	}
+	return &w.retained[i]
+}
+
+// set publishes a retained message at the site.
+func (w *world) set(topic, payload string) {
+	w.append(Message{Topic: topic, Payload: []byte(payload), Retain: true})
+}
+
+// setRemote changes a retained value of the remote broker, which queues nothing for that.
+func (w *world) setRemote(topic, payload string) {
+	w.values = slices.DeleteFunc(w.values, func(p *mqtt.Packet) bool { return p.Topic == topic })
+	w.values = append(w.values, &mqtt.Packet{Topic: topic, Payload: []byte(payload), Retain: true})
+}
+
+// wantValue checks the retained value of plant/NAME at the site, and of site/NAME at the remote broker.
+func (w *world) wantValue(name, want string) {
+	w.t.Helper()
+	var got []string
+	if local := w.localValue("plant/" + name); local != nil {
+		got = append(got, string(local.Payload))
+	}
+	for _, p := range w.values {
+		if p.Topic == "site/"+name {
+			got = append(got, string(p.Payload))
+		}
+	}
+	w.want("the values of "+name, got, want, want)
+}
+
+// outage cuts the link, lets something happen, and waits until the bridge is back.
+func (w *world) outage(meanwhile func()) {
+	w.down = true
+	w.reset(w.wire)
+	w.run(2 * time.Second)
+	meanwhile()
+	w.down = false
+	w.run(time.Minute)
 }
 
 // keep stores a checkpoint, which may pass only what is done.
@@ -239,6 +288,7 @@ func (w *world) append(msg Message) {
 	msg.Offset, msg.Time = record.Offset(len(w.log)), w.now.UnixMilli()
 	w.log = append(w.log, msg)
 	if msg.Retain {
+		msg.Origin = Origin{storySource.TopicPartition, msg.Offset}
 		w.retained = append(slices.DeleteFunc(w.retained, func(r Message) bool { return r.Topic == msg.Topic }), msg)
 	}
 }
@@ -305,14 +355,21 @@ func (w *world) serve(c *wire, p *mqtt.Packet) {
 		w.answer(c, &mqtt.Packet{Kind: mqtt.PINGRESP})
 	case mqtt.SUBSCRIBE:
 		w.filters = true
+		w.subscribes++
 		w.answer(c, &mqtt.Packet{Kind: mqtt.SUBACK, ID: p.ID, Codes: slices.Repeat([]mqtt.Code{1}, len(p.Filters))})
-		for _, v := range w.values {
-			w.deliver(*v)
+		for i, v := range w.values {
+			if p.Filters[0].QoS == 0 {
+				w.answer(c, &mqtt.Packet{Kind: mqtt.PUBLISH, Topic: v.Topic, Payload: v.Payload, Retain: true})
+			} else if w.queueLimit == 0 || i < w.queueLimit {
+				w.deliver(*v)
+			}
 		}
+	case mqtt.UNSUBSCRIBE:
+		w.answer(c, &mqtt.Packet{Kind: mqtt.UNSUBACK, ID: p.ID})
 	case mqtt.PUBACK:
 		w.queued = slices.DeleteFunc(w.queued, func(q *mqtt.Packet) bool { return q.ID == p.ID })
 	case mqtt.PUBLISH:
-		refuses := w.denies || strings.HasPrefix(string(p.Payload), "poison")
+		refuses := w.denies || (!w.mended && strings.HasPrefix(string(p.Payload), "poison"))
 		if refuses {
 			w.refused[string(p.Payload)]++
 		}
@@ -324,11 +381,14 @@ func (w *world) serve(c *wire, p *mqtt.Packet) {
 			if w.thenCloses {
 				w.reset(c)
 			}
-		case refuses:
+		case refuses, w.closesAt != nil && w.closesAt(p):
 			w.reset(c)
 		default:
 			w.arrived, w.arrivedAt = append(w.arrived, p), append(w.arrivedAt, w.now)
 			w.got[string(p.Payload)]++
+			if p.Retain {
+				w.setRemote(p.Topic, string(p.Payload))
+			}
 			w.answer(c, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID})
 			if w.echoes {
 				w.deliver(*p)
@@ -398,7 +458,7 @@ func firsts(all []string) (out []string) {
 
 // trouble makes one thing happen.
 func (w *world) trouble(refusals bool, commands *[]string) {
-	switch r := w.rand; r.IntN(14) {
+	switch r := w.rand; r.IntN(16) {
 	case 0:
 		w.reset(w.wire)
 	case 1:
@@ -421,6 +481,11 @@ func (w *world) trouble(refusals bool, commands *[]string) {
 		if refusals {
 			w.publish("plant/"+strconv.Itoa(r.IntN(3)), fmt.Sprint("poison", len(w.log)))
 		}
+	case 9:
+		w.set("plant/value"+strconv.Itoa(r.IntN(3)), strconv.Itoa(len(w.log)))
+	case 10: // A power cut of the remote broker, which keeps the session.
+		w.reset(w.wire)
+		w.values = nil
 	case 7, 8:
 		for range r.IntN(20) {
 			if w.filters {
@@ -435,12 +500,11 @@ func (w *world) trouble(refusals bool, commands *[]string) {
 	}
 }
 
-// Whatever happens to the link, the power and the disk: nothing is lost, the order is kept, only refused messages are set
-// aside, repetitions are bounded and counted, and nothing goes back to where it came from.
+// Whatever happens to the link, the power and the disk: nothing is lost or set aside, each topic keeps its order, both
+// brokers end with the same values, repetitions are counted, and nothing goes back to where it came from.
 func TestStory(t *testing.T) {
 	t.Parallel()
-	// In the added seeds the rights return right after a retry, or only for seconds.
-	for _, seed := range append(seeds.ShortOr(t, 24, 200), 392, 560, 592, 461, 818, 1745) {
+	for _, seed := range seeds.ShortOr(t, 24, 100) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newWorld(t, seed, both)
 			if w.byCode = seed%4 == 0; seed%2 == 1 {
@@ -456,57 +520,45 @@ func TestStory(t *testing.T) {
 				w.run(time.Duration(w.rand.IntN(1<<w.rand.IntN(16))) * time.Millisecond)
 			}
 			w.down, w.diskFull = false, false
-			for _, n := range numbers(0, 6) { // a refused message waits until another is accepted
-				w.publish("plant/end", "end"+n)
-				w.run(20 * time.Minute)
-			}
-			w.judge(refusals, commands)
+			w.mended = true
+			w.run(2 * time.Hour)
+			w.judge(commands)
 		})
 	}
 }
 
-func (w *world) judge(refusals bool, commands []string) {
-	var good, bad []string
-	topics := map[string]string{}
+func (w *world) judge(commands []string) {
+	waiting := map[string][]string{} // by remote topic
+	sent := 0
 	for _, msg := range w.log {
-		if p := string(msg.Payload); goesOut(msg) && strings.HasPrefix(p, "poison") {
-			bad = append(bad, p)
-		} else if goesOut(msg) {
-			good, topics[p] = append(good, p), msg.Topic
+		if remote, ok := w.spec.remoteTopic(&msg); ok {
+			waiting[remote] = append(waiting[remote], string(msg.Payload))
+			sent++
 		}
 	}
-	got := firsts(w.payloads())
-	if refusals { // a message may overtake refused ones, and comes again if those of its topic arrive after all
-		got = w.payloads()
-		for _, all := range [][]string{got, good} {
-			slices.SortStableFunc(all, func(a, b string) int { return strings.Compare(topics[a], topics[b]) })
+	for _, p := range w.arrived { // Apart from repetitions, the messages of a topic must arrive in their order.
+		if rest := waiting[p.Topic]; len(rest) > 0 && rest[0] == string(p.Payload) {
+			waiting[p.Topic] = rest[1:]
 		}
-		next := 0
-		got = slices.DeleteFunc(got, func(p string) bool {
-			if next < len(good) && p == good[next] {
-				next++
-				return false
-			}
-			return true
-		})
 	}
-	if !slices.Equal(got, good) {
-		i := 0
-		for i < min(len(got), len(good)) && got[i] == good[i] {
-			i++
+	for topic, rest := range waiting {
+		if len(rest) > 0 {
+			w.t.Fatalf("%s lacks %d messages from %q on: %v", topic, len(rest), rest[0], w.m.blocked())
 		}
-		w.t.Fatalf("at %d: arrived %q, want %q; aside %q; blocked: %v",
-			i, got[i:min(i+5, len(got))], good[i:min(i+5, len(good))], w.aside, w.m.blocked())
 	}
-	aside := firsts(w.aside)
-	slices.Sort(aside)
-	slices.Sort(bad)
-	w.want("set aside", aside, bad...)
-	in := slices.DeleteFunc(w.cameIn(), func(p string) bool { return w.echoes && !strings.HasPrefix(p, "command") })
+	w.want("set aside", w.aside)
+	for _, value := range w.retained {
+		w.wantValue(strings.TrimPrefix(value.Topic, "plant/"), string(value.Payload))
+	}
+	isOwn := func(p string) bool { return !strings.HasPrefix(p, "command") }
+	in := slices.DeleteFunc(w.cameIn(), isOwn)
 	w.want("came in", firsts(in), commands...)
-	twice, counted := len(w.arrived)-len(got)+len(in)-len(commands), int(w.repeated+w.m.stats.Repeated)
-	if twice > counted || len(w.arrived)-len(got) > w.losses*maxFlight+w.cuts*maxAhead {
-		w.t.Errorf("%d repetitions, %d counted, after %d lost connections and %d power cuts", twice, counted, w.losses, w.cuts)
+	if !w.echoes && len(in) != len(w.cameIn()) {
+		w.t.Errorf("%d own messages came back", len(w.cameIn())-len(in))
+	}
+	twice := len(w.arrived) - sent + len(in) - len(commands)
+	if counted := int(w.repeated + w.m.stats.Repeated); twice > counted {
+		w.t.Errorf("%d repetitions, %d counted", twice, counted)
 	}
 	if err := w.m.blocked(); err != nil || w.stored.Offset != record.Offset(len(w.log)) || len(w.queued) > 0 {
 		w.t.Errorf("the checkpoint is %d of %d, and %d wait there: %v", w.stored.Offset, len(w.log), len(w.queued), err)

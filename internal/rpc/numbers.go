@@ -27,6 +27,7 @@ const (
 	Shortage        Number = 24
 	Reload          Number = 26
 	Bridge          Number = 30 // of record.MQTTBridges
+	BridgeSkip      Number = 31
 	StandAside      Number = 32
 	Replicas        Number = 40
 	Measure         Number = 44

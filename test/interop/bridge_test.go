@@ -281,7 +281,7 @@ func playRefusals(t *testing.T, protocol string) string {
 	local.count("plant/n", 1, 20)
 	local.publish("plant/secret", "x", false)
 	local.count("plant/n", 21, 40)
-	local.publish("plant/n", strings.Repeat("x", 3000), false)
+	local.publish("plant/large", strings.Repeat("x", 3000), false)
 	local.count("plant/n", 41, 60)
 	return fmt.Sprintf("the others pass, %d repeated", remote.awaitCount("site7/plant/n", 60))
 }

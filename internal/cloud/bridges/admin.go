@@ -2,6 +2,7 @@ package bridges
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,8 +24,15 @@ import (
 // callState asks the holder of a bridge for its state, by its name.
 const callState = rpc.Call[string, wire.Bridge](rpc.Bridge)
 
+// callSkip asks the holder of a bridge to skip a parked topic. The answer is false if the topic is not parked.
+const callSkip = rpc.Call[skipRequest, bool](rpc.BridgeSkip)
+
+type skipRequest struct{ Bridge, Topic string }
+
 // Calls returns what the Manager answers to other nodes.
-func (m *Manager) Calls() []rpc.Handler { return []rpc.Handler{callState.Handle(m.handleState)} }
+func (m *Manager) Calls() []rpc.Handler {
+	return []rpc.Handler{callState.Handle(m.handleState), callSkip.Handle(m.handleSkip)}
+}
 
 // Stats returns the figures of a bridge of this node's settings, and whether it runs here.
 func (m *Manager) Stats(name string) (stats bridge.Stats, runs bool) {
@@ -38,6 +46,7 @@ func (m *Manager) Stats(name string) (stats bridge.Stats, runs bool) {
 	m.mu.Unlock()
 	if stats = engine.Stats(); !runs {
 		stats.Connected, stats.Problem, stats.Positions = false, "", nil
+		stats.Values = 0
 	}
 	return stats, runs
 }
@@ -46,6 +55,7 @@ func (m *Manager) Stats(name string) (stats bridge.Stats, runs bool) {
 func (m *Manager) State(ctx context.Context, name string) (out wire.Bridge) {
 	stats, _ := m.Stats(name)
 	out.Connected, out.Problem = stats.Connected, stats.Problem
+	out.Behind = stats.Values
 	p := m.View.Picture()
 	b := p.Bridge(name)
 	if b == nil {
@@ -144,7 +154,7 @@ func (m *Manager) describe(ctx context.Context, b metadata.Bridge) (out wire.Bri
 	return out
 }
 
-// ChangeBridge pauses, resumes or resets a bridge; see wire.BridgeAdmin.
+// ChangeBridge pauses, resumes or resets a bridge, or skips a topic; see wire.BridgeAdmin.
 func (m *Manager) ChangeBridge(ctx context.Context, req wire.ChangeBridgeRequest) (err error) {
 	if err := m.Ready(); err != nil {
 		return err
@@ -157,10 +167,55 @@ func (m *Manager) ChangeBridge(ctx context.Context, req wire.ChangeBridgeRequest
 		_, err = m.Propose(ctx, &metadata.PauseBridge{Name: b.Name, Paused: req.Action == wire.BridgePause})
 	case req.Action == wire.BridgeReset:
 		err = m.reset(ctx, *b, req.Offsets)
+	case req.Action == bridge.SkipAction && len(req.Offsets) == 1:
+		err = m.skip(ctx, *b, req.Offsets[0].Topic)
 	default:
-		err = fmt.Errorf("%w: %.16q is no action for a bridge; use pause, resume or reset", record.ErrInvalidRequest, req.Action)
+		err = fmt.Errorf("%w: %.16q is no action for a bridge; use pause, resume, reset or skip",
+			record.ErrInvalidRequest, req.Action)
 	}
 	return err
+}
+
+// skip has the holder of a bridge set aside the waiting messages of a parked topic.
+func (m *Manager) skip(ctx context.Context, b metadata.Bridge, topic string) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, rpc.Timeout)
+	defer cancel()
+	req := skipRequest{Bridge: b.Name, Topic: topic}
+	var wasParked bool
+	switch {
+	case b.Paused || b.Holder == record.NoNode:
+		return fmt.Errorf("%w: bridge %s does not run, so it has no parked topic", record.ErrInvalidRequest, b.Name)
+	case b.Holder == m.View.Self():
+		wasParked, err = m.handleSkip(ctx, req)
+	default:
+		wasParked, err = callSkip.Send(ctx, m.Peers, b.Holder, req)
+	}
+	if err == nil && !wasParked {
+		return fmt.Errorf("%w: topic %.200q is not parked; `edgectl upstream` names a topic that is",
+			record.ErrInvalidRequest, topic)
+	}
+	return err
+}
+
+func (m *Manager) handleSkip(ctx context.Context, req skipRequest) (wasParked bool, err error) {
+	var engine *bridge.Bridge
+	m.mu.Lock()
+	for _, b := range m.all {
+		if b.spec.Name == req.Bridge && b.stop != nil {
+			engine = b.engine
+		}
+	}
+	m.mu.Unlock()
+	if engine == nil {
+		return false, fmt.Errorf("%w: bridge %.64q is moving to another node", record.ErrNotReady, req.Bridge)
+	}
+	ctx, cancel := context.WithTimeout(ctx, rpc.Timeout)
+	defer cancel()
+	err = engine.Skip(ctx, req.Topic)
+	if errors.Is(err, bridge.ErrNotParked) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // reset replaces checkpoints, and makes the holder start again. The holder's own swaps fail from then on.

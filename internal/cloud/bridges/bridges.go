@@ -378,7 +378,6 @@ func (m *Manager) hold(ctx context.Context, p *metadata.Picture, successors map[
 func (m *Manager) start(ctx context.Context, b *localBridge, epoch int64) {
 	if b.engine == nil {
 		b.engine = bridge.New(m.engineConfig(b))
-		m.MQTT().SetBridge(b.spec.Name, b.engine.Awaits)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	engine, name, before, ended := b.engine, b.spec.Name, m.ended[b.spec.Name], make(chan struct{})
@@ -403,6 +402,20 @@ func (m *Manager) Problems(p *metadata.Picture) (out []string) {
 	for _, b := range p.Bridges() {
 		if text := m.difference(b); text != "" && b.Setup(m.View.Self()) != nil {
 			out = append(out, "bridge "+b.Name+": "+text)
+		}
+	}
+	return out
+}
+
+// Unreached returns a line for each bridge of this node that has never connected, until its stall says the same. A
+// wrong address should not look well for as long as a short outage does.
+func (m *Manager) Unreached() (out []string) {
+	for _, b := range m.list() {
+		task := "bridge " + b.spec.Name
+		stats, runs := m.Stats(b.spec.Name)
+		isStalled := slices.ContainsFunc(m.Progress.Stalls(), func(s progress.Stall) bool { return s.Task == task })
+		if runs && stats.Unreached && !isStalled {
+			out = append(out, task+" has not connected yet: "+stats.Problem)
 		}
 	}
 	return out

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"edged/internal/bridge"
+	"edged/internal/cloud/uplink"
+	"edged/internal/loss"
 	"edged/mqtt"
 	"edged/node/serve"
 	"edged/record"
@@ -70,7 +72,14 @@ func (s site) SetAside(ctx context.Context, r bridge.Refusal) error {
 	for i, msg := range r.Messages {
 		records[i] = s.Record(msg)
 	}
-	return s.m.Uplink.SetAside(ctx, source, fmt.Sprintf("bridge %s: %s", s.Name, r.Reason), records)
+	if err := s.m.Uplink.SetAside(ctx, source, fmt.Sprintf("bridge %s: %s", s.Name, r.Reason), records); err != nil {
+		return err
+	}
+	s.m.Progress.Losses().Report(loss.Loss{
+		Kind: loss.Bridge, Reader: s.Name, Topic: r.Source.Topic, Count: int64(len(records)),
+		Cause: "set aside in topic " + uplink.SetAsideTopic + ": " + r.Reason,
+	})
+	return nil
 }
 
 // Swap keeps the bridge's own state as the checkpoint of the state log, which no bridge reads.

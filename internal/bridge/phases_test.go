@@ -1,0 +1,133 @@
+package bridge
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"edged/transport/mqtt"
+)
+
+func TestPhases_aValueThatTheRemoteBrokerChangedInAnOutageWins(t *testing.T) {
+	for _, writtenHere := range []bool{false, true} {
+		w := newWorld(t, 1, both)
+		w.setRemote("site/mode", "eco")
+		w.boot()
+		if writtenHere {
+			w.set("plant/setpoint", "21")
+		} else {
+			w.setRemote("site/setpoint", "21")
+		}
+		w.run(time.Minute)
+		before := len(w.cameIn())
+		w.outage(func() { w.setRemote("site/setpoint", "8") })
+		w.wantValue("setpoint", "8")
+		w.want("came in", w.cameIn()[before:], "8")
+	}
+}
+
+func TestPhases_aLocalValueBehindALongBacklogWins(t *testing.T) {
+	w := newWorld(t, 1, both)
+	w.boot()
+	w.set("plant/setpoint", "21")
+	w.run(time.Minute)
+	w.outage(func() {
+		w.set("plant/setpoint", "22")
+		w.publish("plant/a", numbers(0, 3000)...)
+		w.set("plant/setpoint", "23")
+	})
+	w.wantValue("setpoint", "23")
+	w.want("came in", w.cameIn())
+}
+
+func TestPhases_subscribesAlthoughTheRemoteBrokerClaimsASession(t *testing.T) {
+	w := newWorld(t, 1, both)
+	w.boot()
+	w.run(time.Minute)
+	w.outage(func() { w.filters = false })
+	w.deliver(mqtt.Packet{Topic: "site/valve", Payload: []byte("open")})
+	w.run(time.Second)
+	w.want("came in", w.cameIn(), "open")
+}
+
+func TestPhases_aRefusedValueDoesNotKeepTheBridgeFromSubscribing(t *testing.T) {
+	for _, byCode := range []bool{false, true} {
+		w := newWorld(t, 1, func(s *Spec) { s.In = Rules{{"valve", "plant/", "site/"}} })
+		w.byCode = byCode
+		for _, n := range numbers(0, 1000) {
+			w.set("plant/"+n, "poison")
+		}
+		w.start = 1000
+		w.setRemote("site/valve", "open")
+		w.boot()
+		w.run(5 * time.Second)
+		w.want("came in", w.cameIn(), "open")
+	}
+}
+
+func TestPhases_aReplayBeyondTheRemoteQueueIsFetchedWithQoS0(t *testing.T) {
+	w := newWorld(t, 1, both)
+	w.spec.Protocol = mqtt.V3
+	w.queueLimit = 1020
+	for _, n := range numbers(0, 1500) {
+		w.setRemote("site/"+n, n)
+	}
+	w.boot()
+	w.run(time.Minute)
+	w.want("came in", w.cameIn(), numbers(0, 1500)...)
+}
+
+func TestValues_aFlappingLinkRepeatsNoMoreThanTheAllowance(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	for i := range 100 {
+		w.set(fmt.Sprint("plant/", i), fmt.Sprintf("%1000d", i))
+	}
+	w.boot()
+	w.run(time.Minute)
+	w.arrived = nil
+	const hours = 6
+	for range hours * 60 {
+		w.reset(w.wire)
+		w.run(time.Minute)
+	}
+	bytes := 0
+	for _, p := range w.arrived {
+		bytes += publishSize(p)
+	}
+	t.Logf("%d connections have repeated %d bytes", w.connects, bytes)
+	const onePass = 102_000
+	if bytes > repeatBurst+hours*repeatPerHour+onePass {
+		t.Errorf("%d bytes were repeated", bytes)
+	}
+	w.outage(func() { w.values = nil })
+	w.run(time.Hour)
+	if len(w.values) != 100 {
+		t.Errorf("the remote broker has %d values in the end", len(w.values))
+	}
+}
+
+func TestInbox_qos0CostsAWriteASecond(t *testing.T) {
+	w := newWorld(t, 1, both)
+	w.boot()
+	w.run(time.Minute)
+	for _, n := range numbers(0, 300) {
+		w.answer(w.wire, &mqtt.Packet{Kind: mqtt.PUBLISH, Topic: "site/a", Payload: []byte(n)})
+		w.run(50 * time.Millisecond)
+	}
+	w.run(2 * time.Second)
+	w.want("came in", w.cameIn(), numbers(0, 300)...)
+	if w.writes > 16 {
+		t.Errorf("%d writes in 15 seconds", w.writes)
+	}
+}
+
+func TestMachine_saysSoonThatItHasNeverConnected(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.delay = time.Minute
+	w.boot()
+	w.run(unreachedAfter + time.Second)
+	if err := w.m.blocked(); err == nil || !strings.Contains(err.Error(), "has not answered") || !w.m.isUnreached() {
+		t.Errorf("the stall is %v", err)
+	}
+}

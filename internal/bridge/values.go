@@ -1,0 +1,238 @@
+package bridge
+
+import (
+	"slices"
+	"time"
+
+	"edged/record"
+)
+
+// No packet says whether the remote broker still has the site's retained values, so each connection offers them again.
+// That takes two passes. Values that only the site writes go first. Values of two-way topics go after the replay, and
+// only if the remote broker has replayed no value of its own. A value that waits in the log is left to the log.
+const (
+	// Passes may repeat repeatBurst bytes at once, and repeatPerHour in the long run. A pass beyond that waits.
+	repeatBurst   = 1 << 20
+	repeatPerHour = 256 << 10
+	// cutPassBytes is the extra charge for a pass that a connection did not outlast. The pass may be the cause.
+	cutPassBytes = 256 << 10
+	// maxValueBytes is the memory of the values in the queue. Parked values may keep half of it.
+	maxValueBytes = maxQueueBytes / 2
+	// shedRetryAfter is the pause before values that found no room are read again.
+	shedRetryAfter = time.Minute
+	// maxTopics bounds a topicSet.
+	maxTopics = 128 << 10
+)
+
+// A topicSet holds the digests of up to maxTopics remote topics.
+type topicSet map[uint64]struct{}
+
+func (s topicSet) add(topic string) {
+	if !s.isFull() {
+		s[digestOf(topic, nil)] = struct{}{}
+	}
+}
+
+func (s topicSet) has(topic string) bool {
+	_, ok := s[digestOf(topic, nil)]
+	return ok
+}
+
+func (s topicSet) isFull() bool { return len(s) >= maxTopics }
+
+// offsets is a snapshot of some offsets of each source. It never changes, so other goroutines may read it.
+type offsets map[record.TopicPartition]spans
+
+// has reports whether the record of a retained value is among the offsets. A record with QoS 0 that is not written yet
+// counts as the last.
+func (o offsets) has(value Message) bool {
+	at := value.Origin.Offset
+	if at < 0 {
+		at = anywhere - 1
+	}
+	return o[value.Origin.TopicPartition].has(at)
+}
+
+// A pass reads the site's retained values once. It goes on across connections.
+type pass struct {
+	twoWay  bool     // the pass is for the topics that an in rule matches
+	reading bool     // more values may come
+	cut     bool     // a connection has ended during the pass
+	pending offsets  // what the log had yet to bring when the pass began
+	missed  offsets  // what the log had lost by then
+	queued  topicSet // topics that have a value in the queue, or have had a newer value there
+}
+
+// values is the state of the site's retained values.
+type values struct {
+	pass       *pass     // nil between passes
+	passOwed   bool      // the remote broker may lack values that only the site writes
+	passAt     time.Time // the earliest start of the next pass
+	spentUntil time.Time // when repeatPerHour will have paid for the passes so far
+	valueBytes int       // of the values in the queue
+}
+
+func (m *machine) sendsValues() bool { return m.spec.Retain && len(m.spec.Out) > 0 }
+
+func (m *machine) isTwoWay(remote string) bool {
+	_, comesIn := m.spec.In.ToLocal(remote)
+	return comesIn
+}
+
+func timeToRepeat(bytes int) time.Duration { return time.Duration(bytes) * (time.Hour / repeatPerHour) }
+
+// charge counts bytes against the allowance. The values of a new bridge are no repetition.
+func (m *machine) charge(bytes int) {
+	if m.own.Seed == 0 {
+		m.spentUntil = later(m.spentUntil, m.now).Add(timeToRepeat(bytes))
+	}
+}
+
+func (m *machine) mayRepeat() bool {
+	return m.due(m.passAt) && m.due(m.spentUntil.Add(-timeToRepeat(repeatBurst)))
+}
+
+// hasOffered reports whether the phase offering has nothing more to wait for.
+func (m *machine) hasOffered() bool {
+	if m.pass != nil && m.pass.twoWay { // That pass waits for the replay.
+		return true
+	}
+	aboutToBegin := m.passOwed && m.mayRepeat()
+	return !m.link.valuesFirst || (m.pass == nil && !aboutToBegin)
+}
+
+// advancePass ends a pass that is done, and begins a pass that is due.
+func (m *machine) advancePass() {
+	l := m.link
+	if m.pass != nil && !m.pass.reading && !slices.ContainsFunc(m.queue, m.isFlowingValue) {
+		m.endPass()
+	}
+	if m.pass != nil || len(m.sources) < m.listed {
+		return
+	}
+	isItsTurn := l.caughtUp || (l.valuesFirst && l.phase == offering)
+	switch {
+	case m.passOwed && isItsTurn && m.mayRepeat():
+		m.passOwed = false
+		m.beginPass(false)
+	case l.twoWayOwed && !m.passOwed && m.replayIsOver() && m.mayRepeat():
+		l.twoWayOwed = false
+		m.beginPass(true)
+	}
+}
+
+func (m *machine) isFlowingValue(it *item) bool { return it.isValue() && m.parked[it.remote] == nil }
+
+func (m *machine) beginPass(twoWay bool) {
+	m.pass = &pass{twoWay: twoWay, reading: true, pending: offsets{}, missed: offsets{}, queued: topicSet{}}
+	for _, s := range m.sources {
+		m.pass.pending[s.TopicPartition] = m.pending(s)
+		m.pass.missed[s.TopicPartition] = slices.Clone(s.missed)
+	}
+	for _, it := range m.queue {
+		if it.isValue() {
+			m.pass.queued.add(it.remote)
+		}
+	}
+	m.fx.readValues = true
+}
+
+func (m *machine) endPass() {
+	if !m.pass.twoWay && !m.passOwed {
+		for _, s := range m.sources {
+			s.missed = nil
+		}
+		m.unsent = nil
+	}
+	m.pass = nil
+	if m.own.Seed != 0 && !m.passOwed && !m.link.twoWayOwed {
+		m.own.Seed = 0
+		m.own.SeedFrom = 0
+		m.ownChanged(0)
+	}
+}
+
+// missed notes offsets that the log has lost. The retained values among them are sent by a pass.
+func (m *machine) missed(s *source, lost span) {
+	if !m.sendsValues() {
+		return
+	}
+	s.missed = spans{{min(lost.from, s.missed.first()), lost.end}}
+	m.passOwed = true
+	if m.link != nil {
+		m.link.caughtUp = false
+		m.link.hasValue = topicSet{}
+	}
+}
+
+// wantsValue reports whether the machine takes another retained value.
+func (m *machine) wantsValue() bool {
+	return m.pass != nil && m.pass.reading && m.valueBytes < maxValueBytes
+}
+
+// value reports a retained value of the site.
+func (m *machine) value(msg Message) {
+	remote, goesOut := m.spec.remoteTopic(&msg)
+	if !goesOut || !m.belongsToPass(msg, remote) {
+		return
+	}
+	msg.Retain = true
+	it := &item{Message: msg, remote: remote, doubt: m.own.Seed == 0, yields: m.pass.twoWay}
+	at := len(m.queue)
+	if m.link != nil && m.link.phase == offering && m.latest[remote] == nil {
+		at = 0
+		for at < len(m.queue) && m.queue[at].isValue() {
+			at++
+		}
+	}
+	m.insert(at, it)
+}
+
+func (m *machine) belongsToPass(msg Message, remote string) bool {
+	p := m.pass
+	switch {
+	case p.pending.has(msg), p.queued.has(remote):
+		return false
+	case p.missed.has(msg):
+		return !p.twoWay
+	case msg.Time < m.own.ValuesFrom, m.spec.SkipOldRetained && msg.Time < m.own.Since:
+		return false
+	case slices.Contains(m.own.Skipped, valueDigest(remote, msg.Payload)):
+		return false
+	case m.link != nil && m.link.hasValue.has(remote):
+		return false
+	}
+	return p.twoWay == m.isTwoWay(remote)
+}
+
+// valuesRead reports that the pass has read all retained values.
+func (m *machine) valuesRead() { m.pass.reading = false }
+
+// mustYield reports whether the value of a two-way topic could replace a newer value of the remote broker. AWS replays
+// nothing for a wildcard, so there, as after a refused subscription, only a new bridge takes that risk.
+func (m *machine) mustYield(it *item) bool {
+	l := m.link
+	isBlind := m.spec.Limits == LimitsAWS || len(l.refused) > 0 || l.hasValue.isFull()
+	return it.yields && (l.hasValue.has(it.remote) || (isBlind && it.doubt))
+}
+
+// shedValues drops parked values that keep a pass from reading on. A later pass reads them again.
+func (m *machine) shedValues() {
+	if m.pass == nil || !m.pass.reading || m.wantsValue() {
+		return
+	}
+	kept := 0
+	for _, it := range m.queue {
+		if !it.isValue() || it.state != queued || m.parked[it.remote] == nil {
+			continue
+		}
+		kept += it.cost
+		if kept > maxValueBytes/2 {
+			it.state = evicted
+			delete(m.parked, it.remote)
+			m.passOwed = true
+			m.passAt = m.now.Add(shedRetryAfter)
+			m.link.twoWayOwed = m.link.twoWayOwed || it.yields
+		}
+	}
+}
