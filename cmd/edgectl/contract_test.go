@@ -70,6 +70,7 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "upstream reset"}, // as group reset
 	{command: "upstream pause"},
 	{command: "upstream resume"},
+	{command: "upstream skip", args: "plant/door --yes"}, // needs a real node: its own test
 	{command: "version"},
 	{command: "user add", args: "ann --yes --password-file -", stdin: "secret"},
 	{command: "user passwd", args: "ann --password-file -", stdin: "other"},
@@ -185,7 +186,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 					continue
 				}
 				if c.command == "cert allow" || c.command == "cert new-authority" || c.command == "put-back" ||
-					c.command == "node give-up" {
+					c.command == "node give-up" || c.command == "upstream skip" {
 					continue
 				}
 				out, errOut, code := edgectl(t, c.stdin, line)

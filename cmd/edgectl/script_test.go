@@ -151,6 +151,7 @@ func TestCommands_areThoseOfTheContract(t *testing.T) {
 		"group list", "group describe GROUP", "group reset GROUP TOPIC", "group delete GROUP",
 		"transaction list", "transaction describe ID", "transaction abort [ID]",
 		"upstream status", "upstream test", "upstream reset [TOPIC]", "upstream pause [TOPIC…]", "upstream resume [TOPIC…]",
+		"upstream skip TOPIC",
 		"mqtt clients", "mqtt sessions", "mqtt sessions delete [CLIENT…]", "mqtt retained", "mqtt retained delete [MQTT_TOPIC…]",
 		"leader history [TOPIC] [PARTITION]",
 		"bench produce TOPIC", "bench consume TOPIC", "upgrade status", "upgrade finish", "backup DIR", "put-back DIR",

@@ -96,7 +96,7 @@ func (m *machine) evict() {
 			bytes += it.cost
 			continue
 		}
-		it.state = evicted
+		m.dismiss(it, evicted)
 		s.deferred.addItem(it)
 		s.topics[it.topic()] = true
 		m.evictedAt = m.now

@@ -41,7 +41,8 @@ func (m *machine) breach(p *mqtt.Packet) string {
 	case len(p.Topic) > math.MaxUint16 || aws && len(counted) > awsTopicBytes:
 		return fmt.Sprintf("its remote topic has %d bytes, which is too long", len(p.Topic))
 	case aws && strings.Count(counted, "/") > awsSlashes:
-		return fmt.Sprintf("its remote topic %q has more than the %d slashes that AWS IoT Core takes", p.Topic, awsSlashes)
+		return fmt.Sprintf("its remote topic %q has more than the %d slashes that AWS IoT Core takes",
+			p.Topic, awsSlashes)
 	}
 	return ""
 }

@@ -473,7 +473,8 @@ func (m *machine) watch() {
 		m.drop(fmt.Errorf("the remote broker has not answered for %v", timeout), false)
 		return
 	}
-	if len(l.requests) > 0 && l.confirmed.After(l.phaseSince) && m.due(later(l.phaseSince, l.replay.until).Add(timeout)) {
+	requestWasRead := len(l.requests) > 0 && l.confirmed.After(l.phaseSince)
+	if requestWasRead && m.due(later(l.phaseSince, l.replay.until).Add(timeout)) {
 		m.drop(errors.New("the remote broker does not answer SUBSCRIBE"), false)
 		return
 	}

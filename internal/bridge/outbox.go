@@ -70,6 +70,7 @@ func (it *item) name() string {
 type outbox struct {
 	queue      []*item // in the order of sending; those of a source ascend
 	queueBytes int
+	unswept    bool                 // the queue has a message that is done or evicted
 	setting    []*item              // are being set aside
 	sendAt     time.Time            // when the remote broker's rate allows the next message
 	evictAt    time.Time            // the earliest next eviction
@@ -271,7 +272,7 @@ func (m *machine) transmit(it *item) {
 	}
 	switch {
 	case expired, m.mustYield(it), repeatsValue && (why != "" || !p.Retain):
-		it.state = done
+		m.dismiss(it, done)
 		m.unpark(it.remote)
 		return
 	case why != "" && m.prefixBreaches(it.remote):
@@ -362,7 +363,7 @@ func (m *machine) answered(p *mqtt.Packet) {
 		it.doubt = true
 		return
 	}
-	it.state = done
+	m.dismiss(it, done)
 	m.passed(it)
 	if it.Retain {
 		l.hasValue.add(it.remote)
@@ -398,8 +399,18 @@ func (m *machine) flight() map[uint16]*item {
 	return m.link.flight
 }
 
+// dismiss marks a message as done or evicted, for the next sweep.
+func (m *machine) dismiss(it *item, state itemState) {
+	it.state = state
+	m.unswept = true
+}
+
 // sweep removes from the queue what is done or evicted.
 func (m *machine) sweep() {
+	if !m.unswept {
+		return
+	}
+	m.unswept = false
 	m.queue = slices.DeleteFunc(m.queue, func(it *item) bool {
 		if it.state != done && it.state != evicted {
 			return false
@@ -448,7 +459,7 @@ func (m *machine) storeAside() {
 // setAside reports that the messages of effects.aside are stored.
 func (m *machine) setAside() {
 	for _, it := range m.setting {
-		it.state = done
+		m.dismiss(it, done)
 		m.noteSkipped(it)
 	}
 	m.stats.SetAside += int64(len(m.setting))

@@ -128,7 +128,9 @@ func (r *runner) loop() error {
 		} else {
 			stalls.Progress()
 		}
-		pieces, seeds, packets := when(m.hasRoom(), r.pieces), when(m.wantsValue(), r.seeds), when(!m.holdsBack(), r.packets)
+		pieces := when(m.hasRoom(), r.pieces)
+		seeds := when(m.wantsValue(), r.seeds)
+		packets := when(!m.holdsBack(), r.packets)
 		if timer.Stop(); !m.wake.IsZero() {
 			timer.Reset(time.Until(m.wake))
 		}

@@ -228,7 +228,7 @@ func (m *machine) shedValues() {
 		}
 		kept += it.cost
 		if kept > maxValueBytes/2 {
-			it.state = evicted
+			m.dismiss(it, evicted)
 			delete(m.parked, it.remote)
 			m.passOwed = true
 			m.passAt = m.now.Add(shedRetryAfter)
