@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"edged/client"
-	"edged/internal/bridge"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -159,6 +158,9 @@ func resetBridge(c *cli.Context) error {
 	})
 }
 
+// skipAction is the action of a wire.ChangeBridgeRequest that skips the MQTT topic which the request names.
+const skipAction = "skip"
+
 // skipParked gives up the waiting messages of a parked topic. --bridge may be left out if there is only one bridge.
 func skipParked(c *cli.Context) error {
 	name := c.String("bridge")
@@ -188,7 +190,7 @@ func skipParked(c *cli.Context) error {
 	}
 	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
 		topics := []wire.TopicOffsets{{Topic: topic}}
-		req := wire.ChangeBridgeRequest{Name: name, Action: bridge.SkipAction, Offsets: topics}
+		req := wire.ChangeBridgeRequest{Name: name, Action: skipAction, Offsets: topics}
 		if err := cl.ChangeBridge(ctx, req); err != nil {
 			return err
 		}

@@ -122,7 +122,7 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 	l := m.link
 	if p.Retain {
 		in.replay = m.isReplay(p)
-		if m.sendsValues() {
+		if m.sendsValues() && l.phase >= replaying {
 			l.hasValue.add(p.Topic)
 		}
 	}
