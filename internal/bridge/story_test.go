@@ -391,7 +391,7 @@ func (w *world) serve(c *wire, p *mqtt.Packet) {
 			}
 			w.answer(c, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID})
 			if w.echoes {
-				w.deliver(*p)
+				w.deliver(mqtt.Packet{Topic: p.Topic, Payload: p.Payload}) // Only a replay has the retain flag there.
 			}
 		}
 	}

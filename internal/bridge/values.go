@@ -177,7 +177,8 @@ func (m *machine) value(msg Message) {
 		return
 	}
 	msg.Retain = true
-	it := &item{Message: msg, remote: remote, doubt: m.own.Seed == 0, yields: m.pass.twoWay}
+	wasSent := m.own.Seed == 0 || msg.Time >= m.own.Since
+	it := &item{Message: msg, remote: remote, doubt: wasSent, yields: m.pass.twoWay}
 	at := len(m.queue)
 	if m.link != nil && m.link.phase == offering && m.latest[remote] == nil {
 		at = 0
