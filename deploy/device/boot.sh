@@ -5,7 +5,7 @@
 prepare_boot() {
 	case $(</proc/cmdline) in
 	*try.state=lan*) connect_lan ;;
-	*try.state=offline*) date -s @60 ;; # systemd has moved the clock to the day on which it was built
+	*try.state=offline*) date -s 1970-01-02 ;; # systemd has moved the clock to the day on which it was built
 	*try.state=two_networks*) connect eth0 192.168.1 && connect wlan0 10.42.0 ;;
 	*try.state=vpn*) connect wg0 10.8.0 ;;
 	*try.state=full_card*) connect_lan && fill_card ;;
