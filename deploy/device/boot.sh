@@ -15,8 +15,12 @@ prepare_boot() {
 connect_lan() { connect eth0 192.168.1 && ip route add default via 192.168.1.2; }
 
 boot_ends() {
-	eventually "the boot reaches multi-user.target" active systemctl is-active multi-user.target
+	# On a busy host the other units take minutes. The share of edged has its own bound below.
+	seconds=400 eventually "the boot reaches multi-user.target" active systemctl is-active multi-user.target
 	echo "$(uname -mr), $(since_boot) s after power on"
+	[ "$(show ActiveState)" = active ] || return 0
+	local took=$((($(show ActiveEnterTimestampMonotonic) - $(show ExecMainStartTimestampMonotonic)) / 1000000))
+	expect "edged was ready after $took s, within the unit's 90 s" "$((took < 90))" 1
 }
 
 # keep_publishing NAME [full] returns while a sensor still publishes the numbers from 1, and prints each acknowledgement.
