@@ -33,7 +33,7 @@ keep_publishing() {
 		echo "ACKED ${BASH_REMATCH[1]}"
 		((BASH_REMATCH[1] < 300)) || : >/run/publishing
 	done &
-	eventually "a sensor publishes" /run/publishing left /run/publishing
+	seconds=400 eventually "a sensor publishes" /run/publishing left /run/publishing
 	[ "${2:-}" != full ] || fill_card
 }
 
