@@ -19,6 +19,8 @@ const (
 	gatherFor = time.Second
 	// replayQuiet is how long a retained message may still belong to a replay. Some brokers answer a PINGREQ first.
 	replayQuiet = 3 * time.Second
+	// maxReplayBatch bounds a write of replayed values. Each needs a lookup, and a slow node must keep to storeTimeout.
+	maxReplayBatch = 200
 	// maxRemembered bounds state.Retained.
 	maxRemembered = 128
 )
@@ -243,9 +245,13 @@ func (m *machine) storeNext() {
 		return
 	}
 	m.storing, m.storingSince = len(m.arrived), m.now
-	m.fx.store = slices.DeleteFunc(slices.Clone(m.arrived), func(in *incoming) bool { return in.skip })
+	if m.arrived[0].replay {
+		m.storing = min(m.storing, maxReplayBatch)
+	}
+	m.fx.store = slices.DeleteFunc(slices.Clone(m.arrived[:m.storing]), func(in *incoming) bool { return in.skip })
 	if len(m.fx.store) == 0 {
 		m.stored(0)
+		m.storeNext()
 	}
 }
 
