@@ -117,6 +117,9 @@ type source struct {
 	wanted  bool // a message waits for that
 	saveAt  time.Time
 	gone    bool
+	// urgent is true if a two-way value with QoS 1 is done but not saved. A repetition could replace a newer remote
+	// value. A value with QoS 0 is not worth a flush of its own.
+	urgent bool
 }
 
 // mark is a checkpoint of a source.
@@ -252,7 +255,7 @@ func (m *machine) saveIfDue() {
 		}
 		wait := saveSkippedAfter
 		switch {
-		case now.sent == anywhere && !s.sending, now.finished-s.saved.finished >= saveEvery*fullWeight:
+		case s.urgent, now.sent == anywhere && !s.sending, now.finished-s.saved.finished >= saveEvery*fullWeight:
 			wait = 0
 		case now.finished != s.saved.finished, now.sent != anywhere && s.sending:
 			wait = saveAfter
@@ -262,6 +265,7 @@ func (m *machine) saveIfDue() {
 		}
 		if m.due(s.saveAt) {
 			s.saveAt, s.sending = time.Time{}, s.sending && now.sent == anywhere
+			s.urgent = false
 			m.saving = &save{s, now, s.checkpoint(m.holder, now, m.pending(s))}
 			m.fx.save = m.saving
 			m.sources = append(slices.Delete(m.sources, i, i+1), s) // the others go first next time

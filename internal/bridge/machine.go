@@ -113,6 +113,7 @@ type machine struct {
 	failures    int   // of attempts, since a connection worked
 	idleCloses  int   // connections in a row that the remote broker closed soon and for no reason
 	unanswered  int   // attempts in a row with the bit for bridges that got no CONNACK
+	plainWorks  bool  // the remote broker was seen to take a connection without that bit, or to refuse the bit
 	plainWill   bool  // the last attempt was refused for the retain flag of its will
 	linkErr     error // why the last connection failed, until one works
 	reported    string
@@ -251,6 +252,7 @@ func (m *machine) failed(err error) {
 	switch {
 	case private && isRefusal && refused.code == mqtt.BadVersion:
 		m.unanswered = 2
+		m.plainWorks = true
 		return
 	case !plainWill && isRefusal && refused.code == mqtt.NoRetain:
 		m.plainWill = true
@@ -286,6 +288,7 @@ func (m *machine) connected(t terms) {
 	m.connecting = nil
 	if t.private {
 		m.unanswered = 0
+		m.plainWorks = false
 	}
 	m.link = &link{
 		terms: t, since: m.now, sent: m.now, heard: m.now, busy: m.now, flight: map[uint16]*item{}, requests: map[uint16]*mqtt.Packet{},
@@ -308,6 +311,11 @@ func (m *machine) connected(t terms) {
 	if !m.own.Connected {
 		m.own.Connected = true
 		m.ownChanged(0)
+	}
+	if m.unanswered > 0 && !m.plainWorks { // An outage may have ended just now, so the bit gets another try.
+		m.plainWorks = true
+		m.unanswered = 0
+		m.leave()
 	}
 }
 

@@ -422,6 +422,9 @@ func (m *machine) sweep() {
 			m.valueBytes -= it.cost
 		} else if it.state == done {
 			it.source.finished += it.weight()
+			if it.Retain && !it.AtMostOnce && m.isTwoWay(it.remote) {
+				it.source.urgent = true
+			}
 		}
 		if m.latest[it.remote] == it {
 			delete(m.latest, it.remote)

@@ -131,3 +131,33 @@ func TestMachine_saysSoonThatItHasNeverConnected(t *testing.T) {
 		t.Errorf("the stall is %v", err)
 	}
 }
+
+func TestPhases_aPowerCutRepeatsNoTwoWayValueOverANewerRemoteValue(t *testing.T) {
+	w := newWorld(t, 1, both)
+	w.boot()
+	w.run(time.Minute)
+	w.set("plant/setpoint", "21")
+	w.run(time.Second)
+	w.boot()
+	w.setRemote("site/setpoint", "8")
+	w.run(time.Minute)
+	w.wantValue("setpoint", "8")
+}
+
+func TestMachine_lostConnacksDoNotCostTheFlagForBridges(t *testing.T) {
+	w := newWorld(t, 1, func(s *Spec) {
+		s.Protocol = mqtt.V3
+		s.TryPrivate = true
+	})
+	w.down = true
+	w.failure = errNoConnack
+	w.boot()
+	for w.m.unanswered < 2 {
+		w.run(10 * time.Millisecond)
+	}
+	w.down = false
+	w.run(time.Minute)
+	if w.m.link == nil || !w.m.link.private {
+		t.Errorf("the connection is %+v, want the flag for bridges", w.m.link)
+	}
+}

@@ -3,6 +3,7 @@ package bridge
 import (
 	"cmp"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -502,9 +503,11 @@ func (w *world) trouble(refusals bool, commands *[]string) {
 
 // Whatever happens to the link, the power and the disk: nothing is lost or set aside, each topic keeps its order, both
 // brokers end with the same values, repetitions are counted, and nothing goes back to where it came from.
+var storySeeds = flag.Uint64("seeds", 200, "how many seeds TestStory tells without -short")
+
 func TestStory(t *testing.T) {
 	t.Parallel()
-	for _, seed := range seeds.ShortOr(t, 24, 100) {
+	for _, seed := range seeds.ShortOr(t, 24, *storySeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newWorld(t, seed, both)
 			if w.byCode = seed%4 == 0; seed%2 == 1 {
@@ -559,6 +562,9 @@ func (w *world) judge(commands []string) {
 	twice := len(w.arrived) - sent + len(in) - len(commands)
 	if counted := int(w.repeated + w.m.stats.Repeated); twice > counted {
 		w.t.Errorf("%d repetitions, %d counted", twice, counted)
+	}
+	if again := len(w.arrived) - sent; again > w.losses*maxFlight+w.cuts*maxAhead {
+		w.t.Errorf("%d repetitions after %d lost connections and %d power cuts", again, w.losses, w.cuts)
 	}
 	if err := w.m.blocked(); err != nil || w.stored.Offset != record.Offset(len(w.log)) || len(w.queued) > 0 {
 		w.t.Errorf("the checkpoint is %d of %d, and %d wait there: %v", w.stored.Offset, len(w.log), len(w.queued), err)

@@ -38,6 +38,9 @@ const (
 //   - Until a topic is written again, its value if such a message has deleted it. A subscription replays no deletion.
 //   - Until a topic is written again, its value if the hub has crashed since the hub set it or anybody deleted it.
 //
+// It also leaves out one difference that the manual names: after a power cut has taken the hub back to an older two-way
+// value, edged takes that value, and mosquitto's bridge sends the site's value again.
+//
 // A two-way topic has one writer in each episode, because with two writers mosquitto's brokers swap their values.
 func TestBridgeStories(t *testing.T) {
 	if !chosen("mosquitto") || os.Getenv("STORIES") == "" {
@@ -309,6 +312,9 @@ func (s bridgeStory) compareValues(episode int, got, want bridgeOutcome) (err er
 		note(e.before)
 		if e.fault == hubPowerCut || e.fault == hubWiped {
 			maps.DeleteFunc(last, func(_ string, m storyMessage) bool { return m.from == atHub || m.deletes })
+		}
+		if e.fault == hubPowerCut {
+			maps.DeleteFunc(last, func(topic string, _ storyMessage) bool { return slices.Contains(twoWayTopics, topic) })
 		}
 		note(e.during)
 		note(e.after)
