@@ -54,25 +54,50 @@ type incoming struct {
 	inBurst bool
 	// unsent has the offsets that had yet to go out when a retained message of a two-way topic came; else it is nil.
 	unsent offsets
+	// outdated is true if a value or a deletion of the site is on its way out, and will replace the message there.
+	outdated bool
 }
 
 // needsLocal reports whether resolve needs the local retained value.
 func (in *incoming) needsLocal() bool { return in.replay || in.unsent != nil }
 
-// resolve returns the message to store, given the local retained value of its topic, which is nil if there is none.
+// resolve adds a message to the next write, given the local retained value of its topic, which is nil if there is none.
 // A local value that is on its way out will be the last value at the remote broker, so it stays the value here too.
-func (in *incoming) resolve(local *Message) (msg Message, store bool) {
-	msg = in.Message
-	switch {
-	case local == nil: // A device may have cleared a command that it has carried out.
-		return msg, !in.replay || !in.seen || in.unsent != nil
-	case in.replay && bytes.Equal(local.Payload, in.Payload):
-		return msg, false
-	case !local.Bridged && in.unsent.has(*local):
-		msg.Retain = false
-		return msg, !in.replay
+// Subscribers then hear that value again after the message, or they would end with a value that no broker holds.
+func (in *incoming) resolve(write []Message, local *Message) []Message {
+	if in.isStale(local) {
+		return write
 	}
-	return msg, true
+	msg := in.Message
+	loses := in.outdated || (local != nil && !local.Bridged && in.unsent.has(*local))
+	if loses && in.replay {
+		return write
+	}
+	if msg.Retain {
+		write = slices.DeleteFunc(write, func(old Message) bool { return old.isReminder && old.Topic == in.Topic })
+	}
+	if !loses {
+		return append(write, msg)
+	}
+	msg.Retain = false
+	write = append(write, msg)
+	reminder := Message{Offset: -1, Time: in.Time, Topic: in.Topic, Bridged: true, isReminder: true}
+	if local != nil {
+		reminder.Payload = local.Payload
+		reminder.Properties = local.Properties
+	}
+	if bytes.Equal(reminder.Payload, msg.Payload) {
+		return write
+	}
+	return append(write, reminder)
+}
+
+// isStale reports whether a message is a replay that tells the site nothing new.
+func (in *incoming) isStale(local *Message) bool {
+	if local == nil { // A device may have cleared a command that it has carried out.
+		return in.replay && in.seen && in.unsent == nil
+	}
+	return in.replay && bytes.Equal(local.Payload, in.Payload)
 }
 
 // inbox is the state of the incoming direction.
@@ -179,7 +204,7 @@ func (m *machine) takeRetained(in *incoming, remote string) {
 		return
 	}
 	if _, expired := m.packetOf(outgoing); !expired {
-		in.Retain = false
+		in.outdated = true
 		in.skip = in.replay
 	}
 }

@@ -240,9 +240,7 @@ func (j *storeJob) do() error {
 		if err != nil {
 			return err
 		}
-		if msg, store := in.resolve(local); store {
-			j.pending = append(j.pending, msg)
-		}
+		j.pending = in.resolve(j.pending, local)
 	}
 	for len(j.pending) > 0 {
 		if err := j.renewLease(); err != nil {
@@ -267,10 +265,8 @@ func (j *storeJob) localValue(in *incoming) (local *Message, err error) {
 	if !in.needsLocal() {
 		return nil, nil
 	}
-	for _, earlier := range slices.Backward(j.pending) {
-		if earlier.Retain && earlier.Topic == in.Topic {
-			return &earlier, nil
-		}
+	if earlier := lastValue(j.pending, in.Topic); earlier != nil {
+		return earlier, nil
 	}
 	err = j.cfg.Site.Retained(j.ctx, in.Topic, func(value Message) bool {
 		if value.Topic == in.Topic {
@@ -279,6 +275,16 @@ func (j *storeJob) localValue(in *incoming) (local *Message, err error) {
 		return false
 	})
 	return local, err
+}
+
+// lastValue returns the last retained message of a topic in a write, or nil.
+func lastValue(write []Message, topic string) *Message {
+	for _, msg := range slices.Backward(write) {
+		if msg.Retain && msg.Topic == topic {
+			return &msg
+		}
+	}
+	return nil
 }
 
 // holderLease is how long a holder stores incoming messages before it verifies its checkpoint again. It is shorter than

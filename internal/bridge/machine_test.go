@@ -360,7 +360,7 @@ func TestMachine_retainedValuesAgreeAfterBothSidesChangedInAnOutage(t *testing.T
 	w.down = false
 	w.run(time.Minute)
 	w.want("arrived", w.payloads(), "here")
-	w.want("came in", w.cameIn(), "there")
+	w.want("came in", w.cameIn(), "there", "here")
 	w.want("retained", []string{string(w.retained[0].Payload)}, "here")
 	w.deliver(mqtt.Packet{Topic: "site/mode", Payload: []byte("later"), Retain: true})
 	w.run(time.Minute)

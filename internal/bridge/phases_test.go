@@ -161,3 +161,43 @@ func TestMachine_lostConnacksDoNotCostTheFlagForBridges(t *testing.T) {
 		t.Errorf("the connection is %+v, want the flag for bridges", w.m.link)
 	}
 }
+
+func TestInbox_subscribersEndWithTheValueThatWins(t *testing.T) {
+	for _, backlog := range []int{0, 3000} {
+		w := newWorld(t, 1, both)
+		w.boot()
+		w.run(time.Minute)
+		w.outage(func() {
+			w.publish("plant/a", numbers(0, backlog)...)
+			w.set("plant/setpoint", "21")
+			w.setRemote("site/setpoint", "8")
+			w.deliver(mqtt.Packet{Topic: "site/setpoint", Payload: []byte("8"), Retain: true})
+		})
+		w.wantValue("setpoint", "21")
+		w.want("came in", w.cameIn(), "8", "21")
+	}
+}
+
+func TestInbox_aWriteRepeatsTheValueThatWinsOnce(t *testing.T) {
+	for _, c := range []struct {
+		local *Message
+		want  string
+	}{
+		{&Message{Payload: []byte("21")}, "8,9,21"},
+		{&Message{Payload: []byte("9")}, "8,9"},
+		{nil, "8,9,"}, // The site has deleted the value.
+	} {
+		var write []Message
+		for _, payload := range []string{"8", "9"} {
+			in := incoming{Message: Message{Topic: "a", Payload: []byte(payload), Retain: true}, outdated: true}
+			write = in.resolve(write, c.local)
+		}
+		var payloads []string
+		for _, msg := range write {
+			payloads = append(payloads, string(msg.Payload))
+		}
+		if got := strings.Join(payloads, ","); got != c.want || lastValue(write, "a") != nil {
+			t.Errorf("the write is %+v, want %s without the retain flag", write, c.want)
+		}
+	}
+}

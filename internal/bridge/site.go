@@ -24,6 +24,8 @@ type Message struct {
 	AtMostOnce bool
 	// Origin is the record of a retained value. It is zero if no log has had the value.
 	Origin Origin
+
+	isReminder bool // It repeats the site's value after a remote value that has lost; see incoming.resolve.
 }
 
 // Origin names a record of a log.

@@ -210,10 +210,13 @@ func (w *world) carryOut(fx effects) {
 	if len(fx.store) > 0 {
 		w.local(func() {
 			w.writes++
+			var write []Message
 			for _, in := range fx.store {
-				if msg, store := in.resolve(w.localValue(in.Topic)); store {
-					w.append(msg)
-				}
+				local := lastValue(write, in.Topic)
+				write = in.resolve(write, cmp.Or(local, w.localValue(in.Topic)))
+			}
+			for _, msg := range write {
+				w.append(msg)
 			}
 			w.local(func() { m.stored(len(fx.store)) })
 		})
