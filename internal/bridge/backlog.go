@@ -141,6 +141,22 @@ func (m *machine) pending(s *source) (all spans) {
 	return all
 }
 
+// remaining returns what the status counts of a source: all records from an offset on, and a number of earlier records.
+// A parked topic holds the position back, so the records that have passed that topic must be left out.
+func (m *machine) remaining(s *source) (from record.Offset, earlier int64) {
+	if len(m.parked) == 0 {
+		return m.position(s), 0
+	}
+	last := len(s.unread) - 1
+	earlier = s.unread[:last].count() + s.unstable.count() + s.deferred.count()
+	for _, it := range m.queue {
+		if it.source == s && it.state != done {
+			earlier++
+		}
+	}
+	return s.unread[last].from, earlier
+}
+
 // position returns the offset of a source before which all is done.
 func (m *machine) position(s *source) record.Offset {
 	for _, it := range m.queue {

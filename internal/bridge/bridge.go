@@ -38,14 +38,14 @@ type Stats struct {
 	Problem   string // why the bridge makes no progress; empty if it does
 	Refused   bool   // a topic is parked
 	Unreached bool   // the bridge has a problem, and has not been connected since it started on this node
-	Values    int64  // retained values that wait to be sent, apart from the log
+	Waiting   int64  // retained values that wait to be sent, and records that wait before Positions
 	Sent      int64  // that the remote broker has acknowledged
 	Received  int64  // that are stored here
 	Repeated  int64  // that may have arrived twice, in either direction
 	Missing   int64  // records that were deleted before they were read, and incoming messages that were dropped
 	SetAside  int64
 	Expired   int64 // whose Message Expiry Interval ended while they waited
-	// Positions has for each source the offset of the first record that is not done. The checkpoint follows it later.
+	// Positions has for each source the offset from which all records count as backlog.
 	Positions map[record.TopicPartition]record.Offset
 }
 

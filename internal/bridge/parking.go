@@ -30,6 +30,8 @@ const (
 	probationLength = 100
 	// maxSkipped bounds state.Skipped.
 	maxSkipped = 64
+	// maxNamed is how many more parked topics the status names after the first.
+	maxNamed = 4
 )
 
 // ErrNotParked is the answer to skipping a topic that flows.
@@ -237,9 +239,27 @@ func (m *machine) parkedErr() error {
 	it := m.queue[i]
 	others := ""
 	if len(m.parked) > 1 {
-		others = fmt.Sprintf(" (one of %d)", len(m.parked))
+		others = fmt.Sprintf(" (one of %d%s)", len(m.parked), m.parkedBesides(it))
 	}
 	return fmt.Errorf("topic %.200q is parked%s, because %s is not accepted: %s; check the rights, quotas and "+
 		"prefixes of the bridge, or give the messages up with `edgectl upstream skip --bridge %s TOPIC`",
 		it.Topic, others, it.name(), m.parked[it.remote].reason, m.spec.Name)
+}
+
+// parkedBesides names other parked topics than that of a message, because the owner needs a name to skip a topic.
+func (m *machine) parkedBesides(first *item) string {
+	var topics []string
+	for _, it := range m.queue {
+		isOther := it.remote != first.remote && m.parked[it.remote] != nil
+		if isOther && len(topics) < maxNamed && !slices.Contains(topics, it.Topic) {
+			topics = append(topics, it.Topic)
+		}
+	}
+	text := ""
+	separator := ", with "
+	for _, topic := range topics {
+		text += fmt.Sprintf("%s%.100q", separator, topic)
+		separator = ", "
+	}
+	return text
 }

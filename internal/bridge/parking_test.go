@@ -90,3 +90,33 @@ func TestParking_skipSetsAsideAllThatWaitsOfOneTopic(t *testing.T) {
 		t.Errorf("%d are set aside, and the stall is %v", len(w.aside), err)
 	}
 }
+
+func TestParking_theBacklogLeavesOutWhatHasPassed(t *testing.T) {
+	for _, waiting := range []int{1, 2500} {
+		w := newWorld(t, 1, nil)
+		w.byCode = true
+		w.boot()
+		w.publish("plant/door", slices.Repeat([]string{"poison"}, waiting)...)
+		w.publish("plant/a", numbers(0, 500)...)
+		w.publish("other", numbers(500, 1000)...)
+		w.run(20 * time.Second)
+		from, earlier := w.m.remaining(w.source)
+		if backlog := len(w.log) - int(from) + int(earlier); backlog != waiting {
+			t.Errorf("the backlog is %d, want %d", backlog, waiting)
+		}
+	}
+}
+
+func TestParking_theStatusNamesSeveralTopics(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.byCode = true
+	w.boot()
+	for _, n := range numbers(0, 9) {
+		w.publish("plant/"+n, "poison", "poison")
+	}
+	w.run(time.Minute)
+	const want = `"plant/0" is parked (one of 9, with "plant/1", "plant/2", "plant/3", "plant/4"), because`
+	if err := w.m.blocked(); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("the stall is %v", err)
+	}
+}

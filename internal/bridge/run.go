@@ -158,7 +158,7 @@ func (r *runner) publishStats(problem error) {
 	defer r.mu.Unlock()
 	positions := r.stats.Positions
 	r.stats = r.m.stats
-	r.stats.Values = 0
+	r.stats.Waiting = 0
 	r.stats.Connected = r.m.link != nil && r.m.link.phase >= replaying // Both directions work from then on.
 	r.stats.Problem = ""
 	r.stats.Positions = positions
@@ -169,12 +169,14 @@ func (r *runner) publishStats(problem error) {
 	r.stats.Unreached = problem != nil && r.m.isUnreached()
 	for _, it := range r.m.queue {
 		if it.isValue() {
-			r.stats.Values++
+			r.stats.Waiting++
 		}
 	}
 	clear(positions)
 	for _, s := range r.m.sources {
-		positions[s.TopicPartition] = r.m.position(s)
+		from, earlier := r.m.remaining(s)
+		positions[s.TopicPartition] = from
+		r.stats.Waiting += earlier
 	}
 }
 
