@@ -50,7 +50,7 @@ func (n *Node) serveHTTP() {
 	n.wg.Go(func() { _ = accept.Serve(n.ports.http) })
 	context.AfterFunc(n.ctx, func() { n.ports.web.Close(); _ = s.Close() }) // never stopped: Serve may see the end first
 	n.wg.Go(func() {
-		defer accept.Close()
+		defer func() { _ = accept.Close() }() // The node stops, and has no use for the error.
 		if err := s.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
 			n.log.Error("http", "err", err)
 		}

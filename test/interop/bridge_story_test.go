@@ -314,7 +314,9 @@ func (s bridgeStory) compareValues(episode int, got, want bridgeOutcome) (err er
 			maps.DeleteFunc(last, func(_ string, m storyMessage) bool { return m.from == atHub || m.deletes })
 		}
 		if e.fault == hubPowerCut {
-			maps.DeleteFunc(last, func(topic string, _ storyMessage) bool { return slices.Contains(twoWayTopics, topic) })
+			for _, topic := range twoWayTopics {
+				delete(last, topic)
+			}
 		}
 		note(e.during)
 		note(e.after)

@@ -35,8 +35,9 @@ func TestNewPlan_takesOverBridges(t *testing.T) {
 			"up address=x.iot.eu-west-1.amazonaws.com:443 address=[::1]:1 protocol=5 client-id=id tls=true alpn=x keepalive=30s " +
 				"clean-session=true try-private=false retain=false skip-old-retained=true limits=aws in=a", ""},
 
+		"topic # both 0 l/ r/": {plain + `out="l/# -> r/#" in="r/# -> l/# qos 0"`, "sends with QoS 1"},
+
 		"topic a in":                             {plain + `in="a qos 0"`, ""},
-		"topic # both 0 l/ r/":                   {plain + `out="l/# -> r/#" in="r/# -> l/# qos 0"`, "sends with QoS 1"},
 		"topic a in 2":                           {plain + "in=a", "twice"},
 		"topic a out 1\nlocal_cleansession true": {plain + "out=a", "are sent later"},
 		"topic a in 1\nkeepalive_interval 0":     {strings.Replace(plain, "skip", "keepalive=5s skip", 1) + "in=a", ""},
