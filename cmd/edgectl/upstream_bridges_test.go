@@ -54,7 +54,7 @@ func TestUpstream_showsTestsPausesAndResetsABridge(t *testing.T) {
 		{"upstream reset --bridge cloud --to start", "mqtt/0", 0},
 		{"upstream", "is connected", 0},
 		{"upstream reset --bridge cloud --to start other", "that bridge cloud reads: mqtt", 2},
-		{"upstream skip --yes plant/door", "is not parked", 1},
+		{"upstream skip --yes plant/door", "is not parked", 2},
 		{"upstream reset --to start", "TOPIC is missing", 2},
 	} {
 		for deadline := time.Now().Add(time.Minute); ; <-tick.C {
