@@ -112,7 +112,7 @@ func (w *diskWait) liveness() alive {
 type diskFacts struct {
 	dir         string
 	stateDirs   string // It is $STATE_DIRECTORY.
-	isService   bool   // Somebody who has typed the command is told of a read-only disk at once.
+	isService   bool   // Only a service waits for a read-only disk. A typed command fails at once.
 	readOnly    bool   // The whole file system is read-only, and not just this process's mount of it.
 	wasReadOnly bool   // That was so at the try before.
 }

@@ -122,7 +122,7 @@ func (s Service) Note() error {
 // contents is what a directory holds.
 type contents struct {
 	missing  bool          // The directory does not exist.
-	occupied bool          // A node would not begin anew there: it would start, or say what is wrong with the data.
+	occupied bool          // The directory has data, so a node would not form a new cluster there.
 	node     record.NodeID // It is 0 without a readable identity.
 	starts   uint64
 }

@@ -117,7 +117,7 @@ func TestCheck_refusesTheOldCopyButNotAMoveBack(t *testing.T) {
 func TestCheck_allowsWhatTheOwnerHasPutThere(t *testing.T) {
 	m := newMachine(t)
 	m.starts(m.state)
-	m.must(os.RemoveAll(m.state)) // A removed node is told to do so.
+	m.must(os.RemoveAll(m.state)) // The message for a removed node advises this.
 	m.starts(m.state)
 
 	m = newMachine(t)
