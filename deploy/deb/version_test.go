@@ -58,20 +58,34 @@ func (c checkout) expectVersion(pattern string) string {
 	return version
 }
 
-func TestVersion_comesFromTheFileAndRisesWithEachCommit(t *testing.T) {
+// isUpgrade fails unless apt takes each version for an upgrade of the version before it.
+func (c checkout) isUpgrade(versions ...string) {
+	c.t.Helper()
+	for i, later := range versions[1:] {
+		c.run("dpkg", "--compare-versions", debianVersion(versions[i]), "lt", debianVersion(later))
+	}
+}
+
+// hash is the pattern of the commit in a version.
+const hash = "-g[0-9a-f]{7}"
+
+// newRelease returns a repository whose only commit is release 0.5.0.
+func newRelease(t *testing.T) checkout {
 	for _, tool := range []string{"git", "dpkg"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip(tool, "is not installed")
 		}
 	}
-	const hash = "-g[0-9a-f]{7}"
 	c := checkout{t, t.TempDir()}
 	c.write("VERSION", "0.5.0\n")
 	c.write("main.go", "")
-	c.expectVersion(`0\.5\.0`) // an archive of the sources
-
 	c.run("git", "init")
 	c.commit()
+	return c
+}
+
+func TestVersion_comesFromTheFileAndRisesWithEachCommit(t *testing.T) {
+	c := newRelease(t)
 	builds := []string{"0.0.0-1905-g2ff7358", c.expectVersion(`0\.5\.0`)}
 	c.write("main.go", "package main")
 	builds = append(builds, c.expectVersion(`0\.5\.0-0`+hash+"-dirty"))
@@ -80,14 +94,35 @@ func TestVersion_comesFromTheFileAndRisesWithEachCommit(t *testing.T) {
 		builds = append(builds, c.expectVersion(`0\.5\.0-[1-9]0?`+hash))
 	}
 
-	shallow := checkout{t, t.TempDir()}
-	shallow.run("git", "clone", "--depth=1", "file://"+c.dir, ".")
-	shallow.expectVersion(`0\.5\.0-0` + hash)
+	c.write("VERSION", "0.5.0\r\n")
+	c.commit()
+	builds = append(builds, c.expectVersion(`0\.5\.0-11`+hash))
 
 	c.write("VERSION", "0.10.0\n")
+	builds = append(builds, c.expectVersion(`0\.5\.0-11`+hash+"-dirty"))
 	c.commit()
 	builds = append(builds, c.expectVersion(`0\.10\.0`))
-	for i, later := range builds[1:] {
-		c.run("dpkg", "--compare-versions", debianVersion(builds[i]), "lt", debianVersion(later))
-	}
+	c.isUpgrade(builds...)
+}
+
+func TestVersion_isNoReleaseWithAFileThatIsNotCommitted(t *testing.T) {
+	c := newRelease(t)
+	c.write("new.go", "package main")
+	c.expectVersion(`0\.5\.0-0` + hash + "-dirty")
+}
+
+// Release 0.5 was built 151 commits after its number. Sources without their history must be an upgrade of it too.
+func TestVersion_withoutTheHistoryIsNoReleaseAndStillAnUpgrade(t *testing.T) {
+	const fifth, sixth = "0.5.0-151-gb83fde6", "0.6.0"
+	c := newRelease(t)
+
+	shallow := checkout{t, t.TempDir()}
+	shallow.run("git", "clone", "--depth=1", "file://"+c.dir, ".")
+	c.isUpgrade(fifth, shallow.expectVersion(`0\.5\.0-t[0-9]{10}`+hash), sixth)
+	shallow.write("main.go", "package main")
+	shallow.expectVersion(`0\.5\.0-t[0-9]{10}` + hash + "-dirty")
+
+	archive := checkout{t, t.TempDir()}
+	archive.write("VERSION", "0.5.0\n")
+	c.isUpgrade(fifth, archive.expectVersion(`0\.5\.0-unknown`), sixth)
 }
