@@ -71,6 +71,8 @@ func (n *node) compacts() error {
 
 // A topic that was set to be compacted before edged could do so is compacted, with what is stored of it.
 func TestCompact_whatIsStored(t *testing.T) {
+	notInShort(t)
+	t.Parallel()
 	if writing {
 		t.Skip("the released commit does not compact")
 	}
@@ -102,6 +104,7 @@ func TestCompact_waitsForTheLastNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
+	t.Parallel()
 	then, now := then.programs(t), programs(t)
 	nodes := newCluster(t, then, 3, "--memory-limit", "48MiB")
 	start(nodes...)

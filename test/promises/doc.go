@@ -1,19 +1,21 @@
-// Package promises tests what edged promises to those who use it. Commits 116c201, a0b5215, 98a7dfe8 and 2ff7358f
-// count as released, and each has a directory in testdata.
+// Package promises tests what edged promises to those who use it. Commits 116c201, a0b5215, 98a7dfe8, 2ff7358f and
+// b83fde65 count as released, and each has a directory in testdata.
 //
 //   - Programs keep working. testdata/COMMIT/names lists what a program could use at that commit: Go names, commands and
 //     flags, settings, fields of --json, exit codes, HTTP routes, metrics, and the requests of both protocols. Each of
 //     them is still there. The Go names of 116c201 are those of package client; later ones add all packages outside internal.
 //   - Stored data opens whole. testdata/COMMIT/stored holds data directories that the commit wrote, and a cluster of
 //     each commit is upgraded node by node. testdata/COMMIT/backup holds a backup. testdata/2ff7358f/additions holds a
-//     data directory and a backup with a queue, summaries and a retired authority.
+//     data directory and a backup with a queue, summaries and a retired authority. testdata/b83fde65/additions holds
+//     both with a correction of the clock and choices for a device.
 //   - An upgrade can be undone. Each commit starts again on the data, until the upgrade is finished.
-//   - An old image costs no message. Images of the two last commits run apart, are upgraded, and meet their partner.
+//   - An old image costs no message. Images of 98a7dfe8 and 2ff7358f run apart, are upgraded, and meet their partner.
+//     What b83fde65 has set aside can be put back.
 //
 // The released commits themselves have written all of testdata: go test ./test/promises -update lets them do so again,
 // which is needed only when a test asks for more. Nothing there changes by hand, and what is new needs no line before it
 // is released.
 //
-// These tests also run in the trees of those commits, so they use only internal/nodeproc and names that 116c201 has.
-// Files with a later commit in their name are the exception.
+// These tests also run in the trees of those commits, so they use only internal/nodeproc, internal/dev/inputs and names
+// that 116c201 has. Files with a later commit in their name are the exception.
 package promises

@@ -12,12 +12,15 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
-	first, last, now := then.programs(t), fourth.programs(t), programs(t)
+	t.Parallel()
+	first, last, now := then.programs(t), fifth.programs(t), programs(t)
 	for name, c := range map[string]struct{ edgectl, edged string }{
 		"edgectl of 116c201":  {first, now},
 		"edged of 116c201":    {now, first},
-		"edgectl of 2ff7358f": {last, now},
-		"edged of 2ff7358f":   {now, last},
+		"edgectl of 2ff7358f": {fourth.programs(t), now},
+		"edged of 2ff7358f":   {now, fourth.programs(t)},
+		"edgectl of b83fde65": {last, now},
+		"edged of b83fde65":   {now, last},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, c.edged, "pi")

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"edged/internal/dev/inputs"
 )
 
 // A program that embeds a node as the first release allowed compiles and runs.
@@ -13,8 +15,12 @@ func TestReleased_embeddedNodeRuns(t *testing.T) {
 	if testing.Short() || writing {
 		t.Skip("it links a program, and writes no list")
 	}
+	const source = "./testdata/116c201/embed"
+	if err := inputs.Sources(source); err != nil {
+		t.Fatal(err)
+	}
 	program, data := filepath.Join(t.TempDir(), "embed"), t.TempDir()
-	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, "./testdata/116c201/embed")
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, source)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -19,6 +19,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"edged/internal/dev/inputs"
 )
 
 // A program that uses every name of package client still compiles: functions with their
@@ -30,6 +32,9 @@ func TestReleased_programsCompile(t *testing.T) {
 	dir := filepath.Join("testdata", then.commit, "names", "program")
 	if writing {
 		writeProgram(t, filepath.Join(dir, "main.go"))
+	}
+	if err := inputs.Sources("./" + dir); err != nil {
+		t.Fatal(err)
 	}
 	cmd := exec.Command("go", "build", "-gcflags=-e", "-o", os.DevNull, "./"+dir) // -e: all errors
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -70,6 +75,9 @@ func writeProgram(t *testing.T, file string) {
 // typesOf returns packages as the compiler sees them.
 func typesOf(t *testing.T, paths ...string) []*types.Package {
 	t.Helper()
+	if err := inputs.Sources(paths...); err != nil {
+		t.Fatal(err)
+	}
 	out, err := exec.Command("go", append([]string{"list", "-export", "-deps", "-json=ImportPath,Export"}, paths...)...).Output()
 	if err != nil {
 		t.Fatal(err)

@@ -32,6 +32,7 @@ func TestImage_ofAReleaseCostsNoMessage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commits")
 	}
+	t.Parallel()
 	for _, release := range []*past{third, fourth} {
 		for name, c := range map[string]struct {
 			held, taken    int
@@ -86,6 +87,31 @@ func TestImage_thatTheFourthReleaseHasStoppedCatchesUp(t *testing.T) {
 	for _, n := range []*node{p.healthy, p.imaged} {
 		n.programs = now
 		n.launch()
+	}
+	p.mustHaveSetAside()
+	p.mustPutBackOnce()
+}
+
+// Today's release counts and puts back the messages that release 0.5 has set aside.
+func TestImage_strandedRecordsOfTheFifthReleaseArePutBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it builds the released commit")
+	}
+	t.Parallel()
+	old, now := fifth.programs(t), programs(t)
+	p := newImagedPair(t, old)
+	p.goOn(old)
+	p.hold(100)
+	p.bootImageApart(old)
+	p.take(20)
+	p.reconnect(old)
+	p.mustHaveSetAside()
+
+	for _, n := range []*node{p.healthy, p.imaged} {
+		n.stop()
+		n.programs = now
+		start(n)
+		p.awaitTwoReplicas()
 	}
 	p.mustHaveSetAside()
 	p.mustPutBackOnce()

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"edged/internal/dev/inputs"
 )
 
 // update writes testdata again, from the released commits.
@@ -35,13 +37,21 @@ func TestMain(m *testing.M) {
 	// This is leak.Probe, which the released commits lack: these tests also run in their trees.
 	probe := goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")
 	goleak.VerifyTestMain(m, probe, goleak.Cleanup(func(code int) {
-		for _, dir := range []string{today.dir, then.dir, second.dir, third.dir, fourth.dir, guarded.dir} {
+		for _, dir := range []string{today.dir, then.dir, second.dir, third.dir, fourth.dir, fifth.dir, guarded.dir} {
 			if dir != "" {
 				_ = os.RemoveAll(dir) // a leftover in the temporary directory does no harm
 			}
 		}
 		os.Exit(code)
 	}))
+}
+
+// notInShort leaves a test that takes seconds out of make test.
+func notInShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("it takes seconds")
+	}
 }
 
 var today struct {
@@ -55,7 +65,7 @@ func programs(t testing.TB) string {
 	t.Helper()
 	today.once.Do(func() {
 		if today.dir, today.err = os.MkdirTemp("", "edged-promises"); today.err == nil {
-			today.err = build(root, today.dir, "devel")
+			today.err = errors.Join(inputs.Sources("edged/cmd/..."), build(root, today.dir, "devel"))
 		}
 	})
 	if today.err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 // releases are the commits whose users and data the promises are about. Each has a directory in testdata.
-var releases = []*past{then, second, third, fourth}
+var releases = []*past{then, second, third, fourth, fifth}
 
 // compare checks lines against the list NAME.txt of each release. Every line of a list has to be among them; new lines
 // are fine.
@@ -89,10 +89,11 @@ func (p *past) write(t *testing.T, tests, what string) string {
 			t.Fatal(err)
 		}
 	}
-	harness := filepath.Join("internal", "nodeproc")
-	copied := filepath.Join(p.tree(t), harness)
-	if err := errors.Join(os.RemoveAll(copied), os.CopyFS(copied, os.DirFS(filepath.Join(root, harness)))); err != nil {
-		t.Fatal(err)
+	for _, harness := range []string{"internal/nodeproc", "internal/dev/inputs"} {
+		copied := filepath.Join(p.tree(t), harness)
+		if err := errors.Join(os.RemoveAll(copied), os.CopyFS(copied, os.DirFS(filepath.Join(root, harness)))); err != nil {
+			t.Fatal(err)
+		}
 	}
 	// The files are named, because the commit may have others of this package.
 	cmd := exec.Command("go", append([]string{"test", "-vet=off", "-count=1", "-run", tests}, sources...)...)
@@ -126,12 +127,30 @@ var (
 	third = &past{commit: "98a7dfe8"}
 	// fourth is the fourth release, and the first with lineage, queues, summaries and the ledger of authorities.
 	fourth = &past{commit: "2ff7358f"}
+	// fifth is release 0.5, and the first with stranded records, corrections of the clock and choices for devices.
+	fifth = &past{commit: "b83fde65"}
 	// guarded is the first commit with users, rights and quotas.
 	guarded = &past{commit: "4a8e001"}
 )
 
 // hasTransactions reports whether Kafka clients of the release can use transactions.
-func (p *past) hasTransactions() bool { return p == third || p == fourth }
+func (p *past) hasTransactions() bool { return p != then && p != second }
+
+// lacksFeatures reports whether today's tree has a feature that the release lacks. Only then is there an upgrade to finish.
+func (p *past) lacksFeatures() bool {
+	const ofFifth = 25
+	return p != fifth || featureCount > ofFifth
+}
+
+// featureCount is how many features the tree knows. It is 0 in the trees of releases that do not use it.
+var featureCount int
+
+// writesFor reports whether the programs have what a release has added: they are today's, or those of the release or of
+// a later release.
+func writesFor(release *past) bool {
+	isWriter := func(p *past) bool { return p.commit == writer }
+	return !writing || slices.IndexFunc(releases, isWriter) >= slices.Index(releases, release)
+}
 
 // tree returns a directory with the sources of the commit.
 func (p *past) tree(t testing.TB) string {

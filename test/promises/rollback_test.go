@@ -22,6 +22,7 @@ func TestRollback_losesNothingUntilTheUpgradeIsFinished(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commits")
 	}
+	t.Parallel()
 	for _, release := range releases {
 		for _, size := range []int{1, 3} {
 			t.Run(fmt.Sprint(release.commit, "/", size), func(t *testing.T) {
@@ -61,7 +62,9 @@ func rollBack(t *testing.T, release *past, size int) {
 		holds(t, s, want)
 	}
 	switchTo(now, (*node).stop)
-	mustBeUnfinished(t, nodes[0])
+	if release.lacksFeatures() {
+		mustBeUnfinished(t, nodes[0])
+	}
 	if release == fourth {
 		mustHoldBackLevelFive(t, nodes[0])
 	}
@@ -76,6 +79,9 @@ func rollBack(t *testing.T, release *past, size int) {
 		checkMQTT(t, nodes[0], plainCases)
 	}
 	switchTo(now, (*node).kill)
+	if !release.lacksFeatures() {
+		return
+	}
 	mustBeUnfinished(t, nodes[0])
 	for _, n := range nodes { // a node answers once it has applied the finish
 		finishUpgrade(t, n)
@@ -102,6 +108,7 @@ func TestRollback_afterAFreshNodeHasJoined(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
+	t.Parallel()
 	old, now := then.programs(t), programs(t)
 	first := newNode(t, old, "n1")
 	start(first)
@@ -128,6 +135,7 @@ func TestRollback_afterANewAuthority(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
+	t.Parallel()
 	old, now := fourth.programs(t), programs(t)
 	n := newNode(t, old, "n1")
 	start(n)

@@ -20,6 +20,7 @@ import (
 // What two nodes serve, asked as scripts, dashboards and clients ask it: exit codes and fields of
 // edgectl --json, HTTP routes, metrics, and the versions of both protocols.
 func TestReleased_served(t *testing.T) {
+	notInShort(t)
 	dir := programs(t)
 	nodes := newCluster(t, dir, 2)
 	hasSecond := writer != then.commit // the programs have what the second release added
@@ -38,9 +39,11 @@ func TestReleased_served(t *testing.T) {
 		script = append(script, answersOfSecondRelease(t, n)...)
 		pages = append(pages, apiRoutes(t, n)...)
 	}
-	hasFourth := !writing || writer == fourth.commit
-	if hasFourth {
+	if writesFor(fourth) {
 		script = append(script, answersOf(n, ofFourthRelease)...)
+	}
+	if writesFor(fifth) {
+		script = append(script, answersOf(n, ofFifthRelease)...)
 	}
 
 	compare(t, "kafka", kafkaVersions(t, member))
@@ -120,6 +123,14 @@ var ofFourthRelease = []try{
 	{args: "cert list"},
 	{args: "transaction list"},
 	{args: "partition moves"},
+}
+
+// ofFifthRelease are further commands of release 0.5.
+var ofFifthRelease = []try{
+	{args: "devices set nowhere --pin"},
+	{args: "put-back nowhere"},
+	{args: "acl allow panel read history:"},
+	{args: "acl remove panel read history:"},
 }
 
 var atTheEnd = []try{

@@ -31,6 +31,7 @@ const (
 
 // A data directory of the fourth release opens whole, with all that the test of the third release checks.
 func TestStored_fourthReleaseOpensWhole(t *testing.T) {
+	notInShort(t)
 	if *update {
 		fourth.write(t, "^TestStored_fourthReleaseOpensWhole$", "stored")
 	}

@@ -27,6 +27,7 @@ import (
 // A session expires a week after its connection ended, so the archives have only sessions whose clients were connected
 // when the node was killed. Their week begins when the test starts the node. TestStored_mqttSessionsResume has the others.
 func TestStored_secondReleaseOpensWhole(t *testing.T) {
+	notInShort(t)
 	if *update {
 		second.write(t, "^TestStored_secondReleaseOpensWhole$", "stored")
 	}

@@ -14,6 +14,7 @@ import (
 
 // A data directory of the third release opens whole: what the second one's test checks, and transactions.
 func TestStored_thirdReleaseOpensWhole(t *testing.T) {
+	notInShort(t)
 	if *update {
 		third.write(t, "^TestStored_thirdReleaseOpensWhole$", "stored")
 	}
@@ -49,7 +50,9 @@ func backupRestores(t *testing.T, release *past) {
 	unpack(t, files+"-backup.tar.gz", filepath.Dir(backup.data))
 	restore(t, n, backup.data)
 	holds(t, newSession(t, n), readLines(t, files+".txt"))
-	mustBeUnfinished(t, n)
+	if release.lacksFeatures() {
+		mustBeUnfinished(t, n)
+	}
 }
 
 func restore(t *testing.T, n *node, backup string) {

@@ -26,6 +26,7 @@ func TestUpgrade_nodeByNodeUnderLoad(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
+	t.Parallel()
 	for name, c := range map[string]struct {
 		release *past
 		end     func(*node)
@@ -33,8 +34,10 @@ func TestUpgrade_nodeByNodeUnderLoad(t *testing.T) {
 		"116c201/stopped": {then, (*node).stop},
 		"116c201/killed":  {then, (*node).kill},
 		"2ff7358f/killed": {fourth, (*node).kill},
+		"b83fde65/killed": {fifth, (*node).kill},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			old, now := c.release.programs(t), programs(t)
 			nodes := newCluster(t, old, 3)
 			start(nodes...)
@@ -163,6 +166,7 @@ func TestUpgrade_releasedNodeCatchesUp(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
+	t.Parallel()
 	then, now := then.programs(t), programs(t)
 	nodes := newCluster(t, then, 3)
 	start(nodes...)
@@ -232,6 +236,7 @@ func TestUpgrade_proxyBesideReleasedNodes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
+	t.Parallel()
 	then, now := then.programs(t), programs(t)
 	nodes := newCluster(t, then, 3)
 	start(nodes...)

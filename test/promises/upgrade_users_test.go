@@ -72,6 +72,7 @@ func TestUpgrade_usersWaitForEveryNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
+	t.Parallel()
 	old, now := then.programs(t), programs(t)
 	nodes := newCluster(t, old, 3, "--cluster-secret-file", secretFile(t))
 	start(nodes...)
@@ -108,6 +109,7 @@ func TestUpgrade_usersUnderLoad(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds an older commit")
 	}
+	t.Parallel()
 	old, now := guarded.programs(t), programs(t)
 	nodes := newCluster(t, old, 3, "--cluster-secret-file", secretFile(t))
 	start(nodes...)

@@ -11,6 +11,7 @@ func TestUpgrade_aWitnessWaitsForEveryNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
+	t.Parallel()
 	then, now := then.programs(t), programs(t)
 	nodes := newCluster(t, then, 2)
 	start(nodes...)
