@@ -4,17 +4,17 @@
 // Programs that run beside Kafka keep their state here.
 // The recipes of docs/reference/recipes.md run as that page has them.
 //
-//	make interop                        all clients, all that is tried
-//	make interop JUDGES="kcat kgo"      some of them
-//	make interop SHORT=1                without what takes long; what CI runs
-//	make interop-suites                 the clients' own test suites against edged
-//	make interop-stress                 24 clients for ten minutes while leaders are killed
-//	make interop-transactions FOR=10m   Streams and three clients copy exactly once while they and nodes are killed
-//	make interop-ports                  both ports of a node beside each other
-//	make interop-mqtt-cuts              100 MQTT clients while leaders vanish
-//	make interop-mqtt-links FOR=10m     200 real MQTT clients whose links drop while nodes are killed
-//	make interop-bridge STORIES=40      edged's bridge beside mosquitto's, in seeded stories of faults
-//	make bench-mqtt                     MQTT beside mosquitto and NATS
+//	make interop                                all clients, all that is tried
+//	make interop JUDGES="kcat kgo"              some of them
+//	make interop SHORT=1                        without what takes long; what CI runs
+//	make interop RUN=TestPage PICTURES=DIR      the page in Chromium, with pictures
+//	make interop RUN=TestStress STRESS=10m      24 clients for ten minutes while leaders are killed
+//	make interop RUN=TestTransactions FOR=10m   Streams and three clients copy exactly once under kills
+//	make interop RUN=TestMQTTKills CUTS=33      100 MQTT clients while leaders vanish
+//	make interop RUN=TestMQTTLinks FOR=10m      200 real MQTT clients whose links drop while nodes are killed
+//	make interop-suites                         the clients' own test suites against edged
+//	make interop-bridge STORIES=40              edged's bridge beside mosquitto's, in seeded stories of faults
+//	make bench-mqtt                             MQTT beside mosquitto and NATS
 //
 // It is a module of its own, so that the clients stay out of edged's. Each has a folder with a
 // small driver in its own language that speaks the lines of package driver; all checks are here

@@ -17,14 +17,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// edgedPeer starts nodes whose topics are durable, or relaxed.
-func edgedPeer(t *testing.T, b board, nodes int, durable bool) peerSystem {
-	m := &meter{board: b}
-	c := startNodes(t, nodes, func(_ int, n *node) { n.prefix, n.program = m.emulator(t), b.edged })
-	s := peerSystem{name: "edged", spent: func() float64 { return m.spent(t) }}
+// edgedPeer starts nodes of a program whose topics are durable, or relaxed.
+func edgedPeer(t *testing.T, program string, nodes int, durable bool) peerSystem {
+	c := startNodes(t, nodes, func(_ int, n *node) { n.program = program })
+	var pids []int
+	s := peerSystem{name: "edged", spent: func() float64 { return cpuTime(pids).Seconds() }}
 	var seeds []string
 	for _, n := range c.nodes {
-		seeds, m.pids, s.dirs = append(seeds, n.addr.Kafka), append(m.pids, n.addr.PID), append(s.dirs, n.dir)
+		seeds = append(seeds, n.addr.Kafka)
+		pids = append(pids, n.addr.PID)
+		s.dirs = append(s.dirs, n.dir)
 	}
 	settings := map[string]*string{}
 	if !durable {
@@ -65,7 +67,7 @@ func edgedPeer(t *testing.T, b board, nodes int, durable bool) peerSystem {
 	return s
 }
 
-// natsServer builds NATS for GOARCH and returns its path.
+// natsServer builds NATS and returns its path.
 func natsServer(t *testing.T) string {
 	program := filepath.Join(t.TempDir(), "nats-server")
 	if err := goBuild(".", "-o", program, "github.com/nats-io/nats-server/v2"); err != nil {
@@ -75,13 +77,13 @@ func natsServer(t *testing.T) string {
 }
 
 // natsPeer starts nodes that sync each message, or some time.
-func natsPeer(t *testing.T, b board, nodes int, durable bool) peerSystem {
+func natsPeer(t *testing.T, program string, nodes int, durable bool) peerSystem {
 	var clients, routes []string
 	for range nodes {
 		clients, routes = append(clients, freePort(t, "127.0.0.1")), append(routes, freePort(t, "127.0.0.1"))
 	}
-	m := &meter{board: b}
-	s := peerSystem{name: "nats", spent: func() float64 { return m.spent(t) }}
+	var pids []int
+	s := peerSystem{name: "nats", spent: func() float64 { return cpuTime(pids).Seconds() }}
 	for i := range nodes {
 		folder := filepath.Join(scratch(t), fmt.Sprint("nats", i))
 		if err := os.MkdirAll(folder, 0o755); err != nil {
@@ -100,7 +102,7 @@ func natsPeer(t *testing.T, b board, nodes int, durable bool) peerSystem {
 			t.Fatal(err)
 		}
 		s.dirs = append(s.dirs, folder)
-		m.pids = append(m.pids, listening(t, clients[i], append(m.emulator(t), b.nats, "-c", file)...))
+		pids = append(pids, listening(t, clients[i], program, "-c", file))
 	}
 	nc, err := nats.Connect("nats://" + strings.Join(clients, ",nats://"))
 	if err != nil {

@@ -77,7 +77,7 @@ func TestPeers(t *testing.T) {
 	if os.Getenv("PEERS") == "" {
 		t.Skip("PEERS is not set")
 	}
-	all := compareLoads(t, board{nats: natsServer(t)})
+	all := compareLoads(t, natsServer(t))
 	if file := os.Getenv("CHART"); file != "" {
 		if err := drawPeers(file, all); err != nil {
 			t.Fatal(err)
@@ -85,8 +85,8 @@ func TestPeers(t *testing.T) {
 	}
 }
 
-// compareLoads measures all loads on a board, and prints their tables.
-func compareLoads(t *testing.T, b board) (all []compared) {
+// compareLoads measures all loads, and prints their tables.
+func compareLoads(t *testing.T, nats string) (all []compared) {
 	for _, g := range []struct {
 		nodes   int
 		durable bool
@@ -101,18 +101,11 @@ func compareLoads(t *testing.T, b board) (all []compared) {
 	} {
 		title := map[int]string{1: "one node", 3: "three nodes"}[g.nodes] + map[bool]string{true: ", durable", false: ", relaxed"}[g.durable]
 		t.Run(strings.ReplaceAll(title, " ", "_"), func(t *testing.T) {
-			if g.nodes > 1 && b.qemu == "qemu-arm" {
-				t.Skip("a cluster of NATS 2.15.3 panics on 32-bit ARM, at an unaligned 64-bit atomic operation")
-			}
-			systems := []peerSystem{natsPeer(t, b, g.nodes, g.durable), edgedPeer(t, b, g.nodes, g.durable)}
-			head, row := "NATS | edged | ratio | CPU per record, edged / NATS |\n|---", compared.String
-			if b.emulated() {
-				head, row = "NATS, instructions per record | edged | edged / NATS |\n", compared.instructions
-			}
-			fmt.Printf("\n| %s | %s|---|---|---|---|\n", title, head)
+			systems := []peerSystem{natsPeer(t, nats, g.nodes, g.durable), edgedPeer(t, edged(t), g.nodes, g.durable)}
+			fmt.Printf("\n| %s | NATS | edged | ratio | CPU per record, edged / NATS |\n|---|---|---|---|---|\n", title)
 			for _, l := range g.loads {
 				c := comparePeers(t, title, systems, l)
-				fmt.Println(row(c))
+				fmt.Println(c)
 				all = append(all, c)
 			}
 		})
@@ -123,7 +116,7 @@ func compareLoads(t *testing.T, b board) (all []compared) {
 // figures are medians of the turns of one system.
 type figures struct {
 	rate     float64 // acknowledged records a second
-	cpu      float64 // seconds, or instructions on an emulated board, of all nodes for a record
+	cpu      float64 // seconds of all nodes for a record
 	p50, p99 time.Duration
 }
 
