@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/internal/reconcile"
 	"edged/record"
 )
@@ -29,7 +30,7 @@ type storyReader struct {
 
 func TestRandom_noPartitionHasTwoConsumers(t *testing.T) {
 	seeds := uint64(600)
-	if testing.Short() {
+	if testrun.In(testrun.Quick | testrun.Slowed) {
 		seeds = 100
 	}
 	for seed := range seeds {

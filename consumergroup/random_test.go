@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/dev/seeds"
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -16,7 +17,8 @@ import (
 // the log stalls and the coordinator moves, and holds what they are told against the invariants. In the
 // end everything is quiet, and then all clients that live share all partitions.
 func TestRandom_membersAndCoordinators(t *testing.T) {
-	for _, seed := range seeds.ShortOr(t, 50, 300) {
+	testrun.SkipIn(t, testrun.Raced, "the state machine is pure, and runs on one goroutine")
+	for _, seed := range seeds.FewOr(50, 600) {
 		r := newRun(t, seed)
 		for range 400 {
 			r.step()

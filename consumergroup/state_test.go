@@ -139,7 +139,7 @@ func randomCommand(r *rand.Rand, index uint64) Command {
 // TestState_isWhatTheModelIs applies random commands to a state, to a plain model of it, and to a
 // second state that is taken down and restored again and again.
 func TestState_isWhatTheModelIs(t *testing.T) {
-	for _, seed := range seeds.ShortOr(t, 5, 20) {
+	for _, seed := range seeds.FewOr(5, 20) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		s, restored := New(), New()
 		m := &model{map[string]Group{}, map[string]uint64{}, map[string]map[record.TopicPartition]Offset{}}

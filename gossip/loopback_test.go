@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/internal/dev/leak"
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -28,9 +29,7 @@ func TestMain(m *testing.M) {
 
 // While the link to DNS is away, names that the machine knows itself are still joined.
 func TestJoin_aNameWithoutAnswerHidesNoOther(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	silentDNS.Store(true)
 	defer silentDNS.Store(false)
 	var g *Gossip

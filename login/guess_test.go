@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"edged/internal/audit"
+	"edged/internal/dev/testrun"
 	"edged/rights"
 )
 
@@ -37,9 +38,7 @@ func timed(ctx context.Context, d *Desk, name, password string) (time.Duration, 
 
 // Each guesser disconnects after 100 ms and tries again at once. The slots bound the checks of a minute all the same.
 func TestFailureLimiter_boundGuessesHoweverTheyAreTimed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	one := func(int) string { return home }
 	for name, c := range map[string]struct {
 		guessers   int

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -274,9 +275,10 @@ func (g *generator) command(p *Picture) Command {
 // TestLaws runs random commands and checks every invariant after each; a second machine that is
 // fed the same bytes, and one that is restored from a snapshot on the way, end up equal.
 func TestLaws(t *testing.T) {
+	testrun.SkipIn(t, testrun.Raced, "the state machine is pure, and runs on one goroutine")
 	outcomes := map[string]int{}
-	count := uint64(40) // always from the first seed: the rare outcomes below count for all runs together
-	if testing.Short() {
+	count := uint64(80) // always from the first seed: the rare outcomes below count for all runs together
+	if testrun.In(testrun.Quick) {
 		count = 20
 	}
 	for seed := range count {

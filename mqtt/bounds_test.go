@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	serving "edged/mqtt"
 	"edged/node/config"
 	"edged/transport/mqtt"
@@ -78,9 +79,7 @@ func flood(t *testing.T, d *device, packets string, most int) (sent int, err err
 
 // A client that reads none of its answers is not heard any more, and gets them all once it reads.
 func TestClientThatReadsNoAnswers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	addr := startNodes(t, 1, small)[0].Addrs().MQTT
 	watch := other(t, addr)
 	deaf := joined(t, addr, "deaf")
@@ -103,9 +102,7 @@ func TestClientThatReadsNoAnswers(t *testing.T) {
 
 // A subscriber that reads nothing slows nobody, and gets all QoS 1 messages later.
 func TestSubscriberThatReadsNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	const count, size = 800, 16 << 10
 	addr := startNodes(t, 1, small)[0].Addrs().MQTT
 	slow, quick, pub := joined(t, addr, "slow"), joined(t, addr, "quick"), joined(t, addr, "pub")
@@ -165,9 +162,7 @@ func TestFloodOfSubscriptions(t *testing.T) {
 
 // A node with 64 MiB stores 20,000 filters for a client, and refuses the next.
 func TestSessionWithManyFilters(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	addr := startNodes(t, 1, func(c *config.Config) { c.MemoryLimit = "64MiB" })[0].Addrs().MQTT
 	d, filters := joined(t, addr, "home", "clean=no"), make([]string, 20_001)
 	for i := range filters {

@@ -22,6 +22,7 @@ import (
 	"edged/client"
 	"edged/internal/dev/leak"
 	"edged/internal/dev/steady"
+	"edged/internal/dev/testrun"
 	serving "edged/mqtt"
 	"edged/node"
 	"edged/node/config"
@@ -119,6 +120,7 @@ func connected(t *testing.T, n *node.Node, name string, words ...string) *device
 // A client that connects to another node before its old connection is known to be lost gets its old will out of the way
 // first: what it publishes then is the last word.
 func TestOldWillComesFirst(t *testing.T) {
+	t.Parallel()
 	nodes := startNodes(t, 3)
 	dial := func(at int, name string, words ...string) *device { return connected(t, nodes[at], name, words...) }
 	watch := dial(2, "watch")
@@ -148,9 +150,8 @@ func (l slowLink) Read(b []byte) (int, error) {
 
 // A message that one node has acknowledged is old for a subscriber on any node, also on one that has not read it yet.
 func TestSubscriberOfANodeThatLags(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
+	t.Parallel()
 	nodes := startNodesWith(t, node.Options{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 		nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		return slowLink{nc}, err

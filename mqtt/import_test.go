@@ -75,6 +75,7 @@ func TestImport_replacesNothing(t *testing.T) {
 }
 
 func TestImport_sessionsResumeOnAnotherNode(t *testing.T) {
+	t.Parallel()
 	first := true
 	nodes := startNodes(t, 3, func(c *config.Config) {
 		if first {

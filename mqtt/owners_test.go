@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/login"
 	"edged/node"
 	"edged/node/config"
@@ -104,9 +105,8 @@ func TestLostRight_dropsOnlyWhatItCovered(t *testing.T) {
 }
 
 func TestRemovedUser_leavesNoWillAndHoldsNoClientID(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
+	t.Parallel()
 	g := startGuarded(t)
 	g.addUser("gone", "write state/#", "read cmd/#")
 	g.addUser("stays", "write state/#", "read cmd/#")
@@ -131,6 +131,7 @@ func TestRemovedUser_leavesNoWillAndHoldsNoClientID(t *testing.T) {
 }
 
 func TestPasswordFile_reloadEndsTheConnectionsOfWhoIsGone(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "passwords")
 	write := func(users ...string) {
 		var text string
@@ -161,6 +162,7 @@ func TestPasswordFile_reloadEndsTheConnectionsOfWhoIsGone(t *testing.T) {
 }
 
 func TestQuota_countsAllBytesOfAPublish(t *testing.T) {
+	t.Parallel()
 	g := startGuarded(t)
 	g.addUser("plc", "write #")
 	must(t, g.Broker().PutQuota(t.Context(), wire.PutQuotaRequest{Quota: wire.Quota{User: "plc", Write: 50_000}}))
@@ -178,9 +180,8 @@ func TestQuota_countsAllBytesOfAPublish(t *testing.T) {
 
 // One user takes all it can of something that clients share. Another still gets its part, and the node says who has the rest.
 func TestShares_leaveRoomForOthers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
+	t.Parallel()
 	quota := fmt.Sprint(mqtt.Quota)
 	connect := func(t *testing.T, addr, id string, words ...string) (*device, bool) {
 		d := dialled(t, addr)
@@ -235,9 +236,7 @@ func TestShares_leaveRoomForOthers(t *testing.T) {
 
 // Subscribers that read nothing hold a bounded part of the output, and another user gets its large messages meanwhile.
 func TestStalledSubscribers_doNotStopLargeMessagesOfOthers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	g := startGuarded(t, small)
 	g.addUser("stalled", "read #")
 	for i := range 12 {

@@ -81,6 +81,7 @@ func impatient(t *testing.T, addr, name string) *device {
 // A client that is silent for one and a half times its keep-alive is disconnected, also one that is in the middle of a
 // packet; one that pings stays.
 func TestKeepAlive(t *testing.T) {
+	t.Parallel()
 	addr := startNodes(t, 1)[0].Addrs().MQTT
 	dialledAt := map[string]time.Time{} // the keep-alive counts from no earlier than this
 	connect := func(name string) *device {
@@ -122,6 +123,7 @@ func TestKeepAlive(t *testing.T) {
 
 // A client that never pauses stays, although each read of its connection ends in the middle of a packet.
 func TestKeepAlive_countsFromTheLastPacket(t *testing.T) {
+	t.Parallel()
 	d := impatient(t, startNodes(t, 1)[0].Addrs().MQTT, "busy")
 	if _, err := io.WriteString(d.nc, "\xc0"); err != nil {
 		t.Fatal(err)
@@ -139,6 +141,7 @@ func TestKeepAlive_countsFromTheLastPacket(t *testing.T) {
 // A node that joins a cluster with MQTT clients is ready for them before the first one comes: that may be when another node
 // has just died.
 func TestReadyBeforeTheFirstClient(t *testing.T) {
+	t.Parallel()
 	first := startNodes(t, 1)[0]
 	d := connected(t, first, "device")
 	d.says(t, "device", "publish", "plant/state", "on", "retain=1", "qos=1")

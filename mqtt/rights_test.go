@@ -10,6 +10,7 @@ import (
 
 // Users use the topics that the rules allow them. A change of the rules ends the connections that it concerns.
 func TestRights(t *testing.T) {
+	t.Parallel()
 	nodes := startNodes(t, 1)
 	b := nodes[0].Broker()
 	user := func(name string) {

@@ -74,6 +74,7 @@ func deeds() []deed {
 // Whatever a client sends, and whatever it wants by that, is asked about, and nothing is done for one who may nothing. Each
 // deed is tried by an admin as well, or it could fail for another reason.
 func TestRights_everyPacketAsks(t *testing.T) {
+	t.Parallel()
 	g := newGate(t)
 	all := deeds()
 	for _, version := range []string{"4", "5"} {
@@ -97,6 +98,7 @@ func TestRights_everyPacketAsks(t *testing.T) {
 
 // Rights that are taken away while a client makes use of them are gone, also where that was looked at a moment before.
 func TestRights_takenAwayMeanwhile(t *testing.T) {
+	t.Parallel()
 	g := newGate(t)
 	admins := g.policy.Load()
 	for _, d := range []deed{

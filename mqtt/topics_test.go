@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	serving "edged/mqtt"
 	"edged/node"
 	"edged/node/config"
@@ -138,6 +139,7 @@ func TestAddedPartitions_reachSessionsThatAreAway(t *testing.T) {
 
 // The second node has another rule: one log topic is no longer mapped, and one is new.
 func TestChangedMap_losesNothingThatWaits(t *testing.T) {
+	t.Parallel()
 	first := startNodes(t, 1)[0]
 	subscriber(t, first.Addrs().MQTT, "away", "mapped/#", "alarms/#").leave(t)
 	pub := joined(t, first.Addrs().MQTT, "pub")
@@ -219,9 +221,8 @@ func TestRetainedMessage_keepsItsFlagWhenItIsSentAgain(t *testing.T) {
 
 // A node that serves no MQTT may lead the state log. It then ends sessions for the others.
 func TestLeaderWithoutListener_endsSessions(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
+	t.Parallel()
 	count := 0
 	nodes := startNodes(t, 3, func(c *config.Config) {
 		if count++; count == 3 {

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/node/config"
 	"edged/rights"
 	"edged/transport/secure"
@@ -78,6 +79,7 @@ var writers = map[string]func(*testing.T, *testNode, *tls.Config, string) error{
 }
 
 func TestAccess_aDeviceCertificateIsNoNode(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	issue := ownAuthority(t)
 	broker := issue("broker")
@@ -99,6 +101,7 @@ func TestAccess_aDeviceCertificateIsNoNode(t *testing.T) {
 }
 
 func TestAccess_nodesWithOtherCertificatesSayWhatToSet(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	issue := ownAuthority(t)
 	var nodes []*testNode
@@ -131,6 +134,7 @@ func TestAccess_nodesWithOtherCertificatesSayWhatToSet(t *testing.T) {
 }
 
 func TestAccess_clientsGetACertificateOfTheirOwnByTLS12(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	own, _ := fleetKeys(t)
 	public, sensor := ownAuthority(t)("mqtt", x509.ExtKeyUsageServerAuth), ownAuthority(t)("sensor")
@@ -247,6 +251,7 @@ func startWithPasswordFile(t *testing.T) *testNode {
 }
 
 func TestAccess_thePageWarnsOfMQTTUsersAlone(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	n := startWithPasswordFile(t)
 	d, err := native(t, client.Config{Nodes: []string{n.Addrs().Native}}).Admin().DescribeNode(within(t), n.view.Self())

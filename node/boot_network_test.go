@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"edged/internal/base/finding"
+	"edged/internal/dev/testrun"
 	"edged/transport/peer"
 )
 
@@ -22,6 +23,7 @@ func hasAddressFinding(n *testNode, part string) bool {
 }
 
 func TestListen_aNodeIsReadyBeforeTheAddressOfAListener(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	var appeared atomic.Bool
 	n := startNodeWith(t, t.TempDir(), func(c *Config, o *Options) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"edged/internal/bridge"
+	"edged/internal/dev/testrun"
 	"edged/internal/loss"
 	"edged/transport/wire"
 )
@@ -34,6 +35,7 @@ func TestBridge_sendsQoS0OfEveryNodeAfterItsFlush(t *testing.T) {
 }
 
 func TestBridge_skipsAParkedTopicFromAnotherNodeAndReportsTheLoss(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "it takes seconds")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		b := startBridged(t, 3, 1)

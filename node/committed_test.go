@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/dev/testrun"
 	"edged/node/serve"
 	"edged/partition"
 	"edged/record"
@@ -411,6 +412,7 @@ func TestCommitted_retentionMayPassAnOpenTransaction(t *testing.T) {
 
 // The write-ahead log holds the end of the coordinator's log too, so the repair cannot know the producer's last epoch.
 func TestCommitted_aRepairAfterALossAbortsAndGivesANewProducerID(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startClusterWith(t, 1, smallTables)
 	n, dir := nodes[0], dirOf(nodes[0])

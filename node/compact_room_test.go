@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/internal/progress"
 	"edged/record"
 	"edged/transport/wire"
@@ -124,9 +125,7 @@ func hasBlocked(all []progress.Blocked, task, text string) bool {
 }
 
 func TestCompact_aLargeTopicBlocksOnlyItsOwnValues(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fills a disk")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "fills a disk")
 	t.Parallel()
 	nodes, totals := startSized(t, 44)
 	n, c := nodes[0], nodes[0].retention
@@ -156,9 +155,7 @@ func TestCompact_aLargeTopicBlocksOnlyItsOwnValues(t *testing.T) {
 }
 
 func TestCompact_aSmallDiskOfThreeStopsOnlyItsOwnReplica(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for reports between nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "waits for reports between nodes")
 	t.Parallel()
 	nodes, _ := startSized(t, 1000, 1000, 44)
 	small := nodes[2]
@@ -189,9 +186,7 @@ func TestCompact_aSmallDiskOfThreeStopsOnlyItsOwnReplica(t *testing.T) {
 }
 
 func TestCompact_aMajorityOfSmallDisksRefusesValues(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for reports between nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "waits for reports between nodes")
 	t.Parallel()
 	nodes, _ := startSized(t, 1000, 44, 44)
 	makeStates(t, nodes[0], nil)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/wire"
 
@@ -136,9 +137,7 @@ func TestCompact_clientsFindTheNewestStateOfEachDevice(t *testing.T) {
 // Copies are compacted each for itself; readers find the same on all of them, after the death of the leader too, and on a
 // node that comes late and has to be given what is left.
 func TestCompact_everyCopyHasTheSameStates(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startClusterWith(t, 3, smallTables)
@@ -181,9 +180,7 @@ func TestCompact_everyCopyHasTheSameStates(t *testing.T) {
 
 // The log start may move into what compaction left: by a request, and by the retention of a topic that does both.
 func TestCompact_recordsThatAreLeftCanBeDeleted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startClusterWith(t, 3, smallTables)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/internal/history/devices"
 )
 
@@ -80,6 +81,7 @@ func TestDevices_aClockThatStepsAheadAndBackHidesNoDeath(t *testing.T) {
 }
 
 func TestDevices_aNodeWithAWrongClockKillsNoDevice(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "it takes seconds")
 	t.Parallel()
 	for _, wrongLeads := range []bool{false, true} {
 		for _, behind := range []time.Duration{24 * time.Hour, -24 * time.Hour} {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -186,6 +187,7 @@ func TestStop_answersTheWritesThatItHasForwarded(t *testing.T) {
 }
 
 func TestStop_leaderAnswersTheWritesOfItsOwnClients(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "it takes seconds")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		leader, others := startForStop(t)

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/node/board"
 	"edged/record"
 	"edged/transport/wire"
@@ -11,6 +12,7 @@ import (
 
 // What a node notes is heard from any node, and over a restart.
 func TestEvents_ofAnotherNodeAndOfTheLifeBefore(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startCluster(t, 2)
 	ask := func(to record.NodeID) string {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/config"
@@ -148,9 +149,7 @@ func TestFeatures_aNodeThatRegistersMeanwhileCausesARetry(t *testing.T) {
 // A node that cannot read what the others have written says so, sends clients elsewhere and gives away what it leads,
 // also after a restart. Updated, it goes on by itself.
 func TestOutdated_standsAsideUntilItIsUpdated(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startClusterWith(t, 3, oldAndNew(3))

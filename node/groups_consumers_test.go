@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -35,9 +36,7 @@ func describeConsumers(t *testing.T, client *kgo.Client, group string) kmsg.Cons
 }
 
 func TestConsumerProtocol_membersKeepTheirPartitionsWhenTheCoordinatorDies(t *testing.T) {
-	if testing.Short() {
-		t.Skip("three nodes, and heartbeats of three seconds")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "three nodes, and heartbeats of three seconds")
 	t.Parallel()
 	nodes := startCluster(t, 3)
 	awaitConsumerProtocol(t, nodes...)
@@ -64,9 +63,7 @@ func TestConsumerProtocol_membersKeepTheirPartitionsWhenTheCoordinatorDies(t *te
 }
 
 func TestConsumerProtocol_aRollingRestartChangesItBothWays(t *testing.T) {
-	if testing.Short() {
-		t.Skip("heartbeats of three seconds")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "heartbeats of three seconds")
 	t.Parallel()
 	nodes := startCluster(t, 1)
 	awaitConsumerProtocol(t, nodes...)
@@ -205,9 +202,7 @@ func TestConsumerProtocol_theOlderRequestsKnowSuchAGroup(t *testing.T) {
 }
 
 func TestConsumerProtocol_aMemberContinuesAfterARecovery(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts many nodes")
 	t.Parallel()
 	nodes := startCluster(t, 3)
 	awaitConsumerProtocol(t, nodes...)

@@ -18,6 +18,7 @@ import (
 
 	"edged/client"
 	"edged/internal/dev/steady"
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/node/config"
 	"edged/record"
@@ -382,6 +383,7 @@ func committed(t *testing.T, nodes []*testNode, group string) int64 {
 }
 
 func TestGroups_membersComeAndGo(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	nodes := startCluster(t, 1)
 	producer := newProducer(t, nodes)
 	produce(t, producer, 0, 600)
@@ -413,6 +415,7 @@ func TestGroups_membersComeAndGo(t *testing.T) {
 
 // TestGroups_oldClients speaks the versions of the protocol that clients of older releases do.
 func TestGroups_oldClients(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	nodes := startCluster(t, 1)
 	producer := newProducer(t, nodes)
 	produce(t, producer, 0, 60)
@@ -432,6 +435,7 @@ func TestGroups_oldClients(t *testing.T) {
 }
 
 func TestGroups_coordinatorDies(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	nodes := startCluster(t, 3)
 	producer := newProducer(t, nodes)
 	got := &tally{seen: map[string]int{}}
@@ -479,9 +483,7 @@ func TestGroups_coordinatorDies(t *testing.T) {
 // TestGroups_coordinatorMoves hands the coordinator's log from node to node while the members read:
 // they go on in their generation, and so do their offsets.
 func TestGroups_coordinatorMoves(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	nodes := startCluster(t, 3)
 	producer := newProducer(t, nodes)
 	got := &tally{seen: map[string]int{}}
@@ -515,6 +517,7 @@ func TestGroups_coordinatorMoves(t *testing.T) {
 
 // TestGroups_operators asks every node of a cluster about groups that others coordinate.
 func TestGroups_operators(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	nodes := startCluster(t, 3)
 	producer := newProducer(t, nodes)
 	produce(t, producer, 0, 60)
@@ -614,9 +617,7 @@ func leaveStatic(t *testing.T, nodes []*testNode, group, instance string) {
 // TestGroups_offsetsOutliveNodes commits on a single node, starts it again, lets the cluster grow around
 // it, and takes it away.
 func TestGroups_offsetsOutliveNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	virtual(t, func(t *testing.T) {
 		dir := t.TempDir()
 		first := startNodeIn(t, dir, 1)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/transport/mqtt"
 	"edged/transport/wire"
 
@@ -46,9 +47,7 @@ func exchangeMQTT(t *testing.T, s *sensor, packet []byte, answer mqtt.Kind) stri
 // A site begins with one node, grows to three and loses the first. Nothing is forgotten, and nothing is sent twice.
 func TestGrowth_keepsAllStateWhenTheFirstNodeIsRemoved(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("a cluster grows and shrinks")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "a cluster grows and shrinks")
 	b, secret := &bridged{t: t, far: startCluster(t, 1)[0]}, writeSecret(t, "s")
 	settings := func(c *Config, o *Options) {
 		b.configure(c, o)

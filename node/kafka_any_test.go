@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -95,9 +96,7 @@ func (a anyRequest) bytes() []byte {
 // memory and no connection, and never has to say that it does not know what went wrong.
 // EDGED_TEST_REQUESTS asks for more of them, EDGED_TEST_SEED for others.
 func TestKafka_anyRequest(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	t.Parallel()
 	count, seed := 1500, uint64(1)
 	if s := os.Getenv("EDGED_TEST_REQUESTS"); s != "" {

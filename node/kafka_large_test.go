@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/transport/kafka"
 	"edged/transport/wire"
 
@@ -15,9 +16,7 @@ import (
 // Some clients put into one request all that waits for a node: franz-go up to 100 MiB, a batch of 1 MB for
 // each partition. On a small device that is more than there is memory for; it is taken all the same.
 func TestKafka_aRequestLargerThanTheMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		const partitions, each, size = 100, 50, 16 << 10 // 80 MB

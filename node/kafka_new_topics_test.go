@@ -7,11 +7,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"edged/internal/dev/testrun"
 )
 
 // kafka-go and sarama ask for all topics and keep the answer for seconds: a topic that they find
 // half made fails their writes until then.
 func TestKafka_newTopicsHaveLeadersWhenAllAreListed(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	nodes := startCluster(t, 3)
 	adm := kadm.NewClient(kafkaClient(t, nodes))
 	made := make(chan error, 1)

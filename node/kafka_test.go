@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
@@ -508,6 +509,7 @@ func TestKafka_leaderDiesUnderIdempotentProducer(t *testing.T) {
 // A client that loses its leader asks the next node at once, and franz-go not again for 5 s. kafka-go asks for all
 // topics, and fails its writes until it asks again. The answer names the new leader, not that there is none.
 func TestKafka_metadataAwaitsTheNextLeader(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startCluster(t, 3)
 	at := slices.Index(nodes, leaderOf(t, nodes, "t"))

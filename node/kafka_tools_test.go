@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/node/config"
 	"edged/record"
 )
@@ -83,6 +84,7 @@ func TestKafka_quorumShowsWhatEachNodeHasApplied(t *testing.T) {
 
 // Members reach only one node each, so two of the three need the proxy. Operators see both kinds of groups.
 func TestProxy_servesTheConsumerProtocol(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startProxies(t, 3)
 	await(t, "the feature is enabled", func() bool {

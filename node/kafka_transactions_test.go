@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/node/serve"
 	"edged/partition"
 	"edged/record"
@@ -288,14 +289,13 @@ func tellTransactionStories(t *testing.T, nodes []*testNode, opts ...kgo.Opt) {
 }
 
 func TestKafkaTransactions_workWithFranzGo(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	tellTransactionStories(t, startCluster(t, 3))
 }
 
 func TestKafkaTransactions_workThroughOneNode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the stories of TestKafkaTransactions_workWithFranzGo again")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "the stories of TestKafkaTransactions_workWithFranzGo again")
 	t.Parallel()
 	nodes := startProxies(t, 3)
 	tellTransactionStories(t, nodes, onlyAt(natAddr(nodes[1]))...)

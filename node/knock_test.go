@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"edged/internal/base/finding"
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/node/config"
 	"edged/transport/wire"
 )
 
 func TestStolen_aNodeThatReturnsStopsAndTheClusterSaysSo(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	for _, hasSecret := range []bool{true, false} {
 		name := map[bool]string{true: "with a new secret", false: "with certificates alone"}[hasSecret]

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/record"
@@ -97,9 +98,7 @@ func TestLarge_theSmallestBudgetDecides(t *testing.T) {
 
 // A topic keeps its limit when the budget shrinks. Its records are then larger than every pool of the node.
 func TestLarge_everyProtocolWritesAndReadsBeyondItsBudget(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		n := startWithBudgets(t, nil, "256MiB")[0]
@@ -157,9 +156,7 @@ func TestLarge_everyProtocolWritesAndReadsBeyondItsBudget(t *testing.T) {
 }
 
 func TestLarge_mqttRaisesItsTopicWithinTheSmallestBudget(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startWithBudgets(t, nil, "256MiB", "48MiB", "256MiB")
@@ -181,9 +178,7 @@ func TestLarge_mqttRaisesItsTopicWithinTheSmallestBudget(t *testing.T) {
 }
 
 func TestLarge_mqttRaisesItsTopicUnlessTheOperatorHasSetIt(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	t.Parallel()
 	nodes := startWithBudgets(t, nil, "64MiB", "64MiB", "64MiB")
 	button, lamp, other := connectDevice(t, nodes[0], "button"), connectDevice(t, nodes[1], "lamp").subscribe(), connectDevice(t, nodes[1], "other").subscribe()

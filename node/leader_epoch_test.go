@@ -3,15 +3,14 @@ package node
 import (
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/wire"
 )
 
 // A node that knows a leader only from gossip keeps its epoch when the leader is lost.
 func TestLeader_theEpochOutlastsTheLeader(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"edged/internal/dev/testrun"
 )
 
 // lockedBuffer is a log that a test reads while it is written.
@@ -28,6 +30,7 @@ func (l *lockedBuffer) String() string {
 
 // A node whose join addresses lead nowhere says so: what clients and /readyz are told, and the log.
 func TestJoin_thatCannotWorkSaysWhy(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	for what, expect := range map[string]int{"joining": 0, "forming": 3} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/node/cluster"
 	"edged/record"
@@ -60,9 +61,7 @@ func movesOf(t *testing.T, n *testNode) []wire.Move {
 }
 
 func TestMoves_rebalanceFillsANewNode_andDrainEmptiesOne(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startCluster(t, 1)
@@ -114,9 +113,7 @@ func reassign(t *testing.T, addr string, number int32, to []int32) error {
 // The target is the metadata's leader, and dies. The moves wait under the next leader, and say why.
 func TestMoves_byKafkaWaitForTheirTarget_andCanBeCancelled(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("a node is stopped and started")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "a node is stopped and started")
 	virtual(t, func(t *testing.T) {
 		nodes := startProxies(t, 3)
 		withSingles(t, nodes, 3)

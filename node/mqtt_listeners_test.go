@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/node/config"
 	"edged/record"
 	"edged/rights"
@@ -147,6 +148,7 @@ func startListeners(t *testing.T, change func(*Config), options ...string) *test
 }
 
 func TestMQTTListeners_anonymousClientsHaveTheirOwnRights(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	const usual, no, yes, all = 0, 1, 2, 3
 	n := startListeners(t, func(*Config) {}, "", "anonymous=no", "anonymous=yes", "anonymous=all")

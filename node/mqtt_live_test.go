@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/transport/mqtt"
 	"edged/transport/wire"
 
@@ -45,6 +46,7 @@ func onOneAndThreeNodes(t *testing.T, test func(t *testing.T, size int)) {
 }
 
 func TestMQTTLive_qos0WaitsForNoSync(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	onOneAndThreeNodes(t, func(t *testing.T, size int) {
 		nodes, cards := startOnCards(t, size, nil)
 		button, lamp := connectPair(t, nodes[0], nodes[size-1])
@@ -58,6 +60,7 @@ func TestMQTTLive_qos0WaitsForNoSync(t *testing.T) {
 }
 
 func TestMQTTLive_qos1WaitsForOneSync(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	onOneAndThreeNodes(t, func(t *testing.T, size int) {
 		nodes, cards := startOnCards(t, size, nil)
 		button, _ := connectPair(t, nodes[0], nodes[0])
@@ -114,6 +117,7 @@ func httpEnd(t *testing.T, n *testNode) int {
 }
 
 func TestMQTTLive_readersGetGatheredMessages(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes, _ := startOnCards(t, 3, func(c *Config, _ *Options) { c.MQTTFlush = "1m" })
 	button, lamp := connectPair(t, nodes[0], nodes[1])
@@ -134,6 +138,7 @@ func TestMQTTLive_readersGetGatheredMessages(t *testing.T) {
 }
 
 func TestMQTTLive_observersCauseNoFlush(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes, _ := startOnCards(t, 1, func(c *Config, _ *Options) { c.MQTTFlush = "1m" })
 	n := nodes[0]

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/mqtt"
 )
@@ -73,13 +74,12 @@ func awaitOutage(t *testing.T, n *testNode, want error) {
 
 func slowTest(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("it waits for an outage")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it waits for an outage")
 	t.Parallel()
 }
 
 func TestOutage_fullDisk(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes, cards := startOnCards(t, 1, nil)
 	n := nodes[0]

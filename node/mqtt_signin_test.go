@@ -27,6 +27,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"edged/internal/dev/testrun"
 	"edged/login"
 	"edged/metadata"
 	"edged/rights"
@@ -183,6 +184,7 @@ func TestMQTTSignIn_anUnknownHostNameNeedsAPasswordOrTLS(t *testing.T) {
 }
 
 func TestMQTTSignIn_neverWithAnEmptyPassword(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	line := func(name, password string) string {
 		hash := sha512.Sum512([]byte(password + "salt"))

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/node/config"
 	"edged/record"
 	"edged/transport/mqtt"
@@ -222,9 +223,7 @@ func TestMQTT_acknowledgedIsKeptWhenANodeDies(t *testing.T) {
 // A publish with QoS 2 that was written when its node died, without the client knowing, is there once, although the partition
 // has forgotten its identity when the client sends it again.
 func TestMQTT_onceAfterManyOthers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)

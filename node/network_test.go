@@ -3,12 +3,14 @@ package node
 import (
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/wire"
 )
 
 // Each node reaches the others by each protocol, and says so of itself and when another one asks.
 func TestNetwork_bothDirectionsAllProtocols(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startCluster(t, 3)
 	for _, n := range nodes {

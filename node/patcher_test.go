@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/dev/testrun"
 	"edged/internal/env"
 	"edged/record"
 	"edged/storage"
@@ -332,6 +333,7 @@ func TestMend_replacesAReplicaThatCannotBePatched(t *testing.T) {
 
 // The log of the consumer groups needs no other replica: its state holds what the damaged entries said.
 func TestScrub_dropsDamagedEntriesOfAStateMachine(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	c := startNoisy(t, 1)
 	client := kafkaClient(t, c.nodes)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/node/config"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -51,9 +52,7 @@ func onlyAt(at string) []kgo.Opt {
 // A client that can reach one node alone writes to, reads from and manages partitions and groups that other
 // nodes lead.
 func TestProxy_oneAddressIsEnough(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startProxies(t, 3)

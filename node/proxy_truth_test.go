@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/node/config"
 	"edged/record"
 	"edged/transport/wire"
@@ -41,6 +42,7 @@ func followerOf(nodes []*testNode) int {
 }
 
 func TestProxy_fetchFindsWhatWasAcknowledged(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startProxies(t, 3)
 	for _, n := range nodes {
@@ -60,6 +62,7 @@ func TestProxy_fetchFindsWhatWasAcknowledged(t *testing.T) {
 }
 
 func TestProxy_nodeWithAStalledDiskReadsFromTheLeader(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	var holds []*sync.RWMutex
 	nodes := startProxiesWith(t, 3, func(_ *Config, o *Options) {
@@ -81,9 +84,7 @@ func TestProxy_nodeWithAStalledDiskReadsFromTheLeader(t *testing.T) {
 }
 
 func TestProxy_servesWhileItsReplicaLeavesAndReturns(t *testing.T) {
-	if testing.Short() {
-		t.Skip("moves take seconds")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "moves take seconds")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startProxies(t, 3)
@@ -119,9 +120,7 @@ func TestProxy_servesWhileItsReplicaLeavesAndReturns(t *testing.T) {
 
 // To the node that is left, the death of the two others looks like a cut.
 func TestProxy_nodeThatIsCutOffSendsItsClientsAway(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it waits for timeouts")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it waits for timeouts")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startClusterWith(t, 3, func(c *Config, _ *Options) { c.KafkaProxy = config.ProxyOn })

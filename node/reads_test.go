@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/kafka"
@@ -149,6 +150,7 @@ func (f heldLog) SyncData() error {
 // A record that the followers have on disk is committed before its leader's disk has it. A search by time that begins then
 // must not say that there is no such record: a consumer that starts from the answer would never read it.
 func TestReads_aSearchByTimeFindsWhatIsCommitted(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	var holds []*sync.RWMutex
 	nodes := startClusterWith(t, 3, func(_ *Config, o *Options) {

@@ -27,6 +27,7 @@ import (
 	"edged/client"
 	"edged/internal/access/ledger"
 	"edged/internal/access/pairing"
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/node/cluster"
 	"edged/node/config"
@@ -353,6 +354,7 @@ var tightenings = map[string]func(*testing.T, *lockable) tightening{
 const everyProtocol = "*"
 
 func TestRecheck_aTighterRuleHoldsForOpenConnections(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "it takes seconds")
 	t.Parallel()
 	for name, prepare := range tightenings {
 		t.Run(name, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
@@ -38,9 +39,7 @@ func createCommands(t *testing.T, n *testNode) {
 }
 
 func TestRecover_namesAFullDiskAndItsGapCountsAsNoRecords(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts many nodes")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		var full atomic.Bool
@@ -105,9 +104,7 @@ func TestRecover_namesAFullDiskAndItsGapCountsAsNoRecords(t *testing.T) {
 
 // The others may have copied and carried out commands for days while the survivor was off.
 func TestRecover_aSurvivorThatWasOffPausesItsCommands(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts many nodes")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)

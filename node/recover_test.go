@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
@@ -159,9 +160,7 @@ func (s *sensor) wantMessage(t *testing.T, topic, text string) {
 }
 
 func TestRecover_theLastOfThreeKeepsGroupsAndSessionsAndGrowsAgain(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts many nodes")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -215,9 +214,7 @@ func TestRecover_theLastOfThreeKeepsGroupsAndSessionsAndGrowsAgain(t *testing.T)
 
 // The two others went on while the survivor was off. Their readers are ahead of its logs, and they return as a majority.
 func TestRecover_aSurvivorThatWasBehindGivesNothingTwiceAndKeepsTheLostOut(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts many nodes")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -281,9 +278,7 @@ func TestRecover_aSurvivorThatWasBehindGivesNothingTwiceAndKeepsTheLostOut(t *te
 }
 
 func TestRecover_aPowerCutAtAnyStepIsResumed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts many nodes")
 	t.Parallel()
 	var disks []*vfs.MemFS
 	nodes := startClusterWith(t, 3, func(_ *Config, o *Options) {
@@ -359,9 +354,7 @@ func TestRecover_theSecondOfTwoKeepsAClosedClusterClosed(t *testing.T) {
 }
 
 func TestRecover_twoSurvivorsOfFiveStayTogether(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts five nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts five nodes")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startCluster(t, 5)
@@ -419,9 +412,7 @@ func TestRecover_partitionsOfAForcedRemovalRestartEmptyAboveTheirOldOffsets(t *t
 
 // The survivor was stale, so the witness waits with it. The checkpoints of upstream are as old as its other logs.
 func TestRecover_aStaleSurvivorAndItsWitnessPauseUpstream(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts many nodes")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startClusterWith(t, 2, defaultTiming) // it waits for the marks

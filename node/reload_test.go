@@ -12,6 +12,7 @@ import (
 
 	"edged/gossip"
 	"edged/internal/base/reload"
+	"edged/internal/dev/testrun"
 	"edged/node/board"
 	"edged/node/config"
 	"edged/transport/secure"
@@ -66,6 +67,7 @@ func TestReload_everyRefusalIsAnEvent(t *testing.T) {
 
 // The file of the secret is read again, and a node that has one does not go on without.
 func TestReload_readsTheSecretAgain(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "cluster.key")
 	write := func(sizes ...int) {

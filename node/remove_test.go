@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/cluster"
@@ -78,9 +79,7 @@ func (tn *testNode) ended(t *testing.T) (err error) {
 // A node that is away is removed, and what it held is made again on others. If it comes back it ends at
 // once and says why. One that is alive stays.
 func TestRemove_aNodeThatIsAway(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := clusterOfFour(t)
@@ -173,9 +172,7 @@ func TestRemove_aLiveNodeByForce(t *testing.T) {
 // A live node whose replicas no other node can take stays, and the mark can be taken back. Once it is
 // away it is removed, and what it held is made when there is a node again.
 func TestRemove_replicasWithNowhereToGo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)

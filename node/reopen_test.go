@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/partition"
 	"edged/record"
 	"edged/transport/wire"
@@ -55,6 +56,7 @@ func (f *lateFullFile) SyncData() error { return f.sync(f.File.SyncData) }
 // A disk that tells only at a sync that it is full has stopped the store permanently: no sync is tried twice. When it takes
 // writes again the node ends by itself, to be made again, and then has all that it acknowledged.
 func TestReopen_afterASyncThatFoundTheDiskFull(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	var full atomic.Bool
 	fs := &lateFullFS{vfs.Default, &full}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"edged/internal/data/repair"
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/rights"
 	"edged/storage"
@@ -82,6 +83,7 @@ func valuesOf(records []*kgo.Record) (values string) {
 }
 
 func TestRepair_lostLogReusesNoOffset(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startClusterWith(t, 1, smallTables)
 	dir := dirOf(nodes[0])
@@ -124,6 +126,7 @@ func TestRepair_lostLogReusesNoOffset(t *testing.T) {
 }
 
 func TestRepair_keepsCompactedTopicsGroupsAndIdentity(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startClusterWith(t, 1, smallTables)
 	dir, id := dirOf(nodes[0]), nodes[0].ident.Get()
@@ -154,6 +157,7 @@ func TestRepair_keepsCompactedTopicsGroupsAndIdentity(t *testing.T) {
 
 // A log that the metadata no longer names must not become that of the next new topic.
 func TestRepair_namesLogsThatLostTheirTopic(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startClusterWith(t, 1, smallTables)
 	dir := dirOf(nodes[0])
@@ -183,6 +187,7 @@ func TestRepair_namesLogsThatLostTheirTopic(t *testing.T) {
 }
 
 func TestRepair_refusesAMemberOfALargerCluster(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startCluster(t, 3)
 	for _, n := range nodes {
@@ -202,6 +207,7 @@ func TestRepair_refusesAMemberOfALargerCluster(t *testing.T) {
 }
 
 func TestRepair_keepsAClusterClosedThatLostItsUsers(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startClusterWith(t, 1, smallTables)
 	dir := dirOf(nodes[0])

@@ -4,14 +4,13 @@ import (
 	"errors"
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/transport/wire"
 )
 
 // The new log start is inside the log of the full follower, and its entry is behind batches that the follower cannot take.
 func TestRetention_aFullFollowerLearnsTheLogStart(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for reports between nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "waits for reports between nodes")
 	t.Parallel()
 	virtualOnFiles(t, func(t *testing.T) {
 		nodes, totals := startSized(t, 1000, 1000, 1000)

@@ -24,6 +24,7 @@ import (
 
 	"edged/client"
 	"edged/consumergroup"
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/record"
 	"edged/rights"
@@ -188,6 +189,7 @@ func TestRules_upstreamNeedsARightOnTheCluster(t *testing.T) {
 }
 
 func TestRules_aStrangerInAGroupDoesNotStallIt(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	n := startRuled(t, nil)
 	n.user("app", "allow read topic readings")
@@ -381,9 +383,7 @@ func TestUsers_removalEndsConnections(t *testing.T) {
 }
 
 func TestUsers_tenThousandFit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("adds 10,000 users")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "adds 10,000 users")
 	t.Parallel()
 	const count, parallel = 10_000, 50
 	secret := withUsers(writeSecret(t, "s"))

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/node/config"
 	"edged/record"
 	"edged/transport/secure"
@@ -98,9 +99,7 @@ func overTLS(t *testing.T, f secure.Files) func(context.Context, string) (net.Co
 // A cluster whose nodes and clients are on different machines speaks TLS and nothing else: nodes with each other,
 // Kafka's clients with their own check of names, native clients.
 func TestSecure_aClusterThatTakesCertificatesOnly(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodeFiles, clientFiles := fleetKeys(t)

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/transport/wire"
 )
 
@@ -70,6 +71,7 @@ var stages = []struct {
 
 // In every protocol a client goes on beside one that stalls at any stage, or takes all it can.
 func TestShares_oneClientCannotStopTheOthers(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "it takes seconds")
 	t.Parallel()
 	for name, d := range dialects {
 		t.Run(name, func(t *testing.T) {
@@ -78,7 +80,7 @@ func TestShares_oneClientCannotStopTheOthers(t *testing.T) {
 				n := startSharedNode(t)
 				(&siege{T: t, dialect: d, node: n}).goOn() // it also stores what hogs read
 				for _, stage := range stages {
-					if stage.long && testing.Short() {
+					if stage.long && testrun.In(testrun.Quick|testrun.Slowed) {
 						continue
 					}
 					t.Log("stage:", stage.name)

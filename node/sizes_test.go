@@ -9,6 +9,7 @@ import (
 
 	"edged/client"
 	"edged/consumergroup"
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -112,9 +113,7 @@ func TestSizes_countOnceInAClusterAndAreUnknownWithoutALeadersAnswer(t *testing.
 }
 
 func TestSizes_areUnknownWhileANodeIsAwayAndTheGapOfARecoveryIsNoLag(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts many nodes")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 )
 
 // dialer connects from an address.
@@ -102,6 +103,7 @@ func signIns(n *testNode) map[string]func(ctx context.Context, dial dialer, user
 // Strangers who try passwords have to wait for each answer, in every protocol, so however many they are they cost next to nothing.
 // Meanwhile users sign in as fast as ever.
 func TestUsers_strangersSlowNobody(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	const pause, each, newcomers = time.Second, 16, 4
 	files, _ := fleetKeys(t)

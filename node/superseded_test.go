@@ -4,13 +4,13 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"edged/internal/dev/testrun"
 )
 
 func TestLose_endsInACompactedTopicWhenItsKeysAreWrittenAgain(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for turns of the janitor")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "waits for turns of the janitor")
 	c := startNoisy(t, 1)
 	s := c.writeKeyed()
 	c.compactAll(s, c.nodes)

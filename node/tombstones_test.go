@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -16,6 +17,7 @@ import (
 // A board that restarts daily gets rid of its tombstones, and of none early, in whatever way it stops and whatever its clock
 // shows.
 func TestDeletions_theirTimeGoesOnAfterARestart(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	dir := t.TempDir()
 	start := func(wall func() time.Time) *testNode {

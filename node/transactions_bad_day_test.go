@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/kafka"
 	"edged/transport/wire"
@@ -57,6 +58,7 @@ func TestTransactions_theSweepDoesNotWakeAnIdleHost(t *testing.T) {
 }
 
 func TestKafkaTransactions_anEventNamesEachLimit(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	initProducer := func(x transacting) kafka.TransactionalProducer {
 		id, epoch, err := x.producer().ProducerID(within(x.T))

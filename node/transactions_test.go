@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"edged/internal/dev/testrun"
 	"edged/partition"
 	"edged/record"
 	"edged/transport/kafka"
@@ -163,9 +164,7 @@ func TestTransactions_endWithoutTheirTopicAndWithoutTheirCoordinator(t *testing.
 }
 
 func TestTransactions_aRecoveryAbortsTheOpenOnes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts many nodes")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startForTransactions(t, 3)
@@ -190,9 +189,7 @@ func TestTransactions_aRecoveryAbortsTheOpenOnes(t *testing.T) {
 }
 
 func TestTransactions_aMarkerWaitsForItsPartitionToReturn(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts many nodes")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startForTransactions(t, 3)

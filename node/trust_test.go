@@ -19,6 +19,7 @@ import (
 	"edged/client"
 	"edged/gossip"
 	"edged/internal/access/pairing"
+	"edged/internal/dev/testrun"
 	"edged/node/config"
 	"edged/record"
 	"edged/transport/secure"
@@ -291,6 +292,7 @@ func TestRevoke_leavesTheClusterAMajority(t *testing.T) {
 // A stolen node that runs on is out within 5 s: its connections, its certificate under any identity, and the gossip key. The
 // others go on, and one that was away comes back by itself, although its file has the old key.
 func TestRevoke_aStolenNode(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	f := startFenced(t, "pi1", "pi2", "pi3")
 	addr := lastingAddr(t)

@@ -8,6 +8,7 @@ import (
 
 	"edged/client"
 	"edged/consumergroup"
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/wire"
 
@@ -94,9 +95,7 @@ func TestUpstream_checkpointsAreNoConsumerGroup(t *testing.T) {
 // Nothing is written after the reset, and the leaders are on all nodes.
 func TestUpstream_resetReachesIdleWorkers(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("it starts eight nodes")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it starts eight nodes")
 	for _, setting := range []string{"upstream", "upstream.from"} {
 		t.Run(setting, func(t *testing.T) {
 			t.Parallel()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/wire"
 
@@ -84,9 +85,7 @@ func TestUpstream_from(t *testing.T) {
 // Leaders die while they forward, and records arrive once and in order.
 func TestUpstream_onceAndInOrderWhileLeadersDie(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("nodes are started again and again")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "nodes are started again and again")
 	for _, setting := range []string{"upstream", "upstream.from"} {
 		t.Run(setting, func(t *testing.T) { forwardWhileLeadersDie(t, setting) }) // real time: records must be in flight
 	}
@@ -163,9 +162,7 @@ func forwardWhileLeadersDie(t *testing.T, setting string) {
 // five seconds, and then retention goes on.
 func TestUpstream_linkAway(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("it waits for the deletion of old records")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it waits for the deletion of old records")
 	far := startCluster(t, 1)[0]
 	var back atomic.Bool
 	near := startClusterWith(t, 1, func(c *Config, o *Options) {
@@ -218,6 +215,7 @@ func TestUpstream_linkAway(t *testing.T) {
 // A compacted topic is compacted while the link is away. Then the newest record of each key arrives, also where it is a
 // deletion that would be forgotten by now, and what edgectl upstream counts is what arrives.
 func TestUpstream_compactedWhileTheLinkIsAway(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	far := startCluster(t, 1)[0]
 	var mu sync.Mutex
@@ -332,9 +330,7 @@ func TestUpstream_fullDiskKeepsWhatHasNotLeft(t *testing.T) {
 // A topic that is created again at once has the name and the settings of the old one, and its first record arrives.
 func TestUpstream_topicIsCreatedAgain(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "takes seconds")
 	virtual(t, func(t *testing.T) {
 		near, far := startUpstream(t, 1, 1, "upstream")
 		for i := range 3 {

@@ -27,6 +27,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/login"
 	"edged/metadata"
 	"edged/record"
@@ -253,6 +254,7 @@ func TestUsers_leaveNoQuota(t *testing.T) {
 
 // The socket in the data directory serves without a password, for this node and for others.
 func TestUsers_rootIsNeverLockedOut(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startClusterWith(t, 2, withUsers(writeSecret(t, "s")))
 	if err := addUser(t, nodes[0], "ann", "secret"); err != nil {
@@ -347,9 +349,7 @@ func TestUsers_byHTTP(t *testing.T) {
 
 // A node that is cut off from all others knows who may do what, also after a restart.
 func TestUsers_holdOnANodeThatIsCutOff(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		secret := writeSecret(t, "s")
@@ -403,6 +403,7 @@ func TestUsers_holdOnANodeThatIsCutOff(t *testing.T) {
 
 // A certificate signs its owner in by its name, in every protocol: he may what the rules allow that name.
 func TestUsers_byCertificate(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodeFiles, clientFiles := fleetKeys(t)
 	n := startNodeWith(t, t.TempDir(), func(c *Config, _ *Options) {
@@ -604,6 +605,7 @@ func TestUsers_throughAProxy(t *testing.T) {
 
 // Neither a password nor a key of one is in the log, in what the node tells, or, for the password, in its files.
 func TestUsers_nothingSecretIsShown(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	const right, wrong = "correct-horse", "battery-staple"
 	var log lockedBuffer

@@ -18,6 +18,7 @@ import (
 
 	"edged/client"
 	"edged/gossip"
+	"edged/internal/dev/inputs"
 	"edged/internal/dev/memnet"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -76,7 +77,7 @@ func virtualOnFiles(t *testing.T, body func(*testing.T)) {
 func runInOwnProcess(t *testing.T) {
 	t.Helper()
 	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-	args := []string{"-test.run=" + only, "-test.v", "-test.timeout=5m"}
+	args := []string{"-test.run=" + only, "-test.v", "-test.timeout=5m", inputs.OfChild(t)}
 	for _, name := range []string{"test.short", "test.gocoverdir"} {
 		args = append(args, "-"+name+"="+flag.Lookup(name).Value.String())
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/transport/wire"
 )
 
@@ -95,6 +96,7 @@ func TestWeb_csvHasAllRecordsThatTheUserMaySee(t *testing.T) {
 }
 
 func TestWeb_csvThatIsCutShortDoesNotLookComplete(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "it takes seconds")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		n := startCluster(t, 1)[0]

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"edged/internal/dev/memnet"
+	"edged/internal/dev/testrun"
 	"edged/rights"
 	"edged/transport/wire"
 	"edged/web"
@@ -92,9 +93,7 @@ func TestWeb_hundredFollowersCostOneRead(t *testing.T) {
 
 // A client that follows and does not read is disconnected, and the log names it. Another one gets all records meanwhile.
 func TestWeb_followerThatDoesNotReadIsEnded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over 10 s")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "takes over 10 s")
 	t.Parallel()
 	said, log := io.Pipe()
 	t.Cleanup(func() { _ = said.Close() })

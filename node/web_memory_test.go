@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/record"
 	"edged/rights"
@@ -69,9 +70,7 @@ func TestWeb_unpacksGzipWithinTheLimits(t *testing.T) {
 
 // The stalled clients have the address of the other, so no share tells them apart.
 func TestWeb_stalledClientsLoseTheirMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		value := strings.Repeat("\x01", 900<<10) // its JSON is larger than the buffers of a socket
@@ -103,9 +102,7 @@ func TestWeb_stalledClientsLoseTheirMemory(t *testing.T) {
 
 // The quota counts headers, and a request that waits for it holds up no other.
 func TestWeb_quotaCountsAllBytesAndHoldsNoMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		n := startRuled(t, smallBoard)
@@ -146,9 +143,7 @@ func TestWeb_quotaCountsAllBytesAndHoldsNoMemory(t *testing.T) {
 }
 
 func TestCompressed_batchBeyondTheMemoryIsReadByHTTPAndMQTT(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	t.Parallel()
 	virtual(t, readBatchBeyondTheMemory)
 }
@@ -196,9 +191,7 @@ func readBatchBeyondTheMemory(t *testing.T) {
 
 // What a user has committed by Kafka's protocol counts for it by every protocol, and leaves room for others.
 func TestGroups_userHasOneShareByEveryProtocol(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		n := startRuled(t, nil)

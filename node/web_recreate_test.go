@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/dev/testrun"
 	"edged/transport/wire"
 )
 
@@ -30,6 +31,7 @@ func recreate(t *testing.T, nodes []*testNode, partitions int32) {
 }
 
 func TestWeb_firstWriteToASuccessorArrives(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()
 	nodes := startCluster(t, 3)
 	for round, partitions := range []int32{6, 2, 8} {

@@ -66,7 +66,7 @@ func TestPauses_leadersStayWhereRadiosSavePower(t *testing.T) {
 		}
 		return s.leaderLosses() - before
 	}
-	for _, seed := range seeds.ShortOr(t, 1, 5) {
+	for _, seed := range seeds.FewOr(1, 5) {
 		with, without := losses(seed, true), losses(seed, false)
 		t.Logf("seed %d: replicas lost their leader %d times in a minute, %d times without learning", seed, with, without)
 		if with > 3 || without < 20 {

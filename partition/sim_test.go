@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"edged/internal/dev/seeds"
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/storage"
 )
@@ -120,10 +121,11 @@ func newSim(t testing.TB, seed uint64, n int, with ...func(*sim)) *sim {
 
 // simSeeds returns the seeds of a random test: few by default, EDGED_SIM_SEEDS for a long run.
 func simSeeds(t *testing.T, usual int) []uint64 {
+	testrun.SkipIn(t, testrun.Raced, "the state machine is pure, and runs on one goroutine")
 	if n, err := strconv.ParseUint(os.Getenv("EDGED_SIM_SEEDS"), 10, 64); err == nil {
-		return seeds.ShortOr(t, n, n)
+		return seeds.FewOr(n, n)
 	}
-	return seeds.ShortOr(t, uint64(max(usual/4, 1)), uint64(usual))
+	return seeds.FewOr(uint64(max(usual/4, 1)), 2*uint64(usual))
 }
 
 // simFirstSeed lets a long run go on where the last one ended.

@@ -11,6 +11,8 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
+
+	"edged/internal/dev/testrun"
 )
 
 // countScanned returns how many records a batch has, all of which have to be readable.
@@ -26,9 +28,7 @@ func countScanned(t *testing.T, b Batch) (n int) {
 }
 
 func TestScan_streamsOneBlockOfSnappy(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Slowed, "it takes seconds with the race detector")
 	const count = 1100
 	plain := repeated(t, None, count, 32<<10)[BatchHeaderSize:]
 	if n := countScanned(t, bodyBatch(Snappy, count, s2.EncodeSnappy(nil, plain))); n != count || len(plain) <= MaxDecompressed {

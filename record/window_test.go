@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"edged/internal/dev/testrun"
 )
 
 // farBatch returns a valid batch of three records. The last repeats the first, from 33 MiB away.
@@ -35,9 +37,7 @@ func farBatch(t *testing.T) Batch {
 }
 
 func TestScan_readsAWideWindowIfMemoryAllows(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Slowed, "it takes seconds with the race detector")
 	b := farBatch(t)
 	scan := func(limit int64) (offsets []byte, failed error) {
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))

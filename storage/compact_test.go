@@ -128,7 +128,7 @@ func (k *keyed) check() (records int) {
 // Whatever is written and compacted, a reader from the start finds the newest value of each key and none that was
 // deleted; from any other place it finds all that is newer.
 func TestCompact_keepsTheNewestOfEachKey(t *testing.T) {
-	for _, seed := range someSeeds(t, 12) {
+	for seed := range seedCount(12) {
 		fs := vfs.NewCrashableMem()
 		s := mustOpen(t, fs, Options{MemTableSize: minMemTableSize})
 		k := newKeyed(t, s, 1, seed, 1+int(seed%4)*100)
@@ -208,7 +208,7 @@ func TestCompact_leavesOneRecordOfEachKeyAndGivesSpaceBack(t *testing.T) {
 
 // A batch with more keys than the table has room for is compacted like any other, within the same memory.
 func TestCompact_takesBatchesOfMoreKeysThanItsTable(t *testing.T) {
-	for _, seed := range someSeeds(t, 6) {
+	for seed := range seedCount(6) {
 		s := mustOpen(t, vfs.NewMem(), Options{MemTableSize: minMemTableSize})
 		k := newKeyed(t, s, 1, seed, 6*minKeySlots)
 		k.perBatch = 8 * minKeySlots
@@ -241,7 +241,7 @@ func TestCompact_takesBatchesOfMoreKeysThanItsTable(t *testing.T) {
 // with room the next pass ends.
 func TestCompact_losesNothingOnAFullDisk(t *testing.T) {
 	ended := map[bool]int{}
-	for seed := range seedCount(24, testing.Short()) {
+	for seed := range seedCount(24) {
 		synctest.Test(t, func(t *testing.T) {
 			hooks := newHookFS(vfs.NewMem())
 			s := mustOpen(t, hooks, Options{MemTableSize: minMemTableSize})
@@ -317,7 +317,7 @@ func TestKeptCrashPoints(t *testing.T) {
 		t.Run(fmt.Sprintf("%02d %s", p.number, p.name), func(t *testing.T) {
 			t.Parallel()
 			shots := 0
-			for seed := range seedCount(12, testing.Short()) {
+			for seed := range seedCount(12) {
 				w := newWorld(t, seed)
 				k := newKeyed(t, w.s, 100, seed, 40)
 				batches := 100

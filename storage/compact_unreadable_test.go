@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/klauspost/compress/zstd"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -77,9 +78,7 @@ func (k *keyed) listing() string {
 }
 
 func TestCompact_goesOnPastLargeAndUndecodableBatches(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Slowed, "it takes seconds with the race detector")
 	frame := func(specs ...string) []byte { return zstdFrame(t, plainRecords(specs...)) }
 	plain := plainRecords("del=2")
 	wide := zstdFrame(t, plain[1:])

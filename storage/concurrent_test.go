@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -18,9 +19,7 @@ import (
 // that appends, replaces suffixes, moves bases, resets, removes and makes groups again.
 // Each reader sees one state as a whole: entries that follow each other and say what they are.
 func TestReadersBesideTheWriter(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Slowed, "it takes seconds with the race detector")
 	s := mustOpen(t, vfs.NewMem(), Options{MemTableSize: minMemTableSize})
 	const groups = 4
 	var stop atomic.Bool

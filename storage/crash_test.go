@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"edged/internal/dev/seeds"
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -138,18 +138,13 @@ func (c *camera) done() bool {
 // moreSeeds multiplies what the random tests do.
 var moreSeeds = flag.Uint64("seeds", 1, "how many times the usual number of seeds to run")
 
-// someSeeds returns the seeds that a test runs.
-func someSeeds(t *testing.T, usual uint64) []uint64 {
-	return seeds.ShortOr(t, seedCount(usual, true), seedCount(usual, false))
-}
-
-// The race detector and an emulated board make each seed many times slower.
-func seedCount(usual uint64, short bool) uint64 {
+// seedCount returns how many seeds a test runs. The race detector and an emulated board make each seed many times slower.
+func seedCount(usual uint64) uint64 {
 	part := uint64(1)
 	switch {
-	case underRace && short:
+	case testrun.In(testrun.Raced):
 		part = 8
-	case underRace || short:
+	case testrun.In(testrun.Quick | testrun.Emulated):
 		part = 4
 	}
 	return (usual + part - 1) / part * *moreSeeds
@@ -160,7 +155,7 @@ func TestCrashPoints(t *testing.T) {
 		t.Run(fmt.Sprintf("%02d %s", p.number, p.name), func(t *testing.T) {
 			t.Parallel()
 			shots := 0
-			for _, seed := range someSeeds(t, 3) {
+			for seed := range seedCount(3) {
 				if p.act == nil {
 					shots += crashFirstStart(t, p, seed)
 					continue

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -56,9 +57,7 @@ func TestReadFrom_goesOnInALogThatChanged(t *testing.T) {
 // Batches that have a block of a table for themselves are read from the card once, not
 // again to see that they do not fit or to find them in the index.
 func TestReadFrom_readsALargeBatchOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Slowed, "it takes seconds with the race detector")
 	const n, size = 64, 256 << 10
 	s := mustOpen(t, vfs.NewMem(), Options{MemTableSize: 1 << 20, CacheSize: 64 << 10})
 	defer mustClose(t, s)

@@ -108,7 +108,7 @@ func TestFlippedBits(t *testing.T) {
 	for _, live := range []bool{false, true} {
 		t.Run(fmt.Sprintf("live=%v", live), func(t *testing.T) {
 			counts := map[string]*struct{ flips, refused, damaged, unnoticed int }{}
-			for _, seed := range someSeeds(t, 2) {
+			for seed := range seedCount(2) {
 				fs, final, last := harmed(t, seed, live)
 				rng := rand.New(rand.NewPCG(seed, 9))
 				for range 30 {

@@ -8,14 +8,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
 // What a group has in a bucket is counted in 32 bits. Data that is compressed to next to nothing must not go beyond.
 func TestDataFiles_countAllThatIsCompressed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Slowed, "it takes seconds")
 	fs := vfs.NewMem()
 	s := mustOpen(t, fs, Options{})
 	mustCommit(t, s, create(1))

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -53,7 +54,7 @@ func TestErrorsFreeze(t *testing.T) {
 	for _, in := range finalErrors {
 		t.Run(in.name, func(t *testing.T) {
 			t.Parallel()
-			for _, seed := range someSeeds(t, 3) {
+			for seed := range seedCount(3) {
 				freeze(t, in, seed)
 			}
 		})
@@ -300,7 +301,7 @@ func TestErrorsAtOpen(t *testing.T) {
 // errorAtOpen lets each operation of Open fail once, every fourth in the short run.
 func errorAtOpen(t *testing.T, e error) {
 	for n := range 400 {
-		if testing.Short() && n%4 != 0 {
+		if testrun.In(testrun.Quick|testrun.Slowed) && n%4 != 0 {
 			continue
 		}
 		w := newWorld(t, uint64(n))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -111,9 +112,7 @@ func TestReclaimBesideDamage(t *testing.T) {
 // TestCutInManyBuckets: a new leader replaces the end of many logs at once. That must not close the open bucket each
 // time, however long the logs are.
 func TestCutInManyBuckets(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Slowed, "it takes seconds with the race detector")
 	fs, last := grown(t, 1, 400)
 	s := mustOpen(t, fs, Options{MemTableSize: minMemTableSize})
 	defer mustClose(t, s)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -266,9 +267,7 @@ func (k *keyed) source(index uint64, from, to record.Offset) ([]byte, record.Off
 }
 
 func TestRepairKept_takesTheRecordsOfAReplicaThatHasCompactedAsFar(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Slowed, "it takes seconds with the race detector")
 	for _, percent := range []record.Offset{50, 90} {
 		hurt, whole := compactedPair(t, percent)
 		if copied, lost, err := hurt.s.RepairKept(1, whole.source); err != nil || len(copied) != 1 || len(lost) != 0 {

@@ -28,7 +28,7 @@ var identityCrashPoints = []struct {
 func TestIdentityCrashPoints(t *testing.T) {
 	for _, p := range identityCrashPoints {
 		t.Run(fmt.Sprintf("%02d %s", p.number, p.name), func(t *testing.T) {
-			for _, seed := range someSeeds(t, 20) {
+			for seed := range seedCount(20) {
 				crashIdentity(t, p.number, seed)
 			}
 		})

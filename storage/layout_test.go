@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -60,7 +61,7 @@ func (f *filler) commit() error {
 // number of groups; the tables of different buckets do not overlap, so nothing is rewritten.
 func TestWriteAmplification(t *testing.T) {
 	appended := int64(24 << 20)
-	if testing.Short() {
+	if testrun.In(testrun.Quick | testrun.Slowed) {
 		appended = 8 << 20
 	}
 	for _, groups := range []int{1, 16, 128} {

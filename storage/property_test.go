@@ -303,7 +303,7 @@ func (w *world) verify(fs vfs.FS) {
 // TestEqualToModel: whatever is committed, and whether the store is closed, loses power or
 // gives space back, it answers as slices in memory do.
 func TestEqualToModel(t *testing.T) {
-	for _, seed := range someSeeds(t, 10) {
+	for seed := range seedCount(10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, seed)

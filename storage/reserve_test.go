@@ -57,7 +57,7 @@ func (d *fullDisk) set(full bool, room int) {
 // TestFullDisk_writingWaitsAndResumes: whatever finds the disk full, whole or in the middle of a write, waits;
 // reads go on; nothing is lost or written twice; with room again all goes on without a restart.
 func TestFullDisk_writingWaitsAndResumes(t *testing.T) {
-	for _, seed := range someSeeds(t, 6) {
+	for seed := range seedCount(6) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, seed)
 			var told, fatal atomic.Int32

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"edged/internal/dev/testrun"
 )
 
 // TestNothingIsMissingWhileABucketIsRewritten: the engine takes a bucket's old table away a
@@ -37,7 +39,7 @@ func TestNothingIsMissingWhileABucketIsRewritten(t *testing.T) {
 		})
 	}
 	rewrites := 1000
-	if testing.Short() {
+	if testrun.In(testrun.Quick | testrun.Slowed) {
 		rewrites = 250
 	}
 	for range rewrites {

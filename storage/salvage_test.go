@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -60,7 +61,7 @@ func sameSalvaged(a, b Entry) bool {
 
 // Without damage a salvage finds what the engine does, after replaced suffixes, resets and moved bases.
 func TestSalvage_agreesWithTheEngine(t *testing.T) {
-	for _, seed := range someSeeds(t, 12) {
+	for seed := range seedCount(12) {
 		fs, _, _ := harmed(t, seed, seed%2 == 0)
 		logs := logsOf(t, fs)
 		s := mustSalvage(t, fs)
@@ -96,9 +97,7 @@ func filled(t *testing.T) *vfs.MemFS {
 // Whichever file is flipped, cut or removed: nothing wrong is read, each missing offset is named, and a flipped bit costs
 // at most a block.
 func TestSalvage_namesAllThatIsLost(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Slowed, "it takes seconds")
 	whole := filled(t)
 	logs := logsOf(t, killed(whole))
 	rng := rand.New(rand.NewPCG(1, 2))

@@ -62,7 +62,7 @@ func TestSync_makesDurableWhatWasCommittedBefore(t *testing.T) {
 // data that is on no disk.
 func TestSync_whileLargeEntriesCome(t *testing.T) {
 	const entries = 500
-	for _, seed := range someSeeds(t, 12) {
+	for seed := range seedCount(12) {
 		mem := vfs.NewCrashableMem()
 		s := mustOpen(t, mem, Options{MemTableSize: minMemTableSize})
 		mustCommit(t, s, create(1))

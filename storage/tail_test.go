@@ -16,7 +16,7 @@ import (
 
 // A log is what was written to it after each sync, however the writes fall on pages, and zeros behind that.
 func TestTail_theLogIsWhatWasWritten(t *testing.T) {
-	for _, seed := range seeds.ShortOr(t, 4, 16) {
+	for _, seed := range seeds.FewOr(4, 16) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		mem := vfs.NewCrashableMem()
 		fs := newHookFS(mem)

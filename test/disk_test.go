@@ -51,6 +51,7 @@ func withTopic(t *testing.T, n *node) (*cluster, *rawConn) {
 // A disk that fills up: the node lives, reads go on, produce gets an error that says to come
 // back, and it takes records again when there is room. Everything acknowledged is there.
 func TestDiskFull_livesAndResumes(t *testing.T) {
+	notInShort(t)
 	t.Parallel()
 	if !inOwnNamespaces(t) {
 		return
@@ -98,6 +99,7 @@ func TestDiskFull_livesAndResumes(t *testing.T) {
 
 // Lower retention brings a full disk back, although no write can fill the open bucket, which holds all records.
 func TestDiskFull_lowerRetentionMakesRoom(t *testing.T) {
+	notInShort(t)
 	t.Parallel()
 	if !inOwnNamespaces(t) {
 		return

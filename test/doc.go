@@ -5,7 +5,7 @@
 // Every node has an address of its own out of 127.0.0.0/8, so runs beside each other, and
 // ports that are taken again after a restart, do not meet.
 //
-//	go test -short ./test               one test of each kind
+//	go test -short ./test               a cluster that loses its leader, and what takes a second
 //	go test ./test                      what must hold
 //	EDGED_TEST_LONG=1 go test ./test    the same with many more rounds, and figures (make test-long)
 //	EDGED_TEST_RACE=1 ...               the nodes are built with the race detector

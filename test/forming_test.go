@@ -47,6 +47,7 @@ func (c *cluster) works() {
 
 // Three nodes started at once form one cluster, again and again.
 func TestThreeNodes_atOnceFormOneCluster(t *testing.T) {
+	notInShort(t)
 	var times []time.Duration
 	for i := range pick(5, 50) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {

@@ -117,6 +117,7 @@ func TestMinority_saysSoAndAcknowledgesNothing(t *testing.T) {
 
 // A copy of a node's disk, as of a cloned card, is refused while the true node lives.
 func TestClone_isRefused(t *testing.T) {
+	notInShort(t)
 	t.Parallel()
 	c := startCluster(t, 3)
 	c.works()
@@ -147,6 +148,7 @@ func TestClone_isRefused(t *testing.T) {
 // line, and nothing that was acknowledged is lost with it. The old one is distinguished from it, and
 // removed, after which the new one has replaced it.
 func TestWipedDisk_isANewNode(t *testing.T) {
+	notInShort(t)
 	t.Parallel()
 	c := startCluster(t, 3)
 	c.createTopic("t", 3, nil)

@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"edged/internal/dev/inputs"
 	"edged/internal/dev/leak"
 )
 
@@ -35,8 +36,7 @@ func pick(normal, inLong int) int {
 	return normal
 }
 
-// notInShort skips a test in the short run: another test of its kind runs there, or it measures time or memory,
-// which a busy machine disturbs.
+// notInShort skips a test in the short run: it takes seconds, needs root, or measures time or memory.
 func notInShort(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
@@ -75,6 +75,9 @@ func program(t testing.TB, name string) string {
 			return
 		}
 		if b.dir, b.err = os.MkdirTemp("", "edged-test-bin"); b.err != nil {
+			return
+		}
+		if b.err = inputs.Sources("edged/cmd/..."); b.err != nil {
 			return
 		}
 		args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", b.dir + "/"}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"edged/internal/dev/inputs"
 )
 
 // insideEnv names the test that runs in namespaces of its own.
@@ -31,6 +33,7 @@ func inOwnNamespaces(t *testing.T) bool {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("unshare", "--net", "--mount", "--", self, "-test.run", "^"+t.Name()+"$", "-test.v", "-test.timeout", "10m", fmt.Sprintf("-test.short=%t", testing.Short()))
+	cmd.Args = append(cmd.Args, inputs.OfChild(t))
 	cmd.Env = append(os.Environ(), insideEnv+"="+t.Name(), "EDGED_TEST_BIN="+binaries.dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.CombinedOutput()

@@ -22,6 +22,7 @@ import (
 // What --acks buys: without its followers a leader still acknowledges 1 and 0, and names what
 // was bought; with acks=all it waits for a majority, in vain.
 func TestAcks_doWhatTheySay(t *testing.T) {
+	notInShort(t)
 	t.Parallel()
 	c := startCluster(t, 3)
 	c.createTopic("t", 1, nil)

@@ -246,6 +246,7 @@ func TestReady_onADiskThatTakesNoWrites(t *testing.T) {
 
 // The SSD is mounted at the state directory, so the note about it cannot be in there.
 func TestService_staysWithItsDisk(t *testing.T) {
+	notInShort(t)
 	t.Parallel()
 	if !inOwnNamespaces(t) {
 		return

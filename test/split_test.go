@@ -11,6 +11,7 @@ import (
 // A leader that is cut off from the others, but not from clients, is replaced; it acknowledges
 // nothing that they do not have, and says so. Healed, it follows.
 func TestSplit_lonelyLeaderAcknowledgesNothing(t *testing.T) {
+	notInShort(t)
 	t.Parallel()
 	if !inOwnNamespaces(t) {
 		return

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"edged/internal/dev/testrun"
 )
 
 func TestNextFlight_followsTheDelay(t *testing.T) {
@@ -61,9 +63,7 @@ func TestWritePieces_pacesOnlyWhileItWritesALargeBatch(t *testing.T) {
 
 // A third of a full send buffer takes longer to drain than the timeout of a chunk.
 func TestWritePieces_waitsForASlowReaderButNotForAStalledOne(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Slowed, "takes seconds")
 	const timeout, slowReads = 3 * time.Second, 32 // of 32 KiB, 8 in a second
 	for name, reads := range map[string]bool{"slow": true, "stalled": false} {
 		t.Run(name, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -218,9 +219,7 @@ func (r *pickyReceiver) expect(arrived, aside []string) {
 
 // Whatever is refused, lost or restarted, each record arrives once and in order, or is set aside if it can never go.
 func TestWorker_refusalsLoseAndDoubleNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	t.Parallel()
 	for seed := range uint64(150) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -294,7 +295,7 @@ func TestSpread_theCheckpointFitsWithManyPartitions(t *testing.T) {
 func TestSpread_eachRecordArrivesOnceAndInOrder(t *testing.T) {
 	t.Parallel()
 	seeds := 16
-	if testing.Short() {
+	if testrun.In(testrun.Quick | testrun.Slowed) {
 		seeds = 4
 	}
 	for seed := range seeds {

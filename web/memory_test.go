@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/internal/fair"
 	"edged/record"
 )
@@ -130,9 +131,7 @@ func TestPool_refusalNamesWhoFills(t *testing.T) {
 }
 
 func TestParseEnvelope_takesNoMemoryForTooManyRecords(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	many := `"records":[` + strings.Repeat("{},", maxBody/4) + `{}]`
 	for _, body := range [][]byte{[]byte("{" + many + "}"), []byte("{" + many + `,"records":[{}]}`)} {
 		var before, after runtime.MemStats

@@ -9,12 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/node"
 
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
 func TestConsume_showsTheTrueTimeOnceTheClockIsSet(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "it waits for a node in real time")
 	t.Parallel()
 	var isSet atomic.Bool
 	booted := time.Now()

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"edged/internal/dev/testrun"
 )
 
 // tries are command lines that succeed with the fake cluster, at least one for each command; they may build on
@@ -140,6 +142,7 @@ func isJSON(text string) bool {
 // data nor errors have colours or other control sequences without a terminal, with and without
 // NO_COLOR; an error is one line, or one object with its exit code; a wrong option is 2, an unreachable node is 4.
 func TestContract_ofEveryCommand(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "its commands wait for their timeouts")
 	tried := map[string]bool{}
 	for _, c := range tries {
 		tried[c.command] = true

@@ -87,6 +87,7 @@ func (r *realNode) stop() error {
 // TestNode runs scripts against a real node. `node stop` and `node start` stop it and start it again. `node wait` replaces it
 // by a new one that waits for two others. The data is in data.
 func TestNode(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/node",
 		Setup: func(e *testscript.Env) error {

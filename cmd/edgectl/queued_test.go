@@ -7,10 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/transport/wire"
 )
 
 func TestWarnings_countQueuedMessages(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "it waits for a node in real time")
 	n := &realNode{dir: t.TempDir(), mqtt: "127.0.0.1:0", trustsClock: true}
 	if _, err := n.start(); err != nil {
 		t.Fatal(err)

@@ -42,6 +42,7 @@ func (n noLeaks) Run() int {
 // TestScript runs the binary as scripts and people do. EDGECTL_NODES is a fake node of
 // its own for each script; $NOBODY is an address where nobody listens.
 func TestScript(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
 		Setup: func(e *testscript.Env) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -63,9 +64,7 @@ func produceBatches(t *testing.T, n *realNode, batches ...record.Batch) {
 }
 
 func TestConsume_readsBatchesThatExpandBeyond32MiB(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	produceBatches(t, startMQTTNode(t), zeroBatch(t, 1, 33<<20), zeroBatch(t, 70_000, 500))
 	out, errOut, code := edgectl(t, "", "consume t --format %o=%V,")
 	if code != 0 || !strings.HasPrefix(out, "0=34603008,1=500,") || !strings.HasSuffix(out, ",70000=500,") || strings.Count(out, ",") != 70_001 {

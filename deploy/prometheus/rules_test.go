@@ -8,6 +8,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"edged/internal/dev/inputs"
+	"edged/internal/dev/testrun"
 )
 
 var (
@@ -89,8 +92,11 @@ func TestRules_eachFiresInATest(t *testing.T) {
 
 func TestRules_passTheirTests(t *testing.T) {
 	tool, err := exec.LookPath("promtool")
-	if err != nil || testing.Short() {
+	if err != nil || testrun.In(testrun.Quick|testrun.Slowed) {
 		t.Skip("it needs promtool, of Debian's package prometheus, and some seconds")
+	}
+	if err := inputs.Files("edged.rules.yml", "edged.rules.test.yml", "edged.trends.test.yml"); err != nil {
+		t.Fatal(err)
 	}
 	for _, args := range []string{
 		"check rules --lint=all --lint-fatal edged.rules.yml", "test rules edged.rules.test.yml edged.trends.test.yml",

@@ -510,7 +510,7 @@ var storySeeds = flag.Uint64("seeds", 200, "how many seeds TestStory tells witho
 
 func TestStory(t *testing.T) {
 	t.Parallel()
-	for _, seed := range seeds.ShortOr(t, 24, *storySeeds) {
+	for _, seed := range seeds.FewOr(24, *storySeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newWorld(t, seed, both)
 			if w.byCode = seed%4 == 0; seed%2 == 1 {

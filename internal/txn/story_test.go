@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/internal/dev/seeds"
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
@@ -285,7 +286,8 @@ func (s *story) check() (committed int) {
 }
 
 func TestStories_everyTransactionIsWholeOrAbsent(t *testing.T) {
-	committed, all := 0, seeds.ShortOr(t, 60, 400)
+	testrun.SkipIn(t, testrun.Raced, "the state machine is pure, and runs on one goroutine")
+	committed, all := 0, seeds.FewOr(60, 800)
 	for _, seed := range all {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := &story{

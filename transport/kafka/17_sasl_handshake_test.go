@@ -15,6 +15,7 @@ import (
 )
 
 func TestSASL_version0HasBareMessages(t *testing.T) {
+	t.Parallel()
 	p := closed(t)
 	b := start(t, func(c *Config) {
 		c.Desk = login.New(func() *rights.Policy { return p })

@@ -176,6 +176,7 @@ func (s *syncBuffer) String() string { s.mu.Lock(); defer s.mu.Unlock(); return 
 
 // Who says nothing, or stops within a request, is closed in time. Who waits for an answer is not.
 func TestConn_silenceEndsIt(t *testing.T) {
+	t.Parallel()
 	const idle = 400 * time.Millisecond // in which an emulated board, too, has made its request
 	b := start(t, func(c *Config) { c.IdleTimeout, c.RequestTimeout = idle, idle })
 	b.dial().gone() // nothing at all
@@ -198,6 +199,7 @@ func TestConn_silenceEndsIt(t *testing.T) {
 
 // The deadline for the rest of a request, or for an answer, does not count once that is through.
 func TestConn_outlivesTheDeadlinesOfEarlierRequests(t *testing.T) {
+	t.Parallel()
 	const limit = time.Second
 	b := start(t, func(c *Config) { c.RequestTimeout, c.WriteTimeout = limit, limit })
 	b.broker.topic("t", 1)

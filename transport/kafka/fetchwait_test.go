@@ -133,6 +133,7 @@ func TestFetchWait_seesARecordThatComesJustBeforeItParks(t *testing.T) {
 
 // A committed record is sent from memory at once. If it is not there, even a fetch without a wait waits for the store.
 func TestFetchWait_findsWhatIsOnItsWayToTheStore(t *testing.T) {
+	t.Parallel()
 	b := start(t)
 	p := b.broker.topic("t", 1).parts[0]
 	p.add(batch(record.None, "v"))

@@ -187,7 +187,7 @@ func TestDecode_memoryOfHugeCounts(t *testing.T) {
 	s := NewServer(withTransactions(Config{Broker: newFake(), Groups: &fakeGroups{}, Logger: slog.New(slog.DiscardHandler)}))
 	zeros := make([]byte, 64<<10)
 	counts := [][]byte{{0, 1, 0, 0}, {0x80, 0x80, 4}, {0x7f, 0xff, 0xff, 0xff}, {0, 0, 0x20, 0}, {0xff, 0xff, 0xff, 0xff, 7}, {0x80, 0x80, 1}}
-	chosen := seeds.ShortOr(t, 2, uint64(len(counts))) // the first two are as many as there are bytes, in both encodings
+	chosen := seeds.FewOr(2, uint64(len(counts))) // the first two are as many as there are bytes, in both encodings
 	for key := range int16(maxKey + 1) {
 		a := apis[key]
 		if a.serve == nil {

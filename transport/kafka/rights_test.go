@@ -196,6 +196,7 @@ func user(t *testing.T, b *bench, m sasl.Mechanism) *kgo.Client {
 }
 
 func TestSASL_clientsSignIn(t *testing.T) {
+	t.Parallel()
 	var log syncBuffer
 	p := closed(t, rights.Rule{User: "bob", Operation: rights.Write, Kind: rights.Topic, Name: "t"})
 	b := start(t, func(c *Config) {

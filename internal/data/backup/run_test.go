@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"
@@ -348,7 +349,7 @@ func TestRun_refusesWithTheReason(t *testing.T) {
 // Whatever happens between and during runs, the directory holds an intact backup, and a quiet run makes it equal to the cluster.
 func TestRun_seededStories(t *testing.T) {
 	seeds := uint64(12)
-	if testing.Short() {
+	if testrun.In(testrun.Quick | testrun.Slowed) {
 		seeds = 3
 	}
 	for seed := range seeds {

@@ -99,7 +99,9 @@ var arrows = []arrow{
 	{pkg: "test", tests: []string{"internal/history/summary", "client", "record", "storage", "transport/wire", "transport/mqtt"},
 		why: "it tries processes from outside, as users do; storage is for comparing what they left on disk"},
 	{pkg: "test/embed", tests: []string{"client", "node", "transport/wire"}, why: "it embeds a node as another program does"},
-	{pkg: "test/promises", tests: []string{"client", "record", "transport/wire"}, why: "it uses what users do, in a tree of the released commit too"},
+	{pkg: "test/promises", tests: []string{"client", "node", "node/config", "record", "transport/wire"},
+		why: "it uses what users do, in a tree of the released commit too"},
+	{pkg: "deploy/prometheus", why: "it has only tests"},
 	{pkg: "internal/admin", may: []string{"rights", "record"}, why: "every package may import it"},
 	{pkg: "internal/env", why: "every package may import it"},
 	{pkg: "internal/rpc", may: []string{"transport/peer", "record"}, why: "it carries the calls of any part, and every package may import it"},
@@ -231,6 +233,7 @@ var arrows = []arrow{
 		why: "it reads files and plans an import; edgectl carries that out"},
 	{pkg: "internal/base/*", may: []string{"charset", "record", "units", "terminal", "transport"}, why: "every package may import it, so it knows no feature"},
 	{pkg: "internal/nodeproc", why: "test/promises copies it into the trees of earlier releases"},
+	{pkg: "internal/dev/inputs", why: "test/promises copies it into the trees of earlier releases"},
 	{pkg: "internal/dev/...", may: []string{"..."}, why: "tests and tools may use everything"},
 }
 

@@ -12,6 +12,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"edged/internal/dev/inputs"
+	"edged/internal/dev/testrun"
 )
 
 // source is a package as go list describes it for one platform.
@@ -34,8 +37,9 @@ func (s source) Import(path string) (*types.Package, error) {
 
 // It checks types, which takes seconds. make check-laptops compiles and links, which takes minutes.
 func TestEdgectlAndClient_compileForMacOSAndWindows(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it parses all libraries")
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it parses all libraries")
+	if err := inputs.Sources("edged/cmd/edgectl", "edged/client"); err != nil {
+		t.Fatal(err)
 	}
 	files, parsed := token.NewFileSet(), map[string]*ast.File{}
 	for _, platform := range []string{"darwin/amd64", "darwin/arm64", "windows/amd64", "windows/arm64"} {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/internal/dev/seeds"
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/wire"
 
@@ -18,7 +19,7 @@ import (
 
 // runCase runs a script of its own over a few seeds, one in the short run.
 func runCase(t *testing.T, count uint64, p profile) {
-	runSeeds(t, seeds.ShortOr(t, 1, count), p)
+	runSeeds(t, seeds.FewOr(1, count), p)
 }
 
 // runSeeds runs a script of its own over seeds and fails by the first law that is broken.
@@ -313,9 +314,7 @@ func TestClock_stepsUnderLoadElectNobody(t *testing.T) {
 // What is committed by the other disks while this one stalls is no damage: a fetch reads no further than this
 // node's own disk, and waits for the rest.
 func TestFetch_readsNoFurtherThanThisNodesOwnDisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds with the race detector")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	ahead := 0
 	// All seeds in the short run too: not each of them comes to it.
 	runSeeds(t, []uint64{0, 1, 2, 3}, profile{nodes: []int{3}, steps: 3, pause: 2 * time.Second, actions: []action{{1, func(w *world) {

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"edged/internal/dev/testrun"
 )
 
 // A run that takes so much real time is broken: seconds are usual, on a busy machine.
@@ -95,6 +97,7 @@ var hanging = profile{name: "hanging", nodes: []int{1}, steps: 1, before: func(w
 
 // A run that does not end says which it was and what its goroutines do, whatever it hangs in, and blocks no other run.
 func TestSim_aRunThatHangsIsToldOf(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "it waits for runs that hang")
 	for _, tt := range []struct {
 		how   string
 		wants []string

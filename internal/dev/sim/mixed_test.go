@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
@@ -250,9 +251,7 @@ func TestProgress_aDeadNodeIsNoStall(t *testing.T) {
 
 // runLong runs a script that waits for stalls, and so takes minutes of virtual time.
 func runLong(t *testing.T, p profile) {
-	if testing.Short() {
-		t.Skip("it waits for a stall")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it waits for a stall")
 	runSeeds(t, []uint64{0}, p)
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"edged/internal/dev/leak"
+	"edged/internal/dev/testrun"
 )
 
 func TestMain(m *testing.M) {
@@ -36,6 +37,9 @@ const (
 	defaultRounds = 1
 	progressEvery = 10 * time.Second
 )
+
+// quickSeeds is how many seeds make test runs, each with another profile.
+const quickSeeds = 3
 
 // runSeed makes one run of a profile.
 func runSeed(t *testing.T, p profile, seed uint64) *world {
@@ -105,7 +109,11 @@ func trialOf(seed int) trial {
 // EDGED_SIM_WORKERS at a time. It ends at the first that breaks a law.
 func TestSim(t *testing.T) {
 	c := campaign{began: time.Now(), reported: time.Now(), next: number(t, "EDGED_SIM_FROM", 0), limit: math.MaxInt64}
-	c.end = c.next + number(t, "EDGED_SIM_SEEDS", defaultRounds*(len(profiles)+1))
+	usual := defaultRounds * (len(profiles) + 1)
+	if testrun.In(testrun.Quick) {
+		usual = quickSeeds
+	}
+	c.end = c.next + number(t, "EDGED_SIM_SEEDS", usual)
 	if s := os.Getenv("EDGED_SIM_FOR"); s != "" {
 		d, err := time.ParseDuration(s)
 		if err != nil {

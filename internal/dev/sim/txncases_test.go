@@ -3,11 +3,13 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"edged/internal/dev/testrun"
 )
 
 func TestTransactions_keepTheirLawInEachProfile(t *testing.T) {
 	for i, p := range transactionProfiles {
-		if i == 0 || !testing.Short() {
+		if i == 0 || !testrun.In(testrun.Quick|testrun.Slowed) {
 			t.Run(p.name, func(t *testing.T) { runSeeds(t, []uint64{0}, p) })
 		}
 	}

@@ -7,13 +7,12 @@ import (
 	"time"
 
 	"edged/internal/data/retention"
+	"edged/internal/dev/testrun"
 )
 
 // A camera sends 20 MB a second to a node with default settings and a card of 160 MiB.
 func TestCamera_cannotFillTheCard(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes 300 MB")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "writes 300 MB")
 	synctest.Test(t, func(t *testing.T) {
 		b := startBoard(t, 160<<20, 0)
 		camera, picture := b.connect("camera"), make([]byte, 100_000)

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"edged/internal/dev/testrun"
 )
 
 // mosquittoLiberties are explained in README.md.
@@ -23,9 +25,7 @@ const atOnce = 100
 
 // The model is checked against a broker that it was not written for.
 func TestStories_mosquitto(t *testing.T) {
-	if testing.Short() {
-		t.Skip("stories in real time take a minute")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "stories in real time take a minute")
 	addr := startMosquitto(t)
 	var running sync.WaitGroup
 	slots := make(chan struct{}, atOnce)

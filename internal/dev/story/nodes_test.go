@@ -23,6 +23,7 @@ import (
 	native "edged/client"
 	"edged/gossip"
 	"edged/internal/dev/memnet"
+	"edged/internal/dev/testrun"
 	"edged/node"
 	"edged/node/config"
 	"edged/record"
@@ -33,7 +34,7 @@ import (
 func TestStories_wholeNodes(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // see TestMain in internal/dev/sim
 	usual := uint64(24)
-	if testing.Short() {
+	if testrun.In(testrun.Quick | testrun.Slowed) {
 		usual = 4
 	}
 	for _, seed := range Seeds(t, usual) {

@@ -10,14 +10,13 @@ import (
 
 	native "edged/client"
 	"edged/internal/data/keep"
+	"edged/internal/dev/testrun"
 	"edged/record"
 )
 
 // The owner sets ten years on a card of 160 MiB, and a camera sends 10 MB a second.
 func TestTenYears_useTheCardAndEndWithAWarning(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes 200 MB")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "writes 200 MB")
 	synctest.Test(t, func(t *testing.T) {
 		b := startBoard(t, 160<<20, 0)
 		camera, picture := b.connect("camera"), make([]byte, 100_000)

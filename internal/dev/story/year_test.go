@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"edged/internal/dev/testrun"
 )
 
 // The load of a small site: all devices together send a message every sendEvery, and every fifth is retained.
@@ -32,9 +34,7 @@ const (
 // TestYear runs a site's load on a whole node for EDGED_SITE_FOR of virtual time. The rate of messages and all timers of
 // the node are the real ones. Only the waiting is left out, and retention.ms is shortened to a twelfth of the run.
 func TestYear(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "takes some seconds")
 	length := must(time.ParseDuration(cmp.Or(os.Getenv("EDGED_SITE_FOR"), "36m")))(t)
 	memTable, heapNoise := int64(0), int64(1<<20)
 	if length < 24*time.Hour { // the usual memtable takes hours to reach its size

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"edged/internal/dev/testrun"
 )
 
 // weeks is three weeks of a site whose devices keep many kinds of hours. Times are ms after its start.
@@ -156,7 +158,7 @@ func (w *weeks) play() (s *site, falseAlarms []string) {
 
 func TestJudge_threeWeeksOfSixtyDevices(t *testing.T) {
 	seeds := uint64(10)
-	if testing.Short() {
+	if testrun.In(testrun.Quick | testrun.Slowed) {
 		seeds = 2
 	}
 	for seed := range seeds {

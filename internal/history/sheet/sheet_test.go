@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"edged/internal/dev/leak"
+	"edged/internal/dev/testrun"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }
@@ -69,7 +70,7 @@ func TestSheet_keepsValuesThatDoNotFitTheColumns(t *testing.T) {
 }
 
 func TestSheet_opensInLibreOffice(t *testing.T) {
-	if _, err := exec.LookPath("soffice"); err != nil || testing.Short() {
+	if _, err := exec.LookPath("soffice"); err != nil || testrun.In(testrun.Quick|testrun.Slowed) {
 		t.Skip("needs soffice, and some seconds")
 	}
 	for filter, decimalComma := range map[string]bool{"44,34,76,1,,1033": false, "59,34,76,1,,1031": true} { // English and German
