@@ -1,14 +1,12 @@
-# `make help` lists the targets. Go, make and git are enough; the race detector needs a C compiler too. All other tools
-# are pinned in go.mod or here. This file has the everyday targets, and includes the others from mk/.
+# `make help` lists the everyday targets, and `make help-all` all of them. Go, make and git are enough; the race detector
+# needs a C compiler too. All other tools are pinned in go.mod or here. This file includes further targets from mk/.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 
 PKGS     ?= ./...
-# The race detector needs a C compiler.
-RACE     ?= $(if $(shell command -v "$$(CGO_ENABLED=1 go env CC)"),-race)
-TIMEOUT  ?= 15m
+TIMEOUT  ?= 20m
 
 # The number in the file VERSION. A commit after the release adds its distance and its hash.
 VERSION ?= $(shell mk/version)
@@ -26,8 +24,7 @@ export GOFLAGS := -buildvcs=false -trimpath -gcflags=all=-dwarf=false -tags=$(TA
 export CGO_ENABLED := 0
 
 # make vet does the vetting, once.
-TEST      := go test -vet=off
-TEST_RACE  = $(if $(RACE),CGO_ENABLED=1 )$(TEST) $(RACE)
+TEST := go test -vet=off
 
 LDFLAGS  := -s -w -buildid= -X main.version=$(VERSION) -X main.commit=$(COMMIT) -X main.date=$(DATE)
 BUILD    := go build -ldflags '$(LDFLAGS)'
@@ -40,11 +37,21 @@ platform_armv7  := GOARCH=arm GOARM=7
 platform_arm64  := GOARCH=arm64
 platform_amd64  := GOARCH=amd64
 platform_riscv64 := GOARCH=riscv64
-##@ Start here
 
-.PHONY: help
-help: ## list the targets
-	@awk -F ':.*## ' '/^##@ / { print "\n" substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+# list_targets prints the targets under their headings, for the headings that match the pattern $(1).
+list_targets = awk -F ':.*\#\# ' -v wanted='$(1)' ' \
+	/^\#\#@ / { heading = substr($$0, 5); if (!(heading in rows)) { order[++count] = heading; rows[heading] = "" } } \
+	/^[a-z0-9-]+:.*\#\# / { rows[heading] = rows[heading] sprintf("  %-19s %s\n", $$1, $$2) } \
+	END { for (i = 1; i <= count; i++) if (order[i] ~ wanted) printf "%s\n%s\n", order[i], rows[order[i]] }' $(MAKEFILE_LIST)
+
+.PHONY: help help-all
+help:
+	@$(call list_targets,^Everyday$$)
+	@echo "make help-all lists the other targets. CONTRIBUTING.md says which check answers which question."
+help-all:
+	@$(call list_targets,.)
+
+##@ Everyday
 
 # Only this machine reaches the node, unless OPEN=1. Another address is a variable, as in: make run EDGED_KAFKA_ADDR=127.0.0.1:9093
 run_host := $(if $(filter 1 yes true,$(OPEN)),,127.0.0.1)
@@ -80,30 +87,9 @@ go-ready:
 	[ "$$(printf '%s\n' "$$need" "$${have#devel }" | sort -V | head -n 1)" = "$$need" ] || \
 		{ echo "edged needs $$need or later and this is $${have:-an older one}: $$how" >&2; exit 1; }
 
-.PHONY: clean
-clean: ## remove what was built; the data of make run stays
-	rm -rf bin dist
+include mk/test.mk
 
-##@ Change
-
-.PHONY: test
-test: go-ready ## run the quick tests, with the race detector (PKGS=./record for one package)
-	@$(if $(RACE),,echo "there is no C compiler, so this is WITHOUT the race detector")
-	$(TEST_RACE) -short -timeout $(TIMEOUT) $(PKGS)
-
-.PHONY: test-full
-test-full: go-ready ## run whole the tests that make test shortens or leaves out
-	@read -r tests packages <<<"$$(go run ./internal/dev/longer)"; \
-	$(TEST_RACE) -timeout $(TIMEOUT) -run "$$tests" $$packages
-
-# A statement counts as covered if a test of any package in PKGS runs it. Nodes that run as processes are not counted.
-.PHONY: cover
-cover: go-ready ## measure what the quick tests cover, across packages (PKGS="./mqtt ./client" for some)
-	@mkdir -p bin
-	@packages=$$(go list $(PKGS) | paste -s -d ,); \
-	$(TEST) -short -timeout $(TIMEOUT) -coverpkg "$$packages" -coverprofile bin/cover.out $(PKGS) | sed 's/\tcoverage: .*//'
-	@awk -f mk/cover.awk bin/cover.out
-	@echo "to see the lines: go tool cover -html bin/cover.out"
+##@ Everyday
 
 # ARMv7 compiles what ARMv6 does.
 .PHONY: check
@@ -153,7 +139,7 @@ define lint_since
 endef
 
 .PHONY: lint lint-faults lint-plain
-lint: lint-faults lint-plain ## run golangci-lint on new code: for faults since commit a0b5215, for plain code since 2ff7358f
+lint: lint-faults lint-plain ## run golangci-lint on new code, for faults and for plain code
 lint-faults: go-ready $(linter)
 	$(call lint_since,$(LINT_SINCE),.golangci.yml)
 lint-plain: go-ready $(linter)
@@ -168,23 +154,37 @@ $(apidiff):
 tools: go-ready $(linter) $(apidiff)
 
 .PHONY: apidiff
-apidiff: go-ready $(apidiff) ## check that programs written for the released commits still compile, and list new public names
-	@mk/apidiff $(APIDIFF_VERSION) 2ff7358f 98a7dfe8 a0b5215 116c201
-
-.PHONY: arrows
-arrows: ## check which package imports which
-	$(TEST) ./internal/dev/deptest
-
-.PHONY: format
-format: ## format all Go files
-	gofmt -w .
+apidiff: go-ready $(apidiff) ## check that programs written for the releases still compile, and list new public names
+	@mk/apidiff $(APIDIFF_VERSION) b83fde65 2ff7358f 98a7dfe8 a0b5215 116c201
 
 .PHONY: docs
 docs: ## write the manual pages that are made from the code
 	go test ./cmd/edged ./cmd/edgectl -count=1 -run TestManual -update
 
+.PHONY: ci
+ci: ## run all that a change has to pass; as root it installs what it needs, and tests more
+	@env -u MAKEFLAGS -u MAKELEVEL -u GOFLAGS -u CGO_ENABLED bash .ci/run
+
+.PHONY: release-check
+release-check: ## run every rig that CI leaves out, and print a table; continues where it was stopped (RIGS="board fuzz")
+	@env -u MAKEFLAGS -u MAKELEVEL mk/release-check $(RIGS)
+
+##@ Small helpers
+
+.PHONY: format
+format: ## format all Go files
+	gofmt -w .
+
+.PHONY: arrows
+arrows: ## check which package imports which
+	$(TEST) -short ./internal/dev/deptest
+
 .PHONY: picture
 picture: build ## draw docs/leader-dies.svg from a run of the demo
 	go run ./internal/dev/demo -picture docs/leader-dies.svg
+
+.PHONY: clean
+clean: ## remove what was built; the data of make run stays
+	rm -rf bin dist
 
 include mk/release.mk mk/image.mk mk/long.mk mk/boards.mk mk/interop.mk

@@ -1,4 +1,4 @@
-# Included by the Makefile: tests as 32-bit programs and on emulated ARM boards.
+# Included by the Makefile: tests on emulated ARM boards.
 
 # Packages whose tests are run on an emulated ARMv6: those that read, keep and copy bytes.
 ARM_PKGS  ?= ./record ./storage ./partition ./transport/...
@@ -12,20 +12,18 @@ qemu_arm64 := qemu-aarch64-static -cpu cortex-a53
 qemu_arm64-16k  := qemu-aarch64-static -p 16384
 build_arm64-16k := arm64
 
-##@ Test for other CPUs
+test_armv6 = EDGED_TEST_EMULATED=1 GOARCH=arm GOARM=6 $(TEST)
 
-.PHONY: test-32
-test-32: ## run the tests as 32-bit programs on a PC
-	GOARCH=386 $(TEST) -timeout $(TIMEOUT) $(PKGS)
+##@ Further tests
 
 .PHONY: test-arm
 test-arm: round-trip-armv6 round-trip-armv7 round-trip-arm64 round-trip-arm64-16k ## run core tests and clusters on emulated ARM boards (needs qemu-user-static)
-	GOARCH=arm GOARM=6 $(TEST) -short -timeout 60m -p 1 -exec '$(qemu_armv6)' $(ARM_PKGS)
+	$(test_armv6) -timeout 60m -p 1 -exec '$(qemu_armv6)' $(ARM_PKGS)
 
 .PHONY: test-arm-short
-test-arm-short: round-trip-armv6 ## run a small part of that, on an ARMv6: two minutes
-	GOARCH=arm GOARM=6 $(TEST) -short -timeout $(TIMEOUT) -exec '$(qemu_armv6)' $(ARM_SHORT)
-	GOARCH=arm GOARM=6 $(TEST) -run CRC32C -exec '$(qemu_armv8)' ./record
+test-arm-short: round-trip-armv6 ## run a small part of that, on an ARMv6
+	$(test_armv6) -timeout $(TIMEOUT) -exec '$(qemu_armv6)' $(ARM_SHORT)
+	$(test_armv6) -run CRC32C -exec '$(qemu_armv8)' ./record
 
 # round-trip-% of each emulated machine; the binaries are those of its name, or of build_%.
 round_trips := $(patsubst %,round-trip-%,armv6 armv7 arm64 arm64-16k)

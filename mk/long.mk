@@ -68,9 +68,9 @@ fuzz: ## run every fuzz target for a while (FUZZTIME=30s); finds go to testdata/
 	done
 
 .PHONY: test-long
-test-long: ## run the tests with real processes at length, and print figures (an hour; root)
-	EDGED_TEST_LONG=1 go test -count=1 -v -timeout 2h ./test
-	EDGED_TEST_LONG=1 go test -count=1 -v -timeout 1h -run '^TestLists_' ./test/promises
+test-long: ## run the tests with real processes at length, and print figures (root)
+	EDGED_TEST_LONG=1 $(TEST) -count=1 -v -timeout 2h ./test
+	EDGED_TEST_LONG=1 $(TEST) -count=1 -v -timeout 1h -run '^TestLists_' ./test/promises
 
 CUTS ?= 200
 .PHONY: power-cut
@@ -87,10 +87,6 @@ power-cut-short: ## cut it five times each (root)
 .PHONY: bench
 bench: ## run all benchmarks (PKGS=./storage for one package)
 	go test -run '^$$' -bench . -benchmem $(PKGS)
-
-.PHONY: bench-growth
-bench-growth: ## measure a node with ten times the partitions, records, data and clients (half an hour)
-	EDGED_TEST_LONG=1 go test -run '^$$' -bench Growth -benchtime 1x -timeout 2h ./test
 
 WEEK ?= $(CURDIR)/bin/week
 .PHONY: bench-week

@@ -102,17 +102,18 @@ try-install: build ## try run, install, deb and package client in a fresh clone
 	@deploy/try-install
 
 .PHONY: check-deb
-check-deb: ## check the packages in dist/ (needs lintian shellcheck mandoc zsh fish)
+check-deb: ## check the packages in dist/ (needs lintian shellcheck mandoc groff zsh fish)
 	lintian --allow-root --fail-on error,warning dist/*.deb
-	shellcheck deploy/deb/scripts/* deploy/device/{try,card,checks,kernels,*.sh}
+	shellcheck -x deploy/deb/scripts/* deploy/device/{try,card,checks,kernels,*.sh} deploy/try-install .ci/run mk/{release-check,try-cache,version}
 	mandoc -T lint -W error deploy/man/*
+	groff -man -ww -z deploy/man/*
 	d=$$(mktemp -d); trap 'rm -rf $$d' EXIT; dpkg-deb -x "$$(ls -t dist/*.deb | head -n 1)" $$d; \
 	bash -n $$d/usr/share/bash-completion/completions/*; \
 	zsh -n $$d/usr/share/zsh/vendor-completions/*; \
 	fish --no-execute $$d/usr/share/fish/vendor_completions.d/*
 
 # The release that try-device upgrades from, and the steps that it runs; deploy/device/README.md lists them.
-LAST_RELEASE ?= 2ff7358f
+LAST_RELEASE ?= b83fde65
 STEPS        ?=
 last_deb = bin/device/edged-$(LAST_RELEASE).deb
 .PHONY: try-device
@@ -126,16 +127,6 @@ bin/device/edged-%.deb:
 	git clone -q --no-checkout . $$d; git -C $$d checkout -q $*; \
 	env -u MAKEFLAGS -u GOFLAGS -u VERSION make -C $$d deb DEB_ARCHES=armhf; \
 	mv $$d/dist/*.deb $@
-
-.PHONY: try-deb
-try-deb: ## run only the steps of try-device that install, upgrade and purge
-	@$(MAKE) --no-print-directory try-device STEPS="upgrade package purge"
-
-# Debian 12 has systemd 252, Debian 13 has 257.
-TRY_SYSTEMD ?= bookworm trixie
-.PHONY: try-systemd
-try-systemd: ## run only the steps of try-device that try the unit, with Debian 12 and 13
-	@for suite in $(TRY_SYSTEMD); do SUITE=$$suite $(MAKE) --no-print-directory try-device STEPS="service cluster"; done
 
 .PHONY: try-kernels
 try-kernels: build-linux-armv6 build-linux-armv7 build-linux-arm64 ## kill a node on an emulated Pi Zero, ARMv7 and arm64 with 16 KiB pages (needs the same as try-device)
@@ -158,14 +149,13 @@ check-binaries: ## check that the binaries in bin/linux-* are static, stripped, 
 REPRODUCE     ?= armv6
 REPRODUCE_DEB ?= armhf
 .PHONY: check-reproducible
-check-reproducible: ## build a release twice and compare the bytes (REPRODUCE=armv6)
+check-reproducible: ## build a release in two places, and its programs with an empty cache, and compare the bytes (REPRODUCE=armv6)
 	@a=$$(mktemp -d); b=$$(mktemp -d); trap 'chmod -R u+w $$a $$b; rm -rf $$a $$b' EXIT; \
 	git clone -q . $$a/src; git clone -q $$a/src $$b/src; \
 	for d in $$a $$b; do \
-		GOCACHE=$$d/cache $(MAKE) --no-print-directory -C $$d/src release RELEASE_PLATFORMS=$(REPRODUCE) DEB_ARCHES=$(REPRODUCE_DEB) LAPTOPS=windows-amd64 VERSION=$(VERSION) >/dev/null; \
+		$(MAKE) --no-print-directory -C $$d/src release RELEASE_PLATFORMS=$(REPRODUCE) DEB_ARCHES=$(REPRODUCE_DEB) LAPTOPS=windows-amd64 VERSION=$(VERSION) >/dev/null; \
 	done; \
-	diff $$a/src/dist/SHA256SUMS $$b/src/dist/SHA256SUMS && cat $$a/src/dist/SHA256SUMS && echo "built twice: the same bytes"
-
-.PHONY: acceptance
-acceptance: ## run every check of edged as a service, and print a table (an hour; ACCEPTANCE="1 2 7")
-	@deploy/acceptance
+	rm -r $$b/src/bin/linux-$(REPRODUCE); \
+	GOCACHE=$$b/cache $(MAKE) --no-print-directory -C $$b/src build-linux-$(REPRODUCE) VERSION=$(VERSION); \
+	diff -r $$a/src/bin/linux-$(REPRODUCE) $$b/src/bin/linux-$(REPRODUCE); \
+	diff $$a/src/dist/SHA256SUMS $$b/src/dist/SHA256SUMS; cat $$a/src/dist/SHA256SUMS; echo "built twice: the same bytes"

@@ -1,0 +1,123 @@
+# shellcheck shell=bash
+# The rigs of mk/release-check. The name of each function is that of its row in the table.
+# shellcheck disable=SC2034 # mk/release-check reads the lanes
+
+# Three lanes run beside each other, each one rig at a time. The benchmarks follow, and have the machine to themselves.
+waiting=(clients client-suites bridge-stories kafka-answers power-cuts processes)
+emulating=(board kernels arm-tests container openrc)
+computing=(packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
+measuring=(bench-peers bench-mqtt bench-charts bench-week bench-node)
+
+# The lanes must not write the same files in bin and dist at once. So a rig that packs gets a clone of its own.
+in_a_clone() {
+	clone=$(mktemp -d)
+	trap 'rm -rf "$clone"' EXIT
+	git clone -q . "$clone"
+	cd "$clone" || exit
+}
+
+rig_clients() {
+	need_root
+	need chromium keepalived nft:nftables ip:iproute2
+	make interop
+}
+
+rig_client_suites() {
+	need_root
+	make interop-suites
+}
+
+rig_bridge_stories() { make interop-bridge STORIES=8; }
+
+rig_kafka_answers() {
+	need java:default-jdk-headless mvn:maven
+	make interop-kafka
+}
+
+rig_power_cuts() {
+	need_root
+	need mkfs.ext4:e2fsprogs
+	[ -e /dev/fuse ] || not_run "it needs /dev/fuse"
+	[ -e /dev/loop-control ] || not_run "it needs a loop device"
+	make power-cut CUTS=20
+}
+
+rig_processes() {
+	need_root
+	need ip:iproute2 nft:nftables keepalived curl
+	make test-long
+}
+
+need_emulators() {
+	need_root
+	need mmdebstrap qemu-system-arm mkfs.ext4:e2fsprogs depmod:kmod cpio xz:xz-utils
+}
+
+rig_board() {
+	need_emulators
+	make try-device
+}
+
+rig_kernels() {
+	need_emulators
+	make try-kernels
+}
+
+rig_arm_tests() {
+	need qemu-arm-static:qemu-user-static
+	make test-arm
+}
+
+rig_container() {
+	need_root
+	need podman runc nft:nftables kcat mosquitto_pub:mosquitto-clients curl
+	make try-image
+}
+
+rig_openrc() {
+	need_root
+	make try-openrc
+}
+
+rig_packages() {
+	need zip lintian shellcheck mandoc groff zsh fish
+	in_a_clone
+	make release
+	make check-deb
+	cd dist || exit
+	sha256sum --check --strict SHA256SUMS
+	grep -q cockroachdb/pebble edged-*.cdx.json
+}
+
+rig_reproducible() {
+	need zip
+	make check-reproducible
+}
+
+rig_embedding() {
+	need gcc
+	make try-embed EMBED_CGO=1
+}
+
+rig_planted_faults() { make faults; }
+rig_simulation() { make sim SEEDS=400; }
+rig_mqtt_stories() { make stories STORIES=5000; }
+rig_site_days() { make year SITE_FOR=72h; }
+rig_fuzz() { make fuzz FUZZTIME=2s; }
+
+rig_bench_peers() { make bench-peers; }
+rig_bench_mqtt() { make bench-mqtt; }
+
+rig_bench_charts() {
+	make bench-charts DEVICES=200
+	make bench-charts DEVICES=2000
+}
+
+rig_bench_week() {
+	week=$(mktemp -d)
+	trap 'rm -rf "$week"' EXIT
+	make bench-week "WEEK=$week/data"
+}
+
+# These tests print the times of a failover and the cost of an idle node.
+rig_bench_node() { go test -vet=off -count=1 -v -parallel 1 -run '^Test(Failover_|Idle_costsLittle)' ./test; }

@@ -1,0 +1,67 @@
+# Included by the Makefile: the runs of the Go tests.
+#
+# Which tests are quick, which are raced and which run on 32 bits are three choices. This file makes them for packages,
+# and package internal/dev/testrun for single tests.
+
+# These packages take longest, so they start first.
+slowest := ./node ./test ./test/promises ./cmd/edgectl ./mqtt ./internal/dev/sim ./internal/dev/story ./storage ./partition ./upstream
+# slowest_first orders a list of packages. Go leaves out a package that is named a second time.
+slowest_first = $(if $(filter ./...,$(1)),$(slowest),$(filter $(1),$(slowest))) $(1)
+
+# Tests wait for timeouts and disks half of the time, so twice as many packages as cores run at once, and as many tests of each.
+AT_ONCE ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
+selected = $(if $(RUN),-run '$(RUN)')
+run_tests = $(TEST) -p $(AT_ONCE) -parallel $(AT_ONCE) -timeout $(TIMEOUT) $(selected)
+
+# chosen is the packages that PKGS names, or else the list $(1).
+chosen = $(if $(filter ./...,$(PKGS)),$(1),$(PKGS))
+
+# A package is raced if its code or its tests start goroutines or take locks. The tests in test/ run nodes as processes,
+# which the race detector does not see.
+shares_memory := ^\s*go [a-zA-Z(]|"sync(/atomic)?"|errgroup|AfterFunc
+RACED_PKGS = $(filter-out ./test ./test/promises,$(shell \
+	for dir in $$(go list ./... | sed 's/^edged/./'); do ! grep -qE '$(subst ','\'',$(shares_memory))' $$dir/*.go || echo $$dir; done))
+
+# These packages read and write bytes. Whole clusters are the same code above them.
+BITS32_PKGS := ./record ./storage ./partition ./metadata ./consumergroup ./gossip ./transport/... ./client ./upstream \
+	./mqtt ./internal/mqtt/mqtt...
+
+##@ Everyday
+
+# A test that is named runs even if it is not quick.
+.PHONY: test
+test: go-ready ## run the quick tests (PKGS=./record for one package, RUN=TestName for one test)
+	@$(run_tests) $(if $(RUN),,-short) $(call slowest_first,$(PKGS))
+
+.PHONY: test-full
+test-full: go-ready ## run all tests at their full size, also those with earlier releases
+	@$(run_tests) $(call slowest_first,$(PKGS))
+
+.PHONY: test-race
+test-race: go-ready ## run the tests of concurrent code with the race detector (needs a C compiler)
+	@CGO_ENABLED=1 $(run_tests) -race $(call slowest_first,$(call chosen,$(RACED_PKGS)))
+
+##@ Further tests
+
+.PHONY: test-32
+test-32: go-ready ## run the tests of the code that reads and writes bytes as 32-bit programs, on a PC
+	@GOARCH=386 $(run_tests) $(call slowest_first,$(call chosen,$(BITS32_PKGS)))
+
+# These tests read files outside their modules, which Go's cache does not see. make try-image runs the image.
+.PHONY: test-deploy
+test-deploy: go-ready ## test the packer of releases and the files for containers, which are modules of their own
+	go -C deploy/deb test -count=1 ./...
+	go -C deploy/container test -count=1 -short .
+
+.PHONY: try-cache
+try-cache: go-ready ## break a program, a page and a document in a copy of the tree, and see make test fail
+	@mk/try-cache
+
+# A statement counts as covered if a test of any package in PKGS runs it. Nodes that run as processes are not counted.
+.PHONY: cover
+cover: go-ready ## measure what the tests cover, across packages (PKGS="./mqtt ./client" for some)
+	@mkdir -p bin
+	@packages=$$(go list $(PKGS) | paste -s -d ,); \
+	$(run_tests) -coverpkg "$$packages" -coverprofile bin/cover.out $(PKGS) | sed 's/\tcoverage: .*//'
+	@awk -f mk/cover.awk bin/cover.out
+	@echo "to see the lines: go tool cover -html bin/cover.out"
