@@ -249,7 +249,7 @@ func slowFeatures(_ *Config, o *Options) {
 func startWithoutFeatures(t *testing.T) *testNode {
 	t.Helper()
 	n := startNodeWith(t, t.TempDir(), slowFeatures, 0)
-	await(t, "the registration", n.view.CaughtUp)
+	await(t, "the registration", func() bool { return n.view.CaughtUp() && n.notReady() == nil })
 	if n.view.Picture().Enabled(record.SessionUpdates) {
 		t.Fatal("the features came too early for this test")
 	}
