@@ -35,6 +35,8 @@ type Config struct {
 	Leader func(context.Context, record.TopicPartition) (record.NodeID, string, record.Epoch)
 	// Topic returns the id and the partition count of a topic from the node's copy of the metadata. nil: the cluster is asked.
 	Topic func(name string) (id string, partitions int32, err error)
+	// Until, if set, returns a context that ends when the node is cut off from a partition. It must not block.
+	Until func(record.TopicPartition) context.Context
 	// Dial connects with another node.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Reads bounds the reads from other nodes that wait at one time. Each may bring a batch, so it
@@ -89,6 +91,24 @@ func (cfg *Config) dial(ctx context.Context, addr string) (net.Conn, error) {
 	clientEnd, serverEnd := net.Pipe()
 	go cfg.Serve(serverEnd) // it ends with the connection, which the client closes
 	return clientEnd, nil
+}
+
+// Until returns a context that ends when the node is cut off from a partition. A request whose client can try another
+// node should end with that context. Its cause is an error for the client.
+func (c *Cluster) Until(tp record.TopicPartition) context.Context {
+	if c.cfg.Until == nil {
+		return context.Background()
+	}
+	return c.cfg.Until(tp)
+}
+
+// KnownPartitions returns how many partitions a topic has in the node's copy of the metadata, or 0.
+func (c *Cluster) KnownPartitions(topic string) int32 {
+	if c.cfg.Topic == nil {
+		return 0
+	}
+	_, partitions, _ := c.cfg.Topic(topic) // After an error the count is 0.
+	return partitions
 }
 
 // Append sends a batch to the leader of its partition; see [client.Producer.Forward]. A batch without a TopicID goes to

@@ -77,6 +77,7 @@ type conn struct {
 	peer         *peer
 	nc           net.Conn
 	info         wire.HelloInfo
+	isRelayed    bool // Another node stands between; see relay.go.
 	opened       time.Time
 	lastActivity atomic.Int64 // when bytes last moved, in ns since born
 	wake         chan struct{}
@@ -104,17 +105,19 @@ type outgoing struct {
 // 5 s on macOS and Windows, and so can any name when the first DNS server is down.
 const slowLookup = 6 * time.Second
 
-// openConn dials and says hello, within the peer's silence limit.
-func openConn(ctx context.Context, p *peer, cfg *Config) (*conn, error) {
+// openConn dials and says hello, within the peer's silence limit. If via is not the peer's address, the node there relays
+// the connection.
+func openConn(ctx context.Context, p *peer, via string) (*conn, error) {
+	cfg := &p.c.cfg
 	whole := ctx
 	ctx, cancel := context.WithTimeout(ctx, p.silenceLimit()+p.lookupTime)
 	defer cancel()
-	nc, err := cfg.Dial(ctx, p.addr)
+	nc, err := cfg.Dial(ctx, via)
 	if lookup := (*net.DNSError)(nil); errors.As(err, &lookup) && lookup.IsTimeout {
 		p.lookupTime = slowLookup
 	}
 	if err != nil {
-		return nil, &ConnError{p.addr, err}
+		return nil, dialError{&ConnError{p.addr, err}}
 	}
 	cn := &conn{peer: p, nc: nc, opened: time.Now(), wake: make(chan struct{}, 1), done: make(chan struct{})}
 	cn.mu.pending = map[uint32]reply{}
@@ -125,6 +128,9 @@ func openConn(ctx context.Context, p *peer, cfg *Config) (*conn, error) {
 	}
 	if err == nil {
 		err = cn.signIn(whole, r, cfg)
+	}
+	if err == nil && via != p.addr {
+		err = cn.relay(whole, r)
 	}
 	if err != nil {
 		_ = nc.Close() // the hello's error is the one that tells something

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -21,6 +22,8 @@ type Forward struct {
 	Acks  Acks
 	// Timeout is how long the batch may take. 0: DeliveryTimeout of the producer. A large batch gets record.TransferTime more.
 	Timeout time.Duration
+	// Until, if set, ends the batch's time early. The error then names the cause of that context.
+	Until context.Context
 	// MayJoin reports whether a partition that does not know the batch's producer may begin with
 	// this batch, whatever its sequence. nil: it may not.
 	MayJoin func() bool
@@ -95,4 +98,37 @@ func (f *Forward) complete(tp record.TopicPartition, ack wire.ProduceResponse, e
 		r.BaseOffset, r.LogStart, r.Err = -1, -1, fmt.Errorf("%v: %w", tp, err)
 	}
 	f.Done(r)
+}
+
+// until returns the context that may end the time of a batch early.
+func (b *batch) until() context.Context {
+	if b.forward == nil || b.forward.Until == nil {
+		return context.Background()
+	}
+	return b.forward.Until
+}
+
+// withinTime returns a context that ends with the time of a batch.
+func (b *batch) withinTime(parent context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithDeadline(parent, b.deadline)
+	if b.until().Done() == nil {
+		return ctx, cancel
+	}
+	stop := context.AfterFunc(b.until(), cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+// expire gives up the oldest batches whose time has ended.
+func (s *sender) expire() {
+	now := time.Now()
+	for _, b := range s.window.batches {
+		if cause := context.Cause(b.until()); cause != nil {
+			b.deadline = now
+			s.lastErr.Store(new(cause))
+		}
+	}
+	s.window.expire(now, s.lastError())
 }

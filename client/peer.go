@@ -21,9 +21,10 @@ type peer struct {
 	c    *Client
 	addr string
 	// Only the dial goroutine uses these, and one runs at a time; see diagnosePort.
-	probed     bool
-	resetSince time.Time     // since when every connection was cut off
-	lookupTime time.Duration // 0, or slowLookup
+	probed      bool
+	resetSince  time.Time     // since when every connection was cut off
+	lookupTime  time.Duration // 0, or slowLookup
+	relayFailed time.Time
 
 	mu struct {
 		sync.Mutex
@@ -90,7 +91,7 @@ func (d *dial) ended() bool {
 func (p *peer) dial(d *dial) {
 	p.c.stats.dials.Add(1)
 	began := time.Now()
-	cn, err := openConn(p.c.ctx, p, &p.c.cfg)
+	cn, err := p.open()
 	if err != nil && p.c.cfg.StopAtWrongNodes {
 		err = p.diagnosePort(err)
 	}

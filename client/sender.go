@@ -130,7 +130,7 @@ func (s *sender) drive(ctx context.Context) (released bool) {
 	s.ctx = ctx
 	for ctx.Err() == nil {
 		s.handleEvents()
-		s.window.expire(time.Now(), s.lastError())
+		s.expire()
 		s.deliver()
 		if ctx.Err() != nil {
 			break
@@ -220,7 +220,11 @@ func (s *sender) sendWindow() {
 		if s.window.hasID && s.window.next() == nil && s.window.hasID {
 			return
 		}
-		ctx, cancel := context.WithDeadline(s.ctx, s.window.batches[0].deadline)
+		oldest := s.window.batches[0]
+		if oldest.until().Err() != nil {
+			return
+		}
+		ctx, cancel := oldest.withinTime(s.ctx)
 		more := s.sendOne(ctx)
 		cancel()
 		if !more {
@@ -482,7 +486,9 @@ func (s *sender) wait() {
 	const never = time.Duration(math.MaxInt64)
 	next := never
 	sooner := func(d time.Duration) { next = min(next, max(d, 0)) }
+	var cutShort <-chan struct{}
 	if len(s.window.batches) > 0 {
+		cutShort = s.window.batches[0].until().Done()
 		sooner(time.Until(s.window.batches[0].deadline))
 		if s.window.sent > 0 && s.conn != nil {
 			sooner(time.Until(s.lastActivity.Add(s.leaderCheckAfter)))
@@ -505,6 +511,7 @@ func (s *sender) wait() {
 	select {
 	case <-s.wake:
 	case <-timer:
+	case <-cutShort:
 	case <-s.ctx.Done():
 	}
 }

@@ -49,7 +49,7 @@ func (c *Cluster) Apply(index uint64, data []byte) any {
 	if err != nil {
 		return err
 	}
-	c.picture.Store(next.withoutEndedMoves())
+	c.picture.Store(next.withoutEndedMoves().withoutEndedChoices())
 	return result
 }
 

@@ -45,6 +45,7 @@ const (
 	kindSetRequirement
 	kindAddUsers
 	kindChangeDevice
+	kindChooseLeader
 )
 
 // upstreamVersion is added to the kind of a command with a setting for the upstream cluster, which the first release
@@ -127,7 +128,8 @@ var formats = map[kind]format{
 	kindChangeSecret: {func() Command { return &ChangeSecret{} }, &record.Revocations},
 	kindChangeLedger: {func() Command { return &ChangeLedger{} }, &record.TrustChanges},
 
-	kindSetMoves: {func() Command { return &SetMoves{} }, &record.Moves},
+	kindSetMoves:     {func() Command { return &SetMoves{} }, &record.Moves},
+	kindChooseLeader: {func() Command { return &ChooseLeader{} }, &record.ChosenLeaders},
 
 	kindSetBridges:  {func() Command { return &SetBridges{} }, &record.MQTTBridges},
 	kindHoldBridge:  {func() Command { return &HoldBridge{} }, &record.MQTTBridges},

@@ -37,7 +37,8 @@ type Picture struct {
 
 	loan loan // of the only vote
 
-	moves []Move // by Group
+	moves  []Move         // by Group
+	chosen []chosenLeader // by group
 
 	devices []ChosenDevice // by ID
 

@@ -19,7 +19,7 @@ const MaxMovesInFlight = 8
 //   - replicas leave nodes that are leaving or were removed;
 //   - replicas on nodes that are gone are given to others, if there are any to take them;
 //   - partitions of fewer replicas than wanted get one more, those of more give one up;
-//   - preferred leaders are spread evenly among the replicas that are there.
+//   - preferred leaders are spread evenly among the replicas that are there, unless the owner has chosen the leader.
 //
 // The steps of a requested [Move] come after all of those.
 //
@@ -186,6 +186,9 @@ func (pl *planner) next(t *Topic, part *Partition) []record.NodeID {
 			return nil // the removed replica may be the only live one
 		}
 		return left
+	}
+	if pl.p.ChosenLeader(part.Group) != record.NoNode {
+		return nil
 	}
 	return pl.balanceLeader(nodes)
 }

@@ -24,7 +24,7 @@ const (
 
 // Rebalance returns the moves that even out the connected nodes: first the number of their replicas, then their bytes.
 // It plans as if the moves that wait were done. It never lowers the number of zones of a partition, and leaves
-// partitions alone that have a replica on a node that is away or leaving.
+// partitions alone that have a replica on a node that is away or leaving. A chosen leader keeps its replica.
 func Rebalance(p *Picture, u Usage) []Move {
 	l := newLayout(p, u)
 	for _, internal := range []bool{true, false} { // the cluster's own partitions are small, and would hide an empty node
@@ -96,6 +96,9 @@ func (l *layout) movable(from, to record.NodeID, internal bool) (out []*placed) 
 		return zone != "" && slices.ContainsFunc(s.nodes, func(n record.NodeID) bool { return n != from && l.p.Node(n).Zone == zone })
 	}
 	for _, s := range l.on[from] {
+		if l.p.ChosenLeader(s.group) == from {
+			continue
+		}
 		if !s.fixed && s.internal == internal && s.size <= l.room[to] && !slices.Contains(s.nodes, to) &&
 			(!inZone(s, to) || inZone(s, from)) {
 			out = append(out, s)

@@ -141,6 +141,9 @@ func (p *Picture) fields(x *codec) {
 	if p.Enabled(record.DeviceChoices) {
 		list(x, "devices", &p.devices, maxChosenDevices, x.device)
 	}
+	if p.Enabled(record.ChosenLeaders) {
+		list(x, "chosen leaders", &p.chosen, MaxPartitions, x.chosenLeader)
+	}
 }
 
 // allocIfNil returns *p, which it first allocates if it is nil.

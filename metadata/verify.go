@@ -16,7 +16,7 @@ func (p *Picture) verify() error {
 			p.nextGroup, p.nextAttempt, p.nextProducer)
 	}
 	for _, check := range []func() error{p.verifyNodes, p.verifyTopics, p.verifySpans, p.verifyReplicas,
-		p.verifyTombstones, p.verifyMarks, p.verifyPolicy, p.verifyWitnesses, p.verifyMoves} {
+		p.verifyTombstones, p.verifyMarks, p.verifyPolicy, p.verifyWitnesses, p.verifyMoves, p.verifyChoices} {
 		if err := check(); err != nil {
 			return err
 		}

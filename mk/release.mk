@@ -27,8 +27,8 @@ install: $(if $(shell command -v go || test -x bin/edgectl || echo missing),buil
 		install -D -m 644 -t "$(to)/share/fish/vendor_completions.d" bin/completions/$$c.fish; \
 	done
 	@install -D -m 644 deploy/systemd/edged.sysusers.conf "$(to)/lib/sysusers.d/edged.conf"
-	@install -D -m 644 -t "$(to)/lib/systemd/system" deploy/systemd/{edged.service,edged-backup.service,edged-backup.timer}
-	@sed -i 's,/usr/bin/edgectl,$(PREFIX)/bin/edgectl,' "$(to)/lib/systemd/system/edged-backup.service"
+	@install -D -m 644 -t "$(to)/lib/systemd/system" deploy/systemd/{edged.service,edged-address@.service,edged-backup.service,edged-backup.timer}
+	@sed -i 's,/usr/bin/edgectl,$(PREFIX)/bin/edgectl,' "$(to)"/lib/systemd/system/{edged-address@,edged-backup}.service
 	@sed -i 's,/usr/bin/edged,$(PREFIX)/bin/edged,; s,/etc/edged,$(SYSCONFDIR)/edged,' "$(to)/lib/systemd/system/edged.service"
 	@[ -e "$(settings)" ] || install -D -m 644 deploy/systemd/edged.toml "$(settings)"
 	@echo "installed in $(to), settings in $(settings)"
@@ -39,7 +39,7 @@ install: $(if $(shell command -v go || test -x bin/edgectl || echo missing),buil
 uninstall: ## remove them; settings and data stay
 	@rm -f "$(to)"/bin/{edged,edgectl} "$(to)"/share/man/man{1/edgectl.1,5/edged.toml.5,8/edged.8} \
 		"$(to)"/share/{bash-completion/completions/,zsh/site-functions/_}{edged,edgectl} "$(to)"/share/fish/vendor_completions.d/{edged,edgectl}.fish \
-		"$(to)"/lib/{sysusers.d/edged.conf,systemd/system/{edged.service,edged-backup.service,edged-backup.timer}}
+		"$(to)"/lib/{sysusers.d/edged.conf,systemd/system/{edged.service,edged-address@.service,edged-backup.service,edged-backup.timer}}
 
 # The scripts ask the program what can follow, so those of edged are those of edgectl under another name. Only fish's
 # lists everything itself, and edged has one that asks.

@@ -35,6 +35,9 @@ func (n *Node) describePorts() (out []wire.Port) {
 		add("Kafka", l.ln, password, n.ports.trust.ClientDemand())
 	}
 	add("HTTP", n.ports.http, password, n.ports.trust.HTTPDemand())
+	if n.opensSharedHTTP() {
+		out[len(out)-1].Loopback = false
+	}
 	for _, l := range n.ports.mqtt {
 		tls, certificate := l.Demands()
 		add("MQTT", l.ln, !n.ports.mqttServer.IsOpen(l.signIn()), trust.Demand{TLS: tls, Certificate: certificate})

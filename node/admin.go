@@ -7,6 +7,7 @@ import (
 	"edged/internal/access/userbatch"
 	"edged/internal/admin"
 	"edged/internal/base/nearest"
+	"edged/internal/cluster/leaders"
 	"edged/internal/cluster/split"
 	"edged/internal/cluster/upgrade"
 	"edged/internal/data/backup"
@@ -35,6 +36,8 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		route.Handler(func() (mqtt.Rules, error) { return b.n.Config().MQTTRules() }),
 		userbatch.Add.HandleFrom(b.n.users.AddBatch),
 		nearest.List.Handle(b.n.listOffers),
+		nearest.Check.Handle(b.n.checkAddresses),
+		leaders.Choose.Handle(b.n.serve.ChooseLeader),
 		certs.List.HandleFrom(shown(b.n.allCertificates, shownCertificates)),
 		devices.List.HandleFrom(b.n.ports.devices.List),
 		devices.Choose.Handle(b.n.chooseDevice),

@@ -9,14 +9,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// networkChanges returns a channel that gets a token whenever an address or a route comes or goes, until ctx ends; nil
-// if the kernel does not report that. It costs an idle node nothing.
+// networkChanges returns a channel that gets a token whenever a link, an address or a route comes or goes, until ctx
+// ends; nil if the kernel does not report that. It costs an idle node nothing.
 func networkChanges(ctx context.Context, wg *sync.WaitGroup) <-chan struct{} {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil
 	}
-	groups := uint32(unix.RTMGRP_IPV4_IFADDR | unix.RTMGRP_IPV6_IFADDR | unix.RTMGRP_IPV4_ROUTE | unix.RTMGRP_IPV6_ROUTE)
+	groups := uint32(unix.RTMGRP_IPV4_IFADDR | unix.RTMGRP_IPV6_IFADDR | unix.RTMGRP_IPV4_ROUTE | unix.RTMGRP_IPV6_ROUTE |
+		unix.RTMGRP_LINK)
 	if err := unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: groups}); err != nil {
 		_ = unix.Close(fd)
 		return nil

@@ -59,7 +59,7 @@ func (n *Node) ownCalls() []rpc.Handler {
 		callInfo.Report(func(rpc.Raw) infoAnswer {
 			return infoAnswer{Expect: n.cfg.BootstrapExpect, Now: n.opts.Wall().UnixMilli()}
 		}),
-		callOffer.HandleFrom(n.clientAddrs.handleOffer),
+		callOffer.HandleFrom(n.handleOffer),
 		callForm.HandleFrom(n.handleForm),
 		callJoin.HandleFrom(n.handleJoin),
 		callPropose.HandleFrom(n.handlePropose),

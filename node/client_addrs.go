@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -31,7 +32,7 @@ const offerRetryPause = time.Second
 // clientAddrs holds the addresses that clients are sent to; see package nearest.
 type clientAddrs struct {
 	book   nearest.Book
-	wakeup chan struct{} // It has a token when a node has connected, or the certificate has changed.
+	wakeup chan struct{} // It has a token when a node has connected or made an offer, or the certificate has changed.
 }
 
 func (c *clientAddrs) wake() {
@@ -47,14 +48,19 @@ func (c *clientAddrs) connected(id peer.Identity) {
 	c.wake()
 }
 
-func (c *clientAddrs) handleOffer(_ context.Context, from peer.Identity, offer nearest.Offer) (rpc.Nothing, error) {
-	return rpc.Nothing{}, c.book.Learn(from.Node, from.Boot, offer)
+func (n *Node) handleOffer(_ context.Context, from peer.Identity, offer nearest.Offer) (rpc.Nothing, error) {
+	err := n.clientAddrs.book.Learn(from.Node, from.Boot, offer)
+	n.clientAddrs.wake() // The node may be out of reach for some clients now.
+	return rpc.Nothing{}, err
 }
 
-// hosts returns the addresses of this node that its certificate has to name.
-func (c *clientAddrs) hosts() (hosts []string) {
-	for _, a := range c.book.Own().Addresses {
+// clientHosts returns the addresses of this node that its certificate has to name.
+func (n *Node) clientHosts() (hosts []string) {
+	for _, a := range n.clientAddrs.book.Own().Addresses {
 		hosts = append(hosts, a.Prefix.Addr().String())
+	}
+	if shared := n.shared.get(); shared.IsValid() {
+		hosts = append(hosts, shared.String())
 	}
 	return hosts
 }
@@ -148,7 +154,9 @@ func (n *Node) runOffers(ctx context.Context) {
 		now := n.view.Picture()
 		n.clientAddrs.book.Forget(func(id record.NodeID) bool { return before.Node(id) != nil && now.Node(id) == nil })
 		before = now
-		err := errors.Join(n.updateOffer(), n.sendOffer(ctx, delivered))
+		err := n.updateOffer()
+		n.ports.kafkaServer.ReviewProxying(n.proxies)
+		err = errors.Join(err, n.sendOffer(ctx, delivered))
 		var again <-chan time.Time
 		switch {
 		case err != nil:
@@ -226,9 +234,26 @@ func (n *Node) kafkaListenersFor(client nearest.Client, node record.NodeID, list
 
 // readdressKafka is serve.Config.Readdress.
 func (n *Node) readdressKafka(at kafka.Listener, node record.NodeID, listeners string) string {
+	switch {
+	case at.Name != "" || listeners == "":
+		return listeners
+	case n.shared.is(at.Local): // Whichever node holds the address serves the client.
+		return net.JoinHostPort(n.shared.get().String(), strconv.Itoa(int(portOf(n.ports.kafka[0].ln.Addr()))))
+	case n.isOutOfReach(at, node, listeners):
+		return ""
+	}
+	return n.kafkaListenersFor(n.kafkaClient(at), node, listeners)
+}
+
+func (n *Node) kafkaClient(at kafka.Listener) nearest.Client {
 	client := nearest.ClientAt(at.Local, at.Remote)
 	client.ChecksCertificate = at.Encrypted
-	return n.kafkaListenersFor(client, node, listeners)
+	client.ForgetsEntry = true
+	if at.Encrypted && client.Local.IsLoopback() {
+		keys := n.ports.trust.Keys()
+		client.ForgetsEntry = keys != nil && keys.Covers(client.Local.String()) == nil
+	}
+	return client
 }
 
 // readdressNative is wire.Config.Readdress. Native clients check the authority of a certificate, not its addresses.

@@ -1,17 +1,12 @@
 package node
 
 import (
-	"time"
-
 	"edged/node/board"
 	"edged/storage"
 )
 
 // startRoom is how many bytes a start may write before the store is open.
 const startRoom = 1 << 20
-
-// stalledAfter is how long one sync of the log may take before the node says that it is not ready.
-const stalledAfter = 3 * time.Second
 
 // onStorage handles a report of the store about the disk. It must not block or call the store.
 func (n *Node) onStorage(e storage.Event) {

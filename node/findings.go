@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/internal/base/finding"
+	"edged/internal/cluster/verdict"
 	"edged/internal/progress"
 	"edged/node/board"
 	"edged/node/config"
@@ -57,6 +58,7 @@ func (n *Node) findings() []finding.Finding {
 	l.add(finding.Alone, n.member.Alone())
 	l.add(finding.Stalled, progress.Summarize(n.progress.Stalls())...)
 	l.add(finding.Stalled, n.bridges.Unreached()...)
+	n.addVerdictFinding(l)
 	n.addPeerFindings(l)
 	n.addDiskFindings(l)
 	l.add(finding.Certificate, n.ports.trust.Problems(n.kafkaAt(n.ports.kafka[0]))...)
@@ -112,7 +114,7 @@ func (n *Node) addDiskFindings(l *findingList) {
 	if h := n.view.Host(); h != nil && h.DiskFull() {
 		l.add(finding.DiskFull, n.retention.FullText())
 	}
-	if wait := n.board.Disk.Stalled(); wait > stalledAfter {
+	if wait := n.board.Disk.Stalled(); wait > verdict.StalledAfter {
 		l.add(finding.DiskStalled, fmt.Sprintf("the disk has not answered for %v", wait.Round(time.Second)))
 	}
 }

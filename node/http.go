@@ -32,7 +32,7 @@ func (n *Node) serveHTTP() {
 	profile("GET /debug/pprof/trace", pprof.Trace)
 	profile("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.Handle("/", n.requireTLS(n.ports.trust.CheckCertificate, dropAbandonedAcks(n.ports.web)))
-	conns := newHTTPConns(n.memory.conns, n.ports.auth.Limited)
+	conns := n.ports.httpConns
 	s := &http.Server{
 		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute,
 		IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
@@ -50,6 +50,7 @@ func (n *Node) serveHTTP() {
 		Secure: n.auditCertificates("HTTP", n.ports.trust.SecureHTTP),
 		Route:  func([4]byte) transport.Handler { return ln.deliver },
 	})
+	n.ports.httpAccept = accept
 	n.wg.Go(func() { _ = accept.Serve(n.ports.http) })
 	context.AfterFunc(n.ctx, func() { n.ports.web.Close(); _ = s.Close() }) // never stopped: Serve may see the end first
 	n.wg.Go(func() {
@@ -100,9 +101,8 @@ func (n *Node) livez(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintln(w, "ok")
 }
 
-// readyz reports whether clients should use this node: it is in a cluster and registered, its storage works and has
-// room, and the cluster can decide.
-// A witness never is.
+// readyz reports whether clients should use this node: it is in a cluster and registered, it can serve, its
+// disk has room, and the cluster can decide. A witness never is ready.
 func (n *Node) readyz(w http.ResponseWriter, _ *http.Request) {
 	err := n.unready()
 	if err == nil && n.cfg.IsWitness() {
@@ -116,11 +116,9 @@ func (n *Node) readyz(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (n *Node) unready() error {
-	if f := n.failure(); f != nil {
-		return fmt.Errorf("storage failed: %w", f)
-	}
-	if d := n.board.Disk.Stalled(); d > stalledAfter {
-		return fmt.Errorf("the disk has not answered for %v: %w", d.Round(time.Second), record.ErrBusy)
+	v := n.verdict()
+	if v.OfDisk() {
+		return v.Err
 	}
 	if err := n.notReady(); err != nil {
 		return err
@@ -134,6 +132,9 @@ func (n *Node) unready() error {
 	}
 	if err := n.noMetadataLeader(); err != nil {
 		return err
+	}
+	if v.Err != nil {
+		return v.Err
 	}
 	if self.Boot != n.boot && self.NativeAddr != n.info().NativeAddr { // clients would be sent there
 		return fmt.Errorf("%w: the cluster still has this node's previous address, %s", record.ErrNotReady, self.NativeAddr)

@@ -21,10 +21,13 @@ import (
 type httpConns struct {
 	clients *transport.Clients[*httpConn]
 	open    sync.Map // net.Conn to *httpConn
+	// refuses reports whether the node serves no new request at a local address for now.
+	refuses func(local string) bool
 }
 
-func newHTTPConns(most int, limited func(rights.Who, error)) *httpConns {
+func newHTTPConns(most int, limited func(rights.Who, error), refuses func(local string) bool) *httpConns {
 	h := &httpConns{clients: transport.NewClients(most, 0, func(*httpConn) {})} // package web bounds the memory
+	h.refuses = refuses
 	h.clients.Divide("HTTP", 0, func(c *httpConn, err error) { limited(*c.who.Load(), err) })
 	return h
 }
@@ -48,6 +51,13 @@ func (h *httpConns) admit(ctx context.Context, nc net.Conn) context.Context {
 
 // track is for http.Server.ConnState.
 func (h *httpConns) track(nc net.Conn, state http.ConnState) {
+	if c, ok := h.open.Load(nc); ok {
+		c.(*httpConn).isActive.Store(state == http.StateActive)
+	}
+	isBetweenRequests := state == http.StateNew || state == http.StateIdle
+	if isBetweenRequests && h.refuses(nc.LocalAddr().String()) {
+		_ = nc.Close() // The client connects again.
+	}
 	switch state {
 	case http.StateIdle:
 		if c, ok := h.open.Load(nc); ok {
@@ -61,10 +71,21 @@ func (h *httpConns) track(nc net.Conn, state http.ConnState) {
 	}
 }
 
+// closeRefused closes the connections at a refused address that have no request, or all of them.
+func (h *httpConns) closeRefused(alsoActive bool) {
+	for _, value := range h.open.Range {
+		c := value.(*httpConn)
+		if h.refuses(c.nc.LocalAddr().String()) && (alsoActive || !c.isActive.Load()) {
+			c.Abort()
+		}
+	}
+}
+
 // httpConn is a transport.Member without request memory.
 type httpConn struct {
-	nc  net.Conn
-	who atomic.Pointer[rights.Who]
+	nc       net.Conn
+	who      atomic.Pointer[rights.Who]
+	isActive atomic.Bool // It is true while a request is being served.
 }
 
 func (c *httpConn) Abort()                 { _ = c.nc.Close() } // the client may connect again

@@ -21,7 +21,7 @@ func (n *Node) openPairer() {
 		Settings: n.live.Load, Reload: n.Reload, Stop: n.cancel, Restarts: n.opts.Reopen, Peers: n.peers, Propose: n.propose,
 		Gossip: func() *gossip.Gossip { return n.gossip }, SavedMembers: n.savedMembers,
 		AwaitFeature: n.awaitFeature,
-		ClientHosts:  n.clientAddrs.hosts,
+		ClientHosts:  n.clientHosts,
 		NativeAddr:   func() string { return n.reachable(n.ports.native.Addr()) }, KafkaAddr: n.kafkaAddr,
 		Place: n.advertised.Load, CheckAddr: n.checkAddr, Membership: n.member.Text, LeftBehind: n.split.LeftBehind,
 	})

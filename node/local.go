@@ -14,6 +14,7 @@ import (
 
 	"edged/internal/access/pairing"
 	"edged/internal/base/reload"
+	"edged/internal/base/sharedaddr"
 	"edged/metadata"
 	"edged/rights"
 	"edged/transport"
@@ -45,6 +46,8 @@ func (n *Node) openLocal() {
 			return n.serveReload
 		case reload.PreviewMagic:
 			return n.serveReloadPreview
+		case sharedaddr.Magic:
+			return n.serveLease
 		case wire.LocalMagic:
 			return n.serveLocal
 		}

@@ -121,13 +121,14 @@ func (n *Node) startHost(cluster record.ClusterID) error {
 		Outbox: outbox{n.peers}, Witness: n.cfg.IsWitness(), Floor: n.floorOf, Rand: n.opts.Rand,
 		Timing: n.opts.Timing, Limits: n.memory.core, Logger: n.view.WithNames(n.log),
 		Machine: n.machineOf, OnLeader: n.onLeader, OnConfigured: n.onConfigured, OnDamaged: n.onDamaged,
-		OnOutdated: n.onOutdated, OnPause: n.onPause, OnPeer: n.onPeer, OnUnfit: n.marker.Wake,
+		OnOutdated: n.onOutdated, OnPause: n.onPause, OnPeer: n.onPeer, OnUnfit: n.onUnfit, Undelivered: n.peers.Undelivered,
 		FetchKept: n.retention.FetchSegment, OnFailed: n.onStoreFailed, Room: n.retention.Room,
 		Tight: func() bool { return n.store.Tight(retention.TightFree) },
 	})
 	n.view.OnChange = func() {
 		n.wake()
 		n.marker.Wake()
+		n.inReach.wake()
 		n.ports.trust.Look()
 		n.pairer.Wake()
 	}
@@ -138,6 +139,7 @@ func (n *Node) startHost(cluster record.ClusterID) error {
 	n.member.cluster.Store(&cluster)
 	n.announce()
 	n.wake()
+	n.inReach.wake()
 	return nil
 }
 
@@ -174,4 +176,11 @@ func (o outbox) Send(to record.NodeID, class partition.Class, payload [][]byte) 
 func (n *Node) onPeer(id record.NodeID, alive bool) {
 	n.ports.forwarder.NodeLives(id, alive)
 	n.bridges.NodeLives(id, alive)
+	n.inReach.wake()
+}
+
+// onUnfit is called by the Core when a disk or a link fails. It does not block.
+func (n *Node) onUnfit() {
+	n.marker.Wake()
+	n.inReach.wake()
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"edged/internal/cluster/verdict"
 	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/mqtt"
@@ -112,7 +113,7 @@ func TestOutage_hangingDisk(t *testing.T) {
 	cards[0].hold()
 	switchLamp(button, lamp, "on")
 	connectDevice(t, n, "waits until the hang is noticed")
-	await(t, "a second more, for the gathered message", func() bool { return n.board.Disk.Stalled() > 2*stalledAfter })
+	await(t, "a second more, for the gathered message", func() bool { return n.board.Disk.Stalled() > 2*verdict.StalledAfter })
 	checkOutage(t, n, mqtt.Refused)
 	cards[0].release()
 	checkRecovery(t, n, "first", "on", "a", "b")

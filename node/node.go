@@ -81,6 +81,9 @@ type Options struct {
 	// Reopen lets Run return a *ReopenError when a store that had stopped writing could go on. The caller then makes a
 	// new Node.
 	Reopen bool
+	// EndWithoutDisk lets Run return the failure of a store whose disk has left the machine. It is for a process that a
+	// supervisor starts again, and needs Reopen. Such a process has its own copy of the mounts, and never sees the disk again.
+	EndWithoutDisk bool
 	// Reload, if set, serves edged reload: it loads the settings and returns the result of Node.Reload.
 	Reload func() error
 	// LoadConfig, if set, returns the settings that Reload would apply, and applies nothing. With it, edged reload can
@@ -165,6 +168,8 @@ type Node struct {
 	shutdown   shutdownState
 
 	clientAddrs clientAddrs
+	inReach     inReach
+	shared      sharedAddr
 
 	ctx    context.Context // ends when Run begins to stop
 	cancel context.CancelFunc
@@ -205,6 +210,8 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.signals.changed = make(chan struct{}, 1)
 	n.clientAddrs.wakeup = make(chan struct{}, 1)
+	n.inReach.wakeup = make(chan struct{}, 1)
+	n.inReach.set(nil)
 	n.signals.reports.wakeup = make(chan struct{}, 1)
 	n.janitor.wakeup, n.janitor.quiet = make(chan struct{}, 1), justStarted
 	defer func() {
@@ -502,6 +509,7 @@ func (n *Node) parts() []part {
 		n.marker.Run,
 		n.progress.Losses().Run,
 		n.runOffers,
+		n.runVerdict,
 		bound(n.retention.RunCompactor),
 		n.followAddr,
 	}
@@ -518,12 +526,12 @@ func (n *Node) parts() []part {
 // if the node could not go on.
 func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { _ = n.ports.accept.Serve(n.ports.native) })
-	if n.ports.local != nil {
-		n.wg.Go(func() { _ = n.ports.localAccept.Serve(n.ports.local) })
-	}
 	n.serveKafka()
 	n.serveMQTT()
 	n.serveHTTP()
+	if n.ports.local != nil { // It comes last, because a lease of the shared address uses the other ports.
+		n.wg.Go(func() { _ = n.ports.localAccept.Serve(n.ports.local) })
+	}
 	for _, run := range n.parts() {
 		n.wg.Go(func() { run(n.ctx) })
 	}

@@ -43,6 +43,8 @@ type ports struct {
 	wire        *wire.Server
 	kafkaServer *kafka.Server
 	web         *web.Server
+	httpAccept  *transport.Server // nil before Run
+	httpConns   *httpConns
 	httpServer  *http.Server      // nil before Run
 	mqtt        []mqttListener    // that of mqtt-addr first
 	mqttAccept  *transport.Server // of all of them; nil if there is none
@@ -86,7 +88,7 @@ func (n *Node) openPorts() (err error) {
 		Node: brokerDeps{n}, View: n.view, Store: n.store, Clock: n.board.Clock, Wall: n.opts.Wall, Settings: n.cfg,
 		Version: n.opts.Version, FetchBytes: n.memory.fetch, Logger: n.log, Stop: n.ctx.Done(), Progress: n.progress,
 		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep, CallCoordinator: n.callCoordinator,
-		Stamps: n.stamps, Times: &n.times,
+		Stamps: n.stamps, Times: &n.times, Verdict: n.verdict,
 		MoveLogStart:       n.moveLogStart,
 		DeleteTopic:        n.deleteTopic,
 		Readdress:          n.readdressKafka,
@@ -114,13 +116,15 @@ func (n *Node) openPorts() (err error) {
 		Caller: n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),
 		MQTT: mqttAdmin{n}, CheckClientWrite: serve.CheckClientWrite, LargestBatch: n.largestBatch, Flush: n.flushMQTT,
 		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS }, Readdress: n.readdressNative,
+		Relay: n.dialRelay,
 	}))
 	n.openPairer()
-	// The native port also carries the Kafka connections that other nodes relay.
+	// The native port also carries the connections of clients that other nodes relay.
 	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true,
 		Limited: n.limitedAt, Logger: n.log, Secure: n.auditCertificates("native", n.secureNative),
 		Route: n.routeNative})
 	n.openLocal()
+	n.ports.httpConns = newHTTPConns(n.memory.conns, n.ports.auth.Limited, n.shared.refuses)
 	if err := n.openKafka(); err != nil {
 		return err
 	}
@@ -199,10 +203,7 @@ func (n *Node) openKafka() error {
 		Caller: n.ports.trust.Caller, Flush: n.flushMQTT, Awaited: n.awaitedFeature,
 	}))
 	for _, l := range n.ports.kafka {
-		handle := n.ports.kafkaServer.Handler(l.name)
-		if n.cfg.Proxies(l.name) {
-			handle = n.ports.kafkaServer.ProxyHandler(l.name)
-		}
+		handle := n.kafkaHandler(l.name)
 		l.accept = transport.New(transport.Config{
 			MaxConns: 2 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, FirstByteTimeout: kafkaFirstByte,
 			Logger: n.log, Secure: n.auditCertificates("Kafka", n.ports.trust.SecureClient), Route: func([4]byte) transport.Handler { return handle },
@@ -244,6 +245,8 @@ func (n *Node) routeNative(first [4]byte) transport.Handler {
 		return n.pairer.ServeRenewal
 	case kafka.RelayMagic:
 		return n.ports.trust.ForNodes(n.ports.kafkaServer.RelayHandler())
+	case wire.RelayMagic:
+		return n.ports.trust.ForNodes(n.ports.wire.HandleRelayed)
 	}
 	return n.ports.wire.Handle
 }

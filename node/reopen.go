@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"edged/internal/access/pairer"
 	"edged/internal/base/subject"
 	"edged/internal/cluster/resync"
+	"edged/internal/data/place"
 	"edged/internal/data/retention"
 	"edged/internal/progress"
 	"edged/node/board"
@@ -17,6 +19,9 @@ import (
 
 // reopenEvery is the pause between two tries whether the disk takes writes again.
 const reopenEvery = 5 * time.Second
+
+// identityFile is a file that every data directory has.
+const identityFile = "identity"
 
 // ReopenError is the result of Run when the store had stopped writing, because the disk failed or reported late that it
 // is full, and the disk takes writes again. The process should make a new Node. Acknowledged records are on the disk. Of
@@ -38,7 +43,7 @@ func (e *ReopenError) Error() string {
 
 func (e *ReopenError) Unwrap() error { return e.Cause }
 
-// runReopen stops a node whose store has stopped writing as soon as the disk takes writes again.
+// runReopen stops a node whose store has stopped writing as soon as the disk takes writes again, or is gone.
 func (n *Node) runReopen(ctx context.Context) {
 	select {
 	case <-n.shutdown.frozen:
@@ -59,6 +64,12 @@ func (n *Node) runReopen(ctx context.Context) {
 			n.cancel()
 			return
 		}
+		if gone := n.diskGone(); gone != nil {
+			n.log.Error("the disk of the data directory is gone: the process ends, so that a new one can find it again",
+				"err", inLine(gone))
+			n.cancel()
+			return
+		}
 		loop.Blocked(err)
 	}
 }
@@ -71,4 +82,12 @@ func (n *Node) tryDisk() error {
 		return fmt.Errorf("%d MiB are free, %d are needed", free>>20, retention.MinFree>>20)
 	}
 	return storage.Probe(n.cfg.DataDir, n.fs())
+}
+
+// diskGone returns an error if the process should end because its disk has left the machine.
+func (n *Node) diskGone() error {
+	if !n.opts.EndWithoutDisk || n.stateDir() == "" {
+		return nil
+	}
+	return place.DiskGone(filepath.Join(n.stateDir(), identityFile))
 }

@@ -19,7 +19,7 @@ func (n *Node) openRouter() (err error) {
 	serve := func(nc net.Conn) { n.ports.wire.HandleFor(rights.Who{By: rights.Node}, nc) }
 	n.ports.router, err = anywhere.New(anywhere.Config{
 		Self: self, Serve: serve,
-		Append: local.Produce, Fetch: local.Fetch, Topic: n.localTopic,
+		Append: local.Produce, Fetch: local.Fetch, Topic: n.localTopic, Until: n.whileInReach,
 		// The router and the forwarder need each other. anywhere.New makes no call, so both exist before the first one.
 		Leader: func(ctx context.Context, tp record.TopicPartition) (record.NodeID, string, record.Epoch) {
 			leader, addr, epoch := n.ports.forwarder.Leader(ctx, tp)

@@ -298,7 +298,7 @@ func TestHTTP_restingConnectionsMakeRoom(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		conns := newHTTPConns(2, func(rights.Who, error) {})
+		conns := newHTTPConns(2, func(rights.Who, error) {}, func(string) bool { return false })
 		s := &http.Server{Handler: pages.SignIn(handler), ConnState: conns.track, ConnContext: conns.admit}
 		served := make(chan error, 1)
 		go func() { served <- s.Serve(ln) }()

@@ -53,8 +53,11 @@ type Config struct {
 	OnPause func(LinkPause)
 	// OnPeer is called when a peer is declared dead, and when it is alive again.
 	OnPeer func(node record.NodeID, alive bool)
-	// OnUnfit is called when a peer is declared dead or its disk is full, and when this disk stalls: see Stranded.
+	// OnUnfit is called when a peer is declared dead or its disk is full, when this disk stalls (see Stranded), and
+	// while frames are undelivered.
 	OnUnfit func()
+	// Undelivered, if set, reports whether the network keeps dropping the Data frames for a peer. It must not block.
+	Undelivered func(record.NodeID) bool
 	// FetchKept starts to copy a compacted segment from another node into the store. It must not block; the result is a
 	// KeptArrived event. If it is nil, no segment ever arrives.
 	FetchKept func(KeptWanted)
@@ -95,6 +98,7 @@ type Core struct {
 	resumedAt         Time // when this process last resumed from a stall; see advance
 	pause             Time // the longest session.pause
 	ticks             int
+	undeliveredUntil  Time // The node avoids leadership until then; see undelivered.go.
 	disk              diskState
 	metadataRead      metadataReadIndex
 	resigning         bool

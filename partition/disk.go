@@ -69,10 +69,12 @@ func (d *diskState) due(t *Timing) Time {
 	return d.since + d.allowed + t.DiskSlow + time.Millisecond
 }
 
-// diskSlow reports whether this node should avoid leadership. That includes a resigning node, or its peers would
-// transfer leadership straight back.
+// diskSlow reports whether this node should avoid leadership. That includes a resigning node, and a node whose
+// records were undelivered, or its peers would transfer leadership straight back.
 func (c *Core) diskSlow() bool {
-	return c.disk.slow || c.disk.full || len(c.disk.spared) > 0 || c.now < c.disk.slowUntil || c.resigning
+	isSlow := c.disk.slow || c.now < c.disk.slowUntil
+	lacksRoom := c.disk.full || len(c.disk.spared) > 0
+	return isSlow || lacksRoom || c.resigning || c.now < c.undeliveredUntil
 }
 
 // diskRoom is called repeatedly while the disk is full, because a peer that can take over may appear later.

@@ -43,6 +43,7 @@
 //	confcommit.go    learning a committed configuration without a leader
 //	stranded.go      which groups of two voters should continue alone
 //	transfer.go      leadership transfer
+//	undelivered.go   a leader whose heartbeats arrive, and whose records do not
 //	confirm.go       ReadIndex
 //	catchup.go       a read budget for followers that are far behind
 //	insync.go        which followers lag

@@ -148,6 +148,7 @@ func (c *Core) NextWake() Time {
 // elections.
 func (c *Core) tick() {
 	c.ticks++
+	c.watchDelivery()
 	for i := len(c.lists.awake) - 1; i >= 0; i-- {
 		g := c.lists.awake[i]
 		if g.raft.role == RoleLeader {

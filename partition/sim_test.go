@@ -47,17 +47,18 @@ type sim struct {
 
 // simFaults are what may go wrong.
 type simFaults struct {
-	drop, dup float64
-	minDelay  Time
-	maxDelay  Time
-	late      Time                    // frames that are repeated come up to this much later
-	fifo      bool                    // frames of one connection keep their order
-	delay     func(from, to int) Time // of a frame, in place of minDelay to maxDelay
-	maxDisk   Time
-	cut       map[[2]int]bool     // one-way
-	tap       func(simFrame) bool // takes a frame out of the network when it says true
-	linkAt    map[[3]int]Time
-	full      func(from, to int, class Class, size int) bool // the outbox takes no more
+	drop, dup   float64
+	minDelay    Time
+	maxDelay    Time
+	late        Time                    // frames that are repeated come up to this much later
+	fifo        bool                    // frames of one connection keep their order
+	delay       func(from, to int) Time // of a frame, in place of minDelay to maxDelay
+	maxDisk     Time
+	cut         map[[2]int]bool     // one-way
+	undelivered func(from int) bool // It is the node's Config.Undelivered, for all its peers.
+	tap         func(simFrame) bool // takes a frame out of the network when it says true
+	linkAt      map[[3]int]Time
+	full        func(from, to int, class Class, size int) bool // the outbox takes no more
 }
 
 type simNode struct {
@@ -219,6 +220,7 @@ func (s *sim) boot(i int) {
 	n.core = NewCore(Config{
 		Node: n.id, Boot: n.boot, Rand: rand.New(rand.NewPCG(s.rng.Uint64(), 2)), Timing: s.timing, Limits: s.limits,
 		Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Store: n.store, Outbox: n, Unclean: true,
+		Undelivered: func(record.NodeID) bool { return s.faults.undelivered != nil && s.faults.undelivered(i) },
 		Publish: func(g record.GroupID) *Partition {
 			p := NewPartition(g)
 			s.parts[[2]int64{int64(n.id), int64(g)}] = p

@@ -119,6 +119,10 @@ func (g *group) byPreference() []record.ReplicaID {
 // returnRetry is the wait before a return that was not possible is tried again.
 const returnRetry = 5 * time.Second
 
+// leadBeforeReturn is the least time for which a node leads before it returns the leadership. After a transfer, the
+// assignment that makes the new leader the preferred one arrives within that time.
+const leadBeforeReturn = 5 * time.Second
+
 // returnLeadership transfers one group back to its preferred leader, once that node has been up for
 // Timing.CalmBeforeReturn, and has reached as many nodes as this one.
 func (c *Core) returnLeadership() {
@@ -135,7 +139,9 @@ func (c *Core) returnLeadership() {
 			continue // markAlive schedules another attempt
 		}
 		s := c.sessions[to.Node()]
-		if calm := max(s.liveSince, s.reach.lowerAt) + c.cfg.Timing.CalmBeforeReturn; calm > c.now {
+		calm := max(s.liveSince, s.reach.lowerAt) + c.cfg.Timing.CalmBeforeReturn
+		calm = max(calm, g.raft.leadSince+min(leadBeforeReturn, c.cfg.Timing.CalmBeforeReturn))
+		if calm > c.now {
 			c.next.returnLeader = min(c.next.returnLeader, calm)
 			continue
 		}

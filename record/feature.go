@@ -88,6 +88,9 @@ var UserBatches = Feature{Bit: 23, Name: "batches of users", Since: Requirements
 // DeviceChoices are what the owner has decided about devices, such as their names and alarms.
 var DeviceChoices = Feature{Bit: 24, Name: "choices for devices", Since: Requirements.Since}
 
+// ChosenLeaders are the owner's choices of the nodes that lead partitions.
+var ChosenLeaders = Feature{Bit: 25, Name: "chosen leaders", Since: "0.6"}
+
 // These features have no bit of their own. Each shares the bit of a feature that the same release introduced.
 var (
 	// EmptyCleanup lets a topic have an empty cleanup.policy.
@@ -104,6 +107,7 @@ var Features = []Feature{
 	MQTTBridges, SpreadKeys, StaleMarks, Witnesses, Recoveries, Moves, ConsumerProtocol, Transactions,
 	TransactionsV2, MQTTQueues, TrustChanges, MixedGroups,
 	Requirements, HistoryRules, UserBatches, DeviceChoices,
+	ChosenLeaders,
 }
 
 // FeatureSet is a set of features, by their bits.

@@ -378,6 +378,7 @@ func (s *Server) send(
 		s.cfg.Cluster.Append(client.Forward{
 			Topic: to.name, TopicID: to.id, Partition: b.partition, Batch: b.builder.Build(),
 			Timeout: max(time.Until(deadline), time.Millisecond), MayJoin: func() bool { return true },
+			Until: s.cfg.Cluster.Until(record.TopicPartition{Topic: to.name, Partition: b.partition}),
 			Done: func(f client.Forwarded) {
 				for i, index := range b.indexes {
 					out[index] = written{Partition: b.partition, Offset: f.BaseOffset + record.Offset(i)}

@@ -34,11 +34,18 @@ func (s *Server) records(w http.ResponseWriter, r *http.Request) {
 	} else if !ok && format != "sse" {
 		q.invalid("format", "csv, json, lines, text or sse")
 	}
+	inReach, release := s.whileInReach(r)
+	defer release()
+	finding := inReach
+	if r.Header.Get("Last-Event-ID") != "" { // A browser reconnects after a stream that ends, but not after an error.
+		finding = r.Context()
+	}
+	r = r.WithContext(inReach)
 	x := s.newExchange(w, r, rights.Read, s.answers)
 	defer x.memory.release()
 	_ = x.control.SetReadDeadline(time.Time{}) // the request is read; it may wait for longer
 	x.throttle(0)
-	lookup, cancel := context.WithTimeout(r.Context(), clusterTimeout)
+	lookup, cancel := context.WithTimeout(finding, clusterTimeout)
 	rd, err := x.newReadRequest(lookup, q, format == "sse")
 	cancel()
 	if q.err != nil {
@@ -47,7 +54,7 @@ func (s *Server) records(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		x.limited(err)
-		s.fail(w, r.PathValue("topic"), err)
+		s.fail(w, r.PathValue("topic"), withCause(inReach, err))
 		return
 	}
 	x.writeWithin(rd.wait + produceTimeout + responseTimeout)
@@ -141,7 +148,7 @@ func (rd *readRequest) refuse(w http.ResponseWriter, err error) {
 		refuse(w, http.StatusGone, "records at this place are gone, or were never there: %v; go on with ?from=earliest", err)
 		return
 	}
-	rd.s.fail(w, rd.topic, err)
+	rd.s.fail(w, rd.topic, withCause(rd.r.Context(), err))
 }
 
 // formats are the ways in which an answer can be written.

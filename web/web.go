@@ -18,6 +18,7 @@
 //	grafana.go   charts for Grafana
 //	stream.go    records out as they come
 //	follow.go    one read of the log for all that follow it
+//	sendaway.go  the end of reads on a node that is cut off
 //	cursor.go    a reader's position, valid on every node
 //	page.go      the page: page.html and page/, with nothing from elsewhere
 package web

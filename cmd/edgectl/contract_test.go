@@ -25,10 +25,13 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "node list"},
 	{command: "node describe"},
 	{command: "node remove", args: "--cancel 8"},
-	{command: "node recover"}, // needs a real node: its own test
-	{command: "node give-up"}, // needs two real clusters: test/giveup_test.go
-	{command: "pair"},         // needs the socket of a real node: test/pairing_test.go
-	{command: "join"},         // as pair
+	{command: "node recover"},    // needs a real node: its own test
+	{command: "node give-up"},    // needs two real clusters: test/giveup_test.go
+	{command: "pair"},            // needs the socket of a real node: test/pairing_test.go
+	{command: "join"},            // as pair
+	{command: "address share"},   // needs networks and keepalived: test/shared_address_test.go
+	{command: "address unshare"}, // as address share
+	{command: "address hold"},    // as address share
 	{command: "topic create", args: "t --partitions 2"},
 	{command: "topic list"},
 	{command: "topic describe", args: "t"},
@@ -192,7 +195,8 @@ func TestContract_ofEveryCommand(t *testing.T) {
 					continue
 				}
 				if c.command == "cert allow" || c.command == "cert new-authority" || c.command == "put-back" ||
-					c.command == "node give-up" || c.command == "upstream skip" || c.command == "cert require" {
+					c.command == "node give-up" || c.command == "upstream skip" || c.command == "cert require" ||
+					strings.HasPrefix(c.command, "address") {
 					continue
 				}
 				out, errOut, code := edgectl(t, c.stdin, line)

@@ -15,8 +15,18 @@ import (
 // checkAddresses shows where the running nodes send clients.
 func checkAddresses(ctx context.Context, f *findings, cl client.Admin, seen []nodeView) {
 	offers, err := nearest.List.Call(ctx, cl, struct{}{})
+	checked := askSelfChecks(ctx, cl, seen)
+	defer checkShared(f, checked)
 	for _, v := range seen {
 		if v.err != nil {
+			continue
+		}
+		i := slices.IndexFunc(checked, func(n checkedNode) bool { return n.ID == v.node.ID })
+		if i >= 0 && checked[i].AdvertiseProblem != "" {
+			what := fmt.Sprintf("advertise sends nodes and clients to %s, which is no address of this machine, "+
+				"and does not lead to it from here: %s", v.desc.Native, checked[i].AdvertiseProblem)
+			f.add(finding.Address, nodeName(v.node), verdictWarning, what,
+				"correct advertise in the settings, or take it out, and restart edged; behind NAT the address may be right")
 			continue
 		}
 		text := addressesText(v.desc.Node, offers[v.node.ID])

@@ -55,10 +55,11 @@ fixed replication has fewer replicas while fewer than three nodes are left.` + w
 
 func partitionMoveCommand() *cli.Command {
 	cmd := leaf("move", "TOPIC PARTITION", "move the replicas of a partition to other nodes", moveFlags(
-		&cli.StringFlag{Name: "to", Usage: "all `NODES` that are to hold it, with commas, the preferred leader first"},
+		&cli.StringFlag{Name: "to", Usage: "all `NODES` that are to hold it, with commas; the first one leads"},
 		&cli.StringFlag{Name: "from", Usage: "move only the replica on this `NODE`; --to then names one node"},
 	), partitionMove)
-	cmd.Description = `The new replicas are filled before the old ones are deleted.` + waitsForMoves
+	cmd.Description = `The new replicas are filled before the old ones are deleted. The first node of
+--to becomes the chosen leader, as with edgectl partition transfer.` + waitsForMoves
 	return cmd
 }
 
@@ -163,8 +164,17 @@ func partitionMove(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		return r.follow(moves, func(m wire.Move) bool { return partitionOfMove(m) == partitionOfMove(move) },
-			fmt.Sprintf("%v is on %s", partitionOfMove(move), r.names.list(move.To)))
+		// With --from the owner names no leader, but a choice moves with its replica.
+		choosesLeader := !c.Bool("dry-run") && (!c.IsSet("from") || p.ChosenLeader != 0)
+		if choosesLeader {
+			r.chooseLeader(ctx, move)
+		}
+		isOurs := func(m wire.Move) bool { return partitionOfMove(m) == partitionOfMove(move) }
+		err = r.follow(moves, isOurs, fmt.Sprintf("%v is on %s", partitionOfMove(move), r.names.list(move.To)))
+		if err == nil && choosesLeader && !c.Bool("no-wait") {
+			r.hurryLeader(move)
+		}
+		return err
 	})
 }
 

@@ -19,9 +19,7 @@ func partitionCommand() *cli.Command {
 	return group("partition", "show partitions with their leaders and replicas, and move them",
 		leaf("list", "[TOPIC…]", "list the partitions of all topics, or of the named ones", nil, partitionList),
 		leaf("describe", "TOPIC PARTITION", "show one partition", nil, partitionDescribe),
-		leaf("transfer", "TOPIC PARTITION", "let another replica lead a partition",
-			[]cli.Flag{&cli.StringFlag{Name: "to", Usage: "name or id of the `NODE` that is to lead (default: the leader chooses)"}},
-			partitionTransfer),
+		partitionTransferCommand(),
 		partitionMoveCommand(),
 		partitionMovesCommand(),
 		partitionCancelCommand(),
@@ -119,35 +117,15 @@ func noPartition(topic string, partitions int, asked int64) string {
 	return fmt.Sprintf("topic %s has no partition %d: it has %s, counted from 0", topic, asked, units.Count(partitions, "partition"))
 }
 
-func partitionTransfer(c *cli.Context) error {
-	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		md, p, err := findPartition(ctx, c, cl)
-		if err != nil {
-			return err
-		}
-		to, err := findNode(ctx, cl, c.String("to"))
-		if err != nil {
-			return err
-		}
-		topic, names := md.Topics[0].Name, namesOf(md.Nodes)
-		res, err := cl.TransferLeader(ctx, wire.TransferLeaderRequest{Topic: topic, Partition: p.Partition, To: to})
-		if err != nil {
-			return err
-		}
-		if c.Bool("json") {
-			return printJSON(c.App.Writer, res)
-		}
-		_, err = fmt.Fprintf(c.App.Writer, "%s leads %s/%d in epoch %d; before, %s led it in epoch %d\n",
-			names.of(res.Leader), topic, p.Partition, res.Epoch, names.of(p.Leader), p.Epoch)
-		return err
-	})
-}
-
 // printPartitions prints the partitions of the topics in md. It shows voters only where they are not the replicas:
-// while a partition moves.
+// while a partition moves. It shows chosen leaders only if there are any.
 func printPartitions(w io.Writer, md wire.Metadata) error {
 	names := namesOf(md.Nodes)
-	t := newTable("PARTITION", "LEADER", "EPOCH", "LOG START", "LOG END", "IN SYNC", "REPLICAS")
+	headings := []string{"PARTITION", "LEADER", "EPOCH", "LOG START", "LOG END", "IN SYNC", "REPLICAS"}
+	if slices.ContainsFunc(md.Topics, hasChosenLeader) {
+		headings = append(headings, "CHOSEN LEADER")
+	}
+	t := newTable(headings...)
 	for _, topic := range md.Topics {
 		for _, p := range topic.Partitions {
 			inSync, replicas := names.list(p.InSync), names.list(p.Replicas)
@@ -158,10 +136,22 @@ func printPartitions(w io.Writer, md wire.Metadata) error {
 				replicas += " (voters: " + names.list(p.Voters) + ")"
 			}
 			tp := record.TopicPartition{Topic: topic.Name, Partition: p.Partition}
-			t.row(tp, names.of(p.Leader), numberText(p.Epoch), numberText(p.LogStart), numberText(p.HighWatermark), inSync, replicas)
+			chosen := "-"
+			if p.ChosenLeader != 0 {
+				chosen = names.of(p.ChosenLeader)
+			}
+			cells := []any{
+				tp, names.of(p.Leader), numberText(p.Epoch), numberText(p.LogStart), numberText(p.HighWatermark),
+				inSync, replicas, chosen,
+			}
+			t.row(cells[:len(headings)]...)
 		}
 	}
 	return t.print(w)
+}
+
+func hasChosenLeader(t wire.Topic) bool {
+	return slices.ContainsFunc(t.Partitions, func(p wire.Partition) bool { return p.ChosenLeader != 0 })
 }
 
 func sameNodes(a, b []record.NodeID) bool {

@@ -145,6 +145,7 @@ func TestCommands_areThoseOfTheContract(t *testing.T) {
 	want := []string{
 		"status", "top", "doctor", "events [NODE]", "losses", "node list", "node describe [NODE]", "node rebalance", "node drain NODE",
 		"node remove NODE", "node recover", "node give-up", "pair", "join CODE [ADDRESS…]",
+		"address share ADDRESS", "address unshare", "address hold ADDRESS",
 		"topic create TOPIC", "topic list", "topic describe TOPIC", "topic alter TOPIC", "topic delete TOPIC",
 		"partition list [TOPIC…]", "partition describe TOPIC PARTITION", "partition transfer TOPIC PARTITION",
 		"partition move TOPIC PARTITION", "partition moves", "partition cancel [TOPIC] [PARTITION]",

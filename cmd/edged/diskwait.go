@@ -38,8 +38,7 @@ type diskWait struct {
 
 // retry calls runNode until its result is not that the disk takes no writes, or ctx ends.
 func (w *diskWait) retry(ctx context.Context, cfg config.Config, runNode func(context.Context) error) error {
-	disk := diskFacts{dir: cfg.DataDir, stateDirs: os.Getenv("STATE_DIRECTORY")}
-	disk.isService = disk.stateDirs != "" || os.Getenv("NOTIFY_SOCKET") != ""
+	disk := diskFacts{dir: cfg.DataDir, stateDirs: os.Getenv("STATE_DIRECTORY"), isService: isService()}
 	w.reason = ""
 	for {
 		// The file system is asked before the try too, so that a remount during the try is not misjudged.
@@ -60,6 +59,9 @@ func (w *diskWait) retry(ctx context.Context, cfg config.Config, runNode func(co
 		}
 	}
 }
+
+// isService reports whether a service manager has started this process.
+func isService() bool { return os.Getenv("STATE_DIRECTORY") != "" || os.Getenv("NOTIFY_SOCKET") != "" }
 
 func (w *diskWait) announce(cfg config.Config, reason string, cause error) {
 	w.lastTry.Store(new(time.Now()))

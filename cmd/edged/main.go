@@ -23,6 +23,7 @@ import (
 	"edged/internal/progress"
 	"edged/mdns"
 	"edged/node"
+	"edged/node/board"
 	"edged/node/config"
 
 	"github.com/urfave/cli/v2"
@@ -138,6 +139,7 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 		n, err := node.New(cfg, node.Options{
 			Logger: log, Version: version, Built: built(), Status: disk.nodeStatus, Quiet: debug.FreeOSMemory,
 			Reopen: true, Reload: settings.onRequest, LoadConfig: loadConfig, Ready: disk.ready,
+			EndWithoutDisk: isService() || board.InContainer(),
 			DataOpen: func() {
 				disk.end()
 				if err := service.Note(); err != nil {

@@ -220,7 +220,7 @@ func (p *packing) contents(arch string) files.Contents {
 	add("", 0o755, "/usr/bin/edgectl", filepath.Join(bin, "edgectl"))
 	add("", 0o644, "/usr/lib/systemd/system/edged.service", filepath.Join(systemd, "edged.service"))
 	add("", 0o644, "/usr/lib/sysusers.d/edged.conf", filepath.Join(systemd, "edged.sysusers.conf"))
-	for _, unit := range []string{"edged-backup.service", "edged-backup.timer"} {
+	for _, unit := range []string{"edged-address@.service", "edged-backup.service", "edged-backup.timer"} {
 		add("", 0o644, "/usr/lib/systemd/system/"+unit, filepath.Join(systemd, unit))
 	}
 	// The settings are no conffile. Their comments change with each release, so dpkg would ask about edited settings at
@@ -268,8 +268,9 @@ func (p *packing) pack(arch string) (string, error) {
 			".\n" +
 			"The package has the node, edged, and the tool to operate it, edgectl.",
 		Overridables: nfpm.Overridables{
-			Depends:  []string{"systemd | systemd-standalone-sysusers | systemd-sysusers"},
-			Contents: p.contents(arch),
+			Depends:    []string{"systemd | systemd-standalone-sysusers | systemd-sysusers"},
+			Recommends: []string{"keepalived"}, // for edgectl address share
+			Contents:   p.contents(arch),
 			Scripts: nfpm.Scripts{
 				PostInstall: filepath.Join(scripts, "postinst"),
 				PreRemove:   filepath.Join(scripts, "prerm"),

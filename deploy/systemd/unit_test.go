@@ -35,7 +35,7 @@ func systemd(t *testing.T, args ...string) (stdout, stderr string, err error) {
 		t.Fatal(err)
 	}
 	put("usr/lib/systemd/system/edged.service", unit, 0o644)
-	for _, name := range backupUnits {
+	for _, name := range append([]string{"edged-address@.service"}, backupUnits...) {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -59,7 +59,7 @@ func systemd(t *testing.T, args ...string) (stdout, stderr string, err error) {
 
 // An unknown key or a wrong value gives a warning and exit code 0, so the test checks stderr.
 func TestUnit_systemdHasNothingToSay(t *testing.T) {
-	out, errOut, err := systemd(t, append([]string{"verify", "--man=no"}, backupUnits...)...)
+	out, errOut, err := systemd(t, append([]string{"verify", "--man=no", "edged-address@192.168.1.20.service"}, backupUnits...)...)
 	if err != nil || out != "" || errOut != "" {
 		t.Errorf("%v\n%s%s", err, out, errOut)
 	}

@@ -204,28 +204,24 @@ func (b Native) AlterTopic(ctx context.Context, req wire.AlterTopicRequest) erro
 	})
 }
 
-// TransferLeader moves the leadership of a partition. It asks the leader, on whichever node it is.
-func (b Native) TransferLeader(ctx context.Context, req wire.TransferLeaderRequest) (wire.TransferLeaderResponse, error) {
-	srv := b.srv
+// transferAnywhere moves the leadership of a partition. It asks the leader, on whichever node it is.
+func (srv *Server) transferAnywhere(ctx context.Context, req wire.TransferLeaderRequest) (Transferred, error) {
 	at, _, err := srv.View.Locate(req.Topic, req.Partition)
 	if err != nil {
-		return wire.TransferLeaderResponse{}, err
+		return Transferred{}, err
 	}
 	if req.To != record.NoNode && srv.View.Picture().Node(req.To) == nil {
-		return wire.TransferLeaderResponse{}, fmt.Errorf("node %d: %w", req.To, record.ErrUnknownNode)
+		return Transferred{}, fmt.Errorf("node %d: %w", req.To, record.ErrUnknownNode)
 	}
 	leader, _ := srv.View.Leader(at.Partition.Group)
 	call := Transfer{Topic: req.Topic, Partition: req.Partition, To: req.To}
-	var a Transferred
 	switch leader {
 	case record.NoNode:
-		return wire.TransferLeaderResponse{}, srv.View.NoLeader(at.Partition.Group)
+		return Transferred{}, srv.View.NoLeader(at.Partition.Group)
 	case srv.View.Self():
-		a, err = srv.Transfer(ctx, call)
-	default:
-		a, err = srv.Node.Transfer(ctx, leader, call)
+		return srv.Transfer(ctx, call)
 	}
-	return wire.TransferLeaderResponse{Leader: a.Leader, Epoch: a.Epoch}, err
+	return srv.Node.Transfer(ctx, leader, call)
 }
 
 // Transfer is a request between nodes to transfer the leadership of a partition. To may be NoNode for any replica.

@@ -51,6 +51,9 @@ func (srv *Server) describeTopic(t *metadata.Topic) wire.Topic {
 			Partition: int32(i), Leader: d.Leader, Epoch: d.Epoch, LogStart: d.LogStart, HighWatermark: d.HighWatermark,
 			Replicas: d.Replicas, Voters: d.Voters, InSync: d.InSync,
 		}
+		if chosen := srv.View.Picture().ChosenLeader(part.Group); chosen != record.NoNode {
+			out.Partitions[i].ChosenLeader = chosen
+		}
 		if ConfigsInForce(t).Cleanup != metadata.CleanupDelete {
 			out.Partitions[i].KeptBytes = srv.Store.Kept(part.Group).Bytes
 			out.Partitions[i].WaitingBytes = srv.Store.Size(part.Group) - out.Partitions[i].KeptBytes

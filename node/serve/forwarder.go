@@ -10,6 +10,7 @@ import (
 
 	"edged/anywhere"
 	"edged/client"
+	"edged/internal/base/late"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/kafka"
@@ -37,6 +38,9 @@ func (srv *Server) Elsewhere(all *anywhere.Cluster, dial func(ctx context.Contex
 // would notice late: a frozen node still accepts connections.
 func (e *Elsewhere) NodeLives(node record.NodeID, lives bool) { e.links.set(node, lives) }
 
+// DeadFor returns the time since the failure detector declared a node dead, or 0 if the node is live.
+func (e *Elsewhere) DeadFor(node record.NodeID) time.Duration { return e.links.deadFor(node) }
+
 // Renew closes all connections to other nodes. They are dialed again on demand.
 func (e *Elsewhere) Renew() { e.links.closeAll() }
 
@@ -57,9 +61,14 @@ func (e *Elsewhere) Produce(req kafka.ProduceRequest, done func(kafka.ProduceRes
 		acks = client.AcksNone
 	}
 	timeout := time.Duration(req.TimeoutMs) * time.Millisecond
+	until := e.router.Until(record.TopicPartition{Topic: req.Topic, Partition: req.Partition})
 	e.router.Append(client.Forward{
 		Topic: req.Topic, Partition: req.Partition, Batch: req.Batch, Acks: acks, MayJoin: req.MayJoin, Timeout: timeout - timeout/responseShare,
+		Until: until,
 		Done: func(f client.Forwarded) {
+			if unwritten := errors.Is(f.Err, context.DeadlineExceeded); unwritten && until.Err() != nil {
+				f.Err = context.Cause(until) // After a timeout the client would not look for another node.
+			}
 			if errors.Is(f.Err, client.ErrClosed) {
 				f.Err = record.ErrShuttingDown
 			}
@@ -140,7 +149,12 @@ func (e *Elsewhere) connect(ctx context.Context, id record.NodeID, addr string) 
 	}
 	stop()
 	c.Conn = nc
-	context.AfterFunc(c.ctx, func() { _ = nc.Close() })
+	context.AfterFunc(c.ctx, func() {
+		if !e.links.live(id) {
+			late.DropUnsent(nc) // The client may have sent the same records through another node by then.
+		}
+		_ = nc.Close()
+	})
 	return c, nil
 }
 
@@ -212,15 +226,21 @@ func (r *links) live(node record.NodeID) bool {
 	return r.deadSince[node].IsZero()
 }
 
-// lost reports whether a node has been dead, or without a verdict since the start, for atLeast.
-func (r *links) lost(node record.NodeID, atLeast time.Duration) bool {
+// firstConnectTime is how long after its start this node waits for another node before that counts as dead.
+const firstConnectTime = time.Second
+
+// deadFor returns for how long a node has been dead, or 0 if it is live.
+func (r *links) deadFor(node record.NodeID) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	since, heard := r.deadSince[node]
 	if !heard {
-		since = r.started
+		since = r.started.Add(firstConnectTime)
 	}
-	return !since.IsZero() && time.Since(since) >= atLeast
+	if since.IsZero() {
+		return 0
+	}
+	return max(time.Since(since), time.Nanosecond)
 }
 
 // Close closes the connection and removes it from links.

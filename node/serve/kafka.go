@@ -29,8 +29,10 @@ func (b kafkaBroker) Cluster(at kafka.Listener) kafka.Cluster {
 		c.ID = self.Cluster.String()
 	}
 	up := srv.View.Up()
+	// Clients forget the brokers that an answer leaves out, and would then have only this node to ask.
+	mayBeCutOff := !srv.View.MayElect(record.MetadataGroup)
 	for _, node := range srv.View.Picture().NodesSorted() {
-		if !up[node.ID] {
+		if !up[node.ID] && !mayBeCutOff {
 			continue
 		}
 		listeners := node.KafkaAddr

@@ -236,9 +236,10 @@ func (srv *Server) tryLogStart(ctx context.Context, part *partition.Partition, t
 	}
 }
 
-// TransferLeader hands the leadership of a partition to a node.
+// TransferLeader hands the leadership of a partition to a node. It stores no choice, because Kafka's clients name
+// only the preferred leader.
 func (b kafkaBroker) TransferLeader(ctx context.Context, topic string, number int32, to record.NodeID) error {
-	a, err := Native(b).TransferLeader(ctx, wire.TransferLeaderRequest{Topic: topic, Partition: number, To: to})
+	a, err := b.srv.transferAnywhere(ctx, wire.TransferLeaderRequest{Topic: topic, Partition: number, To: to})
 	if err == nil && a.Leader != to {
 		err = fmt.Errorf("node %d leads now: %w", a.Leader, record.ErrInterrupted)
 	}

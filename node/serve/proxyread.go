@@ -70,10 +70,23 @@ func (r *proxyReader) local() *partition.Partition {
 // have elected another leader.
 func (r *proxyReader) Leader() record.NodeID {
 	leader, _ := r.e.srv.View.Leader(r.at.Partition.Group)
-	if part := r.local(); !r.e.links.live(leader) || leader == r.e.srv.View.Self() && (part == nil || r.e.lostMajority(part.View().Voters, 0)) {
+	part := r.local()
+	isSelf := leader == r.e.srv.View.Self()
+	if !r.e.links.live(leader) || (isSelf && (part == nil || r.e.lostMajority(part.View().Voters))) {
 		return record.NoNode
 	}
 	return leader
+}
+
+// lostMajority reports whether half or more of the voters are dead.
+func (e *Elsewhere) lostMajority(voters []record.ReplicaID) bool {
+	lost := 0
+	for _, v := range voters {
+		if v.Node() != e.srv.View.Self() && e.DeadFor(v.Node()) > 0 {
+			lost++
+		}
+	}
+	return lost > 0 && 2*lost >= len(voters)
 }
 
 // OnlyStable announces a client that reads committed. Begin then gets the stable offset.

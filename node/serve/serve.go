@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"time"
 
+	"edged/internal/cluster/verdict"
 	"edged/internal/history/truetime"
 	"edged/internal/progress"
 	"edged/metadata"
@@ -69,6 +70,8 @@ type Config struct {
 	// Stamps notes the times of append that a clock gives before it is set, and Times corrects them. Both may be nil.
 	Stamps *truetime.Journal
 	Times  *truetime.Table
+	// Verdict, if set, returns whether the node can serve. It must not block.
+	Verdict func() verdict.Verdict
 	// Full, if set, reports whether the disk of a node is known to be full.
 	Full func(record.NodeID) bool
 	// Limited, if set, records that a client met a limit. It must not block.

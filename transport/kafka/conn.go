@@ -56,10 +56,12 @@ type conn struct {
 	}
 	at Listener
 	access
-	relayed bool // another node passes on the requests of its client
+	relayed bool        // another node passes on the requests of its client
+	leaving atomic.Bool // The client is being sent away; see sendaway.go.
 	// proxying is set if the client uses the whole cluster through this node. relays are its connections to other
 	// nodes. The running request owns them.
 	proxying    bool
+	wantsProxy  atomic.Bool // proxying follows it; see proxy_switch.go
 	relays      relays
 	names       atomic.Pointer[leaderNames] // the leaders that a proxied client was last given
 	who         atomic.Pointer[string]      // names a proxied client to other nodes, from its first request on
@@ -195,6 +197,9 @@ func (c *conn) readLoop() error {
 	for {
 		size, err := c.readLength(r)
 		if err != nil {
+			return err
+		}
+		if err := c.followWantsProxy(); err != nil {
 			return err
 		}
 		q := &call{conn: c, size: size, resumed: arrivals.Note()}
@@ -354,7 +359,7 @@ func (c *conn) awaitBody(r *bufio.Reader, size int32) error {
 func (c *conn) await(q *call) error {
 	for {
 		c.mu.Lock()
-		if c.s.draining.Load() { // Under mu, so that Drain sees each request that has passed.
+		if c.s.draining.Load() || c.leaving.Load() { // Under mu, so that Drain sees each request that has passed.
 			c.mu.Unlock()
 			return errDraining
 		}

@@ -39,7 +39,7 @@ type Elsewhere interface {
 
 // Router is an Elsewhere that knows when its node cannot serve clients.
 type Router interface {
-	// Unfit reports whether the node cannot follow the cluster.
+	// Unfit reports whether the node cannot serve, and its clients should try the other nodes.
 	Unfit() bool
 	// Detours returns the nodes to which clients of a listener are sent.
 	Detours(at Listener) Detours

@@ -8,20 +8,18 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/access/introduce"
 	"edged/record"
-	"edged/rights"
 	"edged/transport"
 )
 
 // RelayMagic begins a connection on which another node passes on requests of one of its clients. After it
-// comes who the client is, with its length in one byte in front; then Kafka's protocol. Only nodes may send it.
+// comes who the client is, as package introduce writes it; then Kafka's protocol. Only nodes may send it.
 const RelayMagic = "EDGK"
 
 const (
@@ -40,20 +38,16 @@ var errRelayed = errors.New("another node was lost while it worked on the reques
 // not lead returns an error.
 func (s *Server) RelayHandler() transport.Handler {
 	return func(nc net.Conn) {
-		var head [len(RelayMagic) + 1]byte
 		_ = nc.SetReadDeadline(time.Now().Add(relayConnectTimeout))
-		_, err := io.ReadFull(nc, head[:])
-		from := make([]byte, head[len(RelayMagic)])
-		if err == nil {
-			_, err = io.ReadFull(nc, from)
-		}
+		client, err := introduce.Read(nc)
 		if err != nil {
 			_ = nc.Close()
 			return
 		}
 		c := newConn(s, nc, "")
 		c.relayed = true
-		c.at.Remote, c.Who = parseIntroduction(string(from))
+		c.at.Remote = client.Addr
+		c.Who = client.Who
 		s.serve(c)
 	}
 }
@@ -101,8 +95,7 @@ func (c *conn) relayTo(ctx context.Context, node record.NodeID) (*relay, error) 
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", errRelayed, err)
 	}
-	from := c.introduction()
-	if _, err := nc.Write(append([]byte(RelayMagic), append([]byte{byte(len(from))}, from...)...)); err != nil {
+	if err := introduce.Write(nc, RelayMagic, introduce.Client{Addr: c.at.Remote, Who: c.Who}); err != nil {
 		_ = nc.Close()
 		return nil, fmt.Errorf("%w: %v", errRelayed, err)
 	}
@@ -119,30 +112,6 @@ func (c *conn) closeRelays() {
 		_ = r.nc.Close()
 	}
 	c.relays.all = nil
-}
-
-// introduction says who the client is: its address and, if it has signed in, how, with which key, and its name.
-func (c *conn) introduction() string {
-	text := c.at.Remote[:min(len(c.at.Remote), 64)]
-	if c.Who.By != rights.Nothing && len(c.Who.Name) <= 128 {
-		text += fmt.Sprintf("\n%d %d %s", c.Who.By, c.Who.Key, c.Who.Name)
-	}
-	return text
-}
-
-// parseIntroduction reads an introduction.
-func parseIntroduction(text string) (remote string, who rights.Who) {
-	remote, rest, ok := strings.Cut(text, "\n")
-	parts := strings.SplitN(rest, " ", 3)
-	if !ok || len(parts) != 3 {
-		return remote, who
-	}
-	by, err := strconv.ParseUint(parts[0], 10, 8)
-	key, err2 := strconv.ParseUint(parts[1], 10, 64)
-	if err == nil && err2 == nil {
-		who = rights.Who{Name: parts[2], By: rights.Proof(by), Key: key}
-	}
-	return remote, who
 }
 
 // forward sends a request to a node as it is and returns the answer without its length. A relay that broke is

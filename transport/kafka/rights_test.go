@@ -284,18 +284,6 @@ func TestSASL_aRemovedUserIsOut(t *testing.T) {
 	}
 }
 
-// What a relay says of a client is read as it was written.
-func TestRelay_introducesTheClient(t *testing.T) {
-	b := start(t)
-	for _, who := range []rights.Who{{}, {Name: "ann of x", By: rights.Password, Key: 1 << 63}, {Name: "b\nc", By: rights.Certificate}} {
-		c := &conn{s: b.server, at: Listener{Remote: "[fe80::1%eth0]:50000"}}
-		c.Who = who
-		if remote, got := parseIntroduction(c.introduction()); remote != c.at.Remote || got != who {
-			t.Errorf("%+v became %q, %+v", who, remote, got)
-		}
-	}
-}
-
 // ACLs and users are managed by Kafka's own requests.
 func TestACLs_byAdminClients(t *testing.T) {
 	b := start(t)

@@ -194,7 +194,8 @@ func (s *Server) Handler(listener string) transport.Handler {
 func (s *Server) ProxyHandler(listener string) transport.Handler {
 	return func(nc net.Conn) {
 		c := newConn(s, nc, listener)
-		c.proxying, c.broker = true, guard{proxy{s.cfg.Broker, c}, c}
+		c.wantsProxy.Store(true)
+		c.setProxying(true)
 		s.serve(c)
 	}
 }

@@ -157,7 +157,8 @@ func (q *call) findStickyBroker() *leaderNames {
 		err   error
 	}
 	client := q.client()
-	n := &leaderNames{stickyBroker: q.conn.broker.Cluster(q.conn.at).Self, unrelayed: map[record.NodeID]bool{}}
+	cluster := q.conn.s.cfg.Broker.Cluster(q.conn.at) // It lacks the nodes that have no address for the client.
+	n := &leaderNames{stickyBroker: cluster.Self, unrelayed: map[record.NodeID]bool{}}
 	if r, ok := q.conn.s.cfg.Elsewhere.(Router); ok {
 		n.detours = r.Detours(q.conn.at)
 	}
@@ -176,7 +177,7 @@ func (q *call) findStickyBroker() *leaderNames {
 		a := <-answers
 		if errors.Is(a.err, record.ErrUnsupported) {
 			n.unrelayed[a.node] = true
-		} else if a.err == nil && a.since.Before(first) {
+		} else if _, listed := cluster.endpoint(a.node); listed && a.err == nil && a.since.Before(first) {
 			n.stickyBroker, n.redirected, first = a.node, true, a.since
 		}
 	}

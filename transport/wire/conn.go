@@ -42,8 +42,9 @@ type conn struct {
 	writeLock chan struct{} // a mutex of capacity 1, held while writing to nc
 	ctx       context.Context
 	cancel    context.CancelFunc
-	greeted   bool // reader only
-	node      bool // reader only: the client is a node; see isNode
+	greeted   bool     // reader only
+	far       net.Conn // reader only: the node that the connection is relayed to, or nil
+	node      bool     // reader only: the client is a node; see isNode
 	who       atomic.Pointer[rights.Who]
 	signing   sync.WaitGroup      // a message of SCRAM has no answer yet; the reader waits before it starts anything else
 	scram     *login.Conversation // while the client signs in; of signing
@@ -195,6 +196,9 @@ func (c *conn) readLoop() error {
 		c.s.metrics.bytesIn.Add(int64(size) + lengthSize)
 		if err := c.dispatch(frame, held, r.Buffered() == 0); err != nil {
 			return err
+		}
+		if c.far != nil {
+			return c.copyRelayed(r)
 		}
 	}
 }

@@ -70,6 +70,7 @@ func (m *Partition) walk(w *walker) {
 	list(w, &m.InSync, func(n *record.NodeID) { num(w, n) })
 	num(w, &m.KeptBytes)
 	num(w, &m.WaitingBytes)
+	num(w, &m.ChosenLeader)
 }
 
 func (m *ProduceRequest) walk(w *walker) {
@@ -179,6 +180,8 @@ func (m *TransferLeaderRequest) walk(w *walker) {
 func (m *TransferLeaderResponse) walk(w *walker) {
 	num(w, &m.Leader)
 	num(w, &m.Epoch)
+	w.boolean(&m.Chosen)
+	w.str(&m.Problem)
 }
 
 func (m *LeaderHistoryRequest) walk(w *walker) {

@@ -21,6 +21,7 @@ const (
 	APIOffsets        API = 4
 	APIProducerID     API = 5
 	APISignIn         API = 6
+	APIRelay          API = 7
 	APICreateTopic    API = 16
 	APIDeleteTopic    API = 17
 	APIAlterTopic     API = 18
@@ -157,6 +158,8 @@ type Partition struct {
 	// Of a compacted topic, as the asked node has it: what compaction left, and what waits for it.
 	KeptBytes    int64 `json:"kept_bytes,omitempty"`
 	WaitingBytes int64 `json:"waiting_bytes,omitempty"`
+	// ChosenLeader is the node that the owner has chosen to lead, or 0. It leads whenever it can.
+	ChosenLeader record.NodeID `json:"chosen_leader,omitempty"`
 }
 
 // ProduceRequest appends one batch. Batch aliases the frame it came in.
@@ -305,6 +308,10 @@ type TransferLeaderRequest struct {
 type TransferLeaderResponse struct {
 	Leader record.NodeID `json:"leader"`
 	Epoch  record.Epoch  `json:"epoch"`
+	// Chosen is true if the cluster has stored the leader as the owner's choice. Otherwise leadership goes back to the
+	// preferred leader, and Problem says why, unless the node is older.
+	Chosen  bool   `json:"chosen,omitempty"`
+	Problem string `json:"problem,omitempty"`
 }
 
 // LeaderHistoryRequest asks what this node knows of past leader changes, newest first.

@@ -9,7 +9,8 @@ import (
 // readdress gives the nodes in an answer their addresses for this client; see Config.Readdress. The handler has made
 // the body for this answer alone, but an error may be shared.
 func (c *conn) readdress(a answer) answer {
-	if c.s.cfg.Readdress == nil || c.saysNode.Load() {
+	_, isRelayed := c.nc.(relayedConn) // This node cannot tell on which network such a client is.
+	if c.s.cfg.Readdress == nil || c.saysNode.Load() || isRelayed {
 		return a
 	}
 	if a.err != nil {

@@ -68,6 +68,9 @@ type Config struct {
 	// Readdress, if set, returns a node with the addresses at which the client of a connection reaches it. It is called
 	// for metadata and redirects, unless the client is a node. An empty address stays empty. It must not block.
 	Readdress func(net.Conn, Node) Node
+	// Relay, if set, connects with HandleRelayed of the node that has a native address, or returns ErrRelayToSelf. It
+	// must refuse any address that is not a node's.
+	Relay func(ctx context.Context, addr string) (net.Conn, error)
 	// MaxFrame bounds a frame in bytes, both ways. Taken as 2*FrameSlack or MaxFrameLimit if it is outside of those.
 	MaxFrame int32
 	// LargestBatch, if set, returns the max.message.bytes of a topic. A frame with one batch may then exceed MaxFrame: a

@@ -6,6 +6,7 @@ func table() []anyRow {
 	return []anyRow{
 		handshake(APIHello, "hello", (*request).hello),
 		handshake(APISignIn, "sign_in", func(q *request) { q.c.signing.Go(q.signIn) }),
+		&row{api: APIRelay, name: "relay", start: (*request).relay}, // The other node checks the rights.
 
 		direct(APIProduce, "produce", mayProduce, (*request).produce),
 		direct(APIFetch, "fetch", mayFetch, (*request).fetch),

@@ -12,6 +12,7 @@ const (
 	Address         Code = "address"          // The advertised address or a listener's is not there yet.
 	Alone           Code = "alone"            // The node misses the nodes that it expects.
 	BridgeSettings  Code = "bridge_settings"  // The settings of a bridge differ between nodes.
+	CannotServe     Code = "cannot_serve"     // The network keeps the node from a majority.
 	Certificate     Code = "certificate"      // A certificate or a secret cannot be used, now or soon.
 	ClientLimit     Code = "client_limit"     // A client has met a limit.
 	Clone           Code = "clone"            // Another process has run under the identity of the node.

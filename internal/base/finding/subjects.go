@@ -6,7 +6,7 @@ import "edged/internal/base/subject"
 // names. The findings of a code that is not listed here may name anything.
 func (c Code) Subjects() (about *subject.Set, summary string) {
 	switch c {
-	case Address, Alone, Certificate, Clone, DiskFull, DiskLostWrites, DiskStalled, DiskVolatile,
+	case Address, Alone, CannotServe, Certificate, Clone, DiskFull, DiskLostWrites, DiskStalled, DiskVolatile,
 		ForeignCluster, Gossip, Lockout, NoEffect, Outdated, PeerRefused, StorageFailed:
 		return subject.None(), ""
 	case BridgeSettings:

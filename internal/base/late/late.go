@@ -28,6 +28,8 @@ type State struct {
 	SinceSent    time.Duration // since this side last sent data, or since the handshake
 	SinceArrived time.Duration // since data last arrived, whether it is read or not
 	RoundTrip    time.Duration // the shortest one
+	// Retransmits counts the timeouts in a row after which the oldest unacknowledged bytes were sent again.
+	Retransmits int
 }
 
 // Wrapper is a connection on top of another one.
@@ -75,6 +77,14 @@ func StateOf(nc net.Conn) (s State) {
 		control(nc, func(fd uintptr) { s = socketState(fd) })
 	}
 	return s
+}
+
+// DropUnsent makes the close of a connection discard what the peer has not acknowledged. Otherwise the kernel would
+// deliver those bytes when the link is back, long after the sender has given up on them.
+func DropUnsent(nc net.Conn) {
+	if tcp, ok := innermost(nc).(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // It fails only after a close.
+	}
 }
 
 // Arrivals finds the gaps between the requests of a connection. It belongs to the reader.

@@ -25,6 +25,7 @@ func socketState(fd uintptr) State {
 		SinceSent:    time.Duration(info.Last_data_sent) * time.Millisecond,
 		SinceArrived: time.Duration(info.Last_data_recv) * time.Millisecond,
 		RoundTrip:    time.Duration(max(min(info.Min_rtt, info.Rtt), 1)) * time.Microsecond,
+		Retransmits:  int(info.Retransmits),
 	}
 }
 

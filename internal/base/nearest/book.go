@@ -147,21 +147,54 @@ type Target struct {
 
 // AddrFor returns the host:port at which a client finds a listener.
 func (b *Book) AddrFor(client Client, target Target) string {
-	b.mu.Lock()
-	own := b.own
-	offer := b.others[target.Node].Offer
-	b.mu.Unlock()
-	if target.Self {
-		offer = own
-	}
+	offer, own := b.offerOf(target)
 	_, port, err := net.SplitHostPort(target.Registered)
 	if err != nil || !slices.Contains(offer.Listeners, target.Listener) {
 		return target.Registered
 	}
 	node := Node{Self: target.Self, Registered: ipOf(target.Registered), Addresses: offer.Addresses}
-	ip, ok := Choose(client, own.Addresses, node)
+	ip, ok := Choose(client, own, node)
 	if !ok {
 		return target.Registered
 	}
 	return net.JoinHostPort(ip.String(), port)
+}
+
+// offerOf returns the offer of a target, and the addresses of this node.
+func (b *Book) offerOf(target Target) (_ Offer, own []Address) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if target.Self {
+		return b.own, b.own.Addresses
+	}
+	return b.others[target.Node].Offer, b.own.Addresses
+}
+
+// IsOutOfReach reports whether another node has told its addresses, and none of them is for a client. ownRegistered is
+// the registered IP address of this node. A client that has come to that address, or is on this machine, reaches the
+// registered addresses of other nodes as this node does, if they exist.
+func (b *Book) IsOutOfReach(client Client, ownRegistered string, target Target) bool {
+	offer, own := b.offerOf(target)
+	if !slices.Contains(offer.Listeners, target.Listener) || !isUsable(client.Local) {
+		return false
+	}
+	node := Node{Registered: ipOf(target.Registered), Addresses: offer.Addresses}
+	if _, ok := Choose(client, own, node); ok {
+		return false
+	}
+	cameAsNodesDo := entryOf(client.Local, own).Prefix.Addr().String() == ownRegistered
+	isRegisteredGone := isUsable(node.Registered) && !has(offer.Addresses, node.Registered)
+	return !cameAsNodesDo || isRegisteredGone
+}
+
+// IsAddrOf reports whether a host:port is one at which clients may have been sent to a listener.
+func (b *Book) IsAddrOf(target Target, addr string) bool {
+	if addr == target.Registered {
+		return true
+	}
+	offer, _ := b.offerOf(target)
+	_, port, _ := net.SplitHostPort(target.Registered) // After an error no address matches.
+	return slices.ContainsFunc(offer.Addresses, func(a Address) bool {
+		return addr == net.JoinHostPort(a.Prefix.Addr().String(), port)
+	})
 }

@@ -9,7 +9,8 @@
 //
 // A client connects to 10.8.0.2. pi1 names itself 10.8.0.2, because that address has just worked, and names pi2
 // 10.8.0.3. A client that connects to 192.168.1.21 gets 192.168.1.21 and 192.168.1.22. A node without an address on the
-// client's network, or of a release that tells none, keeps its registered address.
+// client's network, or of a release that tells none, keeps its registered address. [Book.IsOutOfReach] says when a
+// client cannot be expected to reach that.
 //
 // [Choose] decides, and is pure. A [Book] holds the addresses that the nodes have told each other.
 package nearest
@@ -39,6 +40,8 @@ type Client struct {
 	Local, Remote netip.Addr
 	// ChecksCertificate is true if the client may refuse a certificate that lacks the address.
 	ChecksCertificate bool
+	// ForgetsEntry is true if the client uses only the addresses that it is given, as Kafka's clients do.
+	ForgetsEntry bool
 }
 
 // ClientAt returns the client of a connection whose ends are given as ip:port.
@@ -64,9 +67,10 @@ type Node struct {
 // is false, the node keeps its registered address.
 func Choose(client Client, own []Address, node Node) (_ netip.Addr, ok bool) {
 	if client.Local.IsLoopback() {
-		// A forwarder on this machine may have brought the client from elsewhere, so loopback is the last resort.
-		lost := node.Self && node.Registered.IsValid() && !has(own, node.Registered)
-		return client.Local, lost
+		// A client that would not come back to loopback by itself stays there, so that it depends on no network. For any
+		// other client loopback is the last resort, because a forwarder on this machine may have brought it from elsewhere.
+		lost := node.Registered.IsValid() && !has(own, node.Registered)
+		return client.Local, node.Self && (lost || client.ForgetsEntry)
 	}
 	if !isUsable(client.Local) {
 		return netip.Addr{}, false

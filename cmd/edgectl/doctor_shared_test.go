@@ -1,0 +1,47 @@
+package main
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"edged/internal/base/nearest"
+	"edged/transport/wire"
+)
+
+func TestCheckShared(t *testing.T) {
+	addr := netip.MustParseAddr("192.168.1.20")
+	holds := nearest.Checked{Shared: addr, HoldsShared: true}
+	standsBy := nearest.Checked{Shared: addr}
+	for _, c := range []struct {
+		pi1, pi2 nearest.Checked
+		want     []string
+	}{
+		{nearest.Checked{}, nearest.Checked{}, nil},
+		{standsBy, holds, []string{"ok: pi2 holds 192.168.1.20; these nodes take part: pi1, pi2"}},
+		{standsBy, standsBy, []string{"failure: no node that answers holds 192.168.1.20"}},
+		{holds, holds, []string{"failure: pi1, pi2 all hold 192.168.1.20"}},
+		{holds, nearest.Checked{}, []string{
+			"ok: pi1 holds 192.168.1.20; these nodes take part: pi1", "warning: this node cannot take over 192.168.1.20",
+		}},
+		{holds, nearest.Checked{Shared: addr, SharedUncertified: true, ClosedAtShared: []string{"http-addr"}}, []string{
+			"warning: http-addr does not listen at 192.168.1.20",
+			"warning: the node's certificate does not name 192.168.1.20",
+			"ok: pi1 holds 192.168.1.20; these nodes take part: pi1, pi2",
+		}},
+	} {
+		var f findings
+		checkShared(&f, []checkedNode{
+			{wire.Node{ID: 1, Name: "pi1"}, c.pi1},
+			{wire.Node{ID: 2, Name: "pi2"}, c.pi2},
+			{Node: wire.Node{ID: 3, Name: "router", Witness: true}},
+		})
+		var got []string
+		for _, x := range f.all {
+			got = append(got, string(x.Severity)+": "+x.What)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}

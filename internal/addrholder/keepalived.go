@@ -1,0 +1,74 @@
+package addrholder
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+)
+
+// configText has the path of the rank's file, the interface, the router id and the address. With advert_int 0.5 the
+// address leaves an unplugged node after 1.7 s. It is a /32, because a node does not advertise such an address.
+const configText = `global_defs {
+	vrrp_version 3
+	vrrp_garp_master_delay 0
+}
+track_file rank {
+	file "%s"
+	weight 1
+}
+vrrp_instance edged {
+	interface %s
+	virtual_router_id %d
+	state BACKUP
+	priority 100
+	advert_int 0.5
+	virtual_ipaddress {
+		%s/32
+	}
+	track_file {
+		rank
+	}
+}
+`
+
+// Program returns the path of keepalived. The $PATH of sudo and of services may lack its directory.
+func Program() (string, error) {
+	for _, name := range []string{"keepalived", "/usr/sbin/keepalived"} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path, nil
+		}
+	}
+	return "", fmt.Errorf("keepalived is not installed; type: sudo apt install keepalived: %w", exec.ErrNotFound)
+}
+
+// files is a private directory with the files of one keepalived.
+type files string
+
+func (f files) path(name string) string { return filepath.Join(string(f), name) }
+
+// setRank replaces the file that keepalived watches.
+func (f files) setRank(r rank) error {
+	if err := os.WriteFile(f.path("rank.new"), fmt.Appendf(nil, "%d\n", r), 0o600); err != nil {
+		return err
+	}
+	return os.Rename(f.path("rank.new"), f.path("rank"))
+}
+
+// prepare writes the configuration, and returns the arguments of keepalived. The machine starts without a rank.
+func (f files) prepare(interfaceName string, addr netip.Addr) ([]string, error) {
+	if err := f.setRank(rankNone); err != nil {
+		return nil, err
+	}
+	// All nodes arrive at the same router id, and two clusters of one network at different ones.
+	routerID := max(addr.As4()[3], 1)
+	config := fmt.Appendf(nil, configText, f.path("rank"), interfaceName, routerID, addr)
+	if err := os.WriteFile(f.path("keepalived.conf"), config, 0o600); err != nil {
+		return nil, err
+	}
+	return []string{
+		"--dont-fork", "--dont-respawn", "--log-console", "--no-syslog", "--vrrp", "--use-file", f.path("keepalived.conf"),
+		"--pid", f.path("keepalived.pid"), "--vrrp_pid", f.path("vrrp.pid"),
+	}, nil
+}

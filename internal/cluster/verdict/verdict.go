@@ -1,0 +1,119 @@
+// Package verdict decides whether a node can serve clients. It is pure.
+//
+// A node that cannot serve is not ready, reports a finding, and sends its clients to other nodes. The verdict rests on
+// facts about the whole node. A partition without a leader, an election and a full disk are not such facts.
+package verdict
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"edged/record"
+)
+
+const (
+	// CutOffAfter is how long a node must have been declared dead before it counts as out of reach. A reconnect and an
+	// election take less.
+	CutOffAfter = 2 * time.Second
+	// StalledAfter is how long one commit to the disk may take.
+	StalledAfter = 3 * time.Second
+)
+
+// Cause says why a node cannot serve.
+type Cause uint8
+
+// The causes. If several hold, the verdict names the first.
+const (
+	None        Cause = iota // The node can serve.
+	DiskFailed               // The store takes no more writes.
+	DiskStalled              // A commit to the disk does not return.
+	CutOff                   // The node reaches no majority.
+	Undelivered              // Heartbeats reach a majority, but records do not, so nothing is committed.
+)
+
+// Link is what a node knows of its connection with another node.
+type Link struct {
+	// DeadFor is the time since the failure detector declared the other node dead. It is 0 for a live node.
+	DeadFor time.Duration
+	// Undelivered is true while the network drops the records for that node.
+	Undelivered bool
+}
+
+// Facts is what a node knows of itself.
+type Facts struct {
+	// Failure is the error that has stopped the store, or nil.
+	Failure error
+	// CommitPending is the age of the oldest write that the disk has not finished.
+	CommitPending time.Duration
+	// Voters has one entry for each voter of the cluster's metadata. The entry of the node itself is zero.
+	Voters []Link
+}
+
+// Verdict is the result of the facts. Err is nil if the node can serve.
+type Verdict struct {
+	Cause Cause
+	Err   error
+}
+
+// OfDisk reports whether the cause is the node's disk. Such a node can still forward records to other nodes.
+func (v Verdict) OfDisk() bool { return v.Cause == DiskFailed || v.Cause == DiskStalled }
+
+// OfNetwork reports whether the cause is the network. Such a node cannot forward records either.
+func (v Verdict) OfNetwork() bool { return v.Cause == CutOff || v.Cause == Undelivered }
+
+// Of returns the verdict.
+func Of(f Facts) Verdict {
+	switch {
+	case f.Failure != nil:
+		return Verdict{DiskFailed, fmt.Errorf("storage failed: %w", f.Failure)}
+	case f.CommitPending > StalledAfter:
+		waited := f.CommitPending.Round(time.Second)
+		return Verdict{DiskStalled, fmt.Errorf("the disk has not answered for %v: %w", waited, record.ErrBusy)}
+	}
+	return OfLinks(f.Voters)
+}
+
+// OfLinks returns the verdict that the links to the voters of one Raft group give. A group without known voters has
+// no cause.
+func OfLinks(voters []Link) Verdict {
+	reached := 0
+	delivered := 0
+	for _, link := range voters {
+		if link.DeadFor >= CutOffAfter {
+			continue
+		}
+		reached++
+		if !link.Undelivered {
+			delivered++
+		}
+	}
+	majority := len(voters)/2 + 1
+	switch {
+	case len(voters) == 0:
+		return Verdict{}
+	case reached < majority:
+		return Verdict{CutOff, noLeader("it reaches %d of the %d nodes that vote, and needs %d", reached, len(voters), majority)}
+	case delivered < majority:
+		const text = "its heartbeats reach the other nodes, but its records reach only %d of the %d that vote, and need %d"
+		return Verdict{Undelivered, noLeader(text, delivered, len(voters), majority)}
+	}
+	return Verdict{}
+}
+
+// noLeader returns an error after which every client looks for the leader again.
+func noLeader(format string, has, voters, needs int) error {
+	text := "this node cannot serve: " + fmt.Sprintf(format, has, voters, needs)
+	return &record.Error{Code: record.ErrNoLeader.Code, Message: text, Retriable: true}
+}
+
+// IsSettled reports whether the links give no cause, and will give none by the passing of time alone.
+func IsSettled(voters []Link) bool {
+	later := slices.Clone(voters)
+	for i, link := range later {
+		if link.DeadFor > 0 {
+			later[i].DeadFor = CutOffAfter
+		}
+	}
+	return OfLinks(later).Cause == None
+}

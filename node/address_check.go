@@ -1,0 +1,79 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"edged/internal/base/nearest"
+	"edged/transport/wire"
+)
+
+// selfProbeTimeout bounds the connection of a node with its own advertised address.
+const selfProbeTimeout = 2 * time.Second
+
+// checkAddresses answers nearest.Check.
+func (n *Node) checkAddresses(ctx context.Context, _ struct{}) (nearest.Checked, error) {
+	own, err := machineAddresses()
+	if err != nil {
+		return nearest.Checked{}, fmt.Errorf("reading the addresses of this machine: %w", err)
+	}
+	isOwn := func(ip netip.Addr) bool {
+		return slices.ContainsFunc(own, func(a nearest.Address) bool { return a.Prefix.Addr() == ip })
+	}
+
+	checked := nearest.Checked{Shared: n.shared.get()}
+	if checked.Shared.IsValid() {
+		keys := n.ports.trust.Keys()
+		checked.ClosedAtShared = n.closedAtShared()
+		checked.HoldsShared = isOwn(checked.Shared)
+		checked.SharedUncertified = keys != nil && keys.Covers(checked.Shared.String()) != nil
+	}
+	advertised, _ := netip.ParseAddr(n.advertised.Load().IP) // After an error the probe decides.
+	if n.cfg.Advertise != "" && !advertised.IsLoopback() && !isOwn(advertised) {
+		if err := n.probeSelf(ctx); err != nil {
+			checked.AdvertiseProblem = inLine(err)
+		}
+	}
+	return checked, nil
+}
+
+// probeSelf returns an error unless the advertised address leads to this node, as it may through NAT.
+func (n *Node) probeSelf(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, selfProbeTimeout)
+	defer cancel()
+	nc, err := n.ports.trust.DialNode(ctx, n.reachable(n.ports.native.Addr()))
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { _ = nc.Close() })
+	info, err := exchangeHello(nc)
+	if err == nil && info.Node != n.view.Self() {
+		err = fmt.Errorf("%s answers there", n.view.NodeText(info.Node))
+	}
+	return err
+}
+
+func exchangeHello(nc net.Conn) (info wire.HelloInfo, _ error) {
+	request, err := wire.EncodeRequest(wire.APIHello, 1, &wire.HelloRequest{Client: "a check of the advertised address"})
+	if err != nil {
+		return info, err
+	}
+	if _, err := request.Pieces.WriteTo(nc); err != nil {
+		return info, err
+	}
+	frame, err := wire.ReadFrame(nc, wire.DefaultMaxFrame)
+	if err != nil {
+		return info, err
+	}
+	resp, err := wire.ParseResponse(frame)
+	if err != nil {
+		return info, err
+	}
+	err = errors.Join(resp.Err, resp.Decode(&info))
+	return info, err
+}
