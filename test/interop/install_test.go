@@ -28,7 +28,7 @@ var cache = sync.OnceValues(func() (string, error) {
 	return dir, os.MkdirAll(dir, 0o755)
 })
 
-// built holds edged and the drivers in Go. EDGED_TEST_BIN names a folder with an edged that is built already.
+// built holds edged, edgectl and the drivers in Go. EDGED_TEST_BIN names a folder with an edged that is built already.
 var built = sync.OnceValues(func() (string, error) {
 	dir, err := cache()
 	if err != nil {
@@ -46,7 +46,7 @@ var built = sync.OnceValues(func() (string, error) {
 	if os.Getenv("EDGED_TEST_BIN") != "" {
 		return bin, nil
 	}
-	return bin, goBuild("../..", "-o", bin, "./cmd/edged")
+	return bin, goBuild("../..", "-o", bin, "./cmd/edged", "./cmd/edgectl")
 })
 
 func goBuild(dir string, args ...string) error {

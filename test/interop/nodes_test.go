@@ -48,6 +48,7 @@ type node struct {
 	door                         string   // of its listener that serves the whole cluster; empty: none
 	mqtt                         string   // its address for MQTT clients; empty: none
 	group                        string   // folder of its control group, empty if it has none
+	listensEverywhere            bool     // It has the default ports on all its addresses, and clients reach it at ip.
 	addr                         nodeproc.Addresses
 	proc                         *nodeproc.Process // the last run; nil before the first
 }
@@ -126,7 +127,13 @@ func freePort(_ *testing.T, ip string) string { return nodeproc.FreePort(ip) }
 func (n *node) launch(t *testing.T) {
 	t.Helper()
 	line := append(append(slices.Clone(n.prefix), cmp.Or(n.program, edged(t))), "--data-dir", filepath.Join(n.dir, "data"), "--node-name", n.name, "--cluster", "interop",
-		"--gossip-addr", n.gossip, "--kafka-addr", n.kafka, "--native-addr", n.ip+":0", "--http-addr", cmp.Or(n.addr.HTTP, n.ip+":0"), "--mqtt-addr", cmp.Or(n.mqtt, "off"))
+		"--gossip-addr", n.gossip)
+	if n.listensEverywhere {
+		line = append(line, "--http-addr", ":7480")
+	} else {
+		line = append(line, "--kafka-addr", n.kafka, "--native-addr", n.ip+":0",
+			"--http-addr", cmp.Or(n.addr.HTTP, n.ip+":0"), "--mqtt-addr", cmp.Or(n.mqtt, "off"))
+	}
 	proc, err := nodeproc.Start(nodeproc.Command{Line: append(line, n.args...), Log: n.log(), Home: n.dir, Cgroup: n.group})
 	if err != nil {
 		t.Fatal(err)
@@ -155,6 +162,10 @@ func (n *node) ready(t *testing.T) error {
 	a, err := n.proc.Addresses(filepath.Join(n.dir, "data"))
 	if err != nil {
 		return err
+	}
+	if n.listensEverywhere {
+		a.Kafka = n.ip + ":9092"
+		a.HTTP = n.ip + ":7480"
 	}
 	n.addr, n.kafka = a, a.Kafka
 	_, err = a.Get(plainHTTP, "/readyz")

@@ -30,6 +30,7 @@ def produce(bootstrap, topic, mode, codec):
         config["compression.type"] = codec
     if mode == "idempotent":
         config["enable.idempotence"] = True
+    config |= dict(setting.split("=") for setting in os.environ.get("PRODUCER_SETTINGS", "").split())
     producer = Producer(config)
 
     def told(err, msg):

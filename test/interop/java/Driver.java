@@ -74,6 +74,7 @@ public class Driver {
         if (!codec.equals("default")) {
             p.put("compression.type", codec);
         }
+        p.load(new java.io.StringReader(System.getenv().getOrDefault("PRODUCER_SETTINGS", "").replace(' ', '\n')));
         try (KafkaProducer<String, String> producer = new KafkaProducer<>(p)) {
             String line;
             var in = new java.io.BufferedReader(new java.io.InputStreamReader(System.in, StandardCharsets.UTF_8));

@@ -1,0 +1,171 @@
+//go:build linux
+
+package interop
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	paho "github.com/eclipse/paho.mqtt.golang"
+
+	"edged/client"
+	"edged/test/interop/driver"
+)
+
+// writer is a column of the table: a client that writes numbered records.
+type writer struct {
+	*producer
+	column    string
+	topic     string   // Its records are stored there.
+	tolerated []string // The application may get these errors.
+
+	isKafka, isTuned, isAtShared bool
+	// isIdempotent is true if the client promises each record once, and in order.
+	isIdempotent bool
+	// waitsForEachAnswer is true if the client has one request under way at a time.
+	waitsForEachAnswer bool
+}
+
+func (w *writer) hasAck() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.acked) > 0
+}
+
+// keyPrefix returns a word that begins the keys of one column and of no other.
+func keyPrefix(column string) string {
+	return strings.NewReplacer(" ", "", ":", "", "-", "").Replace(column) + "_"
+}
+
+// readyClient returns a Kafka client that is ready to run.
+func readyClient(t *testing.T, name string) *testedClient {
+	j := *kafkaClients[slices.IndexFunc(kafkaClients, func(j *testedClient) bool { return j.name == name })]
+	j.install(t, &j)
+	return &j
+}
+
+// kafkaWriter runs the driver of a Kafka client. settings are NAME=VALUE with spaces between, beside the defaults.
+func kafkaWriter(t *testing.T, column, name, bootstrap, settings string) *writer {
+	j := readyClient(t, name)
+	j.login = []string{"PRODUCER_SETTINGS=" + settings}
+	return &writer{
+		producer: j.produce(t, bootstrap, readingTopic, driver.Default, "default", keyPrefix(column)),
+		column:   column, topic: readingTopic, isKafka: true, isTuned: settings != "", isIdempotent: j.modes[0].once,
+	}
+}
+
+// writeFunc writes one record. It calls told once, at any time, with the result.
+type writeFunc func(key, value string, told func(error))
+
+// inProcess returns a writer that calls write for each record, where a driver would read a line.
+func inProcess(t *testing.T, column string, write writeFunc) *writer {
+	lines, stdin, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = stdin.Close() }) // finish may have closed it.
+	p := &program{
+		t: t, what: column, stdin: stdin, ended: make(chan struct{}),
+		acked: map[string]at{}, heard: map[string]time.Time{},
+	}
+	queue := make(chan string, 2*failureLasts/readingEvery) // A writer that waits does not hold up the others.
+	go func() {
+		defer close(queue)
+		for in := bufio.NewScanner(lines); in.Scan(); {
+			queue <- in.Text()
+		}
+	}()
+	go func() {
+		defer close(p.ended)
+		var untold sync.WaitGroup
+		defer untold.Wait()
+		for line := range queue {
+			key, value, _ := strings.Cut(line, " ")
+			untold.Add(1)
+			write(key, value, func(err error) {
+				defer untold.Done()
+				if err != nil {
+					p.line(fmt.Sprintf("fail %s %v", value, err))
+				} else {
+					p.line("ack " + value + " -1 -1")
+				}
+			})
+		}
+	}()
+	pad := strings.Repeat("padding-", 20)
+	return &writer{producer: &producer{program: p, prefix: keyPrefix(column), pad: pad}, column: column, topic: readingTopic}
+}
+
+func goWriter(t *testing.T, column string, nodes []string) *writer {
+	cl, err := client.New(client.Config{Nodes: nodes})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cl.Close() }) // It returns nil.
+	p := cl.NewProducer(client.ProducerConfig{})
+	w := inProcess(t, column, func(key, value string, told func(error)) {
+		r := client.Record{Topic: readingTopic, Key: []byte(key), Value: []byte(value)}
+		if err := p.Produce(t.Context(), r, func(ack client.Ack) { told(ack.Err) }); err != nil {
+			told(err)
+		}
+	})
+	w.isIdempotent = true
+	return w
+}
+
+// mqttWriter publishes with QoS 1. Paho connects again by itself, and does not tell what became of the messages that
+// were under way. So a message without an acknowledgement fails after a time.
+func mqttWriter(t *testing.T, column, ip string) *writer {
+	const ackTimeout = 20 * time.Second
+	cl := paho.NewClient(paho.NewClientOptions().AddBroker("tcp://" + ip + ":1883"))
+	eventually(t, column+" connects", func() error {
+		token := cl.Connect()
+		token.Wait()
+		return token.Error()
+	})
+	t.Cleanup(func() { cl.Disconnect(0) })
+	w := inProcess(t, column, func(key, value string, told func(error)) {
+		token := cl.Publish("sensors/"+key, 1, false, value)
+		go func() {
+			if token.WaitTimeout(ackTimeout) {
+				told(token.Error())
+			} else {
+				told(os.ErrDeadlineExceeded)
+			}
+		}()
+	})
+	w.topic = mqttLog
+	w.tolerated = []string{""} // The loss of a connection fails its messages, with any text.
+	return w
+}
+
+// httpWriter posts one record at a time. After an error it goes on with the next record.
+func httpWriter(t *testing.T, column, ip string) *writer {
+	cl := &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{}}
+	post := func(key, value string) error {
+		resp, err := cl.Post("http://"+ip+":7480/topics/"+readingTopic+"?key="+key, "text/plain", strings.NewReader(value))
+		if err != nil {
+			return err
+		}
+		defer func() { _ = resp.Body.Close() }() // The body has been read.
+		body, err := io.ReadAll(resp.Body)
+		if resp.StatusCode != http.StatusOK {
+			return fmt.Errorf("%s: %s", resp.Status, strings.TrimSpace(string(body)))
+		}
+		return err
+	}
+	w := inProcess(t, column, func(key, value string, told func(error)) { told(post(key, value)) })
+	w.waitsForEachAnswer = true
+	if ip == sharedIP {
+		w.tolerated = append([]string{"503", "504", "Timeout", "no route to host", "closed idle connection"}, lostConnection...)
+	}
+	return w
+}
