@@ -30,7 +30,7 @@ type storyReader struct {
 
 func TestRandom_noPartitionHasTwoConsumers(t *testing.T) {
 	seeds := uint64(600)
-	if testrun.In(testrun.Quick | testrun.Slowed) {
+	if testrun.In(testrun.Quick | testrun.Slowed | testrun.Bits32) {
 		seeds = 100
 	}
 	for seed := range seeds {

@@ -305,7 +305,7 @@ func TestFormation_everySchedule(t *testing.T) {
 		{3, 3, 3, 2},
 		{3, 2, 3, 2}, // members that overlap in one node
 	} {
-		if testrun.In(testrun.Quick | testrun.Slowed) {
+		if testrun.In(testrun.Quick | testrun.Slowed | testrun.Bits32) {
 			c.proposals = c.inShort
 		}
 		t.Run(fmt.Sprintf("%d nodes expect %d, %d proposals", c.nodes, c.expect, c.proposals), func(t *testing.T) {

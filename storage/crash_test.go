@@ -144,7 +144,7 @@ func seedCount(usual uint64) uint64 {
 	switch {
 	case testrun.In(testrun.Raced):
 		part = 8
-	case testrun.In(testrun.Quick | testrun.Emulated):
+	case testrun.In(testrun.Quick | testrun.Emulated | testrun.Bits32):
 		part = 4
 	}
 	return (usual + part - 1) / part * *moreSeeds

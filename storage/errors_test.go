@@ -301,7 +301,7 @@ func TestErrorsAtOpen(t *testing.T) {
 // errorAtOpen lets each operation of Open fail once, every fourth in the short run.
 func errorAtOpen(t *testing.T, e error) {
 	for n := range 400 {
-		if testrun.In(testrun.Quick|testrun.Slowed) && n%4 != 0 {
+		if testrun.In(testrun.Quick|testrun.Slowed|testrun.Bits32) && n%4 != 0 {
 			continue
 		}
 		w := newWorld(t, uint64(n))

@@ -61,7 +61,7 @@ func (f *filler) commit() error {
 // number of groups; the tables of different buckets do not overlap, so nothing is rewritten.
 func TestWriteAmplification(t *testing.T) {
 	appended := int64(24 << 20)
-	if testrun.In(testrun.Quick | testrun.Slowed) {
+	if testrun.In(testrun.Quick | testrun.Slowed | testrun.Bits32) {
 		appended = 8 << 20
 	}
 	for _, groups := range []int{1, 16, 128} {

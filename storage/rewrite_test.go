@@ -39,7 +39,7 @@ func TestNothingIsMissingWhileABucketIsRewritten(t *testing.T) {
 		})
 	}
 	rewrites := 1000
-	if testrun.In(testrun.Quick | testrun.Slowed) {
+	if testrun.In(testrun.Quick | testrun.Slowed | testrun.Bits32) {
 		rewrites = 250
 	}
 	for range rewrites {

@@ -295,7 +295,7 @@ func TestSpread_theCheckpointFitsWithManyPartitions(t *testing.T) {
 func TestSpread_eachRecordArrivesOnceAndInOrder(t *testing.T) {
 	t.Parallel()
 	seeds := 16
-	if testrun.In(testrun.Quick | testrun.Slowed) {
+	if testrun.In(testrun.Quick | testrun.Slowed | testrun.Bits32) {
 		seeds = 4
 	}
 	for seed := range seeds {

@@ -3,10 +3,10 @@ package seeds
 
 import "edged/internal/dev/testrun"
 
-// FewOr returns the seeds below all in the full run, and those below few in a run that is quick, raced or emulated.
+// FewOr returns the seeds below all in the full run, and those below few in any other run.
 func FewOr(few, all uint64) []uint64 {
 	count := all
-	if testrun.In(testrun.Quick | testrun.Slowed) {
+	if testrun.In(testrun.Quick | testrun.Slowed | testrun.Bits32) {
 		count = few
 	}
 	chosen := make([]uint64, count)

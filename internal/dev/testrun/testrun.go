@@ -2,12 +2,14 @@
 //
 //   - make test is the quick run. A test that waits for seconds, or starts nodes in real time, is not part of it.
 //   - make test-race is the raced run. A test that mostly computes on one goroutine is not part of it.
+//   - make test-32 is the run on 32 bits. It looks for overflows, so a test needs few seeds there.
 //   - make test-arm is the emulated run, on 32-bit ARM. A test that computes for seconds is not part of it.
 //
 // make test-full has every test at its full size. mk/test.mk says which packages each run has.
 package testrun
 
 import (
+	"strconv"
 	"os"
 	"testing"
 )
@@ -22,6 +24,8 @@ const (
 	Raced
 	// Emulated is a run on an emulated processor, which the variable EDGED_TEST_EMULATED announces.
 	Emulated
+	// Bits32 is a run as a 32-bit program.
+	Bits32
 
 	// Slowed are the runs in which computing takes many times as long.
 	Slowed = Raced | Emulated
@@ -38,6 +42,9 @@ func In(set Set) bool {
 	}
 	if os.Getenv("EDGED_TEST_EMULATED") != "" {
 		current |= Emulated
+	}
+	if strconv.IntSize == 32 {
+		current |= Bits32
 	}
 	return current&set != 0
 }
