@@ -40,7 +40,8 @@ func (p *peer) open() (*conn, error) {
 	cn, relayErr := openConn(p.c.ctx, p, via)
 	if relayErr != nil {
 		p.relayFailed = time.Now()
-		p.c.cfg.Logger.Debug("a node is out of reach, also through another", "node", p.addr, "through", via, "err", relayErr)
+		p.c.cfg.Logger.Debug("a node is out of reach, also through another", "node", p.addr, "through", via, "err",
+			relayErr)
 		return nil, err
 	}
 	return cn, nil

@@ -28,7 +28,9 @@ func (p *Picture) ChosenLeader(g record.GroupID) record.NodeID {
 }
 
 func findChosen(all []chosenLeader, g record.GroupID) (int, bool) {
-	return slices.BinarySearchFunc(all, g, func(c chosenLeader, g record.GroupID) int { return cmp.Compare(c.group, g) })
+	return slices.BinarySearchFunc(all, g, func(c chosenLeader, g record.GroupID) int {
+		return cmp.Compare(c.group, g)
+	})
 }
 
 // ChooseLeader makes a node the preferred leader of a partition, and keeps it so. The node must hold a replica, or get

@@ -47,7 +47,8 @@ func TestChooseLeader_holdsAgainstBalanceRebalanceAndSnapshots(t *testing.T) {
 		}
 		for i := range choices {
 			if first := partitionOf(c, i).Replicas[0].Node(); first != 1 || chosenOf(c, i) != 1 {
-				t.Fatalf("seed %d, partition %d: node %d is preferred, and node %d is chosen", seed, i, first, chosenOf(c, i))
+				t.Fatalf("seed %d, partition %d: node %d is preferred, and node %d is chosen", seed, i, first,
+					chosenOf(c, i))
 			}
 		}
 	}
@@ -62,7 +63,8 @@ func TestChooseLeader_takenBack_leadersAreSpreadAgain(t *testing.T) {
 		}
 		steps := planOnce(t, c, alive, Obstacles{})
 		if isChosen := node != record.NoNode; isChosen != (steps == 0) || chosenOf(c, 1) != node {
-			t.Errorf("after the choice of node %d the plan has %d steps, and node %d is chosen", node, steps, chosenOf(c, 1))
+			t.Errorf("after the choice of node %d the plan has %d steps, and node %d is chosen", node, steps,
+				chosenOf(c, 1))
 		}
 	}
 }

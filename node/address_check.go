@@ -59,7 +59,8 @@ func (n *Node) probeSelf(ctx context.Context) error {
 }
 
 func exchangeHello(nc net.Conn) (info wire.HelloInfo, _ error) {
-	request, err := wire.EncodeRequest(wire.APIHello, 1, &wire.HelloRequest{Client: "a check of the advertised address"})
+	request, err := wire.EncodeRequest(wire.APIHello, 1,
+		&wire.HelloRequest{Client: "a check of the advertised address"})
 	if err != nil {
 		return info, err
 	}

@@ -42,7 +42,9 @@ func TestChosenLeader_staysAndReturnsUntilTakenBack(t *testing.T) {
 		}
 
 		nodes[i].stop()
-		await(t, "another node leads", func() bool { return !slices.Contains([]record.NodeID{chosen, record.NoNode}, shown().Leader) })
+		await(t, "another node leads", func() bool {
+			return !slices.Contains([]record.NodeID{chosen, record.NoNode}, shown().Leader)
+		})
 		startAgain(t, nodes[i], withCalm, other.Addrs().Gossip)
 		await(t, "the chosen node leads again", func() bool { return shown().Leader == chosen })
 

@@ -79,7 +79,8 @@ func (n *Node) dialRelay(ctx context.Context, addr string) (net.Conn, error) {
 func (n *Node) dialForClient(ctx context.Context, node record.NodeID) (net.Conn, error) {
 	nc, err := n.ports.forwarder.Relay(ctx, node)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s cannot be reached from this node: %v", record.ErrNotReady, n.view.NodeText(node), err)
+		return nil, fmt.Errorf("%w: %s cannot be reached from this node: %v", record.ErrNotReady, n.view.NodeText(node),
+			err)
 	}
 	return nc, nil
 }

@@ -121,8 +121,9 @@ func (n *Node) startHost(cluster record.ClusterID) error {
 		Outbox: outbox{n.peers}, Witness: n.cfg.IsWitness(), Floor: n.floorOf, Rand: n.opts.Rand,
 		Timing: n.opts.Timing, Limits: n.memory.core, Logger: n.view.WithNames(n.log),
 		Machine: n.machineOf, OnLeader: n.onLeader, OnConfigured: n.onConfigured, OnDamaged: n.onDamaged,
-		OnOutdated: n.onOutdated, OnPause: n.onPause, OnPeer: n.onPeer, OnUnfit: n.onUnfit, Undelivered: n.peers.Undelivered,
-		FetchKept: n.retention.FetchSegment, OnFailed: n.onStoreFailed, Room: n.retention.Room,
+		OnOutdated: n.onOutdated, OnPause: n.onPause, OnPeer: n.onPeer, OnUnfit: n.onUnfit,
+		Undelivered: n.peers.Undelivered,
+		FetchKept:   n.retention.FetchSegment, OnFailed: n.onStoreFailed, Room: n.retention.Room,
 		Tight: func() bool { return n.store.Tight(retention.TightFree) },
 	})
 	n.view.OnChange = func() {

@@ -113,7 +113,9 @@ func TestOutage_hangingDisk(t *testing.T) {
 	cards[0].hold()
 	switchLamp(button, lamp, "on")
 	connectDevice(t, n, "waits until the hang is noticed")
-	await(t, "a second more, for the gathered message", func() bool { return n.board.Disk.Stalled() > 2*verdict.StalledAfter })
+	await(t, "a second more, for the gathered message", func() bool {
+		return n.board.Disk.Stalled() > 2*verdict.StalledAfter
+	})
 	checkOutage(t, n, mqtt.Refused)
 	cards[0].release()
 	checkRecovery(t, n, "first", "on", "a", "b")

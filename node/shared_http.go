@@ -44,7 +44,8 @@ func (n *Node) closedAtShared() (settings []string) {
 	if !listensEverywhere(n.cfg.HTTPAddr) && !n.opensSharedHTTP() {
 		settings = append(settings, "http-addr")
 	}
-	if _, _, err := net.SplitHostPort(n.cfg.MQTTAddr); err == nil && !listensEverywhere(n.cfg.MQTTAddr) { // It may be off.
+	_, _, err := net.SplitHostPort(n.cfg.MQTTAddr)
+	if isOn := err == nil; isOn && !listensEverywhere(n.cfg.MQTTAddr) {
 		settings = append(settings, "mqtt-addr")
 	}
 	return settings

@@ -101,7 +101,8 @@ func (n *Node) runVerdict(ctx context.Context) {
 			n.eventLog().Nameless().Warn(board.EventMembership, cause.Error()+"; it sends its clients to other nodes")
 			isReported = true
 		case changed && isReported:
-			n.eventLog().Nameless().Info(board.EventMembership, "this node reaches a majority again, and serves its clients")
+			n.eventLog().Nameless().Info(board.EventMembership,
+				"this node reaches a majority again, and serves its clients")
 			isReported = false
 		}
 

@@ -73,7 +73,8 @@ func TestVerdict_cutOffNodeNamesAllNodesAndCloses(t *testing.T) {
 		await(t, "the verdict", func() bool { return left.verdict().Cause == verdict.CutOff })
 
 		resp, isClosed := askMetadata(t, left, "t")
-		if code := resp.Topics[0].Partitions[0].ErrorCode; len(resp.Brokers) != 3 || code != kerr.LeaderNotAvailable.Code {
+		code := resp.Topics[0].Partitions[0].ErrorCode
+		if len(resp.Brokers) != 3 || code != kerr.LeaderNotAvailable.Code {
 			t.Errorf("the metadata has %d brokers, and the partition the code %d", len(resp.Brokers), code)
 		}
 		if !isClosed {
@@ -107,7 +108,9 @@ func TestVerdict_anElectionSendsNobodyAway(t *testing.T) {
 func TestVerdict_cutOffNodeAnswersTheRequestsThatItHolds(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
-		left, cut := cutOffFollower(t, startClusterWith(t, 3, func(c *Config, _ *Options) { c.KafkaProxy = config.ProxyOn }))
+		left, cut := cutOffFollower(t, startClusterWith(t, 3, func(c *Config, _ *Options) {
+			c.KafkaProxy = config.ProxyOn
+		}))
 		var held sync.WaitGroup
 		holdHTTP := func(method, path string, want int) {
 			held.Go(func() {
@@ -148,7 +151,8 @@ func TestVerdict_cutOffNodeServesWhatItLeadsAlone(t *testing.T) {
 		own := ""
 		for i := 0; own == ""; i++ {
 			name := "single" + strings.Repeat("x", i)
-			_, err := left.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: name, Partitions: 1, Replication: 1})
+			_, err := left.Broker().CreateTopic(within(t),
+				wire.CreateTopicRequest{Name: name, Partitions: 1, Replication: 1})
 			noErrors(t, err)
 			if left.view.Picture().Topic(name).Partitions[0].Replicas[0].Node() == left.view.Self() {
 				own = name

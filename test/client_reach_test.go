@@ -106,7 +106,8 @@ func TestClientReach_doctorWarnsOfAStaleAdvertise(t *testing.T) {
 		t.Errorf("doctor warns of a right address:\n%s", out)
 	}
 	b.lease("10.77.0.57")
-	out, _ := exec.Command(program(t, "edgectl"), "--node", b.ip, "doctor").CombinedOutput() // The output is the result.
+	// The output is the result.
+	out, _ := exec.Command(program(t, "edgectl"), "--node", b.ip, "doctor").CombinedOutput()
 	if !strings.Contains(string(out), warning) {
 		t.Errorf("doctor does not warn:\n%s", out)
 	}

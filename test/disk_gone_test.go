@@ -40,7 +40,8 @@ func TestDiskGone_aServiceEndsAndItsSuccessorHasTheRecords(t *testing.T) {
 	image, mount := filepath.Join(n.dir, "disk"), filepath.Join(n.dir, "ssd")
 	run(t, "mkdir", mount)
 	run(t, "truncate", "-s", "300M", image)
-	if out, err := exec.Command("sh", "-c", `mkfs.ext4 -q "$0" && mount -o loop "$0" "$1"`, image, mount).CombinedOutput(); err != nil {
+	mounting := exec.Command("sh", "-c", `mkfs.ext4 -q "$0" && mount -o loop "$0" "$1"`, image, mount)
+	if out, err := mounting.CombinedOutput(); err != nil {
 		t.Logf("NOT TESTED: this machine cannot mount an image: %v: %s", err, out)
 		return
 	}

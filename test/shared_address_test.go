@@ -41,7 +41,8 @@ func (b box) hold() *nodeproc.Process {
 func fakeSystemctl(t *testing.T) (calls func() string) {
 	dir := t.TempDir()
 	notes := filepath.Join(dir, "calls")
-	if err := os.WriteFile(filepath.Join(dir, "systemctl"), []byte("#!/bin/sh\necho \"$@\" >>"+notes+"\n"), 0o700); err != nil {
+	script := "#!/bin/sh\necho \"$@\" >>" + notes + "\n"
+	if err := os.WriteFile(filepath.Join(dir, "systemctl"), []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Setenv("PATH", dir+":"+os.Getenv("PATH")); err != nil { // The test has a process of its own.
@@ -82,7 +83,8 @@ func TestSharedAddress_oneCommandOnPairedNodes(t *testing.T) {
 		holders[x.node] = x.hold()
 		x.do("address", "share", sharedIP+"/24")
 	}
-	if want := strings.Repeat("enable --now --no-ask-password edged-address@"+sharedIP+".service\n", 3); calls() != want {
+	const enables = "enable --now --no-ask-password edged-address@" + sharedIP + ".service\n"
+	if calls() != strings.Repeat(enables, len(boxes)) {
 		t.Errorf("systemctl was called with:\n%s", calls())
 	}
 
@@ -95,7 +97,8 @@ func TestSharedAddress_oneCommandOnPairedNodes(t *testing.T) {
 	first := box{sharedHolder(t, nodes)}
 	eventually(t, "the shared address serves", servesAll)
 	eventually(t, "doctor shows the holder", func() error {
-		if out, _ := first.try("", "doctor"); !strings.Contains(out, " holds "+sharedIP) || strings.Contains(out, "does not name") {
+		out, _ := first.try("", "doctor")
+		if !strings.Contains(out, " holds "+sharedIP) || strings.Contains(out, "does not name") {
 			return fmt.Errorf("%s", out)
 		}
 		return nil

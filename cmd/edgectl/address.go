@@ -40,7 +40,8 @@ func addressCommand() *cli.Command {
 network, outside the range of DHCP. MQTT, Kafka, HTTP and the page then work at
 that address, whichever node fails. It needs keepalived and systemd.
 edgectl doctor shows which node holds the address.`
-	hold := leaf("hold", "ADDRESS", "do the work of share in the foreground, for a machine without systemd", nil, addressHold)
+	hold := leaf("hold", "ADDRESS", "do the work of share in the foreground, for a machine without systemd", nil,
+		addressHold)
 	return group("address", "share one address among the nodes",
 		share,
 		leaf("unshare", "", "stop holding the shared address on this node", nil, addressUnshare),
@@ -87,7 +88,7 @@ func addressShare(c *cli.Context) error {
 		return err
 	}
 	if localDial(c) == nil {
-		return errors.New("no node answers on this machine, or not to this user; start edged, and type the command with sudo")
+		return errors.New("no node on this machine answers this user; start edged, and type the command with sudo")
 	}
 	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
 		if err := checkUnused(ctx, cl, addr); err != nil {
@@ -187,8 +188,9 @@ func disableAddressUnits(ctx context.Context, except string) (addresses []string
 func changeUnit(ctx context.Context, verb, unit string) error {
 	out, err := exec.CommandContext(ctx, "systemctl", verb, "--now", "--no-ask-password", unit).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("systemctl %s %s has failed (%w): %s; it needs sudo. Without systemd, let your supervisor run: "+
-			"edgectl address hold ADDRESS", verb, unit, err, bytes.TrimSpace(out))
+		return fmt.Errorf("systemctl %s %s has failed (%w): %s; it needs sudo. "+
+			"Without systemd, let your supervisor run: edgectl address hold ADDRESS",
+			verb, unit, err, bytes.TrimSpace(out))
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func checkAddresses(ctx context.Context, f *findings, cl client.Admin, seen []no
 			what := fmt.Sprintf("advertise sends nodes and clients to %s, which is no address of this machine, "+
 				"and does not lead to it from here: %s", v.desc.Native, checked[i].AdvertiseProblem)
 			f.add(finding.Address, nodeName(v.node), verdictWarning, what,
-				"correct advertise in the settings, or take it out, and restart edged; behind NAT the address may be right")
+				"correct advertise in the settings, or take it out, and restart edged; behind NAT it may be right")
 			continue
 		}
 		text := addressesText(v.desc.Node, offers[v.node.ID])

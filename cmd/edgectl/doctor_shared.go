@@ -76,8 +76,9 @@ func checkHolders(f *findings, addr netip.Addr, nodes []checkedNode) {
 				"take the host out of that setting, and restart edged")
 		}
 		if n.SharedUncertified {
-			f.add(sharedCheck, nodeName(n.Node), verdictWarning, fmt.Sprintf("the node's certificate does not name %s", addr),
-				"a paired node renews it by itself; otherwise make a certificate that has the address, with edgectl cert")
+			f.add(sharedCheck, nodeName(n.Node), verdictWarning,
+				fmt.Sprintf("the node's certificate does not name %s", addr),
+				"a paired node renews it by itself; otherwise make one with that address by edgectl cert")
 		}
 	}
 	seeLog := fmt.Sprintf("type on a node: journalctl -u %s%s", addressUnit, addr)

@@ -22,7 +22,8 @@ func TestCheckShared(t *testing.T) {
 		{standsBy, standsBy, []string{"failure: no node that answers holds 192.168.1.20"}},
 		{holds, holds, []string{"failure: pi1, pi2 all hold 192.168.1.20"}},
 		{holds, nearest.Checked{}, []string{
-			"ok: pi1 holds 192.168.1.20; these nodes take part: pi1", "warning: this node cannot take over 192.168.1.20",
+			"ok: pi1 holds 192.168.1.20; these nodes take part: pi1",
+			"warning: this node cannot take over 192.168.1.20",
 		}},
 		{holds, nearest.Checked{Shared: addr, SharedUncertified: true, ClosedAtShared: []string{"http-addr"}}, []string{
 			"warning: http-addr does not listen at 192.168.1.20",

@@ -83,7 +83,8 @@ func (r moveRun) chooseLeader(ctx context.Context, move wire.Move) {
 func (r moveRun) hurryLeader(move wire.Move) {
 	ctx, cancel := context.WithTimeout(r.c.Context, r.c.Duration("timeout"))
 	defer cancel()
-	_, err := r.cl.TransferLeader(ctx, wire.TransferLeaderRequest{Topic: move.Topic, Partition: move.Partition, To: move.To[0]})
+	req := wire.TransferLeaderRequest{Topic: move.Topic, Partition: move.Partition, To: move.To[0]}
+	_, err := r.cl.TransferLeader(ctx, req)
 	if err != nil && !r.c.Bool("json") {
 		r.note("Node %s leads as soon as it can: %s", r.names.of(move.To[0]), oneLine(err))
 	}

@@ -59,7 +59,8 @@ func systemd(t *testing.T, args ...string) (stdout, stderr string, err error) {
 
 // An unknown key or a wrong value gives a warning and exit code 0, so the test checks stderr.
 func TestUnit_systemdHasNothingToSay(t *testing.T) {
-	out, errOut, err := systemd(t, append([]string{"verify", "--man=no", "edged-address@192.168.1.20.service"}, backupUnits...)...)
+	out, errOut, err := systemd(t,
+		append([]string{"verify", "--man=no", "edged-address@192.168.1.20.service"}, backupUnits...)...)
 	if err != nil || out != "" || errOut != "" {
 		t.Errorf("%v\n%s%s", err, out, errOut)
 	}

@@ -68,7 +68,8 @@ func (f files) prepare(interfaceName string, addr netip.Addr) ([]string, error) 
 		return nil, err
 	}
 	return []string{
-		"--dont-fork", "--dont-respawn", "--log-console", "--no-syslog", "--vrrp", "--use-file", f.path("keepalived.conf"),
+		"--dont-fork", "--dont-respawn", "--log-console", "--no-syslog", "--vrrp", "--use-file",
+		f.path("keepalived.conf"),
 		"--pid", f.path("keepalived.pid"), "--vrrp_pid", f.path("vrrp.pid"),
 	}, nil
 }

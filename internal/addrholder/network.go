@@ -13,7 +13,8 @@ var ErrNoNetwork = errors.New("this machine has no network that contains the add
 // Interface returns the interface on which this machine can hold an address. It refuses an address that cannot be shared.
 func Interface(addr netip.Addr) (net.Interface, error) {
 	if !addr.Is4() || !addr.IsGlobalUnicast() {
-		return net.Interface{}, fmt.Errorf("%s cannot be shared; choose an unused IPv4 address of the nodes' network", addr)
+		return net.Interface{}, fmt.Errorf("%s cannot be shared; choose an unused IPv4 address of the nodes' network",
+			addr)
 	}
 	interfaces, err := net.Interfaces()
 	if err != nil {

@@ -15,7 +15,9 @@ const chooseTimeout = 3 * time.Second
 
 // TransferLeader hands a partition to another node, and stores that node as the owner's choice. The transfer comes
 // first, so that a node that cannot lead is never chosen.
-func (b Native) TransferLeader(ctx context.Context, req wire.TransferLeaderRequest) (wire.TransferLeaderResponse, error) {
+func (b Native) TransferLeader(
+	ctx context.Context, req wire.TransferLeaderRequest,
+) (wire.TransferLeaderResponse, error) {
 	now, err := b.srv.transferAnywhere(ctx, req)
 	if err != nil {
 		return wire.TransferLeaderResponse{}, err
@@ -49,5 +51,7 @@ func (srv *Server) ChooseLeader(ctx context.Context, choice leaders.Choice) (str
 	if _, err := srv.Node.Propose(ctx, &metadata.ChooseLeader{Group: group, Node: choice.Node}); err != nil {
 		return struct{}{}, err
 	}
-	return struct{}{}, srv.View.Await(ctx, func(p *metadata.Picture) bool { return p.ChosenLeader(group) == choice.Node })
+	return struct{}{}, srv.View.Await(ctx, func(p *metadata.Picture) bool {
+		return p.ChosenLeader(group) == choice.Node
+	})
 }

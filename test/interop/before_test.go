@@ -35,11 +35,13 @@ func TestBefore(t *testing.T) {
 		t.Skip("BEFORE is not set")
 	}
 	tree, now := t.TempDir(), t.TempDir()
-	if err := errors.Join(run("../..", "git", "archive", "-o", filepath.Join(tree, "tree.tar"), commit), run(tree, "tar", "xf", "tree.tar"),
+	if err := errors.Join(run("../..", "git", "archive", "-o", filepath.Join(tree, "tree.tar"), commit),
+		run(tree, "tar", "xf", "tree.tar"),
 		goBuild(tree, "-o", tree, "./cmd/edged"), goBuild("../..", "-o", now, "./cmd/edged")); err != nil {
 		t.Fatal(err)
 	}
-	fmt.Printf("\n| nodes | load | %s, records/s | now | ratio | CPU per record, ratio |\n|---|---|---|---|---|---|\n", commit)
+	fmt.Printf("\n| nodes | load | %s, records/s | now | ratio | CPU per record, ratio |\n|---|---|---|---|---|---|\n",
+		commit)
 	for _, nodes := range []int{3, 1} {
 		t.Run(strconv.Itoa(nodes), func(t *testing.T) {
 			var systems [2]peerSystem
@@ -57,10 +59,12 @@ func TestBefore(t *testing.T) {
 						}
 						all[i] = append(all[i], f)
 					}
-					ratios = append(ratios, figures{rate: all[1][turn].rate / all[0][turn].rate, cpu: all[1][turn].cpu / all[0][turn].cpu})
+					ratios = append(ratios,
+						figures{rate: all[1][turn].rate / all[0][turn].rate, cpu: all[1][turn].cpu / all[0][turn].cpu})
 				}
 				m := medians(ratios)
-				fmt.Printf("| %d | %v | %s | %s | %.2f | %.2f |\n", nodes, l, rates(all[0]), rates(all[1]), m.rate, m.cpu)
+				fmt.Printf("| %d | %v | %s | %s | %.2f | %.2f |\n", nodes, l, rates(all[0]), rates(all[1]), m.rate,
+					m.cpu)
 			}
 		})
 	}

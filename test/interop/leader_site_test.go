@@ -130,7 +130,8 @@ func (s *sharingSite) startWriters(bystander *node) {
 	if !short {
 		const connect = "socket.connection.setup.timeout.ms=1000 "
 		s.writers = append(s.writers,
-			kafkaWriter(s.t, "tuned: librdkafka", "confluent", all, connect+"socket.timeout.ms=2000 topic.metadata.refresh.interval.ms=1000"),
+			kafkaWriter(s.t, "tuned: librdkafka", "confluent", all,
+				connect+"socket.timeout.ms=2000 topic.metadata.refresh.interval.ms=1000"),
 			kafkaWriter(s.t, "tuned: Java", "java", all, connect+"request.timeout.ms=1500"))
 	}
 }

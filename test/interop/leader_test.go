@@ -53,11 +53,14 @@ var failures = []failure{
 	{name: "killed", begin: killed.begin, end: restart},
 	{name: "stopped", begin: signal(syscall.SIGTERM), end: restart},
 	{name: "cut from the other nodes", begin: dropToNodes(""), end: dropNothing, isCutOff: true},
-	{name: "its large packets to the nodes are lost", begin: dropToNodes("meta length gt 300"), end: dropNothing, showsLate: true},
+	{name: "its large packets to the nodes are lost", begin: dropToNodes("meta length gt 300"), end: dropNothing,
+		showsLate: true},
 	{name: "unplugged", begin: cable("down"), end: cable("up"), isSilent: true},
-	{name: "without its cable to the clients", begin: cable("down"), end: cable("up"), isSilent: true, hasTwoNetworks: true},
+	{name: "without its cable to the clients", begin: cable("down"), end: cable("up"), isSilent: true,
+		hasTwoNetworks: true},
 	{name: "frozen", begin: frozen.begin, end: frozen.end, isSilent: true, holdsRequests: true},
-	{name: "a follower is cut from the others", begin: dropToNodes(""), end: dropNothing, isCutOff: true, ofFollower: true},
+	{name: "a follower is cut from the others", begin: dropToNodes(""), end: dropNothing, isCutOff: true,
+		ofFollower: true},
 	{name: "a follower is unplugged", begin: cable("down"), end: cable("up"), ofFollower: true},
 }
 
@@ -65,8 +68,11 @@ var failures = []failure{
 // their packets are not forwarded.
 func dropToNodes(match string) func(*testing.T, *node) {
 	return func(t *testing.T, n *node) {
-		must(t, "nft", fmt.Sprintf("add table bridge cut; add chain bridge cut f { type filter hook forward priority 0; }; "+
-			"add rule bridge cut f iifname v-%[1]s %[2]s drop; add rule bridge cut f oifname v-%[1]s %[2]s drop", n.name, match))
+		const rules = `add table bridge cut
+			add chain bridge cut f { type filter hook forward priority 0; }
+			add rule bridge cut f iifname v-%[1]s %[2]s drop
+			add rule bridge cut f oifname v-%[1]s %[2]s drop`
+		must(t, "nft", fmt.Sprintf(rules, n.name, match))
 	}
 }
 
@@ -144,7 +150,8 @@ func (f failure) runAlone(t *testing.T) (lines []string) {
 	}
 	cmd := exec.Command(self, "-test.run", "^TestFindsLeader$", "-test.v", "-test.timeout", "10m")
 	cmd.Env = append(os.Environ(), "INTEROP_ALONE=1", "INTEROP_FAILURE="+f.name)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+	const ownNamespaces = unix.CLONE_NEWNET | unix.CLONE_NEWNS
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: ownNamespaces, Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Errorf("%v:\n%s", err, out)

@@ -101,7 +101,8 @@ func inProcess(t *testing.T, column string, write writeFunc) *writer {
 		}
 	}()
 	pad := strings.Repeat("padding-", 20)
-	return &writer{producer: &producer{program: p, prefix: keyPrefix(column), pad: pad}, column: column, topic: readingTopic}
+	return &writer{producer: &producer{program: p, prefix: keyPrefix(column), pad: pad}, column: column,
+		topic: readingTopic}
 }
 
 func goWriter(t *testing.T, column string, nodes []string) *writer {
@@ -151,7 +152,8 @@ func mqttWriter(t *testing.T, column, ip string) *writer {
 func httpWriter(t *testing.T, column, ip string) *writer {
 	cl := &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{}}
 	post := func(key, value string) error {
-		resp, err := cl.Post("http://"+ip+":7480/topics/"+readingTopic+"?key="+key, "text/plain", strings.NewReader(value))
+		resp, err := cl.Post("http://"+ip+":7480/topics/"+readingTopic+"?key="+key, "text/plain",
+			strings.NewReader(value))
 		if err != nil {
 			return err
 		}
@@ -165,7 +167,8 @@ func httpWriter(t *testing.T, column, ip string) *writer {
 	w := inProcess(t, column, func(key, value string, told func(error)) { told(post(key, value)) })
 	w.waitsForEachAnswer = true
 	if ip == sharedIP {
-		w.tolerated = append([]string{"503", "504", "Timeout", "no route to host", "closed idle connection"}, lostConnection...)
+		w.tolerated = append([]string{"503", "504", "Timeout", "no route to host", "closed idle connection"},
+			lostConnection...)
 	}
 	return w
 }

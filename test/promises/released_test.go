@@ -91,7 +91,8 @@ func (p *past) write(t *testing.T, tests, what string) string {
 	}
 	for _, harness := range []string{"internal/nodeproc", "internal/dev/inputs"} {
 		copied := filepath.Join(p.tree(t), harness)
-		if err := errors.Join(os.RemoveAll(copied), os.CopyFS(copied, os.DirFS(filepath.Join(root, harness)))); err != nil {
+		original := os.DirFS(filepath.Join(root, harness))
+		if err := errors.Join(os.RemoveAll(copied), os.CopyFS(copied, original)); err != nil {
 			t.Fatal(err)
 		}
 	}

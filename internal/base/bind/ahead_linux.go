@@ -14,7 +14,9 @@ import (
 func Ahead(ctx context.Context, addr string) (net.Listener, error) {
 	cfg := net.ListenConfig{Control: func(_, _ string, socket syscall.RawConn) error {
 		var optionErr error
-		err := socket.Control(func(fd uintptr) { optionErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_FREEBIND, 1) })
+		err := socket.Control(func(fd uintptr) {
+			optionErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_FREEBIND, 1)
+		})
 		return errors.Join(err, optionErr)
 	}}
 	return cfg.Listen(ctx, "tcp4", addr)

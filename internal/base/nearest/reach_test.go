@@ -59,7 +59,8 @@ func TestChoose_keepsAKafkaClientOnLoopback(t *testing.T) {
 	if got := chosen(client, Node{Self: true, Registered: registered}); got != "127.0.0.1" {
 		t.Errorf("the answering node is at %s", got)
 	}
-	if got := chosen(client, Node{Registered: registered, Addresses: addresses("eth0=192.168.1.22/24")}); got != "registered" {
+	other := Node{Registered: registered, Addresses: addresses("eth0=192.168.1.22/24")}
+	if got := chosen(client, other); got != "registered" {
 		t.Errorf("another node is at %s", got)
 	}
 }

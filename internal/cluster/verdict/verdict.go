@@ -93,9 +93,10 @@ func OfLinks(voters []Link) Verdict {
 	case len(voters) == 0:
 		return Verdict{}
 	case reached < majority:
-		return Verdict{CutOff, noLeader("it reaches %d of the %d nodes that vote, and needs %d", reached, len(voters), majority)}
+		const text = "it reaches %d of the %d nodes that vote, and needs %d"
+		return Verdict{CutOff, noLeader(text, reached, len(voters), majority)}
 	case delivered < majority:
-		const text = "its heartbeats reach the other nodes, but its records reach only %d of the %d that vote, and need %d"
+		const text = "its heartbeats arrive, but its records reach only %d of the %d nodes that vote, and need %d"
 		return Verdict{Undelivered, noLeader(text, delivered, len(voters), majority)}
 	}
 	return Verdict{}

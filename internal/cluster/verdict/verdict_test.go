@@ -29,10 +29,12 @@ func TestOf(t *testing.T) {
 		{"half of four are dead", Facts{Voters: []Link{live, live, dead, dead}}, CutOff, record.ErrNoLeader, false},
 		{"the only voter is dead", Facts{Voters: []Link{dead}}, CutOff, record.ErrNoLeader, false},
 		{"one link drops records", Facts{Voters: []Link{live, live, blocked}}, None, nil, true},
-		{"the last link drops records", Facts{Voters: []Link{live, dead, blocked}}, Undelivered, record.ErrNoLeader, false},
+		{"the last link drops records", Facts{Voters: []Link{live, dead, blocked}}, Undelivered, record.ErrNoLeader,
+			false},
 		{"a slow disk", Facts{CommitPending: StalledAfter}, None, nil, true},
 		{"a stalled disk", Facts{CommitPending: StalledAfter + time.Second}, DiskStalled, record.ErrBusy, true},
-		{"a failed disk", Facts{Failure: record.ErrStorage, Voters: []Link{dead}}, DiskFailed, record.ErrStorage, false},
+		{"a failed disk", Facts{Failure: record.ErrStorage, Voters: []Link{dead}}, DiskFailed, record.ErrStorage,
+			false},
 	} {
 		if got := Of(c.facts); got.Cause != c.want || !errors.Is(got.Err, c.wantErr) {
 			t.Errorf("%s: cause %d, %v; want cause %d, %v", c.name, got.Cause, got.Err, c.want, c.wantErr)

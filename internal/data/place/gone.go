@@ -10,7 +10,9 @@ import (
 )
 
 // goneErrors are the errors of a mount whose disk is not there any more.
-var goneErrors = []syscall.Errno{syscall.EIO, syscall.ENODEV, syscall.ENXIO, syscall.ENOENT, syscall.ESTALE, syscall.ENOTCONN}
+var goneErrors = []syscall.Errno{
+	syscall.EIO, syscall.ENODEV, syscall.ENXIO, syscall.ENOENT, syscall.ESTALE, syscall.ENOTCONN,
+}
 
 // DiskGone returns an error if the disk of a file has left the machine, as a USB disk does when it loses power. Such a
 // disk returns as a new device with a new mount. A disk that is slow, full, read-only, or fails some writes is not gone.

@@ -11,7 +11,8 @@ func TestDiskGone_onlyIfTheFileCannotBeOpened(t *testing.T) {
 	if DiskGone(file) == nil {
 		t.Error("an empty mount point counts as a disk")
 	}
-	for _, mode := range []os.FileMode{0o400, 0} { // A read-only file, and one that the node may not open, are still there.
+	// A read-only file, and one that the node may not open, are still there.
+	for _, mode := range []os.FileMode{0o400, 0} {
 		if err := os.WriteFile(file+mode.String(), nil, mode); err != nil {
 			t.Fatal(err)
 		}
