@@ -9,8 +9,8 @@
 package testrun
 
 import (
-	"strconv"
 	"os"
+	"strconv"
 	"testing"
 )
 
