@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"edged/internal/base/sharedaddr"
+	"edged/internal/cluster/verdict"
+	"edged/record"
 	"edged/transport/kafka"
 )
 
@@ -94,10 +96,14 @@ func (n *Node) serveLease(nc net.Conn) {
 	wasReady := false
 	for {
 		report := n.leaseReport()
-		if wasReady && report.State != sharedaddr.Ready {
+		isReady := report.State == sharedaddr.Ready
+		switch {
+		case isReady:
+			n.shared.refuseFor(0)
+		case wasReady:
 			n.leaveSharedAddr()
 		}
-		wasReady = report.State == sharedaddr.Ready
+		wasReady = isReady
 		_ = nc.SetWriteDeadline(time.Now().Add(localTimeout))
 		if err := json.NewEncoder(nc).Encode(report); err != nil {
 			return
@@ -114,10 +120,12 @@ func (n *Node) serveLease(nc net.Conn) {
 
 func (n *Node) leaseReport() sharedaddr.Report {
 	report := sharedaddr.Report{State: sharedaddr.Ready}
+	// keepalived waits about as long as the verdict before it moves the address, so the report does not wait too.
+	isLosingMajority := !verdict.IsSettled(n.linksTo(n.view.Voters(record.MetadataGroup)))
 	switch {
 	case n.cfg.IsWitness():
 		report.State = sharedaddr.Unfit
-	case n.unready() != nil:
+	case isLosingMajority, n.unready() != nil:
 		report.State = sharedaddr.Running
 	}
 	for _, node := range n.view.Picture().NodesSorted() {
@@ -134,7 +142,6 @@ func (n *Node) leaseReport() sharedaddr.Report {
 // MQTT connections stay, because a node that is not ready may still deliver live messages. Their keepalive ends them.
 func (n *Node) leaveSharedAddr() {
 	n.shared.refuseFor(handoverTime)
-	n.inReach.wake() // The requests that wait for other nodes end now, if the node is cut off.
 	n.ports.kafkaServer.SendAway(answerTime, func(at kafka.Listener) bool { return n.shared.is(at.Local) })
 	n.ports.httpConns.closeRefused(false)
 	time.Sleep(answerTime)

@@ -27,7 +27,7 @@ const (
 
 // decider turns the node's reports into orders. It is pure. The zero value is a node that has not reported.
 type decider struct {
-	last         sharedaddr.Report
+	missing      int // It is that of the last report.
 	contestUntil time.Time
 	announcedAt  time.Time
 }
@@ -41,18 +41,16 @@ type orders struct {
 
 // step takes a report. A node that does not answer counts as reporting sharedaddr.Unfit.
 func (d *decider) step(now time.Time, report sharedaddr.Report) orders {
-	before := d.last
-	d.last = report
-	if report.Missing > before.Missing {
+	if report.Missing > d.missing {
 		d.contestUntil = now.Add(contestTime)
 	}
-	switch {
-	case report.State == sharedaddr.Ready:
+	d.missing = report.Missing
+	switch report.State {
+	case sharedaddr.Ready:
 		return orders{rank: rankReady, announce: d.takeAnnouncement(now)}
-	case report.State == sharedaddr.Running && before.State != sharedaddr.Ready:
+	case sharedaddr.Running:
 		return orders{rank: rankRunning}
 	}
-	// A node that stops being ready leaves for one report. With a lower rank alone, the others would wait for a timeout.
 	return orders{rank: rankNone}
 }
 
@@ -62,7 +60,7 @@ func (d *decider) takeAnnouncement(now time.Time) bool {
 	switch {
 	case now.Before(d.contestUntil):
 		every = 0
-	case d.last.Missing > 0:
+	case d.missing > 0:
 		every = announceMissingEvery
 	}
 	if now.Sub(d.announcedAt) < every {

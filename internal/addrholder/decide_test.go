@@ -9,7 +9,7 @@ import (
 	"edged/internal/base/sharedaddr"
 )
 
-func TestDecider_ranksByTheLastTwoReports(t *testing.T) {
+func TestDecider_ranksByTheState(t *testing.T) {
 	var d decider
 	for i, c := range []struct {
 		state sharedaddr.State
@@ -17,7 +17,6 @@ func TestDecider_ranksByTheLastTwoReports(t *testing.T) {
 	}{
 		{sharedaddr.Running, rankRunning},
 		{sharedaddr.Ready, rankReady},
-		{sharedaddr.Running, rankNone}, // A ready node takes over at once.
 		{sharedaddr.Running, rankRunning},
 		{sharedaddr.Unfit, rankNone},
 		{sharedaddr.Ready, rankReady},
