@@ -126,6 +126,18 @@ func (s *Server) untilOutage(ctx context.Context, tp record.TopicPartition) (con
 	return ctx, func() { cancel(nil) }
 }
 
+// CloseUnacknowledged ends the connections that wait for the acknowledgement of a publish, so that their clients can try
+// another node. Call it when an outage has begun that concerns the whole node. Their messages may still be written.
+func (s *Server) CloseUnacknowledged(outage error) {
+	for _, c := range s.hub.connected() {
+		c.lock()
+		if c.s.In.Unacked > 0 && !c.s.Settled() {
+			c.s.OnClose(&mqtt.Error{Code: mqtt.Refused, Text: "messages cannot be stored now: " + outage.Error()})
+		}
+		c.unlock()
+	}
+}
+
 // refusalIn returns the answer to a publish that an outage keeps from the log, or nil. A client with a stored session is
 // disconnected without an acknowledgement, because it then sends the message again.
 func (c *conn) refusalIn(tp record.TopicPartition) error {

@@ -86,6 +86,7 @@ func TestPlace_bootBeforeTheNetwork(t *testing.T) {
 		})
 	}
 	await(t, "it is ready without a network", func() bool { return n.notReady() == nil })
+	await(t, "the metadata has the node", func() bool { return len(n.view.Picture().NodesSorted()) == 1 })
 	all("127.0.0.1")
 	if p := n.describeSelf().Problems; !strings.Contains(strings.Join(p, "\n"), "wlan0 has no address") {
 		t.Errorf("problems: %q", p)

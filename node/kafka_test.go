@@ -877,11 +877,9 @@ func TestKafka_noLeader(t *testing.T) {
 			}
 			return true
 		})
-		req := kmsg.NewPtrMetadataRequest()
-		name := "t"
-		req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
-		got := raw[*kmsg.MetadataResponse](t, nodes[0], req)
-		if len(got.Brokers) != 1 {
+		allTopics := kmsg.NewPtrMetadataRequest() // A request that names the topic may get a referral.
+		got := raw[*kmsg.MetadataResponse](t, nodes[0], allTopics)
+		if len(got.Brokers) != len(nodes) { // The node cannot tell whether the others are dead, or it is cut off.
 			t.Errorf("brokers %+v", got.Brokers)
 		}
 		for _, p := range got.Topics[0].Partitions {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -33,6 +34,9 @@ func (n *Node) outage(tp record.TopicPartition) error {
 		count[n.voterState(id, running)]++
 	}
 	if err := quorumOutage(tp, count[voterWorks], count[voterFull], count[voterAway]); err != nil {
+		return err
+	}
+	if err := context.Cause(n.whileInReach(tp)); err != nil {
 		return err
 	}
 	if count[voterAway] > 0 && n.leaderlessFor(g) >= outageAfter {

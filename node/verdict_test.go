@@ -62,7 +62,7 @@ func hasFinding(n *testNode, code finding.Code) bool {
 	return slices.ContainsFunc(n.findings(), func(f finding.Finding) bool { return f.Code == code })
 }
 
-func TestVerdict_cutOffNodeNamesAllNodesAndCloses(t *testing.T) {
+func TestVerdict_cutOffNodeRefersKafkaClientsToTheOthers(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		left, cut := cutOffFollower(t, startCluster(t, 3))
@@ -72,13 +72,25 @@ func TestVerdict_cutOffNodeNamesAllNodesAndCloses(t *testing.T) {
 		cut()
 		await(t, "the verdict", func() bool { return left.verdict().Cause == verdict.CutOff })
 
+		isOther := func(id int32) bool { return id > 0 && record.NodeID(id) != left.view.Self() }
 		resp, isClosed := askMetadata(t, left, "t")
-		code := resp.Topics[0].Partitions[0].ErrorCode
-		if len(resp.Brokers) != 3 || code != kerr.LeaderNotAvailable.Code {
-			t.Errorf("the metadata has %d brokers, and the partition the code %d", len(resp.Brokers), code)
+		if p := resp.Topics[0].Partitions[0]; len(resp.Brokers) != 3 || !isOther(p.Leader) || p.ErrorCode != 0 {
+			t.Errorf("the metadata has %d brokers, and the partition %+v", len(resp.Brokers), p)
 		}
-		if !isClosed {
-			t.Error("the connection stays open, so the client would ask no other node")
+		if isClosed {
+			t.Error("the connection is closed, although its client may reach no other node")
+		}
+		find := &kmsg.FindCoordinatorRequest{Version: 4, CoordinatorKeys: []string{"g"}}
+		if found := raw[*kmsg.FindCoordinatorResponse](t, left, find).Coordinators[0]; !isOther(found.NodeID) {
+			t.Errorf("the coordinator is %+v", found)
+		}
+		for _, topic := range raw[*kmsg.MetadataResponse](t, left, &kmsg.MetadataRequest{Version: 7}).Topics {
+			if code := topic.Partitions[0].ErrorCode; code != kerr.LeaderNotAvailable.Code {
+				t.Errorf("the list of all topics has the code %d for %s", code, *topic.Topic)
+			}
+		}
+		if _, isClosed := askMetadata(t, left, "missing"); !isClosed {
+			t.Error("a client of a topic that the other nodes may have created stays connected")
 		}
 		if status, _, body := ask(t, left, "GET", "/readyz", ""); status != http.StatusServiceUnavailable {
 			t.Errorf("/readyz: %d %s", status, body)
@@ -174,5 +186,22 @@ func TestVerdict_cutOffNodeServesWhatItLeadsAlone(t *testing.T) {
 		if resp, isClosed := askMetadata(t, left, own); isClosed || resp.Topics[0].Partitions[0].ErrorCode != 0 {
 			t.Errorf("closed is %t after %+v", isClosed, resp.Topics)
 		}
+	})
+}
+
+func TestVerdict_cutOffNodeClosesAPublisherThatWaits(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		left, cut := cutOffFollower(t, nodes)
+		button, lamp := connectPair(t, left, left)
+		cut()
+		began := time.Now()
+		button.send(1, "waits")
+		noErrors(t, button.nc.SetReadDeadline(began.Add(answeredWithin)))
+		if _, err := io.Copy(io.Discard, button.nc); err != nil {
+			t.Errorf("the publisher is still connected: %v", err)
+		}
+		switchLamp(connectDevice(t, left, "another button"), lamp, "live")
 	})
 }

@@ -42,6 +42,9 @@ that address, whichever node fails. It needs keepalived and systemd.
 edgectl doctor shows which node holds the address.`
 	hold := leaf("hold", "ADDRESS", "do the work of share in the foreground, for a machine without systemd", nil,
 		addressHold)
+	hold.Description = `Run it as root, under a supervisor. If the node's data directory is not that of
+/etc/edged/edged.toml, name its socket:
+edgectl --node DATA_DIR/edged.sock address hold ADDRESS`
 	return group("address", "share one address among the nodes",
 		share,
 		leaf("unshare", "", "stop holding the shared address on this node", nil, addressUnshare),

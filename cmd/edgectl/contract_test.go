@@ -231,6 +231,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 			dir := t.TempDir()
 			writeSet(t, dir, "a", "t", 0, reading{"k", "v", 1})
 			fails("put-back --timeout 50ms "+dir, exitUnreachable)
+		case strings.HasPrefix(c.command, "address"): // These commands change the machine, and ask no node.
 		case c.command == "import mosquitto": // a dry run needs no node
 		case c.command == "produce": // its error comes after what became of each record
 		default:

@@ -29,7 +29,8 @@ type checkedNode struct {
 
 // askSelfChecks returns the checks of the nodes that answer. A node of an older release makes none.
 func askSelfChecks(ctx context.Context, cl client.Admin, seen []nodeView) []checkedNode {
-	ctx, cancel := context.WithTimeout(ctx, selfCheckTimeout)
+	// A node that is cut off has used up the time of ctx.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), selfCheckTimeout)
 	defer cancel()
 	all := make([]checkedNode, len(seen))
 	each(len(seen), func(i int) {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"edged/client"
@@ -39,7 +40,8 @@ func partitionTransfer(c *cli.Context) error {
 		tp := record.TopicPartition{Topic: md.Topics[0].Name, Partition: p.Partition}
 		if c.Bool("cancel") {
 			choice := leaders.Choice{Topic: tp.Topic, Partition: tp.Partition, Node: record.NoNode}
-			if _, err := leaders.Choose.Call(ctx, cl, choice); err != nil {
+			_, err := leaders.Choose.Call(ctx, cl, choice)
+			if err != nil && !errors.Is(err, record.ErrUnsupported) { // A cluster with an older node has no choices.
 				return err
 			}
 			return done(c, "the cluster chooses the leader of %v", tp)
@@ -59,7 +61,10 @@ func partitionTransfer(c *cli.Context) error {
 		names := namesOf(md.Nodes)
 		_, err = fmt.Fprintf(c.App.Writer, "%s leads %v in epoch %d; before, %s led it in epoch %d\n",
 			names.of(res.Leader), tp, res.Epoch, names.of(p.Leader), p.Epoch)
-		if !res.Chosen {
+		switch {
+		case res.Chosen && !c.IsSet("to"):
+			_, _ = fmt.Fprintln(c.App.ErrWriter, "That node is the chosen leader now; --cancel takes the choice back.")
+		case !res.Chosen:
 			why := cmp.Or(res.Problem, "the node that answered runs an older version of edged")
 			_, _ = fmt.Fprintln(c.App.ErrWriter, terminal.Escape(names.text(notChosenText(why))))
 		}

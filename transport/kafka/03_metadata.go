@@ -22,7 +22,8 @@ import (
 // majority are waited for. A leader without an address on the listener that was asked is
 // answered the same way, because LISTENER_NOT_FOUND is fatal to some clients. Dead nodes are not in
 // the list of brokers, from which clients pick whom to ask next; they stay among the replicas. A node that
-// reaches no majority lists all nodes, because it may be the one that is away.
+// reaches no majority lists all nodes, because it may be the one that is away, and refers its
+// clients to them; see sendaway.go.
 //
 //	v0:  no topics means all of them; from v1 on null does, and none means none
 //	v4:  the client says whether a topic may be made; before, it may
@@ -75,7 +76,12 @@ func (q *call) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 		resp.Brokers[i] = kmsg.MetadataResponseBroker{NodeID: int32(n.ID), Host: n.Host, Port: n.Port, Rack: rackOf(n)}
 	}
 	resp.Topics = make([]kmsg.MetadataResponseTopic, len(topics))
+	var referrals []Endpoint
+	if len(req.Topics) > 0 { // A tool that lists all topics wants to know which partitions lack a leader.
+		referrals = q.conn.referrals(cluster)
+	}
 	for i, t := range topics {
+		referLeaderless(t.Topic, cluster, referrals)
 		resp.Topics[i] = q.metadataTopic(cluster, t)
 		resp.Topics[i].AuthorizedOperations = q.operations(req.IncludeTopicAuthorizedOperations && t.err == nil, rights.Resource{Kind: rights.Topic, Name: t.Name}, topicOperations)
 	}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -72,6 +73,11 @@ func (q *call) coordinator(ctx context.Context, cluster Cluster, kind int8, key 
 		}
 	}
 	node, err := find(ctx, key)
+	if record.Retriable(err) {
+		if referrals := q.conn.referrals(cluster); len(referrals) > 0 {
+			return referrals[rand.IntN(len(referrals))], nil
+		}
+	}
 	if err != nil {
 		return none, err
 	}

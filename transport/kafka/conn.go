@@ -82,6 +82,8 @@ type conn struct {
 		rotation int           // where the next fetch begins among its partitions
 		missing  missing       // what a source task of Kafka Connect writes to
 		self     record.NodeID // see conn.self
+		// referredSince is when the client was first referred to another node; see sendaway.go.
+		referredSince time.Time
 		// Of a proxied client: whether all leaders have answered a fetch, and when one last did not.
 		fetched    bool
 		leaderless time.Time

@@ -119,7 +119,7 @@ func (q *call) codeIn(part string, err error) int16 {
 	}
 	m.failed(e.Message)
 	if e.Retriable {
-		q.conn.noteRetriableError()
+		q.noteRetriableError(e)
 	}
 	return e.Code
 }

@@ -38,7 +38,7 @@ const (
 	progressEvery = 10 * time.Second
 )
 
-// quickSeeds is how many seeds make test runs, each with another profile.
+// quickSeeds is how many seeds make test and make test-race run, each with another profile.
 const quickSeeds = 3
 
 // runSeed makes one run of a profile.
@@ -110,7 +110,7 @@ func trialOf(seed int) trial {
 func TestSim(t *testing.T) {
 	c := campaign{began: time.Now(), reported: time.Now(), next: number(t, "EDGED_SIM_FROM", 0), limit: math.MaxInt64}
 	usual := defaultRounds * (len(profiles) + 1)
-	if testrun.In(testrun.Quick) {
+	if testrun.In(testrun.Quick | testrun.Raced) {
 		usual = quickSeeds
 	}
 	c.end = c.next + number(t, "EDGED_SIM_SEEDS", usual)
