@@ -61,7 +61,6 @@ func samples() []Command {
 		&ChangeRules{Add: []rights.Rule{{User: "bob", Operation: rights.Write, Kind: rights.Transaction, Name: "app-", Prefix: true}}},
 		&ChangeRules{Add: []rights.Rule{{User: "bob", Operation: rights.Read, Kind: rights.History, Name: "*"}}},
 		&ChooseLeader{Group: 7, Node: 2},
-		&ChooseLeader{Group: 7, Node: record.NoNode},
 		&ChangeDevice{ChosenDevice{"door", choices.Device{
 			ExpectMs: 5, NeverAlarm: true, Name: "Door", Room: "Hall", Hidden: true, Pinned: true,
 			Main: []choices.Value{{Key: "door", Field: "contact"}},

@@ -125,6 +125,7 @@ func TestReadme_listsEveryField(t *testing.T) {
 		APIFetch:          {&FetchRequest{}, &FetchResponse{}},
 		APIOffsets:        {&OffsetsRequest{}, &OffsetsResponse{}},
 		APIProducerID:     {&ProducerIDRequest{}, &ProducerIDResponse{}},
+		APIRelay:          {&RelayRequest{}, &Empty{}},
 		APICreateTopic:    {&CreateTopicRequest{}, &CreateTopicResponse{}},
 		APIDeleteTopic:    {&DeleteTopicRequest{}, &Empty{}},
 		APIAlterTopic:     {&AlterTopicRequest{}, &Empty{}},
