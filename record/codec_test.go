@@ -11,6 +11,8 @@ import (
 
 	"github.com/klauspost/compress/snappy/xerial"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"edged/internal/dev/testrun"
 )
 
 var plainText = strings.Repeat("temperature=21.5 humidity=40 ", 40)
@@ -88,6 +90,7 @@ func TestCompress_writesWhatJavaReads(t *testing.T) {
 }
 
 func TestDecompress_refusesMoreThanItsBound(t *testing.T) {
+	testrun.SkipIn(t, testrun.Raced, "it computes for seconds on one goroutine")
 	zeros := make([]byte, MaxDecompressed+1)
 	for _, codec := range allCodecs[1:] {
 		exact, err := compress(codec, nil, zeros[:MaxDecompressed])

@@ -9,6 +9,7 @@ import (
 
 	"edged/internal/access/userbatch"
 	"edged/internal/admin"
+	"edged/internal/dev/testrun"
 	"edged/rights"
 	"edged/transport/wire"
 )
@@ -31,6 +32,7 @@ func lockedHouse(t *testing.T) (h *house, command string) {
 }
 
 func TestUserImport_pastALimitChangesNothing(t *testing.T) {
+	testrun.SkipIn(t, testrun.Raced, "it takes seconds with the race detector")
 	h, command := lockedHouse(t)
 	for _, files := range []struct{ command, passwd, acl string }{
 		{command, repeatLine(15_000, "d%[1]d:"+secretHash), "user d1\ntopic read a\n"}, // The admin is one too many.

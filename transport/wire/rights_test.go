@@ -73,6 +73,7 @@ func TestRights_strangersMakeRoom(t *testing.T) {
 // requests has one of each API, with names in it.
 func requests() map[API]Message {
 	return map[API]Message{
+		APIRelay:    &RelayRequest{},
 		APIMetadata: &MetadataRequest{Topics: []string{"t"}}, APIProduce: &ProduceRequest{Topic: "t", Acks: AcksAll, Batch: nil},
 		APIFetch: &FetchRequest{Topic: "t"}, APIOffsets: &OffsetsRequest{Topic: "t"}, APIProducerID: &ProducerIDRequest{},
 		APICreateTopic: &CreateTopicRequest{Name: "t"}, APIDeleteTopic: &DeleteTopicRequest{Name: "t"}, APIAlterTopic: &AlterTopicRequest{Name: "t"},
@@ -120,6 +121,9 @@ func TestRights_everyRequestAsks(t *testing.T) {
 			}
 			if err := stranger.ask(api, req, &Empty{}); !errors.Is(err, record.ErrNotSignedIn) {
 				t.Errorf("%v of a stranger: %v", api, err)
+			}
+			if api == APIRelay { // The node that the client is relayed to checks the rights.
+				continue
 			}
 			asked.Store(0)
 			var md Metadata

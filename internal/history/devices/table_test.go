@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/dev/home"
+	"edged/internal/dev/testrun"
 	"edged/internal/history/choices"
 	"edged/record"
 )
@@ -102,6 +103,7 @@ func (s *site) choose(c choices.Device) *site {
 const proven = provenAfter + hour
 
 func TestJudge_aWeekOfAHomeHasAlarmsOnlyByWills(t *testing.T) {
+	testrun.SkipIn(t, testrun.Raced, "it computes for seconds on one goroutine")
 	for seed := range 3 {
 		end := epoch + int64(seed)*7*hour
 		imported, live, topics := newSite(), newSite(), map[string]bool{}
