@@ -77,7 +77,8 @@ func program(t testing.TB, name string) string {
 		if b.dir, b.err = os.MkdirTemp("", "edged-test-bin"); b.err != nil {
 			return
 		}
-		if b.err = inputs.Sources("edged/cmd/..."); b.err != nil {
+		b.err = inputs.Sources("edged/cmd/...")
+		if b.err != nil {
 			return
 		}
 		args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", b.dir + "/"}

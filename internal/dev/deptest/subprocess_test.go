@@ -45,8 +45,8 @@ func TestSubprocesses_hideNoInputFromTheCache(t *testing.T) {
 	}
 	for pkg, startsOne := range starts {
 		if startsOne && !tells[pkg] && hideNothing[pkg] == "" {
-			t.Errorf("the tests of %s start a subprocess; name its files by package inputs, or add a row to hideNothing",
-				pkg)
+			t.Errorf("the tests of %s start a subprocess; name its files by package inputs, "+
+				"or add a row to hideNothing", pkg)
 		}
 	}
 }
