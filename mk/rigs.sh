@@ -2,11 +2,11 @@
 # The rigs of mk/release-check. The name of each function is that of its row in the table.
 # shellcheck disable=SC2034 # mk/release-check reads the lanes
 
-# Three lanes run beside each other, each one rig at a time. The benchmarks follow, and have the machine to themselves.
+# Three lanes run beside each other, each one rig at a time. The rigs that measure times follow, and run alone.
 waiting=(clients client-suites bridge-stories kafka-answers power-cuts processes)
-emulating=(board kernels arm-tests container openrc)
+emulating=(kernels arm-tests container openrc)
 computing=(packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
-measuring=(bench-peers bench-mqtt bench-charts bench-week bench-node)
+measuring=(board bench-peers bench-mqtt bench-charts bench-week bench-node)
 
 # The lanes must not write the same files in bin and dist at once. So a rig that packs gets a clone of its own.
 in_a_clone() {

@@ -18,7 +18,7 @@ first_guide() {
 }
 
 upgrade() {
-	local before pid
+	local before pid http_before
 	succeeds "the last release is installed" dpkg -i /kit/old.deb /srv/debs/*.deb
 	edged version
 	set_setting 'zone = "shed"'
@@ -26,6 +26,7 @@ upgrade() {
 	systemctl enable --now edged
 	succeeds "it stores a record" store_record
 	pid=$(show MainPID)
+	http_before=$(ss -Hltn 'sport = 7480')
 
 	succeeds "an unattended upgrade" unattended install /kit/new.deb
 	edged version
@@ -33,7 +34,7 @@ upgrade() {
 	expect "keeps the settings" "$(sha256sum <"$settings") $(ls /etc/edged)" "$before edged.toml"
 	expect "ends the old process and starts another" "$(show ActiveState) $(($(show MainPID) != pid))" "active 1"
 	expect "which has the record" "$(ctl consume kept)" kept
-	expect "opens no port" "$(ss -Hltn 'sport = 7480')" "*127.0.0.1:7480*"
+	expect "opens no port" "$(ss -Hltn 'sport = 7480')" "$http_before"
 	expect "leaves the backup timer off" "$(systemctl is-enabled edged-backup.timer)" disabled
 
 	succeeds "an unattended downgrade" unattended install --allow-downgrades /kit/old.deb

@@ -171,7 +171,9 @@ func TestReauthentication(t *testing.T) {
 		t.Skip("it takes long")
 	}
 	const session = 3 * time.Second
-	c, _ := closedCluster(t, edgedWith(t, "transport/kafka/17_sasl_handshake.go", "const session = time.Hour", fmt.Sprintf("const session = time.Duration(%d)", session)))
+	const usual = "const reauthInterval = time.Hour"
+	shortened := fmt.Sprintf("const reauthInterval = time.Duration(%d)", session)
+	c, _ := closedCluster(t, edgedWith(t, "transport/kafka/17_sasl_handshake.go", usual, shortened))
 	signedIn(t, func(t *testing.T, j *testedClient) {
 		j.signIn("SCRAM-SHA-512", "")
 		topic := "of-" + j.name
