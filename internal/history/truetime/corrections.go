@@ -18,8 +18,8 @@ const maxLayers = 4
 // timestamp of another node, and a repeated write is answered with the offset of the first attempt.
 type Corrections [][]Span
 
-// inLayers sorts spans, and puts each into the first layer that has room for it.
-func inLayers(spans []Span) (c Corrections) {
+// InLayers sorts spans, and puts each into the first layer that has room for it.
+func InLayers(spans []Span) (c Corrections) {
 	slices.SortStableFunc(spans, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
 	for _, s := range spans {
 		endsBefore := func(layer []Span) bool { return layer[len(layer)-1].Next <= s.From }

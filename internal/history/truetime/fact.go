@@ -13,6 +13,9 @@
 //  4. The leader of mqtt/0 applies the Span to the batches that it sends to readers of history, and to searches by
 //     time. The stored batches keep their bytes.
 //
+// A clock that somebody sets by hand is never trusted. Its step corrects the earlier records all the same, and a time
+// server may correct all of them again later.
+//
 // If the power fails before step 3, the step is never known. The next boot then leaves a Doubt that is not pending.
 package truetime
 

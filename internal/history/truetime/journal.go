@@ -17,6 +17,11 @@ const (
 	maxUnknown = 256
 	// minStep is the least error of a clock that is corrected, in ms.
 	minStep = 2000
+	// minSetting is the least step, in ms, by which somebody sets a clock that no time server sets. Smaller steps only
+	// make up for its drift.
+	minSetting = 60_000
+	// maxSetEras bounds notes.SetEras.
+	maxSetEras = 64
 	// maxUnset is the running time after which a clock that nobody sets counts as the time of the site.
 	maxUnset = 7 * 24 * time.Hour
 	// summaryGrace is the least age at which a record is summarised, unless the summaries wait.
@@ -77,6 +82,12 @@ type notes struct {
 	Unknown []Fact
 	// Unset is the running time since a clock was last trusted.
 	Unset time.Duration
+	// BootedAt is the time of the boot by the last reading of the clock, if HasRead is true.
+	BootedAt int64
+	HasRead  bool
+	// SetTo is BootedAt after somebody has last set the clock, as with `date -s`. SetEras has the eras before that.
+	SetTo   int64
+	SetEras []int64
 }
 
 // noted is the spans of one partition. Until the clock is set, each Step is the negated Era.BootedAt.
@@ -132,13 +143,56 @@ func Open(m Machine) *Journal {
 // endBoot turns the notes of a boot whose clock was never set into doubts.
 func (n *notes) endBoot() {
 	for _, log := range n.Logs {
+		f := Fact{ID: n.ID, Log: log.Log, Spans: n.spansBeforeSetting(log)}
 		if log.Announced {
-			n.Unknown = append(n.Unknown, Fact{ID: n.ID, Log: log.Log, Doubt: &log.Doubt})
+			f.Doubt = &log.Doubt
+		}
+		if f.Doubt != nil || len(f.Spans) > 0 {
+			n.Unknown = append(n.Unknown, f)
 		}
 	}
 	n.Unknown = n.Unknown[max(len(n.Unknown)-maxUnknown, 0):]
 	n.Logs = nil
 	n.Incomplete = false
+	n.HasRead = false
+	n.SetEras = nil
+}
+
+// spansBeforeSetting returns the spans that were stamped before somebody has set the clock, with their steps.
+func (n *notes) spansBeforeSetting(log *noted) (spans []Span) {
+	for _, s := range log.Spans {
+		if slices.Contains(n.SetEras, -s.Step) && isStep(s.Step+n.SetTo) {
+			s.Step += n.SetTo
+			spans = append(spans, s)
+		}
+	}
+	return spans
+}
+
+// readLocked reads the clock, and notes if somebody has set it. Such a clock is not trusted, but it is the time of the site.
+func (j *Journal) readLocked() (nowMs, bootedAt int64) {
+	nowMs = j.machine.Wall().UnixMilli()
+	bootedAt = j.bootedAt(nowMs)
+	n := &j.notes
+	step := bootedAt - n.BootedAt
+	isSet := n.HasRead && max(step, -step) >= minSetting && nowMs >= j.machine.Earliest.UnixMilli()
+	n.BootedAt = bootedAt
+	n.HasRead = true
+	if !isSet {
+		return nowMs, bootedAt
+	}
+	eras := []int64{j.era.BootedAt} // A batch of that era may be on its way.
+	for _, log := range n.Logs {
+		for _, s := range log.Spans {
+			eras = append(eras, -s.Step)
+		}
+	}
+	slices.Sort(eras)
+	eras = slices.Compact(eras)
+	n.SetEras = eras[:min(len(eras), maxSetEras)]
+	n.SetTo = bootedAt
+	j.changes++
+	return nowMs, bootedAt
 }
 
 func (j *Journal) clockIsSet() bool {
@@ -163,8 +217,8 @@ func (j *Journal) Now() Stamp {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	now := j.machine.Wall().UnixMilli()
-	if bootedAt := j.bootedAt(now); !j.era.Unset || isStep(bootedAt-j.era.BootedAt) {
+	now, bootedAt := j.readLocked()
+	if !j.era.Unset || isStep(bootedAt-j.era.BootedAt) {
 		j.era = Era{Unset: true, BootedAt: bootedAt}
 	}
 	return Stamp{Ms: now, Era: j.era}
@@ -297,6 +351,7 @@ func (j *Journal) facts() (facts []Fact, final bool) {
 	if final {
 		return j.finalFactsLocked(), true
 	}
+	j.readLocked()
 	uptime := j.machine.Uptime()
 	j.notes.Unset += uptime - j.countedAt
 	j.countedAt = uptime
@@ -304,27 +359,50 @@ func (j *Journal) facts() (facts []Fact, final bool) {
 	isWrong := j.machine.Wall().Before(j.machine.Earliest)
 	expectsTime := (wasRight || isWrong) && j.notes.Unset < maxUnset
 	for _, f := range j.notes.Unknown {
-		if !expectsTime {
+		if !expectsTime && !j.isOfWrongClock(f) {
 			f.Doubt = nil
 		}
 		facts = append(facts, f)
 	}
 	for _, n := range j.notes.Logs {
-		f := Fact{ID: j.notes.ID, Log: n.Log}
+		f := Fact{ID: j.notes.ID, Log: n.Log, Spans: j.notes.spansBeforeSetting(n)}
 		if expectsTime {
 			doubt := n.Doubt
 			doubt.Pending = true
 			f.Doubt = &doubt
+		} else if len(f.Spans) > 0 {
+			f.Doubt = j.doubtAfterSetting(n, f.Spans)
 		}
 		if expectsTime && !n.Announced {
 			n.Announced = true
 			j.changes++
 		}
-		if n.Announced {
+		if n.Announced || len(f.Spans) > 0 {
 			facts = append(facts, f)
 		}
 	}
 	return facts, false
+}
+
+// isOfWrongClock reports whether an earlier boot has left records with an impossible date, and no correction.
+func (j *Journal) isOfWrongClock(f Fact) bool {
+	return f.Doubt != nil && len(f.Spans) == 0 && f.Doubt.After < j.machine.Earliest.UnixMilli()
+}
+
+// doubtAfterSetting returns what stays uncertain after somebody has set the clock, or nil.
+func (j *Journal) doubtAfterSetting(n *noted, corrected []Span) *Doubt {
+	first, last := corrected[0], corrected[len(corrected)-1]
+	waited := time.Duration(last.Last+last.Step-first.First-first.Step) * time.Millisecond
+	lacksSpans := n.Overflow || j.notes.Incomplete
+	summarised := waited >= maxHold || (!n.Announced && waited >= summaryGrace)
+	if !lacksSpans && !summarised {
+		return nil
+	}
+	doubt := n.Doubt
+	doubt.After = min(doubt.After, j.notes.SetTo)
+	doubt.Before = last.Last + last.Step + 1
+	doubt.OnlySummaries = !lacksSpans
+	return &doubt
 }
 
 func (j *Journal) finalFactsLocked() (facts []Fact) {
@@ -334,8 +412,9 @@ func (j *Journal) finalFactsLocked() (facts []Fact) {
 		if f.Doubt != nil {
 			doubt := *f.Doubt
 			doubt.Before = bootedAt
-			facts = append(facts, Fact{ID: f.ID, Log: f.Log, Doubt: &doubt})
+			f.Doubt = &doubt
 		}
+		facts = append(facts, f)
 	}
 	waited := j.machine.Uptime() - j.notes.Began
 	for _, n := range j.notes.Logs {

@@ -141,7 +141,7 @@ func TestCorrections_changeOnlyTheStampedBatches(t *testing.T) {
 	stored := bytes.Clone(log)
 	var got []int64
 	repeatedWrite := Span{From: 1, Next: 2, First: 200, Last: 200, Step: 9}
-	corrections := inLayers([]Span{repeatedWrite, {From: 1, Next: 4, First: 90, Last: 110, Step: 5}})
+	corrections := InLayers([]Span{repeatedWrite, {From: 1, Next: 4, First: 90, Last: 110, Step: 5}})
 	for b, err := range record.SplitBatches(corrections.Apply(log)) {
 		if err != nil || b.Verify() != nil {
 			t.Fatal(err, b.Verify())
@@ -160,5 +160,32 @@ func TestTable_forgetsTheOldestFacts(t *testing.T) {
 	}
 	if len(table.Of(Log{Partition: 0})) != 0 || len(table.Of(Log{Partition: 1})) != 1 {
 		t.Errorf("the table has %d facts", len(table.facts))
+	}
+}
+
+func TestJournal_aClockThatIsSetByHandCorrectsTheEarlierRecords(t *testing.T) {
+	b := newBoard(t)
+	b.bootedAt = time.Unix(0, 0)
+	b.lastTrusted = time.Time{}
+	j := b.open()
+	j.Note(written(j.Now(), 0))
+	if onlyFact(t, j).Doubt == nil {
+		t.Fatal("a record of 1970 is not uncertain")
+	}
+	isCorrected := func(f Fact) bool {
+		return len(f.Spans) == 1 && f.Spans[0].Next == 1 && f.Spans[0].Step == monday.UnixMilli() && f.Doubt == nil
+	}
+	b.bootedAt = monday
+	j.Note(written(j.Now(), 1))
+	b.bootedAt = monday.Add(5 * time.Second) // A small step makes up for drift, and corrects nothing.
+	if f := onlyFact(t, j); !isCorrected(f) {
+		t.Errorf("after date -s the fact is %+v", f)
+	}
+	if err := j.Close(); err != nil {
+		t.Fatal(err)
+	}
+	b.bootID = "second"
+	if f := onlyFact(t, b.open()); !isCorrected(f) {
+		t.Errorf("after the next boot the fact is %+v", f)
 	}
 }

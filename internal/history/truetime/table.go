@@ -67,7 +67,7 @@ func (t *Table) indexLocked(log Log) {
 	if t.spans == nil {
 		t.spans = map[Log]Corrections{}
 	}
-	t.spans[log] = inLayers(all)
+	t.spans[log] = InLayers(all)
 	if len(all) == 0 {
 		delete(t.spans, log)
 	}

@@ -36,7 +36,7 @@ var onlyPartition = record.TopicPartition{Topic: Topic}
 func (j *Journal) Publish(ctx context.Context, cluster *anywhere.Cluster) {
 	loop := cluster.Progress.Loop(progress.Writer, "storing the corrections of timestamps", logs.Advice(Topic))
 	defer loop.Progress()
-	p := publisher{journal: j, cluster: cluster, told: map[factID]bool{}}
+	p := publisher{journal: j, cluster: cluster, told: map[factID]toldFact{}}
 	for {
 		if err := p.publish(ctx); err != nil {
 			loop.Blocked(err)
@@ -71,8 +71,23 @@ type factID struct {
 type publisher struct {
 	journal *Journal
 	cluster *anywhere.Cluster
-	// told has the facts that were written while the clock was not set. The value is true if the fact had a doubt.
-	told map[factID]bool
+	// told has the facts that were written while the clock was not set.
+	told map[factID]toldFact
+}
+
+// toldFact is what makes a fact worth another write.
+type toldFact struct {
+	hasDoubt bool
+	spans    int
+	step     int64 // step is that of the first span.
+}
+
+func toldOf(f Fact) toldFact {
+	told := toldFact{hasDoubt: f.Doubt != nil, spans: len(f.Spans)}
+	if len(f.Spans) > 0 {
+		told.step = f.Spans[0].Step
+	}
+	return told
 }
 
 // publish writes the facts that the cluster does not have yet.
@@ -86,8 +101,7 @@ func (p *publisher) publish(ctx context.Context) error {
 	facts, final := j.facts()
 	for _, f := range facts {
 		id := factID{f.ID, f.Log}
-		hasDoubt := f.Doubt != nil
-		if hadDoubt, told := p.told[id]; told && hadDoubt == hasDoubt && !final {
+		if before, told := p.told[id]; told && before == toldOf(f) && !final {
 			continue
 		}
 		if !final {
@@ -97,7 +111,7 @@ func (p *publisher) publish(ctx context.Context) error {
 		if err := p.write(ctx, f); err != nil {
 			return err
 		}
-		p.told[id] = hasDoubt
+		p.told[id] = toldOf(f)
 	}
 	if !final {
 		return nil
@@ -182,10 +196,7 @@ func (t *Table) read(ctx context.Context, source logs.Source, req *logs.Request)
 		return err
 	}
 	for _, m := range piece.Messages {
-		var f Fact
-		if json.Unmarshal(m.Value, &f) == nil && len(f.Spans) <= maxJournalSpans {
-			t.add(f, m.Offset)
-		}
+		t.addRecord(&m.Record)
 	}
 	req.Offset = piece.Next
 	if req.Offset >= resp.HighWatermark {
@@ -193,4 +204,25 @@ func (t *Table) read(ctx context.Context, source logs.Source, req *logs.Request)
 		req.Wait = readWait
 	}
 	return nil
+}
+
+// AddBatch takes the facts in a batch of the topic, or of a copy of the topic. It skips what it cannot read, and returns
+// nil, so that it serves as the callback of a reader of batches.
+func (t *Table) AddBatch(b record.Batch) error {
+	if b.IsControl() || b.IsLost() {
+		return nil
+	}
+	for r, err := range b.ScanAlone(record.ScanOptions{MaxRecord: 2 * topicBytes}) {
+		if err == nil {
+			t.addRecord(&r.Record)
+		}
+	}
+	return nil
+}
+
+func (t *Table) addRecord(r *record.Record) {
+	var f Fact
+	if json.Unmarshal(r.Value, &f) == nil && len(f.Spans) <= maxJournalSpans {
+		t.add(f, r.Offset)
+	}
 }
