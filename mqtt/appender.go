@@ -244,11 +244,11 @@ func (a *appender) finish(p *mqttsession.Publish, err error) {
 		a.finishLive(p, err)
 		return
 	}
-	if err != nil || !p.Retain {
+	if err != nil || !p.Retain || a.srv.retainLater(p) {
 		p.Writer.Done(p, err)
 		return
 	}
-	a.srv.state.add(a.srv.retainedRecord(p), func(_ record.Offset, err error) { p.Writer.Done(p, err) })
+	a.srv.state.add(a.srv.retainedRecord(p, false), func(_ record.Offset, err error) { p.Writer.Done(p, err) })
 }
 
 // appendOnce writes a message under its identity, which the partition recognises whichever node repeats it.

@@ -144,7 +144,7 @@ func (b BridgeEnd) readQueued(ctx context.Context, at mqttmsg.Position, start re
 func (b BridgeEnd) matching(records []client.Message, p mqttmsg.Log) (all []bridge.Message) {
 	mapped := b.Server.hub.permanent[p.Topic] != nil
 	for i := range records {
-		m := mqttmsg.FromRecord(&records[i].Record, p, mapped || p.Topic == ImportTopic)
+		m := mqttmsg.ForBridge(&records[i].Record, p, mapped || p.Topic == ImportTopic)
 		if !mapped && m.From != bridge.ImportPrefix+b.Name { // it is queued for a session, or for another bridge
 			m.TopicName = ""
 		}

@@ -148,6 +148,7 @@ func (h *hub) dispatch(t *topic, tl *tail, piece logPiece) {
 			tl.saw(r)
 		}
 		size := recordWeight + int64(len(r.Value))
+		tl.unmarked += size
 		if tl.unindexed, tl.unretained = tl.unindexed+size, tl.unretained+size; !subscribed && !mqttmsg.IsTracked(r) {
 			continue
 		}
@@ -158,6 +159,9 @@ func (h *hub) dispatch(t *topic, tl *tail, piece logPiece) {
 		offered := !m.IsLive() || h.streams.OnRecord(m, now)
 		if m.Retain && m.TopicName != "" && !unstable {
 			h.retained.Saw(m, now)
+			if !m.IsLive() {
+				tl.retainedEnd = m.Offset + 1
+			}
 		}
 		for _, p := range h.sharedSubs {
 			p.saw(m)
@@ -172,6 +176,9 @@ func (h *hub) dispatch(t *topic, tl *tail, piece logPiece) {
 	if tl.unretained >= retainBytes {
 		tl.unretained = 0
 		h.srv.retainer.checkpoint()
+		if tl.unmarked >= markBytes && h.hasMark(tl.Log) {
+			signal(h.srv.state.wake)
+		}
 	}
 }
 
@@ -222,10 +229,11 @@ func (h *hub) replaced(t *topic, id string) {
 		h.compareAll()
 	}
 	for name, u := range h.retained.Undecided {
-		if u.TopicID == id && !u.IsLive() { // the node of a live one stores it
+		if u.TopicID == id && !u.IsLive() && !h.mayBeAcknowledged(u.Message) { // The nodes of the others store them.
 			h.retained.Drop(name)
 		}
 	}
+	h.srv.retainer.checkpoint() // The log no longer has the durable copies of the pending messages.
 	for _, p := range h.sharedSubs {
 		signal(p.wake)
 	}

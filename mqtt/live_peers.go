@@ -149,6 +149,9 @@ func (s *Server) Flush(ctx context.Context, topic string) {
 	if h.permanent[topic] == nil {
 		return
 	}
+	if topic == StateTopic { // The hub may not have read what this node has acknowledged.
+		h.reachAcknowledged(ctx)
+	}
 	h.mu.Lock()
 	written := h.awaitedIn(topic)
 	h.mu.Unlock()
@@ -170,7 +173,7 @@ func (h *hub) awaitedIn(topic string) (written func() bool) {
 	if topic == StateTopic {
 		written = func() bool {
 			for _, u := range h.retained.Undecided {
-				if u.IsLive() && !u.Since.After(now) {
+				if (u.IsLive() || h.mayBeAcknowledged(u.Message)) && !u.Since.After(now) {
 					return false
 				}
 			}

@@ -88,7 +88,9 @@ func (k *keeper) Save(ctx context.Context, req queue.Request) (record.Offset, er
 	done := make(chan error, 1)
 	job := func() {
 		var err error
-		saved, err = k.save(k.srv.ctx, mqttmsg.Position{Log: mqttmsg.Log(req.Source), Offset: req.Until})
+		until := mqttmsg.Position{Log: mqttmsg.Log(req.Source), Offset: req.Until}
+		until.Offset = k.srv.hub.mayTrimUntil(until)
+		saved, err = k.save(k.srv.ctx, until)
 		done <- err
 	}
 	for jobs := k.jobs; ; jobs = nil {

@@ -12,6 +12,7 @@ import (
 	"edged/internal/mqtt/mqttstate"
 	"edged/internal/mqtt/queue"
 	"edged/record"
+	"edged/transport/mqtt"
 )
 
 // Reads implements queue.Keeper.
@@ -104,13 +105,14 @@ func (a *audience) next(from record.Offset) record.Offset {
 
 // waitingFor returns the readers that would get a record.
 func (a *audience) waitingFor(r *record.Record) (readers []*queue.Reader) {
-	m := mqttmsg.FromRecord(r, a.Log, a.mapped)
+	m := mqttmsg.ForBridge(r, a.Log, a.mapped)
+	isOld := slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == mqtt.OldHeader })
 	if _, expired := m.Lifetime(time.Now().UnixMilli()); expired {
 		return nil
 	}
 	clear(a.found)
 	a.filters.MatchRecord(a.Topic, m.RecordKey(), m.TopicName, func(f audienceFilter, _ *mqttstate.Subscription, _ string) {
-		wants := m.QoS > 0 && m.Offset >= f.Since && (!f.NoLocal || m.From != f.ID.Name)
+		wants := !isOld && m.QoS > 0 && m.Offset >= f.Since && (!f.NoLocal || m.From != f.ID.Name)
 		if f.ID.Kind == loss.Bridge {
 			wants = !strings.HasPrefix(m.From, bridgeClient) || f.NoLocal && m.From != bridgeClient+f.ID.Name
 		}

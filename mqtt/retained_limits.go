@@ -81,6 +81,9 @@ func (h *hub) reserve(p *mqttsession.Publish, by mqttstate.Principal) (err error
 	v, old := mqttstate.NewRetained(&p.Message), h.table.Retained.Value(p.TopicName)
 	if u, ok := h.retained.Undecided[p.TopicName]; ok && u.IsLive() && u.Live.HasRoom {
 		old = mqttstate.NewRetained(u.Message)
+	} else if pending := h.srv.retainer.pendingOf(p.TopicName); pending != nil && !pending.IsLive() {
+		old = mqttstate.NewRetained(&pending.Message) // The pending message holds its room.
+		old.By = pending.Writer.By
 	}
 	v.By = by
 	p.Room, err = h.roomFor(v, old, h.reserved.load())
@@ -113,6 +116,7 @@ func (c *conn) reserveRetained(p *mqttsession.Publish) {
 		defer cancel()
 		_ = c.waitUntil(ctx, c.s.Settled) // after an outage or a hang-up it goes on as well
 		srv.Flush(ctx, StateTopic)
+		srv.retainer.drain(ctx) // A stored message counts twice until its reservation is released.
 	}
 	srv.reserveOrClear(p, by)
 	c.publisher.MayFreeRoom = len(p.Payload) == 0 || p.Room != mqttstate.Room{}
@@ -134,9 +138,10 @@ func (c *conn) reserveLive(p *mqttsession.Publish) {
 	c.reserveRetained(p)
 }
 
-// retainedRecord returns the record of the state log for a retained message that is published.
-func (s *Server) retainedRecord(p *mqttsession.Publish) mqttstate.StateRecord {
-	v := &mqttstate.Retained{Message: &p.Message, Rank: p.Writer.Rank, By: p.Writer.By}
+// retainedRecord returns the record of the state log for a retained message that is published. acknowledged is true if
+// its client has the acknowledgement already.
+func (s *Server) retainedRecord(p *mqttsession.Publish, acknowledged bool) mqttstate.StateRecord {
+	v := &mqttstate.Retained{Message: &p.Message, Rank: p.Writer.Rank, By: p.Writer.By, Delayed: acknowledged}
 	if p.Unretained {
 		v = v.Tombstone()
 	}

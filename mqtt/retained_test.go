@@ -151,6 +151,7 @@ func TestRetained_aLostRecordCostsOnlyItsValue(t *testing.T) {
 		pub := w.connect(0, "pub")
 		for _, topic := range []string{"a", "b", "c"} {
 			w.retain(pub, topic, "value-"+topic)
+			time.Sleep(time.Minute) // The value reaches the state log in a batch of its own.
 		}
 		w.change(func() {
 			for i, b := range w.stateLog().batches {

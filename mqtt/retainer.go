@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// retainEvery is how long a live retained message waits for the state log at most.
+	// retainEvery is how long a retained message waits for the state log at most.
 	retainEvery = 30 * time.Second
 	// retainBytes is how many bytes of them wait, and how much a log topic grows meanwhile.
 	retainBytes = 1 << 20
@@ -25,11 +25,12 @@ const (
 	recoverBytes = 8 << 20
 )
 
-// retainer writes the live retained messages of this node to the state log: in checkpoints, and only the last of each topic.
-// Until then their records in the log topics are the durable copy, and recoverRetained finds those after a crash.
+// retainer writes the retained messages of this node to the state log: in checkpoints, and only the last of each topic.
+// Until then their records in the log topics are the durable copy. After a crash, recoverRetained finds the live
+// messages there, and recoverAcknowledged the others.
 //
-// Invariant: in each partition, a pending message follows a stored one by less than twice retainEvery. So the first after
-// a quiet time is stored at once.
+// Invariant: in each partition, a pending live message follows a stored live message by less than twice retainEvery. So
+// the first after a quiet time is stored at once.
 type retainer struct {
 	srv *Server
 
@@ -55,10 +56,43 @@ func (r *retainer) add(p *mqttsession.Publish) {
 	}
 }
 
+// addAcknowledged takes a message that is about to be acknowledged, and reports whether it has. It refuses a message
+// that would wait beyond the bound, or that the pending message of its topic would hide by its time.
+func (r *retainer) addAcknowledged(p *mqttsession.Publish) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old := r.pending[p.TopicName]
+	clockWentBack := old != nil && old.Time > p.Time
+	if clockWentBack || r.bytes+r.writing+p.Size() > retainBytes || time.Now().Before(r.hurryUntil) {
+		return false
+	}
+	if len(r.pending) == 0 {
+		r.setTimerLocked(retainEvery)
+	}
+	r.putLocked(p)
+	return true
+}
+
+// pendingOf returns the pending message of a topic, or nil.
+func (r *retainer) pendingOf(topic string) *mqttsession.Publish {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.pending[topic]
+}
+
+// isLater reports whether a message follows another message of its topic on this node.
+func isLater(p, other *mqttsession.Publish) bool {
+	if p.IsLive() && other.IsLive() {
+		return p.Live.Step > other.Live.Step
+	}
+	return p.Log == other.Log && p.Version().After(other.Version())
+}
+
 // putLocked makes a message pending, unless a later one of its topic is. The one that stays holds the room of both.
 func (r *retainer) putLocked(p *mqttsession.Publish) {
 	if old := r.pending[p.TopicName]; old != nil {
-		if r.bytes -= old.Size(); old.Live.Step > p.Live.Step {
+		r.bytes -= old.Size()
+		if isLater(old, p) {
 			old, p = p, old
 		}
 		both := mqttstate.Room{Bytes: p.Room.Bytes + old.Room.Bytes, Count: p.Room.Count + old.Room.Count}
@@ -113,10 +147,12 @@ func (r *retainer) take() []stateWrite {
 	writes, now := make([]stateWrite, len(all)), time.Now()
 	for i, p := range all {
 		writes[i] = stateWrite{
-			render: func() (mqttstate.StateRecord, bool) { return r.srv.retainedRecord(p), true },
+			render: func() (mqttstate.StateRecord, bool) { return r.srv.retainedRecord(p, !p.IsLive()), true },
 			done:   func(_ record.Offset, err error) { r.stored(p, err) },
 		}
-		r.storedAt[p.TopicPartition] = now
+		if p.IsLive() {
+			r.storedAt[p.TopicPartition] = now
+		}
 	}
 	if r.pending, r.bytes, r.writing = map[string]*mqttsession.Publish{}, 0, r.writing+r.bytes; r.timer != nil {
 		r.timer.Stop()

@@ -33,7 +33,7 @@
 //
 // An acknowledgement waits for the sync of its record. These wait for a sync of the state log too:
 //
-//   - The acknowledgement of a retained message. After a power cut, retention may delete its record before a node has read it.
+//   - The acknowledgement of a retained message that has QoS 2 or clears its topic; see retained_acked.go for QoS 1.
 //   - A delivery with QoS 2 to a persistent session. Without a stored packet id, another node could send it under a second one.
 //   - PUBREL and PUBCOMP to a persistent session. They free a packet id, which every node has to know.
 //   - The first QoS 2 publish of a persistent session's connection, which stores a ticket.
@@ -323,7 +323,10 @@ func (s *Server) followPermanent(parent context.Context) error {
 			return fmt.Errorf("log topic %s: %w", name, err)
 		}
 	}
-	return s.loadTable(parent)
+	if err := s.loadTable(parent); err != nil {
+		return err
+	}
+	return s.recoverAcknowledged(parent)
 }
 
 // loadTable waits until the table has applied the state log. That log may be long, so only a wait without progress fails.

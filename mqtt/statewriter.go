@@ -127,6 +127,7 @@ func (w *stateWriter) run(ctx context.Context) {
 		all = append(all, w.queue...)
 		w.queue = nil
 		w.mu.Unlock()
+		all = append(all, w.srv.hub.dueMarks(len(all) > 0)...)
 		if len(all) == 0 {
 			continue
 		}

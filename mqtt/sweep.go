@@ -107,27 +107,37 @@ func mayTimeOut(e *mqttstate.Entry, self mqttstate.Process, now, clock time.Time
 
 // undecidedAge returns for how long a retained message is overdue in the state log.
 func (j *janitor) undecidedAge(u mqttstate.Undecided, now time.Time) time.Duration {
-	if u.IsLive() { // its node stores it with its next checkpoint
+	if u.IsLive() || j.srv.hub.mayBeAcknowledged(u.Message) { // its node stores it with its next checkpoint
 		return now.Sub(u.Since) - j.srv.cfg.Flush - retainEvery
 	}
 	return now.Sub(u.Since)
 }
 
-// sweepUndecided ends the wait for retained messages that have not reached the state log. One of the client that has
-// the stored value is not adopted: it was never acknowledged, and may be of an earlier connection.
+// sweepUndecided ends the wait for retained messages that have not reached the state log. A message that may have been
+// acknowledged is never dropped: any node adopts it if the leader has not.
+//
+// In a partition without a mark, a message of the client that has the stored value is not adopted. It was never
+// acknowledged, and may be of an earlier connection.
 func (j *janitor) sweepUndecided(o *clusterView) {
-	view, adopts := &j.srv.hub.retained, o.leads && j.sweeping == 0
+	h, idle := j.srv.hub, j.sweeping == 0
+	view := &h.retained
 	for topic, u := range view.Undecided {
 		age := j.undecidedAge(u, o.now)
+		acknowledged := h.mayBeAcknowledged(u.Message)
+		isLeadersTurn := age > adoptAfter && o.leads && idle
 		switch {
-		case u.IsLive() && age > adoptAfter && j.srv.outage(statePartition) != nil: // it stays visible, and is adopted afterwards
-			u.Since = u.Since.Add(age - adoptAfter)
+		case (u.IsLive() || acknowledged) && age > adoptAfter && j.srv.outage(statePartition) != nil:
+			u.Since = u.Since.Add(age - adoptAfter) // It stays visible, and is adopted afterwards.
 			view.Undecided[topic] = u
+		case acknowledged:
+			if isLeadersTurn || (age > 2*adoptAfter && idle) {
+				j.writeLocked(h.adoption(u.Message))
+			}
 		case age > 2*adoptAfter:
 			view.Drop(topic)
-		case age > adoptAfter && adopts:
+		case isLeadersTurn:
 			if stored := view.Store.Index.Get(topic); stored == nil || u.IsLive() || u.From == "" || u.From != stored.From {
-				j.writeLocked(j.srv.hub.adoption(u.Message))
+				j.writeLocked(h.adoption(u.Message))
 			}
 		}
 	}

@@ -55,11 +55,14 @@ type tail struct {
 	transactions
 
 	// The hub's lock guards these.
-	next       record.Offset // -1 until the end of the partition is known
-	known      record.Offset // the partition has reached it: this node has written that far, or another has reported it
-	stuck      bool          // a wait for known has timed out, and the tail has not caught up since
-	unindexed  int64         // bytes since the last index
-	unretained int64         // bytes since it last asked for a checkpoint of the retainer
+	next record.Offset // -1 until the end of the partition is known
+	// The partition has reached known: this node has written that far, or another node has reported it.
+	known       record.Offset
+	stuck       bool          // a wait for known has timed out, and the tail has not caught up since
+	unindexed   int64         // bytes since the last index
+	unretained  int64         // bytes since it last asked for a checkpoint of the retainer
+	unmarked    int64         // bytes since this node has last moved the mark; see retained_acked.go
+	retainedEnd record.Offset // follows the last retained message that is not live
 }
 
 // follow adds a reference to a log topic, and waits until the ends of its partitions are known. A topic that does not

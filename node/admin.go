@@ -27,6 +27,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 	return []admin.Handler{
 		split.Dismissal.Handle(b.n.split.Dismiss),
 		stranded.Ask.HandleFrom(shown(b.n.gate.Describe, shownStranded)),
+		split.AskPast.Handle(b.n.split.Past),
 		split.AskGiveUp.Handle(b.n.planGiveUp),
 		split.GiveUp.Handle(b.n.giveUp),
 		backup.PauseCompaction.Handle(b.n.retention.PauseCompaction),
@@ -47,6 +48,8 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		loss.Clear.Handle(b.n.allLosses(true)),
 		lastbackup.Get.Handle(b.n.backups.Get),
 		lastbackup.Done.Handle(b.n.backups.Done),
+		lastbackup.Failed.Handle(b.n.backups.Failed),
+		lastbackup.Forget.Handle(b.n.backups.Forget),
 		pairing.Replace.Handle(b.n.pairer.Replace),
 		pairing.Switch.Handle(b.n.pairer.Switch),
 		pairing.Generation.Handle(b.n.pairer.Generation),

@@ -136,6 +136,8 @@ func (n *Node) describeDevice() wire.DeviceStatus {
 		Written: f.Written, WrittenPerDay: f.PerDay, Amplification: int64(f.Amplification * 100), WearDays: f.Days,
 		Now: n.opts.Wall().UnixMilli(), RetentionPercent: int32(n.live.Load().RetentionPercent),
 	}
+	d.LastBackupRun = n.backups.LastRun()
+	d.CardFlushesPerDay = f.CardFlushesPerDay
 	d.ClockTrusted, d.Clock = n.board.Clock.Status()
 	if used := board.ResidentMemory(); used > 0 && n.opts.FS == nil { // simulated nodes share one process
 		d.MemoryUsed = used

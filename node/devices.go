@@ -24,7 +24,6 @@ const absentLogID = "absent"
 
 // openDevices opens the watcher of the devices that write to these log topics.
 func (n *Node) openDevices(topics []string) {
-	n.ports.mqttLogs.Store(new(slices.Clone(topics)))
 	slices.Sort(topics)
 	if topics = slices.Compact(topics); n.cfg.IsWitness() {
 		topics = nil

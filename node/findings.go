@@ -69,6 +69,10 @@ func (n *Node) findings() []finding.Finding {
 	l.add(finding.ClientLimit, n.health.audit.Problems()...)
 	l.add(finding.Loss, n.progress.Losses().Problems()...)
 	n.addReplicaFindings(l)
+	for _, f := range n.backups.Findings() {
+		f.Node = l.node
+		l.all = append(l.all, f)
+	}
 	return l.all
 }
 

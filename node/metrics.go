@@ -14,7 +14,8 @@ func (n *Node) openMetrics() {
 		Progress: n.progress, Audit: n.health.audit, Trust: p.trust, Serve: n.serve,
 		Native: p.accept, Wire: p.wire, Kafka: p.kafkaServer, MQTT: p.mqttServer, Upstream: n.uplink.Forwarder(),
 		SetAside: n.uplink.SetAsideCount, BackupAge: func() int64 { return n.backups.State().AgeSeconds },
-		DeadDevices: func() int { return len(p.devices.Dead()) },
+		BackupInTrouble: func() bool { return len(n.backups.Findings()) > 0 },
+		DeadDevices:     func() int { return len(p.devices.Dead()) },
 	})
 }
 

@@ -13,39 +13,60 @@ import (
 // openMQTT starts the MQTT server and its listeners. A node without a listener runs the server too: it may lead the log of
 // the sessions, and then publishes wills and ends sessions for the others.
 func (n *Node) openMQTT() error {
+	cfg, err := n.listenForMQTT()
+	if err != nil {
+		return err
+	}
+	cfg.Alive = n.runs
+	cfg.Leads = n.leadsFirst
+	cfg.Trim = n.trimFirst
+	cfg.Enabled = n.mqttFeatures()
+	cfg.Clock = n.board.Clock.Time
+	cfg.Broadcast = n.broadcastMQTT
+	cfg.Outage = n.outage
+	cfg.ReplicatesLarge = n.replicatesLarge
+	cfg.Watermark = n.ledWatermark
+	cfg.SystemTopics = n.systemTopics
+	cfg.Stamps = n.stamps
+	cfg.RaiseLimit = n.raiseForMQTT
+	n.ports.mqttServer = mqtt.New(cfg)
+	n.ports.mqttQueues.Store(newMQTTQueues(n))
+	n.openDevices(cfg.Map.Topics())
+	return nil
+}
+
+// listenForMQTT opens the listeners, and returns what their server takes from the settings, the users and the router.
+func (n *Node) listenForMQTT() (mqtt.Config, error) {
 	rules, err := n.cfg.MQTTRules()
 	if err != nil {
-		return fmt.Errorf("mqtt-map: %w", err)
+		return mqtt.Config{}, fmt.Errorf("mqtt-map: %w", err)
 	}
 	users, err := n.cfg.MQTTLogins()
 	if err != nil {
-		return fmt.Errorf("mqtt-users: %w", err)
+		return mqtt.Config{}, fmt.Errorf("mqtt-users: %w", err)
 	}
 	n.ports.mqttUsers.Store(&users)
+	n.ports.mqttLogs.Store(new(rules.Topics()))
 	if err := n.listenMQTT(); err != nil {
-		return err
+		return mqtt.Config{}, err
 	}
-	n.ports.mqttServer = mqtt.New(mqtt.Config{
-		Cluster: n.ports.router, Node: n.ident.Get().Node, Boot: n.boot, Alive: n.runs, Leads: n.leadsFirst, Trim: n.trimFirst,
-		Version: n.opts.Version, Enabled: n.mqttFeatures(), Clock: n.board.Clock.Time, Map: rules,
-		Users: n.mqttLogins, Desk: n.ports.auth, Caller: n.ports.trust.Caller, Origins: n.cfg.HTTPOrigins,
-		Hosts: n.hostNames, Logger: n.log, Flush: n.cfg.MQTTFlushInterval(), Broadcast: n.broadcastMQTT, Outage: n.outage,
-		ReplicatesLarge: n.replicatesLarge, OnDemand: n.cfg.IsWitness(),
-		Watermark: n.ledWatermark, SystemTopics: n.systemTopics, Stamps: n.stamps,
-		Packet: n.mqttPacket(), LargestBatch: n.largestBatch, RaiseLimit: n.raiseForMQTT,
-		SessionExpiry: n.cfg.MQTTSessionSeconds(), MaxSessions: n.cfg.MQTTMaxSessions, MaxFilters: n.cfg.MQTTMaxFilters,
-		Sessions: n.memory.mqttSessions,
-		Conns:    n.memory.mqttConns, Bytes: n.memory.mqtt, State: n.memory.mqttState, Filters: n.memory.mqttFilters(),
-		Retained: mqtt.RetainedLimits{Count: int64(n.cfg.MQTTMaxRetained), Bytes: n.cfg.MQTTRetainedBytes(), Index: n.memory.mqttTopics},
-	})
-	n.ports.mqttQueues.Store(newMQTTQueues(n))
-	n.openDevices(rules.Topics())
 	if len(n.ports.mqtt) > 0 {
 		n.ports.mqttAccept = transport.New(transport.Config{
 			MaxConns: n.memory.mqttConns + n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log,
 		})
 	}
-	return nil
+	return mqtt.Config{
+		Cluster: n.ports.router, Node: n.ident.Get().Node, Boot: n.boot, Version: n.opts.Version, Map: rules,
+		Users: n.mqttLogins, Desk: n.ports.auth, Caller: n.ports.trust.Caller, Origins: n.cfg.HTTPOrigins,
+		Hosts: n.hostNames, Logger: n.log, Flush: n.cfg.MQTTFlushInterval(), OnDemand: n.cfg.IsWitness(),
+		Packet: n.mqttPacket(), LargestBatch: n.largestBatch,
+		SessionExpiry: n.cfg.MQTTSessionSeconds(), MaxSessions: n.cfg.MQTTMaxSessions, MaxFilters: n.cfg.MQTTMaxFilters,
+		Sessions: n.memory.mqttSessions, Conns: n.memory.mqttConns, Bytes: n.memory.mqtt, State: n.memory.mqttState,
+		Filters: n.memory.mqttFilters(),
+		Retained: mqtt.RetainedLimits{
+			Count: int64(n.cfg.MQTTMaxRetained), Bytes: n.cfg.MQTTRetainedBytes(), Index: n.memory.mqttTopics,
+		},
+	}, nil
 }
 
 // closeMQTT ends the connections of MQTT clients, and waits until the cluster has their sessions.

@@ -199,26 +199,16 @@ type Addrs struct {
 // New opens everything that can fail: the data directory, then the listeners, then gossip. The node serves nothing
 // before Run. After an error everything is closed again.
 func New(cfg Config, opts Options) (_ *Node, err error) {
-	n := &Node{cfg: cfg, opts: opts, boot: record.NewBootID(), started: time.Now()}
-	n.shutdown.frozen = make(chan struct{})
-	n.defaults()
-	if n.cfg, err = pairer.Apply(cfg, n.dataDir(), n.log); err != nil {
-		return nil, err
-	}
-	n.live.Store(new(n.cfg))
-	n.progress = progress.New(n.stallEvent)
-	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.signals.changed = make(chan struct{}, 1)
-	n.clientAddrs.wakeup = make(chan struct{}, 1)
-	n.inReach.wakeup = make(chan struct{}, 1)
-	n.inReach.set(nil)
-	n.signals.reports.wakeup = make(chan struct{}, 1)
-	n.janitor.wakeup, n.janitor.quiet = make(chan struct{}, 1), justStarted
+	n := newNode(cfg, opts)
 	defer func() {
 		if err != nil {
 			n.closeOpened()
 		}
 	}()
+	if n.cfg, err = pairer.Apply(cfg, n.dataDir(), n.log); err != nil {
+		return nil, err
+	}
+	n.live.Store(new(n.cfg))
 	if err := n.findAddr(); err != nil {
 		return nil, err
 	}
@@ -264,6 +254,22 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 		}
 	}
 	return n, nil
+}
+
+// newNode returns a node that has opened nothing.
+func newNode(cfg Config, opts Options) *Node {
+	n := &Node{cfg: cfg, opts: opts, boot: record.NewBootID(), started: time.Now()}
+	n.shutdown.frozen = make(chan struct{})
+	n.defaults()
+	n.progress = progress.New(n.stallEvent)
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.signals.changed = make(chan struct{}, 1)
+	n.clientAddrs.wakeup = make(chan struct{}, 1)
+	n.inReach.wakeup = make(chan struct{}, 1)
+	n.inReach.set(nil)
+	n.signals.reports.wakeup = make(chan struct{}, 1)
+	n.janitor.wakeup, n.janitor.quiet = make(chan struct{}, 1), justStarted
+	return n
 }
 
 func (n *Node) defaults() {
@@ -390,6 +396,7 @@ func (n *Node) openData() (err error) {
 		m := n.store.Metrics()
 		return m.WALBytesWritten + m.DataBytesWritten + m.FlushBytesWritten + m.CompactBytesWritten, m.PayloadBytes
 	})
+	n.board.Wear.CountFlushes(func() int64 { return n.store.Metrics().Syncs })
 	n.board.Wear.Attach(dir.FS, dir.Path)
 	n.openLosses()
 	n.openRetention()

@@ -37,11 +37,17 @@ func (n *Node) newGate() *discard.Gate {
 // planToGiveUpHistory words `edgectl node give-up` for a node that has another history than a node of its own cluster.
 func (n *Node) planToGiveUpHistory(dispute string) split.GiveUpPlan {
 	name := n.cfg.NodeName
-	return split.GiveUpPlan{
+	plan := split.GiveUpPlan{
 		Lines:    []string{dispute + ".", "The topics, users and groups that only " + name + " has are dropped."},
 		Question: "Give up the history of " + name + "?",
 		Outcome:  name + " has given up, and catches up; `edgectl status` then shows any records to put back",
 	}
+	if stored, err := split.StoredMetadata(n.store); err == nil {
+		if charts := split.AllChartsOnly(n.store, stored); charts.Records > 0 {
+			plan.Lines = append(plan.Lines, split.ChartsWarning(charts))
+		}
+	}
+	return plan
 }
 
 // greet has a handshake with each node that gossip hears. So an old disk or a clone is found before it votes.

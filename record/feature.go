@@ -99,6 +99,10 @@ var (
 	MQTTRuleSets = MixedGroups
 	// SummaryTopics means that all nodes treat the topics of hourly summaries as the cluster's own.
 	SummaryTopics = MixedGroups
+	// PutBackMarks means that all nodes obey ForwardedHeader, and the mark that lets an old message cross a bridge.
+	PutBackMarks = ChosenLeaders
+	// RetainedCheckpoints means that an acknowledged retained message may reach MQTT's state log later.
+	RetainedCheckpoints = ChosenLeaders
 )
 
 // Features are those that this release knows, by bit.

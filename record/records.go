@@ -23,6 +23,9 @@ type Header struct {
 	Value []byte
 }
 
+// ForwardedHeader marks the copy of a record that upstream has forwarded. Upstream skips such a copy.
+const ForwardedHeader = "upstream.forwarded"
+
 // Records goes through the records in order. Compressed ones are decompressed first, to
 // at most MaxDecompressed bytes. A damaged batch gives its sound records and then one
 // error, ErrCorrupt or ErrUnsupportedMagic, with which it ends. The CRC is not checked

@@ -159,12 +159,19 @@ func RepairReported(dir string, fsys vfs.FS) error {
 
 // ReadIdentity reads the identity in dir and changes nothing. Errors are ErrIdentityLost, ErrNewerFormat and the disk's.
 func ReadIdentity(dir string, fsys vfs.FS) (Identity, error) {
+	f, err := ViewIdentity(dir, fsys)
+	return f.id, err
+}
+
+// ViewIdentity is OpenIdentity for a process that writes nothing: it counts no start, and takes no lock. The caller
+// must not call Update, and must not act as the node towards other nodes.
+func ViewIdentity(dir string, fsys vfs.FS) (*IdentityFile, error) {
 	f := &IdentityFile{fs: fsys, dir: dir, known: record.SetOf(record.Features)}
 	some, err := f.read()
 	if err == nil && !some {
 		err = ErrIdentityLost
 	}
-	return f.id, err
+	return f, err
 }
 
 // RestoreIdentity writes the identity of a node that has lost both copies.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"edged/record"
@@ -152,7 +153,7 @@ func (w *worker) add(p *draft, batch record.Batch, until, end record.Offset) (fu
 		case until > 0 && r.Offset >= until:
 			p.next = max(p.next, until) // compaction may have removed the last records before it
 			return true, nil
-		case p.route.skips(r):
+		case p.route.skips(r), w.down == nil && wasForwarded(r.Record):
 			p.next = r.Offset + 1
 		case end < 0 && p.next > p.from && w.fills(p, r.Record):
 			return true, nil
@@ -171,6 +172,11 @@ func (w *worker) add(p *draft, batch record.Batch, until, end record.Offset) (fu
 	}
 	p.next = batch.NextOffset()
 	return false, nil
+}
+
+// wasForwarded reports whether a record is the copy of a record that the receiver has got.
+func wasForwarded(r record.Record) bool {
+	return slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == record.ForwardedHeader })
 }
 
 // fills reports whether a record would make a new batch too large.

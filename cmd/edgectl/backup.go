@@ -2,15 +2,20 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"time"
 
 	"edged/client"
 	"edged/internal/base/resource"
+	"edged/internal/base/shell"
 	"edged/internal/base/when"
 	"edged/internal/data/backup"
 	"edged/internal/data/lastbackup"
+	"edged/internal/data/putback"
 	"edged/internal/mqtt/queue"
 	"edged/record"
 	"edged/transport/wire"
@@ -23,6 +28,11 @@ func backupCommand() *cli.Command {
 	cmd := leaf("backup", "DIR", "copy the running cluster into a directory, or add what is new", []cli.Flag{
 		&cli.BoolFlag{Name: "verify", Usage: "check every file of the backup, without a cluster", DisableDefaultText: true},
 		&cli.StringFlag{Name: "keep", Value: "7d", Usage: "`DURATION` for which deleted records stay; DIR remembers it"},
+		&cli.BoolFlag{Name: "scheduled",
+			Usage:              "for a nightly timer: DIR must exist, and the status expects the next run",
+			DisableDefaultText: true},
+		&cli.BoolFlag{Name: "forget", Usage: "make no backup, and end the warnings about backups; DIR stays as it is",
+			DisableDefaultText: true},
 		yesFlag(),
 	}, runBackup)
 	cmd.Description = `The backup has all records with their offsets, the topics and their settings,
@@ -32,6 +42,8 @@ password keys, so it needs an admin. "edged restore DIR" reads it.
 A run that fails leaves the previous backup whole, and the next run continues
 it. Records that have left the cluster stay for --keep. A run that finds
 a topic deleted keeps the previous backup as DIR/before-TIME, and warns.
+Records that the cluster lacks stay until "edgectl put-back" has settled them.
+The status warns of a run that has failed, and of backups that have stopped.
 
 The exit code is 0 if the backup is complete. The summary goes to stdout and
 warnings go to stderr, so cron with >/dev/null mails only those.`
@@ -103,6 +115,8 @@ func runBackup(c *cli.Context) error {
 		return usage(c, "--keep is %q; write a number with a unit, such as 30d", c.String("keep"))
 	case c.Bool("verify"):
 		return verifyBackup(c, dir)
+	case c.Bool("forget"):
+		return forgetBackups(c)
 	}
 	if !c.IsSet("keep") {
 		keep = backup.KeepAsBefore
@@ -116,38 +130,62 @@ func runBackup(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		var room func(int64) error
-		own := onOwnDevice(dir, askLiveNodes(c.Context, cl.Admin(), md.Nodes, lastbackup.Get, struct{}{}))
-		if own {
-			room = func(bytes int64) error { return leaveRoom(dir, bytes) }
-		}
-		bar := newProgress(c)
-		res, err := backup.Run(c.Context, backupSource{cl, c.Duration("timeout")}, dir, backup.Options{
-			Admin: cl.Admin(), Room: room, Confirm: func(losses []string) error { return confirmLoss(c, "Delete them?", losses...) },
-			Keep: keep, Now: time.Now(), Progress: func(p backup.Progress) {
-				select {
-				case <-bar.tick:
-					bar.show("%s added; partition %d of %d: %v at %d of %d", bytesText(p.Bytes), p.Done+1, p.All, p.Partition, p.Offset, p.End)
-				default:
-				}
-			},
-		})
-		bar.stop()
-		if own {
-			res.Warnings = append(res.Warnings,
-				"warning: "+dir+" is on the same device as the node's data, and is lost with it; is its disk mounted?")
-		}
+		res, own, err := copyCluster(c, cl, md.Nodes, dir, keep)
 		if !c.Bool("json") {
 			for _, w := range res.Warnings {
 				_, _ = fmt.Fprintln(c.App.ErrWriter, "edgectl: "+w)
 			}
 		}
 		if err != nil {
+			reportBackupFailure(c, cl.Admin(), md.Nodes, dir, err)
 			return err
 		}
-		askLiveNodes(c.Context, cl.Admin(), md.Nodes, lastbackup.Done, lastbackup.Backup{OwnDevice: own})
+		complete := lastbackup.Backup{
+			OwnDevice: own, Run: rand.Text(), Dir: absolutePath(dir), Scheduled: c.Bool("scheduled"),
+		}
+		for _, k := range res.Kept {
+			complete.Lacking += k.Lacking
+		}
+		askLiveNodes(c.Context, cl.Admin(), md.Nodes, lastbackup.Done, complete)
 		return printBackup(c, dir, res)
 	})
+}
+
+// copyCluster makes one run. own is true if the directory is on the device of a node's data.
+func copyCluster(
+	c *cli.Context, cl *client.Client, nodes []wire.Node, dir string, keep time.Duration,
+) (res backup.Result, own bool, err error) {
+	if _, err := os.Stat(dir); c.Bool("scheduled") && errors.Is(err, fs.ErrNotExist) {
+		return res, false, fmt.Errorf("%s is missing; mount its disk, or make the first backup by hand", dir)
+	}
+	cluster, err := putback.Ask(c.Context, cl, c.Duration("timeout"), time.Now())
+	if err != nil {
+		return res, false, err
+	}
+	bar := newProgress(c)
+	defer bar.stop()
+	options := backup.Options{
+		Admin: cl.Admin(), Keep: keep, Now: time.Now(), Lack: cluster.Lack, RestoredFrom: cluster.Past.RestoredFrom,
+		Confirm: func(losses []string) error { return confirmLoss(c, "Delete them?", losses...) },
+		Progress: func(p backup.Progress) {
+			select {
+			case <-bar.tick:
+				bar.show("%s added; partition %d of %d: %v at %d of %d",
+					bytesText(p.Bytes), p.Done+1, p.All, p.Partition, p.Offset, p.End)
+			default:
+			}
+		},
+	}
+	own = onOwnDevice(dir, askLiveNodes(c.Context, cl.Admin(), nodes, lastbackup.Get, struct{}{}))
+	if own {
+		options.Room = func(bytes int64) error { return leaveRoom(dir, bytes) }
+	}
+	res, err = backup.Run(c.Context, backupSource{cl, c.Duration("timeout")}, dir, options)
+	if own {
+		res.Warnings = append(res.Warnings,
+			"warning: "+dir+" is on the same device as the node's data, and is lost with it; is its disk mounted?")
+	}
+	return res, own, err
 }
 
 func printBackup(c *cli.Context, dir string, res backup.Result) error {
@@ -159,6 +197,11 @@ func printBackup(c *cli.Context, dir string, res backup.Result) error {
 	}
 	text := fmt.Sprintf("backup in %s is complete: %v; %s of records added\n", dir, out, bytesText(res.Added))
 	for _, k := range res.Kept {
+		if k.Lacking > 0 {
+			text += fmt.Sprintf("an earlier backup holds %s that the cluster lacks, and stays until you run: "+
+				"edgectl put-back %s --lacking\n", units.Count(k.Lacking, "record"), shell.Word(k.Path))
+			continue
+		}
 		text += fmt.Sprintf("an earlier backup stays until %s (%s): edged restore %s\n", k.Until.Local().Format(time.DateOnly), k.Why, k.Path)
 	}
 	_, err := fmt.Fprint(c.App.Writer, text)

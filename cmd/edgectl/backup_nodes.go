@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -10,9 +11,12 @@ import (
 
 	"edged/client"
 	"edged/internal/admin"
+	"edged/internal/data/backup"
 	"edged/internal/data/lastbackup"
 	"edged/transport/wire"
 	"edged/units"
+
+	"github.com/urfave/cli/v2"
 )
 
 const (
@@ -42,6 +46,42 @@ func askLiveNodes[Q, A any](ctx context.Context, cl client.Admin, nodes []wire.N
 	ask("")
 	wg.Wait()
 	return answers
+}
+
+// reportBackupFailure tells the nodes of a run that has failed. A person who has ended the run needs no reminder, and a
+// run that holds the directory reports its own result.
+func reportBackupFailure(c *cli.Context, cl client.Admin, nodes []wire.Node, dir string, cause error) {
+	if c.Context.Err() != nil || errors.Is(cause, errDeclined) || errors.Is(cause, backup.ErrLocked) {
+		return
+	}
+	failure := lastbackup.Failure{Dir: absolutePath(dir), Cause: oneLine(cause), Scheduled: c.Bool("scheduled")}
+	if older, ok := errors.AsType[*backup.OlderClusterError](cause); ok {
+		failure.Lacking = older.Records
+	}
+	askLiveNodes(c.Context, cl, nodes, lastbackup.Failed, failure)
+}
+
+// forgetBackups makes the nodes forget that the site has made backups.
+func forgetBackups(c *cli.Context) error {
+	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
+		md, err := cl.Metadata(ctx, []string{})
+		if err == nil {
+			_, err = lastbackup.Forget.Call(ctx, cl, struct{}{})
+		}
+		if err != nil {
+			return err
+		}
+		askLiveNodes(ctx, cl, md.Nodes, lastbackup.Forget, struct{}{})
+		return done(c, "the running nodes expect no further backup")
+	})
+}
+
+// absolutePath returns a path as a command in any directory can name it.
+func absolutePath(path string) string {
+	if absolute, err := filepath.Abs(path); err == nil {
+		return absolute
+	}
+	return path
 }
 
 // lastBackup returns the newest backup that a node knows of, or nil if no node can tell.

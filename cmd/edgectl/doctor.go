@@ -76,6 +76,9 @@ func (f *findings) addJudged(judged []finding.Finding, node record.NodeID, where
 
 // checkNames has the check under which doctor lists a code of the judge. Other findings about a node are under "node".
 var checkNames = map[finding.Code]string{
+	finding.BackupFailed:     "backup",
+	finding.BackupHoldsMore:  "backup",
+	finding.BackupStopped:    "backup",
 	finding.BrokenLink:       "network",
 	finding.ClockSkew:        "skew",
 	finding.DiskFull:         "disk",
@@ -403,6 +406,12 @@ func (v *nodeView) check(f *findings, names nodeNames) {
 	}
 }
 
+// At wearingFlushesPerDay, the model of docs/reference/board.md gives a card less than two years.
+const (
+	secondsPerDay        = 24 * 60 * 60
+	wearingFlushesPerDay = 8 * secondsPerDay
+)
+
 // checkDevice checks a node's report of its memory, disk and clock.
 func (v *nodeView) checkDevice(f *findings, where string) {
 	v.checkMQTT(f, where)
@@ -427,6 +436,13 @@ func (v *nodeView) checkDevice(f *findings, where string) {
 		verdict = verdictWarning
 	}
 	f.add("wear", where, verdict, wearText(d), "write larger batches, or use a card with a higher endurance")
+	if d.CardFlushesPerDay >= wearingFlushesPerDay {
+		what := fmt.Sprintf("the SD card got %d flushes a second during the last day, as with many QoS 1 messages; "+
+			"that can wear a card out within two years", d.CardFlushesPerDay/secondsPerDay)
+		f.add("flushes", where, verdictWarning, what,
+			"move the data to an SSD, or let a power cut cost the last second: "+
+				"edgectl topic alter mqtt --config durability=relaxed")
+	}
 	verdict = verdictOK
 	if !d.ClockTrusted {
 		verdict = verdictWarning

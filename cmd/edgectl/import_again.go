@@ -2,10 +2,10 @@ package main
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"edged/client"
+	"edged/internal/base/shell"
 	"edged/internal/mqtt/mosquitto"
 	"edged/login"
 	"edged/transport/wire"
@@ -70,7 +70,8 @@ func (m *move) compareWithEarlierRun(have wire.Users) {
 	replace, keep := m.changedPasswords(have)
 	r.Passwords = texts(replace, func(u mosquitto.User) string { return u.Name })
 	for _, u := range keep {
-		r.Stale = append(r.Stale, "edgectl user passwd "+shellWord(u.Name)+"  # mosquitto has a new password, and the cluster has its own")
+		r.Stale = append(r.Stale,
+			"edgectl user passwd "+shell.Word(u.Name)+"  # mosquitto has a new password, and the cluster has its own")
 	}
 	users, gone := map[string]bool{}, map[string]bool{}
 	for _, u := range m.plan.Users {
@@ -84,7 +85,7 @@ func (m *move) compareWithEarlierRun(have wire.Users) {
 	}
 	for _, u := range have.Users {
 		if gone[u.Name] = m.journal.Done[userMark(u.Name)] && !users[u.Name] && !u.Admin; gone[u.Name] {
-			r.Stale = append(r.Stale, "edgectl user remove "+shellWord(u.Name)+"  # can still sign in")
+			r.Stale = append(r.Stale, "edgectl user remove "+shell.Word(u.Name)+"  # can still sign in")
 		}
 	}
 	for _, rule := range have.Rules {
@@ -97,7 +98,7 @@ func (m *move) compareWithEarlierRun(have wire.Users) {
 // removalOf returns the command that removes a rule. acl remove also takes the opposite rule, so a planned one is added
 // again.
 func removalOf(rule wire.Rule, planned map[wire.Rule]bool) string {
-	args := " " + strings.Join([]string{shellWord(rule.User), operationText(rule), shellWord(whereText(rule))}, " ")
+	args := " " + strings.Join([]string{shell.Word(rule.User), operationText(rule), shell.Word(whereText(rule))}, " ")
 	text, opposite := "edgectl acl remove"+args, rule
 	if opposite.Access = wire.Deny; rule.Access == wire.Deny {
 		opposite.Access = wire.Allow
@@ -106,13 +107,4 @@ func removalOf(rule wire.Rule, planned map[wire.Rule]bool) string {
 		text += " && edgectl acl " + opposite.Access + args
 	}
 	return text + "  # still has the effect " + rule.Access
-}
-
-// shellWord quotes a word for a shell, if it needs that.
-func shellWord(word string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:/@"
-	if slices.ContainsFunc([]rune(word), func(r rune) bool { return !strings.ContainsRune(plain, r) }) {
-		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-	}
-	return word
 }

@@ -181,9 +181,9 @@ func (p removalPlan) revocationLines() []string {
 
 // eraseText says why a removal without --stolen is not enough for a card that others may get.
 func (p removalPlan) eraseText() string {
-	return fmt.Sprintf("Its card must be erased: this removal changes no key, so any key on the card still opens the "+
-		"cluster, and the data can be read. If the card is out of your hands, run `edgectl node remove --stolen %d`.",
-		p.Node.ID)
+	return fmt.Sprintf("Its card must be erased, after `edgectl put-back` has compared it with the cluster: this "+
+		"removal changes no key, so any key on the card still opens the cluster, and the data can be read. "+
+		"If the card is out of your hands, run `edgectl node remove --stolen %d`.", p.Node.ID)
 }
 
 // question is the last line before the step.

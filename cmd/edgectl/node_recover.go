@@ -115,7 +115,8 @@ func printRecovery(w io.Writer, plan wire.RecoverPlan) error {
 		slices.Sort(names)
 		before = append(before, fmt.Sprintf("The recovery permanently removes %s: %s.",
 			units.Count(len(names), "node"), strings.Join(names, ", ")),
-			"Their cards keep their keys: erase each card, or afterwards run `edgectl node remove --stolen ID`; "+
+			"Their cards keep their records and keys: run `edgectl put-back` on each card and erase it, or "+
+				"afterwards run `edgectl node remove --stolen ID`; "+
 				strings.Join(ids, ", ")+".")
 	}
 	if plan.Metadata {

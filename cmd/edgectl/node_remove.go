@@ -136,7 +136,9 @@ func removePlainly(c *cli.Context, cl client.Admin, plan removalPlan) error {
 		result += fmt.Sprintf("; %s will be made when another node can take them",
 			units.Count(missing, "missing replica"))
 	}
-	return printLines(c.App.Writer, []string{result, "To do: erase its card."})
+	return printLines(c.App.Writer,
+		[]string{result, "To do: if its card can be read, run `sudo edgectl put-back` on the data " +
+			"directory there. Then erase the card."})
 }
 
 // strandedWarnings asks a live node for the records that it has set aside. A node that is away reports them to the

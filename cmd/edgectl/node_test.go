@@ -25,18 +25,22 @@ type realNode struct {
 	trustsClock bool
 	options     node.Options
 
-	dir     string
-	expect  int    // nodes that form its cluster; 0: it alone
-	mqtt    string // its address for MQTT clients; empty: none
-	mqttMap []string
-	addrs   node.Addrs
-	cancel  context.CancelFunc
-	ended   chan error
+	dir      string
+	expect   int    // nodes that form its cluster; 0: it alone
+	mqtt     string // its address for MQTT clients; empty: none
+	mqttMap  []string
+	upstream string
+	bridges  []string
+	addrs    node.Addrs
+	cancel   context.CancelFunc
+	ended    chan error
 }
 
 func (r *realNode) start() (addr string, err error) {
 	cfg := config.Default()
 	cfg.MQTTAddr, cfg.MQTTMap = cmp.Or(r.mqtt, config.Off), r.mqttMap
+	cfg.Upstream = r.upstream
+	cfg.Bridges = r.bridges
 	if r.trustsClock {
 		cfg.ClockTrust = "always"
 	}

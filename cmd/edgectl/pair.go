@@ -203,7 +203,7 @@ func joinCluster(c *cli.Context) error {
 		return printJSON(c.App.Writer, clusterJoined{s.Node, s.Name, s.Cluster, s.Nodes, s.CA, r.Aside})
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "%s has joined cluster %s, which now has %d nodes.\n%s"+
-		"Its earlier data is in %s; delete it if you do not need it.\n",
+		"Its earlier data is in %[5]s; for its records, run: sudo edgectl put-back %[5]s\n",
 		s.Name, s.Cluster, s.Nodes, hostNameText(s), r.Aside)
 	return err
 }

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -20,22 +18,32 @@ import (
 )
 
 func putBackCommand() *cli.Command {
-	cmd := leaf("put-back", "DIR", "write stranded records or a backup's topic into the running cluster", []cli.Flag{
+	switchFlag := func(name, usage string) cli.Flag {
+		return &cli.BoolFlag{Name: name, Usage: usage, DisableDefaultText: true}
+	}
+	cmd := leaf("put-back", "DIR", "write what a card or a backup holds and the cluster lacks", []cli.Flag{
 		&cli.GenericFlag{Name: "topic", Usage: "only the topic `NAME`, or an MQTT topic or filter such as home/door",
-			DefaultText: "all stranded records", Value: &singleValue{}},
-		&cli.BoolFlag{Name: "dry-run", Usage: "count the records, and change nothing", DisableDefaultText: true},
-		&cli.BoolFlag{Name: "discard", Usage: "delete the records that a node has set aside", DisableDefaultText: true},
+			DefaultText: "all topics", Value: &singleValue{}},
+		switchFlag("lacking", "of a backup, write all that the cluster lacks"),
+		switchFlag("dry-run", "compare and count the records, and change nothing"),
+		switchFlag("to-bridges", "also send the messages over MQTT bridges, without their retain flag"),
+		switchFlag("upstream-again", "also forward records that upstream has got before"),
+		switchFlag("discard", "give up the records that a node has set aside, or that a backup is kept for"),
 		yesFlag(),
 	}, putBack)
-	cmd.Description = `DIR is a backup, or the data directory of a node that reports stranded records.
-That node may run, or may have stopped permanently. For a backup, --topic names
-the topic, also a deleted one; without --topic the command lists the topics.
+	cmd.Description = `DIR is the data directory of any node, what a restore or a join has set aside,
+or a backup. The command compares its records with the cluster's, and writes
+those that the cluster lacks. Of a node that runs, it takes the records that
+the node has set aside. A backup needs --lacking or --topic; without them the
+command lists its topics.
 
-Each record goes to the end of its own topic, with its time, key and headers.
-It gets the header mqtt.old, so MQTT subscribers and bridges do not get it. A
-missing topic is created. Records that the topic already has are skipped, so
-the command may be interrupted and repeated. In a compacted topic, a key
-that has another value keeps that value.
+What the cluster has deleted, by retention or by a command, comes back only if
+--topic names its topic.
+
+Each record goes to the end of its own topic, with its true time, key and
+headers. MQTT subscribers and bridges do not get it, and upstream does not get
+it a second time. A missing topic is created. The command may be interrupted
+and repeated. In a compacted topic, a key that has another value keeps it.
 
 Records that a node has set aside are deleted from DIR once the cluster has
 them. If a setting of the topic keeps records out, the command names the
@@ -53,6 +61,7 @@ type putBackTopic struct {
 	Topic   string `json:"topic"`
 	Created bool   `json:"created"`
 	putback.Counts
+	putback.Readers
 	// SetsKept counts the sets of stranded records that stay in the data directory.
 	SetsKept int      `json:"sets_kept"`
 	Notes    []string `json:"notes"`
@@ -71,51 +80,73 @@ func putBack(c *cli.Context) (err error) {
 			defer func() { _ = lock.Close() }() // Nothing was written to the file.
 		}
 	}
-	if c.Bool("discard") {
+	isDataDir, err := isDataDirectory(c.Args().First())
+	if err != nil {
+		return err
+	}
+	if c.Bool("discard") && isDataDir {
 		return discardSets(c, c.Args().First())
 	}
-	in, err := openPutBackInput(c.Args().First())
+	in, err := openPutBackInput(c.Args().First(), isDataDir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, in.close()) }()
-	if in.isBackup && !c.IsSet("topic") {
+	switch {
+	case c.Bool("discard"):
+		return discardGenerations(c, in)
+	case !isDataDir && !c.IsSet("topic") && !c.Bool("lacking"):
 		return errors.Join(listBackupTopics(c, in), in.unreadable)
 	}
 	if err := askFormerCluster(c, in.stop); err != nil {
 		return err
 	}
-	return withClient(c, func(cl *client.Client) error {
-		sources, err := in.selected(c, cl.Admin())
-		if err != nil {
-			return errors.Join(err, in.unreadable)
-		}
-		out, err := putBackAll(c, cl, in.dir, sources)
-		err = errors.Join(err, in.unreadable)
-		if err == nil && in.stop != nil && !c.IsSet("topic") && !out.DryRun {
-			dismissStopped(c, cl.Admin(), in.stop)
-		}
-		if err != nil && len(out.Topics) == 0 {
-			return err
-		}
-		return errors.Join(printPutBack(c, in.dir, out), err)
-	})
+	return withClient(c, func(cl *client.Client) error { return putBackInto(c, cl, in) })
+}
+
+func putBackInto(c *cli.Context, cl *client.Client, in *putBackInput) error {
+	in.unreadable = errors.Join(in.unreadable, in.checkRunningNode(c, cl.Admin()))
+	sources, err := in.selected(c, cl.Admin())
+	if err != nil {
+		return errors.Join(err, in.unreadable)
+	}
+	cluster, err := putback.Ask(c.Context, cl, c.Duration("timeout"), time.Now())
+	if err != nil {
+		return err
+	}
+	out, err := putBackAll(c, cluster, in.dir, sources)
+	err = errors.Join(err, in.unreadable)
+	isWhole := err == nil && !c.IsSet("topic")
+	if isWhole && in.stop != nil && !out.DryRun {
+		dismissStopped(c, cl.Admin(), in.stop)
+	}
+	lacksNothing := isWhole && !slices.ContainsFunc(out.Topics, func(t *putBackTopic) bool { return !t.Complete() })
+	if lacksNothing && !out.DryRun {
+		settleGenerations(c, in.generations)
+	}
+	if err != nil && len(out.Topics) == 0 {
+		return err
+	}
+	return errors.Join(printPutBack(c, in, out, lacksNothing), err)
 }
 
 // putBackAll puts back each source, and removes each set whose records the cluster then has. A topic that refuses its
 // records, or a damaged source, does not hold up the others.
-func putBackAll(c *cli.Context, cl *client.Client, dir string, sources []putback.Source) (putBackJSON, error) {
+func putBackAll(
+	c *cli.Context, cluster *putback.Cluster, dir string, sources []putback.Source,
+) (putBackJSON, error) {
 	out := putBackJSON{DryRun: c.Bool("dry-run"), Topics: []*putBackTopic{}}
 	var failures []error
 	for _, source := range sources {
-		result, err := putBackOne(c, cl, source)
-		removable := err == nil && result.Complete() && source.Match == nil && !out.DryRun
+		result, err := putBackOne(c, cluster, source)
+		removable := err == nil && result.Complete() && result.Deleted == 0 && source.Match == nil && !out.DryRun
 		if source.Set != nil && removable {
 			err = source.Set.Remove(env.OnDisk(dir))
 		}
 		if err == nil || result.Created || result.Records > 0 {
 			topic := out.topic(source.Topic)
-			topic.Add(result.Counts)
+			topic.Counts.Add(result.Counts)
+			topic.Readers.Add(result.Readers)
 			if result.Created && !topic.Created {
 				topic.Created = true
 				topic.Notes = append(topic.Notes, result.Notes...)
@@ -149,15 +180,16 @@ func (out *putBackJSON) topic(name string) *putBackTopic {
 			return topic
 		}
 	}
-	out.Topics = append(out.Topics, &putBackTopic{Topic: name, Notes: []string{}})
+	out.Topics = append(out.Topics,
+		&putBackTopic{Topic: name, Notes: []string{}, Readers: putback.Readers{NotBridged: []string{}}})
 	return out.Topics[len(out.Topics)-1]
 }
 
-func putBackOne(c *cli.Context, cl *client.Client, source putback.Source) (putback.Result, error) {
+func putBackOne(c *cli.Context, cluster *putback.Cluster, source putback.Source) (putback.Result, error) {
 	bar := newProgress(c)
 	defer bar.stop()
-	return putback.Run(c.Context, source, putback.Options{
-		Client: cl, Timeout: c.Duration("timeout"), Now: time.Now(), DryRun: c.Bool("dry-run"),
+	return cluster.Run(c.Context, source, putback.Options{
+		DryRun: c.Bool("dry-run"), ToBridges: c.Bool("to-bridges"), UpstreamAgain: c.Bool("upstream-again"),
 		Confirm: func(warnings []string) error {
 			if c.Bool("dry-run") {
 				prompt(c).Warn(warnings...)
@@ -173,78 +205,6 @@ func putBackOne(c *cli.Context, cl *client.Client, source putback.Source) (putba
 			}
 		},
 	})
-}
-
-func printPutBack(c *cli.Context, dir string, out putBackJSON) error {
-	if c.Bool("json") {
-		return printJSON(c.App.Writer, out)
-	}
-	var lines []string
-	if len(out.Topics) == 0 {
-		lines = append(lines, dir+" holds no stranded records")
-	}
-	for _, topic := range out.Topics {
-		lines = append(lines, topic.text(out.DryRun))
-		lines = append(lines, topic.Notes...)
-		if topic.Superseded > 0 && topic.SetsKept > 0 && !out.DryRun {
-			lines = append(lines, fmt.Sprintf("the skipped values stay set aside: `edgectl dump --stranded %s` "+
-				"prints them, and `edgectl put-back %s --topic %s --discard` deletes them", dir, dir, topic.Topic))
-		}
-	}
-	_, err := fmt.Fprintln(c.App.Writer, strings.Join(lines, "\n"))
-	return err
-}
-
-// text returns a line such as "topic t: created, 20 records put back, 5 already there".
-func (t *putBackTopic) text(dryRun bool) string {
-	would := ""
-	if dryRun {
-		would = "would be "
-	}
-	var parts []string
-	if t.Created {
-		parts = append(parts, would+"created")
-	}
-	parts = append(parts, units.Count(t.Written, "record")+" "+would+"put back")
-	if t.Held > 0 {
-		parts = append(parts, fmt.Sprintf("%d already there", t.Held))
-	}
-	if t.Superseded > 0 {
-		parts = append(parts, fmt.Sprintf("%d skipped because the key has another value", t.Superseded))
-	}
-	if leftOut := t.Expired + t.TooLarge; leftOut > 0 {
-		parts = append(parts, fmt.Sprintf("%d left out", leftOut))
-	}
-	return "topic " + t.Topic + ": " + strings.Join(parts, ", ")
-}
-
-// backupTopicJSON is one topic in the list of a backup.
-type backupTopicJSON struct {
-	Topic      string `json:"topic"`
-	Partitions int32  `json:"partitions"`
-	Bytes      int64  `json:"bytes"`
-	Backup     string `json:"backup"`
-}
-
-func listBackupTopics(c *cli.Context, in *putBackInput) error {
-	topics := []backupTopicJSON{}
-	for _, s := range in.sources {
-		topics = append(topics, backupTopicJSON{s.Topic, s.Partitions, s.Bytes, s.Backup})
-	}
-	slices.SortStableFunc(topics, func(a, b backupTopicJSON) int { return cmp.Compare(a.Topic, b.Topic) })
-	if c.Bool("json") {
-		return printJSON(c.App.Writer, map[string][]backupTopicJSON{"topics": topics})
-	}
-	t := newTable("TOPIC", "PARTITIONS", "SIZE", "BACKUP")
-	for _, topic := range topics {
-		t.row(topic.Topic, topic.Partitions, bytesText(topic.Bytes), topic.Backup)
-	}
-	if err := t.print(c.App.Writer); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(c.App.ErrWriter,
-		"nothing was put back; choose with `edgectl put-back %s --topic NAME`\n", in.dir)
-	return err
 }
 
 // askFormerCluster directs the command at the cluster of a stopped node, if it would otherwise ask that node itself.

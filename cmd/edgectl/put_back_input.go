@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"edged/client"
+	"edged/internal/base/shell"
 	"edged/internal/cluster/split"
 	"edged/internal/data/putback"
 	"edged/internal/data/stranded"
@@ -19,6 +21,7 @@ import (
 	"edged/record"
 	"edged/storage"
 	"edged/transport/mqtt"
+	"edged/transport/wire"
 	"edged/units"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -27,41 +30,50 @@ import (
 
 // putBackInput is what the DIR of put-back holds.
 type putBackInput struct {
-	dir      string
-	isBackup bool
-	sources  []putback.Source
+	dir     string
+	sources []putback.Source
 	// unreadable is the error of the sets, logs or earlier backups that are missing from sources.
 	unreadable error
-	// stop and store are nil unless DIR belongs to a node that has stopped permanently.
-	stop  *split.Stop
+	// generations has the manifests, if DIR is a backup.
+	generations []string
+	// store is the store of a node that does not run. stop is nil unless that node has stopped permanently.
 	store *storage.Store
+	stop  *split.Stop
+	// runs is true if a node runs in DIR, so that only its sets can be read.
+	runs bool
 }
 
-func openPutBackInput(dir string) (*putBackInput, error) {
+// isDataDirectory reports whether a path has the files of a node. Any other path is taken for a backup.
+func isDataDirectory(dir string) (bool, error) {
 	info, err := os.Stat(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, &notFoundError{dir + " does not exist; name a backup, or the data-dir of edged"}
+		return false, &notFoundError{dir + " does not exist; name a backup, or the data-dir of edged"}
 	}
-	if err != nil {
-		return nil, err
+	if err != nil || !info.IsDir() {
+		return false, err
 	}
+	entries, err := os.ReadDir(dir)
+	isOfNode := func(e fs.DirEntry) bool { return e.Name() == storeFolder || e.Name() == stranded.Folder }
+	return slices.ContainsFunc(entries, isOfNode), err
+}
+
+// storeFolder is the folder of a data directory that has the logs.
+const storeFolder = "store"
+
+func openPutBackInput(dir string, isDataDir bool) (*putBackInput, error) {
 	in := &putBackInput{dir: dir}
-	isDataDir := false
-	if info.IsDir() {
-		entries, err := os.ReadDir(dir)
-		if err != nil {
-			return nil, err
-		}
-		isDataDir = slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-			return e.Name() == "store" || e.Name() == stranded.Folder
-		})
-	}
 	if isDataDir {
 		in.sources, in.unreadable = putback.Sets(env.OnDisk(dir))
 		in.unreadable = errors.Join(in.unreadable, in.openStore())
 	} else {
-		in.isBackup = true
-		in.sources, in.unreadable = putback.Backups(dir, info.IsDir())
+		info, err := os.Stat(dir)
+		if err == nil {
+			in.generations, err = putback.Generations(dir, info.IsDir())
+		}
+		if err != nil {
+			return nil, err
+		}
+		in.sources, in.unreadable = putback.Backups(in.generations)
 	}
 	if len(in.sources) == 0 && in.unreadable != nil {
 		return nil, errors.Join(in.unreadable, in.close())
@@ -69,22 +81,69 @@ func openPutBackInput(dir string) (*putBackInput, error) {
 	return in, nil
 }
 
-// openStore adds the logs of a node that has stopped permanently.
+// openStore adds the logs of the directory, unless its node runs.
 func (in *putBackInput) openStore() (err error) {
+	if _, err := os.Stat(filepath.Join(in.dir, storeFolder)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	in.stop, err = split.Stopped(env.OnDisk(in.dir))
-	if err != nil || in.stop == nil {
+	if err != nil {
 		return err
 	}
 	in.store, err = storage.Open(in.dir, vfs.Default, storage.Options{ReadOnly: true})
-	if isDamage(err) {
-		return fmt.Errorf("%w; `edgectl dump %s --topic NAME` prints the intact records", err, in.dir)
-	}
-	if err != nil {
+	in.runs = errors.Is(err, storage.ErrLocked) && in.stop == nil
+	switch {
+	case in.runs:
+		return nil
+	case isDamage(err):
+		return fmt.Errorf("the logs of %s were not compared: %w; `edgectl dump %s --topic NAME` prints the intact "+
+			"records",
+			in.dir, err, shell.Word(in.dir))
+	case err != nil:
 		return openStopped(in.dir, err)
 	}
-	logs, err := putback.Stopped(in.store, in.stop)
+	identity, _ := storage.ReadIdentity(in.dir, vfs.Default) // Without its node, a directory counts as a backup does.
+	logs, err := putback.Stored(in.store, identity.Node, in.stop)
 	in.sources = append(in.sources, logs...)
 	return err
+}
+
+// checkRunningNode returns an error if the node that runs in the directory is none of the cluster's. Its logs cannot be
+// read while it runs, and no replication brings their records.
+func (in *putBackInput) checkRunningNode(c *cli.Context, cl client.Admin) error {
+	if !in.runs {
+		return nil
+	}
+	identity, err := storage.ReadIdentity(in.dir, vfs.Default)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := requestContext(c)
+	defer cancel()
+	md, err := cl.Metadata(ctx, []string{})
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(md.Nodes, func(n wire.Node) bool { return n.ID == identity.Node }) {
+		return fmt.Errorf("the logs of %s were not compared, because a node of another cluster runs there; "+
+			"stop that node, and repeat this command: %w", in.dir, record.ErrRefused)
+	}
+	return nil
+}
+
+// notes returns a line for each thing in the directory that put-back has not brought into the cluster.
+func (in *putBackInput) notes() (lines []string) {
+	if in.stop != nil && in.stop.Charts.Records > 0 {
+		lines = append(lines, in.stop.ChartsText())
+	}
+	entries, _ := os.ReadDir(in.dir) // A manifest is no directory.
+	for _, e := range entries {
+		if inner := filepath.Join(in.dir, e.Name()); e.IsDir() && strings.HasPrefix(e.Name(), "before-") {
+			lines = append(lines, fmt.Sprintf("%s was not compared; for that, run `sudo edgectl put-back %s`",
+				inner, shell.Word(inner)))
+		}
+	}
+	return lines
 }
 
 func (in *putBackInput) close() error {
@@ -115,6 +174,7 @@ func (in *putBackInput) selected(c *cli.Context, cl client.Admin) ([]putback.Sou
 	var sources []putback.Source
 	var others []string
 	for _, source := range in.sources {
+		source.Named = true
 		source.Match = keys.Filter(filter)
 		if slices.Contains(wanted, source.Topic) && !source.MatchesNothing() {
 			sources = append(sources, source)
@@ -160,6 +220,18 @@ func discardSets(c *cli.Context, dir string) error {
 		warnings = append(warnings,
 			fmt.Sprintf("this deletes %v of topic %s, which the cluster may lack", set.Tally, set.Topic))
 	}
+	return errors.Join(unreadable, discard(c, records, "stranded record", warnings, func() error {
+		for _, set := range sets {
+			if err := set.Remove(env.OnDisk(dir)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+}
+
+// discard asks, gives records up by remove, and prints their count.
+func discard(c *cli.Context, records int64, noun string, warnings []string, remove func() error) error {
 	result := "would be discarded"
 	if c.Bool("dry-run") {
 		prompt(c).Warn(warnings...)
@@ -167,18 +239,16 @@ func discardSets(c *cli.Context, dir string) error {
 		if err := confirmLoss(c, "Delete them?", warnings...); err != nil {
 			return err
 		}
-		for _, set := range sets {
-			if err := set.Remove(env.OnDisk(dir)); err != nil {
-				return err
-			}
+		if err := remove(); err != nil {
+			return err
 		}
 		result = "discarded"
 	}
 	if c.Bool("json") {
-		return errors.Join(unreadable, printJSON(c.App.Writer, discardJSON{c.Bool("dry-run"), records}))
+		return printJSON(c.App.Writer, discardJSON{c.Bool("dry-run"), records})
 	}
-	_, err := fmt.Fprintln(c.App.Writer, units.Count(records, "stranded record"), result)
-	return errors.Join(unreadable, err)
+	_, err := fmt.Fprintln(c.App.Writer, units.Count(records, noun), result)
+	return err
 }
 
 // discardJSON is the output of `put-back --discard --json`.

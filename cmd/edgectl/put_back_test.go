@@ -103,7 +103,7 @@ func TestPutBack_sets(t *testing.T) {
 		wantExit(t, "--json consume two", 0, fmt.Sprintf(`"timestamp":%d,"key":"k","value":"other",`+
 			`"headers":[{"key":"mqtt","value":"qos=1 retain client=a"},{"key":"mqtt.old"`, equal.timestamp()))
 		wantSets(t, dir, 0)
-		wantExit(t, "put-back "+dir, 0, "holds no stranded records")
+		wantExit(t, "put-back "+dir, 0, "holds nothing that the cluster lacks")
 	})
 
 	t.Run("a missing topic gets its former partitions and settings", func(t *testing.T) {

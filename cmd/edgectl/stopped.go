@@ -60,8 +60,9 @@ func dumpStranded(c *cli.Context, dir string) error {
 	case stop != nil:
 		err = errors.Join(err, dumpUncountedLogs(c, dir))
 	case len(sets) == 0 && err == nil:
-		return &notFoundError{dir + " has set no such records aside, and has not been compared with a cluster " +
-			"that has removed its node; --topic without --stranded prints all records"}
+		return &notFoundError{dir + " has set no such records aside, and its logs were not compared; " +
+			"`edgectl put-back --dry-run` compares them with a cluster, and --topic without --stranded prints all " +
+			"records"}
 	}
 	return errors.Join(err, dumpSets(c, dir, sets))
 }

@@ -14,9 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"edged/internal/base/shell"
 	"edged/internal/data/restore"
-	"edged/internal/data/stranded"
-	"edged/internal/env"
 	"edged/node/config"
 	"edged/terminal"
 
@@ -91,11 +90,8 @@ func restoreBackup(c *cli.Context) error {
 	o.KeepAll, o.RetentionPercent = c.Bool("keep-all"), int64(cfg.RetentionPercent)
 	res, err := restore.Run(ctx, c.Args().First(), o)
 	if res.Aside != "" {
-		_, _ = fmt.Fprintf(out, "the former data is in %s; delete it when you no longer need it\n", res.Aside)
-		if sets, _ := stranded.Count(env.OnDisk(res.Aside)); sets.Records > 0 { // put-back names unreadable sets.
-			_, _ = fmt.Fprintf(out, "it includes %v that were stranded, and that no backup has; "+
-				"after the start, run `sudo edgectl put-back %s`\n", sets, res.Aside)
-		}
+		_, _ = fmt.Fprintf(out, "the former data is in %s, and may hold records that the backup lacks\n"+
+			"after the start, run `sudo edgectl put-back %s`\n", res.Aside, shell.Word(res.Aside))
 	}
 	if err != nil {
 		return err
@@ -154,7 +150,7 @@ func parseLaterFlags(c *cli.Context) error {
 	return nil
 }
 
-// giveToService makes the service the owner of a directory that root has created.
+// giveToService makes the service the owner of a file or directory.
 func giveToService(dir string) error {
 	u, err := user.Lookup(serviceUser)
 	if os.Geteuid() != 0 || errors.As(err, new(user.UnknownUserError)) {
@@ -167,7 +163,7 @@ func giveToService(dir string) error {
 	if err := errors.Join(badUID, badGID); err != nil {
 		return err
 	}
-	return os.Chown(dir, uid, gid)
+	return os.Lchown(dir, uid, gid)
 }
 
 // progressEvery is the time between two lines of progress within a step.

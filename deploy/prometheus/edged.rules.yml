@@ -274,6 +274,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} delivers QoS 0 messages that it cannot store; edgectl events says why"
+      - alert: EdgedBackupInTrouble
+        expr: edged_backup_in_trouble == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "the backup has failed, is overdue, or holds records that the cluster lacks; edgectl doctor says what to type"
       - alert: EdgedTransactionsTimeOut
         expr: increase(edged_transactions_total{result="timed_out"}[1h]) > 0
         labels: {severity: warning}

@@ -64,7 +64,8 @@ type Sources struct {
 	SetAside  func() int64 // records that can never be forwarded
 	BackupAge func() int64 // in seconds
 
-	DeadDevices func() int
+	BackupInTrouble func() bool
+	DeadDevices     func() int
 }
 
 // Metrics holds the metrics of a node. Registry lacks those that name topics, which depend on the client. Metrics is

@@ -15,6 +15,9 @@ func (m *Metrics) registerHealth() {
 		m.src.Node.Outdated)
 	m.gauge("edged_backup_age_seconds", "Time since the last complete backup; -1 if this node knows of none.",
 		func() float64 { return float64(m.src.BackupAge()) })
+	m.flag("edged_backup_in_trouble",
+		"1 if the last backup has failed, is overdue, or holds records that the cluster lacks.",
+		m.src.BackupInTrouble)
 	m.gauge("edged_peers_up", "Nodes that are connected.", func() float64 { return float64(len(m.src.View.Up()) - 1) })
 	m.gauge("edged_pausing_links", "Nodes whose frames are held up on their way again and again, as by Wi-Fi that saves power.",
 		func() float64 { return float64(m.src.Node.PausingLinks()) })

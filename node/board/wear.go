@@ -28,6 +28,8 @@ type Wear struct {
 	stat string // sysfs file with the device's counters; empty: none
 	dir  env.Dir
 	own  func() (written, payload int64)
+	// flushes is nil unless the device is an SD card. It returns the flushes of the store in this run.
+	flushes func() int64
 
 	mu         sync.Mutex
 	tbw        int64 // rated endurance of the card in bytes; 0 if unknown
@@ -47,6 +49,7 @@ type storedWear struct {
 type wearSample struct {
 	at      time.Duration // process uptime
 	written int64         // in this run
+	flushes int64
 }
 
 // WearFigures describes the wear of the card for operators.
@@ -55,6 +58,8 @@ type WearFigures struct {
 	PerDay        int64   // -1: not known yet
 	Amplification float64 // bytes that the store wrote for each byte of records, 0 without records
 	Days          int64   // until the card reaches its rated endurance; -1: not known
+	// CardFlushesPerDay is 0 unless the device is an SD card, and the node has run for a day.
+	CardFlushesPerDay int64
 }
 
 // OpenWear finds the device that dir is on, and reads what earlier runs saved in dir. root stands for /. tbw is the
@@ -66,6 +71,22 @@ func OpenWear(root, dir string, tbw int64, own func() (written, payload int64)) 
 	w.first = w.device()
 	w.samples = []wearSample{{}}
 	return w
+}
+
+// CountFlushes gives the source of the store's flushes. They matter only on an SD card: an SSD or eMMC levels its wear
+// far better. It is called once, before the first Sample.
+func (w *Wear) CountFlushes(flushes func() int64) {
+	kind, _ := os.ReadFile(filepath.Join(filepath.Dir(w.stat), "device", "type")) // Other devices lack the file.
+	if w.stat != "" && strings.TrimSpace(string(kind)) == "SD" {
+		w.flushes = flushes
+	}
+}
+
+func (w *Wear) flushesNow() int64 {
+	if w.flushes == nil {
+		return 0
+	}
+	return w.flushes()
 }
 
 func (w *Wear) attach(dir env.Dir) {
@@ -128,7 +149,7 @@ func (w *Wear) Sample(age time.Duration) {
 	if len(w.samples) == wearSamples {
 		w.samples = append(w.samples[:0], w.samples[1:]...)
 	}
-	w.samples = append(w.samples, wearSample{age, written})
+	w.samples = append(w.samples, wearSample{age, written, w.flushesNow()})
 }
 
 // SetTBW sets the card's rated endurance in bytes.
@@ -165,6 +186,9 @@ func (w *Wear) Figures(age time.Duration) WearFigures {
 	from := w.samples[0]
 	if span := age - from.at; span >= minWearUptime {
 		f.PerDay = int64(float64(written-from.written) / span.Hours() * 24)
+	}
+	if span := age - from.at; span >= 24*time.Hour {
+		f.CardFlushesPerDay = int64(float64(w.flushesNow()-from.flushes) / span.Hours() * 24)
 	}
 	if w.tbw > 0 && f.PerDay > 0 {
 		f.Days = max(w.tbw-f.Written, 0) / f.PerDay

@@ -1,6 +1,7 @@
 package board
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -77,5 +78,28 @@ func TestWear_withoutADeviceTheStoreCounts(t *testing.T) {
 	}
 	if err := w.Save(true); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestWear_countsTheFlushesOfADayOnlyOnAnSDCard(t *testing.T) {
+	for kind, want := range map[string]int64{"SD": 20 * 86_400, "MMC": 0} {
+		root, dir, _ := card(t)
+		device := filepath.Join(root, "sys/devices/mmcblk0/device")
+		if err := errors.Join(os.Mkdir(device, 0o700),
+			os.WriteFile(device+"/type", []byte(kind+"\n"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		var age time.Duration
+		w := OpenWear(root, dir, 0, func() (int64, int64) { return 0, 0 })
+		w.CountFlushes(func() int64 { return 20 * int64(age/time.Second) })
+		for ; age < 24*time.Hour; age += wearEvery {
+			w.Sample(age)
+			if early := w.Figures(age).CardFlushesPerDay; early != 0 {
+				t.Fatalf("after %v the figure is %d", age, early)
+			}
+		}
+		if got := w.Figures(age).CardFlushesPerDay; got != want {
+			t.Errorf("%s: %d flushes a day, want %d", kind, got, want)
+		}
 	}
 }

@@ -6,4 +6,8 @@ const (
 	OriginHeader = "mqtt"
 	// OldHeader marks a copy of an earlier message. MQTT subscribers and bridges do not get it.
 	OldHeader = "mqtt.old"
+	// OldForBridges is the value of OldHeader with which bridges do get the message, without its retain flag.
+	OldForBridges = "bridges"
+	// SummarisedHeader marks a copy of a message that the hourly summaries include.
+	SummarisedHeader = "mqtt.summarised"
 )

@@ -354,6 +354,8 @@ func (m *DeviceStatus) walk(w *walker) {
 	w.str(&m.Clock)
 	num(w, &m.Now)
 	num(w, &m.RetentionPercent)
+	num(w, &m.LastBackupRun)
+	num(w, &m.CardFlushesPerDay)
 }
 
 func (m *PeerStatus) walk(w *walker) {

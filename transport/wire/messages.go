@@ -508,6 +508,10 @@ type DeviceStatus struct {
 	Now           int64  `json:"now_ms"`
 	// RetentionPercent is the node's setting; 0: not set, or an older node.
 	RetentionPercent int32 `json:"retention_percent,omitempty"`
+	// LastBackupRun is when the last run of a backup has ended, in ms since 1970; 0 if the node knows of none.
+	LastBackupRun int64 `json:"last_backup_run_ms,omitempty"`
+	// CardFlushesPerDay counts the flushes of the last day, if the data is on an SD card and the node has run for a day.
+	CardFlushesPerDay int64 `json:"card_flushes_per_day,omitempty"`
 }
 
 // PeerStatus is how one node sees another.

@@ -44,6 +44,11 @@ func (s *Service) MachineNames() []string {
 	if s.Simulated {
 		return nil
 	}
+	return HostNames()
+}
+
+// HostNames returns the names that follow from the host name of the machine.
+func HostNames() []string {
 	host, _ := os.Hostname() // After an error the name is empty, which gives no names.
 	return namesOfHost(host)
 }

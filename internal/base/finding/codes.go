@@ -9,31 +9,34 @@ const (
 	// General is a problem without a more exact code. Each problem of an older node has this code.
 	General Code = "general"
 
-	Address         Code = "address"          // The advertised address or a listener's is not there yet.
-	Alone           Code = "alone"            // The node misses the nodes that it expects.
-	BridgeSettings  Code = "bridge_settings"  // The settings of a bridge differ between nodes.
-	CannotServe     Code = "cannot_serve"     // The network keeps the node from a majority.
-	Certificate     Code = "certificate"      // A certificate or a secret cannot be used, now or soon.
-	ClientLimit     Code = "client_limit"     // A client has met a limit.
-	Clone           Code = "clone"            // Another process has run under the identity of the node.
-	Damage          Code = "damage"           // The store or a replica is damaged, or has been repaired.
-	DiskFull        Code = "disk_full"        // The disk has no room for records.
-	DiskLostWrites  Code = "disk_lost_writes" // The disk has lost synced writes in a power cut.
-	DiskStalled     Code = "disk_stalled"     // A sync does not return.
-	DiskVolatile    Code = "disk_volatile"    // The data directory does not outlast a boot.
-	ForeignCluster  Code = "foreign_cluster"  // A node of another cluster has the same cluster name.
-	Gossip          Code = "gossip"           // Gossip has refused a member.
-	History         Code = "history"          // An old disk waits, or two nodes have different histories.
-	Lockout         Code = "lockout"          // The removal of a stolen node is not finished.
-	Loss            Code = "loss"             // Records were deleted before their reader had them.
-	NoEffect        Code = "no_effect"        // A security setting cannot have its effect.
-	Outdated        Code = "outdated"         // The cluster needs a newer release than the node runs.
-	PeerRefused     Code = "peer_refused"     // A connection with another node is refused for a lasting reason.
-	RetentionEarly  Code = "retention_early"  // A limit that the owner never set deletes records.
-	Split           Code = "split"            // A former node or a rival side of the cluster has appeared.
-	Stalled         Code = "stalled"          // A background task keeps failing.
-	StorageFailed   Code = "storage_failed"   // The store takes no more writes.
-	StrandedRecords Code = "stranded_records" // The node holds records that the cluster lacks.
+	Address         Code = "address"           // The advertised address or a listener's is not there yet.
+	Alone           Code = "alone"             // The node misses the nodes that it expects.
+	BackupFailed    Code = "backup_failed"     // The last run of the backup has failed.
+	BackupHoldsMore Code = "backup_holds_more" // The backup holds records that the cluster lacks.
+	BackupStopped   Code = "backup_stopped"    // The next backup is overdue.
+	BridgeSettings  Code = "bridge_settings"   // The settings of a bridge differ between nodes.
+	CannotServe     Code = "cannot_serve"      // The network keeps the node from a majority.
+	Certificate     Code = "certificate"       // A certificate or a secret cannot be used, now or soon.
+	ClientLimit     Code = "client_limit"      // A client has met a limit.
+	Clone           Code = "clone"             // Another process has run under the identity of the node.
+	Damage          Code = "damage"            // The store or a replica is damaged, or has been repaired.
+	DiskFull        Code = "disk_full"         // The disk has no room for records.
+	DiskLostWrites  Code = "disk_lost_writes"  // The disk has lost synced writes in a power cut.
+	DiskStalled     Code = "disk_stalled"      // A sync does not return.
+	DiskVolatile    Code = "disk_volatile"     // The data directory does not outlast a boot.
+	ForeignCluster  Code = "foreign_cluster"   // A node of another cluster has the same cluster name.
+	Gossip          Code = "gossip"            // Gossip has refused a member.
+	History         Code = "history"           // An old disk waits, or two nodes have different histories.
+	Lockout         Code = "lockout"           // The removal of a stolen node is not finished.
+	Loss            Code = "loss"              // Records were deleted before their reader had them.
+	NoEffect        Code = "no_effect"         // A security setting cannot have its effect.
+	Outdated        Code = "outdated"          // The cluster needs a newer release than the node runs.
+	PeerRefused     Code = "peer_refused"      // A connection with another node is refused for a lasting reason.
+	RetentionEarly  Code = "retention_early"   // A limit that the owner never set deletes records.
+	Split           Code = "split"             // A former node or a rival side of the cluster has appeared.
+	Stalled         Code = "stalled"           // A background task keeps failing.
+	StorageFailed   Code = "storage_failed"    // The store takes no more writes.
+	StrandedRecords Code = "stranded_records"  // The node holds records that the cluster lacks.
 )
 
 // Package judge finds these troubles in the answers of all nodes.

@@ -6,9 +6,12 @@ import "edged/internal/base/subject"
 // names. The findings of a code that is not listed here may name anything.
 func (c Code) Subjects() (about *subject.Set, summary string) {
 	switch c {
-	case Address, Alone, CannotServe, Certificate, Clone, DiskFull, DiskLostWrites, DiskStalled, DiskVolatile,
+	case Address, Alone, BackupHoldsMore, BackupStopped, CannotServe, Certificate, Clone, DiskFull, DiskLostWrites,
+		DiskStalled, DiskVolatile,
 		ForeignCluster, Gossip, Lockout, NoEffect, Outdated, PeerRefused, StorageFailed:
 		return subject.None(), ""
+	case BackupFailed:
+		return subject.LogTopics(), "the last backup has failed"
 	case BridgeSettings:
 		return nil, "the settings of a bridge differ between nodes"
 	case ClientLimit:

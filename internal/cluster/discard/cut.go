@@ -61,7 +61,7 @@ func (g *Gate) saveFrom(group record.GroupID, index uint64, end Inherited) error
 	if err != nil {
 		return err
 	}
-	return g.Save(Replica{Group: group, Topic: at.Topic.Name, Partition: at.Number}, cut)
+	return g.Save(ReplicaAt(p, at), cut)
 }
 
 // firstInheritedOffset returns the offset of the first inherited batch from an entry on. An entry with a later term has

@@ -9,6 +9,7 @@ import (
 
 	"edged/internal/base/finding"
 	"edged/internal/cluster/split"
+	"edged/internal/data/origin"
 	"edged/internal/data/stranded"
 	"edged/internal/env"
 	"edged/internal/progress"
@@ -64,14 +65,33 @@ type Replica struct {
 	// Partitions and Settings are those of the topic. They are zero if no metadata names the log.
 	Partitions int32
 	Settings   map[string]string
+	Origin     stranded.Origin
 }
 
-// ReplicaAt returns the Replica of a group that the metadata names.
-func ReplicaAt(group record.GroupID, at metadata.Location) Replica {
+// ReplicaAt returns the Replica of a partition of a picture.
+func ReplicaAt(p *metadata.Picture, at metadata.Location) Replica {
+	group := at.Partition.Group
 	return Replica{
 		Group: group, Topic: at.Topic.Name, Partition: at.Number,
 		Partitions: int32(len(at.Topic.Partitions)), Settings: at.Topic.Settings,
+		Origin: stranded.Origin{
+			Cluster: p.ClusterID(), Recoveries: p.RecoveryCount(), TopicID: at.Topic.ID.String(), Group: group,
+		},
 	}
+}
+
+// WithNotes adds what this node's disk knows about the records of a replica. own is the disk's metadata. Only an old
+// disk that has not caught up may be asked: later, its checkpoints and corrections are about the log that goes on.
+func (g *Gate) WithNotes(r Replica, own *metadata.Picture) Replica {
+	at, named := own.Group(r.Group)
+	if !named {
+		return r
+	}
+	notes := origin.OfStore(g.Store, own)
+	r.Origin.Forwarded = notes.Forwarded(at.Topic, at.Number)
+	spans := slices.Concat(notes.Corrections(at.Topic, at.Number)...)
+	r.Origin.Corrections = spans[max(len(spans)-stranded.MaxCorrections, 0):]
+	return r
 }
 
 // Local returns the Source of a log on this node's disk.
@@ -87,6 +107,7 @@ func (g *Gate) Save(r Replica, lacking stranded.Difference) error {
 	}
 	log := stranded.Log{Store: g.Store, Group: r.Group}
 	set := stranded.Set{Topic: r.Topic, Partition: r.Partition, Partitions: r.Partitions, Settings: r.Settings}
+	set.Origin = r.Origin
 	set, err := stranded.SetAside(g.Dir, log, set, lacking)
 	if err != nil {
 		return err

@@ -124,7 +124,8 @@ func (g *Gate) clearAll(ctx context.Context) (last error) {
 
 // clear sets aside what the leader lacks of a replica.
 func (g *Gate) clear(ctx context.Context, t metadata.Tombstone) error {
-	at, needed := g.needsComparison(g.View.Picture(), t)
+	picture := g.View.Picture()
+	at, needed := g.needsComparison(picture, t)
 	stored, exists := g.Store.State(t.Group)
 	if !needed || !exists || stored.Replica != t.Replica {
 		return nil
@@ -165,7 +166,7 @@ func (g *Gate) clear(ctx context.Context, t metadata.Tombstone) error {
 	if lacking.OtherDamaged {
 		return errors.New("the leader's replica is damaged, and has to be repaired first")
 	}
-	return g.Save(ReplicaAt(t.Group, at), lacking)
+	return g.Save(ReplicaAt(picture, at), lacking)
 }
 
 // formerReplica is what decides how much of a log with a tombstone has to be compared.

@@ -58,7 +58,7 @@ func Cluster(facts Facts) []finding.Finding {
 	nodesAreWell := len(absent) == 0 && len(Troubles(reported)) == 0 && !slices.ContainsFunc(network, isCut)
 	return slices.Concat(
 		c.pair(), absent, reported, c.tooFewNodes(), c.metadataLeader(), c.replication(nodesAreWell),
-		network, c.openPorts(),
+		network, c.openPorts(), c.backup(),
 	)
 }
 

@@ -125,3 +125,23 @@ func TestCluster_blamesNoFirewallForAProcessThatHangs(t *testing.T) {
 	wantSentences(t, facts,
 		"pi3: it did not report its state in time; if that lasts, see the log there: journalctl -u edged")
 }
+
+func TestCluster_believesTheNodeThatKnowsTheLatestBackup(t *testing.T) {
+	stopped := []finding.Finding{{Code: finding.BackupStopped, Severity: finding.Warning,
+		What: "The last backup is old."}}
+	knowing := func(id record.NodeID, lastRun int64, own []finding.Finding) wire.NodeDescription {
+		d := wire.NodeDescription{Findings: own, Device: wire.DeviceStatus{LastBackupRun: lastRun}}
+		d.ID = id
+		return d
+	}
+	count := func(described ...wire.NodeDescription) int {
+		all := Cluster(threeNodes(wire.Status{}, described...))
+		return len(slices.DeleteFunc(all, func(f finding.Finding) bool { return !isAboutBackup(f) }))
+	}
+	if got := count(knowing(1, 5, stopped), knowing(2, 9, nil)); got != 0 {
+		t.Errorf("a node that has missed the last run causes %d findings", got)
+	}
+	if got := count(knowing(1, 5, stopped), knowing(2, 5, stopped), knowing(3, 0, nil)); got != 1 {
+		t.Errorf("stopped backups cause %d findings", got)
+	}
+}

@@ -136,6 +136,9 @@ func (t *Tracker) setAside(ctx context.Context, s *survey, p *plan, addrs addres
 		if err != nil {
 			return fmt.Errorf("it compares its records of %s with those of %s: %w", log.Topic, s.name(successor), err)
 		}
+		if lacking.Records > 0 {
+			log = t.Node.Gate().WithNotes(log, ownPicture)
+		}
 		if err := t.Node.Gate().Save(log, lacking); err != nil {
 			return err
 		}
@@ -152,7 +155,7 @@ func (t *Tracker) setAside(ctx context.Context, s *survey, p *plan, addrs addres
 func nameLog(g record.GroupID, pictures ...*metadata.Picture) discard.Replica {
 	for _, p := range pictures {
 		if at, named := p.Group(g); named {
-			return discard.ReplicaAt(g, at)
+			return discard.ReplicaAt(p, at)
 		}
 	}
 	return discard.Replica{Group: g, Topic: fmt.Sprint("recovered-", uint64(g))}

@@ -53,6 +53,7 @@ func (s *Stop) count(store *storage.Store) error {
 	missed, complete := s.History.missedBy(s.Node, p.RecoveryCount(), s.Verdict)
 	s.Parted = complete && len(missed) > 0
 	ranges := lacking(store, p, missed, s.Verdict.Orphans)
+	s.Charts = chartsOnly(store, p, sharedEnds(store, missed, s.Verdict.Orphans))
 	alreadyCounted := s.Records != uncounted && slices.Equal(ranges, s.Stranded)
 	if !complete || alreadyCounted {
 		return nil
@@ -74,7 +75,14 @@ func (s *Stop) count(store *storage.Store) error {
 // lacking returns the parts of a store's logs that the other side of the missed splits lacks. That side lacks the whole
 // log of an orphan.
 func lacking(store *storage.Store, p *metadata.Picture, missed History, orphans []record.GroupID) []Range {
-	sharedEnd := func(group record.GroupID, next record.Offset) record.Offset {
+	return Beyond(store, p, sharedEnds(store, missed, orphans))
+}
+
+// sharedEndFunc returns the offset up to which the other side has a log that ends at next.
+type sharedEndFunc = func(group record.GroupID, next record.Offset) record.Offset
+
+func sharedEnds(store *storage.Store, missed History, orphans []record.GroupID) sharedEndFunc {
+	return func(group record.GroupID, next record.Offset) record.Offset {
 		if slices.Contains(orphans, group) {
 			return 0
 		}
@@ -84,7 +92,6 @@ func lacking(store *storage.Store, p *metadata.Picture, missed History, orphans 
 		}
 		return missed.sharedEnd(group, next, epochEnd)
 	}
-	return Beyond(store, p, sharedEnd)
 }
 
 // Beyond returns the parts of the owner's topics that follow an offset. shared returns that offset for a log that ends

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"edged/internal/admin"
+	"edged/internal/data/stranded"
 	"edged/record"
 )
 
@@ -61,7 +62,18 @@ func (g *Guard) PlanGiveUp(ctx context.Context) (GiveUpPlan, error) {
 	if err != nil {
 		return GiveUpPlan{}, err
 	}
-	return r.plan(g.self()), nil
+	plan := r.plan(g.self())
+	charts := chartsOnly(g.store, g.node.Picture(), sharedEnds(g.store, r.history, r.orphans))
+	if charts.Records > 0 {
+		plan.Lines = append(plan.Lines, ChartsWarning(charts))
+	}
+	return plan, nil
+}
+
+// ChartsWarning is the line of a plan about charts that giving up leaves behind.
+func ChartsWarning(charts stranded.Tally) string {
+	return "The charts of this side have " + ChartsText(charts) + ". Where the other side lacks those, put-back " +
+		"cannot bring them; `edgectl backup` into a new directory keeps them."
 }
 
 // plan words what giving up in favour of the rival does.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/internal/base/shell"
 	"edged/record"
 	"edged/units"
 )
@@ -123,9 +124,9 @@ func removeCommand(id record.NodeID) string { return fmt.Sprintf("`edgectl node 
 // putBackCommand returns the command that gives the stranded records of a directory to the cluster at an address.
 // user is empty if that cluster has no users.
 func putBackCommand(addr, user, dir string) string {
-	flags := "--node " + shellWord(addr)
+	flags := "--node " + shell.Word(addr)
 	if user != "" {
-		flags += " --user " + shellWord(user)
+		flags += " --user " + shell.Word(user)
 	}
-	return fmt.Sprintf("`sudo edgectl %s put-back %s`", flags, shellWord(dir))
+	return fmt.Sprintf("`sudo edgectl %s put-back %s`", flags, shell.Word(dir))
 }

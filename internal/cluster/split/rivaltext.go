@@ -2,10 +2,10 @@ package split
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"edged/internal/base/shell"
 	"edged/internal/data/stranded"
 )
 
@@ -95,9 +95,9 @@ func (s side) giveUpText() string {
 		return fmt.Sprintf("`sudo edgectl node give-up` on %.64q, after upgrading that side", s.Name)
 	}
 	if s.Socket == "" {
-		return fmt.Sprintf("`edgectl --node %s node give-up`", shellWord(s.Addr))
+		return fmt.Sprintf("`edgectl --node %s node give-up`", shell.Word(s.Addr))
 	}
-	return fmt.Sprintf("`sudo edgectl --node %s node give-up` on %.64q", shellWord(s.Socket), s.Name)
+	return fmt.Sprintf("`sudo edgectl --node %s node give-up` on %.64q", shell.Word(s.Socket), s.Name)
 }
 
 // meetingText says that two sides run.
@@ -130,18 +130,4 @@ func (r rival) problem(self Party) string {
 	text += fmt.Sprintf("To keep %s, run %s. ", first.role, second.giveUpText())
 	text += fmt.Sprintf("To keep %s, run %s. ", second.role, first.giveUpText())
 	return text + "The side that gives up stops, and keeps its disk"
-}
-
-// maxWordBytes bounds a path or an address in a command that the owner is told to run.
-const maxWordBytes = 512
-
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9/._:@+-]+$`)
-
-// shellWord quotes a word for a shell, if it needs that. The word may come from another node.
-func shellWord(word string) string {
-	word = word[:min(len(word), maxWordBytes)]
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

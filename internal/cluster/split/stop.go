@@ -34,6 +34,8 @@ type Stop struct {
 	Stranded []Range `json:"stranded"`
 	// Records counts the records in Stranded, or is uncounted.
 	Records int64 `json:"records"`
+	// Charts counts the hourly summaries that the cluster lacks, and whose messages have expired on this disk.
+	Charts stranded.Tally `json:"charts,omitzero"`
 	// Reported is true once the cluster has the final count, or needs none. Settle then calls nobody.
 	Reported bool `json:"reported"`
 	// Parted is true if the cluster's history has a split that this node has missed.
@@ -64,6 +66,13 @@ func (s *Stop) Total() int64 {
 // Text tells the owner what has happened, and what to do with the data directory. It counts the sets again, because
 // they may have changed since the node stopped.
 func (s *Stop) Text(dataDir env.Dir) string {
+	if s.Charts.Records > 0 {
+		return s.recordsText(dataDir) + ". " + s.ChartsText()
+	}
+	return s.recordsText(dataDir)
+}
+
+func (s *Stop) recordsText(dataDir env.Dir) string {
 	if s.Forked {
 		return "an older release has stopped this node because of an old image of its disk; " +
 			"start edged again, and it catches up"

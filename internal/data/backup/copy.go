@@ -127,7 +127,7 @@ func (c *copier) align(ctx context.Context, log wire.FetchResponse) (ok bool, er
 	p := c.p
 	switch {
 	case p.End > log.HighWatermark:
-		return false, c.cut(log)
+		return false, c.cut(ctx, log)
 	case p.End <= log.LogStart || p.Start > log.LogStart && len(p.Segments) == 0:
 		if p.End < log.LogStart && c.passes > 0 {
 			c.overtaken++
@@ -147,7 +147,7 @@ func (c *copier) align(ctx context.Context, log wire.FetchResponse) (ok bool, er
 		return false, err
 	case fingerprint(last) == p.Last, last.IsLost(): // the backup keeps what the cluster has lost
 	case last.Epoch() > p.Epoch, !c.compacted() && !last.IsFiller(): // otherwise compaction has changed it
-		return false, c.cut(log)
+		return false, c.cut(ctx, log)
 	}
 	if c.compacted() && p.Whole > 0 && p.Bytes() > 2*p.Whole+compactedSlack {
 		return true, c.restart(log.LogStart)
@@ -192,8 +192,11 @@ func (c *copier) restart(start record.Offset) error {
 
 // cut handles a log that has lost records which the copy has. If that happened during the run, the positions that the
 // run has copied are older than the loss, so it asks for a new round.
-func (c *copier) cut(log wire.FetchResponse) error {
+func (c *copier) cut(ctx context.Context, log wire.FetchResponse) error {
 	what := fmt.Sprintf("%v no longer has the records that were copied before offset %d, as after a recovery", c.tp, c.p.End)
+	if err := c.checkLack(ctx, c.id); err != nil {
+		return err
+	}
 	if err := c.keep(what); err != nil {
 		return err
 	}

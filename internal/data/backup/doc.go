@@ -46,4 +46,5 @@
 // stay for Options.Keep (history.go), and damaged files are replaced (mend.go).
 // A compacted partition is copied again when its copy has doubled, or when compaction may have removed
 // a tombstone that the copy lacks. That, a deleted topic or a log that has lost records keeps the previous manifest; see [Kept].
+// No run replaces or deletes records that the cluster lacks, unless the owner has settled them (lack.go).
 package backup

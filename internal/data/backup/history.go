@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -132,7 +133,7 @@ func (r *run) confirmKeep() error {
 			units.Count(n, "record"), r.Now.Add(-r.Keep).Format(time.DateTime)))
 	}
 	for _, k := range r.Kept {
-		if !k.latest && !k.Until.After(r.Now) && k.Until.Add(r.previousKeep()-r.Keep).After(r.Now) {
+		if !k.latest && k.Lacking == 0 && !k.Until.After(r.Now) && k.Until.Add(r.previousKeep()-r.Keep).After(r.Now) {
 			losses = append(losses, fmt.Sprintf("the lower --keep deletes the earlier backup %s (%s)", k.Path, k.Why))
 		}
 	}
@@ -143,7 +144,7 @@ func (r *run) confirmKeep() error {
 }
 
 // expire deletes what is older than Keep. It runs before the copy, so that a full disk gets room again.
-func (r *run) expire() error {
+func (r *run) expire(ctx context.Context) error {
 	for name, m := range map[string]**Manifest{manifestName: &r.previous, partialName: &r.m} {
 		if *m == nil {
 			continue
@@ -155,7 +156,7 @@ func (r *run) expire() error {
 			}
 		}
 	}
-	if err := r.expireKept(); err != nil {
+	if err := r.expireKept(ctx); err != nil {
 		return err
 	}
 	return r.sweep()

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,10 +17,13 @@ const keptLayout = keptPrefix + "20060102-150405"
 type Kept struct {
 	Path  string    `json:"path"`
 	Why   string    `json:"why"`
-	Until time.Time `json:"until"` // the first run after this time deletes it
+	Until time.Time `json:"until"` // the first run after this time deletes it, unless Lacking is set
+	// Lacking counts its records that the cluster lacks. They stay until they are put back or discarded.
+	Lacking int64 `json:"lacking"`
 
-	name   string
-	latest bool // it is the manifest that this run replaces
+	name    string
+	latest  bool // it is the manifest that this run replaces
+	settled bool // see Lack.Settled
 }
 
 func (r *run) loadKept() error {
@@ -38,13 +42,17 @@ func (r *run) loadKept() error {
 			return err
 		}
 		k.Why, k.latest = m.Why, r.previous != nil && m.Run == r.previous.Run && m.Time.Equal(r.previous.Time)
+		k.settled = m.Lack.Settled
+		if m.Lack.IsOpen() {
+			k.Lacking = m.Lack.Records
+		}
 		r.Kept = append(r.Kept, k)
 	}
 	return nil
 }
 
 // keepDeleted keeps the previous manifest if it has topics that the next one lacks.
-func (r *run) keepDeleted(next *Manifest) error {
+func (r *run) keepDeleted(ctx context.Context, next *Manifest) error {
 	if r.previous == nil {
 		return nil
 	}
@@ -53,10 +61,14 @@ func (r *run) keepDeleted(next *Manifest) error {
 		stay[t.ID] = true
 	}
 	for _, t := range r.previous.Topics {
-		if !stay[t.ID] {
-			if err := r.keep(fmt.Sprintf("topic %s was deleted", t.Name)); err != nil {
-				return err
-			}
+		if stay[t.ID] {
+			continue
+		}
+		if err := r.checkLack(ctx, t.ID); err != nil {
+			return err
+		}
+		if err := r.keep(fmt.Sprintf("topic %s was deleted", t.Name)); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -71,35 +83,59 @@ func (r *run) keep(why string) error {
 	if why != whyCompacted {
 		r.warn("%s", why)
 	}
-	if r.previous == nil || slices.ContainsFunc(r.Kept, func(k Kept) bool { return k.latest }) {
+	if r.previous == nil {
 		return nil
 	}
-	at := r.Now.UTC().Truncate(time.Second)
-	for slices.ContainsFunc(r.Kept, func(k Kept) bool { return strings.EqualFold(k.name, at.Format(keptLayout)) }) {
-		at = at.Add(time.Second)
+	i := slices.IndexFunc(r.Kept, func(k Kept) bool { return k.latest })
+	isNew := i < 0
+	if isNew {
+		at := r.Now.UTC().Truncate(time.Second)
+		for slices.ContainsFunc(r.Kept, func(k Kept) bool { return strings.EqualFold(k.name, at.Format(keptLayout)) }) {
+			at = at.Add(time.Second)
+		}
+		name := at.Format(keptLayout)
+		i = len(r.Kept)
+		r.Kept = append(r.Kept, Kept{Path: r.w.path(name), Why: why, Until: at.Add(r.Keep), name: name, latest: true})
 	}
-	m, name := *r.previous, at.Format(keptLayout)
+	k := &r.Kept[i]
+	isNowHeld := r.previous.Lack.IsOpen() && k.Lacking == 0 && !k.settled
+	hasGraverCause := k.Why == whyCompacted && why != whyCompacted
+	if !isNew && !isNowHeld && !hasGraverCause {
+		return nil
+	}
+	if isNowHeld {
+		k.Lacking = r.previous.Lack.Records
+	}
+	k.Why = why
+	m := *r.previous
 	m.Why = why
-	if err := r.w.save(name, &m); err != nil {
-		return err
-	}
-	r.Kept = append(r.Kept, Kept{Path: r.w.path(name), Why: why, Until: at.Add(r.Keep), name: name, latest: true})
-	return nil
+	return r.w.save(k.name, &m)
 }
 
-// expireKept deletes the earlier manifests that are too old. The one that this run has replaced stays.
-func (r *run) expireKept() error {
+// expireKept deletes the earlier manifests that are too old. The manifest that this run has replaced stays, and so does
+// each manifest with records that the cluster lacks.
+func (r *run) expireKept(ctx context.Context) error {
+	var staying []Kept
 	var errs []error
-	r.Kept = slices.DeleteFunc(r.Kept, func(k Kept) bool {
-		if k.latest || k.Until.After(r.Now) {
-			return false
+	for _, k := range r.Kept {
+		stays := k.latest || k.Until.After(r.Now)
+		if !stays {
+			held, err := r.isHeld(ctx, &k)
+			if err != nil {
+				r.warn("the earlier backup %s stays, because it cannot be compared with the cluster: %v", k.Path, err)
+			}
+			stays = held || err != nil
+		}
+		if stays {
+			staying = append(staying, k)
+			continue
 		}
 		if k.Why != whyCompacted {
 			r.warn("deleted the earlier backup %s (%s)", k.Path, k.Why)
 		}
 		errs = append(errs, r.w.remove(k.name+copySuffix), r.w.remove(k.name))
-		return true
-	})
+	}
+	r.Kept = staying
 	return errors.Join(errs...)
 }
 

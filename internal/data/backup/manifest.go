@@ -43,6 +43,7 @@ type Manifest struct {
 
 	Keep   *time.Duration `json:"keep_ns,omitempty"` // Options.Keep of the run
 	Copies bool           `json:"copies,omitempty"`  // the manifest and the snapshots have second copies
+	Lack   Lack           `json:"lack,omitzero"`     // what a later run has found that the cluster lacks
 }
 
 // Topic is the copy of a topic. Its settings are in the metadata.

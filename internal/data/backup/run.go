@@ -47,6 +47,10 @@ type Options struct {
 	// Room, if not nil, is asked before data is written. An error ends the run.
 	Room  func(bytes int64) error
 	Admin admin.Client // for PauseCompaction; may be nil
+	// Lack, if not nil, compares a manifest with the cluster: one of its topics, or all topics if the id is empty.
+	Lack func(ctx context.Context, manifest, topicID string) (Lack, error)
+	// RestoredFrom, if not nil, reports whether the cluster was restored from a backup of the cluster with an id.
+	RestoredFrom func(clusterID string) bool
 }
 
 // Progress says where a run is.
@@ -80,6 +84,9 @@ type run struct {
 	missed   bool              // retention has deleted records that this round would have copied
 	paused   *metadata.Picture // its nodes were asked to pause compaction
 	began    time.Time
+
+	compared       bool // All topics of the previous manifest have been compared with the cluster.
+	followsCommand bool // The owner has recovered or restored the cluster since the previous manifest.
 
 	turns      int64 // the runs that it takes to read all old files again
 	fetchBytes int32
@@ -128,7 +135,7 @@ func (r *run) load() (err error) {
 	}
 	partial, err := readManifest(r.w.path(partialName))
 	switch {
-	case err == nil && partial.Run == r.number() && (r.previous == nil || r.previous.ClusterID == partial.ClusterID):
+	case err == nil && partial.Run == r.number() && (r.previous == nil || r.isOfThisCluster(partial)):
 		r.m, r.Resumed = partial, true
 	case errors.Is(err, errNewer):
 		return err
@@ -147,6 +154,15 @@ func (r *run) load() (err error) {
 		return err
 	}
 	return r.confirmKeep()
+}
+
+// isOfThisCluster reports whether a checkpoint continues the previous manifest, also after a restore from that manifest.
+func (r *run) isOfThisCluster(partial *Manifest) bool {
+	return r.previous.ClusterID == partial.ClusterID || r.isRestoredFrom(r.previous)
+}
+
+func (r *run) isRestoredFrom(m *Manifest) bool {
+	return r.RestoredFrom != nil && r.RestoredFrom(m.ClusterID)
 }
 
 // number returns the number of this run.
@@ -194,7 +210,7 @@ func (r *run) round(ctx context.Context, round int) error {
 	if err != nil {
 		return err
 	}
-	if err := r.plan(p, data); err != nil {
+	if err := r.plan(ctx, p, data); err != nil {
 		return err
 	}
 	if r.outrun && r.Admin != nil {
@@ -236,15 +252,18 @@ func (r *run) copyAllGroups(ctx context.Context, p *metadata.Picture) error {
 }
 
 // plan makes r.m a manifest for the topics of a picture, with what is copied of them already.
-func (r *run) plan(p *metadata.Picture, snapshot []byte) (err error) {
+func (r *run) plan(ctx context.Context, p *metadata.Picture, snapshot []byte) (err error) {
 	id := p.ClusterID().String()
 	if err := r.checkCluster(p); err != nil {
 		return err
 	}
-	if r.m == nil || r.m.ClusterID != id {
+	if r.m == nil || (r.m.ClusterID != id && !r.isRestoredFrom(r.m)) { // A restore keeps the offsets of the copies.
 		r.m, r.Resumed = &Manifest{}, false
 	}
-	if err := r.expire(); err != nil {
+	if err := r.checkPrevious(ctx, p); err != nil {
+		return err
+	}
+	if err := r.expire(ctx); err != nil {
 		return err
 	}
 	copied := map[string][]Partition{}
@@ -270,7 +289,7 @@ func (r *run) plan(p *metadata.Picture, snapshot []byte) (err error) {
 		m.Groups = nil
 	}
 	r.noteLimits(m, p)
-	if err := r.keepDeleted(m); err != nil {
+	if err := r.keepDeleted(ctx, m); err != nil {
 		return err
 	}
 	if m.Metadata, err = r.store(r.m.Metadata, snapshot); err != nil {
@@ -280,15 +299,16 @@ func (r *run) plan(p *metadata.Picture, snapshot []byte) (err error) {
 	return r.w.reserve(m)
 }
 
-// checkCluster refuses to replace the backup of another cluster. A node that has lost its data is another cluster too.
+// checkCluster refuses to replace the backup of another cluster, unless this cluster was restored from that cluster.
+// A node that has lost its data is another cluster too.
 func (r *run) checkCluster(p *metadata.Picture) error {
 	old := r.previous
-	if old == nil || old.ClusterID == p.ClusterID().String() {
+	if old == nil || old.ClusterID == p.ClusterID().String() || r.isRestoredFrom(old) {
 		return nil
 	}
 	why := "is another one"
 	if slices.ContainsFunc(p.Topics(), func(t *metadata.Topic) bool { return old.Topic(t.ID.String()) != nil }) {
-		why = "was restored from a backup, and has a new id"
+		why = "has the same topics, but was not restored from that cluster"
 	}
 	return fmt.Errorf("%s holds a backup of the cluster %q with the id %s. This cluster %s (%v). Name another directory: %w",
 		r.w.dir, old.Cluster, old.ClusterID, why, p.ClusterID(), record.ErrRefused)

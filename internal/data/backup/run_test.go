@@ -338,7 +338,7 @@ func TestRun_refusesWithTheReason(t *testing.T) {
 	other := newFake(t)
 	refused(other, f.dir, "is another one")
 	other.apply(&metadata.CreateTopic{Name: "t", ID: f.meta.Picture().Topic("t").ID, Partitions: 1, Assignments: [][]record.NodeID{{1}}})
-	refused(other, f.dir, "was restored")
+	refused(other, f.dir, "was not restored from that")
 	refused(olderNode{}, f.dir, "upgrade all nodes")
 	refused(f, filepath.Join(f.dir, "usb", "edged"), "mount its disk")
 	f.same("t")

@@ -31,8 +31,10 @@ type note struct {
 	Starts  uint64        `json:"starts"` // The boot counter tells an old copy of the data from the data.
 }
 
-// The name is hidden, because a node takes a directory with only hidden files for empty.
-var noteFile = env.File[note]{Name: ".data-dir", MaxBytes: 32 << 10}
+// NoteName is hidden, because a node takes a directory with only hidden files for empty.
+const NoteName = ".data-dir"
+
+var noteFile = env.File[note]{Name: NoteName, MaxBytes: 32 << 10}
 
 // besideSuffix makes the name of the directory beside the state directory.
 const besideSuffix = "-disk"

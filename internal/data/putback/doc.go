@@ -1,10 +1,30 @@
-// Package putback writes stranded records, or a topic of a backup, into the running cluster.
+// Package putback answers one question for any directory: what does it hold that the cluster lacks? It also writes
+// those records into the running cluster.
 //
-// The package stores no state. It compares records by time, key, value and headers, and writes those that the topic
-// lacks. So a run may be interrupted or repeated, and two sources may overlap. Equal records count: if the source has a
-// reading three times and the topic has it once, two are written.
+// The directory may be a node's card, what a restore or a join has set aside, a set of stranded records, or any
+// generation of a backup. Each gives a [Source] for each topic (directory.go, backup.go). Nothing else differs.
 //
-// A [Source] is read in windows of bounded size (window.go). For each window, the part of the topic that has the same
-// times is read (target.go). [Run] does all that twice: the first pass only counts, so that the owner learns what is
-// in the way before anything is written (obstacles.go).
+// # An example
+//
+// pi1 has the offsets 0 to 149 of the topic mqtt when its board dies. It had taken the last 50 records alone, so pi2
+// recovers the partition at offset 100. Retention later moves the log start to 30, and the owner deletes the topic
+// visitors. Then the owner puts the card of pi1 into a reader.
+//
+//   - The offsets 0 to 29 lie before the log start, and before the end of the shared history. The cluster has deleted
+//     them (deleted.go).
+//   - The offsets 30 to 99 are in the topic with the same time, key, value and headers. They are held (window.go).
+//   - The offsets 100 to 149 are lacking, and are written. The card's checkpoint of upstream is at 140, so 40 of them
+//     get a mark that keeps them from going upstream again (pass.go).
+//   - The cluster has given the group id of visitors, and no longer has it. That topic stays deleted.
+//
+// # Invariants
+//
+//   - The package stores no state. So a run may be interrupted or repeated, and two sources may overlap.
+//   - Equal records count: if the source has a reading three times and the topic has it once, two are written.
+//   - Every record of a source is in exactly one field of [Counts]. What the cluster has deleted is counted too, and is
+//     written only if the owner has named the topic.
+//
+// A Source is read in windows of bounded size. For each window, the part of the topic that has the same times is read
+// (target.go). [Run] does all that twice: the first pass only counts, so that the owner learns what is in the way
+// before anything is written (obstacles.go).
 package putback

@@ -6,7 +6,9 @@ import (
 	"fmt"
 
 	"edged/client"
+	"edged/internal/data/stranded"
 	"edged/internal/history/summary"
+	"edged/internal/history/truetime"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/mqtt"
@@ -17,6 +19,8 @@ const (
 	batchBytes = 256 << 10
 	// markBytes is about what the marks add to a record.
 	markBytes = 12
+	// endOfAll is above all offsets.
+	endOfAll = stranded.ToTheEnd
 )
 
 // pass reads a source once, and compares it with the topic.
@@ -28,14 +32,19 @@ type pass struct {
 	counts Counts
 	added  []int64 // added has the bytes that each partition of the topic gets.
 	damage error
+	// firstLacking has the first offset that the cluster lacks, for each log of the source that has such an offset.
+	firstLacking map[record.GroupID]record.Offset
+	// forwardedBefore counts the written records that upstream has got, or may have got from this cluster.
+	forwardedBefore int64
 }
 
 func (j *job) newPass(producer *client.Producer) *pass {
 	p := &pass{job: j, producer: producer, added: make([]int64, j.topic.partitions)}
+	p.firstLacking = map[record.GroupID]record.Offset{}
 	for number := range j.topic.partitions {
 		p.targets = append(p.targets, &target{
 			TopicPartition: record.TopicPartition{Topic: j.source.Topic, Partition: number},
-			topicID:        j.topic.id, client: j.Client, timeout: j.Timeout, claimed: offsetSet{},
+			topicID:        j.topic.id, client: j.client, timeout: j.timeout, claimed: offsetSet{},
 		})
 	}
 	return p
@@ -53,6 +62,10 @@ func (p *pass) run(ctx context.Context) error {
 
 func (p *pass) readLog(ctx context.Context, l log) error {
 	compacted := p.topic.configs.Cleanup != metadata.CleanupDelete
+	gone, err := p.removedOf(ctx, l)
+	if err != nil {
+		return err
+	}
 	w := newWindow(compacted)
 	var failure error
 	damage := l.batches(func(b record.Batch) error {
@@ -68,9 +81,17 @@ func (p *pass) readLog(ctx context.Context, l log) error {
 			if !selected || r.Offset < l.from {
 				continue
 			}
-			w.add(entry{Record: r.Record, codec: b.Codec(), storedBytes: int64(len(b)) / int64(max(b.Count(), 1))})
+			if r.Offset < gone.deletedBefore && !p.source.Named { // In a window it could claim a later, equal record.
+				p.counts.Records++
+				p.counts.Deleted++
+				continue
+			}
+			w.add(entry{
+				Record: r.Record, trueTime: p.trueTime(l, &r.Record),
+				codec: b.Codec(), storedBytes: int64(len(b)) / int64(max(b.Count(), 1)),
+			})
 			if w.full() {
-				failure = p.finish(ctx, l.partition, w)
+				failure = p.finish(ctx, l, w)
 				w = newWindow(compacted)
 			}
 			if failure != nil {
@@ -85,7 +106,15 @@ func (p *pass) readLog(ctx context.Context, l log) error {
 	if damage != nil {
 		p.noteDamage(l, damage)
 	}
-	return p.finish(ctx, l.partition, w)
+	return p.finish(ctx, l, w)
+}
+
+// trueTime returns the timestamp of a record, corrected if a node has stamped it before its clock was set.
+func (p *pass) trueTime(l log, r *record.Record) int64 {
+	if corrected := l.corrections.Time(r.Offset, r.Timestamp); corrected != r.Timestamp {
+		return corrected
+	}
+	return p.clock.Of(truetime.Log{TopicID: p.source.topicID, Partition: l.partition}).Time(r.Offset, r.Timestamp)
 }
 
 // noteDamage keeps the first damage.
@@ -127,27 +156,41 @@ func (p *pass) compare(ctx context.Context, partition int32, w *window) error {
 }
 
 // finish counts the records of a window, and writes those that the topic lacks and can keep.
-func (p *pass) finish(ctx context.Context, partition int32, w *window) error {
+func (p *pass) finish(ctx context.Context, l log, w *window) error {
 	if len(w.entries) == 0 {
 		return nil
 	}
-	if err := p.compare(ctx, partition, w); err != nil {
+	if err := p.compare(ctx, l.partition, w); err != nil {
+		return err
+	}
+	gone, err := p.removedOf(ctx, l) // Retention has gone on during the comparison.
+	if err != nil {
 		return err
 	}
 	wanted := make([][]*entry, p.topic.partitions)
 	for i := range w.entries {
 		e := &w.entries[i]
 		p.counts.Records++
-		switch {
-		case e.verdict == held:
+		onceHeld := e.Offset < gone.compactedBefore
+		if e.verdict == held {
 			p.counts.Held++
+			continue
+		}
+		if onceHeld && !p.source.Named {
+			p.counts.Deleted++
+			continue
+		}
+		if _, noted := p.firstLacking[l.group]; !noted {
+			p.firstLacking[l.group] = e.Offset
+		}
+		switch {
 		case e.verdict == superseded:
 			p.counts.Superseded++
-		case isExpired(p.topic.configs, e.Timestamp, p.Now):
+		case isExpired(p.topic.configs, e.trueTime, p.now):
 			p.counts.Expired++
 		default:
-			p.mark(partition, e)
-			to := p.destination(partition, e.Key)
+			p.mark(l, e, onceHeld)
+			to := p.destination(l.partition, e.Key)
 			wanted[to] = append(wanted[to], e)
 		}
 	}
@@ -160,11 +203,21 @@ func (p *pass) finish(ctx context.Context, partition int32, w *window) error {
 	return nil
 }
 
-// mark adds the headers that keep a record from MQTT subscribers, and from being summarised a second time.
-func (p *pass) mark(partition int32, e *entry) {
-	e.Headers = append(e.Headers, record.Header{Key: mqtt.OldHeader, Value: []byte("1")})
-	if e.Offset < p.summarised[summary.Shard(e.Key)].At(partition) {
+// mark adds the headers that say which readers do not get a record. onceHeld is true if the cluster has had the record.
+func (p *pass) mark(l log, e *entry, onceHeld bool) {
+	old := "1"
+	if p.ToBridges {
+		old = mqtt.OldForBridges
+	}
+	e.Headers = append(e.Headers, record.Header{Key: mqtt.OldHeader, Value: []byte(old)})
+	// Within one topic, the summaries may know the same offset as that of another record.
+	isServed := onceHeld || (p.topic.id != p.source.topicID && e.Offset < p.sharedEnd(l))
+	if isServed && e.Offset < p.summarised[summary.Shard(e.Key)].At(l.partition) {
 		e.Headers = append(e.Headers, record.Header{Key: summary.CountedHeader, Value: []byte("1")})
+	}
+	e.forwarded = e.forwarded || e.Offset < l.forwarded || (onceHeld && p.hadUpstream())
+	if e.forwarded && !p.UpstreamAgain {
+		e.Headers = append(e.Headers, record.Header{Key: record.ForwardedHeader, Value: []byte("1")})
 	}
 }
 
@@ -191,6 +244,9 @@ func (p *pass) write(ctx context.Context, t *target, entries []*entry) error {
 		}
 		for _, e := range entries[:taken] {
 			p.added[t.Partition] += e.storedBytes + markBytes
+			if e.forwarded {
+				p.forwardedBefore++
+			}
 		}
 		p.counts.Written += int64(taken)
 		entries = entries[taken:]
@@ -202,7 +258,7 @@ func (p *pass) write(ctx context.Context, t *target, entries []*entry) error {
 func fill(entries []*entry, maxBytes int) (*record.Builder, int) {
 	builder := record.NewBuilder(entries[0].codec, maxBytes)
 	for _, e := range entries {
-		if !builder.Append(e.Timestamp, e.Key, e.Value, e.Headers) {
+		if !builder.Append(e.trueTime, e.Key, e.Value, e.Headers) {
 			break
 		}
 	}

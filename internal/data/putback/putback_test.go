@@ -38,7 +38,7 @@ func TestWindow_verdicts(t *testing.T) {
 	} {
 		w := newWindow(c.compacted)
 		for _, r := range c.source {
-			w.add(entry{Record: r})
+			w.add(entry{Record: r, trueTime: r.Timestamp})
 		}
 		for _, r := range c.topic {
 			w.offer(&r)

@@ -17,13 +17,12 @@ import (
 // relaxedSync is how long Run waits for the disks of a relaxed topic. Their nodes begin a sync within a second.
 const relaxedSync = 3 * time.Second
 
-// Options say where and how records are put back.
+// Options say how records are put back.
 type Options struct {
-	Client  *client.Client
-	Timeout time.Duration // Timeout bounds each request.
-	Now     time.Time
 	// DryRun changes nothing. The counts say what a run would do.
 	DryRun bool
+	// ToBridges lets MQTT bridges send the records. UpstreamAgain lets upstream forward those that it has got before.
+	ToBridges, UpstreamAgain bool
 	// Confirm gets what a run would leave out or push out, before anything is written. Its error ends the run.
 	Confirm func(warnings []string) error
 	// Progress gets the counts of the current pass.
@@ -36,6 +35,8 @@ type Counts struct {
 	Written int64 `json:"written"`
 	// Held counts the records that the topic had already.
 	Held int64 `json:"held"`
+	// Deleted counts the records that the cluster once had, and has deleted: by retention, compaction or a command.
+	Deleted int64 `json:"deleted"`
 	// Superseded counts the records of a compacted topic whose key has another value there.
 	Superseded int64 `json:"superseded"`
 	// Expired and TooLarge count the records that the settings of the topic keep out; see LeftOut.
@@ -48,17 +49,22 @@ func (c *Counts) Add(other Counts) {
 	c.Records += other.Records
 	c.Written += other.Written
 	c.Held += other.Held
+	c.Deleted += other.Deleted
 	c.Superseded += other.Superseded
 	c.Expired += other.Expired
 	c.TooLarge += other.TooLarge
 }
 
-// Complete reports whether the cluster has all records that were counted.
-func (c Counts) Complete() bool { return c.Written+c.Held == c.Records }
+// Lacking returns how many records the cluster lacked before the run.
+func (c Counts) Lacking() int64 { return c.Records - c.Held - c.Deleted }
+
+// Complete reports whether the cluster lacks no record after the run.
+func (c Counts) Complete() bool { return c.Written == c.Lacking() }
 
 // Result is what a run has done.
 type Result struct {
 	Counts
+	Readers
 	// Created is true if the topic was missing. Notes then say which former settings the new topic lacks.
 	Created bool
 	Notes   []string
@@ -75,17 +81,20 @@ func (t topic) exists() bool { return t.id != "" }
 
 // job is one call of Run.
 type job struct {
+	*Cluster
 	Options
 	source Source
 	topic  topic
+	// topicDeleted is true if the cluster has deleted the topic of the source. Another topic may have its name.
+	topicDeleted bool
 	// summarised says for each shard of the hourly summaries which offsets of the source they include.
 	summarised [summary.Shards]summary.Checkpoint
 }
 
 // Run writes the records of a source that its topic lacks, and creates the topic if it is missing. If the source is
 // damaged, Run writes the intact records and returns an error. The result is valid with an error too.
-func Run(ctx context.Context, source Source, o Options) (Result, error) {
-	j := &job{Options: o, source: source}
+func (c *Cluster) Run(ctx context.Context, source Source, o Options) (Result, error) {
+	j := &job{Cluster: c, Options: o, source: source, topicDeleted: c.hasDeleted(source)}
 	result, err := j.openTopic(ctx)
 	if err != nil {
 		return result, err
@@ -104,24 +113,30 @@ func Run(ctx context.Context, source Source, o Options) (Result, error) {
 	}
 	if plan.counts.Written == 0 || o.DryRun {
 		result.Counts = plan.counts
+		result.Readers = plan.readers()
 		return result, plan.damage
 	}
 
-	producer := o.Client.NewProducer(client.ProducerConfig{DeliveryTimeout: o.Timeout})
+	producer := c.client.NewProducer(client.ProducerConfig{DeliveryTimeout: c.timeout})
 	writing := j.newPass(producer)
 	err = errors.Join(writing.run(ctx), producer.Close())
 	result.Counts = writing.counts
+	result.Readers = writing.readers()
 	if err == nil && j.topic.configs.Durability == metadata.Relaxed && !progress.Sleep(ctx, relaxedSync) {
 		err = ctx.Err()
 	}
 	return result, errors.Join(err, writing.damage)
 }
 
-// openTopic finds or creates the topic.
+// openTopic finds or creates the topic. It leaves a deleted topic alone, unless the owner has named it.
 func (j *job) openTopic(ctx context.Context) (result Result, err error) {
-	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
+	if j.topicDeleted && !j.source.Named {
+		j.topic = topic{partitions: j.source.Partitions}
+		return result, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, j.timeout)
 	defer cancel()
-	found, err := j.Client.Admin().Topic(ctx, j.source.Topic)
+	found, err := j.client.Admin().Topic(ctx, j.source.Topic)
 	if errors.Is(err, record.ErrUnknownTopic) {
 		settings, notes := settingsForOldRecords(j.source.Topic, j.source.Settings)
 		found, err = j.createTopic(ctx, settings)
@@ -149,16 +164,16 @@ func (j *job) createTopic(ctx context.Context, settings map[string]string) (wire
 		return wire.Topic{Configs: settings, Partitions: make([]wire.Partition, j.source.Partitions)}, nil
 	}
 	request := wire.CreateTopicRequest{Name: j.source.Topic, Partitions: j.source.Partitions, Configs: settings}
-	_, err := j.Client.Admin().CreateTopic(ctx, request)
+	_, err := j.client.Admin().CreateTopic(ctx, request)
 	if errors.Is(err, record.ErrNoNodes) { // The cluster is smaller than it was, and chooses the replication.
 		delete(settings, metadata.ReplicationKey)
-		_, err = j.Client.Admin().CreateTopic(ctx, request)
+		_, err = j.client.Admin().CreateTopic(ctx, request)
 	}
 	if err != nil && !errors.Is(err, record.ErrTopicExists) {
 		return wire.Topic{}, err
 	}
 	for { // The node that answers may learn of the topic a moment later.
-		created, err := j.Client.Admin().Topic(ctx, j.source.Topic)
+		created, err := j.client.Admin().Topic(ctx, j.source.Topic)
 		if !errors.Is(err, record.ErrUnknownTopic) || !progress.Sleep(ctx, lookupPause) {
 			return created, err
 		}
@@ -170,19 +185,19 @@ const lookupPause = 50 * time.Millisecond
 
 // findSummarised asks the hourly summaries how far they have read the source while the cluster served it.
 func (j *job) findSummarised(ctx context.Context) (err error) {
-	if j.source.servedAs == "" {
+	if j.source.topicID == "" {
 		return nil
 	}
-	lookup, cancel := context.WithTimeout(ctx, j.Timeout)
+	lookup, cancel := context.WithTimeout(ctx, j.timeout)
 	defer cancel()
-	summaries, err := j.Client.Admin().Topic(lookup, summary.Topic(j.source.Topic))
-	if errors.Is(err, record.ErrUnknownTopic) {
+	summaries, err := j.client.Admin().Topic(lookup, summary.Topic(j.source.Topic))
+	if errors.Is(err, record.ErrUnknownTopic) || errors.Is(err, record.ErrForbidden) {
 		return nil
 	}
 	for shard := 0; err == nil && shard < min(len(summaries.Partitions), summary.Shards); shard++ {
 		at := record.TopicPartition{Topic: summaries.Name, Partition: int32(shard)}
-		shardLog := summary.Log{Client: j.Client, TopicPartition: at, TopicID: summaries.ID}
-		j.summarised[shard], err = shardLog.Counted(ctx, j.source.servedAs)
+		shardLog := summary.Log{Client: j.client, TopicPartition: at, TopicID: summaries.ID}
+		j.summarised[shard], err = shardLog.Counted(ctx, j.source.topicID)
 	}
 	if err != nil {
 		return fmt.Errorf("the hourly summaries of topic %s cannot be read: %w", j.source.Topic, err)
@@ -193,13 +208,18 @@ func (j *job) findSummarised(ctx context.Context) (err error) {
 // approve returns an error if the records of a plan must not be written.
 func (j *job) approve(ctx context.Context, plan *pass) error {
 	name := j.source.Topic
+	if j.ToBridges && !j.Past.ObeysMarks {
+		return fmt.Errorf("--to-bridges needs a finished upgrade to release 0.6, and the right to describe the "+
+			"cluster; "+
+			"see `edgectl upgrade status`: %w", record.ErrRefused)
+	}
 	if err := refusal(name, j.topic.configs, plan.added); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, j.timeout)
 	defer cancel()
-	warnings := plan.counts.LeftOut(name)
-	sizes, _ := j.Client.Admin().TopicSizes(ctx, []string{name}) // The size serves only a warning.
+	warnings := append(plan.counts.LeftOut(name), plan.upstreamWarnings()...)
+	sizes, _ := j.client.Admin().TopicSizes(ctx, []string{name}) // The size serves only a warning.
 	for _, size := range sizes {
 		warnings = append(warnings, crowding(name, j.topic.configs, size.Bytes, plan.added)...)
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"math"
+	"slices"
 	"strings"
 
 	"edged/internal/history/summary"
@@ -24,9 +25,11 @@ const (
 type digest [16]byte
 
 // isMark reports whether a header is one that put-back adds. Such headers are no part of a record's content.
-func isMark(h record.Header) bool { return h.Key == mqtt.OldHeader || h.Key == summary.CountedHeader }
+func isMark(h record.Header) bool {
+	return h.Key == mqtt.OldHeader || h.Key == summary.CountedHeader || h.Key == record.ForwardedHeader
+}
 
-func digestOf(r *record.Record) digest {
+func digestOf(r *record.Record, timestamp int64) digest {
 	hash := sha256.New()
 	var number [8]byte
 	writeNumber := func(n int64) {
@@ -41,7 +44,7 @@ func digestOf(r *record.Record) digest {
 		writeNumber(int64(len(b)))
 		hash.Write(b)
 	}
-	writeNumber(max(r.Timestamp, record.NoTimestamp))
+	writeNumber(timestamp)
 	writeBytes(r.Key)
 	writeBytes(r.Value)
 	for _, h := range r.Headers {
@@ -67,7 +70,11 @@ const (
 // entry is a record of the source, without marks.
 type entry struct {
 	record.Record
-	codec record.Codec
+	// trueTime is the timestamp with which the record is written. It differs from Timestamp after a correction.
+	trueTime int64
+	// forwarded is true if upstream has got the record.
+	forwarded bool
+	codec     record.Codec
 	// storedBytes is the record's share of its batch.
 	storedBytes int64
 	verdict     verdict
@@ -117,11 +124,13 @@ func newWindow(compacted bool) *window {
 // add copies a record of the source into the window.
 func (w *window) add(e entry) {
 	e.Timestamp = max(e.Timestamp, record.NoTimestamp)
+	e.trueTime = max(e.trueTime, record.NoTimestamp)
 	e.Key = bytes.Clone(e.Key)
 	e.Value = bytes.Clone(e.Value)
 	w.bytes += int64(len(e.Key) + len(e.Value))
 	var headers []record.Header
 	for _, h := range e.Headers {
+		e.forwarded = e.forwarded || h.Key == record.ForwardedHeader
 		if !isMark(h) {
 			headers = append(headers, record.Header{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
 			w.bytes += int64(headerBytes + len(h.Key) + len(h.Value))
@@ -129,12 +138,15 @@ func (w *window) add(e entry) {
 	}
 	e.Headers = headers
 
-	sum := digestOf(&e.Record)
-	w.unmatched[sum] = append(w.unmatched[sum], len(w.entries))
+	// The topic has the stored time if it has taken the record itself, and the true time after an earlier run.
+	for _, timestamp := range slices.Compact([]int64{e.Timestamp, e.trueTime}) {
+		sum := digestOf(&e.Record, timestamp)
+		w.unmatched[sum] = append(w.unmatched[sum], len(w.entries))
+		w.times = w.times.with(timestamp)
+	}
 	if w.keys != nil && e.Key != nil {
 		w.keys[string(e.Key)] = &keyState{lastEntry: len(w.entries)}
 	}
-	w.times = w.times.with(e.Timestamp)
 	w.entries = append(w.entries, e)
 }
 
@@ -161,11 +173,15 @@ func (w *window) offer(r *record.Record) bool {
 // match marks the first unmatched entry that equals a record as held, and reports whether there is such an entry.
 func (w *window) match(r *record.Record) bool {
 	timestamp := max(r.Timestamp, record.NoTimestamp)
-	if w.times.overlaps(times{timestamp, timestamp}) {
-		sum := digestOf(r)
-		if waiting := w.unmatched[sum]; len(waiting) > 0 {
-			w.entries[waiting[0]].verdict = held
-			w.unmatched[sum] = waiting[1:]
+	if !w.times.overlaps(times{timestamp, timestamp}) {
+		return false
+	}
+	sum := digestOf(r, timestamp)
+	for len(w.unmatched[sum]) > 0 {
+		e := &w.entries[w.unmatched[sum][0]]
+		w.unmatched[sum] = w.unmatched[sum][1:]
+		if e.verdict != held { // A record with the entry's other timestamp may have matched it.
+			e.verdict = held
 			return true
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"edged/internal/admin"
 	"edged/internal/base/resource"
 	"edged/internal/env"
+	"edged/internal/history/truetime"
 	"edged/record"
 )
 
@@ -48,7 +49,23 @@ type Set struct {
 	// Partitions and Settings are those of the topic, which the cluster may lack. They are zero if they were not known.
 	Partitions int32             `json:"partitions,omitempty"`
 	Settings   map[string]string `json:"settings,omitempty"`
+	Origin     Origin            `json:"origin,omitzero"`
 	Tally
+}
+
+// MaxCorrections bounds Origin.Corrections, so that a description fits maxDescriptionBytes.
+const MaxCorrections = 1024
+
+// Origin is what was known about the log that a set comes from. It is zero in a set of release 0.5.
+type Origin struct {
+	Cluster    record.ClusterID `json:"cluster"`
+	Recoveries int32            `json:"recoveries"`
+	TopicID    string           `json:"topic_id"`
+	Group      record.GroupID   `json:"group"`
+	// Forwarded is the offset up to which upstream had got the records of the log, or 0 if that is not known.
+	Forwarded record.Offset `json:"forwarded,omitempty"`
+	// Corrections give the true time of records that were stamped before a clock was set.
+	Corrections []truetime.Span `json:"corrections,omitempty"`
 }
 
 // folderOf returns the folder of the sets in a data directory.

@@ -5,10 +5,11 @@ import (
 	"slices"
 
 	"edged/record"
+	"edged/transport/mqtt"
 )
 
 // CountedHeader marks a record that was put back from a backup, and that the summaries already include.
-const CountedHeader = "mqtt.summarised"
+const CountedHeader = mqtt.SummarisedHeader
 
 // IsCounted reports whether a record has CountedHeader. The record must have been read with its headers.
 func IsCounted(r *record.Record) bool {

@@ -125,6 +125,22 @@ func FromRecord(r *record.Record, p Log, mapped bool) *Message {
 	return m
 }
 
+// ForBridge is FromRecord for a bridge. A bridge gets an old message if the owner has asked for that. The message must not
+// replace the newer value of its topic, so it has no retain flag.
+func ForBridge(r *record.Record, p Log, mapped bool) *Message {
+	isAsked := func(h record.Header) bool { return h.Key == mqtt.OldHeader && string(h.Value) == mqtt.OldForBridges }
+	if !slices.ContainsFunc(r.Headers, isAsked) {
+		return FromRecord(r, p, mapped)
+	}
+	plain := *r
+	plain.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h record.Header) bool {
+		return isAsked(h) || h.Key == record.ForwardedHeader || h.Key == mqtt.SummarisedHeader
+	})
+	m := FromRecord(&plain, p, mapped)
+	m.Retain = false
+	return m
+}
+
 // IsTracked reports, without decoding it, whether a record is live or may have the retain flag. The hub follows those
 // also without a subscriber.
 func IsTracked(r *record.Record) bool {

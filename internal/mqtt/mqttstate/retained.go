@@ -33,6 +33,8 @@ type retainedSource struct {
 	Principal
 	// Large ends legacyRetainedBytes, from this record on. It belongs to record.LargeLimits.
 	Large bool `json:",omitempty"`
+	// Delayed is true if the message was acknowledged before this record. It belongs to record.RetainedCheckpoints.
+	Delayed bool `json:",omitempty"`
 }
 
 // RankOf returns the rank of a connection's messages, or of its will.
@@ -49,6 +51,8 @@ type Retained struct {
 	*mqttmsg.Message
 	Rank int64
 	By   Principal
+	// Delayed is that of retainedSource. The index does not hold it.
+	Delayed bool
 	// decided is the highest version in the message's partition that the state log has had a record for.
 	decided mqttmsg.Version
 
@@ -99,6 +103,8 @@ func (v *Retained) replaces(old *Retained) bool {
 		return v.IsTombstone() // it has expired
 	case v.From == old.From && v.Rank > 0 && v.Rank < old.Rank:
 		return false // a node that was cut off wrote it after the client's next connection or its will
+	case v.From == old.From && v.Delayed && old.Rank > 0 && v.Rank > old.Rank:
+		return true // the same, but the record of that node has overtaken the checkpoint of the next connection
 	case v.TopicID == "" || old.TopicID == "":
 		return v.TopicPartition == old.TopicPartition && v.Offset > old.Offset || v.Time > old.Time+clockSlack ||
 			v.TopicPartition != old.TopicPartition && v.Time >= old.Time
@@ -331,7 +337,8 @@ func (v *Retained) Record(large bool) StateRecord {
 			headers[i].Key = mqttmsg.HeaderUser + h.Key
 		}
 	}
-	source := record.Header{Key: headerSource, Value: EncodeJSON(retainedSource{v.Position, v.Rank, v.By, large})}
+	source := record.Header{Key: headerSource,
+		Value: EncodeJSON(retainedSource{v.Position, v.Rank, v.By, large, v.Delayed})}
 	return StateRecord{Time: v.Time, Key: KeyRetained + v.TopicName, Value: v.Payload, Headers: append(headers, source)}
 }
 
@@ -359,6 +366,7 @@ func ReadRetained(r *record.Record, topic string) *Retained {
 	m.Offset, m.Retain = source.Offset, true
 	v := NewRetained(m)
 	v.Rank, v.By, v.At, v.large = source.Rank, source.Principal, r.Offset, source.Large
+	v.Delayed = source.Delayed
 	return v
 }
 
@@ -372,6 +380,8 @@ type RetainedView struct {
 	Store     *RetainedStore
 	Undecided map[string]Undecided
 	bytes     int64
+	// OverflowedAt is when the view last had no room for a message.
+	OverflowedAt time.Time
 }
 
 type Undecided struct {
@@ -379,11 +389,11 @@ type Undecided struct {
 	Since time.Time
 }
 
-// hides reports whether a message that comes now is older than this one. Only live messages come out of order.
+// hides reports whether a message that comes now is older than this one.
 func (u Undecided) hides(m *mqttmsg.Message) bool {
 	switch {
-	case !u.IsLive() && !m.IsLive():
-		return false
+	case !u.IsLive() && !m.IsLive(): // A node that starts reads earlier records after later ones.
+		return u.Log == m.Log && (u.Offset > m.Offset || NewRetained(u.Message).overtook(m))
 	case u.Live.Stream == m.Live.Stream:
 		return u.Live.Seq >= m.Live.Seq
 	case u.Log == m.Log:
@@ -392,15 +402,30 @@ func (u Undecided) hides(m *mqttmsg.Message) bool {
 	return u.Time > m.Time
 }
 
+// isNews reports whether the view knows of no later message for the topic.
+func (v *RetainedView) isNews(m *mqttmsg.Message) bool {
+	u, isUndecided := v.Undecided[m.TopicName]
+	return !v.Store.covers(m) && (!isUndecided || !u.hides(m))
+}
+
+// WouldShow reports whether the views of all nodes show a message once they have read its record. Another node may lag
+// behind the state log, so half of the room has to be free.
+func (v *RetainedView) WouldShow(m *mqttmsg.Message) bool {
+	return v.isNews(m) && v.bytes+m.Size() < maxUndecidedBytes/2
+}
+
 // Saw takes a message with the retain flag, from a log topic or live.
 func (v *RetainedView) Saw(m *mqttmsg.Message, now time.Time) {
-	if u, ok := v.Undecided[m.TopicName]; v.Store.covers(m) || ok && u.hides(m) {
+	if !v.isNews(m) {
 		return
 	}
-	if v.Drop(m.TopicName); v.bytes < maxUndecidedBytes {
-		v.Undecided[m.TopicName] = Undecided{m.Detach(), now}
-		v.bytes += m.Size()
+	v.Drop(m.TopicName)
+	if v.bytes >= maxUndecidedBytes {
+		v.OverflowedAt = now
+		return
 	}
+	v.Undecided[m.TopicName] = Undecided{m.Detach(), now}
+	v.bytes += m.Size()
 }
 
 // Stored is called after the state log has had a record for a topic.

@@ -26,6 +26,7 @@ const (
 	keyFilters  = "filters/"  // in a snapshot, further subscriptions of the session before it: update
 	KeyUpdate   = "update/"   // what has changed in a session: update
 	KeyIndex    = "index/"    // where the messages for idle sessions are: index
+	keyMark     = "mark/"     // how far the retained messages of a partition are decided: position
 	KeyOrigin   = "origin/"   // where MQTT began to use a log topic: []position
 	KeyShare    = "share/"    // a change of the shared subscription GROUP/FILTER: ShareCommand
 	KeyQueue    = "queue/"    // where the copies of trimmed messages are: queue.Change

@@ -35,7 +35,9 @@ type Table struct {
 	Shares   map[string]*Share // by GROUP/FILTER
 	Retained RetainedStore
 	Origins  map[string][]mqttmsg.Position // by log topic
-	Queues   queue.Index
+	// Marks has the offset before which the table has decided about all retained messages of a partition.
+	Marks  map[mqttmsg.Log]record.Offset
+	Queues queue.Index
 
 	Next     record.Offset
 	LogBytes int64 // since the last begin
@@ -72,7 +74,7 @@ func (t *Table) Reset(next record.Offset) {
 	retained.CacheLimit = t.Retained.CacheLimit
 	*t = Table{
 		Active: map[string]*Entry{}, Away: map[string]packed{}, awayShares: map[string]int{},
-		Shares: map[string]*Share{}, Retained: retained,
+		Shares: map[string]*Share{}, Retained: retained, Marks: map[mqttmsg.Log]record.Offset{},
 		Origins: map[string][]mqttmsg.Position{}, Next: next, empty: true, Loading: -1, Changed: t.Changed,
 	}
 }
@@ -158,7 +160,7 @@ func (t *Table) load(r *client.Message, now time.Time) {
 		if c := (queue.Change{}); json.Unmarshal(r.Value, &c) == nil {
 			t.Queues.Load(c)
 		}
-	case KeyRetained, KeyOrigin:
+	case KeyRetained, KeyOrigin, keyMark:
 		t.change(r, now)
 	}
 }
@@ -190,6 +192,8 @@ func (t *Table) change(r *client.Message, now time.Time) {
 		if t.Origins[name] == nil && json.Unmarshal(r.Value, &at) == nil {
 			t.Origins[name] = at
 		}
+	case keyMark:
+		t.applyMark(r.Value)
 	case KeyBegin:
 		t.LogBytes = 0
 		if t.WantSnapshot {
@@ -207,6 +211,10 @@ func (t *Table) copy(begin record.Offset) *Snapshot {
 	}
 	for i, part := range t.Queues.Snapshot() {
 		out.Others[KeyQueue+strconv.Itoa(i)] = EncodeJSON(part)
+	}
+	for log, offset := range t.Marks {
+		mark := MarkRecord(mqttmsg.Position{Log: log, Offset: offset})
+		out.Others[mark.Key] = mark.Value
 	}
 	for topic, at := range t.Origins {
 		out.Others[KeyOrigin+topic] = EncodeJSON(at)

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"edged/internal/base/shell"
+	"edged/internal/data/backup"
+	"edged/units"
+
+	"github.com/urfave/cli/v2"
+)
+
+// backupTopicJSON is one topic in the list of a backup.
+type backupTopicJSON struct {
+	Topic      string `json:"topic"`
+	Partitions int32  `json:"partitions"`
+	Bytes      int64  `json:"bytes"`
+	Backup     string `json:"backup"`
+}
+
+func listBackupTopics(c *cli.Context, in *putBackInput) error {
+	topics := []backupTopicJSON{}
+	for _, s := range in.sources {
+		topics = append(topics, backupTopicJSON{s.Topic, s.Partitions, s.Bytes, s.Backup})
+	}
+	slices.SortStableFunc(topics, func(a, b backupTopicJSON) int { return cmp.Compare(a.Topic, b.Topic) })
+	if c.Bool("json") {
+		return printJSON(c.App.Writer, map[string][]backupTopicJSON{"topics": topics})
+	}
+	t := newTable("TOPIC", "PARTITIONS", "SIZE", "BACKUP")
+	for _, topic := range topics {
+		t.row(topic.Topic, topic.Partitions, bytesText(topic.Bytes), topic.Backup)
+	}
+	if err := t.print(c.App.Writer); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(c.App.ErrWriter, "nothing was compared or put back; choose with `edgectl put-back %s "+
+		"--topic NAME`, or with --lacking for all that the cluster lacks\n", shell.Word(in.dir))
+	return err
+}
+
+// settleGenerations lets later runs replace or delete generations whose records the cluster now has. A backup that
+// cannot be written, such as a stick that is mounted read-only, only stays longer.
+func settleGenerations(c *cli.Context, paths []string) {
+	for _, path := range paths {
+		if err := backup.Settle(path); err != nil {
+			prompt(c).Warn(fmt.Sprintf("%s stays, because it cannot be marked as put back: %v", path, err))
+		}
+	}
+}
+
+// discardGenerations gives up the records that runs have found in a backup and not in the cluster, after it has asked.
+func discardGenerations(c *cli.Context, in *putBackInput) error {
+	if c.IsSet("topic") {
+		return usage(c, "for a backup, --discard takes no --topic: it gives up all that the cluster lacks")
+	}
+	var warnings, held []string
+	var records int64
+	for _, path := range in.generations {
+		b, err := backup.Open(path)
+		if err == nil && b.Lack.IsOpen() {
+			held = append(held, path)
+			records += b.Lack.Records
+			warnings = append(warnings, fmt.Sprintf("a later backup deletes %s of %s, which the cluster lacks",
+				units.Count(b.Lack.Records, "record"), path))
+		}
+	}
+	if len(held) == 0 {
+		return &notFoundError{"no run has kept records in " + in.dir + " because the cluster lacks them"}
+	}
+	return discard(c, records, "record", warnings, func() (err error) {
+		for _, path := range held {
+			err = errors.Join(err, backup.Settle(path))
+		}
+		return err
+	})
+}

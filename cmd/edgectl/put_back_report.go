@@ -1,0 +1,85 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"edged/internal/base/shell"
+	"edged/units"
+
+	"github.com/urfave/cli/v2"
+)
+
+// printPutBack prints what became of the records. lacksNothing is true if all topics were compared, and the cluster has
+// all their records now, or would have them after the run that a dry run stands for.
+func printPutBack(c *cli.Context, in *putBackInput, out putBackJSON, lacksNothing bool) error {
+	if c.Bool("json") {
+		return printJSON(c.App.Writer, out)
+	}
+	var lines []string
+	var compared, lacking int64
+	for _, topic := range out.Topics {
+		compared += topic.Records
+		lacking += topic.Lacking()
+		if c.IsSet("topic") || topic.Lacking()+topic.Deleted > 0 || topic.Created {
+			lines = append(lines, topic.lines(shell.Word(in.dir), out.DryRun)...)
+		}
+	}
+	switch {
+	case !lacksNothing, lacking > 0 && out.DryRun:
+	case in.runs && len(out.Topics) == 0:
+		lines = append(lines, in.dir+" holds no stranded records; its node runs in this cluster")
+	case lacking == 0:
+		first := fmt.Sprintf("%s holds nothing that the cluster lacks: %s compared", in.dir,
+			units.Count(compared, "record"))
+		lines = append([]string{first}, lines...)
+	case in.store != nil:
+		lines = append(lines, "the cluster now lacks no record of "+in.dir)
+	case in.generations != nil:
+		lines = append(lines,
+			"the cluster now lacks no record of the backup; the next `edgectl backup` clears the status")
+	}
+	lines = append(lines, in.notes()...)
+	_, err := fmt.Fprintln(c.App.Writer, strings.Join(lines, "\n"))
+	return err
+}
+
+// lines returns what happened to a topic, and then what to type. dir is quoted for a shell.
+func (t *putBackTopic) lines(dir string, dryRun bool) []string {
+	lines := append([]string{t.text(dryRun)}, t.Notes...)
+	if t.Deleted > 0 {
+		lines = append(lines, fmt.Sprintf("to get deleted records back all the same, name the topic: "+
+			"`edgectl put-back %s --topic %s`", dir, t.Topic))
+	}
+	if t.Superseded+t.Deleted > 0 && t.SetsKept > 0 && !dryRun {
+		lines = append(lines, fmt.Sprintf("the skipped records stay set aside: `edgectl dump --stranded %s` "+
+			"prints them, and `edgectl put-back %s --topic %s --discard` deletes them", dir, dir, t.Topic))
+	}
+	return append(lines, t.Sentences(t.Topic)...)
+}
+
+// text returns a line such as "topic t: created, 20 records put back, 5 already there".
+func (t *putBackTopic) text(dryRun bool) string {
+	would := ""
+	if dryRun {
+		would = "would be "
+	}
+	var parts []string
+	if t.Created {
+		parts = append(parts, would+"created")
+	}
+	parts = append(parts, units.Count(t.Written, "record")+" "+would+"put back")
+	if t.Held > 0 {
+		parts = append(parts, fmt.Sprintf("%d already there", t.Held))
+	}
+	if t.Deleted > 0 {
+		parts = append(parts, fmt.Sprintf("%d deleted by the cluster", t.Deleted))
+	}
+	if t.Superseded > 0 {
+		parts = append(parts, fmt.Sprintf("%d skipped because the key has another value", t.Superseded))
+	}
+	if leftOut := t.Expired + t.TooLarge; leftOut > 0 {
+		parts = append(parts, fmt.Sprintf("%d left out", leftOut))
+	}
+	return "topic " + t.Topic + ": " + strings.Join(parts, ", ")
+}

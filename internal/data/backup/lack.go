@@ -1,0 +1,161 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"edged/metadata"
+	"edged/record"
+	"edged/units"
+)
+
+// This file keeps a run from replacing or deleting records that the cluster lacks.
+//
+// A run notices that a topic is gone, or that a log differs from its copy. It then has the previous generation compared
+// with the cluster. If the cluster lacks records of that generation, there are two cases:
+//
+//   - The owner has recovered or restored the cluster. Its state is the newer one, so the run goes on. The previous
+//     generation is held: it stays until the owner settles it.
+//   - Otherwise the cluster has gone back in time, as a node does that starts from an old image. The run is refused,
+//     and the backup stays as it is until the owner settles it.
+
+// Lack is what a generation holds and the cluster lacks.
+type Lack struct {
+	Records int64 `json:"records,omitempty"`
+	// From has the first such offset of each partition. A later comparison needs it, because the cluster may by then
+	// have used the same offsets for other records, and deleted those.
+	From map[record.GroupID]record.Offset `json:"from,omitempty"`
+	// Settled is true once the owner has put the records back, or has discarded them.
+	Settled bool `json:"settled,omitempty"`
+}
+
+// IsOpen reports whether the owner has yet to decide about the records.
+func (l Lack) IsOpen() bool { return l.Records > 0 && !l.Settled }
+
+// OlderClusterError refuses a run, because the cluster lacks records of the backup and no command explains that.
+type OlderClusterError struct {
+	Dir     string
+	Records int64
+}
+
+func (e *OlderClusterError) Error() string {
+	return fmt.Sprintf("the backup in %s holds %s that the cluster lacks, as after a start from an old image, so it "+
+		"was "+
+		"not replaced; run `sudo edgectl put-back %s --lacking`, or with --discard in place of --lacking, and back "+
+		"up again",
+		e.Dir, units.Count(e.Records, "record"), e.Dir)
+}
+
+func (e *OlderClusterError) Unwrap() error { return record.ErrRefused }
+
+// checkLack compares the previous generation with the cluster, because a topic of that generation has changed. If the
+// cluster lacks records of that topic, or if the id is empty, it compares all topics.
+func (r *run) checkLack(ctx context.Context, topicID string) error {
+	if r.previous == nil || r.Options.Lack == nil || r.previous.Lack.Settled || r.compared {
+		return nil
+	}
+	path := r.w.path(manifestName)
+	lack, err := r.Options.Lack(ctx, path, topicID)
+	if err == nil && lack.Records > 0 && topicID != "" {
+		return r.checkLack(ctx, "")
+	}
+	if err != nil {
+		return fmt.Errorf("the previous backup cannot be compared with the cluster: %w", err)
+	}
+	if topicID != "" {
+		return nil
+	}
+	r.compared = true
+	previous := *r.previous
+	previous.Lack = lack
+	r.previous = &previous
+	if lack.Records == 0 || r.followsCommand {
+		return nil
+	}
+	return errors.Join(&OlderClusterError{Dir: r.w.dir, Records: lack.Records}, r.w.save(manifestName, r.previous))
+}
+
+// isHeld reports whether an earlier generation has to stay although its time is over. It compares a generation that was
+// never compared whole.
+func (r *run) isHeld(ctx context.Context, k *Kept) (bool, error) {
+	if k.Lacking > 0 || k.settled || k.Why == whyCompacted || r.Options.Lack == nil {
+		return k.Lacking > 0, nil
+	}
+	lack, err := r.Options.Lack(ctx, k.Path, "")
+	if err != nil || lack.Records == 0 {
+		return false, err
+	}
+	m, err := readManifest(k.Path)
+	if err != nil {
+		return false, err
+	}
+	m.Lack = lack
+	k.Lacking = lack.Records
+	return true, r.w.save(k.name, m)
+}
+
+// checkPrevious finds out whether the owner has recovered or restored the cluster since the previous generation. If an
+// earlier run was refused, it compares that generation again.
+func (r *run) checkPrevious(ctx context.Context, now *metadata.Picture) error {
+	if r.previous == nil {
+		return nil
+	}
+	isRestored := r.previous.ClusterID != now.ClusterID().String()
+	old := metadata.New()
+	data, err := (&Backup{dir: r.w.dir}).Snapshot(r.previous.Metadata)
+	isRecovered := err == nil && old.Restore(data) == nil && now.RecoveryCount() > old.Picture().RecoveryCount()
+	r.followsCommand = isRestored || isRecovered
+	if r.previous.Lack.IsOpen() {
+		if err := r.checkLack(ctx, ""); err != nil {
+			return err
+		}
+	}
+	switch {
+	case isRestored:
+		return r.keep("the cluster was restored")
+	case r.previous.Lack.IsOpen():
+		return r.keep("the cluster was recovered")
+	}
+	return nil
+}
+
+// OnlyCompacted reports whether an earlier generation differs from its successor just by compaction.
+func (m *Manifest) OnlyCompacted() bool { return m.Why == whyCompacted }
+
+// IsContinuedBy reports whether a later copy of the same topic has grown out of this copy.
+func (t Topic) IsContinuedBy(later Topic) bool {
+	for i, p := range t.Partitions {
+		if len(p.Segments) == 0 {
+			continue
+		}
+		last := p.Segments[len(p.Segments)-1]
+		continues := func(s Segment) bool { return s.Name == last.Name && s.Next >= last.Next }
+		if i >= len(later.Partitions) || !slices.ContainsFunc(later.Partitions[i].Segments, continues) {
+			return false
+		}
+	}
+	return true
+}
+
+// Settle notes that the owner has put back or discarded what a generation holds and the cluster lacks. A later run may
+// then replace or delete that generation. path names a manifest, or the directory for its newest generation.
+func Settle(path string) (err error) {
+	b, err := Open(path)
+	if err != nil || !b.Lack.IsOpen() {
+		return err
+	}
+	w, err := NewWriter(b.dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, w.Close()) }()
+	m, err := readManifest(b.path) // A run may have replaced the manifest before the lock was taken.
+	if err != nil || !m.Lack.IsOpen() {
+		return err
+	}
+	m.Lack.Settled = true
+	return w.save(filepath.Base(b.path), m)
+}

@@ -1,0 +1,66 @@
+package lastbackup
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"edged/internal/base/finding"
+	"edged/internal/base/shell"
+	"edged/units"
+)
+
+const (
+	day = 24 * time.Hour
+	// nightlyOverdue is the age at which a nightly backup has missed two nights.
+	nightlyOverdue = 2*day + 2*time.Hour
+	// singleOverdue is the age at which a site is reminded of a backup that it has made once, by hand.
+	singleOverdue = 31 * day
+)
+
+// overdueAfter returns the age from which the backups count as stopped. A site may run its own schedule, so a run by
+// hand is expected again within twice the time since the run before.
+func (b Backup) overdueAfter() time.Duration {
+	switch {
+	case b.Scheduled:
+		return nightlyOverdue
+	case b.IsFirst:
+		return singleOverdue
+	case b.Previous.IsZero(): // Release 0.5 has noted the backup.
+		return nightlyOverdue
+	}
+	return max(nightlyOverdue, min(2*b.Time.Sub(b.Previous), 2*singleOverdue))
+}
+
+// Findings returns what is wrong with the backups, or nothing.
+func (s *Store) Findings() []finding.Finding { return s.current().findings(s.Wall()) }
+
+func (k known) findings(now time.Time) []finding.Finding {
+	warning := func(code finding.Code, what, do string) []finding.Finding {
+		return []finding.Finding{{Code: code, Severity: finding.Warning, What: what, Do: do}}
+	}
+	dir := shell.Word(cmp.Or(k.trouble.Dir, k.last.Dir, "DIR"))
+	again := "`sudo edgectl backup " + dir + "`"
+	age := now.Sub(k.last.Time)
+	hasFailed := !k.trouble.Time.IsZero()
+	lacking := k.last.Lacking
+	if hasFailed {
+		lacking = k.trouble.Lacking
+	}
+	switch {
+	case lacking > 0:
+		return warning(finding.BackupHoldsMore,
+			fmt.Sprintf("The backup in %s holds %s that the cluster lacks.", dir, units.Count(lacking, "record")),
+			fmt.Sprintf("Run `sudo edgectl put-back %s --lacking`, and then %s", dir, again))
+	case hasFailed:
+		return warning(finding.BackupFailed,
+			fmt.Sprintf("The backup of %s UTC has failed: %s.", k.trouble.Time.Format(time.DateTime), k.trouble.Cause),
+			"Remove the cause, and run "+again)
+	case !k.last.Time.IsZero() && age > k.last.overdueAfter():
+		return warning(finding.BackupStopped,
+			fmt.Sprintf("The last backup is %s old.", units.Count(int64(age/day), "day")),
+			fmt.Sprintf("Run %s, and see why the timer has not: `systemctl status edged-backup.timer`. "+
+				"To do without backups, add --forget", again))
+	}
+	return nil
+}

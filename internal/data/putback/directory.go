@@ -1,0 +1,91 @@
+package putback
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"edged/internal/cluster/split"
+	"edged/internal/data/origin"
+	"edged/internal/data/stranded"
+	"edged/internal/env"
+	"edged/internal/history/truetime"
+	"edged/record"
+	"edged/storage"
+)
+
+// This file makes the sources of a data directory.
+
+// Sets returns a source for each set of a data directory. If a set cannot be read, Sets returns the other sets together
+// with the error.
+func Sets(dataDir env.Dir) ([]Source, error) {
+	sets, err := stranded.List(dataDir)
+	partitions := map[string]int32{}
+	for _, set := range sets {
+		partitions[set.Topic] = max(partitions[set.Topic], set.Partition+1, set.Partitions)
+	}
+	var sources []Source
+	for _, set := range sets {
+		from := set.Origin
+		only := log{ // The gate has compared the records, so the log has parted at offset 0.
+			partition: set.Partition, group: from.Group, epochEnd: unknownEpochEnd,
+			batches:   func(use func(record.Batch) error) error { return set.Batches(dataDir, use) },
+			forwarded: from.Forwarded, corrections: truetime.InLayers(from.Corrections),
+		}
+		sources = append(sources, Source{
+			Topic: set.Topic, Partitions: partitions[set.Topic], Settings: set.Settings, Set: &set,
+			topicID: from.TopicID, firstGroup: from.Group, logs: []log{only},
+			standpoint: split.Standpoint{Cluster: from.Cluster, Recoveries: from.Recoveries},
+		})
+	}
+	return sources, err
+}
+
+// Stored returns a source for each topic of the store of a node that does not run. If the node has stopped permanently
+// and has counted what its cluster lacks, the sources have just those records. stop may be nil. A damaged replica is
+// left out, and named by the error.
+func Stored(store *storage.Store, node record.NodeID, stop *split.Stop) (sources []Source, damage error) {
+	picture, err := split.StoredMetadata(store)
+	if err != nil {
+		return nil, fmt.Errorf("the cluster's metadata cannot be read: %w", err)
+	}
+	notes := origin.OfStore(store, picture)
+	isCounted := stop != nil && stop.IsCounted()
+	for _, topic := range picture.Topics() {
+		if !stranded.IsOwnersData(topic.Name) {
+			continue
+		}
+		source := newSource(topic, split.StandpointOf(picture, node))
+		for number, partition := range topic.Partitions {
+			state, isLocal := store.State(partition.Group)
+			if !isLocal {
+				continue
+			}
+			if state.Err != nil {
+				damage = errors.Join(damage, fmt.Errorf("%s/%d was not compared: %w", topic.Name, number, state.Err))
+				continue
+			}
+			l := newLog(topic, int32(number), notes)
+			l.epochEnd = func(epoch record.Epoch) record.Offset {
+				_, end := store.EpochEnd(l.group, epoch, state.NextOffset)
+				return end
+			}
+			ranges := []split.Range{{Group: l.group, From: state.Base.LogStart, Next: state.NextOffset}}
+			if isCounted {
+				l.partedAt = 0
+				isOther := func(r split.Range) bool { return r.Group != l.group }
+				ranges = slices.DeleteFunc(slices.Clone(stop.Stranded), isOther)
+			}
+			for _, r := range ranges {
+				l.from = r.From
+				l.batches = onlyCommitted(func(use func(record.Batch) error) error { return r.Batches(store, use) },
+					r.Next)
+				source.logs = append(source.logs, l)
+			}
+		}
+		if len(source.logs) > 0 {
+			sources = append(sources, source)
+		}
+	}
+	return sources, damage
+}

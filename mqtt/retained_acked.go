@@ -1,0 +1,186 @@
+package mqtt
+
+import (
+	"context"
+	"time"
+
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
+	"edged/internal/mqtt/mqttstate"
+	"edged/record"
+)
+
+// A retained QoS 1 message is acknowledged as soon as its record is in the log topic. Its value reaches the state log
+// with the retainer's next checkpoint, so it costs no sync of its own. Meanwhile every node shows the value, because
+// every node has read the record; see mqttstate.RetainedView.
+//
+// The state log has a mark for each such partition: an offset before which it has decided about all retained messages.
+//
+//   - A message is acknowledged early only if its partition has a mark.
+//   - A node moves the mark up to the first message that is undecided in its own view.
+//   - A node that starts reads each partition from its mark on. So a crash loses no acknowledged value.
+//   - Retention deletes no record from the first undecided message on.
+//
+// For example, the mark is 100, and a sensor's value 21.5 gets offset 104. The power fails ten seconds later. At its
+// start the node reads from 100, finds that the state log lacks 21.5, and adopts that value.
+
+const (
+	// markBytes is how much a partition grows before its mark moves by a write of its own. A start reads about that much.
+	markBytes = 4 << 20
+	// blindFor is how long a node moves no mark after its view had no room for a message. The message's own node has
+	// stored it by then.
+	blindFor = 2 * retainEvery
+)
+
+// hasMark reports whether retained messages of a partition may be acknowledged early. The lock is held.
+func (h *hub) hasMark(log mqttmsg.Log) bool {
+	_, has := h.table.Marks[log]
+	return has
+}
+
+// mayBeAcknowledged reports whether a node may have acknowledged an undecided message. The lock is held.
+func (h *hub) mayBeAcknowledged(m *mqttmsg.Message) bool {
+	return !m.IsLive() && m.From != "" && h.hasMark(m.Log)
+}
+
+// retainLater gives a message whose record is written to the retainer, and reports whether it has. Otherwise the caller
+// stores the value before it acknowledges the message.
+func (s *Server) retainLater(p *mqttsession.Publish) bool {
+	isReading := p.QoS == 1 && len(p.Payload) > 0 && !p.Unretained && !p.Writer.IsWill
+	if !isReading || s.outage(statePartition) != nil {
+		return false
+	}
+	h := s.hub
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.hasMark(p.Log) || !h.retained.WouldShow(&p.Message) {
+		return false
+	}
+	kept := &mqttsession.Publish{Message: *p.Detach(), Room: p.Room} // It must not keep the connection in memory.
+	kept.Writer = &mqttsession.Publisher{Rank: p.Writer.Rank, By: p.Writer.By}
+	if !s.retainer.addAcknowledged(kept) {
+		return false
+	}
+	p.Room = mqttstate.Room{}
+	return true
+}
+
+// decidedUntil returns the offset before which no retained message of a partition waits for the state log, as far as
+// this node has read. The lock is held.
+func (h *hub) decidedUntil(tl *tail) record.Offset {
+	until := tl.committedEnd()
+	for _, u := range h.retained.Undecided {
+		if u.Log == tl.Log && !u.IsLive() {
+			until = min(until, u.Offset)
+		}
+	}
+	return until
+}
+
+// dueMarks returns the writes that move marks. If the state writer has no other write, only a mark that lags by
+// markBytes is due, and only on the leader of the state log.
+func (h *hub) dueMarks(hasOtherWrites bool) (writes []stateWrite) {
+	cfg := &h.srv.cfg
+	if !cfg.Enabled(record.RetainedCheckpoints) || (!hasOtherWrites && !cfg.Leads(StateTopic)) {
+		return nil
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.reloading != nil || time.Since(h.retained.OverflowedAt) < blindFor {
+		return nil
+	}
+	h.eachMappedTail(func(tl *tail, _ mqttsession.Counter) {
+		mark, hasMark := h.table.Marks[tl.Log]
+		isBehindRetained := hasOtherWrites && tl.retainedEnd > mark
+		isFarBehind := hasMark && tl.unmarked >= markBytes
+		if !isBehindRetained && !isFarBehind {
+			return
+		}
+		until := h.decidedUntil(tl)
+		if until < 0 || (hasMark && until <= mark) {
+			return
+		}
+		tl.unmarked = 0
+		moved := mqttstate.MarkRecord(mqttmsg.Position{Log: tl.Log, Offset: until})
+		writes = append(writes, stateWrite{
+			render: func() (mqttstate.StateRecord, bool) { return moved, true },
+			done:   func(record.Offset, error) {}, // After a failure the earlier mark holds.
+		})
+	})
+	return writes
+}
+
+// mayTrimUntil limits the offset up to which retention may delete a partition.
+func (h *hub) mayTrimUntil(at mqttmsg.Position) record.Offset {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, u := range h.retained.Undecided {
+		if u.Log == at.Log && h.mayBeAcknowledged(u.Message) {
+			at.Offset = min(at.Offset, u.Offset)
+		}
+	}
+	return at.Offset
+}
+
+// recoverAcknowledged reads each partition from its mark on, and shows the retained messages that the state log lacks.
+// The leader of the state log then adopts them.
+func (s *Server) recoverAcknowledged(ctx context.Context) error {
+	h := s.hub
+	h.mu.Lock()
+	marks := map[mqttmsg.Position]record.Offset{} // by the end of the partition
+	for _, end := range h.ends() {
+		if mark, hasMark := h.table.Marks[end.Log]; hasMark && end.Mapped {
+			marks[end.Position] = mark
+		}
+	}
+	h.mu.Unlock()
+	defer s.reader.forget()
+	for end, from := range marks {
+		for from < end.Offset {
+			read, err := s.reader.read(ctx, mqttmsg.Position{Log: end.Log, Offset: from})
+			if err != nil {
+				return err
+			}
+			if read.next <= from { // An open transaction begins here. The tail shows its messages after its commit.
+				break
+			}
+			h.sawAfterMark(read)
+			from = read.next
+		}
+	}
+	return nil
+}
+
+func (h *hub) sawAfterMark(read decodedRange) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	tl := h.tailOf(read.TopicPartition)
+	if tl == nil || tl.Log != read.Log {
+		return
+	}
+	tl.unmarked += int64(read.bytes)
+	overdue := time.Now().Add(-h.srv.cfg.Flush - retainEvery - adoptAfter)
+	for _, m := range read.messages {
+		if m.Retain && m.TopicName != "" && !m.IsLive() {
+			tl.retainedEnd = max(tl.retainedEnd, m.Offset+1)
+			h.retained.Saw(m, overdue)
+		}
+	}
+}
+
+// reachAcknowledged waits until the hub has read the records that this node has written to partitions with a mark.
+func (h *hub) reachAcknowledged(ctx context.Context) {
+	var behind []mqttmsg.Position
+	h.mu.Lock()
+	h.eachMappedTail(func(tl *tail, _ mqttsession.Counter) {
+		if tl.next < tl.known && h.hasMark(tl.Log) {
+			behind = append(behind, mqttmsg.Position{Log: tl.Log, Offset: tl.known})
+		}
+	})
+	h.mu.Unlock()
+	for _, at := range behind {
+		wait, cancel := context.WithTimeout(ctx, orderTimeout)
+		_ = h.reach(wait, at) // After a timeout the reader gets what there is.
+		cancel()
+	}
+}

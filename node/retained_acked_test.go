@@ -1,0 +1,109 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"edged/internal/data/place"
+	"edged/record"
+	"edged/transport/mqtt"
+	"edged/transport/wire"
+)
+
+// retain publishes a retained message with QoS 1, and waits for its acknowledgement.
+func (d *device) retain(text string) {
+	d.t.Helper()
+	p := mqtt.Packet{Kind: mqtt.PUBLISH, Topic: lampTopic, Payload: []byte(text), QoS: 1, ID: 1, Retain: true}
+	d.write(p.Append(nil, mqtt.V5))
+	if code := d.ack(); code != 0 {
+		d.t.Fatalf("PUBACK %#x", code)
+	}
+}
+
+// startRetaining returns a device whose retained messages wait for a checkpoint.
+func startRetaining(t *testing.T, nodes []*testNode) *device {
+	t.Helper()
+	await(t, "checkpoints", func() bool { return nodes[0].view.Picture().Enabled(record.RetainedCheckpoints) })
+	await(t, "the log topics of MQTT", func() bool { return dialDevice(t, nodes[0], "", false).code == 0 })
+	meter := connectDevice(t, nodes[0], "meter")
+	for range 3 { // The first values bring the mark.
+		meter.retain("first")
+		time.Sleep(time.Second)
+	}
+	return meter
+}
+
+func TestRetained_costsNoSyncAndSurvivesAPowerCut(t *testing.T) {
+	t.Parallel()
+	virtualOnFiles(t, func(t *testing.T) {
+		nodes := startCluster(t, 1)
+		meter := startRetaining(t, nodes)
+		const messages = 20
+		before := nodes[0].store.Metrics().Syncs
+		for i := range messages {
+			meter.retain(fmt.Sprint(i))
+		}
+		if syncs := nodes[0].store.Metrics().Syncs - before; syncs > messages+1 {
+			t.Errorf("%d messages cost %d syncs", messages, syncs)
+		}
+		card := filepath.Join(t.TempDir(), "card")
+		if err := place.CopyData(nodes[0].cfg.DataDir, card); err != nil {
+			t.Fatal(err)
+		}
+		nodes[0].stop()
+
+		again := startNodeIn(t, card, 1)
+		await(t, "MQTT", func() bool { return dialDevice(t, again, "", false).code == 0 })
+		connectDevice(t, again, "display").subscribe().expect(fmt.Sprint(messages - 1))
+	})
+}
+
+func TestRetained_outlastsItsNodeAndItsRecord(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		startRetaining(t, nodes).retain("last")
+		nodes[0].die()
+		time.Sleep(5 * time.Second)
+		connectDevice(t, nodes[1], "early").subscribe().expect("last")
+
+		shortly := wire.AlterTopicRequest{Name: mqtt.DefaultTopic, Set: map[string]string{"retention.ms": "1000"}}
+		if err := nodes[1].Broker().AlterTopic(within(t), shortly); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Minute)
+		connectDevice(t, nodes[2], "late").subscribe().expect("last")
+	})
+}
+
+func TestLiveMQTT_passesMessagesUnderTheStoredRules(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1)[0]
+	await(t, "live messages", func() bool { return n.view.Picture().Enabled(record.LiveMessages) })
+	ann := wire.PutUserRequest{Name: "ann", New: true, Keys: userKeys(t, "secret"), Admin: wire.AdminYes}
+	if err := n.Broker().PutUser(within(t), ann); err != nil {
+		t.Fatal(err)
+	}
+	n.stop()
+
+	live, err := OpenLiveMQTT(n.cfg, Options{}, errors.New("the card is full"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer live.Close()
+	live.n.advertised.Store(n.advertised.Load()) // mqttAddr names the host.
+	waiting := &testNode{Node: live.n}
+	if stranger := dialDevice(t, waiting, "stranger", false); stranger.code == 0 {
+		t.Error("a client without a password is accepted")
+	}
+	lamp := connectDevice(t, waiting, "lamp", "ann", "secret").subscribe()
+	button := connectDevice(t, waiting, "switch", "ann", "secret")
+	switchLamp(button, lamp, "on", "off")
+	button.send(1, "to be stored")
+	if code := button.ack(); code != byte(mqtt.Quota) {
+		t.Errorf("a message that cannot be stored gets the code %#x", code)
+	}
+}
