@@ -30,6 +30,7 @@ func newApp() *cli.App {
 		UsageText: `edged [settings]
 edged config validate|show [settings]
 edged health [settings]
+edged move [--yes] DIR
 edged reload [--yes] [--config FILE] [--data-dir DIR]
 edged restore [--set-aside] [settings] DIR
 edged version`,
@@ -63,7 +64,9 @@ variable, and a variable over the file. --help shows the common settings, and
 			}
 			return serve(cfg, func() (config.Config, error) { return load(c, "") })
 		},
-		Commands: []*cli.Command{configCommand(), healthCommand(), reloadCommand(), restoreCommand(), versionCommand()},
+		Commands: []*cli.Command{
+			configCommand(), healthCommand(), moveCommand(), reloadCommand(), restoreCommand(), versionCommand(),
+		},
 		// Func run prints errors, once.
 		ExitErrHandler: func(*cli.Context, error) {},
 		OnUsageError:   onUsageError,

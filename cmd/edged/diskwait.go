@@ -32,6 +32,7 @@ type diskWait struct {
 	ready  func() // It ends the start job of the service.
 
 	ports   *standby.Server           // It is nil unless the process waits.
+	live    *node.LiveMQTT            // It is nil unless a single node waits.
 	reason  string                    // It is what the log and the status have said.
 	lastTry atomic.Pointer[time.Time] // It is nil unless the process waits.
 }
@@ -68,6 +69,7 @@ func (w *diskWait) announce(cfg config.Config, reason string, cause error) {
 	begins := w.ports == nil
 	if begins {
 		w.ports = standby.Open(cfg.HTTPAddr, cfg.NativeAddr, cfg.DataDir, reason, w.log)
+		w.openLiveMQTT(cfg, reason)
 	}
 	if reason != w.reason {
 		w.log.Error(reason, "err", cause)
@@ -80,8 +82,24 @@ func (w *diskWait) announce(cfg config.Config, reason string, cause error) {
 	w.reason = reason
 }
 
+// openLiveMQTT lets the devices of a single node reach each other while the process waits.
+func (w *diskWait) openLiveMQTT(cfg config.Config, reason string) {
+	live, err := node.OpenLiveMQTT(cfg, node.Options{Logger: w.log, Version: version, Built: built()},
+		errors.New(reason))
+	if err != nil {
+		w.log.Info("the MQTT ports stay closed until the node starts", "why", err)
+		return
+	}
+	w.live = live
+	w.log.Info("MQTT messages with QoS 0 pass between clients, and are not stored")
+}
+
 // end frees the ports for the node.
 func (w *diskWait) end() {
+	if w.live != nil {
+		w.live.Close()
+		w.live = nil
+	}
 	if w.ports != nil {
 		w.ports.Close()
 		w.ports = nil

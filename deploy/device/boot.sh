@@ -123,6 +123,8 @@ full_card() {
 	expect "the node has reported ready" "$(show ActiveState)" active
 	eventually "and says why it is degraded" "*@(full|space)*" show StatusText
 	edgectl status 2>&1
+	eventually "live messages pass" on \
+		sh -c 'timeout 10 mosquitto_sub -t full/live -C 1 & sleep 4; mosquitto_pub -t full/live -m on; wait'
 	rm /var/log/filler.*
 	eventually "with space, the node stores again" stored sh -c 'timeout 20 mosquitto_pub -q 1 -t full/over -m 1 && echo stored'
 }
