@@ -153,14 +153,15 @@ func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 		if err == nil {
 			a.noteStamps(mqttmsg.Position{Log: to, Offset: base}, batch)
 		}
-		if err == nil || slices.ContainsFunc(batch, func(p *mqttsession.Publish) bool { return p.IsLive() }) {
+		hasLive := slices.ContainsFunc(batch, func(p *mqttsession.Publish) bool { return p.IsLive() })
+		if err == nil || hasLive {
 			stall.result(err)
 		}
 		switch {
 		case errors.Is(err, record.ErrTooLarge) && len(batch) > 1: // the topic takes less than batchBytes
 			most = len(batch) / 2
 			a.putBack(q, batch)
-		case errors.Is(err, record.ErrDiskFull) && slices.ContainsFunc(batch, func(p *mqttsession.Publish) bool { return p.IsLive() }):
+		case errors.Is(err, record.ErrDiskFull) && hasLive && a.srv.ctx.Err() == nil:
 			a.putBack(q, batch)
 			a.pause(q, err)
 		case errors.Is(err, record.ErrNotReady) && to.TopicID == mqttmsg.NoTopic && a.srv.ctx.Err() == nil:

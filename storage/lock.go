@@ -1,8 +1,11 @@
 package storage
 
 import (
+	"errors"
+	"io"
 	"os"
 	"sync"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -32,6 +35,20 @@ func lockStore(dir string, fsys vfs.FS) (_ *storeLock, err error) {
 	}
 	return l, nil
 }
+
+// lockForReading is lockStore for a process that only reads. A read-only mount has no writer, and takes no lock file.
+func lockForReading(dir string, fsys vfs.FS) (*storeLock, error) {
+	l, err := lockStore(dir, fsys)
+	if errors.Is(err, syscall.EROFS) {
+		return lockStore(dir, withoutLocks{fsys})
+	}
+	return l, err
+}
+
+// withoutLocks is a file system that grants every lock.
+type withoutLocks struct{ vfs.FS }
+
+func (withoutLocks) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
 func (l *storeLock) hold(dir os.FileInfo) bool {
 	heldLocks.Lock()

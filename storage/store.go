@@ -215,7 +215,11 @@ func (s *Store) openEngine() error {
 			return openError(s.dir, err)
 		}
 	}
-	lock, err := lockStore(s.dir, fs)
+	takeLock := lockStore
+	if s.opts.ReadOnly {
+		takeLock = lockForReading
+	}
+	lock, err := takeLock(s.dir, fs)
 	if err != nil {
 		return openError(s.dir, lockError(err))
 	}

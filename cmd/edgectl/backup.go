@@ -202,7 +202,8 @@ func printBackup(c *cli.Context, dir string, res backup.Result) error {
 				"edgectl put-back %s --lacking\n", units.Count(k.Lacking, "record"), shell.Word(k.Path))
 			continue
 		}
-		text += fmt.Sprintf("an earlier backup stays until %s (%s): edged restore %s\n", k.Until.Local().Format(time.DateOnly), k.Why, k.Path)
+		text += fmt.Sprintf("an earlier backup stays until %s (%s): edged restore %s\n",
+			k.Until.Local().Format(time.DateOnly), k.Why, shell.Word(k.Path))
 	}
 	_, err := fmt.Fprint(c.App.Writer, text)
 	return err

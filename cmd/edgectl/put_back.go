@@ -65,6 +65,9 @@ type putBackTopic struct {
 	// SetsKept counts the sets of stranded records that stay in the data directory.
 	SetsKept int      `json:"sets_kept"`
 	Notes    []string `json:"notes"`
+
+	// writers counts the sources that have records to write. A dry run cannot see which records they share.
+	writers int
 }
 
 func putBack(c *cli.Context) (err error) {
@@ -147,6 +150,9 @@ func putBackAll(
 			topic := out.topic(source.Topic)
 			topic.Counts.Add(result.Counts)
 			topic.Readers.Add(result.Readers)
+			if result.Written > 0 {
+				topic.writers++
+			}
 			if result.Created && !topic.Created {
 				topic.Created = true
 				topic.Notes = append(topic.Notes, result.Notes...)

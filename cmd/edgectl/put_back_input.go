@@ -53,12 +53,21 @@ func isDataDirectory(dir string) (bool, error) {
 		return false, err
 	}
 	entries, err := os.ReadDir(dir)
+	onCard := filepath.Join(dir, usualDataDir)
+	if _, err := os.Stat(filepath.Join(onCard, storeFolder)); err == nil {
+		return false, &notFoundError{fmt.Sprintf("%s is a whole card, and was not compared; "+
+			"run `sudo edgectl put-back %s`", dir, shell.Word(onCard))}
+	}
 	isOfNode := func(e fs.DirEntry) bool { return e.Name() == storeFolder || e.Name() == stranded.Folder }
 	return slices.ContainsFunc(entries, isOfNode), err
 }
 
-// storeFolder is the folder of a data directory that has the logs.
-const storeFolder = "store"
+const (
+	// storeFolder is the folder of a data directory that has the logs.
+	storeFolder = "store"
+	// usualDataDir is the data directory of the service, below the root of its card.
+	usualDataDir = "var/lib/edged"
+)
 
 func openPutBackInput(dir string, isDataDir bool) (*putBackInput, error) {
 	in := &putBackInput{dir: dir}

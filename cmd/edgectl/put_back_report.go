@@ -68,7 +68,11 @@ func (t *putBackTopic) text(dryRun bool) string {
 	if t.Created {
 		parts = append(parts, would+"created")
 	}
-	parts = append(parts, units.Count(t.Written, "record")+" "+would+"put back")
+	written := units.Count(t.Written, "record") + " " + would + "put back"
+	if dryRun && t.writers > 1 {
+		written += fmt.Sprintf(" at most (a record counts in each of %d copies that has it)", t.writers)
+	}
+	parts = append(parts, written)
 	if t.Held > 0 {
 		parts = append(parts, fmt.Sprintf("%d already there", t.Held))
 	}

@@ -67,7 +67,11 @@ func (r *run) keepDeleted(ctx context.Context, next *Manifest) error {
 		if err := r.checkLack(ctx, t.ID); err != nil {
 			return err
 		}
-		if err := r.keep(fmt.Sprintf("topic %s was deleted", t.Name)); err != nil {
+		why := fmt.Sprintf("topic %s was deleted", t.Name)
+		if r.previous.Lack.Records > 0 {
+			why = fmt.Sprintf("the cluster had gone back in time, and lacked topic %s", t.Name)
+		}
+		if err := r.keep(why); err != nil {
 			return err
 		}
 	}

@@ -7,8 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"edged/internal/base/shell"
 	"edged/metadata"
 	"edged/record"
+	"edged/rights"
 	"edged/units"
 )
 
@@ -42,11 +44,9 @@ type OlderClusterError struct {
 }
 
 func (e *OlderClusterError) Error() string {
-	return fmt.Sprintf("the backup in %s holds %s that the cluster lacks, as after a start from an old image, so it "+
-		"was "+
-		"not replaced; run `sudo edgectl put-back %s --lacking`, or with --discard in place of --lacking, and back "+
-		"up again",
-		e.Dir, units.Count(e.Records, "record"), e.Dir)
+	return fmt.Sprintf("the backup in %s holds %s that the cluster lacks, as after a start from an old image, "+
+		"so it was not replaced; run `sudo edgectl put-back %s --lacking`, or with --discard in place of --lacking, "+
+		"and back up again", e.Dir, units.Count(e.Records, "record"), shell.Word(e.Dir))
 }
 
 func (e *OlderClusterError) Unwrap() error { return record.ErrRefused }
@@ -118,6 +118,20 @@ func (r *run) checkPrevious(ctx context.Context, now *metadata.Picture) error {
 		return r.keep("the cluster was restored")
 	case r.previous.Lack.IsOpen():
 		return r.keep("the cluster was recovered")
+	}
+	return r.keepRemovedUsers(old.Picture().Policy(), now.Policy())
+}
+
+// keepRemovedUsers keeps the previous generation if the cluster lacks one of its users. A start from an old image
+// loses users too, and a backup without users restores an open cluster.
+func (r *run) keepRemovedUsers(was, now *rights.Policy) error {
+	if was == nil {
+		return nil
+	}
+	for _, user := range was.Users {
+		if now.User(user.Name) == nil {
+			return r.keep(fmt.Sprintf("the cluster no longer has the user %q", user.Name))
+		}
 	}
 	return nil
 }

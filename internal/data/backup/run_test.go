@@ -17,6 +17,7 @@ import (
 	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/record"
+	"edged/rights"
 	"edged/transport/wire"
 )
 
@@ -406,5 +407,22 @@ func TestRun_seededStories(t *testing.T) {
 				f.now = f.now.Add(48 * time.Hour)
 			}
 		}
+	}
+}
+
+func TestRun_keepsTheGenerationOfAUserThatIsGone(t *testing.T) {
+	f := newFake(t)
+	f.create("t", nil).fill(5)
+	f.apply(&metadata.EnableFeature{Feature: record.Users, Nodes: []record.NodeID{1}})
+	image := f.meta.Picture().Snapshot()
+	secret := make([]byte, 32)
+	key := rights.Key{Mechanism: rights.SHA256, Iterations: 4096, Salt: secret, Stored: secret, Server: secret}
+	f.apply(&metadata.PutUser{User: rights.User{Name: "ann", Admin: true, Keys: []rights.Key{key}}})
+	f.run()
+	if err := f.meta.Restore(image); err != nil {
+		t.Fatal(err)
+	}
+	if kept := f.run(`no longer has the user "ann"`).Kept; len(kept) != 1 {
+		t.Errorf("the earlier generations are %+v", kept)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/base/shell"
 	"edged/internal/data/backup"
 	"edged/internal/mqtt/queue"
 	"edged/metadata"
@@ -157,7 +158,8 @@ func (r *run) announce(path string) {
 	names, _ := backup.Earlier(path) // path may be one of them
 	for _, name := range names {
 		if b, err := backup.Open(filepath.Join(path, name)); err == nil {
-			r.notice("an earlier backup has records that this one lacks (%s): edged restore %s", b.Why, filepath.Join(path, name))
+			r.notice("an earlier backup has records that this one lacks (%s): edged restore %s", b.Why,
+				shell.Word(filepath.Join(path, name)))
 		}
 	}
 }

@@ -124,7 +124,7 @@ var arrows = []arrow{
 	{pkg: "internal/progress", why: "it knows tasks by their names, whatever loop runs them"},
 	{pkg: "internal/data/repair", may: []string{"consumergroup", "rights", "storage", "partition", "metadata", "record"}, why: "it works on the directory of a stopped node, and talks to none"},
 	{pkg: "internal/data/lastbackup", may: []string{"node/board", "units"}, why: "node and edgectl share its requests"},
-	{pkg: "internal/data/backup", may: []string{"internal/progress", "units", "metadata", "transport/mqtt", "transport/wire", "record"}, tests: []string{"consumergroup"},
+	{pkg: "internal/data/backup", may: []string{"internal/progress", "units", "metadata", "rights", "transport/mqtt", "transport/wire", "record"}, tests: []string{"consumergroup"},
 		why: "it knows the files of a backup, and reaches a cluster through one interface"},
 	{pkg: "internal/cluster/split", may: []string{"metadata", "partition", "storage", "record", "units"},
 		why: "it compares stored logs with a history; the node carries its messages"},
