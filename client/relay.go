@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"time"
 
@@ -11,7 +12,8 @@ import (
 )
 
 // A node names its peers by addresses that a client behind NAT or a tunnel may not reach. If the dial of such an
-// address fails, the client asks a node that it is connected to for a relay; see wire.RelayRequest.
+// address fails, the client asks a node that it is connected to for a relay; see wire.RelayRequest. So does a
+// program without TLS on a node's own machine, which the other nodes refuse.
 
 // relayPause is the time after a failed relay during which no other is tried for that address. The node is probably down.
 const relayPause = time.Second
@@ -25,16 +27,16 @@ func (e dialError) Unwrap() error { return e.error }
 func (p *peer) open() (*conn, error) {
 	cn, err := openConn(p.c.ctx, p, p.addr)
 	failed, isUnreachable := errors.AsType[dialError](err)
-	if !isUnreachable {
+	if isUnreachable {
+		err = failed.error
+	}
+	isCut := errors.Is(err, io.EOF) || wasReset(err)
+	refusesTLS := errors.Is(err, ErrCertificate) || errors.Is(err, ErrEncrypted)
+	if (!isUnreachable && !isCut) || refusesTLS || time.Since(p.relayFailed) < relayPause {
 		return cn, err
 	}
-	err = failed.error
-	refusesTLS := errors.Is(err, ErrCertificate) || errors.Is(err, ErrEncrypted)
-	if refusesTLS || time.Since(p.relayFailed) < relayPause {
-		return nil, err
-	}
 	via := p.c.relayingNode()
-	if via == "" {
+	if via == "" || (!isUnreachable && !p.speaksTLS()) {
 		return nil, err
 	}
 	cn, relayErr := openConn(p.c.ctx, p, via)

@@ -46,6 +46,7 @@ const (
 	kindAddUsers
 	kindChangeDevice
 	kindChooseLeader
+	kindOnBehalf
 )
 
 // upstreamVersion is added to the kind of a command with a setting for the upstream cluster, which the first release
@@ -128,8 +129,12 @@ var formats = map[kind]format{
 	kindChangeSecret: {func() Command { return &ChangeSecret{} }, &record.Revocations},
 	kindChangeLedger: {func() Command { return &ChangeLedger{} }, &record.TrustChanges},
 
+	kindChangeLedger + datesVersion: {func() Command { return &ChangeLedger{} }, &record.CertificateDates},
+
 	kindSetMoves:     {func() Command { return &SetMoves{} }, &record.Moves},
 	kindChooseLeader: {func() Command { return &ChooseLeader{} }, &record.ChosenLeaders},
+
+	kindOnBehalf: {func() Command { return &OnBehalf{} }, &record.Requesters},
 
 	kindSetBridges:  {func() Command { return &SetBridges{} }, &record.MQTTBridges},
 	kindHoldBridge:  {func() Command { return &HoldBridge{} }, &record.MQTTBridges},

@@ -50,6 +50,7 @@ func samples() []Command {
 			Add: []ledger.Certificate{
 				{Sum: bySum.Sum, Name: "plc7", Node: 1, Card: 2, Allowed: true, Absent: nodes{5}},
 			}},
+		&ChangeLedger{Add: []ledger.Certificate{{Sum: bySum.Sum, From: 5, Until: 1 << 33}}},
 		&PutUser{ann},
 		&ChangeUser{ann, true, 7},
 		&Revoke{[]RevokedCertificate{byName, bySum}},
@@ -67,6 +68,7 @@ func samples() []Command {
 		}}, choices.All},
 		&AddUsers{[]rights.User{ann}},
 		&SetRequirement{RequireCertificate},
+		For(rights.Who{Name: "ann", By: rights.Password, Key: 7}, nil, &RemoveUser{"bob", true}),
 	}
 }
 

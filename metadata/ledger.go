@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"math"
+	"slices"
 
 	"edged/internal/access/ledger"
 	"edged/record"
@@ -15,7 +16,15 @@ func (p *Picture) Ledger() *ledger.Ledger { return p.ledger }
 // that of Picture.Ledger, so it is safe to repeat. The result is nil.
 type ChangeLedger ledger.Change
 
-func (*ChangeLedger) kind() kind { return kindChangeLedger }
+// datesVersion is added to the kind of a ChangeLedger that says when a certificate is valid.
+const datesVersion kind = 1 << 8
+
+func (c *ChangeLedger) kind() kind {
+	if slices.ContainsFunc(c.Add, func(added ledger.Certificate) bool { return added.Until != 0 }) {
+		return kindChangeLedger + datesVersion
+	}
+	return kindChangeLedger
+}
 
 func (c *ChangeLedger) fields(x *codec) {
 	unsigned(x, "generation", &c.Generation)
@@ -24,6 +33,21 @@ func (c *ChangeLedger) fields(x *codec) {
 	x.authority(&c.Retire)
 	x.authorityCertificate(&c.Next)
 	x.bool("finish", &c.Finish)
+	if x.kind == kindChangeLedger+datesVersion {
+		x.certificateDates(c.Add)
+	}
+}
+
+// certificateDates carries the dates of certificates that were carried before.
+func (x *codec) certificateDates(all []ledger.Certificate) {
+	for i := range all {
+		from, until := all[i].From, all[i].Until
+		x.time("start of a certificate", &from)
+		x.time("end of a certificate", &until)
+		if x.dec != nil {
+			all[i].From, all[i].Until = from, until
+		}
+	}
 }
 
 func (c *ChangeLedger) apply(p *Picture) (*Picture, any, error) {

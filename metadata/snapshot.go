@@ -144,6 +144,9 @@ func (p *Picture) fields(x *codec) {
 	if p.Enabled(record.ChosenLeaders) {
 		list(x, "chosen leaders", &p.chosen, MaxPartitions, x.chosenLeader)
 	}
+	if p.Enabled(record.CertificateDates) {
+		x.certificateDates(p.ledger.Known)
+	}
 }
 
 // allocIfNil returns *p, which it first allocates if it is nil.

@@ -353,6 +353,8 @@ func (s *Server) publishWill(ctx context.Context, id string, c *cleanup) error {
 	}
 	packet := &mqtt.Packet{Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain, Properties: w.Properties}
 	p := s.stamped(packet, id)
+	sender, _ := s.senderOfWill(id, c.by)
+	s.noteReach(p, sender)
 	p.Partitions = w.Partitions
 	hash := fnv.New64a()
 	_, _ = fmt.Fprint(hash, c.Owner.Node, c.Owner.Boot, c.Owner.Conn) // a hash never fails

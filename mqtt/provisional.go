@@ -197,6 +197,8 @@ func (c *conn) publishWillLive() {
 	}
 	packet := &mqtt.Packet{Topic: w.Topic, Payload: w.Payload, Retain: w.Retain, Properties: w.Properties}
 	p := c.srv.stamped(packet, c.s.ID)
+	sender, _ := srv.senderOfWill(c.s.ID, c.publisher.By)
+	srv.noteReach(p, sender)
 	if err := srv.locateLive(srv.ctx, p); err != nil {
 		srv.noteDroppedWill(c.s.ID, c.publisher.By, w, err)
 		return

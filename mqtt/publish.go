@@ -109,6 +109,7 @@ func (c *conn) prepare(p *mqttsession.Publish) (done bool, err error) {
 	if err := c.may(rights.Write, p.TopicName); err != nil {
 		return false, err
 	}
+	c.srv.noteReach(p, c.who())
 	c.awaitEarlier(p.Retain)
 	if p.QoS == 0 {
 		if done, err := c.tryLive(p); done || err != nil {

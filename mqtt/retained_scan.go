@@ -68,7 +68,7 @@ func (s *Server) takeRetained(
 func (s *Server) describeRetained(v *mqttstate.Retained) retained.Message {
 	m := retained.Message{
 		Topic: v.TopicName, Log: s.cfg.Map.Topic(v.TopicName), Offset: -1,
-		Time: v.Time, Length: v.Length, Payload: v.Payload,
+		Time: v.Time, Length: v.Length, Payload: v.Payload, Reach: v.Reach,
 	}
 	if v.Topic == m.Log {
 		m.Partition = int(v.Partition)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/access/permit"
+	"edged/internal/history/discovery"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
@@ -131,6 +132,25 @@ func (c *conn) allowsByName(op rights.Operation, name string) bool {
 	return keys == "" || desk.Policy().May(c.who(), op, rights.Resource{Kind: rights.RecordKey, Name: keys})
 }
 
+// noteReach limits a discovery message to the topics that its sender may write.
+func (s *Server) noteReach(p *mqttsession.Publish, who rights.Who) {
+	if !discovery.IsTopic(p.TopicName) {
+		return
+	}
+	sender := cmp.Or(who.Name, who.Alias, who.Client)
+	p.Reach = discovery.ReachOf(p.TopicName, p.Payload, sender, func(filter string) bool {
+		return s.cfg.Desk.Allows(who, rights.Write, rights.Resource{Kind: rights.Message, Name: filter})
+	})
+}
+
+// senderOfWill returns the user of a will with the rights that the user has now.
+func (s *Server) senderOfWill(id string, of mqttstate.Principal) (who rights.Who, isPresent bool) {
+	who, isPresent = s.present(of)
+	who.Client = id
+	who.RuleSet, who.Alias = of.Scope.Split()
+	return who, isPresent
+}
+
 // reach is how much of a filter a client may read.
 type reach uint8
 
@@ -199,12 +219,10 @@ func (s *Server) mayPublishWill(id string, of mqttstate.Principal, w *mqttstate.
 	if policy := s.cfg.Desk.Policy(); policy != nil && policy.Unknown {
 		return false, record.ErrNotReady
 	}
-	who, present := s.present(of)
+	who, present := s.senderOfWill(id, of)
 	if user := s.cfg.Desk.Policy().User(of.User); user != nil && of.Password != 0 {
 		present = slices.ContainsFunc(user.Keys, func(k rights.Key) bool { return uint16(k.Mark()) == of.Password })
 	}
-	who.Client = id
-	who.RuleSet, who.Alias = of.Scope.Split()
 	return present && s.may(who, rights.Write, w.Topic) == nil, nil
 }
 

@@ -43,12 +43,17 @@ func (n *Node) allCertificates(ctx context.Context, _ struct{}) (certs.Listing, 
 		}
 		add(node.Name, entries)
 	}
+	add("", n.clientCertificates())
+	return all, nil
+}
+
+// clientCertificates describes the certificates of the ledger, and the revocations.
+func (n *Node) clientCertificates() []certs.Entry {
 	var revoked []certs.Revocation
 	for _, r := range n.view.Picture().Revocations().Certificates {
 		revoked = append(revoked, certs.Revocation(r))
 	}
-	add("", certs.OfCluster(n.view.Picture().Ledger().Known, revoked))
-	return all, nil
+	return certs.OfCluster(n.view.Picture().Ledger().Known, revoked)
 }
 
 // handshake is the type of transport.Config.Secure.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -53,6 +54,11 @@ func (n *Node) isOutOfReach(at kafka.Listener, node record.NodeID, listeners str
 		return false
 	}
 	registered, _, _ := strings.Cut(listeners, ",")
+	address, _ := netip.ParseAddrPort(registered) // A name is that of another machine.
+	isElsewhere := registered != "" && !address.Addr().IsLoopback()
+	if isElsewhere && !at.Encrypted && n.ports.trust.ClientDemand().TLS {
+		return true // The client is a program on this machine, which only this node serves without TLS.
+	}
 	target := nearest.Target{Node: node, Listener: nearest.Kafka, Registered: registered}
 	return n.clientAddrs.book.IsOutOfReach(n.kafkaClient(at), n.advertised.Load().IP, target)
 }

@@ -23,7 +23,7 @@ const maxDeviceTables = 4 * mib
 const absentLogID = "absent"
 
 // openDevices opens the watcher of the devices that write to these log topics.
-func (n *Node) openDevices(topics []string) {
+func (n *Node) openDevices(topics []string, logOf func(mqttTopic string) string) {
 	slices.Sort(topics)
 	if topics = slices.Compact(topics); n.cfg.IsWitness() {
 		topics = nil
@@ -34,6 +34,8 @@ func (n *Node) openDevices(topics []string) {
 		Choices:  func(id string) choices.Device { return n.view.Picture().DeviceChoices(id) },
 		Chosen:   n.chosenDevices,
 		Store:    n.storeChoices,
+		Policy:   n.ports.trust.Policy,
+		LogOf:    logOf,
 		Retained: n.ports.mqttServer.ScanRetained,
 		Cluster:  func() ([]devices.Log, map[record.NodeID]record.BootID, error) { return n.deviceLogs(topics) },
 		Event:    func(text string, about *subject.Set) { n.board.Events.AddAbout(eventDevice, text, about) },

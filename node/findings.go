@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"edged/internal/access/certs"
 	"edged/internal/base/finding"
 	"edged/internal/cluster/verdict"
 	"edged/internal/progress"
@@ -62,6 +63,12 @@ func (n *Node) findings() []finding.Finding {
 	n.addPeerFindings(l)
 	n.addDiskFindings(l)
 	l.add(finding.Certificate, n.ports.trust.Problems(n.kafkaAt(n.ports.kafka[0]))...)
+	if n.view.MetadataLeader() == l.node { // One node speaks for the ledger.
+		what, do := certs.ClientProblems(n.clientCertificates(), n.ports.trust.Certificates().Now())
+		if what != "" {
+			l.addAdvised(finding.Certificate, what, do)
+		}
+	}
 	for _, fault := range n.settingsWithoutEffect() {
 		l.addAdvised(finding.NoEffect, fault, "then type on the node: sudo edged reload")
 	}

@@ -9,6 +9,7 @@ import (
 	"net/http/pprof"
 	"time"
 
+	"edged/internal/access/pairing"
 	"edged/internal/base/origin"
 	"edged/record"
 	"edged/transport"
@@ -22,6 +23,8 @@ func (n *Node) serveHTTP() {
 	handle := func(pattern string, h http.Handler) { mux.Handle(pattern, sites.Guard(web.NameUnknownParameters(h))) }
 	handle("GET /livez", http.HandlerFunc(n.livez))
 	handle("GET /readyz", http.HandlerFunc(n.readyz))
+	handle("GET /"+pairing.DeviceFile, web.ServeAuthority(n.pairer.ForDevices))
+	handle("GET /"+pairing.BrowserFile, web.ServeAuthority(n.pairer.ForBrowsers))
 	operators := func(h http.Handler) http.Handler { return n.ports.web.SignIn(n.ports.web.Admins(h)) }
 	profile := func(pattern string, h http.HandlerFunc) {
 		handle(pattern, n.requireTLS(n.ports.trust.CheckCertificate, operators(fromLoopback(h))))

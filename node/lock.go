@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"edged/internal/access/lock"
+	"edged/internal/access/pairing"
 	"edged/internal/listener"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -67,7 +68,24 @@ func (n *Node) ownLock(rpc.Nothing) lock.Node {
 		Ports:     append(n.clientPorts(), n.nodePort(), n.gossipPort()),
 		Paired:    n.live.Load().Paired("tls-cert"),
 		OpenCodes: n.pairer.OpenCodes(),
+
+		PublicAddress: n.publicAddress(),
 	}
+}
+
+// publicAddress returns an address of this machine that the internet routes to and that a port listens on, or "".
+func (n *Node) publicAddress() string {
+	ports := []string{n.cfg.NativeAddr, n.cfg.KafkaAddr, n.cfg.HTTPAddr, n.cfg.MQTTAddr}
+	if n.stateDir() == "" || !slices.ContainsFunc(ports, listensEverywhere) { // A simulated node has no machine.
+		return ""
+	}
+	all, _ := machineAddresses() // runOffers reports the error.
+	for _, a := range all {
+		if ip := a.Prefix.Addr(); ip.IsGlobalUnicast() && !pairing.IsPrivate(ip.AsSlice()) {
+			return ip.String()
+		}
+	}
+	return ""
 }
 
 // gossipPort describes the port of gossip. A reload can add the secret, and cannot take it away.

@@ -31,7 +31,7 @@ func (n *Node) openMQTT() error {
 	cfg.RaiseLimit = n.raiseForMQTT
 	n.ports.mqttServer = mqtt.New(cfg)
 	n.ports.mqttQueues.Store(newMQTTQueues(n))
-	n.openDevices(cfg.Map.Topics())
+	n.openDevices(cfg.Map.Topics(), cfg.Map.Topic)
 	return nil
 }
 

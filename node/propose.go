@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/access/requester"
 	"edged/internal/base/late"
 	"edged/internal/base/witness"
 	"edged/internal/rpc"
@@ -52,11 +53,28 @@ func (n *Node) propose(ctx context.Context, cmd metadata.Command) (ids metadata.
 	if err := n.checkMessageBytes(ctx, cmd); err != nil {
 		return ids, err
 	}
-	data, err := n.view.Picture().Encode(cmd)
+	data, err := encodeRequested(ctx, n.view.Picture(), cmd)
 	if err != nil {
 		return ids, err
 	}
 	return n.proposeBytes(ctx, data, true)
+}
+
+// encodeRequested encodes a command with the user who has asked for it, if there is such a user.
+func encodeRequested(ctx context.Context, p *metadata.Picture, cmd metadata.Command) ([]byte, error) {
+	data, err := p.Encode(cmd) // The command may belong to a feature of its own.
+	if err != nil {
+		return nil, err
+	}
+	switch cmd.(type) {
+	case *metadata.AllocProducerIDs, *metadata.EnableFeature: // The node needs these for all of its clients.
+		return data, nil
+	}
+	user, isRequested := requester.Of(ctx)
+	if !isRequested || !p.Enabled(record.Requesters) {
+		return data, nil
+	}
+	return p.Encode(metadata.For(user.Who, user.Policy, cmd))
 }
 
 // emptiesCleanup reports whether a command sets an empty cleanup.policy.

@@ -18,6 +18,8 @@ type rechecker struct {
 	mu sync.Mutex
 	// policy is the policy by which the sign-ins were last checked.
 	policy *rights.Policy
+	// needsTLS is what the ports of clients demanded at the last recheck.
+	needsTLS bool
 	// ended has, for each cause, the client of each connection that the running recheck has closed.
 	ended map[string][]string
 }
@@ -42,6 +44,10 @@ func (n *Node) changeRules(apply func()) {
 		apply()
 	}
 	n.ports.trust.Recheck()
+	if needsTLS := n.ports.trust.ClientDemand().TLS; needsTLS != r.needsTLS {
+		r.needsTLS = needsTLS
+		n.clientAddrs.wake() // The other nodes are out of reach for local programs without TLS, or no longer.
+	}
 	policy := n.ports.trust.Policy()
 	signInsChanged := policy != r.policy || apply != nil // The settings name the file of mqtt-users.
 	if signInsChanged && !policy.Unknown {

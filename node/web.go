@@ -75,8 +75,9 @@ func (n *Node) requireTLS(check func(net.Conn) error, next http.Handler) http.Ha
 			} else {
 				n.ports.auth.Refused(who, "may not use HTTP without TLS; use https://")
 			}
-			w.Header().Set("Connection", "close")
-			http.Error(w, err.Error(), http.StatusForbidden)
+			_, noFiles := n.pairer.ForDevices()
+			advice := web.UseTLS{OffersFiles: noFiles == nil, NeedsCertificate: n.ports.trust.HTTPDemand().Certificate}
+			advice.Refuse(w, r, err)
 			return
 		}
 		next.ServeHTTP(w, r)

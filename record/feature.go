@@ -103,6 +103,10 @@ var (
 	PutBackMarks = ChosenLeaders
 	// RetainedCheckpoints means that an acknowledged retained message may reach MQTT's state log later.
 	RetainedCheckpoints = ChosenLeaders
+	// Requesters means that a change of the metadata names its user, whose rights are checked when it is applied.
+	Requesters = ChosenLeaders
+	// CertificateDates means that the ledger says when the certificate of a client expires.
+	CertificateDates = ChosenLeaders
 )
 
 // Features are those that this release knows, by bit.

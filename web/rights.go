@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/access/requester"
 	"edged/internal/admin"
 	"edged/login"
 	"edged/record"
@@ -49,6 +50,7 @@ func (s *Server) routes() []route {
 // guarded returns the handler of a route, with its permission check.
 func (s *Server) guarded(rt route) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r = r.WithContext(requester.With(r.Context(), callerOf(r), s.cfg.Desk.Policy()))
 		var err error
 		if topic := r.PathValue("topic"); topic != "" {
 			err = s.onTopic(r, rt.op, topic)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/access/pairing"
 	"edged/transport/secure"
 
 	"github.com/urfave/cli/v2"
@@ -19,7 +21,7 @@ const authorityYears = 30
 
 func certCommand() *cli.Command {
 	cmd := leaf("cert", "NAME [HOST…]", "create the TLS certificate of a node", []cli.Flag{
-		&cli.StringFlag{Name: "dir", Usage: "write to `DIR`, where ca.crt and ca.key are too", Value: "."},
+		&cli.StringFlag{Name: "dir", Usage: "write to `DIR`, and sign with ca.crt and ca.key if they are there", Value: "."},
 		&cli.IntFlag{Name: "days", Usage: "valid for `N` days", Value: 3650},
 		&cli.BoolFlag{Name: "client", Usage: "create the certificate of a client instead", DisableDefaultText: true},
 	}, makeCert)
@@ -27,8 +29,8 @@ func certCommand() *cli.Command {
 		certRequireCommand(), certListCommand(), certRevokeCommand(), certAllowCommand(), certSecretCommand(),
 		certAuthorityCommand(),
 	}
-	cmd.Description = `The first call also creates the certificate authority of the cluster: ca.crt
-and ca.key.
+	cmd.Description = `As root on a paired node, it uses the authority of the cluster. Elsewhere the
+first call also creates an authority: ca.crt and ca.key.
 
 HOST is a name or address at which clients reach the node. Without any it is
 NAME and NAME.local. Do not copy ca.key to a node: with this file, anybody
@@ -71,24 +73,10 @@ func makeCert(c *cli.Context) error {
 	if _, err := os.Stat(dir); err != nil {
 		return fmt.Errorf("--dir: %w", err)
 	}
-	authority, err := readPair(made.CA, in("ca.key"))
-	if errors.Is(err, fs.ErrNotExist) {
-		made.NewCA = true
-		if authority, err = secure.NewAuthority("edged", now.AddDate(0, 0, -1), now.AddDate(authorityYears, 0, 0)); err == nil {
-			err = writePair(authority, made.CA, in("ca.key"))
-		}
-	}
-	if err != nil {
+	req := secure.Request{Name: name, Hosts: hosts, Node: !c.Bool("client"), From: now, Until: until}
+	if err := issueCert(c, req, &made); err != nil {
 		return err
 	}
-	p, err := authority.Issue(secure.Request{Name: name, Hosts: hosts, Node: !c.Bool("client"), From: now, Until: until})
-	if err == nil {
-		err = writePair(p, made.Cert, made.Key)
-	}
-	if err != nil {
-		return err
-	}
-	announce(c, made, p.Cert)
 	made.ValidUntil = until.Format(time.DateOnly)
 	if c.Bool("json") {
 		return printJSON(c.App.Writer, made)
@@ -96,11 +84,73 @@ func makeCert(c *cli.Context) error {
 	if made.NewCA {
 		fmt.Fprintf(c.App.Writer, "%s and %s are the new certificate authority of this cluster. Do not copy the key to a node.\n", made.CA, in("ca.key"))
 	}
-	_, err = fmt.Fprintf(c.App.Writer, "%s and %s are valid until %s.\n", made.Cert, made.Key, made.ValidUntil)
+	_, err := fmt.Fprintf(c.App.Writer, "%s and %s are valid until %s.\n", made.Cert, made.Key, made.ValidUntil)
 	if err == nil && !c.Bool("client") {
 		_, err = fmt.Fprintf(c.App.Writer, "Copy both and %s to the node, and name them in its settings: tls-cert, tls-key and tls-ca.\n", made.CA)
 	}
 	return err
+}
+
+// issueCert writes a certificate. Its authority is the first of these: that in --dir, that of the paired node on this
+// machine, and a new authority.
+func issueCert(c *cli.Context, req secure.Request, made *certMade) error {
+	caKey := filepath.Join(c.String("dir"), pairing.CAKeyFile)
+	authority, err := readPair(made.CA, caKey)
+	if errors.Is(err, fs.ErrNotExist) {
+		if issued, err := issueByNode(c, req, made); issued || err != nil {
+			return err
+		}
+		made.NewCA = true
+		authority, err = secure.NewAuthority("edged", req.From.AddDate(0, 0, -1), req.From.AddDate(authorityYears, 0, 0))
+		if err == nil {
+			err = writePair(authority, made.CA, caKey)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	p, err := authority.Issue(req)
+	if err == nil {
+		err = writePair(p, made.Cert, made.Key)
+	}
+	if err == nil {
+		announce(c, *made, p.Cert)
+	}
+	return err
+}
+
+// issueByNode has the node on this machine make a certificate, and reports whether that node is paired.
+func issueByNode(c *cli.Context, req secure.Request, made *certMade) (bool, error) {
+	const notOfPairing = "a paired cluster refuses certificates of a new authority; " +
+		"for such a cluster, run this command as root on one of its nodes"
+	socket, err := pairingSocket(c)
+	if err != nil { // The command names a node on the network.
+		prompt(c).Warn(notOfPairing)
+		return false, nil
+	}
+	if _, err := os.Stat(made.Key); err == nil {
+		return false, fmt.Errorf("%s exists already; move it away, or choose another --dir", made.Key)
+	}
+	ctx, cancel := context.WithTimeout(c.Context, pairingTimeout)
+	defer cancel()
+	r, err := pairing.Call{Issue: &req}.Do(ctx, socket)
+	switch {
+	case errors.Is(err, fs.ErrNotExist): // This machine has no node.
+		return false, nil
+	case err != nil:
+		prompt(c).Warn(notOfPairing)
+		return false, nil
+	case r.Refusal != "":
+		return false, refused(r.Refusal)
+	case r.Made == nil:
+		return false, nil
+	}
+	made.CA = filepath.Join(c.String("dir"), pairing.DeviceFile)
+	if err := errors.Join(writePair(*r.Made, made.Cert, made.Key), writeForAll(made.CA, r.Authority)); err != nil {
+		return true, err
+	}
+	moveKey := fmt.Sprintf("Move %s off this node: a thief of the card could use it.", made.Key)
+	return true, printLines(c.App.ErrWriter, append(r.Notes, moveKey))
 }
 
 // readPair reads both files. The error is fs.ErrNotExist if neither exists.

@@ -14,10 +14,6 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// authorityCopy is the file in the working directory that gets a copy of the cluster's ca.crt. It has another name,
-// because a ca.crt there may belong to a ca.key of edgectl cert.
-const authorityCopy = "edged-ca.crt"
-
 func certRequireCommand() *cli.Command {
 	cmd := leaf("require", "LEVEL", "make all nodes require TLS or certificates of clients", []cli.Flag{yesFlag()},
 		certRequire)
@@ -28,9 +24,10 @@ func certRequireCommand() *cli.Command {
   none   neither; this is the way back
 
 It first names the connected clients that would be cut off. A single node gets
-the certificates that it lacks. With those of pairing, it writes ` + authorityCopy + `
-for your clients to the working directory. A node's own tls-require still holds
-where it is stricter.`
+the certificates that it lacks. With those of pairing, it writes two files to
+the working directory: ` + pairing.DeviceFile + ` for sensors and programs, and
+` + pairing.BrowserFile + ` for browsers. A node's own tls-require still holds where
+it is stricter.`
 	return cmd
 }
 
@@ -82,20 +79,28 @@ func callAgreed(c *cli.Context, socket string, call func(ask bool) pairing.Call)
 	return callPairing(c, socket, call(false))
 }
 
-// copyAuthority writes the authority of a reply to authorityCopy, and says where clients get it. Only root can read
-// the original, so scp could not fetch that file.
+// copyAuthority writes the authority of a reply to the working directory, and says where clients get it. Only root can
+// read the original, so scp could not fetch that file. A ca.crt there may belong to a ca.key of edgectl cert.
 func copyAuthority(r pairing.Reply) []string {
 	if len(r.Authority) == 0 {
 		return nil
 	}
-	path, err := filepath.Abs(authorityCopy)
+	path, err := filepath.Abs(pairing.DeviceFile)
 	if err == nil {
 		err = writeForAll(path, r.Authority)
 	}
 	if err != nil {
 		return []string{fmt.Sprintf("Each client needs a copy of %s, which only root can read (%v).", r.State.CA, err)}
 	}
-	return []string{fmt.Sprintf("Each client needs a copy of %s, which is no secret.", path)}
+	forBrowsers := filepath.Join(filepath.Dir(path), pairing.BrowserFile)
+	if len(r.ForBrowsers) == 0 || writeForAll(forBrowsers, r.ForBrowsers) != nil {
+		forBrowsers = pairing.BrowserFile + " from the node's page"
+	}
+	return []string{
+		fmt.Sprintf("Each client needs a copy of %s, which is no secret.", path),
+		fmt.Sprintf("Give a browser %s in its place. With %s, a browser would trust the key on each card for any web site.",
+			forBrowsers, pairing.DeviceFile),
+	}
 }
 
 // writeForAll replaces a file with one that every account can read. It follows no link, because it runs as root.

@@ -47,7 +47,26 @@ func (l *lines) record() (client.Record, error) {
 	if err != nil {
 		return r, &usageError{fmt.Sprintf("line %d is not a record as `edgectl consume --json` prints it: %v", l.n, err)}
 	}
+	if unit := otherUnitOf(r.Timestamp); unit != "" && l.origin.Offset == nil {
+		return r, &usageError{fmt.Sprintf("line %d has the timestamp %d, which looks like %s; "+
+			"it must be milliseconds since 1970", l.n, r.Timestamp, unit)}
+	}
 	return r, nil
+}
+
+// otherUnitOf returns the unit in which a timestamp is a time between 2001 and 2286, unless that is milliseconds. A
+// line with an offset is not asked: it comes from a log, where a board without a clock may have stored any time.
+func otherUnitOf(timestamp int64) string {
+	const from, until = 1e9, 1e10 // in seconds
+	switch {
+	case timestamp >= from && timestamp < until:
+		return "seconds"
+	case timestamp >= from*1e9:
+		return "nanoseconds"
+	case timestamp >= from*1e6:
+		return "microseconds"
+	}
+	return ""
 }
 
 // jsonLine returns the next line that is not blank.

@@ -150,7 +150,7 @@ func TestPutBack_keepsTheTrueTime(t *testing.T) {
 	}
 	sent := time.Now()
 	isSet.Store(true)
-	awaitText(t, "consume "+truetime.Topic, `"`)
+	awaitText(t, "consume "+truetime.Topic, `"spans"`)
 	card := imageOf(t, dead)
 	wantPutBack(t, card, putback.Counts{Records: 1, Held: 1})
 

@@ -97,6 +97,7 @@ type entrance struct {
 	use      purpose
 	listener *Listener
 	dialed   bool
+	isHTTP   bool
 }
 
 // enter admits a tracked connection after its handshake, or closes the connection.

@@ -22,6 +22,9 @@ func (tr *Trust) LoadKeys(cfg config.Config) (*secure.Keys, error) {
 	if keys != nil {
 		keys.Under(&tr.guard)
 	}
+	if keys != nil && tr.Narrow != nil {
+		keys.NarrowFor(tr.narrowing())
+	}
 	return keys, err
 }
 
@@ -100,7 +103,7 @@ func (tr *Trust) SecureClient(ctx context.Context, first [4]byte, nc net.Conn) (
 // SecureHTTP is Secure for the HTTP port. That port accepts plain connections and those without a certificate, because
 // health checks come by them. Every other request has to pass CheckCertificate or CheckMetrics.
 func (tr *Trust) SecureHTTP(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
-	return tr.acceptClient(ctx, first, nc, tr.keys.Load(), entrance{use: forAnything})
+	return tr.acceptClient(ctx, first, nc, tr.keys.Load(), entrance{use: forAnything, isHTTP: true})
 }
 
 // acceptClient runs the TLS handshake if the client begins one and keys is not nil, and then admits the connection.
@@ -113,7 +116,11 @@ func (tr *Trust) acceptClient(
 	}
 	// A refusal within the handshake reaches the client as an alert, which names the cause.
 	needsCertificate := tr.rules().demand(by.use, by.listener.options()).Certificate
-	secured, err := keys.AcceptClient(ctx, nc, needsCertificate)
+	accept := keys.AcceptClient
+	if by.isHTTP {
+		accept = keys.AcceptBrowser
+	}
+	secured, err := accept(ctx, nc, needsCertificate)
 	if err != nil {
 		return nil, err
 	}

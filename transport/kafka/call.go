@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/access/requester"
 	"edged/rights"
 )
 
@@ -179,7 +180,7 @@ func (q *call) context(ms int32) (context.Context, context.CancelFunc) {
 	if ms > 0 {
 		d = min(time.Duration(ms)*time.Millisecond, MaxTimeout)
 	}
-	return context.WithTimeout(q.conn.ctx, d)
+	return context.WithTimeout(requester.With(q.conn.ctx, q.conn.Who, q.conn.s.cfg.Desk.Policy()), d)
 }
 
 // reserve waits for the memory of the response, and holds it until the response is written. Call it once: requests that

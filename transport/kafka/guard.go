@@ -271,7 +271,9 @@ func (g guard) LogDir() (LogDir, error) {
 	if err := g.c.onCluster(rights.Describe); err != nil {
 		return LogDir{Total: -1, Free: -1}, err
 	}
-	return g.b.LogDir()
+	dir, err := g.b.LogDir()
+	dir.Replicas = slices.DeleteFunc(dir.Replicas, func(r ReplicaSize) bool { return !g.c.sees(rights.Topic, r.Topic) })
+	return dir, err
 }
 
 // groupGuard is guard for consumer groups.

@@ -4,6 +4,8 @@ package mqtt
 const (
 	// OriginHeader is on each record that came by MQTT.
 	OriginHeader = "mqtt"
+	// ReachHeader says for which topics a discovery message speaks, if its sender may not describe all devices.
+	ReachHeader = "mqtt.reach"
 	// OldHeader marks a copy of an earlier message. MQTT subscribers and bridges do not get it.
 	OldHeader = "mqtt.old"
 	// OldForBridges is the value of OldHeader with which bridges do get the message, without its retain flag.

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"edged/charset"
 	"edged/login"
 	"edged/record"
 	"edged/rights"
@@ -42,7 +43,7 @@ type entry struct {
 // ParseUsers reads a file that mosquitto_passwd has written. Of two lines with the same name the last counts.
 func ParseUsers(file []byte) (Users, error) {
 	out := Users{}
-	for i, line := range strings.Split(string(file), "\n") {
+	for i, line := range charset.Lines(string(file)) {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue

@@ -106,8 +106,9 @@ func (s serverConfigs) server(nc net.Conn, cert bool) *tls.Conn {
 
 // configure builds the TLS configurations once, so that sessions can be resumed.
 func (k *Keys) configure() {
-	k.nodePort = k.serverConfigs(slices.Concat(k.own, k.served))
-	k.clientPort = k.serverConfigs(slices.Concat(k.served, k.own))
+	k.nodePort = k.serverConfigs(chooseAmong(slices.Concat(k.own, k.served)))
+	k.clientPort = k.serverConfigs(chooseAmong(slices.Concat(k.served, k.own)))
+	k.browserPort = k.serverConfigs(k.chooseForBrowser)
 	k.client = &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: k.own, ClientSessionCache: tls.NewLRUClientSessionCache(sessionCacheSize),
 		InsecureSkipVerify: true, // VerifyConnection checks everything but the name; see doc.go
@@ -117,13 +118,18 @@ func (k *Keys) configure() {
 	}
 }
 
-// serverConfigs returns the settings of a port that shows one of certs, preferably the first.
-func (k *Keys) serverConfigs(certs []tls.Certificate) serverConfigs {
+// chooseAmong shows one of certs, preferably the first.
+func chooseAmong(certs []tls.Certificate) func(*tls.ClientHelloInfo) *tls.Certificate {
+	return func(hello *tls.ClientHelloInfo) *tls.Certificate { return choose(hello.ServerName, certs) }
+}
+
+// serverConfigs returns the settings of a port that shows the result of certificateFor.
+func (k *Keys) serverConfigs(certificateFor func(*tls.ClientHelloInfo) *tls.Certificate) serverConfigs {
 	optional := &tls.Config{
 		MinVersion: max(k.opts.MinVersion, tls.VersionTLS12), CipherSuites: safeCiphers,
 		ClientAuth: tls.RequestClientCert, ClientCAs: k.clientRoots,
 		GetCertificate: func(h *tls.ClientHelloInfo) (*tls.Certificate, error) {
-			return choose(h.ServerName, certs), nil
+			return certificateFor(h), nil
 		},
 		VerifyConnection: k.verifyClient,
 	}

@@ -58,10 +58,11 @@ type Keys struct {
 	certs       []keyfile.Cert    // all that was read
 	opts        Options
 	now         func() time.Time
-	guard       *Guard // nil: nothing is revoked
+	guard       *Guard    // nil: nothing is revoked
+	narrow      Narrowing // nil: browsers get the own certificate
 
-	nodePort, clientPort serverConfigs
-	client               *tls.Config
+	nodePort, clientPort, browserPort serverConfigs
+	client                            *tls.Config
 }
 
 // Load reads the files. now gives the time at which certificates must be valid; the zero time skips that check. nil

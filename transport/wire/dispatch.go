@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"edged/internal/access/requester"
 	"edged/internal/base/late"
 	"edged/record"
 )
@@ -140,7 +141,7 @@ func (q *request) startUnary(r *row, req Message, serve func(context.Context) (M
 		}
 		ctx, cancel := context.WithTimeout(q.c.ctx, timeout(ms))
 		defer cancel()
-		resp, err := serve(ctx)
+		resp, err := serve(requester.With(ctx, *q.c.who.Load(), q.c.s.cfg.Desk.Policy()))
 		q.answer(err, resp)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"edged/internal/access/ledger"
 	"edged/internal/base/keyfile"
@@ -17,7 +18,7 @@ type Revocation struct {
 	Sum   ledger.Sum
 }
 
-// OfCluster describes what only the metadata has: the certificates of clients, and revocations. It keeps no dates.
+// OfCluster describes what only the metadata has: the certificates of clients, and revocations.
 func OfCluster(known []ledger.Certificate, revoked []Revocation) (all []Entry) {
 	shown := make([]bool, len(revoked))
 	for _, k := range known {
@@ -25,6 +26,10 @@ func OfCluster(known []ledger.Certificate, revoked []Revocation) (all []Entry) {
 			continue
 		}
 		e := Entry{Kind: "client", Name: k.Name, Fingerprint: fmt.Sprintf("%x", k.Sum), State: Known}
+		if k.Until != 0 {
+			e.ValidUntil = time.Unix(k.Until, 0).UTC()
+			e.Warning = clientWarning(e.ValidUntil.Sub(time.Unix(k.From, 0)))
+		}
 		if i := slices.IndexFunc(revoked, func(r Revocation) bool {
 			return r.Name == "" && r.Sum == k.Sum || r.Name != "" && r.Name == k.Name && r.Until == math.MaxInt64 && !k.Allowed
 		}); i >= 0 {

@@ -23,6 +23,8 @@ func Entry(cert *x509.Certificate, node record.NodeID) Certificate {
 	entry := Certificate{Node: node}
 	if entry.isClient() {
 		entry.Sum = certificateSum(cert)
+		entry.From = max(cert.NotBefore.Unix(), 0)
+		entry.Until = max(cert.NotAfter.Unix(), 0)
 	} else {
 		entry.Sum = publicKeySum(cert)
 	}
@@ -30,6 +32,15 @@ func Entry(cert *x509.Certificate, node record.NodeID) Certificate {
 		entry.Name = name
 	}
 	return entry
+}
+
+// WithoutDates returns entries as releases before 0.6 store them.
+func WithoutDates(entries []Certificate) []Certificate {
+	entries = slices.Clone(entries)
+	for i := range entries {
+		entries[i].From, entries[i].Until = 0, 0
+	}
+	return entries
 }
 
 // certificateSum returns the Sum by which a client's certificate is known.

@@ -89,6 +89,9 @@ func (c *Certificate) merge(report Certificate, isMember func(record.NodeID) boo
 	if c.Name == "" {
 		c.Name = report.Name
 	}
+	if c.Until == 0 {
+		c.From, c.Until = report.From, report.Until
+	}
 	if c.Card == noNode {
 		c.Card = report.Card
 	}

@@ -110,6 +110,8 @@ type Node struct {
 	Ports []Port        `json:"ports"`
 	// Paired is true if the node's certificate comes from pairing, whose authority a request can replace.
 	Paired bool `json:"paired"`
+	// PublicAddress is an address of the machine that the internet routes to, or empty.
+	PublicAddress string `json:"public_address,omitempty"`
 	// OpenCodes counts the node's pairing codes with which a device can still join.
 	OpenCodes int32 `json:"open_codes"`
 }

@@ -12,17 +12,15 @@ import (
 // clientSetup is what an owner must know of this node to configure its clients.
 type clientSetup struct {
 	served *x509.Certificate // is the certificate that clients get, or nil.
-	// authorityDir is the directory of pairing. It is empty if the owner has made the certificates.
-	authorityDir string
+	// isPaired is false if the owner has made the certificates.
+	isPaired bool
 }
 
 func (s *Service) clientSetup() (setup clientSetup) {
 	if keys := s.Trust.Keys(); keys != nil {
 		setup.served = cmp.Or(keys.Served(), keys.Own())
 	}
-	if s.paired() {
-		setup.authorityDir = s.dir().Path
-	}
+	setup.isPaired = s.paired()
 	return setup
 }
 
@@ -34,8 +32,8 @@ func (c clientSetup) advice(before, level metadata.Requirement) (lines []string)
 	if level < before {
 		lines = append(lines, "Clients no longer need a certificate; `edgectl cert require cert` is the way back.")
 	}
-	if level == metadata.RequireCertificate && c.authorityDir != "" {
-		lines = append(lines, "To make a client's certificate: edgectl cert --dir "+c.authorityDir+" --client NAME")
+	if level == metadata.RequireCertificate && c.isPaired {
+		lines = append(lines, "To make a client's certificate: sudo edgectl cert --client NAME")
 	}
 	// Without TLS any name worked, also the one that a router gives the machine. Clients report only "a TLS error".
 	if names := c.dialableNames(); len(names) > 0 {

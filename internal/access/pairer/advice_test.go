@@ -12,14 +12,14 @@ import (
 func TestAdvice_saysWhatClientsNeed(t *testing.T) {
 	const (
 		dial    = "Clients must dial each node by a name in its certificate. This node has: pi1, pi1.local, 192.0.2.1"
-		issue   = "To make a client's certificate: edgectl cert --dir /data/pairing --client NAME"
+		issue   = "To make a client's certificate: sudo edgectl cert --client NAME"
 		lowered = "Clients no longer need a certificate; `edgectl cert require cert` is the way back."
 	)
 	served := &x509.Certificate{
 		DNSNames:    []string{"pi1", "localhost", "pi1.local"},
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv4(192, 0, 2, 1)},
 	}
-	paired := clientSetup{served: served, authorityDir: "/data/pairing"}
+	paired := clientSetup{served: served, isPaired: true}
 	for _, c := range []struct {
 		setup         clientSetup
 		before, level metadata.Requirement

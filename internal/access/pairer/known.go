@@ -51,7 +51,9 @@ func (s *Service) pending() *ledger.Ledger {
 // Saw notes a valid certificate that the other side of a connection has shown. It does not block.
 func (s *Service) Saw(c *x509.Certificate) {
 	sum := ledger.Entry(c, 0).Sum
-	if _, ok := s.ledger().Find(sum); ok || ledger.IsNodeCertificate(c) || s.Initial.IsWitness() {
+	known, isKnown := s.ledger().Find(sum)
+	isComplete := isKnown && (known.Until != 0 || !s.storesDates())
+	if isComplete || ledger.IsNodeCertificate(c) || s.Initial.IsWitness() {
 		return
 	}
 	s.known.mu.Lock()
@@ -68,8 +70,14 @@ func (s *Service) lacks(l *ledger.Ledger, c ledger.Certificate) bool {
 	if !ok {
 		return c.Node != 0 || !l.Full()
 	}
-	return k.Card == 0 && c.Card != 0 || s.member(c.Node) && !s.member(k.Node)
+	lacksCard := k.Card == 0 && c.Card != 0
+	lacksNode := s.member(c.Node) && !s.member(k.Node)
+	lacksDates := k.Until == 0 && c.Until != 0 && s.storesDates()
+	return lacksCard || lacksNode || lacksDates
 }
+
+// storesDates reports whether all nodes read a ledger that says when certificates expire.
+func (s *Service) storesDates() bool { return s.View.Picture().Enabled(record.CertificateDates) }
 
 // remember applies a change to the pending certificates. Those of an earlier generation are dropped.
 func (s *Service) remember(c ledger.Change) {
@@ -230,6 +238,9 @@ func (s *Service) record(ctx context.Context) error {
 
 // change proposes a change of the ledger, and waits until this node has what it adds.
 func (s *Service) change(ctx context.Context, c ledger.Change) error {
+	if !s.storesDates() { // The dates would finish the upgrade. They follow when the client next connects.
+		c.Add = ledger.WithoutDates(c.Add)
+	}
 	if _, err := s.Propose(ctx, (*metadata.ChangeLedger)(&c)); err != nil {
 		return err
 	}

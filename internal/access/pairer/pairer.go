@@ -5,6 +5,8 @@
 //	require.go sets what all nodes require of clients
 //	survey.go  judges and words what the nodes say about such a requirement
 //	keys.go    keeps the files of the authority, and passes its key to the other nodes
+//	issue.go   signs for edgectl cert
+//	browser.go makes the authority's file for browsers
 //	known.go   records the certificates in use in the ledger
 //	replace.go replaces the authority
 //	plan.go    decides whether to replace it, and says what that would do
@@ -156,11 +158,16 @@ func (s *Service) ServeCall(ctx context.Context, nc net.Conn) {
 			r, err = s.joinByCode(ctx, *c.Join)
 		case c.Require != nil:
 			r, err = s.require(ctx, *c.Require)
+		case c.Issue != nil:
+			r, err = s.issue(ctx, *c.Issue)
 		case c.Issued != nil:
 			err = s.allow(ctx, pairing.AllowRequest{Cert: c.Issued, New: true}, s.View.Self())
 		}
 		if err != nil {
 			r.Refusal, r.Unreachable = events.InLine(err), errors.Is(err, pairing.ErrNoAnswer)
+		}
+		if len(r.Authority) > 0 {
+			r.ForBrowsers, _ = s.ForBrowsers() // A node without the authority's key has no such file.
 		}
 		cfg := s.Settings()
 		r.State = pairing.State{Node: s.View.Self(), Name: cfg.NodeName, Cluster: cfg.Cluster, Text: s.Membership(), CA: cfg.TLSCA}

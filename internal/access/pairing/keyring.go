@@ -164,6 +164,12 @@ func (k *Keyring) Outdated(c *x509.Certificate) bool {
 	return slices.ContainsFunc(k.chain[:k.serving], func(ca *x509.Certificate) bool { return c.CheckSignatureFrom(ca) == nil })
 }
 
+// signing returns the authorities that may sign for nodes and whose keys are here, the oldest first.
+func (k *Keyring) signing() []*x509.Certificate {
+	lacksKey := func(ca *x509.Certificate) bool { return k.keyOf(ca).pem == nil }
+	return slices.DeleteFunc(slices.Clone(k.chain[k.serving:]), lacksKey)
+}
+
 // Subject is the node that a certificate is for.
 type Subject struct {
 	Name    string
@@ -193,7 +199,7 @@ func (k *Keyring) Sign(s Subject, public any) ([]byte, error) {
 	if !k.CanSign() {
 		return nil, ErrNoKey
 	}
-	held := slices.DeleteFunc(slices.Clone(k.chain[k.serving:]), func(ca *x509.Certificate) bool { return k.keyOf(ca).pem == nil })
+	held := k.signing()
 	c := s.template(held[0])
 	der, err := x509.MarshalPKIXPublicKey(public)
 	if err != nil {

@@ -19,6 +19,8 @@ type Call struct {
 	Join    *JoinCall
 	Require *RequireCall
 	Issued  []byte // a certificate that edgectl cert has made in the pairing directory, in DER
+	// Issue asks for a certificate of the cluster's authority.
+	Issue *secure.Request
 }
 
 // PairCall asks a member for a code.
@@ -57,6 +59,10 @@ type Reply struct {
 
 	Warnings  []string // say whom a call with Ask would cut off.
 	Authority []byte   // is the ca.crt that clients need for a requirement.
+	// ForBrowsers is Authority with name constraints.
+	ForBrowsers []byte
+	// Made is the result of Issue. It is nil if the node is not paired.
+	Made *secure.Pair
 
 	Holds string // of a JoinCall without SetAside that did nothing: what the node holds
 	Aside string // of a JoinCall: where the old data goes

@@ -44,6 +44,10 @@ func (p Policy) Guard(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
+		if strings.Contains(r.Header.Get("Accept"), "text/html") { // A person reads the answer.
+			http.Error(w, refusal.Text, refusal.Status)
+			return
+		}
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.WriteHeader(refusal.Status)
@@ -67,7 +71,8 @@ func (p Policy) CheckWebSocket(r *http.Request) *Refusal {
 func (p Policy) check(r *http.Request, ownPage bool) *Refusal {
 	if host := hostOf(r.Host); !p.knows(host) {
 		return &Refusal{http.StatusMisdirectedRequest, fmt.Sprintf("this node is not known as %.80q; use its address or node-name. "+
-			"If this is its name in DNS or that of a proxy, add https://%.80[1]s to http-origin", host)}
+			"If this is its name in DNS, in a VPN or at a proxy, add https://%.80[1]s to http-origin: "+
+			"write http-origin = [\"https://%.80[1]s\"] into /etc/edged/edged.toml, and restart the node", host)}
 	}
 	if origin := r.Header.Get("Origin"); !ownPage && !slices.Contains(p.Origins, origin) {
 		return &Refusal{http.StatusForbidden, fmt.Sprintf("pages of %.80q may not write here; to allow it, add that address to http-origin", origin)}

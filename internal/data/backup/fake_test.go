@@ -59,7 +59,7 @@ func newFake(t testing.TB) *fake {
 
 func (f *fake) apply(c metadata.Command) {
 	f.t.Helper()
-	data, err := metadata.Encode(c)
+	data, err := f.meta.Picture().Encode(c)
 	ok(f.t, err)
 	err, _ = f.meta.Apply(1, data).(error)
 	ok(f.t, err)

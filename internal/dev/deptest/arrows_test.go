@@ -12,6 +12,7 @@ import (
 var arrows = []arrow{
 	{pkg: "record", why: "it is the leaf that everyone imports, so an import here is a cycle sooner or later"},
 	{pkg: "rights", why: "it is the one place that decides, and pure"},
+	{pkg: "internal/access/requester", may: []string{"rights"}, why: "it only carries a user from a port to a proposal"},
 	{pkg: "internal/access/permit", may: []string{"login", "rights", "record"}, why: "it refuses records, whatever protocol brings them"},
 	{pkg: "login", may: []string{"internal/audit", "internal/fair", "rights", "record"}, why: "it knows users and passwords, whatever protocol brings them"},
 	{pkg: "charset", why: "it knows bytes and characters, whoever reads them"},
@@ -56,7 +57,7 @@ var arrows = []arrow{
 		why: "it answers clients and asks the node through a small interface; it neither starts nor stops anything"},
 	{pkg: "node/trust",
 		may: []string{
-			"internal/access/certs", "internal/access/ledger", "internal/listener", "internal/progress", "rights",
+			"internal/access/certs", "internal/access/ledger", "internal/access/pairing", "internal/listener", "internal/progress", "rights",
 			"login", "node/cluster", "node/board", "node/config", "gossip", "metadata", "storage", "transport",
 			"transport/peer", "transport/secure", "transport/wire", "record",
 		},
@@ -67,7 +68,7 @@ var arrows = []arrow{
 	{pkg: "site", may: []string{"internal/cluster/judge", "client", "transport/wire", "record", "units"},
 		why: "it asks the cluster as any client does"},
 	{pkg: "web", may: []string{"internal/history/opentsdb", "internal/history/series", "internal/history/summary", "internal/history/devices", "internal/access/permit", "internal/logs", "internal/history/fields", "internal/history/sheet", "internal/history/keys", "internal/progress", "internal/fair", "rights", "login", "anywhere", "client", "recordjson", "site", "transport/wire", "record"}, why: "it stands on what any node can do, and knows no node"},
-	{pkg: "mqtt", may: []string{"internal/access/permit", "internal/mqtt/mqttmsg", "internal/mqtt/mqttstate", "internal/mqtt/mqttsession", "internal/logs", "internal/bridge", "internal/listener", "internal/progress", "internal/fair", "rights", "login", "anywhere", "client", "transport", "transport/mqtt", "transport/wire", "record"}, tests: []string{"node", "node/config"}, why: "it stands on what any node can do, and knows no node"},
+	{pkg: "mqtt", may: []string{"internal/history/discovery", "internal/access/permit", "internal/mqtt/mqttmsg", "internal/mqtt/mqttstate", "internal/mqtt/mqttsession", "internal/logs", "internal/bridge", "internal/listener", "internal/progress", "internal/fair", "rights", "login", "anywhere", "client", "transport", "transport/mqtt", "transport/wire", "record"}, tests: []string{"node", "node/config"}, why: "it stands on what any node can do, and knows no node"},
 	{pkg: "anywhere", may: []string{"internal/logs", "internal/progress", "client", "transport/wire", "record"}, why: "it is a client of the cluster like any other, made by a node for itself"},
 	{pkg: "upstream", may: []string{"internal/progress", "record"}, why: "it reads from any source of batches and writes to any Kafka cluster"},
 	{pkg: "node",
@@ -169,11 +170,12 @@ var arrows = []arrow{
 		tests: []string{"node", "node/config"}, why: "it reads logs as any client does, for the node and for edgectl"},
 	{pkg: "internal/history/devices",
 		may: []string{
+			"rights",
 			"internal/history/choices", "internal/history/fields", "internal/history/keys", "internal/progress",
 			"internal/history/discovery", "client", "transport/mqtt", "transport/wire", "record",
 		},
 		why: "it reads the logs as any client does"},
-	{pkg: "internal/history/discovery", why: "it only parses"},
+	{pkg: "internal/history/discovery", may: []string{"transport/mqtt"}, why: "it only parses"},
 	{pkg: "internal/mqtt/retained", may: []string{"record"}, why: "it joins the MQTT server and package devices"},
 	{pkg: "internal/history/summary", may: []string{"internal/history/fields", "internal/history/keys", "internal/logs",
 		"internal/progress", "anywhere", "client", "transport/mqtt", "transport/wire", "record"},
@@ -264,7 +266,7 @@ var arrows = []arrow{
 var shared = []string{
 	"internal/base/*", "internal/admin", "internal/env", "internal/data/keep", "internal/data/stranded",
 	"internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/mqtt/route", "internal/rpc",
-	"internal/history/truetime", "internal/access/lock", "internal/mqtt/retained",
+	"internal/history/truetime", "internal/access/lock", "internal/mqtt/retained", "internal/access/requester",
 }
 
 // libraries says which packages may import a library, and why no others. Tests may use

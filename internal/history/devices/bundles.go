@@ -11,6 +11,7 @@ import (
 // placement is a stream with what the conventions and the discovery messages say about it.
 type placement struct {
 	*stream
+	audience audience
 	id       string // by the conventions
 	guessed  bool   // see owner
 	isSensor bool   // the id names one of the sensors of the key
@@ -34,26 +35,36 @@ type bundle struct {
 	members []*placement
 }
 
+// presenceIDs has for each audience the ids that have an availability topic.
+type presenceIDs map[audience]map[string]bool
+
+func (p presenceIDs) add(readers audience, presence *stream) {
+	if p[readers] == nil {
+		p[readers] = map[string]bool{}
+	}
+	id, _ := owner(presence, nil)
+	p[readers][id] = true
+}
+
 // members returns the streams that belong to devices, in the order of their keys.
-func (t *table) members() (all []*placement, hasPresence map[string]bool) {
+func (t *table) members() (all []*placement, hasPresence presenceIDs) {
 	x := t.catalog.index()
-	hasPresence = map[string]bool{}
+	hasPresence = presenceIDs{}
 	sensors := map[string]int{}
 	for _, s := range t.Streams {
 		if s.isPresence() {
-			id, _ := owner(s, nil)
-			hasPresence[id] = true
+			hasPresence.add(x.audiences.of(s.Key), s)
 		} else if s.Sensor != "" {
 			sensors[s.Key]++
 		}
 	}
 	for key := range x.users { // Then the first message of an announced topic changes no id.
-		id, _ := owner(&stream{Key: key, Role: online}, nil)
-		hasPresence[id] = true
+		hasPresence.add(x.audiences.of(key), &stream{Key: key, Role: online})
 	}
 	for _, key := range slices.Sorted(maps.Keys(t.Streams)) {
 		m := &placement{stream: t.Streams[key]}
-		m.id, m.guessed = owner(m.stream, hasPresence)
+		m.audience = x.audiences.of(m.Key)
+		m.id, m.guessed = owner(m.stream, hasPresence[m.audience])
 		m.isSensor = m.Sensor != "" && (sensors[m.Key] > 1 || isRadio(m.Key))
 		if m.isSensor {
 			m.id = m.Key + "/" + m.Sensor
@@ -89,21 +100,24 @@ func (t *table) passedBy(s *stream) bool {
 // conventions, if those all belong to one device.
 func (t *table) bundles() (all []*bundle) {
 	members, hasPresence := t.members()
-	neighbours := map[string][]*announced{} // by the id of the conventions; nil stands for an unannounced gateway
+	neighbours := map[heardBy][]*announced{} // by the id of the conventions; nil stands for an unannounced gateway
 	for _, m := range members {
+		id := heardBy{m.audience, m.id}
 		for _, d := range m.devices {
-			neighbours[m.id] = appendNew(neighbours[m.id], d)
+			neighbours[id] = appendNew(neighbours[id], d)
 		}
 		if m.isShared && len(m.devices) == 0 {
-			neighbours[m.id] = appendNew(neighbours[m.id], nil)
+			neighbours[id] = appendNew(neighbours[id], nil)
 		}
 	}
 	type bundleKey struct {
-		device *announced
-		id     string
+		audience audience
+		device   *announced
+		id       string
 	}
 	byKey := map[bundleKey]*bundle{}
 	join := func(key bundleKey, m *placement) {
+		key.audience = m.audience
 		if byKey[key] == nil {
 			byKey[key] = &bundle{device: key.device}
 			all = append(all, byKey[key])
@@ -118,9 +132,10 @@ func (t *table) bundles() (all []*bundle) {
 			continue
 		}
 		var adopter *announced
-		if near := neighbours[m.id]; len(near) == 1 && near[0] != nil {
+		near := neighbours[heardBy{m.audience, m.id}]
+		if len(near) == 1 && near[0] != nil && near[0].reach.Covers(m.Key) {
 			adopter = near[0]
-		} else if !m.isShared && !m.isSensor && (m.guessed || !hasPresence[m.id]) {
+		} else if !m.isShared && !m.isSensor && (m.guessed || !hasPresence[m.audience][m.id]) {
 			adopter = t.catalog.index().rootedAbove(m.Key)
 		}
 		if adopter != nil {

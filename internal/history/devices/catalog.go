@@ -26,6 +26,9 @@ func (a *announcement) cost(topic string) int64 {
 	for _, id := range a.Device.IDs {
 		n += 2 * len(id)
 	}
+	for _, filter := range a.Reach.Filters {
+		n += 2 * len(filter)
+	}
 	for _, e := range a.Entities {
 		n += entityCost + len(e.Topic) + len(e.Field) + len(e.Name) + len(e.Unit) + len(e.Class) + len(e.StateClass)
 		n += len(e.On) + len(e.Off) + len(e.Platform) + len(e.Mode)
@@ -49,6 +52,7 @@ type catalog struct {
 	bytes, maxBytes int64
 	revision        int64 // counts the changes
 	refusals        int64 // counts the messages that had no room, or only for a part
+	audiences       *audiences
 	cached          *index
 }
 
@@ -56,8 +60,8 @@ func newCatalog(maxBytes int64) *catalog {
 	return &catalog{messages: map[string]*announcement{}, rules: map[string]*availabilityRule{}, maxBytes: maxBytes}
 }
 
-// take reads a message of a discovery topic, unless the catalog has a newer message.
-func (c *catalog) take(topic string, payload []byte, stamp, now int64, retained bool) {
+// take reads a message of a discovery topic, unless the catalog has a newer message. reach is the header of that name.
+func (c *catalog) take(topic string, payload []byte, reach string, stamp, now int64, retained bool) {
 	next := &announcement{Stamp: stamp}
 	was := c.messages[topic]
 	if was != nil {
@@ -71,7 +75,7 @@ func (c *catalog) take(topic string, payload []byte, stamp, now int64, retained 
 	} else if retained {
 		next.Retained = stamp
 	}
-	next.Message = discovery.Parse(topic, payload)
+	next.Message = discovery.Parse(topic, payload).Within(discovery.ParseReach(reach))
 	if next.Truncated {
 		c.refusals++
 	}
@@ -141,9 +145,16 @@ func (c *catalog) account(topic string, a *announcement, sign int) {
 	}
 }
 
+func (c *catalog) setAudiences(all *audiences) {
+	if all != c.audiences {
+		c.audiences = all
+		c.cached = nil
+	}
+}
+
 func (c *catalog) index() *index {
 	if c.cached == nil {
-		c.cached = newIndex(c.messages)
+		c.cached = newIndex(c.messages, c.audiences)
 	}
 	return c.cached
 }

@@ -103,6 +103,11 @@ func (l *Listing) Restrict(mayRead func(topic, key string) bool) {
 		}
 	}
 	l.Devices = shown
+	named := make([]*Device, len(shown)) // The client may be in several audiences.
+	for i := range shown {
+		named[i] = &shown[i]
+	}
+	addIDsToEqualNames(named)
 }
 
 // maxNamed bounds the names in a headline.

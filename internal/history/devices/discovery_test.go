@@ -207,7 +207,7 @@ func TestCatalog_holdsALargeSiteAndIsBounded(t *testing.T) {
 		t.Errorf("%d messages take %d bytes", len(c.messages), c.bytes)
 	}
 	announce(1500, 4000)
-	s.catalog.take("a/sensor/b/config", []byte(`{"stat_t":"`+strings.Repeat("a", 250)+`"}`), s.now, s.now, true)
+	s.catalog.take("a/sensor/b/config", []byte(`{"stat_t":"`+strings.Repeat("a", 250)+`"}`), "", s.now, s.now, true)
 	if c := s.catalog; c.bytes > c.maxBytes || c.refusals == 0 || c.messages["a/sensor/b/config"] == nil {
 		t.Errorf("%d messages take %d bytes, after %d refusals", len(c.messages), c.bytes, c.refusals)
 	}
@@ -228,7 +228,7 @@ func TestUpgrade_keepsTheNamesOfRelease04(t *testing.T) {
 	if got := s.cards(); got != "Oven: Heat=1" || len(saved.Tables["1"].Streams) > 0 {
 		t.Errorf("the cards are %q", got)
 	}
-	s.catalog.take("h/sensor/a/config", []byte(`{"stat_t":"a","unit_of_meas":"K"}`), 1, s.now, true)
+	s.catalog.take("h/sensor/a/config", []byte(`{"stat_t":"a","unit_of_meas":"K"}`), "", 1, s.now, true)
 	if got := s.cards(); got != "a: a=1 K" {
 		t.Errorf("with the retained message the cards are %q", got)
 	}

@@ -122,18 +122,33 @@ func (d Device) mergedChoices(choicesOf func(id string) choices.Device) choices.
 	return merged
 }
 
-// tellApart adds the id to each name that several devices have, unless the owner has chosen the name.
+// tellApart adds the id to each name that several devices of one audience have.
 func tellApart(all map[string]*group) {
-	count := map[string]int{}
+	byAudience := map[audience][]*Device{}
 	for _, g := range all {
-		count[g.Name]++
+		readers := g.members[0].audience
+		byAudience[readers] = append(byAudience[readers], &g.Device)
 	}
-	for id, g := range all {
-		if count[g.Name] > 1 && g.Choices.Name == "" && g.Name != nameOfID(id) {
-			g.Name += " (" + nameOfID(id) + ")"
+	for _, devices := range byAudience {
+		addIDsToEqualNames(devices)
+	}
+}
+
+// addIDsToEqualNames leaves a name alone that the owner has chosen.
+func addIDsToEqualNames(devices []*Device) {
+	count := map[heardIn]int{}
+	for _, d := range devices {
+		count[heardIn{d.Topic, d.Name}]++
+	}
+	for _, d := range devices {
+		if count[heardIn{d.Topic, d.Name}] > 1 && d.Choices.Name == "" && d.Name != nameOfID(d.ID) {
+			d.Name += " (" + nameOfID(d.ID) + ")"
 		}
 	}
 }
+
+// heardIn is a name among the devices of one log topic.
+type heardIn struct{ log, name string }
 
 // nameOfID returns the name of a device that neither its owner nor a discovery message has named.
 func nameOfID(id string) string {

@@ -15,6 +15,9 @@ type announced struct {
 	id              string // its smallest identifier; empty if its entities name no device
 	name, area, via string
 	topics          []string // its state topics
+	scope           *scope
+	// reach has the filters of all its messages.
+	reach discovery.Reach
 	// hasOwnAvailability is true if one of its availability topics is not shared.
 	hasOwnAvailability bool
 }
@@ -36,34 +39,81 @@ type index struct {
 	users   map[string][]*announced
 	senders map[string]*announced
 	// roots has the beginnings of state topics that end in an identifier of their device, such as solar/SERIAL.
-	roots map[string]*announced
+	roots     map[heardBy]*announced
+	audiences *audiences
 }
 
-func newIndex(messages map[string]*announcement) *index {
+// heardBy is a name among the topics of one audience.
+type heardBy struct {
+	audience audience
+	name     string
+}
+
+// scope holds the devices of one sender and one audience. An identifier means nothing beyond its scope.
+type scope struct {
+	same       links
+	identified map[string]*announced // by the smallest identifier
+	anonymous  map[string]*announced // by state topic
+}
+
+// scopes has the scopes by audience and sender.
+type scopes map[heardBy]*scope
+
+func (all scopes) of(m *announcement, readers audience) *scope {
+	key := heardBy{readers, m.Reach.Sender}
+	if all[key] == nil {
+		all[key] = &scope{same: links{}, identified: map[string]*announced{}, anonymous: map[string]*announced{}}
+	}
+	return all[key]
+}
+
+// device finds or adds the device of a message. topic is the state topic of one of its entities.
+func (s *scope) device(m *announcement, topic string) *announced {
+	var d *announced
+	if len(m.Device.IDs) == 0 {
+		d = describe(s.anonymous, topic, m.Device)
+	} else {
+		id := s.same.smallest(m.Device.IDs[0])
+		d = describe(s.identified, id, m.Device)
+		d.id = id
+	}
+	d.scope = s
+	d.reach.Sender = m.Reach.Sender
+	for _, filter := range m.Reach.Filters {
+		d.reach.Filters = appendNew(d.reach.Filters, filter)
+	}
+	return d
+}
+
+// gateway returns the device that a device names as its gateway, or nil.
+func (d *announced) gateway() *announced { return d.scope.identified[d.scope.same.smallest(d.via)] }
+
+func newIndex(messages map[string]*announcement, audiences *audiences) *index {
 	x := &index{
 		byTopic: map[string][]entity{}, wildcard: map[string][]entity{}, users: map[string][]*announced{},
-		senders: map[string]*announced{}, roots: map[string]*announced{},
+		senders: map[string]*announced{}, roots: map[heardBy]*announced{}, audiences: audiences,
 	}
-	same := linkIdentifiers(messages)
-	identified, anonymous := map[string]*announced{}, map[string]*announced{}
+	all := scopes{}
+	for topic, m := range messages {
+		if len(m.Entities) == 0 {
+			all.of(m, audiences.of(topic)).same.link(m.Device.IDs)
+		}
+		for _, e := range m.Entities {
+			all.of(m, audiences.of(e.Topic)).same.link(m.Device.IDs)
+		}
+	}
 	for _, topic := range slices.Sorted(maps.Keys(messages)) {
 		m := messages[topic]
-		var d *announced
-		if len(m.Device.IDs) > 0 {
-			id := same.smallest(m.Device.IDs[0])
-			d = describe(identified, id, m.Device)
-			d.id = id
+		if len(m.Entities) == 0 { // The message may still name its device.
+			all.of(m, audiences.of(topic)).device(m, topic)
 		}
 		for i := range m.Entities {
-			e := entity{&m.Entities[i], d}
-			if d == nil {
-				e.device = describe(anonymous, e.Topic, m.Device)
-			}
-			x.add(e, m.Device.IDs)
+			e := &m.Entities[i]
+			x.add(entity{e, all.of(m, audiences.of(e.Topic)).device(m, e.Topic)}, m.Device.IDs)
 		}
 	}
 	for topic, users := range x.users {
-		sender := x.findSender(topic, func(d *announced) *announced { return identified[same.smallest(d.via)] })
+		sender := x.findSender(topic)
 		x.senders[topic] = sender
 		if len(users) == 1 && sender == users[0] {
 			sender.hasOwnAvailability = true
@@ -90,18 +140,21 @@ func (x *index) add(e entity, ids []string) {
 	} else {
 		x.byTopic[e.Topic] = append(x.byTopic[e.Topic], e)
 	}
+	readers := x.audiences.of(e.Topic)
 	for _, a := range e.Availability {
-		x.users[a.Topic] = appendNew(x.users[a.Topic], e.device)
+		if x.audiences.of(a.Topic) == readers { // A topic with another audience is at most a gateway.
+			x.users[a.Topic] = appendNew(x.users[a.Topic], e.device)
+		}
 	}
 	for above, _ := cutLeaf(e.Topic); above != ""; above, _ = cutLeaf(above) {
 		if _, level := cutLeaf(above); slices.Contains(ids, level) {
-			x.roots[above] = e.device
+			x.roots[heardBy{readers, above}] = e.device
 		}
 	}
 }
 
 // findSender returns the device that an availability topic is about, or nil for a gateway that is not announced.
-func (x *index) findSender(topic string, gatewayOfUser func(*announced) *announced) *announced {
+func (x *index) findSender(topic string) *announced {
 	if showing := devicesOf(x.byTopic[topic]); len(showing) == 1 && showing[0].id != "" {
 		return showing[0]
 	}
@@ -110,7 +163,7 @@ func (x *index) findSender(topic string, gatewayOfUser func(*announced) *announc
 		return users[0]
 	}
 	for _, user := range users {
-		if gateway := gatewayOfUser(user); slices.Contains(users, gateway) {
+		if gateway := user.gateway(); slices.Contains(users, gateway) {
 			return gateway
 		}
 	}
@@ -123,7 +176,7 @@ func (x *index) entitiesOf(topic string) []entity {
 	_, leaf := cutLeaf(topic)
 	for _, last := range [...]string{leaf, "+", "#"} {
 		for _, e := range x.wildcard[last] {
-			if mqtt.Match(e.Topic, topic) {
+			if mqtt.Match(e.Topic, topic) && e.device.reach.Covers(topic) {
 				found = append(found, e)
 			}
 		}
@@ -134,7 +187,7 @@ func (x *index) entitiesOf(topic string) []entity {
 // rootedAbove returns the device below whose identifier a topic lies, or nil.
 func (x *index) rootedAbove(topic string) *announced {
 	for above := topic; above != ""; above, _ = cutLeaf(above) {
-		if d := x.roots[above]; d != nil {
+		if d := x.roots[heardBy{x.audiences.of(topic), above}]; d != nil && d.reach.Covers(topic) {
 			return d
 		}
 	}
@@ -160,16 +213,13 @@ func appendNew[T comparable](list []T, v T) []T {
 // links leads from an identifier to a smaller identifier of the same device.
 type links map[string]string
 
-func linkIdentifiers(messages map[string]*announcement) links {
-	same := links{}
-	for _, m := range messages {
-		for _, id := range m.Device.IDs {
-			if a, b := same.smallest(id), same.smallest(m.Device.IDs[0]); a != b {
-				same[max(a, b)] = min(a, b)
-			}
+// link notes that some identifiers are of one device.
+func (l links) link(ids []string) {
+	for _, id := range ids {
+		if a, b := l.smallest(id), l.smallest(ids[0]); a != b {
+			l[max(a, b)] = min(a, b)
 		}
 	}
-	return same
 }
 
 func (l links) smallest(id string) string {

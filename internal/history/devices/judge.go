@@ -53,7 +53,7 @@ func (t *table) conclude(g *group, was mark) {
 		g.Dead = true
 		g.Why = was.Device.Why
 	case gateway != nil:
-		g.Why = "its gateway went offline" // The reader may have no right to the gateway's topic.
+		g.Why = "its gateway went offline"
 	case now >= g.lateAt:
 		g.Late = true
 		g.Why = g.whyLate

@@ -68,7 +68,7 @@ func (w *Watcher) readRetainedDiscovery(ctx context.Context) {
 			return a.Retained != max(m.Time, 1)
 		},
 		Take: func(m retained.Message) {
-			c.take(m.Topic, m.Payload, max(m.Time, 1), w.cfg.Wall().UnixMilli(), true)
+			c.take(m.Topic, m.Payload, m.Reach, max(m.Time, 1), w.cfg.Wall().UnixMilli(), true)
 			if a := c.messages[m.Topic]; a != nil {
 				present[a] = true
 			} else {

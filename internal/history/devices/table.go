@@ -88,8 +88,8 @@ type table struct {
 	suspects         map[string]int64               // the deadlines of the unreported deaths of the last round
 }
 
-// add takes the next record of a partition.
-func (t *table) add(partition int, r *record.Record, now int64) {
+// add takes the next record of a partition. reach is its header of that name.
+func (t *table) add(partition int, r *record.Record, reach []byte, now int64) {
 	stamp := r.Timestamp
 	if stamp <= 0 || stamp > now+maxAhead {
 		stamp = now
@@ -111,7 +111,7 @@ func (t *table) add(partition int, r *record.Record, now int64) {
 		t.heard(s, now)
 	}
 	if is == announcing {
-		t.catalog.take(string(r.Key), r.Value, stamp, now, false)
+		t.catalog.take(string(r.Key), r.Value, string(reach), stamp, now, false)
 	}
 	if is == ignored && isBirth(string(r.Key)) {
 		t.LastBirth = stamp
@@ -189,7 +189,13 @@ func (t *table) streamOf(r *record.Record) (id string, s *stream, is role) {
 }
 
 // bridgeOf returns the availability topic of the gateway that announces itself beside a key, or nil.
-func (t *table) bridgeOf(key string) *stream { return t.Streams[gatewayOf(key)+"/state"] }
+func (t *table) bridgeOf(key string) *stream {
+	gateway := t.Streams[gatewayOf(key)+"/state"]
+	if gateway == nil || !t.catalog.audiences.mayDepend(key, gateway.Key) {
+		return nil
+	}
+	return gateway
+}
 
 // hearGateway takes a reading as a sign of life of the gateway that discovery names for the reading. A will may arrive
 // after the gateway has connected again, and then no "online" follows.
@@ -198,7 +204,8 @@ func (t *table) hearGateway(s *stream, stamp, now int64) {
 	if gateway == nil || gateway == s || gateway.Role != offline || min(stamp, now) <= gateway.Seen+outageSlack {
 		return
 	}
-	if !slices.Contains(t.announcedPresences(t.catalog.index().entitiesOf(s.Key)...), gateway) {
+	isAnnounced := slices.Contains(t.announcedPresences(t.catalog.index().entitiesOf(s.Key)...), gateway)
+	if !isAnnounced || !t.catalog.audiences.mayDepend(gateway.Key, s.Key) {
 		return
 	}
 	t.learnPresence(gateway, online, stamp, now)
@@ -216,7 +223,7 @@ func (t *table) replays(s *stream, value []byte, stamp int64) bool {
 	gateway := t.bridgeOf(s.Key)
 	if gateway != nil || strings.HasPrefix(s.Key, "zigbee") {
 		presence := t.Streams[s.Key+"/availability"]
-		isOffline := presence != nil && presence.Role == offline
+		isOffline := presence != nil && presence.Role == offline && t.catalog.audiences.mayDepend(s.Key, presence.Key)
 		followsBirth := stamp >= t.LastBirth && stamp-t.LastBirth < minute
 		if isOffline || followsBirth {
 			return true

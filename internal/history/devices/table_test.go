@@ -31,7 +31,7 @@ func newSite() *site {
 }
 
 func (s *site) write(key, value string, stamp int64) {
-	s.add(0, &record.Record{Key: []byte(key), Value: []byte(value), Timestamp: stamp, Offset: s.Next[0]}, s.now)
+	s.add(0, &record.Record{Key: []byte(key), Value: []byte(value), Timestamp: stamp, Offset: s.Next[0]}, nil, s.now)
 	s.Next[0]++
 }
 

@@ -17,6 +17,8 @@ import (
 	"edged/internal/progress"
 	"edged/internal/rpc"
 	"edged/record"
+	"edged/rights"
+	"edged/transport/mqtt"
 	"edged/transport/wire"
 )
 
@@ -61,6 +63,9 @@ type Config struct {
 	Retained retained.Scanner
 	// Times, if set, has the corrections of timestamps.
 	Times *truetime.Table
+	// Policy, if set, returns the users and their rules. LogOf then returns the log topic of an MQTT topic.
+	Policy func() *rights.Policy
+	LogOf  func(mqttTopic string) string
 }
 
 // checkpoint spares reading the logs again, and keeps the devices whose messages retention has deleted.
@@ -99,6 +104,7 @@ type Watcher struct {
 
 	// The turn guards these too.
 	catalog                     *catalog
+	policy                      *rights.Policy // of the catalog's audiences
 	discoveryScan, presenceScan scan
 	examined                    map[examined]int64 // the timestamps of the messages
 
@@ -188,6 +194,7 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 	}
 	refusals := w.catalog.refusals
 	if len(logs) > 0 {
+		w.followPolicy(logs)
 		w.readRetainedDiscovery(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
@@ -303,7 +310,7 @@ func (w *Watcher) read(ctx context.Context, log Log, t *table, now int64, most t
 		for more := true; more && !k.Done(); more = time.Now().Before(until) {
 			err := k.Step(ctx, func(r *record.Record) bool {
 				if !k.IsOld(r) { // A record that was put back says nothing about how a device is now.
-					t.add(i, r, now)
+					t.add(i, r, k.Header(r, mqtt.ReachHeader), now)
 				}
 				return true
 			})

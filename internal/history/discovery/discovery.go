@@ -28,6 +28,8 @@ type Message struct {
 	Entities []Entity `json:",omitempty"`
 	// Truncated means that the message has more bytes or entities than are read.
 	Truncated bool `json:",omitempty"`
+	// Reach is set by Within.
+	Reach Reach `json:",omitzero"`
 }
 
 // Device is the hardware behind some entities. Messages that have one of IDs in common are about the same device.

@@ -35,22 +35,23 @@ func parse(b record.Batch, src []byte, r *record.Record) (headers rawHeaders, re
 // rawHeaders are the headers of a record as a batch holds them: their number, and then each key and value.
 type rawHeaders []byte
 
-func (h rawHeaders) has(key string) bool {
+// find returns the value of the first header with a key.
+func (h rawHeaders) find(key string) (value []byte, found bool) {
 	if !bytes.Contains(h, []byte(key)) { // This is quicker than the loop, and settles nearly all records.
-		return false
+		return nil, false
 	}
 	_, rest, ok := varint(h)
 	for ok && len(rest) > len(key) {
 		var name []byte
 		name, rest, ok = field(rest)
-		if string(name) == key {
-			return true
-		}
 		if ok {
-			_, rest, ok = field(rest)
+			value, rest, ok = field(rest)
+		}
+		if string(name) == key {
+			return value, true
 		}
 	}
-	return false
+	return nil, false
 }
 
 func varint(src []byte) (v int64, rest []byte, ok bool) {

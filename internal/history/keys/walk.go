@@ -124,7 +124,19 @@ func (k *Walk) Done() bool { return k.Next >= k.End || k.late >= lateRecords }
 // HasHeader reports whether the record that is being visited has a header. It needs no Query.Headers, and allocates
 // nothing.
 func (k *Walk) HasHeader(r *record.Record, key string) bool {
-	return k.headers.has(key) || slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == key })
+	_, found := k.headers.find(key)
+	return found || slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == key })
+}
+
+// Header returns the value of a header of the record that is being visited, or nil. It is like HasHeader.
+func (k *Walk) Header(r *record.Record, key string) []byte {
+	for _, h := range r.Headers {
+		if h.Key == key {
+			return h.Value
+		}
+	}
+	value, _ := k.headers.find(key)
+	return value
 }
 
 // IsOld reports whether the record that is being visited was put back or imported. The offset of such a record says

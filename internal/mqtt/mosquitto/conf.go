@@ -42,7 +42,7 @@ func (l Line) errorf(format string, args ...any) error {
 
 // splitLines returns the lines of a configuration or an ACL file.
 func splitLines(file, text string) (out []Line) {
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range charset.Lines(text) {
 		if name, value := cutWord(line); name != "" && name[0] != '#' {
 			out = append(out, Line{File: file, Number: i + 1, Name: name, Value: value})
 		}

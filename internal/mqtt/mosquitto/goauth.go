@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"edged/charset"
 )
 
 // pluginACLOptions name the ACL file of the plugin go-auth.
@@ -82,7 +84,7 @@ func (p *planner) goAuthRules(a *access) (entries []aclEntry, unlimited, ok bool
 // fromGoAuth rewrites an ACL file of go-auth as one of mosquitto, line for line. In go-auth the topics before the first
 // user are for all users, and "subscribe" alone delivers no message.
 func fromGoAuth(text string) string {
-	lines, hasUser := strings.Split(text, "\n"), false
+	lines, hasUser := charset.Lines(text), false
 	for i, line := range lines {
 		name, value := cutWord(line)
 		access, filter := cutWord(value)

@@ -49,6 +49,7 @@ type Message struct {
 	Retain     bool
 	Unstable   bool   // its transaction may be open or aborted, so no client gets it yet
 	From       string // client id of the publisher
+	Reach      string // the value of mqtt.ReachHeader, or empty
 	Properties mqtt.Properties
 	Time       int64    // ms since 1970
 	Live       LiveMark // with one, Offset is -1 until the message is in the log
@@ -64,6 +65,9 @@ func (m *Message) Headers() []record.Header {
 	out := append(make([]record.Header, 0, 2+len(m.Properties)), record.Header{Key: headerMQTT, Value: origin})
 	if m.IsLive() {
 		out = append(out, m.Live.header())
+	}
+	if m.Reach != "" {
+		out = append(out, record.Header{Key: mqtt.ReachHeader, Value: []byte(m.Reach)})
 	}
 	for _, v := range m.Properties {
 		if v.ID == mqtt.UserProperty {
@@ -100,6 +104,10 @@ func FromRecord(r *record.Record, p Log, mapped bool) *Message {
 		}
 		if h.Key == mqtt.OldHeader { // without a name it matches no filter
 			m.TopicName, m.Key = "", nil
+			continue
+		}
+		if h.Key == mqtt.ReachHeader {
+			m.Reach = value
 			continue
 		}
 		if h.Key == headerLive {
@@ -213,7 +221,7 @@ func (m *Message) Detach() *Message {
 
 // Size estimates what a message takes in memory, in bytes.
 func (m *Message) Size() int64 {
-	return int64(len(m.TopicName) + len(m.Key) + len(m.Payload) + 200 + PropertiesSize(m.Properties))
+	return int64(len(m.TopicName) + len(m.Key) + len(m.Payload) + len(m.Reach) + 200 + PropertiesSize(m.Properties))
 }
 
 func PropertiesSize(all mqtt.Properties) (n int) {

@@ -17,6 +17,7 @@ type Message struct {
 	Time      int64 // in ms since 1970
 	Length    int64
 	Payload   []byte // nil in Scan.Wants
+	Reach     string // the header mqtt.ReachHeader; empty in Scan.Wants
 }
 
 // Scan selects messages. Only the payloads of the selected messages are read.

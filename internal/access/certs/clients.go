@@ -1,0 +1,59 @@
+package certs
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// maxNamedClients bounds the clients that one warning names.
+const maxNamedClients = 5
+
+// ClientProblems names the clients whose newest certificate expires soon, or has expired within expiryWarning. A device
+// that was thrown away is forgotten after that time. clients is a result of OfCluster.
+func ClientProblems(clients []Entry, now time.Time) (what, do string) {
+	newest := map[string]Entry{}
+	for _, e := range clients {
+		if e.State != Revoked && e.ValidUntil.After(newest[e.Name].ValidUntil) {
+			newest[e.Name] = e
+		}
+	}
+	var due []Entry
+	for _, e := range newest {
+		if now.Add(e.Warning).After(e.ValidUntil) && now.Before(e.ValidUntil.Add(e.Warning)) {
+			due = append(due, e)
+		}
+	}
+	if len(due) == 0 {
+		return "", ""
+	}
+	slices.SortFunc(due, func(a, b Entry) int {
+		return cmp.Or(a.ValidUntil.Compare(b.ValidUntil), strings.Compare(a.Name, b.Name))
+	})
+	var texts []string
+	for _, e := range due[:min(len(due), maxNamedClients)] {
+		verb := "expires"
+		if now.After(e.ValidUntil) {
+			verb = "expired"
+		}
+		day := e.ValidUntil.Format(time.DateOnly)
+		texts = append(texts, fmt.Sprintf("the certificate of the client %q %s on %s", e.Name, verb, day))
+	}
+	if more := len(due) - maxNamedClients; more > 0 {
+		texts = append(texts, fmt.Sprintf("`edgectl cert list` has %d more", more))
+	}
+	return strings.Join(texts, "; "), "give the device a new certificate of `sudo edgectl cert --client NAME`; " +
+		"if the device is gone, run `edgectl cert revoke NAME`"
+}
+
+// clientWarning returns Entry.Warning for a client's certificate. A program renews a certificate of less than a week,
+// when a third of its lifetime is left.
+func clientWarning(lifetime time.Duration) time.Duration {
+	const week = 7 * 24 * time.Hour
+	if lifetime < week {
+		return lifetime / 6
+	}
+	return expiryWarning
+}

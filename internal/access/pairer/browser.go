@@ -1,0 +1,67 @@
+package pairer
+
+import (
+	"crypto/x509"
+	"errors"
+	"net"
+	"slices"
+	"strings"
+
+	"edged/internal/access/pairing"
+	"edged/node/cluster"
+	"edged/transport/secure"
+)
+
+// errNoAuthorityFile is for a node whose clients get a certificate that is not of pairing.
+var errNoAuthorityFile = errors.New("this node serves no certificate of pairing; " +
+	"its owner has the authority's file, or makes one with: sudo edgectl cert require tls")
+
+// ForDevices returns the authority as sensors and Kafka clients need it.
+func (s *Service) ForDevices() ([]byte, error) {
+	if text := s.authorityForClients(); len(text) > 0 {
+		return text, nil
+	}
+	return nil, errNoAuthorityFile
+}
+
+// ForBrowsers returns the authority with name constraints; see pairing.Keyring.ForBrowsers.
+func (s *Service) ForBrowsers() ([]byte, error) {
+	if _, err := s.ForDevices(); err != nil {
+		return nil, err
+	}
+	ring, err := s.keyring(secure.Pair{})
+	if err != nil {
+		return nil, err
+	}
+	return ring.ForBrowsers(s.clusterNames())
+}
+
+// clusterNames returns the names under which the nodes are dialed, as far as this node knows them.
+func (s *Service) clusterNames() (names []string) {
+	if keys := s.Trust.Keys(); keys != nil && keys.Own() != nil {
+		names = slices.Clone(keys.Own().DNSNames)
+	}
+	for _, node := range s.View.Picture().NodesSorted() {
+		names = append(names, node.Name, node.Host)
+		for _, l := range cluster.KafkaListeners(node.KafkaAddr) {
+			host, _, _ := net.SplitHostPort(l.Addr) // It is empty after an error.
+			names = append(names, host)
+		}
+	}
+	for i, name := range names {
+		names[i] = strings.ToLower(name)
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return net.ParseIP(name) != nil || !dnsName.MatchString(name) })
+}
+
+// Narrow is trust.Config.Narrow.
+func (s *Service) Narrow(own *x509.Certificate, dialed string) ([]byte, error) {
+	if !s.paired() {
+		return nil, pairing.ErrNoKey
+	}
+	ring, err := s.keyring(secure.Pair{})
+	if err != nil {
+		return nil, err
+	}
+	return ring.Narrow(own, dialed)
+}

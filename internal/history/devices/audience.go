@@ -1,0 +1,134 @@
+package devices
+
+import (
+	"slices"
+
+	"edged/rights"
+)
+
+// What a reader sees of a device depends only on topics that the reader may read. So the streams of one device have the
+// same audience, and a device depends on a gateway only if the device's whole audience may read that gateway.
+//
+// For example, two flats run one program, and both boilers have the identifier "boiler". Each tenant reads one flat.
+// The boilers have different audiences, and stay two devices. Without such tenants, all topics have the same audience.
+
+const (
+	// maxReaders bounds the users who see some of the devices. A further user sees a device only if all of its topics
+	// are readable.
+	maxReaders = 512
+	// maxAudiences bounds the topics whose audience is remembered.
+	maxAudiences = 1 << 15
+)
+
+// audience is the set of the users who may see a topic's device, apart from admins. It has a bit for each user.
+type audience string
+
+// isWithin reports whether each user of a is in other too.
+func (a audience) isWithin(other audience) bool {
+	for i := range len(a) {
+		if a[i]&^other[i] != 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// audiences finds the audiences under one policy. The nil value stands for a site without such users.
+type audiences struct {
+	readers []func(key string) bool
+	known   map[string]audience // by key
+}
+
+// newAudiences returns nil if no user sees only some devices. logOf returns the log topic of an MQTT topic.
+func newAudiences(policy *rights.Policy, logs []Log, logOf func(key string) string) *audiences {
+	if !policy.Closed() {
+		return nil
+	}
+	all := &audiences{known: map[string]audience{}}
+	for _, name := range namesIn(policy) {
+		who := rights.Who{Name: name, By: rights.Certificate} // That proof needs no key.
+		if mayRead := readerOf(policy, who, logs, logOf); mayRead != nil && len(all.readers) < maxReaders {
+			all.readers = append(all.readers, mayRead)
+		}
+	}
+	if len(all.readers) == 0 {
+		return nil
+	}
+	return all
+}
+
+// namesIn returns the users of a policy, and the names of certificates that have rules.
+func namesIn(policy *rights.Policy) (names []string) {
+	for _, user := range policy.Users {
+		names = append(names, user.Name)
+	}
+	for _, rule := range policy.Rules {
+		if rule.User != rights.Everybody {
+			names = append(names, rule.User)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// readerOf returns which keys a user sees in the list of devices or in the alarm. It returns nil for a user who sees
+// all keys or none.
+func readerOf(policy *rights.Policy, who rights.Who, logs []Log, logOf func(string) string) func(key string) bool {
+	maySubscribe := func(topic string) bool {
+		return policy.May(who, rights.Read, rights.Resource{Kind: rights.Message, Name: topic})
+	}
+	getsAlarm := maySubscribe(alarmTopic)
+	readable := map[string]func(key []byte) bool{} // by log topic; a nil function allows every key
+	readsAll := true
+	for _, log := range logs {
+		mayRead, allowed := policy.ReadableKeys(who, log.Topic, true)
+		if allowed {
+			readable[log.Topic] = mayRead
+		}
+		readsAll = readsAll && allowed && mayRead == nil
+	}
+	if readsAll || (len(readable) == 0 && !getsAlarm) {
+		return nil
+	}
+	return func(key string) bool {
+		mayRead, allowed := readable[logOf(key)]
+		isListed := allowed && (mayRead == nil || mayRead([]byte(key)))
+		return isListed || (getsAlarm && maySubscribe(key))
+	}
+}
+
+// of returns the audience of a key.
+func (all *audiences) of(key string) audience {
+	if all == nil {
+		return ""
+	}
+	if known, found := all.known[key]; found {
+		return known
+	}
+	bits := make([]byte, (len(all.readers)+7)/8)
+	for i, mayRead := range all.readers {
+		if mayRead(key) {
+			bits[i/8] |= 1 << (i % 8)
+		}
+	}
+	if len(all.known) == maxAudiences {
+		clear(all.known)
+	}
+	all.known[key] = audience(bits)
+	return all.known[key]
+}
+
+// mayDepend reports whether the device of a key may depend on another key.
+func (all *audiences) mayDepend(key, other string) bool { return all.of(key).isWithin(all.of(other)) }
+
+// followPolicy gives the catalog the audiences of the present users. The caller holds the turn.
+func (w *Watcher) followPolicy(logs []Log) {
+	if w.cfg.Policy == nil {
+		return
+	}
+	policy := w.cfg.Policy()
+	if policy != w.policy {
+		w.policy = policy
+		w.catalog.setAudiences(newAudiences(policy, logs, w.cfg.LogOf))
+	}
+}
