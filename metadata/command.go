@@ -131,6 +131,8 @@ var formats = map[kind]format{
 
 	kindChangeLedger + datesVersion: {func() Command { return &ChangeLedger{} }, &record.CertificateDates},
 
+	kindChangeDevice + expectedValueVersion: {func() Command { return &ChangeDevice{} }, &record.ExpectedValues},
+
 	kindSetMoves:     {func() Command { return &SetMoves{} }, &record.Moves},
 	kindChooseLeader: {func() Command { return &ChooseLeader{} }, &record.ChosenLeaders},
 

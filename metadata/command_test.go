@@ -50,7 +50,7 @@ func samples() []Command {
 			Add: []ledger.Certificate{
 				{Sum: bySum.Sum, Name: "plc7", Node: 1, Card: 2, Allowed: true, Absent: nodes{5}},
 			}},
-		&ChangeLedger{Add: []ledger.Certificate{{Sum: bySum.Sum, From: 5, Until: 1 << 33}}},
+		&ChangeLedger{Add: []ledger.Certificate{{Sum: bySum.Sum, DueAt: 5, Until: 1 << 33}}},
 		&PutUser{ann},
 		&ChangeUser{ann, true, 7},
 		&Revoke{[]RevokedCertificate{byName, bySum}},
@@ -66,6 +66,9 @@ func samples() []Command {
 			ExpectMs: 5, NeverAlarm: true, Name: "Door", Room: "Hall", Hidden: true, Pinned: true,
 			Main: []choices.Value{{Key: "door", Field: "contact"}},
 		}}, choices.All},
+		&ChangeDevice{ChosenDevice{"door", choices.Device{
+			ExpectMs: 5, ExpectValue: choices.Value{Key: "door", Field: "contact"},
+		}}, choices.Alarm},
 		&AddUsers{[]rights.User{ann}},
 		&SetRequirement{RequireCertificate},
 		For(rights.Who{Name: "ann", By: rights.Password, Key: 7}, nil, &RemoveUser{"bob", true}),

@@ -43,11 +43,22 @@ type ChangeDevice struct {
 	Parts choices.Parts
 }
 
-func (*ChangeDevice) kind() kind { return kindChangeDevice }
+// expectedValueVersion is added to the kind of a ChangeDevice that expects one value.
+const expectedValueVersion kind = 1 << 8
+
+func (c *ChangeDevice) kind() kind {
+	if c.Choices.ExpectValue != (choices.Value{}) {
+		return kindChangeDevice + expectedValueVersion
+	}
+	return kindChangeDevice
+}
 
 func (c *ChangeDevice) fields(x *codec) {
 	x.device(&c.ChosenDevice)
 	unsigned(x, "parts", &c.Parts)
+	if x.kind == kindChangeDevice+expectedValueVersion {
+		x.expectedValue(&c.ChosenDevice)
+	}
 }
 
 func (c *ChangeDevice) apply(p *Picture) (*Picture, any, error) {
@@ -70,6 +81,7 @@ func choicesBytes(devices []ChosenDevice) (size int) {
 	const perDevice, perValue = 24, 6 // beside the texts, at most
 	for _, d := range devices {
 		size += perDevice + len(d.ID) + len(d.Choices.Name) + len(d.Choices.Room)
+		size += len(d.Choices.ExpectValue.Key) + len(d.Choices.ExpectValue.Field)
 		for _, v := range d.Choices.Main {
 			size += perValue + len(v.Key) + len(v.Field)
 		}
@@ -98,5 +110,15 @@ func (x *codec) mainValue(value *choices.Value) {
 	x.str("field", &v.Field, 1, choices.MaxFieldBytes)
 	if x.dec != nil {
 		*value = v
+	}
+}
+
+// expectedValue carries what releases before 0.6 lack of a device that was carried before.
+func (x *codec) expectedValue(d *ChosenDevice) {
+	v := d.Choices.ExpectValue
+	x.str("expected key", &v.Key, 0, choices.MaxFieldBytes)
+	x.str("expected field", &v.Field, 0, choices.MaxFieldBytes)
+	if x.dec != nil {
+		d.Choices.ExpectValue = v
 	}
 }

@@ -41,11 +41,11 @@ func (c *ChangeLedger) fields(x *codec) {
 // certificateDates carries the dates of certificates that were carried before.
 func (x *codec) certificateDates(all []ledger.Certificate) {
 	for i := range all {
-		from, until := all[i].From, all[i].Until
-		x.time("start of a certificate", &from)
+		dueAt, until := all[i].DueAt, all[i].Until
+		x.time("renewal of a certificate", &dueAt)
 		x.time("end of a certificate", &until)
 		if x.dec != nil {
-			all[i].From, all[i].Until = from, until
+			all[i].DueAt, all[i].Until = dueAt, until
 		}
 	}
 }

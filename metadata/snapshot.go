@@ -147,6 +147,9 @@ func (p *Picture) fields(x *codec) {
 	if p.Enabled(record.CertificateDates) {
 		x.certificateDates(p.ledger.Known)
 	}
+	for i := 0; p.Enabled(record.ExpectedValues) && i < len(p.devices); i++ {
+		x.expectedValue(&p.devices[i])
+	}
 }
 
 // allocIfNil returns *p, which it first allocates if it is nil.

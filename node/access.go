@@ -51,5 +51,5 @@ func (n *Node) describePorts() (out []wire.Port) {
 // warnings returns what an operator should change, although the node works.
 func (n *Node) warnings() []string {
 	return slices.Concat(n.ports.trust.Warnings(), n.pairer.Warnings(), n.witnessWarnings(),
-		n.readableSecrets(n.bridges.Specs()))
+		n.readableSecrets(n.bridges.Specs()), n.bridges.Warnings())
 }

@@ -41,7 +41,10 @@ func TestAlarm_reachesAUserWhoMayReadEverything(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		n := startRuled(t, nil)
-		n.must(n.connectAs("ann", "pump").publish("pump/status", "offline", 1, false))
+		pump := n.connectAs("ann", "pump")
+		n.must(pump.publish("pump/status", "offline", 1, false))
+		n.must(pump.goOfflineAgain("pump"))
+		time.Sleep(offlineTimeout)
 		awaitBody(t, n.testNode, "/api/cluster", "1 device is dead", basicAuth("ann", "secret")...)
 		const readAll = "allow read mqtt #"
 		for i, c := range []struct {

@@ -15,7 +15,8 @@ import (
 
 func (d *device) publishRetained(topic, payload string, qos byte) {
 	d.t.Helper()
-	p := mqtt.Packet{Kind: mqtt.PUBLISH, Topic: topic, Payload: []byte(payload), QoS: qos, ID: uint16(qos), Retain: true}
+	p := mqtt.Packet{Kind: mqtt.PUBLISH, Topic: topic, Payload: []byte(payload), QoS: qos, ID: uint16(qos),
+		Retain: true}
 	d.write(p.Append(nil, mqtt.V5))
 	if qos > 0 && d.ack() >= byte(mqtt.NotAuthorized) {
 		d.t.Fatalf("%s is refused", topic)
@@ -44,7 +45,8 @@ func TestDiscovery_keepsTheRightsOfItsSender(t *testing.T) {
 			plug.publishRetained("flat2/power", "5", 1)
 			time.Sleep(time.Minute)
 			_, _, body := ask(t, n, "GET", "/devices", "", basicAuth("viewer", "secret")...)
-			if !strings.Contains(body, `"Own"`) || !strings.Contains(body, "flat1/cold") || strings.Contains(body, "Foreign") {
+			if !strings.Contains(body, `"Own"`) || !strings.Contains(body, "flat1/cold") ||
+				strings.Contains(body, "Foreign") {
 				t.Errorf("the devices are %s", body)
 			}
 		}

@@ -60,6 +60,11 @@ func (n *Node) storeChoices(ctx context.Context, c devices.Change) error {
 	if err := n.awaitFeature(ctx, record.DeviceChoices); err != nil {
 		return err
 	}
+	if c.Choices.ExpectValue != (choices.Value{}) {
+		if err := n.awaitFeature(ctx, record.ExpectedValues); err != nil {
+			return err
+		}
+	}
 	partsIn := func(p *metadata.Picture) choices.Device { return choices.Device{}.With(c.Parts, p.DeviceChoices(c.ID)) }
 	before := partsIn(n.view.Picture())
 	cmd := &metadata.ChangeDevice{ChosenDevice: metadata.ChosenDevice{ID: c.ID, Choices: c.Choices}, Parts: c.Parts}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -20,10 +21,22 @@ func sayOffline(t *testing.T, nodes []*testNode, device string) *sensor {
 	await(t, "a stored message", func() bool {
 		return s.connect(nodes[0].ports.mqtt[0].ln.Addr().String()) == nil && s.publish(device+"/status", "offline", 1, false) == nil
 	})
+	noErrors(t, s.goOfflineAgain(device))
+	time.Sleep(offlineTimeout)
 	for _, n := range nodes {
 		awaitBody(t, n, "/api/cluster", "1 device is dead: "+device)
 	}
 	return s
+}
+
+// offlineTimeout is how long a device is offline before it is dead.
+const offlineTimeout = 10 * time.Minute
+
+// goOfflineAgain ends a first absence, which is no death, and begins a second absence.
+func (s *sensor) goOfflineAgain(device string) error {
+	time.Sleep(time.Second)
+	return errors.Join(s.publish(device+"/status", "online", 1, false),
+		s.publish(device+"/status", "offline", 1, false))
 }
 
 func awaitBody(t *testing.T, n *testNode, path, want string, header ...string) {
@@ -85,7 +98,7 @@ func TestDevices_stayDeadAndKeepTheRules(t *testing.T) {
 			t.Errorf("the MQTT topic has %q, %v", got, err)
 		}
 		await(t, "a deleted message", func() bool {
-			return errorOf(n.serve.Kafka().DeleteRecords(within(t), "mqtt", 0, 1)) == nil
+			return errorOf(n.serve.Kafka().DeleteRecords(within(t), "mqtt", 0, 3)) == nil
 		})
 		awaitBody(t, n, "/topics/mqtt/keys", `"keys":[]`)
 		n.stop()

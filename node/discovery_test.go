@@ -29,7 +29,7 @@ func TestDevices_importedDiscoveryAndAvailabilityCount(t *testing.T) {
 		admin := n.ports.router.Admin()
 		noErrors(t, errorOf(admin.ImportMQTT(within(t), messages, nil)))
 		awaitBody(t, n, "/devices", `"unit":"K","main":true,"shown":"61.2"`)
-		awaitBody(t, n, "/api/cluster", "1 device is dead: Boiler")
+		awaitBody(t, n, "/devices", "link says that it is offline")
 
 		n.stop()
 		n = restartAlone(t, n.cfg.DataDir)[0]

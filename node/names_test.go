@@ -56,7 +56,9 @@ func startFlats(t *testing.T) ruled {
 		n.must(s.publish(flat+"/temp", `{"celsius":21}`, 1, false))
 		n.must(s.publish(flat+"/door", `{"open":1}`, 1, false))
 		n.must(s.publish(flat+"/pump/status", "offline", 1, false))
+		n.must(s.goOfflineAgain(flat + "/pump"))
 	}
+	time.Sleep(offlineTimeout)
 	awaitBody(t, n.testNode, "/api/cluster", "2 devices are dead", basicAuth("ann", "secret")...)
 	return n
 }

@@ -69,7 +69,10 @@ func (n *Node) openPorts() (err error) {
 		Node: brokerDeps{n}, View: n.view, Identity: n.ident, Clock: n.board.Clock, Settings: n.live.Load,
 		Dial: n.dialNode, Dir: n.stateDir(), Logger: n.log, Stop: n.ctx.Done(), KeysChanged: n.clientAddrs.wake,
 		SawCertificate: func(c *x509.Certificate) { n.pairer.Saw(c) }, // the pairer is made later
-		Narrow:         func(own *x509.Certificate, dialed string) ([]byte, error) { return n.pairer.Narrow(own, dialed) },
+		Narrow: func(own *x509.Certificate, dialed []string) ([]byte,
+			error) {
+			return n.pairer.Narrow(own, dialed)
+		},
 
 		Data: n.dataDir(), Changed: n.recheck, Ended: n.ports.rechecker.noteEnded,
 	})

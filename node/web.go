@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strings"
 	"time"
 
@@ -75,13 +76,22 @@ func (n *Node) requireTLS(check func(net.Conn) error, next http.Handler) http.Ha
 			} else {
 				n.ports.auth.Refused(who, "may not use HTTP without TLS; use https://")
 			}
-			_, noFiles := n.pairer.ForDevices()
-			advice := web.UseTLS{OffersFiles: noFiles == nil, NeedsCertificate: n.ports.trust.HTTPDemand().Certificate}
-			advice.Refuse(w, r, err)
+			n.adviceOnTLS(r).Refuse(w, r, err)
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// adviceOnTLS says what the client of a refused request has to do.
+func (n *Node) adviceOnTLS(r *http.Request) web.UseTLS {
+	_, noFiles := n.pairer.ForDevices()
+	advice := web.UseTLS{OffersFiles: noFiles == nil, NeedsCertificate: n.ports.trust.HTTPDemand().Certificate}
+	host := (&url.URL{Host: r.Host}).Hostname()
+	if keys := n.ports.trust.Keys(); advice.OffersFiles && keys != nil && keys.Covers(host) != nil {
+		advice.UncertifiedHost = host
+	}
+	return advice
 }
 
 // fromLoopback serves only programs on this machine.

@@ -78,7 +78,7 @@ func TestWeb_aUseIsTheSameInEveryRangeOrIsMarked(t *testing.T) {
 		for _, format := range []string{"", "&format=csv"} {
 			path := fmt.Sprintf("/topics/mqtt/series?key=m/replaced&step=day&from=%d%s", first, format)
 			_, _, body := ask(t, n, "GET", path, "", basicAuth("bob", "secret")...)
-			if !strings.Contains(body, string(summary.Unlikely)) {
+			if !strings.Contains(body, string(summary.LeftOut)) {
 				t.Errorf("%s: %s", path, body)
 			}
 		}

@@ -107,6 +107,8 @@ var (
 	Requesters = ChosenLeaders
 	// CertificateDates means that the ledger says when the certificate of a client expires.
 	CertificateDates = ChosenLeaders
+	// ExpectedValues lets the owner expect one value of a device.
+	ExpectedValues = ChosenLeaders
 )
 
 // Features are those that this release knows, by bit.

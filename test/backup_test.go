@@ -115,7 +115,7 @@ func TestBackup_survivesALeadersDeathAndRestoresEveryRecord(t *testing.T) {
 		t.Errorf("the deleted topic has %q", got)
 	}
 
-	if _, stderr, code := now.run(t, "backup", dir); code != 5 || !strings.Contains(stderr, "was restored") {
+	if _, stderr, code := now.run(t, "backup", dir); code != 0 || !strings.Contains(stderr, "was restored") {
 		t.Errorf("a backup of the restored cluster into the old directory: exit code %d: %s", code, stderr)
 	}
 	next := filepath.Join(t.TempDir(), "next")

@@ -102,7 +102,7 @@ func TestPairing_replacementsServeUnderTheHostName(t *testing.T) {
 	firstID := first.id()
 	first.kill()
 	a.says("node remove pi1 --dry-run", "id "+firstID+", away", "must be erased")
-	a.says("--timeout 1m node remove --force pi1", "erase its card")
+	a.says("--timeout 1m node remove --force pi1", "Then erase the card")
 	forged := first.issue("forged", "--client")
 	eventually(t, "the thief connects", func() error { return a.admits(forged) })
 	second.bootAs("pi1", "--node-name", "pi1")

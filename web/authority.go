@@ -26,8 +26,11 @@ var useTLSPage = template.Must(template.New("").Parse(`<!doctype html>
 <title>This node needs https</title>
 <h1>This node needs https</h1>
 <ol>
-{{if .OffersFiles}}<li>Download <a href="/edged-browser.crt">edged-browser.crt</a>, and import it as an authority in
-the settings of your browser or phone. It holds only for this site's names, local names and private addresses.
+{{with .UncertifiedHost}}<li>The node's certificate lacks the name {{.}}. Open the node by its address. Or write
+<code>kafka-advertise = "{{.}}"</code> into /etc/edged/edged.toml, restart the node, and load this page again.
+{{end}}{{if .OffersFiles}}<li>Download <a href="/edged-browser.crt">edged-browser.crt</a>, and import it as an
+authority in the settings of your browser or phone.
+It holds only for this site's names, local names and private addresses.
 On a network that you do not trust, copy the file that <code>sudo edgectl cert require tls</code> writes on the node.
 {{end}}{{if .NeedsCertificate}}<li>Import a certificate for this browser. Make it on the node with
 <code>sudo edgectl cert --client NAME</code>.
@@ -44,6 +47,8 @@ type UseTLS struct {
 	OffersFiles bool
 	// NeedsCertificate is true if the client has to show a certificate.
 	NeedsCertificate bool
+	// UncertifiedHost is the host that the client has dialed, if the node's certificate lacks it.
+	UncertifiedHost string
 }
 
 // Refuse answers a request that lacks TLS: a browser with a page, and a program with the cause.

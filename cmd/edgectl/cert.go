@@ -21,7 +21,8 @@ const authorityYears = 30
 
 func certCommand() *cli.Command {
 	cmd := leaf("cert", "NAME [HOST…]", "create the TLS certificate of a node", []cli.Flag{
-		&cli.StringFlag{Name: "dir", Usage: "write to `DIR`, and sign with ca.crt and ca.key if they are there", Value: "."},
+		&cli.StringFlag{Name: "dir", Usage: "write to `DIR`, and sign with ca.crt and ca.key if they are there",
+			Value: "."},
 		&cli.IntFlag{Name: "days", Usage: "valid for `N` days", Value: 3650},
 		&cli.BoolFlag{Name: "client", Usage: "create the certificate of a client instead", DisableDefaultText: true},
 	}, makeCert)
@@ -82,11 +83,13 @@ func makeCert(c *cli.Context) error {
 		return printJSON(c.App.Writer, made)
 	}
 	if made.NewCA {
-		fmt.Fprintf(c.App.Writer, "%s and %s are the new certificate authority of this cluster. Do not copy the key to a node.\n", made.CA, in("ca.key"))
+		fmt.Fprintf(c.App.Writer, "%s and %s are the new certificate authority of this cluster. Do not copy the key "+
+			"to a node.\n", made.CA, in("ca.key"))
 	}
 	_, err := fmt.Fprintf(c.App.Writer, "%s and %s are valid until %s.\n", made.Cert, made.Key, made.ValidUntil)
 	if err == nil && !c.Bool("client") {
-		_, err = fmt.Fprintf(c.App.Writer, "Copy both and %s to the node, and name them in its settings: tls-cert, tls-key and tls-ca.\n", made.CA)
+		_, err = fmt.Fprintf(c.App.Writer,
+			"Copy both and %s to the node, and name them in its settings: tls-cert, tls-key and tls-ca.\n", made.CA)
 	}
 	return err
 }
@@ -101,7 +104,8 @@ func issueCert(c *cli.Context, req secure.Request, made *certMade) error {
 			return err
 		}
 		made.NewCA = true
-		authority, err = secure.NewAuthority("edged", req.From.AddDate(0, 0, -1), req.From.AddDate(authorityYears, 0, 0))
+		authority, err = secure.NewAuthority("edged", req.From.AddDate(0, 0, -1),
+			req.From.AddDate(authorityYears, 0, 0))
 		if err == nil {
 			err = writePair(authority, made.CA, caKey)
 		}

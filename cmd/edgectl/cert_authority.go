@@ -30,7 +30,8 @@ func certAuthorityCommand() *cli.Command {
 "edgectl node remove --stolen" does the same where it must.
 
 Devices keep working with their old ca.crt until you run --finish, or until
-the old authority expires. Give them the new ca.crt before that.`
+the old authority expires. Give them the new ca.crt before that. Browsers need
+a new edged-browser.crt after --finish.`
 	return cmd
 }
 
@@ -100,7 +101,9 @@ func finishAuthority(c *cli.Context, cl client.Admin) error {
 		return printJSON(c.App.Writer, r)
 	}
 	return done(c, "the nodes serve certificates of the new authority. "+
-		"A device stops trusting the old one when %s replaces its ca.crt", path.Join(r.Dir, pairing.NewestCAFile))
+		"A device stops trusting the old one when %s replaces its ca.crt. "+
+		"Give each browser a new %s now, which every node serves under that name",
+		path.Join(r.Dir, pairing.NewestCAFile), pairing.BrowserFile)
 }
 
 // authorityLines says what is about to happen to the authority, and to the certificates of devices.

@@ -3,6 +3,7 @@ package main
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"io"
 	"net/http"
 	"os"
@@ -44,6 +45,14 @@ func TestCert_usesTheAuthorityOfAPairedNode(t *testing.T) {
 			if resp.Body.Close() != nil || string(served) != string(file) {
 				t.Errorf("the node offers another %s: %s", name, served)
 			}
+		}
+		// Java sends no server name for a host without a dot.
+		nc, err := tls.Dial("tcp", n.addrs.HTTP, &tls.Config{RootCAs: roots})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(nc.VerifyHostname("pi1"), nc.Close()); err != nil {
+			t.Error(err)
 		}
 	}
 }

@@ -98,7 +98,8 @@ func copyAuthority(r pairing.Reply) []string {
 	}
 	return []string{
 		fmt.Sprintf("Each client needs a copy of %s, which is no secret.", path),
-		fmt.Sprintf("Give a browser %s in its place. With %s, a browser would trust the key on each card for any web site.",
+		fmt.Sprintf("Give a browser %s in its place. With %s, a browser would trust the key on each card for any web "+
+			"site.",
 			forBrowsers, pairing.DeviceFile),
 	}
 }

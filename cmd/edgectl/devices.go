@@ -147,6 +147,14 @@ func valueText(v devices.Value) string {
 	return strings.TrimSpace(cmp.Or(v.Shown, v.Text) + " " + v.Unit)
 }
 
+// agedValueText marks a value that no longer comes, although its device sends.
+func agedValueText(d devices.Device, v devices.Value) string {
+	if v.Old && !d.Old {
+		return valueText(v) + " (old)"
+	}
+	return valueText(v)
+}
+
 func seenText(d devices.Device) string {
 	if d.NotHeard {
 		return "never"
@@ -213,7 +221,7 @@ func deviceValues(d devices.Device) *table {
 		if slices.Contains(main, v) {
 			isMain = "yes"
 		}
-		t.row(printable(v.Name), printable(valueText(v)), isMain, printable(fullName(v.Ref())))
+		t.row(printable(v.Name), printable(agedValueText(d, v)), isMain, printable(fullName(v.Ref())))
 	}
 	return t
 }

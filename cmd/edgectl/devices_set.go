@@ -29,6 +29,7 @@ func devicesSetFlags() []cli.Flag {
 	}
 	return []cli.Flag{
 		&cli.StringFlag{Name: "expect", Usage: "raise the alarm unless a message comes every `DURATION`, such as 4h"},
+		&cli.StringFlag{Name: "expect-value", Usage: "with --expect, count only the messages that have `VALUE`"},
 		option("never-alarm", "raise no alarm for the device"),
 		option("auto-alarm", "let edged decide again how the device is watched"),
 		&cli.StringFlag{Name: "name", Usage: "call the device `NAME`; an empty name restores its own"},
@@ -64,6 +65,13 @@ func devicesSet(c *cli.Context) error {
 		change.Choices.Main, err = mainValues(d, c.StringSlice("main"))
 		if err != nil {
 			return cmp.Or(unlisted, err)
+		}
+		expected, err := mainValues(d, []string{c.String("expect-value")})
+		if err != nil {
+			return cmp.Or(unlisted, err)
+		}
+		if len(expected) > 0 {
+			change.Choices.ExpectValue = expected[0]
 		}
 		chosen, err := devices.Choose.Call(ctx, cl, change)
 		switch {
@@ -107,6 +115,9 @@ func changeOfFlags(c *cli.Context) (devices.Change, error) {
 		if len(given) == 1 || c.Bool("reset") {
 			change.Parts |= of.part
 		}
+	}
+	if c.IsSet("expect-value") && !c.IsSet("expect") {
+		return change, usage(c, "--expect-value needs --expect, such as --expect 5m")
 	}
 	if change.Parts == 0 {
 		return change, usage(c, "say what to change, such as --expect 4h or --name NAME")
@@ -226,7 +237,7 @@ func choicesText(c choices.Device) string {
 	for _, v := range c.Main {
 		main = append(main, fullName(v))
 	}
-	sayIf(c.ExpectMs > 0, "a message is expected every "+spanText(c.ExpectMs))
+	sayIf(c.ExpectMs > 0, printable(c.Expected())+" is expected every "+spanText(c.ExpectMs))
 	sayIf(c.NeverAlarm, "never raises an alarm")
 	sayIf(c.Name != "", fmt.Sprintf("named %q", c.Name))
 	sayIf(c.Room != "", fmt.Sprintf("in the room %q", c.Room))

@@ -61,6 +61,12 @@ func (b upstreamBridge) String() string {
 		backlog = "backlog unknown"
 	}
 	text := fmt.Sprintf("bridge %s %s; %s", b.Name, state, backlog)
+	if b.Address != "" {
+		text += "\n  its remote broker is " + printable(b.Address)
+	}
+	if b.Advice != "" {
+		text += "\n  " + printable(b.Advice)
+	}
 	if len(b.Nodes) < b.nodes {
 		text += fmt.Sprintf("\n  it is in the settings of %d of %d nodes, and only those can hold it", len(b.Nodes), b.nodes)
 	}

@@ -118,9 +118,10 @@ cluster() {
 	succeeds "three nodes make a topic" ctl topic create many --partitions 12 --replication 3
 	eventually "the package's node leads partitions" '[4-9]' sh -c "edgectl node describe | grep -c ' leader '"
 
-	# The files are unpacked first, so that the restart falls into the time of the client.
+	# The files are unpacked first, so that the restart falls into the time of the client. Four emulated programs share
+	# one processor, on which dpkg and the restart can take most of a minute.
 	dpkg --unpack /kit/new.deb >/dev/null
-	ctl --json bench produce many --records 400 --rate 10 >/run/bench &
+	ctl --json bench produce many --records 1200 --rate 10 >/run/bench &
 	bench=$!
 	sleep 5
 	succeeds "an upgrade in a cluster" dpkg --configure edged

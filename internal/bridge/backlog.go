@@ -131,9 +131,9 @@ func (m *machine) rewindIfDue() {
 }
 
 // pending returns the offsets of a source that are not done.
-func (m *machine) pending(s *source) (all spans) {
+func (o *outbox) pending(s *source) (all spans) {
 	all.add(slices.Concat(s.deferred, s.unstable, s.unread)...)
-	for _, it := range m.queue {
+	for _, it := range o.queue {
 		if it.source == s && it.state != done {
 			all.addItem(it)
 		}
@@ -158,8 +158,8 @@ func (m *machine) remaining(s *source) (from record.Offset, earlier int64) {
 }
 
 // position returns the offset of a source before which all is done.
-func (m *machine) position(s *source) record.Offset {
-	for _, it := range m.queue {
+func (o *outbox) position(s *source) record.Offset {
+	for _, it := range o.queue {
 		if it.source == s && it.state != done {
 			return min(it.Offset, s.first())
 		}

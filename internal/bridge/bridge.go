@@ -35,6 +35,8 @@ type Config struct {
 // Stats counts messages since New.
 type Stats struct {
 	Connected bool
+	Address   string // of the connection
+	Advice    string // what the owner should check, although the bridge works
 	Problem   string // why the bridge makes no progress; empty if it does
 	Refused   bool   // a topic is parked
 	Unreached bool   // the bridge has a problem, and has not been connected since it started on this node

@@ -51,6 +51,7 @@ type state struct {
 	Skipped    []uint64 `json:"skipped,omitempty"`     // the last retained values that were set aside; see valueDigest
 	ValuesFrom int64    `json:"values_from,omitempty"` // retained values before this time come from a backup
 	Restored   bool     `json:"restored,omitempty"`    // the next holder sets ValuesFrom
+	Replaying  bool     `json:"replaying,omitempty"`   // the session may hold the rest of a replay
 }
 
 // checkpoint encodes the state. What does not fit costs only repetitions.
@@ -194,6 +195,8 @@ type save struct {
 
 // checkpoints is the state of all checkpoints. One is saved at a time.
 type checkpoints struct {
+	*frame
+	own       state
 	holder    string
 	sources   []*source
 	listed    int // how many sources there are, including those that are not loaded yet
@@ -211,22 +214,36 @@ func (m *machine) add(s *source, recreated bool) {
 }
 
 // remove reports that the topic of a source is deleted. The messages that were read are still sent.
-func (m *machine) remove(src Source) {
-	if i := slices.IndexFunc(m.sources, func(s *source) bool { return s.Source == src }); i >= 0 {
-		s := m.sources[i]
-		s.gone, m.sources = true, slices.Delete(m.sources, i, i+1)
+func (c *checkpoints) remove(src Source) {
+	if i := slices.IndexFunc(c.sources, func(s *source) bool { return s.Source == src }); i >= 0 {
+		s := c.sources[i]
+		s.gone, c.sources = true, slices.Delete(c.sources, i, i+1)
 		if s.Imported && s.first() >= s.resumedEnd {
 			return
 		}
-		m.warn("the log of %s/%d was deleted; any messages from offset %d on are not sent", s.Topic, s.Partition, s.first())
+		c.warn("the log of %s/%d was deleted; any messages from offset %d on are not sent", s.Topic, s.Partition,
+			s.first())
 	}
 }
 
 // ownChanged has the state saved within a time.
-func (m *machine) ownChanged(within time.Duration) {
-	if at := m.now.Add(within); m.saveOwnAt.IsZero() || at.Before(m.saveOwnAt) {
-		m.saveOwnAt = at
+func (c *checkpoints) ownChanged(within time.Duration) {
+	if at := c.now.Add(within); c.saveOwnAt.IsZero() || at.Before(c.saveOwnAt) {
+		c.saveOwnAt = at
 	}
+}
+
+func (c *checkpoints) noteReplaying(is bool) {
+	if c.own.Replaying != is {
+		c.own.Replaying = is
+		c.ownChanged(0)
+	}
+}
+
+// mayReplay reports whether the next holder would know of a replay. Otherwise it has that saved.
+func (c *checkpoints) mayReplay() bool {
+	c.noteReplaying(true)
+	return c.saveOwnAt.IsZero() && (c.saving == nil || c.saving.source != nil)
 }
 
 // markOf returns the checkpoint of a source as it would be saved now.
@@ -291,11 +308,11 @@ func (m *machine) checkSave(what *save) error {
 }
 
 // saved reports that the checkpoint is stored.
-func (m *machine) saved() {
-	if s := m.saving.source; s != nil {
-		s.saved, s.sending, s.wanted = m.saving.mark, m.saving.mark.sent == anywhere, false
+func (c *checkpoints) saved() {
+	if s := c.saving.source; s != nil {
+		s.saved, s.sending, s.wanted = c.saving.mark, c.saving.mark.sent == anywhere, false
 	}
-	m.saving = nil
+	c.saving = nil
 }
 
 // stop ends the connection, and returns the checkpoints that let the next holder go on without repetitions.

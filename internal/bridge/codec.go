@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 
 	"edged/transport/mqtt"
 
@@ -72,7 +71,6 @@ func toV5(p *mqtt.Packet) *v5.ControlPacket {
 		c := p.Connect
 		o.CleanStart, o.KeepAlive, o.ClientID = c.Clean, c.KeepAlive, c.ClientID
 		o.UsernameFlag, o.Username, o.PasswordFlag, o.Password = c.HasUser, c.User, len(c.Password) > 0, c.Password
-		o.Properties.ReceiveMaximum = new(uint16(math.MaxUint16)) // So a long replay needs no queue there.
 		if !c.Clean {
 			o.Properties.SessionExpiryInterval = new(sessionExpiry)
 		}

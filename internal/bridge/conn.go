@@ -115,6 +115,17 @@ func connectAny(ctx context.Context, cfg Config, try attempt) (c *conn, failure 
 	return nil, failure
 }
 
+// probe signs in at an address, and leaves again. What the session sends meanwhile stays unacknowledged.
+func probe(ctx context.Context, cfg Config, addr string) error {
+	cfg.Spec.StateTopic = ""
+	c, err := connect(ctx, cfg, addr, attempt{})
+	if err == nil {
+		_ = c.write(cfg.Spec.Protocol, &mqtt.Packet{Kind: mqtt.DISCONNECT}) // the sign-in has worked
+		c.close()
+	}
+	return err
+}
+
 // connect signs in at one address. ctx bounds only that.
 func connect(ctx context.Context, cfg Config, addr string, try attempt) (*conn, error) {
 	spec := cfg.Spec
@@ -186,7 +197,7 @@ func isClosed(err error) bool {
 }
 
 func (c *conn) signIn(spec Spec, addr, password string, try attempt) error {
-	c.terms = terms{private: try.private, keepalive: keepalive(spec)}
+	c.terms = terms{address: addr, private: try.private, keepalive: keepalive(spec)}
 	hello := &mqtt.Connect{
 		Clean: spec.CleanSession, KeepAlive: uint16(c.keepalive / time.Second), ClientID: spec.ClientID,
 		User: spec.User, HasUser: spec.User != "", Password: []byte(password), Bridge: try.private,
@@ -252,16 +263,14 @@ type Found struct {
 // only Spec and Dial of cfg.
 func Check(ctx context.Context, cfg Config) (all []Found) {
 	cfg.Spec.ClientID += "-test"
-	cfg.Spec.CleanSession, cfg.Spec.StateTopic = true, ""
+	cfg.Spec.CleanSession = true
 	for _, addr := range cfg.Spec.Addresses {
 		began := time.Now()
-		c, err := connect(ctx, cfg, addr, attempt{})
+		err := probe(ctx, cfg, addr)
 		found := Found{Address: addr, Took: time.Since(began)}
 		var refused *signInError
 		switch {
 		case err == nil:
-			_ = c.write(cfg.Spec.Protocol, &mqtt.Packet{Kind: mqtt.DISCONNECT}) // the sign-in has worked
-			c.close()
 		case errors.Is(err, errNoConnack), errors.As(err, &refused) && (refused.code == mqtt.BadClientID || refused.code == mqtt.NotAuthorized):
 			found.Problem = fmt.Sprintf("%v. This test connects as %q, which may be refused although the bridge is not", err, cfg.Spec.ClientID)
 		default:

@@ -6,7 +6,7 @@
 //	           CONNACK             acknowledged            all stored             all compared
 //	offline ----------> offering --------------> draining ------------> replaying -------------> live
 //	   ^                the site's               the session's          SUBSCRIBE brings the
-//	   |                retained values          queue comes in         remote retained values
+//	   |                one-way values           queue comes in         remote retained values
 //	   +---------------- the connection ends, in any phase; the pauses grow ----------------------+
 //
 // Every outgoing topic is in one of two states:
@@ -16,16 +16,22 @@
 //	        <-----------------------------------------------------------  other topics pass
 //	                   a retry is accepted, or the owner skips
 //
-// For example, a site sends plant/# and fetches heating/#. While the link is down, the hub loses power and forgets the
-// value of plant/pump, and then somebody sets heating/setpoint from 21 to 8. The next connection offers plant/pump
-// again, and subscribes. The hub replays heating/mode, which equals the local value and is dropped, and
-// heating/setpoint, which is stored. The hub now refuses plant/door, so that topic is parked while plant/temp flows.
-// When the hub's ACL is corrected, a retry passes, and the messages of plant/door follow in their order.
+// A replay never replaces a value that the site wrote last. Only a live or a queued message does. Once it is live, a
+// connection offers the two-way values that the site still wrote last.
+//
+// For example, a site sends and fetches home/#. It sets home/alarm to armed, and then the hub loses power and returns to
+// disarmed. Meanwhile somebody sets home/setpoint to 8 at the hub, with QoS 1. The next connection drains the setpoint
+// and stores it. The hub replays disarmed, which is dropped, and the site offers armed again. The hub now refuses
+// home/door, so that topic is parked while home/temp flows. When the hub's ACL is corrected, a retry passes, and the
+// messages of home/door follow in their order.
 //
 // The type machine decides all this, without a clock or I/O:
 //
-//	machine.go     connects, watches the connection, and ends it
+//	machine.go     joins the parts, and begins and ends a connection
+//	dialer.go      says when and how to connect
+//	link.go        watches one connection
 //	phases.go      takes a connection from offering to live
+//	replay.go      tells replayed values from other messages
 //	values.go      offers the site's retained values
 //	outbox.go      sends the log
 //	parking.go     parks, retries and skips topics

@@ -35,7 +35,8 @@ func (m *machine) expectEcho(topic string, payload []byte) {
 		return
 	}
 	if _, comesIn := m.spec.In.ToLocal(topic); comesIn {
-		m.echoes = append(m.echoes[max(len(m.echoes)+1-maxEchoes, 0):], echo{digestOf(topic, payload), m.now.Add(echoTimeout + m.transfer())})
+		m.echoes = append(m.echoes[max(len(m.echoes)+1-maxEchoes, 0):],
+			echo{digestOf(topic, payload), m.now.Add(echoTimeout + m.link.transfer())})
 	}
 }
 

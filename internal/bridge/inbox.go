@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -17,28 +18,19 @@ const (
 	storeTimeout = 5 * time.Second
 	// gatherFor is how long messages with QoS 0 are gathered after a write, to spare the card.
 	gatherFor = time.Second
-	// replayQuiet is how long a retained message may still belong to a replay. Some brokers answer a PINGREQ first.
-	replayQuiet = 3 * time.Second
 	// maxReplayBatch bounds a write of replayed values. Each needs a lookup, and a slow node must keep to storeTimeout.
 	maxReplayBatch = 200
 	// maxRemembered bounds state.Retained.
 	maxRemembered = 128
+	// eventsPerMinute bounds the events about single messages.
+	eventsPerMinute = 20
 )
-
-// A replay is what the remote broker sends because the bridge has subscribed. No packet marks a replayed message: it is
-// the first retained message of its topic after the SUBSCRIBE.
-type replay struct {
-	filters   []mqtt.Filter // of the SUBSCRIBE
-	topics    topicSet      // that have had their message; nil before the SUBSCRIBE and after the replay
-	until     time.Time     // replayQuiet after the SUBACK or the last replayed message
-	queued    int           // replayed messages with a QoS above 0
-	refetched bool          // this is the second replay, with QoS 0
-}
 
 // incoming is a message that came in.
 type incoming struct {
 	Message
 	link   *link // on which it came
+	remote string
 	id     uint16
 	qos    byte
 	digest uint64
@@ -48,6 +40,10 @@ type incoming struct {
 	reserved bool
 	// replay is set for a retained message that the remote broker may have sent only because the bridge subscribed.
 	replay bool
+	// dup is true if the remote broker has sent the retained message before.
+	dup bool
+	// ownFrom is the time from which a value that the site has written outranks a replay.
+	ownFrom int64
 	// seen is true if the same retained message is the last that came in on its topic.
 	seen bool
 	// inBurst is true if the fence of its connection waits for the message.
@@ -59,7 +55,7 @@ type incoming struct {
 }
 
 // needsLocal reports whether resolve needs the local retained value.
-func (in *incoming) needsLocal() bool { return in.replay || in.unsent != nil }
+func (in *incoming) needsLocal() bool { return in.replay || in.dup || in.unsent != nil }
 
 // resolve adds a message to the next write, given the local retained value of its topic, which is nil if there is none.
 // A local value that is on its way out will be the last value at the remote broker, so it stays the value here too.
@@ -70,9 +66,6 @@ func (in *incoming) resolve(write []Message, local *Message) []Message {
 	}
 	msg := in.Message
 	loses := in.outdated || (local != nil && !local.Bridged && in.unsent.has(*local))
-	if loses && in.replay {
-		return write
-	}
 	if msg.Retain {
 		write = slices.DeleteFunc(write, func(old Message) bool { return old.isReminder && old.Topic == in.Topic })
 	}
@@ -92,16 +85,19 @@ func (in *incoming) resolve(write []Message, local *Message) []Message {
 	return append(write, reminder)
 }
 
-// isStale reports whether a message is a replay that tells the site nothing new.
+// isStale reports whether a message tells the site nothing new, or is a replay of a topic that the site wrote last.
 func (in *incoming) isStale(local *Message) bool {
 	if local == nil { // A device may have cleared a command that it has carried out.
 		return in.replay && in.seen && in.unsent == nil
 	}
-	return in.replay && bytes.Equal(local.Payload, in.Payload)
+	isEqual := bytes.Equal(local.Payload, in.Payload)
+	siteWroteLast := !local.Bridged && (local.Time >= in.ownFrom || in.unsent.has(*local))
+	return (in.dup && isEqual) || (in.replay && (isEqual || siteWroteLast))
 }
 
 // inbox is the state of the incoming direction.
 type inbox struct {
+	*frame
 	arrived      []*incoming // in order
 	arrivedBytes int
 	storing      int // the first of them
@@ -111,12 +107,28 @@ type inbox struct {
 	// unacked has the digests of the messages whose connection ended before their acknowledgement, by packet id.
 	unacked map[uint16]uint64
 
-	// replayWasCut is true from a SUBSCRIBE to the end of its replay. The session may hold the rest of the replay.
-	replayWasCut bool
-	unsent       offsets // the cache of unsentOffsets
-	filterErr    error   // why a subscription is refused
-	tookAt       time.Time
-	echoes       echoes
+	replay    replay
+	unsent    offsets // the cache of unsentOffsets
+	filterErr error   // why a subscription is refused
+	tookAt    time.Time
+	echoes    echoes
+
+	eventsSince time.Time
+	events      int // about single messages, since eventsSince
+}
+
+// warnOften reports a single message, unless there are too many.
+func (b *inbox) warnOften(text string) {
+	if b.now.Sub(b.eventsSince) >= time.Minute {
+		b.eventsSince = b.now
+		b.events = 0
+	}
+	b.events++
+	if b.events <= eventsPerMinute {
+		b.warn("%s", text)
+	} else if b.events == eventsPerMinute+1 {
+		b.warn("more messages are dropped; for the rest of this minute they are only counted")
+	}
 }
 
 // filters returns the remote filters of the in rules, except those that another one includes: a broker may send a message
@@ -132,8 +144,8 @@ func (rs Rules) filters() (out []string) {
 
 // holdsBack reports whether the connection is not read, because too much waits to be stored. If storing takes long, the
 // connection is read again for the sake of the other direction: only that may free a full disk.
-func (m *machine) holdsBack() bool {
-	return m.arrivedBytes >= maxArrivedBytes && !m.overflowed && !m.due(m.storingSince.Add(storeTimeout))
+func (b *inbox) holdsBack() bool {
+	return b.arrivedBytes >= maxArrivedBytes && !b.overflowed && !b.due(b.storingSince.Add(storeTimeout))
 }
 
 // take takes a PUBLISH.
@@ -145,16 +157,16 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 		return
 	}
 	local, ok := m.spec.In.ToLocal(p.Topic)
-	in := &incoming{link: m.link, id: p.ID, qos: p.QoS, digest: digestOf(p.Topic, p.Payload), skip: true}
 	l := m.link
+	in := &incoming{link: l, remote: p.Topic, id: p.ID, qos: p.QoS, digest: digestOf(p.Topic, p.Payload), skip: true}
 	if p.Retain {
-		in.replay = m.isReplay(p)
-		if m.sendsValues() && l.phase >= replaying {
-			l.hasValue.add(p.Topic)
-		}
+		in.dup = p.Dup
+		in.replay = m.replay.takes(p, m.now) || (p.Dup && m.replay.hasShown(p.Topic, p.Payload))
 	}
-	fromSession := l.phase < replaying && p.QoS > 0
-	in.inBurst = fromSession || (in.replay && !l.replay.topics.isFull())
+	if in.replay {
+		l.startBytes += publishSize(p)
+	}
+	in.inBurst = in.replay || (l.phase < replaying && p.QoS > 0)
 	if in.inBurst {
 		l.fence.unstored++
 		l.fence.crossed = true
@@ -181,7 +193,7 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 		}
 	}
 	if m.now.Sub(m.tookAt) < linger/4 { // a queue arrives in a burst
-		m.link.busy = m.now
+		l.busy = m.now
 	}
 	m.tookAt = m.now
 	m.arrived, m.arrivedBytes = append(m.arrived, in), m.arrivedBytes+in.size()
@@ -191,19 +203,25 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 func (m *machine) takeRetained(in *incoming, remote string) {
 	in.value = valueDigest(remote, in.Payload)
 	in.seen = slices.Contains(m.own.Retained, in.value)
-	if in.reserved && in.replay && in.seen { // The message has been set aside before.
+	in.replay = in.replay || (in.dup && in.seen) // Its acknowledgement was lost.
+	if in.reserved && in.replay && in.seen {     // The message has been set aside before.
 		in.skip = true
 	}
 	to, _ := m.spec.Out.ToRemote(in.Topic)
-	if to != remote || !m.spec.Retain || !m.mayRetain(remote) {
+	if to != remote || !m.spec.Retain || !m.link.mayRetain(remote) {
+		in.ownFrom = max(m.own.ValuesFrom, m.own.Since) // The bridge has never sent older values.
 		return
 	}
+	in.ownFrom = m.valuesFrom()
 	in.unsent = m.unsentOffsets()
 	outgoing := m.latest[remote] // This also finds a deletion, which leaves no local value to compare.
+	if !in.replay {
+		outgoing = cmp.Or(outgoing, m.withdrawValue(remote))
+	}
 	if outgoing == nil || !outgoing.isOpen() {
 		return
 	}
-	if _, expired := m.packetOf(outgoing); !expired {
+	if _, expired := m.link.packetOf(outgoing); !expired {
 		in.outdated = true
 		in.skip = in.replay
 	}
@@ -212,36 +230,6 @@ func (m *machine) takeRetained(in *incoming, remote string) {
 // valueDigest identifies a retained message. Its upper half identifies the topic.
 func valueDigest(topic string, payload []byte) uint64 {
 	return digestOf(topic, nil)<<32 | digestOf(topic, payload)>>32
-}
-
-// replayIsOver reports whether the remote broker has shown all its retained values on this connection.
-func (m *machine) replayIsOver() bool {
-	l := m.link
-	return l.phase == live && m.due(l.replay.until)
-}
-
-// isReplay reports whether a retained message may have come only because the bridge subscribed.
-func (m *machine) isReplay(p *mqtt.Packet) bool {
-	l := m.link
-	r := &l.replay
-	switch {
-	case l.phase < replaying:
-		return m.replayWasCut || p.Dup
-	case r.topics == nil, r.topics.has(p.Topic):
-		return false
-	case !slices.ContainsFunc(r.filters, func(f mqtt.Filter) bool { return mqtt.Match(f.Filter, p.Topic) }):
-		return false
-	case r.until.IsZero(): // The first SUBACK has not come, so the replay of this topic may still follow.
-		return true
-	}
-	r.topics.add(p.Topic)
-	if !r.topics.isFull() {
-		r.until = m.now.Add(replayQuiet)
-	}
-	if p.QoS > 0 {
-		r.queued++
-	}
-	return true
 }
 
 // unsentOffsets returns the offsets whose messages have yet to reach the remote broker.
@@ -259,13 +247,6 @@ func (m *machine) unsentOffsets() offsets {
 
 // storeNext acknowledges what needs no storing, and has the rest stored.
 func (m *machine) storeNext() {
-	if l := m.link; l != nil && l.replay.topics != nil {
-		if m.holdsBack() {
-			l.replay.until = m.now.Add(replayQuiet)
-		} else if m.replayIsOver() {
-			l.replay.topics = nil
-		}
-	}
 	if m.storing > 0 || len(m.arrived) == 0 || m.gathers() {
 		return
 	}
@@ -281,12 +262,12 @@ func (m *machine) storeNext() {
 }
 
 // gathers reports whether the arrived messages wait for more, because nobody waits for their acknowledgements.
-func (m *machine) gathers() bool {
+func (b *inbox) gathers() bool {
 	isAwaited := func(in *incoming) bool { return in.qos > 0 || in.inBurst }
-	if m.arrivedBytes >= maxArrivedBytes/2 || slices.ContainsFunc(m.arrived, isAwaited) {
+	if b.arrivedBytes >= maxArrivedBytes/2 || slices.ContainsFunc(b.arrived, isAwaited) {
 		return false
 	}
-	return !m.due(m.storingSince.Add(gatherFor))
+	return !b.due(b.storingSince.Add(gatherFor))
 }
 
 // stored reports that the messages of effects.store are done. published of them are in the log, the others were stale or are
@@ -306,26 +287,26 @@ func (m *machine) stored(published int) {
 		switch {
 		case in.link != m.link:
 		case in.qos == 1:
-			m.send(&mqtt.Packet{Kind: mqtt.PUBACK, ID: in.id})
+			m.link.send(&mqtt.Packet{Kind: mqtt.PUBACK, ID: in.id})
 		case in.qos == 2:
-			m.send(&mqtt.Packet{Kind: mqtt.PUBREC, ID: in.id})
+			m.link.send(&mqtt.Packet{Kind: mqtt.PUBREC, ID: in.id})
 		}
 	}
 	m.arrived, m.storing = slices.Delete(m.arrived, 0, m.storing), 0
 	if m.link != nil && published > 0 {
-		m.works()
+		m.works(m.link)
 	}
 }
 
 // forgetLink notes the messages that the remote broker will send again. They are still stored, in case it loses the session.
-func (m *machine) forgetLink() {
-	m.overflowed = false
-	for _, in := range m.arrived {
+func (b *inbox) forgetLink() {
+	b.overflowed = false
+	for _, in := range b.arrived {
 		if in.qos > 0 {
-			if m.unacked == nil {
-				m.unacked = map[uint16]uint64{}
+			if b.unacked == nil {
+				b.unacked = map[uint16]uint64{}
 			}
-			m.unacked[in.id] = in.digest
+			b.unacked[in.id] = in.digest
 		}
 	}
 }

@@ -27,8 +27,8 @@ const (
 )
 
 // breach returns which limit of the remote broker a PUBLISH exceeds, or "".
-func (m *machine) breach(p *mqtt.Packet) string {
-	aws := m.spec.Limits == LimitsAWS
+func (l *link) breach(p *mqtt.Packet) string {
+	aws := l.spec.Limits == LimitsAWS
 	counted := p.Topic
 	if rule, ok := strings.CutPrefix(counted, "$aws/rules/"); ok { // the prefix of Basic Ingest does not count
 		_, counted, _ = strings.Cut(rule, "/")
@@ -36,8 +36,8 @@ func (m *machine) breach(p *mqtt.Packet) string {
 	switch size := publishSize(p); {
 	case aws && len(p.Payload) > awsPayloadBytes:
 		return fmt.Sprintf("its payload has %d bytes, and AWS IoT Core takes %d", len(p.Payload), awsPayloadBytes)
-	case m.link.maxPacket > 0 && size > m.link.maxPacket:
-		return fmt.Sprintf("its packet has %d bytes, and the remote broker takes %d", size, m.link.maxPacket)
+	case l.maxPacket > 0 && size > l.maxPacket:
+		return fmt.Sprintf("its packet has %d bytes, and the remote broker takes %d", size, l.maxPacket)
 	case len(p.Topic) > math.MaxUint16 || aws && len(counted) > awsTopicBytes:
 		return fmt.Sprintf("its remote topic has %d bytes, which is too long", len(p.Topic))
 	case aws && strings.Count(counted, "/") > awsSlashes:
@@ -49,25 +49,25 @@ func (m *machine) breach(p *mqtt.Packet) string {
 
 // prefixBreaches reports whether the prefix of a topic's rule exceeds a limit by itself. The rule is then wrong for all
 // its messages, so they wait for its correction.
-func (m *machine) prefixBreaches(remote string) bool {
-	return slices.ContainsFunc(m.spec.Out, func(r Rule) bool {
+func (l *link) prefixBreaches(remote string) bool {
+	return slices.ContainsFunc(l.spec.Out, func(r Rule) bool {
 		isPrefix := r.Filter != "" && strings.HasPrefix(remote, r.Remote)
-		return isPrefix && m.breach(&mqtt.Packet{Topic: r.Remote}) != ""
+		return isPrefix && l.breach(&mqtt.Packet{Topic: r.Remote}) != ""
 	})
 }
 
 // paceRetained delays the next retained message of a topic. It is called at the acknowledgement too, because the link may have
 // delayed this one.
 func (m *machine) paceRetained(it *item) {
-	if m.spec.Limits == LimitsAWS && it.Retain && m.spec.Retain && m.mayRetain(it.remote) {
+	if m.spec.Limits == LimitsAWS && it.Retain && m.spec.Retain && m.link.mayRetain(it.remote) {
 		maps.DeleteFunc(m.retainAt, func(_ string, at time.Time) bool { return at.Before(m.now) })
 		m.retainAt[it.remote] = m.now.Add(awsRetainInterval)
 	}
 }
 
 // mayRetain reports whether the remote broker takes the retain flag on a topic.
-func (m *machine) mayRetain(topic string) bool {
-	return !m.link.noRetain && takesRetain(m.spec, topic)
+func (l *link) mayRetain(topic string) bool {
+	return !l.noRetain && takesRetain(l.spec, topic)
 }
 
 func takesRetain(spec Spec, topic string) bool {

@@ -193,12 +193,13 @@ func TestMachine_retainedValuesAgreeAfterALostSession(t *testing.T) {
 	w.run(time.Minute)
 	w.append(Message{Topic: "plant/here", Payload: []byte("newer here"), Retain: true})
 	w.values = []*mqtt.Packet{
-		{Topic: "site/here", Payload: []byte("stale"), Retain: true}, {Topic: "site/there", Payload: []byte("newer there"), Retain: true},
+		{Topic: "site/here", Payload: []byte("stale"), Retain: true},
+		{Topic: "site/there", Payload: []byte("other"), Retain: true},
 	}
 	w.down = false
 	w.run(time.Minute)
-	w.want("came in", w.cameIn(), "newer there")
-	w.want("arrived", w.payloads(), "newer here")
+	w.want("came in", w.cameIn())
+	w.want("arrived", w.payloads(), "newer here", "old")
 }
 
 func TestMachine_aRestoredBridgeSendsNoOldRetainedValue(t *testing.T) {

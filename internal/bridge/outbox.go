@@ -51,10 +51,12 @@ type item struct {
 	doubt      bool // it may have arrived already
 	isRetry    bool // its topic was parked when it was last sent
 	superseded bool // a later retained message of its topic is read
-	yields     bool // it is the value of a two-way topic, and must not replace a value of the remote broker
+	yields     bool // it is the value of a two-way topic, and gives way to a message of the remote broker
 }
 
 func (it *item) isValue() bool { return it.source == nil }
+
+func (it *item) deletes() bool { return it.Retain && len(it.Payload) == 0 }
 
 // isOpen reports whether the message has yet to reach the remote broker.
 func (it *item) isOpen() bool { return it.state == queued || it.state == flying }
@@ -68,8 +70,10 @@ func (it *item) name() string {
 
 // outbox is the state of the outgoing direction.
 type outbox struct {
+	*frame
 	queue      []*item // in the order of sending; those of a source ascend
 	queueBytes int
+	valueBytes int                  // of the retained values in the queue
 	unswept    bool                 // the queue has a message that is done or evicted
 	setting    []*item              // are being set aside
 	sendAt     time.Time            // when the remote broker's rate allows the next message
@@ -80,21 +84,21 @@ type outbox struct {
 }
 
 // hasRoom reports whether the machine takes another piece.
-func (m *machine) hasRoom() bool { return m.queueBytes < maxQueueBytes && len(m.queue) < maxAhead }
+func (o *outbox) hasRoom() bool { return o.queueBytes < maxQueueBytes && len(o.queue) < maxAhead }
 
-func (m *machine) insert(at int, it *item) {
+func (o *outbox) insert(at int, it *item) {
 	it.cost = it.size()
-	m.queue = slices.Insert(m.queue, at, it)
-	m.queueBytes += it.cost
+	o.queue = slices.Insert(o.queue, at, it)
+	o.queueBytes += it.cost
 	if it.isValue() {
-		m.valueBytes += it.cost
+		o.valueBytes += it.cost
 	}
 }
 
 // enqueue inserts a message of a source before those with a higher offset.
-func (m *machine) enqueue(it *item) {
-	at := len(m.queue)
-	for i, other := range slices.Backward(m.queue) {
+func (o *outbox) enqueue(it *item) {
+	at := len(o.queue)
+	for i, other := range slices.Backward(o.queue) {
 		if other.source != it.source {
 			continue
 		}
@@ -103,7 +107,7 @@ func (m *machine) enqueue(it *item) {
 		}
 		at = i
 	}
-	m.insert(at, it)
+	o.insert(at, it)
 }
 
 // read reports the piece of a source at an offset.
@@ -229,18 +233,18 @@ func (m *machine) mustWait(it *item) bool {
 	case m.awaitsRetry(it.remote):
 		return true
 	case it.yields:
-		return !m.replayIsOver()
+		return l.phase != live
 	case l.phase == offering && !it.isValue():
 		return true
-	case l.phase == replaying && it.Retain && m.isTwoWay(it.remote): // The replay may still bring the value before it.
+	case l.phase == replaying && it.deletes() && m.spec.isTwoWay(it.remote): // The replay may still bring the value.
 		return true
 	}
 	return it.Retain && !it.superseded && !m.due(m.retainAt[it.remote])
 }
 
 // goesAlone reports whether no other message may be in flight with a message.
-func (m *machine) goesAlone(it *item) bool {
-	p := m.parked[it.remote]
+func (t *parkedTopics) goesAlone(it *item) bool {
+	p := t.parked[it.remote]
 	return it.closes > 0 || (p != nil && p.closes)
 }
 
@@ -264,18 +268,18 @@ func (m *machine) maySend(it *item) bool {
 func (m *machine) transmit(it *item) {
 	l := m.link
 	it.isRetry = m.parked[it.remote] != nil
-	p, expired := m.packetOf(it)
-	why := m.breach(p)
+	p, expired := l.packetOf(it)
+	why := l.breach(p)
 	repeatsValue := it.isValue() && it.doubt
 	if expired {
 		m.stats.Expired++
 	}
 	switch {
-	case expired, m.mustYield(it), repeatsValue && (why != "" || !p.Retain):
+	case expired, repeatsValue && (why != "" || !p.Retain):
 		m.dismiss(it, done)
 		m.unpark(it.remote)
 		return
-	case why != "" && m.prefixBreaches(it.remote):
+	case why != "" && l.prefixBreaches(it.remote):
 		m.park(it, why, false)
 		m.again = true
 		return
@@ -294,10 +298,11 @@ func (m *machine) transmit(it *item) {
 	if it.sentAt.IsZero() {
 		m.expectEcho(p.Topic, p.Payload)
 	}
-	if it.isValue() {
-		m.charge(publishSize(p))
-	} else {
+	if !it.isValue() {
 		it.source.sentEnd = max(it.source.sentEnd, it.Offset+1)
+	} else if m.own.Seed == 0 { // The values of a new bridge are no repetition.
+		m.charge(publishSize(p))
+		l.startBytes += publishSize(p)
 	}
 	if m.spec.Limits == LimitsAWS {
 		m.sendAt = m.now.Add(max(awsInterval, time.Duration(it.cost)*time.Second/awsBytesPerSecond))
@@ -307,16 +312,16 @@ func (m *machine) transmit(it *item) {
 	it.sentAt = m.now
 	l.flight[p.ID] = it
 	l.flightBytes += it.cost
-	m.send(p)
+	l.send(p)
 }
 
 // packetOf returns the PUBLISH of a message, with what is left of its expiry. An interval of 0 is no limit.
-func (m *machine) packetOf(it *item) (p *mqtt.Packet, expired bool) {
+func (l *link) packetOf(it *item) (p *mqtt.Packet, expired bool) {
 	p = &mqtt.Packet{Kind: mqtt.PUBLISH, QoS: 1, Topic: it.remote, Payload: it.Payload}
-	p.Retain = it.Retain && m.spec.Retain && m.mayRetain(it.remote)
+	p.Retain = it.Retain && l.spec.Retain && l.mayRetain(it.remote)
 	limit := int64(it.Properties.Number(mqtt.MessageExpiry, 0))
-	left := limit - max(0, m.now.UnixMilli()-it.Time)/1000
-	if m.spec.Protocol == mqtt.V5 {
+	left := limit - max(0, l.now.UnixMilli()-it.Time)/1000
+	if l.spec.Protocol == mqtt.V5 {
 		p.Properties = slices.Clone(it.Properties).Without(mqtt.MessageExpiry)
 		if limit > 0 {
 			p.Properties = append(p.Properties, mqtt.Value{ID: mqtt.MessageExpiry, Number: uint32(max(left, 1))})
@@ -345,9 +350,11 @@ func (m *machine) answered(p *mqtt.Packet) {
 	if it == nil {
 		return
 	}
+	if it == m.oldestInFlight() {
+		l.acked = m.now
+	}
 	delete(l.flight, p.ID)
 	l.flightBytes -= it.cost
-	l.acked = m.now
 	l.answers = min(l.answers+1, maxFlight)
 	l.declined = nil
 	it.state = queued
@@ -358,7 +365,7 @@ func (m *machine) answered(p *mqtt.Packet) {
 	m.stats.Sent++
 	m.idleCloses = 0
 	m.paceRetained(it)
-	m.works()
+	m.works(l)
 	if m.hasOvertaken(it) { // The message goes again in its turn, so that its topic ends in order.
 		it.doubt = true
 		return
@@ -366,7 +373,7 @@ func (m *machine) answered(p *mqtt.Packet) {
 	m.dismiss(it, done)
 	m.passed(it)
 	if it.Retain {
-		l.hasValue.add(it.remote)
+		l.accepted.add(it.remote)
 	}
 }
 
@@ -400,9 +407,9 @@ func (m *machine) flight() map[uint16]*item {
 }
 
 // dismiss marks a message as done or evicted, for the next sweep.
-func (m *machine) dismiss(it *item, state itemState) {
+func (o *outbox) dismiss(it *item, state itemState) {
 	it.state = state
-	m.unswept = true
+	o.unswept = true
 }
 
 // sweep removes from the queue what is done or evicted.
@@ -422,7 +429,7 @@ func (m *machine) sweep() {
 			m.valueBytes -= it.cost
 		} else if it.state == done {
 			it.source.finished += it.weight()
-			if it.Retain && !it.AtMostOnce && m.isTwoWay(it.remote) {
+			if it.Retain && !it.AtMostOnce && m.spec.isTwoWay(it.remote) {
 				it.source.urgent = true
 			}
 		}
@@ -434,19 +441,19 @@ func (m *machine) sweep() {
 }
 
 // storeAside has the messages stored that were given up. Those of one source and reason share a write.
-func (m *machine) storeAside() {
-	i := slices.IndexFunc(m.queue, func(it *item) bool { return it.state == aside })
-	if m.setting != nil || i < 0 {
+func (o *outbox) storeAside() {
+	i := slices.IndexFunc(o.queue, func(it *item) bool { return it.state == aside })
+	if o.setting != nil || i < 0 {
 		return
 	}
-	first := m.queue[i]
+	first := o.queue[i]
 	refusal := &Refusal{}
 	topics := "topic"
-	for _, it := range m.queue[i:] {
+	for _, it := range o.queue[i:] {
 		if it.state != aside || it.source != first.source || it.reason != first.reason {
 			continue
 		}
-		m.setting = append(m.setting, it)
+		o.setting = append(o.setting, it)
 		refusal.Messages = append(refusal.Messages, it.Message)
 		if it.Topic != first.Topic {
 			topics = "topics such as"
@@ -456,7 +463,7 @@ func (m *machine) storeAside() {
 	if !first.isValue() {
 		refusal.Source = first.source.Source
 	}
-	m.fx.aside = refusal
+	o.fx.aside = refusal
 }
 
 // setAside reports that the messages of effects.aside are stored.

@@ -47,6 +47,7 @@ type parking struct {
 
 // parkedTopics is the state of all parked topics.
 type parkedTopics struct {
+	*frame
 	parked       map[string]*parking // by remote topic
 	probation    map[string]int      // how many more messages of a topic go one at a time
 	lastTurn     time.Time           // the latest retryAt after a lasting refusal
@@ -61,29 +62,29 @@ func doubled(first time.Duration, times int, longest time.Duration) time.Duratio
 }
 
 // park makes the topic of a message wait.
-func (m *machine) park(it *item, reason string, closes bool) {
-	p := m.parked[it.remote]
+func (t *parkedTopics) park(it *item, reason string, closes bool) {
+	p := t.parked[it.remote]
 	if p == nil {
 		p = &parking{}
-		m.parked[it.remote] = p
+		t.parked[it.remote] = p
 	} else if it.isRetry {
 		p.retries++
 	}
 	p.reason = reason
 	p.closes = closes
-	p.retryAt = m.now.Add(doubled(firstRetry, p.retries, longestRetry))
+	p.retryAt = t.now.Add(doubled(firstRetry, p.retries, longestRetry))
 	if !closes && it.isRetry && p.retries >= lastingAfter {
-		p.retryAt = later(p.retryAt, m.lastTurn.Add(retryPerTopic))
-		m.lastTurn = p.retryAt
+		p.retryAt = later(p.retryAt, t.lastTurn.Add(retryPerTopic))
+		t.lastTurn = p.retryAt
 	}
 	if !closes {
 		return
 	}
-	m.closeRetries++
+	t.closeRetries++
 	if p.retries == 0 {
-		m.closeRetries = 0
+		t.closeRetries = 0
 	}
-	m.closeRetryAt = m.now.Add(doubled(firstCloseRetry, m.closeRetries, longestCloseRetry))
+	t.closeRetryAt = t.now.Add(doubled(firstCloseRetry, t.closeRetries, longestCloseRetry))
 }
 
 // unpark lets a topic flow again.
@@ -125,14 +126,14 @@ func (m *machine) passed(it *item) {
 }
 
 // goesSingly reports whether a topic may have only one message in flight.
-func (m *machine) goesSingly(remote string) bool {
-	return m.parked[remote] != nil || m.probation[remote] > 0
+func (t *parkedTopics) goesSingly(remote string) bool {
+	return t.parked[remote] != nil || t.probation[remote] > 0
 }
 
 // awaitsRetry reports whether a topic is parked, and may not be retried along with other messages now.
-func (m *machine) awaitsRetry(remote string) bool {
-	p := m.parked[remote]
-	return p != nil && (p.closes || !m.due(p.retryAt))
+func (t *parkedTopics) awaitsRetry(remote string) bool {
+	p := t.parked[remote]
+	return p != nil && (p.closes || !t.due(p.retryAt))
 }
 
 // declined takes a PUBACK with an error.
@@ -170,6 +171,13 @@ func (m *machine) closedAt(why string) (parked bool) {
 	return true
 }
 
+// spareLink delays the retry of a lasting refusal until the allowance has paid for the start of a connection.
+func (t *parkedTopics) spareLink(startBytes int) {
+	if t.closeRetries >= lastingAfter {
+		t.closeRetryAt = later(t.closeRetryAt, t.now.Add(min(timeToRepeat(startBytes), time.Hour)))
+	}
+}
+
 // nextCloseRetry returns the first message of the topic whose turn it is to risk the connection, or nil.
 func (m *machine) nextCloseRetry() (next *item) {
 	l := m.link
@@ -187,9 +195,6 @@ func (m *machine) nextCloseRetry() (next *item) {
 		if next == nil || p.retries < m.parked[next.remote].retries {
 			next = it
 		}
-	}
-	if next != nil && next.yields && !m.replayIsOver() {
-		return nil
 	}
 	return next
 }
@@ -218,13 +223,13 @@ func (m *machine) skip(topic string) error {
 }
 
 // noteSkipped keeps later passes from offering a retained value that was set aside.
-func (m *machine) noteSkipped(it *item) {
+func (c *checkpoints) noteSkipped(it *item) {
 	if !it.Retain || it.superseded {
 		return
 	}
-	oldest := max(len(m.own.Skipped)+1-maxSkipped, 0)
-	m.own.Skipped = append(m.own.Skipped[oldest:], valueDigest(it.remote, it.Payload))
-	m.ownChanged(saveAfter)
+	oldest := max(len(c.own.Skipped)+1-maxSkipped, 0)
+	c.own.Skipped = append(c.own.Skipped[oldest:], valueDigest(it.remote, it.Payload))
+	c.ownChanged(saveAfter)
 }
 
 // parkedErr names the first parked topic and its reason. It is nil if all topics flow.

@@ -19,18 +19,17 @@ const (
 	draining
 	// replaying has subscribed, and compares the remote retained values with the local values.
 	replaying
-	// live has nothing left to start.
+	// live offers the values of two-way topics, and has nothing else to start.
 	live
 )
 
 const (
-	// offerTimeout and drainTimeout bound their phases, so that the bridge always subscribes.
-	offerTimeout = 10 * time.Second
-	drainTimeout = 30 * time.Second
+	// Each phase has a timeout. On a busy link no fence may hold.
+	offerTimeout  = 10 * time.Second
+	drainTimeout  = 2 * time.Minute
+	replayTimeout = 5 * time.Minute
 	// resubscribeAfter is the pause before a refused subscription is tried again.
 	resubscribeAfter = time.Minute
-	// shortestQueue is how many messages with QoS 1 mosquitto queues by default. It drops the rest of a longer replay.
-	shortestQueue = 1000
 )
 
 // A fence finds the end of a burst of incoming messages, which no packet marks. The burst is over when all its
@@ -42,8 +41,7 @@ type fence struct {
 }
 
 // burstIsOver reports whether the fence has held. If not, it sets the next fence when that is possible.
-func (m *machine) burstIsOver() bool {
-	l := m.link
+func (l *link) burstIsOver() bool {
 	if l.pongs < l.fence.ping {
 		return false
 	}
@@ -51,39 +49,35 @@ func (m *machine) burstIsOver() bool {
 		return true
 	}
 	if l.fence.unstored == 0 {
-		m.ping()
+		l.ping()
 		l.fence = fence{ping: l.pongs + len(l.pings)}
 	}
 	return false
 }
 
-func (m *machine) enter(next phase) {
-	l := m.link
+func (l *link) enter(next phase) {
 	l.phase = next
-	l.phaseSince = m.now
+	l.phaseSince = l.now
 	l.fence = fence{unstored: l.fence.unstored}
 }
+
+// worksBothWays reports whether the connection has subscribed, or gets the messages of its session.
+func (l *link) worksBothWays() bool { return l.phase >= replaying || l.fence.ping > 1 }
 
 // nextPhase moves the connection on as far as it can go.
 func (m *machine) nextPhase() {
 	l := m.link
 	if l.phase == offering && (m.hasOffered() || m.due(l.since.Add(offerTimeout))) {
-		m.enter(draining)
+		l.enter(draining)
 		if len(m.spec.In) == 0 && len(m.own.Filters) == 0 {
-			m.enter(live)
+			l.enter(live)
 		}
 	}
-	if l.phase == draining && (m.burstIsOver() || m.due(l.phaseSince.Add(drainTimeout))) {
+	if l.phase == draining && ((l.burstIsOver() && m.mayReplay()) || m.due(l.phaseSince.Add(drainTimeout))) {
 		m.subscribe(m.spec.subscriptions())
 	}
-	if l.phase == replaying && len(l.requests) == 0 && m.burstIsOver() {
-		mayBeCut := m.spec.Protocol != mqtt.V5 && l.replay.queued >= shortestQueue && !l.replay.refetched
-		if mayBeCut {
-			m.refetch()
-		} else {
-			m.enter(live)
-			m.replayWasCut = false
-		}
+	if l.phase == replaying && (m.hasReplayed() || m.due(l.phaseSince.Add(replayTimeout))) {
+		m.endReplay()
 	}
 	if l.phase == live && len(l.refused) > 0 && m.due(l.phaseSince.Add(resubscribeAfter)) {
 		m.subscribe(l.refused)
@@ -102,56 +96,41 @@ func (s *Spec) subscriptions() (all []mqtt.Filter) {
 
 // subscribe asks for filters, and takes those out of the session that the rules no longer have.
 func (m *machine) subscribe(filters []mqtt.Filter) {
-	m.beginReplay(filters)
+	m.link.enter(replaying)
+	m.replay = replay{filters: filters, values: map[uint64]uint64{}}
+	m.noteReplaying(true)
 	m.link.refused = nil
-	m.request(mqtt.SUBSCRIBE, filters)
+	m.link.request(mqtt.SUBSCRIBE, filters)
 	var obsolete []mqtt.Filter
 	for _, f := range m.own.Filters {
-		if !m.wantsFilter(f) {
+		if !m.spec.wantsFilter(f) {
 			obsolete = append(obsolete, mqtt.Filter{Filter: f})
 		}
 	}
-	m.request(mqtt.UNSUBSCRIBE, obsolete)
+	m.link.request(mqtt.UNSUBSCRIBE, obsolete)
 }
 
-func (m *machine) beginReplay(filters []mqtt.Filter) {
-	m.enter(replaying)
-	m.link.replay = replay{filters: filters, topics: topicSet{}}
-	m.replayWasCut = true
-}
-
-// refetch has the retained values replayed with QoS 0, which no queue limits. MQTT 5 does not need that, because the
-// bridge allows the largest window there. The filters are spelled differently and cancelled at once, so the
-// subscriptions with QoS 1 are never weakened.
-func (m *machine) refetch() {
-	var twins []mqtt.Filter
-	for _, f := range m.spec.subscriptions() {
-		twin := f.Filter + "/#"
-		if prefix, ok := strings.CutSuffix(f.Filter, "#"); ok {
-			twin = prefix + "+/#"
-		}
-		hasMany := strings.ContainsAny(f.Filter, "+#") && !strings.HasPrefix(f.Filter, "$share/")
-		if hasMany && f.QoS > 0 && !m.wantsFilter(twin) {
-			twins = append(twins, mqtt.Filter{Filter: twin})
-		}
+// hasReplayed reports whether the remote broker has shown all its retained values.
+func (m *machine) hasReplayed() bool {
+	if m.holdsBack() { // Nothing is read meanwhile.
+		m.replay.until = m.now.Add(replayQuiet)
 	}
-	m.beginReplay(twins)
-	m.link.replay.refetched = true
-	m.request(mqtt.SUBSCRIBE, twins)
-	m.request(mqtt.UNSUBSCRIBE, twins)
-	m.nextPhase()
+	return len(m.link.requests) == 0 && m.link.burstIsOver() && m.due(m.replay.until)
 }
 
-func (m *machine) wantsFilter(name string) bool {
-	return slices.ContainsFunc(m.spec.subscriptions(), func(f mqtt.Filter) bool { return f.Filter == name })
-}
-
-func (m *machine) request(kind mqtt.Kind, all []mqtt.Filter) {
-	for filters := range slices.Chunk(all, filtersPerPacket) {
-		p := &mqtt.Packet{Kind: kind, ID: m.link.newID(), Filters: filters}
-		m.link.requests[p.ID] = p
-		m.send(p)
+func (m *machine) endReplay() {
+	m.link.enter(live)
+	m.replay.filters = nil
+	m.noteReplaying(false)
+	advice := m.replay.advice()
+	if advice != "" && m.stats.Advice == "" {
+		m.warn("%s", advice)
 	}
+	m.stats.Advice = advice
+}
+
+func (s *Spec) wantsFilter(name string) bool {
+	return slices.ContainsFunc(s.subscriptions(), func(f mqtt.Filter) bool { return f.Filter == name })
 }
 
 // subscribed takes a SUBACK or an UNSUBACK.
@@ -163,10 +142,7 @@ func (m *machine) subscribed(p *mqtt.Packet) {
 	}
 	delete(l.requests, p.ID)
 	l.busy = m.now
-	l.replay.until = m.now.Add(replayQuiet)
-	if l.replay.refetched {
-		return
-	}
+	m.replay.until = m.now.Add(replayQuiet)
 	for i, f := range request.Filters {
 		switch {
 		case request.Kind == mqtt.UNSUBSCRIBE:

@@ -9,8 +9,8 @@ import (
 	"edged/transport/mqtt"
 )
 
-func TestPhases_aValueThatTheRemoteBrokerChangedInAnOutageWins(t *testing.T) {
-	for _, writtenHere := range []bool{false, true} {
+func TestPhases_aReplayReplacesOnlyAValueThatCameIn(t *testing.T) {
+	for writtenHere, want := range map[bool]string{false: "8", true: "21"} {
 		w := newWorld(t, 1, both)
 		w.setRemote("site/mode", "eco")
 		w.boot()
@@ -22,8 +22,106 @@ func TestPhases_aValueThatTheRemoteBrokerChangedInAnOutageWins(t *testing.T) {
 		w.run(time.Minute)
 		before := len(w.cameIn())
 		w.outage(func() { w.setRemote("site/setpoint", "8") })
+		w.wantValue("setpoint", want)
+		if heard := w.cameIn()[before:]; (len(heard) == 0) != writtenHere {
+			t.Errorf("the site's subscribers have heard %q", heard)
+		}
+	}
+}
+
+// changeRemote publishes a retained message with QoS 1 at the remote broker.
+func (w *world) changeRemote(topic, payload string) {
+	w.setRemote(topic, payload)
+	w.deliver(mqtt.Packet{Topic: topic, Payload: []byte(payload), Retain: true})
+}
+
+func TestPhases_aQueuedMessageReplacesTheSitesValue(t *testing.T) {
+	for _, wasInFlight := range []bool{false, true} {
+		w := newWorld(t, 1, both)
+		w.boot()
+		w.set("plant/setpoint", "21")
+		w.run(time.Minute)
+		if wasInFlight {
+			w.wire.silent = true
+			w.changeRemote("site/setpoint", "8")
+			w.run(5 * time.Minute)
+		} else {
+			w.outage(func() { w.changeRemote("site/setpoint", "8") })
+		}
 		w.wantValue("setpoint", "8")
-		w.want("came in", w.cameIn()[before:], "8")
+	}
+}
+
+func TestPhases_theTwoSidesNeverSwapValues(t *testing.T) {
+	for after := time.Duration(0); after < 5*time.Second; after += 7 * time.Millisecond {
+		w := newWorld(t, 1, both)
+		w.boot()
+		w.set("plant/alarm", "armed")
+		w.run(time.Minute)
+		w.reset(w.wire)
+		w.setRemote("site/alarm", "disarmed")
+		w.run(after)
+		w.changeRemote("site/alarm", "night")
+		w.run(time.Minute)
+		if w.wantValue("alarm", string(w.localValue("plant/alarm").Payload)); w.got["disarmed"] > 0 {
+			t.Fatalf("after %v, the old value is back", after)
+		}
+	}
+}
+
+func TestPhases_aBusyRemoteBrokerStopsNoTwoWayValue(t *testing.T) {
+	w := newWorld(t, 1, both)
+	w.boot()
+	w.set("plant/alarm", "armed")
+	w.run(time.Minute)
+	w.reset(w.wire)
+	w.values = nil
+	for i := range 8 * 60 * 50 { // No fence holds, and ever new topics look like a replay.
+		w.deliver(mqtt.Packet{Topic: "other"})
+		if i%50 == 0 {
+			w.changeRemote(fmt.Sprint("site/", i), "new")
+		}
+		w.run(20 * time.Millisecond)
+	}
+	w.wantValue("alarm", "armed")
+}
+
+func TestLink_oneUnansweredMessageOnABusyLinkIsSentAgain(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.boot()
+	w.keepPublishing(10)
+	w.ignores = func(p *mqtt.Packet) bool { return w.connects == 1 && p.Topic == "site/b" }
+	w.publish("plant/b", "unanswered")
+	if w.keepPublishing(60); w.got["unanswered"] != 1 {
+		t.Errorf("after a minute and %d connections, the message has not arrived", w.connects)
+	}
+}
+
+func TestDialer_returnsFromTheFallback(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.address = "spare"
+	w.boot()
+	sent := w.keepPublishing(60)
+	if w.connects != 1 {
+		t.Errorf("%d connections while the first address was down", w.connects)
+	}
+	w.address = "hub"
+	sent = append(sent, w.keepPublishing(15)...)
+	w.want("arrived", w.payloads(), sent...)
+	if w.m.link.address != "hub" {
+		t.Errorf("the bridge is at %s", w.m.link.address)
+	}
+}
+
+func TestParking_aMessageThatClosesCostsFewReplays(t *testing.T) {
+	w := newWorld(t, 1, both)
+	for _, n := range numbers(0, 500) {
+		w.setRemote("site/"+n, fmt.Sprintf("%200s", n))
+	}
+	w.boot()
+	w.publish("plant/door", "poison")
+	if w.run(6 * time.Hour); w.subscribes > 25 {
+		t.Errorf("%d replays in six hours", w.subscribes)
 	}
 }
 
@@ -66,7 +164,7 @@ func TestPhases_aRefusedValueDoesNotKeepTheBridgeFromSubscribing(t *testing.T) {
 	}
 }
 
-func TestPhases_aReplayBeyondTheRemoteQueueIsFetchedWithQoS0(t *testing.T) {
+func TestPhases_aReplayThatMayBeCutIsNamedWithItsRemedy(t *testing.T) {
 	w := newWorld(t, 1, both)
 	w.spec.Protocol = mqtt.V3
 	w.queueLimit = 1020
@@ -75,7 +173,10 @@ func TestPhases_aReplayBeyondTheRemoteQueueIsFetchedWithQoS0(t *testing.T) {
 	}
 	w.boot()
 	w.run(time.Minute)
-	w.want("came in", w.cameIn(), numbers(0, 1500)...)
+	w.wantEvent("raise max_queued_messages")
+	if w.subscribes != 1 || !strings.Contains(w.m.stats.Advice, "1020 retained values") {
+		t.Errorf("%d subscriptions, and the status says %q", w.subscribes, w.m.stats.Advice)
+	}
 }
 
 func TestValues_aFlappingLinkRepeatsNoMoreThanTheAllowance(t *testing.T) {
@@ -100,10 +201,18 @@ func TestValues_aFlappingLinkRepeatsNoMoreThanTheAllowance(t *testing.T) {
 	if bytes > repeatBurst+hours*repeatPerHour+onePass {
 		t.Errorf("%d bytes were repeated", bytes)
 	}
-	w.outage(func() { w.values = nil })
-	w.run(time.Hour)
+	for w.m.unread() == 0 {
+		w.outage(func() {})
+	}
+	if waiting := w.m.unread(); waiting != 100 {
+		t.Errorf("%d values count as waiting", waiting)
+	}
+	w.outage(func() {
+		w.loseSession()
+		w.values = nil
+	})
 	if len(w.values) != 100 {
-		t.Errorf("the remote broker has %d values in the end", len(w.values))
+		t.Errorf("a minute after it has lost all, the remote broker has %d values", len(w.values))
 	}
 }
 
@@ -139,7 +248,7 @@ func TestPhases_aPowerCutRepeatsNoTwoWayValueOverANewerRemoteValue(t *testing.T)
 	w.set("plant/setpoint", "21")
 	w.run(time.Second)
 	w.boot()
-	w.setRemote("site/setpoint", "8")
+	w.changeRemote("site/setpoint", "8")
 	w.run(time.Minute)
 	w.wantValue("setpoint", "8")
 }

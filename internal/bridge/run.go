@@ -60,6 +60,7 @@ func (b *Bridge) Run(ctx context.Context) error {
 		return nil
 	}
 	r.m = newMachine(b.cfg.Spec, r.store.holder, own, b.Stats(), time.Now())
+	r.m.stats.Connected, r.m.stats.Address = false, ""
 	if len(b.cfg.Spec.Out) > 0 {
 		r.m.listed = math.MaxInt // No pass begins before the sources are known.
 		r.wg.Go(func() { r.followSources(own.Since) })
@@ -158,8 +159,11 @@ func (r *runner) publishStats(problem error) {
 	defer r.mu.Unlock()
 	positions := r.stats.Positions
 	r.stats = r.m.stats
-	r.stats.Waiting = 0
-	r.stats.Connected = r.m.link != nil && r.m.link.phase >= replaying // Both directions work from then on.
+	r.stats.Waiting = r.m.unread()
+	if l := r.m.link; l != nil && l.worksBothWays() {
+		r.stats.Connected = true
+		r.stats.Address = l.address
+	}
 	r.stats.Problem = ""
 	r.stats.Positions = positions
 	if problem != nil {
@@ -221,6 +225,12 @@ func (r *runner) carryOut(fx effects) {
 	r.cancelReads()
 	if fx.connect != nil {
 		r.wg.Go(func() { r.connect(*fx.connect) })
+	}
+	if c := r.conn; fx.probe && c != nil {
+		r.wg.Go(func() {
+			err := probe(r.ctx, r.cfg, r.cfg.Spec.Addresses[0])
+			r.reportOf(c, r.results, func() { r.m.probed(err) })
+		})
 	}
 	if fx.save != nil {
 		r.start("the checkpoint", func() error { return r.store.write(r.ctx, fx.save) }, r.m.saved)

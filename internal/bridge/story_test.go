@@ -44,6 +44,7 @@ type world struct {
 	writes        int // of incoming messages
 
 	// The remote broker.
+	address          string // that accepts connections
 	delay            time.Duration
 	down, denies     bool
 	mended           bool  // it accepts poison
@@ -62,6 +63,7 @@ type world struct {
 	limit            func(*mqtt.Packet) bool // reports whether a message exceeds a quota
 	connects         int
 	closesAt         func(*mqtt.Packet) bool // reports whether a message makes it close the connection
+	ignores          func(*mqtt.Packet) bool // reports whether a message gets no answer
 	subscribes       int
 	queueLimit       int // of replayed messages with QoS 1; 0 is none
 }
@@ -79,8 +81,11 @@ var storySource = Source{TopicPartition: record.TopicPartition{Topic: "mqtt"}, I
 func newWorld(t *testing.T, seed uint64, change func(*Spec)) *world {
 	w := &world{
 		t: t, rand: rand.New(rand.NewPCG(seed, 38)), now: time.UnixMilli(1_800_000_000_000), own: noCheckpoint, stored: noCheckpoint,
-		got: map[string]int{}, refused: map[string]int{}, delay: 20 * time.Millisecond,
-		spec: Spec{Name: "cloud", ClientID: "site", Protocol: mqtt.V5, Retain: true, Out: Rules{{"#", "plant/", "site/"}}},
+		got: map[string]int{}, refused: map[string]int{}, delay: 20 * time.Millisecond, address: "hub",
+		spec: Spec{
+			Name: "cloud", ClientID: "site", Addresses: []string{"hub", "spare"}, Protocol: mqtt.V5, Retain: true,
+			Out: Rules{{"#", "plant/", "site/"}},
+		},
 	}
 	if change != nil {
 		change(&w.spec)
@@ -192,6 +197,11 @@ func (w *world) carryOut(fx effects) {
 	}
 	if fx.connect != nil {
 		w.after(3*w.delay, func() { w.accept(m) })
+	}
+	if fx.probe && w.address == "hub" {
+		m.probed(nil)
+	} else if fx.probe {
+		m.probed(dialError{errors.New("no route to host")})
 	}
 	if fx.save != nil {
 		w.local(func() {
@@ -323,7 +333,8 @@ func (w *world) accept(m *machine) {
 	}
 	w.connects++
 	w.wire = &wire{}
-	m.connected(terms{session: w.session, private: m.connecting.private, window: maxFlight, keepalive: time.Minute})
+	m.connected(terms{address: w.address, session: w.session, private: m.connecting.private, window: maxFlight,
+		keepalive: time.Minute})
 	w.session = !w.spec.CleanSession
 	for _, p := range w.queued {
 		again := *p
@@ -380,6 +391,7 @@ func (w *world) serve(c *wire, p *mqtt.Packet) {
 		switch {
 		case w.limit != nil && w.limit(p):
 			w.answer(c, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID, Code: mqtt.Quota})
+		case w.ignores != nil && w.ignores(p):
 		case refuses && w.byCode:
 			w.answer(c, &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.ID, Code: cmp.Or(w.code, mqtt.NotAuthorized)})
 			if w.thenCloses {

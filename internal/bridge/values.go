@@ -8,14 +8,12 @@ import (
 )
 
 // No packet says whether the remote broker still has the site's retained values, so each connection offers them again.
-// That takes two passes. Values that only the site writes go first. Values of two-way topics go after the replay, and
-// only if the remote broker has replayed no value of its own. A value that waits in the log is left to the log.
+// That takes two passes. Values that only the site writes go first. Values of two-way topics go after the replay, if
+// the site wrote them last and the remote broker has not shown the same. A value that waits in the log is left to the log.
 const (
-	// Passes may repeat repeatBurst bytes at once, and repeatPerHour in the long run. A pass beyond that waits.
+	// Passes may repeat repeatBurst bytes at once, and repeatPerHour in the long run. Beyond that, the first pass waits.
 	repeatBurst   = 1 << 20
 	repeatPerHour = 256 << 10
-	// cutPassBytes is the extra charge for a pass that a connection did not outlast. The pass may be the cause.
-	cutPassBytes = 256 << 10
 	// maxValueBytes is the memory of the values in the queue. Parked values may keep half of it.
 	maxValueBytes = maxQueueBytes / 2
 	// shedRetryAfter is the pause before values that found no room are read again.
@@ -28,7 +26,7 @@ const (
 type topicSet map[uint64]struct{}
 
 func (s topicSet) add(topic string) {
-	if !s.isFull() {
+	if len(s) < maxTopics {
 		s[digestOf(topic, nil)] = struct{}{}
 	}
 }
@@ -37,8 +35,6 @@ func (s topicSet) has(topic string) bool {
 	_, ok := s[digestOf(topic, nil)]
 	return ok
 }
-
-func (s topicSet) isFull() bool { return len(s) >= maxTopics }
 
 // offsets is a snapshot of some offsets of each source. It never changes, so other goroutines may read it.
 type offsets map[record.TopicPartition]spans
@@ -57,7 +53,7 @@ func (o offsets) has(value Message) bool {
 type pass struct {
 	twoWay  bool     // the pass is for the topics that an in rule matches
 	reading bool     // more values may come
-	cut     bool     // a connection has ended during the pass
+	read    int64    // counts its values so far
 	pending offsets  // what the log had yet to bring when the pass began
 	missed  offsets  // what the log had lost by then
 	queued  topicSet // topics that have a value in the queue, or have had a newer value there
@@ -65,31 +61,44 @@ type pass struct {
 
 // values is the state of the site's retained values.
 type values struct {
+	*frame
 	pass       *pass     // nil between passes
 	passOwed   bool      // the remote broker may lack values that only the site writes
 	passAt     time.Time // the earliest start of the next pass
 	spentUntil time.Time // when repeatPerHour will have paid for the passes so far
-	valueBytes int       // of the values in the queue
+	lastCount  int64     // of the values in the last pass that is not for two-way topics
+	// fellBehind is true if the last connection ended before it had caught up. The next connection then subscribes and
+	// sends the backlog before it offers values, or a link that keeps breaking would carry nothing else.
+	fellBehind bool
 }
 
-func (m *machine) sendsValues() bool { return m.spec.Retain && len(m.spec.Out) > 0 }
+// unread estimates how many values have yet to be offered, beside those in the queue.
+func (v *values) unread() int64 {
+	switch {
+	case v.passOwed:
+		return v.lastCount
+	case v.pass != nil && v.pass.reading && !v.pass.twoWay:
+		return max(v.lastCount-v.pass.read, 0)
+	}
+	return 0
+}
 
-func (m *machine) isTwoWay(remote string) bool {
-	_, comesIn := m.spec.In.ToLocal(remote)
+func (s *Spec) sendsValues() bool { return s.Retain && len(s.Out) > 0 }
+
+func (s *Spec) isTwoWay(remote string) bool {
+	_, comesIn := s.In.ToLocal(remote)
 	return comesIn
 }
 
 func timeToRepeat(bytes int) time.Duration { return time.Duration(bytes) * (time.Hour / repeatPerHour) }
 
-// charge counts bytes against the allowance. The values of a new bridge are no repetition.
-func (m *machine) charge(bytes int) {
-	if m.own.Seed == 0 {
-		m.spentUntil = later(m.spentUntil, m.now).Add(timeToRepeat(bytes))
-	}
+// charge counts bytes against the allowance.
+func (v *values) charge(bytes int) {
+	v.spentUntil = later(v.spentUntil, v.now).Add(timeToRepeat(bytes))
 }
 
-func (m *machine) mayRepeat() bool {
-	return m.due(m.passAt) && m.due(m.spentUntil.Add(-timeToRepeat(repeatBurst)))
+func (v *values) mayRepeat() bool {
+	return v.due(v.passAt) && v.due(v.spentUntil.Add(-timeToRepeat(repeatBurst)))
 }
 
 // hasOffered reports whether the phase offering has nothing more to wait for.
@@ -98,7 +107,7 @@ func (m *machine) hasOffered() bool {
 		return true
 	}
 	aboutToBegin := m.passOwed && m.mayRepeat()
-	return !m.link.valuesFirst || (m.pass == nil && !aboutToBegin)
+	return m.fellBehind || (m.pass == nil && !aboutToBegin)
 }
 
 // advancePass ends a pass that is done, and begins a pass that is due.
@@ -110,12 +119,12 @@ func (m *machine) advancePass() {
 	if m.pass != nil || len(m.sources) < m.listed {
 		return
 	}
-	isItsTurn := l.caughtUp || (l.valuesFirst && l.phase == offering)
+	isItsTurn := l.caughtUp || (!m.fellBehind && l.phase == offering)
 	switch {
 	case m.passOwed && isItsTurn && m.mayRepeat():
 		m.passOwed = false
 		m.beginPass(false)
-	case l.twoWayOwed && !m.passOwed && m.replayIsOver() && m.mayRepeat():
+	case l.twoWayOwed && l.phase == live && m.due(m.passAt):
 		l.twoWayOwed = false
 		m.beginPass(true)
 	}
@@ -132,6 +141,11 @@ func (m *machine) beginPass(twoWay bool) {
 	for _, it := range m.queue {
 		if it.isValue() {
 			m.pass.queued.add(it.remote)
+		}
+	}
+	for _, in := range m.arrived { // The message is about to replace the value.
+		if in.Retain && !in.replay {
+			m.pass.queued.add(in.remote)
 		}
 	}
 	m.fx.readValues = true
@@ -154,14 +168,14 @@ func (m *machine) endPass() {
 
 // missed notes offsets that the log has lost. The retained values among them are sent by a pass.
 func (m *machine) missed(s *source, lost span) {
-	if !m.sendsValues() {
+	if !m.spec.sendsValues() {
 		return
 	}
 	s.missed = spans{{min(lost.from, s.missed.first()), lost.end}}
 	m.passOwed = true
 	if m.link != nil {
 		m.link.caughtUp = false
-		m.link.hasValue = topicSet{}
+		m.link.accepted = topicSet{}
 	}
 }
 
@@ -176,6 +190,7 @@ func (m *machine) value(msg Message) {
 	if !goesOut || !m.belongsToPass(msg, remote) {
 		return
 	}
+	m.pass.read++
 	msg.Retain = true
 	wasSent := m.own.Seed == 0 || msg.Time >= m.own.Since
 	it := &item{Message: msg, remote: remote, doubt: wasSent, yields: m.pass.twoWay}
@@ -196,25 +211,49 @@ func (m *machine) belongsToPass(msg Message, remote string) bool {
 		return false
 	case p.missed.has(msg):
 		return !p.twoWay
-	case msg.Time < m.own.ValuesFrom, m.spec.SkipOldRetained && msg.Time < m.own.Since:
+	case msg.Time < m.valuesFrom():
 		return false
 	case slices.Contains(m.own.Skipped, valueDigest(remote, msg.Payload)):
 		return false
-	case m.link != nil && m.link.hasValue.has(remote):
+	case m.link != nil && m.link.accepted.has(remote), p.twoWay && m.replay.hasShown(remote, msg.Payload):
+		return false
+	case p.twoWay && m.spec.Limits == LimitsAWS && m.own.Seed == 0: // AWS replays nothing for a wildcard.
 		return false
 	}
-	return p.twoWay == m.isTwoWay(remote)
+	return p.twoWay == m.spec.isTwoWay(remote)
+}
+
+// valuesFrom returns the time from which the site's values are offered. Older values come from a backup, or are skipped.
+func (c *checkpoints) valuesFrom() int64 {
+	if c.spec.SkipOldRetained {
+		return max(c.own.ValuesFrom, c.own.Since)
+	}
+	return c.own.ValuesFrom
+}
+
+// withdrawValue keeps a pass from offering a value that a message of the remote broker replaces. It returns the value
+// if that is in flight already, and so will be the last at the remote broker.
+func (m *machine) withdrawValue(remote string) *item {
+	if m.pass != nil {
+		m.pass.queued.add(remote)
+	}
+	i := slices.IndexFunc(m.queue, func(it *item) bool { return it.yields && it.remote == remote && it.isOpen() })
+	if i < 0 {
+		return nil
+	}
+	if m.queue[i].state == queued {
+		m.dismiss(m.queue[i], done)
+		m.unpark(remote)
+	}
+	return m.queue[i]
 }
 
 // valuesRead reports that the pass has read all retained values.
-func (m *machine) valuesRead() { m.pass.reading = false }
-
-// mustYield reports whether the value of a two-way topic could replace a newer value of the remote broker. AWS replays
-// nothing for a wildcard, so there, as after a refused subscription, only a new bridge takes that risk.
-func (m *machine) mustYield(it *item) bool {
-	l := m.link
-	isBlind := m.spec.Limits == LimitsAWS || len(l.refused) > 0 || l.hasValue.isFull()
-	return it.yields && (l.hasValue.has(it.remote) || (isBlind && it.doubt))
+func (v *values) valuesRead() {
+	v.pass.reading = false
+	if !v.pass.twoWay {
+		v.lastCount = v.pass.read
+	}
 }
 
 // shedValues drops parked values that keep a pass from reading on. A later pass reads them again.

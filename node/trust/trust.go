@@ -54,8 +54,8 @@ type Config struct {
 	// SawCertificate, if not nil, is called with each certificate of a peer or client that is valid and not revoked.
 	// It may be called many times for one connection, and must not block.
 	SawCertificate func(*x509.Certificate)
-	// Narrow, if set, returns the node's certificate for a browser that has dialed a name, or "" for an address.
-	Narrow func(own *x509.Certificate, dialed string) (der []byte, _ error)
+	// Narrow, if set, returns the node's certificate for a client of HTTP that has dialed one of some hosts.
+	Narrow func(own *x509.Certificate, dialed []string) (der []byte, _ error)
 	// KeysChanged, if set, is called when other certificates are in use. It must not block.
 	KeysChanged func()
 

@@ -29,16 +29,17 @@ const (
 type faultyLink struct {
 	addr, hub string
 
-	mu          sync.Mutex
-	connections map[net.Conn]chan struct{} // The key is the bridge's side. The channel is closed at the end.
-	down        bool                       // New connections are closed at once.
-	oneWay      bool                       // Nothing that the hub sends arrives.
-	loseConnack bool                       // The next connection ends in place of its CONNACK.
-	limited     bool                       // The rate limit is in force.
-	window      time.Time                  // The current rateWindow began then.
-	passed      int                        // So many messages have passed in that window.
-	closings    int                        // The rate limit has closed so many connections.
-	trace       []string                   // It has a line for each packet that helps to understand a failure.
+	mu             sync.Mutex
+	connections    map[net.Conn]chan struct{} // The key is the bridge's side. The channel is closed at the end.
+	down           bool                       // New connections are closed at once.
+	oneWay         bool                       // Nothing that the hub sends arrives.
+	loseConnack    bool                       // The next connection ends in place of its CONNACK.
+	limited        bool                       // The rate limit is in force.
+	window         time.Time                  // The current rateWindow began then.
+	passed         int                        // So many messages have passed in that window.
+	closings       int                        // The rate limit has closed so many connections.
+	bytesPerSecond int                        // It is the rate of each direction, or 0.
+	trace          []string                   // It has a line for each packet that helps to understand a failure.
 }
 
 func newFaultyLink(t *testing.T, hub string) *faultyLink {
@@ -173,6 +174,7 @@ func (l *faultyLink) towardsSite(kind mqtt.Kind) packetFate {
 func (l *faultyLink) pass(to io.Writer, from io.Reader, towards bridgeSide, fateOf func(mqtt.Kind) packetFate) {
 	const largestPacket = 1 << 20
 	r := bufio.NewReader(from)
+	var freeAt time.Time
 	for {
 		first, size, err := mqtt.ReadHeader(r, largestPacket)
 		if err != nil {
@@ -184,8 +186,9 @@ func (l *faultyLink) pass(to io.Writer, from io.Reader, towards bridgeSide, fate
 		}
 		kind := mqtt.Kind(first >> 4)
 		fate := fateOf(kind)
+		l.pace(&freeAt, size)
 		isSentinel := bytes.Contains(body, []byte("mark"))
-		if kind != mqtt.PUBACK && !isSentinel {
+		if kind != mqtt.PUBACK && !isSentinel && !bytes.Contains(body, []byte("/many/")) {
 			l.note(fmt.Sprintf("to the %s: %#x %q %s", towards, first, body, fate))
 		}
 		switch fate {
@@ -198,4 +201,19 @@ func (l *faultyLink) pass(to io.Writer, from io.Reader, towards bridgeSide, fate
 			}
 		}
 	}
+}
+
+// pace waits until one direction of a slow link has carried a packet. freeAt is when it had carried the earlier packets.
+func (l *faultyLink) pace(freeAt *time.Time, size int) {
+	const burst = 10 * time.Millisecond // A sleep is never exact.
+	var rate int
+	l.locked(func() { rate = l.bytesPerSecond })
+	if rate == 0 {
+		return
+	}
+	if idleSince := time.Now().Add(-burst); freeAt.Before(idleSince) {
+		*freeAt = idleSince
+	}
+	*freeAt = freeAt.Add(time.Duration(size) * time.Second / time.Duration(rate))
+	time.Sleep(time.Until(*freeAt))
 }

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	defaultStories = 4 // They have each protocol with and without a rule of QoS 0.
+	defaultStories = 4 // They have each protocol as a small and as a large story, which also has a rule of QoS 0.
 	storiesAtOnce  = 4
 )
 
@@ -36,16 +36,19 @@ const (
 //     value, that value is still compared.
 //   - A message at the hub that a crash of the hub may wipe out, or that finds no session there.
 //   - Until a topic is written again, its value if such a message has deleted it. A subscription replays no deletion.
+//   - Until a topic is written again, its two-way value if the hub has set it with such a message. mosquitto's bridge
+//     swaps the values then, and edged keeps the site's value on both brokers.
 //   - Until a topic is written again, its value if the hub has crashed since the hub set it or anybody deleted it.
 //
-// It also leaves out one difference that the manual names: after a power cut has taken the hub back to an older two-way
-// value, edged takes that value, and mosquitto's bridge sends the site's value again.
+// In every second pair of stories the link is slow, and the brokers share 3,000 further values. None of those may go back
+// to an earlier value, on either broker.
 //
 // A two-way topic has one writer in each episode, because with two writers mosquitto's brokers swap their values.
 func TestBridgeStories(t *testing.T) {
-	if !chosen("mosquitto") || os.Getenv("STORIES") == "" {
+	if !chosen("mosquitto") {
 		t.Skip("not chosen")
 	}
+	t.Parallel()
 	stories, err := strconv.Atoi(cmp.Or(os.Getenv("STORIES"), strconv.Itoa(defaultStories)))
 	if err != nil {
 		t.Fatalf("STORIES: %v", err)
@@ -149,6 +152,7 @@ func (e bridgeEpisode) messages() []storyMessage { return slices.Concat(e.before
 
 type bridgeStory struct {
 	mqtt5      bool
+	isLarge    bool // The link is slow, and the brokers have many values.
 	weatherQoS int
 	episodes   []bridgeEpisode
 }
@@ -165,6 +169,7 @@ func newBridgeStory(seed int) bridgeStory {
 	w := storyWriter{random: rand.New(rand.NewPCG(uint64(seed), 0))}
 	w.mqtt5 = seed%2 == 0
 	w.weatherQoS = 1 - seed/2%2
+	w.isLarge = seed/2%2 == 1
 	faults := []bridgeFault{
 		noFault, linkOutage, hubRestart, hubPowerCut, hubWiped, siteRestart, sitePowerCut, hubRefusal, hubRateLimit,
 	}
@@ -280,6 +285,7 @@ func (s bridgeStory) tell(t *testing.T) {
 				return errors.Join(s.compareMessages(i, got, want), s.compareValues(i, got, want), w.site.check())
 			})
 		}
+		w.checkManyValues()
 	})
 }
 
@@ -313,16 +319,18 @@ func (s bridgeStory) compareValues(episode int, got, want bridgeOutcome) (err er
 		if e.fault == hubPowerCut || e.fault == hubWiped {
 			maps.DeleteFunc(last, func(_ string, m storyMessage) bool { return m.from == atHub || m.deletes })
 		}
-		if e.fault == hubPowerCut {
-			for _, topic := range twoWayTopics {
-				delete(last, topic)
-			}
-		}
 		note(e.during)
 		note(e.after)
 	}
 	maps.DeleteFunc(last, func(_ string, m storyMessage) bool { return m.chancy && m.deletes })
 	for topic, m := range last {
+		if m.chancy && m.from == atHub && slices.Contains(twoWayTopics, topic) {
+			if site, hub := got.retained[atSite][topic], got.retained[atHub][atHub.name(topic)]; site != hub {
+				err = errors.Join(err,
+					fmt.Errorf("%s has the value %d at the site, and %d at the hub", topic, site, hub))
+			}
+			continue
+		}
 		for _, side := range []bridgeSide{atSite, atHub} {
 			ours := cmp.Or(got.retained[side][side.name(topic)], deletedBy[topic])
 			theirs := cmp.Or(want.retained[side][side.name(topic)], deletedBy[topic])

@@ -56,7 +56,51 @@ func newBridgeWorld(t *testing.T, s bridgeStory, startSite func(*bridgeWorld) st
 		atHub:  newWatcher(t, w.hub.addr, "watcher"),
 	}
 	w.settle()
+	if s.isLarge {
+		w.shareManyValues()
+	}
 	return w
+}
+
+const (
+	manyValues = 3000
+	// slowLink is the rate of a large story's link, in bytes a second.
+	slowLink = 1_000_000 / 8
+)
+
+// manyTopic names one of the many two-way values, and the side that writes it.
+func manyTopic(i int) (string, bridgeSide) {
+	return fmt.Sprint("both/many/", i), []bridgeSide{atSite, atHub}[i%2]
+}
+
+// shareManyValues gives each of the many values a first and a second state, and then slows the link down.
+func (w *bridgeWorld) shareManyValues() {
+	for _, state := range []string{"first", "second"} {
+		var sent []paho.Token
+		for i := range manyValues {
+			topic, from := manyTopic(i)
+			sent = append(sent, w.clients[from].client.Publish(from.name(topic), 1, true, state))
+		}
+		for _, token := range sent {
+			w.clients[atSite].done(token)
+		}
+		w.settle()
+	}
+	w.link.locked(func() { w.link.bytesPerSecond = slowLink })
+}
+
+// checkManyValues fails if a subscriber has got the first state of a value after its second state.
+func (w *bridgeWorld) checkManyValues() {
+	for i := 0; w.story.isLarge && i < manyValues; i++ {
+		topic, _ := manyTopic(i)
+		for side, client := range w.clients {
+			heard := client.payloads(side.name(topic))
+			second := slices.Index(heard, "second")
+			if second < 0 || slices.Contains(heard[second:], "first") {
+				w.t.Fatalf("the %s's subscriber has heard %q on %s", side, heard, topic)
+			}
+		}
+	}
 }
 
 // play runs an episode until the bridge has nothing left to do.

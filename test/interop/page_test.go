@@ -122,7 +122,7 @@ func TestPage(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	sentence("All is well: 3 nodes, 1 topic.", waitTimeout)
+	sentence("The nodes are well: 3 nodes, 1 topic.", waitTimeout)
 	eventually(t, "the newest records", func() error {
 		if got := b.text("#records"); !strings.Contains(got, markup) || !strings.Contains(got, "<i>key</i>") {
 			return fmt.Errorf("they are %q", got)

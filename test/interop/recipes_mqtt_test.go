@@ -35,22 +35,34 @@ func playHomeAssistant(r *recipeRun) string {
 	settings := filepath.Dir(r.file("configuration.yaml", r.block("yaml")))
 	start := func() *program { return r.j.run(r.t, "run", form["Broker"], form["Port"], settings) }
 
-	r.killDevice("tele/pump/LWT")
+	r.killDevice("pump", "tele/pump/LWT")
 	ha := start()
 	r.worksSensorAndSwitch(ha, "21", "on")
 	r.awaitPhone(ha, 1, "Dead: pump")
-	r.killDevice("tele/fan/LWT")
+	r.killDevice("fan", "tele/fan/LWT")
 	r.awaitPhone(ha, 2, "Dead: pump|Dead: fan")
 
 	// The alarm comes again after the restart, and then without the pump. Neither message is news.
 	r.restart()
 	r.publish("tele/pump/LWT", "Online", true)
+	r.chooses("pump", "--auto-alarm")
 	r.worksSensorAndSwitch(ha, "22", "off")
 	r.awaitPhone(ha, 1, "Dead: pump|Dead: fan")
 
 	ha.finish()
-	r.awaitPhone(start(), 1, "")
-	return "discovers a sensor, works a switch and notifies once of each dead device, also after its node was killed"
+	impatient := r.block("yaml", "{minutes: 5}", "{seconds: 10}")
+	if err := os.WriteFile(filepath.Join(settings, "configuration.yaml"), []byte(impatient), 0o600); err != nil {
+		r.t.Fatal(err)
+	}
+	ha = start()
+	r.awaitPhone(ha, 1, "")
+
+	r.n.kill()
+	r.await("the phone says that edged is down", func() error {
+		return ha.answers("phone", func(said string) bool { return strings.Contains(said, "edged is down") })
+	})
+	r.start()
+	return "discovers a sensor, works a switch, and notifies once of each dead device and of a node that is down"
 }
 
 func (r *recipeRun) worksSensorAndSwitch(ha *program, value, position string) {
@@ -83,9 +95,20 @@ func (r *recipeRun) awaitPhone(ha *program, dead int, want string) {
 	}
 }
 
-// killDevice connects a device with a will on a topic, and drops the connection.
-func (r *recipeRun) killDevice(topic string) {
+// chooses runs "edgectl devices set".
+func (r *recipeRun) chooses(id string, flags ...string) {
 	r.t.Helper()
+	r.await("a choice for "+id, func() error {
+		_, err := r.edgectl("", append([]string{"devices", "set", id}, flags...)...)
+		return err
+	})
+}
+
+// killDevice connects a device with a will on a topic, and drops the connection. A first absence is no death, so the
+// owner then expects a message each second.
+func (r *recipeRun) killDevice(id, topic string) {
+	r.t.Helper()
+	defer r.chooses(id, "--expect", "1s")
 	eventually(r.t, "a device with the will "+topic, func() error {
 		nc, err := net.Dial("tcp", r.n.mqtt)
 		if err != nil {
@@ -218,7 +241,7 @@ func playNodeRED(r *recipeRun) string {
 	start := func() (kill func()) {
 		return serve(r.t, r.j.dir, []string{"UI_PORT=" + portOf(addr)}, append(r.j.argv, home)...)
 	}
-	r.killDevice("plant/pump/status")
+	r.killDevice("plant/pump", "plant/pump/status")
 	kill := start()
 	r.await("the flow is deployed", func() error { return callJSON(http.MethodPost, "http://"+addr+"/flows", []byte(r.block("json")), nil) })
 	r.await("a message passes", func() error { // until it has subscribed

@@ -29,6 +29,8 @@ type Bridge struct {
 	Connected bool            `json:"connected"`
 	Behind    int64           `json:"behind"` // records of Topics after its checkpoints; -1 if unknown
 	Problem   string          `json:"problem"`
+	Address   string          `json:"address"` // of the remote broker, while the bridge is connected
+	Advice    string          `json:"advice"`  // what the owner should check, although the bridge works
 }
 
 // The actions of a ChangeBridgeRequest.
@@ -58,6 +60,8 @@ func (m *Bridge) walk(w *walker) {
 	w.boolean(&m.Connected)
 	num(w, &m.Behind)
 	w.str(&m.Problem)
+	w.str(&m.Address)
+	w.str(&m.Advice)
 }
 
 func (m *ChangeBridgeRequest) walk(w *walker) {

@@ -73,7 +73,7 @@ function hint(d, title) {
   const e = make("span"), [v] = mainValues(d), prefix = title.toLowerCase().replace(/[^/]$/, "$& ");
   const repeatsTitle = d.name.toLowerCase().startsWith(prefix);
   e.append(make("bdi", repeatsTitle ? d.name.slice(prefix.length) : d.name), " ");
-  if (v && !d.old) e.append(make("b", v.shown + (v.unit ? " " + v.unit : "")), " ");
+  if (v && !d.old && !v.old) e.append(make("b", v.shown + (v.unit ? " " + v.unit : "")), " ");
   return e;
 }
 
@@ -98,7 +98,7 @@ const lateRow = d => item(d, make("p"), [seenAndWhy(d)]);
 function card(d, foldTitle) {
   const values = make("p"), room = d.room && d.room !== foldTitle ? " · " + d.room : "";
   values.append(...mainValues(d).map(v => {
-    const a = keyLink(d, v.key, d.old ? "was " : "", make("b", v.shown), v.unit ? " " + v.unit : "");
+    const a = keyLink(d, v.key, (d.old || v.old) && v.shown !== "missing" ? "was " : "", make("b", v.shown), v.unit ? " " + v.unit : "");
     a.append(make("small", v.name.split(".").at(-1).replaceAll("_", " ")));
     a.title = v.text;
     return a;

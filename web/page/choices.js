@@ -1,6 +1,6 @@
 // The top of a device's own view: how the device is watched, and the form with the owner's choices.
 import {$, make, setChildren, setText} from "./text.js";
-import {choose, forget, inUnits, lastSeen, listing, watch, watchButton} from "./devices.js";
+import {choose, forget, inUnits, isSameValue, lastSeen, listing, watch, watchButton} from "./devices.js";
 
 const form = $("choices-form"), input = form.elements;
 
@@ -8,6 +8,8 @@ const form = $("choices-form"), input = form.elements;
 let device, filledFrom, saved;
 // offered holds the values that have a box, and ticked holds the main values in their order.
 let offered = [], ticked = [];
+// expectable holds the values that the owner can expect.
+let expectable = [];
 
 const sentence = text => text[0].toUpperCase() + text.slice(1) + ".";
 
@@ -53,6 +55,10 @@ function fill(d) {
   input.hide.checked = c.hidden;
   offered = d.values ?? [];
   ticked = offered.filter(v => v.main);
+  const isKnown = !c.expect_value || offered.some(v => isSameValue(v, c.expect_value));
+  expectable = isKnown ? offered : [...offered, {...c.expect_value, name: c.expect_value.field}];
+  input.expected.replaceChildren(new Option("any message", ""), ...expectable.map((v, i) => new Option(v.name, i)));
+  input.expected.selectedIndex = 1 + expectable.findIndex(v => isSameValue(v, c.expect_value));
   setChildren($("main-values"), offered.map((v, i) => {
     const label = make("label"), isAmbiguous = offered.some(other => other !== v && other.name === v.name);
     label.append(Object.assign(make("input"), {type: "checkbox", name: "main", value: i}));
@@ -67,8 +73,12 @@ function fill(d) {
 // read returns the form as the parts that the node changes independently.
 function read() {
   const expectMs = Math.round(input.amount.value * input.unit.value);
+  const expects = input.alarm.value === "expect", value = expects ? expectable[input.expected.value] : undefined;
   return [
-    {expect_ms: input.alarm.value === "expect" ? expectMs : 0, never_alarm: input.alarm.value === "never"},
+    {
+      expect_ms: expects ? expectMs : 0, never_alarm: input.alarm.value === "never",
+      expect_value: value && {key: value.key, field: value.field},
+    },
     {name: input.label.value.trim()},
     {room: input.room.value.trim()},
     {pinned: input.pinned.checked},
@@ -98,7 +108,7 @@ async function attempt(change) {
 
 form.oninput = ({target}) => {
   say("");
-  if (target === input.amount || target === input.unit) input.alarm.value = "expect";
+  if ([input.amount, input.unit, input.expected].includes(target)) input.alarm.value = "expect";
   if (target.name !== "main") return;
   ticked = ticked.filter(v => v !== offered[target.value]);
   if (target.checked) ticked.push(offered[target.value]);

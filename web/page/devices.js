@@ -67,6 +67,8 @@ export function inUnits(ms) {
 export function watchButton(d) {
   if (!d.late || !listing.may_change) return [];
   const {amount, unit} = inUnits(d.suggested_ms), every = amount === 1 ? unit : `${amount} ${unit}s`;
-  return [make("button", "Watch: alarm unless it reports every " + every, "watch")];
+  const value = d.values?.find(v => isSameValue(v, d.suggested_value));
+  return [make("button", `Watch: alarm unless it reports ${value ? value.name + " " : ""}every ${every}`, "watch")];
 }
-export const watch = d => choose(d, {expect_ms: d.suggested_ms, never_alarm: false});
+export const watch = d => choose(d, {expect_ms: d.suggested_ms, expect_value: d.suggested_value, never_alarm: false});
+export const isSameValue = (a, b) => a.key === b?.key && a.field === b?.field;

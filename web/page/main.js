@@ -18,6 +18,9 @@ function say(state, sentence, more) {
     ...(rest > 1 ? [make("li", "and " + rest + " more")] : []));
 }
 
+// The nodes may be well while a smoke detector has fired.
+const aboutNodes = sentence => sentence.replace(/^All is well\b/, "The nodes are well");
+
 // The node records each refusal, so the page asks for the cluster only until the first.
 let seesCluster = true;
 
@@ -48,7 +51,7 @@ async function ask() {
     return ready.ok ? "This node cannot say how the cluster is: " + c.message : "This node is not ready: " + why;
   }
   c.at = Date.now();
-  say(c.well && !c.dead_devices ? "well" : "unwell", c.sentence, c.more);
+  say(c.well && !c.dead_devices ? "well" : "unwell", aboutNodes(c.sentence), c.more);
   $("cluster").textContent = "edged · " + c.cluster;
   $("age").textContent = clock(c.at);
   showCluster(c);

@@ -11,8 +11,8 @@ import (
 // maxNamedClients bounds the clients that one warning names.
 const maxNamedClients = 5
 
-// ClientProblems names the clients whose newest certificate expires soon, or has expired within expiryWarning. A device
-// that was thrown away is forgotten after that time. clients is a result of OfCluster.
+// ClientProblems names the clients whose newest certificate expires soon, or has just expired. A device that was
+// thrown away is forgotten after its Entry.Warning. clients is a result of OfCluster.
 func ClientProblems(clients []Entry, now time.Time) (what, do string) {
 	newest := map[string]Entry{}
 	for _, e := range clients {
@@ -46,14 +46,4 @@ func ClientProblems(clients []Entry, now time.Time) (what, do string) {
 	}
 	return strings.Join(texts, "; "), "give the device a new certificate of `sudo edgectl cert --client NAME`; " +
 		"if the device is gone, run `edgectl cert revoke NAME`"
-}
-
-// clientWarning returns Entry.Warning for a client's certificate. A program renews a certificate of less than a week,
-// when a third of its lifetime is left.
-func clientWarning(lifetime time.Duration) time.Duration {
-	const week = 7 * 24 * time.Hour
-	if lifetime < week {
-		return lifetime / 6
-	}
-	return expiryWarning
 }

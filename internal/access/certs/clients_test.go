@@ -12,10 +12,11 @@ func TestClientProblems_warnAMonthBeforeTheNewestCertificateEnds(t *testing.T) {
 	const day = 24 * 3600
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	ending := func(name string, inDays int64) ledger.Certificate {
-		return ledger.Certificate{Name: name, Sum: ledger.Sum{byte(inDays)}, Until: now.Unix() + inDays*day}
+		until := now.Unix() + inDays*day
+		return ledger.Certificate{Name: name, Sum: ledger.Sum{byte(inDays)}, DueAt: until - 30*day, Until: until}
 	}
 	daily := ending("daily", 1)
-	daily.From = now.Unix()
+	daily.DueAt = daily.Until - day/6
 	known := []ledger.Certificate{
 		ending("soon", 29), ending("later", 31), ending("renewed", 3), ending("renewed", 400), ending("expired", -2),
 		ending("thrown away", -40), ending("revoked", 4), {Name: "of an older release"}, daily,

@@ -28,7 +28,7 @@ func OfCluster(known []ledger.Certificate, revoked []Revocation) (all []Entry) {
 		e := Entry{Kind: "client", Name: k.Name, Fingerprint: fmt.Sprintf("%x", k.Sum), State: Known}
 		if k.Until != 0 {
 			e.ValidUntil = time.Unix(k.Until, 0).UTC()
-			e.Warning = clientWarning(e.ValidUntil.Sub(time.Unix(k.From, 0)))
+			e.Warning = e.ValidUntil.Sub(time.Unix(k.DueAt, 0))
 		}
 		if i := slices.IndexFunc(revoked, func(r Revocation) bool {
 			return r.Name == "" && r.Sum == k.Sum || r.Name != "" && r.Name == k.Name && r.Until == math.MaxInt64 && !k.Allowed

@@ -3,9 +3,12 @@ package ledger
 import (
 	"crypto/sha256"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -23,7 +26,7 @@ func Entry(cert *x509.Certificate, node record.NodeID) Certificate {
 	entry := Certificate{Node: node}
 	if entry.isClient() {
 		entry.Sum = certificateSum(cert)
-		entry.From = max(cert.NotBefore.Unix(), 0)
+		entry.DueAt = max(cert.NotAfter.Add(-renewalTime(cert)).Unix(), 0)
 		entry.Until = max(cert.NotAfter.Unix(), 0)
 	} else {
 		entry.Sum = publicKeySum(cert)
@@ -34,11 +37,22 @@ func Entry(cert *x509.Certificate, node record.NodeID) Certificate {
 	return entry
 }
 
+// renewalTime returns how long before its end a client's certificate should be renewed. An owner needs a month. A
+// certificate that edgectl has not made may be renewed by a program, when a third of its lifetime is left.
+func renewalTime(cert *x509.Certificate) time.Duration {
+	const month = 30 * 24 * time.Hour
+	keyPeriod := asn1.ObjectIdentifier{2, 5, 29, 16} // edgectl writes this extension.
+	if slices.ContainsFunc(cert.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(keyPeriod) }) {
+		return month
+	}
+	return min(month, cert.NotAfter.Sub(cert.NotBefore)/6)
+}
+
 // WithoutDates returns entries as releases before 0.6 store them.
 func WithoutDates(entries []Certificate) []Certificate {
 	entries = slices.Clone(entries)
 	for i := range entries {
-		entries[i].From, entries[i].Until = 0, 0
+		entries[i].DueAt, entries[i].Until = 0, 0
 	}
 	return entries
 }

@@ -90,7 +90,7 @@ func (c *Certificate) merge(report Certificate, isMember func(record.NodeID) boo
 		c.Name = report.Name
 	}
 	if c.Until == 0 {
-		c.From, c.Until = report.From, report.Until
+		c.DueAt, c.Until = report.DueAt, report.Until
 	}
 	if c.Card == noNode {
 		c.Card = report.Card

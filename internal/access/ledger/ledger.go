@@ -83,9 +83,10 @@ type Certificate struct {
 	Card record.NodeID
 	// Allowed is true if an admin has allowed the certificate since the last revocation of Name.
 	Allowed bool
-	// From and Until say when a client's certificate is valid, in seconds since 1970. Until is 0 if that is not known.
+	// Until is when a client's certificate expires, and DueAt from when it should be renewed, in seconds since 1970. Both
+	// are 0 if that is not known.
 	// They do not count in MaxBytes, so that all releases record the same certificates.
-	From, Until int64 `json:",omitempty"`
+	DueAt, Until int64 `json:",omitempty"`
 
 	// Absent lists the nodes that have been away ever since the certificate was first seen.
 	//

@@ -62,7 +62,8 @@ func (c Cluster) Open() []Warning {
 	}
 	what := "there are no users, so any machine on the network can " + sentence(can)
 	if i := slices.IndexFunc(c.Nodes, func(n Node) bool { return n.PublicAddress != "" }); i >= 0 {
-		what += fmt.Sprintf("; %s has the public address %s, so the whole internet can too unless your router blocks it",
+		what += fmt.Sprintf("; %s has the public address %s, so the whole internet can too unless your router blocks "+
+			"it",
 			c.nameOf(c.Nodes[i]), c.Nodes[i].PublicAddress)
 	}
 	return []Warning{{OpenCluster, what, "to close the cluster, type: sudo edgectl user add NAME"}}

@@ -36,7 +36,7 @@ func (s *Service) ForBrowsers() ([]byte, error) {
 	return ring.ForBrowsers(s.clusterNames())
 }
 
-// clusterNames returns the names under which the nodes are dialed, as far as this node knows them.
+// clusterNames returns the names and addresses under which the nodes are dialed, as far as this node knows them.
 func (s *Service) clusterNames() (names []string) {
 	if keys := s.Trust.Keys(); keys != nil && keys.Own() != nil {
 		names = slices.Clone(keys.Own().DNSNames)
@@ -51,11 +51,12 @@ func (s *Service) clusterNames() (names []string) {
 	for i, name := range names {
 		names[i] = strings.ToLower(name)
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return net.ParseIP(name) != nil || !dnsName.MatchString(name) })
+	isUnusable := func(name string) bool { return net.ParseIP(name) == nil && !dnsName.MatchString(name) }
+	return slices.DeleteFunc(names, isUnusable)
 }
 
 // Narrow is trust.Config.Narrow.
-func (s *Service) Narrow(own *x509.Certificate, dialed string) ([]byte, error) {
+func (s *Service) Narrow(own *x509.Certificate, dialed []string) ([]byte, error) {
 	if !s.paired() {
 		return nil, pairing.ErrNoKey
 	}

@@ -46,7 +46,7 @@ func (m *Manager) Stats(name string) (stats bridge.Stats, runs bool) {
 	m.mu.Unlock()
 	if stats = engine.Stats(); !runs {
 		stats.Connected, stats.Problem, stats.Positions = false, "", nil
-		stats.Waiting = 0
+		stats.Waiting, stats.Address, stats.Advice = 0, "", ""
 	}
 	return stats, runs
 }
@@ -55,6 +55,7 @@ func (m *Manager) Stats(name string) (stats bridge.Stats, runs bool) {
 func (m *Manager) State(ctx context.Context, name string) (out wire.Bridge) {
 	stats, _ := m.Stats(name)
 	out.Connected, out.Problem = stats.Connected, stats.Problem
+	out.Address, out.Advice = stats.Address, stats.Advice
 	out.Behind = stats.Waiting
 	p := m.View.Picture()
 	b := p.Bridge(name)

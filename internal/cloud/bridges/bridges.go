@@ -421,6 +421,16 @@ func (m *Manager) Unreached() (out []string) {
 	return out
 }
 
+// Warnings returns the advice of the bridges that this node holds.
+func (m *Manager) Warnings() (out []string) {
+	for _, b := range m.list() {
+		if stats, _ := m.Stats(b.spec.Name); stats.Advice != "" {
+			out = append(out, "bridge "+b.spec.Name+": "+stats.Advice)
+		}
+	}
+	return out
+}
+
 // difference names the nodes whose settings of a bridge differ, "" if none do.
 func (m *Manager) difference(b metadata.Bridge) string {
 	others := slices.DeleteFunc(slices.Clone(b.Setups), func(s metadata.BridgeSetup) bool { return s.Sum == b.Setups[0].Sum })

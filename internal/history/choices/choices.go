@@ -6,6 +6,8 @@ package choices
 type Device struct {
 	// ExpectMs is the longest time between two messages. That time alone then decides whether the device is dead.
 	ExpectMs int64 `json:"expect_ms"`
+	// ExpectValue, if set, is the value that those messages must have. It needs ExpectMs.
+	ExpectValue Value `json:"expect_value,omitzero"`
 	// NeverAlarm excludes ExpectMs.
 	NeverAlarm bool   `json:"never_alarm"`
 	Name       string `json:"name"`
@@ -38,7 +40,7 @@ type Parts uint8
 
 // The parts.
 const (
-	Alarm Parts = 1 << iota // ExpectMs and NeverAlarm
+	Alarm Parts = 1 << iota // ExpectMs, ExpectValue and NeverAlarm
 	Name
 	Room
 	Hidden
@@ -51,6 +53,7 @@ const (
 func (d Device) With(parts Parts, other Device) Device {
 	if parts&Alarm != 0 {
 		d.ExpectMs = other.ExpectMs
+		d.ExpectValue = other.ExpectValue
 		d.NeverAlarm = other.NeverAlarm
 	}
 	if parts&Name != 0 {
@@ -75,4 +78,15 @@ func (d Device) With(parts Parts, other Device) Device {
 func (d Device) IsZero() bool {
 	hasAlarm := d.ExpectMs != 0 || d.NeverAlarm
 	return !hasAlarm && d.Name == "" && d.Room == "" && !d.Hidden && !d.Pinned && len(d.Main) == 0
+}
+
+// Expected names what is expected every ExpectMs.
+func (d Device) Expected() string {
+	switch d.ExpectValue.Field {
+	case "":
+		return "a message"
+	case "value": // The payload has no names.
+		return "a value on " + d.ExpectValue.Key
+	}
+	return d.ExpectValue.Field
 }

@@ -1,11 +1,12 @@
 package devices
 
-import "encoding/json"
+import (
+	"encoding/json"
 
-// alarmTopic is the MQTT topic that lists the dead devices.
-const alarmTopic = "$SYS/broker/devices/dead"
+	"edged/internal/history/audience"
+)
 
-// alarm is the payload of alarmTopic.
+// alarm is the payload of audience.AlarmTopic.
 type alarm struct {
 	Count int      `json:"count"`
 	Names []string `json:"names"`
@@ -33,7 +34,7 @@ func (w *Watcher) SystemTopics(mayRead func(topic string) bool, add func(topic, 
 	dead := w.reported()
 	a := alarm{Count: len(dead.Devices), Names: []string{}, Devices: []deadDevice{}, Truncated: dead.Truncated}
 	dead.Restrict(func(_, key string) bool { return mayRead(key) })
-	if !mayRead(alarmTopic) {
+	if !mayRead(audience.AlarmTopic) {
 		a.Count = len(dead.Devices)
 	}
 	for _, d := range dead.Devices {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/history/audience"
 	"edged/internal/history/discovery"
 	"edged/record"
 	"edged/rights"
@@ -23,7 +24,7 @@ func (s *site) withTenants(filters ...string) *site {
 	}
 	slices.SortFunc(rules, rights.Compare)
 	policy = policy.WithRules(rules)
-	s.catalog.setAudiences(newAudiences(&policy, []Log{{Topic: "mqtt"}}, func(string) string { return "mqtt" }))
+	s.catalog.setAudiences(audience.NewFinder(&policy, []string{"mqtt"}, func(string) string { return "mqtt" }))
 	return s
 }
 
@@ -71,7 +72,8 @@ func TestDiscovery_speaksOnlyForWhatItsSenderMayWrite(t *testing.T) {
 func TestAudiences_keepEqualIdentifiersApart(t *testing.T) {
 	boilers := func(s *site) *site {
 		for _, flat := range []string{"flat1", "flat2"} {
-			s.announce("sensor", "Boiler", `"exp_aft":120,"stat_t":"`+flat+`/boiler/temp"`).send(flat + "/boiler/temp=60")
+			s.announce("sensor", "Boiler",
+				`"exp_aft":120,"stat_t":"`+flat+`/boiler/temp"`).send(flat + "/boiler/temp=60")
 		}
 		return s.run(hour, "flat1/boiler/temp=60")
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+
+	"edged/internal/history/audience"
 )
 
 // This file decides which streams form a device, and which id the device has.
@@ -11,7 +13,7 @@ import (
 // placement is a stream with what the conventions and the discovery messages say about it.
 type placement struct {
 	*stream
-	audience audience
+	audience audience.Set
 	id       string // by the conventions
 	guessed  bool   // see owner
 	isSensor bool   // the id names one of the sensors of the key
@@ -36,9 +38,9 @@ type bundle struct {
 }
 
 // presenceIDs has for each audience the ids that have an availability topic.
-type presenceIDs map[audience]map[string]bool
+type presenceIDs map[audience.Set]map[string]bool
 
-func (p presenceIDs) add(readers audience, presence *stream) {
+func (p presenceIDs) add(readers audience.Set, presence *stream) {
 	if p[readers] == nil {
 		p[readers] = map[string]bool{}
 	}
@@ -53,17 +55,17 @@ func (t *table) members() (all []*placement, hasPresence presenceIDs) {
 	sensors := map[string]int{}
 	for _, s := range t.Streams {
 		if s.isPresence() {
-			hasPresence.add(x.audiences.of(s.Key), s)
+			hasPresence.add(x.audiences.Of(s.Key), s)
 		} else if s.Sensor != "" {
 			sensors[s.Key]++
 		}
 	}
 	for key := range x.users { // Then the first message of an announced topic changes no id.
-		hasPresence.add(x.audiences.of(key), &stream{Key: key, Role: online})
+		hasPresence.add(x.audiences.Of(key), &stream{Key: key, Role: online})
 	}
 	for _, key := range slices.Sorted(maps.Keys(t.Streams)) {
 		m := &placement{stream: t.Streams[key]}
-		m.audience = x.audiences.of(m.Key)
+		m.audience = x.audiences.Of(m.Key)
 		m.id, m.guessed = owner(m.stream, hasPresence[m.audience])
 		m.isSensor = m.Sensor != "" && (sensors[m.Key] > 1 || isRadio(m.Key))
 		if m.isSensor {
@@ -111,7 +113,7 @@ func (t *table) bundles() (all []*bundle) {
 		}
 	}
 	type bundleKey struct {
-		audience audience
+		audience audience.Set
 		device   *announced
 		id       string
 	}

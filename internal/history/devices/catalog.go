@@ -3,6 +3,7 @@ package devices
 import (
 	"reflect"
 
+	"edged/internal/history/audience"
 	"edged/internal/history/discovery"
 )
 
@@ -52,7 +53,7 @@ type catalog struct {
 	bytes, maxBytes int64
 	revision        int64 // counts the changes
 	refusals        int64 // counts the messages that had no room, or only for a part
-	audiences       *audiences
+	audiences       *audience.Finder
 	cached          *index
 }
 
@@ -145,7 +146,7 @@ func (c *catalog) account(topic string, a *announcement, sign int) {
 	}
 }
 
-func (c *catalog) setAudiences(all *audiences) {
+func (c *catalog) setAudiences(all *audience.Finder) {
 	if all != c.audiences {
 		c.audiences = all
 		c.cached = nil

@@ -36,13 +36,14 @@ type member struct {
 }
 
 var members = map[string]member{
-	"expect_ms":   {choices.Alarm, "a whole number of milliseconds"},
-	"never_alarm": {choices.Alarm, "true or false"},
-	"name":        {choices.Name, "a string"},
-	"room":        {choices.Room, "a string"},
-	"hidden":      {choices.Hidden, "true or false"},
-	"pinned":      {choices.Pinned, "true or false"},
-	"main":        {choices.Main, `a list such as [{"key":"attic","field":"temperature"}]`},
+	"expect_ms":    {choices.Alarm, "a whole number of milliseconds"},
+	"expect_value": {choices.Alarm, `an object such as {"key":"attic","field":"temperature"}`},
+	"never_alarm":  {choices.Alarm, "true or false"},
+	"name":         {choices.Name, "a string"},
+	"room":         {choices.Room, "a string"},
+	"hidden":       {choices.Hidden, "true or false"},
+	"pinned":       {choices.Pinned, "true or false"},
+	"main":         {choices.Main, `a list such as [{"key":"attic","field":"temperature"}]`},
 }
 
 func invalid(format string, args ...any) error {
@@ -104,6 +105,8 @@ func (c Change) Check() error {
 	case to.ExpectMs != 0 && (to.ExpectMs < choices.MinExpectMs || to.ExpectMs > choices.MaxExpectMs):
 		return invalid("a message can be expected every %s to every %s, not every %s",
 			spanText(choices.MinExpectMs), spanText(choices.MaxExpectMs), exactSpanText(to.ExpectMs))
+	case to.ExpectMs == 0 && to.ExpectValue != (choices.Value{}):
+		return invalid("an expected value needs the time between two messages too")
 	case to.ExpectMs != 0 && isSilence(c.ID):
 		return invalid("%.100q stands for several devices; expect messages from one of them", c.ID)
 	case len(to.Main) > choices.MaxMain:
@@ -144,14 +147,13 @@ func checkText(what, text string) error {
 	return nil
 }
 
-// checkMain returns an error for a main value that the device does not have. A value that is a main value already may
-// stay, also while the newest message lacks that value.
+// checkMain returns an error for a main or expected value that the device does not have. A value that is chosen already
+// may stay, also while the newest message lacks that value.
 func (c Change) checkMain(d Device) error {
-	if c.Parts&choices.Main == 0 {
-		return nil
-	}
-	for _, chosen := range c.Choices.Main {
+	to := c.normalized().Choices
+	for _, chosen := range append(slices.Clip(to.Main), to.ExpectValue) {
 		exists := slices.ContainsFunc(d.Values, func(v Value) bool { return v.Ref() == chosen })
+		exists = exists || chosen == d.Choices.ExpectValue || chosen == (choices.Value{})
 		if !exists && !slices.Contains(d.Choices.Main, chosen) {
 			return invalid("device %.100q has no value with the key %.100q and the field %.80q; "+
 				"list its values with: edgectl devices describe", d.ID, chosen.Key, chosen.Field)
@@ -174,7 +176,7 @@ func (c Change) AuditLine() string {
 	}
 	switch {
 	case to.ExpectMs > 0:
-		say(choices.Alarm, "expect a message every "+spanText(to.ExpectMs))
+		say(choices.Alarm, "expect "+to.Expected()+" every "+spanText(to.ExpectMs))
 	case to.NeverAlarm:
 		say(choices.Alarm, "never alarm")
 	default:

@@ -17,6 +17,17 @@ const maxKeptStreams = 16
 // isKept reports whether the owner has shown an interest in a device.
 func isKept(c choices.Device) bool { return c.ExpectMs > 0 || (!c.IsZero() && !c.Hidden) }
 
+// setChosen takes the ids that have choices.
+func (t *table) setChosen(ids []string) {
+	t.chosen = ids
+	t.expected = map[string][]string{}
+	for _, id := range ids {
+		if v := t.choicesOf(id).ExpectValue; v.Key != "" {
+			t.expected[v.Key] = append(t.expected[v.Key], v.Field)
+		}
+	}
+}
+
 // keptStreams returns the newest streams of each device that the owner has shown an interest in.
 func (t *table) keptStreams() map[*stream]bool {
 	if len(t.chosen) == 0 {

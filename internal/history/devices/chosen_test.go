@@ -95,7 +95,7 @@ func TestUnheard_isShownOnlyToReadersOfAllTopics(t *testing.T) {
 }
 
 func TestMark_followsARename(t *testing.T) {
-	s := young().send("a/availability=offline").run(hour).chooseOnly("a", choices.Device{Name: "Pump"}).round().round()
+	s := young().dies("a/availability").chooseOnly("a", choices.Device{Name: "Pump"}).round().round()
 	if got := s.marks["a"].Device.Name; got != "Pump" {
 		t.Fatalf("the mark has the name %q", got)
 	}

@@ -2,6 +2,25 @@
 //
 // Each node reads the MQTT log topics into tables of its own. The leader of a topic's first partition reports changes,
 // and the nodes share those reports as marks. Only the Watcher does I/O or reads a clock. Times are ms since 1970.
+//
+// # An example
+//
+// A freezer's plug sends tele/freezer/LWT, and every 5 minutes tele/freezer/STATE and tele/freezer/SENSOR.
+//
+//  1. Each topic is a stream of a table (table.go). The conventions of Tasmota make one device of the three streams
+//     (conventions.go, bundles.go), and its temperature is a main value (values.go).
+//  2. On its first day the plug loses Wi-Fi, and its will says "Offline". That first absence makes the device late.
+//     From then on, an absence of 10 minutes is a death (evidence.go).
+//  3. A month later the probe breaks. STATE goes on, and SENSOR has a temperature of null. The value is missing, so
+//     the device is late (stale.go). That raises no alarm.
+//  4. The owner taps Watch, and so expects the temperature every 5 minutes. Only that counts from now on. The device
+//     is dead, and the leader marks the death (marks.go), so that all nodes raise the same alarm (alarm.go).
+//
+// # Invariants
+//
+//  1. Only evidence makes a device dead. A guess makes it late.
+//  2. Only an outage of the node suspends the owner's expectation.
+//  3. A death ends by a message or by the owner, and never by an outage or a step of the clock.
 package devices
 
 import (
@@ -59,9 +78,11 @@ type Device struct {
 	// 0, and Keys holds the id.
 	NotHeard bool `json:"not_heard"`
 	// SuggestedMs is an interval that would suit Choices.ExpectMs.
-	SuggestedMs int64          `json:"suggested_ms"`
-	Room        string         `json:"room"` // the owner's choice, or else the area of a discovery message
-	Choices     choices.Device `json:"choices"`
+	SuggestedMs int64 `json:"suggested_ms"`
+	// SuggestedValue is the main value that makes the device late, if the device itself goes on sending.
+	SuggestedValue choices.Value  `json:"suggested_value,omitzero"`
+	Room           string         `json:"room"` // the owner's choice, or else the area of a discovery message
+	Choices        choices.Device `json:"choices"`
 	// FormerIDs are the other ids that the device's topics have without discovery. Their choices count too.
 	FormerIDs []string `json:"former_ids,omitempty"`
 }
@@ -75,6 +96,8 @@ type Value struct {
 	Unit  string `json:"unit"`
 	// Main marks the values on the device's card.
 	Main bool `json:"main"`
+	// Old means that the value no longer comes. If the device sends null or nan in its place, Shown is "missing".
+	Old bool `json:"old,omitempty"`
 	// Shown is Text as people read it: a rounded number, or the word for a state.
 	Shown string `json:"shown"`
 	// On and Off are the words of a state that charts draw as 1 and 0. Both are empty for other values.

@@ -111,8 +111,7 @@ func TestDiscovery_ofAvailability(t *testing.T) {
 	const picked = `"stat_t":"a","avty_t":"l","avty_tpl":"{{ value_json.up }}","pl_avail":"True","pl_not_avail":"False"`
 	const printer = `"stat_t":"a/printer"`
 	halfOnline := func(mode string) *site {
-		return newSite().announce("sensor", "A", two+mode).send("a=1", "wifi/status=offline").run(minute).
-			send("wire/status=online")
+		return newSite().announce("sensor", "A", two+mode).send("a=1").dies("wifi/status").send("wire/status=online")
 	}
 	behindHub := func() *site {
 		s := newSite()
@@ -120,14 +119,17 @@ func TestDiscovery_ofAvailability(t *testing.T) {
 			s.announce("sensor", name, `"stat_t":"`+name+`","avty_t":"hub/up","pl_avail":"y","pl_not_avail":"n",
 				"exp_aft":600`)
 		}
-		return s.send("hub/up=y").run(hour, "a=1", "b=1")
+		return s.settle("hub/up=y").run(hour, "a=1", "b=1")
 	}
 	neighbour := newSite().announce("sensor", "A", own).run(proven, "home/a=1", "home/b=1").send("home/link=gone")
+	ownWords := newSite().announce("sensor", "A", own).settle("home/a=1", "home/link=yes").send("home/a=1",
+		"home/link=gone")
+	inAField := newSite().announce("sensor", "A", picked).settle("a=1", `l={"up":true}`).send("a=1", `l={"up":false}`)
 	expectStates(t, map[string]story{
-		"own payloads":          {newSite().announce("sensor", "A", own).send("home/a=1", "home/link=gone"), "home/a"},
-		"before discovery":      {newSite().send("home/a=1", "home/link=gone").announce("sensor", "A", own), "home/a"},
+		"own payloads":          {ownWords.run(maxFlap), "home/a"},
+		"before discovery":      {newSite().send("home/a=1", "home/link=gone").announce("sensor", "A", own), "home/a?"},
 		"a neighbour is judged": {neighbour.run(hour), "home/a home/b"},
-		"a field":               {newSite().announce("sensor", "A", picked).send("a=1", `l={"up":false}`), "a"},
+		"a field":               {inAField.run(maxFlap), "a"},
 		"mode all":              {halfOnline(`"all"`), "a"},
 		"mode any":              {halfOnline(`"any"`).send("wifi/status=offline"), ""},
 		"mode latest":           {halfOnline(`"latest"`), ""},
@@ -154,8 +156,9 @@ func TestDiscovery_availabilityMayBeInAnotherLog(t *testing.T) {
 	wills.catalog = values.catalog
 	values.siblings = map[string]*table{"1": values.table, "2": wills.table}
 	wills.siblings = values.siblings
-	wills.send("up/a=offline")
-	if values.dead() != "a" || wills.ids() != "" {
+	wills.dies("up/a")
+	values.run(day + maxFlap)
+	if values.dead() != "a" || wills.ids() != "healthy" {
 		t.Errorf("%q is dead, and the other log lists %q", values.dead(), wills.ids())
 	}
 }

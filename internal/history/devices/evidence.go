@@ -17,8 +17,6 @@ const (
 	maxExpectSlack = hour
 	// maxFlap is how long a device may be offline without an alarm. It outlasts a restart of the router.
 	maxFlap = 10 * minute
-	// An availability topic is on trial for trialTime: its owner may pull the plug, and wait for the alarm.
-	trialTime = hour
 	// oldAfter is the silence after which the values of a device that is not watched are old.
 	oldAfter = day
 )
@@ -31,34 +29,34 @@ func (t *table) weigh(g *group) {
 	g.outages = t.outagesOf(g)
 	switch {
 	case g.Choices.ExpectMs > 0:
-		g.weighExpectation()
+		t.weighExpectation(g)
 	case g.Choices.NeverAlarm:
 		g.doubt = "not watched: its alarm is turned off"
 	case g.Choices.Hidden:
 		g.doubt = "not watched: it is hidden"
 	default:
-		t.weighRhythms(g)
-		g.weighExpiry()
-		t.weighPresence(g)
+		t.weighEvidence(g)
 	}
 	g.Watched = len(g.evidence) > 0
 	g.Watch = cmp.Or(strings.Join(g.evidence, "; "), g.doubt, "not watched: it sends only on change")
 	g.SuggestedMs = g.suggestion()
 }
 
+func (t *table) weighEvidence(g *group) {
+	t.weighRhythms(g)
+	g.weighExpiry()
+	t.weighPresence(g)
+	t.weighMainValues(g)
+}
+
 // outagesOf returns the times in which a device could not be heard, merged.
 func (t *table) outagesOf(g *group) outages {
-	all := slices.Clone(t.Timeline.Outages)
+	all := slices.Concat(t.Timeline.Outages, t.outagesOfNode(g))
 	if family := t.Families[g.family()]; family != nil {
 		all = append(all, family.Outages...)
 	}
 	for _, gateway := range g.gateways {
 		all = append(all, gateway.Absences...)
-	}
-	for _, s := range g.streams {
-		if unclear, exists := s.unclearTime(); exists {
-			all = append(all, unclear)
-		}
 	}
 	if gateway := g.offlineGateway(); gateway != nil {
 		all = append(all, outage{From: gateway.changedAt() - outageSlack, To: max(t.completeAt, gateway.Seen)})
@@ -92,12 +90,35 @@ func (g *group) lateFrom(at int64, why string) {
 	}
 }
 
-// weighExpectation allows for one lost message, or for maxExpectSlack if that is less.
-func (g *group) weighExpectation() {
-	every := g.Choices.ExpectMs
+// weighExpectation allows for one lost message, or for maxExpectSlack if that is less. Other signs make the device
+// late, unless the owner expects less of it than edged would suggest.
+func (t *table) weighExpectation(g *group) {
+	every, what := g.Choices.ExpectMs, g.Choices.Expected()
+	t.weighEvidence(g)
+	g.lateFrom(g.deadline, g.whyDead)
+	if every > g.suggestion() && !g.hasLateValue {
+		g.lateAt = never
+	}
 	timeout := every + min(every*3/2, maxExpectSlack)
-	g.evidence = append(g.evidence, fmt.Sprintf("expected every %s, dead after %s", spanText(every), spanText(timeout)))
-	g.deadFrom(g.outages.deadline(g.LastSeen, timeout), "a message is expected every "+spanText(every))
+	g.evidence = []string{fmt.Sprintf("expected every %s, dead after %s", spanText(every), spanText(timeout))}
+	g.expectedSeen = g.LastSeen
+	if v := g.Choices.ExpectValue; v.Key != "" && !g.NotHeard {
+		g.expectedSeen = t.lastHad(g, v)
+		g.evidence[0] = what + " is " + g.evidence[0]
+	}
+	g.deadline = t.outagesOfNode(g).deadline(g.expectedSeen, timeout)
+	g.whyDead = what + " is expected every " + spanText(every)
+}
+
+// outagesOfNode returns the times in which the node is known to have missed a device's messages, merged.
+func (t *table) outagesOfNode(g *group) outages {
+	all := slices.DeleteFunc(slices.Clone(t.Timeline.Outages), func(o outage) bool { return o.Guessed })
+	for _, s := range g.streams {
+		if unclear, exists := s.unclearTime(); exists {
+			all = append(all, unclear)
+		}
+	}
+	return all.merged()
 }
 
 func (g *group) weighExpiry() {
@@ -118,11 +139,7 @@ func (t *table) weighRhythms(g *group) {
 		}
 		r := &s.Rhythm
 		why := "its regular messages on " + s.Key + " have stopped"
-		stoppedAt := t.rhythmDeadline(g, s.Seen, r.lateAfter())
-		if g.LastSeen > stoppedAt {
-			if g.guessed { // The topic may be a device of its own.
-				g.lateFrom(stoppedAt, why)
-			}
+		if g.LastSeen > t.rhythmDeadline(g, s.Seen, r.lateAfter()) { // Only this topic has stopped.
 			continue
 		}
 		g.lateFrom(t.rhythmDeadline(g, g.LastSeen, r.lateAfter()), why)
@@ -196,7 +213,12 @@ func (t *table) weighPresence(g *group) {
 	g.saysOffline = true
 	counts := g.outages.willDeadline(g.LastSeen, s.changedAt())
 	g.lateFrom(counts, why)
-	deadline := max(counts, s.changedAt()+s.allowedAbsence())
+	if len(s.Absences) == 0 && s.changedAt()-s.First < day { // The device may be in its first sleep.
+		g.evidence = g.evidence[1:]
+		g.doubt = "not watched yet: it has not come back from its first absence"
+		return
+	}
+	deadline := max(counts, s.changedAt()+maxFlap)
 	if t.mayBeUnused(g) {
 		deadline = max(deadline, g.outages.deadline(g.LastSeen, longWeekend))
 	}
@@ -204,14 +226,6 @@ func (t *table) weighPresence(g *group) {
 	if deadline <= t.completeAt { // The device's own word explains more than a silence.
 		g.whyDead = why
 	}
-}
-
-// allowedAbsence returns how long an availability topic may say "offline" without an alarm.
-func (s *stream) allowedAbsence() int64 {
-	if s.changedAt()-s.First >= trialTime {
-		return maxFlap
-	}
-	return min(2*s.recentAbsences().recurring(), maxFlap)
 }
 
 // mayBeUnused reports whether a gateway may call a device offline only because nobody has used the device for a day.
@@ -230,7 +244,7 @@ var usualIntervals = []int64{
 func (g *group) suggestion() int64 {
 	needed := int64(never)
 	for _, s := range g.streams {
-		if s.Role == reading && s.Rhythm.Count > 1 {
+		if s.Role == reading && s.Rhythm.Count > 1 && (!g.hasLateValue || s.Key == g.SuggestedValue.Key) {
 			needed = min(needed, s.Rhythm.pause())
 		}
 	}

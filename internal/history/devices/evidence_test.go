@@ -147,10 +147,10 @@ func TestEvidence_ofAvailability(t *testing.T) {
 	stale.now += 5 * second
 	const expiring = `homeassistant/sensor/a/config={"state_topic":"a","expire_after":600}`
 	expectStates(t, map[string]story{
-		"wills":                        {newSite().send(wills...), "b homie/c shellies/a"},
+		"wills":                        {newSite().send(wills...), "b? homie/c? shellies/a?"},
 		"a reading after a will":       {stale.send("a/temp=1"), ""},
-		"topics below a will":          {below.run(hour), "home/a? pump"},
-		"a first sleep":                {sleeper(1).run(minute), "soil"},
+		"topics below a will":          {below.run(hour), "home/a? pump?"},
+		"a first sleep":                {sleeper(1).run(day), "soil?"},
 		"an early failure is no habit": {recovered.send("soil/status=offline").run(hour), "soil"},
 		"a second sleep":               {sleeper(2).run(hour), ""},
 		"a young sleeper sleeps on":    {sleeper(5).run(3 * hour), "soil?"},
@@ -183,18 +183,20 @@ func TestEvidence_ofEverydayAbsences(t *testing.T) {
 	workshop := func() *site {
 		return newSite().repeat(3, func(s *site) *site { return s.run(2*day).run(5*day, "w/a=1", "w/b=1", "w/c=1") })
 	}
+	pluggedIn := unplugged(hour).run(minute).send("a/lwt=1")
 	expectStates(t, map[string]story{
-		"the owner tries the alarm":      {unplugged(10 * minute), "a"},
-		"a first loss of Wi-Fi":          {unplugged(day).run(6 * minute), "a?"},
-		"a loss that lasts":              {unplugged(day).run(maxFlap), "a"},
-		"a button over a weekend":        {button(25 * hour).run(2 * day), "zigbee2mqtt/a?"},
-		"a new button":                   {newButton.run(day), "zigbee2mqtt/a?"},
-		"a button stays silent":          {button(25 * hour).run(3 * day), "zigbee2mqtt/a"},
-		"a gateway has asked the device": {button(hour).run(maxFlap), "zigbee2mqtt/a"},
-		"a thermometer is never unused":  {thermometer.run(maxFlap), "zigbee2mqtt/a"},
-		"a sensor wakes once a day":      {newSite().repeat(2, wakes).run(hour), ""},
-		"one machine has a day off":      {workshop().run(day, "w/b=1", "w/c=1"), "w/a?"},
-		"one machine stays off":          {workshop().run(5*day, "w/b=1", "w/c=1"), "w/a"},
+		"a first absence on the first day": {unplugged(23 * hour).run(week), "a?"},
+		"a second absence on that day":     {pluggedIn.run(hour).send("a/lwt=0").run(maxFlap), "a"},
+		"a first loss of Wi-Fi":            {unplugged(day).run(6 * minute), "a?"},
+		"a loss that lasts":                {unplugged(day).run(maxFlap), "a"},
+		"a button over a weekend":          {button(25 * hour).run(2 * day), "zigbee2mqtt/a?"},
+		"a new button":                     {newButton.run(day), "zigbee2mqtt/a?"},
+		"a button stays silent":            {button(25 * hour).run(3 * day), "zigbee2mqtt/a"},
+		"a gateway has asked the device":   {button(hour).run(maxFlap), "zigbee2mqtt/a"},
+		"a thermometer is never unused":    {thermometer.run(maxFlap), "zigbee2mqtt/a"},
+		"a sensor wakes once a day":        {newSite().repeat(2, wakes).run(hour), ""},
+		"one machine has a day off":        {workshop().run(day, "w/b=1", "w/c=1"), "w/a?"},
+		"one machine stays off":            {workshop().run(5*day, "w/b=1", "w/c=1"), "w/a"},
 	})
 }
 
@@ -209,14 +211,18 @@ func TestEvidence_theOwnerHasTheLastWord(t *testing.T) {
 		return s
 	}
 	expectStates(t, map[string]story{
-		"within the interval":       {newSite().choose(hourly).send("a=1").run(119 * minute), ""},
-		"past the interval":         {newSite().choose(hourly).send("a=1").run(121 * minute), "a"},
-		"the interval beats a will": {sleeper(1).choose(hourly).run(hour), ""},
-		"never":                     {old().choose(choices.Device{NeverAlarm: true}).send("a/lwt=0").run(day), ""},
-		"hidden":                    {old().choose(choices.Device{Hidden: true}).run(day), ""},
-		"never ends a death":        {reported().choose(choices.Device{NeverAlarm: true}), ""},
-		"an interval ends a death":  {reported().choose(choices.Device{ExpectMs: day}), ""},
-		"a name ends no death":      {reported().choose(choices.Device{Name: "x"}).down(day), "a"},
+		"within the interval":           {newSite().choose(hourly).send("a=1").run(119 * minute), ""},
+		"past the interval":             {newSite().choose(hourly).send("a=1").run(121 * minute), "a"},
+		"the interval beats a will":     {sleeper(1).choose(hourly).run(hour), "soil?"},
+		"a long interval beats a guess": {young().choose(hourly).run(hour), ""},
+		"no gateway suspends it": {behindDeadGateway().choose(hourly).run(2 * hour),
+			"zigbee2mqtt/a zigbee2mqtt/bridge"},
+		"an outage of the node does": {young().choose(hourly).down(day).run(minute), ""},
+		"never":                      {old().choose(choices.Device{NeverAlarm: true}).send("a/lwt=0").run(day), ""},
+		"hidden":                     {old().choose(choices.Device{Hidden: true}).run(day), ""},
+		"never ends a death":         {reported().choose(choices.Device{NeverAlarm: true}), ""},
+		"an interval ends a death":   {reported().choose(choices.Device{ExpectMs: day}), ""},
+		"a name ends no death":       {reported().choose(choices.Device{Name: "x"}).down(day), "a"},
 	})
 }
 

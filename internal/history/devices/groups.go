@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"edged/internal/history/audience"
 	"edged/internal/history/choices"
 )
 
@@ -17,7 +18,6 @@ type group struct {
 	presence  *stream   // the availability topic that counts, or nil
 	gateways  []*stream // the availability topics of other devices that this device depends on
 	expiry    int64     // the longest expire_after of its discovery messages, or 0
-	guessed   bool      // see owner
 	verdict
 }
 
@@ -76,7 +76,6 @@ func (g *group) add(m *placement) {
 	g.streams = append(g.streams, m.stream)
 	g.Keys = append(g.Keys, m.Key)
 	g.LastSeen = max(g.LastSeen, m.alive())
-	g.guessed = g.guessed || (m.guessed && len(m.devices) == 0)
 	if d := g.announced; d != nil {
 		g.Name = cmp.Or(d.name, g.Name)
 		g.Room = cmp.Or(d.area, g.Room)
@@ -124,7 +123,7 @@ func (d Device) mergedChoices(choicesOf func(id string) choices.Device) choices.
 
 // tellApart adds the id to each name that several devices of one audience have.
 func tellApart(all map[string]*group) {
-	byAudience := map[audience][]*Device{}
+	byAudience := map[audience.Set][]*Device{}
 	for _, g := range all {
 		readers := g.members[0].audience
 		byAudience[readers] = append(byAudience[readers], &g.Device)

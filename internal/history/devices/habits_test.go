@@ -16,7 +16,7 @@ func TestSleep_keepsTheDeviceWhole(t *testing.T) {
 		if got := s.ids(); got != c.id {
 			t.Errorf("after %s the ids are %q, want %q", c.asleep, got, c.id)
 		}
-		if got := s.run(hour).send(c.will + "=offline").run(hour).dead(); got != c.id {
+		if got := s.run(day).send(c.will + "=offline").run(hour).dead(); got != c.id {
 			t.Errorf("after its will %q is dead, want %q", got, c.id)
 		}
 	}
@@ -63,8 +63,8 @@ func TestRetainedOffline_aloneRaisesNoAlarm(t *testing.T) {
 	if got := s.choose(choices.Device{ExpectMs: minute}).states(); got != "old" {
 		t.Errorf("with an expected message the states are %q", got)
 	}
-	s.choose(choices.Device{}).send("tele/old/LWT=Online").run(hour).send("tele/old/LWT=Offline")
-	if got := s.run(hour).states(); got != "old" {
+	s.choose(choices.Device{}).dies("tele/old/LWT")
+	if got := s.states(); got != "old" {
 		t.Errorf("after a will the states are %q", got)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/history/audience"
 	"edged/internal/history/discovery"
 	"edged/transport/mqtt"
 )
@@ -40,12 +41,12 @@ type index struct {
 	senders map[string]*announced
 	// roots has the beginnings of state topics that end in an identifier of their device, such as solar/SERIAL.
 	roots     map[heardBy]*announced
-	audiences *audiences
+	audiences *audience.Finder
 }
 
 // heardBy is a name among the topics of one audience.
 type heardBy struct {
-	audience audience
+	audience audience.Set
 	name     string
 }
 
@@ -59,7 +60,7 @@ type scope struct {
 // scopes has the scopes by audience and sender.
 type scopes map[heardBy]*scope
 
-func (all scopes) of(m *announcement, readers audience) *scope {
+func (all scopes) of(m *announcement, readers audience.Set) *scope {
 	key := heardBy{readers, m.Reach.Sender}
 	if all[key] == nil {
 		all[key] = &scope{same: links{}, identified: map[string]*announced{}, anonymous: map[string]*announced{}}
@@ -88,7 +89,7 @@ func (s *scope) device(m *announcement, topic string) *announced {
 // gateway returns the device that a device names as its gateway, or nil.
 func (d *announced) gateway() *announced { return d.scope.identified[d.scope.same.smallest(d.via)] }
 
-func newIndex(messages map[string]*announcement, audiences *audiences) *index {
+func newIndex(messages map[string]*announcement, audiences *audience.Finder) *index {
 	x := &index{
 		byTopic: map[string][]entity{}, wildcard: map[string][]entity{}, users: map[string][]*announced{},
 		senders: map[string]*announced{}, roots: map[heardBy]*announced{}, audiences: audiences,
@@ -96,20 +97,20 @@ func newIndex(messages map[string]*announcement, audiences *audiences) *index {
 	all := scopes{}
 	for topic, m := range messages {
 		if len(m.Entities) == 0 {
-			all.of(m, audiences.of(topic)).same.link(m.Device.IDs)
+			all.of(m, audiences.Of(topic)).same.link(m.Device.IDs)
 		}
 		for _, e := range m.Entities {
-			all.of(m, audiences.of(e.Topic)).same.link(m.Device.IDs)
+			all.of(m, audiences.Of(e.Topic)).same.link(m.Device.IDs)
 		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(messages)) {
 		m := messages[topic]
 		if len(m.Entities) == 0 { // The message may still name its device.
-			all.of(m, audiences.of(topic)).device(m, topic)
+			all.of(m, audiences.Of(topic)).device(m, topic)
 		}
 		for i := range m.Entities {
 			e := &m.Entities[i]
-			x.add(entity{e, all.of(m, audiences.of(e.Topic)).device(m, e.Topic)}, m.Device.IDs)
+			x.add(entity{e, all.of(m, audiences.Of(e.Topic)).device(m, e.Topic)}, m.Device.IDs)
 		}
 	}
 	for topic, users := range x.users {
@@ -140,9 +141,9 @@ func (x *index) add(e entity, ids []string) {
 	} else {
 		x.byTopic[e.Topic] = append(x.byTopic[e.Topic], e)
 	}
-	readers := x.audiences.of(e.Topic)
+	readers := x.audiences.Of(e.Topic)
 	for _, a := range e.Availability {
-		if x.audiences.of(a.Topic) == readers { // A topic with another audience is at most a gateway.
+		if x.audiences.Of(a.Topic) == readers { // A topic with another audience is at most a gateway.
 			x.users[a.Topic] = appendNew(x.users[a.Topic], e.device)
 		}
 	}
@@ -187,7 +188,7 @@ func (x *index) entitiesOf(topic string) []entity {
 // rootedAbove returns the device below whose identifier a topic lies, or nil.
 func (x *index) rootedAbove(topic string) *announced {
 	for above := topic; above != ""; above, _ = cutLeaf(above) {
-		if d := x.roots[heardBy{x.audiences.of(topic), above}]; d != nil && d.reach.Covers(topic) {
+		if d := x.roots[heardBy{x.audiences.Of(topic), above}]; d != nil && d.reach.Covers(topic) {
 			return d
 		}
 	}

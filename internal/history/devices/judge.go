@@ -13,12 +13,17 @@ const never = math.MaxInt64
 type verdict struct {
 	outages outages // in which the device could not be heard
 
+	// expectedSeen is when what the owner expects last came.
+	expectedSeen int64
+
 	deadline int64 // from when the device is dead
 	whyDead  string
 	lateAt   int64
 	whyLate  string
 	// saysOffline means that the availability topic is evidence of a death now.
 	saysOffline bool
+	// hasLateValue means that the device is late only because of Device.SuggestedValue.
+	hasLateValue bool
 
 	evidence []string // each way in which the device is watched
 	doubt    string   // why the device is not watched
@@ -46,7 +51,7 @@ func (t *table) conclude(g *group, was mark) {
 	now := t.completeAt
 	gateway := g.offlineGateway()
 	switch {
-	case now >= g.deadline && !g.wasGoneBefore():
+	case now >= g.deadline:
 		g.Dead = true
 		g.Why = g.whyDead
 	case t.staysDead(g, was):
@@ -58,15 +63,8 @@ func (t *table) conclude(g *group, was mark) {
 		g.Late = true
 		g.Why = g.whyLate
 	}
-	isMissed := g.Dead || gateway != nil || (g.Late && g.lateAt >= g.LastSeen)
+	isMissed := g.Dead || gateway != nil || (g.Late && !g.hasLateValue)
 	g.Old = isMissed || (!g.Watched && now-g.LastSeen > oldAfter)
-}
-
-// wasGoneBefore reports whether only a retained "offline" is known of a device, as after an import from another
-// broker. The owner may have removed that device years ago, so the device is only late.
-func (g *group) wasGoneBefore() bool {
-	wasHeard := slices.ContainsFunc(g.streams, func(s *stream) bool { return !s.Seeded })
-	return g.saysOffline && !wasHeard
 }
 
 // staysDead reports whether a reported death holds although its deadline has moved. A message or the owner ends a
@@ -74,6 +72,9 @@ func (g *group) wasGoneBefore() bool {
 func (t *table) staysDead(g *group, was mark) bool {
 	if !was.Device.Dead || !hasSameAlarm(g.Choices, was.Device.Choices) {
 		return false
+	}
+	if g.Choices.ExpectValue.Key != "" {
+		return t.completeAt == 0 || g.expectedSeen <= was.Device.LastSeen
 	}
 	return t.completeAt == 0 || !g.reportedSince(was.Reported)
 }
@@ -98,5 +99,5 @@ func (t *table) choicesOf(id string) choices.Device {
 func isSilenced(c choices.Device) bool { return c.ExpectMs == 0 && (c.NeverAlarm || c.Hidden) }
 
 func hasSameAlarm(a, b choices.Device) bool {
-	return a.ExpectMs == b.ExpectMs && isSilenced(a) == isSilenced(b)
+	return a.ExpectMs == b.ExpectMs && a.ExpectValue == b.ExpectValue && isSilenced(a) == isSilenced(b)
 }

@@ -12,10 +12,14 @@ import (
 
 func TestMarks_aForgottenDeviceOutlastsItsMark(t *testing.T) {
 	s := newSite()
-	for i := range maxMarks + 2 {
-		s.send(fmt.Sprint("d", i, "/status=offline"))
+	allSay := func(word string) *site {
+		for i := range maxMarks + 2 {
+			s.send(fmt.Sprint("d", i, "/status=", word))
+		}
+		return s
 	}
-	s.round().round()
+	allSay("online").run(day)
+	allSay("offline").run(maxFlap).round().round()
 	w := &Watcher{marks: map[string]marks{"log": s.marks}}
 	w.informed.Store(true)
 	w.SystemTopics(func(string) bool { return true }, func(_, value string) {

@@ -48,12 +48,21 @@ type stream struct {
 	Began, Before int64
 	// Seeded is true while only a retained message is known, and the log has had no message of the key.
 	Seeded bool `json:",omitempty"`
+	// Alike counts the newest readings that have had the same number of values, up to minRepeats. Expected has the time
+	// at which each field last came that the owner expects; see stale.go.
+	Alike    int              `json:",omitempty"`
+	Fuller   *fuller          `json:",omitempty"`
+	Expected map[string]int64 `json:",omitempty"`
 	// Forgotten is true from when the owner has forgotten the device until its next message.
 	Forgotten bool `json:",omitempty"`
 }
 
 func (s *stream) cost() int64 {
-	return int64(streamCost + 2*(len(s.Key)+len(s.Sensor)) + cap(s.Value))
+	cost := streamCost + 2*(len(s.Key)+len(s.Sensor)) + cap(s.Value)
+	if s.Fuller != nil {
+		cost += len(s.Fuller.Value)
+	}
+	return int64(cost)
 }
 
 // table holds the streams of one log topic. They outlast its retention.
@@ -84,6 +93,7 @@ type table struct {
 	followed, seeded int64
 	choices          func(id string) choices.Device // nil if there are none
 	chosen           []string                       // the ids that have choices
+	expected         map[string][]string            // the fields that the owner expects, by key
 	presences        map[string][]*stream           // the index of presencesAbove; nil after a change
 	suspects         map[string]int64               // the deadlines of the unreported deaths of the last round
 }
@@ -140,6 +150,7 @@ func (t *table) add(partition int, r *record.Record, reach []byte, now int64) {
 	case reading:
 		t.hearGateway(s, stamp, now)
 		t.learnRhythm(s, stamp, now)
+		t.noteValues(s, r.Value, min(stamp, now))
 	case online, offline:
 		t.learnPresence(s, is, stamp, now)
 		if s.Seeded && is == online { // The node did not see that absence begin, so it shows no habit.
@@ -191,7 +202,7 @@ func (t *table) streamOf(r *record.Record) (id string, s *stream, is role) {
 // bridgeOf returns the availability topic of the gateway that announces itself beside a key, or nil.
 func (t *table) bridgeOf(key string) *stream {
 	gateway := t.Streams[gatewayOf(key)+"/state"]
-	if gateway == nil || !t.catalog.audiences.mayDepend(key, gateway.Key) {
+	if gateway == nil || !t.catalog.audiences.MayDepend(key, gateway.Key) {
 		return nil
 	}
 	return gateway
@@ -205,7 +216,7 @@ func (t *table) hearGateway(s *stream, stamp, now int64) {
 		return
 	}
 	isAnnounced := slices.Contains(t.announcedPresences(t.catalog.index().entitiesOf(s.Key)...), gateway)
-	if !isAnnounced || !t.catalog.audiences.mayDepend(gateway.Key, s.Key) {
+	if !isAnnounced || !t.catalog.audiences.MayDepend(gateway.Key, s.Key) {
 		return
 	}
 	t.learnPresence(gateway, online, stamp, now)
@@ -223,7 +234,7 @@ func (t *table) replays(s *stream, value []byte, stamp int64) bool {
 	gateway := t.bridgeOf(s.Key)
 	if gateway != nil || strings.HasPrefix(s.Key, "zigbee") {
 		presence := t.Streams[s.Key+"/availability"]
-		isOffline := presence != nil && presence.Role == offline && t.catalog.audiences.mayDepend(s.Key, presence.Key)
+		isOffline := presence != nil && presence.Role == offline && t.catalog.audiences.MayDepend(s.Key, presence.Key)
 		followsBirth := stamp >= t.LastBirth && stamp-t.LastBirth < minute
 		if isOffline || followsBirth {
 			return true

@@ -54,6 +54,14 @@ func (s *site) run(span int64, messages ...string) *site {
 	return s
 }
 
+// settle sends the messages and lets their first day pass, in which a first absence would only be late.
+func (s *site) settle(messages ...string) *site { return s.send(messages...).run(day) }
+
+// dies lets an availability topic say "offline" for so long that its device is dead.
+func (s *site) dies(topic string) *site {
+	return s.settle(topic + "=online").send(topic + "=offline").run(maxFlap)
+}
+
 func (s *site) down(span int64) *site {
 	s.now += span
 	s.resume(s.now)
@@ -146,7 +154,7 @@ func TestTable_isBounded(t *testing.T) {
 }
 
 func TestReport_saysEachChangeOnce(t *testing.T) {
-	s := newSite().send("a/status=offline")
+	s := newSite().dies("a/status")
 	for i, want := range []string{"", `device "a" is dead: a/status says that it is offline`, "", `device "a" is back`, ""} {
 		if s.completeAt = s.now; i == 3 {
 			s.send("a/status=online")

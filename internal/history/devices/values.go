@@ -112,17 +112,48 @@ func (t *table) values(g *group) []Value {
 
 func (t *table) candidates(g *group) (all []candidate) {
 	for _, m := range g.members {
-		t.split.Split(m.Value, func(f fields.Field) {
-			if len(f.Text) == 0 || len(f.Text) > maxTextBytes || !utf8.Valid(f.Text) {
-				return
+		first := len(all)
+		all = t.appendCandidates(all, g, m, m.Value, t.hasStopped(g, m.stream, m.Seen))
+		if m.Fuller == nil {
+			continue
+		}
+		hasStopped := t.hasStopped(g, m.stream, m.Fuller.Seen)
+		for _, former := range t.appendCandidates(nil, g, m, m.Fuller.Value, hasStopped) {
+			i := slices.IndexFunc(all[first:], func(c candidate) bool { return c.Field == former.Field })
+			switch {
+			case i < 0 && t.isRegular(m.stream):
+				all = append(all, former)
+			case i >= 0 && all[first+i].Shown == missing: // The value keeps its rank.
+				former.Text, former.Shown, former.Unit, former.Old = all[first+i].Text, missing, "", true
+				all[first+i] = former
 			}
-			e, isForeign := g.entityOf(m, string(f.Short))
-			if isForeign || (m.isPresence() && e == nil && len(g.members) > 1) {
-				return
-			}
-			all = append(all, g.candidate(m, f, e))
-		})
+		}
 	}
+	// A field that has never had a value is no value.
+	return slices.DeleteFunc(all, func(c candidate) bool {
+		return c.Text == "" && c.tier >= tierUnknown && c.chosen < 0
+	})
+}
+
+// missing is shown in place of null and nan.
+const missing = "missing"
+
+func (t *table) appendCandidates(all []candidate, g *group, m *placement, payload []byte, isOld bool) []candidate {
+	t.split.Split(payload, func(f fields.Field) {
+		if len(f.Text) > maxTextBytes || !utf8.Valid(f.Text) {
+			return
+		}
+		e, isForeign := g.entityOf(m, string(f.Short))
+		if isForeign || (m.isPresence() && e == nil && len(g.members) > 1) {
+			return
+		}
+		c := g.candidate(m, f, e)
+		c.Old = isOld
+		if isMissing(f) {
+			c.Shown, c.Unit, c.Old, c.tier = missing, "", true, max(c.tier, tierUnknown)
+		}
+		all = append(all, c)
+	})
 	return all
 }
 

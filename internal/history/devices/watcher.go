@@ -10,6 +10,7 @@ import (
 	"edged/client"
 	"edged/internal/base/subject"
 	"edged/internal/env"
+	"edged/internal/history/audience"
 	"edged/internal/history/choices"
 	"edged/internal/history/keys"
 	"edged/internal/history/truetime"
@@ -248,6 +249,19 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 	return use(logs)
 }
 
+// followPolicy gives the catalog the audiences of the present users. The caller holds the turn.
+func (w *Watcher) followPolicy(logs []Log) {
+	if w.cfg.Policy == nil || w.cfg.Policy() == w.policy {
+		return
+	}
+	var topics []string
+	for _, log := range logs {
+		topics = append(topics, log.Topic)
+	}
+	w.policy = w.cfg.Policy()
+	w.catalog.setAudiences(audience.NewFinder(w.policy, topics, w.cfg.LogOf))
+}
+
 // correctedTableOf is tableOf, but takes back what the table has learnt from timestamps that were corrected since.
 // The table goes back to the checkpoint, or else to the start of the log, and reads the records again.
 func (w *Watcher) correctedTableOf(log Log) *table {
@@ -290,7 +304,7 @@ func (w *Watcher) tableOf(log Log) *table {
 		}
 	}
 	t.choices = w.cfg.Choices
-	t.chosen = w.chosen()
+	t.setChosen(w.chosen())
 	t.catalog = w.catalog
 	t.Next = append(t.Next, make([]record.Offset, max(0, log.Partitions-len(t.Next)))...)
 	return t

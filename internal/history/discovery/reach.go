@@ -83,7 +83,9 @@ func ParseReach(header string) Reach {
 
 // Covers reports whether a message with this reach speaks for a topic.
 func (r Reach) Covers(topic string) bool {
-	return r.Sender == "" || slices.ContainsFunc(r.Filters, func(filter string) bool { return mqtt.Match(filter, topic) })
+	return r.Sender == "" || slices.ContainsFunc(r.Filters, func(filter string) bool {
+		return mqtt.Match(filter, topic)
+	})
 }
 
 // Within returns a message without what it says about topics beyond a reach. It may modify m.

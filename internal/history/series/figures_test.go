@@ -188,11 +188,11 @@ func TestChart_otherMetersKeepTheirUseOrSayThatItIsUnknown(t *testing.T) {
 		doubt   summary.Doubt
 	}{
 		"reset":                         {reading: after(-1203.6), want: []float64{2.38, 2.4}},
-		"replaced by a lower":           {reading: after(-900), want: []float64{2.3, 2.4}, doubt: summary.LeftOut},
-		"replaced by a higher":          {reading: after(50_000), want: []float64{2.3, 2.4}, doubt: summary.LeftOut},
-		"an inverter is gone":           {reading: after(-120), want: []float64{2.3, 2.4}, doubt: summary.LeftOut},
-		"replaced by a somewhat higher": {reading: after(700), want: []float64{702.4, 2.4}, doubt: summary.Unlikely},
-		"replaced by a somewhat lower":  {reading: after(-10), want: []float64{0, 2.4}, doubt: summary.Unlikely},
+		"replaced by a lower":           {reading: after(-900), want: []float64{2.38, 2.4}, doubt: summary.LeftOut},
+		"replaced by a higher":          {reading: after(50_000), want: []float64{2.38, 2.4}, doubt: summary.LeftOut},
+		"an inverter is gone":           {reading: after(-120), want: []float64{2.38, 2.4}, doubt: summary.LeftOut},
+		"replaced by a somewhat higher": {reading: after(700), want: []float64{2.38, 2.4}, doubt: summary.LeftOut},
+		"replaced by a somewhat lower":  {reading: after(-10), want: []float64{2.38, 2.4}, doubt: summary.LeftOut},
 		"a heavy load each day": {want: []float64{30.24, 30.24}, reading: func(h float64) float64 {
 			return 1200 + h/100 + 30*math.Floor((h+12)/24)
 		}},
@@ -225,6 +225,43 @@ func TestChart_otherMetersKeepTheirUseOrSayThatItIsUnknown(t *testing.T) {
 			if !slices.EqualFunc(uses[1:], c.want, about) || doubtOf(chart) != c.doubt {
 				t.Errorf("%s, %s: %v, want %v. %s", name, source, uses, c.want, doubtOf(chart))
 			}
+		}
+	}
+}
+
+func TestChart_aResetCostsNoLaterLoad(t *testing.T) {
+	const days = 40
+	for _, every := range []int64{5 * minute, 15 * minute, hour} {
+		var samples []sample
+		reading, used := 3000.0, 0.0
+		for at := int64(0); at < days*day; at += every {
+			kW := 0.004
+			if d, h := at/day%7, at%day/hour; (d == 1 || d == 4) && h >= 1 && h < 4 {
+				kW = 11
+			}
+			rise := kW * float64(every) / hour
+			reading += rise
+			used += rise
+			if at == 8*day { // The wallbox charges an hour later.
+				reading = 0
+			}
+			samples = append(samples, sample{at: at, v: reading})
+		}
+		for source, c := range chartsOf(t, rand.New(rand.NewPCG(1, 2)), daysQuery(days), samples) {
+			if _, total := usesOf(c); math.Abs(total-used) > 0.1 || doubtOf(c) != "" {
+				t.Errorf("every %d ms, %s: a use of %v, want %v. %s", every, source, total, used, doubtOf(c))
+			}
+		}
+	}
+}
+
+func TestChart_aGatewayThatComesBackInPartHasNotUsedItsTotal(t *testing.T) {
+	samples := plant([]float64{400, 420, 380}, 5, 10*minute, func(at int64, i int) bool {
+		return at < 2*day || (i < 2 && at > 2*day+int64(i+1)*2*hour)
+	})
+	for source, c := range chartsOf(t, rand.New(rand.NewPCG(1, 2)), daysQuery(5), samples) {
+		if _, total := usesOf(c); !near(total, 12) || doubtOf(c) != summary.LeftOut {
+			t.Errorf("%s: a use of %v, want 12. %s", source, total, doubtOf(c))
 		}
 	}
 }

@@ -18,8 +18,10 @@ const (
 	surgeShare = 0.9
 	// maxDip bounds the time from a fall to the end of its dip, in ms.
 	maxDip = 32 * day
-	// unlikelyFactor times the usual use, of at least a day, is more than a surge outside a dip is believed to be.
-	unlikelyFactor = 10
+	// A swap is a step of more than swapFactor times the usual use of a day, and than swapFactor times any other rise.
+	swapFactor = 10
+	// A gateway that comes back only in part adds meters that each have at least 1/mostMeters of its old total.
+	mostMeters = 20
 	// longSilence is the time without readings after which a surge is the use of that time, in ms.
 	longSilence = 2 * Hour
 	// A meter that counts on from zero for resetProof, in ms, has been reset. After minResets it does so by habit.
@@ -34,9 +36,8 @@ type Doubt string
 
 // These are the doubts about a use.
 const (
-	LeftOut  Doubt = "a meter jumped by far more than it usually counts, so its use at that time is left out"
-	Unlikely Doubt = "a meter jumped once and may have been replaced, so its use at that time may be wrong"
-	Delayed  Doubt = "a meter was silent for hours, so its use of that time counts at its next reading"
+	LeftOut Doubt = "a meter jumped as if it was swapped, so that step is left out"
+	Delayed Doubt = "a meter was silent for hours, so its use of that time counts at its next reading"
 )
 
 // Use is what a meter has counted in a period, since the last reading before that period.
@@ -45,7 +46,7 @@ type Use struct {
 	Amount float64
 	// Surged is true if the period has a surge that belongs to no dip. Earlier readings may show the fall.
 	Surged bool
-	// Doubt is set if the amount may be wrong. With LeftOut the amount is 0.
+	// Doubt is set if the amount may be wrong. With LeftOut the amount lacks one step.
 	Doubt Doubt
 }
 
@@ -73,17 +74,16 @@ func Uses(periods []Stat) []Use {
 	}
 	m.pace = m.usualPace()
 	m.resets = m.resetCount() >= minResets
-	peak := math.Inf(-1)
+	var outsideDips []int
 	for i := 0; i < len(periods); i++ {
-		peak = max(peak, m.before(i))
 		if end, isDip := m.dipFrom(i); isDip {
 			m.bridge(i, end)
 			i = end
 		} else {
-			m.judge(i, peak)
+			outsideDips = append(outsideDips, i)
 		}
 	}
-	m.doubtFastest()
+	m.markSwaps(outsideDips)
 	return m.uses
 }
 
@@ -225,56 +225,55 @@ func (m *meter) bridge(start, end int) {
 	m.uses[end].Amount = rest
 }
 
-// judge looks at a period outside the dips. peak is the greatest reading with which an earlier period has ended.
-//
-// A meter that has not come back, or was replaced, changes by more than any use. A meter that only rises is believed,
-// unless the reading more than doubles. A meter that resets by habit is low every day, so it is believed even then.
-func (m *meter) judge(i int, peak float64) {
-	use := &m.uses[i]
-	use.Surged = m.surges(i)
-	if !use.Surged && !m.plunges(i) {
-		return
+// markSwaps leaves out the steps that look like a swapped meter. Each is judged by itself.
+func (m *meter) markSwaps(periods []int) {
+	var steepest, second float64
+	for _, i := range periods {
+		second = max(second, min(steepest, m.steepestRise(i)))
+		steepest = max(steepest, m.steepestRise(i))
 	}
-	p := &m.periods[i]
-	hasFallen := min(m.before(i), p.Least) < peak-m.surge
-	doubles := use.Amount > m.before(i)
-	disturbed := (hasFallen || doubles) && !m.resets
-	fallsInOneStep := use.Amount < -m.surge && p.Falls <= 1 // A meter that runs backwards falls in many steps.
-	endsSilence := i > 0 && p.FirstAt-m.periods[i-1].LastAt > longSilence
-	switch {
-	case disturbed && math.Abs(use.Amount) > m.likely(i):
-		use.Amount = 0
-		use.Doubt = LeftOut
-	case fallsInOneStep:
-		use.Doubt = Unlikely
-	case endsSilence && p.First-m.before(i) > m.surge:
-		use.Doubt = Delayed
+	fell := -1 // the last period with a fall
+	for _, i := range periods {
+		p, use, rise := &m.periods[i], &m.uses[i], m.steepestRise(i)
+		use.Surged = m.surges(i)
+		if m.plunges(i) {
+			fell = i
+		}
+		isCounted := rise > m.likely(i) && use.Amount >= rise*backLeast // A glitch has left no use.
+		standsAlone := rise > swapFactor*max(second, use.Amount-rise)
+		comesBack := fell >= 0 && p.FirstAt-m.periods[fell].LastAt < day && rise*mostMeters > m.before(fell) &&
+			!m.resets
+		switch {
+		case isCounted && (standsAlone || comesBack):
+			m.leaveOut(i, use.Amount-rise)
+		case m.fallsToAnotherMeter(i):
+			m.leaveOut(i, max(p.Most-m.before(i), 0)+p.Last-p.Least)
+		case i > 0 && p.FirstAt-m.periods[i-1].LastAt > longSilence && p.First-m.before(i) > m.surge:
+			use.Doubt = Delayed
+		}
 	}
+}
+
+// fallsToAnotherMeter reports whether a reading falls in one step, and not to where a reset would begin.
+func (m *meter) fallsToAnotherMeter(i int) bool {
+	p, amount := &m.periods[i], m.uses[i].Amount
+	countsAsReset := step{from: m.before(i), to: p.Least}.drops() && amount >= p.Least*backLeast
+	fallsOnce := amount < -m.surge && p.Falls <= 1 // A meter that runs backwards falls in many steps.
+	return fallsOnce || (countsAsReset && p.Least > m.likely(i))
+}
+
+// leaveOut gives a period the rest of its use, unless that holds a further such step.
+func (m *meter) leaveOut(i int, rest float64) {
+	if rest < 0 || rest > m.likely(i) {
+		rest = 0
+	}
+	m.uses[i].Amount = rest
+	m.uses[i].Doubt = LeftOut
 }
 
 // likely returns the greatest use that the usual pace explains in a period.
 func (m *meter) likely(i int) float64 {
-	return max(unlikelyFactor*m.pace*float64(max(m.elapsed(i), day)), m.surge)
-}
-
-// doubtFastest doubts the period with the fastest use, if that use is not likely and no other period comes near it. The
-// amount stays, because it may be the only heavy load of a meter that mostly idles.
-func (m *meter) doubtFastest() {
-	rate := func(i int) float64 { return m.uses[i].Amount / float64(max(m.elapsed(i), Hour)) }
-	fastest := 0
-	for i := range m.uses {
-		if rate(i) > rate(fastest) {
-			fastest = i
-		}
-	}
-	for i := range m.uses {
-		if i != fastest && rate(i)*unlikelyFactor > rate(fastest) {
-			return
-		}
-	}
-	if use := &m.uses[fastest]; use.Surged && use.Amount > m.likely(fastest) {
-		use.Doubt = Unlikely
-	}
+	return max(swapFactor*m.pace*float64(max(m.elapsed(i), day)), m.surge)
 }
 
 // Settle turns the amounts of consecutive points into what a chart shows, which is never negative.

@@ -169,7 +169,6 @@ func (p *planner) bridge(name string, b *connection) (bridge.Entry, error) {
 			set(option, strconv.FormatBool(isTrue(o[from])))
 		}
 	}
-	set("skip-old-retained", "true") // mosquitto has sent them, and the remote broker may have newer ones
 	if len(p.conf.connections()) > 1 {
 		set("relay", "true")
 	}

@@ -20,7 +20,7 @@ func bridgesOf(p Plan) (out []string) {
 
 func TestNewPlan_takesOverBridges(t *testing.T) {
 	const begin = "connection up\nremote_clientid id\nnotifications false\naddress b\n"
-	const plain = "up address=b:1883 protocol=3.1.1 client-id=id tls=false skip-old-retained=true "
+	const plain = "up address=b:1883 protocol=3.1.1 client-id=id tls=false "
 	for conf, c := range map[string]struct{ want, note string }{
 		"topic # both 1 # all":                                             {plain + "out=# in=#", ""},
 		"topic t/# out 1 \"\" s/\ntopic # in 1 l/ r/":                      {plain + `out="t/# -> s/t/#" in="r/# -> l/#"`, ""},
@@ -33,14 +33,14 @@ func TestNewPlan_takesOverBridges(t *testing.T) {
 		"topic a in 1\naddresses x.iot.eu-west-1.amazonaws.com:443 ::1:1\nbridge_capath /etc/ssl/certs/\nbridge_alpn x\ncleansession true\n" +
 			"bridge_protocol_version mqttv50\ntry_private false\nbridge_outgoing_retain false\nkeepalive_interval 30": {
 			"up address=x.iot.eu-west-1.amazonaws.com:443 address=[::1]:1 protocol=5 client-id=id tls=true alpn=x keepalive=30s " +
-				"clean-session=true try-private=false retain=false skip-old-retained=true limits=aws in=a", ""},
+				"clean-session=true try-private=false retain=false limits=aws in=a", ""},
 
 		"topic # both 0 l/ r/": {plain + `out="l/# -> r/#" in="r/# -> l/# qos 0"`, "sends with QoS 1"},
 
 		"topic a in":                             {plain + `in="a qos 0"`, ""},
 		"topic a in 2":                           {plain + "in=a", "twice"},
 		"topic a out 1\nlocal_cleansession true": {plain + "out=a", "are sent later"},
-		"topic a in 1\nkeepalive_interval 0":     {strings.Replace(plain, "skip", "keepalive=5s skip", 1) + "in=a", ""},
+		"topic a in 1\nkeepalive_interval 0":     {plain + "keepalive=5s in=a", ""},
 	} {
 		p, err := planOf(t, "m.conf", map[string]string{"m.conf": begin + conf})
 		got, notes := strings.Join(bridgesOf(p), ""), fmt.Sprint(p.Notes)
@@ -54,7 +54,7 @@ func TestNewPlan_takesOverBridges(t *testing.T) {
 func TestNewPlan_keepsTheIdentityAndThePasswordOfABridge(t *testing.T) {
 	c := Config{Host: "pi", Lines: splitLines("m.conf", "connection my.cloud\naddress b\ntopic a out 1")}
 	p, err := NewPlan(c, Needs{}, "/tls")
-	want := "my-cloud address=b:1883 protocol=3.1.1 client-id=pi.my.cloud tls=false skip-old-retained=true " +
+	want := "my-cloud address=b:1883 protocol=3.1.1 client-id=pi.my.cloud tls=false " +
 		"state-topic=$SYS/broker/connection/pi.my.cloud/state out=a"
 	if err != nil || !slices.Equal(bridgesOf(p), []string{want}) || c.BridgeSessions()["local.pi.my.cloud"] != "my-cloud" {
 		t.Errorf("%q, %v, %v", bridgesOf(p), c.BridgeSessions(), err)

@@ -79,7 +79,8 @@ async def start(host, port, config_dir):
 
 
 def count(hass):
-    states = collections.Counter(s.state for s in hass.states.async_all("sensor") if s.object_id != "dead_devices")
+    of_recipe = ("dead_devices", "edged_alarm")
+    states = collections.Counter(s.state for s in hass.states.async_all("sensor") if s.object_id not in of_recipe)
     filters = {s.topic for s in hass.data["mqtt"].client.subscriptions}
     print("count", states.total(), len(filters), *(f"{k}={n}" for k, n in sorted(states.items())), flush=True)
 

@@ -1,4 +1,11 @@
-package devices
+// Package audience finds out which users see the device of an MQTT topic.
+//
+// What a reader sees of a device depends only on topics that the reader may read. So the streams of one device have the
+// same audience, and a device depends on a gateway only if the device's whole audience may read that gateway.
+//
+// For example, two flats run one program, and both boilers have the identifier "boiler". Each tenant reads one flat.
+// The boilers have different audiences, and stay two devices. Without such tenants, all topics have the same audience.
+package audience
 
 import (
 	"slices"
@@ -6,25 +13,21 @@ import (
 	"edged/rights"
 )
 
-// What a reader sees of a device depends only on topics that the reader may read. So the streams of one device have the
-// same audience, and a device depends on a gateway only if the device's whole audience may read that gateway.
-//
-// For example, two flats run one program, and both boilers have the identifier "boiler". Each tenant reads one flat.
-// The boilers have different audiences, and stay two devices. Without such tenants, all topics have the same audience.
-
 const (
 	// maxReaders bounds the users who see some of the devices. A further user sees a device only if all of its topics
 	// are readable.
 	maxReaders = 512
 	// maxAudiences bounds the topics whose audience is remembered.
 	maxAudiences = 1 << 15
+	// AlarmTopic is the MQTT topic that lists the dead devices.
+	AlarmTopic = "$SYS/broker/devices/dead"
 )
 
-// audience is the set of the users who may see a topic's device, apart from admins. It has a bit for each user.
-type audience string
+// Set is the set of the users who may see a topic's device, apart from admins. It has a bit for each user.
+type Set string
 
 // isWithin reports whether each user of a is in other too.
-func (a audience) isWithin(other audience) bool {
+func (a Set) isWithin(other Set) bool {
 	for i := range len(a) {
 		if a[i]&^other[i] != 0 {
 			return false
@@ -33,18 +36,18 @@ func (a audience) isWithin(other audience) bool {
 	return true
 }
 
-// audiences finds the audiences under one policy. The nil value stands for a site without such users.
-type audiences struct {
+// Finder finds the audiences under one policy. The nil value stands for a site without such users.
+type Finder struct {
 	readers []func(key string) bool
-	known   map[string]audience // by key
+	known   map[string]Set // by key
 }
 
-// newAudiences returns nil if no user sees only some devices. logOf returns the log topic of an MQTT topic.
-func newAudiences(policy *rights.Policy, logs []Log, logOf func(key string) string) *audiences {
+// NewFinder returns nil if no user sees only some devices. logOf returns the log topic of an MQTT topic.
+func NewFinder(policy *rights.Policy, logs []string, logOf func(key string) string) *Finder {
 	if !policy.Closed() {
 		return nil
 	}
-	all := &audiences{known: map[string]audience{}}
+	all := &Finder{known: map[string]Set{}}
 	for _, name := range namesIn(policy) {
 		who := rights.Who{Name: name, By: rights.Certificate} // That proof needs no key.
 		if mayRead := readerOf(policy, who, logs, logOf); mayRead != nil && len(all.readers) < maxReaders {
@@ -73,17 +76,17 @@ func namesIn(policy *rights.Policy) (names []string) {
 
 // readerOf returns which keys a user sees in the list of devices or in the alarm. It returns nil for a user who sees
 // all keys or none.
-func readerOf(policy *rights.Policy, who rights.Who, logs []Log, logOf func(string) string) func(key string) bool {
+func readerOf(policy *rights.Policy, who rights.Who, logs []string, logOf func(string) string) func(key string) bool {
 	maySubscribe := func(topic string) bool {
 		return policy.May(who, rights.Read, rights.Resource{Kind: rights.Message, Name: topic})
 	}
-	getsAlarm := maySubscribe(alarmTopic)
+	getsAlarm := maySubscribe(AlarmTopic)
 	readable := map[string]func(key []byte) bool{} // by log topic; a nil function allows every key
 	readsAll := true
 	for _, log := range logs {
-		mayRead, allowed := policy.ReadableKeys(who, log.Topic, true)
+		mayRead, allowed := policy.ReadableKeys(who, log, true)
 		if allowed {
-			readable[log.Topic] = mayRead
+			readable[log] = mayRead
 		}
 		readsAll = readsAll && allowed && mayRead == nil
 	}
@@ -97,8 +100,8 @@ func readerOf(policy *rights.Policy, who rights.Who, logs []Log, logOf func(stri
 	}
 }
 
-// of returns the audience of a key.
-func (all *audiences) of(key string) audience {
+// Of returns the audience of a key.
+func (all *Finder) Of(key string) Set {
 	if all == nil {
 		return ""
 	}
@@ -114,21 +117,9 @@ func (all *audiences) of(key string) audience {
 	if len(all.known) == maxAudiences {
 		clear(all.known)
 	}
-	all.known[key] = audience(bits)
+	all.known[key] = Set(bits)
 	return all.known[key]
 }
 
-// mayDepend reports whether the device of a key may depend on another key.
-func (all *audiences) mayDepend(key, other string) bool { return all.of(key).isWithin(all.of(other)) }
-
-// followPolicy gives the catalog the audiences of the present users. The caller holds the turn.
-func (w *Watcher) followPolicy(logs []Log) {
-	if w.cfg.Policy == nil {
-		return
-	}
-	policy := w.cfg.Policy()
-	if policy != w.policy {
-		w.policy = policy
-		w.catalog.setAudiences(newAudiences(policy, logs, w.cfg.LogOf))
-	}
-}
+// MayDepend reports whether the device of a key may depend on another key.
+func (all *Finder) MayDepend(key, other string) bool { return all.Of(key).isWithin(all.Of(other)) }
