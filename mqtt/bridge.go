@@ -55,7 +55,10 @@ func (b BridgeEnd) message(m *mqttmsg.Message, topic string, at record.Offset) b
 // value returns a retained value, with the place of its record.
 func (b BridgeEnd) value(m *mqttmsg.Message) bridge.Message {
 	value := b.message(m, m.TopicName, -1)
-	value.Origin = bridge.Origin{TopicPartition: m.TopicPartition, Offset: m.Offset}
+	isImported := m.Offset < 0 && !m.IsLive() // No log will bring such a value.
+	if !isImported {
+		value.Origin = bridge.Origin{TopicPartition: m.TopicPartition, Offset: m.Offset}
+	}
 	return value
 }
 
@@ -196,7 +199,8 @@ func (b BridgeEnd) Publish(ctx context.Context, messages []bridge.Message) (dura
 	}
 	for durable < len(messages) && err == nil {
 		var run []*mqttsession.Publish
-		if run, err = b.nextRun(ctx, messages[durable:]); err == nil {
+		run, err = b.nextRun(ctx, messages[durable:])
+		if err == nil {
 			var n int
 			n, err = b.Server.publishRun(ctx, run)
 			durable += n
@@ -240,7 +244,8 @@ func (s *Server) publishRun(ctx context.Context, run []*mqttsession.Publish) (du
 	}
 	defer writer.Aborted.Store(true)
 	for _, p := range run {
-		if p.Writer, results[p] = writer, make(chan error, 1); p.Retain {
+		p.Writer, results[p] = writer, make(chan error, 1)
+		if p.Retain {
 			s.reserveOrClear(p, mqttstate.Principal{})
 		}
 	}

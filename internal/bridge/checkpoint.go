@@ -243,7 +243,9 @@ func (c *checkpoints) noteReplaying(is bool) {
 // mayReplay reports whether the next holder would know of a replay. Otherwise it has that saved.
 func (c *checkpoints) mayReplay() bool {
 	c.noteReplaying(true)
-	return c.saveOwnAt.IsZero() && (c.saving == nil || c.saving.source != nil)
+	isOwed := !c.saveOwnAt.IsZero() && !c.saveOwnAt.After(c.now) // A later save is for something else.
+	isUnderWay := c.saving != nil && c.saving.source == nil
+	return !isOwed && !isUnderWay
 }
 
 // markOf returns the checkpoint of a source as it would be saved now.

@@ -42,6 +42,9 @@ type incoming struct {
 	replay bool
 	// dup is true if the remote broker has sent the retained message before.
 	dup bool
+	// mayBeReplay is true if the last connection has ended before its SUBACK. Nobody knows whether the session then has
+	// a replay, so the message counts as replayed only where a newer value of the site would win anyway.
+	mayBeReplay bool
 	// ownFrom is the time from which a value that the site has written outranks a replay.
 	ownFrom int64
 	// seen is true if the same retained message is the last that came in on its topic.
@@ -91,8 +94,9 @@ func (in *incoming) isStale(local *Message) bool {
 		return in.replay && in.seen && in.unsent == nil
 	}
 	isEqual := bytes.Equal(local.Payload, in.Payload)
-	siteWroteLast := !local.Bridged && (local.Time >= in.ownFrom || in.unsent.has(*local))
-	return (in.dup && isEqual) || (in.replay && (isEqual || siteWroteLast))
+	isOnItsWay := !local.Bridged && in.unsent.has(*local)
+	siteWroteLast := isOnItsWay || (!local.Bridged && local.Time >= in.ownFrom)
+	return (in.dup && isEqual) || (in.mayBeReplay && isOnItsWay) || (in.replay && (isEqual || siteWroteLast))
 }
 
 // inbox is the state of the incoming direction.
@@ -150,7 +154,8 @@ func (b *inbox) holdsBack() bool {
 
 // take takes a PUBLISH.
 func (m *machine) take(p *mqtt.Packet, oversize int) {
-	if m.overflowed = m.overflowed || m.arrivedBytes >= maxArrivedBytes; m.overflowed {
+	m.overflowed = m.overflowed || m.arrivedBytes >= maxArrivedBytes
+	if m.overflowed {
 		if p.QoS == 0 || m.spec.CleanSession {
 			m.stats.Missing++
 		}
@@ -159,9 +164,13 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 	local, ok := m.spec.In.ToLocal(p.Topic)
 	l := m.link
 	in := &incoming{link: l, remote: p.Topic, id: p.ID, qos: p.QoS, digest: digestOf(p.Topic, p.Payload), skip: true}
-	if p.Retain {
-		in.dup = p.Dup
-		in.replay = m.replay.takes(p, m.now) || (p.Dup && m.replay.hasShown(p.Topic, p.Payload))
+	if !p.Retain {
+		m.replay.passes(p)
+	} else {
+		why := m.replay.takes(p, m.now)
+		in.dup = p.Dup || why == inDoubt
+		in.mayBeReplay = why == inDoubt && l.phase < replaying && !m.replay.isOver
+		in.replay = why == replayed || (p.Dup && m.replay.hasShown(p.Topic, p.Payload))
 	}
 	if in.replay {
 		l.startBytes += publishSize(p)
@@ -215,6 +224,9 @@ func (m *machine) takeRetained(in *incoming, remote string) {
 	in.ownFrom = m.valuesFrom()
 	in.unsent = m.unsentOffsets()
 	outgoing := m.latest[remote] // This also finds a deletion, which leaves no local value to compare.
+	if in.mayBeReplay && (outgoing != nil || m.link.accepted.has(remote)) {
+		in.replay = true
+	}
 	if !in.replay {
 		outgoing = cmp.Or(outgoing, m.withdrawValue(remote))
 	}

@@ -35,7 +35,7 @@ func newMachine(spec Spec, holder string, own state, stats Stats, now time.Time)
 	f := &frame{spec: spec, now: now}
 	var unfinished replay
 	if own.Replaying {
-		unfinished = replay{filters: spec.subscriptions(), values: map[uint64]uint64{}, until: now}
+		unfinished = replay{filters: spec.subscriptions(), values: map[uint64]uint64{}, lastAt: now}
 	}
 	return &machine{
 		frame: f, dialer: dialer{frame: f}, values: values{frame: f}, inbox: inbox{frame: f, replay: unfinished},

@@ -73,7 +73,7 @@ func (m *machine) nextPhase() {
 			l.enter(live)
 		}
 	}
-	if l.phase == draining && ((l.burstIsOver() && m.mayReplay()) || m.due(l.phaseSince.Add(drainTimeout))) {
+	if l.phase == draining && m.maySubscribe() {
 		m.subscribe(m.spec.subscriptions())
 	}
 	if l.phase == replaying && (m.hasReplayed() || m.due(l.phaseSince.Add(replayTimeout))) {
@@ -82,6 +82,17 @@ func (m *machine) nextPhase() {
 	if l.phase == live && len(l.refused) > 0 && m.due(l.phaseSince.Add(resubscribeAfter)) {
 		m.subscribe(l.refused)
 	}
+}
+
+// maySubscribe reports whether the phase draining is over. While the disk cannot note the replay, only a bridge without
+// a session goes on: its remote broker would queue nothing meanwhile.
+func (m *machine) maySubscribe() bool {
+	l := m.link
+	timedOut := m.due(l.phaseSince.Add(drainTimeout))
+	if !l.burstIsOver() && !timedOut {
+		return false
+	}
+	return m.mayReplay() || (timedOut && !l.session)
 }
 
 // subscriptions returns what the in rules need of the remote broker.
@@ -112,10 +123,14 @@ func (m *machine) subscribe(filters []mqtt.Filter) {
 
 // hasReplayed reports whether the remote broker has shown all its retained values.
 func (m *machine) hasReplayed() bool {
-	if m.holdsBack() { // Nothing is read meanwhile.
-		m.replay.until = m.now.Add(replayQuiet)
+	if m.holdsBack() && !m.replay.lastAt.IsZero() { // Nothing is read meanwhile.
+		m.replay.lastAt = m.now
 	}
-	return len(m.link.requests) == 0 && m.link.burstIsOver() && m.due(m.replay.until)
+	if !m.replay.isOver && len(m.link.requests) == 0 && m.link.burstIsOver() {
+		m.replay.isOver = m.due(m.replay.lastAt.Add(replaySettle))
+		m.noteReplaying(!m.replay.isOver)
+	}
+	return m.replay.isOver && m.due(m.replay.lastAt.Add(replayQuiet))
 }
 
 func (m *machine) endReplay() {
@@ -142,7 +157,7 @@ func (m *machine) subscribed(p *mqtt.Packet) {
 	}
 	delete(l.requests, p.ID)
 	l.busy = m.now
-	m.replay.until = m.now.Add(replayQuiet)
+	m.replay.lastAt = m.now
 	for i, f := range request.Filters {
 		switch {
 		case request.Kind == mqtt.UNSUBSCRIBE:

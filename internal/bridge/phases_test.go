@@ -310,3 +310,53 @@ func TestInbox_aWriteRepeatsTheValueThatWinsOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestReplay_ofATopicIsOverAfterALiveMessage(t *testing.T) {
+	for qos, want := range []arrival{replayed, published} {
+		now := time.Now()
+		r := replay{filters: []mqtt.Filter{{Filter: "#"}}, values: map[uint64]uint64{}, lastAt: now}
+		r.passes(&mqtt.Packet{Topic: "mode", QoS: byte(qos)})
+		if got := r.takes(&mqtt.Packet{Topic: "mode", Payload: []byte("eco"), Retain: true}, now); got != want {
+			t.Errorf("after a message with QoS %d, a retained message is %d, want %d", qos, got, want)
+		}
+	}
+}
+
+func TestPhases_aLiveChangeReplacesTheSitesValueAtAnyTime(t *testing.T) {
+	for after := time.Duration(0); after < 6*time.Second; after += 13 * time.Millisecond {
+		w := newWorld(t, 1, both)
+		w.boot()
+		w.set("plant/setpoint", "21")
+		w.run(time.Minute)
+		w.reset(w.wire)
+		w.run(after)
+		w.changeRemote("site/setpoint", "8")
+		w.run(time.Minute)
+		w.wantValue("setpoint", "8")
+	}
+}
+
+func TestPhases_aNewTopicIsLiveSoonAfterTheReplay(t *testing.T) {
+	w := newWorld(t, 1, both)
+	w.boot()
+	w.run(time.Second)
+	w.set("plant/setpoint", "21")
+	w.run(time.Second / 2)
+	w.changeRemote("site/setpoint", "8")
+	w.run(time.Minute)
+	w.wantValue("setpoint", "8")
+}
+
+func TestPhases_aBreakDuringTheReplayDelaysNoSubscription(t *testing.T) {
+	for after := time.Duration(0); after < 4*time.Second; after += 50 * time.Millisecond {
+		w := newWorld(t, 1, both)
+		w.setRemote("site/mode", "eco")
+		w.boot()
+		w.run(after)
+		w.reset(w.wire)
+		w.run(10 * time.Second)
+		if w.m.link == nil || w.m.link.phase != live {
+			t.Fatalf("10 s after a break at %v the bridge is not live", after)
+		}
+	}
+}

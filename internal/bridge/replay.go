@@ -9,38 +9,75 @@ import (
 )
 
 const (
-	// replayQuiet is how long a retained message may still belong to a replay. Some brokers answer a PINGREQ first.
+	// A replay is over when its fence has held, and no value has come for replaySettle. Some brokers answer a PINGREQ
+	// first.
+	replaySettle = 250 * time.Millisecond
+	// replayQuiet is how long after that a slow broker may still bring values.
 	replayQuiet = 3 * time.Second
 	// shortestQueue is how many messages with QoS 1 mosquitto queues by default. It drops the rest of a longer replay.
 	shortestQueue = 1000
 )
 
 // A replay is what the remote broker sends because the bridge has subscribed. No packet marks a replayed message: it is
-// the first retained message of its topic after the SUBSCRIBE. If a connection ends during a replay, the session brings
-// the rest, so a replay lasts until the next SUBSCRIBE.
+// retained, and the first message of its topic between the SUBACK and the end of the replay. If a connection ends
+// during a replay, the session brings the rest.
+//
+// To take a live message for a replay can lose that message, so a message in doubt counts as live.
 type replay struct {
-	filters []mqtt.Filter     // of the SUBSCRIBE; nil once the replay is over
-	values  map[uint64]uint64 // what the remote broker has shown: the digest of each message, by that of its topic
-	until   time.Time         // replayQuiet after the SUBACK or the last replayed message; zero before the SUBACK
+	filters []mqtt.Filter     // of the SUBSCRIBE; nil once no value can follow
+	values  map[uint64]uint64 // what the remote broker has shown: the digest of each value or 0, by that of its topic
+	lastAt  time.Time         // of the SUBACK or the last value; zero before the SUBACK
+	isOver  bool              // only a slow broker still brings values
 	queued  int               // replayed messages with a QoS above 0
 }
 
-// takes reports whether a retained message belongs to the replay, and notes its value.
-func (r *replay) takes(p *mqtt.Packet, now time.Time) bool {
+// An arrival says why a retained message has come.
+type arrival int
+
+const (
+	published arrival = iota
+	// inDoubt is treated as a message that is sent again: it is dropped only if the site has had that value.
+	inDoubt
+	replayed
+)
+
+// takes classifies a retained message, and notes its value.
+func (r *replay) takes(p *mqtt.Packet, now time.Time) arrival {
 	matches := func(f mqtt.Filter) bool { return mqtt.Match(f.Filter, p.Topic) }
-	_, wasReplayed := r.values[digestOf(p.Topic, nil)]
+	_, hasCome := r.values[digestOf(p.Topic, nil)]
+	isDeletion := len(p.Payload) == 0
 	switch {
-	case wasReplayed, !slices.ContainsFunc(r.filters, matches):
-		return false
-	case r.until.IsZero(), len(r.values) == maxTopics: // Before the SUBACK, the replay of this topic may still follow.
-		return true
+	case hasCome, isDeletion, !slices.ContainsFunc(r.filters, matches):
+		return published
+	case r.lastAt.IsZero(): // The replay of this topic may still follow.
+		return inDoubt
+	case r.isOver && now.Sub(r.lastAt) > replayQuiet:
+		return published
 	}
-	r.values[digestOf(p.Topic, nil)] = digestOf(p.Topic, p.Payload)
-	r.until = now.Add(replayQuiet)
+	if len(r.values) < maxTopics {
+		r.values[digestOf(p.Topic, nil)] = digestOf(p.Topic, p.Payload)
+	}
+	r.lastAt = now
 	if p.QoS > 0 {
 		r.queued++
 	}
-	return true
+	if r.isOver {
+		return inDoubt
+	}
+	return replayed
+}
+
+// passes notes a message that is not retained, after which no replay of its topic comes. A message with QoS 0 shows
+// nothing, because it may overtake the remote broker's queue.
+func (r *replay) passes(p *mqtt.Packet) {
+	isUnderWay := r.filters != nil && !r.lastAt.IsZero()
+	if !isUnderWay || p.QoS == 0 || len(r.values) == maxTopics {
+		return
+	}
+	topic := digestOf(p.Topic, nil)
+	if _, hasCome := r.values[topic]; !hasCome {
+		r.values[topic] = 0
+	}
 }
 
 // hasShown reports whether the remote broker has replayed a value.

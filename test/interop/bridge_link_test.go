@@ -43,7 +43,7 @@ type faultyLink struct {
 }
 
 func newFaultyLink(t *testing.T, hub string) *faultyLink {
-	listener, err := net.Listen("tcp", freePort(t, "127.0.0.1"))
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

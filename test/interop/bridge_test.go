@@ -334,8 +334,8 @@ func (w *watcher) resume(addr, id string) *watcher {
 	return next
 }
 
-// playImportedBridge replaces a mosquitto that has a bridge. What it has sent is not sent again, and what the remote
-// broker has queued for it meanwhile arrives.
+// playImportedBridge replaces a mosquitto that has a bridge. The imported values are offered again, as mosquitto does
+// at each connection, and what the remote broker has queued meanwhile arrives.
 func playImportedBridge(t *testing.T, edgectl string) string {
 	r, dir, addr := startRemote(t, edgectl), t.TempDir(), freePort(t, "127.0.0.1")
 	conf := writeIn(t, dir, "mosquitto.conf", "user root\npersistence true\npersistence_location DIR/\n"+listenerLine(addr)+
@@ -369,9 +369,15 @@ func playImportedBridge(t *testing.T, edgectl string) string {
 	n.awaitReady(t)
 	local = newWatcher(t, addr, "local")
 	local.await("cmd/meanwhile", "stop")
+	eventually(t, "the imported value is offered", func() error {
+		if got := remote.payloads("site7/plant/mode"); len(got) < 2 {
+			return fmt.Errorf("the remote broker got %q", got)
+		}
+		return nil
+	})
 	local.publish("plant/mode", "new", true)
-	if got := remote.await("site7/plant/mode", "new"); !slices.Equal(got, []string{"old", "new"}) {
+	if got := remote.await("site7/plant/mode", "new"); !slices.Equal(slices.Compact(got), []string{"old", "new"}) {
 		t.Errorf("the remote broker got %q", got)
 	}
-	return "same session, nothing sent twice"
+	return "same session, same values"
 }

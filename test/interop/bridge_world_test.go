@@ -317,15 +317,22 @@ func newStoryMosquitto(t *testing.T, settings string) *storyMosquitto {
 	return m
 }
 
-// startMosquittoSite starts a mosquitto at its best: it saves after every change, and reconnects after a second.
+// mosquittoSite is a mosquitto that saves just before a power cut. To save after every change would take too long.
+type mosquittoSite struct{ *storyMosquitto }
+
+func (m mosquittoSite) kill() {
+	m.save()
+	m.storyMosquitto.kill()
+}
+
+// startMosquittoSite starts a mosquitto at its best: it loses nothing in a power cut, and reconnects after a second.
 // Version 2.0.11 heeds restart_timeout only with both a base and a cap.
 func startMosquittoSite(w *bridgeWorld) storyBroker {
 	protocol := "mqttv311"
 	if w.story.mqtt5 {
 		protocol = "mqttv50"
 	}
-	const settings = `autosave_on_changes true
-autosave_interval 1
+	const settings = `autosave_interval 0
 connection hub
 address %[1]s
 bridge_protocol_version %[2]s
@@ -340,7 +347,7 @@ topic weather/# in %[4]d "" %[3]s
 `
 	m := newStoryMosquitto(w.t, fmt.Sprintf(settings, w.link.addr, protocol, hubPrefix, w.story.weatherQoS))
 	m.start()
-	return m
+	return mosquittoSite{m}
 }
 
 func (m *storyMosquitto) file(name string) string { return filepath.Join(m.dir, name) }
