@@ -34,7 +34,7 @@ func (s *Server) DeleteSessions(ctx context.Context, clients []string, connected
 		var state mqttstate.SessionState
 		at, err := s.state.write(ctx, func() (mqttstate.StateRecord, bool) {
 			e := h.table.Session(clients[i])
-			if e == nil || !e.Ended && !connectedToo {
+			if e == nil || (!e.Ended && !connectedToo) {
 				return mqttstate.StateRecord{}, false
 			}
 			of, state = e.Owner, e.SessionState.Clone()

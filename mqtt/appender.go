@@ -80,7 +80,8 @@ func (a *appender) enqueueLocked(p *mqttsession.Publish) *appendQueue {
 
 // startLocked makes all messages of a queue due.
 func (a *appender) startLocked(tp record.TopicPartition, q *appendQueue) {
-	if q.due, q.bytes = len(q.waiting), 0; q.timer != nil {
+	q.due, q.bytes = len(q.waiting), 0
+	if q.timer != nil {
 		q.timer.Stop()
 	}
 	if q.due > 0 && !q.running && !a.closed {
@@ -101,7 +102,8 @@ func (a *appender) take(tp record.TopicPartition, q *appendQueue, most int) (tak
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if q.due == 0 {
-		if q.running = false; !q.live {
+		q.running = false
+		if !q.live {
 			delete(a.queues, tp)
 		}
 		return nil
@@ -112,7 +114,8 @@ func (a *appender) take(tp record.TopicPartition, q *appendQueue, most int) (tak
 	}
 	taken = slices.Clone(q.waiting[:n])
 	clear(q.waiting[:n])
-	if q.waiting, q.due, q.wroteAt = q.waiting[n:], max(q.due-n, 0), time.Now(); len(q.waiting) == 0 {
+	q.waiting, q.due, q.wroteAt = q.waiting[n:], max(q.due-n, 0), time.Now()
+	if len(q.waiting) == 0 {
 		q.waiting, q.bytes = nil, 0
 	}
 	return taken
@@ -145,7 +148,8 @@ func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 			}
 		}
 		batch, data, rest := a.fill(taken)
-		if a.putBack(q, rest); len(batch) == 0 {
+		a.putBack(q, rest)
+		if len(batch) == 0 {
 			continue
 		}
 		to := batch[len(batch)-1].Log
@@ -237,7 +241,8 @@ func (a *appender) noteStamps(at mqttmsg.Position, batch []*mqttsession.Publish)
 // finish takes the result of a message's append.
 func (a *appender) finish(p *mqttsession.Publish, err error) {
 	if errors.Is(err, record.ErrTooLarge) {
-		if err = tooLargeRefusal(err); !p.IsLive() && !p.Writer.IsWill { // those have their own events
+		err = tooLargeRefusal(err)
+		if !p.IsLive() && !p.Writer.IsWill { // those have their own events
 			a.srv.limited(p.Writer.By, fmt.Errorf("a message to %.80q is refused: %w", p.TopicName, err))
 		}
 	}
@@ -259,7 +264,8 @@ func (a *appender) appendOnce(ctx context.Context, p *mqttsession.Publish, timeo
 	case p.Writer.Aborted.Load():
 		err = errAborted
 	default:
-		if p.Offset, err = a.srv.append(ctx, &p.Log, p.Batch(p.Identity), timeout); err == nil {
+		p.Offset, err = a.srv.append(ctx, &p.Log, p.Batch(p.Identity), timeout)
+		if err == nil {
 			a.srv.hub.wrote(p.Position)
 			a.noteStamps(p.Position, []*mqttsession.Publish{p})
 		}

@@ -29,7 +29,8 @@ type bufferWait struct {
 // fitsLocked is fair.Ledger.Allows, but a holder without a message may exceed the limit by one. So a large message does not
 // wait for small ones for ever.
 func (b *writeBuffer) fitsLocked(h fair.Holder, bytes int64) bool {
-	return b.held.Allows(h, bytes, b.limit) || b.held.Held(h) == 0 && b.held.Total() < b.limit
+	isFirstMessage := b.held.Held(h) == 0 && b.held.Total() < b.limit
+	return isFirstMessage || b.held.Allows(h, bytes, b.limit)
 }
 
 // tryAcquire takes room if there is some, and no earlier message of the holder waits.

@@ -87,7 +87,8 @@ func (s *Server) writeSnapshot(ctx context.Context, log mqttmsg.Log, snap *mqtts
 	add := func(r mqttstate.StateRecord) {
 		r.Headers = append(r.Headers, header)
 		chunk = append(chunk, r)
-		if bytes += len(r.Key) + len(r.Value) + recordWeight; bytes > mqttstate.StateBatchBytes/2 {
+		bytes += len(r.Key) + len(r.Value) + recordWeight
+		if bytes > mqttstate.StateBatchBytes/2 {
 			if err == nil {
 				err = s.state.writeEach(ctx, chunk)
 			}
@@ -107,7 +108,8 @@ func (s *Server) writeSnapshot(ctx context.Context, log mqttmsg.Log, snap *mqtts
 		add(v.Record(snap.Retained.Large))
 		return err
 	})
-	if err = cmp.Or(err, failed); err != nil {
+	err = cmp.Or(err, failed)
+	if err != nil {
 		return err
 	}
 	return s.state.writeEach(ctx, chunk)
@@ -129,7 +131,8 @@ func (s *Server) eachRetained(ctx context.Context, log mqttmsg.Log, snap *mqttst
 			return err
 		}
 		for _, v := range step.Values {
-			if at.Pass(step, v); !v.IsLoaded() {
+			at.Pass(step, v)
+			if !v.IsLoaded() {
 				s.state.add(v.Tombstone().Record(snap.Large), func(record.Offset, error) {}) // or with the next snapshot
 			} else if err := do(v); err != nil {
 				return err

@@ -66,7 +66,8 @@ func (g *congestion) join(h fair.Holder) *outputShare {
 func (g *congestion) leave(h fair.Holder) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.holders[h].conns--; g.holders[h].conns == 0 {
+	g.holders[h].conns--
+	if g.holders[h].conns == 0 {
 		delete(g.holders, h)
 	}
 }
@@ -82,7 +83,11 @@ func (c *conn) count(bytes int) {
 // tight reports whether large messages have to wait, if total bytes of output are held.
 func (c *conn) tight(total int64) bool {
 	limit := c.srv.cfg.Bytes
-	return total >= 2*limit || total >= limit && c.outputShare != nil && c.outputShare.bytes.Load() >= limit/8
+	if total < limit {
+		return false
+	}
+	holdsMuch := c.outputShare != nil && c.outputShare.bytes.Load() >= limit/8
+	return holdsMuch || total >= 2*limit
 }
 
 // starve queues a connection for OnRoom.
@@ -97,7 +102,8 @@ func (g *congestion) starve(c *conn, size int) {
 func (g *congestion) setBlocked(c *conn, blocked bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if delete(g.blocked, c); blocked {
+	delete(g.blocked, c)
+	if blocked {
 		g.blocked[c] = time.Now()
 	}
 }
@@ -122,14 +128,23 @@ func (g *congestion) grant() (waiting bool) {
 	g.mu.Lock()
 	total := g.total.Load()
 	g.starved = slices.DeleteFunc(g.starved, func(c starvedConn) bool {
-		if c.ctx.Err() == nil && !c.tight(total) && (c.size <= MaxPacket || !loading && !g.srv.largeWaits(total)) {
-			if c.size > MaxPacket {
-				g.loader, g.loadedAt, loading = c.conn, time.Now(), true
-			}
-			fed, total = append(fed, c.conn), total+int64(c.size)
+		if c.ctx.Err() != nil {
 			return true
 		}
-		return c.ctx.Err() != nil
+		if c.tight(total) {
+			return false
+		}
+		if c.size > MaxPacket { // Only one such message is loaded at a time.
+			if loading || g.srv.largeWaits(total) {
+				return false
+			}
+			g.loader = c.conn
+			g.loadedAt = time.Now()
+			loading = true
+		}
+		fed = append(fed, c.conn)
+		total += int64(c.size)
+		return true
 	})
 	waiting = len(g.starved) > 0
 	for c, since := range g.blocked {

@@ -149,7 +149,8 @@ func (c *conn) unlock() {
 		srv.traffic.payloadOut.Add(fx.Payload)
 		srv.traffic.packetsOut.Add(fx.Packets)
 	}
-	if c.flushLocked(); fx.HangUp {
+	c.flushLocked()
+	if fx.HangUp {
 		c.hangUpLocked()
 	}
 	if c.waiting {
@@ -190,7 +191,8 @@ func (c *conn) queueSave() {
 			c.saveQueued = false
 			c.s.Saves.InParts = c.srv.cfg.Enabled(record.LargeLimits) || len(c.s.Subs) > legacyMaxFilters
 			u := c.s.Snapshot(h.ends())
-			if taken = u != nil; !taken {
+			taken = u != nil
+			if !taken {
 				return mqttstate.StateRecord{}, false
 			}
 			return c.srv.state.renderUpdate(c.s.ID, u)
@@ -299,7 +301,8 @@ func (c *conn) step() error {
 	if held > 0 { // until the write buffer has the message, or the packet is answered
 		defer c.share.Release(held)
 	}
-	if err = cmp.Or(c.noteLimit(err), c.ctx.Err()); err != nil {
+	err = cmp.Or(c.noteLimit(err), c.ctx.Err())
+	if err != nil {
 		return err
 	}
 	switch p.Kind {
@@ -340,7 +343,10 @@ func expectsAnswer(p *mqtt.Packet, err error) bool {
 // takesAnswers reports whether the client has few enough answers waiting to be read further.
 func (c *conn) takesAnswers() bool {
 	waiting := c.s.Output.Size()
-	return waiting < fewAnswers || waiting < maxAnswers && c.srv.congestion.total.Load() < 2*c.srv.cfg.Bytes
+	if waiting < fewAnswers {
+		return true
+	}
+	return waiting < maxAnswers && c.srv.congestion.total.Load() < 2*c.srv.cfg.Bytes
 }
 
 // finish ends the connection, waits until its session is closed, and releases all that it holds.

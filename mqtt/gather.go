@@ -52,7 +52,8 @@ func (a *appender) gather(p *mqttsession.Publish, now bool) {
 func compresses(all []*mqttsession.Publish) bool {
 	bytes := 0
 	for _, p := range all {
-		if bytes += len(p.Payload); !p.IsLive() || bytes > maxCompressed {
+		bytes += len(p.Payload)
+		if !p.IsLive() || bytes > maxCompressed {
 			return false
 		}
 	}
@@ -85,7 +86,8 @@ func (a *appender) finishLive(p *mqttsession.Publish, err error) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if p.Writer.Gathered.Add(-1); a.changed != nil {
+	p.Writer.Gathered.Add(-1)
+	if a.changed != nil {
 		close(a.changed)
 		a.changed = nil
 	}
@@ -104,8 +106,12 @@ func (a *appender) drain(ctx context.Context, of *mqttsession.Publisher) {
 		changed := a.changed
 		a.mu.Unlock()
 		busy := a.busy()
-		if of == nil && len(busy) == 0 || of != nil && of.Gathered.Load() == 0 ||
-			len(busy) > 0 && !slices.ContainsFunc(busy, func(tp record.TopicPartition) bool { return a.srv.outage(tp) == nil }) {
+		isWritten := len(busy) == 0
+		if of != nil {
+			isWritten = of.Gathered.Load() == 0
+		}
+		isWritable := func(tp record.TopicPartition) bool { return a.srv.outage(tp) == nil }
+		if isWritten || (len(busy) > 0 && !slices.ContainsFunc(busy, isWritable)) {
 			return
 		}
 		wait := time.NewTimer(retryPause)

@@ -32,7 +32,8 @@ func (s *Server) Import(ctx context.Context, req wire.ImportMQTTRequest) (done w
 			return done, err
 		}
 	}
-	if done.Retained, err = s.importRetained(ctx, req.Retained); err == nil {
+	done.Retained, err = s.importRetained(ctx, req.Retained)
+	if err == nil {
 		done.Sessions, err = s.importSessions(ctx, req.Sessions)
 	}
 	return done, err
@@ -49,7 +50,8 @@ func (s *Server) importRetained(ctx context.Context, all []wire.ImportedMessage)
 		}
 		by := mqttstate.Principal{User: in.User}
 		if err == nil {
-			if results[i].Exists = h.knowsRetained(p.TopicName); results[i].Exists {
+			results[i].Exists = h.knowsRetained(p.TopicName)
+			if results[i].Exists {
 				continue
 			}
 			err = h.reserve(p, by)

@@ -48,7 +48,8 @@ func (s *Server) stage(ctx context.Context, im *sessionImport, part int64, packe
 	default:
 		return stagedQueue{}, fmt.Errorf("%w: this node lacks the earlier queued messages of %.80q", record.ErrRefused, im.id)
 	}
-	if im.queued, err = decodeQueue(packets, "", s.LargestPacket()); err != nil {
+	im.queued, err = decodeQueue(packets, "", s.LargestPacket())
+	if err != nil {
 		im.result.Refusal = refusalText(err)
 		return stagedQueue{}, nil
 	}
@@ -68,7 +69,8 @@ func decodeQueue(packets []byte, forBridge string, largest int) (all []*mqttmsg.
 			return nil, fmt.Errorf("its queued messages have over %d KiB", wire.MaxMQTTImportQueue>>10)
 		}
 		var p *mqtt.Packet
-		if p, packets, err = nextPacket(packets, mqtt.PUBLISH, max(largest, wire.MaxMQTTImportQueue)); err != nil {
+		p, packets, err = nextPacket(packets, mqtt.PUBLISH, max(largest, wire.MaxMQTTImportQueue))
+		if err != nil {
 			return nil, err
 		}
 		p.Retain = p.Retain && forBridge != ""
@@ -87,7 +89,8 @@ func (s *Server) importQueues(ctx context.Context, all []*sessionImport) error {
 			return nil
 		}
 		if to.TopicID == "" {
-			if to, err = s.openImportTopic(ctx); err != nil {
+			to, err = s.openImportTopic(ctx)
+			if err != nil {
 				return err
 			}
 		}
@@ -110,7 +113,8 @@ func (s *Server) importQueues(ctx context.Context, all []*sessionImport) error {
 				if len(m.Payload) > wire.MaxMQTTImportQueue {
 					size += len(m.Payload)
 				}
-				if b = record.NewBuilder(record.None, size); !add() {
+				b = record.NewBuilder(record.None, size)
+				if !add() {
 					return fmt.Errorf("%w: a queued message of %.80q does not fit a batch", record.ErrInvalidRequest, im.id)
 				}
 			}

@@ -57,11 +57,13 @@ func (s *Server) importSessions(ctx context.Context, all []wire.ImportedSession)
 		var err error
 		switch imports[i] = im; {
 		case in.Expiry < 0:
-			if staged, err = s.stage(ctx, im, -in.Expiry, in.Queued); err != nil {
+			staged, err = s.stage(ctx, im, -in.Expiry, in.Queued)
+			if err != nil {
 				return nil, err
 			}
 		case in.Expiry == 0 && strings.HasPrefix(in.Client, bridge.ImportPrefix):
-			if im.queued, err = decodeQueue(in.Queued, in.Client, s.LargestPacket()); err != nil {
+			im.queued, err = decodeQueue(in.Queued, in.Client, s.LargestPacket())
+			if err != nil {
 				im.result.Refusal = refusalText(err)
 			}
 			bridges = append(bridges, im)
@@ -114,7 +116,8 @@ func (im *sessionImport) admit(s *Server, in wire.ImportedSession, ends []mqttms
 	h := s.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if im.result.Exists = im.exists(h); im.result.Exists {
+	im.result.Exists = im.exists(h)
+	if im.result.Exists {
 		return false
 	}
 	e := mqttstate.Entry{StoredSession: mqttstate.StoredSession{Claim: im.claim, Ended: true}}
@@ -141,7 +144,8 @@ func (im *sessionImport) admit(s *Server, in wire.ImportedSession, ends []mqttms
 // exists reports whether the client id is in use. What an interrupted import has left does not count. The hub's lock is held.
 func (im *sessionImport) exists(h *hub) bool {
 	e := h.table.Session(im.id)
-	return len(h.conns[im.id]) > 0 || e != nil && (e.Owner.Conn != 0 || e.Expiry > 0)
+	isStored := e != nil && (e.Owner.Conn != 0 || e.Expiry > 0)
+	return isStored || len(h.conns[im.id]) > 0
 }
 
 func (im *sessionImport) decode(in wire.ImportedSession, cfg *Config) (err error) {
@@ -165,7 +169,8 @@ func (im *sessionImport) decode(in wire.ImportedSession, cfg *Config) (err error
 			if err := cfg.filtersAllow(len(seen)+1, text); err != nil {
 				return err
 			}
-			if seen[f.Filter] = true; mqttmsg.IsShared(f.Filter) {
+			seen[f.Filter] = true
+			if mqttmsg.IsShared(f.Filter) {
 				f.QoS, f.NoLocal = min(f.QoS, 1), false
 			}
 			im.subs = append(im.subs, &mqttstate.Subscription{Filter: f, ID: p.Properties.Number(mqtt.SubscriptionID, 0), Replayed: true})
@@ -205,7 +210,8 @@ func (im *sessionImport) writes(s *Server, ends []mqttmsg.Position) []func() (mq
 	}
 	u, bytes := &mqttstate.Update{Owner: im.claim.Owner, Seq: 1}, 0
 	for _, sub := range im.subs {
-		if u.Subs, bytes = append(u.Subs, sub), bytes+mqttstate.SubscriptionCost+len(sub.Filter.Filter); bytes > importUpdateBytes {
+		u.Subs, bytes = append(u.Subs, sub), bytes+mqttstate.SubscriptionCost+len(sub.Filter.Filter)
+		if bytes > importUpdateBytes {
 			add(u)
 			u, bytes = &mqttstate.Update{Owner: u.Owner, Seq: u.Seq + 1}, 0
 		}

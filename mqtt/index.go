@@ -43,7 +43,8 @@ func (h *hub) takeUnindexed() (due []mqttmsg.Log) {
 
 // indexAll indexes the partitions that are due, and with all every one that needs it.
 func (s *Server) indexAll(ctx context.Context, due []mqttmsg.Log, all bool) (err error) {
-	if len(due) == 0 && !all || !s.cfg.Enabled(record.SessionUpdates) {
+	hasWork := all || len(due) > 0
+	if !hasWork || !s.cfg.Enabled(record.SessionUpdates) {
 		return nil
 	}
 	s.hub.mu.Lock()

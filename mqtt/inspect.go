@@ -110,7 +110,8 @@ func readTable(ctx context.Context, cl *client.Client, cacheLimit int64, timeout
 		resp, err = logs.Read(ask, logs.Via(cl), logs.Request{
 			TopicPartition: at.TopicPartition, Offset: at.Offset, MaxBytes: inspectBytes, Wait: time.Second,
 		})
-		if cancel(); err == nil || logs.IsNotOnDisk(err) {
+		cancel()
+		if err == nil || logs.IsNotOnDisk(err) {
 			records, at.Offset, err = decodeState(resp.Batches, at)
 		}
 		for i := range records {
@@ -161,7 +162,9 @@ func (l logBounds) waiting(ctx context.Context, cl *client.Client, all []mqttmsg
 			l[at.TopicPartition] = log
 		}
 		cur := at.Cursor()
-		if at.TopicID != "" && at.TopicID != log.id || cur.Next > log.end && cur.Next != mqttmsg.EndOfLog { // see ImportTopic
+		isOfDeletedTopic := at.TopicID != "" && at.TopicID != log.id
+		isPastTheEnd := cur.Next > log.end && cur.Next != mqttmsg.EndOfLog
+		if isOfDeletedTopic || isPastTheEnd { // see ImportTopic
 			cur = mqttmsg.Cursor{}
 		}
 		ranges := cur.Backlog.Add(cur.Next, log.end)

@@ -73,11 +73,13 @@ func (o *clusterView) cleanupFor(id string, e *mqttstate.Entry) (c *cleanup, wai
 	}
 	if f := e.Former; f != nil {
 		local := f.Owner.Process == o.self
-		over := f.Ended || !o.alive(f.Owner.Process) || !local && idle > f.Timeout()
+		timedOut := !local && idle > f.Timeout()
+		over := f.Ended || !o.alive(f.Owner.Process) || timedOut
 		switch {
 		case local && !f.Ended && !o.hasConn(id, f.Owner):
 			return &cleanup{Update: mqttstate.Update{Owner: f.Owner, End: true, NoWill: f.Seq == 0}}, false // as for an owner, below
-		case !over || !mine && (!o.leads || o.alive(e.Owner.Process)):
+		case !over:
+		case !mine && (!o.leads || o.alive(e.Owner.Process)): // The owner's node cleans up, or else the leader.
 		case !f.Ended && f.Will != nil:
 			c = &cleanup{Update: mqttstate.Update{Owner: f.Owner, End: true}}
 		default:
@@ -95,7 +97,8 @@ func (o *clusterView) cleanupFor(id string, e *mqttstate.Entry) (c *cleanup, wai
 		c = &cleanup{Update: mqttstate.Update{Owner: e.Owner, End: true}}
 	case !e.Ended:
 	case e.WillOwed():
-		if mine || o.leads && (!o.alive(e.Owner.Process) || idle > willTakeoverAfter) {
+		takesOver := !mine && o.leads && (!o.alive(e.Owner.Process) || idle > willTakeoverAfter)
+		if mine || takesOver {
 			c = abandon(e.Owner)
 			c.will, c.by, c.claimed = e.Will, e.Principal, e.Claimed
 		}
@@ -298,7 +301,8 @@ func (j *janitor) startLocked(id string, c *cleanup) {
 		defer cancel()
 		owed, err := j.stillOwed(ctx, id, c.Owner)
 		if owed {
-			if err = s.publishWill(ctx, id, c); err == nil {
+			err = s.publishWill(ctx, id, c)
+			if err == nil {
 				_, err = s.state.write(ctx, render)
 			}
 		}
@@ -313,13 +317,18 @@ func (j *janitor) finish(id string, c *cleanup, err error) {
 	h := j.srv.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if delete(j.busy, id); c.will != nil {
+	delete(j.busy, id)
+	if c.will != nil {
 		j.wills--
 	}
-	if e := h.table.Session(id); c.expires != nil && (e == nil || e.Expiry == 0 || e.Owner != c.Owner && e.Clean) {
+	e := h.table.Session(id)
+	isGone := e == nil || e.Expiry == 0
+	isReplaced := e != nil && e.Owner != c.Owner && e.Clean
+	if c.expires != nil && (isGone || isReplaced) {
 		h.endedLocked(id, c.expires, causeExpired)
 	}
-	if delete(j.failing, id); err != nil && c.will != nil {
+	delete(j.failing, id)
+	if err != nil && c.will != nil {
 		j.failing[id] = struct{}{}
 		j.loop.Blocked(fmt.Errorf("client %.80q: %w", id, err))
 	}
@@ -340,8 +349,9 @@ func (j *janitor) stillOwed(ctx context.Context, id string, of mqttstate.Owner) 
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	e := h.table.Session(id)
-	return mqttmsg.FaultStaleWill ||
-		e != nil && (e.Owner == of && e.WillOwed() || e.Former != nil && e.Former.Owner == of && e.Former.Will != nil), nil
+	isOwedAsOwner := e != nil && e.Owner == of && e.WillOwed()
+	isOwedAsFormer := e != nil && e.Former != nil && e.Former.Owner == of && e.Former.Will != nil
+	return isOwedAsOwner || isOwedAsFormer || mqttmsg.FaultStaleWill, nil
 }
 
 // publishWill writes the will of a cleanup, once for its connection. A will that its user may no longer

@@ -107,13 +107,15 @@ func (c *conn) fillPacket(b []byte) error {
 // append writes a batch and waits for its offset. If the topic was deleted, the batch goes to its successor, whose id
 // is then in to. A mapped topic is made to take a large batch first.
 func (s *Server) append(ctx context.Context, to *mqttmsg.Log, batch record.Batch, timeout time.Duration) (record.Offset, error) {
-	if len(batch) <= record.UsualBatchBytes || s.cfg.RaiseLimit == nil || s.hub.permanent[to.Topic] == nil && to.Topic != ImportTopic {
+	isOwnTopic := s.hub.permanent[to.Topic] != nil || to.Topic == ImportTopic
+	if len(batch) <= record.UsualBatchBytes || s.cfg.RaiseLimit == nil || !isOwnTopic {
 		return s.appendBatch(ctx, to, batch, timeout)
 	}
 	for until := time.Now().Add(raiseTimeout); ; {
 		raise, cancel := context.WithTimeout(ctx, timeout)
 		err := s.cfg.RaiseLimit(raise, to.Topic, len(batch))
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return -1, err
 		}
 		at, err := s.appendBatch(ctx, to, batch, timeout)

@@ -24,7 +24,8 @@ type arrival struct {
 func (c *conn) noteArrival() error {
 	age := late.StateOf(c.nc).SinceSent
 	c.arrival = arrival{opened: time.Now().Add(-age), delayed: age >= late.Gap}
-	if c.arrival.closed = late.Abandoned(c.nc, time.Time{}); c.arrival.closed {
+	c.arrival.closed = late.Abandoned(c.nc, time.Time{})
+	if c.arrival.closed {
 		if _, err := c.buffer.Peek(1); err != nil {
 			return mqttsession.ErrLeft
 		}

@@ -37,7 +37,8 @@ func (c *Config) defaultSessionLimits() {
 func (c *Config) filtersAllow(count, text int) error {
 	most, mostText, advice := c.MaxFilters, max(c.MaxFilters*filterText, minFilterText), "raise mqtt-max-filters"
 	if count <= most && text <= mostText {
-		if count <= legacyMaxFilters && text <= minFilterText || c.Enabled(record.LargeLimits) {
+		fitsOlderNodes := count <= legacyMaxFilters && text <= minFilterText
+		if fitsOlderNodes || c.Enabled(record.LargeLimits) {
 			return nil
 		}
 		most, mostText, advice = min(most, legacyMaxFilters), minFilterText, "for more, "+mqttstate.UpgradeAdvice

@@ -45,7 +45,8 @@ func (c *conn) tryLive(p *mqttsession.Publish) (done bool, err error) {
 		return false, nil
 	}
 	p.Live.Unstored = srv.cfg.Map.Discards(p.TopicName)
-	if !srv.liveEnabled() && !(p.Live.Unstored && srv.cfg.Enabled(record.LiveMessages)) || strings.HasPrefix(p.TopicName, mqttmsg.KafkaPrefix) {
+	mayBeLive := srv.liveEnabled() || (p.Live.Unstored && srv.cfg.Enabled(record.LiveMessages))
+	if !mayBeLive || strings.HasPrefix(p.TopicName, mqttmsg.KafkaPrefix) {
 		return false, nil
 	}
 	if err := srv.locateLive(c.ctx, p); err != nil {
@@ -62,7 +63,8 @@ func (c *conn) tryLive(p *mqttsession.Publish) (done bool, err error) {
 		c.liveWriter = &mqttsession.Publisher{Rank: c.publisher.Rank, By: c.publisher.By}
 	}
 	p.Writer, p.Live.Base = c.liveWriter, c.s.In.WrittenTo(p.Log)
-	if done = c.s.Phase == mqttsession.Online; done {
+	done = c.s.Phase == mqttsession.Online
+	if done {
 		p.Writer.Gathered.Add(1) // before the session can end without it
 	}
 	c.unlock()
@@ -226,7 +228,8 @@ func (h *hub) takeCopy(m *mqttmsg.Message, own bool) {
 func (h *hub) releaseHeld() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.releasing = h.streams.Release(time.Now()) && h.srv.ctx.Err() == nil; h.releasing {
+	h.releasing = h.streams.Release(time.Now()) && h.srv.ctx.Err() == nil
+	if h.releasing {
 		time.AfterFunc(releaseEvery, h.releaseHeld)
 	}
 }
@@ -235,7 +238,8 @@ func (h *hub) releaseHeld() {
 func (h *hub) offerLive(m *mqttmsg.Message) (deferred bool) {
 	now := time.Now()
 	if m.Retain && m.TopicName != "" {
-		if h.retained.Saw(m, now); h.isOvertaken(m, now) {
+		h.retained.Saw(m, now)
+		if h.isOvertaken(m, now) {
 			return false
 		}
 	}

@@ -158,7 +158,8 @@ func (s *Server) Flush(ctx context.Context, topic string) {
 	if written == nil || s.outage(record.TopicPartition{Topic: topic}) != nil {
 		return
 	}
-	if s.flushOwn(topic); s.cfg.Broadcast != nil {
+	s.flushOwn(topic)
+	if s.cfg.Broadcast != nil {
 		s.cfg.Broadcast(func() []byte { return append([]byte{frameFlush}, topic...) })
 	}
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)

@@ -51,7 +51,8 @@ func (l realLog) Topic(ctx context.Context, name string, local bool) (string, in
 func (l realLog) CreateTopic(ctx context.Context, name string, configs map[string]string) (err error) {
 	if !queue.IsOwn(name) {
 		mapped := slices.Compact(slices.Sorted(slices.Values(l.rules.Topics())))
-		if configs, err = mappedConfigs(ctx, l.cluster.Admin(), len(mapped)); err != nil {
+		configs, err = mappedConfigs(ctx, l.cluster.Admin(), len(mapped))
+		if err != nil {
 			return err
 		}
 	}
@@ -79,7 +80,8 @@ func (s *Server) resolve(ctx context.Context, name string) (t topicInfo, err err
 			configs = map[string]string{"retention.ms": "-1"}
 		}
 		for range 2 { // it may be deleted again before this node knows it
-			if err = s.log.CreateTopic(ctx, name, configs); err == nil || errors.Is(err, record.ErrTopicExists) {
+			err = s.log.CreateTopic(ctx, name, configs)
+			if err == nil || errors.Is(err, record.ErrTopicExists) {
 				t, err = s.awaitTopic(ctx, name)
 			}
 			if !errors.Is(err, record.ErrNotReady) {
@@ -98,7 +100,8 @@ func (s *Server) awaitTopic(ctx context.Context, name string) (t topicInfo, err 
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	for {
-		if t.id, t.partitions, err = s.log.Topic(ctx, name, true); !errors.Is(err, record.ErrUnknownTopic) {
+		t.id, t.partitions, err = s.log.Topic(ctx, name, true)
+		if !errors.Is(err, record.ErrUnknownTopic) {
 			s.TopicsChanged()
 			return t, err
 		}
@@ -126,7 +129,8 @@ func (s *Server) appendBatch(ctx context.Context, to *mqttmsg.Log, batch record.
 		now, err := s.resolve(lookup, to.Topic)
 		retry := err == nil && to.Partition < now.partitions && (now.id != to.TopicID || progress.Sleep(lookup, retryPause))
 		cancel()
-		if timeout = time.Until(deadline); err != nil {
+		timeout = time.Until(deadline)
+		if err != nil {
 			return -1, err
 		} else if !retry || timeout <= 0 {
 			return -1, failed

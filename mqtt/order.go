@@ -72,7 +72,7 @@ func (h *hub) awaitAcknowledged(ctx context.Context) {
 	across := len(ends) > 1 && h.rounds.Alone()
 	for _, end := range ends {
 		tl := h.tailOf(end.TopicPartition)
-		if tl == nil || !across && !end.Mapped {
+		if tl == nil || (!across && !end.Mapped) {
 			continue
 		}
 		acknowledged := tl.known
@@ -133,7 +133,8 @@ func (h *hub) runRounds() {
 		r.Begin(h.srv.cfg.Alive)
 		h.mu.Unlock()
 		passed := h.runRound(r.Round)
-		if h.mu.Lock(); !passed {
+		h.mu.Lock()
+		if !passed {
 			r.OnTimeout()
 		}
 		end()

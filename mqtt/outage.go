@@ -67,8 +67,13 @@ func (w *writeHealth) end(tp record.TopicPartition, err error) {
 	a, now := w.of[tp], time.Now()
 	a.underWay--
 	if err != nil && !isRefusal(err) {
-		a.failure, a.failedAt = err, now
-	} else if a.since, a.failure = now, nil; a.underWay == 0 {
+		a.failure = err
+		a.failedAt = now
+		return
+	}
+	a.since = now
+	a.failure = nil
+	if a.underWay == 0 {
 		delete(w.of, tp)
 	}
 }

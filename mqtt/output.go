@@ -98,7 +98,8 @@ func (c *conn) closeSocket() {
 	for left := 2 * record.MaxBatchBytes; left > 0 && time.Now().Before(until); { // it may answer many packets before it reaches the last
 		_ = c.nc.SetReadDeadline(time.Now().Add(min(time.Second, time.Until(until))))
 		n, err := c.nc.Read(buffer)
-		if left -= n; err != nil {
+		left -= n
+		if err != nil {
 			break
 		}
 	}
@@ -123,11 +124,13 @@ func (c *conn) takeOutput() []byte {
 	c.lock()
 	defer c.unlock()
 	b := c.s.Output.Take()
-	if c.counted -= len(b); len(b) > 0 {
+	c.counted -= len(b)
+	if len(b) > 0 {
 		c.srv.traffic.bytesOut.Add(int64(len(b)))
 		return b
 	}
-	if c.writing = false; c.hungUp {
+	c.writing = false
+	if c.hungUp {
 		c.closeWrite()
 	}
 	c.s.OnFlushed()
@@ -166,7 +169,8 @@ func (c *conn) writeNow() (again bool) {
 // two outputs, and the session takes no message meanwhile. So a pause holds no memory.
 func (c *conn) writeSlowly(b []byte, pause time.Duration) {
 	for failed := false; ; pause = 0 {
-		if failed = failed || !c.writeAll(b); len(b) > 0 { // after a part of a packet nothing else may follow
+		failed = failed || !c.writeAll(b)
+		if len(b) > 0 { // after a part of a packet nothing else may follow
 			c.count(-len(b))
 			pause = c.srv.cfg.Desk.Throttle(c.identity.Who, c.s.ID, rights.Read, len(b))
 		}
@@ -175,7 +179,8 @@ func (c *conn) writeSlowly(b []byte, pause time.Duration) {
 			login.Wait(c.ctx, pause)
 			c.setThrottled(false)
 		}
-		if b = c.takeOutput(); len(b) == 0 {
+		b = c.takeOutput()
+		if len(b) == 0 {
 			return
 		}
 	}
@@ -249,7 +254,8 @@ func (o *outbox) release() {
 	var few [maxInlineWrites]*conn
 	o.mu.Lock()
 	n := len(o.all)
-	if o.held = false; n > len(few) {
+	o.held = false
+	if n > len(few) {
 		o.mu.Unlock()
 		signal(o.wake)
 		return

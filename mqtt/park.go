@@ -170,7 +170,8 @@ func (c *conn) readHeld() (p *mqtt.Packet, held int64, err error) {
 // await waits for the next packet. If it parks the connection, the goroutine ends; unpark starts another one.
 func (c *conn) await() (isParked bool, err error) {
 	in, from := c.buffer, c.buffer.source
-	if from.newPacket = true; in.Buffered() > 0 {
+	from.newPacket = true
+	if in.Buffered() > 0 {
 		return false, nil
 	}
 	if !from.unparked {
@@ -178,7 +179,8 @@ func (c *conn) await() (isParked bool, err error) {
 	}
 	from.unparked = false
 	if c.socket == nil {
-		if _, err = in.Peek(1); err == nil {
+		_, err = in.Peek(1)
+		if err == nil {
 			c.learnOfTakeover()
 		}
 		return false, err
@@ -190,7 +192,8 @@ func (c *conn) await() (isParked bool, err error) {
 	from.nonblocking = true
 	for {
 		if from.drained && c.evicted.Load() == nil {
-			if c.buffer = nil; c.state.CompareAndSwap(reading, parked) { // from here on another goroutine may have it
+			c.buffer = nil
+			if c.state.CompareAndSwap(reading, parked) { // from here on another goroutine may have it
 				from.c = nil
 				readBuffers.Put(in)
 				return true, nil
@@ -203,7 +206,8 @@ func (c *conn) await() (isParked bool, err error) {
 			break
 		}
 		evicted := c.evicted.Load() // before the read, which then finds all that came before the eviction
-		if _, err = in.Peek(1); !errors.Is(err, transport.ErrNothing) {
+		_, err = in.Peek(1)
+		if !errors.Is(err, transport.ErrNothing) {
 			from.drained = from.drained && !again
 			break
 		}
@@ -212,7 +216,8 @@ func (c *conn) await() (isParked bool, err error) {
 			break
 		}
 	}
-	if from.nonblocking = false; err == nil {
+	from.nonblocking = false
+	if err == nil {
 		c.learnOfTakeover()
 	}
 	return false, err

@@ -42,7 +42,8 @@ func (c *conn) acquireOrProvisional(ctx context.Context, clean bool) (mqttstate.
 	err := srv.ready(healthy)
 	if err == nil && (healthy.Err() == nil || !c.s.Listed) {
 		var state mqttstate.StoredSession
-		if state, err = c.acquire(healthy, clean); err == nil {
+		state, err = c.acquire(healthy, clean)
+		if err == nil {
 			return state, nil
 		}
 	}
@@ -83,7 +84,8 @@ func (c *conn) beginProvisional(ctx context.Context) error {
 	}
 	c.tableAt = h.table.Next
 	c.s.Listed = false // if a claim still takes effect, the janitor ends it as that of a refused client
-	if c.provisional.Store(true); !h.probing && !h.closing {
+	c.provisional.Store(true)
+	if !h.probing && !h.closing {
 		h.probing = true
 		c.srv.running.Go(func() { c.srv.probe(c.srv.ctx) })
 	}
@@ -136,7 +138,8 @@ func (s *Server) probe(ctx context.Context) {
 		}
 		attempt, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 		_, err := s.state.put(attempt, keyProbe, nil)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			continue
 		}
 		h.mu.Lock()

@@ -44,7 +44,9 @@ func (s *Server) readChunk(ctx context.Context, head queue.Head, c queue.Chunk) 
 	defer cancel()
 	resp, err := s.fetch(ctx, mqttmsg.Position{Log: mqttmsg.Log{TopicPartition: queuePartition, TopicID: head.TopicID}, Offset: c.At}, 1, 0)
 	if logs.IsGone(err) { // this node may lag, so the cluster is asked
-		if id, _, err := s.log.Topic(ctx, queue.Topic, false); errors.Is(err, record.ErrUnknownTopic) || err == nil && id != head.TopicID {
+		id, _, err := s.log.Topic(ctx, queue.Topic, false)
+		isReplaced := err == nil && id != head.TopicID
+		if isReplaced || errors.Is(err, record.ErrUnknownTopic) {
 			return nil, nil
 		}
 	}
@@ -110,10 +112,12 @@ func (s *Server) readQueued(ctx context.Context, at mqttmsg.Position, start reco
 		// The records are missing, unless this node's index is old.
 		ask, cancel := context.WithTimeout(ctx, readTimeout)
 		err := h.syncTopic(ask, h.permanent[StateTopic])
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return p, err
 		}
-		if p.missing = h.queueHead() == head; p.missing {
+		p.missing = h.queueHead() == head
+		if p.missing {
 			return p, nil
 		} else if synced {
 			return p, errQueueChanged
@@ -131,7 +135,8 @@ func (s *Server) readAny(ctx context.Context, at mqttmsg.Position) (p logPiece, 
 	} else if err != nil {
 		return p, err
 	}
-	if p.records, p.next, err = s.decode(resp.Batches, at); err == nil && p.next == at.Offset {
+	p.records, p.next, err = s.decode(resp.Batches, at)
+	if err == nil && p.next == at.Offset {
 		err = logs.NotOnDisk(p.next)
 	}
 	return p, err
@@ -209,7 +214,8 @@ func (w *chunkWriter) flush(ctx context.Context) error {
 		return err
 	}
 	to, count := mqttmsg.Log{TopicPartition: queuePartition, TopicID: t.id}, record.Offset(batch.Count())
-	if w.open.At, err = s.appendBatch(ctx, &to, batch, mqttmsg.RequestTimeout); err != nil {
+	w.open.At, err = s.appendBatch(ctx, &to, batch, mqttmsg.RequestTimeout)
+	if err != nil {
 		return err
 	}
 	if to.TopicID != w.Head.TopicID {
@@ -232,7 +238,8 @@ func (w *chunkWriter) commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if w.Head.Version = at + 1; w.k.srv.hub.queueHead() != w.Head {
+	w.Head.Version = at + 1
+	if w.k.srv.hub.queueHead() != w.Head {
 		return errQueueChanged
 	}
 	w.k.head, w.From, w.Chunks = w.Head, w.Until, nil

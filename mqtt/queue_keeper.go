@@ -202,7 +202,11 @@ func (k *keeper) needsSweep(a *audience) bool {
 			delete(moved, r.ID)
 		}
 	}
-	return !k.counted || k.head != k.srv.hub.queueHead() || (len(moved) > 0 || k.wasteful()) && !time.Now().Before(k.sweepAt)
+	if !k.counted || k.head != k.srv.hub.queueHead() {
+		return true
+	}
+	needsSweep := len(moved) > 0 || k.wasteful()
+	return needsSweep && !time.Now().Before(k.sweepAt)
 }
 
 func (k *keeper) wasteful() bool {
@@ -296,7 +300,8 @@ func (k *keeper) sweepQueue(ctx context.Context, p mqttmsg.Log, q queue.Queue, a
 			w.Until, err = c.Until, w.add(ctx, needed...)
 		}
 		if err == nil && w.From < w.Until && (stays || len(w.Chunks) >= maxNewChunks || i == len(q.Chunks)-1) {
-			if err = w.commit(ctx); err == nil { // so no other leader has moved the missing chunks
+			err = w.commit(ctx)
+			if err == nil { // so no other leader has moved the missing chunks
 				k.srv.report(lost.losses(p.Topic), causeMissing)
 				clear(lost)
 			}

@@ -180,7 +180,8 @@ func (s *Server) reportEnded(ctx context.Context) {
 	for g, readers := range groups {
 		ask, cancel := context.WithTimeout(ctx, syncTimeout)
 		end, err := s.endOf(ask, g.Log)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			a := s.newAudience(mqttmsg.Position{Log: g.Log, Offset: end})
 			a.add(readers...)
 			s.report(s.count(ctx, a), g.cause)

@@ -48,7 +48,8 @@ func (k *keeper) Online(req queue.Request) queue.Online {
 	}
 	for _, conns := range h.conns {
 		for _, c := range conns {
-			if c.lock(); c.s.Phase == mqttsession.Online {
+			c.lock()
+			if c.s.Phase == mqttsession.Online {
 				out.Conns = append(out.Conns, c.s.Owner.Conn)
 				if r := c.s.Reader(mqttmsg.Position{Log: p, Offset: tl.next}); len(r.Filters) > 0 && r.Next(0) < req.Until {
 					out.Readers = append(out.Readers, r)
@@ -114,7 +115,8 @@ func (a *audience) waitingFor(r *record.Record) (readers []*queue.Reader) {
 	a.filters.MatchRecord(a.Topic, m.RecordKey(), m.TopicName, func(f audienceFilter, _ *mqttstate.Subscription, _ string) {
 		wants := !isOld && m.QoS > 0 && m.Offset >= f.Since && (!f.NoLocal || m.From != f.ID.Name)
 		if f.ID.Kind == loss.Bridge {
-			wants = !strings.HasPrefix(m.From, bridgeClient) || f.NoLocal && m.From != bridgeClient+f.ID.Name
+			isRelayed := f.NoLocal && m.From != bridgeClient+f.ID.Name
+			wants = isRelayed || !strings.HasPrefix(m.From, bridgeClient)
 		}
 		if wants && !a.found[f.ID] && f.Next(m.Offset) == m.Offset {
 			readers, a.found[f.ID] = append(readers, f.Reader), true

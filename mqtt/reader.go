@@ -83,7 +83,8 @@ func (r *backlogReader) read(ctx context.Context, at mqttmsg.Position) (decodedR
 		return p, err
 	}
 	records, next := piece.records, piece.next
-	if p.trimmed = piece.missing; next == at.Offset {
+	p.trimmed = piece.missing
+	if next == at.Offset {
 		return p, logs.NotOnDisk(next)
 	}
 	mapped := r.srv.hub.wasMapped(at.Topic)
@@ -107,7 +108,10 @@ func (r *backlogReader) read(ctx context.Context, at mqttmsg.Position) (decodedR
 // deleted reports whether this node's metadata agrees that a partition is gone.
 func (s *Server) deleted(ctx context.Context, p mqttmsg.Log) bool {
 	id, count, err := s.log.Topic(ctx, p.Topic, true)
-	return errors.Is(err, record.ErrUnknownTopic) || err == nil && (id != p.TopicID || p.Partition >= count)
+	if err != nil {
+		return errors.Is(err, record.ErrUnknownTopic)
+	}
+	return id != p.TopicID || p.Partition >= count
 }
 
 func (r *backlogReader) cached(at mqttmsg.Position, unstable bool) (decodedRange, bool) {
@@ -132,7 +136,8 @@ func (r *backlogReader) remember(p decodedRange) {
 	r.cache = append(r.cache, p)
 	bytes := 0
 	for i, p := range slices.Backward(r.cache) {
-		if bytes += p.bytes; bytes > maxCachedBytes || len(r.cache)-i > maxCached {
+		bytes += p.bytes
+		if bytes > maxCachedBytes || len(r.cache)-i > maxCached {
 			r.cache = slices.Delete(r.cache, 0, i+1)
 			return
 		}
@@ -192,7 +197,8 @@ func (c *conn) findInflight(f mqttstate.Inflight) {
 			c.srv.reportMissing(mqttstate.SessionID(c.s.ID), f.Topic, 1)
 		}
 	}
-	if m != nil && (m.Name() == "" || !c.allows(rights.Read, m.Name()) && !c.allows(rights.Read, m.DirectName())) {
+	mayRead := func() bool { return c.allows(rights.Read, m.Name()) || c.allows(rights.Read, m.DirectName()) }
+	if m != nil && (m.Name() == "" || !mayRead()) {
 		m = nil
 	}
 	c.lock()

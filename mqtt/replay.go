@@ -146,7 +146,9 @@ func (c *conn) retainedInFlight(f mqttstate.Inflight) (m *mqttmsg.Message, ok bo
 	var found []*mqttstate.Retained
 	ok = c.loadUntilDone(func() []*mqttstate.Retained {
 		v := c.srv.hub.retained.Value(f.Retained)
-		if found = nil; v != nil && v.TopicPartition == f.TopicPartition && v.Offset == f.Offset && (v.TopicID == "" || v.TopicID == f.TopicID) {
+		found = nil
+		if v != nil && v.TopicPartition == f.TopicPartition && v.Offset == f.Offset &&
+			(v.TopicID == "" || v.TopicID == f.TopicID) {
 			found = []*mqttstate.Retained{v}
 		}
 		return found

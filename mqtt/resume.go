@@ -49,7 +49,11 @@ func (c *conn) resume(ctx context.Context, connack *mqtt.Packet, state *mqttstat
 		return c.s.Reason
 	}
 	// The rights may have changed before Recheck could see the connection and its subscriptions.
-	if !c.signedIn(c.identity.Who) || c.will != nil && !c.allows(rights.Write, c.will.Topic) || !c.screen(state.Subs...) {
+	if !c.signedIn(c.identity.Who) {
+		return errRights
+	}
+	mayLeaveWill := c.will == nil || c.allows(rights.Write, c.will.Topic)
+	if !mayLeaveWill || !c.screen(state.Subs...) {
 		return errRights
 	}
 	ends := h.ends()
@@ -60,7 +64,8 @@ func (c *conn) resume(ctx context.Context, connack *mqtt.Packet, state *mqttstat
 	}
 	c.s.OnLoaded(connack, state, rebased || dropped, ends)
 	for _, sub := range stored { // the reset may keep the stored subscriptions
-		if filter := sub.Filter.Filter; c.s.Subs[filter] == nil || rebased && len(sub.Since) > 0 {
+		hasMoved := rebased && len(sub.Since) > 0
+		if filter := sub.Filter.Filter; c.s.Subs[filter] == nil || hasMoved {
 			c.s.TouchSub(filter)
 		}
 	}
@@ -96,7 +101,8 @@ func (s *Server) stalePositions(ctx context.Context, all []mqttmsg.Checkpoint) (
 		}
 		resp, err := s.fetch(ctx, at, 1, 0)
 		outside := errors.Is(err, record.ErrOffsetOutOfRange)
-		if logs.IsGone(err) || outside && at.Offset > resp.HighWatermark {
+		isPastTheEnd := outside && at.Offset > resp.HighWatermark
+		if logs.IsGone(err) || isPastTheEnd {
 			stale[at.TopicPartition] = true
 			continue
 		}

@@ -129,7 +129,8 @@ var errTooManyPending = errors.New("too many retained QoS 0 messages wait for " 
 func (c *conn) reserveLive(p *mqttsession.Publish) {
 	srv := c.srv
 	for srv.retainer.isFull(p.TopicName) {
-		if srv.retainer.checkpoint(); srv.outage(statePartition) != nil || !progress.Sleep(c.ctx, retryPause/10) {
+		srv.retainer.checkpoint()
+		if srv.outage(statePartition) != nil || !progress.Sleep(c.ctx, retryPause/10) {
 			p.Retain = false
 			srv.noteUnretained(c.identity.principal(), p.TopicName, errTooManyPending)
 			return

@@ -120,11 +120,13 @@ func loadFrom(batch record.Batch, wanted []*mqttstate.Retained) {
 		if v := wanted[0]; r.Offset == v.At {
 			read := mqttstate.ReadRetained(&r.Record, v.TopicName)
 			if read != nil && string(r.Key) == mqttstate.KeyRetained+v.TopicName && read.IsSame(v) {
-				if v.Message, v.By = read.Message, read.By; v.Length < nearbyBytes || batch.Count() > 1 || batch.Codec() != record.None {
+				v.Message, v.By = read.Message, read.By
+				if v.Length < nearbyBytes || batch.Count() > 1 || batch.Codec() != record.None {
 					v.Message = v.Detach() // only a large value that fills its batch shares the memory of the fetch
 				}
 			}
-			if wanted = wanted[1:]; len(wanted) == 0 {
+			wanted = wanted[1:]
+			if len(wanted) == 0 {
 				return
 			}
 		}

@@ -154,7 +154,8 @@ func (r *retainer) take() []stateWrite {
 			r.storedAt[p.TopicPartition] = now
 		}
 	}
-	if r.pending, r.bytes, r.writing = map[string]*mqttsession.Publish{}, 0, r.writing+r.bytes; r.timer != nil {
+	r.pending, r.bytes, r.writing = map[string]*mqttsession.Publish{}, 0, r.writing+r.bytes
+	if r.timer != nil {
 		r.timer.Stop()
 	}
 	return writes
@@ -164,7 +165,8 @@ func (r *retainer) take() []stateWrite {
 func (r *retainer) stored(p *mqttsession.Publish, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.writing -= p.Size(); err == nil || isRefusal(err) {
+	r.writing -= p.Size()
+	if err == nil || isRefusal(err) {
 		r.srv.hub.reserved.release(p.Room)
 		return
 	}
@@ -194,7 +196,7 @@ func (s *Server) recoverRetained(ctx context.Context) {
 		from, until := span.from, span.until
 		for bytes := 0; ok && from < end.Offset && bytes < recoverBytes; {
 			read, err := s.reader.read(ctx, mqttmsg.Position{Log: end.Log, Offset: from})
-			if err != nil || len(read.messages) > 0 && read.messages[0].Time > until {
+			if err != nil || (len(read.messages) > 0 && read.messages[0].Time > until) {
 				break
 			}
 			h.mu.Lock()

@@ -59,7 +59,8 @@ func (s *Server) search(ctx context.Context, q *mqttsession.Search) error {
 			if slices.Contains(q.Wanted, batch.ProducerID()) || q.Ticket.PacketID(batch.ProducerID()) != 0 {
 				q.Found[batch.ProducerID()] = batch.BaseOffset()
 			}
-			if q.Offset, last = batch.NextOffset(), batch.MaxTimestamp(); read == 0 {
+			q.Offset, last = batch.NextOffset(), batch.MaxTimestamp()
+			if read == 0 {
 				first = last
 			}
 			read += len(batch)

@@ -39,7 +39,12 @@
 //   - The first QoS 2 publish of a persistent session's connection, which stores a ticket.
 //   - A delivery to a shared subscription, with any QoS, so that only one member gets the message.
 //
-// Locks are taken in this order: hub, conn, then any one of the others.
+// Locks are taken in this order, and a goroutine never takes an earlier lock while it holds a later one:
+//
+//  1. topic.syncing, and then hub.refreshing. These are channels, because their holders wait for other nodes.
+//  2. hub.mu, which guards the table, the retained messages and the subscriptions.
+//  3. conn.mu, which guards the session and its output.
+//  4. Any one of the other locks.
 package mqtt
 
 import (

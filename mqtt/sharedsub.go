@@ -139,7 +139,8 @@ func (p *sharedSub) OfferAgain() { signal(p.wake) }
 func (p *sharedSub) Finish(t *mqttsession.ShareTask) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if t.Lease.Left--; t.Lease.Left == 0 && p.open[t.Lease.Span] == t.Lease {
+	t.Lease.Left--
+	if t.Lease.Left == 0 && p.open[t.Lease.Span] == t.Lease {
 		delete(p.open, t.Lease.Span)
 		p.done = append(p.done, t.Lease.Span)
 		signal(p.wake)
@@ -189,7 +190,8 @@ func (p *sharedSub) step(ctx context.Context) (more, ended bool, err error) {
 	}
 	members := slices.Clone(p.members)
 	listed := slices.Contains(state.Nodes, self)
-	if p.joined = p.joined && listed && len(members) > 0; !p.joined && len(members) > 0 {
+	p.joined = p.joined && listed && len(members) > 0
+	if !p.joined && len(members) > 0 {
 		h.mu.Unlock()
 		return true, false, p.join(ctx)
 	}
@@ -203,7 +205,8 @@ func (p *sharedSub) step(ctx context.Context) (more, ended bool, err error) {
 	done := slices.Clone(p.done)
 	p.mu.Unlock()
 	if given {
-		if more, err = p.take(ctx, &state, done); more || err != nil {
+		more, err = p.take(ctx, &state, done)
+		if more || err != nil {
 			return true, false, err
 		}
 	}
@@ -265,7 +268,8 @@ func (p *sharedSub) leave(ctx context.Context) (ended bool, err error) {
 	defer h.mu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ready, p.open, p.done = nil, map[mqttstate.Span]*mqttsession.OpenLease{}, nil; len(p.members) > 0 {
+	p.ready, p.open, p.done = nil, map[mqttstate.Span]*mqttsession.OpenLease{}, nil
+	if len(p.members) > 0 {
 		return false, nil
 	}
 	delete(h.sharedSubs, p.name)
@@ -359,7 +363,8 @@ func (p *sharedSub) rebase(ctx context.Context, state *mqttstate.Share, end mqtt
 	var stored mqttstate.SessionState
 	c := mqttstate.ShareCommand{}
 	for _, at := range state.Next {
-		if stored.Next = append(stored.Next, mqttmsg.Checkpoint{Position: at}); at.TopicPartition == end.TopicPartition {
+		stored.Next = append(stored.Next, mqttmsg.Checkpoint{Position: at})
+		if at.TopicPartition == end.TopicPartition {
 			c.Replaces = at.TopicID
 		}
 	}
@@ -384,7 +389,8 @@ func (p *sharedSub) scan(ctx context.Context, from mqttmsg.Position) (mqttstate.
 	for at, found := from, 0; found == 0; {
 		h.mu.Lock()
 		seen := p.seen[from.Log].From(at.Offset)
-		if p.seen[from.Log] = seen; len(seen) > 0 {
+		p.seen[from.Log] = seen
+		if len(seen) > 0 {
 			at.Offset = seen[0][0]
 		}
 		h.mu.Unlock()
@@ -402,10 +408,16 @@ func (p *sharedSub) scan(ctx context.Context, from mqttmsg.Position) (mqttstate.
 		for _, m := range read.messages {
 			if m.NameFor(p.filter) == "" {
 				continue
-			} else if found == shareBatch || found > 0 && m.Unstable != unstable || m.Unstable && len(p.unstable) >= maxUnstableLeases {
+			}
+			isOfOtherKind := found > 0 && m.Unstable != unstable
+			lacksLease := m.Unstable && len(p.unstable) >= maxUnstableLeases
+			if found == shareBatch || isOfOtherKind || lacksLease {
 				return w, nil
 			}
-			w.First, w.Until, found, unstable = at.Offset, m.Offset+1, found+1, m.Unstable
+			w.First = at.Offset
+			w.Until = m.Offset + 1
+			found++
+			unstable = m.Unstable
 		}
 		at.Offset = read.next
 	}
@@ -439,7 +451,8 @@ func (p *sharedSub) load(ctx context.Context, w mqttstate.Span, state *mqttstate
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ready = append(p.ready, tasks...); len(tasks) > 0 {
+	p.ready = append(p.ready, tasks...)
+	if len(tasks) > 0 {
 		p.open[w], open.Left = open, len(tasks)
 	} else {
 		p.done = append(p.done, w)

@@ -38,7 +38,10 @@ func (s *Server) IsOpen(l *Listener) bool {
 	if policy.Closed() || s.cfg.Users() != nil {
 		return false
 	}
-	return l.Anonymous == "" || l.Anonymous != listener.AnonymousNo && !policy.HasAnonymousRules()
+	if l.Anonymous == "" {
+		return true
+	}
+	return l.Anonymous != listener.AnonymousNo && !policy.HasAnonymousRules()
 }
 
 // callerOf returns what the TLS of a new connection shows.
@@ -196,7 +199,8 @@ func (c *conn) checkPassword(ctx context.Context, in *mqtt.Connect) error {
 	} else if err != nil {
 		return err
 	}
-	if who.Host = c.identity.Host; who.By == rights.File {
+	who.Host = c.identity.Host
+	if who.By == rights.File {
 		who.Key = file.Mark(who.Name)
 	}
 	c.identity.Who = who

@@ -64,7 +64,8 @@ func (w *stateWriter) write(ctx context.Context, render func() (mqttstate.StateR
 			return render()
 		},
 		done: func(at record.Offset, err error) {
-			if offset = at; err == nil && at < 0 {
+			offset = at
+			if err == nil && at < 0 {
 				err = ctx.Err()
 			}
 			done <- err
@@ -167,12 +168,14 @@ func (w *stateWriter) writeAll(ctx context.Context, all []stateWrite) (err error
 		fits := b.Append(r.Time, []byte(r.Key), r.Value, r.Headers)
 		if !fits {
 			flush()
-			if fits = b.Append(r.Time, []byte(r.Key), r.Value, r.Headers); !fits {
+			fits = b.Append(r.Time, []byte(r.Key), r.Value, r.Headers)
+			if !fits {
 				b = record.NewBuilder(record.None, record.MaxDecompressed)
 				b.Append(r.Time, []byte(r.Key), r.Value, r.Headers)
 			}
 		}
-		if batch = append(batch, write); !fits {
+		batch = append(batch, write)
+		if !fits {
 			flush()
 		}
 	}

@@ -131,7 +131,8 @@ func (s *Server) checkLogTopic(ctx context.Context, name string) error {
 	}
 	_, _, err := s.log.Topic(ctx, name, true)
 	if errors.Is(err, record.ErrUnknownTopic) && name != "" {
-		if _, _, err = s.log.Topic(ctx, name, false); err == nil {
+		_, _, err = s.log.Topic(ctx, name, false)
+		if err == nil {
 			_, err = s.awaitTopic(ctx, name)
 		}
 	}
@@ -175,7 +176,7 @@ func readBy(subs []*mqttstate.Subscription) func(*topic) bool {
 	for _, sub := range subs {
 		names[mqttmsg.LogTopicOf(sub.Filter.Filter)] = true
 	}
-	return func(t *topic) bool { return names[t.name] || t.mapped && names[mqttmsg.MappedTopics] }
+	return func(t *topic) bool { return names[t.name] || (t.mapped && names[mqttmsg.MappedTopics]) }
 }
 
 // addSubs puts subscriptions in force.
@@ -200,7 +201,7 @@ func (c *conn) addSubs(suback *mqtt.Packet, subs []*mqttstate.Subscription) erro
 		h.attach(c, sub)
 		// The lookup for a wildcard takes long, so it is left to the replay, which holds the lock for one filter at a time.
 		sub.Replayed = mqttmsg.LogTopicOf(filter) != mqttmsg.MappedTopics || h.retained.IsEmpty() ||
-			!mqttmsg.HasWildcard(filter) && h.retained.Value(filter) == nil
+			(!mqttmsg.HasWildcard(filter) && h.retained.Value(filter) == nil)
 	}
 	c.s.Out.Offered = h.streams.Offered()
 	c.s.OnSubscribe(suback, subs, h.ends())

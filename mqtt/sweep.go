@@ -35,7 +35,8 @@ func (j *janitor) sweepLocked(o *clusterView) {
 		for _, p := range s.Holders() {
 			// A command that landed after its timeout may have given this node a lease behind its Leave. A node that has no link
 			// to the leader cannot use its lease, although it may run.
-			if idle && (p == o.self && h.sharedSubs[name] == nil || o.leads && o.unreachable(p)) {
+			isLeftOver := idle && p == o.self && h.sharedSubs[name] == nil
+			if isLeftOver || (idle && o.leads && o.unreachable(p)) {
 				j.writeLocked(mqttstate.ShareRecord(name, mqttstate.ShareCommand{By: p, Leave: true}))
 			}
 		}

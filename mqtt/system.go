@@ -165,7 +165,8 @@ func (s *system) count(c *conn, filter string, add int) {
 	if !strings.HasPrefix(filter, systemPrefix) {
 		return
 	}
-	if mqttstate.PutIn(&s.subscribers, c, s.subscribers[c]+add); s.subscribers[c] == 0 {
+	mqttstate.PutIn(&s.subscribers, c, s.subscribers[c]+add)
+	if s.subscribers[c] == 0 {
 		mqttstate.DeleteFrom(&s.subscribers, c)
 	}
 }
@@ -173,7 +174,8 @@ func (s *system) count(c *conn, filter string, add int) {
 func (h *hub) tickSystem() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.system.ticking = len(h.system.subscribers) > 0 && h.srv.ctx.Err() == nil; !h.system.ticking {
+	h.system.ticking = len(h.system.subscribers) > 0 && h.srv.ctx.Err() == nil
+	if !h.system.ticking {
 		return
 	}
 	now := time.Now()

@@ -85,7 +85,8 @@ func (h *hub) follow(ctx context.Context, name string, holder fair.Holder, limit
 // unfollowLocked takes a reference away.
 func (h *hub) unfollowLocked(name string) {
 	t := h.topics[name]
-	if t.refs--; t.refs == 0 {
+	t.refs--
+	if t.refs == 0 {
 		h.stopTails(t)
 		delete(h.topics, name)
 	}
@@ -117,7 +118,8 @@ func (h *hub) refresh(ctx context.Context, t *topic, limit int64) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	old := t.info.Load()
-	if t.refs == 0 || old != nil && *old == (topicInfo{id, count}) && len(t.tails) == int(count) {
+	isUnchanged := old != nil && *old == (topicInfo{id, count}) && len(t.tails) == int(count)
+	if t.refs == 0 || isUnchanged {
 		return nil
 	}
 	defer h.broadcast()
@@ -279,8 +281,8 @@ func (h *hub) syncTopic(ctx context.Context, t *topic) error {
 func (h *hub) reach(ctx context.Context, at mqttmsg.Position) error {
 	return h.waitUntil(ctx, func() bool {
 		tl := h.tailOf(at.TopicPartition)
-		return tl != nil && tl.Log == at.Log && tl.next >= at.Offset &&
-			(at.Topic != StateTopic || h.reloading == nil && h.table.Loading < 0)
+		isLoading := at.Topic == StateTopic && (h.reloading != nil || h.table.Loading >= 0)
+		return tl != nil && tl.Log == at.Log && tl.next >= at.Offset && !isLoading
 	})
 }
 

@@ -37,7 +37,8 @@ type tailSource struct {
 }
 
 func (s *tailSource) Fetch(ctx context.Context, req logs.Request) (wire.FetchResponse, error) {
-	if req.Uncommitted = s.tail.Topic != StateTopic; s.tail.stable < s.tail.openUntil {
+	req.Uncommitted = s.tail.Topic != StateTopic
+	if s.tail.stable < s.tail.openUntil {
 		req.Wait = min(req.Wait, stableEvery)
 	}
 	resp, err := s.Source.Fetch(ctx, req)
@@ -51,7 +52,8 @@ func (s *tailSource) Fetch(ctx context.Context, req logs.Request) (wire.FetchRes
 func throughMarker(batches []byte) []byte {
 	n := 0
 	for b, err := range record.SplitBatches(batches) {
-		if n += len(b); err == nil && b.IsMarker() {
+		n += len(b)
+		if err == nil && b.IsMarker() {
 			return batches[:n]
 		}
 	}
@@ -97,7 +99,8 @@ func (t *transactions) saw(r *record.Record) {
 // moveStable tells the subscribers when transactions have ended. The lock is held.
 func (h *hub) moveStable(tl *tail, to record.Offset) {
 	before := tl.stable
-	if tl.stable = min(max(before, to), tl.next); tl.stable == before || before >= tl.openUntil {
+	tl.stable = min(max(before, to), tl.next)
+	if tl.stable == before || before >= tl.openUntil {
 		return
 	}
 	tl.open = tl.open.From(tl.stable)

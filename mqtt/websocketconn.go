@@ -77,7 +77,8 @@ func (c *webSocketConn) Read(b []byte) (n int, err error) {
 // readMessage reads from the current message, or from the next one. At the end of a message it returns 0 and no error.
 func (c *webSocketConn) readMessage(b []byte) (n int, err error) {
 	if c.message == nil {
-		if _, c.message, err = c.ws.Reader(context.Background()); err != nil {
+		_, c.message, err = c.ws.Reader(context.Background())
+		if err != nil {
 			return 0, err
 		}
 	}
@@ -109,7 +110,8 @@ func (c *webSocketConn) Write(b []byte) (int, error) {
 	defer c.writing.Store(false)
 	c.frames.Lock()
 	err := c.ws.Write(context.Background(), websocket.MessageBinary, b)
-	if c.frames.Unlock(); err != nil {
+	c.frames.Unlock()
+	if err != nil {
 		return 0, err
 	}
 	c.writePong()

@@ -67,7 +67,8 @@ func (m *Manager) Running() bool {
 // KeepsOut reports whether a node was removed, or is being removed by a recovery.
 func (m *Manager) KeepsOut(id record.NodeID) bool {
 	note := m.note.Load()
-	return m.View.Picture().Banned(id) || note != nil && slices.Contains(note.Lost, id)
+	isBeingRemoved := note != nil && slices.Contains(note.Lost, id)
+	return isBeingRemoved || m.View.Picture().Banned(id)
 }
 
 // Number returns the number of the last recovery that this node has confirmed, 0 without one.

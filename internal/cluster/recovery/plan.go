@@ -81,7 +81,8 @@ func (s *survey) best(part *metadata.Partition) (best ReplicaReport, term record
 			continue
 		}
 		term = max(term, r.Term)
-		if best.Replica == 0 || best.Damaged || !r.Damaged && compareLogs(r, best) > 0 {
+		isNewer := !r.Damaged && compareLogs(r, best) > 0
+		if best.Replica == 0 || best.Damaged || isNewer {
 			best = r
 		}
 	}
@@ -100,9 +101,19 @@ func (s *survey) canElect(part *metadata.Partition, best ReplicaReport) bool {
 	if len(best.Voters) > 0 && !s.hasMajority(best.Voters) {
 		return false
 	}
-	// The leader of a pair may have gone on alone. During a move the old and the new voters may both be needed.
-	return best.Leads || len(best.Voters) == 1 && best.Voters[0] == best.Replica && len(part.Adding) == 0 ||
-		s.hasMajority(part.VotersBeforeMove()) && (len(best.Voters) == 0 || s.hasMajority(part.Replicas) || !s.votersChanging(part, best))
+	if best.Leads {
+		return true
+	}
+	// The leader of a pair may have gone on alone. It then elects itself, unless a move is giving it a new voter.
+	isOnlyVoter := len(best.Voters) == 1 && best.Voters[0] == best.Replica
+	if isOnlyVoter && len(part.Adding) == 0 {
+		return true
+	}
+	if !s.hasMajority(part.VotersBeforeMove()) {
+		return false
+	}
+	// Once a new replica of a move has begun to vote, an election may need the old and the new voters.
+	return !s.votersChanging(part, best) || s.hasMajority(part.Replicas)
 }
 
 // votersChanging reports whether a new replica of a move has begun to vote.
@@ -167,12 +178,14 @@ func (s *survey) emptiest(loads map[record.NodeID]metadata.Load) record.NodeID {
 // missing says what the best replica of a partition may lack.
 func (s *survey) missing(at metadata.Location, best ReplicaReport) string {
 	part := at.Partition
+	isEmpty := best.Unfinished && best.Next == 0
+	wasLeftBehind := part.Marked() && part.Mark.Winner != best.Replica // The other voter has gone on alone.
 	switch {
 	case best.Damaged:
 		return wire.MissingDamaged
-	case best.Replica == 0 || best.Unfinished && best.Next == 0:
+	case best.Replica == 0 || isEmpty:
 		return wire.MissingAll
-	case best.Unfinished || !slices.Contains(best.Voters, best.Replica) || part.Marked() && part.Mark.Winner != best.Replica:
+	case best.Unfinished || !slices.Contains(best.Voters, best.Replica) || wasLeftBehind:
 		return wire.MissingStale
 	}
 	// Of two voters each has every acknowledged record, unless the other went on alone by a mark that is unknown here.
@@ -210,7 +223,8 @@ func (s *survey) pauses(rescues []rescue) (cmds []metadata.Command, names []stri
 	mayBeOld := func(missing string) bool { return missing != wire.MissingNothing && missing != wire.MissingDamaged }
 	missing := s.checkpointsOf(consumergroup.UpstreamGroup, rescues)
 	for _, t := range s.picture.Topics() {
-		repeats := t.Configs.UpstreamFrom != "" || t.Configs.Upstream != "" && missing != wire.MissingUnknown
+		sendsAgain := t.Configs.Upstream != "" && missing != wire.MissingUnknown
+		repeats := t.Configs.UpstreamFrom != "" || sendsAgain
 		if repeats && mayBeOld(missing) && !t.Configs.UpstreamPaused {
 			cmds = append(cmds, &metadata.AlterTopic{Name: t.Name, ID: t.ID, Set: map[string]string{metadata.UpstreamPaused: "true"}})
 			names = append(names, "topic "+t.Name)

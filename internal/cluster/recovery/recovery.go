@@ -5,6 +5,14 @@
 //  3. metadata.RecoverCluster bans the lost nodes and advances the counters.
 //  4. metadata.RecoverPartition orders the best replica of each partition without a majority to continue.
 //  5. The node of that replica carries the order out. The autopilot then adds replicas as usual.
+//
+// Two invariants hold throughout. A lost node never votes or leads again, because the note is saved before any
+// partition goes on without that node. And no offset is given twice (law 3), because a replica that may lack records
+// continues after a gap.
+//
+// For example, pi2 and pi3 burn, and pi1 has the offsets up to 1,200 of a partition. The lost nodes may have
+// acknowledged more, and a consumer may have committed 1,205. So pi1 continues far above that offset, where the
+// consumer finds each new record.
 package recovery
 
 import (
@@ -157,7 +165,8 @@ func (m *Manager) planRecovery(ctx context.Context) (plan wire.RecoverPlan, note
 				note.Lost = append(note.Lost, id)
 			}
 		}
-		if note.Term, err = m.termOfTakeOver(s); err != nil {
+		note.Term, err = m.termOfTakeOver(s)
+		if err != nil {
 			return plan, note, err
 		}
 	}
@@ -201,8 +210,10 @@ func (m *Manager) surveyConnected(ctx context.Context) (s *survey, takeOver bool
 	}
 	s = &survey{picture: m.View.Picture(), left: m.View.Up(), current: true}
 	voters := m.View.Voters(record.MetadataGroup)
-	if takeOver = len(voters) == 0 || !m.View.MayElect(record.MetadataGroup); takeOver {
-		if s.picture, err = m.wholeMetadata(); err != nil {
+	takeOver = len(voters) == 0 || !m.View.MayElect(record.MetadataGroup)
+	if takeOver {
+		s.picture, err = m.wholeMetadata()
+		if err != nil {
 			return nil, false, err
 		}
 		s.current = len(voters) <= 2 && slices.Contains(voters, m.View.Self())

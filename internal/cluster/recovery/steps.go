@@ -182,10 +182,14 @@ func (m *Manager) RecoverReplicas(ctx context.Context, p *metadata.Picture, repo
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	for i, err := range m.carryOut(ctx, orders) {
-		if o := orders[i]; err != nil {
+		o := orders[i]
+		if err != nil {
 			more = true
 			report("the recovery of "+m.View.GroupText(o.Group), err, events.AskDoctor)
-		} else if m.recovered = append(m.recovered, o); o.Resume > 0 {
+			continue
+		}
+		m.recovered = append(m.recovered, o)
+		if o.Resume > 0 {
 			m.Log.Warn("the partition is recovered", "partition", m.View.GroupText(o.Group), "next_offset", o.Resume)
 		}
 	}

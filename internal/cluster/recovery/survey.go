@@ -109,7 +109,8 @@ func (m *Manager) askReplicas(ctx context.Context, id record.NodeID, groups []re
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	if reports, err = callReplicas.Send(ctx, m.Peers, id, groups); err == nil && len(reports) != len(groups) {
+	reports, err = callReplicas.Send(ctx, m.Peers, id, groups)
+	if err == nil && len(reports) != len(groups) {
 		err = record.ErrInvalidRequest
 	}
 	return reports, err

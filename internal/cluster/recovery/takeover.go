@@ -28,7 +28,8 @@ func (m *Manager) TakeOver(t resync.Takeover) error {
 	} else if !note.Resync {
 		return fmt.Errorf("`edgectl node recover` has not finished on %s: %w", m.NodeName, record.ErrBusy)
 	}
-	if note.Orders = slices.Clone(note.Orders); note.Term == 0 {
+	note.Orders = slices.Clone(note.Orders)
+	if note.Term == 0 {
 		note.Term = t.Term
 	}
 	cut := split.Split{Cluster: p.ClusterID(), Recovery: note.Number, NextGroup: p.NextGroup(), Complete: true}

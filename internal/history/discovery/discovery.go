@@ -1,6 +1,10 @@
 // Package discovery reads the messages with which devices announce their values to Home Assistant.
 //
 // A bad option costs only itself. The types are stored in checkpoints, so their fields keep their names.
+//
+// For example, homeassistant/sensor/boiler/config says {"stat_t":"heat","unit_of_meas":"K"}. Parse returns an entity
+// whose readings are on the topic heat, in kelvins. A message speaks only for the topics that its sender may write. The
+// node notes those topics with the message (see [ReachOf]), so a later change of the rules changes no device's past.
 package discovery
 
 import (

@@ -71,7 +71,8 @@ func (b *indexBuilder) Encode() []byte {
 			if sub.QoS == 0 || mqttmsg.IsShared(sub.Filter.Filter) {
 				continue
 			}
-			if group[id], filters = append(group[id], sub), filters+1; filters == indexGroup {
+			group[id], filters = append(group[id], sub), filters+1
+			if filters == indexGroup {
 				b.match(group)
 				group, filters = map[string][]*Subscription{}, 0
 			}
@@ -117,7 +118,8 @@ func (b *indexBuilder) match(group map[string][]*Subscription) {
 			continue
 		}
 		b.Hits[id] = backlogOf(ranges)
-		if b.hitBytes += len(id) + 6 + 24*len(b.Hits[id]); b.hitBytes > maxIndexBytes {
+		b.hitBytes += len(id) + 6 + 24*len(b.Hits[id])
+		if b.hitBytes > maxIndexBytes {
 			b.joinHits(maxBusy)
 		}
 	}

@@ -168,7 +168,8 @@ func (s *RetainedStore) LegacyRoomFor(v, old *Retained, reserved Room, limit int
 	if old != nil {
 		more = max(more-old.Size(), 0)
 	}
-	if limit = WithReserve(limit); s.sizes.Allows(v.By.Holder(), more, limit-reserved.Bytes) {
+	limit = WithReserve(limit)
+	if s.sizes.Allows(v.By.Holder(), more, limit-reserved.Bytes) {
 		return Room{Bytes: more}, nil
 	}
 	return Room{}, s.sizes.Full("retained MQTT messages", limit, fair.Bytes, UpgradeAdvice+" for a higher limit, or "+retainedAdvice)

@@ -78,7 +78,8 @@ func (s *SessionState) ResumeAt(end mqttmsg.LogEnd, stale bool, origin []mqttmsg
 		return at
 	case i >= 0 && s.Next[i].TopicID == end.TopicID: // a relaxed topic has lost its last records
 		cur := s.Next[i].Cursor()
-		if cur.Next = end.Offset; len(cur.Backlog) > 0 && cur.Backlog[0][0] < end.Offset {
+		cur.Next = end.Offset
+		if len(cur.Backlog) > 0 && cur.Backlog[0][0] < end.Offset {
 			cur.Next = cur.Backlog[0][0]
 		}
 		return mqttmsg.Checkpoint{Position: mqttmsg.Position{Log: end.Log, Offset: cur.Next}}

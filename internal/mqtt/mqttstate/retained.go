@@ -106,8 +106,10 @@ func (v *Retained) replaces(old *Retained) bool {
 	case v.From == old.From && v.Delayed && old.Rank > 0 && v.Rank > old.Rank:
 		return true // the same, but the record of that node has overtaken the checkpoint of the next connection
 	case v.TopicID == "" || old.TopicID == "":
-		return v.TopicPartition == old.TopicPartition && v.Offset > old.Offset || v.Time > old.Time+clockSlack ||
-			v.TopicPartition != old.TopicPartition && v.Time >= old.Time
+		if v.TopicPartition != old.TopicPartition {
+			return v.Time >= old.Time
+		}
+		return v.Offset > old.Offset || v.Time > old.Time+clockSlack
 	case v.Log == old.Log || mqttmsg.FaultPositionWithoutID:
 		return v.Version().After(old.Version())
 	case v.IsLive() && v.TopicID == mqttmsg.NoTopic: // its node had not reached the cluster since its start
@@ -174,7 +176,8 @@ func (s *RetainedStore) put(v *Retained) {
 	switch {
 	case old == nil:
 	case !v.replaces(old):
-		if s.uncache(v); v.Log == old.Log && v.Version().After(old.decided) {
+		s.uncache(v)
+		if v.Log == old.Log && v.Version().After(old.decided) {
 			old.decided = v.Version()
 			s.Index.set(v.TopicName, old)
 		}
@@ -187,7 +190,8 @@ func (s *RetainedStore) put(v *Retained) {
 	}
 	switch {
 	case v.IsTombstone():
-		if s.tombstones = append(s.tombstones, v.TopicName); len(s.tombstones) > maxTombstones {
+		s.tombstones = append(s.tombstones, v.TopicName)
+		if len(s.tombstones) > maxTombstones {
 			s.Index.set(s.tombstones[0], nil)
 			s.tombstones = s.tombstones[1:]
 		}
@@ -217,7 +221,8 @@ func (s *RetainedStore) move(v *Retained) {
 	if old == nil || v.IsTombstone() || !v.IsSame(old) {
 		return
 	}
-	if s.FromCache(old); old.IsLoaded() {
+	s.FromCache(old)
+	if old.IsLoaded() {
 		s.Cache[v.At] = old.Message
 		delete(s.Cache, old.At)
 	} else {
@@ -241,7 +246,8 @@ func (s *RetainedStore) endLoading(changed func(topic string)) {
 	s.deferred, s.deferredFlags = rowWriter{}, nil
 	for r := range new(row).scan(data) {
 		v := r.Entry()
-		if v.large = flags[0].large; flags[0].moves {
+		v.large = flags[0].large
+		if flags[0].moves {
 			s.move(v)
 		} else {
 			s.put(v)
@@ -283,7 +289,8 @@ func (s *RetainedStore) Expired(now int64, limit int) (out []*Retained) {
 			if r.expires() > now {
 				continue
 			}
-			if out = append(out, r.Entry()); len(out) == limit {
+			out = append(out, r.Entry())
+			if len(out) == limit {
 				return out
 			}
 		}

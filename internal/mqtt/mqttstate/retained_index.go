@@ -59,7 +59,8 @@ func (x *retainedIndex) seek(p *Page, topic string) (rest unpacker, found bool) 
 	for rest = p.data; len(rest) > 0; x.row.unpack(&rest) {
 		next := rest
 		x.topic = append(x.topic[:0], x.row[fieldTopic][:next.count()]...)
-		if x.topic = append(x.topic, next.take(next.count())...); string(x.topic) >= topic {
+		x.topic = append(x.topic, next.take(next.count())...)
+		if string(x.topic) >= topic {
 			return rest, string(x.topic) == topic
 		}
 	}
@@ -109,13 +110,18 @@ func (x *retainedIndex) splice(old *Page, v *Retained) []*Page {
 		w.last[i] = append(w.last[i][:0], field...)
 	}
 	if found {
-		if x.row.unpack(&rest); x.row.expires() == p.expires && r.expires() > p.expires {
+		x.row.unpack(&rest)
+		if x.row.expires() == p.expires && r.expires() > p.expires {
 			return nil
 		}
-	} else if p.rows++; p.rows > pageRows {
-		return nil
+	} else {
+		p.rows++
+		if p.rows > pageRows {
+			return nil
+		}
 	}
-	if w.add(r); len(rest) > 0 {
+	w.add(r)
+	if len(rest) > 0 {
 		x.row.unpack(&rest)
 		w.add(&x.row)
 	}
@@ -178,7 +184,8 @@ func (w *pageWriter) add(r *row) {
 	w.page.levels.addTopic(r[fieldTopic], sharedPrefix(r[fieldTopic], w.rows.last[fieldTopic]))
 	w.page.expires = min(w.page.expires, r.expires())
 	w.rows.add(r)
-	if w.page.rows++; w.page.rows == w.limit {
+	w.page.rows++
+	if w.page.rows == w.limit {
 		w.endPage()
 	}
 }
@@ -295,7 +302,8 @@ func (r *row) unpack(rest *unpacker) {
 		} else {
 			shared, n = b.count(), b.count()
 		}
-		if r[i] = r[i][:shared]; n > 0 {
+		r[i] = r[i][:shared]
+		if n > 0 {
 			r[i] = append(r[i], b.take(n)...)
 		}
 	}
@@ -306,7 +314,8 @@ func (r *row) unpack(rest *unpacker) {
 func (r *row) scan(data []byte) iter.Seq[*row] {
 	return func(yield func(*row) bool) {
 		for rest := unpacker(data); len(rest) > 0; {
-			if r.unpack(&rest); !yield(r) {
+			r.unpack(&rest)
+			if !yield(r) {
 				return
 			}
 		}
@@ -379,7 +388,8 @@ func (r *row) Entry() *Retained {
 			Stream: mqttmsg.StreamID(source.fixed()), Seq: n.number(), Base: v.Offset + record.Offset(n.number()), Step: n.number(),
 		}
 	}
-	if v.decided = v.Version(); len(n) > 0 {
+	v.decided = v.Version()
+	if len(n) > 0 {
 		v.decided = mqttmsg.Version{End: record.Offset(n.number()), Step: n.number(), Stream: mqttmsg.StreamID(n.number())}
 	}
 	return v

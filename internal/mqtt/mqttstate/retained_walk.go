@@ -159,10 +159,11 @@ func (c *chooser) isAhead(time int64, topic []byte) bool {
 }
 
 func (c *chooser) add(v *Retained) {
-	if v.IsTombstone() || c.Skips != nil && c.Skips(v.Message) {
+	if v.IsTombstone() || (c.Skips != nil && c.Skips(v.Message)) {
 		return
 	}
-	if c.step.Values, c.held = append(c.step.Values, v), c.held+v.Size(); c.held > 2*c.Bytes {
+	c.step.Values, c.held = append(c.step.Values, v), c.held+v.Size()
+	if c.held > 2*c.Bytes {
 		c.cut()
 	}
 }

@@ -79,7 +79,8 @@ func (t *Table) applyShare(name string, r *client.Message, now time.Time) {
 		t.Shares[name] = s
 	}
 	s.apply(&c)
-	if s.ChangedAt = now; c.Drop && len(s.Nodes) == 0 {
+	s.ChangedAt = now
+	if c.Drop && len(s.Nodes) == 0 {
 		delete(t.Shares, name)
 	}
 }
@@ -172,7 +173,7 @@ func (s *Share) take(w Span, by Process) {
 		s.Left = slices.Delete(s.Left, i, i+1)
 	} else if next := s.NextIn(w.TopicPartition); next == nil {
 		s.Next = append(s.Next, mqttmsg.Position{Log: w.Log, Offset: w.Until})
-	} else if next.Offset != w.Offset || w.Until <= w.Offset || w.TopicID != "" && w.TopicID != next.TopicID {
+	} else if next.Offset != w.Offset || w.Until <= w.Offset || (w.TopicID != "" && w.TopicID != next.TopicID) {
 		return
 	} else {
 		next.Offset = w.Until

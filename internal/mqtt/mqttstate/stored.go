@@ -187,7 +187,8 @@ func (s *SessionState) Merge(u *Update) {
 	s.MergeSubs(u.Unsubs, u.Subs)
 	s.Next = upsert(s.Next, u.Untracked, u.Next, func(c mqttmsg.Checkpoint) record.TopicPartition { return c.TopicPartition })
 	s.Flight = upsert(s.Flight, u.Acked, u.Flight, func(f Inflight) uint16 { return f.ID })
-	if s.LastID = cmp.Or(u.LastID, s.LastID); u.Seq > 0 {
+	s.LastID = cmp.Or(u.LastID, s.LastID)
+	if u.Seq > 0 {
 		s.Ticket = u.Ticket
 	}
 	s.Received = upsert(s.Received, u.Released, u.Received, func(r Received) uint16 { return r.ID })

@@ -109,7 +109,8 @@ func (sub *Subscription) walkBytes() int {
 func fitting(subs []*Subscription) int {
 	bytes := 0
 	for i, sub := range subs {
-		if bytes += sub.EncodedBytes(); bytes > MaxSubsBytes {
+		bytes += sub.EncodedBytes()
+		if bytes > MaxSubsBytes {
 			return max(i, 1)
 		}
 	}

@@ -85,7 +85,8 @@ func (t *Table) Apply(r *client.Message, now time.Time) {
 	t.LogBytes += int64(len(r.Key) + len(r.Value))
 	partOf := record.Offset(-1)
 	for _, h := range r.Headers {
-		if t.LogBytes += int64(len(h.Key) + len(h.Value)); h.Key == HeaderSnapshot {
+		t.LogBytes += int64(len(h.Key) + len(h.Value))
+		if h.Key == HeaderSnapshot {
 			partOf = ParseOffset(h.Value)
 		}
 	}

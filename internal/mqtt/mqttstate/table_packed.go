@@ -185,7 +185,8 @@ func (k *Packer) packNext(all []mqttmsg.Checkpoint) (string, bool) {
 	for _, c := range all {
 		i := slices.Index(k.Partitions, c.Log)
 		if i < 0 {
-			if i = len(k.Partitions); i == maxPackedPartitions {
+			i = len(k.Partitions)
+			if i == maxPackedPartitions {
 				return "", false
 			}
 			k.Partitions = append(k.Partitions, c.Log)
@@ -242,7 +243,8 @@ func (t *Table) Session(id string) *Entry {
 func (t *Table) countAway(e *Entry, add int) {
 	t.AwaySubs += add * len(e.Subs)
 	for _, sub := range Narrow(e.Subs, 0, mqttmsg.SharePrefix) {
-		if t.awayShares[sub.Filter.Filter] += add; t.awayShares[sub.Filter.Filter] == 0 {
+		t.awayShares[sub.Filter.Filter] += add
+		if t.awayShares[sub.Filter.Filter] == 0 {
 			delete(t.awayShares, sub.Filter.Filter)
 		}
 	}

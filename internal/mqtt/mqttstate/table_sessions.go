@@ -78,7 +78,8 @@ func (t *Table) put(id string, e *Entry) {
 		}
 	}
 	if e.Ended && e.Expiry == 0 {
-		if e.SessionState = (SessionState{}); e.Will == nil && e.Former == nil {
+		e.SessionState = (SessionState{})
+		if e.Will == nil && e.Former == nil {
 			delete(t.Active, id)
 			return
 		}
@@ -118,12 +119,15 @@ func readSession(value []byte) (s StoredSession, ok bool) {
 func (t *Table) applyClaim(id string, r *client.Message, now time.Time) {
 	e := &Entry{ChangedAt: now, ClaimedAt: now}
 	old := t.Session(id)
-	if json.Unmarshal(r.Value, &e.Claim) != nil || old != nil && e.Seen != nil && old.Claimed > *e.Seen {
+	if json.Unmarshal(r.Value, &e.Claim) != nil {
 		return
 	}
 	fenced := e.Seen != nil
+	if fenced && old != nil && old.Claimed > *e.Seen { // A later connection has claimed the session meanwhile.
+		return
+	}
 	e.Seen, e.Claimed, e.Changed = nil, r.Offset+1, r.Offset+1
-	e.Clean = e.Clean || old == nil || fenced && old.Expiry == 0
+	e.Clean = e.Clean || old == nil || (fenced && old.Expiry == 0)
 	if !e.Clean {
 		e.SessionState = old.SessionState
 	}
@@ -163,7 +167,8 @@ func (t *Table) applyUpdate(id string, r *client.Message, now time.Time) {
 	if !e.update(&u) {
 		return
 	}
-	if e.Changed, e.ChangedAt = r.Offset+1, now; !wasEnded && e.Ended {
+	e.Changed, e.ChangedAt = r.Offset+1, now
+	if !wasEnded && e.Ended {
 		e.SawEndAt, e.EndedAround = now, r.Timestamp
 	}
 	t.put(id, e)
@@ -180,7 +185,8 @@ func (s *StoredSession) update(u *Update) bool {
 			}
 		}
 		f.Ended, f.Draining = f.Ended || u.End, f.Draining || u.Seq > 0
-		if f.Will = f.Will.withPartitions(u.WillPartitions); u.NoWill {
+		f.Will = f.Will.withPartitions(u.WillPartitions)
+		if u.NoWill {
 			f.Will = nil
 		}
 		if f.Ended && f.Will == nil {
@@ -201,7 +207,8 @@ func (s *StoredSession) update(u *Update) bool {
 	if u.Expiry != nil {
 		s.Expiry = *u.Expiry
 	}
-	if s.Will = s.Will.withPartitions(u.WillPartitions); u.NoWill {
+	s.Will = s.Will.withPartitions(u.WillPartitions)
+	if u.NoWill {
 		s.Will = nil
 	}
 	if u.WillDue && s.Will != nil {
@@ -296,7 +303,8 @@ func (t *Table) applyIndex(r *client.Message) {
 	}
 	var next []mqttmsg.Checkpoint
 	for id, p := range t.Away {
-		if next = t.Packer.unpackNext(next[:0], p.next); x.move(id, next, p.changed) {
+		next = t.Packer.unpackNext(next[:0], p.next)
+		if x.move(id, next, p.changed) {
 			p.next, _ = t.Packer.packNext(next) // it knows these partitions
 			p.changed = r.Offset + 1
 			t.Away[id] = p

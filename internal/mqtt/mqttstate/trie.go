@@ -38,7 +38,8 @@ func SplitFilter(filter string) (prefix, rest string, rooted bool) {
 }
 
 func (t *Trie[S]) tally(filter string, add int) {
-	if t.Count += add; strings.HasPrefix(filter, mqttmsg.KafkaPrefix) {
+	t.Count += add
+	if strings.HasPrefix(filter, mqttmsg.KafkaPrefix) {
 		t.direct += add
 	}
 }
@@ -49,7 +50,8 @@ func (t *Trie[S]) Add(filter string, c S, sub *Subscription) {
 	n := &t.top
 	prefix, rest, rooted := SplitFilter(filter)
 	if rooted {
-		if n = t.prefixes[prefix]; n == nil {
+		n = t.prefixes[prefix]
+		if n == nil {
 			n = &trieNode[S]{}
 			PutIn(&t.prefixes, prefix, n)
 		}
@@ -59,7 +61,8 @@ func (t *Trie[S]) Add(filter string, c S, sub *Subscription) {
 		level, rest, more = strings.Cut(rest, "/")
 		next := n.child(level)
 		if next == nil {
-			if next = (&trieNode[S]{}); n.next == nil {
+			next = (&trieNode[S]{})
+			if n.next == nil {
 				n.level, n.next = level, next
 			} else {
 				PutIn(&n.levels, level, next)
@@ -83,7 +86,8 @@ func PutIn[K comparable, V any](m *map[K]V, key K, value V) {
 }
 
 func DeleteFrom[K comparable, V any](m *map[K]V, key K) {
-	if delete(*m, key); len(*m) == 0 {
+	delete(*m, key)
+	if len(*m) == 0 {
 		*m = nil
 	}
 }
@@ -98,7 +102,8 @@ func (t *Trie[S]) Remove(filter string, c S) {
 	if n == nil || !n.remove(rest, rest != "", c) {
 		return
 	}
-	if t.tally(filter, -1); rooted && n.empty() {
+	t.tally(filter, -1)
+	if rooted && n.empty() {
 		DeleteFrom(&t.prefixes, prefix)
 	}
 }
