@@ -237,12 +237,14 @@ func TestFeatures_revocationsWaitForNobodyWhoIsAway(t *testing.T) {
 
 // slowFeatures pauses a node after each feature that it enables, as a slow card does.
 func slowFeatures(_ *Config, o *Options) {
-	o.Logger = slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+	pause := func(_ []string, a slog.Attr) slog.Attr {
 		if strings.Contains(a.Value.String(), "are now supported by all nodes") {
 			time.Sleep(100 * time.Millisecond)
 		}
 		return a
-	}}))
+	}
+	o.Logger = slog.New(slog.NewTextHandler(io.Discard,
+		&slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: pause}))
 }
 
 // startWithoutFeatures returns a new node that takes requests, and is still enabling its features.

@@ -41,41 +41,6 @@ setting, 3 not found, 4 not reachable or timed out, 5 refused.`,
 		// A topic setting may hold commas. Func nodes splits the list of nodes.
 		DisableSliceFlagSeparator: true,
 		Flags:                     globalFlags(),
-		Commands: []*cli.Command{
-			statusCommand(),
-			topCommand(),
-			doctorCommand(),
-			eventsCommand(),
-			lossesCommand(),
-			nodeCommand(),
-			pairCommand(),
-			joinCommand(),
-			addressCommand(),
-			topicCommand(),
-			partitionCommand(),
-			produceCommand(),
-			consumeCommand(),
-			devicesCommand(),
-			keysCommand(),
-			groupCommand(),
-			transactionCommand(),
-			upstreamCommand(),
-			mqttCommand(),
-			leaderCommand(),
-			benchCommand(),
-			upgradeCommand(),
-			backupCommand(),
-			putBackCommand(),
-			dumpCommand(),
-			repairCommand(),
-			importCommand(),
-			userCommand(),
-			aclCommand(),
-			quotaCommand(),
-			certCommand(),
-			completionCommand(),
-			leaf("version", "", "print the version", nil, printVersion),
-		},
 		Action: func(c *cli.Context) error {
 			switch {
 			case c.Bool("version"):
@@ -88,6 +53,11 @@ setting, 3 not found, 4 not reachable or timed out, 5 refused.`,
 		OnUsageError:   onUsageError,
 		ExitErrHandler: func(*cli.Context, error) {}, // run prints errors, once
 	}
+	tasks := commandsByTask()
+	for _, t := range tasks {
+		app.Commands = append(app.Commands, t.commands...)
+	}
+	app.CustomAppHelpTemplate = helpByTask(tasks)
 	return app
 }
 

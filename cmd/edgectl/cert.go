@@ -83,8 +83,8 @@ func makeCert(c *cli.Context) error {
 		return printJSON(c.App.Writer, made)
 	}
 	if made.NewCA {
-		fmt.Fprintf(c.App.Writer, "%s and %s are the new certificate authority of this cluster. Do not copy the key "+
-			"to a node.\n", made.CA, in("ca.key"))
+		_, _ = fmt.Fprintf(c.App.Writer, "%s and %s are the new certificate authority of this cluster. Do not copy "+
+			"the key to a node.\n", made.CA, in("ca.key"))
 	}
 	_, err := fmt.Fprintf(c.App.Writer, "%s and %s are valid until %s.\n", made.Cert, made.Key, made.ValidUntil)
 	if err == nil && !c.Bool("client") {

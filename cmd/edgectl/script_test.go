@@ -165,6 +165,8 @@ func TestCommands_areThoseOfTheContract(t *testing.T) {
 		"cert revoke CERTIFICATE", "cert allow CERTIFICATE", "cert secret",
 		"cert new-authority", "completion SHELL", "version",
 	}
+	slices.Sort(got)
+	slices.Sort(want)
 	if !slices.Equal(got, want) {
 		t.Errorf("commands are\n%q, want\n%q", got, want)
 	}
