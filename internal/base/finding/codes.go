@@ -1,13 +1,14 @@
 package finding
 
+// The comments in this file become docs/reference/findings.md; see manual_test.go.
+
 // Code names a kind of trouble. Nodes send codes and scripts read them, so a released code keeps its meaning. A reader
 // shows a finding whether or not it knows the code.
 type Code string
 
 // A node reports these troubles of itself.
 const (
-	// General is a problem without a more exact code. Each problem of an older node has this code.
-	General Code = "general"
+	General Code = "general" // The problem has no more exact code, or its node runs an older release.
 
 	Address         Code = "address"           // The advertised address or a listener's is not there yet.
 	Alone           Code = "alone"             // The node misses the nodes that it expects.

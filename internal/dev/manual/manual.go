@@ -18,7 +18,12 @@ var Dir = filepath.Join("..", "..", "deploy", "man")
 // Golden holds a page to what was made from the code; -update writes it.
 func Golden(t *testing.T, name string, want []byte) {
 	t.Helper()
-	file := filepath.Join(Dir, name)
+	GoldenFile(t, filepath.Join(Dir, name), want)
+}
+
+// GoldenFile is Golden for a page in any directory.
+func GoldenFile(t *testing.T, file string, want []byte) {
+	t.Helper()
 	if *update {
 		if err := os.WriteFile(file, want, 0o644); err != nil {
 			t.Fatal(err)
@@ -27,7 +32,7 @@ func Golden(t *testing.T, name string, want []byte) {
 	}
 	got, err := os.ReadFile(file)
 	if err != nil || !bytes.Equal(got, want) {
-		t.Errorf("deploy/man/%s is out of date; run: make docs (%v)", name, err)
+		t.Errorf("%s is out of date; run: make docs (%v)", file, err)
 	}
 }
 

@@ -1,0 +1,108 @@
+package finding
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"edged/internal/dev/manual"
+)
+
+// remedies has the usual next step for each code.
+var remedies = map[Code]string{
+	"address":           "Bring up the network, or [correct the address](operate.md#addresses).",
+	"alone":             "Start the other nodes, and check that they reach this node.",
+	"backup_failed":     "[Remove the cause](backup.md#when-the-backup-fails), and run the backup again.",
+	"backup_holds_more": "[Put the records back](backup.md#put-records-back).",
+	"backup_stopped":    "Check the timer. If you make no more backups, run `edgectl backup --forget DIR`.",
+	"bridge_settings":   "Give each node the same [settings of the bridge](bridge.md).",
+	"broken_link":       "Open [the ports](operate.md#ports) between the two nodes.",
+	"cannot_serve": "Check the cable and the other nodes. The node [sends its clients " +
+		"away](not-the-leader.md#a-node-that-cannot-serve) meanwhile.",
+	"certificate": "[Renew the certificate](security.md#expiry-and-renewal), or correct the file that the" +
+		" text names.",
+	"client_limit": "Correct the client, or [raise the limit](security.md#when-one-client-takes-too-much).",
+	"clock_skew":   "Connect both nodes to a [time server](board.md#clock).",
+	"clone":        "Stop the machine with the [copied card](repair.md#copied-or-restored-card).",
+	"damage": "A cluster repairs itself. [Repair a single " +
+		"node](repair.md#a-single-nodes-data-is-damaged). Then replace the card.",
+	"disk_full":        "[Free space](board.md#disk-space), or lower a size limit.",
+	"disk_lost_writes": "Replace the card.",
+	"disk_stalled":     "Check the [card](board.md#a-slow-or-failing-card), its cable and the power supply.",
+	"disk_volatile":    "Set `data-dir` to a directory on a disk.",
+	"foreign_cluster":  "Give one cluster another name, or pair the node with the cluster that you keep.",
+	"general":          "Read the text, and see [the messages](repair.md#messages).",
+	"gossip":           "Compare `cluster` and the cluster secret of the nodes.",
+	"history": "Start all nodes. If the finding stays, see [old " +
+		"cards](repair.md#copied-or-restored-card).",
+	"internal_unwell": "Start the nodes that are away.",
+	"leaderless": "Start the nodes that are away. If they are gone, " +
+		"[recover](operate.md#the-majority-is-lost).",
+	"lock_differs": "Give all nodes the same security settings.",
+	"lock_unknown": "Start or upgrade that node.",
+	"lockout": "Start the nodes that are away, so that the [removal](security.md#a-stolen-node) can " +
+		"end.",
+	"loss": "Read [`edgectl losses`](metrics.md#losses), and raise the retention.",
+	"network": "Check [the ports](operate.md#ports) and the firewall. On Wi-Fi, switch power saving " +
+		"off.",
+	"no_effect": "[Correct the setting](security.md#see-the-lock), and run `sudo edged reload`.",
+	"no_metadata_leader": "Start a majority of the nodes. If they are gone, " +
+		"[recover](operate.md#the-majority-is-lost).",
+	"node_away":     "Check its power and its network. If it is gone, [remove it](operate.md#a-node-is-lost).",
+	"node_cut_off":  "Check the network between the two nodes.",
+	"node_replaced": "Run `edgectl node remove` with the id of the former node.",
+	"node_silent":   "If that lasts, read `journalctl -u edged` on that node.",
+	"open_cluster":  "[Add a user](security.md#users-and-passwords).",
+	"open_ports":    "[Add users](security.md#users-and-passwords), which guard all ports.",
+	"outdated":      "[Upgrade](operate.md#upgrade) the node.",
+	"pair": "To let either node fail, add [a third node or a " +
+		"witness](operate.md#add-a-third-or-a-witness).",
+	"peer_refused":     "Remove the reason that the text gives.",
+	"plain_passwords":  "[Require TLS](security.md#encrypt-with-tls).",
+	"retention_early":  "[Choose a size limit](mqtt.md#keep-messages-longer) yourself, or use a larger disk.",
+	"split":            "[Choose the side](operate.md#a-cluster-runs-twice) that goes on.",
+	"stalled":          "Remove the cause that the text names. The node keeps trying.",
+	"storage_failed":   "Check the disk, and restart the node.",
+	"stranded_records": "[Put the records back](backup.md#put-records-back).",
+	"too_few_nodes":    "Add a node, or lower the replication of the topics.",
+	"under_replicated": "Start the nodes that are away, and stop no node until the replicas are in sync.",
+}
+
+const pageHead = `<!-- A test of internal/base/finding makes this page from the code; make docs writes it. -->
+# Findings
+
+A *finding* is a trouble that the page, ` + "`edgectl status`, `top` and `doctor` show. With `--json`" + `, each has a
+code, which keeps its meaning in later releases. The text of a finding says more than this table, so read it first.
+Doctor also has checks of its own machine, which are not listed here.
+
+| code | meaning | what to do |
+|---|---|---|
+`
+
+// definition matches the constant of a code, with the comment that gives its meaning.
+var definition = regexp.MustCompile(`(?m)^\t\w+ +(?:finding\.)?Code = "(\w+)"(?: +// (.+))?$`)
+
+func TestManual(t *testing.T) {
+	var rows []string
+	for _, file := range []string{"codes.go", "../../access/lock/warnings.go"} {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range definition.FindAllStringSubmatch(string(source), -1) {
+			code, meaning := Code(match[1]), match[2]
+			if meaning == "" || remedies[code] == "" {
+				t.Errorf("the code %s lacks its meaning or its remedy", code)
+			}
+			rows = append(rows, fmt.Sprintf("| `%s` | %s | %s |\n", code, meaning, remedies[code]))
+		}
+	}
+	if len(rows) != len(remedies) {
+		t.Errorf("%d codes have %d remedies", len(rows), len(remedies))
+	}
+	slices.Sort(rows)
+	manual.GoldenFile(t, "../../../docs/reference/findings.md", []byte(pageHead+strings.Join(rows, "")))
+}
