@@ -19,6 +19,7 @@ import (
 
 // runCase runs a script of its own over a few seeds, one in the short run.
 func runCase(t *testing.T, count uint64, p profile) {
+	testrun.SkipIn(t, testrun.Raced, "TestSim takes the same code through random faults with the race detector")
 	runSeeds(t, seeds.FewOr(1, count), p)
 }
 
