@@ -91,7 +91,7 @@ func (in *incoming) resolve(write []Message, local *Message) []Message {
 // isStale reports whether a message tells the site nothing new, or is a replay of a topic that the site wrote last.
 func (in *incoming) isStale(local *Message) bool {
 	if local == nil { // A device may have cleared a command that it has carried out.
-		return in.replay && in.seen && in.unsent == nil
+		return (in.replay || in.dup) && in.seen && in.unsent == nil
 	}
 	isEqual := bytes.Equal(local.Payload, in.Payload)
 	isOnItsWay := !local.Bridged && in.unsent.has(*local)
@@ -195,7 +195,7 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 		in.skip = false
 		in.reserved = !m.spec.In.namesLocal(p.Topic)
 		if p.Retain {
-			m.takeRetained(in, p.Topic)
+			m.takeRetained(in, p.Topic, p.Dup)
 		}
 		if p.Dup && !in.skip {
 			m.stats.Repeated++
@@ -209,11 +209,11 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 }
 
 // takeRetained notes what incoming.resolve needs to know of a retained message.
-func (m *machine) takeRetained(in *incoming, remote string) {
+func (m *machine) takeRetained(in *incoming, remote string, isSentAgain bool) {
 	in.value = valueDigest(remote, in.Payload)
 	in.seen = slices.Contains(m.own.Retained, in.value)
-	in.replay = in.replay || (in.dup && in.seen) // Its acknowledgement was lost.
-	if in.reserved && in.replay && in.seen {     // The message has been set aside before.
+	in.replay = in.replay || (isSentAgain && in.seen)    // Its acknowledgement was lost.
+	if in.reserved && (in.replay || in.dup) && in.seen { // The message has been set aside before.
 		in.skip = true
 	}
 	to, _ := m.spec.Out.ToRemote(in.Topic)

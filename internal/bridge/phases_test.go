@@ -63,7 +63,8 @@ func TestPhases_theTwoSidesNeverSwapValues(t *testing.T) {
 		w.run(after)
 		w.changeRemote("site/alarm", "night")
 		w.run(time.Minute)
-		if w.wantValue("alarm", string(w.localValue("plant/alarm").Payload)); w.got["disarmed"] > 0 {
+		w.wantValue("alarm", string(w.localValue("plant/alarm").Payload))
+		if w.got["disarmed"] > 0 {
 			t.Fatalf("after %v, the old value is back", after)
 		}
 	}
@@ -92,7 +93,8 @@ func TestLink_oneUnansweredMessageOnABusyLinkIsSentAgain(t *testing.T) {
 	w.keepPublishing(10)
 	w.ignores = func(p *mqtt.Packet) bool { return w.connects == 1 && p.Topic == "site/b" }
 	w.publish("plant/b", "unanswered")
-	if w.keepPublishing(60); w.got["unanswered"] != 1 {
+	w.keepPublishing(60)
+	if w.got["unanswered"] != 1 {
 		t.Errorf("after a minute and %d connections, the message has not arrived", w.connects)
 	}
 }
@@ -120,7 +122,8 @@ func TestParking_aMessageThatClosesCostsFewReplays(t *testing.T) {
 	}
 	w.boot()
 	w.publish("plant/door", "poison")
-	if w.run(6 * time.Hour); w.subscribes > 25 {
+	w.run(6 * time.Hour)
+	if w.subscribes > 25 {
 		t.Errorf("%d replays in six hours", w.subscribes)
 	}
 }
@@ -339,6 +342,11 @@ func TestPhases_aLiveChangeReplacesTheSitesValueAtAnyTime(t *testing.T) {
 func TestPhases_aNewTopicIsLiveSoonAfterTheReplay(t *testing.T) {
 	w := newWorld(t, 1, both)
 	w.boot()
+	w.run(time.Minute)
+	w.changeRemote("site/setpoint", "8") // The bridge remembers the values that have come in.
+	w.run(time.Minute)
+	w.values = nil
+	w.reset(w.wire)
 	w.run(time.Second)
 	w.set("plant/setpoint", "21")
 	w.run(time.Second / 2)

@@ -36,7 +36,7 @@ type arrival int
 
 const (
 	published arrival = iota
-	// inDoubt is treated as a message that is sent again: it is dropped only if the site has had that value.
+	// inDoubt is dropped only if the site has that value, or has cleared it.
 	inDoubt
 	replayed
 )
