@@ -41,7 +41,10 @@ func TestOnBehalf_isAuthorisedByTheStateThatItIsAppliedTo(t *testing.T) {
 			must[any](t, c, story.meanwhile)
 			if story.isRefused {
 				refused(t, c, waiting, record.ErrForbidden)
-			} else if must[any](t, c, waiting); c.Picture().Topic("t") == nil {
+				return
+			}
+			must[any](t, c, waiting)
+			if c.Picture().Topic("t") == nil {
 				t.Error("the topic was not created")
 			}
 		})

@@ -39,7 +39,8 @@ func OpenLiveMQTT(cfg Config, opts Options, cause error) (_ *LiveMQTT, err error
 			n.closeOpened()
 		}
 	}()
-	if n.cfg, err = pairer.Apply(cfg, n.dataDir(), n.log); err != nil {
+	n.cfg, err = pairer.Apply(cfg, n.dataDir(), n.log)
+	if err != nil {
 		return nil, err
 	}
 	n.live.Store(new(n.cfg))

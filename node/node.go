@@ -205,7 +205,8 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 			n.closeOpened()
 		}
 	}()
-	if n.cfg, err = pairer.Apply(cfg, n.dataDir(), n.log); err != nil {
+	n.cfg, err = pairer.Apply(cfg, n.dataDir(), n.log)
+	if err != nil {
 		return nil, err
 	}
 	n.live.Store(new(n.cfg))

@@ -78,7 +78,8 @@ func OpenSalvage(dir string, fsys vfs.FS) (*Salvage, error) {
 		buckets: map[uint32]bool{}}
 	s.data = newDataFiles(newDisk(fsys, func(Event) {}), s.dir, DefaultMemTableSize)
 	var err error
-	if s.lock, err = lockForReading(s.dir, fsys); err != nil {
+	s.lock, err = lockForReading(s.dir, fsys)
+	if err != nil {
 		return nil, openError(s.dir, lockError(err))
 	}
 	if err := s.scan(); err != nil {

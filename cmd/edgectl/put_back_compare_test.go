@@ -79,7 +79,8 @@ func awaitText(t *testing.T, line, want string) {
 	t.Helper()
 	var got string
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if got, _, _ = edgectl(t, "", line); strings.Contains(got, want) {
+		got, _, _ = edgectl(t, "", line)
+		if strings.Contains(got, want) {
 			return
 		}
 	}

@@ -22,8 +22,8 @@ func TestMainValue_thatEndsMakesItsDeviceLateAndCanBeExpected(t *testing.T) {
 		s := newSite().run(hour, state, healthy).run(6*minute, c.goesOn...)
 		d := s.device("freezer")
 		for _, v := range s.values(s.judge(s.marks)["freezer"]) {
-			if isProbe := v.Field == "DS18B20.Temperature"; v.Old != isProbe && v.Main || isProbe &&
-				v.Shown != c.shown {
+			isProbe := v.Field == "DS18B20.Temperature"
+			if (v.Main && v.Old != isProbe) || (isProbe && v.Shown != c.shown) {
 				t.Errorf("%s: a value is %+v", name, v)
 			}
 		}
