@@ -124,8 +124,8 @@ func TestDevices_aFullDiskKillsNoDeviceAndAllowsForgetting(t *testing.T) {
 	virtualOnFiles(t, func(t *testing.T) {
 		nodes, cards := startOnCards(t, 1, nil)
 		n := nodes[0]
-		startReporter(t, n, "healthy")
 		sayOffline(t, nodes, "pump")
+		startReporter(t, n, "healthy")
 		setFull(t, n, cards[0], true)
 		time.Sleep(4 * time.Minute)
 		l, err := devices.List.Call(within(t), nativeAs(t, n, "", ""), devices.Request{})
