@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -151,8 +152,6 @@ func (n *Node) enableExcept(ctx context.Context, p *metadata.Picture, held recor
 		names = append(names, f.Name)
 	}
 	if len(names) > 0 { // one event for all, so that they do not crowd out the others
-		n.log.Info("features that all nodes support are now on; a release without them can no longer join",
-			"count", len(names))
 		n.plainEvent(board.EventConfig, strings.Join(names, ", ")+" are now supported by all nodes")
 	}
 	return enabled, nil
@@ -186,7 +185,6 @@ func (n *Node) enableOnUse(ctx context.Context, f record.Feature) error {
 	if err := n.enableFeature(ctx, p, f); err != nil {
 		return err
 	}
-	n.log.Info(f.Name + " are now in use; a release without them can no longer join")
 	return n.view.Await(ctx, func(p *metadata.Picture) bool { return p.Enabled(f) })
 }
 
@@ -212,7 +210,12 @@ func (n *Node) enableFeature(ctx context.Context, p *metadata.Picture, f record.
 		return errImminent(f)
 	}
 	if err == nil {
-		n.log.Debug(f.Name + " are now supported by all nodes")
+		level := slog.LevelInfo
+		if isNewCluster := len(p.Topics()) == 0; isNewCluster && !lazyFeatures.Has(f) {
+			level = slog.LevelDebug // Nothing changes for its owner.
+		}
+		const news = " are now supported by all nodes; versions of edged without them can no longer join"
+		n.log.Log(ctx, level, f.Name+news)
 	}
 	return err
 }

@@ -13,12 +13,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"edged/internal/dev/card"
-	"edged/record"
 	"edged/transport/mqtt"
 )
 
@@ -108,14 +106,6 @@ func TestSlowCard_mqttQoS0DoesNotWaitForIt(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			nodes := startCards(t, size, card.Options{Size: 256 << 20, Flush: flush}).nodes
-			eventually(t, "live messages", func() error {
-				if slices.ContainsFunc(nodes, func(n *node) bool {
-					return strings.Contains(n.logText(), record.LiveMessages.Name+" are now supported")
-				}) {
-					return nil
-				}
-				return record.ErrNotReady
-			})
 			button, lamp := dialMQTT(t, nodes[0], connectClean), dialMQTT(t, nodes[size-1], connectClean)
 			lamp.write([]byte("\x82\x09\x00\x01\x00\x04lamp\x00"))
 			lamp.read(mqtt.SUBACK)
