@@ -1,4 +1,4 @@
-// Package shell quotes the words of commands that the owner is told to type.
+// Package shell quotes the words of commands that edged prints for the owner to type.
 package shell
 
 import (

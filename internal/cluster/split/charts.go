@@ -19,7 +19,7 @@ import (
 // summaryBytes bounds one hourly summary that is decoded for its hour.
 const summaryBytes = 1 << 20
 
-// AllChartsOnly counts the hourly summaries of a store whose messages have expired, whoever else has them.
+// AllChartsOnly counts the hourly summaries of a store whose messages have expired, even if the cluster has them.
 func AllChartsOnly(store *storage.Store, p *metadata.Picture) stranded.Tally {
 	return chartsOnly(store, p, func(record.GroupID, record.Offset) record.Offset { return 0 })
 }
