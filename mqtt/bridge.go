@@ -53,11 +53,13 @@ func (b BridgeEnd) message(m *mqttmsg.Message, topic string, at record.Offset) b
 }
 
 // value returns a retained value, with the place of its record.
-func (b BridgeEnd) value(m *mqttmsg.Message) bridge.Message {
-	value := b.message(m, m.TopicName, -1)
-	isImported := m.Offset < 0 && !m.IsLive() // No log will bring such a value.
-	if !isImported {
-		value.Origin = bridge.Origin{TopicPartition: m.TopicPartition, Offset: m.Offset}
+func (b BridgeEnd) value(v *mqttstate.Retained) bridge.Message {
+	value := b.message(v.Message, v.TopicName, -1)
+	// No log will bring a value that is imported, or whose record was given up.
+	isStoredWithoutRecord := v.Offset < 0 && v.At >= 0
+	isNeverSent := v.IsLive() && b.Server.cfg.Map.Discards(v.TopicName)
+	if !isStoredWithoutRecord || isNeverSent {
+		value.Origin = bridge.Origin{TopicPartition: v.TopicPartition, Offset: v.Offset}
 	}
 	return value
 }
@@ -181,7 +183,7 @@ func (b BridgeEnd) Retained(ctx context.Context, filter string, each func(bridge
 		}
 		for _, v := range step.Values {
 			at.Pass(step, v)
-			if v.IsLoaded() && !each(b.value(v.Message)) {
+			if v.IsLoaded() && !each(b.value(v)) {
 				return nil
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"edged/internal/bridge"
 	"edged/internal/dev/testrun"
 	"edged/internal/loss"
+	wiremqtt "edged/transport/mqtt"
 	"edged/transport/wire"
 )
 
@@ -63,5 +64,28 @@ func TestBridge_thatHasNeverConnectedSaysSoSoon(t *testing.T) {
 		if took := time.Since(began); took > 10*time.Second {
 			t.Errorf("the finding took %v", took)
 		}
+	})
+}
+
+// The state log gets a value with QoS 0 up to half a minute after its record.
+func TestBridge_offersAValueWithQoS0ThatItHasJustSent(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		const topic = "plant/mode"
+		b := startBridged(t, 1, 1)
+		awaitSettled(t, b.near)
+		button := connectDevice(t, b.near[0], "button")
+		for number := range 2 { // The first value after a quiet time is stored at once.
+			p := wiremqtt.Packet{Kind: wiremqtt.PUBLISH, Topic: topic, Payload: fmt.Append(nil, number), Retain: true}
+			button.write(p.Append(nil, wiremqtt.V5))
+			awaitNumbers(t, b.far, topic, number+1)
+		}
+		await(t, "the acknowledgement", func() bool { return b.state(b.near[0]).Behind == 0 })
+		b.cut(true)
+		publishNumbers(t, b.far, topic, true, 0, 1) // The remote broker returns to its older value.
+		b.cut(false)
+		await(t, "the site's value at the remote broker", func() bool {
+			return strings.Join(numbersOf(t, b.far, topic), " ") == "0 1 0 1"
+		})
 	})
 }

@@ -424,6 +424,7 @@ func (v *RetainedView) WouldShow(m *mqttmsg.Message) bool {
 // Saw takes a message with the retain flag, from a log topic or live.
 func (v *RetainedView) Saw(m *mqttmsg.Message, now time.Time) {
 	if !v.isNews(m) {
+		v.noteOffset(m)
 		return
 	}
 	v.Drop(m.TopicName)
@@ -433,6 +434,21 @@ func (v *RetainedView) Saw(m *mqttmsg.Message, now time.Time) {
 	}
 	v.Undecided[m.TopicName] = Undecided{m.Detach(), now}
 	v.bytes += m.Size()
+}
+
+// noteOffset gives an undecided live message the offset of its record. A bridge tells by that offset whether the log
+// has brought the value already.
+func (v *RetainedView) noteOffset(logged *mqttmsg.Message) {
+	u, isUndecided := v.Undecided[logged.TopicName]
+	if !isUndecided || !u.IsLive() || u.Offset >= 0 || u.Log != logged.Log {
+		return
+	}
+	if u.Live.Stream != logged.Live.Stream || u.Live.Seq != logged.Live.Seq {
+		return
+	}
+	placed := *u.Message // Others may be reading the message without a lock.
+	placed.Offset = logged.Offset
+	v.Undecided[logged.TopicName] = Undecided{&placed, u.Since}
 }
 
 // Stored is called after the state log has had a record for a topic.
