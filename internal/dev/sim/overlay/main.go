@@ -41,6 +41,11 @@ var edits = []edit{
 	{"runtime/alg.go", `bootstrapRand\(`, `simMain.next(`},
 	{"internal/runtime/maps/*.go", `([\w.]+)\.Hasher\(`, `simHasher($1, `},
 
+	// A select visits its channels in the order of their creation, not of their addresses. That order places its timers.
+	{"runtime/chan.go", `\n\tlock mutex\n`, "$0\tserial uintptr\n"},
+	{"runtime/chan.go", `c\.elemtype = elem`, `$0; c.serial = simChannels.Add(1)`},
+	{"runtime/select.go", `(sortkey\(\) uintptr \{\s+return ).*`, `${1}c.serial`},
+
 	// Real time decides nothing: no preemption, and a mutex measures starvation in virtual time.
 	{"runtime/proc.go", `func retake\(.*\{`, `$0 if simActive.Load() { return 0 }`},
 	{"runtime/proc.go", `\.schedtick\+\+`, `$0; if gp.bubble != nil { simTicks++ }`},
