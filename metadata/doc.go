@@ -41,7 +41,7 @@
 //
 //   - Feature: name it in package record with the next free bit, and append it to record.Features. Its Since is a
 //     level that no released commit has. It is enabled permanently when the upgrade is finished, and at once in a new
-//     cluster; see internal/cluster/upgrade. Ask Node.requireFeature first: it returns nil, or what the feature waits
+//     cluster; see internal/cluster/upgrade. Ask features.Gate.Require first: it returns nil, or what the feature waits
 //     for. Until then behave as the older release, which must still start on the data.
 //   - Command: give it a number and a row in formats that names the feature.
 //   - Field or value: add a kind with the same number and the next version, and its row. The command's kind method

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/base/subject"
 	"edged/internal/dev/story"
 	"edged/internal/loss"
@@ -128,7 +129,8 @@ func TestStories_everyMessageArrivesOrIsReported(t *testing.T) {
 				}
 			}
 			if n := int(lost.Total(loss.Session)); meters != 0 || got+n != sent || (n == 0) != (filter == "meter") {
-				t.Errorf("seed %d: %d of %d arrive, %d readings are missing, and the losses are %v", seed, got, sent, meters, lost.Problems())
+				t.Errorf("seed %d: %d of %d arrive, %d readings are missing, and the losses are %v", seed, got, sent,
+					meters, finding.Lines(lost.Findings()))
 			}
 			time.Sleep(time.Minute)
 			w.change(func() {
@@ -195,7 +197,7 @@ func TestQueue_reportsWhatASessionLoses(t *testing.T) {
 			time.Sleep(time.Second)
 			end(w)
 			time.Sleep(10 * time.Second)
-			if got := fmt.Sprint(lost.Problems()); !strings.Contains(got, `"plc" `+want) {
+			if got := fmt.Sprint(finding.Lines(lost.Findings())); !strings.Contains(got, `"plc" `+want) {
 				w.t.Errorf("the status says %s, want %s", got, want)
 			}
 		})

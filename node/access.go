@@ -15,7 +15,8 @@ import (
 func (n *Node) openUsers() {
 	n.users = users.New(users.Config{
 		View: n.view, Trust: n.ports.trust, Events: n.eventLog(),
-		Member: n.notMember, Propose: n.propose, RequireFeature: n.requireFeature, EnableFeature: n.enableOnUse,
+		Member: n.notMember, Propose: n.propose, RequireFeature: n.features.Require,
+		EnableFeature: n.features.EnableOnUse,
 	})
 }
 
@@ -50,6 +51,6 @@ func (n *Node) describePorts() (out []wire.Port) {
 
 // warnings returns what an operator should change, although the node works.
 func (n *Node) warnings() []string {
-	return slices.Concat(n.ports.trust.Warnings(), n.pairer.Warnings(), n.witnessWarnings(),
+	return slices.Concat(n.ports.trust.Warnings(), n.pairer.Warnings(), n.witnesses.Warnings(),
 		n.readableSecrets(n.bridges.Specs()), n.bridges.Warnings())
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/internal/base/nearest"
+	"edged/internal/cluster/routes"
 	"edged/transport/wire"
 )
 
@@ -18,7 +19,7 @@ const selfProbeTimeout = 2 * time.Second
 
 // checkAddresses answers nearest.Check.
 func (n *Node) checkAddresses(ctx context.Context, _ struct{}) (nearest.Checked, error) {
-	own, err := machineAddresses()
+	own, err := routes.MachineAddresses()
 	if err != nil {
 		return nearest.Checked{}, fmt.Errorf("reading the addresses of this machine: %w", err)
 	}
@@ -26,7 +27,7 @@ func (n *Node) checkAddresses(ctx context.Context, _ struct{}) (nearest.Checked,
 		return slices.ContainsFunc(own, func(a nearest.Address) bool { return a.Prefix.Addr() == ip })
 	}
 
-	checked := nearest.Checked{Shared: n.shared.get()}
+	checked := nearest.Checked{Shared: n.shared.Get()}
 	if checked.Shared.IsValid() {
 		keys := n.ports.trust.Keys()
 		checked.ClosedAtShared = n.closedAtShared()

@@ -10,6 +10,7 @@ import (
 
 	"edged/internal/access/pairer"
 	"edged/internal/base/bind"
+	"edged/internal/cluster/routes"
 	"edged/node/board"
 	"edged/node/config"
 )
@@ -17,10 +18,7 @@ import (
 // How often a node checks its own address, besides when the kernel reports a change. A board boots before its network is
 // up, DHCP may change the address at any time, and a name may resolve to another one without the kernel noticing.
 const (
-	addrCheckInterval = time.Minute
-	addrPollInterval  = 5 * time.Second        // where the kernel reports no changes, or the last check failed
-	settlePause       = 200 * time.Millisecond // changes come in groups
-	maxAddrFailures   = 5                      // checks in a row that fail before a warning
+	maxAddrFailures = 5 // checks in a row that fail before a warning
 )
 
 // advertisedAddr is the address at which others find this node.
@@ -110,17 +108,17 @@ func (n *Node) followAddr(ctx context.Context) {
 	if !n.advertised.Load().MayChange {
 		return
 	}
-	changes, every := networkChanges(ctx, &n.wg), addrCheckInterval
+	changes, every := networkChanges(ctx, &n.wg), routes.CheckInterval
 	if changes == nil {
-		every = addrPollInterval
+		every = routes.PollInterval
 	}
-	pause := settlePause // something may have changed before the kernel was asked
+	pause := routes.SettlePause // something may have changed before the kernel was asked
 	for failures := 0; n.advertised.Load().MayChange; {
 		select {
 		case <-time.After(pause):
 		case <-n.advertised.wakeup:
 		case <-changes:
-			time.Sleep(settlePause)
+			time.Sleep(routes.SettlePause)
 		case <-ctx.Done():
 			return
 		}
@@ -129,7 +127,7 @@ func (n *Node) followAddr(ctx context.Context) {
 			failures, pause = 0, every
 			continue
 		}
-		pause = addrPollInterval
+		pause = routes.PollInterval
 		if failures++; failures == maxAddrFailures {
 			n.log.Warn("cannot tell whether others still find this node", "advertise", n.advertised.Load().Host, "err", err)
 		}

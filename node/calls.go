@@ -4,10 +4,8 @@ import (
 	"context"
 	"time"
 
-	"edged/internal/base/witness"
 	"edged/internal/cluster/split"
 	"edged/internal/cluster/upgrade"
-	"edged/internal/loss"
 	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/node/serve"
@@ -21,7 +19,6 @@ const (
 	callInfo     = rpc.Call[rpc.Raw, infoAnswer](rpc.Info) // the request is empty
 	callForm     = rpc.Call[rpc.Raw, rpc.Raw](rpc.Form)    // a metadata.Message each way
 	callJoin     = rpc.Call[metadata.NodeInfo, joinAnswer](rpc.Join)
-	callFeature  = rpc.Call[record.Feature, rpc.Nothing](rpc.Feature)
 	callDescribe = rpc.Call[rpc.Nothing, wire.NodeDescription](rpc.Describe)
 	callEvents   = rpc.Call[wire.EventsRequest, []wire.NodeEvent](rpc.Events)
 	callNetwork  = rpc.Call[networkCall, []wire.Reach](rpc.Network)
@@ -35,6 +32,8 @@ const (
 // callTable lists the calls of other nodes that this node answers. All parts must exist.
 func (n *Node) callTable() rpc.Table {
 	return rpc.NewTable(
+		n.features.Calls(),
+		n.routes.Calls(),
 		n.recovery.Calls(),
 		n.placement.Calls(),
 		n.marker.Calls(),
@@ -59,12 +58,10 @@ func (n *Node) ownCalls() []rpc.Handler {
 		callInfo.Report(func(rpc.Raw) infoAnswer {
 			return infoAnswer{Expect: n.cfg.BootstrapExpect, Now: n.opts.Wall().UnixMilli()}
 		}),
-		callOffer.HandleFrom(n.handleOffer),
 		callForm.HandleFrom(n.handleForm),
 		callJoin.HandleFrom(n.handleJoin),
 		callPropose.HandleFrom(n.handlePropose),
 		callAwaited.Report(n.forwarded.Has),
-		callFeature.Handle(n.handlePrepareFeature),
 		callUpgrade.Report(func(rpc.Nothing) upgrade.Progress { return n.upgrade.Progress() }),
 		callSplit.Handle(func(_ context.Context, m split.Message) (split.Message, error) { return n.split.Receive(m) }),
 
@@ -75,12 +72,6 @@ func (n *Node) ownCalls() []rpc.Handler {
 		callNetwork.Handle(n.handleNetwork),
 		callCertificates.Report(n.ownCertificates),
 		callLock.Report(n.ownLock),
-		callLosses.Handle(func(ctx context.Context, end bool) ([]loss.Entry, error) {
-			if end && witness.Calls(ctx) {
-				return nil, witness.ErrOnlyVotes
-			}
-			return n.ownLosses(end), nil
-		}),
 
 		callTransfer.Handle(n.serve.Transfer),
 		callForward.Handle(n.serve.SwapForwardedHere),

@@ -63,7 +63,7 @@ func TestCertificates_everySettingIsListedWatchedAndRenewed(t *testing.T) {
 	f.issue(t, "site", true)
 	await(t, "the renewed files are in use", func() bool {
 		n.janitor.wake()
-		return len(n.certs().Problems()) == 0
+		return len(n.certs().Findings()) == 0
 	})
 	mqttAddr := n.ports.mqtt[len(n.ports.mqtt)-1].ln.Addr().String()
 	if _, err := tlsConn(t, mqttAddr, own, connectMQTT); err != nil {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/data/unread"
 	"edged/internal/progress"
 	"edged/metadata"
 	"edged/node/config"
@@ -99,7 +100,7 @@ func TestCredentials_aWitnessOnlyVotes(t *testing.T) {
 		}
 		_, err = callTransfer.Send(within(t), w.peers, a.view.Self(), serve.Transfer{})
 		forbidden("a transfer", err)
-		_, err = callLosses.Send(within(t), w.peers, a.view.Self(), true)
+		_, err = unread.CallLosses.Send(within(t), w.peers, a.view.Self(), true)
 		forbidden("clearing the losses", err)
 
 		full, renamed := w.info(), w.info()
@@ -123,7 +124,7 @@ func TestCredentials_aWitnessOnlyVotes(t *testing.T) {
 		if a.ports.auth.Allows(a.ports.trust.Caller(nc).Who, rights.Read, rights.Resource{Kind: rights.Topic, Name: "t"}) {
 			t.Error("it may read")
 		}
-		if _, err := a.screenPeer(nc, a.identity()); !errors.Is(err, peer.ErrUnproven) {
+		if _, err := a.witnesses.Screen(nc, a.identity()); !errors.Is(err, peer.ErrUnproven) {
 			t.Errorf("its certificate with the identity of a full node: %v", err)
 		}
 		a.peers.Broadcast(record.LiveMessages, func() []byte { t.Error("it gets live messages"); return nil })

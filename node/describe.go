@@ -30,8 +30,8 @@ func (n *Node) notMember() error {
 	}
 	if h := n.view.Host(); h == nil || n.view.Picture().ClusterID().IsZero() {
 		if h != nil {
-			if text := n.heal.MetadataProblem(h.Partition(record.MetadataGroup).View()); text != "" {
-				return &record.Error{Code: record.ErrNotReady.Code, Message: text, Retriable: true}
+			if found := n.heal.MetadataFindings(h.Partition(record.MetadataGroup).View()); len(found) > 0 {
+				return &record.Error{Code: record.ErrNotReady.Code, Message: found[0].Line(), Retriable: true}
 			}
 		}
 		if text := n.resync.Waiting(); text != "" {

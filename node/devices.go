@@ -57,11 +57,11 @@ func (n *Node) chosenDevices() (ids []string) {
 
 // storeChoices is devices.Config.Store.
 func (n *Node) storeChoices(ctx context.Context, c devices.Change) error {
-	if err := n.awaitFeature(ctx, record.DeviceChoices); err != nil {
+	if err := n.features.Await(ctx, record.DeviceChoices); err != nil {
 		return err
 	}
 	if c.Choices.ExpectValue != (choices.Value{}) {
-		if err := n.awaitFeature(ctx, record.ExpectedValues); err != nil {
+		if err := n.features.Await(ctx, record.ExpectedValues); err != nil {
 			return err
 		}
 	}

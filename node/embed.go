@@ -147,7 +147,7 @@ func (n *Node) stillStarting() error {
 	if !n.view.CaughtUp() {
 		return errors.New("the metadata has the ports of its last start")
 	}
-	return n.pendingFeature()
+	return n.features.Pending()
 }
 
 // Close closes Client, stops the node, waits for its goroutines and removes a temporary directory. It returns the cause

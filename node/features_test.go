@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/cluster/features"
 	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/node/board"
@@ -53,7 +54,7 @@ func TestFeatures_waitForEveryNode(t *testing.T) {
 		says := func(want string) {
 			t.Helper()
 			await(t, want, func() bool {
-				err := nodes[0].requireFeature(shareGroups)
+				err := nodes[0].features.Require(shareGroups)
 				return err != nil && err.Error() == want
 			})
 		}
@@ -68,7 +69,7 @@ func TestFeatures_waitForEveryNode(t *testing.T) {
 		}
 		nodes[2] = startNodeWith(t, dir, release("pi3", true), 3, seed)
 		for _, n := range nodes {
-			await(t, "the feature", func() bool { return n.requireFeature(shareGroups) == nil })
+			await(t, "the feature", func() bool { return n.features.Require(shareGroups) == nil })
 			if !slices.Contains(n.ident.Get().Features, shareGroups) {
 				t.Error("older software would open the data directory")
 			}
@@ -107,7 +108,8 @@ func TestFeatures_waitForEveryNode(t *testing.T) {
 		}
 		late := startNodeWith(t, t.TempDir(), release("pi5", true), 0, seed)
 		await(t, "a newer node joins, and older software is kept from its data", func() bool {
-			return late.unready() == nil && late.requireFeature(shareGroups) == nil && slices.Contains(late.ident.Get().Features, shareGroups)
+			return late.unready() == nil && late.features.Require(shareGroups) == nil &&
+				slices.Contains(late.ident.Get().Features, shareGroups)
 		})
 	})
 }
@@ -125,7 +127,8 @@ func TestFeatures_waitForFounders(t *testing.T) {
 		if err, ok := early.Apply(1, cmd).(error); ok {
 			t.Fatal(err)
 		}
-		if more, err := first.enableFeatures(t.Context(), early.Picture()); more || err != nil || slices.Contains(first.ident.Get().Features, shareGroups) {
+		if more, err := first.features.EnableDue(t.Context(), early.Picture()); more || err != nil ||
+			slices.Contains(first.ident.Get().Features, shareGroups) {
 			t.Error("a founder that is not registered yet was not waited for")
 		}
 	})
@@ -137,10 +140,10 @@ func TestFeatures_aNodeThatRegistersMeanwhileCausesARetry(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		n := startCluster(t, 1)[0]
 		before := metadata.New().Picture()
-		if err := n.enableFeature(t.Context(), before, record.Users); !record.Retriable(err) {
+		if err := n.features.Enable(t.Context(), before, record.Users); !record.Retriable(err) {
 			t.Errorf("got %v, want a retriable error", err)
 		}
-		if err := n.enableOnUse(t.Context(), record.Users); err != nil {
+		if err := n.features.EnableOnUse(t.Context(), record.Users); err != nil {
 			t.Errorf("the retry: %v", err)
 		}
 	})
@@ -164,7 +167,7 @@ func TestOutdated_standsAsideUntilItIsUpdated(t *testing.T) {
 		}
 		aside := func(n *testNode) {
 			t.Helper()
-			const want = "this node runs edged 0.1, which is too old for its cluster: update it"
+			const want = "this node runs edged 0.1, which is too old for its cluster; update it"
 			await(t, "the reason in /readyz", func() bool { err := n.unready(); return err != nil && strings.Contains(err.Error(), want) })
 			if !strings.Contains(strings.Join(n.describeSelf().Problems, "\n"), want) {
 				t.Errorf("no problem: %q", n.describeSelf().Problems)
@@ -206,7 +209,8 @@ func TestOutdated_standsAsideUntilItIsUpdated(t *testing.T) {
 		old.stop()
 		old = startNodeWith(t, dir, release("pi3", true), 3, seed)
 		await(t, "the updated node goes on", func() bool {
-			return old.unready() == nil && old.requireFeature(shareGroups) == nil && old.view.Picture().Topic("later") != nil
+			return old.unready() == nil && old.features.Require(shareGroups) == nil &&
+				old.view.Picture().Topic("later") != nil
 		})
 		for _, n := range others {
 			if v := n.view.Host().Partition(record.MetadataGroup).View(); v.Role == partition.RoleDamaged {
@@ -224,7 +228,7 @@ func TestFeatures_revocationsWaitForNobodyWhoIsAway(t *testing.T) {
 		id := nodes[2].ident.Get().Node
 		nodes[2].stop()
 		await(t, "it is away", func() bool { return !nodes[0].view.Up()[id] })
-		if err := nodes[0].requireFeature(record.Users); err == nil {
+		if err := nodes[0].features.Require(record.Users); err == nil {
 			t.Fatal("other features do not wait either")
 		}
 		if _, err := nodes[0].propose(within(t), &metadata.Revoke{Certificates: []metadata.RevokedCertificate{{Name: "pi2"}}}); err != nil {
@@ -264,7 +268,7 @@ func TestFeatures_newClusterIsReadyOnlyWithThem(t *testing.T) {
 		n := startWithoutFeatures(t)
 		awaitReady(t, n)
 		for _, f := range record.Features {
-			if !lazyFeatures.Has(f) && !n.view.Picture().Enabled(f) {
+			if !features.Lazy.Has(f) && !n.view.Picture().Enabled(f) {
 				t.Errorf("the node is ready without %s", f.Name)
 			}
 		}

@@ -1,23 +1,17 @@
 package node
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
-	"syscall"
 	"time"
 
 	"edged/internal/access/certs"
 	"edged/internal/base/finding"
 	"edged/internal/cluster/verdict"
-	"edged/internal/progress"
 	"edged/node/board"
 	"edged/node/config"
 	"edged/partition"
 	"edged/record"
-	"edged/transport/secure"
 )
 
 // recentFault is how long a fault of other nodes stays a problem here. They repeat it while it lasts.
@@ -29,57 +23,51 @@ type findingList struct {
 	all  []finding.Finding
 }
 
-// add adds a failure for each text that is not empty. Such a text includes its advice, if it has any.
-func (l *findingList) add(code finding.Code, texts ...string) {
-	for _, text := range texts {
-		if text != "" {
-			l.addAdvised(code, text, "")
-		}
+// add adds what a part of the node has found.
+func (l *findingList) add(found ...finding.Finding) {
+	for _, f := range found {
+		f.Node = l.node
+		l.all = append(l.all, f)
 	}
 }
 
-// addAdvised adds a failure with its next step.
-func (l *findingList) addAdvised(code finding.Code, what, do string) {
-	l.all = append(l.all, finding.Finding{Code: code, Node: l.node, Severity: finding.Failure, What: what, Do: do})
-}
+// fail adds a failure with its next step.
+func (l *findingList) fail(code finding.Code, what, do string) { l.add(finding.Failed(code, what, do)) }
 
 // findings returns what is wrong with this node now. What is over is in the events.
 func (n *Node) findings() []finding.Finding {
 	l := &findingList{node: n.ident.Get().Node}
-	l.add(finding.General, n.health.problems.all()...)
-	l.add(finding.BridgeSettings, n.bridges.Problems(n.view.Picture())...)
+	for _, text := range n.health.problems.all() { // These are errors, each with its own next step.
+		l.fail(finding.General, text, "")
+	}
+	l.add(n.bridges.Findings()...)
 	if err := n.failure(); err != nil {
-		l.add(finding.StorageFailed, "storage failed: "+err.Error())
+		l.fail(finding.StorageFailed, "storage failed: "+err.Error(), "check the disk")
 	}
 	if address := n.advertised.Load(); address.Provisional {
-		l.add(finding.Address, address.Why)
+		l.fail(finding.Address, address.Why, "bring up the network, or set advertise")
 	}
 	n.addListenerFindings(l)
-	l.add(finding.Outdated, n.health.outdated.text())
-	l.add(finding.Alone, n.member.Alone())
-	l.add(finding.Stalled, progress.Summarize(n.progress.Stalls())...)
-	l.add(finding.Stalled, n.bridges.Unreached()...)
+	if why := n.health.outdated.why.Load(); why != nil {
+		l.add(*why)
+	}
+	l.add(n.member.Findings()...)
+	l.add(n.progress.Findings()...)
 	n.addVerdictFinding(l)
 	n.addPeerFindings(l)
 	n.addDiskFindings(l)
-	l.add(finding.Certificate, n.ports.trust.Problems(n.kafkaAt(n.ports.kafka[0]))...)
+	l.add(n.ports.trust.Findings(n.kafkaAt(n.ports.kafka[0]))...)
 	if n.view.MetadataLeader() == l.node { // One node speaks for the ledger.
-		what, do := certs.ClientProblems(n.clientCertificates(), n.ports.trust.Certificates().Now())
-		if what != "" {
-			l.addAdvised(finding.Certificate, what, do)
-		}
+		l.add(certs.ClientFindings(n.clientCertificates(), n.ports.trust.Certificates().Now())...)
 	}
 	for _, fault := range n.settingsWithoutEffect() {
-		l.addAdvised(finding.NoEffect, fault, "then type on the node: sudo edged reload")
+		l.fail(finding.NoEffect, fault, "then type on the node: sudo edged reload")
 	}
-	l.add(finding.Lockout, n.pairer.Problems()...)
-	l.add(finding.ClientLimit, n.health.audit.Problems()...)
-	l.add(finding.Loss, n.progress.Losses().Problems()...)
+	l.add(n.pairer.Findings()...)
+	l.add(n.health.audit.Findings()...)
+	l.add(n.progress.Losses().Findings()...)
 	n.addReplicaFindings(l)
-	for _, f := range n.backups.Findings() {
-		f.Node = l.node
-		l.all = append(l.all, f)
-	}
+	l.add(n.backups.Findings()...)
 	return l.all
 }
 
@@ -93,55 +81,55 @@ func (n *Node) settingsWithoutEffect() []string {
 
 // addPeerFindings adds what is wrong between this node and others.
 func (n *Node) addPeerFindings(l *findingList) {
-	l.add(finding.Split, n.split.Problems()...)
-	l.add(finding.PeerRefused, n.health.refusals.all()...)
+	l.add(n.split.Findings()...)
+	for _, text := range n.health.refusals.all() { // The error of the refusal ends with its own next step.
+		l.fail(finding.PeerRefused, text, "")
+	}
 	st := n.gossip.Stats()
 	if ago := time.Since(st.RefusedAt); ago < recentFault {
-		l.add(finding.Gossip, fmt.Sprintf("gossip found fault with a member %v ago: %s",
-			ago.Round(time.Second), st.LastRefused))
+		what := fmt.Sprintf("gossip found fault with a member %v ago: %s", ago.Round(time.Second), st.LastRefused)
+		l.fail(finding.Gossip, what, "compare the settings of the two nodes")
 	}
 	if ago := time.Since(st.CloneAt); ago < recentFault {
-		l.add(finding.Clone, fmt.Sprintf("another process ran under the identity of this node %v ago: %s",
-			ago.Round(time.Second), st.LastClone))
+		what := fmt.Sprintf("another process ran under the identity of this node %v ago: %s",
+			ago.Round(time.Second), st.LastClone)
+		l.fail(finding.Clone, what, "stop the machine that has a copy of this node's card")
 	}
 	for _, m := range n.gossip.Strangers() {
 		if m.Alive && !n.split.IsRival(m.Cluster) {
-			l.add(finding.ForeignCluster, foreignNodeText(m, n.identity().Cluster))
+			l.add(foreignNode(m, n.identity().Cluster))
 		}
 	}
 }
 
-// addDiskFindings adds what is wrong with the disk of the data directory.
+// addDiskFindings adds what is wrong with the disk of the data directory. Package judge has the next step for a disk
+// that is full or stalled, because the figures of an older node show those troubles too.
 func (n *Node) addDiskFindings(l *findingList) {
-	l.add(finding.DiskVolatile, board.VolatileText(n.stateDir()))
-	n.addHistoryFindings(l)
-	l.all = append(l.all, n.gate.Findings()...)
-	l.add(finding.Damage, n.heal.Problems()...)
-	l.add(finding.RetentionEarly, n.retention.Problems()...)
+	l.add(board.VolatileFindings(n.stateDir())...)
+	l.add(n.resync.Findings(n.absentPeers())...)
+	l.add(n.gate.Findings()...)
+	l.add(n.heal.Findings()...)
+	l.add(n.retention.Findings()...)
 	if n.board.Wear.Distrusted() {
 		what := partition.ErrLostWrites.Error() + ": after a power cut it had less than before"
-		l.addAdvised(finding.DiskLostWrites, what, "replace it")
+		l.fail(finding.DiskLostWrites, what, "replace it")
 	}
 	if h := n.view.Host(); h != nil && h.DiskFull() {
-		l.add(finding.DiskFull, n.retention.FullText())
+		l.fail(finding.DiskFull, n.retention.FullText(), "")
 	}
 	if wait := n.board.Disk.Stalled(); wait > verdict.StalledAfter {
-		l.add(finding.DiskStalled, fmt.Sprintf("the disk has not answered for %v", wait.Round(time.Second)))
+		l.fail(finding.DiskStalled, fmt.Sprintf("the disk has not answered for %v", wait.Round(time.Second)), "")
 	}
 }
 
-// addHistoryFindings adds the old disks that wait and the histories that differ, each with the nodes that it keeps from
-// connecting.
-func (n *Node) addHistoryFindings(l *findingList) {
-	for _, text := range n.resync.Problems() {
-		f := finding.Finding{Code: finding.History, Node: l.node, Severity: finding.Failure, What: text}
-		for _, p := range n.peers.Peers() {
-			if !p.Up && n.resync.WhyAway(p.Node) == text {
-				f.Explains = append(f.Explains, p.Node)
-			}
+// absentPeers returns the nodes that this node has no connection with.
+func (n *Node) absentPeers() (absent []record.NodeID) {
+	for _, p := range n.peers.Peers() {
+		if !p.Up {
+			absent = append(absent, p.Node)
 		}
-		l.all = append(l.all, f)
 	}
+	return absent
 }
 
 // addReplicaFindings adds the damage of the replicas on this node.
@@ -150,35 +138,10 @@ func (n *Node) addReplicaFindings(l *findingList) {
 	if h == nil {
 		return
 	}
-	l.add(finding.Damage, n.heal.MetadataProblem(h.Partition(record.MetadataGroup).View()))
+	l.add(n.heal.MetadataFindings(h.Partition(record.MetadataGroup).View())...)
 	for _, held := range n.view.Picture().ReplicasOn(l.node) {
 		if h.Lookup(held.Partition.Group) != nil {
-			l.add(finding.Damage, n.heal.ReplicaProblem(held))
+			l.add(n.heal.ReplicaFindings(held)...)
 		}
 	}
-}
-
-// probeCause classifies the error of a probe to another node. It returns "" if the type of the error does not tell.
-func probeCause(err error) finding.Cause {
-	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return finding.CauseRefused
-	case errors.Is(err, secure.ErrNotNode):
-		return finding.CauseUnlisted
-	case isTLSError(err):
-		return finding.CauseTLS
-	}
-	return ""
-}
-
-// isTLSError reports whether either side has refused a TLS handshake.
-func isTLSError(err error) bool {
-	var op *net.OpError
-	isAlert := errors.As(err, &op) && (op.Op == "remote error" || op.Op == "local error") // Package tls sets these.
-	return isAlert ||
-		errors.As(err, new(tls.RecordHeaderError)) ||
-		errors.As(err, new(*tls.CertificateVerificationError)) ||
-		errors.As(err, new(x509.UnknownAuthorityError)) ||
-		errors.As(err, new(x509.CertificateInvalidError)) ||
-		errors.As(err, new(x509.HostnameError))
 }

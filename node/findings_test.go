@@ -1,17 +1,11 @@
 package node
 
 import (
-	"crypto/tls"
-	"errors"
-	"fmt"
-	"net"
 	"slices"
-	"syscall"
 	"testing"
 
 	"edged/client"
 	"edged/internal/base/finding"
-	"edged/transport/secure"
 )
 
 // diskProblems returns the lines of the findings about the node's disk.
@@ -39,18 +33,4 @@ func TestFindings_reachAClientThroughAnotherNodeBesideTheSameTexts(t *testing.T)
 			return isTyped && slices.Equal(d.Problems, finding.Lines(d.Findings))
 		})
 	})
-}
-
-func TestProbeCause_followsTheTypeOfTheError(t *testing.T) {
-	for err, want := range map[error]finding.Cause{
-		&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}:                 finding.CauseRefused,
-		&net.OpError{Op: "remote error", Err: errors.New("alert")}:          finding.CauseTLS,
-		&tls.CertificateVerificationError{Err: errors.New("an old signer")}: finding.CauseTLS,
-		secure.ErrNotNode:     finding.CauseUnlisted,
-		errors.New("timeout"): "",
-	} {
-		if got := probeCause(fmt.Errorf("a probe: %w", err)); got != want {
-			t.Errorf("%v: got %q, want %q", err, got, want)
-		}
-	}
 }

@@ -143,7 +143,7 @@ func (n *Node) unready() error {
 		return fmt.Errorf("%w: the cluster still has this node's previous address, %s", record.ErrNotReady, self.NativeAddr)
 	}
 	if n.upgrade.Founder() && time.Since(n.started) < foundingTimeout {
-		return n.pendingFeature()
+		return n.features.Pending()
 	}
 	return nil
 }

@@ -17,11 +17,12 @@ import (
 func (n *Node) openPairer() {
 	n.pairer = pairer.New(pairer.Config{
 		View: n.view, Store: n.store, Trust: n.ports.trust, Progress: n.progress, Events: n.eventLog(), Log: n.log,
-		Features: record.SetOf(n.features()), Initial: n.cfg, Simulated: n.stateDir() == "", Data: n.dataDir(), Network: n.opts.Dial,
+		Features: record.SetOf(n.features.Known), Initial: n.cfg, Simulated: n.stateDir() == "", Data: n.dataDir(),
+		Network:  n.opts.Dial,
 		Settings: n.live.Load, Reload: n.Reload, Stop: n.cancel, Restarts: n.opts.Reopen, Peers: n.peers, Propose: n.propose,
 		Gossip: func() *gossip.Gossip { return n.gossip }, SavedMembers: n.savedMembers,
-		AwaitFeature: n.awaitFeature,
-		ClientHosts:  n.clientHosts,
+		AwaitFeature: n.features.Await,
+		ClientHosts:  n.routes.Hosts,
 		NativeAddr:   func() string { return n.reachable(n.ports.native.Addr()) }, KafkaAddr: n.kafkaAddr,
 		Place: n.advertised.Load, CheckAddr: n.checkAddr, Membership: n.member.Text, LeftBehind: n.split.LeftBehind,
 	})
@@ -43,7 +44,8 @@ func (n *Node) openBridges() {
 		View: n.view, Serve: n.serve, Router: n.ports.router, Uplink: n.uplink, Settings: n.cfg, Dial: n.opts.Dial,
 		Peers: peerHandler{n}, Progress: n.progress, Events: n.eventLog(), Log: n.log, Wall: n.opts.Wall, Certs: n.certs(),
 		MQTT: func() *mqtt.Server { return n.ports.mqttServer }, Topic: n.localTopic, Mapped: retentionDeps{n}.Mapped,
-		Propose: n.propose, RequireFeature: n.requireFeature, Member: n.notMember, Ready: n.notReady, Failure: n.failure,
+		Propose: n.propose, RequireFeature: n.features.Require, Member: n.notMember, Ready: n.notReady,
+		Failure:   n.failure,
 		Reconcile: n.wake, WakeRetention: n.janitor.wake,
 		Queued: func(ctx context.Context, r queue.Range) (int64, error) {
 			return n.ports.mqttQueues.Load().copies(ctx, r)

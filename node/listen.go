@@ -65,7 +65,7 @@ func (n *Node) addListenerFindings(l *findingList) {
 	add := func(setting, addr, cause string) {
 		if cause != "" {
 			what := fmt.Sprintf("nothing listens at %s (%s) yet: %s", addr, setting, cause)
-			l.addAdvised(finding.Address, what, adviceForUnbound(setting, addr))
+			l.fail(finding.Address, what, adviceForUnbound(setting, addr))
 		}
 	}
 	for _, w := range n.ports.watched {

@@ -89,7 +89,7 @@ func (n *Node) serveLocal(nc net.Conn) {
 	_ = nc.SetDeadline(time.Now().Add(localTimeout))
 	addr, err := wire.ReadLocal(nc)
 	who := rights.Who{Name: "root", By: rights.Node}
-	if (n.cfg.IsWitness() || n.view.Picture().IsWitness(n.view.Self())) && n.restrictsWitnesses() {
+	if (n.cfg.IsWitness() || n.view.Picture().IsWitness(n.view.Self())) && n.witnesses.Apply() {
 		who.By = rights.Witness
 		addr = "" // the cluster secret or a shared certificate would have every right at another node
 	}

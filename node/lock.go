@@ -13,6 +13,7 @@ import (
 
 	"edged/internal/access/lock"
 	"edged/internal/access/pairing"
+	"edged/internal/cluster/routes"
 	"edged/internal/listener"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -76,10 +77,10 @@ func (n *Node) ownLock(rpc.Nothing) lock.Node {
 // publicAddress returns an address of this machine that the internet routes to and that a port listens on, or "".
 func (n *Node) publicAddress() string {
 	ports := []string{n.cfg.NativeAddr, n.cfg.KafkaAddr, n.cfg.HTTPAddr, n.cfg.MQTTAddr}
-	if n.stateDir() == "" || !slices.ContainsFunc(ports, listensEverywhere) { // A simulated node has no machine.
+	if n.stateDir() == "" || !slices.ContainsFunc(ports, routes.ListensEverywhere) { // A simulated node has no machine.
 		return ""
 	}
-	all, _ := machineAddresses() // runOffers reports the error.
+	all, _ := routes.MachineAddresses() // The routes report the error.
 	for _, a := range all {
 		if ip := a.Prefix.Addr(); ip.IsGlobalUnicast() && !pairing.IsPrivate(ip.AsSlice()) {
 			return ip.String()

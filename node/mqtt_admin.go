@@ -43,7 +43,7 @@ func (a mqttAdmin) ImportMQTT(ctx context.Context, req wire.ImportMQTTRequest) (
 		return wire.MQTTImported{}, err
 	}
 	for _, f := range []record.Feature{record.SessionUpdates, record.LargeLimits} { // an import often follows the first start
-		if err := a.n.awaitImminent(ctx, f); err != nil {
+		if err := a.n.features.AwaitImminent(ctx, f); err != nil {
 			return wire.MQTTImported{}, err
 		}
 	}

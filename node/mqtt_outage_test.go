@@ -215,7 +215,7 @@ func TestOutage_aLoneNodeThatKnewUsersIsNotOpen(t *testing.T) {
 		secret := withUsers(writeSecret(t, "s"))
 		nodes, _ := startOnCards(t, 3, secret)
 		connectPair(t, nodes[0], nodes[0])
-		if err := nodes[0].saveFeatures(record.Users); err != nil { // as before the first user is proposed
+		if err := nodes[0].features.Save(record.Users); err != nil { // as before the first user is proposed
 			t.Fatal(err)
 		}
 		for _, n := range nodes {

@@ -22,16 +22,20 @@ import (
 	"edged/internal/access/users"
 	"edged/internal/audit"
 	"edged/internal/base/late"
+	"edged/internal/base/sharedaddr"
 	"edged/internal/cloud/bridges"
 	"edged/internal/cloud/uplink"
 	"edged/internal/cluster/discard"
+	"edged/internal/cluster/features"
 	"edged/internal/cluster/heal"
 	"edged/internal/cluster/placement"
 	"edged/internal/cluster/recovery"
 	"edged/internal/cluster/resync"
+	"edged/internal/cluster/routes"
 	"edged/internal/cluster/split"
 	"edged/internal/cluster/stale"
 	"edged/internal/cluster/upgrade"
+	"edged/internal/cluster/witnesses"
 	"edged/internal/data/lastbackup"
 	"edged/internal/data/retention"
 	"edged/internal/data/sizes"
@@ -152,6 +156,9 @@ type Node struct {
 	split     *split.Guard
 	losses    *unread.Counter
 	upgrade   *upgrade.Gate
+	features  *features.Gate
+	routes    *routes.Guide
+	witnesses witnesses.Rules
 	backups   lastbackup.Store
 	users     *users.Registry
 	sizes     *sizes.Meter
@@ -167,9 +174,8 @@ type Node struct {
 	health     health
 	shutdown   shutdownState
 
-	clientAddrs clientAddrs
-	inReach     inReach
-	shared      sharedAddr
+	inReach inReach
+	shared  sharedaddr.Leased
 
 	ctx    context.Context // ends when Run begins to stop
 	cancel context.CancelFunc
@@ -246,7 +252,8 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	}
 	n.placement = n.newPlacement()
 	n.calls = n.callTable()
-	_ = n.updateOffer() // The first client needs the offer. After an error runOffers tries again, and reports it.
+	// The first client needs the offer. After an error runOffers tries again, and reports it.
+	_ = n.routes.UpdateOffer()
 	n.view.Connect(n.peers, n.gossip)
 	n.ports.trust.Connect(n.peers, n.gossip)
 	if opts.FS == nil {
@@ -265,7 +272,6 @@ func newNode(cfg Config, opts Options) *Node {
 	n.progress = progress.New(n.stallEvent)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.signals.changed = make(chan struct{}, 1)
-	n.clientAddrs.wakeup = make(chan struct{}, 1)
 	n.inReach.wakeup = make(chan struct{}, 1)
 	n.inReach.set(nil)
 	n.signals.reports.wakeup = make(chan struct{}, 1)
@@ -367,6 +373,7 @@ func (n *Node) openData() (err error) {
 		return err
 	}
 	n.view = cluster.NewView(n.ident.Get().Node, n.boot, n.ctx.Done(), n.opts.Features...)
+	n.openFeatures()
 	n.board.Clock = board.NewClock(n.opts.Wall, n.opts.ClockSynced, n.cfg.ClockAlwaysTrusted(), n.opts.Built, "")
 	n.board.Events = board.OpenEventLog("", n.opts.Wall)
 	dir := n.dataDir()
@@ -460,7 +467,7 @@ func (n *Node) writeAddresses() error {
 func (n *Node) identity() peer.Identity {
 	id := n.ident.Get()
 	p := peer.Identity{ClusterName: n.cfg.Cluster, Node: id.Node, Instance: id.Instance, Boot: n.boot,
-		BootCounter: id.BootCounter, Features: record.SetOf(n.features())}
+		BootCounter: id.BootCounter, Features: record.SetOf(n.features.Known)}
 	if c := n.member.cluster.Load(); c != nil {
 		p.Cluster = *c
 	}
@@ -516,7 +523,7 @@ func (n *Node) parts() []part {
 		n.split.Run,
 		n.marker.Run,
 		n.progress.Losses().Run,
-		n.runOffers,
+		n.routes.Run,
 		n.runVerdict,
 		bound(n.retention.RunCompactor),
 		n.followAddr,

@@ -6,6 +6,7 @@ import (
 	"edged/internal/access/pairing"
 	"edged/internal/cloud/uplink"
 	"edged/internal/cluster/split"
+	"edged/internal/cluster/witnesses"
 	"edged/internal/data/sizes"
 	"edged/internal/history/devices"
 	"edged/internal/history/keys"
@@ -65,9 +66,10 @@ type ports struct {
 
 // openPorts opens the listeners, and the servers behind them. They accept nothing before Run.
 func (n *Node) openPorts() (err error) {
+	n.openRoutes()
 	n.ports.trust, err = trust.New(trust.Config{
 		Node: brokerDeps{n}, View: n.view, Identity: n.ident, Clock: n.board.Clock, Settings: n.live.Load,
-		Dial: n.dialNode, Dir: n.stateDir(), Logger: n.log, Stop: n.ctx.Done(), KeysChanged: n.clientAddrs.wake,
+		Dial: n.dialNode, Dir: n.stateDir(), Logger: n.log, Stop: n.ctx.Done(), KeysChanged: n.routes.Wake,
 		SawCertificate: func(c *x509.Certificate) { n.pairer.Saw(c) }, // the pairer is made later
 		Narrow: func(own *x509.Certificate, dialed []string) ([]byte,
 			error) {
@@ -79,6 +81,7 @@ func (n *Node) openPorts() (err error) {
 	if err != nil {
 		return err
 	}
+	n.witnesses = witnesses.Rules{View: n.view, Trust: n.ports.trust, Settings: n.live.Load}
 	if n.ports.native, err = n.listen("native-addr", n.cfg.NativeAddr); err != nil {
 		return err
 	}
@@ -86,16 +89,16 @@ func (n *Node) openPorts() (err error) {
 		return err
 	}
 	n.peers = peer.New(peer.Config{Identity: n.identity, Handler: peerHandler{n}, Admit: n.admit,
-		Screen: n.screenPeer, History: n.resync.History, CheckHistory: n.resync.CheckHistory,
+		Screen: n.witnesses.Screen, History: n.resync.History, CheckHistory: n.resync.CheckHistory,
 		Dial: n.ports.trust.DialNode, Logger: n.view.WithNames(n.log), Limits: n.memory.peers})
 	n.serve = serve.New(serve.Config{
 		Node: brokerDeps{n}, View: n.view, Store: n.store, Clock: n.board.Clock, Wall: n.opts.Wall, Settings: n.cfg,
 		Version: n.opts.Version, FetchBytes: n.memory.fetch, Logger: n.log, Stop: n.ctx.Done(), Progress: n.progress,
 		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep, CallCoordinator: n.callCoordinator,
 		Stamps: n.stamps, Times: &n.times, Verdict: n.verdict,
-		MoveLogStart:       n.moveLogStart,
+		MoveLogStart:       n.losses.MoveLogStart,
 		DeleteTopic:        n.deleteTopic,
-		Readdress:          n.readdressKafka,
+		Readdress:          n.routes.ReaddressKafka,
 		Limited:            func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
 		CheckpointsReset:   func(ctx context.Context, reset []record.TopicPartition) { n.uplink.AnnounceReset(ctx, reset) },
 		CheckpointsRefused: uplink.CheckpointRefusals(n.eventLog()),
@@ -119,8 +122,8 @@ func (n *Node) openPorts() (err error) {
 		Broker: n.Broker(), Groups: n.serve.NativeGroups(), Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),
 		MQTT: mqttAdmin{n}, CheckClientWrite: serve.CheckClientWrite, LargestBatch: n.largestBatch, Flush: n.flushMQTT,
-		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS }, Readdress: n.readdressNative,
-		Relay: n.dialRelay,
+		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS }, Readdress: n.routes.ReaddressNative,
+		Relay: n.routes.DialRelay,
 	}))
 	n.openPairer()
 	// The native port also carries the connections of clients that other nodes relay.
@@ -128,7 +131,7 @@ func (n *Node) openPorts() (err error) {
 		Limited: n.limitedAt, Logger: n.log, Secure: n.auditCertificates("native", n.secureNative),
 		Route: n.routeNative})
 	n.openLocal()
-	n.ports.httpConns = newHTTPConns(n.memory.conns, n.ports.auth.Limited, n.shared.refuses)
+	n.ports.httpConns = newHTTPConns(n.memory.conns, n.ports.auth.Limited, n.shared.Refuses)
 	if err := n.openKafka(); err != nil {
 		return err
 	}
@@ -204,7 +207,7 @@ func (n *Node) openKafka() error {
 		Broker: n.serve.Kafka(), Groups: n.serve.KafkaGroups(), Transactions: n.serve.KafkaTransactions(), Elsewhere: n.ports.forwarder, LargestBatch: n.largestBatch,
 		AutoCreate: n.cfg.KafkaAutoCreate > 0, Logger: n.log,
 		Enabled: func(f record.Feature) bool { return n.view.Picture().Enabled(f) }, Desk: n.ports.auth,
-		Caller: n.ports.trust.Caller, Flush: n.flushMQTT, Awaited: n.awaitedFeature,
+		Caller: n.ports.trust.Caller, Flush: n.flushMQTT, Awaited: n.features.Awaited,
 	}))
 	for _, l := range n.ports.kafka {
 		handle := n.kafkaHandler(l.name)

@@ -31,22 +31,22 @@ const noQuorumTimeout = time.Second
 // commands may be repeated. ids is the result of metadata.AllocProducerIDs; no other command has one.
 func (n *Node) propose(ctx context.Context, cmd metadata.Command) (ids metadata.ProducerIDBlock, err error) {
 	if metadata.NamesPartitioning(cmd) {
-		if err := n.enableOnUse(ctx, record.SpreadKeys); err != nil {
+		if err := n.features.EnableOnUse(ctx, record.SpreadKeys); err != nil {
 			return ids, err
 		}
 	}
 	if metadata.SetsZeroRetention(cmd) {
-		if err := n.awaitImminent(ctx, record.ConsumerProtocol); err != nil {
+		if err := n.features.AwaitImminent(ctx, record.ConsumerProtocol); err != nil {
 			return ids, err
 		}
 	}
 	if emptiesCleanup(cmd) {
-		if err := n.awaitImminent(ctx, record.EmptyCleanup); err != nil {
+		if err := n.features.AwaitImminent(ctx, record.EmptyCleanup); err != nil {
 			return ids, err
 		}
 	}
 	if f := metadata.FeatureOf(cmd); f != nil {
-		if err := n.enableOnUse(ctx, *f); err != nil {
+		if err := n.features.EnableOnUse(ctx, *f); err != nil {
 			return ids, err
 		}
 	}
@@ -167,7 +167,7 @@ func (n *Node) handlePropose(ctx context.Context, from peer.Identity, data rpc.R
 	if witness.Calls(ctx) {
 		cmd, err := metadata.Decode(data)
 		if err == nil {
-			err = n.checkWitnessCommand(from.Node, cmd)
+			err = n.witnesses.CheckCommand(from.Node, cmd)
 		}
 		if err != nil {
 			return proposeAnswer{}, err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/gossip"
+	"edged/internal/base/finding"
 	"edged/internal/cluster/placement"
 	"edged/internal/cluster/split"
 	"edged/internal/progress"
@@ -151,7 +152,7 @@ func (r *reconciler) reconcile() (more bool) {
 	notify(n.timesDue)
 	r.deleteTombstoned(p)
 	more = n.heal.Round(n.ctx, p) || more
-	if err := n.saveFeatures(p.Features()...); err != nil { // a node that joined after they were enabled
+	if err := n.features.Save(p.Features()...); err != nil { // a node that joined after they were enabled
 		r.report("the saving of the enabled features", err, "check this node's disk")
 	} else if p.Enabled(record.DataFiles) {
 		n.store.UseDataFiles()
@@ -254,15 +255,17 @@ func (r *reconciler) checkRemoved(p *metadata.Picture) {
 
 // logForeignNode logs a node of another cluster with the same name.
 func (n *Node) logForeignNode(m gossip.Member, mine record.ClusterID) {
-	if !n.split.IsRival(m.Cluster) && n.health.foreign.add(foreignNodeText(m, mine)) {
+	if !n.split.IsRival(m.Cluster) && n.health.foreign.add(foreignNode(m, mine).What) {
 		n.log.Warn("another cluster of the same name is near", "node", m.Node, "addr", nativeAddr(m), "cluster", m.Cluster)
 	}
 }
 
-func foreignNodeText(m gossip.Member, mine record.ClusterID) string {
-	return fmt.Sprintf("node %d at %s is of cluster %v, this one of %v; clusters never merge. "+
-		"To make one, run `edgectl pair` in the cluster to keep, and paste its line on the other node, which sets its own data aside. "+
-		"To keep both, give each a name of its own with --cluster", m.Node, nativeAddr(m), m.Cluster, mine)
+func foreignNode(m gossip.Member, mine record.ClusterID) finding.Finding {
+	what := fmt.Sprintf("node %d at %s is of cluster %v, this one of %v; clusters never merge.",
+		m.Node, nativeAddr(m), m.Cluster, mine)
+	const do = "To make one, run `edgectl pair` in the cluster to keep, and paste its line on the other node, " +
+		"which sets its own data aside. To keep both, give each a name of its own with --cluster"
+	return finding.Failed(finding.ForeignCluster, what, do)
 }
 
 // register keeps the record of this node in the metadata up to date.

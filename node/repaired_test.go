@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/base/finding"
 	"edged/internal/data/repair"
 	"edged/internal/dev/testrun"
 	"edged/record"
@@ -107,7 +108,8 @@ func TestRepair_lostLogReusesNoOffset(t *testing.T) {
 	if got := valuesOf(consume(t, nodes, "plain", 3)); got != "abe" {
 		t.Errorf("read %q", got)
 	}
-	if problems := nodes[0].heal.Problems(); !slices.ContainsFunc(problems, func(p string) bool { return strings.HasPrefix(p, "plain/0: records from offset 2 on") }) {
+	if problems := finding.Lines(nodes[0].heal.Findings()); !slices.ContainsFunc(problems,
+		func(p string) bool { return strings.HasPrefix(p, "plain/0: records from offset 2 on") }) {
 		t.Errorf("problems: %q", problems)
 	}
 	noErrors(t, nodes[0].Broker().DeleteTopic(t.Context(), wire.DeleteTopicRequest{Name: "plain"}))
@@ -116,7 +118,7 @@ func TestRepair_lostLogReusesNoOffset(t *testing.T) {
 		t.Errorf("a cluster that never had users is closed, or the damaged store is not named: %s", problems)
 	}
 	noErrors(t, os.RemoveAll(filepath.Join(dir, "damaged-1")))
-	if problems := nodes[0].heal.Problems(); len(problems) > 0 {
+	if problems := finding.Lines(nodes[0].heal.Findings()); len(problems) > 0 {
 		t.Errorf("without the damaged store: %q", problems)
 	}
 	nodes[0].stop()
@@ -240,5 +242,7 @@ func TestRepair_showsAReportWithoutASummary(t *testing.T) {
 	}
 	noErrors(t, os.WriteFile(filepath.Join(dirOf(n), "store/repaired.new"), []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 	n = restartAlone(t, dirOf(n))[0]
-	await(t, "the report in the problems and the events", func() bool { return slices.Equal(n.heal.Problems(), lines) && noted(n, lines[1]) })
+	await(t, "the report in the problems and the events", func() bool {
+		return slices.Equal(finding.Lines(n.heal.Findings()), lines) && noted(n, lines[1])
+	})
 }

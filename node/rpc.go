@@ -52,7 +52,7 @@ func (h peerHandler) PeerUp(id peer.Identity) {
 	h.n.health.refusals.forget(id.Node)
 	h.n.view.NodeConnected(id.Node)
 	h.n.resync.Connected(id.Node)
-	h.n.clientAddrs.connected(id)
+	h.n.routes.Connected(id)
 	h.n.ports.trust.NoteCertificate(id.Node)
 	h.n.pairer.Wake()
 	h.n.wake()
@@ -123,7 +123,7 @@ func (n *Node) handleJoin(ctx context.Context, from peer.Identity, info metadata
 	}
 	cmd := &metadata.RegisterNode{NodeInfo: info}
 	if witness.Calls(ctx) {
-		if err := n.checkWitnessCommand(from.Node, cmd); err != nil {
+		if err := n.witnesses.CheckCommand(from.Node, cmd); err != nil {
 			return joinAnswer{}, err
 		}
 	}

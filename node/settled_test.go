@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"edged/internal/cluster/features"
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
@@ -16,7 +17,7 @@ func defaultTiming(_ *Config, o *Options) { o.Timing = partition.DefaultTiming()
 
 // serves reports whether a node takes requests, has caught up with the metadata, and has its cluster's features.
 func (n *Node) serves() bool {
-	return n.notReady() == nil && n.view.CaughtUp() && n.pendingFeature() == nil
+	return n.notReady() == nil && n.view.CaughtUp() && n.features.Pending() == nil
 }
 
 // awaitSettled waits until all nodes are connected, and agree on features, topics and leaders. The preferred replicas
@@ -56,8 +57,9 @@ func unsettledNode(n *testNode, nodes []*testNode) error {
 	if !n.view.CaughtUp() || len(p.NodesSorted()) != len(nodes) || len(n.view.Up()) != len(nodes) {
 		return errors.New("it does not know all nodes")
 	}
-	for _, f := range n.features() {
-		if !p.Enabled(f) && !lazyFeatures.Has(f) && !n.held(p, f) && len(n.nodesLacking(p, f)) == 0 {
+	for _, f := range n.features.Known {
+		if !p.Enabled(f) && !features.Lazy.Has(f) && !n.features.IsHeld(p, f) &&
+			len(n.features.NodesLacking(p, f)) == 0 {
 			return fmt.Errorf("%s are not enabled", f.Name)
 		}
 	}

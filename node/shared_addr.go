@@ -24,52 +24,6 @@ const (
 	closeTime  = 50 * time.Millisecond
 )
 
-// sharedAddr is the site's shared address, while a holder on this machine has a lease; see package sharedaddr.
-type sharedAddr struct {
-	mu           sync.Mutex
-	addr         netip.Addr // It is invalid without a lease.
-	refusesUntil time.Time
-}
-
-// get returns the address, which is invalid without a lease.
-func (s *sharedAddr) get() netip.Addr {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.addr
-}
-
-// is reports whether the local ip:port of a connection is at the shared address.
-func (s *sharedAddr) is(local string) bool {
-	addr := s.get()
-	at, err := netip.ParseAddrPort(local)
-	return addr.IsValid() && err == nil && at.Addr().Unmap() == addr
-}
-
-// refuses reports whether a connection is at the shared address while the node hands that over.
-func (s *sharedAddr) refuses(local string) bool {
-	s.mu.Lock()
-	handsOver := time.Now().Before(s.refusesUntil)
-	s.mu.Unlock()
-	return handsOver && s.is(local)
-}
-
-// swap replaces the address if it is old, and reports whether it was.
-func (s *sharedAddr) swap(old, next netip.Addr) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.addr != old {
-		return false
-	}
-	s.addr = next
-	return true
-}
-
-func (s *sharedAddr) refuseFor(d time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.refusesUntil = time.Now().Add(d)
-}
-
 // serveLease reports to the holder until either side ends the lease. A node has one lease at a time.
 func (n *Node) serveLease(nc net.Conn) {
 	var reader sync.WaitGroup
@@ -77,10 +31,10 @@ func (n *Node) serveLease(nc net.Conn) {
 	defer func() { _ = nc.Close() }() // The holder sees the end in any case.
 	_ = nc.SetReadDeadline(time.Now().Add(localTimeout))
 	addr, err := sharedaddr.ReadRequest(nc)
-	if err != nil || !n.shared.swap(netip.Addr{}, addr) {
+	if err != nil || !n.shared.Swap(netip.Addr{}, addr) {
 		return
 	}
-	defer n.shared.swap(addr, netip.Addr{})
+	defer n.shared.Swap(addr, netip.Addr{})
 	defer n.serveSharedHTTP(addr)()
 	defer n.leaveSharedAddr()
 	n.pairer.Wake() // The certificate may lack the address.
@@ -99,7 +53,7 @@ func (n *Node) serveLease(nc net.Conn) {
 		isReady := report.State == sharedaddr.Ready
 		switch {
 		case isReady:
-			n.shared.refuseFor(0)
+			n.shared.RefuseFor(0)
 		case wasReady:
 			n.leaveSharedAddr()
 		}
@@ -141,8 +95,8 @@ func (n *Node) leaseReport() sharedaddr.Report {
 //
 // MQTT connections stay, because a node that is not ready may still deliver live messages. Their keepalive ends them.
 func (n *Node) leaveSharedAddr() {
-	n.shared.refuseFor(handoverTime)
-	n.ports.kafkaServer.SendAway(answerTime, func(at kafka.Listener) bool { return n.shared.is(at.Local) })
+	n.shared.RefuseFor(handoverTime)
+	n.ports.kafkaServer.SendAway(answerTime, func(at kafka.Listener) bool { return n.shared.Is(at.Local) })
 	n.ports.httpConns.closeRefused(false)
 	time.Sleep(answerTime)
 	n.ports.httpConns.closeRefused(true)

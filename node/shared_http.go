@@ -6,12 +6,13 @@ import (
 	"strconv"
 
 	"edged/internal/base/bind"
+	"edged/internal/cluster/routes"
 )
 
 // opensSharedHTTP reports whether the node serves HTTP at the shared address, beside the default of http-addr. That
 // default is on loopback, and the owner who shares an address expects the page there. A set http-addr holds as it is.
 func (n *Node) opensSharedHTTP() bool {
-	return n.shared.get().IsValid() && !n.cfg.Explicit("http-addr") && !listensEverywhere(n.cfg.HTTPAddr)
+	return n.shared.Get().IsValid() && !n.cfg.Explicit("http-addr") && !routes.ListensEverywhere(n.cfg.HTTPAddr)
 }
 
 // serveSharedHTTP serves HTTP at the shared address until stop is called, if opensSharedHTTP says so.
@@ -38,14 +39,14 @@ func (n *Node) serveSharedHTTP(addr netip.Addr) (stop func()) {
 
 // closedAtShared returns the settings that keep a protocol from the shared address.
 func (n *Node) closedAtShared() (settings []string) {
-	if !listensEverywhere(n.cfg.KafkaAddr) {
+	if !routes.ListensEverywhere(n.cfg.KafkaAddr) {
 		settings = append(settings, "kafka-addr")
 	}
-	if !listensEverywhere(n.cfg.HTTPAddr) && !n.opensSharedHTTP() {
+	if !routes.ListensEverywhere(n.cfg.HTTPAddr) && !n.opensSharedHTTP() {
 		settings = append(settings, "http-addr")
 	}
 	_, _, err := net.SplitHostPort(n.cfg.MQTTAddr)
-	if isOn := err == nil; isOn && !listensEverywhere(n.cfg.MQTTAddr) {
+	if isOn := err == nil; isOn && !routes.ListensEverywhere(n.cfg.MQTTAddr) {
 		settings = append(settings, "mqtt-addr")
 	}
 	return settings

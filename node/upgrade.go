@@ -2,13 +2,17 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
+	"edged/internal/cluster/features"
 	"edged/internal/cluster/upgrade"
 	"edged/internal/rpc"
 	"edged/metadata"
+	"edged/node/board"
 	"edged/record"
+	"edged/transport/peer"
 )
 
 const callUpgrade = rpc.Call[rpc.Nothing, upgrade.Progress](rpc.Upgrade) // older software refuses it
@@ -19,11 +23,22 @@ const (
 	maxUpgradeFile = 1 << 10
 )
 
+// openFeatures needs only the identity and the view.
+func (n *Node) openFeatures() {
+	n.features = &features.Gate{
+		Known: slices.Concat(record.Features, n.opts.Features), View: n.view, Identity: n.ident,
+		Propose: n.propose, Log: n.log,
+		Peers: func() *peer.Transport { return n.peers },
+		Held:  func() []record.Feature { return n.upgrade.Held() },
+		Event: func(text string) { n.plainEvent(board.EventConfig, text) },
+	}
+}
+
 func (n *Node) openUpgrade() {
 	checkpoint, _ := n.dataDir().Read(upgradeFile, maxUpgradeFile) // without it the running time begins again
 	id := n.ident.Get()
 	n.upgrade = upgrade.Open(upgrade.Config{
-		Cluster: upgradeDeps{n}, Known: n.features(), Lazy: lazyFeatures,
+		Cluster: upgradeDeps{n}, Known: n.features.Known, Lazy: features.Lazy,
 		Node: id.Node, Boot: id.BootCounter, Member: !id.Cluster.IsZero(), Checkpoint: checkpoint, Logger: n.log,
 	})
 }
@@ -44,7 +59,7 @@ func (u upgradeDeps) Delay() time.Duration {
 }
 
 func (u upgradeDeps) Enable(ctx context.Context) error {
-	enabled, err := u.n.enableExcept(ctx, u.n.view.Picture(), 0)
+	enabled, err := u.n.features.EnableExcept(ctx, u.n.view.Picture(), 0)
 	if err != nil {
 		return err
 	}
@@ -59,13 +74,13 @@ func (u upgradeDeps) Nodes(ctx context.Context) ([]upgrade.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	known, nodes := n.featuresByNode(), make([]upgrade.Node, len(p.NodesSorted()))
+	known, nodes := n.features.ByNode(), make([]upgrade.Node, len(p.NodesSorted()))
 	for i, node := range p.NodesSorted() {
 		nodes[i] = upgrade.Node{ID: node.ID, Name: node.Name, Version: node.Version, State: upgrade.Upgraded}
 		switch set, up := known[node.ID]; {
 		case node.ID == n.view.Self():
 			nodes[i].Progress = n.upgrade.Progress()
-		case up && set.Check(n.features()) != nil:
+		case up && set.Check(n.features.Known) != nil:
 			nodes[i].State = upgrade.Older
 		default:
 			wg.Go(func() {

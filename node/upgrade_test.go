@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/cluster/features"
 	"edged/record"
 )
 
@@ -17,7 +18,8 @@ func TestFeatures_eachLevelHasOneThatIsNotLazy(t *testing.T) {
 		if int(f.Bit) != i {
 			t.Errorf("%s have bit %d at index %d", f.Name, f.Bit, i)
 		}
-		if !slices.ContainsFunc(record.Features, func(g record.Feature) bool { return g.Since == f.Since && !lazyFeatures.Has(g) }) {
+		if !slices.ContainsFunc(record.Features,
+			func(g record.Feature) bool { return g.Since == f.Since && !features.Lazy.Has(g) }) {
 			t.Errorf("level %s has only lazy features", f.Since)
 		}
 	}
@@ -45,14 +47,15 @@ func TestUpgrade_finishesByRunningTimeAndNotByTheClock(t *testing.T) {
 		for range 2 {
 			restart("7d")
 			years.Add(1)
-			if err := n.requireFeature(future); !errors.Is(err, record.ErrRefused) || !strings.Contains(err.Error(), "edgectl upgrade finish") {
+			if err := n.features.Require(future); !errors.Is(err, record.ErrRefused) ||
+				!strings.Contains(err.Error(), "edgectl upgrade finish") {
 				t.Errorf("a new feature: %v", err)
 			}
 		}
-		if err := n.enableOnUse(within(t), record.MQTTBridges); err != nil {
+		if err := n.features.EnableOnUse(within(t), record.MQTTBridges); err != nil {
 			t.Errorf("a feature of the previous release: %v", err)
 		}
 		restart("200ms")
-		await(t, "the finish", func() bool { return n.requireFeature(future) == nil })
+		await(t, "the finish", func() bool { return n.features.Require(future) == nil })
 	})
 }

@@ -49,9 +49,9 @@ func (n *Node) linksTo(nodes []record.NodeID) []verdict.Link {
 func (n *Node) addVerdictFinding(l *findingList) {
 	switch v := n.verdict(); v.Cause {
 	case verdict.CutOff:
-		l.addAdvised(finding.CannotServe, v.Err.Error(), "check that the other nodes are running and reachable")
+		l.fail(finding.CannotServe, v.Err.Error(), "check that the other nodes are running and reachable")
 	case verdict.Undelivered:
-		l.addAdvised(finding.CannotServe, v.Err.Error(), "check the node's cable, and the MTU of its network")
+		l.fail(finding.CannotServe, v.Err.Error(), "check the node's cable, and the MTU of its network")
 	}
 }
 

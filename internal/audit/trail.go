@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/base/subject"
 	"edged/internal/fair"
 	"edged/rights"
@@ -204,16 +205,15 @@ func (t *Trail) addProblemLocked(err error, now time.Time) {
 	t.problems = append(t.problems, p)
 }
 
-// Problems returns a line for each limit that a client met in the last minute.
-func (t *Trail) Problems() []string {
+// Findings has each limit that a client met in the last minute. The error of a limit names its own setting.
+func (t *Trail) Findings() (found []finding.Finding) {
 	t.mu.Lock()
 	recent := slices.DeleteFunc(slices.Clone(t.problems), func(p problem) bool { return time.Since(p.at) > problemFor })
 	t.mu.Unlock()
 	// The order keeps the sentence in the status from changing.
 	slices.SortFunc(recent, func(a, b problem) int { return cmp.Compare(a.limit, b.limit) })
-	var lines []string
 	for _, p := range recent {
-		lines = append(lines, p.err.Error())
+		found = append(found, finding.Failed(finding.ClientLimit, p.err.Error(), ""))
 	}
-	return lines
+	return found
 }

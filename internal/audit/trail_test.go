@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/base/subject"
 	"edged/internal/dev/leak"
 	"edged/internal/fair"
@@ -114,11 +115,11 @@ func TestTrail_aLimitIsAProblemForAMinute(t *testing.T) {
 		for _, err := range []error{&fair.Error{What: "sessions", Held: 1}, wills, sessions} {
 			trail.Record(Entry{Kind: Limit, Format: "met a limit", Err: err})
 		}
-		if got := trail.Problems(); !slices.Equal(got, []string{sessions.Error(), wills.Error()}) {
+		if got := finding.Lines(trail.Findings()); !slices.Equal(got, []string{sessions.Error(), wills.Error()}) {
 			t.Errorf("%q", got)
 		}
 		time.Sleep(problemFor + time.Second)
-		if got := trail.Problems(); len(got) > 0 {
+		if got := finding.Lines(trail.Findings()); len(got) > 0 {
 			t.Errorf("a minute later: %q", got)
 		}
 	})

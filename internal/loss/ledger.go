@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/units"
 )
 
@@ -214,16 +215,17 @@ func (l *Ledger) shown(end bool) (shown []Entry) {
 	return shown
 }
 
-// Problems returns the lines for the status.
-func (l *Ledger) Problems() (lines []string) {
+// Findings returns the losses for the status.
+func (l *Ledger) Findings() (found []finding.Finding) {
 	shown := l.Shown()
 	for _, e := range shown[:min(len(shown), maxLines)] {
-		lines = append(lines, e.String()+"; to dismiss this, run: edgectl losses --clear")
+		found = append(found, finding.Failed(finding.Loss, e.String(), "to dismiss this, run: edgectl losses --clear"))
 	}
 	if more := len(shown) - maxLines; more > 0 {
-		lines = append(lines, units.Count(more, "more reader")+" lost records; run: edgectl losses")
+		what := units.Count(more, "more reader") + " lost records"
+		found = append(found, finding.Failed(finding.Loss, what, "run: edgectl losses"))
 	}
-	return lines
+	return found
 }
 
 // Total returns how many records the readers of a kind have lost since Open.

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/dev/leak"
 )
 
@@ -42,7 +43,8 @@ func (r *rig) after(d time.Duration, want string) {
 	r.t.Helper()
 	time.Sleep(d)
 	err := r.Save(false)
-	if got := strings.Join(r.Problems(), "\n"); !errors.Is(err, r.fail) || !strings.Contains(got, want) || want == "" && got != "" {
+	if got := strings.Join(finding.Lines(r.Findings()), "\n"); !errors.Is(err, r.fail) ||
+		!strings.Contains(got, want) || want == "" && got != "" {
 		r.t.Fatalf("the status has %q, want %q; %v", got, want, err)
 	}
 }

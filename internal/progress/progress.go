@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/base/subject"
 	"edged/internal/loss"
 )
@@ -63,12 +64,11 @@ type Stall struct {
 
 // String names the task, its error and the advice. It holds no duration, so the text of a stall does not change by
 // itself.
-func (s Stall) String() string {
-	text := fmt.Sprintf("%s is stalled: %s", s.Task, strings.Join(strings.Fields(fmt.Sprint(s.Err)), " "))
-	if s.Advice != "" {
-		text += "; " + s.Advice
-	}
-	return text
+func (s Stall) String() string { return s.finding().Line() }
+
+func (s Stall) finding() finding.Finding {
+	what := fmt.Sprintf("%s is stalled: %s", s.Task, strings.Join(strings.Fields(fmt.Sprint(s.Err)), " "))
+	return finding.Failed(finding.Stalled, what, s.Advice)
 }
 
 type key struct {
@@ -165,7 +165,7 @@ func (m *Monitor) Stalls() []Stall {
 	sortStalls(all)
 	sortStalls(fresh)
 	for _, line := range summarize(fresh) {
-		m.event(line.text, line.about, true)
+		m.event(line.Line(), line.about, true)
 	}
 	return all
 }
@@ -176,21 +176,20 @@ func sortStalls(stalls []Stall) {
 	})
 }
 
-// linesPerKind bounds the lines of Summarize: one cause may stall a task for each of a thousand partitions.
+// linesPerKind bounds the result of Findings: one cause may stall a task for each of a thousand partitions.
 const linesPerKind = 3
 
-// Summarize returns a line for each of the first stalls of each kind. The last line of a kind counts the rest. The
-// stalls are in the order of Stalls.
-func Summarize(stalls []Stall) (texts []string) {
-	for _, line := range summarize(stalls) {
-		texts = append(texts, line.text)
+// Findings has the first stalls of each kind. The last finding of a kind counts the rest.
+func (m *Monitor) Findings() (found []finding.Finding) {
+	for _, line := range summarize(m.Stalls()) {
+		found = append(found, line.Finding)
 	}
-	return texts
+	return found
 }
 
-// summaryLine is a line of Summarize with its subjects.
+// summaryLine is a finding with its subjects.
 type summaryLine struct {
-	text  string
+	finding.Finding
 	about *subject.Set
 }
 
@@ -203,9 +202,14 @@ func summarize(stalls []Stall) []summaryLine {
 		}
 		shown := min(end, linesPerKind)
 		for _, s := range stalls[:shown] {
-			lines = append(lines, summaryLine{s.String(), s.About})
+			lines = append(lines, summaryLine{s.finding(), s.About})
 		}
-		lines[len(lines)-1].text += others(stalls[shown-1 : end])
+		last, count := &lines[len(lines)-1], others(stalls[shown-1:end])
+		if last.Do != "" { // The count ends the line.
+			last.Do += count
+		} else {
+			last.What += count
+		}
 		stalls = stalls[end:]
 	}
 	return lines

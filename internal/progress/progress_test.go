@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/base/subject"
 )
 
@@ -51,7 +52,7 @@ func TestSet_ofAThousandTasksGivesFewLines(t *testing.T) {
 		m.Set(Scrub, tasks[:1])
 		time.Sleep(StallAfter)
 		want := []string{"000 is stalled: full", "001 is stalled: full", "002 is stalled: full (and 997 more of this kind)", "000 is stalled: full"}
-		if got := Summarize(m.Stalls()); !slices.Equal(got, want) || !slices.Equal(*events, want) {
+		if got := finding.Lines(m.Findings()); !slices.Equal(got, want) || !slices.Equal(*events, want) {
 			t.Errorf("lines: %q\nevents: %q", got, *events)
 		}
 	})

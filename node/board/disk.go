@@ -2,8 +2,11 @@ package board
 
 import (
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
+
+	"edged/internal/base/finding"
 )
 
 // Disk is what the store last reported about its disk.
@@ -42,10 +45,16 @@ func (d *Disk) SlowSyncs() int64 { return d.slowSyncs.Load() }
 
 // VolatileText returns a warning if dir is on a volatile file system, and "" otherwise. The node still starts: a trial
 // may run in memory.
-func VolatileText(dir string) string {
+func VolatileText(dir string) string { return strings.Join(finding.Lines(VolatileFindings(dir)), "") }
+
+// VolatileFindings is VolatileText as a finding. It returns one at most.
+func VolatileFindings(dir string) []finding.Finding {
 	kind := map[uint32]string{0x01021994: "tmpfs", 0x858458f6: "ramfs", 0x794c7630: "overlay"}[fileSystemOf(dir)] // see statfs(2)
 	if kind == "" {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("the data directory %s is on %s: all that this node holds may be gone after a power cut or the next boot; put data-dir on a disk", dir, kind)
+	const format = "the data directory %s is on %s: all that this node holds may be gone after a power cut or the " +
+		"next boot"
+	what := fmt.Sprintf(format, dir, kind)
+	return []finding.Finding{finding.Failed(finding.DiskVolatile, what, "put data-dir on a disk")}
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"edged/internal/base/finding"
 )
 
 // How long a join address may fail before the first warning, and the interval between warnings. The delay allows for
@@ -67,17 +69,22 @@ func withoutPorts(err error) string {
 
 // Alone returns a warning if this node is alone in its cluster although its settings name other nodes, "" otherwise.
 // Most often it was started without these settings once, and formed a cluster of one.
-func (j *Joiner) Alone() string {
-	named := j.Settings.BootstrapExpect > 1 || j.Settings.BootstrapExpect == 0 && len(j.Settings.Join) > 0 && !j.Settings.Paired("join")
+func (j *Joiner) Alone() string { return strings.Join(finding.Lines(j.Findings()), "") }
+
+// Findings is Alone as a finding. It returns one at most.
+func (j *Joiner) Findings() []finding.Finding {
+	joinsByHand := j.Settings.BootstrapExpect == 0 && len(j.Settings.Join) > 0 && !j.Settings.Paired("join")
+	expectsOthers := j.Settings.BootstrapExpect > 1 || joinsByHand
 	p := j.View.Picture()
-	if !named || j.View.Host() == nil || !j.View.CaughtUp() || len(p.NodesSorted()) != 1 {
-		return ""
+	if !expectsOthers || j.View.Host() == nil || !j.View.CaughtUp() || len(p.NodesSorted()) != 1 {
+		return nil
 	}
 	if p.RecoveryCount() > 0 { // the settings were right, and new nodes can join
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("this node is alone in its cluster %v, though it has join or bootstrap-expect. "+
-		"Check that the other nodes are running and reachable: new ones join this cluster, and its data stays. "+
-		"If they have a cluster already, "+
-		"run `edgectl pair` there and paste its line here. To stay alone, delete the two settings", p.ClusterID())
+	what := fmt.Sprintf("this node is alone in its cluster %v, though it has join or bootstrap-expect.", p.ClusterID())
+	const do = "Check that the other nodes are running and reachable: new ones join this cluster, " +
+		"and its data stays. If they have a cluster already, " +
+		"run `edgectl pair` there and paste its line here. To stay alone, delete the two settings"
+	return []finding.Finding{finding.Failed(finding.Alone, what, do)}
 }

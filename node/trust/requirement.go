@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"edged/internal/base/finding"
 	"edged/internal/base/keyfile"
 	"edged/internal/env"
 	"edged/metadata"
@@ -115,8 +116,8 @@ func (tr *Trust) HTTPDemand() Demand { return tr.rules().demand(forHTTP, &noOpti
 // MetricsDemand returns what the HTTP port requires now for the metrics.
 func (tr *Trust) MetricsDemand() Demand { return tr.rules().demand(forMetrics, &noOptions) }
 
-// requirementProblems returns the ports that refuse all other machines, because they cannot do what the cluster requires.
-func (tr *Trust) requirementProblems() (out []string) {
+// requirementFindings returns the ports that refuse all other machines, because they cannot do what the cluster requires.
+func (tr *Trust) requirementFindings() (out []finding.Finding) {
 	level := tr.clusterRequirement()
 	keys := tr.keys.Load()
 	isAuthority := func(c keyfile.Cert) bool { return c.Kind == keyfile.Authority }
@@ -124,18 +125,22 @@ func (tr *Trust) requirementProblems() (out []string) {
 	case level == metadata.RequireNothing:
 		return nil
 	case keys == nil:
-		out = append(out, "the cluster requires TLS, and this node has no certificate, so it refuses clients on other "+
-			"machines; on a single node run `sudo edgectl cert require tls`, which makes certificates. "+
-			"Otherwise pair the node, or set tls-cert, tls-key and tls-ca and reload")
+		const what = "the cluster requires TLS, and this node has no certificate, " +
+			"so it refuses clients on other machines"
+		const do = "on a single node run `sudo edgectl cert require tls`, which makes certificates. " +
+			"Otherwise pair the node, or set tls-cert, tls-key and tls-ca and reload"
+		out = append(out, unusable(what, do))
 	case level == metadata.RequireCertificate && !slices.ContainsFunc(keys.Certificates(), isAuthority):
-		out = append(out, "the cluster requires certificates of clients, and this node has no authority for them, "+
-			"so it refuses clients on other machines; set tls-client-ca and reload")
+		const what = "the cluster requires certificates of clients, and this node has no authority for them, " +
+			"so it refuses clients on other machines"
+		out = append(out, unusable(what, "set tls-client-ca and reload"))
 	}
 	for _, l := range tr.listeners {
 		if _, certificate := l.Demands(); certificate && l.Cert != "" && l.CA == "" {
-			out = append(out, fmt.Sprintf("the cluster requires certificates of clients, and mqtt-listener %q has no "+
-				"authority for them, so it refuses all clients; add ca=FILE client-cert=required, "+
-				"or client-cert=no for an exception, and restart", l.Addr))
+			what := fmt.Sprintf("the cluster requires certificates of clients, and mqtt-listener %q has no "+
+				"authority for them, so it refuses all clients", l.Addr)
+			const do = "add ca=FILE client-cert=required, or client-cert=no for an exception, and restart"
+			out = append(out, unusable(what, do))
 		}
 	}
 	return out

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/config"
@@ -115,15 +116,16 @@ func (tr *Trust) useSecrets(before *metadata.Revocations) {
 	}
 }
 
-// secretProblems returns the problems of cluster-secret-file. They do not affect this node, only new ones.
-func (tr *Trust) secretProblems() (out []string) {
+// secretFindings returns the problems of cluster-secret-file. They do not affect this node, only new ones.
+func (tr *Trust) secretFindings() (out []finding.Finding) {
 	if tr.Settings().Paired("cluster-secret-file") { // pairing hands out the present secret
 		return nil
 	}
 	r := tr.replaced.Load()
 	file, err := tr.Settings().ClusterSecrets()
 	if err == nil && slices.ContainsFunc(file, func(k []byte) bool { return slices.Contains(r.Replaced, metadata.SecretSum(sha256.Sum256(k))) }) {
-		out = append(out, fmt.Sprintf("cluster-secret-file has a secret that was replaced, with which no new node can join: copy %s over it", filepath.Join(tr.Settings().DataDir, secretFile)))
+		const what = "cluster-secret-file has a secret that was replaced, with which no new node can join"
+		out = append(out, unusable(what, "copy "+filepath.Join(tr.Settings().DataDir, secretFile)+" over it"))
 	}
 	return out
 }

@@ -7,8 +7,10 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/node/config"
 	"edged/record"
 	"edged/transport"
@@ -157,22 +159,36 @@ func isLocal(nc net.Conn) bool {
 
 // Problems returns the current and imminent problems of this node's certificates and of the secret file. kafkaAddr is
 // the advertised Kafka address.
-func (tr *Trust) Problems(kafkaAddr string) []string {
+//
+// Deprecated: Findings has the same problems with their next steps apart.
+func (tr *Trust) Problems(kafkaAddr string) (lines []string) {
+	return append(lines, finding.Lines(tr.Findings(kafkaAddr))...)
+}
+
+// Findings returns the current and imminent troubles of this node's certificates and of the secret file. kafkaAddr is
+// the advertised Kafka address.
+func (tr *Trust) Findings(kafkaAddr string) []finding.Finding {
 	return slices.Concat(
-		tr.requirementProblems(), tr.certificateProblems(kafkaAddr), tr.certs.Problems(), tr.secretProblems(),
+		tr.requirementFindings(), tr.certificateFindings(kafkaAddr), tr.certs.Findings(), tr.secretFindings(),
 	)
 }
 
-func (tr *Trust) certificateProblems(kafkaAddr string) (out []string) {
+// unusable returns the finding of a certificate or a secret.
+func unusable(what, do string) finding.Finding { return finding.Failed(finding.Certificate, what, do) }
+
+func (tr *Trust) certificateFindings(kafkaAddr string) (out []finding.Finding) {
 	keys := tr.keys.Load()
 	if keys == nil {
 		return nil
 	}
 	if host, _, err := net.SplitHostPort(kafkaAddr); err == nil && keys.Covers(host) != nil {
-		out = append(out, fmt.Sprintf("the certificate of this node is not for %s, which Kafka clients are told to connect to, and most will refuse it: make one for it (edgectl cert NAME %s), or set kafka-advertise to what it is for", host, host))
+		what := fmt.Sprintf("the certificate of this node is not for %s, which Kafka clients are told to connect to, "+
+			"and most will refuse it", host)
+		do := fmt.Sprintf("make one for it (edgectl cert NAME %s), or set kafka-advertise to what it is for", host)
+		out = append(out, unusable(what, do))
 	}
-	if text := tr.notNodeText(); text != "" && tr.hasPeers() {
-		out = append(out, text)
+	if tr.hasPeers() {
+		out = append(out, tr.notNodeFindings()...)
 	}
 	return out
 }
@@ -182,20 +198,24 @@ func (tr *Trust) hasPeers() bool {
 	return tr.Settings().ExpectsPeers() || len(tr.View.Picture().NodesSorted()) > 1
 }
 
-// notNodeText says why other nodes refuse the certificate of this node and what to do; "" if they accept it.
-func (tr *Trust) notNodeText() string {
+// notNodeText is the line of notNodeFindings, or "".
+func (tr *Trust) notNodeText() string { return strings.Join(finding.Lines(tr.notNodeFindings()), "") }
+
+// notNodeFindings says why other nodes refuse the certificate of this node, if they do.
+func (tr *Trust) notNodeFindings() []finding.Finding {
 	keys := tr.nodeKeys()
 	if keys == nil {
-		return ""
+		return nil
 	}
-	switch err := keys.CheckNode(); {
-	case err == nil:
-		return ""
-	case errors.Is(err, secure.ErrNotNode):
-		return fmt.Sprintf("other nodes will refuse the certificate in tls-cert: %v. tls-node-name lists all nodes, on each node; reload after the change", err)
-	default:
-		return fmt.Sprintf("other nodes will refuse the certificate in tls-cert: %v. Name it in tls-server-cert, which is for clients only; edgectl cert makes one for a node", err)
+	err := keys.CheckNode()
+	if err == nil {
+		return nil
 	}
+	do := "Name it in tls-server-cert, which is for clients only; edgectl cert makes one for a node"
+	if errors.Is(err, secure.ErrNotNode) {
+		do = "tls-node-name lists all nodes, on each node; reload after the change"
+	}
+	return []finding.Finding{unusable(fmt.Sprintf("other nodes will refuse the certificate in tls-cert: %v.", err), do)}
 }
 
 // Warnings returns the problems that matter only once a second node joins.

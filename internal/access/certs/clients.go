@@ -6,14 +6,16 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"edged/internal/base/finding"
 )
 
 // maxNamedClients bounds the clients that one warning names.
 const maxNamedClients = 5
 
-// ClientProblems names the clients whose newest certificate expires soon, or has just expired. A device that was
+// ClientFindings names the clients whose newest certificate expires soon, or has just expired. A device that was
 // thrown away is forgotten after its Entry.Warning. clients is a result of OfCluster.
-func ClientProblems(clients []Entry, now time.Time) (what, do string) {
+func ClientFindings(clients []Entry, now time.Time) []finding.Finding {
 	newest := map[string]Entry{}
 	for _, e := range clients {
 		if e.State != Revoked && e.ValidUntil.After(newest[e.Name].ValidUntil) {
@@ -27,7 +29,7 @@ func ClientProblems(clients []Entry, now time.Time) (what, do string) {
 		}
 	}
 	if len(due) == 0 {
-		return "", ""
+		return nil
 	}
 	slices.SortFunc(due, func(a, b Entry) int {
 		return cmp.Or(a.ValidUntil.Compare(b.ValidUntil), strings.Compare(a.Name, b.Name))
@@ -44,6 +46,7 @@ func ClientProblems(clients []Entry, now time.Time) (what, do string) {
 	if more := len(due) - maxNamedClients; more > 0 {
 		texts = append(texts, fmt.Sprintf("`edgectl cert list` has %d more", more))
 	}
-	return strings.Join(texts, "; "), "give the device a new certificate of `sudo edgectl cert --client NAME`; " +
+	const do = "give the device a new certificate of `sudo edgectl cert --client NAME`; " +
 		"if the device is gone, run `edgectl cert revoke NAME`"
+	return []finding.Finding{finding.Failed(finding.Certificate, strings.Join(texts, "; "), do)}
 }

@@ -8,7 +8,7 @@ import (
 	"edged/internal/access/ledger"
 )
 
-func TestClientProblems_warnAMonthBeforeTheNewestCertificateEnds(t *testing.T) {
+func TestClientFindings_warnAMonthBeforeTheNewestCertificateEnds(t *testing.T) {
 	const day = 24 * 3600
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	ending := func(name string, inDays int64) ledger.Certificate {
@@ -21,7 +21,11 @@ func TestClientProblems_warnAMonthBeforeTheNewestCertificateEnds(t *testing.T) {
 		ending("soon", 29), ending("later", 31), ending("renewed", 3), ending("renewed", 400), ending("expired", -2),
 		ending("thrown away", -40), ending("revoked", 4), {Name: "of an older release"}, daily,
 	}
-	what, do := ClientProblems(OfCluster(known, []Revocation{{Sum: ledger.Sum{4}}}), now)
+	found := ClientFindings(OfCluster(known, []Revocation{{Sum: ledger.Sum{4}}}), now)
+	if len(found) != 1 {
+		t.Fatalf("got %+v, want one finding", found)
+	}
+	what, do := found[0].What, found[0].Do
 	want := `the certificate of the client "expired" expired on 2026-12-30; ` +
 		`the certificate of the client "soon" expires on 2027-01-30`
 	if what != want || !strings.Contains(do, "cert --client") {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/admin"
+	"edged/internal/base/finding"
 	"edged/internal/base/keyfile"
 )
 
@@ -110,10 +111,10 @@ func (s slot) warning(c keyfile.Cert) time.Duration {
 	return min(expiryWarning, max(c.NotAfter.Sub(c.NotBefore)/6, time.Second))
 }
 
-// Problems names the files that cannot be used, and the certificates that are refused or soon will be.
-func (inv *Inventory) Problems() (out []string) {
+// Findings names the files that cannot be used, and the certificates that are refused or soon will be.
+func (inv *Inventory) Findings() (out []finding.Finding) {
 	for _, s := range inv.current() {
-		if s.problem != "" {
+		if s.problem.What != "" {
 			out = append(out, s.problem)
 		}
 	}
@@ -122,8 +123,10 @@ func (inv *Inventory) Problems() (out []string) {
 			continue
 		}
 		day := e.ValidUntil.Format(time.DateOnly)
-		what := map[string]string{Expiring: "expires on " + day, Expired: "expired on " + day, Revoked: "is revoked"}[e.State]
-		out = append(out, fmt.Sprintf("the %s of %s, %.64q, %s: replace it in %s", e.Kind, e.Setting, e.Name, what, e.File))
+		state := map[string]string{Expiring: "expires on " + day, Expired: "expired on " + day,
+			Revoked: "is revoked"}[e.State]
+		what := fmt.Sprintf("the %s of %s, %.64q, %s", e.Kind, e.Setting, e.Name, state)
+		out = append(out, finding.Failed(finding.Certificate, what, "replace it in "+e.File))
 	}
 	return out
 }

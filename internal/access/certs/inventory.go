@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/base/keyfile"
 )
 
@@ -73,8 +74,8 @@ type Inventory struct {
 type slot struct {
 	Source
 	Loaded
-	stats   []os.FileInfo // taken before Load, so that a change during it is seen later
-	problem string        // why newer files are not in force
+	stats   []os.FileInfo   // taken before Load, so that a change during it is seen later
+	problem finding.Finding // why newer files are not in force
 }
 
 func (inv *Inventory) current() []slot {
@@ -154,7 +155,7 @@ func (inv *Inventory) Refresh() {
 	defer inv.mu.Unlock()
 	all := slices.Clone(inv.current())
 	for i, old := range all {
-		if old.problem == "" && slices.EqualFunc(old.stats, statAll(old.Files), sameFile) {
+		if old.problem.What == "" && slices.EqualFunc(old.stats, statAll(old.Files), sameFile) {
 			continue
 		}
 		next, err := inv.load(old.Source)
@@ -167,9 +168,11 @@ func (inv *Inventory) Refresh() {
 			inv.Event("the changed certificate files of " + old.Name + " are in use")
 			continue
 		}
-		all[i].problem = fmt.Sprintf("changed certificate files cannot be used: %v; the previous ones stay in use, but correct the files before a restart", err)
-		if all[i].problem != old.problem {
-			inv.Event(all[i].problem)
+		what := fmt.Sprintf("changed certificate files cannot be used: %v", err)
+		const do = "the previous ones stay in use, but correct the files before a restart"
+		all[i].problem = finding.Failed(finding.Certificate, what, do)
+		if what != old.problem.What {
+			inv.Event(all[i].problem.Line())
 		}
 	}
 	inv.slots.Store(&all)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"edged/internal/access/ledger"
+	"edged/internal/base/finding"
 	"edged/internal/base/keyfile"
 )
 
@@ -76,7 +77,8 @@ func TestRefresh_keepsTheLastGoodFiles(t *testing.T) {
 		if shown.Leaf.Subject.CommonName != step.inUse || inv.Entries()[0].Name != step.inUse {
 			t.Errorf("%v: shows %s, lists %v", step, shown.Leaf.Subject, inv.Entries())
 		}
-		if got := strings.Join(inv.Problems(), ""); !strings.Contains(got, step.problem) || (got == "") != (step.problem == "") {
+		if got := strings.Join(finding.Lines(inv.Findings()), ""); !strings.Contains(got, step.problem) ||
+			(got == "") != (step.problem == "") {
 			t.Errorf("%v: problem %q", step, got)
 		}
 		if len(*events) != i {
@@ -93,8 +95,8 @@ func TestRefresh_leavesHarmToAReload(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "new.crt"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if inv.Refresh(); uses != 1 || len(inv.Problems()) != 1 {
-		t.Errorf("%d uses, problems %q", uses, inv.Problems())
+	if inv.Refresh(); uses != 1 || len(inv.Findings()) != 1 {
+		t.Errorf("%d uses, problems %q", uses, finding.Lines(inv.Findings()))
 	}
 }
 
@@ -129,7 +131,8 @@ func TestProblems(t *testing.T) {
 		"public bundle":      {bundle, ""},
 	} {
 		inv, _ := newInventory(t, Source{Name: "s", Load: func() (Loaded, error) { return Loaded{Certs: c.certs, Node: node.Certificate}, nil }})
-		if got := inv.Problems(); len(got) != min(len(c.want), 1) || !strings.Contains(strings.Join(got, ""), c.want) {
+		if got := finding.Lines(inv.Findings()); len(got) != min(len(c.want), 1) ||
+			!strings.Contains(strings.Join(got, ""), c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 		if _, err := inv.Prepare([]Source{inv.find("s").Source}); err != nil {

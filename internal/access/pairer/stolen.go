@@ -7,6 +7,7 @@ import (
 
 	"edged/internal/access/ledger"
 	"edged/internal/access/pairing"
+	"edged/internal/base/finding"
 	"edged/record"
 )
 
@@ -58,8 +59,8 @@ func (s *Service) MayLockOut(_ context.Context, stolen record.NodeID) (_ struct{
 	return struct{}{}, err
 }
 
-// Problems names the nodes that are still registered although their lockout has begun.
-func (s *Service) Problems() (out []string) {
+// Findings names the nodes that are still registered although their lockout has begun.
+func (s *Service) Findings() (out []finding.Finding) {
 	if !s.paired() {
 		return nil
 	}
@@ -67,8 +68,9 @@ func (s *Service) Problems() (out []string) {
 	for _, n := range p.NodesSorted() {
 		revoked := func(k ledger.Certificate) bool { return k.Node == n.ID && p.Revocations().Revokes(k.Name, 0, k.Sum) }
 		if l := p.Ledger(); !up[n.ID] && (retiredFor(l, n.ID) || slices.ContainsFunc(l.Known, revoked)) {
-			out = append(out, fmt.Sprintf("the certificate of %s is revoked, but its card has other keys that still work; "+
-				"run `edgectl node remove --stolen` for it", s.View.NodeText(n.ID)))
+			what := fmt.Sprintf("the certificate of %s is revoked, but its card has other keys that still work",
+				s.View.NodeText(n.ID))
+			out = append(out, finding.Failed(finding.Lockout, what, "run `edgectl node remove --stolen` for it"))
 		}
 	}
 	return out

@@ -1,11 +1,12 @@
 // Package finding defines the one form in which nodes, the status page and edgectl report a trouble.
 //
-// To add a finding, give it a code in codes.go and a remedy in manual_test.go. If one node can see the trouble, add a
-// line to node/findings.go. If it takes the view of several nodes, add it to package judge. The page, status, top and
-// doctor then show it.
+// To add a finding, give it a code in codes.go and a remedy in manual_test.go. If one node can see the trouble, the part
+// that knows it returns it from a method Findings, which node/findings.go calls. If it takes the view of several nodes,
+// add it to package judge. The page, status, top and doctor then show it.
 package finding
 
 import (
+	"slices"
 	"strings"
 
 	"edged/record"
@@ -34,6 +35,16 @@ type Finding struct {
 	// Explains lists the nodes that this trouble keeps from connecting. Neither starting them nor checking the network
 	// would help, so their absence gets no advice of its own.
 	Explains []record.NodeID `json:"explains,omitempty"`
+}
+
+// Failed returns a failure. The node that reports it fills in Node.
+func Failed(code Code, what, do string) Finding {
+	return Finding{Code: code, Node: record.NoNode, Severity: Failure, What: what, Do: do}
+}
+
+// Sort orders findings by their lines, so that a status does not change with the order of a map.
+func Sort(all []Finding) {
+	slices.SortFunc(all, func(a, b Finding) int { return strings.Compare(a.Line(), b.Line()) })
 }
 
 // Line returns what happened and what to do, as one line.

@@ -146,7 +146,7 @@ func (m *Manager) describe(ctx context.Context, b metadata.Bridge) (out wire.Bri
 		out.Problem = "its holder does not answer: " + events.InLine(err)
 	}
 	if text := m.difference(b); text != "" {
-		out.Problem = strings.TrimPrefix(out.Problem+"; "+text, "; ")
+		out.Problem = strings.TrimPrefix(out.Problem+"; "+text+"; "+makeSettingsEqual, "; ")
 	}
 	out.Name, out.Holder, out.Topics, out.Paused = b.Name, b.Holder, topicsOf(b), b.Paused
 	for _, s := range b.Setups {

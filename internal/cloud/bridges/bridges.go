@@ -20,6 +20,7 @@ import (
 
 	"edged/anywhere"
 	"edged/internal/access/certs"
+	"edged/internal/base/finding"
 	"edged/internal/base/proxy"
 	"edged/internal/bridge"
 	"edged/internal/cloud/uplink"
@@ -397,25 +398,34 @@ func (m *Manager) start(ctx context.Context, b *localBridge, epoch int64) {
 	})
 }
 
-// Problems returns a line for each bridge of this node whose settings differ on another.
-func (m *Manager) Problems(p *metadata.Picture) (out []string) {
+// Findings has what is wrong with the bridges of this node, beside their stalls.
+func (m *Manager) Findings() []finding.Finding {
+	return append(m.differences(m.View.Picture()), m.unreached()...)
+}
+
+// differences has each bridge of this node whose settings differ on another node.
+func (m *Manager) differences(p *metadata.Picture) (out []finding.Finding) {
 	for _, b := range p.Bridges() {
 		if text := m.difference(b); text != "" && b.Setup(m.View.Self()) != nil {
-			out = append(out, "bridge "+b.Name+": "+text)
+			out = append(out, finding.Failed(finding.BridgeSettings, "bridge "+b.Name+": "+text, makeSettingsEqual))
 		}
 	}
 	return out
 }
 
-// Unreached returns a line for each bridge of this node that has never connected, until its stall says the same. A
+// makeSettingsEqual is the next step for a bridge whose settings differ between nodes.
+const makeSettingsEqual = "make address, client-id, in, out, retain, clean-session and mqtt-map equal"
+
+// unreached has each bridge of this node that has never connected, until its stall says the same. A
 // wrong address should not look well for as long as a short outage does.
-func (m *Manager) Unreached() (out []string) {
+func (m *Manager) unreached() (out []finding.Finding) {
 	for _, b := range m.list() {
 		task := "bridge " + b.spec.Name
 		stats, runs := m.Stats(b.spec.Name)
 		isStalled := slices.ContainsFunc(m.Progress.Stalls(), func(s progress.Stall) bool { return s.Task == task })
 		if runs && stats.Unreached && !isStalled {
-			out = append(out, task+" has not connected yet: "+stats.Problem)
+			// The error of a connection ends with its own next step.
+			out = append(out, finding.Failed(finding.Stalled, task+" has not connected yet: "+stats.Problem, ""))
 		}
 	}
 	return out
@@ -437,8 +447,8 @@ func (m *Manager) difference(b metadata.Bridge) string {
 	if len(others) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("its settings on %s differ from those on %s, and those of its holder count; "+
-		"make address, client-id, in, out, retain, clean-session and mqtt-map equal", m.setupNodes(others), m.setupNodes(b.Setups[:1]))
+	return fmt.Sprintf("its settings on %s differ from those on %s, and those of its holder count",
+		m.setupNodes(others), m.setupNodes(b.Setups[:1]))
 }
 
 func (m *Manager) setupNodes(setups []metadata.BridgeSetup) string {
@@ -451,7 +461,7 @@ func (m *Manager) setupNodes(setups []metadata.BridgeSetup) string {
 
 // warn records an event for each new problem.
 func (m *Manager) warn(p *metadata.Picture) {
-	problems := m.Problems(p)
+	problems := finding.Lines(m.differences(p))
 	for _, text := range problems {
 		if !slices.Contains(m.warned, text) {
 			m.Events.Warn(board.EventUpstream, text)

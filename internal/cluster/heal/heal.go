@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/data/retention"
 	"edged/internal/data/unread"
 	"edged/internal/env"
@@ -104,11 +105,14 @@ func (h *Healer) CheckFiles() {
 	h.Progress.Set(progress.Scrub, blocked)
 }
 
-// Problems returns the damage of the store that is no single replica's, and what a repair has left.
-func (h *Healer) Problems() []string {
-	out := append(h.tableProblems(), h.repairProblems()...)
+// damaged returns the finding of a damage.
+func damaged(what, do string) finding.Finding { return finding.Failed(finding.Damage, what, do) }
+
+// Findings returns the damage of the store that is no single replica's, and what a repair has left.
+func (h *Healer) Findings() []finding.Finding {
+	out := append(h.tableFindings(), h.repairFindings()...)
 	if err := h.Store.Unchecked(); err != nil {
-		out = append(out, err.Error()+"; a restart ends this line")
+		out = append(out, damaged(err.Error(), "a restart ends this line"))
 	}
 	return out
 }

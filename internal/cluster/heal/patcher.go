@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/data/retention"
 	"edged/metadata"
 	"edged/node/board"
@@ -314,14 +315,16 @@ func (h *Healer) reportCopied(g record.GroupID, d storage.Damage) {
 func (h *Healer) reportLost(ctx context.Context, g record.GroupID, d storage.Damage) {
 	if d.To > d.From {
 		h.patcher.lost.Add(int64(d.To - d.From))
-		h.eventsOf(g).Warn(board.EventDisk, lostText(h.View.GroupText(g), []storage.Damage{d}))
+		h.eventsOf(g).Warn(board.EventDisk, lostRecords(h.View.GroupText(g), []storage.Damage{d}).Line())
 		h.Losses.Damaged(ctx, g, d.From, d.To)
 	}
 }
 
-// lostText names the records of a partition that were given up.
-func lostText(name string, lost []storage.Damage) string {
-	return fmt.Sprintf("%s has lost the records at %s: they are damaged, and no other replica has them; readers skip them; replace the card, and use replication 3 to prevent such a loss", name, offsetsText(lost))
+// lostRecords names the records of a partition that were given up.
+func lostRecords(name string, lost []storage.Damage) finding.Finding {
+	const format = "%s has lost the records at %s: they are damaged, and no other replica has them; readers skip them"
+	const do = "replace the card, and use replication 3 to prevent such a loss"
+	return damaged(fmt.Sprintf(format, name, offsetsText(lost)), do)
 }
 
 // offsetsText names the first runs of offsets, and counts the rest.

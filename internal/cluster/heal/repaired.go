@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"edged/internal/base/finding"
 	"edged/internal/data/repair"
 	"edged/internal/data/restore"
 	"edged/node/board"
@@ -67,22 +68,23 @@ func (h *Healer) keepAsProblems(lines []string) {
 		if loss, ok := summary.Losses[int32(i)]; ok {
 			line.loss = &loss
 		}
-		if text != repair.LockedText { // repairProblems takes that from the metadata
+		if text != repair.LockedText { // repairFindings takes that from the metadata
 			h.repaired.lines = append(h.repaired.lines, line)
 		}
 	}
 }
 
-// repairProblems returns what is left of a repair. The loss of a partition ends with its offsets, and every line ends
+// repairFindings returns what is left of a repair. The loss of a partition ends with its offsets, and every line ends
 // when the damaged store is deleted. Lost users are a problem until a user is added, also in later runs.
-func (h *Healer) repairProblems() (out []string) {
+func (h *Healer) repairFindings() (out []finding.Finding) {
 	if users := h.View.Picture().Policy().Users; len(users) == 1 && users[0].Name == repair.LockUser {
-		out = append(out, repair.LockedText)
+		out = append(out, damaged(repair.LockedWhat, repair.LockedDo))
 	}
 	r := &h.repaired
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if out = append(out, h.restoreProblems()...); len(r.lines) == 0 {
+	out = append(out, h.restoreFindings()...)
+	if len(r.lines) == 0 {
 		return out
 	}
 	if _, err := h.Dir.FS.Stat(h.Dir.FS.PathJoin(h.Dir.Path, r.aside)); errors.Is(err, fs.ErrNotExist) {
@@ -93,7 +95,11 @@ func (h *Healer) repairProblems() (out []string) {
 	for _, line := range r.lines {
 		texts = append(texts, line.text)
 	}
-	return append(out, firstLines(texts, maxRepairProblems)...)
+	// The report is a file of lines, each with its own step.
+	for _, text := range firstLines(texts, maxRepairProblems) {
+		out = append(out, damaged(text, ""))
+	}
+	return out
 }
 
 // lossEnded reports whether the lost offsets are deleted.

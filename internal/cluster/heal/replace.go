@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/events"
 	"edged/internal/progress"
 	"edged/internal/rpc"
@@ -241,26 +241,23 @@ func (h *Healer) startReplacement(ctx context.Context, held metadata.Held, damag
 	return nil
 }
 
-// ReplicaProblem describes a damaged replica and what happens to it, "" if it is well.
-func (h *Healer) ReplicaProblem(held metadata.Held) string {
-	var texts []string
+// ReplicaFindings describes a damaged replica and what happens to it.
+func (h *Healer) ReplicaFindings(held metadata.Held) (found []finding.Finding) {
 	if err, served := h.damage(held.Partition.Group); err != nil {
-		texts = append(texts, h.unrepairedText(held, err, served))
+		found = append(found, h.unrepaired(held, err, served))
 	}
 	if lost := h.Store.Lost(held.Partition.Group); len(lost) > 0 {
-		texts = append(texts, lostText(fmt.Sprintf("%s/%d", held.Topic.Name, held.Number), lost))
+		found = append(found, lostRecords(fmt.Sprintf("%s/%d", held.Topic.Name, held.Number), lost))
 	}
-	return strings.Join(texts, "; ")
+	return found
 }
 
-func (h *Healer) unrepairedText(held metadata.Held, err error, served bool) string {
+func (h *Healer) unrepaired(held metadata.Held, err error, served bool) finding.Finding {
 	state := "damaged and out of service"
 	if served {
 		state = "damaged in part"
 	}
-	text := fmt.Sprintf("%s/%d is %s: %v", held.Topic.Name, held.Number, state, events.InLine(err))
-	if why := h.whyNotReplaced(held, err, served); why != "" {
-		return text + "; " + why
-	}
-	return text + "; it is copied again from the other replicas by itself"
+	what := fmt.Sprintf("%s/%d is %s: %v", held.Topic.Name, held.Number, state, events.InLine(err))
+	do := cmp.Or(h.whyNotReplaced(held, err, served), "it is copied again from the other replicas by itself")
+	return damaged(what, do)
 }

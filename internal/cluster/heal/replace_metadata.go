@@ -1,6 +1,7 @@
 package heal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/events"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -144,14 +146,12 @@ func (h *Healer) whyMetadataNotReplaceable(v *partition.View) string {
 	return ""
 }
 
-// MetadataProblem describes a damaged copy of the metadata and what happens to it, "" if it is well.
-func (h *Healer) MetadataProblem(v *partition.View) string {
+// MetadataFindings describes a damaged copy of the metadata and what happens to it. It returns one finding at most.
+func (h *Healer) MetadataFindings(v *partition.View) []finding.Finding {
 	if v.Role != partition.RoleDamaged {
-		return ""
+		return nil
 	}
-	text := fmt.Sprintf("the copy of the metadata here is damaged and out of service: %v", events.InLine(v.Err))
-	if why := h.whyMetadataNotReplaceable(v); why != "" {
-		return text + "; " + why
-	}
-	return text + "; it is copied again from the other nodes by itself when they have a leader"
+	what := fmt.Sprintf("the copy of the metadata here is damaged and out of service: %v", events.InLine(v.Err))
+	const byItself = "it is copied again from the other nodes by itself when they have a leader"
+	return []finding.Finding{damaged(what, cmp.Or(h.whyMetadataNotReplaceable(v), byItself))}
 }

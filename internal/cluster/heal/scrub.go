@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/env"
 	"edged/internal/progress"
 	"edged/node/board"
@@ -128,8 +129,8 @@ func (h *Healer) endScrub(s *scrubState, tables []string) {
 	s.Running, s.Ended = false, h.Wall()
 	h.scrub.ended.Store(s.Ended.Unix())
 	h.scrub.tables.Store(&tables)
-	for _, text := range h.tableProblems() {
-		h.Events.Warn(board.EventDisk, text)
+	for _, found := range h.tableFindings() {
+		h.Events.Warn(board.EventDisk, found.Line())
 	}
 	if s.Found > 0 {
 		h.Events.Warn(board.EventDisk, fmt.Sprintf("the scrub has read all stored records; damaged places: %d; earlier events say what was repaired; replace the card", s.Found))
@@ -138,11 +139,12 @@ func (h *Healer) endScrub(s *scrubState, tables []string) {
 	}
 }
 
-// tableProblems returns the damage that the last pass found outside of records. The node cannot repair it while it runs.
-func (h *Healer) tableProblems() []string {
+// tableFindings returns the damage that the last pass found outside of records. The node cannot repair it while it runs.
+func (h *Healer) tableFindings() []finding.Finding {
 	tables := h.scrub.tables.Load()
 	if tables == nil || len(*tables) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("the table %s is damaged or missing, and the next start may need it; if that start fails, run edgectl repair; replace the card", (*tables)[0])}
+	what := fmt.Sprintf("the table %s is damaged or missing, and the next start may need it", (*tables)[0])
+	return []finding.Finding{damaged(what, "if that start fails, run edgectl repair; replace the card")}
 }

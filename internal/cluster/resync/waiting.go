@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/data/stranded"
 	"edged/internal/rpc"
 	"edged/record"
@@ -90,8 +91,22 @@ func (t *Tracker) handleWaits(_ context.Context, from peer.Identity, text string
 	return rpc.Nothing{}, nil
 }
 
-// Problems returns a line for each old disk that waits, and for each node with another history than this node.
-func (t *Tracker) Problems() (lines []string) {
+// Findings has each old disk that waits, and each node with another history than this node. absent lists the nodes that
+// are not connected. The texts come from other nodes, and end with their next step.
+func (t *Tracker) Findings(absent []record.NodeID) (found []finding.Finding) {
+	for _, text := range t.problems() {
+		f := finding.Failed(finding.History, text, "")
+		for _, id := range absent {
+			if t.WhyAway(id) == text {
+				f.Explains = append(f.Explains, id)
+			}
+		}
+		found = append(found, f)
+	}
+	return found
+}
+
+func (t *Tracker) problems() (lines []string) {
 	if text := t.Waiting(); text != "" {
 		return []string{text}
 	}
@@ -114,10 +129,10 @@ func (t *Tracker) Problems() (lines []string) {
 	return lines
 }
 
-// WhyAway returns the line of Problems that explains why another node is not connected, or "". Starting that node would
+// WhyAway returns the text of the finding that explains why another node is not connected, or "". Starting that node would
 // not help, so the status must not advise it.
 func (t *Tracker) WhyAway(id record.NodeID) string {
-	lines := t.Problems()
+	lines := t.problems()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	reason := t.mu.notices[id].text

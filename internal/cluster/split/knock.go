@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/metadata"
 	"edged/record"
 )
@@ -189,49 +190,50 @@ func (g *Guard) AskRemoved(nc net.Conn, asked Member, secret *metadata.SecretSum
 		g.Removed(Member{Node: a.Node, Addr: asked.Addr})
 		return
 	}
-	g.sight(asked.Addr, fmt.Sprintf("%s says that this node was removed, but cannot prove it, so this node goes on. "+
-		"Switch this node off if `edgectl node list` there does not show it", asked.text()))
+	what := asked.text() + " says that this node was removed, but cannot prove it, so this node goes on."
+	const do = "Switch this node off if `edgectl node list` there does not show it"
+	g.sight(asked.Addr, finding.Failed(finding.Split, what, do))
 }
 
 // SawRemoved shows for a while that a node runs which the cluster has locked out. Nothing vouches for the name.
 func (g *Guard) SawRemoved(name, host string) {
-	g.sight(host, fmt.Sprintf("a removed node that calls itself %.64q was running at %.64s within the last minute. "+
-		"It is locked out, and records that it takes do not reach this cluster. If this message stays, switch it off",
-		name, host))
+	what := fmt.Sprintf("a removed node that calls itself %.64q was running at %.64s within the last minute. "+
+		"It is locked out, and records that it takes do not reach this cluster.", name, host)
+	g.sight(host, finding.Failed(finding.Split, what, "If this message stays, switch it off"))
 }
 
 // sighting is a problem that a knock has revealed.
 type sighting struct {
-	text string
-	at   time.Time
+	found finding.Finding
+	at    time.Time
 }
 
 // sight shows a problem for sightingLasts. Each address has at most one problem.
-func (g *Guard) sight(addr, text string) {
+func (g *Guard) sight(addr string, found finding.Finding) {
 	g.mu.Lock()
 	maps.DeleteFunc(g.sightings, func(_ string, s sighting) bool { return time.Since(s.at) > sightingLasts })
 	_, known := g.sightings[addr]
 	isNew := !known && len(g.sightings) < maxSightings
 	if known || isNew {
-		g.sightings[addr] = sighting{text, time.Now()}
+		g.sightings[addr] = sighting{found, time.Now()}
 	}
 	g.mu.Unlock()
 	if isNew {
-		g.node.Event(text)
+		g.node.Event(found.Line())
 	}
 }
 
-// sightingProblems returns the sightings that have not expired, sorted by their text.
-func (g *Guard) sightingProblems() (lines []string) {
+// sightingFindings returns the sightings that have not expired, sorted by their text.
+func (g *Guard) sightingFindings() (all []finding.Finding) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range g.sightings {
 		if time.Since(s.at) <= sightingLasts {
-			lines = append(lines, s.text)
+			all = append(all, s.found)
 		}
 	}
-	slices.Sort(lines)
-	return lines
+	finding.Sort(all)
+	return all
 }
 
 // knockAt connects to an address without credentials, and knocks.

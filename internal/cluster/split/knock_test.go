@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/base/finding"
 	"edged/metadata"
 	"edged/record"
 )
@@ -41,7 +42,8 @@ func TestKnock_stopsANodeOnlyWithProofOfItsPresentSecret(t *testing.T) {
 			if asker.halted != c.stops || asked.halted {
 				t.Errorf("stopped: the asking node %v, the other %v", asker.halted, asked.halted)
 			}
-			if said := strings.Join(asked.Problems(), ""); strings.Contains(said, "a removed node") != c.removed {
+			if said := strings.Join(finding.Lines(asked.Findings()), ""); strings.Contains(said,
+				"a removed node") != c.removed {
 				t.Errorf("the other says %q", said)
 			}
 		})
@@ -70,7 +72,7 @@ func TestKnock_aCopyWithoutCredentialsLearnsOnlyANameAndStopsNobody(t *testing.T
 	if original.halted || answer.Original == nil || strings.Contains(string(text), "private") {
 		t.Errorf("stopped: %v; the answer is %s", original.halted, text)
 	}
-	if said := strings.Join(original.Problems(), ""); !strings.Contains(said, "neither can verify") {
+	if said := strings.Join(finding.Lines(original.Findings()), ""); !strings.Contains(said, "neither can verify") {
 		t.Errorf("the original says %q", said)
 	}
 }
@@ -86,8 +88,8 @@ func FuzzKnock(f *testing.F) {
 		asked := open(t, 1, 1)
 		asked.bans = map[record.NodeID]bool{2: true}
 		asked.answerKnock(k, Door{})
-		if len(asked.Problems()) > 2 || asked.halted {
-			t.Errorf("stopped: %v; it says %q", asked.halted, asked.Problems())
+		if len(asked.Findings()) > 2 || asked.halted {
+			t.Errorf("stopped: %v; it says %q", asked.halted, finding.Lines(asked.Findings()))
 		}
 	})
 }

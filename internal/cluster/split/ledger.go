@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/internal/base/finding"
 	"edged/internal/base/shell"
 	"edged/record"
 	"edged/units"
@@ -99,23 +100,24 @@ func (r returned) isProblem() bool { return !r.Dismissed && (r.Running || r.Reco
 // defaultDir stands for the data directory of an older release, which does not name its own.
 const defaultDir = "/var/lib/edged"
 
-// text tells the owner of the cluster of self about the node.
-func (r returned) text(self Party) string {
+// finding tells the owner of the cluster of self about the node.
+func (r returned) finding(self Party) finding.Finding {
 	who := "the former node " + r.Member.text()
-	holds := "It may hold records that this cluster lacks. "
+	holds := "It may hold records that this cluster lacks."
 	if r.Records > 0 {
-		holds = fmt.Sprintf("It holds %s that this cluster lacks. ", units.Count(r.Records, "record"))
+		holds = fmt.Sprintf("It holds %s that this cluster lacks.", units.Count(r.Records, "record"))
 	}
 	switch {
 	case r.Running:
-		return who + " ran as a separate cluster, and does not answer now. " + holds +
-			"To get them, start it again and follow the status. Or clear this message with " + removeCommand(r.Node)
+		what := who + " ran as a separate cluster, and does not answer now. " + holds
+		do := "To get them, start it again and follow the status. Or clear this message with " + removeCommand(r.Node)
+		return finding.Failed(finding.Split, what, do)
 	case r.Records == 0:
-		return who + " has stopped; no records are known that only its disk holds"
+		return finding.Failed(finding.Split, who+" has stopped; no records are known that only its disk holds", "")
 	}
 	putBack := putBackCommand(self.Addr, self.Admin, cmp.Or(r.Dir, defaultDir))
-	return fmt.Sprintf("%s has stopped. %sRun %s there. Then clear this message with %s",
-		who, holds, putBack, removeCommand(r.Node))
+	do := fmt.Sprintf("Run %s there. Then clear this message with %s", putBack, removeCommand(r.Node))
+	return finding.Failed(finding.Split, who+" has stopped. "+holds, do)
 }
 
 // removeCommand returns the command that ends the problem about a node.

@@ -5,27 +5,28 @@ import (
 	"slices"
 
 	"edged/internal/admin"
+	"edged/internal/base/finding"
 	"edged/record"
 )
 
-// Problems returns a line for each rival and each former node that needs the owner, and for what knocks have revealed.
-func (g *Guard) Problems() (lines []string) {
+// Findings has each rival and each former node that needs the owner, and what knocks have revealed.
+func (g *Guard) Findings() (found []finding.Finding) {
 	self := g.self()
 	l := g.ledger.Load()
 	rivals := g.currentRivals()
 	for _, r := range rivals {
 		if !l.isDismissed(r) {
-			lines = append(lines, r.problem(self))
+			found = append(found, r.finding(self))
 		}
 	}
 	for _, former := range l.Returns {
 		// A rival that was switched off and runs again is not reported a second time.
 		runsAgain := former.Running && slices.ContainsFunc(rivals, func(r rival) bool { return r.hasNode(former.Node) })
 		if former.isProblem() && !runsAgain {
-			lines = append(lines, former.text(self))
+			found = append(found, former.finding(self))
 		}
 	}
-	return append(lines, g.sightingProblems()...)
+	return append(found, g.sightingFindings()...)
 }
 
 // Dismissal is the request for [Guard.Dismiss]. Each node has a ledger of its own, so each node needs the request.
@@ -54,7 +55,7 @@ func (g *Guard) noteReturned(r returned) error {
 	isNews := false
 	err := g.updateLedger(func(l *ledger) { isNews = l.note(r) })
 	if isNews {
-		g.node.Event(r.text(g.self()))
+		g.node.Event(r.finding(g.self()).Line())
 	}
 	return err
 }

@@ -159,7 +159,7 @@ func (g *Guard) expireRivals() {
 		}
 		gone := returned{Member: r.Member, Dir: r.Dir, Running: true, Records: r.theirs.Records}
 		if err := g.noteReturned(gone); err != nil {
-			g.node.Event(gone.text(g.node.Self()))
+			g.node.Event(gone.finding(g.node.Self()).Line())
 		}
 	}
 }

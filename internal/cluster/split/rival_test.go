@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/data/stranded"
 	"edged/record"
 )
@@ -15,12 +16,14 @@ import (
 // wantSameAdvice checks that two nodes go on, and have one problem with the same text.
 func wantSameAdvice(t *testing.T, a, b *fakeNode, parts ...string) {
 	t.Helper()
-	if a.halted || b.halted || len(a.Problems()) != 1 || !slices.Equal(a.Problems(), b.Problems()) {
-		t.Fatalf("stopped: %v and %v; they say\n%q\n%q", a.halted, b.halted, a.Problems(), b.Problems())
+	if a.halted || b.halted || len(a.Findings()) != 1 ||
+		!slices.Equal(finding.Lines(a.Findings()), finding.Lines(b.Findings())) {
+		t.Fatalf("stopped: %v and %v; they say\n%q\n%q", a.halted, b.halted, finding.Lines(a.Findings()),
+			finding.Lines(b.Findings()))
 	}
 	for _, part := range parts {
-		if !strings.Contains(a.Problems()[0], part) {
-			t.Errorf("%q lacks %q", a.Problems()[0], part)
+		if !strings.Contains(finding.Lines(a.Findings())[0], part) {
+			t.Errorf("%q lacks %q", finding.Lines(a.Findings())[0], part)
 		}
 	}
 }
@@ -68,7 +71,8 @@ func TestRestore_theVerdictOfAnOlderReleaseIsNotObeyed(t *testing.T) {
 		_, err := original.Receive(m)
 		must(t, err)
 	}
-	if said := strings.Join(original.Problems(), ""); original.halted || !strings.Contains(said, "the restored copy") {
+	if said := strings.Join(finding.Lines(original.Findings()), ""); original.halted ||
+		!strings.Contains(said, "the restored copy") {
 		t.Errorf("stopped: %v; it says %q", original.halted, said)
 	}
 }
@@ -84,7 +88,7 @@ func TestRival_thatIsSwitchedOffStaysAProblemOnlyWithRecords(t *testing.T) {
 				t.Errorf("it gives up for a copy that is off: %v", err)
 			}
 			original.expireRivals()
-			if got := original.Problems(); len(got) != problems {
+			if got := finding.Lines(original.Findings()); len(got) != problems {
 				t.Errorf("after a copy with %d records: %q", records, got)
 			}
 		})
@@ -137,7 +141,7 @@ func TestGiveUp_stopsTheWholeSideAlsoNodesThatWereAway(t *testing.T) {
 				t.Errorf("stopped: %v, %v, %v; of the other side %v, %v",
 					told.halted, fellow.halted, away.halted, first.halted, second.halted)
 			}
-			if said := strings.Join(first.Problems(), ""); strings.Contains(said, "give-up") {
+			if said := strings.Join(finding.Lines(first.Findings()), ""); strings.Contains(said, "give-up") {
 				t.Errorf("the other side still offers the choice: %s", said)
 			}
 		})

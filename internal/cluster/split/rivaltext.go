@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/finding"
 	"edged/internal/base/shell"
 	"edged/internal/data/stranded"
 )
@@ -119,15 +120,15 @@ func (r rival) sides(self Party) (ours, theirs side) {
 	return ours, theirs
 }
 
-// problem is what both rivals tell the owner.
-func (r rival) problem(self Party) string {
+// finding is what both rivals tell the owner.
+func (r rival) finding(self Party) finding.Finding {
 	first, second := inOrder(r.sides(self))
-	text := meetingText(self, r.Party) + ". Both go on, and new records of one do not reach the other. "
+	what := meetingText(self, r.Party) + ". Both go on, and new records of one do not reach the other. "
 	if !r.proven {
-		text += "They share no secret or certificate, so neither can verify what the other says. "
+		what += "They share no secret or certificate, so neither can verify what the other says. "
 	}
-	text += fmt.Sprintf("Since they parted, %s, and %s. ", first.takenText(), second.takenText())
-	text += fmt.Sprintf("To keep %s, run %s. ", first.role, second.giveUpText())
-	text += fmt.Sprintf("To keep %s, run %s. ", second.role, first.giveUpText())
-	return text + "The side that gives up stops, and keeps its disk"
+	what += fmt.Sprintf("Since they parted, %s, and %s.", first.takenText(), second.takenText())
+	do := fmt.Sprintf("To keep %s, run %s. ", first.role, second.giveUpText())
+	do += fmt.Sprintf("To keep %s, run %s. ", second.role, first.giveUpText())
+	return finding.Failed(finding.Split, what, do+"The side that gives up stops, and keeps its disk")
 }

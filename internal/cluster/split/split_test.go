@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/base/finding"
 	"edged/internal/env"
 	"edged/metadata"
 	"edged/record"
@@ -83,13 +84,13 @@ func TestVerdict_halvesThatRemovedEachOtherBothSaySoUntilDismissed(t *testing.T)
 	a.bans, b.bans = map[record.NodeID]bool{2: true}, map[record.NodeID]bool{1: true}
 	meet(t, a, b)
 	for _, f := range []*fakeNode{a, b} {
-		if f.halted || !strings.Contains(strings.Join(f.Problems(), ""), "run as separate clusters") {
-			t.Errorf("node %d: stopped %v, says %q", f.id, f.halted, f.Problems())
+		if f.halted || !strings.Contains(strings.Join(finding.Lines(f.Findings()), ""), "run as separate clusters") {
+			t.Errorf("node %d: stopped %v, says %q", f.id, f.halted, finding.Lines(f.Findings()))
 		}
 	}
 	known, err := a.Dismiss(t.Context(), 2)
-	if meet(t, a, b); !known || err != nil || len(a.Problems()) > 0 {
-		t.Errorf("after the dismissal (%v, %v): %q", known, err, a.Problems())
+	if meet(t, a, b); !known || err != nil || len(a.Findings()) > 0 {
+		t.Errorf("after the dismissal (%v, %v): %q", known, err, finding.Lines(a.Findings()))
 	}
 }
 
@@ -104,7 +105,7 @@ func TestOpen_dropsWhatAnOlderReleaseStoredAboutAnOldImage(t *testing.T) {
 	_, err = g.Receive(Message{From: open(t, 1, 2, 1).party, Stopped: true, Forked: true, Records: 20})
 	must(t, err)
 	stored, err := Stopped(f.dir)
-	if g.Settle(t.Context()) != nil || stored != nil || err != nil || len(g.Problems()) > 0 {
-		t.Errorf("it has stored %+v, %v, and says %q", stored, err, g.Problems())
+	if g.Settle(t.Context()) != nil || stored != nil || err != nil || len(g.Findings()) > 0 {
+		t.Errorf("it has stored %+v, %v, and says %q", stored, err, finding.Lines(g.Findings()))
 	}
 }

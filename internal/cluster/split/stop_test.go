@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/base/finding"
 	"edged/internal/data/stranded"
 	"edged/internal/env"
 	"edged/record"
@@ -47,7 +48,8 @@ func TestStop_bothSidesNameTheSetsAndTheUser(t *testing.T) {
 		t.Error("the node would not tell the cluster of its set")
 	}
 	meet(t, removed, survivor)
-	for _, said := range []string{removed.stop.Load().Text(removed.dir), strings.Join(survivor.Problems(), "")} {
+	for _, said := range []string{removed.stop.Load().Text(removed.dir),
+		strings.Join(finding.Lines(survivor.Findings()), "")} {
 		if !strings.Contains(said, "5 records") || !strings.Contains(said, "--user ann put-back") {
 			t.Errorf("the text is %q", said)
 		}

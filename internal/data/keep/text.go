@@ -3,6 +3,8 @@ package keep
 import (
 	"fmt"
 
+	"edged/internal/base/finding"
+	"edged/internal/base/span"
 	"edged/units"
 )
 
@@ -31,7 +33,7 @@ func (r Reach) Line() Line {
 	if r.FitsMs >= horizonMs {
 		text += "; room for over 100 years at today's rate"
 	} else if r.FitsMs != Unlimited {
-		text += "; room for " + spanText(r.FitsMs) + " at today's rate"
+		text += "; room for " + span.AtLeast(r.FitsMs) + " at today's rate"
 	}
 	line := Line{Topic: r.Topic, AgeMs: r.AgeMs, FitsMs: r.FitsMs, Binds: r.Binds, Text: text}
 	if r.Short() {
@@ -42,17 +44,20 @@ func (r Reach) Line() Line {
 }
 
 // Warning says that the owner's time does not fit, what happens when the space runs out, and what to do.
-func (r Reach) Warning() string {
+func (r Reach) Warning() string { return r.Finding().Line() }
+
+// Finding is Warning as a finding.
+func (r Reach) Finding() finding.Finding {
 	text := fmt.Sprintf("topic %s cannot keep its records %s: they do not fit %s",
 		r.Topic, r.Policy.timeText(), r.limitText())
 	if r.FitsMs != Unlimited {
-		text += ", which has room for " + spanText(r.FitsMs) + " at today's rate"
+		text += ", which has room for " + span.AtLeast(r.FitsMs) + " at today's rate"
 	}
 	yieldsToDisk := r.Trims || r.Policy.Lifted()
 	if r.Binds == ByDisk && !yieldsToDisk {
-		return text + ". A full disk refuses new records; " + r.advice()
+		return finding.Failed(finding.RetentionEarly, text+". A full disk refuses new records", r.advice())
 	}
-	return text + ". Beyond that the oldest records are deleted early; " + r.advice()
+	return finding.Failed(finding.RetentionEarly, text+". Beyond that the oldest records are deleted early", r.advice())
 }
 
 // Notes returns what the owner must know about a change from the policy before to r.Policy.
@@ -77,7 +82,7 @@ func (r Reach) ageText() string {
 	case r.AgeMs < 0:
 		return "has records of unknown age"
 	}
-	return "reaches back " + spanText(r.AgeMs)
+	return "reaches back " + span.AtLeast(r.AgeMs)
 }
 
 // limitText names the binding limit, with the setting that changes it.
@@ -85,7 +90,7 @@ func (r Reach) limitText() string {
 	p := r.Policy
 	switch {
 	case r.Binds == ByTime:
-		return "time (retention.ms, " + spanText(p.Ms) + ")"
+		return "time (retention.ms, " + span.AtLeast(p.Ms) + ")"
 	case r.Binds == BySize && p.Automatic > 0:
 		return "the automatic size limit (retention.bytes, " + sizeText(p.Bytes) + ")"
 	case r.Binds == BySize:
@@ -113,23 +118,7 @@ func (p Policy) timeText() string {
 	if p.Ms == Unlimited {
 		return "for ever"
 	}
-	return "for " + spanText(p.Ms)
-}
-
-// spanText rounds a span of time down to one unit. Days, hours and minutes are used from two on, because "1 day" would
-// be a poor word for 47 hours.
-func spanText(ms int64) string {
-	switch {
-	case ms >= 2*dayMs:
-		return units.Count(ms/dayMs, "day")
-	case ms >= 2*hourMs:
-		return units.Count(ms/hourMs, "hour")
-	case ms >= 2*minuteMs:
-		return units.Count(ms/minuteMs, "minute")
-	case ms >= secondMs:
-		return units.Count(ms/secondMs, "second")
-	}
-	return units.Count(ms, "millisecond")
+	return "for " + span.AtLeast(p.Ms)
 }
 
 // sizeText rounds a size to whole MiB. A size below 1 MiB is given in bytes.

@@ -11,9 +11,13 @@ import (
 // LockUser keeps a cluster closed whose users may be lost. It has no password and no rights.
 const LockUser = "locked-by-repair"
 
-// LockedText says what a cluster with only LockUser needs.
-const LockedText = "all users may be lost, so the ports refuse all clients; as root on the node, run `edgectl user add NAME --admin`, then `edgectl user remove " +
-	LockUser + "`; removing it alone opens the ports to everybody"
+// These texts say what a cluster with only LockUser needs.
+const (
+	LockedWhat = "all users may be lost, so the ports refuse all clients"
+	LockedDo   = "as root on the node, run `edgectl user add NAME --admin`, then `edgectl user remove " + LockUser +
+		"`; removing it alone opens the ports to everybody"
+	LockedText = LockedWhat + "; " + LockedDo
+)
 
 // keepClosed adds LockUser if the metadata is incomplete and has no users, unless the cluster never had one. The
 // identity file shows that: it lists record.Users before the first user is created.

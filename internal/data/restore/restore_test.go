@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"edged/consumergroup"
+	"edged/internal/base/finding"
 	"edged/internal/env"
 	"edged/mqtt"
 	"errors"
@@ -91,15 +92,16 @@ func TestRun_keepsTheClusterClosedAndPausesWhatSends(t *testing.T) {
 		t.Errorf("the rule for history is gone: %v", p.Policy().Rules)
 	}
 	data, want := env.Dir{FS: fs, Path: "data"}, res.Lines[len(res.Lines)-2:]
-	if got := LoadSummary(data, []string{"any wording"}).StillPaused(p); !slices.Equal(got, want) {
+	if got := finding.Lines(LoadSummary(data, []string{"any wording"}).StillPaused(p)); !slices.Equal(got, want) {
 		t.Errorf("the summary must name the topic and the bridge as paused: %q", got)
 	}
 	other := Summary{Paused: []Paused{{Topic: "deleted"}, {Bridge: "cloud"}}}
-	if got := other.StillPaused(p); !slices.Equal(got, want[1:]) || len(other.Paused) != 1 {
+	if got := finding.Lines(other.StillPaused(p)); !slices.Equal(got, want[1:]) || len(other.Paused) != 1 {
 		t.Errorf("only the bridge was paused by that restore, and still is: %q", got)
 	}
 	check(t, summaryFile.Remove(storeIn(data)))
-	if got := LoadSummary(data, []string{"edged restore has restored the backup of"}).StillPaused(p); !slices.Equal(got, want) {
+	if got := finding.Lines(LoadSummary(data,
+		[]string{"edged restore has restored the backup of"}).StillPaused(p)); !slices.Equal(got, want) {
 		t.Errorf("a restore by 98a7dfe8 shows %q", got)
 	}
 	if LoadSummary(data, []string{"edgectl repair has replaced the damaged store"}) != nil {

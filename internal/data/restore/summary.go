@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/finding"
 	"edged/internal/env"
 	"edged/metadata"
 )
@@ -42,17 +43,17 @@ func LoadSummary(data env.Dir, report []string) *Summary {
 	return nil
 }
 
-// StillPaused forgets what is resumed or deleted, and returns a line for each of the others.
-func (s *Summary) StillPaused(p *metadata.Picture) (lines []string) {
+// StillPaused forgets what is resumed or deleted, and returns a finding for each of the others.
+func (s *Summary) StillPaused(p *metadata.Picture) (found []finding.Finding) {
 	now := pausedIn(p)
 	if !s.unknown {
 		now = slices.DeleteFunc(now, func(paused Paused) bool { return !slices.Contains(s.Paused, paused) })
 	}
 	*s = Summary{Paused: now}
 	for _, paused := range now {
-		lines = append(lines, paused.text())
+		found = append(found, paused.finding())
 	}
-	return lines
+	return found
 }
 
 func pausedIn(p *metadata.Picture) (all []Paused) {
@@ -69,11 +70,15 @@ func pausedIn(p *metadata.Picture) (all []Paused) {
 	return all
 }
 
-func (p Paused) text() string {
+func (p Paused) text() string { return p.finding().Line() }
+
+func (p Paused) finding() finding.Finding {
 	what, argument := "the upstream of topic "+p.Topic, p.Topic
 	if p.Bridge != "" {
 		what, argument = "bridge "+p.Bridge, "--bridge "+p.Bridge
 	}
-	return what + " is paused since the restore, because it may repeat old messages; run `edgectl upstream resume " + argument +
-		"`, or first skip them with `edgectl upstream reset " + argument + " --to end`"
+	what += " is paused since the restore, because it may repeat old messages"
+	do := "run `edgectl upstream resume " + argument + "`, or first skip them with `edgectl upstream reset " +
+		argument + " --to end`"
+	return finding.Failed(finding.Damage, what, do)
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/base/subject"
 	"edged/internal/data/keep"
 	"edged/metadata"
@@ -94,15 +95,15 @@ func (m *Manager) warn(r keep.Reach) {
 	}
 }
 
-// Problems returns, in sorted order, the warnings about limits that the owner never set.
-func (m *Manager) Problems() (texts []string) {
+// Findings returns, in sorted order, the warnings about limits that the owner never set.
+func (m *Manager) Findings() (found []finding.Finding) {
 	m.warnings.mu.Lock()
 	defer m.warnings.mu.Unlock()
 	for _, w := range m.warnings.of {
 		if w.Unasked() {
-			texts = append(texts, w.Warning())
+			found = append(found, w.Finding())
 		}
 	}
-	slices.Sort(texts)
-	return texts
+	finding.Sort(found)
+	return found
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/base/finding"
 	"edged/internal/data/keep"
 	"edged/internal/loss"
 	"edged/internal/mqtt/queue"
@@ -181,11 +182,11 @@ func TestHandleTrim_warnsOnlyAnOwnerWhoHasSetATime(t *testing.T) {
 			f.fill(3, f.wall())
 			f.m.Trim(f.part.Group, 1)
 			f.wantStart(1)
-			if got := f.m.Problems(); len(got) > 0 {
+			if got := finding.Lines(f.m.Findings()); len(got) > 0 {
 				f.t.Errorf("superseded records are no loss: %q", got)
 			}
 			f.must(f.m.HandleTrim(TrimRequest{f.part.Group, 2}))
-			if got := f.m.Problems(); len(got) != want {
+			if got := finding.Lines(f.m.Findings()); len(got) != want {
 				f.t.Errorf("the problems are %q", got)
 			}
 		})

@@ -70,6 +70,7 @@ func (c *Counter) Calls() []rpc.Handler {
 	return []rpc.Handler{
 		callCommits.Handle(func(_ context.Context, g record.GroupID) ([]Commits, error) { return c.HandleCommits(g) }),
 		callTally.Handle(c.HandleTally),
+		CallLosses.Handle(c.handleLosses),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"edged/internal/base/span"
 	"edged/internal/base/typo"
 	"edged/internal/history/choices"
 	"edged/record"
@@ -104,7 +105,7 @@ func (c Change) Check() error {
 		return invalid("an expected message raises an alarm, so it excludes never_alarm; choose one of them")
 	case to.ExpectMs != 0 && (to.ExpectMs < choices.MinExpectMs || to.ExpectMs > choices.MaxExpectMs):
 		return invalid("a message can be expected every %s to every %s, not every %s",
-			spanText(choices.MinExpectMs), spanText(choices.MaxExpectMs), exactSpanText(to.ExpectMs))
+			span.Interval(choices.MinExpectMs), span.Interval(choices.MaxExpectMs), exactSpanText(to.ExpectMs))
 	case to.ExpectMs == 0 && to.ExpectValue != (choices.Value{}):
 		return invalid("an expected value needs the time between two messages too")
 	case to.ExpectMs != 0 && isSilence(c.ID):
@@ -176,7 +177,7 @@ func (c Change) AuditLine() string {
 	}
 	switch {
 	case to.ExpectMs > 0:
-		say(choices.Alarm, "expect "+to.Expected()+" every "+spanText(to.ExpectMs))
+		say(choices.Alarm, "expect "+to.Expected()+" every "+span.Interval(to.ExpectMs))
 	case to.NeverAlarm:
 		say(choices.Alarm, "never alarm")
 	default:

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/base/span"
 	"edged/internal/history/choices"
 )
 
@@ -146,7 +147,7 @@ func TestDiscovery_ofAvailability(t *testing.T) {
 		s.send("hub/up=y").run(hour, "a=1", "b=1").send("hub/up=n").run(hour)
 	}
 	if pause := s.Streams["a"].Rhythm.pause(); pause > 5*minute {
-		t.Errorf("the gateway's absences have taught a pause of %s", spanText(pause))
+		t.Errorf("the gateway's absences have taught a pause of %s", span.Interval(pause))
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"edged/internal/base/span"
 )
 
 // This file decides from when a device is dead or late.
@@ -100,14 +102,14 @@ func (t *table) weighExpectation(g *group) {
 		g.lateAt = never
 	}
 	timeout := every + min(every*3/2, maxExpectSlack)
-	g.evidence = []string{fmt.Sprintf("expected every %s, dead after %s", spanText(every), spanText(timeout))}
+	g.evidence = []string{fmt.Sprintf("expected every %s, dead after %s", span.Interval(every), span.Interval(timeout))}
 	g.expectedSeen = g.LastSeen
 	if v := g.Choices.ExpectValue; v.Key != "" && !g.NotHeard {
 		g.expectedSeen = t.lastHad(g, v)
 		g.evidence[0] = what + " is " + g.evidence[0]
 	}
 	g.deadline = t.outagesOfNode(g).deadline(g.expectedSeen, timeout)
-	g.whyDead = what + " is expected every " + spanText(every)
+	g.whyDead = what + " is expected every " + span.Interval(every)
 }
 
 // outagesOfNode returns the times in which the node is known to have missed a device's messages, merged.
@@ -125,7 +127,7 @@ func (g *group) weighExpiry() {
 	if g.expiry == 0 {
 		return
 	}
-	within := spanText(g.expiry)
+	within := span.Interval(g.expiry)
 	g.evidence = append(g.evidence, "due within "+within+", as its discovery message says")
 	g.deadFrom(g.outages.deadline(g.LastSeen, g.expiry), "its values expire after "+within)
 }
@@ -154,12 +156,12 @@ func (t *table) weighRhythms(g *group) {
 	}
 	switch {
 	case proven != nil:
-		text := fmt.Sprintf("due within %s, learned from %d days", spanText(proven.deadAfter()), proven.Span/day)
+		text := fmt.Sprintf("due within %s, learned from %d days", span.Interval(proven.deadAfter()), proven.Span/day)
 		g.evidence = append(g.evidence, text)
 	case learning != nil:
 		needed := max(learning.provenAfter(), learning.Span+day) / day
 		g.doubt = fmt.Sprintf("not watched yet: its rhythm has held for %s of the %d days that an alarm needs",
-			spanText(learning.Span), needed)
+			span.Interval(learning.Span), needed)
 	case g.isNew():
 		g.doubt = "not watched yet: it has sent too few messages"
 	}
@@ -257,19 +259,4 @@ func (g *group) suggestion() int64 {
 		return week
 	}
 	return usualIntervals[i]
-}
-
-// spanText returns a time as people say it.
-func spanText(ms int64) string {
-	rounded := func(unit int64) int64 { return (ms + unit/2) / unit }
-	switch {
-	case ms < 2*minute && ms != minute:
-		return fmt.Sprintf("%d s", rounded(second))
-	case ms < 2*hour && ms != hour:
-		return fmt.Sprintf("%d min", rounded(minute))
-	case ms < 3*day && ms != 2*day:
-		return fmt.Sprintf("%d h", rounded(hour))
-	default:
-		return fmt.Sprintf("%d days", rounded(day))
-	}
 }

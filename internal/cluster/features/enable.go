@@ -1,0 +1,192 @@
+package features
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+
+	"edged/internal/cluster/upgrade"
+	"edged/internal/rpc"
+	"edged/metadata"
+	"edged/record"
+	"edged/storage"
+	"edged/transport/peer"
+)
+
+// EnableDue enables the features that no unfinished upgrade holds back. It runs on the leader of the metadata. more is
+// true if a feature was enabled.
+func (g *Gate) EnableDue(ctx context.Context, p *metadata.Picture) (more bool, err error) {
+	enabled, err := g.EnableExcept(ctx, p, record.SetOf(g.Held()))
+	return enabled != 0, err
+}
+
+// EnableExcept enables the features that every registered node knows, except the held ones. All nodes save a feature in
+// their data directories before the command is proposed, so none can go back to a release that would misread later data.
+func (g *Gate) EnableExcept(ctx context.Context, p *metadata.Picture,
+	held record.FeatureSet) (enabled record.FeatureSet, err error) {
+	if !g.allRegistered(p) {
+		return 0, nil
+	}
+	allowed, known := ^held, g.ByNode()
+	for _, node := range p.NodesSorted() {
+		allowed &= known[node.ID]
+	}
+	due := slices.DeleteFunc(slices.Clone(g.Known), func(f record.Feature) bool {
+		isUnneeded := Lazy.Has(f) && !inUse(p, f)
+		return !allowed.Has(f) || p.Enabled(f) || isUnneeded
+	})
+	var names []string
+	for _, f := range upgrade.Order(g.Known, due) {
+		if err := g.Enable(ctx, p, f); err != nil {
+			return enabled, fmt.Errorf("%s: %w", f.Name, err)
+		}
+		enabled |= 1 << f.Bit
+		names = append(names, f.Name)
+	}
+	if len(names) > 0 { // one event for all, so that they do not crowd out the others
+		g.Event(strings.Join(names, ", ") + " are now supported by all nodes")
+	}
+	return enabled, nil
+}
+
+// Lazy features are enabled only when needed: by the first command that uses them, or by inUse. Each release needs one
+// feature that is not lazy, which marks its level; see package upgrade.
+var Lazy = record.SetOf([]record.Feature{record.UpstreamTopics, record.Users, record.CompactedTopics,
+	record.Revocations, record.ManyUsers, record.MQTTBridges, record.SpreadKeys, record.Witnesses, record.Recoveries,
+	record.TrustChanges})
+
+// inUse reports whether the cluster has topics that wait for a feature. Older releases took cleanup.policy=compact, and
+// deleted nothing.
+func inUse(p *metadata.Picture, f record.Feature) bool {
+	return f == record.CompactedTopics && slices.ContainsFunc(p.Topics(), func(t *metadata.Topic) bool {
+		return t.Configs.Cleanup != metadata.CleanupDelete
+	})
+}
+
+// Urgent features do not wait for a node that is away, because it may be stolen or lost. If its software is too old, the
+// others refuse it until it is updated.
+var Urgent = record.SetOf([]record.Feature{record.Revocations, record.Recoveries, record.TrustChanges})
+
+// EnableOnUse makes sure that the cluster has enabled a feature, or returns what it waits for.
+func (g *Gate) EnableOnUse(ctx context.Context, f record.Feature) error {
+	p := g.View.Picture()
+	if p.Enabled(f) {
+		return nil
+	}
+	if !Lazy.Has(f) || g.IsHeld(p, f) || !g.allRegistered(p) || len(g.NodesLacking(p, f)) > 0 {
+		return g.Require(f)
+	}
+	if err := g.Enable(ctx, p, f); err != nil {
+		return err
+	}
+	return g.View.Await(ctx, func(p *metadata.Picture) bool { return p.Enabled(f) })
+}
+
+// allRegistered reports whether every member of the metadata group is registered: a founder may not be yet.
+func (g *Gate) allRegistered(p *metadata.Picture) bool {
+	h := g.View.Host()
+	if h == nil || p.Node(g.View.Self()) == nil { // a replica that has just started lists no members
+		return false
+	}
+	v := h.Partition(record.MetadataGroup).View()
+	return !slices.ContainsFunc(slices.Concat(v.Voters, v.Learners), func(r record.ReplicaID) bool {
+		return p.Node(r.Node()) == nil && !p.Banned(r.Node())
+	})
+}
+
+func (g *Gate) Enable(ctx context.Context, p *metadata.Picture, f record.Feature) error {
+	nodes, err := g.prepare(ctx, p, f)
+	if err != nil {
+		return err
+	}
+	_, err = g.Propose(ctx, &metadata.EnableFeature{Feature: f, Nodes: nodes})
+	if errors.Is(err, record.ErrRefused) { // a node has registered since p, and the next try includes it
+		return errImminent(f)
+	}
+	if err == nil {
+		level := slog.LevelInfo
+		if isNewCluster := len(p.Topics()) == 0; isNewCluster && !Lazy.Has(f) {
+			level = slog.LevelDebug // Nothing changes for its owner.
+		}
+		const news = " are now supported by all nodes; versions of edged without them can no longer join"
+		g.Log.Log(ctx, level, f.Name+news)
+	}
+	return err
+}
+
+// prepare has every registered node prepare itself for a feature, and returns them.
+func (g *Gate) prepare(ctx context.Context, p *metadata.Picture, f record.Feature) ([]record.NodeID, error) {
+	var wg sync.WaitGroup
+	nodes := make([]record.NodeID, len(p.NodesSorted()))
+	errs := make([]error, len(nodes))
+	for i, node := range p.NodesSorted() {
+		nodes[i] = node.ID
+		wg.Go(func() {
+			if node.ID == g.Identity.Get().Node {
+				errs[i] = g.Save(f)
+			} else {
+				_, errs[i] = callPrepare.Send(ctx, g.Peers(), node.ID, f)
+				away := errors.Is(errs[i], peer.ErrNotConnected) || errors.Is(errs[i], peer.ErrConnectionLost)
+				if away && Urgent.Has(f) {
+					errs[i] = nil
+				}
+			}
+		})
+	}
+	wg.Wait()
+	for i, err := range errs {
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", g.View.NodeText(nodes[i]), err)
+		}
+	}
+	return nodes, nil
+}
+
+func (g *Gate) handlePrepare(_ context.Context, f record.Feature) (rpc.Nothing, error) {
+	err := record.SetOf(g.Known).Check([]record.Feature{f})
+	if err == nil {
+		err = g.Save(f)
+	}
+	return rpc.Nothing{}, err
+}
+
+// Save records in the identity file that features may be in use, so that software without them refuses the data
+// directory.
+func (g *Gate) Save(fs ...record.Feature) error {
+	if record.SetOf(g.Identity.Get().Features).Check(fs) == nil {
+		return nil
+	}
+	return g.Identity.Update(func(id *storage.Identity) {
+		for _, f := range fs {
+			if !record.SetOf(id.Features).Has(f) {
+				id.Features = append(id.Features, f)
+			}
+		}
+	})
+}
+
+// FinishesUpgrade handles upgrade.FinishedBy. It follows EnableOnUse: an urgent feature that the previous release lacks
+// is enabled while a node is away, if all connected nodes know the feature.
+func (g *Gate) FinishesUpgrade(_ context.Context, step upgrade.Step) (bool, error) {
+	if !g.View.CaughtUp() {
+		return false, record.ErrNotReady
+	}
+	p := g.View.Picture()
+	known := g.ByNode()
+	// The revocation of a connected node's certificate makes that node away for the rest of the step.
+	cutsOff := p.Node(step.CutsOff) != nil && !g.IsHeld(p, record.Revocations)
+	if cutsOff {
+		delete(known, step.CutsOff)
+	}
+	usable := step.Uses & Urgent
+	for _, features := range known {
+		usable &= features
+	}
+	return slices.ContainsFunc(g.Held(), func(f record.Feature) bool {
+		return usable.Has(f) && (cutsOff || !g.IsHeld(p, f))
+	}), nil
+}

@@ -1,0 +1,71 @@
+package routes
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"edged/internal/base/nearest"
+	"edged/metadata"
+	"edged/record"
+	"edged/transport/kafka"
+	"edged/transport/wire"
+)
+
+// Proxies reports whether a Kafka client uses the whole cluster through this node.
+func (g *Guide) Proxies(at kafka.Listener) bool {
+	if g.Settings.Proxies(at.Name) {
+		return true
+	}
+	if at.Name != "" {
+		return false // The owner has set the addresses of a named listener.
+	}
+	isOutOfReach := func(node *metadata.Node) bool { return g.isOutOfReach(at, node.ID, node.KafkaAddr) }
+	return g.Shared.Is(at.Local) || slices.ContainsFunc(g.View.Picture().NodesSorted(), isOutOfReach)
+}
+
+// isOutOfReach reports whether another node has no address for a client of the default Kafka listener.
+func (g *Guide) isOutOfReach(at kafka.Listener, node record.NodeID, listeners string) bool {
+	if node == g.View.Self() {
+		return false
+	}
+	registered, _, _ := strings.Cut(listeners, ",")
+	address, _ := netip.ParseAddrPort(registered) // A name is that of another machine.
+	isElsewhere := registered != "" && !address.Addr().IsLoopback()
+	if isElsewhere && !at.Encrypted && g.Trust().ClientDemand().TLS {
+		return true // The client is a program on this machine, which only this node serves without TLS.
+	}
+	target := nearest.Target{Node: node, Listener: nearest.Kafka, Registered: registered}
+	return g.book.IsOutOfReach(g.kafkaClient(at), g.AdvertisedIP(), target)
+}
+
+// DialRelay is wire.Config.Relay.
+func (g *Guide) DialRelay(ctx context.Context, addr string) (net.Conn, error) {
+	if g.IsOwnAddr(addr) {
+		return nil, wire.ErrRelayToSelf
+	}
+	for _, node := range g.View.Picture().NodesSorted() {
+		isSelf := node.ID == g.View.Self()
+		target := nearest.Target{Node: node.ID, Self: isSelf, Listener: nearest.Native, Registered: node.NativeAddr}
+		switch {
+		case !g.book.IsAddrOf(target, addr):
+		case isSelf:
+			return nil, wire.ErrRelayToSelf
+		default:
+			return g.dialForClient(ctx, node.ID)
+		}
+	}
+	return nil, fmt.Errorf("%w: no node of this cluster has the address %.80q", record.ErrUnknownNode, addr)
+}
+
+func (g *Guide) dialForClient(ctx context.Context, node record.NodeID) (net.Conn, error) {
+	nc, err := g.Relay(ctx, node)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s cannot be reached from this node: %v", record.ErrNotReady, g.View.NodeText(node),
+			err)
+	}
+	return nc, nil
+}

@@ -1,0 +1,52 @@
+package unread
+
+import (
+	"context"
+	"errors"
+
+	"edged/internal/base/witness"
+	"edged/internal/loss"
+	"edged/internal/rpc"
+	"edged/record"
+)
+
+// CallLosses lists a node's losses, and clears them if the request is true.
+const CallLosses = rpc.Call[bool, []loss.Entry](rpc.Losses)
+
+func (c *Counter) ownLosses(end bool) []loss.Entry {
+	if !end {
+		return c.Ledger.Shown()
+	}
+	return c.Ledger.End()
+}
+
+// AllLosses returns the handler of loss.List, or with end that of loss.Clear.
+func (c *Counter) AllLosses(end bool) func(context.Context, struct{}) (loss.Listing, error) {
+	return func(ctx context.Context, _ struct{}) (loss.Listing, error) {
+		all := loss.Listing{Losses: []loss.Entry{}}
+		for _, node := range c.View.Picture().NodesSorted() {
+			entries, err := c.lossesOf(ctx, node.ID, end)
+			if err != nil && !errors.Is(err, record.ErrUnsupported) {
+				all.Unanswered = append(all.Unanswered, node.Name)
+			}
+			all.Losses = append(all.Losses, entries...)
+		}
+		return all, nil
+	}
+}
+
+func (c *Counter) lossesOf(ctx context.Context, node record.NodeID, end bool) ([]loss.Entry, error) {
+	if node == c.View.Self() {
+		return c.ownLosses(end), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, rpc.Timeout)
+	defer cancel()
+	return CallLosses.Send(ctx, c.Peers, node, end)
+}
+
+func (c *Counter) handleLosses(ctx context.Context, end bool) ([]loss.Entry, error) {
+	if end && witness.Calls(ctx) {
+		return nil, witness.ErrOnlyVotes
+	}
+	return c.ownLosses(end), nil
+}
