@@ -257,7 +257,7 @@ func aclRemove(c *cli.Context) error {
 			found = slices.DeleteFunc(all.Rules, differs)
 		}
 		if len(found) == 0 {
-			return &record.Error{Code: record.ErrUnknownUser.Code, Message: "there is no such rule; `edgectl acl list` lists all"}
+			return &explainedError{"there is no such rule; `edgectl acl list` lists all", record.ErrUnknownUser}
 		}
 		if err := cl.ChangeRules(ctx, found, nil); err != nil {
 			return err

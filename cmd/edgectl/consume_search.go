@@ -33,7 +33,7 @@ func (r *consumption) parseSelection() error {
 	if err != nil {
 		return err
 	}
-	if r.position, err = parsePosition(c.String("from"), now); err != nil {
+	if r.position, err = parsePosition("from", c.String("from"), now); err != nil {
 		return usage(c, "%v", err)
 	}
 	var to when.Time

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/base/span"
 	"edged/internal/history/devices"
 	"edged/record"
 
@@ -159,7 +160,7 @@ func seenText(d devices.Device) string {
 	if d.NotHeard {
 		return "never"
 	}
-	return spanText(max(time.Now().UnixMilli()-d.LastSeen, 0)) + " ago"
+	return span.Cell(max(time.Now().UnixMilli()-d.LastSeen, 0)) + " ago"
 }
 
 func devicesDescribe(c *cli.Context) error {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"edged/client"
+	"edged/internal/base/span"
 	"edged/internal/base/typo"
 	"edged/internal/history/choices"
 	"edged/internal/history/devices"
@@ -237,7 +238,7 @@ func choicesText(c choices.Device) string {
 	for _, v := range c.Main {
 		main = append(main, fullName(v))
 	}
-	sayIf(c.ExpectMs > 0, printable(c.Expected())+" is expected every "+spanText(c.ExpectMs))
+	sayIf(c.ExpectMs > 0, printable(c.Expected())+" is expected every "+span.Cell(c.ExpectMs))
 	sayIf(c.NeverAlarm, "never raises an alarm")
 	sayIf(c.Name != "", fmt.Sprintf("named %q", c.Name))
 	sayIf(c.Room != "", fmt.Sprintf("in the room %q", c.Room))

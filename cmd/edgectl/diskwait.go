@@ -4,11 +4,9 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"edged/client"
 	"edged/internal/data/place"
-	"edged/internal/standby"
 
 	"github.com/urfave/cli/v2"
 )
@@ -26,8 +24,7 @@ func (e *explainedError) Unwrap() error { return e.err }
 // disk. A process that waits for a full or read-only disk says so. A service that lacks its data does not run, so
 // edgectl looks at its directories.
 func waitsForDisk(c *cli.Context, err error) (what, do string) {
-	if _, reason, ok := strings.Cut(err.Error(), standby.Prefix); ok {
-		what, do, _ = strings.Cut(standby.Prefix+reason, "; ")
+	if what, do := standbyReason(err); what != "" {
 		return what, do
 	}
 	asksThisMachine := len(c.StringSlice("node")) == 0 && mayHaveNode()

@@ -61,7 +61,7 @@ func (f *findings) add(check finding.Code, where string, verdict finding.Severit
 func (f *findings) addJudged(judged []finding.Finding, node record.NodeID, where string, names nodeNames) {
 	seeEvents := "type: edgectl events"
 	if node != record.NoNode {
-		seeEvents += " " + names.argument(node)
+		seeEvents += " " + names.Argument(node)
 	}
 	for _, x := range judged {
 		if x.Node != node {

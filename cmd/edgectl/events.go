@@ -98,14 +98,14 @@ func eventSources(c *cli.Context, cl client.Admin) ([]*eventSource, nodeNames, e
 	defer cancel()
 	id, err := findNode(ctx, cl, c.Args().First())
 	if err != nil {
-		return nil, nil, err
+		return nil, nodeNames{}, err
 	}
 	if id != record.NoNode {
 		return []*eventSource{{id: id}}, askNames(ctx, cl), nil
 	}
 	first, err := cl.DescribeNode(ctx, id)
 	if err != nil {
-		return nil, nil, err
+		return nil, nodeNames{}, err
 	}
 	sources, names := []*eventSource{{id: first.ID}}, memberNames(ctx, cl, first)
 	if c.Bool("all") {
@@ -114,7 +114,7 @@ func eventSources(c *cli.Context, cl client.Admin) ([]*eventSource, nodeNames, e
 		return sources, names, nil
 	}
 	for _, peer := range first.Peers {
-		if _, member := names[peer.ID]; member || peer.Up {
+		if names.Knows(peer.ID) || peer.Up {
 			source := eventSource{id: peer.ID, name: names.of(peer.ID), clientsOnly: !c.Bool("all"), away: !peer.Up}
 			sources = append(sources, &source)
 		}

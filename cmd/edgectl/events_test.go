@@ -35,7 +35,8 @@ func TestEvents_aFollowerWaitsForItsNode(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		c.Context = ctx
-		if err := followEvents(c, cl.Admin(), []*eventSource{{id: deadNode}}, nil); !errors.Is(err, ctx.Err()) || ctx.Err() == nil {
+		if err := followEvents(c, cl.Admin(), []*eventSource{{id: deadNode}}, nodeNames{}); !errors.Is(err,
+			ctx.Err()) || ctx.Err() == nil {
 			t.Errorf("it ended with %v", err)
 		}
 		if said.String() != "node 8 is away; waiting for it\n" {

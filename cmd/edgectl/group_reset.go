@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"edged/client"
@@ -63,9 +62,9 @@ func resetWith(c *cli.Context, topic, checkpoints string,
 	if err != nil {
 		return err
 	}
-	to, err := parsePosition(c.String("to"), now)
+	to, err := parsePosition("to", c.String("to"), now)
 	if err != nil {
-		return usage(c, "%s", strings.Replace(err.Error(), "--from", "--to", 1))
+		return usage(c, "%v", err)
 	}
 	to.state(c, "to")
 	return withClient(c, func(conn *client.Client) error {

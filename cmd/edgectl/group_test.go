@@ -38,7 +38,7 @@ func TestPrintGroup_showsTheConsumerProtocolAndWhoIsAway(t *testing.T) {
 		Protocol:     "uniform", Members: []wire.GroupMember{{ID: "m", Instance: "pi1", Away: true}},
 	}
 	var out strings.Builder
-	if err := printGroup(&out, &g, nil); err != nil {
+	if err := printGroup(&out, &g, nodeNames{}); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"is Reconciling, type consumer/KIP-848, protocol uniform", "pi1 (away)"} {

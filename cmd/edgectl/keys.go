@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/base/span"
 	"edged/internal/history/keys"
 	"edged/record"
 	"edged/terminal"
@@ -116,15 +117,15 @@ func printKeys(c *cli.Context, req wire.KeysRequest, all wire.KeysResponse) erro
 	for _, v := range all.Keys {
 		age, every, state := "?", "-", "-"
 		if v.Timestamp >= 0 {
-			age = spanText(v.AgeMs)
+			age = span.Cell(v.AgeMs)
 		}
 		if v.IntervalMs > 0 {
-			every = spanText(v.IntervalMs)
+			every = span.Cell(v.IntervalMs)
 		}
 		if v.Quiet {
 			state = "quiet"
 		} else if v.AgeMs < 0 {
-			age, state = "-"+spanText(-v.AgeMs), "clock-ahead"
+			age, state = "-"+span.Cell(-v.AgeMs), "clock-ahead"
 		}
 		key, value := printable(string(v.Key)), printable(string(keys.Value(v)))
 		if key == "" {
@@ -156,17 +157,4 @@ func printKeys(c *cli.Context, req wire.KeysRequest, all wire.KeysResponse) erro
 		_, _ = fmt.Fprintln(c.App.ErrWriter, "the node has not read all older records yet; run the command again")
 	}
 	return err
-}
-
-// spanText returns a time in ms in the largest unit of which it has two.
-func spanText(ms int64) string {
-	for _, unit := range []struct {
-		size time.Duration
-		name string
-	}{{24 * time.Hour, "d"}, {time.Hour, "h"}, {time.Minute, "m"}, {time.Second, "s"}} {
-		if size := unit.size.Milliseconds(); ms >= 2*size || unit.size == time.Second && ms >= size*95/100 {
-			return fmt.Sprintf("%d%s", (ms+size/2)/size, unit.name)
-		}
-	}
-	return fmt.Sprintf("%dms", ms)
 }

@@ -7,7 +7,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,13 +15,11 @@ import (
 	"net"
 	"os"
 	"os/signal"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 
 	"edged/client"
-	"edged/internal/base/witness"
 	"edged/mdns"
 	"edged/node/board"
 	"edged/record"
@@ -112,96 +109,6 @@ func asksJSON(args []string) bool {
 	return slices.ContainsFunc(args, func(a string) bool {
 		return a == "--json" || a == "-json" || a == "--json=true"
 	})
-}
-
-// timeoutText matches the client's text for a request that timed out: its name, and the last error if there was one.
-var timeoutText = regexp.MustCompile(`([a-z_]+: )?` + context.DeadlineExceeded.Error() + `(; last: )?`)
-
-// oneLine returns the text of an error in one line, with the next step.
-func oneLine(err error) string {
-	text := timeoutText.ReplaceAllStringFunc(err.Error(), func(match string) string {
-		if strings.HasSuffix(match, "last: ") {
-			return "gave up after --timeout: "
-		}
-		return "not done within --timeout"
-	})
-	return withoutKind(strings.Join(strings.Fields(text), " ")) + nextStep(err)
-}
-
-// kinds are the errors that nodes wrap in a more specific text, so their own text is redundant.
-var kinds = []*record.Error{
-	record.ErrRefused, record.ErrTooLarge, record.ErrLimit, record.ErrInvalidRequest, record.ErrInvalidGroup,
-	record.ErrNoNodes, record.ErrUnknownPartition, record.ErrOffsetOutOfRange,
-}
-
-// maxSubjectWords is the longest subject in words, such as "topic readings". A longer prefix of an error is an explanation.
-const maxSubjectWords = 2
-
-// withoutKind returns the text of an error without its kind, if it explains itself before that.
-func withoutKind(text string) string {
-	for _, kind := range kinds {
-		if said, ok := strings.CutSuffix(text, ": "+kind.Message); ok && len(strings.Fields(said[strings.LastIndex(said, ": ")+1:])) > maxSubjectWords {
-			return said
-		}
-	}
-	return text
-}
-
-// nextStep returns what to do about errors that do not say so themselves.
-func nextStep(err error) string {
-	var lost *client.ConnError
-	var lookup *net.DNSError
-	var plain tls.RecordHeaderError
-	switch is := func(target error) bool { return errors.Is(err, target) }; {
-	case errors.As(err, new(*explainedError)):
-		return ""
-	case is(record.ErrUnknownTopic):
-		return "; `edgectl topic list` lists the topics that you may use"
-	case is(record.ErrUnknownNode):
-		return "; `edgectl node list` lists all nodes"
-	case is(record.ErrUnknownGroup):
-		return "; `edgectl group list` lists all groups"
-	case is(record.ErrUnknownTransaction):
-		return "; `edgectl transaction list` lists all"
-	case is(record.ErrNotSignedIn) && strings.Contains(err.Error(), record.ErrNotSignedIn.Message):
-		return " with --user and --password-file, or run edgectl as root on a node and without --node " +
-			"(if edged is no service there: with --node DATA_DIR/edged.sock)"
-	case is(record.ErrNotSignedIn):
-		return "; check --user and its password"
-	case is(record.ErrForbidden) && strings.Contains(err.Error(), " history"): // That text names the rule.
-		return ""
-	case is(record.ErrForbidden) && !strings.Contains(err.Error(), witness.ErrOnlyVotes.Message) && !strings.Contains(err.Error(), "deny rule"):
-		return "; an admin can allow it with edgectl acl allow"
-	case is(record.ErrUnknownUser) && !strings.Contains(err.Error(), "rule"):
-		return "; `edgectl user list` lists all users"
-	case is(record.ErrTooLarge):
-		return "; send smaller records"
-	case is(record.ErrNotReady) && !is(context.DeadlineExceeded) && !strings.Contains(err.Error(), "damaged"): // that text says what to do
-		return "; check that the other nodes are running and reachable"
-	case is(record.ErrTopicExists):
-		return "; `edgectl topic alter` changes it"
-	case is(client.ErrEncrypted):
-		return "; name the cluster's ca.crt with --tls-ca"
-	case is(client.ErrCertificate):
-		return "; check that --tls-ca is the cluster's ca.crt, and that --tls-cert and --tls-key were made with it"
-	case is(client.ErrNotNative), errors.As(err, &lost) && (is(io.EOF) || is(io.ErrUnexpectedEOF)):
-		return "; --node needs the native port of a node, which is 7400 by default"
-	case errors.As(err, &plain):
-		return "; leave out --tls-ca if the nodes have no certificates"
-	case errors.As(err, &lookup):
-		return "; name another node with --node"
-	case errors.As(err, &lost) && !is(record.ErrNoLeader):
-		return "; is edged running there? Name another node with --node"
-	}
-	return ""
-}
-
-// about puts the subject before an error that does not begin with it.
-func about(kind, name string, err error) error {
-	if strings.HasPrefix(err.Error(), kind+" ") {
-		return err
-	}
-	return fmt.Errorf("%s %s: %w", kind, name, err)
 }
 
 // usageError is a mistake on the command line.

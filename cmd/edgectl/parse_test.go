@@ -29,13 +29,13 @@ func TestParsePosition(t *testing.T) {
 		"-1h30m":                    {kind: fromTime, time: now.Add(-90 * time.Minute)},
 		"2026-01-31T12:00:00+01:00": {kind: fromTime, time: time.Date(2026, 1, 31, 11, 0, 0, 0, time.UTC)},
 	} {
-		got, err := parsePosition(text, now)
+		got, err := parsePosition("from", text, now)
 		if err != nil || got.kind != want.kind || got.offset != want.offset || !got.time.Equal(want.time) {
 			t.Errorf("%s: got %+v, %v; want %+v", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"", "-1", "--1h", "beginning", "1h", "9223372036854775808", "-1000000h", "1969-01-01T00:00:00Z", "01/02/2026"} {
-		if got, err := parsePosition(text, now); err == nil {
+		if got, err := parsePosition("from", text, now); err == nil {
 			t.Errorf("%q was taken as %+v", text, got)
 		}
 	}

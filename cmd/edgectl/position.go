@@ -30,7 +30,7 @@ const (
 )
 
 // parsePosition reads start, end, an offset, or a time as when.Parse does. A day stands for its start.
-func parsePosition(text string, now time.Time) (position, error) {
+func parsePosition(flag, text string, now time.Time) (position, error) {
 	switch strings.ToLower(strings.TrimSpace(text)) {
 	case "start":
 		return position{kind: fromStart}, nil
@@ -42,10 +42,10 @@ func parsePosition(text string, now time.Time) (position, error) {
 	}
 	t, err := when.Parse(text, now)
 	if err != nil {
-		return position{}, fmt.Errorf("--from %w; or write start, end or an offset", err)
+		return position{}, fmt.Errorf("--%s %w; or write start, end or an offset", flag, err)
 	}
 	if t.Start.UnixMilli() < 0 {
-		return position{}, fmt.Errorf("--from is %q, which is before 1970; write start", text)
+		return position{}, fmt.Errorf("--%s is %q, which is before 1970; write start", flag, text)
 	}
 	return position{kind: fromTime, time: t.Start.In(now.Location()), local: t.Local}, nil
 }

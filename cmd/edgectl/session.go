@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/cluster/judge"
 	"edged/terminal"
 	"edged/transport/secure"
 
@@ -67,11 +68,11 @@ func withConfig(c *cli.Context, fn func(*client.Client, client.Config) error) er
 	}
 	w.client = cl
 	err = fn(cl, cfg)
-	if err != nil && !c.Bool("json") && numbered.MatchString(err.Error()) {
+	if err != nil && !c.Bool("json") && judge.MentionsNodes(err.Error()) {
 		err = &namedError{askNames(c.Context, cl.Admin()).text(err.Error()), err}
 	}
-	if standIn := "connection to " + defaultNode; err != nil && local != nil && strings.Contains(err.Error(), standIn) {
-		err = &namedError{strings.ReplaceAll(err.Error(), standIn, "connection to the local socket"), err} // no port was dialled
+	if err != nil && local != nil {
+		err = atLocalSocket(err)
 	}
 	if err != nil {
 		if text := stoppedHere(c); text != "" {

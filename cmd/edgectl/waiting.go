@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/standby"
 	"edged/record"
 )
 
@@ -46,7 +45,7 @@ func (w *waiting) giveUp(err error) bool {
 			fmt.Fprintf(w.out, "edgectl: %s; still trying\n", strings.Join(strings.Fields(err.Error()), " "))
 		})
 	}
-	if !errors.Is(err, record.ErrNotReady) || err.Error() == record.ErrNotReady.Message { // the node is only starting
+	if !errors.Is(err, record.ErrNotReady) || isOnlyStarting(err) {
 		return false
 	}
 	w.mu.Lock()
@@ -55,7 +54,7 @@ func (w *waiting) giveUp(err error) bool {
 	}
 	steady := time.Since(w.since) >= steadyTime
 	w.mu.Unlock()
-	if strings.Contains(err.Error(), standby.Prefix) {
+	if what, _ := standbyReason(err); what != "" {
 		return steady // There is no node that justStarted could ask.
 	}
 	return steady && (w.atOnce || !w.justStarted())

@@ -5,6 +5,8 @@
 // For example, pi3 is not connected and two partitions have no leader. Cluster returns Leaderless, with the advice to
 // check pi3, and NodeAway for pi3. If pi1 reports that the old disk of pi3 waits, and lists pi3 in Explains, that
 // finding has the only advice: Leaderless has none, and NodeAway is left out.
+//
+// Invariant: no finding advises starting a node whose absence another finding explains.
 package judge
 
 import (

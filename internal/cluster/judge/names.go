@@ -27,6 +27,9 @@ func NamesOf(nodes []wire.Node) Names {
 	return names
 }
 
+// Knows reports whether a node has a name.
+func (names Names) Knows(id record.NodeID) bool { return names.byID[id] != "" }
+
 // Of returns the name of a node. It adds the id if the name alone does not identify the node.
 func (names Names) Of(id record.NodeID) string {
 	name := names.byID[id]
@@ -42,8 +45,8 @@ func (names Names) Of(id record.NodeID) string {
 // plainName matches a name that a shell passes on as it is, and that is neither a number nor an option.
 var plainName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]*$`)
 
-// argument returns what to type for a node: its name if that is plain and unique, else its id.
-func (names Names) argument(id record.NodeID) string {
+// Argument returns what to type for a node: its name if that is plain and unique, else its id.
+func (names Names) Argument(id record.NodeID) string {
 	if name := names.Of(id); plainName.MatchString(name) {
 		return name
 	}
@@ -53,17 +56,22 @@ func (names Names) argument(id record.NodeID) string {
 // nodeID matches what nodes write of each other, such as "node 1482777427" and "node 1482777427 (pi1)".
 var nodeID = regexp.MustCompile(`\bnode ([0-9]+)\b( \([^()]+\))?`)
 
-// Replace puts names in place of the node ids in a text that a node wrote.
-func (names Names) Replace(text string) string {
+// MentionsNodes reports whether a text has a node id that Replace might know.
+func MentionsNodes(text string) bool { return nodeID.MatchString(text) }
+
+// Replace puts names in place of the node ids in a text that a node wrote: "node 7 (pi1)" becomes "pi1".
+func (names Names) Replace(text string) string { return names.ReplaceWith("", text) }
+
+// ReplaceWith is Replace with a prefix before each name.
+func (names Names) ReplaceWith(prefix, text string) string {
 	return nodeID.ReplaceAllStringFunc(text, func(match string) string {
 		parts := nodeID.FindStringSubmatch(match)
 		number, err := strconv.ParseInt(parts[1], 10, 32)
 		id := record.NodeID(number)
-		name := names.byID[id]
-		if err != nil || name == "" {
+		if err != nil || !names.Knows(id) {
 			return match
 		}
-		return names.Of(id) + strings.TrimPrefix(parts[2], " ("+name+")")
+		return prefix + names.Of(id) + strings.TrimPrefix(parts[2], " ("+names.byID[id]+")")
 	})
 }
 

@@ -106,7 +106,7 @@ func (c *cluster) awayNode(n wire.Node) finding.Finding {
 		return f // Records may depend on this node. The finding about the missing leader has the advice.
 	}
 	f.What += " Nothing is lost."
-	f.Do = do + "; if it is permanently lost, run: edgectl node remove " + c.names.argument(n.ID)
+	f.Do = do + "; if it is permanently lost, run: edgectl node remove " + c.names.Argument(n.ID)
 	return f
 }
 
