@@ -11,4 +11,7 @@
 // For example, pi3 is switched off while pi1 and pi2 recover a partition from a log that ends at offset 100. The
 // replica on pi3 has records up to offset 105, and gets a tombstone. When pi3 returns, it finds that the leader has
 // other content from offset 100 on. It sets 5 records aside, deletes the replica, and shows the count in its status.
+//
+// Invariant: a log goes only after the records that the other log lacks are durable in the folder of stranded records.
+// If the comparison or that write fails, the log stays.
 package discard

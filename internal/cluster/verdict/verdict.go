@@ -2,6 +2,12 @@
 //
 // A node that cannot serve is not ready, reports a finding, and sends its clients to other nodes. The verdict rests on
 // facts about the whole node. A partition without a leader, an election and a full disk are not such facts.
+//
+// Invariant: the network alone gives no verdict against a single node, or against a node that reaches a majority. So the
+// clients of a cluster that can commit always have a node to stay with.
+//
+// For example, the cable of pi1 is pulled from the switch of pi2 and pi3. The failure detector of pi1 declares both dead,
+// and after CutOffAfter the verdict is CutOff. pi2 and pi3 each reach two of three voters, and go on serving.
 package verdict
 
 import (

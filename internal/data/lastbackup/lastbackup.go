@@ -1,5 +1,11 @@
 // Package lastbackup is what a node knows of backups: when the last one was complete, what has gone wrong since, and
 // which device they should avoid. edgectl makes the backups, and tells all running nodes the result.
+//
+// Invariant: a site that has never tried a backup gets no finding.
+//
+// For example, the timer makes a backup on Monday night, and fails on Tuesday night because the stick is gone. The status
+// then has BackupFailed with that cause. If the timer had not run at all, the status would have BackupStopped after
+// Wednesday night. The next complete backup ends either finding.
 package lastbackup
 
 import (

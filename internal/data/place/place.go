@@ -7,6 +7,8 @@
 //
 // A note must not be on the disk that it describes. So for data in the state directory, where a disk may be mounted
 // too, the note is beside that directory: /var/lib/edged-disk/.data-dir. Older releases ignore both files.
+//
+// Invariant: Check changes nothing on a disk, and each Refusal says how to start all the same.
 package place
 
 import (

@@ -17,6 +17,11 @@
 // server may correct all of them again later.
 //
 // If the power fails before step 3, the step is never known. The next boot then leaves a Doubt that is not pending.
+//
+// # Invariants
+//
+//   - No stored batch is rewritten. A correction is a record of its own, so every replica and every backup gets it.
+//   - A correction comes from a measured step of the clock within one boot. The package never guesses a step.
 package truetime
 
 import (
