@@ -4,9 +4,12 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"edged/internal/dev/testrun"
 )
 
 func TestInBacklog_countsFromTheHandshake(t *testing.T) {
+	testrun.SkipIn(t, testrun.Emulated, "the emulator passes on only the first four bytes of TCP_INFO")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
