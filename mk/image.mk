@@ -10,6 +10,6 @@ image: $(IMAGE_PLATFORMS:%=build-linux-%) ## make the container image in dist/, 
 release: $(if $(IMAGE_PLATFORMS),image)
 
 .PHONY: try-image
-try-image: image ## run the image, the compose files and the StatefulSet's pods (root; needs podman runc nftables kcat mosquitto-clients curl)
+try-image: image ## run the image, the compose files and the StatefulSet's pods (root; needs podman runc containerd nftables kcat mosquitto-clients curl)
 	EDGED_IMAGE="$(CURDIR)/dist/edged-$(VERSION)-image" IMAGE_PLATFORMS='$(IMAGE_PLATFORMS)' \
 		go -C deploy/container test -count=1 -timeout $(TIMEOUT) -v $(if $(SHORT),-short) .

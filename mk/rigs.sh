@@ -70,7 +70,7 @@ rig_arm_tests() {
 
 rig_container() {
 	need_root
-	need podman runc nft:nftables kcat mosquitto_pub:mosquitto-clients curl
+	need podman runc containerd nft:nftables kcat mosquitto_pub:mosquitto-clients curl
 	make try-image
 }
 

@@ -107,6 +107,8 @@ public class Stress {
         p.put("value.deserializer", StringDeserializer.class.getName());
         p.put("auto.offset.reset", "earliest");
         p.put("group.id", group);
+        // A killed coordinator may forget that a member has left. Each later coordinator then waits this long for that member.
+        p.put("session.timeout.ms", "15000");
         while (!over.get()) {
             long began = System.nanoTime();
             try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(p)) {
