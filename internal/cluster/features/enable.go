@@ -26,8 +26,9 @@ func (g *Gate) EnableDue(ctx context.Context, p *metadata.Picture) (more bool, e
 
 // EnableExcept enables the features that every registered node knows, except the held ones. All nodes save a feature in
 // their data directories before the command is proposed, so none can go back to a release that would misread later data.
-func (g *Gate) EnableExcept(ctx context.Context, p *metadata.Picture,
-	held record.FeatureSet) (enabled record.FeatureSet, err error) {
+func (g *Gate) EnableExcept(
+	ctx context.Context, p *metadata.Picture, held record.FeatureSet,
+) (enabled record.FeatureSet, err error) {
 	if !g.allRegistered(p) {
 		return 0, nil
 	}
@@ -98,6 +99,7 @@ func (g *Gate) allRegistered(p *metadata.Picture) bool {
 	})
 }
 
+// Enable has all nodes save a feature, and then commits it. The caller has checked that they know the feature.
 func (g *Gate) Enable(ctx context.Context, p *metadata.Picture, f record.Feature) error {
 	nodes, err := g.prepare(ctx, p, f)
 	if err != nil {
