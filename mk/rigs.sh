@@ -2,9 +2,10 @@
 # The rigs of mk/release-check. The name of each function is that of its row in the table.
 # shellcheck disable=SC2034 # mk/release-check reads the lanes
 
-# Three lanes run beside each other, each one rig at a time. The rigs that measure times follow, and run alone.
-waiting=(clients client-suites bridge-stories kafka-answers power-cuts processes)
-emulating=(kernels arm-tests container openrc)
+# Four lanes run beside each other, each one rig at a time. The rigs that measure times follow, and run alone.
+connecting=(clients client-suites)
+failing=(power-cuts processes bridge-stories)
+emulating=(kernels arm-tests container openrc kafka-answers)
 computing=(packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
 measuring=(board bench-peers bench-mqtt bench-charts bench-week bench-node)
 
