@@ -44,6 +44,29 @@ func TestProduce_acksSayWhatTheyBought(t *testing.T) {
 	}
 }
 
+// A fetch that follows the answer at once must not end before the answered record.
+func TestProduce_recordOnTheLeadersDiskIsReadableWhenItIsAnswered(t *testing.T) {
+	s := newSim(t, 2, 3)
+	s.ready(1)
+	s.put(1, 1)
+	l := s.leader(1)
+	for i, n := range s.nodes {
+		if i != l {
+			n.slow = 100 * time.Millisecond
+		}
+	}
+	p, readable := s.group(l, 1).part, record.Offset(-1)
+	s.step(l, &ProduceRequest{
+		Group: 1, Batch: s.batch(s.newRecord(1, AcksAll)), Acks: AcksAll, Epoch: record.NoEpoch,
+		Done: func(ProduceResult) { readable = p.Readable() },
+	})
+	s.flush(l)
+	s.await("the answer", time.Second, func() bool { return readable >= 0 })
+	if readable != 2 {
+		t.Errorf("at the answer, the log is readable up to %d, want 2", readable)
+	}
+}
+
 // The leader's own disk is not needed for a majority.
 func TestProduce_leaderWithASlowDiskAnswersWhenTheOthersHaveIt(t *testing.T) {
 	s := newSim(t, 2, 3)

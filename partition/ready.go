@@ -423,6 +423,7 @@ func (c *Core) commitTo(g *group, commit uint64) {
 	}
 	before := g.part.HighWatermark()
 	if raise(&g.part.high, g.pos.high) { // before the answers: a producer may read its record at once
+		g.raiseReadable()
 		if g.part.StableOffset() == before { // only publish passes a transaction, after it has made the marker readable
 			g.raiseStable()
 		}

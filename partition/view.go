@@ -145,7 +145,7 @@ func (c *Core) publish(g *group) {
 	}
 	g.part.applied.Store(g.pos.applied)
 	moved := raise(&g.part.high, g.pos.high)
-	moved = raise(&g.part.readable, g.endAt(min(g.pos.committed, g.log.durable))) || moved
+	moved = g.raiseReadable() || moved
 	// A snapshot's log start may lie inside a batch that has not arrived yet.
 	logStart := min(g.pos.logStart, g.part.HighWatermark())
 	moved = raise(&g.part.stable, logStart) || moved // retention may pass an open transaction
@@ -164,6 +164,12 @@ func (c *Core) publish(g *group) {
 			c.cfg.OnLeader(change)
 		}
 	}
+}
+
+// raiseReadable publishes the end of what is committed and on the disk, and reports whether it has moved. The high
+// watermark is published first.
+func (g *group) raiseReadable() bool {
+	return raise(&g.part.readable, g.endAt(min(g.pos.committed, g.log.durable)))
 }
 
 // raiseStable publishes the stable offset, and reports whether it has moved.
