@@ -62,10 +62,10 @@ mutate: go-ready ## change one operator at a time, and list what the package's q
 .PHONY: fuzz
 fuzz: ## run every fuzz target for a while (FUZZTIME=30s); finds go to testdata/fuzz
 	@grep -rEo --include='*_test.go' '^func Fuzz[A-Za-z0-9_]+' . | sed -E 's|^(.*)/[^/]*:func (.*)|\1 \2|' | sort | \
-	while read -r dir target; do \
+	{ code=0; while read -r dir target; do \
 		echo "== $$dir $$target"; \
-		go test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 20x "$$dir"; \
-	done
+		$(TEST) -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 20x "$$dir" || code=1; \
+	done; exit $$code; }
 
 .PHONY: test-long
 test-long: ## run the tests with real processes at length, and print figures (root)

@@ -104,7 +104,14 @@ rig_planted_faults() { make faults; }
 rig_simulation() { make sim SEEDS=400; }
 rig_mqtt_stories() { make stories STORIES=5000; }
 rig_site_days() { make year SITE_FOR=72h; }
-rig_fuzz() { make fuzz FUZZTIME=2s; }
+
+# A find is a new file, with which no other rig would count. So the finds go from a clone into the log.
+rig_fuzz() {
+	in_a_clone
+	make fuzz FUZZTIME=2s && return
+	git ls-files --others --exclude-standard | xargs -r tail -v -n +1
+	return 1
+}
 
 rig_bench_peers() { make bench-peers; }
 rig_bench_mqtt() { make bench-mqtt; }
