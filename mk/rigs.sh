@@ -4,10 +4,10 @@
 
 # Four lanes run beside each other, each one rig at a time. The rigs that measure times follow, and run alone.
 connecting=(clients client-suites)
-failing=(power-cuts processes bridge-stories)
+failing=(power-cuts bridge-stories)
 emulating=(kernels arm-tests container openrc kafka-answers)
 computing=(packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
-measuring=(board bench-peers bench-mqtt bench-charts bench-week bench-node)
+measuring=(board processes bench-peers bench-mqtt bench-charts bench-week)
 
 # The lanes must not write the same files in bin and dist at once. So a rig that packs gets a clone of its own.
 in_a_clone() {
@@ -43,6 +43,7 @@ rig_power_cuts() {
 	make power-cut CUTS=20
 }
 
+# These tests also print the times of a failover and the cost of an idle node.
 rig_processes() {
 	need_root
 	need ip:iproute2 nft:nftables keepalived curl
@@ -126,6 +127,3 @@ rig_bench_week() {
 	trap 'rm -rf "$week"' EXIT
 	make bench-week "WEEK=$week/data"
 }
-
-# These tests print the times of a failover and the cost of an idle node.
-rig_bench_node() { go test -vet=off -count=1 -v -parallel 1 -run '^Test(Failover_|Idle_costsLittle)' ./test; }

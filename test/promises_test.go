@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -249,7 +250,8 @@ func TestSlowConsumer_doesNotGrowTheNode(t *testing.T) {
 	}
 	for wave, stuck := range waves {
 		for range stuck {
-			raw, err := dialRaw(n.addr.Native)
+			// Clients at one address have one share of the memory, so these come from another address than cl.
+			raw, err := dialRawFrom(net.IPv4(127, 0, 0, 2), n.addr.Native)
 			if err != nil {
 				t.Fatal(err)
 			}

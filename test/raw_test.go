@@ -47,8 +47,12 @@ type rawError struct {
 func (e *rawError) Error() string { return e.code + ": " + e.message }
 
 // dialRaw connects and says hello.
-func dialRaw(addr string) (*rawConn, error) {
-	nc, err := net.DialTimeout("tcp", addr, rawTimeout)
+func dialRaw(addr string) (*rawConn, error) { return dialRawFrom(nil, addr) }
+
+// dialRawFrom is dialRaw from a local address. With nil the kernel chooses the address.
+func dialRawFrom(local net.IP, addr string) (*rawConn, error) {
+	dialer := net.Dialer{Timeout: rawTimeout, LocalAddr: &net.TCPAddr{IP: local}}
+	nc, err := dialer.Dial("tcp", addr)
 	if err != nil {
 		return nil, err
 	}

@@ -103,7 +103,7 @@ stops() {
 
 # cluster upgrades a node that leads partitions, while a client produces. The other two nodes run on the same board.
 cluster() {
-	local i bench
+	local i producer
 	systemctl stop edged
 	mkdir /var/lib/alone
 	mv /var/lib/edged* /var/lib/alone/
@@ -118,17 +118,26 @@ cluster() {
 	succeeds "three nodes make a topic" ctl topic create many --partitions 12 --replication 3
 	eventually "the package's node leads partitions" '[4-9]' sh -c "edgectl node describe | grep -c ' leader '"
 
-	# The files are unpacked first, so that the restart falls into the time of the client. Four emulated programs share
-	# one processor, on which dpkg and the restart can take most of a minute.
+	# Four emulated programs share one processor, so a time says more about the emulator than about edged. The step
+	# only prints what a produce takes without an upgrade. TestFailover bounds the pause of a stop, on a real processor.
+	echo "without an upgrade: $(ctl --json bench produce many --records 50 --rate 5)"
+	ctl topic create during --partitions 12 --replication 3 >/dev/null
 	dpkg --unpack /kit/new.deb >/dev/null
-	ctl --json bench produce many --records 1200 --rate 10 >/run/bench &
-	bench=$!
+	touch /run/producing
+	for ((i = 1; ; i++)); do
+		echo "$i"
+		[ -e /run/producing ] || break
+		sleep 0.5
+	done | tee /run/sent | ctl produce during &
+	producer=$!
 	sleep 5
 	succeeds "an upgrade in a cluster" dpkg --configure edged
-	expect "the node is back while the client still produces" "$(show ActiveState) $(jobs -rp)" "active $bench"
-	wait "$bench"
-	expect "no produce fails" "$? $(cat /run/bench)" "0 *"
-	expect "or waits for 2 s" "$(grep -cE '"max_ms":1?[0-9]{1,3}[.,}]' /run/bench)" 1
+	expect "the node is back while the client still produces" "$(show ActiveState) $(jobs -r | grep -c 'produce during')" "active 1"
+	sleep 5
+	rm /run/producing
+	wait "$producer"
+	expect "no produce fails" "$?" 0
+	expect "each of $(wc -l </run/sent) records is there once" "$(ctl consume during | sort -n | cmp - /run/sent && echo yes)" yes
 	expect "all leadership was handed over" "$(log_lines 'not all leadership')" 0
 
 	systemctl stop edged other1 other2
