@@ -1,10 +1,10 @@
 package consumergroup
 
 import (
-	"slices"
 	"bytes"
 	"encoding/binary"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"edged/record"
