@@ -33,7 +33,8 @@ func (r *consumption) parseSelection() error {
 	if err != nil {
 		return err
 	}
-	if r.position, err = parsePosition("from", c.String("from"), now); err != nil {
+	r.position, err = parsePosition("from", c.String("from"), now)
+	if err != nil {
 		return usage(c, "%v", err)
 	}
 	var to when.Time

@@ -43,8 +43,8 @@ func (r *rig) after(d time.Duration, want string) {
 	r.t.Helper()
 	time.Sleep(d)
 	err := r.Save(false)
-	if got := strings.Join(finding.Lines(r.Findings()), "\n"); !errors.Is(err, r.fail) ||
-		!strings.Contains(got, want) || want == "" && got != "" {
+	got := strings.Join(finding.Lines(r.Findings()), "\n")
+	if !errors.Is(err, r.fail) || !strings.Contains(got, want) || (want == "" && got != "") {
 		r.t.Fatalf("the status has %q, want %q; %v", got, want, err)
 	}
 }

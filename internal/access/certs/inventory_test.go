@@ -95,7 +95,8 @@ func TestRefresh_leavesHarmToAReload(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "new.crt"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if inv.Refresh(); uses != 1 || len(inv.Findings()) != 1 {
+	inv.Refresh()
+	if uses != 1 || len(inv.Findings()) != 1 {
 		t.Errorf("%d uses, problems %q", uses, finding.Lines(inv.Findings()))
 	}
 }

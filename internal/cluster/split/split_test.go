@@ -89,7 +89,8 @@ func TestVerdict_halvesThatRemovedEachOtherBothSaySoUntilDismissed(t *testing.T)
 		}
 	}
 	known, err := a.Dismiss(t.Context(), 2)
-	if meet(t, a, b); !known || err != nil || len(a.Findings()) > 0 {
+	meet(t, a, b)
+	if !known || err != nil || len(a.Findings()) > 0 {
 		t.Errorf("after the dismissal (%v, %v): %q", known, err, finding.Lines(a.Findings()))
 	}
 }
