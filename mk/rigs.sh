@@ -109,7 +109,7 @@ rig_site_days() { make year SITE_FOR=72h; }
 # A find is a new file, with which no other rig would count. So the finds go from a clone into the log.
 rig_fuzz() {
 	in_a_clone
-	make fuzz FUZZTIME=2s && return
+	make fuzz FUZZTIME=5000x && return # With a time in place of a count, Go may report its own deadline as a failure.
 	git ls-files --others --exclude-standard | xargs -r tail -v -n +1
 	return 1
 }
