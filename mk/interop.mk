@@ -4,7 +4,7 @@
 
 # QUIET=1 prints only failures and the table.
 .PHONY: interop
-interop: ## try Kafka's and MQTT clients against real nodes (JUDGES="kcat kgo" or RUN=TestPage for some, SHORT=1 for less)
+interop: ## try Kafka's and MQTT clients against real nodes (JUDGES="kcat kgo" or RUN=TestPage for some, SKIP=TestPage for the others, SHORT=1 for less)
 	cd test/interop && go vet ./... && JUDGES="$(JUDGES)" SHORT="$(SHORT)" $(TEST) -count=1 -parallel 3 -timeout 45m $(selected) $(if $(QUIET),,-v)
 
 .PHONY: interop-clients

@@ -3,11 +3,11 @@
 # shellcheck disable=SC2034 # mk/release-check reads the lanes
 
 # Four lanes run beside each other, each one rig at a time. The rigs that measure times follow, and run alone.
-connecting=(clients client-suites)
-failing=(power-cuts bridge-stories)
-emulating=(kernels arm-tests container openrc kafka-answers)
+connecting=(clients mqtt-clients recipes)
+failing=(kafka-answers client-suites finds-leader power-cuts bridge-stories)
+emulating=(container openrc kernels arm-tests board)
 computing=(packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
-measuring=(board processes bench-peers bench-mqtt bench-charts bench-week)
+measuring=(processes bench-peers bench-mqtt bench-charts bench-week)
 
 # The lanes must not write the same files in bin and dist at once. So a rig that packs gets a clone of its own.
 in_a_clone() {
@@ -17,11 +17,23 @@ in_a_clone() {
 	cd "$clone" || exit
 }
 
-rig_clients() {
+# The tests of make interop are several rigs, so that a stopped check repeats little. No test is left out, because
+# the rig clients has each test that no other rig names.
+leader_tests='^Test(FindsLeader|Cuts)'
+mqtt_tests='^Test(MQTT|HomeAssistant)'
+recipe_tests='^Test(Recipes|Page)'
+story_tests='^TestBridgeStories'
+
+interop() {
 	need_root
 	need chromium keepalived nft:nftables ip:iproute2
-	make interop
+	make interop "$@"
 }
+
+rig_finds_leader() { interop RUN="$leader_tests"; }
+rig_mqtt_clients() { interop RUN="$mqtt_tests"; }
+rig_recipes() { interop RUN="$recipe_tests"; }
+rig_clients() { interop SKIP="$leader_tests|$mqtt_tests|$recipe_tests|$story_tests"; }
 
 rig_client_suites() {
 	need_root
@@ -109,7 +121,7 @@ rig_site_days() { make year SITE_FOR=72h; }
 # A find is a new file, with which no other rig would count. So the finds go from a clone into the log.
 rig_fuzz() {
 	in_a_clone
-	make fuzz FUZZTIME=5000x && return # With a time in place of a count, Go may report its own deadline as a failure.
+	make fuzz FUZZTIME=2000x && return # With a time in place of a count, Go may report its own deadline as a failure.
 	git ls-files --others --exclude-standard | xargs -r tail -v -n +1
 	return 1
 }

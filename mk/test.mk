@@ -10,7 +10,7 @@ slowest_first = $(if $(filter ./...,$(1)),$(slowest),$(filter $(1),$(slowest))) 
 
 # Tests wait for timeouts and disks half of the time, so twice as many packages as cores run at once, and as many tests of each.
 AT_ONCE ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
-selected = $(if $(RUN),-run '$(RUN)')
+selected = $(if $(RUN),-run '$(RUN)') $(if $(SKIP),-skip '$(SKIP)')
 run_tests = $(TEST) -p $(AT_ONCE) -parallel $(AT_ONCE) -timeout $(TIMEOUT) $(selected)
 
 # chosen is the packages that PKGS names, or else the list $(1).
