@@ -24,9 +24,10 @@ var remedies = map[Code]string{
 		"away](not-the-leader.md#a-node-that-cannot-serve) meanwhile.",
 	"certificate": "[Renew the certificate](security.md#expiry-and-renewal), or correct the file that the" +
 		" text names.",
-	"client_limit": "Correct the client, or [raise the limit](security.md#when-one-client-takes-too-much).",
-	"clock_skew":   "Connect both nodes to a [time server](board.md#clock).",
-	"clone":        "Stop the machine with the [copied card](repair.md#copied-or-restored-card).",
+	"client_limit": "Correct the client, or [raise the limit](security.md#when-one-client-takes-too-much). " +
+		"If the limit is a full disk, see `disk_full`.",
+	"clock_skew": "Connect both nodes to a [time server](board.md#clock).",
+	"clone":      "Stop the machine with the [copied card](repair.md#copied-or-restored-card).",
 	"damage": "A cluster repairs itself. [Repair a single " +
 		"node](repair.md#a-single-nodes-data-is-damaged). Then replace the card.",
 	"disk_full":        "[Free space](board.md#disk-space), or lower a size limit.",
