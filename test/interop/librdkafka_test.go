@@ -90,7 +90,8 @@ func buildLibrdkafka(t *testing.T) string {
 func runLibrdkafka(t *testing.T) {
 	source := buildLibrdkafka(t)
 	c := startNodes(t, 3, func(_ int, n *node) {
-		n.args = []string{"--kafka-auto-create", "4", "--kafka-group-delay", "0"} // as the suite's own brokers have it
+		// The tests 0089 and 0118 start two consumers at once, and fail unless both are in the first generation.
+		n.args = []string{"--kafka-auto-create", "4", "--kafka-group-delay", "500"}
 	})
 	conf := filepath.Join(scratch(t), "test.conf")
 	if err := os.WriteFile(conf, fmt.Appendf(nil, "bootstrap.servers=%s\ntest.topic.random=true\n", c.bootstrap(nil)), 0o644); err != nil {
