@@ -91,6 +91,7 @@ var kafkaClients = []*testedClient{
 // lostConnection is what consumers tell their application of a connection that ended with its node.
 var lostConnection = []string{
 	"EOF", "connection refused", "connection reset by peer", "broken pipe", "use of closed network connection", "broker not connected", "Closed connection", "ECONNREFUSED",
+	"ECONNRESET", "EPIPE", // Node.js names a reset and a broken pipe by their codes.
 }
 
 func TestJudges(t *testing.T) {
