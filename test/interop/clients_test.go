@@ -22,6 +22,8 @@ type testedClient struct {
 	alone bool
 	// leavesIdle means that it loses records of its own if it ends while there are any.
 	leavesIdle bool
+	// dropsLastCommit means that it commits after each fetch, and skips its last commit if it ends during a rebalance.
+	dropsLastCommit bool
 	// tolerated are errors that the application gets from Kafka in the same situation, beside lostConnection.
 	tolerated []string
 	// client is whose driver it uses, if not its own; speaks is the release of Kafka that the driver then takes
@@ -70,7 +72,8 @@ var kafkaClients = []*testedClient{
 		modes: []mode{{name: driver.Default, ordered: true}, exactly(driver.Idempotent)}},
 	// acks=1 is the default of the next one and of aiokafka.
 	{name: "platformatic", install: inNode, codecs: allCodecs, reauthenticates: true, tolerated: []string{"fetch failed 4 times", "Cannot find broker with node id"},
-		modes: []mode{{name: driver.All, ordered: true}, exactly(driver.Idempotent)}},
+		dropsLastCommit: true,
+		modes:           []mode{{name: driver.All, ordered: true}, exactly(driver.Idempotent)}},
 	{name: "confluent", install: inPython, codecs: allCodecs, reauthenticates: true,
 		modes: []mode{{name: driver.Default}, exactly(driver.Idempotent)}},
 	{name: "aiokafka", install: inPython, codecs: allCodecs, alone: true,

@@ -50,6 +50,9 @@ func (j *testedClient) groupShares(t *testing.T, c *cluster) string {
 	if err := awaitConsumed(sent, members...); err != nil {
 		t.Fatal(err)
 	}
+	if j.dropsLastCommit {
+		c.committed("sharing", "shared")
+	}
 	for _, m := range members[1:] {
 		m.alive()
 		m.finish()
