@@ -215,6 +215,9 @@ func (h *history) checkOrder(s *session) *Violation {
 			continue
 		}
 		seen[x.message] = true
+		if h.liberties.OvertakesAtReceiveMaximum && x.on.receiveMaximum > 0 {
+			continue
+		}
 		for _, y := range firsts[x.client] {
 			if !earlier(x.first(), y.first()) || !h.precedes(x.message, y.message) || h.liberties.OrderPerQoS && x.qos != y.qos {
 				continue

@@ -17,7 +17,7 @@ import (
 // mosquittoLiberties are explained in README.md.
 var mosquittoLiberties = Liberties{
 	ForwardsAtRelease: true, OrderPerQoS: true, CopyPerFilter: true, SharedStaysWithMember: true, NoWillAtResume: true,
-	DelayedWillsWait: true, ExceedsReceiveMaximum: true, ClockStep: 2 * time.Second,
+	DelayedWillsWait: true, ExceedsReceiveMaximum: true, OvertakesAtReceiveMaximum: true, ClockStep: 2 * time.Second,
 }
 
 // atOnce bounds the stories that share the broker at one time.

@@ -81,6 +81,8 @@ type Liberties struct {
 	DelayedWillsWait bool
 	// ExceedsReceiveMaximum: the broker may have more messages in flight than the client allows.
 	ExceedsReceiveMaximum bool
+	// OvertakesAtReceiveMaximum: a new message may pass those that wait because of the client's Receive Maximum.
+	OvertakesAtReceiveMaximum bool
 	// ClockStep is the resolution of the broker's timers.
 	ClockStep time.Duration
 }
