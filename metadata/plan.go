@@ -94,10 +94,12 @@ type planner struct {
 	usable          map[record.NodeID]bool // registered and not leaving
 	candidates      []*Node                // usable and alive
 	balance         *balance               // goes on counting what is planned
+	coordinators    map[record.NodeID]int  // the partitions of GroupsTopic that prefer a node, also as planned
 }
 
 func newPlanner(p *Picture, alive, up map[record.NodeID]bool) *planner {
 	pl := &planner{p: p, alive: alive, up: up, balance: newBalance(p), usable: map[record.NodeID]bool{}}
+	pl.coordinators = countCoordinators(p)
 	for _, n := range p.usable() {
 		pl.usable[n.ID] = true
 		if alive[n.ID] && up[n.ID] {
@@ -105,6 +107,17 @@ func newPlanner(p *Picture, alive, up map[record.NodeID]bool) *planner {
 		}
 	}
 	return pl
+}
+
+// countCoordinators returns how many partitions of GroupsTopic prefer each node as their leader.
+func countCoordinators(p *Picture) map[record.NodeID]int {
+	counts := map[record.NodeID]int{}
+	if t := p.Topic(GroupsTopic); t != nil {
+		for _, part := range t.Partitions {
+			counts[part.Replicas[0].Node()]++
+		}
+	}
+	return counts
 }
 
 // inFlight counts the partitions that are changing. A move that is stalled, or waits for a dead node, is not counted: it
@@ -190,7 +203,7 @@ func (pl *planner) next(t *Topic, part *Partition) []record.NodeID {
 	if pl.p.ChosenLeader(part.Group) != record.NoNode {
 		return nil
 	}
-	return pl.balanceLeader(nodes)
+	return pl.balanceLeader(t, nodes)
 }
 
 // movesAlone reports whether the winner of a mark can finish the partition's move without the stale replica.
@@ -305,7 +318,10 @@ func (pl *planner) leastNeeded(nodes []record.NodeID) int {
 
 // balanceLeader makes another replica the preferred leader if its node leads at least two partitions fewer. Each such
 // step lowers the sum of the squared leader counts, so balancing terminates.
-func (pl *planner) balanceLeader(nodes []record.NodeID) []record.NodeID {
+//
+// A coordinator that moves interrupts its consumer groups. So it moves only to a node that also has at least two
+// coordinators fewer, and topics that come and go leave evenly spread coordinators alone.
+func (pl *planner) balanceLeader(t *Topic, nodes []record.NodeID) []record.NodeID {
 	best := 0
 	for i, n := range nodes {
 		if pl.alive[n] && pl.balance.loads[n].Leaders < pl.balance.loads[nodes[best]].Leaders {
@@ -314,6 +330,14 @@ func (pl *planner) balanceLeader(nodes []record.NodeID) []record.NodeID {
 	}
 	if pl.balance.loads[nodes[best]].Leaders > pl.balance.loads[nodes[0]].Leaders-2 {
 		return nil
+	}
+	if t.Internal() {
+		from, to := nodes[0], nodes[best]
+		if pl.coordinators[to] > pl.coordinators[from]-2 {
+			return nil
+		}
+		pl.coordinators[from]--
+		pl.coordinators[to]++
 	}
 	pl.balance.count(nodes[0], -1)
 	pl.balance.prefer(nodes, best)
