@@ -95,10 +95,11 @@ func (s *session) handleControl(typ byte, payload []byte) error {
 		s.controlQ.push(newFrame(framePong))
 	case framePong:
 	case frameOpen:
-		s.openOnce.Do(func() { close(s.opened) })
+		// The old connection is closed first. After the signal, the dialer may have stored a new connection.
 		if c := s.dataConn.Load(); c != nil {
 			c.close(errReplaced)
 		}
+		s.openOnce.Do(func() { close(s.opened) })
 	default:
 		return unexpected(typ, payload)
 	}
