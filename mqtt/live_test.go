@@ -90,9 +90,10 @@ func TestLive_isDeliveredAtOnceAndWrittenOnceASecond(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		before, _ := w.logged(serving.StateTopic)
 		var sent []string
+		// The first message has a batch of its own, and it is retained. So it alone is stored at once.
 		for i := range 400 {
 			began, value := time.Now(), fmt.Sprint("reading-of-a-sensor-", i)
-			pub.says(t, "pub", "publish", fmt.Sprint("site/", i%50), value, fmt.Sprint("retain=", i%2))
+			pub.says(t, "pub", "publish", fmt.Sprint("site/", i%50), value, fmt.Sprint("retain=", 1-i%2))
 			if w.expect(sub, fmt.Sprintf("publish site/%d %s qos=0", i%50, value)); time.Since(began) > 0 {
 				t.Fatalf("message %d took %v", i, time.Since(began))
 			}
