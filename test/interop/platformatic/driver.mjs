@@ -59,11 +59,13 @@ async function consume(bootstrap, topic, group) {
     const consumer = new Consumer({
       ...common(bootstrap), groupId: group, deserializers: stringDeserializers,
     })
+    // The consumer reports a failed rejoin of its group itself. Without a listener, that event ends the process.
+    const lostGroup = new Promise((resolve) => consumer.on('error', (err) => { say(`error ${why(err)}`); resolve() }))
     try {
       const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest', autocommit: true })
       stream.on('data', (m) => say(`rec ${m.partition} ${m.offset} ${m.value}`))
       const broken = new Promise((resolve) => stream.on('error', (err) => { say(`error ${why(err)}`); resolve() }))
-      await Promise.race([end, broken])
+      await Promise.race([end, broken, lostGroup])
       if (ended) await stream.close()
     } catch (err) {
       say(`error ${why(err)}`)
