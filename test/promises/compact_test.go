@@ -109,7 +109,10 @@ func TestCompact_waitsForTheLastNode(t *testing.T) {
 	nodes := newCluster(t, then, 3, "--memory-limit", "48MiB")
 	start(nodes...)
 	s := newSession(t, nodes...)
-	_, err := s.cl.Admin().CreateTopic(s.ctx, wire.CreateTopicRequest{Name: "compacted", Partitions: 2, Configs: map[string]string{"cleanup.policy": "compact"}})
+	create := wire.CreateTopicRequest{
+		Name: "compacted", Partitions: 2, Configs: map[string]string{"cleanup.policy": "compact"},
+	}
+	_, err := s.cl.Admin().CreateTopic(s.ctx(), create)
 	s.must(err)
 	s.produce("compacted", record.None, client.Record{Key: []byte("one"), Value: []byte("1")})
 	released := map[string]string{"one": "1"}

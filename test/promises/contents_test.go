@@ -36,7 +36,6 @@ const writtenAt = 1_790_000_000_000
 type session struct {
 	t     testing.TB
 	nodes []*node
-	ctx   context.Context
 	cl    *client.Client
 	kafka *kadm.Client
 	login []kgo.Opt // how its clients of Kafka sign in
@@ -64,15 +63,20 @@ func newSession(t testing.TB, nodes ...*node) *session {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*waitTimeout)
 	t.Cleanup(func() {
-		cancel()
 		k.Close()
 		if err := cl.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	return &session{t: t, nodes: nodes, ctx: ctx, cl: cl, kafka: kadm.NewClient(k), login: login}
+	return &session{t: t, nodes: nodes, cl: cl, kafka: kadm.NewClient(k), login: login}
+}
+
+// ctx returns the context for one request. A session has no deadline, because it lasts as long as its test.
+func (s *session) ctx() context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
+	s.t.Cleanup(cancel)
+	return ctx
 }
 
 func (s *session) must(err error) {
@@ -92,11 +96,14 @@ func (s *session) fill() {
 		"empty":     {"retention.ms": "3600000"},
 		"deleted":   {},
 	} {
-		_, err := admin.CreateTopic(s.ctx, wire.CreateTopicRequest{Name: name, Partitions: 2, Configs: configs})
+		_, err := admin.CreateTopic(s.ctx(), wire.CreateTopicRequest{Name: name, Partitions: 2, Configs: configs})
 		s.must(err)
 	}
-	s.must(admin.DeleteTopic(s.ctx, "deleted"))
-	s.must(admin.AlterTopic(s.ctx, wire.AlterTopicRequest{Name: "empty", Partitions: 3, Set: map[string]string{"message.timestamp.type": "LogAppendTime"}}))
+	s.must(admin.DeleteTopic(s.ctx(), "deleted"))
+	alter := wire.AlterTopicRequest{
+		Name: "empty", Partitions: 3, Set: map[string]string{"message.timestamp.type": "LogAppendTime"},
+	}
+	s.must(admin.AlterTopic(s.ctx(), alter))
 	for _, topic := range []string{"plain", "relaxed"} {
 		for _, codec := range []record.Codec{record.None, record.Gzip, record.Snappy, record.LZ4, record.Zstd} {
 			s.produce(topic, codec,
@@ -110,13 +117,13 @@ func (s *session) fill() {
 	s.produce("compacted", record.None, client.Record{Key: []byte("one"), Value: []byte("1")}, client.Record{Key: []byte("two"), Value: []byte("2")})
 	var cut, offsets kadm.Offsets
 	cut.AddOffset("relaxed", 1, 3, -1)
-	deleted, err := s.kafka.DeleteRecords(s.ctx, cut)
+	deleted, err := s.kafka.DeleteRecords(s.ctx(), cut)
 	s.must(err)
 	s.must(deleted.Error())
 	for p := range int32(2) {
 		offsets.Add(kadm.Offset{Topic: "plain", Partition: p, At: int64(2 + p), LeaderEpoch: 1, Metadata: "as far as here"})
 	}
-	s.must(s.kafka.CommitAllOffsets(s.ctx, "readers", offsets))
+	s.must(s.kafka.CommitAllOffsets(s.ctx(), "readers", offsets))
 	joinGroup(s.t, s.nodes[0], "plain").Close()
 }
 
@@ -128,29 +135,29 @@ func (s *session) produce(topic string, codec record.Codec, records ...client.Re
 	for _, r := range records {
 		r.Topic, r.Timestamp = topic, writtenAt
 		for partition := range int32(2) {
-			s.must(p.ProduceTo(s.ctx, partition, r, func(a client.Ack) {
+			s.must(p.ProduceTo(s.ctx(), partition, r, func(a client.Ack) {
 				if a.Err != nil {
 					s.t.Errorf("%s/%d: %v", topic, partition, a.Err)
 				}
 			}))
 		}
 	}
-	s.must(p.Flush(s.ctx))
+	s.must(p.Flush(s.ctx()))
 }
 
 // describe lists all that the nodes store for their users, a fact a line.
 func (s *session) describe() (lines []string) {
 	s.t.Helper()
 	line := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
-	md, err := s.cl.Metadata(s.ctx, nil)
+	md, err := s.cl.Metadata(s.ctx(), nil)
 	s.must(err)
 	line("cluster %s %s", md.Cluster, md.ClusterID)
 	slices.SortFunc(md.Nodes, func(a, b wire.Node) int { return strings.Compare(a.Name, b.Name) })
 	for _, n := range md.Nodes {
-		d, err := s.cl.Admin().DescribeNode(s.ctx, n.ID)
+		d, err := s.cl.Admin().DescribeNode(s.ctx(), n.ID)
 		s.must(err)
 		line("node %s is %d, instance %s", n.Name, n.ID, d.Instance)
-		events, err := s.cl.Admin().Events(s.ctx, wire.EventsRequest{Node: n.ID})
+		events, err := s.cl.Admin().Events(s.ctx(), wire.EventsRequest{Node: n.ID})
 		s.must(err)
 		// A run that ended cleanly has written all of its events; the last ones of another may be lost.
 		for len(events) > 0 && events[len(events)-1].Kind != "stop" {
@@ -180,7 +187,7 @@ func (s *session) describe() (lines []string) {
 		lines = append(lines, s.rights()...)
 	}
 	for _, group := range groups {
-		offsets, err := s.kafka.FetchOffsets(s.ctx, group)
+		offsets, err := s.kafka.FetchOffsets(s.ctx(), group)
 		s.must(err)
 		for _, o := range offsets.Sorted() {
 			line("group %s has %s/%d at %d, epoch %d, %q", group, o.Topic, o.Partition, o.At, o.LeaderEpoch, o.Metadata)
@@ -210,7 +217,7 @@ func (s *session) partition(topic string, partition int32) (lines []string) {
 // batches reads a partition as its leader has it, and returns the offset where it begins.
 func (s *session) batches(topic string, partition int32, each func(record.Batch)) (begin record.Offset) {
 	s.t.Helper()
-	bounds, err := s.cl.Offsets(s.ctx, topic, partition, wire.AtStart)
+	bounds, err := s.cl.Offsets(s.ctx(), topic, partition, wire.AtStart)
 	s.must(err)
 	for next := bounds.LogStart; next < bounds.HighWatermark; {
 		got, err := askLeader[wire.FetchResponse](s, topic, partition, wire.APIFetch,
@@ -251,7 +258,7 @@ func askLeader[A any, P interface {
 }](s *session, topic string, partition int32, api wire.API, req wire.Message) (answer A, err error) {
 	s.t.Helper()
 	eventually(s.t, fmt.Sprintf("the leader of %s/%d answers", topic, partition), func() error {
-		md, failure := s.cl.Admin().Topic(s.ctx, topic)
+		md, failure := s.cl.Admin().Topic(s.ctx(), topic)
 		if failure != nil {
 			return failure
 		}

@@ -206,7 +206,7 @@ func (p *imagedPair) raiseImageTerm() {
 func (p *imagedPair) term() (term record.Epoch) {
 	s := newSession(p.t, p.imaged)
 	eventually(p.t, "the partition has a leader", func() error {
-		topic, err := s.cl.Admin().Topic(s.ctx, "mqtt")
+		topic, err := s.cl.Admin().Topic(s.ctx(), "mqtt")
 		if err != nil {
 			return err
 		}
@@ -256,7 +256,7 @@ func (p *imagedPair) take(count int) {
 	s := newSession(p.t, p.imaged)
 	for _, topic := range []string{"mqtt", mqttState} {
 		eventually(p.t, "the image leads "+topic+" alone", func() error {
-			_, err := s.cl.Offsets(s.ctx, topic, 0, wire.AtEnd)
+			_, err := s.cl.Offsets(s.ctx(), topic, 0, wire.AtEnd)
 			return err
 		})
 	}
@@ -296,7 +296,7 @@ func (p *imagedPair) awaitTwoReplicas() {
 	p.t.Helper()
 	s := newSession(p.t, p.imaged, p.healthy)
 	eventually(p.t, "both nodes are in sync", func() error {
-		topic, err := s.cl.Admin().Topic(s.ctx, "mqtt")
+		topic, err := s.cl.Admin().Topic(s.ctx(), "mqtt")
 		if err == nil && len(topic.Partitions[0].InSync) != 2 {
 			err = fmt.Errorf("%+v", topic.Partitions[0])
 		}

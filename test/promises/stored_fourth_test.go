@@ -207,13 +207,13 @@ func writeMeterReadings(s *session) {
 			Value:     fmt.Appendf(nil, `{"kwh":%d}`, 100+hour),
 			Timestamp: writtenAt + hour*time.Hour.Milliseconds(),
 		}
-		s.must(p.ProduceTo(s.ctx, client.PartitionForKey(reading.Key, 2), reading, func(a client.Ack) {
+		s.must(p.ProduceTo(s.ctx(), client.PartitionForKey(reading.Key, 2), reading, func(a client.Ack) {
 			if a.Err != nil {
 				s.t.Error(a.Err)
 			}
 		}))
 	}
-	s.must(errors.Join(p.Flush(s.ctx), p.Close()))
+	s.must(errors.Join(p.Flush(s.ctx()), p.Close()))
 }
 
 // expireMessages has retention delete all messages of the topic mqtt.
@@ -222,7 +222,7 @@ func expireMessages(s *session) {
 	mustManage(s.t, n, "topic", "alter", "mqtt", "--config", "retention.ms=1000", "--yes")
 	for partition := range int32(2) {
 		eventually(s.t, "retention deletes the messages", func() error {
-			bounds, err := s.cl.Offsets(s.ctx, "mqtt", partition, wire.AtStart)
+			bounds, err := s.cl.Offsets(s.ctx(), "mqtt", partition, wire.AtStart)
 			if err == nil && bounds.LogStart < bounds.HighWatermark {
 				err = fmt.Errorf("partition %d begins at %d", partition, bounds.LogStart)
 			}

@@ -95,7 +95,7 @@ func TestStored_mqttSessionsResume(t *testing.T) {
 func awaitTopics(s *session, want []string) {
 	s.t.Helper()
 	eventually(s.t, "the node lists the stored topics", func() error {
-		md, err := s.cl.Metadata(s.ctx, nil)
+		md, err := s.cl.Metadata(s.ctx(), nil)
 		var names []string
 		for _, topic := range md.Topics {
 			names = append(names, topic.Name)
@@ -243,7 +243,7 @@ func forceSnapshot(t *testing.T, n *node) {
 		dialMQTT(t, n, mqttOptions{id: "filler", clean: true, will: will}).disconnect()
 	}
 	eventually(t, "the state topic is trimmed", func() error {
-		bounds, err := s.cl.Offsets(s.ctx, mqttState, 0, wire.AtStart)
+		bounds, err := s.cl.Offsets(s.ctx(), mqttState, 0, wire.AtStart)
 		if err == nil && bounds.LogStart == 0 {
 			err = errors.New("it begins at 0")
 		}

@@ -117,7 +117,7 @@ func killUnderLoad(s *session, n *node) (lines []string) {
 	acked := make(chan string, 1000)
 	for i := range 500 {
 		r := client.Record{Topic: "plain", Value: fmt.Appendf(nil, "%d", i), Timestamp: writtenAt}
-		s.must(p.ProduceTo(s.ctx, 0, r, func(a client.Ack) {
+		s.must(p.ProduceTo(s.ctx(), 0, r, func(a client.Ack) {
 			if a.Err == nil {
 				acked <- recordLine("plain", 0, record.Record{Offset: a.Offset, Timestamp: writtenAt, Value: r.Value})
 			}

@@ -72,7 +72,7 @@ func (s *session) transact() {
 	defer cl.Close()
 	for _, end := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} {
 		s.must(cl.BeginTransaction())
-		s.must(cl.ProduceSync(s.ctx, &kgo.Record{Topic: "plain", Value: []byte("in a transaction")}).FirstErr())
-		s.must(cl.EndTransaction(s.ctx, end))
+		s.must(cl.ProduceSync(s.ctx(), &kgo.Record{Topic: "plain", Value: []byte("in a transaction")}).FirstErr())
+		s.must(cl.EndTransaction(s.ctx(), end))
 	}
 }

@@ -145,7 +145,7 @@ func (s *stream) finish(all *session) {
 	})
 	s.endReader()
 	s.reading.Wait()
-	ends, err := all.kafka.ListEndOffsets(all.ctx, s.topic)
+	ends, err := all.kafka.ListEndOffsets(all.ctx(), s.topic)
 	all.must(err)
 	ends.Each(func(o kadm.ListedOffset) {
 		if o.Err != nil || o.Offset != int64(s.sent[o.Partition]) {
@@ -156,7 +156,7 @@ func (s *stream) finish(all *session) {
 	all.must(err)
 	defer cl.Close()
 	for next := [streamPartitions]int{}; next != s.sent; {
-		fetches := cl.PollFetches(all.ctx)
+		fetches := cl.PollFetches(all.ctx())
 		all.must(fetches.Err())
 		fetches.EachRecord(func(r *kgo.Record) {
 			if string(r.Value) != strconv.Itoa(next[r.Partition]) {
@@ -172,7 +172,7 @@ func (s *stream) finish(all *session) {
 func nativeStream(s *session, topic string) *stream {
 	st := &stream{t: s.t, topic: topic}
 	p := s.cl.NewProducer(client.ProducerConfig{DeliveryTimeout: waitTimeout})
-	st.flush = func() error { return p.Flush(s.ctx) }
+	st.flush = func() error { return p.Flush(s.ctx()) }
 	cfg := client.ConsumerConfig{}
 	for i := range int32(streamPartitions) {
 		cfg.Partitions = append(cfg.Partitions, client.From(topic, i, wire.AtStart))
@@ -208,7 +208,7 @@ func kafkaStream(s *session, topic string) *stream {
 		p.Close()
 		co.Close()
 	})
-	st.flush = func() error { return p.Flush(s.ctx) }
+	st.flush = func() error { return p.Flush(s.ctx()) }
 	st.begin(func(ctx context.Context, partition int32, value []byte, done func(error)) error {
 		p.Produce(ctx, &kgo.Record{Partition: partition, Value: value}, func(_ *kgo.Record, err error) { done(err) })
 		return nil

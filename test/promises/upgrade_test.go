@@ -45,7 +45,8 @@ func TestUpgrade_nodeByNodeUnderLoad(t *testing.T) {
 			slices.SortFunc(nodes, func(a, b *node) int { return cmp.Compare(a.addr.NodeID, b.addr.NodeID) })
 			s := newSession(t, nodes...)
 			for _, topic := range []string{"native", "kafka"} {
-				_, err := s.cl.Admin().CreateTopic(s.ctx, wire.CreateTopicRequest{Name: topic, Partitions: streamPartitions})
+				create := wire.CreateTopicRequest{Name: topic, Partitions: streamPartitions}
+				_, err := s.cl.Admin().CreateTopic(s.ctx(), create)
 				s.must(err)
 			}
 			awaitWhole(s)
@@ -82,12 +83,18 @@ func writeMetadata(s *session) {
 	s.t.Helper()
 	admin := s.cl.Admin()
 	name := fmt.Sprintf("made-%d", time.Now().UnixNano())
-	_, err := admin.CreateTopic(s.ctx, wire.CreateTopicRequest{Name: name, Partitions: 1, Configs: map[string]string{"retention.bytes": "1000000"}})
+	create := wire.CreateTopicRequest{
+		Name: name, Partitions: 1, Configs: map[string]string{"retention.bytes": "1000000"},
+	}
+	_, err := admin.CreateTopic(s.ctx(), create)
 	s.must(err)
-	s.must(admin.AlterTopic(s.ctx, wire.AlterTopicRequest{Name: name, Partitions: 2, Set: map[string]string{"durability": "relaxed"}, Unset: []string{"retention.bytes"}}))
-	_, err = admin.CreateTopic(s.ctx, wire.CreateTopicRequest{Name: name + "-deleted", Partitions: 1})
+	alter := wire.AlterTopicRequest{
+		Name: name, Partitions: 2, Set: map[string]string{"durability": "relaxed"}, Unset: []string{"retention.bytes"},
+	}
+	s.must(admin.AlterTopic(s.ctx(), alter))
+	_, err = admin.CreateTopic(s.ctx(), wire.CreateTopicRequest{Name: name + "-deleted", Partitions: 1})
 	s.must(err)
-	s.must(admin.DeleteTopic(s.ctx, name+"-deleted"))
+	s.must(admin.DeleteTopic(s.ctx(), name+"-deleted"))
 	eventually(s.t, "all nodes agree", func() error { return agree(s.nodes) })
 }
 
@@ -98,7 +105,7 @@ func lead(s *session, n *node) {
 	for range 20 {
 		at := -1
 		eventually(s.t, "a node leads the metadata", func() error {
-			md, err := s.cl.Metadata(s.ctx, []string{})
+			md, err := s.cl.Metadata(s.ctx(), []string{})
 			if at = slices.IndexFunc(s.nodes, func(n *node) bool { return n.addr.NodeID == int32(md.MetadataLeader) }); err == nil && at < 0 {
 				err = errors.New("no node does")
 			}
@@ -118,7 +125,7 @@ func lead(s *session, n *node) {
 func awaitWhole(s *session) {
 	s.t.Helper()
 	eventually(s.t, "the cluster is whole", func() error {
-		st, err := s.cl.Admin().Status(s.ctx)
+		st, err := s.cl.Admin().Status(s.ctx())
 		if err == nil && (int(st.NodesAlive) != len(s.nodes) || st.Leaderless+st.UnderReplicated+st.InternalUnwell > 0) {
 			err = fmt.Errorf("%+v", st)
 		}
@@ -183,7 +190,8 @@ func TestUpgrade_releasedNodeCatchesUp(t *testing.T) {
 	late.stop()
 	_, stands := metadataLog(late)
 	alter := func(bytes int) error {
-		return s.cl.Admin().AlterTopic(s.ctx, wire.AlterTopicRequest{Name: "empty", Set: map[string]string{"max.message.bytes": fmt.Sprint(bytes)}})
+		alter := wire.AlterTopicRequest{Name: "empty", Set: map[string]string{"max.message.bytes": fmt.Sprint(bytes)}}
+		return s.cl.Admin().AlterTopic(s.ctx(), alter)
 	}
 	var writers sync.WaitGroup
 	for i := range 64 {
@@ -242,7 +250,7 @@ func TestUpgrade_proxyBesideReleasedNodes(t *testing.T) {
 	start(nodes...)
 	s := newSession(t, nodes...)
 	const partitions, records, groups = 6, 60, 6
-	_, err := s.cl.Admin().CreateTopic(s.ctx, wire.CreateTopicRequest{Name: "t", Partitions: partitions})
+	_, err := s.cl.Admin().CreateTopic(s.ctx(), wire.CreateTopicRequest{Name: "t", Partitions: partitions})
 	s.must(err)
 	nodes[0].stop()
 	nodes[0].programs, nodes[0].args = now, append(nodes[0].args, "--kafka-proxy", "on")
@@ -256,15 +264,16 @@ func TestUpgrade_proxyBesideReleasedNodes(t *testing.T) {
 	}
 	writer := client()
 	for i := range records {
-		s.must(writer.ProduceSync(s.ctx, &kgo.Record{Topic: "t", Partition: int32(i % partitions), Value: fmt.Append(nil, i)}).FirstErr())
+		next := &kgo.Record{Topic: "t", Partition: int32(i % partitions), Value: fmt.Append(nil, i)}
+		s.must(writer.ProduceSync(s.ctx(), next).FirstErr())
 	}
 	for g := range groups { // some of them are coordinated by released nodes
 		cl := client(kgo.ConsumerGroup(fmt.Sprint("group-", g)), kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 		for got := 0; got < records; {
-			fetched := cl.PollFetches(s.ctx)
+			fetched := cl.PollFetches(s.ctx())
 			s.must(fetched.Err())
 			got += fetched.NumRecords()
 		}
-		s.must(cl.CommitUncommittedOffsets(s.ctx))
+		s.must(cl.CommitUncommittedOffsets(s.ctx()))
 	}
 }

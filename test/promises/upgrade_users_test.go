@@ -63,7 +63,7 @@ func (s *session) sees(n *node, user string) (string, error) {
 	cl, err := kgo.NewClient(opts...)
 	s.must(err)
 	defer cl.Close()
-	topics, err := kadm.NewClient(cl).ListTopics(s.ctx)
+	topics, err := kadm.NewClient(cl).ListTopics(s.ctx())
 	return fmt.Sprint(topics.Names()), err
 }
 
@@ -116,7 +116,8 @@ func TestUpgrade_usersUnderLoad(t *testing.T) {
 	open := newSession(t, nodes...)
 	awaitWhole(open)
 	for _, topic := range []string{"native", "kafka"} {
-		_, err := open.cl.Admin().CreateTopic(open.ctx, wire.CreateTopicRequest{Name: topic, Partitions: streamPartitions})
+		create := wire.CreateTopicRequest{Name: topic, Partitions: streamPartitions}
+		_, err := open.cl.Admin().CreateTopic(open.ctx(), create)
 		open.must(err)
 	}
 	open.must(nodes[0].addUser(now, "", "ann"))
