@@ -51,7 +51,7 @@ func (j *testedClient) groupShares(t *testing.T, c *cluster) string {
 		t.Fatal(err)
 	}
 	if j.dropsLastCommit {
-		c.committed("sharing", "shared")
+		c.committedEnds("sharing", "shared")
 	}
 	for _, m := range members[1:] {
 		m.alive()
@@ -121,8 +121,8 @@ func (c *cluster) awaitMembers(group, topic string, members int) {
 	})
 }
 
-// committed checks that a group that has ended committed the end of each partition that has records.
-func (c *cluster) committed(group, topic string) {
+// committedEnds waits until the group's offsets are the ends of the topic.
+func (c *cluster) committedEnds(group, topic string) {
 	c.t.Helper()
 	ends := c.ends(topic)
 	eventually(c.t, "committed offsets", func() error {
@@ -138,6 +138,17 @@ func (c *cluster) committed(group, topic string) {
 				return fmt.Errorf("partition %d: committed is %d (%v), the end is %d", p, o.At, ok, end)
 			}
 		}
+		return nil
+	})
+}
+
+// committed checks that a group that has ended committed the end of each partition that has records.
+func (c *cluster) committed(group, topic string) {
+	c.t.Helper()
+	c.committedEnds(group, topic)
+	eventually(c.t, "the members have left", func() error {
+		ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Second)
+		defer cancel()
 		all, err := c.adm.DescribeGroups(ctx, group)
 		if err != nil {
 			return err
