@@ -97,6 +97,16 @@ func (s *sharingSite) holder() (holder *node) {
 	return holder
 }
 
+// checkStaysAside checks that a failing node does not compete with the ready nodes for the shared address.
+func (s *sharingSite) checkStaysAside(n *node) {
+	const change, lowered = "Changing effective priority", " from 150 to 100"
+	log := nodeproc.ReadLog(filepath.Join(n.dir, "holder.log"))
+	last := log[max(0, strings.LastIndex(log, change)):]
+	if !strings.HasPrefix(last, change+lowered) {
+		s.t.Errorf("%s has the priority of a ready node although it still fails:\n%s", n.name, last)
+	}
+}
+
 func (s *sharingSite) otherThan(nodes ...*node) *node {
 	return s.c.nodes[slices.IndexFunc(s.c.nodes, func(n *node) bool { return !slices.Contains(nodes, n) })]
 }

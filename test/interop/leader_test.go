@@ -184,6 +184,9 @@ func (f failure) run(t *testing.T) {
 		s.checkNewcomers(victim)
 	}
 	s.load(time.Until(failed.Add(failureLasts)))
+	if f.showsLate {
+		s.checkStaysAside(victim)
+	}
 	heading := "| failure |"
 	row := "| " + f.name + " |"
 	for _, w := range s.writers {
