@@ -23,6 +23,9 @@ const (
 	reportTimeout = 2 * time.Second
 	// retryPause separates two tries to reach the node, or to find the network.
 	retryPause = 500 * time.Millisecond
+	// exitTime is how long the kernel may take to close the sockets of a killed node. A reset can only leave from an
+	// address that the machine still has, and a client without that reset waits for its timeout.
+	exitTime = 200 * time.Millisecond
 	// stopTimeout is how long keepalived may take to give up the address.
 	stopTimeout = 5 * time.Second
 )
@@ -124,6 +127,9 @@ func (h *holder) followNode(ctx context.Context) error {
 	isLogged := false
 	for {
 		reported, why := h.lease(ctx)
+		if reported && !errors.Is(why, os.ErrDeadlineExceeded) {
+			time.Sleep(exitTime)
+		}
 		if err := h.obey(sharedaddr.Report{State: sharedaddr.Unfit}); err != nil {
 			return err
 		}
