@@ -54,6 +54,7 @@ var suites = []suite{
 		"TestClientAlterClientQuotas":                             "quotas",
 		"TestClientAlterPartitionReassignments.*":                 "reassignment",
 		"Test(Alter|Describe)UserScramCredentials":                "SCRAM",
+		"TestCommitLoopImmediateFlushOnGenerationEnd":             "it uses no broker, and races with itself",
 		"TestUnsupportedSASLMechanism":                            "SASL",
 		"TestWriter/.*SASL.*":                                     "SASL",
 		"TestDialerTLS":                                           "TLS, and " + wantsID,
