@@ -29,6 +29,7 @@ type View struct {
 	history   history
 	away      away
 	lags      lags
+	overtaken overtaken
 	redirects atomic.Int64
 }
 
@@ -125,19 +126,17 @@ func (v *View) LocateIn(t *metadata.Topic, number int32) (metadata.Location, *pa
 // Leader returns the leader of a group and its epoch: from the replica on this node, else from gossip. The epoch does
 // not go back when that leader disconnects.
 func (v *View) Leader(g record.GroupID) (record.NodeID, record.Epoch) {
-	epoch := record.NoEpoch
+	l, ok := v.gossip.Leader(g)
+	if !ok {
+		l = gossip.Leader{Leader: record.NoNode, Epoch: record.NoEpoch}
+	}
 	if part := v.replica(g); part != nil {
 		now := part.View()
-		if now.Leader != record.NoNode {
+		if !v.overtaken.prefersGossip(g, now, l.Epoch) {
 			return now.Leader, now.Epoch
 		}
-		epoch = now.Epoch
 	}
-	l, ok := v.gossip.Leader(g)
-	switch {
-	case !ok || l.Epoch < epoch:
-		return record.NoNode, epoch
-	case !v.connected(l.Leader):
+	if !v.connected(l.Leader) {
 		return record.NoNode, l.Epoch
 	}
 	return l.Leader, l.Epoch

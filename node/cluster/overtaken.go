@@ -1,0 +1,54 @@
+package cluster
+
+import (
+	"sync"
+	"time"
+
+	"edged/partition"
+	"edged/record"
+)
+
+// overtakenFor is how long a message of a deposed leader can still arrive: a connection is given up after a silence of
+// that length. The bound is needed, because an epoch that the other side of a split has announced is never reached.
+const overtakenFor = 10 * time.Second
+
+// overtaken has the groups for which this node has lately named a newer epoch, from gossip, than its replica knows.
+//
+// For example, a node thaws, and its replica of epoch 2 forgets its leader. Gossip announces epoch 4, and a client is
+// told so. Then the replica reads an append of epoch 2 that has waited in a socket, and follows the old leader again.
+// The client must not be told epoch 2.
+type overtaken struct {
+	mu    sync.Mutex
+	until map[record.GroupID]time.Time
+	last  time.Time // It is the latest time in until.
+}
+
+func (o *overtaken) add(g record.GroupID) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now := time.Now()
+	if now.After(o.last) { // All entries have expired.
+		o.until = map[record.GroupID]time.Time{}
+	}
+	o.last = now.Add(overtakenFor)
+	o.until[g] = o.last
+}
+
+func (o *overtaken) has(g record.GroupID) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	until, ok := o.until[g]
+	return ok && time.Now().Before(until)
+}
+
+// prefersGossip reports whether the leader of a group is taken from gossip, which has announced an epoch for it, and
+// not from the replica on this node.
+func (o *overtaken) prefersGossip(g record.GroupID, replica *partition.View, announced record.Epoch) bool {
+	if replica.Leader != record.NoNode {
+		return announced > replica.Epoch && o.has(g)
+	}
+	if announced > replica.Epoch {
+		o.add(g)
+	}
+	return announced >= replica.Epoch
+}
