@@ -76,13 +76,10 @@ func (n *Node) leaseReport() sharedaddr.Report {
 	report := sharedaddr.Report{State: sharedaddr.Ready}
 	// keepalived waits about as long as the verdict before it moves the address, so the report does not wait too.
 	isLosingMajority := !verdict.IsSettled(n.linksTo(n.view.Voters(record.MetadataGroup)))
-	// A node that has stopped leading sends no records, so the verdict no longer sees that the network drops them.
-	host := n.view.Host()
-	mayDropRecords := host != nil && host.RecentlyUndelivered()
 	switch {
 	case n.cfg.IsWitness():
 		report.State = sharedaddr.Unfit
-	case isLosingMajority, mayDropRecords, n.unready() != nil:
+	case isLosingMajority, n.unready() != nil:
 		report.State = sharedaddr.Running
 	}
 	for _, node := range n.view.Picture().NodesSorted() {

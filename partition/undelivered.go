@@ -22,14 +22,6 @@ const (
 	undeliveredHoldOff = 5 * time.Minute
 )
 
-// RecentlyUndelivered reports whether this node has given up a leadership within the last five minutes, because the
-// network dropped its records.
-func (h *Host) RecentlyUndelivered() bool {
-	h.coreLock.Lock()
-	defer h.coreLock.Unlock()
-	return h.now() < h.core.undeliveredUntil
-}
-
 // watchDelivery gives up each group whose uncommitted entries cannot reach a majority.
 func (c *Core) watchDelivery() {
 	if c.cfg.Undelivered == nil || c.ticks%undeliveredCheckTicks != 0 {

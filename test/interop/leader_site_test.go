@@ -97,8 +97,11 @@ func (s *sharingSite) holder() (holder *node) {
 	return holder
 }
 
-// checkStaysAside checks that a failing node does not compete with the ready nodes for the shared address.
+// checkStaysAside checks that a failing node is not ready, and does not compete with the others for the shared address.
 func (s *sharingSite) checkStaysAside(n *node) {
+	if n.ready(s.t) == nil {
+		s.t.Errorf("%s is ready although it still fails", n.name)
+	}
 	const change, lowered = "Changing effective priority", " from 150 to 100"
 	log := nodeproc.ReadLog(filepath.Join(n.dir, "holder.log"))
 	last := log[max(0, strings.LastIndex(log, change)):]

@@ -55,6 +55,8 @@ var failures = []failure{
 	{name: "cut from the other nodes", begin: dropToNodes(""), end: dropNothing, isCutOff: true},
 	{name: "its large packets to the nodes are lost", begin: dropToNodes("meta length gt 300"), end: dropNothing,
 		showsLate: true},
+	{name: "its link to the nodes has a wrong MTU", begin: dropToNodes("meta length gt 1000"), end: dropNothing,
+		showsLate: true},
 	{name: "unplugged", begin: cable("down"), end: cable("up"), isSilent: true},
 	{name: "without its cable to the clients", begin: cable("down"), end: cable("up"), isSilent: true,
 		hasTwoNetworks: true},

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"edged/transport"
@@ -31,6 +32,8 @@ type conn struct {
 	once  sync.Once
 	ended chan struct{} // closed by close
 	why   error         // the argument of close; read it after ended
+
+	closedBlocked atomic.Bool // close sets it, because a closed socket no longer tells its retransmissions
 }
 
 // open takes nc over. It fails when the transport is closing, and closes nc then.
@@ -59,6 +62,7 @@ func (c *conn) close(why error) {
 	}
 	c.once.Do(func() {
 		c.why = why
+		c.closedBlocked.Store(c.isBlocked())
 		close(c.ended)
 		_ = c.nc.Close()
 		c.t.mu.Lock()

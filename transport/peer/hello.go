@@ -21,6 +21,7 @@ const (
 	forData
 	forCall
 	forKnock
+	forLargeKnock // It is sent as a knock whose hello is padded to maxHello.
 )
 
 // isLink reports whether connections of this purpose join two members of one cluster.
@@ -36,6 +37,11 @@ type hello struct {
 const helloFixed = 1 + 1 + 16 + 16 + 4 + 8 + 8 + 1
 
 func (h hello) encode() []byte {
+	if h.purpose == forLargeKnock {
+		knock := hello{forKnock, h.id, h.history}.encode()
+		padding := make([]byte, max(0, maxHello-len(knock)))
+		return append(knock, padding...)
+	}
 	b := make([]byte, 0, helloFixed+len(h.id.ClusterName)+8)
 	b = append(b, version, byte(h.purpose))
 	b = append(b, h.id.Cluster[:]...)

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/base/late"
 	"edged/record"
 )
 
@@ -302,21 +301,6 @@ func (t *Transport) Send(node record.NodeID, boot record.BootID, class Class, pa
 		return s.controlQ.push(f)
 	}
 	return s.dataQ.push(f)
-}
-
-// undeliveredAfter is how many retransmissions in a row make a connection count as blocked. The kernel doubles its
-// timeout each time, from at least 0.2 s, so they take 3 s on a LAN and longer on a slow link.
-const undeliveredAfter = 4
-
-// Undelivered reports whether the network keeps dropping what is sent to a connected node in the class Data. A slow link
-// and a slow reader do not count. It is false where the kernel does not tell, and does not block.
-func (t *Transport) Undelivered(node record.NodeID) bool {
-	s := t.session(node)
-	if s == nil {
-		return false
-	}
-	c := s.dataConn.Load()
-	return c != nil && late.StateOf(c.nc).Retransmits >= undeliveredAfter
 }
 
 // Status is what Peers reports one node.

@@ -30,6 +30,7 @@ type session struct {
 	nextData   chan *conn           // from Accept to data; the newest one only, put under Transport.mu
 	dataConn   atomic.Pointer[conn] // what data reads now
 	dataUp     atomic.Bool
+	probing    atomic.Bool   // see probeDelivery
 	framesRead atomic.Uint64 // frames read from control
 
 	calls   calls
@@ -193,6 +194,9 @@ func (s *session) serveData(c *conn) time.Duration {
 	wg.Go(func() { c.drain(s.dataQ) })
 	c.close(s.readData(c))
 	wg.Wait()
+	if c.isBlocked() {
+		s.probeDelivery()
+	}
 	s.dataUp.Store(false)
 	s.dataConn.Store(nil)
 	return time.Since(began)
