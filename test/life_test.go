@@ -245,7 +245,7 @@ func TestMovedNode_isTheSame(t *testing.T) {
 	moved := filepath.Join(n.dir, "moved")
 	rename(t, n.data, moved)
 	n.data, n.ip = moved, nodeproc.Loopback()
-	n.addr = addresses{Native: n.ip + ":0", Gossip: n.ip + ":0", Kafka: n.ip + ":0", HTTP: n.ip + ":0"}
+	n.addr = nodeproc.LastingPorts(n.ip)
 	n.start()
 	if n.addr.NodeID != was {
 		t.Errorf("node %d is node %d now", was, n.addr.NodeID)

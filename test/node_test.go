@@ -78,7 +78,7 @@ func newNode(t testing.TB, name string, args ...string) *node {
 	program(t, "edged") // built before any timing starts
 	n := &node{t: t, name: name, dir: filepath.Join(scratch(t), name), ip: nodeproc.Loopback(), args: args}
 	n.data = filepath.Join(n.dir, "data")
-	n.addr = addresses{Native: n.ip + ":0", Gossip: n.ip + ":0", Kafka: n.ip + ":0", HTTP: n.ip + ":0"}
+	n.addr = nodeproc.LastingPorts(n.ip)
 	if err := os.MkdirAll(n.dir, 0o755); err != nil {
 		t.Fatal(err)
 	}

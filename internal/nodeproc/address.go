@@ -44,9 +44,18 @@ func (p *Process) Addresses(dataDir string) (Addresses, error) {
 	return a, nil
 }
 
-// Loopback returns a random address of 127.0.0.0/8. A node with an address of its own finds its ports free after a restart.
+// Loopback returns a random address of 127.0.0.0/8, for one node alone.
 func Loopback() string {
 	return fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), rand.IntN(256), 1+rand.IntN(250))
+}
+
+// LastingPorts returns addresses on an IP address from Loopback that are still free when their node restarts. The ports
+// lie above those of FreePort and below the kernel's ephemeral range, so no listener on port 0 takes them meanwhile.
+// MQTT is left empty.
+func LastingPorts(ip string) Addresses {
+	first := 30_000 + rand.IntN(2_700)
+	at := func(port int) string { return net.JoinHostPort(ip, strconv.Itoa(port)) }
+	return Addresses{Native: at(first), Gossip: at(first + 1), Kafka: at(first + 2), HTTP: at(first + 3)}
 }
 
 // FreePort counts up from a random port, so it does not return one twice before its listener starts.

@@ -151,9 +151,8 @@ func newImagedPair(t *testing.T, programs string) *imagedPair {
 // listenAnew gives a node a loopback address that nobody knows, and forgets whom it was told to join.
 func (p *imagedPair) listenAnew(n *node) {
 	n.ip = nodeproc.Loopback()
-	anyPort := n.ip + ":0"
-	n.addr = nodeproc.Addresses{Native: anyPort, Gossip: anyPort, Kafka: anyPort, HTTP: anyPort}
-	n.args = []string{"--mqtt-addr", anyPort}
+	n.addr = nodeproc.LastingPorts(n.ip)
+	n.args = []string{"--mqtt-addr", n.ip + ":0"}
 }
 
 func (p *imagedPair) copyDirectory(from, to string) {

@@ -41,7 +41,7 @@ type node struct {
 func newNode(t testing.TB, programs, name string, args ...string) *node {
 	ip := nodeproc.Loopback()
 	n := &node{t: t, programs: programs, name: name, data: filepath.Join(t.TempDir(), name), ip: ip, args: args}
-	n.addr = nodeproc.Addresses{Native: ip + ":0", Gossip: ip + ":0", Kafka: ip + ":0", HTTP: ip + ":0"}
+	n.addr = nodeproc.LastingPorts(ip)
 	t.Cleanup(func() {
 		n.kill()
 		if text := n.log(); t.Failed() || strings.Contains(text, "panic:") {
