@@ -41,14 +41,17 @@ func (o *overtaken) has(g record.GroupID) bool {
 	return ok && time.Now().Before(until)
 }
 
-// prefersGossip reports whether the leader of a group is taken from gossip, which has announced an epoch for it, and
-// not from the replica on this node.
-func (o *overtaken) prefersGossip(g record.GroupID, replica *partition.View, announced record.Epoch) bool {
+// prefersGossip reports whether the leader of a group is taken from gossip, and not from the replica on this node.
+// announced returns the epoch that gossip has for a group.
+func (o *overtaken) prefersGossip(
+	g record.GroupID, replica *partition.View, announced func(record.GroupID) record.Epoch,
+) bool {
 	if replica.Leader != record.NoNode {
-		return announced > replica.Epoch && o.has(g)
+		return o.has(g) && announced(g) > replica.Epoch
 	}
-	if announced > replica.Epoch {
+	epoch := announced(g)
+	if epoch > replica.Epoch {
 		o.add(g)
 	}
-	return announced >= replica.Epoch
+	return epoch >= replica.Epoch
 }

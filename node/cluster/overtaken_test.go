@@ -14,10 +14,11 @@ func TestOvertaken_aLateMessageBringsNoOldEpochBack(t *testing.T) {
 		const group, otherGroup, announced = 1, 2, 4
 		following := &partition.View{Leader: 7, Epoch: 2}
 		leaderless := &partition.View{Leader: record.NoNode, Epoch: 2}
+		gossip := func(record.GroupID) record.Epoch { return announced }
 		var o overtaken
 		check := func(when string, g record.GroupID, replica *partition.View, want bool) {
 			t.Helper()
-			if got := o.prefersGossip(g, replica, announced); got != want {
+			if got := o.prefersGossip(g, replica, gossip); got != want {
 				t.Errorf("%s: gossip is preferred: %v, want %v", when, got, want)
 			}
 		}

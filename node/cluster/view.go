@@ -126,20 +126,27 @@ func (v *View) LocateIn(t *metadata.Topic, number int32) (metadata.Location, *pa
 // Leader returns the leader of a group and its epoch: from the replica on this node, else from gossip. The epoch does
 // not go back when that leader disconnects.
 func (v *View) Leader(g record.GroupID) (record.NodeID, record.Epoch) {
-	l, ok := v.gossip.Leader(g)
-	if !ok {
-		l = gossip.Leader{Leader: record.NoNode, Epoch: record.NoEpoch}
-	}
 	if part := v.replica(g); part != nil {
 		now := part.View()
-		if !v.overtaken.prefersGossip(g, now, l.Epoch) {
+		if !v.overtaken.prefersGossip(g, now, v.announcedEpoch) {
 			return now.Leader, now.Epoch
 		}
 	}
-	if !v.connected(l.Leader) {
+	l, ok := v.gossip.Leader(g)
+	switch {
+	case !ok:
+		return record.NoNode, record.NoEpoch
+	case !v.connected(l.Leader):
 		return record.NoNode, l.Epoch
 	}
 	return l.Leader, l.Epoch
+}
+
+func (v *View) announcedEpoch(g record.GroupID) record.Epoch {
+	if l, ok := v.gossip.Leader(g); ok {
+		return l.Epoch
+	}
+	return record.NoEpoch
 }
 
 // connected keeps clients from being sent to a node that is known to be away.
