@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -99,6 +100,12 @@ func (in *incoming) isStale(local *Message) bool {
 	return (in.dup && isEqual) || (in.mayBeReplay && isOnItsWay) || (in.replay && (isEqual || siteWroteLast))
 }
 
+// unacknowledged identifies a message that is stored, and that the remote broker will send again.
+type unacknowledged struct {
+	remote string // It is the topic at the remote broker.
+	digest uint64
+}
+
 // inbox is the state of the incoming direction.
 type inbox struct {
 	*frame
@@ -108,8 +115,8 @@ type inbox struct {
 	storingSince time.Time
 	// overflowed is set when a message was dropped without acknowledgement. Later ones of the connection are dropped too.
 	overflowed bool
-	// unacked has the digests of the messages whose connection ended before their acknowledgement, by packet id.
-	unacked map[uint16]uint64
+	// unacked has the messages whose connection ended before their acknowledgement, by packet id.
+	unacked map[uint16]unacknowledged
 
 	replay    replay
 	unsent    offsets // the cache of unsentOffsets
@@ -183,7 +190,7 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 	had, wasStored := m.unacked[p.ID]
 	delete(m.unacked, p.ID)
 	switch {
-	case !ok, p.Dup && wasStored && had == in.digest:
+	case !ok, p.Dup && wasStored && had.digest == in.digest:
 	case oversize > 0:
 		m.stats.Missing++
 		m.warnOften(fmt.Sprintf("a message of %d bytes on the remote topic %.200q is dropped; raise mqtt-max-packet",
@@ -199,6 +206,8 @@ func (m *machine) take(p *mqtt.Packet, oversize int) {
 		}
 		if p.Dup && !in.skip {
 			m.stats.Repeated++
+			// The later messages of the topic have to be stored again too, or the topic would end with this message.
+			maps.DeleteFunc(m.unacked, func(_ uint16, later unacknowledged) bool { return later.remote == p.Topic })
 		}
 	}
 	if m.now.Sub(m.tookAt) < linger/4 { // a queue arrives in a burst
@@ -316,9 +325,9 @@ func (b *inbox) forgetLink() {
 	for _, in := range b.arrived {
 		if in.qos > 0 {
 			if b.unacked == nil {
-				b.unacked = map[uint16]uint64{}
+				b.unacked = map[uint16]unacknowledged{}
 			}
-			b.unacked[in.id] = in.digest
+			b.unacked[in.id] = unacknowledged{in.remote, in.digest}
 		}
 	}
 }
