@@ -27,12 +27,16 @@ const testPort = 7946
 // start runs a node on a host of that address.
 func start(t *testing.T, n *memnet.Network, ip string, m Meta, change ...func(*Config)) *Gossip {
 	t.Helper()
-	h := n.Host(ip)
-	ln, err := h.Listen(testPort)
+	return startOnPort(t, n.Host(ip), testPort, m, change...)
+}
+
+func startOnPort(t *testing.T, h *memnet.Host, port int, m Meta, change ...func(*Config)) *Gossip {
+	t.Helper()
+	ln, err := h.Listen(port)
 	if err != nil {
 		t.Fatal(err)
 	}
-	pc, err := h.ListenPackets(testPort)
+	pc, err := h.ListenPackets(port)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -113,6 +113,24 @@ func (ms *members) admit(name string, meta []byte) error {
 	return err
 }
 
+// livesAt reports whether a member is alive on another machine. On this node's machine a host says nothing about the
+// sender, because several nodes share it.
+func (ms *members) livesAt(host string) bool {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	isFound := false
+	for _, l := range ms.mu.names {
+		if !l.Alive || l.Host != host {
+			continue
+		}
+		if l.Node == ms.mu.self.Node {
+			return false
+		}
+		isFound = true
+	}
+	return isFound
+}
+
 // refuse counts a rejected peer.
 func (ms *members) refuse(why string) {
 	ms.mu.Lock()

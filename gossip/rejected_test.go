@@ -24,6 +24,12 @@ func (h *heard) Write(b []byte) (int, error) {
 	return h.text.Write(b)
 }
 
+func (h *heard) has(text string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return strings.Contains(h.text.String(), text)
+}
+
 func (h *heard) warnings() (lines []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -101,5 +107,58 @@ func TestRejectedPeers_areNoFaultOnceTheyHaveTheSecret(t *testing.T) {
 			_ = b.Close()
 		}
 		_ = a.Close()
+	})
+}
+
+func TestRejectedPeers_areNotMembersThatGetANewKeyFirst(t *testing.T) {
+	bubble(t, func(t *testing.T, n *memnet.Network) {
+		before, after := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
+		withKey := func(c *Config) { c.Keys = [][]byte{before} }
+		setKeys := func(g *Gossip, keys ...[]byte) {
+			if err := g.SetKeys(keys); err != nil {
+				t.Fatal(err)
+			}
+		}
+		log := &heard{}
+		handler := slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})
+		logs := func(c *Config) { c.Logger = slog.New(handler) }
+		a := start(t, n, "10.0.0.1", meta(1, 1), withKey, logs)
+		defer func() { _ = a.Close() }()
+		b := start(t, n, "10.0.0.2", meta(2, 1), withKey, joining("10.0.0.1:7946"))
+		defer func() { _ = b.Close() }()
+		within(t, 10*time.Second, "two nodes", sees(a, 1, 2))
+
+		setKeys(b, after, before)
+		within(t, time.Minute, "a packet that cannot be read", func() bool { return log.has("Decrypt packet failed") })
+		setKeys(a, after, before)
+		time.Sleep(time.Minute) // virtual
+		if st := a.Stats(); st.Refused > 0 || len(log.warnings()) > 0 {
+			t.Errorf("a change of the secret counts as a fault: %+v, %q", st, log.warnings())
+		}
+
+		setKeys(b, bytes.Repeat([]byte{3}, 32))
+		within(t, time.Minute, "a member whose secret stays different is reported", func() bool {
+			return strings.Contains(a.Stats().LastRefused, otherSecretText)
+		})
+	})
+}
+
+func TestRejectedPeers_areReportedOnAMachineThatMembersShare(t *testing.T) {
+	bubble(t, func(t *testing.T, n *memnet.Network) {
+		secret := func(b byte) func(*Config) {
+			return func(c *Config) { c.Keys = [][]byte{bytes.Repeat([]byte{b}, 32)} }
+		}
+		machine := n.Host("10.0.0.1")
+		a := startOnPort(t, machine, testPort, meta(1, 1), secret(1))
+		defer func() { _ = a.Close() }()
+		b := startOnPort(t, machine, testPort+1, meta(2, 1), secret(1), joining("10.0.0.1:7946"))
+		defer func() { _ = b.Close() }()
+		within(t, 10*time.Second, "two nodes", sees(a, 1, 2))
+
+		stranger := startOnPort(t, machine, testPort+2, meta(3, 1), secret(2), joining("10.0.0.1:7946"))
+		defer func() { _ = stranger.Close() }()
+		within(t, 10*time.Second, "the stranger is reported", func() bool {
+			return strings.Contains(a.Stats().LastRefused, otherSecretText)
+		})
 	})
 }
