@@ -1,6 +1,8 @@
 package peer
 
 import (
+	"errors"
+	"net"
 	"time"
 
 	"edged/internal/base/late"
@@ -60,6 +62,9 @@ func (s *session) largeKnockTimesOut() bool {
 	began := time.Now()
 	c, err := s.t.dial(s.ctx, addr, forLargeKnock, s.remote.Node)
 	c.close(errKnocked)
+	if failure, ok := errors.AsType[*net.OpError](err); ok && failure.Op == "dial" {
+		return false // No large packet was sent. A firewall may let only the peer open connections.
+	}
 	// The peer's timeout of the handshake may come first, and looks like any other close.
 	hasWaited := time.Since(began) >= s.t.limits.Handshake/2
 	return err != nil && hasWaited

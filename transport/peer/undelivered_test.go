@@ -84,3 +84,36 @@ func TestUndelivered_lastsUntilALargePacketArrives(t *testing.T) {
 		b.rec.wantEvents(t, "up 1001")
 	})
 }
+
+func TestUndelivered_endsBehindAFirewallThatDropsNewConnections(t *testing.T) {
+	bubble(t, func(t *testing.T, n *memnet.Network) {
+		var isWalled atomic.Bool
+		a := start(t, n, identity(1, 1))
+		defer a.stop()
+		b := start(t, n, identity(2, 1), func(cfg *Config) {
+			dial := cfg.Dial
+			cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				if isWalled.Load() {
+					<-ctx.Done()
+				}
+				return dial(ctx, addr)
+			}
+		})
+		defer b.stop()
+		join(t, a, b)
+		pass(time.Second)
+
+		isWalled.Store(true) // Node 1 opens the connections of the session, so they still work.
+		c := b.session(a.self).dataConn.Load()
+		c.closedBlocked.Store(true)
+		c.close(context.DeadlineExceeded)
+		pass(b.limits.Handshake / 2)
+		if !b.Undelivered(a.self) {
+			t.Fatal("the data counts as delivered before a knock has ended")
+		}
+		pass(b.limits.Handshake)
+		if b.Undelivered(a.self) || !b.Peers()[0].DataUp {
+			t.Error("the data counts as undelivered, although no large packet was lost")
+		}
+	})
+}
