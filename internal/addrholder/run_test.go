@@ -52,7 +52,8 @@ func TestFollowNode_keepsTheAddressWhileAKilledNodeExits(t *testing.T) {
 	killed := time.Now()
 	must(lease.Close())
 	awaitRank(t, h.files, rankNone)
-	if held := time.Since(killed); held < exitTime {
+	const resetsLeaveWithin = 200 * time.Millisecond
+	if held := time.Since(killed); held < resetsLeaveWithin {
 		t.Errorf("the address was given up after %v, before the node's resets could leave", held)
 	}
 	stop()
