@@ -42,6 +42,10 @@ func login() (m sasl.Mechanism, encrypted *tls.Config, err error) {
 	return m, encrypted, err
 }
 
+// maxAttempts is the manual's advice. A Writer refreshes its metadata only by a timer of up to 6 s, and the first refresh
+// fails if it goes to the dead node. The default of 10 attempts lasts 7.4 s, and 30 attempts last 27 s.
+const maxAttempts = 30
+
 // A Writer's default is acks=0, with which nothing is ever acknowledged; so every mode has acks=all.
 func produce(to driver.Target, mode, codec string, lines <-chan driver.Line) error {
 	m, encrypted, err := login()
@@ -51,7 +55,7 @@ func produce(to driver.Target, mode, codec string, lines <-chan driver.Line) err
 	w := &kafka.Writer{
 		Transport: &kafka.Transport{SASL: m, TLS: encrypted},
 		Addr:      kafka.TCP(to.Bootstrap...), Topic: to.Topic, Balancer: &kafka.Hash{},
-		RequiredAcks: kafka.RequireAll, Compression: codecs[codec],
+		RequiredAcks: kafka.RequireAll, Compression: codecs[codec], MaxAttempts: maxAttempts,
 	}
 	for all := driver.Gather(lines); all != nil; all = driver.Gather(lines) {
 		msgs := make([]kafka.Message, len(all))
