@@ -3,11 +3,11 @@
 # shellcheck disable=SC2034 # mk/release-check reads the lanes
 
 # Four lanes run beside each other, each one rig at a time. The rigs that measure times follow, and run alone.
-connecting=(clients mqtt-clients recipes)
+connecting=(clients recipes)
 failing=(kafka-answers client-suites finds-leader power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
 computing=(packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
-measuring=(processes bench-peers bench-mqtt bench-charts bench-week)
+measuring=(mqtt-clients processes bench-peers bench-mqtt bench-charts bench-week)
 
 # The lanes must not write the same files in bin and dist at once. So a rig that packs gets a clone of its own.
 in_a_clone() {
