@@ -252,7 +252,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	}
 	n.placement = n.newPlacement()
 	n.calls = n.callTable()
-	// The first client needs the offer. After an error runOffers tries again, and reports it.
+	// The first client needs the offer. After an error Guide.Run tries again, and reports it.
 	_ = n.routes.UpdateOffer()
 	n.view.Connect(n.peers, n.gossip)
 	n.ports.trust.Connect(n.peers, n.gossip)
