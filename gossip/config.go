@@ -93,7 +93,8 @@ func (c *Config) memberlist(t memberlist.Transport, d delegate, keys *memberlist
 	mc.Keyring = keys
 	mc.AdvertiseAddr = ip
 	mc.Delegate, mc.Events, mc.Alive, mc.Conflict = d, d, d, d
-	mc.Logger = log.New(libraryLog{c.Logger, d.members}, "", 0)
+	mc.Ping = d
+	mc.Logger = log.New(libraryLog{c.Logger, &d.members.rejected, d.members.refuse}, "", 0)
 	mc.ProbeInterval, mc.ProbeTimeout = probeInterval, probeTimeout
 	mc.SuspicionMult, mc.SuspicionMaxTimeoutMult = suspicionMult, suspicionMaxMult
 	mc.GossipInterval, mc.GossipNodes = gossipInterval, gossipNodes
@@ -109,8 +110,9 @@ func (c *Config) memberlist(t memberlist.Transport, d delegate, keys *memberlist
 // libraryLog passes memberlist's lines to our debug log: most of its errors are routine on a LAN. Lines about a
 // rejected peer also become a warning; see rejected.go.
 type libraryLog struct {
-	to      *slog.Logger
-	members *members
+	to       *slog.Logger
+	rejected *rejectedPeerLog
+	refuse   func(why string)
 }
 
 func (l libraryLog) Write(b []byte) (int, error) {
@@ -118,12 +120,8 @@ func (l libraryLog) Write(b []byte) (int, error) {
 	if !strings.HasPrefix(line, "[DEBUG] ") {
 		l.to.Debug(line)
 	}
-	host, text := parseRejection(line)
-	// While the secret changes, a member may use the new key before this node has it. A member whose secret stays
-	// different counts as dead within seconds, and its next packet is reported.
-	isKeyInFlux := text == otherSecretText && l.members.livesAt(host)
-	if text != "" && !isKeyInFlux && l.members.rejected.due(host, text) {
-		l.members.refuse(host + ": " + text)
+	if host, text := parseRejection(line); text != "" && l.rejected.due(host, text) {
+		l.refuse(host + ": " + text)
 		l.to.Warn("gossip: "+text, "from", host)
 	}
 	return len(b), nil

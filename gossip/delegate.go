@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 )
@@ -19,6 +20,7 @@ var (
 	_ memberlist.EventDelegate    = delegate{}
 	_ memberlist.AliveDelegate    = delegate{}
 	_ memberlist.ConflictDelegate = delegate{}
+	_ memberlist.PingDelegate     = delegate{}
 )
 
 // NodeMeta returns what we say of ourselves. memberlist panics if it is longer than its limit,
@@ -75,4 +77,11 @@ func (d delegate) NotifyConflict(ours, theirs *memberlist.Node) {
 	if !d.retired.Load() {
 		d.members.conflict(ours.Name, ours.Address(), theirs.Address())
 	}
+}
+
+// AckPayload adds nothing to the answer to a probe.
+func (d delegate) AckPayload() []byte { return nil }
+
+func (d delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []byte) {
+	d.members.answered(n.Addr.String())
 }

@@ -113,24 +113,6 @@ func (ms *members) admit(name string, meta []byte) error {
 	return err
 }
 
-// livesAt reports whether a member is alive on another machine. On this node's machine a host says nothing about the
-// sender, because several nodes share it.
-func (ms *members) livesAt(host string) bool {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	isFound := false
-	for _, l := range ms.mu.names {
-		if !l.Alive || l.Host != host {
-			continue
-		}
-		if l.Node == ms.mu.self.Node {
-			return false
-		}
-		isFound = true
-	}
-	return isFound
-}
-
 // refuse counts a rejected peer.
 func (ms *members) refuse(why string) {
 	ms.mu.Lock()
@@ -215,6 +197,21 @@ func (ms *members) alive(name string, ip net.IP, port uint16, meta []byte) {
 	}
 	ms.mu.Unlock()
 	ms.notify()
+}
+
+// answered notes that a member has answered a probe, so both nodes can read each other. An earlier packet from its host
+// that had another secret came from a change of the secret, which reaches the nodes at different times.
+func (ms *members) answered(host string) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if ms.mu.lastWhy != host+": "+otherSecretText {
+		return
+	}
+	self := ms.mu.names[ms.mu.self.memberName()]
+	if self != nil && self.Host == host {
+		return // Several nodes share this machine, so the packet may have come from any of them.
+	}
+	ms.mu.refusedAt = time.Time{}
 }
 
 // noteRivalsLocked tells people of a clone that is heard beside the node it was copied from.

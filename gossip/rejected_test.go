@@ -24,12 +24,6 @@ func (h *heard) Write(b []byte) (int, error) {
 	return h.text.Write(b)
 }
 
-func (h *heard) has(text string) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return strings.Contains(h.text.String(), text)
-}
-
 func (h *heard) warnings() (lines []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -110,36 +104,25 @@ func TestRejectedPeers_areNoFaultOnceTheyHaveTheSecret(t *testing.T) {
 	})
 }
 
-func TestRejectedPeers_areNotMembersThatGetANewKeyFirst(t *testing.T) {
+func TestRejectedPeers_areNoFaultOnceBothMembersHaveANewKey(t *testing.T) {
 	bubble(t, func(t *testing.T, n *memnet.Network) {
 		before, after := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
 		withKey := func(c *Config) { c.Keys = [][]byte{before} }
-		setKeys := func(g *Gossip, keys ...[]byte) {
-			if err := g.SetKeys(keys); err != nil {
+		changeKey := func(g *Gossip) {
+			if err := g.SetKeys([][]byte{after, before}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		log := &heard{}
-		handler := slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})
-		logs := func(c *Config) { c.Logger = slog.New(handler) }
-		a := start(t, n, "10.0.0.1", meta(1, 1), withKey, logs)
+		a := start(t, n, "10.0.0.1", meta(1, 1), withKey)
 		defer func() { _ = a.Close() }()
 		b := start(t, n, "10.0.0.2", meta(2, 1), withKey, joining("10.0.0.1:7946"))
 		defer func() { _ = b.Close() }()
 		within(t, 10*time.Second, "two nodes", sees(a, 1, 2))
 
-		setKeys(b, after, before)
-		within(t, time.Minute, "a packet that cannot be read", func() bool { return log.has("Decrypt packet failed") })
-		setKeys(a, after, before)
-		time.Sleep(time.Minute) // virtual
-		if st := a.Stats(); st.Refused > 0 || len(log.warnings()) > 0 {
-			t.Errorf("a change of the secret counts as a fault: %+v, %q", st, log.warnings())
-		}
-
-		setKeys(b, bytes.Repeat([]byte{3}, 32))
-		within(t, time.Minute, "a member whose secret stays different is reported", func() bool {
-			return strings.Contains(a.Stats().LastRefused, otherSecretText)
-		})
+		changeKey(b)
+		within(t, 2*probeInterval, "the other key is reported", func() bool { return !a.Stats().RefusedAt.IsZero() })
+		changeKey(a)
+		within(t, 2*probeInterval, "the fault ends", func() bool { return a.Stats().RefusedAt.IsZero() })
 	})
 }
 
@@ -157,8 +140,9 @@ func TestRejectedPeers_areReportedOnAMachineThatMembersShare(t *testing.T) {
 
 		stranger := startOnPort(t, machine, testPort+2, meta(3, 1), secret(2), joining("10.0.0.1:7946"))
 		defer func() { _ = stranger.Close() }()
-		within(t, 10*time.Second, "the stranger is reported", func() bool {
-			return strings.Contains(a.Stats().LastRefused, otherSecretText)
-		})
+		time.Sleep(time.Minute) // virtual
+		if st := a.Stats(); st.RefusedAt.IsZero() {
+			t.Errorf("the answers of a member hide the stranger: %+v", st)
+		}
 	})
 }
