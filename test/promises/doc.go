@@ -1,5 +1,5 @@
-// Package promises tests what edged promises to those who use it. Commits 116c201, a0b5215, 98a7dfe8, 2ff7358f and
-// b83fde65 count as released, and each has a directory in testdata.
+// Package promises tests what edged promises to those who use it. Commits 116c201, a0b5215, 98a7dfe8, 2ff7358f,
+// b83fde65 and 1affe7e2 count as released, and each has a directory in testdata.
 //
 //   - Programs keep working. testdata/COMMIT/names lists what a program could use at that commit: Go names, commands and
 //     flags, settings, fields of --json, exit codes, HTTP routes, metrics, and the requests of both protocols. Each of
@@ -7,7 +7,8 @@
 //   - Stored data opens whole. testdata/COMMIT/stored holds data directories that the commit wrote, and a cluster of
 //     each commit is upgraded node by node. testdata/COMMIT/backup holds a backup. testdata/2ff7358f/additions holds a
 //     data directory and a backup with a queue, summaries and a retired authority. testdata/b83fde65/additions holds
-//     both with a correction of the clock and choices for a device.
+//     both with a correction of the clock and choices for a device. testdata/1affe7e2/additions holds a data directory
+//     with a chosen leader, and a backup that is held for records that its cluster lacks.
 //   - An upgrade can be undone. Each commit starts again on the data, until the upgrade is finished.
 //   - An old image costs no message. Images of 98a7dfe8 and 2ff7358f run apart, are upgraded, and meet their partner.
 //     What b83fde65 has set aside can be put back.

@@ -13,14 +13,16 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 		t.Skip("it builds the released commit")
 	}
 	t.Parallel()
-	first, last, now := then.programs(t), fifth.programs(t), programs(t)
+	first, last, now := then.programs(t), sixth.programs(t), programs(t)
 	for name, c := range map[string]struct{ edgectl, edged string }{
 		"edgectl of 116c201":  {first, now},
 		"edged of 116c201":    {now, first},
 		"edgectl of 2ff7358f": {fourth.programs(t), now},
 		"edged of 2ff7358f":   {now, fourth.programs(t)},
-		"edgectl of b83fde65": {last, now},
-		"edged of b83fde65":   {now, last},
+		"edgectl of b83fde65": {fifth.programs(t), now},
+		"edged of b83fde65":   {now, fifth.programs(t)},
+		"edgectl of 1affe7e2": {last, now},
+		"edged of 1affe7e2":   {now, last},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, c.edged, "pi")

@@ -37,7 +37,11 @@ func TestMain(m *testing.M) {
 	// This is leak.Probe, which the released commits lack: these tests also run in their trees.
 	probe := goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")
 	goleak.VerifyTestMain(m, probe, goleak.Cleanup(func(code int) {
-		for _, dir := range []string{today.dir, then.dir, second.dir, third.dir, fourth.dir, fifth.dir, guarded.dir} {
+		dirs := []string{today.dir, guarded.dir}
+		for _, release := range releases {
+			dirs = append(dirs, release.dir)
+		}
+		for _, dir := range dirs {
 			if dir != "" {
 				_ = os.RemoveAll(dir) // a leftover in the temporary directory does no harm
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 // releases are the commits whose users and data the promises are about. Each has a directory in testdata.
-var releases = []*past{then, second, third, fourth, fifth}
+var releases = []*past{then, second, third, fourth, fifth, sixth}
 
 // compare checks lines against the list NAME.txt of each release. Every line of a list has to be among them; new lines
 // are fine.
@@ -130,6 +130,8 @@ var (
 	fourth = &past{commit: "2ff7358f"}
 	// fifth is release 0.5, and the first with stranded records, corrections of the clock and choices for devices.
 	fifth = &past{commit: "b83fde65"}
+	// sixth is release 0.6, and the first with chosen leaders and held backups.
+	sixth = &past{commit: "1affe7e2"}
 	// guarded is the first commit with users, rights and quotas.
 	guarded = &past{commit: "4a8e001"}
 )
@@ -139,8 +141,8 @@ func (p *past) hasTransactions() bool { return p != then && p != second }
 
 // lacksFeatures reports whether today's tree has a feature that the release lacks. Only then is there an upgrade to finish.
 func (p *past) lacksFeatures() bool {
-	const ofFifth = 25
-	return p != fifth || featureCount > ofFifth
+	const ofSixth = 26
+	return p != sixth || featureCount > ofSixth
 }
 
 // featureCount is how many features the tree knows. It is 0 in the trees of releases that do not use it.

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// A cluster of the second, fourth or fifth release is upgraded node by node. At each step MQTT clients move between all nodes in
+// A cluster of an earlier release is upgraded node by node. At each step MQTT clients move between all nodes in
 // both directions, with messages in flight. They miss no acknowledged message, QoS 2 arrives once, each lost connection
 // has one will in its place, and every node has the right retained messages. One node goes back on the way.
 func TestUpgrade_mqttClientsMoveBetweenReleases(t *testing.T) {
@@ -27,6 +27,7 @@ func TestUpgrade_mqttClientsMoveBetweenReleases(t *testing.T) {
 		"a0b5215/killed":   {second, (*node).kill},
 		"2ff7358f/stopped": {fourth, (*node).stop},
 		"b83fde65/stopped": {fifth, (*node).stop},
+		"1affe7e2/stopped": {sixth, (*node).stop},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

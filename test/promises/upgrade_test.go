@@ -35,6 +35,7 @@ func TestUpgrade_nodeByNodeUnderLoad(t *testing.T) {
 		"116c201/killed":  {then, (*node).kill},
 		"2ff7358f/killed": {fourth, (*node).kill},
 		"b83fde65/killed": {fifth, (*node).kill},
+		"1affe7e2/killed": {sixth, (*node).kill},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
