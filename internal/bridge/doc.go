@@ -16,8 +16,9 @@
 //	        <-----------------------------------------------------------  other topics pass
 //	                   a retry is accepted, or the owner skips
 //
-// A replay never replaces a value that the site wrote last. Only a live or a queued message does. Once it is live, a
-// connection offers the two-way values that the site still wrote last.
+// On a topic that goes out, a replay never replaces a value that the site wrote last. Only a live or a queued message
+// does. Once it is live, a connection offers the two-way values that the site still wrote last. On a topic that only
+// comes in, a replayed value that differs replaces the site's value.
 //
 // For example, a site sends and fetches home/#. It sets home/alarm to armed, and then the hub loses power and returns to
 // disarmed. Meanwhile somebody sets home/setpoint to 8 at the hub, with QoS 1. The next connection drains the setpoint

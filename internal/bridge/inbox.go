@@ -46,6 +46,9 @@ type incoming struct {
 	// mayBeReplay is true if the last connection has ended before its SUBACK. Nobody knows whether the session then has
 	// a replay, so the message counts as replayed only where a newer value of the site would win anyway.
 	mayBeReplay bool
+	// onlyComesIn is true if no out rule matches the topic of a retained message. The site's value then never outranks
+	// a replay, because nothing would ever bring that value to the remote broker.
+	onlyComesIn bool
 	// ownFrom is the time from which a value that the site has written outranks a replay.
 	ownFrom int64
 	// seen is true if the same retained message is the last that came in on its topic.
@@ -89,7 +92,8 @@ func (in *incoming) resolve(write []Message, local *Message) []Message {
 	return append(write, reminder)
 }
 
-// isStale reports whether a message tells the site nothing new, or is a replay of a topic that the site wrote last.
+// isStale reports whether a message tells the site nothing new, or is a replay of an outgoing topic that the site
+// wrote last.
 func (in *incoming) isStale(local *Message) bool {
 	if local == nil { // A device may have cleared a command that it has carried out.
 		return (in.replay || in.dup) && in.seen && in.unsent == nil
@@ -97,7 +101,8 @@ func (in *incoming) isStale(local *Message) bool {
 	isEqual := bytes.Equal(local.Payload, in.Payload)
 	isOnItsWay := !local.Bridged && in.unsent.has(*local)
 	siteWroteLast := isOnItsWay || (!local.Bridged && local.Time >= in.ownFrom)
-	return (in.dup && isEqual) || (in.mayBeReplay && isOnItsWay) || (in.replay && (isEqual || siteWroteLast))
+	siteWins := siteWroteLast && !in.onlyComesIn
+	return (in.dup && isEqual) || (in.mayBeReplay && isOnItsWay) || (in.replay && (isEqual || siteWins))
 }
 
 // unacknowledged identifies a message that is stored, and that the remote broker will send again.
@@ -225,7 +230,8 @@ func (m *machine) takeRetained(in *incoming, remote string, isSentAgain bool) {
 	if in.reserved && (in.replay || in.dup) && in.seen { // The message has been set aside before.
 		in.skip = true
 	}
-	to, _ := m.spec.Out.ToRemote(in.Topic)
+	to, goesOut := m.spec.Out.ToRemote(in.Topic)
+	in.onlyComesIn = !goesOut
 	if to != remote || !m.spec.Retain || !m.link.mayRetain(remote) {
 		in.ownFrom = max(m.own.ValuesFrom, m.own.Since) // The bridge has never sent older values.
 		return
@@ -300,10 +306,8 @@ func (m *machine) stored(published int) {
 		if in.inBurst {
 			in.link.fence.unstored--
 		}
-		if in.value != 0 && !in.seen && (published > 0 || in.reserved) {
-			known := slices.DeleteFunc(m.own.Retained, func(v uint64) bool { return v>>32 == in.value>>32 })
-			m.own.Retained = append(known[max(len(known)+1-maxRemembered, 0):], in.value)
-			m.ownChanged(time.Minute)
+		if in.value != 0 && !in.seen {
+			m.remember(in, published > 0 || in.reserved)
 		}
 		switch {
 		case in.link != m.link:
@@ -317,6 +321,20 @@ func (m *machine) stored(published int) {
 	if m.link != nil && published > 0 {
 		m.works(m.link)
 	}
+}
+
+// remember notes a retained message as the last of its topic, so that no replay brings it back once a device has cleared
+// it. A command that the site already had, as after an import, is noted too, but pushes no other topic out.
+func (m *machine) remember(in *incoming, isNew bool) {
+	isOfTopic := func(value uint64) bool { return value>>32 == in.value>>32 }
+	hasRoom := len(m.own.Retained) < maxRemembered || slices.ContainsFunc(m.own.Retained, isOfTopic)
+	isWorthNoting := isNew || (in.onlyComesIn && hasRoom)
+	if !isWorthNoting {
+		return
+	}
+	known := slices.DeleteFunc(m.own.Retained, isOfTopic)
+	m.own.Retained = append(known[max(len(known)+1-maxRemembered, 0):], in.value)
+	m.ownChanged(time.Minute)
 }
 
 // forgetLink notes the messages that the remote broker will send again. They are still stored, in case it loses the session.

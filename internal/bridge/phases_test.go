@@ -29,6 +29,59 @@ func TestPhases_aReplayReplacesOnlyAValueThatCameIn(t *testing.T) {
 	}
 }
 
+// fetchOnly makes a bridge that fetches plant/# and sends other topics.
+func fetchOnly(s *Spec) {
+	s.In = s.Out
+	s.Out = Rules{{"#", "alarms/", "alarms/"}}
+}
+
+func (w *world) wantLocal(topic, want string) {
+	w.t.Helper()
+	got := ""
+	if local := w.localValue(topic); local != nil {
+		got = string(local.Payload)
+	}
+	if got != want {
+		w.t.Errorf("the site has %q on %s, want %q", got, topic, want)
+	}
+}
+
+func TestPhases_aReplayReplacesTheSitesValueOfATopicThatOnlyComesIn(t *testing.T) {
+	for _, remote := range []string{"auto", "off"} {
+		w := newWorld(t, 1, fetchOnly)
+		w.setRemote("site/heating", "auto")
+		w.boot()
+		w.run(time.Minute)
+		w.retained = []Message{{Topic: "plant/heating", Payload: []byte("on"), Retain: true, Time: w.now.UnixMilli()}}
+		w.outage(func() { w.setRemote("site/heating", remote) })
+		w.wantLocal("plant/heating", remote)
+
+		before := len(w.cameIn())
+		w.outage(func() {})
+		if heard := w.cameIn()[before:]; len(heard) > 0 {
+			t.Errorf("the site's subscribers have heard %q again", heard)
+		}
+	}
+}
+
+func TestPhases_aClearedCommandStaysCleared(t *testing.T) {
+	for _, imported := range []string{"", "open", "close"} {
+		w := newWorld(t, 1, fetchOnly)
+		w.setRemote("site/gate", "open")
+		if imported != "" {
+			w.retained = []Message{{Topic: "plant/gate", Payload: []byte(imported), Retain: true}}
+		}
+		w.boot()
+		w.run(2 * time.Minute)
+		w.wantLocal("plant/gate", "open")
+		w.retained = nil // The device clears the command.
+		w.outage(func() {})
+		w.boot()
+		w.run(time.Minute)
+		w.wantLocal("plant/gate", "")
+	}
+}
+
 // changeRemote publishes a retained message with QoS 1 at the remote broker.
 func (w *world) changeRemote(topic, payload string) {
 	w.setRemote(topic, payload)

@@ -228,7 +228,7 @@ func (w *world) carryOut(fx effects) {
 			for _, msg := range write {
 				w.append(msg)
 			}
-			w.local(func() { m.stored(len(fx.store)) })
+			w.local(func() { m.stored(len(write)) })
 		})
 	}
 	if fx.readValues {
