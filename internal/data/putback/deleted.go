@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -45,17 +44,25 @@ func (p *pass) removedOf(ctx context.Context, l log) (removed, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	at, err := p.client.Offsets(ctx, p.source.Topic, l.partition, wire.AtStart)
-	if err != nil {
-		return removed{}, err
+	at := p.targets[l.partition].TopicPartition
+	request := wire.FetchRequest{
+		Topic: at.Topic, TopicID: p.topic.id, Partition: at.Partition, MaxBytes: 1,
+		Isolation: wire.ReadUncommitted, // Only such a fetch tells how far compaction has come.
 	}
-	compacted := at.LogStart
-	if p.topic.configs.Cleanup != metadata.CleanupDelete {
-		resp, err := p.client.FetchByID(ctx, p.targets[l.partition].TopicPartition, p.topic.id, at.LogStart, 1, 0)
-		if err != nil && !errors.Is(err, record.ErrOffsetOutOfRange) {
+	for {
+		resp, err := p.client.FetchWith(ctx, request)
+		if errors.Is(err, record.ErrOffsetOutOfRange) && resp.LogStart > request.Offset {
+			request.Offset = resp.LogStart
+			continue
+		}
+		if err != nil {
 			return removed{}, err
 		}
-		compacted = max(compacted, resp.Compacted, resp.LogStart)
+		if len(resp.Batches) == 0 && request.Offset < resp.HighWatermark { // The leader has yet to store the batch.
+			request.MaxWaitMs = int32(p.timeout.Milliseconds())
+			continue
+		}
+		compacted := max(resp.Compacted, resp.LogStart)
+		return removed{deletedBefore: min(resp.LogStart, shared), compactedBefore: min(compacted, shared)}, nil
 	}
-	return removed{deletedBefore: min(at.LogStart, shared), compactedBefore: min(compacted, shared)}, nil
 }
