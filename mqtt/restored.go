@@ -17,6 +17,9 @@ import (
 //
 // The old cluster may have delivered any message of the backup afterwards. So sessions and shared subscriptions continue at
 // the ends of the logs. Messages in flight and wills are dropped.
+//
+// The marks stay, because records keep their offsets. So the new node finds the retained values that only a log topic
+// has, as it would after a crash; see retained_acked.go.
 type Restoration struct {
 	// Read calls use for each batch of the old state log from Start on. It is called twice.
 	Read  func(use func(record.Batch) error) error
@@ -65,6 +68,11 @@ func (r Restoration) Run() (sessions, retained int64, err error) {
 	for topic := range t.Origins { // where a session without a position begins
 		if ends := r.endsOf(topic); ends != nil {
 			w.addPart(mqttstate.StateRecord{Key: mqttstate.KeyOrigin + topic, Value: mqttstate.EncodeJSON(ends)})
+		}
+	}
+	for log, mark := range t.Marks {
+		if r.restores(log) {
+			w.addPart(mqttstate.MarkRecord(mqttmsg.Position{Log: log, Offset: mark}))
 		}
 	}
 	if err := r.each(func(m *client.Message) { w.addRetained(&t.Retained, m) }); err != nil {
@@ -138,6 +146,12 @@ func (r Restoration) endsOf(topic string) (ends []mqttmsg.Position) {
 		ends = append(ends, mqttmsg.Position{Log: log, Offset: offset})
 	}
 	return ends
+}
+
+// restores reports whether the new cluster has a partition of the old cluster.
+func (r Restoration) restores(log mqttmsg.Log) bool {
+	_, found := mqttmsg.OffsetIn(r.endsOf(log.Topic), log)
+	return found
 }
 
 // restoredLog collects the records of the new state log in batches. It keeps the first error.

@@ -19,6 +19,7 @@ import (
 //   - A message is acknowledged early only if its partition has a mark.
 //   - A node moves the mark up to the first message that is undecided in its own view.
 //   - A node that starts reads each partition from its mark on. So a crash loses no acknowledged value.
+//   - A backup copies the state log after the log topics, and a restore keeps the marks. So those lose none either.
 //   - Retention deletes no record from the first undecided message on.
 //
 // For example, the mark is 100, and a sensor's value 21.5 gets offset 104. The power fails ten seconds later. At its
