@@ -180,6 +180,8 @@ func copyCluster(
 	if own {
 		options.Room = func(bytes int64) error { return leaveRoom(dir, bytes) }
 	}
+	options.Scheduled = c.Bool("scheduled")
+	storeRetained(c, cl)
 	res, err = backup.Run(c.Context, backupSource{cl, c.Duration("timeout")}, dir, options)
 	if own {
 		res.Warnings = append(res.Warnings,

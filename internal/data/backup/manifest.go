@@ -44,6 +44,10 @@ type Manifest struct {
 	Keep   *time.Duration `json:"keep_ns,omitempty"` // Options.Keep of the run
 	Copies bool           `json:"copies,omitempty"`  // the manifest and the snapshots have second copies
 	Lack   Lack           `json:"lack,omitzero"`     // what a later run has found that the cluster lacks
+
+	// These tell a restored node when to expect the next run. Manifests of release 0.6 lack them.
+	Scheduled bool      `json:"scheduled,omitempty"` // a timer has started the run
+	Previous  time.Time `json:"previous,omitzero"`   // Time of the run before
 }
 
 // Topic is the copy of a topic. Its settings are in the metadata.

@@ -51,6 +51,8 @@ type Options struct {
 	Lack func(ctx context.Context, manifest, topicID string) (Lack, error)
 	// RestoredFrom, if not nil, reports whether the cluster was restored from a backup of the cluster with an id.
 	RestoredFrom func(clusterID string) bool
+	// Scheduled is true if a timer has started the run.
+	Scheduled bool
 }
 
 // Progress says where a run is.
@@ -272,6 +274,10 @@ func (r *run) plan(ctx context.Context, p *metadata.Picture, snapshot []byte) (e
 	}
 	m := &Manifest{Cluster: p.Name(), ClusterID: id, Run: r.number(), Time: r.Now.UTC().Truncate(time.Second), Groups: r.m.Groups}
 	m.Keep, m.Copies = &r.Keep, true
+	m.Scheduled = r.Scheduled
+	if r.previous != nil {
+		m.Previous = r.previous.Time
+	}
 	r.at.All, r.turns = 0, r.m.Bytes()/scrubBytes+1
 	for _, t := range p.Topics() {
 		if t.Internal() {
