@@ -130,7 +130,8 @@ func TestRestore_needsNoSettingButTheDataDirectory(t *testing.T) {
 	const listener = "mqtt-listener = [\"127.0.0.1:8883 tls=required\"]\n"
 	restore(fmt.Sprintf("%sdatadir = %q\n", listener, n.data), 78, "datadir")
 	restore(fmt.Sprintf("%sdata-dir = %q\n", listener, settings), 78, "is a file")
-	restore(fmt.Sprintf("%sdata-dir = %q\n", listener, n.data), 0, "does not start with these settings yet", "needs a certificate")
+	restore(fmt.Sprintf("%sdata-dir = %q\n", listener, n.data), 0, "does not start with these settings yet",
+		"needs a certificate", "systemctl enable --now edged-backup.timer", "BACKUP_DIR="+dir)
 	n.start()
 	n.awaitReadyz()
 	if got := n.onSocket("", "consume", "t"); got != "a\n" {

@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"edged/internal/base/shell"
+	"edged/internal/data/lastbackup"
 	"edged/internal/data/restore"
+	"edged/internal/env"
 	"edged/node/config"
 	"edged/terminal"
 
@@ -110,6 +112,9 @@ func restoreBackup(c *cli.Context) error {
 		_, _ = fmt.Fprintln(out, "the cluster requires TLS, so without a certificate it refuses other machines; "+
 			"if that directory is lost, run `sudo edgectl cert require tls` after the start, "+
 			"and give your clients the new authority")
+	}
+	for _, line := range lastbackup.TimerAdvice(env.OnDisk(o.DataDir)) {
+		_, _ = fmt.Fprintln(out, line)
 	}
 	if invalid != nil {
 		_, _ = fmt.Fprintf(out, "%s is ready, but edged does not start with these settings yet:\n%v\n", o.DataDir, invalid)

@@ -26,14 +26,18 @@ func (b Backup) overdueAfter() time.Duration {
 		return nightlyOverdue
 	case b.IsFirst:
 		return singleOverdue
-	case b.Previous.IsZero(): // Release 0.5 has noted the backup.
+	case b.Previous.IsZero(): // Release 0.5 has noted the backup, or the node was restored from a backup of 0.6.
 		return nightlyOverdue
 	}
 	return max(nightlyOverdue, min(2*b.Time.Sub(b.Previous), 2*singleOverdue))
 }
 
 // Findings returns what is wrong with the backups, or nothing.
-func (s *Store) Findings() []finding.Finding { return s.current().findings(s.Wall()) }
+func (s *Store) Findings() []finding.Finding {
+	now := s.Wall()
+	s.correctRestored(now)
+	return s.current().findings(now)
+}
 
 func (k known) findings(now time.Time) []finding.Finding {
 	warning := func(code finding.Code, what, do string) []finding.Finding {
@@ -41,7 +45,7 @@ func (k known) findings(now time.Time) []finding.Finding {
 	}
 	dir := shell.Word(cmp.Or(k.trouble.Dir, k.last.Dir, "DIR"))
 	again := "`sudo edgectl backup " + dir + "`"
-	age := now.Sub(k.last.Time)
+	waited := now.Sub(cmp.Or(k.last.Restored, k.last.Time))
 	hasFailed := !k.trouble.Time.IsZero()
 	lacking := k.last.Lacking
 	if hasFailed {
@@ -56,11 +60,15 @@ func (k known) findings(now time.Time) []finding.Finding {
 		return warning(finding.BackupFailed,
 			fmt.Sprintf("The backup of %s UTC has failed: %s.", k.trouble.Time.Format(time.DateTime), k.trouble.Cause),
 			"Remove the cause, and run "+again)
-	case !k.last.Time.IsZero() && age > k.last.overdueAfter():
-		return warning(finding.BackupStopped,
-			fmt.Sprintf("The last backup is %s old.", units.Count(int64(age/day), "day")),
-			fmt.Sprintf("Run %s, and see why the timer has not: `systemctl status edged-backup.timer`. "+
-				"To do without backups, add --forget", again))
+	case !k.last.Time.IsZero() && waited > k.last.overdueAfter():
+		days := units.Count(int64(waited/day), "day")
+		what := fmt.Sprintf("The last backup is %s old.", days)
+		if !k.last.Restored.IsZero() {
+			what = fmt.Sprintf("No backup was made in the %s since the restore.", days)
+		}
+		return warning(finding.BackupStopped, what,
+			fmt.Sprintf("Run %s, or add --forget to do without backups. If the timer is off, as on a new card, run %s",
+				again, enableTimer))
 	}
 	return nil
 }

@@ -6,6 +6,8 @@
 // For example, the timer makes a backup on Monday night, and fails on Tuesday night because the stick is gone. The status
 // then has BackupFailed with that cause. If the timer had not run at all, the status would have BackupStopped after
 // Wednesday night. The next complete backup ends either finding.
+//
+// A restored node knows the backup that it comes from, and expects the next backup in the same rhythm; see restored.go.
 package lastbackup
 
 import (
@@ -59,6 +61,8 @@ type Backup struct {
 	// IsFirst is true if the node knew of no earlier backup. Otherwise Previous is the time of that backup.
 	IsFirst  bool      `json:"first,omitempty"`
 	Previous time.Time `json:"previous,omitzero"`
+	// Restored is when the node was restored from this backup, or zero. The next backup is expected from then on.
+	Restored time.Time `json:"restored,omitzero"`
 }
 
 // Failure is a run that has failed.
@@ -143,6 +147,7 @@ func (s *Store) Done(_ context.Context, b Backup) (struct{}, error) {
 	b.Dir = shortened(b.Dir, maxDirBytes)
 	b.IsFirst = k.last.Time.IsZero()
 	b.Previous = k.last.Time
+	b.Restored = time.Time{}
 	if b.Run != "" && b.Run == k.last.Run { // The request was repeated.
 		return struct{}{}, nil
 	}

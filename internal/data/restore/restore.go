@@ -95,7 +95,7 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 	}
 	r.begin("writing the records")
 	err = storage.Fill(o.DataDir, o.FS, id, func(to *storage.Store) ([]string, error) {
-		err := errors.Join(r.resetAges(), r.write(to, id.Node))
+		err := errors.Join(r.resetAges(), r.expectNextBackup(path), r.write(to, id.Node))
 		if err == nil {
 			data, summary := env.Dir{FS: o.FS, Path: o.DataDir}, Summary{Paused: pausedIn(r.picture)}
 			err = errors.Join(split.Restored(data, id.Cluster, r.split), summaryFile.Save(storeIn(data), summary))

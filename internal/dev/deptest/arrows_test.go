@@ -103,7 +103,8 @@ var arrows = []arrow{
 		why: "it answers while there is no node"},
 	{pkg: "cmd/edged", may: []string{"internal/access/pairer", "internal/env",
 		"internal/data/place", "internal/standby", "charset", "record",
-		"internal/progress", "transport/wire", "internal/data/restore", "node", "node/board", "node/config", "mdns", "terminal"},
+		"internal/progress", "transport/wire", "internal/data/lastbackup", "internal/data/restore", "node",
+		"node/board", "node/config", "mdns", "terminal"},
 		why: "it parses, calls node and prints; transport/wire has the name of the node's socket"},
 	{pkg: "cmd/edgectl",
 		may: []string{
@@ -175,7 +176,7 @@ var arrows = []arrow{
 		why: "it plans from what the survivors report, and does not know the node"},
 	{pkg: "internal/data/restore", may: []string{"internal/cluster/split", "internal/data/backup", "internal/bridge",
 		"internal/data/repair", "internal/mqtt/mqttmsg", "internal/mqtt/mqttstate", "transport/mqtt", "consumergroup",
-		"mqtt", "storage", "partition", "metadata", "record", "units"},
+		"internal/data/lastbackup", "mqtt", "storage", "partition", "metadata", "record", "units"},
 		tests: []string{"node/board", "rights"}, why: "it writes the directory of a stopped node; each state machine converts its own state"},
 	{pkg: "internal/history/keys", may: []string{"internal/history/fields", "internal/logs", "anywhere", "client", "recordjson", "transport/mqtt", "transport/wire", "record"},
 		tests: []string{"node", "node/config"}, why: "it reads logs as any client does, for the node and for edgectl"},

@@ -1,0 +1,25 @@
+package restore
+
+import (
+	"os"
+	"path/filepath"
+
+	"edged/internal/data/lastbackup"
+	"edged/internal/env"
+)
+
+// expectNextBackup tells the new node of the backup at path, so that the node warns if no further backup follows.
+func (r *run) expectNextBackup(path string) error {
+	dir, err := filepath.Abs(path)
+	if err != nil {
+		return err
+	}
+	if info, err := os.Stat(dir); err != nil || !info.IsDir() { // The path names a manifest.
+		dir = filepath.Dir(dir)
+	}
+	from := lastbackup.Backup{
+		Time: r.backup.Time, Dir: dir,
+		Scheduled: r.backup.Scheduled, IsFirst: r.backup.Run == 1, Previous: r.backup.Previous,
+	}
+	return lastbackup.NoteRestore(env.Dir{FS: r.FS, Path: r.DataDir}, from, r.now)
+}
