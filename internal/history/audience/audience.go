@@ -1,10 +1,8 @@
 // Package audience finds out which users see the device of an MQTT topic.
 //
-// What a reader sees of a device depends only on topics that the reader may read. So the streams of one device have the
-// same audience, and a device depends on a gateway only if the device's whole audience may read that gateway.
-//
 // For example, two flats run one program, and both boilers have the identifier "boiler". Each tenant reads one flat.
-// The boilers have different audiences, and stay two devices. Without such tenants, all topics have the same audience.
+// The boilers have different audiences, which shows that they are two devices. Without such tenants, all topics have
+// the same audience.
 package audience
 
 import (
@@ -14,8 +12,7 @@ import (
 )
 
 const (
-	// maxReaders bounds the users who see some of the devices. A further user sees a device only if all of its topics
-	// are readable.
+	// maxReaders bounds the users who see some of the devices. A further user tells no devices apart.
 	maxReaders = 512
 	// maxAudiences bounds the topics whose audience is remembered.
 	maxAudiences = 1 << 15
@@ -25,16 +22,6 @@ const (
 
 // Set is the set of the users who may see a topic's device, apart from admins. It has a bit for each user.
 type Set string
-
-// isWithin reports whether each user of a is in other too.
-func (a Set) isWithin(other Set) bool {
-	for i := range len(a) {
-		if a[i]&^other[i] != 0 {
-			return false
-		}
-	}
-	return true
-}
 
 // Finder finds the audiences under one policy. The nil value stands for a site without such users.
 type Finder struct {
@@ -120,6 +107,3 @@ func (all *Finder) Of(key string) Set {
 	all.known[key] = Set(bits)
 	return all.known[key]
 }
-
-// MayDepend reports whether the device of a key may depend on another key.
-func (all *Finder) MayDepend(key, other string) bool { return all.Of(key).isWithin(all.Of(other)) }

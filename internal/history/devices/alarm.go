@@ -31,11 +31,10 @@ func (w *Watcher) SystemTopics(mayRead func(topic string) bool, add func(topic, 
 	if !w.informed.Load() {
 		return
 	}
-	dead := w.reported()
+	dead := w.reported(func(_, key string) bool { return mayRead(key) })
 	a := alarm{Count: len(dead.Devices), Names: []string{}, Devices: []deadDevice{}, Truncated: dead.Truncated}
-	dead.Restrict(func(_, key string) bool { return mayRead(key) })
-	if !mayRead(audience.AlarmTopic) {
-		a.Count = len(dead.Devices)
+	if mayRead(audience.AlarmTopic) {
+		a.Count = len(w.Dead())
 	}
 	for _, d := range dead.Devices {
 		a.Names = append(a.Names, d.Name)

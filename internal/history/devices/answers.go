@@ -36,10 +36,10 @@ func (s sorted) list() []Device {
 }
 
 // Dead returns the devices that are reported as dead, under the owner's present choices. It does not wait.
-func (w *Watcher) Dead() []Device { return w.reported().Devices }
+func (w *Watcher) Dead() []Device { return w.reported(readsAll).Devices }
 
-// reported lists the devices that are reported as dead. It does not wait.
-func (w *Watcher) reported() Listing {
+// reported lists what a reader sees of the devices that are reported as dead. It does not wait.
+func (w *Watcher) reported(mayRead reader) Listing {
 	l := Listing{Complete: !w.behind.Load()}
 	dead := sorted{}
 	for _, m := range w.copyMarks() {
@@ -48,23 +48,29 @@ func (w *Watcher) reported() Listing {
 			if !k.Device.Dead {
 				continue
 			}
-			if d := k.Device.with(w.choicesOf); !isSilenced(d.Choices) {
+			whole := k.Device.with(w.choicesOf)
+			if d, isSeen := k.Disclosure.deviceFor(mayRead, whole); isSeen && !isSilenced(whole.Choices) {
 				dead.add(d)
 			}
 		}
 	}
 	l.Devices = dead.list()
+	l.Restrict(mayRead)
 	return l
 }
 
 // List answers the request List.
-func (w *Watcher) List(ctx context.Context, caller admin.Caller, req Request) (l Listing, err error) {
+func (w *Watcher) List(ctx context.Context, caller admin.Caller, req Request) (Listing, error) {
+	return w.ListFor(ctx, caller.Reader(), req)
+}
+
+// ListFor lists the devices as a client sees them.
+func (w *Watcher) ListFor(ctx context.Context, client admin.Reader, req Request) (l Listing, err error) {
 	if req.Reported {
-		l = w.reported()
+		l = w.reported(client.SeesKey)
 	} else {
-		l, err = w.readAndList(ctx, req.ID)
+		l, err = w.readAndList(ctx, client.SeesKey, req.ID)
 	}
-	l.Restrict(caller.Reader().SeesKey)
 	if len(l.Devices) > maxListed {
 		l.Devices = l.Devices[:maxListed]
 		l.Truncated = true
@@ -73,15 +79,15 @@ func (w *Watcher) List(ctx context.Context, caller admin.Caller, req Request) (l
 }
 
 // readAndList reads what is new in the logs, and lists the devices. only is Request.ID.
-func (w *Watcher) readAndList(ctx context.Context, only string) (l Listing, err error) {
+func (w *Watcher) readAndList(ctx context.Context, mayRead reader, only string) (l Listing, err error) {
 	err = w.withTables(ctx, func([]Log) error {
-		l = w.listing(only)
+		l = w.listing(mayRead, only)
 		return nil
 	})
 	return l, err
 }
 
-func (w *Watcher) listing(only string) Listing {
+func (w *Watcher) listing(mayRead reader, only string) Listing {
 	l := Listing{Complete: true}
 	all := sorted{}
 	m := w.copyMarks()
@@ -94,8 +100,8 @@ func (w *Watcher) listing(only string) Listing {
 		l.Complete = l.Complete && t.completeAt > 0
 		l.Truncated = l.Truncated || t.EvictedAt > max(w.lastRound-day, 0)
 		judged := t.judge(m[topic])
-		for id, g := range judged {
-			if isWanted(id) {
+		for _, g := range t.seenBy(mayRead, judged, m[topic]) {
+			if isWanted(g.ID) {
 				values := t.values(g)
 				g.Values = slices.Clone(values[:min(len(values), most)])
 				g.MoreValues = len(values) - len(g.Values)
@@ -109,6 +115,7 @@ func (w *Watcher) listing(only string) Listing {
 		}
 	}
 	l.Devices = all.list()
+	l.Restrict(mayRead)
 	return l
 }
 
@@ -117,7 +124,7 @@ func (w *Watcher) Choose(ctx context.Context, c Change) (Chosen, error) {
 	if err := c.Check(); err != nil {
 		return Chosen{}, err
 	}
-	l, err := w.readAndList(ctx, c.ID)
+	l, err := w.readAndList(ctx, readsAll, c.ID)
 	if err != nil {
 		return Chosen{}, err
 	}
@@ -136,14 +143,23 @@ func (w *Watcher) Choose(ctx context.Context, c Change) (Chosen, error) {
 	if refusal != nil {
 		return Chosen{}, refusal
 	}
-	if err := w.cfg.Store(ctx, c.normalized()); err != nil {
-		return Chosen{}, err
-	}
-	// The choices for a former id would fill a part that the owner has just emptied.
-	if err := w.undo(ctx, device.FormerIDs, c.Parts); err != nil {
+	if err := w.store(ctx, device, c.normalized()); err != nil {
 		return Chosen{}, err
 	}
 	return Chosen{ID: c.ID, Choices: device.mergedChoices(w.choicesOf)}, nil
+}
+
+// store stores a change under the id of its device, and removes what would overrule the change.
+func (w *Watcher) store(ctx context.Context, d Device, c Change) error {
+	partIDs := d.PartIDs.all()
+	if len(partIDs) > 0 {
+		c = Change{ID: c.ID, Parts: choices.All, Choices: d.Choices.With(c.Parts, c.Choices)}
+	}
+	if err := w.cfg.Store(ctx, c); err != nil {
+		return err
+	}
+	// The choices for a former id would fill a part that the owner has just emptied.
+	return w.undo(ctx, slices.Concat(d.FormerIDs, partIDs), c.Parts)
 }
 
 // undo removes parts of the choices for some ids. The metadata does not change for an id without those parts.
@@ -232,7 +248,7 @@ func (w *Watcher) markForgotten(id string) (formerIDs []string, err error) {
 		}
 		m := all[topic]
 		if g := t.judge(m)[id]; g != nil {
-			formerIDs = append(formerIDs, g.FormerIDs...)
+			formerIDs = slices.Concat(formerIDs, g.FormerIDs, g.PartIDs.all())
 		} else if t.Unheard[id] == 0 && m[id].Forgotten == nil {
 			continue
 		}

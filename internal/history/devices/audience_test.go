@@ -84,27 +84,24 @@ func TestAudiences_keepEqualIdentifiersApart(t *testing.T) {
 	if got := s.dead(); got != "flat2/boiler" {
 		t.Errorf("the dead are %q", got)
 	}
-	both := []Device{s.device("flat1/boiler"), s.device("flat2/boiler")}
-	for filter, want := range map[string]string{"flat2/#": "Boiler", "#": "Boiler (flat1/boiler)"} {
-		l := Listing{Devices: slices.Clone(both)}
-		l.Restrict(func(_, key string) bool { return mqtt.Match(filter, key) })
-		if len(l.Devices) == 0 || l.Devices[0].Name != want {
-			t.Errorf("a reader of %s sees %+v, want %s", filter, l.Devices, want)
+	for filter, want := range map[string]string{"flat2/#": "Boiler", "#": "Boiler (flat2/boiler)"} {
+		if seen := s.listedFor(filter); len(seen) == 0 || seen[0].Name != want {
+			t.Errorf("a reader of %s sees %+v, want %s", filter, seen, want)
 		}
 	}
 }
 
-func TestAudiences_aDeviceDependsOnlyOnWhatItsReadersSee(t *testing.T) {
-	lamp := func(s *site) Device {
+func TestAudiences_aReaderLearnsNothingOfAHiddenGateway(t *testing.T) {
+	lamp := func(s *site, filter string) Device {
 		s.announce("sensor", "Lamp", `"stat_t":"flat/lamp","avty_t":"cellar/hub/status"`)
 		s.announce("sensor", "Pump", `"stat_t":"cellar/pump","avty_t":"cellar/hub/status"`)
-		return s.send("cellar/hub/status=online", "flat/lamp=1", "cellar/pump=1").run(minute).
-			send("cellar/hub/status=offline").run(10 * minute).device("flat/lamp")
+		s.send("cellar/hub/status=online", "flat/lamp=1", "cellar/pump=1").run(minute)
+		return withKey(s.send("cellar/hub/status=offline").run(10*minute).listedFor(filter), "flat/lamp")
 	}
-	if d := lamp(newSite()); !d.Old {
-		t.Errorf("on an open site, the lamp does not miss its gateway: %+v", d)
+	if d := lamp(newSite().withTenants("flat/#"), "#"); !d.Old {
+		t.Errorf("for the owner, the lamp does not miss its gateway: %+v", d)
 	}
-	if d := lamp(newSite().withTenants("flat/#")); d.Old || d.Why != "" {
+	if d := lamp(newSite().withTenants("flat/#"), "flat/#"); d.ID == "" || d.Old || d.Why != "" {
 		t.Errorf("the tenant learns of a topic in the cellar: %+v", d)
 	}
 }

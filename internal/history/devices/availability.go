@@ -132,7 +132,7 @@ func (t *table) presenceOf(key string) *stream {
 func (t *table) announcedPresences(entities ...entity) (found []*stream) {
 	for _, e := range entities {
 		for _, a := range e.Availability {
-			if s := t.presenceOf(a.Topic); s != nil && t.catalog.audiences.MayDepend(e.Topic, a.Topic) {
+			if s := t.presenceOf(a.Topic); s != nil {
 				found = appendNew(found, s)
 			}
 		}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-
-	"edged/internal/history/audience"
 )
 
 // This file decides which streams form a device, and which id the device has.
@@ -13,7 +11,6 @@ import (
 // placement is a stream with what the conventions and the discovery messages say about it.
 type placement struct {
 	*stream
-	audience audience.Set
 	id       string // by the conventions
 	guessed  bool   // see owner
 	isSensor bool   // the id names one of the sensors of the key
@@ -24,11 +21,16 @@ type placement struct {
 
 // ids returns the ids that the conventions give to a stream with and without an availability topic above it.
 func (m *placement) ids() []string {
+	return []string{m.id, m.idAlone()}
+}
+
+// idAlone returns the id that the conventions give to a stream without an availability topic above it.
+func (m *placement) idAlone() string {
 	if m.isSensor {
-		return []string{m.id}
+		return m.id
 	}
 	alone, _ := owner(m.stream, nil)
-	return []string{m.id, alone}
+	return alone
 }
 
 // bundle is the streams of a device, in the order of their keys.
@@ -37,36 +39,28 @@ type bundle struct {
 	members []*placement
 }
 
-// presenceIDs has for each audience the ids that have an availability topic.
-type presenceIDs map[audience.Set]map[string]bool
-
-func (p presenceIDs) add(readers audience.Set, presence *stream) {
-	if p[readers] == nil {
-		p[readers] = map[string]bool{}
-	}
-	id, _ := owner(presence, nil)
-	p[readers][id] = true
-}
-
 // members returns the streams that belong to devices, in the order of their keys.
-func (t *table) members() (all []*placement, hasPresence presenceIDs) {
+func (t *table) members() (all []*placement, hasPresence map[string]bool) {
 	x := t.catalog.index()
-	hasPresence = presenceIDs{}
+	hasPresence = map[string]bool{}
+	addPresence := func(s *stream) {
+		id, _ := owner(s, nil)
+		hasPresence[id] = true
+	}
 	sensors := map[string]int{}
 	for _, s := range t.Streams {
 		if s.isPresence() {
-			hasPresence.add(x.audiences.Of(s.Key), s)
+			addPresence(s)
 		} else if s.Sensor != "" {
 			sensors[s.Key]++
 		}
 	}
 	for key := range x.users { // Then the first message of an announced topic changes no id.
-		hasPresence.add(x.audiences.Of(key), &stream{Key: key, Role: online})
+		addPresence(&stream{Key: key, Role: online})
 	}
 	for _, key := range slices.Sorted(maps.Keys(t.Streams)) {
 		m := &placement{stream: t.Streams[key]}
-		m.audience = x.audiences.Of(m.Key)
-		m.id, m.guessed = owner(m.stream, hasPresence[m.audience])
+		m.id, m.guessed = owner(m.stream, hasPresence)
 		m.isSensor = m.Sensor != "" && (sensors[m.Key] > 1 || isRadio(m.Key))
 		if m.isSensor {
 			m.id = m.Key + "/" + m.Sensor
@@ -102,24 +96,21 @@ func (t *table) passedBy(s *stream) bool {
 // conventions, if those all belong to one device.
 func (t *table) bundles() (all []*bundle) {
 	members, hasPresence := t.members()
-	neighbours := map[heardBy][]*announced{} // by the id of the conventions; nil stands for an unannounced gateway
+	neighbours := map[string][]*announced{} // by the id of the conventions; nil stands for an unannounced gateway
 	for _, m := range members {
-		id := heardBy{m.audience, m.id}
 		for _, d := range m.devices {
-			neighbours[id] = appendNew(neighbours[id], d)
+			neighbours[m.id] = appendNew(neighbours[m.id], d)
 		}
 		if m.isShared && len(m.devices) == 0 {
-			neighbours[id] = appendNew(neighbours[id], nil)
+			neighbours[m.id] = appendNew(neighbours[m.id], nil)
 		}
 	}
 	type bundleKey struct {
-		audience audience.Set
-		device   *announced
-		id       string
+		device *announced
+		id     string
 	}
 	byKey := map[bundleKey]*bundle{}
 	join := func(key bundleKey, m *placement) {
-		key.audience = m.audience
 		if byKey[key] == nil {
 			byKey[key] = &bundle{device: key.device}
 			all = append(all, byKey[key])
@@ -134,10 +125,10 @@ func (t *table) bundles() (all []*bundle) {
 			continue
 		}
 		var adopter *announced
-		near := neighbours[heardBy{m.audience, m.id}]
+		near := neighbours[m.id]
 		if len(near) == 1 && near[0] != nil && near[0].reach.Covers(m.Key) {
 			adopter = near[0]
-		} else if !m.isShared && !m.isSensor && (m.guessed || !hasPresence[m.audience][m.id]) {
+		} else if !m.isShared && !m.isSensor && (m.guessed || !hasPresence[m.id]) {
 			adopter = t.catalog.index().rootedAbove(m.Key)
 		}
 		if adopter != nil {
@@ -146,7 +137,42 @@ func (t *table) bundles() (all []*bundle) {
 			join(bundleKey{id: m.id}, m)
 		}
 	}
-	return slices.DeleteFunc(all, t.isListedElsewhere)
+	for _, b := range slices.Clone(all) {
+		all = append(all, t.separateChosen(b)...)
+	}
+	return slices.DeleteFunc(all, func(b *bundle) bool { return len(b.members) == 0 || t.isListedElsewhere(b) })
+}
+
+// separateChosen takes the devices out of a bundle that only an availability topic above them has joined, if the owner
+// has made choices for them. Otherwise the messages of their neighbours would satisfy an expectation.
+func (t *table) separateChosen(b *bundle) (separate []*bundle) {
+	if b.device != nil || t.choicesOf(b.members[0].id).ExpectMs > 0 {
+		return nil
+	}
+	readings := map[string][]*placement{}
+	for _, m := range b.members {
+		if !m.isPresence() {
+			alone := m.idAlone()
+			readings[alone] = append(readings[alone], m)
+		}
+	}
+	if len(readings) < 2 {
+		return nil
+	}
+	moved := map[*placement]bool{}
+	for _, id := range slices.Sorted(maps.Keys(readings)) {
+		members := readings[id]
+		if id == members[0].id || t.choicesOf(id).IsZero() {
+			continue
+		}
+		for _, m := range members {
+			m.id = id
+			moved[m] = true
+		}
+		separate = append(separate, &bundle{members: members})
+	}
+	b.members = slices.DeleteFunc(b.members, func(m *placement) bool { return moved[m] })
+	return separate
 }
 
 // isListedElsewhere reports whether a bundle is only the availability of a device with values in another log topic.

@@ -85,8 +85,8 @@ func (t *table) heardIDs(m marks) (ids []string) {
 	return ids
 }
 
-// ids returns each id whose choices count for a device, the present id first.
-func (d Device) ids() []string { return append([]string{d.ID}, d.FormerIDs...) }
+// ids returns each id whose choices belong to a device, the present id first.
+func (d Device) ids() []string { return slices.Concat([]string{d.ID}, d.FormerIDs, d.PartIDs.all()) }
 
 // unheardDevice returns a device of which only the choices are known. Its id stands in for its keys.
 func (t *table) unheardDevice(id string) Device {

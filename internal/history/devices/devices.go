@@ -21,6 +21,7 @@
 //  1. Only evidence makes a device dead. A guess makes it late.
 //  2. Only an outage of the node suspends the owner's expectation.
 //  3. A death ends by a message or by the owner, and never by an outage or a step of the clock.
+//  4. A rule for a reader changes what that reader sees of a device (readers.go), and never the device or its alarm.
 package devices
 
 import (
@@ -85,6 +86,8 @@ type Device struct {
 	Choices        choices.Device `json:"choices"`
 	// FormerIDs are the other ids that the device's topics have without discovery. Their choices count too.
 	FormerIDs []string `json:"former_ids,omitempty"`
+	// PartIDs are the ids of the device's parts that still have choices.
+	PartIDs PartIDs `json:"part_ids,omitzero"`
 }
 
 // Value is the newest value of a field.
@@ -126,7 +129,7 @@ func (l *Listing) Restrict(mayRead func(topic, key string) bool) {
 		}
 	}
 	l.Devices = shown
-	named := make([]*Device, len(shown)) // The client may be in several audiences.
+	named := make([]*Device, len(shown)) // Equal names among the client's devices need their ids.
 	for i := range shown {
 		named[i] = &shown[i]
 	}

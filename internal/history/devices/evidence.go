@@ -47,6 +47,8 @@ func (t *table) weigh(g *group) {
 func (t *table) weighEvidence(g *group) {
 	t.weighRhythms(g)
 	g.weighExpiry()
+	g.silentAt = g.deadline
+	g.whySilent = g.whyDead
 	t.weighPresence(g)
 	t.weighMainValues(g)
 }
@@ -110,6 +112,8 @@ func (t *table) weighExpectation(g *group) {
 	}
 	g.deadline = t.outagesOfNode(g).deadline(g.expectedSeen, timeout)
 	g.whyDead = what + " is expected every " + span.Interval(every)
+	g.silentAt = g.deadline
+	g.whySilent = g.whyDead
 }
 
 // outagesOfNode returns the times in which the node is known to have missed a device's messages, merged.
@@ -140,7 +144,7 @@ func (t *table) weighRhythms(g *group) {
 			continue
 		}
 		r := &s.Rhythm
-		why := "its regular messages on " + s.Key + " have stopped"
+		why := whyStopped(s.Key)
 		if g.LastSeen > t.rhythmDeadline(g, s.Seen, r.lateAfter()) { // Only this topic has stopped.
 			continue
 		}
@@ -167,6 +171,8 @@ func (t *table) weighRhythms(g *group) {
 	}
 }
 
+func whyStopped(key string) string { return "its regular messages on " + key + " have stopped" }
+
 // isNew reports whether a device has sent too little to tell a rhythm from chance.
 func (g *group) isNew() bool {
 	return !slices.ContainsFunc(g.streams, func(s *stream) bool { return s.Rhythm.Count > minRepeats })
@@ -190,6 +196,8 @@ func (t *table) rhythmDeadline(g *group, since, timeout int64) int64 {
 	return t.Timeline.patient(deadline)
 }
 
+func whyOffline(key string) string { return key + " says that it is offline" }
+
 func (t *table) weighPresence(g *group) {
 	s := g.presence
 	if s == nil {
@@ -197,7 +205,7 @@ func (t *table) weighPresence(g *group) {
 	}
 	sendsAgain := g.LastSeen > s.Seen+willSlack || t.Timeline.resumed(s.Seen, g.LastSeen)
 	isOffline := s.Role == offline && !sendsAgain
-	why := s.Key + " says that it is offline"
+	why := whyOffline(s.Key)
 	absences := s.recentAbsences()
 	// A gateway repeats "offline" for a dead device, which looks like several absences.
 	if s.comesAndGoes() && g.LastSeen > absences[0].From {
@@ -227,6 +235,7 @@ func (t *table) weighPresence(g *group) {
 	g.deadFrom(deadline, why)
 	if deadline <= t.completeAt { // The device's own word explains more than a silence.
 		g.whyDead = why
+		g.offlineDead = true
 	}
 }
 

@@ -2,9 +2,9 @@ package devices
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
-	"edged/internal/history/audience"
 	"edged/internal/history/choices"
 )
 
@@ -18,6 +18,7 @@ type group struct {
 	presence  *stream   // the availability topic that counts, or nil
 	gateways  []*stream // the availability topics of other devices that this device depends on
 	expiry    int64     // the longest expire_after of its discovery messages, or 0
+	namesakes []string  // see disclosure
 	verdict
 }
 
@@ -36,8 +37,7 @@ func (t *table) groups(m marks) map[string]*group {
 	byID := assignIDs(bundles, m)
 	all := map[string]*group{}
 	for id, b := range byID {
-		g := &group{Device: Device{ID: id, Topic: t.Topic, Values: []Value{}}, announced: b.device}
-		g.verdict = verdict{deadline: never, lateAt: never}
+		g := t.newGroup(id, b.device)
 		for _, mb := range b.members {
 			if !mb.Forgotten && !mb.precedes(m[id].Forgotten) {
 				g.add(mb)
@@ -51,6 +51,7 @@ func (t *table) groups(m marks) map[string]*group {
 		if len(g.streams) == 0 {
 			continue
 		}
+		g.PartIDs = t.chosenParts(g, byID)
 		g.Choices = g.mergedChoices(t.choicesOf)
 		g.Name = cmp.Or(g.Choices.Name, g.Name, nameOfID(id))
 		g.Room = cmp.Or(g.Choices.Room, g.Room)
@@ -59,6 +60,14 @@ func (t *table) groups(m marks) map[string]*group {
 	}
 	tellApart(all)
 	return all
+}
+
+// newGroup returns a device without streams.
+func (t *table) newGroup(id string, told *announced) *group {
+	return &group{
+		Device: Device{ID: id, Topic: t.Topic, Values: []Value{}}, announced: told,
+		verdict: verdict{deadline: never, lateAt: never, silentAt: never},
+	}
 }
 
 // keepForgotten notes in the streams which of them the marks hide. The marks are bounded, and a device must not return
@@ -102,35 +111,52 @@ func (s *stream) usuallyOutlasts(expiry int64) bool {
 	return r.pause() > expiry && r.Sum > r.Count*expiry
 }
 
-// mergedChoices returns the choices for a device's id, completed by those for its former ids.
+// mergedChoices returns the choices for a device's id, completed by those for its former ids and for its parts.
 func (d Device) mergedChoices(choicesOf func(id string) choices.Device) choices.Device {
 	merged := choicesOf(d.ID)
 	for _, id := range d.FormerIDs {
-		former := choicesOf(id)
-		if merged.ExpectMs == 0 && !merged.NeverAlarm {
-			merged = merged.With(choices.Alarm, former)
-		}
-		if len(merged.Main) == 0 {
-			merged.Main = former.Main
-		}
-		merged.Name = cmp.Or(merged.Name, former.Name)
-		merged.Room = cmp.Or(merged.Room, former.Room)
-		merged.Hidden = merged.Hidden || former.Hidden
-		merged.Pinned = merged.Pinned || former.Pinned
+		merged = completed(merged, choicesOf(id))
 	}
-	return merged
+	return d.PartIDs.merge(merged, choicesOf)
 }
 
-// tellApart adds the id to each name that several devices of one audience have.
+// completed fills what some choices leave open from other choices.
+func completed(c, other choices.Device) choices.Device {
+	if c.ExpectMs == 0 && !c.NeverAlarm {
+		c = c.With(choices.Alarm, other)
+	}
+	if len(c.Main) == 0 {
+		c.Main = other.Main
+	}
+	c.Name = cmp.Or(c.Name, other.Name)
+	c.Room = cmp.Or(c.Room, other.Room)
+	c.Hidden = c.Hidden || other.Hidden
+	c.Pinned = c.Pinned || other.Pinned
+	return c
+}
+
+// tellApart adds the id to each name that several devices have.
 func tellApart(all map[string]*group) {
-	byAudience := map[audience.Set][]*Device{}
+	var devices []*Device
+	keysByName := map[string][]string{}
 	for _, g := range all {
-		readers := g.members[0].audience
-		byAudience[readers] = append(byAudience[readers], &g.Device)
+		devices = append(devices, &g.Device)
+		keysByName[g.Name] = append(keysByName[g.Name], g.Keys[0])
 	}
-	for _, devices := range byAudience {
-		addIDsToEqualNames(devices)
+	for _, keys := range keysByName {
+		slices.Sort(keys)
 	}
+	for _, g := range all {
+		keys := keysByName[g.Name]
+		if len(keys) == 1 || g.Choices.Name != "" {
+			continue
+		}
+		g.namesakes = slices.Clone(keys[:min(len(keys), maxDisclosed)])
+		if own := slices.Index(g.namesakes, g.Keys[0]); own >= 0 {
+			g.namesakes = slices.Delete(g.namesakes, own, own+1)
+		}
+	}
+	addIDsToEqualNames(devices)
 }
 
 // addIDsToEqualNames leaves a name alone that the owner has chosen.
@@ -141,10 +167,13 @@ func addIDsToEqualNames(devices []*Device) {
 	}
 	for _, d := range devices {
 		if count[heardIn{d.Topic, d.Name}] > 1 && d.Choices.Name == "" && d.Name != nameOfID(d.ID) {
-			d.Name += " (" + nameOfID(d.ID) + ")"
+			d.Name += idSuffix(d.ID)
 		}
 	}
 }
+
+// idSuffix returns what tells a device from its namesakes.
+func idSuffix(id string) string { return " (" + nameOfID(id) + ")" }
 
 // heardIn is a name among the devices of one log topic.
 type heardIn struct{ log, name string }

@@ -40,17 +40,16 @@ type index struct {
 	users   map[string][]*announced
 	senders map[string]*announced
 	// roots has the beginnings of state topics that end in an identifier of their device, such as solar/SERIAL.
-	roots     map[heardBy]*announced
-	audiences *audience.Finder
+	roots map[string]*announced
 }
 
-// heardBy is a name among the topics of one audience.
+// heardBy is a sender among the topics of one audience. Only twins have an audience; see twins.go.
 type heardBy struct {
 	audience audience.Set
-	name     string
+	sender   string
 }
 
-// scope holds the devices of one sender and one audience. An identifier means nothing beyond its scope.
+// scope holds the devices of one sender. An identifier means nothing beyond its scope.
 type scope struct {
 	same       links
 	identified map[string]*announced // by the smallest identifier
@@ -92,25 +91,32 @@ func (d *announced) gateway() *announced { return d.scope.identified[d.scope.sam
 func newIndex(messages map[string]*announcement, audiences *audience.Finder) *index {
 	x := &index{
 		byTopic: map[string][]entity{}, wildcard: map[string][]entity{}, users: map[string][]*announced{},
-		senders: map[string]*announced{}, roots: map[heardBy]*announced{}, audiences: audiences,
+		senders: map[string]*announced{}, roots: map[string]*announced{},
 	}
 	all := scopes{}
+	twins := findTwins(messages, audiences)
+	scopeOf := func(m *announcement, topic string) *scope {
+		if twins.has(m) {
+			return all.of(m, audiences.Of(topic))
+		}
+		return all.of(m, "")
+	}
 	for topic, m := range messages {
 		if len(m.Entities) == 0 {
-			all.of(m, audiences.Of(topic)).same.link(m.Device.IDs)
+			scopeOf(m, topic).same.link(m.Device.IDs)
 		}
 		for _, e := range m.Entities {
-			all.of(m, audiences.Of(e.Topic)).same.link(m.Device.IDs)
+			scopeOf(m, e.Topic).same.link(m.Device.IDs)
 		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(messages)) {
 		m := messages[topic]
 		if len(m.Entities) == 0 { // The message may still name its device.
-			all.of(m, audiences.Of(topic)).device(m, topic)
+			scopeOf(m, topic).device(m, topic)
 		}
 		for i := range m.Entities {
 			e := &m.Entities[i]
-			x.add(entity{e, all.of(m, audiences.Of(e.Topic)).device(m, e.Topic)}, m.Device.IDs)
+			x.add(entity{e, scopeOf(m, e.Topic).device(m, e.Topic)}, m.Device.IDs)
 		}
 	}
 	for topic, users := range x.users {
@@ -141,15 +147,12 @@ func (x *index) add(e entity, ids []string) {
 	} else {
 		x.byTopic[e.Topic] = append(x.byTopic[e.Topic], e)
 	}
-	readers := x.audiences.Of(e.Topic)
 	for _, a := range e.Availability {
-		if x.audiences.Of(a.Topic) == readers { // A topic with another audience is at most a gateway.
-			x.users[a.Topic] = appendNew(x.users[a.Topic], e.device)
-		}
+		x.users[a.Topic] = appendNew(x.users[a.Topic], e.device)
 	}
 	for above, _ := cutLeaf(e.Topic); above != ""; above, _ = cutLeaf(above) {
 		if _, level := cutLeaf(above); slices.Contains(ids, level) {
-			x.roots[heardBy{readers, above}] = e.device
+			x.roots[above] = e.device
 		}
 	}
 }
@@ -188,7 +191,7 @@ func (x *index) entitiesOf(topic string) []entity {
 // rootedAbove returns the device below whose identifier a topic lies, or nil.
 func (x *index) rootedAbove(topic string) *announced {
 	for above := topic; above != ""; above, _ = cutLeaf(above) {
-		if d := x.roots[heardBy{x.audiences.Of(topic), above}]; d != nil && d.reach.Covers(topic) {
+		if d := x.roots[above]; d != nil && d.reach.Covers(topic) {
 			return d
 		}
 	}

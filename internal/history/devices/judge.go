@@ -18,8 +18,13 @@ type verdict struct {
 
 	deadline int64 // from when the device is dead
 	whyDead  string
-	lateAt   int64
-	whyLate  string
+	// silentAt is from when the silence of its readings alone shows the death.
+	silentAt  int64
+	whySilent string
+	// offlineDead means that its availability topic alone shows the death now.
+	offlineDead bool
+	lateAt      int64
+	whyLate     string
 	// saysOffline means that the availability topic is evidence of a death now.
 	saysOffline bool
 	// hasLateValue means that the device is late only because of Device.SuggestedValue.

@@ -71,10 +71,11 @@ func TestListing_hasAllValuesOfANamedDevice(t *testing.T) {
 		s.send(fmt.Sprint("tele/a/V", i, "=1"))
 	}
 	w := &Watcher{tables: map[string]*table{"log": s.table}}
-	if d := w.listing("").Devices[0]; len(d.Values) != maxValues || d.MoreValues != 2 {
+	if d := w.listing(readsAll, "").Devices[0]; len(d.Values) != maxValues || d.MoreValues != 2 {
 		t.Errorf("the list has %d values, and %d more", len(d.Values), d.MoreValues)
 	}
-	if all := w.listing("a").Devices; len(all) != 1 || len(all[0].Values) != maxValues+2 || all[0].MoreValues != 0 {
+	all := w.listing(readsAll, "a").Devices
+	if len(all) != 1 || len(all[0].Values) != maxValues+2 || all[0].MoreValues != 0 {
 		t.Errorf("the named device is %+v", all)
 	}
 }

@@ -21,6 +21,8 @@ type mark struct {
 	Device  Device // zero unless it is dead
 	// The ends of the partitions when the death was reported, and when the device was forgotten.
 	Reported, Forgotten []record.Offset
+	// Disclosure is empty in a mark of release 0.6.
+	Disclosure disclosure `json:",omitzero"`
 }
 
 // isOutdated reports whether the owner has changed a dead device since its mark was set.
@@ -90,6 +92,9 @@ type event struct {
 // it with the same deadline, which a reconnect or a running import prevents.
 func (t *table) report(m marks) (events []event) {
 	all := t.judge(m)
+	if t.adoptMarksOfParts(all, m) {
+		all = t.judge(m)
+	}
 	suspects := map[string]int64{}
 	t.holdSilences(all, m)
 	for id, was := range m {
@@ -100,9 +105,8 @@ func (t *table) report(m marks) (events []event) {
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		g := all[id]
 		next := mark{Forgotten: m[id].Forgotten}
-		if was := m[id]; g.Dead && was.Device.Dead && was.isOutdated(g.Device) {
-			was.Device = g.Device
-			m.set(id, was, t.completeAt)
+		if g.Dead && m[id].Device.Dead {
+			t.refresh(m, g)
 		}
 		if g.Dead == m[id].Device.Dead {
 			continue
@@ -117,6 +121,7 @@ func (t *table) report(m marks) (events []event) {
 				continue
 			}
 			next.Device = g.Device
+			next.Disclosure = t.disclose(g, disclosure{})
 			next.Reported = slices.Clone(t.Next)
 			text = fmt.Sprintf("device %q is dead: %s", g.Name, g.Why)
 		}
@@ -131,6 +136,21 @@ func (t *table) report(m marks) (events []event) {
 		events = append(events[:maxEvents-1], event{text, subject.Topic(t.Topic)})
 	}
 	return events
+}
+
+// refresh brings the mark of a device up to date that stays dead.
+func (t *table) refresh(m marks, g *group) {
+	k := m[g.ID]
+	disclosed := t.disclose(g, k.Disclosure)
+	isOutdated := k.isOutdated(g.Device) || !slices.Equal(k.Device.PartIDs.all(), g.PartIDs.all())
+	if !isOutdated && disclosed.showsTheSame(k.Disclosure) {
+		return
+	}
+	if isOutdated {
+		k.Device = g.Device
+	}
+	k.Disclosure = disclosed
+	m.set(g.ID, k, t.completeAt)
 }
 
 // subjectsOf returns what an event about a device names. The alarm for the network names no device.

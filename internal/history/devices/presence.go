@@ -101,7 +101,7 @@ func (t *table) presencesAbove(key string) (found []*stream) {
 	for above := key; above != ""; above, _ = cutLeaf(above) {
 		found = append(found, t.presences[above]...)
 	}
-	return slices.DeleteFunc(found, func(s *stream) bool { return !t.catalog.audiences.MayDepend(key, s.Key) })
+	return found
 }
 
 // outagesWithin returns the outages that may explain a gap of a stream: those of the node, of the topics with the same

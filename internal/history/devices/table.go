@@ -201,11 +201,7 @@ func (t *table) streamOf(r *record.Record) (id string, s *stream, is role) {
 
 // bridgeOf returns the availability topic of the gateway that announces itself beside a key, or nil.
 func (t *table) bridgeOf(key string) *stream {
-	gateway := t.Streams[gatewayOf(key)+"/state"]
-	if gateway == nil || !t.catalog.audiences.MayDepend(key, gateway.Key) {
-		return nil
-	}
-	return gateway
+	return t.Streams[gatewayOf(key)+"/state"]
 }
 
 // hearGateway takes a reading as a sign of life of the gateway that discovery names for the reading. A will may arrive
@@ -216,7 +212,7 @@ func (t *table) hearGateway(s *stream, stamp, now int64) {
 		return
 	}
 	isAnnounced := slices.Contains(t.announcedPresences(t.catalog.index().entitiesOf(s.Key)...), gateway)
-	if !isAnnounced || !t.catalog.audiences.MayDepend(gateway.Key, s.Key) {
+	if !isAnnounced {
 		return
 	}
 	t.learnPresence(gateway, online, stamp, now)
@@ -234,7 +230,7 @@ func (t *table) replays(s *stream, value []byte, stamp int64) bool {
 	gateway := t.bridgeOf(s.Key)
 	if gateway != nil || strings.HasPrefix(s.Key, "zigbee") {
 		presence := t.Streams[s.Key+"/availability"]
-		isOffline := presence != nil && presence.Role == offline && t.catalog.audiences.MayDepend(s.Key, presence.Key)
+		isOffline := presence != nil && presence.Role == offline
 		followsBirth := stamp >= t.LastBirth && stamp-t.LastBirth < minute
 		if isOffline || followsBirth {
 			return true

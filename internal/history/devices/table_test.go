@@ -99,7 +99,7 @@ func (s *site) device(id string) Device {
 // choose sets the owner's choices for every device but the healthy device.
 func (s *site) choose(c choices.Device) *site {
 	s.choices = func(id string) choices.Device {
-		if id == "healthy" {
+		if strings.HasPrefix(id, "healthy") {
 			return choices.Device{}
 		}
 		return c
