@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"edged/internal/admin"
 	"edged/internal/base/subject"
 	"edged/internal/history/choices"
 	"edged/internal/history/devices"
@@ -40,6 +41,11 @@ func (n *Node) openDevices(topics []string, logOf func(mqttTopic string) string)
 		Cluster:  func() ([]devices.Log, map[record.NodeID]record.BootID, error) { return n.deviceLogs(topics) },
 		Event:    func(text string, about *subject.Set) { n.board.Events.AddAbout(eventDevice, text, about) },
 	})
+}
+
+// listDevices is web.Config.ListDevices. Clients are accepted only after openDevices.
+func (n *Node) listDevices(ctx context.Context, client admin.Reader, req devices.Request) (devices.Listing, error) {
+	return n.ports.devices.ListFor(ctx, client, req)
 }
 
 // chooseDevice changes the owner's choices. Clients are accepted only after openDevices.

@@ -49,3 +49,14 @@ func TestDevices_aRuleForAReaderMovesNoAlarm(t *testing.T) {
 		}
 	})
 }
+
+func TestDevices_thePageShowsAReaderItsPart(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n, _ := startFreezer(t)
+		_, _, body := n.get("tenant:secret", "/devices")
+		if !strings.Contains(body, `"id":"freezer","name":"Ice"`) || strings.Contains(body, "LWT") {
+			t.Errorf("the tenant gets %s", body)
+		}
+	})
+}

@@ -15,6 +15,9 @@ import (
 func (s *Server) askDevices(r *http.Request, req devices.Request, timeout time.Duration) (devices.Listing, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
+	if s.cfg.ListDevices != nil {
+		return s.cfg.ListDevices(ctx, s.ReaderOf(r), req)
+	}
 	l, err := devices.List.Call(ctx, s.cfg.Cluster.Admin(), req)
 	l.Restrict(s.ReaderOf(r).SeesKey)
 	return l, err

@@ -42,6 +42,7 @@ import (
 
 	"edged/anywhere"
 	"edged/client"
+	"edged/internal/admin"
 	"edged/internal/base/origin"
 	"edged/internal/history/devices"
 	"edged/internal/history/truetime"
@@ -69,6 +70,8 @@ type Config struct {
 	Stamps *truetime.Journal
 	// Times, if set, tells which charts were summarised before their timestamps were corrected.
 	Times *truetime.Table
+	// ListDevices, if set, lists the devices as a client sees them. nil: a client sees no part of a device.
+	ListDevices func(context.Context, admin.Reader, devices.Request) (devices.Listing, error)
 	// ChooseDevice, if set, changes the owner's choices for a device, and returns when the node has applied the change.
 	ChooseDevice func(context.Context, devices.Change) (devices.Chosen, error)
 	// Origins are other web sites whose pages may use this node, such as https://panel.example. A proxy may bring requests
