@@ -17,7 +17,7 @@ const storeRetainedTimeout = 5 * time.Second
 // storeRetained makes the nodes write the retained values that wait for their next checkpoint. A node does so before it
 // tells where the state log of MQTT ends. A backup then has the latest values of QoS 0 too, which may be in no log.
 //
-// A failure is no reason to go without a backup, because a restored node finds each acknowledged value in its log topic.
+// The backup goes on after a failure, because a restored node finds each acknowledged value in its log topic.
 func storeRetained(c *cli.Context, cl *client.Client) {
 	ctx, cancel := context.WithTimeout(c.Context, storeRetainedTimeout)
 	defer cancel()

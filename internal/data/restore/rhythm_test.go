@@ -37,7 +37,8 @@ func TestRun_theNodeExpectsABackupInTheRhythmOfTheOldSite(t *testing.T) {
 		check(t, err)
 		check(t, errors.Join(w.Commit(m), w.Close()))
 		data := env.Dir{FS: vfs.NewMem(), Path: "data"}
-		_, err = Run(t.Context(), filepath.Join(dir, "manifest"), Options{DataDir: data.Path, FS: data.FS, Now: restored})
+		options := Options{DataDir: data.Path, FS: data.FS, Now: restored}
+		_, err = Run(t.Context(), filepath.Join(dir, "manifest"), options)
 		check(t, err)
 
 		now := restored.Add(c.quietFor)
