@@ -3,146 +3,160 @@ package place
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"edged/internal/env"
 	"edged/storage"
 )
 
-// This file moves the data of a stopped node to another disk. No step overwrites or deletes the only copy of any data.
+// This file moves the data of a stopped node to another disk, or back. The steps are PlanMove, Transfer, the caller's
+// change of the settings, and Tidy. No step overwrites or deletes the only copy of any data, and after an interruption
+// the same steps finish the move.
 
-// copySuffix ends the name of the directory that a move fills. A directory with that name is never a node's.
-const copySuffix = ".moving"
-
-// Move is what a move from one data directory to another has to do.
-type Move int
+// Action is what a move does to get the data into its target.
+type Action int
 
 const (
-	// Copy means that the target is empty, and gets the data.
-	Copy Move = iota
+	// Copy means that the target gets the data.
+	Copy Action = iota
 	// TakeOwn means that the target has this node's data, and that the source is no newer.
 	TakeOwn
 	// TakeOther means that the target has the data of another node, as after a new card. The source stays as it is.
 	TakeOther
 )
 
-// PlanMove looks at two directories. It refuses a target whose content a move would have to overwrite.
-func PlanMove(from, to string) (Move, error) {
-	for _, dir := range []string{from, to} {
+// Move is a planned move. Its directories are absolute, and have no symbolic links.
+type Move struct {
+	Action   Action
+	From, To string
+
+	state  string   // It is the state directory of the service.
+	source contents // It is what From held when the move was planned.
+	aside  string   // It has what Transfer found in the state directory, or is "".
+}
+
+// PlanMove looks at the directories of a move, and changes nothing. It refuses a target whose content a move would have
+// to overwrite. If to is the state directory, the move is the way back.
+func PlanMove(state, from, to string) (*Move, error) {
+	// A node runs in the state directory if saved settings have come back while a new installation was running.
+	for _, dir := range []string{from, to, state} {
 		switch err := storage.CheckEmpty(dir, env.OnDisk(dir).FS); {
 		case errors.Is(err, storage.ErrLocked):
-			return 0, fmt.Errorf("a node runs in %s; type `sudo systemctl stop edged` first", dir)
-		case errors.Is(err, fs.ErrPermission):
-			return 0, fmt.Errorf("%w; run the command with sudo", err)
+			return nil, fmt.Errorf("a node runs in %s; type `sudo systemctl stop edged` first", dir)
+		case errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
+			return nil, fmt.Errorf("%w; run the command with sudo", err)
 		}
 	}
-	source, target := look(from), look(to)
-	entries, _ := os.ReadDir(to) // A missing directory is empty.
+	m := &Move{From: from, To: to, state: state, source: look(from)}
+	var err error
+	if m.IsBack() {
+		m.Action, err = m.planBack()
+	} else {
+		m.Action, err = m.planAway()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// IsBack reports whether the target is the state directory.
+func (m *Move) IsBack() bool { return m.To == m.state }
+
+func (m *Move) planAway() (Action, error) {
+	target := look(m.To)
+	entries, _ := os.ReadDir(m.To) // A missing directory is empty.
+	info, err := os.Stat(m.To)
 	switch {
+	case err == nil && !info.IsDir():
+		return 0, fmt.Errorf("%s is a file; name a new or empty directory", m.To)
 	case target.occupied && target.node == 0:
-		return 0, fmt.Errorf("%s holds data whose identity cannot be read; check it with `edgectl repair`", to)
-	case target.occupied && target.node != source.node:
+		return 0, fmt.Errorf("%s holds data whose identity cannot be read; check it with `edgectl repair`", m.To)
+	case target.occupied && target.node != m.source.node:
 		return TakeOther, nil
-	case target.occupied && target.starts < source.starts:
-		return 0, fmt.Errorf("%s holds an older copy of this node's data; rename that directory, or name another", to)
+	case target.occupied && target.starts < m.source.starts:
+		return 0, fmt.Errorf("%s holds an older copy of this node's data; rename that directory, or name another", m.To)
 	case target.occupied:
 		return TakeOwn, nil
 	case len(entries) > 0:
-		return 0, fmt.Errorf("%s holds %q; name a new or empty directory", to, entries[0].Name())
-	case !source.occupied:
-		return 0, fmt.Errorf("neither %s nor %s holds the data of a node", from, to)
+		return 0, fmt.Errorf("%s holds %q; name a new or empty directory", m.To, entries[0].Name())
+	case !m.source.occupied:
+		return 0, m.errNoData()
 	}
 	return Copy, nil
 }
 
-// CopyData durably copies a data directory to an empty or missing directory. After an error or a power cut, the target
-// is still empty.
-func CopyData(from, to string) error {
-	filling := to + copySuffix
-	if err := os.RemoveAll(filling); err != nil {
-		return err
+// planBack never takes another node from the state directory. That node is a new installation without passwords.
+func (m *Move) planBack() (Action, error) {
+	switch {
+	case !m.source.occupied:
+		return 0, m.errNoData()
+	case m.From == m.To, holdsAll(m.To, m.From):
+		return TakeOwn, nil
+	case Within(m.From, m.To):
+		return 0, fmt.Errorf("the data directory %s lies in %s; move the data to another disk first", m.From, m.To)
 	}
-	var dirs []string
-	err := filepath.WalkDir(from, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		info, err := entry.Info()
-		if err != nil {
-			return err
-		}
-		relative, _ := filepath.Rel(from, path) // The path lies in that directory.
-		copied := filepath.Join(filling, relative)
-		switch {
-		case entry.IsDir():
-			dirs = append(dirs, copied)
-			return os.Mkdir(copied, info.Mode().Perm())
-		case info.Mode()&fs.ModeSymlink != 0:
-			return fmt.Errorf("%s is a link; replace it by what it names", path)
-		case !info.Mode().IsRegular(), relative == noteFile.Name: // A socket or the note belongs to the old place.
-			return nil
-		}
-		return copyFile(path, copied, info)
-	})
-	for _, dir := range dirs {
-		err = errors.Join(err, syncPath(dir))
-	}
-	if err != nil {
-		return errors.Join(err, os.RemoveAll(filling))
-	}
-	if err := os.Remove(to); err != nil && !errors.Is(err, fs.ErrNotExist) { // This fails unless it is empty.
-		return err
-	}
-	if err := os.Rename(filling, to); err != nil {
-		return err
-	}
-	return syncPath(filepath.Dir(to))
+	return Copy, nil
 }
 
-func copyFile(from, to string, info fs.FileInfo) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = in.Close() }() // It was only read.
-	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, info.Mode().Perm())
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	return errors.Join(err, os.Chtimes(to, info.ModTime(), info.ModTime()), out.Sync(), out.Close())
+func (m *Move) errNoData() error {
+	return fmt.Errorf("data-dir %s holds no data to move; mount the disk with the data, or correct data-dir", m.From)
 }
 
-func syncPath(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
+// filling returns the directory that Transfer fills.
+func (m *Move) filling() string {
+	if m.IsBack() {
+		return filepath.Join(m.To, copySuffix)
 	}
-	return errors.Join(f.Sync(), f.Close())
+	return m.To + copySuffix
 }
 
-// RemoveCopied empties a directory that CopyData has copied. The note of where the data is stays.
-func RemoveCopied(dir string) error {
-	entries, err := os.ReadDir(dir)
-	for _, entry := range entries {
-		if entry.Name() != noteFile.Name && entry.Name() != "lost+found" {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, entry.Name())))
-		}
+// Transfer copies the data if the action is Copy. The source stays as it is.
+func (m *Move) Transfer() (err error) {
+	switch {
+	case m.Action != Copy:
+		return nil
+	case m.IsBack():
+		m.aside, err = copyBack(m.From, m.To)
+	default:
+		err = CopyData(m.From, m.To)
+	}
+	if err == nil && look(m.From) != m.source {
+		return fmt.Errorf("a node has started there during the copy; stop edged, and delete the copy in %s", m.To)
 	}
 	return err
 }
 
-// MountPoint returns the directory at which the file system of an absolute path is mounted. The path need not exist.
-func MountPoint(path string) string {
-	for path != filepath.Dir(path) {
-		_, err := os.Stat(path)
-		if err == nil && onOtherDisk(path, filepath.Dir(path)) {
-			break
+// formerDirs returns the directories beside the target that may have a node's files.
+func (m *Move) formerDirs() []string {
+	dirs := slices.Compact([]string{m.aside, m.From, m.state})
+	return slices.DeleteFunc(dirs, func(dir string) bool { return dir == "" || dir == m.To })
+}
+
+// Tidy empties each former directory of which the target has every byte. Call it when the service uses the target.
+func (m *Move) Tidy() error {
+	for _, dir := range m.formerDirs() {
+		justCopied := m.Action == Copy && dir == m.From
+		if !justCopied && !holdsAll(m.To, dir) {
+			continue
 		}
-		path = filepath.Dir(path)
+		if err := empty(dir); err != nil {
+			return fmt.Errorf("an old copy of the data stays in %s: %w", dir, err)
+		}
+		if dir == m.aside {
+			_ = os.Remove(dir) // An empty directory does no harm.
+		}
 	}
-	return path
+	return nil
+}
+
+// Leftovers returns the former directories that may have records which the target lacks.
+func (m *Move) Leftovers() []string {
+	return slices.DeleteFunc(m.formerDirs(), func(dir string) bool {
+		justCopied := m.Action == Copy && dir == m.From
+		return justCopied || look(dir).node == 0
+	})
 }

@@ -95,15 +95,26 @@ func (s Service) gather() facts {
 
 func (s Service) beside() string { return s.state + besideSuffix }
 
+// noteHomes returns the directory of the note, and the directory that has the note while the data is elsewhere.
+func (s Service) noteHomes() (home, other string) {
+	if s.data == s.state {
+		return s.beside(), s.state
+	}
+	return s.state, s.beside()
+}
+
+// NotePath returns the file that Note writes.
+func (s Service) NotePath() string {
+	home, _ := s.noteHomes()
+	return filepath.Join(home, noteFile.Name)
+}
+
 // Note records that a node has opened the data directory.
 func (s Service) Note() error {
 	if s.state == "" {
 		return nil
 	}
-	home, other := s.state, s.beside()
-	if s.data == s.state {
-		home, other = other, home
-	}
+	home, other := s.noteHomes()
 	// The other note goes first. It would otherwise outlive a failure, and name a directory that the data has left.
 	if _, err := os.Stat(filepath.Join(other, noteFile.Name)); err == nil {
 		if err := noteFile.Remove(env.OnDisk(other)); err != nil {
