@@ -26,7 +26,7 @@ func (b Backup) overdueAfter() time.Duration {
 		return nightlyOverdue
 	case b.IsFirst:
 		return singleOverdue
-	case b.Previous.IsZero(): // Release 0.5 has noted the backup, or the node was restored from a backup of 0.6.
+	case b.Previous.IsZero(): // Release 0.5 has noted the backup.
 		return nightlyOverdue
 	}
 	return max(nightlyOverdue, min(2*b.Time.Sub(b.Previous), 2*singleOverdue))

@@ -17,9 +17,7 @@ func (r *run) expectNextBackup(path string) error {
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() { // The path names a manifest.
 		dir = filepath.Dir(dir)
 	}
-	from := lastbackup.Backup{
-		Time: r.backup.Time, Dir: dir,
-		Scheduled: r.backup.Scheduled, IsFirst: r.backup.Run == 1, Previous: r.backup.Previous,
-	}
+	from := lastbackup.Backup{Time: r.backup.Time, Dir: dir, Scheduled: r.backup.Scheduled, Previous: r.backup.Previous}
+	from.IsFirst = from.Previous.IsZero() // A backup of release 0.6 shows no rhythm, just as a single run.
 	return lastbackup.NoteRestore(env.Dir{FS: r.FS, Path: r.DataDir}, from, r.now)
 }

@@ -27,7 +27,7 @@ func TestRun_theNodeExpectsABackupInTheRhythmOfTheOldSite(t *testing.T) {
 		"the timer":              {run: 9, scheduled: true, previous: backupTime.Add(-7 * day), quietFor: 2 * day},
 		"weekly":                 {run: 9, previous: backupTime.Add(-7 * day), quietFor: 14 * day},
 		"once by hand":           {run: 1, quietFor: 31 * day},
-		"several by release 0.6": {run: 9, quietFor: 2 * day},
+		"several by release 0.6": {run: 9, quietFor: 31 * day},
 	} {
 		dir, m := writeBackup(t)
 		m.Run = c.run
