@@ -39,6 +39,7 @@ type copier struct {
 
 	passes, overtaken int
 	gapsUnsafe        bool // a gap behind p.End may have held a tombstone for a key that the copy has
+	lastComparison    *comparison
 }
 
 func (c *copier) compacted() bool { return c.configs.Cleanup != metadata.CleanupDelete }
@@ -62,7 +63,9 @@ func (c *copier) copy(ctx context.Context) error {
 // reset forgets the copy. The files stay until no manifest needs them.
 func (c *copier) reset(start record.Offset) {
 	*c.p = Partition{Start: start, End: start, Epoch: c.p.Epoch, Since: c.Now.UnixMilli(), Cut: c.p.Cut, stable: c.p.stable}
+	c.p.Began = c.Now.UnixMilli()
 	c.gapsUnsafe = false
+	c.lastComparison = nil
 }
 
 // pass copies up to the log's present end. It returns false if it was interrupted.
@@ -102,7 +105,15 @@ func (c *copier) pass(ctx context.Context) (done bool, err error) {
 		first, gap := c.inspect(resp.Batches)
 		rewritten := c.p.End < resp.Compacted
 		merged := first < c.p.End && len(c.p.Segments) > 0
-		if gap && c.gapsUnsafe || merged || rewritten && len(c.p.Open) > 0 { // the last: compaction may have removed a marker
+		mayLackMarker := rewritten && len(c.p.Open) > 0
+		mayAppend := !merged && !mayLackMarker
+		if mayAppend && gap {
+			mayAppend, err = c.mayAppendGap(ctx, resp)
+			if err != nil {
+				return false, err
+			}
+		}
+		if !mayAppend {
 			return false, c.restart(log.LogStart)
 		}
 		if rewritten && resp.Compacted > c.p.stable {
@@ -111,6 +122,7 @@ func (c *copier) pass(ctx context.Context) (done bool, err error) {
 		if gap { // the record that replaced the missing ones may lie behind end
 			end = max(end, resp.HighWatermark)
 		}
+		c.noteCompaction(resp)
 		if err := c.w.Append(c.p, resp.Batches); err != nil {
 			return false, err
 		}
@@ -146,13 +158,29 @@ func (c *copier) align(ctx context.Context, log wire.FetchResponse) (ok bool, er
 	case err != nil:
 		return false, err
 	case fingerprint(last) == p.Last, last.IsLost(): // the backup keeps what the cluster has lost
-	case last.Epoch() > p.Epoch, !c.compacted() && !last.IsFiller(): // otherwise compaction has changed it
+	case last.Epoch() > p.Epoch, !c.compacted() && !last.IsFiller(): // Otherwise compaction may have changed it.
 		return false, c.cut(ctx, log)
+	case c.compacted():
+		found, err := c.relationTo(ctx, resp)
+		if err != nil {
+			return false, err
+		}
+		if found == parted {
+			return false, c.cut(ctx, log)
+		}
 	}
+	c.noteCompaction(resp)
 	if c.compacted() && p.Whole > 0 && p.Bytes() > 2*p.Whole+compactedSlack {
 		return true, c.restart(log.LogStart)
 	}
 	return true, c.follow(log.LogStart)
+}
+
+// noteCompaction remembers how far compaction has come in the log that a fetch has read.
+func (c *copier) noteCompaction(resp wire.FetchResponse) {
+	if resp.Compacted > resp.LogStart {
+		c.p.Compacted = max(c.p.Compacted, resp.Compacted)
+	}
 }
 
 // follow notes that the log begins at start. The copy keeps its older records, and fillers stand for those that it has missed.

@@ -44,7 +44,8 @@
 //
 // A run compares the last batch of each copy with the cluster's, and appends what follows. Records that have left the log
 // stay for Options.Keep (history.go), and damaged files are replaced (mend.go).
-// A compacted partition is copied again when its copy has doubled, or when compaction may have removed
-// a tombstone that the copy lacks. That, a deleted topic or a log that has lost records keeps the previous manifest; see [Kept].
+// A compacted partition is copied again when its copy has doubled or is older than Options.Keep, or when it lacks a
+// tombstone that compaction has removed (compacted.go).
+// That, a deleted topic or a log that has lost records keeps the previous manifest; see [Kept].
 // No run replaces or deletes records that the cluster lacks, unless the owner has settled them (lack.go).
 package backup

@@ -30,11 +30,13 @@ type fake struct {
 	logs     map[string]*fakeLog
 	before   func(topic string, from record.Offset) error // called before each fetch
 	perFetch int                                          // batches in an answer
+	options  Options                                      // options are those of each run, apart from Keep and Now.
 }
 
 type fakeLog struct {
 	id         string
 	start, end record.Offset
+	compacted  record.Offset
 	epoch      record.Epoch
 	batches    []record.Batch
 }
@@ -80,7 +82,11 @@ func (f *fake) delete(name string) {
 // put appends a batch of one record; an empty value is a tombstone.
 func (l *fakeLog) put(key, value string) {
 	b := record.NewBuilder(record.None, record.MaxBatchBytes)
-	b.Append(1, []byte(key), []byte(value), nil)
+	var stored []byte
+	if value != "" {
+		stored = []byte(value)
+	}
+	b.Append(1, []byte(key), stored, nil)
 	batch := slices.Clone(b.Build())
 	batch.SetBase(l.end, l.epoch)
 	l.batches, l.end = append(l.batches, batch), l.end+1
@@ -100,6 +106,7 @@ func (l *fakeLog) trim(start record.Offset) {
 // recover loses the records from an offset on.
 func (l *fakeLog) recover(end record.Offset) {
 	l.end, l.epoch = end, l.epoch+1000
+	l.compacted = min(l.compacted, end)
 	l.batches = slices.DeleteFunc(l.batches, func(b record.Batch) bool { return b.BaseOffset() >= end })
 }
 
@@ -115,6 +122,7 @@ func first(b record.Batch) (key, value string) {
 
 // compact keeps the last record of each key, and tombstones only if asked to.
 func (l *fakeLog) compact(tombstones bool) {
+	l.compacted = l.end
 	last := map[string]record.Offset{}
 	for _, b := range l.batches {
 		key, _ := first(b)
@@ -148,7 +156,7 @@ func (f *fake) Fetch(
 	if l == nil || l.id != id {
 		return r, record.ErrUnknownTopicID
 	}
-	r = wire.FetchResponse{LogStart: l.start, HighWatermark: l.end, Epoch: l.epoch}
+	r = wire.FetchResponse{LogStart: l.start, HighWatermark: l.end, Epoch: l.epoch, Compacted: l.compacted}
 	if from < l.start || from > l.end {
 		return r, record.ErrOffsetOutOfRange
 	}
@@ -181,7 +189,9 @@ func (f *fake) once(topic string, at record.Offset, event func() error) {
 // try runs a backup, an hour after the last one.
 func (f *fake) try() (Result, error) {
 	f.now = f.now.Add(time.Hour)
-	return Run(f.t.Context(), f, f.dir, Options{Keep: f.keep, Now: f.now})
+	f.options.Keep = f.keep
+	f.options.Now = f.now
+	return Run(f.t.Context(), f, f.dir, f.options)
 }
 
 // run is try for a run that must succeed, leave an intact backup, and give exactly these warnings.

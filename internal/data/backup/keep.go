@@ -20,10 +20,27 @@ type Kept struct {
 	Until time.Time `json:"until"` // the first run after this time deletes it, unless Lacking is set
 	// Lacking counts its records that the cluster lacks. They stay until they are put back or discarded.
 	Lacking int64 `json:"lacking"`
+	// Unsure is true if the node cannot tell whether it has deleted the records that Lacking counts.
+	Unsure bool `json:"unsure,omitempty"`
 
-	name    string
-	latest  bool // it is the manifest that this run replaces
-	settled bool // see Lack.Settled
+	name       string
+	latest     bool // it is the manifest that this run replaces
+	exact      bool // See Lack.Exact.
+	settled    bool // See Lack.Settled.
+	superseded bool // See Manifest.IsSuperseded.
+}
+
+// describe sets the fields of an earlier generation that come from its manifest.
+func (r *run) describe(k *Kept, m *Manifest) {
+	k.Why = m.Why
+	k.settled = m.Lack.Settled
+	k.superseded = m.IsSuperseded()
+	k.Lacking = 0
+	if m.Lack.IsOpen() {
+		k.Lacking = m.Lack.Records
+	}
+	k.exact = m.Lack.Exact
+	k.Unsure = k.Lacking > 0 && !k.exact && r.OlderNode
 }
 
 func (r *run) loadKept() error {
@@ -41,11 +58,8 @@ func (r *run) loadKept() error {
 		if err := r.mendManifest(name, m); err != nil {
 			return err
 		}
-		k.Why, k.latest = m.Why, r.previous != nil && m.Run == r.previous.Run && m.Time.Equal(r.previous.Time)
-		k.settled = m.Lack.Settled
-		if m.Lack.IsOpen() {
-			k.Lacking = m.Lack.Records
-		}
+		k.latest = r.previous != nil && m.Run == r.previous.Run && m.Time.Equal(r.previous.Time)
+		r.describe(&k, m)
 		r.Kept = append(r.Kept, k)
 	}
 	return nil
@@ -64,18 +78,29 @@ func (r *run) keepDeleted(ctx context.Context, next *Manifest) error {
 		if stay[t.ID] {
 			continue
 		}
-		if err := r.checkLack(ctx, t.ID); err != nil {
+		why, err := r.whyGone(ctx, t)
+		if err != nil {
 			return err
-		}
-		why := fmt.Sprintf("topic %s was deleted", t.Name)
-		if r.previous.Lack.Records > 0 {
-			why = fmt.Sprintf("the cluster had gone back in time, and lacked topic %s", t.Name)
 		}
 		if err := r.keep(why); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// whyGone says why the cluster no longer has a topic of the previous manifest.
+func (r *run) whyGone(ctx context.Context, t Topic) (string, error) {
+	if r.OlderNode {
+		return fmt.Sprintf("topic %s is gone, and %s", t.Name, CannotTell), nil
+	}
+	if err := r.checkLack(ctx, t.ID); err != nil {
+		return "", err
+	}
+	if r.previous.Lack.Records > 0 {
+		return fmt.Sprintf("the cluster had gone back in time, and lacked topic %s", t.Name), nil
+	}
+	return fmt.Sprintf("topic %s was deleted", t.Name), nil
 }
 
 // whyCompacted is routine, and gets no warning.
@@ -107,12 +132,10 @@ func (r *run) keep(why string) error {
 	if !isNew && !isNowHeld && !hasGraverCause {
 		return nil
 	}
-	if isNowHeld {
-		k.Lacking = r.previous.Lack.Records
-	}
-	k.Why = why
 	m := *r.previous
 	m.Why = why
+	m.Continued = m.Lack.Records == 0 && !r.followsCommand && !r.OlderNode
+	r.describe(k, &m)
 	return r.w.save(k.name, &m)
 }
 
@@ -122,16 +145,16 @@ func (r *run) expireKept(ctx context.Context) error {
 	var staying []Kept
 	var errs []error
 	for _, k := range r.Kept {
-		stays := k.latest || k.Until.After(r.Now)
-		if !stays {
-			held, err := r.isHeld(ctx, &k)
-			if err != nil {
-				r.warn("the earlier backup %s stays, because it cannot be compared with the cluster: %v", k.Path, err)
-			}
-			stays = held || err != nil
+		var err error
+		if r.needsComparison(k) {
+			err = r.compareKept(ctx, &k)
 		}
-		if stays {
+		if err != nil {
+			r.warn("the earlier backup %s stays, because it cannot be compared with the cluster: %v", k.Path, err)
+		}
+		if k.latest || k.Until.After(r.Now) || k.Lacking > 0 || err != nil {
 			staying = append(staying, k)
+			errs = append(errs, r.forgetTrimmed(k))
 			continue
 		}
 		if k.Why != whyCompacted {
@@ -141,6 +164,23 @@ func (r *run) expireKept(ctx context.Context) error {
 	}
 	r.Kept = staying
 	return errors.Join(errs...)
+}
+
+// forgetTrimmed drops from a generation that compaction has caused the records that left the cluster more than
+// Options.Keep ago. Such generations are routine, and would keep the expired records of all topics for twice that time.
+func (r *run) forgetTrimmed(k Kept) error {
+	if k.Why != whyCompacted {
+		return nil
+	}
+	m, err := readManifest(k.Path)
+	if err != nil {
+		return err
+	}
+	m, offsets := m.without(r.Now.Add(-r.Keep))
+	if offsets == 0 {
+		return nil
+	}
+	return r.w.save(k.name, m)
 }
 
 // sweep deletes the data that no manifest needs: what retention has deleted, and what a cut run has left.

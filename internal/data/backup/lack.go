@@ -30,6 +30,12 @@ type Lack struct {
 	// From has the first such offset of each partition. A later comparison needs it, because the cluster may by then
 	// have used the same offsets for other records, and deleted those.
 	From map[record.GroupID]record.Offset `json:"from,omitempty"`
+	// Topics has the ids of the topics that the cluster has never had. The cluster may later give their group ids to
+	// other topics, and delete those.
+	Topics []string `json:"topics,omitempty"`
+	// Exact is false if Records may include what the cluster has removed on purpose. Release 0.6 counted what compaction
+	// had removed, and an older node cannot tell which topics it has deleted.
+	Exact bool `json:"exact,omitempty"`
 	// Settled is true once the owner has put the records back, or has discarded them.
 	Settled bool `json:"settled,omitempty"`
 }
@@ -41,12 +47,21 @@ func (l Lack) IsOpen() bool { return l.Records > 0 && !l.Settled }
 type OlderClusterError struct {
 	Dir     string
 	Records int64
+	// OlderNode is Options.OlderNode.
+	OlderNode bool
 }
 
+// CannotTell says why a comparison with an older node proves less.
+const CannotTell = "a node of a release before 0.6 cannot tell what it has deleted"
+
 func (e *OlderClusterError) Error() string {
-	return fmt.Sprintf("the backup in %s holds %s that the cluster lacks, as after a start from an old image, "+
+	cause := ", as after a start from an old image"
+	if e.OlderNode {
+		cause = " (" + CannotTell + ")"
+	}
+	return fmt.Sprintf("the backup in %s holds %s that the cluster lacks%s, "+
 		"so it was not replaced; run `sudo edgectl put-back %s --lacking`, or with --discard in place of --lacking, "+
-		"and back up again", e.Dir, units.Count(e.Records, "record"), shell.Word(e.Dir))
+		"and back up again", e.Dir, units.Count(e.Records, "record"), cause, shell.Word(e.Dir))
 }
 
 func (e *OlderClusterError) Unwrap() error { return record.ErrRefused }
@@ -75,26 +90,36 @@ func (r *run) checkLack(ctx context.Context, topicID string) error {
 	if lack.Records == 0 || r.followsCommand {
 		return nil
 	}
-	return errors.Join(&OlderClusterError{Dir: r.w.dir, Records: lack.Records}, r.w.save(manifestName, r.previous))
+	refusal := &OlderClusterError{Dir: r.w.dir, Records: lack.Records, OlderNode: r.OlderNode}
+	return errors.Join(refusal, r.w.save(manifestName, r.previous))
 }
 
-// isHeld reports whether an earlier generation has to stay although its time is over. It compares a generation that was
-// never compared whole.
-func (r *run) isHeld(ctx context.Context, k *Kept) (bool, error) {
-	if k.Lacking > 0 || k.settled || k.Why == whyCompacted || r.Options.Lack == nil {
-		return k.Lacking > 0, nil
+// needsComparison reports whether this run has to compare an earlier generation with the cluster. A generation is
+// compared before it is deleted. A held generation is compared again if the count may have been wrong, or if the owner
+// may have restored that generation.
+func (r *run) needsComparison(k Kept) bool {
+	switch {
+	case k.latest || k.superseded || r.Options.Lack == nil:
+		return false
+	case k.Lacking > 0:
+		return (!k.exact || r.followsCommand) && !r.OlderNode
 	}
+	return !k.Until.After(r.Now)
+}
+
+// compareKept counts what the cluster lacks of an earlier generation.
+func (r *run) compareKept(ctx context.Context, k *Kept) error {
 	lack, err := r.Options.Lack(ctx, k.Path, "")
-	if err != nil || lack.Records == 0 {
-		return false, err
+	if err != nil || lack.Records+k.Lacking == 0 {
+		return err
 	}
 	m, err := readManifest(k.Path)
 	if err != nil {
-		return false, err
+		return err
 	}
 	m.Lack = lack
-	k.Lacking = lack.Records
-	return true, r.w.save(k.name, m)
+	r.describe(k, m)
+	return r.w.save(k.name, m)
 }
 
 // checkPrevious finds out whether the owner has recovered or restored the cluster since the previous generation. If an
@@ -138,6 +163,12 @@ func (r *run) keepRemovedUsers(was, now *rights.Policy) error {
 
 // OnlyCompacted reports whether an earlier generation differs from its successor just by compaction.
 func (m *Manifest) OnlyCompacted() bool { return m.Why == whyCompacted }
+
+// IsSuperseded reports whether the next generation has all records of an earlier generation, except those that the
+// cluster has removed on purpose and those that the owner has settled.
+func (m *Manifest) IsSuperseded() bool {
+	return !m.Lack.IsOpen() && (m.Continued || m.Lack.Settled || m.OnlyCompacted())
+}
 
 // IsContinuedBy reports whether a later copy of the same topic has grown out of this copy.
 func (t Topic) IsContinuedBy(later Topic) bool {

@@ -44,6 +44,8 @@ type Manifest struct {
 	Keep   *time.Duration `json:"keep_ns,omitempty"` // Options.Keep of the run
 	Copies bool           `json:"copies,omitempty"`  // the manifest and the snapshots have second copies
 	Lack   Lack           `json:"lack,omitzero"`     // what a later run has found that the cluster lacks
+	// Continued is true in an earlier manifest if the cluster has removed on purpose what the next manifest lacks.
+	Continued bool `json:"continued,omitempty"`
 
 	// These tell a restored node when to expect the next run. Manifests of release 0.6 lack them.
 	Scheduled bool      `json:"scheduled,omitempty"` // a timer has started the run
@@ -72,6 +74,10 @@ type Partition struct {
 	Whole int64 `json:"whole,omitempty"`
 	// Since is when the copy last reached the log's end, or else when it began, in ms since 1970.
 	Since int64 `json:"since,omitempty"`
+	// Began is when the copy began, in ms since 1970. It is 0 if release 0.6 or older has written the manifest.
+	Began int64 `json:"began,omitempty"`
+	// Compacted is the offset before which the cluster kept only the last record of each key, as far as a run has seen.
+	Compacted record.Offset `json:"compacted,omitempty"`
 
 	// Transactions means that the segments have batches of transactions. Only those with a commit marker before Cut count.
 	Transactions bool          `json:"transactions,omitempty"`

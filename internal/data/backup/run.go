@@ -49,6 +49,8 @@ type Options struct {
 	Admin admin.Client // for PauseCompaction; may be nil
 	// Lack, if not nil, compares a manifest with the cluster: one of its topics, or all topics if the id is empty.
 	Lack func(ctx context.Context, manifest, topicID string) (Lack, error)
+	// OlderNode is true if the node cannot tell what its cluster has deleted, as in releases before 0.6.
+	OlderNode bool
 	// RestoredFrom, if not nil, reports whether the cluster was restored from a backup of the cluster with an id.
 	RestoredFrom func(clusterID string) bool
 	// Scheduled is true if a timer has started the run.
