@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -37,13 +38,14 @@ those that the cluster lacks. Of a node that runs, it takes the records that
 the node has set aside. A backup needs --lacking or --topic; without them the
 command lists its topics.
 
-What the cluster has deleted, by retention or by a command, comes back only if
---topic names its topic.
+What the cluster has deleted, by retention, compaction or a command, comes back
+only if --topic names its topic.
 
 Each record goes to the end of its own topic, with its true time, key and
-headers. MQTT subscribers and bridges do not get it, and upstream does not get
-it a second time. A missing topic is created. The command may be interrupted
-and repeated. In a compacted topic, a key that has another value keeps it.
+headers. MQTT subscribers do not get it, and upstream does not get it a second
+time. Bridges get it only with --to-bridges, or if you say so when the command
+asks. A missing topic is created. The command may be interrupted and repeated.
+In a compacted topic, a key that has another value keeps it.
 
 Records that a node has set aside are deleted from DIR once the cluster has
 them. If a setting of the topic keeps records out, the command names the
@@ -68,6 +70,10 @@ type putBackTopic struct {
 
 	// writers counts the sources that have records to write. A dry run cannot see which records they share.
 	writers int
+	// retentionMs is the highest putback.Result.RetentionMs of the sources.
+	retentionMs int64
+	// toBridges is the owner's answer about the bridges. It is nil until the owner has been asked.
+	toBridges *bool
 }
 
 func putBack(c *cli.Context) (err error) {
@@ -141,7 +147,9 @@ func putBackAll(
 	out := putBackJSON{DryRun: c.Bool("dry-run"), Topics: []*putBackTopic{}}
 	var failures []error
 	for _, source := range sources {
-		result, err := putBackOne(c, cluster, source)
+		result, err := putBackOne(c, cluster, source, func(bridges []string, records int64) bool {
+			return out.topic(source.Topic).askBridges(c, bridges, records)
+		})
 		removable := err == nil && result.Complete() && result.Deleted == 0 && source.Match == nil && !out.DryRun
 		if source.Set != nil && removable {
 			err = source.Set.Remove(env.OnDisk(dir))
@@ -150,6 +158,7 @@ func putBackAll(
 			topic := out.topic(source.Topic)
 			topic.Counts.Add(result.Counts)
 			topic.Readers.Add(result.Readers)
+			topic.retentionMs = max(topic.retentionMs, result.RetentionMs)
 			if result.Written > 0 {
 				topic.writers++
 			}
@@ -157,6 +166,7 @@ func putBackAll(
 				topic.Created = true
 				topic.Notes = append(topic.Notes, result.Notes...)
 			}
+			topic.Notes = slices.Compact(append(topic.Notes, result.Doubts...))
 			if source.Set != nil && (!removable || err != nil) {
 				topic.SetsKept++
 			}
@@ -172,7 +182,7 @@ func putBackAll(
 		}
 	}
 	for _, topic := range out.Topics {
-		if leftOut := topic.LeftOut(topic.Topic); len(leftOut) > 0 {
+		if leftOut := topic.LeftOut(topic.Topic, topic.retentionMs, c.IsSet("topic")); len(leftOut) > 0 {
 			failures = append(failures, &namedError{strings.Join(leftOut, "; ") + ".", record.ErrRefused})
 		}
 	}
@@ -191,11 +201,27 @@ func (out *putBackJSON) topic(name string) *putBackTopic {
 	return out.Topics[len(out.Topics)-1]
 }
 
-func putBackOne(c *cli.Context, cluster *putback.Cluster, source putback.Source) (putback.Result, error) {
+// askBridges asks once for each topic whether the bridges get its records. The default is no.
+func (t *putBackTopic) askBridges(c *cli.Context, bridges []string, records int64) bool {
+	if t.toBridges == nil {
+		t.toBridges = new(confirmed(c, fmt.Sprintf("Topic %s gets %s. An old message may be a command, and this cannot "+
+			"be done later: send them over the bridge %s too?",
+			t.Topic, units.Count(records, "record"), strings.Join(bridges, ", "))))
+	}
+	return *t.toBridges
+}
+
+func putBackOne(
+	c *cli.Context, cluster *putback.Cluster, source putback.Source, askBridges func([]string, int64) bool,
+) (putback.Result, error) {
 	bar := newProgress(c)
 	defer bar.stop()
+	if c.IsSet("to-bridges") || !wasAsked(c) {
+		askBridges = nil
+	}
 	return cluster.Run(c.Context, source, putback.Options{
 		DryRun: c.Bool("dry-run"), ToBridges: c.Bool("to-bridges"), UpstreamAgain: c.Bool("upstream-again"),
+		AskBridges: askBridges,
 		Confirm: func(warnings []string) error {
 			if c.Bool("dry-run") {
 				prompt(c).Warn(warnings...)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"edged/internal/base/shell"
 	"edged/internal/data/backup"
@@ -50,6 +51,21 @@ func settleGenerations(c *cli.Context, paths []string) {
 			prompt(c).Warn(fmt.Sprintf("%s stays, because it cannot be marked as put back: %v", path, err))
 		}
 	}
+}
+
+// waysOut says how the owner settles each generation that is held for records which put-back has not written.
+func waysOut(generations []string) (lines []string) {
+	for _, path := range generations {
+		b, err := backup.Open(path)
+		if err != nil || !b.Lack.IsOpen() {
+			continue
+		}
+		lines = append(lines, fmt.Sprintf("%[1]s keeps the records that are not put back until you decide: with edged "+
+			"stopped, `sudo edged restore --set-aside %[1]s` returns to that backup, and drops all that the cluster "+
+			"has got since %[2]s; `sudo edgectl put-back %[1]s --discard` gives the records up",
+			shell.Word(path), b.Time.Local().Format(time.DateTime)))
+	}
+	return lines
 }
 
 // discardGenerations gives up the records that runs have found in a backup and not in the cluster, after it has asked.

@@ -39,6 +39,9 @@ func printPutBack(c *cli.Context, in *putBackInput, out putBackJSON, lacksNothin
 		lines = append(lines,
 			"the cluster now lacks no record of the backup; the next `edgectl backup` clears the status")
 	}
+	if !lacksNothing && !c.IsSet("topic") && c.Context.Err() == nil {
+		lines = append(lines, waysOut(in.generations)...)
+	}
 	lines = append(lines, in.notes()...)
 	_, err := fmt.Fprintln(c.App.Writer, strings.Join(lines, "\n"))
 	return err
@@ -55,7 +58,15 @@ func (t *putBackTopic) lines(dir string, dryRun bool) []string {
 		lines = append(lines, fmt.Sprintf("the skipped records stay set aside: `edgectl dump --stranded %s` "+
 			"prints them, and `edgectl put-back %s --topic %s --discard` deletes them", dir, dir, t.Topic))
 	}
-	return append(lines, t.Sentences(t.Topic)...)
+	if t.Expired+t.TooLarge > 0 && t.Superseded+t.Deleted == 0 && t.SetsKept > 0 && !dryRun {
+		lines = append(lines, fmt.Sprintf("the records that are left out stay set aside: "+
+			"`edgectl put-back %s --topic %s --discard` deletes them", dir, t.Topic))
+	}
+	readers := t.Readers
+	if t.toBridges != nil { // The owner has decided that.
+		readers.NotBridged = nil
+	}
+	return append(lines, readers.Sentences(t.Topic)...)
 }
 
 // text returns a line such as "topic t: created, 20 records put back, 5 already there".

@@ -152,8 +152,8 @@ func TestPutBack_sets(t *testing.T) {
 	})
 
 	for i, c := range []struct{ setting, cure string }{
-		{"retention.ms=60000", "retention.ms=-1"},
-		{"retention.bytes=1000", "retention.bytes=-1"},
+		{"retention.ms=60000", "retention.ms=172800000"},
+		{"retention.bytes=1000", "retention.bytes=1048576"},
 		{"max.message.bytes=1024", fmt.Sprint("max.message.bytes=", record.MaxBatchBytes)},
 		{"message.timestamp.type=LogAppendTime", "message.timestamp.type=CreateTime"},
 	} {
@@ -162,7 +162,8 @@ func TestPutBack_sets(t *testing.T) {
 			mustRun(t, "", "topic create "+topic+" --partitions 1 --config "+c.setting)
 			writeSet(t, dir, "a", topic, 0, reading{"k", strings.Repeat("x", 2000), 5})
 			cure := "topic alter " + topic + " --config " + c.cure
-			wantExit(t, "put-back "+dir, exitRefused, cure)
+			wantExit(t, "put-back "+dir, exitRefused, "topic "+topic)
+			wantExit(t, "put-back --dry-run --topic "+topic+" "+dir, exitRefused, cure)
 			wantSets(t, dir, 1)
 			mustRun(t, "", cure)
 			// The partition's leader learns a new limit just after the metadata has it.

@@ -13,13 +13,14 @@ import (
 
 // remedies has the usual next step for each code.
 var remedies = map[Code]string{
-	"address":           "Bring up the network, or [correct the address](operate.md#addresses).",
-	"alone":             "Start the other nodes, and check that they reach this node.",
-	"backup_failed":     "[Remove the cause](backup.md#when-the-backup-fails), and run the backup again.",
-	"backup_holds_more": "[Put the records back](backup.md#put-records-back).",
-	"backup_stopped":    "Check the timer. If you make no more backups, run `edgectl backup --forget DIR`.",
-	"bridge_settings":   "Give each node the same [settings of the bridge](bridge.md).",
-	"broken_link":       "Open [the ports](operate.md#ports) between the two nodes.",
+	"address":       "Bring up the network, or [correct the address](operate.md#addresses).",
+	"alone":         "Start the other nodes, and check that they reach this node.",
+	"backup_failed": "[Remove the cause](backup.md#when-the-backup-fails), and run the backup again.",
+	"backup_holds_more": "[Put the records back](backup.md#put-records-back), or " +
+		"[restore or discard](backup.md#records-that-cannot-be-put-back).",
+	"backup_stopped":  "Check the timer. If you make no more backups, run `edgectl backup --forget DIR`.",
+	"bridge_settings": "Give each node the same [settings of the bridge](bridge.md).",
+	"broken_link":     "Open [the ports](operate.md#ports) between the two nodes.",
 	"cannot_serve": "Check the cable and the other nodes. The node [sends its clients " +
 		"away](not-the-leader.md#a-node-that-cannot-serve) meanwhile.",
 	"certificate": "[Renew the certificate](security.md#expiry-and-renewal), or correct the file that the" +

@@ -77,7 +77,7 @@ func (p Past) RestoredFrom(original string) bool {
 // is that of another cluster, or if the history lacks such a split.
 func (p Past) missedFrom(s Standpoint) (missed History, known bool) {
 	isOriginal := p.History.replaces(s.Cluster)
-	if p.Cluster.IsZero() || (s.Cluster != p.Cluster && !isOriginal) {
+	if !p.IsKnown() || (s.Cluster != p.Cluster && !isOriginal) {
 		return nil, false
 	}
 	if isOriginal { // The history begins with the restore.
@@ -89,6 +89,15 @@ func (p Past) missedFrom(s Standpoint) (missed History, known bool) {
 		}
 	}
 	return missed, len(missed) >= int(p.Recoveries-s.Recoveries)
+}
+
+// IsKnown reports whether a node has answered AskPast.
+func (p Past) IsKnown() bool { return !p.Cluster.IsZero() }
+
+// Covers reports whether the history has every split since a standpoint.
+func (p Past) Covers(s Standpoint) bool {
+	_, known := p.missedFrom(s)
+	return known
 }
 
 // HasDeleted reports whether the cluster once had a partition that a standpoint knows, and has deleted its topic.

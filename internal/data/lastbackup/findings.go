@@ -48,14 +48,18 @@ func (k known) findings(now time.Time) []finding.Finding {
 	waited := now.Sub(cmp.Or(k.last.Restored, k.last.Time))
 	hasFailed := !k.trouble.Time.IsZero()
 	lacking := k.last.Lacking
+	restore := "`edged restore` of the earlier backup that put-back names"
 	if hasFailed {
 		lacking = k.trouble.Lacking
+		restore = "`sudo edged restore --set-aside " + dir + "`, with edged stopped,"
 	}
 	switch {
 	case lacking > 0:
 		return warning(finding.BackupHoldsMore,
 			fmt.Sprintf("The backup in %s holds %s that the cluster lacks.", dir, units.Count(lacking, "record")),
-			fmt.Sprintf("Run `sudo edgectl put-back %s --lacking`, and then %s", dir, again))
+			fmt.Sprintf("Run `sudo edgectl put-back %[1]s --lacking`, and then %[2]s. If put-back cannot write all, "+
+				"decide: %[3]s drops what the cluster has got since that backup, and "+
+				"`sudo edgectl put-back %[1]s --discard` gives the rest up", dir, again, restore))
 	case hasFailed:
 		return warning(finding.BackupFailed,
 			fmt.Sprintf("The backup of %s UTC has failed: %s.", k.trouble.Time.Format(time.DateTime), k.trouble.Cause),

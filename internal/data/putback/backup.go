@@ -37,16 +37,25 @@ func Generations(path string, isDir bool) ([]string, error) {
 // created again has two sources, and so has a topic whose log has gone back in time.
 func Backups(paths []string) (sources []Source, failures error) {
 	later := map[string][]backup.Topic{} // by topic id
+	hasSuccessor := false                // It is true if there are later generations, and all were read.
 	for _, path := range paths {
 		b, err := backup.Open(path)
 		if err != nil {
+			hasSuccessor = false
 			failures = errors.Join(failures, err)
 			continue
 		}
 		topics, err := backupTopics(b, path)
 		failures = errors.Join(failures, err)
+		isSuperseded := hasSuccessor && b.IsSuperseded()
+		hasSuccessor = failures == nil
 		for _, source := range topics {
 			copied := *b.Topic(source.topicID)
+			if isSuperseded && len(later[copied.ID]) > 0 {
+				source.fate = fateContinued
+			} else if isSuperseded {
+				source.fate = fateDeleted
+			}
 			onlyCompacted := b.OnlyCompacted() && len(later[copied.ID]) > 0
 			if !onlyCompacted && !slices.ContainsFunc(later[copied.ID], copied.IsContinuedBy) {
 				sources = append(sources, source)
@@ -78,9 +87,17 @@ func backupTopics(b *backup.Backup, path string) ([]Source, error) {
 		}
 		source := newSource(topic, split.StandpointOf(picture, 0))
 		source.Backup = path
+		isEarlier := b.Why != ""
+		source.overcounted = isEarlier && !b.Lack.Exact && topic.Configs.Cleanup != metadata.CleanupDelete
+		if slices.Contains(b.Lack.Topics, copied.ID) {
+			source.fate = fateNeverHad
+		}
 		for number, p := range copied.Partitions {
 			l := newLog(topic, int32(number), notes)
 			l.from = p.Start
+			l.trimmed = p.LogStart()
+			l.compacted = p.Compacted
+			l.end = p.End
 			l.batches = onlyCommitted(intactBatches(b, p), p.Cut)
 			if from, lacks := b.Lack.From[l.group]; lacks {
 				l.partedAt = from
@@ -129,12 +146,12 @@ func (c *Cluster) Lack(ctx context.Context, manifest, topicID string) (backup.La
 	if err != nil {
 		return backup.Lack{}, err
 	}
-	lack := backup.Lack{From: map[record.GroupID]record.Offset{}}
+	lack := backup.Lack{From: map[record.GroupID]record.Offset{}, Exact: c.Past.IsKnown()}
 	for _, source := range sources {
-		if (topicID != "" && source.topicID != topicID) || c.hasDeleted(source) {
+		j := c.newJob(source, Options{DryRun: true, Progress: func(Counts) {}})
+		if (topicID != "" && source.topicID != topicID) || j.topicDeleted {
 			continue
 		}
-		j := &job{Cluster: c, Options: Options{DryRun: true, Progress: func(Counts) {}}, source: source}
 		if _, err := j.openTopic(ctx); err != nil {
 			return backup.Lack{}, err
 		}
@@ -143,6 +160,9 @@ func (c *Cluster) Lack(ctx context.Context, manifest, topicID string) (backup.La
 			return backup.Lack{}, err
 		}
 		lack.Records += plan.counts.Lacking()
+		if lack.Exact && plan.counts.Lacking() > 0 && j.topic.id != source.topicID {
+			lack.Topics = append(lack.Topics, source.topicID)
+		}
 		for group, first := range plan.firstLacking {
 			lack.From[group] = first
 		}

@@ -19,6 +19,8 @@ type Cluster struct {
 	now     time.Time
 	// Past is zero if the cluster is older, or if the user may not describe the cluster.
 	Past split.Past
+	// id is the cluster's id in hex. It is set only if Past is zero.
+	id string
 	// clock has the cluster's corrections. A node may have published them after its records were set aside.
 	clock truetime.Table
 }
@@ -32,6 +34,13 @@ func Ask(ctx context.Context, cl *client.Client, timeout time.Duration, now time
 	c.Past, err = split.AskPast.Call(ctx, cl.Admin(), struct{}{})
 	if err != nil && !errors.Is(err, record.ErrUnsupported) && !errors.Is(err, record.ErrForbidden) {
 		return nil, err
+	}
+	if !c.Past.IsKnown() {
+		md, err := cl.Admin().Metadata(ctx, []string{})
+		if err != nil {
+			return nil, err
+		}
+		c.id = md.ClusterID
 	}
 	err = c.readClock(ctx)
 	if err != nil && !errors.Is(err, record.ErrUnknownTopic) && !errors.Is(err, record.ErrForbidden) {

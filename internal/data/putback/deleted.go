@@ -3,6 +3,8 @@ package putback
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 
 	"edged/record"
 	"edged/transport/wire"
@@ -10,9 +12,73 @@ import (
 
 // This file tells what the cluster has deleted on purpose from what it lacks.
 
+// cannotTell says why a cluster gives no Past.
+const cannotTell = "a node of a release before 0.6 cannot tell what it has deleted, " +
+	"and a newer node tells only a user who may describe the cluster"
+
 // hasDeleted reports whether the cluster once had the topic of a source, and has deleted it.
 func (c *Cluster) hasDeleted(s Source) bool {
-	return s.topicID != "" && c.Past.HasDeleted(s.standpoint, s.firstGroup)
+	if s.fate == fateDeleted {
+		return true
+	}
+	return s.topicID != "" && s.fate != fateNeverHad && c.Past.HasDeleted(s.standpoint, s.firstGroup)
+}
+
+// revised returns a source without those results of an earlier comparison that no longer hold.
+func (c *Cluster) revised(s Source) Source {
+	isRestored := c.isRestoredFrom(s)
+	if isRestored && s.fate == fateNeverHad {
+		s.fate = fateUnknown
+	}
+	if isRestored || (s.overcounted && c.Past.Covers(s.standpoint)) {
+		s.logs = slices.Clone(s.logs)
+		for i := range s.logs {
+			s.logs[i].partedAt = endOfAll
+		}
+	}
+	return s
+}
+
+// isRestoredFrom reports whether the cluster was restored from the very copy of a topic that a source is.
+func (c *Cluster) isRestoredFrom(s Source) bool {
+	if s.Backup == "" || !c.Past.RestoredFrom(s.standpoint.Cluster.String()) {
+		return false
+	}
+	endsElsewhere := func(l log) bool { return c.Past.SharedEnd(s.standpoint, l.group, unknownEpochEnd) != l.end }
+	return !slices.ContainsFunc(s.logs, endsElsewhere)
+}
+
+// checkNotDeleted refuses a source whose topic is gone from its own cluster, if the cluster cannot tell why.
+func (j *job) checkNotDeleted(ctx context.Context) error {
+	isOwn := j.source.topicID != "" && j.source.standpoint.Cluster.String() == j.id
+	if !isOwn || j.source.Named || j.topicDeleted {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, j.timeout)
+	defer cancel()
+	found, err := j.client.Admin().Topic(ctx, j.source.Topic)
+	isGone := errors.Is(err, record.ErrUnknownTopic) || (err == nil && found.ID != j.source.topicID)
+	if !isGone {
+		return err
+	}
+	return fmt.Errorf("topic %s was left out, because it may have been deleted on purpose: %s; "+
+		"to get its records back, repeat this command with --topic %s: %w",
+		j.source.Topic, cannotTell, j.source.Topic, record.ErrRefused)
+}
+
+// doubts returns a note if the cluster cannot tell whether it has deleted records of the source, or never had them.
+func (j *job) doubts(result Result) []string {
+	if j.Past.IsKnown() || j.source.Named || j.source.topicID == "" {
+		return nil
+	}
+	if result.Created {
+		return []string{fmt.Sprintf("topic %s may have been deleted on purpose: %s", j.source.Topic, cannotTell)}
+	}
+	if result.Deleted > 0 && !j.topicDeleted {
+		return []string{fmt.Sprintf("after a recovery or a restore, the cluster may never have had the deleted "+
+			"records of topic %s: %s", j.source.Topic, cannotTell)}
+	}
+	return nil
 }
 
 // sharedEnd returns the offset from which on the cluster is known never to have had the records of a log.
@@ -28,6 +94,26 @@ type removed struct {
 	compactedBefore record.Offset
 }
 
+// upTo returns what is left if the log has parted from the cluster's log at an offset.
+func (r removed) upTo(partedAt record.Offset) removed {
+	return removed{min(r.deletedBefore, partedAt), min(r.compactedBefore, partedAt)}
+}
+
+// with returns what either of two answers says. A new leader may have compacted less than the last leader.
+func (r removed) with(other removed) removed {
+	return removed{max(r.deletedBefore, other.deletedBefore), max(r.compactedBefore, other.compactedBefore)}
+}
+
+// includes reports whether the cluster has removed a record that it does not have.
+func (r removed) includes(e *entry) bool {
+	return e.Offset < r.deletedBefore || (e.Offset < r.compactedBefore && !e.isLost)
+}
+
+// isSameLog reports whether the topic has the partition from which a log comes.
+func (j *job) isSameLog(l log) bool {
+	return j.topic.exists() && j.topic.id == j.source.topicID && l.partition < j.topic.partitions
+}
+
 // removedOf asks the cluster what it has removed of a log. Offsets mean something only within one topic, and only up to
 // the point at which the log has parted from the cluster's log.
 func (p *pass) removedOf(ctx context.Context, l log) (removed, error) {
@@ -38,8 +124,7 @@ func (p *pass) removedOf(ctx context.Context, l log) (removed, error) {
 	if p.topicDeleted {
 		return removed{deletedBefore: shared, compactedBefore: shared}, nil
 	}
-	isSameLog := p.topic.exists() && p.topic.id == p.source.topicID && l.partition < p.topic.partitions
-	if !isSameLog || shared == 0 {
+	if !p.isSameLog(l) || shared == 0 {
 		return removed{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
@@ -62,7 +147,7 @@ func (p *pass) removedOf(ctx context.Context, l log) (removed, error) {
 			request.MaxWaitMs = int32(p.timeout.Milliseconds())
 			continue
 		}
-		compacted := max(resp.Compacted, resp.LogStart)
-		return removed{deletedBefore: min(resp.LogStart, shared), compactedBefore: min(compacted, shared)}, nil
+		gone := removed{deletedBefore: resp.LogStart, compactedBefore: max(resp.Compacted, resp.LogStart)}
+		return gone.upTo(shared), nil
 	}
 }

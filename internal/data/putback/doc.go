@@ -15,7 +15,11 @@
 //   - The offsets 30 to 99 are in the topic with the same time, key, value and headers. They are held (window.go).
 //   - The offsets 100 to 149 are lacking, and are written. The card's checkpoint of upstream is at 140, so 40 of them
 //     get a mark that keeps them from going upstream again (pass.go).
+//   - In a compacted topic, a record that is not there counts as deleted too if compaction has passed its offset.
 //   - The cluster has given the group id of visitors, and no longer has it. That topic stays deleted.
+//
+// A backup also knows what the cluster had removed when it was copied, which an old image of that cluster does not.
+// Such records count as deleted as well (backup.go).
 //
 // # Invariants
 //

@@ -29,36 +29,68 @@ func exceedsSize(c metadata.Configs, bytes int64) bool {
 	return c.Cleanup != metadata.CleanupCompact && c.RetentionBytes != metadata.Unlimited && bytes > c.RetentionBytes
 }
 
-// refusal returns why a topic cannot take records, or nil. added has their bytes for each partition.
-func refusal(topic string, c metadata.Configs, added []int64) error {
+// admittingMs returns a retention.ms in whole days under which a record of an age in ms stays for at least a day.
+// For the age 0 it returns 0.
+func admittingMs(age int64) int64 {
+	const day = int64(24 * time.Hour / time.Millisecond)
+	if age == 0 {
+		return 0
+	}
+	return (age/day + 2) * day
+}
+
+// fullestPartition estimates the bytes of the largest partition of a topic of a size, after it has got more bytes.
+func fullestPartition(size int64, added []int64) int64 {
+	return size/int64(len(added)) + slices.Max(added)
+}
+
+// admittingBytes returns a retention.bytes in whole MiB that leaves a partition of a size room to grow by a quarter.
+func admittingBytes(size int64) int64 {
+	const mebibyte = 1 << 20
+	return ((size+size/4)/mebibyte + 1) * mebibyte
+}
+
+// howToAdmit says how records get past a limit of retention. The owner has chosen that limit, so the command that
+// raises it is given only for a topic that the owner has named.
+func howToAdmit(topic, setting string, limit int64, named bool) string {
+	if !named {
+		return fmt.Sprintf("with --topic %s --dry-run, this command names a limit that admits them", topic)
+	}
+	return fmt.Sprintf("run %s and repeat this command", alter(topic, setting, fmt.Sprint(limit)))
+}
+
+// refusal returns why a topic of a size in bytes cannot take records, or nil. added has their bytes for each partition.
+func refusal(topic string, c metadata.Configs, size int64, added []int64, named bool) error {
 	if c.LogAppendTime {
 		return fmt.Errorf("topic %s would give the records the present time; run %s, repeat this command, "+
 			"and set LogAppendTime again: %w",
 			topic, alter(topic, metadata.TimestampType, "CreateTime"), record.ErrRefused)
 	}
 	if exceedsSize(c, slices.Max(added)) {
-		return fmt.Errorf("the records exceed retention.bytes of topic %s, which would delete them at once; "+
-			"run %s and repeat this command: %w", topic, alter(topic, metadata.RetentionBytes, "-1"), record.ErrRefused)
+		limit := admittingBytes(fullestPartition(size, added))
+		return fmt.Errorf("the records exceed retention.bytes of topic %s, which would delete them at once; %s: %w",
+			topic, howToAdmit(topic, metadata.RetentionBytes, limit, named), record.ErrRefused)
 	}
 	return nil
 }
 
 // crowding returns a warning if the records push others out of a topic that has a size in bytes.
 func crowding(topic string, c metadata.Configs, size int64, added []int64) []string {
-	usualPartition := size / int64(len(added))
-	if !exceedsSize(c, usualPartition+slices.Max(added)) {
+	fullest := fullestPartition(size, added)
+	if !exceedsSize(c, fullest) {
 		return nil
 	}
 	return []string{fmt.Sprintf("topic %s reaches retention.bytes, so the records push out the first ones that it has "+
-		"now; %s prevents that", topic, alter(topic, metadata.RetentionBytes, "-1"))}
+		"now; %s prevents that", topic, alter(topic, metadata.RetentionBytes, fmt.Sprint(admittingBytes(fullest))))}
 }
 
-// LeftOut returns a sentence for each setting that keeps records out of a topic, with the command that changes it.
-func (c Counts) LeftOut(topic string) (sentences []string) {
+// LeftOut returns a sentence for each setting that keeps records out of a topic, with the way to change it. retentionMs
+// is that of Result, and named that of Source.
+func (c Counts) LeftOut(topic string, retentionMs int64, named bool) (sentences []string) {
 	if c.Expired > 0 {
 		sentences = append(sentences, fmt.Sprintf("topic %s does not get %s that its retention.ms would delete "+
-			"at once; run %s and repeat this command", topic, units.Count(c.Expired, "old record"),
-			alter(topic, metadata.RetentionMs, "-1")))
+			"at once; %s", topic, units.Count(c.Expired, "old record"),
+			howToAdmit(topic, metadata.RetentionMs, retentionMs, named)))
 	}
 	if c.TooLarge > 0 {
 		sentences = append(sentences, fmt.Sprintf("topic %s does not get %s above its max.message.bytes; "+

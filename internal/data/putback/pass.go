@@ -34,6 +34,8 @@ type pass struct {
 	damage error
 	// firstLacking has the first offset that the cluster lacks, for each log of the source that has such an offset.
 	firstLacking map[record.GroupID]record.Offset
+	// oldestExpired is the age in ms of the oldest record that retention.ms keeps out.
+	oldestExpired int64
 	// forwardedBefore counts the written records that upstream has got, or may have got from this cluster.
 	forwardedBefore int64
 }
@@ -60,12 +62,19 @@ func (p *pass) run(ctx context.Context) error {
 	return nil
 }
 
+// logState is what a pass has found out about the log that it reads. It lowers partedAt if content proves that.
+type logState struct {
+	log
+	gone removed
+}
+
 func (p *pass) readLog(ctx context.Context, l log) error {
 	compacted := p.topic.configs.Cleanup != metadata.CleanupDelete
 	gone, err := p.removedOf(ctx, l)
 	if err != nil {
 		return err
 	}
+	state := &logState{log: l, gone: gone}
 	w := newWindow(compacted)
 	var failure error
 	damage := l.batches(func(b record.Batch) error {
@@ -81,7 +90,8 @@ func (p *pass) readLog(ctx context.Context, l log) error {
 			if !selected || r.Offset < l.from {
 				continue
 			}
-			if r.Offset < gone.deletedBefore && !p.source.Named { // In a window it could claim a later, equal record.
+			isDeleted := r.Offset < max(gone.deletedBefore, l.trimmed)
+			if isDeleted && !p.source.Named { // In a window it could claim a later, equal record.
 				p.counts.Records++
 				p.counts.Deleted++
 				continue
@@ -91,7 +101,7 @@ func (p *pass) readLog(ctx context.Context, l log) error {
 				codec: b.Codec(), storedBytes: int64(len(b)) / int64(max(b.Count(), 1)),
 			})
 			if w.full() {
-				failure = p.finish(ctx, l, w)
+				failure = p.finish(ctx, state, w)
 				w = newWindow(compacted)
 			}
 			if failure != nil {
@@ -106,7 +116,7 @@ func (p *pass) readLog(ctx context.Context, l log) error {
 	if damage != nil {
 		p.noteDamage(l, damage)
 	}
-	return p.finish(ctx, l, w)
+	return p.finish(ctx, state, w)
 }
 
 // trueTime returns the timestamp of a record, corrected if a node has stamped it before its clock was set.
@@ -141,9 +151,10 @@ func (p *pass) destination(own int32, key []byte) int32 {
 }
 
 // compare settles the verdicts of a window of a partition.
-func (p *pass) compare(ctx context.Context, partition int32, w *window) error {
+func (p *pass) compare(ctx context.Context, l log, w *window) error {
 	for _, t := range p.targets {
-		mayHold := t.Partition == partition || !p.keepsPartitions()
+		w.sharesOffsets = t.Partition == l.partition && p.isSameLog(l)
+		mayHold := t.Partition == l.partition || !p.keepsPartitions()
 		if !mayHold || !p.topic.exists() {
 			continue
 		}
@@ -156,27 +167,30 @@ func (p *pass) compare(ctx context.Context, partition int32, w *window) error {
 }
 
 // finish counts the records of a window, and writes those that the topic lacks and can keep.
-func (p *pass) finish(ctx context.Context, l log, w *window) error {
+func (p *pass) finish(ctx context.Context, l *logState, w *window) error {
 	if len(w.entries) == 0 {
 		return nil
 	}
-	if err := p.compare(ctx, l.partition, w); err != nil {
+	if err := p.compare(ctx, l.log, w); err != nil {
 		return err
 	}
-	gone, err := p.removedOf(ctx, l) // Retention has gone on during the comparison.
+	l.partedAt = min(l.partedAt, w.partedAt(l.gone.compactedBefore))
+	gone, err := p.removedOf(ctx, l.log) // Retention and compaction have gone on during the comparison.
 	if err != nil {
 		return err
 	}
+	l.gone = l.gone.with(gone).upTo(l.partedAt)
 	wanted := make([][]*entry, p.topic.partitions)
 	for i := range w.entries {
 		e := &w.entries[i]
 		p.counts.Records++
-		onceHeld := e.Offset < gone.compactedBefore
+		onceHeld := l.gone.includes(e)
 		if e.verdict == held {
 			p.counts.Held++
 			continue
 		}
-		if onceHeld && !p.source.Named {
+		isRemoved := onceHeld || w.isReplacedBefore(e, l.compacted)
+		if isRemoved && !p.source.Named {
 			p.counts.Deleted++
 			continue
 		}
@@ -188,8 +202,9 @@ func (p *pass) finish(ctx context.Context, l log, w *window) error {
 			p.counts.Superseded++
 		case isExpired(p.topic.configs, e.trueTime, p.now):
 			p.counts.Expired++
+			p.oldestExpired = max(p.oldestExpired, p.now.UnixMilli()-e.trueTime)
 		default:
-			p.mark(l, e, onceHeld)
+			p.mark(l.log, e, onceHeld)
 			to := p.destination(l.partition, e.Key)
 			wanted[to] = append(wanted[to], e)
 		}

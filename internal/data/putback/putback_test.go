@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"edged/internal/cluster/split"
 	"edged/metadata"
 	"edged/record"
 )
@@ -50,6 +51,67 @@ func TestWindow_verdicts(t *testing.T) {
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: the verdicts are %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestWindow_provesThatACompactedLogHasParted(t *testing.T) {
+	type records = []record.Record
+	at := func(offset record.Offset, key, value string) record.Record {
+		return record.Record{Offset: offset, Key: []byte(key), Value: []byte(value)}
+	}
+	source := records{at(3, "ann", "in"), at(12, "bob", "new")}
+	for name, c := range map[string]struct {
+		topic     records
+		compacted record.Offset
+		lost      bool
+		want      record.Offset
+	}{
+		"a deleted key":             {records{at(3, "ann", "in")}, 30, false, endOfAll},
+		"a newer value":             {records{at(25, "bob", "newer")}, 30, false, endOfAll},
+		"only an older value":       {records{at(5, "bob", "old")}, 30, false, 12},
+		"compaction during the run": {records{at(5, "bob", "old")}, 10, false, endOfAll},
+		"another record there":      {records{at(12, "eve", "in")}, 0, false, 12},
+		"damage":                    {records{at(5, "bob", "old")}, 30, true, endOfAll},
+	} {
+		w := newWindow(true)
+		w.sharesOffsets = true
+		for _, r := range source {
+			w.add(entry{Record: r})
+		}
+		for _, r := range c.topic {
+			w.noteOffset(&r)
+		}
+		if c.lost {
+			w.noteLost(10, 13)
+		}
+		if got := w.partedAt(c.compacted); got != c.want {
+			t.Errorf("%s: the logs part at %d, want %d", name, got, c.want)
+		}
+		if gone := (removed{compactedBefore: 30}); gone.includes(&w.entries[1]) == c.lost {
+			t.Errorf("%s: a record counts as removed exactly if damage has not taken it", name)
+		}
+	}
+}
+
+func TestWindow_knowsWhatTheCopiedClusterHadCompacted(t *testing.T) {
+	w := newWindow(true)
+	for _, offset := range []record.Offset{3, 12} {
+		w.add(entry{Record: record.Record{Offset: offset, Key: []byte("ann")}})
+	}
+	first, last := &w.entries[0], &w.entries[1]
+	if !w.isReplacedBefore(first, 13) || w.isReplacedBefore(first, 12) || w.isReplacedBefore(last, 13) {
+		t.Error("compaction removes a record exactly if it has passed the record's successor")
+	}
+}
+
+func TestRevised_dropsWhatRelease06CountedInACompactedTopic(t *testing.T) {
+	id := record.ClusterID{1}
+	source := Source{standpoint: split.Standpoint{Cluster: id}, logs: []log{{partedAt: 7}}, overcounted: true}
+	for recoveries, want := range []record.Offset{endOfAll, 7} { // The history lacks the recovery.
+		c := &Cluster{Past: split.Past{Cluster: id, Recoveries: int32(recoveries)}}
+		if got := c.revised(source).logs[0].partedAt; got != want {
+			t.Errorf("after %d recoveries the log parts at %d, want %d", recoveries, got, want)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"edged/client"
@@ -25,6 +26,9 @@ type Options struct {
 	ToBridges, UpstreamAgain bool
 	// Confirm gets what a run would leave out or push out, before anything is written. Its error ends the run.
 	Confirm func(warnings []string) error
+	// AskBridges, if not nil, is asked before records are written to a topic that bridges read. Its answer replaces
+	// ToBridges.
+	AskBridges func(bridges []string, records int64) bool
 	// Progress gets the counts of the current pass.
 	Progress func(Counts)
 }
@@ -68,6 +72,10 @@ type Result struct {
 	// Created is true if the topic was missing. Notes then say which former settings the new topic lacks.
 	Created bool
 	Notes   []string
+	// Doubts say what the cluster could not tell.
+	Doubts []string
+	// RetentionMs is a retention.ms that admits the expired records, or 0.
+	RetentionMs int64
 }
 
 // topic is the topic that gets the records.
@@ -91,10 +99,27 @@ type job struct {
 	summarised [summary.Shards]summary.Checkpoint
 }
 
+func (c *Cluster) newJob(source Source, o Options) *job {
+	source = c.revised(source)
+	return &job{Cluster: c, Options: o, source: source, topicDeleted: c.hasDeleted(source)}
+}
+
 // Run writes the records of a source that its topic lacks, and creates the topic if it is missing. If the source is
 // damaged, Run writes the intact records and returns an error. The result is valid with an error too.
 func (c *Cluster) Run(ctx context.Context, source Source, o Options) (Result, error) {
-	j := &job{Cluster: c, Options: o, source: source, topicDeleted: c.hasDeleted(source)}
+	if source.fate == fateContinued && !source.Named {
+		return Result{}, nil
+	}
+	j := c.newJob(source, o)
+	if err := j.checkNotDeleted(ctx); err != nil {
+		return Result{}, err
+	}
+	result, err := j.run(ctx)
+	result.Doubts = j.doubts(result)
+	return result, err
+}
+
+func (j *job) run(ctx context.Context) (Result, error) {
 	result, err := j.openTopic(ctx)
 	if err != nil {
 		return result, err
@@ -106,18 +131,23 @@ func (c *Cluster) Run(ctx context.Context, source Source, o Options) (Result, er
 	if err := plan.run(ctx); err != nil {
 		return result, err
 	}
+	result.RetentionMs = admittingMs(plan.oldestExpired)
 	if plan.counts.Written > 0 {
 		if err := j.approve(ctx, plan); err != nil {
 			return result, err
 		}
 	}
-	if plan.counts.Written == 0 || o.DryRun {
+	if plan.counts.Written == 0 || j.DryRun {
 		result.Counts = plan.counts
 		result.Readers = plan.readers()
 		return result, plan.damage
 	}
 
-	producer := c.client.NewProducer(client.ProducerConfig{DeliveryTimeout: c.timeout})
+	bridges := j.Past.Bridges[j.source.Topic]
+	if j.AskBridges != nil && len(bridges) > 0 && j.Past.ObeysMarks {
+		j.ToBridges = j.AskBridges(bridges, plan.counts.Written)
+	}
+	producer := j.client.NewProducer(client.ProducerConfig{DeliveryTimeout: j.timeout})
 	writing := j.newPass(producer)
 	err = errors.Join(writing.run(ctx), producer.Close())
 	result.Counts = writing.counts
@@ -213,15 +243,19 @@ func (j *job) approve(ctx context.Context, plan *pass) error {
 			"cluster; "+
 			"see `edgectl upgrade status`: %w", record.ErrRefused)
 	}
-	if err := refusal(name, j.topic.configs, plan.added); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, j.timeout)
 	defer cancel()
-	warnings := append(plan.counts.LeftOut(name), plan.upstreamWarnings()...)
-	sizes, _ := j.client.Admin().TopicSizes(ctx, []string{name}) // The size serves only a warning.
-	for _, size := range sizes {
-		warnings = append(warnings, crowding(name, j.topic.configs, size.Bytes, plan.added)...)
+	var size int64
+	sizes, _ := j.client.Admin().TopicSizes(ctx, []string{name}) // The size serves only advice.
+	for _, s := range sizes {
+		size = s.Bytes
 	}
-	return j.Confirm(warnings)
+	if err := refusal(name, j.topic.configs, size, plan.added, j.source.Named); err != nil {
+		return err
+	}
+	return j.Confirm(slices.Concat(
+		plan.counts.LeftOut(name, admittingMs(plan.oldestExpired), j.source.Named),
+		plan.upstreamWarnings(),
+		crowding(name, j.topic.configs, size, plan.added),
+	))
 }

@@ -35,7 +35,23 @@ type Source struct {
 	firstGroup record.GroupID
 	standpoint split.Standpoint
 	logs       []log
+	fate       fate
+	// overcounted is true if the partedAt of the logs may lie before records that compaction has removed.
+	overcounted bool
 }
+
+// fate is what a backup knows of a topic in one of its generations.
+type fate int
+
+const (
+	fateUnknown fate = iota
+	// fateContinued means that a later generation has all records of the topic that the cluster has not removed.
+	fateContinued
+	// fateDeleted means that the owner has deleted the topic before a later generation, or has discarded its records.
+	fateDeleted
+	// fateNeverHad means that a run has found that the cluster has never had the topic.
+	fateNeverHad
+)
 
 // log is the part of a source that belongs to one partition.
 type log struct {
@@ -47,6 +63,9 @@ type log struct {
 	// partedAt is the offset from which an earlier comparison has shown that the cluster never had the records, or
 	// stranded.ToTheEnd.
 	partedAt record.Offset
+	// trimmed, compacted and end are set only for a backup. The cluster that was copied had deleted the records before
+	// trimmed, and kept only the last record of each key before compacted. end is the offset after the copy.
+	trimmed, compacted, end record.Offset
 	// epochEnd returns where an epoch ends in the log, or a negative offset if that is not known.
 	epochEnd func(record.Epoch) record.Offset
 	// forwarded is the offset up to which upstream has got the records from their former cluster.

@@ -134,6 +134,9 @@ func (t *target) read(ctx context.Context, s span, w *window) (span, error) {
 			break
 		}
 		read.next = min(b.NextOffset(), s.next)
+		if b.IsLost() {
+			w.noteLost(b.BaseOffset(), b.NextOffset())
+		}
 		if b.IsControl() || b.IsLost() {
 			continue
 		}
@@ -142,6 +145,7 @@ func (t *target) read(ctx context.Context, s span, w *window) (span, error) {
 				continue
 			}
 			read.times = read.times.with(max(r.Timestamp, record.NoTimestamp))
+			w.noteOffset(&r.Record)
 			if !t.claimed.has(r.Offset) && w.offer(&r.Record) {
 				t.claimed.add(r.Offset)
 			}

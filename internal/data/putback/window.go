@@ -2,6 +2,7 @@ package putback
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"math"
@@ -78,6 +79,9 @@ type entry struct {
 	// storedBytes is the record's share of its batch.
 	storedBytes int64
 	verdict     verdict
+	// isLost is true if the cluster has lost the record's offset by damage, and isDisplaced if it has another record
+	// at that offset.
+	isLost, isDisplaced bool
 }
 
 // times is a range of timestamps that includes both ends.
@@ -104,6 +108,8 @@ type window struct {
 	unmatched map[digest][]int
 	// keys is nil unless the topic is compacted.
 	keys map[string]*keyState
+	// sharesOffsets is true while the offered records are of the partition from which the entries come.
+	sharesOffsets bool
 }
 
 // keyState is what a window knows of one key of a compacted topic.
@@ -111,6 +117,8 @@ type keyState struct {
 	lastEntry int
 	// hasOtherValue is true if the topic's last record of the key matches no entry.
 	hasOtherValue bool
+	// lastOffset is the offset of the key's last record in the partition from which the entries come, or endOfAll.
+	lastOffset record.Offset
 }
 
 func newWindow(compacted bool) *window {
@@ -145,7 +153,7 @@ func (w *window) add(e entry) {
 		w.times = w.times.with(timestamp)
 	}
 	if w.keys != nil && e.Key != nil {
-		w.keys[string(e.Key)] = &keyState{lastEntry: len(w.entries)}
+		w.keys[string(e.Key)] = &keyState{lastEntry: len(w.entries), lastOffset: endOfAll}
 	}
 	w.entries = append(w.entries, e)
 }
@@ -168,6 +176,60 @@ func (w *window) offer(r *record.Record) bool {
 		key.hasOtherValue = !matched
 	}
 	return matched
+}
+
+// from returns the entries from an offset on.
+func (w *window) from(offset record.Offset) []entry {
+	byOffset := func(e entry, o record.Offset) int { return cmp.Compare(e.Offset, o) }
+	i, _ := slices.BinarySearchFunc(w.entries, offset, byOffset)
+	return w.entries[i:]
+}
+
+// noteOffset takes a record of the topic, also if that record stands for an entry of another window.
+func (w *window) noteOffset(r *record.Record) {
+	if !w.sharesOffsets {
+		return
+	}
+	if key := w.keys[string(r.Key)]; key != nil && r.Key != nil {
+		key.lastOffset = r.Offset
+	}
+	if later := w.from(r.Offset); len(later) > 0 && later[0].Offset == r.Offset {
+		later[0].isDisplaced = !bytes.Equal(later[0].Key, r.Key) || !bytes.Equal(later[0].Value, r.Value)
+	}
+}
+
+// noteLost takes offsets of the topic that are damaged on every replica.
+func (w *window) noteLost(first, next record.Offset) {
+	later := w.from(first)
+	for i := 0; w.sharesOffsets && i < len(later) && later[i].Offset < next; i++ {
+		later[i].isLost = true
+	}
+}
+
+// partedAt returns the first offset at which content proves that the topic has never had an entry, or endOfAll.
+// A single node that has started from an old image knows of no split, so nothing else shows that. The topic was
+// compacted before an offset when the comparison began.
+func (w *window) partedAt(compactedBefore record.Offset) record.Offset {
+	for i := range w.entries {
+		e := &w.entries[i]
+		key := w.keys[string(e.Key)]
+		// Compaction never removes a record, and leaves an earlier record of the same key.
+		hasOnlyOlderValue := key != nil && e.Key != nil && key.lastOffset < e.Offset && e.Offset < compactedBefore
+		if e.isDisplaced || (hasOnlyOlderValue && !e.isLost) {
+			return e.Offset
+		}
+	}
+	return endOfAll
+}
+
+// isReplacedBefore reports whether the last entry of a key follows an entry of that key, and lies before an offset.
+func (w *window) isReplacedBefore(e *entry, offset record.Offset) bool {
+	key := w.keys[string(e.Key)]
+	if key == nil || e.Key == nil {
+		return false
+	}
+	last := w.entries[key.lastEntry].Offset
+	return e.Offset < last && last < offset
 }
 
 // match marks the first unmatched entry that equals a record as held, and reports whether there is such an entry.
