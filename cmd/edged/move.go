@@ -7,7 +7,9 @@ import (
 
 	"edged/internal/base/confirm"
 	"edged/internal/base/shell"
+	"edged/internal/data/lastbackup"
 	"edged/internal/data/place"
+	"edged/internal/env"
 	"edged/node/config"
 
 	"github.com/urfave/cli/v2"
@@ -70,6 +72,11 @@ func moveData(c *cli.Context) error {
 	for _, dir := range move.Leftovers() {
 		result += fmt.Sprintf("after the start, run `sudo edgectl put-back %s` for what only that directory holds\n",
 			shell.Word(dir))
+	}
+	if move.Action != place.Copy { // The node was there already, so the card may be new.
+		for _, line := range lastbackup.TimerAdvice(env.OnDisk(move.To)) {
+			result += line + "\n"
+		}
 	}
 	_, err = fmt.Fprint(c.App.Writer, result)
 	return err

@@ -141,8 +141,9 @@ start meanwhile
 cp "$WORK/saved" $settings
 ! edged move /mnt/second/edged 2>/dev/null || fail "the move has overlooked the node that runs on the card"
 stop
+echo "{\"time\":\"$(date -u +%FT%TZ)\"}" >/mnt/second/edged/backup.json
 moves /mnt/second/edged
-[[ $said == *"put-back $card\`"* ]] || fail "$said"
+[[ $said == *"put-back $card\`"* && $said == *"enable --now edged-backup.timer"* ]] || fail "$said"
 runs
 
 echo "== The way back leads from a disk without modes, and ends the wait."
