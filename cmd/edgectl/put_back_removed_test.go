@@ -66,6 +66,15 @@ func TestPutBack_revivesNoKeyWhoseTombstoneIsGone(t *testing.T) {
 	mustRun(t, "", "backup "+stick)
 	wantGenerations(t, stick, 0)
 	wantHeadline(t, 0, "All is well")
+
+	stopSite(t, n)
+	restored := filepath.Join(t.TempDir(), "restored")
+	if _, err := restore.Run(t.Context(), stick, restore.Options{DataDir: restored}); err != nil {
+		t.Fatal(err)
+	}
+	startSite(t, &realNode{dir: restored})
+	wantExit(t, "put-back "+card, 0, "holds nothing that the cluster lacks")
+	wantNoBadge(t, `"ann"`)
 }
 
 func TestPutBack_leavesWhatOnlyTheBackupKnowsAsDeleted(t *testing.T) {

@@ -43,6 +43,9 @@ func printPutBack(c *cli.Context, in *putBackInput, out putBackJSON, lacksNothin
 		lines = append(lines, waysOut(in.generations)...)
 	}
 	lines = append(lines, in.notes()...)
+	if len(lines) == 0 {
+		return nil
+	}
 	_, err := fmt.Fprintln(c.App.Writer, strings.Join(lines, "\n"))
 	return err
 }

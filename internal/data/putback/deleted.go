@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -92,21 +93,29 @@ type removed struct {
 	deletedBefore record.Offset
 	// compactedBefore is the offset before which compaction may have removed any record. It is at least deletedBefore.
 	compactedBefore record.Offset
+	// restoredBefore is the offset before which a compacted log comes from a backup. The restored log has fillers for
+	// what compaction had removed, and does not count as compacted.
+	restoredBefore record.Offset
 }
 
 // upTo returns what is left if the log has parted from the cluster's log at an offset.
 func (r removed) upTo(partedAt record.Offset) removed {
-	return removed{min(r.deletedBefore, partedAt), min(r.compactedBefore, partedAt)}
+	return removed{min(r.deletedBefore, partedAt), min(r.compactedBefore, partedAt), min(r.restoredBefore, partedAt)}
 }
 
 // with returns what either of two answers says. A new leader may have compacted less than the last leader.
 func (r removed) with(other removed) removed {
-	return removed{max(r.deletedBefore, other.deletedBefore), max(r.compactedBefore, other.compactedBefore)}
+	r.deletedBefore = max(r.deletedBefore, other.deletedBefore)
+	r.compactedBefore = max(r.compactedBefore, other.compactedBefore)
+	return r
 }
 
 // includes reports whether the cluster has removed a record that it does not have.
 func (r removed) includes(e *entry) bool {
-	return e.Offset < r.deletedBefore || (e.Offset < r.compactedBefore && !e.isLost)
+	isCompacted := e.Offset < r.compactedBefore && e.place != placeLost
+	// A restore also leaves fillers for a transaction that was committed after the backup.
+	wasCompacted := e.Offset < r.restoredBefore && e.place == placeEmpty && !e.inTransaction
+	return e.Offset < r.deletedBefore || isCompacted || wasCompacted
 }
 
 // isSameLog reports whether the topic has the partition from which a log comes.
@@ -148,6 +157,10 @@ func (p *pass) removedOf(ctx context.Context, l log) (removed, error) {
 			continue
 		}
 		gone := removed{deletedBefore: resp.LogStart, compactedBefore: max(resp.Compacted, resp.LogStart)}
+		isRestored := p.Past.RestoredFrom(p.source.standpoint.Cluster.String())
+		if isRestored && p.topic.configs.Cleanup != metadata.CleanupDelete {
+			gone.restoredBefore = shared
+		}
 		return gone.upTo(shared), nil
 	}
 }

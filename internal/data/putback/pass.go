@@ -97,7 +97,7 @@ func (p *pass) readLog(ctx context.Context, l log) error {
 				continue
 			}
 			w.add(entry{
-				Record: r.Record, trueTime: p.trueTime(l, &r.Record),
+				Record: r.Record, trueTime: p.trueTime(l, &r.Record), inTransaction: b.InTransaction(),
 				codec: b.Codec(), storedBytes: int64(len(b)) / int64(max(b.Count(), 1)),
 			})
 			if w.full() {

@@ -83,7 +83,7 @@ func TestWindow_provesThatACompactedLogHasParted(t *testing.T) {
 			w.noteOffset(&r)
 		}
 		if c.lost {
-			w.noteLost(10, 13)
+			w.noteGap(10, 13, placeLost)
 		}
 		if got := w.partedAt(c.compacted); got != c.want {
 			t.Errorf("%s: the logs part at %d, want %d", name, got, c.want)

@@ -135,7 +135,9 @@ func (t *target) read(ctx context.Context, s span, w *window) (span, error) {
 		}
 		read.next = min(b.NextOffset(), s.next)
 		if b.IsLost() {
-			w.noteLost(b.BaseOffset(), b.NextOffset())
+			w.noteGap(b.BaseOffset(), b.NextOffset(), placeLost)
+		} else if b.IsFiller() {
+			w.noteGap(b.BaseOffset(), b.NextOffset(), placeEmpty)
 		}
 		if b.IsControl() || b.IsLost() {
 			continue

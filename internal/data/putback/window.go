@@ -79,10 +79,24 @@ type entry struct {
 	// storedBytes is the record's share of its batch.
 	storedBytes int64
 	verdict     verdict
-	// isLost is true if the cluster has lost the record's offset by damage, and isDisplaced if it has another record
-	// at that offset.
-	isLost, isDisplaced bool
+	// inTransaction is true if the source has the record in a transaction.
+	inTransaction bool
+	place         place
 }
+
+// place is what the partition from which an entry comes has at the entry's offset now.
+type place int
+
+const (
+	// placeUnremarkable means that the partition has the entry there, or that no such batch was read.
+	placeUnremarkable place = iota
+	// placeTaken means that the partition has another record there.
+	placeTaken
+	// placeEmpty means that the partition has a filler there.
+	placeEmpty
+	// placeLost means that the offset is damaged on every replica.
+	placeLost
+)
 
 // times is a range of timestamps that includes both ends.
 type times struct{ first, last int64 }
@@ -193,16 +207,20 @@ func (w *window) noteOffset(r *record.Record) {
 	if key := w.keys[string(r.Key)]; key != nil && r.Key != nil {
 		key.lastOffset = r.Offset
 	}
-	if later := w.from(r.Offset); len(later) > 0 && later[0].Offset == r.Offset {
-		later[0].isDisplaced = !bytes.Equal(later[0].Key, r.Key) || !bytes.Equal(later[0].Value, r.Value)
+	later := w.from(r.Offset)
+	if len(later) == 0 || later[0].Offset != r.Offset {
+		return
+	}
+	if !bytes.Equal(later[0].Key, r.Key) || !bytes.Equal(later[0].Value, r.Value) {
+		later[0].place = placeTaken
 	}
 }
 
-// noteLost takes offsets of the topic that are damaged on every replica.
-func (w *window) noteLost(first, next record.Offset) {
+// noteGap takes offsets at which the topic has no records.
+func (w *window) noteGap(first, next record.Offset, gap place) {
 	later := w.from(first)
 	for i := 0; w.sharesOffsets && i < len(later) && later[i].Offset < next; i++ {
-		later[i].isLost = true
+		later[i].place = gap
 	}
 }
 
@@ -215,7 +233,7 @@ func (w *window) partedAt(compactedBefore record.Offset) record.Offset {
 		key := w.keys[string(e.Key)]
 		// Compaction never removes a record, and leaves an earlier record of the same key.
 		hasOnlyOlderValue := key != nil && e.Key != nil && key.lastOffset < e.Offset && e.Offset < compactedBefore
-		if e.isDisplaced || (hasOnlyOlderValue && !e.isLost) {
+		if e.place == placeTaken || (hasOnlyOlderValue && e.place != placeLost) {
 			return e.Offset
 		}
 	}
