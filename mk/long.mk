@@ -37,6 +37,12 @@ stories: ## play random MQTT stories against the reference model, on all cores (
 		'out=$$(env "$$0" "$$1" bin/mqtt.test -test.run "^TestStories$$" -test.timeout $(TIMEOUT) 2>&1) || { printf "%s\n" "$$out"; exit 1; }'
 	@echo "stories: all $(STORIES) kept every law"
 
+# A story that has begun is played to its end. Each wait of a story has a timeout of its own.
+.PHONY: site-stories
+site-stories: ## take a site through its owner's acts (SEED=7, or new seeds: FOR=10m; ALL=1 as root for all acts; BIN=DIR or a commit)
+	EDGED_SITE_SEED='$(SEED)' EDGED_SITE_TIME='$(FOR)' EDGED_SITE_ALL='$(ALL)' EDGED_SITE_BIN='$(BIN)' \
+		$(TEST) -count=1 -v -timeout 0 ./test/site
+
 # A node in virtual time runs some hundred times as fast as the clock. A whole year is SITE_FOR=8760h.
 SITE_FOR ?= 168h
 .PHONY: year

@@ -7,7 +7,7 @@ connecting=(clients recipes)
 failing=(kafka-answers client-suites finds-leader power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
 computing=(packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
-measuring=(mqtt-clients processes bench-peers bench-mqtt bench-charts bench-week)
+measuring=(mqtt-clients processes site-stories bench-peers bench-mqtt bench-charts bench-week)
 
 # The lanes must not write the same files in bin and dist at once. So a rig that packs gets a clone of its own.
 in_a_clone() {
@@ -60,6 +60,15 @@ rig_processes() {
 	need_root
 	need ip:iproute2 nft:nftables keepalived curl
 	make test-long
+}
+
+# The stories run twenty nodes at once, which leaves no room for other rigs.
+rig_site_stories() {
+	need_root
+	need mkfs.ext4:e2fsprogs mkfs.ntfs:ntfs-3g
+	[ -e /dev/fuse ] || not_run "it needs /dev/fuse"
+	[ -e /dev/loop-control ] || not_run "it needs a loop device"
+	make site-stories ALL=1 FOR=10m
 }
 
 need_emulators() {

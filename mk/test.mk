@@ -4,7 +4,7 @@
 # and package internal/dev/testrun for single tests.
 
 # These packages take longest, so they start first.
-slowest := ./node ./test ./test/promises ./cmd/edgectl ./mqtt ./internal/dev/sim ./internal/dev/story ./storage ./partition ./upstream
+slowest := ./node ./test ./test/promises ./test/site ./cmd/edgectl ./mqtt ./internal/dev/sim ./internal/dev/story ./storage ./partition ./upstream
 # slowest_first orders a list of packages. Go leaves out a package that is named a second time.
 slowest_first = $(if $(filter ./...,$(1)),$(slowest),$(filter $(1),$(slowest))) $(1)
 
@@ -19,7 +19,7 @@ chosen = $(if $(filter ./...,$(PKGS)),$(1),$(PKGS))
 # A package is raced if its code or its tests start goroutines or take locks. The tests in test/ run nodes as processes,
 # which the race detector does not see.
 shares_memory := ^\s*go [a-zA-Z(]|"sync(/atomic)?"|errgroup|AfterFunc
-RACED_PKGS = $(filter-out ./test ./test/promises,$(shell \
+RACED_PKGS = $(filter-out ./test ./test/promises ./test/site,$(shell \
 	for dir in $$(go list ./... | sed 's/^edged/./'); do ! grep -qE '$(subst ','\'',$(shares_memory))' $$dir/*.go || echo $$dir; done))
 
 # These packages read and write bytes. Whole clusters are the same code above them.

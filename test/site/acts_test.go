@@ -1,0 +1,362 @@
+//go:build linux
+
+package site
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+)
+
+// act is something that an owner does, or that befalls the site.
+type act struct {
+	name string
+	// do plays the act. It calls undergo at the moment from which the act's row of losses holds.
+	do func(*site)
+	// when reports whether a story may go on with the act. It is nil for an act that is always possible.
+	when func(stage) bool
+	// then changes the stage. It is nil for most acts.
+	then func(*stage)
+	// needs is what the machine of the tests must have.
+	needs need
+}
+
+type need int
+
+const (
+	needsNothing need = iota
+	needsRoot
+	needsLastRelease
+)
+
+var acts = []act{
+	{name: "restart", do: restart},
+	{name: "kill", do: killOne, when: stage.isCluster},
+	{name: "power cut", do: killAll},
+	{name: "grow", do: grow, when: stage.mayGrow, then: (*stage).grow},
+	{name: "new user", do: addTenant, then: (*stage).addTenant},
+	{name: "nights", do: passNights},
+	{name: "summarise", do: summarise},
+	{name: "undo a deletion", do: undoDeletion},
+	{name: "make an image", do: makeImage},
+	{name: "replace a node", do: replaceNode, when: stage.isCluster},
+	{name: "dead card", do: compareDeadCard, when: stage.isCluster},
+	{name: "recover", do: recoverSurvivor, when: stage.isCluster, then: (*stage).shrink},
+	{name: "restore", do: restore, then: (*stage).shrink},
+	{name: "old image", do: oldImageAlone, when: stage.isAlone},
+	{name: "old image of a quiet site", do: oldImageOfQuietSite, when: stage.isAlone},
+	{name: "old image in a cluster", do: oldImageInCluster, when: stage.isCluster},
+	{name: "upgrade", do: upgrade, when: stage.runsLastRelease, then: (*stage).upgrade, needs: needsLastRelease},
+	{name: "go back", do: goBack, when: stage.mayGoBack, then: (*stage).goBack, needs: needsLastRelease},
+	{name: "finish", do: finishUpgrade, when: stage.mayFinish, then: (*stage).finish, needs: needsLastRelease},
+	{name: "move to an SSD and back", do: moveToExt4, needs: needsRoot},
+	{name: "move to NTFS", do: moveToNTFS, needs: needsRoot},
+}
+
+func restart(s *site) { s.restartEach(func(*machine) {}) }
+
+// restartEach restarts one node at a time, and calls whileOff in between.
+func (s *site) restartEach(whileOff func(*machine)) {
+	for _, m := range s.machines {
+		m.stop()
+		whileOff(m)
+		m.start()
+		s.awaitWell()
+	}
+}
+
+func upgrade(s *site) { s.install(triedPrograms) }
+func goBack(s *site)  { s.install(releasedPrograms) }
+
+func (s *site) install(programs func() (string, error)) {
+	var err error
+	s.programs, err = programs()
+	s.check(err)
+	s.restartEach(func(m *machine) { m.programs = s.programs })
+}
+
+func finishUpgrade(s *site) { s.first().must("edgectl", "upgrade", "finish") }
+
+// killOne lets the site live a day without one node.
+func killOne(s *site) {
+	victim := s.pick(s.machines)
+	victim.kill()
+	s.undergo()
+	s.awaitTakeover()
+	s.liveDay()
+	victim.start()
+}
+
+// awaitTakeover waits until the other nodes have noticed a death, and lead every partition.
+func (s *site) awaitTakeover() {
+	s.await("the other nodes take over", func() error {
+		status, err := ask[struct {
+			Nodes, Leaderless int
+			Alive             int `json:"nodes_alive"`
+		}](s.first(), "status")
+		if status.Alive == status.Nodes || status.Leaderless > 0 {
+			return fmt.Errorf("the status is %+v: %v", status, err)
+		}
+		return nil
+	})
+}
+
+func killAll(s *site) {
+	for _, m := range s.machines {
+		m.kill()
+	}
+	s.undergo()
+	for _, i := range s.rand.Perm(len(s.machines)) {
+		s.machines[i].start()
+	}
+}
+
+// grow gives a single node the shape of the story.
+func grow(s *site) {
+	s.pair(s.newMachine(s.next("pi")))
+	s.awaitWell()
+	third := s.newMachine(s.next("pi"))
+	third.witness = s.story.shape == twoAndWitness
+	s.pair(third)
+	s.backUpNewMembers()
+}
+
+var joinLine = regexp.MustCompile(`(?m)^sudo edgectl join (\S+) (\S+)$`)
+
+// pair starts a machine with a new card, and pastes the line that joins the cluster.
+func (s *site) pair(m *machine) {
+	m.start()
+	m.awaitReady()
+	said := s.first().must("edgectl", "pair")
+	line := joinLine.FindStringSubmatch(said)
+	if line == nil {
+		s.t.Fatalf("pair prints no line to paste:\n%s", said)
+	}
+	words := []string{"edgectl", "join", line[1], line[2], "--yes"}
+	if m.witness {
+		words = append(words, "--witness")
+	}
+	s.heed(m, m.must(words...))
+	s.machines = append(s.machines, m)
+	s.image = nil
+}
+
+// backUpNewMembers lets a night pass after a pairing, because a new node learns of the backups only from a run.
+func (s *site) backUpNewMembers() {
+	s.followAdvice()
+	s.backUp()
+}
+
+// addTenant lets a new user read the freezer, but not the freezer's availability.
+func addTenant(s *site) {
+	s.addUser(s.next("tenant"), "read "+freezer, "read history:")
+}
+
+// passNights makes the backups of a healthy site, while retention and compaction go on.
+func passNights(s *site) {
+	const nights = 5
+	for range nights {
+		s.rewriteBulk()
+		s.backUp()
+		changeKeys(s)
+	}
+	s.liveDay()
+	s.awaitCompaction()
+	s.awaitExpiry()
+	s.checkBackupSize()
+}
+
+// summarise waits for the meter's summaries, and trims the readings. From then on only the summaries have the chart.
+func summarise(s *site) {
+	s.await("the node summarises the meter", func() error {
+		summaries, err := consume(s.first(), "__hourly."+meterTopic)
+		if !slices.ContainsFunc(summaries, func(r consumed) bool { return r.Key == meter }) {
+			return fmt.Errorf("there is no summary: %v", err)
+		}
+		return nil
+	})
+	s.trim(meterTopic, -1)
+}
+
+// undoDeletion deletes a topic by mistake, and gets the topic back from the backup.
+func undoDeletion(s *site) {
+	s.backUp()
+	s.first().must("edgectl", "topic", "delete", relaxedTopic, "--yes")
+	s.heed(s.first(), s.first().must("edgectl", "put-back", s.stick.dir, "--topic", relaxedTopic))
+}
+
+// lose kills a machine, which will not return with its card. It returns the data directory on that card.
+func (s *site) lose(m *machine) string {
+	m.kill()
+	s.machines = slices.DeleteFunc(s.machines, func(member *machine) bool { return member == m })
+	dataDir := m.dataDir()
+	m.insertNewCard()
+	return dataDir
+}
+
+// remove removes a lost node. The command is refused until the others have noticed the death.
+func (s *site) remove(m *machine) {
+	s.awaitTakeover()
+	s.await("the lost node is removed", func() error {
+		_, err := s.first().try("edgectl", "node", "remove", m.name, "--yes")
+		return err
+	})
+}
+
+func replaceNode(s *site) {
+	victim := s.pick(s.machines)
+	s.lose(victim)
+	s.undergo()
+	s.remove(victim)
+	s.pair(victim)
+	s.backUpNewMembers()
+}
+
+// compareDeadCard replaces a node. The site goes on deleting before the owner has the old card compared.
+func compareDeadCard(s *site) {
+	victim := s.pick(s.serving())
+	card := s.lose(victim)
+	s.undergo()
+	s.remove(victim)
+	s.pair(victim)
+	s.backUpNewMembers()
+	s.liveDay()
+	s.awaitCompaction()
+	s.awaitExpiry()
+	s.putBack(card)
+}
+
+// putBack has a dead card compared. The command is refused while a transaction is open.
+func (s *site) putBack(card string) {
+	commitOpenTransaction(s)
+	s.heed(s.first(), s.first().must("edgectl", "put-back", card))
+}
+
+// recoverSurvivor loses all nodes but one, and has their cards compared as the recovery says.
+func recoverSurvivor(s *site) {
+	survivor := s.pick(s.serving())
+	var cards []string
+	for _, m := range slices.Clone(s.machines) {
+		if m != survivor {
+			cards = append(cards, s.lose(m))
+		}
+	}
+	s.undergo()
+	s.image = nil
+	s.await("the survivor recovers", func() error {
+		said, err := survivor.try("edgectl", "node", "recover", "--yes")
+		if err == nil {
+			s.heed(survivor, said)
+		}
+		return err
+	})
+	survivor.awaitReady()
+	for _, card := range cards {
+		s.putBack(card)
+	}
+}
+
+// restore loses every card, and restores the backup on a new card. A sensor reaches the empty installation first.
+func restore(s *site) {
+	if s.coin() {
+		s.backUp()
+	}
+	for _, m := range slices.Clone(s.machines) {
+		s.lose(m)
+	}
+	s.undergo()
+	s.image = nil
+	s.stick.timerIsOn = false
+
+	pi := s.stick.savedOn
+	s.machines = []*machine{pi}
+	pi.programs = s.programs
+	pi.insertNewCard()
+	pi.startWith("--cluster", s.clusterName())
+	pi.awaitReady()
+	sendReading(s)
+	pi.stop()
+	s.heed(pi, pi.must("edged", "restore", "--set-aside", "--data-dir", pi.dataDir(), s.stick.dir))
+	s.check(shell("cp", "-a", s.stick.pairing, pi.dataDir()))
+	pi.start()
+	pi.awaitReady()
+}
+
+// image is a copy of a machine's card.
+type image struct {
+	of  *machine
+	dir string
+}
+
+// makeImage ends the open transaction first, which would else stay open in the image until its timeout.
+func makeImage(s *site) {
+	commitOpenTransaction(s)
+	m := s.pick(s.serving())
+	m.stop()
+	s.image = &image{of: m, dir: filepath.Join(s.newDir("image"), "card")}
+	s.check(shell("cp", "-a", m.card, s.image.dir))
+	s.model.image = s.model.snapshot()
+	m.start()
+	s.awaitWell()
+}
+
+// bootImage kills the machine of the image, and starts that machine from the image.
+func (s *site) bootImage() {
+	m := s.image.of
+	m.kill()
+	s.undergo()
+	s.check(os.RemoveAll(m.card))
+	s.check(shell("cp", "-a", s.image.dir, m.card))
+	s.note("%s gets its old image", m.name)
+	m.start()
+}
+
+// ageImage makes sure that there is an image, and that the site has changed since.
+func (s *site) ageImage() {
+	if s.image == nil {
+		makeImage(s)
+	}
+	s.settle()
+	s.liveDay()
+}
+
+func oldImageInCluster(s *site) {
+	s.ageImage()
+	s.bootImage()
+}
+
+// oldImageAlone boots an image that is two nights older than the backup. The last day is in no backup.
+func oldImageAlone(s *site) {
+	s.ageImage()
+	s.backUp()
+	s.liveDay()
+	s.settle()
+	s.backUp()
+	s.liveDay()
+	s.bootImageBeforeBackup()
+}
+
+// oldImageOfQuietSite boots an image since which the site has only taken readings, and retention has deleted some.
+func oldImageOfQuietSite(s *site) {
+	s.settle()
+	makeImage(s)
+	writeExpiring(s)
+	s.backUp()
+	sendReading(s)
+	s.awaitExpiry()
+	s.backUp()
+	s.bootImageBeforeBackup()
+}
+
+// bootImageBeforeBackup boots the image of a single node, and follows the advice until the nightly backups go on.
+func (s *site) bootImageBeforeBackup() {
+	s.bootImage()
+	s.first().awaitReady()
+	if s.runTimer() == nil {
+		s.t.Fatal("the timer has replaced a backup that holds more than the cluster")
+	}
+	s.settle()
+	s.backUp()
+}

@@ -1,0 +1,25 @@
+// Package site takes one site with every kind of state through the acts of its owner. Most faults lie where two features
+// meet, and the tests of a feature know only that feature. The package has only tests, which run real processes.
+//
+// A seed chooses a story: the shape of the site, and a list of acts. The story founds the site, and then repeats this:
+//
+//  1. The site lives a day, in which each kind of state changes (states_test.go).
+//  2. The owner acts, with the commands of the guides (acts_test.go).
+//  3. The owner types what edged advises, until the status is well (advice_test.go).
+//  4. All that a user can see (look_test.go) must be what the model expects (model_test.go). An act may lose or change
+//     only what its row in losses_test.go says.
+//
+// For example, a day sets the retained value of home/alarm to v7, a backup follows, and the next day sets v19. The row
+// of a restore says that retained values are as in the backup, so a subscriber must then get v7.
+//
+// A new kind of state is a row of states, and a part of look. A new act is a row of acts, and a row of losses if it may
+// lose something.
+//
+// These variables change a run. make site-stories sets them from SEED, ALL, FOR and BIN.
+//
+//	EDGED_SITE_SEED  the seeds to play in place of the fixed seeds, with spaces between them
+//	EDGED_SITE_ALL   if set, stories also have the acts that need root or the last release
+//	EDGED_SITE_TIME  begin stories with new seeds for this long, such as 10m
+//	EDGED_SITE_BIN   the directory of the edged and edgectl to try, or a commit to build them from
+//	EDGED_TEST_KEEP  a directory in which the cards, the logs and the backup of each story stay
+package site
