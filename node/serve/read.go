@@ -225,6 +225,9 @@ func (l ledPartition) findTime(ctx context.Context, ms int64, onlyStable bool) (
 	if err != nil || !ok {
 		return none, err
 	}
+	if base < start { // The log begins within that batch, perhaps behind its records of that time.
+		return l.scanTrueTime(nil, start, end, ms)
+	}
 	out, _, err := l.srv.Store.ReadFrom(l.part.Group, base, end, 1, nil)
 	if err != nil {
 		return none, err
