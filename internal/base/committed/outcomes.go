@@ -77,6 +77,12 @@ func (o *Outcomes) Shows(b record.Batch) bool {
 	return i < len(p.commits) && p.commits[i].first <= b.BaseOffset()
 }
 
+// IsOpen reports whether a batch belongs to a transaction that has no marker yet.
+func (o *Outcomes) IsOpen(b record.Batch) bool {
+	p := o.producers[b.ProducerID()]
+	return b.InTransaction() && p != nil && p.open != record.NoRecords && p.open <= b.BaseOffset()
+}
+
 // Resolved returns a copy of a batch for a log without transactions: a plain batch, or a filler.
 func (o *Outcomes) Resolved(b record.Batch) record.Batch {
 	if !o.Shows(b) {

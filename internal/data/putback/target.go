@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/base/committed"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -54,6 +55,8 @@ type target struct {
 	spans []span
 	// claimed has the records that stand for a record of the source. No record stands for two.
 	claimed offsetSet
+	// outcomes has the transactions behind the stable offset, once the present window has needed them.
+	outcomes *committed.Outcomes
 }
 
 // offerTo offers a window each unclaimed record that concerns it.
@@ -64,6 +67,7 @@ func (t *target) offerTo(ctx context.Context, w *window) error {
 		return err
 	}
 	t.cover(from, end)
+	t.outcomes = nil
 	var spans []span
 	for _, s := range t.spans {
 		for s.from < s.next && s.next > from && s.times.overlaps(wanted) {
@@ -111,14 +115,7 @@ func (t *target) cover(from, end record.Offset) {
 func (t *target) read(ctx context.Context, s span, w *window) (span, error) {
 	ctx, cancel := t.client.WithReadTimeout(ctx, 2*t.timeout)
 	defer cancel()
-	resp, err := t.client.FetchByID(ctx, t.TopicPartition, t.topicID, s.from, fetchBytes, t.timeout)
-	for err == nil && len(resp.Batches) == 0 { // An open transaction hides the offset.
-		resp, err = t.client.FetchByID(ctx, t.TopicPartition, t.topicID, s.from, fetchBytes, t.timeout)
-		if err != nil && ctx.Err() != nil {
-			return span{}, fmt.Errorf("an open transaction hides the end of %v; run the command again when "+
-				"`edgectl transaction list` no longer shows it: %w", t.TopicPartition, record.ErrRefused)
-		}
-	}
+	resp, outcomes, err := t.fetchShown(ctx, s.from)
 	if errors.Is(err, record.ErrOffsetOutOfRange) && resp.LogStart > s.from {
 		return span{s.from, min(resp.LogStart, s.next), noTimes}, nil
 	}
@@ -133,13 +130,21 @@ func (t *target) read(ctx context.Context, s span, w *window) (span, error) {
 		if b.BaseOffset() >= s.next {
 			break
 		}
+		isHidden := outcomes != nil && !outcomes.Shows(b)
+		isUndecided := isHidden && outcomes.IsOpen(b)
+		if isUndecided && w.dependsOn(b) {
+			return read, t.awaitStable(ctx, read.next)
+		}
 		read.next = min(b.NextOffset(), s.next)
+		if isUndecided {
+			read.times = allTimes // A later window reads the batch again.
+		}
 		if b.IsLost() {
 			w.noteGap(b.BaseOffset(), b.NextOffset(), placeLost)
 		} else if b.IsFiller() {
 			w.noteGap(b.BaseOffset(), b.NextOffset(), placeEmpty)
 		}
-		if b.IsControl() || b.IsLost() {
+		if b.IsControl() || b.IsLost() || isHidden {
 			continue
 		}
 		for r, undecodable := range b.ScanAlone(scanOptions) {
