@@ -87,10 +87,15 @@ func discardGenerations(c *cli.Context, in *putBackInput) error {
 	if len(held) == 0 {
 		return &notFoundError{"no run has kept records in " + in.dir + " because the cluster lacks them"}
 	}
-	return discard(c, records, "record", warnings, func() (err error) {
+	err := discard(c, records, "record", warnings, func() (err error) {
 		for _, path := range held {
 			err = errors.Join(err, backup.Settle(path))
 		}
 		return err
 	})
+	if err != nil || c.Bool("json") || c.Bool("dry-run") {
+		return err
+	}
+	_, err = fmt.Fprintln(c.App.Writer, "the next `edgectl backup` clears the status")
+	return err
 }

@@ -129,7 +129,7 @@ func TestBackup_staysForWhatPutBackCannotWriteUntilItIsDiscarded(t *testing.T) {
 	wantHeadline(t, exitFailed, "edged restore --set-aside")
 	wantHeadline(t, exitFailed, "--discard")
 
-	wantExit(t, "put-back --discard "+stick, 0, "1 record discarded")
+	wantExit(t, "put-back --discard "+stick, 0, "1 record discarded\nthe next `edgectl backup` clears")
 	mustRun(t, "", "backup "+stick)
 	wantHeadline(t, 0, "All is well")
 	wantExit(t, "put-back --lacking "+stick, 0, "holds nothing that the cluster lacks")
