@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // act is something that an owner does, or that befalls the site.
@@ -47,11 +48,15 @@ var acts = []act{
 	{name: "restore", do: restore, then: (*stage).shrink},
 	{name: "old image", do: oldImageAlone, when: stage.isAlone},
 	{name: "old image of a quiet site", do: oldImageOfQuietSite, when: stage.isAlone},
+	{name: "old image and a restore", do: restoreOverOldImage, when: stage.isAlone},
 	{name: "old image in a cluster", do: oldImageInCluster, when: stage.isCluster},
 	{name: "upgrade", do: upgrade, when: stage.runsLastRelease, then: (*stage).upgrade, needs: needsLastRelease},
+	{name: "upgrade with a tenant", do: upgradeWithTenant, when: stage.runsLastRelease,
+		then: (*stage).upgradeWithTenant, needs: needsLastRelease},
 	{name: "go back", do: goBack, when: stage.mayGoBack, then: (*stage).goBack, needs: needsLastRelease},
 	{name: "finish", do: finishUpgrade, when: stage.mayFinish, then: (*stage).finish, needs: needsLastRelease},
 	{name: "move to an SSD and back", do: moveToExt4, needs: needsRoot},
+	{name: "dead card beside an SSD", do: replaceCardBesideSSD, when: stage.isAlone, needs: needsRoot},
 	{name: "move to NTFS", do: moveToNTFS, needs: needsRoot},
 }
 
@@ -69,6 +74,13 @@ func (s *site) restartEach(whileOff func(*machine)) {
 
 func upgrade(s *site) { s.install(triedPrograms) }
 func goBack(s *site)  { s.install(releasedPrograms) }
+
+// upgradeWithTenant upgrades a site whose table of devices the last release has split for a tenant.
+func upgradeWithTenant(s *site) {
+	addTenant(s)
+	s.liveDay()
+	upgrade(s)
+}
 
 func (s *site) install(programs func() (string, error)) {
 	var err error
@@ -134,7 +146,7 @@ func (s *site) pair(m *machine) {
 	if line == nil {
 		s.t.Fatalf("pair prints no line to paste:\n%s", said)
 	}
-	words := []string{"edgectl", "join", line[1], line[2], "--yes"}
+	words := []string{"edgectl", "join", line[1], line[2], "--yes"} // The node's bridge has written records.
 	if m.witness {
 		words = append(words, "--witness")
 	}
@@ -221,16 +233,17 @@ func compareDeadCard(s *site) {
 	s.undergo()
 	s.remove(victim)
 	s.pair(victim)
-	s.backUpNewMembers()
+	s.followAdvice()
 	s.liveDay()
 	s.awaitCompaction()
 	s.awaitExpiry()
 	s.putBack(card)
+	s.settle()
+	s.backUpNewMembers()
 }
 
-// putBack has a dead card compared. The command is refused while a transaction is open.
+// putBack has a dead card compared.
 func (s *site) putBack(card string) {
-	commitOpenTransaction(s)
 	s.heed(s.first(), s.first().must("edgectl", "put-back", card))
 }
 
@@ -260,7 +273,7 @@ func recoverSurvivor(s *site) {
 
 // restore loses every card, and restores the backup on a new card. A sensor reaches the empty installation first.
 func restore(s *site) {
-	if s.coin() {
+	if hasFreshBackup := s.coin(); hasFreshBackup {
 		s.backUp()
 	}
 	for _, m := range slices.Clone(s.machines) {
@@ -274,14 +287,24 @@ func restore(s *site) {
 	s.machines = []*machine{pi}
 	pi.programs = s.programs
 	pi.insertNewCard()
-	pi.startWith("--cluster", s.clusterName())
-	pi.awaitReady()
-	sendReading(s)
-	pi.stop()
-	s.heed(pi, pi.must("edged", "restore", "--set-aside", "--data-dir", pi.dataDir(), s.stick.dir))
+	s.runEmptyInstallation(pi)
+	s.restoreOn(pi, "edged", "restore", "--set-aside", s.stick.dir)
+}
+
+// restoreOn types the command that restores a stopped node, brings the saved pairing back, and starts the node.
+func (s *site) restoreOn(pi *machine, command ...string) {
+	s.heed(pi, pi.must(command...))
 	s.check(shell("cp", "-a", s.stick.pairing, pi.dataDir()))
 	pi.start()
 	pi.awaitReady()
+}
+
+// runEmptyInstallation runs a node on a new card, without the site's settings, until a sensor has sent a reading.
+func (s *site) runEmptyInstallation(m *machine) {
+	m.startWith("--cluster", s.clusterName())
+	m.awaitReady()
+	sendReading(s)
+	m.stop()
 }
 
 // image is a copy of a machine's card.
@@ -290,9 +313,7 @@ type image struct {
 	dir string
 }
 
-// makeImage ends the open transaction first, which would else stay open in the image until its timeout.
 func makeImage(s *site) {
-	commitOpenTransaction(s)
 	m := s.pick(s.serving())
 	m.stop()
 	s.image = &image{of: m, dir: filepath.Join(s.newDir("image"), "card")}
@@ -327,15 +348,40 @@ func oldImageInCluster(s *site) {
 	s.bootImage()
 }
 
-// oldImageAlone boots an image that is two nights older than the backup. The last day is in no backup.
-func oldImageAlone(s *site) {
+// outliveImage makes sure that there is an image that is two nights older than the backup. The last day is in no backup.
+func (s *site) outliveImage() {
 	s.ageImage()
 	s.backUp()
 	s.liveDay()
 	s.settle()
 	s.backUp()
 	s.liveDay()
+}
+
+func oldImageAlone(s *site) {
+	s.outliveImage()
 	s.bootImageBeforeBackup()
+	s.settle()
+	s.backUp()
+}
+
+var restoreLine = regexp.MustCompile("`sudo (edged restore [^`]+)`")
+
+// restoreOverOldImage takes the other way out that the finding names.
+func restoreOverOldImage(s *site) {
+	s.outliveImage()
+	s.bootImageBeforeBackup()
+	findings := s.awaitStatus([]string{"backup_holds_more"})
+	line := restoreLine.FindStringSubmatch(fmt.Sprint(findings))
+	if line == nil {
+		s.t.Fatalf("no finding names the restore: %+v", findings)
+	}
+	pi := s.first()
+	pi.stop()
+	s.image = nil
+	s.restoreOn(pi, strings.Fields(line[1])...)
+	s.settle()
+	s.backUp()
 }
 
 // oldImageOfQuietSite boots an image since which the site has only taken readings, and retention has deleted some.
@@ -348,15 +394,15 @@ func oldImageOfQuietSite(s *site) {
 	s.awaitExpiry()
 	s.backUp()
 	s.bootImageBeforeBackup()
+	s.settle()
+	s.backUp()
 }
 
-// bootImageBeforeBackup boots the image of a single node, and follows the advice until the nightly backups go on.
+// bootImageBeforeBackup boots the image of a single node, and lets the timer run, which has to refuse.
 func (s *site) bootImageBeforeBackup() {
 	s.bootImage()
 	s.first().awaitReady()
 	if s.runTimer() == nil {
 		s.t.Fatal("the timer has replaced a backup that holds more than the cluster")
 	}
-	s.settle()
-	s.backUp()
 }

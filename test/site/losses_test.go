@@ -21,13 +21,13 @@ type fates map[kind]fate
 
 // losses must agree with the manual, and each row names its place there. An act without a row changes nothing.
 var losses = map[string]loss{
-	// bridge.md, "Limits"; upstream.md, "When a record can arrive twice"; mqtt.md, "When a node fails".
-	"kill":      {kinds: fates{queued: mayRepeat, bridged: mayRepeat, upstream: mayRepeat}},
-	"power cut": {kinds: fates{queued: mayRepeat, bridged: mayRepeat, upstream: mayRepeat}},
+	// bridge.md, "Limits"; mqtt.md, "When a node fails".
+	"kill":      {kinds: fates{queued: mayRepeat, bridged: mayRepeat}},
+	"power cut": {kinds: fates{queued: mayRepeat, bridged: mayRepeat}},
 
 	// The same, and not-the-leader.md, "Choose a leader".
-	"replace a node": {kinds: fates{queued: mayRepeat, bridged: mayRepeat, upstream: mayRepeat, leader: mayEnd}},
-	"dead card":      {kinds: fates{queued: mayRepeat, bridged: mayRepeat, upstream: mayRepeat, leader: mayEnd}},
+	"replace a node": {kinds: fates{queued: mayRepeat, bridged: mayRepeat, leader: mayEnd}},
+	"dead card":      {kinds: fates{queued: mayRepeat, bridged: mayRepeat, leader: mayEnd}},
 
 	// repair.md, "Copied or restored card".
 	"old image in a cluster": {kinds: fates{queued: mayRepeat, bridged: mayRepeat, upstream: mayRepeat}},
@@ -38,15 +38,19 @@ var losses = map[string]loss{
 	}},
 
 	// backup.md, "What a backup keeps" and "After a restore".
-	"restore": {rest: asInBackup, findings: []string{"loss"}, kinds: fates{
-		trimmed: mayReturn, expiring: mayReturn, pending: abortedInBackup, queued: notSent,
-		bridged: resumedFromBackup, upstream: resumedFromBackup, leader: ends, nightly: kept,
-	}},
+	"restore":                 {rest: asInBackup, kinds: afterRestore, findings: []string{"loss"}},
+	"old image and a restore": {rest: asInBackup, kinds: afterRestore, findings: []string{"loss"}},
 
 	// repair.md, "Limits of old images", and backup.md, "Put records back".
 	"old image": {rest: asInImage, kinds: afterPutBack, findings: []string{"backup_holds_more"}, discards: true},
 	// Retention has deleted all records that put-back could not write, so the owner has nothing to decide.
 	"old image of a quiet site": {rest: asInImage, kinds: afterPutBack, findings: []string{"backup_holds_more"}},
+}
+
+// afterRestore is what differs from the backup.
+var afterRestore = fates{
+	trimmed: mayReturn, expiring: mayReturn, pending: abortedInBackup, leader: ends, nightly: kept,
+	queued: notSent, bridged: resumedFromBackup, upstream: resumedFromBackup,
 }
 
 // afterPutBack is what differs from an old image, once the records of the backup are back.

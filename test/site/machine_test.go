@@ -126,6 +126,9 @@ func (m *machine) execute(input string, words ...string) (stdout, stderr string,
 	cmd.Stderr = &complaints
 	cmd.Dir = m.site.dir
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "EDGECTL_NODES=" + filepath.Join(m.dataDir(), "edged.sock")}
+	if m.service == nil {
+		cmd.Env = append(cmd.Env, "EDGED_DATA_DIR="+m.dataDir())
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	err = cmd.Run()
 	if err != nil {
@@ -180,7 +183,7 @@ func ask[T any](m *machine, args ...string) (T, error) {
 }
 
 func (m *machine) logTail() string {
-	const tailBytes = 2000
+	const tailBytes = 1000
 	text := nodeproc.ReadLog(m.logFile())
 	return text[max(0, len(text)-tailBytes):]
 }

@@ -17,6 +17,7 @@ import (
 
 const (
 	stateDirectory = "/var/lib/edged"
+	settingsFile   = "/etc/edged/edged.toml"
 	ssdDirectory   = "/mnt/ssd/edged"
 )
 
@@ -51,7 +52,7 @@ func (v *service) inside(line ...string) []string {
 // unit returns the command line with which systemd would start edged.
 func (v *service) unit(line []string) []string {
 	return v.inside(slices.Concat([]string{"env", "STATE_DIRECTORY=" + stateDirectory}, line,
-		[]string{"--config", "/etc/edged/edged.toml"})...)
+		[]string{"--config", settingsFile})...)
 }
 
 // asService stops a node, calls use while the node is an installed service, and then starts the node from its card.
@@ -86,7 +87,7 @@ func (s *site) asService(format, mount string, use func(*machine)) {
 
 // move moves the data of a stopped node, and notes where the node now has its data.
 func (m *machine) move(to string) error {
-	said, err := m.try("edged", "move", to)
+	said, err := m.try("edged", "move", "--yes", to)
 	if err == nil {
 		m.service.dataDir = to
 		m.site.heed(m, said)
@@ -97,6 +98,7 @@ func (m *machine) move(to string) error {
 // serveOneDay starts a node, compares the site, and stops the node after a day.
 func (m *machine) serveOneDay() {
 	m.start()
+	m.awaitReady()
 	m.site.settle()
 	m.site.liveDay()
 	m.stop()
@@ -108,6 +110,27 @@ func moveToExt4(s *site) {
 		m.serveOneDay()
 		s.check(m.move(stateDirectory))
 		m.serveOneDay()
+	})
+}
+
+// replaceCardBesideSSD gives a node with an SSD a new card. A sensor reaches the empty installation first.
+func replaceCardBesideSSD(s *site) {
+	s.asService("mkfs.ext4 -q", "mount -o loop", func(m *machine) {
+		inside := func(script string) { s.check(shell(m.service.inside("sh", "-ec", script)...)) }
+		s.check(m.move(ssdDirectory))
+		m.serveOneDay()
+		inside("cp " + settingsFile + " /mnt/saved; : >" + settingsFile +
+			"; rm -r /etc/systemd/system/edged.service.d " + stateDirectory + "; mkdir " + stateDirectory)
+		s.stick.timerIsOn = false
+		m.service.dataDir = stateDirectory
+		s.runEmptyInstallation(m)
+		if bringsSettingsBackFirst := s.coin(); bringsSettingsBackFirst {
+			inside("cp /mnt/saved " + settingsFile)
+		}
+		s.check(m.move(ssdDirectory))
+		m.serveOneDay()
+		inside("rm -r " + stateDirectory + "/*") // The owner erases the empty installation, which put-back has compared.
+		s.check(m.move(stateDirectory))
 	})
 }
 

@@ -58,6 +58,11 @@ func (s *stage) upgrade()   { s.release = upgraded }
 func (s *stage) goBack()    { s.release = last }
 func (s *stage) finish()    { s.release = current }
 
+func (s *stage) upgradeWithTenant() {
+	s.addTenant()
+	s.upgrade()
+}
+
 // actsOfStory is the length of a story.
 const actsOfStory = 6
 
@@ -96,7 +101,7 @@ func (st story) mayGoOnWith(a act, now stage) bool {
 	case now.mayGrow():
 		return a.name == "grow"
 	case now.runsLastRelease(): // The stories do not look for the faults of that release.
-		return a.name == "upgrade"
+		return a.needs == needsLastRelease && a.when(now)
 	}
 	isRepeated := len(st.acts) > 0 && st.acts[len(st.acts)-1].name == a.name
 	return !isRepeated && (a.when == nil || a.when(now))

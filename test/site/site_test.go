@@ -55,7 +55,7 @@ type site struct {
 
 func newSite(t *testing.T, st story, programs string) *site {
 	s := &site{t: t, story: st, programs: programs, began: time.Now()}
-	s.rand = rand.New(rand.NewPCG(st.seed, 1))
+	s.reseed(0)
 	s.model.now = expectation{}
 	keep := os.Getenv("EDGED_TEST_KEEP")
 	var err error
@@ -71,6 +71,9 @@ func newSite(t *testing.T, st story, programs string) *site {
 	})
 	return s
 }
+
+// reseed gives an act choices of its own, which do not depend on how long an earlier act has polled.
+func (s *site) reseed(act int) { s.rand = rand.New(rand.NewPCG(s.story.seed, uint64(act)+1)) }
 
 // clusterName keeps the stories apart that run at the same time.
 func (s *site) clusterName() string { return filepath.Base(s.dir) }

@@ -42,12 +42,12 @@ var states = []state{
 	{found: createLedgers, daily: writeTransactions, fetch: commitOpenTransaction},
 	{daily: commitOffset},
 	{found: expectMQTTTopic, daily: sendReading},
-	{daily: changeRetained},
 	{found: subscribePanel, daily: queueForPanel, fetch: connectPanel},
 	{found: createOutboundTopic, daily: buildBacklog, fetch: drainBacklog},
 	{found: importMeter},
 	{found: announceFreezer, daily: reportAndRenameFreezer},
 	{daily: chooseLeader},
+	{daily: changeRetained},
 }
 
 const (
@@ -197,8 +197,14 @@ func createTrimmedTopic(s *site) { s.createTopic(trimmedTopic, 1, nil) }
 
 func writeAndTrim(s *site) {
 	s.model.remove(func(f fact) bool { return f.kind == trimmed })
+	oldest := s.newRecord(trimmedTopic, absent)
 	newest := s.newRecord(trimmedTopic, once)
-	s.produce(s.newRecord(trimmedTopic, absent), newest)
+	if trimsInsideBatch := s.coin(); trimsInsideBatch {
+		s.produce(oldest, newest)
+	} else {
+		s.produce(oldest)
+		s.produce(newest)
+	}
 	s.trim(trimmedTopic, newest.Offset)
 }
 
@@ -330,10 +336,12 @@ func (s *site) retain(user, mqttName, payload string) {
 	s.model.set(retained, mqttName, payload)
 }
 
+func setAlarm(s *site) { s.retain(sensor, "home/alarm", s.next("v")) }
+
 // changeRetained changes one value, and sets or clears another.
 func changeRetained(s *site) {
 	const scene = "home/scene"
-	s.retain(sensor, "home/alarm", s.next("v"))
+	setAlarm(s)
 	if s.model.now.of(fact{retained, scene}).is(absent) {
 		s.retain(sensor, scene, s.next("v"))
 	} else {

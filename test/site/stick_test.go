@@ -37,14 +37,15 @@ func makeFirstBackup(s *site) {
 
 // runTimer runs what the timer runs. The owner reads the status, and not what this run prints.
 func (s *site) runTimer() error {
-	commitOpenTransaction(s) // A run that compares an earlier backup with the cluster waits for the transaction.
 	_, err := s.first().try("edgectl", "backup", "--scheduled", s.stick.dir)
 	return err
 }
 
-// backUp makes a nightly backup, which has to succeed, and saves the settings.
+// backUp makes a nightly backup, which has to succeed, and saves the settings. The alarm is set just before, because a
+// node stores its newest retained values in another way than older values.
 func (s *site) backUp() {
 	s.t.Helper()
+	setAlarm(s)
 	s.check(s.runTimer())
 	s.model.backup = s.model.snapshot()
 	s.stick.savedOn = s.first()
@@ -73,7 +74,7 @@ func (s *site) rewriteBulk() {
 }
 
 // checkBackupSize checks a sentence of docs/reference/backup.md: "Plan for twice the size of the records, plus what
-// arrives within --keep. Count a compacted topic twice". Further nights pass, without new records, until --keep is over.
+// arrives within --keep. Count a compacted topic twice". Further nights pass, with hardly any new records, until --keep is over.
 func (s *site) checkBackupSize() {
 	s.await("the backup is within the size that the manual states", func() error {
 		s.backUp()

@@ -17,7 +17,7 @@ import (
 )
 
 // fixedSeeds are the stories of make test-full.
-var fixedSeeds = []uint64{25, 26, 27, 28, 29, 30}
+var fixedSeeds = []uint64{124, 146, 354, 372, 526, 810}
 
 func TestStories_leaveTheSiteAsTheModelExpects(t *testing.T) {
 	testrun.SkipIn(t, testrun.Quick|testrun.Slowed, "the stories take minutes, and their nodes are processes")
@@ -104,6 +104,7 @@ func (st story) play(t *testing.T) {
 		place = fmt.Sprintf("in act %d, %q", i+1, a.name)
 		firstNote = len(s.diary)
 		s.note("ACT %s", a.name)
+		s.reseed(i + 1)
 		s.loss = loss{}
 		s.liveDay()
 		s.compare()
