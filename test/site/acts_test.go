@@ -9,6 +9,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
+
+	"edged/internal/nodeproc"
 )
 
 // act is something that an owner does, or that befalls the site.
@@ -182,13 +185,15 @@ func passNights(s *site) {
 
 // summarise waits for the meter's summaries, and trims the readings. From then on only the summaries have the chart.
 func summarise(s *site) {
-	s.await("the node summarises the meter", func() error {
+	// Each node looks once a minute whether it leads the topic, and the leadership may move in between.
+	const looks = 3
+	s.check(nodeproc.Await(looks*time.Minute+patience, time.Second, func() error {
 		summaries, err := consume(s.first(), "__hourly."+meterTopic)
 		if !slices.ContainsFunc(summaries, func(r consumed) bool { return r.Key == meter }) {
 			return fmt.Errorf("there is no summary: %v", err)
 		}
 		return nil
-	})
+	}))
 	s.trim(meterTopic, -1)
 }
 

@@ -129,7 +129,8 @@ func replaceCardBesideSSD(s *site) {
 		}
 		s.check(m.move(ssdDirectory))
 		m.serveOneDay()
-		inside("rm -r " + stateDirectory + "/*") // The owner erases the empty installation, which put-back has compared.
+		// The owner erases the empty installation, which put-back has compared.
+		inside("rm -r " + stateDirectory + "/*")
 		s.check(m.move(stateDirectory))
 	})
 }

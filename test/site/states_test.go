@@ -404,9 +404,9 @@ func drainBacklog(s *site) {
 
 const meter = "meter/main"
 
-// importMeter writes readings of past hours, which the node summarises within a minute.
+// importMeter writes readings of past hours, which the node summarises within a minute. A reading of the present
+// hour would hold that up in the first minutes of an hour. The node has created the topic, because mqtt-map names it.
 func importMeter(s *site) {
-	s.publish(message{user: owner, topic: "meter/spare", payload: "0"}) // This message creates the topic.
 	s.expectTopic(meterTopic, 1, configs{"retention.bytes": "1"})
 	var records []*kgo.Record
 	for hoursAgo := 5; hoursAgo > 2; hoursAgo-- {
