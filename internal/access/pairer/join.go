@@ -100,10 +100,7 @@ func conflict(cfg config.Config, setting, what string) error {
 func (s *Service) holdings() string {
 	var all []string
 	if slices.ContainsFunc(s.Store.Groups(), func(g storage.GroupState) bool {
-		// Positions of groups and bridges mean nothing without records. A new node with a bridge has some at once.
-		at, isKnown := s.View.Picture().Group(g.Group)
-		isBookkeeping := g.Group == record.MetadataGroup || (isKnown && at.Topic.Internal())
-		return !isBookkeeping && (g.NextOffset > 0 || g.Err != nil)
+		return g.Group != record.MetadataGroup && (g.NextOffset > 0 || g.Err != nil)
 	}) {
 		all = append(all, "records")
 	}
