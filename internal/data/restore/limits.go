@@ -122,7 +122,9 @@ func (r *run) undoLimits(c *metadata.Cluster) error {
 		}
 		widen("retention.ms", copied.Before.Ms, t.Configs.RetentionMs)
 		widen("retention.bytes", copied.Before.Bytes, t.Configs.RetentionBytes)
-		if was := copied.Before.Cleanup; was == metadata.CleanupDelete || was == metadata.CleanupCompact {
+		if lag, isDelayed := r.compactionDelay(*copied.Before, t.Configs); isDelayed {
+			widen(metadata.MinCompactionLag, lag, t.Configs.Compaction.MinLag)
+		} else if was := copied.Before.Cleanup; was == metadata.CleanupDelete || was == metadata.CleanupCompact {
 			undo(metadata.CleanupPolicy, was.String(), t.Configs.Cleanup.String())
 		}
 		data, err := c.Picture().Encode(&metadata.AlterTopic{Name: t.Name, ID: t.ID, Set: set})
@@ -184,4 +186,20 @@ func (r *run) resetAges() error {
 	}
 	_, err = f.Write([]byte("{}"))
 	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// compactionDelay returns how long compaction has to spare the records of a topic that has recently become compacted.
+// Such a topic stays compacted, because its former retention would delete the last value of each key. Its older values
+// stay for the time of that retention, plus the age of the backup. isDelayed is false for any other topic.
+func (r *run) compactionDelay(was backup.Limits, is metadata.Configs) (lagMs int64, isDelayed bool) {
+	becameCompacted := was.Cleanup == metadata.CleanupDelete && is.Cleanup == metadata.CleanupCompact
+	if !becameCompacted || (was.Ms == metadata.Unlimited && was.Bytes == metadata.Unlimited) {
+		return 0, false
+	}
+	keptMs := was.Ms
+	if keptMs == metadata.Unlimited {
+		keptMs = metadata.DefaultConfigs().RetentionMs
+	}
+	backupAgeMs := max(r.now.Sub(r.backup.Time).Milliseconds(), 0)
+	return min(keptMs, is.Compaction.MaxLag-backupAgeMs) + backupAgeMs, true
 }
