@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"os/user"
 	"slices"
 	"strconv"
@@ -105,8 +106,8 @@ func restoreBackup(c *cli.Context) error {
 		_, _ = fmt.Fprintln(out, lost)
 	}
 	if !cfg.Explicit("tls-cert") {
-		_, _ = fmt.Fprintf(out, "this node has no certificate, so it serves no TLS; if the old nodes were paired, "+
-			"copy their saved directory pairing into %s, with its owner, before the start\n", o.DataDir)
+		advice := pairingAdvice(o.DataDir, res.Aside)
+		_, _ = fmt.Fprintln(out, "this node has no certificate, so it serves no TLS; "+advice)
 	}
 	if !cfg.Explicit("tls-cert") && res.RequiresTLS {
 		_, _ = fmt.Fprintln(out, "the cluster requires TLS, so without a certificate it refuses other machines; "+
@@ -191,4 +192,15 @@ func (p *restoreProgress) show(step string, done, total int64) {
 		return
 	}
 	p.step, p.last = step, time.Now()
+}
+
+// pairingAdvice says how a restored node gets its certificate back. aside has the former data, or is "".
+func pairingAdvice(dataDir, aside string) string {
+	former := filepath.Join(aside, "pairing")
+	if _, err := os.Stat(former); aside != "" && err == nil {
+		return fmt.Sprintf("to keep the pairing of the former data, run `sudo cp -a %s %s` before the start",
+			shell.Word(former), shell.Word(dataDir))
+	}
+	return fmt.Sprintf("if the old nodes were paired, copy their saved directory pairing into %s, with its owner, "+
+		"before the start", dataDir)
 }
