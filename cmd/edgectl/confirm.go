@@ -29,7 +29,9 @@ func yesFlag() cli.Flag {
 }
 
 func prompt(c *cli.Context) confirm.Prompt {
-	return confirm.Prompt{In: c.App.Reader, Err: c.App.ErrWriter, Yes: c.Bool("yes"), JSON: c.Bool("json")}
+	return confirm.Prompt{
+		In: c.App.Reader, Err: c.App.ErrWriter, Yes: c.Bool("yes"), JSON: c.Bool("json"), Interrupted: c.Context.Done(),
+	}
 }
 
 // atTerminal reports whether a person can answer questions.

@@ -37,6 +37,8 @@ type Prompt struct {
 	In        io.Reader
 	Err       io.Writer
 	Yes, JSON bool
+	// Interrupted, if not nil, is closed by Ctrl-C. That answers a question with no.
+	Interrupted <-chan struct{}
 }
 
 // Interactive reports whether a person can answer.
@@ -63,7 +65,21 @@ func (p Prompt) Ask(question string, warnings ...string) bool {
 		return true
 	}
 	_, _ = fmt.Fprint(p.Err, question+" [y/N] ")
-	answer, _ := bufio.NewReader(p.In).ReadString('\n') // the end of the input means no
-	answer = strings.ToLower(strings.TrimSpace(answer))
-	return answer == "y" || answer == "yes"
+	return p.readYes()
+}
+
+// readYes waits for the answer. After an interruption its goroutine reads on until the command ends.
+func (p Prompt) readYes() bool {
+	answers := make(chan string, 1)
+	go func() {
+		line, _ := bufio.NewReader(p.In).ReadString('\n') // The end of the input means no.
+		answers <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case answer := <-answers:
+		return answer == "y" || answer == "yes"
+	case <-p.Interrupted:
+		_, _ = fmt.Fprintln(p.Err)
+		return false
+	}
 }
