@@ -1,9 +1,11 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,7 +103,7 @@ func (w *Watcher) listing(mayRead reader, only string) Listing {
 		l.Truncated = l.Truncated || t.EvictedAt > max(w.lastRound-day, 0)
 		judged := t.judge(m[topic])
 		for _, g := range t.seenBy(mayRead, judged, m[topic]) {
-			if isWanted(g.ID) {
+			if isWanted(g.ID) || slices.ContainsFunc(g.PartIDs.all(), isWanted) {
 				values := t.values(g)
 				g.Values = slices.Clone(values[:min(len(values), most)])
 				g.MoreValues = len(values) - len(g.Values)
@@ -149,8 +151,31 @@ func (w *Watcher) Choose(ctx context.Context, c Change) (Chosen, error) {
 	return Chosen{ID: c.ID, Choices: device.mergedChoices(w.choicesOf)}, nil
 }
 
-// store stores a change under the id of its device, and removes what would overrule the change.
+// holderOf returns the id of the main part, if a change of that part's choices alone has the wanted effect, or "".
+// Release 0.6 then still finds the choices with the readings.
+func (w *Watcher) holderOf(d Device, c Change) string {
+	for _, holder := range d.PartIDs.Main {
+		changed := d.mergedChoices(func(id string) choices.Device {
+			if id == holder {
+				return w.choicesOf(id).With(c.Parts, c.Choices)
+			}
+			return w.choicesOf(id)
+		})
+		if reflect.DeepEqual(changed, d.Choices.With(c.Parts, c.Choices)) {
+			return holder
+		}
+	}
+	return ""
+}
+
+// store stores a change for a device or for one of its parts, and removes what would overrule the change.
 func (w *Watcher) store(ctx context.Context, d Device, c Change) error {
+	if c.ID == d.ID {
+		c.ID = cmp.Or(w.holderOf(d, c), d.ID)
+	}
+	if c.ID != d.ID {
+		return w.cfg.Store(ctx, c)
+	}
 	partIDs := d.PartIDs.all()
 	if len(partIDs) > 0 {
 		c = Change{ID: c.ID, Parts: choices.All, Choices: d.Choices.With(c.Parts, c.Choices)}

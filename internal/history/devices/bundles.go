@@ -37,6 +37,10 @@ func (m *placement) idAlone() string {
 type bundle struct {
 	device  *announced // nil if the conventions have formed the bundle
 	members []*placement
+	// isSplit means that the device has further streams in another bundle; see separateParts.
+	isSplit bool
+	// inheritedID goes before the ids of the members; see noteExpectedValues.
+	inheritedID string
 }
 
 // members returns the streams that belong to devices, in the order of their keys.
@@ -140,7 +144,10 @@ func (t *table) bundles() (all []*bundle) {
 	for _, b := range slices.Clone(all) {
 		all = append(all, t.separateChosen(b)...)
 	}
-	return slices.DeleteFunc(all, func(b *bundle) bool { return len(b.members) == 0 || t.isListedElsewhere(b) })
+	all = slices.DeleteFunc(all, func(b *bundle) bool { return len(b.members) == 0 || t.isListedElsewhere(b) })
+	all = append(all, t.separateParts(all)...)
+	t.noteExpectedValues(all)
+	return all
 }
 
 // separateChosen takes the devices out of a bundle that only an availability topic above them has joined, if the owner
@@ -214,6 +221,14 @@ func assignIDs(bundles []*bundle, m marks) map[string]*bundle {
 	slices.SortStableFunc(claims, func(a, b claim) int { return byAge(a.byAge[0], b.byAge[0]) })
 	byID := map[string]*bundle{}
 	for _, c := range claims {
+		if c.inheritedID != "" {
+			byID[c.inheritedID] = c.bundle
+		}
+	}
+	for _, c := range claims {
+		if byID[c.inheritedID] == c.bundle {
+			continue
+		}
 		var candidates []string
 		for _, mb := range c.byAge {
 			if m[mb.id].Version > 0 {

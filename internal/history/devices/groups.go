@@ -51,6 +51,11 @@ func (t *table) groups(m marks) map[string]*group {
 		if len(g.streams) == 0 {
 			continue
 		}
+		if b.isSplit {
+			told := labelOf(b.device, g.members...)
+			g.Name = told.Name
+			g.Room = told.Room
+		}
 		g.PartIDs = t.chosenParts(g, byID)
 		g.Choices = g.mergedChoices(t.choicesOf)
 		g.Name = cmp.Or(g.Choices.Name, g.Name, nameOfID(id))

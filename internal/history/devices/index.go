@@ -30,6 +30,29 @@ func (d *announced) ownsTopics() bool { return d.id != "" || d.hasOwnAvailabilit
 type entity struct {
 	*discovery.Entity
 	device *announced
+	label  label // as the entity's own message has it
+}
+
+// label is the name and the room that discovery messages give to a device.
+type label struct {
+	Name string `json:",omitempty"`
+	Room string `json:",omitempty"`
+}
+
+func (l label) or(other label) label {
+	return label{cmp.Or(l.Name, other.Name), cmp.Or(l.Room, other.Room)}
+}
+
+// labelOf returns what the messages about some streams call their device.
+func labelOf(d *announced, members ...*placement) (l label) {
+	for _, m := range members {
+		for _, e := range m.entities {
+			if e.device == d || !e.device.ownsTopics() {
+				l = l.or(e.label)
+			}
+		}
+	}
+	return l
 }
 
 // index answers the questions about a catalog. It does not change.
@@ -116,7 +139,8 @@ func newIndex(messages map[string]*announcement, audiences *audience.Finder) *in
 		}
 		for i := range m.Entities {
 			e := &m.Entities[i]
-			x.add(entity{e, scopeOf(m, e.Topic).device(m, e.Topic)}, m.Device.IDs)
+			d := scopeOf(m, e.Topic).device(m, e.Topic)
+			x.add(entity{e, d, label{m.Device.Name, m.Device.Area}}, m.Device.IDs)
 		}
 	}
 	for topic, users := range x.users {

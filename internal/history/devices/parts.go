@@ -84,6 +84,82 @@ func (m *placement) partIDs(told *announced) []string {
 	return ids
 }
 
+// separateParts takes the readings out of their bundles that the owner has treated as devices of their own.
+func (t *table) separateParts(all []*bundle) (separate []*bundle) {
+	if len(t.chosen) == 0 {
+		return nil
+	}
+	claimants := map[string][]*bundle{}
+	for _, b := range all {
+		for _, m := range b.members {
+			claimants[m.id] = appendNew(claimants[m.id], b)
+		}
+	}
+	for _, b := range all {
+		readings := readingsByAge(b.members)
+		if len(readings) < 2 {
+			continue
+		}
+		main := readings[0]
+		mainIDs := append(main.partIDs(b.device), main.id, slices.MinFunc(b.members, byAge).id)
+		mainChoices := Device{FormerIDs: mainIDs}.mergedChoices(t.choicesOf)
+		isForeign := func(other *bundle) bool { return other != b }
+		isOwnChosenID := func(id string) bool {
+			isTaken := slices.Contains(mainIDs, id) || slices.ContainsFunc(claimants[id], isForeign)
+			return !isTaken && !t.choicesOf(id).IsZero()
+		}
+		for _, m := range readings[1:] {
+			ids := m.partIDs(b.device)
+			at := slices.IndexFunc(ids, isOwnChosenID)
+			if at < 0 || !b.hasKey(m.Key) {
+				continue
+			}
+			isLike := t.likeness(b.device)
+			if staysApart(t.choicesOf(ids[at]), mainChoices, isLike(m, main)) {
+				separate = append(separate, b.split(ids[at], func(other *placement) bool {
+					hasID := slices.Contains(other.partIDs(b.device), ids[at])
+					return hasID || (!other.isShared && isLike(other, m) && !isLike(other, main))
+				}))
+			}
+		}
+	}
+	return separate
+}
+
+// likeness returns a test whether two streams of a device have the same readers, and no different names for the device.
+func (t *table) likeness(d *announced) func(a, b *placement) bool {
+	return func(a, b *placement) bool {
+		nameA := labelOf(d, a).Name
+		nameB := labelOf(d, b).Name
+		hasSameName := nameA == nameB || nameA == "" || nameB == ""
+		return hasSameName && t.catalog.audiences.Of(a.Key) == t.catalog.audiences.Of(b.Key)
+	}
+}
+
+// staysApart reports whether readings with their own choices are a device beside the main readings. Readings that are
+// like the main readings may have their choices from the time before a discovery message joined them.
+func staysApart(own, main choices.Device, isLikeMain bool) bool {
+	if isLikeMain {
+		return own.ExpectMs > 0 && main.ExpectMs > 0
+	}
+	return own.ExpectMs > 0 || !main.IsZero()
+}
+
+// split moves some members to a new bundle with an id.
+func (b *bundle) split(id string, moves func(*placement) bool) *bundle {
+	part := &bundle{device: b.device, isSplit: true}
+	for _, m := range b.members {
+		if moves(m) {
+			moved := *m // Other bundles may have the same placement.
+			moved.id = id
+			part.members = append(part.members, &moved)
+		}
+	}
+	b.members = slices.DeleteFunc(b.members, moves)
+	b.isSplit = true
+	return part
+}
+
 // adoptMarksOfParts passes the reported death of a main part to its device, so that the death is not reported again.
 // It reports whether a mark has changed.
 func (t *table) adoptMarksOfParts(all map[string]*group, m marks) (hasChanged bool) {

@@ -45,6 +45,7 @@ type sign struct {
 	ID       string `json:",omitempty"` // of a part with this reading; empty for an availability topic
 	Why      string `json:",omitempty"` // empty if the topic does not show the death
 	LastSeen int64
+	Label    label `json:",omitzero"` // as announced for this topic
 }
 
 // disclose returns a device's disclosure. was is that of its mark. A topic shows a death until the death ends.
@@ -66,6 +67,7 @@ func (t *table) disclose(g *group, was disclosure) disclosure {
 	expectedKey := g.Choices.ExpectValue.Key
 	for _, m := range readingsByAge(g.members) {
 		s := sign{Key: m.Key, ID: g.idOfPart(m), Why: was.whyAmong(m.Key), LastSeen: m.alive()}
+		s.Label = labelOf(g.announced, m)
 		isAwaited := expectedKey == "" || expectedKey == m.Key
 		if isAwaited && t.completeAt >= g.silentAt {
 			s.Why = g.whySilentOn(m.Key)
@@ -125,19 +127,18 @@ func (c disclosure) nameFor(mayRead reader, d Device) string {
 }
 
 // partFor returns the id, the name and the choices of the part with some keys. id is that of its oldest reading, or ""
-// for a part that has only availability. Such a part inherits nothing.
-func (c disclosure) partFor(mayRead reader, whole Device, keys []string, id string) Device {
+// for a part that has only availability. Such a part inherits nothing. told is what was announced for the keys.
+func (c disclosure) partFor(mayRead reader, whole Device, keys []string, id string, told label) Device {
 	part := Device{ID: cmp.Or(id, keys[0]), Topic: whole.Topic, Values: []Value{}}
 	part.Name = nameOfID(part.ID)
 	if id == "" {
 		return part
 	}
-	if id == whole.ID {
+	part.Name = cmp.Or(whole.Choices.Name, told.Name, part.Name)
+	if id == whole.ID && whole.Name == part.Name+idSuffix(id) {
 		part.Name = c.nameFor(mayRead, whole)
-	} else if whole.Name != nameOfID(whole.ID) {
-		part.Name = strings.TrimSuffix(whole.Name, idSuffix(whole.ID))
 	}
-	part.Room = whole.Room
+	part.Room = cmp.Or(whole.Choices.Room, told.Room)
 	part.Choices = choicesWithin(whole.Choices, keys)
 	return part
 }
@@ -154,14 +155,16 @@ func (c disclosure) deviceFor(mayRead reader, whole Device) (d Device, isSeen bo
 		return Device{}, false
 	}
 	var id string
+	var told label
 	var lastSeen int64
 	for _, s := range c.Signs {
 		if slices.Contains(readable, s.Key) {
 			id = cmp.Or(id, s.ID)
+			told = told.or(s.Label)
 			lastSeen = max(lastSeen, s.LastSeen)
 		}
 	}
-	d = c.partFor(mayRead, whole, readable, id)
+	d = c.partFor(mayRead, whole, readable, id, told)
 	d.Keys = readable
 	d.LastSeen = lastSeen
 	d.Dead = true
@@ -245,10 +248,11 @@ func (t *table) judgePart(mayRead reader, whole *group, disclosed disclosure) *g
 	named.Name = disclosed.nameFor(mayRead, named)
 	if !hasAllKeys {
 		var id string
-		if readings := readingsByAge(part.members); len(readings) > 0 {
+		readings := readingsByAge(part.members)
+		if len(readings) > 0 {
 			id = whole.idOfPart(readings[0])
 		}
-		named = disclosed.partFor(mayRead, whole.Device, part.Keys, id)
+		named = disclosed.partFor(mayRead, whole.Device, part.Keys, id, labelOf(whole.announced, readings...))
 		why = disclosed.whyAmong(part.Keys...)
 	}
 	part.ID = named.ID

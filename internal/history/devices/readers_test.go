@@ -231,20 +231,31 @@ func TestParts_keepTheChoicesOfReleaseSix(t *testing.T) {
 	}
 }
 
-func TestChoose_movesTheChoicesOfPartsToTheID(t *testing.T) {
-	stored := map[string]choices.Device{"tele/f/SENSOR": {Name: "Freezer", ExpectMs: hour}, "f": {NeverAlarm: true}}
-	w := samples["Tasmota"].start().chooseEach(stored).watcher()
-	w.cfg.Store = func(_ context.Context, c Change) error {
-		stored[c.ID] = stored[c.ID].With(c.Parts, c.Choices)
-		return nil
-	}
-	device := w.listing(readsAll, "f").Devices[0]
-	if err := w.store(t.Context(), device, Change{"f", choices.Hidden, choices.Device{Hidden: true}}); err != nil {
-		t.Fatal(err)
-	}
-	want := choices.Device{Name: "Freezer", ExpectMs: hour, Hidden: true}
-	if !reflect.DeepEqual(stored["f"], want) || !stored["tele/f/SENSOR"].IsZero() {
-		t.Errorf("the choices are %+v", stored)
+func TestChoose_leavesTheChoicesWithTheirPart(t *testing.T) {
+	const part = "tele/f/SENSOR"
+	type byID = map[string]choices.Device
+	ghost := choices.Device{NeverAlarm: true}
+	pinned := choices.Device{Name: "Freezer", Pinned: true}
+	for _, c := range []struct {
+		change Change
+		want   byID
+	}{
+		{Change{"f", choices.Pinned, pinned}, byID{part: pinned, "f": ghost}},
+		{Change{part, choices.Pinned, pinned}, byID{part: pinned, "f": ghost}},
+		{Change{ID: "f", Parts: choices.Name}, byID{part: {}, "f": {}}}, // The ghost must not silence the device.
+	} {
+		stored := byID{part: {Name: "Freezer"}, "f": ghost}
+		w := samples["Tasmota"].start().chooseEach(stored).watcher()
+		w.cfg.Store = func(_ context.Context, c Change) error {
+			stored[c.ID] = stored[c.ID].With(c.Parts, c.Choices)
+			return nil
+		}
+		if err := w.store(t.Context(), w.listing(readsAll, c.change.ID).Devices[0], c.change); err != nil {
+			t.Fatal(err)
+		}
+		if !reflect.DeepEqual(stored, c.want) {
+			t.Errorf("after %+v the choices are %+v", c.change, stored)
+		}
 	}
 }
 

@@ -34,7 +34,8 @@ func TestMainValue_thatEndsMakesItsDeviceLateAndCanBeExpected(t *testing.T) {
 		if got := s.choose(choices.Device{ExpectMs: d.SuggestedMs}).states(); got != "freezer?" {
 			t.Errorf("%s: with any message expected, the states are %q", name, got)
 		}
-		s.choose(choices.Device{ExpectMs: d.SuggestedMs, ExpectValue: d.SuggestedValue}).setChosen([]string{"freezer"})
+		expected := choices.Device{ExpectMs: d.SuggestedMs, ExpectValue: d.SuggestedValue}
+		s.chooseOnly("freezer", expected).setChosen(s.chosen)
 		for range 3 {
 			s.run(minute, c.goesOn...).completeAt = s.now
 			s.report(s.marks)
