@@ -407,6 +407,8 @@ func oldImageOfQuietSite(s *site) {
 func (s *site) bootImageBeforeBackup() {
 	s.bootImage()
 	s.first().awaitReady()
+	// The producer returns. Until then a transaction that is open in the image may yet commit, and the run waits.
+	commitOpenTransaction(s)
 	if s.runTimer() == nil {
 		s.t.Fatal("the timer has replaced a backup that holds more than the cluster")
 	}
