@@ -130,13 +130,11 @@ func putBackInto(c *cli.Context, cl *client.Client, in *putBackInput) error {
 		dismissStopped(c, cl.Admin(), in.stop)
 	}
 	lacksNothing := isWhole && !slices.ContainsFunc(out.Topics, func(t *putBackTopic) bool { return !t.Complete() })
-	if lacksNothing && !out.DryRun {
-		settleGenerations(c, in.generations)
+	in.isOfOtherCluster = !slices.ContainsFunc(sources, cluster.IsClusterOf)
+	if err == nil || len(out.Topics) > 0 {
+		err = errors.Join(printPutBack(c, in, out, lacksNothing), err)
 	}
-	if err != nil && len(out.Topics) == 0 {
-		return err
-	}
-	return errors.Join(printPutBack(c, in, out, lacksNothing), err)
+	return separateFailures(c, err)
 }
 
 // putBackAll puts back each source, and removes each set whose records the cluster then has. A topic that refuses its
@@ -150,6 +148,9 @@ func putBackAll(
 		result, err := putBackOne(c, cluster, source, func(bridges []string, records int64) bool {
 			return out.topic(source.Topic).askBridges(c, bridges, records)
 		})
+		if err == nil && !out.DryRun {
+			notePutBack(c, source.Backup, result)
+		}
 		removable := err == nil && result.Complete() && result.Deleted == 0 && source.Match == nil && !out.DryRun
 		if source.Set != nil && removable {
 			err = source.Set.Remove(env.OnDisk(dir))

@@ -9,6 +9,7 @@ import (
 
 	"edged/internal/base/shell"
 	"edged/internal/data/backup"
+	"edged/internal/data/putback"
 	"edged/units"
 
 	"github.com/urfave/cli/v2"
@@ -43,13 +44,14 @@ func listBackupTopics(c *cli.Context, in *putBackInput) error {
 	return err
 }
 
-// settleGenerations lets later runs replace or delete generations whose records the cluster now has. A backup that
-// cannot be written, such as a stick that is mounted read-only, only stays longer.
-func settleGenerations(c *cli.Context, paths []string) {
-	for _, path := range paths {
-		if err := backup.Settle(path); err != nil {
-			prompt(c).Warn(fmt.Sprintf("%s stays, because it cannot be marked as put back: %v", path, err))
-		}
+// notePutBack tells a generation where the cluster has got its records. A backup that cannot be written, such as a
+// stick that is mounted read-only, gets a warning.
+func notePutBack(c *cli.Context, path string, result putback.Result) {
+	if len(result.Receipts) == 0 {
+		return
+	}
+	if err := backup.NotePutBack(path, result.Receipts); err != nil {
+		prompt(c).Warn(fmt.Sprintf("%s cannot note what was put back, so back up soon: %v", path, err))
 	}
 }
 
@@ -89,7 +91,7 @@ func discardGenerations(c *cli.Context, in *putBackInput) error {
 	}
 	err := discard(c, records, "record", warnings, func() (err error) {
 		for _, path := range held {
-			err = errors.Join(err, backup.Settle(path))
+			err = errors.Join(err, backup.Discard(path))
 		}
 		return err
 	})

@@ -36,6 +36,8 @@ type putBackInput struct {
 	unreadable error
 	// generations has the manifests, if DIR is a backup.
 	generations []string
+	// isOfOtherCluster is true if the cluster is not the one that DIR comes from, and was not restored from that one.
+	isOfOtherCluster bool
 	// store is the store of a node that does not run. stop is nil unless that node has stopped permanently.
 	store *storage.Store
 	stop  *split.Stop

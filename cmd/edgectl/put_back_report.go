@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -35,11 +36,14 @@ func printPutBack(c *cli.Context, in *putBackInput, out putBackJSON, lacksNothin
 		lines = append([]string{first}, lines...)
 	case in.store != nil:
 		lines = append(lines, "the cluster now lacks no record of "+in.dir)
+	case in.generations != nil && in.isOfOtherCluster:
+		lines = append(lines, "the cluster now lacks no record of the backup; that backup is of another cluster, "+
+			"so `edgectl backup` needs another directory")
 	case in.generations != nil:
 		lines = append(lines,
 			"the cluster now lacks no record of the backup; the next `edgectl backup` clears the status")
 	}
-	if !lacksNothing && !c.IsSet("topic") && c.Context.Err() == nil {
+	if !lacksNothing && !c.IsSet("topic") && !in.isOfOtherCluster && c.Context.Err() == nil {
 		lines = append(lines, waysOut(in.generations)...)
 	}
 	lines = append(lines, in.notes()...)
@@ -48,6 +52,26 @@ func printPutBack(c *cli.Context, in *putBackInput, out putBackJSON, lacksNothin
 	}
 	_, err := fmt.Fprintln(c.App.Writer, strings.Join(lines, "\n"))
 	return err
+}
+
+// separateFailures prints all but the last of some joined errors on lines of their own. The result has the text of the
+// last error, or with --json a sentence for each.
+func separateFailures(c *cli.Context, err error) error {
+	if err == nil || !strings.Contains(err.Error(), "\n") {
+		return err
+	}
+	failures := strings.Split(err.Error(), "\n")
+	for i, text := range failures {
+		failures[i] = strings.TrimSuffix(withoutKind(text), ".")
+	}
+	if c.Bool("json") {
+		return &namedError{strings.Join(failures, ". "), err}
+	}
+	last := len(failures) - 1
+	for _, text := range failures[:last] {
+		_, _ = fmt.Fprintln(c.App.ErrWriter, "edgectl: "+oneLine(errors.New(text))) // The exit code tells of them too.
+	}
+	return &namedError{failures[last], err}
 }
 
 // lines returns what happened to a topic, and then what to type. dir is quoted for a shell.

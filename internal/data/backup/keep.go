@@ -25,9 +25,11 @@ type Kept struct {
 
 	name       string
 	latest     bool // it is the manifest that this run replaces
-	exact      bool // See Lack.Exact.
+	wasPutBack bool // See Lack.PutBack.
 	settled    bool // See Lack.Settled.
 	superseded bool // See Manifest.IsSuperseded.
+	// released is its next manifest, if this run has found that the cluster no longer lacks its records.
+	released *Manifest
 }
 
 // describe sets the fields of an earlier generation that come from its manifest.
@@ -39,8 +41,8 @@ func (r *run) describe(k *Kept, m *Manifest) {
 	if m.Lack.IsOpen() {
 		k.Lacking = m.Lack.Records
 	}
-	k.exact = m.Lack.Exact
-	k.Unsure = k.Lacking > 0 && !k.exact && r.OlderNode
+	k.wasPutBack = len(m.Lack.PutBack) > 0
+	k.Unsure = k.Lacking > 0 && !m.Lack.Exact && r.OlderNode
 }
 
 func (r *run) loadKept() error {
@@ -97,7 +99,7 @@ func (r *run) whyGone(ctx context.Context, t Topic) (string, error) {
 	if err := r.checkLack(ctx, t.ID); err != nil {
 		return "", err
 	}
-	if r.previous.Lack.Records > 0 {
+	if r.previous.Lack.Records > 0 || len(r.previous.Lack.PutBack) > 0 {
 		return fmt.Sprintf("the cluster had gone back in time, and lacked topic %s", t.Name), nil
 	}
 	return fmt.Sprintf("topic %s was deleted", t.Name), nil
@@ -152,7 +154,8 @@ func (r *run) expireKept(ctx context.Context) error {
 		if err != nil {
 			r.warn("the earlier backup %s stays, because it cannot be compared with the cluster: %v", k.Path, err)
 		}
-		if k.latest || k.Until.After(r.Now) || k.Lacking > 0 || err != nil {
+		isHeld := k.Lacking > 0 || k.released != nil
+		if k.latest || k.Until.After(r.Now) || isHeld || err != nil {
 			staying = append(staying, k)
 			errs = append(errs, r.forgetTrimmed(k))
 			continue

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -23,6 +24,9 @@ import (
 //     generation is held: it stays until the owner settles it.
 //   - Otherwise the cluster has gone back in time, as a node does that starts from an old image. The run is refused,
 //     and the backup stays as it is until the owner settles it.
+//
+// The owner settles a generation by discarding the records, or by putting them back. After a put-back each run
+// compares again, because the cluster may have gone back in time once more.
 
 // Lack is what a generation holds and the cluster lacks.
 type Lack struct {
@@ -36,8 +40,26 @@ type Lack struct {
 	// Exact is false if Records may include what the cluster has removed on purpose. Release 0.6 counted what compaction
 	// had removed, and an older node cannot tell which topics it has deleted.
 	Exact bool `json:"exact,omitempty"`
-	// Settled is true once the owner has put the records back, or has discarded them.
+	// Settled is true if runs may replace and delete the generation. Release 0.6 also sets it after a put-back.
 	Settled bool `json:"settled,omitempty"`
+	// Discarded is true once the owner has given the records up.
+	Discarded bool `json:"discarded,omitempty"`
+	// PutBack says for each partition where a cluster has got the records. That cluster may remove them later.
+	PutBack map[record.GroupID]Receipt `json:"put_back,omitempty"`
+}
+
+// Receipt says where the records of a partition lie in the partition with the same number of a cluster's topic.
+type Receipt struct {
+	ClusterID string `json:"cluster_id"`
+	TopicID   string `json:"topic_id"`
+	Moves     []Move `json:"moves"` // Their From rises.
+}
+
+// Move says that Count records from the offset From of a copy lie at the offset To of a cluster's log.
+type Move struct {
+	From  record.Offset `json:"from"`
+	To    record.Offset `json:"to"`
+	Count record.Offset `json:"count"`
 }
 
 // IsOpen reports whether the owner has yet to decide about the records.
@@ -60,8 +82,10 @@ func (e *OlderClusterError) Error() string {
 		cause = " (" + CannotTell + ")"
 	}
 	return fmt.Sprintf("the backup in %s holds %s that the cluster lacks%s, "+
-		"so it was not replaced; run `sudo edgectl put-back %s --lacking`, or with --discard in place of --lacking, "+
-		"and back up again", e.Dir, units.Count(e.Records, "record"), cause, shell.Word(e.Dir))
+		"so it was not replaced; run `sudo edgectl put-back %[4]s --lacking`, and back up again. If put-back cannot "+
+		"write all, decide: `sudo edged restore --set-aside %[4]s`, with edged stopped, drops what the cluster has "+
+		"got since that backup, and `sudo edgectl put-back %[4]s --discard` gives the rest up",
+		e.Dir, units.Count(e.Records, "record"), cause, shell.Word(e.Dir))
 }
 
 func (e *OlderClusterError) Unwrap() error { return record.ErrRefused }
@@ -85,6 +109,7 @@ func (r *run) checkLack(ctx context.Context, topicID string) error {
 	}
 	r.compared = true
 	previous := *r.previous
+	lack.PutBack = previous.Lack.PutBack
 	previous.Lack = lack
 	r.previous = &previous
 	if lack.Records == 0 || r.followsCommand {
@@ -95,14 +120,14 @@ func (r *run) checkLack(ctx context.Context, topicID string) error {
 }
 
 // needsComparison reports whether this run has to compare an earlier generation with the cluster. A generation is
-// compared before it is deleted. A held generation is compared again if the count may have been wrong, or if the owner
-// may have restored that generation.
+// compared before it is deleted. A held generation is compared in each run, but with an older node only after a
+// put-back.
 func (r *run) needsComparison(k Kept) bool {
 	switch {
-	case k.latest || k.superseded || r.Options.Lack == nil:
+	case k.latest || k.superseded || k.settled || r.Options.Lack == nil:
 		return false
 	case k.Lacking > 0:
-		return (!k.exact || r.followsCommand) && !r.OlderNode
+		return !r.OlderNode || k.wasPutBack
 	}
 	return !k.Until.After(r.Now)
 }
@@ -117,9 +142,27 @@ func (r *run) compareKept(ctx context.Context, k *Kept) error {
 	if err != nil {
 		return err
 	}
+	isBack := lack.Records == 0 && (m.Lack.Exact || k.wasPutBack) // Otherwise the earlier count was wrong.
+	lack.PutBack = m.Lack.PutBack
 	m.Lack = lack
 	r.describe(k, m)
+	if isBack {
+		k.released = m
+		return nil
+	}
 	return r.w.save(k.name, m)
+}
+
+// release ends the hold on each generation whose records the cluster has again. Only a complete run has copied them.
+func (r *run) release() error {
+	var errs []error
+	for _, k := range r.Kept {
+		if k.released != nil {
+			k.released.Continued = true
+			errs = append(errs, r.w.save(k.name, k.released))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // checkPrevious finds out whether the owner has recovered or restored the cluster since the previous generation. If an
@@ -165,9 +208,9 @@ func (r *run) keepRemovedUsers(was, now *rights.Policy) error {
 func (m *Manifest) OnlyCompacted() bool { return m.Why == whyCompacted }
 
 // IsSuperseded reports whether the next generation has all records of an earlier generation, except those that the
-// cluster has removed on purpose and those that the owner has settled.
+// cluster has removed on purpose and those that the owner has discarded.
 func (m *Manifest) IsSuperseded() bool {
-	return !m.Lack.IsOpen() && (m.Continued || m.Lack.Settled || m.OnlyCompacted())
+	return !m.Lack.IsOpen() && (m.Continued || m.Lack.Discarded || m.OnlyCompacted())
 }
 
 // IsContinuedBy reports whether a later copy of the same topic has grown out of this copy.
@@ -185,9 +228,26 @@ func (t Topic) IsContinuedBy(later Topic) bool {
 	return true
 }
 
-// Settle notes that the owner has put back or discarded what a generation holds and the cluster lacks. A later run may
-// then replace or delete that generation. path names a manifest, or the directory for its newest generation.
-func Settle(path string) (err error) {
+// Discard notes that the owner gives up what a generation holds and the cluster lacks. A later run may then replace or
+// delete that generation. path names a manifest, or the directory for its newest generation.
+func Discard(path string) error {
+	return changeOpenLack(path, func(l *Lack) {
+		l.Settled = true
+		l.Discarded = true
+	})
+}
+
+// NotePutBack notes where a cluster has got records for which a generation is held. path is as for Discard.
+func NotePutBack(path string, receipts map[record.GroupID]Receipt) error {
+	return changeOpenLack(path, func(l *Lack) {
+		if l.PutBack == nil {
+			l.PutBack = map[record.GroupID]Receipt{}
+		}
+		maps.Copy(l.PutBack, receipts)
+	})
+}
+
+func changeOpenLack(path string, change func(*Lack)) (err error) {
 	b, err := Open(path)
 	if err != nil || !b.Lack.IsOpen() {
 		return err
@@ -201,6 +261,6 @@ func Settle(path string) (err error) {
 	if err != nil || !m.Lack.IsOpen() {
 		return err
 	}
-	m.Lack.Settled = true
+	change(&m.Lack)
 	return w.save(filepath.Base(b.path), m)
 }

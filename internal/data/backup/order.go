@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -48,7 +49,11 @@ func (r *run) copyTopics(ctx context.Context, p *metadata.Picture, chosen func(n
 		for i := range t.Partitions {
 			r.at.Partition = record.TopicPartition{Topic: t.Name, Partition: int32(i)}
 			c := &copier{run: r, tp: r.at.Partition, id: t.ID, p: &t.Partitions[i], configs: p.Topic(t.Name).Configs}
-			if err := c.copy(ctx); err != nil {
+			err := c.copy(ctx)
+			if errors.As(err, new(*OlderClusterError)) { // It counts the records of all topics.
+				return err
+			}
+			if err != nil {
 				return fmt.Errorf("partition %v: %w", c.tp, err)
 			}
 			r.at.Done = min(r.at.Done+1, r.at.All-1) // some partitions are copied twice

@@ -415,7 +415,7 @@ func (r *run) finish() error {
 		return err
 	}
 	r.Manifest, r.previous, r.unsaved = r.m, r.m, 0
-	err := r.w.remove(partialName)
+	err := errors.Join(r.release(), r.w.remove(partialName))
 	if err == nil {
 		err = r.sweep()
 	}

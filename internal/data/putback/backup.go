@@ -98,6 +98,7 @@ func backupTopics(b *backup.Backup, path string) ([]Source, error) {
 			l.trimmed = p.LogStart()
 			l.compacted = p.Compacted
 			l.end = p.End
+			l.receipt = b.Lack.PutBack[l.group]
 			l.batches = onlyCommitted(intactBatches(b, p), p.Cut)
 			if from, lacks := b.Lack.From[l.group]; lacks {
 				l.partedAt = from

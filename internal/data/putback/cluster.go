@@ -19,7 +19,7 @@ type Cluster struct {
 	now     time.Time
 	// Past is zero if the cluster is older, or if the user may not describe the cluster.
 	Past split.Past
-	// id is the cluster's id in hex. It is set only if Past is zero.
+	// id is the cluster's id in hex.
 	id string
 	// clock has the cluster's corrections. A node may have published them after its records were set aside.
 	clock truetime.Table
@@ -35,6 +35,7 @@ func Ask(ctx context.Context, cl *client.Client, timeout time.Duration, now time
 	if err != nil && !errors.Is(err, record.ErrUnsupported) && !errors.Is(err, record.ErrForbidden) {
 		return nil, err
 	}
+	c.id = c.Past.Cluster.String()
 	if !c.Past.IsKnown() {
 		md, err := cl.Admin().Metadata(ctx, []string{})
 		if err != nil {
@@ -47,6 +48,12 @@ func Ask(ctx context.Context, cl *client.Client, timeout time.Duration, now time
 		return nil, fmt.Errorf("the corrections of timestamps cannot be read: %w", err)
 	}
 	return c, nil
+}
+
+// IsClusterOf reports whether a source comes from this cluster, or from the cluster from which this one was restored.
+func (c *Cluster) IsClusterOf(s Source) bool {
+	id := s.standpoint.Cluster.String()
+	return id == c.id || c.Past.RestoredFrom(id)
 }
 
 func (c *Cluster) readClock(ctx context.Context) error {

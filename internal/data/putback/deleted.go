@@ -51,8 +51,8 @@ func (c *Cluster) isRestoredFrom(s Source) bool {
 
 // checkNotDeleted refuses a source whose topic is gone from its own cluster, if the cluster cannot tell why.
 func (j *job) checkNotDeleted(ctx context.Context) error {
-	isOwn := j.source.topicID != "" && j.source.standpoint.Cluster.String() == j.id
-	if !isOwn || j.source.Named || j.topicDeleted {
+	isOwn := j.source.topicID != "" && j.IsClusterOf(j.source)
+	if j.Past.IsKnown() || !isOwn || j.source.Named || j.topicDeleted {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, j.timeout)
@@ -136,9 +136,19 @@ func (p *pass) removedOf(ctx context.Context, l log) (removed, error) {
 	if !p.isSameLog(l) || shared == 0 {
 		return removed{}, nil
 	}
+	gone, err := p.removedFrom(ctx, l.partition)
+	isRestored := p.Past.RestoredFrom(p.source.standpoint.Cluster.String())
+	if isRestored && p.topic.configs.Cleanup != metadata.CleanupDelete {
+		gone.restoredBefore = shared
+	}
+	return gone.upTo(shared), err
+}
+
+// removedFrom asks the cluster what it has removed from a partition of the topic.
+func (p *pass) removedFrom(ctx context.Context, partition int32) (removed, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	at := p.targets[l.partition].TopicPartition
+	at := p.targets[partition].TopicPartition
 	request := wire.FetchRequest{
 		Topic: at.Topic, TopicID: p.topic.id, Partition: at.Partition, MaxBytes: 1,
 		Isolation: wire.ReadUncommitted, // Only such a fetch tells how far compaction has come.
@@ -156,11 +166,6 @@ func (p *pass) removedOf(ctx context.Context, l log) (removed, error) {
 			request.MaxWaitMs = int32(p.timeout.Milliseconds())
 			continue
 		}
-		gone := removed{deletedBefore: resp.LogStart, compactedBefore: max(resp.Compacted, resp.LogStart)}
-		isRestored := p.Past.RestoredFrom(p.source.standpoint.Cluster.String())
-		if isRestored && p.topic.configs.Cleanup != metadata.CleanupDelete {
-			gone.restoredBefore = shared
-		}
-		return gone.upTo(shared), nil
+		return removed{deletedBefore: resp.LogStart, compactedBefore: max(resp.Compacted, resp.LogStart)}, nil
 	}
 }

@@ -19,7 +19,8 @@
 //   - The cluster has given the group id of visitors, and no longer has it. That topic stays deleted.
 //
 // A backup also knows what the cluster had removed when it was copied, which an old image of that cluster does not.
-// Such records count as deleted as well (backup.go).
+// Such records count as deleted as well (backup.go). A held backup also knows where its records were put back, so
+// those that the cluster removes afterwards stay removed (receipt.go).
 //
 // # Invariants
 //

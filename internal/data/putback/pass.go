@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"edged/client"
+	"edged/internal/data/backup"
 	"edged/internal/data/stranded"
 	"edged/internal/history/summary"
 	"edged/internal/history/truetime"
@@ -34,6 +35,7 @@ type pass struct {
 	damage error
 	// firstLacking has the first offset that the cluster lacks, for each log of the source that has such an offset.
 	firstLacking map[record.GroupID]record.Offset
+	receipts     map[record.GroupID]backup.Receipt
 	// oldestExpired is the age in ms of the oldest record that retention.ms keeps out.
 	oldestExpired int64
 	// forwardedBefore counts the written records that upstream has got, or may have got from this cluster.
@@ -43,6 +45,7 @@ type pass struct {
 func (j *job) newPass(producer *client.Producer) *pass {
 	p := &pass{job: j, producer: producer, added: make([]int64, j.topic.partitions)}
 	p.firstLacking = map[record.GroupID]record.Offset{}
+	p.receipts = map[record.GroupID]backup.Receipt{}
 	for number := range j.topic.partitions {
 		p.targets = append(p.targets, &target{
 			TopicPartition: record.TopicPartition{Topic: j.source.Topic, Partition: number},
@@ -66,6 +69,8 @@ func (p *pass) run(ctx context.Context) error {
 type logState struct {
 	log
 	gone removed
+	// moves is the result of earlierMoves, until content disproves it.
+	moves []backup.Move
 }
 
 func (p *pass) readLog(ctx context.Context, l log) error {
@@ -74,7 +79,11 @@ func (p *pass) readLog(ctx context.Context, l log) error {
 	if err != nil {
 		return err
 	}
-	state := &logState{log: l, gone: gone}
+	moves, err := p.earlierMoves(ctx, l)
+	if err != nil {
+		return err
+	}
+	state := &logState{log: l, gone: gone, moves: moves}
 	w := newWindow(compacted)
 	var failure error
 	damage := l.batches(func(b record.Batch) error {
@@ -99,6 +108,7 @@ func (p *pass) readLog(ctx context.Context, l log) error {
 			w.add(entry{
 				Record: r.Record, trueTime: p.trueTime(l, &r.Record), inTransaction: b.InTransaction(),
 				codec: b.Codec(), storedBytes: int64(len(b)) / int64(max(b.Count(), 1)),
+				at: nowhere, putAt: movedTo(state.moves, r.Offset),
 			})
 			if w.full() {
 				failure = p.finish(ctx, state, w)
@@ -153,7 +163,8 @@ func (p *pass) destination(own int32, key []byte) int32 {
 // compare settles the verdicts of a window of a partition.
 func (p *pass) compare(ctx context.Context, l log, w *window) error {
 	for _, t := range p.targets {
-		w.sharesOffsets = t.Partition == l.partition && p.isSameLog(l)
+		w.isOwnPartition = t.Partition == l.partition
+		w.sharesOffsets = w.isOwnPartition && p.isSameLog(l)
 		mayHold := t.Partition == l.partition || !p.keepsPartitions()
 		if !mayHold || !p.topic.exists() {
 			continue
@@ -180,6 +191,16 @@ func (p *pass) finish(ctx context.Context, l *logState, w *window) error {
 		return err
 	}
 	l.gone = l.gone.with(gone).upTo(l.partedAt)
+	if w.hasForeignRecord {
+		l.moves = nil
+	}
+	var goneSincePut removed
+	if len(l.moves) > 0 {
+		goneSincePut, err = p.removedFrom(ctx, l.partition)
+		if err != nil {
+			return err
+		}
+	}
 	wanted := make([][]*entry, p.topic.partitions)
 	for i := range w.entries {
 		e := &w.entries[i]
@@ -188,6 +209,10 @@ func (p *pass) finish(ctx context.Context, l *logState, w *window) error {
 		if e.verdict == held {
 			p.counts.Held++
 			continue
+		}
+		if e.putAt != nowhere && e.putAt < goneSincePut.compactedBefore {
+			onceHeld = true
+			e.at = e.putAt
 		}
 		isRemoved := onceHeld || w.isReplacedBefore(e, l.compacted)
 		if isRemoved && !p.source.Named {
@@ -214,6 +239,7 @@ func (p *pass) finish(ctx context.Context, l *logState, w *window) error {
 			return err
 		}
 	}
+	p.noteReceipt(l.log, w)
 	p.Progress(p.counts)
 	return nil
 }
@@ -253,8 +279,12 @@ func (p *pass) write(ctx context.Context, t *target, entries []*entry) error {
 			return err
 		}
 		if p.producer != nil {
-			if err := t.write(p.producer, builder.Build()); err != nil {
+			first, err := t.write(p.producer, builder.Build())
+			if err != nil {
 				return err
+			}
+			for i, e := range entries[:taken] {
+				e.at = first + record.Offset(i)
 			}
 		}
 		for _, e := range entries[:taken] {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/data/backup"
 	"edged/internal/history/summary"
 	"edged/internal/progress"
 	"edged/metadata"
@@ -76,6 +77,8 @@ type Result struct {
 	Doubts []string
 	// RetentionMs is a retention.ms that admits the expired records, or 0.
 	RetentionMs int64
+	// Receipts are for backup.NotePutBack.
+	Receipts map[record.GroupID]backup.Receipt
 }
 
 // topic is the topic that gets the records.
@@ -140,6 +143,7 @@ func (j *job) run(ctx context.Context) (Result, error) {
 	if plan.counts.Written == 0 || j.DryRun {
 		result.Counts = plan.counts
 		result.Readers = plan.readers()
+		result.Receipts = plan.receipts
 		return result, plan.damage
 	}
 
@@ -152,6 +156,7 @@ func (j *job) run(ctx context.Context) (Result, error) {
 	err = errors.Join(writing.run(ctx), producer.Close())
 	result.Counts = writing.counts
 	result.Readers = writing.readers()
+	result.Receipts = writing.receipts
 	if err == nil && j.topic.configs.Durability == metadata.Relaxed && !progress.Sleep(ctx, relaxedSync) {
 		err = ctx.Err()
 	}

@@ -5,6 +5,7 @@ import (
 
 	"edged/internal/base/committed"
 	"edged/internal/cluster/split"
+	"edged/internal/data/backup"
 	"edged/internal/data/origin"
 	"edged/internal/data/stranded"
 	"edged/internal/history/truetime"
@@ -66,6 +67,8 @@ type log struct {
 	// trimmed, compacted and end are set only for a backup. The cluster that was copied had deleted the records before
 	// trimmed, and kept only the last record of each key before compacted. end is the offset after the copy.
 	trimmed, compacted, end record.Offset
+	// receipt says where an earlier run has put the records of a backup.
+	receipt backup.Receipt
 	// epochEnd returns where an epoch ends in the log, or a negative offset if that is not known.
 	epochEnd func(record.Epoch) record.Offset
 	// forwarded is the offset up to which upstream has got the records from their former cluster.

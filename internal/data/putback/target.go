@@ -164,8 +164,8 @@ func (t *target) read(ctx context.Context, s span, w *window) (span, error) {
 	return read, nil
 }
 
-// write appends a batch, and waits for its acknowledgement.
-func (t *target) write(producer *client.Producer, b record.Batch) error {
+// write appends a batch, waits for its acknowledgement, and returns its first offset.
+func (t *target) write(producer *client.Producer, b record.Batch) (record.Offset, error) {
 	count := record.Offset(b.Count())
 	done := make(chan client.Forwarded, 1)
 	producer.Forward(client.Forward{
@@ -174,16 +174,16 @@ func (t *target) write(producer *client.Producer, b record.Batch) error {
 	})
 	result := <-done
 	if errors.Is(result.Err, record.ErrInvalidTimestamp) {
-		return fmt.Errorf("%w; `edgectl topic describe %s` shows the settings to change", result.Err, t.Topic)
+		return 0, fmt.Errorf("%w; `edgectl topic describe %s` shows the settings to change", result.Err, t.Topic)
 	}
 	if result.Err != nil {
-		return result.Err
+		return 0, result.Err
 	}
 	if result.BaseOffset < 0 { // Unclaimed, the records could stand for equal records of a later window.
-		return fmt.Errorf("%v has not told where it stored a batch; run the command again", t.TopicPartition)
+		return 0, fmt.Errorf("%v has not told where it stored a batch; run the command again", t.TopicPartition)
 	}
 	for o := range count {
 		t.claimed.add(result.BaseOffset + o)
 	}
-	return nil
+	return result.BaseOffset, nil
 }

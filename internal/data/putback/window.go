@@ -82,16 +82,17 @@ type entry struct {
 	// inTransaction is true if the source has the record in a transaction.
 	inTransaction bool
 	place         place
+	// at is where the cluster has got the record, and putAt where an earlier run has put it. Either may be nowhere.
+	at, putAt record.Offset
 }
 
-// place is what the partition from which an entry comes has at the entry's offset now.
+// place is what the partition from which an entry comes has at the entry's offset now. It is 0 if the partition has
+// the entry there, or if no such batch was read.
 type place int
 
 const (
-	// placeUnremarkable means that the partition has the entry there, or that no such batch was read.
-	placeUnremarkable place = iota
 	// placeTaken means that the partition has another record there.
-	placeTaken
+	placeTaken place = iota + 1
 	// placeEmpty means that the partition has a filler there.
 	placeEmpty
 	// placeLost means that the offset is damaged on every replica.
@@ -124,6 +125,11 @@ type window struct {
 	keys map[string]*keyState
 	// sharesOffsets is true while the offered records are of the partition from which the entries come.
 	sharesOffsets bool
+	// isOwnPartition is true while the offered records are of the partition with the number that the entries had.
+	isOwnPartition bool
+	// putAt has the putAt of the entries. hasForeignRecord is true if put-back has not written a record there.
+	putAt            map[record.Offset]bool
+	hasForeignRecord bool
 }
 
 // keyState is what a window knows of one key of a compacted topic.
@@ -136,7 +142,7 @@ type keyState struct {
 }
 
 func newWindow(compacted bool) *window {
-	w := &window{times: noTimes, unmatched: map[digest][]int{}}
+	w := &window{times: noTimes, unmatched: map[digest][]int{}, putAt: map[record.Offset]bool{}}
 	if compacted {
 		w.keys = map[string]*keyState{}
 	}
@@ -168,6 +174,9 @@ func (w *window) add(e entry) {
 	}
 	if w.keys != nil && e.Key != nil {
 		w.keys[string(e.Key)] = &keyState{lastEntry: len(w.entries), lastOffset: endOfAll}
+	}
+	if e.putAt != nowhere {
+		w.putAt[e.putAt] = true
 	}
 	w.entries = append(w.entries, e)
 }
@@ -201,6 +210,9 @@ func (w *window) from(offset record.Offset) []entry {
 
 // noteOffset takes a record of the topic, also if that record stands for an entry of another window.
 func (w *window) noteOffset(r *record.Record) {
+	if w.isOwnPartition && w.putAt[r.Offset] && !slices.ContainsFunc(r.Headers, isMark) {
+		w.hasForeignRecord = true
+	}
 	if !w.sharesOffsets {
 		return
 	}
@@ -262,6 +274,7 @@ func (w *window) match(r *record.Record) bool {
 		w.unmatched[sum] = w.unmatched[sum][1:]
 		if e.verdict != held { // A record with the entry's other timestamp may have matched it.
 			e.verdict = held
+			e.at = r.Offset
 			return true
 		}
 	}
@@ -281,6 +294,7 @@ func (w *window) settle() {
 		switch {
 		case last.verdict == held: // Compaction has removed the earlier record.
 			e.verdict = held
+			e.at = last.at
 		case key.hasOtherValue:
 			e.verdict = superseded
 		}
