@@ -138,10 +138,15 @@ func (s *site) obey(a advised) {
 
 type finding struct{ Code, Severity, What, Do string }
 
-// isHarmless is also true for the report of the transaction that the story keeps open, for longer than a program would.
+// isHarmless is also true for two findings that only a story has:
+//
+//   - The story keeps its transaction open for longer than a program would.
+//   - Gossip may reject a packet while a node is paired. An answer from the sender's address ends that finding, but on
+//     loopback the packet can come from 127.0.0.1, which is no node's address.
 func (s *site) isHarmless(f finding) bool {
 	isOpenTransaction := s.open != nil && f.Code == "stalled" && strings.Contains(f.What, "has a transaction open")
-	return f.Severity == "ok" || isOpenTransaction
+	isOfPairing := f.Code == "gossip" && strings.Contains(f.What, "127.0.0.1: a node with another cluster secret")
+	return f.Severity == "ok" || isOpenTransaction || isOfPairing
 }
 
 func (s *site) awaitWell() {
