@@ -56,7 +56,7 @@ func devicesSet(c *cli.Context) error {
 		}
 		// The node may know an id that the list lacks: the list is bounded, and has only what the user may read.
 		d, unlisted := findDevice(l.Devices, change.ID)
-		if unlisted == nil {
+		if unlisted == nil && !hasPart(d, change.ID) {
 			change.ID = d.ID
 		}
 		d, err = withAllValues(ctx, cl, d)
@@ -143,7 +143,7 @@ func findDevice(all []devices.Device, word string) (devices.Device, error) {
 	var found devices.Device
 	var ids, known []string
 	for _, d := range all {
-		if d.ID == word {
+		if d.ID == word || hasPart(d, word) {
 			return d, nil
 		}
 		matches := strings.EqualFold(d.Name, strings.TrimSpace(word)) || strings.EqualFold(d.ID, word)
@@ -166,6 +166,11 @@ func findDevice(all []devices.Device, word string) (devices.Device, error) {
 		text += "list them with: edgectl devices --all"
 	}
 	return devices.Device{}, &usageError{text}
+}
+
+// hasPart reports whether an id names some readings of a device that have choices of their own.
+func hasPart(d devices.Device, id string) bool {
+	return slices.Contains(d.PartIDs.Main, id) || slices.Contains(d.PartIDs.Readings, id)
 }
 
 func nearestInAnyCase(word string, known []string) string {

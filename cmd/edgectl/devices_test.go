@@ -1,0 +1,14 @@
+package main
+
+import (
+	"testing"
+
+	"edged/internal/history/devices"
+)
+
+func TestFindDevice_knowsTheIDOfAPart(t *testing.T) {
+	all := []devices.Device{{ID: "door"}, {ID: "freezer", PartIDs: devices.PartIDs{Main: []string{"freezer/z1"}}}}
+	if found, err := findDevice(all, "freezer/z1"); err != nil || found.ID != "freezer" {
+		t.Errorf("got %q, %v", found.ID, err)
+	}
+}
