@@ -43,6 +43,10 @@ func Program() (string, error) {
 	return "", fmt.Errorf("keepalived is not installed; type: sudo apt install keepalived: %w", exec.ErrNotFound)
 }
 
+// DefaultRouterID returns the last number of an address. So all nodes arrive at the same VRRP router id, and two
+// clusters of one network at different ids.
+func DefaultRouterID(addr netip.Addr) uint8 { return max(addr.As4()[3], 1) }
+
 // files is a private directory with the files of one keepalived.
 type files string
 
@@ -57,12 +61,10 @@ func (f files) setRank(r rank) error {
 }
 
 // prepare writes the configuration, and returns the arguments of keepalived. The machine starts without a rank.
-func (f files) prepare(interfaceName string, addr netip.Addr) ([]string, error) {
+func (f files) prepare(interfaceName string, addr netip.Addr, routerID uint8) ([]string, error) {
 	if err := f.setRank(rankNone); err != nil {
 		return nil, err
 	}
-	// All nodes arrive at the same router id, and two clusters of one network at different ones.
-	routerID := max(addr.As4()[3], 1)
 	config := fmt.Appendf(nil, configText, f.path("rank"), interfaceName, routerID, addr)
 	if err := os.WriteFile(f.path("keepalived.conf"), config, 0o600); err != nil {
 		return nil, err

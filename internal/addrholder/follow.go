@@ -1,0 +1,91 @@
+package addrholder
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"edged/internal/base/sharedaddr"
+)
+
+// This file takes the lease from the node, and obeys the node's reports.
+
+const (
+	// reportTimeout is how long a node may be silent before it loses the address, as when it is frozen.
+	reportTimeout = 2 * time.Second
+	// exitTime is how long the kernel may take to close the sockets of a killed node. A reset can only leave from an
+	// address that the machine still has, and a client without that reset waits for its timeout.
+	exitTime = 200 * time.Millisecond
+)
+
+// followNode obeys the node's reports, one lease after the other, until ctx ends.
+func (h *holder) followNode(ctx context.Context) error {
+	isLogged := false
+	for {
+		reported, why := h.lease(ctx)
+		if reported && !errors.Is(why, os.ErrDeadlineExceeded) {
+			time.Sleep(exitTime)
+		}
+		if err := h.obey(sharedaddr.Report{State: sharedaddr.Unfit}); err != nil {
+			return err
+		}
+		if (reported || !isLogged) && ctx.Err() == nil {
+			_, _ = fmt.Fprintf(h.Log, "the node does not report, so this machine does not hold %s: %v\n", h.Addr, why)
+			isLogged = true
+		}
+		if !pause(ctx) {
+			return nil
+		}
+	}
+}
+
+// lease obeys the reports of one connection. It returns whether there was any, and why the connection has ended.
+func (h *holder) lease(ctx context.Context) (reported bool, _ error) {
+	nc, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: h.Socket, Net: "unix"})
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = nc.Close() }() // The node sees the end in any case.
+	if err := sharedaddr.Request(nc, h.Addr); err != nil {
+		return false, err
+	}
+	defer context.AfterFunc(ctx, func() { _ = nc.CloseWrite() })() // After a failure the timeout ends the lease.
+
+	lines := bufio.NewScanner(nc)
+	for nc.SetReadDeadline(time.Now().Add(reportTimeout)) == nil && lines.Scan() {
+		var report sharedaddr.Report
+		if err := json.Unmarshal(lines.Bytes(), &report); err != nil {
+			return reported, err
+		}
+		if err := h.obey(report); err != nil {
+			return reported, err
+		}
+		reported = true
+	}
+	if err := lines.Err(); err != nil {
+		return reported, err
+	}
+	return reported, errors.New("it has closed the connection")
+}
+
+func (h *holder) obey(report sharedaddr.Report) error {
+	orders := h.decider.step(time.Now(), report)
+	if orders.rank != h.rank {
+		if err := h.files.setRank(orders.rank); err != nil {
+			return err
+		}
+		h.rank = orders.rank
+	}
+	isShared := func(own netip.Prefix) bool { return own.Addr() == h.Addr }
+	if orders.announce && slices.ContainsFunc(prefixesOf(h.network), isShared) {
+		_ = announce(h.network, h.Addr) // It fails while the link is down, and is repeated.
+	}
+	return nil
+}
