@@ -53,6 +53,12 @@ func (h *holder) lease(ctx context.Context) (reported bool, _ error) {
 		return false, err
 	}
 	defer func() { _ = nc.Close() }() // The node sees the end in any case.
+	// Admit follows the dial. So the node that it admits is the node at this connection, or the connection is dead.
+	if h.Admit != nil {
+		if err := h.Admit(ctx); err != nil {
+			return false, err
+		}
+	}
 	if err := sharedaddr.Request(nc, h.Addr); err != nil {
 		return false, err
 	}

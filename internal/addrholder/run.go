@@ -28,6 +28,8 @@ type Config struct {
 	Log    io.Writer // It gets the lines of the holder and of keepalived.
 	// RouterID is the VRRP router id, which must be the same on all nodes. 0 stands for DefaultRouterID.
 	RouterID uint8
+	// Admit is called before each lease, and returns an error if the node at Socket must stay out. nil admits any node.
+	Admit func(context.Context) error
 }
 
 // holder is the state of Run.
