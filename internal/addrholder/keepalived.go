@@ -10,7 +10,10 @@ import (
 
 // configText has the path of the rank's file, the interface, the router id and the address. With advert_int 0.5 the
 // address leaves an unplugged node after 1.7 s. It is a /32, because a node does not advertise such an address.
+//
+// router_id is only a name in keepalived's messages. Without it keepalived looks up the host name, which can take 10 s.
 const configText = `global_defs {
+	router_id edged
 	vrrp_version 3
 	vrrp_garp_master_delay 0
 }

@@ -10,16 +10,19 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"sync"
 	"syscall"
 	"time"
 )
 
 const (
-	// retryPause separates two tries to reach the node, or to find the network.
+	// retryPause separates two tries to reach the node, and two looks at the network.
 	retryPause = 500 * time.Millisecond
 	// stopTimeout is how long keepalived may take to give up the address.
 	stopTimeout = 5 * time.Second
 )
+
+var errKeepalivedEnded = errors.New("keepalived has ended")
 
 // Config says what a holder holds.
 type Config struct {
@@ -32,7 +35,7 @@ type Config struct {
 	Admit func(context.Context) error
 }
 
-// holder is the state of Run.
+// holder is the state of Run while it uses one interface.
 type holder struct {
 	Config
 	network net.Interface
@@ -42,14 +45,10 @@ type holder struct {
 }
 
 // Run takes part in holding the address until ctx ends, and then gives the address up. It waits for the network and
-// for the node. It returns an error if keepalived ends by itself.
+// for the node, and follows the network to another interface. It returns an error if keepalived ends by itself.
 func Run(ctx context.Context, cfg Config) error {
 	program, err := Program()
 	if err != nil {
-		return err
-	}
-	h := &holder{Config: cfg, rank: rankNone}
-	if err := h.awaitNetwork(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp(os.Getenv("RUNTIME_DIRECTORY"), "edged-address")
@@ -57,7 +56,20 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // What stays is a few bytes of temporary files.
-	h.files = files(dir)
+	for {
+		h := &holder{Config: cfg, files: files(dir), rank: rankNone}
+		if err := h.awaitNetwork(ctx); err != nil || ctx.Err() != nil {
+			return err
+		}
+		if err := h.holdOnInterface(ctx, program); err != nil || ctx.Err() != nil {
+			return err
+		}
+		_, _ = fmt.Fprintf(h.Log, "%s no longer leads to the network of %s; choosing again\n", h.network.Name, h.Addr)
+	}
+}
+
+// holdOnInterface runs keepalived on the chosen interface, until ctx ends or another interface has to be chosen.
+func (h *holder) holdOnInterface(ctx context.Context, program string) error {
 	args, err := h.files.prepare(h.network.Name, h.Addr, cmp.Or(h.RouterID, DefaultRouterID(h.Addr)))
 	if err != nil {
 		return err
@@ -75,21 +87,41 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	following, stopFollowing := context.WithCancel(ctx)
-	defer stopFollowing()
-	ended := make(chan error, 1)
-	go func() {
-		ended <- cmd.Wait()
-		stopFollowing()
-	}()
+	following, stopFollowing := context.WithCancelCause(ctx)
+	var helpers sync.WaitGroup
+	helpers.Go(func() {
+		stopFollowing(fmt.Errorf("%w (%v); its lines above say why", errKeepalivedEnded, cmd.Wait()))
+	})
+	helpers.Go(func() {
+		h.awaitOtherInterface(following)
+		stopFollowing(nil)
+	})
 
 	err = h.followNode(following)
+	stopFollowing(nil)
 	stopKeepalived()
-	exit := <-ended
-	if err == nil && ctx.Err() == nil {
-		return fmt.Errorf("keepalived has ended (%v); its lines above say why", exit)
+	helpers.Wait()
+	// keepalived may end because its interface is gone. That is a reason to choose again, and no failure.
+	if why := context.Cause(following); errors.Is(why, errKeepalivedEnded) && h.hasInterface() {
+		return cmp.Or(err, why)
 	}
 	return err
+}
+
+// awaitOtherInterface returns when the holder has to choose its interface again, or when ctx ends.
+func (h *holder) awaitOtherInterface(ctx context.Context) {
+	watch := linkWatch{chosen: h.network}
+	for pause(ctx) {
+		if links, err := linksTo(h.Addr); err == nil && watch.step(links) {
+			return
+		}
+	}
+}
+
+// hasInterface reports whether the chosen interface still exists under its name.
+func (h *holder) hasInterface() bool {
+	in, err := net.InterfaceByName(h.network.Name)
+	return err == nil && in.Index == h.network.Index
 }
 
 func (h *holder) awaitNetwork(ctx context.Context) (err error) {
