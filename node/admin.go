@@ -38,6 +38,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		userbatch.Add.HandleFrom(b.n.users.AddBatch),
 		nearest.List.Handle(b.n.routes.List),
 		nearest.Check.Handle(b.n.checkAddresses),
+		nearest.Machine.Handle(listMachineAddresses),
 		leaders.Choose.Handle(b.n.serve.ChooseLeader),
 		certs.List.HandleFrom(shown(b.n.allCertificates, shownCertificates)),
 		devices.List.HandleFrom(b.n.ports.devices.List),

@@ -39,6 +39,7 @@ func (b box) hold() *nodeproc.Process {
 
 // fakeSystemctl puts a systemctl into $PATH that only notes its arguments, and returns a function that reads them.
 func fakeSystemctl(t *testing.T) (calls func() string) {
+	run(t, "mount", "-t", "tmpfs", "none", "/var/lib") // The command share writes there.
 	dir := t.TempDir()
 	notes := filepath.Join(dir, "calls")
 	script := "#!/bin/sh\necho \"$@\" >>" + notes + "\n"

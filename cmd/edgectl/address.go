@@ -2,46 +2,57 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"math"
 	"net"
 	"net/netip"
 	"os/exec"
-	"path/filepath"
+	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"edged/client"
 	"edged/internal/addrholder"
 	"edged/internal/base/nearest"
+	"edged/internal/base/sharedaddr"
 	"edged/internal/progress"
-	"edged/transport/wire"
+	"edged/record"
 
 	"github.com/urfave/cli/v2"
 )
 
 const (
 	// addressUnit begins the name of the systemd unit that holds an address.
-	addressUnit = "edged-address@"
-	// inUseTimeout is how long a device that has the address may take to answer.
-	inUseTimeout = time.Second
+	addressUnit = sharedaddr.UnitPrefix
 	// sharePoll separates two looks at a node that is to take part.
 	sharePoll = 200 * time.Millisecond
+	// findUseTime is what the search for other users of an address may take beyond --timeout.
+	findUseTime = 8 * time.Second
 )
 
-// enabledUnits is where systemd links the units that start with the node.
-const enabledUnits = "/etc/systemd/system/edged.service.wants"
-
 func addressCommand() *cli.Command {
-	share := leaf("share", "ADDRESS", "give the cluster one address, which a ready node holds", nil, addressShare)
+	share := leaf("share", "ADDRESS", "give the cluster one address, which a ready node holds", []cli.Flag{
+		routerIDFlag(),
+		&cli.BoolFlag{Name: "yes", Usage: "go on if only ARP answers for the address", DisableDefaultText: true},
+	}, addressShare)
 	share.Description = `Run it as root on each node, with the same unused IPv4 address of the nodes'
 network, outside the range of DHCP. MQTT, Kafka, HTTP and the page then work at
 that address, whichever node fails. It needs keepalived and systemd.
-edgectl doctor shows which node holds the address.`
-	hold := leaf("hold", "ADDRESS", "do the work of share in the foreground, for a machine without systemd", nil,
-		addressHold)
+edgectl doctor shows which node holds the address.
+
+Run it again after the node has started afresh, joined another cluster or been
+restored. The node keeps its router id unless you name another.`
+	hold := leaf("hold", "ADDRESS", "do the work of share in the foreground, for a machine without systemd", []cli.Flag{
+		routerIDFlag(),
+		&cli.BoolFlag{
+			Name: "as-shared", DisableDefaultText: true,
+			Usage: "take part only for the node that ran share, or else for the first node seen",
+		},
+	}, addressHold)
 	hold.Description = `Run it as root, under a supervisor. If the node's data directory is not that of
 /etc/edged/edged.toml, name its socket:
 edgectl --node DATA_DIR/edged.sock address hold ADDRESS`
@@ -52,96 +63,118 @@ edgectl --node DATA_DIR/edged.sock address hold ADDRESS`
 	)
 }
 
-func addressArg(c *cli.Context) (netip.Addr, error) {
+func routerIDFlag() cli.Flag {
+	return &cli.IntFlag{
+		Name: "router-id", DefaultText: "the last number of the address",
+		Usage: "use the VRRP router id `N`, 1 to 255, the same on all nodes",
+	}
+}
+
+// addressArgs returns the address and the router id of a command. The id is 0 if the command names none.
+func addressArgs(c *cli.Context) (addr netip.Addr, routerID uint8, _ error) {
 	if err := needsNode(c, ""); err != nil {
-		return netip.Addr{}, err
+		return addr, 0, err
 	}
 	text, _, _ := strings.Cut(strings.TrimSpace(c.Args().First()), "/") // People copy an address with its network.
 	addr, err := netip.ParseAddr(text)
 	if err != nil || !addr.Is4() {
-		return addr, usage(c, "%q is no IPv4 address, such as 192.168.1.20", c.Args().First())
+		return addr, 0, usage(c, "%q is no IPv4 address, such as 192.168.1.20", c.Args().First())
 	}
-	return addr, nil
+	id := c.Int("router-id")
+	if c.IsSet("router-id") && (id < 1 || id > math.MaxUint8) {
+		return addr, 0, usage(c, "--router-id is %d; it must be 1 to 255", id)
+	}
+	return addr, uint8(id), nil
 }
 
-func addressHold(c *cli.Context) error {
-	addr, err := addressArg(c)
+func addressShare(c *cli.Context) error {
+	addr, routerID, err := addressArgs(c)
 	if err != nil {
+		return err
+	}
+	// This check comes first, because the address of a rival may look like this machine's own.
+	if file := addrholder.RivalConfig(addr); file != "" {
+		return fmt.Errorf("another keepalived on this machine has %s; delete the address from %s, with its "+
+			"vrrp_instance if that has no other, and type: sudo systemctl restart keepalived. "+
+			"If it has no other work, type instead: sudo systemctl disable --now keepalived", addr, file)
+	}
+	network, err := addrholder.Interface(addr)
+	if err != nil {
+		return usage(c, "%v", err)
+	}
+	if _, err := addrholder.Program(); err != nil {
 		return err
 	}
 	socket, err := pairingSocket(c)
 	if err != nil {
 		return err
 	}
-	return addrholder.Run(c.Context, addrholder.Config{Addr: addr, Socket: socket, Log: c.App.ErrWriter})
-}
-
-func addressShare(c *cli.Context) error {
-	addr, err := addressArg(c)
-	if err != nil {
-		return err
-	}
-	if _, err := addrholder.Interface(addr); err != nil {
-		return usage(c, "%v", err)
-	}
-	if _, err := addrholder.Program(); err != nil {
-		return err
-	}
-	if _, err := pairingSocket(c); err != nil {
-		return err
-	}
 	if localDial(c) == nil {
 		return errors.New("no node on this machine answers this user; start edged, and type the command with sudo")
 	}
-	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		if err := checkUnused(ctx, cl, addr); err != nil {
+	return withClient(c, func(cl *client.Client) error {
+		binding, err := checkShare(c, cl.Admin(), socket, network, addr)
+		if err != nil {
 			return err
 		}
-		unit := addressUnit + addr.String() + ".service"
-		if _, err := disableAddressUnits(ctx, unit); err != nil {
-			return err
-		}
-		if err := changeUnit(ctx, "enable", unit); err != nil {
-			return err
-		}
-		if err := awaitLease(ctx, cl, addr); err != nil {
-			return fmt.Errorf("the node does not take part yet (%w); see why with: journalctl -u %s", err, unit)
-		}
-		return done(c, "this node takes part in holding %s; type the same command on the other nodes", addr)
+		binding.RouterID = routerID
+		return takePart(c, cl.Admin(), addr, binding)
 	})
 }
 
-// checkUnused refuses the address of a node, and that of any device without a node. The holder of the address is a node.
-func checkUnused(ctx context.Context, cl client.Admin, addr netip.Addr) error {
-	md, err := cl.Metadata(ctx, []string{})
+// checkShare returns the identity of the node at a socket, unless that node must not share the address.
+func checkShare(c *cli.Context, cl client.Admin, socket string, network net.Interface, addr netip.Addr,
+) (sharedaddr.Binding, error) {
+	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout")+findUseTime)
+	defer cancel()
+	md, err := cl.Metadata(ctx, []string{}) // It waits for a node that is starting.
 	if err != nil {
-		return err
+		return sharedaddr.Binding{}, err
 	}
-	for _, node := range md.Nodes {
-		if host, _, _ := net.SplitHostPort(node.Native); host == addr.String() {
-			return fmt.Errorf("%s is the address of node %s; choose an unused address", addr, node.Name)
-		}
+	node, err := localHello(ctx, socket)
+	if err != nil {
+		return sharedaddr.Binding{}, err
 	}
-	if len(md.Nodes) > 0 && refusesConnections(ctx, addr, md.Nodes) {
-		return fmt.Errorf("another device has the address %s; choose an unused one, outside the range of DHCP", addr)
+	if node.ClusterID == "" {
+		return sharedaddr.Binding{}, fmt.Errorf("%w; type the command when it has joined", errNoCluster)
 	}
-	return nil
+	use, err := findUse(ctx, cl, md, node.Node, network, addr)
+	if err != nil {
+		return sharedaddr.Binding{}, err
+	}
+	return sharedaddr.Binding{Node: node.Node, Cluster: node.ClusterID}, use.refusal(c.Bool("yes"))
 }
 
-// refusesConnections reports whether a device has the address, and listens at the native port of no node.
-func refusesConnections(ctx context.Context, addr netip.Addr, nodes []wire.Node) bool {
-	for _, node := range nodes {
-		_, port, _ := net.SplitHostPort(node.Native) // After an error the dial fails in another way.
-		dialer := net.Dialer{Timeout: inUseTimeout}
-		nc, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(addr.String(), port))
-		if err == nil {
-			_ = nc.Close() // It only had to open.
-		}
-		if !errors.Is(err, syscall.ECONNREFUSED) {
-			return false
-		}
+// takePart binds the node to the address, and starts the unit. A binding without a router id keeps the earlier id.
+func takePart(c *cli.Context, cl client.Admin, addr netip.Addr, binding sharedaddr.Binding) error {
+	ctx, cancel := requestContext(c)
+	defer cancel()
+	if _, err := leaveAddresses(ctx, addr); err != nil {
+		return err
 	}
-	return true
+	machine := sharedaddr.ThisMachine
+	earlier, err := machine.Binding(addr)
+	isFirst := errors.Is(err, fs.ErrNotExist)
+	binding.RouterID = cmp.Or(binding.RouterID, earlier.RouterID)
+	if err := machine.Bind(addr, binding); err != nil {
+		return fmt.Errorf("%w; type the command with sudo", err)
+	}
+	err = startUnit(ctx, addr, binding.RouterID != earlier.RouterID)
+	switch {
+	case err != nil && isFirst:
+		return errors.Join(err, machine.Unbind(addr))
+	case err != nil:
+		return errors.Join(err, machine.Bind(addr, earlier))
+	}
+	if err := awaitLease(ctx, cl, addr); err != nil {
+		return fmt.Errorf("the node does not take part yet (%w); see why with: journalctl -u %s",
+			err, sharedaddr.Unit(addr))
+	}
+	if binding.RouterID != 0 {
+		return done(c, "this node takes part in holding %s; type on the other nodes: %s",
+			addr, sharedaddr.ShareCommand(addr, binding.RouterID))
+	}
+	return done(c, "this node takes part in holding %s; type the same command on the other nodes", addr)
 }
 
 // awaitLease waits until the node on this machine has heard from its holder.
@@ -161,39 +194,81 @@ func addressUnshare(c *cli.Context) error {
 	if err := needsNode(c, ""); err != nil {
 		return err
 	}
-	disabled, err := disableAddressUnits(c.Context, "")
+	left, err := leaveAddresses(c.Context, netip.Addr{})
 	switch {
 	case err != nil:
 		return err
-	case len(disabled) == 0:
+	case len(left) == 0:
 		return done(c, "this node takes part in no shared address")
 	}
-	return done(c, "this node no longer holds %s", strings.Join(disabled, ", "))
+	return done(c, "this node no longer holds %s", strings.Join(left, ", "))
 }
 
-// disableAddressUnits stops and disables the units of all addresses, except one unit. It returns their addresses.
-func disableAddressUnits(ctx context.Context, except string) (addresses []string, _ error) {
-	links, _ := filepath.Glob(filepath.Join(enabledUnits, addressUnit+"*.service")) // The pattern is valid.
-	for _, link := range links {
-		unit := filepath.Base(link)
-		if unit == except {
+// leaveAddresses removes the units and bindings of all addresses except one, and returns those addresses.
+func leaveAddresses(ctx context.Context, except netip.Addr) (left []string, _ error) {
+	for _, addr := range sharedaddr.ThisMachine.Addresses() {
+		if addr == except {
 			continue
 		}
-		if err := changeUnit(ctx, "disable", unit); err != nil {
+		// The unit goes first, because a holder without a binding writes a new one.
+		if err := changeUnit(ctx, addr, "disable", "--now"); err != nil {
 			return nil, err
 		}
-		addresses = append(addresses, strings.TrimSuffix(strings.TrimPrefix(unit, addressUnit), ".service"))
+		if err := sharedaddr.ThisMachine.Unbind(addr); err != nil {
+			return nil, err
+		}
+		left = append(left, addr.String())
 	}
-	return addresses, nil
+	return left, nil
 }
 
-// changeUnit enables and starts a unit, or disables and stops it.
-func changeUnit(ctx context.Context, verb, unit string) error {
-	out, err := exec.CommandContext(ctx, "systemctl", verb, "--now", "--no-ask-password", unit).CombinedOutput()
+// startUnit enables and starts the unit of an address. A holder reads its router id only when it starts.
+func startUnit(ctx context.Context, addr netip.Addr, hasNewRouterID bool) error {
+	if hasNewRouterID {
+		if err := changeUnit(ctx, addr, "restart"); err != nil {
+			return err
+		}
+	}
+	return changeUnit(ctx, addr, "enable", "--now")
+}
+
+// changeUnit runs a command of systemctl on the unit of an address.
+func changeUnit(ctx context.Context, addr netip.Addr, command ...string) error {
+	unit := sharedaddr.Unit(addr)
+	args := slices.Concat(command, []string{"--no-ask-password", unit})
+	out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("systemctl %s %s has failed (%w): %s; it needs sudo. "+
 			"Without systemd, let your supervisor run: edgectl address hold ADDRESS",
-			verb, unit, err, bytes.TrimSpace(out))
+			command[0], unit, err, bytes.TrimSpace(out))
 	}
 	return nil
+}
+
+// shareAfterJoin returns lines that say what to type so that the node self, which has just joined, takes part in a
+// shared address. That is the address of its new cluster, or else the address that this machine has held before.
+func shareAfterJoin(c *cli.Context, self record.NodeID) string {
+	var all []nodeAddresses
+	_ = withAdmin(c, func(ctx context.Context, cl client.Admin) error { // The join has succeeded in any case.
+		md, err := cl.Metadata(ctx, []string{})
+		all = askNodeAddresses(ctx, cl, md.Nodes)
+		return err
+	})
+	var shared netip.Addr
+	for _, node := range all {
+		if node.ID == self && node.checked.Shared.IsValid() { // A supervisor runs address hold.
+			return ""
+		}
+		shared = cmp.Or(shared, node.checked.Shared)
+	}
+	if shared.IsValid() {
+		return fmt.Sprintf("The cluster shares %s. To let this node take part, run: %s\n",
+			shared, sharedaddr.ThisMachine.ShareAgain(shared))
+	}
+	var lines strings.Builder
+	for _, addr := range sharedaddr.ThisMachine.Addresses() {
+		fmt.Fprintf(&lines, "This node no longer holds %s. To share it in this cluster, run on each node: %s\n",
+			addr, sharedaddr.ThisMachine.ShareAgain(addr))
+	}
+	return lines.String()
 }

@@ -199,12 +199,17 @@ func joinCluster(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	var share string
+	if !call.Witness {
+		share = shareAfterJoin(c, s.Node)
+	}
 	if c.Bool("json") {
+		_, _ = fmt.Fprint(c.App.ErrWriter, share)
 		return printJSON(c.App.Writer, clusterJoined{s.Node, s.Name, s.Cluster, s.Nodes, s.CA, r.Aside})
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "%s has joined cluster %s, which now has %d nodes.\n%s"+
-		"Its earlier data is in %[5]s; for its records, run: sudo edgectl put-back %[5]s\n",
-		s.Name, s.Cluster, s.Nodes, hostNameText(s), r.Aside)
+		"Its earlier data is in %[5]s; for its records, run: sudo edgectl put-back %[5]s\n%[6]s",
+		s.Name, s.Cluster, s.Nodes, hostNameText(s), r.Aside, share)
 	return err
 }
 

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"edged/internal/base/sharedaddr"
 	"edged/internal/base/shell"
 	"edged/internal/data/lastbackup"
 	"edged/internal/data/restore"
@@ -117,6 +118,9 @@ func restoreBackup(c *cli.Context) error {
 	for _, line := range lastbackup.TimerAdvice(env.OnDisk(o.DataDir)) {
 		_, _ = fmt.Fprintln(out, line)
 	}
+	for _, line := range shareAdvice(sharedaddr.ThisMachine) {
+		_, _ = fmt.Fprintln(out, line)
+	}
 	if invalid != nil {
 		_, _ = fmt.Fprintf(out, "%s is ready, but edged does not start with these settings yet:\n%v\n", o.DataDir, invalid)
 		return nil
@@ -203,4 +207,17 @@ func pairingAdvice(dataDir, aside string) string {
 	}
 	return fmt.Sprintf("if the old nodes were paired, copy their saved directory pairing into %s, with its owner, "+
 		"before the start", dataDir)
+}
+
+// shareAdvice says how a restored node takes part in a shared address. A backup does not record that address, so a new
+// card does not know it.
+func shareAdvice(machine sharedaddr.Machine) (lines []string) {
+	for _, addr := range machine.Addresses() {
+		lines = append(lines, fmt.Sprintf("the restored node does not hold %s; after the start, run `%s`",
+			addr, machine.ShareAgain(addr)))
+	}
+	if len(lines) == 0 {
+		return []string{"if you had a shared address, run `sudo edgectl address share ADDRESS` after the start"}
+	}
+	return lines
 }

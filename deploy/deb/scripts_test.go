@@ -127,10 +127,13 @@ func TestPurge_leavesNothingThatMisleads(t *testing.T) {
 	m.write("etc/edged/imported-tls/server.key", "")
 	m.write("var/lib/edged/stranded/set", "")
 	m.write("var/lib/edged-disk/.data-dir", "")
+	m.write("var/lib/edged-address/192.168.1.20", "")
 	if said := m.purge(); said != "" {
 		t.Errorf("the purge says: %s", said)
 	}
-	for _, name := range []string{"etc/edged", "var/lib/edged", "var/lib/edged-disk", "var/lib/misc/edged.data-dir"} {
+	for _, name := range []string{
+		"etc/edged", "var/lib/edged", "var/lib/edged-disk", "var/lib/edged-address", "var/lib/misc/edged.data-dir",
+	} {
 		if m.has(name) {
 			t.Errorf("the purge has left %s", name)
 		}
