@@ -8,19 +8,21 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"edged/client"
 	"edged/internal/nodeproc"
 	"edged/record"
-	"edged/test/interop/driver"
 	"edged/transport/wire"
 )
 
 const (
 	sharedIP     = "10.77.0.20"
+	sharedKafka  = sharedIP + ":9092"
 	readingTopic = "readings"
 	mqttLog      = "mqtt"
 	// readingEvery is the time between two records of a writer.
@@ -31,6 +33,8 @@ const (
 type sharingSite struct {
 	t         *testing.T
 	c         *cluster
+	holders   map[*node]*nodeproc.Process
+	reader    *column
 	writers   []*writer
 	newcomers []*writer // They have started during the failure.
 }
@@ -43,11 +47,17 @@ func startSite(t *testing.T, hasTwoNetworks bool) *sharingSite {
 			plugInBack(t, i, n)
 		}
 	})
+	s := &sharingSite{t: t, c: c, holders: map[*node]*nodeproc.Process{}}
 	for _, n := range c.nodes {
-		startHolder(t, n)
+		s.startHolder(n)
+		t.Cleanup(func() {
+			if err := s.holders[n].Stop(waitTimeout); err != nil || t.Failed() {
+				t.Logf("the holder of %s: %v\n%s", n.name, err, tail(nodeproc.ReadLog(holderLog(n))))
+			}
+		})
 	}
 	c.createTopic(readingTopic, 1)
-	return &sharingSite{t: t, c: c}
+	return s
 }
 
 // plugInBack gives a node a second cable, to the network on which the nodes find each other.
@@ -64,22 +74,89 @@ func plugInBack(t *testing.T, i int, n *node) {
 	must(t, "ip", "-n", n.name, "link", "set", "eth1", "up")
 }
 
+func holderLog(n *node) string { return filepath.Join(n.dir, "holder.log") }
+
 // startHolder runs beside a node what its unit edged-address@ runs.
-func startHolder(t *testing.T, n *node) {
-	edgectl := filepath.Join(filepath.Dir(edged(t)), "edgectl")
+func (s *sharingSite) startHolder(n *node) {
+	edgectl := filepath.Join(filepath.Dir(edged(s.t)), "edgectl")
 	socket := filepath.Join(n.dir, "data", wire.LocalSocket)
-	log := filepath.Join(n.dir, "holder.log")
 	line := slices.Concat(n.prefix, []string{edgectl, "--node", socket, "address", "hold", sharedIP})
-	proc, err := nodeproc.Start(nodeproc.Command{Line: line, Log: log, Home: n.dir})
+	proc, err := nodeproc.Start(nodeproc.Command{Line: line, Log: holderLog(n), Home: n.dir})
 	if err != nil {
-		t.Fatal(err)
+		s.t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := proc.Stop(waitTimeout); err != nil || t.Failed() {
-			t.Logf("the holder of %s: %v\n%s", n.name, err, tail(nodeproc.ReadLog(log)))
-		}
-	})
+	s.holders[n] = proc
 }
+
+// stop ends a node's holder and then the node, as their units do. The writers go on meanwhile.
+func (s *sharingSite) stop(n *node) {
+	for _, proc := range []*nodeproc.Process{s.holders[n], n.proc} {
+		if err := proc.Signal(syscall.SIGTERM); err != nil {
+			s.t.Fatal(err)
+		}
+		for began := time.Now(); proc.Running(); s.load(readingEvery) {
+			if time.Since(began) > waitTimeout {
+				s.t.Fatalf("%s does not stop", n.name)
+			}
+		}
+	}
+}
+
+// start starts a node and its holder after stop.
+func (s *sharingSite) start(n *node) {
+	n.launch(s.t)
+	s.startHolder(n)
+}
+
+// restartEach restarts each node once, as an upgrade does. The node with the address goes first, so that the clients of
+// the address meet as many restarts as they can.
+func (s *sharingSite) restartEach() {
+	var restarted []*node
+	for range s.c.nodes {
+		n := s.holder()
+		if slices.Contains(restarted, n) {
+			n = s.otherThan(restarted...)
+		}
+		s.stop(n)
+		s.start(n)
+		s.loadUntil(n.name+" is ready", func() error { return n.ready(s.t) })
+		s.loadUntil("all clients keep up after the restart of "+n.name, s.allKeepUp)
+		restarted = append(restarted, n)
+	}
+}
+
+// stopOnSlowDisks stops a node while each sync of each node takes as long as on a bad SD card. So the node always has
+// requests in hand.
+func (s *sharingSite) stopOnSlowDisks(victim *node) {
+	const syncTakes, queuesFill = 400 * time.Millisecond, 4 * time.Second
+	delay := fmt.Sprintf("inject=fsync,fdatasync:delay_exit=%d", syncTakes.Microseconds())
+	var tracers []*nodeproc.Process
+	for _, n := range s.c.nodes {
+		line := []string{"strace", "-f", "-e", "trace=fsync,fdatasync", "-e", delay, "-p", strconv.Itoa(n.proc.PID())}
+		tracer, err := nodeproc.Start(nodeproc.Command{Line: line, Log: syncLog(n), Home: n.dir})
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		s.t.Cleanup(tracer.Kill)
+		tracers = append(tracers, tracer)
+	}
+	s.load(queuesFill)
+	for _, n := range s.c.nodes {
+		if log := nodeproc.ReadLog(syncLog(n)); !strings.Contains(log, "(DELAYED)") {
+			s.t.Fatalf("no sync of %s was slow:\n%s", n.name, tail(log))
+		}
+	}
+	if holder := s.holder(); holder != victim {
+		s.t.Fatalf("the slow disks have moved the address from %s to %s", victim.name, holder.name)
+	}
+	s.stop(victim)
+	s.load(sentAwayWithin)
+	for _, tracer := range tracers {
+		tracer.Kill()
+	}
+}
+
+func syncLog(n *node) string { return filepath.Join(n.dir, "syncs.log") }
 
 // holder waits until exactly one node has the shared address, and returns it.
 func (s *sharingSite) holder() (holder *node) {
@@ -103,7 +180,7 @@ func (s *sharingSite) checkStaysAside(n *node) {
 		s.t.Errorf("%s is ready although it still fails", n.name)
 	}
 	const change, lowered = "Changing effective priority", " from 150 to 100"
-	log := nodeproc.ReadLog(filepath.Join(n.dir, "holder.log"))
+	log := nodeproc.ReadLog(holderLog(n))
 	last := log[max(0, strings.LastIndex(log, change)):]
 	if !strings.HasPrefix(last, change+lowered) {
 		s.t.Errorf("%s has the priority of a ready node although it still fails:\n%s", n.name, last)
@@ -114,39 +191,50 @@ func (s *sharingSite) otherThan(nodes ...*node) *node {
 	return s.c.nodes[slices.IndexFunc(s.c.nodes, func(n *node) bool { return !slices.Contains(nodes, n) })]
 }
 
-// startWriters starts the columns of the table. The Kafka clients and the Go client know all nodes. A client of MQTT or
-// HTTP knows one address: that of a node that does not fail, or the shared one.
-func (s *sharingSite) startWriters(bystander *node) {
+// startClients starts the clients that know all nodes, and those that know only the shared address.
+func (s *sharingSite) startClients() {
 	var ips []string
 	for _, n := range s.c.nodes {
 		ips = append(ips, n.ip)
 	}
 	all := s.c.bootstrap(nil)
 	s.writers = []*writer{
-		goWriter(s.t, "Go client", ips),
-		kafkaWriter(s.t, "librdkafka", "confluent", all, ""),
-		kafkaWriter(s.t, "Java", "java", all, ""),
-		kafkaWriter(s.t, "franz-go", "kgo", all, ""),
-		mqttWriter(s.t, "MQTT", bystander.ip),
-		httpWriter(s.t, "HTTP", bystander.ip),
+		goWriter(s.t, ips),
+		kafkaWriter(s.t, "librdkafka", "confluent", all),
+		kafkaWriter(s.t, "Java", "java", all),
+		kafkaWriter(s.t, "franz-go", "kgo", all),
+		kafkaWriter(s.t, "librdkafka", "confluent", sharedKafka),
+		kafkaWriter(s.t, "idempotent librdkafka", "confluent", sharedKafka, idempotence),
+		kafkaWriter(s.t, "Java", "java", sharedKafka),
+		mqttWriter(s.t, sharedIP),
+		httpWriter(s.t, sharedIP),
 	}
-	atShared := []*writer{
-		kafkaWriter(s.t, "shared: librdkafka", "confluent", sharedIP+":9092", ""),
-		kafkaWriter(s.t, "shared: Java", "java", sharedIP+":9092", ""),
-		mqttWriter(s.t, "shared: MQTT", sharedIP),
-		httpWriter(s.t, "shared: HTTP", sharedIP),
+	s.reader = kcatReader(s.t)
+	if short {
+		return
 	}
-	for _, w := range atShared {
-		w.isAtShared = true
+	const connect = "socket.connection.setup.timeout.ms=1000"
+	tuned := []*writer{
+		kafkaWriter(s.t, "tuned librdkafka", "confluent", all,
+			connect, "socket.timeout.ms=2000", "topic.metadata.refresh.interval.ms=1000", idempotence),
+		kafkaWriter(s.t, "tuned Java", "java", all, connect, "request.timeout.ms=1500"),
 	}
-	s.writers = append(s.writers, atShared...)
-	if !short {
-		const connect = "socket.connection.setup.timeout.ms=1000 "
-		s.writers = append(s.writers,
-			kafkaWriter(s.t, "tuned: librdkafka", "confluent", all,
-				connect+"socket.timeout.ms=2000 topic.metadata.refresh.interval.ms=1000"),
-			kafkaWriter(s.t, "tuned: Java", "java", all, connect+"request.timeout.ms=1500"))
+	for _, w := range tuned {
+		w.isTuned = true
 	}
+	s.writers = append(s.writers, tuned...)
+}
+
+// startClientsOf starts the clients that know only one node, which must not fail from now on.
+func (s *sharingSite) startClientsOf(bystander *node) {
+	s.writers = append(s.writers, mqttWriter(s.t, bystander.ip), httpWriter(s.t, bystander.ip))
+}
+
+func (s *sharingSite) columns() (all []*column) {
+	for _, w := range s.writers {
+		all = append(all, w.column)
+	}
+	return append(all, s.reader)
 }
 
 // lead lets a node lead all that the writers write to.
@@ -194,23 +282,25 @@ func (s *sharingSite) loadUntil(what string, ok func() error) {
 	}
 }
 
-func (s *sharingSite) allHaveAcks() error {
-	if i := slices.IndexFunc(s.writers, func(w *writer) bool { return !w.hasAck() }); i >= 0 {
-		return fmt.Errorf("%s has no acknowledgement", s.writers[i].column)
+func (s *sharingSite) allAreServed() error {
+	for _, c := range s.columns() {
+		if !c.isServed() {
+			return fmt.Errorf("%s is not served", c)
+		}
 	}
 	return nil
 }
 
-// allKeepUp writes for a moment, and returns an error if a writer pauses. It forgets all earlier pauses.
+// allKeepUp writes for a moment, and returns an error if a client pauses. It forgets all earlier pauses.
 func (s *sharingSite) allKeepUp() error {
 	const watched, usualPause = 2 * time.Second, time.Second
-	for _, w := range s.writers {
-		w.takePause()
+	for _, c := range s.columns() {
+		c.client.takePause()
 	}
 	s.load(watched)
-	for _, w := range s.writers {
-		if pause := w.takePause(); pause > usualPause {
-			return fmt.Errorf("%s pauses for %v", w.column, pause)
+	for _, c := range s.columns() {
+		if pause := c.client.takePause(); pause > usualPause {
+			return fmt.Errorf("%s pauses for %v", c, pause)
 		}
 	}
 	return nil
@@ -222,28 +312,38 @@ func (s *sharingSite) checkNewcomers(cutOff *node) {
 	const within = programStarts + sentAwayWithin
 	for _, name := range []string{"confluent", "java", "kgo"} {
 		began := time.Now()
-		w := kafkaWriter(s.t, "a new "+name, name, cutOff.addr.Kafka, "")
+		w := kafkaWriter(s.t, "a new "+name, name, cutOff.addr.Kafka)
 		s.newcomers = append(s.newcomers, w)
-		for !w.hasAck() && time.Since(began) < within {
+		for !w.isServed() && time.Since(began) < within {
 			s.load(readingEvery)
 		}
-		if !w.hasAck() {
+		if !w.isServed() {
 			s.t.Errorf("%s that starts at the cut-off node is not served within %v", w.column, within)
 		}
 		s.t.Logf("%s is served after %v", w.column, time.Since(began).Round(readingEvery))
 	}
 }
 
-// checkRecords ends the writers, and compares their acknowledgements with what is stored.
-func (s *sharingSite) checkRecords() {
+// checkRecords ends the writers, and compares their acknowledgements with what is stored. If all stops were graceful,
+// even a writer without idempotence has each record there once.
+func (s *sharingSite) checkRecords(wasGraceful bool) {
 	all := slices.Concat(s.writers, s.newcomers)
 	for _, w := range all {
 		w.finish()
 	}
 	stored := map[string]storedTopic{readingTopic: s.c.read(readingTopic), mqttLog: s.c.read(mqttLog)}
 	for _, w := range all {
-		promise := mode{name: driver.Default, ordered: w.isIdempotent, once: w.isIdempotent}
+		promise := mode{name: w.column.String(), ordered: w.isIdempotent, once: w.isIdempotent || wasGraceful}
 		judge := testedClient{tolerated: w.tolerated}
-		s.t.Logf("%s, %s", w.column, judge.checkProducer(s.t, stored[w.topic], w.producer, promise))
+		fmt.Println(countLine + judge.checkProducer(s.t, stored[w.topic], w.producer, promise))
 	}
+	eventually(s.t, "kcat has read each record as often as it is stored", func() error {
+		read := consumed(s.reader.client)
+		for name, positions := range stored[readingTopic].positions {
+			if read[name] != len(positions) {
+				return fmt.Errorf("%s is stored %d times, and read %d times", name, len(positions), read[name])
+			}
+		}
+		return nil
+	})
 }

@@ -4,13 +4,11 @@ package interop
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -27,12 +25,16 @@ const (
 	goesOnWithin = 5 * time.Second
 	// tableLine begins the lines by which a failure's process reports to the test.
 	tableLine = "PAUSES "
+	// countLine begins the lines that say what has become of a writer's records.
+	countLine = "RECORDS "
 )
 
 // failure is a row of the table: a way in which one node fails.
 type failure struct {
 	name       string
-	begin, end func(t *testing.T, n *node)
+	begin, end func(s *sharingSite, n *node)
+	// isGraceful is true if the node is asked to stop, so that it answers the requests in hand.
+	isGraceful bool
 	// ofFollower is true if the node neither leads nor holds the shared address. Otherwise it does both.
 	ofFollower bool
 	// isCutOff is true if the node runs and its clients reach it, but it reaches no other node.
@@ -43,63 +45,71 @@ type failure struct {
 	holdsRequests bool
 	// showsLate is true if the nodes need 3 s to tell the failure from a slow link.
 	showsLate bool
+	// hasSlowDisks is true if the node needs seconds to answer the requests in hand.
+	hasSlowDisks bool
 	// hasTwoNetworks is true if the nodes have a network of their own, beside that of the clients.
 	hasTwoNetworks bool
 }
 
-func restart(t *testing.T, n *node) { n.launch(t) }
+// onNode returns a step that needs nothing of the site but its test.
+func onNode(step func(*testing.T, *node)) func(*sharingSite, *node) {
+	return func(s *sharingSite, n *node) { step(s.t, n) }
+}
+
+var unplug, plugAgain = onNode(pulled.begin), onNode(pulled.end)
 
 var failures = []failure{
-	{name: "killed", begin: killed.begin, end: restart},
-	{name: "stopped", begin: signal(syscall.SIGTERM), end: restart},
+	{name: "killed", begin: onNode(killed.begin), end: onNode(killed.end)},
+	{name: "stopped", begin: (*sharingSite).stop, end: (*sharingSite).start, isGraceful: true},
+	{name: "stopped, on slow disks", begin: (*sharingSite).stopOnSlowDisks, end: (*sharingSite).start,
+		isGraceful: true, hasSlowDisks: true},
 	{name: "cut from the other nodes", begin: dropToNodes(""), end: dropNothing, isCutOff: true},
 	{name: "its large packets to the nodes are lost", begin: dropToNodes("meta length gt 300"), end: dropNothing,
 		showsLate: true},
 	{name: "its link to the nodes has a wrong MTU", begin: dropToNodes("meta length gt 1000"), end: dropNothing,
 		showsLate: true},
-	{name: "unplugged", begin: cable("down"), end: cable("up"), isSilent: true},
-	{name: "without its cable to the clients", begin: cable("down"), end: cable("up"), isSilent: true,
-		hasTwoNetworks: true},
-	{name: "frozen", begin: frozen.begin, end: frozen.end, isSilent: true, holdsRequests: true},
+	{name: "unplugged", begin: unplug, end: plugAgain, isSilent: true},
+	{name: "without its cable to the clients", begin: unplug, end: plugAgain, isSilent: true, hasTwoNetworks: true},
+	{name: "frozen", begin: onNode(frozen.begin), end: onNode(frozen.end), isSilent: true, holdsRequests: true},
 	{name: "a follower is cut from the others", begin: dropToNodes(""), end: dropNothing, isCutOff: true,
 		ofFollower: true},
-	{name: "a follower is unplugged", begin: cable("down"), end: cable("up"), ofFollower: true},
+	{name: "a follower is unplugged", begin: unplug, end: plugAgain, ofFollower: true},
 }
 
 // dropToNodes drops the packets that match between a node and the other nodes. The clients are on the bridge itself, so
 // their packets are not forwarded.
-func dropToNodes(match string) func(*testing.T, *node) {
-	return func(t *testing.T, n *node) {
+func dropToNodes(match string) func(*sharingSite, *node) {
+	return func(s *sharingSite, n *node) {
 		const rules = `add table bridge cut
 			add chain bridge cut f { type filter hook forward priority 0; }
 			add rule bridge cut f iifname v-%[1]s %[2]s drop
 			add rule bridge cut f oifname v-%[1]s %[2]s drop`
-		must(t, "nft", fmt.Sprintf(rules, n.name, match))
+		must(s.t, "nft", fmt.Sprintf(rules, n.name, match))
 	}
 }
 
-func dropNothing(t *testing.T, _ *node) { must(t, "nft", "delete table bridge cut") }
+func dropNothing(s *sharingSite, _ *node) { must(s.t, "nft", "delete table bridge cut") }
 
-// longestPause returns the bound for a writer's pause. A Kafka client finds a silent node only by its own timeouts, and
+// longestPause returns the bound for a client's pause. A Kafka client finds a silent node only by its own timeouts, and
 // has to go on before the node is back.
-func (f failure) longestPause(w *writer) time.Duration {
+func (f failure) longestPause(c *column) time.Duration {
 	// A client that waits for one answer sends nothing, so the next holder of the address cannot reset its connection.
-	mayWaitAtShared := f.holdsRequests || (f.isSilent && w.waitsForEachAnswer)
+	mayWaitAtShared := f.holdsRequests || (f.isSilent && c.waitsForEachAnswer)
 	switch {
-	case w.isAtShared && mayWaitAtShared:
+	case c.isAtShared && mayWaitAtShared:
 		return failureLasts
-	case f.showsLate:
+	case f.showsLate, f.hasSlowDisks:
 		return sentAwayWithin
-	case w.isAtShared, !w.isKafka:
+	case c.isAtShared, !c.isKafka:
 		return goesOnWithin
-	case f.isSilent && !w.isTuned:
+	case f.isSilent && !c.isTuned:
 		return failureLasts
 	}
 	return sentAwayWithin
 }
 
 // TestFindsLeader measures for how long clients with their default settings pause when a node fails, and counts every
-// record. It prints the table of docs/reference/not-the-leader.md. FAILURE selects rows by a part of their names.
+// record. It prints the tables of docs/reference/not-the-leader.md. FAILURE selects rows by a part of their names.
 func TestFindsLeader(t *testing.T) {
 	if name := os.Getenv("INTEROP_FAILURE"); name != "" {
 		failures[slices.IndexFunc(failures, func(f failure) bool { return f.name == name })].run(t)
@@ -111,7 +121,10 @@ func TestFindsLeader(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("NOT RUN: the failures need root, for networks of their own")
 	}
-	for program, pkg := range map[string]string{"ip": "iproute2", "nft": "nftables", "keepalived": "keepalived"} {
+	packages := map[string]string{
+		"ip": "iproute2", "nft": "nftables", "keepalived": "keepalived", "strace": "strace", "kcat": "kcat",
+	}
+	for program, pkg := range packages {
 		if _, err := exec.LookPath(program); err != nil {
 			apt(t, pkg)
 		}
@@ -120,31 +133,37 @@ func TestFindsLeader(t *testing.T) {
 		readyClient(t, name) // The rows have no network from which to install.
 	}
 
-	var mu sync.Mutex
-	heading := ""
-	rows := make([]string, len(failures))
-	t.Cleanup(func() {
-		separator := strings.Repeat("|---", strings.Count(heading, "|")-1) + "|"
-		fmt.Printf("\n%s\n%s\n%s", heading, separator, strings.Join(rows, ""))
-	})
+	reports := make([][]string, len(failures))
+	t.Cleanup(func() { printTables(reports) })
 	for i, f := range failures {
 		if (short && !f.isCutOff) || !strings.Contains(f.name, os.Getenv("FAILURE")) {
 			continue
 		}
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
-			lines := f.runAlone(t)
-			mu.Lock()
-			defer mu.Unlock()
-			if len(lines) == 2 {
-				heading = cmp.Or(heading, lines[0])
-				rows[i] = lines[1] + "\n"
-			}
+			reports[i] = f.runAlone(t)
 		})
 	}
 }
 
-// runAlone runs the row in a process with a network of its own, and returns its heading and its line of the table.
+// printTables joins the reports of the failures. A report has a heading and a row for each table.
+func printTables(reports [][]string) {
+	var headings []string
+	rows := map[string]string{}
+	for pair := range slices.Chunk(slices.Concat(reports...), 2) {
+		heading, row := pair[0], pair[1]
+		if !slices.Contains(headings, heading) {
+			headings = append(headings, heading)
+		}
+		rows[heading] += row + "\n"
+	}
+	for _, heading := range headings {
+		separator := strings.Repeat("|---", strings.Count(heading, "|")-1) + "|"
+		fmt.Printf("\n%s\n%s\n%s", heading, separator, rows[heading])
+	}
+}
+
+// runAlone runs the row in a process with a network of its own, and returns its report.
 func (f failure) runAlone(t *testing.T) (lines []string) {
 	self, err := os.Executable()
 	if err != nil {
@@ -159,27 +178,35 @@ func (f failure) runAlone(t *testing.T) (lines []string) {
 		t.Errorf("%v:\n%s", err, out)
 	}
 	for line := range bytes.Lines(out) {
-		if text, ok := strings.CutPrefix(strings.TrimSpace(string(line)), tableLine); ok {
-			lines = append(lines, text)
+		text := strings.TrimSpace(string(line))
+		if report, ok := strings.CutPrefix(text, tableLine); ok {
+			lines = append(lines, report)
+		}
+		if counts, ok := strings.CutPrefix(text, countLine); ok {
+			t.Log(counts)
 		}
 	}
 	return lines
 }
 
-// run lets one node fail under all writers, and brings it back.
+// run restarts each node under all clients. Then it lets one node fail, and brings that node back.
 func (f failure) run(t *testing.T) {
 	s := startSite(t, f.hasTwoNetworks)
+	s.startClients()
+	s.loadUntil("all clients are served", s.allAreServed)
+	s.restartEach()
+
 	leader := s.holder()
 	victim := leader
 	if f.ofFollower {
 		victim = s.otherThan(leader)
 	}
-	s.startWriters(s.otherThan(victim, leader))
-	s.loadUntil("all writers are served", s.allHaveAcks)
+	s.startClientsOf(s.otherThan(victim, leader))
+	s.loadUntil("the new clients are served", s.allAreServed)
 	s.lead(leader)
-	s.loadUntil("all writers keep up", s.allKeepUp)
+	s.loadUntil("all clients keep up", s.allKeepUp)
 
-	f.begin(t, victim)
+	f.begin(s, victim)
 	failed := time.Now()
 	if f.isCutOff {
 		s.load(sentAwayWithin)
@@ -189,20 +216,34 @@ func (f failure) run(t *testing.T) {
 	if f.showsLate {
 		s.checkStaysAside(victim)
 	}
+	var atNodes, atShared []*column
+	for _, c := range s.columns() {
+		if c.isAtShared {
+			atShared = append(atShared, c)
+		} else {
+			atNodes = append(atNodes, c)
+		}
+	}
+	f.reportPauses(t, atShared)
+	f.reportPauses(t, atNodes)
+
+	f.end(s, victim)
+	s.loadUntil(victim.name+" is ready", func() error { return victim.ready(t) })
+	s.loadUntil("all clients keep up again", s.allKeepUp)
+	s.checkRecords(f.isGraceful)
+}
+
+// reportPauses checks the pauses of one table's clients, and prints that table's heading and row.
+func (f failure) reportPauses(t *testing.T, columns []*column) {
 	heading := "| failure |"
 	row := "| " + f.name + " |"
-	for _, w := range s.writers {
-		pause := w.takePause()
-		heading += " " + w.column + " |"
+	for _, c := range columns {
+		pause := c.client.takePause()
+		heading += " " + c.name + " |"
 		row += fmt.Sprintf(" %.1f |", pause.Seconds())
-		if pause >= f.longestPause(w) {
-			t.Errorf("%s has paused for %v; the bound is %v", w.column, pause, f.longestPause(w))
+		if pause >= f.longestPause(c) {
+			t.Errorf("%s has paused for %v; the bound is %v", c, pause, f.longestPause(c))
 		}
 	}
 	fmt.Printf("%s%s\n%s%s\n", tableLine, heading, tableLine, row)
-
-	f.end(t, victim)
-	s.loadUntil(victim.name+" is ready", func() error { return victim.ready(t) })
-	s.loadUntil("all writers keep up again", s.allKeepUp)
-	s.checkRecords()
 }

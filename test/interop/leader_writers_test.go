@@ -20,29 +20,43 @@ import (
 	"edged/test/interop/driver"
 )
 
-// writer is a column of the table: a client that writes numbered records.
-type writer struct {
-	*producer
-	column    string
-	topic     string   // Its records are stored there.
-	tolerated []string // The application may get these errors.
+// column is a client whose pauses the tables show.
+type column struct {
+	name   string
+	client *program
 
 	isKafka, isTuned, isAtShared bool
-	// isIdempotent is true if the client promises each record once, and in order.
-	isIdempotent bool
 	// waitsForEachAnswer is true if the client has one request under way at a time.
 	waitsForEachAnswer bool
 }
 
-func (w *writer) hasAck() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return len(w.acked) > 0
+func (c *column) String() string {
+	if c.isAtShared {
+		return "shared: " + c.name
+	}
+	return c.name
+}
+
+// isServed reports whether the client has got an acknowledgement or a record.
+func (c *column) isServed() bool {
+	c.client.mu.Lock()
+	defer c.client.mu.Unlock()
+	return len(c.client.heard) > 0
+}
+
+// writer is a client that writes numbered records.
+type writer struct {
+	*producer
+	*column
+	topic     string   // Its records are stored there.
+	tolerated []string // The application may get these errors.
+	// isIdempotent is true if the client promises each record once, and in order.
+	isIdempotent bool
 }
 
 // keyPrefix returns a word that begins the keys of one column and of no other.
-func keyPrefix(column string) string {
-	return strings.NewReplacer(" ", "", ":", "", "-", "").Replace(column) + "_"
+func (c *column) keyPrefix() string {
+	return strings.NewReplacer(" ", "", ":", "", ",", "", "-", "").Replace(c.String()) + "_"
 }
 
 // readyClient returns a Kafka client that is ready to run.
@@ -52,28 +66,39 @@ func readyClient(t *testing.T, name string) *testedClient {
 	return &j
 }
 
-// kafkaWriter runs the driver of a Kafka client. settings are NAME=VALUE with spaces between, beside the defaults.
-func kafkaWriter(t *testing.T, column, name, bootstrap, settings string) *writer {
-	j := readyClient(t, name)
-	j.login = []string{"PRODUCER_SETTINGS=" + settings}
-	return &writer{
-		producer: j.produce(t, bootstrap, readingTopic, driver.Default, "default", keyPrefix(column)),
-		column:   column, topic: readingTopic, isKafka: true, isTuned: settings != "", isIdempotent: j.modes[0].once,
-	}
+// idempotence is the setting with which librdkafka stores each record once.
+const idempotence = "enable.idempotence=true"
+
+// kafkaWriter runs the driver of a Kafka client. settings are NAME=VALUE, beside the defaults.
+func kafkaWriter(t *testing.T, name, clientName, bootstrap string, settings ...string) *writer {
+	j := readyClient(t, clientName)
+	j.login = []string{"PRODUCER_SETTINGS=" + strings.Join(settings, " ")}
+	c := &column{name: name, isKafka: true, isAtShared: bootstrap == sharedKafka}
+	p := j.produce(t, bootstrap, readingTopic, driver.Default, "default", c.keyPrefix())
+	c.client = p.program
+	isIdempotent := j.modes[0].once || slices.Contains(settings, idempotence)
+	return &writer{producer: p, column: c, topic: readingTopic, isIdempotent: isIdempotent}
+}
+
+// kcatReader follows the readings at the shared address. Without -E, kcat ends when it loses its only connection.
+func kcatReader(t *testing.T) *column {
+	kcat := testedClient{name: "kcat", argv: []string{"kcat"}}
+	p := kcat.run(t, "-C", "-E", "-q", "-u", "-b", sharedKafka, "-t", readingTopic, "-f", `rec %p %o %s\n`)
+	return &column{name: "`kcat -C`", client: p, isKafka: true, isAtShared: true, waitsForEachAnswer: true}
 }
 
 // writeFunc writes one record. It calls told once, at any time, with the result.
 type writeFunc func(key, value string, told func(error))
 
 // inProcess returns a writer that calls write for each record, where a driver would read a line.
-func inProcess(t *testing.T, column string, write writeFunc) *writer {
+func inProcess(t *testing.T, c *column, write writeFunc) *writer {
 	lines, stdin, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = stdin.Close() }) // finish may have closed it.
 	p := &program{
-		t: t, what: column, stdin: stdin, ended: make(chan struct{}),
+		t: t, what: c.String(), stdin: stdin, ended: make(chan struct{}),
 		acked: map[string]at{}, heard: map[string]time.Time{},
 	}
 	queue := make(chan string, 2*failureLasts/readingEvery) // A writer that waits does not hold up the others.
@@ -101,18 +126,18 @@ func inProcess(t *testing.T, column string, write writeFunc) *writer {
 		}
 	}()
 	pad := strings.Repeat("padding-", 20)
-	return &writer{producer: &producer{program: p, prefix: keyPrefix(column), pad: pad}, column: column,
-		topic: readingTopic}
+	c.client = p
+	return &writer{producer: &producer{program: p, prefix: c.keyPrefix(), pad: pad}, column: c, topic: readingTopic}
 }
 
-func goWriter(t *testing.T, column string, nodes []string) *writer {
+func goWriter(t *testing.T, nodes []string) *writer {
 	cl, err := client.New(client.Config{Nodes: nodes})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cl.Close() }) // It returns nil.
 	p := cl.NewProducer(client.ProducerConfig{})
-	w := inProcess(t, column, func(key, value string, told func(error)) {
+	w := inProcess(t, &column{name: "Go client"}, func(key, value string, told func(error)) {
 		r := client.Record{Topic: readingTopic, Key: []byte(key), Value: []byte(value)}
 		if err := p.Produce(t.Context(), r, func(ack client.Ack) { told(ack.Err) }); err != nil {
 			told(err)
@@ -124,16 +149,17 @@ func goWriter(t *testing.T, column string, nodes []string) *writer {
 
 // mqttWriter publishes with QoS 1. Paho connects again by itself, and does not tell what became of the messages that
 // were under way. So a message without an acknowledgement fails after a time.
-func mqttWriter(t *testing.T, column, ip string) *writer {
+func mqttWriter(t *testing.T, ip string) *writer {
 	const ackTimeout = 20 * time.Second
+	c := &column{name: "MQTT", isAtShared: ip == sharedIP}
 	cl := paho.NewClient(paho.NewClientOptions().AddBroker("tcp://" + ip + ":1883"))
-	eventually(t, column+" connects", func() error {
+	eventually(t, c.String()+" connects", func() error {
 		token := cl.Connect()
 		token.Wait()
 		return token.Error()
 	})
 	t.Cleanup(func() { cl.Disconnect(0) })
-	w := inProcess(t, column, func(key, value string, told func(error)) {
+	w := inProcess(t, c, func(key, value string, told func(error)) {
 		token := cl.Publish("sensors/"+key, 1, false, value)
 		go func() {
 			if token.WaitTimeout(ackTimeout) {
@@ -144,12 +170,15 @@ func mqttWriter(t *testing.T, column, ip string) *writer {
 		}()
 	})
 	w.topic = mqttLog
-	w.tolerated = []string{""} // The loss of a connection fails its messages, with any text.
+	if c.isAtShared {
+		w.tolerated = []string{os.ErrDeadlineExceeded.Error()}
+	}
 	return w
 }
 
 // httpWriter posts one record at a time. After an error it goes on with the next record.
-func httpWriter(t *testing.T, column, ip string) *writer {
+func httpWriter(t *testing.T, ip string) *writer {
+	c := &column{name: "HTTP", isAtShared: ip == sharedIP, waitsForEachAnswer: true}
 	cl := &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{}}
 	post := func(key, value string) error {
 		resp, err := cl.Post("http://"+ip+":7480/topics/"+readingTopic+"?key="+key, "text/plain",
@@ -164,9 +193,8 @@ func httpWriter(t *testing.T, column, ip string) *writer {
 		}
 		return err
 	}
-	w := inProcess(t, column, func(key, value string, told func(error)) { told(post(key, value)) })
-	w.waitsForEachAnswer = true
-	if ip == sharedIP {
+	w := inProcess(t, c, func(key, value string, told func(error)) { told(post(key, value)) })
+	if c.isAtShared {
 		w.tolerated = append([]string{"503", "504", "Timeout", "no route to host", "closed idle connection"},
 			lostConnection...)
 	}
