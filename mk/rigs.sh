@@ -65,7 +65,7 @@ rig_processes() {
 # The stories run twenty nodes at once, which leaves no room for other rigs.
 rig_site_stories() {
 	need_root
-	need mkfs.ext4:e2fsprogs mkfs.ntfs:ntfs-3g
+	need mkfs.ext4:e2fsprogs mkfs.ntfs:ntfs-3g ip:iproute2 keepalived
 	[ -e /dev/fuse ] || not_run "it needs /dev/fuse"
 	[ -e /dev/loop-control ] || not_run "it needs a loop device"
 	make site-stories ALL=1 FOR=10m

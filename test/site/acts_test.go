@@ -154,6 +154,7 @@ func (s *site) pair(m *machine) {
 		words = append(words, "--witness")
 	}
 	s.heed(m, m.must(words...))
+	m.share()
 	s.machines = append(s.machines, m)
 	s.image = nil
 }
@@ -303,6 +304,7 @@ func (s *site) restoreOn(pi *machine, command ...string) {
 	s.check(shell("cp", "-a", s.stick.pairing, pi.dataDir()))
 	pi.start()
 	pi.awaitReady()
+	pi.share()
 }
 
 // runEmptyInstallation runs a node on a new card, without the site's settings, until a sensor has sent a reading.

@@ -31,6 +31,13 @@ func (s *site) withKafka(use func(context.Context, *kgo.Client) error, options .
 	for _, m := range s.serving() {
 		seeds = append(seeds, m.addr.Kafka)
 	}
+	if s.nextClientUsesAddress() {
+		seeds = []string{s.first().atSharedAddress().addr.Kafka}
+	}
+	return withKafkaAt(seeds, use, options...)
+}
+
+func withKafkaAt(seeds []string, use func(context.Context, *kgo.Client) error, options ...kgo.Opt) error {
 	signIn := scram.Auth{User: owner, Pass: password}.AsSha256Mechanism()
 	options = append(options, kgo.SeedBrokers(seeds...), kgo.SASL(signIn),
 		kgo.MetadataMinAge(pollEvery), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1), kgo.RetryTimeout(patience),
@@ -173,7 +180,7 @@ type message struct {
 // publish sends a message until it is acknowledged. It returns how often the site may now have the message.
 func (s *site) publish(m message) values {
 	s.t.Helper()
-	sender := mqttClient{at: s.pick(s.serving()), user: m.user}
+	sender := mqttClient{at: s.entrance(), user: m.user}
 	sent := 0
 	s.await("a message to "+m.topic+" is acknowledged", func() error {
 		return sender.visit(func(ctx context.Context, client *paho.Client) error {

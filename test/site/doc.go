@@ -12,13 +12,16 @@
 // For example, a day sets the retained value of home/alarm to v7, a backup follows, and the next day sets v19. The row
 // of a restore says that retained values are as in the backup, so a subscriber must then get v7.
 //
+// With EDGED_SITE_ALL, each machine has a network namespace (lan_test.go), and the site has a shared address
+// (address_test.go). Half of the clients use that address, and after each act exactly one member must hold it.
+//
 // A new kind of state is a row of states, and a part of look. A new act is a row of acts, and a row of losses if it may
 // lose something.
 //
 // These variables change a run. make site-stories sets them from SEED, ALL, FOR and BIN.
 //
 //	EDGED_SITE_SEED  the seeds to play in place of the fixed seeds, with spaces between them
-//	EDGED_SITE_ALL   if set, stories also have the acts that need root or the last release
+//	EDGED_SITE_ALL   if set, stories also have the shared address, and the acts that need root or the last release
 //	EDGED_SITE_TIME  begin stories with new seeds for this long, such as 10m
 //	EDGED_SITE_BIN   the directory of the edged and edgectl to try, or a commit to build them from
 //	EDGED_TEST_KEEP  a directory in which the cards, the logs and the backup of each story stay

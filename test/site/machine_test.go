@@ -40,14 +40,25 @@ type machine struct {
 	// service is set while the node runs as an installed service.
 	service *service
 	process *nodeproc.Process
+	// port is nil on loopback.
+	port *port
+	// holder is the last run of the unit that holds the shared address.
+	holder *nodeproc.Process
 }
 
 func (s *site) newMachine(name string) *machine {
-	ip := nodeproc.Loopback()
-	m := &machine{site: s, name: name, addr: nodeproc.LastingPorts(ip), programs: s.programs}
-	m.addr.MQTT = nodeproc.FreePort(ip)
+	m := &machine{site: s, name: name, programs: s.programs}
+	if s.lan != nil {
+		m.port = s.lan.plugIn(m)
+		m.addr = defaultPorts(m.port.ip)
+	} else {
+		ip := nodeproc.Loopback()
+		m.addr = nodeproc.LastingPorts(ip)
+		m.addr.MQTT = nodeproc.FreePort(ip)
+	}
 	m.insertNewCard()
 	s.t.Cleanup(func() {
+		m.holder.Kill()
 		m.process.Kill()
 		m.checkLog()
 	})
@@ -63,25 +74,47 @@ func (m *machine) dataDir() string {
 	return filepath.Join(m.card, "edged")
 }
 
+func (m *machine) socket() string { return filepath.Join(m.dataDir(), "edged.sock") }
+
+// command returns a command line that runs on the machine. On a LAN it has the machine's network and /var/lib.
+func (m *machine) command(line ...string) []string {
+	if m.port == nil {
+		return line
+	}
+	if m.service != nil {
+		return m.port.inside(m.service.inside(line...)...)
+	}
+	withCard := []string{"unshare", "--mount", "sh", "-ec", `mount --bind "$0" /var/lib; exec "$@"`, m.card}
+	return m.port.inside(append(withCard, line...)...)
+}
+
 func (m *machine) logFile() string { return filepath.Join(m.site.dir, m.name+".log") }
 
-// start starts the node with the settings of the site.
-func (m *machine) start() { m.startWith(m.site.settings()...) }
+// start starts the node with the settings of the site, and then its holder.
+func (m *machine) start() {
+	m.startWith(m.site.settings()...)
+	m.startUnit()
+}
 
 // startWith starts the node, and waits until it answers.
 func (m *machine) startWith(settings ...string) {
 	host, _, err := net.SplitHostPort(m.addr.Native)
 	m.site.check(err)
+	forClients := m.addr
+	if m.port != nil {
+		forClients = defaultPorts("") // The node also listens at the shared address.
+	}
 	line := []string{filepath.Join(m.programs, "edged"), "--node-name", m.name, "--advertise", host,
-		"--native-addr", m.addr.Native, "--gossip-addr", m.addr.Gossip, "--kafka-addr", m.addr.Kafka,
-		"--http-addr", m.addr.HTTP, "--mqtt-addr", m.addr.MQTT, "--clock-trust", "always"}
+		"--native-addr", m.addr.Native, "--gossip-addr", m.addr.Gossip, "--kafka-addr", forClients.Kafka,
+		"--http-addr", forClients.HTTP, "--mqtt-addr", forClients.MQTT, "--clock-trust", "always"}
 	if m.service != nil {
-		line = m.service.unit(line)
+		line = asUnit(line)
 	} else {
 		line = append(line, "--data-dir", m.dataDir())
 	}
 	m.site.note("%s starts", m.name)
-	m.process, err = nodeproc.Start(nodeproc.Command{Line: append(line, settings...), Log: m.logFile()})
+	line = m.command(append(line, settings...)...)
+	m.process, err = nodeproc.Start(nodeproc.Command{Line: line, Log: m.logFile()})
 	m.site.check(err)
 	m.site.await(m.name+" answers", func() error {
 		if !m.process.Running() {
@@ -101,22 +134,25 @@ func (m *machine) awaitReady() {
 
 var httpClient = &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
 
+// stop stops the holder and then the node, as their units do.
 func (m *machine) stop() {
 	m.site.note("%s is stopped", m.name)
+	if m.holder.Running() {
+		m.site.check(m.holder.Stop(patience))
+	}
 	m.site.check(m.process.Stop(patience))
 }
 
 func (m *machine) kill() {
 	m.site.note("%s is killed", m.name)
 	m.process.Kill()
+	m.holder.Kill()
 }
 
 // execute runs edged or edgectl as root on the machine. An exit code other than 0 is an error.
 func (m *machine) execute(input string, words ...string) (stdout, stderr string, err error) {
 	line := slices.Concat([]string{filepath.Join(m.programs, words[0])}, words[1:])
-	if m.service != nil {
-		line = m.service.inside(line...)
-	}
+	line = m.command(line...)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 	defer cancel()
 	var out, complaints bytes.Buffer
@@ -125,7 +161,7 @@ func (m *machine) execute(input string, words ...string) (stdout, stderr string,
 	cmd.Stdout = &out
 	cmd.Stderr = &complaints
 	cmd.Dir = m.site.dir
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "EDGECTL_NODES=" + filepath.Join(m.dataDir(), "edged.sock")}
+	cmd.Env = []string{"PATH=" + m.site.toolsDir() + ":" + os.Getenv("PATH"), "EDGECTL_NODES=" + m.socket()}
 	if m.service == nil {
 		cmd.Env = append(cmd.Env, "EDGED_DATA_DIR="+m.dataDir())
 	}

@@ -28,6 +28,9 @@ const storiesAtOnce = 6
 var built string
 
 func TestMain(m *testing.M) {
+	if os.Getenv("EDGED_SITE_ALL") != "" && os.Getenv(ownNetwork) == "" {
+		os.Exit(runInOwnNetwork())
+	}
 	var err error
 	built, err = os.MkdirTemp("", "edged-site-bin")
 	if err != nil {

@@ -49,10 +49,9 @@ func (v *service) inside(line ...string) []string {
 	return slices.Concat([]string{"nsenter", "--mount", "--wd=/", "--target", strconv.Itoa(v.holder.PID())}, line)
 }
 
-// unit returns the command line with which systemd would start edged.
-func (v *service) unit(line []string) []string {
-	return v.inside(slices.Concat([]string{"env", "STATE_DIRECTORY=" + stateDirectory}, line,
-		[]string{"--config", settingsFile})...)
+// asUnit returns the command line with which systemd would start edged.
+func asUnit(line []string) []string {
+	return slices.Concat([]string{"env", "STATE_DIRECTORY=" + stateDirectory}, line, []string{"--config", settingsFile})
 }
 
 // asService stops a node, calls use while the node is an installed service, and then starts the node from its card.
@@ -67,7 +66,7 @@ func (s *site) asService(format, mount string, use func(*machine)) {
 	v := &service{holder: holder, dataDir: stateDirectory}
 	defer func() {
 		if s.t.Failed() {
-			m.process.Kill()
+			m.kill()
 		}
 		_ = shell(v.inside("umount", "/mnt/ssd")...) // This ends ntfs-3g. It fails if the SSD was never mounted.
 		holder.Kill()
@@ -99,6 +98,9 @@ func (m *machine) move(to string) error {
 func (m *machine) serveOneDay() {
 	m.start()
 	m.awaitReady()
+	if hasNewCard := !m.hasUnit(); hasNewCard {
+		m.share()
+	}
 	m.site.settle()
 	m.site.liveDay()
 	m.stop()
@@ -121,6 +123,7 @@ func replaceCardBesideSSD(s *site) {
 		m.serveOneDay()
 		inside("cp " + settingsFile + " /mnt/saved; : >" + settingsFile +
 			"; rm -r /etc/systemd/system/edged.service.d " + stateDirectory + "; mkdir " + stateDirectory)
+		inside("rm -rf /var/lib/edged-address /var/lib/" + unitMark)
 		s.stick.timerIsOn = false
 		m.service.dataDir = stateDirectory
 		s.runEmptyInstallation(m)

@@ -24,6 +24,8 @@ type site struct {
 	// programs is the directory of the programs that a new machine gets.
 	programs string
 
+	// lan is nil in a story that runs on loopback.
+	lan *lan
 	// machines are the members of the cluster, also those that are off.
 	machines []*machine
 	// hub is the remote broker of the bridge, and the upstream cluster. No act touches it.
@@ -69,6 +71,10 @@ func newSite(t *testing.T, st story, programs string) *site {
 		t.Logf("keeping %s", s.dir)
 		s.check(os.WriteFile(filepath.Join(s.dir, "diary"), []byte(strings.Join(s.diary, "\n")), 0o600))
 	})
+	if st.hasAllActs {
+		s.lan = s.newLAN()
+		s.installSystemctl()
+	}
 	return s
 }
 
@@ -138,7 +144,7 @@ func (s *site) undergo() { s.model.undergo(s.loss) }
 // compare waits until the site is what the model expects.
 func (s *site) compare() {
 	s.t.Helper()
-	through := s.pick(s.serving())
+	through := s.entrance()
 	s.await("the site is what the model expects", func() error {
 		seen, err := s.look(through)
 		if err != nil {
@@ -156,6 +162,7 @@ func (s *site) compare() {
 func (s *site) settle() {
 	s.t.Helper()
 	s.followAdvice()
+	s.checkAddress()
 	for _, st := range states {
 		if st.fetch != nil {
 			st.fetch(s)
@@ -183,6 +190,7 @@ func (s *site) found() {
 	s.machines = []*machine{pi}
 	pi.start()
 	pi.awaitReady()
+	pi.share()
 	s.hub.awaitReady()
 	for _, st := range states {
 		if st.found != nil {

@@ -362,7 +362,7 @@ func queueForPanel(s *site) { s.send(owner, orders, queued) }
 func connectPanel(s *site) {
 	last := s.next("end")
 	s.publish(message{user: owner, topic: orders, payload: last})
-	reader := mqttClient{at: s.pick(s.serving()), user: panel, id: panel, take: func(m *paho.Publish) bool {
+	reader := mqttClient{at: s.entrance(), user: panel, id: panel, take: func(m *paho.Publish) bool {
 		s.inbox = append(s.inbox, consumed{Value: string(m.Payload)})
 		return string(m.Payload) == last
 	}}

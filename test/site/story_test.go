@@ -22,9 +22,6 @@ var fixedSeeds = []uint64{124, 146, 354, 372, 526, 810}
 func TestStories_leaveTheSiteAsTheModelExpects(t *testing.T) {
 	testrun.SkipIn(t, testrun.Quick|testrun.Slowed, "the stories take minutes, and their nodes are processes")
 	hasAllActs := os.Getenv("EDGED_SITE_ALL") != ""
-	if hasAllActs && os.Geteuid() != 0 {
-		t.Fatal("EDGED_SITE_ALL needs root")
-	}
 	if _, err := triedPrograms(); err != nil {
 		t.Fatal(err)
 	}
