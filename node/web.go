@@ -91,6 +91,9 @@ func (n *Node) adviceOnTLS(r *http.Request) web.UseTLS {
 	if keys := n.ports.trust.Keys(); advice.OffersFiles && keys != nil && keys.Covers(host) != nil {
 		advice.UncertifiedHost = host
 	}
+	if local := r.Context().Value(connKey{}).(net.Conn).LocalAddr().String(); n.shared.Is(local) {
+		advice.SharedAddr = local
+	}
 	return advice
 }
 

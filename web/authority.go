@@ -26,8 +26,10 @@ var useTLSPage = template.Must(template.New("").Parse(`<!doctype html>
 <title>This node needs https</title>
 <h1>This node needs https</h1>
 <ol>
-{{with .UncertifiedHost}}<li>The node's certificate lacks the name {{.}}. Open the node by its address. Or write
-<code>kafka-advertise = "{{.}}"</code> into /etc/edged/edged.toml, restart the node, and load this page again.
+{{with .UncertifiedHost}}<li>The node's certificate lacks the name {{.}}.
+{{if $.SharedAddr}}Use the shared address, {{$.SharedAddr}}, in place of a name.
+{{else}}Open the node by its address. Or, if that name never leads to another node, write
+<code>kafka-advertise = "{{.}}"</code> into /etc/edged/edged.toml, restart the node, and load this page again.{{end}}
 {{end}}{{if .OffersFiles}}<li>Download <a href="/edged-browser.crt">edged-browser.crt</a>, and import it as an
 authority in the settings of your browser or phone.
 It holds only for this site's names, local names and private addresses.
@@ -49,6 +51,9 @@ type UseTLS struct {
 	NeedsCertificate bool
 	// UncertifiedHost is the host that the client has dialed, if the node's certificate lacks it.
 	UncertifiedHost string
+	// SharedAddr is the host:port of the site's shared address, if the client has come there. A name for that address
+	// leads to changing nodes, so no node may advertise the name to Kafka clients.
+	SharedAddr string
 }
 
 // Refuse answers a request that lacks TLS: a browser with a page, and a program with the cause.
@@ -65,8 +70,12 @@ func (u UseTLS) Refuse(w http.ResponseWriter, r *http.Request, cause error) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", "default-src 'none'")
 	w.WriteHeader(http.StatusForbidden)
+	host := r.Host
+	if u.UncertifiedHost != "" && u.SharedAddr != "" {
+		host = u.SharedAddr
+	}
 	_ = useTLSPage.Execute(w, struct { // The client may have left.
 		UseTLS
 		Host string
-	}{u, r.Host})
+	}{u, host})
 }

@@ -184,7 +184,8 @@ func (tr *Trust) certificateFindings(kafkaAddr string) (out []finding.Finding) {
 	if host, _, err := net.SplitHostPort(kafkaAddr); err == nil && keys.Covers(host) != nil {
 		what := fmt.Sprintf("the certificate of this node is not for %s, which Kafka clients are told to connect to, "+
 			"and most will refuse it", host)
-		do := fmt.Sprintf("make one for it (edgectl cert NAME %s), or set kafka-advertise to what it is for", host)
+		do := fmt.Sprintf("make one for it (edgectl cert NAME %s), or set kafka-advertise to what it is for, "+
+			"if that never leads to another node", host)
 		out = append(out, unusable(what, do))
 	}
 	if tr.hasPeers() {
