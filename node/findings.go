@@ -68,6 +68,7 @@ func (n *Node) findings() []finding.Finding {
 	l.add(n.progress.Losses().Findings()...)
 	n.addReplicaFindings(l)
 	l.add(n.backups.Findings()...)
+	l.add(n.routes.Findings()...)
 	return l.all
 }
 

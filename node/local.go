@@ -47,7 +47,7 @@ func (n *Node) openLocal() {
 		case reload.PreviewMagic:
 			return n.serveReloadPreview
 		case sharedaddr.Magic:
-			return n.serveLease
+			return n.serveWatchedLease
 		case wire.LocalMagic:
 			return n.serveLocal
 		}

@@ -20,6 +20,7 @@ tests:
       - {series: 'edged_certificate_expiry_timestamp_seconds{instance="pi1"}', values: 300000000x1500}
       - {series: 'edged_certificate_warning_seconds{instance="pi1"}', values: 2592000x1500}
       - {series: 'edged_backup_in_trouble{instance="pi1"}', values: 0x700 1x10 0x789}
+      - {series: 'edged_shared_address_in_trouble{instance="pi1"}', values: 0x1500}
       - {series: 'edged_outdated{instance="pi1"}', values: 0x1500}
       - {series: 'edged_under_replicated{instance="pi1"}', values: 0x700 2x5 0x794}
       - {series: 'edged_one_disk_partitions{instance="pi1"}', values: 0x700 2x3 0x796}
@@ -54,6 +55,7 @@ tests:
       - {series: 'edged_certificate_expiry_timestamp_seconds{instance="pi2"}', values: 1000000x1500}
       - {series: 'edged_certificate_warning_seconds{instance="pi2"}', values: 1296000x1500}
       - {series: 'edged_backup_in_trouble{instance="pi2"}', values: 1x1500}
+      - {series: 'edged_shared_address_in_trouble{instance="pi2"}', values: 1x1500}
       - {series: 'edged_outdated{instance="pi2"}', values: 1x1500}
       - {series: 'edged_under_replicated{instance="pi2"}', values: 1x1500}
       - {series: 'edged_one_disk_partitions{instance="pi2"}', values: 1x1500}
@@ -77,6 +79,7 @@ tests:
           - {labels: '{alertname="EdgedReaderLostRecords"}', value: 1}
           - {labels: '{alertname="EdgedDeviceDead"}', value: 1}
           - {labels: '{alertname="EdgedBackupInTrouble"}', value: 1}
+          - {labels: '{alertname="EdgedSharedAddressInTrouble"}', value: 1}
           - {labels: '{alertname="EdgedRecordsLost"}', value: 1}
           - {labels: '{alertname="EdgedDiskFull"}', value: 1}
           - {labels: '{alertname="EdgedTaskStalled"}', value: 1}

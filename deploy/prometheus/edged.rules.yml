@@ -20,6 +20,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot read what newer nodes have written; update it"
+      - alert: EdgedSharedAddressInTrouble
+        expr: edged_shared_address_in_trouble == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} finds that no node, or several, hold the shared address; edgectl status says what to do"
       - alert: EdgedPartitionWithoutLeader
         expr: edged_leaderless > 0
         for: 1m

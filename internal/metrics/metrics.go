@@ -65,6 +65,7 @@ type Sources struct {
 	BackupAge func() int64 // in seconds
 
 	BackupInTrouble func() bool
+	SharedInTrouble func() bool
 	DeadDevices     func() int
 }
 

@@ -54,6 +54,7 @@ const (
 	Offer           Number = 104
 	Requirement     Number = 108 // of record.Requirements
 	Lock            Number = 113
+	Holding         Number = 117
 )
 
 // forWitnesses reports whether a witness may send a call. Every call that is not listed is closed to it.
@@ -63,6 +64,7 @@ func (n Number) forWitnesses() bool {
 	case Feature, Upgrade, Lagging: // it may lead the metadata
 	case Readmit, ShowHistory, ResyncReport, Takeover, Replicas, Split: // its copy of the metadata may be damaged, old or the newest
 	case Offer: // edgectl asks it for its state
+	case Holding: // it may have a lease of the shared address
 	case ResyncWaits: // its own disk may be old
 	case Describe, Events, Network, Losses, Measure, RetentionSurvey, Bridge, Certificates, Lock: // status and doctor
 	default:

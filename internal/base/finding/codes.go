@@ -34,6 +34,7 @@ const (
 	Outdated        Code = "outdated"          // The cluster needs a newer release than the node runs.
 	PeerRefused     Code = "peer_refused"      // A connection with another node is refused for a lasting reason.
 	RetentionEarly  Code = "retention_early"   // A limit that the owner never set deletes records.
+	Shared          Code = "shared"            // No node, or several, have held the shared address for 20 s.
 	Split           Code = "split"             // A former node or a rival side of the cluster has appeared.
 	Stalled         Code = "stalled"           // A background task keeps failing.
 	StorageFailed   Code = "storage_failed"    // The store takes no more writes.

@@ -62,9 +62,11 @@ var remedies = map[Code]string{
 	"outdated":      "[Upgrade](operate.md#upgrade) the node.",
 	"pair": "To let either node fail, add [a third node or a " +
 		"witness](operate.md#add-a-third-or-a-witness).",
-	"peer_refused":     "Remove the reason that the text gives.",
-	"plain_passwords":  "[Require TLS](security.md#encrypt-with-tls).",
-	"retention_early":  "[Choose a size limit](mqtt.md#keep-messages-longer) yourself, or use a larger disk.",
+	"peer_refused":    "Remove the reason that the text gives.",
+	"plain_passwords": "[Require TLS](security.md#encrypt-with-tls).",
+	"retention_early": "[Choose a size limit](mqtt.md#keep-messages-longer) yourself, or use a larger disk.",
+	"shared": "If several nodes hold it, let VRRP pass between them. If none does, look for another machine with " +
+		"[the address or its router id](operate.md#one-address-for-sensors).",
 	"split":            "[Choose the side](operate.md#a-cluster-runs-twice) that goes on.",
 	"stalled":          "Remove the cause that the text names. The node keeps trying.",
 	"storage_failed":   "Check the disk, and restart the node.",

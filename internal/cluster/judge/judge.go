@@ -59,7 +59,7 @@ func Cluster(facts Facts) []finding.Finding {
 	network := slices.Concat(c.brokenLinks(), c.probes())
 	nodesAreWell := len(absent) == 0 && len(Troubles(reported)) == 0 && !slices.ContainsFunc(network, isCut)
 	return slices.Concat(
-		c.pair(), absent, reported, c.tooFewNodes(), c.metadataLeader(), c.replication(nodesAreWell),
+		c.pair(), absent, c.sharedAddress(), reported, c.tooFewNodes(), c.metadataLeader(), c.replication(nodesAreWell),
 		network, c.openPorts(), c.backup(),
 	)
 }

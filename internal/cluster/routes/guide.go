@@ -11,6 +11,7 @@
 //	offers.go     exchanges the addresses of the nodes
 //	readdress.go  puts the address for a client into an answer
 //	proxy.go      serves a client in place of another node
+//	holders.go    watches who holds the shared address
 package routes
 
 import (
@@ -63,6 +64,7 @@ type Config struct {
 type Guide struct {
 	Config
 	book   nearest.Book
+	watch  holderWatch
 	wakeup chan struct{} // It has a token when a node has connected or made an offer, or the certificate has changed.
 }
 
@@ -70,7 +72,9 @@ type Guide struct {
 func New(cfg Config) *Guide { return &Guide{Config: cfg, wakeup: make(chan struct{}, 1)} }
 
 // Calls answers the Guides of other nodes.
-func (g *Guide) Calls() []rpc.Handler { return []rpc.Handler{callOffer.HandleFrom(g.handleOffer)} }
+func (g *Guide) Calls() []rpc.Handler {
+	return []rpc.Handler{callOffer.HandleFrom(g.handleOffer), callHolding.Handle(g.handleHolding)}
+}
 
 // Wake has Run look at the addresses again. It does not block.
 func (g *Guide) Wake() {
