@@ -27,7 +27,7 @@ func (n *Node) checkAddresses(ctx context.Context, _ struct{}) (nearest.Checked,
 		return slices.ContainsFunc(own, func(a nearest.Address) bool { return a.Prefix.Addr() == ip })
 	}
 
-	checked := nearest.Checked{Shared: n.shared.Get()}
+	checked := nearest.Checked{Shared: n.shared.Get(), WatchesShared: true}
 	if checked.Shared.IsValid() {
 		keys := n.ports.trust.Keys()
 		checked.ClosedAtShared = n.closedAtShared()

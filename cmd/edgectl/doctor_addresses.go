@@ -15,7 +15,7 @@ import (
 // checkAddresses shows where the running nodes send clients.
 func checkAddresses(ctx context.Context, f *findings, cl client.Admin, seen []nodeView) {
 	offers, err := nearest.List.Call(ctx, cl, struct{}{})
-	checked := askSelfChecks(ctx, cl, seen)
+	checked := askSettledSelfChecks(ctx, cl, seen)
 	defer checkShared(f, checked)
 	for _, v := range seen {
 		if v.err != nil {

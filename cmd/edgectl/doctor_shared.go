@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"edged/client"
 	"edged/internal/base/finding"
+	"edged/internal/base/holders"
 	"edged/internal/base/nearest"
 	"edged/transport/wire"
 )
@@ -18,8 +18,8 @@ import (
 // selfCheckTimeout bounds the wait for the nodes' checks of their own addresses.
 const selfCheckTimeout = 5 * time.Second
 
-// sharedCheck is the name of doctor's check of the shared address.
-const sharedCheck finding.Code = "shared"
+// handoverWait is longer than the shared address takes to leave an unplugged node.
+const handoverWait = 4 * time.Second
 
 // checkedNode is a node with what it has found out about its addresses.
 type checkedNode struct {
@@ -45,52 +45,97 @@ func askSelfChecks(ctx context.Context, cl client.Admin, seen []nodeView) []chec
 	return slices.DeleteFunc(all, func(n checkedNode) bool { return n.ID == 0 })
 }
 
-// checkShared shows who holds each shared address, and which nodes cannot.
-func checkShared(f *findings, nodes []checkedNode) {
-	byAddr := map[netip.Addr][]checkedNode{}
+// askSettledSelfChecks is askSelfChecks, but waits out a handover where doctor has to judge the holders itself.
+func askSettledSelfChecks(ctx context.Context, cl client.Admin, seen []nodeView) []checkedNode {
+	nodes := askSelfChecks(ctx, cl, seen)
+	isInTrouble := func(addr netip.Addr) bool { return len(surveyOf(addr, nodes).Findings()) > 0 }
+	if hasOlderNode(nodes) && slices.ContainsFunc(sharedAddresses(nodes), isInTrouble) {
+		time.Sleep(handoverWait)
+		return askSelfChecks(ctx, cl, seen)
+	}
+	return nodes
+}
+
+// hasOlderNode reports whether a node does not say to other nodes what it holds. The status may then lack the finding.
+func hasOlderNode(nodes []checkedNode) bool {
+	return slices.ContainsFunc(nodes, func(n checkedNode) bool { return !n.WatchesShared && !n.Witness })
+}
+
+// sharedAddresses returns the sorted addresses in which nodes with records take part.
+func sharedAddresses(nodes []checkedNode) (all []netip.Addr) {
 	for _, n := range nodes {
-		if !n.Witness {
-			byAddr[n.Shared] = append(byAddr[n.Shared], n)
+		if n.Shared.IsValid() && !n.Witness {
+			all = append(all, n.Shared)
 		}
 	}
-	without := byAddr[netip.Addr{}]
-	delete(byAddr, netip.Addr{})
-	for _, addr := range slices.SortedFunc(maps.Keys(byAddr), netip.Addr.Compare) {
-		checkHolders(f, addr, byAddr[addr])
-		for _, n := range without {
-			f.add(sharedCheck, nodeName(n.Node), verdictWarning, fmt.Sprintf("this node cannot take over %s", addr),
-				fmt.Sprintf("type on the node: sudo edgectl address share %s", addr))
+	slices.SortFunc(all, netip.Addr.Compare)
+	return slices.Compact(all)
+}
+
+// surveyOf returns what the nodes say of one address.
+func surveyOf(addr netip.Addr, nodes []checkedNode) holders.Survey {
+	survey := holders.Survey{Addr: addr}
+	for _, n := range nodes {
+		if n.Shared == addr && !n.Witness {
+			entry := holders.Node{Name: n.Name, Contact: holders.Answered, TakesPart: true, Holds: n.HoldsShared}
+			survey.Nodes = append(survey.Nodes, entry)
+		}
+	}
+	return survey
+}
+
+// checkShared shows who holds each shared address, and which nodes cannot. f has the findings of the status already.
+func checkShared(f *findings, nodes []checkedNode) {
+	isReported := slices.ContainsFunc(f.all, func(x placedFinding) bool { return x.Code == finding.Shared })
+	for _, addr := range sharedAddresses(nodes) {
+		if !isReported {
+			showHolders(f, surveyOf(addr, nodes), hasOlderNode(nodes))
+		}
+		for _, n := range nodes {
+			checkParticipation(f, addr, n)
 		}
 	}
 }
 
-// checkHolders checks the nodes that take part in one address.
-func checkHolders(f *findings, addr netip.Addr, nodes []checkedNode) {
-	var all, holders []string
-	for _, n := range nodes {
-		all = append(all, n.Name)
-		if n.HoldsShared {
-			holders = append(holders, n.Name)
-		}
+// showHolders says who holds an address of which the status reports no trouble.
+func showHolders(f *findings, survey holders.Survey, hasOlderNode bool) {
+	participants := "these nodes take part: " + strings.Join(survey.Participants(), ", ")
+	found := survey.Findings()
+	switch {
+	case len(found) == 0:
+		what := fmt.Sprintf("%s holds %s; %s", survey.Holders()[0], survey.Addr, participants)
+		f.add(finding.Shared, "cluster", verdictOK, what, "")
+	case hasOlderNode:
+		f.add(finding.Shared, "cluster", found[0].Severity, found[0].What, found[0].Do)
+	case slices.ContainsFunc(f.all, isAboutAbsentNode): // The nodes may be unable to tell, however long it lasts.
+		f.add(finding.Shared, "cluster", verdictWarning, found[0].What, "bring back the nodes that do not answer")
+	default:
+		what := fmt.Sprintf("at this moment %s, as in a handover, which may take %v; %s",
+			found[0].What, holders.Patience, participants)
+		f.add(finding.Shared, "cluster", verdictOK, what, "")
+	}
+}
+
+func isAboutAbsentNode(x placedFinding) bool {
+	return x.Code == finding.NodeAway || x.Code == finding.NodeCutOff || x.Code == finding.NodeSilent
+}
+
+// checkParticipation warns of what keeps a node from serving at an address.
+func checkParticipation(f *findings, addr netip.Addr, n checkedNode) {
+	warn := func(what, do string) { f.add(finding.Shared, nodeName(n.Node), verdictWarning, what, do) }
+	switch {
+	case n.Witness:
+	case !n.Shared.IsValid():
+		warn(fmt.Sprintf("this node cannot take over %s", addr),
+			fmt.Sprintf("type on the node: sudo edgectl address share %s", addr))
+	case n.Shared == addr:
 		for _, setting := range n.ClosedAtShared {
-			f.add(sharedCheck, nodeName(n.Node), verdictWarning, fmt.Sprintf("%s does not listen at %s", setting, addr),
+			warn(fmt.Sprintf("%s does not listen at %s", setting, addr),
 				"take the host out of that setting, and restart edged")
 		}
 		if n.SharedUncertified {
-			f.add(sharedCheck, nodeName(n.Node), verdictWarning,
-				fmt.Sprintf("the node's certificate does not name %s", addr),
+			warn(fmt.Sprintf("the node's certificate does not name %s", addr),
 				"a paired node renews it by itself; otherwise make one with that address by edgectl cert")
 		}
-	}
-	seeLog := fmt.Sprintf("type on a node: journalctl -u %s%s", addressUnit, addr)
-	switch len(holders) {
-	case 0:
-		f.add(sharedCheck, "cluster", verdictFailure, fmt.Sprintf("no node that answers holds %s", addr), seeLog)
-	case 1:
-		what := fmt.Sprintf("%s holds %s; these nodes take part: %s", holders[0], addr, strings.Join(all, ", "))
-		f.add(sharedCheck, "cluster", verdictOK, what, "")
-	default:
-		f.add(sharedCheck, "cluster", verdictFailure, fmt.Sprintf("%s all hold %s", strings.Join(holders, ", "), addr),
-			"let the network and the nodes' firewalls pass VRRP, which is multicast to 224.0.0.18")
 	}
 }

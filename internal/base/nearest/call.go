@@ -18,6 +18,8 @@ type Checked struct {
 	Shared netip.Addr `json:"shared,omitzero"`
 	// HoldsShared is true while the machine has the shared address.
 	HoldsShared bool `json:"holds_shared,omitempty"`
+	// WatchesShared is true if the release of the node reports the holders of the shared address as a finding.
+	WatchesShared bool `json:"watches_shared,omitempty"`
 	// ClosedAtShared has the settings that bind a listener to another address than the shared one.
 	ClosedAtShared []string `json:"closed_at_shared,omitempty"`
 	// SharedUncertified is true if the node has a certificate, and that does not name the shared address.
