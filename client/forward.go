@@ -27,6 +27,9 @@ type Forward struct {
 	// MayJoin reports whether a partition that does not know the batch's producer may begin with
 	// this batch, whatever its sequence. nil: it may not.
 	MayJoin func() bool
+	// Withdrawn, if set, is called when the batch's turn has come, and must not block. If it returns true, the batch
+	// is not sent, and fails at once with [record.ErrShuttingDown], ahead of the batches that are under way.
+	Withdrawn func() bool
 	// Done is called once, in the order of the producer and partition, and must not block.
 	Done func(Forwarded)
 	// TopicID, if it is set, makes the batch fail where another topic has the name.
@@ -106,6 +109,11 @@ func (b *batch) until() context.Context {
 		return context.Background()
 	}
 	return b.forward.Until
+}
+
+// isWithdrawn reports whether the caller no longer wants a batch that has not been sent.
+func (b *batch) isWithdrawn() bool {
+	return b.forward != nil && b.forward.Withdrawn != nil && b.forward.Withdrawn()
 }
 
 // withinTime returns a context that ends with the time of a batch.

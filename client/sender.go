@@ -177,13 +177,17 @@ func (s *sender) fillWindow() {
 			return
 		}
 		b := s.mu.queue[0]
+		s.mu.queue[0] = nil // the array would keep the batch
+		s.mu.queue = s.mu.queue[1:]
+		if b.isWithdrawn() {
+			s.window.finish(b, record.ErrShuttingDown)
+			continue
+		}
 		if len(s.window.batches) == 0 && b.topic != s.topic && b.topic != "" && s.topic != "" {
 			// A successor of the topic has its own leader, and knows no sequence of this identity.
 			s.conn, s.window.hasID, s.route.id = nil, s.window.foreign, b.topic
 		}
 		s.window.add(b)
-		s.mu.queue[0] = nil // the array would keep the batch
-		s.mu.queue = s.mu.queue[1:]
 	}
 }
 

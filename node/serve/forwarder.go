@@ -64,7 +64,7 @@ func (e *Elsewhere) Produce(req kafka.ProduceRequest, done func(kafka.ProduceRes
 	until := e.router.Until(record.TopicPartition{Topic: req.Topic, Partition: req.Partition})
 	e.router.Append(client.Forward{
 		Topic: req.Topic, Partition: req.Partition, Batch: req.Batch, Acks: acks, MayJoin: req.MayJoin, Timeout: timeout - timeout/responseShare,
-		Until: until,
+		Until: until, Withdrawn: req.Withdrawn,
 		Done: func(f client.Forwarded) {
 			if unwritten := errors.Is(f.Err, context.DeadlineExceeded); unwritten && until.Err() != nil {
 				f.Err = context.Cause(until) // After a timeout the client would not look for another node.

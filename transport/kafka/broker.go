@@ -129,6 +129,9 @@ type ProduceRequest struct {
 	// Alone, if set, allows Produce to run inline, on the caller's goroutine: the client has no other request in
 	// flight. Produce may call Alone meanwhile, which writes the response if it is ready.
 	Alone func()
+	// Withdrawn, if set, reports whether the connection is about to close. A batch that still waits for its turn then
+	// fails with record.ErrShuttingDown, and is not stored.
+	Withdrawn func() bool
 }
 
 // ProduceResult says where the batch went.

@@ -58,6 +58,8 @@ type conn struct {
 	access
 	relayed bool        // another node passes on the requests of its client
 	leaving atomic.Bool // The client is being sent away; see sendaway.go.
+	// withdraws is true once a drain has lasted withdrawAfter.
+	withdraws atomic.Bool
 	// proxying is set if the client uses the whole cluster through this node. relays are its connections to other
 	// nodes. The running request owns them.
 	proxying    bool

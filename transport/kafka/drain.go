@@ -17,6 +17,9 @@ import (
 const (
 	// lingerTime is how long a client of a draining server has to read its last answer.
 	lingerTime = 500 * time.Millisecond
+	// withdrawAfter is how long a draining connection goes on forwarding the batches that wait for their turn. Behind
+	// slow disks their queue may be longer than the drain, and a batch that is under way at its end is stored twice.
+	withdrawAfter = 500 * time.Millisecond
 	// drainPoll separates two looks at a connection that still owes answers.
 	drainPoll = 5 * time.Millisecond
 )
@@ -76,6 +79,7 @@ func (c *conn) needsDrain() bool {
 func (c *conn) drain(ctx context.Context) {
 	stop := context.AfterFunc(ctx, c.Abort) // This ends each of the waits below.
 	defer stop()
+	time.AfterFunc(withdrawAfter, func() { c.withdraws.Store(true) })
 	for c.owesAnswers() {
 		if !progress.Sleep(c.ctx, drainPoll) {
 			return

@@ -135,6 +135,10 @@ func (p proxy) Leads(topic string, partition int32) error {
 }
 
 func (p proxy) Produce(req ProduceRequest, done func(ProduceResult)) {
+	// Without acknowledgements a client would not send the batch again. An idempotent client doubles nothing anyway.
+	if req.Acks != 0 && req.Batch.ProducerID() < 0 {
+		req.Withdrawn = p.c.withdraws.Load
+	}
 	p.c.s.cfg.Elsewhere.Produce(req, done)
 }
 
