@@ -416,18 +416,6 @@ func (s *Server) admit(nc net.Conn, who identity) *conn {
 	return c
 }
 
-// awaitHangUps waits until the clients have closed their connections. A client that still sends would otherwise get a
-// reset, and drop the acknowledgements that it has not read.
-func (s *Server) awaitHangUps(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, hangUpTimeout)
-	defer cancel()
-	for s.clients.Len() > 0 {
-		if !progress.Sleep(ctx, hangUpPoll) {
-			return
-		}
-	}
-}
-
 // Close ends all connections, each after the acknowledgements that it owes. It waits up to closeTimeout until their
 // sessions and messages are stored and their wills published. The other nodes do the rest, or this one after its next
 // start.
@@ -452,7 +440,7 @@ func (s *Server) Close() {
 	_ = h.waitUntil(ctx, func() bool { return len(h.conns)+len(h.sharedSubs) == 0 && s.janitor.idleLocked() })
 	s.appender.drain(ctx, nil)
 	s.retainer.drain(ctx)
-	s.awaitHangUps(ctx)
+	s.awaitHangUps(ctx, func(*conn) bool { return true })
 	s.cancel()
 	s.appender.close()
 	s.clients.Close()

@@ -72,6 +72,7 @@ func (n *Node) ownCalls() []rpc.Handler {
 		callNetwork.Handle(n.handleNetwork),
 		callCertificates.Report(n.ownCertificates),
 		callLock.Report(n.ownLock),
+		callSuccessor.Report(n.isSuccessor),
 
 		callTransfer.Handle(n.serve.Transfer),
 		callForward.Handle(n.serve.SwapForwardedHere),

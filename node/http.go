@@ -37,11 +37,12 @@ func (n *Node) serveHTTP() {
 	mux.Handle("/", n.requireTLS(n.ports.trust.CheckCertificate, dropAbandonedAcks(n.ports.web)))
 	conns := n.ports.httpConns
 	s := &http.Server{
-		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute,
-		IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
+		Handler: conns.unlessRefused(mux), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
+		WriteTimeout: time.Minute, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
 		ConnState: conns.track,
 		ConnContext: func(ctx context.Context, nc net.Conn) context.Context {
-			ctx = context.WithValue(conns.admit(ctx, nc), connKey{}, nc)
+			ctx, drain := n.ports.web.WithDrain(ctx)
+			ctx = context.WithValue(conns.admit(ctx, nc, drain), connKey{}, nc)
 			return web.WithCaller(ctx, n.ports.trust.Caller(nc).Who)
 		},
 	}

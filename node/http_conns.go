@@ -10,11 +10,15 @@ import (
 	"time"
 
 	"edged/internal/fair"
+	"edged/internal/progress"
 	"edged/login"
 	"edged/rights"
 	"edged/transport"
 	"edged/web"
 )
+
+// httpDrainPoll separates two looks at the connections that still owe answers.
+const httpDrainPoll = 5 * time.Millisecond
 
 // httpConns bounds the connections of an http.Server. A connection counts for a user and an address while it has a
 // request that is signed in. Between requests it waits in the lobby, and makes room for new ones.
@@ -32,14 +36,16 @@ func newHTTPConns(most int, limited func(rights.Who, error), refuses func(local 
 	return h
 }
 
-// admit is for http.Server.ConnContext. It answers and closes a connection for which there is no room.
-func (h *httpConns) admit(ctx context.Context, nc net.Conn) context.Context {
-	c := &httpConn{nc: nc}
+// admit is for http.Server.ConnContext. It answers and closes a connection for which there is no room. drain is that of
+// web.Server.WithDrain.
+func (h *httpConns) admit(ctx context.Context, nc net.Conn, drain func()) context.Context {
+	c := &httpConn{nc: nc, drain: drain}
 	c.who.Store(&rights.Who{Host: login.HostOf(nc.RemoteAddr())})
 	if err := h.clients.Admit(c); err != nil {
 		_ = nc.SetDeadline(time.Now().Add(time.Second))
 		_, _ = fmt.Fprintf(nc, "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 10\r\nConnection: close\r\n\r\n%v\n", err)
 		c.Abort()
+		drain()
 		return ctx
 	}
 	h.open.Store(nc, c)
@@ -65,25 +71,50 @@ func (h *httpConns) track(nc net.Conn, state http.ConnState) {
 		}
 	case http.StateClosed, http.StateHijacked:
 		if c, ok := h.open.LoadAndDelete(nc); ok {
+			c.(*httpConn).drain()
 			h.clients.Dismiss(c.(*httpConn))
 		}
 	default:
 	}
 }
 
-// closeRefused closes the connections at a refused address that have no request, or all of them.
-func (h *httpConns) closeRefused(alsoActive bool) {
-	for _, value := range h.open.Range {
-		c := value.(*httpConn)
-		if h.refuses(c.nc.LocalAddr().String()) && (alsoActive || !c.isActive.Load()) {
-			c.Abort()
+// unlessRefused starts no request at a refused address. drainRefused may have taken its connection for idle.
+func (h *httpConns) unlessRefused(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if nc := r.Context().Value(connKey{}).(net.Conn); h.refuses(nc.LocalAddr().String()) {
+			_ = nc.Close() // The client connects again.
+			return
 		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// drainRefused closes the connections at a refused address, each after its answer, and all of them when ctx ends.
+func (h *httpConns) drainRefused(ctx context.Context) {
+	for {
+		isOwed := false
+		for _, value := range h.open.Range {
+			c := value.(*httpConn)
+			switch {
+			case !h.refuses(c.nc.LocalAddr().String()):
+			case c.isActive.Load() && ctx.Err() == nil:
+				c.drain()
+				isOwed = true
+			default:
+				c.Abort()
+			}
+		}
+		if !isOwed {
+			return
+		}
+		progress.Sleep(ctx, httpDrainPoll)
 	}
 }
 
 // httpConn is a transport.Member without request memory.
 type httpConn struct {
 	nc       net.Conn
+	drain    func() // It ends a stream or a long poll.
 	who      atomic.Pointer[rights.Who]
 	isActive atomic.Bool // It is true while a request is being served.
 }

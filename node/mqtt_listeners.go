@@ -77,8 +77,22 @@ func (n *Node) listenMQTTAddr() error {
 // serveMQTT accepts MQTT clients until closeMQTT. One transport.Server serves all listeners, so they share its bound.
 func (n *Node) serveMQTT() {
 	for _, l := range n.ports.mqtt {
-		port := transport.Port{Secure: n.secureMQTT(l), Route: n.ports.mqttServer.HandlerFor(l.signIn())}
+		port := transport.Port{Secure: n.secureMQTT(l), Route: n.routeMQTT(l)}
 		n.wg.Go(func() { _ = n.ports.mqttAccept.ServePort(l.ln, port) })
+	}
+}
+
+// routeMQTT returns the listener's Route, which takes no client at a shared address that is leaving.
+func (n *Node) routeMQTT(l mqttListener) func(first [4]byte) transport.Handler {
+	route := n.ports.mqttServer.HandlerFor(l.signIn())
+	return func(first [4]byte) transport.Handler {
+		return func(nc net.Conn) {
+			if n.shared.Leaves(nc.LocalAddr().String()) {
+				_ = nc.Close() // The client connects again, and then reaches the next holder.
+				return
+			}
+			route(first)(nc)
+		}
 	}
 }
 

@@ -176,6 +176,7 @@ type Node struct {
 
 	inReach inReach
 	shared  sharedaddr.Leased
+	lease   leaseState
 
 	ctx    context.Context // ends when Run begins to stop
 	cancel context.CancelFunc
@@ -232,6 +233,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.member.Joiner = join.New(join.Config{
 		Node: joinDeps{n}, Settings: n.cfg, Identity: n.ident, Store: n.store, View: n.view, Status: n.opts.Status, Logger: n.log,
 	})
+	n.recallSharedAddr()
 	if err := n.openPorts(); err != nil {
 		return nil, err
 	}
@@ -271,6 +273,7 @@ func newNode(cfg Config, opts Options) *Node {
 	n.defaults()
 	n.progress = progress.New(n.stallEvent)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.lease.allowed, n.lease.forbid = context.WithCancel(n.ctx)
 	n.signals.changed = make(chan struct{}, 1)
 	n.inReach.wakeup = make(chan struct{}, 1)
 	n.inReach.set(nil)
@@ -571,8 +574,10 @@ func (n *Node) Run(ctx context.Context) error {
 	return n.stop()
 }
 
-// stop undoes the start in the opposite order: hand over, leave, answer the requests in hand, close.
+// stop undoes the start in the opposite order: give up the shared address, hand over, leave, answer the requests in
+// hand, close.
 func (n *Node) stop() error {
+	n.endLeases() // while the whole node still works for the requests there
 	n.opts.Status("handing leadership over")
 	n.placement.AwaitPartner(n.ctx)
 	n.bridges.Close() // while this node still takes their last checkpoints

@@ -207,7 +207,7 @@ func (n *Node) openKafka() error {
 		Broker: n.serve.Kafka(), Groups: n.serve.KafkaGroups(), Transactions: n.serve.KafkaTransactions(), Elsewhere: n.ports.forwarder, LargestBatch: n.largestBatch,
 		AutoCreate: n.cfg.KafkaAutoCreate > 0, Logger: n.log,
 		Enabled: func(f record.Feature) bool { return n.view.Picture().Enabled(f) }, Desk: n.ports.auth,
-		Caller: n.ports.trust.Caller, Flush: n.flushMQTT, Awaited: n.features.Awaited,
+		Caller: n.ports.trust.Caller, Flush: n.flushMQTT, Awaited: n.features.Awaited, Keeps: n.keepsKafkaClient,
 	}))
 	for _, l := range n.ports.kafka {
 		handle := n.kafkaHandler(l.name)

@@ -1,28 +1,64 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"io"
+	"io/fs"
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"edged/internal/base/sharedaddr"
-	"edged/internal/cluster/verdict"
-	"edged/record"
-	"edged/transport/kafka"
+	"edged/internal/env"
 )
 
-const (
-	// handoverTime is how long a node that has stopped being ready takes no Kafka or HTTP connection at the shared
-	// address. The address moves within that time, if another node is ready.
-	handoverTime = 3 * time.Second
-	// answerTime is how long the requests in hand then have for their answers, and closeTime how long the closes have to
-	// leave the machine.
-	answerTime = 200 * time.Millisecond
-	closeTime  = 50 * time.Millisecond
-)
+// This file serves the lease of the shared address. shared_report.go says what the node reports, and shared_leave.go
+// how its clients leave the address.
+
+// sharedAddrFile has the address of the last lease, which the machine may still have when a killed node is back.
+var sharedAddrFile = env.File[netip.Addr]{Name: "shared-address.json", MaxBytes: 64}
+
+// leaseState is the node's side of its leases.
+type leaseState struct {
+	// turn is locked during a lease, and for good once the node stops.
+	turn sync.Mutex
+	// allowed ends when the node begins to stop.
+	allowed context.Context
+	forbid  context.CancelFunc
+	// isReady is true while the last report of the lease was sharedaddr.Ready.
+	isReady atomic.Bool
+}
+
+// recallSharedAddr loads the address of the last lease. It comes before any client is served.
+func (n *Node) recallSharedAddr() {
+	addr, err := sharedAddrFile.Load(n.dataDir())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		n.log.Warn("the shared address is not known until its holder connects", "err", inLine(err))
+	}
+	n.shared.Remember(addr)
+}
+
+// saveSharedAddr stores a new address in the background, because no report may wait for the disk.
+func (n *Node) saveSharedAddr(addr netip.Addr) {
+	n.wg.Go(func() {
+		if saved, err := sharedAddrFile.Load(n.dataDir()); err == nil && saved == addr {
+			return
+		}
+		if err := sharedAddrFile.Save(n.dataDir(), addr); err != nil {
+			n.log.Warn("the shared address is not saved", "err", inLine(err))
+		}
+	})
+}
+
+// endLeases ends the lease gracefully, waits for that, and allows no further lease.
+func (n *Node) endLeases() {
+	n.lease.forbid()
+	n.lease.turn.Lock()
+}
 
 // serveLease reports to the holder until either side ends the lease. A node has one lease at a time.
 func (n *Node) serveLease(nc net.Conn) {
@@ -31,74 +67,67 @@ func (n *Node) serveLease(nc net.Conn) {
 	defer func() { _ = nc.Close() }() // The holder sees the end in any case.
 	_ = nc.SetReadDeadline(time.Now().Add(localTimeout))
 	addr, err := sharedaddr.ReadRequest(nc)
-	if err != nil || !n.shared.Swap(netip.Addr{}, addr) {
+	if err != nil || n.lease.allowed.Err() != nil || !n.lease.turn.TryLock() {
 		return
 	}
-	defer n.shared.Swap(addr, netip.Addr{})
+	defer n.lease.turn.Unlock()
+	n.shared.Begin(addr)
+	defer n.shared.End()
+	defer n.lease.isReady.Store(false)
 	defer n.serveSharedHTTP(addr)()
-	defer n.leaveSharedAddr()
+	n.saveSharedAddr(addr)
 	n.pairer.Wake() // The certificate may lack the address.
 
-	ended := make(chan struct{})
+	lease, end := context.WithCancel(n.lease.allowed)
+	defer end()
 	reader.Go(func() {
 		_ = nc.SetReadDeadline(time.Time{})
 		_, _ = io.Copy(io.Discard, nc) // Any error is the end of the lease.
-		close(ended)
+		end()
 	})
+	if err := n.reportUntil(nc, lease.Done()); err != nil {
+		n.dropSharedClients() // The holder is gone, so the address is leaving already.
+		return
+	}
+
+	// The reports go on, because a holder takes the address from a silent node.
+	drained := make(chan struct{})
+	go func() {
+		defer close(drained)
+		n.drainSharedClients()
+	}()
+	_ = n.reportUntil(nc, drained) // The drain ends by itself.
+	<-drained
+}
+
+// reportUntil sends reports, and a last one when done is closed. So a result of nil says that the holder still listens.
+func (n *Node) reportUntil(holder net.Conn, done <-chan struct{}) error {
 	ticker := time.NewTicker(sharedaddr.ReportEvery)
 	defer ticker.Stop()
-	wasReady := false
 	for {
-		report := n.leaseReport()
-		isReady := report.State == sharedaddr.Ready
-		switch {
-		case isReady:
-			n.shared.RefuseFor(0)
-		case wasReady:
-			n.leaveSharedAddr()
-		}
-		wasReady = isReady
-		_ = nc.SetWriteDeadline(time.Now().Add(localTimeout))
-		if err := json.NewEncoder(nc).Encode(report); err != nil {
-			return
+		if err := n.sendReport(holder); err != nil {
+			return err
 		}
 		select {
 		case <-ticker.C:
-		case <-ended:
-			return
-		case <-n.ctx.Done():
-			return
+		case <-done:
+			return n.sendReport(holder)
 		}
 	}
 }
 
-func (n *Node) leaseReport() sharedaddr.Report {
-	report := sharedaddr.Report{State: sharedaddr.Ready}
-	// keepalived waits about as long as the verdict before it moves the address, so the report does not wait too.
-	isLosingMajority := !verdict.IsSettled(n.linksTo(n.view.Voters(record.MetadataGroup)))
+// sendReport sends one report. A node that stops being ready first drops its clients, because the report moves the
+// address.
+func (n *Node) sendReport(holder net.Conn) error {
+	report := n.leaseReport()
+	isReady := report.State == sharedaddr.Ready
+	wasReady := n.lease.isReady.Swap(isReady)
 	switch {
-	case n.cfg.IsWitness():
-		report.State = sharedaddr.Unfit
-	case isLosingMajority, n.unready() != nil:
-		report.State = sharedaddr.Running
+	case isReady:
+		n.shared.RefuseFor(0)
+	case wasReady:
+		n.dropSharedClients()
 	}
-	for _, node := range n.view.Picture().NodesSorted() {
-		if node.ID != n.view.Self() && n.ports.forwarder.DeadFor(node.ID) > 0 {
-			report.Missing++
-		}
-	}
-	return report
-}
-
-// leaveSharedAddr ends the Kafka and HTTP connections at the shared address, before the holder lets the address go. A
-// machine cannot send from an address that it has lost, so a client that waits for an answer would wait for its timeout.
-//
-// MQTT connections stay, because a node that is not ready may still deliver live messages. Their keepalive ends them.
-func (n *Node) leaveSharedAddr() {
-	n.shared.RefuseFor(handoverTime)
-	n.ports.kafkaServer.SendAway(answerTime, func(at kafka.Listener) bool { return n.shared.Is(at.Local) })
-	n.ports.httpConns.closeRefused(false)
-	time.Sleep(answerTime)
-	n.ports.httpConns.closeRefused(true)
-	time.Sleep(closeTime)
+	_ = holder.SetWriteDeadline(time.Now().Add(localTimeout))
+	return json.NewEncoder(holder).Encode(report)
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -299,7 +300,8 @@ func TestHTTP_restingConnectionsMakeRoom(t *testing.T) {
 			t.Fatal(err)
 		}
 		conns := newHTTPConns(2, func(rights.Who, error) {}, func(string) bool { return false })
-		s := &http.Server{Handler: pages.SignIn(handler), ConnState: conns.track, ConnContext: conns.admit}
+		admit := func(ctx context.Context, nc net.Conn) context.Context { return conns.admit(ctx, nc, func() {}) }
+		s := &http.Server{Handler: pages.SignIn(handler), ConnState: conns.track, ConnContext: admit}
 		served := make(chan error, 1)
 		go func() { served <- s.Serve(ln) }()
 		asks := func(path string) (net.Conn, string) {

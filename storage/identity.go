@@ -120,7 +120,7 @@ var ourNames = []string{
 	identityNames[0], identityNames[1], storeDirName, reserveName, "addresses.json", "members", "events.jsonl", "clock.json", "wear.json", "deletions.json",
 	"recovery.json", "lineage", "lineage.progress", "last-values", "splits.json", "stopped.json", "losses.json", "upgrade.json", "backup.json",
 	"backup-trouble.json",
-	"devices.json", "device-marks.json", "roster.json", "tls-requirement",
+	"devices.json", "device-marks.json", "roster.json", "tls-requirement", "shared-address.json",
 }
 
 // checkOurs refuses a directory that has foreign files and no identity, which is probably a wrong path. It ignores

@@ -62,7 +62,7 @@ func (rd *readRequest) csv(q *query) {
 	a.sheet = sheet.New(out, rd.zone, q.decimalComma())
 	ctx, cancel := context.WithCancel(rd.r.Context())
 	defer cancel()
-	defer context.AfterFunc(rd.s.ctx, cancel)()
+	defer context.AfterFunc(rd.s.serving(rd.r), cancel)()
 	_ = rd.control.SetWriteDeadline(time.Time{}) // each write has its own
 	if err := a.findColumns(ctx); err != nil {
 		rd.limited(err)
@@ -159,7 +159,7 @@ func (a *csvAnswer) filled() bool {
 }
 
 func (a *csvAnswer) cause(err error) error {
-	if a.s.ctx.Err() != nil {
+	if a.s.serving(a.r).Err() != nil {
 		return record.ErrShuttingDown
 	}
 	return err

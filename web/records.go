@@ -136,7 +136,7 @@ func (rd *readRequest) awaitRecords(ctx context.Context, deadline time.Time) err
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-rd.s.ctx.Done():
+		case <-rd.s.serving(rd.r).Done():
 			return record.ErrShuttingDown
 		}
 	}

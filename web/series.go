@@ -180,7 +180,7 @@ func (x *exchange) chartBytes() int64 { return x.s.cfg.Bytes / 4 * 3 }
 
 // mayChart is repeated during the answer, because the rules may change. A filter leaves denied keys out.
 func (x *exchange) mayChart(q series.Query, found []*series.Series) error {
-	if x.s.ctx.Err() != nil {
+	if x.s.serving(x.r).Err() != nil {
 		return record.ErrShuttingDown
 	}
 	err := x.s.onTopic(x.r, rights.Read, q.Topic)

@@ -82,7 +82,7 @@ func (rd *readRequest) run(f *follower) error {
 			rd.flush()
 		case <-rd.r.Context().Done():
 			return nil
-		case <-rd.s.ctx.Done():
+		case <-rd.s.serving(rd.r).Done():
 			return record.ErrShuttingDown
 		}
 	}

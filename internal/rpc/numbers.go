@@ -55,6 +55,7 @@ const (
 	Requirement     Number = 108 // of record.Requirements
 	Lock            Number = 113
 	Holding         Number = 117
+	Successor       Number = 118
 )
 
 // forWitnesses reports whether a witness may send a call. Every call that is not listed is closed to it.

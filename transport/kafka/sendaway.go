@@ -76,6 +76,9 @@ func (q *call) noteRetriableError(e *kerr.Error) {
 	if c.leaving.Load() || c.unfitRouter() == nil {
 		return
 	}
+	if keeps := c.s.cfg.Keeps; keeps != nil && keeps(c.at) {
+		return
+	}
 	asksAnyBroker := kmsg.Key(q.key) == kmsg.InitProducerID
 	namesNoLeader := e == kerr.UnknownTopicOrPartition || e == kerr.KafkaStorageError
 	if asksAnyBroker || namesNoLeader || !c.knowsOtherAddress() {
@@ -109,10 +112,36 @@ func (c *conn) sendAway() {
 // SendAway closes the connections that chosen selects, each after its answers, and after a time at the latest. It does
 // not wait. chosen must not block.
 func (s *Server) SendAway(within time.Duration, chosen func(Listener) bool) {
+	for _, c := range s.connsAt(chosen) {
+		c.sendAway()
+		time.AfterFunc(within, c.Abort)
+	}
+}
+
+// DrainSome is Drain for the connections that chosen selects, and then closes them. The server serves all others on.
+// chosen must not block.
+func (s *Server) DrainSome(ctx context.Context, chosen func(Listener) bool) {
+	// Each round looks at all connections, because one may have been on its way into the server.
+	for progress.Sleep(ctx, drainPoll) {
+		leaving := s.connsAt(chosen)
+		for _, c := range leaving {
+			c.sendAway()
+		}
+		if !slices.ContainsFunc(leaving, (*conn).needsDrain) {
+			break
+		}
+	}
+	for _, c := range s.connsAt(chosen) {
+		c.Abort()
+	}
+}
+
+// connsAt returns the connections of clients that chosen selects.
+func (s *Server) connsAt(chosen func(Listener) bool) (conns []*conn) {
 	s.clients.Each(func(c *conn) {
 		if !c.relayed && chosen(c.at) {
-			c.sendAway()
-			time.AfterFunc(within, c.Abort)
+			conns = append(conns, c)
 		}
 	})
+	return conns
 }

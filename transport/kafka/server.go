@@ -100,6 +100,9 @@ type Config struct {
 	// Flush, if set, waits until a topic has the records that were accepted for it without an acknowledgement.
 	// It is called before ListOffsets is answered.
 	Flush func(ctx context.Context, topic string)
+	// Keeps, if set, reports whether a connection stays open although the node cannot serve, because its client would
+	// only come back to this node. It must not block.
+	Keeps func(Listener) bool
 	// AutoCreate makes topics that clients ask metadata for, if the clients agree.
 	AutoCreate bool
 	// Logger gets what an operator should see. nil: slog.Default().

@@ -4,7 +4,7 @@
 // The holder connects to the node's Unix socket, and sends Magic and the address as one line. The node then sends a
 // Report as a line of JSON in each ReportEvery. The connection is a lease: while it lasts, the node treats the address
 // as its own. The holder ends the lease by closing its direction, and the node closes the other when its clients have
-// left the address.
+// left the address. The reports go on until then. A node that stops ends the lease in the same way, unasked.
 package sharedaddr
 
 import (
@@ -30,7 +30,7 @@ type State string
 
 // The states. A holder takes any other value for Unfit.
 const (
-	Ready   State = "ready"   // The node is ready, as for /readyz.
+	Ready   State = "ready"   // The node is ready, as for /readyz, or has a slow disk and no ready successor.
 	Running State = "running" // The node is not ready, but serves what it can if no other node is.
 	Unfit   State = "unfit"   // The node must not hold the address.
 )

@@ -24,7 +24,19 @@ func (g *Guide) Proxies(at kafka.Listener) bool {
 		return false // The owner has set the addresses of a named listener.
 	}
 	isOutOfReach := func(node *metadata.Node) bool { return g.isOutOfReach(at, node.ID, node.KafkaAddr) }
-	return g.Shared.Is(at.Local) || slices.ContainsFunc(g.View.Picture().NodesSorted(), isOutOfReach)
+	return g.isAtSharedAddr(at) || slices.ContainsFunc(g.View.Picture().NodesSorted(), isOutOfReach)
+}
+
+// isAtSharedAddr reports whether a client has come to the shared address, with a lease or after it. An address that
+// was shared once may have become the machine's own.
+func (g *Guide) isAtSharedAddr(at kafka.Listener) bool {
+	if !g.Shared.Is(at.Local) {
+		return false
+	}
+	addr := g.Shared.Last()
+	isOffered := func(own nearest.Address) bool { return own.Prefix.Addr() == addr }
+	isOwn := addr.String() == g.AdvertisedIP() || slices.ContainsFunc(g.book.Own().Addresses, isOffered)
+	return g.Shared.Get().IsValid() || !isOwn
 }
 
 // isOutOfReach reports whether another node has no address for a client of the default Kafka listener.

@@ -30,8 +30,8 @@ func (g *Guide) ReaddressKafka(at kafka.Listener, node record.NodeID, listeners 
 	switch {
 	case at.Name != "" || listeners == "":
 		return listeners
-	case g.Shared.Is(at.Local): // Whichever node holds the address serves the client.
-		return net.JoinHostPort(g.Shared.Get().String(), strconv.Itoa(int(g.KafkaPort())))
+	case g.isAtSharedAddr(at): // Whichever node holds the address serves the client.
+		return net.JoinHostPort(g.Shared.Last().String(), strconv.Itoa(int(g.KafkaPort())))
 	case g.isOutOfReach(at, node, listeners):
 		return ""
 	}
