@@ -273,6 +273,7 @@ func newNode(cfg Config, opts Options) *Node {
 	n.defaults()
 	n.progress = progress.New(n.stallEvent)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.lease.turn = make(chan struct{}, 1)
 	n.lease.allowed, n.lease.forbid = context.WithCancel(n.ctx)
 	n.signals.changed = make(chan struct{}, 1)
 	n.inReach.wakeup = make(chan struct{}, 1)

@@ -24,8 +24,8 @@ var sharedAddrFile = env.File[netip.Addr]{Name: "shared-address.json", MaxBytes:
 
 // leaseState is the node's side of its leases.
 type leaseState struct {
-	// turn is locked during a lease, and for good once the node stops.
-	turn sync.Mutex
+	// turn has capacity 1. It is full during a lease, and for good once the node stops.
+	turn chan struct{}
 	// allowed ends when the node begins to stop.
 	allowed context.Context
 	forbid  context.CancelFunc
@@ -57,7 +57,7 @@ func (n *Node) saveSharedAddr(addr netip.Addr) {
 // endLeases ends the lease gracefully, waits for that, and allows no further lease.
 func (n *Node) endLeases() {
 	n.lease.forbid()
-	n.lease.turn.Lock()
+	n.lease.turn <- struct{}{}
 }
 
 // serveLease reports to the holder until either side ends the lease. A node has one lease at a time.
@@ -67,10 +67,15 @@ func (n *Node) serveLease(nc net.Conn) {
 	defer func() { _ = nc.Close() }() // The holder sees the end in any case.
 	_ = nc.SetReadDeadline(time.Now().Add(localTimeout))
 	addr, err := sharedaddr.ReadRequest(nc)
-	if err != nil || n.lease.allowed.Err() != nil || !n.lease.turn.TryLock() {
+	if err != nil || n.lease.allowed.Err() != nil {
 		return
 	}
-	defer n.lease.turn.Unlock()
+	select {
+	case n.lease.turn <- struct{}{}:
+		defer func() { <-n.lease.turn }()
+	default:
+		return
+	}
 	n.shared.Begin(addr)
 	defer n.shared.End()
 	defer n.lease.isReady.Store(false)

@@ -7,6 +7,9 @@ package test
 import (
 	"errors"
 	"fmt"
+	"io"
+	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +18,7 @@ import (
 	"syscall"
 	"testing"
 
+	"edged/internal/base/sharedaddr"
 	"edged/internal/nodeproc"
 )
 
@@ -128,4 +132,47 @@ func TestSharedAddress_oneCommandOnPairedNodes(t *testing.T) {
 	eventually(t, "its MQTT port answers at the shared address", func() error {
 		return shared.servesTLS(filepath.Join(a.data, "pairing", "ca.crt"))
 	})
+}
+
+// The machine keeps the address here, as it does for a moment after each lease, and for good if keepalived is killed.
+func TestSharedAddress_isNamedForAsLongAsTheMachineHasIt(t *testing.T) {
+	notInShort(t)
+	t.Parallel()
+	if !inOwnNamespaces(t) {
+		return
+	}
+	makeBridge(t)
+	a := newBox(t, "a", "10.77.0.11")
+	a.boot()
+	run(t, "ip", "-n", a.name, "addr", "add", sharedIP+"/32", "dev", "eth0")
+	lease, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: a.data + "/edged.sock", Net: "unix"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := sharedaddr.Request(lease, netip.MustParseAddr(sharedIP)); err != nil {
+		t.Fatal(err)
+	}
+	namesOnlyShared := func() error { return brokersAre(sharedIP, []string{sharedIP}) }
+	eventually(t, "the lease has begun", namesOnlyShared)
+	firstAnswerNamesOnlyShared := func(when string) {
+		eventually(t, "an answer "+when, func() error {
+			err := namesOnlyShared()
+			if err != nil && strings.Contains(err.Error(), a.ip) {
+				t.Fatalf("%s: %v", when, err)
+			}
+			return err
+		})
+	}
+
+	if err := lease.CloseWrite(); err != nil {
+		t.Fatal(err)
+	}
+	_, err = io.Copy(io.Discard, lease)
+	if err := errors.Join(err, lease.Close()); err != nil {
+		t.Fatal(err)
+	}
+	firstAnswerNamesOnlyShared("after the lease")
+	a.kill()
+	a.boot()
+	firstAnswerNamesOnlyShared("after a restart")
 }
