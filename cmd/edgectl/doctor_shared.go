@@ -111,7 +111,7 @@ func showHolders(f *findings, survey holders.Survey, hasOlderNode bool) {
 		f.add(finding.Shared, "cluster", verdictWarning, found[0].What, "bring back the nodes that do not answer")
 	default:
 		what := fmt.Sprintf("at this moment %s, as in a handover, which may take %v; %s",
-			found[0].What, holders.Patience, participants)
+			found[0].What, holders.ReportAfter, participants)
 		f.add(finding.Shared, "cluster", verdictOK, what, "")
 	}
 }

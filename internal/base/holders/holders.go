@@ -3,7 +3,7 @@
 //
 // Each node with a lease asks all nodes whether their machines have the address, and passes each [Survey] to its
 // [Watch]. For example, pi1 restarts, and one survey has no holder. The next survey has pi2, so nothing is reported.
-// Then a firewall drops VRRP, and each survey has pi2 and pi3. After [Patience] the watch has a finding that names both.
+// Then a firewall drops VRRP, and each survey has pi2 and pi3. After [ReportAfter] the watch has a finding that names both.
 //
 // Invariant: a finding rests on answers, never on the silence of a node that may rightly hold the address.
 package holders
@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// Patience is how long a trouble lasts before it is a finding. A handover takes a few seconds.
-	Patience = 20 * time.Second
+	// ReportAfter is how long a trouble lasts before it is a finding. A handover takes a few seconds.
+	ReportAfter = 20 * time.Second
 	// unseenVacancy is how long an address is taken to have had no holder before a node's first survey, if that survey
-	// finds none. The vacancy has begun earlier, as with the reboot of the only node. The rest of Patience is enough
+	// finds none. The vacancy has begun earlier, as with the reboot of the only node. The rest of ReportAfter is enough
 	// for an election.
 	unseenVacancy = 10 * time.Second
 	// maxAge is how long a survey counts if no later survey confirms it.
@@ -174,9 +174,9 @@ func (w *Watch) SeesTrouble(now time.Time, leased netip.Addr) bool {
 	return w.isCurrent(now, leased) && w.last.trouble() != noTrouble
 }
 
-// Findings returns the trouble that the surveys have shown for Patience.
+// Findings returns the trouble that the surveys have shown for ReportAfter.
 func (w *Watch) Findings(now time.Time, leased netip.Addr) []finding.Finding {
-	if !w.SeesTrouble(now, leased) || w.lastAt.Sub(w.since) < Patience {
+	if !w.SeesTrouble(now, leased) || w.lastAt.Sub(w.since) < ReportAfter {
 		return nil
 	}
 	return w.last.Findings()
