@@ -42,7 +42,9 @@ func (n *Node) bindSocket(ctx context.Context, addr string) (net.Listener, error
 	if n.opts.Listen != nil {
 		return n.opts.Listen(addr)
 	}
-	return new(net.ListenConfig).Listen(ctx, "tcp", addr)
+	var cfg net.ListenConfig
+	cfg.SetMultipathTCP(false) // A multipath socket takes no filter, which bind.IgnoreConnects needs.
+	return cfg.Listen(ctx, "tcp", addr)
 }
 
 // listenError returns an error that names the setting to change, and the address once.

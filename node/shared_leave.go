@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/bind"
 	"edged/transport/kafka"
 )
 
@@ -19,6 +20,8 @@ const (
 	// then have to leave the machine.
 	answerTime = 200 * time.Millisecond
 	closeTime  = 50 * time.Millisecond
+	// departureTime is how long the machine may still have the address after a lease.
+	departureTime = time.Second
 )
 
 // drainSharedClients is drainClients for the shared address alone, and includes MQTT. It ends a lease gracefully. The
@@ -28,6 +31,9 @@ func (n *Node) drainSharedClients() {
 	defer n.shared.LeaveFor(handoverTime)
 	ctx, cancel := context.WithTimeout(n.ctx, shutdownTimeout)
 	defer cancel()
+	for _, resume := range n.ignoreSharedConnects() {
+		defer time.AfterFunc(departureTime, resume)
+	}
 
 	var drains sync.WaitGroup
 	drains.Go(func() { n.ports.kafkaServer.DrainSome(ctx, n.isAtSharedAddr) })
@@ -37,6 +43,19 @@ func (n *Node) drainSharedClients() {
 	if ctx.Err() != nil && n.ctx.Err() == nil {
 		n.log.Warn("giving up the shared address although not all clients have their answers")
 	}
+}
+
+// ignoreSharedConnects keeps the kernel from accepting connections at the shared address, until each result is called.
+// The address could leave between the kernel's accept and this node's close, and the client would then wait for its
+// timeout. A client without an answer tries again after a second, and reaches the next holder.
+func (n *Node) ignoreSharedConnects() (resumes []func()) {
+	for _, w := range n.ports.watched {
+		// After an error the node still closes each new connection.
+		if resume, err := bind.IgnoreConnects(w.Listener, n.shared.Last()); err == nil {
+			resumes = append(resumes, resume)
+		}
+	}
+	return resumes
 }
 
 // dropSharedClients ends the Kafka and HTTP connections at the shared address without waiting for slow answers.

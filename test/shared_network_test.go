@@ -5,12 +5,20 @@
 package test
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"edged/internal/base/sharedaddr"
 	"edged/internal/nodeproc"
 )
 
@@ -82,4 +90,59 @@ func TestSharedAddress_followsTheNetwork(t *testing.T) {
 	if changes := strings.Count(log, "choosing again"); changes != 3 {
 		t.Errorf("the holder has chosen again %d times, want 3:\n%s", changes, log)
 	}
+}
+
+// A connection that the kernel accepts in the last moment gets no close, because the address has left by then.
+func TestSharedAddress_acceptsNoConnectionWhileItLeaves(t *testing.T) {
+	notInShort(t)
+	t.Parallel()
+	if !inOwnNamespaces(t) {
+		return
+	}
+	makeBridge(t)
+	a := newBox(t, "a", "10.77.0.11")
+	a.boot()
+	run(t, "ip", "-n", a.name, "addr", "add", sharedIP+"/32", "dev", "eth0")
+	lease, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: a.data + "/edged.sock", Net: "unix"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := sharedaddr.Request(lease, netip.MustParseAddr(sharedIP)); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the lease has begun", func() error { return brokersAre(sharedIP, []string{sharedIP}) })
+	if err := lease.CloseWrite(); err != nil {
+		t.Fatal(err)
+	}
+	_, err = io.Copy(io.Discard, lease)
+	if err := errors.Join(err, lease.Close()); err != nil {
+		t.Fatal(err)
+	}
+
+	var dials sync.WaitGroup
+	for _, port := range []string{":9092", ":1883"} {
+		dials.Go(func() {
+			const beforeTheRetry = 500 * time.Millisecond
+			if err := connects(sharedIP+port, beforeTheRetry); !os.IsTimeout(err) {
+				t.Errorf("a connection to port %s of the address that leaves gets %v", port, err)
+			}
+		})
+		dials.Go(func() {
+			if err := connects(a.ip+port, waitTimeout); err != nil {
+				t.Errorf("the node's own address: %v", err)
+			}
+		})
+	}
+	dials.Wait()
+	if err := connects(sharedIP+":9092", waitTimeout); err != nil {
+		t.Errorf("an address that has stayed: %v", err)
+	}
+}
+
+func connects(addr string, within time.Duration) error {
+	nc, err := net.DialTimeout("tcp", addr, within)
+	if err != nil {
+		return err
+	}
+	return nc.Close()
 }
