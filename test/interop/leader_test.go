@@ -19,6 +19,9 @@ import (
 const (
 	// failureLasts is longer than the timeouts of all tested clients. librdkafka's, 60 s, is the longest.
 	failureLasts = 70 * time.Second
+	// freezeLasts is longer still. A frozen node accepts connections, so after its timeout librdkafka may connect there
+	// again, and wait 10 s for the first answer.
+	freezeLasts = 90 * time.Second
 	// sentAwayWithin bounds the pause of a Kafka client whose node can still answer, or whose connection is closed.
 	sentAwayWithin = 10 * time.Second
 	// goesOnWithin bounds the pause of a client that needs no timeout of its own.
@@ -90,20 +93,29 @@ func dropToNodes(match string) func(*sharingSite, *node) {
 
 func dropNothing(s *sharingSite, _ *node) { must(s.t, "nft", "delete table bridge cut") }
 
+func (f failure) lasts() time.Duration {
+	if f.holdsRequests {
+		return freezeLasts
+	}
+	return failureLasts
+}
+
 // longestPause returns the bound for a client's pause. A Kafka client finds a silent node only by its own timeouts, and
 // has to go on before the node is back.
 func (f failure) longestPause(c *column) time.Duration {
+	// A driver may report its last acknowledgement a moment after the failure began, and then never go on.
+	beforeTheEnd := f.lasts() - time.Second
 	// A client that waits for one answer sends nothing, so the next holder of the address cannot reset its connection.
 	mayWaitAtShared := f.holdsRequests || (f.isSilent && c.waitsForEachAnswer)
 	switch {
 	case c.isAtShared && mayWaitAtShared:
-		return failureLasts
+		return beforeTheEnd
 	case f.showsLate, f.hasSlowDisks:
 		return sentAwayWithin
 	case c.isAtShared, !c.isKafka:
 		return goesOnWithin
 	case f.isSilent && !c.isTuned:
-		return failureLasts
+		return beforeTheEnd
 	}
 	return sentAwayWithin
 }
@@ -212,7 +224,7 @@ func (f failure) run(t *testing.T) {
 		s.load(sentAwayWithin)
 		s.checkNewcomers(victim)
 	}
-	s.load(time.Until(failed.Add(failureLasts)))
+	s.load(time.Until(failed.Add(f.lasts())))
 	if f.showsLate {
 		s.checkStaysAside(victim)
 	}

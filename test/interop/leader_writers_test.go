@@ -101,7 +101,7 @@ func inProcess(t *testing.T, c *column, write writeFunc) *writer {
 		t: t, what: c.String(), stdin: stdin, ended: make(chan struct{}),
 		acked: map[string]at{}, heard: map[string]time.Time{},
 	}
-	queue := make(chan string, 2*failureLasts/readingEvery) // A writer that waits does not hold up the others.
+	queue := make(chan string, 2*freezeLasts/readingEvery) // A writer that waits does not hold up the others.
 	go func() {
 		defer close(queue)
 		for in := bufio.NewScanner(lines); in.Scan(); {
