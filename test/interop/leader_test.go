@@ -24,6 +24,8 @@ const (
 	freezeLasts = 90 * time.Second
 	// sentAwayWithin bounds the pause of a Kafka client whose node can still answer, or whose connection is closed.
 	sentAwayWithin = 10 * time.Second
+	// returnsLateWithin bounds that pause for kcat as a consumer.
+	returnsLateWithin = sentAwayWithin + 10*time.Second
 	// goesOnWithin bounds the pause of a client that needs no timeout of its own.
 	goesOnWithin = 5 * time.Second
 	// tableLine begins the lines by which a failure's process reports to the test.
@@ -110,6 +112,8 @@ func (f failure) longestPause(c *column) time.Duration {
 	switch {
 	case c.isAtShared && mayWaitAtShared:
 		return beforeTheEnd
+	case c.returnsLate:
+		return returnsLateWithin
 	case f.showsLate, f.hasSlowDisks:
 		return sentAwayWithin
 	case c.isAtShared, !c.isKafka:

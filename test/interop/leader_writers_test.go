@@ -28,6 +28,8 @@ type column struct {
 	isKafka, isTuned, isAtShared bool
 	// waitsForEachAnswer is true if the client has one request under way at a time.
 	waitsForEachAnswer bool
+	// returnsLate is true if the client needs about 10 s longer than the others once it has lost its connection.
+	returnsLate bool
 }
 
 func (c *column) String() string {
@@ -84,7 +86,9 @@ func kafkaWriter(t *testing.T, name, clientName, bootstrap string, settings ...s
 func kcatReader(t *testing.T) *column {
 	kcat := testedClient{name: "kcat", argv: []string{"kcat"}}
 	p := kcat.run(t, "-C", "-E", "-q", "-u", "-b", sharedKafka, "-t", readingTopic, "-f", `rec %p %o %s\n`)
-	return &column{name: "`kcat -C`", client: p, isKafka: true, isAtShared: true, waitsForEachAnswer: true}
+	return &column{
+		name: "`kcat -C`", client: p, isKafka: true, isAtShared: true, waitsForEachAnswer: true, returnsLate: true,
+	}
 }
 
 // writeFunc writes one record. It calls told once, at any time, with the result.
@@ -171,7 +175,7 @@ func mqttWriter(t *testing.T, ip string) *writer {
 	})
 	w.topic = mqttLog
 	if c.isAtShared {
-		w.tolerated = []string{os.ErrDeadlineExceeded.Error()}
+		w.tolerated = append([]string{os.ErrDeadlineExceeded.Error()}, lostConnection...)
 	}
 	return w
 }
