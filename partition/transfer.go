@@ -53,10 +53,23 @@ func (c *Core) startTransfer(g *group, to record.ReplicaID, why string) bool {
 		return false
 	}
 	g.election.reason = why
-	g.election.transferTo, g.election.transferUntil = to, c.now+c.cfg.Timing.Transfer
+	g.election.transferTo = to
+	g.election.transferUntil = c.now + c.transferTimeout()
 	c.wakeGroup(g)
 	c.markDirty(g, true)
 	return true
+}
+
+// syncsOfTransfer is how many syncs a transfer may wait for: two until the log is committed, and two until the target
+// has saved its own vote.
+const syncsOfTransfer = 4
+
+// transferTimeout returns how long a transfer may take, with the syncs estimated from the local disk. A leader that
+// gives up earlier takes records again while its successor campaigns. Their outcome is then unknown, and the successor
+// loses the election if a voter has got them.
+func (c *Core) transferTimeout() Time {
+	t := c.cfg.Timing
+	return t.Transfer + syncsOfTransfer*min(c.disk.took, t.DiskSlow)
 }
 
 // triggerTransfer starts Raft's transfer once the whole log is committed, and so answered. Raft alone would start it as
