@@ -101,6 +101,8 @@ func (h *holder) holdOnInterface(ctx context.Context, program string) error {
 	stopFollowing(nil)
 	stopKeepalived()
 	helpers.Wait()
+	// A keepalived that was killed has left the address. After an error, the next keepalived removes it.
+	_ = removeAddress(h.network, h.Addr)
 	// keepalived may end because its interface is gone. That is a reason to choose again, and no failure.
 	if why := context.Cause(following); errors.Is(why, errKeepalivedEnded) && h.hasInterface() {
 		return cmp.Or(err, why)

@@ -14,3 +14,5 @@ import (
 func endsWithParent() *syscall.SysProcAttr { return nil }
 
 func announce(net.Interface, netip.Addr) error { return errors.ErrUnsupported }
+
+func removeAddress(net.Interface, netip.Addr) error { return errors.ErrUnsupported }
