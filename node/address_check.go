@@ -31,6 +31,7 @@ func (n *Node) checkAddresses(ctx context.Context, _ struct{}) (nearest.Checked,
 	if checked.Shared.IsValid() {
 		keys := n.ports.trust.Keys()
 		checked.ClosedAtShared = n.closedAtShared()
+		checked.RouterID = n.shared.RouterID()
 		checked.HoldsShared = isOwn(checked.Shared)
 		checked.SharedUncertified = keys != nil && keys.Covers(checked.Shared.String()) != nil
 	}

@@ -66,7 +66,7 @@ func (n *Node) serveLease(nc net.Conn) {
 	defer reader.Wait()
 	defer func() { _ = nc.Close() }() // The holder sees the end in any case.
 	_ = nc.SetReadDeadline(time.Now().Add(localTimeout))
-	addr, err := sharedaddr.ReadRequest(nc)
+	terms, err := sharedaddr.ReadRequest(nc)
 	if err != nil || n.lease.allowed.Err() != nil {
 		return
 	}
@@ -76,11 +76,11 @@ func (n *Node) serveLease(nc net.Conn) {
 	default:
 		return
 	}
-	n.shared.Begin(addr)
+	n.shared.Begin(terms)
 	defer n.shared.End()
 	defer n.lease.isReady.Store(false)
-	defer n.serveSharedHTTP(addr)()
-	n.saveSharedAddr(addr)
+	defer n.serveSharedHTTP(terms.Addr)()
+	n.saveSharedAddr(terms.Addr)
 	n.pairer.Wake() // The certificate may lack the address.
 
 	lease, end := context.WithCancel(n.lease.allowed)

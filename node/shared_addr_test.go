@@ -59,7 +59,7 @@ func holdAt(t *testing.T, n *testNode) *testHolder {
 			h.state.Store(report.State)
 		}
 	}()
-	noErrors(t, sharedaddr.Request(requests, netip.MustParseAddr("127.0.0.1")))
+	noErrors(t, sharedaddr.Request(requests, sharedaddr.Terms{Addr: netip.MustParseAddr("127.0.0.1")}))
 	await(t, "a ready report", h.isReady)
 	return h
 }

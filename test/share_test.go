@@ -166,11 +166,17 @@ func TestShare_bindsTheNodeAndItsCluster(t *testing.T) {
 	eventually(t, "b holds the address", func() error { return errors.Join(hasShared(b), b.well(1)) })
 
 	// The same cluster is not enough for a new node.
-	a.says("To let this node take part, run: sudo edgectl address share --router-id 7 "+sharedIP, "edgectl",
-		b.pair()...)
+	a.says("To let this node take part, run: sudo edgectl address share "+sharedIP, "edgectl", b.pair()...)
 	a.staysOut(2)
 	eventually(t, "b still holds the address", func() error { return hasShared(b) })
 	a.share(sharedIP)
+
+	// A new Pi takes the router id of the cluster, and a witness is refused.
+	c, witness := newPi(t, "c", "10.77.0.13"), newPi(t, "w", "10.77.0.14")
+	c.do(b.pair()...)
+	c.says("share --router-id 7 "+sharedIP, "edgectl", "address", "share", sharedIP)
+	witness.do(append(b.pair(), "--witness")...)
+	witness.cannotShare("a witness holds no address", sharedIP)
 
 	a.says("no longer holds "+sharedIP, "edgectl", "address", "unshare")
 	if left, err := os.ReadDir(a.state("edged-address")); err != nil || len(left) > 0 {

@@ -149,7 +149,7 @@ func TestSharedAddress_isNamedForAsLongAsTheMachineHasIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := sharedaddr.Request(lease, netip.MustParseAddr(sharedIP)); err != nil {
+	if err := sharedaddr.Request(lease, sharedaddr.Terms{Addr: netip.MustParseAddr(sharedIP)}); err != nil {
 		t.Fatal(err)
 	}
 	namesOnlyShared := func() error { return brokersAre(sharedIP, []string{sharedIP}) }

@@ -44,17 +44,9 @@ func (b box) awaitSharedOn(name string) {
 }
 
 func TestSharedAddress_followsTheNetwork(t *testing.T) {
-	notInShort(t)
-	for _, name := range []string{"keepalived", "setpriv"} {
-		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("%s is not installed", name)
-		}
-	}
-	t.Parallel()
-	if !inOwnNamespaces(t) {
+	if !needSharing(t) {
 		return
 	}
-	makeBridge(t)
 	a := newBox(t, "a", "10.77.0.11")
 	a.boot()
 	a.addCable("wlan0", "10.77.0.12")
@@ -92,6 +84,30 @@ func TestSharedAddress_followsTheNetwork(t *testing.T) {
 	}
 }
 
+func TestSharedAddress_leavesAMachineWhoseKeepalivedIsKilled(t *testing.T) {
+	if !needSharing(t) {
+		return
+	}
+	a := newPi(t, "a", "10.77.0.11")
+	a.share(sharedIP)
+	a.awaitSharedOn("eth0")
+	// The child of keepalived goes first, because it would remove the address at the death of its parent.
+	const killsBoth = `children() { cat /proc/$1/task/*/children; }
+		parent=$(children $(cat /var/lib/pid)); kill -STOP $parent; kill -9 $(children $parent) $parent`
+	if out, err := a.shell("sh", "-c", killsBoth); err != nil {
+		t.Fatal(err, out)
+	}
+	eventually(t, "the address has left", func() error {
+		if hasShared(a) == nil {
+			return errors.New("the machine has the address")
+		}
+		return nil
+	})
+	if out, err := a.shell("ip", "addr"); err != nil || !strings.Contains(out, a.ip+"/24") {
+		t.Errorf("the machine has lost its own address: %v\n%s", err, out)
+	}
+}
+
 // A connection that the kernel accepts in the last moment gets no close, because the address has left by then.
 func TestSharedAddress_acceptsNoConnectionWhileItLeaves(t *testing.T) {
 	notInShort(t)
@@ -107,7 +123,7 @@ func TestSharedAddress_acceptsNoConnectionWhileItLeaves(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := sharedaddr.Request(lease, netip.MustParseAddr(sharedIP)); err != nil {
+	if err := sharedaddr.Request(lease, sharedaddr.Terms{Addr: netip.MustParseAddr(sharedIP)}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the lease has begun", func() error { return brokersAre(sharedIP, []string{sharedIP}) })

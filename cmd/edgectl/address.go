@@ -21,6 +21,7 @@ import (
 	"edged/internal/base/sharedaddr"
 	"edged/internal/progress"
 	"edged/record"
+	"edged/transport/wire"
 
 	"github.com/urfave/cli/v2"
 )
@@ -45,7 +46,7 @@ that address, whichever node fails. It needs keepalived and systemd.
 edgectl doctor shows which node holds the address.
 
 Run it again after the node has started afresh, joined another cluster or been
-restored. The node keeps its router id unless you name another.`
+restored. Without --router-id, the node takes the id that the cluster uses.`
 	hold := leaf("hold", "ADDRESS", "do the work of share in the foreground, for a machine without systemd", []cli.Flag{
 		routerIDFlag(),
 		&cli.BoolFlag{
@@ -117,12 +118,13 @@ func addressShare(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		binding.RouterID = routerID
+		binding.RouterID = cmp.Or(routerID, binding.RouterID)
 		return takePart(c, cl.Admin(), addr, binding)
 	})
 }
 
-// checkShare returns the identity of the node at a socket, unless that node must not share the address.
+// checkShare returns the binding for the node at a socket, unless that node must not share the address. The binding has
+// the router id that the cluster uses, or else the id that this machine has used before.
 func checkShare(c *cli.Context, cl client.Admin, socket string, network net.Interface, addr netip.Addr,
 ) (sharedaddr.Binding, error) {
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout")+findUseTime)
@@ -138,14 +140,19 @@ func checkShare(c *cli.Context, cl client.Admin, socket string, network net.Inte
 	if node.ClusterID == "" {
 		return sharedaddr.Binding{}, fmt.Errorf("%w; type the command when it has joined", errNoCluster)
 	}
+	if slices.ContainsFunc(md.Nodes, func(n wire.Node) bool { return n.ID == node.Node && n.Witness }) {
+		return sharedaddr.Binding{}, errors.New("a witness holds no address; type the command on the other nodes")
+	}
 	use, err := findUse(ctx, cl, md, node.Node, network, addr)
 	if err != nil {
 		return sharedaddr.Binding{}, err
 	}
-	return sharedaddr.Binding{Node: node.Node, Cluster: node.ClusterID}, use.refusal(c.Bool("yes"))
+	earlier, _ := sharedaddr.ThisMachine.Binding(addr) // Without a binding the router id is the default.
+	routerID := *cmp.Or(use.routerID, &earlier.RouterID)
+	return sharedaddr.Binding{Node: node.Node, Cluster: node.ClusterID, RouterID: routerID}, use.refusal(c.Bool("yes"))
 }
 
-// takePart binds the node to the address, and starts the unit. A binding without a router id keeps the earlier id.
+// takePart binds the node to the address, and starts the unit.
 func takePart(c *cli.Context, cl client.Admin, addr netip.Addr, binding sharedaddr.Binding) error {
 	ctx, cancel := requestContext(c)
 	defer cancel()
@@ -155,7 +162,6 @@ func takePart(c *cli.Context, cl client.Admin, addr netip.Addr, binding sharedad
 	machine := sharedaddr.ThisMachine
 	earlier, err := machine.Binding(addr)
 	isFirst := errors.Is(err, fs.ErrNotExist)
-	binding.RouterID = cmp.Or(binding.RouterID, earlier.RouterID)
 	if err := machine.Bind(addr, binding); err != nil {
 		return fmt.Errorf("%w; type the command with sudo", err)
 	}
@@ -263,7 +269,7 @@ func shareAfterJoin(c *cli.Context, self record.NodeID) string {
 	}
 	if shared.IsValid() {
 		return fmt.Sprintf("The cluster shares %s. To let this node take part, run: %s\n",
-			shared, sharedaddr.ThisMachine.ShareAgain(shared))
+			shared, sharedaddr.ShareCommand(shared, 0))
 	}
 	var lines strings.Builder
 	for _, addr := range sharedaddr.ThisMachine.Addresses() {

@@ -44,6 +44,9 @@ type addressUse struct {
 	answersTCP bool
 	// answersARP is the hardware address that has answered for it, or nil.
 	answersARP net.HardwareAddr
+	// routerID is the choice of a node that takes part in it, if possible of this machine's node. It is nil without
+	// such a node, and 0 for the default.
+	routerID *uint8
 }
 
 // refusal returns why the address cannot be shared, or nil. ignoreARP is for a router that answers for unused addresses.
@@ -133,6 +136,9 @@ func (u *addressUse) learnFromNodes(nodes []nodeAddresses, self record.NodeID) {
 			u.owner = node.Name
 		}
 		takesPart := node.checked.Shared == u.addr
+		if takesPart && (u.routerID == nil || node.ID == self) {
+			u.routerID = &node.checked.RouterID
+		}
 		hasAdded := slices.ContainsFunc(node.machine, isAdded)
 		if hasAdded || (takesPart && node.checked.HoldsShared) {
 			u.isHeld = true

@@ -59,7 +59,7 @@ func (h *holder) lease(ctx context.Context) (reported bool, _ error) {
 			return false, err
 		}
 	}
-	if err := sharedaddr.Request(nc, h.Addr); err != nil {
+	if err := sharedaddr.Request(nc, sharedaddr.Terms{Addr: h.Addr, RouterID: h.RouterID}); err != nil {
 		return false, err
 	}
 	defer context.AfterFunc(ctx, func() { _ = nc.CloseWrite() })() // After a failure the timeout ends the lease.

@@ -16,6 +16,8 @@ type Checked struct {
 	AdvertiseProblem string `json:"advertise_problem,omitempty"`
 	// Shared is the site's shared address. It is invalid if the node does not take part in one.
 	Shared netip.Addr `json:"shared,omitzero"`
+	// RouterID is the VRRP router id that the owner has chosen for that address, or 0.
+	RouterID uint8 `json:"router_id,omitempty"`
 	// HoldsShared is true while the machine has the shared address.
 	HoldsShared bool `json:"holds_shared,omitempty"`
 	// WatchesShared is true if the release of the node reports the holders of the shared address as a finding.

@@ -1,7 +1,7 @@
 // Package sharedaddr is the protocol between a node and the holder of the site's shared address on its machine. The
 // holder is a program of root; see package addrholder. So the node itself needs no capability.
 //
-// The holder connects to the node's Unix socket, and sends Magic and the address as one line. The node then sends a
+// The holder connects to the node's Unix socket, and sends Magic and its Terms as one line. The node then sends a
 // Report as a line of JSON in each ReportEvery. The connection is a lease: while it lasts, the node treats the address
 // as its own. The holder ends the lease by closing its direction, and the node closes the other when its clients have
 // left the address. The reports go on until then. A node that stops ends the lease in the same way, unasked.
@@ -9,9 +9,12 @@ package sharedaddr
 
 import (
 	"bufio"
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -42,17 +45,31 @@ type Report struct {
 	Missing int `json:"missing"`
 }
 
+// Terms is what a holder asks for.
+type Terms struct {
+	Addr netip.Addr
+	// RouterID is the VRRP router id that the owner has chosen, or 0. A node of release 0.6 refuses any other than 0.
+	RouterID uint8
+}
+
 // Request begins a lease.
-func Request(w io.Writer, addr netip.Addr) error {
-	_, err := fmt.Fprintf(w, "%s%s\n", Magic, addr)
+func Request(w io.Writer, t Terms) error {
+	line := Magic + t.Addr.String()
+	if t.RouterID != 0 {
+		line += " " + strconv.Itoa(int(t.RouterID))
+	}
+	_, err := fmt.Fprintln(w, line)
 	return err
 }
 
-// ReadRequest returns the address of a lease. The magic has not been read yet.
-func ReadRequest(r io.Reader) (netip.Addr, error) {
+// ReadRequest returns the terms of a lease. The magic has not been read yet.
+func ReadRequest(r io.Reader) (Terms, error) {
 	line, err := bufio.NewReader(io.LimitReader(r, maxRequestBytes)).ReadString('\n')
 	if err != nil {
-		return netip.Addr{}, err
+		return Terms{}, err
 	}
-	return netip.ParseAddr(strings.TrimSpace(strings.TrimPrefix(line, Magic)))
+	addrText, idText, _ := strings.Cut(strings.TrimSpace(strings.TrimPrefix(line, Magic)), " ")
+	addr, addrErr := netip.ParseAddr(addrText)
+	id, idErr := strconv.ParseUint(cmp.Or(idText, "0"), 10, 8)
+	return Terms{Addr: addr, RouterID: uint8(id)}, errors.Join(addrErr, idErr)
 }

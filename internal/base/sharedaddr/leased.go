@@ -14,6 +14,7 @@ type Leased struct {
 	mu           sync.Mutex
 	addr         netip.Addr // It is invalid without a lease.
 	last         netip.Addr // It is the address of the current lease, or else of the last lease.
+	routerID     uint8      // It is Terms.RouterID of that lease.
 	refusesUntil time.Time
 	leavesUntil  time.Time
 }
@@ -32,6 +33,13 @@ func (s *Leased) Last() netip.Addr {
 	return s.last
 }
 
+// RouterID returns Terms.RouterID of the current lease, or else of the last lease.
+func (s *Leased) RouterID() uint8 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.routerID
+}
+
 // Remember sets the address of the last lease, from an earlier run of the node.
 func (s *Leased) Remember(addr netip.Addr) {
 	s.mu.Lock()
@@ -40,11 +48,12 @@ func (s *Leased) Remember(addr netip.Addr) {
 }
 
 // Begin notes that a lease has begun.
-func (s *Leased) Begin(addr netip.Addr) {
+func (s *Leased) Begin(t Terms) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.addr = addr
-	s.last = addr
+	s.addr = t.Addr
+	s.last = t.Addr
+	s.routerID = t.RouterID
 	s.leavesUntil = time.Time{}
 }
 
