@@ -24,7 +24,7 @@ var sharedAddrFile = env.File[netip.Addr]{Name: "shared-address.json", MaxBytes:
 
 // leaseState is the node's side of its leases.
 type leaseState struct {
-	// turn has capacity 1. It is full during a lease, and for good once the node stops.
+	// turn is taken during a lease, and permanently once the node stops.
 	turn chan struct{}
 	// allowed ends when the node begins to stop.
 	allowed context.Context

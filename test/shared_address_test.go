@@ -134,7 +134,7 @@ func TestSharedAddress_oneCommandOnPairedNodes(t *testing.T) {
 	})
 }
 
-// The machine keeps the address here, as it does for a moment after each lease, and for good if keepalived is killed.
+// The machine keeps the address here, as it does for a moment after each lease.
 func TestSharedAddress_isNamedForAsLongAsTheMachineHasIt(t *testing.T) {
 	notInShort(t)
 	t.Parallel()

@@ -27,8 +27,6 @@ import (
 )
 
 const (
-	// addressUnit begins the name of the systemd unit that holds an address.
-	addressUnit = sharedaddr.UnitPrefix
 	// sharePoll separates two looks at a node that is to take part.
 	sharePoll = 200 * time.Millisecond
 	// findUseTime is what the search for other users of an address may take beyond --timeout.

@@ -205,9 +205,10 @@ func (out *putBackJSON) topic(name string) *putBackTopic {
 // askBridges asks once for each topic whether the bridges get its records. The default is no.
 func (t *putBackTopic) askBridges(c *cli.Context, bridges []string, records int64) bool {
 	if t.toBridges == nil {
-		t.toBridges = new(confirmed(c, fmt.Sprintf("Topic %s gets %s. An old message may be a command, and this cannot "+
+		question := fmt.Sprintf("Topic %s gets %s. An old message may be a command, and this cannot "+
 			"be done later: send them over the bridge %s too?",
-			t.Topic, units.Count(records, "record"), strings.Join(bridges, ", "))))
+			t.Topic, units.Count(records, "record"), strings.Join(bridges, ", "))
+		t.toBridges = new(confirmed(c, question))
 	}
 	return *t.toBridges
 }

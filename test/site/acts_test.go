@@ -188,7 +188,7 @@ func passNights(s *site) {
 func summarise(s *site) {
 	// Each node looks once a minute whether it leads the topic, and the leadership may move in between.
 	const looks = 3
-	s.check(nodeproc.Await(looks*time.Minute+patience, time.Second, func() error {
+	s.check(nodeproc.Await(looks*time.Minute+waitTimeout, time.Second, func() error {
 		summaries, err := consume(s.first(), "__hourly."+meterTopic)
 		if !slices.ContainsFunc(summaries, func(r consumed) bool { return r.Key == meter }) {
 			return fmt.Errorf("there is no summary: %v", err)

@@ -51,7 +51,7 @@ func (m *machine) share() {
 	if m.port == nil || m.witness {
 		return
 	}
-	words := []string{"edgectl", "address", "share", m.site.lan.sharedIP(), "--timeout", patience.String()}
+	words := []string{"edgectl", "address", "share", m.site.lan.sharedIP(), "--timeout", waitTimeout.String()}
 	m.site.note("%s$ %s", m.name, strings.Join(words, " "))
 	result := make(chan error, 1)
 	go func() {

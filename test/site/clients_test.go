@@ -40,14 +40,15 @@ func (s *site) withKafka(use func(context.Context, *kgo.Client) error, options .
 func withKafkaAt(seeds []string, use func(context.Context, *kgo.Client) error, options ...kgo.Opt) error {
 	signIn := scram.Auth{User: owner, Pass: password}.AsSha256Mechanism()
 	options = append(options, kgo.SeedBrokers(seeds...), kgo.SASL(signIn),
-		kgo.MetadataMinAge(pollEvery), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1), kgo.RetryTimeout(patience),
+		kgo.MetadataMinAge(pollEvery), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1),
+		kgo.RetryTimeout(waitTimeout),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DisableClientMetrics())
 	client, err := kgo.NewClient(options...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	return use(ctx, client)
 }
@@ -90,7 +91,7 @@ func (s *site) begin(id string, records ...*kgo.Record) *transaction {
 	return open
 }
 
-// end commits or aborts a transaction. It returns an error if the cluster refuses that for good.
+// end commits or aborts a transaction. It returns an error if the cluster refuses that permanently.
 func (s *site) end(open *transaction, how kgo.TransactionEndTry) (refusal error) {
 	request := kmsg.NewPtrEndTxnRequest()
 	request.TransactionalID = open.id
@@ -124,14 +125,14 @@ type mqttClient struct {
 // visit connects, calls use if that is not nil, waits for the client's messages, and disconnects.
 func (c mqttClient) visit(use func(context.Context, *paho.Client) error) error {
 	const mostMessages = 1000
-	ctx, cancel := context.WithTimeout(context.Background(), patience/2)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout/2)
 	defer cancel()
 	conn, err := net.Dial("tcp", c.at.addr.MQTT)
 	if err != nil {
 		return err
 	}
 	messages := make(chan *paho.Publish, mostMessages)
-	client := paho.NewClient(paho.ClientConfig{Conn: packets.NewThreadSafeConn(conn), PacketTimeout: patience})
+	client := paho.NewClient(paho.ClientConfig{Conn: packets.NewThreadSafeConn(conn), PacketTimeout: waitTimeout})
 	client.AddOnPublishReceived(func(received paho.PublishReceived) (bool, error) {
 		messages <- received.Packet
 		return true, nil

@@ -330,7 +330,8 @@ func (v view) readPairing(machines []*machine, authority []byte) error {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(authority)
 	for _, m := range machines {
-		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", m.addr.MQTT, &tls.Config{RootCAs: roots})
+		dialer := &net.Dialer{Timeout: waitTimeout}
+		conn, err := tls.DialWithDialer(dialer, "tcp", m.addr.MQTT, &tls.Config{RootCAs: roots})
 		if err != nil {
 			return fmt.Errorf("TLS with %s: %w", m.name, err)
 		}

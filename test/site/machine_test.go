@@ -21,8 +21,8 @@ import (
 	"edged/internal/nodeproc"
 )
 
-// patience is how long anything may take on a machine that is busy with other things.
-const patience = 90 * time.Second
+// waitTimeout is how long anything may take on a machine that is busy with other things.
+const waitTimeout = 90 * time.Second
 
 // pollEvery is the pause between two tries. Most tries start processes.
 const pollEvery = 250 * time.Millisecond
@@ -132,15 +132,15 @@ func (m *machine) awaitReady() {
 	})
 }
 
-var httpClient = &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+var httpClient = &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 
 // stop stops the holder and then the node, as their units do.
 func (m *machine) stop() {
 	m.site.note("%s is stopped", m.name)
 	if m.holder.Running() {
-		m.site.check(m.holder.Stop(patience))
+		m.site.check(m.holder.Stop(waitTimeout))
 	}
-	m.site.check(m.process.Stop(patience))
+	m.site.check(m.process.Stop(waitTimeout))
 }
 
 func (m *machine) kill() {
@@ -153,7 +153,7 @@ func (m *machine) kill() {
 func (m *machine) execute(input string, words ...string) (stdout, stderr string, err error) {
 	line := slices.Concat([]string{filepath.Join(m.programs, words[0])}, words[1:])
 	line = m.command(line...)
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*waitTimeout)
 	defer cancel()
 	var out, complaints bytes.Buffer
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
@@ -175,11 +175,11 @@ func (m *machine) execute(input string, words ...string) (stdout, stderr string,
 
 // try types a command of the owner, and returns all that the command prints. The diary gets both.
 func (m *machine) try(words ...string) (string, error) {
-	patient := words
+	withTimeout := words
 	if words[0] == "edgectl" {
-		patient = slices.Concat(words, []string{"--timeout", (patience / 2).String()})
+		withTimeout = slices.Concat(words, []string{"--timeout", (waitTimeout / 2).String()})
 	}
-	stdout, stderr, err := m.execute("", patient...)
+	stdout, stderr, err := m.execute("", withTimeout...)
 	m.site.note("%s$ %s\n%s", m.name, strings.Join(words, " "), stdout+stderr)
 	return stdout + stderr, err
 }
@@ -195,7 +195,7 @@ func (m *machine) must(words ...string) string {
 // edgectl runs a command of the site's daily life, which has to succeed. The diary leaves it out.
 func (m *machine) edgectl(args ...string) {
 	m.site.t.Helper()
-	_, _, err := m.execute("", slices.Concat([]string{"edgectl", "--timeout", patience.String()}, args)...)
+	_, _, err := m.execute("", slices.Concat([]string{"edgectl", "--timeout", waitTimeout.String()}, args)...)
 	m.site.check(err)
 }
 

@@ -133,7 +133,7 @@ func (s *site) check(err error) {
 // await waits until ok returns no error, and fails the story with the last error.
 func (s *site) await(what string, ok func() error) {
 	s.t.Helper()
-	if err := nodeproc.Await(patience, pollEvery, ok); err != nil {
+	if err := nodeproc.Await(waitTimeout, pollEvery, ok); err != nil {
 		s.t.Fatalf("%s: %v", what, err)
 	}
 }

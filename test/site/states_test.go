@@ -272,7 +272,7 @@ func (s *site) replaceTopics(prefix, name string) {
 	s.createTopic(name, 1, nil)
 	// A Kafka client could ask a node that still knows the former topic of that name.
 	_, _, err := s.first().execute(string(s.newRecord(name, once).Value)+"\n",
-		"edgectl", "produce", name, "--timeout", patience.String())
+		"edgectl", "produce", name, "--timeout", waitTimeout.String())
 	s.check(err)
 }
 
