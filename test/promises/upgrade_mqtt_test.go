@@ -55,7 +55,10 @@ func TestUpgrade_mqttClientsMoveBetweenReleases(t *testing.T) {
 			}
 			finishUpgrade(t, nodes[0])
 			eventually(t, "today's format of sessions is enabled", func() error {
-				if !slices.ContainsFunc(nodes, func(n *node) bool { return strings.Contains(n.log(), "MQTT sessions are now supported") }) {
+				// Since release 0.6 the founders of a cluster enable that format without a line in the log.
+				isSilent := slices.Index(releases, c.release) >= slices.Index(releases, sixth)
+				hasLogged := func(n *node) bool { return strings.Contains(n.log(), "MQTT sessions are now supported") }
+				if !isSilent && !slices.ContainsFunc(nodes, hasLogged) {
 					return errors.New("no node has logged it")
 				}
 				return nil
