@@ -80,7 +80,7 @@ func TestWatch_reportsWhatAnswersHaveShownFor20Seconds(t *testing.T) {
 		"the last word of a holder ages":      {[]phase{{"HHb", 30}, {"Hsb", 13}}, ""},
 		"the last word of a backup ages":      {[]phase{{"bbb", 30}, {"bbs", 13}}, ""},
 		"a holder program keeps restarting":   {[]phase{{"H", 1}, {"b", 9}, {"", 3}, {"b", 9}}, none},
-		"a new lease begins anew":             {[]phase{{"b", 30}, {"", 60}, {"b", 5}}, ""},
+		"a new lease starts over":             {[]phase{{"b", 30}, {"", 60}, {"b", 5}}, ""},
 		"an owner's keepalived holds it":      {[]phase{{"bOb", 60}}, ""},
 		"an owner's keepalived holds it too":  {[]phase{{"HOb", 21}}, outsider},
 	} {
