@@ -34,6 +34,8 @@ type Forward struct {
 	Done func(Forwarded)
 	// TopicID, if it is set, makes the batch fail where another topic has the name.
 	TopicID string
+	// AwaitCommit delays the answer to AcksLeader until the batch is committed; see [wire.ProduceRequest].
+	AwaitCommit bool
 }
 
 // Forwarded is what became of a Forward.

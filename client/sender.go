@@ -310,7 +310,8 @@ func (s *sender) send(b *batch) bool {
 		TimeoutMs: int32(max(time.Until(b.deadline).Milliseconds(), 1)),
 		Batch:     b.data, TopicID: b.topic,
 		// Only the oldest may: a batch behind it would come before it.
-		MayJoin: b.forward != nil && b.forward.MayJoin != nil && b == s.window.batches[0] && b.forward.MayJoin(),
+		MayJoin:     b.forward != nil && b.forward.MayJoin != nil && b == s.window.batches[0] && b.forward.MayJoin(),
+		AwaitCommit: b.forward != nil && b.forward.AwaitCommit,
 	}
 	round, addr := s.window.round, s.route.tried
 	answered := func(ack wire.ProduceResponse, err error) {

@@ -22,6 +22,10 @@ const (
 	AcksNone Acks = 0  // the leader has queued it
 )
 
+// AcksCommitted is what acks=1 means on Kafka's port. The batch is answered at its commit, as with AcksAll, but
+// ProduceRequest.TwoVoters does not apply.
+const AcksCommitted Acks = 2
+
 // ProduceRequest asks for one batch to be appended. Batch belongs to the Core until Done.
 type ProduceRequest struct {
 	Group record.GroupID

@@ -11,7 +11,6 @@ import (
 	"edged/metadata"
 	"edged/partition"
 	"edged/record"
-	"edged/transport/wire"
 )
 
 // appendRequest is a request of any protocol to append one batch.
@@ -19,7 +18,7 @@ type appendRequest struct {
 	topic     string
 	id        string // of the topic, empty: any
 	partition int32
-	acks      int16
+	acks      partition.Acks
 	epoch     record.Epoch
 	timeoutMs int32 // 0: none
 	batch     record.Batch
@@ -76,11 +75,12 @@ func (srv *Server) append(req appendRequest, done func(appendResult)) {
 		}
 	}
 	p.request = partition.ProduceRequest{
-		Group: g, Batch: req.batch, Acks: partition.Acks(req.acks), Epoch: req.epoch, MayJoin: req.mayJoin, Alone: req.runInline, Given: req.ownsBatch, Done: p.produced,
+		Group: g, Batch: req.batch, Acks: req.acks, Epoch: req.epoch,
+		MayJoin: req.mayJoin, Alone: req.runInline, Given: req.ownsBatch, Done: p.produced,
 		TwoVoters: srv.View.Picture().NeedsTwoDisks(at),
 	}
 	srv.View.Host().Produce(&p.request)
-	if req.acks != wire.AcksNone && req.timeoutMs > 0 {
+	if req.acks != partition.AcksNone && req.timeoutMs > 0 {
 		srv.timeouts.add(p, time.Duration(req.timeoutMs)*time.Millisecond)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"edged/client"
 	"edged/internal/base/late"
 	"edged/metadata"
+	"edged/partition"
 	"edged/record"
 	"edged/transport/kafka"
 	"edged/transport/wire"
@@ -60,11 +61,12 @@ func (e *Elsewhere) Produce(req kafka.ProduceRequest, done func(kafka.ProduceRes
 	case wire.AcksNone:
 		acks = client.AcksNone
 	}
-	timeout := time.Duration(req.TimeoutMs) * time.Millisecond
+	timeoutMs := kafkaTimeoutMs(req.Acks, req.TimeoutMs-req.TimeoutMs/responseShare)
 	until := e.router.Until(record.TopicPartition{Topic: req.Topic, Partition: req.Partition})
 	e.router.Append(client.Forward{
-		Topic: req.Topic, Partition: req.Partition, Batch: req.Batch, Acks: acks, MayJoin: req.MayJoin, Timeout: timeout - timeout/responseShare,
-		Until: until, Withdrawn: req.Withdrawn,
+		Topic: req.Topic, Partition: req.Partition, Batch: req.Batch, MayJoin: req.MayJoin,
+		Acks: acks, AwaitCommit: kafkaAcks(req.Acks) == partition.AcksCommitted,
+		Timeout: time.Duration(timeoutMs) * time.Millisecond, Until: until, Withdrawn: req.Withdrawn,
 		Done: func(f client.Forwarded) {
 			if unwritten := errors.Is(f.Err, context.DeadlineExceeded); unwritten && until.Err() != nil {
 				f.Err = context.Cause(until) // After a timeout the client would not look for another node.

@@ -58,10 +58,13 @@ func (b kafkaBroker) Produce(req kafka.ProduceRequest, done func(kafka.ProduceRe
 		done(kafka.ProduceResult{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp, Err: err})
 		return
 	}
-	b.srv.append(appendRequest{topic: req.Topic, partition: req.Partition, acks: req.Acks, epoch: record.NoEpoch, timeoutMs: req.TimeoutMs, batch: req.Batch, mayJoin: req.MayJoin, runInline: req.Alone, ownsBatch: true},
-		func(r appendResult) {
-			done(kafka.ProduceResult{BaseOffset: r.BaseOffset, LogStart: r.LogStart, AppendTime: r.time, Err: r.Err})
-		})
+	b.srv.append(appendRequest{
+		topic: req.Topic, partition: req.Partition, epoch: record.NoEpoch, batch: req.Batch,
+		acks: kafkaAcks(req.Acks), timeoutMs: kafkaTimeoutMs(req.Acks, req.TimeoutMs),
+		mayJoin: req.MayJoin, runInline: req.Alone, ownsBatch: true,
+	}, func(r appendResult) {
+		done(kafka.ProduceResult{BaseOffset: r.BaseOffset, LogStart: r.LogStart, AppendTime: r.time, Err: r.Err})
+	})
 }
 
 // kafkaReader reads a partition while this node leads it in one epoch; see kafka.Reader.

@@ -9,6 +9,7 @@ import (
 
 	"edged/internal/base/screen"
 	"edged/metadata"
+	"edged/partition"
 	"edged/record"
 	"edged/rights"
 	"edged/transport/wire"
@@ -44,24 +45,26 @@ func (b Native) Hello() wire.HelloInfo {
 
 // Produce appends one batch; see wire.Broker.
 func (b Native) Produce(req wire.ProduceRequest, done func(wire.ProduceResponse)) {
-	b.srv.append(appendRequest{topic: req.Topic, id: req.TopicID, partition: req.Partition, acks: req.Acks, epoch: req.Epoch, timeoutMs: req.TimeoutMs, batch: req.Batch,
+	acks := nativeAcks(&req)
+	b.srv.append(appendRequest{topic: req.Topic, id: req.TopicID, partition: req.Partition,
+		acks: acks, epoch: req.Epoch, timeoutMs: req.TimeoutMs, batch: req.Batch,
 		mayJoin: func() bool { return req.MayJoin }, runInline: req.Alone, ownsBatch: len(req.Batch) > record.UsualBatchBytes},
 		func(r appendResult) {
 			res := wire.ProduceResponse{BaseOffset: r.BaseOffset, LogStart: r.LogStart, Epoch: r.Epoch, Err: r.Err}
 			if r.Err == nil {
-				res.Durability, res.AppendTime = durabilityOf(r.topic.Configs.Durability, req.Acks), max(r.time, 0)
+				res.Durability, res.AppendTime = durabilityOf(r.topic.Configs.Durability, acks), max(r.time, 0)
 			}
 			done(res)
 		})
 }
 
-func durabilityOf(d metadata.Durability, acks int16) string {
+func durabilityOf(d metadata.Durability, acks partition.Acks) string {
 	switch {
-	case acks == wire.AcksNone:
+	case acks == partition.AcksNone:
 		return durabilityNone
 	case d == metadata.Relaxed:
 		return durabilityRelaxed
-	case acks == wire.AcksLeader:
+	case acks == partition.AcksOne:
 		return durabilityLeader
 	}
 	return durabilityMajority

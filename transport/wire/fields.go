@@ -82,6 +82,7 @@ func (m *ProduceRequest) walk(w *walker) {
 	w.blob((*[]byte)(&m.Batch))
 	w.str(&m.TopicID)
 	w.boolean(&m.MayJoin)
+	w.boolean(&m.AwaitCommit)
 }
 
 func (m *ProduceResponse) walk(w *walker) {

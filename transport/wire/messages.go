@@ -174,6 +174,9 @@ type ProduceRequest struct {
 	// MayJoin lets a producer that the partition does not know begin at any sequence. Set it only if no
 	// batch of that producer is under way before this one: this one would come first.
 	MayJoin bool
+	// AwaitCommit delays the answer to AcksLeader until the batch is committed. Unlike AcksAll, it is not subject to
+	// min.insync.replicas. An older node ignores it.
+	AwaitCommit bool
 	// Alone is not sent. If set, it allows Produce to run inline, on the caller's goroutine: the client has no other
 	// produce in flight. Produce may call Alone meanwhile, which writes the answer if it is ready.
 	Alone func()
