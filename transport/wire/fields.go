@@ -275,6 +275,7 @@ func (m *NodeDescription) walk(w *walker) {
 	list(w, &m.Ports, func(p *Port) { w.message(p) })
 	list(w, &m.Warnings, w.str)
 	list(w, &m.Findings, func(f *Finding) { w.message((*findingMessage)(f)) })
+	w.str(&m.KafkaAutoCreate)
 }
 
 // findingMessage makes a Message of Finding, which another package defines.

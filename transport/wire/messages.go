@@ -423,6 +423,8 @@ type NodeDescription struct {
 	Warnings    []string        `json:"warnings,omitempty"` // one line each: what to change, although the node works
 	// Findings has the same troubles as Problems, with codes. An older node sends only Problems.
 	Findings []Finding `json:"findings,omitempty"`
+	// KafkaAutoCreate is the value of the node's setting kafka-auto-create, such as "0". An older node leaves it empty.
+	KafkaAutoCreate string `json:"kafka_auto_create,omitempty"`
 }
 
 // Finding is a trouble in a form for programs. Its fields are Code, Node, Severity ("ok", "warning" or "failure"), What
