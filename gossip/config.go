@@ -120,8 +120,12 @@ func (l libraryLog) Write(b []byte) (int, error) {
 	if !strings.HasPrefix(line, "[DEBUG] ") {
 		l.to.Debug(line)
 	}
-	if host, text := parseRejection(line); text != "" && l.rejected.due(host, text) {
-		l.refuse(host + ": " + text)
+	host, text := parseRejection(line)
+	if text == "" {
+		return len(b), nil
+	}
+	l.refuse(host + ": " + text) // Each rejection counts, because the fault of the last warning may have ended.
+	if l.rejected.due(host, text) {
 		l.to.Warn("gossip: "+text, "from", host)
 	}
 	return len(b), nil

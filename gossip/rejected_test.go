@@ -146,3 +146,36 @@ func TestRejectedPeers_areReportedOnAMachineThatMembersShare(t *testing.T) {
 		}
 	})
 }
+
+func TestRejectedPeers_areAFaultAgainAfterAFaultHasEnded(t *testing.T) {
+	bubble(t, func(t *testing.T, n *memnet.Network) {
+		secret := func(b byte) func(*Config) {
+			return func(c *Config) { c.Keys = [][]byte{bytes.Repeat([]byte{b}, 32)} }
+		}
+		const right, wrong = 1, 2
+		a := start(t, n, "10.0.0.1", meta(1, 1), secret(right))
+		defer func() { _ = a.Close() }()
+		for run, key := range []byte{wrong, right, wrong} {
+			b := start(t, n, "10.0.0.2", meta(2, 1), secret(key), joining("10.0.0.1:7946"))
+			time.Sleep(time.Minute) // virtual
+			if st := a.Stats(); st.RefusedAt.IsZero() != (key == right) {
+				t.Errorf("run %d, with key %d: %+v", run, key, st)
+			}
+			_ = b.Close()
+		}
+	})
+}
+
+func TestRejectedPeers_stayAFaultWhileTheyTry(t *testing.T) {
+	bubble(t, func(t *testing.T, n *memnet.Network) {
+		a := start(t, n, "10.0.0.1", meta(1, 1))
+		defer func() { _ = a.Close() }()
+		otherName := func(c *Config) { c.ClusterName = "other" }
+		b := start(t, n, "10.0.0.2", meta(2, 1), otherName, joining("10.0.0.1:7946"))
+		defer func() { _ = b.Close() }()
+		time.Sleep(rejectionLogInterval - time.Minute) // virtual
+		if ago := time.Since(a.Stats().RefusedAt); ago > 2*time.Minute {
+			t.Errorf("the last fault was noted %v ago", ago)
+		}
+	})
+}
