@@ -29,12 +29,24 @@ func listen(addr string) (*Transport, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gossip cannot listen: %w", err)
 	}
-	var d net.Dialer
-	dial := func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
+	dial := func(ctx context.Context, addr string) (net.Conn, error) {
+		d := net.Dialer{LocalAddr: streamSource(host, hostOf(addr))}
+		return d.DialContext(ctx, "tcp", addr)
+	}
 	if pair, isBound := ln.(socketPair); isBound {
 		return newTransport(pair.Listener, pair.packets, dial), nil
 	}
 	return newTransport(ln, packets, dial), nil
+}
+
+// streamSource returns the local address of a stream between two hosts, or nil if the kernel may choose. On loopback
+// the kernel would choose 127.0.0.1 for every node, and the receiver would note a fault under the wrong host.
+func streamSource(from, to string) net.Addr {
+	source := net.ParseIP(from).To4()
+	if !source.IsLoopback() || !net.ParseIP(to).To4().IsLoopback() {
+		return nil
+	}
+	return &net.TCPAddr{IP: source}
 }
 
 // socketPair is a TCP listener with the UDP socket of the same address.
