@@ -167,18 +167,22 @@ func (v *View) MetadataLeader() record.NodeID {
 	return record.NoNode
 }
 
-// Redirect completes a NotLeaderError with the leader and its addresses. It returns other errors as they are.
+// Redirect completes a NotLeaderError with the leader and its addresses. It never names an older epoch than Leader
+// does. It returns other errors as they are.
 func (v *View) Redirect(err error, g record.GroupID) error {
 	var nl *record.NotLeaderError
 	if !errors.As(err, &nl) {
 		return err
 	}
 	out := *nl
-	if out.Leader == record.NoNode {
-		leader, epoch := v.Leader(g)
-		if leader != v.self && epoch >= out.Epoch {
-			out.Leader, out.Epoch = leader, epoch
-		}
+	leader, epoch := v.Leader(g)
+	if leader == v.self { // This node has just refused the request, so the client must ask again.
+		leader = record.NoNode
+	}
+	// The error may be newer than the view, because the Core answers before it publishes.
+	errorIsCurrent := out.Epoch > epoch || (out.Epoch == epoch && out.Leader != record.NoNode)
+	if !errorIsCurrent {
+		out.Leader, out.Epoch = leader, epoch
 	}
 	if node := v.Picture().Node(out.Leader); node != nil {
 		out.Addr, out.KafkaAddr = node.NativeAddr, node.KafkaAddr

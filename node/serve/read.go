@@ -88,7 +88,7 @@ func (srv *Server) asLeaderAt(at metadata.Location, part *partition.Partition, e
 		now = part.View()
 	}
 	leader, newest := now.Leader, now.Epoch
-	if leader == record.NoNode {
+	if now.Role != partition.RoleLeader {
 		leader, newest = srv.View.Leader(at.Partition.Group)
 	}
 	switch {
