@@ -1,7 +1,9 @@
 package partition
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"edged/record"
@@ -29,27 +31,52 @@ func (c *Core) transfer(r *TransferRequest) {
 		r.Done(nil)
 		return
 	}
+	var obstacles []string
 	for _, v := range g.byPreference() {
-		if (r.To == record.NoNode || v.Node() == r.To) && c.startTransfer(g, v, "leadership was transferred") {
+		isWanted := v.Node() == r.To || (r.To == record.NoNode && v != g.replica)
+		if !isWanted {
+			continue
+		}
+		if c.startTransfer(g, v, "leadership was transferred") {
 			r.Done(nil)
 			return
 		}
+		obstacles = append(obstacles, fmt.Sprintf("node %d cannot lead now: %s", v.Node(), c.transferObstacle(g, v)))
 	}
-	text := "no other replica can lead now: it has to be connected and up to date"
-	if r.To != record.NoNode {
-		text = "that node cannot lead now: it has to be connected, with a replica that is up to date"
+	text := "that node cannot lead now: it has no replica that votes"
+	switch {
+	case len(obstacles) > 0:
+		text = strings.Join(obstacles, "; ")
+	case r.To == record.NoNode:
+		text = "no other replica can lead now, because none votes"
 	}
 	r.Done(&record.Error{Code: record.ErrRefused.Code, Message: text})
 }
 
+// transferObstacle returns why a replica on another node cannot take a group over now, or "" if the replica can.
+func (c *Core) transferObstacle(g *group, to record.ReplicaID) string {
+	pr, isMember := g.progress(to)
+	switch {
+	case g.election.transferTo != 0:
+		return "another transfer is under way"
+	case !isMember || !slices.Contains(g.conf.Voters, to):
+		return "it has no replica that votes"
+	case !c.live(to.Node()):
+		return "it is not connected"
+	case c.sessions[to.Node()].fullDisk:
+		return "its disk is nearly full"
+	case pr.State != tracker.StateReplicate || pr.Match+transferWithin < g.log.last:
+		return "its replica is not up to date"
+	case c.sessions[to.Node()].slowDisk: // A heartbeat has one flag for all of these causes.
+		return "it avoids leadership, because its records did not arrive in the last 5 minutes (check the MTU), " +
+			"or its disk is slow or short of room, or it is stopping"
+	}
+	return ""
+}
+
 // startTransfer hands a group to a voter that is live and nearly caught up.
 func (c *Core) startTransfer(g *group, to record.ReplicaID, why string) bool {
-	if g.election.transferTo != 0 || to.Node() == c.cfg.Node || g.damaged != nil || !slices.Contains(g.conf.Voters, to) {
-		return false
-	}
-	pr, ok := g.progress(to)
-	if !ok || pr.State != tracker.StateReplicate || pr.Match+transferWithin < g.log.last || !c.live(to.Node()) ||
-		c.sessions[to.Node()].slowDisk {
+	if to.Node() == c.cfg.Node || g.damaged != nil || c.transferObstacle(g, to) != "" {
 		return false
 	}
 	g.election.reason = why

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -45,5 +46,24 @@ func TestUndelivered_aSlowLinkChangesNoLeader(t *testing.T) {
 		t.Errorf("epoch %d became %d", epoch, now)
 	}
 	s.dropData(-1, false)
+	s.finish(groups)
+}
+
+func TestUndelivered_aRefusedTransferNamesTheHoldOff(t *testing.T) {
+	s := newSim(t, 1, 3)
+	groups := s.ready(3)
+	old := s.leader(1)
+	s.dropData(old, true)
+	s.produce(old, s.newRecord(1, AcksAll))
+	s.await("another node leads", 2*time.Second, func() bool { return s.leader(1) >= 0 && s.leader(1) != old })
+	s.dropData(-1, false)
+	s.await("the old leader has caught up", time.Minute, s.settled(groups...))
+	s.run(time.Minute)
+
+	var err error
+	s.step(s.leader(1), &TransferRequest{Group: 1, To: s.nodes[old].core.cfg.Node, Done: func(e error) { err = e }})
+	if err == nil || !strings.Contains(err.Error(), "its records did not arrive") {
+		t.Errorf("the transfer to a node that is connected and up to date: %v", err)
+	}
 	s.finish(groups)
 }
