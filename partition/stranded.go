@@ -21,7 +21,7 @@ type unfitness struct {
 	replicas   []record.ReplicaID // ascending
 }
 
-// Stranded is a local replica whose only fellow voter is silent, full or has asked to stand aside.
+// Stranded is a local replica whose only fellow voter is silent, is full, gets no records, or has asked to stand aside.
 type Stranded struct {
 	Group          record.GroupID
 	Replica, Other record.ReplicaID
@@ -34,9 +34,10 @@ func (c *Core) Stranded() (list []Stranded, recheck bool) {
 	if c.failed != nil || c.resigning || c.disk.full || c.disk.stalled {
 		return nil, false
 	}
+	yieldsTo := c.YieldsTo()
 	for _, g := range c.order {
 		other, ok := g.fellowVoter()
-		if !ok {
+		if !ok || slices.Contains(yieldsTo, other.Node()) {
 			continue
 		}
 		switch why, since := c.unfit(other); {
@@ -74,11 +75,13 @@ func (c *Core) unfit(r record.ReplicaID) (why string, since Time) {
 	_, named := slices.BinarySearch(s.unfit.replicas, r)
 	switch aside := c.now < s.unfit.asideUntil; {
 	case aside && s.unfit.all:
-		return "stops, or its disk hangs", c.now - c.cfg.Timing.DeadIdle
+		return "stops, or has a fault of its disk or its link", c.now - c.cfg.Timing.DeadIdle
 	case aside && named:
 		return "has a damaged replica", c.now - c.cfg.Timing.DeadIdle
 	case s.dead:
 		return "is silent", s.lastHeard // advance keeps this node's own stalls out of it
+	case c.undelivered(r.Node()): // The retransmissions have taken their time already.
+		return "gets no records from this node (check the MTU)", c.now - c.cfg.Timing.DeadIdle
 	case s.fullDisk:
 		return "has a full disk", s.unfit.fullSince
 	}

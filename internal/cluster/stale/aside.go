@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"edged/internal/progress"
@@ -58,34 +59,43 @@ func (m *Marker) byOtherVoter(
 	return byNode
 }
 
-// reportUnfit asks the other nodes to continue without the damaged replicas of this node, or without all of its
-// replicas if the disk hangs. The other nodes cannot see either fault themselves. It reports whether such replicas
-// exist.
-func (m *Marker) reportUnfit(ctx context.Context, p *metadata.Picture, diskStalled bool) bool {
-	cannotVote := func(held metadata.Held) bool {
-		return diskStalled || m.View.Host().Partition(held.Partition.Group).View().Role == partition.RoleDamaged
+// reportUnfit asks the other nodes to continue without the damaged replicas of this node. It asks for all replicas if
+// the disk hangs, and at the nodes in yieldsTo. The other nodes cannot see these faults themselves. It reports whether
+// such replicas exist.
+func (m *Marker) reportUnfit(
+	ctx context.Context, p *metadata.Picture, diskStalled bool, yieldsTo []record.NodeID,
+) bool {
+	isDamaged := func(held metadata.Held) bool {
+		return m.View.Host().Partition(held.Partition.Group).View().Role == partition.RoleDamaged
 	}
-	unfit := m.byOtherVoter(p, cannotVote)
-	if len(unfit) == 0 {
-		m.unfitSince = time.Time{}
-		return false
+	calls := map[record.NodeID]asideCall{}
+	damaged := m.byOtherVoter(p, isDamaged)
+	switch {
+	case len(damaged) == 0:
+		m.damagedSince = time.Time{}
+	case m.damagedSince.IsZero():
+		m.damagedSince = time.Now()
+	case time.Since(m.damagedSince) >= damagedAfter:
+		for node, replicas := range damaged {
+			calls[node] = asideCall{Replicas: replicas}
+		}
 	}
-	if m.unfitSince.IsZero() {
-		m.unfitSince = time.Now()
-	}
-	awaitsRepair := !diskStalled && time.Since(m.unfitSince) < damagedAfter
-	if awaitsRepair {
-		return true
+	if diskStalled || len(yieldsTo) > 0 {
+		for node := range m.byOtherVoter(p, func(metadata.Held) bool { return true }) {
+			if diskStalled || slices.Contains(yieldsTo, node) {
+				calls[node] = asideCall{All: true} // A list of replicas might not fit through a wrong MTU.
+			}
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, markRetry)
 	defer cancel()
-	for node, replicas := range unfit {
-		_, err := callStandAside.Send(ctx, m.Peers, node, asideCall{All: diskStalled, Replicas: replicas})
+	for node, call := range calls {
+		_, err := callStandAside.Send(ctx, m.Peers, node, call)
 		if err != nil { // The next round repeats the request.
 			m.Log.Debug("a request to continue alone was not delivered", "node", node, "err", err)
 		}
 	}
-	return true
+	return len(damaged) > 0 || len(calls) > 0
 }
 
 // StandAside asks the connected nodes to continue without this node wherever it is one of two voters, and waits until

@@ -20,5 +20,6 @@
 // If pi1 fails before step 5, pi2 may lack records and must not win. It waits, and says why ([Steps].Barred).
 //
 // A node that answers is not silent, even if its replicas cannot vote. So a node that stops, or whose disk hangs, or
-// that has a damaged replica, asks the other node to continue without it (aside.go).
+// that has a damaged replica, asks the other node to continue without it (aside.go). A link that passes heartbeats and
+// drops records, as with a wrong MTU, also leaves one node to continue alone (partition/undelivered.go).
 package stale

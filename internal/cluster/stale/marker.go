@@ -57,8 +57,8 @@ type Marker struct {
 
 	// The goroutine of Run owns the fields below.
 
-	// unfitSince is when a round first found a replica here that cannot vote. It is zero while all replicas can.
-	unfitSince time.Time
+	// damagedSince is when a round first found a damaged replica here. It is zero while no replica is damaged.
+	damagedSince time.Time
 	// blocked collects what the present round could not do.
 	blocked []progress.Blocked
 }
@@ -113,9 +113,11 @@ func (m *Marker) Round(ctx context.Context) (pause time.Duration, blocked []prog
 	host := m.View.Host()
 	var stranded []partition.Stranded
 	var soonStranded, diskStalled bool
+	var yieldsTo []record.NodeID
 	host.Inspect(func(c *partition.Core) {
 		stranded, soonStranded = c.Stranded()
 		diskStalled = c.DiskStalled()
+		yieldsTo = c.YieldsTo()
 	})
 	p := m.View.Picture()
 	up := m.View.Up()
@@ -126,7 +128,7 @@ func (m *Marker) Round(ctx context.Context) (pause time.Duration, blocked []prog
 	m.proposeMarks(ctx, steps.Mark)
 	m.clearMarks(ctx, steps.Clear)
 	m.reportBarred(p, steps.Barred)
-	hasUnfit := m.reportUnfit(ctx, p, diskStalled)
+	hasUnfit := m.reportUnfit(ctx, p, diskStalled, yieldsTo)
 
 	isBlocked := len(m.blocked) > 0
 	madeProgress := steps.hasWork() && !isBlocked
