@@ -59,6 +59,7 @@ run: export EDGED_NATIVE_ADDR ?= $(run_host):7400
 run: export EDGED_GOSSIP_ADDR ?= $(run_host):7946
 run: export EDGED_KAFKA_ADDR  ?= $(run_host):9092
 run: export EDGED_HTTP_ADDR   ?= $(run_host):7480
+run: export EDGED_KAFKA_AUTO_CREATE ?= 1
 .PHONY: run
 run: build ## build edged and start one node; its data is in edged-data/ (OPEN=1: other machines reach it)
 	@if [ -z "$${EDGED_MQTT_ADDR:-}" ]; then \

@@ -17,6 +17,7 @@ settings = $(DESTDIR)$(SYSCONFDIR)/edged/edged.toml
 # sudo often has no go in its PATH: then `sudo make install` takes what `make build` has built.
 .PHONY: install
 install: $(if $(shell command -v go || test -x bin/edgectl || echo missing),build) completions ## install programs, manual, completions and systemd unit (PREFIX=/usr/local DESTDIR=)
+	@mk/install-settings "$(settings)" "$(to)/bin/edged" "$(DESTDIR)"/var/lib/{edged/store,edged-disk/.data-dir}
 	@install -D -m 755 -t "$(to)/bin" bin/edged bin/edgectl
 	@install -D -m 644 -t "$(to)/share/man/man1" deploy/man/edgectl.1
 	@install -D -m 644 -t "$(to)/share/man/man5" deploy/man/edged.toml.5
@@ -30,7 +31,6 @@ install: $(if $(shell command -v go || test -x bin/edgectl || echo missing),buil
 	@install -D -m 644 -t "$(to)/lib/systemd/system" deploy/systemd/{edged.service,edged-address@.service,edged-backup.service,edged-backup.timer}
 	@sed -i 's,/usr/bin/edgectl,$(PREFIX)/bin/edgectl,' "$(to)"/lib/systemd/system/{edged-address@,edged-backup}.service
 	@sed -i 's,/usr/bin/edged,$(PREFIX)/bin/edged,; s,/etc/edged,$(SYSCONFDIR)/edged,' "$(to)/lib/systemd/system/edged.service"
-	@[ -e "$(settings)" ] || install -D -m 644 deploy/systemd/edged.toml "$(settings)"
 	@echo "installed in $(to), settings in $(settings)"
 	@[ -n "$(DESTDIR)" ] || [ "$(SYSCONFDIR)" != /etc ] || \
 		echo "to run edged as a service: sudo systemd-sysusers && sudo systemctl daemon-reload && sudo systemctl enable --now edged"
@@ -104,7 +104,7 @@ try-install: build ## try run, install, deb and package client in a fresh clone
 .PHONY: check-deb
 check-deb: ## check the packages in dist/ (needs lintian shellcheck mandoc groff zsh fish)
 	lintian --allow-root --fail-on error,warning dist/*.deb
-	shellcheck -x deploy/deb/scripts/* deploy/device/{try,card,checks,kernels,*.sh} deploy/try-install .ci/run mk/{release-check,try-cache,version}
+	shellcheck -x deploy/deb/scripts/* deploy/device/{try,card,checks,kernels,*.sh} deploy/try-install .ci/run mk/{install-settings,release-check,try-cache,version}
 	mandoc -T lint -W error deploy/man/*
 	groff -man -ww -z deploy/man/*
 	d=$$(mktemp -d); trap 'rm -rf $$d' EXIT; dpkg-deb -x "$$(ls -t dist/*.deb | head -n 1)" $$d; \

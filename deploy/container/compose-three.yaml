@@ -22,6 +22,8 @@ x-node: &node
 x-settings: &settings
   EDGED_JOIN: edged1:7946,edged2:7946,edged3:7946
   EDGED_BOOTSTRAP_EXPECT: "3"
+  # A topic that a Kafka client asks for is created, with one partition.
+  EDGED_KAFKA_AUTO_CREATE: "1"
   # Each published Kafka port serves all partitions. Other containers use edged1:9092.
   EDGED_KAFKA_PROXY: outside
 

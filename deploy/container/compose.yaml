@@ -10,6 +10,8 @@ services:
     pull_policy: never
     hostname: edged
     environment:
+      # A topic that a Kafka client asks for is created, with one partition.
+      EDGED_KAFKA_AUTO_CREATE: "1"
       # Other containers use edged:9092. The published port leads to a listener of its own.
       EDGED_KAFKA_LISTENER: outside=:9093/${HOST_ADDRESS:-localhost}:${KAFKA_PORT:-9092}
     ports:

@@ -126,3 +126,12 @@ func TestManifest_letsPodsMeetBeforeTheyAreReady(t *testing.T) {
 		}
 	}
 }
+
+func TestFiles_letKafkaClientsCreateTopics(t *testing.T) {
+	services := slices.Concat(composed(t, "compose.yaml", nil), composed(t, "compose-three.yaml", nil))
+	for _, s := range append(services, readManifest(t).pod(t, 0)) {
+		if !slices.Contains(s.options, "EDGED_KAFKA_AUTO_CREATE=1") {
+			t.Errorf("%s has the options %q", s.name, s.options)
+		}
+	}
+}

@@ -42,6 +42,8 @@ spec:
                 fieldRef: {fieldPath: status.hostIP}
             - {name: EDGED_JOIN, value: "edged-nodes:7946"}
             - {name: EDGED_BOOTSTRAP_EXPECT, value: "3"}
+            # A topic that a Kafka client asks for is created, with one partition.
+            - {name: EDGED_KAFKA_AUTO_CREATE, value: "1"}
             # The service sends a client to any pod, so each serves all partitions.
             - {name: EDGED_KAFKA_LISTENER, value: "outside=:9093/$(HOST_ADDRESS):9092"}
             - {name: EDGED_KAFKA_PROXY, value: outside}

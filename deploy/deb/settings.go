@@ -12,19 +12,25 @@ const (
 	pageOnLoopback = `#http-addr = "127.0.0.1:7480"` + "\n"
 	pageOnNetwork  = "# The next line opens the port to the network. Remove the line to get the default.\n" +
 		`http-addr = ":7480"` + "\n"
+
+	createsNoTopics = "#kafka-auto-create = 0\n"
+	createsTopics   = "kafka-auto-create = 1\n"
 )
 
-// makeSettings writes the settings of a fresh installation. They open the page to the network, as the other ports are.
-// The default of edged stays loopback, so that no upgrade opens a port.
+// makeSettings writes the settings of a fresh installation. They open the page to the network, as the other ports are,
+// and let Kafka clients create topics. The defaults of edged stay, so that no upgrade changes a site.
 func (p *packing) makeSettings() error {
 	source := filepath.Join(p.root, "deploy", "systemd", "edged.toml")
 	text, err := os.ReadFile(source)
 	if err != nil {
 		return err
 	}
-	before, after, found := strings.Cut(string(text), pageOnLoopback)
-	if !found {
-		return fmt.Errorf("%s lacks the line %q", source, pageOnLoopback)
+	settings := string(text)
+	for line, fresh := range map[string]string{pageOnLoopback: pageOnNetwork, createsNoTopics: createsTopics} {
+		if !strings.Contains(settings, line) {
+			return fmt.Errorf("%s lacks the line %q", source, line)
+		}
+		settings = strings.Replace(settings, line, fresh, 1)
 	}
-	return os.WriteFile(filepath.Join(p.made, "edged.toml"), []byte(before+pageOnNetwork+after), 0o644)
+	return os.WriteFile(filepath.Join(p.made, "edged.toml"), []byte(settings), 0o644)
 }
