@@ -23,6 +23,7 @@ import (
 // realNode is a node of one in this process, on free ports of loopback.
 type realNode struct {
 	trustsClock bool
+	autoCreate  int
 	options     node.Options
 
 	dir      string
@@ -40,6 +41,7 @@ func (r *realNode) start() (addr string, err error) {
 	cfg := config.Default()
 	cfg.MQTTAddr, cfg.MQTTMap = cmp.Or(r.mqtt, config.Off), r.mqttMap
 	cfg.Upstream = r.upstream
+	cfg.KafkaAutoCreate = r.autoCreate
 	cfg.Bridges = r.bridges
 	if r.trustsClock {
 		cfg.ClockTrust = "always"

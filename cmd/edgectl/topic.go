@@ -219,7 +219,8 @@ func topicDelete(c *cli.Context) error {
 	return withClient(c, func(cl *client.Client) error {
 		warnings, err := topicWarnings(c, cl, name, func(t wire.Topic) []string {
 			return slices.Concat(rangeWarning(c, cl, wholeTopic(t), "this deletes", "of topic "+name),
-				queueWarning(c, cl, wholeTopic(t), "this deletes"), backlogWarning(c, cl, t), derivedWarnings(c, cl, t))
+				queueWarning(c, cl, wholeTopic(t), "this deletes"), backlogWarning(c, cl, t), derivedWarnings(c, cl, t),
+				recreationWarning(name, describeNodes(c, cl.Admin())))
 		})
 		if err != nil {
 			return err
@@ -235,6 +236,23 @@ func topicDelete(c *cli.Context) error {
 		noteRemainingCharts(c, cl.Admin(), name)
 		return done(c, "topic %s is deleted", name)
 	})
+}
+
+// describeNodes returns the descriptions of the nodes that answer. A user without the right to see them gets none.
+func describeNodes(c *cli.Context, cl client.Admin) []wire.NodeDescription {
+	ctx, cancel := countContext(c)
+	defer cancel()
+	return describeAll(ctx, cl, askNodes(c, cl))
+}
+
+// recreationWarning says that a deleted topic comes back, if one of the nodes is known to create unknown topics.
+func recreationWarning(name string, nodes []wire.NodeDescription) []string {
+	creates := func(n wire.NodeDescription) bool { return n.KafkaAutoCreate != "" && n.KafkaAutoCreate != "0" }
+	if strings.HasPrefix(name, "__") || !slices.ContainsFunc(nodes, creates) {
+		return nil
+	}
+	return []string{fmt.Sprintf("a running Kafka client creates topic %s again, with default settings, "+
+		"because kafka-auto-create is on; stop its clients first", name)}
 }
 
 // done reports that a command without other output succeeded. With --json it prints {"ok":true}.
