@@ -39,7 +39,8 @@ the node has set aside. A backup needs --lacking or --topic; without them the
 command lists its topics.
 
 What the cluster has deleted, by retention, compaction or a command, comes back
-only if --topic names its topic.
+only if --topic names its topic. If that topic exists with other settings, the
+command first names them, and on a terminal it offers to apply the former ones.
 
 Each record goes to the end of its own topic, with its true time, key and
 headers. MQTT subscribers do not get it, and upstream does not get it a second
@@ -118,6 +119,11 @@ func putBackInto(c *cli.Context, cl *client.Client, in *putBackInput) error {
 	sources, err := in.selected(c, cl.Admin())
 	if err != nil {
 		return errors.Join(err, in.unreadable)
+	}
+	if c.IsSet("topic") {
+		if err := offerFormerSettings(c, cl, sources); err != nil {
+			return errors.Join(err, in.unreadable)
+		}
 	}
 	cluster, err := putback.Ask(c.Context, cl, c.Duration("timeout"), time.Now())
 	if err != nil {

@@ -31,5 +31,5 @@
 //
 // A Source is read in windows of bounded size. For each window, the part of the topic that has the same times is read
 // (target.go). [Run] does all that twice: the first pass only counts, so that the owner learns what is in the way
-// before anything is written (obstacles.go).
+// before anything is written (obstacles.go). [Differ] compares the settings of a topic with the saved settings.
 package putback

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"edged/client"
 	"edged/internal/data/backup"
@@ -73,8 +74,15 @@ type logState struct {
 	moves []backup.Move
 }
 
+// keepsLastValues reports whether the topic is compacted, or will be with its former settings. An old value must then
+// not be written behind a newer value of its key.
+func (p *pass) keepsLastValues() bool {
+	wasCompacted := strings.Contains(p.source.Settings[metadata.CleanupPolicy], metadata.CleanupCompact.String())
+	return p.topic.configs.Cleanup != metadata.CleanupDelete || (p.topic.isRemade && wasCompacted)
+}
+
 func (p *pass) readLog(ctx context.Context, l log) error {
-	compacted := p.topic.configs.Cleanup != metadata.CleanupDelete
+	compacted := p.keepsLastValues()
 	gone, err := p.removedOf(ctx, l)
 	if err != nil {
 		return err
@@ -165,7 +173,8 @@ func (p *pass) compare(ctx context.Context, l log, w *window) error {
 	for _, t := range p.targets {
 		w.isOwnPartition = t.Partition == l.partition
 		w.sharesOffsets = w.isOwnPartition && p.isSameLog(l)
-		mayHold := t.Partition == l.partition || !p.keepsPartitions()
+		// A remade topic may have had fewer partitions during an earlier run.
+		mayHold := w.isOwnPartition || !p.keepsPartitions() || p.topic.isRemade
 		if !mayHold || !p.topic.exists() {
 			continue
 		}

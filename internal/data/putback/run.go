@@ -86,6 +86,9 @@ type topic struct {
 	id         string // id is empty if a dry run has not created the topic.
 	partitions int32
 	configs    metadata.Configs
+	// isRemade is true if the owner has named the topic, and it is another topic than that of the source. Such a
+	// topic may get its former settings before this run, after it, or between two runs.
+	isRemade bool
 }
 
 func (t topic) exists() bool { return t.id != "" }
@@ -182,14 +185,9 @@ func (j *job) openTopic(ctx context.Context) (result Result, err error) {
 	if err != nil {
 		return result, err
 	}
-	known := map[string]string{} // A newer node may have further settings.
-	for name, value := range found.Configs {
-		if metadata.IsSetting(name) {
-			known[name] = value
-		}
-	}
-	configs, err := metadata.ParseConfigs(known)
+	configs, err := knownConfigs(found.Configs)
 	j.topic = topic{id: found.ID, partitions: int32(len(found.Partitions)), configs: configs}
+	j.topic.isRemade = j.source.Named && j.source.Set == nil && !result.Created && found.ID != j.source.topicID
 	return result, err
 }
 

@@ -274,7 +274,9 @@ func (w *window) match(r *record.Record) bool {
 		w.unmatched[sum] = w.unmatched[sum][1:]
 		if e.verdict != held { // A record with the entry's other timestamp may have matched it.
 			e.verdict = held
-			e.at = r.Offset
+			if w.isOwnPartition {
+				e.at = r.Offset
+			}
 			return true
 		}
 	}
