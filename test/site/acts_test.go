@@ -3,6 +3,7 @@
 package site
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"edged/internal/nodeproc"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // act is something that an owner does, or that befalls the site.
@@ -198,10 +201,22 @@ func summarise(s *site) {
 	s.trim(meterTopic, -1)
 }
 
-// undoDeletion deletes a topic by mistake, and gets the topic back from the backup.
+// undoDeletion deletes a topic by mistake, and gets the topic back from the backup. That happens twice: the second time
+// a running client has created the topic again, and the advice has to bring the former settings back.
 func undoDeletion(s *site) {
 	s.backUp()
 	s.first().must("edgectl", "topic", "delete", relaxedTopic, "--yes")
+	s.heed(s.first(), s.first().must("edgectl", "put-back", s.stick.dir, "--topic", relaxedTopic))
+
+	s.backUp()
+	said := s.first().must("edgectl", "topic", "delete", relaxedTopic, "--yes")
+	if !strings.Contains(said, "again, with default settings") {
+		s.t.Fatalf("the deletion does not say that a client creates the topic again:\n%s", said)
+	}
+	reading := s.newRecord(relaxedTopic, once)
+	s.check(s.withKafka(func(ctx context.Context, client *kgo.Client) error {
+		return client.ProduceSync(ctx, reading).FirstErr()
+	}, kgo.AllowAutoTopicCreation()))
 	s.heed(s.first(), s.first().must("edgectl", "put-back", s.stick.dir, "--topic", relaxedTopic))
 }
 

@@ -87,7 +87,7 @@ func (s *site) clusterName() string { return filepath.Base(s.dir) }
 // settings returns what the owner has written into the settings of each node.
 func (s *site) settings() []string {
 	return []string{"--cluster", s.clusterName(), "--mqtt-map", "meter/#=" + meterTopic, "--upstream", s.hub.addr.Kafka,
-		"--bridge", "hub address=" + s.hub.addr.MQTT + " out=plant/#"}
+		"--bridge", "hub address=" + s.hub.addr.MQTT + " out=plant/#", "--kafka-auto-create", "1"}
 }
 
 // serving returns the running machines that hold records.
