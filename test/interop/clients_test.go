@@ -101,7 +101,7 @@ var lostConnection = []string{
 
 func TestJudges(t *testing.T) {
 	all := append(slices.Concat(kafkaClients, mqttClients), sensorClient, conformanceClient, homeAssistant)
-	for _, p := range slices.Concat(mqttPrograms, platform) {
+	for _, p := range slices.Concat(mqttPrograms, platform, newcomers) {
 		all = append(all, &p.testedClient)
 	}
 	for _, r := range recipes {
