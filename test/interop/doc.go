@@ -20,6 +20,6 @@
 // It is a module of its own, so that the clients stay out of edged's. Each has a folder with a
 // small driver in its own language that speaks the lines of package driver; all checks are here
 // and the same for all. Their versions are pinned: in go.mod, package-lock.json or requirements.txt,
-// but for kcat, mosquitto and rsyslog, which are the distribution's. What is missing is installed, into EDGED_INTEROP_CACHE
-// or the user's cache directory.
+// but for kcat, mosquitto and rsyslog, which are the distribution's. What is missing is installed, into
+// EDGED_INTEROP_CACHE or the user's cache directory.
 package interop
