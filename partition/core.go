@@ -341,6 +341,7 @@ func (c *Core) damage(g *group, err error) {
 
 // retire removes a group from the Core's lists and fails its pending requests.
 func (c *Core) retire(g *group, err error) {
+	c.dropUndecided(g)
 	c.dropWaiters(g, err)
 	c.dropHeld(g, err)
 	c.setAwake(g, false)

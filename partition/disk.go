@@ -32,6 +32,8 @@ type diskState struct {
 	full      bool // nearly full: batches from producers are rejected
 	tight     bool // batches from other leaders are dropped too
 
+	stallCountsUntil Time // Until then a lost leadership is put down to the last stall; see undecided.go.
+
 	spared map[record.GroupID]bool // see SetSpared
 }
 
@@ -49,6 +51,9 @@ func (d *diskState) savesDone(now Time, saves []Save, took Time, t *Timing) {
 	for i := range saves {
 		allowed := largeWriteTime(saves[i].large)
 		d.allowed, took = d.allowed-allowed, max(took-allowed, 0)
+	}
+	if d.stalled {
+		d.stallCountsUntil = now + stallCountsFor
 	}
 	d.took = took
 	d.pending -= len(saves)

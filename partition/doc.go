@@ -11,6 +11,7 @@
 //	event.go         the Core's inputs and outputs
 //	core.go          Step takes an event, Flush ends an iteration
 //	produce.go       offsets, backpressure, pending requests
+//	undecided.go     batches without a producer id, after a slow disk has cost the leadership
 //	producers.go     the producer table, for idempotence
 //	transaction.go   opens, markers and the stable offset
 //	ready.go         Raft's Ready: save, send, commit, apply

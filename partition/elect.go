@@ -151,6 +151,7 @@ func (c *Core) tick() {
 	c.watchDelivery()
 	for i := len(c.lists.awake) - 1; i >= 0; i-- {
 		g := c.lists.awake[i]
+		c.answerUndecided(g)
 		if g.raft.role == RoleLeader {
 			c.expireSnapshots(g)
 			c.expireTransfer(g)
@@ -186,7 +187,7 @@ func (c *Core) requestCommitIndex(g *group) {
 func (c *Core) maySleep(g *group) bool {
 	// Staying awake keeps the heartbeats between nodes frequent. A group without other nodes has none.
 	if len(g.conf.nodes) > 0 && c.now-g.sched.lastTraffic < c.cfg.Timing.SleepAfter || g.saves.inFlight > 0 || len(g.requests.waiters) > 0 ||
-		len(g.requests.held) > 0 || len(g.requests.confirms.inflight) > 0 {
+		len(g.requests.held) > 0 || len(g.requests.confirms.inflight) > 0 || len(g.requests.undecided) > 0 {
 		return false
 	}
 	switch {
@@ -280,6 +281,7 @@ func (c *Core) updateRole(g *group) {
 		if g.election.reason = "the leader stepped down"; g.raft.lead != 0 && g.raft.lead != g.replica {
 			g.election.reason = fmt.Sprintf("node %d took over in a newer epoch", g.raft.lead.Node())
 		}
+		c.keepUndecided(g)
 		c.dropWaiters(g, record.ErrInterrupted)
 	}
 	voted := g.log.hs.Vote != 0 && g.log.hs.Term == g.raft.term && g.election.votedTerm != g.raft.term

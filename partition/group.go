@@ -116,9 +116,10 @@ type requests struct {
 	held      []*ProduceRequest // until an election or a transfer ends
 	props     []proposal        // have an offset, not yet proposed to Raft
 	propBytes int64
-	submitted []proposal // given to Raft, not yet seen in Ready
-	waiters   []waiter   // by index
-	acksOne   int        // how many of them wait for the leader's own disk only
+	submitted []proposal  // given to Raft, not yet seen in Ready
+	waiters   []waiter    // by index
+	acksOne   int         // how many of them wait for the leader's own disk only
+	undecided []undecided // waiters from a leadership that has ended
 	confirms  confirms
 }
 

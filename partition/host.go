@@ -45,7 +45,7 @@ import (
 //
 // A pending produce request fails with record.ErrInterrupted if the node loses the leadership, and gets no answer if
 // the node crashes. In both cases its batch may still be committed later. The Host does not retry: the producer does,
-// and the partition drops the duplicate if the producer is idempotent.
+// and the partition drops the duplicate if the producer is idempotent. undecided.go has the exception for a slow disk.
 
 // Store is the part of the node's storage that a Host uses.
 type Store interface {
@@ -562,6 +562,7 @@ func (h *Host) stopCore() {
 // stopServing fails all pending requests when the Core stops.
 func (c *Core) stopServing() {
 	for _, g := range c.order {
+		c.dropUndecided(g)
 		c.dropWaiters(g, record.ErrShuttingDown)
 		c.dropHeld(g, record.ErrShuttingDown)
 	}

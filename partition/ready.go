@@ -335,6 +335,7 @@ func (c *Core) installSnapshot(g *group, snap *pb.Snapshot, u *storage.Update) e
 	g.outdated = nil
 	meta := snap.GetMetadata()
 	b := storage.Base{Index: meta.GetIndex(), Term: meta.GetTerm(), NextOffset: r.next, LogStart: r.logStart}
+	c.dropUndecided(g)
 	c.dropWaiters(g, record.ErrInterrupted)
 	c.setConf(g, confFromRaft(meta.GetConfState()))
 	g.log.reset(b, g.conf.ConfState)
@@ -414,9 +415,14 @@ func (c *Core) saved(ev *Saved) {
 // has the entries (law 1).
 func (c *Core) commitTo(g *group, commit uint64) {
 	g.commitTail(commit)
-	if g.raft.role != RoleLeader {
-		return
+	if g.raft.role == RoleLeader {
+		c.commitAsLeader(g)
 	}
+	c.answerUndecided(g)
+}
+
+// commitAsLeader shows the committed entries to readers, and answers their requests.
+func (c *Core) commitAsLeader(g *group) {
 	if !g.raft.serving && g.raft.state == raft.StateLeader {
 		g.raft.serving = g.pos.committed > g.log.base.Index && g.log.term(g.pos.committed) == g.raft.term &&
 			g.pos.high >= g.loss.paddedTo

@@ -1,0 +1,111 @@
+package partition
+
+import (
+	"slices"
+	"time"
+
+	"edged/record"
+)
+
+// A leader that steps down does not know whether its uncommitted batches will be committed. It normally says so at
+// once, and their producers send them again. That doubles a batch without a producer id, if the next leader has it too.
+//
+// Where a slow disk is the cause, the replicas are still connected, and the former leader soon learns the outcome from
+// its own log. So it keeps such batches as undecided, and answers each when the log has decided.
+//
+// For example, pi1 leads with pi2 as the other voter, and the card of pi1 stalls for 6 s. After 3 s pi2 continues
+// alone, and commits the batches that it has got. When the card answers, pi1 catches up, and acknowledges them.
+
+const (
+	// UndecidedFor is how long a former leader keeps a batch whose outcome it does not know.
+	UndecidedFor = 10 * time.Second
+	// stallCountsFor is how long after its end a stall may still cost the leadership. The request to stand aside holds
+	// for asideFor, and the other voter then needs a mark from the metadata.
+	stallCountsFor = 2 * asideFor
+)
+
+// undecided is a batch without a producer id that this replica has appended as a leader of an earlier term.
+type undecided struct {
+	waiter
+	until Time
+}
+
+// doublesOnRetry reports whether the waiter is for a batch that the partition cannot recognize when it comes again.
+func (w waiter) doublesOnRetry() bool {
+	return w.produce != nil && w.produce.Transaction == nil && w.produce.Batch.ProducerID() < 0
+}
+
+// keepUndecided takes the batches out of the waiters of a leader that steps down, if their outcome will be known soon.
+// That also holds for a leader that continues alone, as it does when the disk of the other voter stalls.
+func (c *Core) keepUndecided(g *group) {
+	ownDiskIsCause := c.disk.slow || c.now < c.disk.stallCountsUntil
+	hasAbdicated := c.now < c.undeliveredUntil
+	learnsSoon := g.alone.busy || (ownDiskIsCause && !hasAbdicated)
+	if !learnsSoon {
+		return
+	}
+	for _, w := range g.requests.waiters {
+		if w.doublesOnRetry() {
+			g.requests.undecided = append(g.requests.undecided, undecided{w, c.now + UndecidedFor})
+		}
+	}
+	g.requests.waiters = slices.DeleteFunc(g.requests.waiters, waiter.doublesOnRetry)
+	c.answerUndecided(g)
+}
+
+// answerUndecided answers the batches whose outcome is known, and those that may wait no longer. It runs at each commit
+// and at each tick.
+func (c *Core) answerUndecided(g *group) {
+	if len(g.requests.undecided) == 0 {
+		return
+	}
+	isCutOff := !c.quorumLive(g)
+	nextTick := c.now + c.cfg.Timing.Tick
+	remaining := g.requests.undecided[:0]
+	for _, u := range g.requests.undecided {
+		// Terms never fall within a log, so a committed entry of a later term ends the batch's term for good.
+		isDecided := u.index <= g.pos.committed || g.log.term(g.pos.committed) > u.term
+		switch {
+		case isDecided:
+			c.answerDecided(g, u.waiter)
+		case isCutOff || nextTick >= u.until:
+			c.failWaiter(g, u.waiter, record.ErrInterrupted)
+		default:
+			remaining = append(remaining, u)
+		}
+	}
+	clear(g.requests.undecided[len(remaining):])
+	g.requests.undecided = remaining
+}
+
+// answerDecided answers a batch that is either committed, or contradicted by the committed entries.
+func (c *Core) answerDecided(g *group, w waiter) {
+	switch {
+	case w.index <= g.log.base.Index: // The log no longer tells which entry had that index.
+		c.failWaiter(g, w, record.ErrInterrupted)
+	case w.index <= g.pos.committed && g.log.term(w.index) == w.term:
+		c.finish(g, w)
+	case g.relaxed(): // A power cut may undo the commit, and another replica may still have the batch.
+		c.failWaiter(g, w, record.ErrInterrupted)
+	default:
+		c.failWaiter(g, w, c.notLeader(g))
+	}
+}
+
+// dropUndecided gives up the undecided batches of a replica that loses its log or leaves service. Whatever the reason
+// is, another replica may have committed them.
+func (c *Core) dropUndecided(g *group) {
+	for _, u := range g.requests.undecided {
+		c.failWaiter(g, u.waiter, record.ErrInterrupted)
+	}
+	g.requests.undecided = nil
+}
+
+// AwaitsSlowDisk reports whether a slow disk holds up the answer to a batch without a producer id. A node that stops
+// waits for such answers.
+func (c *Core) AwaitsSlowDisk() bool {
+	return slices.ContainsFunc(c.order, func(g *group) bool {
+		leaderWaits := c.disk.slow && slices.ContainsFunc(g.requests.waiters, waiter.doublesOnRetry)
+		return leaderWaits || len(g.requests.undecided) > 0
+	})
+}
