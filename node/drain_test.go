@@ -40,20 +40,25 @@ func kafkaWriter(t *testing.T, n *testNode, _ string) writeOnce {
 		if _, err := nc.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)); err != nil {
 			return err
 		}
-		var head struct{ Size, Correlation int32 }
-		if err := binary.Read(nc, binary.BigEndian, &head); err != nil {
-			return err
-		}
-		body := make([]byte, int(head.Size)-binary.Size(head.Correlation))
-		if _, err := io.ReadFull(nc, body); err != nil {
-			return err
-		}
-		resp := kmsg.ProduceResponse{Version: req.Version}
-		if err := resp.ReadFrom(body); err != nil {
-			return err
-		}
-		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+		return readProduceAnswer(nc, req.Version)
 	}
+}
+
+// readProduceAnswer returns the error of the first partition in the next response.
+func readProduceAnswer(nc net.Conn, version int16) error {
+	var head struct{ Size, Correlation int32 }
+	if err := binary.Read(nc, binary.BigEndian, &head); err != nil {
+		return err
+	}
+	body := make([]byte, int(head.Size)-binary.Size(head.Correlation))
+	if _, err := io.ReadFull(nc, body); err != nil {
+		return err
+	}
+	resp := kmsg.ProduceResponse{Version: version}
+	if err := resp.ReadFrom(body); err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 }
 
 func httpWriter(_ *testing.T, n *testNode, _ string) writeOnce {

@@ -208,6 +208,7 @@ func (n *Node) openKafka() error {
 		AutoCreate: n.cfg.KafkaAutoCreate > 0, Logger: n.log,
 		Enabled: func(f record.Feature) bool { return n.view.Picture().Enabled(f) }, Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Flush: n.flushMQTT, Awaited: n.features.Awaited, Keeps: n.keepsKafkaClient,
+		DiskDelay: n.diskDelay,
 	}))
 	for _, l := range n.ports.kafka {
 		handle := n.kafkaHandler(l.name)

@@ -101,7 +101,11 @@ func (c *conn) sendAway() {
 		return
 	}
 	go func() { // The goroutine ends with the connection.
-		ctx, cancel := context.WithTimeout(c.ctx, sendAwayTimeout)
+		timeout := sendAwayTimeout
+		if c.s.cfg.DiskDelay != nil {
+			timeout += c.s.cfg.DiskDelay()
+		}
+		ctx, cancel := context.WithTimeout(c.ctx, timeout)
 		defer cancel()
 		c.drain(ctx)
 		progress.Sleep(ctx, lingerTime) // A reset could destroy the answer.

@@ -103,6 +103,9 @@ type Config struct {
 	// Keeps, if set, reports whether a connection stays open although the node cannot serve, because its client would
 	// only come back to this node. It must not block.
 	Keeps func(Listener) bool
+	// DiskDelay, if set, returns how much longer than usual the node's disk may hold up an answer now. A connection
+	// that is sent away gets that time too. It may block briefly.
+	DiskDelay func() time.Duration
 	// AutoCreate makes topics that clients ask metadata for, if the clients agree.
 	AutoCreate bool
 	// Logger gets what an operator should see. nil: slog.Default().
