@@ -318,6 +318,7 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	checkRetention(ctx, f, cl)
 	checkIdentities(f, md.Nodes, names)
 	checkVersions(f, seen)
+	checkAutoCreate(f, seen, names)
 	checkQuorum(f, st, md.Nodes, names)
 	return nil
 }

@@ -80,7 +80,7 @@ const pageHead = `<!-- A test of internal/base/finding makes this page from the 
 
 A *finding* is a trouble that the page, ` + "`edgectl status`, `top` and `doctor` show. With `--json`" + `, each has a
 code, which keeps its meaning in later releases. The text of a finding says more than this table, so read it first.
-Doctor also has checks of its own machine, which are not listed here.
+Doctor also has checks that are not listed here, such as of its own machine and of settings that differ among the nodes.
 
 | code | meaning | what to do |
 |---|---|---|
