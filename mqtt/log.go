@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"edged/anywhere"
 	"edged/client"
 	"edged/internal/logs"
+	"edged/internal/mqtt/logsize"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttstate"
 	"edged/internal/mqtt/queue"
@@ -50,8 +50,7 @@ func (l realLog) Topic(ctx context.Context, name string, local bool) (string, in
 
 func (l realLog) CreateTopic(ctx context.Context, name string, configs map[string]string) (err error) {
 	if !queue.IsOwn(name) {
-		mapped := slices.Compact(slices.Sorted(slices.Values(l.rules.Topics())))
-		configs, err = mappedConfigs(ctx, l.cluster.Admin(), len(mapped))
+		configs, err = logsize.Settings(ctx, l.cluster.Admin(), l.rules.Topics(), 1)
 		if err != nil {
 			return err
 		}

@@ -1,9 +1,11 @@
-package mqtt
+// Package logsize chooses the automatic retention.bytes of a new log topic of MQTT, from the disks of the nodes.
+package logsize
 
 import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -12,8 +14,6 @@ import (
 	"edged/internal/data/keep"
 	"edged/transport/wire"
 )
-
-// This file chooses retention.bytes for the mapped topics that a Server creates.
 
 const (
 	// freeShare: the mapped topics together get this part of the free space. A topic may grow to twice its limit, and
@@ -27,9 +27,9 @@ const (
 	maxDescribes = 8
 )
 
-// sizeLimit returns the limit in bytes for each of so many mapped topics. Any node but a witness may get a replica, so the
-// smallest disk decides. ok is false if no disk is known, or if the operator has chosen retention-percent as the limit.
-func sizeLimit(nodes []wire.NodeDescription, topics int) (limit int64, ok bool) {
+// sizeLimit returns the limit in bytes for each of so many equal shares. Any node but a witness may get a replica, so
+// the smallest disk decides. ok is false if no disk is known, or if the operator has chosen retention-percent.
+func sizeLimit(nodes []wire.NodeDescription, shares int) (limit int64, ok bool) {
 	room := int64(math.MaxInt64)
 	for _, n := range nodes {
 		if n.Witness {
@@ -45,17 +45,19 @@ func sizeLimit(nodes []wire.NodeDescription, topics int) (limit int64, ok bool) 
 	if !ok {
 		return 0, false
 	}
-	return max(room/int64(topics)>>20<<20, keep.MinAutomatic), true
+	return max(room/int64(shares)>>20<<20, keep.MinAutomatic), true
 }
 
-// mappedConfigs returns the settings for one of so many mapped topics.
-func mappedConfigs(ctx context.Context, admin client.Admin, topics int) (map[string]string, error) {
+// Settings returns the settings for one of the mapped topics, whose names may repeat. A size limit counts for each
+// partition, so the topic's share is divided among its partitions.
+func Settings(ctx context.Context, admin client.Admin, mapped []string, partitions int32) (map[string]string, error) {
+	topics := len(slices.Compact(slices.Sorted(slices.Values(mapped))))
 	nodes, err := describeNodes(ctx, admin)
 	if err != nil {
 		return nil, fmt.Errorf("find the size of the disks: %w", err)
 	}
 	configs := map[string]string{}
-	if limit, ok := sizeLimit(nodes, topics); ok {
+	if limit, ok := sizeLimit(nodes, topics*int(partitions)); ok {
 		configs = keep.AutomaticSettings(limit)
 	}
 	return configs, nil
