@@ -1,8 +1,10 @@
 package node
 
 import (
+	"context"
 	"fmt"
 
+	"edged/internal/mqtt/logsize"
 	"edged/mqtt"
 	"edged/partition"
 	"edged/record"
@@ -80,6 +82,12 @@ func (n *Node) closeMQTT() {
 	if n.ports.mqttAccept != nil {
 		_ = n.ports.mqttAccept.Close()
 	}
+}
+
+// mqttLogSettings returns the settings that MQTT would give to a new log topic with so many partitions.
+func (n *Node) mqttLogSettings(ctx context.Context, partitions int32) (map[string]string, error) {
+	rules, _ := n.cfg.MQTTRules() // The node does not start with invalid rules.
+	return logsize.Settings(ctx, n.ports.router.Admin(), rules.Topics(), partitions)
 }
 
 func (n *Node) mqttLogins() wiremqtt.Users { return *n.ports.mqttUsers.Load() }

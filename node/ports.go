@@ -98,6 +98,7 @@ func (n *Node) openPorts() (err error) {
 		Stamps: n.stamps, Times: &n.times, Verdict: n.verdict,
 		MoveLogStart:       n.losses.MoveLogStart,
 		DeleteTopic:        n.deleteTopic,
+		MQTTLogSettings:    n.mqttLogSettings,
 		Readdress:          n.routes.ReaddressKafka,
 		Limited:            func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
 		CheckpointsReset:   func(ctx context.Context, reset []record.TopicPartition) { n.uplink.AnnounceReset(ctx, reset) },

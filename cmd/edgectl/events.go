@@ -43,7 +43,9 @@ const (
 
 // clientKinds are the kinds of events that say who did what. Only the node that a client has reached records such an
 // event, and the reader does not know which node that was.
-var clientKinds = []string{board.EventChange, board.EventSignIn, board.EventRefusal, board.EventLimit}
+var clientKinds = []string{
+	board.EventChange, board.EventSignIn, board.EventRefusal, board.EventLimit, board.EventMissing,
+}
 
 // eventSource is a node whose events are listed. Each node numbers its events for itself.
 type eventSource struct {

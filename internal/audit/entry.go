@@ -15,10 +15,11 @@ const (
 	SignIn  Kind = "sign-in" // a sign-in that failed
 	Refusal Kind = "refusal" // a request that the rights do not allow
 	Limit   Kind = "limit"   // a request that met a limit
+	Missing Kind = "missing" // a request for a topic that does not exist
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Change, SignIn, Refusal, Limit}
+var Kinds = []Kind{Change, SignIn, Refusal, Limit, Missing}
 
 // Entry is something that a client did or tried. Its text is formatted only if it is recorded, so a flood costs little.
 type Entry struct {

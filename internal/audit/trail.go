@@ -103,6 +103,7 @@ func New(emit func(kind Kind, text string, about *subject.Set)) *Trail {
 		SignIn:  {bounds: floodBounds, plural: "failed sign-ins"},
 		Refusal: {bounds: floodBounds, plural: "refusals"},
 		Limit:   {bounds: floodBounds, plural: "refusals at a limit"},
+		Missing: {bounds: floodBounds, plural: "requests for missing topics"},
 	}}
 	for _, s := range t.kinds {
 		s.clients, s.texts = map[client]bucket{}, map[string]time.Time{}

@@ -45,11 +45,12 @@ const (
 	EventRefusal    = "refusal"    // who lacked a right
 	EventStall      = "stall"      // a task makes no progress, or continues
 	EventLimit      = "limit"      // who met a limit
+	EventMissing    = "missing"    // who asked for a topic that does not exist
 )
 
 // isRefusal reports whether a kind is one that any client can cause.
 func isRefusal(kind string) bool {
-	return kind == EventSignIn || kind == EventRefusal || kind == EventLimit
+	return kind == EventSignIn || kind == EventRefusal || kind == EventLimit || kind == EventMissing
 }
 
 // Event is something that an operator wants to find after a restart.

@@ -90,6 +90,11 @@ func (srv *Server) makeTopic(ctx context.Context, cmd *metadata.CreateTopic) (*m
 	if err != nil {
 		return nil, err
 	}
+	return srv.awaitUsable(ctx, cmd)
+}
+
+// awaitUsable waits for the leaders of a topic that this node's copy of the metadata has just got.
+func (srv *Server) awaitUsable(ctx context.Context, cmd *metadata.CreateTopic) (*metadata.Topic, error) {
 	srv.awaitLeaders(ctx, cmd.ID)
 	t := srv.View.Picture().TopicByID(cmd.ID)
 	if t == nil {

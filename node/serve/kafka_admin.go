@@ -26,13 +26,12 @@ func (b kafkaBroker) CreateTopic(ctx context.Context, req kafka.CreateTopic) (ka
 	if srv.View.Picture().Topic(req.Name) != nil {
 		return kafka.Topic{}, fmt.Errorf("topic %s: %w", req.Name, record.ErrTopicExists)
 	}
-	configs, err := metadata.ParseConfigs(req.Configs)
-	if err != nil {
+	if _, err := metadata.ParseConfigs(req.Configs); err != nil {
 		return kafka.Topic{}, err
 	}
 	cmd := &metadata.CreateTopic{
 		Name: req.Name, ID: record.NewTopicID(), Partitions: req.Partitions, Replication: max(req.Replication, metadata.AutoReplication),
-		Configs: srv.createdSettings(req.Name, req.Configs), Created: srv.Wall().UnixMilli(), Assignments: req.Assignments,
+		Configs: req.Configs, Created: srv.Wall().UnixMilli(), Assignments: req.Assignments,
 	}
 	if req.Partitions < 0 {
 		cmd.Partitions = int32(srv.defaultPartitions())
@@ -42,6 +41,22 @@ func (b kafkaBroker) CreateTopic(ctx context.Context, req kafka.CreateTopic) (ka
 	}
 	if cmd.Partitions > metadata.MaxPartitionsPerTopic {
 		return kafka.Topic{}, fmt.Errorf("%d partitions, a topic can have %d: %w", cmd.Partitions, metadata.MaxPartitionsPerTopic, record.ErrLimit)
+	}
+	create := srv.makeTopic
+	if req.Automatic {
+		create = srv.autoCreator.create
+		if err := srv.admitAutomatic(cmd); err != nil {
+			return kafka.Topic{}, err
+		}
+	}
+	if srv.mapped(cmd.Name) {
+		if err := srv.asMQTTLog(ctx, cmd); err != nil {
+			return kafka.Topic{}, err
+		}
+	}
+	configs, err := metadata.ParseConfigs(cmd.Configs)
+	if err != nil {
+		return kafka.Topic{}, err
 	}
 	if cmd.Assignments == nil {
 		rf := cmd.Replication
@@ -63,7 +78,7 @@ func (b kafkaBroker) CreateTopic(ctx context.Context, req kafka.CreateTopic) (ka
 	if req.ValidateOnly {
 		return plannedTopic(cmd, configs), nil
 	}
-	t, err := srv.makeTopic(ctx, cmd)
+	t, err := create(ctx, cmd)
 	if err != nil {
 		return kafka.Topic{}, err
 	}

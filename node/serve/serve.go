@@ -91,6 +91,8 @@ type Config struct {
 	MoveLogStart func(ctx context.Context, r *partition.LogStartRequest, cause string)
 	// DeleteTopic, if set, calls remove to delete a topic, and reports which unread records that costs.
 	DeleteTopic func(ctx context.Context, t *metadata.Topic, remove func() error) error
+	// MQTTLogSettings, if set, returns the automatic size limit of a new log topic of MQTT, as settings.
+	MQTTLogSettings func(ctx context.Context, partitions int32) (map[string]string, error)
 	// Readdress, if set, returns the Kafka listeners of a node with the addresses at which a client reaches them. Both
 	// lists are in the form of Node.KafkaAddr. It must not block.
 	Readdress func(at kafka.Listener, node record.NodeID, listeners string) string
@@ -107,12 +109,14 @@ type Server struct {
 	producerIDs producerIDs
 	timeouts    timeouts
 	stepCalls   stepCalls
+	autoCreator autoCreator
 }
 
 // New returns a server. Requests for consumer groups need a goroutine that calls Run.
 func New(c Config) *Server {
 	srv := &Server{Config: c, producerIDs: producerIDs{lock: make(chan struct{}, 1)}}
 	srv.groups = newGroupLogs(srv)
+	srv.autoCreator = autoCreator{srv: srv, turn: make(chan struct{}, 1)}
 	srv.timeouts.alarm.Ring = srv.timeouts.expire
 	return srv
 }

@@ -358,6 +358,7 @@ func (p *produceOp) finish() {
 	if p.pending.Add(-1) > 0 {
 		return
 	}
+	p.reportMissingTopics()
 	switch {
 	case p.truncated:
 	case p.acks != 0:

@@ -151,7 +151,7 @@ func (q *call) askedTopics(ctx context.Context, req *kmsg.MetadataRequest) []ask
 	}
 	b.AwaitLeaders(ctx, names)
 	mayCreate := q.conn.s.cfg.AutoCreate && (q.version < 4 || req.AllowAutoTopicCreation)
-	created := 0
+	creationsLeft := maxAutoCreate
 	seenName, seenID := map[string]bool{}, map[record.TopicID]bool{}
 	for _, t := range req.Topics {
 		if t.Topic == nil || q.version >= 12 && t.TopicID != [16]byte{} {
@@ -167,9 +167,10 @@ func (q *call) askedTopics(ctx context.Context, req *kmsg.MetadataRequest) []ask
 		}
 		seenName[name] = true
 		asked := q.topicByName(name)
-		if errors.Is(asked.err, record.ErrUnknownTopic) && mayCreate && created < maxAutoCreate {
-			created++
-			asked = q.autoCreate(ctx, name)
+		if errors.Is(asked.err, record.ErrUnknownTopic) && mayCreate {
+			asked = q.autoCreate(ctx, name, &creationsLeft)
+		} else if asked.err != nil {
+			q.reportMissing(name, nil)
 		}
 		if errors.Is(asked.err, record.ErrUnknownTopic) && strings.HasPrefix(q.clientID, sourceTask) && q.conn.carry.missing.tooLong(name) {
 			q.conn.s.cfg.Logger.Warn("kafka: a connector writes to a topic that does not exist: create the topic, or give the connector topic.creation.default.partitions and topic.creation.default.replication.factor",
@@ -234,23 +235,35 @@ func (q *call) topicName(id record.TopicID) (string, error) {
 	return name, err
 }
 
-// autoCreate makes a topic that a client asked for, with the node's defaults.
-func (q *call) autoCreate(ctx context.Context, name string) askedTopic {
-	t, err := q.conn.broker.CreateTopic(ctx, CreateTopic{Name: name, Partitions: -1, Replication: -1})
-	if errors.Is(err, record.ErrTopicExists) {
-		return q.topicByName(name) // another request created it first
+// autoCreate makes a topic that a client asked for, with the node's defaults. left counts the topics that the request
+// may still make; the client asks for the others again.
+func (q *call) autoCreate(ctx context.Context, name string, left *int) askedTopic {
+	unknown := askedTopic{Topic{Name: name}, record.ErrUnknownTopic}
+	if *left == 0 {
+		return unknown
 	}
-	if errors.Is(err, record.ErrForbidden) {
-		err = record.ErrUnknownTopic
+	req := CreateTopic{Name: name, Partitions: -1, Replication: -1, Automatic: true, ClientID: q.clientID}
+	t, err := q.conn.broker.CreateTopic(ctx, req)
+	switch {
+	case err == nil:
+		*left--
+		// The events have a bounded rate, and the log has every topic.
+		q.conn.s.cfg.Logger.Info("kafka: a topic was made because a client asked for it",
+			"topic", name, "client", fmt.Sprintf("%.64s", q.clientID), "from", q.conn.nc.RemoteAddr())
+		return askedTopic{Topic: t}
+	case errors.Is(err, record.ErrTopicExists): // Another request created it first, or the client may not see it.
+		return q.topicByName(name)
+	case errors.Is(err, record.ErrForbidden), errors.Is(err, record.ErrRefused):
+		q.reportMissing(name, err)
+		return unknown
+	case errors.Is(err, record.ErrLimit):
+		*left--
+		q.reportMissing(name, err)
+		return unknown
+	case !errors.Is(err, record.ErrInvalidTopic):
+		*left = 0 // The other topics would wait for the same failure.
 	}
-	if errors.Is(err, record.ErrLimit) {
-		err = fmt.Errorf("%w: %w", kerr.UnknownTopicOrPartition, err)
-	}
-	if err != nil {
-		return askedTopic{Topic{Name: name}, err}
-	}
-	q.conn.s.cfg.Logger.Info("kafka: a topic was made because a client asked for it", "topic", name, "from", q.conn.nc.RemoteAddr())
-	return askedTopic{Topic: t}
+	return askedTopic{Topic{Name: name}, err}
 }
 
 func (q *call) metadataTopic(cluster Cluster, t askedTopic) kmsg.MetadataResponseTopic {

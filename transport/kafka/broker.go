@@ -227,6 +227,10 @@ type CreateTopic struct {
 	Assignments  [][]record.NodeID // of each partition, preferred leader first; nil: the node chooses
 	Configs      map[string]string
 	ValidateOnly bool
+	// Automatic is true if the client has only asked for the topic's metadata. The broker may then refuse the name with
+	// record.ErrRefused, or keep its last room with record.ErrLimit. ClientID names that client.
+	Automatic bool
+	ClientID  string
 }
 
 // AddPartitions makes a topic longer.

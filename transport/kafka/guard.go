@@ -155,6 +155,9 @@ func (g guard) CreateTopic(ctx context.Context, req CreateTopic) (Topic, error) 
 	if req.ValidateOnly {
 		return t, err
 	}
+	if req.Automatic {
+		return t, g.c.changed(err, "created topic %q by asking for it (client id %.64q)", req.Name, req.ClientID)
+	}
 	return t, g.c.changed(err, "created topic %q%s", req.Name, audit.Settings(req.Configs, nil))
 }
 
