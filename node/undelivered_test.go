@@ -185,6 +185,9 @@ func goesOnAlone(t *testing.T, ways []way, metadataLeader string) {
 	if err := winner.unready(); err != nil {
 		t.Errorf("the node that takes the writes is not ready: %v", err)
 	}
+	if winner == b && a.unready() == nil {
+		t.Error("node a is ready, although its records reach no leader")
+	}
 	if pair := winner.serve.Pair(); pair.Well {
 		t.Errorf("the records are on one disk, and the status says: %s", pair.Text)
 	}

@@ -40,9 +40,29 @@ func (n *Node) linksTo(nodes []record.NodeID) []verdict.Link {
 	for i, id := range nodes {
 		if id != n.view.Self() {
 			links[i] = verdict.Link{DeadFor: n.ports.forwarder.DeadFor(id), Undelivered: n.peers.Undelivered(id)}
+			links[i].LeadsAll = links[i].Undelivered && n.leadsAll(id)
 		}
 	}
 	return links
+}
+
+// leadsAll is verdict.Link.LeadsAll for another node. It looks at each replica of this node.
+func (n *Node) leadsAll(other record.NodeID) bool {
+	p := n.view.Picture()
+	if len(p.DataNodes()) != 2 {
+		return false
+	}
+	sharesAny := false
+	for _, held := range p.ReplicasOn(n.view.Self()) {
+		if len(held.Partition.Replicas) < 2 {
+			continue
+		}
+		if leader, _ := n.view.Leader(held.Partition.Group); leader != other {
+			return false
+		}
+		sharesAny = true
+	}
+	return sharesAny
 }
 
 // addVerdictFinding reports a verdict that has the network as its cause. The causes on the disk have codes of their own.

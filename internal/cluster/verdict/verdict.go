@@ -3,8 +3,8 @@
 // A node that cannot serve is not ready, reports a finding, and sends its clients to other nodes. The verdict rests on
 // facts about the whole node. A partition without a leader, an election and a full disk are not such facts.
 //
-// Invariant: the network alone gives no verdict against a single node, or against a node that reaches a majority. So the
-// clients of a cluster that can commit always have a node to stay with.
+// Invariant: the network alone gives no verdict against a single node, or against a node that reaches a majority and
+// leads a shared partition. So the clients of a cluster that can commit always have a node to stay with.
 //
 // For example, the cable of pi1 is pulled from the switch of pi2 and pi3. The failure detector of pi1 declares both dead,
 // and after CutOffAfter the verdict is CutOff. pi2 and pi3 each reach two of three voters, and go on serving.
@@ -35,7 +35,7 @@ const (
 	DiskFailed               // The store takes no more writes.
 	DiskStalled              // A commit to the disk does not return.
 	CutOff                   // The node reaches no majority.
-	Undelivered              // Heartbeats reach a majority, but records do not, so nothing is committed.
+	Undelivered              // Heartbeats arrive, but records miss the majority, or the leader of all partitions.
 )
 
 // Link is what a node knows of its connection with another node.
@@ -44,6 +44,9 @@ type Link struct {
 	DeadFor time.Duration
 	// Undelivered is true while the network drops the records for that node.
 	Undelivered bool
+	// LeadsAll is true if only these two nodes hold records, and the other node leads all partitions that they share.
+	// It matters only beside Undelivered.
+	LeadsAll bool
 }
 
 // Facts is what a node knows of itself.
@@ -85,6 +88,7 @@ func Of(f Facts) Verdict {
 func OfLinks(voters []Link) Verdict {
 	reached := 0
 	delivered := 0
+	missesLeader := false
 	for _, link := range voters {
 		if link.DeadFor >= CutOffAfter {
 			continue
@@ -92,6 +96,8 @@ func OfLinks(voters []Link) Verdict {
 		reached++
 		if !link.Undelivered {
 			delivered++
+		} else if link.LeadsAll {
+			missesLeader = true
 		}
 	}
 	majority := len(voters)/2 + 1
@@ -100,18 +106,20 @@ func OfLinks(voters []Link) Verdict {
 		return Verdict{}
 	case reached < majority:
 		const text = "it reaches %d of the %d nodes that vote, and needs %d"
-		return Verdict{CutOff, noLeader(text, reached, len(voters), majority)}
+		return Verdict{CutOff, noLeader(fmt.Sprintf(text, reached, len(voters), majority))}
 	case delivered < majority:
 		const text = "its heartbeats arrive, but its records reach only %d of the %d nodes that vote, and need %d"
-		return Verdict{Undelivered, noLeader(text, delivered, len(voters), majority)}
+		return Verdict{Undelivered, noLeader(fmt.Sprintf(text, delivered, len(voters), majority))}
+	case missesLeader:
+		const text = "its heartbeats arrive, but its records do not reach the node that leads its partitions"
+		return Verdict{Undelivered, noLeader(text)}
 	}
 	return Verdict{}
 }
 
 // noLeader returns an error after which every client looks for the leader again.
-func noLeader(format string, has, voters, needs int) error {
-	text := "this node cannot serve: " + fmt.Sprintf(format, has, voters, needs)
-	return &record.Error{Code: record.ErrNoLeader.Code, Message: text, Retriable: true}
+func noLeader(why string) error {
+	return &record.Error{Code: record.ErrNoLeader.Code, Message: "this node cannot serve: " + why, Retriable: true}
 }
 
 // IsSettled reports whether the links give no cause, and will give none by the passing of time alone.

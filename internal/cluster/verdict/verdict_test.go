@@ -13,6 +13,7 @@ func TestOf(t *testing.T) {
 	justDied := Link{DeadFor: CutOffAfter - time.Millisecond}
 	dead := Link{DeadFor: CutOffAfter}
 	blocked := Link{Undelivered: true}
+	blockedLeader := Link{Undelivered: true, LeadsAll: true}
 	for _, c := range []struct {
 		name      string
 		facts     Facts
@@ -31,6 +32,8 @@ func TestOf(t *testing.T) {
 		{"one link drops records", Facts{Voters: []Link{live, live, blocked}}, None, nil, true},
 		{"the last link drops records", Facts{Voters: []Link{live, dead, blocked}}, Undelivered, record.ErrNoLeader,
 			false},
+		{"records miss the leader of all", Facts{Voters: []Link{live, live, blockedLeader}}, Undelivered,
+			record.ErrNoLeader, false},
 		{"a slow disk", Facts{CommitPending: StalledAfter}, None, nil, true},
 		{"a stalled disk", Facts{CommitPending: StalledAfter + time.Second}, DiskStalled, record.ErrBusy, true},
 		{"a failed disk", Facts{Failure: record.ErrStorage, Voters: []Link{dead}}, DiskFailed, record.ErrStorage,
