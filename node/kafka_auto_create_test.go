@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"edged/internal/data/keep"
+	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/config"
@@ -56,6 +57,12 @@ func TestAutoCreation_namesTopicAndClientAndSparesOwnNames(t *testing.T) {
 		noErrors(t, producer.ProduceSync(within(t), &kgo.Record{Topic: "new"}).FirstErr())
 		wantEvents(t, n, `created topic "new" by asking for it (client id "boiler\n\x1b")`)
 
+		described, err := kadm.NewClient(kafkaClient(t, nodes)).ListTopics(within(t), "described")
+		noErrors(t, err)
+		if described["described"].Err == nil || n.view.Picture().Topic("described") != nil {
+			t.Error("a tool has created the topic that it describes")
+		}
+
 		own := []string{"__clock", "__set_aside", "__hourly.mqtt", "__consumer_offsets", "__mine"}
 		for i := range 20 {
 			own = append(own, fmt.Sprint("__hourly.", i))
@@ -68,8 +75,8 @@ func TestAutoCreation_namesTopicAndClientAndSparesOwnNames(t *testing.T) {
 			}
 		}
 		wantEvents(t, n, `"__mine", which does not exist (a name that begins with __ is never auto-created)`)
-		if events := missingEvents(n); len(events) != 1 {
-			t.Errorf("only __mine may get advice:\n%s", texts(events))
+		if events := missingEvents(n); len(events) != 2 {
+			t.Errorf("only described and __mine may get advice:\n%s", texts(events))
 		}
 		if got := n.describeSelf().KafkaAutoCreate; got != "1" {
 			t.Errorf("the node describes its setting as %q", got)
@@ -99,6 +106,7 @@ func TestAutoCreation_givesTheTopicToAllWhoRaceForIt(t *testing.T) {
 }
 
 func TestAutoCreation_leavesRoomForOwnTopics(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "it creates thousands of partitions")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		const partitions, reserved = 200, 400
