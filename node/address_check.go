@@ -2,9 +2,7 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"time"
@@ -53,30 +51,9 @@ func (n *Node) probeSelf(ctx context.Context) error {
 		return err
 	}
 	context.AfterFunc(ctx, func() { _ = nc.Close() })
-	info, err := exchangeHello(nc)
+	info, err := wire.ExchangeHello(nc, "a check of the advertised address")
 	if err == nil && info.Node != n.view.Self() {
 		err = fmt.Errorf("%s answers there", n.view.NodeText(info.Node))
 	}
 	return err
-}
-
-func exchangeHello(nc net.Conn) (info wire.HelloInfo, _ error) {
-	request, err := wire.EncodeRequest(wire.APIHello, 1,
-		&wire.HelloRequest{Client: "a check of the advertised address"})
-	if err != nil {
-		return info, err
-	}
-	if _, err := request.Pieces.WriteTo(nc); err != nil {
-		return info, err
-	}
-	frame, err := wire.ReadFrame(nc, wire.DefaultMaxFrame)
-	if err != nil {
-		return info, err
-	}
-	resp, err := wire.ParseResponse(frame)
-	if err != nil {
-		return info, err
-	}
-	err = errors.Join(resp.Err, resp.Decode(&info))
-	return info, err
 }

@@ -100,28 +100,5 @@ func localHello(ctx context.Context, socket string) (wire.HelloInfo, error) {
 	if err := wire.DialLocal(nc, ""); err != nil {
 		return wire.HelloInfo{}, err
 	}
-	return exchangeHello(nc)
-}
-
-func exchangeHello(nc net.Conn) (info wire.HelloInfo, _ error) {
-	request, err := wire.EncodeRequest(wire.APIHello, 1, &wire.HelloRequest{Client: "edgectl"})
-	if err != nil {
-		return info, err
-	}
-	if err := nc.SetDeadline(time.Now().Add(helloTimeout)); err != nil {
-		return info, err
-	}
-	if _, err := request.Pieces.WriteTo(nc); err != nil {
-		return info, err
-	}
-	frame, err := wire.ReadFrame(nc, wire.DefaultMaxFrame)
-	if err != nil {
-		return info, err
-	}
-	resp, err := wire.ParseResponse(frame)
-	if err != nil {
-		return info, err
-	}
-	err = errors.Join(resp.Err, resp.Decode(&info))
-	return info, err
+	return wire.ExchangeHello(nc, "edgectl")
 }

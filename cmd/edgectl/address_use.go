@@ -107,7 +107,10 @@ func (u *addressUse) learnFromPorts(ctx context.Context, md wire.Metadata) {
 		}
 		defer func() { _ = nc.Close() }() // The answer has been read.
 		if slices.Contains(native, ports[i]) {
-			hellos[i], _ = exchangeHello(nc) // Another program, or a node that requires TLS, names no cluster.
+			if nc.SetDeadline(time.Now().Add(helloTimeout)) == nil {
+				// Another program, or a node that requires TLS, names no cluster.
+				hellos[i], _ = wire.ExchangeHello(nc, "edgectl")
+			}
 		}
 	})
 	u.answersTCP = slices.Contains(answered, true)
