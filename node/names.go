@@ -53,7 +53,7 @@ func shownStranded(r admin.Reader, lines []string) []string {
 // shownLosses keeps the kind and the count of a loss whose names the reader may not see.
 func shownLosses(r admin.Reader, all loss.Listing) loss.Listing {
 	for i, e := range all.Losses {
-		hidesGroup := e.Kind == loss.Group && !r.SeesGroup(e.Reader)
+		hidesGroup := e.Kind == loss.Group && !r.SeesGroupOn(e.Reader, e.Topic)
 		if hidesGroup || !r.Sees(e.Subjects()) {
 			all.Losses[i].Loss = loss.Loss{
 				Kind: e.Kind, Reader: admin.Hidden, Count: e.Count, AtMost: e.AtMost, Cause: admin.Withheld,

@@ -108,3 +108,34 @@ func (p *Policy) MayEnter(who Who, use GroupUse, topics []string) bool {
 	}
 	return !blocks(use.Committed, false) && p.MayReadAll(who, topics)
 }
+
+// ShowsGroupTopic reports whether a user who may describe a group may learn that the group reads a topic. Every reader
+// may describe the groups that no rule names, so that right alone shows only the topics that the user may read. A rule
+// for all groups also shows the topics that the user may describe.
+func (p *Policy) ShowsGroupTopic(who Who, group, topic string) bool {
+	if p.IsTrustedWith(who, Describe, group) || p.May(who, Read, Resource{Topic, topic}) {
+		return true
+	}
+	coversGroup := func(r Rule) bool {
+		return r.Kind == Group && !r.Deny && r.Operation.implies(Describe) && r.covers(who, group)
+	}
+	mayDescribeGroups := who.By == Witness || p.hasRule(who, coversGroup)
+	return mayDescribeGroups && p.May(who, Describe, Resource{Topic, topic})
+}
+
+// ShownMembers returns the ids of the members that a user who may describe a group may learn of: those whose topics
+// are all shown. open is false, and no member is shown, if the group has offsets only for topics that are not shown.
+func (p *Policy) ShownMembers(who Who, group string, use GroupUse) (ids map[string]bool, open bool) {
+	isShown := func(topic string) bool { return p.ShowsGroupTopic(who, group, topic) }
+	isHidden := func(topic string) bool { return !isShown(topic) }
+	if len(use.Committed) > 0 && !slices.ContainsFunc(use.Committed, isShown) {
+		return nil, false
+	}
+	ids = map[string]bool{}
+	for id, topics := range use.Members {
+		if !slices.ContainsFunc(topics, isHidden) {
+			ids[id] = true
+		}
+	}
+	return ids, true
+}

@@ -83,6 +83,15 @@ func (r Reader) SeesGroup(name string) bool {
 	return r.may(rights.Describe, rights.Group, name) || r.Sees(subject.LogTopics())
 }
 
+// SeesGroupOn reports whether the client may learn that a consumer group reads a topic whose name the client sees. The
+// topic is empty if the answer does not name it.
+func (r Reader) SeesGroupOn(group, topic string) bool {
+	if topic == "" {
+		return r.SeesGroup(group)
+	}
+	return r.Sees(subject.LogTopics()) || (r.SeesGroup(group) && r.policy.ShowsGroupTopic(r.who, group, topic))
+}
+
 // SeesRule reports whether the client may learn the log topic or the group that a rule names, if it names either.
 func (r Reader) SeesRule(rule rights.Rule) bool {
 	switch {

@@ -105,7 +105,8 @@ func (s shownFigures) Lags(limit int) (shown []Lag, omitted int) {
 			continue
 		}
 		labels := Lag{Group: admin.Hidden, Topic: s.label(l.Topic)}
-		if s.reader.SeesGroup(l.Group) {
+		hidesTopic := labels.Topic == admin.Hidden
+		if (hidesTopic && s.reader.SeesGroup(l.Group)) || s.reader.SeesGroupOn(l.Group, l.Topic) {
 			labels.Group = l.Group
 		}
 		sums[labels] += l.Records

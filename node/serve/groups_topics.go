@@ -6,9 +6,13 @@ import (
 	"edged/consumergroup"
 	"edged/rights"
 	"edged/transport/kafka"
+	"edged/transport/wire"
 )
 
-var _ kafka.GroupTopics = kafkaGroups{}
+var (
+	_ kafka.GroupTopics = kafkaGroups{}
+	_ wire.GroupTopics  = nativeGroups{}
+)
 
 // Subscribed returns the topics that a request to join subscribes to.
 func (kafkaGroups) Subscribed(req kafka.JoinGroupRequest) []string {
@@ -34,7 +38,17 @@ func (k kafkaGroups) MemberTopics(ctx context.Context, id kafka.MemberIdentity) 
 
 // GroupUse returns the topics that a group reads.
 func (k kafkaGroups) GroupUse(ctx context.Context, group string) (rights.GroupUse, error) {
-	return askGroup(ctx, k.groupLogs, group, func(c *consumergroup.Coordinator, done func(rights.GroupUse, error)) {
+	return groupUse(ctx, k.groupLogs, group)
+}
+
+// GroupUse returns the topics that a group reads.
+func (g nativeGroups) GroupUse(ctx context.Context, group string) (rights.GroupUse, error) {
+	use, err := groupUse(ctx, g.groupLogs, group)
+	return use, g.atCoordinator(group, err)
+}
+
+func groupUse(ctx context.Context, logs *groupLogs, group string) (rights.GroupUse, error) {
+	return askGroup(ctx, logs, group, func(c *consumergroup.Coordinator, done func(rights.GroupUse, error)) {
 		committed, members := c.Topics(group)
 		done(rights.GroupUse{Committed: committed, Members: members}, nil)
 	})

@@ -395,10 +395,12 @@ func (g groupGuard) FetchOffsets(ctx context.Context, group string, partitions [
 	}
 	offsets, err := g.g.FetchOffsets(ctx, group, partitions)
 	if partitions == nil {
-		return slices.DeleteFunc(offsets, func(o CommittedOffset) bool { return !g.c.sees(rights.Topic, o.Topic) }), err
+		return slices.DeleteFunc(offsets, func(o CommittedOffset) bool {
+			return !g.c.sees(rights.Topic, o.Topic) || !g.showsTopic(group, o.Topic)
+		}), err
 	}
 	for i, o := range offsets {
-		if g.c.onTopic(rights.Describe, o.Topic) != nil {
+		if g.c.onTopic(rights.Describe, o.Topic) != nil || !g.showsTopic(group, o.Topic) {
 			offsets[i] = CommittedOffset{TopicPartition: o.TopicPartition, Offset: NoCommit, Epoch: record.NoEpoch}
 		}
 	}
@@ -409,7 +411,11 @@ func (g groupGuard) DescribeGroup(ctx context.Context, group string) (GroupDescr
 	if err := g.c.onGroup(rights.Describe, group); err != nil {
 		return GroupDescription{}, err
 	}
-	return g.g.DescribeGroup(ctx, group)
+	d, err := g.g.DescribeGroup(ctx, group)
+	if err != nil {
+		return d, err
+	}
+	return g.withShownMembers(ctx, group, d)
 }
 
 func (g groupGuard) ListGroups(ctx context.Context) ([]GroupListing, error) {

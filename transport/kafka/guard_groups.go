@@ -74,6 +74,31 @@ func (g groupGuard) onEntry(ctx context.Context, op rights.Operation, group stri
 	return g.c.s.mayEnter(g.c.Who, op, group, use, topics)
 }
 
+// showsTopic reports whether the client may learn that a group reads a topic.
+func (g groupGuard) showsTopic(group, topic string) bool {
+	return g.c.s.cfg.Desk.Policy().ShowsGroupTopic(g.c.Who, group, topic)
+}
+
+// withShownMembers returns a description without the members that the client may not learn of. It refuses a group that
+// belongs to the readers of other topics. That is no event, because tools describe every group that is listed.
+func (g groupGuard) withShownMembers(ctx context.Context, group string, d GroupDescription) (GroupDescription, error) {
+	groups := g.topicsIfNeeded(rights.Describe, group)
+	if groups == nil {
+		return d, nil
+	}
+	use, err := groups.GroupUse(ctx, group)
+	if err != nil {
+		return GroupDescription{}, err
+	}
+	shown, open := g.c.s.cfg.Desk.Policy().ShownMembers(g.c.Who, group, use)
+	if !open {
+		const reason = "the group reads topics that this user may not read"
+		return GroupDescription{}, fmt.Errorf("%w: %s", kerr.GroupAuthorizationFailed, reason)
+	}
+	d.Members = slices.DeleteFunc(d.Members, func(m MemberDescription) bool { return !shown[m.Member] })
+	return d, nil
+}
+
 // onJoin returns why the client may not join. If it may read only some of its topics, it joins for those. A member that
 // adds no topic is not asked to enter again.
 func (g groupGuard) onJoin(ctx context.Context, req *JoinGroupRequest) error {

@@ -23,6 +23,12 @@ type Groups interface {
 	CommitGroup(ctx context.Context, req CommitGroupRequest) error
 }
 
+// GroupTopics is implemented by Groups that know which topics their groups read. With it a client does not learn of the
+// members that read other users' topics. Its errors are those of DescribeGroup.
+type GroupTopics interface {
+	GroupUse(ctx context.Context, group string) (rights.GroupUse, error)
+}
+
 // ListGroupsRequest asks for the groups that a node coordinates, by name.
 type ListGroupsRequest struct {
 	After     string // only groups whose names come after it
@@ -197,8 +203,27 @@ func (c *conn) describeGroup(ctx context.Context, req DescribeGroupRequest) (Gro
 		return GroupDescription{}, errNoGroups
 	}
 	d, err := c.s.cfg.Groups.DescribeGroup(ctx, req.Group)
-	d.Offsets = slices.DeleteFunc(d.Offsets, func(t TopicOffsets) bool { return !c.sees(rights.Topic, t.Topic) })
-	return d, err
+	policy, who := c.s.cfg.Desk.Policy(), *c.who.Load()
+	d.Offsets = slices.DeleteFunc(d.Offsets, func(t TopicOffsets) bool {
+		return !c.sees(rights.Topic, t.Topic) || !policy.ShowsGroupTopic(who, req.Group, t.Topic)
+	})
+	if err != nil {
+		return GroupDescription{}, err
+	}
+	groups, ok := c.s.cfg.Groups.(GroupTopics)
+	if !ok || policy.IsTrustedWith(who, rights.Describe, req.Group) {
+		return d, nil
+	}
+	use, err := groups.GroupUse(ctx, req.Group)
+	if err != nil {
+		return GroupDescription{}, err
+	}
+	shown, _ := policy.ShownMembers(who, req.Group, use)
+	d.Members = slices.DeleteFunc(d.Members, func(m GroupMember) bool { return !shown[m.ID] })
+	if !shown[d.Leader] {
+		d.Leader = ""
+	}
+	return d, nil
 }
 
 // deleteGroup and commitGroup rely on their rights, which refuse them on a node without Groups.
