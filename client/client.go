@@ -61,6 +61,8 @@ type Client struct {
 	stats  counters
 	// arriving is how many connections are reading a large answer.
 	arriving atomic.Int32
+	// throttle gets the quota notices about all requests.
+	throttle throttle
 
 	// mu may be held when a peer's is taken, never the other way round.
 	mu struct {

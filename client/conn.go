@@ -68,6 +68,12 @@ var errSilent = errors.New("the node does not answer")
 // is called once and must not block.
 type reply func(*wire.Response, error)
 
+// pendingRequest is a request that has no answer yet.
+type pendingRequest struct {
+	done     reply
+	throttle *throttle // gets the quota notices about the request; may be nil
+}
+
 // conn is a connection to a node on which any number of requests are under way.
 //
 // Goroutines: a reader, which calls the replies, and a writer. If requests are pending and no byte moves for half the
@@ -88,7 +94,7 @@ type conn struct {
 		sync.Mutex
 		err     error // set once, by fail
 		last    uint32
-		pending map[uint32]reply
+		pending map[uint32]pendingRequest
 		queue   []outgoing
 		watch   *time.Timer // runs check; nil while nothing is pending
 		pinged  bool
@@ -120,7 +126,7 @@ func openConn(ctx context.Context, p *peer, via string) (*conn, error) {
 		return nil, dialError{&ConnError{p.addr, err}}
 	}
 	cn := &conn{peer: p, nc: nc, opened: time.Now(), wake: make(chan struct{}, 1), done: make(chan struct{})}
-	cn.mu.pending = map[uint32]reply{}
+	cn.mu.pending = map[uint32]pendingRequest{}
 	r := bufio.NewReaderSize(activityReader{cn}, readBuffer)
 	err = cn.hello(ctx, r, cfg.Name)
 	if err == nil {
@@ -144,7 +150,9 @@ func openConn(ctx context.Context, p *peer, via string) (*conn, error) {
 func (cn *conn) hello(ctx context.Context, r *bufio.Reader, name string) error {
 	stop := context.AfterFunc(ctx, func() { _ = cn.nc.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	err := cn.exchange(ctx, r, wire.APIHello, &wire.HelloRequest{Client: name}, &cn.info)
+	noticeInterval := min(cn.peer.c.cfg.Silence, DefaultSilence) / noticesPerSilence
+	req := &wire.HelloRequest{Client: name, NoticeMs: int32(max(noticeInterval.Milliseconds(), 1))}
+	err := cn.exchange(ctx, r, wire.APIHello, req, &cn.info)
 	if err == nil && (cn.info.MaxFrame <= 0 || cn.info.MaxFrame > wire.MaxFrameLimit) {
 		err = fmt.Errorf("the node claims frames of %d bytes, the most is %d", cn.info.MaxFrame, wire.MaxFrameLimit)
 	}
@@ -190,18 +198,18 @@ func helloError(ctx context.Context, err error) error {
 }
 
 // send queues a request. If it returns an error the reply is not called.
-func (cn *conn) send(api wire.API, body wire.Message, done reply) (id uint32, err error) {
+func (cn *conn) send(api wire.API, body wire.Message, t *throttle, done reply) (id uint32, err error) {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
-	return cn.sendLocked(api, body, done)
+	return cn.sendLocked(api, body, pendingRequest{done, t})
 }
 
-func (cn *conn) sendLocked(api wire.API, body wire.Message, done reply) (uint32, error) {
+func (cn *conn) sendLocked(api wire.API, body wire.Message, request pendingRequest) (uint32, error) {
 	if cn.mu.err != nil {
 		return 0, cn.mu.err
 	}
 	cn.mu.last++
-	if cn.mu.last == 0 { // 0 is reserved for errors of the whole connection
+	if cn.mu.last == 0 { // 0 is reserved for notices, and for errors of the whole connection
 		cn.mu.last++
 	}
 	id := cn.mu.last
@@ -212,7 +220,7 @@ func (cn *conn) sendLocked(api wire.API, body wire.Message, done reply) (uint32,
 	if len(cn.mu.pending) == 0 {
 		cn.progress()
 	}
-	cn.mu.pending[id] = done
+	cn.mu.pending[id] = request
 	cn.mu.queue = append(cn.mu.queue, outgoing{f, api == wire.APIHello})
 	if cn.mu.watch == nil {
 		cn.mu.watch = time.AfterFunc(cn.peer.silenceLimit()/2, cn.checkAlive)
@@ -232,7 +240,7 @@ func (cn *conn) call(ctx context.Context, api wire.API, req, resp wire.Message) 
 		err  error
 	}
 	got := make(chan result, 1)
-	id, err := cn.send(api, req, func(r *wire.Response, err error) { got <- result{r, err} })
+	id, err := cn.send(api, req, throttleOf(ctx), func(r *wire.Response, err error) { got <- result{r, err} })
 	if err != nil {
 		return err
 	}
@@ -275,8 +283,8 @@ func (cn *conn) fail(err error) {
 	_ = cn.nc.Close() // nothing that it could report is still wanted
 	close(cn.done)
 	cn.peer.lost(cn)
-	for _, done := range pending {
-		done(nil, err)
+	for _, request := range pending {
+		request.done(nil, err)
 	}
 }
 
@@ -298,19 +306,19 @@ func (cn *conn) readLoop(r *bufio.Reader) {
 		}
 		resp, err := wire.ParseResponse(frame)
 		if err == nil && resp.Correlation == 0 {
-			err = fmt.Errorf("the node closes it: %w", resp.Err)
+			err = cn.handleNotice(resp)
 		}
 		if err != nil {
 			cn.fail(&ConnError{cn.peer.addr, err})
 			return
 		}
 		cn.mu.Lock()
-		done, ok := cn.mu.pending[resp.Correlation]
+		request, ok := cn.mu.pending[resp.Correlation]
 		delete(cn.mu.pending, resp.Correlation)
 		cn.mu.Unlock()
 		if ok {
 			cn.peer.answered()
-			done(resp, nil)
+			request.done(resp, nil)
 		}
 	}
 }
@@ -367,7 +375,8 @@ func (cn *conn) checkAlive() {
 	if quiet >= limit/2 {
 		if !cn.mu.pinged {
 			cn.mu.pinged = true
-			_, _ = cn.sendLocked(wire.APIHello, &wire.HelloRequest{}, cn.pong) // fails only if the connection has
+			ping := pendingRequest{done: cn.pong}
+			_, _ = cn.sendLocked(wire.APIHello, &wire.HelloRequest{}, ping) // fails only if the connection has
 		}
 	} else {
 		next = limit/2 - quiet

@@ -151,6 +151,9 @@ func (co *Consumer) Poll(ctx context.Context) ([]Message, error) {
 	if err := co.lastError(); err != nil {
 		return nil, fmt.Errorf("%w; last: %w", ctx.Err(), err)
 	}
+	if hint := co.c.hintAtQuota(); hint != "" {
+		return nil, fmt.Errorf("%w%s", ctx.Err(), hint)
+	}
 	return nil, ctx.Err()
 }
 

@@ -9,11 +9,13 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"edged/internal/dev/memnet"
+	"edged/login"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -23,6 +25,8 @@ import (
 // after they were appended, and a change of leader keeps some of the uncommitted ones and
 // cuts off the rest.
 type fakeCluster struct {
+	quota atomic.Int64 // of every client, in bytes per second; 0: none
+
 	t      *testing.T
 	net    *memnet.Network
 	nodes  []*fakeNode
@@ -119,7 +123,8 @@ func (n *fakeNode) start() {
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
-	server := wire.NewServer(wire.Config{Broker: n, Logger: slog.New(slog.DiscardHandler)})
+	desk := login.New(n.c.policy)
+	server := wire.NewServer(wire.Config{Broker: n, Desk: desk, Logger: slog.New(slog.DiscardHandler)})
 	n.ln, n.server = ln, server
 	n.served.Go(func() {
 		for {

@@ -55,7 +55,8 @@ func (p *Producer) forward(f Forward, resident bool) *sender {
 	if f.Timeout <= 0 {
 		f.Timeout = p.cfg.DeliveryTimeout
 	}
-	b := &batch{forward: &f, acks: f.Acks.wire(), topic: f.TopicID, deadline: time.Now().Add(f.Timeout + record.TransferTime(len(f.Batch)))}
+	timeout := f.Timeout + record.TransferTime(len(f.Batch))
+	b := &batch{forward: &f, acks: f.Acks.wire(), topic: f.TopicID, timeout: timeout, deadline: time.Now().Add(timeout)}
 	if b.topic == "" {
 		b.topic = p.c.topicID(f.Topic)
 	} else {
@@ -120,7 +121,8 @@ func (b *batch) isWithdrawn() bool {
 
 // withinTime returns a context that ends with the time of a batch.
 func (b *batch) withinTime(parent context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithDeadline(parent, b.deadline)
+	ctx, t := watchQuota(parent)
+	ctx, cancel := withPostponedTimeout(ctx, time.Until(b.deadline), func() time.Duration { return t.left(b.timeout) })
 	if b.until().Done() == nil {
 		return ctx, cancel
 	}
@@ -135,6 +137,7 @@ func (b *batch) withinTime(parent context.Context) (context.Context, context.Can
 func (s *sender) expire() {
 	now := time.Now()
 	for _, b := range s.window.batches {
+		s.postpone(b)
 		if cause := context.Cause(b.until()); cause != nil {
 			b.deadline = now
 			s.lastErr.Store(new(cause))

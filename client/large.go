@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
-	"errors"
 	"time"
 
 	"edged/record"
@@ -32,33 +31,28 @@ func (cn *conn) readFrame(r *bufio.Reader) ([]byte, error) {
 // LargeBatchArriving reports whether a batch above 1 MiB is arriving from any node. Other answers may wait behind it.
 func (c *Client) LargeBatchArriving() bool { return c.arriving.Load() > 0 }
 
-// WithReadTimeout is context.WithTimeout for a read. The timeout is postponed while a batch above 1 MiB is arriving from
+// WithReadTimeout is WithTimeout for a read. The timeout is also postponed while a batch above 1 MiB is arriving from
 // any node: it may be the answer, or be ahead of the answer on the link.
 func (c *Client) WithReadTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(parent)
-	latest := time.Now().Add(timeout + maxArrivals*record.TransferTime(record.MaxBatchBytes))
-	var expire func()
-	expire = func() {
-		if c.LargeBatchArriving() && ctx.Err() == nil && time.Now().Before(latest) {
-			time.AfterFunc(arrivalCheck, expire)
-		} else {
-			cancel(context.DeadlineExceeded)
-		}
-	}
-	timer := time.AfterFunc(timeout, expire)
-	return readContext{ctx}, func() {
-		timer.Stop()
-		cancel(nil)
-	}
+	return c.withReadTimeout(parent, timeout, &c.throttle)
 }
 
-// readContext reports its timeout as context.DeadlineExceeded.
-type readContext struct{ context.Context }
+// withFetchTimeout is WithReadTimeout for one attempt, which only the notices about that attempt postpone.
+func (c *Client) withFetchTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, t := watchQuota(parent)
+	return c.withReadTimeout(ctx, timeout, t)
+}
 
-func (c readContext) Err() error {
-	err := c.Context.Err()
-	if err != nil && errors.Is(context.Cause(c.Context), context.DeadlineExceeded) {
-		return context.DeadlineExceeded
-	}
-	return err
+func (c *Client) withReadTimeout(
+	parent context.Context, timeout time.Duration, t *throttle,
+) (context.Context, context.CancelFunc) {
+	longest := timeout + maxArrivals*record.TransferTime(record.MaxBatchBytes)
+	latest := time.Now().Add(longest)
+	return withPostponedTimeout(parent, timeout, func() time.Duration {
+		mayArrive := time.Now().Before(latest) || t.left(longest) > 0
+		if c.LargeBatchArriving() && mayArrive {
+			return arrivalCheck
+		}
+		return t.left(timeout)
+	})
 }

@@ -63,6 +63,7 @@ type ProducerConfig struct {
 	// BufferBytes bounds what has been taken and not been answered. Produce waits at the bound.
 	BufferBytes int64
 	// DeliveryTimeout is how long after Produce a record is given up. A large record gets record.TransferTime more.
+	// The time starts afresh while the record, or an earlier record of its partition, waits for a quota.
 	DeliveryTimeout time.Duration
 	// StopAtError ends the producer with the first record that fails: nothing that was not on its way by
 	// then is sent, of the record's own partition nothing at all that came after it.
@@ -120,6 +121,7 @@ type Producer struct {
 	buffer   *semaphore.Weighted
 	flushing atomic.Int32 // Flush calls under way: nothing lingers
 	stopped  atomic.Bool  // a record has failed, with StopAtError
+	dropped  atomic.Int64 // records without a callback that were given up with ErrClosed, and are not reported yet
 
 	// mu may be held when a sender's is taken, never the other way round.
 	mu struct {
@@ -272,11 +274,12 @@ func (p *Producer) lastFailure(of *record.TopicPartition) string {
 			return fmt.Sprintf("; the last attempt for %v failed: %v", key.tp, err)
 		}
 	}
-	return ""
+	return p.c.hintAtQuota()
 }
 
 // Close gives up what has not been answered, with ErrClosed, and waits for the last
-// callback. Flush first. It may be called again.
+// callback. Flush first. If it gives up records that have no callback, it returns an error with ErrClosed that counts
+// them. It may be called again, and then returns nil.
 func (p *Producer) Close() error {
 	p.mu.Lock()
 	p.mu.closed = true
@@ -286,6 +289,10 @@ func (p *Producer) Close() error {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	delete(p.c.mu.producers, p)
+	if dropped := p.dropped.Swap(0); dropped > 0 {
+		const text = "%w: %d of the records had no answer yet, and may not be stored; call Flush before Close"
+		return fmt.Errorf(text, ErrClosed, dropped)
+	}
 	return nil
 }
 

@@ -182,7 +182,7 @@ func (c *Client) sleep(ctx context.Context, d time.Duration) bool {
 func (c *Client) attempt(ctx context.Context, addr string, limit time.Duration, api wire.API, req, resp wire.Message) error {
 	withTimeout := withOptionalTimeout
 	if api == wire.APIFetch && limit > 0 {
-		withTimeout = c.WithReadTimeout
+		withTimeout = c.withFetchTimeout
 	}
 	actx, cancel := withTimeout(ctx, limit)
 	defer cancel()
@@ -192,16 +192,19 @@ func (c *Client) attempt(ctx context.Context, addr string, limit time.Duration, 
 	if err == nil {
 		err = cn.ask(actx, api, req, resp)
 	}
-	if err != nil && actx.Err() != nil && ctx.Err() == nil && errors.Is(err, actx.Err()) {
-		return &ConnError{addr, fmt.Errorf("no answer within %v", limit)}
+	switch {
+	case err == nil, actx.Err() == nil, !errors.Is(err, actx.Err()):
+		return err
+	case ctx.Err() != nil:
+		return ctx.Err() // The child of a timeoutContext may call its timeout a cancellation.
 	}
-	return err
+	return &ConnError{addr, fmt.Errorf("no answer within %v", limit)}
 }
 
-// withOptionalTimeout is context.WithTimeout, but a limit of 0 is none.
+// withOptionalTimeout is withRequestTimeout, but a limit of 0 is none.
 func withOptionalTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	if limit > 0 {
-		return context.WithTimeout(ctx, limit)
+		return withRequestTimeout(ctx, limit)
 	}
 	return context.WithCancel(ctx)
 }
@@ -258,7 +261,7 @@ type leaderRoute struct {
 
 func (r *leaderRoute) next(ctx context.Context) (string, error) {
 	// The lookup has a timeout, so that its error reaches the caller's retry loop.
-	tctx, cancel := context.WithTimeout(ctx, r.c.attemptTimeout())
+	tctx, cancel := withRequestTimeout(ctx, r.c.attemptTimeout())
 	defer cancel()
 	t, err := r.c.topic(tctx, r.tp.Topic)
 	if err == nil {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -28,6 +29,7 @@ type sender struct {
 	resident atomic.Bool     // it keeps its goroutine while it is idle; set under the producer's lock
 	ctx      context.Context // of the driver
 
+	throttle throttle    // gets the quota notices about its requests
 	orphaned atomic.Bool // its topic is gone
 	topic    string      // id of the topic that the last batch was sent to
 
@@ -81,7 +83,8 @@ func (s *sender) append(r Record, size int64, done func(Ack)) error {
 		if b = s.newBatch(s.p.c.batchBytes(s.tp.Topic, s.p.cfg.BatchBytes)); fits(b) {
 			s.mu.open = b
 		} else if b = s.newBatch(record.MaxDecompressed); fits(b) {
-			b.deadline = b.deadline.Add(record.TransferTime(b.builder.Len()))
+			b.timeout += record.TransferTime(b.builder.Len())
+			b.deadline = b.opened.Add(b.timeout)
 			s.mu.queue = append(s.mu.queue, b) // nothing joins it
 		} else {
 			return fmt.Errorf("%v: %w", s.tp, record.ErrTooLarge)
@@ -99,7 +102,7 @@ func (s *sender) newBatch(maxBytes int) *batch {
 	now := time.Now()
 	return &batch{
 		builder: record.NewBuilder(s.p.cfg.Codec, maxBytes),
-		opened:  now, deadline: now.Add(s.p.cfg.DeliveryTimeout), acks: s.window.acks,
+		opened:  now, timeout: s.p.cfg.DeliveryTimeout, deadline: now.Add(s.p.cfg.DeliveryTimeout), acks: s.window.acks,
 		topic: s.p.c.topicID(s.tp.Topic),
 	}
 }
@@ -127,7 +130,7 @@ func (s *sender) notify() {
 
 // drive serves the partition until ctx ends or the driver is released.
 func (s *sender) drive(ctx context.Context) (released bool) {
-	s.ctx = ctx
+	s.ctx = withThrottle(ctx, &s.throttle)
 	for ctx.Err() == nil {
 		s.handleEvents()
 		s.expire()
@@ -187,6 +190,7 @@ func (s *sender) fillWindow() {
 			// A successor of the topic has its own leader, and knows no sequence of this identity.
 			s.conn, s.window.hasID, s.route.id = nil, s.window.foreign, b.topic
 		}
+		s.postpone(b)
 		s.window.add(b)
 	}
 }
@@ -325,7 +329,7 @@ func (s *sender) send(b *batch) bool {
 		req.Batch = slices.Clone(b.data) // the node writes into it
 		node.Append(*req, func(ack wire.ProduceResponse) { answered(ack, ack.Err) })
 	} else {
-		_, err = s.conn.send(wire.APIProduce, req, func(resp *wire.Response, err error) {
+		_, err = s.conn.send(wire.APIProduce, req, s.throttleOfSend(b), func(resp *wire.Response, err error) {
 			var ack wire.ProduceResponse
 			if err == nil {
 				ack, err = readAck(resp, addr)
@@ -434,6 +438,9 @@ func (s *sender) checkLeader() {
 		return
 	}
 	s.lastActivity = time.Now()
+	if s.throttle.left(s.p.c.cfg.Silence) > 0 {
+		return // The node has said why there is no answer, and the question could wait behind the batches.
+	}
 	s.leaderCheckAfter = min(2*s.leaderCheckAfter, maxSilence)
 	addr := s.route.tried
 	var md wire.Metadata
@@ -477,6 +484,8 @@ func (s *sender) deliver() {
 			}
 			if r.done != nil {
 				r.done(ack)
+			} else if errors.Is(f.err, ErrClosed) {
+				s.p.dropped.Add(1)
 			}
 		}
 		if f.err != nil {

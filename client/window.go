@@ -37,8 +37,12 @@ type batch struct {
 	records  []recordCallback
 	bytes    int64 // of the producer's buffer
 	opened   time.Time
+	timeout  time.Duration // from Produce, or from the last quota notice, to deadline
 	deadline time.Time
 	topic    string // id of the topic that it is for; empty: the first one that is found
+
+	lastSend       *throttle // of the latest send, or nil
+	throttledSends int       // how many earlier sends have waited for a quota
 
 	// What follows belongs to the window.
 

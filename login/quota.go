@@ -11,7 +11,7 @@ import (
 const (
 	// burst is for how long a client may move more than its quota, after a time in which it moved less.
 	burst = time.Second
-	// maxThrottle bounds in time what one request has to wait.
+	// maxThrottle bounds in time the wait that Throttle demands of one request.
 	maxThrottle = 30 * time.Second
 	// maxMeters bounds the users and clients whose quotas are metered.
 	maxMeters = 4096
@@ -30,20 +30,63 @@ type meter struct {
 
 // Throttle counts bytes that a user reads or writes, and returns the wait that the quota demands.
 func (d *Desk) Throttle(who rights.Who, client string, op rights.Operation, bytes int) time.Duration {
+	m, rate := d.quota(who, client, op)
+	return min(d.charge(m, rate, int64(bytes)), maxThrottle)
+}
+
+// Rate returns the quota of a user who has no client id, in bytes per second. It is 0 if there is none.
+func (d *Desk) Rate(who rights.Who, op rights.Operation) int64 {
+	_, rate := d.quota(who, "", op)
+	return rate
+}
+
+// Pace waits until the quota of a user has paid for all the bytes, however long that takes, or until ctx ends. It calls
+// waiting when a wait begins, and then at least once in each interval.
+//
+// It counts one second's quota at a time. So the connections of a user take turns, a request that is given up leaves
+// little debt, and a changed quota applies to the rest of the bytes.
+func (d *Desk) Pace(
+	ctx context.Context, who rights.Who, op rights.Operation, bytes int64, interval time.Duration, waiting func(),
+) error {
+	for {
+		m, rate := d.quota(who, "", op)
+		if rate == 0 {
+			return nil
+		}
+		part := min(bytes, rate)
+		paidAt := time.Now().Add(d.charge(m, rate, part))
+		for time.Until(paidAt) > 0 && d.Rate(who, op) == rate && ctx.Err() == nil {
+			waiting()
+			Wait(ctx, min(time.Until(paidAt), interval))
+		}
+		bytes -= part
+		if bytes == 0 || ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+}
+
+// quota returns the meter of a client and its rate in bytes per second, which is 0 without a quota.
+func (d *Desk) quota(who rights.Who, client string, op rights.Operation) (meter, int64) {
 	q := d.policy().QuotaFor(who.Name, client)
 	if q == nil || who.By == rights.Node {
-		return 0
+		return meter{}, 0
 	}
 	rate := q.Read
 	if op == rights.Write {
 		rate = q.Write
 	}
-	if rate <= 0 {
-		return 0
-	}
 	m := meter{op: op, user: who.Name}
 	if q.Client != "" {
 		m.user, m.client = "", client
+	}
+	return m, max(rate, 0)
+}
+
+// charge counts bytes, and returns the time until the quota has paid for them.
+func (d *Desk) charge(m meter, rate, bytes int64) time.Duration {
+	if rate == 0 {
+		return 0
 	}
 	d.meters.mu.Lock()
 	defer d.meters.mu.Unlock()
@@ -66,7 +109,7 @@ func (d *Desk) Throttle(who rights.Who, client string, op rights.Operation, byte
 		}
 		d.meters.all[m] = until
 	}
-	return min(max(until.Sub(now), 0), maxThrottle)
+	return max(until.Sub(now), 0)
 }
 
 // Slow is Throttle for protocols without a throttle time: it sleeps.

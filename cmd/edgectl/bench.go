@@ -82,7 +82,7 @@ func benchProduce(c *cli.Context) error {
 	}
 	return withClient(c, func(cl *client.Client) error {
 		p := cl.NewProducer(client.ProducerConfig{Acks: acks, DeliveryTimeout: c.Duration("timeout")})
-		b := bench{c: c, p: p, value: make([]byte, size)}
+		b := bench{c: c, cl: cl, p: p, value: make([]byte, size)}
 		for i := range b.value {
 			b.value[i] = byte(rand.Uint32())
 		}
@@ -99,6 +99,7 @@ func benchProduce(c *cli.Context) error {
 // bench is one run of bench produce.
 type bench struct {
 	c     *cli.Context
+	cl    *client.Client
 	p     *client.Producer
 	value []byte
 	took  time.Duration
@@ -114,7 +115,7 @@ func (b *bench) produce(records int64, rate float64) error {
 		if rate > 0 && !progress.Sleep(b.c.Context, time.Duration(float64(i)/rate*float64(time.Second))-time.Since(start)) {
 			return errInterrupted
 		}
-		ctx, cancel := context.WithTimeout(b.c.Context, b.c.Duration("timeout"))
+		ctx, cancel := b.cl.WithTimeout(b.c.Context, b.c.Duration("timeout"))
 		sent := time.Now()
 		err := b.p.Produce(ctx, client.Record{Topic: b.c.Args().First(), Value: b.value}, func(a client.Ack) { b.done(sent, a) })
 		cancel()
@@ -209,7 +210,7 @@ func benchConsume(c *cli.Context) error {
 		start := time.Now()
 		for records < want && err == nil {
 			var messages []client.Message
-			ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+			ctx, cancel := cl.WithTimeout(c.Context, c.Duration("timeout"))
 			messages, err = co.Poll(ctx)
 			cancel()
 			records += int64(len(messages))

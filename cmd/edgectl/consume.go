@@ -336,7 +336,7 @@ func (r *consumption) poll(co *client.Consumer) error {
 func (r *consumption) pollOnce(ctx context.Context, co *client.Consumer) ([]client.Message, error) {
 	if !r.waits {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, r.c.Duration("timeout"))
+		ctx, cancel = r.cl.WithTimeout(ctx, r.c.Duration("timeout"))
 		defer cancel()
 	}
 	return co.Poll(ctx)

@@ -67,7 +67,7 @@ func (r *consumption) commitOffsets(last bool) error {
 		return nil
 	}
 	// A signal must not prevent this, or the next run would print the same records again.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.c.Context), r.c.Duration("timeout"))
+	ctx, cancel := r.cl.WithTimeout(context.WithoutCancel(r.c.Context), r.c.Duration("timeout"))
 	defer cancel()
 	if err := r.cl.Admin().CommitGroup(ctx, g.name, g.next); err != nil {
 		return about("group", g.name, err)

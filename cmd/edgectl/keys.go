@@ -50,7 +50,7 @@ func keysList(c *cli.Context) error {
 				return err
 			}
 		}
-		all, err := awaitKeys(c, cl.Admin(), req)
+		all, err := awaitKeys(c, cl, req)
 		switch {
 		case errors.Is(err, record.ErrUnsupported):
 			return &namedError{"the node runs a release without last values; upgrade it, or name another with --node", err}
@@ -83,14 +83,14 @@ func hintHeld(c *cli.Context, cl *client.Client, topic string) {
 }
 
 // awaitKeys asks until the node has read the whole topic.
-func awaitKeys(c *cli.Context, cl client.Admin, req wire.KeysRequest) (all wire.KeysResponse, err error) {
+func awaitKeys(c *cli.Context, cl *client.Client, req wire.KeysRequest) (all wire.KeysResponse, err error) {
 	p := newProgress(c)
 	defer p.stop()
 	for round := 1; ; round++ {
 		all, req.After = wire.KeysResponse{More: true, Complete: true}, nil
 		for all.More && (all.Complete || round == maxKeysRounds) {
-			ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
-			page, err := cl.Keys(ctx, req)
+			ctx, cancel := cl.WithTimeout(c.Context, c.Duration("timeout"))
+			page, err := cl.Admin().Keys(ctx, req)
 			cancel()
 			if err != nil {
 				return all, err

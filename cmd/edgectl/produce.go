@@ -273,7 +273,7 @@ func (r *production) sendOne(in inputRecord) error {
 			return errInterrupted
 		}
 	}
-	ctx, cancel := context.WithTimeout(r.c.Context, r.c.Duration("timeout"))
+	ctx, cancel := r.cl.WithTimeout(r.c.Context, r.c.Duration("timeout"))
 	defer cancel()
 	if warning := r.origins.note(in.origin, in.line, r.topic); warning != "" {
 		prompt(r.c).Warn(warning)

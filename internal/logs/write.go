@@ -60,5 +60,5 @@ func (w *Writer) watched(f client.Forward) client.Forward {
 
 // Close fails the batches that are under way.
 func (w *Writer) Close() {
-	_ = w.producer.Close() // always nil
+	_ = w.producer.Close() // It fails only for records without a callback, and each batch here has one.
 }

@@ -49,6 +49,9 @@ type conn struct {
 	signing   sync.WaitGroup      // a message of SCRAM has no answer yet; the reader waits before it starts anything else
 	scram     *login.Conversation // while the client signs in; of signing
 
+	// noticeInterval is the time between two quota notices, or 0 for none. The first hello sets it.
+	noticeInterval time.Duration
+
 	membership
 	arrivals             late.Arrivals // reader only
 	requestMem, fetchMem *transport.Share
@@ -240,7 +243,9 @@ func (c *conn) readBody(r *bufio.Reader, size int32) (frame []byte, held int64, 
 		c.s.metrics.bad(BadCutShort)
 		return nil, 0, unexpected(err)
 	}
-	c.awaitQuota(r, size)
+	if err := c.awaitQuota(r, size); err != nil {
+		return nil, 0, err
+	}
 	frame, held, err = c.requestMem.Read(c.ctx, int(size), r.Buffered(), c.weightOf(size), func(b []byte) error {
 		if r.Buffered() >= len(b) {
 			_, err := r.Read(b)

@@ -172,6 +172,7 @@ func (q *request) hello() {
 		_ = q.c.nc.SetReadDeadline(time.Time{}) // a connection that is gone shows at the next read
 		q.c.s.cfg.Logger.Debug("native client connected", "from", q.c.nc.RemoteAddr(), "client", req.Client)
 		q.c.saysNode.Store(q.c.node)
+		q.c.noticeInterval = req.noticeInterval()
 	}
 	if err := q.c.seat(); err != nil {
 		q.c.s.metrics.refused.Add(1)

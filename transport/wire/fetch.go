@@ -38,7 +38,7 @@ func (q *request) fetch(may right[FetchRequest]) {
 			held, err = c.fetchMem.Acquire(ctx, bytes)
 			return err
 		}
-		resp := c.fetchWithinQuota(may, req, func() {
+		resp := q.fetchWithinQuota(may, req, func() {
 			c.fetchMem.Release(held)
 			held = 0
 		})

@@ -5,7 +5,10 @@ import "edged/record"
 // The fields of every message in wire order. New fields are appended, never inserted;
 // README.md has the same lists for people.
 
-func (m *HelloRequest) walk(w *walker) { w.str(&m.Client) }
+func (m *HelloRequest) walk(w *walker) {
+	w.str(&m.Client)
+	num(w, &m.NoticeMs)
+}
 
 func (m *HelloInfo) walk(w *walker) {
 	num(w, &m.Node)

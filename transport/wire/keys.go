@@ -82,6 +82,8 @@ func (c *conn) keys(ctx context.Context, r KeysRequest) (KeysResponse, error) {
 	for _, v := range resp.Keys {
 		size += len(v.Key) + len(v.Value)
 	}
-	c.s.cfg.Desk.Slow(ctx, who, "", rights.Read, size)
+	if err := c.pace(rights.Read, size, QuotaNotice{}, func() {}); err != nil {
+		return KeysResponse{}, err
+	}
 	return resp, err
 }

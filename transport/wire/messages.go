@@ -81,6 +81,8 @@ const (
 // HelloRequest opens a connection; anything else before it is refused.
 type HelloRequest struct {
 	Client string // name of the client for the node's log, may be empty
+	// NoticeMs asks for a QuotaNotice so often while a request waits for a quota. 0: the node sends none.
+	NoticeMs int32
 }
 
 // HelloInfo is what a node says about itself.

@@ -1,13 +1,11 @@
 package wire
 
 import (
-	"bufio"
 	"math"
 	"sync/atomic"
 	"time"
 
 	"edged/internal/fair"
-	"edged/login"
 	"edged/rights"
 	"edged/transport"
 )
@@ -17,10 +15,6 @@ const (
 	allowance = 2 * requestCost
 	// evictTimeout is how long an evicted connection has to send the reason.
 	evictTimeout = 100 * time.Millisecond
-	// unmetered is how many bytes of a request or an answer do not count for a quota, unless it carries records.
-	unmetered = 4 << 10
-	// maxHeader bounds the header of a request, in bytes.
-	maxHeader = 32
 )
 
 // membership is what a connection needs for its share.
@@ -74,44 +68,4 @@ func (c *conn) seat() error {
 		c.Evict(err)
 	}
 	return err
-}
-
-// awaitQuota counts a request for the write quota, and waits as long as that demands. The request has no memory yet.
-func (c *conn) awaitQuota(r *bufio.Reader, size int32) {
-	who := c.who.Load()
-	if p := c.s.cfg.Desk.Policy(); p.QuotaFor(who.Name, "") == nil || !p.Knows(*who) {
-		return
-	}
-	start, _ := r.Peek(min(int(size), maxHeader)) // after an error the frame is cut short, and its read fails too
-	if head, _, _ := parseRequest(start); head.api != APIProduce {
-		size -= unmetered
-	}
-	if size > 0 {
-		c.s.cfg.Desk.Slow(c.ctx, *who, "", rights.Write, int(size))
-	}
-}
-
-// meterAnswer counts a large answer without records for the read quota. The next fetch waits for it.
-func (c *conn) meterAnswer(a answer, size int64) {
-	if _, fetched := a.body.(*FetchResponse); !fetched && size > unmetered {
-		c.s.cfg.Desk.Throttle(*c.who.Load(), "", rights.Read, int(size-unmetered))
-	}
-}
-
-// fetchWithinQuota fetches, and waits as long as the read quota demands. It holds no batches while it waits: it calls
-// drop, and reads them again afterwards.
-func (c *conn) fetchWithinQuota(may right[FetchRequest], req FetchRequest, drop func()) FetchResponse {
-	resp := c.read(may, req)
-	size := len(resp.Batches)
-	pause := c.s.cfg.Desk.Throttle(*c.who.Load(), "", rights.Read, size)
-	if pause <= 0 {
-		return resp
-	}
-	drop()
-	resp.Batches = nil
-	if login.Wait(c.ctx, pause); size == 0 {
-		return resp
-	}
-	req.MinBytes, req.MaxBytes = 0, int32(size)
-	return c.read(may, req)
 }

@@ -28,7 +28,7 @@ type Cluster struct {
 // Ask asks a cluster what all comparisons with it need.
 func Ask(ctx context.Context, cl *client.Client, timeout time.Duration, now time.Time) (*Cluster, error) {
 	c := &Cluster{client: cl, timeout: timeout, now: now}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := cl.WithTimeout(ctx, timeout)
 	defer cancel()
 	var err error
 	c.Past, err = split.AskPast.Call(ctx, cl.Admin(), struct{}{})

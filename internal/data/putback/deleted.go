@@ -146,7 +146,7 @@ func (p *pass) removedOf(ctx context.Context, l log) (removed, error) {
 
 // removedFrom asks the cluster what it has removed from a partition of the topic.
 func (p *pass) removedFrom(ctx context.Context, partition int32) (removed, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	ctx, cancel := p.client.WithReadTimeout(ctx, p.timeout)
 	defer cancel()
 	at := p.targets[partition].TopicPartition
 	request := wire.FetchRequest{

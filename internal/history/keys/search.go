@@ -207,7 +207,7 @@ func (s *Search) readBack(ctx context.Context, records, n int) error {
 
 // passLost moves s.Before to the start of the lost records that it lies in. After a repair they may span millions of offsets.
 func (s *Search) passLost(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := s.walker.client.WithReadTimeout(ctx, readTimeout)
 	defer cancel()
 	resp, err := logs.Read(ctx, logs.Via(s.walker.client), logs.Request{
 		TopicPartition: s.Partition, TopicID: s.topicID, Offset: s.Before, MaxBytes: 1,

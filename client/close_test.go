@@ -1,0 +1,38 @@
+package client
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestProducer_closeReportsDroppedRecordsWithoutACallback(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		c.addTopic("t", 1)
+		cl := c.client()
+		lingering := func(callbacks ...func(Ack)) *Producer {
+			p := cl.NewProducer(ProducerConfig{Linger: time.Second})
+			for _, done := range callbacks {
+				if err := p.Produce(t.Context(), Record{Topic: "t"}, done); err != nil {
+					t.Fatal(err)
+				}
+			}
+			return p
+		}
+		p := lingering(nil, func(Ack) {}, nil)
+		if err := p.Close(); !errors.Is(err, ErrClosed) || !strings.Contains(err.Error(), "2 of the records") {
+			t.Errorf("with two records that have no callback: %v", err)
+		}
+		if err := p.Close(); err != nil {
+			t.Errorf("the second time: %v", err)
+		}
+		if err := lingering(func(Ack) {}).Close(); err != nil {
+			t.Errorf("with a callback: %v", err)
+		}
+		p = lingering(nil)
+		if err := errors.Join(p.Flush(t.Context()), p.Close()); err != nil {
+			t.Errorf("after Flush: %v", err)
+		}
+	})
+}
