@@ -52,7 +52,7 @@ func startSized(t *testing.T, sizes ...int64) (nodes []*testNode, totals []*atom
 
 // awaitPass is await for tests in which a compaction writes tens of MiB. With the race detector on a busy machine, one
 // such pass takes half a minute.
-func awaitPass(t *testing.T, what string, ok func() bool) {
+func awaitPass(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	const timeout = 3 * time.Minute
 	for deadline := time.Now().Add(timeout); !ok(); time.Sleep(10 * time.Millisecond) {
@@ -63,7 +63,7 @@ func awaitPass(t *testing.T, what string, ok func() bool) {
 }
 
 // leaderOf waits for the node that serves partition 0 of a topic.
-func leaderOf(t *testing.T, nodes []*testNode, topic string) (leader *testNode) {
+func leaderOf(t testing.TB, nodes []*testNode, topic string) (leader *testNode) {
 	t.Helper()
 	awaitPass(t, "a leader", func() bool {
 		for _, n := range nodes {
@@ -201,7 +201,7 @@ func TestCompact_aMajorityOfSmallDisksRefusesValues(t *testing.T) {
 }
 
 // leadOn makes a node the leader of partition 0 of a topic.
-func leadOn(t *testing.T, nodes []*testNode, topic string, to *testNode) {
+func leadOn(t testing.TB, nodes []*testNode, topic string, to *testNode) {
 	t.Helper()
 	awaitPass(t, "the transfer", func() bool {
 		leader := leaderOf(t, nodes, topic)

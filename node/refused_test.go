@@ -43,7 +43,7 @@ func TestBeyondRestart(t *testing.T) {
 	}
 }
 
-func awaitReady(t *testing.T, n *testNode) {
+func awaitReady(t testing.TB, n *testNode) {
 	t.Helper()
 	defer func() {
 		if t.Failed() {

@@ -41,7 +41,7 @@ func startTwo(t *testing.T, change func(*Config, *Options)) (first, second *test
 	return first, second
 }
 
-func createIn(t *testing.T, n *testNode, req wire.CreateTopicRequest) {
+func createIn(t testing.TB, n *testNode, req wire.CreateTopicRequest) {
 	t.Helper()
 	if _, err := n.Broker().CreateTopic(t.Context(), req); err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ func createIn(t *testing.T, n *testNode, req wire.CreateTopicRequest) {
 }
 
 // awaitUnmarked waits until every node has every record, and the metadata says so.
-func awaitUnmarked(t *testing.T, nodes ...*testNode) {
+func awaitUnmarked(t testing.TB, nodes ...*testNode) {
 	t.Helper()
 	await(t, "no marks", func() bool {
 		return unsettled(nodes) == nil && !slices.ContainsFunc(nodes, func(n *testNode) bool {

@@ -95,7 +95,7 @@ func (c *Core) produceBatch(g *group, r *ProduceRequest) {
 		c.refuse(r, g, record.ErrBusy)
 		return
 	}
-	if c.full(g) {
+	if c.full(g) || c.awaitsMajority(g, r) {
 		c.hold(r, g)
 		return
 	}
