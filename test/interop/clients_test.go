@@ -29,7 +29,7 @@ type testedClient struct {
 	// client is whose driver it uses, if not its own; speaks is the release of Kafka that the driver then takes
 	// the nodes for.
 	client, speaks string
-	// old means that it writes and reads messages, not batches. It need not live through a kill.
+	// old means that it writes and reads messages, not batches.
 	old bool
 	// ungrouped means that it has no consumer groups.
 	ungrouped bool
@@ -62,10 +62,9 @@ var kafkaClients = []*testedClient{
 		modes: []mode{{name: driver.Default}, exactly(driver.Idempotent)}},
 	{name: "kgo", install: inGo, codecs: allCodecs, alone: true, reauthenticates: true,
 		modes: []mode{exactly(driver.Default), {name: driver.All}}},
-	// acks=1 is sarama's default and may lose, so where a leader dies it asks for all. It has five
-	// requests in flight and says that it may reorder.
+	// acks=1 is sarama's default. It has five requests in flight and says that it may reorder.
 	{name: "sarama", install: inGo, codecs: allCodecs, alone: true, reauthenticates: true,
-		modes: []mode{{name: driver.All}, exactly(driver.Idempotent)}},
+		modes: []mode{{name: driver.Default}, exactly(driver.Idempotent)}},
 	{name: "kafka-go", install: inGo, codecs: allCodecs,
 		modes: []mode{{name: driver.All, ordered: true}}},
 	{name: "kafkajs", install: inNode, codecs: allCodecs, reauthenticates: true,
@@ -75,18 +74,22 @@ var kafkaClients = []*testedClient{
 	{name: "platformatic", install: inNode, codecs: allCodecs, reauthenticates: true,
 		tolerated:       []string{"fetch failed 4 times", "Cannot find broker with node id", "Request timed out"},
 		dropsLastCommit: true,
-		modes:           []mode{{name: driver.All, ordered: true}, exactly(driver.Idempotent)}},
+		modes:           []mode{{name: driver.Default, ordered: true}, exactly(driver.Idempotent)}},
 	{name: "confluent", install: inPython, codecs: allCodecs, reauthenticates: true,
 		modes: []mode{{name: driver.Default}, exactly(driver.Idempotent)}},
 	{name: "aiokafka", install: inPython, codecs: allCodecs, alone: true,
-		modes: []mode{{name: driver.All, ordered: true}, exactly(driver.Idempotent)}},
+		modes: []mode{{name: driver.Default, ordered: true}, exactly(driver.Idempotent)}},
 	{name: "kafka-python", install: inPython, codecs: allCodecs, alone: true, reauthenticates: true,
 		modes: []mode{exactly(driver.Default), {name: driver.All}}},
 	{name: "java", install: inJava, codecs: allCodecs, alone: true, reauthenticates: true,
 		modes: []mode{exactly(driver.Default)}},
 
 	// Clients of Kafka 0.8 to 0.10. kafka-node needs a C++ compiler for snappy; sarama has lz4 since 0.10.
-	{name: "kafka-node", install: inNode, codecs: []string{"none", "gzip"}, old: true},
+	{name: "kafka-node", install: inNode, codecs: []string{"none", "gzip"}, old: true,
+		// It does not retry, so its application sees each failure.
+		tolerated: append([]string{"NotLeaderForPartition", "refreshBrokerMetadata failed", "BrokerNotAvailableError"},
+			lostConnection...),
+		modes: []mode{{name: driver.Default}}},
 	{name: "kafka-python-0.10", client: "kafka-python", speaks: "0.10", install: inPython, codecs: oldCodecs, alone: true, old: true},
 	{name: "kafka-python-0.9", client: "kafka-python", speaks: "0.9", install: inPython, codecs: oldCodecs, alone: true, old: true},
 	{name: "sarama-0.10.2", client: "sarama", speaks: "0.10.2.0", install: inGo, codecs: oldCodecs, alone: true, old: true},
@@ -130,7 +133,7 @@ func TestJudges(t *testing.T) {
 			if !j.ungrouped {
 				row.run("group", func(t *testing.T) string { return j.groupShares(t, c) })
 			}
-			if !j.old {
+			if len(j.modes) > 0 {
 				row.run("kill", func(t *testing.T) string { return j.leaderDies(t, c) })
 			}
 		})

@@ -42,7 +42,7 @@ func (j *testedClient) codecsPass(t *testing.T, c *cluster) string {
 		p.send(each)
 		p.allAcked()
 		sent = append(sent, p.sent...)
-		eventually(t, codec+": all records are stored", func() error { // some clients ask for acks=1
+		eventually(t, codec+": all records are stored", func() error {
 			if to := c.ends("codecs")[0]; to != from+each {
 				return fmt.Errorf("%d records, not %d", to-from, each)
 			}
