@@ -147,6 +147,10 @@ func writeThrough(t *testing.T, nodes []*testNode, fault func() []*testNode) {
 
 func TestAcksOne_aFaultOfTwoReplicasDoublesNothing(t *testing.T) {
 	for name, fault := range map[string]func(t *testing.T, nodes []*testNode) []*testNode{
+		"the follower dies": func(_ *testing.T, nodes []*testNode) []*testNode {
+			crashNode(nodes[1])
+			return nodes[:1]
+		},
 		"the follower stops": func(_ *testing.T, nodes []*testNode) []*testNode {
 			nodes[1].stop()
 			return nodes[:1]

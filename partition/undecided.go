@@ -37,19 +37,20 @@ func (w waiter) doublesOnRetry() bool {
 
 // keepUndecided takes the batches out of the waiters of a leader that steps down, if their outcome will be known soon.
 // That also holds for a leader that continues alone, as it does when the disk of the other voter stalls.
+// A batch with AcksCommitted also stays if the other voter has failed, and this replica is about to continue alone.
 func (c *Core) keepUndecided(g *group) {
 	ownDiskIsCause := c.disk.slow || c.now < c.disk.stallCountsUntil
 	hasAbdicated := c.now < c.undeliveredUntil
 	learnsSoon := g.alone.busy || (ownDiskIsCause && !hasAbdicated)
-	if !learnsSoon {
-		return
+	isKept := func(w waiter) bool {
+		return w.doublesOnRetry() && (learnsSoon || (c.mayCommitAlone(g, w.produce) && !hasAbdicated))
 	}
 	for _, w := range g.requests.waiters {
-		if w.doublesOnRetry() {
+		if isKept(w) {
 			g.requests.undecided = append(g.requests.undecided, undecided{w, c.now + UndecidedFor})
 		}
 	}
-	g.requests.waiters = slices.DeleteFunc(g.requests.waiters, waiter.doublesOnRetry)
+	g.requests.waiters = slices.DeleteFunc(g.requests.waiters, isKept)
 	c.answerUndecided(g)
 }
 
@@ -68,7 +69,7 @@ func (c *Core) answerUndecided(g *group) {
 		switch {
 		case isDecided:
 			c.answerDecided(g, u.waiter)
-		case isCutOff || nextTick >= u.until:
+		case (isCutOff && !c.mayCommitAlone(g, u.produce)) || nextTick >= u.until:
 			c.failWaiter(g, u.waiter, record.ErrInterrupted)
 		default:
 			remaining = append(remaining, u)
