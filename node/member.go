@@ -175,7 +175,10 @@ func (o outbox) Send(to record.NodeID, class partition.Class, payload [][]byte) 
 
 // onPeer is called by the Core when it takes a node for dead, and when that node is alive again. It does not block.
 func (n *Node) onPeer(id record.NodeID, alive bool) {
-	n.ports.forwarder.NodeLives(id, alive)
+	n.view.Declare(id, alive)
+	if !alive {
+		n.ports.forwarder.Disconnect(id)
+	}
 	n.bridges.NodeLives(id, alive)
 	n.inReach.wake()
 }

@@ -34,7 +34,7 @@ func (n *Node) leaseReport() sharedaddr.Report {
 		report.State = sharedaddr.Ready
 	}
 	for _, node := range n.view.Picture().NodesSorted() {
-		if node.ID != n.view.Self() && n.ports.forwarder.DeadFor(node.ID) > 0 {
+		if node.ID != n.view.Self() && n.view.DeadFor(node.ID) > 0 {
 			report.Missing++
 		}
 	}
@@ -66,7 +66,7 @@ func (n *Node) mayHaveSuccessor() bool {
 	var found atomic.Bool
 	var calls sync.WaitGroup
 	for _, node := range n.view.Picture().NodesSorted() {
-		if node.ID == n.view.Self() || node.Witness || n.ports.forwarder.DeadFor(node.ID) > 0 {
+		if node.ID == n.view.Self() || node.Witness || n.view.DeadFor(node.ID) > 0 {
 			continue
 		}
 		calls.Go(func() {

@@ -39,7 +39,7 @@ func (n *Node) linksTo(nodes []record.NodeID) []verdict.Link {
 	links := make([]verdict.Link, len(nodes))
 	for i, id := range nodes {
 		if id != n.view.Self() {
-			links[i] = verdict.Link{DeadFor: n.ports.forwarder.DeadFor(id), Undelivered: n.peers.Undelivered(id)}
+			links[i] = verdict.Link{DeadFor: n.view.DeadFor(id), Undelivered: n.peers.Undelivered(id)}
 			links[i].LeadsAll = links[i].Undelivered && n.leadsAll(id)
 		}
 	}

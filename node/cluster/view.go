@@ -1,4 +1,4 @@
-// Package cluster is what one node knows of its cluster: the metadata, which nodes are connected, who leads which
+// Package cluster is what one node knows of its cluster: the metadata, which nodes are alive, who leads which
 // partition, and which replicas are in sync. It decides nothing and changes nothing.
 package cluster
 
@@ -28,6 +28,7 @@ type View struct {
 	host      atomic.Pointer[partition.Host] // nil until the node is in a cluster
 	history   history
 	away      away
+	deaths    deaths
 	lags      lags
 	overtaken overtaken
 	redirects atomic.Int64

@@ -37,7 +37,7 @@ func (e *Elsewhere) Detours(at kafka.Listener) (d kafka.Detours) {
 			continue
 		}
 		endpoint.Rack = node.Zone
-		deadFor := e.DeadFor(node.ID)
+		deadFor := e.srv.View.DeadFor(node.ID)
 		// A node that is cut off reaches only nodes that are cut off too.
 		mayServe := (deadFor >= verdict.CutOffAfter) == (v.Cause == verdict.CutOff)
 		if v.Err != nil && mayServe {

@@ -32,15 +32,28 @@ var _ kafka.Elsewhere = (*Elsewhere)(nil)
 // Elsewhere returns the forwarder for partitions and groups that other nodes lead. all routes to any partition, and
 // dial connects to another node.
 func (srv *Server) Elsewhere(all *anywhere.Cluster, dial func(ctx context.Context, addr string) (net.Conn, error)) *Elsewhere {
-	return &Elsewhere{srv: srv, router: all, dial: dial, links: links{started: time.Now()}}
+	srv.View.ExpectNodes()
+	return &Elsewhere{srv: srv, router: all, dial: dial}
 }
 
-// NodeLives receives the failure detector's verdict on a node, and closes the connections to a dead one. TCP alone
-// would notice late: a frozen node still accepts connections.
-func (e *Elsewhere) NodeLives(node record.NodeID, lives bool) { e.links.set(node, lives) }
+// Disconnect closes the connections to a node that the view has declared dead. TCP alone would notice late: a frozen
+// node still accepts connections.
+func (e *Elsewhere) Disconnect(node record.NodeID) { e.links.closeTo(node) }
+
+// NodeLives takes the failure detector's report on a node, and closes the connections to a dead node.
+//
+// Deprecated: use cluster.View.Declare and Disconnect.
+func (e *Elsewhere) NodeLives(node record.NodeID, lives bool) {
+	e.srv.View.Declare(node, lives)
+	if !lives {
+		e.Disconnect(node)
+	}
+}
 
 // DeadFor returns the time since the failure detector declared a node dead, or 0 if the node is live.
-func (e *Elsewhere) DeadFor(node record.NodeID) time.Duration { return e.links.deadFor(node) }
+//
+// Deprecated: use cluster.View.DeadFor.
+func (e *Elsewhere) DeadFor(node record.NodeID) time.Duration { return e.srv.View.DeadFor(node) }
 
 // Renew closes all connections to other nodes. They are dialed again on demand.
 func (e *Elsewhere) Renew() { e.links.closeAll() }
@@ -82,7 +95,7 @@ func (e *Elsewhere) Produce(req kafka.ProduceRequest, done func(kafka.ProduceRes
 // Others returns the other nodes that are connected.
 func (e *Elsewhere) Others() (out []record.NodeID) {
 	for id := range e.srv.View.Up() {
-		if id != e.srv.View.Self() && e.links.live(id) {
+		if id != e.srv.View.Self() && !e.srv.View.DeclaredDead(id) {
 			out = append(out, id)
 		}
 	}
@@ -123,7 +136,7 @@ func (e *Elsewhere) Leader(ctx context.Context, tp record.TopicPartition) (leade
 		}
 		leader, epoch = e.srv.View.Leader(at.Partition.Group)
 		node := p.Node(leader)
-		if node == nil || !e.links.live(leader) { // others may not have noticed yet, and still name it
+		if node == nil || e.srv.View.DeclaredDead(leader) { // others may not have noticed yet, and still name it
 			return false
 		}
 		addr = node.NativeAddr
@@ -140,7 +153,7 @@ func (e *Elsewhere) Leader(ctx context.Context, tp record.TopicPartition) (leade
 func (e *Elsewhere) connect(ctx context.Context, id record.NodeID, addr string) (net.Conn, error) {
 	c := e.links.add(id)
 	stop := context.AfterFunc(ctx, c.cancel)
-	if !e.srv.View.Up()[id] || !e.links.live(id) {
+	if !e.srv.View.Up()[id] || e.srv.View.DeclaredDead(id) {
 		c.cancel()
 		return nil, fmt.Errorf("node %d is not connected", id)
 	}
@@ -152,7 +165,7 @@ func (e *Elsewhere) connect(ctx context.Context, id record.NodeID, addr string) 
 	stop()
 	c.Conn = nc
 	context.AfterFunc(c.ctx, func() {
-		if !e.links.live(id) {
+		if e.srv.View.DeclaredDead(id) {
 			late.DropUnsent(nc) // The client may have sent the same records through another node by then.
 		}
 		_ = nc.Close()
@@ -160,14 +173,10 @@ func (e *Elsewhere) connect(ctx context.Context, id record.NodeID, addr string) 
 	return c, nil
 }
 
-// links tracks the forwarder's connections to other nodes, and which nodes are dead.
+// links tracks the forwarder's connections to other nodes.
 type links struct {
 	mu  sync.Mutex
 	all map[record.NodeID]map[*link]struct{}
-	// deadSince holds when the failure detector declared each node dead. The time is zero for a live node. A node without
-	// a verdict has no entry.
-	deadSince map[record.NodeID]time.Time
-	started   time.Time
 }
 
 type link struct {
@@ -196,17 +205,9 @@ func (r *links) add(node record.NodeID) *link {
 	return c
 }
 
-func (r *links) set(node record.NodeID, live bool) {
+func (r *links) closeTo(node record.NodeID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.deadSince == nil {
-		r.deadSince = map[record.NodeID]time.Time{}
-	}
-	if live {
-		r.deadSince[node] = time.Time{}
-		return
-	}
-	r.deadSince[node] = time.Now()
 	for c := range r.all[node] {
 		c.cancel()
 	}
@@ -220,29 +221,6 @@ func (r *links) closeAll() {
 			c.cancel()
 		}
 	}
-}
-
-func (r *links) live(node record.NodeID) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.deadSince[node].IsZero()
-}
-
-// firstConnectTime is how long after its start this node waits for another node before that counts as dead.
-const firstConnectTime = time.Second
-
-// deadFor returns for how long a node has been dead, or 0 if it is live.
-func (r *links) deadFor(node record.NodeID) time.Duration {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	since, heard := r.deadSince[node]
-	if !heard {
-		since = r.started.Add(firstConnectTime)
-	}
-	if since.IsZero() {
-		return 0
-	}
-	return max(time.Since(since), time.Nanosecond)
 }
 
 // Close closes the connection and removes it from links.

@@ -72,7 +72,7 @@ func (r *proxyReader) Leader() record.NodeID {
 	leader, _ := r.e.srv.View.Leader(r.at.Partition.Group)
 	part := r.local()
 	isSelf := leader == r.e.srv.View.Self()
-	if !r.e.links.live(leader) || (isSelf && (part == nil || r.e.lostMajority(part.View().Voters))) {
+	if r.e.srv.View.DeclaredDead(leader) || (isSelf && (part == nil || r.e.lostMajority(part.View().Voters))) {
 		return record.NoNode
 	}
 	return leader
@@ -82,7 +82,7 @@ func (r *proxyReader) Leader() record.NodeID {
 func (e *Elsewhere) lostMajority(voters []record.ReplicaID) bool {
 	lost := 0
 	for _, v := range voters {
-		if v.Node() != e.srv.View.Self() && e.DeadFor(v.Node()) > 0 {
+		if v.Node() != e.srv.View.Self() && e.srv.View.DeadFor(v.Node()) > 0 {
 			lost++
 		}
 	}
