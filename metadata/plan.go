@@ -3,6 +3,7 @@ package metadata
 import (
 	"slices"
 
+	"edged/internal/base/quorum"
 	"edged/record"
 )
 
@@ -142,9 +143,7 @@ func (p *Partition) VotersBeforeMove() []record.ReplicaID {
 
 // hasQuorum reports whether a majority of the partition's voters from before its move is alive.
 func (pl *planner) hasQuorum(part *Partition) bool {
-	before := part.VotersBeforeMove()
-	dead := func(r record.ReplicaID) bool { return !pl.alive[r.Node()] }
-	return len(slices.DeleteFunc(slices.Clone(before), dead)) > len(before)/2
+	return quorum.Among(nodesOf(part.VotersBeforeMove()), pl.alive)
 }
 
 // deadAdding is the position in Replicas of one that is being added on a dead node, else -1. A node that is
@@ -286,15 +285,7 @@ func (pl *planner) drop(nodes []record.NodeID, i int) []record.NodeID {
 }
 
 // majorityUp reports whether a majority of the nodes is connected now.
-func (pl *planner) majorityUp(nodes []record.NodeID) bool {
-	n := 0
-	for _, id := range nodes {
-		if pl.up[id] {
-			n++
-		}
-	}
-	return n > len(nodes)/2
-}
+func (pl *planner) majorityUp(nodes []record.NodeID) bool { return quorum.Among(nodes, pl.up) }
 
 // leastNeeded returns the position of the replica to remove. It prefers a node that is down, then the node with the
 // most replicas, and picks the preferred leader last.

@@ -3,6 +3,7 @@ package metadata
 import (
 	"slices"
 
+	"edged/internal/base/quorum"
 	"edged/record"
 )
 
@@ -87,7 +88,7 @@ func DesiredVoters(p *Picture, current []record.NodeID, alive map[record.NodeID]
 // majority.
 func shrinkVoters(current, keep []record.NodeID, alive map[record.NodeID]bool, want int) []record.NodeID {
 	up := slices.DeleteFunc(slices.Clone(keep), func(n record.NodeID) bool { return !alive[n] })
-	if len(up) <= want/2 {
+	if len(up) < quorum.Majority(want) {
 		return current
 	}
 	down := slices.DeleteFunc(keep, func(n record.NodeID) bool { return alive[n] })

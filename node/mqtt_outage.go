@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/base/quorum"
 	"edged/record"
 )
 
@@ -88,7 +89,7 @@ func (n *Node) voterState(id record.NodeID, running time.Duration) voterState {
 // quorumOutage returns why the voters of a partition take no records, given how many are in each state.
 func quorumOutage(tp record.TopicPartition, working, full, away int) error {
 	all := working + full + away
-	needed := all/2 + 1
+	needed := quorum.Majority(all)
 	switch {
 	case all == 0 || working >= needed:
 		return nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"edged/client"
+	"edged/internal/base/quorum"
 	"edged/internal/data/stranded"
 	"edged/record"
 	"edged/transport/wire"
@@ -222,7 +223,7 @@ func costOf(md wire.Metadata, leaving wire.Node) (cost removalCost) {
 				cost.onlyCopies = append(cost.onlyCopies, ranges[i])
 			}
 			name := record.TopicPartition{Topic: t.Name, Partition: p.Partition}.String()
-			switch majority := len(p.Voters)/2 + 1; {
+			switch majority := quorum.Majority(len(p.Voters)); {
 			case alive >= majority:
 			case witness && len(p.Voters) == 2 && alive == 1 && slices.ContainsFunc(p.InSync, stays): // it goes on alone
 			case alive+len(away) >= majority:

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/base/quorum"
 	"edged/record"
 )
 
@@ -22,16 +23,17 @@ func (v *View) NoLeader(g record.GroupID) error {
 	voters := v.Voters(g)
 	away := v.disconnected(voters)
 	text := fmt.Sprintf("%s has no leader%s; retry", what, since)
-	if alive := len(voters) - len(away); len(away) > 0 && alive <= len(voters)/2 {
+	needed := quorum.Majority(len(voters))
+	if alive := len(voters) - len(away); len(away) > 0 && alive < needed {
 		do := v.checkAdvice(away)
 		if g == record.MetadataGroup && v.Picture().Partner(v.self) != nil {
 			do += "; after a permanent loss, run on this node: edgectl node recover"
 		}
-		if gone := v.banned(away); len(voters)-len(gone) <= len(voters)/2 {
+		if gone := v.banned(away); len(voters)-len(gone) < needed {
 			do = v.nodeTexts(gone) + " was removed with force, so that it cannot come back: run `edgectl node recover`"
 		}
 		text = fmt.Sprintf("%s has no leader%s: it needs %d of its %d replicas and has %d; %s",
-			what, since, len(voters)/2+1, len(voters), alive, do)
+			what, since, needed, len(voters), alive, do)
 	}
 	return &record.Error{Code: record.ErrNoLeader.Code, Message: text, Retriable: true}
 }
@@ -39,7 +41,7 @@ func (v *View) NoLeader(g record.GroupID) error {
 // MayElect reports whether enough voters of a group are connected to elect a leader.
 func (v *View) MayElect(g record.GroupID) bool {
 	voters := v.Voters(g)
-	return len(voters) == 0 || len(voters)-len(v.disconnected(voters)) > len(voters)/2
+	return len(voters) == 0 || quorum.Among(voters, v.Up())
 }
 
 // DecidesWithout returns an error if the metadata group would lose its quorum without a node.
@@ -49,7 +51,7 @@ func (v *View) DecidesWithout(id record.NodeID) error {
 	if slices.Contains(voters, id) && !slices.Contains(away, id) {
 		away = append(away, id)
 	}
-	if len(voters)-len(away) > len(voters)/2 {
+	if len(voters)-len(away) >= quorum.Majority(len(voters)) {
 		return nil
 	}
 	text := fmt.Sprintf("without node %d the cluster can decide nothing any more", id)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"edged/internal/base/quorum"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"
@@ -134,7 +135,8 @@ func (b Native) Status(context.Context) (wire.Status, error) {
 		for _, part := range t.Partitions {
 			d := srv.View.Describe(part, up)
 			// Gossip still names a leader that has stepped down for lack of a majority.
-			leaderless, under := d.Leader == record.NoNode || !isMajority(d.Voters, up), d.UnderReplicated(t, p)
+			leaderless := d.Leader == record.NoNode || !quorum.Among(d.Voters, up)
+			under := d.UnderReplicated(t, p)
 			switch {
 			case t.Internal():
 				s.Internal++
@@ -147,15 +149,6 @@ func (b Native) Status(context.Context) (wire.Status, error) {
 		}
 	}
 	return s, nil
-}
-
-// isMajority reports whether most of the voters are connected.
-func isMajority(voters []record.NodeID, up map[record.NodeID]bool) bool {
-	var count int32
-	for _, id := range voters {
-		count += boolToInt(up[id])
-	}
-	return int(count) > len(voters)/2
 }
 
 func boolToInt(b bool) int32 {

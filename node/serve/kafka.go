@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"edged/internal/base/quorum"
 	"edged/node/board"
 	"net"
 	"net/netip"
@@ -125,7 +126,10 @@ func (b kafkaBroker) Topics(ctx context.Context) (out []kafka.Topic) {
 
 // inElection reports whether a partition of a topic has no connected leader, but a majority that can elect one.
 func inElection(t kafka.Topic, up map[record.NodeID]bool) bool {
-	return slices.ContainsFunc(t.Partitions, func(p kafka.Partition) bool { return !up[p.Leader] && 2*len(p.Offline) < len(p.Replicas) })
+	return slices.ContainsFunc(t.Partitions, func(p kafka.Partition) bool {
+		online := len(p.Replicas) - len(p.Offline)
+		return !up[p.Leader] && online >= quorum.Majority(len(p.Replicas))
+	})
 }
 
 // Topic returns the topic of a name.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"edged/internal/base/quorum"
 	"edged/internal/txn"
 	"edged/record"
 
@@ -95,7 +96,7 @@ func checkHonored(old, set map[string]string, replicas int) error {
 	for name, value := range set {
 		n, _ := strconv.ParseInt(value, 10, 64) // ParseConfigs reports what is no number
 		var why string
-		switch majority := int64(replicas/2 + 1); {
+		switch majority := int64(quorum.Majority(replicas)); {
 		case old[name] == value:
 		case name == "min.insync.replicas" && min(n, int64(replicas)) > majority:
 			why = fmt.Sprintf("acks=all waits for %d of %d replicas; lower it, or add replicas", majority, replicas)

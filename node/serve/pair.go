@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/internal/base/quorum"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"
@@ -71,7 +72,7 @@ func (s pairState) lender() *metadata.Node {
 // decidesWithout reports whether the connected voters are a majority without a node.
 func (s pairState) decidesWithout(id record.NodeID) bool {
 	left := slices.DeleteFunc(slices.Clone(s.voters), func(v record.NodeID) bool { return v == id || !s.up[v] })
-	return len(left) > len(s.voters)/2
+	return len(left) >= quorum.Majority(len(s.voters))
 }
 
 // goesOnAlone reports whether n would take writes without a command after the loss of the other node.

@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"edged/internal/base/committed"
+	"edged/internal/base/quorum"
 	"edged/transport/wire"
 	"errors"
 	"fmt"
@@ -86,7 +87,7 @@ func (e *Elsewhere) lostMajority(voters []record.ReplicaID) bool {
 			lost++
 		}
 	}
-	return lost > 0 && 2*lost >= len(voters)
+	return lost > 0 && len(voters)-lost < quorum.Majority(len(voters))
 }
 
 // OnlyStable announces a client that reads committed. Begin then gets the stable offset.

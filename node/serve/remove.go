@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/base/quorum"
 	"edged/metadata"
 	"edged/record"
 	"edged/transport/wire"
@@ -97,7 +98,7 @@ func (srv *Server) partitionsNeeding(p *metadata.Picture, id record.NodeID) (cou
 				others++
 			}
 		}
-		if slices.Contains(voters, id) && others <= len(voters)/2 && !otherMayWin(p, held, up) {
+		if slices.Contains(voters, id) && others < quorum.Majority(len(voters)) && !otherMayWin(p, held, up) {
 			if count++; first == "" || strings.HasPrefix(first, "__") {
 				first = fmt.Sprintf("%s/%d", held.Topic.Name, held.Number)
 			}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/base/finding"
+	"edged/internal/base/quorum"
 	"edged/internal/events"
 	"edged/internal/progress"
 	"edged/internal/rpc"
@@ -213,7 +214,7 @@ func (c clusterState) whyNotReplaceable(held metadata.Held, damage error, served
 		return "it is copied again by itself when the other replica has continued alone"
 	case len(rest) == 1 && !served:
 		return "of two replicas both are needed to replace one; move the data directory of this node away and remove the node from the cluster, the other replica has all that was acknowledged"
-	case live <= voters/2 || c.leader == record.NoNode:
+	case live < quorum.Majority(voters) || c.leader == record.NoNode:
 		return "the other replicas have no majority without it; it is copied again by itself when they have"
 	}
 	return ""

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"edged/internal/base/quorum"
 	"edged/internal/events"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -239,12 +240,10 @@ func (c *Controller) waitingMove(part *metadata.Partition, up map[record.NodeID]
 	}
 	const orCancel = ", or run: edgectl partition cancel"
 	on := cluster.NodesOf(part.Replicas)
-	minority := func(nodes []record.NodeID) bool {
-		return len(slices.DeleteFunc(slices.Clone(nodes), func(n record.NodeID) bool { return !up[n] })) <= len(nodes)/2
-	}
+	lacksMajority := !quorum.Among(on, up) || !quorum.Among(to, up)
 	for _, node := range slices.Concat(to, on) {
 		switch added := !slices.Contains(on, node); {
-		case !up[node] && (added || minority(on) || minority(to)):
+		case !up[node] && (added || lacksMajority):
 			return "check that node" + orCancel, fmt.Errorf("it waits for %s, which is away", c.View.NodeText(node))
 		case added && c.Retention.IsFull(node):
 			return "free space on that node" + orCancel, fmt.Errorf("it waits for %s, whose disk is full", c.View.NodeText(node))

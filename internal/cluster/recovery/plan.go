@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"edged/consumergroup"
+	"edged/internal/base/quorum"
 	"edged/internal/cluster/resync"
 	"edged/metadata"
 	"edged/node/cluster"
@@ -65,13 +66,7 @@ type rescue struct {
 }
 
 func (s *survey) hasMajority(voters []record.ReplicaID) bool {
-	count := 0
-	for _, r := range voters {
-		if s.left[r.Node()] {
-			count++
-		}
-	}
-	return count > len(voters)/2
+	return quorum.Among(cluster.NodesOf(voters), s.left)
 }
 
 // best returns the surviving replica with the newest log, and the highest term of all.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/internal/base/quorum"
 	"edged/internal/cluster/lineage"
 	"edged/metadata"
 	"edged/partition"
@@ -92,7 +93,7 @@ func hasHealthyMajority(own, returned lineage.Table, connected map[record.NodeID
 	if slices.Contains(voters, own.From) {
 		votes++
 	}
-	return companions > 0 && 2*votes > len(voters)
+	return companions > 0 && votes >= quorum.Majority(len(voters))
 }
 
 // lacksStart reports whether a peer knows a start of this node that this disk never had. That is the only evidence

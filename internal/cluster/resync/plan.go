@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"edged/internal/base/quorum"
 	"edged/internal/cluster/lineage"
 	"edged/metadata"
 	"edged/partition"
@@ -158,7 +159,7 @@ func (s *survey) planMetadata(p *plan) error {
 		group: g, replica: metadata.MetadataReplica(s.self), kind: partition.MetadataLog,
 		term: term + 1, floor: best.End,
 	}
-	if healthyMajority := 2*s.countHealthy(g, best.Voters...) > len(best.Voters); !healthyMajority {
+	if s.countHealthy(g, best.Voters...) < quorum.Majority(len(best.Voters)) {
 		if err := s.checkAllAnswered(g); err != nil {
 			return err
 		}
@@ -287,7 +288,7 @@ func (s *survey) intact(part *metadata.Partition, best replica, marksKnown bool)
 	inEveryMajority := func(voters []record.ReplicaID) bool {
 		healthy := s.countHealthy(part.Group, voters...)
 		half := 2*healthy == len(voters)
-		return 2*healthy > len(voters) || (half && marksKnown)
+		return healthy >= quorum.Majority(len(voters)) || (half && marksKnown)
 	}
 	winnerHealthy := !part.Marked() || s.countHealthy(part.Group, part.Mark.Winner) == 1
 	return best.ID != 0 && inEveryMajority(part.VotersBeforeMove()) && inEveryMajority(best.Voters) && winnerHealthy

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"edged/internal/base/quorum"
 	"edged/record"
 )
 
@@ -100,7 +101,7 @@ func OfLinks(voters []Link) Verdict {
 			missesLeader = true
 		}
 	}
-	majority := len(voters)/2 + 1
+	majority := quorum.Majority(len(voters))
 	switch {
 	case len(voters) == 0:
 		return Verdict{}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/base/quorum"
 	"edged/partition"
 	"edged/record"
 )
@@ -150,7 +151,7 @@ func (m *Manager) votersWithRoom(g record.GroupID) (nodes []record.NodeID, major
 			nodes = append(nodes, voter.Node())
 		}
 	}
-	return nodes, len(nodes) > len(view.Voters)/2
+	return nodes, len(nodes) >= quorum.Majority(len(view.Voters))
 }
 
 // shortVoter returns another node that votes in a group and lacks room for that group, or record.NoNode.
