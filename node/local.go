@@ -4,17 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"edged/internal/access/pairing"
 	"edged/internal/base/reload"
 	"edged/internal/base/sharedaddr"
+	"edged/internal/base/splice"
 	"edged/metadata"
 	"edged/rights"
 	"edged/transport"
@@ -109,15 +108,7 @@ func (n *Node) serveLocal(nc net.Conn) {
 		n.ports.wire.HandleFor(who, nc)
 		return
 	}
-	var wg sync.WaitGroup
-	for _, ends := range [][2]net.Conn{{nc, far}, {far, nc}} {
-		wg.Go(func() {
-			_, _ = io.Copy(ends[0], ends[1]) // either end says enough by closing
-			_ = ends[0].Close()
-			_ = ends[1].Close()
-		})
-	}
-	wg.Wait()
+	_ = splice.Join(nc, nc, far) // Either end says enough by closing.
 }
 
 // dialMember connects with another node of the cluster.

@@ -5,12 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"sync"
 	"time"
 
 	"edged/internal/access/introduce"
+	"edged/internal/base/splice"
 	"edged/record"
 	"edged/transport"
 )
@@ -74,15 +73,8 @@ func (c *conn) copyRelayed(fromClient *bufio.Reader) error {
 	if err := c.nc.SetDeadline(time.Time{}); err != nil {
 		return err
 	}
-	var answers sync.WaitGroup
-	answers.Go(func() {
-		_, _ = io.Copy(c.nc, c.far) // Any error is the end of the connection.
-		c.Abort()
-	})
-	_, err := io.Copy(c.far, fromClient)
-	c.Abort()
-	answers.Wait()
-	return err
+	defer c.Abort()
+	return splice.Join(c.nc, fromClient, c.far)
 }
 
 // HandleRelayed serves a client that another node relays. It is a transport.Handler for connections of nodes.
