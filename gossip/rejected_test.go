@@ -79,7 +79,7 @@ func TestRejectedPeers_areBounded(t *testing.T) {
 	var k rejectedPeerLog
 	told := 0
 	for i := range 10 * maxRejectedPeers {
-		if k.due(fmt.Sprintf("10.0.%d.%d", i/256, i%256), "knocks") {
+		if k.due(fmt.Sprintf("10.0.%d.%d", i/256, i%256), "is rejected") {
 			told++
 		}
 	}

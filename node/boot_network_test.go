@@ -120,7 +120,7 @@ func TestDial_aNodeDoesNotCallItself(t *testing.T) {
 			t.Errorf("a call to %s: %v", addr, err)
 		}
 		if _, err := (splitDeps{n.Node}).Dial(within(t), addr); !errors.Is(err, peer.ErrSelf) {
-			t.Errorf("a knock at %s: %v", addr, err)
+			t.Errorf("a connection to %s: %v", addr, err)
 		}
 	}
 }

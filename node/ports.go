@@ -246,8 +246,8 @@ func (n *Node) routeNative(first [4]byte) transport.Handler {
 	switch string(first[:]) {
 	case peer.Magic:
 		return n.ports.trust.AcceptPeer
-	case split.KnockMagic:
-		return n.serveKnock
+	case split.InquiryMagic:
+		return n.serveInquiry
 	case pairing.Magic:
 		return n.pairer.ServeDevice
 	case pairing.RenewMagic:

@@ -510,7 +510,7 @@ func TestRequirement_aRestartedNodeRefusesItsFirstPlainClient(t *testing.T) {
 		s.require(metadata.RequireTLS)
 		s.stop()
 		result := make(chan error, 1)
-		knock := func(addr string) {
+		visit := func(addr string) {
 			nc, err := dialAt(addr)
 			if err == nil {
 				_, err = visitor{}.connectBy(t, nc)
@@ -524,7 +524,7 @@ func TestRequirement_aRestartedNodeRefusesItsFirstPlainClient(t *testing.T) {
 			o.Listen = func(addr string) (net.Listener, error) {
 				ln, err := listen(addr)
 				if err == nil && addr == "localhost:0" { // The client waits before the node accepts.
-					go knock(ln.Addr().String())
+					go visit(ln.Addr().String())
 				}
 				return ln, err
 			}

@@ -7,9 +7,9 @@ import (
 )
 
 var (
-	errReplaced = errors.New("a newer connection took its place")
-	errKnocked  = errors.New("a knock has ended")
-	errServed   = errors.New("the request has been answered")
+	errReplaced      = errors.New("a newer connection took its place")
+	errHandshakeOnly = errors.New("the connection was only for its handshake")
+	errServed        = errors.New("the request has been answered")
 )
 
 // Accept takes over a connection that another node opened, from the magic on. It returns when the handshake has failed,
@@ -62,7 +62,7 @@ func (t *Transport) assign(c *conn, p purpose) error {
 			l.knockedFrom(c.nc.RemoteAddr())
 		}
 		t.mu.Unlock()
-		c.close(errKnocked)
+		c.close(errHandshakeOnly)
 	case forCall:
 		c.close(t.serveShort(c))
 	}

@@ -36,7 +36,7 @@
 //	session.data one per session: gets the data connection again and again, and reads it
 //	broadcasts   one per session: gives the received broadcasts to the Handler
 //	knock        one per higher node's link, short
-//	probe        one per session whose data is undelivered: knocks until a large packet arrives
+//	probe        one per session whose data is undelivered: sends MTU probes until one arrives
 //	call         one per request being served, bounded by Limits.Calls
 //	Accept       runs on its caller's goroutine, for the handshake or one request
 //

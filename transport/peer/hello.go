@@ -21,7 +21,7 @@ const (
 	forData
 	forCall
 	forKnock
-	forLargeKnock // It is sent as a knock whose hello is padded to maxHello.
+	forMTUProbe // It has no number on the wire, but is sent as a knock whose hello is padded to maxHello.
 )
 
 // isLink reports whether connections of this purpose join two members of one cluster.
@@ -37,7 +37,7 @@ type hello struct {
 const helloFixed = 1 + 1 + 16 + 16 + 4 + 8 + 8 + 1
 
 func (h hello) encode() []byte {
-	if h.purpose == forLargeKnock {
+	if h.purpose == forMTUProbe {
 		knock := hello{forKnock, h.id, h.history}.encode()
 		padding := make([]byte, max(0, maxHello-len(knock)))
 		return append(knock, padding...)

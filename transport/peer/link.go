@@ -237,7 +237,7 @@ func (l *link) knock(ctx context.Context, addr string) chan error {
 	started := l.t.goIfOpen(func() {
 		c, err := l.t.dial(ctx, addr, forKnock, l.node)
 		if err == nil {
-			c.close(errKnocked)
+			c.close(errHandshakeOnly)
 		}
 		result <- err
 	})

@@ -12,7 +12,7 @@ import (
 // A network may pass small packets and drop large ones, as with a wrong MTU. The control connection then stands, and the
 // kernel sends the bytes of the data connection again and again. After userTimeout it gives that connection up. The next
 // connection says nothing about the network until it has carried a large packet. So the session keeps the fact, and
-// sends large knocks until one arrives.
+// sends MTU probes until one arrives.
 
 // undeliveredAfter is how many retransmissions in a row make a connection count as blocked. The kernel doubles its
 // timeout each time, from at least 0.2 s, so they take 3 s on a LAN and longer on a slow link.
@@ -38,7 +38,7 @@ func (c *conn) isBlocked() bool {
 	return late.StateOf(c.nc).Retransmits >= undeliveredAfter || c.closedBlocked.Load()
 }
 
-// probeDelivery keeps the session's data undelivered for as long as large knocks time out. It does not block.
+// probeDelivery keeps the session's data undelivered for as long as MTU probes time out. It does not block.
 func (s *session) probeDelivery() {
 	if s.probing.Swap(true) {
 		return
@@ -46,22 +46,22 @@ func (s *session) probeDelivery() {
 	s.t.goIfOpen(func() {
 		defer s.probing.Store(false)
 		for s.ctx.Err() == nil {
-			if !s.largeKnockTimesOut() {
+			if !s.mtuProbeTimesOut() {
 				return
 			}
 		}
 	})
 }
 
-// largeKnockTimesOut sends one knock of several packets.
-func (s *session) largeKnockTimesOut() bool {
+// mtuProbeTimesOut sends one hello of several packets.
+func (s *session) mtuProbeTimesOut() bool {
 	addr := s.link.target()
 	if s.link.dials() {
 		addr = s.at()
 	}
 	began := time.Now()
-	c, err := s.t.dial(s.ctx, addr, forLargeKnock, s.remote.Node)
-	c.close(errKnocked)
+	c, err := s.t.dial(s.ctx, addr, forMTUProbe, s.remote.Node)
+	c.close(errHandshakeOnly)
 	if failure, ok := errors.AsType[*net.OpError](err); ok && failure.Op == "dial" {
 		return false // No large packet was sent. A firewall may let only the peer open connections.
 	}

@@ -109,7 +109,7 @@ func TestUndelivered_endsBehindAFirewallThatDropsNewConnections(t *testing.T) {
 		c.close(context.DeadlineExceeded)
 		pass(b.limits.Handshake / 2)
 		if !b.Undelivered(a.self) {
-			t.Fatal("the data counts as delivered before a knock has ended")
+			t.Fatal("the data counts as delivered before an MTU probe has ended")
 		}
 		pass(b.limits.Handshake)
 		if b.Undelivered(a.self) || !b.Peers()[0].DataUp {

@@ -29,7 +29,7 @@
 // up. That side then passes the verdict on itself, and the other side keeps the verdict for the nodes that are away
 // (giveup.go).
 //
-// Nodes that do not accept each other's credentials cannot exchange messages. They knock instead (knock.go).
+// Nodes that do not accept each other's credentials cannot exchange messages. They inquire instead (inquiry.go).
 //
 // The state is in two files of the data directory, which older releases ignore (files.go).
 package split

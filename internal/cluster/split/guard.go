@@ -64,7 +64,7 @@ type Guard struct {
 	// fileLock may take mu, but not the other way round.
 	mu     sync.Mutex
 	rivals []rival
-	// sightings has the problems that knocks have revealed, by address.
+	// sightings has the problems that inquiries have revealed, by address.
 	sightings map[string]sighting
 
 	// wakeup has the capacity 1, so that a Wake during a round of Run causes one more round.

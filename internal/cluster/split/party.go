@@ -51,7 +51,7 @@ type Party struct {
 	// Dir and Socket are the absolute paths of the data directory and the local socket. Older releases send neither.
 	Dir    string `json:"dir,omitempty"`
 	Socket string `json:"socket,omitempty"`
-	// Admin is the user that advice names for signing in. It is empty in a cluster without users, and in a knock.
+	// Admin is the user that advice names for signing in. It is empty in a cluster without users, and in an inquiry.
 	Admin string `json:"admin,omitempty"`
 }
 

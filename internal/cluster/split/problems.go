@@ -9,7 +9,7 @@ import (
 	"edged/record"
 )
 
-// Findings has each rival and each former node that needs the owner, and what knocks have revealed.
+// Findings has each rival and each former node that needs the owner, and what inquiries have revealed.
 func (g *Guard) Findings() (found []finding.Finding) {
 	self := g.self()
 	l := g.ledger.Load()

@@ -24,7 +24,7 @@ const (
 type rival struct {
 	// Party is the node of that side that has taken the most records.
 	Party
-	// proven is false if that side has only knocked, so that nothing vouches for its words.
+	// proven is false if that side has only inquired, so that nothing vouches for its words.
 	proven bool
 	// seen is when that side was last heard.
 	seen time.Time

@@ -19,28 +19,28 @@ import (
 	"edged/record"
 )
 
-// A knock is one question and one answer between nodes that need not accept each other's credentials. Each is a JSON
-// object, and the question follows KnockMagic. A knock changes nothing on the disk of the node that answers.
+// An inquiry is one question and one answer between nodes that need not accept each other's credentials. Each is a JSON
+// object, and the question follows InquiryMagic. An inquiry changes nothing on the disk of the node that answers.
 //
-// A node that was locked out as stolen knocks to learn that it was removed. It must be able to verify the answer, or
+// A node that was locked out as stolen inquires to learn that it was removed. It must be able to verify the answer, or
 // anybody could stop it. The cluster still has the SHA-256 of each secret that it has replaced, and the locked-out node
 // can compute that of its own secret. So the answer has an HMAC under that sum, over the node's id, its cluster and a
 // nonce. A node accepts only the sum of its present secret. So a thief cannot stop a node that has the new secret.
 //
-// A restored copy knocks to find out whether its original runs, and to introduce itself.
-const KnockMagic = "EDGQ"
+// A restored copy inquires to find out whether its original runs, and to introduce itself.
+const InquiryMagic = "EDGQ"
 
 const (
-	// maxKnockBytes bounds a question and an answer. The Ends of one restore fit.
-	maxKnockBytes = 512 << 10
-	// maxSightings bounds the problems that knocks can cause.
+	// maxInquiryBytes bounds a question and an answer. The Ends of one restore fit.
+	maxInquiryBytes = 512 << 10
+	// maxSightings bounds the problems that inquiries can cause.
 	maxSightings = 8
-	// sightingLasts is how long such a problem is shown. A node that goes on running knocks again before that.
+	// sightingLasts is how long such a problem is shown. A node that goes on running inquires again before that.
 	sightingLasts = time.Minute
 )
 
-// knock is the question.
-type knock struct {
+// inquiry is the question.
+type inquiry struct {
 	Node  record.NodeID `json:"node"`
 	Name  string        `json:"name"`
 	Nonce [16]byte      `json:"nonce"`
@@ -50,8 +50,8 @@ type knock struct {
 	Copy *Message `json:"copy,omitempty"`
 }
 
-// knockAnswer holds nothing that is of use to a thief.
-type knockAnswer struct {
+// inquiryAnswer holds nothing that is of use to a thief.
+type inquiryAnswer struct {
 	Node record.NodeID `json:"node"`
 	// Clusters has an HMAC under the id of the node's cluster, and then under that of its original.
 	Clusters [][]byte `json:"clusters"`
@@ -63,42 +63,44 @@ type knockAnswer struct {
 	Original *Message `json:"original,omitempty"`
 }
 
-func newKnock(self Party) knock {
-	k := knock{Node: self.Node, Name: self.Name}
-	_, _ = rand.Read(k.Nonce[:]) // It never fails.
-	return k
+func newInquiry(self Party) inquiry {
+	q := inquiry{Node: self.Node, Name: self.Name}
+	_, _ = rand.Read(q.Nonce[:]) // It never fails.
+	return q
 }
 
-// sign returns the HMAC of a statement about this knock.
-func (k knock) sign(key []byte, statement string) []byte {
+// sign returns the HMAC of a statement about this inquiry. Other releases sign the same words.
+func (q inquiry) sign(key []byte, statement string) []byte {
 	mac := hmac.New(sha256.New, key)
-	_, _ = fmt.Fprintf(mac, "edged knock %x of node %d: %s", k.Nonce, k.Node, statement) // A hash takes every write.
+	_, _ = fmt.Fprintf(mac, "edged knock %x of node %d: %s", q.Nonce, q.Node, statement) // A hash takes every write.
 	return mac.Sum(nil)
 }
 
-func (k knock) proof(secret metadata.SecretSum) []byte { return k.sign(secret[:], "it has the secret") }
+func (q inquiry) proof(secret metadata.SecretSum) []byte {
+	return q.sign(secret[:], "it has the secret")
+}
 
-func (k knock) clusterProof(c record.ClusterID) []byte { return k.sign(c[:], "this is the cluster") }
+func (q inquiry) clusterProof(c record.ClusterID) []byte { return q.sign(c[:], "this is the cluster") }
 
-func (k knock) notice(secret metadata.SecretSum, c record.ClusterID, by record.NodeID) []byte {
-	return k.sign(secret[:], fmt.Sprintf("node %d says that it was removed from cluster %x", by, c[:]))
+func (q inquiry) notice(secret metadata.SecretSum, c record.ClusterID, by record.NodeID) []byte {
+	return q.sign(secret[:], fmt.Sprintf("node %d says that it was removed from cluster %x", by, c[:]))
 }
 
 // send asks the question, and closes the connection.
-func (k knock) send(nc net.Conn) (a knockAnswer, err error) {
+func (q inquiry) send(nc net.Conn) (a inquiryAnswer, err error) {
 	defer func() { _ = nc.Close() }() // The answer is complete or has failed by then.
-	question, err := json.Marshal(k)
+	question, err := json.Marshal(q)
 	if err := errors.Join(err, nc.SetDeadline(time.Now().Add(callTimeout))); err != nil {
 		return a, err
 	}
-	if _, err := nc.Write(append([]byte(KnockMagic), question...)); err != nil {
+	if _, err := nc.Write(append([]byte(InquiryMagic), question...)); err != nil {
 		return a, err
 	}
-	err = json.NewDecoder(io.LimitReader(nc, maxKnockBytes)).Decode(&a)
+	err = json.NewDecoder(io.LimitReader(nc, maxInquiryBytes)).Decode(&a)
 	return a, err
 }
 
-// Door is what a node knows about a connection on which somebody knocks.
+// Door is what a node knows about a connection on which somebody inquires.
 type Door struct {
 	Host  string // Host is the address of the other end.
 	Local bool   // Local is true if the other end is on this machine.
@@ -107,20 +109,20 @@ type Door struct {
 	Secrets []metadata.SecretSum
 }
 
-// ServeKnock answers a knock, and closes the connection. The magic has not been read yet.
-func (g *Guard) ServeKnock(nc net.Conn, door Door) error {
+// ServeInquiry answers an inquiry, and closes the connection. The magic has not been read yet.
+func (g *Guard) ServeInquiry(nc net.Conn, door Door) error {
 	defer func() { _ = nc.Close() }() // The answer is written or has failed by then.
 	if err := nc.SetDeadline(time.Now().Add(callTimeout)); err != nil {
 		return err
 	}
-	if _, err := io.CopyN(io.Discard, nc, int64(len(KnockMagic))); err != nil {
+	if _, err := io.CopyN(io.Discard, nc, int64(len(InquiryMagic))); err != nil {
 		return err
 	}
-	var k knock
-	if err := json.NewDecoder(io.LimitReader(nc, maxKnockBytes)).Decode(&k); err != nil {
+	var q inquiry
+	if err := json.NewDecoder(io.LimitReader(nc, maxInquiryBytes)).Decode(&q); err != nil {
 		return err
 	}
-	answer, err := json.Marshal(g.answerKnock(k, door))
+	answer, err := json.Marshal(g.answerInquiry(q, door))
 	if err != nil {
 		return err
 	}
@@ -128,27 +130,27 @@ func (g *Guard) ServeKnock(nc net.Conn, door Door) error {
 	return err
 }
 
-// answerKnock decides the answer to a knock. A node that has no cluster or has stopped says only who it is.
-func (g *Guard) answerKnock(k knock, door Door) knockAnswer {
+// answerInquiry decides the answer to an inquiry. A node that has no cluster or has stopped says only who it is.
+func (g *Guard) answerInquiry(q inquiry, door Door) inquiryAnswer {
 	self := g.self()
-	a := knockAnswer{Node: self.Node, Open: door.Open}
+	a := inquiryAnswer{Node: self.Node, Open: door.Open}
 	if self.Cluster.IsZero() || g.stop.Load() != nil {
 		return a
 	}
 	for _, c := range self.ancestry() {
-		a.Clusters = append(a.Clusters, k.clusterProof(c))
+		a.Clusters = append(a.Clusters, q.clusterProof(c))
 	}
-	if k.Copy != nil && self.isRelative(k.Copy.From) {
-		a.Original = g.answerCopy(self, *k.Copy, door)
+	if q.Copy != nil && self.isRelative(q.Copy.From) {
+		a.Original = g.answerCopy(self, *q.Copy, door)
 	}
-	a.Removed = g.node.KeepsOut(k.Node)
+	a.Removed = g.node.KeepsOut(q.Node)
 	if !a.Removed {
 		return a
 	}
-	g.SawRemoved(k.Name, door.Host)
-	i := slices.IndexFunc(door.Secrets, func(s metadata.SecretSum) bool { return hmac.Equal(k.Proof, k.proof(s)) })
+	g.SawRemoved(q.Name, door.Host)
+	i := slices.IndexFunc(door.Secrets, func(s metadata.SecretSum) bool { return hmac.Equal(q.Proof, q.proof(s)) })
 	if i >= 0 {
-		a.Notice = k.notice(door.Secrets[i], self.Cluster, self.Node)
+		a.Notice = q.notice(door.Secrets[i], self.Cluster, self.Node)
 	}
 	return a
 }
@@ -176,16 +178,16 @@ func (g *Guard) answerCopy(self Party, m Message, door Door) *Message {
 // certificate.
 func (g *Guard) AskRemoved(nc net.Conn, asked Member, secret *metadata.SecretSum, certified bool) {
 	self := g.self()
-	k := newKnock(self)
+	q := newInquiry(self)
 	if secret != nil {
-		k.Proof = k.proof(*secret)
+		q.Proof = q.proof(*secret)
 	}
-	a, err := k.send(nc)
-	ownCluster := len(a.Clusters) > 0 && hmac.Equal(a.Clusters[0], k.clusterProof(self.Cluster))
+	a, err := q.send(nc)
+	ownCluster := len(a.Clusters) > 0 && hmac.Equal(a.Clusters[0], q.clusterProof(self.Cluster))
 	if err != nil || !a.Removed || !ownCluster || a.Node == self.Node {
 		return
 	}
-	signed := secret != nil && hmac.Equal(a.Notice, k.notice(*secret, self.Cluster, a.Node))
+	signed := secret != nil && hmac.Equal(a.Notice, q.notice(*secret, self.Cluster, a.Node))
 	if signed || certified {
 		g.Removed(Member{Node: a.Node, Addr: asked.Addr})
 		return
@@ -202,7 +204,7 @@ func (g *Guard) SawRemoved(name, host string) {
 	g.sight(host, finding.Failed(finding.Split, what, "If this message stays, switch it off"))
 }
 
-// sighting is a problem that a knock has revealed.
+// sighting is a problem that an inquiry has revealed.
 type sighting struct {
 	found finding.Finding
 	at    time.Time
@@ -236,28 +238,28 @@ func (g *Guard) sightingFindings() (all []finding.Finding) {
 	return all
 }
 
-// knockAt connects to an address without credentials, and knocks.
-func (g *Guard) knockAt(ctx context.Context, addr string, k knock) (knockAnswer, error) {
+// inquireAt connects to an address without credentials, and inquires.
+func (g *Guard) inquireAt(ctx context.Context, addr string, q inquiry) (inquiryAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	nc, err := g.node.Dial(ctx, addr)
 	if err != nil {
-		return knockAnswer{}, err
+		return inquiryAnswer{}, err
 	}
-	return k.send(nc)
+	return q.send(nc)
 }
 
-// visitOriginal calls an address that the original of this restored copy had. It knocks first, because a node shows
+// visitOriginal calls an address that the original of this restored copy had. It inquires first, because a node shows
 // each call that it refuses as a problem. It returns who has answered a message, or the zero Party.
 func (g *Guard) visitOriginal(ctx context.Context, addr string) Party {
 	self := g.self()
-	k := newKnock(self)
-	a, err := g.knockAt(ctx, addr, k)
-	if err != nil { // An older release does not answer knocks.
+	q := newInquiry(self)
+	a, err := g.inquireAt(ctx, addr, q)
+	if err != nil { // An older release does not answer inquiries.
 		return g.exchange(ctx, addr)
 	}
 	knows := func(c record.ClusterID) bool {
-		return slices.ContainsFunc(a.Clusters, func(proof []byte) bool { return hmac.Equal(proof, k.clusterProof(c)) })
+		return slices.ContainsFunc(a.Clusters, func(proof []byte) bool { return hmac.Equal(proof, q.clusterProof(c)) })
 	}
 	isRelative := !knows(self.Cluster) && slices.ContainsFunc(self.RestoredFrom, knows)
 	if !isRelative {
@@ -272,17 +274,17 @@ func (g *Guard) visitOriginal(ctx context.Context, addr string) Party {
 	return Party{}
 }
 
-// introduce tells the original about this copy by a knock.
+// introduce tells the original about this copy by an inquiry.
 func (g *Guard) introduce(ctx context.Context, addr string, self Party) {
-	k := newKnock(self)
+	q := newInquiry(self)
 	restores := slices.DeleteFunc(slices.Clone(g.ledger.Load().History), func(s Split) bool { return !s.isRestore() })
-	k.Copy = &Message{From: self.withoutAdmin(), History: restores}
+	q.Copy = &Message{From: self.withoutAdmin(), History: restores}
 	for _, r := range g.currentRivals() {
 		if r.Cluster != self.Cluster {
-			k.Copy.Taken = r.ours.result()
+			q.Copy.Taken = r.ours.result()
 		}
 	}
-	a, err := g.knockAt(ctx, addr, k)
+	a, err := g.inquireAt(ctx, addr, q)
 	if err != nil || a.Original == nil || !self.isRelative(a.Original.From) {
 		return
 	}

@@ -11,16 +11,16 @@ import (
 	"edged/record"
 )
 
-// knockOn returns a connection on which a node answers one knock.
-func knockOn(t *testing.T, f *fakeNode, secrets ...metadata.SecretSum) net.Conn {
+// inquiryAt returns a connection on which a node answers one inquiry.
+func inquiryAt(t *testing.T, f *fakeNode, secrets ...metadata.SecretSum) net.Conn {
 	near, far := net.Pipe()
 	served := make(chan error, 1)
-	go func() { served <- f.ServeKnock(far, Door{Host: "10.0.0.2", Secrets: secrets}) }()
+	go func() { served <- f.ServeInquiry(far, Door{Host: "10.0.0.2", Secrets: secrets}) }()
 	t.Cleanup(func() { must(t, <-served) })
 	return near
 }
 
-func TestKnock_stopsANodeOnlyWithProofOfItsPresentSecret(t *testing.T) {
+func TestInquiry_stopsANodeOnlyWithProofOfItsPresentSecret(t *testing.T) {
 	old, present := metadata.SecretSum{1}, metadata.SecretSum{2}
 	for name, c := range map[string]struct {
 		cluster byte
@@ -38,7 +38,7 @@ func TestKnock_stopsANodeOnlyWithProofOfItsPresentSecret(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			asker, asked := open(t, 1, 2, 1), open(t, c.cluster, 1)
 			asked.bans = map[record.NodeID]bool{2: c.removed}
-			asker.AskRemoved(knockOn(t, asked, c.knows...), asked.party.Member, &c.has, false)
+			asker.AskRemoved(inquiryAt(t, asked, c.knows...), asked.party.Member, &c.has, false)
 			if asker.halted != c.stops || asked.halted {
 				t.Errorf("stopped: the asking node %v, the other %v", asker.halted, asked.halted)
 			}
@@ -50,22 +50,22 @@ func TestKnock_stopsANodeOnlyWithProofOfItsPresentSecret(t *testing.T) {
 	}
 }
 
-func TestKnock_aNoticeFitsOnlyItsOwnQuestion(t *testing.T) {
+func TestInquiry_aNoticeFitsOnlyItsOwnQuestion(t *testing.T) {
 	self := open(t, 1, 2).party
-	first, second := newKnock(self), newKnock(self)
+	first, second := newInquiry(self), newInquiry(self)
 	secret := metadata.SecretSum{1}
 	if string(first.notice(secret, self.Cluster, 1)) == string(second.notice(secret, self.Cluster, 1)) {
 		t.Error("an answer can be replayed")
 	}
 }
 
-func TestKnock_aCopyWithoutCredentialsLearnsOnlyANameAndStopsNobody(t *testing.T) {
+func TestInquiry_aCopyWithoutCredentialsLearnsOnlyANameAndStopsNobody(t *testing.T) {
 	original, restored := open(t, 1, 1), open(t, 2, 9).self()
 	original.party.Dir = "/srv/private"
-	k := newKnock(restored)
+	q := newInquiry(restored)
 	verdict := &Verdict{By: restored, Cluster: original.party.Cluster, Nodes: original.party.Members, GivenUpOn: 5}
-	k.Copy = &Message{From: restored, Verdict: verdict}
-	answer, err := k.send(knockOn(t, original))
+	q.Copy = &Message{From: restored, Verdict: verdict}
+	answer, err := q.send(inquiryAt(t, original))
 	must(t, err)
 	text, err := json.Marshal(answer)
 	must(t, err)
@@ -77,17 +77,17 @@ func TestKnock_aCopyWithoutCredentialsLearnsOnlyANameAndStopsNobody(t *testing.T
 	}
 }
 
-func FuzzKnock(f *testing.F) {
+func FuzzInquiry(f *testing.F) {
 	f.Add([]byte(`{"node":2,"name":"pi2","copy":` +
 		`{"From":{"node":9,"restored_from":["01000000000000000000000000000000"]}}}`))
 	f.Fuzz(func(t *testing.T, question []byte) {
-		var k knock
-		if json.Unmarshal(question, &k) != nil {
+		var q inquiry
+		if json.Unmarshal(question, &q) != nil {
 			return
 		}
 		asked := open(t, 1, 1)
 		asked.bans = map[record.NodeID]bool{2: true}
-		asked.answerKnock(k, Door{})
+		asked.answerInquiry(q, Door{})
 		if len(asked.Findings()) > 2 || asked.halted {
 			t.Errorf("stopped: %v; it says %q", asked.halted, finding.Lines(asked.Findings()))
 		}

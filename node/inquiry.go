@@ -15,7 +15,7 @@ import (
 	"edged/transport/secure"
 )
 
-// This file connects the knocks of package split, by which a locked-out node learns of its removal.
+// This file connects the inquiries of package split, by which a locked-out node learns of its removal.
 
 // presentSecrets returns the sums of the cluster secrets that this node uses, the primary one first.
 func (n *Node) presentSecrets() (sums []metadata.SecretSum) {
@@ -29,14 +29,14 @@ func (n *Node) presentSecrets() (sums []metadata.SecretSum) {
 	return sums
 }
 
-// secureNative applies the rules for TLS to the native port. A knock needs no TLS.
+// secureNative applies the rules for TLS to the native port. An inquiry needs no TLS.
 func (n *Node) secureNative(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
-	if string(first[:]) == split.KnockMagic {
+	if string(first[:]) == split.InquiryMagic {
 		return nc, nil
 	}
 	secured, err := n.pairer.Secure(ctx, first, nc)
 	refused, ok := errors.AsType[*keyfile.RefusedError](err)
-	if ok && errors.Is(err, secure.ErrRevoked) && n.isOfFormerNode(refused.Cert) { // An older release does not knock.
+	if ok && errors.Is(err, secure.ErrRevoked) && n.isOfFormerNode(refused.Cert) { // An older release does not inquire.
 		n.split.SawRemoved(refused.Cert.Subject.CommonName, login.HostOf(nc.RemoteAddr()))
 	}
 	return secured, err
@@ -50,8 +50,8 @@ func (n *Node) isOfFormerNode(c *x509.Certificate) bool {
 	return serves && !slices.ContainsFunc(n.view.Picture().NodesSorted(), awayMember)
 }
 
-// serveKnock answers a node that has not authenticated.
-func (n *Node) serveKnock(nc net.Conn) {
+// serveInquiry answers a node that has not authenticated.
+func (n *Node) serveInquiry(nc net.Conn) {
 	host := login.HostOf(nc.RemoteAddr())
 	door := split.Door{
 		Host:    host,
@@ -59,13 +59,13 @@ func (n *Node) serveKnock(nc net.Conn) {
 		Open:    n.ports.trust.Keys() == nil && !n.ports.trust.Closed(),
 		Secrets: slices.Concat(n.presentSecrets(), n.view.Picture().Revocations().Replaced),
 	}
-	if err := n.split.ServeKnock(nc, door); err != nil {
-		n.log.Debug("a knock of another node failed", "from", nc.RemoteAddr(), "err", err)
+	if err := n.split.ServeInquiry(nc, door); err != nil {
+		n.log.Debug("an inquiry of another node failed", "from", nc.RemoteAddr(), "err", err)
 	}
 }
 
 // dialNode opens a connection to another node. A node that can be reached again may refuse this node's credentials, which
-// causes no event. So this wakes reconcile, which knocks at the members that are not connected.
+// causes no event. So this wakes reconcile, which asks the members that are not connected.
 func (n *Node) dialNode(ctx context.Context, addr string) (net.Conn, error) {
 	nc, err := n.dialOther(ctx, addr)
 	if err == nil && len(n.view.Up()) < len(n.view.Picture().NodesSorted()) {
@@ -74,8 +74,8 @@ func (n *Node) dialNode(ctx context.Context, addr string) (net.Conn, error) {
 	return nc, err
 }
 
-// askRemoved knocks at a member that is not connected, to learn whether this node was locked out. It drops its errors,
-// because most such members are just switched off.
+// askRemoved inquires at a member that is not connected, to learn whether this node was locked out. It drops its
+// errors, because most such members are just switched off.
 func (n *Node) askRemoved(member split.Member) {
 	secrets := n.presentSecrets()
 	hasCertificates := n.ports.trust.Keys() != nil
