@@ -74,9 +74,9 @@ func (d *diskState) due(t *Timing) Time {
 	return d.since + d.allowed + t.DiskSlow + time.Millisecond
 }
 
-// diskSlow reports whether this node should avoid leadership. That includes a resigning node, and a node whose
-// records were undelivered, or its peers would transfer leadership straight back.
-func (c *Core) diskSlow() bool {
+// avoidsLeadership reports whether this node is a poor leader: its disk is slow or short of room, it resigns, or its
+// records were lately undelivered. Heartbeats say so, or the peers would transfer leadership straight back.
+func (c *Core) avoidsLeadership() bool {
 	isSlow := c.disk.slow || c.now < c.disk.slowUntil
 	lacksRoom := c.disk.full || len(c.disk.spared) > 0
 	return isSlow || lacksRoom || c.resigning || c.now < c.undeliveredUntil

@@ -408,7 +408,7 @@ func (c *Core) campaignDelay(g *group) Time {
 	rank := c.rank(g)
 	t := c.cfg.Timing
 	delay := t.CampaignFirst
-	if c.diskSlow() {
+	if c.avoidsLeadership() {
 		delay += t.DiskSlow
 	}
 	if rank > 0 {

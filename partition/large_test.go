@@ -185,7 +185,7 @@ func TestLarge_aLongWriteIsNoStalledDisk(t *testing.T) {
 	u.nodes[0].slow = 4 * time.Second
 	u.produceLarge(1, 8<<20)
 	u.run(6 * time.Second)
-	if u.leader(1) != 0 || u.leader(2) != 0 || u.nodes[0].core.diskSlow() {
+	if u.leader(1) != 0 || u.leader(2) != 0 || u.nodes[0].core.avoidsLeadership() {
 		t.Errorf("nodes %d and %d lead", u.leader(1)+1, u.leader(2)+1)
 	}
 }

@@ -67,14 +67,14 @@ type session struct {
 	congestedUntil         Time  // the Outbox dropped a frame: catch-up traffic waits until then
 	// led covers the groups that this node leads and the peer has a replica of; heartbeats carry it. followed covers
 	// the groups in which this node follows the peer. It should equal the peer's led.
-	led, followed leaderDigest
-	awake         int // groups that are awake here and that the peer has a replica of; selects the heartbeat period
-	mismatch      digestMismatch
-	slowDisk      bool   // from the peer's last heartbeat
-	fullDisk      bool   // from the peer's last heartbeat
-	deadReason    string // why it was declared dead, for the log
-	unfit         unfitness
-	reach         reachComparison
+	led, followed    leaderDigest
+	awake            int // groups that are awake here and that the peer has a replica of; selects the heartbeat period
+	mismatch         digestMismatch
+	avoidsLeadership bool   // from the peer's last heartbeat
+	fullDisk         bool   // from the peer's last heartbeat
+	deadReason       string // why it was declared dead, for the log
+	unfit            unfitness
+	reach            reachComparison
 
 	takesPieces     bool          // from the peer's last heartbeat: its software takes large messages in pieces
 	sending         []*largeSend  // large messages for the peer; the first one is being sent
@@ -119,9 +119,9 @@ type digestMismatch struct {
 }
 
 const (
-	flagSlowDisk = 1 << 0
-	flagFullDisk = 1 << 1
-	flagPieces   = 1 << 2
+	flagAvoidsLeadership = 1 << 0
+	flagFullDisk         = 1 << 1
+	flagPieces           = 1 << 2
 	// maxListed bounds the groups in one leader list or wake item.
 	maxListed = 1 << 16
 	// mismatchThreshold is how many heartbeats in a row must mismatch before the list is requested: digests differ
@@ -447,8 +447,8 @@ func (c *Core) sendPeerHeartbeats() {
 			continue
 		}
 		flags := flagPieces | c.announcedReach()<<reachShift
-		if c.diskSlow() {
-			flags |= flagSlowDisk
+		if c.avoidsLeadership() {
+			flags |= flagAvoidsLeadership
 		}
 		if c.disk.full {
 			flags |= flagFullDisk
@@ -502,7 +502,7 @@ func (c *Core) handleHeartbeat(s *session, r *frameReader) {
 		s.unfit.fullSince = c.now
 		c.notifyUnfit()
 	}
-	s.slowDisk, s.fullDisk = flags&flagSlowDisk != 0, flags&flagFullDisk != 0
+	s.avoidsLeadership, s.fullDisk = flags&flagAvoidsLeadership != 0, flags&flagFullDisk != 0
 	s.takesPieces = flags&flagPieces != 0
 	c.observeDelay(s, sentAt)
 	c.compareReach(s, flags>>reachShift)

@@ -67,7 +67,7 @@ func (c *Core) transferObstacle(g *group, to record.ReplicaID) string {
 		return "its disk is nearly full"
 	case pr.State != tracker.StateReplicate || pr.Match+transferWithin < g.log.last:
 		return "its replica is not up to date"
-	case c.sessions[to.Node()].slowDisk: // A heartbeat has one flag for all of these causes.
+	case c.sessions[to.Node()].avoidsLeadership: // A heartbeat has one flag for all of these causes.
 		return "it avoids leadership, because its records did not arrive in the last 5 minutes (check the MTU), " +
 			"or its disk is slow or short of room, or it is stopping"
 	}

@@ -86,7 +86,7 @@ func (c *Core) abdicate(g *group) {
 	var successor record.ReplicaID
 	var longest uint64
 	for _, v := range g.conf.Voters {
-		if v == g.replica || !c.live(v.Node()) || c.sessions[v.Node()].slowDisk {
+		if v == g.replica || !c.live(v.Node()) || c.sessions[v.Node()].avoidsLeadership {
 			continue
 		}
 		if pr, ok := g.progress(v); ok && pr.Match >= max(g.pos.committed, longest) {
