@@ -13,7 +13,7 @@ import (
 // partitions. It is longer than an election.
 const detourAfter = 3 * time.Second
 
-var _ kafka.Router = (*Elsewhere)(nil)
+var _ kafka.Fitness = (*Elsewhere)(nil)
 
 // verdict returns whether this node can serve.
 func (srv *Server) verdict() verdict.Verdict {

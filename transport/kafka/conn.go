@@ -57,7 +57,7 @@ type conn struct {
 	at Listener
 	access
 	relayed bool        // another node passes on the requests of its client
-	leaving atomic.Bool // The client is being sent away; see sendaway.go.
+	leaving atomic.Bool // The client is being sent away; see detour.go.
 	// withdraws is true once a drain has lasted withdrawAfter.
 	withdraws atomic.Bool
 	// proxying is set if the client uses the whole cluster through this node. relays are its connections to other
@@ -84,7 +84,7 @@ type conn struct {
 		rotation int           // where the next fetch begins among its partitions
 		missing  missing       // what a source task of Kafka Connect writes to
 		self     record.NodeID // see conn.self
-		// referredSince is when the client was first referred to another node; see sendaway.go.
+		// referredSince is when the client was first referred to another node; see detour.go.
 		referredSince time.Time
 		// Of a proxied client: whether all leaders have answered a fetch, and when one last did not.
 		fetched    bool

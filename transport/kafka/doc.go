@@ -8,6 +8,7 @@
 //	guard.go, share.go           authorization, limits and quotas
 //	proxy*.go, relay.go          serving the whole cluster through one node
 //	sticky.go                    which node that is for a client
+//	detour.go, sendaway.go       sending clients to other nodes
 //	unhang.go                    waking a transactional producer of librdkafka
 //	answers.go, errors.go        error codes
 package kafka

@@ -37,29 +37,6 @@ type Elsewhere interface {
 	Relay(ctx context.Context, node record.NodeID) (net.Conn, error)
 }
 
-// Router is an Elsewhere that knows when its node cannot serve clients.
-type Router interface {
-	// Unfit reports whether the node cannot serve, and its clients should try the other nodes.
-	Unfit() bool
-	// Detours returns the nodes to which clients of a listener are sent.
-	Detours(at Listener) Detours
-	// ConfirmLead returns nil once a majority has said that the node still leads a partition.
-	ConfirmLead(ctx context.Context, tp record.TopicPartition) error
-}
-
-// Detours are nodes that may serve a client better than this one.
-type Detours struct {
-	Homes  []Endpoint // for all requests; empty unless this node is unfit
-	Hidden []Endpoint // alive, but out of this node's reach: for the partitions that they hold
-}
-
-func (s *Server) confirmLead(ctx context.Context, tp record.TopicPartition) error {
-	if r, ok := s.cfg.Elsewhere.(Router); ok {
-		return r.ConfirmLead(ctx, tp)
-	}
-	return nil
-}
-
 // self returns the id of this node.
 func (c *conn) self() record.NodeID {
 	if c.carry.self == 0 {
@@ -148,7 +125,7 @@ func (p proxy) Offset(ctx context.Context, req OffsetRequest) (res OffsetResult,
 		if res, err = p.Broker.Offset(ctx, req); err != nil || req.At == AtStart || req.At == AtEarliestLocal {
 			return err
 		}
-		return p.c.s.confirmLead(ctx, record.TopicPartition{Topic: req.Topic, Partition: req.Partition})
+		return p.c.s.fitness().ConfirmLead(ctx, record.TopicPartition{Topic: req.Topic, Partition: req.Partition})
 	}, func(leader record.NodeID) error {
 		ask := kmsg.NewPtrListOffsetsRequest()
 		if ask.Version, ask.ReplicaID = 7, -1; req.OnlyStable {

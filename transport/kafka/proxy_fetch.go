@@ -132,7 +132,7 @@ func (f *fetchOp) askLeaders(ctx context.Context, queries []*endQuery) {
 		q.end, q.err = f.conn.s.cfg.Broker.Offset(ctx,
 			OffsetRequest{Topic: q.Topic, Partition: q.Partition, Epoch: record.NoEpoch, At: AtEnd, OnlyStable: f.onlyStable()})
 		if q.err == nil && !f.conn.carry.fetched { // later fetches let an idle partition sleep
-			q.err = f.conn.s.confirmLead(ctx, q.TopicPartition)
+			q.err = f.conn.s.fitness().ConfirmLead(ctx, q.TopicPartition)
 		}
 	}
 	wg.Wait()

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -12,68 +11,14 @@ import (
 	"edged/internal/progress"
 )
 
-// librdkafka and the Java client ask a broker that they are connected to for metadata, again and again, whatever its
-// answer. They connect to another broker only if that leads or coordinates for them, or when their connection ends.
-// Kafka's error code for this purpose (KIP-1102) needs a recent client, and librdkafka does not act on it (its issue 5605).
-//
-// So a node that cannot serve refers such a client: where it knows no leader or coordinator, it names a node that may
-// serve. The client then has a connection there, and learns the true leader. The node closes a connection only where a
-// referral cannot help. A close would hurt a client that reaches no other node: librdkafka would stall the partitions
-// that this node still serves, and kcat would end.
-
-const (
-	// A connection gets referrals for referralTime in each referralCycle. In between it gets the plain error, so a client
-	// that cannot follow a referral keeps asking, and notices soon when this node serves again.
-	referralTime  = 10 * time.Second
-	referralCycle = time.Minute
-	// sendAwayTimeout bounds the wait for the answers that a connection is owed before it is closed.
-	sendAwayTimeout = 3 * time.Second
-)
-
-// unfitRouter returns the node's Router if the node cannot serve, and otherwise nil.
-func (c *conn) unfitRouter() Router {
-	if router, ok := c.s.cfg.Elsewhere.(Router); ok && !c.relayed && router.Unfit() {
-		return router
-	}
-	return nil
-}
-
-// referrals returns the nodes to which the running request may refer its client. There are none while the node serves.
-func (c *conn) referrals(cluster Cluster) []Endpoint {
-	router := c.unfitRouter()
-	if router == nil {
-		c.carry.referredSince = time.Time{}
-		return nil
-	}
-	if c.carry.referredSince.IsZero() {
-		c.carry.referredSince = time.Now()
-	}
-	if time.Since(c.carry.referredSince)%referralCycle >= referralTime {
-		return nil
-	}
-	return slices.DeleteFunc(router.Detours(c.at).Homes, func(e Endpoint) bool {
-		_, isListed := cluster.endpoint(e.ID)
-		return !isListed
-	})
-}
-
-// referLeaderless names one of the referrals as the leader of each partition that has no leader and a replica there.
-func referLeaderless(t Topic, cluster Cluster, referrals []Endpoint) {
-	for i, p := range t.Partitions {
-		if _, isLed := cluster.endpoint(p.Leader); isLed {
-			continue
-		}
-		lacksReplica := func(e Endpoint) bool { return !slices.Contains(p.Replicas, e.ID) }
-		if replicas := slices.DeleteFunc(slices.Clone(referrals), lacksReplica); len(replicas) > 0 {
-			t.Partitions[i].Leader = replicas[rand.IntN(len(replicas))].ID
-		}
-	}
-}
+// sendAwayTimeout bounds the wait for the answers that a connection is owed before it is closed.
+const sendAwayTimeout = 3 * time.Second
 
 // noteRetriableError closes the connection after the answer, if this node cannot serve and a referral cannot help.
+// detour.go says why a referral comes first.
 func (q *call) noteRetriableError(e *kerr.Error) {
 	c := q.conn
-	if c.leaving.Load() || c.unfitRouter() == nil {
+	if c.leaving.Load() || !c.shouldLeave() {
 		return
 	}
 	if keeps := c.s.cfg.Keeps; keeps != nil && keeps(c.at) {

@@ -23,8 +23,6 @@ const (
 	clientAgeTries = 5
 	// stickyIdleTimeout is how long a client without requests still counts. It may no longer reach this node.
 	stickyIdleTimeout = 10 * time.Second
-	// detourRotation is how long an unfit node names the same other node. It cannot know which ones a client reaches.
-	detourRotation = 15 * time.Second
 	// maxRecentClients bounds the disconnected clients that a node remembers. maxClientName bounds their names, in
 	// bytes.
 	maxRecentClients = 256
@@ -137,7 +135,7 @@ func (c *conn) localClient() (client string, ok bool) {
 // ClientAge returns for how long a client of a proxying listener has been here, 0 if it is not, or was sent to another
 // node.
 func (s *Server) ClientAge(client string) time.Duration {
-	if r, ok := s.cfg.Elsewhere.(Router); ok && r.Unfit() {
+	if s.fitness().Unfit() {
 		return 0
 	}
 	age := s.recentClients.age(client)
@@ -159,9 +157,7 @@ func (q *call) findStickyBroker() *leaderNames {
 	client := q.client()
 	cluster := q.conn.s.cfg.Broker.Cluster(q.conn.at) // It lacks the nodes that have no address for the client.
 	n := &leaderNames{stickyBroker: cluster.Self, unrelayed: map[record.NodeID]bool{}}
-	if r, ok := q.conn.s.cfg.Elsewhere.(Router); ok {
-		n.detours = r.Detours(q.conn.at)
-	}
+	n.detours = q.conn.detours()
 	first := time.Now().Add(-q.conn.s.ClientAge(client))
 	ctx, cancel := context.WithTimeout(q.conn.ctx, clientAgeTimeout)
 	defer cancel()
@@ -184,7 +180,7 @@ func (q *call) findStickyBroker() *leaderNames {
 	if homes := n.detours.Homes; len(homes) > 0 {
 		n.unrelayed[q.conn.self()] = true // what it still leads, it leads without the others
 		if !n.redirected {
-			n.stickyBroker, n.redirected = homes[uint64(time.Now().UnixNano())/uint64(detourRotation)%uint64(len(homes))].ID, true
+			n.stickyBroker, n.redirected = rotate(homes).ID, true
 		}
 	}
 	n.mergeAddresses(q.conn.s.cfg.Broker.Cluster(q.conn.at).Nodes)
