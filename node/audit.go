@@ -7,10 +7,10 @@ import (
 )
 
 // auditEvent stores and logs an event of the audit trail.
-func (n *Node) auditEvent(kind audit.Kind, text string, about *subject.Set) {
+func (b *base) auditEvent(kind audit.Kind, text string, about *subject.Set) {
 	if kind == audit.Limit {
-		n.eventLog().About(about).Warn(board.EventLimit, text)
+		b.eventLog().About(about).Warn(board.EventLimit, text)
 		return
 	}
-	n.eventLog().About(about).Info(string(kind), text)
+	b.eventLog().About(about).Info(string(kind), text)
 }

@@ -128,7 +128,7 @@ func TestAudit_recordsRefusalsOnEveryProtocol(t *testing.T) {
 		a, k := nativeAs(t, n, "bob", "hunter2"), kadm.NewClient(kafkaAs(t, n, "bob", "hunter2"))
 		ask(t, n, "GET", "/topics", "", "Authorization", "Bearer bob:hunter2")
 		noErrors(t, errorOf(a.Metadata(ctx, nil)), errorOf(k.ListTopics(ctx)))
-		if got := n.health.audit.Counts(audit.Refusal).All; got != 0 {
+		if got := n.audit.Counts(audit.Refusal).All; got != 0 {
 			t.Errorf("listings count as %d refusals", got)
 		}
 		ask(t, n, "POST", "/topics/t", "v", "Authorization", "Bearer bob:hunter2")

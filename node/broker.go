@@ -60,7 +60,7 @@ func (s brokerDeps) Ready() error            { return s.n.notReady() }
 func (s brokerDeps) Failure() error          { return s.n.failure() }
 func (s brokerDeps) Outdated() bool          { return s.n.health.outdated.text() != "" }
 func (s brokerDeps) KafkaAddr() string       { return s.n.kafkaAddr() }
-func (s brokerDeps) AddProblem(text string)  { s.n.health.problems.add(text) }
+func (s brokerDeps) AddProblem(text string)  { s.n.problems.add(text) }
 func (s brokerDeps) Note(kind, text string)  { s.n.warnEvent(kind, text) }
 
 func (s brokerDeps) Propose(ctx context.Context, cmd metadata.Command) (metadata.ProducerIDBlock, error) {

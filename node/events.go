@@ -52,10 +52,10 @@ func (n *Node) awaitEvents(ctx context.Context, req wire.EventsRequest) []wire.N
 	}
 }
 
-func (n *Node) eventLog() events.Log { return events.Log{Events: n.board.Events, Logger: n.log} }
+func (b *base) eventLog() events.Log { return events.Log{Events: b.board.Events, Logger: b.log} }
 
-func (n *Node) warnEvent(kind, text string, args ...any) { n.eventLog().Warn(kind, text, args...) }
-func (n *Node) infoEvent(kind, text string)              { n.eventLog().Info(kind, text) }
+func (b *base) warnEvent(kind, text string, args ...any) { b.eventLog().Warn(kind, text, args...) }
+func (b *base) infoEvent(kind, text string)              { b.eventLog().Info(kind, text) }
 
 // plainEvent adds an event that names no topic or device, so every user who may see the cluster may read it.
-func (n *Node) plainEvent(kind, text string) { n.board.Events.AddAbout(kind, text, subject.None()) }
+func (b *base) plainEvent(kind, text string) { b.board.Events.AddAbout(kind, text, subject.None()) }

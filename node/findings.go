@@ -37,7 +37,7 @@ func (l *findingList) fail(code finding.Code, what, do string) { l.add(finding.F
 // findings returns what is wrong with this node now. What is over is in the events.
 func (n *Node) findings() []finding.Finding {
 	l := &findingList{node: n.ident.Get().Node}
-	for _, text := range n.health.problems.all() { // These are errors, each with its own next step.
+	for _, text := range n.problems.all() { // These are errors, each with its own next step.
 		l.fail(finding.General, text, "")
 	}
 	l.add(n.bridges.Findings()...)
@@ -64,7 +64,7 @@ func (n *Node) findings() []finding.Finding {
 		l.fail(finding.NoEffect, fault, "then type on the node: sudo edged reload")
 	}
 	l.add(n.pairer.Findings()...)
-	l.add(n.health.audit.Findings()...)
+	l.add(n.audit.Findings()...)
 	l.add(n.progress.Losses().Findings()...)
 	n.addReplicaFindings(l)
 	l.add(n.backups.Findings()...)

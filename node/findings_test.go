@@ -21,7 +21,7 @@ func TestFindings_reachAClientThroughAnotherNodeBesideTheSameTexts(t *testing.T)
 		nodes := startCluster(t, 3)
 		const text = "something is wrong"
 		id := nodes[1].view.Self()
-		nodes[1].health.problems.add(text)
+		nodes[1].problems.add(text)
 		admin := native(t, client.Config{Nodes: []string{nodes[0].Addrs().Native}}).Admin()
 		await(t, "the finding", func() bool {
 			d, err := admin.DescribeNode(within(t), id)

@@ -8,21 +8,18 @@ import (
 	"sync"
 	"time"
 
-	"edged/internal/audit"
 	"edged/metadata"
 	"edged/record"
 )
 
 // health holds the faults of this node and its connections that operators should see.
 type health struct {
-	problems problems
 	foreign  problems // clusters of the same name that were logged
 	refusals refusals
 	pausing  pausing
 	deferred deferredEvents
 	files    problems // damaged ones that an event has named
 	outdated outdated
-	audit    *audit.Trail
 }
 
 // refusals holds the peers whose connection is refused, by either side, for a lasting reason. Each dial repeats the

@@ -68,7 +68,7 @@ func (n *Node) runJanitor(ctx context.Context) {
 		n.certs().Refresh()
 		n.ports.trust.Look() // The certificate of an open connection may have expired.
 		n.placement.ReportLeadership()
-		n.health.audit.Summarize(false)
+		n.audit.Summarize(false)
 		stored := n.storedSinceLastRun()
 		n.saveStateFiles(stored)
 		if n.view.Host() != nil && n.failure() == nil {

@@ -96,8 +96,8 @@ func (n *Node) smallestBudget(ctx context.Context) (name string, least board.Bud
 }
 
 // largestBatch returns the size of the largest batch that a topic takes, or the default if there is no such topic.
-func (n *Node) largestBatch(topic string) int32 {
-	p := n.view.Picture()
+func (b *base) largestBatch(topic string) int32 {
+	p := b.view.Picture()
 	if t := p.Topic(topic); t != nil {
 		return serve.LargestBatch(p, t)
 	}
@@ -137,7 +137,7 @@ func (n *Node) mqttPacket() int {
 	bytes, warning := largestPacket(n.cfg.Budget(), n.cfg.MQTTMaxPacketBytes())
 	if warning != "" {
 		n.log.Warn(warning)
-		n.health.problems.add(warning)
+		n.problems.add(warning)
 	}
 	return int(bytes)
 }

@@ -19,10 +19,10 @@ import (
 const interfaceSetting = "mqtt-listener"
 
 // listen opens the listener of a setting. An address that is not there yet is no error: see package bind.
-func (n *Node) listen(setting, addr string) (net.Listener, error) {
-	cfg := bind.Config{Addr: addr, Listen: n.bindSocket}
+func (b *base) listen(setting, addr string) (net.Listener, error) {
+	cfg := bind.Config{Addr: addr, Listen: b.bindSocket}
 	cfg.Bound = func(ln net.Listener) {
-		n.log.Info("an address is bound", "setting", setting, "addr", ln.Addr().String())
+		b.log.Info("an address is bound", "setting", setting, "addr", ln.Addr().String())
 	}
 	if setting == interfaceSetting {
 		cfg.Expand = listener.Resolve
@@ -32,15 +32,15 @@ func (n *Node) listen(setting, addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, listenError(setting, addr, err)
 	}
-	w := &watchedListener{Listener: ln, setting: setting, addr: addr, epoch: n.started}
-	n.ports.watched = append(n.ports.watched, w)
+	w := &watchedListener{Listener: ln, setting: setting, addr: addr, epoch: b.started}
+	b.watched = append(b.watched, w)
 	return w, nil
 }
 
 // bindSocket binds one address, on the machine or in a simulator.
-func (n *Node) bindSocket(ctx context.Context, addr string) (net.Listener, error) {
-	if n.opts.Listen != nil {
-		return n.opts.Listen(addr)
+func (b *base) bindSocket(ctx context.Context, addr string) (net.Listener, error) {
+	if b.opts.Listen != nil {
+		return b.opts.Listen(addr)
 	}
 	var cfg net.ListenConfig
 	cfg.SetMultipathTCP(false) // A multipath socket takes no filter, which bind.IgnoreConnects needs.
@@ -70,7 +70,7 @@ func (n *Node) addListenerFindings(l *findingList) {
 			l.fail(finding.Address, what, adviceForUnbound(setting, addr))
 		}
 	}
-	for _, w := range n.ports.watched {
+	for _, w := range n.watched {
 		add(w.setting, w.addr, bind.Missing(w.Listener))
 	}
 	add("gossip-addr", n.cfg.GossipAddr, n.gossip.Stats().Unbound)

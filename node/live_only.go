@@ -9,12 +9,9 @@ import (
 
 	"edged/anywhere"
 	"edged/internal/access/pairer"
-	"edged/internal/audit"
 	"edged/internal/cluster/split"
 	"edged/login"
 	"edged/mqtt"
-	"edged/node/board"
-	"edged/node/cluster"
 	"edged/node/trust"
 	"edged/partition"
 	"edged/record"
@@ -39,19 +36,15 @@ func OpenLiveMQTT(cfg Config, opts Options, cause error) (_ *LiveMQTT, err error
 			n.closeOpened()
 		}
 	}()
-	n.cfg, err = pairer.Apply(cfg, n.dataDir(), n.log)
-	if err != nil {
+	if err := n.loadSettings(); err != nil {
 		return nil, err
 	}
-	n.live.Store(new(n.cfg))
 	if err := n.readStoredMetadata(); err != nil {
 		return nil, err
 	}
-	n.board.Clock = board.NewClock(n.opts.Wall, n.opts.ClockSynced, n.cfg.ClockAlwaysTrusted(), n.opts.Built,
-		n.stateDir())
+	n.openBoard(n.stateDir())
 	n.board.Clock.Look(0)
-	n.board.Events = board.OpenEventLog("", n.opts.Wall)
-	n.health.audit = audit.New(n.auditEvent)
+	n.openAudit()
 	n.ports.trust, err = trust.New(trust.Config{
 		View: n.view, Identity: n.ident, Clock: n.board.Clock, Settings: n.live.Load, Dir: n.stateDir(),
 		Data: n.dataDir(), Logger: n.log, Stop: n.ctx.Done(),
@@ -61,7 +54,7 @@ func OpenLiveMQTT(cfg Config, opts Options, cause error) (_ *LiveMQTT, err error
 	}
 	n.ports.auth = login.New(n.ports.trust.Policy)
 	n.ports.auth.IsMQTTLog = n.isMQTTLog
-	n.ports.auth.Record = n.health.audit.Record
+	n.ports.auth.Record = n.audit.Record
 	if err := n.openLiveOnlyServer(fmt.Errorf("%w: %w", record.ErrDiskFull, cause)); err != nil {
 		return nil, err
 	}
@@ -71,11 +64,11 @@ func OpenLiveMQTT(cfg Config, opts Options, cause error) (_ *LiveMQTT, err error
 
 // readStoredMetadata gives the view the identity and the metadata that are on the disk.
 func (n *Node) readStoredMetadata() (err error) {
-	n.ident, err = storage.ViewIdentity(n.cfg.DataDir, n.fs())
+	ident, err := storage.ViewIdentity(n.cfg.DataDir, n.fs())
 	if err != nil {
 		return err
 	}
-	n.view = cluster.NewView(n.ident.Get().Node, n.boot, n.ctx.Done(), n.opts.Features...)
+	n.useIdentity(ident)
 	store, err := storage.Open(n.cfg.DataDir, n.fs(), storage.Options{ReadOnly: true})
 	if err != nil {
 		return err

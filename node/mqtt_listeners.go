@@ -70,7 +70,7 @@ func (n *Node) listenMQTTAddr() error {
 	text := fmt.Sprintf("another program has the port %s, so this node serves %s; "+
 		"stop that program and restart this node, or choose another port with --mqtt-addr", n.cfg.MQTTAddr, serves)
 	n.log.Warn(text)
-	n.health.problems.add(text)
+	n.problems.add(text)
 	return nil
 }
 

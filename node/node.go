@@ -20,7 +20,6 @@ import (
 	"edged/gossip"
 	"edged/internal/access/pairer"
 	"edged/internal/access/users"
-	"edged/internal/audit"
 	"edged/internal/base/late"
 	"edged/internal/base/sharedaddr"
 	"edged/internal/cloud/bridges"
@@ -40,14 +39,11 @@ import (
 	"edged/internal/data/retention"
 	"edged/internal/data/sizes"
 	"edged/internal/data/unread"
-	"edged/internal/env"
 	"edged/internal/history/truetime"
 	"edged/internal/metrics"
-	"edged/internal/progress"
 	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/node/board"
-	"edged/node/cluster"
 	"edged/node/config"
 	"edged/node/join"
 	"edged/node/serve"
@@ -122,25 +118,16 @@ const shutdownTimeout = placement.StopTimeout
 
 // Node is one running node.
 type Node struct {
-	cfg     config.Config                 // as it was at the start
-	live    atomic.Pointer[config.Config] // with what reloads have changed
-	opts    Options
-	log     *slog.Logger
-	memory  memoryBounds
-	started time.Time
-	boot    record.BootID
+	*base
 
 	stamps   *truetime.Journal // what this node has stamped before its clock was set
 	times    truetime.Table    // the corrections of all nodes
 	timesDue chan struct{}     // capacity 1: the topic of the corrections may exist now
 
-	ident   *storage.IdentityFile
 	store   *storage.Store
-	board   board.Board
 	gossip  *gossip.Gossip
 	peers   *peer.Transport
 	calls   rpc.Table
-	view    *cluster.View
 	serve   *serve.Server
 	ports   ports
 	metrics *metrics.Metrics
@@ -152,7 +139,6 @@ type Node struct {
 	recovery  *recovery.Manager
 	resync    *resync.Tracker
 	gate      *discard.Gate
-	progress  *progress.Monitor
 	split     *split.Guard
 	losses    *unread.Counter
 	upgrade   *upgrade.Gate
@@ -177,10 +163,6 @@ type Node struct {
 	inReach inReach
 	shared  sharedaddr.Leased
 	lease   leaseState
-
-	ctx    context.Context // ends when Run begins to stop
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
 }
 
 // shutdownState is the state of a node that stops or has failed.
@@ -212,11 +194,9 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 			n.closeOpened()
 		}
 	}()
-	n.cfg, err = pairer.Apply(cfg, n.dataDir(), n.log)
-	if err != nil {
+	if err := n.loadSettings(); err != nil {
 		return nil, err
 	}
-	n.live.Store(new(n.cfg))
 	if err := n.findAddr(); err != nil {
 		return nil, err
 	}
@@ -268,11 +248,8 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 
 // newNode returns a node that has opened nothing.
 func newNode(cfg Config, opts Options) *Node {
-	n := &Node{cfg: cfg, opts: opts, boot: record.NewBootID(), started: time.Now()}
+	n := &Node{base: newBase(cfg, opts)}
 	n.shutdown.frozen = make(chan struct{})
-	n.defaults()
-	n.progress = progress.New(n.stallEvent)
-	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lease.turn = make(chan struct{}, 1)
 	n.lease.allowed, n.lease.forbid = context.WithCancel(n.ctx)
 	n.signals.changed = make(chan struct{}, 1)
@@ -281,65 +258,6 @@ func newNode(cfg Config, opts Options) *Node {
 	n.signals.reports.wakeup = make(chan struct{}, 1)
 	n.janitor.wakeup, n.janitor.quiet = make(chan struct{}, 1), justStarted
 	return n
-}
-
-func (n *Node) defaults() {
-	n.log = n.opts.Logger
-	if n.log == nil {
-		n.log = slog.New(slog.DiscardHandler)
-	}
-	n.memory = boundsOf(n.cfg.Budget())
-	if n.opts.MemTable != 0 {
-		n.memory.memTable = n.opts.MemTable
-	}
-	if n.opts.Limits != (partition.Limits{}) {
-		n.memory.core = n.opts.Limits
-	}
-	if n.opts.Status == nil {
-		n.opts.Status = func(string) {}
-	}
-	if n.opts.Dial == nil {
-		n.opts.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
-		}
-	}
-	if n.opts.ClockSynced == nil && n.opts.Wall == nil {
-		n.opts.boot.id, n.opts.boot.uptime = board.KernelBoot()
-	}
-	if n.opts.ClockSynced == nil {
-		n.opts.ClockSynced = board.KernelClock
-		if n.opts.Wall != nil {
-			n.opts.ClockSynced = func() (bool, string) { return true, "" }
-		}
-	}
-	if n.opts.Wall == nil {
-		n.opts.Wall = time.Now
-	}
-	if n.opts.network.Addrs == nil {
-		n.opts.network = config.SystemNetwork()
-	}
-	if n.opts.Rand == nil {
-		n.opts.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
-	}
-}
-
-func (n *Node) fs() vfs.FS {
-	if n.opts.FS != nil {
-		return n.opts.FS
-	}
-	return vfs.Default
-}
-
-// dataDir holds the node's state files.
-func (n *Node) dataDir() env.Dir { return env.Dir{FS: n.fs(), Path: n.cfg.DataDir} }
-
-// stateDir returns the data directory for what needs the real machine, such as its devices and certificates. It is "" in a
-// simulator.
-func (n *Node) stateDir() string {
-	if n.opts.FS != nil {
-		return ""
-	}
-	return n.cfg.DataDir
 }
 
 // A store that was cut off may take minutes to open on a slow card. Status then gets a line every openingEvery, but only
@@ -373,18 +291,18 @@ func (n *Node) reportOpening() (opened func()) {
 func (n *Node) openData() (err error) {
 	defer n.reportOpening()()
 	storage.GiveUpReserve(n.cfg.DataDir, n.fs(), startRoom)
-	if n.ident, err = storage.OpenIdentity(n.cfg.DataDir, n.fs(), n.opts.Features...); err != nil {
+	ident, err := storage.OpenIdentity(n.cfg.DataDir, n.fs(), n.opts.Features...)
+	if err != nil {
 		return err
 	}
-	n.view = cluster.NewView(n.ident.Get().Node, n.boot, n.ctx.Done(), n.opts.Features...)
+	n.useIdentity(ident)
 	n.openFeatures()
-	n.board.Clock = board.NewClock(n.opts.Wall, n.opts.ClockSynced, n.cfg.ClockAlwaysTrusted(), n.opts.Built, "")
-	n.board.Events = board.OpenEventLog("", n.opts.Wall)
+	n.openBoard("")
 	dir := n.dataDir()
 	n.board.Clock.Attach(dir.FS, dir.Path)
 	n.board.Events.Attach(dir.FS, dir.Path)
 	n.openStamps()
-	n.health.audit = audit.New(n.auditEvent)
+	n.openAudit()
 	if err := n.ident.Damage(); err != nil {
 		n.eventLog().Nameless().Warn(board.EventDisk,
 			"one of the two copies of the node's identity was damaged and is rewritten from the other: "+inLine(err))
@@ -404,12 +322,7 @@ func (n *Node) openData() (err error) {
 	if err != nil {
 		return err
 	}
-	n.board.Wear = board.OpenWear("/", n.stateDir(), n.cfg.CardBytes(), func() (int64, int64) {
-		m := n.store.Metrics()
-		return m.WALBytesWritten + m.DataBytesWritten + m.FlushBytesWritten + m.CompactBytesWritten, m.PayloadBytes
-	})
-	n.board.Wear.CountFlushes(func() int64 { return n.store.Metrics().Syncs })
-	n.board.Wear.Attach(dir.FS, dir.Path)
+	n.openWear(n.store)
 	n.openLosses()
 	n.openRetention()
 	n.openHeal()
@@ -617,7 +530,7 @@ func (n *Node) stop() error {
 	if err := n.stopError(n.split.Settle(context.Background())); err != nil {
 		failed = err
 	}
-	n.health.audit.Summarize(true)
+	n.audit.Summarize(true)
 	n.board.Events.Add(board.EventStop, "stopped")
 	// An error here costs no records, and a node that stops cannot retry.
 	_ = errors.Join(n.retention.SaveArrivals(true), n.board.Clock.Save(true), n.retention.SaveTombstones(),

@@ -38,9 +38,8 @@ import (
 type ports struct {
 	native      net.Listener
 	http        net.Listener
-	kafka       []*kafkaListener   // the default one first
-	watched     []*watchedListener // all of them, for the watchdog
-	accept      *transport.Server  // of the native port
+	kafka       []*kafkaListener  // the default one first
+	accept      *transport.Server // of the native port
 	wire        *wire.Server
 	kafkaServer *kafka.Server
 	web         *web.Server
@@ -110,7 +109,7 @@ func (n *Node) openPorts() (err error) {
 	n.ports.auth.IsMQTTLog = n.isMQTTLog
 	n.ports.auth.Renew = n.users.RenewKeys
 	n.ports.auth.Ended = n.ports.rechecker.noteEnded
-	n.ports.auth.Record = n.health.audit.Record
+	n.ports.auth.Record = n.audit.Record
 	if err := n.openRouter(); err != nil {
 		return err
 	}

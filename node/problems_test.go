@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -84,7 +83,8 @@ func TestStandstill_isTold(t *testing.T) {
 		0: "", janitorEvery: "", janitorEvery + minProcessPause - 1: "",
 		janitorEvery + 28*time.Second: "this process did not run for 28s to 33s",
 	} {
-		n := &Node{board: board.Board{Events: board.OpenEventLog("", time.Now)}, log: slog.New(slog.DiscardHandler)}
+		n := &Node{base: newBase(Config{}, Options{})}
+		n.board.Events = board.OpenEventLog("", time.Now)
 		n.reportProcessPause(waited)
 		events, _ := n.board.Events.After(0)
 		got := ""

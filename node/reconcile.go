@@ -216,7 +216,7 @@ func (r *reconciler) connect(p *metadata.Picture) {
 	for id, addr := range addrs {
 		if id != self && n.signals.addrs.changed(id, addr, heard[id].Boot) {
 			if err := n.peers.SetPeer(id, addr); err != nil {
-				n.health.problems.add(err.Error())
+				n.problems.add(err.Error())
 			}
 		}
 	}
@@ -361,7 +361,7 @@ func (r *reconciler) deleteTombstoned(p *metadata.Picture) {
 		h.Remove(t.Group, t.Replica, func(err error) {
 			if err != nil {
 				text := "a replica could not be deleted; restart this node: " + inLine(err)
-				if n.ctx.Err() == nil && n.health.problems.add(text) {
+				if n.ctx.Err() == nil && n.problems.add(text) {
 					n.warnEvent(board.EventDisk, text, "group", t.Group)
 				}
 				return

@@ -316,7 +316,8 @@ func TestFail_isAnEventOfItsKind(t *testing.T) {
 		join.RemovedError(7, "dir"):                       board.EventMembership,
 		syscall.EIO:                                       board.EventDisk,
 	} {
-		n := &Node{board: board.Board{Events: board.OpenEventLog("", time.Now)}, log: slog.New(slog.DiscardHandler), opts: Options{Status: func(string) {}}}
+		n := &Node{base: newBase(Config{}, Options{})}
+		n.board.Events = board.OpenEventLog("", time.Now)
 		n.fail(err)
 		if events, _ := n.board.Events.After(0); len(events) != 1 || events[0].Kind != want {
 			t.Errorf("%v: %+v, want one of kind %s", err, events, want)

@@ -45,7 +45,7 @@ func (n *Node) Reload(cfg Config, err error) error {
 		return err
 	}
 	n.changeRules(func() {
-		n.live.Store(&cfg)
+		n.useSettings(cfg)
 		useCerts()
 		n.ports.mqttUsers.Store(&users)
 	})

@@ -142,7 +142,7 @@ func TestReload_aNodeThatHangsOrStopsRefusesARequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.closeOpened()
-	stuck := n.ports.watched[0]
+	stuck := n.watched[0]
 	stuck.epoch = stuck.epoch.Add(-time.Hour)
 	stuck.returned.Store(1)
 	go func() { _ = n.ports.localAccept.Serve(n.ports.local) }() // until closeOpened

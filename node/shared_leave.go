@@ -49,7 +49,7 @@ func (n *Node) drainSharedClients() {
 // The address could leave between the kernel's accept and this node's close, and the client would then wait for its
 // timeout. A client without an answer tries again after a second, and reaches the next holder.
 func (n *Node) ignoreSharedConnects() (resumes []func()) {
-	for _, w := range n.ports.watched {
+	for _, w := range n.watched {
 		// After an error the node still closes each new connection.
 		if resume, err := bind.IgnoreConnects(w.Listener, n.shared.Last()); err == nil {
 			resumes = append(resumes, resume)

@@ -9,10 +9,10 @@ import (
 const askDoctor = events.AskDoctor
 
 // stallEvent records that a task has stalled, or continues.
-func (n *Node) stallEvent(text string, about *subject.Set, stalled bool) {
+func (b *base) stallEvent(text string, about *subject.Set, stalled bool) {
 	if stalled {
-		n.eventLog().About(about).Warn(board.EventStall, text)
+		b.eventLog().About(about).Warn(board.EventStall, text)
 	} else {
-		n.eventLog().About(about).Info(board.EventStall, text)
+		b.eventLog().About(about).Info(board.EventStall, text)
 	}
 }

@@ -116,8 +116,8 @@ func (n *Node) diskEndsStart() bool {
 	return n.isFull() && n.view.CaughtUp()
 }
 
-func (n *Node) isFull() bool {
-	h := n.view.Host()
+func (b *base) isFull() bool {
+	h := b.view.Host()
 	return h != nil && h.DiskFull()
 }
 

@@ -22,7 +22,7 @@ const (
 // Alive returns what is stuck, nil if nothing is. It checks that the Core runs, the log writer finishes its commits,
 // and every listener accepts connections. A slow disk does not matter. It returns within stuckAfter or when ctx ends.
 func (n *Node) Alive(ctx context.Context) error {
-	for _, l := range n.ports.watched {
+	for _, l := range n.watched {
 		if busy := l.busy(); busy > stuckAfter {
 			return fmt.Errorf("the listener at %v (%s) took no connection for %v", l.Addr(), l.setting, busy.Round(time.Second))
 		}

@@ -32,7 +32,7 @@ func TestAlive_aListenerThatNobodyServes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := pipeListener{make(chan net.Conn)}
 		l := &watchedListener{Listener: inner, setting: "native-addr", epoch: time.Now()}
-		n := &Node{ports: ports{watched: []*watchedListener{l}}, view: cluster.NewView(1, 1, nil)}
+		n := &Node{base: &base{watched: []*watchedListener{l}, view: cluster.NewView(1, 1, nil)}}
 		back := make(chan struct{})
 		go func() {
 			for {
