@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"edged/internal/access/users"
-	"edged/internal/listener"
 	"edged/node/trust"
 	"edged/transport/wire"
 )
@@ -25,11 +24,7 @@ func (n *Node) openUsers() {
 func (n *Node) describePorts() (out []wire.Port) {
 	password := n.ports.trust.Closed()
 	add := func(protocol string, ln net.Listener, password bool, demand trust.Demand) {
-		addr, err := netip.ParseAddrPort(ln.Addr().String())
-		out = append(out, wire.Port{
-			Protocol: protocol, Number: int32(portOf(ln.Addr())), Loopback: err == nil && addr.Addr().Unmap().IsLoopback(),
-			Password: password, Certificate: demand.Certificate, TLS: demand.TLS,
-		})
+		out = append(out, describePort(protocol, ln, password, demand))
 	}
 	add("native", n.ports.native, password, n.ports.trust.ClientDemand())
 	for _, l := range n.ports.kafka {
@@ -39,14 +34,16 @@ func (n *Node) describePorts() (out []wire.Port) {
 	if n.opensSharedHTTP() {
 		out[len(out)-1].Loopback = false
 	}
-	for _, l := range n.ports.mqtt {
-		tls, certificate := l.Demands()
-		add("MQTT", l.ln, !n.ports.mqttServer.IsOpen(l.signIn()), trust.Demand{TLS: tls, Certificate: certificate})
-		p := &out[len(out)-1]
-		p.Anonymous = p.Password && l.AllowsAnonymous()
-		p.Password = p.Password && l.ClientCert != listener.CertUser
+	return append(out, n.mqtt.describePorts()...)
+}
+
+// describePort returns the description of one listener.
+func describePort(protocol string, ln net.Listener, password bool, demand trust.Demand) wire.Port {
+	addr, err := netip.ParseAddrPort(ln.Addr().String())
+	return wire.Port{
+		Protocol: protocol, Number: int32(portOf(ln.Addr())), Loopback: err == nil && addr.Addr().Unmap().IsLoopback(),
+		Password: password, Certificate: demand.Certificate, TLS: demand.TLS,
 	}
-	return out
 }
 
 // warnings returns what an operator should change, although the node works.

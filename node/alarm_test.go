@@ -75,7 +75,7 @@ func TestAlarm_reachesAUserWhoMayReadEverything(t *testing.T) {
 // resumeOn connects a persistent session to a node, as soon as the node accepts it.
 func (s *sensor) resumeOn(t *testing.T, n *testNode) {
 	t.Helper()
-	await(t, "a connection", func() bool { return s.connect(n.ports.mqtt[0].ln.Addr().String()) == nil })
+	await(t, "a connection", func() bool { return s.connect(n.mqtt.listeners[0].ln.Addr().String()) == nil })
 	nc := s.nc
 	t.Cleanup(func() { _ = nc.Close() })
 }

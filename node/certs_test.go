@@ -65,7 +65,7 @@ func TestCertificates_everySettingIsListedWatchedAndRenewed(t *testing.T) {
 		n.janitor.wake()
 		return len(n.certs().Findings()) == 0
 	})
-	mqttAddr := n.ports.mqtt[len(n.ports.mqtt)-1].ln.Addr().String()
+	mqttAddr := n.mqtt.listeners[len(n.mqtt.listeners)-1].ln.Addr().String()
 	if _, err := tlsConn(t, mqttAddr, own, connectMQTT); err != nil {
 		t.Errorf("the listener after the renewal: %v", err)
 	}

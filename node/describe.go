@@ -72,7 +72,7 @@ func (n *Node) describeSelf() wire.NodeDescription {
 	d := wire.NodeDescription{
 		Instance: id.Instance.String(), State: n.stateName(), Zone: n.cfg.Zone, BootCounter: id.BootCounter,
 		UptimeMs: time.Since(n.started).Milliseconds(), DataBytes: n.store.Metrics().DiskBytes, DiskFree: -1,
-		MQTT: n.mqttAccess(), Ports: n.describePorts(), Warnings: n.warnings(), Findings: n.findings(),
+		MQTT: n.mqtt.access(), Ports: n.describePorts(), Warnings: n.warnings(), Findings: n.findings(),
 		KafkaAutoCreate: strconv.Itoa(n.cfg.KafkaAutoCreate),
 	}
 	d.Problems = finding.Lines(d.Findings)

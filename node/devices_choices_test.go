@@ -86,7 +86,7 @@ func TestDeviceChoices_ofAFormerIDCountAndCanBeUndone(t *testing.T) {
 		n := startCluster(t, 1)[0]
 		s := &sensor{id: "inverter", qos: 1}
 		await(t, "a stored message", func() bool {
-			return s.connect(n.ports.mqtt[0].ln.Addr().String()) == nil && s.publish("east", "1", 1, false) == nil
+			return s.connect(n.mqtt.listeners[0].ln.Addr().String()) == nil && s.publish("east", "1", 1, false) == nil
 		})
 		noErrors(t, s.publish("west", "2", 1, false))
 		awaitBody(t, n, "/devices", `"id":"west"`)

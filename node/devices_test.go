@@ -19,7 +19,8 @@ func sayOffline(t *testing.T, nodes []*testNode, device string) *sensor {
 	t.Helper()
 	s := &sensor{id: device, qos: 1}
 	await(t, "a stored message", func() bool {
-		return s.connect(nodes[0].ports.mqtt[0].ln.Addr().String()) == nil && s.publish(device+"/status", "offline", 1, false) == nil
+		return s.connect(nodes[0].mqtt.listeners[0].ln.Addr().String()) == nil &&
+			s.publish(device+"/status", "offline", 1, false) == nil
 	})
 	noErrors(t, s.goOfflineAgain(device))
 	time.Sleep(offlineTimeout)
@@ -127,7 +128,7 @@ func TestDevices_stayDeadAndKeepTheRules(t *testing.T) {
 			}
 		}
 		r.user("joe", "allow read mqtt $SYS/#", "allow read mqtt #", "deny read mqtt pump/#")
-		nc, err := dialAt(n.ports.mqtt[0].ln.Addr().String())
+		nc, err := dialAt(n.mqtt.listeners[0].ln.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,8 @@ func TestDevices_importedDiscoveryAndAvailabilityCount(t *testing.T) {
 		n := startCluster(t, 1)[0]
 		s := &sensor{id: "boiler", qos: 1}
 		await(t, "a stored message", func() bool {
-			return s.connect(n.ports.mqtt[0].ln.Addr().String()) == nil && s.publish("heat", "61.234", 1, false) == nil
+			return s.connect(n.mqtt.listeners[0].ln.Addr().String()) == nil &&
+				s.publish("heat", "61.234", 1, false) == nil
 		})
 		const config = "homeassistant/sensor/boiler/config"
 		var messages []wire.ImportedMessage
@@ -39,7 +40,7 @@ func TestDevices_importedDiscoveryAndAvailabilityCount(t *testing.T) {
 			if err != nil {
 				return false
 			}
-			deleted, err := n.ports.mqttServer.DeleteRetained(within(t), state.Retained)
+			deleted, err := n.mqtt.server().DeleteRetained(within(t), state.Retained)
 			return err == nil && len(deleted) == len(messages)
 		})
 		awaitBody(t, n, "/devices", `"unit":""`)

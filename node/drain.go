@@ -12,7 +12,7 @@ import (
 // others. A client without idempotence would repeat a write whose answer is lost, and double its records. The step
 // needs the router and the links to the other nodes, and awaitDrained bounds its time.
 //
-// MQTT has its own such step in closeMQTT. The native client needs none, because its batches have sequence numbers.
+// MQTT has its own such step in mqttFront.close. The native client needs none, because its batches have sequence numbers.
 func (n *Node) drainClients() {
 	ctx, cancel := context.WithCancel(n.ctx)
 	defer cancel()

@@ -132,12 +132,12 @@ func followsMQTT(t *metadata.Topic) bool {
 	return !set || t.Configs.MaxMessageBytes > mib && t.Configs.MaxMessageBytes%mib == batchHeadroom
 }
 
-// mqttPacket returns the size of the largest MQTT packet, and reports a setting that the budget lowers.
-func (n *Node) mqttPacket() int {
-	bytes, warning := largestPacket(n.cfg.Budget(), n.cfg.MQTTMaxPacketBytes())
+// packetLimit returns the size of the largest MQTT packet, and reports a setting that the budget lowers.
+func (f *mqttFront) packetLimit() int {
+	bytes, warning := largestPacket(f.cfg.Budget(), f.cfg.MQTTMaxPacketBytes())
 	if warning != "" {
-		n.log.Warn(warning)
-		n.problems.add(warning)
+		f.log.Warn(warning)
+		f.problems.add(warning)
 	}
 	return int(bytes)
 }
@@ -149,7 +149,7 @@ func (n *Node) raiseForMQTT(ctx context.Context, topic string, batch int) error 
 	if t == nil || batch <= int(n.largestBatch(topic)) {
 		return nil // the append finds the successor of a deleted topic
 	}
-	limit := batchFor(int64(n.ports.mqttServer.LargestPacket()))
+	limit := batchFor(int64(n.mqtt.server().LargestPacket()))
 	if !followsMQTT(t) || topic == mqtt.StateTopic || int64(batch) > limit {
 		return fmt.Errorf("a batch of %d bytes, topic %s takes %d (max.message.bytes): %w",
 			batch, topic, n.largestBatch(topic), record.ErrTooLarge)

@@ -7,7 +7,6 @@ import (
 	"edged/internal/cloud/bridges"
 	"edged/internal/cloud/uplink"
 	"edged/internal/mqtt/queue"
-	"edged/mqtt"
 	"edged/record"
 )
 
@@ -43,7 +42,7 @@ func (n *Node) openBridges() {
 	n.bridges = bridges.New(bridges.Config{
 		View: n.view, Serve: n.serve, Router: n.ports.router, Uplink: n.uplink, Settings: n.cfg, Dial: n.opts.Dial,
 		Peers: peerHandler{n}, Progress: n.progress, Events: n.eventLog(), Log: n.log, Wall: n.opts.Wall, Certs: n.certs(),
-		MQTT: func() *mqtt.Server { return n.ports.mqttServer }, Topic: n.localTopic, Mapped: retentionDeps{n}.Mapped,
+		MQTT: n.mqtt.server, Topic: n.localTopic, Mapped: retentionDeps{n}.Mapped,
 		Propose: n.propose, RequireFeature: n.features.Require, Member: n.notMember, Ready: n.notReady,
 		Failure:   n.failure,
 		Reconcile: n.wake, WakeRetention: n.janitor.wake,

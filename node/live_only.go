@@ -11,7 +11,6 @@ import (
 	"edged/internal/access/pairer"
 	"edged/internal/cluster/split"
 	"edged/login"
-	"edged/mqtt"
 	"edged/node/trust"
 	"edged/partition"
 	"edged/record"
@@ -53,12 +52,12 @@ func OpenLiveMQTT(cfg Config, opts Options, cause error) (_ *LiveMQTT, err error
 		return nil, err
 	}
 	n.ports.auth = login.New(n.ports.trust.Policy)
-	n.ports.auth.IsMQTTLog = n.isMQTTLog
+	n.ports.auth.IsMQTTLog = n.mqtt.isLog
 	n.ports.auth.Record = n.audit.Record
 	if err := n.openLiveOnlyServer(fmt.Errorf("%w: %w", record.ErrDiskFull, cause)); err != nil {
 		return nil, err
 	}
-	n.serveMQTT()
+	n.mqtt.serve()
 	return &LiveMQTT{n}, nil
 }
 
@@ -96,7 +95,10 @@ func (n *Node) openLiveOnlyServer(outage error) (err error) {
 	if err != nil {
 		return err
 	}
-	cfg, err := n.listenForMQTT()
+	cfg, err := n.mqtt.openListeners(mqttDeps{
+		trust: n.ports.trust, auth: n.ports.auth, router: n.ports.router,
+		hostNames: pairer.HostNames, isLeaving: func(string) bool { return false },
+	})
 	if err != nil {
 		return err
 	}
@@ -104,9 +106,8 @@ func (n *Node) openLiveOnlyServer(outage error) (err error) {
 	cfg.Enabled = n.view.Picture().Enabled
 	cfg.Alive = func(record.NodeID, record.BootID) bool { return false }
 	cfg.Leads = func(string) bool { return false }
-	cfg.Hosts = pairer.HostNames
 	cfg.Clock = func() time.Time { return time.Time{} }
-	n.ports.mqttServer = mqtt.New(cfg)
+	n.mqtt.start(cfg)
 	return nil
 }
 

@@ -14,7 +14,6 @@ import (
 	"edged/internal/access/lock"
 	"edged/internal/access/pairing"
 	"edged/internal/cluster/routes"
-	"edged/internal/listener"
 	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/record"
@@ -114,10 +113,11 @@ func (n *Node) clientPorts() (all []lock.Port) {
 			Anonymous: p.Anonymous,
 		})
 	}
-	mqttPorts := all[len(all)-len(n.ports.mqtt):] // They come last, in the order of the listeners.
-	for i, l := range n.ports.mqtt {
-		if listener.AllAnonymous(l.Anonymous) {
-			mqttPorts[i].Password = false // Such a listener ignores passwords.
+	ignoresPasswords := n.mqtt.ignoresPasswords()
+	mqttPorts := all[len(all)-len(ignoresPasswords):] // They come last, in the order of the listeners.
+	for i, ignores := range ignoresPasswords {
+		if ignores {
+			mqttPorts[i].Password = false
 		}
 	}
 	http := all[slices.IndexFunc(all, func(p lock.Port) bool { return p.Protocol == lock.HTTP })]

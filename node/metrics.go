@@ -12,7 +12,7 @@ func (n *Node) openMetrics() {
 	n.metrics = metrics.New(metrics.Sources{
 		Node: metricsDeps{n}, Started: n.started, View: n.view, Store: n.store, Board: &n.board, Retention: n.retention,
 		Progress: n.progress, Audit: n.audit, Trust: p.trust, Serve: n.serve,
-		Native: p.accept, Wire: p.wire, Kafka: p.kafkaServer, MQTT: p.mqttServer, Upstream: n.uplink.Forwarder(),
+		Native: p.accept, Wire: p.wire, Kafka: p.kafkaServer, MQTT: n.mqtt.server(), Upstream: n.uplink.Forwarder(),
 		SetAside: n.uplink.SetAsideCount, BackupAge: func() int64 { return n.backups.State().AgeSeconds },
 		BackupInTrouble: func() bool { return len(n.backups.Findings()) > 0 },
 		SharedInTrouble: func() bool { return len(n.routes.Findings()) > 0 },

@@ -2,20 +2,20 @@ package node
 
 import (
 	"context"
-	"fmt"
+	"strings"
 
 	"edged/internal/mqtt/logsize"
-	"edged/mqtt"
 	"edged/partition"
 	"edged/record"
-	"edged/transport"
-	wiremqtt "edged/transport/mqtt"
 )
 
 // openMQTT starts the MQTT server and its listeners. A node without a listener runs the server too: it may lead the log of
 // the sessions, and then publishes wills and ends sessions for the others.
 func (n *Node) openMQTT() error {
-	cfg, err := n.listenForMQTT()
+	cfg, err := n.mqtt.openListeners(mqttDeps{
+		trust: n.ports.trust, auth: n.ports.auth, router: n.ports.router,
+		hostNames: n.hostNames, isLeaving: n.shared.Leaves,
+	})
 	if err != nil {
 		return err
 	}
@@ -31,57 +31,28 @@ func (n *Node) openMQTT() error {
 	cfg.SystemTopics = n.systemTopics
 	cfg.Stamps = n.stamps
 	cfg.RaiseLimit = n.raiseForMQTT
-	n.ports.mqttServer = mqtt.New(cfg)
+	n.mqtt.start(cfg)
 	n.ports.mqttQueues.Store(newMQTTQueues(n))
 	n.openDevices(cfg.Map.Topics(), cfg.Map.Topic)
 	return nil
 }
 
-// listenForMQTT opens the listeners, and returns what their server takes from the settings, the users and the router.
-func (n *Node) listenForMQTT() (mqtt.Config, error) {
-	rules, err := n.cfg.MQTTRules()
-	if err != nil {
-		return mqtt.Config{}, fmt.Errorf("mqtt-map: %w", err)
+// mqttAddr returns the address of the first listener for MQTT clients as others dial it, "" without one.
+func (n *Node) mqttAddr() string {
+	addrs := n.mqtt.addrs()
+	if len(addrs) == 0 {
+		return ""
 	}
-	users, err := n.cfg.MQTTLogins()
-	if err != nil {
-		return mqtt.Config{}, fmt.Errorf("mqtt-users: %w", err)
-	}
-	n.ports.mqttUsers.Store(&users)
-	n.ports.mqttLogs.Store(new(rules.Topics()))
-	if err := n.listenMQTT(); err != nil {
-		return mqtt.Config{}, err
-	}
-	if len(n.ports.mqtt) > 0 {
-		n.ports.mqttAccept = transport.New(transport.Config{
-			MaxConns: n.memory.mqttConns + n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, Logger: n.log,
-		})
-	}
-	return mqtt.Config{
-		Cluster: n.ports.router, Node: n.ident.Get().Node, Boot: n.boot, Version: n.opts.Version, Map: rules,
-		Users: n.mqttLogins, Desk: n.ports.auth, Caller: n.ports.trust.Caller, Origins: n.cfg.HTTPOrigins,
-		Hosts: n.hostNames, Logger: n.log, Flush: n.cfg.MQTTFlushInterval(), OnDemand: n.cfg.IsWitness(),
-		Packet: n.mqttPacket(), LargestBatch: n.largestBatch,
-		SessionExpiry: n.cfg.MQTTSessionSeconds(), MaxSessions: n.cfg.MQTTMaxSessions, MaxFilters: n.cfg.MQTTMaxFilters,
-		Sessions: n.memory.mqttSessions, Conns: n.memory.mqttConns, Bytes: n.memory.mqtt, State: n.memory.mqttState,
-		Filters: n.memory.mqttFilters(),
-		Retained: mqtt.RetainedLimits{
-			Count: int64(n.cfg.MQTTMaxRetained), Bytes: n.cfg.MQTTRetainedBytes(), Index: n.memory.mqttTopics,
-		},
-	}, nil
+	return n.reachable(addrs[0])
 }
 
-// closeMQTT ends the connections of MQTT clients, and waits until the cluster has their sessions.
-func (n *Node) closeMQTT() {
-	for _, l := range n.ports.mqtt {
-		_ = l.ln.Close() // if it was never served
+// mqttAddrs returns the addresses of all listeners for MQTT clients as others dial them, with commas between them.
+func (n *Node) mqttAddrs() string {
+	var all []string
+	for _, addr := range n.mqtt.addrs() {
+		all = append(all, n.reachable(addr))
 	}
-	if n.ports.mqttServer != nil {
-		n.ports.mqttServer.Close()
-	}
-	if n.ports.mqttAccept != nil {
-		_ = n.ports.mqttAccept.Close()
-	}
+	return strings.Join(all, ",")
 }
 
 // mqttLogSettings returns the settings that MQTT would give to a new log topic with so many partitions.
@@ -89,8 +60,6 @@ func (n *Node) mqttLogSettings(ctx context.Context, partitions int32) (map[strin
 	rules, _ := n.cfg.MQTTRules() // The node does not start with invalid rules.
 	return logsize.Settings(ctx, n.ports.router.Admin(), rules.Topics(), partitions)
 }
-
-func (n *Node) mqttLogins() wiremqtt.Users { return *n.ports.mqttUsers.Load() }
 
 // runs reports whether a node is connected, and has not started again since.
 func (n *Node) runs(id record.NodeID, boot record.BootID) bool {

@@ -16,7 +16,7 @@ func (a mqttAdmin) DeleteMQTTSessions(ctx context.Context, req wire.DeleteMQTTSe
 	if err := a.n.notReady(); err != nil {
 		return wire.MQTTDeleted{}, err
 	}
-	names, err := a.n.ports.mqttServer.DeleteSessions(ctx, req.Clients, req.Connected)
+	names, err := a.n.mqtt.server().DeleteSessions(ctx, req.Clients, req.Connected)
 	if len(names) > 0 {
 		a.n.log.Info("an admin deleted MQTT sessions", "count", len(names))
 	}
@@ -31,7 +31,7 @@ func (a mqttAdmin) DeleteMQTTRetained(ctx context.Context, req wire.DeleteMQTTRe
 	for i, m := range req.Messages {
 		messages[i] = mqtt.Retained{Topic: m.Topic, Time: time.UnixMilli(m.Time)}
 	}
-	names, err := a.n.ports.mqttServer.DeleteRetained(ctx, messages)
+	names, err := a.n.mqtt.server().DeleteRetained(ctx, messages)
 	if len(names) > 0 {
 		a.n.log.Info("an admin deleted retained MQTT messages", "count", len(names))
 	}
@@ -47,5 +47,5 @@ func (a mqttAdmin) ImportMQTT(ctx context.Context, req wire.ImportMQTTRequest) (
 			return wire.MQTTImported{}, err
 		}
 	}
-	return a.n.ports.mqttServer.Import(ctx, req)
+	return a.n.mqtt.server().Import(ctx, req)
 }

@@ -38,7 +38,7 @@ type visitor struct {
 // connect returns the connection, or why it is refused.
 func (v visitor) connect(t *testing.T, n *testNode, listener int) (*sensor, error) {
 	t.Helper()
-	nc, err := dialAt(n.ports.mqtt[listener].ln.Addr().String())
+	nc, err := dialAt(n.mqtt.listeners[listener].ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"fmt"
 
 	"edged/record"
@@ -15,13 +14,10 @@ func (n *Node) broadcastMQTT(frame func() []byte) { n.peers.Broadcast(record.Liv
 
 // PeerBroadcast passes a broadcast to the MQTT server; see peer.BroadcastHandler.
 func (h peerHandler) PeerBroadcast(node record.NodeID, payload []byte) {
-	if err := h.n.ports.mqttServer.Receive(payload); err != nil {
+	if err := h.n.mqtt.server().Receive(payload); err != nil {
 		h.n.ports.auth.Limited(rights.Who{}, fmt.Errorf("%s: %w", h.n.view.NodeText(node), err))
 	}
 }
-
-// flushMQTT waits until a topic has the QoS 0 messages that were delivered so far; see mqtt.Server.Flush.
-func (n *Node) flushMQTT(ctx context.Context, topic string) { n.ports.mqttServer.Flush(ctx, topic) }
 
 // mqttFeatures returns mqtt.Config.Enabled.
 //

@@ -39,7 +39,7 @@ type queueReport struct {
 func newMQTTQueues(n *Node) *mqttQueues {
 	q := &mqttQueues{n: n}
 	q.gate = queue.Gate{Save: q.save, Wake: n.janitor.wake, Go: n.wg.Go, Progress: n.progress}
-	q.keeper = n.ports.mqttServer.StartQueues(q.survey)
+	q.keeper = n.mqtt.server().StartQueues(q.survey)
 	return q
 }
 

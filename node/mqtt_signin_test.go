@@ -133,7 +133,7 @@ func TestMQTTSignIn_byTheCertificatesOfDevices(t *testing.T) {
 // byWebSocket connects to a host name with an Origin. It returns "ok", "refused", or the status of a refused upgrade.
 func (v visitor) byWebSocket(t *testing.T, n *testNode, listener int, host, origin string) string {
 	t.Helper()
-	nc, err := dialAt(n.ports.mqtt[listener].ln.Addr().String())
+	nc, err := dialAt(n.mqtt.listeners[listener].ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -199,7 +199,7 @@ func TestMQTTSignIn_neverWithAnEmptyPassword(t *testing.T) {
 	if err := n.users.Change(within(t), &metadata.PutUser{User: rights.User{Name: "imported", Keys: []rights.Key{key}}}); err != nil {
 		t.Fatal(err)
 	}
-	if n.mqttLogins().Check("empty", nil) {
+	if n.mqtt.logins().Check("empty", nil) {
 		t.Error("mqtt-users accepts the empty password")
 	}
 	for _, v := range []visitor{{user: "twice", password: "new"}, {user: "imported"}} {

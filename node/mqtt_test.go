@@ -366,7 +366,7 @@ func TestMQTT_tableIsWrittenAgain(t *testing.T) {
 		retain("state/small", "here", 1)
 		for i := range 24 {
 			retain("state/large", strings.Repeat("x", 200_000), uint16(i+2))
-			n.ports.mqttServer.Flush(t.Context(), "__mqtt") // Otherwise only the last value would reach that log.
+			n.mqtt.server().Flush(t.Context(), "__mqtt") // Otherwise only the last value would reach that log.
 		}
 		await(t, "a shorter log", func() bool {
 			at, err := n.ports.router.Offsets(t.Context(), "__mqtt", 0, wire.AtStart)

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"edged/internal/access/certs"
 	"edged/internal/admin"
@@ -13,12 +12,6 @@ import (
 )
 
 // These functions pass the calls that name topics through the caller's admin.Reader.
-
-// isMQTTLog reports whether MQTT messages are stored in a topic. It is login.Desk.IsMQTTLog.
-func (n *Node) isMQTTLog(topic string) bool {
-	logs := n.ports.mqttLogs.Load()
-	return logs != nil && slices.Contains(*logs, topic)
-}
 
 // shown returns a handler that applies filter to the answer of serve.
 func shown[Q, A any](

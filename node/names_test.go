@@ -30,13 +30,13 @@ import (
 
 // allMetrics returns the metrics as an admin gets them.
 func (n *Node) allMetrics() *prometheus.Registry {
-	return n.metrics.RegistryFor(admin.NewReader(nil, rights.Who{By: rights.Node}, n.isMQTTLog))
+	return n.metrics.RegistryFor(admin.NewReader(nil, rights.Who{By: rights.Node}, n.mqtt.isLog))
 }
 
 // connectAs signs in by MQTT.
 func (n ruled) connectAs(user, id string) *sensor {
 	n.t.Helper()
-	nc, err := dialAt(n.ports.mqtt[0].ln.Addr().String())
+	nc, err := dialAt(n.mqtt.listeners[0].ln.Addr().String())
 	n.must(err)
 	n.t.Cleanup(func() { _ = nc.Close() })
 	body := "\x00\x04MQTT\x04\xc2\x00\x00" + mqttText(id) + mqttText(user) + mqttText("secret")

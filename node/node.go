@@ -119,6 +119,7 @@ const shutdownTimeout = placement.StopTimeout
 // Node is one running node.
 type Node struct {
 	*base
+	mqtt *mqttFront
 
 	stamps   *truetime.Journal // what this node has stamped before its clock was set
 	times    truetime.Table    // the corrections of all nodes
@@ -249,6 +250,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 // newNode returns a node that has opened nothing.
 func newNode(cfg Config, opts Options) *Node {
 	n := &Node{base: newBase(cfg, opts)}
+	n.mqtt = &mqttFront{base: n.base}
 	n.shutdown.frozen = make(chan struct{})
 	n.lease.turn = make(chan struct{}, 1)
 	n.lease.allowed, n.lease.forbid = context.WithCancel(n.ctx)
@@ -459,7 +461,7 @@ func (n *Node) parts() []part {
 func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { _ = n.ports.accept.Serve(n.ports.native) })
 	n.serveKafka()
-	n.serveMQTT()
+	n.mqtt.serve()
 	n.serveHTTP()
 	if n.ports.local != nil { // It comes last, because a lease of the shared address uses the other ports.
 		n.wg.Go(func() { _ = n.ports.localAccept.Serve(n.ports.local) })
@@ -496,7 +498,7 @@ func (n *Node) stop() error {
 	n.placement.AwaitPartner(n.ctx)
 	n.bridges.Close() // while this node still takes their last checkpoints
 	n.shutdown.stopping.Store(true)
-	n.closeMQTT() // while the cluster can still store sessions and wills
+	n.mqtt.close() // while the cluster can still store sessions and wills
 	if n.failure() != nil {
 		_ = n.peers.Close() // a node that must not go on, such as a clone, must not vote while it stops
 	} else if h := n.view.Host(); h != nil {
@@ -595,7 +597,7 @@ func (n *Node) closeOpened() {
 	if n.uplink != nil {
 		n.uplink.Close()
 	}
-	n.closeMQTT()
+	n.mqtt.close()
 	n.closeLocal()
 	n.closeKafka()
 	n.closeRouter()

@@ -19,7 +19,6 @@ import (
 
 	"edged/anywhere"
 	"edged/login"
-	"edged/mqtt"
 	"edged/node/cluster"
 	"edged/node/config"
 	"edged/node/serve"
@@ -28,13 +27,12 @@ import (
 	"edged/rights"
 	"edged/transport"
 	"edged/transport/kafka"
-	wiremqtt "edged/transport/mqtt"
 	"edged/transport/peer"
 	"edged/transport/wire"
 	"edged/web"
 )
 
-// ports is where clients and other nodes come in, and the servers of the protocols.
+// ports is where clients and other nodes come in, and the servers of the protocols. MQTT has mqttFront.
 type ports struct {
 	native      net.Listener
 	http        net.Listener
@@ -45,14 +43,9 @@ type ports struct {
 	web         *web.Server
 	httpAccept  *transport.Server // nil before Run
 	httpConns   *httpConns
-	httpServer  *http.Server      // nil before Run
-	mqtt        []mqttListener    // that of mqtt-addr first
-	mqttAccept  *transport.Server // of all of them; nil if there is none
-	mqttServer  *mqtt.Server
+	httpServer  *http.Server // nil before Run
 	mqttQueues  atomic.Pointer[mqttQueues]
-	mqttUsers   atomic.Pointer[wiremqtt.Users]
-	mqttLogs    atomic.Pointer[[]string] // the log topics of mqtt-map, and the default
-	router      *anywhere.Cluster        // reaches every partition, on any node
+	router      *anywhere.Cluster // reaches every partition, on any node
 	lastValues  *keys.Last
 	devices     *devices.Watcher
 	forwarder   *serve.Elsewhere // the same for Kafka clients
@@ -106,7 +99,7 @@ func (n *Node) openPorts() (err error) {
 	})
 	n.openUsers()
 	n.ports.auth = login.New(n.ports.trust.Policy)
-	n.ports.auth.IsMQTTLog = n.isMQTTLog
+	n.ports.auth.IsMQTTLog = n.mqtt.isLog
 	n.ports.auth.Renew = n.users.RenewKeys
 	n.ports.auth.Ended = n.ports.rechecker.noteEnded
 	n.ports.auth.Record = n.audit.Record
@@ -121,7 +114,7 @@ func (n *Node) openPorts() (err error) {
 	n.ports.wire = wire.NewServer(n.memory.wire(wire.Config{
 		Broker: n.Broker(), Groups: n.serve.NativeGroups(), Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),
-		MQTT: mqttAdmin{n}, CheckClientWrite: serve.CheckClientWrite, LargestBatch: n.largestBatch, Flush: n.flushMQTT,
+		MQTT: mqttAdmin{n}, CheckClientWrite: serve.CheckClientWrite, LargestBatch: n.largestBatch, Flush: n.mqtt.flush,
 		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS }, Readdress: n.routes.ReaddressNative,
 		Relay: n.routes.DialRelay,
 	}))
@@ -207,7 +200,7 @@ func (n *Node) openKafka() error {
 		Broker: n.serve.Kafka(), Groups: n.serve.KafkaGroups(), Transactions: n.serve.KafkaTransactions(), Elsewhere: n.ports.forwarder, LargestBatch: n.largestBatch,
 		AutoCreate: n.cfg.KafkaAutoCreate > 0, Logger: n.log,
 		Enabled: func(f record.Feature) bool { return n.view.Picture().Enabled(f) }, Desk: n.ports.auth,
-		Caller: n.ports.trust.Caller, Flush: n.flushMQTT, Awaited: n.features.Awaited, Keeps: n.keepsKafkaClient,
+		Caller: n.ports.trust.Caller, Flush: n.mqtt.flush, Awaited: n.features.Awaited, Keeps: n.keepsKafkaClient,
 		DiskDelay: n.diskDelay,
 	}))
 	for _, l := range n.ports.kafka {

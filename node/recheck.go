@@ -55,7 +55,7 @@ func (n *Node) changeRules(apply func()) {
 		n.ports.wire.Recheck()
 		n.ports.kafkaServer.Recheck()
 		n.ports.web.Recheck()
-		n.ports.mqttServer.Recheck()
+		n.mqtt.server().Recheck()
 	}
 	for _, cause := range slices.Sorted(maps.Keys(r.ended)) {
 		text := endedText(cause, r.ended[cause])

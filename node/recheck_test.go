@@ -118,7 +118,7 @@ func (f *follower) subscribe(t *testing.T, nc net.Conn, filter string) {
 }
 
 func (f *follower) mqtt(t *testing.T, n *testNode, listener int, filter string) {
-	nc, err := f.dial(within(t), "tcp", n.ports.mqtt[listener].ln.Addr().String())
+	nc, err := f.dial(within(t), "tcp", n.mqtt.listeners[listener].ln.Addr().String())
 	noErrors(t, err)
 	f.subscribe(t, nc, filter)
 }
@@ -475,7 +475,7 @@ func TestRequirement_plainHTTPIsRefusedBeforeThePassword(t *testing.T) {
 				plain = append(plain, fmt.Sprint(p.Protocol, p.Number))
 			}
 		}
-		if want := fmt.Sprint("MQTT", portOf(s.ports.mqtt[2].ln.Addr())); !slices.Equal(plain, []string{want}) {
+		if want := fmt.Sprint("MQTT", portOf(s.mqtt.listeners[2].ln.Addr())); !slices.Equal(plain, []string{want}) {
 			t.Errorf("the ports without TLS are %v, want %s", plain, want)
 		}
 	})

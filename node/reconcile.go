@@ -147,7 +147,7 @@ func (r *reconciler) reconcile() (more bool) {
 	n.placement.ReportPair()
 	more = n.bridges.Round(n.ctx, p, r.report) || more
 	n.ports.trust.Look() // The rules for links depend on which nodes are connected.
-	n.ports.mqttServer.TopicsChanged()
+	n.mqtt.server().TopicsChanged()
 	n.ports.router.TopicsChanged()
 	notify(n.timesDue)
 	r.deleteTombstoned(p)

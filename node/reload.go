@@ -47,7 +47,7 @@ func (n *Node) Reload(cfg Config, err error) error {
 	n.changeRules(func() {
 		n.useSettings(cfg)
 		useCerts()
-		n.ports.mqttUsers.Store(&users)
+		n.mqtt.useLogins(users)
 	})
 	n.bridges.Use(specs)
 	n.board.Clock.TrustAlways(cfg.ClockAlwaysTrusted())

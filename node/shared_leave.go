@@ -38,7 +38,7 @@ func (n *Node) drainSharedClients() {
 	var drains sync.WaitGroup
 	drains.Go(func() { n.ports.kafkaServer.DrainSome(ctx, n.isAtSharedAddr) })
 	drains.Go(func() { n.ports.httpConns.drainRefused(ctx) })
-	drains.Go(func() { n.ports.mqttServer.DrainSome(ctx, n.shared.Is) })
+	drains.Go(func() { n.mqtt.server().DrainSome(ctx, n.shared.Is) })
 	drains.Wait()
 	if ctx.Err() != nil && n.ctx.Err() == nil {
 		n.log.Warn("giving up the shared address although not all clients have their answers")

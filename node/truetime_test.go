@@ -57,7 +57,7 @@ func (b *clocklessBoard) start(t *testing.T, dir string) *testNode {
 func reportTime(t *testing.T, n *testNode, key string, qos byte, count int) {
 	t.Helper()
 	s := &sensor{id: key, qos: qos}
-	await(t, "a connection", func() bool { return s.connect(n.ports.mqtt[0].ln.Addr().String()) == nil })
+	await(t, "a connection", func() bool { return s.connect(n.mqtt.listeners[0].ln.Addr().String()) == nil })
 	for i := range count {
 		noErrors(t, s.publish(key, fmt.Sprint(time.Now().UnixMilli()), uint16(i+1), false))
 		time.Sleep(time.Minute)

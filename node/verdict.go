@@ -116,8 +116,8 @@ func (n *Node) runVerdict(ctx context.Context) {
 		voters := n.linksTo(n.view.Voters(record.MetadataGroup))
 		cause := verdict.OfLinks(voters).Err
 		changed := n.inReach.set(cause)
-		if changed && cause != nil && n.ports.mqttServer != nil {
-			n.ports.mqttServer.CloseUnacknowledged(cause)
+		if changed && cause != nil {
+			n.mqtt.server().CloseUnacknowledged(cause)
 		}
 		switch {
 		case changed && cause != nil && n.view.CaughtUp(): // A node that starts before the others is no news.

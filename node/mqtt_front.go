@@ -1,0 +1,119 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"edged/anywhere"
+	"edged/login"
+	"edged/mqtt"
+	"edged/node/trust"
+	"edged/rights"
+	"edged/transport"
+	wiremqtt "edged/transport/mqtt"
+)
+
+// mqttFront is where MQTT clients come in. It owns their listeners, the MQTT server, the users of mqtt-users and the
+// names of the log topics. It reaches records only through the router, so it works without a store; see LiveMQTT.
+//
+// Goroutines: one for each listener from serve on, and those of the server and its connections. close ends them all.
+//
+// Invariants: the order is openListeners, start, serve and close, and close may follow any step. The listeners and the
+// server do not change after start. isLog may be called at any time.
+type mqttFront struct {
+	*base
+	deps mqttDeps
+
+	listeners []mqttListener    // that of mqtt-addr first
+	accept    *transport.Server // of all listeners; nil if there is none
+	srv       *mqtt.Server
+	users     atomic.Pointer[wiremqtt.Users]
+	logs      atomic.Pointer[[]string] // the log topics of mqtt-map, and the default
+}
+
+// mqttDeps is what an mqttFront needs from other parts.
+type mqttDeps struct {
+	trust  *trust.Trust
+	auth   *login.Desk
+	router *anywhere.Cluster
+	// hostNames is mqtt.Config.Hosts.
+	hostNames func() []string
+	// isLeaving reports whether a local address is a shared address that is about to leave the machine.
+	isLeaving func(local string) bool
+}
+
+// openListeners opens the listeners, and returns what their server takes from the settings, the users and the router.
+func (f *mqttFront) openListeners(deps mqttDeps) (mqtt.Config, error) {
+	f.deps = deps
+	rules, err := f.cfg.MQTTRules()
+	if err != nil {
+		return mqtt.Config{}, fmt.Errorf("mqtt-map: %w", err)
+	}
+	users, err := f.cfg.MQTTLogins()
+	if err != nil {
+		return mqtt.Config{}, fmt.Errorf("mqtt-users: %w", err)
+	}
+	f.useLogins(users)
+	f.logs.Store(new(rules.Topics()))
+	if err := f.listenAll(); err != nil {
+		return mqtt.Config{}, err
+	}
+	if len(f.listeners) > 0 {
+		f.accept = transport.New(transport.Config{
+			MaxConns: f.memory.mqttConns + f.memory.conns, AwaitClaim: true, Limited: f.limitedAt, Logger: f.log,
+		})
+	}
+	return mqtt.Config{
+		Cluster: f.deps.router, Node: f.ident.Get().Node, Boot: f.boot, Version: f.opts.Version, Map: rules,
+		Users: f.logins, Desk: f.deps.auth, Caller: f.deps.trust.Caller, Origins: f.cfg.HTTPOrigins,
+		Hosts: f.deps.hostNames, Logger: f.log, Flush: f.cfg.MQTTFlushInterval(), OnDemand: f.cfg.IsWitness(),
+		Packet: f.packetLimit(), LargestBatch: f.largestBatch,
+		SessionExpiry: f.cfg.MQTTSessionSeconds(), MaxSessions: f.cfg.MQTTMaxSessions, MaxFilters: f.cfg.MQTTMaxFilters,
+		Sessions: f.memory.mqttSessions, Conns: f.memory.mqttConns, Bytes: f.memory.mqtt, State: f.memory.mqttState,
+		Filters: f.memory.mqttFilters(),
+		Retained: mqtt.RetainedLimits{
+			Count: int64(f.cfg.MQTTMaxRetained), Bytes: f.cfg.MQTTRetainedBytes(), Index: f.memory.mqttTopics,
+		},
+	}, nil
+}
+
+// start starts the server, with the result of openListeners and what the caller has added about the cluster.
+func (f *mqttFront) start(cfg mqtt.Config) { f.srv = mqtt.New(cfg) }
+
+// server returns the MQTT server, which is safe for concurrent use. It is nil before start, and only close closes it.
+func (f *mqttFront) server() *mqtt.Server { return f.srv }
+
+// close ends the connections of MQTT clients, and waits until the cluster has their sessions.
+func (f *mqttFront) close() {
+	for _, l := range f.listeners {
+		_ = l.ln.Close() // if it was never served
+	}
+	if f.srv != nil {
+		f.srv.Close()
+	}
+	if f.accept != nil {
+		_ = f.accept.Close()
+	}
+}
+
+// logins returns the users of mqtt-users.
+func (f *mqttFront) logins() wiremqtt.Users { return *f.users.Load() }
+
+// isLog reports whether MQTT messages are stored in a topic. It is login.Desk.IsMQTTLog.
+func (f *mqttFront) isLog(topic string) bool {
+	logs := f.logs.Load()
+	return logs != nil && slices.Contains(*logs, topic)
+}
+
+// flush waits until a topic has the QoS 0 messages that were delivered so far; see mqtt.Server.Flush.
+func (f *mqttFront) flush(ctx context.Context, topic string) { f.srv.Flush(ctx, topic) }
+
+// useLogins replaces the users of mqtt-users.
+func (f *mqttFront) useLogins(users wiremqtt.Users) { f.users.Store(&users) }
+
+// limitedAt records that a connection from an address met the limit of the listeners.
+func (f *mqttFront) limitedAt(host string, err error) {
+	f.deps.auth.Limited(rights.Who{Host: host}, err)
+}
