@@ -113,7 +113,13 @@ type device struct {
 // dialDevice connects with a clean session, or with one that is stored. login is a user and a password, if any.
 func dialDevice(t *testing.T, n *testNode, id string, stored bool, login ...string) *device {
 	t.Helper()
-	nc, err := dialAt(n.mqttAddr())
+	return dialDeviceAt(t, n.mqttAddr(), id, stored, login...)
+}
+
+// dialDeviceAt is dialDevice for an address.
+func dialDeviceAt(t *testing.T, addr, id string, stored bool, login ...string) *device {
+	t.Helper()
+	nc, err := dialAt(addr)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -94,13 +94,16 @@ func TestLiveMQTT_passesMessagesUnderTheStoredRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer live.Close()
-	live.n.advertised.Store(n.advertised.Load()) // mqttAddr names the host.
-	waiting := &testNode{Node: live.n}
-	if stranger := dialDevice(t, waiting, "stranger", false); stranger.code == 0 {
+	addr := n.reachable(live.front.addrs()[0])
+	if stranger := dialDeviceAt(t, addr, "stranger", false); stranger.code == 0 {
 		t.Error("a client without a password is accepted")
 	}
-	lamp := connectDevice(t, waiting, "lamp", "ann", "secret").subscribe()
-	button := connectDevice(t, waiting, "switch", "ann", "secret")
+	lamp := dialDeviceAt(t, addr, "lamp", false, "ann", "secret")
+	button := dialDeviceAt(t, addr, "switch", false, "ann", "secret")
+	if lamp.code != 0 || button.code != 0 {
+		t.Fatalf("the clients of a user get the codes %#x and %#x", lamp.code, button.code)
+	}
+	lamp.subscribe()
 	switchLamp(button, lamp, "on", "off")
 	button.send(1, "to be stored")
 	if code := button.ack(); code != byte(mqtt.Quota) {

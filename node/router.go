@@ -50,8 +50,6 @@ func (n *Node) openRouter() (err error) {
 func (n *Node) closeRouter() {
 	if n.ports.router != nil {
 		_ = n.ports.router.Close()
-	}
-	if n.ports.lastValues != nil {
 		n.ports.lastValues.Close()
 	}
 }
