@@ -31,7 +31,7 @@ func (n *Node) describePorts() (out []wire.Port) {
 		add("Kafka", l.ln, password, n.ports.trust.ClientDemand())
 	}
 	add("HTTP", n.ports.http, password, n.ports.trust.HTTPDemand())
-	if n.opensSharedHTTP() {
+	if n.reach.opensSharedHTTP() {
 		out[len(out)-1].Loopback = false
 	}
 	return append(out, n.mqtt.describePorts()...)

@@ -16,7 +16,7 @@ import (
 const selfProbeTimeout = 2 * time.Second
 
 // checkAddresses answers nearest.Check.
-func (n *Node) checkAddresses(ctx context.Context, _ struct{}) (nearest.Checked, error) {
+func (r *reach) checkAddresses(ctx context.Context, _ struct{}) (nearest.Checked, error) {
 	own, err := routes.MachineAddresses()
 	if err != nil {
 		return nearest.Checked{}, fmt.Errorf("reading the addresses of this machine: %w", err)
@@ -25,17 +25,17 @@ func (n *Node) checkAddresses(ctx context.Context, _ struct{}) (nearest.Checked,
 		return slices.ContainsFunc(own, func(a nearest.Address) bool { return a.Prefix.Addr() == ip })
 	}
 
-	checked := nearest.Checked{Shared: n.shared.Get(), WatchesShared: true}
+	checked := nearest.Checked{Shared: r.shared.Get(), WatchesShared: true}
 	if checked.Shared.IsValid() {
-		keys := n.ports.trust.Keys()
-		checked.ClosedAtShared = n.closedAtShared()
-		checked.RouterID = n.shared.RouterID()
+		keys := r.deps.trust().Keys()
+		checked.ClosedAtShared = r.closedAtShared()
+		checked.RouterID = r.shared.RouterID()
 		checked.HoldsShared = isOwn(checked.Shared)
 		checked.SharedUncertified = keys != nil && keys.Covers(checked.Shared.String()) != nil
 	}
-	advertised, _ := netip.ParseAddr(n.advertised.Load().IP) // After an error the probe decides.
-	if n.cfg.Advertise != "" && !advertised.IsLoopback() && !isOwn(advertised) {
-		if err := n.probeSelf(ctx); err != nil {
+	advertised, _ := netip.ParseAddr(r.advertised.Load().IP) // After an error the probe decides.
+	if r.cfg.Advertise != "" && !advertised.IsLoopback() && !isOwn(advertised) {
+		if err := r.probeSelf(ctx); err != nil {
 			checked.AdvertiseProblem = inLine(err)
 		}
 	}
@@ -43,17 +43,17 @@ func (n *Node) checkAddresses(ctx context.Context, _ struct{}) (nearest.Checked,
 }
 
 // probeSelf returns an error unless the advertised address leads to this node, as it may through NAT.
-func (n *Node) probeSelf(ctx context.Context) error {
+func (r *reach) probeSelf(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, selfProbeTimeout)
 	defer cancel()
-	nc, err := n.ports.trust.DialNode(ctx, n.reachable(n.ports.native.Addr()))
+	nc, err := r.deps.trust().DialNode(ctx, r.reachable(r.deps.nativeAddr()))
 	if err != nil {
 		return err
 	}
 	context.AfterFunc(ctx, func() { _ = nc.Close() })
 	info, err := wire.ExchangeHello(nc, "a check of the advertised address")
-	if err == nil && info.Node != n.view.Self() {
-		err = fmt.Errorf("%s answers there", n.view.NodeText(info.Node))
+	if err == nil && info.Node != r.view.Self() {
+		err = fmt.Errorf("%s answers there", r.view.NodeText(info.Node))
 	}
 	return err
 }

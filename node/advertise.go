@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -38,15 +39,15 @@ func (a *advertisedAddr) wake() {
 }
 
 // findAddr sets the address with which the node starts. A name that is slow to resolve is left to followAddr.
-func (n *Node) findAddr() error {
-	nw := n.opts.network
-	nw.Resolve = func(name string) (netip.Addr, bool) { return resolveHastily(n.opts.network, name) }
-	p, err := pairer.Advertised(n.cfg, n.dataDir(), nw, nil)
+func (r *reach) findAddr() error {
+	nw := r.opts.network
+	nw.Resolve = func(name string) (netip.Addr, bool) { return resolveHastily(r.opts.network, name) }
+	p, err := pairer.Advertised(r.cfg, r.dataDir(), nw, nil)
 	if err != nil {
 		return err
 	}
-	n.advertised.wakeup = make(chan struct{}, 1)
-	n.advertised.Store(&p)
+	r.advertised.wakeup = make(chan struct{}, 1)
+	r.advertised.Store(&p)
 	return nil
 }
 
@@ -67,18 +68,30 @@ func resolveHastily(nw config.Network, name string) (netip.Addr, bool) {
 	}
 }
 
+// advertisedPlace returns where others find this node now.
+func (r *reach) advertisedPlace() *config.Place { return r.advertised.Load() }
+
+// searchAddrAgain makes followAddr search again. It does not block.
+func (r *reach) searchAddrAgain() { r.advertised.wake() }
+
+// reachable returns the address of a listener as others dial it.
+func (r *reach) reachable(a net.Addr) string {
+	_, port, _ := net.SplitHostPort(a.String())
+	return net.JoinHostPort(r.advertised.Load().Host, port)
+}
+
 // isOwnAddr reports whether a native address is the one that this node advertises, or the one that the metadata still
 // has for this node alone.
-func (n *Node) isOwnAddr(addr string) bool {
-	if addr == n.reachable(n.ports.native.Addr()) {
+func (r *reach) isOwnAddr(addr string) bool {
+	if addr == r.reachable(r.deps.nativeAddr()) {
 		return true
 	}
 	registered := false
-	for _, member := range n.view.Picture().NodesSorted() {
+	for _, member := range r.view.Picture().NodesSorted() {
 		if member.NativeAddr != addr {
 			continue
 		}
-		if member.ID != n.view.Self() {
+		if member.ID != r.view.Self() {
 			return false
 		}
 		registered = true
@@ -88,76 +101,73 @@ func (n *Node) isOwnAddr(addr string) bool {
 
 // addrForAdvice returns the native address for texts that other machines store. Such a machine can be in contact while
 // this node still advertises loopback: the network has just appeared, or the interface of advertise is another one.
-func (n *Node) addrForAdvice() string {
-	native := n.ports.native.Addr()
-	if p := n.advertised.Load(); !p.Provisional || p.Host != p.IP {
-		return n.reachable(native)
+func (r *reach) addrForAdvice() string {
+	native := r.deps.nativeAddr()
+	if p := r.advertised.Load(); !p.Provisional || p.Host != p.IP {
+		return r.reachable(native)
 	}
-	withoutSettings, err := config.Default().Place(n.opts.network)
+	withoutSettings, err := config.Default().Place(r.opts.network)
 	if err != nil {
-		return n.reachable(native)
+		return r.reachable(native)
 	}
 	return config.WithPort(withoutSettings.Host, portOf(native))
 }
 
 // followAddr keeps the address of this node up to date for others, until the node stops.
-func (n *Node) followAddr(ctx context.Context) {
-	if p := n.advertised.Load(); p.Provisional {
-		n.log.Warn("nobody finds this node yet", "advertise", p.Host, "why", p.Why)
+func (r *reach) followAddr(ctx context.Context) {
+	if p := r.advertised.Load(); p.Provisional {
+		r.log.Warn("nobody finds this node yet", "advertise", p.Host, "why", p.Why)
 	}
-	if !n.advertised.Load().MayChange {
+	if !r.advertised.Load().MayChange {
 		return
 	}
-	changes, every := networkChanges(ctx, &n.wg), routes.CheckInterval
+	changes, every := networkChanges(ctx, &r.wg), routes.CheckInterval
 	if changes == nil {
 		every = routes.PollInterval
 	}
 	pause := routes.SettlePause // something may have changed before the kernel was asked
-	for failures := 0; n.advertised.Load().MayChange; {
+	for failures := 0; r.advertised.Load().MayChange; {
 		select {
 		case <-time.After(pause):
-		case <-n.advertised.wakeup:
+		case <-r.advertised.wakeup:
 		case <-changes:
 			time.Sleep(routes.SettlePause)
 		case <-ctx.Done():
 			return
 		}
-		err := n.checkAddr()
+		err := r.checkAddr()
 		if err == nil {
 			failures, pause = 0, every
 			continue
 		}
 		pause = routes.PollInterval
 		if failures++; failures == maxAddrFailures {
-			n.log.Warn("cannot tell whether others still find this node", "advertise", n.advertised.Load().Host, "err", err)
+			host := r.advertised.Load().Host
+			r.log.Warn("cannot tell whether others still find this node", "advertise", host, "err", err)
 		}
 	}
 }
 
 // checkAddr checks the address once, and announces a new one.
-func (n *Node) checkAddr() error {
-	n.advertised.checking.Lock()
-	defer n.advertised.checking.Unlock()
-	now := *n.advertised.Load()
-	next, err := pairer.Advertised(n.cfg, n.dataDir(), n.opts.network, &now)
+func (r *reach) checkAddr() error {
+	r.advertised.checking.Lock()
+	defer r.advertised.checking.Unlock()
+	now := *r.advertised.Load()
+	next, err := pairer.Advertised(r.cfg, r.dataDir(), r.opts.network, &now)
 	if err != nil || next == now {
 		return err
 	}
-	return n.announceAddr(next)
+	return r.announceAddr(next)
 }
 
 // announceAddr announces a new address: to nodes by gossip, to clients by the metadata, to scripts and people on this
 // machine by addresses.json and an event.
-func (n *Node) announceAddr(p config.Place) error {
-	if err := n.gossip.Move(p.IP); err != nil {
+func (r *reach) announceAddr(p config.Place) error {
+	if err := r.deps.moveGossip(p.IP); err != nil {
 		return err // the next check tries again
 	}
-	before := n.advertised.Swap(&p)
-	n.infoEvent(board.EventNetwork, fmt.Sprintf("others find this node at %s now (%s), before at %s", p.Host, p.Why, before.Host))
-	n.wake()
-	n.pairer.Wake()
-	if n.opts.FS != nil {
-		return nil
-	}
-	return n.writeAddresses()
+	before := r.advertised.Swap(&p)
+	text := fmt.Sprintf("others find this node at %s now (%s), before at %s", p.Host, p.Why, before.Host)
+	r.infoEvent(board.EventNetwork, text)
+	return r.deps.addrChanged()
 }

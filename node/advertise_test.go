@@ -104,7 +104,7 @@ func TestPlace_bootBeforeTheNetwork(t *testing.T) {
 		{nil, []string{"wlan0", "192.0.2.8", "wlan0", "10.0.0.1"}, "192.0.2.8"}, // one more
 	} {
 		nics.set(step.err, step.addrs...)
-		if err := n.checkAddr(); !errors.Is(err, step.err) {
+		if err := n.reach.checkAddr(); !errors.Is(err, step.err) {
 			t.Fatal(err)
 		}
 		all(step.want)

@@ -33,7 +33,7 @@ const (
 func (n *Node) callTable() rpc.Table {
 	return rpc.NewTable(
 		n.features.Calls(),
-		n.routes.Calls(),
+		n.reach.guide().Calls(),
 		n.recovery.Calls(),
 		n.placement.Calls(),
 		n.marker.Calls(),
@@ -72,7 +72,7 @@ func (n *Node) ownCalls() []rpc.Handler {
 		callNetwork.Handle(n.handleNetwork),
 		callCertificates.Report(n.ownCertificates),
 		callLock.Report(n.ownLock),
-		callSuccessor.Report(n.isSuccessor),
+		callSuccessor.Report(n.reach.isSuccessor),
 
 		callTransfer.Handle(n.serve.Transfer),
 		callForward.Handle(n.serve.SwapForwardedHere),

@@ -44,7 +44,7 @@ func (n *Node) findings() []finding.Finding {
 	if err := n.failure(); err != nil {
 		l.fail(finding.StorageFailed, "storage failed: "+err.Error(), "check the disk")
 	}
-	if address := n.advertised.Load(); address.Provisional {
+	if address := n.reach.advertisedPlace(); address.Provisional {
 		l.fail(finding.Address, address.Why, "bring up the network, or set advertise")
 	}
 	n.addListenerFindings(l)
@@ -53,7 +53,7 @@ func (n *Node) findings() []finding.Finding {
 	}
 	l.add(n.member.Findings()...)
 	l.add(n.progress.Findings()...)
-	n.addVerdictFinding(l)
+	n.reach.addVerdictFinding(l)
 	n.addPeerFindings(l)
 	n.addDiskFindings(l)
 	l.add(n.ports.trust.Findings(n.kafkaAt(n.ports.kafka[0]))...)
@@ -68,7 +68,7 @@ func (n *Node) findings() []finding.Finding {
 	l.add(n.progress.Losses().Findings()...)
 	n.addReplicaFindings(l)
 	l.add(n.backups.Findings()...)
-	l.add(n.routes.Findings()...)
+	l.add(n.reach.guide().Findings()...)
 	return l.all
 }
 

@@ -120,7 +120,7 @@ func (n *Node) readyz(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (n *Node) unready() error {
-	v := n.verdict()
+	v := n.reach.verdict()
 	if v.OfDisk() {
 		return v.Err
 	}

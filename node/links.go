@@ -21,9 +21,10 @@ func (n *Node) openPairer() {
 		Settings: n.live.Load, Reload: n.Reload, Stop: n.cancel, Restarts: n.opts.Reopen, Peers: n.peers, Propose: n.propose,
 		Gossip: func() *gossip.Gossip { return n.gossip }, SavedMembers: n.savedMembers,
 		AwaitFeature: n.features.Await,
-		ClientHosts:  n.routes.Hosts,
-		NativeAddr:   func() string { return n.reachable(n.ports.native.Addr()) }, KafkaAddr: n.kafkaAddr,
-		Place: n.advertised.Load, CheckAddr: n.checkAddr, Membership: n.member.Text, LeftBehind: n.split.LeftBehind,
+		ClientHosts:  n.reach.guide().Hosts,
+		NativeAddr:   func() string { return n.reach.reachable(n.ports.native.Addr()) }, KafkaAddr: n.kafkaAddr,
+		Place: n.reach.advertisedPlace, CheckAddr: n.reach.checkAddr,
+		Membership: n.member.Text, LeftBehind: n.split.LeftBehind,
 	})
 }
 

@@ -129,7 +129,7 @@ func (n *Node) startHost(cluster record.ClusterID) error {
 	n.view.OnChange = func() {
 		n.wake()
 		n.marker.Wake()
-		n.inReach.wake()
+		n.reach.wakeVerdict()
 		n.ports.trust.Look()
 		n.pairer.Wake()
 	}
@@ -140,7 +140,7 @@ func (n *Node) startHost(cluster record.ClusterID) error {
 	n.member.cluster.Store(&cluster)
 	n.announce()
 	n.wake()
-	n.inReach.wake()
+	n.reach.wakeVerdict()
 	return nil
 }
 
@@ -180,11 +180,11 @@ func (n *Node) onPeer(id record.NodeID, alive bool) {
 		n.ports.forwarder.Disconnect(id)
 	}
 	n.bridges.NodeLives(id, alive)
-	n.inReach.wake()
+	n.reach.wakeVerdict()
 }
 
 // onUnfit is called by the Core when a disk or a link fails. It does not block.
 func (n *Node) onUnfit() {
 	n.marker.Wake()
-	n.inReach.wake()
+	n.reach.wakeVerdict()
 }

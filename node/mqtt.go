@@ -14,7 +14,7 @@ import (
 func (n *Node) openMQTT() error {
 	cfg, err := n.mqtt.openListeners(mqttDeps{
 		trust: n.ports.trust, auth: n.ports.auth, router: n.ports.router,
-		hostNames: n.hostNames, isLeaving: n.shared.Leaves,
+		hostNames: n.hostNames, isLeaving: n.reach.isLeaving,
 	})
 	if err != nil {
 		return err
@@ -43,14 +43,14 @@ func (n *Node) mqttAddr() string {
 	if len(addrs) == 0 {
 		return ""
 	}
-	return n.reachable(addrs[0])
+	return n.reach.reachable(addrs[0])
 }
 
 // mqttAddrs returns the addresses of all listeners for MQTT clients as others dial them, with commas between them.
 func (n *Node) mqttAddrs() string {
 	var all []string
 	for _, addr := range n.mqtt.addrs() {
-		all = append(all, n.reachable(addr))
+		all = append(all, n.reach.reachable(addr))
 	}
 	return strings.Join(all, ",")
 }

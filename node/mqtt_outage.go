@@ -37,7 +37,7 @@ func (n *Node) outage(tp record.TopicPartition) error {
 	if err := quorumOutage(tp, count[voterWorks], count[voterFull], count[voterAway]); err != nil {
 		return err
 	}
-	if err := context.Cause(n.whileInReach(tp)); err != nil {
+	if err := context.Cause(n.reach.whileInReach(tp)); err != nil {
 		return err
 	}
 	if count[voterAway] > 0 && n.leaderlessFor(g) >= outageAfter {

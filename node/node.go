@@ -21,7 +21,6 @@ import (
 	"edged/internal/access/pairer"
 	"edged/internal/access/users"
 	"edged/internal/base/late"
-	"edged/internal/base/sharedaddr"
 	"edged/internal/cloud/bridges"
 	"edged/internal/cloud/uplink"
 	"edged/internal/cluster/discard"
@@ -30,7 +29,6 @@ import (
 	"edged/internal/cluster/placement"
 	"edged/internal/cluster/recovery"
 	"edged/internal/cluster/resync"
-	"edged/internal/cluster/routes"
 	"edged/internal/cluster/split"
 	"edged/internal/cluster/stale"
 	"edged/internal/cluster/upgrade"
@@ -47,9 +45,11 @@ import (
 	"edged/node/config"
 	"edged/node/join"
 	"edged/node/serve"
+	"edged/node/trust"
 	"edged/partition"
 	"edged/record"
 	"edged/storage"
+	"edged/transport/kafka"
 	"edged/transport/peer"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -119,7 +119,8 @@ const shutdownTimeout = placement.StopTimeout
 // Node is one running node.
 type Node struct {
 	*base
-	mqtt *mqttFront
+	mqtt  *mqttFront
+	reach *reach
 
 	stamps   *truetime.Journal // what this node has stamped before its clock was set
 	times    truetime.Table    // the corrections of all nodes
@@ -144,7 +145,6 @@ type Node struct {
 	losses    *unread.Counter
 	upgrade   *upgrade.Gate
 	features  *features.Gate
-	routes    *routes.Guide
 	witnesses witnesses.Rules
 	backups   lastbackup.Store
 	users     *users.Registry
@@ -153,17 +153,12 @@ type Node struct {
 	uplink    *uplink.Link
 	pairer    *pairer.Service
 
-	member     membership
-	advertised advertisedAddr
-	signals    reconcileSignals
-	janitor    janitor
-	forwarded  late.Awaited // proposals that wait for the leader
-	health     health
-	shutdown   shutdownState
-
-	inReach inReach
-	shared  sharedaddr.Leased
-	lease   leaseState
+	member    membership
+	signals   reconcileSignals
+	janitor   janitor
+	forwarded late.Awaited // proposals that wait for the leader
+	health    health
+	shutdown  shutdownState
 }
 
 // shutdownState is the state of a node that stops or has failed.
@@ -198,7 +193,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	if err := n.loadSettings(); err != nil {
 		return nil, err
 	}
-	if err := n.findAddr(); err != nil {
+	if err := n.reach.findAddr(); err != nil {
 		return nil, err
 	}
 	if err := n.openData(); err != nil {
@@ -214,7 +209,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.member.Joiner = join.New(join.Config{
 		Node: joinDeps{n}, Settings: n.cfg, Identity: n.ident, Store: n.store, View: n.view, Status: n.opts.Status, Logger: n.log,
 	})
-	n.recallSharedAddr()
+	n.reach.recallSharedAddr()
 	if err := n.openPorts(); err != nil {
 		return nil, err
 	}
@@ -236,7 +231,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.placement = n.newPlacement()
 	n.calls = n.callTable()
 	// The first client needs the offer. After an error Guide.Run tries again, and reports it.
-	_ = n.routes.UpdateOffer()
+	_ = n.reach.guide().UpdateOffer()
 	n.view.Connect(n.peers, n.gossip)
 	n.ports.trust.Connect(n.peers, n.gossip)
 	if opts.FS == nil {
@@ -251,15 +246,45 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 func newNode(cfg Config, opts Options) *Node {
 	n := &Node{base: newBase(cfg, opts)}
 	n.mqtt = &mqttFront{base: n.base}
+	n.reach = newReach(n.base, n.reachDeps())
 	n.shutdown.frozen = make(chan struct{})
-	n.lease.turn = make(chan struct{}, 1)
-	n.lease.allowed, n.lease.forbid = context.WithCancel(n.ctx)
 	n.signals.changed = make(chan struct{}, 1)
-	n.inReach.wakeup = make(chan struct{}, 1)
-	n.inReach.set(nil)
 	n.signals.reports.wakeup = make(chan struct{}, 1)
 	n.janitor.wakeup, n.janitor.quiet = make(chan struct{}, 1), justStarted
 	return n
+}
+
+// reachDeps connects the reach with the parts that are opened after it.
+func (n *Node) reachDeps() reachDeps {
+	return reachDeps{
+		nativeAddr: func() net.Addr { return n.ports.native.Addr() },
+		httpAddr:   func() net.Addr { return n.ports.http.Addr() },
+		kafkaPort:  func() uint16 { return portOf(n.ports.kafka[0].ln.Addr()) },
+		trust:      func() *trust.Trust { return n.ports.trust },
+		peers:      func() *peer.Transport { return n.peers },
+		kafka:      func() *kafka.Server { return n.ports.kafkaServer },
+		mqtt:       n.mqtt.server,
+		serveHTTP:  func(ln net.Listener) error { return n.ports.httpAccept.Serve(ln) },
+		drainHTTP:  func(ctx context.Context) { n.ports.httpConns.drainRefused(ctx) },
+		relay: func(ctx context.Context, to record.NodeID) (net.Conn, error) {
+			return n.ports.forwarder.Relay(ctx, to)
+		},
+		failure:     n.failure,
+		unready:     n.unready,
+		moveGossip:  func(ip string) error { return n.gossip.Move(ip) },
+		addrChanged: n.onAddrChanged,
+		wakePairer:  func() { n.pairer.Wake() },
+	}
+}
+
+// onAddrChanged passes a new advertised address on to the metadata, the certificate and addresses.json.
+func (n *Node) onAddrChanged() error {
+	n.wake()
+	n.pairer.Wake()
+	if n.opts.FS != nil {
+		return nil
+	}
+	return n.writeAddresses()
 }
 
 // A store that was cut off may take minutes to open on a slow card. Status then gets a line every openingEvery, but only
@@ -340,7 +365,7 @@ func (n *Node) openGossip() (err error) {
 	}
 	n.gossip, err = gossip.Start(gossip.Config{
 		Meta: n.gossipMeta(), ClusterName: n.cfg.Cluster, Keys: n.ports.trust.GossipKeys(keys),
-		BindAddr: n.cfg.GossipAddr, AdvertiseHost: n.advertised.Load().IP,
+		BindAddr: n.cfg.GossipAddr, AdvertiseHost: n.reach.advertisedPlace().IP,
 		Join: n.pairer.Seeds(), Transport: n.opts.Gossip, Logger: n.log,
 		SavedFile: func() ([]string, error) { return n.pairer.KnownMembers(n.ctx) },
 		Save:      n.saveMembers, Other: n.pairer.AnswerSearch,
@@ -358,15 +383,9 @@ func (n *Node) openGossip() (err error) {
 // Addrs returns the addresses that the node listens at, with the real ports.
 func (n *Node) Addrs() Addrs {
 	return Addrs{
-		NodeID: n.ident.Get().Node, Native: n.reachable(n.ports.native.Addr()), Gossip: n.gossip.Addr(),
+		NodeID: n.ident.Get().Node, Native: n.reach.reachable(n.ports.native.Addr()), Gossip: n.gossip.Addr(),
 		Kafka: n.kafkaAt(n.ports.kafka[0]), HTTP: n.ports.http.Addr().String(), MQTT: n.mqttAddr(), PID: os.Getpid(),
 	}
-}
-
-// reachable returns the address of a listener as others dial it.
-func (n *Node) reachable(a net.Addr) string {
-	_, port, _ := net.SplitHostPort(a.String())
-	return net.JoinHostPort(n.advertised.Load().Host, port)
 }
 
 // writeAddresses writes the real ports to addresses.json, for scripts.
@@ -442,10 +461,10 @@ func (n *Node) parts() []part {
 		n.split.Run,
 		n.marker.Run,
 		n.progress.Losses().Run,
-		n.routes.Run,
-		n.runVerdict,
+		n.reach.guide().Run,
+		n.reach.runVerdict,
 		bound(n.retention.RunCompactor),
-		n.followAddr,
+		n.reach.followAddr,
 	}
 	if n.opts.Ready != nil {
 		parts = append(parts, n.reportReady)
@@ -482,7 +501,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.log.Info("listening", "node", n.ident.Get().Node, "native", n.ports.native.Addr().String(),
 		"gossip", n.gossip.Addr(), "kafka", n.kafkaAddr(), "http", n.ports.http.Addr().String(),
-		"mqtt", n.mqttAddrs(), "advertise", n.advertised.Load().Host, "why", n.advertised.Load().Why)
+		"mqtt", n.mqttAddrs(), "advertise", n.reach.advertisedPlace().Host, "why", n.reach.advertisedPlace().Why)
 	select {
 	case <-ctx.Done():
 	case <-n.ctx.Done(): // a fault stopped the node
@@ -493,7 +512,7 @@ func (n *Node) Run(ctx context.Context) error {
 // stop undoes the start in the opposite order: give up the shared address, hand over, leave, answer the requests in
 // hand, close.
 func (n *Node) stop() error {
-	n.endLeases() // while the whole node still works for the requests there
+	n.reach.endLeases() // while the whole node still works for the requests there
 	n.opts.Status("handing leadership over")
 	n.placement.AwaitPartner(n.ctx)
 	n.bridges.Close() // while this node still takes their last checkpoints
@@ -652,9 +671,9 @@ func (n *Node) wake() {
 func (n *Node) info() metadata.NodeInfo {
 	id := n.ident.Get()
 	return metadata.NodeInfo{
-		ID: id.Node, Instance: id.Instance, Name: n.cfg.NodeName, Host: n.advertised.Load().Host,
-		NativeAddr: n.reachable(n.ports.native.Addr()),
-		KafkaAddr:  n.kafkaAddr(), HTTPAddr: n.reachable(n.ports.http.Addr()), Version: n.opts.Version,
+		ID: id.Node, Instance: id.Instance, Name: n.cfg.NodeName, Host: n.reach.advertisedPlace().Host,
+		NativeAddr: n.reach.reachable(n.ports.native.Addr()),
+		KafkaAddr:  n.kafkaAddr(), HTTPAddr: n.reach.reachable(n.ports.http.Addr()), Version: n.opts.Version,
 		BootCounter: id.BootCounter, Boot: n.boot, Zone: n.cfg.Zone, Witness: n.cfg.IsWitness(),
 	}
 }

@@ -58,10 +58,10 @@ type ports struct {
 
 // openPorts opens the listeners, and the servers behind them. They accept nothing before Run.
 func (n *Node) openPorts() (err error) {
-	n.openRoutes()
+	n.reach.openRoutes()
 	n.ports.trust, err = trust.New(trust.Config{
 		Node: brokerDeps{n}, View: n.view, Identity: n.ident, Clock: n.board.Clock, Settings: n.live.Load,
-		Dial: n.dialNode, Dir: n.stateDir(), Logger: n.log, Stop: n.ctx.Done(), KeysChanged: n.routes.Wake,
+		Dial: n.dialNode, Dir: n.stateDir(), Logger: n.log, Stop: n.ctx.Done(), KeysChanged: n.reach.guide().Wake,
 		SawCertificate: func(c *x509.Certificate) { n.pairer.Saw(c) }, // the pairer is made later
 		Narrow: func(own *x509.Certificate, dialed []string) ([]byte,
 			error) {
@@ -87,11 +87,11 @@ func (n *Node) openPorts() (err error) {
 		Node: brokerDeps{n}, View: n.view, Store: n.store, Clock: n.board.Clock, Wall: n.opts.Wall, Settings: n.cfg,
 		Version: n.opts.Version, FetchBytes: n.memory.fetch, Logger: n.log, Stop: n.ctx.Done(), Progress: n.progress,
 		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep, CallCoordinator: n.callCoordinator,
-		Stamps: n.stamps, Times: &n.times, Verdict: n.verdict,
+		Stamps: n.stamps, Times: &n.times, Verdict: n.reach.verdict,
 		MoveLogStart:       n.losses.MoveLogStart,
 		DeleteTopic:        n.deleteTopic,
 		MQTTLogSettings:    n.mqttLogSettings,
-		Readdress:          n.routes.ReaddressKafka,
+		Readdress:          n.reach.guide().ReaddressKafka,
 		Limited:            func(who rights.Who, err error) { n.ports.auth.Limited(who, err) },
 		CheckpointsReset:   func(ctx context.Context, reset []record.TopicPartition) { n.uplink.AnnounceReset(ctx, reset) },
 		CheckpointsRefused: uplink.CheckpointRefusals(n.eventLog()),
@@ -115,8 +115,8 @@ func (n *Node) openPorts() (err error) {
 		Broker: n.Broker(), Groups: n.serve.NativeGroups(), Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),
 		MQTT: mqttAdmin{n}, CheckClientWrite: serve.CheckClientWrite, LargestBatch: n.largestBatch, Flush: n.mqtt.flush,
-		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS }, Readdress: n.routes.ReaddressNative,
-		Relay: n.routes.DialRelay,
+		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS },
+		Readdress:             n.reach.guide().ReaddressNative, Relay: n.reach.guide().DialRelay,
 	}))
 	n.openPairer()
 	// The native port also carries the connections of clients that other nodes relay.
@@ -124,7 +124,7 @@ func (n *Node) openPorts() (err error) {
 		Limited: n.limitedAt, Logger: n.log, Secure: n.auditCertificates("native", n.secureNative),
 		Route: n.routeNative})
 	n.openLocal()
-	n.ports.httpConns = newHTTPConns(n.memory.conns, n.ports.auth.Limited, n.shared.Refuses)
+	n.ports.httpConns = newHTTPConns(n.memory.conns, n.ports.auth.Limited, n.reach.refusesAt)
 	if err := n.openKafka(); err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (n *Node) kafkaAddr() string {
 // kafkaAt returns the address, host:port, that the Kafka clients of a listener get.
 func (n *Node) kafkaAt(l *kafkaListener) string {
 	if l.advertise == "" {
-		return n.reachable(l.ln.Addr())
+		return n.reach.reachable(l.ln.Addr())
 	}
 	return config.WithPort(l.advertise, portOf(l.ln.Addr()))
 }
@@ -200,7 +200,7 @@ func (n *Node) openKafka() error {
 		Broker: n.serve.Kafka(), Groups: n.serve.KafkaGroups(), Transactions: n.serve.KafkaTransactions(), Elsewhere: n.ports.forwarder, LargestBatch: n.largestBatch,
 		AutoCreate: n.cfg.KafkaAutoCreate > 0, Logger: n.log,
 		Enabled: func(f record.Feature) bool { return n.view.Picture().Enabled(f) }, Desk: n.ports.auth,
-		Caller: n.ports.trust.Caller, Flush: n.mqtt.flush, Awaited: n.features.Awaited, Keeps: n.keepsKafkaClient,
+		Caller: n.ports.trust.Caller, Flush: n.mqtt.flush, Awaited: n.features.Awaited, Keeps: n.reach.keepsKafkaClient,
 		DiskDelay: n.diskDelay,
 	}))
 	for _, l := range n.ports.kafka {
@@ -211,6 +211,24 @@ func (n *Node) openKafka() error {
 		})
 	}
 	return nil
+}
+
+// kafkaHandler returns the handler of a Kafka listener, which decides for each connection whether it is proxied.
+func (n *Node) kafkaHandler(name string) transport.Handler {
+	direct := n.ports.kafkaServer.Handler(name)
+	proxied := n.ports.kafkaServer.ProxyHandler(name)
+	return func(nc net.Conn) {
+		at := kafka.Listener{Name: name, Local: nc.LocalAddr().String(), Remote: nc.RemoteAddr().String()}
+		at.Encrypted = n.ports.trust.Caller(nc).Private
+		switch {
+		case n.reach.refusesAt(at.Local):
+			_ = nc.Close() // The client connects again, and then reaches the next holder.
+		case n.reach.guide().Proxies(at):
+			proxied(nc)
+		default:
+			direct(nc)
+		}
+	}
 }
 
 // serveKafka accepts Kafka clients until closeKafka.

@@ -46,7 +46,7 @@ func (n *Node) changeRules(apply func()) {
 	n.ports.trust.Recheck()
 	if needsTLS := n.ports.trust.ClientDemand().TLS; needsTLS != r.needsTLS {
 		r.needsTLS = needsTLS
-		n.routes.Wake() // The other nodes are out of reach for local programs without TLS, or no longer.
+		n.reach.guide().Wake() // The other nodes are out of reach for local programs without TLS, or no longer.
 	}
 	policy := n.ports.trust.Policy()
 	signInsChanged := policy != r.policy || apply != nil // The settings name the file of mqtt-users.

@@ -86,7 +86,7 @@ func TestRelay_leadsToNodesOnly(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		nodes := startCluster(t, 2)
 		for _, addr := range []string{nodes[1].Addrs().HTTP, nodes[1].Addrs().Kafka, ""} {
-			if _, err := nodes[0].routes.DialRelay(within(t), addr); !errors.Is(err, record.ErrUnknownNode) {
+			if _, err := nodes[0].reach.guide().DialRelay(within(t), addr); !errors.Is(err, record.ErrUnknownNode) {
 				t.Errorf("%q: %v", addr, err)
 			}
 		}

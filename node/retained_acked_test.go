@@ -94,7 +94,7 @@ func TestLiveMQTT_passesMessagesUnderTheStoredRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer live.Close()
-	addr := n.reachable(live.front.addrs()[0])
+	addr := n.reach.reachable(live.front.addrs()[0])
 	if stranger := dialDeviceAt(t, addr, "stranger", false); stranger.code == 0 {
 		t.Error("a client without a password is accepted")
 	}

@@ -15,11 +15,11 @@ func (n *Node) openRouter() (err error) {
 	local := n.serve.Native()
 	// The router keeps the address of the start as its name for this node. The node may get other addresses and lose
 	// them, so no request to itself goes over the network.
-	self := n.reachable(n.ports.native.Addr())
+	self := n.reach.reachable(n.ports.native.Addr())
 	serve := func(nc net.Conn) { n.ports.wire.HandleFor(rights.Who{By: rights.Node}, nc) }
 	n.ports.router, err = anywhere.New(anywhere.Config{
 		Self: self, Serve: serve,
-		Append: local.Produce, Fetch: local.Fetch, Topic: n.localTopic, Until: n.whileInReach,
+		Append: local.Produce, Fetch: local.Fetch, Topic: n.localTopic, Until: n.reach.whileInReach,
 		// The router and the forwarder need each other. anywhere.New makes no call, so both exist before the first one.
 		Leader: func(ctx context.Context, tp record.TopicPartition) (record.NodeID, string, record.Epoch) {
 			leader, addr, epoch := n.ports.forwarder.Leader(ctx, tp)
@@ -29,7 +29,7 @@ func (n *Node) openRouter() (err error) {
 			return leader, addr, epoch
 		},
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			if !n.isOwnAddr(addr) {
+			if !n.reach.isOwnAddr(addr) {
 				return n.ports.forwarder.Dial(ctx, addr)
 			}
 			clientEnd, serverEnd := net.Pipe()

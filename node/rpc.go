@@ -52,7 +52,7 @@ func (h peerHandler) PeerUp(id peer.Identity) {
 	h.n.health.refusals.forget(id.Node)
 	h.n.view.NodeConnected(id.Node)
 	h.n.resync.Connected(id.Node)
-	h.n.routes.Connected(id)
+	h.n.reach.guide().Connected(id)
 	h.n.ports.trust.NoteCertificate(id.Node)
 	h.n.pairer.Wake()
 	h.n.wake()

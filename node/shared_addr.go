@@ -34,64 +34,64 @@ type leaseState struct {
 }
 
 // recallSharedAddr loads the address of the last lease. It comes before any client is served.
-func (n *Node) recallSharedAddr() {
-	addr, err := sharedAddrFile.Load(n.dataDir())
+func (r *reach) recallSharedAddr() {
+	addr, err := sharedAddrFile.Load(r.dataDir())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		n.log.Warn("the shared address is not known until its holder connects", "err", inLine(err))
+		r.log.Warn("the shared address is not known until its holder connects", "err", inLine(err))
 	}
-	n.shared.Remember(addr)
+	r.shared.Remember(addr)
 }
 
 // saveSharedAddr stores a new address in the background, because no report may wait for the disk.
-func (n *Node) saveSharedAddr(addr netip.Addr) {
-	n.wg.Go(func() {
-		if saved, err := sharedAddrFile.Load(n.dataDir()); err == nil && saved == addr {
+func (r *reach) saveSharedAddr(addr netip.Addr) {
+	r.wg.Go(func() {
+		if saved, err := sharedAddrFile.Load(r.dataDir()); err == nil && saved == addr {
 			return
 		}
-		if err := sharedAddrFile.Save(n.dataDir(), addr); err != nil {
-			n.log.Warn("the shared address is not saved", "err", inLine(err))
+		if err := sharedAddrFile.Save(r.dataDir(), addr); err != nil {
+			r.log.Warn("the shared address is not saved", "err", inLine(err))
 		}
 	})
 }
 
 // endLeases ends the lease gracefully, waits for that, and allows no further lease.
-func (n *Node) endLeases() {
-	n.lease.forbid()
-	n.lease.turn <- struct{}{}
+func (r *reach) endLeases() {
+	r.lease.forbid()
+	r.lease.turn <- struct{}{}
 }
 
 // serveLease reports to the holder until either side ends the lease. A node has one lease at a time.
-func (n *Node) serveLease(nc net.Conn) {
+func (r *reach) serveLease(nc net.Conn) {
 	var reader sync.WaitGroup
 	defer reader.Wait()
 	defer func() { _ = nc.Close() }() // The holder sees the end in any case.
 	_ = nc.SetReadDeadline(time.Now().Add(localTimeout))
 	terms, err := sharedaddr.ReadRequest(nc)
-	if err != nil || n.lease.allowed.Err() != nil {
+	if err != nil || r.lease.allowed.Err() != nil {
 		return
 	}
 	select {
-	case n.lease.turn <- struct{}{}:
-		defer func() { <-n.lease.turn }()
+	case r.lease.turn <- struct{}{}:
+		defer func() { <-r.lease.turn }()
 	default:
 		return
 	}
-	n.shared.Begin(terms)
-	defer n.shared.End()
-	defer n.lease.isReady.Store(false)
-	defer n.serveSharedHTTP(terms.Addr)()
-	n.saveSharedAddr(terms.Addr)
-	n.pairer.Wake() // The certificate may lack the address.
+	r.shared.Begin(terms)
+	defer r.shared.End()
+	defer r.lease.isReady.Store(false)
+	defer r.serveSharedHTTP(terms.Addr)()
+	r.saveSharedAddr(terms.Addr)
+	r.deps.wakePairer() // The certificate may lack the address.
 
-	lease, end := context.WithCancel(n.lease.allowed)
+	lease, end := context.WithCancel(r.lease.allowed)
 	defer end()
 	reader.Go(func() {
 		_ = nc.SetReadDeadline(time.Time{})
 		_, _ = io.Copy(io.Discard, nc) // Any error is the end of the lease.
 		end()
 	})
-	if err := n.reportUntil(nc, lease.Done()); err != nil {
-		n.dropSharedClients() // The holder is gone, so the address is leaving already.
+	if err := r.reportUntil(nc, lease.Done()); err != nil {
+		r.dropSharedClients() // The holder is gone, so the address is leaving already.
 		return
 	}
 
@@ -99,39 +99,39 @@ func (n *Node) serveLease(nc net.Conn) {
 	drained := make(chan struct{})
 	go func() {
 		defer close(drained)
-		n.drainSharedClients()
+		r.drainSharedClients()
 	}()
-	_ = n.reportUntil(nc, drained) // The drain ends by itself.
+	_ = r.reportUntil(nc, drained) // The drain ends by itself.
 	<-drained
 }
 
 // reportUntil sends reports, and a last one when done is closed. So a result of nil says that the holder still listens.
-func (n *Node) reportUntil(holder net.Conn, done <-chan struct{}) error {
+func (r *reach) reportUntil(holder net.Conn, done <-chan struct{}) error {
 	ticker := time.NewTicker(sharedaddr.ReportEvery)
 	defer ticker.Stop()
 	for {
-		if err := n.sendReport(holder); err != nil {
+		if err := r.sendReport(holder); err != nil {
 			return err
 		}
 		select {
 		case <-ticker.C:
 		case <-done:
-			return n.sendReport(holder)
+			return r.sendReport(holder)
 		}
 	}
 }
 
 // sendReport sends one report. A node that stops being ready first drops its clients, because the report moves the
 // address.
-func (n *Node) sendReport(holder net.Conn) error {
-	report := n.leaseReport()
+func (r *reach) sendReport(holder net.Conn) error {
+	report := r.leaseReport()
 	isReady := report.State == sharedaddr.Ready
-	wasReady := n.lease.isReady.Swap(isReady)
+	wasReady := r.lease.isReady.Swap(isReady)
 	switch {
 	case isReady:
-		n.shared.RefuseFor(0)
+		r.shared.RefuseFor(0)
 	case wasReady:
-		n.dropSharedClients()
+		r.dropSharedClients()
 	}
 	_ = holder.SetWriteDeadline(time.Now().Add(localTimeout))
 	return json.NewEncoder(holder).Encode(report)

@@ -49,7 +49,7 @@ func holdAt(t *testing.T, n *testNode) *testHolder {
 	requests, in := net.Pipe()
 	reports, out := net.Pipe()
 	h := &testHolder{requests: requests, ended: make(chan struct{})}
-	go n.serveLease(twoPipes{out, in})
+	go n.reach.serveLease(twoPipes{out, in})
 	go func() {
 		defer close(h.ended)
 		defer func() { _ = reports.Close() }()
@@ -194,8 +194,8 @@ func TestLease_closesNothingForASlowDiskWithoutASuccessor(t *testing.T) {
 				}
 				finish := writeOnHeldCards(t, nodes[0], cards, kafkaWriter, httpWriter)
 				pause(t, verdict.StalledAfter+time.Second)
-				if nodes[0].verdict().Cause != verdict.DiskStalled || !holders[0].isReady() {
-					t.Errorf("the verdict is %v, and the report %v", nodes[0].verdict(), holders[0].state.Load())
+				if nodes[0].reach.verdict().Cause != verdict.DiskStalled || !holders[0].isReady() {
+					t.Errorf("the verdict is %v, and the report %v", nodes[0].reach.verdict(), holders[0].state.Load())
 				}
 				eachCard(cards, (*slowCard).release)
 				finish()

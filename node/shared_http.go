@@ -11,25 +11,25 @@ import (
 
 // opensSharedHTTP reports whether the node serves HTTP at the shared address, beside the default of http-addr. That
 // default is on loopback, and the owner who shares an address expects the page there. A set http-addr holds as it is.
-func (n *Node) opensSharedHTTP() bool {
-	return n.shared.Get().IsValid() && !n.cfg.Explicit("http-addr") && !routes.ListensEverywhere(n.cfg.HTTPAddr)
+func (r *reach) opensSharedHTTP() bool {
+	return r.shared.Get().IsValid() && !r.cfg.Explicit("http-addr") && !routes.ListensEverywhere(r.cfg.HTTPAddr)
 }
 
 // serveSharedHTTP serves HTTP at the shared address until stop is called, if opensSharedHTTP says so.
-func (n *Node) serveSharedHTTP(addr netip.Addr) (stop func()) {
-	if !n.opensSharedHTTP() {
+func (r *reach) serveSharedHTTP(addr netip.Addr) (stop func()) {
+	if !r.opensSharedHTTP() {
 		return func() {}
 	}
-	hostPort := net.JoinHostPort(addr.String(), strconv.Itoa(int(portOf(n.ports.http.Addr()))))
-	ln, err := bind.Ahead(n.ctx, hostPort)
+	hostPort := net.JoinHostPort(addr.String(), strconv.Itoa(int(portOf(r.deps.httpAddr()))))
+	ln, err := bind.Ahead(r.ctx, hostPort)
 	if err != nil {
-		n.log.Warn("HTTP is not served at the shared address", "addr", hostPort, "err", inLine(err))
+		r.log.Warn("HTTP is not served at the shared address", "addr", hostPort, "err", inLine(err))
 		return func() {}
 	}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = n.ports.httpAccept.Serve(ln) // Its error is that of the close below.
+		_ = r.deps.serveHTTP(ln) // Its error is that of the close below.
 	}()
 	return func() {
 		_ = ln.Close() // The node may have closed it already.
@@ -38,15 +38,15 @@ func (n *Node) serveSharedHTTP(addr netip.Addr) (stop func()) {
 }
 
 // closedAtShared returns the settings that keep a protocol from the shared address.
-func (n *Node) closedAtShared() (settings []string) {
-	if !routes.ListensEverywhere(n.cfg.KafkaAddr) {
+func (r *reach) closedAtShared() (settings []string) {
+	if !routes.ListensEverywhere(r.cfg.KafkaAddr) {
 		settings = append(settings, "kafka-addr")
 	}
-	if !routes.ListensEverywhere(n.cfg.HTTPAddr) && !n.opensSharedHTTP() {
+	if !routes.ListensEverywhere(r.cfg.HTTPAddr) && !r.opensSharedHTTP() {
 		settings = append(settings, "http-addr")
 	}
-	_, _, err := net.SplitHostPort(n.cfg.MQTTAddr)
-	if isOn := err == nil; isOn && !routes.ListensEverywhere(n.cfg.MQTTAddr) {
+	_, _, err := net.SplitHostPort(r.cfg.MQTTAddr)
+	if isOn := err == nil; isOn && !routes.ListensEverywhere(r.cfg.MQTTAddr) {
 		settings = append(settings, "mqtt-addr")
 	}
 	return settings

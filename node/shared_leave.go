@@ -26,32 +26,32 @@ const (
 
 // drainSharedClients is drainClients for the shared address alone, and includes MQTT. It ends a lease gracefully. The
 // holder then gives the closes their time to leave the machine.
-func (n *Node) drainSharedClients() {
-	n.shared.LeaveFor(shutdownTimeout + handoverTime)
-	defer n.shared.LeaveFor(handoverTime)
-	ctx, cancel := context.WithTimeout(n.ctx, shutdownTimeout)
+func (r *reach) drainSharedClients() {
+	r.shared.LeaveFor(shutdownTimeout + handoverTime)
+	defer r.shared.LeaveFor(handoverTime)
+	ctx, cancel := context.WithTimeout(r.ctx, shutdownTimeout)
 	defer cancel()
-	for _, resume := range n.ignoreSharedConnects() {
+	for _, resume := range r.ignoreSharedConnects() {
 		defer time.AfterFunc(departureTime, resume)
 	}
 
 	var drains sync.WaitGroup
-	drains.Go(func() { n.ports.kafkaServer.DrainSome(ctx, n.isAtSharedAddr) })
-	drains.Go(func() { n.ports.httpConns.drainRefused(ctx) })
-	drains.Go(func() { n.mqtt.server().DrainSome(ctx, n.shared.Is) })
+	drains.Go(func() { r.deps.kafka().DrainSome(ctx, r.isAtSharedAddr) })
+	drains.Go(func() { r.deps.drainHTTP(ctx) })
+	drains.Go(func() { r.deps.mqtt().DrainSome(ctx, r.shared.Is) })
 	drains.Wait()
-	if ctx.Err() != nil && n.ctx.Err() == nil {
-		n.log.Warn("giving up the shared address although not all clients have their answers")
+	if ctx.Err() != nil && r.ctx.Err() == nil {
+		r.log.Warn("giving up the shared address although not all clients have their answers")
 	}
 }
 
 // ignoreSharedConnects keeps the kernel from accepting connections at the shared address, until each result is called.
 // The address could leave between the kernel's accept and this node's close, and the client would then wait for its
 // timeout. A client without an answer tries again after a second, and reaches the next holder.
-func (n *Node) ignoreSharedConnects() (resumes []func()) {
-	for _, w := range n.watched {
+func (r *reach) ignoreSharedConnects() (resumes []func()) {
+	for _, w := range r.watched {
 		// After an error the node still closes each new connection.
-		if resume, err := bind.IgnoreConnects(w.Listener, n.shared.Last()); err == nil {
+		if resume, err := bind.IgnoreConnects(w.Listener, r.shared.Last()); err == nil {
 			resumes = append(resumes, resume)
 		}
 	}
@@ -61,19 +61,28 @@ func (n *Node) ignoreSharedConnects() (resumes []func()) {
 // dropSharedClients ends the Kafka and HTTP connections at the shared address without waiting for slow answers.
 //
 // MQTT connections stay, because a node that is not ready may still deliver live messages. Their keepalive ends them.
-func (n *Node) dropSharedClients() {
-	n.shared.RefuseFor(handoverTime)
-	ctx, cancel := context.WithTimeout(n.ctx, answerTime)
+func (r *reach) dropSharedClients() {
+	r.shared.RefuseFor(handoverTime)
+	ctx, cancel := context.WithTimeout(r.ctx, answerTime)
 	defer cancel()
-	n.ports.kafkaServer.SendAway(answerTime, n.isAtSharedAddr)
-	n.ports.httpConns.drainRefused(ctx)
+	r.deps.kafka().SendAway(answerTime, r.isAtSharedAddr)
+	r.deps.drainHTTP(ctx)
 	<-ctx.Done()
 	time.Sleep(closeTime)
 }
 
-func (n *Node) isAtSharedAddr(at kafka.Listener) bool { return n.shared.Is(at.Local) }
+// isShared reports whether a local address, host:port, is the shared address.
+func (r *reach) isShared(local string) bool { return r.shared.Is(local) }
+
+// isLeaving reports whether MQTT takes no new client at a local address.
+func (r *reach) isLeaving(local string) bool { return r.shared.Leaves(local) }
+
+// refusesAt reports whether Kafka and HTTP take no new client at a local address.
+func (r *reach) refusesAt(local string) bool { return r.shared.Refuses(local) }
+
+func (r *reach) isAtSharedAddr(at kafka.Listener) bool { return r.shared.Is(at.Local) }
 
 // keepsKafkaClient is kafka.Config.Keeps. While the node reports that it is ready, the shared address stays here.
-func (n *Node) keepsKafkaClient(at kafka.Listener) bool {
-	return n.lease.isReady.Load() && n.isAtSharedAddr(at)
+func (r *reach) keepsKafkaClient(at kafka.Listener) bool {
+	return r.lease.isReady.Load() && r.isAtSharedAddr(at)
 }

@@ -24,17 +24,17 @@ const (
 )
 
 // leaseReport returns the next report for the holder.
-func (n *Node) leaseReport() sharedaddr.Report {
+func (r *reach) leaseReport() sharedaddr.Report {
 	report := sharedaddr.Report{State: sharedaddr.Running}
 	switch {
-	case n.cfg.IsWitness():
+	case r.cfg.IsWitness():
 		report.State = sharedaddr.Unfit
-	case n.isLosingMajority(): // The state stays.
-	case n.unready() == nil, n.outlastsSlowDisk():
+	case r.isLosingMajority(): // The state stays.
+	case r.deps.unready() == nil, r.outlastsSlowDisk():
 		report.State = sharedaddr.Ready
 	}
-	for _, node := range n.view.Picture().NodesSorted() {
-		if node.ID != n.view.Self() && n.view.DeadFor(node.ID) > 0 {
+	for _, node := range r.view.Picture().NodesSorted() {
+		if node.ID != r.view.Self() && r.view.DeadFor(node.ID) > 0 {
 			report.Missing++
 		}
 	}
@@ -43,34 +43,35 @@ func (n *Node) leaseReport() sharedaddr.Report {
 
 // isLosingMajority does not wait as the verdict does, because keepalived waits about as long before it moves the
 // address.
-func (n *Node) isLosingMajority() bool {
-	return !verdict.IsSettled(n.linksTo(n.view.Voters(record.MetadataGroup)))
+func (r *reach) isLosingMajority() bool {
+	return !verdict.IsSettled(r.linksTo(r.view.Voters(record.MetadataGroup)))
 }
 
 // outlastsSlowDisk reports whether a node goes on reporting that it is ready, although its disk is slow. Without a
 // successor its clients would come back to this node, and repeat the writes whose answers they have lost.
-func (n *Node) outlastsSlowDisk() bool {
-	if !n.lease.isReady.Load() || n.failure() != nil {
+func (r *reach) outlastsSlowDisk() bool {
+	if !r.lease.isReady.Load() || r.deps.failure() != nil {
 		return false
 	}
 	// The disk may have answered since the caller has found the node not ready.
-	isOnlySlow := n.verdict().Cause == verdict.DiskStalled || n.unready() == nil
-	return isOnlySlow && !n.mayHaveSuccessor()
+	isOnlySlow := r.verdict().Cause == verdict.DiskStalled || r.deps.unready() == nil
+	return isOnlySlow && !r.mayHaveSuccessor()
 }
 
 // mayHaveSuccessor reports whether another node may be ready to take the shared address. A live node that does not
 // answer may be.
-func (n *Node) mayHaveSuccessor() bool {
-	ctx, cancel := context.WithTimeout(n.ctx, successorTimeout)
+func (r *reach) mayHaveSuccessor() bool {
+	ctx, cancel := context.WithTimeout(r.ctx, successorTimeout)
 	defer cancel()
 	var found atomic.Bool
 	var calls sync.WaitGroup
-	for _, node := range n.view.Picture().NodesSorted() {
-		if node.ID == n.view.Self() || node.Witness || n.view.DeadFor(node.ID) > 0 {
+	for _, node := range r.view.Picture().NodesSorted() {
+		if node.ID == r.view.Self() || node.Witness || r.view.DeadFor(node.ID) > 0 {
 			continue
 		}
 		calls.Go(func() {
-			if isSuccessor, err := callSuccessor.Send(ctx, n.peers, node.ID, rpc.Nothing{}); isSuccessor || err != nil {
+			isSuccessor, err := callSuccessor.Send(ctx, r.deps.peers(), node.ID, rpc.Nothing{})
+			if isSuccessor || err != nil {
 				found.Store(true)
 				cancel()
 			}
@@ -81,6 +82,6 @@ func (n *Node) mayHaveSuccessor() bool {
 }
 
 // isSuccessor answers callSuccessor.
-func (n *Node) isSuccessor(rpc.Nothing) bool {
-	return n.lease.isReady.Load() && n.unready() == nil && n.servingFacts().CommitPending < nearlyStalled
+func (r *reach) isSuccessor(rpc.Nothing) bool {
+	return r.lease.isReady.Load() && r.deps.unready() == nil && r.servingFacts().CommitPending < nearlyStalled
 }

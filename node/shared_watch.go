@@ -7,12 +7,12 @@ import (
 )
 
 // serveWatchedLease serves a lease, and meanwhile watches who holds its address. So a node without a lease pays nothing.
-func (n *Node) serveWatchedLease(nc net.Conn) {
-	ctx, cancel := context.WithCancel(n.ctx)
+func (r *reach) serveWatchedLease(nc net.Conn) {
+	ctx, cancel := context.WithCancel(r.ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer cancel()
-	isReady := func() bool { return !n.cfg.IsWitness() && n.unready() == nil }
-	watcher.Go(func() { n.routes.WatchHolders(ctx, isReady) })
-	n.serveLease(nc)
+	isReady := func() bool { return !r.cfg.IsWitness() && r.deps.unready() == nil }
+	watcher.Go(func() { r.routes.WatchHolders(ctx, isReady) })
+	r.serveLease(nc)
 }

@@ -18,46 +18,46 @@ import (
 const verdictPoll = 100 * time.Millisecond
 
 // verdict returns whether this node can serve now. It reads memory, and the kernel's state of some sockets.
-func (n *Node) verdict() verdict.Verdict {
-	v := verdict.Of(n.servingFacts())
-	if v.Cause == verdict.DiskStalled && n.isFull() { // The log writer waits for room.
+func (r *reach) verdict() verdict.Verdict {
+	v := verdict.Of(r.servingFacts())
+	if v.Cause == verdict.DiskStalled && r.isFull() { // The log writer waits for room.
 		v.Err = fmt.Errorf("%w: %w", v.Err, record.ErrDiskFull)
 	}
 	return v
 }
 
-func (n *Node) servingFacts() verdict.Facts {
-	facts := verdict.Facts{Failure: n.failure(), CommitPending: n.board.Disk.Stalled()}
-	if h := n.view.Host(); h != nil {
+func (r *reach) servingFacts() verdict.Facts {
+	facts := verdict.Facts{Failure: r.deps.failure(), CommitPending: r.board.Disk.Stalled()}
+	if h := r.view.Host(); h != nil {
 		facts.CommitPending = max(facts.CommitPending, h.OldestSave())
-		facts.Voters = n.linksTo(n.view.Voters(record.MetadataGroup))
+		facts.Voters = r.linksTo(r.view.Voters(record.MetadataGroup))
 	}
 	return facts
 }
 
-func (n *Node) linksTo(nodes []record.NodeID) []verdict.Link {
+func (r *reach) linksTo(nodes []record.NodeID) []verdict.Link {
 	links := make([]verdict.Link, len(nodes))
 	for i, id := range nodes {
-		if id != n.view.Self() {
-			links[i] = verdict.Link{DeadFor: n.view.DeadFor(id), Undelivered: n.peers.Undelivered(id)}
-			links[i].LeadsAll = links[i].Undelivered && n.leadsAll(id)
+		if id != r.view.Self() {
+			links[i] = verdict.Link{DeadFor: r.view.DeadFor(id), Undelivered: r.deps.peers().Undelivered(id)}
+			links[i].LeadsAll = links[i].Undelivered && r.leadsAll(id)
 		}
 	}
 	return links
 }
 
 // leadsAll is verdict.Link.LeadsAll for another node. It looks at each replica of this node.
-func (n *Node) leadsAll(other record.NodeID) bool {
-	p := n.view.Picture()
+func (r *reach) leadsAll(other record.NodeID) bool {
+	p := r.view.Picture()
 	if len(p.DataNodes()) != 2 {
 		return false
 	}
 	sharesAny := false
-	for _, held := range p.ReplicasOn(n.view.Self()) {
+	for _, held := range p.ReplicasOn(r.view.Self()) {
 		if len(held.Partition.Replicas) < 2 {
 			continue
 		}
-		if leader, _ := n.view.Leader(held.Partition.Group); leader != other {
+		if leader, _ := r.view.Leader(held.Partition.Group); leader != other {
 			return false
 		}
 		sharesAny = true
@@ -66,8 +66,8 @@ func (n *Node) leadsAll(other record.NodeID) bool {
 }
 
 // addVerdictFinding reports a verdict that has the network as its cause. The causes on the disk have codes of their own.
-func (n *Node) addVerdictFinding(l *findingList) {
-	switch v := n.verdict(); v.Cause {
+func (r *reach) addVerdictFinding(l *findingList) {
+	switch v := r.verdict(); v.Cause {
 	case verdict.CutOff:
 		l.fail(finding.CannotServe, v.Err.Error(), "check that the other nodes are running and reachable")
 	case verdict.Undelivered:
@@ -109,22 +109,25 @@ func (r *inReach) set(cause error) (changed bool) {
 	return true
 }
 
+// wakeVerdict tells runVerdict that a fact of the verdict may have changed. It does not block.
+func (r *reach) wakeVerdict() { r.inReach.wake() }
+
 // runVerdict follows the verdict on the network until the node stops. A node that reaches a majority sets no timer.
-func (n *Node) runVerdict(ctx context.Context) {
+func (r *reach) runVerdict(ctx context.Context) {
 	isReported := false
 	for {
-		voters := n.linksTo(n.view.Voters(record.MetadataGroup))
+		voters := r.linksTo(r.view.Voters(record.MetadataGroup))
 		cause := verdict.OfLinks(voters).Err
-		changed := n.inReach.set(cause)
+		changed := r.inReach.set(cause)
 		if changed && cause != nil {
-			n.mqtt.server().CloseUnacknowledged(cause)
+			r.deps.mqtt().CloseUnacknowledged(cause)
 		}
 		switch {
-		case changed && cause != nil && n.view.CaughtUp(): // A node that starts before the others is no news.
-			n.eventLog().Nameless().Warn(board.EventMembership, cause.Error()+"; it sends its clients to other nodes")
+		case changed && cause != nil && r.view.CaughtUp(): // A node that starts before the others is no news.
+			r.eventLog().Nameless().Warn(board.EventMembership, cause.Error()+"; it sends its clients to other nodes")
 			isReported = true
 		case changed && isReported:
-			n.eventLog().Nameless().Info(board.EventMembership,
+			r.eventLog().Nameless().Info(board.EventMembership,
 				"this node reaches a majority again, and serves its clients")
 			isReported = false
 		}
@@ -135,7 +138,7 @@ func (n *Node) runVerdict(ctx context.Context) {
 		}
 		select {
 		case <-again:
-		case <-n.inReach.wakeup:
+		case <-r.inReach.wakeup:
 		case <-ctx.Done():
 			return
 		}
@@ -143,18 +146,18 @@ func (n *Node) runVerdict(ctx context.Context) {
 }
 
 // whileInReach is anywhere.Config.Until. A partition that has its majority on this side of a cut is served on.
-func (n *Node) whileInReach(tp record.TopicPartition) context.Context {
-	at, _, err := n.view.Locate(tp.Topic, tp.Partition)
-	ctx := n.inReach.current()
+func (r *reach) whileInReach(tp record.TopicPartition) context.Context {
+	at, _, err := r.view.Locate(tp.Topic, tp.Partition)
+	ctx := r.inReach.current()
 	if errors.Is(err, record.ErrUnknownPartition) {
 		return context.Background() // The request fails at once, with a better reason.
 	}
 	if err != nil {
 		return ctx
 	}
-	voters := n.view.Voters(at.Partition.Group)
-	needsNoOther := slices.Equal(voters, []record.NodeID{n.view.Self()})
-	servedOnThisSide := ctx.Err() != nil && verdict.OfLinks(n.linksTo(voters)).Err == nil
+	voters := r.view.Voters(at.Partition.Group)
+	needsNoOther := slices.Equal(voters, []record.NodeID{r.view.Self()})
+	servedOnThisSide := ctx.Err() != nil && verdict.OfLinks(r.linksTo(voters)).Err == nil
 	if needsNoOther || servedOnThisSide {
 		return context.Background()
 	}

@@ -29,7 +29,7 @@ func (n *Node) openWeb() (err error) {
 // hostNames returns the names under which this node is reached, beside its addresses.
 func (n *Node) hostNames() []string {
 	name := strings.ToLower(n.cfg.NodeName)
-	names := []string{name, strings.ToLower(n.advertised.Load().Host)}
+	names := []string{name, strings.ToLower(n.reach.advertisedPlace().Host)}
 	names = append(names, n.pairer.MachineNames()...)
 	for _, l := range n.ports.kafka {
 		host, _, err := net.SplitHostPort(l.advertise)
@@ -91,7 +91,7 @@ func (n *Node) adviceOnTLS(r *http.Request) web.UseTLS {
 	if keys := n.ports.trust.Keys(); advice.OffersFiles && keys != nil && keys.Covers(host) != nil {
 		advice.UncertifiedHost = host
 	}
-	if local := r.Context().Value(connKey{}).(net.Conn).LocalAddr().String(); n.shared.Is(local) {
+	if local := r.Context().Value(connKey{}).(net.Conn).LocalAddr().String(); n.reach.isShared(local) {
 		advice.SharedAddr = local
 	}
 	return advice
