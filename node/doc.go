@@ -1,29 +1,43 @@
 // Package node starts, connects and stops the parts of one edged node, and keeps its replicas in line with the metadata.
 //
-//	clients ────> ports.go ─> transport/wire, transport/kafka ─> serve ─> partition, storage
-//	MQTT, HTTP ─> mqtt.go, web.go ─> router.go ─> serve, here or on the leader
+//	clients ─────> ports.go ─> transport/wire, transport/kafka ─> serve ─> partition, storage
+//	MQTT, HTTP ──> mqtt_front.go, web.go ─> router.go ─> serve, here or on the leader
 //	other nodes ─> ports.go ─> transport/peer ─> rpc.go, partition
-//	metadata ──> reconcile.go ─> partition
+//	metadata ────> reconcile.go ─> partition
 //
-// The packages below it have one job each and do not import it. config has the settings, and board the device. join gets
-// the node into a cluster, and cluster is its view of the other nodes. trust authenticates peers (TLS, the cluster's
-// secret), and serve answers clients. internal/data/retention owns retention, disk room and compaction, and internal/metrics
-// the metrics. A package that calls back gets a small interface, which a type named ...Deps implements.
+// # Three parts own their state
 //
-//	start and stop      node.go, ports.go, router.go, member.go (joining), identity.go (clones), reopen.go (failed disk)
-//	other programs      embed.go (a node inside one)
-//	the metadata        propose.go (change it), reconcile.go (follow it), placement.go (wires internal/cluster/placement)
-//	damage              heal.go (wires internal/cluster/heal)
-//	two replicas        stale.go (wires internal/cluster/stale)
-//	a lost majority     recovery.go (wires internal/cluster/recovery)
-//	upgrades            features.go (what every node knows), outdated.go (what this one does not)
+//	base       settings, log, identity, view, board       base.go
+//	mqttFront  MQTT's listeners, server and users         mqtt_front.go, mqtt_listeners.go
+//	reach      addresses, lease, verdict, routes          reach.go, advertise.go, address_check.go, shared_*.go,
+//	                                                      verdict.go, client_routes.go
+//
+//	Node     = base + mqttFront + reach + the store, the other ports, and the loops of Node.parts
+//	LiveMQTT = base + mqttFront, for a single node whose disk takes no write (live_only.go)
+//
+// Node and the other two parts embed the same base. No part has a pointer to Node: what mqttFront and reach need from
+// others is listed in mqttDeps and reachDeps.
+//
+// # The rest of Node
+//
+// The packages below node have one job each and do not import it. config has the settings, and board the device. join
+// gets the node into a cluster, and cluster is its view of the other nodes. trust authenticates peers (TLS, the cluster's
+// secret), and serve answers clients. A package that calls back gets functions, or a small interface that a type named
+// ...Deps implements.
+//
+//	start and stop      node.go, member.go (joining), identity.go (clones), drain.go, reopen.go (failed disk)
+//	other programs      embed.go (a node inside one), observe.go
+//	listeners           ports.go, listen.go (binds them, also when their address comes late), local.go (Unix socket)
+//	the metadata        propose.go (change it), reconcile.go (follow it), placement.go (move replicas)
+//	damage              heal.go, disk.go, stale.go (two replicas), recovery.go (a lost majority), split.go
+//	upgrades            upgrade.go (what every node knows), outdated.go (what this one does not)
 //	every few seconds   janitor.go, retention.go
-//	listeners           listen.go (binds them, also when their address comes late)
-//	clients' addresses  client_addrs.go (where the clients of each network are sent)
-//	other nodes         rpc.go, advertise.go (this node's address), network.go (probes), pauses.go (Wi-Fi)
-//	other protocols     web.go (HTTP), mqtt.go, links.go (upstream, MQTT bridges, pairing)
-//	operators           describe.go, events.go, health.go, http.go, metrics.go, watchdog.go, systemd_status.go
+//	other nodes         rpc.go, calls.go, network.go (probes), pauses.go (Wi-Fi)
+//	MQTT in a cluster   mqtt.go (gives mqttFront the cluster), mqtt_outage.go, mqtt_live.go, mqtt_queue.go, devices.go
+//	other protocols     web.go (HTTP), links.go (upstream, MQTT bridges, pairing)
+//	access              access.go, certs.go, lock.go, recheck.go
+//	operators           describe.go, events.go, findings.go, http.go, metrics.go, reload.go, watchdog.go
 //
-// Goroutines start through Node.wg, and stop waits for them. There is one for each entry of Node.parts, one for each
-// listener, and those of requests.
+// Goroutines start through base.wg, and Node.stop waits for them. There is one for each entry of Node.parts, one for
+// each listener, and those of requests.
 package node
