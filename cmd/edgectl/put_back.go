@@ -120,8 +120,10 @@ func putBackInto(c *cli.Context, cl *client.Client, in *putBackInput) error {
 	if err != nil {
 		return errors.Join(err, in.unreadable)
 	}
+	altered := false
 	if c.IsSet("topic") {
-		if err := offerFormerSettings(c, cl, sources); err != nil {
+		altered, err = offerFormerSettings(c, cl, sources)
+		if err != nil {
 			return errors.Join(err, in.unreadable)
 		}
 	}
@@ -130,6 +132,10 @@ func putBackInto(c *cli.Context, cl *client.Client, in *putBackInput) error {
 		return err
 	}
 	out, err := putBackAll(c, cluster, in.dir, sources)
+	if altered && errors.Is(err, errDeclined) {
+		const text = "the former settings are applied, but these records were not put back"
+		err = &namedError{strings.Replace(err.Error(), errDeclined.Error(), text, 1), err}
+	}
 	err = errors.Join(err, in.unreadable)
 	isWhole := err == nil && !c.IsSet("topic")
 	if isWhole && in.stop != nil && !out.DryRun {

@@ -17,8 +17,8 @@ import (
 )
 
 // offerFormerSettings says for each existing topic of the sources how its settings differ from the saved settings. It
-// changes a topic only if a person at a terminal says so.
-func offerFormerSettings(c *cli.Context, cl *client.Client, sources []putback.Source) error {
+// changes a topic only if a person at a terminal says so, and reports whether it has changed a topic.
+func offerFormerSettings(c *cli.Context, cl *client.Client, sources []putback.Source) (altered bool, _ error) {
 	var names []string
 	for _, source := range sources {
 		names = append(names, source.Topic)
@@ -30,7 +30,7 @@ func offerFormerSettings(c *cli.Context, cl *client.Client, sources []putback.So
 			continue
 		}
 		if err != nil {
-			return err
+			return altered, err
 		}
 		prompt(c).Warn(differenceWarnings(difference)...)
 		if !difference.CanAlter() || !wasAsked(c) || c.Bool("dry-run") {
@@ -41,10 +41,11 @@ func offerFormerSettings(c *cli.Context, cl *client.Client, sources []putback.So
 			continue
 		}
 		if err := applyFormerSettings(c, cl.Admin(), difference, sources); err != nil {
-			return err
+			return altered, err
 		}
+		altered = true
 	}
-	return c.Context.Err()
+	return altered, c.Context.Err()
 }
 
 func compareTopic(

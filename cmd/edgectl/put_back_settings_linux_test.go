@@ -103,3 +103,21 @@ func TestPutBack_appliesTheFormerSettingsOnlyIfAPersonSaysSo(t *testing.T) {
 		}
 	}
 }
+
+func TestPutBack_admitsTheAppliedSettingsWhenThePersonThenDeclines(t *testing.T) {
+	dir, former := remadeTopic(t, "--partitions 3 --config retention.ms=9d", spreadReadings...)
+	screen, tty := openTerminal(t)
+	if _, err := screen.WriteString("y\nn\n"); err != nil { // The second question is about the expired record.
+		t.Fatal(err)
+	}
+	var out, said strings.Builder
+	code := run(t.Context(), strings.Fields("edgectl put-back --topic t "+dir), tty, &out, &said)
+	if err := tty.Close(); err != nil {
+		t.Fatal(err)
+	}
+	admits := strings.Contains(said.String(), "the former settings are applied")
+	denies := strings.Contains(said.String(), "nothing was changed")
+	if code != exitCode(errDeclined) || !hasSettingsOf(t, former) || !admits || denies {
+		t.Errorf("exit code %d, %q, %q", code, &out, &said)
+	}
+}

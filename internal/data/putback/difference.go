@@ -69,7 +69,9 @@ func Differ(topic wire.Topic, sources []Source, dataNodes int) (Difference, erro
 	if hadAutomaticSize && is.RetentionBytes != metadata.Unlimited {
 		was.RetentionBytes = is.RetentionBytes
 	}
-	was.UpstreamPaused = is.UpstreamPaused // A pause is a state of the moment.
+	if is.Upstream != "" || is.UpstreamFrom != "" {
+		was.UpstreamPaused = is.UpstreamPaused // The pause of a present upstream is a state of the moment.
+	}
 
 	d.comparePartitions(int32(len(topic.Partitions)), saved.Partitions)
 	d.compareSettings(is, was)
@@ -80,7 +82,9 @@ func Differ(topic wire.Topic, sources []Source, dataNodes int) (Difference, erro
 	if isTighter(was.RetentionMs, is.RetentionMs) || isTighter(was.RetentionBytes, is.RetentionBytes) {
 		d.Cautions = append(d.Cautions, "the former retention is shorter, and can delete the records that are put back")
 	}
-	d.Alter.Set, d.Notes = settingsForOldRecords(topic.Name, d.Alter.Set)
+	// Forwarding needs no pause: the clients' new records must go, and a mark keeps the others from going again.
+	fetchesAgain := d.Alter.Set[metadata.UpstreamFrom] != ""
+	d.Alter.Set, d.Notes = settingsForOldRecords(topic.Name, d.Alter.Set, fetchesAgain)
 	return d, nil
 }
 
@@ -115,7 +119,7 @@ func (d *Difference) comparePartitions(is, was int32) {
 		d.Alter.Partitions = was
 	}
 	if is > was {
-		d.Cautions = append(d.Cautions, "partitions cannot be removed, so each record goes to the partition of its key")
+		d.Cautions = append(d.Cautions, "partitions cannot be removed, so records may land in other partitions")
 	}
 }
 

@@ -18,8 +18,11 @@ func TestDiffer_advisesOnlyWhatLetsTheRecordsIn(t *testing.T) {
 	}{
 		"equal":                         {},
 		"a setting that the copy lacks": {is: settings{"durability": "relaxed"}, flags: " --unset durability"},
-		"upstream would repeat records": {was: settings{"upstream": "far"},
-			flags: " --config upstream=far --config upstream.paused=true", remark: "upstream resume t"},
+		"new records must go upstream":  {was: settings{"upstream": "far"}, flags: " --config upstream=far"},
+		"an upstream that was paused": {was: settings{"upstream": "far", "upstream.paused": "true"},
+			flags: " --config upstream=far --config upstream.paused=true"},
+		"upstream would repeat records": {was: settings{"upstream.from": "far"},
+			flags: " --config upstream.from=far --config upstream.paused=true", remark: "upstream resume t"},
 		"a paused upstream": {
 			is: settings{"upstream": "far", "upstream.paused": "true"}, was: settings{"upstream": "far"}},
 		"the records keep their times": {was: settings{"message.timestamp.type": "LogAppendTime"},

@@ -101,8 +101,10 @@ func (c Counts) LeftOut(topic string, retentionMs int64, named bool) (sentences 
 }
 
 // settingsForOldRecords returns the settings with which a missing topic is created, and a note for each that differs
-// from the topic's former settings.
-func settingsForOldRecords(topic string, former map[string]string) (settings map[string]string, notes []string) {
+// from the topic's former settings. pauses says whether its upstream has to wait for the owner.
+func settingsForOldRecords(
+	topic string, former map[string]string, pauses bool,
+) (settings map[string]string, notes []string) {
 	settings = map[string]string{}
 	maps.Copy(settings, former)
 	for _, name := range []string{metadata.TimestampType, metadata.TimestampBefore} {
@@ -112,10 +114,11 @@ func settingsForOldRecords(topic string, former map[string]string) (settings map
 				"afterwards run %s", topic, alter(topic, name, value)))
 		}
 	}
-	if settings[metadata.UpstreamKey] != "" || settings[metadata.UpstreamFrom] != "" {
+	if pauses {
 		settings[metadata.UpstreamPaused] = "true"
-		notes = append(notes, fmt.Sprintf("the upstream of topic %s is paused, because it would repeat records; "+
-			"run `edgectl upstream reset %s --to end`, and then `edgectl upstream resume %s`", topic, topic, topic))
+		notes = append(notes, fmt.Sprintf("the upstream of topic %s is paused, because it could repeat records; "+
+			"run `edgectl upstream resume %s`, or first skip all that waits with `edgectl upstream reset %s --to end`",
+			topic, topic, topic))
 	}
 	return settings, notes
 }

@@ -152,7 +152,7 @@ func TestOnlyCommitted_hidesAbortedAndOpenTransactions(t *testing.T) {
 
 func TestSettingsForOldRecords_keepTimesAndPauseTheUpstream(t *testing.T) {
 	former := map[string]string{metadata.TimestampType: "LogAppendTime", metadata.UpstreamKey: "cloud"}
-	settings, notes := settingsForOldRecords("t", former)
+	settings, notes := settingsForOldRecords("t", former, true)
 	c, err := metadata.ParseConfigs(settings)
 	if err != nil || c.LogAppendTime || !c.UpstreamPaused || c.Upstream != "cloud" || len(notes) != 2 {
 		t.Errorf("the settings are %v, with the notes %q: %v", settings, notes, err)

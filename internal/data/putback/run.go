@@ -176,7 +176,8 @@ func (j *job) openTopic(ctx context.Context) (result Result, err error) {
 	defer cancel()
 	found, err := j.client.Admin().Topic(ctx, j.source.Topic)
 	if errors.Is(err, record.ErrUnknownTopic) {
-		settings, notes := settingsForOldRecords(j.source.Topic, j.source.Settings)
+		hadLink := j.hadUpstream() || j.source.Settings[metadata.UpstreamFrom] != ""
+		settings, notes := settingsForOldRecords(j.source.Topic, j.source.Settings, hadLink)
 		found, err = j.createTopic(ctx, settings)
 		if err == nil {
 			result = Result{Created: true, Notes: notes}
