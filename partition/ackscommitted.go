@@ -18,5 +18,13 @@ func (c *Core) awaitsMajority(g *group, r *ProduceRequest) bool {
 func (c *Core) mayCommitAlone(g *group, r *ProduceRequest) bool {
 	_, isOneOfTwo := g.fellowVoter()
 	metadata := c.find(record.MetadataGroup)
-	return r.Acks == AcksCommitted && isOneOfTwo && metadata != nil && c.quorumLive(metadata)
+	mayGetMark := isOneOfTwo && metadata != nil && c.quorumLive(metadata)
+	return r.Acks == AcksCommitted && mayGetMark && !c.hasLostToOther(g)
+}
+
+// hasLostToOther reports whether another replica leads the group out of this replica's reach. Behind a cut link only
+// gossip may tell that, because the winner can lead the metadata too.
+func (c *Core) hasLostToOther(g *group) bool {
+	missedEpoch := c.cfg.AnnouncedEpoch != nil && c.cfg.AnnouncedEpoch(g.id) > record.Epoch(g.raft.term)
+	return missedEpoch || c.missesLeader(g)
 }

@@ -58,6 +58,9 @@ type Config struct {
 	OnUnfit func()
 	// Undelivered, if set, reports whether the network keeps dropping the Data frames for a peer. It must not block.
 	Undelivered func(record.NodeID) bool
+	// AnnouncedEpoch, if set, returns the newest epoch of a group that a leader has announced by gossip. It is a hint,
+	// and must not block.
+	AnnouncedEpoch func(record.GroupID) record.Epoch
 	// FetchKept starts to copy a compacted segment from another node into the store. It must not block; the result is a
 	// KeptArrived event. If it is nil, no segment ever arrives.
 	FetchKept func(KeptWanted)

@@ -71,10 +71,11 @@ type HostConfig struct {
 	Limits  Limits
 	Logger  *slog.Logger
 	Machine func(record.GroupID, MachineKind) StateMachine
-	// Witness, Floor and Undelivered are those of Config.
-	Witness     bool
-	Floor       func(record.GroupID, record.ReplicaID) (term, index uint64)
-	Undelivered func(record.NodeID) bool
+	// Witness, Floor, Undelivered and AnnouncedEpoch are those of Config.
+	Witness        bool
+	Floor          func(record.GroupID, record.ReplicaID) (term, index uint64)
+	Undelivered    func(record.NodeID) bool
+	AnnouncedEpoch func(record.GroupID) record.Epoch
 	// The callbacks are those of Config, except OnFailed. That is called once, when the store can no longer write.
 	OnLeader     func(LeaderChange)
 	OnConfigured func(g record.GroupID, voters, learners []record.ReplicaID)
@@ -166,8 +167,8 @@ func NewHost(cfg HostConfig) *Host {
 		Logger: cfg.Logger, Store: cfg.Store, Outbox: cfg.Outbox, Machine: cfg.Machine, Publish: h.Partition,
 		OnLeader: cfg.OnLeader, OnConfigured: cfg.OnConfigured, OnDamaged: cfg.OnDamaged, OnOutdated: cfg.OnOutdated,
 		OnPause: cfg.OnPause, OnPeer: cfg.OnPeer, OnUnfit: cfg.OnUnfit, FetchKept: cfg.FetchKept,
-		Undelivered: cfg.Undelivered,
-		Background:  func(read func() Event) { h.wg.Go(func() { h.post(read()) }) },
+		Undelivered: cfg.Undelivered, AnnouncedEpoch: cfg.AnnouncedEpoch,
+		Background: func(read func() Event) { h.wg.Go(func() { h.post(read()) }) },
 	}, 0, cfg.Store.Groups())
 	return h
 }

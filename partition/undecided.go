@@ -60,7 +60,7 @@ func (c *Core) answerUndecided(g *group) {
 	if len(g.requests.undecided) == 0 {
 		return
 	}
-	isCutOff := !c.quorumLive(g)
+	isCutOff := !c.quorumLive(g) || c.missesLeader(g)
 	nextTick := c.now + c.cfg.Timing.Tick
 	remaining := g.requests.undecided[:0]
 	for _, u := range g.requests.undecided {
@@ -77,6 +77,11 @@ func (c *Core) answerUndecided(g *group) {
 	}
 	clear(g.requests.undecided[len(remaining):])
 	g.requests.undecided = remaining
+}
+
+// missesLeader reports whether a replica hears its leader over a link that drops records. It cannot catch up then.
+func (c *Core) missesLeader(g *group) bool {
+	return g.raft.lead != 0 && c.undelivered(g.raft.lead.Node())
 }
 
 // answerDecided answers a batch that is either committed, or contradicted by the committed entries.

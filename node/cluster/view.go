@@ -129,7 +129,7 @@ func (v *View) LocateIn(t *metadata.Topic, number int32) (metadata.Location, *pa
 func (v *View) Leader(g record.GroupID) (record.NodeID, record.Epoch) {
 	if part := v.replica(g); part != nil {
 		now := part.View()
-		if !v.overtaken.prefersGossip(g, now, v.announcedEpoch) {
+		if !v.overtaken.prefersGossip(g, now, v.AnnouncedEpoch) {
 			return now.Leader, now.Epoch
 		}
 	}
@@ -143,7 +143,33 @@ func (v *View) Leader(g record.GroupID) (record.NodeID, record.Epoch) {
 	return l.Leader, l.Epoch
 }
 
-func (v *View) announcedEpoch(g record.GroupID) record.Epoch {
+// HiddenLeader returns a leader that has taken a group over behind a cut link, and its epoch: the replica on this node
+// has missed that epoch, and other nodes still hear the leader. Leader does not name such a node, because this node
+// cannot forward to it. A client may reach it all the same.
+func (v *View) HiddenLeader(g record.GroupID) (gossip.Leader, bool) {
+	part := v.replica(g)
+	l, isAnnounced := v.gossip.Leader(g)
+	if part == nil || !isAnnounced || l.Epoch <= part.View().Epoch {
+		return gossip.Leader{}, false
+	}
+	return l, l.Leader != v.self && !v.connected(l.Leader) && v.Gossiped(l.Leader)
+}
+
+// IsHiddenLeader reports whether a node is the HiddenLeader of any partition.
+func (v *View) IsHiddenLeader(id record.NodeID) bool {
+	if !v.Gossiped(id) {
+		return false
+	}
+	for _, held := range v.Picture().ReplicasOn(v.self) {
+		if l, ok := v.HiddenLeader(held.Partition.Group); ok && l.Leader == id {
+			return true
+		}
+	}
+	return false
+}
+
+// AnnouncedEpoch returns the newest epoch of a group that gossip has, or NoEpoch.
+func (v *View) AnnouncedEpoch(g record.GroupID) record.Epoch {
 	if l, ok := v.gossip.Leader(g); ok {
 		return l.Epoch
 	}

@@ -33,7 +33,7 @@ func (b kafkaBroker) Cluster(at kafka.Listener) kafka.Cluster {
 	// Clients forget the brokers that an answer leaves out, and would then have only this node to ask.
 	mayBeCutOff := !srv.View.MayElect(record.MetadataGroup)
 	for _, node := range srv.View.Picture().NodesSorted() {
-		if !up[node.ID] && !mayBeCutOff {
+		if !up[node.ID] && !mayBeCutOff && !srv.View.IsHiddenLeader(node.ID) {
 			continue
 		}
 		listeners := node.KafkaAddr
@@ -167,6 +167,11 @@ func (srv *Server) kafkaTopic(t *metadata.Topic, up map[record.NodeID]bool) kafk
 		d := srv.View.Describe(mp, up)
 		p := kafka.Partition{Leader: d.Leader, Epoch: d.Epoch, Replicas: d.Replicas, ISR: d.InSync, Adding: cluster.NodesOf(mp.Adding), Removing: cluster.NodesOf(mp.Removing)}
 		p.Target = srv.View.Picture().MoveTarget(mp.Group)
+		if p.Leader == record.NoNode {
+			if hidden, ok := srv.View.HiddenLeader(mp.Group); ok {
+				p.Leader, p.Epoch, p.ISR = hidden.Leader, hidden.Epoch, []record.NodeID{hidden.Leader}
+			}
+		}
 		for _, r := range d.Replicas {
 			if !up[r] {
 				p.Offline = append(p.Offline, r)

@@ -21,9 +21,9 @@ import (
 // clients give up within a second. Where all topics are asked for, only partitions that have a
 // majority are waited for. A leader without an address on the listener that was asked is
 // answered the same way, because LISTENER_NOT_FOUND is fatal to some clients. Dead nodes are not in
-// the list of brokers, from which clients pick whom to ask next; they stay among the replicas. A node that
-// reaches no majority lists all nodes, because it may be the one that is away, and refers its
-// clients to them; see sendaway.go.
+// the list of brokers, from which clients pick whom to ask next; they stay among the replicas. A leader
+// behind a cut link is listed and named, because the client may reach it. A node that reaches no majority lists
+// all nodes, because it may be the one that is away, and refers its clients to them; see sendaway.go.
 //
 //	v0:  no topics means all of them; from v1 on null does, and none means none
 //	v4:  the client says whether a topic may be made; before, it may
