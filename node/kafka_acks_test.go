@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"edged/internal/dev/testrun"
+	"edged/record"
 	"edged/transport/wire"
 )
 
@@ -202,4 +204,52 @@ func TestAcksOne_aFollowersBadCardDoublesNothing(t *testing.T) {
 			})
 		})
 	}
+}
+
+// breakLink breaks both ways between the nodes a and b.
+func (w *wrongMTU) breakLink() {
+	w.broken.Store(way{"a", "b"}, true)
+	w.broken.Store(way{"b", "a"}, true)
+}
+
+func TestAcksOne_aLeaderThatLosesTheMarkHoldsNoBatch(t *testing.T) {
+	for name, isCut := range map[string]bool{"a wrong MTU": false} {
+		t.Run(name, func(t *testing.T) {
+			slowTest(t)
+			virtual(t, func(t *testing.T) {
+				network := wrongMTU{isCut: isCut}
+				a, b := network.startWitnessed(t, "b")
+				ackLarge(t, a)
+
+				network.breakLink()
+				batch := record.NewBuilder(record.None, 1<<16)
+				batch.Append(1, nil, []byte(strings.Repeat("x", largePacket)), nil)
+				answered := make(chan error, 1)
+				a.Broker().Produce(wire.ProduceRequest{
+					Topic: "t", Acks: wire.AcksLeader, AwaitCommit: true, Epoch: record.NoEpoch, TimeoutMs: 30_000,
+					Batch: batch.Build(),
+				}, func(r wire.ProduceResponse) { answered <- r.Err })
+				ackLarge(t, b)
+				tookOver := time.Now()
+				if <-answered == nil {
+					t.Error("the loser has acknowledged a batch that only its own disk has")
+				}
+				if late := time.Since(tookOver); late > 3*time.Second {
+					t.Errorf("the loser kept the batch for %v after the winner took over", late)
+				}
+			})
+		})
+	}
+}
+
+func TestKafka_aNodeNamesTheLeaderBehindACutLink(t *testing.T) {
+	slowTest(t)
+	virtual(t, func(t *testing.T) {
+		network := wrongMTU{isCut: true}
+		a, b := network.startWitnessed(t, "b")
+		network.breakLink()
+		ackLarge(t, b)
+		await(t, "the connection is given up", func() bool { return !a.view.Up()[b.view.Self()] })
+		noErrors(t, <-sendValue(within(t), acksOneClient(t, []*testNode{a}), "during the cut"))
+	})
 }

@@ -25,6 +25,7 @@ type way struct{ from, to string }
 type wrongMTU struct {
 	nodeAt sync.Map // It maps an address to the name of its node.
 	broken sync.Map // Its keys are ways.
+	isCut  bool     // A broken way drops small writes too.
 }
 
 // plug connects a node to the network.
@@ -75,7 +76,7 @@ func (c *wrongMTUConn) Write(b []byte) (int, error) {
 	remote, _ := c.network.nodeAt.Load(c.RemoteAddr().String())
 	to, _ := remote.(string) // A client has no name.
 	_, isBroken := c.network.broken.Load(way{c.node, to})
-	if isBroken && len(b) > mtu && c.blockedAt.CompareAndSwap(nil, new(time.Now())) {
+	if isBroken && (c.network.isCut || len(b) > mtu) && c.blockedAt.CompareAndSwap(nil, new(time.Now())) {
 		time.AfterFunc(userTimeout, func() { _ = c.Close() })
 	}
 	if c.blockedAt.Load() != nil {
