@@ -29,7 +29,7 @@ bench-mqtt: ## serve the same MQTT clients by edged, mosquitto and NATS, and pri
 	cd test/interop && PEERS=1 go test -count=1 -timeout $(TIMEOUT) -run 'TestMQTTPeers$$' -v .
 
 .PHONY: bench-peers
-bench-peers: ## write and forward records with edged and its peers, and print tables (CHART=FILE draws one)
+bench-peers: ## measure edged beside Apache Kafka, NATS and mosquitto, and print tables (Java 17, Maven; CHART=FILE draws one)
 	cd test/interop && PEERS=1 CHART=$(abspath $(CHART)) go test -count=1 -v -timeout 60m -run 'Test(Peers|Links)$$' .
 
 .PHONY: interop-kafka

@@ -14,31 +14,91 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"edged/internal/nodeproc"
+	"edged/test/interop/kafka"
 )
 
 // edgedPeer starts nodes of a program whose topics are durable, or relaxed.
 func edgedPeer(t *testing.T, program string, nodes int, durable bool) peerSystem {
 	c := startNodes(t, nodes, func(_ int, n *node) { n.program = program })
-	var pids []int
-	s := peerSystem{name: "edged", spent: func() float64 { return cpuTime(pids).Seconds() }}
-	var seeds []string
+	s := peerSystem{name: "edged"}
 	for _, n := range c.nodes {
-		seeds = append(seeds, n.addr.Kafka)
-		pids = append(pids, n.addr.PID)
-		s.dirs = append(s.dirs, n.dir)
+		s.nodes = append(s.nodes, peerNode{
+			addr:   n.addr.Kafka,
+			dir:    n.dir,
+			pid:    func() int { return n.proc.PID() },
+			launch: func() { n.launch(t) },
+			kill:   n.kill,
+			wipe:   func() { removeData(t, filepath.Join(n.dir, "data")) },
+		})
 	}
 	settings := map[string]*string{}
 	if !durable {
-		relaxed := "relaxed"
-		settings["durability"] = &relaxed
+		settings["durability"] = new("relaxed")
+	}
+	return withFranz(t, s, settings)
+}
+
+func removeData(t *testing.T, dir string) {
+	if err := os.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// kafkaPeers starts Apache Kafka. Both systems are the same brokers, with other settings for their topics.
+func kafkaPeers(t *testing.T, nodes int) (durable, standard peerSystem) {
+	brokers := kafka.StartCluster(t, nodes,
+		fmt.Sprint("min.insync.replicas=", nodes/2+1),
+		fmt.Sprint("broker.session.timeout.ms=", kafkaSession.Milliseconds()),
+		// By default, a topic's files would be deleted a minute later, in the turn of another system.
+		"log.initial.task.delay.ms=0", "log.segment.delete.delay.ms=300")
+	durable = peerSystem{name: "Kafka"}
+	for _, b := range brokers {
+		durable.nodes = append(durable.nodes, peerNode{
+			addr:   b.Addr,
+			dir:    b.Data(),
+			pid:    b.PID,
+			launch: func() { b.Spawn(t) },
+			kill:   b.Kill,
+			wipe:   func() { b.Format(t) },
+		})
+	}
+	standard = peerSystem{name: "Kafka, no fsync", nodes: durable.nodes}
+	durable.controller = func(ctx context.Context) (int, error) { return activeController(ctx, durable.addrs()) }
+	return withFranz(t, durable, map[string]*string{"flush.messages": new("1")}), withFranz(t, standard, nil)
+}
+
+// franzOptions are the options of every client of edged and of Kafka.
+func franzOptions(seeds []string, more ...kgo.Opt) []kgo.Opt {
+	return append([]kgo.Opt{
+		kgo.SeedBrokers(seeds...),
+		kgo.MetadataMinAge(peerRetry), // The default of 5 s would hide how soon a system has a leader.
+		kgo.RetryBackoffFn(func(int) time.Duration { return peerRetry }),
+		kgo.UnknownTopicRetries(-1),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), // nats.go does not compress either.
+	}, more...)
+}
+
+// withFranz gives a system franz-go as its client. Its topics get the settings.
+func withFranz(t *testing.T, s peerSystem, settings map[string]*string) peerSystem {
+	seeds := s.addrs()
+	admin, err := kadm.NewOptClient(franzOptions(seeds)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(admin.Close)
+	s.probe = func(ctx context.Context, topic string) (peerProbe, error) {
+		return newFranzProbe(ctx, seeds, topic, settings)
 	}
 	s.open = func(ctx context.Context, topic string, l peerLoad, acked func(error)) (p peerTopic, err error) {
-		if _, err = c.adm.CreateTopic(ctx, int32(l.partitions), int16(nodes), settings, topic); err != nil {
+		if _, err = admin.CreateTopic(ctx, int32(l.partitions), int16(len(seeds)), settings, topic); err != nil {
 			return p, err
 		}
-		options := []kgo.Opt{kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MaxBufferedRecords(peerPending),
-			kgo.ProducerBatchCompression(kgo.NoCompression())} // nats.go does not compress either
+		options := franzOptions(seeds, kgo.DefaultProduceTopic(topic), kgo.MaxBufferedRecords(peerPending))
 		if l.single || l.rate > 0 {
 			options = append(options, kgo.ProducerLinger(0)) // else each record waits for others
 		}
@@ -46,13 +106,16 @@ func edgedPeer(t *testing.T, program string, nodes int, durable bool) peerSystem
 		if err != nil {
 			return p, err
 		}
-		p.close = func() { cl.Close(); _, _ = c.adm.DeleteTopic(context.WithoutCancel(ctx), topic) } // what is left goes with the nodes
+		p.close = func() {
+			cl.Close()
+			_, _ = admin.DeleteTopic(context.WithoutCancel(ctx), topic) // What is left goes with the nodes.
+		}
 		p.send = func(partition int, value []byte) error {
 			cl.Produce(context.WithoutCancel(ctx), &kgo.Record{Partition: int32(partition), Value: value}, func(_ *kgo.Record, err error) { acked(err) })
 			return nil
 		}
 		p.consume = func(ctx context.Context, each func([]byte)) error {
-			reader, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.ConsumeTopics(topic))
+			reader, err := kgo.NewClient(franzOptions(seeds, kgo.ConsumeTopics(topic))...)
 			if err != nil {
 				return err
 			}
@@ -82,8 +145,7 @@ func natsPeer(t *testing.T, program string, nodes int, durable bool) peerSystem 
 	for range nodes {
 		clients, routes = append(clients, freePort(t, "127.0.0.1")), append(routes, freePort(t, "127.0.0.1"))
 	}
-	var pids []int
-	s := peerSystem{name: "nats", spent: func() float64 { return cpuTime(pids).Seconds() }}
+	s := peerSystem{name: "NATS"}
 	for i := range nodes {
 		folder := filepath.Join(scratch(t), fmt.Sprint("nats", i))
 		if err := os.MkdirAll(folder, 0o755); err != nil {
@@ -101,9 +163,9 @@ func natsPeer(t *testing.T, program string, nodes int, durable bool) peerSystem 
 		if err := os.WriteFile(file, []byte(settings), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		s.dirs = append(s.dirs, folder)
-		pids = append(pids, listening(t, clients[i], program, "-c", file))
+		s.nodes = append(s.nodes, natsNode(t, program, file, clients[i]))
 	}
+	s.probe = func(ctx context.Context, topic string) (peerProbe, error) { return newNATSProbe(ctx, clients, topic) }
 	nc, err := nats.Connect("nats://" + strings.Join(clients, ",nats://"))
 	if err != nil {
 		t.Fatal(err)
@@ -113,6 +175,31 @@ func natsPeer(t *testing.T, program string, nodes int, durable bool) peerSystem 
 		return openNATS(ctx, nc, topic, l, nodes, acked)
 	}
 	return s
+}
+
+// natsNode runs a server until the end of the test. Its data lies beside its file of settings.
+func natsNode(t *testing.T, program, file, addr string) peerNode {
+	dir := filepath.Dir(file)
+	var proc *nodeproc.Process
+	n := peerNode{
+		addr: addr,
+		dir:  dir,
+		pid:  func() int { return proc.PID() },
+		kill: func() { proc.Kill() },
+		wipe: func() { removeData(t, filepath.Join(dir, "jetstream")) },
+	}
+	n.launch = func() {
+		command := nodeproc.Command{Line: []string{program, "-c", file}, Log: filepath.Join(dir, "log"), Home: dir}
+		var err error
+		proc, err = nodeproc.Start(command)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.launch()
+	t.Cleanup(n.kill)
+	n.awaitPort(t)
+	return n
 }
 
 // openNATS makes a stream for each partition.

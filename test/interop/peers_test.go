@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +20,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"edged/internal/nodeproc"
 )
 
 const (
@@ -55,13 +58,64 @@ func (l peerLoad) String() string {
 
 // peerSystem is a system that TestPeers measures.
 type peerSystem struct {
-	name string
-	dirs []string // of its nodes
-	// spent returns what its nodes have taken of the processors so far.
-	spent func() float64
+	name  string
+	nodes []peerNode
+	turn  time.Duration // how long a load lasts; 0 means peerTurn
 	// open makes a topic and connects a client. acked is called for each record that was sent.
 	open func(ctx context.Context, topic string, l peerLoad, acked func(error)) (peerTopic, error)
+	// probe connects a new client with short timeouts, and makes a topic of one partition on all nodes.
+	probe func(ctx context.Context, topic string) (peerProbe, error)
+	// controller returns the index of the node that is Kafka's active controller. Other systems leave it nil.
+	controller func(ctx context.Context) (int, error)
 }
+
+// peerNode is one server of a system.
+type peerNode struct {
+	addr, dir string
+	pid       func() int
+	launch    func() // starts the process again, and does not wait
+	kill      func() // ends the process, and waits
+	wipe      func() // makes a node that does not run a new node
+}
+
+func (n peerNode) awaitPort(t *testing.T) {
+	err := nodeproc.Await(waitTimeout, 2*time.Millisecond, func() error {
+		conn, err := net.Dial("tcp", n.addr)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s peerSystem) addrs() (all []string) {
+	for _, n := range s.nodes {
+		all = append(all, n.addr)
+	}
+	return all
+}
+
+// spent returns the seconds that the nodes have taken of the processors so far.
+func (s peerSystem) spent() float64 {
+	var pids []int
+	for _, n := range s.nodes {
+		pids = append(pids, n.pid())
+	}
+	return cpuTime(pids).Seconds()
+}
+
+// peerRounds is how often TestPeers takes each figure.
+func peerRounds() int {
+	if os.Getenv("SHORT") != "" {
+		return 1
+	}
+	return turns()
+}
+
+func peerTopicName() string { return fmt.Sprint("peers-", rand.Uint32()) }
 
 // peerTopic is a topic that a client has open.
 type peerTopic struct {
@@ -71,13 +125,17 @@ type peerTopic struct {
 	close   func()
 }
 
-// TestPeers writes the same records to edged and to NATS JetStream, in turns, and prints tables. It runs with
-// PEERS=1 on a machine that does nothing else. CHART is a file that it draws. TURNS asks for more turns.
+// TestPeers writes the same records to edged, Apache Kafka and NATS JetStream, in turns, and prints tables. It runs
+// with PEERS=1 on a machine that does nothing else. CHART is a file that it draws. TURNS asks for more turns.
+// SHORT=1 only tries the benchmark, with one turn and a cold JVM.
 func TestPeers(t *testing.T) {
 	if os.Getenv("PEERS") == "" {
 		t.Skip("PEERS is not set")
 	}
-	all := compareLoads(t, natsServer(t))
+	nats := natsServer(t)
+	var all []compared
+	t.Run("beside_Kafka", func(t *testing.T) { all = compareWithKafka(t, nats) })
+	all = append(all, compareLoads(t, nats)...)
 	if file := os.Getenv("CHART"); file != "" {
 		if err := drawPeers(file, all); err != nil {
 			t.Fatal(err)
@@ -85,14 +143,13 @@ func TestPeers(t *testing.T) {
 	}
 }
 
-// compareLoads measures all loads, and prints their tables.
+// compareLoads measures edged and NATS with the loads that compareWithKafka leaves out, and prints their tables.
 func compareLoads(t *testing.T, nats string) (all []compared) {
 	for _, g := range []struct {
 		nodes   int
 		durable bool
 		loads   []peerLoad
 	}{
-		{3, true, []peerLoad{{100, 1, false, 0}, {1 << 10, 16, false, 0}, {16 << 10, 1, false, 0}, {100, 1, true, 0}}},
 		{3, false, []peerLoad{{1 << 10, 1, false, 0}, {16 << 10, 1, false, 0}, {100, 1, true, 0}}},
 		{1, true, []peerLoad{{100, 1, false, 0}, {1 << 10, 16, false, 0}, {100, 1, true, 0}}},
 		{1, false, []peerLoad{{1 << 10, 16, false, 0}, {16 << 10, 1, false, 0}, {100, 1, true, 0}, {16 << 10, 1, true, 0}}},
@@ -102,9 +159,10 @@ func compareLoads(t *testing.T, nats string) (all []compared) {
 		title := map[int]string{1: "one node", 3: "three nodes"}[g.nodes] + map[bool]string{true: ", durable", false: ", relaxed"}[g.durable]
 		t.Run(strings.ReplaceAll(title, " ", "_"), func(t *testing.T) {
 			systems := []peerSystem{natsPeer(t, nats, g.nodes, g.durable), edgedPeer(t, edged(t), g.nodes, g.durable)}
-			fmt.Printf("\n| %s | NATS | edged | ratio | CPU per record, edged / NATS |\n|---|---|---|---|---|\n", title)
+			printComparedHead(title)
 			for _, l := range g.loads {
-				c := comparePeers(t, title, systems, l)
+				m := takeTurns(t, systems, l, func() {})
+				c := compared{title: title, load: l, nats: m[0], edged: m[1]}
 				fmt.Println(c)
 				all = append(all, c)
 			}
@@ -126,6 +184,10 @@ type compared struct {
 	nats, edged figures
 }
 
+func printComparedHead(title string) {
+	fmt.Printf("\n| %s | NATS | edged | ratio | CPU per record, edged / NATS |\n|---|---|---|---|---|\n", title)
+}
+
 func (c compared) ratio() float64 { return c.edged.rate / c.nats.rate }
 
 func (c compared) String() string {
@@ -137,20 +199,27 @@ func (c compared) String() string {
 	return fmt.Sprintf("| %v | %.0f/s | %.0f/s | %.2f | %.2f |", c.load, c.nats.rate, c.edged.rate, c.ratio(), c.edged.cpu/c.nats.cpu)
 }
 
-// comparePeers measures the systems in turns.
-func comparePeers(t *testing.T, title string, systems []peerSystem, l peerLoad) compared {
-	turns := map[string][]figures{}
-	asked, _ := strconv.Atoi(os.Getenv("TURNS"))
-	for turn := range max(asked, peerTurns) {
-		for _, s := range systems {
-			f, err := s.measure(t.Context(), fmt.Sprintf("peers-%d-%d-%d-%d", l.size, l.partitions, rand.Uint32(), turn), l)
-			if err != nil {
-				t.Fatalf("%s, %v: %v", s.name, l, err)
-			}
-			turns[s.name] = append(turns[s.name], f)
+// takeTurns measures the systems in turns, and returns the medians of each. It calls prepare before each turn.
+func takeTurns(t *testing.T, systems []peerSystem, l peerLoad, prepare func()) (result []figures) {
+	all := make([][]figures, len(systems))
+	for range peerRounds() {
+		for i, s := range systems {
+			prepare()
+			all[i] = append(all[i], s.mustMeasure(t, l))
 		}
 	}
-	return compared{title, l, medians(turns["nats"]), medians(turns["edged"])}
+	for _, turns := range all {
+		result = append(result, medians(turns))
+	}
+	return result
+}
+
+func (s peerSystem) mustMeasure(t *testing.T, l peerLoad) figures {
+	f, err := s.measure(t.Context(), peerTopicName(), l)
+	if err != nil {
+		t.Fatalf("%s, %v: %v", s.name, l, err)
+	}
+	return f
 }
 
 func medians(turns []figures) (m figures) {
@@ -190,7 +259,7 @@ func (s peerSystem) measure(ctx context.Context, topic string, l peerLoad) (f fi
 	if l.rate > 0 {
 		records, f.p50, f.p99, err = w.deliver(ctx)
 	} else {
-		records, err = w.write(func(int) bool { return time.Since(began) < peerTurn })
+		records, err = w.write(func(int) bool { return time.Since(began) < cmp.Or(s.turn, peerTurn) })
 	}
 	f.rate = float64(records) / time.Since(began).Seconds()
 	f.cpu = (s.spent() - before) / float64(records)
@@ -201,9 +270,9 @@ func (s peerSystem) measure(ctx context.Context, topic string, l peerLoad) (f fi
 func (s peerSystem) awaitDeletion() error {
 	defer syscall.Sync()
 	return await(waitTimeout, func() error {
-		for _, dir := range s.dirs {
+		for _, n := range s.nodes {
 			var size int64
-			_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error { // files vanish meanwhile
+			_ = filepath.WalkDir(n.dir, func(_ string, e fs.DirEntry, err error) error { // files vanish meanwhile
 				if err == nil && e.Name() != "reserve" {
 					if info, err := e.Info(); err == nil {
 						size += info.Size()
@@ -212,7 +281,7 @@ func (s peerSystem) awaitDeletion() error {
 				return nil
 			})
 			if size > peerLeft {
-				return fmt.Errorf("%s keeps %d bytes after its topic was deleted", dir, size)
+				return fmt.Errorf("%s keeps %d bytes after its topic was deleted", n.dir, size)
 			}
 		}
 		return nil

@@ -14,10 +14,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"edged/internal/nodeproc"
 )
 
 //go:embed pom.xml
@@ -26,7 +29,7 @@ var pom []byte
 // fetchLimit bounds the fetching of jars, startLimit the start of a server.
 const (
 	fetchLimit = 8 * time.Minute
-	startLimit = time.Minute
+	startLimit = 3 * time.Minute
 )
 
 // oldVersion is the last Kafka that serves the requests of clients older than 2.1.
@@ -87,10 +90,23 @@ func jarsOf(t testing.TB, version string) string {
 	return dir
 }
 
+// quickJVM are the options of a JVM that starts quickly, for short runs.
+const quickJVM = "-Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
+
+// ServerJVM are the options of a JVM that is measured. They are those of kafka-server-start.sh, except that the heap
+// starts at 256 MiB in place of 1 GiB, so that Kafka takes only the memory that it needs.
+const ServerJVM = "-Xms256m -Xmx1g -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 " +
+	"-XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -XX:MaxInlineLevel=15"
+
 // Java returns the command that runs a class of the jars. The JVM is made to start quickly: what is
 // run here is short.
 func Java(ctx context.Context, jars, class string, args ...string) *exec.Cmd {
-	line := append([]string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", filepath.Join(jars, "*"), class}, args...)
+	return javaWith(ctx, quickJVM, jars, class, args...)
+}
+
+func javaWith(ctx context.Context, options, jars, class string, args ...string) *exec.Cmd {
+	program := []string{"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", filepath.Join(jars, "*"), class}
+	line := slices.Concat(strings.Fields(options), program, args)
 	cmd := exec.CommandContext(ctx, "java", line...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
@@ -108,6 +124,7 @@ func StartWith(t testing.TB, settings ...string) (addr string) {
 // Broker is a broker on loopback.
 type Broker struct {
 	Addr  string
+	jvm   string // the options of its JVM
 	jars  string
 	dir   string
 	cmd   *exec.Cmd
@@ -129,7 +146,7 @@ type listener struct {
 // startBroker starts a broker with further listeners and settings.
 func startBroker(t testing.TB, version string, more []listener, settings []string) *Broker {
 	t.Helper()
-	b := &Broker{jars: jarsOf(t, version), dir: t.TempDir()}
+	b := &Broker{jvm: quickJVM, jars: jarsOf(t, version), dir: t.TempDir()}
 	all := append([]listener{{"PLAINTEXT", "PLAINTEXT", &b.Addr}}, more...)
 	ports := freePorts(t, len(all)+1)
 	controller := fmt.Sprintf("127.0.0.1:%d", ports[len(all)])
@@ -146,7 +163,7 @@ func startBroker(t testing.TB, version string, more []listener, settings []strin
 		"advertised.listeners=" + strings.Join(addrs, ","),
 		"controller.listener.names=CONTROLLER",
 		"listener.security.protocol.map=" + strings.Join(protocols, ",") + ",CONTROLLER:PLAINTEXT",
-		"log.dirs=" + filepath.Join(b.dir, "data"),
+		"log.dirs=" + b.Data(),
 		"offsets.topic.num.partitions=1",
 		"offsets.topic.replication.factor=1",
 		"transaction.state.log.num.partitions=1",
@@ -157,14 +174,70 @@ func startBroker(t testing.TB, version string, more []listener, settings []strin
 	}, settings...), "\n")), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	format := Java(t.Context(), b.jars, "kafka.tools.StorageTool", "format", "-t", "Dy5djUueT12WnmlDR6-ZTg", "-c", b.settings())
-	if out, err := format.CombinedOutput(); err != nil {
-		t.Fatalf("formatting the storage: %v\n%s", err, out)
-	}
+	b.Format(t)
 	b.Launch(t)
 	t.Cleanup(b.Kill)
 	return b
 }
+
+// StartCluster runs brokers with ServerJVM until the end of the test. Their ids count from 1, and each is a controller
+// too. All that is not in settings is Kafka's default.
+func StartCluster(t testing.TB, size int, settings ...string) []*Broker {
+	t.Helper()
+	var controllers, voters []string
+	for i := range size {
+		// The kernel gives no such port to an outgoing connection while its broker starts, or is down.
+		controllers = append(controllers, nodeproc.FreePort("127.0.0.1"))
+		voters = append(voters, fmt.Sprint(i+1, "@", controllers[i]))
+	}
+	var brokers []*Broker
+	for i := range size {
+		b := &Broker{Addr: nodeproc.FreePort("127.0.0.1"), jvm: ServerJVM, jars: Jars(t), dir: t.TempDir()}
+		lines := append([]string{
+			"process.roles=broker,controller",
+			fmt.Sprint("node.id=", i+1),
+			"controller.quorum.voters=" + strings.Join(voters, ","),
+			"listeners=PLAINTEXT://" + b.Addr + ",CONTROLLER://" + controllers[i],
+			"advertised.listeners=PLAINTEXT://" + b.Addr,
+			"controller.listener.names=CONTROLLER",
+			"log.dirs=" + b.Data(),
+		}, settings...)
+		if err := os.WriteFile(b.settings(), []byte(strings.Join(lines, "\n")), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		b.Format(t)
+		brokers = append(brokers, b)
+	}
+	for _, b := range brokers { // No broker opens its port before a majority of the controllers runs.
+		b.Spawn(t)
+		t.Cleanup(b.Kill)
+	}
+	for _, b := range brokers {
+		b.awaitPort(t)
+	}
+	return brokers
+}
+
+// Format gives a broker that does not run an empty data directory.
+func (b *Broker) Format(t testing.TB) {
+	t.Helper()
+	if err := os.RemoveAll(b.Data()); err != nil {
+		t.Fatal(err)
+	}
+	const clusterID = "Dy5djUueT12WnmlDR6-ZTg"
+	format := Java(t.Context(), b.jars, "kafka.tools.StorageTool", "format", "-t", clusterID, "-c", b.settings())
+	if out, err := format.CombinedOutput(); err != nil {
+		t.Fatalf("formatting the storage: %v\n%s", err, out)
+	}
+}
+
+// Data returns the broker's data directory.
+func (b *Broker) Data() string { return filepath.Join(b.dir, "data") }
+
+// PID returns the id of the broker's latest process.
+func (b *Broker) PID() int { return b.cmd.Process.Pid }
+
+func (b *Broker) log() string { return filepath.Join(b.dir, "log") }
 
 func (b *Broker) settings() string { return filepath.Join(b.dir, "server.properties") }
 
@@ -177,12 +250,19 @@ func (b *Broker) Kill() {
 // Launch starts the process, again after Kill, and waits until it takes connections.
 func (b *Broker) Launch(t testing.TB) {
 	t.Helper()
-	log, err := os.OpenFile(filepath.Join(b.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	b.Spawn(t)
+	b.awaitPort(t)
+}
+
+// Spawn starts the process, and does not wait.
+func (b *Broker) Spawn(t testing.TB) {
+	t.Helper()
+	log, err := os.OpenFile(b.log(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close() // the process has its own
-	b.cmd = Java(context.WithoutCancel(t.Context()), b.jars, "kafka.Kafka", b.settings())
+	b.cmd = javaWith(context.WithoutCancel(t.Context()), b.jvm, b.jars, "kafka.Kafka", b.settings())
 	b.cmd.Stdout, b.cmd.Stderr = log, log
 	if err := b.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -193,6 +273,10 @@ func (b *Broker) Launch(t testing.TB) {
 		_ = cmd.Wait() // it is killed at the end
 		close(ended)
 	}(b.cmd)
+}
+
+func (b *Broker) awaitPort(t testing.TB) {
+	t.Helper()
 	limit := time.After(startLimit)
 	for {
 		nc, err := net.DialTimeout("tcp", b.Addr, time.Second)
@@ -201,11 +285,12 @@ func (b *Broker) Launch(t testing.TB) {
 			return
 		}
 		select {
-		case <-ended:
-			text, _ := os.ReadFile(log.Name())
+		case <-b.ended:
+			text, _ := os.ReadFile(b.log())
 			t.Fatalf("Kafka ended at once:\n%s", text)
 		case <-limit:
-			t.Fatalf("Kafka does not open %s within %v", b.Addr, startLimit)
+			text, _ := os.ReadFile(b.log())
+			t.Fatalf("Kafka does not open %s within %v:\n%s", b.Addr, startLimit, text)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
