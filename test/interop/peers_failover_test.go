@@ -285,14 +285,19 @@ func (p natsProbe) write(ctx context.Context, value string) error {
 }
 
 func (p natsProbe) read(ctx context.Context, last string) (values []string, err error) {
-	for !slices.Contains(values, last) {
+	next := func() error {
+		ctx, cancel := context.WithTimeout(ctx, natsTimeout)
+		defer cancel()
 		message, err := p.stream.GetMsg(ctx, uint64(len(values)+1))
-		if err != nil {
-			return values, err
+		if err == nil {
+			values = append(values, string(message.Data))
 		}
-		values = append(values, string(message.Data))
+		return err
 	}
-	return values, nil
+	for err == nil && !slices.Contains(values, last) {
+		err = await(waitTimeout, next) // A former leader that has just woken may answer from its old log.
+	}
+	return values, err
 }
 
 func (p natsProbe) leader(ctx context.Context) (int, error) {
