@@ -158,6 +158,8 @@ func (c *conn) connect(p *mqtt.Packet) (err error) {
 		return err
 	}
 	c.checkWillSize()
+	leavesNothing := c.will == nil && !c.s.Persistent()
+	c.s.EndMayWait = leavesNothing && c.srv.liveEnabled() && c.srv.cfg.Enabled(record.SessionUpdates)
 	state, err := c.acquireOrProvisional(ctx, p.Connect.Clean)
 	if err != nil {
 		return err
@@ -195,6 +197,7 @@ func (c *conn) acquire(ctx context.Context, clean bool) (mqttstate.StoredSession
 			return none, fmt.Errorf("%w: the client's earlier connection is not stored yet", record.ErrBusy)
 		}
 	}
+	c.srv.hub.drainDeparture(ctx, c.s.ID)
 	if !clean && !c.srv.cfg.Enabled(record.SessionUpdates) {
 		// This claim cannot fail, so a table that lags could have it discard a session that another node has just made.
 		c.srv.hub.sync(ctx, func(*topic) bool { return false })

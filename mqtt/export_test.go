@@ -18,3 +18,10 @@ func Followed(s *Server) (n int) {
 	}
 	return n
 }
+
+// ActiveSessions returns how many sessions the table of a Server has, beside the packed ones of clients that are away.
+func ActiveSessions(s *Server) int {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	return len(s.hub.table.Active)
+}

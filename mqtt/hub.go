@@ -49,6 +49,7 @@ type hub struct {
 	topics     map[string]*topic
 	tailShares fair.Ledger        // partitions
 	conns      map[string][]*conn // by client id, oldest first; all but the last are ending
+	departures departures
 	subs       mqttstate.Trie[*conn]
 	sharedSubs map[string]*sharedSub // by GROUP/FILTER
 	filters    fair.Ledger           // bytes
@@ -77,6 +78,7 @@ func newHub(srv *Server) *hub {
 	for name, t := range h.permanent {
 		t.refs, h.topics[name] = 1, t
 	}
+	h.departures = departures{own: map[string]*departure{}, announced: map[string]mqttstate.Owner{}}
 	h.own = map[ownStreamKey]*ownStream{}
 	h.system = system{startedAt: time.Now(), sampledAt: time.Now(), loads: map[string]*load{}}
 	h.streams = mqttsession.Streams{
@@ -245,6 +247,9 @@ func (h *hub) compareAll() {
 	for id := range h.conns {
 		h.sessionChanged(id)
 	}
+	for id := range h.departures.own {
+		h.sessionChanged(id)
+	}
 	for topic := range h.retained.Undecided {
 		h.retained.Stored(topic)
 	}
@@ -268,6 +273,7 @@ func (h *hub) tableChanged(kind, name string) {
 // sessionChanged tells the connections of a client id whether they have the session.
 func (h *hub) sessionChanged(id string) {
 	e := h.table.Session(id)
+	h.reviewDeparture(id, e)
 	for _, c := range h.conns[id] {
 		owns := e != nil && e.Owner == c.s.Owner
 		if owns && c.claimed == 0 {
@@ -300,7 +306,11 @@ var (
 	errDeleted  = &mqtt.Error{Code: mqtt.Busy, Text: "the session was deleted"}
 )
 
+// hasConn reports whether a connection of this node will still write its end.
 func (h *hub) hasConn(id string, o mqttstate.Owner) bool {
+	if d := h.departures.own[id]; d != nil && d.owner == o {
+		return true
+	}
 	return slices.ContainsFunc(h.conns[id], func(c *conn) bool { return c.s.Owner == o })
 }
 
@@ -340,6 +350,7 @@ func (h *hub) unregister(c *conn) {
 	}
 	c.follows = nil
 	h.srv.congestion.leave(c.holder())
+	h.depart(c)
 	h.sessionChanged(id)
 	h.broadcast()
 }

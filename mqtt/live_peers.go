@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"edged/internal/mqtt/mqttmsg"
@@ -29,6 +30,8 @@ const (
 	// question, and a mqttsession.Report.
 	frameAsk
 	frameAnswer
+	// frameDeparted names a connection whose end is not written yet: its process, its number u64, and the client id.
+	frameDeparted
 )
 
 // flushTimeout is how long a reader waits for gathered messages.
@@ -94,6 +97,8 @@ func (s *Server) Receive(frame []byte) error {
 		}
 	case frameFlush:
 		s.flushOwn(string(frame[1:]))
+	case frameDeparted:
+		return s.hub.takeDeparted(frame)
 	case frameAsk:
 		if len(frame) < 21 || s.cfg.Broadcast == nil {
 			return errFrame
@@ -136,6 +141,7 @@ func readProcess(b []byte) mqttstate.Process {
 func (s *Server) flushOwn(topic string) {
 	if topic == StateTopic {
 		s.retainer.hurry()
+		s.hub.hurryDepartures()
 		topic = ""
 	}
 	s.appender.flush(topic)
@@ -168,11 +174,17 @@ func (s *Server) Flush(ctx context.Context, topic string) {
 }
 
 // awaitedIn returns a test for whether a log topic has all live messages that were offered so far, or nil if it has. For
-// the state log these are the retained ones. The lock is held.
+// the state log these are the retained ones, and the ends of the clients that have left. The lock is held.
 func (h *hub) awaitedIn(topic string) (written func() bool) {
 	now := time.Now()
 	if topic == StateTopic {
+		departed := maps.Clone(h.departures.announced)
 		written = func() bool {
+			for id, owner := range departed {
+				if isOpenIn(h.table.Session(id), owner) && h.srv.cfg.Alive(owner.Node, owner.Boot) {
+					return false
+				}
+			}
 			for _, u := range h.retained.Undecided {
 				if (u.IsLive() || h.mayBeAcknowledged(u.Message)) && !u.Since.After(now) {
 					return false

@@ -246,8 +246,20 @@ func (c *conn) mayTake(e *mqttstate.Entry) (discard bool, err error) {
 		"choose another id, or remove that session with edgectl mqtt sessions delete"}
 }
 
+// followsOtherUser reports whether the client id is that of another user who has left, and whose end is not written.
+func (c *conn) followsOtherUser() bool {
+	h := c.srv.hub
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	e := h.table.Session(c.s.ID)
+	return e != nil && e.User != c.identity.Name && h.departures.announced[c.s.ID] == e.Owner
+}
+
 // mayReplace is mayTake after a moment for a connection that is just ending.
 func (c *conn) mayReplace(ctx context.Context) (refusal error) {
+	if c.followsOtherUser() {
+		c.srv.Flush(ctx, StateTopic)
+	}
 	ctx, cancel := context.WithTimeout(ctx, replaceTimeout)
 	defer cancel()
 	h := c.srv.hub

@@ -12,6 +12,7 @@
 //	conn.go                  turns packets and results into events of a session, and carries out its effects
 //	admit.go                 a connection's share of connections and memory
 //	connect.go               CONNECT: claims a session, and waits for the connection before
+//	departures.go            the end of a clean session without a will, which shares a later write
 //	resume.go                finds where its subscriptions go on
 //	publish.go, subscribe.go PUBLISH, SUBSCRIBE and UNSUBSCRIBE
 //	park.go, output.go       reading and writing without a goroutine for each client; websocket.go
@@ -437,7 +438,9 @@ func (s *Server) Close() {
 	ctx, cancel := context.WithTimeout(s.ctx, closeTimeout)
 	defer cancel()
 	s.flushOwn(StateTopic)
-	_ = h.waitUntil(ctx, func() bool { return len(h.conns)+len(h.sharedSubs) == 0 && s.janitor.idleLocked() })
+	_ = h.waitUntil(ctx, func() bool {
+		return len(h.conns)+len(h.departures.own)+len(h.sharedSubs) == 0 && s.janitor.idleLocked()
+	})
 	s.appender.drain(ctx, nil)
 	s.retainer.drain(ctx)
 	s.awaitHangUps(ctx, func(*conn) bool { return true })

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -106,6 +107,7 @@ func (w *stateWriter) run(ctx context.Context) {
 	retry := w.srv.retrier(progress.Writer, "storing MQTT sessions and retained messages", StateTopic)
 	defer retry.idle()
 	for wrote := time.Now(); ; {
+		isCheckpoint := false
 		select {
 		case <-w.wake:
 		case <-tick.C:
@@ -119,15 +121,20 @@ func (w *stateWriter) run(ctx context.Context) {
 				c.s.OnCheckpoint()
 				c.unlock()
 			}
-			continue
+			isCheckpoint = w.srv.hub.checkpointDepartures()
+			if !isCheckpoint {
+				continue
+			}
 		case <-ctx.Done():
 			return
 		}
 		all := w.srv.retainer.take()
 		w.mu.Lock()
-		all = append(all, w.queue...)
+		queued := w.queue
 		w.queue = nil
 		w.mu.Unlock()
+		ends := w.srv.hub.takeEnds(isCheckpoint || len(all)+len(queued) > 0)
+		all = slices.Concat(all, ends, queued) // The end of a client that returns comes before its claim.
 		all = append(all, w.srv.hub.dueMarks(len(all) > 0)...)
 		if len(all) == 0 {
 			continue

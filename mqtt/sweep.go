@@ -30,6 +30,9 @@ func (j *janitor) sweepLocked(o *clusterView) {
 	idle := j.sweeping == 0 // else the records of an earlier sweep are still under way
 	j.sweepUndecided(o)
 	h.streams.Expire(o.now)
+	maps.DeleteFunc(h.departures.announced, func(id string, of mqttstate.Owner) bool {
+		return !isOpenIn(h.table.Session(id), of)
+	})
 	maps.DeleteFunc(j.preempted, func(id string, of mqttstate.Owner) bool { return h.table.WillOf(id, of) == nil })
 	for name, s := range h.table.Shares {
 		for _, p := range s.Holders() {

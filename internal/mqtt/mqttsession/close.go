@@ -117,6 +117,9 @@ func (s *Session) finishDraining() {
 	switch {
 	case !s.Listed:
 		s.Phase = Closed
+	case s.mayDepart():
+		s.Phase = Closed
+		s.Departed = true
 	case s.In.drain == drainRequested:
 		// OnDrained leads here again.
 	case needsDrain && !mqttmsg.FaultWillOvertakes:
@@ -126,6 +129,14 @@ func (s *Session) finishDraining() {
 		s.Phase = releasing
 		s.requestSave()
 	}
+}
+
+// mayDepart reports whether the session may close before its live messages and its end are written. Nothing may wait
+// for that end: neither another connection, nor a node that stops.
+func (s *Session) mayDepart() bool {
+	isAwaited := errors.Is(s.Reason, ErrTakenOver) || s.In.stopReason != nil || s.In.Aborted
+	hasUpdates := s.Saves.wanted || s.Saves.seq > 0
+	return s.EndMayWait && !isAwaited && !hasUpdates
 }
 
 // OnDrained answers effects.Drain. The live messages are written, or they have to wait for the end of an outage.

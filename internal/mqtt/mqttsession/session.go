@@ -13,7 +13,7 @@ import (
 //	         OnLoaded        OnClose          writes finished           OnSaved
 //	Claiming -------> Online ------> draining --------------> releasing ------> Closed
 //	   |                                |                                        ^  ^
-//	   |                                +--- writes finished, and not Listed ----+  |
+//	   |                                +- writes finished; unlisted or Departed +  |
 //	   +-------------------------------- OnClose -----------------------------------+
 type phase uint8
 
@@ -47,6 +47,8 @@ type Session struct {
 	superseded bool
 	// Reason is why the connection ended. It is nil until OnClose.
 	Reason error
+	// Departed is true if the session has closed without a last update. Its node then has to write the end.
+	Departed bool
 
 	// Subs holds all subscriptions by their filters. AddSub and removeSub keep the next three fields in step with it.
 	Subs map[string]*mqttstate.Subscription
@@ -82,6 +84,8 @@ type Terms struct {
 	MaxExpiry uint32
 	// Listed is true if the table has the session. A session that is not listed needs no last update.
 	Listed bool
+	// EndMayWait is true if the stored session has neither a will nor an expiry, so a crash may lose its end.
+	EndMayWait bool
 	// HasWill is true while the end of the connection would publish a will.
 	HasWill bool
 	// Bridge is true if the client is a broker. A broker gets none of its own messages back, and gets all retain flags
