@@ -101,7 +101,7 @@ func (w *Watcher) listing(mayRead reader, only string) Listing {
 	for topic, t := range w.tables {
 		l.Complete = l.Complete && t.completeAt > 0
 		l.Truncated = l.Truncated || t.EvictedAt > max(w.lastRound-day, 0)
-		judged := t.judge(m[topic])
+		judged := t.rejudge(m[topic])
 		for _, g := range t.seenBy(mayRead, judged, m[topic]) {
 			if isWanted(g.ID) || slices.ContainsFunc(g.PartIDs.all(), isWanted) {
 				values := t.values(g)

@@ -96,6 +96,7 @@ func (t *table) followCatalog() {
 	}
 	t.followed = t.catalog.revision
 	t.presences = nil
+	t.reshape()
 	for _, s := range t.Streams {
 		if s.isPresence() && t.onlySoundsLikePresence(s.Key) {
 			s.Role = reading

@@ -3,6 +3,7 @@ package devices
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 
 	"edged/internal/history/choices"
@@ -17,8 +18,23 @@ const maxKeptStreams = 16
 // isKept reports whether the owner has shown an interest in a device.
 func isKept(c choices.Device) bool { return c.ExpectMs > 0 || (!c.IsZero() && !c.Hidden) }
 
+// takeChoices copies the choices for some ids, so that they do not change while the table is judged.
+func (t *table) takeChoices(ids []string, choicesOf func(id string) choices.Device) {
+	decided := make(map[string]choices.Device, len(ids))
+	for _, id := range ids {
+		decided[id] = choicesOf(id)
+	}
+	if reflect.DeepEqual(decided, t.decided) {
+		return
+	}
+	t.decided = decided
+	t.choices = func(id string) choices.Device { return decided[id] }
+	t.setChosen(ids)
+}
+
 // setChosen takes the ids that have choices.
 func (t *table) setChosen(ids []string) {
+	t.reshape()
 	t.chosen = ids
 	t.expected = map[string][]string{}
 	for _, id := range ids {
@@ -74,9 +90,7 @@ func noteUnheard(tables []*table, marks []marks, now int64) {
 
 // heardIDs returns the ids of the devices that a table knows by their messages, or by the mark of their death.
 func (t *table) heardIDs(m marks) (ids []string) {
-	for _, g := range t.groups(m) {
-		ids = append(ids, g.ids()...)
-	}
+	ids = slices.Clip(t.currentRoster(m).ids)
 	for _, was := range m {
 		if was.Device.Dead && t.outlivesItsStreams(was.Device) {
 			ids = append(ids, was.Device.ids()...)

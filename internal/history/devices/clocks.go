@@ -95,4 +95,5 @@ func (t *table) resume(now int64) {
 	t.EvictedAt = min(t.EvictedAt, now)
 	t.LastWill = min(t.LastWill, now)
 	t.Timeline.resume(now)
+	t.reshape()
 }

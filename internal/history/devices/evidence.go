@@ -25,6 +25,7 @@ const (
 
 // weigh sets the deadlines of a device, and the text that says how it is watched.
 func (t *table) weigh(g *group) {
+	g.due = never
 	if g.presence != nil {
 		g.LastSeen = cmp.Or(g.LastSeen, g.presence.changedAt())
 	}
@@ -64,6 +65,7 @@ func (t *table) outagesOf(g *group) outages {
 	}
 	if gateway := g.offlineGateway(); gateway != nil {
 		all = append(all, outage{From: gateway.changedAt() - outageSlack, To: max(t.completeAt, gateway.Seen)})
+		g.due = 0 // The outage grows.
 	}
 	return all.merged()
 }
@@ -108,6 +110,7 @@ func (t *table) weighExpectation(g *group) {
 	g.expectedSeen = g.LastSeen
 	if v := g.Choices.ExpectValue; v.Key != "" && !g.NotHeard {
 		g.expectedSeen = t.lastHad(g, v)
+		g.due = 0 // lastHad keeps notes in the stream, which another device may replace.
 		g.evidence[0] = what + " is " + g.evidence[0]
 	}
 	g.deadline = t.outagesOfNode(g).deadline(g.expectedSeen, timeout)
@@ -191,9 +194,21 @@ func (t *table) isRegular(s *stream) bool {
 func (t *table) rhythmDeadline(g *group, since, timeout int64) int64 {
 	deadline := g.outages.deadline(since, timeout)
 	if family := t.Families[g.family()]; family != nil {
-		return max(family.patient(deadline), t.Timeline.patient(deadline))
+		return max(g.patient(family, deadline), g.patient(&t.Timeline, deadline))
 	}
-	return t.Timeline.patient(deadline)
+	return g.patient(&t.Timeline, deadline)
+}
+
+// patient postpones a deadline that lies in the present silence of a timeline, if such silences recur.
+func (g *group) patient(l *timeline, deadline int64) int64 {
+	if deadline <= l.Newest {
+		return deadline
+	}
+	silence := l.recurringSilence()
+	if silence > 0 {
+		g.awaited = appendNew(g.awaited, l)
+	}
+	return max(deadline, l.Newest+2*silence)
 }
 
 func whyOffline(key string) string { return key + " says that it is offline" }
@@ -233,7 +248,7 @@ func (t *table) weighPresence(g *group) {
 		deadline = max(deadline, g.outages.deadline(g.LastSeen, longWeekend))
 	}
 	g.deadFrom(deadline, why)
-	if deadline <= t.completeAt { // The device's own word explains more than a silence.
+	if t.hasReached(g, deadline) { // The device's own word explains more than a silence.
 		g.whyDead = why
 		g.offlineDead = true
 	}

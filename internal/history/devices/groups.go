@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"edged/internal/history/choices"
+	"edged/record"
 )
 
 // group is a device with its streams.
@@ -20,6 +21,7 @@ type group struct {
 	expiry    int64     // the longest expire_after of its discovery messages, or 0
 	namesakes []string  // see disclosure
 	verdict
+	inputs
 }
 
 // family returns the first level of the device's topics; see familyOf.
@@ -33,13 +35,15 @@ func (g *group) family() string {
 // groups returns the devices by id, without what is forgotten.
 func (t *table) groups(m marks) map[string]*group {
 	t.followCatalog()
-	bundles := t.bundles()
-	byID := assignIDs(bundles, m)
+	return t.groupsOf(assignIDs(t.bundles(), m), m)
+}
+
+func (t *table) groupsOf(byID map[string]*bundle, m marks) map[string]*group {
 	all := map[string]*group{}
 	for id, b := range byID {
 		g := t.newGroup(id, b.device)
 		for _, mb := range b.members {
-			if !mb.Forgotten && !mb.precedes(m[id].Forgotten) {
+			if !mb.isHidden(m[id].Forgotten) {
 				g.add(mb)
 			}
 			for _, former := range mb.ids() {
@@ -80,10 +84,14 @@ func (t *table) newGroup(id string, told *announced) *group {
 func (t *table) keepForgotten(m marks) {
 	for id, b := range assignIDs(t.bundles(), m) {
 		for _, mb := range b.members {
-			mb.Forgotten = mb.Forgotten || mb.precedes(m[id].Forgotten)
+			mb.Forgotten = mb.isHidden(m[id].Forgotten)
 		}
 	}
+	t.reshape()
 }
+
+// isHidden reports whether a stream is forgotten. ends is mark.Forgotten of its device.
+func (s *stream) isHidden(ends []record.Offset) bool { return s.Forgotten || s.precedes(ends) }
 
 func (g *group) add(m *placement) {
 	g.members = append(g.members, m)

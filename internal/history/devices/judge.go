@@ -37,8 +37,15 @@ type verdict struct {
 // judge returns the devices with their state at t.completeAt.
 func (t *table) judge(m marks) map[string]*group {
 	all := t.groups(m)
-	for id, g := range all {
+	for _, g := range all {
 		t.weigh(g)
+	}
+	return t.concludeAll(all, m)
+}
+
+// concludeAll sets the states of weighed devices, and adds the devices and alarms that have no streams.
+func (t *table) concludeAll(all map[string]*group, m marks) map[string]*group {
+	for id, g := range all {
 		t.conclude(g, m[id])
 	}
 	t.judgeSilences(all, m)
@@ -55,6 +62,9 @@ func (t *table) judge(m marks) map[string]*group {
 func (t *table) conclude(g *group, was mark) {
 	now := t.completeAt
 	gateway := g.offlineGateway()
+	g.Dead = false
+	g.Late = false
+	g.Why = ""
 	switch {
 	case now >= g.deadline:
 		g.Dead = true

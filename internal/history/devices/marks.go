@@ -2,7 +2,6 @@ package devices
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"edged/internal/base/subject"
@@ -91,9 +90,9 @@ type event struct {
 // report marks the devices that have died or returned, and returns the events. A death counts once two rounds have seen
 // it with the same deadline, which a reconnect or a running import prevents.
 func (t *table) report(m marks) (events []event) {
-	all := t.judge(m)
+	all := t.rejudge(m)
 	if t.adoptMarksOfParts(all, m) {
-		all = t.judge(m)
+		all = t.rejudge(m)
 	}
 	suspects := map[string]int64{}
 	t.holdSilences(all, m)
@@ -102,7 +101,7 @@ func (t *table) report(m marks) (events []event) {
 			m.set(id, mark{Forgotten: was.Forgotten}, t.completeAt)
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(all)) {
+	for _, id := range deadOrMarked(all, m) {
 		g := all[id]
 		next := mark{Forgotten: m[id].Forgotten}
 		if g.Dead && m[id].Device.Dead {
@@ -136,6 +135,17 @@ func (t *table) report(m marks) (events []event) {
 		events = append(events[:maxEvents-1], event{text, subject.Topic(t.Topic)})
 	}
 	return events
+}
+
+// deadOrMarked returns the sorted ids of the devices that are dead, or are reported as dead.
+func deadOrMarked(all map[string]*group, m marks) (ids []string) {
+	for id, g := range all {
+		if g.Dead || m[id].Device.Dead {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // refresh brings the mark of a device up to date that stays dead.

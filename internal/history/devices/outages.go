@@ -183,12 +183,9 @@ func (l *timeline) resumed(from, to int64) bool {
 	return slices.ContainsFunc(l.Outages, func(o outage) bool { return from < o.To && o.To <= to })
 }
 
-// patient postpones a deadline that lies in the present silence of all topics, if such silences recur.
-func (l *timeline) patient(deadline int64) int64 {
-	if deadline <= l.Newest {
-		return deadline
-	}
+// recurringSilence returns the length of the silences of all topics that recur, or 0.
+func (l *timeline) recurringSilence() int64 {
 	silences := l.Outages.after(l.Newest-memory, nil)
 	silences = slices.DeleteFunc(silences, func(o outage) bool { return !o.Guessed })
-	return max(deadline, l.Newest+2*silences.recurring())
+	return silences.recurring()
 }

@@ -194,8 +194,9 @@ func (t *table) seenBy(mayRead reader, judged map[string]*group, m marks) (seen 
 		disclosed := t.disclose(g, m[id].Disclosure)
 		if isWhole || len(g.members) == 0 {
 			if d, isSeen := disclosed.deviceFor(mayRead, g.Device); isSeen {
-				g.Device = d
-				seen = append(seen, g)
+				shown := *g // The roster keeps g.
+				shown.Device = d
+				seen = append(seen, &shown)
 			}
 		} else if slices.ContainsFunc(g.streams, func(s *stream) bool { return mayRead(t.Topic, s.Key) }) {
 			seen = append(seen, visible().judgePart(mayRead, g, disclosed))

@@ -156,5 +156,6 @@ func (t *table) seed(m retained.Message) bool {
 	t.Streams[s.Key] = s
 	t.bytes += s.cost()
 	t.presences = nil
+	t.reshape()
 	return true
 }

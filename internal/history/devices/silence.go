@@ -100,6 +100,9 @@ func (t *table) hasManyStreams(family string) bool {
 
 // judgeSilences replaces the unreported deaths within a silence of the log, or of a family, by one alarm.
 func (t *table) judgeSilences(all map[string]*group, m marks) {
+	if !hasUnreportedDeath(all, m) {
+		return
+	}
 	// A death that the owner's choice has caused keeps its own alarm.
 	candidates := slices.Collect(maps.Values(all))
 	candidates = slices.DeleteFunc(candidates, func(g *group) bool { return g.Choices.ExpectMs > 0 })
@@ -120,6 +123,15 @@ func (t *table) judgeSilences(all map[string]*group, m marks) {
 			t.raiseSilence(alarm, members, all, m)
 		}
 	}
+}
+
+func hasUnreportedDeath(all map[string]*group, m marks) bool {
+	for id, g := range all {
+		if g.Dead && !m[id].Device.Dead {
+			return true
+		}
+	}
+	return false
 }
 
 // isSilent reports whether several of the devices have stopped with the newest message of their timeline.
@@ -175,8 +187,8 @@ func (t *table) raiseSilence(alarm Device, members []*group, all map[string]*gro
 // holdSilences keeps each reported silence in all until a message ends the silence, and tells its timeline.
 func (t *table) holdSilences(all map[string]*group, m marks) {
 	for id := range all {
-		if l := t.timelineOf(id); isSilence(id) && l != nil {
-			l.Silent = true
+		if isSilence(id) && t.timelineOf(id) != nil {
+			t.timelineOf(id).Silent = true
 		}
 	}
 	for id, was := range m {

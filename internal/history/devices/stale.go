@@ -88,7 +88,7 @@ func (t *table) lastHad(g *group, v choices.Value) int64 {
 
 // hasStopped reports whether something that came regularly on a stream has not come since a time.
 func (t *table) hasStopped(g *group, s *stream, since int64) bool {
-	return t.isRegular(s) && t.completeAt >= t.rhythmDeadline(g, since, s.Rhythm.lateAfter())
+	return t.isRegular(s) && t.hasReached(g, t.rhythmDeadline(g, since, s.Rhythm.lateAfter()))
 }
 
 // weighMainValues makes a device late whose main value is old or missing, although the device sends.
@@ -98,10 +98,11 @@ func (t *table) weighMainValues(g *group) {
 		return
 	}
 	for _, v := range t.values(g) {
-		if v.Main && v.Old && t.completeAt < g.lateAt {
+		if v.Main && v.Old && !t.hasReached(g, g.lateAt) {
 			g.lateFrom(t.completeAt, "its value "+v.Name+" no longer comes")
 			g.SuggestedValue = v.Ref()
 			g.hasLateValue = true
+			g.due = 0 // lateAt is the present time.
 		}
 	}
 }

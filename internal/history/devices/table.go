@@ -55,6 +55,8 @@ type stream struct {
 	Expected map[string]int64 `json:",omitempty"`
 	// Forgotten is true from when the owner has forgotten the device until its next message.
 	Forgotten bool `json:",omitempty"`
+
+	messages int64 // counts what may have changed the stream; see roster.go
 }
 
 func (s *stream) cost() int64 {
@@ -96,6 +98,9 @@ type table struct {
 	expected         map[string][]string            // the fields that the owner expects, by key
 	presences        map[string][]*stream           // the index of presencesAbove; nil after a change
 	suspects         map[string]int64               // the deadlines of the unreported deaths of the last round
+	decided          map[string]choices.Device      // what takeChoices has copied
+	shape            int64                          // counts the calls of reshape
+	roster           *roster                        // nil before its first use
 }
 
 // add takes the next record of a partition. reach is its header of that name.
@@ -110,6 +115,7 @@ func (t *table) add(partition int, r *record.Record, reach []byte, now int64) {
 	id, s, is := t.streamOf(r)
 	isFresh := false
 	if s != nil {
+		s.messages++
 		stamp, isFresh = t.correct(s, stamp, now)
 	}
 	switch {
@@ -141,7 +147,11 @@ func (t *table) add(partition int, r *record.Record, reach []byte, now int64) {
 	if len(r.Value) == 0 { // An empty message clears a retained message.
 		delete(t.Streams, id)
 		t.presences = nil
+		t.reshape()
 		return
+	}
+	if (is == reading) != (s.Role == reading) {
+		t.reshape()
 	}
 	if is == reading || is != s.Role {
 		s.moveTo(partition, r.Offset)
@@ -195,6 +205,7 @@ func (t *table) streamOf(r *record.Record) (id string, s *stream, is role) {
 	if s == nil {
 		s = &stream{Key: key, Sensor: sensor}
 		t.Streams[id] = s
+		t.reshape()
 	}
 	return id, s, is
 }
@@ -215,6 +226,7 @@ func (t *table) hearGateway(s *stream, stamp, now int64) {
 	if !isAnnounced {
 		return
 	}
+	gateway.messages++
 	t.learnPresence(gateway, online, stamp, now)
 	gateway.moveTo(s.Partition, s.Offset)
 	gateway.see(online, stamp, now)
@@ -334,6 +346,7 @@ func (t *table) evict(now int64) {
 		}
 	}
 	t.presences = nil
+	t.reshape()
 	t.dropEmptyFamilies()
 	t.EvictedAt = now
 }

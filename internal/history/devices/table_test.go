@@ -104,6 +104,7 @@ func (s *site) choose(c choices.Device) *site {
 		}
 		return c
 	}
+	s.reshape()
 	return s
 }
 

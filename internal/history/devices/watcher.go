@@ -303,8 +303,7 @@ func (w *Watcher) tableOf(log Log) *table {
 			t.resume(w.started)
 		}
 	}
-	t.choices = w.cfg.Choices
-	t.setChosen(w.chosen())
+	t.takeChoices(w.chosen(), w.choicesOf)
 	t.catalog = w.catalog
 	t.Next = append(t.Next, make([]record.Offset, max(0, log.Partitions-len(t.Next)))...)
 	return t
