@@ -135,10 +135,12 @@ var (
 	}
 	rareTopics         = []string{"door", "rtl_433/car", "pump/flow", "pump/level", "hall/e", "other/bell"}
 	availabilityTopics = []string{
-		"zigbee2mqtt/bridge/state", "zigbee2mqtt/a/availability", "tele/plug/LWT", "pump/status", "other/up", "hall/link",
+		"zigbee2mqtt/bridge/state", "zigbee2mqtt/a/availability", "tele/plug/LWT", "pump/status", "other/up",
+		"hall/link",
 	}
 	payloads = []string{
-		`{"temperature":1,"power":2}`, `{"temperature":null,"power":2}`, `{"power":2}`, `{"model":"M","id":1,"hum":2}`, "",
+		`{"temperature":1,"power":2}`, `{"temperature":null,"power":2}`, `{"power":2}`,
+		`{"model":"M","id":1,"hum":2}`, "",
 	}
 	announcements = []string{
 		`{"stat_t":"zigbee2mqtt/b","avty_t":"zigbee2mqtt/bridge/state","dev":{"ids":"b","name":"B"}}`,
@@ -269,7 +271,8 @@ func (s *simulation) compare() (events int) {
 	got, want := s.kept.round(), s.anew.round()
 	for i := range want {
 		for id, d := range want[i].Devices {
-			if !reflect.DeepEqual(got[i].Devices[id], d) || !reflect.DeepEqual(got[i].Verdicts[id], want[i].Verdicts[id]) {
+			hasSameVerdict := reflect.DeepEqual(got[i].Verdicts[id], want[i].Verdicts[id])
+			if !hasSameVerdict || !reflect.DeepEqual(got[i].Devices[id], d) {
 				s.t.Fatalf("step %d: %s is\n%+v\n%+v, want\n%+v\n%+v",
 					s.step, id, got[i].Devices[id], got[i].Verdicts[id], d, want[i].Verdicts[id])
 			}
@@ -322,7 +325,7 @@ func simulate(t *testing.T, seed uint64) {
 		}
 	}
 	if events < 20 || spared < rounds/2 {
-		t.Errorf("the simulation shows too little: %d events, and %d of %d rounds kept the roster", events, spared, rounds)
+		t.Errorf("too little is shown: %d events, and %d of %d rounds kept the roster", events, spared, rounds)
 	}
 }
 
