@@ -65,15 +65,23 @@ func TestSilentTopics_cpu(t *testing.T) {
 }
 
 func (s *quietSite) start(t *testing.T, name string) {
-	const messagesPerTopic = 3
+	const messagesPerTopic, messagesInFlight = 3, 1000
 	s.node = newNode(t, name)
 	s.node.start()
 	s.node.awaitReadyz()
 	s.client = dialMQTT(t, s.node, connectClean)
 	for i := range messagesPerTopic * s.topics {
 		s.publish(fmt.Sprint("site/device", i%s.topics))
+		if i%messagesInFlight == 0 {
+			s.awaitStored()
+		}
 	}
-	s.client.write([]byte("\x32\x08\x00\x03end\x00\x011")) // Its acknowledgement follows the other messages.
+	s.awaitStored()
+}
+
+// awaitStored sends a message with QoS 1, whose acknowledgement follows the earlier messages.
+func (s *quietSite) awaitStored() {
+	s.client.write([]byte("\x32\x08\x00\x03end\x00\x011"))
 	s.client.read(mqtt.PUBACK)
 }
 
