@@ -213,7 +213,7 @@ func (w *wrongMTU) breakLink() {
 }
 
 func TestAcksOne_aLeaderThatLosesTheMarkHoldsNoBatch(t *testing.T) {
-	for name, isCut := range map[string]bool{"a wrong MTU": false} {
+	for name, isCut := range map[string]bool{"a wrong MTU": false, "a cut link": true} {
 		t.Run(name, func(t *testing.T) {
 			slowTest(t)
 			virtual(t, func(t *testing.T) {

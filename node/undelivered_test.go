@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"edged/internal/base/late"
+	"edged/partition"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -106,6 +107,7 @@ func (w *wrongMTU) startWitnessed(t *testing.T, metadataLeader string) (a, b *te
 	for _, name := range []string{"a", "b", "w"} {
 		nodes[name] = startNodeWith(t, t.TempDir(), func(c *Config, o *Options) {
 			quickMarks(c, o)
+			o.Timing.ElectionTicks = partition.DefaultTiming().ElectionTicks // A leader steps down as soon as at a site.
 			w.plug(name, o)
 			c.NodeName = name
 			if name == "w" {
