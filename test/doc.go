@@ -12,6 +12,7 @@
 //	EDGED_TEST_BIN=DIR ...              the commands in DIR are tried, such as scripts that start an emulator
 //	EDGED_TEST_EMULATED=1 ...           with longer timeouts
 //	EDGED_TEST_KEEP=DIR ...             logs and data stay in DIR
+//	EDGED_TEST_KILLS=1000 ...           so many leaders are killed; each failover over 300 ms leaves a report there
 //
 // Each test's name is the claim. A node whose log reports a panic or a data race fails the
 // test that ran it, whatever else the test was about.

@@ -132,10 +132,12 @@ func (c *cluster) leaderAt(n *node, partition int32) partitionState {
 func TestFailover_killedLeadersLoseNothing(t *testing.T) {
 	c := startCluster(t, 3)
 	c.createTopic("t", 6, nil)
-	l := c.startLoad("t", loadConfig{})
+	recorder := recordKills(c)
+	l := c.startLoad("t", loadConfig{client: recorder.client()})
 	l.awaitAcks(200)
 	var took []time.Duration
-	for i := range pick(10, 200) {
+	for i := range killCount(t, pick(10, 200)) {
+		recorder.beginRound()
 		partition := int32(i % 6)
 		victim, was := c.leader("t", partition)
 		l.awaitAcks(50)
@@ -143,10 +145,15 @@ func TestFailover_killedLeadersLoseNothing(t *testing.T) {
 		victim.kill()
 		took = append(took, l.awaitEpoch(partition, was.epoch, killed))
 		l.awaitAcks(100)
+		if took[i] > slowKill {
+			what := fmt.Sprintf("kill %d, of %s, stopped partition %d for %v", i+1, victim.name, partition, took[i])
+			recorder.keep(what, killed)
+		}
 		victim.start()
 		c.awaitWhole("t")
 	}
 	t.Logf("from SIGKILL to the next record acknowledged: %s", spread(took))
+	t.Logf("the 99th percentile is %v", percentile99(took).Round(time.Millisecond))
 	// Two nodes at once: nothing can be acknowledged, and nothing may be.
 	survivor, _ := c.leader("t", 0)
 	for _, n := range c.others(survivor) {

@@ -55,7 +55,8 @@ type loadConfig struct {
 	rate      int // records a second of each producer, over all partitions
 	size      int // bytes of a value, at least
 	acks      client.Acks
-	timeout   time.Duration // of a delivery
+	timeout   time.Duration  // of a delivery
+	client    *client.Client // nil: a new client of all nodes
 }
 
 func (c loadConfig) withDefaults() loadConfig {
@@ -77,7 +78,10 @@ func (c loadConfig) withDefaults() loadConfig {
 func (c *cluster) startLoad(topic string, cfg loadConfig) *load {
 	c.t.Helper()
 	cfg = cfg.withDefaults()
-	l := &load{c: c, topic: topic, acks: cfg.acks, cl: c.client()}
+	if cfg.client == nil {
+		cfg.client = c.client()
+	}
+	l := &load{c: c, topic: topic, acks: cfg.acks, cl: cfg.client}
 	ctx, cancel := context.WithCancel(context.Background())
 	l.cancel = cancel
 	c.t.Cleanup(l.halt)
