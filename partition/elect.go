@@ -382,6 +382,7 @@ func (c *Core) campaign(g *group) {
 		return
 	}
 	g.election.campaigns++
+	g.election.withdrawn = false
 	g.loss.sure = nil
 	g.election.candidateUntil = c.now + 2*c.pauseOf(g)
 	c.stats.Campaigns++
@@ -496,6 +497,27 @@ func (c *Core) ignorePreVote(g *group, m *pb.Message) bool {
 		g.election.yieldsUntil = c.now + 2*pause
 	}
 	return false
+}
+
+// withdrawFor gives up this replica's campaign for a pre-vote request from a voter that has an equal log and comes
+// earlier in the campaign order. A slow fsync or a stall can release two requests at the same moment. If both voters
+// then counted the other's grant, each would vote for itself, and the group would wait for another election.
+//
+// The other voter sends its request before its grant, on the same connection, so the request arrives in time. A
+// campaign is withdrawn only once, because that voter may be unable to win.
+func (c *Core) withdrawFor(g *group, m *pb.Message) {
+	if g.raft.state != raft.StatePreCandidate || g.election.withdrawn || m.GetTerm() <= g.raft.term {
+		return
+	}
+	term, _ := g.log.Term(g.log.last)
+	hasEqualLog := m.GetLogTerm() == term && m.GetIndex() == g.log.last
+	if !hasEqualLog || !g.campaignsBefore(record.ReplicaID(m.GetFrom()), g.replica) {
+		return
+	}
+	g.election.withdrawn = true
+	// The next campaign would count a late grant for this campaign.
+	g.election.campaignAt = max(g.election.campaignAt, c.now+c.voteWait(g))
+	c.campaignsDirty = true
 }
 
 // sendRaftHeartbeats has a leader send heartbeats at once. Raft accepts MsgBeat only from a local sender. Extra ticks

@@ -64,6 +64,7 @@ type election struct {
 	votedTerm      uint64           // the last term in which this replica voted, or may have before its start
 	candidateUntil Time             // the last campaign may still succeed until then
 	yieldsUntil    Time             // no campaign until then: another candidate has this replica's pre-vote
+	withdrawn      bool             // grants for the last campaign no longer count; see withdrawFor
 	poll           poll             // of a relaxed group
 	transferTo     record.ReplicaID // 0 while no transfer is under way
 	transferUntil  Time

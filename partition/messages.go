@@ -45,8 +45,11 @@ func (c *Core) peerRaft(s *session, id record.GroupID, m *pb.Message) {
 		c.beforeVoteRequest(g, m)
 		c.refresh(g)
 		c.learnConfCommit(g, m)
-		if m.GetType() == pb.MsgPreVote && c.ignorePreVote(g, m) {
-			return
+		if m.GetType() == pb.MsgPreVote {
+			if c.ignorePreVote(g, m) {
+				return
+			}
+			c.withdrawFor(g, m)
 		}
 	case pb.MsgApp:
 		if len(m.GetEntries()) > 0 {
@@ -62,7 +65,8 @@ func (c *Core) peerRaft(s *session, id record.GroupID, m *pb.Message) {
 		c.refresh(g)
 		c.wakeGroup(g)
 		c.learnConfCommit(g, m)
-		if !m.GetReject() && c.now < g.election.yieldsUntil || !c.collectPreVote(g, m) {
+		yields := g.election.withdrawn || c.now < g.election.yieldsUntil
+		if (yields && !m.GetReject()) || !c.collectPreVote(g, m) {
 			return
 		}
 	case pb.MsgTimeoutNow:

@@ -156,3 +156,80 @@ func TestVote_oneTransferIsOneElection(t *testing.T) {
 		}
 	}
 }
+
+// A stall or a slow fsync can make both survivors of a leader ask for pre-votes at the same moment. If both then became
+// candidates, each would vote for itself, and the next election would begin 300 to 500 ms later.
+func TestVote_crossingCampaignsNeedOneElection(t *testing.T) {
+	const stall = 300 * time.Millisecond // longer than any voter waits before its campaign
+	const election = 50 * time.Millisecond
+	eachSeed(t, 20, func(t *testing.T, seed uint64) {
+		s, leader := settledTrio(t, seed)
+		term := s.group(leader, 1).raft.term
+		survivors := []int{(leader + 1) % 3, (leader + 2) % 3}
+		s.crash(leader, true)
+		s.run(time.Millisecond)
+		for _, i := range survivors {
+			s.pause(i)
+		}
+		s.run(stall)
+		for _, i := range survivors {
+			s.resume(i)
+		}
+		s.await("a leader", election, s.led(1))
+		s.expectTerm(term + 1)
+	})
+}
+
+// Pre-vote requests and grants wait for the saves before them, so slow disks release them together and in any order.
+func TestVote_slowDisksNeedOneElection(t *testing.T) {
+	for _, fsync := range []Time{120 * time.Millisecond, 200 * time.Millisecond} {
+		t.Run(fsync.String(), func(t *testing.T) {
+			eachSeed(t, 20, func(t *testing.T, seed uint64) {
+				s, leader := settledTrio(t, seed)
+				term := s.group(leader, 1).raft.term
+				for _, n := range s.nodes {
+					n.slow = fsync
+				}
+				s.produce(leader, s.newRecord(1, AcksAll))
+				s.run(2 * s.faults.maxDelay) // Both followers are saving the record.
+				s.crash(leader, true)
+				s.await("a leader", 5*time.Second, s.led(1))
+				s.expectTerm(term + 1)
+			})
+		})
+	}
+}
+
+// A voter withdraws for the first in the campaign order. It must still win if that voter gets no grant.
+func TestVote_withdrawalForAVoterThatCannotWinEnds(t *testing.T) {
+	eachSeed(t, 20, func(t *testing.T, seed uint64) {
+		s, leader := settledTrio(t, seed)
+		first, second := (leader+1)%3, (leader+2)%3
+		if !s.group(first, 1).campaignsBefore(s.replica(first, 1), s.replica(second, 1)) {
+			first, second = second, first
+		}
+		s.faults.tap = func(f simFrame) bool { return f.to == first && raftIn(f, pb.MsgPreVoteResp) != nil }
+		s.crash(leader, true)
+		s.run(time.Millisecond)
+		s.stand(first, 1)
+		s.stand(second, 1)
+		s.await("the second voter leads", 2*time.Second, func() bool { return s.leader(1) == second })
+	})
+}
+
+// settledTrio returns three nodes with equal logs, on links that keep the order of frames, and their leader.
+func settledTrio(t *testing.T, seed uint64) (s *sim, leader int) {
+	s = newSim(t, seed, 3, func(s *sim) { s.faults.fifo = true })
+	s.ready(1)
+	s.put(1, 1)
+	s.await("all equal", time.Second, s.settled(1))
+	return s, s.leader(1)
+}
+
+// expectTerm fails unless group 1 is led in that term.
+func (s *sim) expectTerm(want uint64) {
+	s.t.Helper()
+	if got := s.group(s.leader(1), 1).raft.term; got != want {
+		s.fail("the leader was elected in term %d, not in term %d", got, want)
+	}
+}
