@@ -13,6 +13,7 @@ import (
 // franz-go answer UNKNOWN_PRODUCER_ID and OUT_OF_ORDER_SEQUENCE_NUMBER by sending the batch under a new epoch.
 //
 // It is a cache of what the log has held. It is neither stored nor sent, so the table stays equal on all replicas.
+// With the default limits a node remembers about 60,000 such producers, however old they are.
 
 const (
 	// A node remembers one evicted producer for each evictedCost bytes of Limits.EntryCache, and checks that bound after

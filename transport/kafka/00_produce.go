@@ -26,6 +26,8 @@ import (
 // leads, then what is in the batch. A proposal that was in flight when leadership was lost is
 // REQUEST_TIMED_OUT and not NOT_LEADER_OR_FOLLOWER, which clients read as "certainly not stored".
 //
+// Only the first 32 MiB of a decompressed batch are validated.
+//
 // acks=0 has no answer at all; if it fails the connection is closed, or the client would never know.
 //
 //	v1:  throttle time in the answer

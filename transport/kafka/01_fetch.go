@@ -22,6 +22,8 @@ import (
 // before the offset that was asked for. The order in which partitions are read moves on with each fetch, or the last
 // ones would starve under the limits.
 //
+// An answer holds at most 1 MiB beyond its first batch.
+//
 // A fetch session (KIP-227) belongs to its connection; see fetchsession.go. Followers do not serve consumers (KIP-392).
 // With isolation level 1 a fetch ends at the stable offset and lists the aborted transactions; see fetch_committed.go.
 //
