@@ -22,7 +22,7 @@ import (
 
 const (
 	// orderTimeout bounds each of these waits. After it only the order is at stake. A message may wait for the round in
-	// progress and then for its own.
+	// progress and then for its own, so a retained message waits at most twice this time for the other nodes.
 	orderTimeout = 300 * time.Millisecond
 	// A round repeats its question after askAgain, and doubles that pause. From copyLostAfter on, the log has to bring
 	// what a node lacks.

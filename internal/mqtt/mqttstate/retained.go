@@ -19,7 +19,7 @@ const (
 	// retainedSource.Large.
 	legacyRetainedBytes = 8 << 20
 	// maxTombstones bounds the cleared topics that are remembered, so that an older message which reaches the state log
-	// late does not bring the value back.
+	// late does not bring the value back. A second import leaves these topics cleared too.
 	maxTombstones = 1024
 	// clockSlack is by how many ms the timestamps of concurrent writes may differ.
 	clockSlack = 1000
