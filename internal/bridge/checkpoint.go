@@ -13,8 +13,8 @@ import (
 // A checkpoint follows the acknowledgements late, to spare the card. It also says how far the holder may have sent, so the
 // next holder can count what it repeats.
 const (
-	// saveEvery is after how many messages of a source its checkpoint is saved. With the window it bounds the repetitions after
-	// a crash.
+	// saveEvery is after how many messages of a source its checkpoint is saved. With the window it bounds the
+	// repetitions after a crash. More repeat if messages have passed waiting messages at hundreds of places.
 	saveEvery = 50
 	// fullWeight is how many messages with QoS 0 count as one message there. Their publishers expect no flush for them.
 	fullWeight = 20

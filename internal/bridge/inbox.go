@@ -21,7 +21,8 @@ const (
 	gatherFor = time.Second
 	// maxReplayBatch bounds a write of replayed values. Each needs a lookup, and a slow node must keep to storeTimeout.
 	maxReplayBatch = 200
-	// maxRemembered bounds state.Retained.
+	// maxRemembered bounds state.Retained, which keeps a replay from bringing back a command that a device has cleared.
+	// A crash forgets the topics of the last minute.
 	maxRemembered = 128
 	// eventsPerMinute bounds the events about single messages.
 	eventsPerMinute = 20
