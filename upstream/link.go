@@ -20,7 +20,8 @@ const (
 	requestTimeout = 20 * time.Second
 	// redialPause is the time between two attempts while the cluster is unreachable.
 	redialPause = time.Second
-	// metadataMaxAge is how long the leaders of a topic are cached, unless a request fails.
+	// metadataMaxAge is how long the leaders of a topic are cached, unless a request fails. So it also bounds how long
+	// keys keep their partitions after the upstream topic has grown.
 	metadataMaxAge = 5 * time.Minute
 	// maxKnownBrokers bounds the brokers that are asked for metadata, besides the configured ones.
 	maxKnownBrokers = 4

@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// siteHeader is the header that holds Config.SiteName.
+// siteHeader is the header that holds Config.SiteName. A record goes without it if the record fits only as its producer
+// compressed it, or if its batch is not unpacked.
 const siteHeader = "edged-site"
 
 // partitioner maps keys to the partitions of an upstream topic.
