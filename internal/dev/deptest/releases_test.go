@@ -106,5 +106,5 @@ func isPageForUsers(file string) bool {
 	if strings.HasPrefix(file, "docs/") || strings.HasPrefix(file, "deploy/") {
 		return strings.HasSuffix(file, ".md") || strings.HasPrefix(file, "deploy/man/")
 	}
-	return file == "README.md"
+	return file == "README.md" || file == "CHANGELOG.md"
 }
