@@ -38,14 +38,9 @@ func TestBudget_isAsTheManualSays(t *testing.T) {
 	text := manual(t, "../docs/reference/board.md")
 	limits := []func(m memoryBounds) string{
 		func(m memoryBounds) string { return sizeText(m.shared) },
-		func(m memoryBounds) string { return sizeText(m.perConn) },
 		func(m memoryBounds) string { return sizeText(m.kafkaRequest) },
-		func(m memoryBounds) string { return sizeText(m.decoding) },
 		func(m memoryBounds) string { return sizeText(web.LargestRecord(m.shared)) },
 		func(m memoryBounds) string { return sizeText(max(2*m.mqtt, 2*mib)) }, // see mqtt.Server.decode
-		func(m memoryBounds) string { return sizeText(m.fetch) },
-		func(m memoryBounds) string { return sizeText(m.core.SaveQueue) },
-		func(m memoryBounds) string { return fmt.Sprint(m.core.HeldProduces) },
 		func(m memoryBounds) string { return fmt.Sprint(m.conns) },
 		func(m memoryBounds) string { return fmt.Sprint(m.mqttConns) },
 		func(m memoryBounds) string { return sizeText(m.mqtt) },

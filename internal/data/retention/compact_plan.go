@@ -14,7 +14,7 @@ import (
 
 const (
 	// maxRewrite bounds the wear of passes that only lack of space makes due: such a pass rewrites at most this many
-	// bytes for each byte that it compacts or drops.
+	// bytes for each byte that it compacts or drops. So deleted keys free space once they are a 64th of the partition.
 	maxRewrite = 64
 	// A leader makes a pass for a follower that lacks room only if the segment shrinks by 1/minShrink. The follower has
 	// to copy the whole segment after each such pass.

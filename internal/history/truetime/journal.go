@@ -12,6 +12,7 @@ import (
 
 const (
 	// maxJournalSpans bounds the spans of one boot. A span ends where another writer's record follows.
+	// Records beyond the bound are not corrected, and their time stays uncertain.
 	maxJournalSpans = 8192
 	// maxUnknown bounds the facts of earlier boots that wait for a right clock.
 	maxUnknown = 256

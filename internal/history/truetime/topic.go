@@ -19,7 +19,7 @@ import (
 const Topic = resource.ClockTopic
 
 const (
-	// topicBytes bounds the topic, whose batches are compressed.
+	// topicBytes bounds the topic, whose batches are compressed. Beyond it the oldest corrections are forgotten.
 	topicBytes = 1 << 20
 	// lookEvery is the pause between two looks at a clock that is not set.
 	lookEvery = 5 * time.Second
