@@ -10,6 +10,7 @@ import (
 
 const (
 	// maxMarks bounds the marks of a log topic, and maxEvents the events of one round.
+	// Dead and forgotten devices share the marks. So a node that joins learns only of the newest forgotten devices.
 	maxMarks  = 500
 	maxEvents = 10
 )

@@ -137,7 +137,8 @@ func (t *table) likeness(d *announced) func(a, b *placement) bool {
 }
 
 // staysApart reports whether readings with their own choices are a device beside the main readings. Readings that are
-// like the main readings may have their choices from the time before a discovery message joined them.
+// like the main readings may have their choices from the time before a discovery message joined them. So they
+// stay apart only if both have an expectation. For other readings their own expectation is enough, or choices on both.
 func staysApart(own, main choices.Device, isLikeMain bool) bool {
 	if isLikeMain {
 		return own.ExpectMs > 0 && main.ExpectMs > 0

@@ -9,7 +9,8 @@ import (
 
 // Two flats may run one program, whose devices then have equal identifiers. An identifier stands for such twins if
 // topics that different users read announce different names for the device, or the same value without a convention
-// that joins them. Each audience then has a device of its own.
+// that joins them. Each audience then has a device of its own. The owner's choices go with the expected value, or else
+// with the oldest topic.
 
 // identity is an identifier among the messages of one sender.
 type identity struct{ sender, id string }
