@@ -16,7 +16,8 @@ const (
 	MaxAuthorityBytes = 4 << 10
 	// MaxNameBytes bounds Certificate.Name. X.509 allows a common name 64 characters.
 	MaxNameBytes = 64
-	// MaxBytes is the estimated size of Ledger.Known beyond which Apply adds no certificate.
+	// MaxBytes is the estimated size of Ledger.Known beyond which Apply adds no certificate. That is about 14,000
+	// certificates, or fewer with long names.
 	MaxBytes = 1 << 20
 	// MaxKnown is the number of the smallest certificates that fit into MaxBytes.
 	MaxKnown = MaxBytes / entryBytes
