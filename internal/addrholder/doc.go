@@ -9,4 +9,8 @@
 // For example, pi1 has the address and is cut off from the other nodes. Its reports then say that it only runs, so its
 // holder lowers the priority, and the keepalived of pi2 takes the address. When pi1 is ready again, the address stays on
 // pi2, because a move would break the connections of the sensors a second time.
+//
+// The unit edged-address@ADDRESS runs the holder with a keepalived of its own, and leaves /etc/keepalived alone.
+// /var/lib/edged-address records the node and the cluster for which the owner has shared the address. That record lasts
+// through pairing, a recovery and an upgrade. A unit of release 0.6 belongs to the node that it first sees.
 package addrholder

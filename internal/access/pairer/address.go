@@ -13,7 +13,14 @@ import (
 // Advertised returns the address that a node advertises. now is its present one, or nil at the start.
 //
 // The default route of a gateway leads to LTE or a VPN, and comes and goes. So the interface of pairing counts first,
-// and then the network on which the other nodes are. Settings override all three.
+// and then the network on which the other nodes are. Settings override all three. The whole order is:
+//
+//  1. The setting advertise.
+//  2. The address that native-addr, gossip-addr or kafka-addr is bound to.
+//  3. The node's address on the interface over which it was paired.
+//  4. Its address on the network of the join addresses, or else of the other nodes, or else of the join names.
+//  5. The address of its default route.
+//  6. Any other address: a cable before Wi-Fi, and both before a VPN or a mobile link.
 func Advertised(cfg config.Config, data env.Dir, nw config.Network, now *config.Place) (p config.Place, err error) {
 	why := ""
 	if cfg.Advertise == "" {
