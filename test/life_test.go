@@ -210,6 +210,9 @@ func TestTwoClusters_neverMerge(t *testing.T) {
 		ctl{nodes: []*node{n}}.must(t, "topic", "create", "of-"+n.name)
 		var st statusJSON
 		ctl{nodes: []*node{n}}.json(t, &st, "status")
+		if st.ClusterID == "" {
+			t.Fatalf("the status of %s has no cluster ID", n.name)
+		}
 		ids[n] = st.ClusterID
 	}
 	b.stop()

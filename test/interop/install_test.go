@@ -94,7 +94,7 @@ var aptUpdate = sync.OnceValue(func() error { return run("", "apt-get", "update"
 func apt(t *testing.T, packages ...string) {
 	t.Helper()
 	if _, err := exec.LookPath("apt-get"); err != nil || os.Getuid() != 0 {
-		t.Skipf("needs %v, which is not installed, and there is no apt-get or no right to use it", packages)
+		t.Skipf("NOT RUN: %v is not installed, and there is no apt-get or no right to use it", packages)
 	}
 	if err := aptUpdate(); err != nil {
 		t.Fatal(err)

@@ -199,8 +199,9 @@ func httpWriter(t *testing.T, ip string) *writer {
 	}
 	w := inProcess(t, c, func(key, value string, told func(error)) { told(post(key, value)) })
 	if c.isAtShared {
-		w.tolerated = append([]string{"503", "504", "Timeout", "no route to host", "closed idle connection"},
-			lostConnection...)
+		w.tolerated = append([]string{
+			"503 Service Unavailable", "504 Gateway Timeout", "Timeout", "no route to host", "closed idle connection",
+		}, lostConnection...)
 	}
 	return w
 }

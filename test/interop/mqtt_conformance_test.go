@@ -22,7 +22,7 @@ func TestMQTTConformance(t *testing.T) {
 		t.Skip("not chosen")
 	}
 	if _, err := os.Stat(runner); err != nil {
-		t.Skip("Paho's interoperability tests are left out: ", err)
+		t.Skip("NOT RUN: Paho's interoperability tests are missing:", err)
 	}
 	addr := freePort(t, "127.0.0.1")
 	startNodes(t, 1, func(_ int, n *node) { n.mqtt = addr })

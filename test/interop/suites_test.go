@@ -130,7 +130,7 @@ func alone(t *testing.T) {
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	if os.Getuid() != 0 {
-		t.Skip("needs root for a network of its own")
+		t.Skip("NOT RUN: the test needs root for a network of its own")
 	}
 	if err := cmd.Run(); err != nil {
 		t.Fatal(err)

@@ -142,12 +142,13 @@ type finding struct{ Code, Severity, What, Do string }
 // isHarmless is also true for two findings that only a story has:
 //
 //   - The story keeps its transaction open for longer than a program would.
-//   - Gossip may reject a packet while a node is paired. An answer from the sender's address ends that finding, but on
-//     loopback the packet can come from 127.0.0.1, which is no node's address.
+//   - Gossip of release 0.6 may reject a packet while a node is paired. An answer from the sender's address ends that
+//     finding, but on loopback the packet can come from 127.0.0.1, which is no node's address.
 func (s *site) isHarmless(f finding) bool {
 	isOpenTransaction := s.open != nil && f.Code == "stalled" && strings.Contains(f.What, "has a transaction open")
 	isOfPairing := f.Code == "gossip" && strings.Contains(f.What, "127.0.0.1: a node with another cluster secret")
-	return f.Severity == "ok" || isOpenTransaction || isOfPairing
+	hasRunLastRelease := s.story.foundedOn == last
+	return f.Severity == "ok" || isOpenTransaction || (isOfPairing && hasRunLastRelease)
 }
 
 func (s *site) awaitWell() {

@@ -47,7 +47,7 @@ func jarsOf(t testing.TB, version string) string {
 			if os.Getenv("CI") != "" {
 				t.Fatalf("%s is needed: %v", tool, err)
 			}
-			t.Skipf("%s is needed: %v", tool, err)
+			t.Skipf("NOT RUN: %s is needed: %v", tool, err)
 		}
 	}
 	cache, err := os.UserCacheDir()
