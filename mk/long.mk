@@ -51,7 +51,7 @@ year: ## run a site's load in virtual time: flat memory, bytes and flushes a day
 
 .PHONY: faults
 faults: ## check that the tests find each planted fault (FAULT_PKGS=./partition for half of them)
-	$(TEST) -count=1 -timeout 60m -tags $(TAGS),edged_faults -run Faults $(if $(filter ./internal/dev/sim,$(FAULT_PKGS)),$(sim_runtime)) $(FAULT_PKGS)
+	$(TEST) -count=1 -timeout 60m -tags $(TAGS),edged_faults -run '^TestFaults_' $(if $(filter ./internal/dev/sim,$(FAULT_PKGS)),$(sim_runtime)) $(FAULT_PKGS)
 
 # gremlins is installed by version, like the linter. Its timeout is a multiple of its first run, hence -count=1. A finding
 # of vet would count as a kill. Go's coverage leaves out the conditions of a switch, so they show as NOT COVERED.
@@ -93,6 +93,10 @@ power-cut-short: ## cut it five times each (root)
 .PHONY: bench
 bench: ## run all benchmarks (PKGS=./storage for one package)
 	go test -run '^$$' -bench . -benchmem $(PKGS)
+
+.PHONY: bench-acks
+bench-acks: ## measure what acks=1 gains in latency, and in the pause after a follower has died
+	$(TEST) -run '^$$' -bench AcksOne -benchtime 1x ./node
 
 WEEK ?= $(CURDIR)/bin/week
 .PHONY: bench-week

@@ -142,6 +142,17 @@ CHECK_LAPTOPS ?= windows-amd64 darwin-arm64
 check-laptops: $(CHECK_LAPTOPS:%=build-%) ## build and vet edgectl and package client for macOS and Windows
 	$(foreach p,$(CHECK_LAPTOPS),$(call laptop,$(p)) go vet ./cmd/edgectl ./client ./terminal ./internal/data/backup &&) true
 
+# Only this module ships. The other modules test it or pack it. govulncheck looks at the code of one system at a time.
+VULNCHECK_VERSION := v1.11.0
+vulncheck         := bin/tools/govulncheck-$(VULNCHECK_VERSION)/govulncheck
+$(vulncheck):
+	GOBIN="$(CURDIR)/$(@D)" go install golang.org/x/vuln/cmd/govulncheck@$(VULNCHECK_VERSION)
+
+.PHONY: check-vulns
+check-vulns: go-ready $(vulncheck) ## look for known vulnerabilities in the code that ships (needs the internet)
+	$(vulncheck) -tags $(TAGS) ./...
+	$(foreach p,$(CHECK_LAPTOPS),$(call laptop,$(p)) $(vulncheck) -tags $(TAGS) ./cmd/edgectl &&) true
+
 .PHONY: check-binaries
 check-binaries: ## check that the binaries in bin/linux-* are static, stripped, small and for the right CPU
 	@EDGED_BINARIES="$(CURDIR)/bin" MAX_EDGED=$(MAX_EDGED) RELEASE_PLATFORMS='$(RELEASE_PLATFORMS)' $(PACK) test -count=1 -run TestBinaries -v .

@@ -2,12 +2,19 @@
 # The rigs of mk/release-check. The name of each function is that of its row in the table.
 # shellcheck disable=SC2034 # mk/release-check reads the lanes
 
-# Four lanes run beside each other, each one rig at a time. The rigs that measure times follow, and run alone.
-connecting=(clients recipes)
+# Four lanes run beside each other, each one rig at a time. The rigs that measure or bound times follow, and run alone.
+connecting=(clients recipes upgrades test-cache installation)
 failing=(kafka-answers client-suites finds-leader power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
-computing=(packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
-measuring=(mqtt-clients processes site-stories bench-peers bench-mqtt bench-charts bench-week)
+computing=(vulnerabilities packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
+measuring=(tests-32 mqtt-clients processes site-stories bench-acks bench-peers bench-mqtt bench-charts bench-week)
+
+# A check that ends with 0 has no results but "passed" and these. Debian has no Grafana, and the database is on the internet.
+no_database="the database of vulnerabilities cannot be reached"
+declare -A excused=(
+	[recipes]="not run in part: grafana"
+	[vulnerabilities]="not run: $no_database"
+)
 
 # The lanes must not write the same files in bin and dist at once. So a rig that packs gets a clone of its own.
 in_a_clone() {
@@ -55,7 +62,21 @@ rig_power_cuts() {
 	make power-cut CUTS=20
 }
 
-# These tests also print the times of a failover and the cost of an idle node.
+rig_upgrades() { make test-upgrades; }
+
+rig_tests_32() {
+	[ "$(uname -m)" = x86_64 ] || not_run "it needs a PC"
+	make test-32
+}
+
+rig_test_cache() { make try-cache; }
+
+rig_installation() {
+	in_a_clone
+	make try-install
+}
+
+# These tests also print the times of a failover, and the cost of an idle node and of silent topics.
 rig_processes() {
 	need_root
 	need ip:iproute2 nft:nftables keepalived curl
@@ -102,6 +123,15 @@ rig_openrc() {
 	make try-openrc
 }
 
+# make stops at the first finding, so a lost connection cannot hide a finding.
+rig_vulnerabilities() {
+	local said code=0
+	said=$(make check-vulns 2>&1) || code=$?
+	echo "$said"
+	if grep -qE 'fetching vulnerabilities: .*(Get "|HTTP GET )' <<<"$said"; then not_run "$no_database"; fi
+	return "$code"
+}
+
 rig_packages() {
 	need zip lintian shellcheck mandoc groff zsh fish
 	in_a_clone
@@ -119,7 +149,7 @@ rig_reproducible() {
 
 rig_embedding() {
 	need gcc
-	make try-embed EMBED_CGO=1
+	make try-embed
 }
 
 rig_planted_faults() { make faults; }
@@ -133,6 +163,15 @@ rig_fuzz() {
 	make fuzz FUZZTIME=2000x && return # With a time in place of a count, Go may report its own deadline as a failure.
 	git ls-files --others --exclude-standard | xargs -r tail -v -n +1
 	return 1
+}
+
+# Go ends with 0 if no benchmark has the name.
+rig_bench_acks() {
+	local said code=0
+	said=$(make bench-acks 2>&1) || code=$?
+	echo "$said"
+	grep -q '^BenchmarkAcksOne' <<<"$said"
+	return "$code"
 }
 
 rig_bench_peers() { make bench-peers; }

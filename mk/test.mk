@@ -22,6 +22,9 @@ shares_memory := ^\s*go [a-zA-Z(]|"sync(/atomic)?"|errgroup|AfterFunc
 RACED_PKGS = $(filter-out ./test ./test/promises ./test/site,$(shell \
 	for dir in $$(go list ./... | sed 's/^edged/./'); do ! grep -qE '$(subst ','\'',$(shares_memory))' $$dir/*.go || echo $$dir; done))
 
+# EXCEPT names packages that the raced run leaves out.
+raced = $(filter-out $(EXCEPT),$(call chosen,$(RACED_PKGS)))
+
 # These packages read and write bytes. Whole clusters are the same code above them.
 BITS32_PKGS := ./record ./storage ./partition ./metadata ./consumergroup ./gossip ./transport/... ./client ./upstream \
 	./mqtt ./internal/mqtt/mqtt...
@@ -34,14 +37,23 @@ test: go-ready ## run the quick tests (PKGS=./record for one package, RUN=TestNa
 	@$(run_tests) $(if $(RUN),,-short) $(call slowest_first,$(PKGS))
 
 .PHONY: test-full
-test-full: go-ready ## run all tests at their full size, also those with earlier releases
+test-full: go-ready ## run all tests at their full size, also the upgrades from release 0.4 on
 	@$(run_tests) $(call slowest_first,$(PKGS))
 
 .PHONY: test-race
 test-race: go-ready ## run the tests of concurrent code with the race detector (needs a C compiler)
-	@CGO_ENABLED=1 $(run_tests) -race $(call slowest_first,$(call chosen,$(RACED_PKGS)))
+	@CGO_ENABLED=1 $(run_tests) -race $(call slowest_first,$(raced))
 
 ##@ Further tests
+
+# go test -c would also link each test, and Go's cache keeps no linked test.
+.PHONY: compile-race
+compile-race: go-ready ## compile what test-race needs into Go's cache, and run nothing
+	@CGO_ENABLED=1 go list -race -test -deps -export $(raced) >/dev/null
+
+.PHONY: test-upgrades
+test-upgrades: go-ready ## test upgrades from every release; test-full has those from 0.4 on
+	EDGED_TEST_LONG=1 $(TEST) -count=1 -v -timeout 40m -skip '^TestLists_' ./test/promises
 
 .PHONY: test-32
 test-32: go-ready ## run the tests of the code that reads and writes bytes as 32-bit programs, on a PC

@@ -13,7 +13,7 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 		t.Skip("it builds the released commit")
 	}
 	t.Parallel()
-	first, last, now := then.programs(t), sixth.programs(t), programs(t)
+	first, last, now := then.compiled(t), sixth.programs(t), programs(t)
 	for name, c := range map[string]struct{ edgectl, edged string }{
 		"edgectl of 116c201":  {first, now},
 		"edged of 116c201":    {now, first},

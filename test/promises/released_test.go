@@ -172,7 +172,7 @@ func (p *past) tree(t testing.TB) string {
 		}
 	})
 	if p.skipped != nil {
-		t.Skip(p.skipped)
+		t.Skip("NOT checked:", p.skipped)
 	}
 	if p.err != nil {
 		t.Fatal(p.err)
@@ -180,8 +180,20 @@ func (p *past) tree(t testing.TB) string {
 	return p.dir
 }
 
-// programs returns the directory of edged and edgectl of the commit.
+// isEarly reports whether the commit is older than release 0.4.
+func (p *past) isEarly() bool { return p == then || p == guarded || p == second || p == third }
+
+// programs returns what compiled does, for a test of an upgrade. It skips an early commit, except in the long run.
 func (p *past) programs(t testing.TB) string {
+	t.Helper()
+	if p.isEarly() && os.Getenv("EDGED_TEST_LONG") == "" {
+		t.Skip("make test-upgrades runs the upgrades from releases 0.1 to 0.3")
+	}
+	return p.compiled(t)
+}
+
+// compiled returns the directory of edged and edgectl of the commit.
+func (p *past) compiled(t testing.TB) string {
 	t.Helper()
 	tree := p.tree(t)
 	p.build.Do(func() { p.buildErr = build(tree, filepath.Join(tree, "bin"), p.commit) })
