@@ -37,6 +37,7 @@ func (n *Node) openDevices(topics []string, logOf func(mqttTopic string) string)
 		Store:    n.storeChoices,
 		Policy:   n.ports.trust.Policy,
 		LogOf:    logOf,
+		Flush:    n.mqtt.flush,
 		Retained: n.mqtt.server().ScanRetained,
 		Cluster:  func() ([]devices.Log, map[record.NodeID]record.BootID, error) { return n.deviceLogs(topics) },
 		Event:    func(text string, about *subject.Set) { n.board.Events.AddAbout(eventDevice, text, about) },

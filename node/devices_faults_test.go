@@ -7,6 +7,7 @@ import (
 
 	"edged/internal/dev/testrun"
 	"edged/internal/history/devices"
+	"edged/transport/mqtt"
 )
 
 // reporter is a device from which its owner expects a message each minute.
@@ -138,5 +139,33 @@ func TestDevices_aFullDiskKillsNoDeviceAndAllowsForgetting(t *testing.T) {
 		if dead := n.ports.devices.Dead(); len(dead) > 0 {
 			t.Errorf("the dead devices are %+v", dead)
 		}
+	})
+}
+
+func TestDevices_aMessageThatWaitsForTheFlushPreventsADeath(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes := startClusterWith(t, 3, func(c *Config, _ *Options) { c.MQTTFlush = "1m" })
+		var all []*reporter
+		for i, n := range nodes {
+			r := startReporter(t, n, fmt.Sprint("sensor", i))
+			r.report(t)
+			if status, _, body := ask(t, n, "PATCH", "/devices?id="+r.id, `{"expect_ms":10000}`); status != 200 {
+				t.Fatalf("%d %s", status, body)
+			}
+			all = append(all, r)
+		}
+		reportWithQoS0 := func(span time.Duration, all []*reporter) {
+			for end := time.Now().Add(span); time.Now().Before(end); time.Sleep(5 * time.Second) {
+				for _, r := range all {
+					p := mqtt.Packet{Kind: mqtt.PUBLISH, Topic: r.id, Payload: []byte("1")}
+					_, err := r.nc.Write(p.Append(nil, mqtt.V3))
+					noErrors(t, err)
+				}
+			}
+		}
+		reportWithQoS0(5*time.Minute, all)
+		reportWithQoS0(2*time.Minute, all[1:])
+		expectOneDeath(t, nodes, all[0].id)
 	})
 }

@@ -41,7 +41,7 @@ var losses = map[string]loss{
 	"restore":                 {rest: asInBackup, kinds: afterRestore, findings: []string{"loss"}},
 	"old image and a restore": {rest: asInBackup, kinds: afterRestore, findings: []string{"loss"}},
 
-	// repair.md, "Limits of old images", and backup.md, "Put records back".
+	// repair.md, "Corner cases of old images", and backup.md, "Put records back".
 	"old image": {rest: asInImage, kinds: afterPutBack, findings: []string{"backup_holds_more"}, discards: true},
 	// Retention has deleted all records that put-back could not write, so the owner has nothing to decide.
 	"old image of a quiet site": {rest: asInImage, kinds: afterPutBack, findings: []string{"backup_holds_more"}},

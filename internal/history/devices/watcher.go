@@ -60,6 +60,8 @@ type Config struct {
 	Chosen func() []string
 	// Store stores a change for the cluster, and waits until Choices has the change.
 	Store func(context.Context, Change) error
+	// Flush, if set, has the QoS 0 messages written that the nodes have gathered for a log topic.
+	Flush func(ctx context.Context, topic string)
 	// Retained, if set, reads the retained messages.
 	Retained retained.Scanner
 	// Times, if set, has the corrections of timestamps.
@@ -193,6 +195,7 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 	if err != nil {
 		return err
 	}
+	w.flushForSuspects(ctx, logs)
 	refusals := w.catalog.refusals
 	if len(logs) > 0 {
 		w.followPolicy(logs)
@@ -247,6 +250,18 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 	w.behind.Store(behind)
 	w.lastRound = w.cfg.Wall().UnixMilli()
 	return use(logs)
+}
+
+// flushForSuspects completes each log in which this node is about to report a death. The message that the device owes
+// may only wait for the periodic flush. The caller holds the turn.
+func (w *Watcher) flushForSuspects(ctx context.Context, logs []Log) {
+	for _, log := range logs {
+		t := w.tables[log.ID]
+		hasSuspects := log.Leads && t != nil && len(t.suspects) > 0
+		if hasSuspects && w.cfg.Flush != nil {
+			w.cfg.Flush(ctx, log.Topic)
+		}
+	}
 }
 
 // followPolicy gives the catalog the audiences of the present users. The caller holds the turn.
