@@ -29,7 +29,8 @@ func TestSilentTopics_cpu(t *testing.T) {
 	if !long {
 		t.Skip("only in the long run")
 	}
-	const settleSeconds, watchSeconds = 20, 60
+	// For two minutes a node still stores the retained values and the summaries of the messages.
+	const settleSeconds, watchSeconds = 130, 120
 	sites := []*quietSite{
 		{name: "no topics"},
 		{name: "1,000 silent topics", topics: 1000},
