@@ -128,10 +128,12 @@ func (s *site) obey(a advised) {
 	if err != nil && !strings.Contains(err.Error(), exitRefused) {
 		s.t.Fatalf("the advice fails: %v", err)
 	}
+	// A skipped key is no failure of the command. Whether a key is skipped depends on when compaction has run.
+	leavesRecordsOut := err != nil || strings.Contains(said, "skipped because the key has another value")
 	switch {
 	case isDiscard(a.command):
 		s.lacking = discarded
-	case words[1] == "put-back" && err != nil && s.lacking == noneLeftOut:
+	case words[1] == "put-back" && leavesRecordsOut && s.lacking == noneLeftOut:
 		s.lacking = undecided
 	}
 	s.heed(a.on, said)
