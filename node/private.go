@@ -84,8 +84,8 @@ func (n *Node) storeFS() vfs.FS {
 	return privateFS{vfs.Default}
 }
 
-// readableSecrets returns a warning for each file with secrets that every account can read. The settings refuse the other
-// files of that kind.
+// readableSecrets returns a warning for each file with secrets that every account can read. The settings refuse the
+// other files of that kind. The files are mqtt-users, upstream-key, the keys of bridges, and the store.
 func (n *Node) readableSecrets(specs []bridge.Spec) (out []string) {
 	cfg := n.live.Load()
 	files := []struct{ what, path string }{{"mqtt-users", cfg.MQTTUsers}, {"upstream-key", cfg.UpstreamKey}}

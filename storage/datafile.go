@@ -31,6 +31,7 @@ const (
 	syncedData = 64 << 10
 	// A bucket closes when its data files hold bucketDataMemTables times the memtable size, or maxBucketRawBytes before
 	// compression. The second limit exists because a group's bytes in a bucket are counted in 32 bits.
+	// Space is freed in whole buckets. So with a memtable of 4 MiB, retention frees it in steps of up to 20 MiB.
 	bucketDataMemTables = 4
 	maxBucketRawBytes   = 1 << 30
 	// minBucketsFree shrinks buckets on a nearly full disk, so that this many still fit. The lower limit is a quarter

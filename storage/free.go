@@ -12,7 +12,8 @@ const (
 	// freeStep is how many bytes of removed files are freed at once, and freePause is the least pause before each step.
 	freeStep  = 1 << 20
 	freePause = 10 * time.Millisecond
-	// freeWait is the longest pause before a step. A store that has not written for as long is idle.
+	// freeWait is the longest pause before a step. A store that has not written for as long is idle. So while clients
+	// write, space can come back as slowly as 1 MiB a second.
 	freeWait = time.Second
 	// maxFreeing bounds the descriptors of removed files. Further files are freed at once.
 	maxFreeing = 512

@@ -28,7 +28,7 @@ type Client interface {
 // signInGrace protects a new connection from eviction: signing in takes some round trips.
 const signInGrace = 2 * time.Second
 
-// maxLobby bounds the unauthenticated connections above the limit.
+// maxLobby is how many connections may wait to sign in beyond the limit of connections.
 const maxLobby = 64
 
 // connectionAdvice ends the error about too many connections.

@@ -17,6 +17,7 @@ const (
 	// evictionInterval is how long a claim waits before a larger holder makes room for it, and how often that is checked.
 	evictionInterval = StallLimit / 5
 	// unauthenticatedPart divides the pool's size to give the budget of all unauthenticated clients together.
+	// So clients that have not signed in share an eighth of the memory for requests, and of that for responses.
 	unauthenticatedPart = 8
 )
 

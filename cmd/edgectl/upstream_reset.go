@@ -43,7 +43,8 @@ func skipWarning(c *cli.Context, cl *client.Client, t wire.Topic, group string, 
 }
 
 // upstreamResetOffset is resetOffset in the source of a partition. If that is upstream and cannot be asked, the start
-// (as -1) and an offset are still possible.
+// (as -1) and an offset are still possible. Such an offset is not checked, so an offset beyond the end of the upstream
+// partition skips all records that wait there.
 func upstreamResetOffset(ctx context.Context, cl client.Admin, r *resetRow, to position) (record.Offset, error) {
 	if !r.fromUpstream {
 		return resetOffset(ctx, cl, r, to)

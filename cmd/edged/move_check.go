@@ -99,6 +99,10 @@ const maxSocketPath = 107
 
 // nameOnOtherDisk returns the path by which the service shall reach to, which is typed without its links. That is to
 // itself if possible, because a link may lie where the service cannot see it.
+//
+// It refuses a path on the system's own disk, a mount point itself, and a path with characters that need quoting. It
+// also refuses a path of over 96 characters, which leaves no room for the socket's name, and a path that lies or leads
+// below one of hiddenDirs.
 func nameOnOtherDisk(c *cli.Context, typed, to string) (string, error) {
 	name := to
 	if !plainPath.MatchString(name) {

@@ -84,6 +84,7 @@ func (d *dialer) failed(err error) {
 }
 
 // pause delays the next connection. An attempt that reaches the remote broker costs traffic, so those become rare sooner.
+// The pauses grow to 30 seconds after such attempts, and to 5 seconds while the broker cannot be reached.
 func (d *dialer) pause(reached bool) {
 	const firstPause, failuresPerDoubling = 250 * time.Millisecond, 16
 	weight, longest := 1, 5*time.Second

@@ -91,6 +91,7 @@ func (l *link) transfer() time.Duration {
 var errUnacknowledged = errors.New("the remote broker does not acknowledge the message")
 
 // watch keeps the connection alive, and returns why it is dead. oldest is the oldest message in flight, or nil.
+// The remote broker has half the keepalive to answer, at least 10 seconds, plus the time that the bytes in flight take.
 func (l *link) watch(oldest *item) error {
 	timeout := max(l.keepalive/2, 10*time.Second) + l.transfer()
 	// Other packets may delay the answer to a ping, but not for ever.

@@ -190,7 +190,8 @@ func (ia IfaceAddr) isAmong(prefixes []string) bool {
 }
 
 // likelierLAN orders addresses so that the first is most likely that of the site's LAN. The order is total, so the
-// order in which the kernel lists the addresses does not matter.
+// order in which the kernel lists the addresses does not matter. A VPN or a mobile link comes last. Among the
+// addresses of one IP version, a cable comes before Wi-Fi.
 func likelierLAN(a, b IfaceAddr) int {
 	return cmp.Or(
 		falseFirst(a.isAmong(tunnelInterfaces), b.isAmong(tunnelInterfaces)),

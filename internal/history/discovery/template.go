@@ -35,7 +35,9 @@ var (
 	plainPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(plain) })
 )
 
-// sourceOf returns the field that a template such as {{ value_json['a'].b | int }} reads, or reads first.
+// sourceOf returns the field that a template such as {{ value_json['a'].b | int }} reads, or reads first. A template
+// only picks the field if nothing follows but the filters above and a guard such as "if FIELD is defined else 0". Any
+// other template is not evaluated, and its Source is Converted.
 func sourceOf(topic, template string) Source {
 	s := Source{Topic: topic, Field: plainField}
 	if topic == "" || template == "" {
