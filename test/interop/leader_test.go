@@ -149,10 +149,14 @@ func TestFindsLeader(t *testing.T) {
 		readyClient(t, name) // The rows have no network from which to install.
 	}
 
+	isAskedFor := func(f failure) bool { return strings.Contains(f.name, os.Getenv("FAILURE")) }
+	if !slices.ContainsFunc(failures, isAskedFor) {
+		t.Fatalf("no failure has %q in its name", os.Getenv("FAILURE"))
+	}
 	reports := make([][]string, len(failures))
 	t.Cleanup(func() { printTables(reports) })
 	for i, f := range failures {
-		if (short && !f.isCutOff) || !strings.Contains(f.name, os.Getenv("FAILURE")) {
+		if (short && !f.isCutOff) || !isAskedFor(f) {
 			continue
 		}
 		t.Run(f.name, func(t *testing.T) {

@@ -89,6 +89,11 @@ func TestSuites(t *testing.T) {
 	if len(chosen) == 0 {
 		t.Skip("no SUITES are asked for")
 	}
+	for _, name := range chosen {
+		if name != librdkafka && !slices.ContainsFunc(suites, func(s suite) bool { return s.name == name }) {
+			t.Fatalf("SUITES names %q, and there is no such suite", name)
+		}
+	}
 	for _, s := range suites {
 		if onlyTransactions && s.transactions == "" {
 			chosen = slices.DeleteFunc(chosen, func(name string) bool { return name == s.name })

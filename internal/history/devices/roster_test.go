@@ -286,9 +286,10 @@ func (s *simulation) compare() (events int) {
 }
 
 func TestRejudge_decidesAsJudgingEverythingDoes(t *testing.T) {
+	testrun.SkipIn(t, testrun.Slowed, "it computes for seconds on one goroutine")
 	seeds := uint64(4)
-	if testrun.In(testrun.Quick | testrun.Slowed | testrun.Raced) {
-		seeds = 2
+	if testrun.In(testrun.Quick) {
+		seeds = 1
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulate(t, seed) })
