@@ -1,4 +1,4 @@
-//go:build linux
+// go-fuse does not build for 32 bits.
 
 package test
 
