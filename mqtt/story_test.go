@@ -93,6 +93,9 @@ type fakeWorld struct {
 	arrivals  map[[2]*fakeLog]chan struct{} // closed when the last frame of a link has arrived; under the lock
 	newFormat atomic.Bool
 	sockets   atomic.Int32 // that servers have not closed
+
+	// hasGoodLinks is true if every broadcast arrives, in order.
+	hasGoodLinks bool
 }
 
 type fakeNode struct {
@@ -157,12 +160,13 @@ func (w *fakeWorld) broadcast(from *fakeLog, encode func() []byte) {
 	defer w.mu.Unlock()
 	for _, to := range w.logs {
 		if to == nil || to == from || to.dead || to.cut || from.dead || from.cut || from.apart == to ||
-			w.servers[to] == nil || w.rng.IntN(30) == 0 {
+			w.servers[to] == nil || w.spoilsFrame() {
 			continue
 		}
 		link, frame, server, delay, arrived := [2]*fakeLog{from, to}, encode(), w.servers[to], w.delay(), make(chan struct{})
 		before := w.arrivals[link]
-		if w.arrivals[link] = arrived; w.rng.IntN(30) == 0 {
+		w.arrivals[link] = arrived
+		if w.spoilsFrame() {
 			before = nil
 		}
 		w.running.Go(func() {
@@ -176,6 +180,9 @@ func (w *fakeWorld) broadcast(from *fakeLog, encode func() []byte) {
 		})
 	}
 }
+
+// spoilsFrame reports whether a frame is lost, or overtakes. The lock is held.
+func (w *fakeWorld) spoilsFrame() bool { return w.rng.IntN(30) == 0 && !w.hasGoodLinks }
 
 type countedConn struct {
 	net.Conn

@@ -17,6 +17,7 @@ func onSlowLog(t *testing.T, test func(*liveWorld)) {
 	inLiveWorld(t, 3, func(w *liveWorld) {
 		w.change(func() {
 			w.latency, w.sync = 0, syncTime
+			w.hasGoodLinks = true
 			for _, l := range w.logs {
 				l.lag = 0
 			}
