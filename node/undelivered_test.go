@@ -107,7 +107,8 @@ func (w *wrongMTU) startWitnessed(t *testing.T, metadataLeader string) (a, b *te
 	for _, name := range []string{"a", "b", "w"} {
 		nodes[name] = startNodeWith(t, t.TempDir(), func(c *Config, o *Options) {
 			quickMarks(c, o)
-			o.Timing.ElectionTicks = partition.DefaultTiming().ElectionTicks // A leader steps down as soon as at a site.
+			// A leader without a majority steps down as soon as it does at a site.
+			o.Timing.ElectionTicks = partition.DefaultTiming().ElectionTicks
 			w.plug(name, o)
 			c.NodeName = name
 			if name == "w" {

@@ -95,7 +95,7 @@ func withFranz(t *testing.T, s peerSystem, settings map[string]*string) peerSyst
 		return newFranzProbe(ctx, seeds, topic, settings)
 	}
 	s.open = func(ctx context.Context, topic string, l peerLoad, acked func(error)) (p peerTopic, err error) {
-		if _, err = admin.CreateTopic(ctx, int32(l.partitions), int16(len(seeds)), settings, topic); err != nil {
+		if _, err := admin.CreateTopic(ctx, int32(l.partitions), int16(len(seeds)), settings, topic); err != nil {
 			return p, err
 		}
 		options := franzOptions(seeds, kgo.DefaultProduceTopic(topic), kgo.MaxBufferedRecords(peerPending))
