@@ -427,15 +427,20 @@ func (c *Core) commitAsLeader(g *group) {
 		g.raft.serving = g.pos.committed > g.log.base.Index && g.log.term(g.pos.committed) == g.raft.term &&
 			g.pos.high >= g.loss.paddedTo
 	}
+	g.showCommitted()
+	c.answerCommitted(g)
+}
+
+// showCommitted raises the high watermark. That comes before an answer, because a producer may read its record at once.
+func (g *group) showCommitted() {
 	before := g.part.HighWatermark()
-	if raise(&g.part.high, g.pos.high) { // before the answers: a producer may read its record at once
+	if raise(&g.part.high, g.pos.high) {
 		g.raiseReadable()
 		if g.part.StableOffset() == before { // only publish passes a transaction, after it has made the marker readable
 			g.raiseStable()
 		}
 		g.part.notify()
 	}
-	c.answerCommitted(g)
 }
 
 // applyNext applies the entries that Raft handed out, in order. It stops at a configuration change whose commit is not

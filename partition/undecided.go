@@ -90,6 +90,7 @@ func (c *Core) answerDecided(g *group, w waiter) {
 	case w.index <= g.log.base.Index: // The log no longer tells which entry had that index.
 		c.failWaiter(g, w, record.ErrInterrupted)
 	case w.index <= g.pos.committed && g.log.term(w.index) == w.term:
+		g.showCommitted()
 		c.finish(g, w)
 	case g.relaxed(): // A power cut may undo the commit, and another replica may still have the batch.
 		c.failWaiter(g, w, record.ErrInterrupted)
