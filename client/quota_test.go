@@ -14,8 +14,8 @@ import (
 	"edged/transport/wire"
 )
 
-// patience is the timeout of these tests. It is that of edgectl.
-const patience = 10 * time.Second
+// clientTimeout is the default timeout of edgectl.
+const clientTimeout = 10 * time.Second
 
 func (c *fakeCluster) policy() *rights.Policy {
 	rate := c.quota.Load()
@@ -29,11 +29,11 @@ func (l load) bytes() int { return l.partitions * l.records * l.recordBytes }
 
 // write produces the load to the topic, and returns the history of each partition.
 func (l load) write(t *testing.T, cl *Client, topic string) []history {
-	p := cl.NewProducer(ProducerConfig{DeliveryTimeout: patience, BufferBytes: 1 << 20})
+	p := cl.NewProducer(ProducerConfig{DeliveryTimeout: clientTimeout, BufferBytes: 1 << 20})
 	histories := make([]history, l.partitions)
 	for i := range l.partitions * l.records {
 		value, partition := fmt.Sprintf("%0*d", l.recordBytes, i), i/l.records
-		ctx, cancel := cl.WithTimeout(t.Context(), patience)
+		ctx, cancel := cl.WithTimeout(t.Context(), clientTimeout)
 		r := Record{Topic: topic, Value: []byte(value)}
 		err := p.ProduceTo(ctx, int32(partition), r, histories[partition].expect(value))
 		cancel()
@@ -57,7 +57,7 @@ func (l load) read(t *testing.T, cl *Client, topic string) {
 	co, err := cl.NewConsumer(cfg)
 	next := make([]record.Offset, l.partitions)
 	for left := l.partitions * l.records; left > 0 && err == nil; {
-		ctx, cancel := cl.WithTimeout(t.Context(), patience)
+		ctx, cancel := cl.WithTimeout(t.Context(), clientTimeout)
 		var messages []Message
 		messages, err = co.Poll(ctx)
 		cancel()
@@ -136,7 +136,7 @@ func TestQuota_aFrozenNodeIsNoticedWithinTheSilenceLimit(t *testing.T) {
 		c.quota.Store(1000)
 		c.addTopic("t", 1)
 		cl := c.client()
-		p := cl.NewProducer(ProducerConfig{DeliveryTimeout: patience})
+		p := cl.NewProducer(ProducerConfig{DeliveryTimeout: clientTimeout})
 		answer := make(chan Ack, 1)
 		r := Record{Topic: "t", Value: make([]byte, 100_000)}
 		if err := p.Produce(t.Context(), r, func(a Ack) { answer <- a }); err != nil {
@@ -153,7 +153,7 @@ func TestQuota_aFrozenNodeIsNoticedWithinTheSilenceLimit(t *testing.T) {
 		if cl.Stats().Lost != 1 {
 			t.Error("the connection outlasts the silence limit")
 		}
-		if a := <-answer; a.Err == nil || time.Since(frozen) > patience+time.Second {
+		if a := <-answer; a.Err == nil || time.Since(frozen) > clientTimeout+time.Second {
 			t.Errorf("after %v the record has the error %v", time.Since(frozen), a.Err)
 		}
 	})
@@ -164,7 +164,7 @@ func TestQuota_aBatchThatAlwaysFailsIsGivenUp(t *testing.T) {
 		c.quota.Store(10_000)
 		c.addTopic("t", 1)
 		c.nodes[0].produce = func(wire.ProduceRequest) error { return record.ErrDiskFull }
-		p := c.client().NewProducer(ProducerConfig{DeliveryTimeout: patience})
+		p := c.client().NewProducer(ProducerConfig{DeliveryTimeout: clientTimeout})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, err := p.ProduceSync(ctx, Record{Topic: "t", Value: make([]byte, 30_000)})
@@ -179,7 +179,7 @@ func TestQuota_isNamedByADeadlineAndEndsWhenItIsRemoved(t *testing.T) {
 		c.quota.Store(1000)
 		c.addTopic("t", 1)
 		p := c.client().NewProducer(ProducerConfig{})
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), clientTimeout)
 		defer cancel()
 		_, err := p.ProduceSync(ctx, Record{Topic: "t", Value: make([]byte, 100_000)})
 		if err == nil || !strings.Contains(err.Error(), "quota") {

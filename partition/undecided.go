@@ -64,7 +64,7 @@ func (c *Core) answerUndecided(g *group) {
 	nextTick := c.now + c.cfg.Timing.Tick
 	remaining := g.requests.undecided[:0]
 	for _, u := range g.requests.undecided {
-		// Terms never fall within a log, so a committed entry of a later term ends the batch's term for good.
+		// Terms never fall within a log, so no entry of the batch's term can follow a committed later term.
 		isDecided := u.index <= g.pos.committed || g.log.term(g.pos.committed) > u.term
 		switch {
 		case isDecided:

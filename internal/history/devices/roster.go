@@ -8,7 +8,7 @@ import (
 )
 
 // This file spares a round the work whose result is known. The rules are elsewhere, and table.judge applies them to
-// all devices anew. rejudge has the same result:
+// all devices in every round. rejudge has the same result:
 //
 //   - The devices are formed again only if something has changed that groups reads, or that all verdicts depend on.
 //   - A device is weighed again only if one of its inputs has changed, or if it is due.

@@ -19,7 +19,7 @@ import (
 type estate struct {
 	logs    [2]*site
 	decided map[string]choices.Device
-	// judgesAll makes each round form and weigh all devices anew.
+	// judgesAll makes each round form and weigh all devices again.
 	judgesAll bool
 }
 
@@ -163,18 +163,18 @@ var (
 // simulation does the same to two estates, of which only one keeps its roster.
 type simulation struct {
 	*rand.Rand
-	t          *testing.T
-	kept, anew *estate
-	mutedUntil map[string]int // the step, by the beginning of a topic
-	payloadOf  map[string]string
-	step       int
+	t             *testing.T
+	kept, rebuilt *estate
+	mutedUntil    map[string]int // the step, by the beginning of a topic
+	payloadOf     map[string]string
+	step          int
 }
 
 func oneOf[T any](s *simulation, all []T) T { return all[s.IntN(len(all))] }
 
 func (s *simulation) both(do func(e *estate)) {
 	do(s.kept)
-	do(s.anew)
+	do(s.rebuilt)
 }
 
 func (s *simulation) send(key, value string, skew int64) {
@@ -268,7 +268,7 @@ func (e *estate) jump(by int64) {
 
 // compare runs a round on both estates, and returns the number of its events.
 func (s *simulation) compare() (events int) {
-	got, want := s.kept.round(), s.anew.round()
+	got, want := s.kept.round(), s.rebuilt.round()
 	for i := range want {
 		for id, d := range want[i].Devices {
 			hasSameVerdict := reflect.DeepEqual(got[i].Verdicts[id], want[i].Verdicts[id])
@@ -299,7 +299,7 @@ func TestRejudge_decidesAsJudgingEverythingDoes(t *testing.T) {
 func simulate(t *testing.T, seed uint64) {
 	const steps = 500
 	s := &simulation{
-		Rand: rand.New(rand.NewPCG(seed, 0)), t: t, kept: newEstate(false), anew: newEstate(true),
+		Rand: rand.New(rand.NewPCG(seed, 0)), t: t, kept: newEstate(false), rebuilt: newEstate(true),
 		mutedUntil: map[string]int{}, payloadOf: map[string]string{},
 	}
 	for at, text := range announcements {
