@@ -36,6 +36,9 @@ type Forward struct {
 	TopicID string
 	// AwaitCommit delays the answer to AcksLeader until the batch is committed; see [wire.ProduceRequest].
 	AwaitCommit bool
+	// Queue separates batches without a producer's identity. Those with the same Queue are written in order, and do not
+	// wait for the batches of another queue.
+	Queue string
 }
 
 // Forwarded is what became of a Forward.
@@ -73,10 +76,9 @@ func (p *Producer) forward(f Forward, resident bool) *sender {
 
 // enqueue hands a finished batch to its sender.
 func (p *Producer) enqueue(b *batch, resident bool) (claimed *sender, err error) {
-	tp := record.TopicPartition{Topic: b.forward.Topic, Partition: b.forward.Partition}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, err := p.senderLocked(senderKey{tp, max(b.forward.Batch.ProducerID(), noProducer)}, resident)
+	s, err := p.senderLocked(b.forward.senderKey(), resident)
 	if err != nil {
 		return nil, err
 	}
@@ -92,6 +94,15 @@ func (p *Producer) enqueue(b *batch, resident bool) (claimed *sender, err error)
 	}
 	s.notify()
 	return nil, nil
+}
+
+// senderKey names the sender of the batch. All batches of an idempotent producer share a sender, for their order.
+func (f *Forward) senderKey() senderKey {
+	tp := record.TopicPartition{Topic: f.Topic, Partition: f.Partition}
+	if producer := f.Batch.ProducerID(); producer > noProducer {
+		return senderKey{tp: tp, producer: producer}
+	}
+	return senderKey{tp: tp, producer: noProducer, queue: f.Queue}
 }
 
 // complete calls f.Done with the result.

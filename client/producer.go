@@ -339,7 +339,7 @@ func (p *Producer) reserve(ctx context.Context, size int64) error {
 func (p *Producer) sender(tp record.TopicPartition) (*sender, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.senderLocked(senderKey{tp, noProducer}, true)
+	return p.senderLocked(senderKey{tp: tp, producer: noProducer}, true)
 }
 
 // noProducer stands for this producer itself, whose batches have no identity before they are sent.
@@ -349,6 +349,7 @@ const noProducer = record.NoProducerID
 type senderKey struct {
 	tp       record.TopicPartition
 	producer int64
+	queue    string // see Forward.Queue
 }
 
 // senderLocked finds or makes a sender. A resident one has a driver from now on.
@@ -390,7 +391,7 @@ func (p *Producer) stickyPartition(topic string, n int32) int32 {
 	if !ok {
 		at = rand.Int32N(n)
 	}
-	s := p.mu.senders[senderKey{record.TopicPartition{Topic: topic, Partition: at % n}, noProducer}]
+	s := p.mu.senders[senderKey{tp: record.TopicPartition{Topic: topic, Partition: at % n}, producer: noProducer}]
 	if s != nil && !s.filling() {
 		at++
 	}

@@ -61,6 +61,10 @@ func (e *Elsewhere) Renew() { e.links.closeAll() }
 // responseShare reserves one part in responseShare of a client's timeout for delivering the response.
 const responseShare = 5
 
+// proxyQueue has the batches of Kafka clients. Such a client sends on without waiting for answers, so on slow disks its
+// backlog would hold up an HTTP sensor that shared its queue.
+const proxyQueue = "kafka"
+
 // Produce appends one batch, wherever its partition is led.
 func (e *Elsewhere) Produce(req kafka.ProduceRequest, done func(kafka.ProduceResult)) {
 	if err := CheckClientWrite(req.Topic); err != nil {
@@ -77,7 +81,7 @@ func (e *Elsewhere) Produce(req kafka.ProduceRequest, done func(kafka.ProduceRes
 	timeoutMs := kafkaTimeoutMs(req.Acks, req.TimeoutMs-req.TimeoutMs/responseShare)
 	until := e.router.Until(record.TopicPartition{Topic: req.Topic, Partition: req.Partition})
 	e.router.Append(client.Forward{
-		Topic: req.Topic, Partition: req.Partition, Batch: req.Batch, MayJoin: req.MayJoin,
+		Topic: req.Topic, Partition: req.Partition, Batch: req.Batch, MayJoin: req.MayJoin, Queue: proxyQueue,
 		Acks: acks, AwaitCommit: kafkaAcks(req.Acks) == partition.AcksCommitted,
 		Timeout: time.Duration(timeoutMs) * time.Millisecond, Until: until, Withdrawn: req.Withdrawn,
 		Done: func(f client.Forwarded) {
