@@ -95,12 +95,12 @@ func TestStopAtWrongNodes(t *testing.T) {
 		{"gossip", []string{"gossip:7946"}, true, true, "as a gossip port does"},
 		{"another authority", []string{"other:7400"}, true, true, "unknown authority"},
 		{"no certificate", []string{"strict:7400"}, true, true, "certificate required"},
-		{"both", []string{"proxy:7480", "unknown:7400"}, true, true, ""},
-		{"one may come back", []string{"unknown:7400", "away:7400"}, true, false, ""},
+		{"both", []string{"proxy:7480", "unknown:7400"}, true, true, "connection to"},
+		{"one may come back", []string{"unknown:7400", "away:7400"}, true, false, "connection to"},
 		{"stopped", []string{"stopped:7400"}, true, false, "does not answer"},
 		{"killed", []string{"killed:7400"}, true, false, "refused"},
-		{"not asked for", []string{"unknown:7400"}, false, false, ""},
-		{"nor this", []string{"gossip:7946"}, false, false, ""},
+		{"not asked for", []string{"unknown:7400"}, false, false, "no such host"},
+		{"nor this", []string{"gossip:7946"}, false, false, "is usually for gossip"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

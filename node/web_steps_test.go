@@ -65,7 +65,7 @@ func TestWeb_csvOfALongRangeComesFromTheSummaries(t *testing.T) {
 			{"key=m/gas&step=day&tz=Asia/Kolkata", 200, `"INCOMPLETE: the summaries have hours of UTC`},
 			{"key=m/gas", 400, "hour, day or month"},
 			{"key=m/gas&step=hour&to=9000000000000", 400, "longer step"},
-			{"key=m/safe&step=day", 403, ""},
+			{"key=m/safe&step=day", 403, "an MQTT deny rule matches a key"},
 		} {
 			if status, body := get(c.query); status != c.status || !strings.Contains(body, c.want) {
 				t.Errorf("%s: %d %.500s", c.query, status, body)

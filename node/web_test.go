@@ -213,7 +213,7 @@ func TestWeb_refuses(t *testing.T) {
 			{"POST", "/topics/t?partition=9", "v", nil, 404, "partitions 0 to 5"},
 			{"POST", "/topics/t?partition=x", "v", nil, 400, "a number from 0 on"},
 			{"POST", "/topics/t", strings.Repeat("x", 5<<20), nil, 413, "at most 4194304"},
-			{"POST", "/topics/t", strings.Repeat("x", 2<<20), nil, 413, ""},
+			{"POST", "/topics/t", strings.Repeat("x", 2<<20), nil, 413, "max.message.bytes"},
 			{"POST", "/topics/t", "{", []string{"Content-Type", "application/vnd.kafka.json.v2+json"}, 400, "not JSON"},
 			{"POST", "/topics/t", "{}", []string{"Content-Type", "application/vnd.kafka.avro.v2+json"}, 400, "not known here"},
 			{"GET", "/topics/t/records?from=soon", "", nil, 400, "or a cursor"},
@@ -221,7 +221,8 @@ func TestWeb_refuses(t *testing.T) {
 			{"GET", "/topics/t/records?count=0", "", nil, 400, "1 to 10000"},
 			{"GET", "/topics/t/records?format=xml", "", nil, 400, "json, lines, text or sse"},
 			{"GET", "/api/cluster", "", []string{"Host", "evil.example"}, 421, "not known as"},
-			{"POST", "/topics/t", "v", []string{"Origin", "https://evil.example", "Sec-Fetch-Site", "cross-site"}, 403, ""},
+			{"POST", "/topics/t", "v", []string{"Origin", "https://evil.example", "Sec-Fetch-Site", "cross-site"},
+				403, "http-origin"},
 		} {
 			status, _, body := ask(t, n, c.method, c.path, c.body, c.header...)
 			if status != c.status || !strings.Contains(body, c.says) {

@@ -142,7 +142,7 @@ func TestGarbage_nativeProtocolNamesWhatIsWrong(t *testing.T) {
 		{rawProduce, []any{"t"}, "corrupt_batch", "0 bytes"},
 		{rawProduce, []any{"t", 0, -1, -1, 0, oneBatch(t, []byte("x"))}, "unknown_topic", `"t"`},
 		{rawProduce, []any{7, 0, -1, -1, 0, []byte("x")}, "invalid_request", "produce"},
-		{rawProduce, []any{"t", 0, -1, -1, 0, []byte("x")}, "corrupt_batch", ""},
+		{rawProduce, []any{"t", 0, -1, -1, 0, []byte("x")}, "corrupt_batch", "1 bytes"},
 		{rawProduce, []any{"t", 0, 5, -1, 0, oneBatch(t, []byte("x"))}, "invalid_request", "acks"},
 		{rawFetch, []any{"nope", 0, -1, 0, 1, 1, 0}, "unknown_topic", `"nope"`},
 		{rawOffsets, []any{"nope", 0, -1}, "unknown_topic", `"nope"`},
