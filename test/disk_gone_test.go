@@ -30,7 +30,7 @@ func unplugDisk(t *testing.T, dir string) {
 func TestDiskGone_aServiceEndsAndItsSuccessorHasTheRecords(t *testing.T) {
 	notInShort(t)
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
-		t.Skip("this machine has no loop devices")
+		t.Skip("NOT RUN: this machine has no loop devices")
 	}
 	t.Parallel()
 	if !inOwnNamespaces(t) {

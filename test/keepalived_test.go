@@ -127,7 +127,7 @@ func TestKeepalived_sensorsAreBackAfterTheirNodeLosesPower(t *testing.T) {
 	notInShort(t)
 	for _, name := range []string{"keepalived", "/usr/bin/curl"} {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("%s is not installed", name)
+			t.Skipf("NOT RUN: %s is not installed", name)
 		}
 	}
 	t.Parallel()

@@ -34,7 +34,7 @@ func powerCuts(t *testing.T) int {
 		t.Fatalf("EDGED_POWER_CUTS=%q is no number", text)
 	}
 	if err := card.Available(); err != nil {
-		t.Skipf("the power is NOT cut on this machine: %v", err)
+		t.Skipf("NOT RUN: the power cannot be cut on this machine: %v", err)
 	}
 	if err := card.Sweep(); err != nil {
 		t.Fatal(err)

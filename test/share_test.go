@@ -43,7 +43,7 @@ func needSharing(t *testing.T) bool {
 	notInShort(t)
 	for _, name := range []string{"keepalived", "setpriv"} {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("%s is not installed", name)
+			t.Skipf("NOT RUN: %s is not installed", name)
 		}
 	}
 	t.Parallel()

@@ -60,7 +60,7 @@ func TestSharedAddress_oneCommandOnPairedNodes(t *testing.T) {
 	notInShort(t)
 	for _, name := range []string{"keepalived", "setpriv"} {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("%s is not installed", name)
+			t.Skipf("NOT RUN: %s is not installed", name)
 		}
 	}
 	t.Parallel()

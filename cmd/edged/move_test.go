@@ -71,7 +71,7 @@ var moveScript string
 func TestMove_leavesAServiceThatStarts(t *testing.T) {
 	testrun.SkipIn(t, testrun.Quick|testrun.Emulated, "it formats disks and starts many nodes")
 	if os.Geteuid() != 0 || exec.Command("unshare", "--net", "--mount", "true").Run() != nil {
-		t.Skip("the test needs root and namespaces")
+		t.Skip("NOT RUN: the test needs root and namespaces")
 	}
 	script := exec.CommandContext(t.Context(), "unshare", "--net", "--mount", "bash", "-c", moveScript)
 	script.Env = append(os.Environ(), "WORK="+t.TempDir(), "INSTALLED=/etc/edged/edged.toml")

@@ -22,7 +22,7 @@ func newCard(t *testing.T, o Options) *Card {
 		t.Skip("cards are made by `make power-cut`")
 	}
 	if err := Available(); err != nil {
-		t.Skipf("no card can be made here: %v", err)
+		t.Skipf("NOT RUN: no card can be made here: %v", err)
 	}
 	c, err := New(t.TempDir(), o)
 	if err != nil {
