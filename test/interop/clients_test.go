@@ -70,7 +70,6 @@ var kafkaClients = []*testedClient{
 	{name: "kafkajs", install: inNode, codecs: allCodecs, reauthenticates: true,
 		modes: []mode{{name: driver.Default, ordered: true}, exactly(driver.Idempotent)}},
 	// acks=1 is the default of the next one and of aiokafka.
-	// A join waits for a member that could not leave, up to its session timeout of 60 s. This client waits for 30 s.
 	{name: "platformatic", install: inNode, codecs: allCodecs, reauthenticates: true,
 		tolerated:       []string{"fetch failed 4 times", "Cannot find broker with node id", "Request timed out"},
 		dropsLastCommit: true,

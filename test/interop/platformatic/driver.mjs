@@ -58,6 +58,9 @@ async function consume(bootstrap, topic, group) {
   while (!ended) {
     const consumer = new Consumer({
       ...common(bootstrap), groupId: group, deserializers: stringDeserializers,
+      // A consumer that ends with its coordinator cannot leave, so the next one waits for its session timeout. The
+      // default is a minute, and it starts afresh whenever the group's coordinator changes.
+      sessionTimeout: 10_000,
     })
     // The consumer reports a failed rejoin of its group itself. Without a listener, that event ends the process.
     const lostGroup = new Promise((resolve) => consumer.on('error', (err) => { say(`error ${why(err)}`); resolve() }))
