@@ -98,6 +98,10 @@ func runLibrdkafka(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("KAFKA_PATH", kafkaRelease(t))
+	// The runner would compile its Java programs within the timeout of the first test that needs them.
+	if err := run(filepath.Join(source, "tests", "java"), "make"); err != nil {
+		t.Fatal(err)
+	}
 	var mu sync.Mutex
 	states := map[string][]string{}
 	t.Run("tests", func(t *testing.T) {
