@@ -84,6 +84,58 @@ func TestSharedAddress_followsTheNetwork(t *testing.T) {
 	}
 }
 
+// Two machines can take the address in the same moment. The machine that yields may have announced the address last.
+func TestSharedAddress_isAnnouncedAgainWhenARivalYields(t *testing.T) {
+	if _, err := exec.LookPath("nft"); err != nil {
+		t.Skip("NOT RUN: nft is not installed")
+	}
+	if !needSharing(t) {
+		return
+	}
+	loser, winner := newBox(t, "a", "10.77.0.11"), newBox(t, "b", "10.77.0.12") // The higher address wins.
+	loser.boot()
+	winner.boot()
+	eventually(t, "a has formed its cluster", func() error { return loser.well(1) })
+	winner.do(loser.pair()...)
+	eventually(t, "the cluster is well", func() error { return loser.well(2) })
+	winner.hold()
+	winner.awaitSharedOn("eth0")
+	eventually(t, "the address answers", func() error { return connects(sharedIP+":7480", time.Second) })
+
+	run(t, "nft", `add table bridge adverts
+		add set bridge adverts heard { type ipv4_addr; flags dynamic; }
+		add chain bridge adverts f { type filter hook forward priority 0; }
+		add rule bridge adverts f ip protocol vrrp drop`)
+	loser.hold()
+	eventually(t, "the rival has announced the address", loser.isSharedNeighbour)
+
+	t.Log("The adverts pass again, and the winner's advert is first.")
+	run(t, "nft", `flush chain bridge adverts f
+		add rule bridge adverts f ip protocol vrrp iifname v-b add @heard { ip daddr } accept
+		add rule bridge adverts f ip protocol vrrp ip daddr != @heard drop`)
+	if sharedHolder(t, []*node{loser.node, winner.node}) != winner.node {
+		t.Fatal("the machine with the lower address has won")
+	}
+	const belowARPProbes = 3 * time.Second // The kernel gives up an entry after three probes, a second apart.
+	if err := await(belowARPProbes, winner.isSharedNeighbour); err != nil {
+		t.Errorf("the winner has not announced the address: %v", err)
+	}
+}
+
+// isSharedNeighbour returns an error unless the test's ARP cache has the box for the shared address.
+func (b box) isSharedNeighbour() error {
+	link, linkErr := exec.Command("ip", "-n", b.name, "-brief", "link", "show", "eth0").Output()
+	cached, cacheErr := exec.Command("ip", "neighbour", "show", sharedIP).Output()
+	if err := errors.Join(linkErr, cacheErr); err != nil {
+		return err
+	}
+	const hardwareColumn = 2
+	if hardware := strings.Fields(string(link))[hardwareColumn]; !strings.Contains(string(cached), hardware) {
+		return fmt.Errorf("%s has %s, and the cache has %q", b.name, hardware, cached)
+	}
+	return nil
+}
+
 func TestSharedAddress_leavesAMachineWhoseKeepalivedIsKilled(t *testing.T) {
 	if !needSharing(t) {
 		return

@@ -12,10 +12,14 @@ import (
 // address leaves an unplugged node after 1.7 s. It is a /32, because a node does not advertise such an address.
 //
 // router_id is only a name in keepalived's messages. Without it keepalived looks up the host name, which can take 10 s.
+//
+// Two machines of equal rank can take the address in the same moment, and the machine that yields may have announced the
+// address last. With vrrp_higher_prio_send_advert it tells the winner, which then corrects the clients' ARP caches.
 const configText = `global_defs {
 	router_id edged
 	vrrp_version 3
 	vrrp_garp_master_delay 0
+	vrrp_higher_prio_send_advert true
 }
 track_file rank {
 	file "%s"
