@@ -28,6 +28,8 @@ const (
 	returnsLateWithin = sentAwayWithin + 10*time.Second
 	// goesOnWithin bounds the pause of a client that needs no timeout of its own.
 	goesOnWithin = 5 * time.Second
+	// backoffEnds lets Paho forget the restarts. It doubles its wait for each connection that it loses soon after another.
+	backoffEnds = 5 * time.Second
 	// tableLine begins the lines by which a failure's process reports to the test.
 	tableLine = "PAUSES "
 	// countLine begins the lines that say what has become of a writer's records.
@@ -215,6 +217,7 @@ func (f failure) run(t *testing.T) {
 	s.startClients()
 	s.loadUntil("all clients are served", s.allAreServed)
 	s.restartEach()
+	s.load(backoffEnds)
 
 	leader := s.holder()
 	victim := leader
