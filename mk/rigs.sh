@@ -7,7 +7,7 @@ connecting=(clients recipes upgrades test-cache installation)
 failing=(kafka-answers client-suites finds-leader power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
 computing=(vulnerabilities packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
-measuring=(tests-32 mqtt-clients processes site-stories bench-acks bench-peers bench-mqtt bench-charts bench-week)
+measuring=(races tests-32 mqtt-clients processes site-stories bench-acks bench-peers bench-mqtt bench-charts bench-week)
 
 # A check that ends with 0 has no results but "passed" and these. Debian has no Grafana, and the database is on the internet.
 no_database="the database of vulnerabilities cannot be reached"
@@ -63,6 +63,11 @@ rig_power_cuts() {
 }
 
 rig_upgrades() { make test-upgrades; }
+
+rig_races() {
+	need gcc
+	make test-race
+}
 
 rig_tests_32() {
 	[ "$(uname -m)" = x86_64 ] || not_run "it needs a PC"
@@ -136,7 +141,7 @@ rig_packages() {
 	need zip lintian shellcheck mandoc groff zsh fish
 	in_a_clone
 	make release
-	make check-deb
+	make check-deb check-laptops
 	cd dist || exit
 	sha256sum --check --strict SHA256SUMS
 	grep -q cockroachdb/pebble edged-*.cdx.json

@@ -22,8 +22,7 @@ shares_memory := ^\s*go [a-zA-Z(]|"sync(/atomic)?"|errgroup|AfterFunc
 RACED_PKGS = $(filter-out ./test ./test/promises ./test/site,$(shell \
 	for dir in $$(go list ./... | sed 's/^edged/./'); do ! grep -qE '$(subst ','\'',$(shares_memory))' $$dir/*.go || echo $$dir; done))
 
-# EXCEPT names packages that the raced run leaves out.
-raced = $(filter-out $(EXCEPT),$(call chosen,$(RACED_PKGS)))
+raced = $(call chosen,$(RACED_PKGS))
 
 # These packages read and write bytes. Whole clusters are the same code above them.
 BITS32_PKGS := ./record ./storage ./partition ./metadata ./consumergroup ./gossip ./transport/... ./client ./upstream \
@@ -41,8 +40,8 @@ test-full: go-ready ## run all tests at their full size, also the upgrades from 
 	@$(run_tests) $(call slowest_first,$(PKGS))
 
 .PHONY: test-race
-test-race: go-ready ## run the tests of concurrent code with the race detector (needs a C compiler)
-	@CGO_ENABLED=1 $(run_tests) -race $(call slowest_first,$(raced))
+test-race: go-ready ## run the tests of concurrent code with the race detector (needs a C compiler; SHORT=1 for the quick ones)
+	@CGO_ENABLED=1 $(run_tests) -race $(if $(SHORT),-short) $(call slowest_first,$(raced))
 
 ##@ Further tests
 
