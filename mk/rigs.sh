@@ -2,12 +2,14 @@
 # The rigs of mk/release-check. The name of each function is that of its row in the table.
 # shellcheck disable=SC2034 # mk/release-check reads the lanes
 
-# Four lanes run beside each other, each one rig at a time. The rigs that measure or bound times follow, and run alone.
+# Each lane runs one rig at a time. The first three lanes run beside each other, and the rigs with time bounds follow.
+# The computing lane gets what these four lanes leave of the machine. The benchmarks are last, and run alone.
 connecting=(clients recipes upgrades test-cache installation)
 failing=(kafka-answers client-suites finds-leader power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
+timed=(processes mqtt-clients site-stories races tests-32)
 computing=(vulnerabilities packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
-measuring=(races tests-32 mqtt-clients processes site-stories bench-acks bench-peers bench-mqtt bench-charts bench-week)
+measuring=(bench-acks bench-peers bench-mqtt bench-charts bench-week)
 
 # A check that ends with 0 has no results but "passed" and these. Debian has no Grafana, and the database is on the internet.
 no_database="the database of vulnerabilities cannot be reached"
