@@ -30,7 +30,7 @@ func TestCharts(t *testing.T) {
 	fillSite(t, newClient(t, n), devices, end)
 	n.stop()
 	n.start()
-	eventually(t, "ready", n.ready)
+	n.awaitCharts("site")
 	for range 3 {
 		for _, days := range []int64{1, 30, 365} {
 			cpu := n.cpu()
@@ -42,6 +42,12 @@ func TestCharts(t *testing.T) {
 		}
 	}
 	n.stop()
+}
+
+// awaitCharts waits until the node draws charts of a topic. A ready node asks for a retry until its start is registered.
+func (n *node) awaitCharts(topic string) {
+	emptyChart := fmt.Sprintf("/topics/%s/series?key=none&from=%d", topic, time.Now().Add(-time.Second).UnixMilli())
+	eventually(n.t, n.name+" draws charts", func() error { return n.get(emptyChart, nil) })
 }
 
 func siteKey(device int) []byte { return fmt.Appendf(nil, "plant/%d/climate", device) }

@@ -47,7 +47,7 @@ func TestWeek(t *testing.T) {
 	restart := func() {
 		n.stop()
 		n.start()
-		eventually(t, "ready", n.ready)
+		n.awaitCharts("week")
 		writer = newClient(t, n).NewProducer(client.ProducerConfig{})
 	}
 	restart()
