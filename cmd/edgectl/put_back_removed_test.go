@@ -147,6 +147,34 @@ func TestBackup_aRestoreEndsTheRefusal(t *testing.T) {
 	wantHeadline(t, 0, "All is well")
 }
 
+// The third cluster does not know what the second cluster has deleted.
+func TestBackup_aTopicDeletedBetweenTwoRestoresIsNotLacking(t *testing.T) {
+	n := startSite(t, &realNode{})
+	stick := filepath.Join(t.TempDir(), "stick")
+	restoreSite := func() {
+		mustRun(t, "", "backup "+stick)
+		stopSite(t, n)
+		restored := filepath.Join(t.TempDir(), "restored")
+		if _, err := restore.Run(t.Context(), stick, restore.Options{DataDir: restored}); err != nil {
+			t.Fatal(err)
+		}
+		n = startSite(t, &realNode{dir: restored})
+	}
+	mustRun(t, "", "topic create visitors --partitions 1")
+	mustRun(t, "ann\n", "produce visitors")
+	restoreSite()
+	mustRun(t, "", "topic delete visitors")
+	restoreSite()
+
+	mustRun(t, "", "backup "+stick)
+	wantExit(t, "put-back --lacking "+stick, 0, "holds nothing that the cluster lacks")
+	wantExit(t, "put-back --dry-run --topic visitors "+stick, 0, "1 record would be put back")
+	age(t, stick)
+	mustRun(t, "", "backup "+stick)
+	wantGenerations(t, stick, 0)
+	wantHeadline(t, 0, "All is well")
+}
+
 func TestBackup_noticesAnOldImageByACompactedTopicAlone(t *testing.T) {
 	n := startSite(t, &realNode{})
 	stick := filepath.Join(t.TempDir(), "stick")

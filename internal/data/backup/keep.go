@@ -136,7 +136,8 @@ func (r *run) keep(why string) error {
 	}
 	m := *r.previous
 	m.Why = why
-	m.Continued = m.Lack.Records == 0 && !r.followsCommand && !r.OlderNode
+	isLackKnown := !r.OlderNode && (r.compared || !r.followsCommand)
+	m.Continued = isLackKnown && m.Lack.Records == 0
 	r.describe(k, &m)
 	return r.w.save(k.name, &m)
 }

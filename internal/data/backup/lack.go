@@ -183,11 +183,24 @@ func (r *run) checkPrevious(ctx context.Context, now *metadata.Picture) error {
 	}
 	switch {
 	case isRestored:
+		r.compareRestored(ctx)
 		return r.keep("the cluster was restored")
 	case r.previous.Lack.IsOpen():
 		return r.keep("the cluster was recovered")
 	}
 	return r.keepRemovedUsers(old.Picture().Policy(), now.Policy())
+}
+
+// compareRestored compares the previous generation with the cluster that was restored. Only that cluster can tell what
+// it has deleted, because the history of a cluster begins with its restore. After a failure the backup goes on, and the
+// generation is compared before it is deleted.
+func (r *run) compareRestored(ctx context.Context) {
+	if r.OlderNode {
+		return
+	}
+	if err := r.checkLack(ctx, ""); err != nil {
+		r.warn("%v", err)
+	}
 }
 
 // keepRemovedUsers keeps the previous generation if the cluster lacks one of its users. A start from an old image
