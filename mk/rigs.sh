@@ -3,13 +3,14 @@
 # shellcheck disable=SC2034 # mk/release-check reads the lanes
 
 # Each lane runs one rig at a time. The first three lanes run beside each other, and the rigs with time bounds follow.
-# The computing lane gets what these four lanes leave of the machine. The benchmarks are last, and run alone.
+# The computing lane gets what these four lanes leave of the machine. The last lane runs alone: it has the benchmarks,
+# and Paho's conformance tests, whose client waits half a second for an answer that needs an fsync.
 connecting=(clients recipes upgrades test-cache installation)
 failing=(kafka-answers client-suites finds-leader power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
-timed=(processes mqtt-clients site-stories races tests-32)
+timed=(processes site-stories races tests-32)
 computing=(vulnerabilities packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
-measuring=(bench-acks bench-peers bench-mqtt bench-charts bench-week)
+measuring=(mqtt-clients bench-acks bench-peers bench-mqtt bench-charts bench-week)
 
 # A check that ends with 0 has no results but "passed" and these. Debian has no Grafana, and the database is on the internet.
 no_database="the database of vulnerabilities cannot be reached"
