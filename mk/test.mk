@@ -22,7 +22,11 @@ shares_memory := ^\s*go [a-zA-Z(]|"sync(/atomic)?"|errgroup|AfterFunc
 RACED_PKGS = $(filter-out ./test ./test/promises ./test/site,$(shell \
 	for dir in $$(go list ./... | sed 's/^edged/./'); do ! grep -qE '$(subst ','\'',$(shares_memory))' $$dir/*.go || echo $$dir; done))
 
-raced = $(call chosen,$(RACED_PKGS))
+# SHORT=1 leaves out these packages, whose tests are slow under the race detector. The tests of ./node run the same store
+# and bridge.
+slow_when_raced := ./cmd/edgectl ./storage ./internal/bridge ./internal/dev/sim ./internal/dev/story
+
+raced = $(call chosen,$(filter-out $(if $(SHORT),$(slow_when_raced)),$(RACED_PKGS)))
 
 # These packages read and write bytes. Whole clusters are the same code above them.
 BITS32_PKGS := ./record ./storage ./partition ./metadata ./consumergroup ./gossip ./transport/... ./client ./upstream \
@@ -40,7 +44,7 @@ test-full: go-ready ## run all tests at their full size, also the upgrades from 
 	@$(run_tests) $(call slowest_first,$(PKGS))
 
 .PHONY: test-race
-test-race: go-ready ## run the tests of concurrent code with the race detector (needs a C compiler; SHORT=1 for the quick ones)
+test-race: go-ready ## run the tests of concurrent code with the race detector (needs a C compiler; SHORT=1 for fewer)
 	@CGO_ENABLED=1 $(run_tests) -race $(if $(SHORT),-short) $(call slowest_first,$(raced))
 
 ##@ Further tests
