@@ -1,5 +1,5 @@
 // Package promises tests what edged promises to those who use it. Commits 116c201, a0b5215, 98a7dfe8, 2ff7358f,
-// b83fde65 and 1affe7e2 count as released, and each has a directory in testdata.
+// b83fde65, 1affe7e2 and c03579b6 count as released, and each has a directory in testdata.
 //
 //   - Programs keep working. testdata/COMMIT/names lists what a program could use at that commit: Go names, commands and
 //     flags, settings, fields of --json, exit codes, HTTP routes, metrics, and the requests of both protocols. Each of

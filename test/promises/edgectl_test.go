@@ -13,7 +13,7 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 		t.Skip("it builds the released commit")
 	}
 	t.Parallel()
-	first, last, now := then.compiled(t), sixth.programs(t), programs(t)
+	first, last, now := then.compiled(t), seventh.programs(t), programs(t)
 	for name, c := range map[string]struct{ edgectl, edged string }{
 		"edgectl of 116c201":  {first, now},
 		"edged of 116c201":    {now, first},
@@ -21,8 +21,10 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 		"edged of 2ff7358f":   {now, fourth.programs(t)},
 		"edgectl of b83fde65": {fifth.programs(t), now},
 		"edged of b83fde65":   {now, fifth.programs(t)},
-		"edgectl of 1affe7e2": {last, now},
-		"edged of 1affe7e2":   {now, last},
+		"edgectl of 1affe7e2": {sixth.programs(t), now},
+		"edged of 1affe7e2":   {now, sixth.programs(t)},
+		"edgectl of c03579b6": {last, now},
+		"edged of c03579b6":   {now, last},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, c.edged, "pi")

@@ -15,7 +15,7 @@ import (
 )
 
 // releases are the commits whose users and data the promises are about. Each has a directory in testdata.
-var releases = []*past{then, second, third, fourth, fifth, sixth}
+var releases = []*past{then, second, third, fourth, fifth, sixth, seventh}
 
 // compare checks lines against the list NAME.txt of each release. Every line of a list has to be among them; new lines
 // are fine.
@@ -132,6 +132,8 @@ var (
 	fifth = &past{commit: "b83fde65"}
 	// sixth is release 0.6, and the first with chosen leaders and held backups.
 	sixth = &past{commit: "1affe7e2"}
+	// seventh is release 0.7. It has the features of release 0.6.
+	seventh = &past{commit: "c03579b6"}
 	// guarded is the first commit with users, rights and quotas.
 	guarded = &past{commit: "4a8e001"}
 )
@@ -142,7 +144,8 @@ func (p *past) hasTransactions() bool { return p != then && p != second }
 // lacksFeatures reports whether today's tree has a feature that the release lacks. Only then is there an upgrade to finish.
 func (p *past) lacksFeatures() bool {
 	const ofSixth = 26
-	return p != sixth || featureCount > ofSixth
+	isBeforeSixth := p != sixth && p != seventh
+	return isBeforeSixth || featureCount > ofSixth
 }
 
 // featureCount is how many features the tree knows. It is 0 in the trees of releases that do not use it.
