@@ -63,6 +63,8 @@ func TestDifferences(t *testing.T) {
 				// Kafka too has its moments: a difference that is not accepted has to be there twice.
 				again, _ := s.compare(t, kafka, edged, v, fmt.Sprintf("s%d.v%d.again", i, v))
 				maps.DeleteFunc(lines, func(line string, _ bool) bool { return unaccepted(line) && !again[line] })
+				maps.DeleteFunc(again, func(line string, _ bool) bool { return unaccepted(line) })
+				maps.Copy(lines, again)
 			}
 			for line := range lines {
 				found[line] = append(found[line], v)

@@ -406,6 +406,11 @@ func init() {
 		abort("unknown partition", x, topic, 7)
 		abort("older epoch", x.as("", 0, -1), topic, 0)
 		abort("open transaction", x, topic, 0)
+		c.until("the abort's marker can be read", func() bool {
+			const latest, readCommitted = -1, 1
+			answer := c.ask(c.offsetAt(readCommitted, latest), 5).(*kmsg.ListOffsetsResponse)
+			return answer.Topics[0].Partitions[0].Offset > 0
+		})
 		c.compareIn("what is read", c.committedOf(0), 11)
 	})
 	of(61, "plain", func(c *conversation) {
