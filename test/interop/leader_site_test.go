@@ -34,6 +34,7 @@ type sharingSite struct {
 	t         *testing.T
 	c         *cluster
 	holders   map[*node]*nodeproc.Process
+	installed map[string]testedClient
 	reader    *column
 	writers   []*writer
 	newcomers []*writer // They have started during the failure.
@@ -47,7 +48,7 @@ func startSite(t *testing.T, hasTwoNetworks bool) *sharingSite {
 			plugInBack(t, i, n)
 		}
 	})
-	s := &sharingSite{t: t, c: c, holders: map[*node]*nodeproc.Process{}}
+	s := &sharingSite{t: t, c: c, holders: map[*node]*nodeproc.Process{}, installed: installWriters(t)}
 	for _, n := range c.nodes {
 		s.startHolder(n)
 		t.Cleanup(func() {
@@ -200,12 +201,12 @@ func (s *sharingSite) startClients() {
 	all := s.c.bootstrap(nil)
 	s.writers = []*writer{
 		goWriter(s.t, ips),
-		kafkaWriter(s.t, "librdkafka", "confluent", all),
-		kafkaWriter(s.t, "Java", "java", all),
-		kafkaWriter(s.t, "franz-go", "kgo", all),
-		kafkaWriter(s.t, "librdkafka", "confluent", sharedKafka),
-		kafkaWriter(s.t, "idempotent librdkafka", "confluent", sharedKafka, idempotence),
-		kafkaWriter(s.t, "Java", "java", sharedKafka),
+		s.kafkaWriter("librdkafka", "confluent", all),
+		s.kafkaWriter("Java", "java", all),
+		s.kafkaWriter("franz-go", "kgo", all),
+		s.kafkaWriter("librdkafka", "confluent", sharedKafka),
+		s.kafkaWriter("idempotent librdkafka", "confluent", sharedKafka, idempotence),
+		s.kafkaWriter("Java", "java", sharedKafka),
 		mqttWriter(s.t, sharedIP),
 		httpWriter(s.t, sharedIP),
 	}
@@ -215,9 +216,9 @@ func (s *sharingSite) startClients() {
 	}
 	const connect = "socket.connection.setup.timeout.ms=1000"
 	tuned := []*writer{
-		kafkaWriter(s.t, "tuned librdkafka", "confluent", all,
+		s.kafkaWriter("tuned librdkafka", "confluent", all,
 			connect, "socket.timeout.ms=2000", "topic.metadata.refresh.interval.ms=1000", idempotence),
-		kafkaWriter(s.t, "tuned Java", "java", all, connect, "request.timeout.ms=1500"),
+		s.kafkaWriter("tuned Java", "java", all, connect, "request.timeout.ms=1500"),
 	}
 	for _, w := range tuned {
 		w.isTuned = true
@@ -312,7 +313,7 @@ func (s *sharingSite) checkNewcomers(cutOff *node) {
 	const within = programStarts + sentAwayWithin
 	for _, name := range []string{"confluent", "java", "kgo"} {
 		began := time.Now()
-		w := kafkaWriter(s.t, "a new "+name, name, cutOff.addr.Kafka)
+		w := s.kafkaWriter("a new "+name, name, cutOff.addr.Kafka)
 		s.newcomers = append(s.newcomers, w)
 		for !w.isServed() && time.Since(began) < within {
 			s.load(readingEvery)

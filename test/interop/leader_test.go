@@ -147,9 +147,7 @@ func TestFindsLeader(t *testing.T) {
 			apt(t, pkg)
 		}
 	}
-	for _, name := range []string{"confluent", "java", "kgo"} {
-		readyClient(t, name) // The rows have no network from which to install.
-	}
+	installWriters(t) // The rows have no network from which to install.
 
 	isAskedFor := func(f failure) bool { return strings.Contains(f.name, os.Getenv("FAILURE")) }
 	if !slices.ContainsFunc(failures, isAskedFor) {

@@ -61,22 +61,27 @@ func (c *column) keyPrefix() string {
 	return strings.NewReplacer(" ", "", ":", "", ",", "", "-", "").Replace(c.String()) + "_"
 }
 
-// readyClient returns a Kafka client that is ready to run.
-func readyClient(t *testing.T, name string) *testedClient {
-	j := *kafkaClients[slices.IndexFunc(kafkaClients, func(j *testedClient) bool { return j.name == name })]
-	j.install(t, &j)
-	return &j
+// installWriters returns the Kafka clients that write to a site, by name. Even the check of a client that is installed
+// can take a second, so that check must not run while pauses are measured.
+func installWriters(t *testing.T) map[string]testedClient {
+	installed := map[string]testedClient{}
+	for _, name := range []string{"confluent", "java", "kgo"} {
+		j := *kafkaClients[slices.IndexFunc(kafkaClients, func(j *testedClient) bool { return j.name == name })]
+		j.install(t, &j)
+		installed[name] = j
+	}
+	return installed
 }
 
 // idempotence is the setting with which librdkafka stores each record once.
 const idempotence = "enable.idempotence=true"
 
 // kafkaWriter runs the driver of a Kafka client. settings are NAME=VALUE, beside the defaults.
-func kafkaWriter(t *testing.T, name, clientName, bootstrap string, settings ...string) *writer {
-	j := readyClient(t, clientName)
+func (s *sharingSite) kafkaWriter(name, clientName, bootstrap string, settings ...string) *writer {
+	j := s.installed[clientName]
 	j.login = []string{"PRODUCER_SETTINGS=" + strings.Join(settings, " ")}
 	c := &column{name: name, isKafka: true, isAtShared: bootstrap == sharedKafka}
-	p := j.produce(t, bootstrap, readingTopic, driver.Default, "default", c.keyPrefix())
+	p := j.produce(s.t, bootstrap, readingTopic, driver.Default, "default", c.keyPrefix())
 	c.client = p.program
 	isIdempotent := j.modes[0].once || slices.Contains(settings, idempotence)
 	return &writer{producer: p, column: c, topic: readingTopic, isIdempotent: isIdempotent}
