@@ -8,7 +8,7 @@
 connecting=(clients recipes upgrades test-cache installation)
 failing=(kafka-answers client-suites finds-leader power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
-timed=(processes site-stories races tests-32)
+timed=(processes site-stories full-tests races tests-32)
 computing=(vulnerabilities packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
 measuring=(mqtt-clients bench-acks bench-peers bench-mqtt bench-charts bench-week)
 
@@ -66,6 +66,8 @@ rig_power_cuts() {
 }
 
 rig_upgrades() { make test-upgrades; }
+
+rig_full_tests() { make test-full; }
 
 rig_races() {
 	need gcc

@@ -22,11 +22,12 @@ shares_memory := ^\s*go [a-zA-Z(]|"sync(/atomic)?"|errgroup|AfterFunc
 RACED_PKGS = $(filter-out ./test ./test/promises ./test/site,$(shell \
 	for dir in $$(go list ./... | sed 's/^edged/./'); do ! grep -qE '$(subst ','\'',$(shares_memory))' $$dir/*.go || echo $$dir; done))
 
-# SHORT=1 leaves out these packages, whose tests are slow under the race detector. The tests of ./node run the same store
-# and bridge.
-slow_when_raced := ./cmd/edgectl ./storage ./internal/bridge ./internal/dev/sim ./internal/dev/story
+# SHORT=1 races only whole nodes, in which the goroutines of the other packages meet.
+raced = $(call chosen,$(if $(SHORT),./node,$(RACED_PKGS)))
 
-raced = $(call chosen,$(filter-out $(if $(SHORT),$(slow_when_raced)),$(RACED_PKGS)))
+# The quick run leaves out most tests of these packages, because they start whole nodes. In the other packages a full run
+# mostly adds seeds and bytes to the quick tests.
+NODE_PKGS := ./node ./test ./test/promises ./test/site ./cmd/edged
 
 # These packages read and write bytes. Whole clusters are the same code above them.
 BITS32_PKGS := ./record ./storage ./partition ./metadata ./consumergroup ./gossip ./transport/... ./client ./upstream \
@@ -39,12 +40,16 @@ BITS32_PKGS := ./record ./storage ./partition ./metadata ./consumergroup ./gossi
 test: go-ready ## run the quick tests (PKGS=./record for one package, RUN=TestName for one test)
 	@$(run_tests) $(if $(RUN),,-short) $(call slowest_first,$(PKGS))
 
+.PHONY: test-nodes
+test-nodes: go-ready ## run all tests of whole nodes, also the stored data of each release and the upgrades from the last two
+	@$(run_tests) $(NODE_PKGS)
+
 .PHONY: test-full
-test-full: go-ready ## run all tests at their full size, also the upgrades from release 0.4 on
+test-full: go-ready ## run the tests of whole nodes, and all other tests at their full size
 	@$(run_tests) $(call slowest_first,$(PKGS))
 
 .PHONY: test-race
-test-race: go-ready ## run the tests of concurrent code with the race detector (needs a C compiler; SHORT=1 for fewer)
+test-race: go-ready ## run the tests of concurrent code with the race detector (needs a C compiler; SHORT=1 for ./node only)
 	@CGO_ENABLED=1 $(run_tests) -race $(if $(SHORT),-short) $(call slowest_first,$(raced))
 
 ##@ Further tests
@@ -55,7 +60,7 @@ compile-race: go-ready ## compile what test-race needs into Go's cache, and run 
 	@CGO_ENABLED=1 go list -race -test -deps -export $(raced) >/dev/null
 
 .PHONY: test-upgrades
-test-upgrades: go-ready ## test upgrades from every release; test-full has those from 0.4 on
+test-upgrades: go-ready ## test upgrades from every release; test-nodes has those from the last two
 	EDGED_TEST_LONG=1 $(TEST) -count=1 -v -timeout 40m -skip '^TestLists_' ./test/promises
 
 .PHONY: test-32

@@ -16,7 +16,7 @@ import (
 	"edged/internal/dev/testrun"
 )
 
-// fixedSeeds are the stories of make test-full.
+// fixedSeeds are the stories of make test-nodes.
 var fixedSeeds = []uint64{124, 146, 354, 372, 526, 810}
 
 func TestStories_leaveTheSiteAsTheModelExpects(t *testing.T) {
