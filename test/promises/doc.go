@@ -13,7 +13,7 @@
 //   - An old image costs no message. Images of 98a7dfe8 and 2ff7358f run apart, are upgraded, and meet their partner.
 //     What b83fde65 has set aside can be put back.
 //
-// The upgrades from earlier releases than the last two, and the ways back to them, run only in make test-upgrades.
+// The upgrades from releases 0.1 to 0.3, and the ways back to them, run only in make test-upgrades.
 //
 // The released commits themselves have written all of testdata: go test ./test/promises -update lets them do so again,
 // which is needed only when a test asks for more. Nothing there changes by hand, and what is new needs no line before it

@@ -13,16 +13,16 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 		t.Skip("it builds the released commit")
 	}
 	t.Parallel()
-	first, last, now := then.compiled(t), seventh.compiled(t), programs(t)
+	first, last, now := then.compiled(t), seventh.programs(t), programs(t)
 	for name, c := range map[string]struct{ edgectl, edged string }{
 		"edgectl of 116c201":  {first, now},
 		"edged of 116c201":    {now, first},
-		"edgectl of 2ff7358f": {fourth.compiled(t), now},
-		"edged of 2ff7358f":   {now, fourth.compiled(t)},
-		"edgectl of b83fde65": {fifth.compiled(t), now},
-		"edged of b83fde65":   {now, fifth.compiled(t)},
-		"edgectl of 1affe7e2": {sixth.compiled(t), now},
-		"edged of 1affe7e2":   {now, sixth.compiled(t)},
+		"edgectl of 2ff7358f": {fourth.programs(t), now},
+		"edged of 2ff7358f":   {now, fourth.programs(t)},
+		"edgectl of b83fde65": {fifth.programs(t), now},
+		"edged of b83fde65":   {now, fifth.programs(t)},
+		"edgectl of 1affe7e2": {sixth.programs(t), now},
+		"edged of 1affe7e2":   {now, sixth.programs(t)},
 		"edgectl of c03579b6": {last, now},
 		"edged of c03579b6":   {now, last},
 	} {

@@ -183,14 +183,14 @@ func (p *past) tree(t testing.TB) string {
 	return p.dir
 }
 
-// isEarly reports whether the commit is older than the last two releases.
-func (p *past) isEarly() bool { return !slices.Contains(releases[len(releases)-2:], p) }
+// isEarly reports whether the commit is older than release 0.4.
+func (p *past) isEarly() bool { return p == then || p == guarded || p == second || p == third }
 
 // programs returns what compiled does, for a test of an upgrade. It skips an early commit, except in the long run.
 func (p *past) programs(t testing.TB) string {
 	t.Helper()
 	if p.isEarly() && os.Getenv("EDGED_TEST_LONG") == "" {
-		t.Skip("make test-upgrades runs the upgrades from earlier releases than the last two")
+		t.Skip("make test-upgrades runs the upgrades from releases 0.1 to 0.3")
 	}
 	return p.compiled(t)
 }
