@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// maxSaveTime bounds the reading for one answer to retention.
+	// maxSaveTime bounds the reading for one answer to retention, or to a client that deletes records.
 	maxSaveTime = time.Second
 	// tidyEvery is how often the keeper looks for copies that are no longer needed.
 	tidyEvery = 15 * time.Second
@@ -77,8 +77,21 @@ func (k *keeper) run(ctx context.Context) {
 	}
 }
 
+// advanceFunc moves w.Saved over records that the log may then delete. It adds what readers lose by that to lost.
+type advanceFunc func(ctx context.Context, a *audience, q queue.Queue, w *chunkWriter, lost tally) error
+
 // Save implements queue.Keeper.
 func (k *keeper) Save(ctx context.Context, req queue.Request) (record.Offset, error) {
+	return k.submit(ctx, req, k.copyWaiting)
+}
+
+// Skip implements queue.Keeper.
+func (k *keeper) Skip(ctx context.Context, req queue.Request) (record.Offset, error) {
+	return k.submit(ctx, req, k.skipUnwanted)
+}
+
+// submit has the keeper's goroutine call save, and waits for the result.
+func (k *keeper) submit(ctx context.Context, req queue.Request, advance advanceFunc) (record.Offset, error) {
 	if !k.srv.cfg.Leads(StateTopic) || !k.srv.cfg.Enabled(record.MQTTQueues) {
 		return 0, record.ErrNotReady
 	} else if err := k.srv.ready(ctx); err != nil {
@@ -90,7 +103,7 @@ func (k *keeper) Save(ctx context.Context, req queue.Request) (record.Offset, er
 		var err error
 		until := mqttmsg.Position{Log: mqttmsg.Log(req.Source), Offset: req.Until}
 		until.Offset = k.srv.hub.mayTrimUntil(until)
-		saved, err = k.save(k.srv.ctx, until)
+		saved, err = k.save(k.srv.ctx, until, advance)
 		done <- err
 	}
 	for jobs := k.jobs; ; jobs = nil {
@@ -104,7 +117,7 @@ func (k *keeper) Save(ctx context.Context, req queue.Request) (record.Offset, er
 	}
 }
 
-func (k *keeper) save(ctx context.Context, until mqttmsg.Position) (record.Offset, error) {
+func (k *keeper) save(ctx context.Context, until mqttmsg.Position, advance advanceFunc) (record.Offset, error) {
 	a, err := k.audienceOf(ctx, until)
 	if err == nil && k.needsSweep(a) {
 		err = k.sweep(ctx)
@@ -115,7 +128,7 @@ func (k *keeper) save(ctx context.Context, until mqttmsg.Position) (record.Offse
 	}
 	w, lost := k.newWriter(until.Log, q), tally{}
 	w.From = q.Saved
-	if err := k.copyWaiting(ctx, a, q, w, lost); err != nil || w.Saved == q.Saved {
+	if err := advance(ctx, a, q, w, lost); err != nil || w.Saved == q.Saved {
 		return q.Saved, err
 	}
 	var violation error
@@ -160,6 +173,25 @@ func (k *keeper) copyWaiting(ctx context.Context, a *audience, q queue.Queue, w 
 				return nil
 			case m.Offset >= reported:
 				lost.add(readers)
+			}
+		}
+		w.Saved = a.next(p.next)
+	}
+	return nil
+}
+
+// skipUnwanted advances w.Saved to the first record that a reader waits for, or that is gone.
+func (k *keeper) skipUnwanted(ctx context.Context, a *audience, _ queue.Queue, w *chunkWriter, _ tally) error {
+	began := time.Now()
+	for w.Saved = a.next(w.Saved); w.Saved < a.Offset && time.Since(began) < maxSaveTime; {
+		p, err := k.srv.readAny(ctx, mqttmsg.Position{Log: a.Log, Offset: w.Saved})
+		if err != nil || p.missing {
+			return err
+		}
+		for _, m := range p.records {
+			if m.Offset < a.Offset && len(a.waitingFor(&m.Record)) > 0 {
+				w.Saved = m.Offset
+				return nil
 			}
 		}
 		w.Saved = a.next(p.next)

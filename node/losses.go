@@ -7,6 +7,7 @@ import (
 	"edged/internal/data/unread"
 	"edged/internal/loss"
 	"edged/metadata"
+	"edged/record"
 )
 
 const (
@@ -33,6 +34,11 @@ type unreadDeps struct{ n *Node }
 
 func (d unreadDeps) Groups() unread.Groups { return d.n.serve.KafkaGroups().(unread.Groups) }
 func (d unreadDeps) Event(text string)     { d.n.warnEvent(eventLoss, text) }
+
+// beforeDeletion is serve.Config.BeforeDeletion.
+func (n *Node) beforeDeletion(ctx context.Context, t *metadata.Topic, number int, before record.Offset) {
+	n.ports.mqttQueues.Load().beforeDeletion(ctx, t, number, before)
+}
 
 // deleteTopic is serve.Config.DeleteTopic.
 func (n *Node) deleteTopic(ctx context.Context, t *metadata.Topic, remove func() error) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"edged/internal/loss"
 	"edged/internal/mqtt/queue"
@@ -18,6 +19,7 @@ import (
 // Older software refuses these calls.
 const (
 	callQueueSave   = rpc.Call[queue.Request, record.Offset](rpc.QueueSave)
+	callQueueSkip   = rpc.Call[queue.Request, record.Offset](rpc.QueueSkip)
 	callQueueSurvey = rpc.Call[queue.Request, queueReport](rpc.QueueSurvey)
 )
 
@@ -61,20 +63,39 @@ func (d retentionDeps) Queued(t *metadata.Topic, number int, start, want record.
 	return q.gate.Saved(d.n.ctx, queue.Request{Source: src, Until: want}, start), true
 }
 
-// save calls the keeper on the leader of the state log.
-func (q *mqttQueues) save(ctx context.Context, req queue.Request) (saved record.Offset, err error) {
+// keeperNode returns the leader of the state log. Only the keeper of that node writes the queues.
+func (q *mqttQueues) keeperNode() (record.NodeID, error) {
 	t, err := q.n.view.Topic(mqtt.StateTopic)
 	if err != nil {
+		return record.NoNode, err
+	}
+	leader, _ := q.n.view.Leader(t.Partitions[0].Group)
+	if leader == record.NoNode {
+		return leader, fmt.Errorf("%s: %w", t.Name, record.ErrNoLeader)
+	}
+	return leader, nil
+}
+
+// save calls queue.Keeper.Save on the keeperNode.
+func (q *mqttQueues) save(ctx context.Context, req queue.Request) (record.Offset, error) {
+	node, err := q.keeperNode()
+	if err != nil {
 		return 0, err
-	}
-	switch leader, _ := q.n.view.Leader(t.Partitions[0].Group); leader {
-	case record.NoNode:
-		return 0, fmt.Errorf("%s: %w", t.Name, record.ErrNoLeader)
-	case q.n.view.Self():
+	} else if node == q.n.view.Self() {
 		return q.keeper.Save(ctx, req)
-	default:
-		return callQueueSave.Send(ctx, q.n.peers, leader, req)
 	}
+	return callQueueSave.Send(ctx, q.n.peers, node, req)
+}
+
+// skip calls queue.Keeper.Skip on the keeperNode.
+func (q *mqttQueues) skip(ctx context.Context, req queue.Request) (record.Offset, error) {
+	node, err := q.keeperNode()
+	if err != nil {
+		return 0, err
+	} else if node == q.n.view.Self() {
+		return q.keeper.Skip(ctx, req)
+	}
+	return callQueueSkip.Send(ctx, q.n.peers, node, req)
 }
 
 // queueCalls answers other nodes, once the MQTT server runs.
@@ -83,6 +104,12 @@ func queueCalls(load func() *mqttQueues) []rpc.Handler {
 		callQueueSave.Handle(func(ctx context.Context, req queue.Request) (record.Offset, error) {
 			if q := load(); q != nil {
 				return q.keeper.Save(ctx, req)
+			}
+			return 0, record.ErrNotReady
+		}),
+		callQueueSkip.Handle(func(ctx context.Context, req queue.Request) (record.Offset, error) {
+			if q := load(); q != nil {
+				return q.keeper.Skip(ctx, req)
 			}
 			return 0, record.ErrNotReady
 		}),
@@ -165,6 +192,26 @@ func (q *mqttQueues) bridgeReader(ctx context.Context, name string, src queue.So
 		r.Guessed, r.Filters = true, []queue.Filter{{Filter: "$kafka/" + src.Topic + "/#"}}
 	}
 	return r, err
+}
+
+// deletionReserve is the time that a client's request keeps for the deletion itself, in all its partitions.
+const deletionReserve = 5 * time.Second
+
+// beforeDeletion has the keeper skip the records that nobody waits for, before a client deletes them. Once records are
+// gone, a reader cannot tell whether they matched its filters, and reports them all as an upper bound of its loss.
+func (q *mqttQueues) beforeDeletion(ctx context.Context, t *metadata.Topic, number int, before record.Offset) {
+	timeout := callTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)-deletionReserve)
+	}
+	src, read := q.source(t, number)
+	if !read || timeout <= 0 || !q.n.view.Picture().Enabled(record.MQTTQueues) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	// The deletion goes ahead after a failure too, because it may be what frees a full disk.
+	_, _ = q.skip(ctx, queue.Request{Source: src, Until: before})
 }
 
 // deleteTopic calls remove, and reports what sessions and bridges lose by that.

@@ -89,6 +89,7 @@ func (n *Node) openPorts() (err error) {
 		Full: n.retention.IsFull, RoomForValues: n.retention.RoomForValues, SendStep: n.sendStep, CallCoordinator: n.callCoordinator,
 		Stamps: n.stamps, Times: &n.times, Verdict: n.reach.verdict,
 		MoveLogStart:       n.losses.MoveLogStart,
+		BeforeDeletion:     n.beforeDeletion,
 		DeleteTopic:        n.deleteTopic,
 		MQTTLogSettings:    n.mqttLogSettings,
 		Readdress:          n.reach.guide().ReaddressKafka,

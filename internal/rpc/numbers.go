@@ -48,6 +48,7 @@ const (
 	Losses          Number = 82
 	QueueSave       Number = 85
 	QueueSurvey     Number = 86
+	QueueSkip       Number = 87
 	Authority       Number = 94
 	Certificates    Number = 97
 	DeviceMarks     Number = 100

@@ -218,6 +218,9 @@ func (b kafkaBroker) DeleteRecords(ctx context.Context, topic string, number int
 	if before < 0 || before > part.HighWatermark() {
 		return -1, fmt.Errorf("offset %d, the partition has %d to %d: %w", before, part.LogStart(), part.HighWatermark(), record.ErrOffsetOutOfRange)
 	}
+	if srv.BeforeDeletion != nil && part.LogStart() < before {
+		srv.BeforeDeletion(ctx, l.topic, int(number), before)
+	}
 	for part.LogStart() < before {
 		err := srv.tryLogStart(ctx, part, before)
 		if err != nil && !errors.Is(err, record.ErrOffsetOutOfRange) && !errors.Is(err, record.ErrBusy) && !errors.Is(err, record.ErrInvalidRequest) {

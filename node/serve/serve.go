@@ -89,6 +89,9 @@ type Config struct {
 	// MoveLogStart, if set, is called in place of partition.Host.MoveLogStart, so that the node can report which unread
 	// records a client deletes. cause is the reason for that report.
 	MoveLogStart func(ctx context.Context, r *partition.LogStartRequest, cause string)
+	// BeforeDeletion, if set, is called before a client deletes the records of a partition before an offset, so that the
+	// node can see whether MQTT sessions or bridges wait for them.
+	BeforeDeletion func(ctx context.Context, t *metadata.Topic, number int, before record.Offset)
 	// DeleteTopic, if set, calls remove to delete a topic, and reports which unread records that costs.
 	DeleteTopic func(ctx context.Context, t *metadata.Topic, remove func() error) error
 	// MQTTLogSettings, if set, returns the automatic size limit of a new log topic of MQTT, as settings.

@@ -120,6 +120,9 @@ type Keeper interface {
 	// Save copies what readers wait for, and reports as lost what does not fit. It returns the offset before which the log
 	// may go, which is less than asked if there is much to copy. Only the leader of the state log serves it.
 	Save(context.Context, Request) (record.Offset, error)
+	// Skip is Save for records that a client deletes. It copies and reports nothing, and stops at the first record that a
+	// reader waits for. So no reader takes the records before that one for a loss.
+	Skip(context.Context, Request) (record.Offset, error)
 	// Count returns what readers would lose if the topic were deleted. The losses have no cause.
 	Count(context.Context, Source) ([]loss.Loss, error)
 }
