@@ -21,4 +21,6 @@
 //	go mod edit -replace edged=/path/to/edged
 //	go mod tidy
 //	go run .
+//
+// The directory examples has whole programs that produce, consume and follow a new leader.
 package client

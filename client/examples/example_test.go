@@ -1,4 +1,6 @@
-package client_test
+// These examples show package client at work. They have a directory of their own because they start nodes, and nodes
+// import the client. Beside the client's tests, they would make Go compile most of edged a second time for each check.
+package examples_test
 
 import (
 	"context"
