@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -115,6 +116,23 @@ func TestDeleteRecords_aSessionReportsWhatItHasWaitedFor(t *testing.T) {
 		deleteMessages(t, nodes, 3) // The check of a later deletion must not hide the loss.
 		resumeSession(t, nodes[0], "plc").take(t, "kept")
 		expectLosses(t, nodes, fmt.Sprintf(lostUpTo, "plc", "2 messages"))
+	})
+}
+
+func TestDeleteRecords_aShortRequestSpendsNoTimeOnTheCheck(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 1)
+		n := nodes[0]
+		awaitQueues(t, nodes)
+		storedSession(t, n, "panel", "orders/panel").leave(t)
+		writePlain(t, n, "mqtt", "meter/a=1")
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		noErrors(t, errorOf(n.serve.Kafka().DeleteRecords(ctx, "mqtt", 0, -1)))
+		writePlain(t, n, "mqtt", "orders/panel=order")
+		resumeSession(t, n, "panel").take(t, "order")
+		expectLosses(t, nodes, fmt.Sprintf(lostUpTo, "panel", "1 message"))
 	})
 }
 
