@@ -22,5 +22,5 @@
 //	go mod tidy
 //	go run .
 //
-// The directory examples has whole programs that produce, consume and follow a new leader.
+// The directory internal/dev/examples has whole programs that produce, consume and follow a new leader.
 package client

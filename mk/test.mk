@@ -30,7 +30,7 @@ raced = $(call chosen,$(if $(SHORT),./node,$(RACED_PKGS)))
 NODE_PKGS := ./node ./test ./test/promises ./test/site ./cmd/edged
 
 # These packages read and write bytes. Whole clusters are the same code above them.
-BITS32_PKGS := ./record ./storage ./partition ./metadata ./consumergroup ./gossip ./transport/... ./client/... ./upstream \
+BITS32_PKGS := ./record ./storage ./partition ./metadata ./consumergroup ./gossip ./transport/... ./client ./upstream \
 	./mqtt ./internal/mqtt/mqtt...
 
 ##@ Everyday
