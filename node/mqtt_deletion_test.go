@@ -103,6 +103,26 @@ func TestDeleteRecords_messagesThatNobodyWaitsForAreNoLoss(t *testing.T) {
 	})
 }
 
+func TestDeleteRecords_theCheckOutlastsARestart(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startNodeIn(t, dir, 0)
+		awaitReady(t, n)
+		awaitQueues(t, []*testNode{n})
+		storedSession(t, n, "panel", "orders/panel").leave(t)
+		writePlain(t, n, "mqtt", "meter/a=1")
+		deleteMessages(t, []*testNode{n}, -1)
+		n.stop()
+
+		n = startNodeIn(t, dir, 0)
+		awaitReady(t, n)
+		writePlain(t, n, "mqtt", "orders/panel=order")
+		resumeSession(t, n, "panel").take(t, "order")
+		expectLosses(t, []*testNode{n})
+	})
+}
+
 func TestDeleteRecords_aSessionReportsWhatItHasWaitedFor(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
