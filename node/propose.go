@@ -66,8 +66,7 @@ func encodeRequested(ctx context.Context, p *metadata.Picture, cmd metadata.Comm
 	if err != nil {
 		return nil, err
 	}
-	switch cmd.(type) {
-	case *metadata.AllocProducerIDs, *metadata.EnableFeature: // The node needs these for all of its clients.
+	if _, isForAllClients := cmd.(*metadata.EnableFeature); isForAllClients {
 		return data, nil
 	}
 	user, isRequested := requester.Of(ctx)

@@ -159,9 +159,9 @@ func (b kafkaBroker) EpochEnd(topic string, number int32, epoch, of record.Epoch
 }
 
 // ProducerID returns an id that no producer had before.
-func (b kafkaBroker) ProducerID(ctx context.Context) (int64, error) {
+func (b kafkaBroker) ProducerID(context.Context) (int64, error) {
 	if err := b.srv.Node.Ready(); err != nil {
 		return 0, err
 	}
-	return b.srv.producerID(ctx)
+	return newProducerID(), nil
 }

@@ -206,10 +206,9 @@ func (b Native) Offsets(ctx context.Context, req wire.OffsetsRequest) (wire.Offs
 }
 
 // ProducerID returns an id that no producer had before.
-func (b Native) ProducerID(ctx context.Context) (int64, int16, error) {
+func (b Native) ProducerID(context.Context) (int64, int16, error) {
 	if err := b.srv.Node.Member(); err != nil { // The client then asks another node at once.
 		return 0, 0, err
 	}
-	id, err := b.srv.producerID(ctx)
-	return id, 0, err
+	return newProducerID(), 0, nil
 }

@@ -109,7 +109,6 @@ type Config struct {
 type Server struct {
 	Config
 	groups      *groupLogs
-	producerIDs producerIDs
 	timeouts    timeouts
 	stepCalls   stepCalls
 	autoCreator autoCreator
@@ -117,43 +116,9 @@ type Server struct {
 
 // New returns a server. Requests for consumer groups need a goroutine that calls Run.
 func New(c Config) *Server {
-	srv := &Server{Config: c, producerIDs: producerIDs{lock: make(chan struct{}, 1)}}
+	srv := &Server{Config: c}
 	srv.groups = newGroupLogs(srv)
 	srv.autoCreator = autoCreator{srv: srv, turn: make(chan struct{}, 1)}
 	srv.timeouts.alarm.Ring = srv.timeouts.expire
 	return srv
-}
-
-// producerIDs is a block of producer ids that the metadata gave to this node.
-type producerIDs struct {
-	lock chan struct{} // a mutex as a channel, so that a wait for it can be canceled
-	next int64
-	left int32
-}
-
-// producerBlock is how many producer ids are fetched at a time.
-const producerBlock = 1000
-
-// producerID returns an id that no producer had before.
-func (srv *Server) producerID(ctx context.Context) (int64, error) {
-	p := &srv.producerIDs
-	select {
-	case p.lock <- struct{}{}:
-		defer func() { <-p.lock }()
-	case <-ctx.Done():
-		return 0, record.ErrTimeout
-	}
-	if p.left == 0 {
-		block, err := srv.Node.Propose(ctx, &metadata.AllocProducerIDs{Node: srv.View.Self(), Count: producerBlock})
-		if err != nil {
-			return 0, err
-		}
-		if p.next, p.left = block.First, block.Count; p.left <= 0 {
-			return 0, record.ErrInternal
-		}
-	}
-	id := p.next
-	p.next++
-	p.left--
-	return id, nil
 }

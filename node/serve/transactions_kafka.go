@@ -73,22 +73,12 @@ func (k kafkaTransactions) InitProducer(ctx context.Context, p kafka.Transaction
 	if p.Producer < 0 {
 		req.Current = txn.NoProducer
 	}
-	if req.Unused, err = k.unusedProducer(ctx); err != nil {
-		return none, err
-	}
+	req.Unused = newProducerID()
 	got, err := askTransactions(ctx, k.groupLogs, g, true, func(c *txn.Coordinator, done func(txn.Producer, error)) { c.Init(req, done) })
 	if err != nil {
 		return none, err
 	}
 	return kafka.TransactionalProducer{ID: p.ID, Producer: got.ID, Epoch: got.Epoch}, nil
-}
-
-func (k kafkaTransactions) unusedProducer(ctx context.Context) (int64, error) {
-	id, err := k.srv.producerID(ctx)
-	if err != nil {
-		return 0, fmt.Errorf("the metadata gives no producer id: %v: %w", err, record.ErrNoCoordinator)
-	}
-	return id, nil
 }
 
 // AddPartitions adds partitions to a transaction.
@@ -155,11 +145,11 @@ func (k kafkaTransactions) End(ctx context.Context, p kafka.TransactionalProduce
 func (k kafkaTransactions) Renew(ctx context.Context, p kafka.TransactionalProducer, commit bool) (kafka.TransactionalProducer, error) {
 	req := txn.RenewRequest{From: txn.OriginOf(ctx), ID: p.ID, Producer: producerOf(p), Commit: commit}
 	g, err := k.logOf(p.ID)
-	if err == nil && req.Producer.Exhausted() {
-		req.Unused, err = k.unusedProducer(ctx)
-	}
 	if err != nil {
 		return p, err
+	}
+	if req.Producer.Exhausted() {
+		req.Unused = newProducerID()
 	}
 	if commit {
 		if err := k.txn.gate.pass(ctx); err != nil {

@@ -49,8 +49,6 @@ func (s LocalLog) Write(ctx context.Context, tp record.TopicPartition, batch rec
 
 // NewProducer returns an unused producer id.
 func (s LocalLog) NewProducer(ctx context.Context) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
-	defer cancel()
 	id, _, err := s.Serve.Native().ProducerID(ctx)
 	return id, err
 }
