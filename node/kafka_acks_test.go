@@ -122,9 +122,9 @@ func startPairOf(t testing.TB, change func(*Config, *Options)) []*testNode {
 
 // writeThrough writes one record after the other, from before a fault until after it. It fails unless each record is
 // acknowledged and stored once. The fault returns the nodes that run after it.
-func writeThrough(t *testing.T, nodes []*testNode, fault func() []*testNode) {
+func writeThrough(t *testing.T, nodes []*testNode, fault func() []*testNode, opts ...kgo.Opt) {
 	t.Helper()
-	c := acksOneClient(t, nodes)
+	c := acksOneClient(t, nodes, opts...)
 	sent := []string{"first"}
 	noErrors(t, <-sendValue(within(t), c, "first"))
 
@@ -147,7 +147,7 @@ func writeThrough(t *testing.T, nodes []*testNode, fault func() []*testNode) {
 	wantValues(t, running, append(sent, "last")...)
 }
 
-func TestAcksOne_aFaultOfTwoReplicasDoublesNothing(t *testing.T) {
+func TestAcks_aFaultOfTwoReplicasDoublesNothing(t *testing.T) {
 	for name, fault := range map[string]func(t *testing.T, nodes []*testNode) []*testNode{
 		"the follower dies": func(_ *testing.T, nodes []*testNode) []*testNode {
 			crashNode(nodes[1])
@@ -173,13 +173,18 @@ func TestAcksOne_aFaultOfTwoReplicasDoublesNothing(t *testing.T) {
 			return []*testNode{again, nodes[1]}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			slowTest(t)
-			virtual(t, func(t *testing.T) {
-				nodes := startPairOf(t, defaultTiming)
-				writeThrough(t, nodes, func() []*testNode { return fault(t, nodes) })
+		for acks, opts := range map[string][]kgo.Opt{
+			"acks=1":   nil,
+			"acks=all": {kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProduceRequestTimeout(30 * time.Second)},
+		} {
+			t.Run(name+" with "+acks, func(t *testing.T) {
+				slowTest(t)
+				virtual(t, func(t *testing.T) {
+					nodes := startPairOf(t, defaultTiming)
+					writeThrough(t, nodes, func() []*testNode { return fault(t, nodes) }, opts...)
+				})
 			})
-		})
+		}
 	}
 }
 

@@ -190,7 +190,7 @@ func (l *laws) stored(i int, us []storage.Update) {
 
 // acked: an answer comes after the commit, and the high watermark is past it.
 func (l *laws) acked(i int, r *simRecord) {
-	if r.acks != AcksAll {
+	if !r.awaitsCommit() {
 		return
 	}
 	g := l.s.group(i, r.group)
@@ -370,6 +370,7 @@ func (s *sim) check(groups ...record.GroupID) {
 		start := s.group(l, g).pos.logStart
 		s.checkAcked(g, want, start)
 		s.checkProducers(g, want)
+		s.checkCopies(want)
 		members := s.group(l, g).members()
 		for i := range s.nodes {
 			cg := s.group(i, g)
@@ -396,8 +397,23 @@ func (s *sim) check(groups ...record.GroupID) {
 func (s *sim) checkAcked(g record.GroupID, want map[record.Offset]string, start record.Offset) {
 	s.t.Helper()
 	for _, r := range s.produced {
-		if r.group == g && r.acked && r.acks == AcksAll && r.offset >= start && want[r.offset] != r.value {
+		if r.group == g && r.acked && r.awaitsCommit() && r.offset >= start && want[r.offset] != r.value {
 			s.fail("group %d: acknowledged record %s is not at offset %d: there is %q", g, r.value, r.offset, want[r.offset])
+		}
+	}
+}
+
+// checkCopies fails if a send that was refused has stored a copy of a retried record.
+func (s *sim) checkCopies(stored map[record.Offset]string) {
+	s.t.Helper()
+	copies := map[string]int{}
+	for _, value := range stored {
+		copies[value]++
+	}
+	for _, r := range s.produced {
+		if r.isRetried && copies[r.value] > r.mayBeStored {
+			s.fail("record %s is stored %d times, by %d sends without a refusal",
+				r.value, copies[r.value], r.mayBeStored)
 		}
 	}
 }

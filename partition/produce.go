@@ -157,7 +157,7 @@ func (c *Core) checkDisks(g *group, r *ProduceRequest) error {
 	switch {
 	case c.disk.full || c.quorumNeedsFullDisk(g):
 		return record.ErrDiskFull
-	case r.TwoVoters && r.Acks == AcksAll && len(g.conf.Voters) < 2:
+	case r.needsTwoDisks() && len(g.conf.Voters) < 2:
 		return errOneVoter
 	}
 	return nil

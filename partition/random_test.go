@@ -21,7 +21,7 @@ func TestCore_sameSeedGivesTheSameRun(t *testing.T) {
 }
 
 // simClient produces to one group. One with a producer id keeps several records in flight and
-// retries until they are acknowledged; one without sends each record once.
+// retries until they are acknowledged; one without sends each record once, unless retries is set.
 type simClient struct {
 	group  record.GroupID
 	acks   Acks
@@ -29,6 +29,8 @@ type simClient struct {
 	seq    int32
 	window int
 	flight []*simRecord
+
+	retries bool
 }
 
 func (c *simClient) act(s *sim) {
@@ -40,11 +42,13 @@ func (c *simClient) act(s *sim) {
 		}
 		retry = true
 	}
-	if c.pid < 0 {
+	if c.pid < 0 && !c.retries {
 		c.flight, retry = nil, false
 	}
 	for !retry && len(c.flight) < c.window {
 		r := s.newRecord(c.group, c.acks)
+		r.isRetried = c.retries
+		r.done = c.retries // The record waits for no answer until a node takes it.
 		if c.pid >= 0 {
 			r.pid, r.seq = c.pid, c.seq
 			c.seq++
@@ -59,6 +63,9 @@ func (c *simClient) act(s *sim) {
 		return
 	}
 	for _, r := range c.flight {
+		if c.retries {
+			r.sentAt = s.now
+		}
 		s.produce(to, r)
 	}
 }
@@ -98,7 +105,15 @@ func randomClients(groups []record.GroupID) []*simClient {
 		}
 		cs = append(cs, c)
 	}
-	return cs
+	return append(cs, retryingClients(groups[0])...)
+}
+
+// retryingClients returns producers without idempotence that retry, with Kafka's acks=1 and with acks=all.
+func retryingClients(g record.GroupID) []*simClient {
+	return []*simClient{
+		{group: g, acks: AcksCommitted, pid: -1, window: 1, retries: true},
+		{group: g, acks: AcksAll, pid: -1, window: 1, retries: true},
+	}
 }
 
 func randomRun(t testing.TB, seed uint64) uint64 {

@@ -101,7 +101,15 @@ type simRecord struct {
 	err     error
 	sentAt  Time
 	ackedAt Time
+	// mayBeStored counts the sends that were not refused. The log has no more copies of the record.
+	mayBeStored int
+	// isRetried is set for a record without a producer id that its producer sends again after a timeout.
+	isRetried bool
+	twoVoters bool
 }
+
+// awaitsCommit reports whether an acknowledgement promises that the record is committed.
+func (r *simRecord) awaitsCommit() bool { return r.acks == AcksAll || r.acks == AcksCommitted }
 
 func newSim(t testing.TB, seed uint64, n int, with ...func(*sim)) *sim {
 	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 1)),

@@ -123,6 +123,7 @@ func (s *sim) batch(r *simRecord) record.Batch {
 // produce sends one record to a node and remembers what became of it.
 func (s *sim) produce(node int, r *simRecord) {
 	r.done, r.sent = false, true
+	r.mayBeStored++
 	if r.sentAt == 0 {
 		r.sentAt = s.now
 	}
@@ -132,7 +133,7 @@ func (s *sim) produce(node int, r *simRecord) {
 	if !r.crowded {
 		alone = func() {}
 	}
-	s.step(node, &ProduceRequest{Group: r.group, Batch: s.batch(r), Acks: r.acks, Epoch: record.NoEpoch, Alone: alone, Given: len(s.produced)%3 > 0, Done: func(res ProduceResult) {
+	done := func(res ProduceResult) {
 		r.done, r.err = true, res.Err
 		if n.boot != boot {
 			s.fail("an answer from an earlier life")
@@ -141,15 +142,22 @@ func (s *sim) produce(node int, r *simRecord) {
 		if errors.As(res.Err, &nl) && nl.Leader == n.id {
 			s.fail("node %d sends a producer to itself", n.id)
 		}
+		if nl != nil || errors.Is(res.Err, record.ErrBusy) {
+			r.mayBeStored--
+		}
 		if res.Err != nil {
 			return
 		}
-		if r.acked && r.offset != res.BaseOffset && r.acks == AcksAll {
+		if r.acked && r.offset != res.BaseOffset && r.acks == AcksAll && !r.isRetried {
 			s.fail("record %s was answered with offset %d and then %d", r.value, r.offset, res.BaseOffset)
 		}
 		r.acked, r.offset, r.ackedAt = true, res.BaseOffset, s.now
 		s.laws.acked(node, r)
-	}})
+	}
+	s.step(node, &ProduceRequest{
+		Group: r.group, Batch: s.batch(r), Acks: r.acks, Epoch: record.NoEpoch, TwoVoters: r.twoVoters,
+		Alone: alone, Given: len(s.produced)%3 > 0, Done: done,
+	})
 	s.flush(node)
 }
 

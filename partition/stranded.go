@@ -31,7 +31,7 @@ type Stranded struct {
 // Stranded returns the replicas that should continue alone. A peer must have been silent or full for Timing.DeadIdle;
 // recheck is true while a peer has not been so for that long. A node that is unfit itself has no such replicas.
 func (c *Core) Stranded() (list []Stranded, recheck bool) {
-	if c.failed != nil || c.resigning || c.disk.full || c.disk.stalled {
+	if c.isUnfit() {
 		return nil, false
 	}
 	yieldsTo := c.YieldsTo()
@@ -50,6 +50,9 @@ func (c *Core) Stranded() (list []Stranded, recheck bool) {
 	}
 	return list, recheck
 }
+
+// isUnfit reports whether this node must not continue alone in any group.
+func (c *Core) isUnfit() bool { return c.failed != nil || c.resigning || c.disk.full || c.disk.stalled }
 
 // fellowVoter returns the other voter, if the group is a partition in service with this replica as one of two voters.
 func (g *group) fellowVoter() (record.ReplicaID, bool) {

@@ -9,9 +9,11 @@ import (
 
 // A leader that steps down does not know whether its uncommitted batches will be committed. It normally says so at
 // once, and their producers send them again. That doubles a batch without a producer id, if the next leader has it too.
+// So such a batch has two rules:
 //
-// Where a slow disk is the cause, the replicas are still connected, and the former leader soon learns the outcome from
-// its own log. So it keeps such batches as undecided, and answers each when the log has decided.
+//   - A leader without a live majority appends the batch only if it may commit the batch alone.
+//   - A former leader that will soon learn the outcome from its own log keeps the batch as undecided, and answers when
+//     the log has decided. That holds if a slow disk has cost the leadership, or if the replica may continue alone.
 //
 // For example, pi1 leads with pi2 as the other voter, and the card of pi1 stalls for 6 s. After 3 s pi2 continues
 // alone, and commits the batches that it has got. When the card answers, pi1 catches up, and acknowledges them.
@@ -30,14 +32,47 @@ type undecided struct {
 	until Time
 }
 
-// doublesOnRetry reports whether the waiter is for a batch that the partition cannot recognize when it comes again.
-func (w waiter) doublesOnRetry() bool {
-	return w.produce != nil && w.produce.Transaction == nil && w.produce.Batch.ProducerID() < 0
+// doublesOnRetry reports whether the request has a batch that the partition cannot recognize when it comes again.
+func (r *ProduceRequest) doublesOnRetry() bool {
+	return r.Transaction == nil && r.Batch.ProducerID() < 0
+}
+
+func (w waiter) doublesOnRetry() bool { return w.produce != nil && w.produce.doublesOnRetry() }
+
+// awaitsCommit reports whether the request is answered only when its batch is committed.
+func (r *ProduceRequest) awaitsCommit() bool { return r.Acks == AcksAll || r.Acks == AcksCommitted }
+
+// needsTwoDisks reports whether the commit of a single voter must not acknowledge the request.
+func (r *ProduceRequest) needsTwoDisks() bool { return r.TwoVoters && r.Acks == AcksAll }
+
+// awaitsMajority reports whether a leader holds a batch back, because it could not tell the outcome. If the leader
+// steps down meanwhile, the batch is refused, and is certainly not stored.
+func (c *Core) awaitsMajority(g *group, r *ProduceRequest) bool {
+	isAtRisk := r.awaitsCommit() && r.doublesOnRetry()
+	return isAtRisk && !c.quorumLive(g) && !c.mayCommitAlone(g, r)
+}
+
+// mayCommitAlone reports whether a batch can outlast the failure of the other of two voters: one disk is enough for
+// the batch, and this replica can get the mark to continue alone.
+func (c *Core) mayCommitAlone(g *group, r *ProduceRequest) bool {
+	if !r.awaitsCommit() || r.needsTwoDisks() {
+		return false
+	}
+	_, isOneOfTwo := g.fellowVoter()
+	metadata := c.find(record.MetadataGroup)
+	mayGetMark := isOneOfTwo && metadata != nil && c.quorumLive(metadata)
+	bothHaveFailed := c.isUnfit() && !c.quorumLive(g)
+	return mayGetMark && !bothHaveFailed && !c.hasLostToOther(g)
+}
+
+// hasLostToOther reports whether another replica leads the group out of this replica's reach. Behind a cut link only
+// gossip may tell that, because the winner can lead the metadata too.
+func (c *Core) hasLostToOther(g *group) bool {
+	missedEpoch := c.cfg.AnnouncedEpoch != nil && c.cfg.AnnouncedEpoch(g.id) > record.Epoch(g.raft.term)
+	return missedEpoch || c.missesLeader(g)
 }
 
 // keepUndecided takes the batches out of the waiters of a leader that steps down, if their outcome will be known soon.
-// That also holds for a leader that continues alone, as it does when the disk of the other voter stalls.
-// A batch with AcksCommitted also stays if the other voter has failed, and this replica is about to continue alone.
 func (c *Core) keepUndecided(g *group) {
 	ownDiskIsCause := c.disk.slow || c.now < c.disk.stallCountsUntil
 	hasAbdicated := c.now < c.undeliveredUntil
@@ -67,7 +102,9 @@ func (c *Core) answerUndecided(g *group) {
 		// Terms never fall within a log, so no entry of the batch's term can follow a committed later term.
 		isDecided := u.index <= g.pos.committed || g.log.term(g.pos.committed) > u.term
 		switch {
-		case isDecided:
+		case g.alone.busy && u.produce.needsTwoDisks(): // The coming commit says nothing of the other disk.
+			c.failWaiter(g, u.waiter, record.ErrInterrupted)
+		case isDecided && !g.awaitsOwnDisk(u.waiter):
 			c.answerDecided(g, u.waiter)
 		case (isCutOff && !c.mayCommitAlone(g, u.produce)) || nextTick >= u.until:
 			c.failWaiter(g, u.waiter, record.ErrInterrupted)
@@ -77,6 +114,13 @@ func (c *Core) answerUndecided(g *group) {
 	}
 	clear(g.requests.undecided[len(remaining):])
 	g.requests.undecided = remaining
+}
+
+// awaitsOwnDisk reports whether a batch that needs two disks has yet to reach the disk of this replica. The other of
+// two voters may have committed the batch alone.
+func (g *group) awaitsOwnDisk(w waiter) bool {
+	isUnsaved := w.index > g.log.durable && w.index <= g.log.last
+	return w.produce.needsTwoDisks() && len(g.conf.Voters) <= 2 && isUnsaved
 }
 
 // missesLeader reports whether a replica hears its leader over a link that drops records. It cannot catch up then.
