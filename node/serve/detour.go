@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"edged/internal/cluster/verdict"
@@ -57,4 +58,37 @@ func (e *Elsewhere) ConfirmLead(ctx context.Context, tp record.TopicPartition) e
 		return err
 	}
 	return l.confirm(ctx)
+}
+
+// coordinatorForClient is findCoordinator for a Kafka client, which may reach nodes that this node does not. Behind a
+// cut link this node may neither know the coordinator nor be able to create the topic of the groups. It then names a
+// node that has taken its partitions over, and the client asks again there.
+func (srv *Server) coordinatorForClient(ctx context.Context, group string) (record.NodeID, error) {
+	successor, isBehindCut := srv.hiddenSuccessor()
+	if !isBehindCut {
+		return srv.findCoordinator(ctx, group)
+	}
+	ctx, cancel := context.WithTimeout(ctx, electionWaitTimeout)
+	defer cancel()
+	node, err := srv.findCoordinator(ctx, group)
+	if err == nil || errors.Is(err, record.ErrInvalidGroup) {
+		return node, err
+	}
+	if log := srv.groupLog(group); log != nil {
+		if hidden, ok := srv.View.HiddenLeader(log.Group); ok {
+			return hidden.Leader, nil
+		}
+	}
+	return successor, nil
+}
+
+// hiddenSuccessor returns a node that has taken a partition of this node over behind a cut link.
+func (srv *Server) hiddenSuccessor() (record.NodeID, bool) {
+	up := srv.View.Up()
+	for _, node := range srv.View.Picture().NodesSorted() {
+		if !up[node.ID] && srv.View.IsHiddenLeader(node.ID) {
+			return node.ID, true
+		}
+	}
+	return record.NoNode, false
 }

@@ -21,7 +21,7 @@ func (srv *Server) KafkaGroups() kafka.Groups { return kafkaGroups{srv.groups} }
 
 // FindCoordinator returns the node that coordinates a group.
 func (k kafkaGroups) FindCoordinator(ctx context.Context, group string) (record.NodeID, error) {
-	node, err := k.srv.findCoordinator(ctx, group)
+	node, err := k.srv.coordinatorForClient(ctx, group)
 	if errors.Is(err, record.ErrNoNodes) || errors.Is(err, record.ErrLimit) { // a node may join, and topics may be deleted
 		err = fmt.Errorf("%v: %w", err, record.ErrNoCoordinator)
 	}

@@ -63,9 +63,9 @@ func (q *call) coordinator(ctx context.Context, cluster Cluster, kind int8, key 
 	}
 	if n := q.conn.names.Load(); n != nil {
 		node := n.stickyBroker
-		if len(n.unrelayed) > 0 {
+		if len(n.unrelayed) > 0 || len(n.detours.Hidden) > 0 {
 			if actual, err := find(ctx, key); err == nil {
-				node = n.of(actual)
+				node = n.leaderOf(Partition{Leader: actual})
 			}
 		}
 		if e, ok := cluster.endpoint(node); ok {
