@@ -63,20 +63,19 @@ func TestAutoCreation_namesTopicAndClientAndSparesOwnNames(t *testing.T) {
 			t.Error("a tool has created the topic that it describes")
 		}
 
-		own := []string{"__clock", "__set_aside", "__hourly.mqtt", "__consumer_offsets", "__mine"}
+		own := []string{"__clock", "__set_aside", "__hourly.mqtt", "__consumer_offsets", "__transaction_state"}
 		for i := range 20 {
 			own = append(own, fmt.Sprint("__hourly.", i))
 		}
-		errs := askForTopics(t, n, true, append(own, "last")...)
+		errs := askForTopics(t, n, true, append(own, "__debezium-heartbeat.shop")...)
 		noErrors(t, errs[len(own)]) // Refused names do not use up the request's creations.
 		for i, name := range own {
 			if n.view.Picture().Topic(name) != nil || !errors.Is(errs[i], kerr.UnknownTopicOrPartition) {
 				t.Errorf("topic %s was created, or got the error %v", name, errs[i])
 			}
 		}
-		wantEvents(t, n, `"__mine", which does not exist (a name that begins with __ is never auto-created)`)
-		if events := missingEvents(n); len(events) != 2 {
-			t.Errorf("only described and __mine may get advice:\n%s", texts(events))
+		if events := missingEvents(n); len(events) != 1 {
+			t.Errorf("only described may get advice:\n%s", texts(events))
 		}
 		if got := n.describeSelf().KafkaAutoCreate; got != "1" {
 			t.Errorf("the node describes its setting as %q", got)

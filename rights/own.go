@@ -20,6 +20,17 @@ func IsOwnTopic(name string) bool {
 	return resource.IsSummaries(name)
 }
 
+// IsReservedTopic reports whether edged or Apache Kafka uses a name for a topic of its own. Tools look for Kafka's
+// topics, and asking must not create them.
+func IsReservedTopic(name string) bool {
+	switch name {
+	case "__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata",
+		"__remote_log_metadata":
+		return true
+	}
+	return IsOwnTopic(name)
+}
+
 // holdsCopies reports whether a resource is a topic with copies of other topics' records. Summaries have the keys of
 // their records, so deny rules apply to them one by one.
 func holdsCopies(on Resource) bool {

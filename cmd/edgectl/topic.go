@@ -13,6 +13,7 @@ import (
 	"edged/client"
 	"edged/metadata"
 	"edged/record"
+	"edged/rights"
 	"edged/terminal"
 	"edged/transport/wire"
 	"edged/units"
@@ -248,7 +249,7 @@ func describeNodes(c *cli.Context, cl client.Admin) []wire.NodeDescription {
 // recreationWarning says that a deleted topic comes back, if one of the nodes is known to create unknown topics.
 func recreationWarning(name string, nodes []wire.NodeDescription) []string {
 	creates := func(n wire.NodeDescription) bool { return n.KafkaAutoCreate != "" && n.KafkaAutoCreate != "0" }
-	if strings.HasPrefix(name, "__") || !slices.ContainsFunc(nodes, creates) {
+	if rights.IsReservedTopic(name) || !slices.ContainsFunc(nodes, creates) {
 		return nil
 	}
 	return []string{fmt.Sprintf("a running Kafka client creates topic %s again, with default settings, "+

@@ -3,18 +3,16 @@ package serve
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"edged/metadata"
 	"edged/record"
+	"edged/rights"
 )
 
 // This file has the rules for a topic that is created only because a Kafka client has asked for its metadata.
 
 const (
-	// ownPrefix begins the names of the cluster's own topics, and those of Kafka's.
-	ownPrefix = "__"
 	// reservedPartitions is what auto-creation leaves free below each of the cluster's limits. It holds the topics of
 	// groups, sessions, queues, clocks, imports and records set aside, and as many logs as mqtt-map can ever name, each
 	// with its hourly summaries.
@@ -25,7 +23,7 @@ const (
 
 var (
 	errOwnName = &record.Error{Code: record.ErrRefused.Code,
-		Message: "a name that begins with " + ownPrefix + " is never auto-created"}
+		Message: "a name that edged or Kafka uses itself is never auto-created"}
 	errNoRoom = &record.Error{Code: record.ErrLimit.Code,
 		Message: "the cluster is too near its limits for auto-creation"}
 )
@@ -66,7 +64,7 @@ func (srv *Server) hasRoomFor(partitions int32) bool {
 func (srv *Server) admitAutomatic(cmd *metadata.CreateTopic) error {
 	leader, _ := srv.View.Leader(record.MetadataGroup)
 	switch {
-	case strings.HasPrefix(cmd.Name, ownPrefix):
+	case rights.IsReservedTopic(cmd.Name):
 		return errOwnName
 	case leader == record.NoNode && !srv.View.MayElect(record.MetadataGroup):
 		// The rest of the client's metadata must not wait for a majority.

@@ -17,14 +17,11 @@ import (
 // Many clients drop the records for an unknown topic in silence. So the node tells the operator which topic a client
 // misses, and how to create it.
 
-// kafkasOwnTopics exist only in Apache Kafka. Tools look for them, and nobody should create them.
-var kafkasOwnTopics = []string{"__consumer_offsets", "__transaction_state", "__share_group_state", quorumTopic}
-
 // reportMissing records that the client has asked for a topic that does not exist. refusal is why auto-creation has
 // failed, or nil if it was not tried. Any goroutine may call reportMissing.
 func (q *call) reportMissing(name string, refusal error) {
 	cfg := &q.conn.s.cfg
-	if cfg.Desk.Record == nil || rights.IsOwnTopic(name) || slices.Contains(kafkasOwnTopics, name) {
+	if cfg.Desk.Record == nil || rights.IsReservedTopic(name) {
 		return
 	}
 	// The client's own broker calls a topic unknown if the client may not see it.
