@@ -63,6 +63,8 @@ type Client struct {
 	arriving atomic.Int32
 	// throttle gets the quota notices about all requests.
 	throttle throttle
+	// stranger notices when only another cluster answers.
+	stranger strangerWatch
 
 	// mu may be held when a peer's is taken, never the other way round.
 	mu struct {
@@ -187,24 +189,6 @@ func (c *Client) peer(addr string) *peer {
 // connect returns a connection to the node at addr.
 func (c *Client) connect(ctx context.Context, addr string) (*conn, error) {
 	return c.peer(addr).connect(ctx)
-}
-
-// ErrOtherCluster means that a node does not belong to the cluster that the client reached first. A new cluster may
-// have taken an old address.
-var ErrOtherCluster = errors.New("the node is of another cluster")
-
-// checkCluster remembers the first cluster id, and returns ErrOtherCluster for any other.
-func (c *Client) checkCluster(cluster string) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case cluster == "":
-	case c.mu.cluster == "":
-		c.mu.cluster = cluster
-	case c.mu.cluster != cluster:
-		return fmt.Errorf("%w: %s, this client is of %s", ErrOtherCluster, cluster, c.mu.cluster)
-	}
-	return nil
 }
 
 // rememberLocked adds an address to those that are tried.

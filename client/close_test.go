@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -33,6 +34,29 @@ func TestProducer_closeReportsDroppedRecordsWithoutACallback(t *testing.T) {
 		p = lingering(nil)
 		if err := errors.Join(p.Flush(t.Context()), p.Close()); err != nil {
 			t.Errorf("after Flush: %v", err)
+		}
+	})
+}
+
+func TestProducer_closeReportsEarlierFailuresWithoutACallback(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		c.addTopic("t", 1)
+		c.partition("t", 0).move(-1)
+		p := c.client().NewProducer(ProducerConfig{})
+		for _, done := range append(make([]func(Ack), 100), func(Ack) {}) {
+			if err := p.Produce(t.Context(), Record{Topic: "t"}, done); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := p.Flush(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		err := p.Close()
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.HasPrefix(err.Error(), "100 of the records") {
+			t.Errorf("after 100 timeouts: %v", err)
+		}
+		if err := p.Close(); err != nil {
+			t.Errorf("the second time: %v", err)
 		}
 	})
 }

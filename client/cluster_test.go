@@ -1,9 +1,11 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // A node that was made again at an old address and is of another cluster now knows nothing of our
@@ -49,6 +51,63 @@ func TestNodesWithoutAClusterDecideNothing(t *testing.T) {
 		}
 		if cl.mu.cluster != "fake" {
 			t.Fatalf("the client is of cluster %q", cl.mu.cluster)
+		}
+	})
+}
+
+// restartIn starts the node again as a member of a cluster.
+func (n *fakeNode) restartIn(cluster string) {
+	n.kill()
+	n.c.mu.Lock()
+	n.cluster = cluster
+	n.c.mu.Unlock()
+	n.start()
+}
+
+// pollWithin calls Poll with a timeout for each call. It returns the first other error, or nil after 100 s.
+func pollWithin(t *testing.T, co *Consumer, timeout time.Duration) error {
+	for began := time.Now(); time.Since(began) < 100*time.Second; {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		_, err := co.Poll(ctx)
+		cancel()
+		if !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestPoll_reportsThatOnlyAnotherClusterAnswersAndResumes(t *testing.T) {
+	inBubble(t, 2, func(t *testing.T, c *fakeCluster) {
+		c.addTopic("t", 1)
+		c.partition("t", 0).move(0)
+		co, err := c.client().NewConsumer(ConsumerConfig{Partitions: []Start{{Topic: "t"}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(time.Second)
+		c.nodes[0].restartIn("restored")
+		if err := pollWithin(t, co, time.Minute); err != nil {
+			t.Fatalf("while a node of the client's cluster answers: %v", err)
+		}
+
+		c.nodes[1].restartIn("restored")
+		for _, timeout := range []time.Duration{time.Minute, 100 * time.Millisecond} {
+			began := time.Now()
+			err := pollWithin(t, co, timeout)
+			waited := time.Since(began)
+			if !errors.Is(err, ErrOtherCluster) || (waited-30*time.Second).Abs() > time.Second {
+				t.Fatalf("after %v: %v", waited, err)
+			}
+		}
+
+		c.nodes[0].restartIn("fake")
+		c.nodes[1].restartIn("fake")
+		if _, err := c.client().NewProducer(ProducerConfig{}).ProduceSync(t.Context(), Record{Topic: "t"}); err != nil {
+			t.Fatal(err)
+		}
+		if messages, err := co.Poll(t.Context()); err != nil || len(messages) != 1 {
+			t.Errorf("after the cluster's return, Poll gave %d messages: %v", len(messages), err)
 		}
 	})
 }

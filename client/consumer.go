@@ -104,6 +104,8 @@ type Consumer struct {
 	mu struct {
 		sync.Mutex
 		lastError error // what went wrong last and is being retried; nil after a success
+		// strangerReport is the last report about another cluster that Poll has returned.
+		strangerReport error
 	}
 }
 
@@ -140,21 +142,36 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 // error with ErrSkipped reports that reading goes on at another offset; any other error of a
 // partition ends it, the rest goes on. When ctx ends the error is ctx's, and says what is
 // being retried, if something is.
+//
+// While only another cluster answers, Poll returns an error with ErrOtherCluster every 30 s. That error ends no
+// partition: reading resumes if the client's cluster returns.
 func (co *Consumer) Poll(ctx context.Context) ([]Message, error) {
-	select {
-	case p := <-co.out:
-		return p.messages, p.err
-	case <-co.ctx.Done():
-		return nil, ErrClosed
-	case <-ctx.Done():
+	for co.ctx.Err() == nil {
+		reported, err := co.newStrangerReport()
+		if err != nil {
+			return nil, err
+		}
+		select {
+		case p := <-co.out:
+			return p.messages, p.err
+		case <-ctx.Done():
+			return nil, co.withCause(ctx.Err())
+		case <-reported:
+		case <-co.ctx.Done():
+		}
 	}
+	return nil, ErrClosed
+}
+
+// withCause adds what the consumer waits for to the error of a context.
+func (co *Consumer) withCause(ended error) error {
 	if err := co.lastError(); err != nil {
-		return nil, fmt.Errorf("%w; last: %w", ctx.Err(), err)
+		return fmt.Errorf("%w; last: %w", ended, err)
 	}
 	if hint := co.c.hintAtQuota(); hint != "" {
-		return nil, fmt.Errorf("%w%s", ctx.Err(), hint)
+		return fmt.Errorf("%w%s", ended, hint)
 	}
-	return nil, ctx.Err()
+	return ended
 }
 
 // Close stops reading and waits. It may be called again.

@@ -137,6 +137,7 @@ func (p *peer) wasSilent() {
 
 // answered is called for every answer but those to pings.
 func (p *peer) answered() {
+	p.c.stranger.ownAnswered()
 	p.mu.Lock()
 	p.mu.silence = max(p.c.cfg.Silence, p.mu.silence-p.mu.silence/8)
 	p.mu.Unlock()

@@ -121,7 +121,8 @@ type Producer struct {
 	buffer   *semaphore.Weighted
 	flushing atomic.Int32 // Flush calls under way: nothing lingers
 	stopped  atomic.Bool  // a record has failed, with StopAtError
-	dropped  atomic.Int64 // records without a callback that were given up with ErrClosed, and are not reported yet
+	// unreported has the failures of records without a callback, until Close reports them.
+	unreported unreported
 
 	// mu may be held when a sender's is taken, never the other way round.
 	mu struct {
@@ -238,7 +239,7 @@ func (p *Producer) ProduceSync(ctx context.Context, r Record) (Ack, error) {
 }
 
 // Flush sends what lingers and waits until every record taken so far has been answered,
-// well or not.
+// well or not. A record's callback gets its error; without a callback, Close reports the error.
 func (p *Producer) Flush(ctx context.Context) error {
 	p.flushing.Add(1)
 	defer p.flushing.Add(-1)
@@ -278,8 +279,8 @@ func (p *Producer) lastFailure(of *record.TopicPartition) string {
 }
 
 // Close gives up what has not been answered, with ErrClosed, and waits for the last
-// callback. Flush first. If it gives up records that have no callback, it returns an error with ErrClosed that counts
-// them. It may be called again, and then returns nil.
+// callback. Flush first. Its error counts the records without a callback that it has given up, with ErrClosed, and
+// those that have failed earlier, with the first of their errors. It may be called again, and then returns nil.
 func (p *Producer) Close() error {
 	p.mu.Lock()
 	p.mu.closed = true
@@ -289,11 +290,7 @@ func (p *Producer) Close() error {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	delete(p.c.mu.producers, p)
-	if dropped := p.dropped.Swap(0); dropped > 0 {
-		const text = "%w: %d of the records had no answer yet, and may not be stored; call Flush before Close"
-		return fmt.Errorf(text, ErrClosed, dropped)
-	}
-	return nil
+	return p.unreported.take()
 }
 
 // failed is called for each record that failed, after its callback.

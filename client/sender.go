@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -484,8 +483,8 @@ func (s *sender) deliver() {
 			}
 			if r.done != nil {
 				r.done(ack)
-			} else if errors.Is(f.err, ErrClosed) {
-				s.p.dropped.Add(1)
+			} else if ack.Err != nil {
+				s.p.unreported.add(ack.Err)
 			}
 		}
 		if f.err != nil {

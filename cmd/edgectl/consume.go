@@ -339,7 +339,13 @@ func (r *consumption) pollOnce(ctx context.Context, co *client.Consumer) ([]clie
 		ctx, cancel = r.cl.WithTimeout(ctx, r.c.Duration("timeout"))
 		defer cancel()
 	}
-	return co.Poll(ctx)
+	for {
+		messages, err := co.Poll(ctx)
+		if ctx.Err() != nil || !errors.Is(err, client.ErrOtherCluster) {
+			return messages, err
+		}
+		fmt.Fprintf(r.c.App.ErrWriter, "still waiting: %v\n", err) // The cluster may return.
+	}
 }
 
 // ended returns the error of a run. With --follow, a signal and --timeout are ordinary ends.
