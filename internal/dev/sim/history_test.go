@@ -52,6 +52,7 @@ const (
 	lawOneWriter   = "two replicas never both continue alone (law 2)"
 	lawBothHold    = "of two replicas each holds every acknowledged record, unless it is marked as stale (law 1)"
 	lawGoesOn      = "writes go on after the death of a node that may fail"
+	lawNoDouble    = "a node that goes on alone doubles no record of a producer without idempotence"
 	lawTxnWhole    = "a committed reader sees all of a transaction or nothing (law 14)"
 	lawTxnAborted  = "a committed reader sees no record without a commit (law 14)"
 	lawTxnOnce     = "a committed record appears once and in order (law 14)"
@@ -69,11 +70,13 @@ type history struct {
 	groups map[record.GroupID]map[record.Epoch]record.NodeID // who led, as any node said
 	// epochsReused is set once old disks could elect leaders without a healthy one.
 	epochsReused atomic.Bool
-	ops          []*sent
-	acked        int
-	read         int
-	lives        int
-	hash         uint64 // of all that happened, in order: equal for equal runs
+	// failover is set while the death of one of two nodes is the only fault.
+	failover atomic.Pointer[failover]
+	ops      []*sent
+	acked    int
+	read     int
+	lives    int
+	hash     uint64 // of all that happened, in order: equal for equal runs
 }
 
 // topic is what the script knows of a topic that it made.
@@ -120,7 +123,9 @@ type sent struct {
 	offset    record.Offset // -1 if not known
 	epoch     record.Epoch
 	tries     int
-	strong    bool // acknowledged with a promise that survives everything
+	// isKafkas means that acks=1 waits for the commit, as on Kafka's port.
+	isKafkas bool
+	strong   bool // acknowledged with a promise that survives everything
 }
 
 // outcome of a batch.
@@ -212,13 +217,14 @@ func (h *history) ack(s *sent, r wire.ProduceResponse) {
 	}
 	h.acked++
 	s.outcome, s.ret, s.offset, s.epoch, s.retNo = acked, h.w.since(), r.BaseOffset, r.Epoch, h.order()
-	s.strong = s.acks == wire.AcksAll && !s.part.topic.relaxed
+	isCommitted := s.acks == wire.AcksAll || s.isKafkas
+	s.strong = isCommitted && !s.part.topic.relaxed
 	p := s.part
 	if h.epochsReused.Load() { // Offsets are reused too.
 		return
 	}
 	if !s.strong {
-		if s.acks == wire.AcksAll {
+		if isCommitted {
 			h.given(p, s.String(), r.BaseOffset, s.values...)
 		}
 		return

@@ -157,6 +157,8 @@ func (w *world) mayFail() *machine {
 // goesOn takes the power from a node, and checks that every partition takes records without it.
 func (w *world) goesOn(m *machine) {
 	m.powerCut(w.survivingPercent())
+	w.hist.failover.Store(&failover{since: w.since()})
+	defer w.hist.failover.Store(nil)
 	began := time.Now()
 	w.alive()
 	if took := time.Since(began); took > failOverWithin {

@@ -311,4 +311,8 @@ func (w *world) produceTo(i int, p *part) {
 			w.clients.Go(pr.runOnce)
 		}
 	}
+	const retrier = 9 // The producers above have the lower numbers.
+	n := i*10 + retrier
+	pr := &producer{router: newRouter(w, n), name: fmt.Sprintf("p%d", n), part: p, pace: pace, pad: pad}
+	w.clients.Go(pr.runRetrying)
 }
