@@ -92,9 +92,9 @@ include mk/test.mk
 
 ##@ Everyday
 
-# ARMv7 compiles what ARMv6 does, and arm64 what amd64 does. The release check builds and runs all four.
+# ARMv7 compiles what ARMv6 does. The release check builds and runs all four.
 .PHONY: check
-check: go-ready check-format check-tidy vet staticcheck arrows build-linux-armv6 build-linux-amd64 ## check format, go.mod, vet, staticcheck and imports, and build for ARMv6 and amd64
+check: go-ready check-format check-tidy vet staticcheck arrows build-linux-armv6 build-linux-arm64 build-linux-amd64 ## check format, go.mod, vet, staticcheck and imports, and build for ARMv6, arm64 and amd64
 	@echo "check: all passed"
 
 .PHONY: check-format
