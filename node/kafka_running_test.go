@@ -1,11 +1,13 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"edged/metadata"
@@ -18,7 +20,6 @@ func TestProducerID_ofAnotherClusterSwallowsNoRecord(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		site := startCluster(t, 1)[0]
 		newCard := startCluster(t, 1)[0]
-		createIn(t, site, wire.CreateTopicRequest{Name: "t", Partitions: 1})
 		for i, giver := range []*testNode{site, newCard} {
 			id, err := giver.serve.Kafka().ProducerID(within(t))
 			if err != nil || id < 1<<48 || id >= 1<<53 {
@@ -57,11 +58,11 @@ func TestProducerID_needsNoMajority(t *testing.T) {
 }
 
 // coordinatorNamedBy returns the coordinator of a group that a node names to a Kafka client.
-func coordinatorNamedBy(t *testing.T, n *testNode, group string) (record.NodeID, error) {
+func coordinatorNamedBy(t *testing.T, n *testNode, group string, opts ...kgo.Opt) (record.NodeID, error) {
 	t.Helper()
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorKeys = []string{group}
-	resp, err := req.RequestWith(within(t), kafkaClient(t, []*testNode{n}).SeedBrokers()[0])
+	resp, err := req.RequestWith(within(t), kafkaClient(t, []*testNode{n}, opts...).SeedBrokers()[0])
 	noErrors(t, err)
 	return record.NodeID(resp.Coordinators[0].NodeID), kerr.ErrorForCode(resp.Coordinators[0].ErrorCode)
 }
@@ -85,11 +86,35 @@ func TestKafka_aNodeNamesTheCoordinatorBehindACutLink(t *testing.T) {
 				for i := range 2 * metadata.GroupsPartitions {
 					began := time.Now()
 					named, err := coordinatorNamedBy(t, a, fmt.Sprint("group", i))
-					if waited := time.Since(began); err != nil || named != b.view.Self() || waited > time.Second {
+					waited := time.Since(began)
+					if err != nil || named != b.view.Self() || waited > 100*time.Millisecond {
 						t.Errorf("group %d got node %d after %v, want %d: %v", i, named, waited, b.view.Self(), err)
 					}
 				}
 			})
 		})
 	}
+}
+
+func TestKafka_aCutOffNodeSendsANewConsumerOfRecentLibrdkafkaAway(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		left, cut := cutOffFollower(t, startClusterWith(t, 3, defaultTiming))
+		_, err := coordinatorNamedBy(t, left, "g", kgo.SoftwareNameAndVersion("librdkafka", "2.16.0"))
+		noErrors(t, err)
+		cut()
+		<-time.After(30 * time.Second)
+		for software, isSentAway := range map[[2]string]bool{
+			{"librdkafka", "2.9.1"}:                            false,
+			{"librdkafka", "2.10.0"}:                           true,
+			{"confluent-kafka-python", "2.3.0-rdkafka-3.0.0"}:  true,
+			{"confluent-kafka-python", "2.12.0-rdkafka-2.8.0"}: false,
+			{"apache-kafka-java", "4.3.1"}:                     false,
+		} {
+			named, err := coordinatorNamedBy(t, left, "g", kgo.SoftwareNameAndVersion(software[0], software[1]))
+			if errors.Is(err, kerr.CoordinatorNotAvailable) != isSentAway {
+				t.Errorf("%v got node %d: %v", software, named, err)
+			}
+		}
+	})
 }

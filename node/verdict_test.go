@@ -138,7 +138,7 @@ func TestVerdict_cutOffNodeAnswersTheRequestsThatItHolds(t *testing.T) {
 		began := time.Now()
 		time.Sleep(time.Second) // The node has no leader now, and no verdict yet.
 
-		holdHTTP("POST", "/topics/t", http.StatusServiceUnavailable)
+		holdHTTP("POST", "/topics/t?partition=0", http.StatusServiceUnavailable) // The node follows that partition.
 		batch := record.NewBuilder(record.None, 1<<10)
 		batch.Append(1000, nil, []byte("x"), nil)
 		produce := &kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 60_000, Topics: []kmsg.ProduceRequestTopic{

@@ -2,7 +2,6 @@ package serve
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"edged/internal/cluster/verdict"
@@ -65,21 +64,23 @@ func (e *Elsewhere) ConfirmLead(ctx context.Context, tp record.TopicPartition) e
 // node that has taken its partitions over, and the client asks again there.
 func (srv *Server) coordinatorForClient(ctx context.Context, group string) (record.NodeID, error) {
 	successor, isBehindCut := srv.hiddenSuccessor()
-	if !isBehindCut {
+	if !isBehindCut && !srv.verdict().OfNetwork() {
 		return srv.findCoordinator(ctx, group)
 	}
-	ctx, cancel := context.WithTimeout(ctx, electionWaitTimeout)
-	defer cancel()
-	node, err := srv.findCoordinator(ctx, group)
-	if err == nil || errors.Is(err, record.ErrInvalidGroup) {
-		return node, err
-	}
+	needed := record.MetadataGroup // Its leader creates the topic of the groups.
 	if log := srv.groupLog(group); log != nil {
-		if hidden, ok := srv.View.HiddenLeader(log.Group); ok {
+		needed = log.Group
+		if hidden, ok := srv.View.HiddenLeader(needed); ok {
 			return hidden.Leader, nil
 		}
 	}
-	return successor, nil
+	switch leader, _ := srv.View.Leader(needed); {
+	case leader != record.NoNode:
+		return srv.findCoordinator(ctx, group)
+	case isBehindCut:
+		return successor, nil
+	}
+	return record.NoNode, record.ErrNoCoordinator
 }
 
 // hiddenSuccessor returns a node that has taken a partition of this node over behind a cut link.

@@ -75,11 +75,16 @@ func (q *call) coordinator(ctx context.Context, cluster Cluster, kind int8, key 
 	node, err := find(ctx, key)
 	if record.Retriable(err) {
 		if referrals := q.conn.referrals(cluster); len(referrals) > 0 {
-			return referrals[rand.IntN(len(referrals))], nil
+			node = referrals[rand.IntN(len(referrals))].ID
+			err = nil
 		}
 	}
 	if err != nil {
 		return none, err
+	}
+	if kind == groupKey && q.conn.mayHangAt(ctx, node, cluster.Self) {
+		q.conn.sendAway()
+		return none, fmt.Errorf("%w: this node cannot serve; ask another node", kerr.CoordinatorNotAvailable)
 	}
 	e, ok := cluster.endpoint(node)
 	if !ok {
