@@ -144,10 +144,7 @@ func (c *copier) align(ctx context.Context, log wire.FetchResponse) (ok bool, er
 		if p.End < log.LogStart && c.passes > 0 {
 			c.overtaken++
 		}
-		if p.End < log.LogStart && (c.passes > 0 || p.Since != 0 && p.Since != c.Now.UnixMilli()) && !queue.IsOwn(c.tp.Topic) {
-			c.warn("retention deleted the offsets %d to %d of %v before they were copied", p.End, log.LogStart-1, c.tp)
-		}
-		return true, c.follow(log.LogStart)
+		return c.skipToStart(ctx, log)
 	}
 	resp, inRange, err := c.fetch(ctx, p.End-1, 1)
 	if err != nil || !inRange || resp.Epoch != log.Epoch || len(resp.Batches) == 0 {
@@ -174,6 +171,48 @@ func (c *copier) align(ctx context.Context, log wire.FetchResponse) (ok bool, er
 		return true, c.restart(log.LogStart)
 	}
 	return true, c.follow(log.LogStart)
+}
+
+// skipToStart brings a copy that ends before the log up to the log's start. It returns false if the log has changed
+// meanwhile.
+//
+// A deletion may end inside a batch. The copy then takes that batch whole, because a batch cannot follow a filler that
+// has some of its offsets.
+func (c *copier) skipToStart(ctx context.Context, log wire.FetchResponse) (ok bool, err error) {
+	hasMissed := c.p.End < log.LogStart && !queue.IsOwn(c.tp.Topic)
+	var cutBatch record.Batch
+	resumeAt := log.LogStart
+	if hasMissed && len(c.p.Segments) > 0 && log.LogStart < log.HighWatermark {
+		resp, inRange, err := c.fetch(ctx, log.LogStart, 1)
+		if err == nil && !inRange { // Retention has gone on, and the next pass follows it.
+			return c.overtaken >= maxOvertaken, nil
+		}
+		if err != nil || resp.Epoch != log.Epoch || len(resp.Batches) == 0 {
+			return false, err
+		}
+		first, err := batchAt(resp.Batches, log.LogStart)
+		if err != nil {
+			return false, err
+		}
+		if c.p.End <= first.BaseOffset() && first.BaseOffset() < log.LogStart {
+			cutBatch = first
+			resumeAt = first.BaseOffset()
+		}
+		if cutBatch != nil && resp.Compacted > max(resumeAt, c.p.stable) {
+			c.pastCut = c.tp.String()
+		}
+	}
+	wasCopiedBefore := c.passes > 0 || (c.p.Since != 0 && c.p.Since != c.Now.UnixMilli())
+	if hasMissed && wasCopiedBefore && c.p.End < resumeAt {
+		c.warn("retention deleted the offsets %d to %d of %v before they were copied", c.p.End, resumeAt-1, c.tp)
+	}
+	if err := c.follow(resumeAt); err != nil || cutBatch == nil {
+		return true, err
+	}
+	if err := c.w.Append(c.p, cutBatch); err != nil {
+		return false, err
+	}
+	return true, errors.Join(c.follow(log.LogStart), c.added(len(cutBatch)))
 }
 
 // noteCompaction remembers how far compaction has come in the log that a fetch has read.

@@ -56,7 +56,8 @@ func Backups(paths []string) (sources []Source, failures error) {
 			} else if isSuperseded {
 				source.fate = fateDeleted
 			}
-			onlyCompacted := b.OnlyCompacted() && len(later[copied.ID]) > 0
+			// Release 0.7 also took a deletion inside a batch for compaction.
+			onlyCompacted := b.OnlyCompacted() && source.wasCompacted() && len(later[copied.ID]) > 0
 			if !onlyCompacted && !slices.ContainsFunc(later[copied.ID], copied.IsContinuedBy) {
 				sources = append(sources, source)
 			}

@@ -84,6 +84,13 @@ func crowding(topic string, c metadata.Configs, size int64, added []int64) []str
 		"now; %s prevents that", topic, alter(topic, metadata.RetentionBytes, fmt.Sprint(admittingBytes(fullest))))}
 }
 
+// spreading returns the warning for keys that go to another number of partitions than they had.
+func spreading(topic string, former, present int32) string {
+	return fmt.Sprintf("warning: topic %s has %d partitions and the records come from %d, so their keys are spread as "+
+		"Java clients do; other clients, such as librdkafka, may hash them differently, and then change or delete a "+
+		"key in another partition", topic, present, former)
+}
+
 // LeftOut returns a sentence for each setting that keeps records out of a topic, with the way to change it. retentionMs
 // is that of Result, and named that of Source.
 func (c Counts) LeftOut(topic string, retentionMs int64, named bool) (sentences []string) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"edged/client"
 	"edged/internal/data/backup"
@@ -41,6 +40,8 @@ type pass struct {
 	oldestExpired int64
 	// forwardedBefore counts the written records that upstream has got, or may have got from this cluster.
 	forwardedBefore int64
+	// spreadsKeys is true once the hash of a key has chosen among several partitions.
+	spreadsKeys bool
 }
 
 func (j *job) newPass(producer *client.Producer) *pass {
@@ -77,8 +78,7 @@ type logState struct {
 // keepsLastValues reports whether the topic is compacted, or will be with its former settings. An old value must then
 // not be written behind a newer value of its key.
 func (p *pass) keepsLastValues() bool {
-	wasCompacted := strings.Contains(p.source.Settings[metadata.CleanupPolicy], metadata.CleanupCompact.String())
-	return p.topic.configs.Cleanup != metadata.CleanupDelete || (p.topic.isRemade && wasCompacted)
+	return p.topic.configs.Cleanup != metadata.CleanupDelete || (p.topic.isRemade && p.source.wasCompacted())
 }
 
 func (p *pass) readLog(ctx context.Context, l log) error {
@@ -165,6 +165,7 @@ func (p *pass) destination(own int32, key []byte) int32 {
 	if key == nil || p.keepsPartitions() {
 		return own % p.topic.partitions
 	}
+	p.spreadsKeys = p.topic.partitions > 1
 	return client.PartitionForKey(key, p.topic.partitions)
 }
 

@@ -75,6 +75,8 @@ type Result struct {
 	Notes   []string
 	// Doubts say what the cluster could not tell.
 	Doubts []string
+	// Warnings say what may go wrong with the written records.
+	Warnings []string
 	// RetentionMs is a retention.ms that admits the expired records, or 0.
 	RetentionMs int64
 	// Receipts are for backup.NotePutBack.
@@ -142,6 +144,9 @@ func (j *job) run(ctx context.Context) (Result, error) {
 		if err := j.approve(ctx, plan); err != nil {
 			return result, err
 		}
+	}
+	if plan.spreadsKeys {
+		result.Warnings = []string{spreading(j.source.Topic, j.source.Partitions, j.topic.partitions)}
 	}
 	if plan.counts.Written == 0 || j.DryRun {
 		result.Counts = plan.counts

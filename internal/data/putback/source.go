@@ -2,6 +2,7 @@ package putback
 
 import (
 	"errors"
+	"strings"
 
 	"edged/internal/base/committed"
 	"edged/internal/cluster/split"
@@ -95,6 +96,10 @@ func newLog(t *metadata.Topic, number int32, notes *origin.Notes) log {
 		partition: number, group: t.Partitions[number].Group, partedAt: stranded.ToTheEnd, epochEnd: unknownEpochEnd,
 		forwarded: notes.Forwarded(t, number), corrections: notes.Corrections(t, number),
 	}
+}
+
+func (s Source) wasCompacted() bool {
+	return strings.Contains(s.Settings[metadata.CleanupPolicy], metadata.CleanupCompact.String())
 }
 
 // errMatched ends a search for a selected record.
