@@ -50,7 +50,10 @@ In a compacted topic, a key that has another value keeps it.
 
 Records that a node has set aside are deleted from DIR once the cluster has
 them. If a setting of the topic keeps records out, the command names the
-setting, and ends with exit code 5.`
+setting, and ends with exit code 5.
+
+The status names what a join, a restore or a move has set aside until it is put
+back. For such a DIR, --discard ends that finding and deletes nothing.`
 	return cmd
 }
 
@@ -71,6 +74,10 @@ type putBackTopic struct {
 
 	// writers counts the sources that have records to write. A dry run cannot see which records they share.
 	writers int
+	// finished counts the sources that were compared to their end.
+	finished int
+	// staysAside is true if the note of the directory still names the topic.
+	staysAside bool
 	// retentionMs is the highest putback.Result.RetentionMs of the sources.
 	retentionMs int64
 	// toBridges is the owner's answer about the bridges. It is nil until the owner has been asked.
@@ -95,6 +102,9 @@ func putBack(c *cli.Context) (err error) {
 		return err
 	}
 	if c.Bool("discard") && isDataDir {
+		if note, isAside := asideNote(c.Args().First()); isAside {
+			return discardAside(c, c.Args().First(), note)
+		}
 		return discardSets(c, c.Args().First())
 	}
 	in, err := openPutBackInput(c.Args().First(), isDataDir)
@@ -137,6 +147,7 @@ func putBackInto(c *cli.Context, cl *client.Client, in *putBackInput) error {
 		err = &namedError{strings.Replace(err.Error(), errDeclined.Error(), text, 1), err}
 	}
 	err = errors.Join(err, in.unreadable)
+	in.updateNote(c, out, err)
 	isWhole := err == nil && !c.IsSet("topic")
 	if isWhole && in.stop != nil && !out.DryRun {
 		dismissStopped(c, cl.Admin(), in.stop)
@@ -172,6 +183,9 @@ func putBackAll(
 			topic.Counts.Add(result.Counts)
 			topic.Readers.Add(result.Readers)
 			topic.retentionMs = max(topic.retentionMs, result.RetentionMs)
+			if err == nil {
+				topic.finished++
+			}
 			if result.Written > 0 {
 				topic.writers++
 			}
@@ -179,7 +193,7 @@ func putBackAll(
 				topic.Created = true
 				topic.Notes = append(topic.Notes, result.Notes...)
 			}
-			topic.Notes = slices.Compact(append(topic.Notes, result.Doubts...))
+			topic.Notes = slices.Compact(slices.Concat(topic.Notes, result.Doubts, result.Warnings))
 			if source.Set != nil && (!removable || err != nil) {
 				topic.SetsKept++
 			}

@@ -89,7 +89,7 @@ func discardGenerations(c *cli.Context, in *putBackInput) error {
 	if len(held) == 0 {
 		return &notFoundError{"no run has kept records in " + in.dir + " because the cluster lacks them"}
 	}
-	err := discard(c, records, "record", warnings, func() (err error) {
+	err := discard(c, records, "record", "Delete them?", warnings, func() (err error) {
 		for _, path := range held {
 			err = errors.Join(err, backup.Discard(path))
 		}

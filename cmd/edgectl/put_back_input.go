@@ -231,7 +231,7 @@ func discardSets(c *cli.Context, dir string) error {
 		warnings = append(warnings,
 			fmt.Sprintf("this deletes %v of topic %s, which the cluster may lack", set.Tally, set.Topic))
 	}
-	return errors.Join(unreadable, discard(c, records, "stranded record", warnings, func() error {
+	return errors.Join(unreadable, discard(c, records, "stranded record", "Delete them?", warnings, func() error {
 		for _, set := range sets {
 			if err := set.Remove(env.OnDisk(dir)); err != nil {
 				return err
@@ -242,12 +242,12 @@ func discardSets(c *cli.Context, dir string) error {
 }
 
 // discard asks, gives records up by remove, and prints their count.
-func discard(c *cli.Context, records int64, noun string, warnings []string, remove func() error) error {
+func discard(c *cli.Context, records int64, noun, question string, warnings []string, remove func() error) error {
 	result := "would be discarded"
 	if c.Bool("dry-run") {
 		prompt(c).Warn(warnings...)
 	} else {
-		if err := confirmLoss(c, "Delete them?", warnings...); err != nil {
+		if err := confirmLoss(c, question, warnings...); err != nil {
 			return err
 		}
 		if err := remove(); err != nil {

@@ -81,11 +81,15 @@ func (t *putBackTopic) lines(dir string, dryRun bool) []string {
 		lines = append(lines, fmt.Sprintf("to get deleted records back all the same, name the topic: "+
 			"`edgectl put-back %s --topic %s`", dir, t.Topic))
 	}
-	if t.Superseded+t.Deleted > 0 && t.SetsKept > 0 && !dryRun {
+	switch {
+	case t.staysAside:
+		lines = append(lines, fmt.Sprintf("the other records stay set aside: `sudo edgectl dump --stranded %s` "+
+			"prints them, and `sudo edgectl put-back %s --topic %s --discard` gives them up", dir, dir, t.Topic))
+	case t.SetsKept == 0 || dryRun:
+	case t.Superseded+t.Deleted > 0:
 		lines = append(lines, fmt.Sprintf("the skipped records stay set aside: `edgectl dump --stranded %s` "+
 			"prints them, and `edgectl put-back %s --topic %s --discard` deletes them", dir, dir, t.Topic))
-	}
-	if t.Expired+t.TooLarge > 0 && t.Superseded+t.Deleted == 0 && t.SetsKept > 0 && !dryRun {
+	case t.Expired+t.TooLarge > 0:
 		lines = append(lines, fmt.Sprintf("the records that are left out stay set aside: "+
 			"`edgectl put-back %s --topic %s --discard` deletes them", dir, t.Topic))
 	}

@@ -46,6 +46,10 @@ func stoppedHere(c *cli.Context) string {
 
 // dumpStranded prints the records that the cluster lacks: those in the logs of a stopped node, and then the sets.
 func dumpStranded(c *cli.Context, dir string) error {
+	note, _ := asideNote(dir)
+	if topics, _ := chosenTopics(c, note); len(topics) > 0 {
+		return dumpAside(c, dir, topics)
+	}
 	stop, err := split.Stopped(env.OnDisk(dir))
 	if err != nil {
 		return err

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"edged/internal/base/confirm"
-	"edged/internal/base/shell"
+	"edged/internal/data/aside"
 	"edged/internal/data/lastbackup"
 	"edged/internal/data/place"
 	"edged/internal/env"
@@ -57,6 +58,10 @@ func moveData(c *cli.Context) error {
 	if len(move.warnings) > 0 && !prompt.Ask("Go on?", move.warnings...) {
 		return errors.New("nothing was changed")
 	}
+	noteErr := move.Remember()
+	if noteErr != nil { // The owner may be leaving a disk that is full or read-only.
+		prompt.Warn(noteErr.Error() + "; the status will not remind you of them")
+	}
 	if err := move.Transfer(); err != nil {
 		return fmt.Errorf("the data stays in %s, because it cannot be copied: %w", move.From, err)
 	}
@@ -69,9 +74,16 @@ func moveData(c *cli.Context) error {
 		}
 	}
 	result := "the service now uses " + move.name + "; start edged\n"
-	for _, dir := range move.Leftovers() {
-		result += fmt.Sprintf("after the start, run `sudo edgectl put-back %s` for what only that directory holds\n",
-			shell.Word(dir))
+	var withRecords []string
+	if noteErr != nil {
+		withRecords = move.Leftovers()
+	}
+	for _, dir := range aside.List(env.OnDisk(move.To)) {
+		withRecords = append(withRecords, dir.Path)
+	}
+	slices.Sort(withRecords)
+	for _, dir := range slices.Compact(withRecords) {
+		result += putBackAdvice(dir) + "\n"
 	}
 	if move.Action != place.Copy { // The node was there already, so the card may be new.
 		for _, line := range lastbackup.TimerAdvice(env.OnDisk(move.To)) {

@@ -17,6 +17,7 @@ import (
 
 	"edged/internal/base/sharedaddr"
 	"edged/internal/base/shell"
+	"edged/internal/data/aside"
 	"edged/internal/data/lastbackup"
 	"edged/internal/data/restore"
 	"edged/internal/env"
@@ -94,11 +95,13 @@ func restoreBackup(c *cli.Context) error {
 	o.KeepAll, o.RetentionPercent = c.Bool("keep-all"), int64(cfg.RetentionPercent)
 	res, err := restore.Run(ctx, c.Args().First(), o)
 	if res.Aside != "" {
-		_, _ = fmt.Fprintf(out, "the former data is in %s, and may hold records that the backup lacks\n"+
-			"after the start, run `sudo edgectl put-back %s`\n", res.Aside, shell.Word(res.Aside))
+		_, _ = fmt.Fprintf(out, "the former data is in %s\n", res.Aside)
 	}
 	if err != nil {
 		return err
+	}
+	for _, dir := range aside.List(env.OnDisk(o.DataDir)) {
+		_, _ = fmt.Fprintln(out, putBackAdvice(dir.Path))
 	}
 	for _, line := range res.Lines {
 		_, _ = fmt.Fprintln(out, line)
@@ -198,10 +201,16 @@ func (p *restoreProgress) show(step string, done, total int64) {
 	p.step, p.last = step, time.Now()
 }
 
-// pairingAdvice says how a restored node gets its certificate back. aside has the former data, or is "".
-func pairingAdvice(dataDir, aside string) string {
-	former := filepath.Join(aside, "pairing")
-	if _, err := os.Stat(former); aside != "" && err == nil {
+// putBackAdvice says how the records of a directory that was set aside return.
+func putBackAdvice(dir string) string {
+	return fmt.Sprintf("after the start, run `sudo edgectl put-back %s` for what only that directory holds",
+		shell.Word(dir))
+}
+
+// pairingAdvice says how a restored node gets its certificate back. asideDir has the former data, or is "".
+func pairingAdvice(dataDir, asideDir string) string {
+	former := filepath.Join(asideDir, "pairing")
+	if _, err := os.Stat(former); asideDir != "" && err == nil {
 		return fmt.Sprintf("to keep the pairing of the former data, run `sudo cp -a %s %s` before the start",
 			shell.Word(former), shell.Word(dataDir))
 	}

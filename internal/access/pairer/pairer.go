@@ -30,6 +30,7 @@ import (
 	"edged/gossip"
 	"edged/internal/access/ledger"
 	"edged/internal/access/pairing"
+	"edged/internal/data/aside"
 	"edged/internal/env"
 	"edged/internal/events"
 	"edged/internal/progress"
@@ -112,7 +113,7 @@ func New(cfg Config) *Service {
 
 // Apply completes a committed join, and returns the settings with the result of pairing. The data must not be open yet.
 func Apply(cfg config.Config, data env.Dir, log *slog.Logger) (config.Config, error) {
-	if err := pairing.Finish(data); err != nil {
+	if err := finishJoin(data); err != nil {
 		return cfg, err
 	}
 	if data != env.OnDisk(data.Path) {
@@ -123,6 +124,18 @@ func Apply(cfg config.Config, data env.Dir, log *slog.Logger) (config.Config, er
 		log.Warn(text)
 	}
 	return cfg, err
+}
+
+// finishJoin notes the old node's records before the join is complete, so that no power cut comes between the two.
+func finishJoin(data env.Dir) error {
+	former, err := pairing.SetAside(data)
+	if err != nil || former == "" {
+		return err
+	}
+	if err := aside.Remember(env.Dir{FS: data.FS, Path: former}, env.Dir{}); err != nil {
+		return err
+	}
+	return pairing.Finish(data)
 }
 
 // Joining reports whether a join is committed, so that the node has to restart.

@@ -185,29 +185,34 @@ func (r Result) Commit(data env.Dir) (aside string, err error) {
 // staying are the entries of a data directory that belong to no node. Hidden ones stay too.
 var staying = []string{nextDir, "lost+found", "reserve"}
 
-// Finish completes a committed join, if there is one. The store must be closed. It may be cut off and called again.
-func Finish(data env.Dir) error {
+// SetAside is the first step of Finish. It returns the directory with the old node's files, or "" if no join is committed.
+func SetAside(data env.Dir) (aside string, _ error) {
 	r, dir, err := Read(data)
 	if err != nil || filepath.Base(dir) != nextDir {
-		return err
+		return "", err
 	}
-	aside := filepath.Join(data.Path, r.Aside)
+	aside = filepath.Join(data.Path, r.Aside)
 	entries, err := data.FS.List(data.Path)
 	if err := errors.Join(err, data.FS.MkdirAll(aside, 0o750), syncDirs(data, data.Path)); err != nil {
-		return err
+		return "", err
 	}
 	for _, name := range entries {
 		if slices.Contains(staying, name) || strings.HasPrefix(name, asidePrefix) || strings.HasPrefix(name, ".") {
 			continue
 		}
 		if err := data.FS.Rename(filepath.Join(data.Path, name), filepath.Join(aside, name)); err != nil {
-			return fmt.Errorf("the old data cannot be set aside for the join: %w", err)
+			return "", fmt.Errorf("the old data cannot be set aside for the join: %w", err)
 		}
 	}
-	if err := syncDirs(data, aside, data.Path); err != nil {
+	return aside, syncDirs(data, aside, data.Path)
+}
+
+// Finish completes a committed join, if there is one. The store must be closed. It may be cut off and called again.
+func Finish(data env.Dir) error {
+	if aside, err := SetAside(data); err != nil || aside == "" {
 		return err
 	}
-	if err := data.FS.Rename(dir, filepath.Join(data.Path, Dir)); err != nil {
+	if err := data.FS.Rename(filepath.Join(data.Path, nextDir), filepath.Join(data.Path, Dir)); err != nil {
 		return err
 	}
 	return syncDirs(data, data.Path)

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"edged/internal/base/finding"
 	"edged/internal/cluster/split"
+	"edged/internal/data/aside"
 	"edged/internal/data/origin"
 	"edged/internal/data/stranded"
 	"edged/internal/env"
@@ -18,9 +18,6 @@ import (
 	"edged/record"
 	"edged/storage"
 )
-
-// mostTopicsNamed bounds the topics that the problem about stranded records lists.
-const mostTopicsNamed = 5
 
 // Config is what a Gate works with.
 type Config struct {
@@ -41,10 +38,10 @@ type Config struct {
 // Gate owns the stranded records of one node. It is safe for concurrent use.
 type Gate struct {
 	Config
-	// mayHaveSets is false while the data directory is known to have no set. A healthy node then reads no file for its
-	// status.
-	mayHaveSets atomic.Bool
-	tombstones  tombstones
+	// mayHaveRecords is false while the data directory is known to have nothing set aside. A healthy node then reads no
+	// file for its status.
+	mayHaveRecords atomic.Bool
+	tombstones     tombstones
 }
 
 // New returns a Gate. Its Run must be started before a tombstone can be cleared.
@@ -53,7 +50,7 @@ func New(c Config) *Gate {
 	g.tombstones.cleared = map[metadata.Tombstone]bool{}
 	g.tombstones.added = make(chan struct{}, 1)
 	sets, err := stranded.List(c.Dir)
-	g.mayHaveSets.Store(len(sets) > 0 || err != nil)
+	g.mayHaveRecords.Store(len(sets) > 0 || err != nil || aside.MayHaveAny(c.Dir))
 	return g
 }
 
@@ -112,15 +109,15 @@ func (g *Gate) Save(r Replica, lacking stranded.Difference) error {
 	if err != nil {
 		return err
 	}
-	g.mayHaveSets.Store(true)
+	g.mayHaveRecords.Store(true)
 	g.Warn(fmt.Sprintf("%s has set aside %v of %s/%d, which the cluster lacks",
 		g.NodeName, set.Tally, r.Topic, r.Partition))
 	return nil
 }
 
-// Findings reports the stranded records of this node, if it has any.
+// Findings reports the stranded records of this node, and those that a join, a restore or a move has set aside.
 func (g *Gate) Findings() (all []finding.Finding) {
-	if !g.mayHaveSets.Load() {
+	if !g.mayHaveRecords.Load() {
 		return nil
 	}
 	add := func(what, do string) {
@@ -135,6 +132,11 @@ func (g *Gate) Findings() (all []finding.Finding) {
 	if len(sets) > 0 {
 		add(strandedText(g.NodeName, sets),
 			fmt.Sprintf("To bring them into the cluster, run `sudo edgectl put-back %s` on %s", g.Dir.Path, g.NodeName))
+	}
+	for _, dir := range aside.List(g.Dir) {
+		for _, f := range dir.Findings(g.NodeName) {
+			add(f.What, f.Do)
+		}
 	}
 	return all
 }
@@ -151,10 +153,6 @@ func strandedText(node string, sets []stranded.Set) string {
 		total = total.Plus(set.Tally)
 		topics = append(topics, set.Topic)
 	}
-	topics = slices.Compact(topics)
-	if more := len(topics) - mostTopicsNamed; more > 0 {
-		topics = append(topics[:mostTopicsNamed], fmt.Sprintf("%d more", more))
-	}
-	from := strings.Join(topics, ", ")
+	from := aside.TopicsText(slices.Compact(topics))
 	return fmt.Sprintf("%s holds %v that the cluster lacks, stranded from %s.", node, total, from)
 }

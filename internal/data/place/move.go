@@ -8,13 +8,14 @@ import (
 	"path/filepath"
 	"slices"
 
+	"edged/internal/data/aside"
 	"edged/internal/env"
 	"edged/storage"
 )
 
-// This file moves the data of a stopped node to another disk, or back. The steps are PlanMove, Transfer, the caller's
-// change of the settings, and Tidy. No step overwrites or deletes the only copy of any data, and after an interruption
-// the same steps finish the move.
+// This file moves the data of a stopped node to another disk, or back. The steps are PlanMove, Remember, Transfer, the
+// caller's change of the settings, and Tidy. No step overwrites or deletes the only copy of any data, and after an
+// interruption the same steps finish the move.
 
 // Action is what a move does to get the data into its target.
 type Action int
@@ -112,6 +113,31 @@ func (m *Move) filling() string {
 		return filepath.Join(m.To, copySuffix)
 	}
 	return m.To + copySuffix
+}
+
+// Remember notes the records that the move leaves behind, so that the node which goes on reports them.
+func (m *Move) Remember() (err error) {
+	successor := env.OnDisk(m.To)
+	if m.Action == Copy {
+		successor = env.OnDisk(m.From)
+	}
+	for _, dir := range slices.Compact([]string{m.From, m.state}) {
+		if dir == successor.Path || m.wasLeftEarlier(dir) || holdsAll(successor.Path, dir) {
+			continue
+		}
+		err = errors.Join(err, aside.Remember(env.OnDisk(dir), successor))
+		if dir != m.To { // Transfer sets the target's content aside within the target.
+			err = errors.Join(err, aside.Link(successor, dir))
+		}
+	}
+	return err
+}
+
+// wasLeftEarlier reports whether dir is the state directory, which the service had left before a copy between two
+// other disks.
+func (m *Move) wasLeftEarlier(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, NoteName))
+	return err == nil && m.Action == Copy && !m.IsBack()
 }
 
 // Transfer copies the data if the action is Copy. The source stays as it is.

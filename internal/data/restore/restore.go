@@ -19,6 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"edged/internal/cluster/split"
+	"edged/internal/data/aside"
 	"edged/internal/data/backup"
 	"edged/internal/env"
 	"edged/internal/loss"
@@ -111,6 +112,11 @@ func Run(ctx context.Context, path string, o Options) (res Result, err error) {
 	if err != nil {
 		return res, fmt.Errorf("the restore has not finished, and no node starts in %s until you run it again: %w", o.DataDir, err)
 	}
+	if res.Aside != "" {
+		r.begin("comparing the former data")
+		// After an error the note still names all former records, and put-back compares them.
+		_ = aside.Recount(env.Dir{FS: o.FS, Path: res.Aside}, env.Dir{FS: o.FS, Path: o.DataDir})
+	}
 	return res, nil
 }
 
@@ -166,18 +172,21 @@ func diskBytes(o Options) (free, total int64, known bool) {
 }
 
 // prepare makes the data directory exist, be empty, and be closed to other accounts: it will hold password keys.
-func prepare(o Options) (aside string, err error) {
+func prepare(o Options) (former string, err error) {
 	if _, err = o.FS.Stat(o.DataDir); errors.Is(err, os.ErrNotExist) {
 		if err = storage.MakeDir(o.DataDir, o.FS); err == nil && o.Created != nil {
 			err = o.Created()
 		}
 	} else if err == nil && o.SetAside {
-		aside, err = storage.SetAside(o.DataDir, o.FS)
+		err = aside.Remember(env.Dir{FS: o.FS, Path: o.DataDir}, env.Dir{}) // The note moves with the data.
+		if err == nil {
+			former, err = storage.SetAside(o.DataDir, o.FS)
+		}
 	}
 	if err == nil && o.FS == vfs.Default {
 		_ = os.Chmod(o.DataDir, 0o750) // where that is not possible, the node's status names the directory
 	}
-	return aside, err
+	return former, err
 }
 
 // run is one restore.
