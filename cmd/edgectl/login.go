@@ -43,6 +43,11 @@ func localDial(c *cli.Context) func(context.Context, string) (net.Conn, error) {
 		}
 		_ = nc.Close()
 	}
+	return dialThrough(path)
+}
+
+// dialThrough returns a function that connects through the node at a socket.
+func dialThrough(path string) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		nc, err := new(net.Dialer).DialContext(ctx, "unix", path)
 		if err != nil {

@@ -121,7 +121,7 @@ func putBack(c *cli.Context) (err error) {
 	if err := askFormerCluster(c, in.stop); err != nil {
 		return err
 	}
-	return withClient(c, func(cl *client.Client) error { return putBackInto(c, cl, in) })
+	return withWritingClient(c, func(cl *client.Client) error { return putBackInto(c, cl, in) })
 }
 
 func putBackInto(c *cli.Context, cl *client.Client, in *putBackInput) error {

@@ -8,6 +8,7 @@ import (
 	"edged/internal/base/shell"
 	"edged/internal/data/aside"
 	"edged/internal/env"
+	"edged/record"
 	"edged/storage"
 	"edged/transport/mqtt"
 
@@ -39,7 +40,10 @@ func (in *putBackInput) updateNote(c *cli.Context, out putBackJSON, failure erro
 		note.Topics = nil
 		note.Unreadable = false
 	}
-	note.Failed = failure != nil
+	isInterrupted := c.Context.Err() != nil || errors.Is(failure, errDeclined)
+	if failure != nil && !isInterrupted {
+		note.Failed = exitCode(failure) != exitUnreachable && !errors.Is(failure, record.ErrForbidden)
+	}
 	for _, topic := range out.Topics {
 		isThis := func(t aside.Topic) bool { return t.Name == topic.Topic }
 		isSettled := !mayHaveAnyTopic && !slices.ContainsFunc(wasOpen, isThis)

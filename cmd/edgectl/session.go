@@ -41,6 +41,14 @@ func withClient(c *cli.Context, fn func(cl *client.Client) error) error {
 
 // withConfig is withClient for a command that needs a second client.
 func withConfig(c *cli.Context, fn func(*client.Client, client.Config) error) error {
+	return withNodes(c, nodes(c), localDial(c), fn)
+}
+
+// withNodes is withConfig for the nodes at some addresses. If local is not nil, the client connects by local instead.
+func withNodes(
+	c *cli.Context, at []string, local func(context.Context, string) (net.Conn, error),
+	fn func(*client.Client, client.Config) error,
+) error {
 	if c.Duration("timeout") <= 0 {
 		return usage(c, "--timeout is %v; it must be above 0", c.Duration("timeout"))
 	}
@@ -52,8 +60,6 @@ func withConfig(c *cli.Context, fn func(*client.Client, client.Config) error) er
 	if err != nil {
 		return err
 	}
-	at := nodes(c)
-	local := localDial(c)
 	if local != nil {
 		dial, at = local, []string{defaultNode}
 	}

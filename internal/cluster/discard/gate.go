@@ -134,11 +134,19 @@ func (g *Gate) Findings() (all []finding.Finding) {
 			fmt.Sprintf("To bring them into the cluster, run `sudo edgectl put-back %s` on %s", g.Dir.Path, g.NodeName))
 	}
 	for _, dir := range aside.List(g.Dir) {
-		for _, f := range dir.Findings(g.NodeName) {
+		for _, f := range dir.Findings(g.NodeName, g.userForPutBack()) {
 			add(f.What, f.Do)
 		}
 	}
 	return all
+}
+
+// userForPutBack returns the user as whom root has to sign in to write records, or "". Only a witness needs a user.
+func (g *Gate) userForPutBack() string {
+	if p := g.View.Picture(); p.IsWitness(g.View.Self()) {
+		return split.AdminOf(p)
+	}
+	return ""
 }
 
 // Describe answers stranded.Ask.

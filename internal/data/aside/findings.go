@@ -21,14 +21,18 @@ func TopicsText(topics []string) string {
 }
 
 // Findings reports the records that put-back has yet to write, and those that it has skipped. node is the name of the
-// node that has the directory.
-func (d Directory) Findings(node string) (all []finding.Finding) {
+// node that has the directory. user is the user as whom put-back has to sign in there, or "".
+func (d Directory) Findings(node, user string) (all []finding.Finding) {
 	dir := shell.Word(d.Path)
 	waiting, skipped := d.byOutcome()
 	someWait := len(waiting) > 0 || d.Unreadable
 	if someWait {
 		what := fmt.Sprintf("%s has set aside %s in %s, which the cluster may lack.", node, describe(waiting), d.Path)
-		do := fmt.Sprintf("To bring them into the cluster, run `sudo edgectl put-back %s` on %s", dir, node)
+		signIn := ""
+		if user != "" {
+			signIn = " --user " + shell.Word(user)
+		}
+		do := fmt.Sprintf("To bring them into the cluster, run `sudo edgectl%s put-back %s` on %s", signIn, dir, node)
 		if d.Failed || d.Unreadable {
 			do += fmt.Sprintf("; `sudo edgectl put-back %s --discard` gives up what cannot be put back", dir)
 		}

@@ -21,7 +21,7 @@ type Note struct {
 	Topics []Topic `json:"topics,omitempty"`
 	// Unreadable is true if damage may hide further topics.
 	Unreadable bool `json:"unreadable,omitempty"`
-	// Failed is true once a put-back has ended with an error.
+	// Failed is true once a put-back has met records that it cannot write.
 	Failed bool `json:"failed,omitempty"`
 }
 

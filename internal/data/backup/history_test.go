@@ -119,3 +119,28 @@ func TestRun_oneDamagedFileCostsOnlyWhatItHitsAndIsRepaired(t *testing.T) {
 		}
 	}
 }
+
+func TestRun_aDeletionInsideABatchIsNoCompaction(t *testing.T) {
+	for missed, warnings := range [][]string{nil, {"offsets 2 to 2"}} {
+		f := newFake(t)
+		l := f.create("t", nil)
+		l.fill(2)
+		saved := slices.Clone(l.batches)
+		f.run()
+		l.fill(missed)
+		b := record.NewBuilder(record.None, record.MaxBatchBytes)
+		b.Append(1, nil, []byte("deleted"), nil)
+		b.Append(1, nil, []byte("kept"), nil)
+		batch := b.Build()
+		batch.SetBase(l.end, l.epoch)
+		l.batches = append(l.batches, batch)
+		l.end = batch.NextOffset()
+		l.trim(l.end - 1)
+		if got := f.run(warnings...).Manifest.Topics[0].Partitions[0].LogStart(); got != l.start {
+			t.Errorf("the copy says that the log begins at %d, want %d", got, l.start)
+		}
+		if len(f.run().Kept) > 0 || !sameBatches(f.stored(f.dir, "t"), append(saved, batch)) {
+			t.Errorf("with %d missed records, the copy has begun again", missed)
+		}
+	}
+}
