@@ -144,6 +144,8 @@ stop
 echo "{\"time\":\"$(date -u +%FT%TZ)\"}" >/mnt/second/edged/backup.json
 moves /mnt/second/edged
 [[ $said == *"put-back $card\`"* && $said == *"enable --now edged-backup.timer"* ]] || fail "$said"
+setpriv --reuid edged --regid edged --clear-groups cat $card/set-aside.json /mnt/second/edged/.left-behind.json ||
+	fail "the service cannot read what the move has noted"
 runs
 
 echo "== The way back leads from a disk without modes, and ends the wait."
