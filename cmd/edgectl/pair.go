@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"edged/internal/access/pairing"
+	"edged/internal/base/shell"
 	"edged/internal/env"
 	"edged/record"
 	"edged/transport/wire"
@@ -42,12 +43,14 @@ func joinCommand() *cli.Command {
 		&cli.BoolFlag{Name: "witness", Usage: "join as a witness, which votes and holds no records", DisableDefaultText: true},
 		&cli.BoolFlag{Name: "yes", Usage: "do not ask, even if this node has records or users", DisableDefaultText: true},
 	}, joinCluster)
-	cmd.Description = `Run it as root on the new device, while edged runs. "edgectl pair" on a node
-of the cluster prints the whole line. The device finds that node at ADDRESS,
-or by a broadcast.
+	cmd.Description = `Run it as root on the new device. "edgectl pair" on a node of the cluster
+prints the whole line. The device finds that node at ADDRESS, or by a broadcast.
 
-The node moves its data to before-join-1 in its data directory, takes a new
-identity and a unique name, and restarts.`
+Do not start edged first. The command pairs the device, and only then enables
+and starts the service, which serves no client before it is a member.
+
+A node that runs already moves its data to before-join-1 in its data directory,
+takes a new identity and a unique name, and restarts.`
 	return cmd
 }
 
@@ -89,13 +92,22 @@ func callPairing(c *cli.Context, socket string, call pairing.Call) (pairing.Repl
 		return r, refused("only root and the group edged may open " + socket + "; put sudo before the command")
 	case errors.As(err, &op) && op.Op == "dial":
 		return r, unreachable("edged does not run on this machine: nothing listens at " + socket +
-			"; type `sudo systemctl start edged`, or name DATA_DIR/edged.sock with --node")
-	case err == nil && r.Unreachable:
-		return r, unreachable(r.Refusal)
-	case err == nil && r.Refusal != "":
-		return r, refused(r.Refusal)
+			"; type `sudo systemctl enable --now edged`, or name DATA_DIR/edged.sock with --node")
+	case err != nil:
+		return r, err
 	}
-	return r, err
+	return r, refusalOf(r)
+}
+
+// refusalOf returns the error that a reply reports, or nil.
+func refusalOf(r pairing.Reply) error {
+	switch {
+	case r.Unreachable:
+		return unreachable(r.Refusal)
+	case r.Refusal != "":
+		return refused(r.Refusal)
+	}
+	return nil
 }
 
 // codeOpened is the shape of pair --json.
@@ -180,17 +192,11 @@ func joinCluster(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	r, err := callPairing(c, socket, pairing.Call{Join: &call})
-	if err == nil && r.Aside == "" {
-		holds := "this node has " + r.Holds + ", which the cluster will not get: the join sets its data aside"
-		if !atTerminal(c) {
-			return refused(holds + "; add --yes to agree. The code is still valid")
-		}
-		if !confirmed(c, "T"+holds[1:]+". Join?") {
-			return refused("nothing was changed")
-		}
-		call.SetAside = true
-		r, err = callPairing(c, socket, pairing.Call{Join: &call})
+	var r pairing.Reply
+	if isUnstartedService(c.Context, socket) {
+		err = joinUnstarted(c, call)
+	} else {
+		r, err = joinRunning(c, socket, call)
 	}
 	if err != nil {
 		return err
@@ -207,13 +213,46 @@ func joinCluster(c *cli.Context) error {
 		_, _ = fmt.Fprint(c.App.ErrWriter, share)
 		return printJSON(c.App.Writer, clusterJoined{s.Node, s.Name, s.Cluster, s.Nodes, s.CA, r.Aside})
 	}
-	_, err = fmt.Fprintf(c.App.Writer, "%s has joined cluster %s, which now has %d nodes.\n%s"+
-		"Its earlier data is in %[5]s; for its records, run: sudo edgectl put-back %[5]s\n%[6]s",
-		s.Name, s.Cluster, s.Nodes, hostNameText(s), r.Aside, share)
+	_, err = fmt.Fprintf(c.App.Writer, "%s has joined cluster %s, which now has %d nodes.\n%s%s%s",
+		s.Name, s.Cluster, s.Nodes, hostNameText(s), putBackAfterJoin(r, call), share)
 	return err
 }
 
-// awaitJoined waits until the node has restarted with another id than old, and is a member.
+// joinRunning pairs the node at a socket. It asks the owner before the node sets anything aside.
+func joinRunning(c *cli.Context, socket string, call pairing.JoinCall) (pairing.Reply, error) {
+	r, err := callPairing(c, socket, pairing.Call{Join: &call})
+	if err != nil || r.Aside != "" {
+		return r, err
+	}
+	holds := "this node has " + r.Holds + ", which the cluster will not get: the join sets its data aside"
+	if !atTerminal(c) {
+		return r, refused(holds + "; add --yes to agree. The code is still valid")
+	}
+	if !confirmed(c, "T"+holds[1:]+". Join?") {
+		return r, refused("nothing was changed")
+	}
+	call.SetAside = true
+	return callPairing(c, socket, pairing.Call{Join: &call})
+}
+
+// putBackAfterJoin returns the lines that say how the cluster gets the records that a join has set aside, or "".
+func putBackAfterJoin(r pairing.Reply, call pairing.JoinCall) string {
+	if !strings.Contains(r.Holds, "records") {
+		return ""
+	}
+	const hint = "Its earlier data is in %s; for its records, run: sudo edgectl %sput-back %s\n"
+	if !call.Witness {
+		return fmt.Sprintf(hint, r.Aside, "", shell.Word(r.Aside))
+	}
+	member := "OTHER_NODE"
+	if len(call.Hints) > 0 {
+		member = shell.Word(call.Hints[0])
+	}
+	return fmt.Sprintf(hint, r.Aside, "--node "+member+" ", shell.Word(r.Aside)) +
+		"A witness may not write, so add --user and --tls-ca if other clients of the cluster need them.\n"
+}
+
+// awaitJoined waits until the node runs with another id than old, and is a member. A node that has never run had id 0.
 func awaitJoined(c *cli.Context, socket string, old record.NodeID) (pairing.State, error) {
 	ctx, cancel := context.WithTimeout(c.Context, max(c.Duration("timeout"), pairingTimeout))
 	defer cancel()

@@ -26,8 +26,8 @@ The damaged store stays in DATA_DIR/damaged-N until you delete it. So the
 repair needs as much free room as the store takes, and 32 MiB more. If it is
 interrupted, run it again. A directory without damage is left as it is.
 
-A member of a larger cluster is refused (exit code 5): start it with an empty
-directory, and the other nodes copy their data to it.`
+A member of a larger cluster is refused (exit code 5): move its directory away
+and pair the machine again, and the other nodes copy their data to it.`
 	return cmd
 }
 

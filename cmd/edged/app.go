@@ -66,6 +66,7 @@ variable, and a variable over the file. --help shows the common settings, and
 		},
 		Commands: []*cli.Command{
 			configCommand(), healthCommand(), moveCommand(), reloadCommand(), restoreCommand(), versionCommand(),
+			joinServiceCommand(),
 		},
 		// Func run prints errors, once.
 		ExitErrHandler: func(*cli.Context, error) {},

@@ -152,7 +152,7 @@ func TestManual_edged(t *testing.T) {
 		t.Fatal(err)
 	}
 	plain := strings.ReplaceAll(string(page), `\-`, "-")
-	for _, c := range newApp().Commands {
+	for _, c := range newApp().VisibleCommands() {
 		names := []string{"edged " + c.Name}
 		for _, sub := range c.Subcommands {
 			names = append(names, "edged "+c.Name+" "+sub.Name)

@@ -41,14 +41,14 @@ func printHelp(out io.Writer, template string, data any) {
 }
 
 // edgectlCommands are the commands of edgectl that a new user is likely to give to edged.
-var edgectlCommands = []string{"status", "doctor", "devices", "consume", "keys", "backup", "pair", "user"}
+var edgectlCommands = []string{"status", "doctor", "devices", "consume", "keys", "backup", "pair", "join", "user"}
 
 // unknownCommand returns the error for a first argument that is no subcommand of c's command.
 func unknownCommand(c *cli.Context) error {
 	word, parent := c.Args().First(), c.Command.HelpName
 	_, typed, _ := strings.Cut(parent+" "+word, " ")
 	var names []string
-	for _, cmd := range c.Command.Subcommands {
+	for _, cmd := range c.Command.VisibleCommands() {
 		names = append(names, cmd.Name)
 	}
 	near := typo.Nearest(word, names)

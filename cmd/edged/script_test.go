@@ -189,7 +189,7 @@ func TestCommands_areDocumented(t *testing.T) {
 			walk(name, c.Subcommands)
 		}
 	}
-	walk("edged", app.Commands)
+	walk("edged", app.VisibleCommands())
 	for _, s := range config.Settings() {
 		if !regexp.MustCompile(`\b` + s.Env + `\b`).MatchString(flagHelp(app, s.Name)) {
 			t.Errorf("the help of --%s does not name %s", s.Name, s.Env)

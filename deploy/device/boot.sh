@@ -135,12 +135,26 @@ turn_on_udev() {
 	sync
 }
 
-# move_to_ssd types each block of the guide. The board's third disk stands for the guide's partition.
+# move_to_ssd types the two steps of the guide. The board's third disk stands for the guide's partition.
 move_to_ssd() {
-	local n
 	publish ssd/before kept
 	ln -s vdc /dev/sda1
-	for n in $(seq $(($(grep -c '^```' /kit/ssd.md) / 2))); do
+	type_ssd_blocks 1 2
+}
+
+# new_card_beside_ssd follows a purge, which has left the data on the SSD.
+new_card_beside_ssd() {
+	umount /mnt/ssd
+	sed -i /edged-ssd/d /etc/fstab
+	rm -rf /etc/systemd/system/edged.service.d
+	install_only
+	type_ssd_blocks 1 3
+	sync
+}
+
+type_ssd_blocks() {
+	local n
+	for n in "$@"; do
 		succeeds "\$ $(block ssd.md "$n" | head -n 1) ..." as_pi "set -e; $(block ssd.md "$n")"
 	done
 	runs_on_ssd

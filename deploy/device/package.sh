@@ -4,9 +4,9 @@
 # first_guide types the commands of docs/start.md. Its first block builds the package on another machine.
 first_guide() {
 	cp /kit/edged_*.deb /home/pi/
-	expect "the page has the blocks that this check knows" "$(grep -c '^```' /kit/start.md)" 8
-	type_in < <(block start.md 2; block start.md 3)
-	expect "the output is that of the page" "$said" "$(block start.md 4)"
+	expect "the page has the blocks that this check knows" "$(grep -c '^```' /kit/start.md)" 10
+	type_in < <(block start.md 2; block start.md 3; block start.md 4)
+	expect "the output is that of the page" "$said" "$(block start.md 5)"
 	type_in <<<"edgectl devices"
 	expect "the device is listed" "$said" "*home/hall*"
 	local phone=(from eth0 curl -sS --resolve pi1.local:7480:192.168.1.1)

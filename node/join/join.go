@@ -148,7 +148,11 @@ func (j *Joiner) enter(ctx context.Context) error {
 // must not vote again under the same identity.
 func (j *Joiner) resume(ctx context.Context, cluster record.ClusterID) error {
 	if _, ok := j.Store.State(record.MetadataGroup); !ok {
-		return config.BeyondRestart(fmt.Errorf("%s belongs to cluster %v but its copy of the metadata is gone: a node that lost data must not keep its identity; if it is the only node, run `edgectl repair` on the directory; otherwise move the directory away and start edged again, the other nodes hold the data", j.Settings.DataDir, cluster))
+		return config.BeyondRestart(fmt.Errorf("%s belongs to cluster %v but its copy of the metadata is gone: "+
+			"a node that lost data must not keep its identity; "+
+			"if it is the only node, run `edgectl repair` on the directory; "+
+			"otherwise move the directory away and %s, the other nodes hold the data",
+			j.Settings.DataDir, cluster, joinAnew))
 	}
 	if err := j.findTwin(ctx); err != nil {
 		return TwinError(err, j.Identity.Get().Node, j.Settings.DataDir)

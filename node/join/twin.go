@@ -12,20 +12,28 @@ import (
 	"edged/transport/peer"
 )
 
+// joinAnew says how a machine with an emptied data directory returns to its cluster. The pairing has left with the data,
+// so a plain start would serve clients as a new cluster.
+const joinAnew = "paste the line of `edgectl pair` here (with join in the settings file, start edged instead)"
+
 // TwinError adds advice to the error of a duplicate identity. Unless the other machine is running, a card that lost
 // synced writes cannot be told from a copied card, so the advice covers both. In both cases this disk may have forgotten Raft votes.
 func TwinError(err error, self record.NodeID, dir string) error {
 	switch {
 	case errors.Is(err, peer.ErrClone):
 		return config.BeyondRestart(fmt.Errorf("%w. Another machine runs as this node, "+
-			"so this card is a copy or has been copied: move %s away and start edged again; "+
-			"this machine then gets an identity of its own", err, dir))
+			"so this card is a copy or has been copied: move %s away and %s; "+
+			"this machine then gets an identity of its own", err, dir, joinAnew))
 	case IsTwin(err):
-		return config.BeyondRestart(fmt.Errorf("%w. If this card was copied, or a backup was put back, while the original node %d runs elsewhere: move %s away and start edged again; this one then gets an identity of its own. "+
+		return config.BeyondRestart(fmt.Errorf("%w. If this card was copied, or a backup was put back, "+
+			"while the original node %d runs elsewhere: move %s away and %s; "+
+			"this one then gets an identity of its own. "+
 			"If there is no other node %d, its card lost what it had confirmed, as some do when the power is cut; it may have forgotten votes and records, so it must not keep its identity: "+
-			"`edgectl node remove %d` on another node, move %s away, start with join and without bootstrap-expect, and replace the card: the others hold the data", err, self, dir, self, self, dir))
+			"`edgectl node remove %d` on another node, move %s away, "+
+			"pair again or start with join and without bootstrap-expect, "+
+			"and replace the card: the others hold the data", err, self, dir, joinAnew, self, self, dir))
 	case errors.Is(err, metadata.ErrNodeIDTaken):
-		return config.BeyondRestart(fmt.Errorf("%w; move %s away, the next start creates a new id", err, dir))
+		return config.BeyondRestart(fmt.Errorf("%w; move %s away and %s, which creates a new id", err, dir, joinAnew))
 	}
 	return err // the other node may accept the next try
 }

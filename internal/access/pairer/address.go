@@ -124,12 +124,17 @@ func hostsBeside(cfg config.Config, own string, all []config.IfaceAddr) (hosts [
 	return hosts
 }
 
-// via returns the interface that leads to the other end of a connection. The local address would not tell: a gateway
-// also accepts connections to its LTE address from its LAN.
+// via is viaOf for a node that is on the networks of the machine.
 func (s *Service) via(nc net.Conn) (_ pairing.Via, ok bool) {
 	if s.Simulated {
 		return pairing.Via{}, false
 	}
+	return viaOf(nc)
+}
+
+// viaOf returns the interface that leads to the other end of a connection. The local address would not tell: a gateway
+// also accepts connections to its LTE address from its LAN.
+func viaOf(nc net.Conn) (_ pairing.Via, ok bool) {
 	route, err := net.Dial("udp", nc.RemoteAddr().String()) // it sends nothing
 	if err != nil {
 		return pairing.Via{}, false

@@ -1,7 +1,6 @@
 package pairer
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -31,37 +30,22 @@ func (s *Service) joinByCode(ctx context.Context, call pairing.JoinCall) (r pair
 	if r.Holds = s.holdings(); r.Holds != "" && !call.SetAside {
 		return r, nil
 	}
-	g, err := pairing.Join(ctx, s.Network, call.Code, call.Hints, s.broadcasts(), pairing.Request{
-		Name: cfg.NodeName, Fixed: cfg.Explicit("node-name"), Hosts: s.certificateHosts(), Features: s.Features,
-		Witness: call.Witness || cfg.IsWitness() && cfg.Explicit("role"),
-	})
+	self := device{
+		cfg: cfg, data: s.Data, network: s.Network, broadcasts: s.broadcasts(), via: s.via,
+		hosts: s.certificateHosts(), features: s.Features,
+	}
+	g, result, err := self.pair(ctx, call)
 	if err != nil {
 		if ctx.Err() != nil { // the search was cut short, so its error would blame the network
 			err = errors.New("edged stopped during the join, and its log says why. A removed node needs an empty data directory to join")
 		}
 		return r, err
 	}
-	const again = "Nothing has changed here. The code is used up; `sudo edgectl pair` prints a new one"
-	result, err := s.resultOf(g, cfg)
-	if err != nil {
-		return r, fmt.Errorf("%w; remove the setting and restart edged. %s", err, again)
-	}
-	nc, err := s.Network.Dial(ctx, g.Join[0])
-	if err != nil {
-		return r, fmt.Errorf("%w for gossip: %s: %w. %s", pairing.ErrNoAnswer, g.Join[0], err, again)
-	}
-	if via, ok := s.via(nc); ok {
-		result.SetVia(via)
-	}
-	_ = nc.Close() // it only had to open
-	if call.Witness {
-		result.Set("role", "witness")
-	}
 	if r.Holds = s.holdings(); r.Holds != "" && !call.SetAside {
-		return r, fmt.Errorf("this node has just received %s; stop its clients, or add --yes. %s", r.Holds, again)
+		return r, fmt.Errorf("this node has just received %s; stop its clients, or add --yes. %s", r.Holds, codeUsedUp)
 	}
 	if r.Aside, err = result.Commit(s.Data); err != nil {
-		return r, fmt.Errorf("%w. %s", err, again)
+		return r, fmt.Errorf("%w. %s", err, codeUsedUp)
 	}
 	s.joining.Store(true)
 	s.Events.Nameless().Info(board.EventMembership,
@@ -81,19 +65,11 @@ func (s *Service) mayJoin(cfg config.Config, call pairing.JoinCall) error {
 		return errors.New("this node has printed the code; paste the line on the new device")
 	case len(s.View.Up()) > 1:
 		return errors.New("this node is a member of a cluster with other nodes; to move it, run `edgectl node remove` there first, " +
-			"then start it with an empty data directory")
-	case cfg.BootstrapExpect == 1 || cfg.BootstrapExpect > 0 && call.Witness:
-		return fmt.Errorf("%w; remove the setting and restart edged", conflict(cfg, "bootstrap-expect", "lets this node form a cluster"))
-	case call.Witness && cfg.Explicit("role") && !cfg.IsWitness():
-		return fmt.Errorf("%w; remove the setting and restart edged", conflict(cfg, "role", "conflicts with --witness"))
+			"then stop edged here, move its data directory away, and paste the line again")
 	case len(inside) > 0:
 		return conflict(cfg, inside[0], "names a file in the data directory, which the join sets aside; move the file elsewhere")
 	}
-	return nil
-}
-
-func conflict(cfg config.Config, setting, what string) error {
-	return fmt.Errorf("the setting %s (%s) %s", setting, cfg.Source(setting), what)
+	return checkRole(cfg, call)
 }
 
 // holdings says what the node would set aside that a person may miss; "" if there is nothing.
@@ -114,40 +90,4 @@ func (s *Service) holdings() string {
 		all = append(all, "a place in a cluster whose other nodes are away")
 	}
 	return strings.Join(all, " and ")
-}
-
-// resultOf returns what a device stores of a grant. Explicit settings stay in force, so the error names the first one
-// with which the cluster would refuse the device.
-func (s *Service) resultOf(g pairing.Grant, cfg config.Config) (r pairing.Result, _ error) {
-	r.Set("cluster", g.Cluster)
-	r.Set("node-name", g.Name)
-	r.Set("join", g.Join...)
-	if cfg.Explicit("cluster") && cfg.Cluster != g.Cluster {
-		return r, conflict(cfg, "cluster", fmt.Sprintf("is %q, and the cluster is %q", cfg.Cluster, g.Cluster))
-	}
-	if cfg.Explicit("cluster-secret-file") {
-		own, err := cfg.ClusterSecrets()
-		if err != nil || (len(own) == 0) != (len(g.Secrets) == 0) || len(own) > 0 && !bytes.Equal(own[0], g.Secrets[0]) {
-			return r, conflict(cfg, "cluster-secret-file", "does not give this node the cluster's secret")
-		}
-	} else if len(g.Secrets) > 0 {
-		r.SetSecrets(g.Secrets)
-	}
-	switch own := cfg.Explicit("tls-cert"); {
-	case own && len(g.CA) == 0 && cfg.TLSRequire != config.RequireNone:
-		return r, conflict(cfg, "tls-cert", "turns TLS on, and the cluster has none")
-	case own && len(g.CA) > 0 && s.trusts(cfg.TLSCA, g.CA) != nil:
-		return r, conflict(cfg, "tls-ca", "does not have the cluster's authority")
-	case len(g.CA) == 0 && !own && cfg.TLSRequire != config.RequireNone &&
-		(cfg.TLSServerCert != "" || cfg.TLSRequire == config.RequireCert):
-		return r, conflict(cfg, "tls-require", "needs node certificates, and the cluster has none")
-	case own || len(g.CA) == 0:
-		return r, nil
-	}
-	r.SetCertificate(g.CA, g.Cert)
-	r.Set("tls-node-name", g.NodeNames...)
-	if g.TLSRequire != config.RequireNone || cfg.TLSServerCert == "" { // a node that requires TLS of its clients keeps doing so
-		r.Set("tls-require", g.TLSRequire)
-	}
-	return r, nil
 }

@@ -31,7 +31,7 @@ func (s *Service) paired() bool { return s.Settings().Paired("tls-cert") }
 // keyring returns the authorities of this node, with more certificates before its own and more keys after them.
 func (s *Service) keyring(more secure.Pair) (*pairing.Keyring, error) {
 	caughtUp := s.View.CaughtUp()
-	ca, err := s.readCA(s.Settings().TLSCA)
+	ca, err := readCA(s.Data, s.Settings().TLSCA)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (s *Service) receive(ctx context.Context, call shareCall) (a shareAnswer, e
 		_ = s.renewCertificate(ctx, ring) // Run retries and reports it
 		s.Wake()
 	} else if all := s.ledger().Authorities; len(all) > 0 {
-		a.Trusts = s.trusts(s.Settings().TLSCA, pairing.EncodeCertificate(all[len(all)-1].Cert)) == nil
+		a.Trusts = trusts(s.Data, s.Settings().TLSCA, pairing.EncodeCertificate(all[len(all)-1].Cert)) == nil
 	}
 	return a, s.record(ctx)
 }

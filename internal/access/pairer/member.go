@@ -16,6 +16,7 @@ import (
 
 	"edged/charset"
 	"edged/internal/access/pairing"
+	"edged/internal/env"
 	"edged/internal/events"
 	"edged/metadata"
 	"edged/node/board"
@@ -197,7 +198,7 @@ func (s *Service) authority(given *secure.Pair) (*secure.Pair, error) {
 	}
 	if given == nil {
 		given = &secure.Pair{}
-	} else if err := s.trusts(cfg.TLSCA, given.Cert); err != nil {
+	} else if err := trusts(s.Data, cfg.TLSCA, given.Cert); err != nil {
 		return nil, err
 	}
 	ring, err := s.keyring(*given)
@@ -212,8 +213,8 @@ func (s *Service) authority(given *secure.Pair) (*secure.Pair, error) {
 const maxCABytes = 1 << 20
 
 // trusts returns an error unless a file of authorities has the first certificate in ca.
-func (s *Service) trusts(file string, ca []byte) error {
-	rest, err := s.readCA(file)
+func trusts(data env.Dir, file string, ca []byte) error {
+	rest, err := readCA(data, file)
 	want, _ := pem.Decode(ca)
 	for err == nil {
 		var b *pem.Block
@@ -228,8 +229,8 @@ func (s *Service) trusts(file string, ca []byte) error {
 }
 
 // readCA reads a file of authorities as UTF-8.
-func (s *Service) readCA(file string) ([]byte, error) {
-	f, err := pairing.Opener(s.Data)(file)
+func readCA(data env.Dir, file string) ([]byte, error) {
+	f, err := pairing.Opener(data)(file)
 	if err != nil {
 		return nil, err
 	}
@@ -322,7 +323,7 @@ func uniqueName(req pairing.Request, p *metadata.Picture, promised []string) (st
 	for i := 2; slices.ContainsFunc(taken, func(t string) bool { return strings.EqualFold(t, name) }); i++ {
 		if req.Fixed {
 			return "", fmt.Errorf("the new device has node-name = %q, which belongs to a node of the cluster or to a revoked "+
-				"certificate; change or remove the setting, and restart edged. The code is still valid", name)
+				"certificate; change or remove the setting, and restart edged if it runs. The code is still valid", name)
 		}
 		name = fmt.Sprintf("%s-%d", req.Name[:min(len(req.Name), maxNameStem)], i)
 	}

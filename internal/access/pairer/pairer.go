@@ -1,7 +1,9 @@
-// Package pairer is a running node's part in pairing. Package pairing has the exchange and its files.
+// Package pairer is a node's part in pairing. Package pairing has the exchange and its files.
 //
 //	member.go  gives out a code, and admits the device that brings it
 //	join.go    joins another cluster by a code
+//	unstarted.go pairs a node that has never run
+//	device.go  has what those two have in common
 //	require.go sets what all nodes require of clients
 //	survey.go  judges and words what the nodes say about such a requirement
 //	keys.go    keeps the files of the authority, and passes its key to the other nodes

@@ -126,7 +126,7 @@ func (s *Service) authorityForClients() []byte {
 	if !s.paired() || s.Settings().TLSServerCert != "" {
 		return nil
 	}
-	text, err := s.readCA(s.Settings().TLSCA)
+	text, err := readCA(s.Data, s.Settings().TLSCA)
 	if err != nil {
 		s.Log.Warn("ca.crt cannot be read for edgectl", "err", err)
 	}

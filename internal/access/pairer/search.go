@@ -16,15 +16,24 @@ import (
 // searchEvery is the least time between two broadcasts of a member that misses others.
 const searchEvery = 3 * time.Second
 
-// broadcasts returns where this node searches: at the default gossip port, and at its own. A node that advertises
-// loopback does not search.
+// broadcasts returns where this node searches.
 func (s *Service) broadcasts() []pairing.Broadcast {
-	host, _, _ := net.SplitHostPort(s.Initial.GossipAddr) // Validate has checked it
-	bound, err := netip.ParseAddr(host)
-	if s.Simulated || net.ParseIP(s.Place().IP).IsLoopback() || err != nil && host != "" {
+	if s.Simulated {
 		return nil
 	}
-	return pairing.Broadcasts(bound, portIn(config.Default().GossipAddr), portIn(s.Gossip().Addr()))
+	return broadcastsOf(s.Initial, *s.Place(), portIn(s.Gossip().Addr()))
+}
+
+// broadcastsOf returns where a node searches: at the default gossip port, and at its own. A node that advertises
+// loopback does not search.
+func broadcastsOf(cfg config.Config, advertised config.Place, gossipPort uint16) []pairing.Broadcast {
+	host, _, _ := net.SplitHostPort(cfg.GossipAddr) // Validate has checked it
+	bound, err := netip.ParseAddr(host)
+	boundToName := err != nil && host != ""
+	if net.ParseIP(advertised.IP).IsLoopback() || boundToName {
+		return nil
+	}
+	return pairing.Broadcasts(bound, portIn(config.Default().GossipAddr), gossipPort)
 }
 
 func portIn(addr string) uint16 {

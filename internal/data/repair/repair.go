@@ -113,7 +113,9 @@ func IsDamage(err error) bool {
 
 // CheckAlone returns record.ErrRefused unless the directory is that of the only node of its cluster.
 func (d *Directory) CheckAlone() error {
-	const replace = "a node that has forgotten entries or votes must not take part again. Move the directory away, start edged with an empty one, " +
+	const replace = "a node that has forgotten entries or votes must not take part again. " +
+		"Move the directory away, paste the line of `edgectl pair` here " +
+		"(with join in the settings file, start edged instead), " +
 		"and run `edgectl node remove` for the old node: the others copy their replicas to the new one. `edgectl dump` still reads this directory"
 	if d.meta.shared {
 		return fmt.Errorf("%s belongs to a cluster of several nodes: %s: %w", d.path, replace, record.ErrRefused)

@@ -103,7 +103,7 @@ var arrows = []arrow{
 	{pkg: "internal/data/place", may: []string{"storage", "record"}, why: "it looks at directories before a node runs"},
 	{pkg: "internal/standby", may: []string{"transport", "transport/wire", "record"}, tests: []string{"client"},
 		why: "it answers while there is no node"},
-	{pkg: "cmd/edged", may: []string{"internal/access/pairer", "internal/env",
+	{pkg: "cmd/edged", may: []string{"internal/access/pairer", "internal/access/pairing", "internal/env",
 		"internal/data/place", "internal/standby", "charset", "record",
 		"internal/progress", "transport/wire", "internal/data/lastbackup", "internal/data/restore", "node",
 		"node/board", "node/config", "mdns", "terminal"},
