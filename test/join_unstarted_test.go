@@ -33,10 +33,11 @@ var asServiceUser = []string{"setpriv", "--reuid=987", "--regid=987", "--clear-g
 
 // installScript has a scratch directory and the two programs as its arguments.
 const installScript = `
-mount -t tmpfs none "$1" && mkdir "$1/upper" "$1/work"
-mount -t overlay etc -o "lowerdir=/etc,upperdir=$1/upper,workdir=$1/work" /etc
+mkdir -m 755 /run/upper /run/work
+mount -t overlay etc -o "lowerdir=/etc,upperdir=/run/upper,workdir=/run/work" /etc
 install -D -t /run/programs "$2" "$3"
-mount -t tmpfs -o mode=755 none /var/lib
+chmod 755 "$1"
+mount --bind "$1" /var/lib
 sed -i '/^edged:/d' /etc/passwd /etc/group
 echo 'edged:x:987:987::/:/bin/false' >>/etc/passwd
 echo 'edged:x:987:' >>/etc/group
@@ -194,7 +195,7 @@ func interruptJoin(t *testing.T, fresh installation, code string) {
 		t.Fatal(err)
 	}
 	defer func() { _ = nc.Close() }()
-	end(4, "cut short before the pairing")
+	end(1, "interrupted")
 }
 
 func TestJoin_makesANewInstallationAWitness(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"edged/internal/access/pairing"
 	"edged/internal/base/shell"
+	"edged/internal/data/aside"
 	"edged/internal/env"
 	"edged/record"
 	"edged/transport/wire"
@@ -237,7 +238,7 @@ func joinRunning(c *cli.Context, socket string, call pairing.JoinCall) (pairing.
 
 // putBackAfterJoin returns the lines that say how the cluster gets the records that a join has set aside, or "".
 func putBackAfterJoin(r pairing.Reply, call pairing.JoinCall) string {
-	if !strings.Contains(r.Holds, "records") {
+	if !hasSetRecordsAside(r) {
 		return ""
 	}
 	const hint = "Its earlier data is in %s; for its records, run: sudo edgectl %sput-back %s\n"
@@ -250,6 +251,18 @@ func putBackAfterJoin(r pairing.Reply, call pairing.JoinCall) string {
 	}
 	return fmt.Sprintf(hint, r.Aside, "--node "+member+" ", shell.Word(r.Aside)) +
 		"A witness may not write, so add --user and --tls-ca if other clients of the cluster need them.\n"
+}
+
+// hasSetRecordsAside reports whether a finished join has set records of clients aside.
+func hasSetRecordsAside(r pairing.Reply) bool {
+	if r.Aside == "" {
+		return false
+	}
+	if note, exists := aside.Read(env.OnDisk(r.Aside)); exists {
+		return note.IsOpen()
+	}
+	// An older release writes no note, and this account may not see the directory.
+	return strings.Contains(r.Holds, "records")
 }
 
 // awaitJoined waits until the node runs with another id than old, and is a member. A node that has never run had id 0.

@@ -37,7 +37,8 @@ func (s *Service) joinByCode(ctx context.Context, call pairing.JoinCall) (r pair
 	g, result, err := self.pair(ctx, call)
 	if err != nil {
 		if ctx.Err() != nil { // the search was cut short, so its error would blame the network
-			err = errors.New("edged stopped during the join, and its log says why. A removed node needs an empty data directory to join")
+			err = errors.New("edged stopped during the join, and its log says why. " +
+				"A removed node needs an empty data directory to join")
 		}
 		return r, err
 	}
