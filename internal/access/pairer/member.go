@@ -323,7 +323,8 @@ func uniqueName(req pairing.Request, p *metadata.Picture, promised []string) (st
 	for i := 2; slices.ContainsFunc(taken, func(t string) bool { return strings.EqualFold(t, name) }); i++ {
 		if req.Fixed {
 			return "", fmt.Errorf("the new device has node-name = %q, which belongs to a node of the cluster or to a revoked "+
-				"certificate; change or remove the setting, and restart edged if it runs. The code is still valid", name)
+				"certificate; change or remove the setting, and restart edged if it runs. "+
+				"The code is still valid", name)
 		}
 		name = fmt.Sprintf("%s-%d", req.Name[:min(len(req.Name), maxNameStem)], i)
 	}
