@@ -106,7 +106,7 @@ var arrows = []arrow{
 		why: "it looks at directories before a node runs"},
 	{pkg: "internal/standby", may: []string{"transport", "transport/wire", "record"}, tests: []string{"client"},
 		why: "it answers while there is no node"},
-	{pkg: "cmd/edged", may: []string{"internal/access/pairer", "internal/env",
+	{pkg: "cmd/edged", may: []string{"internal/access/pairer", "internal/access/pairing", "internal/env",
 		"internal/data/aside", "internal/data/place", "internal/standby", "charset", "record",
 		"internal/progress", "transport/wire", "internal/data/lastbackup", "internal/data/restore", "node",
 		"node/board", "node/config", "mdns", "terminal"},
