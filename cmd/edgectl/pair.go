@@ -215,7 +215,7 @@ func joinCluster(c *cli.Context) error {
 		return printJSON(c.App.Writer, clusterJoined{s.Node, s.Name, s.Cluster, s.Nodes, s.CA, r.Aside})
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "%s has joined cluster %s, which now has %d nodes.\n%s%s%s",
-		s.Name, s.Cluster, s.Nodes, hostNameText(s), putBackAfterJoin(r, call), share)
+		s.Name, s.Cluster, s.Nodes, hostNameText(s), putBackAfterJoin(r), share)
 	return err
 }
 
@@ -236,21 +236,13 @@ func joinRunning(c *cli.Context, socket string, call pairing.JoinCall) (pairing.
 	return callPairing(c, socket, pairing.Call{Join: &call})
 }
 
-// putBackAfterJoin returns the lines that say how the cluster gets the records that a join has set aside, or "".
-func putBackAfterJoin(r pairing.Reply, call pairing.JoinCall) string {
+// putBackAfterJoin returns the line that says how the cluster gets the records that a join has set aside, or "".
+func putBackAfterJoin(r pairing.Reply) string {
 	if !hasSetRecordsAside(r) {
 		return ""
 	}
-	const hint = "Its earlier data is in %s; for its records, run: sudo edgectl %sput-back %s\n"
-	if !call.Witness {
-		return fmt.Sprintf(hint, r.Aside, "", shell.Word(r.Aside))
-	}
-	member := "OTHER_NODE"
-	if len(call.Hints) > 0 {
-		member = shell.Word(call.Hints[0])
-	}
-	return fmt.Sprintf(hint, r.Aside, "--node "+member+" ", shell.Word(r.Aside)) +
-		"A witness may not write, so add --user and --tls-ca if other clients of the cluster need them.\n"
+	const hint = "Its earlier data is in %s; for its records, run: sudo edgectl put-back %s\n"
+	return fmt.Sprintf(hint, r.Aside, shell.Word(r.Aside))
 }
 
 // hasSetRecordsAside reports whether a finished join has set records of clients aside.

@@ -73,7 +73,7 @@ func moveData(c *cli.Context) error {
 			prompt.Warn(err.Error() + "; the service does not need that copy")
 		}
 	}
-	result := "the service now uses " + move.name + "; start edged\n"
+	result := "the service now uses " + move.name + "; " + startAdvice + "\n"
 	var withRecords []string
 	if noteErr != nil {
 		withRecords = move.Leftovers()

@@ -128,7 +128,7 @@ func restoreBackup(c *cli.Context) error {
 		_, _ = fmt.Fprintf(out, "%s is ready, but edged does not start with these settings yet:\n%v\n", o.DataDir, invalid)
 		return nil
 	}
-	_, _ = fmt.Fprintf(out, "%s is ready; start edged\n", o.DataDir)
+	_, _ = fmt.Fprintf(out, "%s is ready; %s\n", o.DataDir, startAdvice)
 	return nil
 }
 
@@ -200,6 +200,9 @@ func (p *restoreProgress) show(step string, done, total int64) {
 	}
 	p.step, p.last = step, time.Now()
 }
+
+// startAdvice also enables the service, which has never run on a new card.
+const startAdvice = "start edged, as with `sudo systemctl enable --now edged`"
 
 // putBackAdvice says how the records of a directory that was set aside return.
 func putBackAdvice(dir string) string {

@@ -2,10 +2,10 @@ package restore
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"edged/mqtt"
+	"edged/rights"
 	"edged/units"
 )
 
@@ -14,7 +14,7 @@ func (r *run) report() []string {
 	p := r.picture
 	topics := 0
 	for name := range r.logs {
-		if !strings.HasPrefix(name, "__") {
+		if !rights.IsOwnTopic(name) {
 			topics++
 		}
 	}
