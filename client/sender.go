@@ -270,6 +270,9 @@ func (s *sender) sendOne(ctx context.Context) bool {
 			return false
 		}
 	}
+	if ctx.Err() != nil { // A send after the batch's time would only make its outcome unknown.
+		return false
+	}
 	if b.topic == "" {
 		b.topic = s.p.c.topicID(s.tp.Topic)
 	}
