@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"edged/metadata"
 	"edged/record"
@@ -62,6 +63,7 @@ func coordinatorNamedBy(t *testing.T, n *testNode, group string, opts ...kgo.Opt
 	t.Helper()
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorKeys = []string{group}
+	opts = append(opts, kgo.MaxVersions(kversion.V3_5_0())) // After a newer request, the client names no software.
 	resp, err := req.RequestWith(within(t), kafkaClient(t, []*testNode{n}, opts...).SeedBrokers()[0])
 	noErrors(t, err)
 	return record.NodeID(resp.Coordinators[0].NodeID), kerr.ErrorForCode(resp.Coordinators[0].ErrorCode)

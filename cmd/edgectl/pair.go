@@ -215,7 +215,7 @@ func joinCluster(c *cli.Context) error {
 		return printJSON(c.App.Writer, clusterJoined{s.Node, s.Name, s.Cluster, s.Nodes, s.CA, r.Aside})
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "%s has joined cluster %s, which now has %d nodes.\n%s%s%s",
-		s.Name, s.Cluster, s.Nodes, hostNameText(s), putBackAfterJoin(r), share)
+		s.Name, s.Cluster, s.Nodes, hostNameText(s), putBackAfterJoin(r, call), share)
 	return err
 }
 
@@ -236,12 +236,15 @@ func joinRunning(c *cli.Context, socket string, call pairing.JoinCall) (pairing.
 	return callPairing(c, socket, pairing.Call{Join: &call})
 }
 
-// putBackAfterJoin returns the line that says how the cluster gets the records that a join has set aside, or "".
-func putBackAfterJoin(r pairing.Reply) string {
+// putBackAfterJoin returns the lines that say how the cluster gets the records that a join has set aside, or "".
+func putBackAfterJoin(r pairing.Reply, call pairing.JoinCall) string {
 	if !hasSetRecordsAside(r) {
 		return ""
 	}
-	const hint = "Its earlier data is in %s; for its records, run: sudo edgectl put-back %s\n"
+	hint := "Its earlier data is in %s; for its records, run: sudo edgectl put-back %s\n"
+	if call.Witness {
+		hint += "If the cluster has users, add --user with the name of an admin, because a witness may not write.\n"
+	}
 	return fmt.Sprintf(hint, r.Aside, shell.Word(r.Aside))
 }
 

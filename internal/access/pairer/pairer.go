@@ -134,8 +134,13 @@ func finishJoin(data env.Dir) error {
 	if err != nil || former == "" {
 		return err
 	}
-	if err := aside.Remember(env.Dir{FS: data.FS, Path: former}, env.Dir{}); err != nil {
+	dir := env.Dir{FS: data.FS, Path: former}
+	if err := aside.Remember(dir, env.Dir{}); err != nil {
 		return err
+	}
+	if _, isNoted := aside.Read(dir); !isNoted {
+		// An empty note tells edgectl that there are no records. After an error, edgectl may give a needless hint.
+		_ = aside.Note{}.Save(dir)
 	}
 	return pairing.Finish(data)
 }

@@ -34,7 +34,7 @@ func (d Directory) Findings(node, user string) (all []finding.Finding) {
 		}
 		do := fmt.Sprintf("To bring them into the cluster, run `sudo edgectl%s put-back %s` on %s", signIn, dir, node)
 		if d.Failed || d.Unreadable {
-			do += fmt.Sprintf("; `sudo edgectl put-back %s --discard` gives up what cannot be put back", dir)
+			do += fmt.Sprintf("; after that, `sudo edgectl put-back %s --discard` gives up all that is left", dir)
 		}
 		all = append(all, finding.Failed(finding.StrandedRecords, what, do))
 	}
