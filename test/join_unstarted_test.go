@@ -235,7 +235,8 @@ func TestJoin_advisesOnlyAPutBackThatIsNeededAndWorks(t *testing.T) {
 		b.boot()
 		eventually(t, b.name+" runs alone", func() error { return b.well(1) })
 	}
-	if out := empty.do(member.pair()...); strings.Contains(out, "put-back") {
+	dialMQTT(t, empty.node, connectPersistent) // A session is no record of the owner.
+	if out := empty.do(append(member.pair(), "--yes")...); strings.Contains(out, "put-back") {
 		t.Errorf("an empty node gets a hint: %s", out)
 	}
 	witness.do("topic", "create", "mine")
