@@ -43,7 +43,7 @@ var acts = []act{
 	{name: "kill", do: killOne, when: stage.isCluster},
 	{name: "power cut", do: killAll},
 	{name: "grow", do: grow, when: stage.mayGrow, then: (*stage).grow},
-	{name: "new user", do: addTenant, then: (*stage).addTenant},
+	{name: "new user", do: addTenant},
 	{name: "nights", do: passNights},
 	{name: "summarise", do: summarise},
 	{name: "undo a deletion", do: undoDeletion},
@@ -58,9 +58,9 @@ var acts = []act{
 	{name: "old image in a cluster", do: oldImageInCluster, when: stage.isCluster},
 	{name: "upgrade", do: upgrade, when: stage.runsLastRelease, then: (*stage).upgrade, needs: needsLastRelease},
 	{name: "upgrade with a tenant", do: upgradeWithTenant, when: stage.runsLastRelease,
-		then: (*stage).upgradeWithTenant, needs: needsLastRelease},
-	{name: "go back", do: goBack, when: stage.mayGoBack, then: (*stage).goBack, needs: needsLastRelease},
-	{name: "finish", do: finishUpgrade, when: stage.mayFinish, then: (*stage).finish, needs: needsLastRelease},
+		then: (*stage).upgrade, needs: needsLastRelease},
+	{name: "go back", do: goBack, when: stage.isUpgraded, then: (*stage).goBack, needs: needsLastRelease},
+	{name: "finish", do: finishUpgrade, when: stage.isUpgraded, then: (*stage).finish, needs: needsLastRelease},
 	{name: "move to an SSD and back", do: moveToExt4, needs: needsRoot},
 	{name: "dead card beside an SSD", do: replaceCardBesideSSD, when: stage.isAlone, needs: needsRoot},
 	{name: "move to NTFS", do: moveToNTFS, needs: needsRoot},
@@ -72,6 +72,7 @@ func restart(s *site) { s.restartEach(func(*machine) {}) }
 func (s *site) restartEach(whileOff func(*machine)) {
 	for _, m := range s.machines {
 		m.stop()
+		s.startNewcomers()
 		whileOff(m)
 		m.start()
 		s.awaitWell()
@@ -81,7 +82,7 @@ func (s *site) restartEach(whileOff func(*machine)) {
 func upgrade(s *site) { s.install(triedPrograms) }
 func goBack(s *site)  { s.install(releasedPrograms) }
 
-// upgradeWithTenant upgrades a site whose table of devices the last release has split for a tenant.
+// upgradeWithTenant upgrades a site that has got a tenant under the last release.
 func upgradeWithTenant(s *site) {
 	addTenant(s)
 	s.liveDay()
@@ -134,7 +135,7 @@ func killAll(s *site) {
 // grow gives a single node the shape of the story.
 func grow(s *site) {
 	s.pair(s.newMachine(s.next("pi")))
-	s.awaitWell()
+	s.followAdvice()
 	third := s.newMachine(s.next("pi"))
 	third.witness = s.story.shape == twoAndWitness
 	s.pair(third)
@@ -143,22 +144,30 @@ func grow(s *site) {
 
 var joinLine = regexp.MustCompile(`(?m)^sudo edgectl join (\S+) (\S+)$`)
 
-// pair starts a machine with a new card, and pastes the line that joins the cluster.
+// pair starts a machine with a new card, and pastes the line that joins the cluster. Clients reach the empty node
+// first.
 func (s *site) pair(m *machine) {
 	m.start()
 	m.awaitReady()
+	hosts := []*hostName{s.traffic.members}
+	if !s.runsLastRelease() {
+		hosts = append(hosts, s.serveWhileEmpty(m))
+	}
 	said := s.first().must("edgectl", "pair")
 	line := joinLine.FindStringSubmatch(said)
 	if line == nil {
 		s.t.Fatalf("pair prints no line to paste:\n%s", said)
 	}
-	words := []string{"edgectl", "join", line[1], line[2], "--yes"} // The node's bridge has written records.
+	words := []string{"edgectl", "join", line[1], line[2], "--yes"} // The node has records.
 	if m.witness {
 		words = append(words, "--witness")
 	}
-	s.heed(m, m.must(words...))
+	s.skim(m, m.must(words...))
 	m.share()
 	s.machines = append(s.machines, m)
+	for _, host := range hosts {
+		host.pointTo(s.machines)
+	}
 	s.image = nil
 }
 
@@ -293,7 +302,7 @@ func recoverSurvivor(s *site) {
 	}
 }
 
-// restore loses every card, and restores the backup on a new card. A sensor reaches the empty installation first.
+// restore loses every card, and restores the backup on a new card.
 func restore(s *site) {
 	if hasFreshBackup := s.coin(); hasFreshBackup {
 		s.backUp()
@@ -309,24 +318,30 @@ func restore(s *site) {
 	s.machines = []*machine{pi}
 	pi.programs = s.programs
 	pi.insertNewCard()
-	s.runEmptyInstallation(pi)
+	s.installOnNewCard(pi)
 	s.restoreOn(pi, "edged", "restore", "--set-aside", s.stick.dir)
 }
 
 // restoreOn types the command that restores a stopped node, brings the saved pairing back, and starts the node.
 func (s *site) restoreOn(pi *machine, command ...string) {
-	s.heed(pi, pi.must(command...))
+	s.skim(pi, pi.must(command...))
 	s.check(shell("cp", "-a", s.stick.pairing, pi.dataDir()))
 	pi.start()
 	pi.awaitReady()
 	pi.share()
 }
 
-// runEmptyInstallation runs a node on a new card, without the site's settings, until a sensor has sent a reading.
-func (s *site) runEmptyInstallation(m *machine) {
-	m.startWith("--cluster", s.clusterName())
+// installOnNewCard starts nothing if the owner follows the guide. Most owners of the stories do not: their empty node
+// runs with the package's settings, until it has served a sensor and other clients.
+func (s *site) installOnNewCard(m *machine) {
+	const ownersPerCarefulOwner = 4
+	if followsGuide := s.rand.IntN(ownersPerCarefulOwner) == 0; followsGuide {
+		return
+	}
+	m.startWith(s.packageSettings()...)
 	m.awaitReady()
 	sendReading(s)
+	s.serveWhileEmpty(m)
 	m.stop()
 }
 

@@ -51,12 +51,6 @@ func (m *machine) share() {
 	if m.port == nil || m.witness {
 		return
 	}
-	if !m.bindsAddress() { // The command of release 0.6 may refuse an address that its own cluster holds.
-		m.site.note("%s gets the unit of the shared address", m.name)
-		m.site.check(os.WriteFile(filepath.Join(m.card, unitMark), nil, 0o600))
-		m.startUnit()
-		return
-	}
 	words := []string{"edgectl", "address", "share", m.site.lan.sharedIP(), "--timeout", waitTimeout.String()}
 	m.site.note("%s$ %s", m.name, strings.Join(words, " "))
 	result := make(chan error, 1)
@@ -74,26 +68,13 @@ func (m *machine) share() {
 	m.site.check(<-result)
 }
 
-// asShared is the flag by which the unit serves only the node on which share was typed.
-const asShared = "--as-shared"
-
-// bindsAddress is false on a machine with release 0.6, which lacks asShared.
-func (m *machine) bindsAddress() bool {
-	help, _, err := m.execute("", "edgectl", "address", "hold", "--help")
-	m.site.check(err)
-	return strings.Contains(help, asShared)
-}
-
 // startUnit runs what the unit edged-address@ runs, if that unit is enabled.
 func (m *machine) startUnit() {
 	if !m.hasUnit() || m.holder.Running() {
 		return
 	}
 	line := []string{"env", "RUNTIME_DIRECTORY=" + m.site.dir, filepath.Join(m.programs, "edgectl"),
-		"--node", m.socket(), "address", "hold", m.site.lan.sharedIP()}
-	if m.bindsAddress() {
-		line = append(line, asShared)
-	}
+		"--node", m.socket(), "address", "hold", m.site.lan.sharedIP(), "--as-shared"}
 	var err error
 	m.holder, err = nodeproc.Start(nodeproc.Command{Line: m.command(line...), Log: m.holderLog()})
 	m.site.check(err)

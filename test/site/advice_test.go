@@ -58,7 +58,7 @@ const (
 	discarded
 )
 
-func isDiscard(command string) bool { return strings.HasSuffix(command, "--discard") }
+func isDiscard(command string) bool { return strings.Contains(command, " --discard") }
 
 // heed notes the next steps in what a machine has printed. The owner gives records up only after put-back has failed to
 // write them, and only once.
@@ -68,6 +68,16 @@ func (s *site) heed(on *machine, text string) {
 		if a := (advised{on, command}); !isUncalledFor && !slices.Contains(s.advice, a) {
 			s.advice = append(s.advice, a)
 		}
+	}
+}
+
+// skim is heed for a command that may set a directory aside. Half of the owners overlook the line about put-back, so
+// only the status can tell them of the records.
+func (s *site) skim(on *machine, text string) {
+	s.heed(on, text)
+	if overlooks := s.coin(); overlooks && !s.runsLastRelease() {
+		s.note("the owner overlooks any line about put-back")
+		s.advice = slices.DeleteFunc(s.advice, func(a advised) bool { return strings.Contains(a.command, "put-back") })
 	}
 }
 
@@ -141,16 +151,10 @@ func (s *site) obey(a advised) {
 
 type finding struct{ Code, Severity, What, Do string }
 
-// isHarmless is also true for two findings that only a story has:
-//
-//   - The story keeps its transaction open for longer than a program would.
-//   - Gossip of release 0.6 may reject a packet while a node is paired. An answer from the sender's address ends that
-//     finding, but on loopback the packet can come from 127.0.0.1, which is no node's address.
+// isHarmless is also true for the story's transaction, which stays open for longer than that of a program would.
 func (s *site) isHarmless(f finding) bool {
 	isOpenTransaction := s.open != nil && f.Code == "stalled" && strings.Contains(f.What, "has a transaction open")
-	isOfPairing := f.Code == "gossip" && strings.Contains(f.What, "127.0.0.1: a node with another cluster secret")
-	hasRunLastRelease := s.story.foundedOn == last
-	return f.Severity == "ok" || isOpenTransaction || (isOfPairing && hasRunLastRelease)
+	return f.Severity == "ok" || isOpenTransaction
 }
 
 func (s *site) awaitWell() {

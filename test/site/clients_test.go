@@ -37,13 +37,17 @@ func (s *site) withKafka(use func(context.Context, *kgo.Client) error, options .
 	return withKafkaAt(seeds, use, options...)
 }
 
-func withKafkaAt(seeds []string, use func(context.Context, *kgo.Client) error, options ...kgo.Opt) error {
+func newKafkaClient(seeds []string, options ...kgo.Opt) (*kgo.Client, error) {
 	signIn := scram.Auth{User: owner, Pass: password}.AsSha256Mechanism()
 	options = append(options, kgo.SeedBrokers(seeds...), kgo.SASL(signIn),
 		kgo.MetadataMinAge(pollEvery), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1),
 		kgo.RetryTimeout(waitTimeout),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DisableClientMetrics())
-	client, err := kgo.NewClient(options...)
+	return kgo.NewClient(options...)
+}
+
+func withKafkaAt(seeds []string, use func(context.Context, *kgo.Client) error, options ...kgo.Opt) error {
+	client, err := newKafkaClient(seeds, options...)
 	if err != nil {
 		return err
 	}
@@ -118,8 +122,32 @@ func (s *site) end(open *transaction, how kgo.TransactionEndTry) (refusal error)
 type mqttClient struct {
 	at       *machine
 	user, id string
+	// keepAlive is 0 for a client that sends no pings.
+	keepAlive time.Duration
 	// take gets each message, and returns true for the last message that the client waits for. It may be nil.
 	take func(*paho.Publish) bool
+}
+
+// connect signs in on a connection. take gets each message before the client acknowledges that message.
+func (c mqttClient) connect(ctx context.Context, conn net.Conn, take func(*paho.Publish)) (*paho.Client, error) {
+	client := paho.NewClient(paho.ClientConfig{Conn: packets.NewThreadSafeConn(conn), PacketTimeout: waitTimeout})
+	client.AddOnPublishReceived(func(received paho.PublishReceived) (bool, error) {
+		take(received.Packet)
+		return true, nil
+	})
+	connect := &paho.Connect{ClientID: c.id, CleanStart: c.id == "", Username: c.user, UsernameFlag: true,
+		Password: []byte(password), PasswordFlag: true, KeepAlive: uint16(c.keepAlive.Seconds())}
+	if c.id != "" {
+		connect.Properties = &paho.ConnectProperties{SessionExpiryInterval: new(uint32(24 * 60 * 60))}
+	}
+	if _, err := client.Connect(ctx, connect); err != nil {
+		return nil, fmt.Errorf("MQTT client of %s: %w", c.user, err)
+	}
+	return client, nil
+}
+
+func disconnect(client *paho.Client) {
+	_ = client.Disconnect(&paho.Disconnect{}) // It fails only if the connection is gone.
 }
 
 // visit connects, calls use if that is not nil, waits for the client's messages, and disconnects.
@@ -132,20 +160,11 @@ func (c mqttClient) visit(use func(context.Context, *paho.Client) error) error {
 		return err
 	}
 	messages := make(chan *paho.Publish, mostMessages)
-	client := paho.NewClient(paho.ClientConfig{Conn: packets.NewThreadSafeConn(conn), PacketTimeout: waitTimeout})
-	client.AddOnPublishReceived(func(received paho.PublishReceived) (bool, error) {
-		messages <- received.Packet
-		return true, nil
-	})
-	connect := &paho.Connect{ClientID: c.id, CleanStart: c.id == "", Username: c.user, UsernameFlag: true,
-		Password: []byte(password), PasswordFlag: true}
-	if c.id != "" {
-		connect.Properties = &paho.ConnectProperties{SessionExpiryInterval: new(uint32(24 * 60 * 60))}
+	client, err := c.connect(ctx, conn, func(m *paho.Publish) { messages <- m })
+	if err != nil {
+		return err
 	}
-	if _, err := client.Connect(ctx, connect); err != nil {
-		return fmt.Errorf("MQTT client of %s: %w", c.user, err)
-	}
-	defer func() { _ = client.Disconnect(&paho.Disconnect{}) }() // It fails only if the connection is gone.
+	defer disconnect(client)
 	if use != nil {
 		if err := use(ctx, client); err != nil {
 			return err

@@ -12,6 +12,12 @@
 // For example, a day sets the retained value of home/alarm to v7, a backup follows, and the next day sets v19. The row
 // of a restore says that retained values are as in the backup, so a subscriber must then get v7.
 //
+// Five clients run all through a story (running_test.go, programs_test.go): an idempotent producer, a producer without
+// idempotence, a consumer group, an MQTT publisher with QoS 1, and a persistent subscriber. Others start during an act,
+// also at the empty node of a new card. After each act, all that was ever acknowledged to them must be stored and must
+// have reached its reader, but for the losses (journal_test.go). An idempotent producer's records are there once, and
+// in order.
+//
 // With EDGED_SITE_ALL, each machine has a network namespace (lan_test.go), and the site has a shared address
 // (address_test.go). Half of the clients use that address, and after each act exactly one member must hold it.
 //

@@ -90,6 +90,9 @@ func (v view) readTopics(m *machine) error {
 				v[fact{leader, fmt.Sprint(t.Name, "/", i)}] = names[p.ChosenLeader]
 			}
 		}
+		if t.Name == countsTopic || t.Name == eventsTopic { // checkTraffic reads their records.
+			continue
+		}
 		records, err := consume(m, t.Name)
 		if err != nil {
 			return err
@@ -111,6 +114,10 @@ type consumed struct {
 }
 
 type header struct{ Key string }
+
+var putBackHeader = header{"mqtt.old"}
+
+func (r consumed) wasPutBack() bool { return slices.Contains(r.Headers, putBackHeader) }
 
 func consume(m *machine, name string) ([]consumed, error) {
 	out, _, err := m.execute("", "edgectl", "--json", "consume", name)
@@ -144,7 +151,7 @@ func (v view) addRecords(k kind, prefix string, records []consumed) {
 		switch {
 		case v[f] != absent:
 			v[f] = repeated
-		case slices.Contains(r.Headers, header{"mqtt.old"}):
+		case r.wasPutBack():
 			v[f] = once
 		case serial < newest[r.Partition]:
 			v[f] = "out of order"

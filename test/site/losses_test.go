@@ -15,6 +15,10 @@ type loss struct {
 	findings []string
 	// discards is true if the owner may have to give up records that put-back cannot write.
 	discards bool
+	// writesSinceBackup is true if the running clients may lose what they wrote between the last backup and the act.
+	writesSinceBackup bool
+	// queue is true if the running subscriber may miss the messages that it had yet to get when the act struck.
+	queue bool
 }
 
 type fates map[kind]fate
@@ -25,26 +29,40 @@ var losses = map[string]loss{
 	"kill":      {kinds: fates{queued: mayRepeat, bridged: mayRepeat}},
 	"power cut": {kinds: fates{queued: mayRepeat, bridged: mayRepeat}},
 
-	// The same, and not-the-leader.md, "Choose a leader".
-	"replace a node": {kinds: fates{queued: mayRepeat, bridged: mayRepeat, leader: mayEnd}},
-	"dead card":      {kinds: fates{queued: mayRepeat, bridged: mayRepeat, leader: mayEnd}},
+	// backup.md, "Put records back". The empty node of a new card has taken records, and none of them is lost.
+	"grow":                    {findings: setAside},
+	"dead card beside an SSD": {findings: setAside},
+
+	// Both of the above, and not-the-leader.md, "Choose a leader".
+	"replace a node": {kinds: fates{queued: mayRepeat, bridged: mayRepeat, leader: mayEnd}, findings: setAside},
+	"dead card":      {kinds: fates{queued: mayRepeat, bridged: mayRepeat, leader: mayEnd}, findings: setAside},
 
 	// repair.md, "Copied or restored card".
 	"old image in a cluster": {kinds: fates{queued: mayRepeat, bridged: mayRepeat, upstream: mayRepeat}},
 
-	// operate.md, "The majority is lost". The survivor was in sync, so it has all that was written.
+	// operate.md, "The majority is lost". The survivor was in sync, and the other cards have the last writes.
 	"recover": {kinds: fates{
 		queued: mayRepeat, bridged: mayRepeat, upstream: mayRepeat, leader: mayEnd, pending: mayAbort,
 	}},
 
 	// backup.md, "What a backup keeps" and "After a restore".
-	"restore":                 {rest: asInBackup, kinds: afterRestore, findings: []string{"loss"}},
-	"old image and a restore": {rest: asInBackup, kinds: afterRestore, findings: []string{"loss"}},
+	"restore":                 ofRestore,
+	"old image and a restore": ofRestore,
 
 	// repair.md, "Corner cases of old images", and backup.md, "Put records back".
-	"old image": {rest: asInImage, kinds: afterPutBack, findings: []string{"backup_holds_more"}, discards: true},
+	"old image": {rest: asInImage, kinds: afterPutBack, findings: []string{"backup_holds_more"}, discards: true,
+		writesSinceBackup: true},
 	// Retention has deleted all records that put-back could not write, so the owner has nothing to decide.
-	"old image of a quiet site": {rest: asInImage, kinds: afterPutBack, findings: []string{"backup_holds_more"}},
+	"old image of a quiet site": {rest: asInImage, kinds: afterPutBack, findings: []string{"backup_holds_more"},
+		writesSinceBackup: true},
+}
+
+// setAside has the finding for the records in a directory that a join, a restore or a move has set aside.
+var setAside = []string{"set_aside"}
+
+var ofRestore = loss{
+	rest: asInBackup, kinds: afterRestore, findings: append([]string{"loss"}, setAside...),
+	writesSinceBackup: true, queue: true,
 }
 
 // afterRestore is what differs from the backup.

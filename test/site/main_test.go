@@ -16,7 +16,7 @@ import (
 )
 
 // lastRelease is the commit from which stories upgrade.
-const lastRelease = "1affe7e2"
+const lastRelease = "eff09303"
 
 // root is the directory of the module.
 const root = "../.."

@@ -58,6 +58,7 @@ func asUnit(line []string) []string {
 func (s *site) asService(format, mount string, use func(*machine)) {
 	m := s.pick(s.serving())
 	m.stop()
+	s.startNewcomers()
 	scratch := s.newDir("service")
 	log := filepath.Join(scratch, "log")
 	line := []string{"unshare", "--mount", "sh", "-ec", mountScript, "sh", scratch, m.card, format, mount}
@@ -89,7 +90,7 @@ func (m *machine) move(to string) error {
 	said, err := m.try("edged", "move", "--yes", to)
 	if err == nil {
 		m.service.dataDir = to
-		m.site.heed(m, said)
+		m.site.skim(m, said)
 	}
 	return err
 }
@@ -115,7 +116,7 @@ func moveToExt4(s *site) {
 	})
 }
 
-// replaceCardBesideSSD gives a node with an SSD a new card. A sensor reaches the empty installation first.
+// replaceCardBesideSSD gives a node with an SSD a new card.
 func replaceCardBesideSSD(s *site) {
 	s.asService("mkfs.ext4 -q", "mount -o loop", func(m *machine) {
 		inside := func(script string) { s.check(shell(m.service.inside("sh", "-ec", script)...)) }
@@ -126,14 +127,14 @@ func replaceCardBesideSSD(s *site) {
 		inside("rm -rf /var/lib/edged-address /var/lib/" + unitMark)
 		s.stick.timerIsOn = false
 		m.service.dataDir = stateDirectory
-		s.runEmptyInstallation(m)
+		s.installOnNewCard(m)
 		if bringsSettingsBackFirst := s.coin(); bringsSettingsBackFirst {
 			inside("cp /mnt/saved " + settingsFile)
 		}
 		s.check(m.move(ssdDirectory))
 		m.serveOneDay()
 		// The owner erases the empty installation, which put-back has compared.
-		inside("rm -r " + stateDirectory + "/*")
+		inside("rm -rf " + stateDirectory + "/*")
 		s.check(m.move(stateDirectory))
 	})
 }

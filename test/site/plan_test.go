@@ -36,32 +36,22 @@ const (
 
 // stage is what decides which acts are possible.
 type stage struct {
-	shape     shape
-	grown     bool
-	release   release
-	hasTenant bool
+	shape   shape
+	grown   bool
+	release release
 }
 
 func (s stage) isCluster() bool       { return s.grown }
 func (s stage) isAlone() bool         { return !s.grown }
 func (s stage) mayGrow() bool         { return !s.grown && s.shape != oneNode }
 func (s stage) runsLastRelease() bool { return s.release == last }
-func (s stage) mayFinish() bool       { return s.release == upgraded }
+func (s stage) isUpgraded() bool      { return s.release == upgraded }
 
-// mayGoBack is false on a site with a tenant, because release 0.6 takes the alarm from the tenant's device.
-func (s stage) mayGoBack() bool { return s.release == upgraded && !s.hasTenant }
-
-func (s *stage) grow()      { s.grown = true }
-func (s *stage) shrink()    { s.grown = false }
-func (s *stage) addTenant() { s.hasTenant = true }
-func (s *stage) upgrade()   { s.release = upgraded }
-func (s *stage) goBack()    { s.release = last }
-func (s *stage) finish()    { s.release = current }
-
-func (s *stage) upgradeWithTenant() {
-	s.addTenant()
-	s.upgrade()
-}
+func (s *stage) grow()    { s.grown = true }
+func (s *stage) shrink()  { s.grown = false }
+func (s *stage) upgrade() { s.release = upgraded }
+func (s *stage) goBack()  { s.release = last }
+func (s *stage) finish()  { s.release = current }
 
 // actsOfStory is the length of a story.
 const actsOfStory = 6

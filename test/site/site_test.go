@@ -9,13 +9,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"edged/internal/nodeproc"
 )
 
-// site is the machines of one story, with their owner and their clients. One goroutine uses it.
+// site is the machines of one story, with their owner and their clients. One goroutine uses it, but the running
+// clients also write into the diary.
 type site struct {
 	t     *testing.T
 	story story
@@ -36,7 +38,8 @@ type site struct {
 	// authority is the certificate that clients got at the first pairing.
 	authority []byte
 
-	model model
+	traffic traffic
+	model   model
 	// loss is the row of the present act.
 	loss loss
 	// advice has the commands that edged has printed, and that the owner has yet to type.
@@ -51,8 +54,9 @@ type site struct {
 	// open is the transaction that the last day has left open, or nil.
 	open *transaction
 
-	began time.Time
-	diary []string
+	began   time.Time
+	diaryMu sync.Mutex
+	diary   []string
 }
 
 func newSite(t *testing.T, st story, programs string) *site {
@@ -84,10 +88,23 @@ func (s *site) reseed(act int) { s.rand = rand.New(rand.NewPCG(s.story.seed, uin
 // clusterName keeps the stories apart that run at the same time.
 func (s *site) clusterName() string { return filepath.Base(s.dir) }
 
+// packageSettings returns the settings of a new installation, as deploy/deb/settings.go makes them. The page's address
+// is among the addresses of each machine.
+func (s *site) packageSettings() []string {
+	return []string{"--cluster", s.clusterName(), "--kafka-auto-create", "1"}
+}
+
+// runsLastRelease reports whether a new machine gets the last release, whose faults the stories do not look for.
+func (s *site) runsLastRelease() bool {
+	tried, err := triedPrograms()
+	s.check(err)
+	return s.programs != tried
+}
+
 // settings returns what the owner has written into the settings of each node.
 func (s *site) settings() []string {
-	return []string{"--cluster", s.clusterName(), "--mqtt-map", "meter/#=" + meterTopic, "--upstream", s.hub.addr.Kafka,
-		"--bridge", "hub address=" + s.hub.addr.MQTT + " out=plant/#", "--kafka-auto-create", "1"}
+	return append(s.packageSettings(), "--mqtt-map", "meter/#="+meterTopic, "--upstream", s.hub.addr.Kafka,
+		"--bridge", "hub address="+s.hub.addr.MQTT+" out=plant/#")
 }
 
 // serving returns the running machines that hold records.
@@ -120,7 +137,15 @@ func (s *site) newDir(prefix string) string {
 // note writes into the diary, whose end a failure prints.
 func (s *site) note(format string, args ...any) {
 	text := strings.ReplaceAll(strings.TrimSpace(fmt.Sprintf(format, args...)), "\n", "\n        ")
+	s.diaryMu.Lock()
+	defer s.diaryMu.Unlock()
 	s.diary = append(s.diary, fmt.Sprintf("%5.1fs  %s", time.Since(s.began).Seconds(), text))
+}
+
+func (s *site) countNotes() int {
+	s.diaryMu.Lock()
+	defer s.diaryMu.Unlock()
+	return len(s.diary)
 }
 
 func (s *site) check(err error) {
@@ -138,8 +163,12 @@ func (s *site) await(what string, ok func() error) {
 	}
 }
 
-// undergo tells the model that the present act has struck.
-func (s *site) undergo() { s.model.undergo(s.loss) }
+// undergo tells the model that the present act has struck. Newcomers start at that moment.
+func (s *site) undergo() {
+	s.model.undergo(s.loss)
+	s.traffic.undergo(s.loss, s.stick.began)
+	s.startNewcomers()
+}
 
 // compare waits until the site is what the model expects.
 func (s *site) compare() {
@@ -163,6 +192,7 @@ func (s *site) settle() {
 	s.t.Helper()
 	s.followAdvice()
 	s.checkAddress()
+	s.checkTraffic()
 	for _, st := range states {
 		if st.fetch != nil {
 			st.fetch(s)

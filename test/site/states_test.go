@@ -33,6 +33,7 @@ type state struct {
 var states = []state{
 	{found: pairFirstNode},
 	{found: addUsers, daily: changeQuota},
+	{found: startRegulars},
 	{found: createPlainTopics, daily: writePlainTopics},
 	{found: createExpiringTopic, daily: writeExpiring},
 	{found: createTrimmedTopic, daily: writeAndTrim},
@@ -61,6 +62,8 @@ const (
 	outboundTopic  = "outbound"
 	mqttTopic      = "mqtt"
 	meterTopic     = "meters"
+	countsTopic    = "counts"
+	eventsTopic    = "events"
 )
 
 // kindOfRecords returns the kind of a topic's records.
@@ -223,8 +226,10 @@ func (s *site) trim(name string, before int64) {
 	})
 }
 
+const compactedPartitions = 3
+
 func createCompactedTopic(s *site) {
-	s.createTopic(compactedTopic, 1, configs{
+	s.createTopic(compactedTopic, compactedPartitions, configs{
 		"cleanup.policy": "compact", "delete.retention.ms": "1", "max.compaction.lag.ms": "1",
 	})
 }
@@ -253,11 +258,25 @@ func (s *site) awaitCompaction() {
 	s.await("compaction drops the tombstones", func() error {
 		records, err := consume(s.first(), compactedTopic)
 		if slices.ContainsFunc(records, func(r consumed) bool { return r.Value == "" }) {
-			s.produce(s.newValue("caretaker", "")) // Only new records make a pass due.
+			s.changeEachPartition() // Only new records make a pass due.
 			return fmt.Errorf("a tombstone is among %d records", len(records))
 		}
 		return err
 	})
+}
+
+// changeEachPartition changes a key in each partition of the compacted topic.
+func (s *site) changeEachPartition() {
+	partitioner := kgo.StickyKeyPartitioner(nil).ForTopic(compactedTopic)
+	records := make([]*kgo.Record, compactedPartitions)
+	for i := 0; slices.Contains(records, nil); i++ {
+		name := fmt.Sprint("cleaner", i)
+		partition := partitioner.Partition(&kgo.Record{Key: []byte(name)}, compactedPartitions)
+		if records[partition] == nil {
+			records[partition] = s.newValue(name, "")
+		}
+	}
+	s.produce(records...)
 }
 
 // replaceJobTopic deletes the topics of earlier jobs, and creates a topic with a new name.

@@ -21,6 +21,8 @@ const keepFor = 2 * time.Second
 type stick struct {
 	dir       string
 	timerIsOn bool
+	// began is when the last complete run began.
+	began time.Time
 	// pairing is the saved copy of the directory pairing, and savedOn is the machine that it came from.
 	pairing string
 	savedOn *machine
@@ -46,6 +48,7 @@ func (s *site) runTimer() error {
 func (s *site) backUp() {
 	s.t.Helper()
 	setAlarm(s)
+	s.stick.began = time.Now()
 	s.check(s.runTimer())
 	s.model.backup = s.model.snapshot()
 	s.stick.savedOn = s.first()

@@ -95,11 +95,12 @@ func (st story) play(t *testing.T) {
 				place, strings.Join(s.diary[firstNote:], "\n"), st, st.command())
 		}
 	}()
+	defer s.traffic.stop()
 	s.found()
 	s.settle()
 	for i, a := range st.acts {
 		place = fmt.Sprintf("in act %d, %q", i+1, a.name)
-		firstNote = len(s.diary)
+		firstNote = s.countNotes()
 		s.note("ACT %s", a.name)
 		s.reseed(i + 1)
 		s.loss = loss{}
