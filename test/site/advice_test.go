@@ -112,8 +112,18 @@ func (s *site) heedFindings() {
 		if len(nextSteps(f.What+" "+f.Do)) == 0 {
 			s.t.Fatalf("the finding %s names no next step: %s %s", f.Code, f.What, f.Do)
 		}
-		s.heed(s.first(), f.What+" "+f.Do)
+		s.heed(s.machineFor(f), f.What+" "+f.Do)
 	}
+}
+
+// machineFor returns the machine on which a finding says to type its command.
+func (s *site) machineFor(f finding) *machine {
+	for _, m := range s.machines {
+		if regexp.MustCompile(`(?i)\bon ` + m.name + `\b`).MatchString(f.Do) {
+			return m
+		}
+	}
+	return s.first()
 }
 
 // exitRefused is the exit code of a command that leaves a decision to the owner.

@@ -58,7 +58,7 @@ var losses = map[string]loss{
 }
 
 // setAside has the finding for the records in a directory that a join, a restore or a move has set aside.
-var setAside = []string{"set_aside"}
+var setAside = []string{"stranded_records"}
 
 var ofRestore = loss{
 	rest: asInBackup, kinds: afterRestore, findings: append([]string{"loss"}, setAside...),
