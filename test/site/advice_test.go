@@ -144,6 +144,9 @@ func (s *site) obey(a advised) {
 	case isDiscard(a.command) && !s.loss.discards:
 		s.t.Fatalf("edged advises to give records up, and this act loses none: `%s`", a.command)
 	}
+	if a.on.witness { // The socket of a witness gives no right to write.
+		words = append(words, "--user", owner, "--password-file", s.passwordFile())
+	}
 	said, err := a.on.try(words...)
 	if err != nil && !strings.Contains(err.Error(), exitRefused) {
 		s.t.Fatalf("the advice fails: %v", err)

@@ -115,7 +115,7 @@ func (s *site) startNewcomers() {
 // only its machine. It returns the name that the newcomers use. The owner first adds the clients' user, because a node
 // without users refuses a Kafka client that signs in.
 func (s *site) serveWhileEmpty(m *machine) *hostName {
-	m.edgectl("user", "add", owner, "--yes", "--password-file", "password")
+	m.edgectl("user", "add", owner, "--yes", "--password-file", s.passwordFile())
 	host := nameOf(m)
 	var writers []*writer
 	for _, r := range roles {

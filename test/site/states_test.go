@@ -96,8 +96,10 @@ const (
 	panel   = "panel"
 )
 
+func (s *site) passwordFile() string { return filepath.Join(s.dir, "password") }
+
 func addUsers(s *site) {
-	s.check(os.WriteFile(filepath.Join(s.dir, "password"), []byte(password+"\n"), 0o600))
+	s.check(os.WriteFile(s.passwordFile(), []byte(password+"\n"), 0o600))
 	s.addUser(owner)
 	s.addUser(sensor, "write home/#", "write plant/#")
 	s.addUser(panel, "read orders/#")
@@ -106,7 +108,7 @@ func addUsers(s *site) {
 
 // addUser adds a user with rules such as "read home/#". A user without rules is an admin.
 func (s *site) addUser(name string, rules ...string) {
-	args := []string{"user", "add", name, "--yes", "--password-file", "password"}
+	args := []string{"user", "add", name, "--yes", "--password-file", s.passwordFile()}
 	for _, rule := range rules {
 		operation, where, _ := strings.Cut(rule, " ")
 		args = append(args, "--"+operation, where)
