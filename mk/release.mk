@@ -113,7 +113,7 @@ check-deb: ## check the packages in dist/ (needs lintian shellcheck mandoc groff
 	fish --no-execute $$d/usr/share/fish/vendor_completions.d/*
 
 # The release that try-device upgrades from, and the steps that it runs; deploy/device/README.md lists them.
-LAST_RELEASE ?= c03579b6
+LAST_RELEASE ?= eff09303
 STEPS        ?=
 last_deb = bin/device/edged-$(LAST_RELEASE).deb
 .PHONY: try-device

@@ -13,7 +13,7 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 		t.Skip("it builds the released commit")
 	}
 	t.Parallel()
-	first, last, now := then.compiled(t), seventh.programs(t), programs(t)
+	first, last, now := then.compiled(t), lateSeventh.programs(t), programs(t)
 	for name, c := range map[string]struct{ edgectl, edged string }{
 		"edgectl of 116c201":  {first, now},
 		"edged of 116c201":    {now, first},
@@ -23,8 +23,8 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 		"edged of b83fde65":   {now, fifth.programs(t)},
 		"edgectl of 1affe7e2": {sixth.programs(t), now},
 		"edged of 1affe7e2":   {now, sixth.programs(t)},
-		"edgectl of c03579b6": {last, now},
-		"edged of c03579b6":   {now, last},
+		"edgectl of eff09303": {last, now},
+		"edged of eff09303":   {now, last},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, c.edged, "pi")

@@ -15,7 +15,7 @@ import (
 )
 
 // releases are the commits whose users and data the promises are about. Each has a directory in testdata.
-var releases = []*past{then, second, third, fourth, fifth, sixth, seventh}
+var releases = []*past{then, second, third, fourth, fifth, sixth, seventh, lateSeventh}
 
 // compare checks lines against the list NAME.txt of each release. Every line of a list has to be among them; new lines
 // are fine.
@@ -134,6 +134,8 @@ var (
 	sixth = &past{commit: "1affe7e2"}
 	// seventh is release 0.7. It has the features of release 0.6.
 	seventh = &past{commit: "c03579b6"}
+	// lateSeventh is the last commit of release 0.7. It stands for seventh in the tests that run a release.
+	lateSeventh = &past{commit: "eff09303"}
 	// guarded is the first commit with users, rights and quotas.
 	guarded = &past{commit: "4a8e001"}
 )
@@ -144,7 +146,7 @@ func (p *past) hasTransactions() bool { return p != then && p != second }
 // lacksFeatures reports whether today's tree has a feature that the release lacks. Only then is there an upgrade to finish.
 func (p *past) lacksFeatures() bool {
 	const ofSixth = 26
-	isBeforeSixth := p != sixth && p != seventh
+	isBeforeSixth := slices.Index(releases, p) < slices.Index(releases, sixth)
 	return isBeforeSixth || featureCount > ofSixth
 }
 

@@ -24,6 +24,9 @@ func TestRollback_losesNothingUntilTheUpgradeIsFinished(t *testing.T) {
 	}
 	t.Parallel()
 	for _, release := range releases {
+		if release == seventh { // lateSeventh is the same release.
+			continue
+		}
 		for _, size := range []int{1, 3} {
 			t.Run(fmt.Sprint(release.commit, "/", size), func(t *testing.T) {
 				t.Parallel()

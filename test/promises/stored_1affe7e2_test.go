@@ -63,19 +63,20 @@ func mustHoldOneRecord(t *testing.T, n *node, stick string) {
 	}
 }
 
-// writeSixthAdditions restores a node from an earlier backup than its last, chooses a leader, and packs the node's
-// directory with the last backup.
-func writeSixthAdditions(t *testing.T, files string) {
+// doorValues are the records of the topic door.
+var doorValues = []string{"open", "closed"}
+
+// restoreFromEarlierBackup returns a running node that lacks the last of doorValues, and a backup that has them all.
+func restoreFromEarlierBackup(t *testing.T) (*node, string) {
 	original := newNode(t, programs(t), "n1")
 	restored := newNode(t, programs(t), "n1")
 	earlier := filepath.Join(t.TempDir(), "earlier")
 	stick := filepath.Join(filepath.Dir(restored.data), "backup")
-	values := []string{"open", "closed"}
 
 	start(original)
 	mustManage(t, original, "topic", "create", "door", "--partitions", "1", "--config", "retention.ms=-1")
 	for i, dir := range []string{earlier, stick} {
-		if got := original.edgectl(original.programs, values[i]+"\n", "produce", "door"); got.code != 0 {
+		if got := original.edgectl(original.programs, doorValues[i]+"\n", "produce", "door"); got.code != 0 {
 			t.Fatal(got.err)
 		}
 		mustManage(t, original, "backup", dir)
@@ -83,6 +84,13 @@ func writeSixthAdditions(t *testing.T, files string) {
 	original.stop()
 
 	restore(t, restored, earlier)
+	return restored, stick
+}
+
+// writeSixthAdditions restores a node from an earlier backup than its last, chooses a leader, and packs the node's
+// directory with the last backup.
+func writeSixthAdditions(t *testing.T, files string) {
+	restored, stick := restoreFromEarlierBackup(t)
 	eventually(t, "the owner's choice is taken", func() error {
 		got := restored.manage(restored.programs, "", "partition", "transfer", "door", "0", "--to", "n1")
 		if got.code != 0 {
@@ -93,5 +101,5 @@ func writeSixthAdditions(t *testing.T, files string) {
 	mustManage(t, restored, "backup", stick) // The run that replaces a generation does not delete it.
 	mustHoldOneRecord(t, restored, stick)
 	restored.kill()
-	pack(t, []*node{restored}, files, values, "backup")
+	pack(t, []*node{restored}, files, doorValues, "backup")
 }

@@ -28,7 +28,7 @@ func TestUpgrade_mqttClientsMoveBetweenReleases(t *testing.T) {
 		"2ff7358f/stopped": {fourth, (*node).stop},
 		"b83fde65/stopped": {fifth, (*node).stop},
 		"1affe7e2/stopped": {sixth, (*node).stop},
-		"c03579b6/stopped": {seventh, (*node).stop},
+		"eff09303/stopped": {lateSeventh, (*node).stop},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

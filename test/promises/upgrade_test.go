@@ -36,7 +36,7 @@ func TestUpgrade_nodeByNodeUnderLoad(t *testing.T) {
 		"2ff7358f/killed": {fourth, (*node).kill},
 		"b83fde65/killed": {fifth, (*node).kill},
 		"1affe7e2/killed": {sixth, (*node).kill},
-		"c03579b6/killed": {seventh, (*node).kill},
+		"eff09303/killed": {lateSeventh, (*node).kill},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
