@@ -399,6 +399,7 @@ func (s *site) outliveImage() {
 func oldImageAlone(s *site) {
 	s.outliveImage()
 	s.bootImageBeforeBackup()
+	s.traffic.needsRewind = true
 	s.settle()
 	s.backUp()
 }
@@ -434,6 +435,7 @@ func oldImageOfQuietSite(s *site) {
 	s.awaitExpiry()
 	s.backUp()
 	s.bootImageBeforeBackup()
+	s.traffic.needsRewind = true
 	s.settle()
 	s.backUp()
 }

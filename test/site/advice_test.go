@@ -35,6 +35,7 @@ var declined = regexp.MustCompile(strings.Join([]string{
 	`^edgectl address share`,           // An act that needs it has typed it, as the guides say.
 	`^edgectl (backup|put-back|dump)$`, // The sentence only names the command.
 	`^systemctl (status|edit)`,         // The timer of the stories knows its directory.
+	`^systemctl enable --now edged$`,   // The act has started the node.
 }, "|"))
 
 // nextSteps returns the commands of a text that the owner types.
@@ -156,7 +157,7 @@ func (s *site) obey(a advised) {
 	switch {
 	case isDiscard(a.command):
 		s.lacking = discarded
-	case words[1] == "put-back" && leavesRecordsOut && s.lacking == noneLeftOut:
+	case slices.Contains(words, "put-back") && leavesRecordsOut && s.lacking == noneLeftOut:
 		s.lacking = undecided
 	}
 	s.heed(a.on, said)

@@ -22,6 +22,10 @@ type traffic struct {
 	members *hostName
 	// The regulars run all through the story. The newcomers start during an act, and run until the site has settled.
 	regulars, newcomers crew
+	// consumer is the regular member of the group.
+	consumer crew
+	// needsRewind is true from the start of a single node's old image until the owner has rewound the group.
+	needsRewind bool
 	// stopped has the newcomers of earlier acts, whose writes must stay.
 	stopped []*writer
 	readers readers
@@ -78,11 +82,14 @@ func (s *site) nextHost() *hostName {
 	return s.traffic.members
 }
 
-// startCrew starts a writer of each role, and a member of the group.
-func (s *site) startCrew(c *crew) {
+// startWriters starts a writer of each role.
+func (s *site) startWriters(c *crew) {
 	for _, r := range roles {
 		s.startWriter(c, r, s.nextHost())
 	}
+}
+
+func (s *site) startMember(c *crew) {
 	host := s.nextHost()
 	s.launch(c, s.next("member"), func(ctx context.Context) error { return s.traffic.readers.runMember(ctx, host) })
 }
@@ -98,7 +105,8 @@ func startRegulars(s *site) {
 	t := &s.traffic
 	t.members = nameOf(s.first())
 	t.readers.values = map[string]bool{}
-	s.startCrew(&t.regulars)
+	s.startWriters(&t.regulars)
+	s.startMember(&t.consumer)
 	host := s.nextHost()
 	s.launch(&t.regulars, lineDisplay, func(ctx context.Context) error { return t.readers.runSubscriber(ctx, host) })
 	s.awaitWrites(t.regulars.writers)
@@ -107,7 +115,8 @@ func startRegulars(s *site) {
 // startNewcomers starts further clients, unless the act has some already.
 func (s *site) startNewcomers() {
 	if len(s.traffic.newcomers.writers) == 0 {
-		s.startCrew(&s.traffic.newcomers)
+		s.startWriters(&s.traffic.newcomers)
+		s.startMember(&s.traffic.newcomers)
 	}
 }
 
@@ -154,6 +163,9 @@ func (s *site) checkTraffic() {
 	s.awaitWrites(slices.Concat(t.regulars.writers, t.newcomers.writers))
 	t.stopped = append(t.stopped, t.newcomers.writers...)
 	t.newcomers.stop()
+	if t.needsRewind {
+		s.rewindGroup()
+	}
 	journals := map[role][]journal{}
 	for _, w := range slices.Concat(t.regulars.writers, t.stopped) {
 		journals[w.role] = append(journals[w.role], w.journal())
@@ -177,6 +189,19 @@ func (s *site) checkTraffic() {
 	})
 }
 
+// rewindGroup lets the group read its topics again. A single node does not notice its old image, and gives new records
+// the offsets and the leader epoch that the group has read already. So a member that keeps running can skip those
+// records. See repair.md, "Corner cases of old images".
+func (s *site) rewindGroup() {
+	s.note("the owner rewinds the group %s", lineGroup)
+	s.traffic.consumer.stop()
+	for _, name := range []string{countsTopic, eventsTopic} {
+		s.first().insist("group", "reset", lineGroup, name, "--to", "start")
+	}
+	s.startMember(&s.traffic.consumer)
+	s.traffic.needsRewind = false
+}
+
 // undergo notes what an act, which has struck just now, may cost the running clients.
 func (t *traffic) undergo(l loss, backupBegan time.Time) {
 	if l.writesSinceBackup {
@@ -190,4 +215,5 @@ func (t *traffic) undergo(l loss, backupBegan time.Time) {
 func (t *traffic) stop() {
 	t.newcomers.stop()
 	t.regulars.stop()
+	t.consumer.stop()
 }
