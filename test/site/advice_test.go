@@ -35,6 +35,7 @@ var declined = regexp.MustCompile(strings.Join([]string{
 	`^edgectl address share`,           // An act that needs it has typed it, as the guides say.
 	`^edgectl (backup|put-back|dump)$`, // The sentence only names the command.
 	`^systemctl (status|edit)`,         // The timer of the stories knows its directory.
+	`^systemctl enable --now edged$`,   // The act has started the node.
 }, "|"))
 
 // nextSteps returns the commands of a text that the owner types.
@@ -58,7 +59,7 @@ const (
 	discarded
 )
 
-func isDiscard(command string) bool { return strings.HasSuffix(command, "--discard") }
+func isDiscard(command string) bool { return strings.Contains(command, " --discard") }
 
 // heed notes the next steps in what a machine has printed. The owner gives records up only after put-back has failed to
 // write them, and only once.
@@ -68,6 +69,16 @@ func (s *site) heed(on *machine, text string) {
 		if a := (advised{on, command}); !isUncalledFor && !slices.Contains(s.advice, a) {
 			s.advice = append(s.advice, a)
 		}
+	}
+}
+
+// skim is heed for a command that may set a directory aside. Half of the owners overlook the line about put-back, so
+// only the status can tell them of the records.
+func (s *site) skim(on *machine, text string) {
+	s.heed(on, text)
+	if overlooks := s.coin(); overlooks && !s.runsLastRelease() {
+		s.note("the owner overlooks any line about put-back")
+		s.advice = slices.DeleteFunc(s.advice, func(a advised) bool { return strings.Contains(a.command, "put-back") })
 	}
 }
 
@@ -102,8 +113,18 @@ func (s *site) heedFindings() {
 		if len(nextSteps(f.What+" "+f.Do)) == 0 {
 			s.t.Fatalf("the finding %s names no next step: %s %s", f.Code, f.What, f.Do)
 		}
-		s.heed(s.first(), f.What+" "+f.Do)
+		s.heed(s.machineFor(f), f.What+" "+f.Do)
 	}
+}
+
+// machineFor returns the machine on which a finding says to type its command.
+func (s *site) machineFor(f finding) *machine {
+	for _, m := range s.machines {
+		if regexp.MustCompile(`(?i)\bon ` + m.name + `\b`).MatchString(f.Do) {
+			return m
+		}
+	}
+	return s.first()
 }
 
 // exitRefused is the exit code of a command that leaves a decision to the owner.
@@ -124,6 +145,9 @@ func (s *site) obey(a advised) {
 	case isDiscard(a.command) && !s.loss.discards:
 		s.t.Fatalf("edged advises to give records up, and this act loses none: `%s`", a.command)
 	}
+	if a.on.witness { // The socket of a witness gives no right to write.
+		words = append(words, "--user", owner, "--password-file", s.passwordFile())
+	}
 	said, err := a.on.try(words...)
 	if err != nil && !strings.Contains(err.Error(), exitRefused) {
 		s.t.Fatalf("the advice fails: %v", err)
@@ -133,7 +157,7 @@ func (s *site) obey(a advised) {
 	switch {
 	case isDiscard(a.command):
 		s.lacking = discarded
-	case words[1] == "put-back" && leavesRecordsOut && s.lacking == noneLeftOut:
+	case slices.Contains(words, "put-back") && leavesRecordsOut && s.lacking == noneLeftOut:
 		s.lacking = undecided
 	}
 	s.heed(a.on, said)
@@ -141,16 +165,10 @@ func (s *site) obey(a advised) {
 
 type finding struct{ Code, Severity, What, Do string }
 
-// isHarmless is also true for two findings that only a story has:
-//
-//   - The story keeps its transaction open for longer than a program would.
-//   - Gossip of release 0.6 may reject a packet while a node is paired. An answer from the sender's address ends that
-//     finding, but on loopback the packet can come from 127.0.0.1, which is no node's address.
+// isHarmless is also true for the story's transaction, which stays open for longer than that of a program would.
 func (s *site) isHarmless(f finding) bool {
 	isOpenTransaction := s.open != nil && f.Code == "stalled" && strings.Contains(f.What, "has a transaction open")
-	isOfPairing := f.Code == "gossip" && strings.Contains(f.What, "127.0.0.1: a node with another cluster secret")
-	hasRunLastRelease := s.story.foundedOn == last
-	return f.Severity == "ok" || isOpenTransaction || (isOfPairing && hasRunLastRelease)
+	return f.Severity == "ok" || isOpenTransaction
 }
 
 func (s *site) awaitWell() {

@@ -33,6 +33,7 @@ type state struct {
 var states = []state{
 	{found: pairFirstNode},
 	{found: addUsers, daily: changeQuota},
+	{found: startRegulars},
 	{found: createPlainTopics, daily: writePlainTopics},
 	{found: createExpiringTopic, daily: writeExpiring},
 	{found: createTrimmedTopic, daily: writeAndTrim},
@@ -61,6 +62,8 @@ const (
 	outboundTopic  = "outbound"
 	mqttTopic      = "mqtt"
 	meterTopic     = "meters"
+	countsTopic    = "counts"
+	eventsTopic    = "events"
 )
 
 // kindOfRecords returns the kind of a topic's records.
@@ -93,8 +96,10 @@ const (
 	panel   = "panel"
 )
 
+func (s *site) passwordFile() string { return filepath.Join(s.dir, "password") }
+
 func addUsers(s *site) {
-	s.check(os.WriteFile(filepath.Join(s.dir, "password"), []byte(password+"\n"), 0o600))
+	s.check(os.WriteFile(s.passwordFile(), []byte(password+"\n"), 0o600))
 	s.addUser(owner)
 	s.addUser(sensor, "write home/#", "write plant/#")
 	s.addUser(panel, "read orders/#")
@@ -103,7 +108,7 @@ func addUsers(s *site) {
 
 // addUser adds a user with rules such as "read home/#". A user without rules is an admin.
 func (s *site) addUser(name string, rules ...string) {
-	args := []string{"user", "add", name, "--yes", "--password-file", "password"}
+	args := []string{"user", "add", name, "--yes", "--password-file", s.passwordFile()}
 	for _, rule := range rules {
 		operation, where, _ := strings.Cut(rule, " ")
 		args = append(args, "--"+operation, where)
@@ -223,8 +228,10 @@ func (s *site) trim(name string, before int64) {
 	})
 }
 
+const compactedPartitions = 3
+
 func createCompactedTopic(s *site) {
-	s.createTopic(compactedTopic, 1, configs{
+	s.createTopic(compactedTopic, compactedPartitions, configs{
 		"cleanup.policy": "compact", "delete.retention.ms": "1", "max.compaction.lag.ms": "1",
 	})
 }
@@ -253,11 +260,25 @@ func (s *site) awaitCompaction() {
 	s.await("compaction drops the tombstones", func() error {
 		records, err := consume(s.first(), compactedTopic)
 		if slices.ContainsFunc(records, func(r consumed) bool { return r.Value == "" }) {
-			s.produce(s.newValue("caretaker", "")) // Only new records make a pass due.
+			s.changeEachPartition() // Only new records make a pass due.
 			return fmt.Errorf("a tombstone is among %d records", len(records))
 		}
 		return err
 	})
+}
+
+// changeEachPartition changes a key in each partition of the compacted topic.
+func (s *site) changeEachPartition() {
+	partitioner := kgo.StickyKeyPartitioner(nil).ForTopic(compactedTopic)
+	records := make([]*kgo.Record, compactedPartitions)
+	for i := 0; slices.Contains(records, nil); i++ {
+		name := fmt.Sprint("cleaner", i)
+		partition := partitioner.Partition(&kgo.Record{Key: []byte(name)}, compactedPartitions)
+		if records[partition] == nil {
+			records[partition] = s.newValue(name, "")
+		}
+	}
+	s.produce(records...)
 }
 
 // replaceJobTopic deletes the topics of earlier jobs, and creates a topic with a new name.
