@@ -13,6 +13,7 @@ import (
 	"edged/client"
 	"edged/internal/base/shell"
 	"edged/internal/cluster/split"
+	"edged/internal/data/aside"
 	"edged/internal/data/putback"
 	"edged/internal/data/stranded"
 	"edged/internal/env"
@@ -147,12 +148,25 @@ func (in *putBackInput) notes() (lines []string) {
 	if in.stop != nil && in.stop.Charts.Records > 0 {
 		lines = append(lines, in.stop.ChartsText())
 	}
-	entries, _ := os.ReadDir(in.dir) // A manifest is no directory.
+	return append(lines, uncomparedIn(in.dir)...)
+}
+
+// uncomparedIn returns a line for each directory that was set aside in a directory, and that the owner has not settled.
+func uncomparedIn(dir string) (lines []string) {
+	entries, _ := os.ReadDir(dir) // A manifest is no directory.
 	for _, e := range entries {
-		if inner := filepath.Join(in.dir, e.Name()); e.IsDir() && strings.HasPrefix(e.Name(), "before-") {
+		if !e.IsDir() || !strings.HasPrefix(e.Name(), "before-") {
+			continue
+		}
+		// A second put-back of a settled directory would bring back what the cluster has deleted since.
+		inner := filepath.Join(dir, e.Name())
+		note, isNoted := aside.Read(env.OnDisk(inner))
+		if isSettled := isNoted && !note.IsOpen(); !isSettled {
 			lines = append(lines, fmt.Sprintf("%s was not compared; for that, run `sudo edgectl put-back %s`",
 				inner, shell.Word(inner)))
+			continue
 		}
+		lines = append(lines, uncomparedIn(inner)...)
 	}
 	return lines
 }
