@@ -399,7 +399,6 @@ func (s *site) outliveImage() {
 func oldImageAlone(s *site) {
 	s.outliveImage()
 	s.bootImageBeforeBackup()
-	s.traffic.needsRewind = true
 	s.settle()
 	s.backUp()
 }
@@ -435,7 +434,6 @@ func oldImageOfQuietSite(s *site) {
 	s.awaitExpiry()
 	s.backUp()
 	s.bootImageBeforeBackup()
-	s.traffic.needsRewind = true
 	s.settle()
 	s.backUp()
 }

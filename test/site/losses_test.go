@@ -19,6 +19,8 @@ type loss struct {
 	writesSinceBackup bool
 	// queue is true if the running subscriber may miss the messages that it had yet to get when the act struck.
 	queue bool
+	// groupSkips is true if the running group may skip records until the owner rewinds it.
+	groupSkips bool
 }
 
 type fates map[kind]fate
@@ -51,10 +53,10 @@ var losses = map[string]loss{
 
 	// repair.md, "Corner cases of old images", and backup.md, "Put records back".
 	"old image": {rest: asInImage, kinds: afterPutBack, findings: []string{"backup_holds_more"}, discards: true,
-		writesSinceBackup: true},
+		writesSinceBackup: true, groupSkips: true},
 	// Retention has deleted all records that put-back could not write, so the owner has nothing to decide.
 	"old image of a quiet site": {rest: asInImage, kinds: afterPutBack, findings: []string{"backup_holds_more"},
-		writesSinceBackup: true},
+		writesSinceBackup: true, groupSkips: true},
 }
 
 // setAside has the finding for the records in a directory that a join, a restore or a move has set aside.

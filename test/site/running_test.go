@@ -207,6 +207,9 @@ func (t *traffic) undergo(l loss, backupBegan time.Time) {
 	if l.writesSinceBackup {
 		t.excuses.lost = append(t.excuses.lost, period{backupBegan, time.Now()})
 	}
+	if l.groupSkips {
+		t.needsRewind = true
+	}
 	if l.queue {
 		t.excuses.queueDropped = time.Now()
 	}
