@@ -37,6 +37,8 @@ type Config struct {
 	Topic func(name string) (id string, partitions int32, err error)
 	// Until, if set, returns a context that ends when the node is cut off from a partition. It must not block.
 	Until func(record.TopicPartition) context.Context
+	// Check, if set, returns why the settings of a topic refuse a batch.
+	Check func(topic string, batch record.Batch) error
 	// Dial connects with another node.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Reads bounds the reads from other nodes that wait at one time. Each may bring a batch, so it
@@ -71,7 +73,9 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c, err := client.New(client.Config{
 		Nodes: []string{cfg.Self}, Name: "another node", Logger: cfg.Logger, Dial: cfg.dial,
-		Local: &client.LocalNode{Addr: cfg.Self, Append: cfg.Append, Fetch: cfg.Fetch, Leader: cfg.Leader},
+		Local: &client.LocalNode{
+			Addr: cfg.Self, Append: cfg.Append, Fetch: cfg.Fetch, Leader: cfg.Leader, Check: cfg.Check,
+		},
 	})
 	if err != nil {
 		return nil, err

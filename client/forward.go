@@ -39,6 +39,13 @@ type Forward struct {
 	// Queue separates batches without a producer's identity. Those with the same Queue are written in order, and do not
 	// wait for the batches of another queue.
 	Queue string
+	// Shared is for a queue that has the batches of many clients, and has no effect on a batch with a producer's
+	// identity. Waiting batches may then be stored as one batch, with the strongest of their Acks. Timeout starts afresh
+	// whenever an earlier batch is stored, and a failure may be reported ahead of the batches before it.
+	Shared bool
+	// Era keeps shared batches apart whose timestamps come from different settings of a clock, because a correction of
+	// that clock shifts whole batches.
+	Era int64
 }
 
 // Forwarded is what became of a Forward.
@@ -154,5 +161,6 @@ func (s *sender) expire() {
 			s.lastErr.Store(new(cause))
 		}
 	}
+	s.window.keepForOthers(now, s.lastError())
 	s.window.expire(now, s.lastError())
 }

@@ -18,6 +18,8 @@ type LocalNode struct {
 	// Leader returns the leader of a partition, its address and its epoch. Without a leader it waits, but no longer
 	// than an election takes. If Leader is nil, the client asks the replicas.
 	Leader func(ctx context.Context, tp record.TopicPartition) (record.NodeID, string, record.Epoch)
+	// Check, if set, returns why the settings of a topic refuse a batch, whichever node leads.
+	Check func(topic string, batch record.Batch) error
 }
 
 // local returns the node at the other end of the connection if it is the local one, and nil otherwise.

@@ -161,9 +161,12 @@ func (s *sender) throttleOfSend(b *batch) *throttle {
 }
 
 // postpone starts the timeout of a batch afresh at the last notice about its partition. The batches behind a batch that
-// waits for a quota wait too.
+// waits for a quota wait too. The timeout of a shared batch also starts afresh with the last stored batch.
 func (s *sender) postpone(b *batch) {
 	if deadline := s.throttle.deadline(b.timeout); deadline.After(b.deadline) {
 		b.deadline = deadline
+	}
+	if b.isShared() {
+		b.extendTo(s.pace.storedAt.Add(b.timeout))
 	}
 }

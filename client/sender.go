@@ -28,7 +28,8 @@ type sender struct {
 	resident atomic.Bool     // it keeps its goroutine while it is idle; set under the producer's lock
 	ctx      context.Context // of the driver
 
-	throttle throttle    // gets the quota notices about its requests
+	throttle throttle // gets the quota notices about its requests
+	pace     pace
 	orphaned atomic.Bool // its topic is gone
 	topic    string      // id of the topic that the last batch was sent to
 
@@ -169,29 +170,57 @@ func (s *sender) close() {
 
 // fillWindow moves batches into the window while it has room.
 func (s *sender) fillWindow() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	for len(s.window.batches) < s.p.cfg.InFlight {
-		if len(s.mu.queue) == 0 && s.mu.open != nil && s.lingerLeftLocked() <= 0 {
-			s.sealLocked()
-		}
-		if len(s.mu.queue) == 0 {
+		b := s.nextWaiting()
+		if b == nil {
 			return
 		}
-		b := s.mu.queue[0]
-		s.mu.queue[0] = nil // the array would keep the batch
-		s.mu.queue = s.mu.queue[1:]
-		if b.isWithdrawn() {
-			s.window.finish(b, record.ErrShuttingDown)
-			continue
+		s.dequeue()
+		if b.isShared() {
+			b = s.mergeWaiting(b)
+			b.extendTo(time.Now().Add(min(b.timeout, leastTurn)))
 		}
 		if len(s.window.batches) == 0 && b.topic != s.topic && b.topic != "" && s.topic != "" {
 			// A successor of the topic has its own leader, and knows no sequence of this identity.
 			s.conn, s.window.hasID, s.route.id = nil, s.window.foreign, b.topic
 		}
-		s.postpone(b)
 		s.window.add(b)
 	}
+}
+
+// nextWaiting returns the batch whose turn has come, or nil. That batch stays in the queue. Batches before it that
+// must not be sent get their errors.
+func (s *sender) nextWaiting() *batch {
+	for b := s.oldestWaiting(); b != nil; b = s.oldestWaiting() {
+		s.postpone(b)
+		err := s.obstacle(b)
+		if err == nil {
+			return b
+		}
+		s.dequeue()
+		s.window.finish(b, err)
+	}
+	return nil
+}
+
+func (s *sender) oldestWaiting() *batch {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.mu.queue) == 0 && s.mu.open != nil && s.lingerLeftLocked() <= 0 {
+		s.sealLocked()
+	}
+	if len(s.mu.queue) == 0 {
+		return nil
+	}
+	return s.mu.queue[0]
+}
+
+// dequeue removes the oldest batch from the queue.
+func (s *sender) dequeue() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.queue[0] = nil // The array would keep the batch.
+	s.mu.queue = s.mu.queue[1:]
 }
 
 // halt fails the unsent batches once the producer has stopped. Those that were sent still get their results.
@@ -320,9 +349,10 @@ func (s *sender) send(b *batch) bool {
 		AwaitCommit: b.forward != nil && b.forward.AwaitCommit,
 	}
 	round, addr := s.window.round, s.route.tried
+	sentAt := time.Now()
 	answered := func(ack wire.ProduceResponse, err error) {
 		s.mu.Lock()
-		s.mu.events = append(s.mu.events, event{round: round, batch: b, ack: ack, err: err})
+		s.mu.events = append(s.mu.events, event{round: round, batch: b, ack: ack, err: err, took: time.Since(sentAt)})
 		s.mu.Unlock()
 		s.notify()
 	}
@@ -371,6 +401,7 @@ func (s *sender) handleEvents() {
 		if ev.round == s.window.round {
 			s.lastActivity = time.Now()
 		}
+		s.notePace(ev)
 		if !s.window.answer(ev) {
 			if ev.err == nil {
 				s.backoff, s.leaderCheckAfter = backoff{}, s.p.c.cfg.Silence
@@ -469,7 +500,7 @@ func (s *sender) deliver() {
 		}
 		if f.forward != nil {
 			f.forward.complete(s.tp, f.ack, f.err)
-			s.p.count(-1)
+			s.p.count(-max(len(f.parts), 1))
 			continue
 		}
 		s.p.buffer.Release(f.bytes)

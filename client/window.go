@@ -33,6 +33,7 @@ const maxForeignGaps = 9
 type batch struct {
 	builder  *record.Builder
 	forward  *Forward // instead of builder and records
+	parts    []*batch // the batches of which forward is made, if it is merged; see merge.go
 	acks     int16
 	records  []recordCallback
 	bytes    int64 // of the producer's buffer
@@ -54,6 +55,7 @@ type batch struct {
 	ack      wire.ProduceResponse
 	refused  error // it will not be appended; reported once it is the oldest
 	finished bool  // it has left the window
+	reported bool  // its callbacks have their result, perhaps before it has left the window
 }
 
 // recordCallback is the callback of one record.
@@ -112,6 +114,7 @@ type event struct {
 	batch *batch
 	ack   wire.ProduceResponse
 	err   error
+	took  time.Duration
 }
 
 // add puts a batch behind the others.
@@ -306,7 +309,9 @@ func (w *window) advance() {
 	if !w.draining() || w.anyPending() {
 		return
 	}
-	if len(w.batches) > 0 && w.batches[0].refused != nil {
+	if len(w.batches) > 0 && w.batches[0].hasBadPart() {
+		w.batches = slices.Concat(w.batches[0].halves(), w.batches[1:])
+	} else if len(w.batches) > 0 && w.batches[0].refused != nil {
 		err := w.batches[0].refused
 		if w.batches[0].maybeAppended() { // by an earlier attempt whose answer was lost
 			err = fmt.Errorf("%w: %w", record.ErrInterrupted, err)
@@ -335,7 +340,15 @@ func (w *window) pop(err error) {
 
 func (w *window) finish(b *batch, err error) {
 	b.finished = true
-	w.done = append(w.done, finished{b, err})
+	w.report(b, err)
+}
+
+// report gives a batch its result, unless the batch has a result already.
+func (w *window) report(b *batch, err error) {
+	if !b.reported {
+		b.reported = true
+		w.done = append(w.done, finished{b, err})
+	}
 }
 
 // renumber lets what is left go on under a new identity. What may be in the log already

@@ -18,7 +18,7 @@ func (n *Node) openRouter() (err error) {
 	self := n.reach.reachable(n.ports.native.Addr())
 	serve := func(nc net.Conn) { n.ports.wire.HandleFor(rights.Who{By: rights.Node}, nc) }
 	n.ports.router, err = anywhere.New(anywhere.Config{
-		Self: self, Serve: serve,
+		Self: self, Serve: serve, Check: n.serve.CheckBatch,
 		Append: local.Produce, Fetch: local.Fetch, Topic: n.localTopic, Until: n.reach.whileInReach,
 		// The router and the forwarder need each other. anywhere.New makes no call, so both exist before the first one.
 		Leader: func(ctx context.Context, tp record.TopicPartition) (record.NodeID, string, record.Epoch) {

@@ -35,7 +35,7 @@ const (
 	recordCost = 256
 	// batchBytes is how large a batch grows; a topic may take less (max.message.bytes).
 	batchBytes = 900 << 10
-	// produceTimeout bounds the wait until a majority has the records.
+	// produceTimeout bounds the wait for memory, and then the wait until a majority has the records.
 	produceTimeout = 15 * time.Second
 )
 
@@ -135,7 +135,7 @@ func (s *Server) writeToCurrent(ctx context.Context, topic string, records []out
 		return nil, err
 	}
 	for {
-		out, err = s.write(ctx, to, records, key)
+		out, err = s.write(to, records, key)
 		if !slices.ContainsFunc(out, func(w written) bool { return w.gone }) {
 			return out, err
 		}
@@ -322,7 +322,7 @@ func (b *partitionBatch) add(now int64, r outgoing, index int) bool {
 // write appends the records and returns where each went. An Idempotency-Key becomes the producer id, so the cluster
 // recognises a repeated request on any node and returns the first offsets. The sequence is a hash of the records, so
 // other records with the same key are refused.
-func (s *Server) write(ctx context.Context, to target, records []outgoing, key string) ([]written, error) {
+func (s *Server) write(to target, records []outgoing, key string) ([]written, error) {
 	topic, partitions := to.name, to.partitions
 	keyless := rand.Int32N(partitions)
 	producer := record.NoProducerID
@@ -361,23 +361,21 @@ func (s *Server) write(ctx context.Context, to target, records []outgoing, key s
 		}
 		open[p], all = b, append(all, b)
 	}
-	return s.send(ctx, to, all, producer, len(records), stamp), nil
+	return s.send(to, all, producer, len(records), stamp), nil
 }
 
 // send hands the batches to the cluster and waits for all of them.
-func (s *Server) send(
-	ctx context.Context, to target, all []*partitionBatch, producer int64, records int, stamp truetime.Stamp,
-) []written {
+func (s *Server) send(to target, all []*partitionBatch, producer int64, records int, stamp truetime.Stamp) []written {
 	out := make([]written, records)
 	done := make(chan struct{}, len(all))
-	deadline, _ := ctx.Deadline()
 	for _, b := range all {
 		if producer != record.NoProducerID {
 			b.builder.SetProducer(producer, 0, int32(b.fingerprint.Sum32()>>1))
 		}
 		s.cfg.Cluster.Append(client.Forward{
 			Topic: to.name, TopicID: to.id, Partition: b.partition, Batch: b.builder.Build(),
-			Timeout: max(time.Until(deadline), time.Millisecond), MayJoin: func() bool { return true },
+			Queue: "http", Shared: true, Era: stamp.Era.BootedAt,
+			Timeout: produceTimeout, MayJoin: func() bool { return true },
 			Until: s.cfg.Cluster.Until(record.TopicPartition{Topic: to.name, Partition: b.partition}),
 			Done: func(f client.Forwarded) {
 				for i, index := range b.indexes {

@@ -134,6 +134,23 @@ func (p *pendingAppend) finish(r partition.ProduceResult, stamped int64) {
 	}
 }
 
+// CheckBatch returns why the settings of a topic refuse a verified batch, by this node's copy of the metadata. It
+// returns nil for an unknown topic.
+func (srv *Server) CheckBatch(topic string, b record.Batch) error {
+	t := srv.View.Picture().Topic(topic)
+	if t == nil {
+		return nil
+	}
+	if most := t.Configs.MaxMessageBytes; int64(len(b)) > int64(most) {
+		const text = "a batch of %d bytes, the topic takes %d (max.message.bytes): %w"
+		return fmt.Errorf(text, len(b), most, record.ErrTooLarge)
+	}
+	if t.Configs.LogAppendTime {
+		return checkKeys(t, b)
+	}
+	return cmp.Or(srv.checkTimestamps(t, b), checkKeys(t, b))
+}
+
 // checkedRecords are the scan options for validating a produced batch. The checks need no keys or values. MaxExpanded
 // bounds the CPU time that a producer can cause.
 var checkedRecords = record.ScanOptions{MaxExpanded: record.MaxDecompressed}

@@ -61,9 +61,16 @@ func (e *Elsewhere) Renew() { e.links.closeAll() }
 // responseShare reserves one part in responseShare of a client's timeout for delivering the response.
 const responseShare = 5
 
-// proxyQueue has the batches of Kafka clients. Such a client sends on without waiting for answers, so on slow disks its
-// backlog would hold up an HTTP sensor that shared its queue.
-const proxyQueue = "kafka"
+// queueOf names the router's queue for a batch. A Kafka client sends on without waiting for answers, so its backlog
+// would hold up an HTTP sensor in the same queue. Likewise, a batch that waits for a second disk must not hold up the
+// batches for which one disk is enough.
+func (e *Elsewhere) queueOf(req kafka.ProduceRequest) string {
+	at, _, err := e.srv.View.Locate(req.Topic, req.Partition)
+	if err == nil && req.Acks != wire.AcksAll && e.srv.View.Picture().NeedsTwoDisks(at) {
+		return "kafka, despite min.insync.replicas"
+	}
+	return "kafka"
+}
 
 // Produce appends one batch, wherever its partition is led.
 func (e *Elsewhere) Produce(req kafka.ProduceRequest, done func(kafka.ProduceResult)) {
@@ -81,7 +88,8 @@ func (e *Elsewhere) Produce(req kafka.ProduceRequest, done func(kafka.ProduceRes
 	timeoutMs := kafkaTimeoutMs(req.Acks, req.TimeoutMs-req.TimeoutMs/responseShare)
 	until := e.router.Until(record.TopicPartition{Topic: req.Topic, Partition: req.Partition})
 	e.router.Append(client.Forward{
-		Topic: req.Topic, Partition: req.Partition, Batch: req.Batch, MayJoin: req.MayJoin, Queue: proxyQueue,
+		Topic: req.Topic, Partition: req.Partition, Batch: req.Batch, MayJoin: req.MayJoin,
+		Queue: e.queueOf(req), Shared: true,
 		Acks: acks, AwaitCommit: kafkaAcks(req.Acks) == partition.AcksCommitted,
 		Timeout: time.Duration(timeoutMs) * time.Millisecond, Until: until, Withdrawn: req.Withdrawn,
 		Done: func(f client.Forwarded) {
