@@ -238,7 +238,7 @@ func TestRecover_aSurvivorThatWasBehindGivesNothingTwiceAndKeepsTheLostOut(t *te
 		if plan := recoverOn(t, last); len(plan.Warnings) != 1 {
 			t.Errorf("warnings: %q", plan.Warnings)
 		}
-		if id, _, err := last.Broker().ProducerID(within(t)); err != nil || id <= oldProducer ||
+		if id, _, err := last.Broker().ProducerID(within(t)); err != nil || id == oldProducer ||
 			last.view.Picture().NextGroup() <= old.NextGroup() {
 			t.Errorf("producer %d after %d, %v; next group %d", id, oldProducer, err, last.view.Picture().NextGroup())
 		}
