@@ -37,26 +37,88 @@ func (c *Coordinator) Swap(topic string, was, now Commit, done func(Commit, erro
 
 // SwapIn is Swap for any group that HoldsCheckpoints.
 func (c *Coordinator) SwapIn(group, topic string, was, now Commit, done func(Commit, error)) {
-	if !HoldsCheckpoints(group) {
-		done(Commit{}, fmt.Errorf("group %.80q holds no checkpoints: %w", group, record.ErrInvalidRequest))
-		return
-	}
-	tp := record.TopicPartition{Topic: topic, Partition: now.Partition}
-	if c.inflight[checkpointKey{group, tp}] > 0 {
-		done(Commit{}, fmt.Errorf("another offset of %s is being written: %w", tp, record.ErrBusy))
-		return
-	}
-	if current := c.Fetch(group, []record.TopicPartition{tp})[0].Commit; now == was || current != was {
-		done(current, nil)
-		return
-	}
-	c.Commit(CommitRequest{Identity{Group: group, Generation: NoGeneration}, []PartitionCommit{{topic, now}}},
-		func(errs []error, err error) {
-			if err == nil {
-				err = errs[0]
+	swaps := []OffsetSwap{{Topic: topic, Was: was, Now: now}}
+	c.SwapAll(group, swaps, func() { done(swaps[0].Stored, swaps[0].Err) })
+}
+
+// OffsetSwap holds the arguments and the results of one swap, for SwapAll.
+type OffsetSwap struct {
+	Topic    string
+	Was, Now Commit
+
+	Stored Commit
+	Err    error
+}
+
+// SwapAll is SwapIn for several offsets. Each swap succeeds or fails by itself, but all share one entry of the log, as far
+// as they fit. done is called when each swap has its results.
+func (c *Coordinator) SwapAll(group string, swaps []OffsetSwap, done func()) {
+	var writes []*OffsetSwap
+	written := map[record.TopicPartition]bool{}
+	for i := range swaps {
+		swap := &swaps[i]
+		tp := record.TopicPartition{Topic: swap.Topic, Partition: swap.Now.Partition}
+		switch {
+		case !HoldsCheckpoints(group):
+			swap.Err = fmt.Errorf("group %.80q holds no checkpoints: %w", group, record.ErrInvalidRequest)
+		case written[tp] || c.inflight[checkpointKey{group, tp}] > 0:
+			swap.Err = fmt.Errorf("another offset of %s is being written: %w", tp, record.ErrBusy)
+		default:
+			swap.Stored = c.Fetch(group, []record.TopicPartition{tp})[0].Commit
+			if swap.Now != swap.Was && swap.Stored == swap.Was {
+				written[tp] = true
+				writes = append(writes, swap)
 			}
-			done(now, err)
+		}
+	}
+	commands := splitSwaps(writes)
+	open := len(commands)
+	if open == 0 {
+		done()
+	}
+	for _, command := range commands {
+		c.commitSwaps(group, command, func() {
+			open--
+			if open == 0 {
+				done()
+			}
 		})
+	}
+}
+
+// splitSwaps divides swaps into lists that each fit into one command.
+func splitSwaps(swaps []*OffsetSwap) (lists [][]*OffsetSwap) {
+	const framing = 64 // more than the numbers and the lengths of one offset take
+	room := 0
+	for _, swap := range swaps {
+		size := framing + len(swap.Topic) + len(swap.Now.Metadata)
+		if size > room {
+			lists = append(lists, nil)
+			room = MaxCommandBytes - MaxNameBytes - framing
+		}
+		last := len(lists) - 1
+		lists[last] = append(lists[last], swap)
+		room -= size
+	}
+	return lists
+}
+
+// commitSwaps stores the new offsets of swaps by one command, and sets their results.
+func (c *Coordinator) commitSwaps(group string, swaps []*OffsetSwap, done func()) {
+	req := CommitRequest{Identity: Identity{Group: group, Generation: NoGeneration}}
+	for _, swap := range swaps {
+		req.Offsets = append(req.Offsets, PartitionCommit{swap.Topic, swap.Now})
+	}
+	c.Commit(req, func(errs []error, err error) {
+		for i, swap := range swaps {
+			swap.Stored = swap.Now
+			swap.Err = err
+			if err == nil {
+				swap.Err = errs[i]
+			}
+		}
+		done()
+	})
 }
 
 // markInflight counts the offsets as in flight until done is called.

@@ -2,6 +2,8 @@ package consumergroup
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -71,5 +73,53 @@ func TestSwapIn_keepsGroupsApartAndDoesNotExpire(t *testing.T) {
 	}
 	if !errors.Is(errs[3], record.ErrInvalidRequest) {
 		t.Errorf("a group of consumers: %v", errs[3])
+	}
+}
+
+func TestSwapAll_sharesAnEntryAndFailsEachSwapAlone(t *testing.T) {
+	w := newWorld(t)
+	now := Commit{1, 5, -1, "x"}
+	swaps := []OffsetSwap{
+		{Topic: "t", Was: NoCommit(1), Now: now},
+		{Topic: "t", Was: NoCommit(1), Now: Commit{1, 6, -1, "a rival"}},
+		{Topic: "gone", Was: NoCommit(1), Now: now},
+		{Topic: "u", Was: Commit{1, 2, -1, "stale"}, Now: now},
+		{Topic: "v", Was: NoCommit(1), Now: now},
+	}
+	before := len(w.log)
+	w.c.SwapAll(UpstreamGroup, swaps, func() {})
+	w.settle()
+	if entries := len(w.log) - before; entries != 1 {
+		t.Errorf("%d entries", entries)
+	}
+	for i, want := range []error{nil, record.ErrBusy, record.ErrUnknownTopic, nil, nil} {
+		if !errors.Is(swaps[i].Err, want) {
+			t.Errorf("swap %d: %v, not %v", i, swaps[i].Err, want)
+		}
+	}
+	for i, want := range map[int]Commit{0: now, 3: NoCommit(1), 4: now} {
+		stored := w.c.Fetch(UpstreamGroup, []record.TopicPartition{{Topic: swaps[i].Topic, Partition: 1}})[0].Commit
+		if stored != want || swaps[i].Stored != want {
+			t.Errorf("swap %d has stored %v and returned %v, not %v", i, stored, swaps[i].Stored, want)
+		}
+	}
+}
+
+func TestSwapAll_takesMoreThanOneCommandHolds(t *testing.T) {
+	w := newWorld(t)
+	longest := Commit{0, 5, -1, strings.Repeat("x", MaxMetadataBytes)}
+	var swaps []OffsetSwap
+	for i := range MaxCommandBytes/MaxMetadataBytes + 1 {
+		topic := fmt.Sprint("topic", i)
+		w.topics[topic] = Topic{First: record.GroupID(200 + i), Partitions: 1}
+		swaps = append(swaps, OffsetSwap{Topic: topic, Was: NoCommit(0), Now: longest})
+	}
+	calls := 0
+	w.c.SwapAll(UpstreamGroup, swaps, func() { calls++ })
+	w.settle()
+	for _, swap := range swaps {
+		if swap.Err != nil || swap.Stored != longest || calls != 1 {
+			t.Fatalf("%s is at offset %d after %d calls of done: %v", swap.Topic, swap.Stored.Offset, calls, swap.Err)
+		}
 	}
 }
