@@ -79,6 +79,14 @@ func (w *worker) warnIfAhead(ctx context.Context) {
 
 // saveCheckpoint stores pos in the cluster by compare-and-swap, and on success makes it w.pos.
 func (w *worker) saveCheckpoint(ctx context.Context, pos position) error {
+	return w.saveBy(ctx, w.f.cfg.Site.Swap, pos)
+}
+
+// swapFunc is Site.Swap or schedule.swap.
+type swapFunc func(ctx context.Context, tp record.TopicPartition, was, now Kept) (Kept, error)
+
+// saveBy is saveCheckpoint with a choice of the swap.
+func (w *worker) saveBy(ctx context.Context, swap swapFunc, pos position) error {
 	if w.down != nil {
 		pos.Seen = pos.Seen.advanced(w.down.fetched.Batches, pos.To)
 	}
@@ -87,7 +95,7 @@ func (w *worker) saveCheckpoint(ctx context.Context, pos position) error {
 		w.pos = pos
 		return nil
 	}
-	current, err := w.f.cfg.Site.Swap(ctx, w.tp, w.checkpoint, want)
+	current, err := swap(ctx, w.tp, w.checkpoint, want)
 	if err == nil && current != want {
 		err = errCheckpointConflict
 	}
@@ -110,6 +118,9 @@ func (w *worker) saveIdle(ctx context.Context) error {
 			w.savedOffset.Store(int64(w.pos.from))
 		}
 		return nil
+	}
+	if w.onSchedule() {
+		return w.saveBy(ctx, w.f.schedule.swap, w.pos)
 	}
 	return w.saveCheckpoint(ctx, w.pos)
 }

@@ -56,9 +56,7 @@ func (f *Forwarder) Reload(tp record.TopicPartition) {
 	defer f.mu.Unlock()
 	if old := f.workers[tp]; old != nil && f.ctx.Err() == nil {
 		old.cancel()
-		target := old.target
-		target.LocalID = old.localID
-		f.startLocked(tp, target)
+		f.startLocked(tp, old.wholeTarget())
 	}
 }
 

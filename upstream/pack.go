@@ -24,6 +24,7 @@ type draft struct {
 	first      record.Offset // of the first record
 	end        record.Offset // of the log
 	resend     bool          // it repeats the batch in flight, so its range is fixed
+	full       bool          // the draft takes no more records
 
 	now    time.Time       // when it was packed
 	limits timestampLimits // at that time
@@ -76,7 +77,7 @@ func (w *worker) pack(ctx context.Context, pos position, end record.Offset) (dra
 	if pos.Lost > 0 {
 		w.appendMissing(p.Builder, pos)
 	}
-	for full := false; !full && (end < 0 || p.next < end) && (pos.Until == 0 || p.next < pos.Until); {
+	for !p.full && (end < 0 || p.next < end) && (pos.Until == 0 || p.next < pos.Until) {
 		// The first read may fetch: a download has dropped a held record from memory when it has looked behind it.
 		log, err := w.dir.read(ctx, p.next, end >= 0 || p.next == from)
 		if errors.Is(err, record.ErrOffsetOutOfRange) {
@@ -98,16 +99,16 @@ func (w *worker) pack(ctx context.Context, pos position, end record.Offset) (dra
 				err = batch.Verify()
 			}
 			if err == nil {
-				full, err = w.add(&p, batch, pos.Until, end)
+				p.full, err = w.add(&p, batch, pos.Until, end)
 			}
 			if err != nil {
 				return p, err
 			}
-			if full {
+			if p.full {
 				break
 			}
 		}
-		if !full {
+		if !p.full {
 			p.next = max(p.next, log.next)
 		}
 	}

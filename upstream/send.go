@@ -32,6 +32,9 @@ func (w *worker) sendNext(ctx context.Context, remote remoteTopic) error {
 	if err != nil {
 		return err
 	}
+	if p.full {
+		w.backlogEnd = p.end
+	}
 	if len(p.gaps) > 0 {
 		return w.skipGap(ctx, pos, p.gaps[0])
 	}
@@ -53,7 +56,7 @@ func (w *worker) sendNext(ctx context.Context, remote remoteTopic) error {
 	if pos, err = w.address(ctx, remote, pos, &p); err != nil {
 		return err
 	}
-	if err := w.saveCheckpoint(ctx, w.startBackfill(pos, p.end)); err != nil {
+	if err := w.saveInFlight(ctx, w.startBackfill(pos, p.end), &p); err != nil {
 		return err
 	}
 	if w.encodeCheckpoint(w.pos) != w.checkpoint {

@@ -55,6 +55,9 @@ type Target struct {
 	Paused bool
 	// LocalID is the id of the topic here, zero if unknown. A topic that is created again starts at its first record.
 	LocalID record.TopicID
+	// Relaxed lets a record wait up to a second on its way upstream, so that the checkpoints of all such partitions
+	// share a write. A backlog does not wait. Relaxed needs Config.SwapAll.
+	Relaxed bool
 }
 
 // Config says where records come from and go to.
@@ -92,6 +95,9 @@ type Config struct {
 	Grow func(ctx context.Context, topic string, partitions int32) error
 	// Batches is how many batches of each direction may be in memory at one time.
 	Batches int
+	// SwapAll is Site.Swap for several partitions, with as few writes as possible. It sets the results of each swap. If
+	// it is nil, Target.Relaxed has no effect.
+	SwapAll func(ctx context.Context, swaps []*CheckpointSwap)
 	// SetAside stores records that can never be forwarded, and returns when they are durable. Without records it only
 	// checks that it could. If it is nil, a refused record stalls its partition.
 	SetAside func(ctx context.Context, source, cause string, records []record.Record) error
@@ -111,6 +117,8 @@ type Forwarder struct {
 	slots chan struct{}
 	began time.Time
 	hours hours
+
+	schedule *schedule // of relaxed partitions
 
 	downSlots chan struct{} // slots of downloads
 	pace      fetchPace
@@ -166,6 +174,7 @@ func New(cfg Config) *Forwarder {
 	f := &Forwarder{cfg: cfg, slots: make(chan struct{}, max(cfg.Batches, 1)), workers: map[record.TopicPartition]*worker{}, began: time.Now()}
 	f.link.cfg, f.link.limiter.rate, f.link.turn = &f.cfg, cfg.Rate, make(chan struct{}, 1)
 	f.downSlots, f.pace.turns = make(chan struct{}, cap(f.slots)), make(chan struct{}, maxBacklogFetches)
+	f.schedule = newSchedule(f)
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	return f
 }
@@ -178,8 +187,7 @@ func (f *Forwarder) Forward(targets map[record.TopicPartition]Target) {
 		return
 	}
 	for tp, w := range f.workers {
-		want := w.target
-		if want.LocalID = w.localID; targets[tp] != want {
+		if targets[tp] != w.wholeTarget() {
 			w.cancel()
 			delete(f.workers, tp)
 		}
@@ -203,6 +211,8 @@ func (f *Forwarder) newWorker(tp record.TopicPartition, target Target) *worker {
 	here := upload{&f.link, f.cfg.Site, tp, target.LocalID}
 	w := &worker{f: f, dir: here, tp: tp, target: target, localID: target.LocalID, batchSize: initialBatchBytes, batchLimit: maxBatchBytes}
 	w.target.LocalID = record.TopicID{}
+	w.relaxed = target.Relaxed
+	w.target.Relaxed = false
 	if target.Down {
 		w.down = &download{link: &f.link, pace: &f.pace, site: f.cfg.Site, local: here, tp: tp, topic: target.Topic}
 		w.dir = w.down
@@ -216,6 +226,14 @@ func (f *Forwarder) newWorker(tp record.TopicPartition, target Target) *worker {
 		"make room for its partitions, or use a topic upstream that has fewer")
 	w.loop = f.cfg.Progress.Loop(progress.Upstream, fmt.Sprintf(w.dir.messages().task, tp), "run: edgectl upstream test")
 	return w
+}
+
+// wholeTarget returns the Target that the worker was made for.
+func (w *worker) wholeTarget() Target {
+	target := w.target
+	target.LocalID = w.localID
+	target.Relaxed = w.relaxed
+	return target
 }
 
 // Close stops the workers and waits for them. The next worker of a partition settles its batch in flight.

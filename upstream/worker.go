@@ -69,8 +69,9 @@ type worker struct {
 	dir     direction
 	down    *download             // dir, if that is a download
 	tp      record.TopicPartition // the local partition
-	target  Target                // without LocalID, so that local topics with one target share their faults
+	target  Target                // without LocalID and Relaxed, so that topics with one target share their faults
 	localID record.TopicID
+	relaxed bool // see relaxed.go
 	cancel  context.CancelFunc
 	loop    *progress.Loop
 
@@ -86,6 +87,13 @@ type worker struct {
 	batchLimit int       // of batchSize; lowered when the receiver refuses a batch as too large
 	// savedOffset is the offset of the checkpoint, for Forwarder.Arrived. It is 0 until the first load.
 	savedOffset atomic.Int64
+
+	// backlogEnd is the offset before which records ignore the schedule. The next step sets it unless backlogKnown.
+	backlogEnd   record.Offset
+	backlogKnown bool
+
+	slot chan struct{} // the slots of which this step holds one; nil for none
+	room int64         // the bytes of schedule.room that this step holds
 
 	flushEnd record.Offset // with Config.Every: the end of the source when the interval last elapsed
 	flushDue bool          // the interval has elapsed, and flushEnd is not known yet
@@ -117,6 +125,9 @@ func (w *worker) run(ctx context.Context) {
 		err := w.stepWithinHours(ctx)
 		if ctx.Err() != nil {
 			return
+		}
+		if err != nil {
+			w.backlogKnown = false
 		}
 		if errors.Is(err, errHoursEnded) {
 			continue
@@ -199,6 +210,9 @@ func (w *worker) step(ctx context.Context) error {
 	if err := w.loadCheckpoint(ctx); err != nil {
 		return err
 	}
+	if err := w.measureBacklog(ctx); err != nil {
+		return err
+	}
 	if err := w.nextShare(ctx); err != nil {
 		return err
 	}
@@ -210,6 +224,9 @@ func (w *worker) step(ctx context.Context) error {
 			return w.awaitInterval(ctx)
 		}
 		if there, err := w.awaitRecord(ctx); !there || err != nil {
+			return err
+		}
+		if err := w.awaitPack(ctx); err != nil {
 			return err
 		}
 	}
@@ -225,16 +242,35 @@ func (w *worker) step(ctx context.Context) error {
 	if w.down != nil { // a slow upload must not hold up commands, nor the reverse
 		slots = w.f.downSlots
 	}
-	select {
-	case slots <- struct{}{}:
-		defer func() { <-slots }()
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := w.takeSlot(ctx, slots); err != nil {
+		return err
 	}
+	defer w.release()
 	if w.pos.inFlight() {
 		return w.resend(ctx, remote)
 	}
 	return w.sendNext(ctx, remote)
+}
+
+// takeSlot waits for a slot, which the worker holds until release.
+func (w *worker) takeSlot(ctx context.Context, slots chan struct{}) error {
+	select {
+	case slots <- struct{}{}:
+		w.slot = slots
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// release gives back the slot and the room that the worker holds.
+func (w *worker) release() {
+	if w.slot != nil {
+		<-w.slot
+		w.slot = nil
+	}
+	w.f.schedule.room.Release(w.room)
+	w.room = 0
 }
 
 // resolveTopic returns the metadata of the upstream topic. It resets w.pos if that belongs to another cluster or topic,
@@ -323,7 +359,7 @@ func (w *worker) awaitRecord(ctx context.Context) (bool, error) {
 			return false, err
 		}
 	}
-	if there, err := w.dir.await(ctx, w.pos.from, idleCheckpointAfter); there || err != nil {
+	if there, err := w.dir.await(ctx, w.pos.from, w.idleAfter()); there || err != nil {
 		return there, err
 	}
 	if err := w.saveIdle(ctx); err != nil {

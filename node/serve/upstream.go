@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"edged/consumergroup"
 	"edged/record"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // ForwardedSwap is a compare-and-swap of a partition's upstream checkpoint, from Was to Now. If both are equal, it only
@@ -44,15 +47,68 @@ func (srv *Server) SwapForwarded(ctx context.Context, call ForwardedSwap) (Forwa
 
 // SwapForwardedHere is SwapForwarded on the coordinating node.
 func (srv *Server) SwapForwardedHere(ctx context.Context, call ForwardedSwap) (Forwarded, error) {
-	commit := func(f Forwarded) consumergroup.Commit {
-		return consumergroup.Commit{Partition: call.Partition, Offset: f.Offset, Epoch: record.NoEpoch, Metadata: f.Note}
-	}
 	stored, err := askGroup(ctx, srv.groups, call.group(), func(c *consumergroup.Coordinator, done func(consumergroup.Commit, error)) {
-		c.SwapIn(call.group(), call.Topic, commit(call.Was), commit(call.Now), done)
+		c.SwapIn(call.group(), call.Topic, call.commit(call.Was), call.commit(call.Now), done)
 	})
+	return call.result(stored, err)
+}
+
+// maxRemoteSwaps bounds the calls that SwapAllForwarded has open at another node.
+const maxRemoteSwaps = 32
+
+// SwapAllForwarded is SwapForwarded for several checkpoints of consumergroup.UpstreamGroup, with a checkpoint and an error
+// for each. If this node is the coordinator, the swaps share a write. Another node gets the swaps side by side.
+func (srv *Server) SwapAllForwarded(ctx context.Context, calls []ForwardedSwap) ([]Forwarded, []error) {
+	stored := make([]Forwarded, len(calls))
+	at, err := srv.findCoordinator(ctx, consumergroup.UpstreamGroup)
+	if err != nil {
+		return stored, slices.Repeat([]error{err}, len(calls))
+	}
+	errs := make([]error, len(calls))
+	if at == srv.View.Self() {
+		for i, swap := range srv.swapAllHere(ctx, calls) {
+			stored[i], errs[i] = calls[i].result(swap.Stored, swap.Err)
+		}
+		return stored, errs
+	}
+	var calling errgroup.Group
+	calling.SetLimit(maxRemoteSwaps)
+	for i, call := range calls {
+		calling.Go(func() error {
+			stored[i], errs[i] = srv.Node.SwapForwarded(ctx, at, call)
+			return nil
+		})
+	}
+	_ = calling.Wait() // errs has the errors
+	return stored, errs
+}
+
+// swapAllHere returns the result of each call, on the coordinating node.
+func (srv *Server) swapAllHere(ctx context.Context, calls []ForwardedSwap) []consumergroup.OffsetSwap {
+	swaps := make([]consumergroup.OffsetSwap, len(calls))
+	for i, call := range calls {
+		swaps[i] = consumergroup.OffsetSwap{Topic: call.Topic, Was: call.commit(call.Was), Now: call.commit(call.Now)}
+	}
+	swapAll := func(c *consumergroup.Coordinator, done func([]consumergroup.OffsetSwap, error)) {
+		c.SwapAll(consumergroup.UpstreamGroup, swaps, func() { done(swaps, nil) })
+	}
+	results, err := askGroup(ctx, srv.groups, consumergroup.UpstreamGroup, swapAll)
+	if err != nil { // the coordinator may still write to swaps
+		return slices.Repeat([]consumergroup.OffsetSwap{{Err: err}}, len(calls))
+	}
+	return results
+}
+
+// commit returns a checkpoint as the coordinator stores it.
+func (s ForwardedSwap) commit(f Forwarded) consumergroup.Commit {
+	return consumergroup.Commit{Partition: s.Partition, Offset: f.Offset, Epoch: record.NoEpoch, Metadata: f.Note}
+}
+
+// result translates the coordinator's answer to the swap.
+func (s ForwardedSwap) result(stored consumergroup.Commit, err error) (Forwarded, error) {
 	if errors.Is(err, record.ErrUnknownMember) {
 		err = fmt.Errorf("the group %s is reserved for upstream checkpoints, but consumers have joined it: %w",
-			call.group(), record.ErrGroupNotEmpty)
+			s.group(), record.ErrGroupNotEmpty)
 	}
 	return Forwarded{stored.Offset, stored.Metadata}, err
 }

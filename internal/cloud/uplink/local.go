@@ -61,3 +61,21 @@ func (s LocalLog) Swap(ctx context.Context, tp record.TopicPartition, was, now u
 		serve.ForwardedSwap{Topic: tp.Topic, Partition: tp.Partition, Was: serve.Forwarded(was), Now: serve.Forwarded(now)})
 	return upstream.Kept(stored), err
 }
+
+// swapAll is upstream.Config.SwapAll.
+func (s LocalLog) swapAll(ctx context.Context, swaps []*upstream.CheckpointSwap) {
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	calls := make([]serve.ForwardedSwap, len(swaps))
+	for i, swap := range swaps {
+		calls[i] = serve.ForwardedSwap{
+			Topic: swap.Topic, Partition: swap.Partition,
+			Was: serve.Forwarded(swap.Was), Now: serve.Forwarded(swap.Now),
+		}
+	}
+	stored, errs := s.Serve.SwapAllForwarded(ctx, calls)
+	for i, swap := range swaps {
+		swap.Current = upstream.Kept(stored[i])
+		swap.Err = errs[i]
+	}
+}

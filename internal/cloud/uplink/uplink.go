@@ -96,6 +96,7 @@ func (l *Link) openForwarder() error {
 		Closed: cfg.UpstreamTimes().Until, Batches: l.Batches, Logger: l.Log, Progress: l.Progress,
 		Grow:     l.growTopic,
 		SetAside: l.SetAside,
+		SwapAll:  l.swapAll,
 		Tell: func(text string, ok bool) {
 			if ok {
 				l.Events.Info(board.EventUpstream, text)
@@ -143,6 +144,7 @@ func (l *Link) ledTargets(p *metadata.Picture) map[record.TopicPartition]upstrea
 			continue
 		}
 		target.LocalID, target.Paused = t.ID, t.Configs.UpstreamPaused
+		target.Relaxed = !target.Down && t.Configs.Durability == metadata.Relaxed
 		for i, part := range t.Partitions {
 			if here := l.View.Host().Lookup(part.Group); here != nil && here.View().Role == partition.RoleLeader {
 				targets[record.TopicPartition{Topic: t.Name, Partition: int32(i)}] = target
