@@ -263,14 +263,26 @@ func (c *conn) evict(reason error) {
 	defer c.unlock()
 	if c.s.Phase != mqttsession.Online {
 		c.s.OnClose(reason)
-	} else if c.evicted.CompareAndSwap(nil, &reason) {
-		grace := evictTimeout
-		if c.socket == nil {
-			grace = evictGrace
-		}
+		return
+	}
+	grace := c.graceFor(reason)
+	if earlier := c.evicted.Load(); earlier == nil || grace < c.graceFor(*earlier) {
+		c.evicted.Store(&reason)
 		c.setTimerLocked(grace, func() { c.close(reason) })
 		c.unpark()
 	}
+}
+
+// graceFor returns how long a connection is read at most after its eviction.
+func (c *conn) graceFor(reason error) time.Duration {
+	switch {
+	case errors.Is(reason, mqttsession.ErrLeft):
+		// The input ends by itself. Under overload its last messages have to wait for room in the write buffer.
+		return mqttmsg.AppendTimeout
+	case c.socket == nil:
+		return evictGrace
+	}
+	return evictTimeout
 }
 
 // serve takes packets until the connection is parked or ends. A silent client that cannot be parked waits in await, and

@@ -14,6 +14,7 @@ import (
 // A sensor that sleeps connects, publishes and leaves. Its session has neither a will nor an expiry, so nothing depends
 // on when its end is stored. Its connection is released at once, and only a departure stays. Its live messages wait for
 // their batch like all others. After them, its end joins the next write of the state log, or the next checkpoint.
+// A sensor that has retained a live message leaves no departure; see Session.finishDraining.
 //
 // A departure is hurried as soon as anything waits for it: the client's next connection on any node, a reader of the
 // state log, or a node that stops. After a crash or a failed write, the janitor ends the session.

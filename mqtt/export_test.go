@@ -25,3 +25,10 @@ func ActiveSessions(s *Server) int {
 	defer s.hub.mu.Unlock()
 	return len(s.hub.table.Active)
 }
+
+// WriteBuffer returns how many bytes of messages wait for the log, and their limit.
+func WriteBuffer(s *Server) (held, limit int64) {
+	s.buffer.mu.Lock()
+	defer s.buffer.mu.Unlock()
+	return s.buffer.held.Total(), s.buffer.limit
+}

@@ -66,6 +66,7 @@ func (c *conn) tryLive(p *mqttsession.Publish) (done bool, err error) {
 	done = c.s.Phase == mqttsession.Online
 	if done {
 		p.Writer.Gathered.Add(1) // before the session can end without it
+		c.s.In.RetainedLive = c.s.In.RetainedLive || p.Retain
 	}
 	c.unlock()
 	if done {
@@ -129,7 +130,8 @@ func (s *Server) publishLive(ctx context.Context, p *mqttsession.Publish, stalle
 // publishInline is publishLive for the reader. It writes to the subscribers itself, unless the client's next packet is at
 // hand: the outbox then writes several messages at a time.
 func (c *conn) publishInline(p *mqttsession.Publish) {
-	shared, full := c.srv.admitLive(c.ctx, p, c.noteLimit)
+	// The session has taken the message, so the wait for room outlasts the connection.
+	shared, full := c.srv.admitLive(c.srv.ctx, p, c.noteLimit)
 	if c.buffer.Buffered() == 0 && c.srv.outbox.hold() {
 		defer c.srv.outbox.release()
 	}

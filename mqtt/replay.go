@@ -129,6 +129,17 @@ func (h *hub) stepFrom(at mqttstate.WalkPoint, filter string, bytes int64, skips
 	return w.Next(at)
 }
 
+// mayRetainAboveQoS0 reports whether a filter may match a retained message with QoS 1 or 2. It takes one step of a walk.
+func (h *hub) mayRetainAboveQoS0(filter string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	hasQoS0 := func(m *mqttmsg.Message) bool { return m.QoS == 0 }
+	var start mqttstate.WalkPoint
+	step := h.stepFrom(start, filter, mqttstate.StepBytes, hasQoS0)
+	sawAll := start.Finish(step)
+	return len(step.Values) > 0 || !sawAll
+}
+
 // isNewFor reports whether a retained message is younger than the subscription of a replay. The client then gets it as an
 // ordinary message. The lock is held.
 func (h *hub) isNewFor(r *mqttsession.Replay, m *mqttmsg.Message) bool {

@@ -70,7 +70,19 @@ func (c *conn) subscribe(p *mqtt.Packet) error {
 	if err := c.joinShared(ctx, subs); err != nil {
 		return err
 	}
-	return c.addSubs(suback, subs)
+	return c.addSubs(suback, subs, c.repeatOwesRetained(subs))
+}
+
+// repeatOwesRetained reports whether a subscription that a persistent session repeats may bring a retained message with
+// QoS 1 or 2. Such a subscription is in force already, so a value that comes after this check is owed from the log.
+func (c *conn) repeatOwesRetained(subs []*mqttstate.Subscription) bool {
+	return slices.ContainsFunc(subs, func(sub *mqttstate.Subscription) bool {
+		c.mu.Lock()
+		repeats := c.s.Persistent() && c.s.Repeats(sub)
+		c.mu.Unlock()
+		mayOwe := repeats && sub.QoS > 0 && mqttsession.WantsRetained(sub, false)
+		return mayOwe && c.srv.hub.mayRetainAboveQoS0(sub.Filter.Filter)
+	})
 }
 
 // lastOfEach removes the subscriptions whose filter comes again later in the list.
@@ -180,7 +192,7 @@ func readBy(subs []*mqttstate.Subscription) func(*topic) bool {
 }
 
 // addSubs puts subscriptions in force.
-func (c *conn) addSubs(suback *mqtt.Packet, subs []*mqttstate.Subscription) error {
+func (c *conn) addSubs(suback *mqtt.Packet, subs []*mqttstate.Subscription, owesRetained bool) error {
 	h := c.srv.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -204,6 +216,9 @@ func (c *conn) addSubs(suback *mqtt.Packet, subs []*mqttstate.Subscription) erro
 			(!mqttmsg.HasWildcard(filter) && h.retained.Value(filter) == nil)
 	}
 	c.s.Out.Offered = h.streams.Offered()
+	if owesRetained {
+		c.s.OnRetainedOwed()
+	}
 	c.s.OnSubscribe(suback, subs, h.ends())
 	for _, end := range h.ends() {
 		if tl := h.tailOf(end.TopicPartition); tl != nil && len(tl.open) > 0 {

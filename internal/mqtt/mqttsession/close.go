@@ -112,12 +112,14 @@ func (s *Session) OnFenced(reason error) {
 
 // finishDraining is called in the phase draining, once each publish has its result. It moves on to the next phase, or
 // first has the client's live messages written.
+//
+// A retained value never waits for the periodic flush once its client has left. A later value at another node would
+// reach the log first, and bridges and other readers of the log would end on the older value.
 func (s *Session) finishDraining() {
-	needsDrain := s.In.Gathered && s.In.drain == drainNotRequested
+	mustWrite := s.Listed || s.In.RetainedLive
+	needsDrain := mustWrite && s.In.Gathered && s.In.drain == drainNotRequested
 	switch {
-	case !s.Listed:
-		s.Phase = Closed
-	case s.mayDepart():
+	case s.Listed && s.mayDepart():
 		s.Phase = Closed
 		s.Departed = true
 	case s.In.drain == drainRequested:
@@ -125,6 +127,8 @@ func (s *Session) finishDraining() {
 	case needsDrain && !mqttmsg.FaultWillOvertakes:
 		s.In.drain = drainRequested
 		s.fx.Drain = true
+	case !s.Listed:
+		s.Phase = Closed
 	default:
 		s.Phase = releasing
 		s.requestSave()
@@ -136,7 +140,7 @@ func (s *Session) finishDraining() {
 func (s *Session) mayDepart() bool {
 	isAwaited := errors.Is(s.Reason, ErrTakenOver) || s.In.stopReason != nil || s.In.Aborted
 	hasUpdates := s.Saves.wanted || s.Saves.seq > 0
-	return s.EndMayWait && !isAwaited && !hasUpdates
+	return s.EndMayWait && !s.In.RetainedLive && !isAwaited && !hasUpdates
 }
 
 // OnDrained answers effects.Drain. The live messages are written, or they have to wait for the end of an outage.

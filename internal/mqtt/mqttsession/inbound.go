@@ -50,7 +50,9 @@ type Inbound struct {
 
 	// Gathered is true while some of the client's live messages are not written. The conn sets it before each event.
 	Gathered bool
-	// drain is how far the end of the connection has come with those live messages.
+	// RetainedLive is true once a live message of the client has had the retain flag. The conn sets it.
+	RetainedLive bool
+	// drain is how far the end of the connection has come with the gathered live messages.
 	drain drainState
 
 	// The remaining fields are for QoS 2; see Session.receiveOnce.

@@ -16,20 +16,41 @@ const (
 
 // OnSubscribe puts subscriptions in force for the records from ends on, and answers with suback. The caller has set
 // Replayed in each subscription that matches no retained message.
+//
+// SUBACK waits for an update only if a later connection has something to learn. A client that repeats its subscriptions
+// causes none. If the first SUBSCRIBE is not stored yet, its SUBACK still waits, and this SUBACK queues behind it.
 func (s *Session) OnSubscribe(suback *mqtt.Packet, subs []*mqttstate.Subscription, ends []mqttmsg.LogEnd) {
 	for _, sub := range subs {
 		s.subscribe(sub, ends)
 	}
 	s.trackPartitions(ends)
-	s.sendAfterSave(suback)
+	if s.Saves.beforeSuback || s.Saves.reset {
+		s.sendAfterSave(suback)
+	} else {
+		s.sendInOrder(suback)
+	}
 	s.scheduleDelivery()
+}
+
+// OnRetainedOwed says that the next OnSubscribe brings retained messages with QoS 1 or 2. The client has to get those
+// even if this node dies, so their replay is stored before SUBACK.
+func (s *Session) OnRetainedOwed() { s.Saves.beforeSuback = true }
+
+// Repeats reports whether the session has a subscription already, with the same options.
+func (s *Session) Repeats(sub *mqttstate.Subscription) bool {
+	old := s.Subs[sub.Filter.Filter]
+	return old != nil && old.Filter == sub.Filter && old.ID == sub.ID
 }
 
 // subscribe adds a subscription, or replaces the subscription with the same filter.
 func (s *Session) subscribe(sub *mqttstate.Subscription, ends []mqttmsg.LogEnd) {
 	filter := sub.Filter.Filter
 	old := s.Subs[filter]
-	if !wantsRetained(sub, old == nil) {
+	if !s.Repeats(sub) {
+		s.TouchSub(filter)
+		s.Saves.beforeSuback = true
+	}
+	if !WantsRetained(sub, old == nil) {
 		sub.Replayed = true
 	}
 	if old != nil {
@@ -43,15 +64,15 @@ func (s *Session) subscribe(sub *mqttstate.Subscription, ends []mqttmsg.LogEnd) 
 		}
 	}
 	s.AddSub(sub)
-	s.TouchSub(filter)
 	if !sub.Replayed {
+		s.TouchSub(filter)
 		s.startReplay(sub, ends)
 	}
 }
 
-// wantsRetained reports whether a SUBSCRIBE asks for the retained messages of a subscription. isNew means that the
+// WantsRetained reports whether a SUBSCRIBE asks for the retained messages of a subscription. isNew means that the
 // session did not have the filter before.
-func wantsRetained(sub *mqttstate.Subscription, isNew bool) bool {
+func WantsRetained(sub *mqttstate.Subscription, isNew bool) bool {
 	if sub.RetainHandling == sendNoRetained {
 		return false
 	}
@@ -94,6 +115,7 @@ func (s *Session) OnUnsubscribe(p *mqtt.Packet) {
 func (s *Session) OnRevoked(filter string) {
 	s.removeSub(s.Subs[filter])
 	s.TouchSub(filter)
+	s.Saves.beforeSuback = true
 	s.returnTasks(filter)
 	s.scheduleDelivery()
 }
