@@ -75,6 +75,8 @@ type conn struct {
 	bound      rights.Who             // identity as the last Recheck has bound it
 	waiting    bool                   // the reader wants a wakeup after each event
 	saveQueued bool                   // the state writer will take a snapshot
+	// nextWakeup is the wakeup of the client's next connection, once that connection waits in awaitEnd.
+	nextWakeup chan struct{}
 }
 
 func newConn(srv *Server, nc net.Conn, who identity) *conn {
@@ -155,6 +157,9 @@ func (c *conn) unlock() {
 	}
 	if c.waiting {
 		signal(c.wakeup)
+	}
+	if c.nextWakeup != nil {
+		signal(c.nextWakeup)
 	}
 }
 

@@ -190,12 +190,8 @@ func (c *conn) acquire(ctx context.Context, clean bool) (mqttstate.StoredSession
 	if err != nil || !c.s.Listed {
 		return none, err
 	}
-	if earlier != nil {
-		select {
-		case <-earlier.done:
-		case <-ctx.Done():
-			return none, fmt.Errorf("%w: the client's earlier connection is not stored yet", record.ErrBusy)
-		}
+	if err := c.awaitEnd(ctx, earlier, c.endNeededForClaim(earlier)); err != nil {
+		return none, err
 	}
 	c.srv.hub.drainDeparture(ctx, c.s.ID)
 	if !clean && !c.srv.cfg.Enabled(record.SessionUpdates) {
@@ -208,9 +204,56 @@ func (c *conn) acquire(ctx context.Context, clean bool) (mqttstate.StoredSession
 		case err != nil:
 			return none, err
 		case claimed:
+			if err := c.awaitEnd(ctx, earlier, endFinished); err != nil {
+				return none, err
+			}
 			return c.awaitHandoff(ctx)
 		case time.Since(began) > reclaimWithin:
 			return none, mqttsession.ErrTakenOver
+		}
+	}
+}
+
+// endStage is how far the end of a connection has come.
+type endStage uint8
+
+const (
+	// endQueued means that the state writer has the last update, and that no will follows.
+	endQueued endStage = iota
+	// endFinished means that the connection has left the hub.
+	endFinished
+)
+
+// endNeededForClaim returns how far an earlier connection, which may be nil, has to come before the claim. A client
+// that returns at once queues its claim behind its end, so that both can share a write. Another user's right to the
+// session depends on the stored end, and so does a claim in the first stored format.
+func (c *conn) endNeededForClaim(earlier *conn) endStage {
+	isSameUser := earlier != nil && earlier.publisher.By == c.publisher.By
+	if isSameUser && c.srv.cfg.Enabled(record.SessionUpdates) {
+		return endQueued
+	}
+	return endFinished
+}
+
+// awaitEnd waits until the client's earlier connection to this node, which may be nil, has reached a stage.
+func (c *conn) awaitEnd(ctx context.Context, earlier *conn, stage endStage) error {
+	if earlier == nil {
+		return nil
+	}
+	for {
+		earlier.mu.Lock()
+		earlier.nextWakeup = c.wakeup
+		isQueued := earlier.s.OnlyEndRemains()
+		earlier.mu.Unlock()
+		if isQueued && stage == endQueued {
+			return nil
+		}
+		select {
+		case <-c.wakeup:
+		case <-earlier.done:
+			return nil
+		case <-ctx.Done():
+			return fmt.Errorf("%w: the client's earlier connection is not stored yet", record.ErrBusy)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package mqtt_test
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 	"testing"
@@ -57,10 +58,8 @@ func (w *liveWorld) expectEachOnceInOrder(sent map[string]int) {
 		}
 		stored[name]++
 	}
-	for name, want := range sent {
-		if stored[name] != want {
-			w.t.Errorf("the log has %d of the %d messages of %s", stored[name], want, name)
-		}
+	if !maps.Equal(stored, sent) {
+		w.t.Errorf("the log has %v messages, want %v", stored, sent)
 	}
 }
 
@@ -123,9 +122,10 @@ func TestOverload_storesTheMessagesOfClosedConnections(t *testing.T) {
 			name := fmt.Sprint("sensor", qos)
 			sent[name] = 3
 			d := w.connect(0, name, "will=t", "says=offline")
-			packets := d.packet(name, "ping", nil)
+			var packets []byte
 			for i := range sent[name] {
 				packets = append(packets, numbered(d, name, i, qos, 1)...)
+				packets = append(packets, d.packet(name, "ping", nil)...)
 			}
 			if _, err := d.nc.Write(append(packets, d.packet(name, "disconnect", nil)...)); err != nil {
 				t.Fatal(err)

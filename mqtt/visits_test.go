@@ -121,3 +121,20 @@ func TestVisit_aRetainedValueIsWrittenWhenItsClientLeaves(t *testing.T) {
 		}
 	}
 }
+
+func TestVisit_theEndAndTheNextClaimShareAWrite(t *testing.T) {
+	onSlowLog(t, func(w *liveWorld) {
+		sub := w.subscriber(1, "sub", "status")
+		d := w.connect(0, "plc", "clean=no", "will=status", "says=offline")
+		before := w.flushes()
+		w.dial(0).says(t, "other", "connect") // This claim keeps the state writer busy.
+		time.Sleep(syncTime / 4)
+		d.says(t, "plc", "disconnect")
+		w.hangUp(d)
+		w.resume(0)
+		if got := w.flushes() - before; got != 2 {
+			t.Errorf("two claims and an end have caused %d flushes, want 2", got)
+		}
+		w.expect(sub, "nothing")
+	})
+}

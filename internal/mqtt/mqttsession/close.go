@@ -143,6 +143,9 @@ func (s *Session) mayDepart() bool {
 	return s.EndMayWait && !s.In.RetainedLive && !isAwaited && !hasUpdates
 }
 
+// OnlyEndRemains reports whether the connection has asked for its last update, and leaves no will.
+func (s *Session) OnlyEndRemains() bool { return s.Phase == releasing && !s.HasWill }
+
 // OnDrained answers effects.Drain. The live messages are written, or they have to wait for the end of an outage.
 func (s *Session) OnDrained() {
 	s.In.drain = drainFinished
