@@ -13,7 +13,7 @@ import (
 
 const (
 	overloadSync = 30 * time.Millisecond
-	// Each of the flooders sends floodMessages of floodBytes without a pause. Together they fill the write buffer five times.
+	// Each of the flooders sends floodMessages of floodBytes without a pause. That is about five write buffers.
 	flooders      = 10
 	floodMessages = 200
 	floodBytes    = 20_000
@@ -24,7 +24,8 @@ const (
 // numbered returns a PUBLISH whose payload begins with its client's name and its number.
 func numbered(d *device, name string, number, qos, padding int) []byte {
 	return d.packet(name, "publish", []string{
-		"t", name, fmt.Sprint(number), strings.Repeat("x", padding), fmt.Sprint("qos=", qos), fmt.Sprint("id=", number+1),
+		"t", name, fmt.Sprint(number), strings.Repeat("x", padding),
+		fmt.Sprint("qos=", qos), fmt.Sprint("id=", number+1),
 	})
 }
 

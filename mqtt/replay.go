@@ -129,7 +129,7 @@ func (h *hub) stepFrom(at mqttstate.WalkPoint, filter string, bytes int64, skips
 	return w.Next(at)
 }
 
-// mayRetainAboveQoS0 reports whether a filter may match a retained message with QoS 1 or 2. It takes one step of a walk.
+// mayRetainAboveQoS0 reports whether a filter may match a retained message with QoS 1 or 2.
 func (h *hub) mayRetainAboveQoS0(filter string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
