@@ -98,6 +98,18 @@ bench: ## run all benchmarks (PKGS=./storage for one package)
 bench-acks: ## measure what acks=1 gains in latency, and in the pause after a follower has died
 	$(TEST) -run '^$$' -bench AcksOne -benchtime 1x ./node
 
+# BIN is a directory with another edged. NODES="1 3" chooses the clusters, and the words of WAYS choose the rows.
+run_pace = EDGED_PACE_BIN='$(abspath $(or $(BIN),bin))' EDGED_PACE_NODES='$(NODES)' EDGED_PACE_WAYS='$(WAYS)' \
+	EDGED_PACE_FOR='$(FOR)' $(TEST) -count=1 -v -timeout 0 ./test/pace
+
+.PHONY: bench-card
+bench-card: $(if $(BIN),,build) ## measure each way in on cards whose flush takes 30 ms (WAYS="proxy HTTP", NODES=3, BIN=DIR; root)
+	$(run_pace) -run '^TestCard$$'
+
+.PHONY: overload
+overload: $(if $(BIN),,build) ## offer each way in twice what it takes on such cards (FOR=2m, WAYS="direct proxy HTTP MQTT native"; root)
+	$(run_pace) -run '^TestOverload_'
+
 WEEK ?= $(CURDIR)/bin/week
 .PHONY: bench-week
 bench-week: ## measure last values and one key's day in 12 million records, which stay in WEEK=bin/week

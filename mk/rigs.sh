@@ -10,7 +10,7 @@ failing=(kafka-answers client-suites finds-leader power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
 timed=(processes site-stories full-tests races tests-32)
 computing=(vulnerabilities packages reproducible embedding planted-faults simulation mqtt-stories site-days fuzz)
-measuring=(mqtt-clients bench-acks bench-peers bench-mqtt bench-charts bench-week)
+measuring=(mqtt-clients overload bench-card bench-acks bench-peers bench-mqtt bench-charts bench-week)
 
 # A check that ends with 0 has no results but "passed" and these. Debian has no Grafana, and the database is on the internet.
 no_database="the database of vulnerabilities cannot be reached"
@@ -57,12 +57,26 @@ rig_kafka_answers() {
 	make interop-kafka
 }
 
-rig_power_cuts() {
+need_cards() {
 	need_root
 	need mkfs.ext4:e2fsprogs
 	[ -e /dev/fuse ] || not_run "it needs /dev/fuse"
 	[ -e /dev/loop-control ] || not_run "it needs a loop device"
+}
+
+rig_power_cuts() {
+	need_cards
 	make power-cut CUTS=20
+}
+
+rig_overload() {
+	need_cards
+	make overload
+}
+
+rig_bench_card() {
+	need_cards
+	make bench-card
 }
 
 rig_upgrades() { make test-upgrades; }

@@ -74,19 +74,27 @@ func Available() error {
 
 // New makes a card with an empty ext4 on it, which is not mounted. dir has to exist and to be empty.
 func New(dir string, o Options) (*Card, error) {
-	c := &Card{o: o, dir: dir, flash: make([]byte, o.Size), cache: map[int64][]byte{}, rand: rand.New(rand.NewPCG(o.Seed, 1))}
+	// In Go's heap, large cards would let as much garbage pile up before the next collection.
+	flash, err := syscall.Mmap(-1, 0, int(o.Size), syscall.PROT_READ|syscall.PROT_WRITE,
+		syscall.MAP_ANON|syscall.MAP_PRIVATE|syscall.MAP_NORESERVE)
+	if err != nil {
+		return nil, err
+	}
+	c := &Card{o: o, dir: dir, flash: flash, cache: map[int64][]byte{}, rand: rand.New(rand.NewPCG(o.Seed, 1))}
 	root := &rootNode{card: c}
 	server, err := fs.Mount(dir, root, &fs.Options{
 		MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "card", Name: "card", MaxWrite: 128 << 10},
 	})
 	if err != nil {
+		c.release()
 		return nil, err
 	}
 	c.server = server
 	if err := keepFromChildren("/dev/fuse"); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	if err := run("mkfs.ext4", "-q", "-F", "-E", "nodiscard", "-b", "4096", c.image()); err != nil {
+	// A new card holds only zeros, so neither mkfs nor the kernel has to clear the journal or the inode tables.
+	if err := run("mkfs.ext4", "-q", "-F", "-E", "nodiscard,lazy_journal_init=1", "-b", "4096", c.image()); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.mu.Lock()
@@ -102,7 +110,7 @@ func (c *Card) Mount(at string) error {
 	if err := os.MkdirAll(at, 0o755); err != nil {
 		return err
 	}
-	if err := run("mount", "-t", "ext4", "-o", "loop,noatime,errors=remount-ro", c.image(), at); err != nil {
+	if err := run("mount", "-t", "ext4", "-o", "loop,noatime,noinit_itable,errors=remount-ro", c.image(), at); err != nil {
 		return err
 	}
 	c.at = at
@@ -166,6 +174,7 @@ func (c *Card) Power() {
 
 // Close unmounts everything.
 func (c *Card) Close() error {
+	defer c.release()
 	err := c.Unmount()
 	for range 50 { // the loop device lets go a moment after the unmount
 		if uerr := c.server.Unmount(); uerr == nil {
@@ -174,6 +183,16 @@ func (c *Card) Close() error {
 		time.Sleep(100 * time.Millisecond)
 	}
 	return errors.Join(err, run("umount", "-l", c.dir))
+}
+
+// release gives the card's memory back. A file system that is still mounted gets errors from then on.
+func (c *Card) release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.dead = true
+	clear(c.cache)
+	_ = syscall.Munmap(c.flash) // It fails only at a second Close.
+	c.flash = nil
 }
 
 func (c *Card) flushLocked() {

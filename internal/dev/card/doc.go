@@ -4,3 +4,8 @@
 // It is one file of a FUSE file system, on which a loop device sits; a flush of the block device arrives
 // as an fsync of the file. Root is needed, /dev/fuse and a free loop device.
 package card
+
+import "time"
+
+// SlowFlush is how long a flush takes in the benchmarks. An SD card needs tens of milliseconds.
+const SlowFlush = 30 * time.Millisecond
