@@ -30,7 +30,11 @@ bench-mqtt: ## serve the same MQTT clients by edged, mosquitto and NATS, and pri
 
 .PHONY: bench-peers
 bench-peers: ## measure edged beside Apache Kafka, NATS and mosquitto, and print tables (Java 17, Maven; CHART=FILE draws one)
-	cd test/interop && PEERS=1 CHART=$(abspath $(CHART)) go test -count=1 -v -timeout 60m -run 'Test(Peers|Links)$$' .
+	cd test/interop && PEERS=1 CHART=$(abspath $(CHART)) go test -count=1 -v -timeout 60m -run 'Test(Peers|PeersOnCards|Links)$$' .
+
+.PHONY: bench-peers-card
+bench-peers-card: ## run only the part of bench-peers that is on slow cards (root; SHORT=1 only tries it)
+	cd test/interop && PEERS=1 $(TEST) -count=1 -v -timeout $(TIMEOUT) -run 'TestPeersOnCards$$' .
 
 .PHONY: interop-kafka
 interop-kafka: ## compare edged's answers with those of Apache Kafka (Java 17, Maven)

@@ -23,7 +23,15 @@ import (
 
 // edgedPeer starts nodes of a program whose topics are durable, or relaxed.
 func edgedPeer(t *testing.T, program string, nodes int, durable bool) peerSystem {
-	c := startNodes(t, nodes, func(_ int, n *node) { n.program = program })
+	return edgedPeerIn(t, func() string { return scratch(t) }, program, nodes, durable)
+}
+
+// edgedPeerIn is edgedPeer with each node in a directory from newDir.
+func edgedPeerIn(t *testing.T, newDir func() string, program string, nodes int, durable bool) peerSystem {
+	c := startNodes(t, nodes, func(_ int, n *node) {
+		n.program = program
+		n.dir = newDir()
+	})
 	s := peerSystem{name: "edged"}
 	for _, n := range c.nodes {
 		s.nodes = append(s.nodes, peerNode{
@@ -50,7 +58,12 @@ func removeData(t *testing.T, dir string) {
 
 // kafkaPeers starts Apache Kafka. Both systems are the same brokers, with other settings for their topics.
 func kafkaPeers(t *testing.T, nodes int) (durable, standard peerSystem) {
-	brokers := kafka.StartCluster(t, nodes,
+	return kafkaPeersIn(t, t.TempDir, nodes)
+}
+
+// kafkaPeersIn is kafkaPeers with each broker in a directory from newDir.
+func kafkaPeersIn(t *testing.T, newDir func() string, nodes int) (durable, standard peerSystem) {
+	brokers := kafka.StartCluster(t, newDir, nodes,
 		fmt.Sprint("min.insync.replicas=", nodes/2+1),
 		fmt.Sprint("broker.session.timeout.ms=", kafkaSession.Milliseconds()),
 		// By default, a topic's files would be deleted a minute later, in the turn of another system.
@@ -106,6 +119,7 @@ func withFranz(t *testing.T, s peerSystem, settings map[string]*string) peerSyst
 		if err != nil {
 			return p, err
 		}
+		t.Cleanup(cl.Close) // A second Close does nothing.
 		p.close = func() {
 			cl.Close()
 			_, _ = admin.DeleteTopic(context.WithoutCancel(ctx), topic) // What is left goes with the nodes.
@@ -141,13 +155,18 @@ func natsServer(t *testing.T) string {
 
 // natsPeer starts nodes that sync each message, or some time.
 func natsPeer(t *testing.T, program string, nodes int, durable bool) peerSystem {
+	return natsPeerIn(t, func() string { return scratch(t) }, program, nodes, durable)
+}
+
+// natsPeerIn is natsPeer with each node in a directory from newDir.
+func natsPeerIn(t *testing.T, newDir func() string, program string, nodes int, durable bool) peerSystem {
 	var clients, routes []string
 	for range nodes {
 		clients, routes = append(clients, freePort(t, "127.0.0.1")), append(routes, freePort(t, "127.0.0.1"))
 	}
 	s := peerSystem{name: "NATS"}
 	for i := range nodes {
-		folder := filepath.Join(scratch(t), fmt.Sprint("nats", i))
+		folder := filepath.Join(newDir(), fmt.Sprint("nats", i))
 		if err := os.MkdirAll(folder, 0o755); err != nil {
 			t.Fatal(err)
 		}

@@ -240,17 +240,28 @@ func medians(turns []figures) (m figures) {
 
 // measure gives a system one load for a turn.
 func (s peerSystem) measure(ctx context.Context, topic string, l peerLoad) (f figures, err error) {
-	w := &peerWriter{peerLoad: l, under: make(chan struct{}, 1)}
+	w, err := s.newWriter(ctx, topic, l)
+	if err != nil {
+		return f, err
+	}
+	f, err = s.takeTurn(ctx, w)
+	w.close()
+	return f, cmp.Or(err, s.awaitDeletion())
+}
+
+// newWriter makes a topic for a load, and connects its client.
+func (s peerSystem) newWriter(ctx context.Context, topic string, l peerLoad) (w *peerWriter, err error) {
+	w = &peerWriter{peerLoad: l, under: make(chan struct{}, 1)}
 	if !l.single {
 		w.under = make(chan struct{}, min(peerPending, peerWindow/l.size))
 	}
-	if w.peerTopic, err = s.open(ctx, topic, l, w.acked); err != nil {
-		return f, err
-	}
-	defer func() {
-		w.close()
-		err = cmp.Or(err, s.awaitDeletion())
-	}()
+	w.peerTopic, err = s.open(ctx, topic, l, w.acked)
+	return w, err
+}
+
+// takeTurn measures the writer's load once.
+func (s peerSystem) takeTurn(ctx context.Context, w *peerWriter) (f figures, err error) {
+	l := w.peerLoad
 	if _, err = w.write(func(sent int) bool { return sent < l.partitions }); err != nil { // the first ones wait for leaders
 		return f, err
 	}

@@ -181,8 +181,8 @@ func startBroker(t testing.TB, version string, more []listener, settings []strin
 }
 
 // StartCluster runs brokers with ServerJVM until the end of the test. Their ids count from 1, and each is a controller
-// too. All that is not in settings is Kafka's default.
-func StartCluster(t testing.TB, size int, settings ...string) []*Broker {
+// too. Each gets a directory from newDir. All that is not in settings is Kafka's default.
+func StartCluster(t testing.TB, newDir func() string, size int, settings ...string) []*Broker {
 	t.Helper()
 	var controllers, voters []string
 	for i := range size {
@@ -192,7 +192,7 @@ func StartCluster(t testing.TB, size int, settings ...string) []*Broker {
 	}
 	var brokers []*Broker
 	for i := range size {
-		b := &Broker{Addr: nodeproc.FreePort("127.0.0.1"), jvm: ServerJVM, jars: Jars(t), dir: t.TempDir()}
+		b := &Broker{Addr: nodeproc.FreePort("127.0.0.1"), jvm: ServerJVM, jars: Jars(t), dir: newDir()}
 		lines := append([]string{
 			"process.roles=broker,controller",
 			fmt.Sprint("node.id=", i+1),
