@@ -24,16 +24,34 @@ import (
 func TestCard(t *testing.T) {
 	forEachSize(t, "1 3", func(t *testing.T, size int) {
 		s, _ := startOnCards(t, size)
+		runIn(s)
 		fmt.Printf("\n| nodes: %d, flushes of %v | syncs, 1 client | syncs, %d clients | requests a second |\n",
 			size, card.SlowFlush, crowdSize)
 		fmt.Println("|---|---|---|---|")
 		for row, w := range ways {
 			if isChosen(w.name) {
 				alone, _ := gather(s, row, 1).runFor(time.Second)
-				inCrowd, rate := gather(s, row, crowdSize).runFor(3 * time.Second)
+				inCrowd, rate := gather(s, row, crowdSize).runFor(2 * time.Second)
 				fmt.Printf("| %s | %.1f | %.1f | %.0f |\n", w.name, alone, inCrowd, rate)
 			}
 		}
+	})
+}
+
+// runIn writes until the nodes reuse the files of their write-ahead logs. A sync is then one flush. While such a file
+// still grows, ext4 also commits its journal, and a sync is two flushes.
+func runIn(s *site) {
+	const rounds, recordBytes = 80, 3 << 10 // Large batches would go to data files, past the write-ahead log.
+	c := gather(s, 0, crowdSize)
+	defer c.close()
+	value := make([]byte, recordBytes)
+	c.each(func(i int) error {
+		for range rounds {
+			if err := c.callers[i].request(s.t.Context(), value); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 

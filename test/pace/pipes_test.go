@@ -86,7 +86,7 @@ func openKafka(s *site, addr, name string) (pipe, error) {
 }
 
 func (p kafkaPipe) send(value []byte) error {
-	batch := record.NewBuilder(record.None, 1<<10)
+	batch := record.NewBuilder(record.None, len(value)+1<<10)
 	batch.Append(time.Now().UnixMilli(), nil, value, nil)
 	req := &kmsg.ProduceRequest{Version: produceVersion, Acks: -1, TimeoutMillis: int32(produceTimeout.Milliseconds())}
 	req.Topics = []kmsg.ProduceRequestTopic{
