@@ -110,7 +110,8 @@ func (c *Card) Mount(at string) error {
 	if err := os.MkdirAll(at, 0o755); err != nil {
 		return err
 	}
-	if err := run("mount", "-t", "ext4", "-o", "loop,noatime,noinit_itable,errors=remount-ro", c.image(), at); err != nil {
+	const options = "loop,noatime,noinit_itable,errors=remount-ro"
+	if err := run("mount", "-t", "ext4", "-o", options, c.image(), at); err != nil {
 		return err
 	}
 	c.at = at
