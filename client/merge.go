@@ -12,8 +12,8 @@ import (
 // This file lets the waiting batches of a shared queue travel as one batch. A partition remembers only five batches of
 // a producer, so only five may be under way, and on an SD card that is about a hundred a second.
 //
-// For example, 100 sensors post at once. Five batches leave as they are. When the first is acknowledged, the other 95
-// are merged, and each sensor gets the offset of its own records. No batch waits for a timer.
+// For example, 100 sensors post at once, and the last answer has taken 60 ms. Two batches leave as they are. The other
+// 98 are merged 12 ms later, in time for the card's next sync, and each sensor gets the offset of its own records.
 
 const (
 	// mergedBytes bounds a merged batch before compression.
@@ -25,11 +25,26 @@ const (
 	// standsAfter is how long after the last acknowledgement a queue counts as standing. Its batches then stay apart, so
 	// that each keeps its own deadline.
 	standsAfter = time.Second
+	// promptBatches is how many batches enter the window without a pause, and longestPause bounds the pause of the rest.
+	promptBatches = 2
+	longestPause  = 20 * time.Millisecond
 )
+
+// gathersFor returns how much longer the next batch waits for others. Behind a slow disk, the places of the window are
+// spread over the time of an answer. Otherwise the first requests of a burst would take them all, and the other
+// requests would miss a sync.
+func (s *sender) gathersFor(next *batch) time.Duration {
+	isBusy := len(s.window.batches) >= promptBatches && s.pace.took >= fastAnswer
+	isSmall := next.isShared() && len(next.forward.Batch) <= smallPart
+	if !isBusy || !isSmall || !s.pace.gainsBy(next) {
+		return 0
+	}
+	return min(s.pace.took/maxInFlight, longestPause) - time.Since(s.pace.admittedAt)
+}
 
 // mergeWaiting returns a batch with the records of first and of the batches that wait behind it, as far as they fit.
 func (s *sender) mergeWaiting(first *batch) *batch {
-	if time.Since(s.pace.storedAt) > standsAfter || !s.pace.gainsBy(first) {
+	if !s.pace.gainsBy(first) {
 		return first
 	}
 	mayJoin := func(b *batch) bool { return b != nil && b.travelsLike(first) && s.pace.gainsBy(b) }
@@ -53,10 +68,13 @@ func (b *batch) travelsLike(other *batch) bool {
 	return b.isShared() && b.topic == other.topic && b.until() == other.until() && b.forward.Era == other.forward.Era
 }
 
-// gainsBy reports whether merging a batch saves more time than it takes.
+// gainsBy reports whether the queue moves, and merging a batch saves more time than it takes.
 func (p pace) gainsBy(b *batch) bool {
 	data := b.forward.Batch
-	if p.took < fastAnswer {
+	switch {
+	case time.Since(p.storedAt) > standsAfter:
+		return false
+	case p.took < fastAnswer:
 		return data.Codec() == record.None && len(data) <= smallPart
 	}
 	return len(data) <= mergedBytes/2

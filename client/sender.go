@@ -172,11 +172,12 @@ func (s *sender) close() {
 func (s *sender) fillWindow() {
 	for len(s.window.batches) < s.p.cfg.InFlight {
 		b := s.nextWaiting()
-		if b == nil {
+		if b == nil || s.gathersFor(b) > 0 {
 			return
 		}
 		s.dequeue()
 		if b.isShared() {
+			s.pace.admittedAt = time.Now()
 			b = s.mergeWaiting(b)
 			b.extendTo(time.Now().Add(min(b.timeout, leastTurn)))
 		}
@@ -547,6 +548,9 @@ func (s *sender) wait() {
 	s.mu.Lock()
 	if s.mu.open != nil && len(s.window.batches) < s.p.cfg.InFlight {
 		sooner(s.lingerLeftLocked())
+	}
+	if len(s.mu.queue) > 0 && len(s.window.batches) < s.p.cfg.InFlight {
+		sooner(s.gathersFor(s.mu.queue[0]))
 	}
 	s.mu.Unlock()
 	var timer <-chan time.Time // nil while nothing is under way: only a record or the end wakes us

@@ -30,6 +30,8 @@ type pace struct {
 	// storedAt is when the last batch was acknowledged, and took is how long that answer has taken.
 	storedAt time.Time
 	took     time.Duration
+	// admittedAt is when the last shared batch entered the window.
+	admittedAt time.Time
 	// refusedAt is when a batch was last refused for its content.
 	refusedAt time.Time
 }

@@ -88,7 +88,10 @@ func TestShared_mergedBatchesKeepRecordsOffsetsAndTimes(t *testing.T) {
 		}
 		var stored []string
 		for _, b := range q.part.log {
-			for r := range b.Records() {
+			for r, err := range b.Records() {
+				if err != nil {
+					t.Fatal(err)
+				}
 				stored = append(stored, fmt.Sprint(r.Timestamp, r.Key == nil, r.Key, string(r.Value), r.Headers))
 			}
 		}
@@ -119,14 +122,49 @@ func TestShared_storesEachBatchOnceThroughFailovers(t *testing.T) {
 	})
 }
 
+func refuseKeyless(_ string, b record.Batch) error {
+	if strings.Contains(string(b), "keyless") {
+		return record.ErrInvalidRequest
+	}
+	return nil
+}
+
+func TestShared_aStreamOfBadBatchesSlowsNobody(t *testing.T) {
+	withSharedQueue(t, func(t *testing.T, q *sharedQueue) {
+		q.atLeader(func(r wire.ProduceRequest) error { return refuseKeyless(r.Topic, r.Batch) })
+		q.producer.c.cfg.Local = &LocalNode{Check: refuseKeyless}
+		for i := range 1000 {
+			q.send(fmt.Sprint("v", i), Forward{})
+			q.send(fmt.Sprint("keyless", i), Forward{})
+			<-time.After(5 * time.Millisecond)
+		}
+		ended := time.Now()
+		q.want(1000, 1000)
+		if waited := time.Since(ended); waited > 2*cardCommit {
+			t.Errorf("the last batch has waited for %v", waited)
+		}
+	})
+}
+
+func TestShared_aBurstWaitsForOneCommit(t *testing.T) {
+	withSharedQueue(t, func(t *testing.T, q *sharedQueue) {
+		q.send("first", Forward{})
+		q.want(1, 0)
+		began := time.Now()
+		for i := range 100 {
+			q.send(fmt.Sprint("v", i), Forward{})
+			<-time.After(50 * time.Microsecond)
+		}
+		q.want(101, 0)
+		if took := time.Since(began); took > cardCommit*3/2 {
+			t.Errorf("the burst took %v", took)
+		}
+	})
+}
+
 func TestShared_aBadBatchFailsAlone(t *testing.T) {
 	withSharedQueue(t, func(_ *testing.T, q *sharedQueue) {
-		q.atLeader(func(r wire.ProduceRequest) error {
-			if strings.Contains(string(r.Batch), "keyless") {
-				return record.ErrInvalidRequest
-			}
-			return nil
-		})
+		q.atLeader(func(r wire.ProduceRequest) error { return refuseKeyless(r.Topic, r.Batch) })
 		for i := range 300 {
 			q.send(fmt.Sprint("v", i), Forward{})
 			if i%100 == 50 {

@@ -344,7 +344,7 @@ func (r *consumption) pollOnce(ctx context.Context, co *client.Consumer) ([]clie
 		if ctx.Err() != nil || !errors.Is(err, client.ErrOtherCluster) {
 			return messages, err
 		}
-		fmt.Fprintf(r.c.App.ErrWriter, "still waiting: %v\n", err) // The cluster may return.
+		_, _ = fmt.Fprintf(r.c.App.ErrWriter, "still waiting: %v\n", err) // The cluster may return.
 	}
 }
 
