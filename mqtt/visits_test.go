@@ -138,3 +138,24 @@ func TestVisit_theEndAndTheNextClaimShareAWrite(t *testing.T) {
 		w.expect(sub, "nothing")
 	})
 }
+
+func TestVisit_aCommandAcknowledgedBeforeTheSubscriptionsIsNotRepeatedAfterACrash(t *testing.T) {
+	onSlowLog(t, func(w *liveWorld) {
+		d := w.connect(0, "plc", "clean=no")
+		d.says(t, "plc", "subscribe", "set/a", "qos=1")
+		w.expect(d, "suback id=1 codes=[1]")
+		w.leave(d)
+		owner := w.connect(2, "owner")
+		owner.says(t, "owner", "publish", "set/a", "open", "qos=1")
+		w.expect(owner, "puback id=1")
+
+		d = w.resume(0)
+		w.expect(d, "publish set/a open qos=1 id=1")
+		d.says(t, "plc", "puback")
+		d.says(t, "plc", "subscribe", "set/a", "qos=1")
+		w.expect(d, "suback id=1 codes=[1]")
+		w.kill(w.nodes[0])
+		<-time.After(2 * time.Second)
+		w.expect(w.resume(1), "nothing")
+	})
+}

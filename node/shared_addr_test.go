@@ -228,11 +228,14 @@ func TestLease_storesNoBatchOfALongQueueWithoutItsAcknowledgement(t *testing.T) 
 		h := holdAt(t, others[0])
 		nc := dialUntilEnd(t, natAddr(others[0]))
 		const batches = 500
+		// No two batches fit into this limit, so the proxy cannot merge them.
+		limit := wire.AlterTopicRequest{Name: "one", Set: map[string]string{"max.message.bytes": "1024"}}
+		noErrors(t, others[0].Broker().AlterTopic(within(t), limit))
 		req := &kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 30_000}
 		var requests []byte
 		for i := range int32(batches) {
 			batch := record.NewBuilder(record.None, 1<<10)
-			batch.Append(time.Now().UnixMilli(), nil, fmt.Append(nil, i), nil)
+			batch.Append(time.Now().UnixMilli(), nil, fmt.Appendf(nil, "%600d", i), nil)
 			req.Topics = []kmsg.ProduceRequestTopic{
 				{Topic: "one", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch.Build()}}},
 			}

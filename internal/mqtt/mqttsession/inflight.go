@@ -121,6 +121,7 @@ func (s *Session) releaseDelivery(d *delivery) {
 func (s *Session) endDelivery(i int) {
 	d := s.Out.inflights[i]
 	s.Out.markSent(d)
+	s.Saves.beforeSuback = true
 	if d.task != nil {
 		s.fx.Acked = append(s.fx.Acked, d.task)
 	}

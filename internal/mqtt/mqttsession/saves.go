@@ -42,7 +42,8 @@ type Saves struct {
 
 	// subs holds the filters whose subscriptions have begun, changed or ended.
 	subs map[string]struct{}
-	// beforeSuback is true if no SUBACK may leave until subs is stored. The progress of a replay does not set it.
+	// beforeSuback is true if no SUBACK may leave before the next update: a subscription has changed, or the client has
+	// acknowledged a message. The progress of a replay does not set it.
 	beforeSuback bool
 	// received holds the packet ids of the client's QoS 2 publishes whose state has changed.
 	received mqttstate.IDSet
