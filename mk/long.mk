@@ -100,7 +100,7 @@ bench-acks: ## measure what acks=1 gains in latency, and in the pause after a fo
 
 # BIN is a directory with another edged. NODES="1 3" chooses the clusters, and the words of WAYS choose the rows.
 run_pace = EDGED_PACE_BIN='$(abspath $(or $(BIN),bin))' EDGED_PACE_NODES='$(NODES)' EDGED_PACE_WAYS='$(WAYS)' \
-	EDGED_PACE_FOR='$(FOR)' $(TEST) -count=1 -v -timeout 0 ./test/pace
+	EDGED_PACE_FOR='$(FOR)' $(TEST) -count=1 -v -timeout 0 ./internal/dev/pace
 
 .PHONY: bench-card
 bench-card: $(if $(BIN),,build) ## measure each way in on cards whose flush takes 30 ms (WAYS="proxy HTTP", NODES=3, BIN=DIR; root)

@@ -27,7 +27,7 @@ raced = $(call chosen,$(if $(SHORT),./node,$(RACED_PKGS)))
 
 # The quick run leaves out most tests of these packages, because they start whole nodes. In the other packages a full run
 # mostly adds seeds and bytes to the quick tests.
-NODE_PKGS := ./node ./test ./test/promises ./test/site ./test/pace ./cmd/edged
+NODE_PKGS := ./node ./test ./test/promises ./test/site ./internal/dev/pace ./cmd/edged
 
 # These packages read and write bytes. Whole clusters are the same code above them.
 BITS32_PKGS := ./record ./storage ./partition ./metadata ./consumergroup ./gossip ./transport/... ./client ./upstream \

@@ -133,7 +133,7 @@ var arrows = []arrow{
 	{pkg: "test/embed", tests: []string{"client", "node", "transport/wire"}, why: "it embeds a node as another program does"},
 	{pkg: "test/promises", tests: []string{"client", "node", "node/config", "record", "transport/wire"},
 		why: "it uses what users do, in a tree of the released commit too"},
-	{pkg: "test/pace", tests: []string{"client", "gossip", "node", "node/config", "record", "transport/wire"},
+	{pkg: "internal/dev/pace", tests: []string{"client", "gossip", "node", "node/config", "record", "transport/wire"},
 		why: "it starts whole nodes, and reaches them only by the public protocols"},
 	{pkg: "test/site", why: "it sees a site only as users do, by the commands and the public protocols"},
 	{pkg: "deploy/prometheus", why: "it has only tests"},
