@@ -19,7 +19,7 @@ import (
 	"edged/internal/nodeproc"
 )
 
-// installation is a box on which edged is installed and has never run. Its systemctl only notes what it is told, and
+// installation is a box on which edged is installed and has never run. Its systemctl only notes its arguments, and
 // the test starts the node as the unit would.
 type installation struct{ box }
 

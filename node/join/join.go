@@ -152,7 +152,7 @@ func (j *Joiner) resume(ctx context.Context, cluster record.ClusterID) error {
 			"a node that lost data must not keep its identity; "+
 			"if it is the only node, run `edgectl repair` on the directory; "+
 			"otherwise move the directory away and %s, the other nodes hold the data",
-			j.Settings.DataDir, cluster, joinAnew))
+			j.Settings.DataDir, cluster, rejoin))
 	}
 	if err := j.findTwin(ctx); err != nil {
 		return TwinError(err, j.Identity.Get().Node, j.Settings.DataDir)

@@ -12,9 +12,9 @@ import (
 	"edged/transport/peer"
 )
 
-// joinAnew says how a machine with an emptied data directory returns to its cluster. The pairing has left with the data,
+// rejoin says how a machine with an emptied data directory returns to its cluster. The pairing has left with the data,
 // so a plain start would serve clients as a new cluster.
-const joinAnew = "paste the line of `edgectl pair` here (with join in the settings file, start edged instead)"
+const rejoin = "paste the line of `edgectl pair` here (with join in the settings file, start edged instead)"
 
 // TwinError adds advice to the error of a duplicate identity. Unless the other machine is running, a card that lost
 // synced writes cannot be told from a copied card, so the advice covers both. In both cases this disk may have forgotten Raft votes.
@@ -23,7 +23,7 @@ func TwinError(err error, self record.NodeID, dir string) error {
 	case errors.Is(err, peer.ErrClone):
 		return config.BeyondRestart(fmt.Errorf("%w. Another machine runs as this node, "+
 			"so this card is a copy or has been copied: move %s away and %s; "+
-			"this machine then gets an identity of its own", err, dir, joinAnew))
+			"this machine then gets an identity of its own", err, dir, rejoin))
 	case IsTwin(err):
 		return config.BeyondRestart(fmt.Errorf("%w. If this card was copied, or a backup was put back, "+
 			"while the original node %d runs elsewhere: move %s away and %s; "+
@@ -31,9 +31,9 @@ func TwinError(err error, self record.NodeID, dir string) error {
 			"If there is no other node %d, its card lost what it had confirmed, as some do when the power is cut; it may have forgotten votes and records, so it must not keep its identity: "+
 			"`edgectl node remove %d` on another node, move %s away, "+
 			"pair again or start with join and without bootstrap-expect, "+
-			"and replace the card: the others hold the data", err, self, dir, joinAnew, self, self, dir))
+			"and replace the card: the others hold the data", err, self, dir, rejoin, self, self, dir))
 	case errors.Is(err, metadata.ErrNodeIDTaken):
-		return config.BeyondRestart(fmt.Errorf("%w; move %s away and %s, which creates a new id", err, dir, joinAnew))
+		return config.BeyondRestart(fmt.Errorf("%w; move %s away and %s, which creates a new id", err, dir, rejoin))
 	}
 	return err // the other node may accept the next try
 }

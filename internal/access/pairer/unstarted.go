@@ -47,7 +47,7 @@ func checkUnpaired(dataDir string) error {
 		return fmt.Errorf("a node has started in %s; join while that node runs", dataDir)
 	case len(earlier.Settings["join"]) > 0:
 		return fmt.Errorf("this device is paired already, with the node at %s; to finish that join, "+
-			"type `sudo systemctl enable --now edged`. To pair anew, move %s away", earlier.Settings["join"][0], dir)
+			"type `sudo systemctl enable --now edged`. To pair again, move %s away", earlier.Settings["join"][0], dir)
 	case dir != "":
 		return fmt.Errorf("%s has the keys of an earlier node; move that directory away, and paste the line again", dir)
 	}

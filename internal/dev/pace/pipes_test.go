@@ -35,7 +35,7 @@ type pipe interface {
 // openPipe connects a client with a name.
 type openPipe func(s *site, name string) (pipe, error)
 
-// socket is a connection on which no read or write waits longer than patience.
+// socket is a connection on which no read or write waits longer than clientTimeout.
 type socket struct {
 	conn net.Conn
 	in   *bufio.Reader
@@ -50,7 +50,7 @@ func (s *site) connect(addr string) (*socket, error) {
 }
 
 func (s *socket) write(b []byte) error {
-	if err := s.conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := s.conn.SetDeadline(time.Now().Add(clientTimeout)); err != nil {
 		return err
 	}
 	_, err := s.conn.Write(b)
@@ -168,7 +168,7 @@ func openNative(s *site, name string) (pipe, error) {
 	if err != nil {
 		return nil, err
 	}
-	producer := c.NewProducer(client.ProducerConfig{BatchBytes: 512, DeliveryTimeout: patience})
+	producer := c.NewProducer(client.ProducerConfig{BatchBytes: 512, DeliveryTimeout: clientTimeout})
 	return nativePipe{s.t.Context(), c, producer, make(chan error, maxWindow)}, nil
 }
 

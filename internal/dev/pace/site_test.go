@@ -19,8 +19,8 @@ const (
 	topic = "t"
 	// budgetMiB is the memory budget of a node on a board with 1 GiB.
 	budgetMiB = 256
-	// patience bounds each wait of a client. It is far above the nodes' timeouts, so no client gives up by itself.
-	patience = 3 * time.Minute
+	// clientTimeout bounds each wait of a client. It is far above the timeouts of the nodes.
+	clientTimeout = 3 * time.Minute
 )
 
 // ports are the addresses of one node.
@@ -36,7 +36,7 @@ type site struct {
 
 // createTopic creates the topic with one partition on all nodes, and finds its leader.
 func (s *site) createTopic(nodes []ports) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), clientTimeout)
 	defer cancel()
 	native, err := client.New(client.Config{Nodes: []string{nodes[0].native}, Dial: s.dial})
 	if err != nil {

@@ -147,7 +147,7 @@ func (c *crowd) close() {
 
 // repeat lets each caller make requests while more says so, and returns the waits of all requests.
 func (c *crowd) repeat(more func(done int) bool) []time.Duration {
-	ctx, cancel := context.WithTimeout(c.site.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.site.t.Context(), clientTimeout)
 	defer cancel()
 	c.runs++
 	waits := make([][]time.Duration, len(c.callers))

@@ -144,7 +144,7 @@ func audit(s *site, log string, writers []*writer) (d damage) {
 }
 
 func readAll(s *site, log string, each func(value []byte)) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), clientTimeout)
 	defer cancel()
 	reader, err := s.franz(s.leader.kafka, kgo.ConsumeTopics(log))
 	if err != nil {
