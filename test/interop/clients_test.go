@@ -24,6 +24,8 @@ type testedClient struct {
 	leavesIdle bool
 	// dropsLastCommit means that it commits after each fetch, and skips its last commit if it ends during a rebalance.
 	dropsLastCommit bool
+	// commitsRevoked means that the client commits a fetch from before a rebalance, even if the partition is revoked.
+	commitsRevoked bool
 	// tolerated are errors that the application gets from Kafka in the same situation, beside lostConnection.
 	tolerated []string
 	// client is whose driver it uses, if not its own; speaks is the release of Kafka that the driver then takes
@@ -73,6 +75,7 @@ var kafkaClients = []*testedClient{
 	{name: "platformatic", install: inNode, codecs: allCodecs, reauthenticates: true,
 		tolerated:       []string{"fetch failed 4 times", "Cannot find broker with node id", "Request timed out"},
 		dropsLastCommit: true,
+		commitsRevoked:  true,
 		modes:           []mode{{name: driver.Default, ordered: true}, exactly(driver.Idempotent)}},
 	{name: "confluent", install: inPython, codecs: allCodecs, reauthenticates: true,
 		modes: []mode{{name: driver.Default}, exactly(driver.Idempotent)}},

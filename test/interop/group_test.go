@@ -44,6 +44,9 @@ func (j *testedClient) groupShares(t *testing.T, c *cluster) string {
 	}
 	members[0].finish()
 	c.awaitMembers("sharing", "shared", 3)
+	if j.commitsRevoked {
+		drainStaleCommits(t, p, members)
+	}
 	p.send(part)
 	p.allAcked()
 	sent = append(sent, p.sent...)
@@ -66,6 +69,20 @@ func (j *testedClient) groupShares(t *testing.T, c *cluster) string {
 		j.checkErrors(t, m)
 	}
 	return fmt.Sprintf("3, 4, 3 members, %d records, %d read twice", len(sent), twice)
+}
+
+// drainStaleCommits makes the former owners of partitions send their last commits, which can overwrite the higher
+// offsets of the new owners. The first round of records ends the fetches from before the rebalance. The second round
+// flushes the offsets that a member has queued behind a running commit.
+func drainStaleCommits(t *testing.T, p *producer, members []*program) {
+	t.Helper()
+	const rounds = 2
+	for range rounds {
+		p.send(keys)
+		if err := awaitConsumed(p.sent, members...); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // checkErrors fails for each error that a consumer's application got and would not have got from Kafka.
