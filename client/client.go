@@ -67,6 +67,8 @@ type Client struct {
 	arriving atomic.Int32
 	// throttle gets the quota notices about all requests.
 	throttle throttle
+	// knowsCluster is true once mu.cluster is set.
+	knowsCluster atomic.Bool
 	// stranger notices when only another cluster answers.
 	stranger strangerWatch
 

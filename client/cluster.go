@@ -22,12 +22,26 @@ func (c *Client) checkCluster(cluster string) error {
 	case cluster == "":
 	case c.mu.cluster == "":
 		c.mu.cluster = cluster
+		c.knowsCluster.Store(true)
 	case c.mu.cluster != cluster:
 		err := fmt.Errorf("%w: %s, this client is of %s", ErrOtherCluster, cluster, c.mu.cluster)
 		c.stranger.otherAnswered(err)
 		return err
 	}
 	return nil
+}
+
+// errUnnamed is the failure of a connection whose node has greeted without a cluster. Clients retry it.
+var errUnnamed = errors.New("the node has not named its cluster yet")
+
+// checkNamed closes a connection whose node has not named its cluster, once the client knows its own. That node may have
+// formed another cluster since its greeting, and releases up to 0.8 then serve the connection.
+func (cn *conn) checkNamed() error {
+	if cn.info.ClusterID != "" || !cn.peer.c.knowsCluster.Load() {
+		return nil
+	}
+	_ = cn.nc.Close() // The reader then fails the requests that are under way.
+	return &ConnError{cn.peer.addr, errUnnamed}
 }
 
 // strangerWatch tells consumers when only another cluster answers. The zero value is ready.

@@ -55,6 +55,38 @@ func TestNodesWithoutAClusterDecideNothing(t *testing.T) {
 	})
 }
 
+// A node of release 0.8 greets without a cluster, forms another cluster, and then serves that connection.
+func TestClient_sendsNothingToANodeThatHasNotNamedItsCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 2)
+		defer c.close()
+		c.addTopic("t", 1)
+		stranger := c.nodes[0]
+		c.mu.Lock()
+		stranger.cluster = ""
+		c.mu.Unlock()
+		cl := c.client(0)
+		defer cl.Close()
+		for _, n := range c.nodes {
+			if _, err := cl.connect(t.Context(), n.addr()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.mu.Lock()
+		stranger.cluster = "another"
+		c.mu.Unlock()
+
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		_, err := cl.NewProducer(ProducerConfig{}).ProduceSync(ctx, Record{Topic: "t", Value: []byte("v")})
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if err == nil || c.stats.produces > 0 {
+			t.Errorf("the stranger has got %d batches, and the write ends with: %v", c.stats.produces, err)
+		}
+	})
+}
+
 // restartIn starts the node again as a member of a cluster.
 func (n *fakeNode) restartIn(cluster string) {
 	n.kill()

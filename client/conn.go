@@ -199,6 +199,9 @@ func helloError(ctx context.Context, err error) error {
 
 // send queues a request. If it returns an error the reply is not called.
 func (cn *conn) send(api wire.API, body wire.Message, t *throttle, done reply) (id uint32, err error) {
+	if err := cn.checkNamed(); err != nil {
+		return 0, err
+	}
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
 	return cn.sendLocked(api, body, pendingRequest{done, t})

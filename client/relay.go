@@ -84,5 +84,8 @@ func (cn *conn) relay(ctx context.Context, r *bufio.Reader) error {
 		return err
 	}
 	cn.info = wire.HelloInfo{}
-	return cn.hello(ctx, r, cn.peer.c.cfg.Name)
+	if err := cn.hello(ctx, r, cn.peer.c.cfg.Name); err != nil {
+		return err
+	}
+	return cn.peer.c.checkCluster(cn.info.ClusterID)
 }
