@@ -172,11 +172,19 @@ func (c *conn) connect(p *mqtt.Packet) (err error) {
 	return c.resume(ctx, connack, &state.SessionState)
 }
 
+// errSignInAgain refuses a client whose sign-in was judged by earlier users. Its next CONNECT gets the final answer.
+var errSignInAgain = &mqtt.Error{Code: mqtt.Unavailable, Text: "the users have changed; connect again"}
+
 // register adds the connection to the hub, if its user may have the client id. It returns the connection that it replaces.
 func (c *conn) register(ctx context.Context) (earlier *conn, err error) {
-	if err = c.mayReplace(ctx); err == nil {
-		earlier, err = c.srv.hub.register(c)
+	if err := c.mayReplace(ctx); err != nil {
+		return nil, err
 	}
+	// The client may have waited for the cluster since its sign-in, and Recheck sees only registered connections.
+	if !c.signedIn(c.identity.Who) {
+		return nil, errSignInAgain
+	}
+	earlier, err = c.srv.hub.register(c)
 	c.registered = err == nil
 	if c.registered {
 		c.followPort()

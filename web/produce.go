@@ -98,16 +98,8 @@ func (x *exchange) store(topic string) (out []written, single bool, size int, er
 		}
 		return nil, false, size, err
 	}
-	if err := x.s.onTopic(x.r, rights.Write, topic); err != nil { // The rules may have changed during the upload.
-		return nil, false, size, err
-	}
-	stored, allKeys := 0, permit.AllKeys(x.s.cfg.Desk, x.who, rights.Write)
+	stored := 0
 	for _, r := range records {
-		if !allKeys {
-			if err := permit.Key(x.s.cfg.Desk, x.who, rights.Write, topic, r.Key); err != nil {
-				return nil, false, size, err
-			}
-		}
 		stored += len(r.Key) + len(r.Value)
 	}
 	if maxStored := limit + maxBody; stored > maxStored { // they exceed the body where each line gets the same key
@@ -117,8 +109,24 @@ func (x *exchange) store(topic string) (out []written, single bool, size int, er
 	if err := x.memory.grow(ctx, int64(stored)); err != nil { // for the batches
 		return nil, false, size, err
 	}
-	out, err = x.s.writeToCurrent(ctx, topic, records, x.r.Header.Get("Idempotency-Key"))
+	out, err = x.writeToCurrent(ctx, topic, records)
 	return out, single, size, err
+}
+
+// mayWrite returns why the client may not write the records now.
+func (x *exchange) mayWrite(topic string, records []outgoing) error {
+	if err := x.s.onTopic(x.r, rights.Write, topic); err != nil {
+		return err
+	}
+	if permit.AllKeys(x.s.cfg.Desk, x.who, rights.Write) {
+		return nil
+	}
+	for _, r := range records {
+		if err := permit.Key(x.s.cfg.Desk, x.who, rights.Write, topic, r.Key); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // target is the topic that has a name at one time.
@@ -129,12 +137,18 @@ type target struct {
 
 // writeToCurrent writes to the topic that has the name now. If that one is deleted meanwhile, all records go to its
 // successor: what the first attempt wrote was deleted with the topic.
-func (s *Server) writeToCurrent(ctx context.Context, topic string, records []outgoing, key string) (out []written, err error) {
+func (x *exchange) writeToCurrent(ctx context.Context, topic string, records []outgoing) (out []written, err error) {
+	s := x.s
+	key := x.r.Header.Get("Idempotency-Key")
 	to := target{name: topic}
 	if to.id, to.partitions, err = s.cfg.Cluster.FindTopic(ctx, topic); err != nil {
 		return nil, err
 	}
 	for {
+		// The rules may have changed during the upload, and during the waits for memory and for the topic.
+		if err := x.mayWrite(topic, records); err != nil {
+			return nil, err
+		}
 		out, err = s.write(to, records, key)
 		if !slices.ContainsFunc(out, func(w written) bool { return w.gone }) {
 			return out, err
