@@ -41,6 +41,19 @@ func (b nativeBroker) Revoke(ctx context.Context, req wire.RevokeRequest) (resp 
 	return b.n.ports.trust.Revoke(ctx, req)
 }
 
+// Hello names the cluster of a restarting node before its Raft groups run; see wire.Broker.
+func (b nativeBroker) Hello() wire.HelloInfo {
+	hello := b.Native.Hello()
+	if hello.ClusterID != "" {
+		return hello
+	}
+	hello.Ready = false
+	if stored := b.n.ident.Get().Cluster; !stored.IsZero() {
+		hello.ClusterID = stored.String()
+	}
+	return hello
+}
+
 // RemoveNode keeps a copy of the authority's key in the cluster; see wire.Broker.
 func (b nativeBroker) RemoveNode(ctx context.Context, req wire.RemoveNodeRequest) (resp wire.RemoveNodeResponse, err error) {
 	if !req.Stolen && !req.Cancel {

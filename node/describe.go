@@ -10,6 +10,7 @@ import (
 
 	"edged/internal/base/crash"
 	"edged/internal/base/finding"
+	"edged/internal/cluster/known"
 	"edged/node/board"
 	"edged/partition"
 	"edged/record"
@@ -30,8 +31,8 @@ func (n *Node) notMember() error {
 	if text := n.health.outdated.text(); text != "" {
 		return fmt.Errorf("%w (%s)", record.ErrNotReady, text)
 	}
-	if h := n.view.Host(); h == nil || n.view.Picture().ClusterID().IsZero() {
-		if h != nil {
+	if n.missing() <= known.Topics {
+		if h := n.view.Host(); h != nil {
 			if found := n.heal.MetadataFindings(h.Partition(record.MetadataGroup).View()); len(found) > 0 {
 				return &record.Error{Code: record.ErrNotReady.Code, Message: found[0].Line(), Retriable: true}
 			}

@@ -35,7 +35,7 @@
 //	other nodes         rpc.go, calls.go, network.go (probes), pauses.go (Wi-Fi)
 //	MQTT in a cluster   mqtt.go (gives mqttFront the cluster), mqtt_outage.go, mqtt_live.go, mqtt_queue.go, devices.go
 //	other protocols     web.go (HTTP), links.go (upstream, MQTT bridges, pairing)
-//	access              access.go, certs.go, lock.go, recheck.go
+//	access              access.go, certs.go, lock.go, recheck.go, known.go (clients that come too early)
 //	operators           describe.go, events.go, findings.go, http.go, metrics.go, reload.go, watchdog.go
 //
 // Goroutines start through base.wg, and Node.stop waits for them. There is one for each entry of Node.parts, one for

@@ -20,9 +20,10 @@ import (
 func (n *Node) serveHTTP() {
 	mux := http.NewServeMux()
 	sites := origin.Policy{Hosts: n.hostNames, Origins: n.cfg.HTTPOrigins}
-	handle := func(pattern string, h http.Handler) { mux.Handle(pattern, sites.Guard(web.NameUnknownParameters(h))) }
-	handle("GET /livez", http.HandlerFunc(n.livez))
-	handle("GET /readyz", http.HandlerFunc(n.readyz))
+	check := func(pattern string, h http.Handler) { mux.Handle(pattern, sites.Guard(web.NameUnknownParameters(h))) }
+	check("GET /livez", http.HandlerFunc(n.livez))
+	check("GET /readyz", http.HandlerFunc(n.readyz))
+	handle := func(pattern string, h http.Handler) { check(pattern, n.httpWhenKnown(h)) }
 	handle("GET /"+pairing.DeviceFile, web.ServeAuthority(n.pairer.ForDevices))
 	handle("GET /"+pairing.BrowserFile, web.ServeAuthority(n.pairer.ForBrowsers))
 	operators := func(h http.Handler) http.Handler { return n.ports.web.SignIn(n.ports.web.Admins(h)) }
@@ -34,7 +35,7 @@ func (n *Node) serveHTTP() {
 	profile("GET /debug/pprof/profile", pprof.Profile)
 	profile("GET /debug/pprof/trace", pprof.Trace)
 	profile("GET /debug/pprof/symbol", pprof.Symbol)
-	mux.Handle("/", n.requireTLS(n.ports.trust.CheckCertificate, dropAbandonedAcks(n.ports.web)))
+	mux.Handle("/", n.httpWhenKnown(n.requireTLS(n.ports.trust.CheckCertificate, dropAbandonedAcks(n.ports.web))))
 	conns := n.ports.httpConns
 	s := &http.Server{
 		Handler: conns.unlessRefused(mux), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
@@ -139,6 +140,9 @@ func (n *Node) unready() error {
 	}
 	if v.Err != nil {
 		return v.Err
+	}
+	if err := n.whyUnknown(); err != nil {
+		return err
 	}
 	if self.Boot != n.boot && self.NativeAddr != n.info().NativeAddr { // clients would be sent there
 		return fmt.Errorf("%w: the cluster still has this node's previous address, %s", record.ErrNotReady, self.NativeAddr)

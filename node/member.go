@@ -139,6 +139,7 @@ func (n *Node) startHost(cluster record.ClusterID) error {
 	h.LookForRoom()
 	n.serve.LeadersChanged()
 	n.member.cluster.Store(&cluster)
+	n.noteMember()
 	n.announce()
 	n.wake()
 	n.reach.wakeVerdict()

@@ -14,7 +14,7 @@ import (
 func (n *Node) openMQTT() error {
 	cfg, err := n.mqtt.openListeners(mqttDeps{
 		trust: n.ports.trust, auth: n.ports.auth, router: n.ports.router,
-		hostNames: n.hostNames, isLeaving: n.reach.isLeaving,
+		hostNames: n.hostNames, isLeaving: n.reach.isLeaving, awaitKnowledge: n.awaitUnlessStuck,
 	})
 	if err != nil {
 		return err
@@ -22,7 +22,7 @@ func (n *Node) openMQTT() error {
 	cfg.Alive = n.runs
 	cfg.Leads = n.leadsFirst
 	cfg.Trim = n.trimFirst
-	cfg.Enabled = n.mqttFeatures()
+	cfg.Enabled = func(f record.Feature) bool { return n.view.Picture().Enabled(f) }
 	cfg.Clock = n.board.Clock.Time
 	cfg.Broadcast = n.broadcastMQTT
 	cfg.Outage = n.outage

@@ -18,18 +18,3 @@ func (h peerHandler) PeerBroadcast(node record.NodeID, payload []byte) {
 		h.n.ports.auth.Limited(rights.Who{}, fmt.Errorf("%s: %w", h.n.view.NodeText(node), err))
 	}
 }
-
-// mqttFeatures returns mqtt.Config.Enabled.
-//
-// Live messages let clients connect before the node has caught up with the metadata. The node's copy may then end
-// before the cluster's first user, and would admit any client. So a node that has known users, and whose copy has
-// none, goes without live messages until it has caught up.
-func (n *Node) mqttFeatures() func(record.Feature) bool {
-	knewUsers := record.SetOf(n.ident.Get().Features).Has(record.Users)
-	return func(f record.Feature) bool {
-		if f == record.LiveMessages && knewUsers && !n.view.CaughtUp() && !n.view.Picture().Policy().Closed() {
-			return false
-		}
-		return n.view.Picture().Enabled(f)
-	}
-}

@@ -157,6 +157,7 @@ type Node struct {
 	pairer    *pairer.Service
 
 	member    membership
+	knows     knowledge
 	signals   reconcileSignals
 	janitor   janitor
 	forwarded late.Awaited // proposals that wait for the leader
@@ -252,6 +253,7 @@ func newNode(cfg Config, opts Options) *Node {
 	n := &Node{base: newBase(cfg, opts)}
 	n.mqtt = &mqttFront{base: n.base}
 	n.reach = newReach(n.base, n.reachDeps())
+	n.knows.waitOver = make(chan struct{})
 	n.shutdown.frozen = make(chan struct{})
 	n.signals.changed = make(chan struct{}, 1)
 	n.signals.reports.wakeup = make(chan struct{}, 1)
@@ -520,6 +522,7 @@ func (n *Node) Run(ctx context.Context) error {
 // stop undoes the start in the opposite order: give up the shared address, hand over, leave, answer the requests in
 // hand, close.
 func (n *Node) stop() error {
+	n.knows.endWait()
 	n.reach.endLeases() // while the whole node still works for the requests there
 	n.opts.Status("handing leadership over")
 	n.placement.AwaitPartner(n.ctx)

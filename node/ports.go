@@ -99,7 +99,7 @@ func (n *Node) openPorts() (err error) {
 		GroupWaits:         func(text string) { n.warnEvent(board.EventLimit, text) },
 	})
 	n.openUsers()
-	n.ports.auth = login.New(n.ports.trust.Policy)
+	n.ports.auth = login.New(n.clientPolicy)
 	n.ports.auth.IsMQTTLog = n.mqtt.isLog
 	n.ports.auth.Renew = n.users.RenewKeys
 	n.ports.auth.Ended = n.ports.rechecker.noteEnded
@@ -113,7 +113,7 @@ func (n *Node) openPorts() (err error) {
 	n.openBridges()
 	n.sizes = sizes.New(sizes.Config{View: n.view, Store: n.store, Serve: n.serve, Peers: peerHandler{n}, Member: n.notMember})
 	n.ports.wire = wire.NewServer(n.memory.wire(wire.Config{
-		Broker: n.Broker(), Groups: n.serve.NativeGroups(), Desk: n.ports.auth,
+		Broker: n.Broker(), Groups: n.serve.NativeGroups(), Desk: n.ports.auth, WhyUnknown: n.whyUnknown,
 		Caller: n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),
 		MQTT: mqttAdmin{n}, CheckClientWrite: serve.CheckClientWrite, LargestBatch: n.largestBatch, Flush: n.mqtt.flush,
 		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS },
@@ -208,7 +208,8 @@ func (n *Node) openKafka() error {
 		handle := n.kafkaHandler(l.name)
 		l.accept = transport.New(transport.Config{
 			MaxConns: 2 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, FirstByteTimeout: kafkaFirstByte,
-			Logger: n.log, Secure: n.auditCertificates("Kafka", n.ports.trust.SecureClient), Route: func([4]byte) transport.Handler { return handle },
+			Logger: n.log, Secure: n.kafkaWhenKnown(n.auditCertificates("Kafka", n.ports.trust.SecureClient)),
+			Route: func([4]byte) transport.Handler { return handle },
 		})
 	}
 	return nil

@@ -43,12 +43,16 @@ func (n *Node) changeRules(apply func()) {
 	if apply != nil {
 		apply()
 	}
+	gap := n.missing() // It is read first, so that the connections are checked by rules that are at least as new.
 	n.ports.trust.Recheck()
+	if !n.knows.isComplete.Load() {
+		n.admitClients(gap)
+	}
 	if needsTLS := n.ports.trust.ClientDemand().TLS; needsTLS != r.needsTLS {
 		r.needsTLS = needsTLS
 		n.reach.guide().Wake() // The other nodes are out of reach for local programs without TLS, or no longer.
 	}
-	policy := n.ports.trust.Policy()
+	policy := n.clientPolicy()
 	signInsChanged := policy != r.policy || apply != nil // The settings name the file of mqtt-users.
 	if signInsChanged && !policy.Unknown {
 		r.policy = policy

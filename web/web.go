@@ -3,6 +3,7 @@
 //
 //	web.go       what is served, and to which pages
 //	rights.go    routes, sign-in and permissions
+//	postpone.go  the answer while the node does not know its users
 //	memory.go    each client's share of the memory
 //	exchange.go  the memory and the quota of one request
 //	body.go      reading and unpacking a body

@@ -49,6 +49,9 @@ type conn struct {
 	signing   sync.WaitGroup      // a message of SCRAM has no answer yet; the reader waits before it starts anything else
 	scram     *login.Conversation // while the client signs in; of signing
 
+	// greetingGap is what the first hello has left open; see early.go.
+	greetingGap atomic.Int32
+
 	// noticeInterval is the time between two quota notices, or 0 for none. The first hello sets it.
 	noticeInterval time.Duration
 

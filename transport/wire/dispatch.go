@@ -50,6 +50,7 @@ func (c *conn) dispatch(frame []byte, held int64, last bool) error {
 			err: fmt.Errorf("%w: a connection begins with hello (api 0), not with %s", record.ErrInvalidRequest, head.api)}
 	}
 	if c.greeted {
+		c.endIfOutdated()
 		if err := c.seat(); err != nil {
 			c.requestMem.Release(held)
 			return err
@@ -65,6 +66,9 @@ func (c *conn) dispatch(frame []byte, held int64, last bool) error {
 		q.answer(fmt.Errorf("%w: %s version %d; this node speaks %d to %d", record.ErrUnsupported, head.api, head.version, Version, Version), nil)
 	default:
 		c.s.metrics.request(head.api)
+		if q.answerEarly() {
+			return nil
+		}
 		if err := c.signedIn(head.api); err != nil {
 			q.answer(err, nil)
 			return nil
@@ -164,10 +168,14 @@ func (q *request) hello() {
 	info := q.c.s.cfg.Broker.Hello()
 	info.MaxFrame = q.c.s.cfg.largestFrame()
 	info.APIs = supported()
-	if !q.c.s.cfg.Desk.Policy().Knows(*q.c.who.Load()) {
+	gap := q.c.gapOf(info)
+	info.Ready = info.Ready && gap == noGap
+	// A client without a password takes the request to sign in as final.
+	if gap == noGap && !q.c.s.cfg.Desk.Policy().Knows(*q.c.who.Load()) {
 		info.Features = append(info.Features, FeatureUsers)
 	}
 	if !q.c.greeted {
+		q.c.greetingGap.Store(int32(gap))
 		q.c.greeted, q.c.node = true, q.c.isNode(req.Client)
 		_ = q.c.nc.SetReadDeadline(time.Time{}) // a connection that is gone shows at the next read
 		q.c.s.cfg.Logger.Debug("native client connected", "from", q.c.nc.RemoteAddr(), "client", req.Client)

@@ -56,6 +56,9 @@ type Config struct {
 	MQTT MQTT
 	// Desk signs clients in and decides what they may do. nil: there are no users.
 	Desk *login.Desk
+	// WhyUnknown returns a retriable error until the node knows its cluster and its users; see early.go. Everybody may
+	// read its text, and it must not block. nil: the node knows both from the start.
+	WhyUnknown func() error
 	// Caller returns what the connection proves about its client, such as a certificate. nil: clients are anonymous.
 	Caller func(net.Conn) login.Caller
 	// CheckClientWrite returns an error for a topic that only nodes write to. nil: there is no such topic.

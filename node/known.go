@@ -1,0 +1,172 @@
+package node
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"edged/internal/base/quorum"
+	"edged/internal/cluster/known"
+	"edged/record"
+	"edged/rights"
+)
+
+// This file holds clients back until the node knows its cluster, its topics and its users. Package known has the rule.
+//
+//	port     while the node does not know
+//	Kafka    a connection waits before its handshake, and is then closed
+//	MQTT     a connection waits before its handshake, and its CONNECT is then answered with "server unavailable"
+//	HTTP     a request waits, and is then answered with 503; /livez and /readyz answer at once
+//	native   the node greets at once, answers not_ready, and closes the connection when it knows (wire/early.go)
+
+const (
+	// clientWait is how long one client waits for the node to know. Kafka's clients give a new connection 10 s.
+	clientWait = 5 * time.Second
+	// longStart is the age from which a node that still does not know answers MQTT and HTTP at once. So their clients
+	// try another node, and people see the reason.
+	longStart = 10 * time.Second
+)
+
+// knowledge is whether the node may answer clients. Only changeRules changes it, and only from false to true.
+//
+// Invariant: before isComplete is set, every open connection has been checked against the rules that the node then knows.
+type knowledge struct {
+	isComplete  atomic.Bool
+	memberSince atomic.Pointer[time.Time] // nil until startHost has finished
+
+	waitOver chan struct{} // closed when isComplete is set, or when the node stops
+	endOnce  sync.Once
+}
+
+// endWait lets the waiting clients go on.
+func (k *knowledge) endWait() { k.endOnce.Do(func() { close(k.waitOver) }) }
+
+// noteMember begins the time in which a member waits to catch up.
+func (n *Node) noteMember() {
+	n.knows.memberSince.Store(new(time.Now()))
+	n.ports.trust.Look()
+	time.AfterFunc(known.CatchUpTimeout, n.ports.trust.Look)
+}
+
+// missing returns what the node does not know yet.
+func (n *Node) missing() known.Gap {
+	if n.knows.isComplete.Load() {
+		return known.Nothing
+	}
+	since := n.knows.memberSince.Load()
+	if since == nil {
+		return known.Missing(known.Facts{})
+	}
+	isCaughtUp := n.view.CaughtUp() // It is read first, so that the picture below is at least as new.
+	p := n.view.Picture()
+	return known.Missing(known.Facts{
+		IsMember: true, MemberFor: time.Since(*since),
+		IsRegistered: p.Node(n.view.Self()) != nil, IsCaughtUp: isCaughtUp,
+		HasUsers: p.Policy().Closed(), HadUsers: record.SetOf(n.ident.Get().Features).Has(record.Users),
+		HearsMajority: n.hearsMajority(),
+	})
+}
+
+// admitClients acts on what the node has learnt. The caller has checked the open connections since it read the gap.
+func (n *Node) admitClients(gap known.Gap) {
+	if gap == known.Nothing {
+		n.knows.isComplete.Store(true)
+		n.knows.endWait()
+	}
+	n.ports.wire.CloseEarly()
+}
+
+// hearsMajority is known.Facts.HearsMajority. Gossip hears the other nodes before they are connected.
+func (n *Node) hearsMajority() bool {
+	voters := n.view.Voters(record.MetadataGroup)
+	alive := n.view.Up()
+	for _, id := range voters {
+		alive[id] = alive[id] || n.view.Gossiped(id)
+	}
+	return quorum.Among(voters, alive)
+}
+
+// unknownPolicy admits no client.
+var unknownPolicy = &rights.Policy{Unknown: true}
+
+// clientPolicy returns the users and rules by which all ports judge clients.
+func (n *Node) clientPolicy() *rights.Policy {
+	if !n.knows.isComplete.Load() {
+		return unknownPolicy
+	}
+	return n.view.Picture().Policy()
+}
+
+// errBehind is the reason of a member that does not catch up.
+var errBehind = &record.Error{
+	Code: record.ErrNotReady.Code, Retriable: true,
+	Message: "the node does not know the users of its cluster before it has caught up with a majority of the nodes; " +
+		"check that the other nodes are running and reachable",
+}
+
+// whyUnknown returns the answer for a client that comes too early, or nil. Everybody may read that answer.
+func (n *Node) whyUnknown() error {
+	if n.knows.isComplete.Load() {
+		return nil
+	}
+	since := n.knows.memberSince.Load()
+	if since == nil && !n.ident.Get().Cluster.IsZero() {
+		since = &n.started
+	}
+	// edgectl gives up on a node that names a reason, and this node is about to know.
+	isOnItsWay := since != nil && time.Since(*since) < known.CatchUpTimeout
+	if isOnItsWay || n.missing() == known.Nothing {
+		return record.ErrNotReady
+	}
+	if err := n.notMember(); err != nil {
+		return err
+	}
+	return errBehind
+}
+
+// awaitKnowledge lets a client wait for up to clientWait, and returns whyUnknown.
+func (n *Node) awaitKnowledge(ctx context.Context) error {
+	if n.knows.isComplete.Load() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, clientWait)
+	defer cancel()
+	select {
+	case <-n.knows.waitOver:
+	case <-ctx.Done():
+	}
+	return n.whyUnknown()
+}
+
+// awaitUnlessStuck is awaitKnowledge for a protocol that can tell its client to try again.
+func (n *Node) awaitUnlessStuck(ctx context.Context) error {
+	if !n.knows.isComplete.Load() && time.Since(n.started) >= longStart {
+		return n.whyUnknown()
+	}
+	return n.awaitKnowledge(ctx)
+}
+
+// kafkaWhenKnown lets a Kafka connection wait before its handshake. Even the list of versions depends on the cluster,
+// and a sign-in has no error that clients retry.
+func (n *Node) kafkaWhenKnown(secure handshake) handshake {
+	return func(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
+		if err := n.awaitKnowledge(ctx); err != nil {
+			return nil, err
+		}
+		return secure(ctx, first, nc)
+	}
+}
+
+// httpWhenKnown lets a request wait before any check of its TLS or its sign-in.
+func (n *Node) httpWhenKnown(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := n.awaitUnlessStuck(r.Context()); err != nil {
+			n.ports.web.Postpone(w, r, err)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}

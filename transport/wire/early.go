@@ -1,0 +1,109 @@
+package wire
+
+import (
+	"context"
+
+	"edged/record"
+	"edged/rights"
+)
+
+// A node greets at once, even if it cannot yet name its cluster, or say whether the client has to sign in. A client
+// relies on that greeting for the life of the connection. So such an early connection carries no records, and the node
+// closes the connection as soon as it has a better greeting.
+
+// greetingGap is what a greeting has left open. A greater gap includes the smaller ones.
+type greetingGap int32
+
+const (
+	noGap      greetingGap = iota
+	usersGap               // The node does not know whether this client has to sign in.
+	clusterGap             // The node has no cluster.
+)
+
+// errGreetAgain ends an early connection.
+var errGreetAgain = &record.Error{
+	Code: record.ErrBusy.Code, Retriable: true, Message: "the node has learnt more of its cluster; connect again",
+}
+
+// gapOf returns what a greeting of this client leaves open now.
+func (c *conn) gapOf(info HelloInfo) greetingGap {
+	switch {
+	case c.s.cfg.WhyUnknown == nil:
+		return noGap
+	case info.ClusterID == "":
+		return clusterGap
+	case !c.needsNoUser() && c.s.cfg.WhyUnknown() != nil:
+		return usersGap
+	}
+	return noGap
+}
+
+// needsNoUser reports whether the client is a node, or root on a node.
+func (c *conn) needsNoUser() bool {
+	by := c.who.Load().By
+	return by == rights.Node || by == rights.Witness
+}
+
+// endIfOutdated closes an early connection whose client would get a better greeting now.
+func (c *conn) endIfOutdated() {
+	greeted := greetingGap(c.greetingGap.Load())
+	if greeted != noGap && c.gapOf(c.s.cfg.Broker.Hello()) < greeted {
+		c.Evict(errGreetAgain)
+	}
+}
+
+// CloseEarly closes the connections that the node has greeted before it knew its cluster or its users. Call it when the
+// node has learnt either.
+func (s *Server) CloseEarly() { s.clients.Each((*conn).endIfOutdated) }
+
+// answerEarly answers a request that an early connection may not carry, and reports whether it has done so. Root on the
+// node still finds out why the node waits.
+func (q *request) answerEarly() (isAnswered bool) {
+	c, api := q.c, q.head.api
+	greeted := greetingGap(c.greetingGap.Load())
+	if greeted == noGap || api == APIHello {
+		return false
+	}
+	carriesRecords := api == APIProduce || api == APIFetch || api == APIKeys || api == APICommitGroup
+	switch {
+	case c.needsNoUser() && !carriesRecords:
+		return false
+	case api == APIDescribeNode && greeted == clusterGap:
+		q.describeStart()
+	case api == APIDescribeNode: // edgectl sends describe_node after each reason, so this answer must name none.
+		q.answer(record.ErrNotReady, nil)
+	default:
+		q.answer(c.s.whyEarly(), nil)
+	}
+	return true
+}
+
+// whyEarly returns an error that clients retry, with the node's reason.
+func (s *Server) whyEarly() error {
+	if err := s.cfg.WhyUnknown(); err != nil {
+		return err
+	}
+	return record.ErrNotReady
+}
+
+// describeStart answers describe_node with what the greeting and /readyz show to everybody, and the node's age. By that
+// age edgectl decides whether to wait for nodes that start together.
+func (q *request) describeStart() {
+	var req DescribeNodeRequest
+	s := q.c.s
+	q.startUnary(rowOf[APIDescribeNode], &req, func(ctx context.Context) (Message, error) {
+		if req.Node != record.NoNode {
+			return nil, s.whyEarly()
+		}
+		d, err := s.cfg.Broker.DescribeNode(ctx, record.NoNode)
+		if err != nil {
+			return nil, err
+		}
+		const notKnown = -1
+		return &NodeDescription{
+			Node: Node{ID: d.ID, Version: d.Version, Alive: true}, State: d.State, UptimeMs: d.UptimeMs,
+			Problems: []string{s.whyEarly().Error()}, DataBytes: notKnown, DiskFree: notKnown,
+			Device: DeviceStatus{MemoryUsed: notKnown, DiskTotal: notKnown},
+		}, nil
+	})
+}
