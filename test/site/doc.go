@@ -16,7 +16,7 @@
 // idempotence, a consumer group, an MQTT publisher with QoS 1, and a persistent subscriber. Others start during an act,
 // also at the empty node of a new card. After each act, all that was ever acknowledged to them must be stored and must
 // have reached its reader, but for the losses (journal_test.go). An idempotent producer's records are there once, and
-// in order.
+// in order. A client without a password knocks at each machine, and must never be acknowledged (stranger_test.go).
 //
 // With EDGED_SITE_ALL, each machine has a network namespace (lan_test.go), and the site has a shared address
 // (address_test.go). Half of the clients use that address, and after each act exactly one member must hold it.

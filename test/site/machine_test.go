@@ -44,6 +44,8 @@ type machine struct {
 	port *port
 	// holder is the last run of the unit that holds the shared address.
 	holder *nodeproc.Process
+	// stranger is the client without a password that knocks at this machine.
+	stranger crew
 }
 
 func (s *site) newMachine(name string) *machine {
@@ -58,6 +60,7 @@ func (s *site) newMachine(name string) *machine {
 	}
 	m.insertNewCard()
 	s.t.Cleanup(func() {
+		m.stranger.stop()
 		m.holder.Kill()
 		m.process.Kill()
 		m.checkLog()
@@ -113,6 +116,7 @@ func (m *machine) startWith(settings ...string) {
 		line = append(line, "--data-dir", m.dataDir())
 	}
 	m.site.note("%s starts", m.name)
+	m.meetStranger()
 	line = m.command(append(line, settings...)...)
 	m.process, err = nodeproc.Start(nodeproc.Command{Line: line, Log: m.logFile()})
 	m.site.check(err)
