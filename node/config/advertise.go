@@ -86,7 +86,7 @@ func (c Config) Place(nw Network) (Place, error) {
 	}
 	var bound []string
 	for _, a := range []string{c.NativeAddr, c.GossipAddr, c.KafkaAddr} {
-		h, _, err := splitAddr(a)
+		h, _, err := splitAddr(a, "PORT")
 		if err != nil {
 			return Place{}, fmt.Errorf("%q: %w", a, err)
 		}

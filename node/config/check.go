@@ -46,7 +46,9 @@ func (c Config) check() *validator {
 		v.fault("join", "has %d addresses; at most %d are allowed, and one that answers is enough", len(c.Join), maxJoinAddresses)
 	}
 	for _, a := range c.Join {
-		if host, port, err := splitAddr(a); err != nil {
+		if host, port, err := splitAddr(a, gossipPort); errors.Is(err, errNoHostPort) {
+			v.fault("join", "is %q; write a host and its gossip port, such as pi1.local:7946 or [fd00::5]:7946", a)
+		} else if err != nil {
 			v.fault("join", "%v", err)
 		} else if host == "" || port == 0 {
 			v.fault("join", "%q needs a host and a port, such as pi1.local:7946", a)
@@ -166,7 +168,7 @@ func (v *validator) listeners() {
 		}
 	}
 	for _, l := range taken {
-		host, port, err := splitAddr(l.addr)
+		host, port, err := splitAddr(l.addr, usualPorts[l.setting])
 		if err != nil {
 			v.fault(l.setting, "%v", err)
 			continue
@@ -229,14 +231,49 @@ func (v *validator) advertise() {
 	}
 }
 
-// splitAddr splits HOST:PORT. The host may be empty, the port may be 0.
-func splitAddr(addr string) (host string, port uint16, err error) {
+// The usual ports of gossip and of Kafka.
+const gossipPort, usualKafkaPort = "7946", "9092"
+
+// usualPorts has the port that an error about a listener shows in its examples.
+var usualPorts = map[string]string{
+	"native-addr": "7400", "gossip-addr": gossipPort, "http-addr": "7480",
+	"kafka-addr": usualKafkaPort, "kafka-listener": extraKafkaPort,
+	"mqtt-addr": "1883", "mqtt-listener": "8883",
+}
+
+// extraKafkaPort is the example for another Kafka listener, because kafka-addr has the usual port.
+const extraKafkaPort = "9093"
+
+// errNoHostPort is the error of an address that does not have the two parts.
+var errNoHostPort = errors.New("write HOST:PORT")
+
+// withGossipPort adds the usual port to an entry of join that is only a name or an IP address. Any other entry stays as
+// it is, so that an error quotes what was written.
+func withGossipPort(entry string) string {
+	host := entry
+	if strings.HasPrefix(entry, "[") && strings.HasSuffix(entry, "]") {
+		host = entry[1 : len(entry)-1]
+	}
+	if _, err := netip.ParseAddr(host); err == nil {
+		return net.JoinHostPort(host, gossipPort)
+	}
+	isNumber := strings.Trim(entry, "0123456789") == ""
+	hasOtherCharacter := strings.ContainsFunc(entry, func(r rune) bool { return !nameRune(r) })
+	if isNumber || hasOtherCharacter || typo.InHost(entry) {
+		return entry
+	}
+	return net.JoinHostPort(entry, gossipPort)
+}
+
+// splitAddr splits HOST:PORT. The host may be empty, the port may be 0. An error shows examples with usualPort.
+func splitAddr(addr, usualPort string) (host string, port uint16, err error) {
 	if _, err := strconv.ParseUint(addr, 10, 16); err == nil {
-		return "", 0, fmt.Errorf("is %q; write HOST:PORT, such as 192.168.1.5:%[1]s or :%[1]s", addr)
+		return "", 0, fmt.Errorf("is %q; %w, such as 192.168.1.5:%[1]s or :%[1]s", addr, errNoHostPort)
 	}
 	host, p, err := net.SplitHostPort(addr)
 	if err != nil {
-		return "", 0, fmt.Errorf("is %q; write HOST:PORT, such as 192.168.1.5:7400, [fd00::5]:7400 or :7400", addr)
+		const format = "is %q; %w, such as 192.168.1.5:%[3]s, [fd00::5]:%[3]s or :%[3]s"
+		return "", 0, fmt.Errorf(format, addr, errNoHostPort, usualPort)
 	}
 	n, err := strconv.ParseUint(p, 10, 16)
 	if err != nil {

@@ -119,8 +119,8 @@ type Config struct {
 	Advertise string `toml:"advertise" value:"HOST" usage:"host at which other machines reach this node: an address, a name or a network interface; if not set, the address of the default route"`
 
 	// Join lists gossip addresses of nodes of the cluster. A node with a Join list and no BootstrapExpect never forms a
-	// cluster: it waits until one takes it in.
-	Join []string `toml:"join" value:"HOST:PORT" usage:"gossip address of a node of the cluster; may be repeated"`
+	// cluster: it waits until one takes it in. Each address is HOST:PORT; Load gives a host alone the port 7946.
+	Join []string `toml:"join" value:"HOST[:PORT]" usage:"gossip address of a node of the cluster; may be repeated"`
 	// BootstrapExpect is how many new nodes form the cluster together, 1 to 15. Nothing is formed before all of them
 	// agree. 0 means not set: a node without a Join list is then a cluster of one.
 	BootstrapExpect int `toml:"bootstrap-expect" value:"N" usage:"form the cluster when this many new nodes have met"`

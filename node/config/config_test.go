@@ -126,7 +126,7 @@ kafka-addr = ":7400"
 level = "debug"
 `)
 	_, err := Load(Inputs{File: file, LookupEnv: variables("EDGED_LOG_LEVEL", "loud", "EDGED_BOOTSTRAP_EXPECT", "many"),
-		Flags: map[string][]string{"cluster": {"a b"}, "join": {"pi1"}}})
+		Flags: map[string][]string{"cluster": {"a b"}, "join": {"7946"}}})
 	want := []string{
 		file + `:2: unknown setting "data_dir"; did you mean data-dir?`,
 		file + `:3: unknown setting "Bootstrap-Expect"; did you mean bootstrap-expect?`,
@@ -137,7 +137,7 @@ level = "debug"
 		`bootstrap-expect (EDGED_BOOTSTRAP_EXPECT) is "many"; it must be a whole number`,
 		`cluster (--cluster) has the character ' '; only a-z A-Z 0-9 . _ - are allowed`,
 		`kafka-addr (edged.toml:7) is ":7400", but port 7400 is already taken by native-addr`,
-		`join (--join) is "pi1"; write HOST:PORT, such as 192.168.1.5:7400, [fd00::5]:7400 or :7400`,
+		`join (--join) is "7946"; write a host and its gossip port, such as pi1.local:7946 or [fd00::5]:7946`,
 		`log-level (EDGED_LOG_LEVEL) is "loud"; it must be one of debug, info, warn, error`,
 	}
 	if got := faults(t, err); !slices.Equal(got, want) {

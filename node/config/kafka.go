@@ -68,7 +68,7 @@ func (c Config) ExtraKafkaListeners() []KafkaListener {
 			l.Err = fmt.Errorf("has the name %q; a name has 1 to %d of the characters a-z A-Z 0-9 _ -", l.Name, maxListenerNameBytes)
 			continue
 		}
-		if _, _, err := splitAddr(l.Listen); err != nil {
+		if _, _, err := splitAddr(l.Listen, extraKafkaPort); err != nil {
 			l.Err = fmt.Errorf("%q: %w", l.Name, err)
 			continue
 		}
@@ -104,7 +104,7 @@ func splitAdvertised(a string) (host string, port uint16, err error) {
 	if _, err := netip.ParseAddr(a); err == nil || !strings.Contains(a, ":") {
 		return strings.Trim(a, "[]"), 0, nil
 	}
-	return splitAddr(a)
+	return splitAddr(a, usualKafkaPort)
 }
 
 // WithPort returns HOST or HOST:PORT as HOST:PORT. port stands in where there is none.

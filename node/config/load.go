@@ -64,6 +64,9 @@ func Load(in Inputs) (Config, error) {
 			l.set(s, "--"+s.Name, values)
 		}
 	}
+	for i, entry := range l.c.Join {
+		l.c.Join[i] = withGossipPort(entry)
+	}
 	c, _, err := l.c.WithPairing()
 	if l.c = c; err != nil {
 		l.fault("data-dir: %v", err)

@@ -139,7 +139,7 @@ func (v *validator) upstream() {
 		v.fault("upstream", "is %q; write HOST:PORT, such as kafka.example.com:9092", v.c.Upstream)
 	}
 	for _, b := range brokers {
-		if host, port, err := splitAddr(b); err != nil {
+		if host, port, err := splitAddr(b, usualKafkaPort); err != nil {
 			v.fault("upstream", "%v", err)
 		} else if host == "" || port == 0 {
 			v.fault("upstream", "%q needs a host and a port, such as kafka.example.com:9092", b)
