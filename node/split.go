@@ -104,6 +104,7 @@ func (d splitDeps) Self() split.Party {
 		Members: slices.DeleteFunc(split.Members(p), func(m split.Member) bool { return n.recovery.KeepsOut(m.Node) }),
 	}
 	self.Admin = split.AdminOf(p)
+	self.TLS = n.tlsForAdvice()
 	self.Socket = filepath.Join(self.Dir, wire.LocalSocket)
 	for i, m := range self.Members {
 		if m.Node == self.Node { // The metadata may not have this run's name and address yet.

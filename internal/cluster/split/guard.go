@@ -148,10 +148,12 @@ func (g *Guard) updateStop(change func(*Stop)) {
 	g.fileLock <- struct{}{}
 	defer func() { <-g.fileLock }()
 	old := g.stop.Load()
-	next := &Stop{Node: g.id, Name: g.node.Self().Name, Records: uncounted}
+	self := g.node.Self()
+	next := &Stop{Node: g.id, Name: self.Name, Records: uncounted}
 	if old != nil {
 		*next = *old
 	}
+	next.TLS = self.TLS
 	change(next)
 	if reflect.DeepEqual(next, old) {
 		return

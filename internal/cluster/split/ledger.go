@@ -34,6 +34,8 @@ type returned struct {
 	Member
 	// Dir is the node's data directory, if the node has named it.
 	Dir string `json:"dir,omitempty"`
+	// TLS names the node's files. It is nil if the node has not named them.
+	TLS *TLS `json:"tls,omitempty"`
 	// Running is true if the node was a rival, and has not stopped permanently. It may be switched off.
 	Running bool `json:"running"`
 	// Records counts the node's stranded records, or is uncounted.
@@ -115,7 +117,7 @@ func (r returned) finding(self Party) finding.Finding {
 	case r.Records == 0:
 		return finding.Failed(finding.Split, who+" has stopped; no records are known that only its disk holds", "")
 	}
-	putBack := putBackCommand(self.Addr, self.Admin, cmp.Or(r.Dir, defaultDir))
+	putBack := putBackCommand(self, r.TLS, cmp.Or(r.Dir, defaultDir))
 	do := fmt.Sprintf("Run %s there. Then clear this message with %s", putBack, removeCommand(r.Node))
 	return finding.Failed(finding.Split, who+" has stopped. "+holds, do)
 }
@@ -123,12 +125,12 @@ func (r returned) finding(self Party) finding.Finding {
 // removeCommand returns the command that ends the problem about a node.
 func removeCommand(id record.NodeID) string { return fmt.Sprintf("`edgectl node remove %d`", id) }
 
-// putBackCommand returns the command that gives the stranded records of a directory to the cluster at an address.
-// user is empty if that cluster has no users.
-func putBackCommand(addr, user, dir string) string {
-	flags := "--node " + shell.Word(addr)
-	if user != "" {
-		flags += " --user " + shell.Word(user)
+// putBackCommand returns the command that gives the stranded records of a directory to the cluster of a running node.
+// stopped is the TLS of the node that has the directory.
+func putBackCommand(running Party, stopped *TLS, dir string) string {
+	flags := "--node " + shell.Word(running.Addr) + tlsFlags(running.TLS, stopped, dir)
+	if running.Admin != "" {
+		flags += " --user " + shell.Word(running.Admin)
 	}
 	return fmt.Sprintf("`sudo edgectl %s put-back %s`", flags, shell.Word(dir))
 }

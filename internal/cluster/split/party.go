@@ -53,6 +53,8 @@ type Party struct {
 	Socket string `json:"socket,omitempty"`
 	// Admin is the user that advice names for signing in. It is empty in a cluster without users, and in an inquiry.
 	Admin string `json:"admin,omitempty"`
+	// TLS is nil from an older release, and in an inquiry.
+	TLS *TLS `json:"tls,omitempty"`
 }
 
 // AdminOf returns the first admin of a cluster, or else its first user. It returns "" for a cluster without users.
@@ -72,6 +74,7 @@ func AdminOf(p *metadata.Picture) string {
 // withoutAdmin returns what a node says of itself to a node that has shown no credentials.
 func (p Party) withoutAdmin() Party {
 	p.Admin = ""
+	p.TLS = nil
 	return p
 }
 

@@ -95,7 +95,7 @@ func (g *Guard) answerOtherSide(self Party, m Message, disputed bool) (Message, 
 
 // returnedOf returns the ledger's entry for the sender of a message, which has stopped.
 func returnedOf(m Message) returned {
-	return returned{Member: m.From.Member, Dir: m.From.Dir, Records: m.Records}
+	return returned{Member: m.From.Member, Dir: m.From.Dir, TLS: m.From.TLS, Records: m.Records}
 }
 
 // obey stops the node for a verdict about it, and counts the records that the other side lacks.

@@ -96,7 +96,8 @@ func (s side) giveUpText() string {
 		return fmt.Sprintf("`sudo edgectl node give-up` on %.64q, after upgrading that side", s.Name)
 	}
 	if s.Socket == "" {
-		return fmt.Sprintf("`edgectl --node %s node give-up`", shell.Word(s.Addr))
+		// A side withholds its socket if it demands credentials, which a command from another machine would lack too.
+		return "`sudo edgectl node give-up` on " + s.Member.text()
 	}
 	return fmt.Sprintf("`sudo edgectl --node %s node give-up` on %.64q", shell.Word(s.Socket), s.Name)
 }

@@ -44,6 +44,8 @@ type Stop struct {
 	SetAside int64 `json:"set_aside,omitempty"`
 	// Admin is an admin user in this node's own metadata. Advice names that user if the verdict names no user.
 	Admin string `json:"admin,omitempty"`
+	// TLS is that of this node, for advice. Older releases did not store it.
+	TLS *TLS `json:"tls,omitempty"`
 }
 
 // IsCounted reports whether Stranded has all records of the logs that the cluster lacks. The history knows only of
@@ -86,7 +88,7 @@ func (s *Stop) recordsText(dataDir env.Dir) string {
 			s.cause(dir), dir)
 	}
 	holds := holdsText(known, exact)
-	putBack := putBackCommand(s.runningAddr(), s.runningAdmin(), dir)
+	putBack := putBackCommand(s.running(), s.TLS, dir)
 	if s.Refusal != "" {
 		return fmt.Sprintf("This disk %s that the cluster lacks: first run %s. %s", holds, putBack, s.Refusal)
 	}
@@ -120,6 +122,15 @@ func (s *Stop) cause(dir string) string {
 			"(if that was only a trial, delete %s/%s)", who, s.Verdict.By.text(), dir, stoppedFile.Name)
 	}
 	return who + " was permanently removed from its cluster"
+}
+
+// running returns what advice says of the node that is to get the records.
+func (s *Stop) running() Party {
+	node := Party{Member: Member{Addr: s.runningAddr()}, Admin: s.runningAdmin()}
+	if s.Verdict != nil {
+		node.TLS = s.Verdict.By.TLS
+	}
+	return node
 }
 
 // runningAddr returns the address of a node of the cluster that goes on, or a placeholder for the owner to fill in.
