@@ -7,6 +7,9 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"runtime"
+	"strconv"
+	"syscall"
 
 	"edged/internal/base/bind"
 	"edged/internal/base/finding"
@@ -58,8 +61,34 @@ func listenError(setting, addr string, err error) error {
 	if errors.As(cause, &call) {
 		cause = call.Err
 	}
+	if port := portForRootOnly(addr, cause); port != 0 {
+		const format = "cannot listen at %s (%s): %v; choose a port from %d on, " +
+			"or open the ports from %d on to all accounts with `%s`, and start edged again"
+		text := fmt.Sprintf(format, addr, setting, cause, firstUnprivilegedPort, port, allowPortCommand(port))
+		return &lineError{text, err}
+	}
 	const format = "cannot listen at %s (%s): %v; choose another with --%s or %s=HOST:PORT, port 0 takes a free one"
 	return &lineError{fmt.Sprintf(format, addr, setting, cause, setting, config.Variable(setting)), err}
+}
+
+// firstUnprivilegedPort is the lowest port that Linux lets every account bind by default.
+const firstUnprivilegedPort = 1024
+
+// portForRootOnly returns the port of an address if Linux has refused to bind it because the port is low, or else 0.
+func portForRootOnly(addr string, cause error) uint64 {
+	_, text, _ := net.SplitHostPort(addr) // The settings are checked.
+	port, _ := strconv.ParseUint(text, 10, 16)
+	if runtime.GOOS != "linux" || !errors.Is(cause, syscall.EACCES) || port >= firstUnprivilegedPort {
+		return 0
+	}
+	return port
+}
+
+// allowPortCommand returns the command that lets the service bind a low port, now and after each boot. A capability
+// would not help: the unit has a user namespace of its own, whose capabilities do not count for the machine's network.
+func allowPortCommand(port uint64) string {
+	const format = "echo net.ipv4.ip_unprivileged_port_start=%d | sudo tee %s && sudo sysctl -p %[2]s"
+	return fmt.Sprintf(format, port, "/etc/sysctl.d/edged.conf")
 }
 
 // addListenerFindings adds the listeners that wait for their address.
