@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"edged/internal/base/confirm"
+	"edged/internal/base/sharedaddr"
 	"edged/internal/data/aside"
 	"edged/internal/data/lastbackup"
 	"edged/internal/data/place"
@@ -101,6 +102,9 @@ func moveData(c *cli.Context) error {
 	if move.Action != place.Copy { // The node was there already, so the card may be new.
 		for _, line := range lastbackup.TimerAdvice(env.OnDisk(move.To)) {
 			result += line + "\n"
+		}
+		if len(sharedaddr.ThisMachine.Addresses()) == 0 { // The card held the shared address, and the disk did not.
+			result += shareAgainAdvice + "\n"
 		}
 	}
 	_, err = fmt.Fprint(c.App.Writer, result)

@@ -233,6 +233,9 @@ func pairingAdvice(dataDir, asideDir string) string {
 		"before the start", dataDir)
 }
 
+// shareAgainAdvice is for a card that knows of no shared address.
+const shareAgainAdvice = "if you had a shared address, run `sudo edgectl address share ADDRESS` after the start"
+
 // shareAdvice says how a restored node takes part in a shared address. A backup does not record that address, so a new
 // card does not know it.
 func shareAdvice(machine sharedaddr.Machine) (lines []string) {
@@ -241,7 +244,7 @@ func shareAdvice(machine sharedaddr.Machine) (lines []string) {
 			addr, machine.ShareAgain(addr)))
 	}
 	if len(lines) == 0 {
-		return []string{"if you had a shared address, run `sudo edgectl address share ADDRESS` after the start"}
+		return []string{shareAgainAdvice}
 	}
 	return lines
 }

@@ -78,3 +78,20 @@ func TestUnit_isExposedByNoMoreThanTwo(t *testing.T) {
 	}
 	t.Logf("exposure %s", m[1])
 }
+
+// A unit that requires the mount would not run without the stick, so that no failed backup would be reported.
+func TestBackupUnit_waitsForTheStickAndRunsWithoutIt(t *testing.T) {
+	unit, err := os.ReadFile("edged-backup.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := []string{`After=.*\bmnt-usb\.mount`, `Wants=mnt-usb\.mount`, `Environment=BACKUP_DIR=/mnt/usb/`}
+	for _, want := range lines {
+		if !regexp.MustCompile("(?m)^" + want).Match(unit) {
+			t.Errorf("no line matches %s", want)
+		}
+	}
+	if line := regexp.MustCompile(`(?m)^(Requi|BindsTo|Condition|Assert).*`).Find(unit); line != nil {
+		t.Errorf("%s may keep the backup from running", line)
+	}
+}
