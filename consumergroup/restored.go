@@ -8,7 +8,7 @@ import (
 // Restored returns the snapshot with which a new log continues a backup of the state, and an index and an epoch that the log
 // has to exceed. move returns what replaces each commit. All offsets count as committed at now, in ms since 1970, so
 // that the age of the backup does not expire them. Transactional ids and the offsets of open transactions are dropped.
-// So are members with the consumer protocol: they would keep their partitions for a session timeout.
+// So are all members: they would keep their partitions for a session timeout. A member that still runs joins again.
 func Restored(snapshot []byte, now int64, move func(group string, o Offset) Commit) ([]byte, uint64, record.Epoch, error) {
 	s := New()
 	if err := s.Restore(snapshot); err != nil {
@@ -16,10 +16,7 @@ func Restored(snapshot []byte, now int64, move func(group string, o Offset) Comm
 	}
 	s.txn = transactional{}
 	for name, g := range s.groups {
-		if g.consumers.hasMembers() {
-			epoch := g.consumers.Epoch + 1
-			g.consumers.Group, g.Generation = &reconcile.Group{Epoch: epoch, TargetEpoch: epoch}, epoch
-		}
+		g.dropMembers(now)
 		for _, t := range g.topics {
 			for i, stored := range t.parts {
 				_, retention := unpackTime(stored.at)
@@ -28,4 +25,16 @@ func Restored(snapshot []byte, now int64, move func(group string, o Offset) Comm
 		}
 	}
 	return s.Snapshot(), s.applied, s.epoch, nil
+}
+
+// dropMembers ends the present generation as if the last member had left at now, in ms since 1970.
+func (g *storedGroup) dropMembers(now int64) {
+	if len(g.Members) == 0 && !g.consumers.hasMembers() {
+		return
+	}
+	next := g.Generation + 1
+	g.Group = Group{Name: g.Name, ProtocolType: g.ProtocolType, Generation: next, EmptySince: now}
+	if g.consumers.Group != nil {
+		g.consumers.Group = &reconcile.Group{Epoch: next, TargetEpoch: next}
+	}
 }
