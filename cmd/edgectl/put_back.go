@@ -42,6 +42,11 @@ command lists its topics.
 What the cluster has deleted, by retention, compaction or a command, comes back
 only if --topic names its topic. If that topic exists with other settings, the
 command first names them, and on a terminal it offers to apply the former ones.
+Former settings count only from this cluster, or from the cluster that it was
+restored from.
+
+DIR notes each topic that is finished. A later run into the same cluster skips
+that topic, unless --topic names it or a node has run in DIR since.
 
 Each record goes to the end of its own topic, with its true time, key and
 headers. MQTT subscribers do not get it, and upstream does not get it a second
@@ -67,6 +72,8 @@ type putBackJSON struct {
 type putBackTopic struct {
 	Topic   string `json:"topic"`
 	Created bool   `json:"created"`
+	// Skipped is true if records of the topic were not compared, because an earlier run has finished them.
+	Skipped bool `json:"skipped"`
 	putback.Counts
 	putback.Readers
 	// SetsKept counts the sets of stranded records that stay in the data directory.
@@ -75,8 +82,10 @@ type putBackTopic struct {
 
 	// writers counts the sources that have records to write. A dry run cannot see which records they share.
 	writers int
-	// finished counts the sources that were compared to their end.
+	// finished counts the sources that were compared to their end, by this run or an earlier run.
 	finished int
+	// isCompared is true if this run has compared a source.
+	isCompared bool
 	// staysAside is true if the note of the directory still names the topic.
 	staysAside bool
 	// retentionMs is the highest putback.Result.RetentionMs of the sources.
@@ -134,16 +143,21 @@ func putBackInto(c *cli.Context, cl *client.Client, in *putBackInput) error {
 	if err != nil {
 		return errors.Join(err, in.unreadable)
 	}
-	altered := false
-	if c.IsSet("topic") {
-		altered, err = offerFormerSettings(c, cl, sources)
-		if err != nil {
-			return errors.Join(err, in.unreadable)
-		}
-	}
 	cluster, err := putback.Ask(c.Context, cl, c.Duration("timeout"), time.Now())
 	if err != nil {
 		return err
+	}
+	// The settings of another cluster's topic were never those of this cluster. They may be a new node's defaults.
+	ownSources := slices.DeleteFunc(slices.Clone(sources), func(s putback.Source) bool {
+		return !cluster.IsClusterOf(s)
+	})
+	in.isOfOtherCluster = len(ownSources) == 0
+	altered := false
+	if c.IsSet("topic") {
+		altered, err = offerFormerSettings(c, cl, ownSources)
+		if err != nil {
+			return errors.Join(err, in.unreadable)
+		}
 	}
 	out, err := putBackAll(c, cluster, in.dir, sources)
 	if altered && errors.Is(err, errDeclined) {
@@ -157,7 +171,6 @@ func putBackInto(c *cli.Context, cl *client.Client, in *putBackInput) error {
 		dismissStopped(c, cl.Admin(), in.stop)
 	}
 	lacksNothing := isWhole && !slices.ContainsFunc(out.Topics, func(t *putBackTopic) bool { return !t.Complete() })
-	in.isOfOtherCluster = !slices.ContainsFunc(sources, cluster.IsClusterOf)
 	if err == nil || len(out.Topics) > 0 {
 		err = errors.Join(printPutBack(c, in, out, lacksNothing), err)
 	}
@@ -172,21 +185,27 @@ func putBackAll(
 	out := putBackJSON{DryRun: c.Bool("dry-run"), Topics: []*putBackTopic{}}
 	var failures []error
 	steps := newSteps(c)
+	finished := readFinishedNote(c, dir, cluster)
 	for _, source := range sources {
+		if left, isSkipped := finished.skips(source); isSkipped {
+			out.topic(source.Topic).skip(source, left)
+			continue
+		}
 		result, err := putBackOne(c, cluster, source, steps, func(bridges []string, records int64) bool {
 			steps.Hide()
 			defer steps.Show("topic " + source.Topic)
 			return out.topic(source.Topic).askBridges(c, bridges, records)
 		})
-		if err == nil && !out.DryRun {
-			notePutBack(c, source.Backup, result)
-		}
 		removable := err == nil && result.Complete() && result.Deleted == 0 && source.Match == nil && !out.DryRun
 		if source.Set != nil && removable {
 			err = source.Set.Remove(env.OnDisk(dir))
+		} else if err == nil && !out.DryRun {
+			notePutBack(c, source.Backup, result)
+			finished.add(c, source, result.Counts)
 		}
 		if err == nil || result.Created || result.Records > 0 {
 			topic := out.topic(source.Topic)
+			topic.isCompared = true
 			topic.Counts.Add(result.Counts)
 			topic.Readers.Add(result.Readers)
 			topic.retentionMs = max(topic.retentionMs, result.RetentionMs)
@@ -233,6 +252,16 @@ func (out *putBackJSON) topic(name string) *putBackTopic {
 	out.Topics = append(out.Topics,
 		&putBackTopic{Topic: name, Notes: []string{}, Readers: putback.Readers{NotBridged: []string{}}})
 	return out.Topics[len(out.Topics)-1]
+}
+
+// skip counts a source that an earlier run has finished. left has the records that the earlier run has not written.
+func (t *putBackTopic) skip(source putback.Source, left putback.Counts) {
+	t.Skipped = true
+	t.finished++
+	t.Counts.Add(left)
+	if source.Set != nil {
+		t.SetsKept++
+	}
 }
 
 // askBridges asks once for each topic whether the bridges get its records. The default is no.

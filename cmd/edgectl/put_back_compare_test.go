@@ -105,6 +105,7 @@ func TestPutBack_comparesAnyCard(t *testing.T) {
 
 	stopSite(t, dead)
 	wantPutBack(t, dead.dir, putback.Counts{Records: 1, Written: 1})
+	forgetFinished(t, dead.dir)
 	wantOutput(t, "put-back "+dead.dir, dead.dir+" holds nothing that the cluster lacks: 1 record compared\n")
 }
 
@@ -122,6 +123,7 @@ func TestPutBack_revivesWhatTheClusterDeletedOnlyByName(t *testing.T) {
 	trim(t, n, "trimmed", 2)
 
 	wantExit(t, "put-back "+card, 0, "holds nothing that the cluster lacks: 4 records compared")
+	forgetFinished(t, card)
 	wantExit(t, "put-back "+card, 0, "topic trimmed: 0 records put back, 1 already there, 2 deleted by the cluster")
 	wantOutput(t, "consume visitors", "")
 	wantOutput(t, "consume trimmed", "same\n")
@@ -161,6 +163,7 @@ func TestPutBack_keepsTheTrueTime(t *testing.T) {
 	if sent.Sub(time.UnixMilli(stamp)).Abs() > time.Minute {
 		t.Errorf("a reading of %v is put back with the time %v", sent, time.UnixMilli(stamp))
 	}
+	forgetFinished(t, card)
 	wantPutBack(t, card, putback.Counts{Records: 1, Held: 1})
 }
 

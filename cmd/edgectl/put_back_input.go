@@ -115,7 +115,7 @@ func (in *putBackInput) openStore() (err error) {
 		return openStopped(in.dir, err)
 	}
 	identity, _ := storage.ReadIdentity(in.dir, vfs.Default) // Without its node, a directory counts as a backup does.
-	logs, err := putback.Stored(in.store, identity.Node, in.stop)
+	logs, err := putback.Stored(in.store, identity, in.stop)
 	in.sources = append(in.sources, logs...)
 	return err
 }

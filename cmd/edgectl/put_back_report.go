@@ -19,15 +19,19 @@ func printPutBack(c *cli.Context, in *putBackInput, out putBackJSON, lacksNothin
 	}
 	var lines []string
 	var compared, lacking int64
+	someSkipped := false
 	for _, topic := range out.Topics {
+		someSkipped = someSkipped || topic.Skipped
 		compared += topic.Records
 		lacking += topic.Lacking()
-		if c.IsSet("topic") || topic.Lacking()+topic.Deleted > 0 || topic.Created {
+		if c.IsSet("topic") || topic.Lacking()+topic.Deleted > 0 || topic.Created || topic.Skipped {
 			lines = append(lines, topic.lines(shell.Word(in.dir), out.DryRun)...)
 		}
 	}
 	switch {
 	case !lacksNothing, lacking > 0 && out.DryRun:
+	case someSkipped: // This run has not seen what the cluster has of the skipped topics.
+		lines = append(lines, "nothing is left to put back from "+in.dir)
 	case in.runs && len(out.Topics) == 0:
 		lines = append(lines, in.dir+" holds no stranded records; its node runs in this cluster")
 	case lacking == 0:
@@ -76,8 +80,15 @@ func separateFailures(c *cli.Context, err error) error {
 
 // lines returns what happened to a topic, and then what to type. dir is quoted for a shell.
 func (t *putBackTopic) lines(dir string, dryRun bool) []string {
-	lines := append([]string{t.text(dryRun)}, t.Notes...)
-	if t.Deleted > 0 {
+	var lines []string
+	if t.isCompared {
+		lines = append(lines, t.text(dryRun))
+	}
+	if t.Skipped {
+		lines = append(lines, t.skippedText(dir))
+	}
+	lines = append(lines, t.Notes...)
+	if t.Deleted > 0 && !t.Skipped {
 		lines = append(lines, fmt.Sprintf("to get deleted records back all the same, name the topic: "+
 			"`edgectl put-back %s --topic %s`", dir, t.Topic))
 	}
@@ -98,6 +109,20 @@ func (t *putBackTopic) lines(dir string, dryRun bool) []string {
 		readers.NotBridged = nil
 	}
 	return append(lines, readers.Sentences(t.Topic)...)
+}
+
+// skippedText says that an earlier run has finished the topic, or some of its copies. dir is quoted for a shell.
+func (t *putBackTopic) skippedText(dir string) string {
+	what := "skipped"
+	if t.isCompared {
+		what = "another copy was skipped"
+	}
+	text := fmt.Sprintf("topic %s: %s, because an earlier run has finished it", t.Topic, what)
+	if t.Superseded > 0 && !t.isCompared {
+		text += fmt.Sprintf(", except for %s whose key had another value", units.Count(t.Superseded, "record"))
+	}
+	return text + fmt.Sprintf("; `edgectl put-back %s --topic %s` compares it again, "+
+		"and also brings back what was deleted since", dir, t.Topic)
 }
 
 // text returns a line such as "topic t: created, 20 records put back, 5 already there".

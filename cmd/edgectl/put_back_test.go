@@ -432,6 +432,7 @@ func TestPutBack_stoppedNode(t *testing.T) {
 		{Topic: "u", Group: groups["u/1"], From: 1, Next: 2}, {Topic: "u", Group: groups["u/1"], From: 3, Next: 5},
 	}})
 	wantPutBack(t, former.dir, putback.Counts{Records: 3, Written: 3})
+	forgetFinished(t, former.dir)
 	wantPutBack(t, former.dir, putback.Counts{Records: 3, Held: 3})
 	wantOutput(t, "consume u --partition 0", "")
 	wantOutput(t, "consume u --partition 1", "b\nd\ne\n")

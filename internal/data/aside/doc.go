@@ -8,5 +8,8 @@
 // removes the directory. A directory without a note is not reported: it had no records, or an earlier release has set
 // it aside. Earlier releases ignore the files of this package.
 //
+// Any directory that put-back reads also gets a note of what is [Finished]. Without that note, a second run would write
+// the orders again after the cluster has deleted them.
+//
 // Invariant: a note is durable before a node can start without its records. The running node only reads notes.
 package aside

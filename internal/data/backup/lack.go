@@ -244,15 +244,17 @@ func (t Topic) IsContinuedBy(later Topic) bool {
 // Discard notes that the owner gives up what a generation holds and the cluster lacks. A later run may then replace or
 // delete that generation. path names a manifest, or the directory for its newest generation.
 func Discard(path string) error {
-	return changeOpenLack(path, func(l *Lack) {
+	return changeLack(path, Lack.IsOpen, func(l *Lack) {
 		l.Settled = true
 		l.Discarded = true
 	})
 }
 
-// NotePutBack notes where a cluster has got records for which a generation is held. path is as for Discard.
+// NotePutBack notes where a cluster has got records of a generation. The generation need not be held yet: a later run
+// must not report the records that the cluster has removed by then. path is as for Discard.
 func NotePutBack(path string, receipts map[record.GroupID]Receipt) error {
-	return changeOpenLack(path, func(l *Lack) {
+	isUnsettled := func(l Lack) bool { return !l.Settled }
+	return changeLack(path, isUnsettled, func(l *Lack) {
 		if l.PutBack == nil {
 			l.PutBack = map[record.GroupID]Receipt{}
 		}
@@ -260,9 +262,10 @@ func NotePutBack(path string, receipts map[record.GroupID]Receipt) error {
 	})
 }
 
-func changeOpenLack(path string, change func(*Lack)) (err error) {
+// changeLack changes the Lack of a generation, if a condition applies to that Lack.
+func changeLack(path string, applies func(Lack) bool, change func(*Lack)) (err error) {
 	b, err := Open(path)
-	if err != nil || !b.Lack.IsOpen() {
+	if err != nil || !applies(b.Lack) {
 		return err
 	}
 	w, err := NewWriter(b.dir)
@@ -271,7 +274,7 @@ func changeOpenLack(path string, change func(*Lack)) (err error) {
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	m, err := readManifest(b.path) // A run may have replaced the manifest before the lock was taken.
-	if err != nil || !m.Lack.IsOpen() {
+	if err != nil || !applies(m.Lack) {
 		return err
 	}
 	change(&m.Lack)

@@ -88,6 +88,8 @@ func backupTopics(b *backup.Backup, path string) ([]Source, error) {
 		}
 		source := newSource(topic, split.StandpointOf(picture, 0))
 		source.Backup = path
+		source.Stamp = fmt.Sprintf("backup %d of %s", b.Time.UnixNano(), copied.ID)
+		source.isHeld = b.Lack.IsOpen()
 		isEarlier := b.Why != ""
 		source.overcounted = isEarlier && !b.Lack.Exact && topic.Configs.Cleanup != metadata.CleanupDelete
 		if slices.Contains(b.Lack.Topics, copied.ID) {

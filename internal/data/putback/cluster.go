@@ -56,6 +56,25 @@ func (c *Cluster) IsClusterOf(s Source) bool {
 	return id == c.id || c.Past.RestoredFrom(id)
 }
 
+// ID returns the cluster's id in hex.
+func (c *Cluster) ID() string { return c.id }
+
+// MaySkip reports whether a run leaves out a source that an earlier run has finished.
+func (c *Cluster) MaySkip(s Source) bool { return !s.Named && !c.isFoundLacking(s) }
+
+// isFoundLacking reports whether a backup has found that the cluster lacks records of a source, as after an old image.
+// Each run has to compare such a source, or the finding could not end. Its receipts keep removed records away.
+func (c *Cluster) isFoundLacking(s Source) bool { return s.isHeld && c.IsClusterOf(s) }
+
+// Finishes reports whether a run without an error has left nothing of a source for a later run. A record whose key has
+// another value is settled. A record that a setting keeps out is not, because the owner may lift that setting.
+func (c *Cluster) Finishes(s Source, counts Counts) bool {
+	// The cluster's own backup is there for a later loss too, so a mere comparison must not use it up.
+	onlyComparedOwnBackup := s.Backup != "" && c.IsClusterOf(s) && counts.Written == 0
+	isWhole := s.Match == nil && counts.Expired+counts.TooLarge == 0
+	return isWhole && !onlyComparedOwnBackup && !c.isFoundLacking(s)
+}
+
 func (c *Cluster) readClock(ctx context.Context) error {
 	topic, err := c.client.Admin().Topic(ctx, truetime.Topic)
 	if err != nil {

@@ -3,6 +3,7 @@ package putback
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 
 	"edged/internal/cluster/split"
@@ -34,6 +35,7 @@ func Sets(dataDir env.Dir) ([]Source, error) {
 		}
 		sources = append(sources, Source{
 			Topic: set.Topic, Partitions: partitions[set.Topic], Settings: set.Settings, Set: &set,
+			Stamp:   fmt.Sprintf("set %s with %d from %d to %d", set.Name, set.Records, set.First, set.Last),
 			topicID: from.TopicID, firstGroup: from.Group, logs: []log{only},
 			standpoint: split.Standpoint{Cluster: from.Cluster, Recoveries: from.Recoveries},
 		})
@@ -44,7 +46,7 @@ func Sets(dataDir env.Dir) ([]Source, error) {
 // Stored returns a source for each topic of the store of a node that does not run. If the node has stopped permanently
 // and has counted what its cluster lacks, the sources have just those records. stop may be nil. A damaged replica is
 // left out, and named by the error.
-func Stored(store *storage.Store, node record.NodeID, stop *split.Stop) (sources []Source, damage error) {
+func Stored(store *storage.Store, identity storage.Identity, stop *split.Stop) (sources []Source, damage error) {
 	picture, err := split.StoredMetadata(store)
 	if err != nil {
 		return nil, fmt.Errorf("the cluster's metadata cannot be read: %w", err)
@@ -55,7 +57,9 @@ func Stored(store *storage.Store, node record.NodeID, stop *split.Stop) (sources
 		if !stranded.IsOwnersData(topic.Name) {
 			continue
 		}
-		source := newSource(topic, split.StandpointOf(picture, node))
+		source := newSource(topic, split.StandpointOf(picture, identity.Node))
+		// A repair or a stop can change which offsets are read, although no node has started.
+		extent := crc32.NewIEEE()
 		for number, partition := range topic.Partitions {
 			state, isLocal := store.State(partition.Group)
 			if !isLocal {
@@ -77,12 +81,14 @@ func Stored(store *storage.Store, node record.NodeID, stop *split.Stop) (sources
 				ranges = slices.DeleteFunc(slices.Clone(stop.Stranded), isOther)
 			}
 			for _, r := range ranges {
+				_, _ = fmt.Fprintln(extent, r.Group, r.From, r.Next) // A hash returns no error.
 				l.from = r.From
 				l.batches = onlyCommitted(func(use func(record.Batch) error) error { return r.Batches(store, use) },
 					r.Next)
 				source.logs = append(source.logs, l)
 			}
 		}
+		source.Stamp = fmt.Sprintf("node %d start %d logs %08x", identity.Node, identity.BootCounter, extent.Sum32())
 		if len(source.logs) > 0 {
 			sources = append(sources, source)
 		}

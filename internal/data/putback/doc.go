@@ -19,12 +19,14 @@
 //   - The cluster has given the group id of visitors, and no longer has it. That topic stays deleted.
 //
 // A backup also knows what the cluster had removed when it was copied, which an old image of that cluster does not.
-// Such records count as deleted as well (backup.go). A held backup also knows where its records were put back, so
+// Such records count as deleted as well (backup.go). A backup also knows where its records were put back, so
 // those that the cluster removes afterwards stay removed (receipt.go).
 //
 // # Invariants
 //
-//   - The package stores no state. So a run may be interrupted or repeated, and two sources may overlap.
+//   - The package stores no state. So a run may be interrupted or repeated, and two sources may overlap. Content does
+//     not show that a record was put back and then deleted, so the caller notes each source that a run
+//     [Cluster.Finishes], and later runs skip that source.
 //   - Equal records count: if the source has a reading three times and the topic has it once, two are written.
 //   - Every record of a source is in exactly one field of [Counts]. What the cluster has deleted is counted too, and is
 //     written only if the owner has named the topic.

@@ -61,6 +61,10 @@ func (p *pass) noteReceipt(l log, w *window) {
 	if p.source.Backup == "" || p.source.Match != nil || !p.keepsPartitions() || !p.IsClusterOf(p.source) {
 		return
 	}
+	// A named topic may get what the owner had deleted. A receipt would tell the next backup of a loss.
+	if p.source.Named && !p.source.isHeld {
+		return
+	}
 	moves := p.receipts[l.group].Moves
 	shared := p.sharedEnd(l)
 	for i := range w.entries {

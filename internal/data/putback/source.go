@@ -30,6 +30,9 @@ type Source struct {
 	// Backup is the path of the manifest, and Bytes the size of the records, if the source is a backup.
 	Backup string
 	Bytes  int64
+	// Stamp tells the copies of a topic apart. It changes whenever the records may have changed: when a node has run
+	// with the logs, or a backup has been continued.
+	Stamp string
 
 	// topicID is the id that the topic had, and firstGroup the group of one of its partitions. A set of release 0.5
 	// knows neither, and has no standpoint.
@@ -40,6 +43,8 @@ type Source struct {
 	fate       fate
 	// overcounted is true if the partedAt of the logs may lie before records that compaction has removed.
 	overcounted bool
+	// isHeld is true if the source is a backup that is kept for records which its cluster lacks.
+	isHeld bool
 }
 
 // fate is what a backup knows of a topic in one of its generations.
