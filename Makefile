@@ -156,7 +156,7 @@ tools: go-ready $(linter) $(apidiff)
 
 .PHONY: apidiff
 apidiff: go-ready $(apidiff) ## check that programs written for the releases still compile, and list new public names
-	@mk/apidiff $(APIDIFF_VERSION) eff09303 c03579b6 1affe7e2 b83fde65 2ff7358f 98a7dfe8 a0b5215 116c201
+	@mk/apidiff $(APIDIFF_VERSION) 5fe82c9a eff09303 c03579b6 1affe7e2 b83fde65 2ff7358f 98a7dfe8 a0b5215 116c201
 
 .PHONY: docs
 docs: ## write the manual pages that are made from the code

@@ -13,21 +13,24 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 		t.Skip("it builds the released commit")
 	}
 	t.Parallel()
-	first, last, now := then.compiled(t), lateSeventh.programs(t), programs(t)
-	for name, c := range map[string]struct{ edgectl, edged string }{
-		"edgectl of 116c201":  {first, now},
-		"edged of 116c201":    {now, first},
-		"edgectl of 2ff7358f": {fourth.programs(t), now},
-		"edged of 2ff7358f":   {now, fourth.programs(t)},
-		"edgectl of b83fde65": {fifth.programs(t), now},
-		"edged of b83fde65":   {now, fifth.programs(t)},
-		"edgectl of 1affe7e2": {sixth.programs(t), now},
-		"edged of 1affe7e2":   {now, sixth.programs(t)},
-		"edgectl of eff09303": {last, now},
-		"edged of eff09303":   {now, last},
+	// Each case builds its own programs, so a release that only the long run has skips no other case.
+	for name, c := range map[string]struct{ edgectl, edged func(testing.TB) string }{
+		"edgectl of 116c201":  {then.compiled, programs},
+		"edged of 116c201":    {programs, then.compiled},
+		"edgectl of 2ff7358f": {fourth.programs, programs},
+		"edged of 2ff7358f":   {programs, fourth.programs},
+		"edgectl of b83fde65": {fifth.programs, programs},
+		"edged of b83fde65":   {programs, fifth.programs},
+		"edgectl of 1affe7e2": {sixth.programs, programs},
+		"edged of 1affe7e2":   {programs, sixth.programs},
+		"edgectl of eff09303": {lateSeventh.programs, programs},
+		"edged of eff09303":   {programs, lateSeventh.programs},
+		"edgectl of 5fe82c9a": {eighth.programs, programs},
+		"edged of 5fe82c9a":   {programs, eighth.programs},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t, c.edged, "pi")
+			edgectl := c.edgectl(t)
+			n := newNode(t, c.edged(t), "pi")
 			start(n)
 			for _, step := range []struct{ args, stdin, want string }{
 				{"status", "", "promises"},
@@ -53,7 +56,7 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 				{"events", "", "started"},
 				{"topic delete t --yes", "", ""},
 			} {
-				r := n.edgectl(c.edgectl, step.stdin, strings.Fields(step.args)...)
+				r := n.edgectl(edgectl, step.stdin, strings.Fields(step.args)...)
 				if r.code != 0 || !strings.Contains(r.out, step.want) {
 					t.Errorf("edgectl %s: exit code %d, %q, %q", step.args, r.code, r.out, r.err)
 				}

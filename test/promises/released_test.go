@@ -15,7 +15,7 @@ import (
 )
 
 // releases are the commits whose users and data the promises are about. Each has a directory in testdata.
-var releases = []*past{then, second, third, fourth, fifth, sixth, seventh, lateSeventh}
+var releases = []*past{then, second, third, fourth, fifth, sixth, seventh, lateSeventh, eighth}
 
 // compare checks lines against the list NAME.txt of each release. Every line of a list has to be among them; new lines
 // are fine.
@@ -136,6 +136,8 @@ var (
 	seventh = &past{commit: "c03579b6"}
 	// lateSeventh is the last commit of release 0.7. It stands for seventh in the tests that run a release.
 	lateSeventh = &past{commit: "eff09303"}
+	// eighth is release 0.8, and the first with the key index and the notes of what is set aside.
+	eighth = &past{commit: "5fe82c9a"}
 	// guarded is the first commit with users, rights and quotas.
 	guarded = &past{commit: "4a8e001"}
 )
@@ -188,11 +190,13 @@ func (p *past) tree(t testing.TB) string {
 // isEarly reports whether the commit is older than release 0.4.
 func (p *past) isEarly() bool { return p == then || p == guarded || p == second || p == third }
 
-// programs returns what compiled does, for a test of an upgrade. It skips an early commit, except in the long run.
+// programs returns what compiled does, for a test of an upgrade. Only the long run has the early commits, and release
+// 0.6, whose features release 0.7 has too.
 func (p *past) programs(t testing.TB) string {
 	t.Helper()
-	if p.isEarly() && os.Getenv("EDGED_TEST_LONG") == "" {
-		t.Skip("make test-upgrades runs the upgrades from releases 0.1 to 0.3")
+	needsLongRun := p.isEarly() || p == sixth
+	if needsLongRun && os.Getenv("EDGED_TEST_LONG") == "" {
+		t.Skip("make test-upgrades runs the upgrades from releases 0.1 to 0.3, and from 0.6")
 	}
 	return p.compiled(t)
 }

@@ -29,6 +29,7 @@ func TestUpgrade_mqttClientsMoveBetweenReleases(t *testing.T) {
 		"b83fde65/stopped": {fifth, (*node).stop},
 		"1affe7e2/stopped": {sixth, (*node).stop},
 		"eff09303/stopped": {lateSeventh, (*node).stop},
+		"5fe82c9a/stopped": {eighth, (*node).stop},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -37,6 +37,7 @@ func TestUpgrade_nodeByNodeUnderLoad(t *testing.T) {
 		"b83fde65/killed": {fifth, (*node).kill},
 		"1affe7e2/killed": {sixth, (*node).kill},
 		"eff09303/killed": {lateSeventh, (*node).kill},
+		"5fe82c9a/killed": {eighth, (*node).kill},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -16,7 +16,7 @@ import (
 )
 
 // lastRelease is the commit from which stories upgrade.
-const lastRelease = "eff09303"
+const lastRelease = "5fe82c9a"
 
 // root is the directory of the module.
 const root = "../.."
