@@ -832,29 +832,22 @@ func kafkaDiskAndCluster(t *testing.T, nodes []*testNode) {
 	}
 }
 
-// A node that is in no cluster yet tells clients to wait, and knows of no topic that it could deny.
+// A node that is in no cluster yet lets clients wait, and gives no answer that they take as final.
 func TestKafka_beforeThereIsACluster(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
-		n := startNode(t, 3)
-		req := kmsg.NewPtrMetadataRequest()
-		name := "t"
-		req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
-		got := raw[*kmsg.MetadataResponse](t, n, req)
-		if len(got.Brokers) != 1 || got.Brokers[0].NodeID != int32(n.Identity().Node) || got.Topics[0].ErrorCode != kerr.LeaderNotAvailable.Code {
-			t.Errorf("%+v", got)
+		n := startNode(t, 2)
+		stored := make(chan error, 1)
+		producer := kafkaClient(t, []*testNode{n}, kgo.UnknownTopicRetries(-1))
+		producer.Produce(t.Context(), &kgo.Record{Topic: "t"}, func(_ *kgo.Record, err error) { stored <- err })
+		select {
+		case err := <-stored:
+			t.Fatalf("a node without a cluster has ended the write with: %v", err)
+		case <-time.After(time.Minute):
 		}
-		if all, err := kafkaClient(t, []*testNode{n}).SeedBrokers()[0].Request(within(t), kmsg.NewPtrMetadataRequest()); err == nil {
-			t.Errorf("all topics: %+v", all)
-		}
-		create := kmsg.NewPtrCreateTopicsRequest()
-		create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 1, ReplicationFactor: 1}}
-		if got := raw[*kmsg.CreateTopicsResponse](t, n, create).Topics[0]; got.ErrorCode != kerr.NotController.Code {
-			t.Errorf("%+v", got)
-		}
-		if got := raw[*kmsg.InitProducerIDResponse](t, n, kmsg.NewPtrInitProducerIDRequest()); got.ErrorCode != kerr.CoordinatorLoadInProgress.Code {
-			t.Errorf("%+v", got)
-		}
+		awaitSettled(t, []*testNode{n, startNode(t, 2, n.Addrs().Gossip)})
+		noErrors(t, errorOf(n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: "t", Partitions: 1})))
+		noErrors(t, <-stored)
 	})
 }
 

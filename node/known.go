@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -17,18 +16,14 @@ import (
 // This file holds clients back until the node knows its cluster, its topics and its users. Package known has the rule.
 //
 //	port     while the node does not know
-//	Kafka    a connection waits before its handshake, and is then closed
-//	MQTT     a connection waits before its handshake, and its CONNECT is then answered with "server unavailable"
-//	HTTP     a request waits, and is then answered with 503; /livez and /readyz answer at once
+//	Kafka    connections wait in the kernel's backlog
+//	MQTT     connections wait there until startWait is over; then CONNECT is answered with "server unavailable"
+//	HTTP     requests wait until startWait is over, and then get 503; /livez and /readyz answer at once
 //	native   the node greets at once, answers not_ready, and closes the connection when it knows (wire/early.go)
 
-const (
-	// clientWait is how long one client waits for the node to know. Kafka's clients give a new connection 10 s.
-	clientWait = 5 * time.Second
-	// longStart is the age from which a node that still does not know answers MQTT and HTTP at once. So their clients
-	// try another node, and people see the reason.
-	longStart = 10 * time.Second
-)
+// startWait is the age up to which a node lets MQTT and HTTP clients wait. Later it answers them at once, so that they
+// try another node, and people see the reason.
+const startWait = 10 * time.Second
 
 // knowledge is whether the node may answer clients. Only changeRules changes it, and only from false to true.
 //
@@ -127,43 +122,40 @@ func (n *Node) whyUnknown() error {
 	return errBehind
 }
 
-// awaitKnowledge lets a client wait for up to clientWait, and returns whyUnknown.
-func (n *Node) awaitKnowledge(ctx context.Context) error {
+// awaitStart lets a client wait until the node knows, or is older than startWait.
+func (n *Node) awaitStart(ctx context.Context) {
 	if n.knows.isComplete.Load() {
-		return nil
+		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, clientWait)
+	ctx, cancel := context.WithDeadline(ctx, n.started.Add(startWait))
 	defer cancel()
 	select {
 	case <-n.knows.waitOver:
 	case <-ctx.Done():
 	}
-	return n.whyUnknown()
 }
 
-// awaitUnlessStuck is awaitKnowledge for a protocol that can tell its client to try again.
-func (n *Node) awaitUnlessStuck(ctx context.Context) error {
-	if !n.knows.isComplete.Load() && time.Since(n.started) >= longStart {
-		return n.whyUnknown()
+// serveKafkaWhenKnown accepts no Kafka client before the node knows. Kafka's protocol has no answer for that time: even
+// the list of versions depends on the cluster, a sign-in has no error that clients retry, and franz-go takes an early
+// close as final. But every client retries after its own timeout.
+func (n *Node) serveKafkaWhenKnown(context.Context) {
+	<-n.knows.waitOver
+	if n.knows.isComplete.Load() {
+		n.serveKafka()
 	}
-	return n.awaitKnowledge(ctx)
 }
 
-// kafkaWhenKnown lets a Kafka connection wait before its handshake. Even the list of versions depends on the cluster,
-// and a sign-in has no error that clients retry.
-func (n *Node) kafkaWhenKnown(secure handshake) handshake {
-	return func(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
-		if err := n.awaitKnowledge(ctx); err != nil {
-			return nil, err
-		}
-		return secure(ctx, first, nc)
-	}
+// serveMQTTAfterStart accepts MQTT clients once the node knows, or can only tell them to try again.
+func (n *Node) serveMQTTAfterStart(ctx context.Context) {
+	n.awaitStart(ctx)
+	n.mqtt.serve()
 }
 
 // httpWhenKnown lets a request wait before any check of its TLS or its sign-in.
 func (n *Node) httpWhenKnown(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := n.awaitUnlessStuck(r.Context()); err != nil {
+		n.awaitStart(r.Context())
+		if err := n.whyUnknown(); err != nil {
 			n.ports.web.Postpone(w, r, err)
 			return
 		}

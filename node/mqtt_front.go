@@ -42,8 +42,6 @@ type mqttDeps struct {
 	hostNames func() []string
 	// isLeaving reports whether a local address is a shared address that is about to leave the machine.
 	isLeaving func(local string) bool
-	// awaitKnowledge, if set, lets a new connection wait until the node knows its users.
-	awaitKnowledge func(context.Context) error
 }
 
 // openListeners opens the listeners, and returns what their server takes from the settings, the users and the router.

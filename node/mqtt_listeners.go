@@ -102,9 +102,6 @@ func (f *mqttFront) route(l mqttListener) func(first [4]byte) transport.Handler 
 // secure returns the listener's Secure, which also records each refusal.
 func (f *mqttFront) secure(l mqttListener) handshake {
 	return func(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
-		if f.deps.awaitKnowledge != nil {
-			_ = f.deps.awaitKnowledge(ctx) // After an error the server answers CONNECT with "server unavailable".
-		}
 		secured, err := l.Secure(ctx, first, nc)
 		if err == nil || errors.Is(err, net.ErrClosed) { // this node has closed it, to stop or to make room
 			return secured, err

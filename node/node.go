@@ -448,6 +448,8 @@ func (n *Node) parts() []part {
 	bound := func(run func()) part { return func(context.Context) { run() } }
 	parts := []part{
 		func(ctx context.Context) { n.member.Run(ctx, n.gossip) },
+		n.serveKafkaWhenKnown,
+		n.serveMQTTAfterStart,
 		n.runReconcile,
 		bound(n.ports.trust.Run),
 		n.runReports,
@@ -489,8 +491,6 @@ func (n *Node) parts() []part {
 // if the node could not go on.
 func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { _ = n.ports.accept.Serve(n.ports.native) })
-	n.serveKafka()
-	n.mqtt.serve()
 	n.serveHTTP()
 	if n.ports.local != nil { // It comes last, because a lease of the shared address uses the other ports.
 		n.wg.Go(func() { _ = n.ports.localAccept.Serve(n.ports.local) })

@@ -41,7 +41,7 @@ type credential struct{ user, password string }
 const (
 	privateTopic  = "orders"
 	privateRecord = "private-order"
-	// knockTimeout is longer than a node lets a client wait.
+	// knockTimeout is longer than a start takes.
 	knockTimeout = 15 * time.Second
 )
 
