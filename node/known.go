@@ -60,7 +60,7 @@ func (n *Node) missing() known.Gap {
 	return known.Missing(known.Facts{
 		IsMember: true, MemberFor: time.Since(*since),
 		IsRegistered: p.Node(n.view.Self()) != nil, IsCaughtUp: isCaughtUp,
-		HasUsers: p.Policy().Closed(), HadUsers: record.SetOf(n.ident.Get().Features).Has(record.Users),
+		HasUsers: p.Policy().Closed(), HadUsers: n.hadUsers(),
 		HearsMajority: n.hearsMajority(),
 	})
 }
@@ -89,11 +89,17 @@ var unknownPolicy = &rights.Policy{Unknown: true}
 
 // clientPolicy returns the users and rules by which all ports judge clients.
 func (n *Node) clientPolicy() *rights.Policy {
-	if !n.knows.isComplete.Load() {
+	if !n.knows.isComplete.Load() && known.MayHaveUsers(n.hasCredential(), n.hadUsers()) {
 		return unknownPolicy
 	}
 	return n.view.Picture().Policy()
 }
+
+func (n *Node) hasCredential() bool {
+	return n.ports.trust.Keys() != nil || n.live.Load().ClusterSecretFile != ""
+}
+
+func (n *Node) hadUsers() bool { return record.SetOf(n.ident.Get().Features).Has(record.Users) }
 
 // errBehind is the reason of a member that does not catch up.
 var errBehind = &record.Error{
@@ -151,13 +157,16 @@ func (n *Node) serveMQTTAfterStart(ctx context.Context) {
 	n.mqtt.serve()
 }
 
-// httpWhenKnown lets a request wait before any check of its TLS or its sign-in.
+// httpWhenKnown lets a request wait for the users, before any check of its TLS or its sign-in. Behind that check, a
+// request waits for its topic in the router.
 func (n *Node) httpWhenKnown(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		n.awaitStart(r.Context())
-		if err := n.whyUnknown(); err != nil {
-			n.ports.web.Postpone(w, r, err)
-			return
+		if n.clientPolicy() == unknownPolicy {
+			n.awaitStart(r.Context())
+			if err := n.whyUnknown(); err != nil {
+				n.ports.web.Postpone(w, r, err)
+				return
+			}
 		}
 		next.ServeHTTP(w, r)
 	})

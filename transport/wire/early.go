@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"edged/record"
-	"edged/rights"
 )
 
 // A node greets at once, even if it cannot yet name its cluster, or say whether the client has to sign in. A client
@@ -32,16 +31,16 @@ func (c *conn) gapOf(info HelloInfo) greetingGap {
 		return noGap
 	case info.ClusterID == "":
 		return clusterGap
-	case !c.needsNoUser() && c.s.cfg.WhyUnknown() != nil:
+	case c.awaitsUsers():
 		return usersGap
 	}
 	return noGap
 }
 
-// needsNoUser reports whether the client is a node, or root on a node.
-func (c *conn) needsNoUser() bool {
-	by := c.who.Load().By
-	return by == rights.Node || by == rights.Witness
+// awaitsUsers reports whether the rights of the client depend on users that the node does not know yet.
+func (c *conn) awaitsUsers() bool {
+	policy := c.s.cfg.Desk.Policy()
+	return !policy.Knows(*c.who.Load()) && policy.Unknown
 }
 
 // endIfOutdated closes an early connection whose client would get a better greeting now.
@@ -56,8 +55,8 @@ func (c *conn) endIfOutdated() {
 // node has learnt either.
 func (s *Server) CloseEarly() { s.clients.Each((*conn).endIfOutdated) }
 
-// answerEarly answers a request that an early connection may not carry, and reports whether it has done so. Root on the
-// node still finds out why the node waits.
+// answerEarly answers a request that an early connection may not carry, and reports whether it has done so. A client
+// that needs no user, such as root on the node, still learns all that the node knows of itself.
 func (q *request) answerEarly() (isAnswered bool) {
 	c, api := q.c, q.head.api
 	greeted := greetingGap(c.greetingGap.Load())
@@ -66,7 +65,7 @@ func (q *request) answerEarly() (isAnswered bool) {
 	}
 	carriesRecords := api == APIProduce || api == APIFetch || api == APIKeys || api == APICommitGroup
 	switch {
-	case c.needsNoUser() && !carriesRecords:
+	case !carriesRecords && c.s.cfg.Desk.Policy().Knows(*c.who.Load()):
 		return false
 	case api == APIDescribeNode && greeted == clusterGap:
 		q.describeStart()

@@ -35,6 +35,10 @@ type Facts struct {
 	HearsMajority bool
 }
 
+// MayHaveUsers reports whether the cluster of a node can have users, whatever the node's copy says. A cluster with users
+// admits no node without a secret or a certificate. So any other node may show itself to everybody from its start.
+func MayHaveUsers(hasCredential, hadUsers bool) bool { return hasCredential || hadUsers }
+
 // Gap is the first thing that a node does not know yet.
 type Gap uint8
 
