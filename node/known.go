@@ -104,8 +104,7 @@ func (n *Node) hadUsers() bool { return record.SetOf(n.ident.Get().Features).Has
 // errBehind is the reason of a member that does not catch up.
 var errBehind = &record.Error{
 	Code: record.ErrNotReady.Code, Retriable: true,
-	Message: "the node does not know the users of its cluster before it has caught up with a majority of the nodes; " +
-		"check that the other nodes are running and reachable",
+	Message: "the node does not know the users of its cluster before it has caught up with a majority of the nodes",
 }
 
 // whyUnknown returns the answer for a client that comes too early, or nil. Everybody may read that answer.

@@ -15,7 +15,11 @@ func (s *Server) Postpone(w http.ResponseWriter, r *http.Request, why error) {
 		if strings.Contains(r.Header.Get("Accept"), "text/event-stream") {
 			panic(http.ErrAbortHandler) // net/http's way to close the connection of a request
 		}
-		w.Header().Set("Refresh", "2") // A browser loads the page again after so many seconds.
+		if isBrowser := strings.Contains(r.Header.Get("Accept"), "text/html"); isBrowser {
+			w.Header().Set("Refresh", "2") // The browser loads the page again after so many seconds.
+			http.Error(w, why.Error(), http.StatusServiceUnavailable)
+			return
+		}
 		s.fail(w, "", why)
 	})
 	origin.Policy{Hosts: s.cfg.Hosts, Origins: s.cfg.Origins}.Guard(s.allowOrigins(later)).ServeHTTP(w, r)

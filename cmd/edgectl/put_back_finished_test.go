@@ -52,7 +52,7 @@ func TestPutBack_skipsAFinishedTopicUnlessItIsNamed(t *testing.T) {
 
 		wantExit(t, line+" --dry-run", 0, skippedT)
 		wantExit(t, line, 0, skippedT+"; `edgectl put-back "+dir+" --topic t`")
-		wantExit(t, line, 0, "nothing is left to put back from "+dir)
+		wantExit(t, line, 0, "the skipped topics of "+dir+" were not compared")
 		wantExit(t, "--json "+line, 0, `"skipped":true`)
 		wantExit(t, "topic describe t", exitNotFound, "")
 		wantNothingAside(t)

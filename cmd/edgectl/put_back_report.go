@@ -31,7 +31,7 @@ func printPutBack(c *cli.Context, in *putBackInput, out putBackJSON, lacksNothin
 	switch {
 	case !lacksNothing, lacking > 0 && out.DryRun:
 	case someSkipped: // This run has not seen what the cluster has of the skipped topics.
-		lines = append(lines, "nothing is left to put back from "+in.dir)
+		lines = append(lines, "the skipped topics of "+in.dir+" were not compared with the cluster")
 	case in.runs && len(out.Topics) == 0:
 		lines = append(lines, in.dir+" holds no stranded records; its node runs in this cluster")
 	case lacking == 0:
