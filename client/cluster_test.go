@@ -66,7 +66,7 @@ func TestClient_sendsNothingToANodeThatHasNotNamedItsCluster(t *testing.T) {
 		stranger.cluster = ""
 		c.mu.Unlock()
 		cl := c.client(0)
-		defer cl.Close()
+		defer func() { _ = cl.Close() }()
 		for _, n := range c.nodes {
 			if _, err := cl.connect(t.Context(), n.addr()); err != nil {
 				t.Fatal(err)

@@ -45,11 +45,11 @@ type machine struct {
 	// holder is the last run of the unit that holds the shared address.
 	holder *nodeproc.Process
 	// stranger is the client without a password that knocks at this machine.
-	stranger crew
+	stranger *crew
 }
 
 func (s *site) newMachine(name string) *machine {
-	m := &machine{site: s, name: name, programs: s.programs}
+	m := &machine{site: s, name: name, programs: s.programs, stranger: &crew{}}
 	if s.lan != nil {
 		m.port = s.lan.plugIn(m)
 		m.addr = defaultPorts(m.port.ip)

@@ -18,7 +18,7 @@ func (m *machine) meetStranger() {
 		return
 	}
 	url := "http://" + m.addr.HTTP + "/topics/" + plainTopic
-	m.site.launch(&m.stranger, "the stranger at "+m.name, func(ctx context.Context) error {
+	m.site.launch(m.stranger, "the stranger at "+m.name, func(ctx context.Context) error {
 		request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader("no password"))
 		if err != nil {
 			return err
