@@ -9,9 +9,9 @@ import (
 )
 
 // tickleBufferBytes has room for all segments of one report, which may wait for the answers to ARP.
-const tickleBufferBytes = sharedaddr.MaxTickles << 10
+const tickleBufferBytes = len(guesses) * sharedaddr.MaxTickles << 10
 
-// tickle sends a tickleSegment for each connection. It does not wait.
+// tickle sends each connection a tickleSegment with each of the guesses. It does not wait.
 func tickle(from netip.Addr, connections []sharedaddr.Connection) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_TCP)
 	if err != nil {
@@ -22,9 +22,14 @@ func tickle(from netip.Addr, connections []sharedaddr.Connection) error {
 		return err
 	}
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, tickleBufferBytes) // The default suits most sites.
-	for _, c := range connections {
-		to := &unix.SockaddrInet4{Addr: c.Client().Addr().As4()}
-		_ = unix.Sendto(fd, tickleSegment(from, c), 0, to) // The node asks again, and the other clients must not wait.
+	// Any guess reaches a client that is not behind connection tracking. So all connections get the first guess before
+	// any connection gets the second, and a full queue on the way does not keep four segments for a few clients only.
+	for _, g := range guesses {
+		for _, c := range connections {
+			to := &unix.SockaddrInet4{Addr: c.Client().Addr().As4()}
+			// After an error the node asks again, and the other clients must not wait.
+			_ = unix.Sendto(fd, tickleSegment(from, c, g), 0, to)
+		}
 	}
 	return nil
 }
