@@ -21,6 +21,10 @@ import (
 // address that the machine still has, and a client without that reset waits for its timeout.
 const exitTime = 200 * time.Millisecond
 
+// tickleTime bounds the additional segments for clients behind connection tracking. On a slow board with thousands of
+// clients they would delay the next report, with its rank and its tickles.
+const tickleTime = sharedaddr.ReportEvery * 3 / 4
+
 // followNode obeys the node's reports, one lease after the other, until ctx ends.
 func (h *holder) followNode(ctx context.Context) error {
 	isLogged := false
@@ -94,7 +98,7 @@ func (h *holder) obey(report sharedaddr.Report) error {
 	// The announcement comes first, so that the clients answer a tickle to this machine.
 	_ = announce(h.network, h.Addr) // It fails while the link is down, and is repeated.
 	if tickles {
-		if err := tickle(h.Addr, report.Tickle); err != nil {
+		if err := tickle(h.Addr, report.Tickle, time.Now().Add(tickleTime)); err != nil {
 			_, _ = fmt.Fprintf(h.Log, "the clients of the former holder wait for their own timeouts: %v\n", err)
 		}
 	}

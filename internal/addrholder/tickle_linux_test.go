@@ -164,7 +164,11 @@ func TestTickle_resetsEachClientAtOnce_alsoBehindConnectionTracking(t *testing.T
 		// A single guess reaches about a quarter of the connections.
 		connections = 60
 	)
-	for name, rules := range map[string]struct{ router, ends string }{
+	for name, site := range map[string]struct {
+		router, ends string
+		isSlowBoard  bool
+	}{
+		"no tracking, a slow board": {isSlowBoard: true},
 		"no tracking":               {},
 		"NAT":                       {router: masquerade},
 		"a firewall":                {router: filter},
@@ -173,9 +177,10 @@ func TestTickle_resetsEachClientAtOnce_alsoBehindConnectionTracking(t *testing.T
 		"a firewall at each end":    {ends: ownFilter},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s := newRoutedSite(t)
-			s.router.run("nft", "table ip test { "+rules.router+" }")
-			s.clients.run("nft", "table ip test { "+rules.ends+" }")
+			s.router.run("nft", "table ip test { "+site.router+" }")
+			s.clients.run("nft", "table ip test { "+site.ends+" }")
 			alive := s.connect()
 			names := []sharedaddr.Connection{alive.name}
 			var orphans []tracked
@@ -186,10 +191,21 @@ func TestTickle_resetsEachClientAtOnce_alsoBehindConnectionTracking(t *testing.T
 				names = append(names, c.name)
 			}
 			// The firewall of a new holder has not seen the connections begin.
-			s.holder.run("nft", "table ip test { "+rules.ends+" }")
+			s.holder.run("nft", "table ip test { "+site.ends+" }")
+			// Only a tickle has this window.
+			s.holder.run("nft", "table ip sent { chain out { type filter hook output priority 0; "+
+				"tcp window 1024 counter; }; }")
 
-			s.holder.do(func() error { return tickle(testAddr, names) })
 			deadline := time.Now().Add(10 * time.Second)
+			sendUntil := deadline
+			segments := len(guesses) * len(names)
+			if site.isSlowBoard {
+				sendUntil = time.Time{}
+				segments = len(names)
+			}
+			s.holder.do(func() error { return tickle(testAddr, names, sendUntil) })
+			const wantCount = `nft list table ip sent | grep "packets $0 " || ! nft list table ip sent`
+			s.holder.run("sh", "-c", wantCount, fmt.Sprint(segments))
 			for i, c := range orphans {
 				if err := c.read(deadline); !errors.Is(err, syscall.ECONNRESET) {
 					t.Fatalf("connection %d of %d was not reset: %v", i+1, connections, err)

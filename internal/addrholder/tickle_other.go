@@ -5,8 +5,9 @@ package addrholder
 import (
 	"errors"
 	"net/netip"
+	"time"
 
 	"edged/internal/base/sharedaddr"
 )
 
-func tickle(netip.Addr, []sharedaddr.Connection) error { return errors.ErrUnsupported }
+func tickle(netip.Addr, []sharedaddr.Connection, time.Time) error { return errors.ErrUnsupported }

@@ -14,6 +14,7 @@ var hideNothing = map[string]string{
 	"cmd/edged":              "a shell quotes a text",
 	"cmd/edgectl":            "a shell stands for mosquitto",
 	"deploy/systemd":         "systemd-analyze gets copies that the test has made",
+	"internal/addrholder":    "ip and nft get rules that the test has written",
 	"internal/dev/card":      "the test binary runs again, and reads no file of the tree",
 	"internal/dev/inputs":    "go tests a module that the test has written",
 	"internal/dev/leak":      "the test binary runs again, and reads no file of the tree",
