@@ -183,6 +183,7 @@ func TestSharedAddress_reportsLostMulticastAndACutLink(t *testing.T) {
 	})
 	for _, verb := range []string{"taken", "given up"} {
 		eventually(t, "the move is an event", a.prints("events", verb+" the shared address "+sharedIP))
+		eventually(t, "another node lists the move", b.prints("events", "a has "+verb+" the shared address"))
 	}
 	if status := b.do("status"); strings.Count(status, "by cable") != 1 {
 		t.Error("the status does not advise cables exactly once")

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"edged/client"
+	"edged/internal/base/sharedaddr"
 	"edged/node/board"
 	"edged/record"
 	"edged/terminal"
@@ -22,7 +23,7 @@ import (
 
 func eventsCommand() *cli.Command {
 	const summary = "list what happened on a node " +
-		"(default: the one that answers, and changes and refusals on the others)"
+		"(default: the one that answers, and changes, refusals and moves of the shared address on the others)"
 	return leaf("events", "[NODE]", summary, []cli.Flag{
 		&cli.BoolFlag{Name: "follow", Usage: "wait for new events until interrupted", DisableDefaultText: true},
 		&cli.BoolFlag{Name: "all", Usage: "list all events of all nodes", DisableDefaultText: true},
@@ -47,11 +48,18 @@ var clientKinds = []string{
 	board.EventChange, board.EventSignIn, board.EventRefusal, board.EventLimit, board.EventMissing,
 }
 
+// concernsCluster reports whether an event is listed although another node has recorded it. Only the nodes that take
+// and give up the shared address record its move.
+func concernsCluster(e wire.NodeEvent) bool {
+	isMove := e.Kind == board.EventNetwork && strings.Contains(e.Text, sharedaddr.InEvents)
+	return isMove || slices.Contains(clientKinds, e.Kind)
+}
+
 // eventSource is a node whose events are listed. Each node numbers its events for itself.
 type eventSource struct {
 	id          record.NodeID
 	name        string // printed with each event; empty for the node that was asked
-	clientsOnly bool   // limits the events to clientKinds
+	clusterOnly bool   // clusterOnly limits the events to those for which concernsCluster is true.
 	away        bool
 	after       int64 // the last event read
 }
@@ -117,7 +125,7 @@ func eventSources(c *cli.Context, cl client.Admin) ([]*eventSource, nodeNames, e
 	}
 	for _, peer := range first.Peers {
 		if names.Knows(peer.ID) || peer.Up {
-			source := eventSource{id: peer.ID, name: names.of(peer.ID), clientsOnly: !c.Bool("all"), away: !peer.Up}
+			source := eventSource{id: peer.ID, name: names.of(peer.ID), clusterOnly: !c.Bool("all"), away: !peer.Up}
 			sources = append(sources, &source)
 		}
 	}
@@ -137,7 +145,7 @@ func (s *eventSource) read(ctx context.Context, cl client.Admin, timeout, wait t
 		}
 		for _, e := range page {
 			req.After = e.Seq
-			if !s.clientsOnly || slices.Contains(clientKinds, e.Kind) {
+			if !s.clusterOnly || concernsCluster(e) {
 				out = append(out, listedEvent{e, s.name})
 			}
 		}

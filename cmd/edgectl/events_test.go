@@ -67,10 +67,13 @@ func (twoNodes) Events(_ context.Context, req wire.EventsRequest) ([]wire.NodeEv
 	}
 	return []wire.NodeEvent{
 		event(2, "change", "B"), event(3, "leader", "C"), event(5, "refusal", "E"), event(6, "sign-in", "F"),
+		event(7, "network", "the link from pi3 pauses no longer"),
+		event(8, "network", "pi2 has taken the shared address 192.0.2.20"),
+		event(9, "network", "pi2 has given up the shared address 192.0.2.20"),
 	}, nil
 }
 
-func TestEvents_listsTheChangesAndRefusalsOfAllNodes(t *testing.T) {
+func TestEvents_listsTheChangesRefusalsAndMovesOfAllNodes(t *testing.T) {
 	server := wire.NewServer(wire.Config{Broker: twoNodes{}})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -93,6 +96,10 @@ func TestEvents_listsTheChangesAndRefusalsOfAllNodes(t *testing.T) {
 		if out, errOut, code := edgectl(t, "", line); code != 0 || !regexp.MustCompile(want).MatchString(out+errOut) {
 			t.Errorf("%s: exit code %d\n%s%s", line, code, out, errOut)
 		}
+	}
+	const onlyTheMoves = `F\n.* network +on pi2: pi2 has taken .*\n.* network +on pi2: pi2 has given up .*\n$`
+	if out, _, _ := edgectl(t, "", "events"); !regexp.MustCompile(onlyTheMoves).MatchString(out) {
+		t.Errorf("of the other node's network events, the list must have the moves and nothing else:\n%s", out)
 	}
 }
 

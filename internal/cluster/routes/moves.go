@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/internal/base/finding"
+	"edged/internal/base/sharedaddr"
 )
 
 // readyPause separates two looks at the node's readiness. The address leaves no node that is unready for a shorter time.
@@ -31,17 +32,17 @@ func (g *Guide) WatchMoves(ctx context.Context, reportsReady func() bool, event 
 		}
 		holds = isAdded
 		if !holds {
-			event(fmt.Sprintf("this node has given up the shared address %s", addr))
+			event(fmt.Sprintf("this node has given up %s %s", sharedaddr.InEvents, addr))
 			return
 		}
-		event(fmt.Sprintf("this node has taken the shared address %s", addr))
+		event(fmt.Sprintf("this node has taken %s %s", sharedaddr.InEvents, addr))
 		select {
 		case g.watch.taken <- struct{}{}:
 		default:
 		}
 	})
 	if err != nil && ctx.Err() == nil {
-		event(fmt.Sprintf("this node cannot see the moves of the shared address: %v", err))
+		event(fmt.Sprintf("this node cannot see the moves of %s: %v", sharedaddr.InEvents, err))
 	}
 }
 
