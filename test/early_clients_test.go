@@ -110,7 +110,8 @@ func knockMQTT(ctx context.Context, at addresses, as credential) answer {
 }
 
 func knockWebSocket(ctx context.Context, at addresses, as credential) answer {
-	options := &websocket.DialOptions{Subprotocols: []string{"mqtt"}, HTTPClient: &http.Client{Transport: new(http.Transport)}}
+	direct := &http.Client{Transport: new(http.Transport)}
+	options := &websocket.DialOptions{Subprotocols: []string{"mqtt"}, HTTPClient: direct}
 	ws, response, err := websocket.Dial(ctx, "ws://"+at.MQTT, options) //nolint:bodyclose // The library closes it.
 	if err != nil && response != nil {
 		return answer(response.Status)
@@ -183,7 +184,8 @@ func signInToKafka(ctx context.Context, nc net.Conn, as credential) error {
 	}
 	session, message, err := mechanism.Authenticate(ctx, "")
 	for isDone := false; err == nil && !isDone; {
-		step, lost := askKafka[*kmsg.SASLAuthenticateResponse](nc, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: message})
+		request := &kmsg.SASLAuthenticateRequest{SASLAuthBytes: message}
+		step, lost := askKafka[*kmsg.SASLAuthenticateResponse](nc, request)
 		if lost != nil {
 			return lost
 		}
