@@ -13,7 +13,8 @@ import (
 type Forward struct {
 	Topic     string
 	Partition int32
-	// Batch passed [record.Batch.VerifyProduced] and is the producer's from now on.
+	// Batch passed [record.Batch.VerifyProduced] and is the producer's from now on. The caller must not change the
+	// batch even after Done, because the producer may still be sending it.
 	//
 	// A batch that carries the identity of an idempotent producer keeps it, so that the cluster
 	// recognises it when that producer sends it again by another way. Any other batch travels
@@ -30,6 +31,10 @@ type Forward struct {
 	// Withdrawn, if set, is called when the batch's turn has come, and must not block. If it returns true, the batch
 	// is not sent, and fails at once with [record.ErrShuttingDown], ahead of the batches that are under way.
 	Withdrawn func() bool
+	// Outdated, if set, is called before each attempt to send a batch without a producer's identity, and must not
+	// block. Once it returns true, the batch is not sent again. The batch fails with [record.ErrNotReady] if it is
+	// certainly not stored, and with [record.ErrInterrupted] if the answer to an earlier attempt was lost.
+	Outdated func() bool
 	// Done is called once, in the order of the producer and partition, and must not block.
 	Done func(Forwarded)
 	// TopicID, if it is set, makes the batch fail where another topic has the name.

@@ -132,10 +132,9 @@ func (m *merger) merged() *batch {
 	f.Batch = compressed(m.records.Build(), codec)
 	f.Done = func(result Forwarded) {
 		for _, part := range parts {
-			count := part.count() // After Done, the caller may reuse the memory of its batch.
 			part.forward.Done(result)
 			if result.BaseOffset >= 0 {
-				result.BaseOffset += record.Offset(count)
+				result.BaseOffset += record.Offset(part.count())
 			}
 		}
 	}
@@ -164,13 +163,17 @@ func (b *batch) hasBadPart() bool {
 // halves returns the batches that replace a refused batch. Further refusals halve those, until the bad part is alone.
 func (b *batch) halves() (batches []*batch) {
 	for half := range slices.Chunk(b.parts, (len(b.parts)+1)/2) {
-		m := newMerger(record.MaxDecompressed)
-		isLeftOut := func(part *batch) bool { return !m.add(part) }
-		if slices.ContainsFunc(half, isLeftOut) {
-			batches = append(batches, half...)
-		} else {
-			batches = append(batches, m.merged())
-		}
+		batches = append(batches, mergeAgain(half)...)
 	}
 	return batches
+}
+
+// mergeAgain returns the batches that stand for some parts of a merged batch: one batch, if the parts can be merged.
+func mergeAgain(parts []*batch) []*batch {
+	m := newMerger(record.MaxDecompressed)
+	isLeftOut := func(part *batch) bool { return !m.add(part) }
+	if len(parts) == 0 || slices.ContainsFunc(parts, isLeftOut) {
+		return parts
+	}
+	return []*batch{m.merged()}
 }

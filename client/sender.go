@@ -311,6 +311,10 @@ func (s *sender) sendOne(ctx context.Context) bool {
 		s.window.refuse(b, fmt.Errorf("a batch of %d bytes, the topic takes %d (max.message.bytes): %w", len(b.data), most, record.ErrTooLarge))
 		return s.noPendingCallbacks()
 	}
+	if b.isOutdated() { // This check comes last, because each step above may wait.
+		s.window.refuse(b, errOutdated)
+		return s.noPendingCallbacks()
+	}
 	return s.send(b)
 }
 

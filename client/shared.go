@@ -74,6 +74,8 @@ func (s *sender) obstacle(b *batch) error {
 	switch {
 	case b.isWithdrawn():
 		return record.ErrShuttingDown
+	case b.isOutdated():
+		return errOutdated
 	case !b.isShared():
 		return nil
 	case !time.Now().Before(b.deadline):

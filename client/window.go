@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
+	"strconv"
 	"time"
 
 	"edged/record"
@@ -41,6 +43,8 @@ type batch struct {
 	timeout  time.Duration // from Produce, or from the last quota notice, to deadline
 	deadline time.Time
 	topic    string // id of the topic that it is for; empty: the first one that is found
+
+	outdated bool // outdated is true once Forward.Outdated has returned true.
 
 	lastSend       *throttle // of the latest send, or nil
 	throttledSends int       // how many earlier sends have waited for a quota
@@ -105,7 +109,9 @@ type window struct {
 	renew   bool // all that is not acked goes on under a new identity, once nothing is pending
 	gaps    int  // how often the oldest was refused as out of order
 	relaxed bool // the last answer came from a relaxed topic, which may lose what it acked
-	done    []finished
+	// durableEnd is the sequence behind the last batch of this identity that the partition has promised to keep.
+	durableEnd int32
+	done       []finished
 }
 
 // event is the result of one send.
@@ -123,6 +129,7 @@ func (w *window) add(b *batch) { w.batches = append(w.batches, b) }
 // identify begins a new identity. Only to be called when hasID is false.
 func (w *window) identify(id producerIdentity) {
 	w.id, w.hasID, w.nextSeq = id, true, 0
+	w.durableEnd = 0
 }
 
 // next gives the batch to send now, nil if there is none. The caller sends it and says so
@@ -209,6 +216,7 @@ func (w *window) answer(ev event) (failed bool) {
 		} else {
 			w.relaxed = ev.ack.Durability == "relaxed"
 		}
+		w.notePromise(b)
 		w.probing, w.gaps = false, 0
 	case !current || w.draining():
 	case errors.Is(ev.err, record.ErrOutOfOrder):
@@ -262,8 +270,8 @@ func (w *window) draining() bool {
 }
 
 // outOfOrder handles an out-of-order error for the oldest batch. The first few may come from a leader that is not up to
-// date. More mean that the partition has lost acked batches: with acks=all that is reported, unless the topic is
-// relaxed. The leader then has none of the window's batches, so none is unsure any more.
+// date. More mean that the partition has lost acked batches, which is reported if it had promised to keep any of
+// them. The leader then has none of the window's batches, so none is unsure any more.
 func (w *window) outOfOrder(err error) (failed bool) {
 	w.gaps++
 	if w.foreign {
@@ -281,10 +289,36 @@ func (w *window) outOfOrder(err error) (failed bool) {
 		b.unsure = 0
 	}
 	w.renew = true
-	if w.acks == wire.AcksAll && !w.relaxed {
+	if expectedSequence(err) < w.durableEnd {
 		w.batches[0].refused = fmt.Errorf("%w: earlier batches of this producer were acked and are gone", err)
 	}
 	return false
+}
+
+// notePromise records an acknowledgement after which the partition must not lose the batch. The batch's own acks decide,
+// because the clients of a shared queue have one sequence and different acks.
+func (w *window) notePromise(b *batch) {
+	isCommitted := b.acks == wire.AcksAll || (b.forward != nil && b.forward.AwaitCommit)
+	if isCommitted && !w.relaxed && !w.foreign {
+		w.durableEnd = max(w.durableEnd, b.data.BaseSequence()+b.count())
+	}
+}
+
+// sequenceInText finds the sequence that a leader expects. Leaders of older releases name it only in the error's text.
+var sequenceInText = regexp.MustCompile(`where (\d+) should follow`)
+
+// expectedSequence returns the first sequence that the leader lacks, by its out-of-order error. If the error does not
+// say, every batch may be lost, and the result is 0.
+func expectedSequence(err error) int32 {
+	found := sequenceInText.FindStringSubmatch(err.Error())
+	if found == nil {
+		return 0
+	}
+	sequence, err := strconv.ParseInt(found[1], 10, 32)
+	if err != nil {
+		return 0
+	}
+	return int32(sequence)
 }
 
 // unknownProducer deals with a partition that no longer knows the producer.
@@ -309,7 +343,9 @@ func (w *window) advance() {
 	if !w.draining() || w.anyPending() {
 		return
 	}
-	if len(w.batches) > 0 && w.batches[0].hasBadPart() {
+	if len(w.batches) > 0 && w.batches[0].refused != nil && w.batches[0].isOutdated() {
+		w.dropOutdated()
+	} else if len(w.batches) > 0 && w.batches[0].hasBadPart() {
 		w.batches = slices.Concat(w.batches[0].halves(), w.batches[1:])
 	} else if len(w.batches) > 0 && w.batches[0].refused != nil {
 		err := w.batches[0].refused
