@@ -105,6 +105,9 @@ type Options struct {
 	// ClockSynced reports whether Wall is synchronised, and how that is known. If it is nil, the kernel is asked, but a
 	// replaced Wall is trusted.
 	ClockSynced func() (bool, string)
+	// Resumed returns when the last pause of the process of over 300 ms ended, and the present time during such a
+	// pause. It must not block. If it is nil, the Kafka proxy finds pauses by a timer and by its sockets.
+	Resumed func() time.Time
 	// MemTable is storage.Options.MemTableSize.
 	MemTable int64
 	// Features are known beside those of this release.

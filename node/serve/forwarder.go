@@ -92,6 +92,7 @@ func (e *Elsewhere) Produce(req kafka.ProduceRequest, done func(kafka.ProduceRes
 		Queue: e.queueOf(req), Shared: true,
 		Acks: acks, AwaitCommit: kafkaAcks(req.Acks) == partition.AcksCommitted,
 		Timeout: time.Duration(timeoutMs) * time.Millisecond, Until: until, Withdrawn: req.Withdrawn,
+		Outdated: req.Outdated,
 		Done: func(f client.Forwarded) {
 			if unwritten := errors.Is(f.Err, context.DeadlineExceeded); unwritten && until.Err() != nil {
 				f.Err = context.Cause(until) // After a timeout the client would not look for another node.
@@ -112,6 +113,23 @@ func (e *Elsewhere) Others() (out []record.NodeID) {
 		}
 	}
 	return out
+}
+
+// HasOthers reports whether the cluster has other nodes, connected or not.
+func (e *Elsewhere) HasOthers() bool { return len(e.srv.View.Picture().NodesSorted()) > 1 }
+
+// LostAt returns when the latest of the nodes that are dead was declared dead, or the zero time.
+func (e *Elsewhere) LostAt() (at time.Time) {
+	for _, node := range e.srv.View.Picture().NodesSorted() {
+		if node.ID == e.srv.View.Self() || !e.srv.View.DeclaredDead(node.ID) {
+			continue
+		}
+		deadFor := e.srv.View.DeadFor(node.ID)
+		if declaredAt := time.Now().Add(-deadFor); deadFor > 0 && declaredAt.After(at) {
+			at = declaredAt
+		}
+	}
+	return at
 }
 
 // ClientAge asks another node for how long it has served a client.

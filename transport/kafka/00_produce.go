@@ -158,12 +158,14 @@ func (p *produceOp) start(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic,
 		timeout = int32(defaultTimeout.Milliseconds())
 	}
 	seq, first := p.conn.sequenceOf(t.Topic, in.Partition, batch), batch.BaseSequence()
+	isDelayed := p.conn.delaysJoin(seq, first)
 	one := ProduceRequest{Topic: t.Topic, Partition: in.Partition, Acks: req.Acks, TimeoutMs: timeout, Batch: batch,
-		MayJoin: func() bool { return seq.mayJoin(first) }}
+		MayJoin: func() bool { return !isDelayed && seq.mayJoin(first) }}
 	if p.inline && p.pending.Load() == 1 {
 		one.Alone = p.conn.out.flush
 	}
 	p.conn.broker.Produce(one, func(r ProduceResult) {
+		r.Err = seq.learn(r.Err, isDelayed)
 		seq.answered(first, r.Err)
 		onAnswer()
 		p.answerPartition(out, r)
@@ -175,6 +177,9 @@ func (p *produceOp) start(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic,
 // would overtake the refused one, which the client sends again. A nil sequence allows no gap.
 type sequence struct {
 	refused atomic.Int64 // 1 + the first sequence number of that batch; 0 if there is none
+	// hasBeginning is true if the producer's first batch is stored, or has come by this connection. wasDelayed is true
+	// if a batch was kept from joining since the last success. See silence.go.
+	hasBeginning, wasDelayed atomic.Bool
 }
 
 // mayJoin reports whether no batch before the one that begins at first is waiting for a retry.

@@ -93,6 +93,10 @@ type conn struct {
 
 	txn connTransactions
 
+	fresh freshness
+	// rollCallAt is when the reader last called the other nodes; see silence.go.
+	rollCallAt time.Time
+
 	serving struct { // the running request, unless it is a produce
 		byWriter chan func()    // hands work to the writer while that is idle
 		active   sync.WaitGroup // counts the request; only the reader adds
@@ -198,13 +202,16 @@ func (c *conn) readLoop() error {
 		return err
 	}
 	var arrivals late.Arrivals
-	for {
+	for waitBegan := c.fresh.since; ; waitBegan = time.Now() {
 		size, err := c.readLength(r)
 		if err != nil {
 			return err
 		}
 		if err := c.followWantsProxy(); err != nil {
 			return err
+		}
+		if c.proxying {
+			c.noteArrival(waitBegan)
 		}
 		q := &call{conn: c, size: size, resumed: arrivals.Note()}
 		var frame []byte

@@ -1,5 +1,7 @@
 package kafka
 
+import "time"
+
 // A connection changes between direct and proxied service while it stays open. After a close, the Java client would
 // only redial the leader that it cannot reach, and ask no other node for metadata.
 
@@ -30,6 +32,7 @@ func (c *conn) followWantsProxy() error {
 	c.out.lock <- struct{}{} // The writer may still prepare an answer.
 	defer c.unlockOutput(nil)
 	c.setProxying(wanted)
+	c.fresh.since = time.Now() // Earlier pauses are no concern of a client that was not proxied.
 	return nil
 }
 

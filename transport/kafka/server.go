@@ -106,6 +106,13 @@ type Config struct {
 	// DiskDelay, if set, returns how much longer than usual the node's disk may hold up an answer now. A connection
 	// that is sent away gets that time too. It may block briefly.
 	DiskDelay func() time.Duration
+	// HasOthers, if set, reports whether the cluster has other nodes. Only then can a client leave a paused proxy.
+	HasOthers func() bool
+	// LostAt, if set, returns when the latest of the nodes that are dead was declared dead, or the zero time.
+	LostAt func() time.Time
+	// Resumed, if set, replaces the server's own search for pauses of over 300 ms, for a simulator. It returns when the
+	// last pause ended, and the present time during a pause. It must not block.
+	Resumed func() time.Time
 	// AutoCreate makes topics that clients ask metadata for, if the clients agree.
 	AutoCreate bool
 	// Logger gets what an operator should see. nil: slog.Default().
@@ -162,12 +169,14 @@ func setDefault[T ~int | ~int32 | ~int64](v *T, to T) {
 // Server speaks Kafka's protocol on connections that are handed to it.
 //
 // Goroutines: per connection a reader (the caller of the handler), a writer, and at times one for the
-// request being worked on, if it is not a produce. A fetch that waits has none.
+// request being worked on, if it is not a produce. A fetch that waits has none. The timer of pulse stops by itself.
 type Server struct {
 	cfg           Config
 	clients       *transport.Clients[*conn]
 	recentClients recentClients
 	fences        fences
+	pulse         pulse
+	silences      silences
 	screen        screen.Screen
 	decoding      *semaphore.Weighted // of DecodeBytes
 	metrics       counters
@@ -213,6 +222,7 @@ func (s *Server) serve(c *conn) {
 	}
 	c.signedAs.Store(new(c.Who))
 	c.txn.id, c.txn.opened = s.fences.lastConn.Add(1), c.opened.Add(-inBacklog(c.nc))
+	c.fresh.since = c.txn.opened
 	if err := s.clients.Admit(c); err != nil {
 		s.metrics.refused.Add(1)
 		_ = c.nc.Close()

@@ -192,7 +192,7 @@ func (q *call) findStickyBroker() *leaderNames {
 func (q *call) servedSince(ctx context.Context, node record.NodeID, client string) (time.Time, error) {
 	for try := 1; ; try++ {
 		began, here := time.Now(), q.conn.s.ClientAge(client)
-		there, err := q.conn.s.cfg.Elsewhere.ClientAge(ctx, node, client)
+		there, err := q.conn.s.askClientAge(ctx, node, client)
 		if err != nil || there <= here || there > here+time.Since(began) || try == clientAgeTries {
 			return began.Add(-there), err
 		}
