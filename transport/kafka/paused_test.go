@@ -1,0 +1,65 @@
+package kafka
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"edged/internal/base/late"
+)
+
+func TestPulse_findsAPauseAndRestsWhenIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p pulse
+		p.hold()
+		<-time.After(time.Minute)
+		if !p.resumed().IsZero() {
+			t.Error("a batch that waits for long counts as a pause")
+		}
+		for _, pause := range []time.Duration{clientAgeTimeout, clientAgeTimeout + time.Millisecond} {
+			p.timer.Stop()
+			<-time.After(pause)
+			if isFound := !p.resumed().IsZero(); isFound != (pause > clientAgeTimeout) {
+				t.Errorf("a pause of %v: found is %t", pause, isFound)
+			}
+			p.tick()
+		}
+		resumed := p.resumed()
+		p.release()
+		<-time.After(pulseLinger + 2*pulsePeriod)
+		if p.hasBeatenSince(time.Now()) {
+			t.Error("an idle node has a timer")
+		}
+		<-time.After(time.Minute)
+		if !p.resumed().Equal(resumed) {
+			t.Error("a rest counts as a pause")
+		}
+	})
+}
+
+func TestFreshness_anIdleNodeLearnsOfItsPauseFromTheSocket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		socket := &late.Simulated{}
+		c := &conn{s: &Server{}, nc: socket}
+		for i, request := range []struct {
+			wait, inSocket time.Duration
+			isBehindPause  bool
+		}{
+			{time.Minute, 0, false},
+			{0, time.Second, false}, // The reader was busy with an earlier request.
+			{time.Minute, 310 * time.Millisecond, true},
+			{0, 310 * time.Millisecond, true},
+			{time.Second, time.Second, true}, // The reader has had no processor.
+			{backlogGap / 2, 0, true},
+			{backlogGap / 2, 0, false},
+		} {
+			waitBegan := time.Now()
+			<-time.After(request.wait)
+			socket.State.SinceArrived = request.inSocket
+			c.noteArrival(waitBegan)
+			if c.fresh.isBehindPause() != request.isBehindPause {
+				t.Errorf("request %d: behind a pause is %t", i, !request.isBehindPause)
+			}
+		}
+	})
+}
