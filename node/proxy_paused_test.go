@@ -154,8 +154,9 @@ func TestProxy_aLaterBatchDoesNotBecomeTheFirstAfterASilence(t *testing.T) {
 		var mutedUntil atomic.Pointer[time.Time]
 		mutedUntil.Store(&time.Time{})
 		nodes := startProxiesWith(t, 3, func(_ *Config, o *Options) {
+			dial := o.Dial
 			o.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-				nc, err := dialContext(ctx, "tcp", addr)
+				nc, err := dial(ctx, addr)
 				if err != nil {
 					return nil, err
 				}

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -59,6 +60,29 @@ func TestFreshness_anIdleNodeLearnsOfItsPauseFromTheSocket(t *testing.T) {
 			c.noteArrival(waitBegan)
 			if c.fresh.isBehindPause() != request.isBehindPause {
 				t.Errorf("request %d: behind a pause is %t", i, !request.isBehindPause)
+			}
+		}
+	})
+}
+
+func TestSilences_countEachSilenceOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s silences
+		for i, call := range []struct {
+			after    time.Duration
+			err      error
+			isRecent bool
+		}{
+			{0, context.DeadlineExceeded, true},
+			{joinDelay, context.DeadlineExceeded, false},
+			{time.Minute, context.DeadlineExceeded, true},
+			{joinDelay, nil, false},
+			{0, context.DeadlineExceeded, true},
+		} {
+			<-time.After(call.after)
+			s.noteCall(2, call.err)
+			if s.isRecent(time.Time{}) != call.isRecent {
+				t.Errorf("call %d: recent is %t", i, !call.isRecent)
 			}
 		}
 	})

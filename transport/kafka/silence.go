@@ -10,13 +10,15 @@ import (
 )
 
 // A partition lets a producer that it does not know begin at any sequence, because the producer may come from a
-// restored or another cluster. But the producer's first batches may also wait in a paused node, and could never be stored
-// behind a later batch. So for joinDelay after a node went silent, such a later batch gets a retriable error.
+// restored or another cluster. But the producer's first batches may also wait in a paused node, and could never be
+// stored behind a later batch. So for joinDelay after a node went silent, such a later batch gets a retriable error.
 //
 // The client's own node decides that, by ProduceRequest.MayJoin. So it also holds with a leader of an older release.
 
 const (
 	joinDelay = 5 * time.Second
+	// sameSilence is how far two unanswered calls in a row may lie apart, and still count as the same silence.
+	sameSilence = 3 * joinDelay
 	// rollCallLasts is how long the answers of the other nodes count for a connection.
 	rollCallLasts = 100 * time.Millisecond
 )
@@ -28,9 +30,9 @@ var errJoinDelayed = &record.Error{Code: record.ErrBusy.Code, Retriable: true,
 // silences remembers when another node last went silent.
 type silences struct {
 	mu sync.Mutex
-	// silent has the nodes that have not answered their last call. A node that stays silent counts only once.
-	silent map[record.NodeID]bool
-	lastAt time.Time
+	// missedAt has the time of each node's last call, if the node has not answered that call.
+	missedAt map[record.NodeID]time.Time
+	lastAt   time.Time
 }
 
 // noteCall takes the result of a call to another node.
@@ -39,13 +41,16 @@ func (s *silences) noteCall(node record.NodeID, err error) {
 	defer s.mu.Unlock()
 	switch {
 	case err == nil:
-		delete(s.silent, node)
-	case errors.Is(err, context.DeadlineExceeded) && !s.silent[node]:
-		if s.silent == nil {
-			s.silent = map[record.NodeID]bool{}
+		delete(s.missedAt, node)
+	case errors.Is(err, context.DeadlineExceeded):
+		// A node that stays silent counts only once, or no producer could ever join.
+		if time.Since(s.missedAt[node]) > sameSilence {
+			s.lastAt = time.Now()
 		}
-		s.silent[node] = true
-		s.lastAt = time.Now()
+		if s.missedAt == nil {
+			s.missedAt = map[record.NodeID]time.Time{}
+		}
+		s.missedAt[node] = time.Now()
 	}
 }
 
