@@ -123,6 +123,8 @@ type Node struct {
 	*base
 	mqtt  *mqttFront
 	reach *reach
+	// contacts has the arrivals of the other nodes' frames.
+	contacts contacts
 
 	stamps   *truetime.Journal // what this node has stamped before its clock was set
 	times    truetime.Table    // the corrections of all nodes
