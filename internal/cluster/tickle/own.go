@@ -37,6 +37,8 @@ type own struct {
 	clock    func() time.Duration
 	lookedAt atomic.Int64
 	isHere   atomic.Bool // isHere is the result of the last look.
+	// hereAt is the clock's value at the last look that has found the address.
+	hereAt atomic.Int64
 
 	mu      sync.Mutex
 	addr    netip.Addr
@@ -56,6 +58,8 @@ type client struct {
 	name   sharedaddr.Connection
 	socket *net.TCPConn
 	ended  atomic.Bool
+	// hereAt is set when the connection stays behind. It is the value that own.hereAt had then.
+	hereAt atomic.Pointer[time.Duration]
 }
 
 // Check implements gated.Gate.
@@ -77,6 +81,20 @@ func (c *client) Check(bytes int) error {
 	return nil
 }
 
+// LostFor implements gated.Movable.
+func (c *client) LostFor() time.Duration {
+	o := c.owner
+	_ = c.Check(0) // A thawed node looks first.
+	hereAt := c.hereAt.Load()
+	if hereAt == nil && o.isHere.Load() {
+		return 0
+	}
+	if hereAt == nil {
+		hereAt = new(time.Duration(o.hereAt.Load()))
+	}
+	return max(o.clock()-*hereAt, time.Nanosecond)
+}
+
 // Closed implements gated.Gate.
 func (c *client) Closed() {
 	o := c.owner
@@ -93,6 +111,7 @@ func (c *client) Closed() {
 // unanswered requests at the new holder, so they must not be read here. A client that has closed its connection
 // repeats nothing: a sensor may write and leave without waiting for an answer.
 func (c *client) end() {
+	c.hereAt.CompareAndSwap(nil, new(time.Duration(c.owner.hereAt.Load())))
 	if late.StateOf(c.socket).Closed {
 		return
 	}
@@ -136,6 +155,9 @@ func (o *own) look() {
 		o.noteLost(o.closed)
 	}
 	o.closed = nil
+	if isHere {
+		o.hereAt.Store(int64(o.clock()))
+	}
 	o.lookedAt.Store(int64(o.clock())) // This comes last, because it lets the readers pass.
 }
 
