@@ -36,6 +36,7 @@ type appender struct {
 
 	mu      sync.Mutex // nothing else is locked under it
 	queues  map[record.TopicPartition]*appendQueue
+	writes  map[*writeTime]struct{} // The batches that are under way.
 	closed  bool
 	changed chan struct{} // closed when a live message is finished; nil without a waiter
 }
@@ -153,7 +154,9 @@ func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 			continue
 		}
 		to := batch[len(batch)-1].Log
-		base, err := a.srv.appendLocated(a.srv.ctx, &to, data)
+		until := a.beginWrite(batch...)
+		base, err := a.srv.appendLocated(a.srv.ctx, until, &to, data)
+		a.endWrite(until)
 		if err == nil {
 			a.noteStamps(mqttmsg.Position{Log: to, Offset: base}, batch)
 		}
@@ -210,6 +213,8 @@ func (a *appender) fill(waiting []*mqttsession.Publish) (batch []*mqttsession.Pu
 		switch {
 		case p.Writer.Aborted.Load():
 			a.finish(p, errAborted)
+		case isWithdrawn(p):
+			a.finish(p, errWithdrawn)
 		case len(batch) > 0 && eraOf(p) != eraOf(batch[0]): // A correction applies to whole batches.
 			return batch, b.Build(), waiting
 		case b.Append(p.Time, p.Key, p.Payload, p.Headers()):
@@ -264,7 +269,9 @@ func (a *appender) appendOnce(ctx context.Context, p *mqttsession.Publish, timeo
 	case p.Writer.Aborted.Load():
 		err = errAborted
 	default:
-		p.Offset, err = a.srv.append(ctx, &p.Log, p.Batch(p.Identity), timeout)
+		until := a.beginWrite(p)
+		p.Offset, err = a.srv.appendUntil(ctx, until, &p.Log, p.Batch(p.Identity), timeout)
+		a.endWrite(until)
 		if err == nil {
 			a.srv.hub.wrote(p.Position)
 			a.noteStamps(p.Position, []*mqttsession.Publish{p})

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"edged/internal/base/gated"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
@@ -58,6 +59,10 @@ type conn struct {
 	done        chan struct{} // closed when the connection has left the hub
 	evicted     atomic.Pointer[error]
 	provisional atomic.Bool // see provisional.go
+	// gate is nil unless the connection is at the shared address.
+	gate gated.Movable
+	// withdrawn is true once the unacknowledged messages are given up; see withdraw.go.
+	withdrawn atomic.Bool
 	// handoffEnd is until when this node may lack records of the client's last connection. Only the reader uses it.
 	handoffEnd time.Time
 
@@ -78,6 +83,8 @@ type conn struct {
 	bound      rights.Who             // identity as the last Recheck has bound it
 	waiting    bool                   // the reader wants a wakeup after each event
 	saveQueued bool                   // the state writer will take a snapshot
+	// lostAt is when the loss began that has ended the connection, or zero; see lost_wills.go.
+	lostAt time.Time
 	// nextWakeup is the wakeup of the client's next connection, once that connection waits in awaitEnd.
 	nextWakeup chan struct{}
 }
@@ -87,6 +94,8 @@ func newConn(srv *Server, nc net.Conn, who identity) *conn {
 	c.s.Version, c.flushed = mqtt.V3, make(chan struct{})
 	c.share, c.stopwatch = srv.clients.Requests.ShareOf(c, min(srv.cfg.Bytes, 2*MaxPacket)), transport.NewStopwatch()
 	c.publisher.Done = c.written
+	c.publisher.Withdrawn = c.isWithdrawn
+	c.gate = gateOf(nc)
 	c.sharedIdentity.Store(new(who.Who))
 	c.ctx, c.cancel = context.WithCancel(srv.ctx)
 	c.watchSocket()
@@ -156,6 +165,10 @@ func (c *conn) unlock() {
 	}
 	c.flushLocked()
 	if fx.HangUp {
+		if c.hasMoved() {
+			c.withdrawLocked()
+		}
+		c.lostAt = c.lossBeganLocked()
 		c.hangUpLocked()
 	}
 	if c.waiting {
@@ -202,6 +215,9 @@ func (c *conn) queueSave() {
 			taken = u != nil
 			if !taken {
 				return mqttstate.StateRecord{}, false
+			}
+			if u.End && !u.NoWill {
+				u.LostFor = lostFor(c.lostAt)
 			}
 			return c.srv.state.renderUpdate(c.s.ID, u)
 		},
@@ -262,6 +278,9 @@ func (c *conn) stop() {
 func (c *conn) fence(reason error) {
 	c.lock()
 	defer c.unlock()
+	if errors.Is(reason, errNodeLost) {
+		c.cutOffLocked()
+	}
 	c.s.OnFenced(reason)
 }
 

@@ -59,6 +59,8 @@ type fakeLog struct {
 
 	dead, cut, full, flaky bool
 	cutAt                  time.Time
+	healedAt, diedAt       time.Time
+	earlierBoot            *fakeLog
 	ledUntil               time.Time // a deposed leader still believes that it leads
 
 	apart *fakeLog // it has no link to that node, although both reach the log
@@ -82,6 +84,7 @@ func (c *fakeCluster) boot(node int) *fakeLog {
 	c.change(func() {
 		if before := c.logs[node]; before != nil {
 			l.boot = before.boot + 1
+			l.earlierBoot = before
 		}
 		if c.rng.IntN(4) == 0 {
 			l.lag = 30 * time.Millisecond
@@ -308,8 +311,7 @@ func (p *fakePartition) read(from record.Offset, maxBytes int32) (wire.FetchResp
 
 func (l *fakeLog) Write(ctx context.Context, f client.Forward) (record.Offset, error) {
 	done := make(chan client.Forwarded, 1)
-	l.Append(record.TopicPartition{Topic: f.Topic, Partition: f.Partition}, f.TopicID, f.Batch, f.Timeout,
-		func(at record.Offset, err error) { done <- client.Forwarded{BaseOffset: at, Err: err} })
+	l.forward(f, func(at record.Offset, err error) { done <- client.Forwarded{BaseOffset: at, Err: err} })
 	select {
 	case r := <-done:
 		return r.BaseOffset, r.Err
@@ -320,9 +322,16 @@ func (l *fakeLog) Write(ctx context.Context, f client.Forward) (record.Offset, e
 
 func (l *fakeLog) Append(tp record.TopicPartition, id string, batch record.Batch, timeout time.Duration,
 	done func(record.Offset, error)) {
-	a := &fakeAppend{fakeLog: l, tp: tp, id: id, batch: slices.Clone(batch)}
+	f := client.Forward{Topic: tp.Topic, Partition: tp.Partition, TopicID: id, Batch: batch, Timeout: timeout}
+	f.Until = context.Background()
+	l.forward(f, done)
+}
+
+func (l *fakeLog) forward(f client.Forward, done func(record.Offset, error)) {
+	tp := record.TopicPartition{Topic: f.Topic, Partition: f.Partition}
+	a := &fakeAppend{fakeLog: l, tp: tp, id: f.TopicID, batch: slices.Clone(f.Batch)}
 	l.running.Go(func() {
-		offset, late, err := a.run(timeout)
+		offset, late, err := a.run(f.Until, f.Timeout)
 		if done(offset, err); late {
 			a.landLate()
 		}
@@ -339,8 +348,8 @@ type fakeAppend struct {
 }
 
 // run returns the answer to an append, and whether the batch may still land after that.
-func (a *fakeAppend) run(timeout time.Duration) (offset record.Offset, late bool, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+func (a *fakeAppend) run(until context.Context, timeout time.Duration) (offset record.Offset, late bool, err error) {
+	ctx, cancel := context.WithTimeout(until, timeout)
 	defer cancel()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -349,6 +358,8 @@ func (a *fakeAppend) run(timeout time.Duration) (offset record.Offset, late bool
 	}
 	err = a.travel(ctx, 0)
 	switch {
+	case until.Err() != nil:
+		return -1, false, record.ErrTimeout
 	case ctx.Err() != nil || a.fails():
 		return -1, true, record.ErrTimeout
 	case err != nil && (a.cut || a.rng.IntN(2) == 0): // otherwise the request left the node before it died
@@ -403,7 +414,42 @@ func (a *fakeAppend) land() (record.Offset, error) {
 	return a.batch.BaseOffset(), nil
 }
 
-// alive, leads, trim and outage are for mqtt.Config.
+// setCut cuts the node off, or ends that. The lock is held.
+func (l *fakeLog) setCut(isCut bool) {
+	l.cut = isCut
+	if isCut {
+		l.cutAt = time.Now()
+	} else {
+		l.healedAt = time.Now()
+	}
+}
+
+// The remaining methods are for mqtt.Config.
+
+func (l *fakeLog) heardAt(node record.NodeID, boot record.BootID) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	other := l.logs[node-1]
+	for other.boot != boot {
+		other = other.earlierBoot
+	}
+	switch {
+	case other.cut:
+		return other.cutAt
+	case other.dead:
+		return other.diedAt
+	}
+	return time.Now()
+}
+
+func (l *fakeLog) absence() (from, to time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cut {
+		return l.cutAt, time.Now()
+	}
+	return l.cutAt, l.healedAt
+}
 
 func (l *fakeLog) alive(node record.NodeID, boot record.BootID) bool {
 	l.mu.Lock()

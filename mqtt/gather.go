@@ -213,7 +213,9 @@ func (a *appender) makeRoom(bytes int64) {
 }
 
 // appendLocated is append for the batch of a queue. Live messages may lack a topic id; see locateLive.
-func (s *Server) appendLocated(ctx context.Context, to *mqttmsg.Log, batch record.Batch) (record.Offset, error) {
+func (s *Server) appendLocated(
+	ctx, until context.Context, to *mqttmsg.Log, batch record.Batch,
+) (record.Offset, error) {
 	if to.TopicID == mqttmsg.NoTopic {
 		lookup, cancel := context.WithTimeout(ctx, mqttmsg.RequestTimeout)
 		defer cancel()
@@ -225,5 +227,5 @@ func (s *Server) appendLocated(ctx context.Context, to *mqttmsg.Log, batch recor
 		}
 		to.TopicID = t.id
 	}
-	return s.append(ctx, to, batch, mqttmsg.AppendTimeout)
+	return s.appendUntil(ctx, until, to, batch, mqttmsg.AppendTimeout)
 }

@@ -46,6 +46,7 @@ type hub struct {
 	closing    bool             // no connection is registered any more
 	reloading  *mqttstate.Table // is being read from a snapshot, and then replaces table; else nil
 	retained   mqttstate.RetainedView
+	wills      willTopics
 	topics     map[string]*topic
 	tailShares fair.Ledger        // partitions
 	conns      map[string][]*conn // by client id, oldest first; all but the last are ending
@@ -161,6 +162,9 @@ func (h *hub) dispatch(t *topic, tl *tail, piece logPiece) {
 		offered := !m.IsLive() || h.streams.OnRecord(m, now)
 		if m.Retain && m.TopicName != "" && !unstable {
 			h.retained.Saw(m, now)
+			if !m.IsLive() || (m.Live.Late && !offered) { // offerLive takes all other live messages.
+				h.sawRetained(m, now)
+			}
 			if !m.IsLive() {
 				tl.retainedEnd = m.Offset + 1
 			}
@@ -244,6 +248,7 @@ func (h *hub) replaced(t *topic, id string) {
 // compareAll does what tableChanged would have done, after the table was replaced.
 func (h *hub) compareAll() {
 	h.reloading = nil
+	h.rewatchWills()
 	for id := range h.conns {
 		h.sessionChanged(id)
 	}
@@ -274,6 +279,12 @@ func (h *hub) tableChanged(kind, name string) {
 func (h *hub) sessionChanged(id string) {
 	e := h.table.Session(id)
 	h.reviewDeparture(id, e)
+	if e != nil {
+		h.watchWillsOf(id, e)
+	}
+	if len(h.wills.byName) > 2*h.wills.inUse+spareWillTopics {
+		h.rewatchWills()
+	}
 	for _, c := range h.conns[id] {
 		owns := e != nil && e.Owner == c.s.Owner
 		if owns && c.claimed == 0 {

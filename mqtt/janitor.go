@@ -52,6 +52,15 @@ type clusterView struct {
 	unreachable func(mqttstate.Process) bool // from this node, for lostAfter
 	lost        func(mqttstate.Process) bool // as long from the nodes that this one reaches, too
 	hasConn     func(id string, o mqttstate.Owner) bool
+	// heardAt returns when this node last heard a process.
+	heardAt func(mqttstate.Process) time.Time
+	// isOutdated reports whether a lost will is to be dropped; see lost_wills.go.
+	isOutdated func(id string, o mqttstate.Owner) bool
+}
+
+// endByLoss returns the cleanup that ends a connection whose node is lost.
+func (o *clusterView) endByLoss(of mqttstate.Owner) *cleanup {
+	return &cleanup{Update: mqttstate.Update{Owner: of, End: true, LostFor: lostFor(o.heardAt(of.Process))}}
 }
 
 // absence is a process that the leader of the state log has no connection to.
@@ -80,6 +89,8 @@ func (o *clusterView) cleanupFor(id string, e *mqttstate.Entry) (c *cleanup, wai
 			return &cleanup{Update: mqttstate.Update{Owner: f.Owner, End: true, NoWill: f.Seq == 0}}, false // as for an owner, below
 		case !over:
 		case !mine && (!o.leads || o.alive(e.Owner.Process)): // The owner's node cleans up, or else the leader.
+		case !f.Ended && f.Will != nil && !o.alive(f.Owner.Process):
+			c = o.endByLoss(f.Owner)
 		case !f.Ended && f.Will != nil:
 			c = &cleanup{Update: mqttstate.Update{Owner: f.Owner, End: true}}
 		default:
@@ -94,8 +105,12 @@ func (o *clusterView) cleanupFor(id string, e *mqttstate.Entry) (c *cleanup, wai
 		// and a record of the first format landed late and undid its end.
 		c = &cleanup{Update: mqttstate.Update{Owner: e.Owner, End: true, NoWill: e.Seq == 0}}
 	case !e.Ended && o.leads && o.lost(e.Owner.Process):
-		c = &cleanup{Update: mqttstate.Update{Owner: e.Owner, End: true}}
+		c = o.endByLoss(e.Owner)
 	case !e.Ended:
+	case e.Will.IsLost() && o.isOutdated(id, e.Owner):
+		c = abandon(e.Owner)
+	case e.Will.IsLost() && e.WillOwed() && idle < willSettleTime:
+		return nil, true
 	case e.WillOwed():
 		takesOver := !mine && o.leads && (!o.alive(e.Owner.Process) || idle > willTakeoverAfter)
 		if mine || takesOver {
@@ -186,6 +201,8 @@ func (j *janitor) run(ctx context.Context) {
 func (j *janitor) clusterViewLocked() *clusterView {
 	cfg := &j.srv.cfg
 	o := &clusterView{self: j.srv.self, leads: cfg.Leads(StateTopic), now: time.Now(), clock: cfg.Clock(), hasConn: j.srv.hub.hasConn}
+	o.heardAt = j.srv.heardAt
+	o.isOutdated = j.isOutdated
 	known := map[mqttstate.Process]bool{}
 	o.alive = func(p mqttstate.Process) bool {
 		alive, ok := known[p]
@@ -299,9 +316,12 @@ func (j *janitor) startLocked(id string, c *cleanup) {
 	s.running.Go(func() {
 		ctx, cancel := context.WithTimeout(s.ctx, mqttmsg.RequestTimeout)
 		defer cancel()
+		if c.will.IsLost() {
+			s.hub.catchUpOn(ctx, c.will)
+		}
 		owed, err := j.stillOwed(ctx, id, c.Owner)
 		if owed {
-			err = s.publishWill(ctx, id, c)
+			err = j.publishUnlessOutdated(ctx, id, c)
 			if err == nil {
 				_, err = s.state.write(ctx, render)
 			}
@@ -354,6 +374,16 @@ func (j *janitor) stillOwed(ctx context.Context, id string, of mqttstate.Owner) 
 	return isOwedAsOwner || isOwedAsFormer || mqttmsg.FaultStaleWill, nil
 }
 
+func (j *janitor) publishUnlessOutdated(ctx context.Context, id string, c *cleanup) error {
+	j.srv.hub.mu.Lock()
+	isOutdated := j.isOutdated(id, c.Owner)
+	j.srv.hub.mu.Unlock()
+	if isOutdated {
+		return nil
+	}
+	return j.srv.publishWill(ctx, id, c)
+}
+
 // publishWill writes the will of a cleanup, once for its connection. A will that its user may no longer
 // publish, or that the log will never take, is dropped.
 func (s *Server) publishWill(ctx context.Context, id string, c *cleanup) error {
@@ -363,6 +393,7 @@ func (s *Server) publishWill(ctx context.Context, id string, c *cleanup) error {
 	}
 	packet := &mqtt.Packet{Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain, Properties: w.Properties}
 	p := s.stamped(packet, id)
+	p.IsWill = p.Retain
 	sender, _ := s.senderOfWill(id, c.by)
 	s.noteReach(p, sender)
 	p.Partitions = w.Partitions

@@ -107,9 +107,16 @@ func (c *conn) fillPacket(b []byte) error {
 // append writes a batch and waits for its offset. If the topic was deleted, the batch goes to its successor, whose id
 // is then in to. A mapped topic is made to take a large batch first.
 func (s *Server) append(ctx context.Context, to *mqttmsg.Log, batch record.Batch, timeout time.Duration) (record.Offset, error) {
+	return s.appendUntil(ctx, context.Background(), to, batch, timeout)
+}
+
+// appendUntil is append for a batch that is no longer sent once wanted has ended.
+func (s *Server) appendUntil(
+	ctx, wanted context.Context, to *mqttmsg.Log, batch record.Batch, timeout time.Duration,
+) (record.Offset, error) {
 	isOwnTopic := s.hub.permanent[to.Topic] != nil || to.Topic == ImportTopic
 	if len(batch) <= record.UsualBatchBytes || s.cfg.RaiseLimit == nil || !isOwnTopic {
-		return s.appendBatch(ctx, to, batch, timeout)
+		return s.appendBatch(ctx, wanted, to, batch, timeout)
 	}
 	for until := time.Now().Add(raiseTimeout); ; {
 		raise, cancel := context.WithTimeout(ctx, timeout)
@@ -118,7 +125,7 @@ func (s *Server) append(ctx context.Context, to *mqttmsg.Log, batch record.Batch
 		if err != nil {
 			return -1, err
 		}
-		at, err := s.appendBatch(ctx, to, batch, timeout)
+		at, err := s.appendBatch(ctx, wanted, to, batch, timeout)
 		if !errors.Is(err, record.ErrTooLarge) || time.Now().After(until) || !progress.Sleep(ctx, retryPause) {
 			return at, err
 		}

@@ -244,6 +244,7 @@ func (h *hub) offerLive(m *mqttmsg.Message) (deferred bool) {
 		if h.isOvertaken(m, now) {
 			return false
 		}
+		h.sawRetained(m, now)
 	}
 	h.eachSubscriber(m, func(c *conn) { deferred = c.s.OnLive(m, &c.hit, now.UnixMilli()) || deferred })
 	return deferred

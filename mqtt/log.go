@@ -110,13 +110,15 @@ func (s *Server) awaitTopic(ctx context.Context, name string) (t topicInfo, err 
 	}
 }
 
-// appendBatch is append for a topic as it is.
-func (s *Server) appendBatch(ctx context.Context, to *mqttmsg.Log, batch record.Batch, timeout time.Duration) (at record.Offset, err error) {
+// appendBatch is appendUntil for a topic as it is.
+func (s *Server) appendBatch(
+	ctx, until context.Context, to *mqttmsg.Log, batch record.Batch, timeout time.Duration,
+) (at record.Offset, err error) {
 	s.health.begin(to.TopicPartition, len(batch))
 	defer func() { s.health.end(to.TopicPartition, err) }()
 	for deadline := time.Now().Add(timeout); ; {
 		offset, failed := s.log.Write(ctx, client.Forward{
-			Topic: to.Topic, Partition: to.Partition, TopicID: to.TopicID, Batch: batch, Timeout: timeout,
+			Topic: to.Topic, Partition: to.Partition, TopicID: to.TopicID, Batch: batch, Timeout: timeout, Until: until,
 		})
 		if failed == nil && offset < 0 {
 			return -1, fmt.Errorf("%w: the offset of a repeated batch is not known", record.ErrInterrupted)

@@ -132,11 +132,13 @@ func (s *Server) untilOutage(ctx context.Context, tp record.TopicPartition) (con
 }
 
 // CloseUnacknowledged ends the connections that wait for the acknowledgement of a publish, so that their clients can try
-// another node. Call it when an outage has begun that concerns the whole node. Their messages may still be written.
+// another node. Call it when an outage has begun that concerns the whole node. Their unacknowledged messages are
+// not sent any more, unless the client has closed its connection.
 func (s *Server) CloseUnacknowledged(outage error) {
 	for _, c := range s.hub.connected() {
 		c.lock()
 		if c.s.In.Unacked > 0 && !c.s.Settled() {
+			c.cutOffLocked()
 			c.s.OnClose(&mqtt.Error{Code: mqtt.Refused, Text: "messages cannot be stored now: " + outage.Error()})
 		}
 		c.unlock()

@@ -85,6 +85,7 @@ func (c *conn) beginProvisional(ctx context.Context) error {
 	c.tableAt = h.table.Next
 	c.s.Listed = false // if a claim still takes effect, the janitor ends it as that of a refused client
 	c.provisional.Store(true)
+	h.wills.watch(c.will)
 	if !h.probing && !h.closing {
 		h.probing = true
 		c.srv.running.Go(func() { c.srv.probe(c.srv.ctx) })
@@ -167,7 +168,7 @@ func (c *conn) publishProvisionalWill() {
 	c.mu.Lock()
 	owed, asked := c.s.HasWill && c.accepted, errors.Is(c.s.Reason, errReconnect)
 	c.mu.Unlock()
-	if owed && (!asked || !c.awaitReconnect()) && !c.replacedElsewhere() {
+	if owed && (!asked || !c.awaitReconnect()) && !c.replacedElsewhere() && !c.hasOutdatedWill() {
 		c.publishWillLive()
 	}
 }
@@ -200,6 +201,7 @@ func (c *conn) publishWillLive() {
 	}
 	packet := &mqtt.Packet{Topic: w.Topic, Payload: w.Payload, Retain: w.Retain, Properties: w.Properties}
 	p := c.srv.stamped(packet, c.s.ID)
+	p.IsWill = p.Retain
 	sender, _ := srv.senderOfWill(c.s.ID, c.publisher.By)
 	srv.noteReach(p, sender)
 	if err := srv.locateLive(srv.ctx, p); err != nil {

@@ -96,6 +96,9 @@ func (c *conn) publish(packet *mqtt.Packet) error {
 	}
 	if err := c.noteLimit(err); err != nil && (!p.Refusable && !c.isForbidden(err) || !errors.As(err, &p.Refusal)) {
 		srv.release(p)
+		if errors.Is(srv.cfg.Outage(p.TopicPartition), record.ErrNoLeader) {
+			c.closeCutOff(err)
+		}
 		return err // MQTT has no way to refuse it, so the connection ends
 	}
 	c.lock()
@@ -110,6 +113,9 @@ func (c *conn) prepare(p *mqttsession.Publish) (done bool, err error) {
 		return false, err
 	}
 	c.srv.noteReach(p, c.who())
+	if p.Retain {
+		c.awaitLostWills(p.TopicName)
+	}
 	c.awaitEarlier(p.Retain)
 	if p.QoS == 0 {
 		if done, err := c.tryLive(p); done || err != nil {

@@ -24,6 +24,7 @@
 //	replay.go                retained messages for a new subscriber; retained_*.go read and limit them
 //	sharedsub.go             the members of a shared subscription on this node
 //	janitor.go, sweep.go     wills and expiry
+//	lost_wills.go, withdraw.go keep the wills and messages of a node that was away from following newer values
 //	compact.go, index.go     keep the state log short, and spare idle sessions the messages for others
 //	queue_*.go               keep what sessions and bridges wait for when the log is trimmed, and report what they lose
 //	signin.go, rights.go     who a client is, and what it may use
@@ -95,6 +96,12 @@ type Config struct {
 	Version string
 	// Alive reports whether a node runs, and has not started again since.
 	Alive func(record.NodeID, record.BootID) bool
+	// HeardAt, if set, returns when the last frame from a boot of another node has arrived, or the zero time. It must
+	// not block.
+	HeardAt func(record.NodeID, record.BootID) time.Time
+	// Absence, if set, returns the last time in which this node was cut off or frozen, or zero times. An absence that
+	// lasts ends now. Absence must not block.
+	Absence func() (from, to time.Time)
 	// Leads reports whether this node leads partition 0 of a log topic, and Trim deletes its records before an offset.
 	Leads func(topic string) bool
 	Trim  func(topic string, before record.Offset)
@@ -228,6 +235,12 @@ func newServer(log clusterLog, cfg Config) *Server {
 	if cfg.Outage == nil {
 		cfg.Outage = func(record.TopicPartition) error { return nil }
 	}
+	if cfg.HeardAt == nil {
+		cfg.HeardAt = func(record.NodeID, record.BootID) time.Time { return time.Now() }
+	}
+	if cfg.Absence == nil {
+		cfg.Absence = func() (from, to time.Time) { return from, to }
+	}
 	if cfg.Filters == 0 {
 		cfg.Filters = 2 * cfg.State
 	}
@@ -251,6 +264,7 @@ func newServer(log clusterLog, cfg Config) *Server {
 	s.clients.Divide("MQTT", sharedBufferBytes, func(c *conn, err error) { cfg.Desk.Limited(*c.sharedIdentity.Load(), err) })
 	s.hub, s.janitor = newHub(s), newJanitor(s)
 	s.appender = appender{srv: s, queues: map[record.TopicPartition]*appendQueue{}}
+	s.appender.writes = map[*writeTime]struct{}{}
 	s.retainer = retainer{srv: s, pending: map[string]*mqttsession.Publish{}, storedAt: map[record.TopicPartition]time.Time{}}
 	s.health.of = map[record.TopicPartition]*attempts{}
 	s.state = stateWriter{srv: s, wake: wake()}

@@ -132,6 +132,7 @@ func (w *fakeWorld) start(i int) {
 	server := serving.NewOn(log, serving.Config{
 		Cluster: &anywhere.Cluster{Progress: w.monitor},
 		Node:    log.node, Boot: log.boot, Alive: log.alive, Leads: log.leads, Trim: log.trim, Clock: time.Now,
+		HeardAt: log.heardAt, Absence: log.absence,
 		Enabled: func(record.Feature) bool { return w.newFormat.Load() },
 		Map:     w.rules, Flush: w.flush, Broadcast: func(frame func() []byte) { w.broadcast(log, frame) }, Outage: log.outage,
 		Desk:   login.New(func() *rights.Policy { return nil }),
@@ -201,7 +202,10 @@ func (c *countedConn) Close() error {
 // kill takes the network and the log from a server, which then ends unheard.
 func (w *fakeWorld) kill(n *fakeNode) {
 	n.host.Kill()
-	w.change(func() { n.log.dead = true })
+	w.change(func() {
+		n.log.dead = true
+		n.log.diedAt = time.Now()
+	})
 	w.running.Go(n.server.Close)
 }
 
@@ -239,13 +243,16 @@ func (w *fakeWorld) world() story.World {
 	}
 	if w.faults {
 		world.Faults = append(world.Faults,
-			w.restart("kill", w.kill),
+			asLoss(w.restart("kill", w.kill)),
 			w.restart("stop", func(n *fakeNode) {
 				n.server.Close()
 				n.host.Kill()
-				w.change(func() { n.log.dead = true })
+				w.change(func() {
+					n.log.dead = true
+					n.log.diedAt = time.Now()
+				})
 			}),
-			w.outage("cut off", func(l *fakeLog, on bool) { l.cut, l.cutAt = on, time.Now() }),
+			asLoss(w.outage("cut off", (*fakeLog).setCut)),
 			w.outage("refuse writes", func(l *fakeLog, on bool) { l.full = on }),
 			w.outage("fail writes at random", func(l *fakeLog, on bool) { l.flaky = on }),
 			w.once("delete the log topic", story.Deletion, w.deleteLog),
@@ -253,6 +260,11 @@ func (w *fakeWorld) world() story.World {
 		)
 	}
 	return world
+}
+
+func asLoss(f story.Fault) story.Fault {
+	f.Kind = story.Loss
+	return f
 }
 
 func (w *fakeWorld) once(name string, kind story.FaultKind, do func()) story.Fault {

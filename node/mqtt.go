@@ -20,6 +20,8 @@ func (n *Node) openMQTT() error {
 		return err
 	}
 	cfg.Alive = n.runs
+	cfg.HeardAt = n.contacts.heardAt
+	cfg.Absence = n.absence
 	cfg.Leads = n.leadsFirst
 	cfg.Trim = n.trimFirst
 	cfg.Enabled = func(f record.Feature) bool { return n.view.Picture().Enabled(f) }

@@ -41,6 +41,7 @@ type profile struct {
 	greedy      bool // it ignores the broker's Receive Maximum
 	resubscribe bool // it subscribes again although its session is present
 	announces   bool // it publishes its retained state after each CONNACK
+	isSensor    bool // It has no client id, and always a retained will; see sensors.go.
 }
 
 // request is a PUBLISH, SUBSCRIBE or UNSUBSCRIBE.
@@ -329,6 +330,9 @@ func (c *client) resume() {
 			q.dup = true
 			c.send(l, q)
 		}
+	}
+	if c.isSensor {
+		c.announce()
 	}
 	if c.announces {
 		c.publish(c.stateTopic(), 1, true)

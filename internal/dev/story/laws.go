@@ -19,6 +19,7 @@ const (
 	lawOrder          = "order"
 	lawRetained       = "retained"
 	lawWill           = "will"
+	lawOnline         = "online"
 	lawNothingLeft    = "nothing left"
 	lawWorld          = "the world works"
 )
@@ -35,6 +36,9 @@ func check(h *history) (owed int, v *Violation) {
 		}
 	}
 	for _, s := range h.sessions {
+		if v := h.checkOnline(s); v != nil {
+			return 0, v
+		}
 		for _, law := range []func(*session) *Violation{h.checkSubscribed, h.checkOnce, h.checkOrder, h.checkRetainedValues} {
 			if v := law(s); v != nil {
 				return 0, v

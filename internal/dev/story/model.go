@@ -54,7 +54,7 @@ func (h *history) during(from, to moment, kinds ...FaultKind) bool {
 // isOutage reports whether a fault may end connections. A deletion may if the successor lacks some partitions: writes
 // to those fail.
 func (h *history) isOutage(f *injected) bool {
-	return f.kind == Outage ||
+	return f.kind == Outage || f.kind == Loss ||
 		f.kind == Deletion && slices.ContainsFunc(h.faults, func(g *injected) bool { return g.kind == Growth && g.from < f.over })
 }
 
@@ -162,7 +162,7 @@ func (h *history) succeededProvisionally(c *connection) bool {
 
 // willDue returns from when on the broker has to publish a will, or never.
 func (h *history) willDue(c *connection) moment {
-	if c.acked == never || c.disconnected < never || h.provisional(c) {
+	if c.acked == never || c.disconnected < never || h.provisional(c) || h.mayDropWill(c) {
 		return never
 	}
 	if h.liberties.DelayedWillsWait && c.willDelay > 0 {
@@ -298,7 +298,7 @@ func (h *history) stored(m *message) moment {
 
 // replaces reports whether the retained message y, once stored, rules out x as the value of their topic.
 func (h *history) replaces(y, x *message) bool {
-	if h.done(x) < h.origin(y) {
+	if h.done(x) < h.origin(y) || h.outdates(y, x) {
 		return true
 	}
 	// A repeated PUBLISH with QoS 1 is stored again. One with QoS 2 is stored once, at any of its sends.

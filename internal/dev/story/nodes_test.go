@@ -104,6 +104,11 @@ func (c *cluster) world() World {
 	outage := func(name string, inject func(*machine, time.Duration) error) Fault {
 		return Fault{name, Outage, func(i int, lasts time.Duration) error { return inject(c.machines[i], lasts) }}
 	}
+	loss := func(name string, inject func(*machine, time.Duration) error) Fault {
+		f := outage(name, inject)
+		f.Kind = Loss
+		return f
+	}
 	return World{
 		Nodes: len(c.machines), LogTopic: sideTopic, Quiet: 3 * time.Second, Recovery: 15 * time.Second, Leftovers: c.leftovers,
 		Dial: func(i int) (net.Conn, error) {
@@ -112,8 +117,8 @@ func (c *cluster) world() World {
 			return clients.Dial(ctx, c.machines[i].addr+":1883")
 		},
 		Faults: []Fault{
-			outage("kill", (*machine).kill), outage("power cut", (*machine).cutPower), outage("stop", (*machine).stop),
-			outage("cut off", (*machine).cutOff), outage("full disk", (*machine).fill),
+			loss("kill", (*machine).kill), loss("power cut", (*machine).cutPower), outage("stop", (*machine).stop),
+			loss("cut off", (*machine).cutOff), outage("full disk", (*machine).fill),
 			{"delete the log topic", Deletion, func(int, time.Duration) error { return c.operate(c.deleteLog) }},
 			{"add partitions", Growth, func(int, time.Duration) error { return c.operate(c.growLog) }},
 		},

@@ -69,6 +69,7 @@ type packet struct {
 // options are the fields of a CONNECT.
 type options struct {
 	clientID       string
+	hasNoID        bool // CONNECT has an empty client id, and clientID only names the connection.
 	version        byte
 	clean          bool
 	expiry         time.Duration // before MQTT 5 it follows from clean
@@ -163,7 +164,11 @@ func (o *options) append(b []byte) []byte {
 		}
 		b = append(append(b, byte(len(properties))), properties...)
 	}
-	b = appendString(b, o.clientID)
+	if o.hasNoID {
+		b = appendString(b, "")
+	} else {
+		b = appendString(b, o.clientID)
+	}
 	if o.will == nil {
 		return b
 	}

@@ -64,6 +64,7 @@ func (r *run) newClient(p profile) *client {
 func (r *run) play() {
 	rng := r.rng(0)
 	r.begin(rng)
+	sensors := r.connectSensors()
 	// Each story leaves out some kinds of scenes, so that the others meet more often.
 	var deck []func(scene)
 	for i, s := range scenes {
@@ -79,6 +80,7 @@ func (r *run) play() {
 		pick(rng, deck...)(s)
 		s.pause()
 	}
+	r.clients = append(r.clients, sensors...)
 	r.finish(rng)
 	if oneIn(rng, 3) {
 		r.cleanUp(rng)
@@ -116,6 +118,9 @@ func (r *run) begin(rng *rand.Rand) {
 
 // drawOptions returns the fields of a new CONNECT.
 func (c *client) drawOptions(rng *rand.Rand, clean bool) options {
+	if c.isSensor {
+		return c.sensorOptions(rng)
+	}
 	o := options{clientID: c.run.world.Prefix + c.name, version: c.version, clean: clean, expiry: c.expiry}
 	if clean && c.version != v5 {
 		o.expiry = 0

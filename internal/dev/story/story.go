@@ -8,6 +8,7 @@
 //	packet.go   its packets, independent of the broker's codec
 //	history.go  what the clients saw
 //	model.go    what the standard makes of that: pure
+//	sensors.go  clients without an id, and their law
 //	laws.go     the checks: pure
 package story
 
@@ -63,6 +64,8 @@ const (
 	Growth
 	// Harmless excuses nothing.
 	Harmless
+	// Loss is an Outage in which a node is dead or cut off.
+	Loss
 )
 
 // Liberties are the ways in which a broker may differ from edged. README.md has the clauses of the standard.

@@ -14,8 +14,9 @@ import (
 // Headers of a record that came by MQTT. A user property of MQTT 5 is a header of its own name, and so is every header
 // of a record that came another way.
 const (
-	headerMQTT     = mqtt.OriginHeader // qos=1 retain client=ID
+	headerMQTT     = mqtt.OriginHeader // qos=1 retain will client=ID
 	wordRetain     = "retain"
+	wordWill       = "will"
 	headerFormat   = "mqtt.payload-format"
 	headerExpiry   = "mqtt.message-expiry" // seconds
 	headerType     = "mqtt.content-type"
@@ -47,6 +48,7 @@ type Message struct {
 	Payload    []byte
 	QoS        byte
 	Retain     bool
+	IsWill     bool   // IsWill is true for a retained will. Other wills are not marked.
 	Unstable   bool   // its transaction may be open or aborted, so no client gets it yet
 	From       string // client id of the publisher
 	Reach      string // the value of mqtt.ReachHeader, or empty
@@ -60,6 +62,9 @@ func (m *Message) Headers() []record.Header {
 	origin := strconv.AppendInt(append(make([]byte, 0, 24+len(m.From)), "qos="...), int64(m.QoS), 10)
 	if m.Retain {
 		origin = append(origin, " "+wordRetain...)
+	}
+	if m.IsWill {
+		origin = append(origin, " "+wordWill...)
 	}
 	origin = append(append(origin, " client="...), m.From...)
 	out := append(make([]record.Header, 0, 2+len(m.Properties)), record.Header{Key: headerMQTT, Value: origin})
@@ -164,6 +169,8 @@ func (m *Message) readOrigin(text string) {
 		switch word {
 		case wordRetain:
 			m.Retain = true
+		case wordWill:
+			m.IsWill = true
 		case "qos=0", "qos=1", "qos=2":
 			m.QoS = word[4] - '0'
 		}

@@ -75,6 +75,8 @@ type Publisher struct {
 	// Aborted is set when a message has failed, before Done returns. The later messages are then not written, and the
 	// client sends all of them again in their order.
 	Aborted atomic.Bool
+	// Withdrawn, if set, reports whether the messages with QoS 1 or 2 must not be sent any more. It must not block.
+	Withdrawn func() bool
 	// Done takes the result of each write. It is not called for live messages.
 	Done func(*Publish, error)
 	// Gathered counts the live messages that are neither written nor given up.

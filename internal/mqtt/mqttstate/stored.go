@@ -67,6 +67,21 @@ type Will struct {
 	// Partitions is how many its log topic had when the connection ended; 0: not known. Each attempt goes to the same
 	// partition by that, because only that one recognises a repetition.
 	Partitions int32 `json:",omitempty"`
+	// LostFor is that of the update which has ended the connection. Only a retained will has it.
+	LostFor int64 `json:",omitempty"`
+}
+
+// IsLost reports whether a will is retained, and its connection has ended by a loss. The will may be nil.
+func (w *Will) IsLost() bool { return w != nil && w.LostFor > 0 }
+
+// withLoss returns the will of a connection that has just ended.
+func (w *Will) withLoss(lostFor int64) *Will {
+	if w == nil || !w.Retain || lostFor <= 0 {
+		return w
+	}
+	out := *w
+	out.LostFor = lostFor
+	return &out
 }
 
 // withPartitions returns the will with a number of partitions, unless it has one. A will never changes in place.
@@ -293,6 +308,9 @@ type Update struct {
 	WillDue bool    `json:",omitempty"` // its delay is over
 	// WillPartitions sets Will.Partitions, unless that is known.
 	WillPartitions int32 `json:",omitempty"`
+	// LostFor is set with End if the connection's node or the shared address was lost. It says how many ms before this
+	// update that loss began.
+	LostFor int64 `json:",omitempty"`
 }
 
 // maxLegacyReceived bounds the unreleased publishes in the first stored format, which takes 26 bytes for each.

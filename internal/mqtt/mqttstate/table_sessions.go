@@ -184,6 +184,9 @@ func (s *StoredSession) update(u *Update) bool {
 				s.SessionState, s.Clean = SessionState{}, true
 			}
 		}
+		if !f.Ended && u.End {
+			f.Will = f.Will.withLoss(u.LostFor)
+		}
 		f.Ended, f.Draining = f.Ended || u.End, f.Draining || u.Seq > 0
 		f.Will = f.Will.withPartitions(u.WillPartitions)
 		if u.NoWill {
@@ -203,6 +206,7 @@ func (s *StoredSession) update(u *Update) bool {
 	}
 	if !s.Ended && u.End {
 		s.Ended, s.EndedAt = true, u.EndedAt
+		s.Will = s.Will.withLoss(u.LostFor)
 	}
 	if u.Expiry != nil {
 		s.Expiry = *u.Expiry

@@ -1,0 +1,276 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"strings"
+	"time"
+
+	"edged/internal/base/late"
+	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttstate"
+	"edged/record"
+)
+
+// A lost will is the retained will of a connection that has ended because its node or the shared address was lost. It
+// comes seconds late, and its client may be back under another id. So a lost will is dropped if another client has
+// retained a value on its topic since the loss began.
+//
+// For example, pi1 loses its power at 0 s. A sensor without an id retains "online" through pi2 at 3.5 s. At 8.4 s the
+// leader of the state log ends the old connection, with a LostFor of 8.4 s. Each node has seen "online" less than
+// 8.4 s ago, and drops the will.
+//
+// A node compares only readings of its own monotonic clock. Any node may drop the will, because the node that would
+// publish it may have started after the value. A value and the will do not cross:
+//
+//   - A value that arrives while the will is owed waits for the will.
+//   - The will waits for willSettleTime, in which the values that were already under way are stored.
+
+const (
+	willSettleTime = 250 * time.Millisecond
+	// maxWillWait is how long an owed will holds up the values of its topic at most.
+	maxWillWait = willTakeoverAfter + time.Second
+	// spareWillTopics is how many unused topics willTopics may hold beyond as many as are in use.
+	spareWillTopics = 64
+)
+
+// willTopic is what this node knows of the topic of some retained wills.
+type willTopic struct {
+	// lastBy is the client that has retained the last value, and lastAt is when this node saw that value.
+	lastBy string
+	lastAt time.Time
+	// otherAt is the same time for the last value of any other client.
+	otherAt time.Time
+	// lost has the client ids whose will on this topic may be a lost will.
+	lost map[string]struct{}
+}
+
+// willTopics holds the topics of all retained wills. The hub's lock guards it.
+type willTopics struct {
+	byName map[string]*willTopic
+	// inUse is how many topics had a will when they were last counted.
+	inUse int
+}
+
+// watch returns the topic of a will, or nil if the will is nil or not retained.
+func (w *willTopics) watch(will *mqttstate.Will) *willTopic {
+	if will == nil || !will.Retain || strings.HasPrefix(will.Topic, mqttmsg.KafkaPrefix) {
+		return nil
+	}
+	if w.byName[will.Topic] == nil {
+		mqttstate.PutIn(&w.byName, will.Topic, &willTopic{})
+	}
+	return w.byName[will.Topic]
+}
+
+// retainedSince reports whether a client other than id has retained a value on the topic of a will since a time.
+func (w *willTopics) retainedSince(will *mqttstate.Will, id string, since time.Time) bool {
+	t := w.byName[will.Topic]
+	switch {
+	case t == nil || !will.Retain || since.IsZero():
+		return false
+	case t.lastBy == id:
+		return t.otherAt.After(since)
+	}
+	return t.lastAt.After(since)
+}
+
+// watchWillsOf notes the wills of a session. The lock is held.
+func (h *hub) watchWillsOf(id string, e *mqttstate.Entry) {
+	if e.Former != nil {
+		h.wills.watch(e.Former.Will)
+	}
+	if t := h.wills.watch(e.Will); t != nil && e.Will.IsLost() {
+		mqttstate.PutIn(&t.lost, id, struct{}{})
+		h.srv.janitor.noteLocked(id)
+	}
+}
+
+// rewatchWills watches the wills of all sessions and connections, and forgets all other topics. The lock is held.
+func (h *hub) rewatchWills() {
+	known := h.wills.byName
+	h.wills.byName = nil
+	for id, e := range h.table.Active {
+		h.watchWillsOf(id, e)
+	}
+	for _, c := range h.provisionalConns() {
+		h.wills.watch(c.will)
+	}
+	for name, t := range h.wills.byName {
+		if old := known[name]; old != nil {
+			old.lost = t.lost
+			*t = *old
+		}
+	}
+	h.wills.inUse = len(h.wills.byName)
+}
+
+// sawRetained takes each message with the retain flag once. The lock is held.
+func (h *hub) sawRetained(m *mqttmsg.Message, now time.Time) {
+	t := h.wills.byName[m.TopicName]
+	if t == nil || m.IsWill || m.From == "" {
+		return
+	}
+	if m.From != t.lastBy {
+		t.otherAt = t.lastAt
+		t.lastBy = strings.Clone(m.From)
+	}
+	t.lastAt = now
+	for id := range h.lostWillsOn(m.TopicName) {
+		h.srv.janitor.noteLocked(id)
+	}
+}
+
+// lostWillsOn returns the client ids whose sessions have a lost will on a topic. The lock is held.
+func (h *hub) lostWillsOn(topic string) map[string]struct{} {
+	t := h.wills.byName[topic]
+	if t == nil {
+		return nil
+	}
+	maps.DeleteFunc(t.lost, func(id string, _ struct{}) bool {
+		e := h.table.Active[id]
+		return e == nil || !e.Will.IsLost()
+	})
+	return t.lost
+}
+
+// lossBegan returns when the loss began that has ended a connection of a session, or zero if there was no loss.
+func (j *janitor) lossBegan(e *mqttstate.Entry, of mqttstate.Owner, will *mqttstate.Will) time.Time {
+	if !will.IsLost() {
+		return time.Time{}
+	}
+	endedAt, openedAt := e.SawEndAt, e.ClaimedAt
+	if of != e.Owner {
+		endedAt = e.ChangedAt
+		openedAt = time.Time{}
+	}
+	began := endedAt.Add(-time.Duration(will.LostFor) * time.Millisecond)
+	// The node that has ended the connection may have started only after the loss began.
+	if !j.srv.cfg.Alive(of.Node, of.Boot) {
+		began = earlierOf(began, j.srv.heardAt(of.Process))
+	}
+	return laterOf(began, openedAt)
+}
+
+// isOutdated reports whether the will of a connection is to be dropped. The hub's lock is held.
+func (j *janitor) isOutdated(id string, of mqttstate.Owner) bool {
+	h := j.srv.hub
+	will := h.table.WillOf(id, of)
+	return will.IsLost() && h.wills.retainedSince(will, id, j.lossBegan(h.table.Session(id), of, will))
+}
+
+// heardAt returns when this server last heard a process, or the start of this server if it has never heard the process.
+func (s *Server) heardAt(p mqttstate.Process) time.Time {
+	return laterOf(s.cfg.HeardAt(p.Node, p.Boot), s.hub.system.startedAt)
+}
+
+// lostFor returns Update.LostFor for a loss that began at a time. The zero time stands for no loss.
+func lostFor(began time.Time) int64 {
+	if began.IsZero() {
+		return 0
+	}
+	return time.Since(began).Milliseconds() + 1
+}
+
+func earlierOf(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func laterOf(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// lossBeganLocked is called when the connection ends. It returns when this node or its address was lost, or zero if the
+// connection ends for another reason.
+func (c *conn) lossBeganLocked() time.Time {
+	if c.will == nil || !c.will.Retain || errors.Is(c.s.Reason, errStopping) {
+		return time.Time{}
+	}
+	now := time.Now()
+	began := now
+	isLost := errors.Is(c.s.Reason, errReconnect)
+	if c.gate != nil {
+		without := c.gate.LostFor()
+		isLost = isLost || without > 0
+		began = now.Add(-without)
+	}
+	if from, to := c.srv.cfg.Absence(); !from.IsZero() && c.endsByAbsence(from, to) {
+		isLost = true
+		began = earlierOf(began, from)
+	}
+	if !isLost {
+		return time.Time{}
+	}
+	return laterOf(began, c.arrival.opened)
+}
+
+// endsByAbsence reports whether the client may have left during a time in which this node was cut off or frozen. The
+// node then learns of that afterwards: by the keep-alive, or by a close, which TCP repeats after doubling pauses.
+func (c *conn) endsByAbsence(from, to time.Time) bool {
+	lastPacket := processStart.Add(time.Duration(c.lastPacket.Load()))
+	// A thawed node first reads the packets that have waited.
+	hasOutlived := c.arrival.opened.After(to) || lastPacket.Sub(to) > late.Gap
+	isSoonAfter := time.Since(to) <= to.Sub(from)
+	return !hasOutlived && (isSoonAfter || errors.Is(c.s.Reason, errSilent))
+}
+
+// awaitLostWills lets a retained value wait for the lost wills that are owed on its topic.
+func (c *conn) awaitLostWills(topic string) {
+	h := c.srv.hub
+	var deadline time.Time
+	noneIsOwed := func() bool {
+		deadline = time.Time{}
+		for id := range h.lostWillsOn(topic) {
+			if e := h.table.Active[id]; e.WillOwed() {
+				deadline = laterOf(deadline, e.ChangedAt.Add(maxWillWait))
+			}
+		}
+		return !time.Now().Before(deadline)
+	}
+	h.mu.Lock()
+	mayPass := noneIsOwed()
+	h.mu.Unlock()
+	if mayPass || c.evicted.Load() != nil { // An evicted connection has no time to wait.
+		return
+	}
+	ctx, cancel := context.WithDeadline(c.ctx, deadline)
+	defer cancel()
+	_ = h.waitUntil(ctx, noneIsOwed) // After a timeout only the order is at stake.
+	// The will may have been written by another node, so an earlier round does not cover this value.
+	c.buffer.source.behindPeers = false
+}
+
+// catchUpOn waits until this node has seen the values that the other nodes have taken for the topic of a will. A node
+// that was away has missed them. After a timeout the will is published.
+func (h *hub) catchUpOn(ctx context.Context, will *mqttstate.Will) {
+	name := h.srv.cfg.Map.Topic(will.Topic)
+	if h.srv.unreadable(record.TopicPartition{Topic: name}) {
+		return
+	}
+	h.sync(ctx, func(t *topic) bool { return t.name == name })
+	if round := h.nextRound(); round != nil {
+		<-round.Done()
+	}
+}
+
+// hasOutdatedWill reports whether the will of a provisional connection that has ended is to be dropped.
+func (c *conn) hasOutdatedWill() bool {
+	c.mu.Lock()
+	lostAt := c.lostAt
+	c.mu.Unlock()
+	if lostAt.IsZero() {
+		return false
+	}
+	h := c.srv.hub
+	h.catchUpOn(c.srv.ctx, c.will)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.wills.retainedSince(c.will, c.s.ID, lostAt)
+}
