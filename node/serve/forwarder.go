@@ -131,7 +131,10 @@ func (e *Elsewhere) Relay(ctx context.Context, id record.NodeID) (net.Conn, erro
 func (e *Elsewhere) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	for _, node := range e.srv.View.Picture().NodesSorted() {
 		if node.NativeAddr == addr {
-			return e.connect(ctx, node.ID, addr)
+			nc, err := e.connect(ctx, node.ID, addr)
+			// The router closes a silent connection before the node is declared dead, and may then give up its batches.
+			late.DropUnsent(nc)
+			return nc, err
 		}
 	}
 	return e.dial(ctx, addr)
@@ -234,6 +237,9 @@ func (r *links) closeAll() {
 		}
 	}
 }
+
+// Underlying implements late.Wrapper.
+func (c *link) Underlying() net.Conn { return c.Conn }
 
 // Close closes the connection and removes it from links.
 func (c *link) Close() error {

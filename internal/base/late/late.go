@@ -82,7 +82,7 @@ func StateOf(nc net.Conn) (s State) {
 // DropUnsent makes the close of a connection discard what the peer has not acknowledged. Otherwise the kernel would
 // deliver those bytes when the link is back, long after the sender has given up on them.
 func DropUnsent(nc net.Conn) {
-	if tcp, ok := innermost(nc).(*net.TCPConn); ok {
+	if tcp, ok := innermost(nc).(interface{ SetLinger(seconds int) error }); ok {
 		_ = tcp.SetLinger(0) // It fails only after a close.
 	}
 }

@@ -304,12 +304,14 @@ type conn struct {
 	peer          *conn
 	wake          *sync.Cond
 
-	closed  bool  // by us
-	lost    bool  // by us, without a word to the peer
-	broken  error // reset
-	arrived []segment
-	held    int       // bytes in arrived
-	alarm   time.Time // of the last timer that wakes a reader when a segment is here
+	closed bool  // by us
+	lost   bool  // by us, without a word to the peer
+	broken error // reset
+	// dropsUnsent is true after SetLinger(0).
+	dropsUnsent bool
+	arrived     []segment
+	held        int       // bytes in arrived
+	alarm       time.Time // of the last timer that wakes a reader when a segment is here
 
 	readBy, writeBy deadline
 }
@@ -442,6 +444,14 @@ func (c *conn) Close() error {
 	return nil
 }
 
+// SetLinger with 0 makes a close during a cut discard the bytes that the peer has not read.
+func (c *conn) SetLinger(seconds int) error {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	c.dropsUnsent = seconds == 0
+	return nil
+}
+
 // closeLocked closes our end. The peer learns of it behind what was written before.
 func (c *conn) closeLocked() {
 	if c.closed {
@@ -451,6 +461,10 @@ func (c *conn) closeLocked() {
 	c.readBy.set(time.Time{}, nil)
 	c.writeBy.set(time.Time{}, nil)
 	c.wake.Broadcast()
+	if c.dropsUnsent && c.n.direction(c.host.name, c.peer.host.name).cut {
+		c.peer.arrived = nil
+		c.peer.held = 0
+	}
 	c.send(nil)
 	c.peer.wake.Broadcast()
 	if c.peer.closed {
