@@ -110,12 +110,23 @@ func (c *kafkaClient) signIn(addr string) bool {
 }
 
 func exchange(conn net.Conn, answerTimeout time.Duration, req kmsg.Request, resp kmsg.Response) error {
+	if err := writeRequest(conn, answerTimeout, req); err != nil {
+		return err
+	}
+	resp.SetVersion(req.GetVersion())
+	return readResponse(conn, resp)
+}
+
+func writeRequest(conn net.Conn, answerTimeout time.Duration, req kmsg.Request) error {
 	if err := conn.SetDeadline(time.Now().Add(answerTimeout)); err != nil {
 		return err
 	}
-	if _, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)); err != nil {
-		return err
-	}
+	_, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1))
+	return err
+}
+
+// readResponse reads the next response. resp has the version of its request.
+func readResponse(conn net.Conn, resp kmsg.Response) error {
 	var head [8]byte // length and correlation id
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
 		return err
@@ -124,10 +135,9 @@ func exchange(conn net.Conn, answerTimeout time.Duration, req kmsg.Request, resp
 	if _, err := io.ReadFull(conn, body); err != nil {
 		return err
 	}
-	if req.IsFlexible() {
+	if resp.IsFlexible() {
 		body = body[1:] // no tagged fields
 	}
-	resp.SetVersion(req.GetVersion())
 	return resp.ReadFrom(body)
 }
 

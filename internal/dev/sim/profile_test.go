@@ -79,6 +79,7 @@ var profiles = []profile{
 	{name: "restore-beside", script: runRestoreBeside},
 	{name: "restore-queues", script: runRestoreQueues},
 	{name: "swarm", script: runSwarm},
+	{name: "proxy", script: runProxy},
 }
 
 // grownTo is the most machines that a run gets.

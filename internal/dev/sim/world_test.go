@@ -64,6 +64,9 @@ type world struct {
 	devices    *devices      // nil where the profile has none
 	txns       *transactions // likewise
 
+	// pausesReads is true if a paused process reads nothing even before its host is frozen; see proxyRun.pause.
+	pausesReads bool
+
 	settings []func(*config.Config) // of the features of a swarm
 	cleanups []func()               // called when the machines are off
 
@@ -289,9 +292,13 @@ func (m *machine) start() error {
 				return nil, err
 			}
 			port, _ := strconv.Atoi(p)
-			return host.Listen(port)
+			listener, err := host.Listen(port)
+			if err != nil {
+				return nil, err
+			}
+			return pausingListener{listener, m}, nil
 		},
-		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return host.Dial(ctx, addr) },
+		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return m.pausing(host.Dial(ctx, addr)) },
 		Rand: rand.New(rand.NewPCG(w.seed, uint64(m.index)<<32|uint64(m.boots))),
 		Wall: func() time.Time { return w.clock.now().Add(time.Duration(m.ahead.Load())) }, MemTable: memTable, Limits: w.limits(),
 	})
@@ -364,15 +371,22 @@ func (l *life) answer(f func()) bool {
 // pause makes the process stall, as SIGSTOP does: its groups get no iteration, no byte leaves or reaches it,
 // and its clients hear nothing. What it did until then stays as it is.
 func (l *life) pause() {
+	if l.halt() {
+		l.m.host.Freeze(true)
+	}
+}
+
+// halt is pause without its effect on the network. It reports whether the process was running.
+func (l *life) halt() bool {
 	h := l.n.Host()
 	if h == nil || l.still.Load() != nil {
-		return
+		return false
 	}
 	l.m.w.story.tell(l.m.name, "STOPPED, as by SIGSTOP")
 	on := make(chan struct{})
 	l.still.Store(&on)
-	l.m.host.Freeze(true)
 	l.m.w.wg.Go(func() { h.Inspect(func(*partition.Core) { <-on }) })
+	return true
 }
 
 // resume lets it go on.
