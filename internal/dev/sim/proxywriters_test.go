@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"strconv"
 	"sync"
@@ -16,7 +17,7 @@ import (
 )
 
 const (
-	// writerPace is the longest time between two batches of a writer, and refreshPace between two requests for metadata.
+	// These are the longest times between two batches of a writer, and between two requests for metadata.
 	writerPace  = 120 * time.Millisecond
 	refreshPace = 300 * time.Millisecond
 	// questionTimeout ends the wait for metadata or a handshake. A healthy node waits 300 ms for a paused node.
@@ -39,8 +40,8 @@ const (
 	repeatsIdempotently
 )
 
-// proxyWriter is a Kafka producer that acts as the Java client does. It sends without waiting for answers, and refreshes
-// its metadata meanwhile. If that names another leader, new batches go there while the old connection stays open.
+// proxyWriter is a Kafka producer that acts as the Java client does. It sends without waiting for answers, and
+// refreshes its metadata meanwhile. If that names another leader, new batches go there. The old connection stays open.
 //
 // The goroutine run owns the state. It starts refresh, and readAnswers for each connection, and waits for their end.
 type proxyWriter struct {
@@ -49,8 +50,8 @@ type proxyWriter struct {
 	acks    int16
 	retries retryMode
 
-	asker    *kafkaClient // Only refresh uses it, but for its host.
-	pacer    *router      // It holds the random numbers of run.
+	asker    *kafkaClient // for metadata
+	rng      *rand.Rand   // of run
 	leader   atomic.Pointer[string]
 	conns    map[string]*writerConn // by address
 	answers  chan *delivery
@@ -97,7 +98,8 @@ func (r *proxyRun) newWriter(number int, acks int16, retries retryMode) *proxyWr
 	const clientNumbers = 3000 // Other clients draw their random numbers from other streams.
 	p := &proxyWriter{
 		proxyRun: r, name: "writer" + strconv.Itoa(number), acks: acks, retries: retries, pid: -1,
-		asker: newKafkaClient(r.w, uint64(clientNumbers+number)), pacer: newRouter(r.w, clientNumbers+number),
+		asker: newKafkaClient(r.w, uint64(clientNumbers+number)),
+		rng:   rand.New(rand.NewPCG(r.w.seed, uint64(clientNumbers+number))),
 		conns: map[string]*writerConn{}, underWay: map[*sent]bool{},
 		answers: make(chan *delivery, grownTo*inFlightPerConn),
 	}
@@ -112,7 +114,7 @@ func kafkaAddress(m *machine) string { return net.JoinHostPort(m.addr(), kafkaPo
 func (p *proxyWriter) run() {
 	p.connect() // The oldest connection makes the bootstrap node the writer's proxy.
 	p.routines.Go(p.refresh)
-	for p.w.sleep(time.Duration(p.pacer.rng.Int64N(int64(writerPace)))) {
+	for p.w.sleep(time.Duration(p.rng.Int64N(int64(writerPace)))) {
 		for len(p.answers) > 0 {
 			p.take(<-p.answers)
 		}
@@ -205,7 +207,7 @@ func (p *proxyWriter) nextBatch(conn *writerConn) *sent {
 }
 
 // anyCount draws the number of records in a batch.
-func (p *proxyWriter) anyCount() int { return 1 + p.pacer.rng.IntN(3) }
+func (p *proxyWriter) anyCount() int { return 1 + p.rng.IntN(3) }
 
 func (p *proxyWriter) newBatch(count int) *sent {
 	batch := p.w.hist.begin(p.part, p.name, p.pid, p.sequence, count, 0, p.acks)
