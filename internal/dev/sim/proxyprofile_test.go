@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"net"
 	"sync/atomic"
 	"time"
 
@@ -145,35 +144,3 @@ func (r *proxyRun) cutOneLink(meanwhile func()) {
 	other := r.w.anyMachine(func(other *machine) bool { return other != m })
 	r.cut(m, []*machine{other}, meanwhile)
 }
-
-// pausingConn is a connection whose reads do not return while its machine's process is paused.
-type pausingConn struct {
-	net.Conn
-	m *machine
-}
-
-func (c pausingConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	c.m.w.mu.RLock()
-	l := c.m.life
-	c.m.w.mu.RUnlock()
-	if l != nil {
-		l.hears(time.Hour) // Every pause ends before that.
-	}
-	return n, err
-}
-
-// pausing wraps a new connection of the machine, if the profile wants that.
-func (m *machine) pausing(conn net.Conn, err error) (net.Conn, error) {
-	if err != nil || !m.w.pausesReads {
-		return conn, err
-	}
-	return pausingConn{conn, m}, nil
-}
-
-type pausingListener struct {
-	net.Listener
-	m *machine
-}
-
-func (l pausingListener) Accept() (net.Conn, error) { return l.m.pausing(l.Listener.Accept()) }

@@ -210,8 +210,9 @@ type life struct {
 	gone   chan struct{} // the process is dead, whatever its goroutines still do
 
 	still  atomic.Pointer[chan struct{}] // closed when the process goes on; nil while it does
-	silent *atomic.Bool                  // as dead, for its log
-	gate   sync.RWMutex                  // an answer is taken before a death or not at all
+	pauses *pauseClock
+	silent *atomic.Bool // as dead, for its log
+	gate   sync.RWMutex // an answer is taken before a death or not at all
 	dead   bool
 }
 
@@ -283,9 +284,10 @@ func (m *machine) start() error {
 	cfg.ClusterSecretFile = w.secretFile
 	cfg.MemoryLimit = "1GiB" // whatever the machine has, a seed runs alike
 	host, dead := m.host, new(atomic.Bool)
+	pauses := &pauseClock{}
 	n, err := node.New(cfg, node.Options{
 		Logger: slog.New(teller{s: w.story, name: m.name, dead: dead, check: m.checkLogLine}), Version: "sim", FS: m.fileSystem(), Gossip: g, Features: m.features,
-		Reopen: w.sockets != nil,
+		Reopen: w.sockets != nil, Resumed: pauses.resumed,
 		Listen: func(addr string) (net.Listener, error) {
 			_, p, err := net.SplitHostPort(addr)
 			if err != nil {
@@ -309,6 +311,7 @@ func (m *machine) start() error {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &life{fake: m.clone, silent: dead, m: m, n: n, id: n.Identity().Node, number: m.boots, cancel: cancel, ended: make(chan struct{}), gone: make(chan struct{})}
+	l.pauses = pauses
 	w.mu.Lock()
 	if m.life = l; !m.clone {
 		w.names[l.id] = m.name
@@ -384,6 +387,7 @@ func (l *life) halt() bool {
 	}
 	l.m.w.story.tell(l.m.name, "STOPPED, as by SIGSTOP")
 	on := make(chan struct{})
+	l.pauses.begin()
 	l.still.Store(&on)
 	l.m.w.wg.Go(func() { h.Inspect(func(*partition.Core) { <-on }) })
 	return true
@@ -393,6 +397,7 @@ func (l *life) halt() bool {
 func (l *life) resume() {
 	if on := l.still.Swap(nil); on != nil {
 		l.m.w.story.tell(l.m.name, "goes on")
+		l.pauses.end()
 		l.m.host.Freeze(false)
 		close(*on)
 	}
