@@ -10,31 +10,35 @@ import (
 const noticedPause = 300 * time.Millisecond
 
 // pauseClock tells a node of its pauses. A real node finds them by a timer, but timers go on in a simulated pause.
+//
+// A pause counts from its first moment. Otherwise a timer could send a batch early in the pause, whereas a real process
+// would look at that batch only after the pause.
 type pauseClock struct {
-	mu sync.Mutex
-	// pausedAt is zero while the process runs. resumedAt is the end of the last pause that counts.
-	pausedAt, resumedAt time.Time
+	mu        sync.Mutex
+	isPaused  bool
+	resumedAt time.Time
 }
 
 func (c *pauseClock) begin() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pausedAt = time.Now()
+	c.isPaused = true
 }
 
 func (c *pauseClock) end() {
-	resumedAt := c.resumed()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.resumedAt = resumedAt
-	c.pausedAt = time.Time{}
+	if c.isPaused {
+		c.resumedAt = time.Now()
+	}
+	c.isPaused = false
 }
 
 // resumed is node.Options.Resumed.
 func (c *pauseClock) resumed() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.pausedAt.IsZero() && time.Since(c.pausedAt) > noticedPause {
+	if c.isPaused {
 		return time.Now()
 	}
 	return c.resumedAt

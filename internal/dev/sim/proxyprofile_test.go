@@ -104,10 +104,15 @@ func (r *proxyRun) pauseNode(*world) {
 // pause stops a process for a while. Its kernel still delivers what the process has written before.
 func (r *proxyRun) pause(m *machine) {
 	r.pauses[m].begun.Add(1)
+	length := r.faultLength()
 	m.life.halt()
-	time.Sleep(r.w.link.Delay + r.w.link.Jitter)
+	if length > noticedPause {
+		m.life.pauses.begin()
+	}
+	delivered := r.w.link.Delay + r.w.link.Jitter
+	time.Sleep(delivered)
 	m.host.Freeze(true)
-	time.Sleep(r.faultLength())
+	time.Sleep(length - delivered)
 	m.life.resume()
 	r.pauses[m].ended.Add(1)
 }

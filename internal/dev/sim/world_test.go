@@ -375,11 +375,13 @@ func (l *life) answer(f func()) bool {
 // and its clients hear nothing. What it did until then stays as it is.
 func (l *life) pause() {
 	if l.halt() {
+		l.pauses.begin()
 		l.m.host.Freeze(true)
 	}
 }
 
-// halt is pause without its effect on the network. It reports whether the process was running.
+// halt is pause without its effects on the network and on the pauseClock.
+// It reports whether the process was running.
 func (l *life) halt() bool {
 	h := l.n.Host()
 	if h == nil || l.still.Load() != nil {
@@ -387,7 +389,6 @@ func (l *life) halt() bool {
 	}
 	l.m.w.story.tell(l.m.name, "STOPPED, as by SIGSTOP")
 	on := make(chan struct{})
-	l.pauses.begin()
 	l.still.Store(&on)
 	l.m.w.wg.Go(func() { h.Inspect(func(*partition.Core) { <-on }) })
 	return true
