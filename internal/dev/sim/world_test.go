@@ -64,6 +64,9 @@ type world struct {
 	devices    *devices      // nil where the profile has none
 	txns       *transactions // likewise
 
+	// pausesReads is true if a paused process reads nothing even before its host is frozen; see proxyRun.pause.
+	pausesReads bool
+
 	settings []func(*config.Config) // of the features of a swarm
 	cleanups []func()               // called when the machines are off
 
@@ -207,8 +210,9 @@ type life struct {
 	gone   chan struct{} // the process is dead, whatever its goroutines still do
 
 	still  atomic.Pointer[chan struct{}] // closed when the process goes on; nil while it does
-	silent *atomic.Bool                  // as dead, for its log
-	gate   sync.RWMutex                  // an answer is taken before a death or not at all
+	pauses *pauseClock
+	silent *atomic.Bool // as dead, for its log
+	gate   sync.RWMutex // an answer is taken before a death or not at all
 	dead   bool
 }
 
@@ -280,18 +284,23 @@ func (m *machine) start() error {
 	cfg.ClusterSecretFile = w.secretFile
 	cfg.MemoryLimit = "1GiB" // whatever the machine has, a seed runs alike
 	host, dead := m.host, new(atomic.Bool)
+	pauses := &pauseClock{}
 	n, err := node.New(cfg, node.Options{
 		Logger: slog.New(teller{s: w.story, name: m.name, dead: dead, check: m.checkLogLine}), Version: "sim", FS: m.fileSystem(), Gossip: g, Features: m.features,
-		Reopen: w.sockets != nil,
+		Reopen: w.sockets != nil, Resumed: pauses.resumed,
 		Listen: func(addr string) (net.Listener, error) {
 			_, p, err := net.SplitHostPort(addr)
 			if err != nil {
 				return nil, err
 			}
 			port, _ := strconv.Atoi(p)
-			return host.Listen(port)
+			listener, err := host.Listen(port)
+			if err != nil {
+				return nil, err
+			}
+			return pausingListener{listener, m}, nil
 		},
-		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return host.Dial(ctx, addr) },
+		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return m.pausing(host.Dial(ctx, addr)) },
 		Rand: rand.New(rand.NewPCG(w.seed, uint64(m.index)<<32|uint64(m.boots))),
 		Wall: func() time.Time { return w.clock.now().Add(time.Duration(m.ahead.Load())) }, MemTable: memTable, Limits: w.limits(),
 	})
@@ -302,6 +311,7 @@ func (m *machine) start() error {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &life{fake: m.clone, silent: dead, m: m, n: n, id: n.Identity().Node, number: m.boots, cancel: cancel, ended: make(chan struct{}), gone: make(chan struct{})}
+	l.pauses = pauses
 	w.mu.Lock()
 	if m.life = l; !m.clone {
 		w.names[l.id] = m.name
@@ -364,21 +374,31 @@ func (l *life) answer(f func()) bool {
 // pause makes the process stall, as SIGSTOP does: its groups get no iteration, no byte leaves or reaches it,
 // and its clients hear nothing. What it did until then stays as it is.
 func (l *life) pause() {
+	if l.halt() {
+		l.pauses.begin()
+		l.m.host.Freeze(true)
+	}
+}
+
+// halt is pause without its effects on the network and on the pauseClock.
+// It reports whether the process was running.
+func (l *life) halt() bool {
 	h := l.n.Host()
 	if h == nil || l.still.Load() != nil {
-		return
+		return false
 	}
 	l.m.w.story.tell(l.m.name, "STOPPED, as by SIGSTOP")
 	on := make(chan struct{})
 	l.still.Store(&on)
-	l.m.host.Freeze(true)
 	l.m.w.wg.Go(func() { h.Inspect(func(*partition.Core) { <-on }) })
+	return true
 }
 
 // resume lets it go on.
 func (l *life) resume() {
 	if on := l.still.Swap(nil); on != nil {
 		l.m.w.story.tell(l.m.name, "goes on")
+		l.pauses.end()
 		l.m.host.Freeze(false)
 		close(*on)
 	}
