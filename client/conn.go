@@ -97,6 +97,7 @@ type conn struct {
 		pending map[uint32]pendingRequest
 		queue   []outgoing
 		watch   *time.Timer // runs check; nil while nothing is pending
+		due     time.Time   // due is when watch should fire.
 		pinged  bool
 	}
 }
@@ -226,7 +227,9 @@ func (cn *conn) sendLocked(api wire.API, body wire.Message, request pendingReque
 	cn.mu.pending[id] = request
 	cn.mu.queue = append(cn.mu.queue, outgoing{f, api == wire.APIHello})
 	if cn.mu.watch == nil {
-		cn.mu.watch = time.AfterFunc(cn.peer.silenceLimit()/2, cn.checkAlive)
+		wait := cn.peer.silenceLimit() / 2
+		cn.mu.due = time.Now().Add(wait)
+		cn.mu.watch = time.AfterFunc(wait, cn.checkAlive)
 	}
 	select {
 	case cn.wake <- struct{}{}:
@@ -367,6 +370,10 @@ func (cn *conn) checkAlive() {
 		cn.mu.Unlock()
 		return
 	}
+	// After a pause of this process the answers wait in the socket, and the node was not the silent side.
+	if wasPaused := time.Since(cn.mu.due) > limit/4; wasPaused {
+		cn.progress()
+	}
 	quiet := time.Since(cn.opened) - time.Duration(cn.lastActivity.Load())
 	if quiet >= limit {
 		cn.mu.Unlock()
@@ -384,6 +391,7 @@ func (cn *conn) checkAlive() {
 	} else {
 		next = limit/2 - quiet
 	}
+	cn.mu.due = time.Now().Add(next)
 	cn.mu.watch.Reset(next)
 	cn.mu.Unlock()
 }

@@ -31,8 +31,8 @@ type Forward struct {
 	// Withdrawn, if set, is called when the batch's turn has come, and must not block. If it returns true, the batch
 	// is not sent, and fails at once with [record.ErrShuttingDown], ahead of the batches that are under way.
 	Withdrawn func() bool
-	// Outdated, if set, is called before each attempt to send a batch without a producer's identity, and must not
-	// block. Once it returns true, the batch is not sent again. The batch fails with [record.ErrNotReady] if it is
+	// Outdated, if set, is called before each attempt to send a batch without a producer's identity, and holds up the
+	// queue. Once it returns true, the batch is not sent again. The batch fails with [record.ErrNotReady] if it is
 	// certainly not stored, and with [record.ErrInterrupted] if the answer to an earlier attempt was lost.
 	Outdated func() bool
 	// Done is called once, in the order of the producer and partition, and must not block.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"edged/record"
@@ -82,4 +83,33 @@ func TestWindow_reportsOnlyTheLossOfAPromisedBatch(t *testing.T) {
 			t.Errorf("%s: reported is %t, and %d batches go on", name, isReported, len(w.batches))
 		}
 	}
+}
+
+func TestConn_aPauseOfTheClientIsNoSilenceOfTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 1)
+		defer c.close()
+		cl := c.client(0)
+		defer func() { _ = cl.Close() }()
+		cn, err := cl.connect(t.Context(), c.nodes[0].addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(2 * DefaultSilence)
+		answered := make(chan error, 1)
+		if _, err := cn.send(wire.APIHello, &wire.HelloRequest{}, nil, func(_ *wire.Response, err error) {
+			answered <- err
+		}); err != nil {
+			t.Fatal(err)
+		}
+		// The request is as old as the connection, and the timer fires only now.
+		cn.mu.Lock()
+		cn.lastActivity.Store(0)
+		cn.mu.due = cn.opened.Add(DefaultSilence / 2)
+		cn.mu.Unlock()
+		cn.checkAlive()
+		if err := <-answered; err != nil {
+			t.Error(err)
+		}
+	})
 }
