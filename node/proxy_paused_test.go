@@ -71,6 +71,40 @@ func startPausable(t *testing.T, size int) (nodes []*testNode, resume func()) {
 	}
 }
 
+// moveOn lets the client of all raw producers write through another node than its proxy.
+func moveOn(t *testing.T, nodes []*testNode) {
+	other := nodes[(followerOf(nodes)+1)%len(nodes)]
+	newRawProducer(t, other).store(plainBatch("elsewhere"), nil)
+}
+
+func TestProxy_aPauseFailsNothingOfAClientThatHasStayed(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		const latency, batches = 20 * time.Millisecond, 8
+		nodes, resume := startPausable(t, 3)
+		p := newRawProducer(t, nodes[followerOf(nodes)])
+		p.store(plainBatch("before"), nil)
+		pause(t, 2*time.Second) // The router merges nothing after that time.
+		virtualNetwork.SetLatency(latency)
+		for range batches {
+			p.send(wire.AcksAll, plainBatch("in the router"))
+		}
+		pause(t, 2*latency)
+		resume()
+		p.send(wire.AcksAll, plainBatch("in the socket"))
+		for range batches + 1 {
+			p.expect(nil)
+		}
+
+		// The other nodes forget a client that has been idle there for so long.
+		pause(t, 10*time.Second)
+		p.send(wire.AcksAll, plainBatch("behind a long freeze"))
+		pause(t, latency-2*time.Millisecond)
+		resume()
+		p.expect(kerr.NotLeaderForPartition)
+	})
+}
+
 func TestProxy_aPauseFailsOnlyTheWaitingBatchesThatCouldBeReordered(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
@@ -78,6 +112,7 @@ func TestProxy_aPauseFailsOnlyTheWaitingBatchesThatCouldBeReordered(t *testing.T
 		proxy := nodes[followerOf(nodes)]
 		p, quiet := newRawProducer(t, proxy), newRawProducer(t, proxy)
 		p.store(plainBatch("before"), nil)
+		moveOn(t, nodes)
 		resume()
 		p.send(wire.AcksAll, plainBatch("old"))
 		p.send(wire.AcksNone, plainBatch("unanswered"))
@@ -91,7 +126,7 @@ func TestProxy_aPauseFailsOnlyTheWaitingBatchesThatCouldBeReordered(t *testing.T
 		p.store(plainBatch("retry"), nil)
 		quiet.store(plainBatch("new"), nil)
 
-		want := []string{"x", "before", "unanswered", "idempotent", "retry", "new"}
+		want := []string{"x", "before", "elsewhere", "unanswered", "idempotent", "retry", "new"}
 		var stored []string
 		for _, r := range consume(t, nodes, "t", len(want)) {
 			stored = append(stored, string(r.Value))
@@ -109,6 +144,7 @@ func TestProxy_aPauseFailsTheBatchesInTheRouter(t *testing.T) {
 		nodes, resume := startPausable(t, 3)
 		p := newRawProducer(t, nodes[followerOf(nodes)])
 		p.store(plainBatch("before"), nil)
+		moveOn(t, nodes)
 		pause(t, 2*time.Second) // The router merges nothing after that time.
 		virtualNetwork.SetLatency(latency)
 		const sent, waiting = 5, 3

@@ -25,7 +25,7 @@ func (srv *Server) verdict() verdict.Verdict {
 
 // Unfit reports whether this node cannot serve, and has other nodes to send its clients to.
 func (e *Elsewhere) Unfit() bool {
-	return e.HasOthers() && e.srv.verdict().Err != nil
+	return e.OtherNodes() > 0 && e.srv.verdict().Err != nil
 }
 
 // Detours returns where clients of a listener can go instead of this node; see kafka.Detours.

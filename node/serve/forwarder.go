@@ -115,8 +115,8 @@ func (e *Elsewhere) Others() (out []record.NodeID) {
 	return out
 }
 
-// HasOthers reports whether the cluster has other nodes, connected or not.
-func (e *Elsewhere) HasOthers() bool { return len(e.srv.View.Picture().NodesSorted()) > 1 }
+// OtherNodes counts the other nodes of the cluster, connected or not.
+func (e *Elsewhere) OtherNodes() int { return max(len(e.srv.View.Picture().NodesSorted())-1, 0) }
 
 // LostAt returns when the latest of the nodes that are dead was declared dead, or the zero time.
 func (e *Elsewhere) LostAt() (at time.Time) {

@@ -132,8 +132,9 @@ type ProduceRequest struct {
 	// Withdrawn, if set, reports whether the connection is about to close. A batch that still waits for its turn then
 	// fails with record.ErrShuttingDown, and is not stored.
 	Withdrawn func() bool
-	// Outdated, if set, reports whether the batch has waited through a pause of this node. The batch is then not sent,
-	// nor sent again, and fails with a retriable error.
+	// Outdated, if set, reports whether the batch has waited through a pause of this node, while its client may
+	// have moved on. The batch is then not sent, nor sent again, and fails with a retriable error. Outdated may take
+	// 300 ms.
 	Outdated func() bool
 }
 

@@ -127,7 +127,7 @@ func (c *conn) dispatch(q *call, frame []byte) error {
 	if !q.isProduce() {
 		q.meter(rights.Write, int(q.size))
 	}
-	if c.proxying && !unknown && !q.isProduce() && c.who.Load() == nil {
+	if c.proxying && !unknown && c.who.Load() == nil {
 		c.who.Store(new(q.client()))
 	}
 	switch {

@@ -12,7 +12,8 @@ import (
 // A node that does not answer within clientAgeTimeout loses its proxied clients to another node (sticky.go). If the node
 // was only paused, it still has their older batches: in its sockets, and in the queue of its router. Only a sequence
 // could keep those batches from being stored behind newer ones. So a node fails each batch without a producer id that
-// has waited through a pause. A batch with acks=0 is forwarded, because its client would not send it again.
+// has waited through a pause, unless its client has stayed (moved.go). A batch with acks=0 is forwarded, because its
+// client would not send it again.
 //
 // For example, a node is frozen for 1.5 s while a producer sends the records 1 to 5. The producer moves to another node
 // and stores 6 to 9. When the first node thaws, it answers 1 to 5 with a retriable error, and stores none of them.
@@ -108,7 +109,7 @@ func (s *Server) resumed() time.Time {
 }
 
 // freshness knows whether the requests of a proxied connection may have waited through a pause. The reader owns all
-// fields but forwarded.
+// fields but forwarded and move.
 type freshness struct {
 	// since is a time before which the client has sent none of the requests that are still to be read.
 	since time.Time
@@ -117,6 +118,9 @@ type freshness struct {
 	gaps      time.Duration
 	// forwarded counts the batches that a pause would fail, and that have no result yet.
 	forwarded atomic.Int32
+	// heardAt is when the last such batch came that had not waited through a pause.
+	heardAt time.Time
+	move    atomic.Pointer[move]
 }
 
 func (f *freshness) isBehindPause() bool { return f.resumedAt.After(f.since) }
@@ -169,10 +173,18 @@ func (c *conn) forwardUnlessPaused(req ProduceRequest, done func(ProduceResult))
 		done(r)
 	}
 	if f.isBehindPause() {
-		answer(ProduceResult{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp, Err: errPaused})
-		return
+		if c.mayHaveMoved(f.resumedAt, f.heardAt) {
+			answer(ProduceResult{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp, Err: errPaused})
+			return
+		}
+		f.since = f.resumedAt
 	}
 	since := f.since
-	req.Outdated = func() bool { return c.s.resumed().After(since) }
+	heardAt := time.Now()
+	f.heardAt = heardAt
+	req.Outdated = func() bool {
+		resumedAt := c.s.resumed()
+		return resumedAt.After(since) && c.mayHaveMoved(resumedAt, heardAt)
+	}
 	c.s.cfg.Elsewhere.Produce(req, answer)
 }

@@ -115,7 +115,7 @@ func (p proxy) Produce(req ProduceRequest, done func(ProduceResult)) {
 	// Without acknowledgements a client would not send the batch again. An idempotent client doubles nothing anyway.
 	if req.Acks != 0 && req.Batch.ProducerID() < 0 {
 		req.Withdrawn = p.c.withdraws.Load
-		if hasOthers := p.c.s.cfg.HasOthers; hasOthers != nil && hasOthers() {
+		if others := p.c.s.cfg.OtherNodes; others != nil && others() > 0 {
 			p.c.forwardUnlessPaused(req, done)
 			return
 		}

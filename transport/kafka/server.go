@@ -106,8 +106,8 @@ type Config struct {
 	// DiskDelay, if set, returns how much longer than usual the node's disk may hold up an answer now. A connection
 	// that is sent away gets that time too. It may block briefly.
 	DiskDelay func() time.Duration
-	// HasOthers, if set, reports whether the cluster has other nodes. Only then can a client leave a paused proxy.
-	HasOthers func() bool
+	// OtherNodes, if set, counts the other nodes of the cluster, to which a client can move from a paused proxy.
+	OtherNodes func() int
 	// LostAt, if set, returns when the latest of the nodes that are dead was declared dead, or the zero time.
 	LostAt func() time.Time
 	// Resumed, if set, replaces the server's own search for pauses of over 300 ms, for a simulator. It returns when the
@@ -184,6 +184,9 @@ type Server struct {
 	sessionParts atomic.Int32
 	producing    atomic.Int32 // requests without an answer
 	draining     atomic.Bool  // set by Drain
+	// unansweredAfter is the end of the last pause after which a node has not said whom it serves. The other
+	// connections then do not wait for that node, one after the other.
+	unansweredAfter atomic.Pointer[time.Time]
 }
 
 // NewServer makes a server. It starts nothing.
@@ -223,6 +226,7 @@ func (s *Server) serve(c *conn) {
 	c.signedAs.Store(new(c.Who))
 	c.txn.id, c.txn.opened = s.fences.lastConn.Add(1), c.opened.Add(-inBacklog(c.nc))
 	c.fresh.since = c.txn.opened
+	c.fresh.heardAt = c.txn.opened
 	if err := s.clients.Admit(c); err != nil {
 		s.metrics.refused.Add(1)
 		_ = c.nc.Close()
