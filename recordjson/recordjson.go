@@ -56,8 +56,8 @@ func text(b []byte) any {
 }
 
 // Parse reads a Record as one to write: its key, value, headers and timestamp. Offset and partition are the log's
-// to give. The timestamp may also be a string in RFC 3339. A key or value that is no string, no null and no object with
-// the member base64 is taken byte for byte.
+// to give. The timestamp may also be a string in RFC 3339. A key or value that is no string, no null and no object
+// whose sole member is base64 is taken byte for byte.
 func Parse(line []byte) (r client.Record, err error) {
 	var j struct {
 		Key, Value json.RawMessage
@@ -136,8 +136,11 @@ func bytes(raw json.RawMessage) ([]byte, error) {
 		err := json.Unmarshal(raw, &s)
 		return []byte(s), err
 	}
+	// An object with further members is a payload of its own, and decoding would drop those members.
+	var members map[string]json.RawMessage
+	hasSoleMember := json.Unmarshal(raw, &members) == nil && len(members) == 1
 	var object struct{ Base64 json.RawMessage }
-	isEncoded := json.Unmarshal(raw, &object) == nil && object.Base64 != nil
+	isEncoded := hasSoleMember && json.Unmarshal(raw, &object) == nil && object.Base64 != nil
 	if !isEncoded {
 		return raw, nil
 	}

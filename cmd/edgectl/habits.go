@@ -11,7 +11,9 @@ import (
 // This file takes command lines as the users of kcat and rpk type them.
 
 // shortNames has the letter of a flag, in every command that has the flag.
-var shortNames = map[string][]string{"count": {"n"}, "partition": {"p"}}
+var shortNames = map[string][]string{
+	"count": {"n"}, "partition": {"p"}, "group": {"g"}, "header": {"H"}, "key": {"k"},
+}
 
 func addShortNames(flags []cli.Flag) {
 	for _, f := range flags {
@@ -20,14 +22,19 @@ func addShortNames(flags []cli.Flag) {
 			f.Aliases = append(f.Aliases, shortNames[f.Name]...)
 		case *cli.Uint64Flag:
 			f.Aliases = append(f.Aliases, shortNames[f.Name]...)
+		case *cli.StringFlag:
+			f.Aliases = append(f.Aliases, shortNames[f.Name]...)
+		case *cli.StringSliceFlag:
+			f.Aliases = append(f.Aliases, shortNames[f.Name]...)
 		case *cli.Int64SliceFlag:
 			f.Aliases = append(f.Aliases, shortNames[f.Name]...)
 		}
 	}
 }
 
-// shortFlag matches -p, -p0 and -p=0.
-var shortFlag = regexp.MustCompile(`^-([a-z])(?:=?(\d+))?$`)
+// shortFlag matches -p, -p0 and -k=TEXT. Only digits may follow the letter directly, so that the mistyped -keys is not
+// read as the key "eys".
+var shortFlag = regexp.MustCompile(`(?s)^-([a-zA-Z])(\d+|=.*)?$`)
 
 // spelledOut returns a short flag under its long name, because the library refuses both names in one command line.
 func spelledOut(flags []cli.Flag, arg string) string {
@@ -39,13 +46,22 @@ func spelledOut(flags []cli.Flag, arg string) string {
 	if f == nil {
 		return arg
 	}
-	return strings.TrimSuffix("--"+f.Names()[0]+"="+m[2], "=")
+	long, value := "--"+f.Names()[0], m[2]
+	if value == "" {
+		return long
+	}
+	return long + "=" + strings.TrimPrefix(value, "=")
 }
 
 // foreignFlags has the flags that a flag of other tools may stand for.
 var foreignFlags = map[string][]string{
 	"-f":       {"--format", "--follow", "--file", "--force"},
 	"-o":       {"--from", "--json"},
+	"-c":       {"--config", "--count"},
+	"-p":       {"--partitions"},
+	"-r":       {"--replication"},
+	"-G":       {"--group"},
+	"-K":       {"--key-separator"},
 	"--format": {"--json"},
 }
 

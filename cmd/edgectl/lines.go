@@ -29,12 +29,15 @@ type lines struct {
 	origin    origin        // of the last record, with json
 	n         int64         // lines read
 
-	ignored  ignoredMembers
-	warnings []string // These are about the last record.
+	ignored      ignoredMembers
+	warnedOfCR   bool     // This is true after the warning of a bare CR.
+	warnedOfZero bool     // This is true after the warning of the timestamp 0.
+	warnings     []string // These are about the last record.
 }
 
 // record returns the next record without its topic, or io.EOF.
 func (l *lines) record() (client.Record, error) {
+	l.warnings = nil
 	if !l.json {
 		k, v, err := l.next()
 		return client.Record{Key: k, Value: v}, err
@@ -52,11 +55,50 @@ func (l *lines) record() (client.Record, error) {
 		return r, &usageError{fmt.Sprintf("line %d is not a record as `edgectl consume --json` prints it: %v", l.n, err)}
 	}
 	l.warnings = l.ignored.note(line, l.n)
+	l.noteCutValue(line, r)
+	l.noteZeroTimestamp(line, r)
 	if unit := otherUnitOf(r.Timestamp); unit != "" && l.origin.Offset == nil && !hasDate(line) {
 		return r, &usageError{fmt.Sprintf("line %d has the timestamp %d, which looks like %s; "+
 			"it must be milliseconds since 1970", l.n, r.Timestamp, unit)}
 	}
 	return r, nil
+}
+
+// noteCutValue warns of a line of keys --json that has only the beginning of its value.
+func (l *lines) noteCutValue(line []byte, r client.Record) {
+	var whole struct {
+		Bytes int64 `json:"value_bytes"`
+	}
+	if json.Unmarshal(line, &whole) != nil || whole.Bytes <= int64(len(r.Value)) {
+		return
+	}
+	l.warnings = append(l.warnings, fmt.Sprintf("line %d has only the first %d of its value's %d bytes, and is "+
+		"stored that short; `edgectl consume --json` prints whole values", l.n, len(r.Value), whole.Bytes))
+}
+
+// noteZeroTimestamp warns of the first line whose timestamp is 0, which a producer takes for no timestamp.
+func (l *lines) noteZeroTimestamp(line []byte, r client.Record) {
+	if l.warnedOfZero || r.Timestamp != 0 {
+		return
+	}
+	var written struct{ Timestamp *int64 }
+	if json.Unmarshal(line, &written) != nil || written.Timestamp == nil {
+		return
+	}
+	l.warnedOfZero = true
+	l.warnings = append(l.warnings, fmt.Sprintf("line %d has the timestamp 0, which becomes now in all lines; "+
+		"the earliest timestamp that is kept is 1", l.n))
+}
+
+// noteBareCR warns of the first line that still has a CR without its line end, as a text of an old Mac or a serial
+// port has.
+func (l *lines) noteBareCR(line []byte) {
+	if l.raw || l.warnedOfCR || bytes.IndexByte(line, '\r') < 0 {
+		return
+	}
+	l.warnedOfCR = true
+	l.warnings = append(l.warnings, fmt.Sprintf("line %d has a CR without an LF, which ends no line and stays in "+
+		`the record; if the lines end in CR, convert the text with: tr '\r' '\n'`, l.n))
 }
 
 // hasDate reports whether the timestamp of a line is written as a date, which leaves no doubt about the unit.
@@ -95,14 +137,29 @@ func (l *lines) next() (key, value []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	l.noteBareCR(line)
 	if l.separator == nil {
 		return l.nullable(l.key), l.nullable(line), nil
 	}
 	key, value, found := bytes.Cut(line, l.separator)
 	if !found {
-		return nil, nil, fmt.Errorf("line %d has no key separator %q", l.n, l.separator)
+		return nil, nil, l.withoutSeparator(line)
 	}
 	return l.nullable(key), l.nullable(value), nil
+}
+
+// withoutSeparator returns the error for a line that lacks the key separator. Editors leave blank lines at the end of
+// a file, so the error is io.EOF if only such lines remain.
+func (l *lines) withoutSeparator(line []byte) error {
+	missing := fmt.Errorf("line %d has no key separator %q", l.n, l.separator)
+	for len(bytes.TrimSpace(line)) == 0 && !bytes.Contains(line, l.separator) {
+		var err error
+		line, err = l.line()
+		if err != nil {
+			return err
+		}
+	}
+	return missing
 }
 
 func (l *lines) line() ([]byte, error) {

@@ -45,7 +45,8 @@ func produceCommand() *cli.Command {
 	cmd.Description = `Each line is the value of one record, without its line end. An empty line is
 an empty value. Text may be UTF-8, or UTF-16 with a byte-order mark, with
 line ends of Linux or Windows; the records are the same. --raw leaves out
-only the \n and keeps all other bytes.
+only the \n and keeps all other bytes. --key-separator ignores blank lines at
+the end.
 
 Each record is tried until it is acknowledged or --timeout is over. The first
 record that fails ends the command, with the number of its line. Records of
@@ -57,8 +58,9 @@ A --header without = may be NAME:VALUE. A NAME alone has a null value.
 With --from-json, a line is an object such as
   {"key": "hall", "value": 21.5, "timestamp": "2026-12-25T18:00:00Z"}
 The timestamp is RFC 3339, or milliseconds since 1970. A value that is a number
-or an object is stored byte for byte, but {"base64": "..."} is decoded. The
-command warns once of each member that it does not know.
+or an object is stored byte for byte, but {"base64": "..."} with no other
+member is decoded. The timestamp 0 becomes now. The command warns of that, of
+a value that edgectl keys had cut, and of each member that it does not know.
 
 With --from-json, a file keeps its partitions if the highest one in it is the
 topic's last. Otherwise, and for a pipe, the key decides. MQTT messages that
@@ -94,6 +96,10 @@ func headerFlags(c *cli.Context) ([]record.Header, error) {
 		}
 		if name == "" {
 			return nil, usage(c, "--header is %q; write NAME=VALUE", text)
+		}
+		if strings.Contains(name, ":") {
+			prompt(c).Warn(fmt.Sprintf("--header is split at its first =, so the header's name is %q; "+
+				"if the name ends at the colon, write = in place of the colon", name))
 		}
 		header := record.Header{Key: name}
 		if hasValue {

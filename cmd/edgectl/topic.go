@@ -65,10 +65,12 @@ func described(cmd *cli.Command, text string) *cli.Command {
 func topicCommand() *cli.Command {
 	configFlag := &cli.StringSliceFlag{Name: "config", Usage: "topic setting `KEY=VALUE`; repeatable"}
 	replicationFlag := &cli.StringFlag{Name: "replication", Usage: "replicas of each partition: `N`, or auto (one for each node, at most 3)", DefaultText: "auto"}
+	replicationFlag.Aliases = []string{"r"}
 	allFlag := &cli.BoolFlag{Name: "all-settings", Usage: "show every setting, not only those that differ from the default", DisableDefaultText: true}
 	return group("topic", "create, list, describe, change and delete topics",
 		described(leaf("create", "TOPIC", "create a topic", []cli.Flag{
-			&cli.Int64Flag{Name: "partitions", Usage: "number of partitions, `N`", Value: 1}, replicationFlag, configFlag,
+			&cli.Int64Flag{Name: "partitions", Aliases: []string{"p"}, Usage: "number of partitions, `N`", Value: 1},
+			replicationFlag, configFlag,
 		}, topicCreate), settingsHelp),
 		described(leaf("list", "", "list topics with their size, oldest record and retention", []cli.Flag{
 			&cli.BoolFlag{Name: "all", Usage: "also list the cluster's own topics, __mqtt and __groups", DisableDefaultText: true}, allFlag,
