@@ -11,7 +11,6 @@ import (
 	"edged/internal/base/span"
 	"edged/internal/history/keys"
 	"edged/record"
-	"edged/terminal"
 	"edged/transport/wire"
 	"edged/units"
 
@@ -130,9 +129,6 @@ func printKeys(c *cli.Context, req wire.KeysRequest, all wire.KeysResponse) erro
 		key, value := printable(string(v.Key)), printable(string(keys.Value(v)))
 		if key == "" {
 			key = strconv.Quote(key)
-		}
-		if terminal.Shows(c.App.Writer) { // a few lines for each key
-			value = terminal.Fit(value, 2*max(terminal.Width(c.App.Writer), 80))
 		}
 		if int(v.ValueBytes) > len(v.Value) {
 			value += fmt.Sprintf(" (the beginning of %s)", bytesText(int64(v.ValueBytes)))

@@ -62,24 +62,16 @@ func (t *table) row(values ...any) {
 // columnGap is the space between two columns.
 const columnGap = 2
 
-// print writes the table. On a terminal the last column is folded to fit; elsewhere each row stays one line.
+// print writes the table. A table that is too wide for its terminal is fitted; elsewhere each row stays one line.
 func (t *table) print(w io.Writer) error {
+	if width := terminal.Width(w); t.isWiderThan(width) {
+		_, err := io.WriteString(w, t.fitted(width))
+		return err
+	}
 	out := bufio.NewWriter(w)
 	tw := tabwriter.NewWriter(out, 0, 0, columnGap, ' ', 0)
-	room := terminal.Width(w)
-	for i := range len(t.rows[0]) - 1 {
-		widest := 0
-		for _, row := range t.rows {
-			widest = max(widest, utf8.RuneCountInString(row[i]))
-		}
-		room -= widest + columnGap
-	}
 	for _, row := range t.rows {
-		before, last := strings.Join(row[:len(row)-1], "\t"), row[len(row)-1]
-		for _, line := range terminal.Fold(last, room) {
-			fmt.Fprintln(tw, before+"\t"+line)
-			before = strings.Repeat("\t", len(row)-2)
-		}
+		fmt.Fprintln(tw, strings.Join(row, "\t"))
 	}
 	if err := tw.Flush(); err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	"edged/client"
 	"edged/internal/data/keep"
@@ -12,6 +13,11 @@ func retentionRows(t *table, lines []keep.Line) {
 	for _, l := range lines {
 		t.row("retention", l.Topic+" "+l.Text)
 	}
+}
+
+// linesThatWarn keeps the lines of the topics for which the owner's time does not fit.
+func linesThatWarn(lines []keep.Line) []keep.Line {
+	return slices.DeleteFunc(lines, func(l keep.Line) bool { return l.Advice == "" })
 }
 
 // checkRetention says how far back each topic reaches, and warns if the owner's time does not fit.

@@ -24,10 +24,16 @@ import (
 
 const statusHelp = `Memory, disk and clock are those of the node that answers. The other live
 nodes add their problems, such as a full disk or a stalled task. edgectl
-doctor checks everything.`
+doctor checks everything.
+
+A terminal shows write amplification, and the retention of a topic that gives
+no cause for a warning, only with --all. A pipe always gets both.`
 
 func statusCommand() *cli.Command {
-	return described(leaf("status", "", "summarize the state of the cluster", nil, status), statusHelp)
+	all := &cli.BoolFlag{
+		Name: "all", Usage: "also show write amplification and each topic's retention", DisableDefaultText: true,
+	}
+	return described(leaf("status", "", "summarize the state of the cluster", []cli.Flag{all}, status), statusHelp)
 }
 
 // statusReport is the shape of status --json.
@@ -149,6 +155,11 @@ func status(c *cli.Context) error {
 			t.row("last backup", lastBackupText(backedUp))
 		}
 		t.row("answered by", names.of(node.ID))
+		// On a terminal, rows that ask nothing of the owner would scroll the headline away.
+		if terminal.Shows(c.App.Writer) && !c.Bool("all") {
+			node.Device.Amplification = 0 // An unknown amplification has no row.
+			reaches = linesThatWarn(reaches)
+		}
 		deviceRows(t, node)
 		retentionRows(t, reaches)
 		for _, d := range disks {

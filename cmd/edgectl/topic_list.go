@@ -11,6 +11,7 @@ import (
 	"edged/metadata"
 	"edged/record"
 	"edged/site"
+	"edged/terminal"
 	"edged/transport/wire"
 
 	"github.com/urfave/cli/v2"
@@ -19,7 +20,8 @@ import (
 const topicListHelp = `SIZE counts one replica of each partition. OLDEST is the timestamp of the first
 record, in local time. Both are "unknown" while a partition has no leader, or a
 leader of an older release. With --json, unknown is -1, and __mqtt is listed
-without --all too.`
+without --all too. A narrow terminal shows WITHOUT LEADER only if a partition
+has no leader.`
 
 // listedTopic is the shape of topic list --json.
 type listedTopic struct {
@@ -36,7 +38,8 @@ func topicList(c *cli.Context) error {
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, topics)
 		}
-		t := newTable("TOPIC", "PARTITIONS", "REPLICATION", "WITHOUT LEADER", "SIZE", "OLDEST", "RETENTION", "SETTINGS")
+		const withoutLeader = "WITHOUT LEADER"
+		t := newTable("TOPIC", "PARTITIONS", "REPLICATION", withoutLeader, "SIZE", "OLDEST", "RETENTION", "SETTINGS")
 		for _, topic := range topics {
 			if topic.Internal && !c.Bool("all") {
 				continue
@@ -49,6 +52,9 @@ func topicList(c *cli.Context) error {
 			}
 			t.row(topic.Name, len(topic.Partitions), topic.Replication, leaderless, topic.sizeText(), topic.oldestText(),
 				topic.retentionText(), orDash(strings.Join(settingTexts(c, topic.Configs), " ")))
+		}
+		if t.isWiderThan(terminal.Width(c.App.Writer)) {
+			t.dropColumnOfZeros(withoutLeader)
 		}
 		return t.print(c.App.Writer)
 	})
