@@ -97,13 +97,29 @@ func (n *Node) systemTopics(mayRead func(topic string) bool, add func(topic, val
 	n.ports.devices.SystemTopics(mayRead, add)
 }
 
+// mqttLogTopics returns the existing log topics that the mqtt-map of a node names, or has named, sorted.
+func (n *Node) mqttLogTopics() (names []string) {
+	known := n.ports.devices.LogIDs()
+	for _, t := range n.view.Picture().Topics() {
+		if n.mqtt.isLog(t.Name) || slices.Contains(known, t.ID.String()) {
+			names = append(names, t.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // deviceLogs is devices.Config.Cluster.
 func (n *Node) deviceLogs(topics []string) (logs []devices.Log, peers map[record.NodeID]record.BootID, err error) {
 	if n.notReady() != nil || !n.view.CaughtUp() {
 		return nil, nil, record.ErrNotReady
 	}
 	picture := n.view.Picture()
-	for _, name := range topics {
+	var watched []string
+	if len(topics) > 0 { // A witness watches no log.
+		watched = n.mqttLogTopics()
+	}
+	for _, name := range watched {
 		if t := picture.Topic(name); t != nil {
 			log := devices.Log{Topic: name, ID: t.ID.String(), Partitions: len(t.Partitions), Leads: n.leadsFirst(name)}
 			for i := range t.Partitions {

@@ -134,7 +134,6 @@ func (w *Watcher) Choose(ctx context.Context, c Change) (Chosen, error) {
 	if err != nil {
 		return Chosen{}, err
 	}
-	// Several log topics may have a device with the id. The choices hold for all of those devices.
 	refusal := errUnknownDevice(c.ID)
 	var device Device
 	for _, d := range l.Devices {
@@ -278,7 +277,7 @@ func (w *Watcher) markForgotten(id string) (formerIDs []string, err error) {
 		m := all[topic]
 		if g := t.judge(m)[id]; g != nil {
 			formerIDs = slices.Concat(formerIDs, g.FormerIDs, g.PartIDs.all())
-		} else if t.Unheard[id] == 0 && m[id].Forgotten == nil {
+		} else if t.Unheard[id] == 0 && m[id].Forgotten == nil && !t.hasStreamOf(t.bundlesByID(m)[id]) {
 			continue
 		}
 		if t.completeAt == 0 {

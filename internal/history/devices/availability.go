@@ -181,8 +181,8 @@ func (t *table) connect(g *group) {
 			}
 		}
 	}
-	if g.presence != nil && !slices.Contains(g.Keys, g.presence.Key) { // The topic is in another log topic.
-		g.Keys = append(g.Keys, g.presence.Key)
+	if g.presence != nil && !slices.Contains(g.Keys, g.presence.Key) { // The topic is forgotten, or of another part.
+		g.addKey(t.logOf(g.presence), g.presence.Key)
 		g.LastSeen = max(g.LastSeen, g.presence.alive())
 	}
 }

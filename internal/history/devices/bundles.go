@@ -11,6 +11,7 @@ import (
 // placement is a stream with what the conventions and the discovery messages say about it.
 type placement struct {
 	*stream
+	log      *table // that has the stream
 	id       string // by the conventions
 	guessed  bool   // see owner
 	isSensor bool   // the id names one of the sensors of the key
@@ -43,7 +44,7 @@ type bundle struct {
 	inheritedID string
 }
 
-// members returns the streams that belong to devices, in the order of their keys.
+// members returns the streams of all logs that belong to devices, in the order of their keys.
 func (t *table) members() (all []*placement, hasPresence map[string]bool) {
 	x := t.catalog.index()
 	hasPresence = map[string]bool{}
@@ -52,9 +53,10 @@ func (t *table) members() (all []*placement, hasPresence map[string]bool) {
 		hasPresence[id] = true
 	}
 	sensors := map[string]int{}
-	for _, s := range t.Streams {
+	streams := t.newestStreams()
+	for _, s := range streams {
 		if s.isPresence() {
-			addPresence(s)
+			addPresence(s.stream)
 		} else if s.Sensor != "" {
 			sensors[s.Key]++
 		}
@@ -62,15 +64,15 @@ func (t *table) members() (all []*placement, hasPresence map[string]bool) {
 	for key := range x.users { // Then the first message of an announced topic changes no id.
 		addPresence(&stream{Key: key, Role: online})
 	}
-	for _, key := range slices.Sorted(maps.Keys(t.Streams)) {
-		m := &placement{stream: t.Streams[key]}
+	for _, key := range slices.Sorted(maps.Keys(streams)) {
+		m := streams[key]
 		m.id, m.guessed = owner(m.stream, hasPresence)
 		m.isSensor = m.Sensor != "" && (sensors[m.Key] > 1 || isRadio(m.Key))
 		if m.isSensor {
 			m.id = m.Key + "/" + m.Sensor
 			m.guessed = false
 		}
-		if t.passedBy(m.stream) && !isKept(t.choicesOf(m.id)) {
+		if m.log.passedBy(m.stream) && !isKept(t.choicesOf(m.id)) {
 			continue
 		}
 		if m.Sensor == "" || sensors[m.Key] == 1 { // Only a template tells several sensors apart.
@@ -144,7 +146,7 @@ func (t *table) bundles() (all []*bundle) {
 	for _, b := range slices.Clone(all) {
 		all = append(all, t.separateChosen(b)...)
 	}
-	all = slices.DeleteFunc(all, func(b *bundle) bool { return len(b.members) == 0 || t.isListedElsewhere(b) })
+	all = slices.DeleteFunc(all, func(b *bundle) bool { return len(b.members) == 0 })
 	all = append(all, t.separateParts(all)...)
 	t.noteExpectedValues(all)
 	return all
@@ -180,21 +182,6 @@ func (t *table) separateChosen(b *bundle) (separate []*bundle) {
 	}
 	b.members = slices.DeleteFunc(b.members, func(m *placement) bool { return moved[m] })
 	return separate
-}
-
-// isListedElsewhere reports whether a bundle is only the availability of a device with values in another log topic.
-func (t *table) isListedElsewhere(b *bundle) bool {
-	if b.device == nil || slices.ContainsFunc(b.members, func(m *placement) bool { return !m.isPresence() }) {
-		return false
-	}
-	for _, other := range t.siblings {
-		for _, topic := range b.device.topics {
-			if s := other.Streams[topic]; other != t && s != nil && !s.isPresence() {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 func byAge(a, b *placement) int {

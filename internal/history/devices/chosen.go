@@ -50,7 +50,8 @@ func (t *table) keptStreams() map[*stream]bool {
 		return nil
 	}
 	kept := map[*stream]bool{}
-	for _, g := range t.groups(nil) {
+	t.followCatalog()
+	for _, g := range t.groupsOf(t.bundlesByID(nil), nil) {
 		if !isKept(g.Choices) {
 			continue
 		}

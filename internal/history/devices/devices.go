@@ -66,6 +66,8 @@ type Device struct {
 	Keys     []string `json:"keys"`
 	Values   []Value  `json:"values"` // the main ones first
 
+	// KeyTopics has the log topic of each key whose newest message is not in Topic.
+	KeyTopics map[string]string `json:"key_topics,omitempty"`
 	// MoreValues counts the values that Values has no room for.
 	MoreValues int `json:"more_values,omitempty"`
 	// Watched means that the device's death would raise an alarm. Watch says how, or why not.
@@ -122,10 +124,10 @@ func (l *Listing) Restrict(mayRead func(topic, key string) bool) {
 		if d.NotHeard && !mayRead(d.Topic, allKeys) { // The device's keys are not known.
 			continue
 		}
-		readable := slices.DeleteFunc(slices.Clone(d.Keys), func(key string) bool { return !mayRead(d.Topic, key) })
+		readable := reader(mayRead).readable(d)
 		concernsClient := isSilence(d.ID) && len(readable) > 0
 		if concernsClient || len(readable) == len(d.Keys) {
-			d.Keys = readable
+			d.keepKeys(readable)
 			shown = append(shown, d)
 		}
 	}

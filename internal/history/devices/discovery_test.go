@@ -157,8 +157,10 @@ func TestDiscovery_availabilityMayBeInAnotherLog(t *testing.T) {
 	wills.catalog = values.catalog
 	values.siblings = map[string]*table{"1": values.table, "2": wills.table}
 	wills.siblings = values.siblings
-	wills.dies("up/a")
-	values.run(day + maxFlap)
+	values.Topic = "values"
+	wills.Topic = "wills"
+	wills.run(minute).dies("up/a").completeAt = wills.now
+	values.run(minute + day + maxFlap)
 	if values.dead() != "a" || wills.ids() != "healthy" {
 		t.Errorf("%q is dead, and the other log lists %q", values.dead(), wills.ids())
 	}

@@ -35,7 +35,7 @@ func (g *group) family() string {
 // groups returns the devices by id, without what is forgotten.
 func (t *table) groups(m marks) map[string]*group {
 	t.followCatalog()
-	return t.groupsOf(assignIDs(t.bundles(), m), m)
+	return t.groupsOf(t.atHome(t.bundlesByID(m), m), m)
 }
 
 func (t *table) groupsOf(byID map[string]*bundle, m marks) map[string]*group {
@@ -43,7 +43,7 @@ func (t *table) groupsOf(byID map[string]*bundle, m marks) map[string]*group {
 	for id, b := range byID {
 		g := t.newGroup(id, b.device)
 		for _, mb := range b.members {
-			if !mb.isHidden(m[id].Forgotten) {
+			if !mb.isHidden(t.endsFor(mb, m[id])) {
 				g.add(mb)
 			}
 			for _, former := range mb.ids() {
@@ -82,12 +82,20 @@ func (t *table) newGroup(id string, told *announced) *group {
 // keepForgotten notes in the streams which of them the marks hide. The marks are bounded, and a device must not return
 // because its mark has made room for another mark.
 func (t *table) keepForgotten(m marks) {
-	for id, b := range assignIDs(t.bundles(), m) {
+	for id, b := range t.bundlesByID(m) {
 		for _, mb := range b.members {
-			mb.Forgotten = mb.isHidden(m[id].Forgotten)
+			mb.Forgotten = mb.isHidden(t.endsFor(mb, m[id]))
 		}
 	}
 	t.reshape()
+}
+
+// endsFor returns up to where a mark of this log hides a stream. The offsets say nothing about another log.
+func (t *table) endsFor(m *placement, k mark) []record.Offset {
+	if m.log != t {
+		return nil
+	}
+	return k.Forgotten
 }
 
 // isHidden reports whether a stream is forgotten. ends is mark.Forgotten of its device.
@@ -96,7 +104,7 @@ func (s *stream) isHidden(ends []record.Offset) bool { return s.Forgotten || s.p
 func (g *group) add(m *placement) {
 	g.members = append(g.members, m)
 	g.streams = append(g.streams, m.stream)
-	g.Keys = append(g.Keys, m.Key)
+	g.addKey(m.log.Topic, m.Key)
 	g.LastSeen = max(g.LastSeen, m.alive())
 	if d := g.announced; d != nil {
 		g.Name = cmp.Or(d.name, g.Name)

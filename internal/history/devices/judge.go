@@ -66,7 +66,7 @@ func (t *table) conclude(g *group, was mark) {
 	g.Late = false
 	g.Why = ""
 	switch {
-	case now >= g.deadline:
+	case now >= g.deadline && !t.awaitsSibling(g):
 		g.Dead = true
 		g.Why = g.whyDead
 	case t.staysDead(g, was):
@@ -91,13 +91,13 @@ func (t *table) staysDead(g *group, was mark) bool {
 	if g.Choices.ExpectValue.Key != "" {
 		return t.completeAt == 0 || g.expectedSeen <= was.Device.LastSeen
 	}
-	return t.completeAt == 0 || !g.reportedSince(was.Reported)
+	return t.completeAt == 0 || !g.reportedSince(was.Reported, was.Device.LastSeen)
 }
 
 // outlivesItsStreams reports whether a dead device is listed from its mark alone. The node may have joined after
 // retention deleted the messages.
 func (t *table) outlivesItsStreams(d Device) bool {
-	hasStream := slices.ContainsFunc(d.Keys, func(key string) bool { return t.Streams[key] != nil })
+	hasStream := slices.ContainsFunc(d.Keys, func(key string) bool { return t.find(key) != nil })
 	keepsItsAlarm := hasSameAlarm(d.Choices, d.mergedChoices(t.choicesOf))
 	return !isSilence(d.ID) && !d.NotHeard && !hasStream && keepsItsAlarm
 }

@@ -38,8 +38,14 @@ func (s *stream) precedes(ends []record.Offset) bool {
 	return s.Partition < len(ends) && s.Offset < ends[s.Partition]
 }
 
-func (g *group) reportedSince(ends []record.Offset) bool {
-	return slices.ContainsFunc(g.streams, func(s *stream) bool { return s.Role != offline && !s.precedes(ends) })
+// reportedSince reports whether a device has sent behind the ends of its home's log, or to another log after a time.
+func (g *group) reportedSince(ends []record.Offset, at int64) bool {
+	return slices.ContainsFunc(g.members, func(m *placement) bool {
+		if m.log.Topic != g.Topic {
+			return m.Role != offline && m.alive() > at
+		}
+		return m.Role != offline && !m.precedes(ends)
+	})
 }
 
 // isFull reports whether no further death can be marked.
@@ -112,7 +118,7 @@ func (t *table) report(m marks) (events []event) {
 			continue
 		}
 		text := fmt.Sprintf("device %q is back", g.Name)
-		if !g.Dead && !g.reportedSince(m[id].Reported) && !isSilence(id) {
+		if !g.Dead && !g.reportedSince(m[id].Reported, m[id].Device.LastSeen) && !isSilence(id) {
 			text = fmt.Sprintf("device %q no longer counts as dead, by its owner's choice", g.Name)
 		}
 		if g.Dead {
@@ -171,6 +177,9 @@ func (t *table) subjectsOf(d Device) *subject.Set {
 	}
 	if d.ID == networkID {
 		return subject.Topic(t.Topic)
+	}
+	if len(d.KeyTopics) > 0 { // A set has the keys of only one log topic.
+		return nil
 	}
 	return subject.Keys(t.Topic, slices.Clone(d.Keys)...)
 }

@@ -86,7 +86,18 @@ const bridgeLevel = "/bridge"
 
 // presencesAbove returns the availability topics that stand beside or above a key: the device's own, and those of its
 // gateways.
-func (t *table) presencesAbove(key string) (found []*stream) {
+func (t *table) presencesAbove(key string) []*stream {
+	found := t.ownPresencesAbove(key)
+	for _, other := range t.siblings {
+		if other != t {
+			found = append(found, other.ownPresencesAbove(key)...)
+		}
+	}
+	return found
+}
+
+// ownPresencesAbove is presencesAbove for this log alone.
+func (t *table) ownPresencesAbove(key string) (found []*stream) {
 	if t.presences == nil {
 		t.presences = map[string][]*stream{}
 		for _, s := range t.Streams {

@@ -25,7 +25,7 @@ func readsAll(_, _ string) bool { return true }
 
 // readable returns those of a device's keys that the client may read.
 func (mayRead reader) readable(d Device) []string {
-	return slices.DeleteFunc(slices.Clone(d.Keys), func(key string) bool { return !mayRead(d.Topic, key) })
+	return slices.DeleteFunc(slices.Clone(d.Keys), func(key string) bool { return !mayRead(d.topicOf(key), key) })
 }
 
 // maxDisclosed bounds each list of a disclosure. A reader of only further topics gets no alarm.
@@ -165,6 +165,7 @@ func (c disclosure) deviceFor(mayRead reader, whole Device) (d Device, isSeen bo
 		}
 	}
 	d = c.partFor(mayRead, whole, readable, id, told)
+	d.KeyTopics = whole.KeyTopics // Listing.Restrict removes those of other keys.
 	d.Keys = readable
 	d.LastSeen = lastSeen
 	d.Dead = true
@@ -198,7 +199,7 @@ func (t *table) seenBy(mayRead reader, judged map[string]*group, m marks) (seen 
 				shown.Device = d
 				seen = append(seen, &shown)
 			}
-		} else if slices.ContainsFunc(g.streams, func(s *stream) bool { return mayRead(t.Topic, s.Key) }) {
+		} else if slices.ContainsFunc(g.members, func(m *placement) bool { return mayRead(m.log.Topic, m.Key) }) {
 			seen = append(seen, visible().judgePart(mayRead, g, disclosed))
 		}
 	}
@@ -238,7 +239,7 @@ func (t *table) visibleTo(mayRead reader) *table {
 func (t *table) judgePart(mayRead reader, whole *group, disclosed disclosure) *group {
 	part := t.newGroup(whole.ID, whole.announced)
 	for _, m := range whole.members {
-		if mayRead(t.Topic, m.Key) {
+		if mayRead(m.log.Topic, m.Key) {
 			part.add(m)
 		}
 	}

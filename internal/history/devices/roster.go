@@ -26,9 +26,18 @@ type roster struct {
 	first   int64 // of the log's timeline
 	outages map[*timeline]outages
 	// passers says for each stream of a radio receiver whether its sender has passed by.
-	passers map[*stream]bool
+	passers map[*placement]bool
 	// forgettable has the streams of the devices that have been forgotten.
 	forgettable []forgettable
+	// movable has the devices that a message or a mark may give another home.
+	movable []movable
+}
+
+// movable is a device with a stream outside its home.
+type movable struct {
+	*bundle
+	id   string
+	home *table
 }
 
 // forgettable is a stream that a message may bring back.
@@ -52,10 +61,11 @@ func (t *table) currentRoster(m marks) *roster {
 }
 
 func (t *table) newRoster(m marks) *roster {
-	byID := assignIDs(t.bundles(), m)
+	all := t.bundlesByID(m)
+	byID := t.atHome(all, m)
 	r := &roster{
 		groups: t.groupsOf(byID, m), index: t.catalog.index(), shapes: t.shapes(), first: t.Timeline.First,
-		marked: map[string][]record.Offset{}, outages: map[*timeline]outages{}, passers: map[*stream]bool{},
+		marked: map[string][]record.Offset{}, outages: map[*timeline]outages{}, passers: map[*placement]bool{},
 	}
 	for _, g := range r.groups {
 		r.ids = append(r.ids, g.ids()...)
@@ -66,14 +76,20 @@ func (t *table) newRoster(m marks) *roster {
 	for _, l := range t.timelines() {
 		r.outages[l] = slices.Clone(l.Outages)
 	}
-	for _, s := range t.Streams {
+	for _, s := range t.newestStreams() {
 		if isRadio(s.Key) {
-			r.passers[s] = t.passedBy(s)
+			r.passers[s] = s.log.passedBy(s.stream)
+		}
+	}
+	for id, b := range all {
+		home := t.homeOf(id, b, m)
+		if slices.ContainsFunc(b.members, func(mb *placement) bool { return mb.log != home }) {
+			r.movable = append(r.movable, movable{b, id, home})
 		}
 	}
 	for id, b := range byID {
-		ends := m[id].Forgotten
 		for _, mb := range b.members {
+			ends := t.endsFor(mb, m[id])
 			if mb.Forgotten || ends != nil {
 				r.forgettable = append(r.forgettable, forgettable{mb.stream, ends, mb.isHidden(ends)})
 			}
@@ -97,9 +113,12 @@ func (r *roster) holds(t *table, m marks) bool {
 		}
 	}
 	for s, hadPassed := range r.passers {
-		if t.passedBy(s) != hadPassed {
+		if s.log.passedBy(s.stream) != hadPassed {
 			return false
 		}
+	}
+	if slices.ContainsFunc(r.movable, func(d movable) bool { return t.homeOf(d.id, d.bundle, m) != d.home }) {
+		return false
 	}
 	return !slices.ContainsFunc(r.forgettable, func(f forgettable) bool { return f.isHidden(f.ends) != f.wasHidden })
 }

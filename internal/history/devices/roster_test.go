@@ -21,6 +21,8 @@ type estate struct {
 	decided map[string]choices.Device
 	// judgesAll makes each round form and weigh all devices again.
 	judgesAll bool
+	// hasRule moves some topics to the second log. Each restart adds or removes the rule.
+	hasRule bool
 }
 
 func newEstate(judgesAll bool) *estate {
@@ -54,13 +56,14 @@ func (e *estate) resume() {
 // send writes a message. The topics below "other" have a log topic of their own.
 func (e *estate) send(key, value string, skew int64) {
 	s := e.logs[0]
-	if familyOf(key) == "other" {
+	if familyOf(key) == "other" || (e.hasRule && len(key)%2 == 0) {
 		s = e.logs[1]
 	}
 	s.write(key, value, s.now+skew)
 }
 
 func (e *estate) restart(t *testing.T) {
+	e.hasRule = !e.hasRule
 	for _, s := range e.logs {
 		saved, err := json.Marshal(s.table)
 		if err != nil {
@@ -100,6 +103,11 @@ func (e *estate) prepare() {
 }
 
 func (e *estate) round() (outcomes []outcome) {
+	for _, s := range e.logs {
+		s.completeAt = s.now
+		s.dropSuperseded()
+		s.showMarks(maps.Clone(s.marks))
+	}
 	e.prepare()
 	for _, s := range e.logs {
 		judge := s.rejudge

@@ -101,18 +101,25 @@ func (w *Watcher) copyMarks() map[string]marks {
 	return all
 }
 
-// keepMarks leaves marks for exactly the topics that have a table. The caller holds the turn.
-func (w *Watcher) keepMarks() {
+// keepMarks gives marks to each topic that has a table, and drops those of the other topics that Config.Cluster was
+// asked about. The caller holds the turn.
+func (w *Watcher) keepMarks(asked []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	kept := map[string]marks{}
-	for topic := range w.tables {
-		kept[topic] = w.marks[topic]
-		if kept[topic] == nil {
-			kept[topic] = marks{}
+	for _, topic := range asked {
+		if w.tables[topic] == nil {
+			delete(w.marks, topic)
 		}
 	}
-	w.marks = kept
+	for topic := range w.tables {
+		if w.marks[topic] != nil {
+			continue
+		}
+		w.marks[topic] = marks{}
+		if len(w.tables) > 1 { // The other nodes and the next start may lack the rule that names the log.
+			w.generation++
+		}
+	}
 }
 
 // keepForgotten passes changed marks to the tables, once those are complete. The caller holds the turn.

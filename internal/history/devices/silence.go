@@ -158,6 +158,7 @@ func (t *table) isMissingSince(g *group, newest int64) bool {
 func (t *table) raiseSilence(alarm Device, members []*group, all map[string]*group, m marks) {
 	newest := t.timelineOf(alarm.ID).Newest
 	forgotten := m[alarm.ID].Forgotten
+	alarm.Topic = t.Topic
 	for _, g := range members {
 		if !g.Dead || g.deadline <= newest || m[g.ID].Device.Dead {
 			continue
@@ -165,8 +166,8 @@ func (t *table) raiseSilence(alarm Device, members []*group, all map[string]*gro
 		g.Dead = false
 		g.Late = true
 		g.Why = alarm.Why
-		if forgotten == nil || g.reportedSince(forgotten) {
-			alarm.Keys = append(alarm.Keys, g.Keys[0])
+		if forgotten == nil || g.reportedSince(forgotten, m[alarm.ID].Version) {
+			alarm.addKey(g.topicOf(g.Keys[0]), g.Keys[0])
 		}
 	}
 	if len(alarm.Keys) == 0 || isSilenced(t.choicesOf(alarm.ID)) {
@@ -175,7 +176,6 @@ func (t *table) raiseSilence(alarm Device, members []*group, all map[string]*gro
 	slices.Sort(alarm.Keys)
 	alarm.Keys = slices.Compact(alarm.Keys)
 	alarm.Keys = alarm.Keys[:min(len(alarm.Keys), maxSilentKeys)]
-	alarm.Topic = t.Topic
 	alarm.Dead = true
 	alarm.Watched = true
 	alarm.Watch = "stands for the devices that have stopped together"
@@ -197,7 +197,8 @@ func (t *table) holdSilences(all map[string]*group, m marks) {
 		}
 		l := t.timelineOf(id)
 		held := was.Device
-		held.Dead = l != nil && l.Newest == held.LastSeen && !isSilenced(t.choicesOf(id))
+		goesOn := l != nil && l.Newest == held.LastSeen && !t.hasEndedElsewhere(held)
+		held.Dead = goesOn && !isSilenced(t.choicesOf(id))
 		all[id] = &group{Device: held}
 	}
 }

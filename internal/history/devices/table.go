@@ -103,6 +103,11 @@ type table struct {
 	shape            int64                          // counts the calls of reshape
 	roster           *roster                        // nil before its first use
 
+	// These fields are for devices whose topics are in several logs; see moves.go.
+	route      func(key string) string // Config.LogOf
+	shownMarks marks
+	compared   map[*table]int64 // the shapes at the last dropSuperseded
+
 	// behindSince is when a read first left the table incomplete. It is zero while the table is complete.
 	behindSince time.Time
 }
@@ -116,7 +121,7 @@ func (t *table) add(partition int, r *record.Record, reach []byte, now int64) {
 	if len(r.Key) > maxKeyBytes {
 		t.EvictedAt = max(t.EvictedAt, min(stamp, now))
 	}
-	id, s, is := t.streamOf(r)
+	id, s, is := t.streamOf(r, stamp)
 	isFresh := false
 	if s != nil {
 		s.messages++
@@ -180,9 +185,12 @@ func (t *table) add(partition int, r *record.Record, reach []byte, now int64) {
 }
 
 // streamOf finds or adds the stream of a record. The stream is nil for a record that says nothing about a device.
-func (t *table) streamOf(r *record.Record) (id string, s *stream, is role) {
+func (t *table) streamOf(r *record.Record, stamp int64) (id string, s *stream, is role) {
 	var key, sensor string
 	s = t.Streams[string(r.Key)]
+	if s == nil {
+		s = t.claim(string(r.Key), stamp)
+	}
 	switch {
 	case s != nil:
 		key = s.Key
@@ -205,6 +213,9 @@ func (t *table) streamOf(r *record.Record) (id string, s *stream, is role) {
 	if sensor != "" {
 		id += "\x00" + sensor
 		s = t.Streams[id]
+		if s == nil {
+			s = t.claim(id, stamp)
+		}
 	}
 	if s == nil {
 		s = &stream{Key: key, Sensor: sensor}
@@ -214,15 +225,13 @@ func (t *table) streamOf(r *record.Record) (id string, s *stream, is role) {
 	return id, s, is
 }
 
-// bridgeOf returns the availability topic of the gateway that announces itself beside a key, or nil.
-func (t *table) bridgeOf(key string) *stream {
-	return t.Streams[gatewayOf(key)+"/state"]
-}
+// bridgeOf returns the availability topic of the gateway that announces itself beside a key.
+func bridgeOf(key string) string { return gatewayOf(key) + "/state" }
 
 // hearGateway takes a reading as a sign of life of the gateway that discovery names for the reading. A will may arrive
 // after the gateway has connected again, and then no "online" follows.
 func (t *table) hearGateway(s *stream, stamp, now int64) {
-	gateway := t.bridgeOf(s.Key)
+	gateway := t.Streams[bridgeOf(s.Key)]
 	if gateway == nil || gateway == s || gateway.Role != offline || min(stamp, now) <= gateway.Seen+outageSlack {
 		return
 	}
@@ -243,9 +252,9 @@ func (t *table) replays(s *stream, value []byte, stamp int64) bool {
 	if len(value) == 0 || stamp-s.Stamp < minute || !bytes.Equal(value, s.Value) {
 		return false
 	}
-	gateway := t.bridgeOf(s.Key)
+	gateway := t.find(bridgeOf(s.Key))
 	if gateway != nil || strings.HasPrefix(s.Key, "zigbee") {
-		presence := t.Streams[s.Key+"/availability"]
+		presence := t.find(s.Key + "/availability")
 		isOffline := presence != nil && presence.Role == offline
 		followsBirth := stamp >= t.LastBirth && stamp-t.LastBirth < minute
 		if isOffline || followsBirth {

@@ -3,6 +3,7 @@ package devices
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -139,6 +140,9 @@ func Open(cfg Config) *Watcher {
 		w.catalog.put(topic, a)
 	}
 	saved, _ := marksFile.Load(cfg.Dir)
+	for id := range last.Tables {
+		w.marks[id] = marks{}
+	}
 	maps.Copy(w.marks, saved)
 	return w
 }
@@ -205,6 +209,7 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	asked := w.LogIDs()
 	logs, peers, err := w.cfg.Cluster()
 	if err != nil {
 		w.warning.Store(nil) // The node itself reports why it does not know the cluster.
@@ -230,6 +235,9 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 		t.maxBytes = w.cfg.MaxBytes / int64(len(logs))
 		t.completeAt = 0
 		t.followCatalog()
+	}
+	for _, log := range logs {
+		t := tables[log.ID]
 		if log.Outage {
 			continue
 		}
@@ -255,6 +263,7 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 	w.peers = len(peers)
 	for _, t := range tables {
 		t.followCatalog()
+		t.dropSuperseded()
 		if w.catalog.refusals != refusals {
 			t.EvictedAt = w.cfg.Wall().UnixMilli()
 		}
@@ -262,7 +271,8 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 	if len(logs) > 0 {
 		w.readRetainedPresence(ctx)
 	}
-	w.keepMarks()
+	w.keepMarks(asked)
+	w.showMarks()
 	w.keepForgotten()
 	w.noteUnheard(logs)
 	w.noteProgress(ctx, logs)
@@ -271,15 +281,18 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 	return use(logs)
 }
 
-// flushForSuspects completes each log in which this node is about to report a death. The message that the device owes
+// flushForSuspects completes the logs if this node is about to report a death. The message that the device owes
 // may only wait for the periodic flush. The caller holds the turn.
 func (w *Watcher) flushForSuspects(ctx context.Context, logs []Log) {
-	for _, log := range logs {
+	hasSuspects := func(log Log) bool {
 		t := w.tables[log.ID]
-		hasSuspects := log.Leads && t != nil && len(t.suspects) > 0
-		if hasSuspects && w.cfg.Flush != nil {
-			w.cfg.Flush(ctx, log.Topic)
-		}
+		return log.Leads && t != nil && len(t.suspects) > 0
+	}
+	if w.cfg.Flush == nil || !slices.ContainsFunc(logs, hasSuspects) {
+		return
+	}
+	for _, log := range logs {
+		w.cfg.Flush(ctx, log.Topic)
 	}
 }
 
@@ -340,6 +353,7 @@ func (w *Watcher) tableOf(log Log) *table {
 	}
 	t.takeChoices(w.chosen(), w.choicesOf)
 	t.catalog = w.catalog
+	t.route = w.cfg.LogOf
 	t.Next = append(t.Next, make([]record.Offset, max(0, log.Partitions-len(t.Next)))...)
 	return t
 }
@@ -380,6 +394,7 @@ func (w *Watcher) report(logs []Log) {
 			m := w.copyMarks()[log.ID]
 			events := t.report(m)
 			w.merge(map[string]marks{log.ID: m})
+			t.showMarks(m)
 			for _, e := range events {
 				w.cfg.Event(log.Topic+": "+e.text, e.about)
 			}
