@@ -35,6 +35,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		keep.Preview.HandleFrom(ofVisibleTopic(b.n.retention.Preview, func(c keep.Change) string { return c.Topic })),
 		queue.Copies.HandleFrom(ofVisibleTopic(copies, func(r queue.Range) string { return r.Topic })),
 		route.Handler(func() (mqtt.Rules, error) { return b.n.Config().MQTTRules() }),
+		route.Elsewhere.HandleFrom(b.n.findElsewhere),
 		userbatch.Add.HandleFrom(b.n.users.AddBatch),
 		nearest.List.Handle(b.n.reach.guide().List),
 		nearest.Check.Handle(b.n.reach.checkAddresses),

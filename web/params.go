@@ -38,7 +38,8 @@ var parameters = map[string][]string{
 
 const (
 	// exposedHeaders are those that the pages of allowed origins may read.
-	exposedHeaders = "Cursor, More, Retry-After, Skipped, Time-Zone, Uncertain, Unknown-Parameters, Unsearched"
+	exposedHeaders = "Cursor, More, Other-Topics, Retry-After, Skipped, Time-Zone, Uncertain, " +
+		"Unknown-Parameters, Unsearched"
 	// maxUnknown bounds the names in Unknown-Parameters, and maxUnknownBytes each of them.
 	maxUnknown      = 10
 	maxUnknownBytes = 40

@@ -78,6 +78,8 @@ type Config struct {
 	Times *truetime.Table
 	// ListDevices, if set, lists the devices as a client sees them. nil: a client sees no part of a device.
 	ListDevices func(context.Context, admin.Reader, devices.Request) (devices.Listing, error)
+	// OtherTopics, if set, returns the further MQTT log topics in which a client can read messages of a filter.
+	OtherTopics func(ctx context.Context, client admin.Reader, topic, filter string) []string
 	// ChooseDevice, if set, changes the owner's choices for a device, and returns when the node has applied the change.
 	ChooseDevice func(context.Context, devices.Change) (devices.Chosen, error)
 	// Observer describes this node for the timeline of the leaders. nil: the timeline begins with the Server.

@@ -1,0 +1,60 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"edged/internal/admin"
+	"edged/internal/history/keys"
+	"edged/internal/mqtt/route"
+	"edged/transport/wire"
+)
+
+// elsewhereTimeout bounds the search of all log topics for a hint, which holds up the client's read.
+const elsewhereTimeout = 2 * time.Second
+
+// findElsewhere answers route.Elsewhere.
+func (n *Node) findElsewhere(ctx context.Context, caller admin.Caller, s route.Search) ([]route.Found, error) {
+	if err := keys.CheckFilter(s.Filter); err != nil {
+		return nil, err
+	}
+	return n.searchMQTTLogs(ctx, caller.Reader(), s), nil
+}
+
+// otherTopics is web.Config.OtherTopics.
+func (n *Node) otherTopics(ctx context.Context, client admin.Reader, topic, filter string) (names []string) {
+	isMQTTLog := n.mqtt.isLog(topic) || slices.Contains(n.mqttLogTopics(), topic)
+	if !isMQTTLog || !client.SeesTopic(topic) || keys.CheckFilter(filter) != nil {
+		return nil
+	}
+	for _, found := range n.searchMQTTLogs(ctx, client, route.Search{Filter: filter, Except: []string{topic}}) {
+		names = append(names, found.Topic)
+	}
+	return names
+}
+
+func (n *Node) searchMQTTLogs(ctx context.Context, client admin.Reader, s route.Search) (found []route.Found) {
+	topics := slices.DeleteFunc(n.mqttLogTopics(), func(topic string) bool {
+		return slices.Contains(s.Except, topic) || !client.SeesTopic(topic)
+	})
+	for _, topic := range topics {
+		share := elsewhereTimeout / time.Duration(len(topics))
+		req := wire.KeysRequest{Topic: topic, Filter: s.Filter, TimeoutMs: int32(share.Milliseconds())}
+		search, cancel := context.WithTimeout(ctx, share)
+		isSeen := func(key []byte) bool { return client.SeesKey(topic, string(key)) }
+		var resp wire.KeysResponse
+		var err error
+		for err == nil && !resp.Complete && len(resp.Keys) == 0 { // Each call reads further.
+			resp, err = n.ports.lastValues.Keys(search, req, isSeen)
+			err = cmp.Or(err, search.Err())
+		}
+		cancel()
+		isSearched := err == nil && resp.Complete
+		if len(resp.Keys) > 0 || !isSearched {
+			found = append(found, route.Found{Topic: topic, Unsure: len(resp.Keys) == 0})
+		}
+	}
+	return found
+}
