@@ -55,6 +55,7 @@ func logTopicOf(c *cli.Context, cl client.Admin, filter, keyOption string) (stri
 	} else if err != nil {
 		return "", err
 	}
+	hintElsewhere(c, cl, filter, keyOption, topics)
 	topics = slices.DeleteFunc(topics, func(name string) bool {
 		_, err := cl.Topic(ctx, name)
 		return errors.Is(err, record.ErrUnknownTopic)
