@@ -43,6 +43,15 @@ func (s *site) swapKey() {
 	s.batches = append(s.batches, later[1:]...)
 }
 
+// damage puts one placeholder in place of a run of batches, as the store does. The run is longer than a block.
+func (s *site) damage() {
+	first := s.someBatch()
+	end := min(first+40+s.random.IntN(80), len(s.batches))
+	from := s.batches[first].BaseOffset()
+	lost := record.LostBatch(from, int32(s.batches[end-1].NextOffset()-from), s.epoch)
+	s.batches = slices.Replace(s.batches, first, end, lost)
+}
+
 func (s *site) harmFile(harm func(name string, content []byte) error) {
 	paths, _ := s.files()
 	if len(paths) == 0 {
@@ -93,6 +102,15 @@ var mishaps = []struct {
 	{"lost records", func(s *site) {
 		b := &s.batches[s.someBatch()]
 		*b = record.LostBatch(b.BaseOffset(), b.Span(), b.Epoch())
+	}},
+	{"damage", (*site).damage},
+	{"damage and a restart", func(s *site) {
+		s.damage()
+		s.restart()
+	}},
+	{"damage and a repair", func(s *site) {
+		s.damage()
+		s.index.Drop()
 	}},
 	{"a deleted file", func(s *site) {
 		s.harmFile(func(name string, _ []byte) error { return s.disk.Remove(s.disk.PathJoin(s.index.dir.Path, name)) })

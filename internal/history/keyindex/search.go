@@ -124,6 +124,10 @@ func (s *search) nextBlock(ctx context.Context) (block, bool) {
 func (s *search) scan(ctx context.Context, limit record.Offset) error {
 	defer keys.Yield()
 	batches, _, err := s.Read(s.sieve.next, limit, readBytes, s.buf)
+	if err == nil && len(batches) == 0 && limit < s.Limit {
+		// One placeholder stands for a run of lost batches, so it may cross the end of a block.
+		batches, _, err = s.Read(s.sieve.next, s.Limit, 1, s.buf)
+	}
 	if err != nil {
 		return err
 	}

@@ -145,7 +145,10 @@ func (s *site) scan(filter string, from record.Offset) (seen []string) {
 }
 
 func (s *site) hasLost(from, next record.Offset) bool {
-	for _, b := range s.batches[s.holding(from):s.holding(next)] {
+	for _, b := range s.batches[s.holding(from):] {
+		if b.BaseOffset() >= next {
+			break
+		}
 		if b.IsLost() {
 			return true
 		}
