@@ -20,6 +20,9 @@ const (
 	maxCorruptInARow   = 3
 )
 
+// endedPause is how long Poll waits once all partitions have ended, so that a loop which only logs errors stays cheap.
+const endedPause = time.Second
+
 // ErrSkipped is in the error of Poll when the log no longer has the offset that was next,
 // and reading goes on elsewhere as ConsumerConfig.Reset asks. A SkipError is one too.
 var ErrSkipped = errors.New("records were skipped")
@@ -100,12 +103,17 @@ type Consumer struct {
 	cancel  context.CancelFunc
 	out     chan polled
 	running sync.WaitGroup
+	// ended is closed when Poll has returned the end of the last partition. endError is set before that.
+	ended    chan struct{}
+	endError error
 
 	mu struct {
 		sync.Mutex
 		lastError error // what went wrong last and is being retried; nil after a success
 		// strangerReport is the last report about another cluster that Poll has returned.
 		strangerReport error
+		// endedPartitions counts the partitions whose end Poll has returned.
+		endedPartitions int
 	}
 }
 
@@ -113,6 +121,7 @@ type Consumer struct {
 type polled struct {
 	messages []Message
 	err      error
+	isEnd    bool // isEnd is true if err ends its partition.
 }
 
 // NewConsumer begins to read. A partition that does not exist shows in Poll.
@@ -121,7 +130,7 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 		return nil, errors.New("no partition to read")
 	}
 	cfg = cfg.withDefaults()
-	co := &Consumer{c: c, cfg: cfg, out: make(chan polled)}
+	co := &Consumer{c: c, cfg: cfg, out: make(chan polled), ended: make(chan struct{})}
 	co.ctx, co.cancel = context.WithCancel(c.ctx)
 	for _, start := range cfg.Partitions {
 		r := &reader{
@@ -143,6 +152,9 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 // partition ends it, the rest goes on. When ctx ends the error is ctx's, and says what is
 // being retried, if something is.
 //
+// Once the last partition has ended, each further call returns that partition's error again: after a second, or
+// together with ctx's error when ctx ends. Only a new Consumer reads on.
+//
 // While only another cluster answers, Poll returns an error with ErrOtherCluster every 30 s. That error ends no
 // partition: reading resumes if the client's cluster returns.
 func (co *Consumer) Poll(ctx context.Context) ([]Message, error) {
@@ -153,7 +165,12 @@ func (co *Consumer) Poll(ctx context.Context) ([]Message, error) {
 		}
 		select {
 		case p := <-co.out:
+			if p.isEnd {
+				co.noteEnd(p.err)
+			}
 			return p.messages, p.err
+		case <-co.ended:
+			return nil, co.repeatEnd(ctx)
 		case <-ctx.Done():
 			return nil, co.withCause(ctx.Err())
 		case <-reported:
@@ -163,7 +180,33 @@ func (co *Consumer) Poll(ctx context.Context) ([]Message, error) {
 	return nil, ErrClosed
 }
 
-// withCause adds what the consumer waits for to the error of a context.
+// noteEnd counts a partition that has ended with an error.
+func (co *Consumer) noteEnd(err error) {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	co.mu.endedPartitions++
+	if co.mu.endedPartitions == len(co.cfg.Partitions) {
+		co.endError = err
+		co.mu.lastError = err
+		close(co.ended)
+	}
+}
+
+// repeatEnd returns the error of the last partition after a pause.
+func (co *Consumer) repeatEnd(ctx context.Context) error {
+	pause := time.NewTimer(endedPause)
+	defer pause.Stop()
+	select {
+	case <-pause.C:
+		return co.endError
+	case <-ctx.Done():
+		return co.withCause(ctx.Err())
+	case <-co.ctx.Done():
+		return ErrClosed
+	}
+}
+
+// withCause adds what the consumer waits for, or why it has ended, to the error of a context.
 func (co *Consumer) withCause(ended error) error {
 	if err := co.lastError(); err != nil {
 		return fmt.Errorf("%w; last: %w", ended, err)
@@ -211,7 +254,7 @@ func (r *reader) run() {
 		err = r.fetchOnce()
 	}
 	if r.co.ctx.Err() == nil {
-		r.emit(polled{err: fmt.Errorf("%v: %w", r.tp, err)})
+		r.emit(polled{err: fmt.Errorf("%v: %w", r.tp, err), isEnd: true})
 	}
 }
 

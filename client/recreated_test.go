@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -97,5 +98,39 @@ func TestConsume_endsWithItsTopic(t *testing.T) {
 		if ms, err := co.Poll(ctxFor(t, time.Minute)); !errors.Is(err, record.ErrUnknownTopicID) {
 			t.Errorf("%d messages, %v", len(ms), err)
 		}
+	})
+}
+
+func TestPoll_repeatsTheEndOfItsLastPartition(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		c.addTopic("t", 1)
+		cl := c.client()
+		co := consume(t, cl, ConsumerConfig{Partitions: []Start{{Topic: "t"}, {Topic: "t", Offset: 99}}})
+		expect := func(limit time.Duration, wants ...error) time.Duration {
+			t.Helper()
+			began := time.Now()
+			_, err := co.Poll(ctxFor(t, limit))
+			for _, want := range wants {
+				if !errors.Is(err, want) {
+					t.Fatalf("got %v, want %v", err, want)
+				}
+			}
+			return time.Since(began)
+		}
+		expect(time.Minute, record.ErrOffsetOutOfRange)
+		expect(time.Minute, context.DeadlineExceeded) // The other start is still read.
+		c.addTopic("t", 1)
+		expect(time.Minute, record.ErrUnknownTopicID)
+		for range 2 {
+			if took := expect(time.Minute, record.ErrUnknownTopicID); took != time.Second {
+				t.Errorf("a further call took %v", took)
+			}
+		}
+		took := expect(time.Millisecond, record.ErrUnknownTopicID, context.DeadlineExceeded)
+		if took != time.Millisecond {
+			t.Errorf("a call with a short context took %v", took)
+		}
+		_ = co.Close()
+		expect(time.Minute, ErrClosed)
 	})
 }
