@@ -30,6 +30,10 @@ type recordPage struct {
 	Leaderless int32   `json:"leaderless"` // Leaderless counts the partitions that are left out.
 	Skipped    int64   `json:"skipped"`    // Skipped counts the records that cannot be read.
 	Error      string  `json:"error,omitempty"`
+	// Deleted has the offsets that the reader would have got, had they not been deleted.
+	Deleted []skipped `json:"deleted,omitempty"`
+	// Waiting counts the partitions in which the page ends at an open transaction.
+	Waiting int32 `json:"waiting"`
 }
 
 // browser reads one page of records for the view of a topic.
@@ -37,6 +41,7 @@ type browser struct {
 	readRequest
 	page      recordPage
 	logStarts offsets
+	heldAt    offsets // heldAt has the offsets at which open transactions begin.
 }
 
 // browse answers GET /api/topics/T/records.
@@ -55,7 +60,7 @@ func (s *Server) browse(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadRequest, "%v", q.err)
 		return
 	}
-	b := &browser{page: recordPage{From: offsets{}, Before: offsets{}}, logStarts: offsets{}}
+	b := &browser{page: recordPage{From: offsets{}, Before: offsets{}}, logStarts: offsets{}, heldAt: offsets{}}
 	b.readRequest = readRequest{
 		exchange: s.newExchange(w, r, rights.Read, s.answers), topic: topic, authorize: s.readAuthorizer(r, topic, ""),
 		selection: selection{Selection: keys.Selection{Filter: want.key, Match: keys.Filter(want.key)}, filtered: true},
@@ -101,6 +106,12 @@ func (b *browser) open(ctx context.Context, p int32, want pageRequest) error {
 		start = max(start, log.Offset)
 	}
 	start = min(start, end)
+	if edge := want.edge(p); edge >= 0 && edge < log.LogStart {
+		b.noteGap(b.deleted(p, edge, log.LogStart))
+	}
+	if log.Unstable > 0 {
+		b.heldAt[p] = log.HighWatermark
+	}
 	b.logStarts[p] = log.LogStart
 	b.page.From[p] = start
 	tp := record.TopicPartition{Topic: b.topic, Partition: p}
@@ -173,13 +184,22 @@ func (b *browser) writePage(ctx context.Context, oldest bool) {
 		return b.err
 	}
 	if len(b.searches) > 0 {
-		if err := b.each(ctx, write, func(gap skipped) { b.page.Skipped += gap.Count }); err != nil {
+		if err := b.each(ctx, write, b.noteGap); err != nil {
 			b.page.Error = err.Error()
 		}
 	}
 	b.place(!oldest && count >= pageRecords)
 	page, _ := json.Marshal(b.page) // Numbers and strings never fail.
 	b.printf(`],"page":%s}`+"\n", page)
+}
+
+// noteGap adds records that the page lacks.
+func (b *browser) noteGap(gap skipped) {
+	if gap.Deleted {
+		b.page.Deleted = append(b.page.Deleted, gap)
+	} else {
+		b.page.Skipped += gap.Count
+	}
 }
 
 // place sets the bounds of the page. leftOlder is true if the wanted range may have records before the page.
@@ -193,6 +213,9 @@ func (b *browser) place(leftOlder bool) {
 			b.page.From[p] = s.First()
 		}
 		b.page.Before[p] = s.End
+		if at, isHeld := b.heldAt[p]; isHeld && s.End == at {
+			b.page.Waiting++
+		}
 		b.page.Older = b.page.Older || b.page.From[p] > b.logStarts[p]
 	}
 }

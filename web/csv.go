@@ -28,6 +28,7 @@ type csvAnswer struct {
 	most    int64                   // rows; 0: all
 	ends    map[int32]record.Offset // behind the records of the first pass
 	skipped int64
+	deleted error // deleted names the latest offsets that were deleted ahead of a pass, or is nil.
 }
 
 // checkCSV refuses the parameters that do not fit format=csv.
@@ -103,11 +104,20 @@ func (a *csvAnswer) findColumns(ctx context.Context) error {
 			return errEnough
 		}
 		return nil
-	}, func(gap skipped) { a.skipped += gap.Count })
+	}, a.noteGap)
 	if errors.Is(err, errEnough) {
 		return nil
 	}
 	return err
+}
+
+// noteGap remembers records that the sheet lacks.
+func (a *csvAnswer) noteGap(gap skipped) {
+	if gap.Deleted {
+		a.deleted = errors.New(gap.Message)
+	} else {
+		a.skipped += gap.Count
+	}
 }
 
 func (a *csvAnswer) writeRows(ctx context.Context) error {
@@ -127,7 +137,11 @@ func (a *csvAnswer) writeRows(ctx context.Context) error {
 			return err
 		}
 		return errEnough
-	}, func(skipped) {})
+	}, func(gap skipped) {
+		if gap.Deleted && gap.Offset < a.ends[gap.Partition] {
+			a.noteGap(gap)
+		}
+	})
 	if errors.Is(err, errEnough) {
 		return nil
 	}
@@ -141,6 +155,9 @@ func (a *csvAnswer) missing(err error) error {
 	}
 	if a.skipped > 0 {
 		return fmt.Errorf("%d of the records could not be read; see edgectl events", a.skipped)
+	}
+	if a.deleted != nil {
+		return a.deleted
 	}
 	for _, s := range a.searches {
 		if s.Before > 0 {

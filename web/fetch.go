@@ -3,11 +3,13 @@ package web
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"edged/client"
+	"edged/internal/history/keys"
 	"edged/internal/logs"
 	"edged/record"
 )
@@ -34,6 +36,22 @@ type skipped struct {
 	Offset    record.Offset `json:"offset"`
 	Count     int64         `json:"count"`
 	Message   string        `json:"message"`
+	// Deleted is true if the records have left the log before the request has reached them.
+	Deleted bool `json:"deleted,omitempty"`
+}
+
+// skippedFor describes the offsets [from, next) of a partition, which a read leaves out for a cause.
+func skippedFor(cause error, partition int32, from, next record.Offset) skipped {
+	return skipped{
+		Partition: partition, Offset: from, Count: int64(next - from), Message: cause.Error(),
+		Deleted: errors.Is(cause, keys.ErrDeleted),
+	}
+}
+
+// deleted describes the deleted offsets [from, next) of a partition.
+func (rd *readRequest) deleted(partition int32, from, next record.Offset) skipped {
+	tp := record.TopicPartition{Topic: rd.topic, Partition: partition}
+	return skippedFor(keys.Deleted(tp, from, next), partition, from, next)
 }
 
 func (h *readResult) empty() bool { return len(h.messages) == 0 && len(h.skipped) == 0 }
@@ -92,7 +110,7 @@ func (rd *readRequest) collect(ctx context.Context, count int, size, reserved in
 			h.messages, h.after.next[p] = append(h.messages, got.Messages...), got.Next
 			h.size, reserved = total, max(reserved, total)
 			if gap := got.Skipped; gap != nil {
-				h.skipped = append(h.skipped, skipped{p, gap.From, int64(gap.Next - gap.From), gap.Err.Error()})
+				h.skipped = append(h.skipped, skippedFor(gap.Err, p, gap.From, gap.Next))
 				rd.s.cfg.Desk.Limited(rd.who, gap.Err)
 			}
 		}

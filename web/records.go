@@ -105,6 +105,7 @@ func (rd *readRequest) answer(
 	rd.writeWithin(responseTimeout + record.TransferTime(int(h.size)))
 	rd.Header().Set("Cursor", h.after.String())
 	rd.Header().Set("X-Content-Type-Options", "nosniff")
+	h.skipped = append(rd.missedByGroup, h.skipped...)
 	for _, gap := range h.skipped {
 		rd.Header().Add("Skipped", fmt.Sprintf("partition=%d; offset=%d; count=%d", gap.Partition, gap.Offset, gap.Count))
 	}

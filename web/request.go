@@ -38,6 +38,8 @@ type readRequest struct {
 	group      string
 	authorize  func() error
 	beforeLog  bool // beforeLog is true if records of the time from may have been deleted.
+	// missedByGroup has the offsets that were deleted between the group's position and the start of the request.
+	missedByGroup []skipped
 }
 
 // newReadRequest parses a request and finds its start. The error of an invalid parameter goes to q.err.
@@ -270,6 +272,9 @@ func (rd *readRequest) fromGroup(ctx context.Context) error {
 	for _, t := range g.Offsets {
 		for _, p := range t.Partitions {
 			if t.Topic == rd.topic && int(p.Partition) < len(rd.at.next) && p.Offset >= 0 {
+				if start := rd.at.next[p.Partition]; p.Offset < start {
+					rd.missedByGroup = append(rd.missedByGroup, rd.deleted(p.Partition, p.Offset, start))
+				}
 				rd.at.next[p.Partition] = max(rd.at.next[p.Partition], p.Offset)
 			}
 		}

@@ -77,7 +77,9 @@ func (rd *readRequest) openSearches(ctx context.Context) error {
 	for i, p := range rd.partitions {
 		o, err := rd.s.cfg.Cluster.Offsets(ctx, rd.topic, p, wire.AtEnd)
 		from := rd.at.next[p]
-		if err == nil && (from < o.LogStart || from > o.Offset) { // a read says whether the records are gone
+		// A search that is under way names deleted offsets and goes on.
+		beginsInDeleted := from < o.LogStart && i == len(rd.searches)
+		if err == nil && (beginsInDeleted || from > o.Offset) { // a read says whether the records are gone
 			_, err = rd.piece(ctx, p, from, 1, 1)
 		}
 		if err != nil {
@@ -145,12 +147,15 @@ func (rd *readRequest) search(ctx context.Context, count int, size, reserved int
 			return room()
 		}
 		skip := func(from, next record.Offset, err error) {
-			if n := len(h.skipped) - 1; n >= 0 && h.skipped[n].Partition == p && h.skipped[n].Offset+record.Offset(h.skipped[n].Count) == from {
-				h.skipped[n].Count += int64(next - from)
+			gap := skippedFor(err, p, from, next)
+			if n := len(h.skipped) - 1; n >= 0 && gap.continues(h.skipped[n]) {
+				h.skipped[n].Count += gap.Count
 				return
 			}
-			h.skipped = append(h.skipped, skipped{p, from, int64(next - from), err.Error()})
-			rd.s.cfg.Desk.Limited(rd.who, err)
+			h.skipped = append(h.skipped, gap)
+			if !gap.Deleted {
+				rd.s.cfg.Desk.Limited(rd.who, err)
+			}
 		}
 		if i == 0 || proceed() {
 			if h.after.next[p], err = s.Read(ctx, h.after.next[p], visit, skip, proceed); err != nil {
@@ -163,6 +168,12 @@ func (rd *readRequest) search(ctx context.Context, count int, size, reserved int
 		h.more = h.more || h.after.next[p] < s.End
 	}
 	return h, needs, nil
+}
+
+// continues reports whether two gaps are one run of unreadable records.
+func (s skipped) continues(earlier skipped) bool {
+	adjoins := s.Partition == earlier.Partition && s.Offset == earlier.Offset+record.Offset(earlier.Count)
+	return adjoins && !s.Deleted && !earlier.Deleted
 }
 
 func messageSize(m *client.Message) int64 {

@@ -38,6 +38,7 @@ func (rd *readRequest) stream() {
 	h.Set("X-Accel-Buffering", "no")
 	// A client that reconnects before its first record continues at this id. Without data it is no message.
 	rd.event("retry: 1000\nid: %s\n\n", rd.at)
+	rd.sendSkipped(rd.missedByGroup)
 	rd.flush()
 	err = rd.run(f)
 	if errors.Is(rd.err, os.ErrDeadlineExceeded) {
@@ -124,9 +125,7 @@ func (rd *readRequest) catchUp() error {
 		}
 		size, ended := rd.send(h.messages), h.empty() && !h.more
 		rd.at = h.after
-		for _, gap := range h.skipped {
-			rd.event("id: %s\nevent: skipped\ndata: %s\n\n", rd.at, asJSON(gap))
-		}
+		rd.sendSkipped(h.skipped)
 		if h.more {
 			rd.sendPosition()
 		}
@@ -136,6 +135,13 @@ func (rd *readRequest) catchUp() error {
 		}
 	}
 	return rd.err
+}
+
+// sendSkipped sends an event for each gap.
+func (rd *readRequest) sendSkipped(gaps []skipped) {
+	for _, gap := range gaps {
+		rd.event("id: %s\nevent: skipped\ndata: %s\n\n", rd.at, asJSON(gap))
+	}
 }
 
 // sendPosition sends the cursor of a filtered stream, so that a client that reconnects does not search the same records again.

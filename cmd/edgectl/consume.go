@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -54,7 +55,8 @@ from its nearest end, and stderr says so. If all partitions end before the
 offset, the command fails.
 
 Records that cannot be decoded are named on stderr. The command prints the
-others, and then fails.
+others, and then fails. A search also names the offsets that are deleted
+before it reaches them, and goes on. With --group it then fails.
 
 With --group, --from is for partitions without a committed offset. Offsets
 are committed about once a second and at the end, so a run that is killed may
@@ -94,6 +96,7 @@ type consumption struct {
 	moved     []movedStart
 	group     *groupPosition          // nil without --group
 	ends      map[int32]record.Offset // of the partitions that are still read; unused with waits
+	polled    map[int32]record.Offset // polled has the offset behind all that Poll has returned of a partition.
 	consumed  int64
 	skipped   int64 // records that cannot be read
 	uncertain bool  // stderr has said that times are uncertain
@@ -102,6 +105,7 @@ type consumption struct {
 
 func consume(c *cli.Context) (err error) {
 	r := &consumption{c: c, topic: c.Args().First(), count: c.Int64("count"), ends: map[int32]record.Offset{}}
+	r.polled = map[int32]record.Offset{}
 	if err := r.parseSelection(); err != nil {
 		return err
 	}
@@ -167,12 +171,29 @@ func (r *consumption) run() (err error) {
 	}
 	if r.filtered {
 		if err := r.search(starts); err != nil {
-			return r.ended(r.ctx, err)
+			return cmp.Or(r.ended(r.ctx, err), r.missedByGroup())
+		}
+		if err := r.missedByGroup(); err != nil {
+			return err
 		}
 		if !r.waits || r.count > 0 && r.consumed == r.count {
 			return r.unread()
 		}
 	}
+	for {
+		err := r.readFrom(starts)
+		searchIsOvertaken := r.filtered && errors.Is(err, record.ErrOffsetOutOfRange) && r.passDeleted(starts)
+		if !searchIsOvertaken {
+			return err
+		}
+		if err := r.missedByGroup(); err != nil {
+			return err
+		}
+	}
+}
+
+// readFrom prints the records from the starts on.
+func (r *consumption) readFrom(starts []client.Start) error {
 	co, err := r.cl.NewConsumer(client.ConsumerConfig{Partitions: starts, Markers: true, TrueTime: true})
 	if err != nil {
 		return err
@@ -367,6 +388,7 @@ func (r *consumption) ended(ctx context.Context, err error) error {
 // skip names records that cannot be read, and reports whether the run is at its end.
 func (r *consumption) skip(gap *client.SkipError) (done bool) {
 	partition := gap.Partition.Partition
+	r.polled[partition] = gap.Next
 	end, open := r.ends[partition]
 	if r.waits || open && gap.From < end {
 		_, _ = fmt.Fprintln(r.c.App.ErrWriter, gap)
@@ -381,6 +403,7 @@ func (r *consumption) skip(gap *client.SkipError) (done bool) {
 
 // take prints a message unless it came after the run began, and reports whether all records have been printed.
 func (r *consumption) take(m *client.Message) (done bool, err error) {
+	r.polled[m.Partition] = m.Offset + 1
 	end, open := r.ends[m.Partition]
 	if !r.waits && (!open || m.Offset >= end) {
 		delete(r.ends, m.Partition)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 
@@ -67,9 +68,9 @@ func (r *consumption) writeCSV() error {
 	if err == nil {
 		err = r.unread()
 	}
-	missing := err
+	missing := cmp.Or(err, r.deleted)
 	hasAllNewest := r.last > 0 && s.Noted() == int64(r.last)
-	if err == nil && r.beforeLog && !hasAllNewest {
+	if missing == nil && r.beforeLog && !hasAllNewest {
 		missing = keys.ErrBeforeLog
 	}
 	_ = s.Finish(missing) // the flush of r.out reports a failed write

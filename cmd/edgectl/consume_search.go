@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"edged/internal/base/when"
 	"edged/internal/history/keys"
 	"edged/record"
+	"edged/transport/wire"
 )
 
 // selection is the part of a run of consume that selects records by key and time.
@@ -22,8 +24,9 @@ type selection struct {
 	zone       *time.Location
 	topicID    string // the searches fail if another topic takes the name
 	searches   []*keys.Search
-	searched   bool // they have been read once
-	beforeLog  bool // beforeLog is true if records of the time of --from may have been deleted.
+	searched   bool  // they have been read once
+	beforeLog  bool  // beforeLog is true if records of the time of --from may have been deleted.
+	deleted    error // deleted names the latest offsets that were deleted ahead of the run, or is nil.
 
 	progress     *progressLine
 	progressText func() string
@@ -136,7 +139,8 @@ func (r *consumption) each(visit func(*client.Message) error) error {
 	return r.readSearches(visit)
 }
 
-// readSearches reads one partition after the other, up to --count records. Only its first call reports what it leaves out.
+// readSearches reads one partition after the other, up to --count records. Only its first call reports what it
+// cannot read or has not searched. Each call reports deleted offsets.
 func (r *consumption) readSearches(visit func(*client.Message) error) (err error) {
 	var visited int64
 	room := func() bool { return err == nil && (r.count == 0 || visited < r.count) }
@@ -153,7 +157,10 @@ func (r *consumption) readSearches(visit func(*client.Message) error) (err error
 			return room()
 		}
 		skip := func(from, next record.Offset, cause error) {
-			if reports {
+			if errors.Is(cause, keys.ErrDeleted) {
+				r.progress.clear()
+				r.nameDeleted(cause)
+			} else if reports {
 				r.progress.clear()
 				_, _ = fmt.Fprintln(r.c.App.ErrWriter, cause)
 				r.skipped += int64(next - from)
@@ -178,6 +185,40 @@ func (r *consumption) readSearches(visit func(*client.Message) error) (err error
 		}
 	}
 	return err
+}
+
+// nameDeleted says on stderr that offsets were deleted ahead of the run.
+func (r *consumption) nameDeleted(gap error) {
+	_, _ = fmt.Fprintln(r.c.App.ErrWriter, gap)
+	r.deleted = gap
+}
+
+// missedByGroup returns an error if records were deleted ahead of a group, which is meant to get each record.
+func (r *consumption) missedByGroup() error {
+	if r.group == nil || r.deleted == nil {
+		return nil
+	}
+	text := fmt.Sprintf("group %s has missed records that were deleted before they were read; "+
+		"read sooner, or let topic %s keep more", r.group.name, r.topic)
+	return &namedError{text, record.ErrOffsetOutOfRange}
+}
+
+// passDeleted moves the starts whose offsets are deleted to the start of their log, and reports whether any has moved.
+func (r *consumption) passDeleted(starts []client.Start) (moved bool) {
+	ctx, cancel := r.cl.WithTimeout(r.ctx, r.c.Duration("timeout"))
+	defer cancel()
+	for i := range starts {
+		s := &starts[i]
+		s.Offset = max(s.Offset, r.polled[s.Partition])
+		o, err := r.cl.Offsets(ctx, r.topic, s.Partition, wire.AtStart)
+		if err == nil && s.Offset < o.LogStart {
+			tp := record.TopicPartition{Topic: r.topic, Partition: s.Partition}
+			r.nameDeleted(keys.Deleted(tp, s.Offset, o.LogStart))
+			s.Offset = o.LogStart
+			moved = true
+		}
+	}
+	return moved
 }
 
 // visitStep hands on the records of one step of a search.

@@ -5,6 +5,8 @@ import {drawRecords} from "./record.js";
 
 // These are the node's limits for one request.
 const pageSize = 50, mostPartitions = 256;
+// The note names so many ranges of deleted offsets.
+const mostGaps = 3;
 const form = $("seek"), fields = form.elements;
 
 // at is the address of the view, and range has the parameters that choose the page. The page has the records from the
@@ -18,7 +20,7 @@ export const records = new Poll(async signal => {
   const wanted = {partition: at.partition, key: at.filter, ...(page ? {from: offsets(page.before)} : range)};
   try {
     const answer = await (await get("api/" + path(at.topic, "records", wanted), withTimeout(signal))).json();
-    const got = {...answer.page, records: inOrder(answer.records)};
+    const got = {deleted: [], ...answer.page, records: inOrder(answer.records)};
     if (got.error) throw new Error(got.error);
     page = page ? joined(page, got) : got;
   } catch (e) {
@@ -39,12 +41,16 @@ function inOrder(list) {
   }).sort((a, b) => a.rank - b.rank);
 }
 
+const isBehind = (record, gap) => record.partition === gap.partition && record.offset >= gap.offset;
+
 // joined adds new records to a page, and drops as many of its oldest.
 function joined(old, got) {
   if (got.records.length >= pageSize || got.unfinished) return got;
   const all = [...old.records, ...got.records], dropped = all.slice(0, -pageSize), from = {...got.from, ...old.from};
   for (const r of dropped) from[r.partition] = r.offset + 1;
-  return {...old, from, before: {...old.before, ...got.before}, records: all.slice(-pageSize),
+  const deleted = [...old.deleted, ...got.deleted].filter(gap => !dropped.some(r => isBehind(r, gap)));
+  return {...old, from, deleted, waiting: got.waiting,
+    before: {...old.before, ...got.before}, records: all.slice(-pageSize),
     older: old.older || dropped.length > 0, skipped: old.skipped + got.skipped, leaderless: got.leaderless};
 }
 
@@ -65,6 +71,10 @@ function note() {
     page.records.length ? `${count(page.records.length, "record")}, ${order} first.` : none,
     page.unfinished && `The search has paused; ${range.oldest ? "Newer" : "Older"} continues it.`,
     page.skipped && `${count(page.skipped, "record")} cannot be read.`,
+    ...page.deleted.slice(-mostGaps).map(gap =>
+      `Offsets ${gap.offset} to ${gap.offset + gap.count - 1} of partition ${gap.partition} are deleted.`),
+    page.deleted.length > mostGaps && "Further offsets are deleted too.",
+    page.waiting && "Newer records wait for an open transaction.",
     page.leaderless && `Left out: ${count(page.leaderless, "partition")} without a leader.`,
   ].filter(Boolean).join(" ");
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sort"
@@ -24,6 +26,14 @@ const (
 	// maxGaps bounds the unreadable ranges that Newest reports for a partition.
 	maxGaps = 1024
 )
+
+// ErrDeleted is in the error for offsets that have left the log before a reader has reached them.
+var ErrDeleted = errors.New("they were deleted before they were read")
+
+// Deleted returns the error that names the deleted offsets [from, next).
+func Deleted(tp record.TopicPartition, from, next record.Offset) error {
+	return fmt.Errorf("offsets %d to %d of %v are skipped: %w", from, next-1, tp, ErrDeleted)
+}
 
 // Selection is what a user asks for by key and time.
 type Selection struct {
@@ -55,7 +65,7 @@ type Search struct {
 	// After Newest, the only records to read below known are found.
 	found []hit
 	known record.Offset
-	gaps  []record.Offset // unreadable offsets that Newest has met
+	gaps  []record.Offset // unreadable or deleted offsets that Newest has met
 }
 
 type hit struct {
@@ -71,6 +81,7 @@ func (w *Walker) Search(tp record.TopicPartition, topicID string, s Selection, s
 // Read calls visit for the selected records from an offset on, and returns the offset at which to continue. The search is
 // complete if that is s.End or more. Read returns early if visit or proceed returns false. visit must not block, and must copy
 // what it keeps. proceed runs after each step, and may block. skip gets the offsets that cannot be decoded.
+// It also gets the offsets that are deleted ahead of the search, with ErrDeleted.
 func (s *Search) Read(
 	ctx context.Context, from record.Offset, visit func(*client.Message) bool, skip func(from, next record.Offset, err error),
 	proceed func() bool,
@@ -82,6 +93,12 @@ func (s *Search) Read(
 	}
 	k := s.walker.Between(q, s.wanted(from), s.End)
 	k.OnSkip = skip
+	k.OnDeleted = func(from, next record.Offset) {
+		if skip != nil {
+			next = min(next, s.End)
+			skip(from, next, Deleted(s.Partition, from, next))
+		}
+	}
 	m, more := client.Message{Topic: s.Partition.Topic, Partition: s.Partition.Partition}, true
 	for more && !k.Done() {
 		k.until = s.endOfNearHits(k.Next)
@@ -95,6 +112,8 @@ func (s *Search) Read(
 		if err != nil {
 			return k.Next, err
 		}
+		// The log may now start behind the search. The caller must not pass offsets there, which skip has not got.
+		k.Next = min(k.Next, s.End)
 		k.Next, more = s.wanted(k.Next), proceed() && more
 	}
 	if k.Done() && k.Next < s.End {
@@ -214,6 +233,8 @@ func (s *Search) readBack(ctx context.Context, records, n int) error {
 			s.gaps = append(s.gaps, at)
 		}
 	}
+	reachedDeleted := false
+	k.OnDeleted = func(_, _ record.Offset) { reachedDeleted = true }
 	for !k.Done() && err == nil {
 		err = k.Step(ctx, func(r *record.Record) bool {
 			if s.selection.To == 0 || r.Timestamp < s.selection.To {
@@ -224,7 +245,10 @@ func (s *Search) readBack(ctx context.Context, records, n int) error {
 	}
 	found = append(found, s.found...)
 	s.found, s.Before = slices.Clone(found[max(len(found)-n, 0):]), from
-	if inGap && err == nil {
+	if reachedDeleted { // All older offsets are deleted too.
+		s.Before = s.Start
+		s.gaps = append(s.gaps, s.Start)
+	} else if inGap && err == nil {
 		err = s.passLost(ctx)
 	}
 	return err

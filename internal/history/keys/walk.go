@@ -243,7 +243,19 @@ func (k *Walk) fetch(ctx context.Context, into []byte) (wire.FetchResponse, erro
 		req.KeyFilter = k.Filter
 		req.Until = cmp.Or(k.until, k.End)
 	}
-	return logs.Read(ctx, logs.Via(k.walker.client), req)
+	return readFiltered(ctx, logs.Via(k.walker.client), req)
+}
+
+// readFiltered is logs.Read for a request that may have a filter. A leader of release 0.8 answers a filter with nothing
+// where lost records cross a block of its index. A plain read gets past that place.
+func readFiltered(ctx context.Context, src logs.Source, req logs.Request) (wire.FetchResponse, error) {
+	resp, err := logs.Read(ctx, src, req)
+	if req.KeyFilter == "" || !logs.IsNotOnDisk(err) {
+		return resp, err
+	}
+	req.KeyFilter = ""
+	req.Until = 0
+	return logs.Read(ctx, src, req)
 }
 
 func (k *Walk) batches(batches []byte, visit func(*record.Record) bool) error {

@@ -1,11 +1,14 @@
 package keys
 
 import (
+	"context"
 	"reflect"
 	"slices"
 	"testing"
 
+	"edged/internal/logs"
 	"edged/record"
+	"edged/transport/wire"
 )
 
 func hallAndYard(codec record.Codec, times ...int64) record.Batch {
@@ -50,6 +53,23 @@ func TestWalk_allocatesNothingForARecord(t *testing.T) {
 	})
 	if allocs > 20 {
 		t.Errorf("%v allocations for 1000 records", allocs)
+	}
+}
+
+// olderLeader has lost records across a block of its index, and answers as release 0.8 does.
+type olderLeader struct{}
+
+func (olderLeader) Fetch(_ context.Context, req logs.Request) (wire.FetchResponse, error) {
+	if req.KeyFilter != "" {
+		return wire.FetchResponse{HighWatermark: 100, Filtered: true}, nil
+	}
+	return wire.FetchResponse{HighWatermark: 100, Batches: record.LostBatch(0, 50, 1)}, nil
+}
+
+func TestWalk_getsPastLostRecordsAtAnOlderLeader(t *testing.T) {
+	resp, err := readFiltered(t.Context(), olderLeader{}, logs.Request{KeyFilter: "hall/temp"})
+	if err != nil || resp.Filtered || !record.Batch(resp.Batches).IsLost() {
+		t.Errorf("got %+v, %v", resp, err)
 	}
 }
 

@@ -419,6 +419,12 @@ func (r *reading) readTail(ctx context.Context, p int32) error {
 	if err != nil {
 		return err
 	}
+	firstInRange := k.Next
+	k.OnDeleted = func(_, next record.Offset) {
+		if next > firstInRange {
+			r.chart.Incomplete = deleted
+		}
+	}
 	oldest := r.starts[p]
 	if len(r.covered) > 0 {
 		oldest = k.End
@@ -446,7 +452,9 @@ func (r *reading) readTail(ctx context.Context, p int32) error {
 		r.chart.Incomplete = unsearched
 		return nil
 	}
-	return r.walk(ctx, r.walker.Between(r.query(p), k.Next, k.End), wants)
+	late := r.walker.Between(r.query(p), k.Next, k.End)
+	late.OnDeleted = k.OnDeleted
+	return r.walk(ctx, late, wants)
 }
 
 // timeMap returns what earlier charts have learned of the times in a partition, or nil while they are being corrected.
