@@ -31,9 +31,14 @@ func (n *Node) openWeb() (err error) {
 // observer is web.Config.Observer.
 func (n *Node) observer() timeline.Observer {
 	isMember := func(id record.NodeID) bool { return n.view.Picture().Node(id) != nil }
+	created := map[string]int64{}
+	for _, t := range n.view.Picture().Topics() {
+		created[t.Name] = t.Created
+	}
 	return timeline.Observer{
-		Node: n.view.Self(), Redirects: n.view.Redirects(), Absences: n.absences.Of(isMember),
+		Node: n.view.Self(), Redirects: n.view.Redirects(), Absences: n.absences.Of(isMember), Created: created,
 		Started: time.Now().Add(-time.Since(n.started)), // The clock may have been set since the start.
+		Now:     time.Now(),
 	}
 }
 

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -94,7 +93,7 @@ func (c *Core) diskRoom(ev DiskRoom) {
 	}
 	c.disk.full = full
 	if full && c.failed == nil {
-		c.transferAll("is full")
+		c.transferAll(causeFullDisk)
 	}
 }
 
@@ -128,10 +127,10 @@ func (c *Core) quorumNeedsFullDisk(g *group) bool {
 }
 
 // transferAll transfers the leadership of all groups away, where possible, because of the disk.
-func (c *Core) transferAll(why string) {
+func (c *Core) transferAll(cause handoverCause) {
 	for _, g := range c.order {
 		if g.raft.role == RoleLeader {
-			c.handOver(g, g.byPreference(), fmt.Sprintf("the disk of node %d %s", c.cfg.Node, why))
+			c.handOver(g, g.byPreference(), cause)
 		}
 	}
 }
@@ -150,7 +149,7 @@ func (c *Core) watchDisk() {
 	d.stalled = true
 	c.notifyUnfit()
 	c.log.Warn("the disk stalled: giving leadership away", "waiting", c.now-d.since)
-	c.transferAll("stalled")
+	c.transferAll(causeStalledDisk)
 }
 
 // holdsBatch reports whether entries contain records. Other entries are small, and some of them free space.

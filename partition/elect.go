@@ -101,7 +101,7 @@ func (c *Core) timers() {
 	}
 	for _, s := range c.peers {
 		if at := c.deadAt(s); c.now >= at {
-			s.deadReason = "connection lost"
+			s.deadReason = connectionLost
 			if s.up {
 				s.deadReason = fmt.Sprintf("nothing heard for %v", (c.now - s.lastHeard).Round(time.Millisecond))
 			}
@@ -272,6 +272,7 @@ func (c *Core) expireSnapshots(g *group) {
 
 // updateRole handles a change of leader, once. The caller has answered the requests that were committed before it.
 func (c *Core) updateRole(g *group) {
+	g.noteFailedHandover()
 	leads := g.raft.state == raft.StateLeader
 	switch {
 	case leads && (g.raft.role != RoleLeader || g.raft.ledTerm != g.raft.term):
@@ -303,7 +304,7 @@ func (c *Core) updateRole(g *group) {
 // stepDownReason says for people why this node has stopped leading a group.
 func (c *Core) stepDownReason(g *group) string {
 	switch {
-	case g.election.transferTo != 0 && g.election.reason != "":
+	case (g.election.transferTo != 0 || g.inHandover()) && g.election.reason != "":
 		return g.election.reason
 	case g.raft.lead != 0 && g.raft.lead != g.replica:
 		return fmt.Sprintf("node %d took over in a newer epoch", g.raft.lead.Node())
@@ -351,6 +352,7 @@ func (c *Core) followUp(g *group) {
 	if view := g.part.View(); g.raft.lead != 0 && view.Leader == g.raft.lead.Node() &&
 		view.Epoch == record.Epoch(g.raft.term) && g.election.transferTo == 0 {
 		g.election.reason = "" // already published
+		g.election.handoverTerm = 0
 	}
 }
 

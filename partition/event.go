@@ -236,6 +236,10 @@ type LeaderChange struct {
 	// If PaddedTo is not 0, this node leads and skips the offsets from PaddedFrom up to PaddedTo. A power cut may have
 	// lost records with those offsets.
 	PaddedFrom, PaddedTo record.Offset
+	// Silence is the time since the last contact with the former leader. It is 0 unless that leader fell silent.
+	Silence Time
+	// Handover is true if the former leader has asked for the election of this epoch.
+	Handover bool
 }
 
 // Class selects the connection for a frame: heartbeats and votes must never queue behind appends.

@@ -69,6 +69,11 @@ type election struct {
 	transferTo     record.ReplicaID // 0 while no transfer is under way
 	transferUntil  Time
 	reason         string // why the leader changes, for people
+
+	// cause is that of the last handover that this replica has begun or was asked to accept.
+	cause handoverCause
+	// handoverTerm is the term whose election is a handover. It is 0 again once that term's leader is published.
+	handoverTerm uint64
 }
 
 // membership is the current configuration, the target, and the leader's view of the other replicas.

@@ -242,7 +242,7 @@ func (c *Core) reconcile(g *group) {
 		case len(changes) > 0:
 			c.proposeConf(g, changes...)
 		case wait == 0:
-			c.handOver(g, t.Voters, "this replica is to leave")
+			c.handOver(g, t.Voters, causeLeaving)
 		}
 		return
 	}

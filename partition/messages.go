@@ -69,9 +69,6 @@ func (c *Core) peerRaft(s *session, id record.GroupID, m *pb.Message) {
 		if (yields && !m.GetReject()) || !c.collectPreVote(g, m) {
 			return
 		}
-	case pb.MsgTimeoutNow:
-		c.wakeGroup(g)
-		g.election.reason = "node " + s.node.String() + " handed leadership over"
 	default:
 		c.wakeGroup(g)
 	}
@@ -81,6 +78,7 @@ func (c *Core) peerRaft(s *session, id record.GroupID, m *pb.Message) {
 	if m.GetType() == pb.MsgSnap && c.awaitSegment(g, m) {
 		return
 	}
+	c.noteHandover(g, s.node, m)
 	c.step(g, m)
 }
 
@@ -164,6 +162,7 @@ func (c *Core) send(g *group, m *pb.Message) {
 	}
 	g.attachConfCommit(m)
 	g.attachLoss(m)
+	g.attachHandover(m)
 	if m.GetType() == pb.MsgSnap {
 		addReceiverToConf(m)
 		g.conf.snapshots = append(g.conf.snapshots, snapshotWait{

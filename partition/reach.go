@@ -2,7 +2,6 @@ package partition
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"edged/record"
@@ -57,11 +56,10 @@ func (c *Core) compareReach(s *session, theirs byte) {
 	case sign < 0:
 		s.reach.lowerAt = c.now
 	case s.led.count > 0:
-		why := fmt.Sprintf("node %d reaches more nodes", s.node)
 		for _, g := range c.order {
 			i := slices.IndexFunc(g.conf.Voters, func(v record.ReplicaID) bool { return v.Node() == s.node })
 			if c.refresh(g); i >= 0 && g.raft.role == RoleLeader && c.largeSendTo(g, g.conf.Voters[i]) == nil {
-				c.startTransfer(g, g.conf.Voters[i], why)
+				c.startTransfer(g, g.conf.Voters[i], causeReach)
 			}
 		}
 	}

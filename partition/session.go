@@ -311,6 +311,25 @@ func (c *Core) declareDead(s *session) {
 	c.log.Info("peer lost", "node", s.node, "why", s.deadReason, "groups_led", lost)
 }
 
+// connectionLost is the deadReason of a peer that has neither come back nor refused a connection.
+const connectionLost = "connection lost"
+
+// silenceOf returns for how long a peer has been silent. It returns 0 if no heartbeat of the peer is overdue, as when
+// its process has just ended and its address refuses connections.
+func (c *Core) silenceOf(n record.NodeID) Time {
+	s := c.sessions[n]
+	if s == nil {
+		return 0
+	}
+	silence := c.now - s.lastHeard
+	isOverdue := silence >= s.timeout/2
+	hasVanished := s.dead && s.deadReason == connectionLost
+	if !isOverdue && !hasVanished {
+		return 0
+	}
+	return silence
+}
+
 // notifyPeer reports a change of s.dead to Config.OnPeer. A lost connection alone is not reported, although the peer
 // is then no longer live.
 func (c *Core) notifyPeer(s *session) {

@@ -37,7 +37,7 @@ func (c *Core) transfer(r *TransferRequest) {
 		if !isWanted {
 			continue
 		}
-		if c.startTransfer(g, v, "leadership was transferred") {
+		if c.startTransfer(g, v, causeRequest) {
 			r.Done(nil)
 			return
 		}
@@ -75,11 +75,12 @@ func (c *Core) transferObstacle(g *group, to record.ReplicaID) string {
 }
 
 // startTransfer hands a group to a voter that is live and nearly caught up.
-func (c *Core) startTransfer(g *group, to record.ReplicaID, why string) bool {
+func (c *Core) startTransfer(g *group, to record.ReplicaID, cause handoverCause) bool {
 	if to.Node() == c.cfg.Node || g.damaged != nil || c.transferObstacle(g, to) != "" {
 		return false
 	}
-	g.election.reason = why
+	g.election.cause = cause
+	g.election.reason = cause.text(c.cfg.Node, to.Node())
 	g.election.transferTo = to
 	g.election.transferUntil = c.now + c.transferTimeout()
 	c.wakeGroup(g)
@@ -124,8 +125,8 @@ func (c *Core) expireTransfer(g *group) {
 }
 
 // handOver starts a transfer to the first of the voters that can take it.
-func (c *Core) handOver(g *group, voters []record.ReplicaID, why string) bool {
-	return slices.ContainsFunc(voters, func(v record.ReplicaID) bool { return c.startTransfer(g, v, why) })
+func (c *Core) handOver(g *group, voters []record.ReplicaID, cause handoverCause) bool {
+	return slices.ContainsFunc(voters, func(v record.ReplicaID) bool { return c.startTransfer(g, v, cause) })
 }
 
 // resign transfers the leadership of all groups away, where possible.
@@ -133,7 +134,7 @@ func (c *Core) resign() {
 	c.resigning = true
 	for _, g := range c.order {
 		if g.raft.role == RoleLeader {
-			c.handOver(g, g.byPreference(), "the leader is stopping")
+			c.handOver(g, g.byPreference(), causeStop)
 		}
 	}
 }
@@ -186,7 +187,7 @@ func (c *Core) returnLeadership() {
 			continue
 		}
 		if g.raft.serving && g.reached() && c.largeSendTo(g, to) == nil &&
-			c.startTransfer(g, to, "leadership goes back to the preferred node") {
+			c.startTransfer(g, to, causePreference) {
 			c.next.returnLeader = c.now + c.cfg.Timing.ReturnEvery
 			return
 		}
@@ -205,7 +206,7 @@ func (c *Core) Transferring() int {
 		voters := g.byPreference()
 		if slices.ContainsFunc(voters, func(v record.ReplicaID) bool { return v != g.replica && c.live(v.Node()) }) {
 			n++
-			c.handOver(g, voters, "the leader is stopping")
+			c.handOver(g, voters, causeStop)
 		}
 	}
 	return n

@@ -158,6 +158,10 @@ func (c *Core) publish(g *group) {
 		c.stats.LeaderChanges++
 		if c.cfg.OnLeader != nil {
 			change := LeaderChange{Group: g.id, Leader: leader, Epoch: epoch, Reason: g.reasonText(leader)}
+			change.Handover = g.inHandover()
+			if old.Leader != leader && !change.Handover {
+				change.Silence = c.silenceOf(old.Leader)
+			}
 			if g.raft.role == RoleLeader {
 				change.PaddedFrom, change.PaddedTo = g.loss.ledFrom, g.loss.paddedTo
 			}

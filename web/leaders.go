@@ -46,6 +46,8 @@ type partitionView struct {
 	LogStart  record.Offset   `json:"log_start"`
 	LogEnd    record.Offset   `json:"log_end"`
 	Spans     []timeline.Span `json:"spans,omitempty"`
+	// Since is when the timeline begins. The topic did not exist before.
+	Since int64 `json:"since,omitempty"`
 }
 
 // leaders answers GET /api/leaders.
@@ -93,6 +95,7 @@ func (v *leadersView) addSpans(observer timeline.Observer, changes []wire.Leader
 			spans[j].Reason = names.Replace(spans[j].Reason)
 		}
 		v.Partitions[i].Spans = spans
+		v.Partitions[i].Since = observer.Since(p.Topic, spans)
 	}
 }
 

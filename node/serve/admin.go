@@ -293,6 +293,7 @@ func (b Native) LeaderHistory(_ context.Context, req wire.LeaderHistoryRequest) 
 		at, _ := p.Group(c.Group)
 		out = append(out, wire.LeaderChange{
 			Topic: at.Topic.Name, Partition: at.Number, Epoch: c.Epoch, Leader: c.Leader, At: c.At, Reason: c.Reason,
+			SilentMs: c.Silence.Milliseconds(), Handover: c.Handover,
 		})
 	}
 	return out, nil

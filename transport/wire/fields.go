@@ -212,6 +212,8 @@ func (m *LeaderChange) walk(w *walker) {
 	num(w, &m.Leader)
 	w.time(&m.At)
 	w.str(&m.Reason)
+	num(w, &m.SilentMs)
+	w.boolean(&m.Handover)
 }
 
 func (m *StatusRequest) walk(w *walker) { num(w, &m.TimeoutMs) }

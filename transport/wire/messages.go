@@ -350,6 +350,10 @@ type LeaderChange struct {
 	Leader    record.NodeID `json:"leader"` // NoNode: leadership was lost
 	At        time.Time     `json:"at"`     // ms precision; the answering node's clock
 	Reason    string        `json:"reason"`
+	// SilentMs is the time from the last contact with the former leader up to At. It is 0 unless that leader fell silent.
+	SilentMs int64 `json:"silent_ms,omitempty"`
+	// Handover is true if the former leader has asked for the election of this epoch.
+	Handover bool `json:"handover,omitempty"`
 }
 
 // StatusRequest asks for the cluster in one line.

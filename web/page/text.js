@@ -1,10 +1,26 @@
 // Elements, numbers and times as the page writes them.
 export const $ = id => document.getElementById(id);
 
-// Everything from the cluster is set as text, never as markup.
+// Marks of direction are invisible, and make a name look like another name.
+const directionMarks = /[\u061c\u200e\u200f\u2029\u202a-\u202e\u2066-\u2069]/g;
+const rightToLeft = "[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]";
+const rightToLeftWords = new RegExp(`(${rightToLeft}+(?:[ _-]+${rightToLeft}+)*)`, "u");
+
+// unmarked writes the marks of direction as escapes. Tooltips, titles and options need it, because they bypass make.
+export const unmarked = text =>
+  String(text ?? "").replace(directionMarks, mark => "\\u" + mark.charCodeAt(0).toString(16).padStart(4, "0"));
+
+// nodesOf returns the content that shows a text in the element e. Words in Hebrew or Arabic would pull the numbers
+// beside them to their left, so each phrase is isolated. A bdi holds a single name, and is isolated as a whole.
+function nodesOf(e, text) {
+  const parts = e.matches("bdi, option") ? [unmarked(text)] : unmarked(text).split(rightToLeftWords);
+  return parts.map((part, i) => i % 2 ? make("bdi", part) : part).filter(Boolean);
+}
+
+// Everything from the cluster is set by make, wrap or setText: as text, never as markup, and in its order.
 export function make(tag, text, cls) {
   const e = document.createElement(tag);
-  if (text !== undefined) e.textContent = text;
+  if (text !== undefined) e.append(...nodesOf(e, text));
   if (cls) e.className = cls;
   return e;
 }
@@ -12,7 +28,7 @@ export function make(tag, text, cls) {
 // wrap returns an element with children, which are elements or text.
 export function wrap(tag, ...children) {
   const e = make(tag);
-  e.append(...children);
+  e.append(...children.flatMap(child => child instanceof Node ? child : nodesOf(e, child)));
   return e;
 }
 
@@ -31,7 +47,7 @@ export function button(text, data, cls) {
 }
 
 // setText leaves equal text alone, so that a selection stays and a screen reader does not repeat it.
-export function setText(e, text) { if (e.textContent !== text) e.textContent = text }
+export function setText(e, text) { if (e.textContent !== unmarked(text)) e.replaceChildren(...nodesOf(e, text)) }
 
 // setChildren changes only what differs, so that the focus, a selection and a click that has begun stay.
 export function setChildren(e, children) {
@@ -137,7 +153,7 @@ export function valueOf({value, fields}, most) {
   const shown = (all.length ? first : [{name: "", text: plain(value)}]).map(f => {
     const e = make("span"), b = make("b"), name = f.name === "value" && all.length === 1 ? "" : f.name;
     const short = f.shown ?? rounded(f), text = short + (f.unit ? " " + f.unit : "");
-    if (short !== f.text) b.title = f.text;
+    if (short !== f.text) b.title = unmarked(f.text);
     b.append(make("bdi", text.length > 300 ? text.slice(0, 300) + " …" : text));
     e.append(make("bdi", name.slice(0, 100)), name ? " " : "", b, " ");
     return e;

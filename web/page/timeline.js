@@ -1,11 +1,13 @@
 // The timeline of the leaders as one node has seen them: a lane for each partition, and the reason of each change.
-import {$, button, count, duration, make, number, setChildren, setItems, setText, when, wrap} from "./text.js";
+import {$, button, count, duration, make, number, setChildren, setItems, setText, unmarked, when, wrap} from "./text.js";
 import {colourOf, nameOf} from "./replicas.js";
 
 const firstLanes = 12, firstChanges = 6, moreRows = 50, mostNames = 3, pixelsPerLetter = 8;
 // Equal changes of several partitions within this time are one line of the list.
 const togetherMs = 2000;
-const limits = "A node sees only its own replicas, and notices a silent leader after up to 3 s.";
+const limits = "A node sees only its own replicas. A leader is silent from the last contact to the next election; " +
+  "an idle leader may have lived for a part of that time.";
+const words = {gap: "no leader", handover: "handover", unknown: "unknown"};
 
 // chosen is the name of the partition whose changes are listed, or null for all.
 let seen, chosen = null, mostLanes = firstLanes, mostChanges = firstChanges;
@@ -43,7 +45,7 @@ function wanted() {
 // A span lasts until the next span begins.
 function laneOf(p, from) {
   const spans = (p.spans ?? []).map((span, i) => ({...span, to: p.spans[i + 1]?.from ?? seen.now}));
-  return {name: p.topic + "/" + p.partition, spans: spans.filter(span => span.to >= from)};
+  return {name: p.topic + "/" + p.partition, since: p.since ?? 0, spans: spans.filter(span => span.to >= from)};
 }
 
 function drawLanes(lanes, from) {
@@ -51,8 +53,11 @@ function drawLanes(lanes, from) {
   const pixels = $("axis").clientWidth;
   setItems($("lanes"), ordered.slice(0, mostLanes).map(lane => {
     const e = button(undefined, {id: lane.name}, "lane"), picture = shape("svg", {});
+    // The lane is hatched, except under its spans and before its topic existed.
+    const unborn = percentOf(lane.since, from);
+    picture.append(shape("rect", {class: "unborn", width: unborn + "%", height: "100%"}));
     // The gaps lie on top, so that a gap of milliseconds stays visible.
-    const spans = ["unknown", "led", "gap"].flatMap(state => lane.spans.filter(span => span.state === state));
+    const spans = ["unknown", "led", "handover", "gap"].flatMap(state => lane.spans.filter(span => span.state === state));
     picture.append(...spans.map(span => bar(span, from, pixels)));
     e.setAttribute("aria-pressed", lane.name === chosen);
     e.append(make("span", lane.name), picture);
@@ -60,7 +65,8 @@ function drawLanes(lanes, from) {
   }));
   setChildren($("axis"), [when(from), when((from + seen.now) / 2), "now"].map(text => make("span", text)));
   const nodes = seen.nodes.filter(n => !n.witness).map(n => make("span", n.name, colourOf(seen.nodes, n.id)));
-  setChildren($("timeline-legend"), [...nodes, make("span", "no leader", "gap"), make("span", "unknown", "unknown")]);
+  const states = Object.entries({...words, gap: "silent or no leader"}).map(([state, text]) => make("span", text, state));
+  setChildren($("timeline-legend"), [...nodes, ...states]);
   $("more-lanes").hidden = lanes.length <= mostLanes;
   setText($("more-lanes"), count(lanes.length - mostLanes, "more partition") + " …");
 }
@@ -68,13 +74,14 @@ function drawLanes(lanes, from) {
 function shape(tag, attributes, text = "") {
   const e = document.createElementNS("http://www.w3.org/2000/svg", tag);
   for (const [name, value] of Object.entries(attributes)) e.setAttribute(name, value);
-  e.textContent = text;
+  e.textContent = unmarked(text);
   return e;
 }
 
+const percentOf = (time, from) => 100 * Math.max(0, time - from) / Math.max(1, seen.now - from);
+
 function bar(span, from, pixels) {
-  const percent = time => 100 * Math.max(0, time - from) / Math.max(1, seen.now - from);
-  const left = percent(span.from), width = Math.max(.01, percent(span.to) - left);
+  const left = percentOf(span.from, from), width = Math.max(.01, percentOf(span.to, from) - left);
   const isLed = span.state === "led", name = isLed ? nameOf(seen.nodes, span.leader) : "";
   const g = shape("g", {class: isLed ? colourOf(seen.nodes, span.leader) : span.state});
   g.append(shape("title", {}, `${when(span.from)}: ${outcome(span)}; ${span.reason}`),
@@ -87,7 +94,7 @@ function bar(span, from, pixels) {
 function outcome(span) {
   if (span.state === "led") return nameOf(seen.nodes, span.leader) + " leads";
   const ms = span.to - span.from;
-  return (span.state === "gap" ? "no leader" : "unknown") + " for " + (ms < 1000 ? ms + " ms" : duration(ms));
+  return (span.silent ? "leader silent" : words[span.state]) + " for " + (ms < 1000 ? ms + " ms" : duration(ms));
 }
 
 // together returns the changes of some lanes, newest first. Each has the names of its partitions and its longest span.
@@ -95,7 +102,7 @@ function together(lanes, from) {
   const all = lanes.flatMap(({name, spans}) => spans.filter(span => span.from >= from).map(span => ({name, span})));
   const changes = [], lastOfKind = new Map(), lastOfLane = new Map(), length = span => span.to - span.from;
   for (const {name, span} of all.sort((a, b) => a.span.from - b.span.from)) {
-    const kind = [span.state, span.leader, span.reason].join();
+    const kind = [span.state, span.silent, span.leader, span.reason].join();
     let index = lastOfKind.get(kind) ?? -1;
     const keepsOrder = index > (lastOfLane.get(name) ?? -1);
     if (!keepsOrder || span.from - changes[index].at > togetherMs) {

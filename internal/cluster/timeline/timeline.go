@@ -3,6 +3,9 @@
 // A replica notes "no leader" whenever it hears none. Say pi1 notes that pi2 leads at 10:00, no leader at 10:05, and pi3
 // at 10:20. If pi1 reached most nodes all the time, the 15 minutes are a gap. If its own cable was out, pi3 may have
 // led since 10:05, so the 15 minutes are unknown. The time before the first span is unknown too.
+//
+// If pi1 last heard pi2 at 10:04:57, the gap begins then, and is silent. If pi2 had asked pi3 to take over, the time
+// without a leader is a handover, and no gap.
 package timeline
 
 import (
@@ -21,9 +24,10 @@ type State string
 
 // These are the states of a span.
 const (
-	Led     State = "led"
-	Gap     State = "gap"
-	Unknown State = "unknown"
+	Led      State = "led"
+	Gap      State = "gap"
+	Handover State = "handover"
+	Unknown  State = "unknown"
 )
 
 // Span is a time in the life of a partition. It lasts until the next span begins.
@@ -32,14 +36,19 @@ type Span struct {
 	State  State         `json:"state"`
 	Leader record.NodeID `json:"leader"`
 	Reason string        `json:"reason"`
+	// Silent is true for a gap that begins at the last contact with the leader. An idle leader may have lived longer.
+	Silent bool `json:"silent,omitempty"`
 }
 
 // Observer is the node whose view a timeline shows.
 type Observer struct {
 	Node      record.NodeID
 	Started   time.Time
+	Now       time.Time
 	Redirects int64
 	Absences  []Absence
+	// Created has the time at which each topic was created, in ms since 1970, by the clock of any node.
+	Created map[string]int64
 }
 
 // stillOpen is the end of a time that has not ended.
@@ -57,20 +66,68 @@ func (o Observer) Spans(changes []wire.LeaderChange, replicas []record.NodeID, n
 			span.State = Unknown
 			span.Reason = fmt.Sprintf("node %d has given up its replica since", o.Node)
 		case c.Leader != record.NoNode:
+			if c.SilentMs > 0 && len(spans) > 0 { // The successor was elected before this node gave the leader up.
+				reason := fmt.Sprintf("nothing heard from node %d", changes[i-1].Leader)
+				silence := Span{From: lastContact(c, spans), State: Gap, Leader: record.NoNode, Reason: reason}
+				silence.Silent = true
+				spans = append(spans, silence)
+			}
 		case i == 0: // A replica that starts has heard no leader yet, although there may be a leader.
 			continue
+		case o.isHandover(changes[i-1], c, later):
+			span.State = Handover
+			if len(later) > 0 && !c.Handover { // The former leader stopped before the request for a vote arrived.
+				span.Reason = later[0].Reason
+			}
 		case o.mayHaveMissedLeader(changes[i-1], span.From, later, nodes):
+			span.From = lastContact(c, spans)
 			span.State = Unknown
 			span.Reason = fmt.Sprintf("node %d was out of contact: %s", o.Node, c.Reason)
 		default:
+			span.From = lastContact(c, spans)
 			span.State = Gap
+			span.Silent = c.SilentMs > 0
 		}
 		spans = append(spans, span)
 	}
 	return spans
 }
 
-// learnsWithinMs is how long a thawed node may take to learn of the changes that it has missed.
+// lastContact returns when the leader before a change was last heard, but no time before the last of the spans.
+func lastContact(c wire.LeaderChange, spans []Span) int64 {
+	heard := c.At.UnixMilli() - c.SilentMs
+	if len(spans) == 0 {
+		return heard
+	}
+	return max(heard, spans[len(spans)-1].From)
+}
+
+// handoverWithin is how long a handover may be under way, even on slow disks. After that time it has failed.
+const handoverWithin = 5 * time.Second
+
+// isHandover reports whether the time without a leader, from the change c on, is a handover that has not failed.
+func (o Observer) isHandover(led, c wire.LeaderChange, later []wire.LeaderChange) bool {
+	if len(later) == 0 {
+		return c.Handover && o.Now.Sub(c.At) < handoverWithin
+	}
+	return later[0].Handover && later[0].Epoch == led.Epoch+1
+}
+
+// Since returns when the timeline of a partition begins, in ms since 1970. That is the creation of its topic, but never
+// later than its first span, because another node's clock has timed the creation.
+func (o Observer) Since(topic string, spans []Span) int64 {
+	created := o.Created[topic]
+	if len(spans) == 0 {
+		return min(created, o.Now.UnixMilli())
+	}
+	sawFirstElection := created >= o.Started.UnixMilli() && spans[0].From-created < learnsWithinMs
+	if sawFirstElection {
+		return spans[0].From
+	}
+	return min(created, spans[0].From)
+}
+
+// learnsWithinMs is how long a node may take to learn of a new topic, or of the changes that it missed while frozen.
 const learnsWithinMs = 5000
 
 // withPause ends the last span where the observer was frozen, if a change follows the thaw.

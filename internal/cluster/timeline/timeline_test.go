@@ -47,6 +47,60 @@ func TestSpans_callAGapOnlyWhatTheNodeHasSeen(t *testing.T) {
 	}
 }
 
+func TestSpans_showSilenceFromTheLastContactAndAHandoverAsNoGap(t *testing.T) {
+	type changes = []wire.LeaderChange
+	at := time.UnixMilli
+	const none = record.NoNode
+	begun := wire.LeaderChange{At: at(5000), Leader: none, Epoch: 2, Handover: true}
+	handedOver := wire.LeaderChange{At: at(5030), Leader: 3, Epoch: 2, Handover: true}
+	for want, c := range map[string]struct {
+		now   int64
+		later changes
+	}{
+		"[2000 silent gap 5030 led]": {9000, changes{
+			{At: at(5000), Leader: none, Epoch: 1, SilentMs: 3000}, {At: at(5030), Leader: 3, Epoch: 2},
+		}},
+		"[4000 silent gap 5030 led]": {9000, changes{{At: at(5030), Leader: 3, Epoch: 2, SilentMs: 1030}}},
+		"[1000 silent gap]":          {9000, changes{{At: at(2000), Leader: none, Epoch: 1, SilentMs: 1500}}},
+		"[5000 handover 5030 led]":   {9000, changes{begun, handedOver}},
+		"[5010 handover 5030 led]":   {9000, changes{{At: at(5010), Leader: none, Epoch: 1}, handedOver}},
+		"[5000 handover]":            {5020, changes{begun}},
+		"[5000 gap]":                 {60_000, changes{begun}},
+		"[5000 gap 8000 led]":        {9000, changes{begun, {At: at(8000), Leader: 3, Epoch: 3}}},
+	} {
+		all := append(changes{{At: at(1000), Leader: 2, Epoch: 1}}, c.later...)
+		var got []string
+		for _, span := range (Observer{Node: 1, Now: at(c.now)}).Spans(all, []record.NodeID{1, 2, 3}, 3)[1:] {
+			got = append(got, fmt.Sprint(span.From))
+			if span.Silent {
+				got = append(got, "silent")
+			}
+			got = append(got, string(span.State))
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("got %v, want %s", got, want)
+		}
+	}
+}
+
+func TestSince_isTheCreationButHidesNoSpan(t *testing.T) {
+	for name, c := range map[string]struct {
+		created, want int64
+		spans         []Span
+	}{
+		"older than the node":          {9_000, 9_000, []Span{{From: 10_100}}},
+		"created before its eyes":      {20_000, 20_100, []Span{{From: 20_100}}},
+		"the replica came later":       {20_000, 20_000, []Span{{From: 50_000}}},
+		"created by a clock ahead":     {90_000, 20_100, []Span{{From: 20_100}}},
+		"the node never had a replica": {20_000, 20_000, nil},
+	} {
+		o := Observer{Started: time.Unix(10, 0), Now: time.Unix(60, 0), Created: map[string]int64{"t": c.created}}
+		if got := o.Since("t", c.spans); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
+
 func TestSpans_areUnknownWhileTheObserverWasFrozen(t *testing.T) {
 	o := Observer{Node: 1, Absences: []Absence{{Node: 1, From: 10_000, To: 60_000}}}
 	changes := []wire.LeaderChange{
