@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Until the user chooses a range, a chart fits the readings. Few readings are drawn as they were sent.
+// Until the user chooses a range, a chart shows a day, or fits a shorter history.
+// Few readings are drawn as they were sent.
 func TestPage_firstChart(t *testing.T) {
 	const day = 24 * time.Hour
 	b := openBrowser(t, 1000, 844, false)
@@ -40,7 +41,7 @@ func TestPage_firstChart(t *testing.T) {
 	send("one", time.Minute, 0, 21)
 	send("two", 9*time.Second, 4*time.Second, 21, 22.5)
 	send("hour", time.Hour, 5*time.Second, wave...)
-	send("year", 360*day, day/2, wave...)
+	send("year", 360*day+time.Hour, day/2, wave...)
 	send("old", 500*day, time.Minute, 3, 5, 4)
 	send("busy", 2*day, 4*time.Minute, wave...)
 	open := func(key, readings string) {
@@ -56,7 +57,7 @@ func TestPage_firstChart(t *testing.T) {
 
 	open("one", "21 1 reading")
 	b.equals(`Math.round(document.querySelector(".dots").getBBox().x / 10)`, "50")
-	for key, readings := range map[string]string{"hour": "720 readings", "year": "720 readings", "old": "3 readings"} {
+	for key, readings := range map[string]string{"hour": "720 readings", "old": "3 readings"} {
 		open(key, readings)
 		b.equals(fillsTheWidth, "true")
 		b.equals(markedRange, "undefined")
@@ -64,8 +65,14 @@ func TestPage_firstChart(t *testing.T) {
 	send("burst", time.Second, 20*time.Millisecond, 21, 22.5, 22)
 	open("burst", "3 readings")
 	b.equals(fillsTheWidth, "true")
-	open("busy", "readings")
-	b.equals(markedRange, "day")
+	send("door", 200*day-time.Hour, day/3, wave[:600]...)
+	send("ended", 30*day, 5*time.Hour, wave[:50]...)
+	for key, readings := range map[string]string{"busy": "readings", "year": " 1 reading", "door": " 3 readings"} {
+		open(key, readings)
+		b.equals(markedRange, "day")
+	}
+	open("ended", " 5 readings")
+	b.equals(markedRange, "undefined")
 
 	open("two", "21 to 22.5 2 readings")
 	b.equals(fillsTheWidth, "true")

@@ -28,7 +28,7 @@ const filter = () => view.key.replace(/[^/]*[+#][^/]*/g, "+");
 export function showKey(at) {
   const same = at && view && at.topic === view.topic && at.key === view.key;
   view = at && {...at, range: at.from ? "dates" : ranges.has(at.range) ? at.range : "day",
-    chosen: Boolean(at.from) || ranges.has(at.range), searched: null, fitted: null}; // See readFitted.
+    chosen: Boolean(at.from) || ranges.has(at.range), extent: null, fitted: null}; // See readFitted.
   series.restart();
   use.restart();
   drawn = days = null;
@@ -36,7 +36,7 @@ export function showKey(at) {
   $("charts").replaceChildren();
   if (!same) { newest.restart(); messages.restart(); entry = listed = null; showAge(); $("messages").replaceChildren() }
   if (!view) return showDevice();
-  $("back").textContent = view.device ? "‹ Devices" : "‹ Last values of " + view.topic;
+  setText($("back"), view.device ? "‹ Devices" : "‹ Last values of " + view.topic);
   $("back").href = view.device ? "#view=devices" : valuesLink(view.topic);
   $("dates").hidden = !view.from;
   offerRanges();
@@ -138,33 +138,43 @@ async function read(steps, signal) {
 }
 
 // The node widens a long range to whole hours. Spare points keep its steps at 2 and 24 hours.
-const readRange = signal => read({points: lengthInHours() > 168 ? 366 : 360, readings: ""}, signal);
+const readRange = (signal, range) => read({...range, points: lengthInHours() > 168 ? 366 : 360, readings: ""}, signal);
 
 // hasMany reports whether a field has too many readings to be drawn as they were sent.
 const hasMany = data => Object.entries(data.fields).some(([name, points]) =>
   !sentReadings(data, name) && points.some(([, , , , count]) => count > 0));
 const sentReadings = (data, name) => Object.hasOwn(data.readings ?? {}, name) ? data.readings[name] : null;
 
-// readFitted reads the charts while no range is chosen. Readings that fill the last day choose that day, which spares
-// the node a long search. Otherwise view.fitted becomes the range from the first reading to the last. The last year is
-// searched first, so that a stray reading from 1970 does not squeeze the others. Later searches cover view.searched.
+// readFitted reads the charts while no range is chosen. A history shorter than a day is fitted, from its first reading
+// to its last. A longer history chooses the last day, or gets the day up to its last reading while the last day is empty.
 async function readFitted(signal) {
-  if (!view.searched) {
-    const lastDay = await readRange(signal), beginsLate = lastDay.first_ms > lastDay.from + hour;
-    const endsEarly = lastDay.last_ms < lastDay.to - day / 2;
-    view.chosen = hasMany(lastDay) && !beginsLate && !endsEarly;
-    if (view.chosen) return lastDay;
+  const readLastDay = () => readRange(signal, {from: lastHours("day"), to: undefined});
+  let lastDay = view.extent ? null : await readLastDay();
+  // Readings that fill the last day spare the node a long search.
+  const fillsDay = lastDay?.first_ms <= lastDay?.from + hour && lastDay.last_ms >= lastDay.to - hour;
+  if (!fillsDay) {
+    await findExtent(signal);
+    const {first, last} = view.extent;
+    if (first === undefined) return lastDay ?? readLastDay();
+    const isShort = last - first < day;
+    if (!isShort) lastDay ??= await readLastDay();
+    if (isShort || lastDay.first_ms === undefined) {
+      view.fitted = {from: isShort ? first : last + 1 - day, to: last + 1};
+      return readRange(signal);
+    }
   }
-  const lastYear = {from: lastHours("year")}, ever = {from: instant(0), to: instant(Date.now() + day)};
-  for (const {from, to} of view.searched ? [view.searched] : [lastYear, ever]) {
-    const found = await read({from, to, points: 1}, signal);
-    if (found.first_ms === undefined) continue;
-    view.searched ??= {from: instant(found.first_ms - day), to};
-    view.fitted = {from: found.first_ms, to: found.last_ms + 1};
-    break;
-  }
-  view.searched ??= {from: lastHours("day")}; // The key has no readings yet.
-  return readRange(signal);
+  view.chosen = true;
+  view.fitted = null;
+  return lastDay;
+}
+
+// findExtent puts the times of the key's first and last reading into view.extent. Only the first search covers all time.
+async function findExtent(signal) {
+  const now = Date.now(), known = view.extent, from = known ? Math.min(now, known.last ?? now) - day : 0;
+  const found = await read({from: instant(from), to: instant(now + day), points: 1}, signal);
+  view.extent = {...known};
+  if (found.first_ms === undefined) return;
+  view.extent = {first: Math.min(known?.first ?? Infinity, found.first_ms), last: found.last_ms};
 }
 
 // axis returns the range of the time axis. Fitted readings get a margin, and a single reading stands in the middle.
