@@ -26,7 +26,9 @@ func TestPage_leaders(t *testing.T) {
 	c.nodes[2].kill()
 	b.equals(countOf("#map td:last-child .away"), "6")
 	b.equals(countOf("#map .leader"), "6")
-	b.shows("#changes", "no leader for", "pi3: ")
+	b.shows("#changes .bad", " for ")
+	b.shows("#changes", "pi3: ")
+	b.shows("#events", "pi3 is away")
 	b.shows("#sentence", "pi3 has been away")
 	b.bothWidths("leaders")
 	b.resize(1000, evaluate[int](b, `document.getElementById("h-changes").offsetTop`))
@@ -63,6 +65,53 @@ func TestPage_foldsManyPartitionsWithTheUnwellFirst(t *testing.T) {
 	b.shows("#map-rows tr:nth-child(2)", "floor-19/49", "behind")
 	b.shows("#redirects", "7 redirects")
 	b.bothWidths("folded")
+}
+
+func TestPage_drawsSilenceInRedAndAHandoverWithout(t *testing.T) {
+	b := openBrowser(t, 1000, 900, false)
+	mux := pageMux()
+	mux.HandleFunc("/api/leaders", func(w http.ResponseWriter, _ *http.Request) {
+		spans := []object{
+			{"from": 5000, "state": "led", "leader": 1, "reason": "pi1 was elected"},
+			{"from": 8000, "state": "handover", "leader": -1, "reason": "the leader is stopping"},
+			{"from": 8200, "state": "led", "leader": 2, "reason": "the leader is stopping"},
+			{"from": 12000, "state": "gap", "silent": true, "leader": -1, "reason": "pi2: nothing heard for 3s"},
+			{"from": 15034, "state": "led", "leader": 1, "reason": "pi1 was elected"},
+		}
+		nodes := []object{{"id": 1, "name": "pi1", "up": true}, {"id": 2, "name": "pi2", "up": true}}
+		partition := object{"topic": "t", "partition": 0, "leader": 1, "replicas": []int{1, 2}, "in_sync": []int{1, 2},
+			"since": 5000, "spans": spans}
+		_ = json.NewEncoder(w).Encode(object{
+			"node": 1, "started": 0, "now": 20000, "redirects": 0, "nodes": nodes, "partitions": []object{partition},
+		})
+	})
+	s := httptest.NewServer(mux)
+	t.Cleanup(s.Close)
+	b.open(s.URL + "#view=cluster")
+	b.shows("#changes", "handover for 200 ms", "the leader is stopping")
+	b.shows("#changes .bad", "leader silent for 3 s")
+	b.equals(countOf("#changes .bad, #lanes .gap"), "2")
+	b.equals(`document.querySelector("#lanes .unborn").getAttribute("width")`, "25%")
+	b.bothWidths("silent")
+}
+
+func TestPage_usersTextReordersNothing(t *testing.T) {
+	b := openBrowser(t, 1000, 1400, false)
+	const name = "a\u202enimda\u200f"
+	url, _ := pageOf(t, func(c object) {
+		c["cluster"], c["sentence"], c["more"] = name, name+" is away.", []string{name}
+		c["groups"] = []object{{"name": name, "state": "Stable", "members": 1, "lag": 0}}
+		c["events"] = []object{{"at": 0, "text": "group שלום 12 records"}, {"at": 0, "text": name}}
+	})
+	b.open(url + "#view=cluster")
+	b.shows("#groups", `a\u202enimda\u200f`)
+	const hasMarks = `/[\u202e\u200f]/.test(document.documentElement.outerHTML)`
+	b.equals(hasMarks, "false")
+	b.equals(`document.querySelector("#events span bdi").textContent`, "שלום")
+	b.picture("marks")
+	b.open(url + "#topic=" + name + "&key=" + name)
+	b.equals(`document.title.includes("nimda")`, "true")
+	b.equals(hasMarks, "false")
 }
 
 func TestPage_givesANarrowUserAHintAndNoHeadline(t *testing.T) {

@@ -1,5 +1,5 @@
 // The first screen: the cards of the devices, and the folds that hold most of them.
-import {$, count, make, number, setItems, setText} from "./text.js";
+import {$, count, make, number, setItems, setText, unmarked} from "./text.js";
 import {failure, forget, keyLink, lastSeen, listing, watch, watchButton} from "./devices.js";
 import {arrange} from "./arrange.js";
 
@@ -100,7 +100,7 @@ function card(d, foldTitle) {
   values.append(...mainValues(d).map(v => {
     const a = keyLink(d, v.key, (d.old || v.old) && v.shown !== "missing" ? "was " : "", make("b", v.shown), v.unit ? " " + v.unit : "");
     a.append(make("small", v.name.split(".").at(-1).replaceAll("_", " ")));
-    a.title = v.text;
+    a.title = unmarked(v.text);
     return a;
   }));
   const seen = d.old || d.why || d.not_heard ? seenAndWhy(d) : lastSeen(d) + room;

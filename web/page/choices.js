@@ -1,5 +1,5 @@
 // The top of a device's own view: how the device is watched, and the form with the owner's choices.
-import {$, make, setChildren, setText} from "./text.js";
+import {$, make, setChildren, setText, unmarked} from "./text.js";
 import {choose, forget, inUnits, isSameValue, lastSeen, listing, watch, watchButton} from "./devices.js";
 
 const form = $("choices-form"), input = form.elements;
@@ -29,7 +29,7 @@ export function showDevice(d) {
   setChildren($("key-offer"), watchButton(d));
   $("choices").hidden = !listing.may_change;
   const rooms = new Set(listing.devices.map(each => each.room).filter(Boolean));
-  setChildren($("rooms"), [...rooms].sort().map(room => make("option", room)));
+  setChildren($("rooms"), [...rooms].sort().map(room => new Option(unmarked(room), room)));
   const source = JSON.stringify([d.choices, d.name, d.room, d.values?.map(v => [v.key, v.field, v.main])]);
   const isEdited = saved !== undefined && Object.keys(edits()).length > 0;
   if (source === filledFrom || isEdited) return;
@@ -49,16 +49,17 @@ function fill(d) {
   input.amount.value = amount;
   input.unit.value = unitMs;
   input.label.value = c.name;
-  input.label.placeholder = c.name ? "" : d.name;
+  input.label.placeholder = c.name ? "" : unmarked(d.name);
   input.room.value = c.room;
-  input.room.placeholder = c.room ? "" : d.room;
+  input.room.placeholder = c.room ? "" : unmarked(d.room);
   input.pinned.checked = c.pinned;
   input.hide.checked = c.hidden;
   offered = d.values ?? [];
   ticked = offered.filter(v => v.main);
   const isKnown = !c.expect_value || offered.some(v => isSameValue(v, c.expect_value));
   expectable = isKnown ? offered : [...offered, {...c.expect_value, name: c.expect_value.field}];
-  input.expected.replaceChildren(new Option("any message", ""), ...expectable.map((v, i) => new Option(v.name, i)));
+  const options = expectable.map((v, i) => new Option(unmarked(v.name), i));
+  input.expected.replaceChildren(new Option("any message", ""), ...options);
   input.expected.selectedIndex = 1 + expectable.findIndex(v => isSameValue(v, c.expect_value));
   setChildren($("main-values"), offered.map((v, i) => {
     const label = make("label"), isAmbiguous = offered.some(other => other !== v && other.name === v.name);

@@ -1,5 +1,5 @@
 // The node's listing of devices, links to them, and the requests that change them.
-import {duration, make} from "./text.js";
+import {duration, make, unmarked, wrap} from "./text.js";
 import {Poll, get, link, withTimeout} from "./address.js";
 
 // listing is the last answer, with the node's time in "at". failure says why there is no newer answer.
@@ -15,9 +15,8 @@ export const lastSeen = d => d.not_heard ? "at an unknown time" : duration(listi
 
 // keyLink returns a link to one of a device's keys.
 export function keyLink(d, key, ...children) {
-  const a = make("a");
+  const a = wrap("a", ...children);
   a.href = link({topic: d.topic, key, device: d.id});
-  a.append(...children);
   return a;
 }
 
@@ -49,7 +48,8 @@ export const choose = (d, choices) =>
 
 // forget asks the owner first, and returns whether the device is forgotten.
 export async function forget(d) {
-  if (!confirm("Forget " + d.name + "? Its history stays, and it returns with its next message.")) return false;
+  const question = `Forget ${unmarked(d.name)}? Its history stays, and it returns with its next message.`;
+  if (!confirm(question)) return false;
   await change(d, {method: "DELETE"});
   return true;
 }

@@ -1,5 +1,5 @@
 // The sentence at the top, the choice of the view, and the timer that refreshes it.
-import {$, clock, make, setText} from "./text.js";
+import {$, clock, make, setText, unmarked} from "./text.js";
 import {address} from "./address.js";
 import {showCluster} from "./cluster.js";
 import {leaders} from "./leaders.js";
@@ -14,7 +14,8 @@ const every = 2000;
 function say(state, sentence, more) {
   setText($("sentence"), sentence);
   $("sentence").className = state;
-  document.title = (state === "unwell" ? "⚠ " : "") + (address().key === undefined ? "" : address().key + " · ") + "edged";
+  const key = address().key === undefined ? "" : unmarked(address().key) + " · ";
+  document.title = (state === "unwell" ? "⚠ " : "") + key + "edged";
   const rest = more.length - 6;
   $("more").replaceChildren(...more.slice(0, rest > 1 ? 6 : 7).map(m => make("li", m)),
     ...(rest > 1 ? [make("li", "and " + rest + " more")] : []));
@@ -55,7 +56,7 @@ async function ask() {
   }
   c.at = Date.now();
   say(c.well && !c.dead_devices ? "well" : "unwell", aboutNodes(c.sentence), c.more);
-  $("cluster").textContent = "edged · " + c.cluster;
+  setText($("cluster"), "edged · " + c.cluster);
   $("age").textContent = clock(c.at);
   showCluster(c);
   offerCluster(c);
