@@ -63,7 +63,7 @@ func (h peerHandler) PeerDown(node record.NodeID, boot record.BootID, refused bo
 	if host := h.n.view.Host(); host != nil {
 		host.PeerDown(node, boot, refused)
 	}
-	h.n.plainEvent(board.EventMembership, h.n.view.NodeText(node)+" is lost")
+	h.n.plainEvent(board.EventMembership, h.n.view.NodeText(node)+" is away")
 	h.n.view.NodeLost(node)
 	h.n.wake()
 }

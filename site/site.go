@@ -150,6 +150,7 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 	s.lags, _ = positions.Groups(ctx, a, md, maxGroups, func(string) bool { return true })
 	s.Groups = sumUp(s.lags)
 	if events, err := allEvents(ctx, a); err == nil {
+		events = forOwner(events)
 		slices.Reverse(events)
 		for _, e := range events[:min(len(events), maxEvents)] {
 			s.Events = append(s.Events, Event{e.At, e.Kind, names.Replace(e.Text)})

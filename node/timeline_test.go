@@ -1,0 +1,39 @@
+package node
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"edged/node/board"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+func TestTimeline_showsAHandoverOnEachNodeAndADeadNodeAsAway(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		admin, done := adminOf(t, nodes[0])
+		defer done()
+		topic := wire.CreateTopicRequest{Name: "t", Partitions: 1, Replication: 3}
+		if _, err := admin.CreateTopic(within(t), topic); err != nil {
+			t.Fatal(err)
+		}
+		post(t, nodes[0], "/topics/t?partition=0", "v")
+		awaitSettled(t, nodes)
+		await(t, "the transfer", func() bool {
+			_, err := admin.TransferLeader(within(t), wire.TransferLeaderRequest{Topic: "t", To: record.NoNode})
+			return err == nil
+		})
+		for _, n := range nodes {
+			awaitBody(t, n, "/api/leaders", `"state":"handover"`)
+			awaitBody(t, n, "/api/leaders", `leadership was transferred"}],"since":`)
+		}
+		nodes[2].die()
+		await(t, "the event", func() bool {
+			events, _ := nodes[0].board.Events.After(0)
+			return slices.ContainsFunc(events, func(e board.Event) bool { return strings.HasSuffix(e.Text, ") is away") })
+		})
+	})
+}

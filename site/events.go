@@ -1,0 +1,35 @@
+package site
+
+import (
+	"strings"
+
+	"edged/transport/wire"
+)
+
+// forOwner leaves out the events about features, which ask nothing of an owner. It also gives today's wording to two
+// events that older releases have stored, because their words contradict the headline.
+func forOwner(events []wire.NodeEvent) []wire.NodeEvent {
+	var kept []wire.NodeEvent
+	for _, e := range events {
+		isAboutFeatures := e.Kind == "config" && strings.Contains(e.Text, " are now supported by all nodes")
+		if isAboutFeatures {
+			continue
+		}
+		if e.Kind == "membership" {
+			e.Text = reworded(e.Text)
+		}
+		kept = append(kept, e)
+	}
+	return kept
+}
+
+// reworded returns the text of an event about membership as this release writes it.
+func reworded(text string) string {
+	if node, found := strings.CutSuffix(text, " is lost"); found {
+		return node + " is away"
+	}
+	if isAboutTwoNodes := strings.Contains(text, " may fail: "); isAboutTwoNodes {
+		text, _, _ = strings.Cut(text, " If ")
+	}
+	return text
+}
