@@ -44,4 +44,10 @@ func TestPage_topicSaysWhatItDoesNotShow(t *testing.T) {
 	b.shows("#records-note", "Newer records wait for an open transaction.")
 	must(producer.EndTransaction(t.Context(), kgo.TryCommit))
 	b.shows("#records", "held")
+
+	_, err = c.adm.DeleteTopic(t.Context(), "readings")
+	must(err)
+	b.shows("#topic-failure", "The topic cannot be read")
+	fill("remade")
+	b.shows("#records", "remade")
 }

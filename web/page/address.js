@@ -21,6 +21,7 @@ export async function get(url, signal, request) {
   if (r.ok) return r;
   const error = new Error((await r.json().catch(() => ({}))).message || "the node answers " + r.status);
   error.isRefusal = r.status >= 400 && r.status < 500;
+  error.isMissing = r.status === 404;
   throw error;
 }
 

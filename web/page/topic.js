@@ -14,6 +14,7 @@ const poll = new Poll(async signal => {
   } catch (e) {
     if (signal.aborted) return 0;
     setText($("topic-failure"), "The topic cannot be read: " + e.message + ".");
+    if (e.isMissing) return 2000; // The topic may be made again.
     return e.isRefusal ? Infinity : 5000;
   }
   setText($("topic-failure"), "");
