@@ -5,9 +5,12 @@ import {Poll, get, link, withTimeout} from "./address.js";
 // listing is the last answer, with the node's time in "at". failure says why there is no newer answer.
 export let listing = null, failure = "";
 
+// topicOf returns the log topic with the newest message of a key. After a change of mqtt-map, a device may span two.
+const topicOf = (d, key) => d.key_topics?.[key] ?? d.topic;
+
 // deviceOf returns the device that sends a key. Where several share the key, the address has to name one.
 export function deviceOf({topic, key, device}) {
-  const all = listing?.devices.filter(d => d.topic === topic && d.keys.includes(key)) ?? [];
+  const all = listing?.devices.filter(d => topicOf(d, key) === topic && d.keys.includes(key)) ?? [];
   return all.length === 1 ? all[0] : all.find(d => d.id === device);
 }
 export const hasNoDevices = () => listing ? !listing.devices.length : failure !== "";
@@ -16,7 +19,7 @@ export const lastSeen = d => d.not_heard ? "at an unknown time" : duration(listi
 // keyLink returns a link to one of a device's keys.
 export function keyLink(d, key, ...children) {
   const a = wrap("a", ...children);
-  a.href = link({topic: d.topic, key, device: d.id});
+  a.href = link({topic: topicOf(d, key), key, device: d.id});
   return a;
 }
 
