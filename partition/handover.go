@@ -74,16 +74,14 @@ func (g *group) attachHandover(m *pb.Message) {
 	if m.GetType() == pb.MsgTimeoutNow || isHandoverVote(m) {
 		m.Vote = new(uint64(g.election.cause))
 	}
-	if isHandoverVote(m) {
-		g.election.handoverTerm = m.GetTerm()
-	}
 }
 
 // noteHandover takes the reason of the next change of leader from an incoming message of a handover.
 func (c *Core) noteHandover(g *group, sender record.NodeID, m *pb.Message) {
 	cause := handoverCause(m.GetVote())
 	switch {
-	case m.GetType() == pb.MsgTimeoutNow:
+	case m.GetType() == pb.MsgTimeoutNow && m.GetTerm() >= g.raft.term:
+		g.election.handoverTerm = m.GetTerm() + 1 // If Raft ignores the message, followUp resets the term.
 		g.election.cause = cause
 		g.election.reason = cause.followerText(sender, c.cfg.Node)
 	case isHandoverVote(m) && m.GetTerm() > g.raft.term:
