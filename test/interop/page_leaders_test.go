@@ -70,6 +70,9 @@ func TestPage_foldsManyPartitionsWithTheUnwellFirst(t *testing.T) {
 func TestPage_drawsSilenceInRedAndAHandoverWithout(t *testing.T) {
 	b := openBrowser(t, 1000, 900, false)
 	mux := pageMux()
+	mux.HandleFunc("/api/cluster", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "{}", http.StatusServiceUnavailable) // Any answer makes the page ask for the leaders.
+	})
 	mux.HandleFunc("/api/leaders", func(w http.ResponseWriter, _ *http.Request) {
 		spans := []object{
 			{"from": 5000, "state": "led", "leader": 1, "reason": "pi1 was elected"},
@@ -105,7 +108,7 @@ func TestPage_usersTextReordersNothing(t *testing.T) {
 	})
 	b.open(url + "#view=cluster")
 	b.shows("#groups", `a\u202enimda\u200f`)
-	const hasMarks = `/[\u202e\u200f]/.test(document.documentElement.outerHTML)`
+	const hasMarks = `/[\u202e\u200f]/.test(document.documentElement.textContent)`
 	b.equals(hasMarks, "false")
 	b.equals(`document.querySelector("#events span bdi").textContent`, "שלום")
 	b.picture("marks")

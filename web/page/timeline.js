@@ -57,7 +57,8 @@ function drawLanes(lanes, from) {
     const unborn = percentOf(lane.since, from);
     picture.append(shape("rect", {class: "unborn", width: unborn + "%", height: "100%"}));
     // The gaps lie on top, so that a gap of milliseconds stays visible.
-    const spans = ["unknown", "led", "handover", "gap"].flatMap(state => lane.spans.filter(span => span.state === state));
+    const layers = ["unknown", "led", "handover", "gap"];
+    const spans = layers.flatMap(state => lane.spans.filter(span => span.state === state));
     picture.append(...spans.map(span => bar(span, from, pixels)));
     e.setAttribute("aria-pressed", lane.name === chosen);
     e.append(make("span", lane.name), picture);
@@ -65,7 +66,8 @@ function drawLanes(lanes, from) {
   }));
   setChildren($("axis"), [when(from), when((from + seen.now) / 2), "now"].map(text => make("span", text)));
   const nodes = seen.nodes.filter(n => !n.witness).map(n => make("span", n.name, colourOf(seen.nodes, n.id)));
-  const states = Object.entries({...words, gap: "silent or no leader"}).map(([state, text]) => make("span", text, state));
+  const legend = {...words, gap: "silent or no leader"};
+  const states = Object.entries(legend).map(([state, text]) => make("span", text, state));
   setChildren($("timeline-legend"), [...nodes, ...states]);
   $("more-lanes").hidden = lanes.length <= mostLanes;
   setText($("more-lanes"), count(lanes.length - mostLanes, "more partition") + " …");
