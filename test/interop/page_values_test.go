@@ -228,7 +228,8 @@ func TestPage_manyKeysAndSlowAnswers(t *testing.T) {
 	b.shows("#key-name", "floor 4/meter-4321")
 
 	lines <- `{"done":false,"fields":{}}
-		{"from":0,"to":86400000,"step_ms":240000,"done":true,"incomplete":"why","fields":{"value":[[240000,-2,-2,-2,1],[72000000,1,7,3,3]]}}`
+		{"from":0,"to":86400000,"step_ms":240000,"done":true,"incomplete":"why",` +
+		`"first_ms":240000,"last_ms":72000000,"fields":{"value":[[240000,-2,-2,-2,1],[72000000,1,7,3,3]]}}`
 	b.shows("#key-note", "incomplete: why")
 	b.shows("figure", "-2 to 7", "4 readings")
 	b.equals(strokes("dots"), "2")

@@ -151,7 +151,7 @@ async function readFitted(signal) {
   const readLastDay = () => readRange(signal, {from: lastHours("day"), to: undefined});
   let lastDay = view.extent ? null : await readLastDay();
   // Readings that fill the last day spare the node a long search.
-  const fillsDay = lastDay?.first_ms <= lastDay?.from + hour && lastDay.last_ms >= lastDay.to - hour;
+  const fillsDay = lastDay?.first_ms <= lastDay?.from + hour && lastDay.last_ms >= lastDay.to - day / 2;
   if (!fillsDay) {
     await findExtent(signal);
     const {first, last} = view.extent;
