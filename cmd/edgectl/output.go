@@ -71,7 +71,7 @@ func (t *table) print(w io.Writer) error {
 	out := bufio.NewWriter(w)
 	tw := tabwriter.NewWriter(out, 0, 0, columnGap, ' ', 0)
 	for _, row := range t.rows {
-		fmt.Fprintln(tw, strings.Join(row, "\t"))
+		_, _ = fmt.Fprintln(tw, strings.Join(row, "\t")) // Flush reports a failed write.
 	}
 	if err := tw.Flush(); err != nil {
 		return err
