@@ -2,10 +2,12 @@ package node
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
 
+	"edged/internal/history/keys"
 	"edged/internal/mqtt/route"
 )
 
@@ -98,6 +100,34 @@ func TestDevices_aNodeWithoutTheRuleFollowsTheDevice(t *testing.T) {
 		}
 		if got := deviceEvents(nodes...); got != 1 {
 			t.Errorf("%d events", got)
+		}
+	})
+}
+
+func TestMQTTMap_onlyAChangeOfTheMapCostsASearch(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := restartWithMap(t, startCluster(t, 1)[0], "camera/#=cameras")
+		camera := &sensor{id: "camera", qos: 1}
+		noErrors(t, camera.connect(n.mqtt.listeners[0].ln.Addr().String()))
+		noErrors(t, camera.publish("camera/motion", "1", 1, false), camera.nc.Close())
+		sendFor(t, n, time.Minute)
+		expectOthers := func(topic, filter, want string) {
+			t.Helper()
+			searched := n.ports.devices.OtherLogs(n.mqttLogTopics(), []string{topic}, keys.Filter(filter))
+			_, header, _ := ask(t, n, "GET", "/topics/"+topic+"/keys?key="+url.QueryEscape(filter), "")
+			if strings.Join(searched, ", ") != want || header.Get("Other-Topics") != want {
+				t.Errorf("%s in %s: searches %v, and has the headers %v", filter, topic, searched, header)
+			}
+		}
+		expectOthers("mqtt", "#", "")
+		expectOthers("cameras", "#", "")
+		for range 2 { // The second start knows of the move from its checkpoint.
+			n = restartWithMap(t, n, "camera/#=cameras", coldRule)
+			sendFor(t, n, time.Minute)
+			expectOthers("cold", freezerReading, "mqtt")
+			expectOthers("mqtt", "#", "cold")
+			expectOthers("cameras", "#", "")
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"edged/transport/wire"
 )
 
-// elsewhereTimeout bounds the search of all log topics for a hint, which holds up the client's read.
+// elsewhereTimeout bounds the search of the log topics for a hint, which holds up the client's read.
 const elsewhereTimeout = 2 * time.Second
 
 // findElsewhere answers route.Elsewhere.
@@ -35,10 +35,14 @@ func (n *Node) otherTopics(ctx context.Context, client admin.Reader, topic, filt
 	return names
 }
 
+// searchMQTTLogs searches only the logs that the watcher of the devices names, so a site whose mqtt-map has never
+// changed pays nothing. The search shows whether the messages are still there, and whether the client may read them.
 func (n *Node) searchMQTTLogs(ctx context.Context, client admin.Reader, s route.Search) (found []route.Found) {
-	topics := slices.DeleteFunc(n.mqttLogTopics(), func(topic string) bool {
-		return slices.Contains(s.Except, topic) || !client.SeesTopic(topic)
-	})
+	if s.Filter == "" {
+		return nil
+	}
+	topics := slices.DeleteFunc(n.mqttLogTopics(), func(topic string) bool { return !client.SeesTopic(topic) })
+	topics = n.ports.devices.OtherLogs(topics, s.Except, keys.Filter(s.Filter))
 	for _, topic := range topics {
 		share := elsewhereTimeout / time.Duration(len(topics))
 		req := wire.KeysRequest{Topic: topic, Filter: s.Filter, TimeoutMs: int32(share.Milliseconds())}

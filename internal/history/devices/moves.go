@@ -48,6 +48,7 @@ func (t *table) claim(id string, stamp int64) *stream {
 			continue
 		}
 		other.drop(id)
+		s.noteFormerLog(other.Topic)
 		// The position was in the other log. Here the stream has had no message yet that could end a death.
 		s.Partition = 0
 		s.Offset = -1
@@ -106,6 +107,8 @@ func (t *table) dropSuperseded() {
 		if older.Role == newer.Role && older.Rhythm.Count > newer.Rhythm.Count {
 			newer.Rhythm = older.Rhythm
 		}
+		newer.noteFormerLog(t.Topic)
+		newer.noteFormerLog(older.FormerLogs...)
 		t.drop(id)
 	}
 	t.compared = t.shapes()

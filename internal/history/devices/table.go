@@ -56,6 +56,8 @@ type stream struct {
 	Expected map[string]int64 `json:",omitempty"`
 	// Forgotten is true from when the owner has forgotten the device until its next message.
 	Forgotten bool `json:",omitempty"`
+	// FormerLogs has the log topics from which the stream has moved; see scattered.go.
+	FormerLogs []string `json:",omitempty"`
 
 	messages int64 // counts what may have changed the stream; see roster.go
 }

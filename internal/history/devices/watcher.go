@@ -98,6 +98,8 @@ type Watcher struct {
 	caughtUp atomic.Bool
 	// warning is the result of Findings, or nil.
 	warning atomic.Pointer[finding.Finding]
+	// scattered is what OtherLogs answers from. It is nil before the first round.
+	scattered atomic.Pointer[scattering]
 
 	turn      chan struct{}     // the lock of this block; it is held during I/O
 	tables    map[string]*table // by topic id
@@ -275,6 +277,7 @@ func (w *Watcher) withTables(ctx context.Context, use func([]Log) error) error {
 	w.showMarks()
 	w.keepForgotten()
 	w.noteUnheard(logs)
+	w.noteScattered(logs)
 	w.noteProgress(ctx, logs)
 	w.behind.Store(behind)
 	w.lastRound = w.cfg.Wall().UnixMilli()
