@@ -34,7 +34,8 @@ func TestTimeline_showsAHandoverOnEachNodeAndADeadNodeAsAway(t *testing.T) {
 		nodes[2].die()
 		await(t, "the event", func() bool {
 			events, _ := nodes[0].board.Events.After(0)
-			return slices.ContainsFunc(events, func(e board.Event) bool { return strings.HasSuffix(e.Text, ") is away") })
+			saysAway := func(e board.Event) bool { return strings.HasSuffix(e.Text, ") is away") }
+			return slices.ContainsFunc(events, saysAway)
 		})
 	})
 }

@@ -19,8 +19,9 @@ type pageRequest struct {
 	key          string
 	oldest       bool
 	from, before offsets
-	offset       record.Offset // offset is -1 if it is not set.
-	time         int64         // time is in ms since 1970, or wire.AtStart.
+	offset       record.Offset
+	hasOffset    bool
+	time         int64 // time is in ms since 1970, or wire.AtStart.
 }
 
 // edge returns the offset of a partition that the reader has asked for, or has come from, or else -1.
@@ -31,14 +32,18 @@ func (want pageRequest) edge(partition int32) record.Offset {
 	if before, isSet := want.before[partition]; isSet {
 		return before
 	}
-	return want.offset
+	if want.hasOffset {
+		return want.offset
+	}
+	return -1
 }
 
 // pageRequest reads the parameters of a page of records.
 func (q *query) pageRequest(all []partitionView) pageRequest {
 	want := pageRequest{
 		partitions: all, key: q.key(), oldest: q.Has("oldest"), from: q.offsets("from"), before: q.offsets("before"),
-		offset: record.Offset(q.natural("offset", -1)), time: q.natural("time", wire.AtStart),
+		offset: record.Offset(q.natural("offset", 0)), time: q.natural("time", wire.AtStart),
+		hasOffset: q.Get("offset") != "",
 	}
 	switch p := q.natural("partition", -1); {
 	case p >= int64(len(all)):

@@ -54,8 +54,10 @@ func (h *history) during(from, to moment, kinds ...FaultKind) bool {
 // isOutage reports whether a fault may end connections. A deletion may if the successor lacks some partitions: writes
 // to those fail.
 func (h *history) isOutage(f *injected) bool {
-	return f.kind == Outage || f.kind == Loss ||
-		f.kind == Deletion && slices.ContainsFunc(h.faults, func(g *injected) bool { return g.kind == Growth && g.from < f.over })
+	if f.kind == Deletion {
+		return slices.ContainsFunc(h.faults, func(g *injected) bool { return g.kind == Growth && g.from < f.over })
+	}
+	return f.kind == Outage || f.kind == Loss
 }
 
 // deleted reports whether the log topic of a message was deleted within a span.
