@@ -20,6 +20,7 @@ var parameters = map[string][]string{
 	"POST /topics/{topic}": {"key", "partition", "lines"},
 	"GET /topics/{topic}/records": {
 		"key", "from", "to", "last", "late", "tz", "count", "wait", "partition", "format", "group", "ack", "decimal",
+		"contains",
 	},
 	"GET /topics/{topic}/keys": {"key"},
 	"GET /topics/{topic}/series": {
@@ -33,7 +34,7 @@ var parameters = map[string][]string{
 	"GET /topics/{topic}/api/suggest":       {"type", "q"},
 	"GET /topics/{topic}/api/search/lookup": {"m"},
 
-	"GET /api/topics/{topic}/records": {"partition", "key", "oldest", "from", "before", "offset", "time"},
+	"GET /api/topics/{topic}/records": {"partition", "key", "oldest", "from", "before", "offset", "time", "contains"},
 }
 
 const (
@@ -96,6 +97,18 @@ func (q *query) key() string {
 		q.refuse("key is invalid: %w", err)
 	}
 	return filter
+}
+
+// contains returns the text of the parameter contains, or nil if that is missing or empty.
+func (q *query) contains() *keys.Text {
+	if n := len(q.Values["contains"]); n > 1 {
+		q.refuse("contains is given %d times; give one text", n)
+	}
+	text, err := keys.NewText(q.Get("contains"))
+	if err != nil {
+		q.refuse("contains %w", err)
+	}
+	return text
 }
 
 // translateFrom gives each end of a log one spelling in the parameter from, which takes the same words as edgectl.

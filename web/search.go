@@ -21,7 +21,7 @@ const (
 	newestTime = 5 * time.Second
 )
 
-// selection is the part of a read request that selects records by key and time.
+// selection is the part of a read request that selects records by key, text and time.
 type selection struct {
 	keys.Selection
 	// filtered is false for a request that takes all records from its start on.
@@ -32,14 +32,16 @@ type selection struct {
 	follows  bool
 }
 
-// parseSelection reads key, to and late, and refuses what they cannot be combined with.
+// parseSelection reads key, contains, to and late, and refuses what they cannot be combined with.
 func (rd *readRequest) parseSelection(q *query, now time.Time, stream bool) {
 	rd.Filter = q.key()
 	rd.Match, rd.To, rd.Late, rd.zone = keys.Filter(rd.Filter), q.to(now), q.Has("late"), now.Location()
-	rd.filtered, rd.follows = rd.Match != nil || rd.To != 0 || q.Get("format") == "csv", stream
+	rd.Contains = q.contains()
+	rd.filtered = rd.Match != nil || rd.Contains != nil || rd.To != 0 || q.Get("format") == "csv"
+	rd.follows = stream
 	for pair := range strings.SplitSeq(rd.r.URL.RawQuery, "&") {
 		name, _, _ := strings.Cut(pair, "=")
-		if _, err := url.ParseQuery(pair); err != nil && (name == "key" || name == "to") {
+		if _, err := url.ParseQuery(pair); err != nil && (name == "key" || name == "contains" || name == "to") {
 			q.refuse("%s cannot be decoded; write %% as %%25 and ; as %%3B", name)
 		}
 	}

@@ -25,6 +25,8 @@ func consumeCommand() *cli.Command {
 		&cli.StringFlag{Name: "to", Usage: "end before `TIME`, or at the end of a day", DefaultText: "none"},
 		zoneFlag(),
 		&cli.StringFlag{Name: "key", Usage: "print the keys that match `FILTER`, with MQTT's wildcards + and #", DefaultText: "all"},
+		&cli.StringFlag{Name: "contains", Usage: "print the records with `TEXT` in key or value, in any letter case",
+			DefaultText: "all"},
 		&cli.IntFlag{Name: "last", Usage: "print the newest `N` of the selected records", DefaultText: "all"},
 		&cli.BoolFlag{Name: "late", Usage: "with --to, search the whole log for records that arrived late", DisableDefaultText: true},
 		&cli.Int64Flag{Name: "count", Usage: "wait for `N` records, then end", DefaultText: "the records that are there"},
@@ -46,9 +48,9 @@ A time is now, an age (-90m, -1d, -1w), a day (today, yesterday, 2026-12-25),
 a day with a clock time (2026-12-25 18:00), or RFC 3339. --from yesterday
 --to yesterday is that whole day. With --to, the command never waits.
 
-With --key, --to, --last or --csv, each timestamp must be in the range.
---to ends a partition after at least 100,000 later records in a row, and
-stderr says so; --late reads on.
+With --key, --contains, --to, --last or --csv, each timestamp must be in the
+range. --to ends a partition after at least 100,000 later records in a row,
+and stderr says so; --late reads on.
 
 If --from is an offset that a partition does not have, the partition is read
 from its nearest end, and stderr says so. If all partitions end before the
@@ -143,7 +145,9 @@ func consume(c *cli.Context) (err error) {
 		defer cancel()
 		r.cl, r.ctx = cl, ctx
 		err := r.run()
-		if err == nil && r.mqttFilter != "" && r.consumed == 0 && !c.Bool("csv") {
+		// A search for a text that finds nothing does not show that the MQTT topic has no messages.
+		topicIsEmpty := r.mqttFilter != "" && r.consumed == 0 && r.Contains == nil
+		if err == nil && topicIsEmpty && !c.Bool("csv") {
 			_, _ = fmt.Fprintln(c.App.ErrWriter, noMessage(r.mqttFilter)+"; `edgectl keys '#'` lists the topics")
 		}
 		if flushed := r.out.Flush(); flushed != nil {

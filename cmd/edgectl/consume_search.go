@@ -15,7 +15,7 @@ import (
 	"edged/transport/wire"
 )
 
-// selection is the part of a run of consume that selects records by key and time.
+// selection is the part of a run of consume that selects records by key, text and time.
 type selection struct {
 	keys.Selection
 	mqttFilter string // the argument, if it is no log topic
@@ -34,7 +34,7 @@ type selection struct {
 	stored, passed int64
 }
 
-// parseSelection reads --from, --to, --tz, --key and --last, and refuses what they cannot be combined with.
+// parseSelection reads --from, --to, --tz, --key, --contains and --last, and refuses what they cannot be combined with.
 func (r *consumption) parseSelection() error {
 	c := r.c
 	now, err := nowInZone(c)
@@ -55,10 +55,14 @@ func (r *consumption) parseSelection() error {
 	if err := checkKeyFilter(c, c.String("key")); err != nil {
 		return err
 	}
+	r.Contains, err = keys.NewText(c.String("contains"))
+	if err != nil {
+		return usage(c, "--contains %v", err)
+	}
 	r.mqttFilter = mqttFilter(r.topic)
 	r.Filter = cmp.Or(r.mqttFilter, c.String("key"))
 	r.Match, r.Late, r.last, r.zone = keys.Filter(r.Filter), c.Bool("late"), c.Int("last"), now.Location()
-	r.filtered = r.Match != nil || c.IsSet("to") || c.IsSet("last")
+	r.filtered = r.Match != nil || r.Contains != nil || c.IsSet("to") || c.IsSet("last")
 	if r.filtered && r.position.kind == fromTime {
 		r.From = r.position.time.UnixMilli()
 	}
@@ -67,6 +71,8 @@ func (r *consumption) parseSelection() error {
 		return usage(c, "--key cannot be used with an MQTT topic, which is the key already")
 	case c.IsSet("key") && r.Match == nil:
 		return usage(c, "--key is empty; give a key, or a filter such as 'home/+/temperature'")
+	case c.IsSet("contains") && r.Contains == nil:
+		return usage(c, "--contains is empty; give the text to search for")
 	case c.IsSet("last") && (r.last < 1 || r.last > keys.MaxNewest):
 		return usage(c, "--last is %d; it must be 1 to %d", r.last, keys.MaxNewest)
 	case c.IsSet("to") && r.To <= 0:

@@ -35,10 +35,11 @@ func Deleted(tp record.TopicPartition, from, next record.Offset) error {
 	return fmt.Errorf("offsets %d to %d of %v are skipped: %w", from, next-1, tp, ErrDeleted)
 }
 
-// Selection is what a user asks for by key and time.
+// Selection is what a user asks for by key, text and time.
 type Selection struct {
 	Match    func(key []byte) bool // as in Query
 	Filter   string                // as in Query
+	Contains *Text                 // as in Query
 	From, To int64                 // as in Query
 	// Late reads to the end of the log, for records that arrived long after their time. Without it a search ends after
 	// lateRecords.
@@ -47,7 +48,7 @@ type Selection struct {
 
 // Selects reports whether a record is asked for.
 func (s Selection) Selects(r *record.Record) bool {
-	q := Query{Match: s.Match, From: s.From, To: s.To}
+	q := Query{Match: s.Match, Contains: s.Contains, From: s.From, To: s.To}
 	return q.selects(r)
 }
 
@@ -126,7 +127,7 @@ func (s *Search) Read(
 func (s *Search) query() Query {
 	return Query{
 		Partition: s.Partition, TopicID: s.topicID,
-		From: s.selection.From, Match: s.selection.Match, Filter: s.selection.Filter,
+		From: s.selection.From, Match: s.selection.Match, Filter: s.selection.Filter, Contains: s.selection.Contains,
 	}
 }
 

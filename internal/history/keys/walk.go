@@ -65,6 +65,8 @@ type Query struct {
 	Match func(key []byte) bool
 	// Filter, if set, matches at least the keys that Match selects. The leader need not send other keys.
 	Filter string
+	// Contains, if set, selects the records that have a text in their key or in their value.
+	Contains *Text
 	// Headers asks for the headers of the records, which costs allocations.
 	Headers bool
 	// StoredTime leaves the timestamps as they are stored. Otherwise those of a clock that was not set are corrected.
@@ -81,7 +83,12 @@ func IsUncertain(start wire.OffsetsResponse, to int64) bool {
 }
 
 func (q *Query) selects(r *record.Record) bool {
-	return (q.From == 0 || r.Timestamp >= q.From) && (q.To == 0 || r.Timestamp < q.To) && (q.Match == nil || q.Match(r.Key))
+	inRange := (q.From == 0 || r.Timestamp >= q.From) && (q.To == 0 || r.Timestamp < q.To)
+	// The key comes before the text, so the time of a search says nothing about the values that a user may not read.
+	if !inRange || (q.Match != nil && !q.Match(r.Key)) {
+		return false
+	}
+	return q.Contains == nil || q.Contains.In(r.Key) || q.Contains.In(r.Value)
 }
 
 // Walk is a position in the offsets [Next, End) of a partition. The caller may change both between steps.

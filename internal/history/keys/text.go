@@ -1,0 +1,94 @@
+package keys
+
+import (
+	"errors"
+	"fmt"
+	"unicode"
+	"unicode/utf8"
+)
+
+// MaxTextBytes bounds the text of a search.
+const MaxTextBytes = 256
+
+// invalidByte stands for a byte that is not UTF-8. Such a byte equals no character of a text, not even U+FFFD.
+const invalidByte rune = -1
+
+// Text finds a substring whatever its letter case, by Unicode's simple case folding: Ü is ü, but ß is not ss. The
+// algorithm is Knuth-Morris-Pratt, so no value makes a search slower than linear. Text is safe for concurrent use.
+type Text struct {
+	letters []letter
+	// fallback has, for each i, the length of the longest proper prefix of letters[:i+1] that is also its suffix.
+	fallback []int
+	// begins is true for the bytes with which a match can begin.
+	begins [256]bool
+}
+
+// letter has a character in all its cases. Unicode gives a character at most four, and a letter with fewer repeats them.
+type letter [4]rune
+
+func letterOf(r rune) (l letter) {
+	for i := range l {
+		l[i] = r
+		r = unicode.SimpleFold(r)
+	}
+	return l
+}
+
+func (l *letter) is(r rune) bool { return r == l[0] || r == l[1] || r == l[2] || r == l[3] }
+
+// NewText returns a Query.Contains, which is nil for an empty text. An error is worded to follow a parameter's name.
+func NewText(text string) (*Text, error) {
+	switch {
+	case text == "":
+		return nil, nil
+	case len(text) > MaxTextBytes:
+		return nil, fmt.Errorf("has %d bytes; give a text of at most %d", len(text), MaxTextBytes)
+	case !utf8.ValidString(text):
+		return nil, errors.New("is not UTF-8; give the text in that encoding")
+	}
+	t := new(Text)
+	matched := 0
+	for i, r := range text {
+		if i > 0 {
+			matched = t.advance(matched, r)
+		}
+		t.letters = append(t.letters, letterOf(r))
+		t.fallback = append(t.fallback, matched)
+	}
+	for _, r := range t.letters[0] {
+		t.begins[string(r)[0]] = true
+	}
+	return t, nil
+}
+
+// advance returns how many letters match after a further character.
+func (t *Text) advance(matched int, r rune) int {
+	for !t.letters[matched].is(r) {
+		if matched == 0 {
+			return 0
+		}
+		matched = t.fallback[matched-1]
+	}
+	return matched + 1
+}
+
+// In reports whether data has the text. The data may be binary. In allocates nothing.
+func (t *Text) In(data []byte) bool {
+	matched := 0
+	for i := 0; i < len(data); {
+		if matched == 0 && !t.begins[data[i]] {
+			i++
+			continue
+		}
+		r, size := utf8.DecodeRune(data[i:])
+		if r == utf8.RuneError && size == 1 {
+			r = invalidByte
+		}
+		matched = t.advance(matched, r)
+		if matched == len(t.letters) {
+			return true
+		}
+		i += size
+	}
+	return false
+}
