@@ -23,7 +23,7 @@ type Text struct {
 	begins [256]bool
 }
 
-// letter has a character in all its cases. Unicode gives a character at most four, and a letter with fewer repeats them.
+// letter has a character in all its cases. Unicode gives a character at most four, and fewer cases are repeated.
 type letter [4]rune
 
 func letterOf(r rune) (l letter) {
