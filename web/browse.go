@@ -34,6 +34,8 @@ type recordPage struct {
 	Deleted []skipped `json:"deleted,omitempty"`
 	// Waiting counts the partitions in which the page ends at an open transaction.
 	Waiting int32 `json:"waiting"`
+	// Left counts the offsets of the wanted range that lie before the page. A search has yet to look through them.
+	Left int64 `json:"left"`
 }
 
 // browser reads one page of records for the view of a topic.
@@ -55,6 +57,11 @@ func (s *Server) browse(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	q := &query{Values: r.URL.Query()}
+	// A topic that was made again has other records at the offsets of a bookmark.
+	if id := q.Get("id"); id != "" && id != md.Topics[0].ID {
+		refuse(w, http.StatusGone, "this address belongs to an earlier topic %q, which was deleted and made again", topic)
+		return
+	}
 	want := q.pageRequest(partitionViews(md))
 	if q.err != nil {
 		refuse(w, http.StatusBadRequest, "%v", q.err)
@@ -63,10 +70,14 @@ func (s *Server) browse(w http.ResponseWriter, r *http.Request) {
 	b := &browser{page: recordPage{From: offsets{}, Before: offsets{}}, logStarts: offsets{}, heldAt: offsets{}}
 	b.readRequest = readRequest{
 		exchange: s.newExchange(w, r, rights.Read, s.answers), topic: topic, authorize: s.readAuthorizer(r, topic, ""),
-		selection: selection{Selection: keys.Selection{Filter: want.key, Match: keys.Filter(want.key)}, filtered: true},
+		selection: selection{Selection: want.selection, filtered: true},
 		at:        cursor{topic: md.Topics[0].ID, next: make([]record.Offset, len(md.Topics[0].Partitions))},
 	}
 	b.throttle(0)
+	if want.isOne {
+		b.writeOne(ctx, want)
+		return
+	}
 	if err := b.find(ctx, want); err != nil {
 		s.fail(w, topic, err)
 		return
@@ -167,20 +178,14 @@ func (b *browser) writePage(ctx context.Context, oldest bool) {
 	for _, s := range b.searches {
 		b.at.next[s.Partition.Partition] = s.First()
 	}
-	b.writeWithin(responseTimeout)
-	b.Header().Set("Content-Type", "application/json")
-	b.Header().Set("X-Content-Type-Options", "nosniff")
-	b.printf(`{"records":[`)
+	b.beginRecords()
 	count := 0
 	write := func(m *client.Message) error {
 		if count > 0 {
 			b.printf(",")
 		}
 		count++
-		b.printf(`{"size":%d,"record":`, len(m.Value))
-		m.Value = beginningOf(m.Value)
-		b.writeRecord(m)
-		b.printf("}")
+		b.writeSized(m, pageValueBytes)
 		return b.err
 	}
 	if len(b.searches) > 0 {
@@ -191,6 +196,22 @@ func (b *browser) writePage(ctx context.Context, oldest bool) {
 	b.place(!oldest && count >= pageRecords)
 	page, _ := json.Marshal(b.page) // Numbers and strings never fail.
 	b.printf(`],"page":%s}`+"\n", page)
+}
+
+// beginRecords writes the headers of the answer, and opens its list of records.
+func (b *browser) beginRecords() {
+	b.writeWithin(responseTimeout)
+	b.Header().Set("Content-Type", "application/json")
+	b.Header().Set("X-Content-Type-Options", "nosniff")
+	b.printf(`{"records":[`)
+}
+
+// writeSized writes a record with the size of its value, and with at most so many bytes of that value.
+func (b *browser) writeSized(m *client.Message, most int) {
+	b.printf(`{"size":%d,"record":`, len(m.Value))
+	m.Value = beginningOf(m.Value, most)
+	b.writeRecord(m)
+	b.printf("}")
 }
 
 // noteGap adds records that the page lacks.
@@ -206,12 +227,14 @@ func (b *browser) noteGap(gap skipped) {
 func (b *browser) place(leftOlder bool) {
 	for _, s := range b.searches {
 		p := s.Partition.Partition
+		start := b.page.From[p]
 		if s.Before > 0 {
 			b.page.From[p] = s.Before
 			b.page.Unfinished = true
 		} else if leftOlder {
 			b.page.From[p] = s.First()
 		}
+		b.page.Left += int64(b.page.From[p] - start)
 		b.page.Before[p] = s.End
 		if at, isHeld := b.heldAt[p]; isHeld && s.End == at {
 			b.page.Waiting++
@@ -221,12 +244,12 @@ func (b *browser) place(leftOlder bool) {
 }
 
 // beginningOf cuts a value between two characters, so that text stays text.
-func beginningOf(value []byte) []byte {
-	if len(value) <= pageValueBytes {
+func beginningOf(value []byte, most int) []byte {
+	if len(value) <= most {
 		return value
 	}
-	end := pageValueBytes
-	for end > pageValueBytes-utf8.UTFMax && !utf8.RuneStart(value[end]) {
+	end := most
+	for end > most-utf8.UTFMax && !utf8.RuneStart(value[end]) {
 		end--
 	}
 	return value[:end]

@@ -2,9 +2,11 @@ package web
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
+	"edged/internal/history/keys"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -16,12 +18,13 @@ type offsets map[int32]record.Offset
 // time, and ends at before or with the log.
 type pageRequest struct {
 	partitions   []partitionView
-	key          string
+	selection    keys.Selection
 	oldest       bool
 	from, before offsets
 	offset       record.Offset
 	hasOffset    bool
 	time         int64 // time is in ms since 1970, or wire.AtStart.
+	isOne        bool  // isOne is true if the range is a single offset of a single partition.
 }
 
 // edge returns the offset of a partition that the reader has asked for, or has come from, or else -1.
@@ -41,9 +44,12 @@ func (want pageRequest) edge(partition int32) record.Offset {
 // pageRequest reads the parameters of a page of records.
 func (q *query) pageRequest(all []partitionView) pageRequest {
 	want := pageRequest{
-		partitions: all, key: q.key(), oldest: q.Has("oldest"), from: q.offsets("from"), before: q.offsets("before"),
+		partitions: all, oldest: q.Has("oldest"), from: q.offsets("from"), before: q.offsets("before"),
 		offset: record.Offset(q.natural("offset", 0)), time: q.natural("time", wire.AtStart),
-		hasOffset: q.Get("offset") != "",
+		hasOffset: q.Get("offset") != "", selection: q.pageSelection(),
+	}
+	if want.selection.From > 0 {
+		want.time = max(want.time, want.selection.From)
 	}
 	switch p := q.natural("partition", -1); {
 	case p >= int64(len(all)):
@@ -53,7 +59,34 @@ func (q *query) pageRequest(all []partitionView) pageRequest {
 	case len(all) > maxCursorPartitions:
 		q.invalid("partition", fmt.Sprintf("needed for a topic of more than %d partitions", maxCursorPartitions))
 	}
+	if q.Get("record") != "" {
+		return q.recordRequest(want.partitions)
+	}
 	return want
+}
+
+// pageSelection reads the parameters that choose among the records of a range. since and until are in ms since 1970.
+func (q *query) pageSelection() keys.Selection {
+	filter := q.key()
+	return keys.Selection{
+		Filter: filter, Match: keys.Filter(filter), Contains: q.contains(),
+		From: q.natural("since", 0), To: q.natural("until", 0), Late: true,
+	}
+}
+
+// recordRequest reads the parameter record, which is an offset.
+func (q *query) recordRequest(partitions []partitionView) pageRequest {
+	if len(partitions) != 1 {
+		q.invalid("partition", "given with record")
+		return pageRequest{partitions: partitions}
+	}
+	// The last offset is left out, so that the end of the range is a number too.
+	offset := record.Offset(min(q.natural("record", 0), math.MaxInt64-1))
+	p := partitions[0].Partition
+	return pageRequest{
+		partitions: partitions, isOne: true, time: wire.AtStart,
+		offset: offset, from: offsets{p: offset}, before: offsets{p: offset + 1},
+	}
 }
 
 // natural returns a parameter that is a number from 0 on, or unset.

@@ -21,7 +21,7 @@ func FuzzPageRequest(f *testing.F) {
 }
 
 func TestBeginningOf_keepsTextAsText(t *testing.T) {
-	got := beginningOf([]byte(strings.Repeat("€", pageValueBytes)))
+	got := beginningOf([]byte(strings.Repeat("€", pageValueBytes)), pageValueBytes)
 	if len(got) != pageValueBytes-1 || !utf8.Valid(got) {
 		t.Errorf("it has %d bytes", len(got))
 	}

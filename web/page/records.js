@@ -1,6 +1,6 @@
-// The records of a topic: which page of them to ask for, and following the newest.
-import {$, count, setText} from "./text.js";
-import {Poll, get, link, path, withTimeout} from "./address.js";
+// The records of a topic: which page of them to ask for, following the newest, and the search for a text.
+import {$, count, number, setText} from "./text.js";
+import {Poll, address, get, link, path, withTimeout} from "./address.js";
 import {drawRecords} from "./record.js";
 
 // These are the node's limits for one request.
@@ -9,28 +9,48 @@ const pageSize = 50, mostPartitions = 256;
 const mostGaps = 3;
 const form = $("seek"), fields = form.elements;
 
-// at is the address of the view, and range has the parameters that choose the page. The page has the records from the
-// offsets "from" up to the offsets "before", oldest first.
-let at, range, page = null, following = false;
+// at is the address of the view. The page has the records from the offsets "from" up to the offsets "before", oldest
+// first. While isRunning is true, the view follows the newest records, or searches back for a text.
+let at, topicID, page = null, isRunning = false;
 
 const offsets = byPartition => Object.entries(byPartition).map(pair => pair.join(":")).join();
+const sum = byPartition => Object.values(byPartition).reduce((a, b) => a + b, 0);
+const ms = time => time && Math.max(1, new Date(time).getTime());
+const canSearchOn = () => !page || (page.left > 0 && page.records.length < pageSize);
+
+// range returns the parameters that choose the records of the next request.
+function range() {
+  const {record, from, before, offset} = at;
+  if (page) return at.contains ? {before: offsets(page.from)} : {from: offsets(page.before)};
+  if (record || before) return {record, from, before};
+  return from ? {from, oldest: true} : {oldest: at.start, offset, time: ms(at.time)};
+}
 
 export const records = new Poll(async signal => {
-  const began = Date.now();
-  const wanted = {partition: at.partition, key: at.filter, ...(page ? {from: offsets(page.before)} : range)};
+  const began = Date.now(), {partition, contains, id = topicID} = at;
+  const chosen = {id, partition, key: at.filter, contains, since: ms(at.since), until: ms(at.until)};
   try {
-    const answer = await (await get("api/" + path(at.topic, "records", wanted), withTimeout(signal))).json();
-    const got = {deleted: [], ...answer.page, records: inOrder(answer.records)};
-    if (got.error) throw new Error(got.error);
-    page = page ? joined(page, got) : got;
+    do {
+      const url = "api/" + path(at.topic, "records", {...chosen, ...range()});
+      const answer = await (await get(url, withTimeout(signal))).json();
+      const got = {deleted: [], isForward: range().oldest, ...answer.page, records: inOrder(answer.records)};
+      if (got.error) throw new Error(got.error);
+      page = page ? (contains ? extended : joined)(page, got) : got;
+      if (contains) isRunning = canSearchOn();
+      else if (at.from || at.before) pin();
+      draw();
+    } while (contains && isRunning);
   } catch (e) {
     if (signal.aborted) return 0;
-    setText($("records-note"), "The records cannot be read: " + e.message + ".");
+    setText($("records-note"), `The record${at.record ? "" : "s"} cannot be read: ${e.message}.`);
     return e.isRefusal ? Infinity : 5000;
   }
-  draw();
-  return following ? Math.min(10000, 500 + 5 * (Date.now() - began)) : Infinity;
+  return isRunning ? Math.min(10000, 500 + 5 * (Date.now() - began)) : Infinity;
 });
+
+// extended adds the older records that a search has found to its page.
+const extended = (old, got) => ({...got, before: {...got.before, ...old.before}, skipped: old.skipped + got.skipped,
+  deleted: [...got.deleted, ...old.deleted], records: [...got.records, ...old.records]});
 
 // inOrder sorts by time, but keeps the order of each partition even if a producer's clock went back.
 function inOrder(list) {
@@ -56,20 +76,30 @@ function joined(old, got) {
 
 function draw() {
   const list = page?.records ?? [];
-  drawRecords(at.start ? list : [...list].reverse());
-  $("older").disabled = !page?.older;
-  $("newer").disabled = !page || following;
-  $("follow").setAttribute("aria-pressed", following);
-  setText($("follow"), following ? "Following" : "Follow");
-  setText($("records-note"), page ? note() : "Reading …");
+  drawRecords(at.start ? list : [...list].reverse(), {...at, id: topicID});
+  $("older").disabled = !(at.contains ? page?.left : page?.older);
+  $("newer").disabled = !page || isRunning;
+  $("newer").hidden = !!at.contains;
+  $("follow").disabled = at.contains && !canSearchOn();
+  $("follow").setAttribute("aria-pressed", isRunning);
+  setText($("follow"), (at.contains ? ["Continue", "Stop"] : ["Follow", "Following"])[+isRunning]);
+  setText($("records-note"), page ? note() : at.contains && !isRunning ? "Stopped." : "Reading …");
+}
+
+function progress() {
+  if (!page.left) return "The search is complete.";
+  const searched = sum(page.before) - sum(page.from);
+  return `Searched ${number(searched)} of ${count(searched + page.left, "offset")}${isRunning ? " …" : "."}`;
 }
 
 function note() {
+  if (at.record) return "";
   const order = at.start ? "oldest" : "newest";
-  const none = at.filter ? "No record here has this key." : "There is no record here.";
+  const paused = `The search has paused; ${page.isForward ? "Newer" : "Older"} continues it.`;
+  const none = at.contains ? "Nothing found." : at.filter ? "No record here has this key." : "There is no record here.";
   return [
     page.records.length ? `${count(page.records.length, "record")}, ${order} first.` : none,
-    page.unfinished && `The search has paused; ${range.oldest ? "Newer" : "Older"} continues it.`,
+    at.contains ? progress() : page.unfinished && paused,
     page.skipped && `${count(page.skipped, "record")} cannot be read.`,
     ...page.deleted.slice(-mostGaps).map(gap =>
       `Offsets ${gap.offset} to ${gap.offset + gap.count - 1} of partition ${gap.partition} are deleted.`),
@@ -79,58 +109,74 @@ function note() {
   ].filter(Boolean).join(" ");
 }
 
-function turnTo(parameters, follows = false) {
-  range = parameters;
-  following = follows;
+// showRecords follows the address: #view=topic&topic=readings&partition=0&start=offset&offset=120&filter=hall. A page
+// adds from and before, a search contains, and a single record its offset as record. With these, id names the topic.
+export function showRecords({id, partitions}) {
+  at = address();
+  topicID = id;
+  const options = partitions.map((_, p) => new Option(p, p));
+  if (partitions.length <= mostPartitions) options.unshift(new Option("All", ""));
+  else at.partition ??= "0";
+  fields.partition.replaceChildren(...options);
+  for (const field of fields) field.value = at[field.name] ?? "";
+  showFields();
+  $("topic-parts").classList.toggle("one", !!at.record);
+  $("all-records").href = link({view: "topic", topic: at.topic});
+  isRunning = !!at.contains || !(at.start || at.record || at.from || at.before);
   page = null;
   draw();
   records.restart();
   records.tick(true);
 }
 
-// showRecords follows the address: #view=topic&topic=readings&partition=0&start=offset&offset=120&filter=hall.
-export function showRecords(address, partitions) {
-  at = {...address};
-  const options = Array.from({length: partitions}, (_, p) => new Option(p, p));
-  if (partitions <= mostPartitions) options.unshift(new Option("All", ""));
-  else at.partition ??= "0";
-  fields.partition.replaceChildren(...options);
-  for (const name of ["partition", "start", "offset", "time", "filter"]) fields[name].value = at[name] ?? "";
-  showFields();
-  if (at.start) turnTo({oldest: true, offset: at.offset, time: at.time && new Date(at.time).getTime()});
-  else turnTo({}, true);
+function showFields() {
+  const isSearch = fields.contains.value !== "", start = isSearch ? "" : fields.start.value;
+  const shown = {start: !isSearch, since: isSearch, until: isSearch,
+    offset: start === "offset", time: start === "time"};
+  for (const name in shown) fields[name].parentElement.hidden = fields[name].disabled = !shown[name];
 }
 
-function showFields() {
-  for (const name of ["offset", "time"]) {
-    fields[name].disabled = fields.start.value !== name;
-    fields[name].parentElement.hidden = fields[name].disabled;
-  }
+// pin writes the bounds of the page into the address, so that a bookmark has these records and no others.
+function pin() {
+  history.replaceState(null, "", link({...at, id: topicID, from: offsets(page.from), before: offsets(page.before)}));
+}
+
+function go(parts) {
+  const hash = link(parts);
+  if (hash !== location.hash) history.pushState(null, "", hash);
+  dispatchEvent(new Event("hashchange"));
 }
 
 function pause() {
-  if (!following) return;
-  following = false;
-  if (page) records.restart(Infinity);
+  if (!isRunning) return;
+  isRunning = false;
+  if (page || at.contains) records.restart(Infinity);
+  if (page && !at.contains) pin();
   draw();
 }
 
 form.onsubmit = e => {
   e.preventDefault();
-  const filled = [...new FormData(form)].filter(([, value]) => value !== "");
-  history.replaceState(null, "", link({view: "topic", topic: at.topic, ...Object.fromEntries(filled)}));
-  dispatchEvent(new Event("hashchange"));
+  const filled = Object.fromEntries([...new FormData(form)].filter(([, value]) => value !== ""));
+  go({view: "topic", topic: at.topic, ...filled, id: (filled.start || filled.contains) && topicID});
 };
+fields.contains.oninput = showFields;
 fields.partition.onchange = fields.start.onchange = () => {
   showFields();
   if (form.checkValidity()) form.requestSubmit();
 };
-$("older").onclick = () => turnTo({before: offsets(page.from)});
-$("newer").onclick = () => turnTo({from: offsets(page.before), oldest: true});
+$("older").onclick = () => go({...at, id: topicID, from: undefined, before: offsets(page.from)});
+$("newer").onclick = () => go({...at, id: topicID, from: offsets(page.before), before: undefined});
 $("follow").onclick = () => {
-  if (following) return pause();
+  if (isRunning) return pause();
+  if (at.contains) {
+    isRunning = true;
+    draw();
+    records.restart();
+    return records.tick(true);
+  }
   fields.start.value = "";
   fields.start.onchange();
 };
-// A record that the user opens must not scroll away.
-$("records").onclick = pause;
+// A record that the user opens must not scroll away. A search adds its records below, and goes on.
+$("records").onclick = () => { if (!at.contains) pause() };

@@ -20,7 +20,8 @@ const poll = new Poll(async signal => {
   setText($("topic-failure"), "");
   draw();
   const isSame = before?.id === topic.id && before.partitions.length === topic.partitions.length;
-  if (!isSame) showRecords(at, topic.partitions.length);
+  if (!isSame) showRecords(topic);
+  if (!before && at.id && !at.record) $("h-records").scrollIntoView();
   return Math.min(10000, 1500 + 5 * (Date.now() - began));
 });
 
@@ -29,7 +30,7 @@ export function showTopic(address) {
   const isSame = address?.topic === at?.topic;
   at = address;
   if (isSame) {
-    if (topic) showRecords(at, topic.partitions.length);
+    if (topic) showRecords(topic);
     return;
   }
   topic = null;
