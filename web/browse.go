@@ -50,6 +50,8 @@ type browser struct {
 func (s *Server) browse(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), responseTimeout)
 	defer cancel()
+	// A browser would keep an answer 410 for ever, though its reason may change.
+	w.Header().Set("Cache-Control", "no-store")
 	topic := r.PathValue("topic")
 	md, err := s.metadataOf(ctx, topic)
 	if err != nil {
