@@ -17,6 +17,7 @@ import (
 	"edged/internal/history/devices"
 	"edged/internal/loss"
 	"edged/internal/mqtt/queue"
+	"edged/internal/mqtt/roster"
 	"edged/internal/mqtt/route"
 	"edged/transport/mqtt"
 )
@@ -36,6 +37,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		queue.Copies.HandleFrom(ofVisibleTopic(copies, func(r queue.Range) string { return r.Topic })),
 		route.Handler(func() (mqtt.Rules, error) { return b.n.Config().MQTTRules() }),
 		route.Elsewhere.HandleFrom(b.n.findElsewhere),
+		roster.List.HandleFrom(b.n.answerClients),
 		userbatch.Add.HandleFrom(b.n.users.AddBatch),
 		nearest.List.Handle(b.n.reach.guide().List),
 		nearest.Check.Handle(b.n.reach.checkAddresses),

@@ -24,6 +24,7 @@ func (n *Node) openWeb() (err error) {
 		Bytes: n.memory.shared, Followers: n.memory.conns / 2, Logger: n.log, Stamps: n.stamps, Times: &n.times,
 		CheckClientWrite: serve.CheckClientWrite, Flush: n.mqtt.flush, LargestBatch: n.largestBatch,
 		ListDevices: n.listDevices, ChooseDevice: n.chooseDevice, Observer: n.observer, OtherTopics: n.otherTopics,
+		ListClients: n.listClients,
 	})
 	return err
 }

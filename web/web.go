@@ -23,6 +23,7 @@
 //	cursor.go    a reader's position, valid on every node
 //	leaders.go   the page's map and timeline of the leaders
 //	holders.go   which node holds the shared address
+//	clients.go   the MQTT clients, for the page
 //	topic_view.go  the partitions and groups of a topic, for the page
 //	browse.go    a page of its records, which browse_request.go chooses
 //	page.go      the page: page.html and page/, with nothing from elsewhere
@@ -52,6 +53,7 @@ import (
 	"edged/internal/cluster/timeline"
 	"edged/internal/history/devices"
 	"edged/internal/history/truetime"
+	"edged/internal/mqtt/roster"
 	"edged/login"
 	"edged/record"
 	"edged/rights"
@@ -78,6 +80,8 @@ type Config struct {
 	Times *truetime.Table
 	// ListDevices, if set, lists the devices as a client sees them. nil: a client sees no part of a device.
 	ListDevices func(context.Context, admin.Reader, devices.Request) (devices.Listing, error)
+	// ListClients, if set, lists the MQTT clients of the cluster as a client with the right to them sees them.
+	ListClients func(context.Context, admin.Reader, roster.Request) (roster.Listing, error)
 	// OtherTopics, if set, returns the further MQTT log topics in which a client can read messages of a filter.
 	OtherTopics func(ctx context.Context, client admin.Reader, topic, filter string) []string
 	// ChooseDevice, if set, changes the owner's choices for a device, and returns when the node has applied the change.

@@ -14,9 +14,6 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-const mqttClientsHelp = `Clients that gave no name of their own are not listed; the metric
-edged_mqtt_clients of each node counts them too.`
-
 const mqttSessionsHelp = `WAITING is how many records must be scanned for the client when it reconnects:
 all that were written to its log topics since it left. UNACKED are messages
 that it got and has not acknowledged. AWAY is the time since its connection
@@ -34,7 +31,7 @@ func mqttCommand() *cli.Command {
 	)
 }
 
-// mqttClient is the shape of an entry of mqtt clients --json and mqtt sessions --json.
+// mqttClient is the shape of an entry of mqtt sessions --json, and a part of connectedClient.
 type mqttClient struct {
 	Client    string        `json:"client"`
 	Node      record.NodeID `json:"node"` // that it is, or was, connected with
@@ -67,30 +64,6 @@ func withMQTT(c *cli.Context, fn func(ctx context.Context, cl *client.Client, s 
 		ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 		defer cancel()
 		return fn(ctx, cl, s)
-	})
-}
-
-func mqttClients(c *cli.Context) error {
-	return withMQTT(c, func(ctx context.Context, cl *client.Client, s *mqtt.State) error {
-		all := []mqttClient{}
-		for _, one := range s.Sessions {
-			if one.Connected {
-				all = append(all, clientOf(one))
-			}
-		}
-		if c.Bool("json") {
-			return printJSON(c.App.Writer, all)
-		}
-		names := askNames(ctx, cl.Admin())
-		t := newTable("CLIENT", "NODE", "FILTERS")
-		for _, one := range all {
-			filters := filtersText(one.Filters)
-			if one.Keep == 0 && len(one.Filters) == 0 {
-				filters = "(not stored: clean session)"
-			}
-			t.row(printable(one.Client), names.of(one.Node), filters)
-		}
-		return t.print(c.App.Writer)
 	})
 }
 

@@ -15,6 +15,8 @@ import (
 	"unicode"
 
 	"edged/client"
+	"edged/internal/mqtt/roster"
+	"edged/mqtt"
 	"edged/record"
 	wiremqtt "edged/transport/mqtt"
 	"edged/transport/wire"
@@ -297,7 +299,7 @@ func TestMQTTDelete_saysThatANodeIsTooOld(t *testing.T) {
 	}
 }
 
-func TestMQTTClients_saysThatACleanSessionStoresNoFilters(t *testing.T) {
+func TestMQTTClients_showsWhatOnlyTheNodeKnows(t *testing.T) {
 	n := startMQTTNode(t)
 	connectDevice(t, n, "kept", "ann")
 	nc, err := net.Dial("tcp", n.addrs.MQTT)
@@ -309,8 +311,21 @@ func TestMQTTClients_saysThatACleanSessionStoresNoFilters(t *testing.T) {
 	clean.send(0x10, mqttText("MQTT")+"\x04\xc2\x00\x00"+mqttText("lamp")+mqttText("ann")+mqttText("secret"))
 	clean.subscribe("home/#")
 	awaitListed(t, "mqtt clients", func(all []mqttClient) bool { return len(all) == 2 })
-	wantExit(t, "mqtt clients", 0, "lamp    pi1   (not stored: clean session)\n")
-	wantExit(t, "mqtt clients", 0, "kept    pi1   -\n")
+	wantExit(t, "mqtt clients", 0, "lamp    pi1   home/#   ann   "+nc.LocalAddr().String()+"  3.1.1  no ")
+	wantExit(t, "mqtt clients", 0, "kept    pi1   -  ")
+	wantExit(t, "mqtt clients", 0, "demands a user with a password")
+	lamp := edgectlJSON[[]connectedClient](t, "mqtt clients")[1]
+	if lamp.Connection == nil || lamp.Address != nc.LocalAddr().String() || lamp.Opened.IsZero() {
+		t.Errorf("%+v", lamp)
+	}
+}
+
+func TestMQTTClients_keepsWhatIsStoredOfAMissingNode(t *testing.T) {
+	stored := []mqtt.Session{{Client: "lamp", Connected: true}, {Client: "away"}}
+	all := joinClients(stored, []roster.Client{{Entry: roster.Entry{ID: "auto-1"}, Unnamed: true}})
+	if len(all) != 2 || !all[0].Unnamed || all[1].filtersText() != "(not stored: clean session)" {
+		t.Errorf("%+v", all)
+	}
 }
 
 func TestStatus_countsTheTopicsThatAreListed(t *testing.T) {

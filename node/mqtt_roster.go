@@ -1,0 +1,141 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+	"time"
+
+	"edged/internal/admin"
+	"edged/internal/listener"
+	"edged/internal/mqtt/roster"
+	"edged/internal/rpc"
+	"edged/metadata"
+	"edged/mqtt"
+	"edged/record"
+)
+
+// callRoster asks a node for its MQTT clients and listeners.
+const callRoster = rpc.Call[roster.Query, roster.Report](rpc.Roster)
+
+// rosterTimeout bounds the wait for a node that has stopped answering, but still counts as connected.
+const rosterTimeout = time.Second
+
+// answerClients answers roster.List.
+func (n *Node) answerClients(ctx context.Context, c admin.Caller, req roster.Request) (roster.Listing, error) {
+	return n.listClients(ctx, c.Reader(), req)
+}
+
+// listClients is web.Config.ListClients. It asks all nodes at once, and names those that do not answer.
+func (n *Node) listClients(ctx context.Context, client admin.Reader, req roster.Request) (roster.Listing, error) {
+	if len(req.Search) > roster.MaxSearch {
+		const format = "%w: the search has %d bytes; at most %d are allowed"
+		return roster.Listing{}, fmt.Errorf(format, record.ErrInvalidRequest, len(req.Search), roster.MaxSearch)
+	}
+	ctx, cancel := context.WithTimeout(ctx, rosterTimeout)
+	defer cancel()
+	q := req.QueryFor(client)
+	members := n.view.Picture().NodesSorted()
+	nodes := make([]roster.Node, len(members))
+	reports := make([]roster.Report, len(members))
+	var calls sync.WaitGroup
+	for i, member := range members {
+		calls.Go(func() { nodes[i], reports[i] = n.askRoster(ctx, member, q) })
+	}
+	calls.Wait()
+	listing := roster.Join(q, reports)
+	listing.Nodes = nodes
+	if req.Sessions {
+		n.addAwaySessions(&listing, q)
+	}
+	return listing, nil
+}
+
+// addAwaySessions adds the sessions from this node's table, or says that the node lacks that table.
+func (n *Node) addAwaySessions(listing *roster.Listing, q roster.Query) {
+	if n.mqtt.server().HasSessions() {
+		listing.Sessions, listing.Away = n.mqtt.server().AwaySessions(q)
+		return
+	}
+	if n.view.Picture().Topic(mqtt.StateTopic) == nil { // No MQTT client has come yet.
+		return
+	}
+	for i, node := range listing.Nodes {
+		if node.ID == n.view.Self() {
+			listing.Nodes[i].Missing = node.Name + " has not loaded the sessions, so those that are away are missing."
+		}
+	}
+}
+
+// askRoster returns the report of a member. The report is empty if the member is missing.
+func (n *Node) askRoster(ctx context.Context, member *metadata.Node, q roster.Query) (roster.Node, roster.Report) {
+	name := cmp.Or(member.Name, n.view.NodeText(member.ID))
+	node := roster.Node{ID: member.ID, Name: name, Listeners: []string{}}
+	if member.Witness {
+		node.Listeners = []string{name + " is a witness, which takes no MQTT clients."}
+		return node, roster.Report{}
+	}
+	report, cause := n.rosterOf(ctx, member.ID, q)
+	if cause != "" {
+		node.Missing = name + " " + cause + ", so its clients are missing."
+		return node, roster.Report{}
+	}
+	node.Listeners = roster.Sentences(name, report.Listeners)
+	for i := range report.Clients {
+		client := &report.Clients[i]
+		client.NodeName = name
+		client.Since = client.Since.UTC().Truncate(time.Millisecond)
+	}
+	return node, report
+}
+
+// rosterOf returns the report of a node, or the cause of its lack as the predicate of a sentence.
+func (n *Node) rosterOf(ctx context.Context, id record.NodeID, q roster.Query) (_ roster.Report, cause string) {
+	switch {
+	case id == n.view.Self():
+		return n.ownRoster(q), ""
+	case !n.view.Up()[id]:
+		return roster.Report{}, "is away"
+	case n.cfg.IsWitness():
+		return roster.Report{}, "does not answer a witness"
+	}
+	report, err := callRoster.Send(ctx, n.peers, id, q)
+	switch {
+	case errors.Is(err, record.ErrUnsupported):
+		return report, "runs an older release"
+	case err != nil:
+		return report, "does not answer"
+	}
+	return report, ""
+}
+
+// ownRoster answers callRoster.
+func (n *Node) ownRoster(q roster.Query) roster.Report {
+	report := roster.Report{Listeners: n.mqtt.describeListeners(q)}
+	report.Clients, report.Connected = n.mqtt.server().Connections(q)
+	return report
+}
+
+// describeListeners returns where the listeners are bound, and what they demand now.
+func (f *mqttFront) describeListeners(q roster.Query) (all []roster.Listener) {
+	for i, port := range f.describePorts() {
+		l := roster.Listener{
+			Port: port.Number, Loopback: port.Loopback, OffersTLS: f.listeners[i].offersTLS(f.deps.trust.Keys() != nil),
+			TLS: port.TLS, Certificate: port.Certificate, Password: port.Password, Anonymous: port.Anonymous,
+		}
+		bound, err := netip.ParseAddrPort(f.listeners[i].ln.Addr().String())
+		if err == nil && q.Addresses && !bound.Addr().IsUnspecified() {
+			l.Host = bound.Addr().Unmap().String()
+		}
+		all = append(all, l)
+	}
+	return all
+}
+
+// offersTLS reports whether the listener accepts TLS, with its own certificate or with the node's.
+func (l mqttListener) offersTLS(nodeHasCertificate bool) bool {
+	return l.TLS != listener.TLSOff && (nodeHasCertificate || l.Cert != "")
+}
