@@ -7,6 +7,7 @@
 //	remember.go  the cache of verified passwords
 //	recheck.go   whether the sign-in of an open connection still holds
 //	audit.go     changes, refusals and limits, for the audit trail
+//	refusals.go  the table of clients that were turned away
 //	history.go   the rule for history
 //	quota.go     byte rates of users and clients
 package login
@@ -60,10 +61,11 @@ type Desk struct {
 	// owner may replace it before the first use.
 	IsMQTTLog func(topic string) bool
 
-	policy  func() *rights.Policy
-	limiter failureLimiter
-	meters  meters
-	secret  [sha256.Size]byte // of this process
+	policy   func() *rights.Policy
+	limiter  failureLimiter
+	meters   meters
+	refusals refusalTable
+	secret   [sha256.Size]byte // of this process
 
 	mu       sync.Mutex
 	verified map[string]remembered // by user

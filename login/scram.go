@@ -56,6 +56,9 @@ func (d *Desk) Scram(m rights.Mechanism, from string) *Conversation {
 // SCRAM.
 func (c *Conversation) NeedsOtherMechanism() bool { return c.needsOther }
 
+// User returns the name that the client has given in its first message, or "".
+func (c *Conversation) User() string { return c.conv.Username() }
+
 // Step takes a message of the client and returns the answer. who is set by the last one. A wrong proof is answered
 // after a pause.
 func (c *Conversation) Step(ctx context.Context, in []byte) (out []byte, who *rights.Who, err error) {

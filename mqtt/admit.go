@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"edged/internal/fair"
-	"edged/internal/mqtt/mqttsession"
 	"edged/rights"
 	"edged/transport"
 	"edged/transport/mqtt"
@@ -44,7 +43,7 @@ func (c *conn) account() error {
 	h.mu.Unlock()
 	for _, earlier := range all {
 		if earlier.identity.Name == c.identity.Name && !c.yieldsTo(earlier) {
-			earlier.evict(mqttsession.ErrTakenOver)
+			earlier.evict(takenOverBy(c.identity.Host))
 			c.srv.clients.Unseat(earlier)
 		}
 	}

@@ -406,6 +406,7 @@ func (c *conn) finish(cause error) {
 	c.unlock()
 	if c.accepted && !errors.Is(reason, mqttsession.ErrLeft) {
 		c.srv.cfg.Logger.Info("an MQTT client is disconnected", "client", c.s.ID, "from", c.nc.RemoteAddr(), "err", reason)
+		c.countRefusal("", reason)
 	}
 	h := c.srv.hub
 	h.mu.Lock()

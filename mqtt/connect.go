@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/access/refusals"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
@@ -31,23 +32,25 @@ const (
 	refuseTimeout = time.Second
 )
 
-// refuseBusy answers a client for which there is no room.
-func (c *conn) refuseBusy() {
+// refuseBusy answers a client for which there is no room. It returns the client's CONNECT, or nil if it has read none.
+func (c *conn) refuseBusy() *mqtt.Packet {
 	defer c.srv.refusing.Add(-1)
 	if c.srv.refusing.Add(1) > maxRefusing {
-		return
+		return nil
 	}
 	_ = c.nc.SetDeadline(time.Now().Add(refuseTimeout))
 	if p, err := c.read(); err == nil && p.Kind == mqtt.CONNECT {
 		answer := mqtt.Packet{Kind: mqtt.CONNACK, Code: mqtt.Busy}
 		_, _ = c.nc.Write(answer.Append(nil, p.Connect.Version))
+		return p
 	}
+	return nil
 }
 
 // begin takes the first packet. It returns nil if the client is accepted.
 func (c *conn) begin() error {
 	_ = c.nc.SetReadDeadline(time.Now().Add(connectTimeout))
-	p, held, err := c.readHeld()
+	p, held, err := c.readFirst()
 	defer c.share.Release(held) // CONNECT stays in memory while its password waits for a check
 	if err == nil && p.Kind != mqtt.CONNECT {
 		err = mqttsession.Unexpected(p.Kind)
@@ -64,6 +67,7 @@ func (c *conn) begin() error {
 		err = c.s.Reason
 	}
 	c.mu.Unlock()
+	c.countRefusedConnect(p, err)
 	if login.News(err) {
 		c.srv.cfg.Logger.Info("an MQTT client is refused", "from", c.nc.RemoteAddr(), "client", c.s.ID, "err", err)
 	}
@@ -92,7 +96,7 @@ func negotiate(p *mqtt.Packet, me mqttstate.Owner, largestPacket int, maxExpiry 
 	case wantsAuth:
 		return t, nil, &mqtt.Error{Code: mqtt.BadAuthMethod, Text: "clients authenticate by user name and password only"}
 	case t.ID == "":
-		t.ID = fmt.Sprintf("auto-%d-%x-%d", me.Node, uint64(me.Boot), me.Conn)
+		t.ID = assignedID(me)
 		connack.Properties = append(connack.Properties, mqtt.Value{ID: mqtt.AssignedClientID, Text: t.ID})
 	}
 	if t.Version == mqtt.V5 {
@@ -115,6 +119,11 @@ func negotiate(p *mqtt.Packet, me mqttstate.Owner, largestPacket int, maxExpiry 
 	}
 	t.Listed = in.ClientID != "" || t.Expiry > 0 || t.HasWill // else no other node needs to know of it
 	return t, connack, nil
+}
+
+// assignedID returns the id of a connection whose client has given none.
+func assignedID(me mqttstate.Owner) string {
+	return fmt.Sprintf("auto-%d-%x-%d", me.Node, uint64(me.Boot), me.Conn)
 }
 
 func willOf(p *mqtt.Packet) *mqttstate.Will {
@@ -144,12 +153,13 @@ func (c *conn) connect(p *mqtt.Packet) (err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, mqttmsg.RequestTimeout)
 	defer cancel()
 	if err := c.signIn(ctx, p.Connect); err != nil {
-		return err
+		return asFailedSignIn(err)
 	}
 	if c.publisher.By = c.identity.principal(); c.will != nil && c.may(rights.Write, c.will.Topic) != nil {
 		if !c.signedIn(c.identity.Who) {
 			return errRights
 		}
+		c.turnedAway(refusals.Right, fmt.Sprintf("the will is dropped: this user may not use %.80q", c.will.Topic))
 		c.will, c.s.HasWill = nil, false // like a forbidden publish, it is dropped and recorded
 	}
 	if err := c.noteArrival(); err != nil {
@@ -279,7 +289,7 @@ func (c *conn) claim(ctx context.Context, clean bool) (claimed bool, err error) 
 		e := h.table.Session(c.s.ID)
 		discard, refused := c.mayTake(e)
 		if refused == nil && c.arrival.outdatedBy(e, &cl) {
-			refused = mqttsession.ErrTakenOver
+			refused = takenOverBy(e.Principal.Host)
 		}
 		if refused == nil {
 			refused = h.table.RoomForClaim(c.s.ID, &cl, e, srv.cfg.sessionLimits())

@@ -302,9 +302,9 @@ func (h *hub) sessionChanged(id string) {
 			c.lock()
 			c.s.OnSuperseded()
 			c.unlock()
-			c.evict(mqttsession.ErrTakenOver)
+			c.evict(takenOverBy(e.Principal.Host))
 		default:
-			c.fence(mqttsession.ErrTakenOver)
+			c.fence(takenOverBy(e.Principal.Host))
 		}
 	}
 	if e != nil && (e.Former != nil || e.WillOwed() || e.Owner.Process == h.srv.self && !e.Ended && !h.hasConn(id, e.Owner)) {
@@ -335,9 +335,9 @@ func (h *hub) register(c *conn) (earlier *conn, err error) {
 	all := h.conns[c.s.ID]
 	if len(all) > 0 {
 		if earlier = all[len(all)-1]; c.yieldsTo(earlier) {
-			return nil, mqttsession.ErrTakenOver
+			return nil, takenOverBy(earlier.identity.Host)
 		}
-		earlier.evict(mqttsession.ErrTakenOver)
+		earlier.evict(takenOverBy(c.identity.Host))
 	}
 	h.conns[c.s.ID] = append(all, c)
 	h.system.maxClients = max(h.system.maxClients, len(h.conns))

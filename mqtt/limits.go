@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"edged/internal/access/refusals"
 	"edged/internal/fair"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
@@ -32,6 +33,7 @@ func (c *conn) noteLimit(err error) error {
 // limited records a limit that a client has met, which may be gone by now.
 func (s *Server) limited(by mqttstate.Principal, err error) {
 	s.cfg.Desk.Limited(rights.Who{Name: by.User, Host: by.Host, By: by.By}, err)
+	s.turnedAway(refusals.Refusal{Kind: refusals.Limit, Address: by.Host, User: by.User, Reason: err.Error()})
 }
 
 // noteDroppedWill records a will that the log will never take. Its client cannot learn of that.

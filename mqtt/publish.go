@@ -101,6 +101,9 @@ func (c *conn) publish(packet *mqtt.Packet) error {
 		}
 		return err // MQTT has no way to refuse it, so the connection ends
 	}
+	if err != nil {
+		c.countRefusal("a message is refused: ", err)
+	}
 	c.lock()
 	defer c.unlock()
 	c.s.OnPublish(p)

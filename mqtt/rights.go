@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/access/permit"
+	"edged/internal/access/refusals"
 	"edged/internal/history/discovery"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
@@ -190,6 +191,7 @@ func (c *conn) noteUnreadable(filter string) {
 	desk := c.srv.cfg.Desk
 	if on, _ := resourceOf(filter); on.Kind == rights.Message && !c.allows(rights.Read, filter) && !desk.Policy().MayReadSome(c.who(), filter) {
 		desk.Refused(c.identity.Who, "may not read %.80q, so MQTT client %.80q gets nothing from that subscription", filter, c.s.ID)
+		c.turnedAway(refusals.Right, fmt.Sprintf("a subscription brings nothing: this user may not read %.80q", filter))
 	}
 }
 
@@ -295,6 +297,7 @@ func (c *conn) keeps(filter string) bool {
 		return true
 	}
 	c.srv.cfg.Desk.Refused(c.identity.Who, "may no longer read %.80q, so MQTT client %.80q loses that subscription", filter, c.s.ID)
+	c.turnedAway(refusals.Right, fmt.Sprintf("a subscription has ended: this user may no longer read %.80q", filter))
 	return false
 }
 
@@ -318,7 +321,8 @@ func (c *conn) followPort() {
 		c.lock()
 		defer c.unlock()
 		c.s.OnWillRevoked()
-		c.s.OnClose(&mqtt.Error{Code: mqtt.NotAuthorized, Text: why.Error()})
+		refusal := &mqtt.Error{Code: mqtt.NotAuthorized, Text: why.Error()}
+		c.s.OnClose(&explainedError{refusal, refusals.TLS, refusal.Text})
 	})
 }
 

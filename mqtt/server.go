@@ -422,7 +422,7 @@ func (s *Server) admit(nc net.Conn, who identity) *conn {
 	if err := s.clients.Admit(c); err != nil {
 		if !errors.Is(err, transport.ErrClosed) {
 			s.cfg.Logger.Warn("an MQTT client is refused", "from", nc.RemoteAddr(), "err", err)
-			c.refuseBusy()
+			c.countRefusedConnect(c.refuseBusy(), err)
 		}
 		c.Abort()
 		return nil

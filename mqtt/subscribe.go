@@ -53,6 +53,7 @@ func (c *conn) subscribe(p *mqtt.Packet) error {
 		if err != nil && mqttsession.CodeOf(err) == mqtt.Busy { // SUBACK has no code for it, and the client would not ask again
 			return err
 		} else if err != nil {
+			c.countRefusal("a subscription is refused: ", err)
 			suback.Codes = append(suback.Codes, mqttsession.CodeOf(err))
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"edged/internal/access/refusals"
 	"edged/internal/base/origin"
 	"edged/internal/listener"
 	"edged/rights"
@@ -61,22 +62,30 @@ func (s *Server) handshake(nc net.Conn, who rights.Who, check hostCheck) *webSoc
 	in := bufio.NewReaderSize(io.LimitReader(nc, maxUpgrade), 4096)
 	req, err := http.ReadRequest(in)
 	if err != nil {
+		// The error quotes the request, which may hold a password.
+		s.refusedUpgrade(who.Host, "an HTTP request is incomplete or not valid")
 		return nil
 	}
 	refusal, unknownHost := s.checkOrigin(req, check)
 	if refusal != nil {
 		s.cfg.Desk.Refused(who, "may not open a WebSocket: %v", refusal)
+		s.turnedAway(refusals.Refusal{
+			Kind: refusals.Right, Address: who.Host, User: who.Name, Reason: refusal.Text,
+			Advice: "If the site or the host name is yours, add it to the setting http-origin.",
+		})
 		writeRefusal(nc, refusal.Status, refusal.Text, http.Header{})
 		return nil
 	}
 	key := req.Header.Get("Sec-WebSocket-Key")
 	if key == "" {
+		s.refusedUpgrade(who.Host, "an HTTP request asks for no WebSocket")
 		writeRefusal(nc, http.StatusBadRequest, "this port serves MQTT, and HTTP only to open a WebSocket", http.Header{})
 		return nil
 	}
 	subprotocol, ok := chooseSubprotocol(req.Header)
 	if !ok {
 		s.cfg.Desk.Refused(who, "may not open a WebSocket: it must ask for the subprotocol mqtt")
+		s.refusedUpgrade(who.Host, "a WebSocket does not ask for the subprotocol mqtt")
 		writeRefusal(nc, http.StatusForbidden, "ask for the subprotocol mqtt", http.Header{})
 		return nil
 	}
@@ -90,6 +99,7 @@ func (s *Server) handshake(nc net.Conn, who rights.Who, check hostCheck) *webSoc
 		InsecureSkipVerify: true, CompressionMode: websocket.CompressionDisabled, OnPingReceived: c.onPing,
 	})
 	if err != nil {
+		s.refusedUpgrade(who.Host, "the headers of a WebSocket are not valid")
 		writeRefusal(nc, http.StatusBadRequest, err.Error(), w.header)
 		return nil
 	}

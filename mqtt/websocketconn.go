@@ -71,7 +71,7 @@ func (c *webSocketConn) Read(b []byte) (n int, err error) {
 	if websocket.CloseStatus(err) != -1 {
 		err = io.EOF
 	}
-	return n, err
+	return n, explainFrameError(err)
 }
 
 // readMessage reads from the current message, or from the next one. At the end of a message it returns 0 and no error.

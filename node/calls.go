@@ -72,6 +72,7 @@ func (n *Node) ownCalls() []rpc.Handler {
 		}),
 		callNetwork.Handle(n.handleNetwork),
 		callCertificates.Report(n.ownCertificates),
+		callRefusals.Report(n.ownRefusals),
 		callLock.Report(n.ownLock),
 		callSuccessor.Report(n.reach.isSuccessor),
 

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"strings"
 	"syscall"
 
 	"edged/internal/listener"
@@ -107,12 +105,12 @@ func (f *mqttFront) secure(l mqttListener) handshake {
 			return secured, err
 		}
 		cause := err.Error()
-		// OpenSSL refuses a certificate with an unencrypted alert, which TLS 1.3 reads as a damaged record.
-		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || strings.HasSuffix(cause, "bad record MAC") {
+		if hasLeftHandshake(err) {
 			cause = "it left during the TLS handshake; it may not trust the listener's certificate"
 		}
 		who := rights.Who{Host: login.HostOf(nc.RemoteAddr())}
 		f.deps.auth.Refused(who, "could not connect to MQTT port %d: %.400s", portOf(l.ln.Addr()), cause)
+		countFailedTLS(f.deps.auth, refusals.MQTT, nc, err)
 		return nil, err
 	}
 }

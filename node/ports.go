@@ -209,7 +209,8 @@ func (n *Node) openKafka() error {
 		handle := n.kafkaHandler(l.name)
 		l.accept = transport.New(transport.Config{
 			MaxConns: 2 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, FirstByteTimeout: kafkaFirstByte,
-			Logger: n.log, Secure: n.auditCertificates("Kafka", n.ports.trust.SecureClient), Route: func([4]byte) transport.Handler { return handle },
+			Logger: n.log, Secure: n.auditCertificates("Kafka", n.secureKafka),
+			Route: func([4]byte) transport.Handler { return handle },
 		})
 	}
 	return nil

@@ -22,6 +22,7 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "top", args: "--once"},
 	{command: "doctor", args: "--local"},
 	{command: "events"},
+	{command: "refusals"}, // needs a real node: its own test
 	{command: "node list"},
 	{command: "node describe"},
 	{command: "node remove", args: "--cancel 8"},

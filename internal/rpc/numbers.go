@@ -55,6 +55,7 @@ const (
 	Offer           Number = 104
 	Requirement     Number = 108 // of record.Requirements
 	Lock            Number = 113
+	Refusals        Number = 115
 	Holding         Number = 117
 	Successor       Number = 118
 	Connections     Number = 121
@@ -67,6 +68,7 @@ func (n Number) forWitnesses() bool {
 	case Info, Join, Propose, Awaited, Shortage: // it is a member; the handlers limit what it joins as and proposes
 	case Feature, Upgrade, Lagging: // it may lead the metadata
 	case Readmit, ShowHistory, ResyncReport, Takeover, Replicas, Split: // its copy of the metadata may be damaged, old or the newest
+	case Refusals: // it shows the state, of which refusals are a part as events are
 	case Offer: // edgectl asks it for its state
 	case Holding: // it may have a lease of the shared address
 	case ResyncWaits: // its own disk may be old

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/access/refusals"
 	"edged/login"
 	"edged/rights"
 	"edged/transport"
@@ -49,6 +50,8 @@ var mechanisms = map[string]rights.Mechanism{"SCRAM-SHA-256": rights.SHA256, "SC
 type saslState struct {
 	mechanism string
 	scram     *login.Conversation
+	// plainUser is the name in a message of the mechanism PLAIN.
+	plainUser string
 }
 
 var errNoSASL = fmt.Errorf("%w: this listener asks for no authentication; use security.protocol=PLAINTEXT", kerr.IllegalSaslState)
@@ -62,6 +65,7 @@ func (c *conn) signedIn(q *call) error {
 	if !p.Knows(c.Who) {
 		if !p.Unknown {
 			c.s.cfg.Desk.Refused(c.Who, "sent a Kafka request without being signed in")
+			q.turnedAway(refusals.Password, "the client has not signed in, and this cluster has users")
 		}
 		return protocolErrorf(BadSignIn, "%s of a client that has not signed in: this cluster has users", q.api.name)
 	}
@@ -72,6 +76,7 @@ func (q *call) saslHandshake(req *kmsg.SASLHandshakeRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
 	c := q.conn
 	if !c.s.cfg.Desk.Policy().Closed() {
+		q.turnedAway(refusals.Password, "the client asks for SASL, and this cluster has no users")
 		resp.ErrorCode = q.code(errNoSASL)
 		return resp
 	}
@@ -87,6 +92,7 @@ func (q *call) saslHandshake(req *kmsg.SASLHandshakeRequest) kmsg.Response {
 	case req.Mechanism == plainText && c.Private:
 		c.signing.mechanism = plainText
 	default:
+		q.countMechanism(req.Mechanism)
 		resp.ErrorCode = q.code(fmt.Errorf("%w: %.40q", kerr.UnsupportedSaslMechanism, req.Mechanism))
 	}
 	return resp
@@ -116,6 +122,7 @@ func (q *call) signInStep(in []byte) (answer []byte, done bool, err error) {
 		err = fmt.Errorf("%w: a connection stays that of one user", kerr.SaslAuthenticationFailed)
 	}
 	if err != nil {
+		q.countFailedStep(err)
 		c.signing = saslState{}
 		if login.News(err) {
 			c.s.cfg.Logger.Info("kafka: a client could not sign in", "from", c.at.Remote, "err", err)
@@ -128,6 +135,7 @@ func (q *call) signInStep(in []byte) (answer []byte, done bool, err error) {
 		c.seated = false
 		c.closeRelays()                  // they carry the previous identity
 		if err := c.seat(); err != nil { // the connection ends with its next request, unless there is room by then
+			q.turnedAway(refusals.Limit, err.Error())
 			return nil, false, fmt.Errorf("%w: %v", kerr.IllegalSaslState, err)
 		}
 	}
@@ -151,6 +159,7 @@ func (c *conn) signInBare(r *bufio.Reader) error {
 			return err
 		}
 		if size > maxBareMessage {
+			(&call{conn: c}).turnedAway(refusals.Password, "a SASL message is too long")
 			return protocolErrorf(BadLength, "a message of SASL of %d bytes, at most %d are taken", size, maxBareMessage)
 		}
 		in := make([]byte, size)
@@ -184,6 +193,7 @@ func (q *call) authenticate(ctx context.Context, in []byte) (answer []byte, who 
 	if len(parts) != 3 || len(parts[0]) > 0 && !bytes.Equal(parts[0], parts[1]) {
 		return nil, nil, login.ErrWrong
 	}
+	c.signing.plainUser = string(parts[1])
 	signed, err := c.s.cfg.Desk.Password(ctx, q.host(), string(parts[1]), parts[2], nil)
 	return nil, &signed, err
 }

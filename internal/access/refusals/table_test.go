@@ -1,0 +1,72 @@
+package refusals
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+)
+
+var start = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+
+func linesOf(table *Table, address string) int {
+	return len(slices.DeleteFunc(table.Lines(start), func(l Line) bool { return l.Address != address }))
+}
+
+func TestTable_countsAUserWhoseIDChangesInOneLine(t *testing.T) {
+	var table Table
+	for i := range 3 {
+		at := start.Add(time.Duration(i) * time.Second)
+		table.Add(Refusal{Kind: KeepAlive, Address: "10.0.0.7", User: "ann", Client: fmt.Sprint(i)}, at)
+		table.Add(Refusal{Kind: Password, Address: "10.0.0.7", User: "ann", Client: fmt.Sprint(i)}, at)
+	}
+	lines := table.Lines(start.Add(time.Hour))
+	newest := lines[0]
+	isLast := newest.Client == "2" && newest.Last.Equal(start.Add(2*time.Second))
+	if len(lines) != 4 || newest.Count != 3 || !isLast || newest.Advice == "" {
+		t.Errorf("the lines are %+v", lines)
+	}
+}
+
+func TestTable_oneAddressCannotFillIt(t *testing.T) {
+	var table Table
+	table.Add(Refusal{Kind: Password, Address: "10.0.0.7"}, start)
+	long := strings.Repeat("ü", 30_000)
+	for i := range 2 * maxLines {
+		name := fmt.Sprint(i, long)
+		table.Add(Refusal{Kind: Password, Address: "10.0.0.66", User: name, Client: name, Reason: name}, start)
+	}
+	if linesOf(&table, "10.0.0.7") != 1 || linesOf(&table, "10.0.0.66") != maxPerAddress {
+		t.Errorf("the table has %d lines", len(table.rows))
+	}
+	for _, l := range table.Lines(start) {
+		isLong := len(l.User) > maxNameBytes || len(l.Client) > maxNameBytes || len(l.Reason) > maxReasonBytes
+		if isLong || !utf8.ValidString(l.User+l.Client+l.Reason) {
+			t.Fatalf("a line is %+v", l)
+		}
+	}
+}
+
+func TestTable_anIPv6NetworkPushesOutOnlyItsOwnLines(t *testing.T) {
+	var table Table
+	table.Add(Refusal{Address: "10.0.0.7"}, start)
+	for i := range 2 * maxLines {
+		table.Add(Refusal{Address: fmt.Sprintf("fd00::%x", i)}, start)
+	}
+	table.Add(Refusal{Address: "10.0.0.8"}, start)
+	if len(table.rows) != maxLines || linesOf(&table, "10.0.0.7") != 1 || linesOf(&table, "10.0.0.8") != 1 {
+		t.Errorf("the lines are %+v", table.Lines(start))
+	}
+}
+
+func TestTable_dropsTheOldestLineWhenFull(t *testing.T) {
+	var table Table
+	for i := range maxLines + 1 {
+		table.Add(Refusal{Address: fmt.Sprintf("10.0.%d.%d", i/256, i%256)}, start)
+	}
+	if len(table.rows) != maxLines || linesOf(&table, "10.0.0.0") != 0 {
+		t.Errorf("the lines are %+v", table.Lines(start))
+	}
+}

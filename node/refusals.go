@@ -1,0 +1,94 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+
+	"edged/internal/access/refusals"
+	"edged/internal/admin"
+	"edged/internal/base/keyfile"
+	"edged/internal/rpc"
+	"edged/login"
+	"edged/transport/secure"
+)
+
+const callRefusals = rpc.Call[rpc.Nothing, []refusals.Line](rpc.Refusals)
+
+func (n *Node) ownRefusals(rpc.Nothing) []refusals.Line { return n.ports.auth.Refusals() }
+
+// listRefusals handles refusals.List. It asks all other nodes at once, so silent nodes cost one timeout together.
+func (n *Node) listRefusals(ctx context.Context, caller admin.Caller, _ struct{}) (refusals.Listing, error) {
+	if err := refusals.CheckReader(caller.Reader()); err != nil {
+		return refusals.Listing{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	nodes := n.view.Picture().NodesSorted()
+	answers := make([][]refusals.Line, len(nodes))
+	errs := make([]error, len(nodes))
+	var asking sync.WaitGroup
+	for i, node := range nodes {
+		if node.ID != n.view.Self() {
+			asking.Go(func() { answers[i], errs[i] = callRefusals.Send(ctx, n.peers, node.ID, rpc.Nothing{}) })
+		}
+	}
+	asking.Wait()
+
+	all := refusals.Listing{Refusals: []refusals.Line{}, Missing: []string{}}
+	add := func(node string, lines []refusals.Line) {
+		for _, line := range lines {
+			line.Node = node
+			line.Last = line.Last.UTC() // Another node's time is decoded as a local time.
+			all.Refusals = append(all.Refusals, line)
+		}
+	}
+	add(n.cfg.NodeName, n.ownRefusals(rpc.Nothing{}))
+	for i, node := range nodes {
+		if errs[i] != nil {
+			all.Missing = append(all.Missing, node.Name)
+		}
+		add(node.Name, answers[i])
+	}
+	slices.SortStableFunc(all.Refusals, func(a, b refusals.Line) int { return b.Last.Compare(a.Last) })
+	return all, nil
+}
+
+// secureKafka applies the rules for TLS to a Kafka port, and counts each refusal.
+func (n *Node) secureKafka(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
+	secured, err := n.ports.trust.SecureClient(ctx, first, nc)
+	switch {
+	case errors.Is(err, net.ErrClosed): // This node has closed the connection, to stop or to make room.
+	case err != nil:
+		countFailedTLS(n.ports.auth, refusals.Kafka, nc, err)
+	case secure.IsTLS(first) && n.ports.trust.Keys() == nil: // The Kafka server will refuse these bytes.
+		countFailedTLS(n.ports.auth, refusals.Kafka, nc, errors.New("the client speaks TLS, and this node does not"))
+	}
+	return secured, err
+}
+
+// countFailedTLS counts a connection whose TLS has failed or is missing, under the name in its certificate.
+func countFailedTLS(desk *login.Desk, protocol refusals.Protocol, nc net.Conn, err error) {
+	r := refusals.Refusal{
+		Protocol: protocol, Kind: refusals.TLS, Address: login.HostOf(nc.RemoteAddr()), Reason: err.Error(),
+	}
+	if hasLeftHandshake(err) {
+		r.Reason = "the client left during the TLS handshake, and may not trust the node's certificate"
+	}
+	if refused, ok := errors.AsType[*keyfile.RefusedError](err); ok {
+		r.User = refused.Cert.Subject.CommonName
+	}
+	desk.TurnedAway(r)
+}
+
+// hasLeftHandshake reports whether the client has given up a TLS handshake. OpenSSL refuses a certificate with an
+// unencrypted alert, which TLS 1.3 reads as a damaged record.
+func hasLeftHandshake(err error) bool {
+	isGone := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+	return isGone || strings.HasSuffix(err.Error(), "bad record MAC")
+}
