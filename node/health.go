@@ -15,16 +15,16 @@ import (
 // health holds the faults of this node and its connections that operators should see.
 type health struct {
 	foreign  problems // clusters of the same name that were logged
-	refusals refusals
+	refusals peerRefusals
 	pausing  pausing
 	deferred deferredEvents
 	files    problems // damaged ones that an event has named
 	outdated outdated
 }
 
-// refusals holds the peers whose connection is refused, by either side, for a lasting reason. Each dial repeats the
+// peerRefusals holds the peers whose connection is refused, by either side, for a lasting reason. Each dial repeats the
 // reason, so an entry expires after refusalFor.
-type refusals struct {
+type peerRefusals struct {
 	mu sync.Mutex
 	m  map[string]refusal // by node, or by host where that is not known; at most maxProblems
 }
@@ -39,7 +39,7 @@ type refusal struct {
 const refusalFor = 30 * time.Second
 
 // add reports whether the reason is new.
-func (r *refusals) add(node record.NodeID, addr string, err error) bool {
+func (r *peerRefusals) add(node record.NodeID, addr string, err error) bool {
 	who, key := fmt.Sprintf("node %d", node), node.String()
 	if host, _, e := net.SplitHostPort(addr); node == record.NoNode && e == nil {
 		who, key = "the node", host // its port changes with each try
@@ -58,7 +58,7 @@ func (r *refusals) add(node record.NodeID, addr string, err error) bool {
 	return !known || before.why != r.m[key].why
 }
 
-func (r *refusals) dropOldLocked() {
+func (r *peerRefusals) dropOldLocked() {
 	for key, f := range r.m {
 		if time.Since(f.at) > refusalFor {
 			delete(r.m, key)
@@ -67,13 +67,13 @@ func (r *refusals) dropOldLocked() {
 }
 
 // forget drops the reason of a node that is connected again, or not wanted any more.
-func (r *refusals) forget(node record.NodeID) {
+func (r *peerRefusals) forget(node record.NodeID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.m, node.String())
 }
 
-func (r *refusals) all() []string {
+func (r *peerRefusals) all() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.dropOldLocked()

@@ -8,7 +8,7 @@ import (
 )
 
 func TestRefusals_aRemovedNodeIsOneEventAndNoProblem(t *testing.T) {
-	var r refusals
+	var r peerRefusals
 	err := fmt.Errorf("node 7: %w", metadata.ErrNodeBanned)
 	if !r.add(7, "pi7:7400", err) || r.add(7, "pi7:7400", err) {
 		t.Error("want an event for the first refusal only")

@@ -21,18 +21,18 @@ import (
 func TestRefusals_areOverWhenTheyAreOver(t *testing.T) {
 	refused := fmt.Errorf("%w: node 3 was removed", record.ErrRefused)
 	for name, tt := range map[string]struct {
-		then func(r *refusals)
+		then func(r *peerRefusals)
 		want bool
 	}{
-		"it was tried just now":    {func(r *refusals) { time.Sleep(refusalFor / 2) }, true},
-		"it is tried again":        {func(r *refusals) { time.Sleep(refusalFor); r.add(3, "h:1", refused); time.Sleep(refusalFor) }, true},
-		"the connection stands":    {func(r *refusals) { r.forget(3) }, false},
-		"another connection does":  {func(r *refusals) { r.forget(4) }, true},
-		"nobody has tried since":   {func(r *refusals) { time.Sleep(refusalFor + time.Second) }, false},
-		"from another port, again": {func(r *refusals) { r.add(3, "h:2", refused) }, true},
+		"it was tried just now":    {func(r *peerRefusals) { time.Sleep(refusalFor / 2) }, true},
+		"it is tried again":        {func(r *peerRefusals) { time.Sleep(refusalFor); r.add(3, "h:1", refused); time.Sleep(refusalFor) }, true},
+		"the connection stands":    {func(r *peerRefusals) { r.forget(3) }, false},
+		"another connection does":  {func(r *peerRefusals) { r.forget(4) }, true},
+		"nobody has tried since":   {func(r *peerRefusals) { time.Sleep(refusalFor + time.Second) }, false},
+		"from another port, again": {func(r *peerRefusals) { r.add(3, "h:2", refused) }, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			r := &refusals{}
+			r := &peerRefusals{}
 			if !r.add(3, "h:1", refused) || r.add(3, "h:2", refused) {
 				t.Error("another port counts as a new reason")
 			}
@@ -43,7 +43,7 @@ func TestRefusals_areOverWhenTheyAreOver(t *testing.T) {
 			}
 		})
 	}
-	r := &refusals{}
+	r := &peerRefusals{}
 	for i := range 2 * maxProblems {
 		r.add(record.NoNode, fmt.Sprintf("host%d:1", i), refused)
 	}

@@ -20,6 +20,7 @@ import (
 
 	"edged/internal/access/refusals"
 	"edged/record"
+	"edged/rights"
 	"edged/transport/wire"
 )
 
@@ -214,7 +215,7 @@ func TestRefusals_needTheRightsForTheFullTextsOfEvents(t *testing.T) {
 			noErrors(t, nativeAs(t, n, "ann", "hunter2").ChangeRules(within(t), []wire.Rule{rule}, nil))
 		}
 		want(http.StatusForbidden, record.ErrForbidden)
-		allow("describe", "cluster", "")
+		allow("describe", "cluster", rights.ClusterName)
 		want(http.StatusForbidden, record.ErrForbidden)
 		allow("read", "topic", "*")
 		want(http.StatusOK, nil)

@@ -196,6 +196,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 					continue
 				}
 				if c.command == "cert allow" || c.command == "cert new-authority" || c.command == "put-back" ||
+					c.command == "refusals" ||
 					c.command == "node give-up" || c.command == "upstream skip" || c.command == "cert require" ||
 					strings.HasPrefix(c.command, "address") {
 					continue
