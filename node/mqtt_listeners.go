@@ -7,6 +7,7 @@ import (
 	"net"
 	"syscall"
 
+	"edged/internal/access/refusals"
 	"edged/internal/listener"
 	"edged/login"
 	"edged/mqtt"
