@@ -212,7 +212,7 @@ func TestRefusals_needTheRightsForTheFullTextsOfEvents(t *testing.T) {
 		}
 		allow := func(operation, kind, name string) {
 			rule := wire.Rule{User: "bob", Access: wire.Allow, Operation: operation, Kind: kind, Name: name}
-			noErrors(t, nativeAs(t, n, "ann", "hunter2").ChangeRules(within(t), []wire.Rule{rule}, nil))
+			noErrors(t, nativeAs(t, n, "ann", "hunter2").ChangeRules(within(t), nil, []wire.Rule{rule}))
 		}
 		want(http.StatusForbidden, record.ErrForbidden)
 		allow("describe", "cluster", rights.ClusterName)
