@@ -24,8 +24,12 @@ func TestRefusals_areOverWhenTheyAreOver(t *testing.T) {
 		then func(r *peerRefusals)
 		want bool
 	}{
-		"it was tried just now":    {func(r *peerRefusals) { time.Sleep(refusalFor / 2) }, true},
-		"it is tried again":        {func(r *peerRefusals) { time.Sleep(refusalFor); r.add(3, "h:1", refused); time.Sleep(refusalFor) }, true},
+		"it was tried just now": {func(r *peerRefusals) { time.Sleep(refusalFor / 2) }, true},
+		"it is tried again": {func(r *peerRefusals) {
+			time.Sleep(refusalFor)
+			r.add(3, "h:1", refused)
+			time.Sleep(refusalFor)
+		}, true},
 		"the connection stands":    {func(r *peerRefusals) { r.forget(3) }, false},
 		"another connection does":  {func(r *peerRefusals) { r.forget(4) }, true},
 		"nobody has tried since":   {func(r *peerRefusals) { time.Sleep(refusalFor + time.Second) }, false},
