@@ -107,6 +107,10 @@ func TestPage_cases(t *testing.T) {
 				t.Errorf("%s: the page is wider than the %s screen", name, screen)
 			}
 			b.picture(name + "-" + screen)
+			b.click(`[href="#view=topics"]`)
+			b.shows("#topic-list", "Retention")
+			b.equals(`document.getElementById("topic-list").hidden`, "false")
+			b.fitsAndPicture(name + "-topics-" + screen)
 		}
 		url, _ := pageOf(t, nil)
 		b.open(url)
@@ -124,7 +128,7 @@ func TestPage_cases(t *testing.T) {
 func TestPage_keyboardAndRest(t *testing.T) {
 	b := openBrowser(t, 1000, 1400, false)
 	url, requests := pageOf(t, pageCases["many"])
-	b.open(url + "#view=cluster")
+	b.open(url + "#view=topics")
 	press := func(key string) {
 		t.Helper()
 		if _, err := chromedp.Run(b.ctx, chromedp.KeyEvent(key)); err != nil {
@@ -140,25 +144,30 @@ func TestPage_keyboardAndRest(t *testing.T) {
 		}
 		return nil
 	})
-	b.shows("#lanes", "floor-0/0")
-	b.do(`document.querySelector("#more-lanes").focus()`)
-	for _, want := range []string{"all", "find"} {
-		press("\t")
-		if at := focused(); at != want {
-			t.Errorf("the next stop is %q, not %q", at, want)
-		}
+	b.do(`document.querySelector("#views :last-child").focus()`)
+	press("\t")
+	if at := focused(); at != "find" {
+		t.Errorf("the next stop is %q, not the search field", at)
 	}
 	press("-7.")
 	press("\t")
 	seen := requests.Load()
 	eventually(t, "the next refresh", func() error {
-		if requests.Load() < seen+5 {
+		if requests.Load() < seen+2 {
 			return fmt.Errorf("%d requests", requests.Load()-seen)
 		}
 		return nil
 	})
 	if at := focused(); at != "sensors.floor-7.readings" {
 		t.Errorf("after the next refresh the focus is at %q", at)
+	}
+
+	b.click("#views :last-child")
+	b.shows("#lanes", "floor-0/0")
+	b.do(`document.querySelector("#more-lanes").focus()`)
+	press("\t")
+	if at := focused(); at != "all" {
+		t.Errorf("the next stop is %q, not the button for all nodes", at)
 	}
 
 	evaluate[bool](b, "Object.defineProperty(document, 'hidden', {get: () => true}); document.dispatchEvent(new Event('visibilitychange'))")

@@ -128,6 +128,6 @@ func TestPage_givesANarrowUserAHintAndNoHeadline(t *testing.T) {
 	s := httptest.NewServer(mux)
 	t.Cleanup(s.Close)
 	b.open(s.URL + "#view=cluster")
-	b.shows("#more", "read history:")
+	b.shows("#hint", "read history:")
 	b.equals(`document.getElementById("sentence").offsetHeight`, "0")
 }

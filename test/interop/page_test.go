@@ -110,7 +110,7 @@ func TestPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	b.open("http://" + c.nodes[0].addr.HTTP + "/#view=cluster")
+	b.open("http://" + c.nodes[0].addr.HTTP + "/#view=topics")
 	sentence := func(want string, within time.Duration) {
 		t.Helper()
 		if err := await(within, func() error {

@@ -126,7 +126,7 @@ func TestPage_sensors(t *testing.T) {
 		b.shows("#tree", "hall/temperature", "ENERGY.Power", "Online", "contact true", "quiet for 7 h")
 		b.fitsAndPicture(picture)
 	}
-	b.open(home + "#view=cluster")
+	b.open(home + "#view=topics")
 	b.shows("#topics", "KiB", "2 days", "7 days")
 	b.open(home + "#view=values")
 	overview(b, "values-wide")

@@ -19,7 +19,7 @@ let allNodes = false;
 $("all").onclick = () => { allNodes = true; show(last) };
 
 function show(c) {
-  for (const part of ["nodes", "topics", "groups", "events"]) $(part).closest("section").hidden = !c[part].length;
+  for (const part of ["nodes", "groups", "events"]) $(part).closest("section").hidden = !c[part].length;
   const wear = c.nodes.some(n => n.disk_wear_days >= 0), ill = n => !n.up || n.problems.length > 0;
   document.querySelector(".wear").hidden = !wear;
   let nodes = [...c.nodes].sort((a, b) => ill(b) - ill(a));
@@ -67,11 +67,14 @@ function topics(c) {
   }
   $("finder").hidden = c.topics.length <= most;
   $("shown").hidden = found > 0 && list.length === found;
-  $("shown").textContent = !found ? "No topic matches." : "The " + most + " with the most records, of " + found + ". Find others by name.";
+  const which = c.hasOnlyNames ? "The first " + most : "The " + most + " with the most records,";
+  $("shown").textContent = !found ? "No topic is found." : which + " of " + found + ". Find others by name.";
+  $("topic-list").classList.toggle("names", !!c.hasOnlyNames);
   const seconds = before ? (c.at - before.at) / 1000 : 0, ends = new Map(before ? before.topics.map(t => [t.name, t.end]) : []);
   fill($("topics"), list, t => {
     const td = make("td", undefined, "name");
     td.append(topicLink(t.name));
+    if (c.hasOnlyNames) return [td];
     const rate = seconds && ends.has(t.name) ? Math.max(0, (t.end - ends.get(t.name)) / seconds) : -1;
     return [td, make("td", number(t.records), "n wide"), make("td", rate < 0 ? "–" : number(Math.round(rate)), "n wide"),
       make("td", number(t.partitions), "n wide"), make("td", bytes(t.bytes ?? -1), "n"), oldest(t), make("td", retention(t), "n")];
@@ -83,6 +86,12 @@ function oldest(t) {
   return td;
 }
 $("find").oninput = () => last && topics(last);
+
+// showTopicNames lists the topics of a user who may not describe the cluster.
+export function showTopicNames(names) {
+  last = {topics: names.map(name => ({name, end: 0})), hasOnlyNames: true};
+  topics(last);
+}
 
 // showCluster takes an answer of api/cluster.
 export function showCluster(c) {

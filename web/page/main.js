@@ -1,7 +1,7 @@
 // The sentence at the top, the choice of the view, and the timer that refreshes it.
-import {$, clock, make, setText, unmarked} from "./text.js";
+import {$, clock, count, make, setChildren, setText, unmarked} from "./text.js";
 import {address} from "./address.js";
-import {showCluster} from "./cluster.js";
+import {showCluster, showTopicNames} from "./cluster.js";
 import {leaders} from "./leaders.js";
 import {offerCluster, refreshTopic, showTopic} from "./topic.js";
 import {offerTopics, refreshValues, showValues} from "./values.js";
@@ -11,14 +11,25 @@ import "./cards.js";
 
 const every = 2000;
 
-function say(state, sentence, more) {
+// split returns the first sentence of a problem, and the advice behind it.
+function split(problem) {
+  const end = problem.search(/[.;] /);
+  return end < 0 ? [problem] : [problem.slice(0, end) + ".", problem.slice(end + 2)];
+}
+
+// The node's advice is written for a terminal, which has no map.
+const forPage = text => text.replace("type: edgectl partition list", "look at the map in Cluster.");
+
+// say shows one sentence. The advice and the further problems are folded, so that a phone has room for the view.
+function say(state, [sentence, advice], more = []) {
   setText($("sentence"), sentence);
   $("sentence").className = state;
   const key = address().key === undefined ? "" : unmarked(address().key) + " · ";
   document.title = (state === "unwell" ? "⚠ " : "") + key + "edged";
-  const rest = more.length - 6;
-  $("more").replaceChildren(...more.slice(0, rest > 1 ? 6 : 7).map(m => make("li", m)),
-    ...(rest > 1 ? [make("li", "and " + rest + " more")] : []));
+  const offers = [advice && (state === "well" ? "More" : "What to do"), more.length && count(more.length, "more problem")];
+  setText($("further"), offers.filter(Boolean).join(" · "));
+  $("advice").hidden = !offers.some(Boolean);
+  setChildren($("more"), [advice, ...more].filter(Boolean).map(text => make("li", forPage(text))));
 }
 
 // The nodes may be well while a smoke detector has fired.
@@ -46,7 +57,9 @@ async function ask() {
   }
   if (r.ok && !seesCluster) {
     const names = c.filter(name => !name.startsWith("__"));
-    say("", "", names.length ? [] : ["To see devices and charts, your user needs: edgectl acl allow USER read history:"]);
+    say("", [""]);
+    setText($("hint"), names.length ? "" : "To see devices and charts, your user needs: edgectl acl allow USER read history:");
+    showTopicNames(names);
     offerTopics(names.map(name => ({name, end: 1})));
     return;
   }
@@ -55,7 +68,9 @@ async function ask() {
     return ready.ok ? "This node cannot say how the cluster is: " + c.message : "This node is not ready: " + why;
   }
   c.at = Date.now();
-  say(c.well && !c.dead_devices ? "well" : "unwell", aboutNodes(c.sentence), c.more);
+  const namesDevices = c.well && c.dead_devices; // A name may contain a full stop.
+  const headline = namesDevices ? [c.sentence] : split(aboutNodes(c.sentence));
+  say(c.well && !c.dead_devices ? "well" : "unwell", headline, c.more ?? []);
   setText($("cluster"), "edged · " + c.cluster);
   $("age").textContent = clock(c.at);
   showCluster(c);
@@ -71,7 +86,7 @@ async function watch() {
   watching = true;
   while (!document.hidden) {
     const trouble = await ask().catch(e => "This page does not understand the answer of its node: " + e.message);
-    if (trouble) say("unwell", trouble, []);
+    if (trouble) say("unwell", split(trouble));
     refresh();
     await new Promise(done => setTimeout(done, every));
   }
@@ -84,6 +99,7 @@ let view, scrolled = 0;
 function refresh() {
   $("devices").hidden = view !== "devices";
   $("overview").hidden = view !== "values" && !(view === "devices" && hasNoDevices());
+  $("topic-list").hidden = view !== "topics";
   $("site").hidden = view !== "cluster";
   leaders.tick(view === "cluster" && hasAsked);
   refreshTopic();
@@ -98,14 +114,15 @@ function viewOf(at) {
     return at.view === "topic" ? "topic" : "values";
   }
   if (at.view === "cluster" && seesCluster) return "cluster";
-  return at.view === "values" ? "values" : "devices";
+  return ["values", "topics"].includes(at.view) ? at.view : "devices";
 }
 
 function route() {
   const at = address();
   if (view === "devices") scrolled = scrollY;
   view = viewOf(at);
-  for (const a of $("views").children) a.setAttribute("aria-current", a.hash === "#view=" + view);
+  const tab = view === "topic" ? "topics" : view;
+  for (const a of $("views").children) a.setAttribute("aria-current", a.hash === "#view=" + tab);
   $("views").hidden = view === "key";
   $("key").hidden = view !== "key";
   showKey(view === "key" ? at : null);
