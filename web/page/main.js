@@ -2,6 +2,7 @@
 import {$, clock, count, make, setChildren, setText, unmarked} from "./text.js";
 import {address} from "./address.js";
 import {showCluster, showTopicNames} from "./cluster.js";
+import {refreshClients, showClients} from "./clients.js";
 import {leaders} from "./leaders.js";
 import {offerCluster, refreshTopic, showTopic} from "./topic.js";
 import {offerTopics, refreshValues, showValues} from "./values.js";
@@ -102,6 +103,7 @@ function refresh() {
   $("topic-list").hidden = view !== "topics";
   $("site").hidden = view !== "cluster";
   leaders.tick(view === "cluster" && hasAsked);
+  refreshClients();
   refreshTopic();
   devices.tick(view === "devices" || view === "key");
   refreshValues();
@@ -114,7 +116,7 @@ function viewOf(at) {
     return at.view === "topic" ? "topic" : "values";
   }
   if (at.view === "cluster" && seesCluster) return "cluster";
-  return ["values", "topics"].includes(at.view) ? at.view : "devices";
+  return ["values", "topics", "clients"].includes(at.view) ? at.view : "devices";
 }
 
 function route() {
@@ -128,6 +130,7 @@ function route() {
   showKey(view === "key" ? at : null);
   $("topic-view").hidden = view !== "topic";
   showTopic(view === "topic" ? at : null);
+  showClients(view === "clients" ? at : null);
   refresh();
   if (view !== "topic") showValues(at);
   if (view === "devices") scrollTo(0, scrolled);
