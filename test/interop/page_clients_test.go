@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"edged/transport/mqtt"
 )
 
 // hastened is a script that makes a second of the page's timers and clock pass in 50 ms. It counts the rounds in which
@@ -139,4 +141,32 @@ func TestPage_tellsANarrowUserTheRightsAndStopsAsking(t *testing.T) {
 	if more := requests.Load() - seen; more != 0 {
 		t.Errorf("a search has sent %d requests", more)
 	}
+}
+
+// The page shows the clients of a real node, and the connection that lost its id.
+func TestPage_clients(t *testing.T) {
+	b := openBrowser(t, 390, 1200, false)
+	c := startNodes(t, 1, withMQTT(t))
+	const cleanSession = 2
+	connect := func(id string, flags int) rawMQTT {
+		conn := dialRawMQTT(t, c.nodes[0].mqtt)
+		conn.send(rawConnect(mqtt.V311, flags, "", rawText(id)))
+		conn.read()
+		conn.send(rawPacket(0x82, rawUint16(1), rawText("hall/#"), rawByte(1)))
+		conn.read()
+		return conn
+	}
+	connect("", cleanSession)
+	connect("door", cleanSession)
+	connect("door", cleanSession)
+	connect("sleeper", 0).send(rawPacket(0xe0))
+
+	b.open("http://" + c.nodes[0].addr.HTTP + "/#view=clients")
+	b.shows("#listeners", c.nodes[0].mqtt)
+	b.shows("#connected", "(no id)", "door", "on n1", "MQTT 3.1.1", "no TLS", "hall/#")
+	b.shows("#absent", "sleeper", "hall/#")
+	b.shows("#refusal-list", "door", "MQTT on n1", "1 time")
+	b.bothWidths("clients")
+	b.fill("#find-client", "DOOR")
+	b.shows("#h-connected", "1 found")
 }
