@@ -6,7 +6,7 @@ const pause = 3000, typingPause = 250, firstRefusals = 3;
 const field = $("find-client"), search = () => field.value.trim();
 let isShown = false, showsAllRefusals = false, refused, typing;
 
-const howToGrant = ", and no rule that denies reading. Rights are given by: edgectl acl allow";
+const howToGrant = ", and no rule that denies reading. An admin gives rights with edgectl acl allow.";
 
 // pollOf repeats the request of a part of the view. The node records each refusal, so the first one ends the requests.
 function pollOf(part, url, draw, rights) {
@@ -76,9 +76,9 @@ function drawClients({nodes, clients, connected, sessions, away}) {
 }
 
 const refusals = pollOf("refusals", () => "api/refusals", drawRefusals,
-  "To see refusals and addresses, your user needs read cluster:, describe '*' and read '#'");
+  "To see refusals and addresses, your user needs the rights “read cluster:”, “describe '*'” and “read '#'”");
 const clients = pollOf("roster", () => "api/clients?search=" + encodeURIComponent(search()), drawClients,
-  "To see clients, your user needs read __mqtt");
+  "To see clients, your user needs the right “read __mqtt”");
 
 // refreshClients starts the requests that are due, or aborts them if the view is not shown.
 export function refreshClients() {
