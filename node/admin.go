@@ -4,6 +4,7 @@ import (
 	"edged/internal/access/certs"
 	"edged/internal/access/lock"
 	"edged/internal/access/pairing"
+	"edged/internal/access/refusals"
 	"edged/internal/access/userbatch"
 	"edged/internal/admin"
 	"edged/internal/base/nearest"
@@ -48,6 +49,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		devices.Choose.Handle(b.n.chooseDevice),
 		devices.Forget.Handle(b.n.ports.devices.Forget),
 		loss.List.HandleFrom(shown(b.n.losses.AllLosses(false), shownLosses)),
+		refusals.List.HandleFrom(b.n.listRefusals),
 		lock.Describe.Handle(b.n.describeLock),
 		loss.Clear.Handle(b.n.losses.AllLosses(true)),
 		lastbackup.Get.Handle(b.n.backups.Get),

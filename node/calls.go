@@ -75,6 +75,7 @@ func (n *Node) ownCalls() []rpc.Handler {
 		callRefusals.Report(n.ownRefusals),
 		callLock.Report(n.ownLock),
 		callSuccessor.Report(n.reach.isSuccessor),
+		callRoster.Report(n.ownRoster),
 
 		callTransfer.Handle(n.serve.Transfer),
 		callForward.Handle(n.serve.SwapForwardedHere),

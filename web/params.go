@@ -15,6 +15,7 @@ import (
 
 // parameters are those that each route knows. A route that is not listed has none.
 var parameters = map[string][]string{
+	"GET /api/clients":     {"search", "limit", "after"},
 	"PATCH /devices":       {"id"},
 	"DELETE /devices":      {"id"},
 	"POST /topics/{topic}": {"key", "partition", "lines"},
@@ -34,7 +35,9 @@ var parameters = map[string][]string{
 	"GET /topics/{topic}/api/suggest":       {"type", "q"},
 	"GET /topics/{topic}/api/search/lookup": {"m"},
 
-	"GET /api/topics/{topic}/records": {"partition", "key", "oldest", "from", "before", "offset", "time", "contains"},
+	"GET /api/topics/{topic}/records": {
+		"partition", "key", "oldest", "from", "before", "offset", "time", "contains", "since", "until", "id", "record",
+	},
 }
 
 const (

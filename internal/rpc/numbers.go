@@ -60,6 +60,7 @@ const (
 	Successor       Number = 118
 	Connections     Number = 121
 	Heard           Number = 122
+	Roster          Number = 127
 )
 
 // forWitnesses reports whether a witness may send a call. Every call that is not listed is closed to it.

@@ -230,6 +230,7 @@ var arrows = []arrow{
 	{pkg: "internal/loss", may: []string{"units"}, why: "every package may import it"},
 	{pkg: "internal/data/unread", may: []string{"consumergroup", "node/cluster", "partition", "metadata", "storage", "record"},
 		why: "it compares a deletion with the committed offsets; the node carries its messages"},
+	{pkg: "internal/mqtt/roster", may: []string{"record"}, why: "it only describes and joins lists of clients"},
 	{pkg: "internal/mqtt/route", may: []string{"transport/mqtt"}, why: "it only reads the setting mqtt-map"},
 	{pkg: "internal/mqtt/queue", may: []string{"internal/progress", "record"}, why: "it knows neither sessions nor nodes"},
 	{pkg: "internal/mqtt/logsize", may: []string{"client", "transport/wire"},
@@ -338,6 +339,7 @@ var arrows = []arrow{
 
 // shared lists the small internal packages that every package may import.
 var shared = []string{
+	"internal/mqtt/roster",
 	"internal/base/*", "internal/admin", "internal/env", "internal/data/keep", "internal/data/stranded",
 	"internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/mqtt/route", "internal/rpc",
 	"internal/history/truetime", "internal/access/lock", "internal/mqtt/retained", "internal/access/requester",
