@@ -26,8 +26,8 @@ func readClients(t *testing.T, n *testNode, query string, header ...string) (l r
 	return l
 }
 
-// missingIn returns the sentences about the nodes that a listing lacks.
-func missingIn(l roster.Listing) (text string) {
+// missingNodes returns the sentences about the nodes that a listing lacks.
+func missingNodes(l roster.Listing) (text string) {
 	for _, node := range l.Nodes {
 		text += node.Missing
 	}
@@ -53,7 +53,7 @@ func TestClients_areListedAcrossTheCluster(t *testing.T) {
 		}
 		before := stateEnd()
 		l := readClients(t, nodes[0], "")
-		if len(l.Clients) != 2 || l.Connected != 2 || len(l.Sessions) != 1 || l.Away != 1 || missingIn(l) != "" {
+		if len(l.Clients) != 2 || l.Connected != 2 || len(l.Sessions) != 1 || l.Away != 1 || missingNodes(l) != "" {
 			t.Fatalf("%+v", l)
 		}
 		for i, want := range []string{"false 3.1.1 [door/#] false", "true 5.0 [lamp] false"} {
@@ -82,7 +82,8 @@ func TestClients_areListedAcrossTheCluster(t *testing.T) {
 		await(t, "the node is away", func() bool { return len(nodes[0].view.Up()) == 2 })
 		asked := time.Now()
 		l = readClients(t, nodes[0], "")
-		if len(l.Clients) != 1 || !strings.Contains(missingIn(l), "is away") || time.Since(asked) >= rosterTimeout {
+		isNamed := strings.Contains(missingNodes(l), "is away")
+		if len(l.Clients) != 1 || !isNamed || time.Since(asked) >= rosterTimeout {
 			t.Errorf("after %v: %+v", time.Since(asked), l)
 		}
 	})
@@ -94,12 +95,13 @@ func TestClients_nameTheNodesThatCannotTell(t *testing.T) {
 		nodes := startCluster(t, 3)
 		pause(t, time.Minute) // No call is under way while the tables change.
 		delete(nodes[1].calls, rpc.Roster)
-		nodes[2].calls[rpc.Roster] = callRoster.Handle(func(ctx context.Context, _ roster.Query) (roster.Report, error) {
+		hang := func(ctx context.Context, _ roster.Query) (roster.Report, error) {
 			<-ctx.Done()
 			return roster.Report{}, ctx.Err()
-		})
+		}
+		nodes[2].calls[rpc.Roster] = callRoster.Handle(hang)
 		asked := time.Now()
-		missing := missingIn(readClients(t, nodes[0], ""))
+		missing := missingNodes(readClients(t, nodes[0], ""))
 		namesBoth := strings.Contains(missing, "runs an older release") && strings.Contains(missing, "does not answer")
 		if !namesBoth || time.Since(asked) > rosterTimeout+rosterTimeout/10 {
 			t.Errorf("after %v: %s", time.Since(asked), missing)
@@ -131,7 +133,8 @@ func TestClients_needRightsAndAddressesNeedMore(t *testing.T) {
 			}
 		}
 		_, _, body := n.get("viewer:secret", "/api/clients")
-		if !strings.Contains(body, "gateway") || strings.Contains(body, "127.0.0.1") || strings.Contains(body, `"address"`) {
+		hasAddress := strings.Contains(body, "127.0.0.1") || strings.Contains(body, `"address"`)
+		if !strings.Contains(body, "gateway") || hasAddress {
 			t.Error(body)
 		}
 		for _, query := range []string{"limit=-1", "search=" + strings.Repeat("x", roster.MaxSearch+1)} {
