@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"edged/transport/mqtt"
 )
 
 // hastened is a script that makes a second of the page's timers and clock pass in 50 ms. It counts the rounds in which
@@ -147,10 +145,10 @@ func TestPage_tellsANarrowUserTheRightsAndStopsAsking(t *testing.T) {
 func TestPage_clients(t *testing.T) {
 	b := openBrowser(t, 390, 1200, false)
 	c := startNodes(t, 1, withMQTT(t))
-	const cleanSession = 2
+	const version311, cleanSession = 4, 2
 	connect := func(id string, flags int) rawMQTT {
 		conn := dialRawMQTT(t, c.nodes[0].mqtt)
-		conn.send(rawConnect(mqtt.V311, flags, "", rawText(id)))
+		conn.send(rawConnect(version311, flags, "", rawText(id)))
 		conn.read()
 		conn.send(rawPacket(0x82, rawUint16(1), rawText("hall/#"), rawByte(1)))
 		conn.read()
