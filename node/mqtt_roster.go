@@ -80,7 +80,7 @@ func (n *Node) askRoster(ctx context.Context, member *metadata.Node, q roster.Qu
 	}
 	report, cause := n.rosterOf(ctx, member.ID, q)
 	if cause != "" {
-		node.Missing = name + " " + cause + ", so its clients are missing."
+		node.Missing = name + " " + cause + ", so its live connections are missing."
 		return node, roster.Report{}
 	}
 	node.Listeners = roster.Sentences(name, report.Listeners)

@@ -3,6 +3,7 @@ package web
 import (
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
@@ -28,8 +29,11 @@ func TestRoutes_ask(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+	openRoutes := []string{"GET /{$}", "GET /page/{file}", "GET /topics", "GET /devices"}
 	for _, rt := range s.routes() {
-		if rt.op == noRight && rt.pattern != "GET /{$}" && rt.pattern != "GET /page/{file}" && rt.pattern != "GET /topics" && rt.pattern != "GET /devices" {
+		asksInHandler := rt.pattern == "GET /api/clients"
+		isOpen := rt.op == noRight && !asksInHandler
+		if isOpen && !slices.Contains(openRoutes, rt.pattern) {
 			t.Errorf("%s is for anybody", rt.pattern)
 		}
 		method, path, _ := strings.Cut(strings.NewReplacer("{topic}", "t", "{$}", "").Replace(rt.pattern), " ")
@@ -45,7 +49,7 @@ func TestRoutes_ask(t *testing.T) {
 		if got := get(false); got != http.StatusUnauthorized {
 			t.Errorf("%s of a stranger: %d", rt.pattern, got)
 		}
-		if rt.op == noRight {
+		if isOpen {
 			continue
 		}
 		asked = 0

@@ -39,8 +39,8 @@ type Connection struct {
 }
 
 func mqttClients(c *cli.Context) error {
-	return withMQTT(c, func(ctx context.Context, cl *client.Client, s *mqtt.State) error {
-		names := askNames(ctx, cl.Admin())
+	return withClient(c, func(cl *client.Client) error {
+		// The first request goes to the node that the user has named. A later request may meet a node that is away.
 		live, err := askRoster(c, cl)
 		if errors.Is(err, record.ErrUnsupported) {
 			const note = "This node runs an older release, so only what is stored of the clients is shown."
@@ -48,12 +48,17 @@ func mqttClients(c *cli.Context) error {
 		} else if err != nil {
 			return err
 		}
-		all := joinClients(s.Sessions, live.Clients)
+		hasConnections := err == nil
+		stored, err := mqtt.List(c.Context, cl, c.Duration("timeout"))
+		if err != nil {
+			return err
+		}
+		all := joinClients(stored.Sessions, live.Clients)
 		defer printRosterNotes(c, live.Nodes)
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, all)
 		}
-		hasConnections := err == nil
+		names := askNames(c.Context, cl.Admin())
 		headings := []string{"CLIENT", "NODE", "FILTERS"}
 		if hasConnections {
 			headings = append(headings, "USER", "ADDRESS", "MQTT", "TLS", "CONNECTED")
