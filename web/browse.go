@@ -61,7 +61,8 @@ func (s *Server) browse(w http.ResponseWriter, r *http.Request) {
 	q := &query{Values: r.URL.Query()}
 	// A topic that was made again has other records at the offsets of a bookmark.
 	if id := q.Get("id"); id != "" && id != md.Topics[0].ID {
-		refuse(w, http.StatusGone, "this address belongs to an earlier topic %q, which was deleted and made again", topic)
+		const remade = "this address belongs to an earlier topic %q, which was deleted and made again"
+		refuse(w, http.StatusGone, remade, topic)
 		return
 	}
 	want := q.pageRequest(partitionViews(md))

@@ -14,7 +14,7 @@ var arrows = []arrow{
 	{pkg: "rights", why: "it is the one place that decides, and pure"},
 	{pkg: "internal/access/requester", may: []string{"rights"},
 		why: "it only carries a user from a port to a proposal"},
-	{pkg: "internal/access/refusals", may: []string{"record"}, why: "it counts refusals, whatever protocol brings them"},
+	{pkg: "internal/access/refusals", may: []string{"record"}, why: "it counts refusals of any protocol"},
 	{pkg: "internal/access/permit", may: []string{"login", "rights", "record"}, why: "it refuses records, whatever protocol brings them"},
 	{pkg: "login", may: []string{"internal/audit", "internal/fair", "rights", "record"}, why: "it knows users and passwords, whatever protocol brings them"},
 	{pkg: "charset", why: "it knows bytes and characters, whoever reads them"},
