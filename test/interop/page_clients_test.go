@@ -42,7 +42,9 @@ func pageWithClients(t *testing.T, cluster, refusals, clients http.HandlerFunc) 
 	requests := new(atomic.Int32)
 	mux := pageMux()
 	mux.Handle("/api/cluster", cluster)
-	mux.HandleFunc("/topics", func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, `["__mqtt","flat1"]`) })
+	mux.HandleFunc("/topics", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprint(w, `["__mqtt","flat1"]`)
+	})
 	for path, serve := range map[string]http.HandlerFunc{"/api/refusals": refusals, "/api/clients": clients} {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			requests.Add(1)
@@ -86,7 +88,7 @@ func TestPage_showsRefusalsAndManyClientsOnAPhone(t *testing.T) {
 			"advice": "Correct the password on the device."})
 	}
 	cluster := serveJSON(object{"cluster": "home", "sentence": "pi3 has been away for 4 minutes. Check its power.",
-		"more":  []string{"Do not stop a node. To see which partitions, type: edgectl partition list", "pi1: it is hot"},
+		"more":  []string{"Do not stop a node. To see partitions, type: edgectl partition list", "pi1: it is hot"},
 		"nodes": []object{}, "topics": []object{}, "groups": []object{}, "events": []object{}})
 	url, requests := pageWithClients(t, cluster, serveJSON(object{"refusals": refusals, "missing": []string{"pi3"}}),
 		serveManyClients)
@@ -99,7 +101,8 @@ func TestPage_showsRefusalsAndManyClientsOnAPhone(t *testing.T) {
 	b.shows("#refusals", "192.0.2.0", `<img src=x>\u202e`, "user plc7", "12 times", "password is wrong", "Correct the",
 		"refusals of pi3 are missing")
 	b.shows("#listeners", "Only its own machine", "pi3 is away")
-	b.shows("#roster", "Connected: 10,000", "the first 200", "(no id)", "192.0.2.7:51234", "MQTT 3.1.1", "no TLS", "hall/#")
+	b.shows("#roster", "Connected: 10,000", "the first 200", "(no id)", "192.0.2.7:51234",
+		"MQTT 3.1.1", "no TLS", "hall/#")
 	b.shows("#absent", "at most 12 messages waiting")
 	b.equals(countOf("#clients img"), "0")
 	b.fitsAndPicture("clients-first-screen")

@@ -84,7 +84,8 @@ func TestPage_topicHasAddressesAndFindsAText(t *testing.T) {
 	const indented = "{\n  \"id\": 12345678901234567890,\n  \"in\": {\n    \"t\": 1.10,\n" +
 		"    \"room\": \"KÜCHE, \\\"a\\\":[b]\",\n    \"no\": []\n  },\n"
 	showsWholeRecord := func() {
-		b.holds("the whole value, indented", `document.querySelector("#records dl")?.textContent`, func(got string) bool {
+		const shown = `document.querySelector("#records dl")?.textContent`
+		b.holds("the whole value, indented", shown, func(got string) bool {
 			return strings.Contains(got, indented) && strings.Contains(got, "\"last\": 1e400\n}")
 		})
 	}
