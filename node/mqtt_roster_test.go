@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/internal/mqtt/roster"
 	"edged/internal/rpc"
 	"edged/mqtt"
@@ -90,6 +91,7 @@ func TestClients_areListedAcrossTheCluster(t *testing.T) {
 }
 
 func TestClients_nameTheNodesThatCannotTell(t *testing.T) {
+	testrun.SkipIn(t, testrun.Raced, "changes the calls of running nodes without a lock")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
