@@ -163,7 +163,8 @@ func TestPage_clients(t *testing.T) {
 	connect("sleeper", 0).send(rawPacket(0xe0))
 
 	b.open("http://" + c.nodes[0].addr.HTTP + "/#view=clients")
-	b.shows("#listeners", c.nodes[0].mqtt)
+	host, port, _ := strings.Cut(c.nodes[0].mqtt, ":")
+	b.shows("#listeners", "port "+port+" of "+host)
 	b.shows("#connected", "(no id)", "door", "on n1", "MQTT 3.1.1", "no TLS", "hall/#")
 	b.shows("#absent", "sleeper", "hall/#")
 	b.shows("#refusal-list", "door", "MQTT on n1", "1 time")
