@@ -56,7 +56,7 @@ func TestWeb_aSlowSearchNamesDeletedOffsets(t *testing.T) {
 		}
 		_, header, _ = ask(t, n, "GET", path+"&group=g", "")
 		if got := header.Get("Skipped"); got != "partition=0; offset=5; count=985" {
-			t.Errorf("the group is told %q", got)
+			t.Errorf("the group gets %q", got)
 		}
 		if got := followTopic(t, n, path+"&group=g").next(); !strings.Contains(got, "offsets 5 "+named) {
 			t.Errorf("the stream of the group begins with %.100s", got)

@@ -14,7 +14,7 @@ const (
 	lawProxyOrder = "the acknowledged records of a producer that never repeats a batch are stored in the order of " +
 		"sending, on each connection and across a pause of the proxy"
 	lawFirstBatches = "a paused proxy shuts out no batch of an idempotent producer"
-	lawBystander    = "no write through the proxy fails for good"
+	lawBystander    = "no write through the proxy fails permanently"
 )
 
 const (

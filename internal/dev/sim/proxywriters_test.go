@@ -225,7 +225,7 @@ func (p *proxyWriter) nextIdempotent(conn *writerConn) *sent {
 	if len(p.window) == rememberedBatches {
 		return nil
 	}
-	// A first batch would hardly ever meet a pause by chance. So the writer begins anew when its proxy is paused.
+	// A first batch would hardly ever meet a pause by chance. So the writer restarts when its proxy is paused.
 	pauses := p.pauses[conn.proxy].begun.Load()
 	if len(p.window) == 0 && (p.pid < 0 || pauses != p.pidSince) {
 		p.pid = writerIDs + p.producers.Add(1)
