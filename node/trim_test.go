@@ -49,6 +49,21 @@ func produceNoise(t *testing.T, nodes []*testNode, count int) {
 	}
 }
 
+// produceInSmallBuckets writes records that a store with a memtable of 64 KiB frees in steps of that size. Each commit
+// stays below 4 KiB. Larger commits go to data files, with which a step is four memtables and a batch.
+func produceInSmallBuckets(t *testing.T, nodes []*testNode, count int) {
+	t.Helper()
+	producer := newProducer(t, nodes)
+	noise := rand.NewChaCha8([32]byte{})
+	for i := range count {
+		r := &kgo.Record{Topic: "t", Value: make([]byte, 3900), Partition: int32(i % 6)}
+		_, _ = noise.Read(r.Value)
+		if err := producer.ProduceSync(within(t), r).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // A node whose disk is smaller than the others' asks the leaders of its partitions for room, and the oldest records go
 // there; of what is no topic's, or not committed, nothing does.
 func TestTrim_leadersMakeRoomForASmallDisk(t *testing.T) {
@@ -109,7 +124,7 @@ func TestTrim_aFullCardCostsTheOldestRecordsOnly(t *testing.T) {
 	n := startClusterWith(t, 1, func(c *Config, o *Options) {
 		c.RetentionPercent, o.FS, o.MemTable = percent, smallFS{vfs.Default, total, &filled}, 64<<10
 	})
-	produceNoise(t, n, 300)
+	produceInSmallBuckets(t, n, 300)
 	all := n[0].store.LiveBytes()
 	if n[0].retention.TrimOldest(percent); n[0].store.LiveBytes() != all {
 		t.Error("records went although there was room")

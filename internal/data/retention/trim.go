@@ -19,7 +19,7 @@ type TrimRequest struct {
 }
 
 // TrimOldest deletes the records whose space the disk of this node needs. It deletes the oldest first, over all topics,
-// in steps of about a memtable. percent is the setting retention-percent.
+// in whole buckets of the store. percent is the setting retention-percent.
 //
 // Only a leader moves a log start. So for a partition that another node leads, TrimOldest asks that node.
 func (m *Manager) TrimOldest(percent int64) {
