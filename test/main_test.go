@@ -65,7 +65,7 @@ var binaries struct {
 	err   error
 }
 
-// program builds both commands once and returns the path of one.
+// program builds edged once, and returns the path of edged or edgectl. As in the packages, edgectl is a link.
 func program(t testing.TB, name string) string {
 	t.Helper()
 	b := &binaries
@@ -81,16 +81,18 @@ func program(t testing.TB, name string) string {
 		if b.err != nil {
 			return
 		}
-		args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", b.dir + "/"}
+		args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w -X main.commit=tested", "-o", b.dir + "/"}
 		env := append(os.Environ(), "CGO_ENABLED=0")
 		if raced {
 			args, env = append(args, "-race"), os.Environ()
 		}
-		cmd := exec.Command("go", append(args, "../cmd/edged", "../cmd/edgectl")...)
+		cmd := exec.Command("go", append(args, "../cmd/edged")...)
 		cmd.Env = env
 		if out, err := cmd.CombinedOutput(); err != nil {
 			b.err = fmt.Errorf("go build: %w\n%s", err, out)
+			return
 		}
+		b.err = os.Symlink("edged", filepath.Join(b.dir, "edgectl"))
 	})
 	if b.err != nil {
 		t.Fatal(b.err)

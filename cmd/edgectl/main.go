@@ -3,173 +3,19 @@
 // Exit codes: 0 done, 1 failed, 2 wrong usage or invalid input, 3 not found, 4 not reachable or timed out, 5 refused.
 // Data goes to stdout, everything else to stderr. An error is one line there; with --json it is an object
 // {code, message, exit_code}.
+//
+// The commands are in edged/internal/edgectl. This program has them without a node, so it builds for macOS and Windows.
 package main
 
-import (
-	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"io/fs"
-	"net"
-	"os"
-	"os/signal"
-	"slices"
-	"strings"
-	"syscall"
+import "edged/internal/edgectl"
 
-	"edged/client"
-	"edged/mdns"
-	"edged/node/board"
-	"edged/record"
-	"edged/terminal"
-
-	"github.com/urfave/cli/v2"
-)
-
-// Set by the build.
+// The build sets these variables.
 var (
 	version = "devel"
 	commit  = "unknown"
-	date    = "unknown" // when the commit was made
-)
-
-const (
-	exitFailed      = 1
-	exitUsage       = 2
-	exitNotFound    = 3
-	exitUnreachable = 4
-	exitRefused     = 5
+	date    = "unknown" // This is the time of the commit.
 )
 
 func main() {
-	net.DefaultResolver = mdns.Resolver()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	// A second signal ends the process at once.
-	context.AfterFunc(ctx, stop)
-	os.Exit(run(ctx, os.Args, os.Stdin, os.Stdout, os.Stderr))
-}
-
-// run runs edgectl and returns its exit code.
-func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
-	out, errOut = terminal.NewWriter(out), terminal.NewWriter(errOut) // names and texts of users are everywhere
-	app := newApp()
-	app.Reader, app.Writer, app.ErrWriter = in, out, errOut
-	if !asksJSON(args) && !slices.Contains(args, completionFlag) {
-		for _, line := range strayVariables(os.Environ()) {
-			fmt.Fprintln(errOut, "edgectl: "+line)
-		}
-	}
-	err := app.RunContext(ctx, arrange(app, args))
-	if err == nil {
-		return 0
-	}
-	if advice := board.OwnerAdvice(err.Error()); advice != "" && errors.Is(err, os.ErrPermission) {
-		err = fmt.Errorf("%w; %s", err, advice)
-	}
-	code := exitCode(err)
-	if asksJSON(args) {
-		_ = json.NewEncoder(errOut).Encode(map[string]any{"code": errorName(err), "message": oneLine(err), "exit_code": code})
-	} else {
-		fmt.Fprintln(errOut, "edgectl: "+oneLine(err))
-	}
-	return code
-}
-
-// nodesVariable names the nodes, as --node does.
-const nodesVariable = "EDGECTL_NODES"
-
-// strayVariables returns a warning for each variable that begins with EDGECTL_ and has no meaning.
-func strayVariables(environ []string) []string {
-	var known, out []string
-	for _, f := range newApp().Flags {
-		if d, ok := f.(cli.DocGenerationFlag); ok {
-			known = append(known, d.GetEnvVars()...)
-		}
-	}
-	for _, e := range environ {
-		if name, value, _ := strings.Cut(e, "="); strings.HasPrefix(name, "EDGECTL_") && !slices.Contains(known, name) && value != "" {
-			hint := "edgectl reads " + strings.Join(known, ", ")
-			if i := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, name) || strings.HasPrefix(name, k) }); i >= 0 {
-				hint = "did you mean " + known[i] + "?"
-			}
-			out = append(out, "the variable "+name+" has no effect; "+hint)
-		}
-	}
-	slices.Sort(out)
-	return out
-}
-
-// asksJSON reports whether --json is given. It reads the raw command line, because that may be what is wrong.
-func asksJSON(args []string) bool {
-	if end := slices.Index(args, "--"); end >= 0 {
-		args = args[:end]
-	}
-	return slices.ContainsFunc(args, func(a string) bool {
-		return a == "--json" || a == "-json" || a == "--json=true"
-	})
-}
-
-// usageError is a mistake on the command line.
-type usageError struct{ msg string }
-
-func (e *usageError) Error() string { return e.msg }
-
-// usage returns the error of a wrong command line, with the next step.
-func usage(c *cli.Context, format string, args ...any) error {
-	return &usageError{fmt.Sprintf(format, args...) + "; see " + c.Command.HelpName + " --help"}
-}
-
-// errInterrupted is the error of a command that a signal stopped.
-var errInterrupted = errors.New("interrupted")
-
-// exitCode returns the exit code of an error.
-func exitCode(err error) int {
-	var lost *client.ConnError
-	is := func(targets ...error) bool {
-		return slices.ContainsFunc(targets, func(t error) bool { return errors.Is(err, t) })
-	}
-	var ue *usageError
-	switch {
-	case errors.As(err, &ue):
-		return exitUsage
-	case is(record.ErrInvalidTopic, record.ErrInvalidConfig, record.ErrInvalidRequest, record.ErrInvalidGroup):
-		return exitUsage
-	case is(record.ErrUnknownTopic, record.ErrUnknownTopicID, record.ErrUnknownPartition, record.ErrUnknownNode, record.ErrUnknownGroup, record.ErrUnknownUser, fs.ErrNotExist):
-		return exitNotFound
-	case is(record.ErrUnknownTransaction):
-		return exitNotFound
-	case is(record.ErrTransactionState):
-		return exitRefused
-	case is(record.ErrRefused, record.ErrNotSignedIn, record.ErrForbidden, record.ErrUserExists, record.ErrGroupNotEmpty, record.ErrLimit, record.ErrTooLarge, record.ErrNoNodes, record.ErrDiskFull):
-		return exitRefused
-	case record.Retriable(err) || is(context.DeadlineExceeded) || errors.As(err, &lost):
-		// The client repeated the request until its time was over.
-		return exitUnreachable
-	}
-	return exitFailed
-}
-
-// errorName returns the code of an error that --json prints: that of the protocol, if it has one.
-func errorName(err error) string {
-	var ue *usageError
-	var lost *client.ConnError
-	switch {
-	case errors.As(err, &ue):
-		return "usage"
-	case errors.As(err, &lost):
-		return "unreachable"
-	case errors.Is(err, fs.ErrNotExist):
-		return "not_found"
-	case errors.Is(err, errInterrupted):
-		return "interrupted_by_signal"
-	}
-	if code := record.Code(err); code != record.ErrInternal.Code || errors.Is(err, record.ErrInternal) {
-		return code
-	}
-	if errors.Is(err, context.DeadlineExceeded) {
-		return record.ErrTimeout.Code
-	}
-	return "failed"
+	edgectl.Main(edgectl.Build{Version: version, Commit: commit, Date: date})
 }

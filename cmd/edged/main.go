@@ -2,6 +2,8 @@
 //
 // Exit codes: 0 stopped by a signal, 1 failed, 2 wrong usage, 78 wrong settings or unusable data: a restart cannot
 // help, so the systemd unit does not try.
+//
+// Under the name edgectl this program is edgectl; see isEdgectl.
 package main
 
 import (
@@ -21,6 +23,7 @@ import (
 	"edged/internal/base/crash"
 	"edged/internal/base/secret"
 	"edged/internal/data/place"
+	"edged/internal/edgectl"
 	"edged/internal/progress"
 	"edged/mdns"
 	"edged/node"
@@ -44,6 +47,10 @@ const (
 )
 
 func main() {
+	if isEdgectl(os.Args) {
+		edgectl.Main(edgectl.Build{Version: version, Commit: commit, Date: date})
+		return
+	}
 	net.DefaultResolver = mdns.Resolver()
 	os.Exit(run(os.Args))
 }

@@ -34,6 +34,8 @@ const (
 	imageName = "localhost/edged:latest"
 	imageUser = 65532
 	imageData = "var/lib/edged"
+	// imageEdgectl is a link to the edged beside it.
+	imageEdgectl = "usr/bin/edgectl"
 )
 
 var imagePlatforms = map[string]v1.Platform{
@@ -143,6 +145,10 @@ func (t tree) tar(date time.Time) ([]byte, error) {
 		switch {
 		case name == imageData+"/": // a new volume copies this; a container with any other user id is in group 0
 			h.Mode, h.Uid = 0o770, imageUser
+		case name == imageEdgectl:
+			h.Typeflag = tar.TypeSymlink
+			h.Linkname = "edged"
+			h.Mode = 0o777
 		case name == "tmp/":
 			h.Mode = 0o1777
 		case strings.HasSuffix(name, "/"), strings.HasPrefix(name, "usr/bin/"):
@@ -173,15 +179,11 @@ func (p *packing) image(platform string, shared v1.Layer) (v1.Image, error) {
 	if !ok {
 		return nil, errors.New("there is no image for this platform")
 	}
-	files := tree{}
-	for _, command := range []string{"edged", "edgectl"} {
-		b, err := os.ReadFile(filepath.Join(p.bin, "linux-"+platform, command))
-		if err != nil {
-			return nil, err
-		}
-		files["usr/bin/"+command] = b
+	program, err := os.ReadFile(filepath.Join(p.bin, "linux-"+platform, "edged"))
+	if err != nil {
+		return nil, err
 	}
-	programs, err := p.layer(files)
+	programs, err := p.layer(tree{"usr/bin/edged": program, imageEdgectl: nil})
 	if err != nil {
 		return nil, err
 	}

@@ -14,15 +14,16 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
-// packed returns an archive of one platform, whose programs are a few bytes.
+// packed returns an archive of one platform, whose program is a few bytes.
 func packed(t *testing.T) string {
 	t.Helper()
 	p := packing{bin: t.TempDir(), out: t.TempDir(), made: t.TempDir(), version: "1.0", date: time.Unix(1e9, 0)}
 	dir := filepath.Join(p.bin, "linux-armv6")
-	err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(dir+"/edged", []byte("a"), 0o600), os.WriteFile(dir+"/edgectl", []byte("b"), 0o600))
+	err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(dir+"/edged", []byte("a"), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,6 +54,26 @@ func TestImage_isTheSameEachTime(t *testing.T) {
 		}
 		if err != nil || h.ModTime.Unix() != 1e9 {
 			t.Fatalf("%+v has not the time of the commit: %v", h, err)
+		}
+	}
+}
+
+func TestImage_hasEdgectlAsALink(t *testing.T) {
+	image, err := tarball.ImageFromPath(packed(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, err := io.ReadAll(mutate.Extract(image))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for r := tar.NewReader(bytes.NewReader(files)); ; {
+		h, err := r.Next()
+		if err != nil {
+			t.Fatalf("the image has no link from edgectl to edged: %v", err)
+		}
+		if h.Name == "usr/bin/edgectl" && h.Typeflag == tar.TypeSymlink && h.Linkname == "edged" {
+			return
 		}
 	}
 }

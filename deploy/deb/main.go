@@ -153,17 +153,15 @@ func (p *packing) compress(name string, content []byte) error {
 	return os.WriteFile(filepath.Join(p.made, name), b.Bytes(), 0o644)
 }
 
-// licences gathers the licence texts of all modules that are built into the programs.
+// licences gathers the licence texts of all modules that are built into the program.
 func (p *packing) licences(platform string) ([]byte, error) {
 	modules := map[string]bool{}
-	for _, command := range []string{"edged", "edgectl"} {
-		info, err := buildinfo.ReadFile(filepath.Join(p.bin, "linux-"+platform, command))
-		if err != nil {
-			return nil, err
-		}
-		for _, m := range info.Deps {
-			modules[m.Path] = true
-		}
+	info, err := buildinfo.ReadFile(filepath.Join(p.bin, "linux-"+platform, "edged"))
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range info.Deps {
+		modules[m.Path] = true
 	}
 	cmd := exec.Command("go", "list", "-m", "-f", "{{.Path}}\t{{.Version}}\t{{.Dir}}", "all")
 	cmd.Dir, cmd.Stderr = p.root, os.Stderr
@@ -217,7 +215,7 @@ func (p *packing) contents(arch string) files.Contents {
 	here := filepath.Join(p.root, "deploy", "deb")
 	const doc = "/usr/share/doc/edged/"
 	add("", 0o755, "/usr/bin/edged", filepath.Join(bin, "edged"))
-	add("", 0o755, "/usr/bin/edgectl", filepath.Join(bin, "edgectl"))
+	add(files.TypeSymlink, 0o777, "/usr/bin/edgectl", "edged")
 	add("", 0o644, "/usr/lib/systemd/system/edged.service", filepath.Join(systemd, "edged.service"))
 	add("", 0o644, "/usr/lib/sysusers.d/edged.conf", filepath.Join(systemd, "edged.sysusers.conf"))
 	for _, unit := range []string{"edged-address@.service", "edged-backup.service", "edged-backup.timer"} {

@@ -1,6 +1,20 @@
 package main
 
-import "testing"
+import (
+	"slices"
+	"testing"
+
+	"github.com/goreleaser/nfpm/v2/files"
+)
+
+func TestContents_haveEdgectlAsALink(t *testing.T) {
+	isTheLink := func(c *files.Content) bool {
+		return c.Destination == "/usr/bin/edgectl" && c.Type == files.TypeSymlink && c.Source == "edged"
+	}
+	if !slices.ContainsFunc(new(packing).contents("armhf"), isTheLink) {
+		t.Error("the package has no link from edgectl to edged")
+	}
+}
 
 func TestDebianVersion(t *testing.T) {
 	for in, want := range map[string]string{

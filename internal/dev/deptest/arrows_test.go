@@ -122,9 +122,10 @@ var arrows = []arrow{
 	{pkg: "cmd/edged", may: []string{"internal/access/pairer", "internal/access/pairing", "internal/env",
 		"internal/data/aside", "internal/data/place", "internal/standby", "charset", "record",
 		"internal/progress", "transport/wire", "internal/data/lastbackup", "internal/data/restore", "node",
-		"node/board", "node/config", "mdns", "terminal"},
+		"node/board", "node/config", "mdns", "terminal", "internal/edgectl"},
 		why: "it parses, calls node and prints; transport/wire has the name of the node's socket"},
-	{pkg: "cmd/edgectl",
+	{pkg: "cmd/edgectl", may: []string{"internal/edgectl"}, why: "it only stamps the commands with its version"},
+	{pkg: "internal/edgectl",
 		may: []string{
 			"internal/access/userbatch", "internal/history/choices", "internal/data/aside", "internal/data/lag",
 			"internal/data/place", "internal/standby", "internal/cluster/leaders", "internal/addrholder",
@@ -350,7 +351,7 @@ var shared = []string{
 // any. The first row that fits decides; libraries that no row names are free.
 var libraries = []library{
 	{path: "github.com/cockroachdb/pebble/v2/vfs",
-		may: []string{"storage", "node", "node/board", "partition", "cmd/edgectl"},
+		may: []string{"storage", "node", "node/board", "partition", "internal/edgectl"},
 		why: "it is the file system that storage.Open takes"},
 	{path: "github.com/cockroachdb/pebble/...", may: []string{"storage"},
 		why: "plain segment files shall be able to replace it without a change elsewhere"},
@@ -366,7 +367,8 @@ var libraries = []library{
 		why: "it encodes frames, commands and calls between nodes; values on disk have an encoding of their own"},
 	{path: "github.com/eclipse/...", may: []string{"internal/bridge"}, why: "only a bridge is a client of MQTT"},
 	{path: "github.com/BurntSushi/toml", may: []string{"node/config"}, why: "settings are read in one place"},
-	{path: "github.com/urfave/cli/v2/...", may: []string{"cmd/*"}, why: "command lines are parsed in commands, with this library in both: it was chosen by those whom edged is for"},
+	{path: "github.com/urfave/cli/v2/...", may: []string{"cmd/edged", "internal/edgectl"},
+		why: "command lines are parsed in commands, with this library in both: it was chosen by those whom edged is for"},
 	{path: "github.com/anishathalye/porcupine", why: "it checks histories in tests"},
 	{path: "github.com/rogpeppe/go-internal/...", why: "it drives commands in tests"},
 	{path: "go.uber.org/goleak", why: "it finds leaks in tests"},
@@ -457,7 +459,7 @@ func judgeLibrary(u use) string {
 			return fmt.Sprintf("%s: imports %s, which %s may not: %s", u.file, u.imports, u.pkg, p.why)
 		}
 	}
-	if matches("internal/...", u.pkg) {
+	if matches("internal/...", u.pkg) && u.pkg != "internal/edgectl" {
 		return ""
 	}
 	for _, l := range libraries {

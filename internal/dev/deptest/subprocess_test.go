@@ -12,7 +12,7 @@ import (
 // hideNothing are the packages whose tests start a subprocess that uses no file of the tree unseen, and why that is so.
 var hideNothing = map[string]string{
 	"cmd/edged":              "a shell quotes a text",
-	"cmd/edgectl":            "a shell stands for mosquitto",
+	"internal/edgectl":       "a shell stands for mosquitto",
 	"deploy/systemd":         "systemd-analyze gets copies that the test has made",
 	"internal/addrholder":    "ip and nft get rules that the test has written",
 	"internal/dev/card":      "the test binary runs again, and reads no file of the tree",

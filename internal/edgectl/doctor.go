@@ -1,0 +1,534 @@
+package edgectl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"edged/client"
+	"edged/internal/access/lock"
+	"edged/internal/base/crash"
+	"edged/internal/base/finding"
+	"edged/internal/cluster/judge"
+	"edged/record"
+	"edged/site"
+	"edged/transport/wire"
+	"edged/units"
+
+	"github.com/urfave/cli/v2"
+)
+
+// Verdicts of a check, from good to bad.
+const (
+	verdictOK      = finding.OK
+	verdictWarning = finding.Warning
+	verdictFailure = finding.Failure
+)
+
+// placedFinding is a finding with its place: a node, the cluster, or the machine that edgectl runs on.
+type placedFinding struct {
+	finding.Finding
+	where string
+}
+
+// findings collects them in order. names has the name of a node for each place that is one.
+type findings struct {
+	all   []placedFinding
+	names map[string]string
+	lock  *lock.Report // nil if the cluster has not described its lock
+}
+
+// add adds the result of a check that only doctor makes. The name of the check is its code.
+func (f *findings) add(check finding.Code, where string, verdict finding.Severity, what, do string) {
+	if verdict == verdictOK {
+		do = ""
+	}
+	found := finding.Finding{Code: check, Node: record.NoNode, Severity: verdict, What: what, Do: do}
+	f.all = append(f.all, placedFinding{found, where})
+}
+
+// addJudged adds the judge's findings about one node, or with record.NoNode those about the cluster. A trouble without
+// a next step of its own points to the events.
+func (f *findings) addJudged(judged []finding.Finding, node record.NodeID, where string, names nodeNames) {
+	seeEvents := "type: edgectl events"
+	if node != record.NoNode {
+		seeEvents += " " + names.Argument(node)
+	}
+	for _, x := range judged {
+		if x.Node != node {
+			continue
+		}
+		if x.Severity != verdictOK && x.Do == "" {
+			x.Do = seeEvents
+		}
+		f.all = append(f.all, placedFinding{x, where})
+	}
+}
+
+// checkNames has the check under which doctor lists a code of the judge. Other findings about a node are under "node".
+var checkNames = map[finding.Code]string{
+	finding.BackupFailed:     "backup",
+	finding.BackupHoldsMore:  "backup",
+	finding.BackupStopped:    "backup",
+	finding.BrokenLink:       "network",
+	finding.ClockSkew:        "skew",
+	finding.DiskFull:         "disk",
+	finding.DiskStalled:      "disk",
+	finding.InternalUnwell:   "partitions",
+	finding.Leaderless:       "partitions",
+	finding.Network:          "network",
+	finding.NoMetadataLeader: "quorum",
+	finding.OpenPorts:        "ports",
+	finding.Pair:             "quorum",
+	finding.TooFewNodes:      "replicas",
+	finding.UnderReplicated:  "partitions",
+	lock.PlainPasswords:      "lock",
+	lock.Unknown:             "lock",
+	lock.Weaker:              "lock",
+}
+
+// check returns the name of the check under which a finding is listed.
+func (x placedFinding) check() string {
+	if name, ok := checkNames[x.Code]; ok {
+		return name
+	}
+	if x.Node != record.NoNode {
+		return "node"
+	}
+	return string(x.Code)
+}
+
+// checkReport is the shape of one check in doctor --json.
+type checkReport struct {
+	Check   string           `json:"check"`
+	Where   string           `json:"where"`
+	Verdict finding.Severity `json:"verdict"`
+	Text    string           `json:"text"`
+	Do      string           `json:"do"` // what to do, if it is not ok
+	Code    finding.Code     `json:"code"`
+}
+
+// errChecksFailed is the error of a doctor that has printed a failure.
+var errChecksFailed = errors.New("there are failures; they are listed above, with what to do")
+
+func doctorCommand() *cli.Command {
+	return leaf("doctor", "", "find faults of this machine, the nodes and the network, and say what to do", []cli.Flag{
+		&cli.StringFlag{Name: "data-dir", Value: "/var/lib/edged", Usage: "check the disk of `DIR`, the data directory of a node on this machine", DefaultText: "as the settings say"},
+		&cli.StringFlag{Name: "config", Value: settingsFile, Usage: "check `FILE`, the settings of a node on this machine"},
+		&cli.BoolFlag{Name: "local", Usage: "check only this machine", DisableDefaultText: true},
+	}, runDoctor)
+}
+
+// checkHere checks this machine, and the node on it.
+func checkHere(c *cli.Context, f *findings) error {
+	if !mayHaveNode() {
+		for _, option := range []string{"local", "data-dir", "config"} {
+			if c.IsSet(option) {
+				return needsNode(c, "--"+option)
+			}
+		}
+		f.add("machine", here, verdictOK, "no node runs here; to check a node's disk, memory and power, run edgectl doctor there", "")
+		return nil
+	}
+	m := machine{root: "/"}
+	m.check(f)
+	dir := c.String("data-dir")
+	if !c.IsSet("data-dir") {
+		dir = dataDir(c.Context, c.String("config"), dir)
+	}
+	checkDisk(f, m, dir, c.IsSet("data-dir") || dir != c.String("data-dir"))
+	crashFile, crashedAtMs := crash.Last(dir)
+	f.addCrash(here, crashFile, crashedAtMs)
+	if text := cmp.Or(stoppedText(dir), stoppedHere(c)); text != "" {
+		f.add("node", here, verdictFailure, text, "edged does not start on this data again; a new node joins by: edgectl pair")
+	}
+	checkConfig(c.Context, f, c.String("config"), c.IsSet("config"))
+	return nil
+}
+
+func runDoctor(c *cli.Context) error {
+	f := &findings{}
+	if err := checkHere(c, f); err != nil {
+		return err
+	}
+	if !c.Bool("local") {
+		if err := withClient(c, func(cl *client.Client) error { return checkCluster(c, f, cl.Admin()) }); err != nil {
+			return err
+		}
+	}
+	if err := f.print(c.App.Writer, c.Bool("json")); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(f.all, func(x placedFinding) bool { return x.Severity == verdictFailure }) {
+		return errChecksFailed
+	}
+	return nil
+}
+
+func (f *findings) print(w io.Writer, asJSON bool) error {
+	if asJSON {
+		var checks []checkReport
+		for _, x := range f.all {
+			checks = append(checks, checkReport{x.check(), x.where, x.Severity, x.What, x.Do, x.Code})
+		}
+		return printJSON(w, struct {
+			Checks []checkReport `json:"checks"`
+			Lock   *lock.Report  `json:"lock,omitempty"`
+		}{checks, f.lock})
+	}
+	t := newTable("VERDICT", "CHECK", "WHERE", "FOUND")
+	for _, x := range f.all {
+		t.row(string(x.Severity), x.check(), cmp.Or(f.names[x.where], x.where), x.What)
+		if x.Do != "" {
+			t.row("", "", "", "→ "+x.Do)
+		}
+	}
+	return t.print(w)
+}
+
+// checkConfig runs edged to validate its settings file.
+func checkConfig(ctx context.Context, f *findings, file string, asked bool) {
+	if _, err := os.Stat(file); err != nil {
+		if asked {
+			f.add("config", here, verdictFailure, err.Error(), "name the settings file with --config")
+		}
+		return
+	}
+	program, err := edgedProgram()
+	if err != nil {
+		f.add("config", here, verdictWarning, file+" was not checked: edged is not installed here", "type: edged config validate --config "+file)
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	// The running node reports the settings without effect. It alone knows its flags and its pairing.
+	validate := exec.CommandContext(ctx, program, "config", "validate", "--for-start", "--config", file)
+	out, err := validate.CombinedOutput()
+	reportConfig(f, file, strings.Split(strings.TrimSpace(string(out)), "\n"), err)
+}
+
+// reportConfig turns the output of edged config validate into findings. It is no fault if this user cannot read a file
+// that edged can, such as the cluster secret.
+func reportConfig(f *findings, file string, lines []string, err error) {
+	text := strings.Join(lines, "; ")
+	faulty := slices.ContainsFunc(lines, func(line string) bool { return !strings.HasSuffix(line, "permission denied") })
+	switch {
+	case err == nil:
+		valid, _, _ := strings.Cut(text, "; advertising ") // The check "address" asks the running node instead.
+		f.add("config", here, verdictOK, valid, "")
+	case !faulty:
+		f.add("config", here, verdictWarning, "not checked: "+text, "type: sudo edgectl doctor")
+	default:
+		f.add("config", here, verdictFailure, text, "correct "+file+", then type: edged config validate --config "+file)
+	}
+}
+
+// dataDir returns the data directory that the settings in a file name, as edged reads them. usual is the one that
+// systemd sets for a node whose settings name none.
+func dataDir(ctx context.Context, file, usual string) string {
+	program, err := edgedProgram()
+	if err != nil {
+		return usual
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, program, "config", "show", "--config", file)
+	cmd.Env = append(os.Environ(), "STATE_DIRECTORY="+usual)
+	out, _ := cmd.Output() // settings with faults are shown too
+	for line := range strings.Lines(string(out)) {
+		if value, ok := strings.CutPrefix(line, "data-dir = "); ok {
+			quoted, _ := strconv.QuotedPrefix(value)
+			if dir, err := strconv.Unquote(quoted); err == nil {
+				return dir
+			}
+		}
+	}
+	return usual
+}
+
+// edgedProgram returns the path of the edged beside this program, or of the one in $PATH.
+func edgedProgram() (string, error) {
+	if self, err := os.Executable(); err == nil {
+		beside := filepath.Join(filepath.Dir(self), "edged")
+		if _, err := os.Stat(beside); err == nil {
+			return beside, nil
+		}
+	}
+	return exec.LookPath("edged")
+}
+
+// checkCluster asks every node for its state, and makes it test its connections to the others.
+func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
+	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+	defer cancel()
+	md, err := cl.Metadata(ctx, []string{})
+	if err != nil {
+		if stoppedHere(c) != "" {
+			return nil // checkHere has reported it
+		}
+		if what, do := waitsForDisk(c, err); what != "" {
+			f.add("disk", strings.Join(nodes(c), ","), verdictFailure, what, do)
+			return nil
+		}
+		do := "start edged there, or name a running node with --node"
+		if errors.Is(err, record.ErrNotReady) {
+			do = "check that the other nodes are running and reachable; each needs the same bootstrap-expect, and join with the address of another one"
+		}
+		f.add("node", strings.Join(nodes(c), ","), verdictFailure, err.Error(), do)
+		return nil
+	}
+	names := namesOf(md.Nodes)
+	f.names = map[string]string{}
+	for _, n := range md.Nodes {
+		f.names[nodeName(n)] = names.of(n.ID)
+	}
+	st, err := cl.Status(ctx)
+	if err != nil { // first, because a node that hangs uses up the time
+		f.add("partitions", "cluster", verdictWarning, "not checked: "+oneLine(err), "type: edgectl doctor --timeout 60s")
+		st = wire.Status{MetadataLeader: md.MetadataLeader}
+	} else {
+		md.Topics = topicsIfUnderReplicated(ctx, f, cl, st)
+		checkSingleReplicas(ctx, f, cl, st)
+	}
+	f.lock = lookAtLock(ctx, f, cl)
+	checkAccess(ctx, f, cl)
+	f.addLock()
+	seen := make([]nodeView, len(md.Nodes))
+	var wg sync.WaitGroup
+	for i, n := range md.Nodes {
+		wg.Go(func() { seen[i] = viewOf(ctx, cl, n) })
+	}
+	wg.Wait()
+	checkNodes(f, judge.Cluster(doctorFacts(st, md, seen)), seen, names)
+	checkAddresses(ctx, f, cl, seen)
+	checkGrowth(ctx, f, cl, seen)
+	checkRetention(ctx, f, cl)
+	checkIdentities(f, md.Nodes, names)
+	checkVersions(f, seen)
+	checkAutoCreate(f, seen, names)
+	checkQuorum(f, st, md.Nodes, names)
+	return nil
+}
+
+// checkNodes lists the judge's findings about the cluster, and then all findings about each node.
+func checkNodes(f *findings, judged []finding.Finding, seen []nodeView, names nodeNames) {
+	f.addJudged(judged, record.NoNode, "cluster", names)
+	for _, v := range seen {
+		f.addJudged(judged, v.node.ID, nodeName(v.node), names)
+		v.check(f, names)
+	}
+}
+
+// doctorFacts returns the facts for the judge.
+func doctorFacts(st wire.Status, md wire.Metadata, seen []nodeView) judge.Facts {
+	facts := judge.Facts{Status: st, Metadata: md, Answers: map[record.NodeID]judge.Answer{}}
+	for _, v := range seen {
+		facts.Answers[v.node.ID] = judge.Answer{Description: v.desc, Probes: v.reach, Err: v.err}
+	}
+	return facts
+}
+
+// checkAccess reports whether the cluster requires a sign-in.
+func checkAccess(ctx context.Context, f *findings, cl client.Admin) {
+	all, err := cl.Users(ctx)
+	switch {
+	case errors.Is(err, record.ErrForbidden): // a witness, or a user who is no admin
+	case errors.Is(err, record.ErrUnsupported): // an older release
+	case err != nil:
+		f.add("access", "cluster", verdictWarning, "not checked: "+oneLine(err), "type: edgectl doctor --timeout 60s")
+	case len(all.Users) == 0:
+		f.addOpenCluster()
+	default:
+		admins := 0
+		for _, u := range all.Users {
+			if u.Admin {
+				admins++
+			}
+		}
+		who := units.Count(admins, "admin") + " may do everything, " + units.Count(len(all.Users)-admins, "other user")
+		if admins == 0 {
+			who = "there is no admin; " + units.Count(len(all.Users), "user") + " may do"
+		}
+		f.add("access", "cluster", verdictOK, "everybody has to sign in, on every port: "+who+" what the rules allow, and root on a node everything", "")
+	}
+}
+
+// topicsIfUnderReplicated returns all topics if a partition lacks replicas, because their settings may be the cause.
+func topicsIfUnderReplicated(ctx context.Context, f *findings, cl client.Admin, st wire.Status) []wire.Topic {
+	if st.UnderReplicated == 0 {
+		return nil
+	}
+	md, err := cl.Metadata(ctx, nil)
+	if err != nil {
+		f.add("replicas", "cluster", verdictWarning, "not checked: "+oneLine(err), "type: edgectl doctor --timeout 60s")
+	}
+	return md.Topics
+}
+
+// nodeView is what a node reports about itself and the others, or the error of asking it.
+type nodeView struct {
+	node  wire.Node
+	desc  wire.NodeDescription
+	reach []wire.Reach
+	err   error
+}
+
+// awayTimeout is how long doctor waits for a node that is known to be away. Such a node is asked at all because it may
+// be cut off only from the other nodes, and know why.
+const awayTimeout = 2 * time.Second
+
+// viewOf asks a node for its state, and makes the node test its connections.
+func viewOf(ctx context.Context, cl client.Admin, n wire.Node) nodeView {
+	describing := ctx
+	if !n.Alive {
+		var cancel context.CancelFunc
+		describing, cancel = context.WithTimeout(ctx, awayTimeout)
+		defer cancel()
+	}
+	v := nodeView{node: n}
+	v.desc, v.err = cl.DescribeNode(describing, n.ID)
+	if v.err == nil {
+		v.reach, v.err = cl.Network(ctx, n.ID)
+	}
+	return v
+}
+
+// nodeName returns the id and the name of a node, as doctor --json shows it.
+func nodeName(n wire.Node) string { return strings.TrimSpace(fmt.Sprintf("%d %s", n.ID, n.Name)) }
+
+// check makes the checks of a node that only doctor makes.
+func (v *nodeView) check(f *findings, names nodeNames) {
+	if v.err != nil {
+		return // The judge has a finding about the missing answer.
+	}
+	where := nodeName(v.node)
+	for _, w := range v.desc.Warnings {
+		f.add("security", where, verdictWarning, w, "change that on the node; new settings need: sudo systemctl reload edged")
+	}
+	f.addCrash(where, v.desc.CrashFile, v.desc.CrashedAtMs)
+	v.checkDevice(f, where)
+	for _, p := range v.desc.Peers {
+		if pause := time.Duration(p.PauseMs) * time.Millisecond; pause > 0 {
+			f.add("network", where, verdictWarning, fmt.Sprintf("the connection from %s pauses again and again, for up to %v", names.of(p.ID), pause),
+				judge.PowerSaveOff)
+		}
+	}
+}
+
+// At wearingFlushesPerDay, the model of docs/reference/board.md gives a card less than two years.
+const (
+	secondsPerDay        = 24 * 60 * 60
+	wearingFlushesPerDay = 8 * secondsPerDay
+)
+
+// checkDevice checks a node's report of its memory, disk and clock.
+func (v *nodeView) checkDevice(f *findings, where string) {
+	v.checkMQTT(f, where)
+	d := v.desc.Device
+	if d.MemoryBudget == 0 {
+		return // an older node
+	}
+	verdict := verdictOK
+	if d.MemoryUsed > d.MemoryBudget+d.MemoryBudget/4 {
+		verdict = verdictWarning
+	}
+	f.add("memory", where, verdict, fmt.Sprintf("%s of %s used (%s)", bytesText(d.MemoryUsed), bytesText(d.MemoryBudget), d.MemoryFrom), "raise memory-limit in the settings, or keep fewer partitions on the node")
+	switch low := d.DiskTotal > 0 && v.desc.DiskFree < d.DiskTotal/10; {
+	case d.DiskLow, d.DiskStalledMs > 0: // The judge has a finding about the disk.
+	case low:
+		f.add("disk", where, verdictWarning, bytesText(v.desc.DiskFree)+" of "+bytesText(d.DiskTotal)+" free", freeSpace)
+	default:
+		f.add("disk", where, verdictOK, bytesText(v.desc.DiskFree)+" of "+bytesText(d.DiskTotal)+" free", "")
+	}
+	verdict = verdictOK
+	if d.WearDays >= 0 && d.WearDays < 365 {
+		verdict = verdictWarning
+	}
+	f.add("wear", where, verdict, wearText(d), "write larger batches, or use a card with a higher endurance")
+	if d.CardFlushesPerDay >= wearingFlushesPerDay {
+		what := fmt.Sprintf("the SD card got %d flushes a second during the last day, as with many QoS 1 messages; "+
+			"that can wear a card out within two years", d.CardFlushesPerDay/secondsPerDay)
+		f.add("flushes", where, verdictWarning, what,
+			"move the data to an SSD, or let a power cut cost the last second: "+
+				"edgectl topic alter mqtt --config durability=relaxed")
+	}
+	verdict = verdictOK
+	if !d.ClockTrusted {
+		verdict = verdictWarning
+	}
+	f.add("clock", where, verdict, d.Clock, syncClock)
+}
+
+// checkMQTT reports what the MQTT ports require.
+func (v *nodeView) checkMQTT(f *findings, where string) {
+	if text := site.MQTTListeners(v.desc.Ports); text != "" {
+		f.add("mqtt", where, verdictOK, text, "")
+		return
+	}
+	switch v.desc.MQTT {
+	case "open":
+		f.add("mqtt", where, verdictOK, "clients need no password; edgectl user add, or mqtt-users in the settings, changes that", "")
+	case "users":
+		f.add("mqtt", where, verdictOK, "clients need a password", "")
+	}
+}
+
+// checkIdentities finds nodes that have the same name or address.
+func checkIdentities(f *findings, all []wire.Node, names nodeNames) {
+	byName, byAddr := map[string]wire.Node{}, map[string]wire.Node{}
+	clean := true
+	for _, n := range all {
+		if other, ok := byAddr[n.Native]; ok && n.Native != "" {
+			clean = false
+			f.add("identity", nodeName(n), verdictFailure, "same address as "+names.of(other.ID)+": "+n.Native, "correct advertise in the settings of one of them; if one has replaced the other, type: edgectl node remove ID")
+		}
+		if other, ok := byName[n.Name]; ok && n.Name != "" {
+			clean = false
+			f.add("identity", nodeName(n), verdictWarning, "same name as node "+other.ID.String(), "change node-name in the settings of one of them; if one has replaced the other, type: edgectl node remove ID")
+		}
+		byName[n.Name], byAddr[n.Native] = n, n
+	}
+	if clean {
+		f.add("identity", "cluster", verdictOK, units.Count(len(all), "node")+", each with its own name and address", "")
+	}
+}
+
+// checkVersions checks that the nodes run the same version.
+func checkVersions(f *findings, seen []nodeView) {
+	versions := map[string]bool{}
+	for i := range seen {
+		if seen[i].err == nil {
+			versions[seen[i].node.Version] = true
+		}
+	}
+	if len(versions) > 1 {
+		f.add("version", "cluster", verdictWarning, fmt.Sprintf("the nodes run %d versions of edged", len(versions)), "install the same version on all nodes; to see which, type: edgectl node list")
+	}
+}
+
+// checkQuorum says how many failures the nodes can bear.
+func checkQuorum(f *findings, st wire.Status, nodes []wire.Node, names nodeNames) {
+	holders := len(slices.DeleteFunc(slices.Clone(nodes), func(n wire.Node) bool { return n.Witness }))
+	switch n := len(nodes); {
+	case st.Pair.Text != "", st.MetadataLeader == record.NoNode: // The judge has a finding about the quorum.
+	case holders == 1 && n > 1:
+		f.add("quorum", "cluster", verdictWarning, "only one node holds records, so the witness has no vote", "add a second node for records")
+	case n == 1:
+		f.add("quorum", "cluster", verdictOK, "only one node: if its card fails, all records are lost", "")
+	case n == 2:
+		f.add("quorum", "cluster", verdictWarning, "only two nodes: if one fails, nothing can be written", "install this version of edged on both nodes, or add a third node")
+	default:
+		what := fmt.Sprintf("%s leads the metadata of %d nodes", names.of(st.MetadataLeader), n)
+		f.add("quorum", "cluster", verdictOK, what, "")
+	}
+}
