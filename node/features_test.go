@@ -1,10 +1,9 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -239,22 +238,15 @@ func TestFeatures_revocationsWaitForNobodyWhoIsAway(t *testing.T) {
 	})
 }
 
-// slowFeatures pauses a node after each feature that it enables, as a slow card does.
-func slowFeatures(_ *Config, o *Options) {
-	pause := func(_ []string, a slog.Attr) slog.Attr {
-		if strings.Contains(a.Value.String(), "are now supported by all nodes") {
-			time.Sleep(100 * time.Millisecond)
-		}
-		return a
-	}
-	o.Logger = slog.New(slog.NewTextHandler(io.Discard,
-		&slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: pause}))
-}
-
 // startWithoutFeatures returns a new node that takes requests, and is still enabling its features.
 func startWithoutFeatures(t *testing.T) *testNode {
 	t.Helper()
-	n := startNodeWith(t, t.TempDir(), slowFeatures, 0)
+	n := newNodeWith(t, t.TempDir(), func(*Config, *Options) {}, 0)
+	n.features.Propose = func(ctx context.Context, commands []*metadata.EnableFeature) error {
+		time.Sleep(time.Second) // This stands for a slow card.
+		return n.proposeFeatures(ctx, commands)
+	}
+	n.runInBackground()
 	await(t, "the registration", func() bool { return n.view.CaughtUp() && n.notReady() == nil })
 	if n.view.Picture().Enabled(record.SessionUpdates) {
 		t.Fatal("the features came too early for this test")

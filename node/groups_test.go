@@ -114,6 +114,14 @@ func startNodeIn(t *testing.T, dir string, expect int, join ...string) *testNode
 
 func startNodeWith(t testing.TB, dir string, change func(*Config, *Options), expect int, join ...string) *testNode {
 	t.Helper()
+	tn := newNodeWith(t, dir, change, expect, join...)
+	tn.runInBackground()
+	return tn
+}
+
+// newNodeWith returns a node that does not run yet.
+func newNodeWith(t testing.TB, dir string, change func(*Config, *Options), expect int, join ...string) *testNode {
+	t.Helper()
 	cfg := config.Default()
 	cfg.DataDir, cfg.NodeName, cfg.Advertise = dir, "test", "127.0.0.1"
 	cfg.NativeAddr, cfg.GossipAddr, cfg.KafkaAddr, cfg.HTTPAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
@@ -148,11 +156,15 @@ func startNodeWith(t testing.TB, dir string, change func(*Config, *Options), exp
 		t.Fatal(err)
 	}
 	tn.Node = n
-	ctx, cancel := context.WithCancel(t.Context())
-	tn.cancel = cancel
-	go func() { tn.done <- n.Run(ctx) }()
-	t.Cleanup(tn.stop)
 	return tn
+}
+
+// runInBackground runs the node until the test ends.
+func (tn *testNode) runInBackground() {
+	ctx, cancel := context.WithCancel(tn.t.Context())
+	tn.cancel = cancel
+	go func() { tn.done <- tn.Run(ctx) }()
+	tn.t.Cleanup(tn.stop)
 }
 
 // stop ends a node in good order.

@@ -40,18 +40,20 @@ func (g *Gate) EnableExcept(
 		isUnneeded := Lazy.Has(f) && !inUse(p, f)
 		return !allowed.Has(f) || p.Enabled(f) || isUnneeded
 	})
+	if len(due) == 0 {
+		return 0, nil
+	}
+	due = upgrade.Order(g.Known, due)
+	if err := g.Enable(ctx, p, due...); err != nil {
+		return 0, fmt.Errorf("%s: %w", due[0].Name, err)
+	}
 	var names []string
-	for _, f := range upgrade.Order(g.Known, due) {
-		if err := g.Enable(ctx, p, f); err != nil {
-			return enabled, fmt.Errorf("%s: %w", f.Name, err)
-		}
-		enabled |= 1 << f.Bit
+	for _, f := range due {
 		names = append(names, f.Name)
 	}
-	if len(names) > 0 { // one event for all, so that they do not crowd out the others
-		g.Event(strings.Join(names, ", ") + " are now supported by all nodes")
-	}
-	return enabled, nil
+	// One event names all features, so that they do not crowd out the other events.
+	g.Event(strings.Join(names, ", ") + " are now supported by all nodes")
+	return record.SetOf(due), nil
 }
 
 // Lazy features are enabled only when needed: by the first command that uses them, or by inUse. Each release needs one
@@ -99,17 +101,25 @@ func (g *Gate) allRegistered(p *metadata.Picture) bool {
 	})
 }
 
-// Enable has all nodes save a feature, and then commits it. The caller has checked that they know the feature.
-func (g *Gate) Enable(ctx context.Context, p *metadata.Picture, f record.Feature) error {
-	nodes, err := g.prepare(ctx, p, f)
+// Enable has all nodes save one or more features, and then commits the features in their order. They share one write of
+// each identity file, and the syncs of the log. The caller has checked that all nodes know the features.
+func (g *Gate) Enable(ctx context.Context, p *metadata.Picture, due ...record.Feature) error {
+	nodes, err := g.prepare(ctx, p, due)
 	if err != nil {
 		return err
 	}
-	_, err = g.Propose(ctx, &metadata.EnableFeature{Feature: f, Nodes: nodes})
-	if errors.Is(err, record.ErrRefused) { // a node has registered since p, and the next try includes it
-		return errImminent(f)
+	var commands []*metadata.EnableFeature
+	for _, f := range due {
+		commands = append(commands, &metadata.EnableFeature{Feature: f, Nodes: nodes})
 	}
-	if err == nil {
+	err = g.Propose(ctx, commands)
+	if errors.Is(err, record.ErrRefused) { // a node has registered since p, and the next try includes it
+		return errImminent(due[0])
+	}
+	if err != nil {
+		return err
+	}
+	for _, f := range due {
 		level := slog.LevelInfo
 		if isNewCluster := len(p.Topics()) == 0; isNewCluster && !Lazy.Has(f) {
 			level = slog.LevelDebug // Nothing changes for its owner.
@@ -117,27 +127,17 @@ func (g *Gate) Enable(ctx context.Context, p *metadata.Picture, f record.Feature
 		const news = " are now supported by all nodes; versions of edged without them can no longer join"
 		g.Log.Log(ctx, level, f.Name+news)
 	}
-	return err
+	return nil
 }
 
-// prepare has every registered node prepare itself for a feature, and returns them.
-func (g *Gate) prepare(ctx context.Context, p *metadata.Picture, f record.Feature) ([]record.NodeID, error) {
+// prepare has every registered node save the features, and returns those nodes.
+func (g *Gate) prepare(ctx context.Context, p *metadata.Picture, due []record.Feature) ([]record.NodeID, error) {
 	var wg sync.WaitGroup
 	nodes := make([]record.NodeID, len(p.NodesSorted()))
 	errs := make([]error, len(nodes))
 	for i, node := range p.NodesSorted() {
 		nodes[i] = node.ID
-		wg.Go(func() {
-			if node.ID == g.Identity.Get().Node {
-				errs[i] = g.Save(f)
-			} else {
-				_, errs[i] = callPrepare.Send(ctx, g.Peers(), node.ID, f)
-				away := errors.Is(errs[i], peer.ErrNotConnected) || errors.Is(errs[i], peer.ErrConnectionLost)
-				if away && Urgent.Has(f) {
-					errs[i] = nil
-				}
-			}
-		})
+		wg.Go(func() { errs[i] = g.saveOn(ctx, node.ID, due) })
 	}
 	wg.Wait()
 	for i, err := range errs {
@@ -148,10 +148,28 @@ func (g *Gate) prepare(ctx context.Context, p *metadata.Picture, f record.Featur
 	return nodes, nil
 }
 
-func (g *Gate) handlePrepare(_ context.Context, f record.Feature) (rpc.Nothing, error) {
-	err := record.SetOf(g.Known).Check([]record.Feature{f})
+// saveOn has one node save the features. Each feature gets a call, because releases up to 0.8 ignore
+// prepareRequest.Following. A later release saves all features at the first call, and writes nothing at the others.
+func (g *Gate) saveOn(ctx context.Context, node record.NodeID, due []record.Feature) error {
+	if node == g.Identity.Get().Node {
+		return g.Save(due...)
+	}
+	for i, f := range due {
+		_, err := callPrepare.Send(ctx, g.Peers(), node, prepareRequest{Feature: f, Following: due[i+1:]})
+		isAway := errors.Is(err, peer.ErrNotConnected) || errors.Is(err, peer.ErrConnectionLost)
+		mayMiss := isAway && Urgent.Has(f)
+		if err != nil && !mayMiss {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *Gate) handlePrepare(_ context.Context, req prepareRequest) (rpc.Nothing, error) {
+	due := append([]record.Feature{req.Feature}, req.Following...)
+	err := record.SetOf(g.Known).Check(due)
 	if err == nil {
-		err = g.Save(f)
+		err = g.Save(due...)
 	}
 	return rpc.Nothing{}, err
 }

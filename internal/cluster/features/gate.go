@@ -39,15 +39,23 @@ type Gate struct {
 	// Peers returns the transport, which is made after the Gate.
 	Peers func() *peer.Transport
 	// Held returns the features that wait for the end of an upgrade.
-	Held    func() []record.Feature
-	Propose func(context.Context, metadata.Command) (metadata.ProducerIDBlock, error)
+	Held func() []record.Feature
+	// Propose commits the commands in their order.
+	Propose func(context.Context, []*metadata.EnableFeature) error
 	// Event records a text that every reader may see.
 	Event func(text string)
 	Log   *slog.Logger
 }
 
-// callPrepare has another node save a feature.
-const callPrepare = rpc.Call[record.Feature, rpc.Nothing](rpc.Feature)
+// callPrepare has another node save features.
+const callPrepare = rpc.Call[prepareRequest, rpc.Nothing](rpc.Feature)
+
+// prepareRequest is the body of callPrepare. Releases up to 0.8 send and read a plain record.Feature.
+type prepareRequest struct {
+	record.Feature `msgpack:",inline"`
+	// Following are the features that are due too, and whose calls come next.
+	Following []record.Feature
+}
 
 // Calls answers the Gates of other nodes.
 func (g *Gate) Calls() []rpc.Handler { return []rpc.Handler{callPrepare.Handle(g.handlePrepare)} }
