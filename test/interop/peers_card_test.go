@@ -23,11 +23,12 @@ func TestPeersOnCards(t *testing.T) {
 		t.Skip("PEERS is not set")
 	}
 	newCard := func() string { return card.Slow(t) }
+	nats := natsServer(t)
 	durable, standard := kafkaPeersIn(t, newCard, 3)
 	systems := []peerSystem{
 		edgedPeerIn(t, newCard, edged(t), 3, true),
 		durable,
-		natsPeerIn(t, newCard, natsServer(t), 3, true),
+		natsPeerIn(t, newCard, nats, 3, true),
 	}
 	if os.Getenv("SHORT") == "" {
 		// With fsync, too few requests would pass for the JVM to compile their code.
@@ -43,6 +44,8 @@ func TestPeersOnCards(t *testing.T) {
 	for _, l := range cardLoads {
 		rows = append(rows, loadRow(l, systems, takeTurnsOnCards(t, systems, l)))
 	}
+	killPeers(systems...)
+	rows = append(rows, timeStarts(t, newCard, nats))
 }
 
 // takeTurnsOnCards is takeTurns with one topic for all turns of a system, because making a topic takes many flushes.

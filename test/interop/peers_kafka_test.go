@@ -90,12 +90,17 @@ func compareWithKafka(t *testing.T, nats string) (all []compared) {
 	failover("next acknowledgement after `kill -9` of the leader", syscall.SIGKILL)
 
 	killPeers(clusters...)
-	single, _ := kafkaPeers(t, 1)
-	singles := []peerSystem{edgedPeer(t, edged(t), 1, true), single, natsPeer(t, nats, 1, true)}
+	footprint = append(footprint, timeStarts(t, func() string { return scratch(t) }, nats))
+	return all
+}
+
+// timeStarts measures the first start of a single node of each system, in a directory from newDir.
+func timeStarts(t *testing.T, newDir func() string, nats string) peerRow {
+	single, _ := kafkaPeersIn(t, newDir, 1)
+	singles := []peerSystem{edgedPeerIn(t, newDir, edged(t), 1, true), single, natsPeerIn(t, newDir, nats, 1, true)}
 	killPeers(singles...)
 	start := func(s peerSystem) time.Duration { return s.timeStart(t) }
-	footprint = append(footprint, timeTrials("start of a single new node to its first acknowledgement", singles, start))
-	return all
+	return timeTrials("start of a single new node to its first acknowledgement", singles, start)
 }
 
 func killPeers(systems ...peerSystem) {
@@ -159,17 +164,32 @@ func loadRow(l peerLoad, systems []peerSystem, m []figures) peerRow {
 	})
 }
 
-// idleMemory lets the systems rest, and gives the resident memory of the median node of each.
+// idleMemory lets the systems rest, and gives the memory of the median node of each. The kernel cannot take back the
+// anonymous part. The rest is mostly the program, whose pages the kernel can drop and read again.
 func idleMemory(t *testing.T, title string, systems []peerSystem) peerRow {
 	<-time.After(peerRest)
-	return newPeerRow(title, systems, func(i int) string {
-		var sizes []int64
-		for _, n := range systems[i].nodes {
-			sizes = append(sizes, resident(t, n.pid()))
-		}
-		slices.Sort(sizes)
-		return fmt.Sprintf("%d MiB", sizes[len(sizes)/2]>>20)
+	return newPeerRow(title+": anonymous; resident", systems, func(i int) string {
+		return fmt.Sprintf("%.1f MiB; %.1f MiB", medianMiB(t, systems[i], "RssAnon"), medianMiB(t, systems[i], "VmRSS"))
 	})
+}
+
+// medianMiB returns the median of a field of /proc/PID/status over the nodes of a system.
+func medianMiB(t *testing.T, s peerSystem, field string) float64 {
+	var sizes []float64
+	for _, n := range s.nodes {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.pid()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, value, _ := strings.Cut(string(status), field+":")
+		var kib float64
+		if _, err := fmt.Sscan(value, &kib); err != nil {
+			t.Fatalf("%s of %s: %v", field, s.name, err)
+		}
+		sizes = append(sizes, kib/1024)
+	}
+	slices.Sort(sizes)
+	return sizes[len(sizes)/2]
 }
 
 // timeTrials gives the systems their trials in turns. A cell has the median and the range.
