@@ -7,6 +7,8 @@ SHELL := /bin/bash
 
 PKGS     ?= ./...
 TIMEOUT  ?= 20m
+# Tests wait for timeouts and disks half of the time, so twice as many packages as cores run at once, and as many tests of each.
+AT_ONCE ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 
 # The number in the file VERSION. A commit after the release adds its distance and its hash.
 VERSION ?= $(shell mk/version)
@@ -20,7 +22,10 @@ TAGS := nethttpomithttp2,urfave_cli_no_docs
 TAGS := $(TAGS),pebblegozstd
 # Everything is built alike, so that builds, checks and tests share what is compiled. -buildvcs: Go would ask git, and
 # fail where git refuses a checkout of another user; the stamp above copes with that. -dwarf: the linker drops it anyway.
-export GOFLAGS := -buildvcs=false -trimpath -gcflags=all=-dwarf=false -tags=$(TAGS) $(GOFLAGS)
+SHARED_FLAGS := -buildvcs=false -trimpath -gcflags=all=-dwarf=false -tags=$(TAGS)
+# This flag is empty unless the machine has memory to spare.
+spare_memory := $(shell mk/compiler-flags $(AT_ONCE))
+export GOFLAGS := $(SHARED_FLAGS) $(spare_memory) $(GOFLAGS)
 export CGO_ENABLED := 0
 
 # make vet does the vetting, once.
@@ -131,11 +136,12 @@ define lint_since
 	@if ! git cat-file -e '$(1)^{commit}' 2>/dev/null; then \
 		echo "lint: NOT checked, because this clone has no commit $(1) (run: git fetch --unshallow)"; exit 0; \
 	fi; \
+	base=$$(mk/lint-base '$(1)'); \
 	code=0; for file in $$(git ls-files --cached --others --exclude-standard go.mod '*/go.mod'); do \
 		dir=$$(dirname "$$file"); \
 		[ -n "$$(git diff --name-only '$(1)' -- "$$dir/*.go"; git ls-files --others --exclude-standard "$$dir/*.go")" ] || continue; \
 		echo "lint: $$file, with $(2)"; \
-		(cd "$$dir" && "$(CURDIR)/$(linter)" run -c "$(CURDIR)/$(2)" --new-from-rev '$(1)' ./...) || code=1; \
+		(cd "$$dir" && "$(CURDIR)/$(linter)" run -c "$(CURDIR)/$(2)" --new-from-rev "$$base" ./...) || code=1; \
 	done; exit $$code
 endef
 
@@ -160,7 +166,7 @@ apidiff: go-ready $(apidiff) ## check that programs written for the releases sti
 
 .PHONY: docs
 docs: ## write the manual pages that are made from the code
-	go test ./cmd/edged ./cmd/edgectl ./internal/base/finding -count=1 -run TestManual -update
+	go test ./cmd/edged ./internal/edgectl ./internal/base/finding -count=1 -run TestManual -update
 
 .PHONY: ci
 ci: ## run all that a change has to pass; as root it installs what it needs, and tests more
@@ -171,6 +177,10 @@ release-check: ## run every rig that CI leaves out, and print a table; continues
 	@env -u MAKEFLAGS -u MAKELEVEL mk/release-check $(RIGS)
 
 ##@ Small helpers
+
+.PHONY: env
+env: ## print make's flags for a shell: eval "$(make -s env)"
+	@echo "export CGO_ENABLED=$(CGO_ENABLED) GOFLAGS='$(SHARED_FLAGS) -vet=off'"
 
 .PHONY: format
 format: ## format all Go files

@@ -104,7 +104,7 @@ try-install: build ## try run, install, deb and package client in a fresh clone
 .PHONY: check-deb
 check-deb: ## check the packages in dist/ (needs lintian shellcheck mandoc groff zsh fish)
 	lintian --allow-root --fail-on error,warning dist/*.deb
-	shellcheck -x deploy/deb/scripts/* deploy/device/{try,card,checks,kernels,*.sh} deploy/try-install .ci/run mk/{install-settings,release-check,try-cache,version}
+	shellcheck -x deploy/deb/scripts/* deploy/device/{try,card,checks,kernels,*.sh} deploy/try-install .ci/run mk/{compiler-flags,install-settings,lint-base,release-check,try-cache,version}
 	mandoc -T lint -W error deploy/man/*
 	groff -man -ww -z deploy/man/*
 	d=$$(mktemp -d); trap 'rm -rf $$d' EXIT; dpkg-deb -x "$$(ls -t dist/*.deb | head -n 1)" $$d; \
@@ -140,7 +140,7 @@ try-openrc: build ## try the OpenRC service in a tree of BusyBox (root; download
 CHECK_LAPTOPS ?= windows-amd64 darwin-arm64
 .PHONY: check-laptops
 check-laptops: $(CHECK_LAPTOPS:%=build-%) ## build and vet edgectl and package client for macOS and Windows
-	$(foreach p,$(CHECK_LAPTOPS),$(call laptop,$(p)) go vet ./cmd/edgectl ./client ./terminal ./internal/data/backup &&) true
+	$(foreach p,$(CHECK_LAPTOPS),$(call laptop,$(p)) go vet ./cmd/edgectl ./internal/edgectl ./client ./terminal ./internal/data/backup &&) true
 
 # Only this module ships. The other modules test it or pack it. govulncheck looks at the code of one system at a time.
 VULNCHECK_VERSION := v1.11.0

@@ -4,12 +4,10 @@
 # and package internal/dev/testrun for single tests.
 
 # These packages take longest, so they start first.
-slowest := ./node ./test ./test/promises ./test/site ./cmd/edgectl ./mqtt ./internal/dev/sim ./internal/dev/story ./storage ./partition ./upstream
+slowest := ./node ./test ./test/promises ./test/site ./internal/edgectl ./mqtt ./internal/dev/sim ./internal/dev/story ./storage ./partition ./upstream
 # slowest_first orders a list of packages. Go leaves out a package that is named a second time.
 slowest_first = $(if $(filter ./...,$(1)),$(slowest),$(filter $(1),$(slowest))) $(1)
 
-# Tests wait for timeouts and disks half of the time, so twice as many packages as cores run at once, and as many tests of each.
-AT_ONCE ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 selected = $(if $(RUN),-run '$(RUN)') $(if $(SKIP),-skip '$(SKIP)')
 run_tests = $(TEST) -p $(AT_ONCE) -parallel $(AT_ONCE) -timeout $(TIMEOUT) $(selected)
 
@@ -37,7 +35,9 @@ BITS32_PKGS := ./record ./storage ./partition ./metadata ./consumergroup ./gossi
 
 # A test that is named runs even if it is not quick.
 .PHONY: test
-test: go-ready ## run the quick tests (PKGS=./record for one package, RUN=TestName for one test)
+test: export EDGED_TEST_LIGHT = $(if $(RUN)$(HEAVY),,1)
+test: export GOGC ?= $(if $(spare_memory),400,100)
+test: go-ready ## run the quick tests (PKGS=./record for one package, RUN=TestName for one test, HEAVY=1 as CI does)
 	@$(run_tests) $(if $(RUN),,-short) $(call slowest_first,$(PKGS))
 
 .PHONY: test-nodes

@@ -13,6 +13,7 @@ import (
 
 	"edged/client"
 	"edged/internal/data/repair"
+	"edged/internal/dev/testrun"
 	"edged/internal/history/keyindex"
 	"edged/internal/history/keys"
 	"edged/record"
@@ -97,6 +98,7 @@ func (s *indexedSite) compare(after string) {
 }
 
 func TestKeyIndex_answersAsAScanDoes(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it computes for seconds")
 	t.Parallel()
 	virtualOnFiles(t, func(t *testing.T) {
 		s := newIndexedSite(t, 3)

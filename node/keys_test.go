@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/dev/testrun"
 	"edged/internal/history/keys"
 	"edged/record"
 	"edged/transport/wire"
@@ -97,6 +98,7 @@ func TestKeys_anyNodeHasTheLastValues(t *testing.T) {
 }
 
 func TestKeys_limitsAndRights(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it computes for seconds")
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		n := startCluster(t, 1)[0]

@@ -209,7 +209,7 @@ func TestCompact_leavesOneRecordOfEachKeyAndGivesSpaceBack(t *testing.T) {
 
 // A batch with more keys than the table has room for is compacted like any other, within the same memory.
 func TestCompact_takesBatchesOfMoreKeysThanItsTable(t *testing.T) {
-	testrun.SkipIn(t, testrun.Raced, "it computes for seconds on one goroutine")
+	testrun.SkipIn(t, testrun.Light|testrun.Raced, "it computes for seconds")
 	for seed := range seedCount(6) {
 		s := mustOpen(t, vfs.NewMem(), Options{MemTableSize: minMemTableSize})
 		k := newKeyed(t, s, 1, seed, 6*minKeySlots)

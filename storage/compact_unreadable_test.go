@@ -78,7 +78,7 @@ func (k *keyed) listing() string {
 }
 
 func TestCompact_goesOnPastLargeAndUndecodableBatches(t *testing.T) {
-	testrun.SkipIn(t, testrun.Slowed, "it takes seconds with the race detector")
+	testrun.SkipIn(t, testrun.Light|testrun.Slowed, "it computes for seconds")
 	frame := func(specs ...string) []byte { return zstdFrame(t, plainRecords(specs...)) }
 	plain := plainRecords("del=2")
 	wide := zstdFrame(t, plain[1:])

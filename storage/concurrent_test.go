@@ -19,7 +19,7 @@ import (
 // that appends, replaces suffixes, moves bases, resets, removes and makes groups again.
 // Each reader sees one state as a whole: entries that follow each other and say what they are.
 func TestReadersBesideTheWriter(t *testing.T) {
-	testrun.SkipIn(t, testrun.Slowed, "it takes seconds with the race detector")
+	testrun.SkipIn(t, testrun.Light|testrun.Slowed, "it computes for seconds")
 	s := mustOpen(t, vfs.NewMem(), Options{MemTableSize: minMemTableSize})
 	const groups = 4
 	var stop atomic.Bool

@@ -152,7 +152,7 @@ func BenchmarkDirectory(b *testing.B) {
 
 // TestManyBuckets reads and cuts logs whose directories are packed, at both ends, also after another start.
 func TestManyBuckets(t *testing.T) {
-	testrun.SkipIn(t, testrun.Slowed, "it takes seconds with the race detector")
+	testrun.SkipIn(t, testrun.Light|testrun.Slowed, "it computes for seconds")
 	const id = 1
 	fs, index := grown(t, 2, 3*dirsPacked)
 	s := mustOpen(t, fs, Options{MemTableSize: minMemTableSize})

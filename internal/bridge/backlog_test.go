@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/mqtt"
 )
@@ -31,6 +32,7 @@ func TestSpans_runsKeepTheSetAndAPrefixLosesNothing(t *testing.T) {
 }
 
 func TestBacklog_allArrivesAfterEverythingWasRefused(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it computes for seconds")
 	for _, c := range []struct {
 		topics   int
 		powerCut bool

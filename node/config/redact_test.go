@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"edged/internal/dev/testrun"
 )
 
 func TestNoSettingShowsASecret(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it computes for seconds")
 	everywhere := []string{"http://bob:Hidden@proxy:3128", "bob:Hidden@proxy", "socks5://bob:Hidden/#%@Hidden" + strings.Repeat("n", 90) + "@proxy"}
 	byType := map[string][]string{
 		"URL": {"http://Hidden@proxy", "http://bob:Hidden", "proxy:3128:bob:Hidden", `http://bob:a "Hidden@proxy`,

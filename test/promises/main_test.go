@@ -78,13 +78,14 @@ func programs(t testing.TB) string {
 	return today.dir
 }
 
-// build builds both programs of a source tree as the Makefile does, so that the cache has most of them.
+// build builds both programs of a source tree. Its tags come from GOFLAGS, as those of this test do, so the cache has
+// the libraries.
 func build(tree, into, version string) error {
 	into, err := filepath.Abs(into)
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", "nethttpomithttp2,urfave_cli_no_docs",
+	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false",
 		"-ldflags", "-s -w -X main.version="+version, "-o", into+"/", "./cmd/edged", "./cmd/edgectl")
 	cmd.Dir = tree
 	if out, err := cmd.CombinedOutput(); err != nil {

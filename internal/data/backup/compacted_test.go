@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"edged/internal/dev/testrun"
 )
 
 // night runs a backup a day after the last backup.
@@ -32,6 +34,7 @@ func (l *fakeLog) bytes() (n int64) {
 }
 
 func TestRun_nightlyCompactionStaysWithinThePlannedSize(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it computes for seconds")
 	const keys, nightsKept = 100, 7
 	for _, changed := range []int{2, 20, 50, keys} {
 		f := newFake(t)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/dev/leak"
+	"edged/internal/dev/testrun"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }
@@ -76,6 +77,7 @@ func (m module) isCached() bool {
 }
 
 func TestInputs_endACachedResultWhenTheyChange(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it computes for seconds")
 	self, err := os.ReadFile("inputs.go")
 	if err != nil {
 		t.Fatal(err)

@@ -294,7 +294,7 @@ func (s *simulation) compare() (events int) {
 }
 
 func TestRejudge_decidesAsJudgingEverythingDoes(t *testing.T) {
-	testrun.SkipIn(t, testrun.Slowed, "it computes for seconds on one goroutine")
+	testrun.SkipIn(t, testrun.Light|testrun.Slowed, "it computes for seconds")
 	seeds := uint64(4)
 	if testrun.In(testrun.Quick) {
 		seeds = 1

@@ -157,7 +157,7 @@ func (w *weeks) play() (s *site, falseAlarms []string) {
 }
 
 func TestJudge_threeWeeksOfSixtyDevices(t *testing.T) {
-	testrun.SkipIn(t, testrun.Raced, "it computes for seconds on one goroutine")
+	testrun.SkipIn(t, testrun.Light|testrun.Raced, "it computes for seconds")
 	seeds := uint64(10)
 	if testrun.In(testrun.Quick | testrun.Slowed) {
 		seeds = 2

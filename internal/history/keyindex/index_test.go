@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"edged/internal/dev/testrun"
 	"edged/record"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -129,7 +130,11 @@ var mishaps = []struct {
 
 func TestSearch_answersAsAScanDoes(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(4) {
+	seeds := uint64(4)
+	if testrun.In(testrun.Light) {
+		seeds = 1
+	}
+	for seed := range seeds {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t, seed)
 			s.live(50_000)
