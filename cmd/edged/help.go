@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"edged/internal/base/typo"
+	"edged/internal/edgectl"
 	"edged/node/config"
 	"edged/terminal"
 
@@ -40,9 +41,6 @@ func printHelp(out io.Writer, template string, data any) {
 	_, _ = io.WriteString(out, terminal.Fit(text, terminal.Width(out)))
 }
 
-// edgectlCommands are the commands of edgectl that a new user is likely to give to edged.
-var edgectlCommands = []string{"status", "doctor", "devices", "consume", "keys", "backup", "pair", "join", "user"}
-
 // unknownCommand returns the error for a first argument that is no subcommand of c's command.
 func unknownCommand(c *cli.Context) error {
 	word, parent := c.Args().First(), c.Command.HelpName
@@ -53,7 +51,7 @@ func unknownCommand(c *cli.Context) error {
 	}
 	near := typo.Nearest(word, names)
 	switch {
-	case slices.Contains(edgectlCommands, typed):
+	case edgectl.CommandOf([]string{typed}) != "":
 		parent, near = "edgectl", typed
 	case typed == "restart" || typed == "stop": // restore is similar, and must not be suggested
 		parent, near = "systemctl", typed+" edged"
