@@ -37,6 +37,15 @@
 //	other protocols     web.go (HTTP), links.go (upstream, MQTT bridges, pairing)
 //	access              access.go, certs.go, lock.go, recheck.go, known.go (clients that come too early)
 //	operators           describe.go, events.go, findings.go, http.go, metrics.go, reload.go, watchdog.go
+//	what they are told  health.go, stalls.go, losses.go, audit.go, errors.go, systemd_status.go, reload_preview.go
+//	native requests     broker.go, admin.go, names.go (hides topics), transact.go (transactions)
+//	MQTT's requests     mqtt_admin.go, mqtt_roster.go (clients), mqtt_queue_copies.go, mqtt_elsewhere.go (moved keys)
+//	history             keys.go (last values), keyindex.go, summaries.go, truetime.go
+//	limits              memory.go, large.go (the size of a message), http_conns.go, refusals.go (who was turned away)
+//	nodes that return   resync.go (old disk), inquiry.go (locked out), split_tls.go (advice), mqtt_absence.go
+//	the machine         address_machine.go, advertise_*.go (changes of its network), private.go (modes of files)
+//	a witness           witness.go
+//	former names        deprecated.go
 //
 // Goroutines start through base.wg, and Node.stop waits for them. There is one for each entry of Node.parts, one for
 // each listener, and those of requests.

@@ -10,9 +10,11 @@
 //	host.go          the goroutines and locks around the Core
 //	event.go         the Core's inputs and outputs
 //	core.go          Step takes an event, Flush ends an iteration
+//	timing.go        timeouts and limits
 //	produce.go       offsets, backpressure, pending requests
-//	undecided.go     batches without a producer id, after a slow disk has cost the leadership
+//	undecided.go     batches without a producer id, whose leader lacks a majority or has stepped down
 //	producers.go     the producer table, for idempotence
+//	evicted.go       the retries of producers that have left that table
 //	transaction.go   opens, markers and the stable offset
 //	ready.go         Raft's Ready: save, send, commit, apply
 //	logwriter.go     group commit
@@ -27,11 +29,13 @@
 //	logstart.go      retention
 //	compacted.go     logs that begin with a compacted segment
 //	member.go        creation, reconfiguration, removal
+//	release.go       dropping the view of a deleted topic's group
 //	metadataread.go  how recent the metadata must be to create a replica
 //	relaxed.go       groups that acknowledge before the fsync
 //	loss.go          their offsets and producers after a power cut
 //	recover.go       repair of a damaged replica
 //	alone.go         continuing without the other voters
+//	floor.go         how a replica from an old disk votes
 //
 // Peers and leadership:
 //
@@ -44,12 +48,22 @@
 //	confcommit.go    learning a committed configuration without a leader
 //	stranded.go      which groups of two voters should continue alone
 //	transfer.go      leadership transfer
+//	handover.go      the cause of a transfer, which each voter learns
+//	reach.go         moving leadership away from a cut link
+//	deposed.go       counting the leaderships that this node loses by its own disk or links
 //	undelivered.go   a leader whose heartbeats arrive, and whose records do not
 //	confirm.go       ReadIndex
 //	catchup.go       a read budget for followers that are far behind
 //	insync.go        which followers lag
 //	readers.go       commit notices for followers with readers
 //	disk.go          a slow, stalled or full disk
+//
+// For tools and tests:
+//
+//	offline.go       checkpoints, for the repair of a stopped node
+//	replay.go        the state machines of a stopped node
+//	observe.go       a replica's state, for comparisons
+//	faults_on.go     planted faults, which faults_off.go keeps out of a release
 //
 // Terms:
 //

@@ -1,4 +1,3 @@
-// Package transport accepts connections for the protocols below it.
 package transport
 
 import (
