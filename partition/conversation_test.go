@@ -19,6 +19,7 @@ var rewrite = flag.Bool("rewrite", false, "write what happens into the conversat
 
 // TestConversations plays the scripts of testdata with one group and nodes under virtual time. A line
 // that begins with > is a command; the lines below it are everything that happens because of it.
+// testdata/README.md lists the commands.
 func TestConversations(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -45,12 +46,16 @@ func TestConversations(t *testing.T) {
 
 const spoken = record.GroupID(1) // the group of every conversation
 
+// spokenSync is how long an fsync takes in a conversation.
+const spokenSync = 2 * time.Millisecond
+
 // conversation is a cluster that says what happens in it.
 type conversation struct {
 	*sim
 	out  strings.Builder
 	led  map[int]string          // what each node knew last of the leader
 	sent map[[2]int64]*simRecord // of idempotent producers, by producer and sequence
+	open []*simRecord            // These records had no answer within a second.
 }
 
 func converse(t *testing.T, text string) string {
@@ -73,12 +78,16 @@ func converse(t *testing.T, text string) string {
 			})
 			s := c.sim
 			for _, n := range s.nodes {
-				n.slow = 2 * time.Millisecond
+				n.slow = spokenSync
 			}
 			continue
 		}
 		c.do(words[0], words[1:])
 		c.leaders()
+		c.lateAnswers()
+	}
+	if c.laws.relaxed[spoken] {
+		c.checkOffsetsGivenOnce() // This check excuses the records that a power cut has lost.
 	}
 	c.heal() // whatever happened, every acknowledged record is on all replicas in the end
 	c.await("all replicas equal", 10*time.Second, c.settled(spoken))
@@ -96,29 +105,56 @@ func (c *conversation) number(word string) int {
 	return n
 }
 
+func (c *conversation) duration(word string) time.Duration {
+	d, err := time.ParseDuration(word)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return d
+}
+
+// indexes returns the indexes of the nodes that the words name, or of all nodes if there is no word.
+func (c *conversation) indexes(words []string) (nodes []int) {
+	for _, w := range words {
+		nodes = append(nodes, c.number(w)-1)
+	}
+	if len(words) == 0 {
+		for i := range c.nodes {
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
+}
+
 func (c *conversation) do(verb string, words []string) {
 	node := func() int { return c.number(words[0]) - 1 }
 	switch verb {
 	case "replicas": // the first is the preferred leader
-		var nodes []int
-		for _, w := range words {
-			nodes = append(nodes, c.number(w)-1)
-		}
-		rs := c.replicas(spoken, nodes...)
-		if len(c.assigned) == 0 {
+		rs := c.replicas(spoken, c.indexes(words)...)
+		if !slices.ContainsFunc(c.assigned, func(a *Assignment) bool { return a.Group == spoken }) {
 			c.assign(&Assignment{Group: spoken, Voters: rs, Initial: rs, MaxBatch: 1 << 20})
 		} else {
 			c.reassign(spoken, rs...)
 		}
 		c.run(100 * time.Millisecond)
+	case "relaxed":
+		c.createRelaxed(spoken)
+		c.run(100 * time.Millisecond)
+	case "witness":
+		c.nodes[node()].core.cfg.Witness = true
+		c.machine = func(int, record.GroupID) StateMachine { return &testMachine{} }
+		c.createMachine(record.MetadataGroup, c.indexes(nil)...)
+		c.run(100 * time.Millisecond)
+	case "mark":
+		c.mark(node())
 	case "write":
 		c.write(node(), words[1:])
 	case "wait":
-		d, err := time.ParseDuration(words[0])
-		if err != nil {
-			panic(err)
-		}
-		c.run(d)
+		c.run(c.duration(words[0]))
+	case "trace":
+		c.trace(c.duration(words[0]))
+	case "powercut":
+		c.cutPower(c.indexes(words)...)
 	case "kill":
 		c.crash(node(), true)
 	case "start":
@@ -128,7 +164,7 @@ func (c *conversation) do(verb string, words []string) {
 	case "thaw":
 		c.resume(node())
 	case "cut":
-		for i := range c.nodes {
+		for _, i := range c.indexes(words[1:]) {
 			c.faults.cut[[2]int{i, node()}], c.faults.cut[[2]int{node(), i}] = i != node(), i != node()
 		}
 	case "join":
@@ -148,6 +184,24 @@ func (c *conversation) do(verb string, words []string) {
 	}
 }
 
+// mark does the part of package stale and of the metadata: a replica that asks to continue alone gets the mark.
+func (c *conversation) mark(node int) {
+	stranded, _ := c.nodes[node].core.Stranded()
+	if len(stranded) == 0 {
+		c.say("node %d asks for no mark", node+1)
+		return
+	}
+	if c.leader(record.MetadataGroup) < 0 {
+		c.t.Fatal("the metadata has no leader to commit a mark")
+	}
+	other := int(stranded[0].Other.Node())
+	c.say("node %d continues alone, because node %d %s", node+1, other, stranded[0].Why)
+	if err := c.continueAlone(node, other-1, spoken, c.group(node, spoken).alone.mark+1); err != nil {
+		c.t.Fatal(err)
+	}
+	c.run(100 * time.Millisecond)
+}
+
 // write sends a record to a node and says what is answered within a second. "producer=7 sequence=3"
 // makes it that of an idempotent producer, and the same words again send the same record again.
 func (c *conversation) write(node int, words []string) {
@@ -159,6 +213,8 @@ func (c *conversation) write(node int, words []string) {
 			r.pid = int64(c.number(value))
 		case "sequence":
 			r.seq = int32(c.number(value))
+		case "stall":
+			c.nodes[node].slow = c.duration(value)
 		case "acks":
 			r.acks = Acks(c.number(value))
 		default:
@@ -173,24 +229,43 @@ func (c *conversation) write(node int, words []string) {
 		r = c.sent[key]
 	}
 	c.produce(node, r)
+	c.nodes[node].slow = spokenSync
 	for end := c.now + time.Second; !r.done && c.now < end; {
 		c.run(time.Millisecond)
 	}
-	var moved *record.NotLeaderError
+	if !r.done {
+		c.open = append(c.open, r)
+	}
+	c.say("answer: %s", c.answerOf(r))
+}
+
+// lateAnswers says what has been answered to earlier writes meanwhile.
+func (c *conversation) lateAnswers() {
+	for _, r := range c.open {
+		if r.done {
+			c.say("late answer: %s", c.answerOf(r))
+		}
+	}
+	c.open = slices.DeleteFunc(c.open, func(r *simRecord) bool { return r.done })
+}
+
+func (c *conversation) answerOf(r *simRecord) string {
+	moved, isRedirect := errors.AsType[*record.NotLeaderError](r.err)
 	switch {
 	case !r.done:
-		c.say("answer: none within a second")
-	case errors.As(r.err, &moved):
-		c.say("answer: node %d leads", moved.Leader)
+		return "none within a second"
+	case isRedirect && moved.Leader == record.NoNode:
+		return "no leader is known"
+	case isRedirect:
+		return fmt.Sprintf("node %d leads", moved.Leader)
 	case r.err != nil:
 		var known *record.Error
 		if !errors.As(r.err, &known) {
 			c.t.Fatalf("an answer without a code: %v", r.err)
 		}
-		c.say("answer: %s", known.Code)
-	default:
-		c.say("answer: offset %d", r.offset)
+		return known.Code
 	}
+	return fmt.Sprintf("offset %d", r.offset)
 }
 
 // leaders says what the nodes that run have learned about the leader.

@@ -95,7 +95,11 @@ func (l *laws) frame(i int, b []byte) {
 	for r := (frameReader{b: items}); len(r.b) > 0; {
 		switch r.u8() {
 		case itemRaft:
-			if g, m := r.raft(); m.GetType() == pb.MsgVoteResp && !m.GetReject() {
+			g, m := r.raft()
+			if l.s.onMessage != nil {
+				l.s.onMessage(g, m)
+			}
+			if m.GetType() == pb.MsgVoteResp && !m.GetReject() {
 				l.voted(g, m)
 			} else if t := m.GetType(); t == pb.MsgVote || t == pb.MsgPreVote {
 				l.asks(i, g, m)

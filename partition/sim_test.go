@@ -16,6 +16,8 @@ import (
 	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/storage"
+
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // sim is a cluster of Cores under virtual time, with a network and disks that misbehave. It
@@ -32,6 +34,9 @@ type sim struct {
 	timing  Timing
 	machine func(node int, g record.GroupID) StateMachine
 	key     []byte // of every record: makes batches large
+
+	// onMessage, if it is set, sees each Raft message that a node sends.
+	onMessage func(record.GroupID, *pb.Message)
 
 	story     []string
 	parts     map[[2]int64]*Partition
