@@ -6,10 +6,10 @@
 # The computing lane gets what these four lanes leave of the machine. The last lane runs alone: it has the benchmarks,
 # the clients' pauses, which the manual quotes, and Paho's conformance tests, whose client waits half a second for an
 # answer that needs an fsync.
-connecting=(clients recipes upgrades test-cache installation vulnerabilities)
+connecting=(recipes upgrades test-cache installation vulnerabilities)
 failing=(kafka-answers client-suites power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
-timed=(processes site-stories full-tests races tests-32 planted-faults simulation)
+timed=(clients processes site-stories full-tests races tests-32 planted-faults simulation)
 computing=(packages reproducible embedding mqtt-stories site-days fuzz)
 measuring=(finds-leader mqtt-clients overload bench-card bench-acks bench-peers bench-mqtt bench-charts bench-aged)
 

@@ -154,6 +154,10 @@ func TestFailover_killedLeadersLoseNothing(t *testing.T) {
 	}
 	t.Logf("from SIGKILL to the next record acknowledged: %s", spread(took))
 	t.Logf("the 99th percentile is %v", percentile99(took).Round(time.Millisecond))
+	// Only the long run has enough kills for a median, and a machine that does little else.
+	if median := slices.Sorted(slices.Values(took))[len(took)/2]; long && median >= slowKill {
+		t.Errorf("the median kill stops a partition for %v, want less than %v", median, slowKill)
+	}
 	// Two nodes at once: nothing can be acknowledged, and nothing may be.
 	survivor, _ := c.leader("t", 0)
 	for _, n := range c.others(survivor) {

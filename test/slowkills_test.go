@@ -26,7 +26,8 @@ import (
 )
 
 const (
-	// slowKill is the time from a kill to the next acknowledgement beyond which the evidence is kept.
+	// slowKill is the time from a kill to the next acknowledgement beyond which the evidence is kept. In the long
+	// run, the median must stay below that time.
 	slowKill = 300 * time.Millisecond
 	// probePause is the pause between two probes of the machine.
 	probePause = 10 * time.Millisecond
