@@ -93,7 +93,7 @@ func trustedCertificates(ctx context.Context, cl client.Admin) stillTrusted {
 	}
 	authorities := trustedKind{
 		title:  "authorities, with every certificate that they have signed",
-		remove: "take it out of its setting; for that of pairing, edgectl cert new-authority",
+		remove: "take the authority out of its setting; if pairing made it, run edgectl cert new-authority",
 		all:    "edgectl cert list",
 		err:    err,
 	}
