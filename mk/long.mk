@@ -75,7 +75,7 @@ fuzz: ## run every fuzz target for a while (FUZZTIME=30s); finds go to testdata/
 
 .PHONY: test-long
 test-long: ## run the tests with real processes at length, and print figures (root)
-	EDGED_TEST_LONG=1 $(TEST) -count=1 -v -timeout 2h ./test
+	EDGED_TEST_LONG=1 $(TEST) -count=1 -v -timeout 2h $(selected) ./test
 	EDGED_TEST_LONG=1 $(TEST) -count=1 -v -timeout 1h -run '^TestLists_' ./test/promises
 
 CUTS ?= 200

@@ -11,7 +11,7 @@ failing=(kafka-answers client-suites power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
 timed=(clients processes site-stories full-tests races tests-32 planted-faults simulation)
 computing=(packages reproducible embedding mqtt-stories site-days fuzz)
-measuring=(finds-leader mqtt-clients overload bench-card bench-acks bench-peers bench-mqtt bench-charts bench-aged)
+measuring=(finds-leader mqtt-clients overload bench-processes bench-card bench-acks bench-peers bench-mqtt bench-charts bench-aged)
 
 # A check that ends with 0 has no results but "passed" and these. Debian has no Grafana, and the database is on the internet.
 no_database="the database of vulnerabilities cannot be reached"
@@ -101,11 +101,15 @@ rig_installation() {
 	make try-install
 }
 
-# These tests also print the times of a failover, and the cost of an idle node and of silent topics.
+# The manual quotes the times of a failover and the cost of silent topics, so these tests get the machine to themselves.
+quoted_tests='^Test(Failover|SilentTopics_cpu)'
+
+rig_bench_processes() { EDGED_TEST_LONG=1 go test -vet=off -count=1 -parallel 1 -v -timeout 1h -run "$quoted_tests" ./test; }
+
 rig_processes() {
 	need_root
 	need ip:iproute2 nft:nftables keepalived curl
-	make test-long
+	make test-long SKIP="$quoted_tests"
 }
 
 # The stories run twenty nodes at once, which leaves no room for other rigs.
