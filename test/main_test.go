@@ -81,7 +81,8 @@ func program(t testing.TB, name string) string {
 		if b.err != nil {
 			return
 		}
-		args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w -X main.commit=tested", "-o", b.dir + "/"}
+		const stamp = "-X main.commit=tested"
+		args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w " + stamp, "-o", b.dir + "/"}
 		env := append(os.Environ(), "CGO_ENABLED=0")
 		if raced {
 			args, env = append(args, "-race"), os.Environ()

@@ -368,7 +368,7 @@ var libraries = []library{
 	{path: "github.com/eclipse/...", may: []string{"internal/bridge"}, why: "only a bridge is a client of MQTT"},
 	{path: "github.com/BurntSushi/toml", may: []string{"node/config"}, why: "settings are read in one place"},
 	{path: "github.com/urfave/cli/v2/...", may: []string{"cmd/edged", "internal/edgectl"},
-		why: "command lines are parsed in commands, with this library in both: it was chosen by those whom edged is for"},
+		why: "both programs parse their command lines with this library, which the owners have chosen"},
 	{path: "github.com/anishathalye/porcupine", why: "it checks histories in tests"},
 	{path: "github.com/rogpeppe/go-internal/...", why: "it drives commands in tests"},
 	{path: "go.uber.org/goleak", why: "it finds leaks in tests"},
