@@ -8,7 +8,7 @@ SHELL := /bin/bash
 PKGS     ?= ./...
 TIMEOUT  ?= 20m
 # Tests wait for timeouts and disks half of the time, so twice as many packages as cores run at once, and as many tests of each.
-AT_ONCE ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
+AT_ONCE ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 1))))
 
 # The number in the file VERSION. A commit after the release adds its distance and its hash.
 VERSION ?= $(shell mk/version)
