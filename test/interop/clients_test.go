@@ -24,6 +24,9 @@ type testedClient struct {
 	leavesIdle bool
 	// dropsLastCommit means that it commits after each fetch, and skips its last commit if it ends during a rebalance.
 	dropsLastCommit bool
+	// findsCoordinatorLate means that only a heartbeat leads the client to a new coordinator. Until then its commits
+	// fail, also the last commit.
+	findsCoordinatorLate bool
 	// commitsRevoked means that the client commits a fetch from before a rebalance, even if the partition is revoked.
 	commitsRevoked bool
 	// tolerated are errors that the application gets from Kafka in the same situation, beside lostConnection.
@@ -87,7 +90,7 @@ var kafkaClients = []*testedClient{
 		modes: []mode{exactly(driver.Default)}},
 
 	// Clients of Kafka 0.8 to 0.10. kafka-node needs a C++ compiler for snappy; sarama has lz4 since 0.10.
-	{name: "kafka-node", install: inNode, codecs: []string{"none", "gzip"}, old: true,
+	{name: "kafka-node", install: inNode, codecs: []string{"none", "gzip"}, old: true, findsCoordinatorLate: true,
 		// It does not retry, so its application sees each failure.
 		tolerated: append([]string{"NotLeaderForPartition", "refreshBrokerMetadata failed", "BrokerNotAvailableError"},
 			lostConnection...),

@@ -70,6 +70,9 @@ func (j *testedClient) leaderDies(t *testing.T, c *cluster) string {
 	if err := awaitConsumed(acked, consumers...); err != nil {
 		t.Error(err)
 	}
+	if j.findsCoordinatorLate {
+		c.committedEnds(killGroup, killTopic)
+	}
 	for _, m := range consumers {
 		m.alive()
 		m.finish()
