@@ -18,6 +18,7 @@ func TestPulse_findsAPauseAndRestsWhenIdle(t *testing.T) {
 			t.Error("a batch that waits for long counts as a pause")
 		}
 		for _, pause := range []time.Duration{clientAgeTimeout, clientAgeTimeout + time.Millisecond} {
+			synctest.Wait() // A tick of this very instant would set the timer again.
 			p.timer.Stop()
 			<-time.After(pause)
 			if isFound := !p.resumed().IsZero(); isFound != (pause > clientAgeTimeout) {
