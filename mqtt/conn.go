@@ -205,6 +205,7 @@ func (c *conn) drain() {
 // queueSave carries out effects.Save.
 func (c *conn) queueSave() {
 	h, taken := c.srv.hub, false
+	var renderedAt time.Time // This stays zero unless the update has a LostFor.
 	c.srv.state.enqueue(stateWrite{
 		render: func() (mqttstate.StateRecord, bool) {
 			c.lock()
@@ -216,7 +217,8 @@ func (c *conn) queueSave() {
 			if !taken {
 				return mqttstate.StateRecord{}, false
 			}
-			if u.End && !u.NoWill {
+			if u.End && !u.NoWill && !c.lostAt.IsZero() {
+				renderedAt = time.Now()
 				u.LostFor = lostFor(c.lostAt)
 			}
 			return c.srv.state.renderUpdate(c.s.ID, u)
@@ -226,6 +228,9 @@ func (c *conn) queueSave() {
 				return
 			}
 			h.mu.Lock()
+			if at >= 0 && !renderedAt.IsZero() {
+				h.table.SawEnd(c.s.ID, c.s.Owner, renderedAt)
+			}
 			e := h.table.Session(c.s.ID)
 			held := at >= 0 && e != nil && e.HeldBy(c.s.Owner)
 			h.mu.Unlock()

@@ -190,6 +190,7 @@ func TestLostWill_isOnlyARetainedWill(t *testing.T) {
 func TestLostWill_neverCrossesANewValue(t *testing.T) {
 	for after := time.Duration(0); after < 400*time.Millisecond; after += 9 * time.Millisecond {
 		inLiveWorld(t, 3, func(w *liveWorld) {
+			w.t.Logf("the value comes %v after the loss", after)
 			w.change(func() { w.sync = 20 * time.Millisecond })
 			_, served := w.connectShared(0, "", offline...)
 			again := w.connect(1, "", offline...)
@@ -201,6 +202,21 @@ func TestLostWill_neverCrossesANewValue(t *testing.T) {
 			w.expectRetained(2, "online")
 		})
 	}
+}
+
+func TestLostWill_isDroppedForAValueDuringTheWriteOfItsEnd(t *testing.T) {
+	inLiveWorld(t, 3, func(w *liveWorld) {
+		_, served := w.connectShared(0, "", offline...)
+		again := w.connect(1, "", offline...)
+		w.change(func() { w.sync = 200 * time.Millisecond })
+		served.lostAt.Store(new(time.Now()))
+		served.end()
+		<-time.After(50 * time.Millisecond)
+		w.announce(again, "online", 0)
+		<-time.After(5 * time.Second)
+		w.change(func() { w.sync = 0 })
+		w.expectRetained(2, "online")
+	})
 }
 
 func TestLostWill_ofASingleNodeThatRestarts(t *testing.T) {
@@ -217,6 +233,7 @@ func TestLostWill_ofAProvisionalConnection(t *testing.T) {
 	for _, last := range []string{"online", "offline"} {
 		inLiveWorld(t, 3, func(w *liveWorld) {
 			w.announce(w.connect(1, ""), "first", 1)
+			<-time.After(time.Second) // Node 0 reads that value before its loss begins.
 			w.change(func() { w.logs[0].setCut(true) })
 			<-time.After(5 * time.Second)
 			sensor := w.connect(0, "", offline...)

@@ -20,6 +20,14 @@ func (e *Entry) Age(now, clock time.Time) time.Duration {
 	return ageOf(e.SawEndAt, e.EndedAt, now, clock)
 }
 
+// SawEnd takes the time at which this node has rendered the end of its own connection. Will.LostFor counts back from
+// that time. The record arrives a write later, so its arrival would hide the values of the loss's first moments.
+func (t *Table) SawEnd(id string, of Owner, at time.Time) {
+	if e := t.Active[id]; e != nil && e.Owner == of && e.Ended {
+		e.SawEndAt = at
+	}
+}
+
 func ageOf(endedAt time.Time, endedAtWall int64, now, clock time.Time) time.Duration {
 	age := now.Sub(endedAt)
 	if endedAtWall > 0 && !clock.IsZero() {
