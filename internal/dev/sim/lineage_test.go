@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"math/rand/v2"
@@ -47,7 +48,8 @@ func runNoLineage(w *world) {
 	r.forgetLineage(old)
 	r.switchOn(old...)
 	r.goOn(old)
-	r.upgrade(upgradedLate)
+	// An image may have exposed the other image by now. No upgrade erases that verdict.
+	r.upgrade(slices.DeleteFunc(slices.Clone(upgradedLate), (*machine).hasVerdict))
 	time.Sleep(w.moment(10 * time.Second))
 	w.stepClock()
 	healNetwork(w)
@@ -78,6 +80,13 @@ func TestNoLineage_recordsThatAnUnnoticedImageCutsAreSetAside(t *testing.T) {
 			r.fail(lawOldDisk, "the healthy node says: %q", r.problemsOf(healthy...))
 		}
 	}})
+}
+
+// hasVerdict reports whether a node has stored that its disk is old.
+func (m *machine) hasVerdict() bool {
+	const maxBytes = 1 << 20
+	state, err := m.dataDir().Read("lineage", maxBytes)
+	return err == nil && bytes.Contains(state, []byte(`"old":`))
 }
 
 // drawOldDisks returns any one machine, or machines that can take records without the others.
