@@ -228,6 +228,9 @@ func (s suite) runAndCount(t *testing.T) {
 	for in.Scan() {
 		if m := resultLine.FindStringSubmatch(in.Text()); m != nil {
 			results[m[1]] = append(results[m[1]], m[2])
+			if m[1] == "FAIL" {
+				t.Logf("the output before %s failed:\n%s", m[2], last)
+			}
 		}
 		last = tail(last + in.Text() + "\n")
 	}
