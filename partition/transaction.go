@@ -313,7 +313,7 @@ func (g *group) stableOffset() (stable record.Offset, ok bool) {
 	return stable, true
 }
 
-// ProducerState is what a partition knows of a producer, as of the applied entries.
+// ProducerState is what a partition knows of a producer.
 type ProducerState struct {
 	ID           int64
 	Epoch        int16
@@ -326,12 +326,29 @@ type ProducerState struct {
 	First            record.Offset // of the open transaction's first batch, or record.NoRecords
 }
 
-// Producers returns the producers of a replica, by id. It is empty without a replica in service.
+// Producers returns the producers of a replica by id, as of the committed entries. It is empty without a replica in
+// service.
 func (c *Core) Producers(id record.GroupID) []ProducerState {
 	if g := c.find(id); g != nil && g.damaged == nil {
-		return g.state.table.describe()
+		return g.committedProducers().describe()
 	}
 	return nil
+}
+
+// committedProducers returns a copy of the producer table with all committed entries. A leader acknowledges a batch
+// that a majority has, but applies the batch only when its own disk has it too.
+func (g *group) committedProducers() *producers {
+	committed := newProducers(g.state.table.max)
+	for id, p := range g.state.table.table {
+		copied := *p
+		committed.table[id] = &copied
+	}
+	for _, t := range g.pos.tail {
+		if t.index > g.state.index && t.index <= g.pos.committed {
+			committed.apply(t.stamp)
+		}
+	}
+	return committed
 }
 
 // Producers is Core.Producers. It waits for an iteration.
@@ -346,7 +363,8 @@ type OpenTransaction struct {
 	ProducerState
 }
 
-// OpenTransactions returns those of the partitions that this node leads, by group and producer.
+// OpenTransactions returns those of the partitions that this node leads, by group and producer, as of the applied
+// entries.
 func (c *Core) OpenTransactions() (open []OpenTransaction) {
 	for _, g := range c.order {
 		if g.raft.role != RoleLeader || len(g.state.table.open) == 0 {
