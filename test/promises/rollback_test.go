@@ -79,6 +79,8 @@ func rollBack(t *testing.T, release *past, size int) {
 	switchTo(old, (*node).kill)
 	continueProducer(s, []string{producer})
 	if hasMQTT {
+		// On a busy machine, release 0.2 can fail here by a race of its own: a resumed session with a shared
+		// subscription gets its waiting messages before the CONNACK, and again after it.
 		checkMQTT(t, nodes[0], plainCases)
 	}
 	switchTo(now, (*node).kill)
