@@ -16,7 +16,7 @@ type groupPosition struct {
 	name       string
 	next       map[record.TopicPartition]record.Offset // to read next
 	dirty      bool                                    // next has changed since the last commit
-	lastCommit time.Time                               // when the offsets were last committed
+	lastCommit time.Time                               // when the last commit ended
 }
 
 // at returns the offset that the group reads next, if it has one.
@@ -67,11 +67,22 @@ func (r *consumption) commitOffsets(last bool) error {
 		return nil
 	}
 	// A signal must not prevent this, or the next run would print the same records again.
-	ctx, cancel := r.cl.WithTimeout(context.WithoutCancel(r.c.Context), r.c.Duration("timeout"))
+	finishing, stop := finishContext(r.c.Context)
+	defer stop()
+	ctx, cancel := r.cl.WithTimeout(finishing, r.c.Duration("timeout"))
 	defer cancel()
-	if err := r.cl.Admin().CommitGroup(ctx, g.name, g.next); err != nil {
-		return about("group", g.name, err)
+	err := r.cl.Admin().CommitGroup(ctx, g.name, g.next)
+	g.lastCommit = time.Now()
+	if err == nil {
+		g.dirty = false
+		return nil
 	}
-	g.dirty, g.lastCommit = false, time.Now()
-	return nil
+	err = about("group", g.name, err)
+	// A run that waits for records outlasts an outage, and its next commit includes these offsets.
+	commitsAgain := r.waits && !last
+	if commitsAgain && errors.Is(err, context.DeadlineExceeded) {
+		prompt(r.c).Warn("the offsets are not committed yet, and reading goes on: " + oneLine(err))
+		return nil
+	}
+	return err
 }

@@ -11,10 +11,8 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 
 	"edged/client"
 	"edged/mdns"
@@ -48,10 +46,7 @@ func Main(build Build) {
 	thisBuild = build
 	cli.HelpPrinter = printHelp
 	net.DefaultResolver = mdns.Resolver()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	// A second signal ends the process at once.
-	context.AfterFunc(ctx, stop)
-	os.Exit(run(ctx, os.Args, os.Stdin, os.Stdout, os.Stderr))
+	os.Exit(run(signalContext(), os.Args, os.Stdin, os.Stdout, os.Stderr))
 }
 
 // run runs edgectl and returns its exit code.
@@ -71,13 +66,18 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	if advice := board.OwnerAdvice(err.Error()); advice != "" && errors.Is(err, os.ErrPermission) {
 		err = fmt.Errorf("%w; %s", err, advice)
 	}
-	code := exitCode(err)
-	if asksJSON(args) {
-		_ = json.NewEncoder(errOut).Encode(map[string]any{"code": errorName(err), "message": oneLine(err), "exit_code": code})
-	} else {
-		fmt.Fprintln(errOut, "edgectl: "+oneLine(err))
+	printError(errOut, args, err)
+	return exitCode(err)
+}
+
+// printError prints the error that ends a command: as a line, or as an object if the command line has --json.
+func printError(errOut io.Writer, args []string, err error) {
+	if !asksJSON(args) {
+		_, _ = fmt.Fprintln(errOut, "edgectl: "+oneLine(err))
+		return
 	}
-	return code
+	object := map[string]any{"code": errorName(err), "message": oneLine(err), "exit_code": exitCode(err)}
+	_ = json.NewEncoder(errOut).Encode(object)
 }
 
 // nodesVariable names the nodes, as --node does.

@@ -2,6 +2,7 @@ package edgectl
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -130,7 +131,10 @@ type production struct {
 	start      time.Time
 	records    int64
 	acked      atomic.Int64
-	failed     chan error // capacity 1: the first failure
+
+	// failed ends when the first record fails, with that record's error as its cause.
+	failed context.Context
+	fail   context.CancelCauseFunc
 }
 
 func produce(c *cli.Context) error {
@@ -138,7 +142,8 @@ func produce(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	r := &production{c: c, topic: c.Args().First(), partition: -1, rate: c.Float64("rate"), failed: make(chan error, 1)}
+	r := &production{c: c, topic: c.Args().First(), partition: -1, rate: c.Float64("rate")}
+	r.failed, r.fail = context.WithCancelCause(context.Background())
 	if c.IsSet("partition") {
 		if r.partition, err = int32Flag(c, "partition", 0); err != nil {
 			return err
@@ -238,16 +243,14 @@ func (r *production) run() error {
 		}
 	}
 	err = r.send()
-	// Each record fails when its own time is over, so this needs no deadline.
-	if flushErr := r.p.Flush(context.Background()); err == nil {
-		err = flushErr
-	}
-	select {
-	case first := <-r.failed:
+	// Each record fails when its own time is over, so only a signal limits the flush.
+	flushing, cancel := finishContext(r.c.Context)
+	defer cancel()
+	flushErr := r.p.Flush(flushing)
+	if first := context.Cause(r.failed); first != nil {
 		return explained(r.c.Context, r.cl, first)
-	default:
-		return err
 	}
+	return cmp.Or(err, flushErr)
 }
 
 // send sends the records of the input until it ends, a record fails, or a signal comes.
@@ -276,8 +279,7 @@ func (r *production) send() error {
 			}
 		case <-status.tick:
 			status.show("%s sent, %d acknowledged", units.Count(r.records, "record"), r.acked.Load())
-		case err := <-r.failed:
-			r.failed <- err // for run
+		case <-r.failed.Done():
 			return nil
 		case <-r.c.Context.Done():
 			return errInterrupted
@@ -368,10 +370,7 @@ func (r *production) done(line int64, a client.Ack) {
 		r.acked.Add(1)
 		return
 	}
-	select {
-	case r.failed <- fmt.Errorf("line %d: %w", line, notProduced(a)):
-	default: // another record failed first
-	}
+	r.fail(fmt.Errorf("line %d: %w", line, notProduced(a)))
 }
 
 // recordError is the error of a record, with its partition.

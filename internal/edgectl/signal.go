@@ -1,0 +1,49 @@
+package edgectl
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"edged/internal/progress"
+	"edged/terminal"
+)
+
+const (
+	// finishTimeout is how long after a signal a command waits for the cluster to acknowledge its last writes.
+	finishTimeout = 2 * time.Second
+	// exitTimeout is how long after a signal the process ends, even if its command has not returned.
+	exitTimeout = finishTimeout + 500*time.Millisecond
+	// lastLineTimeout bounds the message of such an end, because stderr may be a full pipe.
+	lastLineTimeout = 100 * time.Millisecond
+)
+
+// signalContext returns a context that SIGINT or SIGTERM ends. The process ends exitTimeout later, because no context
+// interrupts a command that waits for a pipe, a terminal or a disk. A second signal ends the process at once.
+func signalContext() context.Context {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, func() {
+		stop()
+		time.Sleep(exitTimeout)
+		exit := func() { os.Exit(exitCode(errInterrupted)) }
+		time.AfterFunc(lastLineTimeout, exit)
+		printError(terminal.NewWriter(os.Stderr), os.Args, errInterrupted)
+		exit()
+	})
+	return ctx
+}
+
+// finishContext returns a context that ends finishTimeout after the context of a command.
+func finishContext(command context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(command))
+	stop := context.AfterFunc(command, func() {
+		progress.Sleep(ctx, finishTimeout)
+		cancel()
+	})
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
