@@ -31,17 +31,11 @@ func (n *Node) allCertificates(ctx context.Context, _ struct{}) (certs.Listing, 
 		}
 	}
 	add(n.cfg.NodeName, n.ownCertificates(rpc.Nothing{})) // also while a certificate keeps this node from joining
-	for _, node := range n.view.Picture().NodesSorted() {
-		if node.ID == n.view.Self() {
-			continue
+	for _, answer := range askOthers(ctx, n, callCertificates) {
+		if answer.Err != nil {
+			all.Unanswered = append(all.Unanswered, answer.Node.Name)
 		}
-		call, cancel := context.WithTimeout(ctx, callTimeout)
-		entries, err := callCertificates.Send(call, n.peers, node.ID, rpc.Nothing{})
-		cancel()
-		if err != nil {
-			all.Unanswered = append(all.Unanswered, node.Name)
-		}
-		add(node.Name, entries)
+		add(answer.Node.Name, answer.Value)
 	}
 	add("", n.clientCertificates())
 	return all, nil

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"edged/internal/access/lock"
 	"edged/internal/access/pairing"
+	"edged/internal/base/fanout"
 	"edged/internal/cluster/routes"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -29,28 +29,25 @@ func (n *Node) describeLock(ctx context.Context, _ struct{}) (lock.Cluster, erro
 	if err := n.notMember(); err != nil {
 		return lock.Cluster{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
-	defer cancel()
 	nodes := n.view.Picture().NodesSorted()
 	cluster := lock.Cluster{HasUsers: n.ports.trust.Closed(), Nodes: make([]lock.Node, len(nodes))}
-	var asked sync.WaitGroup
-	for i, node := range nodes {
-		asked.Go(func() { cluster.Nodes[i] = n.lockOf(ctx, node) })
+	for i, answer := range fanout.Ask(ctx, lockTimeout, nodes, n.askLock) {
+		cluster.Nodes[i] = lockOf(answer.Node, answer.Value, answer.Err)
 	}
-	asked.Wait()
 	slices.SortStableFunc(cluster.Nodes, func(a, b lock.Node) int { return strings.Compare(a.Name, b.Name) })
 	return cluster, nil
 }
 
-// lockOf asks one node what it requires.
-func (n *Node) lockOf(ctx context.Context, node *metadata.Node) lock.Node {
-	var answer lock.Node
-	var err error
+// askLock asks one node what it requires.
+func (n *Node) askLock(ctx context.Context, node *metadata.Node) (lock.Node, error) {
 	if node.ID == n.view.Self() {
-		answer = n.ownLock(rpc.Nothing{})
-	} else {
-		answer, err = callLock.Send(ctx, n.peers, node.ID, rpc.Nothing{})
+		return n.ownLock(rpc.Nothing{}), nil
 	}
+	return callLock.Send(ctx, n.peers, node.ID, rpc.Nothing{})
+}
+
+// lockOf returns a node's entry in the listing, from the results of askLock.
+func lockOf(node *metadata.Node, answer lock.Node, err error) lock.Node {
 	if errors.Is(err, record.ErrUnsupported) {
 		answer = lock.Node{State: lock.Older, Ports: []lock.Port{}}
 	} else if err != nil {

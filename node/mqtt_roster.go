@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"sync"
 	"time"
 
 	"edged/internal/admin"
+	"edged/internal/base/fanout"
 	"edged/internal/listener"
 	"edged/internal/mqtt/roster"
 	"edged/internal/rpc"
@@ -35,17 +35,16 @@ func (n *Node) listClients(ctx context.Context, client admin.Reader, req roster.
 		const format = "%w: the search has %d bytes; at most %d are allowed"
 		return roster.Listing{}, fmt.Errorf(format, record.ErrInvalidRequest, len(req.Search), roster.MaxSearch)
 	}
-	ctx, cancel := context.WithTimeout(ctx, rosterTimeout)
-	defer cancel()
 	q := req.QueryFor(client)
 	members := n.view.Picture().NodesSorted()
 	nodes := make([]roster.Node, len(members))
 	reports := make([]roster.Report, len(members))
-	var calls sync.WaitGroup
-	for i, member := range members {
-		calls.Go(func() { nodes[i], reports[i] = n.askRoster(ctx, member, q) })
+	ask := func(ctx context.Context, member *metadata.Node) (roster.Report, error) {
+		return n.rosterOf(ctx, member, q)
 	}
-	calls.Wait()
+	for i, answer := range fanout.Ask(ctx, rosterTimeout, members, ask) {
+		nodes[i], reports[i] = n.rosterEntry(answer.Node, answer.Value, answer.Err)
+	}
 	listing := roster.Join(q, reports)
 	listing.Nodes = nodes
 	if req.Sessions {
@@ -70,17 +69,16 @@ func (n *Node) addAwaySessions(listing *roster.Listing, q roster.Query) {
 	}
 }
 
-// askRoster returns the report of a member. The report is empty if the member is missing.
-func (n *Node) askRoster(ctx context.Context, member *metadata.Node, q roster.Query) (roster.Node, roster.Report) {
+// rosterEntry completes the results of rosterOf for the listing. The report is empty if the member is missing.
+func (n *Node) rosterEntry(member *metadata.Node, report roster.Report, cause error) (roster.Node, roster.Report) {
 	name := cmp.Or(member.Name, n.view.NodeText(member.ID))
 	node := roster.Node{ID: member.ID, Name: name, Listeners: []string{}}
 	if member.Witness {
 		node.Listeners = []string{name + " is a witness, which takes no MQTT clients."}
 		return node, roster.Report{}
 	}
-	report, cause := n.rosterOf(ctx, member.ID, q)
-	if cause != "" {
-		node.Missing = name + " " + cause + ", so its live connections are missing."
+	if cause != nil {
+		node.Missing = name + " " + cause.Error() + ", so its live connections are missing."
 		return node, roster.Report{}
 	}
 	node.Listeners = roster.Sentences(name, report.Listeners)
@@ -92,24 +90,27 @@ func (n *Node) askRoster(ctx context.Context, member *metadata.Node, q roster.Qu
 	return node, report
 }
 
-// rosterOf returns the report of a node, or the cause of its lack as the predicate of a sentence.
-func (n *Node) rosterOf(ctx context.Context, id record.NodeID, q roster.Query) (_ roster.Report, cause string) {
+// rosterOf returns the report of a member. The text of an error is the predicate of a sentence about the member.
+func (n *Node) rosterOf(ctx context.Context, member *metadata.Node, q roster.Query) (roster.Report, error) {
+	id := member.ID
 	switch {
+	case member.Witness:
+		return roster.Report{}, nil
 	case id == n.view.Self():
-		return n.ownRoster(q), ""
+		return n.ownRoster(q), nil
 	case !n.view.Up()[id]:
-		return roster.Report{}, "is away"
+		return roster.Report{}, errors.New("is away")
 	case n.cfg.IsWitness():
-		return roster.Report{}, "does not answer a witness"
+		return roster.Report{}, errors.New("does not answer a witness")
 	}
 	report, err := callRoster.Send(ctx, n.peers, id, q)
 	switch {
 	case errors.Is(err, record.ErrUnsupported):
-		return report, "runs an older release"
+		return report, errors.New("runs an older release")
 	case err != nil:
-		return report, "does not answer"
+		return report, errors.New("does not answer")
 	}
-	return report, ""
+	return report, nil
 }
 
 // ownRoster answers callRoster.

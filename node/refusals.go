@@ -7,7 +7,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 
 	"edged/internal/access/refusals"
@@ -27,19 +26,6 @@ func (n *Node) listRefusals(ctx context.Context, caller admin.Caller, _ struct{}
 	if err := refusals.CheckReader(caller.Reader()); err != nil {
 		return refusals.Listing{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	nodes := n.view.Picture().NodesSorted()
-	answers := make([][]refusals.Line, len(nodes))
-	errs := make([]error, len(nodes))
-	var asking sync.WaitGroup
-	for i, node := range nodes {
-		if node.ID != n.view.Self() {
-			asking.Go(func() { answers[i], errs[i] = callRefusals.Send(ctx, n.peers, node.ID, rpc.Nothing{}) })
-		}
-	}
-	asking.Wait()
-
 	all := refusals.Listing{Refusals: []refusals.Line{}, Missing: []string{}}
 	add := func(node string, lines []refusals.Line) {
 		for _, line := range lines {
@@ -49,11 +35,11 @@ func (n *Node) listRefusals(ctx context.Context, caller admin.Caller, _ struct{}
 		}
 	}
 	add(n.cfg.NodeName, n.ownRefusals(rpc.Nothing{}))
-	for i, node := range nodes {
-		if errs[i] != nil {
-			all.Missing = append(all.Missing, node.Name)
+	for _, answer := range askOthers(ctx, n, callRefusals) {
+		if answer.Err != nil {
+			all.Missing = append(all.Missing, answer.Node.Name)
 		}
-		add(node.Name, answers[i])
+		add(answer.Node.Name, answer.Value)
 	}
 	slices.SortStableFunc(all.Refusals, func(a, b refusals.Line) int { return b.Last.Compare(a.Last) })
 	return all, nil

@@ -3,9 +3,9 @@ package node
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
+	"edged/internal/base/fanout"
 	"edged/internal/cluster/features"
 	"edged/internal/cluster/upgrade"
 	"edged/internal/rpc"
@@ -109,26 +109,25 @@ func (u upgradeDeps) Nodes(ctx context.Context) ([]upgrade.Node, error) {
 	if p.Node(n.view.Self()) == nil {
 		return nil, record.ErrNotReady
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	var wg sync.WaitGroup
-	known, nodes := n.features.ByNode(), make([]upgrade.Node, len(p.NodesSorted()))
-	for i, node := range p.NodesSorted() {
-		nodes[i] = upgrade.Node{ID: node.ID, Name: node.Name, Version: node.Version, State: upgrade.Upgraded}
+	known := n.features.ByNode()
+	ask := func(ctx context.Context, node *metadata.Node) (entry upgrade.Node, err error) {
+		entry = upgrade.Node{ID: node.ID, Name: node.Name, Version: node.Version, State: upgrade.Upgraded}
 		switch set, up := known[node.ID]; {
 		case node.ID == n.view.Self():
-			nodes[i].Progress = n.upgrade.Progress()
+			entry.Progress = n.upgrade.Progress()
 		case up && set.Check(n.features.Known) != nil:
-			nodes[i].State = upgrade.Older
+			entry.State = upgrade.Older
 		default:
-			wg.Go(func() {
-				var err error
-				if nodes[i].Progress, err = callUpgrade.Send(ctx, n.peers, node.ID, rpc.Nothing{}); err != nil {
-					nodes[i].State = upgrade.Away
-				}
-			})
+			entry.Progress, err = callUpgrade.Send(ctx, n.peers, node.ID, rpc.Nothing{})
 		}
+		return entry, err
 	}
-	wg.Wait()
+	var nodes []upgrade.Node
+	for _, answer := range fanout.Ask(ctx, callTimeout, p.NodesSorted(), ask) {
+		if answer.Err != nil {
+			answer.Value.State = upgrade.Away
+		}
+		nodes = append(nodes, answer.Value)
+	}
 	return nodes, nil
 }

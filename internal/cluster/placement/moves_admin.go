@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 
+	"edged/internal/base/fanout"
 	"edged/internal/base/quorum"
 	"edged/internal/events"
 	"edged/internal/rpc"
@@ -31,22 +31,16 @@ func (c *Controller) survey(ctx context.Context) (*survey, error) {
 	if err := c.Ready(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, rpc.Timeout)
-	defer cancel()
 	s := &survey{p: c.View.Picture(), held: map[record.NodeID]map[record.GroupID]int64{},
 		Usage: metadata.Usage{Size: map[record.GroupID]int64{}, Room: map[record.NodeID]int64{}}}
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	for _, node := range s.p.NodesSorted() {
-		wg.Go(func() {
-			if d, err := c.DescribeNode(ctx, node.ID); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				s.add(d)
-			}
-		})
+	describe := func(ctx context.Context, node *metadata.Node) (wire.NodeDescription, error) {
+		return c.DescribeNode(ctx, node.ID)
 	}
-	wg.Wait()
+	for _, answer := range fanout.Ask(ctx, rpc.Timeout, s.p.NodesSorted(), describe) {
+		if answer.Err == nil {
+			s.add(answer.Value)
+		}
+	}
 	return s, nil
 }
 

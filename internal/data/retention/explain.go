@@ -4,9 +4,9 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
+	"edged/internal/base/fanout"
 	"edged/internal/data/keep"
 	"edged/partition"
 	"edged/record"
@@ -41,39 +41,22 @@ func (m *Manager) Explain(ctx context.Context, _ struct{}) ([]keep.Line, error) 
 
 // surveyAll asks all connected nodes in parallel, and joins the surveys of those that answer within the timeout.
 func (m *Manager) surveyAll(ctx context.Context, c keep.Change, timeout time.Duration) Survey {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	nodes := slices.Sorted(maps.Keys(m.view.Up()))
-	answers := make([]Survey, len(nodes))
-	var calls sync.WaitGroup
-	for i, node := range nodes {
-		calls.Go(func() { answers[i] = m.surveyNode(ctx, node, c) })
+	ask := func(ctx context.Context, node record.NodeID) (Survey, error) {
+		if node == m.view.Self() {
+			return m.HandleSurvey(c)
+		}
+		return callSurvey.Send(ctx, m.peers, node, c)
 	}
-	calls.Wait()
-
 	all := Survey{Effects: map[record.GroupID]keep.Effect{}}
-	for _, answer := range answers {
-		all.Reaches = append(all.Reaches, answer.Reaches...)
-		maps.Copy(all.Effects, answer.Effects)
+	for _, answer := range fanout.Ask(ctx, timeout, slices.Sorted(maps.Keys(m.view.Up())), ask) {
+		if answer.Err != nil { // A preview counts the partitions without an answer as unknown.
+			m.log.Debug("a node did not report its retention", "node", answer.Node, "err", answer.Err)
+		}
+		all.Reaches = append(all.Reaches, answer.Value.Reaches...)
+		maps.Copy(all.Effects, answer.Value.Effects)
 	}
 	all.Reaches = keep.ByTopic(all.Reaches)
 	return all
-}
-
-// surveyNode returns the survey of one node, which may be this node. An error is only logged, because a preview counts
-// the partitions without an answer as unknown.
-func (m *Manager) surveyNode(ctx context.Context, node record.NodeID, c keep.Change) Survey {
-	var survey Survey
-	var err error
-	if node == m.view.Self() {
-		survey, err = m.HandleSurvey(c)
-	} else {
-		survey, err = callSurvey.Send(ctx, m.peers, node, c)
-	}
-	if err != nil {
-		m.log.Debug("a node did not report its retention", "node", node, "err", err)
-	}
-	return survey
 }
 
 // HandleSurvey returns this node's Survey. A change without a topic asks for the replicas as they are.

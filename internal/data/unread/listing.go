@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 
+	"edged/internal/base/fanout"
 	"edged/internal/base/witness"
 	"edged/internal/loss"
 	"edged/internal/rpc"
+	"edged/metadata"
 	"edged/record"
 )
 
@@ -24,12 +26,14 @@ func (c *Counter) ownLosses(end bool) []loss.Entry {
 func (c *Counter) AllLosses(end bool) func(context.Context, struct{}) (loss.Listing, error) {
 	return func(ctx context.Context, _ struct{}) (loss.Listing, error) {
 		all := loss.Listing{Losses: []loss.Entry{}}
-		for _, node := range c.View.Picture().NodesSorted() {
-			entries, err := c.lossesOf(ctx, node.ID, end)
-			if err != nil && !errors.Is(err, record.ErrUnsupported) {
-				all.Unanswered = append(all.Unanswered, node.Name)
+		ask := func(ctx context.Context, node *metadata.Node) ([]loss.Entry, error) {
+			return c.lossesOf(ctx, node.ID, end)
+		}
+		for _, answer := range fanout.Ask(ctx, rpc.Timeout, c.View.Picture().NodesSorted(), ask) {
+			if answer.Err != nil && !errors.Is(answer.Err, record.ErrUnsupported) {
+				all.Unanswered = append(all.Unanswered, answer.Node.Name)
 			}
-			all.Losses = append(all.Losses, entries...)
+			all.Losses = append(all.Losses, answer.Value...)
 		}
 		return all, nil
 	}
@@ -39,8 +43,6 @@ func (c *Counter) lossesOf(ctx context.Context, node record.NodeID, end bool) ([
 	if node == c.View.Self() {
 		return c.ownLosses(end), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, rpc.Timeout)
-	defer cancel()
 	return CallLosses.Send(ctx, c.Peers, node, end)
 }
 
