@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -24,20 +23,9 @@ func (r fixedRoute) failed(_ context.Context, _ string, err error) retryAction {
 // Groups lists the consumer groups of the whole cluster by name. Each node knows those that it
 // coordinates, so all that live are asked.
 func (a Admin) Groups(ctx context.Context) ([]wire.GroupListing, error) {
-	md, err := a.c.Metadata(ctx, []string{})
+	all, err := listAtLiveNodes(ctx, a.c, a.groupsOn)
 	if err != nil {
 		return nil, err
-	}
-	var all []wire.GroupListing
-	for _, n := range md.Nodes {
-		if !n.Alive || n.Native == "" {
-			continue
-		}
-		groups, err := a.GroupsAt(ctx, n.Native)
-		if err != nil {
-			return nil, fmt.Errorf("node %d at %s: %w", n.ID, n.Native, err)
-		}
-		all = append(all, groups...)
 	}
 	slices.SortStableFunc(all, func(a, b wire.GroupListing) int { return cmp.Compare(a.Group, b.Group) })
 	// One that moved while we asked is there twice.
@@ -46,10 +34,14 @@ func (a Admin) Groups(ctx context.Context) ([]wire.GroupListing, error) {
 
 // GroupsAt lists the consumer groups that the node at a native address coordinates.
 func (a Admin) GroupsAt(ctx context.Context, addr string) (all []wire.GroupListing, err error) {
+	return a.groupsOn(ctx, fixedRoute(addr))
+}
+
+func (a Admin) groupsOn(ctx context.Context, r route) (all []wire.GroupListing, err error) {
 	for after := ""; ; {
 		var resp wire.ListGroupsResponse
 		req := &wire.ListGroupsRequest{After: after}
-		if err := a.c.ask(ctx, fixedRoute(addr), req, &resp); err != nil {
+		if err := a.c.ask(ctx, r, req, &resp); err != nil {
 			return nil, err
 		}
 		all = append(all, resp.Groups...)

@@ -63,25 +63,27 @@ func (a Admin) AbortTransaction(ctx context.Context, id string) error {
 
 // OpenTransactions lists the transactions that are open in the partitions of all live nodes, sorted.
 func (a Admin) OpenTransactions(ctx context.Context) ([]wire.OpenTransaction, error) {
-	md, err := a.c.Metadata(ctx, []string{})
+	all, err := listAtLiveNodes(ctx, a.c, a.openTransactionsOn)
 	if err != nil {
 		return nil, err
 	}
-	var all []wire.OpenTransaction
-	for _, n := range md.Nodes {
-		req := &wire.OpenTransactionsRequest{}
-		for more := n.Alive && n.Native != ""; more; {
-			var page wire.OpenTransactionsResponse
-			if err := a.c.ask(ctx, fixedRoute(n.Native), req, &page); err != nil {
-				return nil, fmt.Errorf("node %d at %s: %w", n.ID, n.Native, err)
-			}
-			if all, more = append(all, page.Open...), page.More && len(page.Open) > 0; more {
-				req.After = all[len(all)-1]
-			}
-		}
-	}
 	slices.SortFunc(all, wire.OpenTransaction.Compare)
 	return slices.Compact(all), nil // a partition that changed its leader meanwhile is there twice
+}
+
+func (a Admin) openTransactionsOn(ctx context.Context, r route) (all []wire.OpenTransaction, err error) {
+	req := &wire.OpenTransactionsRequest{}
+	for {
+		var page wire.OpenTransactionsResponse
+		if err := a.c.ask(ctx, r, req, &page); err != nil {
+			return nil, err
+		}
+		all = append(all, page.Open...)
+		if !page.More || len(page.Open) == 0 {
+			return all, nil
+		}
+		req.After = all[len(all)-1]
+	}
 }
 
 // AbortInPartition aborts one of OpenTransactions in its partition alone. Use it only if no coordinator knows the

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"edged/client"
+	"edged/internal/base/fanout"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -34,23 +34,24 @@ func (d diskProblem) text() string {
 	return fmt.Sprintf("STUCK: no answer for %v", time.Duration(d.StalledMs)*time.Millisecond)
 }
 
+// describeLive asks every live node to describe itself.
+func describeLive(
+	ctx context.Context, cl client.Admin, nodes []wire.Node,
+) []fanout.Answer[wire.Node, wire.NodeDescription] {
+	return askLive(ctx, describeTimeout, nodes, func(ctx context.Context, n wire.Node) (wire.NodeDescription, error) {
+		return cl.DescribeNode(ctx, n.ID)
+	})
+}
+
 // describeAll asks every live node, and returns the answers by node id. It leaves out a node that does not answer in
 // time.
 func describeAll(ctx context.Context, cl client.Admin, nodes []wire.Node) []wire.NodeDescription {
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
-	defer cancel()
-	var mu sync.Mutex
 	var all []wire.NodeDescription
-	each(len(nodes), func(i int) {
-		if !nodes[i].Alive {
-			return
+	for _, answer := range describeLive(ctx, cl, nodes) {
+		if answer.Err == nil {
+			all = append(all, answer.Value)
 		}
-		if d, err := cl.DescribeNode(ctx, nodes[i].ID); err == nil {
-			mu.Lock()
-			defer mu.Unlock()
-			all = append(all, d)
-		}
-	})
+	}
 	slices.SortFunc(all, func(a, b wire.NodeDescription) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }

@@ -389,12 +389,12 @@ const awayTimeout = 2 * time.Second
 
 // viewOf asks a node for its state, and makes the node test its connections.
 func viewOf(ctx context.Context, cl client.Admin, n wire.Node) nodeView {
-	describing := ctx
-	if !n.Alive {
-		var cancel context.CancelFunc
-		describing, cancel = context.WithTimeout(ctx, awayTimeout)
-		defer cancel()
+	timeout := awayTimeout
+	if n.Alive {
+		timeout = nodeTimeout(ctx)
 	}
+	describing, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	v := nodeView{node: n}
 	v.desc, v.err = cl.DescribeNode(describing, n.ID)
 	if v.err == nil {

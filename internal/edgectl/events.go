@@ -76,19 +76,22 @@ func printEvents(c *cli.Context, cl client.Admin) error {
 	if err != nil {
 		return err
 	}
-	var all []listedEvent
-	for i, s := range sources {
+	lists := make([][]listedEvent, len(sources))
+	errs := make([]error, len(sources))
+	each(len(sources), func(i int) {
 		timeout := c.Duration("timeout")
 		if i > 0 {
 			timeout = min(timeout, otherNodeTimeout)
 		}
-		var events []listedEvent
-		if !s.away {
-			events, err = s.read(c.Context, cl, timeout, 0)
+		if !sources[i].away {
+			lists[i], errs[i] = sources[i].read(c.Context, cl, timeout, 0)
 		}
-		switch {
+	})
+	var all []listedEvent
+	for i, s := range sources {
+		switch err := errs[i]; {
 		case !s.away && err == nil:
-			all = mergeEvents(all, events)
+			all = mergeEvents(all, lists[i])
 		case i == 0 && !(c.Bool("follow") && errors.Is(err, context.DeadlineExceeded)):
 			return err
 		case i > 0:

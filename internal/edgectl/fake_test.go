@@ -35,13 +35,20 @@ type fakeTopic struct {
 
 // serveFake runs a fake broker on a free port of loopback until the returned stop.
 func serveFake(tb testing.TB) (addr string, stop func()) {
+	return serveChanged(tb, func(b *fakeBroker) wire.Config { return wire.Config{Broker: b} })
+}
+
+// serveChanged is serveFake for a test that replaces some of the broker's answers.
+func serveChanged(tb testing.TB, change func(*fakeBroker) wire.Config) (addr string, stop func()) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		tb.Fatal(err)
 	}
 	b := &fakeBroker{addr: ln.Addr().String(), topics: map[string]*fakeTopic{}, grown: make(chan struct{})}
 	log := slog.New(slog.DiscardHandler)
-	ws := wire.NewServer(wire.Config{Broker: b, Logger: log})
+	cfg := change(b)
+	cfg.Logger = log
+	ws := wire.NewServer(cfg)
 	ts := transport.New(transport.Config{Route: func([4]byte) transport.Handler { return ws.Handle }, Logger: log})
 	served := make(chan error, 1)
 	go func() { served <- ts.Serve(ln) }()

@@ -2,6 +2,7 @@ package edgectl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -34,7 +35,7 @@ func nodeList(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		askForLeaders(ctx, cl, md.Nodes)
+		askForLeaders(ctx, c, cl, md.Nodes)
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, md.Nodes)
 		}
@@ -66,17 +67,16 @@ func portOnly(addr, other string) string {
 
 // askForLeaders asks each live node how many partitions it leads: other nodes learn of new leaders a moment later. For
 // a node that does not answer soon, the count stays as it is.
-func askForLeaders(ctx context.Context, cl client.Admin, nodes []wire.Node) {
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
-	defer cancel()
-	each(len(nodes), func(i int) {
-		if !nodes[i].Alive {
-			return
+func askForLeaders(ctx context.Context, c *cli.Context, cl client.Admin, nodes []wire.Node) {
+	for _, answer := range describeLive(ctx, cl, nodes) {
+		id := answer.Node.ID
+		if answer.Err == nil {
+			i := slices.IndexFunc(nodes, func(n wire.Node) bool { return n.ID == id })
+			nodes[i].Leaders = answer.Value.Leaders
+		} else if errors.Is(answer.Err, context.DeadlineExceeded) {
+			noteSilent(c, namesOf(nodes).of(id), "its row may be out of date")
 		}
-		if d, err := cl.DescribeNode(ctx, nodes[i].ID); err == nil {
-			nodes[i].Leaders = d.Leaders
-		}
-	})
+	}
 }
 
 // stateText returns the state of a node as node list shows it.

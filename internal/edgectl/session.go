@@ -19,8 +19,12 @@ import (
 // defaultNode is where a node on this machine listens.
 const defaultNode = "127.0.0.1:7400"
 
-// reportCommands judge nodes by whether they answer in time, so their requests must not pass a node that is away.
-var reportCommands = []string{"doctor", "status", "top"}
+// reportCommands has the last words of the commands that only list. They give each node a short time to answer, so
+// their requests must not pass a node that is away.
+var reportCommands = []string{
+	"clients", "describe", "devices", "doctor", "events", "history", "list", "moves", "refusals", "retained",
+	"sessions", "status", "test", "top", "upstream",
+}
 
 // nodes returns the addresses of --node. Each may be a list with commas, as EDGECTL_NODES is.
 func nodes(c *cli.Context) []string {

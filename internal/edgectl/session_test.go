@@ -34,7 +34,7 @@ func TestDoctor_waitsBrieflyOnlyForANodeThatIsAway(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = cl.Close() }()
-		for alive, want := range map[bool]time.Duration{false: awayTimeout, true: time.Minute} {
+		for alive, want := range map[bool]time.Duration{false: awayTimeout, true: time.Minute / nodeShare} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			began := time.Now()
 			v := viewOf(ctx, cl.Admin(), wire.Node{ID: 1, Alive: alive})

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"edged/internal/dev/testrun"
 )
 
 // hangTimeout is the time after which a test takes a command for hung.
@@ -76,6 +78,7 @@ func fakeWithTopic(t *testing.T, topic string) string {
 func moreThanAPipe() string { return strings.Repeat(strings.Repeat("x", 999)+"\n", 2000) }
 
 func TestProduce_endsWhenManyRecordsFailWhileItsInputIsOpen(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
 	t.Parallel()
 	p := startPiped(t, fakeWithTopic(t, "busy"), "produce busy --timeout 2s")
 	_, _ = io.WriteString(p.in, strings.Repeat("21.5\n", 50)) // The exit code tells of an early end.
@@ -83,6 +86,7 @@ func TestProduce_endsWhenManyRecordsFailWhileItsInputIsOpen(t *testing.T) {
 }
 
 func TestSignal_endsAProduceWhoseRecordsWait(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
 	t.Parallel()
 	p := startPiped(t, fakeWithTopic(t, "busy"), "produce busy --timeout 1h")
 	if _, err := io.WriteString(p.in, moreThanAPipe()); err != nil {
@@ -93,6 +97,7 @@ func TestSignal_endsAProduceWhoseRecordsWait(t *testing.T) {
 }
 
 func TestSignal_endsACommandWhoseStdoutAndStderrAreFull(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
 	t.Parallel()
 	addr := fakeWithTopic(t, "t")
 	mustRun(t, strings.Repeat("x", 900_000), "produce t --node "+addr)
@@ -105,6 +110,7 @@ func TestSignal_endsACommandWhoseStdoutAndStderrAreFull(t *testing.T) {
 }
 
 func TestSignal_endsACommandThatWaitsForItsInput(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
 	t.Parallel()
 	fifo := t.TempDir() + "/password"
 	if err := syscall.Mkfifo(fifo, 0o600); err != nil {

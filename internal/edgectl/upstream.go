@@ -1,10 +1,10 @@
 package edgectl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -57,7 +57,7 @@ type upstreamTopic struct {
 	Behind   int64  `json:"behind"` // records that have not arrived, as far as this is known
 	From     string `json:"from,omitempty"`
 	Paused   bool   `json:"paused,omitempty"`
-	Unknown  bool   `json:"behind_unknown,omitempty"` // more may wait upstream
+	Unknown  bool   `json:"behind_unknown,omitempty"` // More records may wait.
 	Problem  string `json:"problem,omitempty"`        // of the first partition whose last attempt has failed
 
 	partitions int
@@ -81,6 +81,9 @@ type upstreamState struct {
 	Bridges []upstreamBridge `json:"bridges,omitempty"`
 
 	written int64 // until now, of all partitions
+	nodes   []wire.Node
+	// unmeasured is the error of the first partition whose leader has not answered. Behind is then a lower bound.
+	unmeasured error
 }
 
 func showUpstream(c *cli.Context) error {
@@ -91,7 +94,7 @@ func showUpstream(c *cli.Context) error {
 			return err
 		}
 		now := first
-		if first.Behind > 0 {
+		if first.Behind > 0 && first.unmeasured == nil {
 			if !progress.Sleep(ctx, upstreamWatch) {
 				return ctx.Err()
 			}
@@ -100,39 +103,51 @@ func showUpstream(c *cli.Context) error {
 			}
 		}
 		now.estimate(first, time.Since(began))
-		now.addWorkers(askUpstreamWorkers(ctx, cl))
-		if now.DiskSeconds = -1; now.Seconds < 0 {
-			now.DiskSeconds = diskFull(ctx, cl)
-		}
-		if now.Bridges, err = askBridges(ctx, cl); err != nil {
+		if err := now.addNodes(c, cl); err != nil {
 			return err
 		}
 		if c.Bool("json") {
-			return printJSON(c.App.Writer, now)
+			err = printJSON(c.App.Writer, now)
+		} else {
+			_, err = fmt.Fprintln(c.App.Writer, now.withBridges())
 		}
-		_, err = fmt.Fprintln(c.App.Writer, now.withBridges())
-		return err
+		return cmp.Or(err, now.unmeasured)
 	})
 }
 
+// addNodes adds what the nodes know of their workers, disks and bridges, and names the silent nodes. Each step has a
+// timeout of its own, so a silent node takes no time from the next step.
+func (s *upstreamState) addNodes(c *cli.Context, cl client.Admin) (err error) {
+	workers, answering := askUpstreamWorkers(c.Context, cl, s.nodes)
+	s.addWorkers(workers)
+	for _, n := range s.nodes {
+		if !slices.ContainsFunc(answering, func(other wire.Node) bool { return other.ID == n.ID }) {
+			noteSilent(c, namesOf(s.nodes).of(n.ID), "its faults and its disk are left out")
+		}
+	}
+	s.DiskSeconds = -1
+	if s.Seconds < 0 {
+		s.DiskSeconds = diskFull(describeAll(c.Context, cl, answering))
+	}
+	ctx, cancel := requestContext(c)
+	defer cancel()
+	s.Bridges, err = askBridges(ctx, cl)
+	return err
+}
+
 // diskFull returns in how many seconds the first disk of a node is full, -1 if none can tell.
-func diskFull(ctx context.Context, cl client.Admin) int64 {
-	md, err := cl.Metadata(ctx, []string{})
-	if err != nil {
+func diskFull(nodes []wire.NodeDescription) int64 {
+	var left []int64
+	for _, d := range nodes {
+		if d.Device.WrittenPerDay > 0 && d.DiskFree > 0 {
+			recordBytesPerDay := float64(d.Device.WrittenPerDay) * 100 / float64(max(d.Device.Amplification, 100))
+			left = append(left, int64(float64(d.DiskFree)/recordBytesPerDay*24*3600))
+		}
+	}
+	if len(left) == 0 {
 		return -1
 	}
-	left := make([]int64, len(md.Nodes))
-	each(len(left), func(i int) {
-		d, err := cl.DescribeNode(ctx, md.Nodes[i].ID)
-		if left[i] = math.MaxInt64; err == nil && d.Device.WrittenPerDay > 0 && d.DiskFree > 0 {
-			recordBytes := float64(d.Device.WrittenPerDay) * 100 / float64(max(d.Device.Amplification, 100)) // the bytes of records among the writes
-			left[i] = int64(float64(d.DiskFree) / recordBytes * 24 * 3600)
-		}
-	})
-	if first := slices.Min(left); first < math.MaxInt64 {
-		return first
-	}
-	return -1
+	return slices.Min(left)
 }
 
 // sampleUpstream asks for the ends of all topics that go upstream, and for what has arrived.
@@ -152,6 +167,8 @@ func sampleUpstream(ctx context.Context, cl client.Admin) (s upstreamState, err 
 			arrived[record.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.Offset
 		}
 	}
+	s.nodes = md.Nodes
+	silentLeaders := map[record.NodeID]bool{}
 	for _, t := range md.Topics {
 		topic := upstreamTopic{Topic: t.Name, Upstream: t.Configs["upstream"], From: t.Configs["upstream.from"], Paused: t.Configs["upstream.paused"] == "true"}
 		if topic.partitions = len(t.Partitions); topic.Upstream == "" {
@@ -161,7 +178,21 @@ func sampleUpstream(ctx context.Context, cl client.Admin) (s upstreamState, err 
 			continue
 		}
 		for _, p := range t.Partitions {
-			at, err := cl.OffsetsFrom(ctx, t.Name, p.Partition, arrived[record.TopicPartition{Topic: t.Name, Partition: p.Partition}])
+			if silentLeaders[p.Leader] {
+				topic.Unknown = true
+				continue
+			}
+			tp := record.TopicPartition{Topic: t.Name, Partition: p.Partition}
+			asking, cancel := context.WithTimeout(ctx, nodeTimeout(ctx))
+			at, err := cl.OffsetsFrom(asking, t.Name, p.Partition, arrived[tp])
+			cancel()
+			if errors.Is(err, context.DeadlineExceeded) {
+				silentLeaders[p.Leader] = true
+				topic.Unknown = true
+				holders := namesOf(md.Nodes).list(p.Replicas)
+				s.unmeasured = cmp.Or(s.unmeasured, fmt.Errorf("%v on %s is not counted: %w", tp, holders, err))
+				continue
+			}
 			if err != nil {
 				return s, fmt.Errorf("%s/%d: %w", t.Name, p.Partition, err)
 			}
@@ -176,6 +207,10 @@ func sampleUpstream(ctx context.Context, cl client.Admin) (s upstreamState, err 
 
 // estimate computes the rate since an earlier sample, and the time that the backlog will take.
 func (s *upstreamState) estimate(first upstreamState, passed time.Duration) {
+	if s.unmeasured != nil {
+		s.Seconds = -1
+		return
+	}
 	shrinks := float64(first.Behind-s.Behind) / passed.Seconds()
 	s.Rate = shrinks + float64(s.written-first.written)/passed.Seconds()
 	switch {
@@ -220,6 +255,8 @@ func (s upstreamState) behind(topics int) string {
 	switch {
 	case topics == 0:
 		return "no topic goes upstream; `edgectl topic alter TOPIC --config upstream=NAME` forwards one to the upstream topic NAME"
+	case s.unmeasured != nil:
+		return "at least " + behind + " wait to go upstream; some partitions do not answer"
 	case s.Behind == 0 && s.Held > 0:
 		return "the records before the open transactions have arrived upstream, of " + units.Count(topics, "topic")
 	case s.Behind == 0:
@@ -246,6 +283,7 @@ func testUpstream(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
+		answerTimeout := nodeTimeout(ctx)
 		if !c.IsSet("timeout") {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(c.Context, upstreamTestTimeout)
@@ -258,7 +296,7 @@ func testUpstream(c *cli.Context) error {
 			if !n.Alive {
 				return
 			}
-			all, err := cl.Upstream(ctx, n.ID)
+			all, err := testUpstreamAt(ctx, cl, n.ID, answerTimeout)
 			if err != nil {
 				found[i] = []upstreamCheck{{names.of(n.ID), "", oneLine(err)}}
 			}
@@ -268,6 +306,9 @@ func testUpstream(c *cli.Context) error {
 		})
 		checks := slices.Concat(found...)
 		for i, n := range md.Nodes {
+			if !n.Alive {
+				noteSilent(c, names.of(n.ID), "its connections are not tested")
+			}
 			if n.Alive && !slices.ContainsFunc(found[i], isKafkaCheck) && slices.ContainsFunc(checks, isKafkaCheck) {
 				checks = append(checks, upstreamCheck{names.of(n.ID), "", "its setting upstream names no broker; set it on every node"})
 			}
@@ -294,6 +335,19 @@ func testUpstream(c *cli.Context) error {
 		}
 		return err
 	})
+}
+
+// testUpstreamAt makes a node test its connections. The test may take long, so the node must first show within
+// answerTimeout that it answers at all.
+func testUpstreamAt(
+	ctx context.Context, cl client.Admin, node record.NodeID, answerTimeout time.Duration,
+) ([]wire.Reach, error) {
+	describing, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	if _, err := cl.DescribeNode(describing, node); errors.Is(err, context.DeadlineExceeded) {
+		return nil, err
+	}
+	return cl.Upstream(ctx, node)
 }
 
 var errUpstreamFaults = errors.New("not everything is there")

@@ -3,6 +3,7 @@ package edgectl
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,20 +18,23 @@ import (
 const upstreamStatusTimeout = 3 * time.Second
 
 // askUpstreamWorkers returns what the nodes know of their partitions. A node that is too old or does not answer adds none.
-func askUpstreamWorkers(ctx context.Context, cl client.Admin) []wire.UpstreamPartition {
-	ctx, cancel := context.WithTimeout(ctx, upstreamStatusTimeout)
-	defer cancel()
-	md, err := cl.Metadata(ctx, []string{})
-	if err != nil {
-		return nil
-	}
-	found := make([][]wire.UpstreamPartition, len(md.Nodes))
-	each(len(found), func(i int) {
-		if n := md.Nodes[i]; n.Alive && n.Native != "" {
-			found[i], _ = cl.UpstreamStatus(ctx, n.Native)
+// The nodes that are not silent are returned too.
+func askUpstreamWorkers(
+	ctx context.Context, cl client.Admin, nodes []wire.Node,
+) (found []wire.UpstreamPartition, answering []wire.Node) {
+	ask := func(ctx context.Context, n wire.Node) ([]wire.UpstreamPartition, error) {
+		if n.Native == "" {
+			return nil, nil
 		}
-	})
-	return slices.Concat(found...)
+		return cl.UpstreamStatus(ctx, n.Native)
+	}
+	for _, answer := range askLive(ctx, upstreamStatusTimeout, nodes, ask) {
+		found = append(found, answer.Value...)
+		if !errors.Is(answer.Err, context.DeadlineExceeded) {
+			answering = append(answering, answer.Node)
+		}
+	}
+	return found, answering
 }
 
 // addWorkers completes the topics with the faults and the backlog of downloads.
@@ -51,7 +55,9 @@ func (s *upstreamState) addWorkers(all []wire.UpstreamPartition) {
 				known++
 			}
 		}
-		t.Unknown = t.From != "" && (known < t.partitions || t.Problem != "")
+		if t.From != "" {
+			t.Unknown = known < t.partitions || t.Problem != ""
+		}
 	}
 }
 

@@ -1,0 +1,136 @@
+package edgectl
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"edged/internal/dev/testrun"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+// troubledBroker is a fakeBroker whose second node, pi2, answers nothing. Only that node has the topic lonely.
+type troubledBroker struct {
+	*fakeBroker
+	wire.Groups
+	// aliveFor is the number of further responses with metadata that show pi2 as alive.
+	aliveFor atomic.Int32
+	// refusesCommits makes commits fail as they do without a majority.
+	refusesCommits atomic.Bool
+}
+
+// serveTroubled returns a running troubledBroker, and the option that names it.
+func serveTroubled(t *testing.T) (b *troubledBroker, nodeOption string) {
+	t.Helper()
+	b = &troubledBroker{}
+	addr, stop := serveChanged(t, func(fake *fakeBroker) wire.Config {
+		b.fakeBroker = fake
+		return wire.Config{Broker: b, Groups: b}
+	})
+	t.Cleanup(stop)
+	return b, " --node " + addr
+}
+
+func (b *troubledBroker) Metadata(ctx context.Context, names []string) (wire.Metadata, error) {
+	md, err := b.fakeBroker.Metadata(ctx, names)
+	silent := wire.Node{ID: deadNode, Name: "pi2", Native: "127.0.0.1:1", Alive: b.aliveFor.Add(-1) >= 0}
+	md.Nodes = []wire.Node{md.Nodes[0], silent}
+	for _, t := range md.Topics {
+		if t.Name == "lonely" && t.Err == nil {
+			t.Partitions[0] = wire.Partition{Leader: record.NoNode, Replicas: []record.NodeID{deadNode}}
+		}
+	}
+	return md, err
+}
+
+func (b *troubledBroker) DescribeNode(ctx context.Context, node record.NodeID) (wire.NodeDescription, error) {
+	if node == deadNode {
+		return wire.NodeDescription{}, record.ErrTimeout
+	}
+	return b.fakeBroker.DescribeNode(ctx, node)
+}
+
+func (b *troubledBroker) Offsets(ctx context.Context, req wire.OffsetsRequest) (wire.OffsetsResponse, error) {
+	if req.Topic == "lonely" {
+		return wire.OffsetsResponse{}, record.ErrNoLeader
+	}
+	return b.fakeBroker.Offsets(ctx, req)
+}
+
+func (b *troubledBroker) ListGroups(context.Context, wire.ListGroupsRequest) (wire.ListGroupsResponse, error) {
+	return wire.ListGroupsResponse{Groups: []wire.GroupListing{{Group: "readers"}}}, nil
+}
+
+func (b *troubledBroker) DescribeGroup(context.Context, string) (wire.GroupDescription, error) {
+	return wire.GroupDescription{}, record.ErrUnknownGroup
+}
+
+func (b *troubledBroker) CommitGroup(context.Context, wire.CommitGroupRequest) error {
+	if b.refusesCommits.Load() {
+		return record.ErrNoCoordinator
+	}
+	return nil
+}
+
+func TestListings_goOnWithoutASilentNode(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
+	t.Parallel()
+	const named, forEver = "node pi2 does not answer", 1 << 30
+	for name, test := range map[string]struct {
+		aliveFor int32
+		line     string
+		code     int
+		want     string
+	}{
+		"upstream, dead":    {0, "upstream", 0, named},
+		"upstream, frozen":  {forEver, "upstream --json", 0, named},
+		"test, dead":        {0, "upstream test", 0, named},
+		"test, frozen":      {forEver, "upstream test", exitFailed, "pi2"},
+		"node list, frozen": {forEver, "node list", 0, named},
+		"group list, dying": {2, "group list", 0, "readers"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, at := serveTroubled(t)
+			mustRun(t, "", "topic create t --config upstream=x"+at)
+			mustRun(t, "v\n", "produce t"+at)
+			b.aliveFor.Store(test.aliveFor)
+			wantExit(t, test.line+at, test.code, test.want)
+		})
+	}
+}
+
+func TestUpstream_countsThePartitionsThatAnswer(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
+	t.Parallel()
+	_, at := serveTroubled(t)
+	mustRun(t, "", "topic create lonely --config upstream=x"+at)
+	mustRun(t, "", "topic create t --config upstream=y"+at)
+	mustRun(t, "a\nb\n", "produce t"+at)
+	out, errOut, code := edgectl(t, "", "upstream"+at)
+	isNamed := strings.Contains(errOut, "lonely/0 on pi2 is not counted")
+	if code != exitUnreachable || !strings.HasPrefix(out, "at least 2 records") || !isNamed {
+		t.Errorf("exit code %d\n%s%s", code, out, errOut)
+	}
+}
+
+func TestConsume_goesOnAfterACommitThatTimedOut(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
+	t.Parallel()
+	b, at := serveTroubled(t)
+	mustRun(t, "", "topic create t"+at)
+	mustRun(t, "before\n", "produce t"+at)
+	b.refusesCommits.Store(true)
+	endOutage := writeHook(func(p []byte) (int, error) {
+		b.refusesCommits.Store(false)
+		mustRun(t, "after\n", "produce t"+at)
+		return len(p), nil
+	})
+	var out strings.Builder
+	args := strings.Fields("edgectl consume t --group g --count 2" + at)
+	if code := run(t.Context(), args, nil, &out, endOutage); code != 0 || out.String() != "before\nafter\n" {
+		t.Errorf("exit code %d, stdout %q", code, &out)
+	}
+}
