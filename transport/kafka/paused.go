@@ -12,7 +12,7 @@ import (
 // A node that does not answer within clientAgeTimeout loses its proxied clients to another node (sticky.go). If the node
 // was only paused, it still has their older batches: in its sockets, and in the queue of its router. Only a sequence
 // could keep those batches from being stored behind newer ones. So a node fails each batch without a producer id that
-// has waited through a pause, unless its client has stayed (moved.go). A batch with acks=0 is forwarded, because its
+// has waited through a pause, if its client has moved (moved.go). A batch with acks=0 is forwarded, because its
 // client would not send it again.
 //
 // For example, a node is frozen for 1.5 s while a producer sends the records 1 to 5. The producer moves to another node
@@ -32,6 +32,13 @@ const (
 var errPaused = &record.Error{Code: record.ErrNotReady.Code, Retriable: true,
 	Message: "this node was paused, and newer records may have overtaken the batch; send it again"}
 
+// pause is a time in which this process has not run.
+type pause struct {
+	resumedAt time.Time
+	// length is a lower bound.
+	length time.Duration
+}
+
 // pulse finds the pauses of this process. A pause is a time of over clientAgeTimeout in which neither the timer nor any
 // producer's reader has run. A slow disk or a long queue is no pause.
 type pulse struct {
@@ -40,7 +47,7 @@ type pulse struct {
 	timer *time.Timer
 	// startedAt is when the pulse last ended a rest, and beatAt is when the process was last seen to run.
 	startedAt, beatAt time.Time
-	resumedAt         time.Time
+	last              pause
 	// waiting counts the batches that have no result, and usedAt is when the last batch got its result.
 	waiting int
 	usedAt  time.Time
@@ -80,17 +87,17 @@ func (p *pulse) tick() {
 func (p *pulse) beatLocked() {
 	now := time.Now()
 	if p.timer != nil && now.Sub(p.beatAt) > clientAgeTimeout {
-		p.resumedAt = now
+		p.last = pause{now, now.Sub(p.beatAt)}
 	}
 	p.beatAt = now
 }
 
-// resumed returns when the last pause ended. It need not wait for the timer: the first caller after a pause finds it.
-func (p *pulse) resumed() time.Time {
+// lastPause returns the latest pause. It need not wait for the timer: the first caller after a pause finds it.
+func (p *pulse) lastPause() pause {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.beatLocked()
-	return p.resumedAt
+	return p.last
 }
 
 // hasBeatenSince reports whether the pulse has seen every pause from a time on.
@@ -100,12 +107,12 @@ func (p *pulse) hasBeatenSince(t time.Time) bool {
 	return p.timer != nil && !p.startedAt.After(t)
 }
 
-// resumed returns when the last known pause of this process ended.
-func (s *Server) resumed() time.Time {
+// lastPause returns the latest known pause of this process.
+func (s *Server) lastPause() pause {
 	if s.cfg.Resumed != nil {
-		return s.cfg.Resumed()
+		return pause{resumedAt: s.cfg.Resumed()}
 	}
-	return s.pulse.resumed()
+	return s.pulse.lastPause()
 }
 
 // freshness knows whether the requests of a proxied connection may have waited through a pause. The reader owns all
@@ -113,22 +120,20 @@ func (s *Server) resumed() time.Time {
 type freshness struct {
 	// since is a time before which the client has sent none of the requests that are still to be read.
 	since time.Time
-	// resumedAt is the end of the connection's last pause, and gaps is the time that the reader has waited since.
-	resumedAt time.Time
-	gaps      time.Duration
+	// last is the connection's last pause, and gaps is the time that the reader has waited since.
+	last pause
+	gaps time.Duration
 	// forwarded counts the batches that a pause would fail, and that have no result yet.
 	forwarded atomic.Int32
-	// heardAt is when the last such batch came that had not waited through a pause.
-	heardAt time.Time
-	move    atomic.Pointer[move]
+	move      atomic.Pointer[move]
 }
 
-func (f *freshness) isBehindPause() bool { return f.resumedAt.After(f.since) }
+func (f *freshness) isBehindPause() bool { return f.last.resumedAt.After(f.since) }
 
-// notePause takes the end of a pause, which may be known already.
-func (f *freshness) notePause(resumedAt time.Time) {
-	if resumedAt.After(f.resumedAt) {
-		f.resumedAt = resumedAt
+// notePause takes a pause, which may be known already.
+func (f *freshness) notePause(p pause) {
+	if p.resumedAt.After(f.last.resumedAt) {
+		f.last = p
 		f.gaps = 0
 	}
 }
@@ -137,7 +142,7 @@ func (f *freshness) notePause(resumedAt time.Time) {
 // since waitBegan.
 func (c *conn) noteArrival(waitBegan time.Time) {
 	f := &c.fresh
-	f.notePause(c.s.resumed())
+	f.notePause(c.s.lastPause())
 	now := time.Now()
 	mayHaveMissedPause := now.Sub(waitBegan) > clientAgeTimeout && !c.s.pulse.hasBeatenSince(waitBegan)
 	if !mayHaveMissedPause && !f.isBehindPause() {
@@ -146,7 +151,12 @@ func (c *conn) noteArrival(waitBegan time.Time) {
 	// The kernel knows when bytes last arrived. A reader that was waiting would have had them at once.
 	socket := late.StateOf(c.nc)
 	if mayHaveMissedPause && socket.SinceArrived > clientAgeTimeout {
-		f.notePause(now)
+		found := pause{now, socket.SinceArrived}
+		isSamePause := now.Sub(f.last.resumedAt) < socket.SinceArrived
+		if isSamePause { // The pulse has seen the whole pause, and the socket only its end.
+			found.length = max(found.length, f.last.length)
+		}
+		f.notePause(found)
 	}
 	// While an earlier batch may still fail, a later batch would overtake its retry.
 	if !f.isBehindPause() || f.forwarded.Load() > 0 {
@@ -155,7 +165,7 @@ func (c *conn) noteArrival(waitBegan time.Time) {
 	c.mu.Lock()
 	lastAnswer := c.mu.lastAnswer
 	c.mu.Unlock()
-	gap := min(now.Sub(waitBegan), now.Sub(f.resumedAt), now.Sub(lastAnswer)) - socket.SinceArrived
+	gap := min(now.Sub(waitBegan), now.Sub(f.last.resumedAt), now.Sub(lastAnswer)) - socket.SinceArrived
 	f.gaps += max(gap, 0)
 	if f.gaps >= backlogGap+socket.RoundTrip {
 		f.since = now
@@ -173,18 +183,13 @@ func (c *conn) forwardUnlessPaused(req ProduceRequest, done func(ProduceResult))
 		done(r)
 	}
 	if f.isBehindPause() {
-		if c.mayHaveMoved(f.resumedAt, f.heardAt) {
+		if c.hasMovedDuring(f.last) {
 			answer(ProduceResult{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp, Err: errPaused})
 			return
 		}
-		f.since = f.resumedAt
+		f.since = f.last.resumedAt
 	}
 	since := f.since
-	heardAt := time.Now()
-	f.heardAt = heardAt
-	req.Outdated = func() bool {
-		resumedAt := c.s.resumed()
-		return resumedAt.After(since) && c.mayHaveMoved(resumedAt, heardAt)
-	}
+	req.Outdated = func() bool { return c.hasMovedSince(since) }
 	c.s.cfg.Elsewhere.Produce(req, answer)
 }

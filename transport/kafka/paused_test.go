@@ -14,26 +14,26 @@ func TestPulse_findsAPauseAndRestsWhenIdle(t *testing.T) {
 		var p pulse
 		p.hold()
 		<-time.After(time.Minute)
-		if !p.resumed().IsZero() {
+		if !p.lastPause().resumedAt.IsZero() {
 			t.Error("a batch that waits for long counts as a pause")
 		}
 		for _, pause := range []time.Duration{clientAgeTimeout, clientAgeTimeout + time.Millisecond} {
 			synctest.Wait() // A tick of this very instant would set the timer again.
 			p.timer.Stop()
 			<-time.After(pause)
-			if isFound := !p.resumed().IsZero(); isFound != (pause > clientAgeTimeout) {
+			if isFound := !p.lastPause().resumedAt.IsZero(); isFound != (pause > clientAgeTimeout) {
 				t.Errorf("a pause of %v: found is %t", pause, isFound)
 			}
 			p.tick()
 		}
-		resumed := p.resumed()
+		resumed := p.lastPause().resumedAt
 		p.release()
 		<-time.After(pulseLinger + 2*pulsePeriod)
 		if p.hasBeatenSince(time.Now()) {
 			t.Error("an idle node has a timer")
 		}
 		<-time.After(time.Minute)
-		if !p.resumed().Equal(resumed) {
+		if !p.lastPause().resumedAt.Equal(resumed) {
 			t.Error("a rest counts as a pause")
 		}
 	})
@@ -87,4 +87,29 @@ func TestSilences_countEachSilenceOnce(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPause_failsBatchesWithoutEvidenceOnlyIfItWasLong(t *testing.T) {
+	for length, fails := range map[time.Duration]bool{time.Second: false, 9 * time.Second: false, 15 * time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			socket := &late.Simulated{}
+			idle := &conn{s: &Server{}, nc: socket}
+			busy := &conn{s: &Server{}}
+			began := time.Now()
+			busy.s.pulse.hold()
+			<-time.After(time.Minute) // A quiet client is no evidence.
+			synctest.Wait()
+			busy.s.pulse.timer.Stop()
+			<-time.After(length)
+
+			if busy.hasMovedSince(began) != fails {
+				t.Errorf("after %v, a batch in the router fails: %t", length, !fails)
+			}
+			socket.State.SinceArrived = length
+			idle.noteArrival(began)
+			if idle.hasMovedDuring(idle.fresh.last) != fails {
+				t.Errorf("after %v, a batch in the socket fails: %t", length, !fails)
+			}
+		})
+	}
 }

@@ -108,10 +108,13 @@ type Config struct {
 	DiskDelay func() time.Duration
 	// OtherNodes, if set, counts the other nodes of the cluster, to which a client can move from a paused proxy.
 	OtherNodes func() int
+	// Connected, if set, returns the other nodes that are connected, also those that are declared dead. A paused proxy
+	// asks them in place of Elsewhere.Others.
+	Connected func() []record.NodeID
 	// LostAt, if set, returns when the latest of the nodes that are dead was declared dead, or the zero time.
 	LostAt func() time.Time
 	// Resumed, if set, replaces the server's own search for pauses of over 300 ms, for a simulator. It returns when the
-	// last pause ended, and the present time during a pause. It must not block.
+	// last pause ended, and the present time during a pause. Each such pause counts as short. It must not block.
 	Resumed func() time.Time
 	// AutoCreate makes topics that clients ask metadata for, if the clients agree.
 	AutoCreate bool
@@ -184,9 +187,7 @@ type Server struct {
 	sessionParts atomic.Int32
 	producing    atomic.Int32 // requests without an answer
 	draining     atomic.Bool  // set by Drain
-	// unansweredAfter is the end of the last pause after which a node has not said whom it serves. The other
-	// connections then do not wait for that node, one after the other.
-	unansweredAfter atomic.Pointer[time.Time]
+	unanswered   unanswered
 }
 
 // NewServer makes a server. It starts nothing.
@@ -226,7 +227,6 @@ func (s *Server) serve(c *conn) {
 	c.signedAs.Store(new(c.Who))
 	c.txn.id, c.txn.opened = s.fences.lastConn.Add(1), c.opened.Add(-inBacklog(c.nc))
 	c.fresh.since = c.txn.opened
-	c.fresh.heardAt = c.txn.opened
 	if err := s.clients.Admit(c); err != nil {
 		s.metrics.refused.Add(1)
 		_ = c.nc.Close()
