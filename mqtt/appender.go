@@ -215,6 +215,7 @@ func (a *appender) fill(waiting []*mqttsession.Publish) (batch []*mqttsession.Pu
 			a.finish(p, errAborted)
 		case isWithdrawn(p):
 			a.finish(p, errWithdrawn)
+		case a.refuseAfterHang(p):
 		case len(batch) > 0 && eraOf(p) != eraOf(batch[0]): // A correction applies to whole batches.
 			return batch, b.Build(), waiting
 		case b.Append(p.Time, p.Key, p.Payload, p.Headers()):

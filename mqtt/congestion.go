@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 	"edged/internal/fair"
 	"edged/internal/progress"
 	"edged/transport"
+	"edged/transport/mqtt"
 )
 
 const (
@@ -18,7 +18,9 @@ const (
 	grantEvery = 10 * time.Millisecond
 )
 
-var errHoldsMemory = errors.New("the client does not read what it is sent, and others wait for the memory")
+var errHoldsMemory = &mqtt.Error{
+	Code: mqtt.Busy, Text: "the client does not read what it is sent, and others wait for the memory",
+}
 
 // congestion bounds the output of all clients together. While that is more than Config.Bytes, a large message is sent only
 // to a holder with little output. Beyond twice that limit none is sent. Such messages stay in the log. Their clients wait in

@@ -35,8 +35,11 @@ const (
 )
 
 var (
-	errStopping = &mqtt.Error{Code: mqtt.ShuttingDown, Text: "this node stops"}
-	errSilent   = &mqtt.Error{Code: mqtt.KeepAliveTimeout, Text: "nothing came within one and a half times the keep-alive"}
+	errStopping = errors.New("this node stops")
+	// A client that lives to read errSilent has usually sat out an outage of the network.
+	errSilent = mqttsession.Passing(&mqtt.Error{
+		Code: mqtt.KeepAliveTimeout, Text: "nothing came within one and a half times the keep-alive",
+	})
 
 	errUnreachable = errors.New("TCP has timed out, because the client's machine acknowledges no packets")
 )
@@ -272,11 +275,12 @@ func (c *conn) close(reason error) {
 	c.s.OnClose(reason)
 }
 
-// stop ends the connection once the publishes that it has taken are acknowledged.
-func (c *conn) stop() {
+// stop ends the connection once the exchanges of its publishes are finished. It reports whether any is unfinished.
+func (c *conn) stop(reason error) (owesAcks bool) {
 	c.lock()
 	defer c.unlock()
-	c.s.OnStop(errStopping)
+	c.s.OnStop(reason)
+	return c.s.Phase == mqttsession.Online
 }
 
 // fence ends a connection that no longer has its session.

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -183,7 +184,7 @@ func (c *conn) connect(p *mqtt.Packet) (err error) {
 }
 
 // errSignInAgain refuses a client whose sign-in was judged by earlier users. Its next CONNECT gets the final answer.
-var errSignInAgain = &mqtt.Error{Code: mqtt.Unavailable, Text: "the users have changed; connect again"}
+var errSignInAgain = errors.New("the users have changed; connect again")
 
 // register adds the connection to the hub, if its user may have the client id. It returns the connection that it replaces.
 func (c *conn) register(ctx context.Context) (earlier *conn, err error) {
@@ -228,7 +229,8 @@ func (c *conn) acquire(ctx context.Context, clean bool) (mqttstate.StoredSession
 			}
 			return c.awaitHandoff(ctx)
 		case time.Since(began) > reclaimWithin:
-			return none, mqttsession.ErrTakenOver
+			// The other claim may be an earlier attempt of this client, which a slow disk has held up.
+			return none, mqttsession.Passing(mqttsession.ErrTakenOver)
 		}
 	}
 }
@@ -289,7 +291,8 @@ func (c *conn) claim(ctx context.Context, clean bool) (claimed bool, err error) 
 		e := h.table.Session(c.s.ID)
 		discard, refused := c.mayTake(e)
 		if refused == nil && c.arrival.outdatedBy(e, &cl) {
-			refused = takenOverBy(e.Principal.Host)
+			// A node that has just started learns of old claims late, so the client may still be waiting.
+			refused = mqttsession.Passing(takenOverBy(e.Principal.Host))
 		}
 		if refused == nil {
 			refused = h.table.RoomForClaim(c.s.ID, &cl, e, srv.cfg.sessionLimits())

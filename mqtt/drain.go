@@ -2,9 +2,12 @@ package mqtt
 
 import (
 	"context"
+	"fmt"
 
 	"edged/internal/progress"
 )
+
+var errAddressLeaves = fmt.Errorf("%w serving the shared address", errStopping)
 
 // DrainSome ends the connections whose local ip:port chosen selects, as Close does, and serves all others on. It returns
 // when their clients have the acknowledgements that they are owed, or when ctx ends. chosen must not block.
@@ -25,8 +28,7 @@ func (s *Server) DrainSome(ctx context.Context, chosen func(local string) bool) 
 			c.Abort() // The connection has taken no publish.
 			continue
 		}
-		c.stop()
-		if c.owesAcks() {
+		if c.stop(errAddressLeaves) {
 			owed[c] = true
 		}
 	}
@@ -34,17 +36,10 @@ func (s *Server) DrainSome(ctx context.Context, chosen func(local string) bool) 
 		select {
 		case <-c.flushed:
 		case <-ctx.Done():
-			c.close(errStopping)
+			c.close(errAddressLeaves)
 		}
 	}
 	s.awaitHangUps(ctx, func(c *conn) bool { return owed[c] })
-}
-
-// owesAcks reports whether a publish of the client waits for its acknowledgement.
-func (c *conn) owesAcks() bool {
-	c.lock()
-	defer c.unlock()
-	return c.s.In.Unacked > 0
 }
 
 // awaitHangUps waits until the chosen clients have closed their connections. A client that still sends would otherwise

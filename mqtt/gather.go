@@ -163,7 +163,9 @@ func (a *appender) pause(q *appendQueue, outage error) {
 	failed := q.remove(func(p *mqttsession.Publish) bool { return !p.IsLive() })
 	a.mu.Unlock()
 	for _, p := range failed {
-		a.finish(p, outage)
+		if !a.refuseAfterHang(p) {
+			a.finish(p, outage)
+		}
 	}
 	if a.srv.buffer.grant() {
 		a.makeRoom(0)

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -14,7 +15,6 @@ import (
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
 	"edged/record"
-	"edged/transport/mqtt"
 )
 
 // What subscriptions take in memory, in bytes: each beside its filter, each level from its first wildcard on, and a shared
@@ -313,8 +313,8 @@ func (h *hub) sessionChanged(id string) {
 }
 
 var (
-	errNodeLost = &mqtt.Error{Code: mqtt.Busy, Text: "the other nodes lost contact with this one, and ended the connection"}
-	errDeleted  = &mqtt.Error{Code: mqtt.Busy, Text: "the session was deleted"}
+	errNodeLost = errors.New("the other nodes lost contact with this one, and ended the connection")
+	errDeleted  = errors.New("the session was deleted")
 )
 
 // hasConn reports whether a connection of this node will still write its end.

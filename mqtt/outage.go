@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/mqtt/mqttmsg"
+	"edged/internal/mqtt/mqttsession"
 	"edged/record"
 	"edged/transport/mqtt"
 )
@@ -94,6 +95,22 @@ func (w *writeHealth) outage(tp record.TopicPartition) error {
 	return nil
 }
 
+// onlyHangs reports whether the writes to a partition may still succeed: none has failed, or has had its whole timeout.
+func (w *writeHealth) onlyHangs(tp record.TopicPartition) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	a := w.of[tp]
+	return a == nil || (a.failure == nil && time.Since(a.since) < mqttmsg.AppendTimeout)
+}
+
+// lastingOutage is outage, but returns nil while writes merely hang.
+func (s *Server) lastingOutage(tp record.TopicPartition) error {
+	if s.health.onlyHangs(tp) {
+		return s.cfg.Outage(tp)
+	}
+	return s.outage(tp)
+}
+
 // outage returns why a partition cannot be written now, or nil. An election or a short pause is no outage, and
 // neither is a large record that is being replicated.
 func (s *Server) outage(tp record.TopicPartition) error {
@@ -139,7 +156,7 @@ func (s *Server) CloseUnacknowledged(outage error) {
 		c.lock()
 		if c.s.In.Unacked > 0 && !c.s.Settled() {
 			c.cutOffLocked()
-			c.s.OnClose(&mqtt.Error{Code: mqtt.Refused, Text: "messages cannot be stored now: " + outage.Error()})
+			c.s.OnClose(cannotStore(outage))
 		}
 		c.unlock()
 	}
@@ -152,13 +169,45 @@ func (c *conn) refusalIn(tp record.TopicPartition) error {
 	if err == nil {
 		return nil
 	}
-	err = fmt.Errorf("messages cannot be stored now: %w", err)
 	if c.s.Persistent() {
-		return err
+		return cannotStore(err)
 	}
+	return outageRefusal(err)
+}
+
+// refusalOf is refusalIn for a message that has its partition. No client repeats a message that was refused with a
+// reason code, so such a message waits while writes merely hang. A provisional connection is closed as soon as writes
+// work again, and would miss the acknowledgement.
+func (c *conn) refusalOf(p *mqttsession.Publish) error {
+	err := c.refusalIn(p.TopicPartition)
+	mayWait := p.Refusable && !c.s.Persistent() && !c.provisional.Load()
+	if err != nil && mayWait && c.srv.lastingOutage(p.TopicPartition) == nil {
+		p.WaitsOutHang = true
+		return nil
+	}
+	return err
+}
+
+// refuseAfterHang refuses a message that has waited out a hang in vain, and reports whether it has done so. The message
+// is not sent yet. A write that timed out could not be refused, and would cost the client its connection.
+func (a *appender) refuseAfterHang(p *mqttsession.Publish) bool {
+	if !p.WaitsOutHang {
+		return false
+	}
+	outage := a.srv.lastingOutage(p.TopicPartition)
+	if outage != nil {
+		a.finish(p, outageRefusal(outage))
+	}
+	return outage != nil
+}
+
+func cannotStore(outage error) error { return fmt.Errorf("messages cannot be stored now: %w", outage) }
+
+// outageRefusal gives an outage the reason code with which PUBACK, PUBREC or SUBACK refuses a packet.
+func outageRefusal(outage error) error {
 	code := mqtt.Refused
-	if errors.Is(err, record.ErrDiskFull) {
+	if errors.Is(outage, record.ErrDiskFull) {
 		code = mqtt.Quota
 	}
-	return &mqtt.Error{Code: code, Text: err.Error()}
+	return mqttsession.Passing(&mqtt.Error{Code: code, Text: cannotStore(outage).Error()})
 }

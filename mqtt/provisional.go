@@ -31,7 +31,7 @@ const (
 
 var (
 	statePartition = record.TopicPartition{Topic: StateTopic}
-	errReconnect   = &mqtt.Error{Code: mqtt.Busy, Text: "sessions can be stored again; connect again"}
+	errReconnect   = errors.New("sessions can be stored again; connect again")
 )
 
 // acquireOrProvisional is acquire. In an outage it accepts a clean session provisionally, and refuses any other.
@@ -52,7 +52,7 @@ func (c *conn) acquireOrProvisional(ctx context.Context, clean bool) (mqttstate.
 	case outage == nil || ctx.Err() != nil:
 		return none, err
 	case !clean || c.s.Persistent() || !srv.liveEnabled():
-		return none, &mqtt.Error{Code: mqtt.Unavailable, Text: "sessions cannot be stored now: " + outage.Error()}
+		return none, errors.New("sessions cannot be stored now: " + outage.Error())
 	}
 	return none, c.beginProvisional(ctx)
 }

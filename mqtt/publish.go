@@ -88,6 +88,9 @@ func (c *conn) publish(packet *mqtt.Packet) error {
 			return err
 		}
 	}
+	if c.dropsPublish(packet) {
+		return nil
+	}
 	p := srv.stamped(packet, c.s.ID)
 	p.Writer, p.Refusable = &c.publisher, c.s.Version == mqtt.V5 && p.QoS > 0
 	done, err := c.prepare(p)
@@ -108,6 +111,12 @@ func (c *conn) publish(packet *mqtt.Packet) error {
 	defer c.unlock()
 	c.s.OnPublish(p)
 	return nil
+}
+
+func (c *conn) dropsPublish(packet *mqtt.Packet) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.s.DropsPublish(packet)
 }
 
 // prepare checks a message. It publishes a live one, and makes any other ready for the session.
@@ -142,7 +151,7 @@ func (c *conn) prepareRecord(p *mqttsession.Publish) error {
 	if err := srv.locate(c.ctx, p); err != nil {
 		return err
 	}
-	if err := c.refusalIn(p.TopicPartition); err != nil {
+	if err := c.refusalOf(p); err != nil {
 		return err
 	}
 	if p.QoS == 2 {

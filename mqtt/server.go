@@ -441,7 +441,7 @@ func (s *Server) Close() {
 	h.mu.Unlock()
 	conns := h.connected()
 	for _, c := range conns {
-		c.stop()
+		c.stop(errStopping)
 	}
 	overdue := time.AfterFunc(lastAckTimeout, func() {
 		for _, c := range conns {

@@ -178,7 +178,7 @@ func (c *conn) authenticate(ctx context.Context, in *mqtt.Connect) error {
 		desk.Refused(c.identity.Who, "connected by MQTT without a user name of 1 to %d bytes, which this listener needs", maxClientID)
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: "the user name is missing or too long"}
 	case policy != nil && policy.Unknown:
-		return fmt.Errorf("%w%w", &mqtt.Error{Code: mqtt.Unavailable}, record.ErrNotReady)
+		return record.ErrNotReady
 	}
 	switch c.credential() {
 	case byPassword:

@@ -2,6 +2,8 @@ package node
 
 import (
 	"bufio"
+	"errors"
+	"io"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -116,6 +118,9 @@ func dialDevice(t *testing.T, n *testNode, id string, stored bool, login ...stri
 	return dialDeviceAt(t, n.mqttAddr(), id, stored, login...)
 }
 
+// noConnack is the code of a device whose connection was closed in place of CONNACK.
+const noConnack = 0xff
+
 // dialDeviceAt is dialDevice for an address.
 func dialDeviceAt(t *testing.T, addr, id string, stored bool, login ...string) *device {
 	t.Helper()
@@ -137,7 +142,13 @@ func dialDeviceAt(t *testing.T, addr, id string, stored bool, login ...string) *
 		body = append(append(body, 0, byte(len(text))), text...)
 	}
 	d.write(append([]byte{0x10, byte(len(body))}, body...))
-	d.code = d.next(mqtt.CONNACK)[1]
+	connack, err := d.answer(mqtt.CONNACK)
+	if errors.Is(err, io.EOF) {
+		d.code = noConnack
+		return d
+	}
+	noErrors(t, err)
+	d.code = connack[1]
 	return d
 }
 

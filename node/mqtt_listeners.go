@@ -90,6 +90,7 @@ func (f *mqttFront) route(l mqttListener) func(first [4]byte) transport.Handler 
 	return func(first [4]byte) transport.Handler {
 		return func(nc net.Conn) {
 			if f.deps.isLeaving(nc.LocalAddr().String()) {
+				f.log.Info("an MQTT client is refused", "from", nc.RemoteAddr(), "err", "the shared address is moving")
 				_ = nc.Close() // The client connects again, and then reaches the next holder.
 				return
 			}

@@ -38,7 +38,7 @@ func checkOutage(t *testing.T, n *testNode, code mqtt.Code, login ...string) {
 		t.Errorf("PUBACK %#x, want %#x", got, byte(code))
 	}
 	switchLamp(button, lamp, "b")
-	if got := dialDevice(t, n, "stored", true, login...).code; got != byte(mqtt.Unavailable) {
+	if got := dialDevice(t, n, "stored", true, login...).code; got != noConnack {
 		t.Errorf("a stored session gets %#x", got)
 	}
 }
@@ -224,7 +224,7 @@ func TestOutage_aLoneNodeThatKnewUsersIsNotOpen(t *testing.T) {
 		n := startAgain(t, nodes[0], secret)
 		awaitOutage(t, n, record.ErrNoLeader)
 		for _, id := range []string{"", "stranger"} {
-			if code := dialDevice(t, n, id, false).code; code != byte(mqtt.Unavailable) {
+			if code := dialDevice(t, n, id, false).code; code != noConnack {
 				t.Errorf("the client %q gets %#x", id, code)
 			}
 		}

@@ -36,6 +36,9 @@ type setupError struct{ error }
 // errNoConnack is a connection that was closed instead of a CONNACK.
 var errNoConnack = errors.New("the remote broker closed the connection without an answer")
 
+// notReadyOr begins the advice after a close without a reason, which is how edged answers a passing trouble.
+const notReadyOr = "the broker may be starting, stopping or not ready; otherwise"
+
 // signInError is a CONNACK that refuses.
 type signInError struct {
 	code mqtt.Code
@@ -216,9 +219,11 @@ func (c *conn) signIn(spec Spec, addr, password string, try attempt) error {
 	case errors.As(err, &alert) && alert.Op == "remote error": // with TLS 1.3, a refused certificate shows only now
 		return tlsError(addr, err)
 	case isClosed(err) && spec.TLS:
-		return fmt.Errorf("%w (%s); check cert, client-id and protocol, and what its policy allows", errNoConnack, addr)
+		const advice = "check cert, client-id and protocol, and what its policy allows"
+		return fmt.Errorf("%w (%s); %s %s", errNoConnack, addr, notReadyOr, advice)
 	case isClosed(err):
-		return fmt.Errorf("%w (%s); check whether the port needs TLS, and the protocol", errNoConnack, addr)
+		const advice = "check whether the port needs TLS, and the protocol"
+		return fmt.Errorf("%w (%s); %s %s", errNoConnack, addr, notReadyOr, advice)
 	case errors.Is(err, errNotMQTT) || err == nil && p.Kind != mqtt.CONNACK:
 		return setupError{fmt.Errorf("%s does not answer in MQTT; check the port, and whether it needs TLS", addr)}
 	case err != nil:

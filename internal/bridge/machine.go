@@ -162,11 +162,13 @@ func (m *machine) lost(err error, byPeer bool) {
 	case !byPeer:
 		err = fmt.Errorf("the connection to the remote broker failed: %w", err)
 	case len(l.requests) > 0:
-		err = errors.New("the remote broker closed the connection after SUBSCRIBE; allow the filters of the in rules there")
+		err = errors.New("the remote broker closed the connection after SUBSCRIBE; " + notReadyOr +
+			" allow the filters of the in rules there")
 	case len(l.flight) > 0, l.declined != nil:
 		err = errors.New("the remote broker closed the connection")
 	default:
-		err = fmt.Errorf("the remote broker closes the connection without a reason; check that no other client connects as %q", m.spec.ClientID)
+		advice := fmt.Sprintf("check that no other client connects as %q", m.spec.ClientID)
+		err = fmt.Errorf("the remote broker closes the connection without a reason; %s %s", notReadyOr, advice)
 		if m.idleCloses++; m.now.Sub(l.since) > time.Minute {
 			m.idleCloses = 0
 		} else if m.idleCloses >= 3 {

@@ -46,8 +46,8 @@ func (s *Session) OnDisconnect(p *mqtt.Packet) {
 // OnWillRevoked cancels the will, because the client has lost the right to publish it.
 func (s *Session) OnWillRevoked() { s.HasWill = false }
 
-// OnClose ends the connection. The client is told the reason, unless the reason is ErrLeft. The publishes that the
-// session has taken are still written. Only the first call has an effect.
+// OnClose ends the connection. The client is told the reason, unless the trouble passes. The publishes that the session
+// has taken are still written. Only the first call has an effect.
 func (s *Session) OnClose(reason error) {
 	if s.Phase > Online {
 		return
@@ -55,9 +55,7 @@ func (s *Session) OnClose(reason error) {
 	s.Reason = reason
 	s.fx.HangUp = true
 	s.Output.dropUnsaved()
-	if !errors.Is(reason, ErrLeft) {
-		s.sendReason(reason)
-	}
+	s.sendReason(reason)
 
 	if s.Phase == Claiming {
 		injectedFault := mqttmsg.FaultWipedSession && s.Listed
@@ -71,22 +69,6 @@ func (s *Session) OnClose(reason error) {
 	s.Phase = draining
 	s.returnTasks(allFilters)
 	s.advanceInbound()
-}
-
-// OnStop says that the node stops. The session takes no further publish with QoS 1 or 2, and ends the connection once it
-// has acknowledged the earlier publishes. Otherwise the client would send stored messages again.
-func (s *Session) OnStop(reason *mqtt.Error) {
-	if s.Phase != Online {
-		s.OnClose(reason)
-		return
-	}
-	s.In.stopReason = reason
-	s.advanceInbound()
-}
-
-// readyToStop reports whether OnStop has nothing more to wait for.
-func (s *Session) readyToStop() bool {
-	return s.Phase == Online && s.In.stopReason != nil && s.In.Unacked == 0
 }
 
 // OnSuperseded says that the client's next connection waits for this connection to end. If unfinished writes delay the
@@ -138,7 +120,7 @@ func (s *Session) finishDraining() {
 // mayDepart reports whether the session may close before its live messages and its end are written. Nothing may wait
 // for that end: neither another connection, nor a node that stops.
 func (s *Session) mayDepart() bool {
-	isAwaited := errors.Is(s.Reason, ErrTakenOver) || s.In.stopReason != nil || s.In.Aborted
+	isAwaited := errors.Is(s.Reason, ErrTakenOver) || s.stop.reason != nil || s.In.Aborted
 	hasUpdates := s.Saves.wanted || s.Saves.seq > 0
 	return s.EndMayWait && !s.In.RetainedLive && !isAwaited && !hasUpdates
 }

@@ -31,6 +31,7 @@
 // # Files
 //
 //	session.go, close.go       the phases of a connection, from CONNACK to its last update
+//	stop.go                    what a planned stop finishes first
 //	effects.go                 what the conn has to do after an event
 //	saves.go                   the updates of the state log
 //	subscriptions.go, match.go the subscriptions, and which of them match a message

@@ -38,8 +38,6 @@ type Inbound struct {
 	Unacked int
 	// Aborted is true once the session has given up its waiting publishes. The conn copies it to Publisher.Aborted.
 	Aborted bool
-	// stopReason is set by OnStop. The connection ends with it once Unacked is 0.
-	stopReason *mqtt.Error
 	// searching is true from an effects.Search until OnSearched.
 	searching bool
 	// partitions holds how many partitions each log topic had at the client's last write. No entry means one partition.
@@ -65,13 +63,15 @@ type Inbound struct {
 	// unreleased holds the packet ids for which another PUBLISH is a duplicate. Their messages are in the log, or
 	// cannot come again through another connection because the session is not persistent.
 	unreleased mqttstate.IDSet
+	// refused holds the packet ids whose last QoS 2 message this connection has refused with a reason code, or dropped.
+	refused mqttstate.IDSet
 	// Tickets provides identities that are stored ahead of their publishes.
 	Tickets tickets
 }
 
-// TakesPublish reports whether the session takes another publish with QoS 1 or 2. Until it does, the conn stops
+// TakesPublish reports whether the session can take or drop another publish with QoS 1 or 2. Until then, the conn stops
 // reading, which slows the client down.
-func (s *Session) TakesPublish() bool { return s.In.Unacked < Window && s.In.stopReason == nil }
+func (s *Session) TakesPublish() bool { return s.In.Unacked < Window || s.stop.reason != nil }
 
 // Settled reports whether all publishes of the client have their results.
 func (s *Session) Settled() bool { return s.In.writing == 0 && s.In.started == len(s.In.queue) }
@@ -112,7 +112,7 @@ func (s *Session) advanceInbound() {
 	s.startWrites()
 	s.acknowledgeDone()
 	if s.readyToStop() {
-		s.OnClose(s.In.stopReason) // OnClose leads here again.
+		s.OnClose(s.stop.reason) // OnClose leads here again.
 		return
 	}
 	if s.Phase == draining && (s.Settled() || mqttmsg.FaultWillOvertakes) {
@@ -188,6 +188,7 @@ func (s *Session) acknowledge(p *Publish) {
 	ack := &mqtt.Packet{Kind: mqtt.PUBACK, ID: p.PacketID}
 	if p.QoS == 2 {
 		ack.Kind = mqtt.PUBREC
+		s.notePubrec(p)
 	}
 	if p.Refusal != nil {
 		ack.Code = p.Refusal.Code
@@ -197,7 +198,7 @@ func (s *Session) acknowledge(p *Publish) {
 	}
 	s.send(ack)
 	if p.releasedEarly {
-		s.OnRelease(p.PacketID)
+		s.release(p.PacketID)
 	}
 }
 
@@ -234,7 +235,7 @@ func (s *Session) onAppended(p *Publish) {
 	}
 }
 
-// onRefused notes that the log has refused a publish. A refusal ends a QoS 2 exchange, so no PUBREL will come.
+// onRefused notes that the log has refused a publish. A refusal ends a QoS 2 exchange, so no PUBREL is due.
 func (s *Session) onRefused(p *Publish) {
 	p.done = true
 	if p.QoS == 2 {

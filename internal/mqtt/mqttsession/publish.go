@@ -21,6 +21,8 @@ type Publish struct {
 	Partitions int32
 	// Refusable is true if a refusal can reach the client as a reason code, so that the client stays connected.
 	Refusable bool
+	// WaitsOutHang is true if the message came while writes were hanging. A lasting outage refuses it before its write.
+	WaitsOutHang bool
 
 	// Identity is the producer id of a message that must be written only once, and 0 for any other message. The
 	// partition takes a second write under the same producer id for a duplicate.

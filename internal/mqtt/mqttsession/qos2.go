@@ -114,20 +114,45 @@ func (s *Session) countExchange() {
 	}
 }
 
+// notePubrec remembers how the PUBREL of a publish has to be answered. Only MQTT 5 has a PUBREC that refuses.
+func (s *Session) notePubrec(p *Publish) {
+	if p.Refusal != nil && s.Version == mqtt.V5 {
+		s.In.refused.Add(p.PacketID)
+		return
+	}
+	s.In.refused.Remove(p.PacketID)
+	s.stop.awaitsRelease.Add(p.PacketID)
+}
+
 // OnRelease takes PUBREL. After PUBCOMP the client may use the packet id for another message.
-//
-// An unknown packet id gets success too, as it does from mosquitto. The first PUBCOMP was lost then, and MQTT.js fails
-// the publish for any other reason code.
 func (s *Session) OnRelease(id uint16) {
+	s.release(id)
+	s.advanceInbound()
+}
+
+// release answers PUBREL. An unknown packet id gets success, as it does from mosquitto. The first PUBCOMP was lost
+// then, and MQTT.js fails the publish for any other reason code.
+func (s *Session) release(id uint16) {
 	if p := s.In.queued(id); p != nil {
-		// acknowledge calls OnRelease again, behind the PUBREC.
+		// acknowledge calls release again, behind the PUBREC.
 		p.releasedEarly = true
+		return
+	}
+	if s.In.refused.Has(id) {
+		// Paho ignores the code of PUBREC, and reports that of PUBCOMP. Before MQTT 5, each PUBCOMP is a success.
+		if s.Version == mqtt.V5 {
+			s.sendInOrder(&mqtt.Packet{Kind: mqtt.PUBCOMP, ID: id, Code: mqtt.UnknownPacketID})
+		}
 		return
 	}
 	// An earlier connection may have begun the exchange, in which case this connection has not counted it.
 	s.In.open = max(s.In.open-1, 0)
 	s.forgetReceived(id)
 	s.sendAfterSave(&mqtt.Packet{Kind: mqtt.PUBCOMP, ID: id})
+	s.stop.awaitsRelease.Remove(id)
+	if s.Persistent() {
+		s.stop.completedBy = s.Saves.seq + 1
+	}
 }
 
 // forgetReceived frees a packet id. An inherited ticket no longer covers the id, because the partition would drop the

@@ -30,10 +30,27 @@ func CodeOf(err error) mqtt.Code {
 		return withCode.Code
 	case errors.Is(err, record.ErrLimit):
 		return mqtt.Quota
-	case errors.Is(err, record.ErrShuttingDown):
-		return mqtt.ShuttingDown
 	}
 	return mqtt.Busy
+}
+
+// passingError is the result of Passing.
+type passingError struct{ error }
+
+func (e passingError) Unwrap() error { return e.error }
+
+// Passing marks an error with a reason code as a trouble that passes. The code may still refuse a single packet, but a
+// connection ends without the code.
+func Passing(err error) error { return passingError{err} }
+
+// isPassing reports whether the client only has to connect again. That is so unless the error names a fault of the
+// client or a limit. The standard has codes for such troubles, but MQTT.js and mosquitto's tools never return after any
+// code in CONNACK, and some of those tools exit at a DISCONNECT. All clients return after a plain close.
+func isPassing(reason error) bool {
+	_, isMarked := errors.AsType[passingError](reason)
+	_, hasCode := errors.AsType[*mqtt.Error](reason)
+	isLimit := errors.Is(reason, record.ErrLimit) || errors.Is(reason, record.ErrTooLarge)
+	return isMarked || (!hasCode && !isLimit)
 }
 
 // sendReason tells the client why its connection ends, if its protocol has a way to do so. A client that is not
@@ -42,7 +59,7 @@ func (s *Session) sendReason(reason error) {
 	p := &mqtt.Packet{Kind: mqtt.DISCONNECT, Code: CodeOf(reason)}
 	var explain bool
 	switch {
-	case errors.Is(reason, errUnexpected):
+	case errors.Is(reason, errUnexpected), isPassing(reason):
 		return
 	case s.Phase == Claiming:
 		p.Kind = mqtt.CONNACK
@@ -63,9 +80,9 @@ func (s *Session) sendReason(reason error) {
 	}
 }
 
-// connackCode replaces the two reason codes that DISCONNECT has and CONNACK lacks.
+// connackCode replaces the reason code that DISCONNECT has and CONNACK lacks.
 func connackCode(code mqtt.Code) mqtt.Code {
-	if code == mqtt.TakenOver || code == mqtt.ShuttingDown {
+	if code == mqtt.TakenOver {
 		return mqtt.Unavailable
 	}
 	return code

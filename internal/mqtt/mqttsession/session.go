@@ -64,6 +64,7 @@ type Session struct {
 	Out    Outbound
 	Output Output
 	Saves  Saves
+	stop   plannedStop
 	// fx collects the effects until the next TakeEffects.
 	fx effects
 }

@@ -140,7 +140,8 @@ func TestSession_writesInOneOrderWhateverTheQoS(t *testing.T) {
 	}
 	m.expect("PUBACK 1, PUBREC 2")
 	m.OnWritten(third, errors.New("timeout"))
-	if m.expect("DISCONNECT"); !m.In.Aborted {
+	m.expect("")
+	if !m.In.Aborted {
 		t.Error("the message behind a failed one may still be written")
 	}
 }
