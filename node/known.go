@@ -16,13 +16,13 @@ import (
 // This file holds clients back until the node knows its cluster, its topics and its users. Package known has the rule.
 //
 //	port     while the node does not know
-//	Kafka    connections wait in the kernel's backlog
-//	MQTT     connections wait there until startWait is over; then CONNECT is answered with "server unavailable"
+//	Kafka    connections wait in the kernel's backlog until startWait is over; then the port refuses them
+//	MQTT     connections wait there until startWait is over; then the node closes them after their CONNECT
 //	HTTP     requests wait until startWait is over, and then get 503; /livez and /readyz answer at once
 //	native   the node greets at once, answers not_ready, and closes the connection when it knows (wire/early.go)
 
-// startWait is the age up to which a node lets MQTT and HTTP clients wait. Later it answers them at once, so that they
-// try another node, and people see the reason.
+// startWait is the age up to which a node lets clients wait. Later it turns them away at once, so that they try another
+// node, and people see the reason.
 const startWait = 10 * time.Second
 
 // knowledge is whether the node may answer clients. Only changeRules changes it, and only from false to true.
@@ -142,15 +142,36 @@ func (n *Node) awaitStart(ctx context.Context) {
 
 // serveKafkaWhenKnown accepts no Kafka client before the node knows. Kafka's protocol has no answer for that time: even
 // the list of versions depends on the cluster, a sign-in has no error that clients retry, and franz-go takes an early
-// close as final. But every client retries after its own timeout.
-func (n *Node) serveKafkaWhenKnown(context.Context) {
-	<-n.knows.waitOver
+// close as final. So a node that takes long looks like a node that is off, from which every client goes on to the next.
+func (n *Node) serveKafkaWhenKnown(ctx context.Context) {
+	n.awaitStart(ctx)
+	n.shutKafkaUntilKnown()
 	if n.knows.isComplete.Load() {
 		n.serveKafka()
 	}
 }
 
-// serveMQTTAfterStart accepts MQTT clients once the node knows, or can only tell them to try again.
+// shutKafkaUntilKnown has the Kafka ports refuse connections, until the node knows or stops.
+func (n *Node) shutKafkaUntilKnown() {
+	if n.knows.isComplete.Load() {
+		return
+	}
+	n.log.Info("the Kafka port refuses connections until this node knows its cluster")
+	for _, l := range n.ports.kafka {
+		l.ln.port.Shut()
+	}
+	<-n.knows.waitOver
+	if !n.knows.isComplete.Load() {
+		return
+	}
+	for _, l := range n.ports.kafka {
+		if err := l.ln.port.Reopen(); err != nil {
+			n.log.Error("the Kafka port does not open again; the node keeps trying", "setting", l.ln.setting, "err", err)
+		}
+	}
+}
+
+// serveMQTTAfterStart accepts MQTT clients once the node knows, or can only turn them away.
 func (n *Node) serveMQTTAfterStart(ctx context.Context) {
 	n.awaitStart(ctx)
 	n.mqtt.serve()

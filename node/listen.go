@@ -23,6 +23,15 @@ const interfaceSetting = "mqtt-listener"
 
 // listen opens the listener of a setting. An address that is not there yet is no error: see package bind.
 func (b *base) listen(setting, addr string) (net.Listener, error) {
+	w, err := b.listenWatched(setting, addr)
+	if err != nil {
+		return nil, err
+	}
+	return w, nil
+}
+
+// listenWatched is listen for a caller that shuts the port.
+func (b *base) listenWatched(setting, addr string) (*watchedListener, error) {
 	cfg := bind.Config{Addr: addr, Listen: b.bindSocket}
 	cfg.Bound = func(ln net.Listener) {
 		b.log.Info("an address is bound", "setting", setting, "addr", ln.Addr().String())
@@ -31,11 +40,11 @@ func (b *base) listen(setting, addr string) (net.Listener, error) {
 		cfg.Expand = listener.Resolve
 		cfg.Changes = networkChanges
 	}
-	ln, err := bind.Open(cfg)
+	port, err := bind.OpenPort(cfg)
 	if err != nil {
 		return nil, listenError(setting, addr, err)
 	}
-	w := &watchedListener{Listener: ln, setting: setting, addr: addr, epoch: b.started, adopt: b.adopt}
+	w := &watchedListener{Listener: port, port: port, setting: setting, addr: addr, epoch: b.started, adopt: b.adopt}
 	b.watched = append(b.watched, w)
 	return w, nil
 }
@@ -94,13 +103,17 @@ func allowPortCommand(port uint64) string {
 // addListenerFindings adds the listeners that wait for their address.
 func (n *Node) addListenerFindings(l *findingList) {
 	add := func(setting, addr, cause string) {
-		if cause != "" {
-			what := fmt.Sprintf("nothing listens at %s (%s) yet: %s", addr, setting, cause)
-			l.fail(finding.Address, what, adviceForUnbound(setting, addr))
+		if cause == "" {
+			return
 		}
+		advice := adviceForUnbound(setting, addr)
+		if cause == bind.Taken {
+			advice = "stop that program, or correct " + setting + " and restart the node"
+		}
+		l.fail(finding.Address, fmt.Sprintf("nothing listens at %s (%s) yet: %s", addr, setting, cause), advice)
 	}
 	for _, w := range n.watched {
-		add(w.setting, w.addr, bind.Missing(w.Listener))
+		add(w.setting, w.addr, bind.Missing(w.port.Listener()))
 	}
 	add("gossip-addr", n.cfg.GossipAddr, n.gossip.Stats().Unbound)
 }

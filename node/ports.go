@@ -12,8 +12,10 @@ import (
 	"edged/internal/history/keys"
 	"edged/node/board"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -172,14 +174,14 @@ const maxKafkaAddrBytes = 264
 // kafkaListener is a listener for Kafka clients.
 type kafkaListener struct {
 	name      string // empty for the default one
-	ln        net.Listener
+	ln        *watchedListener
 	advertise string // HOST or HOST:PORT; empty: where the node is found
 	accept    *transport.Server
 }
 
 // openKafka opens the listeners for Kafka clients.
 func (n *Node) openKafka() error {
-	ln, err := n.listen("kafka-addr", n.cfg.KafkaAddr)
+	ln, err := n.listenWatched("kafka-addr", n.cfg.KafkaAddr)
 	if err != nil {
 		return err
 	}
@@ -188,7 +190,7 @@ func (n *Node) openKafka() error {
 		if l.Err != nil {
 			return fmt.Errorf("kafka-listener %w", l.Err)
 		}
-		ln, err := n.listen("kafka-listener", l.Listen)
+		ln, err := n.listenWatched("kafka-listener", l.Listen)
 		if err != nil {
 			return err
 		}
@@ -202,7 +204,7 @@ func (n *Node) openKafka() error {
 		AutoCreate: n.cfg.KafkaAutoCreate > 0, Logger: n.log,
 		Enabled: func(f record.Feature) bool { return n.view.Picture().Enabled(f) }, Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Flush: n.mqtt.flush, Awaited: n.features.Awaited, Keeps: n.reach.keepsKafkaClient,
-		DiskDelay:  n.diskDelay,
+		DiskDelay: n.diskDelay, Connected: n.connectedNodes,
 		OtherNodes: n.ports.forwarder.OtherNodes, LostAt: n.ports.forwarder.LostAt, Resumed: n.opts.Resumed,
 	}))
 	for _, l := range n.ports.kafka {
@@ -214,6 +216,13 @@ func (n *Node) openKafka() error {
 		})
 	}
 	return nil
+}
+
+// connectedNodes is kafka.Config.Connected.
+func (n *Node) connectedNodes() []record.NodeID {
+	up := n.view.Up()
+	delete(up, n.view.Self())
+	return slices.Sorted(maps.Keys(up))
 }
 
 // kafkaHandler returns the handler of a Kafka listener, which decides for each connection whether it is proxied.

@@ -96,12 +96,42 @@ func TestProxy_aPauseFailsNothingOfAClientThatHasStayed(t *testing.T) {
 			p.expect(nil)
 		}
 
-		// The other nodes forget a client that has been idle there for so long.
+		// A quiet client is no evidence of a move.
 		pause(t, 10*time.Second)
-		p.send(wire.AcksAll, plainBatch("behind a long freeze"))
+		p.send(wire.AcksAll, plainBatch("after a quiet time"))
 		pause(t, latency-2*time.Millisecond)
 		resume()
-		p.expect(kerr.NotLeaderForPartition)
+		p.expect(nil)
+	})
+}
+
+func TestProxy_anAbsentNodeIsNoEvidenceOfAMove(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes, resume := startPausable(t, 3)
+		at := followerOf(nodes)
+		p := newRawProducer(t, nodes[at])
+		nodes[(at+1)%len(nodes)].die()
+		pause(t, 5*time.Second)
+		p.store(plainBatch("before"), nil)
+		resume()
+		p.store(plainBatch("in the socket"), nil)
+	})
+}
+
+func TestProxy_asksANodeThatItHasDeclaredDead(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes, resume := startPausable(t, 3)
+		proxy := nodes[followerOf(nodes)]
+		others := slices.DeleteFunc(slices.Clone(nodes), func(n *testNode) bool { return n == proxy })
+		follower := others[followerOf(others)]
+		p := newRawProducer(t, proxy)
+		p.store(plainBatch("before"), nil)
+		newRawProducer(t, follower).store(plainBatch("elsewhere"), nil)
+		resume()
+		proxy.view.Declare(follower.view.Self(), false)
+		p.store(plainBatch("old"), kerr.NotLeaderForPartition)
 	})
 }
 

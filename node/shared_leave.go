@@ -51,7 +51,7 @@ func (r *reach) drainSharedClients() {
 func (r *reach) ignoreSharedConnects() (resumes []func()) {
 	for _, w := range r.watched {
 		// After an error the node still closes each new connection.
-		if resume, err := bind.IgnoreConnects(w.Listener, r.shared.Last()); err == nil {
+		if resume, err := bind.IgnoreConnects(w.port.Listener(), r.shared.Last()); err == nil {
 			resumes = append(resumes, resume)
 		}
 	}

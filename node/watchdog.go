@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/base/bind"
 	"edged/partition"
 )
 
@@ -49,6 +50,7 @@ func (n *Node) Alive(ctx context.Context) error {
 // watchedListener is a listener that records whether a goroutine is blocked in Accept.
 type watchedListener struct {
 	net.Listener
+	port     *bind.Port // is the Listener, if listen has opened it
 	setting  string
 	addr     string       // as the setting has it
 	returned atomic.Int64 // when the last Accept returned, since epoch in nanoseconds; 0 while one waits

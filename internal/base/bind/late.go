@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -183,6 +184,9 @@ type unbound string
 func (unbound) Network() string  { return "tcp" }
 func (a unbound) String() string { return string(a) }
 
+// Taken is the result of Missing for a port that is in use.
+const Taken = "another program has that port"
+
 // Missing returns why a listener of Open is not bound to all its addresses, or "" if it is.
 func Missing(ln net.Listener) string {
 	l, isLate := ln.(*Late)
@@ -200,6 +204,8 @@ func Missing(ln net.Listener) string {
 			return "there is no such interface, and the name does not resolve"
 		}
 		return "the name does not resolve"
+	case errors.Is(err, syscall.EADDRINUSE):
+		return Taken
 	case isAbsent(l.addr, err):
 		return "this machine does not have that address"
 	}
